@@ -27,6 +27,7 @@ func rerunCommand(stdout, stderr *os.File) *cli.Command {
 		UsageText: "[flags] [RUN]",
 		Description: `Runs the tasks that failed or are new, with your current files, and updates the same output
 directory. It also repeats tasks whose own input changed or whose results were deleted.
+After a change to something shared, such as your script, it marks results as outdated.
 RUN defaults to the newest sweep. Flags are added to those of the original run, but those
 that name tasks replace them; --max-cost must be given again. If a killed sweep continues
 at its sites, use "zorilla attach" instead. For details, run "zorilla help sweeps".
@@ -43,6 +44,7 @@ Exit status: as for "zorilla run"; 2 if there is no such sweep, or nothing to do
 		Flags: slices.Concat(
 			[]cli.Flag{
 				&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "use the files and tasks of the original run"},
+				&cli.BoolFlag{Name: "outdated", DisableDefaultText: true, Usage: "also repeat the tasks whose results are outdated"},
 				&cli.BoolFlag{Name: "all", DisableDefaultText: true, Usage: "repeat every task, or a single command"},
 			},
 			rerunFlags(new(workload.Request), new(workload.Request)).definitions(detachFlag())),
@@ -64,6 +66,10 @@ func rerunFlags(r, given *workload.Request) boundFlags {
 func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
 		return extraRerunArgument(c)
+	}
+
+	if repeatOf(c) != "" && c.Bool("same") {
+		return hint.Errorf(usage("", "--same cannot repeat finished tasks, because their files are not saved"), "remove --same")
 	}
 
 	state, err := openState()
@@ -96,7 +102,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	}
 
 	put, err := finishInPlace(c, info, scope.origin(info), stderr)
-	if err != nil || put && !slices.ContainsFunc(taskFlags, c.IsSet) {
+	if err != nil || put && repeatOf(c) == "" && !slices.ContainsFunc(taskFlags, c.IsSet) {
 		return err
 	}
 
@@ -118,6 +124,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 
 	if r.Spec.Earlier != nil {
 		r.Spec.Earlier.Same = c.Bool("same")
+		r.Spec.Earlier.Repeat = repeatOf(c)
 	}
 	r.Machines.MaxCost = 0 // the spending limit applied only to the first run
 	r.Spec.View.UI = false // a rerun from the page must not start another server
@@ -140,6 +147,17 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	}
 
 	return run(r)
+}
+
+// repeatOf returns the finished tasks that the flags select.
+func repeatOf(c *cli.Context) workload.Repeat {
+	switch {
+	case c.Bool("all"):
+		return workload.RepeatAll
+	case c.Bool("outdated"):
+		return workload.RepeatOutdated
+	}
+	return ""
 }
 
 // extraRerunArgument returns the error for a second argument of rerun.

@@ -24,6 +24,8 @@ const (
 	PatchName      = "changes.patch"   // the uncommitted changes
 	DigestsName    = "inputs.sha256"   // in the format of sha256sum
 	TaskInputsName = "task-inputs.csv" // the own files of a sweep's tasks
+
+	SharedInputsName = "shared-inputs.csv" // the versions of the files and settings that all tasks of a sweep get
 )
 
 // Provenance is the content of run.json, which says what made the results of a run.

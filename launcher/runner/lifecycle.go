@@ -63,7 +63,7 @@ func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result 
 	if err := j.check(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	if err := j.plan.Review(ctx, j.cfg.State); err != nil {
+	if err := j.plan.Review(ctx, j.cfg.State, j.app, j.cfg.Sites); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
 	notes, err := in.plan(j)

@@ -186,13 +186,8 @@ func (c Client) Contents(site string, dirs []string, limit int) (map[string]uint
 	if len(dirs) == 0 {
 		return nil, nil
 	}
-	output, _, err := c.output(Query{
-		Site:  site,
-		Op:    opContents,
-		Args:  []string{strconv.Itoa(limit + 1)},
-		Input: []byte(strings.Join(dirs, "\x00") + "\x00"),
-	})
-	if err != nil || bytes.Count(output, []byte("\n")) > limit {
+	entries, err := c.below(site, dirs, limit)
+	if entries == nil {
 		return nil, err
 	}
 
@@ -202,7 +197,6 @@ func (c Client) Contents(site string, dirs []string, limit int) (map[string]uint
 	}
 
 	// An entry is listed twice if one of the directories contains another.
-	entries := records(output)
 	slices.Sort(entries)
 	for _, record := range slices.Compact(entries) {
 		fields := strings.SplitN(record, "|", 4)
@@ -219,6 +213,50 @@ func (c Client) Contents(site string, dirs []string, limit int) (map[string]uint
 		}
 	}
 	return sums, nil
+}
+
+// below returns the records of [contentsScript], or nil if there are more than limit.
+func (c Client) below(site string, dirs []string, limit int) ([]string, error) {
+	output, _, err := c.output(Query{
+		Site:  site,
+		Op:    opContents,
+		Args:  []string{strconv.Itoa(limit + 1)},
+		Input: []byte(strings.Join(dirs, "\x00") + "\x00"),
+	})
+	if err != nil || bytes.Count(output, []byte("\n")) > limit {
+		return nil, err
+	}
+	return records(output), nil
+}
+
+// Versions returns the size and time of each regular file at or below a result of [Client.Check], as text. A key is what
+// follows the path of f in that of the file. It returns nil if the site was not asked, or f has more than limit entries.
+func (c Client) Versions(f File, limit int) (map[string]string, error) {
+	if f.Site == "" {
+		return nil, nil
+	}
+	if !f.IsDir {
+		return map[string]string{"": fmt.Sprint(f.Size, f.ModTime.UnixNano())}, nil
+	}
+	entries, err := c.below(f.Site, []string{f.Path.Path}, limit)
+	if len(entries) == 0 {
+		return nil, err
+	}
+
+	versions := make(map[string]string)
+	for _, record := range entries {
+		fields := strings.SplitN(record, "|", 4)
+		mode, err := strconv.ParseUint(fields[0], 16, 32)
+		if err != nil || len(fields) < 4 || len(record) > 2*maxPath {
+			return nil, invalidAnswer(f.Site, record)
+		}
+
+		name, isBelow := strings.CutPrefix(path.Clean(fields[3]), f.Path.Path+"/")
+		if isBelow && mode&typeMask == typeRegular {
+			versions["/"+name] = fields[1] + " " + fields[2]
+		}
+	}
+	return versions, nil
 }
 
 // Links returns the symbolic links on the way from a directory to some clean paths below it, including those paths.

@@ -51,6 +51,14 @@ const (
 // prepared or sent for such a layer.
 func (l *Layer) InPlace() bool { return l.Name.IsZero() }
 
+// Version returns a text that changes when the layer's packages do.
+func (l *Layer) Version() string {
+	if l.InPlace() {
+		return inventory.Read(l.Dirs...).Digest().String()
+	}
+	return l.Name.String()
+}
+
 // String describes the layer by its source, such as "packages from uv.lock" or "image tools.sif".
 func (l *Layer) String() string {
 	if l.Image != "" {

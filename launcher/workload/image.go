@@ -135,18 +135,14 @@ func (j *Job) imageID() string {
 	return ""
 }
 
-// compareImage warns if the tasks of a sweep will not all have run in the same image. With --same, that is an error.
+// compareImage returns an error if a rerun with --same would get another image.
 func (r *resolver) compareImage() error {
-	j, earlier := r.job, r.spec.Earlier
-	if earlier == nil || !r.hasImage() || earlier.Image == j.imageID() {
+	earlier := r.spec.Earlier
+	if !r.job.Same || !r.hasImage() || earlier.Image == r.job.imageID() {
 		return nil
 	}
-	changed := fmt.Sprintf("the image %s has changed since run %s", r.image.Name, earlier.Run)
-	if earlier.Same {
-		return hint.Errorf(fmt.Errorf("--same: %s", changed), "remove --same to use the current image")
-	}
-	j.Warnings = append(j.Warnings, changed+", so the remaining tasks run in another image than the finished ones")
-	return nil
+	err := fmt.Errorf("--same: the image %s has changed since run %s", r.image.Name, earlier.Run)
+	return hint.Errorf(err, "remove --same to use the current image")
 }
 
 // pin calls [software.Image.Pin] once for each reference, so that all jobs of a session's client use the same image

@@ -77,6 +77,8 @@ type Job struct {
 	// Same makes the tasks use the input files that were saved with the earlier run (see EarlierRun), instead
 	// of the current files.
 	Same bool
+	// Repeat selects finished tasks that run again.
+	Repeat Repeat
 	// Resume takes over the earlier run, whose launcher was killed, instead of starting a new run.
 	Resume bool
 
@@ -99,6 +101,9 @@ type Job struct {
 	Inputs  []Input
 	// SiteFiles describes those of the Inputs that are at sites, as they were when the job was resolved.
 	SiteFiles []sitefiles.File
+	// SiteVersions has the result of [sitefiles.Client.Versions] for those inputs of a sweep, by SITE:/PATH. It omits
+	// the inputs whose versions are unknown.
+	SiteVersions map[string]map[string]string
 	// Untrusted is set if the job or one of its sites has a sandbox. The content of the project has then not
 	// chosen any variable or any file outside the project.
 	Untrusted bool

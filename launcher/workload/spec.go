@@ -185,9 +185,21 @@ type Earlier struct {
 	Given tasks.Flags `json:"given,omitzero"`
 	// Same gives the tasks the files that the earlier run had, not the current ones. It adds no tasks.
 	Same bool `json:"same,omitempty"`
+	// Repeat selects finished tasks that run again.
+	Repeat Repeat `json:"repeat,omitempty"`
 	// Resume takes over the earlier run, whose launcher was killed, and starts no new run.
 	Resume bool `json:"resume,omitempty"`
 }
+
+// A Repeat selects finished tasks for a rerun. The zero value selects only those whose own inputs have changed, or whose
+// results were deleted.
+type Repeat string
+
+// The other values of Repeat.
+const (
+	RepeatOutdated Repeat = "outdated"
+	RepeatAll      Repeat = "all"
+)
 
 // Limits of a job.
 const (

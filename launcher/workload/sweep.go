@@ -104,6 +104,7 @@ func (j *Job) continueSweep(spec *FullSpec) {
 	j.Lists = earlier.Lists
 	j.Withdrawn = earlier.Withdrawn
 	j.Same = earlier.Same
+	j.Repeat = earlier.Repeat
 	j.continueRun(earlier)
 }
 

@@ -99,6 +99,26 @@ type siteCandidate struct {
 	required bool       // the value has the form SITE:/PATH, so it is not text
 }
 
+// findSiteVersions sets [Job].SiteVersions.
+func (r *resolver) findSiteVersions() error {
+	j := r.job
+	if j.Sweep == nil || len(j.SiteFiles) == 0 {
+		return nil
+	}
+
+	j.SiteVersions = make(map[string]map[string]string)
+	for _, f := range j.SiteFiles {
+		versions, err := r.target.Data.Files.Versions(f, MaxListed)
+		if err != nil {
+			return fmt.Errorf("--input %v: %w", f.Path, err)
+		}
+		if versions != nil {
+			j.SiteVersions[f.String()] = versions
+		}
+	}
+	return nil
+}
+
 // findSiteValues examines the files at sites that the values of the sweep name.
 func (r *resolver) findSiteValues() error {
 	j := r.job

@@ -16,8 +16,10 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -41,7 +43,7 @@ func (p plan) Traits() kind.Traits {
 	return kind.Traits{Stateful: true, NeedsLauncher: dependent || p.job.Workers > wire.MaxManagedRanks}
 }
 
-func (plan) Review(context.Context, string) error { return nil }
+func (plan) Review(context.Context, string, runtimes.App, []*sites.Site) error { return nil }
 
 func (plan) Describe(*provision.Plan) {}
 

@@ -22,10 +22,12 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -48,8 +50,8 @@ type Plan interface {
 	Traits() Traits
 
 	// Review compares the job with the results of the earlier run that it continues, if any. It changes no file. The job's
-	// project must have been scanned. State is as for ReopenOut.
-	Review(ctx context.Context, state string) error
+	// project must have been scanned. State is as for ReopenOut, and list has the sites of the job.
+	Review(ctx context.Context, state string, app runtimes.App, list []*sites.Site) error
 
 	// Describe adds to the output of "zorilla plan".
 	Describe(*provision.Plan)
@@ -65,6 +67,15 @@ type Plan interface {
 	// the name of the run.
 	Open(name string, out *record.Out) (Results, error)
 }
+
+// An IdleError reports that a rerun has nothing to run.
+type IdleError struct {
+	Err      error
+	Warnings []record.Warned // about the existing results
+}
+
+func (e *IdleError) Error() string { return e.Err.Error() }
+func (e *IdleError) Unwrap() error { return e.Err }
 
 // Results are the contents of a job's output directory.
 type Results interface {
@@ -96,7 +107,7 @@ type Conclusion struct {
 	Unwritten error // the last write to the output directory has failed
 
 	Undelivered []record.Undelivered // the places at sites that hold results, for the report
-	Warnings    []record.Warned      // a warning for each of those places
+	Warnings    []record.Warned      // a warning for each of those places, and for outdated results
 }
 
 // Env holds the dependencies that the runner provides to a [Run].

@@ -14,6 +14,7 @@
 // A [Run] connects these parts with the others: the snapshot of the inputs, the tasks' own files (ownInputs), the hosts and
 // guests on which the dispatcher waits (hosts), and the list of running tasks (watcher).
 //
-// A rerun starts with a review of the earlier results. It compares the own files of each task with the record of the run
-// in which the task ended (ownRecord), and marks the outdated tasks as waiting before any task starts.
+// A rerun starts with a review of the earlier results. One comparison decides whether a task's result is outdated, from the
+// records of the run in which the task ended (ownRecord and sharedRecord). Before any task starts, the review sets each
+// outdated task to waiting, or else marks it in the table.
 package sweep

@@ -26,7 +26,8 @@ type outcome struct {
 	pass   *pass
 	series *series
 
-	closeErr error // error from the final write of the task table
+	outdated []record.Warned // set by Close
+	closeErr error           // error from the final write of the task table
 }
 
 func newOutcome(p *Plan, name string, t *table, pass *pass, s *series) *outcome {
@@ -71,6 +72,7 @@ func (o *outcome) Close(emit func(record.EventData)) {
 		text := fmt.Sprintf("%s has columns for only %d keys of the tasks' JSON results, with names of up to %d bytes", tasks.TableName, tasks.MaxKeys, tasks.MaxKeyLength)
 		emit(record.Warned{Text: hint.Add(text, `read the other keys from the column "result"`)})
 	}
+	o.outdated = o.plan.findings.warnings(o.plan.job, o.table.dir)
 	o.closeErr = o.table.dir.Close()
 }
 
@@ -88,6 +90,7 @@ func (o *outcome) Conclude() (c kind.Conclusion) {
 	}
 
 	c.Undelivered, c.Warnings = o.series.parked.report()
+	c.Warnings = append(c.Warnings, o.outdated...)
 	return c
 }
 

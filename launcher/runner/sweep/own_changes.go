@@ -3,7 +3,6 @@ package sweep
 import (
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -19,12 +18,15 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A changeFinder finds the tasks whose own files have changed.
+// A changeFinder is the part of a [comparison] for the files that the tasks' values name, which are in the [ownRecord].
 type changeFinder struct {
 	each    *eachFiles
 	history *project.SweepHistory
 	build   func() staging.BuildOptions // for reading the current files
 	touched *touchedCache
+
+	records  map[string]map[string]*ownVersion // by run
+	verdicts map[ownUse]string                 // the changed file, or ""
 
 	unlisted string // a directory at a site whose contents could not be compared, or ""
 }
@@ -32,46 +34,43 @@ type changeFinder struct {
 // An ownUse is a value as the tasks of one run had it.
 type ownUse struct{ run, value string }
 
-// find compares the current files of tasks with those that they had in a run. Runs yields the index of each task and
-// that run. Changed has the path of a changed file for each such task, by index. Unrecorded has the path of a file for
-// each task whose run has no record.
-func (c *changeFinder) find(ctx context.Context, runs iter.Seq2[int, string]) (changed, unrecorded map[int]string, err error) {
+// find compares the current files of a task with those that it had in a run. Changed is the path of a changed file.
+// Unrecorded is the path of a file if the run has no record.
+func (c *changeFinder) find(ctx context.Context, index int, run string) (changed, unrecorded string, err error) {
 	job := c.each.job
-	if !c.each.any() && len(job.SiteValues.Files) == 0 {
-		return nil, nil, nil
+	versions, ok := c.records[run]
+	if !ok {
+		if versions, err = readOwnRecord(job.Out, run); err != nil {
+			return "", "", err
+		}
+		c.records[run] = versions
 	}
 
-	records := make(map[string]map[string]*ownVersion) // by run
-	verdicts := make(map[ownUse]string)                // the changed file, or ""
-	changed, unrecorded = make(map[int]string), make(map[int]string)
-	for index, run := range runs {
-		versions, ok := records[run]
-		if !ok {
-			if versions, err = readOwnRecord(job.Out, run); err != nil {
-				return nil, nil, err
-			}
-			records[run] = versions
+	for _, value := range job.Sweep.FileValues(index) {
+		if versions == nil && c.namesInput(value) {
+			unrecorded = value
 		}
 
-		for _, value := range job.Sweep.FileValues(index) {
-			if versions == nil && c.namesInput(value) {
-				unrecorded[index] = value
+		use := ownUse{run, value}
+		file, ok := c.verdicts[use]
+		if was := versions[value]; !ok && was != nil {
+			if file, err = c.compare(ctx, use, was); err != nil {
+				return "", "", fmt.Errorf("cannot tell whether the input of task %d has changed: %w", job.Sweep.Number(index), err)
 			}
-
-			use := ownUse{run, value}
-			file, ok := verdicts[use]
-			if was := versions[value]; !ok && was != nil {
-				if file, err = c.compare(ctx, use, was); err != nil {
-					return nil, nil, fmt.Errorf("cannot tell whether the input of task %d has changed: %w", job.Sweep.Number(index), err)
-				}
-				verdicts[use] = file
-			}
-			if file != "" {
-				changed[index] = file
-			}
+			c.verdicts[use] = file
+		}
+		if file != "" {
+			changed = file
 		}
 	}
 	return changed, unrecorded, nil
+}
+
+// hasLostInput reports whether a file that a task had in a run is gone. Call find first.
+func (c *changeFinder) hasLostInput(index int, run string) bool {
+	return slices.ContainsFunc(c.each.job.Sweep.FileValues(index), func(value string) bool {
+		return c.records[run][value] != nil && !c.namesInput(value)
+	})
 }
 
 // namesInput reports whether a value names a file that the sweep has not created.

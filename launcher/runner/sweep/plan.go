@@ -20,10 +20,12 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -36,11 +38,13 @@ type Plan struct {
 	saved   *inputs.Index // the original inputs, in a take-over or a later pass
 	command *tasks.Command
 	each    *eachFiles
+	shared  sharedRecord // the result of [describeJob]; set by Review
 
 	// These fields are set only if the job continues an earlier run.
 	rows      *results.SavedTable // the rows of that run, until the table is opened
 	review    *review             // the changes to those rows
-	explained bool                // the review has found a reason for the rerun other than failed tasks
+	findings  findings            // of the review
+	recalled  map[int]bool        // see [recallable]
 	remaining int                 // see [kind.Traits]
 }
 
@@ -76,6 +80,13 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 	if job.EarlierRun != "" {
 		reading.Go(func() { p.rows, readErr = results.ReadTable(job.Out, list) })
 	}
+	if job.Repeat != "" {
+		reading.Wait()
+		if readErr != nil {
+			return nil, readErr
+		}
+		p.recalled = recallable(job, p.rows)
+	}
 	err := p.findInputs()
 	reading.Wait()
 	if err := cmp.Or(readErr, err); err != nil {
@@ -92,9 +103,13 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 
 // Review implements [kind.Plan]. In a rerun, it decides which tasks to skip and to repeat, and adds the reasons to the
 // job's remarks.
-func (p *Plan) Review(ctx context.Context, stateDir string) error {
+func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, list []*sites.Site) error {
 	p.each.dropShared()
 	job, r := p.job, p.review
+	if p.saved == nil && !job.Unlisted {
+		p.shared = describeJob(job, list)
+	}
+	job.SiteVersions = nil                  // the job is saved for a take-over, which does not need them
 	if job.EarlierRun == "" || job.Resume { // in a take-over, running workers may have any of the original ranks
 		return nil
 	}
@@ -104,28 +119,45 @@ func (p *Plan) Review(ctx context.Context, stateDir string) error {
 			return err
 		}
 	} else {
-		state, err := record.OpenState(stateDir)
-		if err != nil {
-			return err
-		}
 		if err := checkAdded(job, p.rows); err != nil {
 			return err
 		}
 		r.reportAdded()
 		r.skipUnnamed()
-		if err := r.repeatOutdated(ctx, p.each, state.RunsDir()); err != nil {
-			return err
-		}
-		job.Remarks, p.explained = slices.Concat(job.Remarks, r.remarks), len(r.remarks) > 0 || job.Withdraws()
 	}
 
-	if r.remaining() == 0 && len(r.rows) == 0 && p.rows.WasClosed() && !job.Withdraws() { // leave the output directory untouched
+	if err := p.compare(ctx, stateDir, app); err != nil {
+		if !job.Same { // which does not need the present files
+			return err
+		}
+		p.findings.doubts = []string{"the inputs have changed: " + err.Error()}
+	}
+	job.Remarks = slices.Concat(job.Remarks, r.remarks)
+
+	changesRows := len(r.rows)+len(r.marks) > 0 || job.Withdraws()
+	if r.remaining() == 0 && !changesRows && p.rows.WasClosed() { // leave the output directory untouched
 		defer p.rows.Close()
-		return errors.Join(nothingToRun(job.Sweep, p.rows), r.doubt)
+		return &kind.IdleError{Err: nothingToRun(job.Sweep, p.rows), Warnings: p.findings.warnings(job, p.rows)}
 	}
 	p.remaining = max(1, r.remaining())
 	job.Workers = min(job.Workers, p.remaining)
 	return nil
+}
+
+// compare adds the comparison of the earlier work with the present to the review.
+func (p *Plan) compare(ctx context.Context, stateDir string, app runtimes.App) error {
+	state, err := record.OpenState(stateDir)
+	if err != nil {
+		return err
+	}
+	c, err := newComparison(ctx, p.each, app, p.shared, state.RunsDir())
+	if err != nil {
+		return err
+	}
+	defer c.close()
+
+	p.findings, err = p.review.compare(ctx, c, p.recalled)
+	return err
 }
 
 // findInputs finds the files that the tasks' arguments name.
@@ -156,9 +188,9 @@ func (p *Plan) findInputs() error {
 }
 
 // task returns the task with the given index. The values of a task that the flags no longer name may have come from a
-// site, so they are not looked up. Such a task does not run.
+// site, so they are not looked up. Such a task does not run, unless it is [recallable].
 func (p *Plan) task(index int) *coresweep.Task {
-	if _, isUnnamed := slices.BinarySearch(p.job.Unnamed, index); isUnnamed {
+	if _, isUnnamed := slices.BinarySearch(p.job.Unnamed, index); isUnnamed && !p.recalled[index] {
 		plain := *p.command
 		plain.Path, plain.Existing = nil, nil
 		return plain.Task(index)
@@ -260,7 +292,7 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 			if p.job.InPlace && hadWaiting {
 				err = hint.Errorf(err, "to put the results of the other tasks in place, run zorilla rerun %s", p.job.EarlierRun)
 			}
-			return nil, err
+			return nil, &kind.IdleError{Err: err, Warnings: p.findings.warnings(p.job, t.dir)}
 		}
 		// The earlier launcher was killed after the last result, or rows were only removed. The run still has to
 		// complete its records and its work at the sites.

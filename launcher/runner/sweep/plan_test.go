@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
 
 func must(t *testing.T, err error) {
@@ -29,7 +30,7 @@ func open(t *testing.T, job *workload.Job) *outcome {
 	t.Helper()
 	p, err := NewPlan(job, nil)
 	must(t, err)
-	must(t, p.Review(t.Context(), filepath.Join(t.TempDir(), "state")))
+	must(t, p.Review(t.Context(), filepath.Join(t.TempDir(), "state"), runtimes.App{Kind: runtimes.Command}, nil))
 	results, err := p.Open("run", &record.Out{Path: job.Out})
 	must(t, err)
 	return results.(*outcome)
@@ -68,7 +69,7 @@ func TestAddedTaskWithResult(t *testing.T) {
 	job.EarlierRun, job.Added = "first", 1
 	p, err := NewPlan(job, nil)
 	must(t, err)
-	if p.Review(t.Context(), filepath.Join(t.TempDir(), "state")) == nil {
+	if p.Review(t.Context(), filepath.Join(t.TempDir(), "state"), runtimes.App{Kind: runtimes.Command}, nil) == nil {
 		t.Error("the review accepts the row of a task that the rerun has added")
 	}
 	if _, err := p.Open("run", &record.Out{Path: job.Out}); err == nil {

@@ -1,10 +1,8 @@
 package sweep
 
 import (
-	"context"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -12,14 +10,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
-	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
-	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
-	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A review decides which tasks of an earlier run change their state in a rerun.
@@ -30,7 +24,7 @@ type review struct {
 	rows     map[int]tasks.Row // the new rows, by index
 	outdated []int             // the indices of the tasks whose checkpoints are for other inputs
 	remarks  []string          // the reasons, for the user
-	doubt    error             // why finished tasks may be outdated, or nil
+	marks    map[int]string    // the changes to the column "outdated", by index
 }
 
 // isNamed reports whether the flags of the rerun name a task.
@@ -95,76 +89,6 @@ func (r *review) stateOf(index int) tasks.State {
 	return r.saved.State(index)
 }
 
-// repeatOutdated repeats the finished tasks whose own files have changed, or whose results were deleted. It also finds
-// the checkpoints that were made from other versions of a task's files.
-func (r *review) repeatOutdated(ctx context.Context, each *eachFiles, runsDir string) error {
-	history, err := project.ReadSweepHistory(r.job.Out)
-	if err != nil {
-		return err
-	}
-
-	copies := "" // for corrected scripts, whose digests are those of the files that the tasks got
-	if r.job.EachHasScripts {
-		if copies, err = os.MkdirTemp("", "zorilla-scripts-"); err != nil {
-			return err
-		}
-		defer disk.Remove(copies) //nolint:errcheck // it holds only copies
-	}
-	adapt := inputs.NewAdapter(r.job, copies).Own()
-
-	excluded := (&inputs.Reader{Job: r.job, RunsDir: runsDir, OutDir: r.job.Out}).Excluded()
-	finder := changeFinder{
-		each:    each,
-		history: history,
-		touched: openTouchedCache(inputs.DigestsDir(runsDir), r.job.Out),
-		build: func() staging.BuildOptions {
-			return staging.BuildOptions{Exclude: excluded, Adapt: adapt, Digests: inputs.Digests(runsDir)}
-		},
-	}
-	defer finder.touched.save()
-
-	changed, unrecorded, err := finder.find(ctx, r.finished)
-	if err != nil {
-		return err
-	}
-	r.repeat(changed, whyChanged)
-	r.repeat(unrecorded, whyUnrecorded)
-
-	deleted, err := r.saved.Deleted(r.job.Out, history.Moved, results.SiteFiles{Dir: r.job.SiteOut, Names: r.job.SiteOutFiles})
-	r.job.SiteOutFiles = nil // the job is saved for a take-over, which does not need them
-	if err != nil {
-		return err
-	}
-	r.repeat(deleted, "results were deleted")
-
-	changed, unrecorded, err = finder.find(ctx, r.checkpointed)
-	r.restart(changed, whyChanged)
-	r.restart(unrecorded, whyUnrecorded)
-
-	if finder.unlisted != "" {
-		doubt := fmt.Errorf("cannot tell whether files in directories such as %s have changed, because there are more than %d",
-			format.Shown(finder.unlisted), workload.MaxListed)
-		r.doubt = hint.Errorf(doubt, "to repeat a task, run touch on its directory")
-		r.remarks = append(r.remarks, r.doubt.Error())
-	}
-	return err
-}
-
-// Reasons why the earlier work of a task does not count. They follow "whose".
-const (
-	whyChanged    = "input has changed"
-	whyUnrecorded = "input may have changed, because its record in " + record.RecordsDir + "/ is missing or damaged"
-)
-
-// finished yields the index of each named task that is done, and the run in which it ended.
-func (r *review) finished(yield func(index int, run string) bool) {
-	for index := range r.job.Sweep.Count() {
-		if r.saved.State(index) == tasks.Done && r.isNamed(index) && !yield(index, r.saved.Row(index).Run) {
-			return
-		}
-	}
-}
-
 // checkpointed yields the index of each task that is to run and has a checkpoint, and the run that wrote it.
 func (r *review) checkpointed(yield func(index int, run string) bool) {
 	indexOf := r.job.Sweep.Indexer()
@@ -190,15 +114,22 @@ func (r *review) apply(t *table) error {
 			return fmt.Errorf("cannot remove an outdated checkpoint: %w", err)
 		}
 	}
+
+	for index, mark := range r.marks {
+		row := t.dir.Row(index)
+		if _, isSet := r.rows[index]; !isSet && row.State == tasks.Done {
+			row.Outdated = mark
+			r.rows[index] = row
+		}
+	}
 	if len(r.rows)+r.job.Added == 0 {
 		return nil
 	}
 	return t.dir.Set(r.rows) // tasks.csv also gets the rows of the added tasks
 }
 
-// repeat marks the named tasks among the keys of files as waiting. The values are the paths that are the reason.
+// repeat marks the tasks among the keys of files as waiting. The values are the paths that are the reason.
 func (r *review) repeat(files map[int]string, why string) {
-	maps.DeleteFunc(files, func(index int, _ string) bool { return !r.isNamed(index) || r.stateOf(index) != tasks.Done })
 	for index := range files {
 		r.rows[index] = tasks.Row{State: tasks.Waiting}
 	}
@@ -211,7 +142,6 @@ func (r *review) explain(action string, files map[int]string, why string) {
 		return
 	}
 
-	const maxShown = 3
 	var shown []string
 	seen := make(map[string]bool)
 	indices := slices.Sorted(maps.Keys(files))

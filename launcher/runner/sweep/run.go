@@ -85,7 +85,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 		take:     r.receiver.take,
 		origin:   func() time.Time { return clock.Origin(env.Agent.System().Now) },
 		sync:     env.Outputs.Sync,
-		setRows:  rowWriter(ctx, o.table.dir, env.Outputs, env.Log),
+		setRows:  o.plan.findings.marking(rowWriter(ctx, o.table.dir, env.Outputs, env.Log)),
 		log:      env.Log,
 		release:  r.release,
 		emit:     env.Events.Emit,
@@ -212,11 +212,13 @@ func (r *Run) Freeze(ctx context.Context, reader *inputs.Reader) (_ *staging.Set
 		own.recordCopies(ctx, plan.each.sharedOf(r.table.run))
 	}
 
-	if !r.pass.isLater() {
-		evenNone := !r.job.Resume && !plan.explained
-		if err := reportChanges(r.job, dir, set, evenNone, r.env.Events.Emit); err != nil {
-			r.env.Log.Warn("cannot determine which input files have changed", "error", err)
+	if plan.shared != nil {
+		if err := plan.shared.save(r.job, built, r.env.Out, r.outcome.name); err != nil {
+			own.warnOfRecord(err)
 		}
+	}
+	if changed := plan.findings.changed; changed != nil && !r.pass.isLater() {
+		r.env.Events.Emit(*changed)
 	}
 	return set, nil
 }

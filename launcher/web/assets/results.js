@@ -24,7 +24,9 @@ function resultsView(results, o) {
     return card([results.metric, h("span.muted", " by "), plot.param], "", resultsChart(results, i, cardWidth(perRow), [low, high, logarithmic], best[0]));
   });
   const sampled = results.points.length < results.count;
+  const outdated = results.no_current ? "All of these results are outdated." : `This view leaves out ${plural(results.outdated ?? 0, "outdated result")}.`;
   return [
+    results.outdated > 0 && notice("warn", h("span", `${outdated} To repeat those tasks, run `, h("code", "zorilla rerun --outdated"), ".")),
     h("section.card.best",
       h("div.stats",
         stat(`★ Best ${results.metric}`, number(value(best[0]), 5), ["task ", taskLink(best[0].task), `, among ${coverage}`]),

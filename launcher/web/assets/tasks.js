@@ -21,6 +21,7 @@ function taskLink(number) {
 }
 
 function taskBadge(task) {
+  if (task.outdated) return badge("warn", "outdated");
   return badge(taskStates[task.state], task.state === "failed" && task.exit ? `exit ${task.exit}` : stateName(task.state));
 }
 
@@ -139,6 +140,7 @@ function taskDetail(d) {
     ...(d.param_names ?? []).map((name, i) => [name, h("span.mono", d.params[i])]),
     ...Object.entries(d.metrics ?? {}).filter(([name]) => !d.param_names?.includes(name)).map(([name, value]) => [name, number(value, 6)]),
     ["Run", d.run && h("span.mono", d.run)],
+    ["Changed since", d.outdated],
     ["Site", siteName(d.site)],
     ["Host", d.host],
     ["Started", d.start_s != null && `${elapsed(d.start_s, 0.1)} into the run`],

@@ -25,6 +25,10 @@ type Results struct {
 	Count   int      `json:"count"`            // tasks that have the metric
 	Missing int      `json:"missing"`          // successful tasks that do not
 
+	// Outdated is the number of outdated results with the metric. They are left out, unless no result is current.
+	Outdated  int  `json:"outdated,omitempty"`
+	NoCurrent bool `json:"no_current,omitempty"`
+
 	Lowest  []Task  `json:"lowest"`  // the ten tasks with the lowest values, lowest first
 	Highest []Task  `json:"highest"` // the ten with the highest values, highest first
 	Plots   []Plot  `json:"plots"`   // one for each parameter, or one for the task number
@@ -97,10 +101,27 @@ func (r *Run) Results(name string, points int) (Results, error) {
 	}
 	res.Metric, res.Goal = name, goalOf(name)
 
+	current := &metric{name: name, values: slices.Clone(m.values)}
+	res.Missing = t.count[done]
+	for i, y := range m.values {
+		if math.IsNaN(y) {
+			continue
+		}
+		res.Missing--
+		if t.rows[i].changed != 0 {
+			current.values[i] = math.NaN()
+			res.Outdated++
+		}
+	}
+	res.NoCurrent = res.Outdated > 0 && res.Outdated+res.Missing == t.count[done]
+	if !res.NoCurrent {
+		m = current
+	}
+
 	has := func(i int) bool { return !math.IsNaN(m.values[i]) }
 	lowest, count := t.top(maxBest, has, func(a, b int) int { return cmp.Compare(m.values[a], m.values[b]) })
 	highest, _ := t.top(maxBest, has, func(a, b int) int { return cmp.Compare(m.values[b], m.values[a]) })
-	res.Count, res.Missing = count, t.count[done]-count
+	res.Count = count
 	res.Lowest, res.Highest = r.rowsAt(lowest), r.rowsAt(highest)
 	if count == 0 {
 		return res, nil

@@ -46,6 +46,7 @@ type Run struct {
 	// tasks.csv.
 	lacksEarlier bool         // tasks were done or skipped before the newest launcher started, and tasks.csv has not been read
 	repaired     record.Stamp // state of a damaged record when tasks.csv was last read
+	marked       time.Time    // modification time of tasks.csv when it was last read for the marks of outdated results
 }
 
 // Open returns a run of which no event has been read. The error matches [record.ErrNoRun] if the run does
@@ -340,11 +341,12 @@ func (r *Run) cutOff() bool { return r.complete && !r.info.Running && r.tail.Off
 // unknownRun is the run of a task whose row in tasks.csv names none.
 const unknownRun = "unknown"
 
-// readMissingTasks copies the tasks that the events do not describe from tasks.csv.
+// readMissingTasks copies the tasks that the events do not describe from tasks.csv, and the marks of outdated results.
 func (r *Run) readMissingTasks() {
 	abandoned := !r.info.Running && (r.damaged() || !r.info.Ended)
 	repair := abandoned && r.repaired != r.stamp
-	hasWork := r.lacksEarlier || repair
+	addsRows := r.lacksEarlier || repair
+	hasWork := r.hasNewMarks() || addsRows
 	if !r.isSweep() || r.tableErr != nil || !hasWork {
 		return
 	}
@@ -360,17 +362,23 @@ func (r *Run) readMissingTasks() {
 		_, err = os.Stat(filepath.Join(r.info.Out, tasks.TableName))
 	}
 	if err != nil {
-		r.history.warn(Warning{At: r.now, Text: fmt.Sprintf("some finished tasks may be listed as waiting: %v", err)})
+		if addsRows {
+			r.history.warn(Warning{At: r.now, Text: fmt.Sprintf("some finished tasks may be listed as waiting: %v", err)})
+		}
 		return
 	}
 
 	for i := range r.table.rows {
 		from := saved.Row(i)
-		if from.State == tasks.Skipped && r.table.rows[i].state == waiting {
+		if addsRows && from.State == tasks.Skipped && r.table.rows[i].state == waiting {
 			r.table.set(i, row{state: skipped, start: math.NaN()}, "")
 		}
+		if one := &r.table.rows[i]; one.state == done && r.runOf(one) == from.Run {
+			one.changed = r.table.changes.id(from.Outdated)
+		}
+
 		missing := from.State == tasks.Done || from.State == tasks.Failed && repair
-		if !missing || r.table.rows[i].state.ended() {
+		if !addsRows || !missing || r.table.rows[i].state.ended() {
 			continue
 		}
 		one := row{
@@ -383,9 +391,24 @@ func (r *Run) readMissingTasks() {
 			cpu:     float32(from.CPU),
 			memory:  from.Memory,
 			result:  from.Result,
+			changed: r.table.changes.id(from.Outdated),
 		}
 		r.table.set(i, one, "")
 	}
+}
+
+// hasNewMarks reports whether a rerun has written tasks.csv since the last call. A rerun with nothing to run has no record
+// of its own.
+func (r *Run) hasNewMarks() bool {
+	if r.info.Running || !r.isSweep() {
+		return false
+	}
+	info, err := os.Stat(filepath.Join(r.info.Out, tasks.TableName))
+	if err != nil || info.ModTime().Equal(r.marked) {
+		return false
+	}
+	r.marked = info.ModTime()
+	return r.started.Sweep.EarlierRun != "" || r.since(r.marked) > r.history.last
 }
 
 // problems describes the parts of the run's record that could not be read.

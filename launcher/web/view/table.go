@@ -48,6 +48,7 @@ type row struct {
 	place   int32 // in table.places
 	run     int32 // in table.runs; 0 for this run
 	reason  int32 // in table.reasons
+	changed int32 // in table.changes; 0 unless the result is outdated
 	attempt int32 // only for workers
 	exit    int16
 	state   state
@@ -98,6 +99,7 @@ type table struct {
 
 	places   interner[Place]
 	runs     interner[string]
+	changes  interner[string]
 	reasons  interner[string]
 	patterns interner[string] // the groups of failures; see failurePattern
 	groups   []int32          // the pattern of each reason
@@ -154,6 +156,7 @@ func newTable(sweep *tasks.Sweep) *table {
 		rows:     make([]row, sweep.Count()),
 		places:   newInterner[Place](),
 		runs:     newInterner[string](),
+		changes:  newInterner[string](),
 		reasons:  newInterner[string](),
 		patterns: newInterner[string](),
 		groups:   []int32{0},

@@ -38,6 +38,8 @@ type Task struct {
 	Metrics map[string]float64 `json:"metrics,omitempty"` // the numbers in that line
 	Error   string             `json:"error,omitempty"`
 	Failure int                `json:"failure,omitempty"` // ID of the task's [FailureGroup]
+
+	Outdated string `json:"outdated,omitempty"` // the inputs that have changed since the task ended
 }
 
 // A Query selects a page of the table of tasks. Empty fields select all tasks.
@@ -174,6 +176,8 @@ func (r *Run) rowAt(index int) Task {
 		Memory:  one.memory,
 		Result:  format.Shortened(one.result, maxText),
 		Error:   t.reasons.values[one.reason],
+
+		Outdated: format.Shortened(t.changes.values[one.changed], maxText),
 	}
 
 	if one.state.ended() {

@@ -9,8 +9,11 @@ import (
 )
 
 // columns lists the columns that every tasks.csv has. A column for each sweep parameter is inserted after
-// the first. The columns for the keys of JSON results are inserted before the last.
-var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result", "cpu_seconds", "peak_memory", runColumn}
+// the first. The columns for the keys of JSON results are inserted before the last two.
+var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result", "cpu_seconds", "peak_memory", outdatedColumn, runColumn}
+
+// outdatedColumn precedes [runColumn]. Older tables lack it.
+const outdatedColumn = "outdated"
 
 // runColumn is the last column, which older tables lack. Its name has a prefix, because "run" and "run_id" are common
 // names of parameters and keys.
@@ -42,6 +45,8 @@ type Row struct {
 	CPU     float64 // CPU time of the task's processes in seconds; 0 if unknown
 	Memory  int64   // peak memory use of the task's processes in bytes; 0 if unknown
 	Run     string  // the ID of the run in which the task ended; empty if unknown
+
+	Outdated string // the inputs that have changed since the task was done; empty for a current result
 }
 
 // appendTo appends the cells of r from the column "state" on, each after a comma. Keyed holds the cells of the
@@ -63,13 +68,16 @@ func (r *Row) appendTo(b []byte, keyed []string) []byte {
 	if r.Memory > 0 {
 		b = strconv.AppendInt(b, r.Memory, 10)
 	}
-	return appendCells(appendCells(b, keyed...), r.Run)
+	return appendCells(appendCells(b, keyed...), r.Outdated, r.Run)
 }
 
-// parseRow is the inverse of [Row.appendTo]. HasRun is false for a row without [runColumn].
-func parseRow(cells []string, hasRun bool) (Row, error) {
+// parseRow is the inverse of [Row.appendTo]. Trailing is the number of columns after those for keys.
+func parseRow(cells []string, trailing int) (Row, error) {
 	r := Row{State: State(cells[0]), Site: cells[3], Host: cells[4], Result: cells[5]}
-	if hasRun {
+	if trailing > 1 {
+		r.Outdated = cells[len(cells)-2]
+	}
+	if trailing > 0 {
 		r.Run = cells[len(cells)-1]
 	}
 	if r.State == Waiting {
@@ -93,12 +101,12 @@ func parseRow(cells []string, hasRun bool) (Row, error) {
 // The compact form in which [rows] stores the fields of a Row, other than State and Result.
 type (
 	numbers [4]int64
-	labels  struct{ site, host, run string } // text that many rows share, which is stored once
+	labels  struct{ site, host, run, outdated string } // text that many rows share, which is stored once
 )
 
 // pack returns the compact form of r.
 func (r *Row) pack() (numbers, labels) {
-	return numbers{int64(r.Exit), toMicros(r.Seconds), toMicros(r.CPU), r.Memory}, labels{r.Site, r.Host, r.Run}
+	return numbers{int64(r.Exit), toMicros(r.Seconds), toMicros(r.CPU), r.Memory}, labels{r.Site, r.Host, r.Run, r.Outdated}
 }
 
 // unpackRow is the inverse of [Row.pack].
@@ -113,6 +121,8 @@ func unpackRow(state State, n numbers, text labels, result string) Row {
 		CPU:     float64(n[2]) / 1e6,
 		Memory:  n[3],
 		Run:     text.run,
+
+		Outdated: text.outdated,
 	}
 }
 

@@ -115,7 +115,7 @@ func (t *Table) head() []string {
 		}
 		head = append(head, name)
 	}
-	return append(head, columns[1:len(columns)-1]...)
+	return append(head, columns[1:len(columns)-2]...)
 }
 
 // Keys returns the keys of the JSON objects that the tasks printed, which have their own columns. The keys
@@ -155,7 +155,7 @@ func (t *Table) appendHead(b []byte, keys []string) []byte {
 	head := t.head()
 	for _, key := range keys {
 		isTaken := func(name string) bool {
-			return name == runColumn || slices.Contains(head, name) || name != key && slices.Contains(keys, name)
+			return slices.Contains(columns, name) || slices.Contains(head, name) || name != key && slices.Contains(keys, name)
 		}
 
 		name := key
@@ -164,7 +164,7 @@ func (t *Table) appendHead(b []byte, keys []string) []byte {
 		}
 		head = append(head, name)
 	}
-	head = append(head, runColumn)
+	head = append(head, outdatedColumn, runColumn)
 	return append(appendCells(appendCell(b, head[0]), head[1:]...), '\n')
 }
 
@@ -254,7 +254,7 @@ func (t *Table) Read(in io.Reader) error {
 	r.ReuseRecord = true
 	state := 1 + len(t.sweep.Params)
 	indexOf := t.sweep.Indexer()
-	isOld := false // the header lacks runColumn
+	trailing := 2 // the number of columns after those for keys
 
 	for {
 		f, err := r.Read()
@@ -275,7 +275,11 @@ func (t *Table) Read(in io.Reader) error {
 			if !complete || !slices.Equal(f[:len(head)], head) {
 				return fmt.Errorf("the columns of %s do not match this sweep: %s", TableName, strings.Join(f, ","))
 			}
-			isOld = f[len(f)-1] != runColumn
+			if f[len(f)-1] != runColumn {
+				trailing = 0
+			} else if f[len(f)-2] != outdatedColumn {
+				trailing = 1
+			}
 			continue
 		}
 		if !complete {
@@ -294,7 +298,7 @@ func (t *Table) Read(in io.Reader) error {
 			continue
 		}
 
-		row, err := parseRow(f[state:], !isOld && len(f) > len(head))
+		row, err := parseRow(f[state:], min(trailing, len(f)-len(head)))
 		if err != nil {
 			return fmt.Errorf("%s: task %d: %w", TableName, number, err)
 		}
