@@ -116,6 +116,8 @@ func TestResolveUsesEveryField(t *testing.T) {
 			continue
 		case "View": // View is only saved, and does not affect the job
 			continue
+		case "Repeats", "UnsavedEnv", "UnsavedStdin": // they are read from the request; see rerun_single.txt of the command
+			continue
 		case "ScriptImage": // see TestScriptImageIsNotTheUsers
 			continue
 		case "WorkerOptions":
