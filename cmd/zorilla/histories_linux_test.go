@@ -270,7 +270,12 @@ func linesByFile(text string) map[string]string {
 
 // doneTasks returns the cells of the finished tasks in tasks.csv, by column.
 func (h *history) doneTasks() (done []map[string]string) {
-	table, err := csv.NewReader(strings.NewReader(h.shell("cat " + h.out + "/tasks.csv"))).ReadAll()
+	text := h.shell("cat " + h.out + "/tasks.csv")
+	if h.kind == outputAtSite && h.amongResults("cat tasks.csv") != text {
+		h.fatalf("the site has another tasks.csv")
+	}
+
+	table, err := csv.NewReader(strings.NewReader(text)).ReadAll()
 	if err != nil {
 		h.fatalf("%v", err)
 	}

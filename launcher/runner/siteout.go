@@ -157,7 +157,7 @@ func (j *jobRun) endSiteOut(ctx context.Context, stop Stopper) {
 
 	var out *record.Out
 	var err error
-	if j.hasStarted() || j.job.Resume || j.job.Withdraws() {
+	if j.hasStarted() || j.job.Resume || j.job.EarlierRun != "" {
 		j.origin.wait()
 		j.lists.Wait()
 		out, err = j.out, j.run.Flush(ending)

@@ -275,7 +275,10 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 	if err := checkAdded(p.job, t.dir); err != nil {
 		return nil, err
 	}
+
+	hasWork := p.job.Resume || p.job.Withdraws() // even if no task is to run
 	if p.review != nil {
+		hasWork = hasWork || p.job.HasSiteOut() && len(p.review.marks) > 0
 		if err := p.review.apply(t); err != nil {
 			return nil, err
 		}
@@ -287,15 +290,15 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 		if p.job.EarlierRun != "" && t.dir.Count(tasks.Skipped) == 0 {
 			follow.TidyFinished(out)
 		}
-		if !p.job.Resume && !p.job.Withdraws() {
+		if !hasWork {
 			err := nothingToRun(t.tasks, t.dir)
 			if p.job.InPlace && hadWaiting {
 				err = hint.Errorf(err, "to put the results of the other tasks in place, run zorilla rerun %s", p.job.EarlierRun)
 			}
 			return nil, &kind.IdleError{Err: err, Warnings: p.findings.warnings(p.job, t.dir)}
 		}
-		// The earlier launcher was killed after the last result, or rows were only removed. The run still has to
-		// complete its records and its work at the sites.
+		// The earlier launcher was killed after the last result, or rows were only removed or marked. The run still
+		// has to complete its records and its work at the sites.
 		t.run = []wire.Range{}
 	}
 	return newOutcome(p, name, t, newPass(), &series{}), nil
