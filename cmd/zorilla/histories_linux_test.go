@@ -14,8 +14,8 @@ import (
 )
 
 // TestHistories changes the project of a sweep at random, and reruns the sweep. After each rerun, every row of the sheet
-// has exactly one result for each value of the grid. A result is marked as outdated if, and only if, it differs from
-// that of a direct run. After "rerun --outdated" none does.
+// has exactly one result for each value of the grid. A result that differs from that of a direct run is marked as
+// outdated, and each mark has a cause. After "rerun --outdated" no result differs.
 func TestHistories(t *testing.T) {
 	t.Parallel()
 	first, last := seedsOr(t, "1-3")
@@ -69,6 +69,7 @@ type history struct {
 	width   int               // the grid is k=1-width
 	flags   []string          // for the next rerun
 	results []string          // the paths of the results after the latest run
+	edited  []string          // the inputs of rows that were edited
 	edits   int               // makes the content of each edit unique
 }
 
@@ -105,8 +106,8 @@ func (h *history) play() {
 	changes := []func(){
 		h.editScript,
 		func() { h.writeData("ref", h.version()) },
-		func() { h.writeData(h.pick(sampleFiles), h.version()) },
-		func() { h.write("data/"+h.pick(sampleIDs)+".fq", h.version()) },
+		func() { h.editInput(h.writeData, h.pick(sampleFiles)) },
+		func() { h.editInput(h.write, "data/"+h.pick(sampleIDs)+".fq") },
 		h.correctRow,
 		h.correctRow,
 		h.removeRow,
@@ -183,6 +184,11 @@ func (h *history) editScript() {
 	h.write("quant.sh", `mkdir -p res && echo "$1" $(cat "$2" "$3") shared $(cat "$4") `+h.version()+` | tee "$1"`)
 }
 
+func (h *history) editInput(write func(name, text string), name string) {
+	write(name, h.version())
+	h.edited = append(h.edited, name)
+}
+
 // correctRow may also add a row, or undo an earlier correction.
 func (h *history) correctRow() {
 	h.rows[h.pick(sampleIDs)] = h.pick(sampleFiles)
@@ -232,12 +238,14 @@ func (h *history) check(mayBeOutdated bool) {
 
 		own, _, _ := strings.Cut(want, "shared")
 		isMarked := row["outdated"] != ""
+		// All tasks get a file while no row names it, and Zorilla cannot know that they do not read it.
+		namesEdit := slices.ContainsFunc(h.edited, func(file string) bool { return strings.Contains(row["outdated"], file) })
 		switch {
 		case want == "" || got != row["result"]:
 			h.fatalf("the row %v does not match the sheet, or its result %q", row, got)
-		case !strings.HasPrefix(got, own), got != want && !mayBeOutdated:
+		case !strings.HasPrefix(got, own), isMarked && !mayBeOutdated:
 			h.fatalf("task %s was not repeated: got %q, want %q", row["task"], got, want)
-		case isMarked != (got != want):
+		case got != want && !isMarked, got == want && isMarked && !namesEdit:
 			h.fatalf("task %s has outdated=%q and the result %q; a direct run gives %q", row["task"], row["outdated"], got, want)
 		}
 	}
