@@ -100,7 +100,7 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 	}
 	table, err := os.ReadFile(filepath.Join(path, "tasks.csv"))
 	must(t, err)
-	want := "task,state,exit,seconds,site,host,result,cpu_seconds,peak_memory,zorilla_run\n5,waiting,,,,,,,,\n6,done,0,0.000,,,six,0.5,1000,first\n7,done,0,0.000,,,new,,,\n8,waiting,,,,,,,,\n"
+	want := "task,state,exit,seconds,site,host,result,cpu_seconds,peak_memory,outdated,zorilla_run\n5,waiting,,,,,,,,,\n6,done,0,0.000,,,six,0.5,1000,,first\n7,done,0,0.000,,,new,,,,\n8,waiting,,,,,,,,,\n"
 	if diff := cmp.Diff(want, string(table)); diff != "" {
 		t.Error(diff)
 	}

@@ -108,14 +108,15 @@ func TestRerunWithChangedImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if warnings := resolveFull(t, saved.Spec, workload.Target{}).Warnings; len(warnings) != 0 {
-		t.Errorf("got the warnings %q for the same image", warnings)
+	version := job.Packages.Image().Version()
+	if resolveFull(t, saved.Spec, workload.Target{}).Packages.Image().Version() != version {
+		t.Error("the same image has another version")
 	}
 	if err := os.WriteFile(filepath.Join(dir, "image.tar"), []byte("new"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if warnings := resolveFull(t, saved.Spec, workload.Target{}).Warnings; len(warnings) != 1 {
-		t.Errorf("got the warnings %q for a changed image, want one", warnings)
+	if resolveFull(t, saved.Spec, workload.Target{}).Packages.Image().Version() == version {
+		t.Error("a changed image has the same version")
 	}
 	saved.Spec.Earlier.Same = true
 	if _, err := workload.Resolve(saved.Spec, workload.Target{}); err == nil {

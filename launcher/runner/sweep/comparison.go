@@ -269,7 +269,7 @@ func (c *comparison) findOwners(changes []*fileChange, was sharedRecord) map[int
 		for _, name := range c.arguments.of(index) {
 			for _, f := range namedBy(name, byPath) {
 				f.isOwn = true
-				if f.now.version != "" || c.isDir(name) { // a task whose input is gone could not run again
+				if f.now.version != "" || c.outlives(name, f) { // a task whose whole input is gone could not run again
 					own[index] = f.source()
 				}
 			}
@@ -278,14 +278,20 @@ func (c *comparison) findOwners(changes []*fileChange, was sharedRecord) map[int
 	return own
 }
 
-func (c *comparison) isDir(name string) bool {
+// outlives reports whether an argument that has named a removed file may still name others.
+func (c *comparison) outlives(name string, f *fileChange) bool {
+	if f.was.kind == kindRemote || strings.ContainsAny(name, wildcards) {
+		return name != f.at && name != f.source()
+	}
 	info, err := os.Stat(format.PathIn(c.arguments.start, name))
 	return err == nil && info.IsDir()
 }
 
+const wildcards = "*?["
+
 // namedBy returns the changes for a path or a pattern.
 func namedBy(name string, byPath map[string][]*fileChange) (changes []*fileChange) {
-	if !strings.ContainsAny(name, "*?[") || byPath[name] != nil {
+	if !strings.ContainsAny(name, wildcards) || byPath[name] != nil {
 		return byPath[name]
 	}
 	for other, list := range byPath {
@@ -311,7 +317,7 @@ func (c *comparison) concernsAll(f *fileChange) bool {
 		return false
 	case c.arguments.fixed[f.at] || c.arguments.fixed[f.source()]:
 		return true
-	case f.isOwn || f.was.kind == kindList || f.now.kind == kindList:
+	case f.isOwn || f.was.kind == kindControl || f.now.kind == kindControl:
 		return false
 	}
 

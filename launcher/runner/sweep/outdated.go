@@ -200,7 +200,7 @@ func (f findings) warnings(job *workload.Job, rows taskRows) (list []record.Warn
 		}
 	}
 
-	advice := "to repeat those tasks, run zorilla rerun --outdated"
+	advice := "to repeat those tasks, run zorilla rerun --outdated, with any flags that you have just given"
 	if job.Repeat != "" {
 		advice = "the sweep no longer names those tasks; to repeat them, run zorilla rerun --outdated with the flags that named them"
 	}

@@ -150,6 +150,7 @@ func (r *Run) KeepInputs() error {
 // OpenNext implements [kind.Passes].
 func (r *Run) OpenNext(next *kind.NextPass, plan kind.Plan) (kind.Results, error) {
 	p := plan.(*Plan)
+	p.findings = r.outcome.plan.findings
 	t, err := p.openTable(r.env.Out)
 	if err != nil {
 		return nil, err

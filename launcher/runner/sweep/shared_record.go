@@ -16,6 +16,7 @@ import (
 
 	"github.com/zeebo/blake3"
 
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -49,7 +50,7 @@ const (
 	kindLocal   inputKind = "local"
 	kindRemote  inputKind = "remote"
 	kindResult  inputKind = "result"  // a file that some run has put in the project
-	kindList    inputKind = "list"    // a list or table of the sweep's values
+	kindControl inputKind = "control" // a file that is for Zorilla: a list or table of values, the sites file, or its own log
 	kindUnknown inputKind = "unknown" // a file or directory that its site has not described
 )
 
@@ -125,7 +126,7 @@ func (r sharedRecord) addRemote(job *workload.Job, in workload.Input) {
 	for rest, version := range files {
 		f := sharedInput{kindRemote, top + rest, version}
 		if _, isList := job.Lists[f.source]; isList {
-			f.kind = kindList
+			f.kind = kindControl
 		}
 		if !strings.HasPrefix(f.source, job.SiteOut.String()+"/") {
 			r[fileKey(job, in.Dst+rest)] = f
@@ -139,12 +140,7 @@ func (r sharedRecord) withFiles(job *workload.Job, built *staging.Built, history
 	if err != nil {
 		return nil, err
 	}
-	start, placed := startDir(job), job.PlacedList.Files()
-	lists := make(map[string]bool)
-	for name := range job.Lists {
-		lists[project.Resolved(job.ValuePath(name))] = true
-	}
-
+	start, placed, isControl := startDir(job), job.PlacedList.Files(), controlFiles(job)
 	all, outputs := make(sharedRecord), make(outputDirs)
 	for local, mode := range built.Sources() {
 		f := entries[0].File
@@ -158,8 +154,8 @@ func (r sharedRecord) withFiles(job *workload.Job, built *staging.Built, history
 		result, isPlaced := placed[local]
 		_, isOfSweep := history.Placed[local]
 		switch {
-		case lists[local]:
-			in.kind = kindList
+		case isControl(local):
+			in.kind = kindControl
 		case isOfSweep, isPlaced && result.IsAt(local), outputs.contain(local):
 			in.kind = kindResult
 		}
@@ -167,6 +163,29 @@ func (r sharedRecord) withFiles(job *workload.Job, built *staging.Built, history
 	}
 	maps.Copy(all, r) // a URL is also among the local files once it has been downloaded
 	return all, nil
+}
+
+// controlFiles returns a function that reports whether the file with a real path is of [kindControl].
+func controlFiles(job *workload.Job) func(string) bool {
+	machines := &job.Request.Machines
+	named := map[string]bool{project.Resolved(format.PathIn(machines.Dir, machines.SitesFile)): true}
+	for name := range job.Lists {
+		named[project.Resolved(job.ValuePath(name))] = true
+	}
+
+	var logs []fs.FileInfo // such as nohup.out
+	for _, stream := range []*os.File{os.Stdout, os.Stderr} {
+		if info, err := stream.Stat(); err == nil && info.Mode().IsRegular() {
+			logs = append(logs, info)
+		}
+	}
+
+	return func(file string) bool {
+		return named[file] || slices.ContainsFunc(logs, func(log fs.FileInfo) bool {
+			info, err := os.Stat(file)
+			return err == nil && os.SameFile(info, log)
+		})
+	}
 }
 
 // outputDirs caches whether directories are in the output directory of some run.

@@ -47,3 +47,12 @@ func TestSameReusesSnapshot(t *testing.T) {
 		t.Errorf("%q remain after all tasks are done", left)
 	}
 }
+
+// contents returns the digest of each entry of a set, by path.
+func contents(set *staging.Set) map[string]string {
+	all := make(map[string]string)
+	for f := range set.All() {
+		all[f.Path] = contentDigest(*f)
+	}
+	return all
+}

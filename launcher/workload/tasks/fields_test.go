@@ -66,10 +66,10 @@ func TestKeyColumns(t *testing.T) {
 	if err := table.Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	want := `task,lr,state,exit,seconds,site,host,result,cpu_seconds,peak_memory,loss,result.result.lr,result.exit,result.lr,result.,zorilla_run
-1,1,done,0,0.000,,,"{""loss"":4,""lr"":5,""exit"":6}",,,4,5,6,,,
-2,2,done,0,0.000,,,text,,,,,,,,
-3,3,done,0,0.000,,,"{""result.lr"":7,"""":8,""loss"":""a,b""}",,,"a,b",,,7,8,
+	want := `task,lr,state,exit,seconds,site,host,result,cpu_seconds,peak_memory,loss,result.result.lr,result.exit,result.lr,result.,outdated,zorilla_run
+1,1,done,0,0.000,,,"{""loss"":4,""lr"":5,""exit"":6}",,,4,5,6,,,,
+2,2,done,0,0.000,,,text,,,,,,,,,
+3,3,done,0,0.000,,,"{""result.lr"":7,"""":8,""loss"":""a,b""}",,,"a,b",,,7,8,,
 `
 	if diff := cmp.Diff(want, b.String()); diff != "" {
 		t.Error(diff)

@@ -142,11 +142,11 @@ func TestTable(t *testing.T) {
 	if err := table.Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	want := `task,lr,note,state,exit,seconds,site,host,result,cpu_seconds,peak_memory,zorilla_run
-1,0.1,plain,waiting,,,,,,,,
-2,0.1,"with, ""quotes""",done,0,1.250,lab,pc1,"loss, 0.5",1.125,3000000,ab12cd34
-3,0.2,plain,failed,137,0.500,lab,pc2,,,,
-4,0.2,"with, ""quotes""",waiting,,,,,,,,
+	want := `task,lr,note,state,exit,seconds,site,host,result,cpu_seconds,peak_memory,outdated,zorilla_run
+1,0.1,plain,waiting,,,,,,,,,
+2,0.1,"with, ""quotes""",done,0,1.250,lab,pc1,"loss, 0.5",1.125,3000000,,ab12cd34
+3,0.2,plain,failed,137,0.500,lab,pc2,,,,,
+4,0.2,"with, ""quotes""",waiting,,,,,,,,,
 `
 	if diff := cmp.Diff(want, b.String()); diff != "" {
 		t.Error(diff)
