@@ -126,7 +126,7 @@ type JobID string
 //   - GAT_CLOCK: "real" if the wall time also advances while the job is suspended.
 //   - GAT_NODE: the index of this node, from 0 to n-1 in a job of n nodes.
 //   - GAT_NOTIFY: "all" if the scheduler sends SIGUSR1 and SIGUSR2 as warnings to every process of the
-//     job.
+//     job, and "continue" if it sends SIGCONT to every process before it sends SIGTERM to any.
 //
 // The command receives the signals that the scheduler sends before it ends a job.
 type JobSpec struct {

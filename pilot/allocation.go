@@ -26,6 +26,7 @@ type allocation struct {
 	left      time.Duration // GAT_LEFT (seconds), wall time left at startup; 0 means unknown
 	realClock bool          // GAT_CLOCK, the wall time also advances while the job is suspended
 	notify    bool          // GAT_NOTIFY, the scheduler's warnings go to every process of the job
+	announces bool          // GAT_NOTIFY, the scheduler sends SIGCONT before it ends the job
 
 	queue, account string // GAT_JOB_QUEUE, GAT_JOB_ACCOUNT
 }
@@ -47,6 +48,7 @@ func allocationOf(getenv func(string) string) allocation {
 		left:      time.Duration(number("GAT_LEFT", int64(wire.MaxTime/time.Second))) * time.Second,
 		realClock: getenv("GAT_CLOCK") == "real",
 		notify:    getenv("GAT_NOTIFY") == "all",
+		announces: getenv("GAT_NOTIFY") == "continue",
 
 		queue:   getenv("GAT_JOB_QUEUE"),
 		account: getenv("GAT_JOB_ACCOUNT"),

@@ -66,8 +66,9 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Queue:       n.allocation.queue,
 		Account:     n.allocation.account,
 
-		Sandbox:   n.boot.Sandbox,
-		Overlayfs: n.boot.Overlayfs,
+		Sandbox:      n.boot.Sandbox,
+		Overlayfs:    n.boot.Overlayfs,
+		WritableData: n.boot.WritableData,
 	}
 
 	if dir := hub.SharedDir(n.boot.Session, n.boot.HubsFile); dir != "" {

@@ -56,6 +56,7 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 		rec.GPUModel = r.GPUModel
 		rec.Sandbox = site.Sandbox
 		rec.Overlayfs = site.Overlayfs
+		rec.WritableData = site.WritableData
 	} else {
 		rec.Programs, rec.JobNetwork = nil, false // a hub runs no workers
 		rec.Nice = hubNice

@@ -60,6 +60,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 		j.events.Emit(w)
 	}
 	j.warnings.Summarize()
+	j.mounts.Advise(r.Exit)
 	j.events.Emit(last)
 	j.events.Close()
 

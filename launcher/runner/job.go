@@ -75,6 +75,7 @@ type jobFiles struct {
 	record   *record.Dir
 	events   *record.Emitter
 	warnings *attempt.Warnings
+	mounts   *attempt.Mounts
 	origin   *origin
 	control  *control.Server // nil if the job has no control socket
 }
@@ -226,6 +227,7 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 	}
 	j.dir = j.record.Path
 	j.warnings = attempt.NewWarnings(j.events.Emit)
+	j.mounts = attempt.NewMounts(j.events.Emit)
 
 	if j.job.Unlisted {
 		return nil

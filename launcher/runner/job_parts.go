@@ -179,6 +179,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		readiness:       p.readiness,
 		explainer:       j.explainer,
 		warnings:        j.warnings,
+		mounts:          j.mounts,
 		begin:           p.handover.begin,
 		emit:            recordAndEmit,
 		log:             r.log,

@@ -36,6 +36,7 @@ type workerTracker struct {
 	outputs   *results.Outputs
 	explainer *failure.Explainer
 	warnings  *attempt.Warnings
+	mounts    *attempt.Mounts
 	begin     func() // see [handover.begin]
 	emit      func(record.EventData)
 	log       *slog.Logger
@@ -58,6 +59,7 @@ func (t *workerTracker) changed(e core.WorkerChanged) {
 	t.network.changed(e)
 	t.meter.Worker(time.Now(), e, t.cores)
 	t.gateway.changed(e)
+	t.mounts.Add(site, e.Result.Mounts, e.Result.Exit)
 	if e.Change == job.HeldByHub {
 		t.outputs.HeldByHub(e.Key, e.Peer)
 		if !e.Adopted {

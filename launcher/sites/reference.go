@@ -303,6 +303,15 @@ var keys = []Key{
 		read:    func(f *siteField, s *Site) { s.Overlayfs = boot.Overlayfs(strings.TrimPrefix(f.choice(), "auto")) },
 	},
 	{
+		Name:    "protect_data",
+		Type:    Boolean,
+		Example: "false",
+		Default: "true",
+		For:     forAll,
+		Doc:     "Mount the data of SITE:/PATH read-only for the workers that read it in place. With false, a program without a sandbox or image can change the original.",
+		read:    func(f *siteField, s *Site) { s.WritableData = !f.boolean() },
+	},
+	{
 		Name:    "cache",
 		Type:    Text,
 		Example: DefaultCache,

@@ -62,6 +62,8 @@ type Site struct {
 	Sandbox bool
 	// Overlayfs says when the workers of a host share their inputs through an overlayfs mount.
 	Overlayfs boot.Overlayfs
+	// WritableData omits the read-only mount of the data that workers read in place.
+	WritableData bool
 
 	// Walltime is the maximum age of a pilot, and the wall time requested from a queueing system. Zero
 	// means no limit, or the queue's default.

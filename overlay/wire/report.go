@@ -124,7 +124,19 @@ type Result struct {
 	// Unfit is the scope, this pilot or its whole site, in which no worker of the job can start. 0 means
 	// that no such scope is known.
 	Unfit Unfit `cbor:"20,keyasint,omitempty"`
+
+	Mounts Mounts `cbor:"13,keyasint,omitempty"`
 }
+
+// Mounts is a bit set of the mounts that a program ran with, although the user did not ask for them.
+type Mounts uint8
+
+// The kinds of mounts.
+const (
+	MountOverlayfs    Mounts = 1 << iota // the working directory is on overlayfs
+	MountData                            // a site's data is read-only, in a mount namespace made for that purpose
+	MountIsolatedData                    // a site's data is read-only, in the job's sandbox or image
+)
 
 // Validate reports the first field that is out of its limits.
 func (r *Result) Validate() error {

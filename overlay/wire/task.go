@@ -123,6 +123,8 @@ type TaskEnd struct {
 	Saved bool `cbor:"10,keyasint,omitempty"`
 	// NeedsLauncher reports that the attempt was not started, because only the launcher can find its checkpoint.
 	NeedsLauncher bool `cbor:"11,keyasint,omitempty"`
+
+	Mounts Mounts `cbor:"12,keyasint,omitempty"`
 }
 
 // maxClock limits the readings of a node's monotonic clock, so that sums of a few cannot overflow. It is
@@ -149,6 +151,10 @@ type TaskReport struct {
 	Delay   time.Duration `cbor:"5,keyasint,omitempty"` // time since the newest batch of tasks arrived
 	Bundles []Bundle      `cbor:"6,keyasint,omitempty"` // the oldest unacknowledged groups of task results, as many as fit
 	Now     time.Duration `cbor:"7,keyasint,omitempty"` // the sender's monotonic clock when it sent the report; 0 if unknown
+
+	// Exited counts the tasks that have exited with status 0, but are in no reported bundle yet, because a scheduler's
+	// signal may have ended them. Their workers are free.
+	Exited uint32 `cbor:"8,keyasint,omitempty"`
 }
 
 // Kind implements [Message].

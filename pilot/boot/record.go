@@ -143,6 +143,8 @@ type Record struct {
 	// Sandbox means that the workers of all jobs run in a sandbox.
 	Sandbox   bool      `json:"sandbox,omitempty"`
 	Overlayfs Overlayfs `json:"overlayfs,omitempty"`
+	// WritableData means that the site has protect_data = false.
+	WritableData bool `json:"writable_data,omitempty"`
 
 	// Guest is set if the host's owner has started the pilot with an invitation.
 	Guest *Guest `json:"guest,omitempty"`

@@ -14,6 +14,15 @@ type (
 	InputRequest = sweep.InputRequest
 )
 
+// TasksExited reports that count tasks have exited with status 0, and that their bundle seq is delayed.
+func (n *Node) TasksExited(now time.Duration, id wire.JobID, seq uint64, count int) {
+	if c := n.jobs.hosting.job(id); c != nil {
+		c.TasksExited(now, seq, count, n.jobs.out.jobEffects())
+		n.jobs.hosting.absorb(now)
+	}
+	n.settle(now)
+}
+
 // TasksEnded reports that tasks of a [TaskBatch] have ended. Bundle b describes their results.
 func (n *Node) TasksEnded(now time.Duration, id wire.JobID, b wire.Bundle) {
 	if c := n.jobs.hosting.job(id); c != nil {

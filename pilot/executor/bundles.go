@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -175,10 +176,25 @@ func (bs *bundles) finishLocked(b *bundle) {
 	b.closeTimer.Stop()
 	bs.current = nil
 	bs.closed = append(bs.closed, b)
+	if bs.x.Preemption != nil {
+		bs.reportExited(b)
+	}
 	if !bs.reporting {
 		bs.reporting = true
 		bs.x.running.Go(bs.reportClosed)
 	}
+}
+
+// reportExited asks for further tasks while b waits for a possible preemption. Failed tasks are not replaced yet, because
+// they may show that the host is broken. It does not block, since it may be called on the agent's loop.
+func (bs *bundles) reportExited(b *bundle) {
+	seq, count := b.Seq, len(b.succeeded())
+	if count == 0 {
+		return
+	}
+	bs.x.running.Go(func() {
+		bs.x.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksExited(now, bs.job, seq, count) })
+	})
 }
 
 // maxInlineBundles limits the undelivered bundles that have a copy of their results in memory. Thousands of

@@ -62,6 +62,8 @@ type Config struct {
 	Sandbox bool
 	// Overlayfs says when workers share their inputs through an overlayfs mount.
 	Overlayfs boot.Overlayfs
+	// WritableData omits the read-only mount of the site's data for workers that have no sandbox or image.
+	WritableData bool
 	// Policy holds the rules of the host's owner. If it has limits, the executor also enforces those of Offer; see
 	// [Executor.EnforceLimits].
 	Policy isolation.Policy

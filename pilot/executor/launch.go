@@ -51,12 +51,13 @@ type review func(exit wire.Exit, stderr *taskStream) []string
 type launch struct {
 	enclosure
 
-	spec      process.Spec
-	openStdin func(context.Context, *process.Spec) error // sets Stdin before each start; nil means no input
-	exitHooks []func(*outcome)                           // functions to run when the worker has exited; see onExit
-	hostPaths hostPaths                                  // the paths in the arguments that may belong to the host; see expandArgs
-	follower  *replica.Follower                          // nil without checkpoints and live files
-	warnings  []string                                   // added to the result of the worker, or of each task
+	spec       process.Spec
+	openStdin  func(context.Context, *process.Spec) error // sets Stdin before each start; nil means no input
+	exitHooks  []func(*outcome)                           // functions to run when the worker has exited; see onExit
+	hostPaths  hostPaths                                  // the paths in the arguments that may belong to the host; see expandArgs
+	follower   *replica.Follower                          // nil without checkpoints and live files
+	warnings   []string                                   // added to the result of the worker, or of each task
+	dataMounts wire.Mounts                                // the mounts that protect data at the site
 
 	// The following fields are measurements; see startClock and addUsage.
 	began      time.Time
@@ -132,6 +133,14 @@ func (w workerSettings) review(exit wire.Exit, stderr *taskStream) (warnings []s
 		}
 	}
 	return warnings
+}
+
+// usedMounts returns the mounts that the launcher reports to the user.
+func (l *launch) usedMounts(w workerSettings) wire.Mounts {
+	if w.dir.HasOverlayfs() {
+		return l.dataMounts | wire.MountOverlayfs
+	}
+	return l.dataMounts
 }
 
 // addUsage adds the CPU time and memory of an exited process to those of the launch.

@@ -1,7 +1,6 @@
 package executor
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -224,42 +223,6 @@ func joinOverlayfs(l *launch, worker *process.WorkDir) error {
 
 func overlayfsHint(x *Executor) string {
 	return fmt.Sprintf("to give each worker its own copy of the inputs, add --set %s.overlayfs=never", x.Site)
-}
-
-// explainOverlayfs warns about a program that may have failed because of its overlayfs mount.
-func explainOverlayfs(_ context.Context, w *workerSettings, l *launch) (func(), error) {
-	if !w.dir.HasOverlayfs() {
-		return nil, nil
-	}
-
-	w.reviews = append(w.reviews, func(exit wire.Exit, stderr *taskStream) []string {
-		var tail []byte
-		if stderr != nil {
-			tail, _ = stderr.tail()
-		}
-		if !mayBeCausedByOverlayfs(exit, tail) {
-			return nil
-		}
-		const text = "the program ran on an overlayfs mount, where it cannot use setuid programs, rename an input directory, or rename files from elsewhere"
-		return []string{hint.Add(text, overlayfsHint(l.x))}
-	})
-	return nil, nil
-}
-
-// mayBeCausedByOverlayfs reports whether the exit and the error output of a program fit one of the limits of an overlayfs mount.
-func mayBeCausedByOverlayfs(exit wire.Exit, stderr []byte) bool {
-	stderr = bytes.ToLower(stderr)
-	mentions := func(words ...string) bool {
-		return slices.ContainsFunc(words, func(word string) bool { return bytes.Contains(stderr, []byte(word)) })
-	}
-
-	switch {
-	case mentions("cross-device", "exdev", "errno 18]", "os error 18)"): // R only warns, and exits with status 0
-		return true
-	case exit.Reason != wire.ExitProgram || exit.OK():
-		return false
-	}
-	return len(stderr) == 0 || mentions("setuid", "suid", "uid 0", "effective uid", "owned by", "bad owner", "nogroup", "not permitted")
 }
 
 // writtenDir returns the directory in which the pilot sees the files that a worker creates in its project.

@@ -14,6 +14,9 @@ import (
 // a margin for busy hosts.
 const PreemptionTime = 500 * time.Millisecond
 
+// minPreemptionTime is the least that a pilot waits for a signal that its scheduler would normally have announced.
+const minPreemptionTime = 50 * time.Millisecond
+
 // expectTime is how long a preemption may follow the signal that announces it.
 const expectTime = 3 * time.Second
 
@@ -26,11 +29,15 @@ type Preemption struct {
 	occurred chan struct{} // closed when reason is set
 	reason   wire.Reason
 
+	announced  bool
 	expectedBy atomic.Pointer[time.Time] // nil until Expect is called
 }
 
-// NewPreemption returns a Preemption that has not happened yet.
-func NewPreemption() *Preemption { return &Preemption{occurred: make(chan struct{})} }
+// NewPreemption returns a Preemption that has not happened yet. If announced is set, the scheduler sends SIGCONT
+// before it ends a job; see [Preemption.Expect].
+func NewPreemption(announced bool) *Preemption {
+	return &Preemption{occurred: make(chan struct{}), announced: announced}
+}
 
 // Record records the preemption and its reason. Only the first call has an effect.
 func (p *Preemption) Record(reason wire.Reason) {
@@ -58,19 +65,36 @@ func detectPreemption(_ context.Context, _ workerSettings, l *launch) (func(), e
 //
 // An exit counts as caused by the preemption if it came after the preemption, or less than
 // [PreemptionTime] before it. The exit status does not matter, because a program that saves its state on a
-// signal exits with 0. classify blocks until that time has passed or ctx ends. After a successful exit it
-// waits at most ran/50, so that short tasks are not delayed. While a preemption is expected, it waits for that
-// after any exit.
+// signal exits with 0. classify blocks until that time has passed or ctx ends.
+//
+// If preemptions are announced, only a warning or a signal that the user sends comes unexpectedly. A program that succeeds
+// within a second then waits less, because the wait would be a large part of its run.
 func (p *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time, ran time.Duration) wire.Exit {
-	if e.Reason != wire.ExitProgram {
-		return e
+	wait := PreemptionTime
+	if p.announced && e.OK() {
+		wait = min(wait, max(ran/2, minPreemptionTime))
 	}
+	return p.classifyAt(ctx, e, ended.Add(wait))
+}
 
+// classifyEarly is like classify, for a task that has just exited, and whose last checkpoint must be saved before the
+// next task can start. After a successful exit it waits at most ran/50. A mistake costs only the work of a short
+// attempt, because classify examines the task again.
+func (p *Preemption) classifyEarly(ctx context.Context, e wire.Exit, ran time.Duration) wire.Exit {
 	wait := PreemptionTime
 	if e.OK() {
 		wait = min(wait, ran/50)
 	}
-	p.await(ctx, ended.Add(wait))
+	return p.classifyAt(ctx, e, time.Now().Add(wait))
+}
+
+// classifyAt returns e, changed to [wire.ExitDrained] if the preemption occurs by the given time, or while it is expected.
+func (p *Preemption) classifyAt(ctx context.Context, e wire.Exit, at time.Time) wire.Exit {
+	if e.Reason != wire.ExitProgram {
+		return e
+	}
+
+	p.await(ctx, at)
 	if deadline := p.expectedBy.Load(); deadline != nil {
 		p.await(ctx, *deadline)
 	}

@@ -18,7 +18,7 @@ func TestPreemptionClassifiesExit(t *testing.T) {
 	const (
 		never  = time.Hour
 		moment = PreemptionTime / 10
-		ran    = time.Second // the worker's run time
+		ran    = time.Millisecond // the worker's run time
 	)
 	exit := func(code int32, signal uint8) wire.Exit {
 		return wire.Exit{Reason: wire.ExitProgram, Code: code, Signal: signal}
@@ -42,16 +42,16 @@ func TestPreemptionClassifiesExit(t *testing.T) {
 		"no notice":              {never, 0, exit(-1, 9), exit(-1, 9), PreemptionTime},
 		"slow to collect":        {never, 3 * PreemptionTime, exit(3, 0), exit(3, 0), 3 * PreemptionTime},
 		"partly":                 {never, PreemptionTime / 2, exit(3, 0), exit(3, 0), PreemptionTime},
-		"success":                {never, 0, exit(0, 0), exit(0, 0), ran / 50},
-		"success, then notice":   {ran / 100, 0, exit(0, 0), taken(0, 0), ran / 100},
-		"success long before":    {moment, 0, exit(0, 0), exit(0, 0), ran / 50},
+		"success":                {never, 0, exit(0, 0), exit(0, 0), PreemptionTime},
+		"success, then notice":   {PreemptionTime - 1, 0, exit(0, 0), taken(0, 0), PreemptionTime - 1},
+		"success long before":    {PreemptionTime + 1, 0, exit(0, 0), exit(0, 0), PreemptionTime},
 		"success after notice":   {-moment, 0, exit(0, 0), taken(0, 0), 0},
 		"killed by us":           {-moment, 0, wire.Exit{Reason: wire.ExitKilled, Signal: 9}, wire.Exit{Reason: wire.ExitKilled, Signal: 9}, 0},
 		"lost":                   {moment, 0, wire.Exit{Reason: wire.ExitLost}, wire.Exit{Reason: wire.ExitLost}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := NewPreemption()
+				n := NewPreemption(false)
 				start := max(0, -c.given)
 				time.AfterFunc(start+c.given, func() {
 					n.Record(wire.Reason{Code: wire.ReasonSignal})
@@ -75,7 +75,7 @@ func TestPreemptionClassifiesExit(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
 			began := time.Now()
-			if e := NewPreemption().classify(ctx, exit(1, 0), began, ran); e != exit(1, 0) || time.Since(began) > 0 {
+			if e := NewPreemption(false).classify(ctx, exit(1, 0), began, ran); e != exit(1, 0) || time.Since(began) > 0 {
 				t.Errorf("exit %+v after %v", e, time.Since(began))
 			}
 		})
@@ -86,9 +86,9 @@ func TestPreemptionClassifiesExit(t *testing.T) {
 func TestExpectedPreemptionExpires(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := NewPreemption()
+		n := NewPreemption(true)
 		n.Expect()
-		for _, want := range []time.Duration{expectTime, 0} {
+		for _, want := range []time.Duration{expectTime, minPreemptionTime} {
 			ended := time.Now()
 			e := n.classify(t.Context(), wire.Exit{Reason: wire.ExitProgram}, ended, 0)
 			if took := time.Since(ended); !e.OK() || took != want {

@@ -157,8 +157,9 @@ func showSiteInput(ctx context.Context, w workerSettings, l *launch, in, source 
 		return errors.New("the path holds keys or other jobs' files")
 	case l.plan.Root.IsIsolated():
 		l.expose(in.file, readOnly)
+		l.dataMounts |= wire.MountIsolatedData
 
-	default:
+	case !l.x.WritableData:
 		binds := []mountns.Bind{{Path: in.file, Real: in.file, ReadOnly: true}}
 		if own := realPath(l.x.Dir.Path); isBelow(own, in.file) {
 			binds = append(binds, mountns.Bind{Path: own, Real: own})
@@ -168,6 +169,7 @@ func showSiteInput(ctx context.Context, w workerSettings, l *launch, in, source 
 			return nil
 		}
 		l.entry.Binds = slices.Concat(l.entry.Binds, binds)
+		l.dataMounts |= wire.MountData
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func newTaskLaunch(worker *launch, slot *taskSlot, k task) taskLaunch {
 	l := taskLaunch{task: k, slot: slot}
 	l.enclosure, l.kind = worker.enclosure, kindTask
 	l.spec, l.openStdin = worker.spec, worker.openStdin
-	l.warnings = slices.Clip(worker.warnings)
+	l.warnings, l.dataMounts = slices.Clip(worker.warnings), worker.dataMounts
 	return l
 }
 
@@ -103,6 +103,7 @@ func (a *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch
 				o.Exit.Why = wire.ReasonOf(err)
 			}
 			worker.runExitHooks(&o)
+			o.Mounts = worker.usedMounts(w) | l.dataMounts
 			return o.Result, nil
 		}
 
@@ -116,7 +117,7 @@ func (a *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch
 		var lost error
 		end.Exit, lost = classifyTask(ctx, w, l, exit, runErr, mark)
 		end.CPU, end.Memory, end.Saved = l.cpu, l.peakMemory, l.follower.Saved()
-		end.NeedsLauncher = l.needsLauncher
+		end.NeedsLauncher, end.Mounts = l.needsLauncher, l.usedMounts(w)
 		a.awaitInventory()
 
 		if lost != nil {
@@ -170,8 +171,8 @@ func (a *attempt) runTask(ctx context.Context, w workerSettings, l *taskLaunch) 
 
 	began := time.Now()
 	exit, err := a.runTaskProgram(ctx, w, l)
-	if preemption := a.x.Preemption; preemption != nil {
-		exit = preemption.classify(a.ctx, exit, time.Now(), time.Since(began))
+	if preemption := a.x.Preemption; preemption != nil && len(w.program.Checkpoint) > 0 {
+		exit = preemption.classifyEarly(a.ctx, exit, time.Since(began))
 	}
 
 	stopped := a.killer.wasKilled() || exit.Reason == wire.ExitDrained || exit.Reason == wire.ExitLimit

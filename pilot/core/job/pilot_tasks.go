@@ -50,6 +50,11 @@ func (q *TaskQueue) IsSweep() bool { return q.queue != nil }
 
 func (q *TaskQueue) joining() bool { return q.queue != nil && q.queue.Joining() }
 
+// TasksExited records the tasks of a delayed bundle; see [sweep.Queue.Exited].
+func (p *Pilot) TasksExited(now time.Duration, seq uint64, count int, fx *Effects) {
+	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { p.Tasks.queue.Exited(now, seq, count, sx) })
+}
+
 // TasksEnded records the executor's next bundle of task results.
 func (p *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
 	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { p.Tasks.queue.Ended(now, b, sx) })

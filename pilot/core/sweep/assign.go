@@ -38,8 +38,11 @@ func (d *Dispatcher) canRun(p *pilot) bool {
 	return p.available() && !d.Hosts.paused(p) && !d.Hosts.withholds(p)
 }
 
+// load returns how many of the pilot's tasks have or need a worker.
+func (p *pilot) load() int { return max(0, p.assigned-p.exited) }
+
 // waits estimates how many of the pilot's tasks have not started.
-func (p *pilot) waits() int { return max(0, p.assigned-p.recalled-p.slots) }
+func (p *pilot) waits() int { return max(0, p.load()-p.recalled-p.slots) }
 
 // estimate estimates the time until no task waits, and counts the idle workers.
 func (d *Dispatcher) estimate(now time.Duration) {
@@ -67,7 +70,7 @@ func (d *Dispatcher) estimate(now time.Duration) {
 		if p.pace > 0 {
 			rate += float64(p.slots) / p.pace.Seconds()
 		}
-		d.idle += max(0, p.slots-p.assigned)
+		d.idle += max(0, p.slots-p.load())
 		d.ahead += p.waits()
 	}
 
@@ -148,8 +151,8 @@ func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 	}
 
 	most, least := d.prefetch(now, p)
-	n := p.slots + most - p.assigned
-	runsLow := p.assigned < p.slots+least || n >= most/2
+	n := p.slots + most - p.load()
+	runsLow := p.load() < p.slots+least || n >= most/2
 	if n > 0 && runsLow {
 		d.Guests.queueBackups(now, p, min(n, p.slots))
 		d.assign(now, p, n, d.Hosts.opening.samples(), fx)
@@ -264,7 +267,7 @@ func (d *Dispatcher) mayTake(now time.Duration, p *pilot, i uint32) bool {
 	switch {
 	case !wasCutOff || !p.life.limited():
 		return true
-	case p.assigned >= p.slots: // the task would not start now
+	case p.load() >= p.slots: // the task would not start now
 		return false
 	}
 	return p.life.lasts(now, o.needs()) || p.life.fresh(now) && !d.lastsElsewhere(now, p, i)
@@ -370,7 +373,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 		}
 
 		most, least := d.prefetch(now, p)
-		if has := p.assigned - p.slots; has < least || has < 0 {
+		if has := p.load() - p.slots; has < least || has < 0 {
 			need += most - has
 		}
 		// A small surplus is tolerated, unless a worker is idle.

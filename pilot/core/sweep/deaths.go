@@ -80,7 +80,7 @@ func (ds *Deaths) lost(now time.Duration, p *pilot, why wire.Reason, pace time.D
 	}
 
 	// Pilots report only the ends of tasks, and only after a delay. Tasks that run again start before all others.
-	started := p.mostSlots
+	started := p.mostSlots + p.exited
 	if pace > 0 {
 		started += p.mostSlots * int((maxBundleWait+p.refillTime())/pace)
 	}

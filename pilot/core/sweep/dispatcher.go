@@ -332,7 +332,7 @@ func (d *Dispatcher) Wanted(most int) int {
 	}
 	for i := 0; i < len(d.active) && n < most; i++ {
 		if p := d.active[i]; !p.silent || p.guest { // the tasks of a silent pilot cannot be recalled
-			n += max(0, p.assigned-p.slots)
+			n += max(0, p.load()-p.slots)
 		}
 	}
 	return min(n, most)

@@ -46,6 +46,9 @@
 // bundle is closed. The executor stores a bundle's files until the effect Discards names it.
 // The program's wall time limit applies to each task.
 //
+// In a batch job the executor delays each closed bundle, because a scheduler's signal may have ended its tasks. It calls
+// the node's TasksExited at once, so that the delay does not hold up the next tasks.
+//
 // A bundle that has only short outputs may carry a copy of them, so that the launcher need not download it.
 //
 // The launcher's contract is as follows. A [Collect] requests the results of a bundle, and is

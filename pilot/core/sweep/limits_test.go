@@ -28,6 +28,20 @@ func (w *world) resubmit(wait func() time.Duration) {
 
 func aMinute() time.Duration { return time.Minute }
 
+// A delayed verdict postpones only the end of a sweep, and the start of no task.
+func TestDelayedVerdicts(t *testing.T) {
+	for _, spec := range []sweep.Spec{{Tasks: 4}, {Tasks: 40}, {Tasks: 400, Inputs: true}} {
+		for _, took := range []time.Duration{100 * time.Millisecond, time.Second, time.Minute} {
+			w := newWorld(t, spec)
+			w.verdictDelay = 500 * time.Millisecond
+			w.took = func(*machine, uint32) time.Duration { return took }
+			w.submit("a", 2, 24*time.Hour)
+			w.run(time.Duration(spec.Tasks/2)*took + w.verdictDelay*3/2)
+			w.complete(spec.Tasks)
+		}
+	}
+}
+
 func TestTaskKillsPilots(t *testing.T) {
 	for _, c := range []struct {
 		slots, deaths int

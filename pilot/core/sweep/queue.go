@@ -39,6 +39,7 @@ type Queue struct {
 	managed  bool // the primary only stands in for the launcher, so its acknowledgements do not remove results
 
 	bundles   []wire.Bundle   // bundles of task results that the launcher has not stored yet
+	exited    map[uint64]int  // number of tasks in each delayed bundle; see [Queue.Exited]
 	offered   uint64          // newest bundle that [Queue.HandOver] has returned
 	handed    map[uint64]bool // undelivered bundles that the hub has a copy of
 	known     uint64          // number of the newest result bundle that the primary knows of
@@ -52,7 +53,7 @@ type Queue struct {
 // NewQueue returns the queue for a job that has granted workers to this pilot. The incarnation number
 // must be greater than that of any earlier queue of the pilot for the same job.
 func NewQueue(job wire.JobID, incarnation uint64) *Queue {
-	return &Queue{job: job, incarnation: incarnation}
+	return &Queue{job: job, incarnation: incarnation, exited: make(map[uint64]int)}
 }
 
 // Tasks handles a message in which the sweep's primary assigns or recalls tasks, or acknowledges results.
@@ -125,6 +126,19 @@ func (q *Queue) take(b wire.Batch, fx *Effects) {
 	fx.TaskBatches = append(fx.TaskBatches, TaskBatch{q.job, b})
 }
 
+// Exited records that count tasks have exited with status 0, and that the executor delays their bundle seq to see whether
+// a scheduler's signal has ended them. It reports that at once, so that their workers get further tasks.
+func (q *Queue) Exited(now time.Duration, seq uint64, count int, fx *Effects) {
+	if seq <= q.last {
+		return
+	}
+	q.exited[seq] = count
+	if q.term != 0 && !q.joining {
+		q.ackAt = max(now, 1)
+		q.Tick(now, fx)
+	}
+}
+
 // Ended adds the executor's next bundle of task results.
 func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 	if b.Seq != q.last+1 {
@@ -140,6 +154,7 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 	b.Clip()
 
 	q.last = b.Seq
+	delete(q.exited, b.Seq)
 	q.running -= len(b.Ended)
 	for _, e := range b.Ended {
 		q.answered(e)
@@ -211,6 +226,9 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 	}
 
 	rep := &wire.TaskReport{Job: q.job, Term: q.term, Life: q.incarnation, Seen: q.seen, Now: now}
+	for _, count := range q.exited {
+		rep.Exited += uint32(count)
+	}
 	if q.seen > 0 {
 		rep.Delay = min(now-q.seenAt, wire.MaxTime)
 	}

@@ -104,6 +104,7 @@ type pilot struct {
 	slots      int  // number of workers that run tasks
 	mostSlots  int  // the highest value of slots so far
 	usable     int  // the part of slots that counts among the host's workers
+	exited     int  // see [wire.TaskReport.Exited]
 	paid       bool // see [Pilot]
 	inBatchJob bool
 	memory     int64
@@ -252,7 +253,7 @@ func (s *state) lose(p *pilot) {
 		}
 	}
 	p.term++
-	p.seen, p.batches, p.order, p.assigned, p.recalled = 0, nil, nil, 0, 0
+	p.seen, p.batches, p.order, p.assigned, p.recalled, p.exited = 0, nil, nil, 0, 0, 0
 }
 
 // has reports whether task i is assigned to p and unanswered.

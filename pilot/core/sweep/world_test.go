@@ -19,6 +19,8 @@ type world struct {
 	bulky bool // the tasks have files
 	saves bool // the tasks write checkpoints
 
+	verdictDelay time.Duration // how long executors delay each bundle
+
 	t    *testing.T
 	d    *sweep.Dispatcher
 	now  time.Duration
@@ -475,7 +477,13 @@ func (w *world) flush(m *machine) {
 	b := wire.Bundle{Seq: m.seq, Ended: m.bundle[:min(len(m.bundle), wire.MaxEnded)], Root: wire.Digest{1, byte(m.life)}, Bulky: w.bulky}
 	m.bundle = slices.Clone(m.bundle[len(b.Ended):])
 	m.kept[b.Seq] = b
-	w.pilot(m, func(fx *sweep.Effects) { m.q.Ended(w.now, b, fx) })
+	report := func() { w.pilot(m, func(fx *sweep.Effects) { m.q.Ended(w.now, b, fx) }) }
+	if w.verdictDelay > 0 {
+		w.after(w.verdictDelay, report)
+		w.pilot(m, func(fx *sweep.Effects) { m.q.Exited(w.now, b.Seq, len(b.Ended), fx) })
+	} else {
+		report()
+	}
 	w.flush(m)
 }
 
