@@ -97,7 +97,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 			if c.Bool("json") {
 				printRecorded(stdout, state, info.Header.Run, false)
 			}
-			return err
+			return endWith(err, c.Bool("json"), stdout)
 		}
 		if info, err = state.Run(info.Header.Run); err != nil {
 			return err
@@ -134,11 +134,15 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 
-	if errors.Is(err, record.ErrNotRunning) {
+	showRecorded := func(onlyEnd bool) error {
 		if c.Bool("json") {
-			printRecorded(stdout, state, info.Header.Run, false)
+			printRecorded(stdout, state, info.Header.Run, onlyEnd)
 		}
-		return reportEnded(stderr, info, true)
+		wasKilled := !info.Ended && hasEnded(info)
+		return endWith(reportEnded(stderr, info, true), c.Bool("json") && wasKilled, stdout)
+	}
+	if errors.Is(err, record.ErrNotRunning) {
+		return showRecorded(false)
 	}
 	if err != nil {
 		return err
@@ -207,10 +211,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		if now, err := state.Run(info.Header.Run); err == nil {
 			info = now
 		}
-		if c.Bool("json") {
-			printRecorded(stdout, state, info.Header.Run, received)
-		}
-		return reportEnded(stderr, info, true)
+		return showRecorded(received)
 	}
 	return err
 }

@@ -45,7 +45,12 @@ type runFunc func(workload.Request) error
 // With --detach it does so in a background process.
 func withDetach(c *cli.Context, stdout, stderr *os.File, action func(runFunc) error) error {
 	if !c.Bool(detachFlagName) {
-		return action(func(r workload.Request) error { return run(c, r, newTerminalDisplay(r.Spec.View, stdout, stderr)) })
+		displayed := false
+		err := action(func(r workload.Request) error {
+			displayed = true
+			return run(c, r, newTerminalDisplay(r.Spec.View, stdout, stderr))
+		})
+		return endWith(err, c.Bool("json") && !displayed, stdout)
 	}
 
 	parent, err := background.Connect[handover](c.Context)
@@ -56,7 +61,7 @@ func withDetach(c *cli.Context, stdout, stderr *os.File, action func(runFunc) er
 		return startDetached(c, stdout, stderr)
 	}
 
-	d := &detachedDisplay{parent: parent, log: stderr}
+	d := &detachedDisplay{parent: parent, log: stderr, result: resultOf(nil)}
 	err = action(func(r workload.Request) error { return run(c, r, d) })
 	parent.Finish(handoverOf(d.result, err), nil)
 	return nil
@@ -99,9 +104,9 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 	if end.Run == "" {
 		_ = copyOutput(log.Name(), terminal.PlainFile{File: stderr}) // the run's result is more important than its log
 		if err != nil {
-			return fmt.Errorf("start the run in the background: %w", err)
+			return endWith(fmt.Errorf("start the run in the background: %w", err), view.JSON, stdout)
 		}
-		if view.JSON && end.Exit != 0 && !f.printer.Ended() {
+		if view.JSON && !f.printer.Ended() {
 			printEnd(stdout, frontend.Result{Outcome: end.Outcome, Exit: end.Exit, Err: end.Failures.Err()})
 		}
 		return f.failed(end)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/docs"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -184,6 +185,14 @@ func (c *comparison) check(want, complete *result, omit []string) {
 }
 
 func (c *comparison) checkOutput(want outcome) {
+	// A conflict turns a success into a failure. Withheld code conflicts only if a local file has its name.
+	has := func(text string) bool { return strings.Contains(c.report, text) }
+	conflicts := slices.ContainsFunc([]string{inplace.ReasonNotReplaced, inplace.ReasonFileInTheWay, inplace.ReasonAppended}, has)
+	hidesCode := has(inplace.ReasonRemoteCode) && has(inplace.ErrConflict.Error())
+	if want.status == 0 && (conflicts || hidesCode) {
+		want.status = record.ExitSites
+	}
+
 	if c.got.status != want.status {
 		c.faultf("exit status %d, want %d", c.got.status, want.status)
 	}

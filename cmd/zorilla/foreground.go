@@ -28,9 +28,8 @@ type handover struct {
 // handoverOf returns the reply for a run that has ended with result, or that was refused with err.
 func handoverOf(result frontend.Result, err error) handover {
 	if err != nil {
-		message, status := explain(err)
-		result = frontend.Result{Outcome: record.OutcomeUsage, Exit: status}
-		if message != "" {
+		result = resultOf(err)
+		if message, _ := explain(err); message != "" {
 			result.Err = errors.New(message)
 		}
 	}

@@ -32,8 +32,8 @@ RUN defaults to the newest sweep. Flags are added to those of the original run, 
 that name tasks replace them; --max-cost must be given again. If a killed sweep continues
 at its sites, use "zorilla attach" instead. For details, run "zorilla help sweeps".
 
-For any run with --out ., rerun also puts in place the results that a full disk or a crash
-left in the output directory.
+For any run with --out ., rerun also puts in place the results that a conflict, a full disk
+or a crash left in the output directory.
 
 Examples:
    zorilla rerun
@@ -49,7 +49,7 @@ Exit status: as for "zorilla run"; 2 if there is no such sweep, or nothing to do
 			},
 			rerunFlags(new(workload.Request), new(workload.Request)).definitions(detachFlag())),
 		Action: func(c *cli.Context) error {
-			return withDetach(c, stdout, stderr, func(run runFunc) error { return rerun(c, run, stdout, stderr) })
+			return withDetach(c, stdout, stderr, func(run runFunc) error { return rerun(c, run, stderr) })
 		},
 	}
 }
@@ -63,7 +63,7 @@ func rerunFlags(r, given *workload.Request) boundFlags {
 	return slices.Concat(jobFlags(given).only(taskFlags...), jobFlags(r).without(taskFlags...).without("workers", "min", "out", "pack-logs"), viewFlags(r))
 }
 
-func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
+func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if c.NArg() > 1 {
 		return extraRerunArgument(c)
 	}
@@ -102,9 +102,12 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	}
 
 	put, err := finishInPlace(c, info, scope.origin(info), stderr)
-	if err != nil || put && repeatOf(c) == "" && !slices.ContainsFunc(taskFlags, c.IsSet) {
+	mayHaveWork := isSweep(info) || c.Bool("all")
+	continues := mayHaveWork && (err == nil || errors.Is(err, inplace.ErrConflict))
+	if !continues && (put || err != nil) {
 		return err
 	}
+	placement := workload.Placement{Complete: put && err == nil, Conflicts: hint.Of(err)}
 
 	var r workload.Request
 	if isSweep(info) {
@@ -125,16 +128,17 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if r.Spec.Earlier != nil {
 		r.Spec.Earlier.Same = c.Bool("same")
 		r.Spec.Earlier.Repeat = repeatOf(c)
+		r.Spec.Earlier.Placement = placement
 	}
 	r.Machines.MaxCost = 0 // the spending limit applied only to the first run
 	r.Spec.View.UI = false // a rerun from the page must not start another server
 
 	var given workload.Request
 	if err := rerunFlags(&r, &given).apply(c); err != nil {
-		return refuse(err, r.Spec.View.JSON || c.Bool("json"), stdout)
+		return err
 	}
 	if err := r.Spec.Extend(&given.Spec.Spec); err != nil {
-		return refuse(&usageError{err: err}, r.Spec.View.JSON, stdout)
+		return &usageError{err: err}
 	}
 	if c.IsSet("guests") && !c.IsSet("trust-guests") { // --guests, or --guests=false, withdraws the earlier trust
 		r.Spec.TrustGuests = false
@@ -313,8 +317,8 @@ func finishInPlace(c *cli.Context, info record.RunInfo, origin string, stderr *o
 	}
 
 	runMissedOnEnd(c.Context, info, stderr)
-	if st := info.Status; st.Sweep == nil && st.Done < st.Workers {
-		err := usage("", "run %s has unfinished workers", info.Header.Run)
+	if st := info.Status; st.Sweep == nil && (st.Done < st.Workers || st.Outcome == record.OutcomeApp) {
+		err := usage("", "run %s has failed or unfinished workers", info.Header.Run)
 		return true, hint.Errorf(err, "to repeat its command, run zorilla rerun --all %s", info.Header.Run)
 	}
 	return true, nil

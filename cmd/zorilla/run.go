@@ -51,7 +51,7 @@ func runCommand(stdout, stderr *os.File) *cli.Command {
 
 			return withDetach(c, stdout, stderr, func(run runFunc) error {
 				if err := flags.apply(c); err != nil {
-					return refuse(err, c.Bool("json"), stdout)
+					return err
 				}
 				return run(r)
 			})
@@ -129,7 +129,7 @@ func (d *terminalDisplay) ask(ctx context.Context, site, question string, secret
 	return d.asker.Ask(ctx, site, question, secret)
 }
 
-func (d *terminalDisplay) refuse(err error) error { return refuse(err, d.view.JSON, d.stdout) }
+func (d *terminalDisplay) refuse(err error) error { return endWith(err, d.view.JSON, d.stdout) }
 
 func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, execute executeFunc) error {
 	view, screen, asker := d.view, d.screen, d.asker
@@ -278,13 +278,32 @@ func addHints(c *cli.Context, r workload.Request, err error) error {
 	return &usageError{err: &workload.RewriteError{Problem: rewrite.Problem, Args: append(before, rewrite.Args...)}}
 }
 
-// refuse returns the error of a run that cannot start. With asJSON it also prints an end event, from which
-// scripts can read the reason.
-func refuse(err error, asJSON bool, stdout *os.File) error {
+// endWith returns err, the outcome of a command for which no launcher reports an end. With asJSON it also prints an
+// end event with the command's exit status.
+func endWith(err error, asJSON bool, stdout *os.File) error {
 	if asJSON {
-		printEnd(stdout, frontend.Refused(err))
+		printEnd(stdout, resultOf(err))
 	}
 	return err
+}
+
+// resultOf converts the error of a command that has run no job. The error may be nil.
+func resultOf(err error) frontend.Result {
+	message, status := explain(err)
+	result := frontend.Result{Outcome: record.OutcomeSites, Exit: status}
+	if message != "" {
+		result.Err = err
+	}
+
+	switch status {
+	case 0:
+		result.Outcome = record.OutcomeOK
+	case record.ExitUsage:
+		result.Outcome = record.OutcomeUsage
+	case record.ExitInterrupted:
+		result.Outcome = record.OutcomeInterrupted
+	}
+	return result
 }
 
 // printEnd prints the end event of a run that had no events.

@@ -24,7 +24,7 @@ type Emitter struct {
 }
 
 type queuedEvent struct {
-	event     Event
+	event     Event         // has no data if it only marks a position for Flush
 	delivered chan struct{} // closed once the event is delivered; may be nil
 }
 
@@ -82,6 +82,13 @@ func (e *Emitter) Output(pieces ...OutputWritten) {
 		d.More = i < len(pieces)-1
 		list[i].event = Event{Time: now, Run: e.run, Data: d}
 	}
+	e.putAndWait(list...)
+}
+
+// Flush waits until the queued events are delivered.
+func (e *Emitter) Flush() { e.putAndWait(queuedEvent{}) }
+
+func (e *Emitter) putAndWait(list ...queuedEvent) {
 	delivered := make(chan struct{})
 	list[len(list)-1].delivered = delivered
 	e.put(list...)
@@ -117,8 +124,10 @@ func (e *Emitter) deliver() {
 		e.mu.Unlock()
 
 		for _, t := range list {
-			_ = e.journal.Write(t.event) // the journal retains a write error, and its Close returns it
-			e.user(t.event)
+			if t.event.Data != nil {
+				_ = e.journal.Write(t.event) // the journal retains a write error, and its Close returns it
+				e.user(t.event)
+			}
 			if t.delivered != nil {
 				close(t.delivered)
 			}
@@ -127,6 +136,12 @@ func (e *Emitter) deliver() {
 			return
 		}
 	}
+}
+
+// CloseWith is like Close, but first queues the run's last event.
+func (e *Emitter) CloseWith(last Event) {
+	e.put(queuedEvent{event: last})
+	e.Close()
 }
 
 // Close delivers the queued events and stops the goroutine.

@@ -152,6 +152,18 @@ func (j *Journal) Report() Report {
 	return j.tally.Report()
 }
 
+// FinalReport returns the report that the run has if it ends with last, which must be a [RunEnded] event. It does
+// not record that event, but completes the events file up to it.
+func (j *Journal) FinalReport(last Event) Report {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.writeDelayed()
+
+	ended := j.tally // a shallow copy is enough for this type of event
+	ended.Add(last)
+	return ended.Report()
+}
+
 // Close closes the journal. Followers receive their remaining events and then end.
 func (j *Journal) Close() error {
 	j.mu.Lock()

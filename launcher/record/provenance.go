@@ -119,6 +119,14 @@ func (o *Out) WriteRecord(run, name string, data []byte) error {
 	return o.WriteFile(RecordPath(run, name), data)
 }
 
+// RemoveReports removes the report and the receipt, and a run's copies of them, as far as possible.
+func (o *Out) RemoveReports(run string) {
+	for _, name := range reports {
+		o.Root.Remove(name)
+		o.Root.Remove(RecordPath(run, name))
+	}
+}
+
 // KeepReports copies the report to the record of its run, so that a rerun does not replace it. It also copies the
 // receipt if that belongs to the same run.
 func (o *Out) KeepReports(run string) error {

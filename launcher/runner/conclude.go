@@ -18,7 +18,8 @@ type countError struct{ error }
 
 func (e countError) Unwrap() error { return e.error }
 
-// conclude emits the job's last event, writes its report and returns its result.
+// conclude writes the job's report, emits its last event and returns its result. All three have the same outcome, so
+// every step that can fail must come before that event.
 func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) Result {
 	j.origin.wait()
 	found := j.results.Conclude()
@@ -37,6 +38,42 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 		r.fail(j.siteOut.err)
 	}
 
+	for _, w := range found.Warnings {
+		j.events.Emit(w)
+	}
+	j.warnings.Summarize()
+	j.mounts.Advise(r.Exit)
+	j.events.Flush()
+
+	summarize := func(r Result) summaryWriter {
+		last := j.lastEvent(r, end, err)
+		report := j.report(last, found.Undelivered, summary.leftovers)
+		return summaryWriter{last: last, report: report, session: summary, stateDir: j.dir}
+	}
+	summaries := summarize(r)
+	switch {
+	case r.Out == "":
+		j.out.Discard()
+		summaries.writeToState()
+	case !j.job.Unlisted:
+		if err := summaries.write(j.out); err != nil {
+			r.fail(err)
+			j.out.RemoveReports(j.name) // they may claim a success
+			summaries = summarize(r)
+			summaries.writeToState()
+			_ = summaries.write(j.out) // r already has the reason why this may fail
+		}
+	}
+	j.events.CloseWith(summaries.last)
+
+	r.State = j.record.Path
+	r.Status = j.record.Journal.Status()
+	r.Report = summaries.report
+	return r
+}
+
+// lastEvent returns the event that announces the result r of a job that has ended, or has failed with err.
+func (j *jobRun) lastEvent(r Result, end core.JobEnded, err error) record.Event {
 	last := record.RunEnded{
 		Outcome: r.Outcome,
 		Exit:    r.Exit,
@@ -55,30 +92,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 		_, onlyCount := r.Err.(countError) //nolint:errorlint // a joined error has more to report
 		last.Reported = onlyCount && (r.Outcome == record.OutcomeApp || last.Stopped.Text != "")
 	}
-
-	for _, w := range found.Warnings {
-		j.events.Emit(w)
-	}
-	j.warnings.Summarize()
-	j.mounts.Advise(r.Exit)
-	j.events.Emit(last)
-	j.events.Close()
-
-	r.State = j.record.Path
-	r.Status = j.record.Journal.Status()
-	r.Report = j.report(found.Undelivered, summary.leftovers)
-
-	summaries := summaryWriter{report: r.Report, session: summary, stateDir: j.dir}
-	switch {
-	case r.Out == "":
-		j.out.Discard()
-		summaries.writeToState()
-	case !j.job.Unlisted:
-		if err := summaries.write(j.out); err != nil {
-			r.fail(err)
-		}
-	}
-	return r
+	return record.Event{Time: time.Now(), Run: j.name, Data: last}
 }
 
 // resultOf returns the outcome of a job that has ended, or has failed with err. A job succeeds only if all
@@ -148,10 +162,9 @@ func (r *Result) fail(err error) {
 	}
 }
 
-// report returns the final report of the job. The job's last event must already be in its event journal.
-func (j *jobRun) report(undelivered []record.Undelivered, leftovers []record.Leftover) record.Report {
-	journal := j.record.Journal
-	report := journal.Report()
+// report returns the final report of a job that is about to end with the event last.
+func (j *jobRun) report(last record.Event, undelivered []record.Undelivered, leftovers []record.Leftover) record.Report {
+	report := j.record.Journal.FinalReport(last)
 	report.Name = j.job.RunName
 	report.Command = j.job.CommandLine
 	report.Commit = j.origin.recorder.Commit()
@@ -172,7 +185,7 @@ func (j *jobRun) report(undelivered []record.Undelivered, leftovers []record.Lef
 	return report
 }
 
-// refuse returns the result of a job that failed before it started.
+// refuse returns the result of a job that ends before it has started.
 func (j *jobRun) refuse(outcome record.Outcome, exit int, err error) Result {
 	if idle, ok := errors.AsType[*kind.IdleError](err); ok && j.opts.Events != nil {
 		for _, w := range idle.Warnings {

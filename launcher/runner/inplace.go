@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -11,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
+	"github.com/zorilla-grid/zorilla/launcher/runner/sweep"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -86,14 +88,33 @@ func (j *jobRun) putInPlace() error {
 			j.events.Emit(record.Noted{Text: l.Text})
 		}
 	})
-	if err != nil && !j.job.Unlisted && !errors.Is(err, inplace.ErrStale) {
+	if err != nil && !j.job.Unlisted && !errors.Is(err, inplace.ErrConflict) {
 		return hint.Errorf(err, "%s, then run zorilla rerun %s", record.DiskAdvice(err), j.name)
 	}
 	return err
 }
 
-// FinishInPlace moves into place the results that a run could not move, because it was killed or the disk was
-// full. It reports false, and does nothing, if no such results remain or some tasks still have to run.
+// decline returns the result of a job that does not start because of err. That is a usage error, except for a rerun
+// whose only work was to put results in place.
+func (j *jobRun) decline(err error) Result {
+	placement := j.job.Placement
+	switch {
+	case !errors.Is(err, sweep.ErrNothingToRun):
+	case len(placement.Conflicts) > 0:
+		return j.refuse(record.OutcomeSites, record.ExitSites, errors.Join(err, placement.Conflicts.Err()))
+	case placement.Complete:
+		for _, f := range hint.Of(err) { // err may include doubts about the finished tasks
+			if j.opts.Events != nil {
+				j.opts.Events(record.Event{Time: time.Now(), Run: j.name, Data: record.Noted{Text: f.Heading(), Hints: f.Hints}})
+			}
+		}
+		return j.refuse(record.OutcomeOK, 0, nil)
+	}
+	return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+}
+
+// FinishInPlace moves into place the results that a run could not move, because of a conflict, a crash or a full
+// disk. It reports false, and does nothing, if no such results remain or some tasks still have to run.
 func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) {
 	if run.Status.Discarded() {
 		return false, nil

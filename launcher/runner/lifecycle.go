@@ -64,7 +64,7 @@ func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result 
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
 	if err := j.plan.Review(ctx, j.cfg.State, j.app, j.cfg.Sites); err != nil {
-		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+		return j.decline(err)
 	}
 	notes, err := in.plan(j)
 	if err != nil {
@@ -72,7 +72,7 @@ func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result 
 	}
 
 	if err := j.open(func() error { return in.openRecord(j) }); err != nil {
-		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+		return j.decline(err)
 	}
 	defer func() { j.release() }() // j changes with each pass
 	j.announce(notes)

@@ -17,16 +17,17 @@ type sessionSummary struct {
 }
 
 // writeReceipt writes the session's receipt to out, if the job gets one.
-func (s sessionSummary) writeReceipt(out *record.Out) error {
+func (s sessionSummary) writeReceipt(out *record.Out, last record.Event) error {
 	if s.record == nil {
 		return nil
 	}
 	s.record.Operations.Flush()
-	return receipt.Write(out, s.record)
+	return receipt.Write(out, s.record, last)
 }
 
 // A summaryWriter writes the report of a job that has ended, and the receipt if the job gets one.
 type summaryWriter struct {
+	last     record.Event // the job's last event, which is not in its journal yet
 	report   record.Report
 	session  sessionSummary
 	stateDir string
@@ -37,7 +38,7 @@ func (w summaryWriter) write(out *record.Out) error {
 	if err := w.writeReport(out); err != nil || out.Removed() {
 		return err
 	}
-	if err := w.session.writeReceipt(out); err != nil {
+	if err := w.session.writeReceipt(out, w.last); err != nil {
 		return err
 	}
 	return out.KeepReports(w.report.Run)
@@ -66,8 +67,8 @@ func (w summaryWriter) writeReport(out *record.Out) error {
 	return err
 }
 
-// writeToState writes the summaries of a job without an output directory to its state directory. Errors are ignored,
-// because both can be derived from the events there.
+// writeToState writes the summaries of a job without a usable output directory to its state directory. Errors are
+// ignored, because both can be derived from the events there.
 func (w summaryWriter) writeToState() {
 	root, err := os.OpenRoot(w.stateDir)
 	if err != nil {
@@ -77,5 +78,5 @@ func (w summaryWriter) writeToState() {
 
 	state := &record.Out{Root: root}
 	_ = state.WriteReport(w.report)
-	_ = w.session.writeReceipt(state)
+	_ = w.session.writeReceipt(state, w.last)
 }

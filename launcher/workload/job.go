@@ -69,6 +69,8 @@ type Job struct {
 	EarlierRun string
 	// Added is the number of tasks at the end of Sweep that EarlierRun did not have.
 	Added int
+	// Placement is [Earlier].Placement.
+	Placement Placement
 	// Unnamed has the indices of the tasks of EarlierRun that the flags no longer name, in order. They do not run.
 	Unnamed []int
 	// Withdrawn has those of Unnamed whose rows were corrected or removed in their sheet, and whose results may still be

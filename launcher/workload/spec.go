@@ -7,6 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -189,6 +190,15 @@ type Earlier struct {
 	Repeat Repeat `json:"repeat,omitempty"`
 	// Resume takes over the earlier run, whose launcher was killed, and starts no new run.
 	Resume bool `json:"resume,omitempty"`
+
+	Placement Placement `json:"-"`
+}
+
+// A Placement is the outcome of putting the remaining results of an earlier run with "--out ." in place. It becomes
+// the outcome of a rerun that has no task to run.
+type Placement struct {
+	Complete  bool          // some results remained, and none does now
+	Conflicts hint.Failures // the reasons why some still remain
 }
 
 // A Repeat selects finished tasks for a rerun. The zero value selects only those whose own inputs have changed, or whose

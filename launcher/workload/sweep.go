@@ -100,6 +100,7 @@ func (j *Job) continueSweep(spec *FullSpec) {
 	if spec.Jobs != 0 {
 		sweep.MaxConcurrent = max(spec.Jobs, 0)
 	}
+	j.Placement = earlier.Placement
 	j.Sweep = &sweep
 	j.Lists = earlier.Lists
 	j.Withdrawn = earlier.Withdrawn

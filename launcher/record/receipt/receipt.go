@@ -149,9 +149,13 @@ func Read(state *record.State, name string) (Receipt, error) {
 }
 
 // Write puts receipt.json and receipt.txt of a run into its output directory.
-func Write(out *record.Out, run *record.Dir) error {
+// The run is about to end with the event last.
+func Write(out *record.Out, run *record.Dir, last record.Event) error {
 	var use cores
-	r := newReceipt(run.History(use.add), &use)
+	history := run.History(use.add)
+	use.add(last)
+	r := newReceipt(history, &use)
+
 	data, err := json.MarshalIndent(r, "", "  ")
 	if err == nil {
 		err = out.WriteFile("receipt.json", append(data, '\n'))

@@ -51,6 +51,7 @@ func TestPutChanges(t *testing.T) {
 		here:    files{"x": "old", "d/a": "a"},
 		results: files{changes1: removed("x d d/a"), "task-2/x": "new", "task-2/d/b": "b"},
 		want:    files{"x": "old", "d/a": "a"},
+		fails:   true,
 	}, {
 		name: "types change",
 		here: files{"file": "f", "dir/in": "i", "link": "-> sub", "sub/x": "x", "tolink/x": "t"},
@@ -67,6 +68,7 @@ func TestPutChanges(t *testing.T) {
 		edits:    files{"edited": "own"},
 		want:     files{"edited": "own", "ignored": "i", "d/ignored": "i", ".git/config": "c", "e/ignored": "i", "e." + outName: "file", ".gitignore": "g", "GNUmakefile": "m", "m.so": "", "m.py": ""},
 		replaced: files{"d/a": "a"},
+		fails:    true,
 	}, {
 		name:    "a list that leads outside",
 		here:    files{"../secret": "s"},
@@ -90,11 +92,13 @@ func TestPutChanges(t *testing.T) {
 		here:    files{"a.db": database, "a.db-wal": "log"},
 		results: files{"task-1/a.db": database + "1", "task-2/a.db": database + "2", changes1: removed("a.db-wal"), changes2: removed("a.db-wal")},
 		want:    files{"a.db": database, "a.db-wal": "log"},
+		fails:   true,
 	}, {
 		name:    "a database that is not replaced gets no new journal",
 		here:    files{"ignored.db": database},
 		results: files{"task-1/ignored.db": database + "1", "task-1/ignored.db-wal": "log"},
 		want:    files{"ignored.db": database, "ignored.db." + outName: database + "1"},
+		fails:   true,
 	}, {
 		name:    "files that were not sent",
 		here:    files{"ignored.csv": "first", "ignored/v0/model": "first", "ignored.log": "line"},
@@ -103,11 +107,13 @@ func TestPutChanges(t *testing.T) {
 			"ignored.csv": "first", "ignored.csv." + outName: "second", "ignored.log": "line",
 			"ignored/v0/model": "first", "ignored/v0/model." + outName: "second",
 		},
+		fails: true,
 	}, {
 		name:    "tasks write the same line",
 		here:    files{"log": "old\n"},
 		results: files{"task-1/log": "old\nx\n", "task-2/log": "old\nx\n", "task-1/new": "x\n", "task-2/new": "x\n"},
 		want:    files{"log": "old\n", "new": "x\n"},
+		fails:   true,
 	}, {
 		name:    "code of this machine, and code that --return names",
 		run:     inplace.Run{Local: map[string]bool{"task-1": true}, Outputs: []string{"gen", "!old.py"}},

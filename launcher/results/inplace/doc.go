@@ -15,6 +15,8 @@
 // if one removed a file that another wrote. A task that did not touch a file does not disagree with any
 // other, so each task of a sweep can remove its own input.
 //
+// In both cases Put returns [ErrConflict]. It can be repeated when the user has resolved the conflict.
+//
 // Each file appears atomically. It is removed from its task's directory only after its new name is on
 // disk. A Put that was killed, lost power or found the disk full can therefore be repeated.
 //

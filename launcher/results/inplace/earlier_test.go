@@ -20,13 +20,13 @@ func TestResultsAreRemembered(t *testing.T) {
 	})
 	r.PlacedList = project.PlacedList{Store: t.TempDir(), Start: r.root}
 	must(t, r.PlacedList.Add(map[string]project.PlacedFile{filepath.Join(r.root, "ignored.old"): {}, filepath.Join(r.root, "ignored.same"): {}}))
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 
 	wantFiles(t, r.root, files{
 		"ignored.old": "new", "ignored.same": "same", "ignored.guessed": "mine", "ignored.mine": "mine", "ignored.mine." + outName: "theirs",
 		"new": "new", "code.py": "new",
 	})
-	wantFiles(t, r.Out, files{"replaced/ignored.old": "old", "task-1/log": "1", "task-2/log": "2"})
+	wantFiles(t, r.Out, files{"replaced/ignored.old": "old", "task-1/ignored.mine": "theirs", "task-1/log": "1", "task-2/log": "2"})
 
 	got := r.PlacedList.Files()
 	for _, name := range []string{"ignored.old", "ignored.same", "new", "code.py"} {
@@ -60,9 +60,9 @@ func TestStaleResultIsAnError(t *testing.T) {
 		placedDuring bool // another run placed the result during the run
 		want         error
 	}{
-		{name: "concurrent run", file: "x", placedDuring: true, want: inplace.ErrStale},
-		{name: "edit during the run", file: "x", editedDuring: true},
-		{name: "edited settings", file: "ignored.yaml", editedBefore: true, want: inplace.ErrStale},
+		{name: "concurrent run", file: "x", placedDuring: true, want: inplace.ErrConflict},
+		{name: "edit during the run", file: "x", editedDuring: true, want: inplace.ErrConflict},
+		{name: "edited settings", file: "ignored.yaml", editedBefore: true, want: inplace.ErrConflict},
 		{name: "edited data", file: "ignored-keypoints.csv", editedBefore: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -41,6 +41,7 @@ type result struct {
 	code      bool        // applying the result changes code on this machine
 	isJournal bool        // the path is a database's journal, which is removed before the database is replaced
 	respelled string      // for a path that is removed: the destination of a result whose name the file system treats as the same
+	hidden    bool        // the result was stored beside the existing file; the tasks' copies remain for a later Put
 	skipped   bool        // the result is not applied; the reason is reported to the user
 }
 
@@ -422,12 +423,14 @@ func (p *putter) compare(f *result) bool {
 	case f.equal || f.old == nil:
 	case f.info.IsDir():
 		p.summary.refuse(f.copies[0].path, ReasonFileInTheWay)
+		p.summary.hidden.add(f.path)
 		return false
 	case ownedByOtherTask:
 		p.summary.differ(f)
 		return false
 	case len(f.copies) > 1 && !f.conflicts() && extends(f.copies[0].path, f.path):
 		p.summary.refuse(f.copies[0].path, "several "+kindOf(f)+"s "+ReasonAppended)
+		p.summary.contest(f)
 		return false
 	}
 
@@ -517,6 +520,9 @@ func (p *putter) checkCode(list []*result) {
 			continue
 		}
 		f.skipped = true
+		if f.conflicts() {
+			p.summary.hidden.add(f.path)
+		}
 		if f.isFile() {
 			p.summary.withheld.add(f.copies[0].path)
 		} else {

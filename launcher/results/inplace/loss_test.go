@@ -56,7 +56,7 @@ func TestEarlierVersionsAreNotOverwritten(t *testing.T) {
 		"replaced/x": "1", "replaced/d": "-> ..",
 		"task-1/x": "3", "task-1/d/y": "3", "task-1/ignored": "2",
 	})
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, files{"x": "3", "d/y": "3", "ignored": "own", beside: "1", beside + "-2": "2"})
 	wantFiles(t, filepath.Join(r.Out, "replaced"), files{"x": "1", "x-2": "2", "d": "-> ..", "d-2/y": "2"})
 }
@@ -100,7 +100,7 @@ func TestRemovalIsNotRepeatedThroughALink(t *testing.T) {
 func TestDirectoryDoesNotReplaceAFile(t *testing.T) {
 	results := files{"task-1/x/in": "new"}
 	r := begin(t, files{"x": "own"}, results)
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, files{"x": "own"})
 	wantFiles(t, r.Out, results)
 }
@@ -113,7 +113,7 @@ func TestTaskChangesOnlyItsOwnInput(t *testing.T) {
 		r.Each["task-"+n] = []string{filepath.Join(r.root, "ignored"+n)}
 	}
 
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, files{"ignored1": "new", "ignored2": "2", "ignored2." + outName: "new", "ignored3": "3"})
 }
 
@@ -122,7 +122,7 @@ func TestFileIsReplacedOnlyIfAllWritersReceivedIt(t *testing.T) {
 	r := begin(t, files{"ignored": "own"}, files{"task-1/ignored": "new", "task-2/ignored": "new"})
 	r.Each = map[string][]string{"task-1": {filepath.Join(r.root, "ignored")}}
 
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, files{"ignored": "own", "ignored." + outName: "new"})
 }
 
@@ -146,7 +146,7 @@ func TestRerunPreservesEditsSinceTheFirstRun(t *testing.T) {
 	again, err := inplace.Begin(inplace.Run{Out: r.Out, Layout: r.Layout, AllLocal: true}, r.state, r.state)
 	must(t, err)
 
-	must(t, again.Put(nil, r.report))
+	wantConflict(t, again.Put(nil, r.report))
 	wantFiles(t, r.root, files{"x": "own", "x." + outName: "new", "y": "own", "z": "new"})
 }
 
@@ -157,7 +157,7 @@ func TestRerunPreservesFilesAndDistrust(t *testing.T) {
 	again, err := inplace.Begin(inplace.Run{Out: r.Out, Layout: r.Layout, AllLocal: true}, r.state, r.state)
 	must(t, err)
 	files{changes2: removed("best")}.write(t, r.Out)
-	must(t, again.Put(nil, r.report))
+	wantConflict(t, again.Put(nil, r.report))
 	wantFiles(t, r.root, files{"best": "1"})
 }
 

@@ -15,7 +15,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging/codefile"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -48,7 +47,6 @@ type putter struct {
 	dirty    []string               // paths that were changed and not synced
 	written  []*result              // results that are at their destinations, rather than beside them
 	applied  []*result              // results that were put in place, so that the tasks' copies can be removed
-	besides  []*result              // results that were stored beside a conflicting local file
 	removed  []string               // paths that were removed
 
 	skipRetries bool // see retryHeld
@@ -56,8 +54,8 @@ type putter struct {
 
 // Put applies the results, and calls report with each message for the user. The map failed holds the
 // directories of the tasks that may run again. When Put returns, its changes are on disk. After an error,
-// the files that are not in place remain in the tasks' directories, and Put can be called again. The exception is
-// [ErrStale], after which nothing remains to be done.
+// the files that are not in place remain in the tasks' directories, and Put can be called again. That includes
+// [ErrConflict].
 func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	out, err := os.Stat(r.Out)
 	if err != nil {
@@ -92,37 +90,22 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 		return err
 	}
 
-	if len(failed) == 0 && !r.Watched {
-		if err := os.Remove(filepath.Join(r.state, recordName)); err != nil {
-			return err
-		}
+	if r.Watched {
+		return nil // a conflict is only a warning, because Slurm lets several jobs write one file
 	}
-	return p.checkStale()
-}
 
-// ErrStale is the error of [Run.Put] if the result of another run remains at the path of a new result.
-var ErrStale = errors.New("the results of another run were not replaced")
-
-// checkStale returns [ErrStale] if the next program would read an old result in place of a new one. A result that the
-// user has edited during the run does not count.
-func (p *putter) checkStale() error {
-	if len(p.besides) == 0 {
+	if err := p.summary.conflict(filepath.Base(r.state)); err != nil {
+		return errors.Join(err, r.save()) // the next Put needs r.Local and r.Placed
+	}
+	if len(failed) > 0 {
 		return nil
 	}
-
-	var stale names
-	placed := p.PlacedList.Files() // another run may have added some since Put began
-	for _, f := range p.besides {
-		if was, ok := placed[f.path]; ok && (!f.edited || was.IsAt(f.path)) {
-			stale.add(f.path)
-		}
-	}
-	if stale.count == 0 {
-		return nil
-	}
-	return hint.Errorf(fmt.Errorf("%w: %s", ErrStale, p.summary.names(stale, namesInNote)),
-		"to use the new results, rename each NAME.%s to NAME", labelOf(p.Out))
+	return os.Remove(filepath.Join(r.state, recordName))
 }
+
+// ErrConflict is the error of [Run.Put] if a local file hides a result, or if tasks disagree about a path. All other
+// results have been applied.
+var ErrConflict = errors.New("some results are not in place")
 
 // prepare lists the results, makes room for those that change the type of a path, and syncs the new files.
 // A file's content must reach the disk before its new name does.
@@ -428,7 +411,7 @@ func (p *putter) cleanUp(failed map[string]bool) error {
 	}
 
 	for _, f := range p.applied {
-		if f.info.IsDir() {
+		if f.info.IsDir() || f.hidden && !p.Watched {
 			continue
 		}
 		for _, c := range f.copies {
@@ -600,6 +583,10 @@ func (p *putter) write(f *result, part string) (err error) {
 		return err
 	}
 
+	if beside, present := p.besideName(f); present {
+		os.Remove(beside) // an earlier Put found a conflict, which is now resolved
+	}
+
 	needsAnchor := names > 1 && anchor == ""
 	if needsAnchor && !f.equal && !isLink(f.info) {
 		p.anchors[id] = f.path
@@ -640,11 +627,15 @@ func (p *putter) noteAmbiguities(f *result) {
 	}
 }
 
+// besideName returns the path for a result that conflicts with a local file, and whether the result is there already.
+func (p *putter) besideName(f *result) (path string, present bool) {
+	return nameFor(f.copies[0].path, f.path+"."+labelOf(p.Out))
+}
+
 func (p *putter) writeBeside(f *result, part string) error {
-	from := f.copies[0].path
-	beside, present := nameFor(from, f.path+"."+labelOf(p.Out))
+	beside, present := p.besideName(f)
 	if !present {
-		if err := create(from, beside, part); err != nil {
+		if err := create(f.copies[0].path, beside, part); err != nil {
 			return err
 		}
 	}
@@ -653,7 +644,7 @@ func (p *putter) writeBeside(f *result, part string) error {
 		p.summary.substitute(f.path, beside)
 	} else {
 		p.summary.beside(f, beside)
-		p.besides = append(p.besides, f)
+		f.hidden = true
 	}
 	return nil
 }

@@ -3,6 +3,7 @@
 package inplace_test
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -29,6 +30,13 @@ func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+func wantConflict(t *testing.T, err error) {
+	t.Helper()
+	if !errors.Is(err, inplace.ErrConflict) {
+		t.Fatalf("Put() = %v, want %v", err, inplace.ErrConflict)
 	}
 }
 
@@ -144,7 +152,7 @@ func TestEqualResultsMergeAndConflictsAreSkipped(t *testing.T) {
 		"task-2/r/2": "2", "task-2/same": "s", "task-2/log": "b", "task-2/both/in": "dir", "task-2/stdout.file": "f", "task-2/last": "-> r/2",
 	})
 	must(t, os.Chmod(filepath.Join(r.Out, "task-1/r/1"), 0o666))
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, files{"r/1": "1", "r/2": "2", "same": "s", "old": "new", "stdout": "f", "last": "-> r/2", "via": "-> sub", "sub/x": "x", "sub/y": "y"})
 	wantFiles(t, r.Out, files{"task-1/log": "a", "task-2/log": "b", "task-1/both": "file", "task-2/both/in": "dir", "task-1/stdout": "o", "replaced/old": "old"})
 	r.checkMessages(t)
@@ -158,7 +166,7 @@ func TestLocalEditsArePreserved(t *testing.T) {
 		"task-1/edited": "run", "task-1/backdated": "run", "task-1/new": "run", "task-1/late": "run", "task-1/latenew": "run", "task-1/a.sh": "run"})
 	files{"edited": "own", "backdated": "own", "new": "own"}.write(t, r.root)
 	must(t, os.Chtimes(filepath.Join(r.root, "backdated"), time.Time{}, time.Unix(1, 1)))
-	must(t, r.Put(nil, func(l inplace.Line) {
+	wantConflict(t, r.Put(nil, func(l inplace.Line) {
 		if r.messages == "" { // the warning about a.sh comes after the listing and before the first write
 			files{"late": "own", "latenew": "own"}.write(t, r.root)
 		}
@@ -241,16 +249,16 @@ func TestRerunReplacesOnlyFilesOfFailedTasks(t *testing.T) {
 	again, err := inplace.Begin(inplace.Run{Out: r.Out, Layout: r.Layout, AllLocal: true}, r.state, r.state)
 	must(t, err)
 	files{"task-2/best": "2", "task-2/log": "done", "task-2/notes": "done"}.write(t, r.Out)
-	must(t, again.Put(nil, r.report))
+	wantConflict(t, again.Put(nil, r.report))
 	wantFiles(t, r.root, files{"best": "1", "log": "done", "notes": "own", "notes." + outName: "done"})
-	wantFiles(t, r.Out, files{"task-2/best": "2", "replaced/log": "failed"})
+	wantFiles(t, r.Out, files{"task-2/best": "2", "task-2/notes": "done", "replaced/log": "failed"})
 }
 
 func TestKilledInTheMiddle(t *testing.T) {
 	if state := os.Getenv("INPLACE_STATE"); state != "" {
 		r, err := inplace.Open(state)
 		must(t, err)
-		must(t, r.Put(nil, func(l inplace.Line) {
+		wantConflict(t, r.Put(nil, func(l inplace.Line) {
 			switch {
 			case strings.Contains(l.Text, "100."+outName):
 				fmt.Println("kill me")
@@ -286,9 +294,9 @@ func TestKilledInTheMiddle(t *testing.T) {
 			t.Fatalf("after the kill %s is %q, the first file %q, the last %q", name, got[name], got["000"], got["299"])
 		}
 	}
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, want)
-	wantFiles(t, filepath.Join(r.Out, "task-2"), files{})
+	wantFiles(t, filepath.Join(r.Out, "task-2"), files{"100": "new", "250": "new"})
 	delete(here, "100")
 	delete(here, "250")
 	wantFiles(t, filepath.Join(r.Out, "replaced"), here)

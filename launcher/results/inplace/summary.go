@@ -87,6 +87,9 @@ type summary struct {
 
 // problems are the results that are not applied.
 type problems struct {
+	hidden    names     // local files that have the path of a result
+	contested []*result // results about which tasks disagree in any way
+
 	different names
 	disputed  names             // paths that one task removed and another wrote
 	withheld  names             // scripts, programs and settings from another machine that were not put in place
@@ -121,6 +124,7 @@ func (s *summary) warnAll(text string, list names, advice string) {
 }
 
 func (s *summary) beside(f *result, path string) {
+	s.hidden.add(f.path)
 	s.besides++
 	name := s.name(f.path)
 	switch {
@@ -154,11 +158,16 @@ func kindOf(f *result) string {
 
 func (s *summary) differ(f *result) {
 	s.different.add(f.path)
-	s.kind = kindOf(f)
+	s.contest(f)
 }
 
 func (s *summary) disagree(f *result) {
 	s.disputed.add(f.path)
+	s.contest(f)
+}
+
+func (s *summary) contest(f *result) {
+	s.contested = append(s.contested, f)
 	s.kind = kindOf(f)
 }
 
@@ -233,6 +242,26 @@ func (s *summary) end() error {
 		return fmt.Errorf("cannot put %s in place (the remaining results are in %s): %w", s.names(s.failed, namesInNote), s.name(s.out), s.err)
 	}
 	return nil
+}
+
+// conflict returns [ErrConflict] with the paths and the hints for the given run, or nil if there is no conflict.
+func (s *summary) conflict(run string) error {
+	var errs []error
+	if s.hidden.count > 0 {
+		err := fmt.Errorf("%w, because other files have their names: %s", ErrConflict, s.names(s.hidden, namesInWarning))
+		errs = append(errs, hint.Errorf(err, "to use the new results, move or remove those files, then run zorilla rerun %s", run))
+	}
+
+	var contested names
+	for _, f := range s.contested {
+		contested.add(f.path)
+	}
+	if contested.count > 0 {
+		err := fmt.Errorf("%w, because several %ss changed the same path: %s", ErrConflict, s.kind, s.names(contested, namesInNote))
+		err = hint.Errorf(err, "move the version that you want from %s into place, and remove the others", s.name(filepath.Join(s.out, s.kind+"-N")))
+		errs = append(errs, hint.Errorf(err, "in the next run, give each %s its own file name, or select the results with --return", s.kind))
+	}
+	return errors.Join(errs...)
 }
 
 // name formats a path relative to the directory in which the run was started.

@@ -3,6 +3,7 @@ package inplace
 import (
 	"maps"
 	"path/filepath"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
@@ -44,6 +45,15 @@ func (p *putter) saveHistory(failed map[string]bool) error {
 	}
 	maps.DeleteFunc(h.Moved, func(name, path string) bool { return replaced[path] && p.Unnamed[taskOf(name)] })
 
+	// The user may move a contested result into place, and that must not repeat its tasks.
+	for _, f := range slices.Concat(p.applied, p.summary.contested) {
+		for _, c := range f.copies {
+			if f.isFile() {
+				h.Moved[filepath.ToSlash(c.path[len(p.Out)+1:])] = f.path
+			}
+		}
+	}
+
 	for _, f := range p.applied {
 		if f.info.IsDir() {
 			if f.old == nil {
@@ -52,9 +62,6 @@ func (p *putter) saveHistory(failed map[string]bool) error {
 			continue
 		}
 
-		for _, c := range f.copies {
-			h.Moved[filepath.ToSlash(c.path[len(p.Out)+1:])] = f.path
-		}
 		_, wasPlaced := h.Placed[f.path]
 		editsInput := f.old != nil && !wasPlaced && p.NamesFiles || h.Edits[f.path] != nil
 		if editsInput && !f.conflicts() {

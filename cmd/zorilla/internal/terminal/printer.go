@@ -150,7 +150,7 @@ func (p *Printer) Event(e record.Event) {
 
 // Failed prints the error that ended the run. It omits errors that were already printed for earlier events.
 func (p *Printer) Failed(err error) {
-	// The two errors differ if something failed after the last event, such as writing the report.
+	// The two errors differ if something failed after the last event, such as the connection to a session.
 	if p.end != nil && p.end.Reported && err.Error() == p.end.Error {
 		return
 	}
