@@ -46,3 +46,18 @@ func TestInheritedJobsWaitForTheirPilots(t *testing.T) {
 		})
 	}
 }
+
+// Jobs that have ended during the night say nothing about the site: their pilots may have worked, or found no hub.
+func TestEndedJobsOfTheNightAreReplaced(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	q := queue.New(queue.Limits{Pilots: 3, Lost: 6, Join: 2 * time.Minute})
+	ids := []gat.JobID{"1", "2", "3"}
+	q.Adopt(now, ids)
+	for _, id := range ids {
+		q.UpdateStatus(now, gat.JobStatus{ID: id, State: gat.Failed, Exit: 1})
+	}
+
+	if got := q.Next(now.Add(time.Minute)); len(got.Ended) > 0 || got.Submit != 3 {
+		t.Errorf("%+v, want three new pilots and no failure", got)
+	}
+}

@@ -103,7 +103,7 @@ type job struct {
 	outdated  bool // the job's pilots can no longer reach a hub; see [Queue.Outdate]
 	inherited bool // the job may have been running under a previous launcher; see [Queue.Inherit]
 
-	unobserved bool // the job may have done its work and ended while the launcher slept
+	unobserved bool // the job may have done its work and ended while no launcher was there
 	mayHaveRun bool // the job had not ended when the uncounted period began
 }
 
@@ -260,6 +260,7 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 
 	j.state, j.reason, j.exit, j.start = st.State, st.Reason, st.Exit, st.Start
 	j.limit = st.Exceeded
+	j.unobserved = j.unobserved || j.inherited && st.State.Final()
 	j.inherited = j.inherited && st.State == gat.Running
 	j.gone = st.State == gat.Failed && st.Exit < 0
 }
