@@ -146,6 +146,15 @@ func hasLostProject(r record.RunInfo) bool {
 	return !isDirectory(r.Dir) && record.HasRun(r.Header.Out, r.Header.Run)
 }
 
+// isStillThere reports whether the project of a run is where it was, even if its output directory has been removed.
+func isStillThere(r record.RunInfo) bool {
+	if isDirectory(r.Header.Out) {
+		return true
+	}
+	saved, _ := workload.ReadRequest(r.Path) // without it, only the path counts
+	return isDirectory(r.Dir) && !saved.HasOtherDir()
+}
+
 func isDirectory(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
@@ -181,7 +190,7 @@ func (s *rerunScope) relocate(r *workload.Request, info record.RunInfo) error {
 
 	if at, isAtSite := sites.ParsePath(r.Spec.Out); isAtSite {
 		for _, other := range runsIn(record.Output{Path: info.Header.Out}, s.all) {
-			if isDirectory(other.Header.Out) && !sameDir(other.Header.Out, info.Header.Out) {
+			if isStillThere(other) && !sameDir(other.Header.Out, info.Header.Out) {
 				err := usage("", "the results in %v belong to %s, of which this directory is a copy", at, quoted.Path(other.Dir))
 				return hint.Errorf(err, "to continue there, first run cd %s; to start again here, use zorilla run with another --out", usershell.Quote(other.Dir))
 			}

@@ -34,10 +34,21 @@ func SaveOnEnd(dir, command string) error {
 }
 
 // InheritOnEnd moves the --on-end command of an earlier run, if it has one, to the state directory of its
-// rerun.
-func InheritOnEnd(dir, earlier string) error {
+// rerun. If keep is set, it copies the command instead.
+func InheritOnEnd(dir, earlier string, keep bool) error {
+	transfer := os.Rename
+	if keep {
+		transfer = func(from, to string) error {
+			command, err := os.ReadFile(from)
+			if err != nil {
+				return err
+			}
+			return os.WriteFile(to, command, 0o600)
+		}
+	}
+
 	for _, name := range []string{onEndDue, onEndTaken} {
-		if err := os.Rename(filepath.Join(earlier, name), filepath.Join(dir, onEndDue)); !errors.Is(err, fs.ErrNotExist) {
+		if err := transfer(filepath.Join(earlier, name), filepath.Join(dir, onEndDue)); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -187,11 +187,6 @@ func (j *jobRun) report(last record.Event, undelivered []record.Undelivered, lef
 
 // refuse returns the result of a job that ends before it has started.
 func (j *jobRun) refuse(outcome record.Outcome, exit int, err error) Result {
-	if idle, ok := errors.AsType[*kind.IdleError](err); ok && j.opts.Events != nil {
-		for _, w := range idle.Warnings {
-			j.opts.Events(record.Event{Time: time.Now(), Run: j.name, Data: w})
-		}
-	}
 	if j.withdrawn != "" { // the job's remarks are not shown
 		err = errors.Join(err, errors.New(j.withdrawn))
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
-	"github.com/zorilla-grid/zorilla/launcher/runner/sweep"
+	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -29,7 +29,7 @@ func (j *jobRun) prepareEnd() (err error) {
 	earlier := ""
 	if j.job.EarlierRun != "" {
 		earlier = filepath.Join(filepath.Dir(j.dir), j.job.EarlierRun)
-		err = record.InheritOnEnd(j.dir, earlier)
+		err = record.InheritOnEnd(j.dir, earlier, j.job.InCopy)
 	}
 	if err == nil && j.job.OnEnd != "" {
 		err = record.SaveOnEnd(j.dir, j.job.OnEnd)
@@ -97,17 +97,25 @@ func (j *jobRun) putInPlace() error {
 // decline returns the result of a job that does not start because of err. That is a usage error, except for a rerun
 // whose only work was to put results in place.
 func (j *jobRun) decline(err error) Result {
-	placement := j.job.Placement
-	switch {
-	case !errors.Is(err, sweep.ErrNothingToRun):
+	idle, isIdle := errors.AsType[*kind.IdleError](err)
+	if !isIdle {
+		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+	}
+
+	emit := func(data record.EventData) {
+		if j.opts.Events != nil {
+			j.opts.Events(record.Event{Time: time.Now(), Run: j.name, Data: data})
+		}
+	}
+	for _, w := range idle.Warnings {
+		emit(w)
+	}
+
+	switch placement := j.job.Placement; {
 	case len(placement.Conflicts) > 0:
 		return j.refuse(record.OutcomeSites, record.ExitSites, errors.Join(err, placement.Conflicts.Err()))
 	case placement.Complete:
-		for _, f := range hint.Of(err) { // err may include doubts about the finished tasks
-			if j.opts.Events != nil {
-				j.opts.Events(record.Event{Time: time.Now(), Run: j.name, Data: record.Noted{Text: f.Heading(), Hints: f.Hints}})
-			}
-		}
+		emit(record.Noted{Text: err.Error()})
 		return j.refuse(record.OutcomeOK, 0, nil)
 	}
 	return j.refuse(record.OutcomeUsage, record.ExitUsage, err)

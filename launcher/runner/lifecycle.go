@@ -63,6 +63,13 @@ func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result 
 	if err := j.check(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
+	stdin, err := j.readStdinEarly(ctx, stop)
+	defer os.Remove(stdin)
+	if errors.Is(err, context.Canceled) {
+		return j.refuse(record.OutcomeInterrupted, record.ExitInterrupted, err)
+	} else if err != nil {
+		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+	}
 	if err := j.plan.Review(ctx, j.cfg.State, j.app, j.cfg.Sites); err != nil {
 		return j.decline(err)
 	}
@@ -143,6 +150,21 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 	}
 	j.remote.Exports.End(ctx) // stop serving the inputs that are stored at sites now, while their hubs are still running
 	return end, err
+}
+
+// readStdinEarly reads the standard input of a rerun, which compares it with the earlier one before it has a state
+// directory. It returns the path of a temporary file, or "". The caller removes that file when the job has ended.
+func (j *jobRun) readStdinEarly(ctx context.Context, stop Stopper) (string, error) {
+	if j.job.EarlierRun == "" || j.job.StdinFrom == nil {
+		return "", nil
+	}
+	state, err := record.OpenState(j.cfg.State)
+	if err != nil {
+		return "", err
+	}
+
+	copied := inputs.StdinCopy(filepath.Join(state.RunsDir(), j.job.EarlierRun)) + "-" + j.name
+	return copied, stop.During(ctx, func(ctx context.Context) error { return j.job.ReadStdin(ctx, copied) })
 }
 
 // moveStdin takes over the copy of the standard input that a client has left in the directory of a

@@ -25,7 +25,7 @@ func (j *jobRun) createOut() (*record.Out, error) {
 	if err != nil {
 		return nil, err
 	}
-	aside := path.Join("replaced", "before-"+j.name)
+	aside := path.Join(record.ReplacedDir, "before-"+j.name)
 	if err := moveResults(out, aside); err != nil {
 		out.Close()
 		return nil, fmt.Errorf("cannot move the earlier results in %s: %w", dir, err)

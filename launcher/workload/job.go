@@ -67,6 +67,8 @@ type Job struct {
 	// EarlierRun is the ID of an earlier run whose unfinished tasks this job runs, in the same output
 	// directory.
 	EarlierRun string
+	// InCopy is set if EarlierRun belongs to another copy of the project, which still needs that run's state.
+	InCopy bool
 	// Added is the number of tasks at the end of Sweep that EarlierRun did not have.
 	Added int
 	// Placement is [Earlier].Placement.

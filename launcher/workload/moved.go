@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -42,6 +43,8 @@ func (r *Request) MoveTo(dir, out string) error {
 
 	s.Dir, r.Machines.Dir = dir, dir
 	if s.Earlier != nil {
+		_, err := os.Stat(s.Earlier.Out)
+		s.Earlier.InCopy = err == nil && project.Resolved(s.Earlier.Out) != project.Resolved(out)
 		s.Earlier.Out = out
 	}
 	return nil

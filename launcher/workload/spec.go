@@ -186,6 +186,8 @@ type Earlier struct {
 	Given tasks.Flags `json:"given,omitzero"`
 	// Same gives the tasks the files that the earlier run had, not the current ones. It adds no tasks.
 	Same bool `json:"same,omitempty"`
+	// InCopy is [Job].InCopy.
+	InCopy bool `json:"in_copy,omitempty"`
 	// Repeat selects finished tasks that run again.
 	Repeat Repeat `json:"repeat,omitempty"`
 	// Resume takes over the earlier run, whose launcher was killed, and starts no new run.

@@ -105,6 +105,7 @@ func (j *Job) continueSweep(spec *FullSpec) {
 	j.Lists = earlier.Lists
 	j.Withdrawn = earlier.Withdrawn
 	j.Same = earlier.Same
+	j.InCopy = earlier.InCopy
 	j.Repeat = earlier.Repeat
 	j.continueRun(earlier)
 }

@@ -233,26 +233,28 @@ func ResumeBelow(out *os.Root, index func(number int) int) (below uint32) {
 	return below
 }
 
-// Runs returns the run that wrote each checkpoint in the output directory of a sweep, by the number of its task. The
-// run is empty if it is unknown.
-func Runs(out string) map[int]string {
-	runs := make(map[int]string)
+// An Origin names the site and the run in which a checkpoint was written. They are empty if they are unknown.
+type Origin struct{ Site, Run string }
+
+// Origins returns the origin of each checkpoint in the output directory of a sweep, by the number of its task.
+func Origins(out string) map[int]Origin {
+	origins := make(map[int]Origin)
 	entries, _ := os.ReadDir(filepath.Join(out, DirName)) // the directory usually does not exist
 	for _, e := range entries {
 		number := numberOf(e.Name())
-		_, hasNewer := runs[number] // a name sorts before the same name with a suffix
+		_, hasNewer := origins[number] // a name sorts before the same name with a suffix
 		if number >= 0 && !hasNewer && !strings.HasSuffix(e.Name(), partSuffix) {
-			_, runs[number] = originOf(filepath.Join(out, DirName, e.Name()))
+			origins[number] = originOf(filepath.Join(out, DirName, e.Name()))
 		}
 	}
-	return runs
+	return origins
 }
 
-// originOf returns the site and the run in which the checkpoint in dir was written. They are empty if they are unknown.
-func originOf(dir string) (site, run string) {
+// originOf returns the origin of the checkpoint in dir.
+func originOf(dir string) Origin {
 	text, _ := os.ReadFile(filepath.Join(dir, originName))
-	site, run, _ = strings.Cut(string(text), "\n")
-	return site, run
+	site, run, _ := strings.Cut(string(text), "\n")
+	return Origin{site, run}
 }
 
 // Discard removes the checkpoint with a name such as "task-17" from an output directory. No [Tracker] may be using it.
@@ -337,7 +339,7 @@ func (tr *Tracker) readEarlier(ctx context.Context) {
 
 		tr.running.Go(func() {
 			dir := filepath.Join(tr.Out.Name(), tr.dirOf(rank))
-			site, _ := originOf(dir)
+			site := originOf(dir).Site
 			v, err := snapshot.ReadCheckpoint(ctx, snapshot.Config{Dir: dir, Globs: tr.Globs, Store: tr.Node.Store})
 			defer tr.change()()
 			e.read, tr.reading = true, tr.reading-1

@@ -37,6 +37,7 @@ type comparison struct {
 // A verdict describes the work of one task. The zero value means that it is current.
 type verdict struct {
 	own        string // an own input that has changed
+	removed    string // an own input that is gone, which repeats nothing unasked because the task would probably fail
 	unrecorded string // an own input whose earlier version is unknown
 	shared     string // the shared inputs that have changed, or [unknownInputs]
 	isPartial  bool   // some shared input could not be compared
@@ -46,13 +47,19 @@ type verdict struct {
 const unknownInputs = "(no record)"
 
 // mark returns the value for [tasks.Row].Outdated.
-func (v verdict) mark() string { return cmp.Or(v.own, v.shared, v.unrecorded) }
+func (v verdict) mark() string {
+	if v.own == "" && v.removed != "" {
+		return v.removed + " (now removed)"
+	}
+	return cmp.Or(v.own, v.shared, v.unrecorded)
+}
 
 // A difference describes how the [sharedRecord] of one run differs from the present.
 type difference struct {
 	was       sharedRecord
 	files     []string           // the files that have changed, or were added or removed
 	own       map[int]string     // a changed file that the arguments of a task name, by the task's index
+	removed   map[int]string     // likewise, an input that is gone as a whole
 	shared    []string           // the changed files that concern all tasks
 	isPartial bool               // see [verdict]
 	bySite    map[string]verdict // caches the verdicts on the shared inputs
@@ -109,8 +116,24 @@ func (c *comparison) close() {
 	disk.Remove(c.copies) //nolint:errcheck // it holds only copies
 }
 
-// judge returns the verdict on the work that a task has done in a run at a site. The site is empty if it is unknown.
-func (c *comparison) judge(ctx context.Context, index int, run, site string) (v verdict, err error) {
+// judge returns the verdict on the work that a task has done in a run at a site, including the work in the checkpoint from
+// which it has continued. The site is empty if it is unknown.
+func (c *comparison) judge(ctx context.Context, index int, run, site string) (verdict, error) {
+	v, err := c.judgeRun(ctx, index, run, site)
+	for _, from := range c.since(ctx, run).was.origins(c.job.Sweep.Number(index)) {
+		if err != nil {
+			break
+		}
+		var before verdict
+		before, err = c.judgeRun(ctx, index, from.Run, from.Site)
+		v.own, v.shared = cmp.Or(v.own, before.own), cmp.Or(v.shared, before.mark())
+		v.isPartial = v.isPartial || before.isPartial
+	}
+	return v, err
+}
+
+// judgeRun is like judge, but ignores checkpoints.
+func (c *comparison) judgeRun(ctx context.Context, index int, run, site string) (v verdict, err error) {
 	d := c.since(ctx, run)
 	v, isKnown := d.bySite[site]
 	if !isKnown {
@@ -120,6 +143,14 @@ func (c *comparison) judge(ctx context.Context, index int, run, site string) (v 
 
 	v.own, v.unrecorded, err = c.values.find(ctx, index, run)
 	v.own = cmp.Or(v.own, d.own[index])
+
+	// Users remove data that they have processed. Its tasks then leave the sweep, and their results remain valid.
+	if _, isUnnamed := slices.BinarySearch(c.job.Unnamed, index); !isUnnamed {
+		v.removed = d.removed[index]
+		if value := c.values.lostInput(index, run); value != "" && c.values.isRemovedByUser(value) {
+			v.removed = value
+		}
+	}
 	return v, err
 }
 
@@ -137,8 +168,8 @@ func (c *comparison) judgeShared(d *difference, site string) verdict {
 		case key.site != "" && !hasNow:
 			v.isPartial = true
 			c.doubts[fmt.Sprintf("the %s has changed, because this run does not use site %s", key.setting, site)] = true
-		default:
-			names = append(names, key.setting)
+		case !slices.Contains(names, c.now[key].source):
+			names = append(names, cmp.Or(c.now[key].source, key.setting))
 		}
 	}
 	v.shared = shortlist.Of(names, maxShown)
@@ -186,7 +217,7 @@ func (c *comparison) since(ctx context.Context, run string) *difference {
 		}
 	}
 
-	d.own = c.findOwners(changes, d.was)
+	d.own, d.removed = c.findOwners(changes, d.was)
 	for _, f := range changes {
 		d.files = append(d.files, f.source())
 		if c.concernsAll(f) {
@@ -241,8 +272,8 @@ func (c *comparison) isOwnResult(f *fileChange) bool {
 	return c.history.Explains(file)
 }
 
-// findOwners marks the changes that the arguments of some task name, and returns the value for [difference].own.
-func (c *comparison) findOwners(changes []*fileChange, was sharedRecord) map[int]string {
+// findOwners marks the changes that the arguments of some task name, and returns two fields of a [difference].
+func (c *comparison) findOwners(changes []*fileChange, was sharedRecord) (own, removed map[int]string) {
 	hadInputs := make(map[string]bool) // by directory
 	for key, in := range was {
 		for _, name := range slices.Concat(withParents(key.file), withParents(in.source)) {
@@ -264,18 +295,20 @@ func (c *comparison) findOwners(changes []*fileChange, was sharedRecord) map[int
 		}
 	}
 
-	own := make(map[int]string)
+	own, removed = make(map[int]string), make(map[int]string)
 	for index := 0; len(byPath) > 0 && index < c.job.Sweep.Count(); index++ {
 		for _, name := range c.arguments.of(index) {
 			for _, f := range namedBy(name, byPath) {
 				f.isOwn = true
-				if f.now.version != "" || c.outlives(name, f) { // a task whose whole input is gone could not run again
+				if f.now.version != "" || c.outlives(name, f) {
 					own[index] = f.source()
+				} else {
+					removed[index] = f.source()
 				}
 			}
 		}
 	}
-	return own
+	return own, removed
 }
 
 // outlives reports whether an argument that has named a removed file may still name others.

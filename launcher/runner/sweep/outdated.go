@@ -66,7 +66,7 @@ func (r *review) judgeResults(ctx context.Context, c *comparison, recalled map[i
 			mark = row.Outdated
 		}
 
-		mayRun := !r.job.Same && (r.isNamed(index) || recalled[index] && !c.values.hasLostInput(index, row.Run))
+		mayRun := !r.job.Same && (r.isNamed(index) || recalled[index] && c.values.lostInput(index, row.Run) == "")
 		isWanted := v.own != "" || mark != "" && r.job.Repeat == workload.RepeatOutdated
 		switch {
 		case mayRun && r.job.Repeat == workload.RepeatAll:
@@ -95,20 +95,25 @@ func (r *review) repeatDeleted(moved map[string]string) error {
 	return err
 }
 
-// judgeCheckpoints discards the checkpoints of the tasks that would be repeated if they had finished.
-func (r *review) judgeCheckpoints(ctx context.Context, c *comparison) error {
+// judgeCheckpoints discards the checkpoints of the tasks that would be repeated if they had finished. It adds the others
+// to f, because a result is outdated if the checkpoint from which it continues is.
+func (r *review) judgeCheckpoints(ctx context.Context, c *comparison, f *findings) error {
 	changed, unrecorded := make(map[int]string), make(map[int]string)
-	for index, run := range r.checkpointed {
-		v, err := c.judge(ctx, index, run, r.saved.Row(index).Site)
+	for index, from := range r.checkpointed {
+		v, err := c.judge(ctx, index, from.Run, from.Site)
 		switch {
 		case err != nil:
 			return err
 		case r.job.Repeat == workload.RepeatAll:
 			r.outdated = append(r.outdated, index)
-		case v.unrecorded != "":
+		case v.unrecorded != "" && !r.job.Same:
 			unrecorded[index] = v.unrecorded
-		case v.own != "", v.shared != "" && r.job.Repeat == workload.RepeatOutdated:
+		case v.own != "" && !r.job.Same, v.mark() != "" && r.job.Repeat == workload.RepeatOutdated:
 			changed[index] = v.mark()
+		default:
+			number := r.job.Sweep.Number(index)
+			f.resumed.addOrigins(number, append(c.since(ctx, from.Run).was.origins(number), from))
+			f.marks[index] = v.mark()
 		}
 	}
 
@@ -121,7 +126,8 @@ func (r *review) judgeCheckpoints(ctx context.Context, c *comparison) error {
 type findings struct {
 	changed *record.FilesChanged // nil if there is nothing to report
 	doubts  []string             // what could not be compared, and why
-	marks   map[int]string       // for the results that a run with --same will make from older files, by index
+	marks   map[int]string       // for the results that the run will make from older files or checkpoints, by index
+	resumed sharedRecord         // the origins of the checkpoints from which tasks continue
 }
 
 // compare applies a comparison to all tasks. Recalled is the result of [recallable].
@@ -131,16 +137,20 @@ func (r *review) compare(ctx context.Context, c *comparison, recalled map[int]bo
 	}
 
 	earlier := r.job.EarlierRun
+	f.marks, f.resumed = make(map[int]string), make(sharedRecord)
 	if r.job.Same {
 		f.changed = &record.FilesChanged{Since: earlier}
-		f.marks, err = r.judgeUnfinished(ctx, c)
-		return f, err
+		if err := r.judgeCheckpoints(ctx, c, &f); err != nil {
+			return f, err
+		}
+		return f, r.judgeUnfinished(ctx, c, f.marks)
 	}
 
+	r.reportKept()
 	if err := r.repeatDeleted(c.history.Moved); err != nil {
 		return f, err
 	}
-	if err := r.judgeCheckpoints(ctx, c); err != nil {
+	if err := r.judgeCheckpoints(ctx, c, &f); err != nil {
 		return f, err
 	}
 
@@ -157,20 +167,19 @@ func (r *review) compare(ctx context.Context, c *comparison, recalled map[int]bo
 	return f, nil
 }
 
-// judgeUnfinished returns the value for [findings].marks.
-func (r *review) judgeUnfinished(ctx context.Context, c *comparison) (map[int]string, error) {
-	marks := make(map[int]string)
+// judgeUnfinished adds the marks for the results that a run with --same will make.
+func (r *review) judgeUnfinished(ctx context.Context, c *comparison, marks map[int]string) error {
 	for index := range r.job.Sweep.Count() {
-		if r.stateOf(index) == tasks.Done {
+		if r.stateOf(index) == tasks.Done || marks[index] != "" {
 			continue
 		}
-		v, err := c.judge(ctx, index, r.job.EarlierRun, "")
+		v, err := c.judgeRun(ctx, index, r.job.EarlierRun, "")
 		if err != nil {
-			return nil, err
+			return err
 		}
 		marks[index] = v.mark()
 	}
-	return marks, nil
+	return nil
 }
 
 // marking returns a function that adds f.marks to new rows, and then calls write.

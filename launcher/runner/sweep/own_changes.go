@@ -66,11 +66,21 @@ func (c *changeFinder) find(ctx context.Context, index int, run string) (changed
 	return changed, unrecorded, nil
 }
 
-// hasLostInput reports whether a file that a task had in a run is gone. Call find first.
-func (c *changeFinder) hasLostInput(index int, run string) bool {
-	return slices.ContainsFunc(c.each.job.Sweep.FileValues(index), func(value string) bool {
-		return c.records[run][value] != nil && !c.namesInput(value)
-	})
+// lostInput returns a value whose file a task had in a run, but would not get now, or "". Call find first.
+func (c *changeFinder) lostInput(index int, run string) string {
+	for _, value := range c.each.job.Sweep.FileValues(index) {
+		if c.records[run][value] != nil && !c.namesInput(value) {
+			return value
+		}
+	}
+	return ""
+}
+
+// isRemovedByUser reports whether the file of a value is gone, and the sweep has neither created nor removed it.
+func (c *changeFinder) isRemovedByUser(value string) bool {
+	file := project.Resolved(c.each.job.ValuePath(value))
+	_, err := os.Stat(file)
+	return err != nil && !c.history.Created(file) && !c.history.Explains(file)
 }
 
 // namesInput reports whether a value names a file that the sweep has not created.

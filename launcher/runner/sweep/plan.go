@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -157,6 +158,9 @@ func (p *Plan) compare(ctx context.Context, stateDir string, app runtimes.App) e
 	defer c.close()
 
 	p.findings, err = p.review.compare(ctx, c, p.recalled)
+	if p.shared != nil {
+		maps.Copy(p.shared, p.findings.resumed)
+	}
 	return err
 }
 

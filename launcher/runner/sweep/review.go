@@ -74,7 +74,10 @@ func (r *review) skipUnnamed() {
 	if len(skipped) > 0 {
 		r.remarks = append(r.remarks, fmt.Sprintf("skipping the unfinished %s, which the sweep no longer names", describeTasks(r.job.Sweep, skipped)))
 	}
+}
 
+// reportKept names the finished tasks that the flags no longer name, and that the review does not repeat.
+func (r *review) reportKept() {
 	kept := slices.DeleteFunc(slices.Clone(r.job.Unnamed), func(index int) bool { return r.stateOf(index) != tasks.Done })
 	if len(kept) > 0 {
 		r.remarks = append(r.remarks, fmt.Sprintf("keeping the results of %s, which the sweep no longer names", describeTasks(r.job.Sweep, kept)))
@@ -89,13 +92,13 @@ func (r *review) stateOf(index int) tasks.State {
 	return r.saved.State(index)
 }
 
-// checkpointed yields the index of each task that is to run and has a checkpoint, and the run that wrote it.
-func (r *review) checkpointed(yield func(index int, run string) bool) {
+// checkpointed yields the index of each task that is to run and has a checkpoint, and that checkpoint's origin.
+func (r *review) checkpointed(yield func(index int, from checkpoints.Origin) bool) {
 	indexOf := r.job.Sweep.Indexer()
-	for number, run := range checkpoints.Runs(r.job.Out) {
+	for number, from := range checkpoints.Origins(r.job.Out) {
 		index := indexOf(number)
 		isToRun := index >= 0 && r.isNamed(index) && r.stateOf(index) != tasks.Done
-		if isToRun && !yield(index, run) {
+		if isToRun && !yield(index, from) {
 			return
 		}
 	}

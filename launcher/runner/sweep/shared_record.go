@@ -12,11 +12,13 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -52,10 +54,36 @@ const (
 	kindResult  inputKind = "result"  // a file that some run has put in the project
 	kindControl inputKind = "control" // a file that is for Zorilla: a list or table of values, the sites file, or its own log
 	kindUnknown inputKind = "unknown" // a file or directory that its site has not described
+	kindResumed inputKind = "resumed" // a checkpoint; it has no version, and its source lists RUN@SITE for each of its origins
 )
 
 // siteValuesKey is in the record of a run whose values were read at a site. It has no version.
 var siteValuesKey = sharedKey{setting: "values from a site"}
+
+// stdinKey is in the record of a run whose standard input is not empty. Its source is the file of --stdin, if any.
+var stdinKey = sharedKey{setting: "standard input"}
+
+func checkpointKey(number int) sharedKey {
+	return sharedKey{setting: "task " + strconv.Itoa(number)}
+}
+
+// addOrigins records all runs that have contributed to the checkpoint from which a task continues.
+func (r sharedRecord) addOrigins(number int, origins []checkpoints.Origin) {
+	var words []string
+	for _, from := range origins {
+		words = append(words, from.Run+"@"+from.Site)
+	}
+	r[checkpointKey(number)] = sharedInput{kind: kindResumed, source: strings.Join(words, " ")}
+}
+
+// origins returns the list that addOrigins has recorded for a task.
+func (r sharedRecord) origins(number int) (origins []checkpoints.Origin) {
+	for word := range strings.FieldsSeq(r[checkpointKey(number)].source) {
+		run, site, _ := strings.Cut(word, "@")
+		origins = append(origins, checkpoints.Origin{Site: site, Run: run})
+	}
+	return origins
+}
 
 // describeJob returns the record of a job that runs at the given sites, without its local files.
 func describeJob(job *workload.Job, list []*sites.Site) sharedRecord {
@@ -145,8 +173,14 @@ func (r sharedRecord) withFiles(job *workload.Job, built *staging.Built, history
 	for local, mode := range built.Sources() {
 		f := entries[0].File
 		entries = entries[1:]
-		isNamedStdin := f.Path == inputs.StdinName && job.Stdin != inputs.StdinCopy(filepath.Dir(job.Stdin))
-		if mode == fs.ModeDir || inputs.IsInternal(f.Path) && !isNamedStdin || inputs.IsGit(f.Path) {
+		if f.Path == inputs.StdinName && f.Size > 0 {
+			in := sharedInput{kind: kindSetting, version: contentDigest(f)}
+			if !job.Request.Spec.UnsavedStdin {
+				in.source = relativeTo(start, local)
+			}
+			all[stdinKey] = in
+		}
+		if mode == fs.ModeDir || inputs.IsInternal(f.Path) || inputs.IsGit(f.Path) {
 			continue
 		}
 
@@ -254,7 +288,7 @@ func (r sharedRecord) save(job *workload.Job, built *staging.Built, out *record.
 			if job.Resume && now.version != was.version {
 				was.version = "several" // some tasks of the run get each version
 				all[key] = was
-			} else if !exists && key.file != "" {
+			} else if !exists && (key.file != "" || job.Resume) {
 				all[key] = was
 			}
 		}

@@ -25,7 +25,7 @@ type snapshot struct {
 
 	earlier      *inputs.Index // inputs of the run that is taken over or reused with --same; otherwise nil
 	earlierFiles inputs.SnapshotFiles
-	isRerun      bool // earlierFiles is set
+	ownsEarlier  bool // earlierFiles is set, and no other copy of the project needs them
 }
 
 // openSnapshot opens the snapshot in the state directory dir. A sweep that is taken over, whose inputs are listed in
@@ -35,7 +35,7 @@ func openSnapshot(job *workload.Job, dir string, saved *inputs.Index, emit func(
 		files:        inputs.SnapshotIn(dir, true),
 		earlier:      saved,
 		earlierFiles: inputs.SnapshotIn(earlierDir(job, dir), true),
-		isRerun:      job.EarlierRun != "",
+		ownsEarlier:  job.EarlierRun != "" && !job.InCopy,
 	}
 
 	switch {
@@ -131,7 +131,7 @@ func (s *snapshot) removeUnneeded(allDone bool) (err error) {
 	if _, unsaved := os.Stat(s.files.Index); unsaved != nil || allDone {
 		err = s.files.Remove()
 	}
-	if s.isRerun && allDone {
+	if s.ownsEarlier && allDone {
 		err = errors.Join(err, s.earlierFiles.Remove())
 	}
 	return err

@@ -97,17 +97,14 @@ type taskRows interface {
 	Row(index int) tasks.Row
 }
 
-// ErrNothingToRun means that a rerun has found no task to run.
-var ErrNothingToRun = errors.New("there is nothing to run again")
-
 // nothingToRun returns the error for the rerun of a sweep whose tasks are all done or skipped.
 func nothingToRun(list *tasks.Sweep, rows taskRows) error {
-	err := fmt.Errorf("all %d tasks are done, so %w", list.Count(), ErrNothingToRun)
+	err := fmt.Errorf("all %d tasks are done, so there is nothing to run again", list.Count())
 	if list.Count() == 1 {
-		err = fmt.Errorf("the task is done, so %w", ErrNothingToRun)
+		err = errors.New("the task is done, so there is nothing to run again")
 	}
 	if skipped := rows.Count(tasks.Skipped); skipped > 0 {
-		err = fmt.Errorf("all tasks are done, except %d that the sweep no longer names, so %w", skipped, ErrNothingToRun)
+		err = fmt.Errorf("all tasks are done, except %d that the sweep no longer names, so there is nothing to run again", skipped)
 	}
 	return err
 }

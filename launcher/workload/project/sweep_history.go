@@ -151,7 +151,7 @@ func (h *SweepHistory) IsAsLeft(path string) bool {
 		return h.Removed[path]
 	}
 	placed, isPlaced := h.Placed[path]
-	return isPlaced && placed.Describes(info)
+	return isPlaced && !placed.Edited && placed.Describes(info)
 }
 
 func historyKey(path string) string {
