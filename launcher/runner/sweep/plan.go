@@ -115,6 +115,9 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 		return nil
 	}
 
+	if err := checkStdin(job); err != nil {
+		return err
+	}
 	if job.Same {
 		if err := (siteFiles{job}).checkSame(p.rows); err != nil {
 			return err
@@ -143,6 +146,18 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 	p.remaining = max(1, r.remaining())
 	job.Workers = min(job.Workers, p.remaining)
 	return nil
+}
+
+// checkStdin returns an error if the earlier run had standard input, as with "< FILE", and its rerun has none.
+func checkStdin(job *workload.Job) error {
+	if job.Stdin != "" || job.Request.Spec.Stdin != "" {
+		return nil
+	}
+	if _, hadStdin := readSharedRecord(job.Out, job.EarlierRun)[stdinKey]; !hadStdin {
+		return nil
+	}
+	err := fmt.Errorf("run %s had standard input that was not saved", job.EarlierRun)
+	return hint.Errorf(err, "add --stdin FILE, or --stdin /dev/null if the tasks do not read it")
 }
 
 // compare adds the comparison of the earlier work with the present to the review.
