@@ -193,14 +193,14 @@ type Earlier struct {
 	// Resume takes over the earlier run, whose launcher was killed, and starts no new run.
 	Resume bool `json:"resume,omitempty"`
 
-	Placement Placement `json:"-"`
+	Placement Placement `json:"placement,omitzero"`
 }
 
 // A Placement is the outcome of putting the remaining results of an earlier run with "--out ." in place. It becomes
 // the outcome of a rerun that has no task to run.
 type Placement struct {
-	Complete  bool          // some results remained, and none does now
-	Conflicts hint.Failures // the reasons why some still remain
+	Complete  bool          `json:"complete,omitempty"`  // some results remained, and none does now
+	Conflicts hint.Failures `json:"conflicts,omitempty"` // the reasons why some still remain
 }
 
 // A Repeat selects finished tasks for a rerun. The zero value selects only those whose own inputs have changed, or whose

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -35,12 +36,12 @@ func (r *resolver) findWithdrawn(named *tasks.Sweep) error {
 		}
 		r.windows.values(before, r.commandList(before))
 		r.windows.keepValues(before, j.Sweep)
-		wasInSheet = j.Sweep.InSheet(before)
+		wasInSheet = j.Sweep.InSheet(before, filepath.ToSlash)
 	}
 	maps.Copy(lists, j.Lists)
 	j.Lists = lists
 
-	isInSheet := j.Sweep.InSheet(named)
+	isInSheet := j.Sweep.InSheet(named, filepath.ToSlash)
 	j.Withdrawn = nil
 	for _, index := range j.Unnamed {
 		// The earlier run may have ended before it reached the output directory at a site.

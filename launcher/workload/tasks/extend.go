@@ -3,7 +3,6 @@ package tasks
 import (
 	"fmt"
 	"math/big"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -195,8 +194,9 @@ func (s *Sweep) appendValues(wanted *Sweep, order, added []int) []Param {
 
 // InSheet reports, for each task of s, whether the sheet of another sweep has its row. That sweep must come from [Parse].
 // Of several tasks with the same values, only as many count as the sheet has copies of their row.
-func (s *Sweep) InSheet(other *Sweep) []bool {
-	key := func(values []string) string { return filepath.ToSlash(strings.Join(values, "\x00")) }
+// Values are compared in the form that normalize returns.
+func (s *Sweep) InSheet(other *Sweep, normalize func(string) string) []bool {
+	key := func(values []string) string { return normalize(strings.Join(values, "\x00")) }
 	found := make([]bool, s.Count())
 
 	// The columns are the first parameters of a sweep.
