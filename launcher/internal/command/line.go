@@ -1,6 +1,7 @@
 package command
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -28,19 +29,49 @@ func (c *Command) findLine() {
 }
 
 // lineIndex returns the index of LINE in words such as sh -c LINE, or 0 if the shell gets no command line.
+// LINE is the first word after all options, which may also follow -c.
 func lineIndex(words []string) int {
-	for i := 1; i < len(words)-1; i++ {
-		switch w := words[i]; {
-		case slices.Contains([]string{"-o", "+o", "-O", "+O", "--rcfile", "--init-file"}, w):
-			i++
-		case strings.HasPrefix(w, "--") && w != "--":
-		case !strings.HasPrefix(w, "-") && !strings.HasPrefix(w, "+") || w == "--":
+	hasLine, inOptions := false, true
+	values := 0 // the number of words that belong to the previous option
+	for i := 1; i < len(words); i++ {
+		w := words[i]
+		isOption := inOptions && strings.IndexAny(w, "-+") == 0
+		switch {
+		case !isOption && values > 0:
+			values--
+		case !isOption && hasLine:
+			return i
+		case !isOption:
 			return 0
-		case strings.Contains(w, "c"):
-			return i + 1
+		case w == "--" || w == "-":
+			inOptions = false
+		case slices.Contains([]string{"rcfile", "init-file", "emulate"}, strings.TrimLeft(w, "-")):
+			values = 1
+		case !strings.HasPrefix(w, "--"):
+			hasLine = hasLine || strings.Contains(w, "c")
+			values = strings.Count(strings.ToLower(w), "o")
 		}
 	}
 	return 0
+}
+
+// shellStarters are not wrappers, but also pass their arguments to a shell unchanged.
+var shellStarters = strings.Fields("busybox uv poetry conda mamba micromamba")
+
+// lineWithValues returns the index in c.Args of the line that [Command.Separate] rewrites, or 0, and that line's shell.
+func (c *Command) lineWithValues() (index int, shell string) {
+	if c.line > 0 || !slices.Contains(shellStarters, programName(c.App)) {
+		return c.line, c.shell
+	}
+
+	for at, word := range c.Args {
+		i := lineIndex(c.Args[at:])
+		isShell := i > 0 && slices.Contains(shells, programName(word))
+		if isShell && !runsValue.MatchString(c.Args[at+i]) {
+			return at + i, programName(word)
+		}
+	}
+	return 0, ""
 }
 
 // parse parses line in the syntax of the given shell.
@@ -203,18 +234,19 @@ const firstMark = '\uE000'
 const maxPlaceholders = 1000
 
 // Separate turns each placeholder in the shell command line, such as {} or {seed}, into a separate
-// argument, which the line reads through a variable. A value is therefore never parsed as shell code,
-// whatever it contains. This also works inside "{}" and '{}'.
+// argument, which the line reads through a variable. A value is therefore not parsed as shell code,
+// unless the line passes it to a command such as eval. This also works inside "{}" and '{}'.
 //
 // The function isPlaceholder reports which names are placeholders. If appendValue is set and the line was
 // the user's only argument, a line without placeholders gets {} appended. Separate does nothing if the
 // command has no shell command line, or a list of them.
 func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue bool) error {
-	if c.line == 0 || c.Lines != nil {
+	index, shell := c.lineWithValues()
+	if index == 0 || c.Lines != nil {
 		return nil
 	}
 
-	line := c.Args[c.line]
+	line := c.Args[index]
 	var names []string
 	find := func(line string) string {
 		return placeholderPattern.ReplaceAllStringFunc(line, func(text string) string {
@@ -241,7 +273,7 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 		return fmt.Errorf("the shell command has more than %d placeholders, or contains Unicode private-use characters", maxPlaceholders)
 	}
 
-	f, err := parse(c.shell, marked)
+	f, err := parse(shell, marked)
 	if err != nil {
 		return err
 	}
@@ -249,15 +281,17 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 		name := names[mark-firstMark]
 		return hint.Errorf(fmt.Errorf("the shell cannot expand a range that contains %s", name), "write the range with seq, as in $(seq 1 %s)", name)
 	}
+	if duplicatesToMark(f, marked) {
+		return hint.Errorf(errors.New("bash would run the value of a placeholder after >& as code"), "write > FILE 2>&1")
+	}
 
 	marked, names = mergePathPlaceholders(f, marked, names)
-	if f, err = parse(c.shell, marked); err != nil {
+	if f, err = parse(shell, marked); err != nil {
 		return err
 	}
 
 	texts, _ := leaves(f)
 	var b strings.Builder
-	numbers := make(map[int]bool) // placeholders used in arithmetic
 	for at, r := range marked {
 		i := int(r - firstMark)
 		if i < 0 || i >= len(names) {
@@ -280,19 +314,19 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 			b.WriteString(`'"` + value + `"$'`)
 		case literal:
 			return hint.Errorf(fmt.Errorf("%s cannot be replaced in a here-document with a quoted delimiter", names[i]), "remove the quotes from the delimiter, as in <<END")
-		case arithmetic:
-			numbers[i] = true
-			b.WriteString(value)
 		default:
 			b.WriteString(value)
 		}
 	}
 
-	c.Args[c.line] = prologue(len(names), numbers) + b.String()
-	if c.line+1 == len(c.Args) {
-		c.Args = append(c.Args, c.shell)
+	if asBash, err := parse("bash", marked); err == nil { // a host's sh may be bash
+		f = asBash
 	}
-	c.Args = slices.Insert(c.Args, c.line+2, names...)
+	c.Args[index] = prologue(len(names), numericPlaceholders(f)) + b.String()
+	if index+1 == len(c.Args) {
+		c.Args = append(c.Args, shell)
+	}
+	c.Args = slices.Insert(c.Args, index+2, names...)
 	return nil
 }
 
@@ -313,6 +347,20 @@ func markInRange(f *syntax.File, marked string) (mark rune, ok bool) {
 		}
 	}
 	return 0, false
+}
+
+// duplicatesToMark reports whether the marked line f has a mark in the word after >&, which bash expands twice.
+func duplicatesToMark(f *syntax.File, marked string) bool {
+	for node := range syntax.Preorder(f) {
+		r, ok := node.(*syntax.Redirect)
+		if !ok || r.Op != syntax.DplOut {
+			continue
+		}
+		if strings.ContainsFunc(marked[r.Word.Pos().Offset():r.Word.End().Offset()], isMark) {
+			return true
+		}
+	}
+	return false
 }
 
 // prologue returns the shell code that moves the first n arguments into variables. It also checks that

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
@@ -62,6 +63,82 @@ func TestSeparate(t *testing.T) {
 				t.Errorf("%s: %s, as %q: got %q, %v, want %q", shell, tt.line, args, out, err, tt.want)
 			}
 		}
+	}
+}
+
+// subscript is a value that also runs a command if bash evaluates it as arithmetic.
+const subscript = "a[$(touch bad)]"
+
+// runWithValue runs a command with a value for {}, and returns its output. The test fails if the value runs as code.
+func runWithValue(t *testing.T, value string, words ...string) (string, error) {
+	t.Helper()
+	skip.UnlessShell(t)
+	c, err := command.Read("", words)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Separate(isPlaceholder, true); err != nil {
+		return "", err
+	}
+	for i, a := range c.Args {
+		c.Args[i] = strings.ReplaceAll(a, "{}", value)
+	}
+
+	cmd := exec.Command(c.App, c.Args...)
+	cmd.Dir = t.TempDir()
+	out, err := cmd.Output()
+	if _, err := os.Stat(filepath.Join(cmd.Dir, "bad")); err == nil {
+		t.Errorf("%q ran the value %q", words, value)
+	}
+	return strings.TrimSpace(string(out)), err
+}
+
+func TestSeparateAfterOptions(t *testing.T) {
+	for _, start := range []string{
+		"bash -euo pipefail -c", "bash -c --", "bash -c -", "bash -c -e", "bash -co pipefail", "bash -c -o pipefail --",
+		"bash -oO pipefail extglob -c", "bash --norc --rcfile x +o posix -c", "bash -norc -c", "env A=1 bash -eo pipefail -c",
+		"dash -eo nounset -c", "dash -c -e --", "dash +c", "busybox sh -c",
+	} {
+		words := append(strings.Fields(start), "echo {}")
+		if _, err := exec.LookPath(words[0]); err != nil {
+			continue
+		}
+		if got, err := runWithValue(t, subscript, words...); err != nil || got != subscript {
+			t.Errorf("%q: got %q, %v, want %q", words, got, err, subscript)
+		}
+	}
+}
+
+// A value in arithmetic must be a number.
+func TestSeparateArithmetic(t *testing.T) {
+	for _, line := range []string{
+		`echo $(({}))`, `echo $[{}]`, `(({} > 1)) && echo 2`, `[[ {} -gt 1 ]] && echo 2`, `[[ a && 2 -eq '{}' ]] && echo 2`,
+		`for ((i=0; i<{}; i++)); do :; done; echo $i`, `let x={}; echo $x`, `let 'x = {}'; echo $x`,
+		`x=012; echo ${x:{}}`, `x=012; echo "${x:2:{}}"`, `x=(0 1 2); echo ${x[{}]}`, `x[{}]=a; echo ${!x[@]}`, `x=([{}]=a); echo ${!x[@]}`,
+		`declare -i x={}; echo $x`, `typeset -i x=0; x+={}; echo $x`, `x={}; y="$x"; echo $((y))`, `for x in {}; do echo $(($x)); done`,
+		`echo $((${x:-{}}))`, "cat <<END\n$(({}))\nEND",
+	} {
+		if got, err := runWithValue(t, "2", "bash", "-c", line); err != nil || got != "2" {
+			t.Errorf("%s: got %q, %v, want 2", line, got, err)
+		}
+		if _, err := runWithValue(t, subscript, "bash", "-c", line); err == nil {
+			t.Errorf("%s accepted %q", line, subscript)
+		}
+	}
+
+	for _, line := range []string{
+		`[[ {} == a* ]]`, `[[ $(echo {} | wc -l) -eq 1 ]]`, `x={}; echo $((${#x}))`, `x={}; x=1; echo $((x))`,
+		`[ {} -gt 1 ] || true`,
+	} {
+		if _, err := runWithValue(t, subscript, "bash", "-c", line); err != nil {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+}
+
+func TestSeparateDuplication(t *testing.T) {
+	if _, err := runWithValue(t, subscript, "bash", "-c", "echo >& {}.log"); err == nil {
+		t.Error("a placeholder after >& was accepted")
 	}
 }
 
