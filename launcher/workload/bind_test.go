@@ -78,3 +78,31 @@ func TestBindSendsIgnoredFiles(t *testing.T) {
 		t.Errorf("got the parts %v in the bind and %v outside it", part("data/in.csv"), part("other.csv"))
 	}
 }
+
+// An untrusted project must not redirect --input or --out with a link, unless the user also names the target.
+func TestLinkedInputAndOut(t *testing.T) {
+	spec := bindSpec(t)
+	target, err := os.Readlink(filepath.Join(spec.Dir, "private"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, tt := range []struct {
+		inputs  []workload.Input
+		out     string
+		refused bool
+	}{
+		{inputs: []workload.Input{{Src: "alias"}}, out: t.TempDir()},
+		{inputs: []workload.Input{{Src: "private"}, {Src: target}}},
+		{inputs: []workload.Input{{Src: "private"}}, refused: true},
+		{inputs: []workload.Input{{Src: "private/."}}, refused: true},
+		{out: "private", refused: true},
+		{out: "private/new", refused: true},
+	} {
+		spec.Inputs, spec.Out = tt.inputs, tt.out
+		_, err := workload.Resolve(workload.FullSpec{Spec: spec}, workload.Target{})
+		if (err != nil) != tt.refused {
+			t.Errorf("%+v: got %v", tt, err)
+		}
+	}
+}

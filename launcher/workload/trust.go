@@ -39,8 +39,8 @@ func sandboxBoundary(spec *FullSpec, dir string) (b project.Boundary) {
 	}
 
 	for _, in := range spec.Inputs {
-		if !in.IsRemote() {
-			b.Grant(format.PathIn(dir, in.Src))
+		if file := format.PathIn(dir, in.Src); !in.IsRemote() && !b.Leaves(file) {
+			b.Grant(file)
 		}
 	}
 	if spec.Batch == nil { // otherwise a program has written the command
@@ -125,6 +125,11 @@ func (r *resolver) checkTypedLinks() error {
 	if !c.Site {
 		files = append(files, c.App)
 	}
+	for _, in := range r.spec.Inputs {
+		if !in.IsRemote() {
+			files = append(files, in.Src)
+		}
+	}
 	if j.Sweep != nil && j.Sweep.Each() >= 0 {
 		files = append(files, j.Sweep.Params[j.Sweep.Each()].Values...)
 	}
@@ -138,8 +143,8 @@ func (r *resolver) checkTypedLinks() error {
 		}
 	}
 
-	if runs := j.Path(project.RunsDir); j.Out == "" && r.boundary.Leaves(runs) {
-		return hint.Errorf(fmt.Errorf("%s is a symbolic link that leads out of the project, so it cannot hold the results of a sandbox", runs),
+	if out := j.Path(cmp.Or(j.Out, project.RunsDir)); r.boundary.Leaves(out) {
+		return hint.Errorf(fmt.Errorf("%s is a symbolic link that leads out of the project, so it cannot hold the results of a sandbox", out),
 			"remove the link, or choose a directory with --out DIR")
 	}
 	return nil
