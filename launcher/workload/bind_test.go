@@ -20,7 +20,7 @@ func bindSpec(t *testing.T) workload.Spec {
 		imagetest.File("data/in.csv", ""),
 		imagetest.File("~/file", ""),
 	})
-	for link, target := range map[string]string{"alias": "data", "tilde": "~", "private": t.TempDir()} {
+	for link, target := range map[string]string{"alias": "data", "self": ".", "tilde": "~", "private": t.TempDir()} {
 		if err := os.Symlink(target, filepath.Join(dir, link)); err != nil {
 			t.Fatal(err)
 		}
@@ -96,6 +96,8 @@ func TestLinkedInputAndOut(t *testing.T) {
 		{inputs: []workload.Input{{Src: "private"}, {Src: target}}},
 		{inputs: []workload.Input{{Src: "private"}}, refused: true},
 		{inputs: []workload.Input{{Src: "private/."}}, refused: true},
+		{out: "."},
+		{out: "self", refused: true},
 		{out: "private", refused: true},
 		{out: "private/new", refused: true},
 	} {

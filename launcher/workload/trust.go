@@ -143,6 +143,11 @@ func (r *resolver) checkTypedLinks() error {
 		}
 	}
 
+	namesSubdirectory := filepath.IsLocal(r.spec.Out) && filepath.Clean(r.spec.Out) != "."
+	if j.InPlace && namesSubdirectory {
+		return hint.Errorf(fmt.Errorf("--out %s: a symbolic link leads back to the current directory", r.spec.Out),
+			"remove the link, or write --out . to let the sandbox change your files")
+	}
 	if out := j.Path(cmp.Or(j.Out, project.RunsDir)); r.boundary.Leaves(out) {
 		return hint.Errorf(fmt.Errorf("%s is a symbolic link that leads out of the project, so it cannot hold the results of a sandbox", out),
 			"remove the link, or choose a directory with --out DIR")
