@@ -16,7 +16,13 @@ import (
 // PackageSites describes sites for [software.Find].
 func PackageSites(list []*sites.Site) (described []software.Site) {
 	for _, site := range list {
-		described = append(described, software.Site{Name: site.Name, Local: !provision.IsRemote(site), Sandbox: site.Sandbox, With: site.With})
+		described = append(described, software.Site{
+			Name:      site.Name,
+			Local:     !provision.IsRemote(site),
+			Sandbox:   site.Sandbox,
+			With:      site.With,
+			KeepsData: site.DataStaysAtSite,
+		})
 	}
 	return described
 }

@@ -332,7 +332,7 @@ var keys = []Key{
 		Choices: []string{"anywhere", "here"},
 		Default: "anywhere",
 		For:     forAll,
-		Doc:     `With "here", the checkpoints of this site are sent only to your machine, and are never restored at another site.`,
+		Doc:     `With "here", the files, results and checkpoints of this site are sent only to your machine, never to another site. A command that contradicts this is refused.`,
 		read:    func(f *siteField, s *Site) { s.DataStaysAtSite = f.choice() == "here" },
 	},
 	{

@@ -80,7 +80,7 @@ type Site struct {
 	Scratch string // directory for all of Zorilla's files; empty means the site's $TMPDIR or /tmp
 	Cache   Cache
 
-	DataStaysAtSite bool // the workers' checkpoints are never restored at another site
+	DataStaysAtSite bool // the site's files, results and checkpoints never go to another site
 
 	// UsesPublicHub is set if the site has a login, but its scheduler's pilots join only at a public hub. It
 	// implies NoHub.

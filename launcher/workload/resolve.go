@@ -141,6 +141,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.checkStdin,
 		r.findPackages,
 		r.checkSystem,
+		func() error { return r.checkKeptData(target.PackageSites) },
 		r.compareImage,
 		r.addFallbacks,
 		r.findSearchPaths,

@@ -92,6 +92,8 @@ type Site struct {
 	Local   bool     // the site is this machine
 	Sandbox bool     // the site requires a sandbox
 	With    []string // conda packages that workers at the site get in addition to [Options.With]
+
+	KeepsData bool // the site's files and results must not go to another site
 }
 
 // HasLocalSite reports whether the job may run on this machine.
