@@ -18,11 +18,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// terminalVariable is the name of a variable that is set if the pilot was started from a terminal on this machine,
-// either directly or through a batch scheduler that passes the environment on. The pilot then has the
-// environment of the user's shell.
-const terminalVariable = "GAT_TERMINAL"
-
 // Environment holds the base environment of a pilot's workers: the variables that a command has when the
 // user types it on this host. The variables never leave the host.
 type Environment struct {
@@ -57,7 +52,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		return s, nil
 	}
 
-	hasTerminal := os.Getenv(terminalVariable) != ""
+	hasTerminal := loginenv.FromTerminal()
 	base := environ()
 	s.fromTerminal = hasTerminal
 	s.desktop = hasTerminal && !inJob

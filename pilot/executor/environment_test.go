@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
 // Workers get the login environment of their host, or the terminal's environment if the pilot was started
@@ -39,7 +40,7 @@ func TestFindEnvironment(t *testing.T) {
 		{"local batch job", "1", true, "nobody"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			t.Setenv(terminalVariable, tt.typed)
+			t.Setenv(loginenv.TerminalVariable, tt.typed)
 			s, err := FindEnvironment(t.Context(), &boot.Record{}, tt.inJob)
 			if err != nil {
 				t.Fatal(err)
@@ -68,7 +69,7 @@ func TestFindEnvironment(t *testing.T) {
 
 // Check names the program that is not on the PATH.
 func TestProgramsMissing(t *testing.T) {
-	t.Setenv(terminalVariable, "1")
+	t.Setenv(loginenv.TerminalVariable, "1")
 	s, err := FindEnvironment(t.Context(), &boot.Record{}, false)
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +113,7 @@ func TestWorkerLimits(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Setenv("HOME", home)
-			t.Setenv(terminalVariable, "")
+			t.Setenv(loginenv.TerminalVariable, "")
 
 			s, err := FindEnvironment(t.Context(), &boot.Record{Setup: []string{"ulimit -n 200", tt.setup}}, tt.inJob)
 			if err != nil {

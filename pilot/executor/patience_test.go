@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -114,7 +115,7 @@ func TestLoginShellWithoutAnswer(t *testing.T) {
 		}
 	}
 	t.Setenv("HOME", home)
-	t.Setenv(terminalVariable, "")
+	t.Setenv(loginenv.TerminalVariable, "")
 
 	ctx, cancel := WithPatience(t.Context(), time.Millisecond, "the shell")
 	defer cancel()

@@ -1,12 +1,14 @@
 package hub
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
 	"os"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 	"github.com/zorilla-grid/zorilla/pilot/hub/internal/outdir"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -32,6 +35,8 @@ type outDirs struct {
 	site  string
 	base  string // the directory of all session directories, which "zorilla gc" may remove
 	log   *slog.Logger
+
+	accountUmask func() disk.Umask
 
 	mu  sync.Mutex
 	all map[wire.JobID]*openDir
@@ -54,7 +59,32 @@ func newOutDirs(ctx context.Context, cfg Config) *outDirs {
 		base:  cfg.Boot.Base,
 		log:   cfg.Log,
 		all:   make(map[wire.JobID]*openDir),
+
+		accountUmask: sync.OnceValue(func() disk.Umask { return loginUmask(ctx, cfg) }),
 	}
+}
+
+// loginTimeout limits the wait for the account's login shell.
+const loginTimeout = 2 * time.Minute
+
+// loginUmask returns the umask of the account's login shell, or 077 if that does not answer. It returns zero if the
+// site has no login of its own.
+func loginUmask(ctx context.Context, cfg Config) disk.Umask {
+	if cfg.Boot.Container || loginenv.FromTerminal() {
+		return 0
+	}
+
+	var shells loginenv.Shells
+	defer shells.Wait()
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
+	defer cancel()
+
+	login, err := shells.Environment(ctx, os.Environ())
+	if login.Umask == 0 {
+		cfg.Log.Warn("cannot read the account's umask, so results are private", "error", err)
+		return disk.NewUmask(0o077)
+	}
+	return login.Umask
 }
 
 // serveLauncher answers a launcher's request about the output directory of a job.
@@ -132,6 +162,11 @@ func (o *outDirs) reply(err error) *wire.OutReply {
 }
 
 func (o *outDirs) open(job wire.JobID, m *wire.OpenOut) error {
+	umask := disk.Umask(m.Umask)
+	if umask != disk.NewUmask(0o077) {
+		umask = cmp.Or(o.accountUmask(), umask)
+	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.all[job] != nil {
@@ -141,7 +176,7 @@ func (o *outDirs) open(job wire.JobID, m *wire.OpenOut) error {
 		return errors.New("zorilla removes the files in " + o.base)
 	}
 
-	dir, err := outdir.Open(job, m, o.agent.System().SyncTrees)
+	dir, err := outdir.Open(job, m, umask, o.agent.System().SyncTrees)
 	if err != nil {
 		return err
 	}

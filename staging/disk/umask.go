@@ -41,6 +41,20 @@ func (u Umask) String() string { return fmt.Sprintf("%04o", uint32(u.bits())) }
 // setuid, setgid or sticky bit.
 func (u Umask) Limit(mode fs.FileMode) fs.FileMode { return mode.Perm() &^ u.bits() }
 
+// A UmaskChange adapts files that were created under one umask to another. The zero value changes nothing.
+type UmaskChange struct{ From, To Umask }
+
+// Apply returns the new permissions of a file or directory. The default permissions under From become those under To.
+// Other permissions were chosen by a program, so they are only limited.
+func (c UmaskChange) Apply(mode fs.FileMode) fs.FileMode {
+	for _, full := range []fs.FileMode{0o666, 0o777} {
+		if mode.Perm() == c.From.Limit(full) {
+			return c.To.Limit(full)
+		}
+	}
+	return c.To.Limit(mode)
+}
+
 // A Dir is where a [Umask] creates files: an [os.Root], or [Paths].
 type Dir interface {
 	OpenFile(name string, flag int, perm fs.FileMode) (*os.File, error)

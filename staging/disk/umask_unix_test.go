@@ -42,3 +42,12 @@ func TestUmask(t *testing.T) {
 		}
 	}
 }
+
+func TestUmaskChange(t *testing.T) {
+	change := disk.UmaskChange{From: disk.NewUmask(0o022), To: disk.NewUmask(0o007)}
+	for mode, want := range map[fs.FileMode]fs.FileMode{0o644: 0o660, 0o755: 0o770, 0o600: 0o600, 0o444: 0o440} {
+		if got := change.Apply(mode); got != want {
+			t.Errorf("Apply(%v) = %v, want %v", mode, got, want)
+		}
+	}
+}

@@ -127,7 +127,7 @@ func (localFiles) subdirs(_ context.Context, dir, prefix string) (names []string
 func (localFiles) archive(ctx context.Context, dir string, names []string, read func(io.Reader) error) error {
 	write := func(archive *tar.Writer) (err error) {
 		for _, name := range names {
-			err = cmp.Or(err, addTree(archive, filepath.Join(dir, name), name))
+			err = cmp.Or(err, addTree(archive, filepath.Join(dir, name), name, disk.UmaskChange{}))
 		}
 		return err
 	}
@@ -153,7 +153,7 @@ func pipeArchive(ctx context.Context, write func(*tar.Writer) error, read func(i
 }
 
 // addTree adds the directory dir to an archive, under the given name.
-func addTree(archive *tar.Writer, dir, name string) error {
+func addTree(archive *tar.Writer, dir, name string, modes disk.UmaskChange) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -164,12 +164,12 @@ func addTree(archive *tar.Writer, dir, name string) error {
 		if err != nil || e.Type() == fs.ModeSocket { // tar has no entry for a socket
 			return err
 		}
-		return addEntry(archive, root, file, path.Join(name, file))
+		return addEntry(archive, root, file, path.Join(name, file), modes)
 	})
 }
 
 // addEntry adds one file of root to an archive, under the given name.
-func addEntry(archive *tar.Writer, root *os.Root, file, name string) error {
+func addEntry(archive *tar.Writer, root *os.Root, file, name string, modes disk.UmaskChange) error {
 	info, err := root.Lstat(file)
 	if err != nil {
 		return err
@@ -180,6 +180,7 @@ func addEntry(archive *tar.Writer, root *os.Root, file, name string) error {
 		return err
 	}
 	header.Name = name
+	header.Mode = header.Mode&^0o777 | int64(modes.Apply(info.Mode()))
 	if err := archive.WriteHeader(header); err != nil || !info.Mode().IsRegular() {
 		return err
 	}

@@ -28,7 +28,7 @@ func TestResults(t *testing.T) {
 				dir := filepath.Join(t.TempDir(), "scratch", "base", sessiondir.Name(session))
 				result := filepath.Join(dir, worker, "result")
 				must(t, os.MkdirAll(filepath.Dir(result), 0o700))
-				must(t, os.WriteFile(result, []byte("42"), 0o600))
+				must(t, disk.NewUmask(0o022).WriteFile(disk.Paths{}, result, []byte("42")))
 
 				r := newRun(t)
 				r.opts.Backends = []gat.Backend{local.Backend{}}
@@ -72,12 +72,13 @@ func TestSiteOut(t *testing.T) {
 	r.made(record.Resource{Site: "here", Kind: record.KindOut, Details: record.Details{Path: at, Out: info.Header.Out, Keep: true}})
 	r.run.Close()
 
-	out, err := cleanup.OpenSiteOut(t.Context(), r.opts, info, disk.ProcessUmask())
+	must(t, disk.NewUmask(0o007).MkdirAll(disk.Paths{}, filepath.Join(at, "runs", info.Header.Run), 0o777))
+	out, err := cleanup.OpenSiteOut(t.Context(), r.opts, info, disk.NewUmask(0o022))
 	must(t, err)
 	defer out.Close()
 
 	result := filepath.Join(from, "result")
-	must(t, os.WriteFile(result, []byte("42"), 0o600))
+	must(t, disk.NewUmask(0o022).WriteFile(disk.Paths{}, result, []byte("42")))
 	must(t, out.Put(t.Context(), "task-1", map[string]string{"older": result}))
 	must(t, out.Put(t.Context(), "task-1", map[string]string{".": from}))
 	must(t, out.Put(t.Context(), "tasks.csv", map[string]string{".": result}))
@@ -93,6 +94,9 @@ func TestSiteOut(t *testing.T) {
 		if data, err := os.ReadFile(filepath.Join(at, name)); err != nil || string(data) != want {
 			t.Errorf("%s has %q (%v), want %q", name, data, err, want)
 		}
+	}
+	if got, err := os.Stat(filepath.Join(at, "task-1/result")); err != nil || got.Mode() != 0o660 {
+		t.Errorf("got %+v (%v), want a result with mode 0660", got, err)
 	}
 	for _, name := range []string{"task-1/older", ".zorilla-part"} {
 		if _, err := os.Stat(filepath.Join(at, name)); err == nil {

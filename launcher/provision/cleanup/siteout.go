@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -28,7 +30,7 @@ type SiteOut struct {
 	run   *record.Dir
 	site  *gat.Site
 	host  *host.Host
-	umask disk.Umask
+	modes disk.UmaskChange
 
 	mu sync.Mutex // all uploads use the same temporary directory
 }
@@ -66,7 +68,28 @@ func OpenSiteOut(ctx context.Context, o Options, info record.RunInfo, umask disk
 	if site.Kind().Queue != "" {
 		h.Gat = site.Head()
 	}
-	return &SiteOut{Path: at, run: run, site: site, host: h, umask: umask}, nil
+	s := &SiteOut{Path: at, run: run, site: site, host: h}
+	s.modes = disk.UmaskChange{From: umask, To: s.readUmask(ctx)}
+	return s, nil
+}
+
+// readUmask returns the umask that the hub has used, which the mode of the run's mark shows. Without a mark it is 077.
+func (s *SiteOut) readUmask(ctx context.Context) disk.Umask {
+	ctx, cancel := s.host.Gat.WithTimeout(ctx)
+	defer cancel()
+	out, err := s.host.Script(ctx, `ls -ld "$1/runs/$2"`, nil, s.Path.Path, s.run.Name)
+	_, mode, _ := strings.Cut(string(out), "drwx")
+	if err != nil || len(mode) < 6 {
+		return disk.NewUmask(0o077)
+	}
+
+	var bits fs.FileMode
+	for i, letter := range mode[:6] {
+		if strings.ContainsRune("-ST", letter) {
+			bits |= 0o040 >> i
+		}
+	}
+	return disk.NewUmask(bits)
 }
 
 // Close logs out.
@@ -111,7 +134,7 @@ func (s *SiteOut) Put(ctx context.Context, name string, files map[string]string)
 
 	write := func(archive *tar.Writer) error {
 		for to, from := range files {
-			if err := addPath(archive, from, path.Join("new", to)); err != nil {
+			if err := addPath(archive, from, path.Join("new", to), s.modes); err != nil {
 				return err
 			}
 		}
@@ -119,7 +142,7 @@ func (s *SiteOut) Put(ctx context.Context, name string, files map[string]string)
 	}
 	err := pipeArchive(ctx, write, func(archive io.Reader) error {
 		stdin := watchedReader{archive, func() { gat.NoteProgress(ctx) }}
-		_, err := s.host.Script(ctx, gat.RemoveScript+putScript, stdin, s.Path.Path, name, s.run.Name, s.umask.String())
+		_, err := s.host.Script(ctx, gat.RemoveScript+putScript, stdin, s.Path.Path, name, s.run.Name, s.modes.To.String())
 		return err
 	})
 	if err != nil {
@@ -129,9 +152,9 @@ func (s *SiteOut) Put(ctx context.Context, name string, files map[string]string)
 }
 
 // addPath adds a file, link or directory to an archive, under the given name.
-func addPath(archive *tar.Writer, file, name string) error {
+func addPath(archive *tar.Writer, file, name string, modes disk.UmaskChange) error {
 	if info, err := os.Lstat(file); err == nil && info.IsDir() {
-		return addTree(archive, file, name)
+		return addTree(archive, file, name, modes)
 	}
 
 	root, err := os.OpenRoot(filepath.Dir(file))
@@ -139,5 +162,5 @@ func addPath(archive *tar.Writer, file, name string) error {
 		return err
 	}
 	defer root.Close()
-	return addEntry(archive, root, filepath.Base(file), name)
+	return addEntry(archive, root, filepath.Base(file), name, modes)
 }

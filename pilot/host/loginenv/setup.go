@@ -118,7 +118,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 		head, _, _ := strings.Cut(a.output(), a.start)
 		initial, changed := parseLimits(head), a.limits()
 		maps.DeleteFunc(changed, func(resource int, l Limit) bool { return l == initial[resource] })
-		return State{withoutTransient(list, env), changed}, nil
+		return State{Env: withoutTransient(list, env), Limits: changed}, nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return State{}, fmt.Errorf("the setup lines did not finish within %v", SetupTimeout)

@@ -65,7 +65,8 @@ type Dir struct {
 	root     *os.Root
 	part     string // the job's temporary directory, below root
 	sweep    bool
-	umask    disk.Umask
+	umask    disk.Umask // for everything in the directory
+	jobUmask disk.Umask // under which the results were created
 	accepted glob.List
 
 	syncTrees func(...string) error
@@ -78,7 +79,7 @@ type Dir struct {
 
 // Open creates or opens the output directory of a job. No other Dir may be open for that job. The function
 // syncTrees is like [disk.SyncTrees].
-func Open(job wire.JobID, m *wire.OpenOut, syncTrees func(...string) error) (_ *Dir, err error) {
+func Open(job wire.JobID, m *wire.OpenOut, umask disk.Umask, syncTrees func(...string) error) (_ *Dir, err error) {
 	wanted, err := glob.ParseList(m.Wanted)
 	if err != nil {
 		return nil, err
@@ -94,7 +95,8 @@ func Open(job wire.JobID, m *wire.OpenOut, syncTrees func(...string) error) (_ *
 		part:      path.Join(partName, job.Short()),
 		sweep:     m.Sweep,
 		syncTrees: syncTrees,
-		umask:     disk.Umask(m.Umask),
+		umask:     umask,
+		jobUmask:  disk.Umask(m.Umask),
 		accepted:  accepted.Anchored(),
 		unplaced:  make(map[string]bool),
 	}
@@ -301,12 +303,34 @@ func (d *Dir) download(ctx context.Context, download *staging.Gathered, source s
 	}
 	defer into.Close()
 
-	request := staging.ResultRequest{Request: source, Umask: d.umask}
+	request := staging.ResultRequest{Request: source, Umask: d.jobUmask}
 	if free, err := disk.Free(d.Path); err == nil {
 		request.Room = max(free, 1)
 	}
 	_, err = download.Fetch(ctx, request, into)
-	return err
+	if err != nil || d.umask == d.jobUmask {
+		return err
+	}
+	return destinationError(changeModes(into, disk.UmaskChange{From: d.jobUmask, To: d.umask}))
+}
+
+// changeModes applies a change to everything below root. It accepts a file system without modes.
+func changeModes(root *os.Root, change disk.UmaskChange) error {
+	return fs.WalkDir(disk.FS{Dir: root}, ".", func(name string, e fs.DirEntry, err error) error {
+		if err != nil || name == "." || e.Type() == fs.ModeSymlink {
+			return err
+		}
+		info, err := root.Lstat(name)
+		if err != nil {
+			return err
+		}
+
+		err = root.Chmod(name, change.Apply(info.Mode())|info.Mode()&fs.ModeSetgid)
+		if errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) {
+			return nil
+		}
+		return err
+	})
 }
 
 // unpackLogs replaces the file with the short stdout and stderr of a bundle's tasks by files in their directories.

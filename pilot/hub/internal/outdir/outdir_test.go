@@ -30,7 +30,7 @@ func must(t *testing.T, errs ...error) {
 func open(t *testing.T, path string, accepted ...string) *outdir.Dir {
 	t.Helper()
 	skip.UnlessShell(t)
-	d, err := outdir.Open(wire.JobID{1}, &wire.OpenOut{Path: path, Runs: []string{"run"}, Sweep: true, Accepted: accepted}, disk.SyncTrees)
+	d, err := outdir.Open(wire.JobID{1}, &wire.OpenOut{Path: path, Runs: []string{"run"}, Sweep: true, Accepted: accepted}, 0, disk.SyncTrees)
 	must(t, err)
 	t.Cleanup(d.Close)
 	return d
@@ -94,7 +94,7 @@ func TestLateAttemptReplacesNothing(t *testing.T) {
 	earlier := open(t, path)
 	ofEarlierJob, _ := store(t, earlier, true, "echo >earlier")
 
-	d, err := outdir.Open(wire.JobID{2}, &wire.OpenOut{Path: path, Runs: []string{"rerun", "run"}, Sweep: true}, disk.SyncTrees)
+	d, err := outdir.Open(wire.JobID{2}, &wire.OpenOut{Path: path, Runs: []string{"rerun", "run"}, Sweep: true}, 0, disk.SyncTrees)
 	must(t, err)
 	defer d.Close()
 	accepted, _ := store(t, d, true, "echo >accepted")
@@ -169,7 +169,7 @@ func TestDirectoryBelongsToOneRun(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "out")
 	first := open(t, path)
 	openAs := func(runs ...string) (*outdir.Dir, error) {
-		return outdir.Open(wire.JobID{2}, &wire.OpenOut{Path: path, Runs: runs}, disk.SyncTrees)
+		return outdir.Open(wire.JobID{2}, &wire.OpenOut{Path: path, Runs: runs}, 0, disk.SyncTrees)
 	}
 	if _, err := openAs("other", "earlier"); !errors.Is(err, outdir.ErrOccupied) {
 		t.Errorf("Open for another run: %v, want %v", err, outdir.ErrOccupied)
@@ -209,7 +209,7 @@ func TestCodeFromOtherSitesIsWithheld(t *testing.T) {
 // The launcher downloads a withheld file by its path in the set, which is not always its path among the results.
 func TestWithheldFileOfWorkerHasItsPathInTheSet(t *testing.T) {
 	skip.UnlessShell(t)
-	d, err := outdir.Open(wire.JobID{1}, &wire.OpenOut{Path: t.TempDir(), Runs: []string{"run"}}, disk.SyncTrees)
+	d, err := outdir.Open(wire.JobID{1}, &wire.OpenOut{Path: t.TempDir(), Runs: []string{"run"}}, 0, disk.SyncTrees)
 	must(t, err)
 	defer d.Close()
 
