@@ -7,6 +7,8 @@ import (
 	"os/user"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // MaskSecrets returns a copy of a command line without the values that may be secrets: those of --env
@@ -19,6 +21,25 @@ func MaskSecrets(command []string) []string {
 			masked[i] = flag + "=" + maskValue(value)
 		} else if i > 0 && holdsSecret(command[i-1], arg) {
 			masked[i] = maskValue(arg)
+		}
+	}
+	return masked
+}
+
+// These match the parts of a file's URL that may be secret, and capture the text before them. They do not match the URLs
+// of sites, whose queries are options.
+var (
+	urlLogin = lazyregexp.New(`(?i)((?:http|ftp)s?://)[^\s/?#"']+@`)
+	urlQuery = lazyregexp.New(`(?i)((?:(?:http|ftp|dav)s?|s3|gs|root)://[^\s?#"']*)\?[^\s#"']+`)
+)
+
+// PublicCommand returns a command line for records and reports. It is like [MaskSecrets], but also removes the logins
+// and queries of URLs.
+func PublicCommand(command []string) []string {
+	masked := MaskSecrets(command)
+	for i, arg := range masked {
+		if strings.Contains(arg, "://") {
+			masked[i] = urlQuery.ReplaceAllString(urlLogin.ReplaceAllString(arg, "$1"), "$1?...")
 		}
 	}
 	return masked

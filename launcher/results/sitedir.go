@@ -283,7 +283,7 @@ func (d *SiteDir) End(ctx context.Context, out *record.Out) error {
 	var readErr error
 	if out != nil {
 		var records *staging.Built
-		records, readErr = staging.Build(ctx, recordFiles(out.Path), staging.BuildOptions{})
+		records, readErr = staging.Build(ctx, recordFiles(out.Path), staging.BuildOptions{Adapt: protectDigests})
 		if readErr == nil && records.Len() > 0 {
 			m.Root, m.Times = records.Root(), records.Name().Times
 			d.cfg.Agent.Swarms().Export(m.Key, records.Set)
@@ -309,12 +309,31 @@ func recordFiles(out string) (list []staging.Input) {
 	}
 
 	for _, name := range names {
-		list = append(list, staging.Input{Src: filepath.Join(out, name), Dst: name})
+		list = append(list, staging.Input{Src: filepath.Join(out, name), Dst: name, Part: withoutPrivateRecords})
 	}
 	return slices.DeleteFunc(list, func(in staging.Input) bool {
 		_, err := os.Lstat(in.Src)
 		return err != nil
 	})
+}
+
+// withoutPrivateRecords omits the records that stay on this machine. A patch has the content of the user's files, and
+// a short secret in a setting can be guessed from its digest.
+func withoutPrivateRecords(name string) staging.Part {
+	for _, private := range []string{record.PatchName, record.SharedInputsName} {
+		if strings.HasSuffix(name, private) { // the files of a take-over have a prefix
+			return staging.None
+		}
+	}
+	return staging.Whole
+}
+
+// protectDigests makes the list of the inputs' digests readable only by its owner, because it includes private files.
+func protectDigests(f staging.LocalFile) (staging.LocalFile, error) {
+	if strings.HasSuffix(f.Path, record.DigestsName) {
+		f.Mode = 0o600
+	}
+	return f, nil
 }
 
 // storeAtSite stores a set in the output directory at a site, if the job has one, and restricts the request for this

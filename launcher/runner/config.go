@@ -61,4 +61,4 @@ type Config struct {
 func (cfg *Config) leases() session.Leases { return session.NewLeases(cfg.Lease, cfg.AgentLease) }
 
 // maskedCommand returns a command line without secrets, short enough for records and reports.
-func maskedCommand(argv []string) []string { return record.ShortCommand(record.MaskSecrets(argv)) }
+func maskedCommand(argv []string) []string { return record.ShortCommand(record.PublicCommand(argv)) }

@@ -84,7 +84,7 @@ type jobFiles struct {
 func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Options) *jobRun {
 	want.Locate()
 	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
-	command := record.MaskSecrets(want.CommandLine)
+	command := record.PublicCommand(want.CommandLine)
 	want.CommandLine = record.ShortCommand(command)
 
 	j := &jobRun{

@@ -96,6 +96,11 @@ func (r *Repo) Changes(ctx context.Context, c Comparison) (Changes, error) {
 		return Changes{}, err
 	}
 
+	private, err := r.private(ctx, untracked, c.Files)
+	if err != nil {
+		return Changes{}, err
+	}
+
 	var ids []string
 	for _, name := range tracked {
 		ids = append(ids, tree[name].id)
@@ -112,6 +117,9 @@ func (r *Repo) Changes(ctx context.Context, c Comparison) (Changes, error) {
 			file, exists := c.Files[name]
 			content, isKnown := old[was.id]
 			switch {
+			case private[name]:
+				changes.Omitted[c.Prefix+name] = Secret
+				continue
 			case filtered[name]:
 				changes.Omitted[c.Prefix+name] = Filtered
 				continue
@@ -297,6 +305,37 @@ func (r *Repo) unignored(ctx context.Context, names []string) ([]string, error) 
 		}
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return ignored[name] }), err
+}
+
+// private returns those of the new files that only their owner can read, unless the user has added them to the index.
+func (r *Repo) private(ctx context.Context, names []string, files map[string]File) (map[string]bool, error) {
+	found := make(map[string]bool)
+	for _, name := range names {
+		mode := files[name].Mode
+		if mode.IsRegular() && mode&0o044 == 0 || r.inPrivateDir(name) {
+			found[name] = true
+		}
+	}
+	if len(found) == 0 {
+		return found, nil
+	}
+
+	out, err := r.run(ctx, "", "ls-files", "-z")
+	for _, name := range split(out, "\x00") {
+		delete(found, name)
+	}
+	return found, err
+}
+
+// inPrivateDir reports whether a path leads through a subdirectory of the work tree that only its owner can enter.
+func (r *Repo) inPrivateDir(name string) bool {
+	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+		info, err := os.Stat(filepath.Join(r.Top, filepath.FromSlash(dir)))
+		if err == nil && info.Mode()&0o011 == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // filtered returns those of the paths that git stores through a filter.

@@ -173,7 +173,7 @@ func newReceipt(h record.History, use *cores) Receipt {
 	r := Receipt{V: 1, Run: h.Run, ReadErrors: h.ReadErrors, Written: time.Now().UTC(), Sites: []Site{}}
 
 	begun, st := h.Header, use.tally.Status()
-	r.User, r.Machine, r.Command, r.Dir, r.Version = begun.User, begun.Machine, record.MaskSecrets(begun.Command), begun.Dir, begun.Version
+	r.User, r.Machine, r.Command, r.Dir, r.Version = begun.User, begun.Machine, record.PublicCommand(begun.Command), begun.Dir, begun.Version
 	r.App, r.Workers, r.Ended, r.Exit = st.App, st.Workers, st.Ended.UTC(), st.Exit
 	r.Error, r.Failures = st.Error, st.Failures
 	if st.Sweep != nil {

@@ -34,8 +34,8 @@ func (r *Recorder) head() record.GitState {
 }
 
 // changes compares the files with the commits of their repositories, and returns one patch for all of them. Covers is
-// the result of [project.Project.Coverage].
-func (r *Recorder) changes(ctx context.Context, files []*file, covers func(string) bool) (state record.GitState, patch []byte) {
+// the result of [project.Project.Coverage]. Below the project's own repository, only those in nested are opened.
+func (r *Recorder) changes(ctx context.Context, files []*file, nested []string, covers func(string) bool) (state record.GitState, patch []byte) {
 	state = r.head()
 	base := cmp.Or(state.Top, r.root)
 	byTop := byWorkTree(files, base)
@@ -48,6 +48,10 @@ func (r *Recorder) changes(ctx context.Context, files []*file, covers func(strin
 		if i == maxRepositories {
 			state.Problem = cmp.Or(state.Problem, fmt.Sprintf("the project has more than %d repositories", maxRepositories))
 			break
+		}
+		if top != state.Top && !slices.Contains(nested, top) {
+			state.Problem = cmp.Or(state.Problem, fmt.Sprintf("the repository %s is not a part of the project", top))
+			continue
 		}
 		repo, err := r.cfg.Open(top)
 		if err != nil {

@@ -182,7 +182,7 @@ func (r *Recorder) Inputs(built *staging.Built) {
 	}
 	job := r.cfg.Job
 	stdin, covers := job.Request.Spec.Stdin, job.Project.Coverage()
-	remote := remoteInputs(job)
+	remote, nested := remoteInputs(job), job.Project.NestedWorkTrees()
 
 	r.working.Go(func() {
 		isLarge := built.Len() > manyFiles || built.Size() > manyBytes
@@ -204,7 +204,7 @@ func (r *Recorder) Inputs(built *staging.Built) {
 		inputs.Other = append(remote, inputs.Other...)
 		r.report(r.cfg.Out.WriteRecord(r.cfg.Run, inputs.Digests, list))
 
-		state, patch := r.changes(r.asking, files, covers)
+		state, patch := r.changes(r.asking, files, nested, covers)
 		if len(patch) > 0 {
 			state.Patch = r.prefix + record.PatchName
 			r.report(r.cfg.Out.WriteRecord(r.cfg.Run, state.Patch, patch))

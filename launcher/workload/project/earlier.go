@@ -95,6 +95,16 @@ func isOutput(dir string, list []fs.DirEntry) (ok, ended bool) {
 	return hasResults && has(list, gitRules) && string(readIn(dir, gitRules)) == "*\n", ended
 }
 
+// isResult reports whether a run has placed an entry, or whether it is in an output directory.
+func (w *walker) isResult(at string) bool {
+	found := w.placed.has(at, false) || w.placed.has(at, true)
+	for !found && at != "" {
+		at = parent(at)
+		found = IsResults(filepath.Join(w.loc.Root, filepath.FromSlash(at)))
+	}
+	return found
+}
+
 // resultName matches the entries of an output directory that hold results. The others describe the user's sites and
 // runs.
 var resultName = lazyregexp.New(`^((task|worker)-\d+|tasks\.csv)$`)

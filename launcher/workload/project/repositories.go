@@ -46,6 +46,18 @@ func (p *Project) Repositories() ([]string, error) {
 	return list, nil
 }
 
+// NestedWorkTrees returns the local paths of the repositories that [Project.Scan] has found below Root. A .git among
+// results does not count, because a site could make it lead to any repository. It may be called on a nil Project.
+func (p *Project) NestedWorkTrees() (tops []string) {
+	if p == nil {
+		return nil
+	}
+	for _, at := range p.Contents.nested {
+		tops = append(tops, filepath.Join(p.Root, filepath.FromSlash(at)))
+	}
+	return tops
+}
+
 // gitLogin matches a password or token in the configuration of a repository.
 var gitLogin = lazyregexp.New(`(?i)https?://[^/\s@]+@|extraheader|pass(word)?\s*=|token\s*=`)
 

@@ -91,7 +91,7 @@ func (w *walker) readRules(dir, at string, list []fs.DirEntry, in rule, r *rules
 	// completely.
 	sendsAll := in != sendNamed
 	isNested := at != "" && has(list, ".git")
-	if isNested {
+	if isNested && !w.isResult(join(at, ".git")) {
 		w.found.nested = append(w.found.nested, at)
 	}
 
