@@ -254,7 +254,7 @@ func (p logPrinter) printTasks(ctx context.Context, arg string) error {
 		case err != nil:
 			return err
 		case !r.HasOutput(index):
-			return usage("", "task %d has not run yet, or its results have not arrived", number)
+			return usage("", "task %d has not run yet, or its results have not arrived or were moved to replaced/", number)
 		}
 		indices = append(indices, index)
 	} else {

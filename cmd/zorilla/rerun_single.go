@@ -39,6 +39,9 @@ func (s *rerunScope) readSingle(c *cli.Context, info record.RunInfo, stderr *os.
 	if r.Spec.Pool != nil {
 		return r, hint.Errorf(usage("", "run %s has provided the workers of a Python pool", run), "run your Python program again")
 	}
+	if record.IsMasked(r.Spec.Command) {
+		return r, hint.Errorf(usage("", "an argument of run %s was not saved, because it may be a secret", run), "start the command again with zorilla run")
+	}
 	if missing := missingFlags(c, &r.Spec); len(missing) > 0 {
 		err := usage("", "run %s had variables or standard input that were not saved", run)
 		return r, hint.Errorf(err, "add %s", strings.Join(missing, " "))

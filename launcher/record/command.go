@@ -26,6 +26,11 @@ func MaskSecrets(command []string) []string {
 	return masked
 }
 
+// IsMasked reports whether [MaskSecrets] may have removed a value from a command line.
+func IsMasked(command []string) bool {
+	return slices.ContainsFunc(command, func(arg string) bool { return strings.HasSuffix(arg, maskValue("=")) })
+}
+
 // These match the parts of a file's URL that may be secret, and capture the text before them. They do not match the URLs
 // of sites, whose queries are options.
 var (
