@@ -259,15 +259,6 @@ func (c Client) Versions(f File, limit int) (map[string]string, error) {
 	return versions, nil
 }
 
-// Links returns the symbolic links on the way from a directory to some clean paths below it, including those paths.
-func (c Client) Links(dir sites.Path, paths []string) ([]string, error) {
-	if len(paths) == 0 {
-		return nil, nil
-	}
-	output, _, err := c.output(Query{Site: dir.Site, Op: opLinked, Args: []string{dir.Path}, Input: []byte(strings.Join(paths, "\x00") + "\x00")})
-	return records(output), err
-}
-
 // Read returns the content of a regular file.
 func (c Client) Read(p sites.Path) ([]byte, error) {
 	data, _, err := c.output(Query{Site: p.Site, Op: opRead, Args: []string{p.Path}})

@@ -50,7 +50,6 @@ const (
 	opContents Op = "contents"
 	opMatch    Op = "match"
 	opEntries  Op = "entries"
-	opLinked   Op = "linked"
 	opRead     Op = "read"
 	opWritable Op = "writable"
 	opMove     Op = "move"
@@ -96,16 +95,6 @@ const entriesScript = `# list directories
 exec xargs -0 sh -c 'for d; do printf "%s//\n" "${d%/}"/*; done' sh
 `
 
-// linkedScript reads paths below the directory $1 that end with a zero byte, and prints the symbolic links on the way from
-// that directory to each.
-const linkedScript = `# find links
-exec xargs -0 sh -c '
-	top=$1; shift
-	for p; do
-		while [ ${#p} -gt ${#top} ]; do [ ! -h "$p" ] || printf "%s//\n" "$p"; p=${p%/*}; done
-	done' sh "$1"
-`
-
 const readScript = `# read a file
 [ -f "$1" ] || [ ! -e "$1" ] || { echo "not a regular file" >&2; exit 1; }
 exec cat "$1"
@@ -136,7 +125,6 @@ var scripts = map[Op]string{
 	opContents: contentsScript,
 	opMatch:    matchScript,
 	opEntries:  entriesScript,
-	opLinked:   linkedScript,
 	opRead:     readScript,
 	opWritable: writableScript,
 	opMove:     moveScript,

@@ -134,6 +134,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.findSiteValues,
 		r.trustValues,
 		r.chooseSites,
+		r.checkSiteText,
 		r.findProject,
 		func() error { return sendBinds(r.job, r.boundary) },
 		r.expandEnv,

@@ -11,10 +11,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bmatcuk/doublestar/v4"
+
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -59,6 +62,8 @@ type SiteValue struct {
 	sitefiles.File
 	// Arg is the path at which the task finds the file, relative to the directory in which it starts.
 	Arg string
+	// Dir is the directory of the pattern, list or table that leads to the file. See [wire.SiteScope].
+	Dir string
 	// Indexes are the files next to it that programs open with it, such as x.bam.bai for x.bam.
 	Indexes []sitefiles.File
 	// Contents is the checksum of a directory's listing. It is 0 for a file, or if there are too many files to list.
@@ -95,7 +100,7 @@ func (s *Spec) listAtSite() (list sites.Path, ok bool) {
 type siteCandidate struct {
 	value    string
 	typed    sites.Path // with the site as the user wrote it
-	arg      string     // see [SiteValue]
+	arg, dir string     // see [SiteValue]
 	required bool       // the value has the form SITE:/PATH, so it is not text
 }
 
@@ -155,67 +160,103 @@ func (r *resolver) findSiteValues() error {
 		}
 	}
 	rand.Read(values.Secret[:])
-	return r.refuseLinkedCells()
+	return nil
 }
 
-// refuseLinkedCells returns an error if a table at a site reaches a file for a sandbox through a symbolic link. The link
-// could lead out of the table's directory.
-func (r *resolver) refuseLinkedCells() error {
+// checkSiteText refuses a value from a site that names no file there, but could name a private file of a worker at
+// another site.
+func (r *resolver) checkSiteText() error {
 	j := r.job
-	table, isAtSite := sites.ParsePath(r.spec.Table)
-	if !isAtSite || !j.Untrusted {
+	if j.Sweep == nil || j.Lines != nil { // a list of commands can read any file anyway
 		return nil
 	}
 
-	dir := sites.Path{Path: path.Dir(table.Path)}
-	paths := make(map[string]bool)
 	for _, p := range j.Sweep.Params {
+		origin, flag := r.spec.originOf(&p)
+		isOther := func(s software.Site) bool {
+			return s.Name != r.target.Data.Names[origin.Site] && s.Name != wire.AllGuests && j.AllowsSite(s.Name)
+		}
+		if !j.SiteValues.FromSite(&p) || !slices.ContainsFunc(r.target.PackageSites, isOther) {
+			continue
+		}
+
 		for _, value := range p.Values {
-			if f, ok := j.SiteValues.Files[value]; ok && p.Column {
-				dir.Site, paths[f.Path.Path] = f.Site, true
-				for _, index := range f.Indexes {
-					paths[index.Path.Path] = true
-				}
+			_, isFile := j.SiteValues.Files[value]
+			if !isFile && outwardPath.MatchString(value) {
+				return hint.Errorf(fmt.Errorf("%s: %q in %s names no input at that site, and could name a file at another", flag, value, origin),
+					"correct the value, or run only at site %s", origin.Site)
 			}
 		}
 	}
+	return nil
+}
 
-	links, err := r.target.Data.Files.Links(dir, slices.Sorted(maps.Keys(paths)))
-	if err != nil || len(links) == 0 {
-		return err
+// outwardPath matches a path that is absolute or has the element "..", on any system. Many programs expand "~/" too.
+var outwardPath = lazyregexp.New(`^(~?/|\\\\|[A-Za-z]:\\)|(^|[/\\])\.\.($|[/\\])`)
+
+// originOf returns the flag of a parameter that can name files, and its list or table if that is at a site.
+func (s *Spec) originOf(p *tasks.Param) (origin sites.Path, flag string) {
+	if p.Column {
+		origin, _ = sites.ParsePath(s.Table)
+		return origin, "--table"
 	}
-	link := sites.Path{Site: table.Site, Path: links[0]}
-	return hint.Errorf(fmt.Errorf("--table: in a sandbox, a cell cannot lead through the symbolic link %q", link),
-		"copy the table to this machine, and name the data with --input %s:/DIR", table.Site)
+	origin, _ = s.listAtSite()
+	return origin, "--each"
+}
+
+// typedSiteDirs returns the directories at sites in which the patterns, the list and the table start.
+func (s *Spec) typedSiteDirs() map[sites.Path]bool {
+	dirs := make(map[sites.Path]bool)
+	for _, text := range append([]string{"@" + s.Table}, s.Each...) {
+		name, isFile := strings.CutPrefix(text, "@")
+		p, ok := sites.ParsePath(name)
+		if !ok {
+			continue
+		}
+
+		dir := path.Dir(p.Path)
+		if !isFile {
+			dir, _ = doublestar.SplitPattern(path.Clean(p.Path))
+		}
+		dirs[sites.Path{Site: p.Site, Path: dir}] = true
+	}
+	return dirs
+}
+
+// typedDirOf returns the innermost of the typed directories that contains a file, or else the file's own directory.
+// The root directory does not count, because it would confine nothing.
+func typedDirOf(file sites.Path, typed map[sites.Path]bool) string {
+	for dir := path.Dir(file.Path); dir != "/"; dir = path.Dir(dir) {
+		if typed[sites.Path{Site: file.Site, Path: dir}] {
+			return dir
+		}
+	}
+	return path.Dir(file.Path)
 }
 
 // siteCandidates returns the distinct values that may name files at sites.
 func (r *resolver) siteCandidates() (list []siteCandidate, err error) {
 	j := r.job
-	listPath, _ := r.spec.listAtSite()
-	tablePath, _ := sites.ParsePath(r.spec.Table)
-
+	typedDirs := r.spec.typedSiteDirs()
 	seen := make(map[string]bool)
 	for _, p := range j.Sweep.Params {
 		if !p.NamesFiles() {
 			continue
 		}
-		origin, flag := listPath, "--each"
-		if p.Column {
-			origin, flag = tablePath, "--table"
-		}
 
+		origin, flag := r.spec.originOf(&p)
 		for i, value := range p.Values {
 			c, ok := candidateOf(value, origin)
 			if !ok || seen[value] {
 				continue
 			}
 			seen[value] = true
-			if err := r.checkCandidate(c, origin, p.Column || r.hasListInProject(&p)); err != nil {
+			if err := r.checkCandidate(c, origin, p.Column || origin.Site != "" || r.hasListInProject(&p)); err != nil {
 				return nil, fmt.Errorf("%s: %q: %w", flag, value, err)
 			}
 			isNew := r.spec.Earlier == nil || i >= len(p.Values)-j.Added
 			c.required = c.required && isNew // a finished task no longer needs its file
+			c.dir = typedDirOf(c.typed, typedDirs)
 			list = append(list, c)
 		}
 	}
@@ -256,7 +297,7 @@ func (r *resolver) checkCandidate(c siteCandidate, origin sites.Path, isUntruste
 	case origin.Site != "" && c.typed.Site != origin.Site:
 		return hint.Errorf(fmt.Errorf("%s can name only the files of its own site", origin), "copy it to this machine")
 	case r.job.Untrusted && isUntrusted && !isBeside:
-		return hint.Errorf(errors.New("in a sandbox, a table or a list of the project can name a file at a site only in its own directory at that site"),
+		return hint.Errorf(errors.New("in a sandbox, a table or a list can name a file at a site only in its own directory at that site"),
 			"use --input %s:/DIR, and write the paths in that directory", c.typed.Site)
 	}
 	return nil
@@ -294,7 +335,7 @@ func (s *SiteValues) examine(client sitefiles.Client, site string, candidates []
 		if c.arg == "" {
 			c.arg = site + c.typed.Path
 		}
-		s.Files[c.value] = SiteValue{File: f, Arg: c.arg, Indexes: indexes[c.typed.Path], Contents: contents[c.typed.Path]}
+		s.Files[c.value] = SiteValue{File: f, Arg: c.arg, Dir: c.dir, Indexes: indexes[c.typed.Path], Contents: contents[c.typed.Path]}
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package wire
 import (
 	"crypto/hmac"
 	"crypto/sha256"
+	"fmt"
 	"path"
 	"time"
 )
@@ -55,21 +56,32 @@ type Stamp struct {
 	Size    int64  `cbor:"2,keyasint,omitempty"` // 0 for a directory
 	ModTime int64  `cbor:"3,keyasint,omitempty"` // Unix time in nanoseconds
 	IsDir   bool   `cbor:"4,keyasint,omitempty"`
+	// Owners covers the owners of the same files as Digest. It is zero if all belong to the user or to root.
+	Owners Digest `cbor:"5,keyasint,omitzero"`
 }
 
-// IsFile reports whether s describes the regular file that was listed. The listing of some sites has only whole seconds.
-func (s Stamp) IsFile(listed Stamp) bool {
+// IsFile reports whether s describes the regular file that was listed.
+func (s Stamp) IsFile(listed Stamp) bool { return !s.IsDir && s.Matches(listed) }
+
+// Matches reports whether s has the type, size and time that were listed. The listing of some sites has only whole seconds.
+func (s Stamp) Matches(listed Stamp) bool {
 	sameTime := s.ModTime == listed.ModTime || s.ModTime-s.ModTime%int64(time.Second) == listed.ModTime
-	return !s.IsDir && !listed.IsDir && s.Size == listed.Size && sameTime
+	return s.IsDir == listed.IsDir && s.Size == listed.Size && sameTime
+}
+
+// A SiteScope says where the symbolic links in the path of a task's own file may lead.
+type SiteScope struct {
+	Dir      string `cbor:"1,keyasint,omitempty"` // the directory that the user typed
+	Confined bool   `cbor:"2,keyasint,omitempty"` // the file must resolve below Dir
 }
 
 // A SiteFileProof shows a hub that the launcher has made a path the input of a task.
 type SiteFileProof [16]byte
 
-// ProveSiteFile returns the proof for a path, given the secret of an [Export].
-func ProveSiteFile(secret Secret, path string) SiteFileProof {
+// ProveSiteFile returns the proof for a listed file, given the secret of an [Export].
+func ProveSiteFile(secret Secret, path string, listed Stamp, scope SiteScope) SiteFileProof {
 	mac := hmac.New(sha256.New, secret[:])
-	mac.Write([]byte(path))
+	fmt.Fprintf(mac, "%q %d %d %t %q %t", path, listed.Size, listed.ModTime, listed.IsDir, scope.Dir, scope.Confined)
 	return SiteFileProof(mac.Sum(nil))
 }
 
@@ -148,6 +160,7 @@ type SiteFileWanted struct {
 	Proof  SiteFileProof `cbor:"4,keyasint,omitzero"`
 	Listed Stamp         `cbor:"5,keyasint,omitzero"`
 	Nonce  uint64        `cbor:"6,keyasint,omitempty"` // distinguishes the copies for several tasks
+	Scope  SiteScope     `cbor:"7,keyasint,omitzero"`
 }
 
 // Kind implements [Message].
@@ -166,6 +179,7 @@ type SiteFile struct {
 	Error   string `cbor:"1,keyasint,omitempty"`
 	Changed bool   `cbor:"2,keyasint,omitempty"` // a task's own file is gone, or differs from the listing
 	Stamp   Stamp  `cbor:"3,keyasint,omitzero"`  // the current stamp, unless a copy was wanted
+	Escapes bool   `cbor:"8,keyasint,omitempty"` // a task's own file violates its [SiteScope]
 
 	// The following fields describe the copy: a file set with one entry at its top, which has the name of the file.
 	Key     JobID  `cbor:"4,keyasint,omitzero"` // is used in place of the job's ID

@@ -30,8 +30,9 @@ func (s *Spec) HideSockets() {
 		// List the directory, because some servers rename their socket, as ssh does.
 		entries, _ := os.ReadDir(dir) // the program cannot list the directory either
 		for _, e := range entries {
-			if e.Type() == fs.ModeSocket {
-				s.Hidden = append(slices.Clip(s.Hidden), filepath.Join(dir, e.Name()))
+			path := filepath.Join(dir, e.Name())
+			if e.Type() == fs.ModeSocket && !slices.Contains(s.Hidden, path) {
+				s.Hidden = append(slices.Clip(s.Hidden), path)
 			}
 		}
 	}

@@ -187,11 +187,14 @@ func (e *enclosure) expose(path string, access bool) {
 	if !e.plan.Root.IsIsolated() || !filepath.IsAbs(path) {
 		return
 	}
-	real, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		e.exposeResolved(path, real, access)
 	}
+}
 
+// exposeResolved is like expose for an isolated worker and a path that resolves to real. The worker does not start if
+// real has meanwhile been replaced by a symbolic link.
+func (e *enclosure) exposeResolved(path, real string, access bool) {
 	// The path gets its own mount even inside a system directory, so that resolveVisible can tell it from other jobs'.
 	if b := (mountns.Bind{Path: real, Real: real, ReadOnly: access}); !b.CoveredBy(e.entry.Mounts) || !e.entry.Shows(b) {
 		e.mount(b)

@@ -293,7 +293,9 @@ func (inst installer) install(ctx context.Context, report *inventory.Report, lac
 
 	name := install.NameOf(variantOf(report.Layer, append(inst.imageVariant(), lacks...)), report.Platform)
 	if in := inst.imageInput(report.Layer); in != nil {
-		name = install.NameOf(in.Stamp.Digest, report.Platform)
+		// The site chooses the stamp, so it must only select among the versions of its own image.
+		version := fmt.Sprintf("%x", in.Stamp.Digest[:])
+		name = install.NameOf(variantOf(report.Layer, []string{in.String(), version}), report.Platform)
 	}
 	if inst.x.installs.store.Installing(name) {
 		inst.reportWaiting(ctx, *report)

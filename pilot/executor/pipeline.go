@@ -35,7 +35,7 @@ func newPipeline() pipeline {
 		{worker | sweep, reads(awaitEnvironment)},
 		{worker | sweep, installPackages},
 		{worker | sweep, exposeBinds},
-		{worker | sweep, reads(hideSockets)},
+		{worker | sweep, reads(hideSockets)}, // for the programs that the following stages run
 		{worker, reads(exposeSubmitPaths)},
 		{worker, openWorkspace}, // files that later stages write count as results
 		{worker, reads(restoreAndFollowFiles)},
@@ -70,6 +70,7 @@ func newPipeline() pipeline {
 		{worker | sweep, installJobScript},
 		{worker, meetWorkers}, // may replace the command by a server that runs commands for worker 0
 
+		{worker | sweep, reads(hideSockets)}, // after the last mount
 		{shell, reads(runCommandServer)},
 		{sweep, openWorkspace},
 	}

@@ -125,8 +125,13 @@ func (in *siteInput) obtain() (file string, err error) {
 	// The launcher has chosen the path, so it must mean nothing on a host whose owner keeps jobs from the host's files.
 	mayUseHost := !wire.IsGuest(in.x.Site) && in.x.Policy.Denied&isolation.HostPaths == 0
 	if mayUseHost && filepath.IsAbs(in.Src) {
-		if same, err := in.isHere(); same || err != nil {
-			return realPath(in.Src), err
+		same, err := in.isHere()
+		if err != nil {
+			return "", err
+		}
+		if same {
+			file, _, err = stamp.Resolve(in.Src, in.request.Scope)
+			return file, err
 		}
 	}
 
@@ -146,7 +151,8 @@ func (in *siteInput) isHere() (bool, error) {
 	if err != nil {
 		return false, nil //nolint:nilerr // this host cannot read the file
 	}
-	if ours.Digest == known.Digest || ours.IsFile(known) {
+	looksSame := ours.Digest == known.Digest || ours.IsFile(known)
+	if looksSame && in.trustsOwners(ours, known) {
 		return true, nil
 	}
 
@@ -156,8 +162,10 @@ func (in *siteInput) isHere() (bool, error) {
 			return false, err
 		}
 		theirs := reply.Stamp
-		if ours, err = stamp.Of(in.ctx, in.Src, in.isImage()); err != nil || ours.Digest == theirs.Digest {
-			return err == nil, nil
+		ours, err = stamp.Of(in.ctx, in.Src, in.isImage())
+		isUsable := err == nil && in.trustsOwners(ours, theirs)
+		if !isUsable || ours.Digest == theirs.Digest {
+			return isUsable, nil
 		}
 		if theirs == known {
 			break
@@ -171,6 +179,12 @@ func (in *siteInput) isHere() (bool, error) {
 		known = theirs
 	}
 	return false, nil
+}
+
+// trustsOwners reports whether the files on this host belong to the user, to root, or to the owners of the originals.
+// A user ID has no meaning at another site.
+func (in *siteInput) trustsOwners(ours, original wire.Stamp) bool {
+	return ours.Owners.IsZero() || in.Site == in.x.Site && ours.Owners == original.Owners
 }
 
 // fetch copies the input from the hub, and returns the path of the copy.
@@ -203,7 +217,7 @@ func (in *siteInput) fetch() (string, error) {
 	return filepath.Join(dir, name), err
 }
 
-// ask repeats a request until the hub has the answer. The error is a [refusal] if a task's own file has changed.
+// ask repeats a request until the hub has the answer. The error is a [refusal] if the file has changed.
 func (in *siteInput) ask(request wire.SiteFileWanted) (wire.SiteFile, error) {
 	for lastReply := time.Now(); ; {
 		reply, err := in.x.Agent.AskSiteFile(in.ctx, in.Hub, &request)
@@ -212,6 +226,8 @@ func (in *siteInput) ask(request wire.SiteFileWanted) (wire.SiteFile, error) {
 			if time.Since(lastReply) > hubSilence || !backoff.Sleep(in.ctx, 250*time.Millisecond) {
 				return wire.SiteFile{}, fmt.Errorf("ask the hub of site %s: %w", in.Site, err)
 			}
+		case reply.Escapes:
+			return wire.SiteFile{}, stamp.ErrEscapes
 		case reply.Changed:
 			return wire.SiteFile{}, refusal(in.String() + " has changed since the run began; zorilla rerun uses the current version")
 		case reply.Error != "":

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/internal/stamp"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -104,6 +105,15 @@ func linkTaskSiteFiles(ctx context.Context, w workerSettings, l *taskLaunch) (fu
 		if err == nil {
 			err = showSiteInput(ctx, w, &l.launch, in, source)
 		}
+		if errors.Is(err, stamp.ErrEscapes) {
+			cause := hint.Add(fmt.Sprintf("%s, because a symbolic link leads out of %s", in, f.Scope.Dir),
+				"name the directory that holds the link's target")
+			if f.Optional {
+				l.warn("the task does not get " + cause)
+				continue
+			}
+			err = refusal("a sandbox cannot get " + cause)
+		}
 		if reason, ok := errors.AsType[refusal](err); ok {
 			return undo.run, reason.failure()
 		}
@@ -112,6 +122,9 @@ func linkTaskSiteFiles(ctx context.Context, w workerSettings, l *taskLaunch) (fu
 		}
 	}
 
+	if slices.ContainsFunc(row.SiteFiles, func(f sweep.SiteFile) bool { return f.Listed.IsDir }) {
+		l.entry.HideSockets()
+	}
 	if err := w.space.AddTaskInputs(ctx, dir); err != nil {
 		return undo.run, stagingFailure(err)
 	}
@@ -124,7 +137,7 @@ func newTaskSiteFile(source *siteInput, f sweep.SiteFile) *siteInput {
 	want.Src, want.Path, want.Stamp = f.Src, f.Path, f.Listed
 	in := newSiteInput(source.ctx, source.x, want)
 	in.route = source.route
-	in.request = wire.SiteFileWanted{Key: want.Key, Src: f.Src, Proof: f.Proof, Listed: f.Listed, Nonce: rand.Uint64()}
+	in.request = wire.SiteFileWanted{Key: want.Key, Src: f.Src, Proof: f.Proof, Listed: f.Listed, Scope: f.Scope, Nonce: rand.Uint64()}
 	return in
 }
 
@@ -156,7 +169,7 @@ func showSiteInput(ctx context.Context, w workerSettings, l *launch, in, source 
 	case l.entry.Hides(in.file):
 		return errors.New("the path holds keys or other jobs' files")
 	case l.plan.Root.IsIsolated():
-		l.expose(in.file, readOnly)
+		l.exposeResolved(in.file, in.file, readOnly)
 		l.dataMounts |= wire.MountIsolatedData
 
 	case !l.x.WritableData:

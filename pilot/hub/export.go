@@ -50,7 +50,8 @@ type exports struct {
 // An export is an input of all workers of a job, or the own files of all its tasks.
 type export struct {
 	wire.Export
-	examined chan struct{} // closed when stamp and err are valid
+	examined chan struct{} // closed when real, stamp and err are valid
+	real     string        // Src without symbolic links, when the job began
 	stamp    wire.Stamp
 	err      error
 
@@ -139,8 +140,12 @@ func (exp *exports) begin(m *wire.Export) *export {
 
 	exp.reading.Go(func() {
 		defer close(e.examined)
-		if e.Src != "" {
-			e.stamp, e.err = stamp.Of(exp.ctx, e.Src, e.Whole)
+		if e.Src == "" {
+			return
+		}
+		e.stamp, e.err = stamp.Of(exp.ctx, e.Src, e.Whole)
+		if e.err == nil {
+			e.real, e.err = filepath.EvalSymlinks(e.Src)
 		}
 	})
 	return e
@@ -171,13 +176,17 @@ func (exp *exports) serveSiteFile(ctx context.Context, _ transport.Peer, m *wire
 	if e == nil || !e.allows(m) {
 		return &wire.SiteFile{Error: "the site's hub does not serve this file"}
 	}
+	if !awaitBriefly(ctx, e.examined) {
+		return new(wire.SiteFile)
+	}
 
 	wanted := *m
 	if e.Src != "" { // all pilots share one copy, and so can pass it on to each other
 		wanted = wire.SiteFileWanted{Copy: m.Copy, Src: e.Src}
 	}
 	if !m.Copy {
-		return new(e.examine(ctx, &wanted))
+		state, _ := e.examine(ctx, &wanted)
+		return &state
 	}
 
 	c := exp.copyOf(e, &wanted)
@@ -195,28 +204,38 @@ func (exp *exports) serveSiteFile(ctx context.Context, _ transport.Peer, m *wire
 	return &c.reply
 }
 
-// allows reports whether the launcher has chosen the path that m asks for.
+// allows reports whether the launcher has listed the file that m asks for.
 func (e *export) allows(m *wire.SiteFileWanted) bool {
 	if e.Src != "" {
 		return m.Src == ""
 	}
-	proof := wire.ProveSiteFile(e.Secret, m.Src)
+	proof := wire.ProveSiteFile(e.Secret, m.Src, m.Listed, m.Scope)
 	return hmac.Equal(proof[:], m.Proof[:])
 }
 
-// examine returns the current stamp of the wanted file, or why the file cannot be used.
-func (e *export) examine(ctx context.Context, m *wire.SiteFileWanted) wire.SiteFile {
+// examine returns the current stamp of the wanted file, and its path without symbolic links. If the path is empty, the
+// state says why the file cannot be used.
+func (e *export) examine(ctx context.Context, m *wire.SiteFileWanted) (state wire.SiteFile, real string) {
+	var isBelow bool
 	now, err := stamp.Of(ctx, m.Src, e.Whole)
+	if err == nil {
+		real, isBelow, err = stamp.Resolve(m.Src, m.Scope)
+	}
+
+	// A directory may get new entries during the run. Outside the scope, only its time shows that it is the listed one.
+	isListed := now.Matches(m.Listed) || isBelow && now.IsDir && m.Listed.IsDir
 	isOwn := e.Src == ""
 	switch {
+	case errors.Is(err, stamp.ErrEscapes):
+		return wire.SiteFile{Escapes: true}, ""
 	case isOwn && errors.Is(err, fs.ErrNotExist):
-		return wire.SiteFile{Changed: true}
+		return wire.SiteFile{Changed: true}, ""
 	case err != nil:
-		return wire.SiteFile{Error: wire.Text(err.Error())}
-	case isOwn && !m.Listed.IsDir && !now.IsFile(m.Listed):
-		return wire.SiteFile{Changed: true}
+		return wire.SiteFile{Error: wire.Text(err.Error())}, ""
+	case isOwn && !isListed, !isOwn && real != e.real:
+		return wire.SiteFile{Changed: true}, ""
 	}
-	return wire.SiteFile{Stamp: now}
+	return wire.SiteFile{Stamp: now}, real
 }
 
 // copyOf returns the copy that m asks for, and starts to read it if it is new. It returns nil if the export has ended.
@@ -253,12 +272,20 @@ func (exp *exports) offer(ctx context.Context, e *export, key wire.JobID, m *wir
 	if err := exp.turns.Acquire(ctx, 1); err != nil {
 		return wire.SiteFile{Error: wire.Text(err.Error())}
 	}
-	set, err := staging.Build(ctx, []staging.Input{{Src: m.Src, Dst: filepath.Base(m.Src)}}, staging.BuildOptions{})
-	exp.turns.Release(1)
+	defer exp.turns.Release(1)
 
-	// Examine the file after reading it. The digests of the chunks detect any later change.
-	if state := e.examine(ctx, m); state.Changed || state.Error != "" {
+	state, real := e.examine(ctx, m)
+	if real == "" {
 		return state
+	}
+	set, err := staging.Build(ctx, []staging.Input{{Src: real, Dst: filepath.Base(m.Src)}}, staging.BuildOptions{})
+
+	// Examine the file again after reading it. The digests of the chunks detect any later change.
+	switch state, after := e.examine(ctx, m); {
+	case after == "":
+		return state
+	case after != real:
+		return wire.SiteFile{Changed: true}
 	}
 
 	exp.mu.Lock()

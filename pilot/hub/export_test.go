@@ -46,6 +46,36 @@ func TestExportEndsWithJob(t *testing.T) {
 	}
 }
 
+func TestExportThroughLink(t *testing.T) {
+	dir, target := t.TempDir(), t.TempDir()
+	link := filepath.Join(dir, "link")
+	if err := os.Symlink(target, link); err != nil {
+		t.Skip(err)
+	}
+	info, err := os.Stat(target)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	m := &wire.Export{Key: wire.JobID{1}, Secret: wire.Secret{2}}
+	x := beginExport(t, m)
+	ask := func(modTime int64, confined bool) wire.SiteFile {
+		listed, scope := wire.Stamp{IsDir: true, ModTime: modTime}, wire.SiteScope{Dir: dir, Confined: confined}
+		proof := wire.ProveSiteFile(m.Secret, link, listed, scope)
+		return askForCopy(t, x, wire.SiteFileWanted{Key: m.Key, Src: link, Listed: listed, Scope: scope, Proof: proof})
+	}
+
+	if reply := ask(info.ModTime().UnixNano(), true); !reply.Escapes {
+		t.Errorf("confined: %+v", reply)
+	}
+	if reply := ask(1, false); !reply.Changed {
+		t.Errorf("in place of a listed directory: %+v", reply)
+	}
+	if reply := ask(info.ModTime().UnixNano(), false); reply.Root.IsZero() {
+		t.Errorf("as listed: %+v", reply)
+	}
+}
+
 func TestExportOfOwnFiles(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "a")
 	if err := os.WriteFile(file, []byte("abc"), 0o644); err != nil {
@@ -59,15 +89,19 @@ func TestExportOfOwnFiles(t *testing.T) {
 	x := beginExport(t, m)
 
 	wanted := wire.SiteFileWanted{Key: m.Key, Src: file, Listed: wire.Stamp{Size: 3, ModTime: info.ModTime().UnixNano()}}
-	wanted.Proof = wire.ProveSiteFile(m.Secret, file+".other")
+	wanted.Proof = wire.ProveSiteFile(m.Secret, file+".other", wanted.Listed, wanted.Scope)
 	if reply := askForCopy(t, x, wanted); reply.Error == "" {
 		t.Errorf("with the proof of another path: %+v", reply)
 	}
-	wanted.Proof = wire.ProveSiteFile(m.Secret, file)
+	wanted.Proof = wire.ProveSiteFile(m.Secret, file, wanted.Listed, wanted.Scope)
 	if reply := askForCopy(t, x, wanted); reply.Root.IsZero() {
 		t.Errorf("with its proof: %+v", reply)
 	}
 	wanted.Nonce, wanted.Listed.Size = 1, 4
+	if reply := askForCopy(t, x, wanted); reply.Error == "" {
+		t.Errorf("with the proof of another listing: %+v", reply)
+	}
+	wanted.Proof = wire.ProveSiteFile(m.Secret, file, wanted.Listed, wanted.Scope)
 	if reply := askForCopy(t, x, wanted); !reply.Changed {
 		t.Errorf("with another size: %+v", reply)
 	}

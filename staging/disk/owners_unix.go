@@ -11,8 +11,8 @@ import (
 
 const hasModeBits = true
 
-// ownersOf returns the user and the group that a file belongs to.
-func ownersOf(info fs.FileInfo) (uid, gid int, ok bool) {
+// OwnersOf returns the user and the group that a file belongs to.
+func OwnersOf(info fs.FileInfo) (uid, gid int, ok bool) {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		return 0, 0, false

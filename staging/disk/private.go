@@ -81,7 +81,7 @@ func CheckDir(path string) error {
 	if !info.IsDir() {
 		return &TakenError{path, "is not a directory"}
 	}
-	if uid, _, ok := ownersOf(info); ok && uid != os.Getuid() {
+	if uid, _, ok := OwnersOf(info); ok && uid != os.Getuid() {
 		return &TakenError{path, fmt.Sprintf("belongs to another user (uid %d)", uid)}
 	}
 	if hasModeBits && info.Mode().Perm()&0o077 != 0 {
@@ -121,7 +121,7 @@ func CheckParent(dir string) error {
 	if err != nil {
 		return err
 	}
-	admin, _, _ := ownersOf(root)
+	admin, _, _ := OwnersOf(root)
 
 	at, links := "/", 0
 	for rest := "./" + dir; rest != ""; {
@@ -160,7 +160,7 @@ func CheckParent(dir string) error {
 // checkStep returns an error if another user could replace the contents of one directory or link in a
 // path. The rules are those of [CheckParent].
 func checkStep(path string, info fs.FileInfo, admin int) error {
-	uid, gid, _ := ownersOf(info)
+	uid, gid, _ := OwnersOf(info)
 	mode := info.Mode()
 	switch {
 	case uid != 0 && uid != admin && uid != os.Getuid():

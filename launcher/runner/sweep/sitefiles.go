@@ -40,7 +40,7 @@ func (s siteFiles) of(index int) (list []coresweep.SiteFile) {
 		start = s.job.Project.Dir
 	}
 
-	add := func(f sitefiles.File, at string) {
+	add := func(f sitefiles.File, at, dir string, isIndex bool) {
 		if s.isShared(f.Path, at) {
 			return
 		}
@@ -48,21 +48,33 @@ func (s siteFiles) of(index int) (list []coresweep.SiteFile) {
 		if !f.IsDir {
 			listed.Size = f.Size
 		}
-		src := f.Path.Path
-		list = append(list, coresweep.SiteFile{Site: f.Site, Src: src, Path: at, Listed: listed, Proof: wire.ProveSiteFile(values.Secret, src)})
+		scope := wire.SiteScope{Dir: dir, Confined: isIndex || s.job.Untrusted}
+		list = append(list, coresweep.SiteFile{
+			Site:     f.Site,
+			Src:      f.Path.Path,
+			Path:     at,
+			Listed:   listed,
+			Scope:    scope,
+			Proof:    wire.ProveSiteFile(values.Secret, f.Path.Path, listed, scope),
+			Optional: isIndex,
+		})
 	}
 	for _, value := range s.job.Sweep.FileValues(index) {
 		if f, ok := values.Files[value]; ok {
 			at := path.Join(start, f.Arg)
-			add(f.File, at)
+			add(f.File, at, f.Dir, false)
 			for _, index := range f.Indexes {
-				add(index, path.Join(path.Dir(at), path.Base(index.Path.Path)))
+				add(index, path.Join(path.Dir(at), path.Base(index.Path.Path)), f.Dir, true)
 			}
 		}
 	}
 
+	// A file that a value names does not also count as an index.
+	named := slices.DeleteFunc(slices.Clone(list), func(f coresweep.SiteFile) bool { return f.Optional })
+	list = append(named, list...)
+
 	// The link to a directory already leads to the files in it.
-	slices.SortFunc(list, func(a, b coresweep.SiteFile) int { return wire.ComparePaths(a.Path, b.Path) })
+	slices.SortStableFunc(list, func(a, b coresweep.SiteFile) int { return wire.ComparePaths(a.Path, b.Path) })
 	var outermost []coresweep.SiteFile
 	for _, f := range list {
 		if n := len(outermost); n == 0 || !strings.HasPrefix(f.Path+"/", outermost[n-1].Path+"/") {

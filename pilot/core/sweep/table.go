@@ -40,7 +40,10 @@ type SiteFile struct {
 	Src    string     // absolute path at the site
 	Path   string     // path in the worker's directory
 	Listed wire.Stamp // its state when the run began
+	Scope  wire.SiteScope
 	Proof  wire.SiteFileProof
+
+	Optional bool // the user has not named the file, so the task runs without it if it violates Scope
 }
 
 // Arg is an argument of a task's command. It replaces one of the program's arguments.
@@ -139,15 +142,24 @@ func appendText(b []byte, s string) []byte {
 }
 
 func appendSiteFile(b []byte, f SiteFile) []byte {
-	for _, text := range []string{f.Site, f.Src, f.Path, string(f.Proof[:])} {
+	for _, text := range []string{f.Site, f.Src, f.Path, f.Scope.Dir, string(f.Proof[:])} {
 		b = appendText(b, text)
 	}
-	sizeAndKind := uint64(f.Listed.Size) << 1
-	if f.Listed.IsDir {
-		sizeAndKind |= 1
+
+	var flags uint64
+	for bit, isSet := range f.flags() {
+		if *isSet {
+			flags |= 1 << bit
+		}
 	}
-	return binary.AppendUvarint(binary.AppendUvarint(b, sizeAndKind), uint64(f.Listed.ModTime))
+	for _, n := range []uint64{flags, uint64(f.Listed.Size), uint64(f.Listed.ModTime)} {
+		b = binary.AppendUvarint(b, n)
+	}
+	return b
 }
+
+// flags returns the fields that are encoded as the bits of one number.
+func (f *SiteFile) flags() []*bool { return []*bool{&f.Listed.IsDir, &f.Scope.Confined, &f.Optional} }
 
 // check returns an error if an argument, variable or input path of t is invalid.
 func (t *Task) check() error {
@@ -296,8 +308,13 @@ func (p *parser) text() string {
 
 func (p *parser) siteFile() SiteFile {
 	f := SiteFile{Site: p.text(), Src: p.text(), Path: p.text()}
+	f.Scope.Dir = p.text()
 	copy(f.Proof[:], p.text())
-	sizeAndKind := p.number()
-	f.Listed = wire.Stamp{Size: int64(sizeAndKind >> 1), IsDir: sizeAndKind&1 != 0, ModTime: int64(p.number())}
+
+	flags := p.number()
+	for bit, isSet := range f.flags() {
+		*isSet = flags&(1<<bit) != 0
+	}
+	f.Listed.Size, f.Listed.ModTime = int64(p.number()), int64(p.number())
 	return f
 }

@@ -1,5 +1,6 @@
 // Package stamp gives cheap evidence that two hosts see the same file or directory under one path. It compares names,
-// sizes and modification times, as rsync does, and reads no content.
+// sizes and modification times, as rsync does, and reads no content. Anyone can forge those, so it also reports the owners.
+// [Resolve] decides which symbolic links may lead to such a file.
 package stamp
 
 import (
@@ -66,12 +67,18 @@ func read(ctx context.Context, name string, limit int) (wire.Stamp, error) {
 		return wire.Stamp{}, err
 	}
 
+	var owners ownerList
+	owners.add(name, info)
+	if link, err := os.Lstat(name); err == nil {
+		owners.add(name, link)
+	}
+
 	s := wire.Stamp{ModTime: info.ModTime().UnixNano(), IsDir: info.IsDir()}
 	sum := sha256.New()
 	describe(sum, name, info)
 	switch {
 	case info.IsDir():
-		if complete := describeEntries(ctx, sum, name, limit); !complete {
+		if complete := describeEntries(ctx, sum, &owners, name, limit); !complete {
 			// A copy may differ in the other entries, so only the directory itself must match. No copy keeps this time.
 			_, changed := disk.ChangeStamp(info)
 			fmt.Fprintln(sum, changed)
@@ -82,12 +89,13 @@ func read(ctx context.Context, name string, limit int) (wire.Stamp, error) {
 		return wire.Stamp{}, fmt.Errorf("%s is neither a regular file nor a directory", name)
 	}
 	copy(s.Digest[:], sum.Sum(nil))
+	s.Owners = owners.digest()
 	return s, ctx.Err()
 }
 
 // describeEntries describes at most limit entries below top, level by level, and the names of their siblings. It
 // reports whether it has described all entries.
-func describeEntries(ctx context.Context, w io.Writer, top string, limit int) (complete bool) {
+func describeEntries(ctx context.Context, w io.Writer, owners *ownerList, top string, limit int) (complete bool) {
 	for dirs := []string{"."}; len(dirs) > 0; dirs = dirs[1:] {
 		names, err := list(filepath.Join(top, dirs[0]))
 		fmt.Fprintf(w, "%q %t\n", names, err == nil)
@@ -104,6 +112,7 @@ func describeEntries(ctx context.Context, w io.Writer, top string, limit int) (c
 			}
 
 			describe(w, name, info)
+			owners.add(name, info)
 			if info.IsDir() {
 				dirs = append(dirs, name)
 			}
@@ -112,6 +121,7 @@ func describeEntries(ctx context.Context, w io.Writer, top string, limit int) (c
 			}
 			if target, err := os.Stat(filepath.Join(top, name)); err == nil {
 				describe(w, name, target)
+				owners.add(name, target)
 			}
 		}
 	}

@@ -70,3 +70,26 @@ func TestLargeDirectory(t *testing.T) {
 		t.Error("directories with different files have the same stamp")
 	}
 }
+
+func TestOwnersOfEntries(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "a")
+	if err := os.WriteFile(file, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	before, err := stamp.Of(t.Context(), dir, false)
+	if err != nil || !before.Owners.IsZero() {
+		t.Fatalf("the user's own files: %+v, %v", before, err)
+	}
+
+	for _, uid := range []int{43001, 43002} {
+		if err := os.Chown(file, uid, -1); err != nil {
+			t.Skip("needs root:", err)
+		}
+		after, err := stamp.Of(t.Context(), dir, false)
+		if err != nil || after.Owners == before.Owners {
+			t.Errorf("with a file of user %d: %+v, %v", uid, after, err)
+		}
+		before = after
+	}
+}
