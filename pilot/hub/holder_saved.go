@@ -65,6 +65,9 @@ func (s Saver) Save(ctx context.Context, h wire.Handover, outputs io.Reader, onl
 	}
 	h.Bundle.Host = pilot.Name
 
+	if err := disk.CheckDir(s.Dir); err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp(s.Dir, savedPrefix)
 	if err != nil {
 		return err
@@ -123,24 +126,31 @@ func isSavedRecord(path string) bool { return filepath.Base(path) == savedRecord
 // watchSaved starts to deliver the bundles that pilots save in a shared directory, until the hub closes.
 func (ho *holder) watchSaved(dir string) {
 	seen := make(map[string]bool)
-	scan := func() {
-		entries, _ := os.ReadDir(dir) // the next scan tries again
-		var paths []string
-		for _, e := range entries {
-			r := bundleRecord{path: filepath.Join(dir, e.Name(), savedRecord)}
-			isNew := strings.HasPrefix(e.Name(), savedPrefix) && !seen[e.Name()]
-			if isNew && r.isUndelivered() {
-				seen[e.Name()] = true
-				paths = append(paths, r.path)
-			}
-		}
-		ho.inheritAll(paths)
-	}
-
-	scan()
+	ho.inheritAll(newSavedRecords(dir, seen))
 	ho.busy.Go(func() {
 		for backoff.Sleep(ho.ctx, savedPoll) {
-			scan()
+			ho.inheritAll(newSavedRecords(dir, seen))
 		}
 	})
+}
+
+// newSavedRecords returns the paths of the records in a shared directory that are not in seen, and adds them to it.
+//
+// A record names files that the hub then serves, so the directory must still be private. Another user may have
+// created it again after it was removed.
+func newSavedRecords(dir string, seen map[string]bool) (paths []string) {
+	if disk.CheckDir(dir) != nil {
+		return nil
+	}
+
+	entries, _ := os.ReadDir(dir) // the next scan tries again
+	for _, e := range entries {
+		r := bundleRecord{path: filepath.Join(dir, e.Name(), savedRecord)}
+		isNew := strings.HasPrefix(e.Name(), savedPrefix) && !seen[r.path]
+		if isNew && r.isUndelivered() {
+			seen[r.path] = true
+			paths = append(paths, r.path)
+		}
+	}
+	return paths
 }
