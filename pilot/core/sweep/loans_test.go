@@ -265,3 +265,25 @@ func TestResultsOfBorrowedTasks(t *testing.T) {
 		}
 	}
 }
+
+// A hub can have a partner's tasks withheld only if it may have borrowed them.
+func TestHubListsTasksOfPartner(t *testing.T) {
+	for _, away := range []bool{false, true} {
+		d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 10, Beat: loanBeat}, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.Shares.Partitions([]string{"a", "b"}, []int{1, 0}, nil)
+		d.Shares.AllowLoans([]wire.Partner{{Site: "a"}, {Site: "b"}})
+		d.Shares.Heard("b", 0)
+		if away {
+			d.Shares.Heard("a", 0)
+		}
+		d.Shares.Heard("a", time.Minute)
+
+		d.Shares.WithholdGiven(time.Minute, "b", []wire.Range{{Count: wire.MaxTasks}})
+		if got := d.Shares.Given(); (len(got) > 0) != away {
+			t.Errorf("the partner was out of contact: %v, and its tasks %v are withheld", away, got)
+		}
+	}
+}

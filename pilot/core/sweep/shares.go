@@ -69,12 +69,12 @@ func (sh *Shares) noteSilence(now time.Duration) {
 	}
 }
 
-// sourcesOf returns the bits of the sites whose tasks p may have. Tasks move only between partners that have been out of
-// contact with the launcher.
-func (sh *Shares) sourcesOf(p *pilot) uint32 {
-	bit := sh.bitOf(p)
+// sourcesOf returns the bits of the sites whose tasks a site may have. Tasks move only between partners that have been
+// out of contact with the launcher.
+func (sh *Shares) sourcesOf(site string) uint32 {
+	bit := sh.siteBit(site)
 	if bit&sh.alone != 0 {
-		return bit | sh.alone&sh.partners[sh.sites[p.id]]
+		return bit | sh.alone&sh.partners[site]
 	}
 	return bit
 }

@@ -183,5 +183,5 @@ func (tk *Takeover) tick(now time.Duration) {
 // dispatcher that has taken over from another node cannot know, and reports true. A guest is never believed, because
 // it could then take any task.
 func (tk *Takeover) mayHave(p *pilot, t *task) bool {
-	return !p.guest && (tk.successor || t.sites&tk.shares.sourcesOf(p) != 0)
+	return !p.guest && (tk.successor || t.sites&tk.shares.sourcesOf(tk.shares.sites[p.id]) != 0)
 }

@@ -77,7 +77,9 @@ func (sh *Shares) Given() (list []wire.Range) {
 // was allowed to run them. A launcher that has attached cannot know that, and believes the sites of the earlier one.
 func (sh *Shares) WithholdGiven(now time.Duration, site string, tasks []wire.Range) {
 	inherited := slices.Contains(sh.spec.Earlier, site)
-	sources := sh.siteBit(site) | sh.partners[site]
+	sh.noteSilence(now)
+	sources := sh.sourcesOf(site)
+
 	for _, r := range tasks {
 		sh.each(r, func(i uint32) {
 			if inherited || sh.tasks[i].sites&sources != 0 {
