@@ -131,6 +131,8 @@
 //
 //	pilot/core TestOnlyLaunchersLead
 //	pilot/core TestGrantsAreBound
+//	pilot/core TestReplayedMandate
+//	pilot/internal/roster TestForgedRoster
 //	pilot TestRogueMember
 //
 // A manager has none of the user's keys, SSH agents, proxies or cloud credentials. Until the lease

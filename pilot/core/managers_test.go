@@ -233,3 +233,59 @@ func TestPartitionsFollowAssignments(t *testing.T) {
 	l.claim(rogueGuest, 1)
 	awaitPartition(wire.Range{Count: 1}, wire.Range{First: 2, Count: 98})
 }
+
+// A mandate is useless for another job, at another site, after its expiry, and after the end of its job.
+func TestReplayedMandate(t *testing.T) {
+	mandate := mandateFor(evilHub, launcher, program, 4, pilotA.Site)
+	end := &wire.Closed{Job: jobID("J"), Epoch: 1, Primary: launcher.ID}
+	sign(launcher, end, &end.Author)
+
+	for name, tt := range map[string]struct {
+		at    time.Duration
+		ad    *wire.Advert
+		ended bool
+		want  int
+	}{
+		"valid":        {2 * time.Second, advertOf(evilHub, "J", mandate), false, 1},
+		"another job":  {2 * time.Second, advertOf(evilHub, "K", mandate), false, 0},
+		"another site": {2 * time.Second, advertOf(hubH, "J", mandate), false, 0},
+		"expired":      {5 * time.Second, advertOf(evilHub, "J", mandate), false, 0},
+		"ended job":    {2 * time.Second, advertOf(evilHub, "J", mandate), true, 0},
+	} {
+		a := session.join(t, pilotA, hubH, evilHub)
+		if tt.ended {
+			a.Receive(tt.at, hubH.ID, end)
+		}
+		a.Receive(tt.at, hubH.ID, tt.ad)
+		if got := len(claims(a.Ready())); got != tt.want {
+			t.Errorf("%s: the pilot sent %d claims, want %d", name, got, tt.want)
+		}
+	}
+}
+
+// A manager of another site cannot get or delete a result with the requests of a launcher or of the site's hub.
+func TestManagerPosesAsLauncher(t *testing.T) {
+	a, now, id := gangPilot(t), 2*time.Second, jobID("J")
+	key := wire.Key{Job: id, Attempt: 1}
+	a.Fetched(now, id, program.Root, "")
+	a.Exited(now, key, wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}, Root: wire.Digest{2}})
+
+	a.AllowReader(evilHub.ID, &wire.AllowReader{Job: id, Hub: evilHub.ID})
+	a.Receive(now, evilHub.ID, &wire.SiteWorkers{Job: id})
+	a.Receive(now, evilHub.ID, &wire.Renew{Job: id, Epoch: 1, Seq: 1, Lease: 1})
+	for _, primary := range []wire.NodeID{evilHub.ID, launcher.ID} {
+		if _, err := a.MayRetain(evilHub.ID, &wire.Retain{Bundle: key.Bundle(), Primary: primary}); err == nil {
+			t.Errorf("the manager may have a result retained in the name of %v", primary)
+		}
+		a.Receive(now, evilHub.ID, &wire.Closed{Job: id, Epoch: 1, Primary: primary})
+	}
+	a.Receive(now, evilHub.ID, beatOf(evilHub, nil))
+	a.Tick(now + time.Second)
+
+	if fx := a.Ready(); len(fx.Kills)+len(fx.Discards)+len(fx.DroppedJobs) > 0 {
+		t.Errorf("kills %v, discards %v, dropped jobs %v; want none", fx.Kills, fx.Discards, fx.DroppedJobs)
+	}
+	if a.MayRead(id, evilHub.ID) {
+		t.Error("the manager may read results")
+	}
+}

@@ -87,6 +87,8 @@ func (ms mandates) mayGrant(now time.Duration, g *wire.Grant, c *flood.Claim) st
 		return "the primary's mandate has expired"
 	case g.Size > m.Size || g.Workers[len(g.Workers)-1].Rank >= m.Size || len(g.Workers) > int(m.At(site).Workers):
 		return "the primary granted more workers than its mandate allows"
+	case g.Size != m.Size && g.Program.Table == "":
+		return "the primary changed the size of the job"
 	case g.Program.Sum() != m.Program:
 		return "the primary granted a program that its mandate does not allow"
 	case m.Site != site && slices.ContainsFunc(g.From, func(f wire.From) bool { return !f.Root.IsZero() }):

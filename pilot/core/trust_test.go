@@ -161,6 +161,7 @@ func TestGrantsAreBound(t *testing.T) {
 		"other inputs":        {evil, wire.Grant{Size: 2, Program: otherFiles}, false},
 		"saved files":         {evil, wire.Grant{Size: 2, Program: program, From: []wire.From{{Root: wire.Digest{2}}}}, false},
 		"larger job":          {evil, wire.Grant{Size: 3, Program: program}, false},
+		"smaller job":         {evil, wire.Grant{Size: 1, Program: program}, false},
 		"rank out of range":   {evil, wire.Grant{Size: 2, Program: program, Workers: []wire.Attempt{{Rank: 2, Attempt: 1}}}, false},
 		"another member":      {pilotB, wire.Grant{Size: 2, Program: program}, false},
 	} {

@@ -16,6 +16,17 @@ const otherSitePause = 3 * time.Second
 type RosterWatch struct {
 	Job     wire.JobID
 	Primary wire.NodeID
+
+	// The launcher has fixed these values, so no primary's roster may contradict them.
+	Size    int
+	Network wire.Network
+}
+
+// watchRoster follows the roster of the current primary, if the job has one.
+func (p *Pilot) watchRoster(fx *Effects) {
+	if p.program.Network != "" {
+		fx.RosterWatches = append(fx.RosterWatches, RosterWatch{p.job, p.Leadership.primary, p.size, p.program.Network})
+	}
 }
 
 // Placement describes where a worker was placed, and how it reaches the other workers.

@@ -167,9 +167,7 @@ func (p *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 	}
 
 	p.program = &program
-	if p.program.Network != "" {
-		fx.RosterWatches = append(fx.RosterWatches, RosterWatch{p.job, p.Leadership.primary})
-	}
+	p.watchRoster(fx)
 
 	for i, a := range g.Workers {
 		if i >= len(slots) {

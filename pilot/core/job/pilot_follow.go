@@ -41,9 +41,7 @@ func (p *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects
 
 // reportAgain reports all workers of a gang to its new primary. They keep their ranks.
 func (p *Pilot) reportAgain(now time.Duration, fx *Effects) {
-	if p.program.Network != "" {
-		fx.RosterWatches = append(fx.RosterWatches, RosterWatch{p.job, p.Leadership.primary})
-	}
+	p.watchRoster(fx)
 	for _, w := range p.Workers.all {
 		w.kept = false
 		if !w.discard {

@@ -15,6 +15,7 @@
 // pilot whose relay does not deliver that version gets the table from the primary again.
 //
 // Only the primary writes the table, so pilots use it to decide which nodes belong to the job.
+// The primary may be a manager at a hostile site, so each pilot checks the table's size, network and texts.
 // While the primary is unreachable, the last table stays valid.
 //
 // The primary of a running job can change, and may itself run workers. A new primary starts with an empty table.

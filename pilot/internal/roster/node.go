@@ -57,6 +57,7 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 			continue
 		}
 		j := n.add(ctx, ep, w.Job)
+		j.require(terms{w.Size, w.Network})
 		n.setPrimary(j, w.Primary)
 		if !j.watched {
 			j.watched = true

@@ -101,7 +101,7 @@ func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
 // recordHello records the address, port and host name that a pilot reports. It returns false if the address is
 // invalid or the pilot was never granted a worker.
 func (src *source) recordHello(node wire.NodeID, h hello) (known bool) {
-	if a, err := netip.ParseAddr(h.Address); err != nil || a.Zone() != "" {
+	if !isAddress(h.Address) {
 		return false
 	}
 	src.change(func() bool {
@@ -281,6 +281,9 @@ func readTable(r io.Reader, old *Table, maxSize uint32) (*Table, *referral) {
 	var p *Pilot
 	for _, e := range list {
 		p = cmp.Or(e.Pilot, p)
+		if e.Pilot != nil && !e.Pilot.isWellFormed() {
+			return nil, nil
+		}
 		if p == nil || e.Rank >= u.Size || e.State > Lost {
 			return nil, nil
 		}

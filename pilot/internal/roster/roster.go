@@ -33,6 +33,7 @@ type Roster struct {
 
 	mu            sync.Mutex
 	source        *source
+	terms         terms
 	merged        *Table // the table of the source that was last merged into table
 	table         *Table
 	firstOpenedAt map[wire.NodeID]time.Time // when the first stream to a node was opened
@@ -86,10 +87,17 @@ func (r *Roster) Table() (*Table, <-chan struct{}) {
 	return r.table, changed
 }
 
-// update merges the source's table into r.table. r.mu must be held.
+// require makes the roster ignore tables that contradict the terms.
+func (r *Roster) require(t terms) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.terms = t
+}
+
+// update merges the source's table into r.table, if the job's terms allow it. r.mu must be held.
 func (r *Roster) update() (changed <-chan struct{}) {
 	t, changed := r.source.Table()
-	if t != r.merged && t.Network != "" {
+	if t != r.merged && r.terms.allow(t) {
 		r.merged, r.table = t, t.completedFrom(r.table)
 	}
 	return changed

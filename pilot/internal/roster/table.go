@@ -50,8 +50,8 @@ const (
 	Lost                 // the attempt's node was lost, or its process could not start
 )
 
-// A Pilot is a node that runs workers of the job. Host, Address and Port are reported by the pilot and are
-// not verified.
+// A Pilot is a node that runs workers of the job. Host, Address and Port are reported by the pilot, and only
+// their form is verified.
 type Pilot struct {
 	_       struct{} `cbor:",toarray"` // every pilot decodes every other, so the encoding must be cheap
 	Node    wire.NodeID

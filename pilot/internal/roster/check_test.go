@@ -1,0 +1,50 @@
+package roster
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A manager sends a table for a job of two workers. The last worker is at site b.
+func TestForgedRoster(t *testing.T) {
+	const auto, host, private = wire.NetworkAuto, wire.NetworkHost, wire.NetworkJob
+	for name, tt := range map[string]struct {
+		signed, sent wire.Network
+		others       []Pilot
+		want         bool
+	}{
+		"two sites":                 {auto, private, []Pilot{{Site: "a", Host: "n1.example", Address: "fd00::1"}}, true},
+		"one site":                  {auto, host, []Pilot{{Site: "b"}}, true},
+		"requested host network":    {host, host, []Pilot{{Site: "a"}}, true},
+		"host network across sites": {auto, host, []Pilot{{Site: "a"}}, false},
+		"forged host network":       {private, host, []Pilot{{Site: "b"}}, false},
+		"forged private network":    {host, private, []Pilot{{Site: "b"}}, false},
+		"smaller job":               {host, host, nil, false},
+		"larger job":                {host, host, []Pilot{{}, {}}, false},
+		"option after the address":  {host, host, []Pilot{{Address: "127.0.0.1 --x"}}, false},
+		"text in a zone":            {host, host, []Pilot{{Address: "fe80::1%$(id)"}}, false},
+		"command in the site":       {host, host, []Pilot{{Site: "$(id)"}}, false},
+		"option as the host":        {host, host, []Pilot{{Host: "-x"}}, false},
+		"second line in the host":   {host, host, []Pilot{{Host: "a\nb"}}, false},
+	} {
+		table := &Table{Network: tt.sent, signature: func() []byte { return nil }}
+		for _, p := range append(tt.others, Pilot{Site: "b"}) {
+			table.Members = append(table.Members, Member{1, Live, &p})
+		}
+		var stream bytes.Buffer
+		if err := writeTable(&stream, new(Table), table, false); err != nil {
+			t.Fatal(err)
+		}
+
+		r := &Roster{source: newSource(t.Context(), nil, testJob, wire.NodeID{1}), table: new(Table)}
+		r.require(terms{2, tt.signed})
+		if err := r.source.receive(t.Context(), &stream); err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := r.Table(); (got.Network != "") != tt.want {
+			t.Errorf("%s: the table is accepted: %v, want %v", name, !tt.want, tt.want)
+		}
+	}
+}
