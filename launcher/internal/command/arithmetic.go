@@ -10,25 +10,26 @@ import (
 )
 
 // numericPlaceholders returns the indexes of the placeholders whose values the marked line f evaluates as arithmetic.
-// It follows a value through variables that are assigned once, but not through commands or function arguments.
+// It follows a value through variables, but not through commands or function arguments.
 func numericPlaceholders(f *syntax.File) map[int]bool {
 	numbers := make(map[int]bool)
 	values := assignedValues(f)
 	pending := arithmeticExpressions(f)
-	for _, name := range declaredWith(f, "i") {
+	for _, name := range append(declaredWith(f, "i"), integerVariables...) {
 		pending = append(pending, values[name]...)
 	}
 
-	addText := func(text string) {
+	followed := make(map[syntax.Node]bool)
+	addText := func(text string, at syntax.Pos) {
 		for _, r := range text {
 			if isMark(r) {
 				numbers[int(r-firstMark)] = true
 			}
 		}
 		for _, name := range identifier.FindAllString(text, -1) {
-			if len(values[name]) == 1 {
-				pending = append(pending, values[name][0])
-				delete(values, name)
+			if value := valueAt(values[name], at); !followed[value] {
+				followed[value] = true
+				pending = append(pending, value)
 			}
 		}
 	}
@@ -36,9 +37,9 @@ func numericPlaceholders(f *syntax.File) map[int]bool {
 	visit := func(node syntax.Node) bool {
 		switch n := node.(type) {
 		case *syntax.Lit:
-			addText(n.Value)
+			addText(n.Value, n.Pos())
 		case *syntax.SglQuoted:
-			addText(n.Value)
+			addText(n.Value, n.Pos())
 		case *syntax.ParamExp: // the length or a part of a text may be a number
 			isTrimmed := n.Exp != nil && slices.Contains(trimOperators, n.Exp.Op)
 			if n.Repl != nil && n.Repl.With != nil {
@@ -60,6 +61,19 @@ func numericPlaceholders(f *syntax.File) map[int]bool {
 	}
 	return numbers
 }
+
+// valueAt returns a variable's only value, or else the last one that is assigned before a position, or nil.
+func valueAt(values []syntax.Node, at syntax.Pos) syntax.Node {
+	for _, value := range slices.Backward(values) {
+		if len(values) == 1 || at.After(value.End()) {
+			return value
+		}
+	}
+	return nil
+}
+
+// integerVariables are the variables whose new values bash evaluates as arithmetic without a declaration.
+var integerVariables = strings.Fields("RANDOM SRANDOM OPTIND HISTCMD")
 
 var (
 	identifier    = lazyregexp.New(`[A-Za-z_]\w*`)

@@ -116,6 +116,7 @@ func TestSeparateArithmetic(t *testing.T) {
 		`for ((i=0; i<{}; i++)); do :; done; echo $i`, `let x={}; echo $x`, `let 'x = {}'; echo $x`,
 		`x=012; echo ${x:{}}`, `x=012; echo "${x:2:{}}"`, `x=(0 1 2); echo ${x[{}]}`, `x[{}]=a; echo ${!x[@]}`, `x=([{}]=a); echo ${!x[@]}`,
 		`declare -i x={}; echo $x`, `typeset -i x=0; x+={}; echo $x`, `x={}; y="$x"; echo $((y))`, `for x in {}; do echo $(($x)); done`,
+		`RANDOM={}; echo 2`, `n={}; while ((n > 2)); do n=$((n - 1)); done; echo $n`, `n=1; true && n={}; echo $((n))`,
 		`echo $((${x:-{}}))`, "cat <<END\n$(({}))\nEND",
 	} {
 		if got, err := runWithValue(t, "2", "bash", "-c", line); err != nil || got != "2" {
