@@ -43,11 +43,17 @@ var (
 func PublicCommand(command []string) []string {
 	masked := MaskSecrets(command)
 	for i, arg := range masked {
-		if strings.Contains(arg, "://") {
-			masked[i] = urlQuery.ReplaceAllString(urlLogin.ReplaceAllString(arg, "$1"), "$1?...")
-		}
+		masked[i] = PublicText(arg)
 	}
 	return masked
+}
+
+// PublicText removes the logins and queries of the URLs in a text.
+func PublicText(text string) string {
+	if !strings.Contains(text, "://") {
+		return text
+	}
+	return urlQuery.ReplaceAllString(urlLogin.ReplaceAllString(text, "$1"), "$1?...")
 }
 
 // holdsSecret reports whether the value of a flag, which has the form NAME=VALUE, may contain a secret.

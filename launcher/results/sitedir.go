@@ -283,7 +283,7 @@ func (d *SiteDir) End(ctx context.Context, out *record.Out) error {
 	var readErr error
 	if out != nil {
 		var records *staging.Built
-		records, readErr = staging.Build(ctx, recordFiles(out.Path), staging.BuildOptions{Adapt: protectDigests})
+		records, readErr = staging.Build(ctx, recordFiles(out.Path), staging.BuildOptions{Adapt: protectRecords})
 		if readErr == nil && records.Len() > 0 {
 			m.Root, m.Times = records.Root(), records.Name().Times
 			d.cfg.Agent.Swarms().Export(m.Key, records.Set)
@@ -328,9 +328,16 @@ func withoutPrivateRecords(name string) staging.Part {
 	return staging.Whole
 }
 
-// protectDigests makes the list of the inputs' digests readable only by its owner, because it includes private files.
-func protectDigests(f staging.LocalFile) (staging.LocalFile, error) {
-	if strings.HasSuffix(f.Path, record.DigestsName) {
+// protectRecords makes the list of the inputs' digests readable only by its owner, because it includes private files.
+// It does the same for a table that has the login or query of a URL.
+func protectRecords(f staging.LocalFile) (staging.LocalFile, error) {
+	isPrivate := strings.HasSuffix(f.Path, record.DigestsName)
+	if filepath.Base(f.Path) == tasks.TableName {
+		data, err := os.ReadFile(f.Path)
+		isPrivate = err != nil || record.PublicText(string(data)) != string(data)
+	}
+
+	if isPrivate {
 		f.Mode = 0o600
 	}
 	return f, nil
