@@ -259,6 +259,12 @@ func (c Client) Versions(f File, limit int) (map[string]string, error) {
 	return versions, nil
 }
 
+// CheckLink returns an error if p is a symbolic link that leads out of its directory. A plan does not ask the site.
+func (c Client) CheckLink(p sites.Path) error {
+	_, _, err := c.output(Query{Site: p.Site, Op: opLink, Args: []string{path.Clean(p.Path)}, Optional: true})
+	return err
+}
+
 // Read returns the content of a regular file.
 func (c Client) Read(p sites.Path) ([]byte, error) {
 	data, _, err := c.output(Query{Site: p.Site, Op: opRead, Args: []string{p.Path}})

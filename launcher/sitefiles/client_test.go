@@ -57,6 +57,19 @@ func TestGlobMatchesLocalGlob(t *testing.T) {
 	}
 }
 
+func TestCheckLink(t *testing.T) {
+	c, dir := setUp(t)
+	for name, target := range map[string]string{"down": "deep/e.fq", "up": "..", "out": dir + "/a.fq", "chain": "out"} {
+		must(t, os.Symlink(target, dir+"/sub/"+name))
+	}
+
+	for name, want := range map[string]bool{"d.fq": true, "deep": true, "down": true, "up/": false, "out": false, "chain": false} {
+		if err := c.CheckLink(at(dir + "/sub/" + name)); (err == nil) != want {
+			t.Errorf("CheckLink(%s) = %v, want success: %v", name, err, want)
+		}
+	}
+}
+
 func TestStat(t *testing.T) {
 	c, dir := setUp(t)
 	paths := []string{dir + "/sub", "/"}

@@ -50,6 +50,7 @@ const (
 	opContents Op = "contents"
 	opMatch    Op = "match"
 	opEntries  Op = "entries"
+	opLink     Op = "link"
 	opRead     Op = "read"
 	opWritable Op = "writable"
 	opMove     Op = "move"
@@ -95,6 +96,15 @@ const entriesScript = `# list directories
 exec xargs -0 sh -c 'for d; do printf "%s//\n" "${d%/}"/*; done' sh
 `
 
+// linkScript fails if $1 is a symbolic link that leads out of its directory.
+const linkScript = `# check a link
+[ -h "$1" ] || exit 0
+dir=$(cd "${1%/*}/" && pwd -P) && target=$(readlink -f "$1") || exit
+case $target in "${dir%/}"/*) exit 0; esac
+echo "the symbolic link leads out of its directory" >&2
+exit 1
+`
+
 const readScript = `# read a file
 [ -f "$1" ] || [ ! -e "$1" ] || { echo "not a regular file" >&2; exit 1; }
 exec cat "$1"
@@ -125,6 +135,7 @@ var scripts = map[Op]string{
 	opContents: contentsScript,
 	opMatch:    matchScript,
 	opEntries:  entriesScript,
+	opLink:     linkScript,
 	opRead:     readScript,
 	opWritable: writableScript,
 	opMove:     moveScript,

@@ -81,6 +81,35 @@ func (d Data) checkInput(in *Input) (sitefiles.File, error) {
 	return d.Files.Check(p)
 }
 
+// checkTypedSiteLinks refuses a sandbox's input, list or table at a site if it is a link that leaves its directory.
+// Pilots and hubs check the tasks' own files, but they never see a list or table.
+func (r *resolver) checkTypedSiteLinks() error {
+	if !r.job.Untrusted {
+		return nil
+	}
+
+	list, _ := r.spec.listAtSite()
+	table, _ := sites.ParsePath(r.spec.Table)
+	var paths []sites.Path
+	for _, typed := range []sites.Path{list, table} {
+		if p, err := r.target.Data.Locate(typed); err == nil {
+			paths = append(paths, p)
+		}
+	}
+	for _, f := range r.job.SiteFiles {
+		if f.Site != "" { // a plan does not examine inputs
+			paths = append(paths, f.Path)
+		}
+	}
+
+	for _, p := range paths {
+		if err := r.target.Data.Files.CheckLink(p); err != nil {
+			return hint.Errorf(fmt.Errorf("a sandbox cannot get %s: %w", p, err), "if the job may read the link's target, write the target's own path")
+		}
+	}
+	return nil
+}
+
 // read returns the content of the file SITE:/PATH.
 func (d Data) read(name string) ([]byte, error) {
 	typed, _ := sites.ParsePath(name)

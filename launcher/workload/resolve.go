@@ -130,6 +130,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.decideOnce,
 		r.checkSystem,
 		r.checkInputs,
+		r.checkTypedSiteLinks,
 		r.findSiteVersions,
 		r.findSiteValues,
 		r.trustValues,

@@ -176,15 +176,19 @@ func (r *resolver) checkSiteText() error {
 		isOther := func(s software.Site) bool {
 			return s.Name != r.target.Data.Names[origin.Site] && s.Name != wire.AllGuests && j.AllowsSite(s.Name)
 		}
-		if !j.SiteValues.FromSite(&p) || !slices.ContainsFunc(r.target.PackageSites, isOther) {
+		if !j.SiteValues.FromSite(&p) {
 			continue
 		}
 
 		for _, value := range p.Values {
 			_, isFile := j.SiteValues.Files[value]
-			if !isFile && outwardPath.MatchString(value) {
+			switch {
+			case isFile || !outwardPath.MatchString(value):
+			case slices.ContainsFunc(r.target.PackageSites, isOther):
 				return hint.Errorf(fmt.Errorf("%s: %q in %s names no input at that site, and could name a file at another", flag, value, origin),
 					"correct the value, or run only at site %s", origin.Site)
+			case r.target.MoreSites: // the value must not reach a site that is added later
+				j.Sites = []string{r.target.Data.Names[origin.Site]}
 			}
 		}
 	}
