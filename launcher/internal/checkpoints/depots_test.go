@@ -34,6 +34,26 @@ func TestAcceptsOnlyAuthorizedDeposits(t *testing.T) {
 	}
 }
 
+func TestDropsForeignDeposits(t *testing.T) {
+	k := &Tracker{
+		Config:   Config{Tasks: 2},
+		catalog:  *newCatalog(0),
+		tickets:  make(map[wire.Ticket]*point),
+		unwanted: make(map[wire.NodeID][]wire.Ticket),
+	}
+	var reply wire.VersionReply
+	for task := range uint32(2) {
+		c := wire.Checkpoint{Of: wire.Attempt{Rank: task, Attempt: 9}, Number: 1}
+		c.Version.Root[0], c.Version.Ticket[0] = 1, byte(task)
+		reply.Deposits = append(reply.Deposits, wire.Deposited{Checkpoint: c})
+	}
+
+	k.takeListing(&depot{hub: wire.Peer{ID: wire.NodeID{3}, Site: "lab"}}, &reply, map[uint32]bool{0: true})
+	if k.Has(0) || !k.Has(1) {
+		t.Errorf("the foreign task has a checkpoint: %v; the site's own task: %v", k.Has(0), k.Has(1))
+	}
+}
+
 // The list for the hubs includes every task with a checkpoint, also if they do not all fit.
 func TestSavedTasks(t *testing.T) {
 	for _, n := range []uint32{3, 3 * maxSavedRanges} {

@@ -285,5 +285,8 @@ func TestHubListsTasksOfPartner(t *testing.T) {
 		if got := d.Shares.Given(); (len(got) > 0) != away {
 			t.Errorf("the partner was out of contact: %v, and its tasks %v are withheld", away, got)
 		}
+		if got := d.Takeover.MayHaveRun(time.Minute, "b", 0); got != away {
+			t.Errorf("the partner was out of contact: %v, and MayHaveRun = %v for its task", away, got)
+		}
 	}
 }

@@ -179,9 +179,18 @@ func (tk *Takeover) tick(now time.Duration) {
 	}
 }
 
-// mayHave reports whether the site of p was ever given task t, to run or in its partition, or may have borrowed it. A
-// dispatcher that has taken over from another node cannot know, and reports true. A guest is never believed, because
-// it could then take any task.
+// MayHaveRun reports whether a site was ever given task i, to run or in its partition, or may have borrowed it. A
+// dispatcher that has taken over from another node cannot know, and reports true.
+func (tk *Takeover) MayHaveRun(now time.Duration, site string, i uint32) bool {
+	tk.shares.noteSilence(now)
+	return i < uint32(len(tk.tasks)) && tk.siteMayHave(site, &tk.tasks[i])
+}
+
+func (tk *Takeover) siteMayHave(site string, t *task) bool {
+	return tk.successor || t.sites&tk.shares.sourcesOf(site) != 0
+}
+
+// mayHave is like MayHaveRun for the site of p. A guest is never believed, because it could then take any task.
 func (tk *Takeover) mayHave(p *pilot, t *task) bool {
-	return !p.guest && (tk.successor || t.sites&tk.shares.sourcesOf(tk.shares.sites[p.id]) != 0)
+	return !p.guest && tk.siteMayHave(tk.shares.sites[p.id], t)
 }
