@@ -168,9 +168,6 @@ func (e *eachFiles) place(value string) (arg, at string) {
 	return e.shared[value].arg, ""
 }
 
-// any reports whether some value names a file.
-func (e *eachFiles) any() bool { return len(e.own)+len(e.shared) > 0 }
-
 // file returns the file that a value names, whether or not every task gets it.
 func (e *eachFiles) file(value string) (ownFile, bool) {
 	if f, ok := e.own[value]; ok {
