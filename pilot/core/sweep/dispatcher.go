@@ -153,6 +153,11 @@ func (d *Dispatcher) Lost(now time.Duration, id wire.NodeID, why wire.Reason, fx
 	d.Deaths.lost(now, p, why, cmp.Or(p.took, d.took), fx)
 	d.lose(p)
 	d.loseResults(p)
+
+	// A provider can report the end of an instance before the hub that has its results is reachable.
+	if p.paid {
+		d.Shares.withholdRequeued()
+	}
 }
 
 // review applies the policies for failed tasks, unless the sweep's state is incomplete or no longer matters.

@@ -47,6 +47,16 @@ func (sh *Shares) SiteSilent(now time.Duration, index int) {
 	}
 }
 
+// withholdRequeued withholds the tasks of silent sites that were requeued since the last call of [Shares.SiteSilent].
+func (sh *Shares) withholdRequeued() {
+	for i := range sh.tasks {
+		partition := sh.tasks[i].partition
+		if partition != noPartition && sh.withheldUntil[partition] != 0 {
+			sh.withhold(uint32(i))
+		}
+	}
+}
+
 // withholdBriefly withholds the listed tasks until a time, if they wait.
 func (sh *Shares) withholdBriefly(list []uint32, until time.Duration) {
 	for _, i := range list {
