@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// mountKinds describes the mounts that can change what a program does.
+// mountKinds describes the mounts that can change a program's behaviour.
 var mountKinds = []struct {
 	kind        wire.Mounts
 	consequence string

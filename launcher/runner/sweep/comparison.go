@@ -21,7 +21,7 @@ import (
 )
 
 // A comparison decides whether the work of a task is outdated. It compares the records of the run that did the work with
-// what a run would get now.
+// the current inputs and settings.
 type comparison struct {
 	job       *workload.Job
 	history   *project.SweepHistory
@@ -31,7 +31,7 @@ type comparison struct {
 	copies    string // a temporary directory for corrected scripts
 
 	runs   map[string]*difference
-	doubts map[string]bool // what could not be compared, and why
+	doubts map[string]bool // the inputs that could not be compared, with the reasons
 }
 
 // A verdict describes the work of one task. The zero value means that it is current.

@@ -122,10 +122,10 @@ func (r *review) judgeCheckpoints(ctx context.Context, c *comparison, f *finding
 	return nil
 }
 
-// findings holds what a review has found for the later steps of the run.
+// findings holds the results of a review for the later steps of the run.
 type findings struct {
 	changed *record.FilesChanged // nil if there is nothing to report
-	doubts  []string             // what could not be compared, and why
+	doubts  []string             // the inputs that could not be compared, with the reasons
 	marks   map[int]string       // for the results that the run will make from older files or checkpoints, by index
 	resumed sharedRecord         // the origins of the checkpoints from which tasks continue
 }
