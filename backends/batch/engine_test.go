@@ -164,6 +164,31 @@ func TestFirstListing(t *testing.T) {
 	}
 }
 
+// A job that was submitted a moment ago is not reported as queued once a listing has shown its end.
+func TestStatusAgreesWithFind(t *testing.T) {
+	t.Parallel()
+	q := open(t, 0)
+	polls := new(shared)
+	l, err := q.Backend.Open(t.Context(), gat.Target{Site: "s", URL: q.URL(), Polls: polls})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	ids, err := l.Submit(t.Context(), gat.JobSpec{Name: "short", Argv: []string{"/bin/true"}, Resources: gat.Resources{Walltime: time.Minute}})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for found := make([]gat.JobStatus, 1); len(found) > 0; polls.asked = 0 {
+		if found, err = l.(gat.Finder).Find(t.Context(), "short", time.Time{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if all, err := l.Status(t.Context(), ids...); err != nil || all[0].State == gat.Queued {
+		t.Errorf("a job that has left the queue is %v, %v", all, err)
+	}
+}
+
 // shared is a gat.Polls that several logins share.
 type shared struct {
 	mu     sync.Mutex

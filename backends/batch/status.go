@@ -56,7 +56,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 }
 
 // justSubmitted reports whether all the jobs were submitted so recently that a listing would not yet show them as
-// started. Listings are rate limited, so it is better to wait.
+// started. Listings are rate limited, so it is better to wait, unless there already is a newer listing.
 func (l *login) justSubmitted(ids []gat.JobID) bool {
 	now := time.Now()
 	l.mu.Lock()
@@ -65,7 +65,7 @@ func (l *login) justSubmitted(ids []gat.JobID) bool {
 	return !slices.ContainsFunc(ids, func(id gat.JobID) bool {
 		m := l.memo(id)
 		age := max(now.Sub(m.submitted), now.Round(0).Sub(m.submitted)) // only the wall clock runs while this machine sleeps
-		return m.cancelled || age >= l.startDelay()
+		return m.cancelled || age >= l.startDelay() || l.listedAt.After(m.submitted)
 	})
 }
 
