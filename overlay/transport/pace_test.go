@@ -302,3 +302,18 @@ func longPath(t *testing.T) float64 {
 	<-done
 	return total / time.Since(begin).Seconds() / rate
 }
+
+// The handshake of a stream does not wait for the peer to accept the stream.
+func TestStreamOpensInOneRoundTrip(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const rtt = 100 * time.Millisecond
+		x, y := pair(t, transport.Config{}, transport.Config{Handlers: handle(wire.StreamInputs, echo)})
+		connect(t, x, newSlowConn(dialInMemory(t, y, transport.Local), 1e8, rtt), transport.Local, transport.Options{})
+
+		began := time.Now()
+		defer open(t, x, y.ID(), wire.StreamInputs).Close()
+		if took := time.Since(began); took > rtt*3/2 {
+			t.Errorf("opening a stream took %v, with a round-trip time of %v", took, rtt)
+		}
+	})
+}

@@ -258,11 +258,35 @@ func (s *Stream) RemoteAddr() net.Addr { return nodeAddr(s.peer.ID) }
 // offerStream sends the first frame of a stream and waits for the answer. The caller enforces a timeout by
 // resetting the stream.
 func offerStream(st *mux.Stream, o *wire.Open) error {
+	offered, err := beginOffer(st, o)
+	if err != nil {
+		return err
+	}
+	return offered.answer()
+}
+
+// An offeredStream is a stream that the peer may not have accepted yet. It can already be written to, so a
+// handshake shares its round trip with the offer.
+type offeredStream struct {
+	*mux.Stream
+	answer func() error // waits for the peer's answer, and may be called repeatedly
+}
+
+// beginOffer sends the first frame of a stream.
+func beginOffer(st *mux.Stream, o *wire.Open) (*offeredStream, error) {
 	st.Bulk = isBulk(o.Stream)
 	if err := wire.WriteFrame(st, o); err != nil {
-		return fmt.Errorf("open a stream: %w", err)
+		return nil, fmt.Errorf("open a stream: %w", err)
 	}
-	return readAccepted(st)
+	return &offeredStream{st, sync.OnceValue(func() error { return readAccepted(st) })}, nil
+}
+
+// Read returns the bytes that follow the peer's acceptance.
+func (s *offeredStream) Read(p []byte) (int, error) {
+	if err := s.answer(); err != nil {
+		return 0, err
+	}
+	return s.Stream.Read(p)
 }
 
 func readAccepted(r io.Reader) error {

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -66,14 +67,16 @@ func (m *streamMaker) openOn(ctx context.Context, c *carrier, st *mux.Stream, id
 
 	stop := context.AfterFunc(ctx, st.Reset)
 	defer stop()
-	if err := offerStream(st, o); err != nil {
-		return nil, err
-	}
-
-	ch, err := c.authenticate(ctx, st, o, id, true)
+	offered, err := beginOffer(st, o)
 	if err != nil {
 		return nil, err
 	}
+
+	ch, err := c.authenticate(ctx, offered, o, id, true)
+	if err := cmp.Or(offered.answer(), err); err != nil { // a refusal also makes the handshake fail
+		return nil, err
+	}
+	ch.pipe = st
 	if !dst.IsZero() && ch.peer.ID != dst {
 		return nil, fmt.Errorf("%w: node %s answered instead of node %s", ca.ErrUntrusted, ch.peer.ID.Short(), dst.Short())
 	}
