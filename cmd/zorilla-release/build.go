@@ -1,12 +1,10 @@
 package main
 
 import (
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -85,7 +83,11 @@ func (b *builder) embedPilots(ctx context.Context) error {
 		if err := b.finder.BuildPilot(ctx, platform, pilot); err != nil {
 			return err
 		}
-		if err := compress(pilot+".gz", pilot); err != nil {
+		packed, err := binary.Pack(pilot, platform)
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(pilot+".gz", packed, 0o600); err != nil {
 			return err
 		}
 		replace[filepath.Join(embedded, name+".gz")] = pilot + ".gz"
@@ -98,28 +100,6 @@ func (b *builder) embedPilots(ctx context.Context) error {
 	}
 	b.overlay = filepath.Join(b.tmp, "overlay.json")
 	return os.WriteFile(b.overlay, text, 0o600)
-}
-
-// compress writes a gzipped copy of a file.
-func compress(to, from string) error {
-	r, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	w, err := os.Create(to)
-	if err != nil {
-		return err
-	}
-	defer w.Close()
-	z, _ := gzip.NewWriterLevel(w, gzip.BestCompression)
-	if _, err := io.Copy(z, r); err != nil {
-		return err
-	}
-	if err := z.Close(); err != nil {
-		return err
-	}
-	return w.Close()
 }
 
 // buildZorilla returns the path of the zorilla program, with the pilots embedded. It builds the program once for

@@ -67,8 +67,8 @@ type Binary struct {
 	Static   bool   // needs no dynamic loader
 	Source   string // how it was found, for display
 
-	data  []byte // the content, if Path is empty
-	cache string // see [Options.Cache]
+	packed []byte // the content in the gzip format, if Path is empty
+	cache  string // see [Options.Cache]
 
 	gzipOnce sync.Once
 	gzipped  []byte
@@ -78,7 +78,7 @@ type Binary struct {
 // Open returns the content. The caller closes it.
 func (b *Binary) Open() (io.ReadCloser, error) {
 	if b.Path == "" {
-		return io.NopCloser(bytes.NewReader(b.data)), nil
+		return gzip.NewReader(bytes.NewReader(b.packed))
 	}
 	f, err := os.Open(b.Path)
 	if err != nil {
@@ -96,6 +96,10 @@ func (b *Binary) Gzip() ([]byte, error) {
 }
 
 func (b *Binary) gzip() ([]byte, error) {
+	if b.packed != nil {
+		return b.packed, nil
+	}
+
 	dir, err := cacheDir(b.cache)
 	if err != nil {
 		return b.compress() // the cache only saves time

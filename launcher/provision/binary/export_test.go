@@ -15,3 +15,5 @@ func CompileLog(sizes map[string]int64, started func(int64)) interface {
 } {
 	return &compileLog{sizes: sizes, started: started}
 }
+
+var Unpack = unpack

@@ -1,7 +1,6 @@
 package binary
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"debug/elf"
 	"debug/macho"
@@ -32,16 +31,6 @@ func inspectFile(path, platform string) (*Binary, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	b.Path = path
-	return b, nil
-}
-
-// inspectBytes is like inspectFile for an executable in memory.
-func inspectBytes(data []byte, platform string) (*Binary, error) {
-	b, err := inspect(bytes.NewReader(data), int64(len(data)), platform)
-	if err != nil {
-		return nil, err
-	}
-	b.data = data
 	return b, nil
 }
 

@@ -1,15 +1,11 @@
 package binary
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"debug/buildinfo"
 	"embed"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -136,17 +132,7 @@ func (f *Finder) embedded(_ context.Context, platform string) (*Binary, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := gzip.NewReader(bytes.NewReader(packed))
-	if err != nil {
-		return nil, err
-	}
-
-	// A gzip file ends with the size of its content. A buffer that grows would need over twice the memory.
-	data := make([]byte, min(binary.LittleEndian.Uint32(packed[len(packed)-4:]), maxSize+1))
-	if _, err := io.ReadFull(r, data); err != nil {
-		return nil, err
-	}
-	return inspectBytes(data, platform)
+	return unpack(packed, platform)
 }
 
 // cached returns the binary from the user's cache.
@@ -247,10 +233,7 @@ func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 			return path, nil
 		}
 		if b, err := f.embedded(ctx, platform); err == nil {
-			if err := store(path, func(w io.Writer) error {
-				_, err := io.Copy(w, bytes.NewReader(b.data))
-				return err
-			}); err == nil {
+			if err := store(path, b.copyTo); err == nil {
 				return path, nil
 			}
 		}
