@@ -413,7 +413,11 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	wg.Go(func() { c.InnerHosts = checkInnerHosts(ctx, g, site) })
 	var cacheErr error
 	if site.Cache.Dir != "" && len(site.Hosts) == 0 {
-		wg.Go(func() { _, cacheErr = head.CacheBase(ctx, site.Cache.Dir) })
+		wg.Go(func() {
+			withCache := host.Host{Name: head.Name, Gat: head.Gat, Cache: site.Cache.Dir}
+			facts, err := withCache.Inspect(ctx)
+			cacheErr = cmp.Or(err, facts.CacheError(head.Name))
+		})
 	}
 	var public error
 	if site.Public != "" {

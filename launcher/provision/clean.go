@@ -84,9 +84,13 @@ func (s *Site) retire(ctx context.Context) {
 	}
 }
 
-// run cleans all hosts of the site and reports the result. If drain is not nil, run first calls it to end
-// the pilots that run elsewhere, such as those in batch jobs.
-func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Context) error) {
+// A drainFunc ends the pilots that do not run on a site's hosts, such as those in batch jobs. It may call release
+// as soon as they no longer need those hosts.
+type drainFunc func(ctx context.Context, release func()) error
+
+// run cleans all hosts of the site and reports the result. If drain is not nil, run first waits until that returns or
+// releases the hosts.
+func (c *cleaner) run(ctx context.Context, failed bool, drain drainFunc) {
 	s := c.site
 	if len(s.allHosts()) == 0 && len(s.ledger.openJobs()) == 0 && len(s.ledger.openShells()) == 0 {
 		return
@@ -103,14 +107,23 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Conte
 
 	s.status.set(record.SiteCleaning)
 	var drainErr error
-	if drain != nil {
-		drainErr = drain(ctx)
-	}
-	if drainErr != nil {
-		silence = min(silence, cleanSilence/2) // shorten the timeout, because the head node itself may be unresponsive
+	drained, released := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(drained)
+		if drain != nil {
+			drainErr = drain(ctx, func() { close(released) })
+		}
+	}()
+	select {
+	case <-released:
+	case <-drained:
+		if drainErr != nil {
+			silence = min(silence, cleanSilence/2) // shorten the timeout, because the head node itself may be unresponsive
+		}
 	}
 
 	left, hostsErr := c.cleanHosts(ctx, silence)
+	<-drained
 	shellsErr := c.endShells(ctx, silence)
 	s.status.emitTransferred()
 

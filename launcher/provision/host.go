@@ -86,7 +86,7 @@ func (h *siteHost) prepare(ctx context.Context, head *siteHost) error {
 		err = s.installer.CanPlace(ctx, h.Host)
 	}
 	if err == nil {
-		err = s.installer.PrepareCache(ctx, h.Host)
+		err = s.installer.PrepareCache(h.Host)
 	}
 	if err == nil {
 		if head != nil {

@@ -313,7 +313,7 @@ func (d *hostsDriver) capacity(fit func(cores int) int) (workers int, known bool
 // finish ends the pilots and cleans the hosts. It first asks the hub and the pilots to leave, unless the hub
 // is needed to reach the hosts. The cleanup of each host then signals its pilots after leaveTimeout.
 func (d *hostsDriver) finish(ctx context.Context, failed bool) {
-	d.cleaner.run(ctx, failed, func(ctx context.Context) error {
+	d.cleaner.run(ctx, failed, func(ctx context.Context, _ func()) error {
 		if !d.loginsNeedHub.Load() {
 			d.retire(ctx)
 		}

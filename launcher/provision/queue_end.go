@@ -32,8 +32,8 @@ func (d *queueDriver) finish(ctx context.Context, failed bool) {
 }
 
 // drain ends the site's running and waiting pilots, and waits until the queue holds no job of the session.
-// It ignores the deadline of ctx, because some schedulers need minutes.
-func (d *queueDriver) drain(ctx context.Context) error {
+// It ignores the deadline of ctx, because some schedulers need minutes. It is a [drainFunc].
+func (d *queueDriver) drain(ctx context.Context, release func()) error {
 	silence := d.drainSilence()
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
@@ -41,7 +41,9 @@ func (d *queueDriver) drain(ctx context.Context) error {
 
 	var waiting []gat.JobID
 	deployed, left := false, make(chan struct{})
-	d.call(func(l *queueLoop) { waiting, deployed, l.noPilots = l.queue.Idle(), l.phase != preparing, left })
+	d.call(func(l *queueLoop) {
+		waiting, deployed, l.noPilots = l.queue.Unwanted(time.Now()), l.phase != preparing, left
+	})
 	if !deployed && d.earlier == nil {
 		return nil
 	}
@@ -87,6 +89,10 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	var up, idle []gat.JobID
 	d.call(func(l *queueLoop) { up, idle = l.queue.Unfinished(), l.queue.Idle() })
 	up = slices.DeleteFunc(up, func(id gat.JobID) bool { return slices.Contains(idle, id) })
+	if deployed && len(up) == 0 && d.head.shared == nil { // otherwise a job may still use files on the head node
+		release()
+	}
+
 	options := cleanup.CancelOptions{Silence: silence, Exiting: func(id gat.JobID) bool { return !slices.Contains(up, id) }}
 	if err := cleanup.CancelQueued(ctx, d.login.Site, d.deps.Polls, open, options); err != nil {
 		return err

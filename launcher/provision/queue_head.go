@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -91,7 +92,7 @@ func (h *headNode) prepare(ctx context.Context) error {
 		return err
 	}
 
-	if err := s.installer.PrepareCache(ctx, head.Host); err != nil {
+	if err := s.installer.PrepareCache(head.Host); err != nil {
 		return err
 	}
 
@@ -148,8 +149,7 @@ func (h *headNode) hubsFile() string {
 // it uses the private addresses of the head node.
 func (h *headNode) listen(ctx context.Context, nodes []string) (list []string, err error) {
 	var errs []error
-	add := func(want wire.Listen) {
-		address, err := h.host.listen(ctx, want)
+	add := func(address string, err error) {
 		if err != nil {
 			errs = append(errs, err)
 		} else if !slices.Contains(list, address) {
@@ -157,8 +157,15 @@ func (h *headNode) listen(ctx context.Context, nodes []string) (list []string, e
 		}
 	}
 
-	for _, node := range nodes[:min(len(nodes), maxListen)] {
-		add(wire.Listen{Toward: node})
+	nodes = nodes[:min(len(nodes), maxListen)]
+	addresses, failures := make([]string, len(nodes)), make([]error, len(nodes))
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		wg.Go(func() { addresses[i], failures[i] = h.host.listen(ctx, wire.Listen{Toward: node}) })
+	}
+	wg.Wait()
+	for i := range nodes {
+		add(addresses[i], failures[i])
 	}
 	if len(list) > 0 {
 		return list, nil
@@ -170,7 +177,7 @@ func (h *headNode) listen(ctx context.Context, nodes []string) (list []string, e
 	}
 	for _, address := range strings.Fields(string(out)) {
 		if len(list) < maxListen && private(address) {
-			add(wire.Listen{Host: address})
+			add(h.host.listen(ctx, wire.Listen{Host: address}))
 		}
 	}
 

@@ -293,6 +293,9 @@ func (d *SiteDir) End(ctx context.Context, out *record.Out) error {
 
 	last := NewSiteDir(d.cfg)
 	defer last.Close()
+	d.opening.Lock()
+	last.openedAt = d.openedAt
+	d.opening.Unlock()
 	_, err := last.call(ctx, func(wire.NodeID) *wire.OutRequest { return &wire.OutRequest{End: m} })
 	return errors.Join(err, readErr)
 }

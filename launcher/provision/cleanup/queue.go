@@ -19,6 +19,12 @@ import (
 // queuePollBackoff paces the checks whether cancelled jobs have left the queue.
 var queuePollBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 8 * time.Second}
 
+// Jobs that are exiting by themselves are checked sooner, because an idle scheduler notices that within milliseconds.
+const (
+	exitGrace = 500 * time.Millisecond // how long they are not cancelled
+	exitPoll  = 50 * time.Millisecond  // the shortest delay between two checks
+)
+
 const (
 	// QueueTimeout is how long a scheduler that responds may take to end cancelled jobs. ARC needs more
 	// than a minute.
@@ -39,7 +45,7 @@ type CancelOptions struct {
 	Silence time.Duration
 
 	// Exiting, if not nil, reports whether a job is about to exit by itself. Such jobs are not cancelled
-	// in the first round.
+	// in the first round, nor in the first half second.
 	Exiting func(gat.JobID) bool
 
 	// Reused, if not nil, is called once for each job that has a recorded ID but not the recorded name.
@@ -84,8 +90,10 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 	ctx, watchdog := WatchScheduler(ctx, site, o.Silence, failing.Load)
 	defer watchdog.Stop()
 
+	began := time.Now()
 	var deadline time.Time // zero until the first round has ended
-	for wait := queuePollBackoff.First; ; wait = queuePollBackoff.Next(wait) {
+	var wait time.Duration
+	for {
 		polls.Refresh()
 		live, renamed, err := inQueue(ctx, site, ids, names)
 		if o.Reused == nil {
@@ -104,13 +112,15 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 			watchdog.Answered()
 		}
 
+		if !deadline.IsZero() && time.Since(began) >= exitGrace {
+			o.Exiting = nil
+		}
 		var left []gat.JobID
 		for _, st := range live {
 			if o.Exiting == nil || !o.Exiting(st.ID) {
 				left = append(left, st.ID)
 			}
 		}
-		o.Exiting = nil
 		if err == nil && len(left) > 0 {
 			err = site.Cancel(ctx, left...)
 		}
@@ -122,6 +132,10 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 
 		if deadline.IsZero() {
 			deadline = time.Now().Add(QueueTimeout)
+		}
+		wait = queuePollBackoff.Next(wait)
+		if elapsed := time.Since(began); err == nil && len(left) == 0 && elapsed < exitGrace {
+			wait = exitPoll + elapsed
 		}
 		if time.Until(deadline) > wait && backoff.Sleep(ctx, wait) {
 			continue

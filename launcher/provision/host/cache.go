@@ -1,11 +1,10 @@
 package host
 
 import (
-	"context"
 	_ "embed"
 	"errors"
 	"fmt"
-	"strings"
+	"path"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -20,25 +19,24 @@ var CacheScript = gat.RemoveScript + cacheText
 // ErrCacheDir matches the error of a host that cannot use the directory in the key "cache".
 var ErrCacheDir = errors.New("no usable directory")
 
-// CacheBase returns the user's private directory for a cache in dir, or the reason why dir is not usable. The rules
-// are those for a scratch directory. It creates nothing.
-func (h *Host) CacheBase(ctx context.Context, dir string) (string, error) {
-	f, err := h.runProbe(ctx, InspectOnly, dir, "0", "")
-	if err != nil || f.Base != "" {
-		return f.Base, err
+// CacheError returns an error if the probe found that the named host cannot use the directory of the cache. The
+// rules are those for a scratch directory.
+func (f *Facts) CacheError(name string) error {
+	if path.IsAbs(f.CacheBase) {
+		return nil
 	}
-	return "", &gat.Error{
+	return &gat.Error{
 		Class: gat.Permanent,
 		Op:    "open the cache",
-		Site:  h.Name,
-		Err:   fmt.Errorf("%w: %s", ErrCacheDir, strings.Join(f.Refused, "; ")),
+		Site:  name,
+		Err:   fmt.Errorf("%w: %s", ErrCacheDir, f.CacheRefused),
 		Hint:  "add --set cache=DIR with a directory of yours that exists, or --set cache=none",
 	}
 }
 
 // PrepareCache checks the directory of the site's cache, if it has one, and records the places that the cache may
 // have on a host. The host must have been probed.
-func (in *Installer) PrepareCache(ctx context.Context, h *Host) error {
+func (in *Installer) PrepareCache(h *Host) error {
 	cache := in.cfg.Site.Cache
 	if !cache.On() {
 		return nil
@@ -47,14 +45,10 @@ func (in *Installer) PrepareCache(ctx context.Context, h *Host) error {
 		return err
 	}
 
-	var base string
-	err := in.cfg.Retry(ctx, h, "checking the cache on "+h.Name, func() (err error) {
-		base, err = h.CacheBase(ctx, cache.Dir)
-		return err
-	})
+	err := h.CacheError(h.Name)
 	switch {
 	case err == nil:
-		return in.recordCache(h, base)
+		return in.recordCache(h, h.CacheBase)
 	case in.onlyLeadsToHosts(h):
 		return nil
 	}

@@ -54,6 +54,7 @@ case $2 in
 s-????????) ;;
 *) echo "not the name of a session directory: $2" >&2; exit 1 ;;
 esac
+[ ! -e "$dir" ] || [ "$grace" = 0 ] || sleep 0.02 2>/dev/null # usually enough
 tries=0
 while [ -e "$dir" ] && [ $tries -lt "$grace" ]; do
 	# An agent writes its PID file at startup. If none has after half a second, stop waiting.

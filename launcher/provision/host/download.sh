@@ -46,10 +46,10 @@ exec cat <&3 >pilot' ;;
 }
 
 # zorilla_verify succeeds if the file pilot has the expected digest. It tries several
-# tools, because a node may have only one of them.
+# tools, because a node may have only one of them. The first is the fastest.
 zorilla_verify() {
 	[ -s pilot ] || return 1
-	for zorilla_sum in 'sha256sum' 'shasum -a 256' 'openssl dgst -sha256' \
+	for zorilla_sum in 'openssl dgst -sha256' 'sha256sum' 'shasum -a 256' \
 		'python3 -c "import hashlib, sys; print(hashlib.sha256(sys.stdin.buffer.read()).hexdigest())"' \
 		'perl -MDigest::SHA=sha256_hex -e "undef $/; print sha256_hex(<STDIN>)"'; do
 		case $(eval "$zorilla_sum" <pilot) in

@@ -59,6 +59,7 @@ type Host struct {
 	Behind  string    // for a host behind the login host, its name in the site's host list; otherwise empty
 	Gat     *gat.Site // the login to the host
 	Scratch string    // scratch directory from the sites file; may be empty
+	Cache   string    // directory of the cache from the sites file; may be empty
 
 	Facts
 	Binary string // path of the pilot binary on the host

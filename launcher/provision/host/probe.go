@@ -30,6 +30,9 @@ type Facts struct {
 	InHomeDir   bool     // scratch is in the home directory
 	Refused     []string // scratch directories that were not usable, with reasons
 
+	CacheBase    string // the user's own directory below Host.Cache, which need not exist yet
+	CacheRefused string // why Host.Cache is not usable
+
 	Policy    policy.Policy // the policy of the host's administrator
 	PolicyErr error         // error from reading or parsing the policy
 }
@@ -65,6 +68,9 @@ func (h *Host) Inspect(ctx context.Context) (Facts, error) {
 func (h *Host) runProbe(ctx context.Context, args ...string) (Facts, error) {
 	ctx, cancel := h.Gat.WithTimeout(ctx)
 	defer cancel()
+	if h.Cache != "" {
+		args = append(args, "cache="+h.Cache)
+	}
 	out, err := h.Script(ctx, ProbeScript, nil, args...)
 	if err != nil {
 		return Facts{}, gat.SiteErrorf(h.Name, "probe the host: %w", err)
@@ -103,6 +109,12 @@ func ParseFacts(out []byte) (Facts, error) {
 			f.Home = value
 		case "base":
 			f.Base = value
+		case "cache":
+			if base, ok := strings.CutPrefix(value, "base "); ok {
+				f.CacheBase = base
+			} else {
+				f.CacheRefused = value
+			}
 		case "pilot":
 			f.CachedPilot = value
 		case "unchecked":

@@ -3,7 +3,8 @@
 # mode 0700. For the session "-" it leaves no files behind.
 # Arguments: session, the site's scratch directory (may be empty), the lease in seconds,
 # the BESIDE argument of guard (may be empty), then PLATFORM=DIGEST (SHA-256) for each
-# available pilot binary. The functions gat_open and guard are defined above.
+# available pilot binary, and cache=DIR if the site has a directory for its cache.
+# The functions gat_open and guard are defined above.
 umask 077
 session=$1 wanted=$2 lease=$3 beside=$4
 shift 4
@@ -30,9 +31,10 @@ if [ -f $policy ] && [ -r $policy ]; then
 elif [ -e $policy ]; then
 	echo nopolicy
 fi
-digest=
+digest= cache= finding=
 for pair in "$@"; do
 	[ "${pair%%=*}" = "$os/$arch" ] && digest=${pair#*=}
+	[ "${pair%%=*}" = cache ] && cache=${pair#*=}
 done
 
 # private PATH succeeds if PATH is a directory that only this user can access.
@@ -107,6 +109,24 @@ disk_info() {
 	case $1/ in "${HOME:-/nowhere}"/*) echo home ;; esac
 }
 
+# check_cache prints the result of own for the directory of the cache. It leaves no files.
+check_cache() {
+	[ -n "$cache" ] || return 0
+	found=$(session=-; own "$cache")
+	case $found in "base "*) rmdir "${found#base }" 2>/dev/null ;; esac
+	echo "cache ${found%.$$}"
+}
+
+# find_pilot BASE prints the path of the cached pilot binary, if there is one.
+find_pilot() {
+	if [ -z "$digest" ]; then
+		for kept in "$1"/pilot-*; do [ -f "$kept" ] && echo unchecked && break; done
+	elif [ -f "$1/pilot-$digest" ] && [ -x "$1/pilot-$digest" ] && intact "$1/pilot-$digest"; then
+		touch "$1/pilot-$digest" # mark the cached binary as recently used
+		echo "pilot $1/pilot-$digest"
+	fi
+}
+
 if [ -n "$wanted" ]; then
 	set -- "$wanted"
 else
@@ -124,19 +144,17 @@ for parent in "$@"; do
 		rmdir "$base" 2>/dev/null
 		disk_info "$parent"
 		echo "base ${base%.$$}"
-		exit 0
+		break
 	fi
 	dir=$base/s-$session
 	mkdir "$dir" 2>/dev/null || [ -O "$dir" ] || { echo "refused $dir: cannot create the directory"; continue; }
 	guard "$dir" "$lease" "$beside"
+	find_pilot "$base" &
+	finding=$!
 	disk_info "$base"
-	if [ -z "$digest" ]; then
-		for kept in "$base"/pilot-*; do [ -f "$kept" ] && echo unchecked && break; done
-	elif [ -f "$base/pilot-$digest" ] && [ -x "$base/pilot-$digest" ] && intact "$base/pilot-$digest"; then
-		touch "$base/pilot-$digest" # mark the cached binary as recently used
-		echo "pilot $base/pilot-$digest"
-	fi
 	echo "base $base"
-	exit 0
+	break
 done
+check_cache
+[ -z "$finding" ] || wait "$finding"
 exit 0

@@ -139,3 +139,29 @@ func TestProbeWithoutDigest(t *testing.T) {
 		t.Errorf("with the digest: %+v", f)
 	}
 }
+
+// The probe checks the directory of the cache, and leaves no file there.
+func TestProbeChecksCache(t *testing.T) {
+	t.Parallel()
+	scratch, cache := t.TempDir(), t.TempDir()
+	for dir, usable := range map[string]bool{cache: true, scratch: true, filepath.Join(cache, "missing"): false} {
+		out, err := exec.Command("/bin/sh", "-c", ProbeScript, "sh", "abcdefgh", scratch, "0", "", "cache="+dir).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		f, err := ParseFacts(out)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if err := f.CacheError("lab"); (err == nil) != usable {
+			t.Errorf("%s: got the error %v, want usable = %t", dir, err, usable)
+		}
+		if want := filepath.Join(dir, filepath.Base(f.Base)); usable && f.CacheBase != want {
+			t.Errorf("the cache is in %q, want %q", f.CacheBase, want)
+		}
+	}
+	if left, _ := os.ReadDir(cache); len(left) > 0 {
+		t.Errorf("files left behind: %v", left)
+	}
+}

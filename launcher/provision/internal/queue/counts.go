@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -126,6 +127,14 @@ func (q *Queue) Useful() []gat.JobID {
 // Idle lists the unfinished jobs that have no connected pilot.
 func (q *Queue) Idle() []gat.JobID {
 	return q.ids(func(j *job) bool { return len(j.up) == 0 && (!j.state.Final() || j.gone) })
+}
+
+// Unwanted lists the idle jobs, except those that may be ending by themselves because their pilots have just left.
+func (q *Queue) Unwanted(now time.Time) []gat.JobID {
+	return slices.DeleteFunc(q.Idle(), func(id gat.JobID) bool {
+		j := q.jobs[id]
+		return j.joined == j.pilots && !j.outdated && now.Sub(j.leftAt) < exitGrace
+	})
 }
 
 // Spent returns the core time (cores multiplied by time) that pilots have used until now.

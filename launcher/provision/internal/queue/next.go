@@ -96,7 +96,7 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 	case q.full && due(q.fullAt.Add(max(settle, q.lim.Settle))):
 		// Cancel all jobs without a connected pilot. That includes jobs that lost their pilot, because the
 		// scheduler may rerun them.
-		q.cancel(&d, func(j *job) bool { return len(j.up) == 0 && !j.mayReconnect() })
+		q.cancel(&d, func(j *job) bool { return len(j.up) == 0 && !j.mayReconnect() && due(j.leftAt.Add(exitGrace)) })
 	case !q.full:
 		waiting := q.lim.Pilots + q.ending - q.staying()
 		if q.maxWaiting < min(waiting, q.pendingPilots()) && due(q.maxWaitingAt.Add(surplusGrace)) {

@@ -25,6 +25,7 @@ const (
 	endGrace     = 3 * time.Second  // time for a pilot to connect after its job is reported as ended
 	goneGrace    = time.Minute      // the same for a job that has vanished, unless Limits.Join is shorter
 	settle       = 2 * time.Second  // minimum time for which the application must have all its workers before queued jobs are cancelled
+	exitGrace    = 2 * time.Second  // time for a job to end by itself after its pilots have left
 	surplusGrace = 10 * time.Second // see [Queue.LimitWaiting]
 	minPilotLife = time.Minute      // a pilot that reaches its wall time sooner than this counts as lost
 )
@@ -97,6 +98,7 @@ type job struct {
 	up     map[wire.NodeID]pilot
 	joined int           // number of the job's pilots that have connected; never more than the field pilots
 	lost   []wire.NodeID // the lost pilots that are not yet in Actions.Losses
+	leftAt time.Time     // when the last pilot left
 
 	cancelled bool // the launcher or the hub has cancelled the job
 	failed    bool // the job produced no pilot
@@ -337,6 +339,7 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 		}
 
 		delete(j.up, node)
+		j.leftAt = now
 		switch {
 		case j.cancelled || q.drained:
 		case why == Unneeded, why == Expired && now.Round(0).Sub(p.since) >= minPilotLife:

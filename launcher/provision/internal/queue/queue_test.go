@@ -555,3 +555,23 @@ func TestForgive(t *testing.T) {
 		t.Error("the queue tolerates more losses than were forgiven")
 	}
 }
+
+// A job gets time to end by itself after its pilot has left.
+func TestExitingJobIsNotCancelled(t *testing.T) {
+	x := begin(t, queue.Limits{Pilots: 1})
+	ids := x.submit(1)
+	x.Up(x.now, ids[0], node(1), 1)
+	x.Full(x.now, true)
+	x.pass(time.Minute)
+
+	x.Down(x.now, node(1), queue.Unneeded)
+	x.want(queue.Actions{})
+	if got := x.Unwanted(x.now); len(got) > 0 {
+		t.Errorf("Unwanted() = %v just after the pilot has left", got)
+	}
+
+	x.pass(2 * time.Second).want(queue.Actions{Cancel: ids})
+	if diff := cmp.Diff(ids, x.Unwanted(x.now)); diff != "" {
+		t.Errorf("unwanted jobs (-want +got):\n%s", diff)
+	}
+}
