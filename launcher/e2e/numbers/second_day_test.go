@@ -2,7 +2,6 @@ package numbers_test
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -84,6 +83,14 @@ var situations = []situation{
 		lines:   1,
 	},
 	{
+		name:    "the three stages in a session",
+		before:  "rm summary.txt; ssh das rm -rf /shared/parts /shared/scores",
+		script:  "pipeline",
+		zorilla: "pipeline-in-session",
+		answer:  "grep '^4 ' summary.txt",
+		lines:   1,
+	},
+	{
 		name:   "find an earlier run and its code",
 		before: "git checkout -q sim.py",
 		script: "ls history\ncat history/*-edited/changes.patch",
@@ -112,13 +119,27 @@ printf '#!/bin/sh\necho 42\n' >modules/bin/solver && chmod +x modules/bin/solver
 // give the same answers, and Zorilla must need no more commands.
 func TestSecondDay(t *testing.T) {
 	long.Require(t)
+	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 2, Shared: "/shared"})
+	compareWithScripts(t, grid.Net, grid.Clusters[0].Head, "")
+}
+
+// TestSecondDayFarAway is [TestSecondDay] with a round-trip time of 100 ms. Each situation begins without a connection.
+func TestSecondDayFarAway(t *testing.T) {
+	long.Require(t)
+	wan := testbed.WideArea(t, testbed.Place{Name: "das", Inner: 2, Cluster: testbed.Spec{System: testbed.Slurm, Shared: "/shared"}})
+	wan.SetRTT(wan.Local, wan.Sites[0], 100*time.Millisecond)
+	compareWithScripts(t, wan.Net, wan.Sites[0].Head, "ssh -O exit das 2>/dev/null || true")
+}
+
+// compareWithScripts plays all situations at the cluster with the given head node. The shell command before runs
+// ahead of each measurement.
+func compareWithScripts(t *testing.T, net *testbed.Net, head *testbed.Host, before string) {
 	testbed.Require(t, "rsync", "git", "python3-venv")
 	modules := testbed.Conda(t, "modules", "environment-modules")
 	programs := e2e.BuildPrograms(t)
-	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 2, Shared: "/shared"})
-	e2e.OnHostAs(t, grid.Clusters[0].Head, "alice", clusterFiles, modules)
+	e2e.OnHostAs(t, head, "alice", clusterFiles, modules)
 
-	script, zorilla := newClusterUser(t, grid, "script", programs), newClusterUser(t, grid, "zorilla", programs)
+	script, zorilla := newClusterUser(t, net, head, "script", programs), newClusterUser(t, net, head, "zorilla", programs)
 	zorilla.shell(t, "zorilla sites add das --cache /shared/cache", "")
 
 	var table bytes.Buffer
@@ -126,6 +147,7 @@ func TestSecondDay(t *testing.T) {
 	fmt.Fprintln(w, "script / Zorilla\tcommands typed\tlines of script\tseconds\tbytes through the laptop")
 	for _, s := range situations {
 		t.Run(s.name, func(t *testing.T) {
+			s.before += "\n" + before
 			theirs, ours := script.try(t, s, s.script), zorilla.try(t, s, s.zorilla)
 			if ours.answer != theirs.answer || strings.Count(ours.answer, "\n") != s.lines {
 				t.Fatalf("want the same %d lines; the script gives\n%s\nand Zorilla gives\n%s", s.lines, theirs.answer, ours.answer)
@@ -150,19 +172,19 @@ type clusterUser struct {
 }
 
 // newClusterUser returns the contender with the given name. The directory programs has zorilla.
-func newClusterUser(t *testing.T, grid *testbed.Grid, name, programs string) *clusterUser {
+func newClusterUser(t *testing.T, net *testbed.Net, head *testbed.Host, name, programs string) *clusterUser {
 	data := make([]byte, 4<<20)
 	rand.Read(data)
 	files, err := filepath.Abs("testdata/second-day")
 	if err != nil {
 		t.Fatal(err)
 	}
-	u := &clusterUser{head: grid.Clusters[0].Head, project: e2e.LockedProjectWith(t, data), scripts: filepath.Join(files, name)}
+	u := &clusterUser{head: head, project: e2e.LockedProjectWith(t, data), scripts: filepath.Join(files, name)}
 
 	// The laptop reaches package registries, and the cluster only through its SSH server. OpenSSH reuses its connection.
 	home := t.TempDir()
-	grid.InstallKeys(t, home)
-	config := fmt.Sprintf("Host das\nHostName 127.0.0.1\nPort %d\nHostKeyAlias %s\nUser alice\n", grid.ForwardSSH(t, u.head), u.head.Addr)
+	net.InstallKeys(t, home)
+	config := fmt.Sprintf("Host das\nHostName 127.0.0.1\nPort %d\nHostKeyAlias %s\nUser alice\n", net.ForwardSSH(t, u.head), u.head.Addr)
 	ssh := `#!/bin/sh
 exec /usr/bin/ssh -F ~/.ssh/config -i ~/.ssh/id_ed25519 -o UserKnownHostsFile="$HOME/.ssh/known_hosts" -o ControlMaster=auto -o ControlPath="$HOME/c" -o ControlPersist=5 "$@"
 `
@@ -213,7 +235,7 @@ type effort struct {
 }
 
 func (u *clusterUser) try(t *testing.T, s situation, commands string) effort {
-	u.shell(t, cmp.Or(s.before, "true"), "")
+	u.shell(t, s.before, "")
 	e := effort{typed: strings.Count(commands, "\n") + 1, written: u.linesOf(strings.Fields(commands)[0])}
 
 	before, began := u.traffic(t), time.Now()
