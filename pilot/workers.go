@@ -50,6 +50,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	cfg := executor.Config{
 		Agent:       n.agent,
 		Replicas:    n.replicas,
+		Hub:         n.replicas.Hub,
 		Networks:    n.networks,
 		Dir:         n.dir,
 		Program:     n.program,

@@ -22,16 +22,15 @@ func (ss *slots) isLaunchers(now time.Duration, l *member.Link, id wire.NodeID, 
 //   - A node that was granted workers may fetch the job's inputs from the primary.
 //   - The launcher may fetch the results of this node's workers. So may a hub that writes them to its site.
 //   - A hub that is a standby manager may fetch the inputs from the launcher, or from the pilots of its site.
-//   - While the launcher is away, the pilots of a site may fetch the inputs from their hub.
+//   - The pilots of a site may fetch the inputs from their hub, if that is a standby manager or manages the job.
 func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
 	js := &n.jobs
 	if p := js.primary(id); p != nil && (p.Pilots.Granted(with) || p.appointer.appointed(n.overlay.Describe(with))) {
 		return true
 	}
 
-	ad := n.overlay.Board.Advert(id)
-	isManaged := ad != nil && ad.Mandate != nil && js.managerRole(id) != nil
-	if isManaged && n.overlay.Config.Role == wire.RoleHub && js.mandates.siteOf(with) == n.overlay.Config.Site {
+	isCachingHub := n.overlay.Config.Role == wire.RoleHub && js.managerRole(id) != nil
+	if isCachingHub && js.mandates.siteOf(with) == n.overlay.Config.Site {
 		return true
 	}
 
@@ -39,6 +38,7 @@ func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
 	if c == nil {
 		return false
 	}
+	ad := n.overlay.Board.Advert(id)
 	hubCaches := c.Tasks.IsSweep() || ad != nil && ad.Beat > 0
 	return c.Handovers.MayRead(with) || hubCaches && with == js.mandates.resultsHub()
 }

@@ -58,6 +58,8 @@ type Config struct {
 	Cache       *store.Cache  // caches the files of jobs for later pilots; nil disables it
 	Log         *slog.Logger
 
+	// Hub returns the hub of this pilot's site, or zero if there is none. It may be nil.
+	Hub func() wire.NodeID
 	// Sandbox confines the workers of all jobs, as the site's key in the sites file asks.
 	Sandbox bool
 	// Overlayfs says when workers share their inputs through an overlayfs mount.

@@ -334,6 +334,56 @@ func variantOf(layer wire.Digest, lacks []string) wire.Digest {
 	return sha256.Sum256(fmt.Appendf(layer[:], "%q", lacks))
 }
 
+// fetchSet downloads the file set that answers want. A fallback comes from the site's hub, if that has fetched it while
+// the pilots were queued.
+func (inst installer) fetchSet(ctx context.Context, want *wire.PackagesWanted, set staging.Name) error {
+	x := inst.x
+	f := core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times}
+
+	if hub, ok := inst.hubWithFallback(ctx, want, set); ok {
+		open := func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
+			if s, err := x.files.open(ctx, holder); err == nil {
+				return s, nil
+			}
+			return x.files.open(ctx, inst.primary().Source) // do not wait for a hub that may have died
+		}
+		f.From = []wire.NodeID{hub}
+		fetch := x.files.expectOver(x.Agent.Context(), f, open)
+		if err := fetch(); err == nil || errors.Is(err, context.Canceled) {
+			return err
+		}
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+
+	current := inst.primary()
+	f.From = []wire.NodeID{current.Source}
+	if !current.Managed() { // only a launcher can coordinate a peer-to-peer download
+		f.Swarm = inst.start.Program.Swarm
+	}
+	return x.files.expect(x.Agent.Context(), f)()
+}
+
+// hubWithFallback returns the site's hub if it has the set of a fallback. It waits for a download that the hub has
+// begun, so that the files enter the site only once.
+func (inst installer) hubWithFallback(ctx context.Context, want *wire.PackagesWanted, set staging.Name) (_ wire.NodeID, ok bool) {
+	if len(want.Lacks) == 0 || inst.x.Hub == nil {
+		return wire.NodeID{}, false
+	}
+	hub := inst.x.Hub()
+	if hub.IsZero() {
+		return wire.NodeID{}, false
+	}
+
+	for {
+		answer, err := transport.Call[wire.Packages](ctx, inst.x.Agent, hub, wire.StreamPackages, want)
+		if err != nil || !answer.Wait {
+			return hub, err == nil && answer.Root == set.Root
+		}
+	}
+}
+
 // installSet downloads the package files that the launcher provides for this host, and installs them.
 func (inst installer) installSet(ctx context.Context, place *install.Place, want *wire.PackagesWanted) error {
 	set, err := inst.x.installs.request(inst.attempt, ctx, want)
@@ -341,12 +391,7 @@ func (inst installer) installSet(ctx context.Context, place *install.Place, want
 		return err
 	}
 
-	current, swarm := inst.primary(), inst.start.Program.Swarm
-	if current.Managed() { // only a launcher can coordinate a peer-to-peer download
-		swarm = 0
-	}
-	fetch := inst.x.files.expect(inst.x.Agent.Context(), core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{current.Source}, Swarm: swarm})
-	if err := fetch(); err != nil {
+	if err := inst.fetchSet(ctx, want, set); err != nil {
 		return err
 	}
 	inst.x.files.addToCache(want.Job) // after a change of the packages, only the new ones are downloaded

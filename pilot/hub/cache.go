@@ -20,8 +20,9 @@ import (
 )
 
 const (
-	retryDelay  = time.Minute // retry delay after a failed download
-	nearHolders = 2           // number of pilots that are asked for files before the launcher
+	retryDelay  = time.Minute      // retry delay after a failed download
+	waitEvery   = 10 * time.Second // longest time before a pilot gets a reply about packages that are being fetched
+	nearHolders = 2                // number of pilots that are asked for files before the launcher
 )
 
 // A sweepCache caches the files of one sweep on a hub.
@@ -40,12 +41,19 @@ type sweepCache struct {
 
 	seen staging.Seen // the chunks of the tasks' inputs, so that a file of many tasks is downloaded once
 
-	fallbacks []wire.PackagesWanted // the result of guessFallbacks; nil until it is known
+	fallbacks []wire.PackagesWanted // the result of guessFallbacks
 
 	mu       sync.Mutex
 	packages []Packages
+	download *download             // the latest one; nil before the first
 	tasks    map[uint32]*taskBlock // the tasks whose inputs have been fetched
 	served   []staging.Source
+}
+
+// A download is one call of [sweepCache.fetchPackages].
+type download struct {
+	fallbacks []wire.PackagesWanted
+	done      chan struct{}
 }
 
 // A taskBlock has the inputs of tasks that were fetched together. Each block has its own lease, so that results evict
@@ -67,6 +75,11 @@ func (s *sweepCache) wakeUp() {
 // run keeps the cache up to date until ctx ends, and then removes it.
 func (s *sweepCache) run(ctx context.Context) {
 	defer s.remove()
+
+	s.fallbacks = guessFallbacks(ctx, &s.appointment.Load().Program)
+	if err := s.prefetch(ctx); err != nil {
+		s.hub.log.Info("cannot fetch the job's fallbacks for queued pilots", "job", s.job.Short(), "error", err)
+	}
 
 	type state struct {
 		launcher wire.NodeID
@@ -96,6 +109,21 @@ func (s *sweepCache) run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// prefetch fetches the fallbacks, such as a Java runtime, while the site's first pilot is still queued.
+func (s *sweepCache) prefetch(ctx context.Context) error {
+	if len(s.fallbacks) == 0 {
+		return nil
+	}
+	if near, err := s.nearPilots(ctx); err != nil || len(near) > 0 {
+		return err
+	}
+
+	if err := s.open(ctx); err != nil {
+		return err
+	}
+	return s.lease.use(ctx, func(ctx context.Context) error { return s.fetchPackages(ctx, Query{Fallbacks: s.fallbacks}) })
 }
 
 // fill fetches the missing files that the hub needs to run its current share of the sweep without the
@@ -165,11 +193,18 @@ func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
 	if err := s.fetch(ctx, staging.Name{Root: p.Root, Times: p.Times}); err != nil || len(p.Packages) == 0 {
 		return err
 	}
+	return s.fetchPackages(ctx, Query{Platform: install.Platform(), Fallbacks: s.fallbacks})
+}
 
-	if s.fallbacks == nil {
-		s.fallbacks = guessFallbacks(ctx, p)
-	}
-	answer, err := s.ask(ctx, Query{Platform: install.Platform(), Fallbacks: s.fallbacks})
+// fetchPackages fetches the packages with which the launcher answers q.
+func (s *sweepCache) fetchPackages(ctx context.Context, q Query) error {
+	done := make(chan struct{})
+	defer close(done)
+	s.mu.Lock()
+	s.download = &download{q.Fallbacks, done}
+	s.mu.Unlock()
+
+	answer, err := s.ask(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -187,9 +222,7 @@ func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
 }
 
 // guessFallbacks returns the requests that a pilot on the hub's host would make for the job's fallback layers.
-// The result is never nil.
-func guessFallbacks(ctx context.Context, p *wire.Program) []wire.PackagesWanted {
-	wanted := []wire.PackagesWanted{}
+func guessFallbacks(ctx context.Context, p *wire.Program) (wanted []wire.PackagesWanted) {
 	for _, layer := range p.Packages {
 		if layer.Needs == nil {
 			continue
@@ -216,11 +249,8 @@ func guessFallbacks(ctx context.Context, p *wire.Program) []wire.PackagesWanted 
 	return wanted
 }
 
-// fetch downloads a file set into the store, preferably from pilots of the hub's site.
-func (s *sweepCache) fetch(ctx context.Context, set staging.Name) error {
-	if s.sets[set] {
-		return nil
-	}
+// nearPilots returns up to nearHolders pilots of the hub's site.
+func (s *sweepCache) nearPilots(ctx context.Context) ([]wire.NodeID, error) {
 	var near []wire.NodeID
 	err := s.hub.agent.Call(ctx, func(_ time.Duration, n *core.Node) {
 		for _, p := range n.Peers() {
@@ -229,6 +259,18 @@ func (s *sweepCache) fetch(ctx context.Context, set staging.Name) error {
 			}
 		}
 	})
+	if err != nil {
+		return nil, err
+	}
+	return near, nil
+}
+
+// fetch downloads a file set into the store, preferably from pilots of the hub's site.
+func (s *sweepCache) fetch(ctx context.Context, set staging.Name) error {
+	if s.sets[set] {
+		return nil
+	}
+	near, err := s.nearPilots(ctx)
 	if err == nil {
 		err = s.store.Fetch(ctx, s.request(set, near...))
 	}
@@ -241,6 +283,29 @@ func (s *sweepCache) fetch(ctx context.Context, set staging.Name) error {
 		s.hub.log.Warn("cannot add files to the site's cache", "error", err)
 	}
 	return nil
+}
+
+// awaitFallback waits while the hub is fetching the fallback that a pilot requests. It reports false if that takes
+// longer than waitEvery.
+func (s *sweepCache) awaitFallback(ctx context.Context, want *wire.PackagesWanted) bool {
+	s.mu.Lock()
+	d := s.download
+	s.mu.Unlock()
+
+	_, isCached := s.packagesFor(want)
+	isWanted := func(guess wire.PackagesWanted) bool { return guess.Same(want) }
+	if isCached || d == nil || !slices.ContainsFunc(d.fallbacks, isWanted) {
+		return true
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, waitEvery)
+	defer cancel()
+	select {
+	case <-d.done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 func (s *sweepCache) packagesFor(want *wire.PackagesWanted) (staging.Name, bool) {

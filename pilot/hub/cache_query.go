@@ -23,12 +23,12 @@ type Query struct {
 	Cached   bool     // the appointment that the report answers has asked for the job's files
 
 	// Fallbacks lists the items of fallback layers that the hub's own host lacks. The hosts of the site
-	// probably lack the same items.
+	// probably lack the same items. Without Platform, the hub requests them only so that queued pilots start sooner.
 	Fallbacks []wire.PackagesWanted
 }
 
 // IsReport reports whether q requests no files, and only tells the launcher the state of the hub's cache.
-func (q *Query) IsReport() bool { return len(q.Tasks) == 0 && q.Platform == "" }
+func (q *Query) IsReport() bool { return len(q.Tasks)+len(q.Fallbacks) == 0 && q.Platform == "" }
 
 // Validate checks a query that came from the network.
 func (q *Query) Validate() error {

@@ -87,6 +87,7 @@ func (c *caches) appoint(ctx context.Context, o core.Appointment) {
 		s = &sweepCache{hub: c, job: o.Job, wake: make(chan struct{}, 1), tasks: make(map[uint32]*taskBlock)}
 		ctx, s.cancel = context.WithCancel(ctx)
 		c.jobs[o.Job] = s
+		s.appointment.Store(o.Appointment) // run reads it at once
 		c.agent.Go(func() { s.run(ctx) })
 	}
 	s.appointment.Store(o.Appointment)
@@ -94,6 +95,7 @@ func (c *caches) appoint(ctx context.Context, o core.Appointment) {
 }
 
 // servePackages answers a pilot's request for the file set with a job's packages, as the launcher would.
+// After an answer with Wait, the pilot must repeat its request.
 func (c *caches) servePackages(ctx context.Context, from transport.Peer, want *wire.PackagesWanted) *wire.Packages {
 	granted := false
 	if c.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.MayRead(want.Job, from.ID) }) != nil {
@@ -101,6 +103,9 @@ func (c *caches) servePackages(ctx context.Context, from transport.Peer, want *w
 	}
 	answer := &wire.Packages{Error: errMissing.Error()}
 	if s := c.of(want.Job); s != nil && granted {
+		if !s.awaitFallback(ctx, want) {
+			return &wire.Packages{Wait: true}
+		}
 		if set, ok := s.packagesFor(want); ok {
 			answer = &wire.Packages{Root: set.Root, Times: set.Times}
 		}

@@ -189,6 +189,9 @@ func (s *Server) ForHub(ctx context.Context, site string, q *hub.Query) ([]hub.P
 	}
 	// The setup commands may provide these items, but that is not known until a pilot runs.
 	guesses = append(guesses, q.Fallbacks...)
+	if q.Platform == "" {
+		list, guesses = nil, s.likelyFallbacks(site, q.Fallbacks)
+	}
 
 	for _, want := range guesses {
 		if slices.ContainsFunc(list, func(p hub.Packages) bool { return p.Wanted.Layer == want.Layer }) {
@@ -205,6 +208,23 @@ func (s *Server) ForHub(ctx context.Context, site string, q *hub.Query) ([]hub.P
 		list = append(list, hub.Packages{Wanted: want, Set: set})
 	}
 	return list, nil
+}
+
+// likelyFallbacks returns those of a hub's guesses that are worth sending before a pilot has requested them. The site must
+// have a queue, and neither its setup commands nor the job itself may provide the missing items.
+func (s *Server) likelyFallbacks(site string, guesses []wire.PackagesWanted) []wire.PackagesWanted {
+	layers := s.cfg.Job.Packages.UsedAt(site)
+	isPlainCluster := func(other *sites.Site) bool {
+		return other.Name == site && len(other.Setup) == 0 && provision.TraitsOf(other).MayQueue
+	}
+	if !slices.ContainsFunc(s.cfg.Sites, isPlainCluster) || len(layers.ToInstall()) > 0 {
+		return nil
+	}
+
+	return slices.DeleteFunc(slices.Clone(guesses), func(want wire.PackagesWanted) bool {
+		layer := layers.Fallbacks().Named(want.Layer)
+		return layer == nil || layer.Needs.Lenient
+	})
 }
 
 // set returns the name of the file set that a node of the site requests.

@@ -1,8 +1,12 @@
 package packages
 
 import (
+	"net/url"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/backends/all"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -32,5 +36,30 @@ func TestServerKeepsSitesApart(t *testing.T) {
 	list, err := s.ForHub(t.Context(), "lab", &hub.Query{Platform: "new"})
 	if err != nil || len(list) != 1 || list[0].Set != built {
 		t.Errorf("the hub gets %+v, %v, want only the pilots' set", list, err)
+	}
+}
+
+// A fallback is sent ahead of the pilots only to a cluster whose workers will probably need it.
+func TestLikelyFallbacks(t *testing.T) {
+	const text = `
+site.das = {url = "slurm+ssh://das"}
+site.modules = {url = "slurm+ssh://modules", setup = ["module load java"]}
+site.lab = {url = "ssh://gateway", hosts = ["a", "b"]}
+`
+	kindOf := func(u *url.URL) gat.Kind { return gat.KindOf(gat.Serving(all.Registry(), u.Scheme)) }
+	file, err := sites.Parse("sites.toml", []byte(text), sites.Rules{Kind: kindOf})
+	if err != nil {
+		t.Fatal(err)
+	}
+	needed, doubtful := new(software.Layer), new(software.Layer)
+	needed.Name, needed.Except, needed.Needs = wire.Digest{1}, true, &wire.Needs{Java: 17}
+	doubtful.Name, doubtful.Except, doubtful.Needs = wire.Digest{2}, true, &wire.Needs{Java: 17, Lenient: true}
+	s := NewServer(Config{Job: &workload.Job{Packages: software.List{needed, doubtful}}, Sites: file.List})
+
+	guesses := []wire.PackagesWanted{{Layer: needed.Name}, {Layer: doubtful.Name}, {Layer: wire.Digest{3}}}
+	for site, want := range map[string]int{"das": 1, "modules": 0, "lab": 0} {
+		if got := s.likelyFallbacks(site, guesses); len(got) != want {
+			t.Errorf("site %s: got %v, want %d fallbacks", site, got, want)
+		}
 	}
 }
