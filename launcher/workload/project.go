@@ -141,7 +141,7 @@ func (r *resolver) rewriteCommand(p *project.Project, calls command.Calls) {
 	// Register all paths first, because a word may contain a path that only a later word names. The lines of a list of
 	// commands repeat most words.
 	untyped := r.interpreterArgs()
-	first, final := make(map[string]string), make(map[string]string)
+	first, final := make(map[string]string, len(c.Lines)), make(map[string]string, len(c.Lines))
 	register := func(word string) string {
 		if _, ok := first[word]; !ok {
 			first[word] = r.workerWord(p, word, untyped)
@@ -152,6 +152,7 @@ func (r *resolver) rewriteCommand(p *project.Project, calls command.Calls) {
 		to, ok := final[word]
 		switch {
 		case ok:
+			return to
 		case first[word] == word && (j.Sweep == nil || !j.Sweep.HasPlaceholder(word)):
 			to = p.Args.Rewrite(word)
 		default:
@@ -327,10 +328,10 @@ func (r *resolver) environmentWord(word string) (to string, ok bool) {
 		file = filepath.Join(home, rest)
 	}
 
-	file, err := filepath.Abs(r.job.Path(file))
+	file = filepath.Clean(format.PathIn(r.job.Request.Spec.Dir, file))
 	hasSameLayout := !r.target.Remote || filepath.Base(filepath.Dir(file)) == "bin" // Windows has Scripts instead
 	switch {
-	case err != nil || !command.InVirtualEnvironment(file):
+	case !command.InVirtualEnvironment(file):
 		return "", false
 	case hasSameLayout && filepath.IsLocal(word) && file == filepath.Join(r.job.Request.Spec.Dir, word) && r.spec.Packages == "":
 		return word, true // each worker has a link to its environment at the same path

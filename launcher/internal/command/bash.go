@@ -24,6 +24,35 @@ func usesBash(f *syntax.File) bool {
 	return false
 }
 
+// isBasic reports whether a line that was parsed as bash has only the most common syntax, which every shell reads in the
+// same way.
+func isBasic(f *syntax.File) bool {
+	basic := true
+	syntax.Walk(f, func(node syntax.Node) bool {
+		basic = basic && (node == nil || isBasicNode(node) && !isBashOnly(node))
+		return basic
+	})
+	return basic
+}
+
+func isBasicNode(node syntax.Node) bool {
+	switch n := node.(type) {
+	case *syntax.File, *syntax.Stmt, *syntax.CallExpr, *syntax.Word, *syntax.Lit, *syntax.SglQuoted:
+		return true
+	case *syntax.DblQuoted:
+		return !n.Dollar
+	case *syntax.ParamExp:
+		return variableOf(n) != ""
+	case *syntax.Assign:
+		return n.Index == nil && n.Array == nil
+	case *syntax.BinaryCmd:
+		return n.Op != syntax.PipeAll
+	case *syntax.Redirect:
+		return n.Op != syntax.WordHdoc && (n.N == nil || len(n.N.Value) == 1)
+	}
+	return false
+}
+
 // isBashOnly reports whether a node, without its children, is such a feature.
 func isBashOnly(node syntax.Node) bool {
 	switch n := node.(type) {
@@ -40,6 +69,9 @@ func isBashOnly(node syntax.Node) bool {
 	case *syntax.ParamExp:
 		return n.Param != nil && slices.Contains(bashVariables, n.Param.Value)
 	case *syntax.Word:
+		if text := n.Lit(); text != "" && !strings.Contains(text, "{") {
+			return false
+		}
 		word := *n // SplitBraces changes its argument
 		syntax.SplitBraces(&word)
 		return slices.ContainsFunc(word.Parts, func(part syntax.WordPart) bool {

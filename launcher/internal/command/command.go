@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"mvdan.cc/sh/v3/syntax"
-
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
@@ -51,8 +49,8 @@ type Command struct {
 	lineOnly bool   // the shell command line was the user's only argument
 	inImage  bool   // the command runs in an image
 
-	parsable []string // the keys of Lines whose syntax is valid, in their original order
-	samples  []string // those of parsable that [Command.Calls] examines
+	parsable []*listLine // the keys of Lines whose syntax is valid, in their original order
+	samples  []string    // those of parsable that [Command.Calls] examines
 
 	hasInterpreter bool // the user typed only Script, and App is its interpreter
 }
@@ -176,20 +174,13 @@ func (c *Command) useSiteProgram(name string) {
 
 // setLine makes the command run line in a shell.
 func (c *Command) setLine(line string) error {
-	shell, err := shellFor(line)
+	parsed, err := parseLine(line)
 	if err != nil {
 		return fmt.Errorf("%s is neither a local file nor a valid shell command: %w", line, err)
 	}
-	c.App, c.Site, c.Args = shell, true, []string{"-c", line}
-	c.line, c.shell, c.lineOnly = 1, shell, true
-	f, _ := parse(shell, line)
-	syntax.Walk(f, func(node syntax.Node) bool {
-		if call, ok := node.(*syntax.CallExpr); ok && len(call.Args) > 0 {
-			name := filepath.Base(call.Args[0].Lit())
-			c.Reads = c.Reads || isInterpreter(name) || readsDirectory(name)
-		}
-		return true
-	})
+	c.App, c.Site, c.Args = parsed.shell, true, []string{"-c", line}
+	c.line, c.shell, c.lineOnly = 1, parsed.shell, true
+	_, c.Reads = programsOf(parsed.File)
 	return nil
 }
 

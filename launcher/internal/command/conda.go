@@ -49,8 +49,12 @@ func CondaPrefixOf(path string) string {
 // environment's packages. Workers find a program by its name. The result ok is false for other arguments.
 func (c *Command) CondaWord(word string) (_ string, ok bool) {
 	path := strings.TrimPrefix(word, "--prefix=")
-	if !strings.Contains(path, "/") { // search the arguments last, because there may be very many
-		return word, envdir.IsConda(c.path(path)) && (slices.Contains(c.Args, "-p") || slices.Contains(c.Args, "--prefix"))
+	if !strings.Contains(path, "/") {
+		hasOption := func() bool { return slices.Contains(c.Args, "-p") || slices.Contains(c.Args, "--prefix") }
+		if c.Lines != nil && !hasOption() { // a list has few arguments, and very many words
+			return word, false
+		}
+		return word, envdir.IsConda(c.path(path)) && hasOption() // search the arguments last, because there may be very many
 	}
 	if rest, ok := strings.CutPrefix(path, "~/"); ok {
 		home, _ := os.UserHomeDir()

@@ -10,12 +10,17 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
-// interpreters matches the names of programs that run a script named by one of their arguments.
-var interpreters = lazyregexp.New(`^(python|pypy|lua|php|perl|ruby|node|octave|tclsh)[0-9.]*$|^(sh|bash|dash|ash|ksh|zsh|fish|csh|tcsh|Rscript|R|julia|deno|bun|gnuplot|runghc|groovy|guile|racket)$`)
+// The programs that run a script named by one of their arguments.
+var (
+	interpreters = strings.Fields("sh bash dash ash ksh zsh fish csh tcsh Rscript R julia deno bun gnuplot runghc groovy guile racket")
+	// versionedInterpreters may have a version after their name.
+	versionedInterpreters = strings.Fields("python pypy lua php perl ruby node octave tclsh")
+)
 
 // isInterpreter reports whether a path or name is that of an interpreter.
 func isInterpreter(path string) bool {
-	return interpreters.MatchString(programName(path))
+	name := programName(path)
+	return slices.Contains(interpreters, name) || slices.Contains(versionedInterpreters, strings.TrimRight(name, "0123456789."))
 }
 
 // readers are the programs that read files in their start directory even if no argument names those files.

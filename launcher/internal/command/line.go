@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"mvdan.cc/sh/v3/syntax"
 
@@ -74,31 +75,46 @@ func (c *Command) lineWithValues() (index int, shell string) {
 	return 0, ""
 }
 
+// parsers holds idle parsers. Each has large buffers, and a list may have very many lines.
+var parsers = sync.Pool{New: func() any { return syntax.NewParser() }}
+
 // parse parses line in the syntax of the given shell.
 func parse(shell, line string) (*syntax.File, error) {
 	variant := syntax.LangBash
 	if shell == "sh" || shell == "dash" || shell == "ash" {
 		variant = syntax.LangPOSIX
 	}
-	f, err := syntax.NewParser(syntax.Variant(variant)).Parse(strings.NewReader(line), "")
+
+	parser := parsers.Get().(*syntax.Parser)
+	syntax.Variant(variant)(parser)
+	f, err := parser.Parse(strings.NewReader(line), "")
 	if err != nil {
 		return nil, err
 	}
+	parsers.Put(parser)
 	return f, nil
 }
 
-// shellFor returns the shell that a command line needs: bash if it uses a feature of bash, and otherwise sh. Workers
-// prefer bash in either case, so the result only decides whether a host without bash may run the line.
-func shellFor(line string) (string, error) {
-	_, shErr := parse("sh", line)
-	f, bashErr := parse("bash", line)
-	switch {
-	case bashErr != nil:
-		return "sh", shErr
-	case shErr != nil || usesBash(f):
-		return "bash", nil
+// A parsedLine is a command line in the syntax of the shell that it needs.
+type parsedLine struct {
+	*syntax.File
+	shell string
+	basic bool // see [isBasic]
+}
+
+// parseLine chooses bash for a command line that uses a feature of bash, and otherwise sh. Workers
+// prefer bash in either case, so the choice only decides whether a host without bash may run the line.
+func parseLine(line string) (parsedLine, error) {
+	asBash, bashErr := parse("bash", line)
+	if bashErr == nil && isBasic(asBash) {
+		return parsedLine{File: asBash, shell: "sh", basic: true}, nil
 	}
-	return "sh", nil
+
+	asSh, shErr := parse("sh", line)
+	if bashErr == nil && (shErr != nil || usesBash(asBash)) {
+		return parsedLine{File: asBash, shell: "bash"}, nil
+	}
+	return parsedLine{File: asSh, shell: "sh"}, shErr
 }
 
 // A quoting is the quoting context of a piece of shell text.
@@ -120,8 +136,8 @@ type leaf struct {
 	quoting
 }
 
-// leaves returns the pieces of literal text in f, in order, and the shell words of f that may name files.
-func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
+// leaves returns the pieces of literal text in f, in order.
+func leaves(f *syntax.File) (list []leaf) {
 	documents := make(map[*syntax.Word]quoting)
 	var stack []quoting
 
@@ -148,25 +164,11 @@ func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
 						documents[n.Hdoc] = literal
 					}
 				}
-			} else if n.Word != nil {
-				words = append(words, n.Word)
 			}
 		case *syntax.Word:
 			if kind, ok := documents[n]; ok {
 				in = kind
 			}
-		case *syntax.CallExpr:
-			for i, w := range n.Args {
-				if i > 0 || strings.Contains(w.Lit(), "/") {
-					words = append(words, w)
-				}
-			}
-		case *syntax.Assign:
-			if n.Value != nil {
-				words = append(words, n.Value)
-			}
-		case *syntax.WordIter:
-			words = append(words, n.Items...)
 		case *syntax.DblQuoted:
 			if in == plain {
 				in = double
@@ -188,7 +190,7 @@ func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
 		stack = append(stack, in)
 		return true
 	})
-	return list, words
+	return list
 }
 
 // pathWithBraces matches a path that contains a possible placeholder.
@@ -206,8 +208,7 @@ func (c *Command) PlainText() (texts []string) {
 		return nil // the shell will report the syntax error
 	}
 
-	list, _ := leaves(f)
-	for _, l := range list {
+	for _, l := range leaves(f) {
 		text := line[l.from:l.to]
 		isDescriptor := strings.IndexAny(line[l.to:], "<>") == 0 // as in exec {fd}>file
 		if l.quoting == plain && !isDescriptor || l.quoting == double && pathWithBraces.MatchString(text) {
@@ -290,7 +291,7 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 		return err
 	}
 
-	texts, _ := leaves(f)
+	texts := leaves(f)
 	var b strings.Builder
 	for at, r := range marked {
 		i := int(r - firstMark)
@@ -335,8 +336,7 @@ var rangePattern = lazyregexp.New(`\{[\w\p{Co}+-]+(\.\.[\w\p{Co}+-]+){1,2}\}`)
 
 // markInRange returns the first mark in an unquoted range of the line f, whose text is marked.
 func markInRange(f *syntax.File, marked string) (mark rune, ok bool) {
-	texts, _ := leaves(f)
-	for _, l := range texts {
+	for _, l := range leaves(f) {
 		if l.quoting != plain {
 			continue
 		}

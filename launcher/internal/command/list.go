@@ -3,8 +3,10 @@ package command
 import (
 	"cmp"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 
 	"mvdan.cc/sh/v3/syntax"
 
@@ -45,33 +47,36 @@ func (c *Command) UseLines(placeholder string, lines []string, fromSite bool) {
 		return
 	}
 	c.Args[c.line] = placeholder
-	c.Lines = make(map[string]string)
+	c.Lines = make(map[string]string, len(lines))
+
+	list := make([]listLine, 0, len(lines))
+	for _, line := range lines {
+		if _, ok := c.Lines[line]; !ok {
+			c.Lines[line] = line
+			list = append(list, listLine{typed: line})
+		}
+	}
+	examineLines(list)
 
 	seen := make(map[string]bool) // the results of programsOf
-	for _, line := range lines {
-		if _, ok := c.Lines[line]; ok {
-			continue
-		}
-		c.Lines[line] = line
-
-		var one Command
-		if one.setLine(line) != nil {
+	for i, one := range list {
+		if one.shell == "" {
 			continue // the task's shell will report the syntax error
 		}
-		programs := programsOf(one.shell, line)
+		line, programs := one.typed, one.programs
 		if fromSite {
 			names := slices.DeleteFunc(strings.Split(programs, "\n"), func(name string) bool { return name != filepath.Base(name) || !IsCommon(name) })
 			line = strings.Join(append(names, `"$program"`), "\n")
 		} else {
-			c.parsable = append(c.parsable, line)
+			c.parsable = append(c.parsable, &list[i])
 		}
 		if !seen[programs] || len(c.samples) < maxSamples {
 			seen[programs] = true
 			c.samples = append(c.samples, line)
 		}
-		c.Reads = c.Reads || one.Reads
+		c.Reads = c.Reads || one.reads
 		if c.lineOnly && one.shell == "bash" {
-			c.App, c.shell = one.App, one.shell
+			c.App, c.shell = one.shell, one.shell
 		}
 	}
 }
@@ -79,23 +84,61 @@ func (c *Command) UseLines(placeholder string, lines []string, fromSite bool) {
 // maxSamples is the number of lines after which the analysis of a list skips those that run no new programs.
 const maxSamples = 1000
 
-// programsOf returns the programs and scripts that a valid line runs, as one text.
-func programsOf(shell, line string) string {
-	f, _ := parse(shell, line)
+// A listLine holds the facts about one line of a list, so that the line need not be parsed again.
+type listLine struct {
+	typed    string
+	shell    string // the shell that the line needs; empty if its syntax is not valid
+	programs string // see [programsOf]
+	reads    bool   // see [Command.Reads]
+
+	paths pathLine // the form on the workers
+}
+
+// examineLines completes the lines of a list, on all processors.
+func examineLines(list []listLine) {
+	var examining sync.WaitGroup
+	for part := range slices.Chunk(list, len(list)/runtime.GOMAXPROCS(0)+1) {
+		examining.Go(func() {
+			for i := range part {
+				part[i].examine()
+			}
+		})
+	}
+	examining.Wait()
+}
+
+func (l *listLine) examine() {
+	parsed, err := parseLine(l.typed)
+	if err != nil {
+		return
+	}
+
+	l.shell = parsed.shell
+	l.programs, l.reads = programsOf(parsed.File)
+	l.paths.text = l.typed
+	if parsed.basic { // otherwise the words depend on the shell of the whole list
+		l.paths.words = pathWords(parsed.File)
+	}
+}
+
+// programsOf returns the programs and scripts that a line runs, as one text, and the line's value of [Command.Reads].
+func programsOf(f *syntax.File) (_ string, reads bool) {
 	var programs []string
-	for node := range syntax.Preorder(f) {
+	syntax.Walk(f, func(node syntax.Node) bool {
 		expr, ok := node.(*syntax.CallExpr)
-		if !ok {
-			continue
+		if !ok || len(expr.Args) == 0 {
+			return true
 		}
-		var call Call
-		for _, w := range expr.Args {
-			word, _ := textOf(w.Parts) // as in Call.Words, a word with an expansion is empty
-			call.Words = append(call.Words, word)
+
+		call := Call{Words: make([]string, len(expr.Args))}
+		for i, w := range expr.Args {
+			call.Words[i], _ = textOf(w.Parts) // as in Call.Words, a word with an expansion is empty
 		}
 		programs = append(programs, call.Programs()...)
-	}
-	return strings.Join(programs, "\n")
+		reads = reads || IsCommon(filepath.Base(expr.Args[0].Lit()))
+		return true
+	})
+	return strings.Join(programs, "\n"), reads
 }
 
 // shellText returns the shell command line. For a list, it returns a script that runs each sample in a subshell.

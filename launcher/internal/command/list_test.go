@@ -48,3 +48,32 @@ func TestUseLines(t *testing.T) {
 		t.Errorf("got the line %q, want %q", got, want)
 	}
 }
+
+// A basic line is parsed only as bash, so sh must find the same words in it.
+func TestBasicLines(t *testing.T) {
+	for line, want := range map[string]bool{
+		`A=1 ./a "$x" '${y}' *.c <in | b 2>&1 >>out && c`: true,
+		"cat <<END\n${x}\nEND":                            true,
+		"time ./a":                                        false,
+		"export A=b/c":                                    false,
+		"a |& b":                                          false,
+		"a &> b":                                          false,
+		"a <<< b":                                         false,
+		"a {fd}> b":                                       false,
+		"a ${x/y/z}":                                      false,
+		"a=(b)":                                           false,
+		"a {1,2}":                                         false,
+		`a $"b"`:                                          false,
+	} {
+		parsed, err := parseLine(line)
+		if err != nil || parsed.basic != want {
+			t.Fatalf("%s: got %v and the error %v, want %v", line, parsed.basic, err, want)
+		}
+		if !want {
+			continue
+		}
+		if asSh, err := parse("sh", line); err != nil || !slices.Equal(pathWords(asSh), pathWords(parsed.File)) {
+			t.Errorf("%s: sh finds other words, or the error %v", line, err)
+		}
+	}
+}

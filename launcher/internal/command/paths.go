@@ -33,38 +33,75 @@ func (c *Command) PathsAndPrefixes(change, changeDir func(string) string) {
 		}
 	}
 	if c.line > 0 && c.Lines == nil {
-		c.Args[c.line] = changePaths(c.shell, c.Args[c.line], change, changeDir)
+		line := pathLine{text: c.Args[c.line]}
+		line.change(c.shell, change, changeDir)
+		c.Args[c.line] = line.text
 	}
 	for _, line := range c.parsable {
-		c.Lines[line] = changePaths(c.shell, c.Lines[line], change, changeDir)
+		if line.paths.change(c.shell, change, changeDir) {
+			c.Lines[line.typed] = line.paths.text
+		}
 	}
 }
 
-// changePaths applies the functions of [Command.PathsAndPrefixes] to a shell command line.
-func changePaths(shell, line string, change, changeDir func(string) string) string {
-	f, err := parse(shell, line)
-	if err != nil {
-		return line // the shell will report the syntax error
+// A pathLine is a shell command line whose paths can be replaced.
+type pathLine struct {
+	text  string
+	words []pathWord // nil until text is parsed
+}
+
+// A pathWord is a shell word that may name a file.
+type pathWord struct {
+	from, to  uint   // byte offsets in the line
+	text      string // see [pathOf]
+	isLiteral bool   // otherwise only the shell can compute the text
+	isPattern bool
+}
+
+// pathWords describes the results of [wordsInReverse]. It never returns nil.
+func pathWords(f *syntax.File) []pathWord {
+	words := wordsInReverse(f)
+	list := make([]pathWord, len(words))
+	for i, w := range words {
+		list[i] = pathWord{from: w.Pos().Offset(), to: w.End().Offset(), isPattern: isPattern(w)}
+		list[i].text, list[i].isLiteral = pathOf(w)
+	}
+	return list
+}
+
+// change applies the functions of [Command.PathsAndPrefixes] to the line, and reports whether its text has changed.
+func (l *pathLine) change(shell string, change, changeDir func(string) string) bool {
+	if l.words == nil {
+		f, err := parse(shell, l.text)
+		if err != nil {
+			return false // the shell will report the syntax error
+		}
+		l.words = pathWords(f)
 	}
 
-	for _, w := range wordsInReverse(f) {
-		text, ok := pathOf(w)
-		if !ok {
-			line = line[:w.Pos().Offset()] + changeLeadingDir(line[w.Pos().Offset():], changeDir)
+	line := l.text
+	for _, w := range l.words {
+		if !w.isLiteral {
+			line = line[:w.from] + changeLeadingDir(line[w.from:], changeDir)
 			continue
 		}
-		if to := change(text); to != text {
+		if to := change(w.text); to != w.text {
 			to = shellquote.Word(to)
-			if typed := line[w.Pos().Offset():w.End().Offset()]; typed[0] == '~' || homeVariable.Replace(typed) != typed {
+			if typed := line[w.from:w.to]; typed[0] == '~' || homeVariable.Replace(typed) != typed {
 				to = remainingHome.ReplaceAllString(to, `$1'"$$HOME"'/`)
 			}
-			if isPattern(w) {
+			if w.isPattern {
 				to = wildcards.ReplaceAllString(to, "'$0'")
 			}
-			line = line[:w.Pos().Offset()] + to + line[w.End().Offset():]
+			line = line[:w.from] + to + line[w.to:]
 		}
 	}
-	return line
+
+	if line == l.text {
+		return false
+	}
+	*l = pathLine{text: line}
+	return true
 }
 
 // remainingHome matches a part of a quoted word that starts in the home directory, and captures the separator before it.
@@ -115,7 +152,7 @@ func textOf(parts []syntax.WordPart) (text string, ok bool) {
 	for _, part := range parts {
 		switch p := part.(type) {
 		case *syntax.Lit:
-			text += escaped.ReplaceAllString(p.Value, "$1")
+			text += unescape(p.Value)
 		case *syntax.SglQuoted:
 			text += p.Value
 		case *syntax.DblQuoted:
@@ -133,6 +170,13 @@ func textOf(parts []syntax.WordPart) (text string, ok bool) {
 
 var escaped = lazyregexp.New(`\\(.)`)
 
+func unescape(text string) string {
+	if !strings.Contains(text, `\`) {
+		return text
+	}
+	return escaped.ReplaceAllString(text, "$1")
+}
+
 // wildcards matches the parts of a glob that must remain unquoted.
 var wildcards = lazyregexp.New(`[*?]+|\[[!^]?[\w.:-]+\]|\{[\w.-]*,[\w.,-]*\}`)
 
@@ -140,7 +184,7 @@ var wildcards = lazyregexp.New(`[*?]+|\[[!^]?[\w.:-]+\]|\{[\w.-]*,[\w.,-]*\}`)
 func isPattern(w *syntax.Word) bool {
 	return slices.ContainsFunc(w.Parts, func(part syntax.WordPart) bool {
 		l, ok := part.(*syntax.Lit)
-		return ok && wildcards.MatchString(escaped.ReplaceAllString(l.Value, ""))
+		return ok && strings.ContainsAny(l.Value, "*?[{") && wildcards.MatchString(escaped.ReplaceAllString(l.Value, ""))
 	})
 }
 
@@ -175,10 +219,32 @@ func isPlainHome(p *syntax.ParamExp) bool {
 	return p.Param != nil && p.Param.Value == "HOME" && int(p.End().Offset()-p.Pos().Offset()) <= len("${HOME}")
 }
 
-// wordsInReverse returns the words of a line in reverse order, so that replacing one does not change the
-// offsets of the remaining ones.
+// wordsInReverse returns the words of a line that may name files. They are in reverse order, so that replacing one
+// does not change the offsets of the remaining ones.
 func wordsInReverse(f *syntax.File) []*syntax.Word {
-	_, words := leaves(f)
+	var words []*syntax.Word
+	syntax.Walk(f, func(node syntax.Node) bool {
+		switch n := node.(type) {
+		case *syntax.Redirect:
+			if n.Hdoc == nil && n.Word != nil {
+				words = append(words, n.Word)
+			}
+		case *syntax.CallExpr:
+			args := n.Args
+			if len(args) > 0 && !strings.Contains(args[0].Lit(), "/") {
+				args = args[1:]
+			}
+			words = append(words, args...)
+		case *syntax.Assign:
+			if n.Value != nil {
+				words = append(words, n.Value)
+			}
+		case *syntax.WordIter:
+			words = append(words, n.Items...)
+		}
+		return true
+	})
+
 	slices.SortFunc(words, func(a, b *syntax.Word) int { return int(b.Pos().Offset()) - int(a.Pos().Offset()) })
 	return words
 }

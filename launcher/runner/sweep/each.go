@@ -64,6 +64,9 @@ func (e *eachFiles) examine(value string, isCell bool) error {
 	if _, ok := e.own[value]; ok {
 		return nil
 	}
+	if _, isLine := e.job.Lines[value]; isLine && strings.Contains(value, " ") {
+		return nil // the shell does not take the whole line for one path
+	}
 
 	file := e.job.ValuePath(value)
 	info, err := os.Stat(file)

@@ -54,10 +54,19 @@ func newArgs(loc *Location, files *Selection, local *inspector, o Options) *Args
 //
 // Never pass text that came from a site.
 func (a *Args) Add(word string) string {
+	if isNumeric(word) && !a.existsLocally(word) { // as are most of the distinct words in a list of commands
+		return word
+	}
 	if strings.ContainsAny(word, `'"`) { // the argument may be a program, as for python3 -c
 		a.AddResults(word)
 	}
 	return a.translate(word, lookupAll)
+}
+
+// isNumeric reports whether a word consists of digits, with points between them. A file system has no second spelling of
+// such a name, so the listing of a directory shows whether it exists.
+func isNumeric(word string) bool {
+	return strings.Trim(word, "0123456789.") == "" && strings.Trim(word, ".") == word
 }
 
 // AddTyped is like [Args.Add] for an argument that the user has typed. Its paths extend the [Boundary].
@@ -250,24 +259,29 @@ func (a *Args) path(word string, kind placeKind) (to string, ok bool) {
 		}
 
 		// A path to be created must have an existing directory. An argument without a slash is not a path.
+		if !hasSlash(word) && filepath.VolumeName(word) == "" {
+			return "", false
+		}
 		info, err := os.Stat(filepath.Dir(typed))
 		if err != nil && filepath.VolumeName(word) != "" {
 			return a.belowNewDir(typed)
 		}
-		if err != nil || !info.IsDir() || !strings.ContainsRune(filepath.ToSlash(word), '/') {
+		if err != nil || !info.IsDir() || !hasSlash(word) {
 			return "", false
 		}
 	}
 
 	file, direct := a.files.route(typed)
-	real, _ := located(file) // cannot fail: file is absolute
 	inside := in(a.loc.Root, file)
 	if a.files.namedOnly && file == a.loc.Root { // a home directory is never sent, even if it is named
 		return word, true
 	}
 	isNewInTop := !isHere && filepath.Dir(file) == "/"
-	if !inside && (isShared(real) || isNewInTop) {
-		return word, true
+	if !inside {
+		real, _ := located(file) // cannot fail: file is absolute
+		if isShared(real) || isNewInTop {
+			return word, true
+		}
 	}
 
 	at := a.files.at(file)

@@ -131,7 +131,7 @@ func (a *Args) split(word string, l lookup) (parts []part) {
 		}
 
 		rest := word[start:]
-		if !isColon(p.before) && a.isRemote(rest) || urlStart.MatchString(rest) {
+		if !isColon(p.before) && a.isRemote(rest) || strings.Contains(rest, "://") && urlStart.MatchString(rest) {
 			p.end, p.remote = len(word), true
 			return append(parts, p)
 		}

@@ -74,7 +74,8 @@ func (m modifier) apply(value string) string {
 
 // HasPlaceholder reports whether an argument contains a placeholder.
 func (s *Sweep) HasPlaceholder(word string) bool {
-	return slices.ContainsFunc(s.parts(word), func(p part) bool { return p.placeholder != noPlaceholder })
+	isPlaceholder := func(p part) bool { return p.placeholder != noPlaceholder }
+	return strings.Contains(word, "{") && slices.ContainsFunc(s.parts(word), isPlaceholder)
 }
 
 // IsPlaceholder reports whether {name} is a placeholder. The name may end with a modifier.
