@@ -27,8 +27,8 @@ type builder struct {
 	pilots  []string // paths of the embedded pilots
 }
 
-// newBuilder returns a builder, which the caller must close.
-func newBuilder(ec2 bool) (*builder, error) {
+// newBuilder returns a builder, which the caller must close. See [binary.Options] for reproducible.
+func newBuilder(ec2, reproducible bool) (*builder, error) {
 	if _, err := os.Stat(filepath.Join("cmd", "zorilla-pilot")); err != nil {
 		return nil, hint.Errorf(errors.New("the working directory is not the root of a clone"), "cd to the directory that has go.mod")
 	}
@@ -40,7 +40,7 @@ func newBuilder(ec2 bool) (*builder, error) {
 	if ec2 {
 		logf("%s", hint.Add("including the EC2 backend", "if you do not use EC2, add --no-ec2 to save about a quarter of the time"))
 	}
-	finder := binary.New(binary.Options{Dir: ".", Log: func(text string) { logf("%s", text) }})
+	finder := binary.New(binary.Options{Dir: ".", Reproducible: reproducible, Log: func(text string) { logf("%s", text) }})
 	return &builder{ec2: ec2, tmp: tmp, finder: finder}, nil
 }
 
@@ -120,9 +120,10 @@ func (b *builder) buildZorilla(ctx context.Context, platform string) (out string
 	logf("building zorilla for %s", platform)
 	// The build would fail if it asked for the version while git is missing or distrusts the clone.
 	haveGit := exec.CommandContext(ctx, "git", "status", "--porcelain").Run() == nil
+	cmd := exec.CommandContext(ctx, "go", "build", fmt.Sprint("-buildvcs=", haveGit))
+	cmd.Args = append(cmd.Args, b.finder.CompilerFlags(platform)...)
 	// The tag omits a Markdown parser that we do not use, and that slows each start.
-	cmd := exec.CommandContext(ctx, "go", "build", fmt.Sprint("-buildvcs=", haveGit), "-trimpath",
-		"-tags=urfave_cli_no_docs", "-ldflags=-s -w", "-overlay", b.overlay, "-o", out, "./cmd/zorilla")
+	cmd.Args = append(cmd.Args, "-tags=urfave_cli_no_docs", "-ldflags=-s -w", "-overlay", b.overlay, "-o", out, "./cmd/zorilla")
 	cmd.Env = goEnv(platform)
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build zorilla for %s: %w\n%s", platform, err, output)

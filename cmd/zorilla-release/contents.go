@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// contents is everything in the archive and the wheel of one platform. It depends only on the commit and on the
-// version of Go, so that anyone can repeat a build and compare the result.
+// contents is everything in the archive and the wheel of one platform. In a release it depends only on the commit
+// and on the version of Go, so that anyone can repeat a build and compare the result.
 type contents struct {
 	platform  string
 	version   string    // version of the Go module

@@ -6,7 +6,9 @@
 //	go run ./cmd/zorilla-release dist      # build archives and wheels for all platforms
 //
 // The programs do not need the clone or Go afterwards. Their version is taken from the repository, so build
-// a release from a clean checkout of its tag. Two builds of one commit with one version of Go are identical.
+// a release from a clean checkout of its tag. Two releases of one commit with one version of Go are identical.
+// The commands install and wheel instead reuse the packages that go run has compiled, so their programs contain
+// the paths of the source files.
 package main
 
 import (
@@ -74,7 +76,8 @@ func run(ctx context.Context, args []string) int {
 		return 2
 	}
 
-	b, err := newBuilder(!*noEC2)
+	reproducible := args[0] == "dist"
+	b, err := newBuilder(!*noEC2, reproducible)
 	if err == nil {
 		defer b.close()
 		err = command(b)

@@ -124,9 +124,14 @@ func TestInstall(t *testing.T) {
 		t.Errorf("zorilla run: %v, output %q", err, out)
 	}
 	// The local site unpacks the embedded pilot into the cache.
-	if pilots, _ := filepath.Glob(filepath.Join(cache, "zorilla", "pilots", "*-linux-*")); len(pilots) != 1 {
-		t.Errorf("the cache has the pilots %q, want one", pilots)
+	pilots, _ := filepath.Glob(filepath.Join(cache, "zorilla", "pilots", "*-linux-*"))
+	if len(pilots) != 1 {
+		t.Fatalf("the cache has the pilots %q, want one", pilots)
 	}
+	if err := checkBudget(pilots[0]); err != nil {
+		t.Error(err)
+	}
+
 	program, err := os.ReadFile(filepath.Join(bin, "zorilla"))
 	if err != nil {
 		t.Fatal(err)

@@ -85,7 +85,9 @@ func (f *Finder) BuildBackend(ctx context.Context, scheme, platform, out string)
 
 	// The gcflags turn off inlining and debugging information for the AWS client library, which then
 	// compiles faster.
-	_, err = run(ctx, dir, Env(platform),
-		gocmd, "build", "-tags", scheme, "-trimpath", "-ldflags=-s -w", "-gcflags=github.com/aws/...=-l -dwarf=false", "-o", out, "./cmd/"+BackendName(scheme, ""))
+	args := append([]string{"build"}, f.CompilerFlags(platform)...)
+	args = append(args, "-tags", scheme, "-ldflags=-s -w", "-gcflags=github.com/aws/...=-l -dwarf=false",
+		"-o", out, "./cmd/"+BackendName(scheme, ""))
+	_, err = run(ctx, dir, Env(platform), gocmd, args...)
 	return err
 }

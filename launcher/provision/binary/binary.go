@@ -51,6 +51,10 @@ type Options struct {
 	// under the name [LocalName].
 	Self bool
 
+	// Reproducible makes the results of [Finder.BuildPilot] and [Finder.BuildBackend] independent of this
+	// machine and its paths. Such a build cannot reuse the packages of a plain go build.
+	Reproducible bool
+
 	// Log receives a one-line message for the user when a slow step begins. It may be nil.
 	Log func(text string)
 

@@ -236,6 +236,20 @@ func TestBuildFromSource(t *testing.T) {
 	}
 }
 
+// Any flag would keep an installation from reusing the packages of a plain go build. A release must not depend on
+// the machine that builds it.
+func TestCompilerFlags(t *testing.T) {
+	if flags := binary.New(binary.Options{}).CompilerFlags(here); len(flags) > 0 {
+		t.Errorf("an installation has the flags %q, want none", flags)
+	}
+
+	release := binary.New(binary.Options{Reproducible: true})
+	native, cross := release.CompilerFlags(here), release.CompilerFlags("plan9/arm")
+	if !slices.Contains(native, "-trimpath") || !slices.Equal(native, cross) {
+		t.Errorf("a release has the flags %q here and %q elsewhere; want the same, with -trimpath", native, cross)
+	}
+}
+
 // fakeGo is a go command whose builds copy the file $PROGRAM.
 const fakeGo = `#!/bin/sh
 while [ "$1" != -o ]; do shift; done

@@ -80,7 +80,7 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	return inspectFile(path, platform)
 }
 
-// BuildPilot builds the pilot for a platform with [Flags], and writes it to the file out. Unlike
+// BuildPilot builds the pilot for a platform, fully optimized, and writes it to the file out. Unlike
 // [Finder.Find], it never uses an existing binary, and has no timeout of its own.
 func (f *Finder) BuildPilot(ctx context.Context, platform, out string) error {
 	gocmd, err := f.goCommand()
@@ -91,7 +91,7 @@ func (f *Finder) BuildPilot(ctx context.Context, platform, out string) error {
 	if err != nil {
 		return err
 	}
-	return f.build(ctx, gocmd, dir, platform, Flags(), out)
+	return f.build(ctx, gocmd, dir, platform, append(f.CompilerFlags(platform), linkerFlags), out)
 }
 
 // build compiles the pilot from the module in dir, and reports its progress in bytes of source code.
@@ -203,7 +203,22 @@ const linkerFlags = "-ldflags=-s -w -funcalign=16"
 
 // Flags returns the go build flags for the pilot of a release. The pilot is uploaded to every site, so the
 // flags make it small: no symbols, and less padding between functions.
-func Flags() []string { return []string{"-trimpath", linkerFlags} }
+func Flags() []string { return append(releaseFlags(), linkerFlags) }
+
+// releaseFlags returns the flags with which a release is compiled. They save the time for debugging
+// information, which the linker would discard.
+func releaseFlags() []string { return []string{"-trimpath", "-gcflags=all=-dwarf=false"} }
+
+// CompilerFlags returns the go build flags that apply to all packages of a program for a platform.
+//
+// Go's build cache has the packages of this program, but only for the same platform and flags. A build that can
+// reuse them therefore gets no flags.
+func (f *Finder) CompilerFlags(platform string) []string {
+	if platform == runtime.GOOS+"/"+runtime.GOARCH && !f.opts.Reproducible {
+		return nil
+	}
+	return releaseFlags()
+}
 
 // Env returns the variables with which the go command builds a program for a platform. They override the user's
 // settings: -race or a C linker would make the program unusable, and it may run on an older machine than this one.
@@ -289,8 +304,9 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 	}
 
 	// Source that is found automatically is built only if no other user can have written it. First try the
-	// path that this file had at compile time, unless -trimpath removed it.
-	if _, file, _, ok := runtime.Caller(0); ok && filepath.IsAbs(file) {
+	// path that this file had at compile time, unless -trimpath removed it. An installed program ignores that
+	// path, because the clone may have another version by now.
+	if _, file, _, ok := runtime.Caller(0); ok && filepath.IsAbs(file) && !hasEmbeddedPilots() {
 		if dir := filepath.Join(filepath.Dir(file), "..", "..", ".."); isModule(dir) {
 			if err := sites.CheckOwnership(file); err != nil {
 				return "", fmt.Errorf("the source code is not trusted, because other users can change it: %w", err)

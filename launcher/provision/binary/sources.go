@@ -31,6 +31,12 @@ const LocalName = "zorilla-pilot"
 //go:embed embedded
 var embedded embed.FS
 
+// hasEmbeddedPilots reports whether this program is part of an installation or a release.
+func hasEmbeddedPilots() bool {
+	pilots, _ := fs.Glob(embedded, "embedded/*.gz")
+	return len(pilots) > 0
+}
+
 // search tries all sources of pilot binaries in order.
 func (f *Finder) search(ctx context.Context, platform string) (*Binary, error) {
 	if err := checkPlatform(platform); err != nil {
