@@ -280,11 +280,10 @@ func connectMachine(ctx context.Context, l *launch, m *vm.Machine) error {
 // separateHosts returns a copy of a table in which each worker has a host of its own. Virtual machines on one host
 // cannot share a directory or an MPI daemon.
 func separateHosts(t *roster.Table) *roster.Table {
-	members := slices.Clone(t.Members)
-	for rank := range members {
-		pilot := *members[rank].Pilot
-		pilot.Host = roster.Name(rank)
-		members[rank].Pilot = &pilot
+	var members []roster.Member
+	for rank, m := range t.All() {
+		m.Host = roster.Name(rank)
+		members = append(members, m)
 	}
-	return &roster.Table{Network: t.Network, Members: members}
+	return roster.NewTable(t.Network, members)
 }

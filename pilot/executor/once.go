@@ -83,7 +83,15 @@ func (o *once) meet(ctx context.Context) error {
 
 	// All workers restart together, so their attempts have the same number.
 	table, err := peers.roster.Wait(ctx, func(r *roster.Table) bool {
-		return r.Complete() && !slices.ContainsFunc(r.Members, func(m roster.Member) bool { return m.Attempt != key.Attempt })
+		if !r.Complete() {
+			return false
+		}
+		for _, m := range r.All() {
+			if m.Attempt != key.Attempt {
+				return false
+			}
+		}
+		return true
 	})
 	if err != nil {
 		return err

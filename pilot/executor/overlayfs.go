@@ -16,7 +16,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
-	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
@@ -126,9 +125,14 @@ func usesOtherWorkersDir(w workerSettings, l *launch) bool {
 	if !sharesFirstWorkersDir(w, l) {
 		return false
 	}
-	key, members := l.attempt.start.Key, w.peers.table.Members
-	isHere := func(m roster.Member) bool { return m.Node == w.peers.roster.Self() && m.Attempt == key.Attempt }
-	return w.inputs.size.isExpensive(l.attempt.peersOnPilot-1) && slices.ContainsFunc(members[:key.Rank], isHere)
+
+	key, self := l.attempt.start.Key, w.peers.roster.Self()
+	for rank, m := range w.peers.table.All() {
+		if m.Node == self && m.Attempt == key.Attempt {
+			return rank < int(key.Rank) && w.inputs.size.isExpensive(l.attempt.peersOnPilot-1)
+		}
+	}
+	return false
 }
 
 // An overlayfsTrial finds out once whether overlayfs mounts work in the pilot's directory. The version of Linux would be a poor

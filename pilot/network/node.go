@@ -147,10 +147,10 @@ func (n *Node) job(r *roster.Roster, o Options) (*job, error) {
 	}
 
 	table, _ := r.Table()
-	if len(table.Members) > roster.MaxRanks {
+	if table.Size() > roster.MaxRanks {
 		return nil, hint.Errorf(fmt.Errorf("a private network supports at most %d workers", roster.MaxRanks), "add --network host")
 	}
-	j, err := n.newJob(r.Context(), len(table.Members), o)
+	j, err := n.newJob(r.Context(), table.Size(), o)
 	if err != nil {
 		return nil, err
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 func TestInvalidWorkerMessagesAreRejected(t *testing.T) {
-	pilot := &roster.Pilot{Site: "a", Host: "1"}
-	table := &roster.Table{Network: wire.NetworkJob, Members: []roster.Member{{Pilot: pilot}, {Pilot: pilot}}}
+	pilot := roster.Pilot{Site: "a", Host: "1"}
+	table := roster.NewTable(wire.NetworkJob, []roster.Member{{Pilot: pilot}, {Pilot: pilot}})
 	hostile.Refuses(t, func(m wire.Message) error {
 		_, _, err := Meet(t.Context(), table, Offer{}, func(context.Context, int) (net.Conn, error) { return hostile.NewConn(m), nil })
 		return err

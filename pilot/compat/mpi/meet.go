@@ -42,7 +42,7 @@ type Place struct {
 // Hosts groups the ranks by host. Each group is sorted, and the groups are ordered by their lowest rank.
 func Hosts(t *roster.Table) (hosts [][]int) {
 	index := make(map[[3]string]int)
-	for rank, m := range t.Members {
+	for rank, m := range t.All() {
 		key := [3]string{m.Site, m.Host, m.Address}
 		if _, ok := index[key]; !ok {
 			index[key], hosts = len(hosts), append(hosts, nil)
@@ -64,7 +64,7 @@ var ErrOther = errors.New("not all workers are ready")
 // [Place]. It returns the plan of all workers and worker 0's own Place. The function open connects to the
 // worker with a given rank, which must call [Attend].
 func Meet(ctx context.Context, t *roster.Table, own Offer, open func(context.Context, int) (net.Conn, error)) (*Plan, Place, error) {
-	m := meeting{open, t.Network == wire.NetworkJob, make([]Offer, len(t.Members))}
+	m := meeting{open, t.Network == wire.NetworkJob, make([]Offer, t.Size())}
 	m.offers[0] = own
 	hosts := Hosts(t)
 
@@ -81,7 +81,7 @@ func Meet(ctx context.Context, t *roster.Table, own Offer, open func(context.Con
 	for _, ranks := range hosts {
 		byDaemon := func(a, b int) int { return m.daemon(ranks, a) - m.daemon(ranks, b) }
 		for _, rank := range slices.SortedStableFunc(slices.Values(ranks), byDaemon) {
-			w := Worker{Rank: rank, Daemon: m.daemon(ranks, rank), Name: t.Address(rank), Host: t.Members[rank].Host, GPUs: m.offers[rank].GPUs, MPI: m.offers[ranks[0]].MPI}
+			w := Worker{Rank: rank, Daemon: m.daemon(ranks, rank), Name: t.Address(rank), Host: t.Member(rank).Host, GPUs: m.offers[rank].GPUs, MPI: m.offers[ranks[0]].MPI}
 			if p.Private {
 				w.Name = roster.Name(rank)
 			}

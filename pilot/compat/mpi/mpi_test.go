@@ -15,10 +15,11 @@ import (
 
 // Two sites have hosts with the same name, and the ranks on one host are not consecutive.
 func TestMeet(t *testing.T) {
-	table := &roster.Table{Network: wire.NetworkJob}
+	var members []roster.Member
 	for _, at := range []string{"a1", "a2", "a1", "b1"} {
-		table.Members = append(table.Members, roster.Member{Pilot: &roster.Pilot{Site: at[:1], Host: at[1:]}})
+		members = append(members, roster.Member{Pilot: roster.Pilot{Site: at[:1], Host: at[1:]}})
 	}
+	table := roster.NewTable(wire.NetworkJob, members)
 	root := t.TempDir()
 	offer := func(rank int) Offer { return Offer{Dir: root + strconv.Itoa(rank), GPUs: []string{strconv.Itoa(rank)}} }
 	var places [4]string

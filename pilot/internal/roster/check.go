@@ -21,7 +21,7 @@ func (want terms) allow(t *Table) bool {
 		return false
 	case want == terms{}:
 		return true
-	case len(t.Members) != want.size:
+	case t.Size() != want.size:
 		return false
 	case want.network == wire.NetworkAuto:
 		return t.Network == wire.NetworkJob || !t.spansSites()
@@ -32,13 +32,12 @@ func (want terms) allow(t *Table) bool {
 // spansSites reports whether live workers are known to be at different sites.
 func (t *Table) spansSites() bool {
 	first := ""
-	for _, m := range t.Members {
-		if m.State != Live || m.Site == "" {
-			continue
-		}
-		first = cmp.Or(first, m.Site)
-		if m.Site != first {
-			return true
+	for _, p := range t.pages {
+		for _, site := range p.liveSites {
+			first = cmp.Or(first, site)
+			if site != first {
+				return true
+			}
 		}
 	}
 	return false

@@ -29,12 +29,13 @@ func TestForgedRoster(t *testing.T) {
 		"option as the host":        {host, host, []Pilot{{Host: "-x"}}, false},
 		"second line in the host":   {host, host, []Pilot{{Host: "a\nb"}}, false},
 	} {
-		table := &Table{Network: tt.sent, signature: func() []byte { return nil }}
+		var members []Member
 		for _, p := range append(tt.others, Pilot{Site: "b"}) {
-			table.Members = append(table.Members, Member{1, Live, &p})
+			members = append(members, Member{1, Live, p})
 		}
+		table := unsigned(tt.sent, members)
 		var stream bytes.Buffer
-		if err := writeTable(&stream, new(Table), table, false); err != nil {
+		if err := writeTable(recipient{Writer: &stream}, new(Table), table); err != nil {
 			t.Fatal(err)
 		}
 

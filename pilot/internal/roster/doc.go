@@ -5,14 +5,17 @@
 //
 //	pilot                                   primary
 //	hello: job, address, a free port  ───>  only from a pilot that has a grant
-//	                                  <───  update: all ranks
-//	                                  <───  update: the ranks that have changed, ...
+//	                                  <───  update: all pages
+//	                                  <───  update: the pages that have changed, ...
 //
 // If the primary sent every table to every pilot, its traffic would grow with the square of the job's size.
 // It therefore sends the table to only a few pilots of each site. It refers each other pilot to a relay, which
 // is a pilot of the same site that forwards the table in the same way. The primary signs each table, so a
 // relay cannot change it. The primary also announces each version with a new, lost or newly addressed worker. A
 // pilot whose relay does not deliver that version gets the table from the primary again.
+//
+// Every pilot needs the whole table, to list the hosts for its workers and to reach them without the primary. A table
+// therefore consists of compactly encoded pages of ranks, which pilots check once, and store and forward unchanged.
 //
 // Only the primary writes the table, so pilots use it to decide which nodes belong to the job.
 // The primary may be a manager at a hostile site, so each pilot checks the table's size, network and texts.

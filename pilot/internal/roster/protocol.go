@@ -1,12 +1,12 @@
 package roster
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"io"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	maxEntries = 256 // maximum number of workers listed in one update message
+	// updateBytes is the size of the pages in an update message at which the next message begins.
+	updateBytes = 12 << 10
 
 	// The pause between updates is proportional to the cost of building one for every pilot, so that in a
 	// large job each update covers many changes. New workers have to wait for the next update.
@@ -39,8 +40,8 @@ type hello struct {
 type update struct {
 	Network wire.Network `cbor:"1,keyasint"`
 	Size    uint32       `cbor:"2,keyasint"`
-	Entries []entry      `cbor:"3,keyasint"`
-	More    bool         `cbor:"4,keyasint,omitempty"` // the list of entries continues in the next update message
+	Pages   []pageUpdate `cbor:"3,keyasint"`
+	More    bool         `cbor:"4,keyasint,omitempty"` // the list of pages continues in the next update message
 
 	// Version and Signature belong to the table that results from the update. Guests get neither.
 	Version   uint64 `cbor:"5,keyasint,omitempty"`
@@ -49,12 +50,23 @@ type update struct {
 	Referral *referral `cbor:"7,keyasint,omitempty"` // if set, all other fields are empty
 }
 
-type entry struct {
-	_       struct{} `cbor:",toarray"`
-	Rank    uint32
-	Attempt uint32
-	State   State
-	Pilot   *Pilot // nil means the pilot of the previous entry
+// A pageUpdate replaces one page.
+type pageUpdate struct {
+	_        struct{} `cbor:",toarray"`
+	Index    uint32
+	Attempts []byte
+	Pilots   []byte // empty if they are unchanged
+}
+
+// A recipient is the stream on which one pilot gets the table.
+type recipient struct {
+	io.Writer
+	isGuest bool // a guest gets no addresses
+
+	// On a relay, acks receives a value when the pilot has read an update with More set, and is closed when the stream
+	// ends. A relay waits for it, because the site's hub would otherwise buffer a whole table for each pilot. On the
+	// primary it is nil, because the primary has few recipients, and they may be far away.
+	acks <-chan struct{}
 }
 
 // Serve sends a pilot the table of worker locations of a job, and then each change of the table. The job's
@@ -72,15 +84,16 @@ func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(src.ctx, s.Reset)()
+	acks := make(chan struct{}, 1)
 	reading.Go(func() {
 		defer cancel()
-		_, _ = s.Read(make([]byte, 1)) // blocks until the stream ends
+		readAcks(s, acks)
 	})
 
 	if src.primary != j.Self() {
 		forRelay := h.Address == "" // otherwise the peer takes this node for the primary
 		if forRelay && src.mayRelayTo(ctx, peer) {
-			src.send(ctx, s, false)
+			src.send(ctx, recipient{Writer: s, acks: acks})
 		}
 		return
 	}
@@ -94,7 +107,22 @@ func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
 	if f.relay != nil {
 		src.refer(f, s)
 	} else {
-		src.send(f.ctx, s, toGuest)
+		src.send(f.ctx, recipient{Writer: s, isGuest: toGuest})
+	}
+}
+
+// readAcks sends a value for each byte of r. It closes acks when r ends, or when the peer sends too many.
+func readAcks(r io.Reader, acks chan<- struct{}) {
+	defer close(acks)
+	for {
+		if _, err := io.ReadFull(r, make([]byte, 1)); err != nil {
+			return
+		}
+		select {
+		case acks <- struct{}{}:
+		default:
+			return
+		}
 	}
 }
 
@@ -114,8 +142,8 @@ func (src *source) recordHello(node wire.NodeID, h hello) (known bool) {
 		p.Address, p.Port, p.Host = h.Address, h.Port, cmp.Or(p.Host, hostName(wire.Clip(h.Host, wire.MaxName)))
 		src.pilots[node] = &p
 		for i := range src.members {
-			if src.members[i].Pilot == old {
-				src.members[i].Pilot = &p
+			if m := &src.members[i]; m.Node == node {
+				src.setMember(i, Member{m.Attempt, m.State, p})
 			}
 		}
 		return true
@@ -123,13 +151,13 @@ func (src *source) recordHello(node wire.NodeID, h hello) (known bool) {
 	return known
 }
 
-// send writes the table, and then each change of it, until ctx ends. A guest gets no addresses.
-func (src *source) send(ctx context.Context, w io.Writer, toGuest bool) {
+// send writes the table, and then each change of it, until ctx ends.
+func (src *source) send(ctx context.Context, to recipient) {
 	sentTable := new(Table)
 	for {
 		t, changed := src.Table()
 		if t != sentTable && t.Network != "" {
-			if writeTable(w, sentTable, t, toGuest) != nil {
+			if writeTable(to, sentTable, t) != nil {
 				return
 			}
 			sentTable = t
@@ -144,36 +172,45 @@ func (src *source) send(ctx context.Context, w io.Writer, toGuest bool) {
 }
 
 // writeTable writes the updates that turn the table old into t.
-func writeTable(w io.Writer, old, t *Table, toGuest bool) error {
-	list := difference(old, t)
-	u := update{Network: t.Network, Size: uint32(len(t.Members)), More: true}
-	if toGuest {
-		hideAddresses(list)
+func writeTable(to recipient, old, t *Table) error {
+	list := difference(old, t, to.isGuest)
+	u := update{Network: t.Network, Size: uint32(t.Size()), More: true}
+	if to.isGuest {
 		u.More = len(list) > 0 // without a version, an empty update has no information
 	} else {
 		u.Version, u.Signature = t.version, t.signature()
 	}
+
 	for u.More {
-		n := min(len(list), maxEntries)
-		u.Entries, list = list[:n], list[n:]
+		n := 0
+		for size := 0; n < len(list) && size < updateBytes; n++ {
+			size += len(list[n].Attempts) + len(list[n].Pilots)
+		}
+		u.Pages, list = list[:n], list[n:]
 		u.More = len(list) > 0
-		if err := wire.WriteValue(w, u); err != nil {
+		if err := wire.WriteValue(to, u); err != nil {
 			return err
+		}
+
+		if u.More && to.acks != nil {
+			if _, open := <-to.acks; !open {
+				return io.ErrClosedPipe
+			}
 		}
 	}
 	return nil
 }
 
-// hideAddresses removes the addresses that pilots have in the networks of their sites. The job's private
-// network does not use them.
-func hideAddresses(list []entry) {
-	for i, e := range list {
-		if e.Pilot != nil && e.Pilot.Address != "" {
-			hidden := *e.Pilot
-			hidden.Address = netip.IPv4Unspecified().String()
-			list[i].Pilot = &hidden
+// withoutAddresses returns a page without the addresses that pilots have in the networks of their sites. The job's
+// private network does not use them.
+func withoutAddresses(p *page) *page {
+	members := p.members()
+	for i, m := range members {
+		if m.Address != "" {
+			members[i].Address = netip.IPv4Unspecified().String()
 		}
 	}
+	return newPage(members)
 }
 
 // betweenUpdates returns the pause after an update. A relay needs none, because the primary has paced the
@@ -187,18 +224,23 @@ func (src *source) betweenUpdates() time.Duration {
 	return min(time.Duration(len(src.pilots))*(pausePerPilot+time.Duration(len(src.members))*pausePerRank), maxPause)
 }
 
-// difference returns the entries that have changed between two tables.
-func difference(from, to *Table) (list []entry) {
-	var last *Pilot
-	for rank, m := range to.Members {
-		if m.State == Waiting || rank < len(from.Members) && m == from.Members[rank] {
+// difference returns the pages that have changed between two tables.
+func difference(from, to *Table, hideAddresses bool) (list []pageUpdate) {
+	for i, p := range to.pages {
+		old := from.page(i)
+		if p.digest == old.digest {
 			continue
 		}
-		e := entry{Rank: uint32(rank), Attempt: m.Attempt, State: m.State}
-		if m.Pilot != last {
-			e.Pilot, last = m.Pilot, m.Pilot
+
+		u := pageUpdate{Index: uint32(i), Attempts: p.attempts}
+		switch {
+		case bytes.Equal(p.pilots, old.pilots):
+		case hideAddresses:
+			u.Pilots = withoutAddresses(p).pilots
+		default:
+			u.Pilots = p.pilots
 		}
-		list = append(list, e)
+		list = append(list, u)
 	}
 	return list
 }
@@ -246,48 +288,67 @@ func (src *source) follow(h hello) {
 // receive handles the primary's updates until its stream ends or an update is invalid. The only error is
 // errRelayFailed.
 func (src *source) receive(ctx context.Context, primary io.Reader) error {
-	t, referred := readTable(primary, new(Table), wire.MaxRanks)
+	t, referred := readTable(primary, io.Discard, new(Table), wire.MaxRanks)
 	if referred != nil {
 		return src.followRelay(ctx, primary, *referred)
 	}
 	for t != nil {
 		src.install(t)
-		t, _ = readTable(primary, t, wire.MaxRanks)
+		t, _ = readTable(primary, io.Discard, t, wire.MaxRanks)
 	}
 	return nil
 }
 
 // readTable reads either the updates for the table that follows old, or a referral. Both results are nil if
 // the stream ends, an update is invalid, or the table has more than maxSize ranks.
-func readTable(r io.Reader, old *Table, maxSize uint32) (*Table, *referral) {
-	var list []entry
-	u := update{More: true}
-	for u.More {
-		u = update{}
+// It requests each further update of the table by writing a byte to acks.
+func readTable(r io.Reader, acks io.Writer, old *Table, maxSize uint32) (*Table, *referral) {
+	changed := make(map[int]*page)
+	for {
+		var u update
 		if wire.ReadValue(r, 0, &u) != nil {
 			return nil, nil
 		}
 		if u.Referral != nil {
 			return nil, u.Referral
 		}
-		list = append(list, u.Entries...)
 		knownNetwork := u.Network == wire.NetworkHost || u.Network == wire.NetworkJob
-		if !knownNetwork || u.Size > maxSize || len(list) > int(u.Size) {
+		if !knownNetwork || u.Size > maxSize {
 			return nil, nil
 		}
-	}
 
-	members := grow(slices.Clone(old.Members), int(u.Size))
-	var p *Pilot
-	for _, e := range list {
-		p = cmp.Or(e.Pilot, p)
-		if e.Pilot != nil && !e.Pilot.isWellFormed() {
+		for _, p := range u.Pages {
+			i := int(p.Index)
+			if p.Index >= uint32(pagesFor(int(u.Size))) || changed[i] != nil {
+				return nil, nil
+			}
+			if len(p.Pilots) == 0 {
+				p.Pilots = old.page(i).pilots
+			}
+			changed[i] = parsePage(p.Attempts, p.Pilots)
+			if changed[i] == nil {
+				return nil, nil
+			}
+		}
+
+		if !u.More {
+			return assemble(old, changed, u), nil
+		}
+		if _, err := acks.Write([]byte{0}); err != nil {
 			return nil, nil
 		}
-		if p == nil || e.Rank >= u.Size || e.State > Lost {
-			return nil, nil
-		}
-		members[e.Rank] = Member{e.Attempt, e.State, p}
 	}
-	return &Table{Network: u.Network, Members: members, version: u.Version, signature: func() []byte { return u.Signature }}, nil
+}
+
+// assemble returns the table that ends with the update last, or nil if a page is missing or has the wrong size.
+func assemble(old *Table, changed map[int]*page, last update) *Table {
+	size, signature := int(last.Size), last.Signature
+	pages := make([]*page, pagesFor(size))
+	for i := range pages {
+		pages[i] = cmp.Or(changed[i], old.page(i))
+		if pages[i].size != min(pageSize, size-i*pageSize) {
+			return nil
+		}
+	}
+	return &Table{Network: last.Network, pages: pages, version: last.Version, signature: func() []byte { return signature }}
 }

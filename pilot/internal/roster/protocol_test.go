@@ -20,7 +20,7 @@ func TestPilotWithoutNameAtItsGrant(t *testing.T) {
 		j.recordHello(pilot.ID, hello{Address: "10.0.0.1", Host: "node1"})
 	}
 	table, _ := j.Table()
-	for rank, m := range table.Members {
+	for rank, m := range table.All() {
 		if m.Host != "node1" {
 			t.Errorf("worker %d is on host %q, want node1", rank, m.Host)
 		}
@@ -37,7 +37,7 @@ func TestGuestGetsNoAddresses(t *testing.T) {
 	cancel() // send returns after its first update
 	for _, toGuest := range []bool{true, false} {
 		var sent bytes.Buffer
-		j.send(ctx, &sent, toGuest)
+		j.send(ctx, recipient{Writer: &sent, isGuest: toGuest})
 		if revealed := bytes.Contains(sent.Bytes(), []byte(address)); revealed == toGuest {
 			t.Errorf("to a guest: %v, the address is revealed: %v", toGuest, revealed)
 		}

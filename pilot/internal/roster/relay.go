@@ -108,7 +108,7 @@ func (src *source) refer(f *follower, w io.Writer) {
 			return
 		}
 		if t.required > r.Version {
-			r.Version, r.Size = t.required, uint32(len(t.Members))
+			r.Version, r.Size = t.required, uint32(t.Size())
 			if wire.WriteValue(w, update{Referral: r}) != nil {
 				return
 			}
@@ -183,7 +183,7 @@ func (src *source) receiveRelayed(ctx context.Context, r referral) {
 	defer context.AfterFunc(ctx, s.Reset)()
 
 	for t := new(Table); ; {
-		t, _ = readTable(io.LimitReader(s, wire.MaxFrame+int64(r.Size)*maxEntryBytes), t, r.Size)
+		t, _ = readTable(io.LimitReader(s, wire.MaxFrame+int64(r.Size)*maxEntryBytes), s, t, r.Size)
 		if t == nil || !ed25519.Verify(r.Key[:], t.digest(), t.signature()) {
 			return
 		}

@@ -129,7 +129,7 @@ func (w *world) wantTable(after time.Duration, pilots []*testNode) {
 	<-time.After(after)
 	want, _ := w.primary.Job(testJob).Table()
 	for _, p := range pilots {
-		if got, _ := p.Job(testJob).Table(); !reflect.DeepEqual(got.Members, want.Members) || !got.Complete() {
+		if got, _ := p.Job(testJob).Table(); !slices.Equal(membersOf(got), membersOf(want)) || !got.Complete() {
 			w.t.Fatalf("after %v, the table of %s differs from the primary's", after, p.Host)
 		}
 	}
@@ -164,23 +164,25 @@ func TestFaultyRelay(t *testing.T) {
 		"refuses": func(_ context.Context, _ *source, s *transport.Stream) { s.Reset() },
 		"hangs":   func(ctx context.Context, _ *source, _ *transport.Stream) { <-ctx.Done() },
 		"withholds later tables": func(ctx context.Context, j *source, s *transport.Stream) {
-			writeTable(s, new(Table), must(j.Wait(ctx, (*Table).Complete)), false)
+			writeTable(recipient{Writer: s}, new(Table), must(j.Wait(ctx, (*Table).Complete)))
 			<-ctx.Done()
 		},
 		"forges a table": func(ctx context.Context, j *source, s *transport.Stream) {
 			genuine := must(j.Wait(ctx, (*Table).Complete))
-			forged := &Table{Network: genuine.Network, Members: slices.Clone(genuine.Members), version: genuine.version, signature: genuine.signature}
-			forged.Members[1].Pilot = forged.Members[0].Pilot
-			writeTable(s, new(Table), forged, false)
+			members := membersOf(genuine)
+			members[1].Pilot = members[0].Pilot
+			forged := NewTable(genuine.Network, members)
+			forged.version, forged.signature = genuine.version, genuine.signature
+			writeTable(recipient{Writer: s}, new(Table), forged)
 			<-ctx.Done()
 		},
 		"replays a table": func(ctx context.Context, j *source, s *transport.Stream) {
 			old := must(j.Wait(ctx, (*Table).Complete))
-			writeTable(s, new(Table), old, false)
+			writeTable(recipient{Writer: s}, new(Table), old)
 			next := must(j.Wait(ctx, func(t *Table) bool { return t.Member(1).State == Lost }))
-			writeTable(s, old, next, false)
+			writeTable(recipient{Writer: s}, old, next)
 			<-time.After(2 * referralInterval)
-			writeTable(s, next, old, false)
+			writeTable(recipient{Writer: s}, next, old)
 			<-ctx.Done()
 		},
 	} {
@@ -203,7 +205,7 @@ func TestFaultyRelay(t *testing.T) {
 func TestLostRelayIsReplaced(t *testing.T) {
 	inWorld(t, fanout+2, func(_ *testing.T, w *world) {
 		w.pilots[0].misbehave = func(ctx context.Context, j *source, s *transport.Stream) {
-			writeTable(s, new(Table), must(j.Wait(ctx, (*Table).Complete)), false)
+			writeTable(recipient{Writer: s}, new(Table), must(j.Wait(ctx, (*Table).Complete)))
 			<-ctx.Done()
 		}
 		w.start()
@@ -229,7 +231,7 @@ func TestRelayServesOnlyItsSiteAndJob(t *testing.T) {
 			{"a pilot of another site", foreign, false},
 		} {
 			s := must(transport.Send(t.Context(), c.caller.ep, w.pilots[0].ep.ID(), wire.StreamRoster, &hello{Job: testJob}))
-			if table, _ := readTable(s, new(Table), wire.MaxRanks); (table != nil) != c.want {
+			if table, _ := readTable(s, s, new(Table), wire.MaxRanks); (table != nil) != c.want {
 				t.Errorf("%s: got a table = %v, want %v", c.name, table != nil, c.want)
 			}
 			s.Reset()
@@ -239,12 +241,10 @@ func TestRelayServesOnlyItsSiteAndJob(t *testing.T) {
 
 // A relay could change a field that the digest omits.
 func TestDigestCoversAllFieldsOfPilot(t *testing.T) {
-	digest := func(p *Pilot) []byte { return (&Table{Members: []Member{{Pilot: p}}}).digest() }
+	digest := func(p *Pilot) []byte { return NewTable("", []Member{{Pilot: *p}}).digest() }
 	for field := range reflect.TypeFor[Pilot]().Fields() {
 		p := new(Pilot)
 		switch v := reflect.ValueOf(p).Elem().FieldByIndex(field.Index); v.Kind() {
-		case reflect.Struct:
-			continue // only selects the encoding
 		case reflect.String:
 			v.SetString("x")
 		case reflect.Array:
@@ -264,7 +264,7 @@ func TestPrimaryServesOnlyPilotsOfTheJob(t *testing.T) {
 		for caller, want := range map[*testNode]bool{w.pilots[0]: true, w.newPilot("das"): false} {
 			request := &hello{Job: testJob, Address: caller.Host, Direct: true}
 			s := must(transport.Send(t.Context(), caller.ep, w.primary.ep.ID(), wire.StreamRoster, request))
-			if table, _ := readTable(s, new(Table), wire.MaxRanks); (table != nil) != want {
+			if table, _ := readTable(s, s, new(Table), wire.MaxRanks); (table != nil) != want {
 				t.Errorf("pilot with a grant = %v, but got a table = %v", want, table != nil)
 			}
 			s.Reset()

@@ -2,7 +2,6 @@ package roster
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -105,7 +104,7 @@ func (r *Roster) update() (changed <-chan struct{}) {
 
 // grow extends members to at least size entries.
 func grow(members []Member, size int) []Member {
-	return append(members, slices.Repeat([]Member{{Pilot: new(Pilot)}}, max(0, size-len(members)))...)
+	return append(members, make([]Member, max(0, size-len(members)))...)
 }
 
 // Wait returns the first table for which ok is true. If ctx or the job ends first, it returns the newest

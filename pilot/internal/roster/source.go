@@ -31,6 +31,7 @@ type source struct {
 	// Used only on the primary.
 	network   wire.Network
 	members   []Member
+	pages     map[int]*page          // the encoded members, by page index; setMember deletes outdated pages
 	pilots    map[wire.NodeID]*Pilot // all that were ever granted a worker
 	version   uint64                 // number of changes to the table
 	required  uint64                 // the version of the latest change that every pilot must receive
@@ -43,6 +44,7 @@ func newSource(ctx context.Context, ep *transport.Endpoint, id wire.JobID, prima
 		ep:        ep,
 		primary:   primary,
 		key:       sync.OnceValue(newKey),
+		pages:     make(map[int]*page),
 		pilots:    make(map[wire.NodeID]*Pilot),
 		followers: make(map[string][]*follower),
 	}
@@ -73,11 +75,31 @@ func (src *source) Table() (*Table, <-chan struct{}) {
 
 	t := src.received
 	if t == nil {
-		t = &Table{Network: src.network, Members: slices.Clone(src.members), version: src.version, required: src.required}
+		t = &Table{Network: src.network, pages: src.encode(), version: src.version, required: src.required}
 		t.signature = sync.OnceValue(func() []byte { return ed25519.Sign(src.key(), t.digest()) })
 	}
 	src.table, src.changed = t, make(chan struct{})
 	return src.table, src.changed
+}
+
+// encode returns the pages of the primary's table. src.mu must be held.
+func (src *source) encode() []*page {
+	pages := make([]*page, 0, pagesFor(len(src.members)))
+	for members := range slices.Chunk(src.members, pageSize) {
+		p := src.pages[len(pages)]
+		if p == nil || p.size != len(members) {
+			p = newPage(members)
+			src.pages[len(pages)] = p
+		}
+		pages = append(pages, p)
+	}
+	return pages
+}
+
+// setMember changes one rank of the primary's table. src.mu must be held.
+func (src *source) setMember(rank int, m Member) {
+	src.members[rank] = m
+	delete(src.pages, rank/pageSize)
 }
 
 // Wait is like [Roster.Wait], for the table of this primary.
@@ -123,7 +145,7 @@ func (src *source) granted(e core.WorkerChanged) {
 			p = &Pilot{Node: e.Peer.ID, Hub: e.Placement.Hub, Site: e.Peer.Site, Host: hostName(e.Peer.Name)}
 			src.pilots[p.Node] = p
 		}
-		src.members[e.Key.Rank] = Member{e.Key.Attempt, Live, p}
+		src.setMember(int(e.Key.Rank), Member{e.Key.Attempt, Live, *p})
 		return true
 	})
 }
@@ -145,7 +167,7 @@ func hostName(name string) string {
 func (src *source) ended(e core.WorkerChanged) {
 	src.change(func() bool {
 		src.members = grow(src.members, int(e.Key.Rank)+1)
-		m := &src.members[e.Key.Rank]
+		m := src.members[e.Key.Rank]
 		if m.State == Waiting { // an earlier primary granted the attempt
 			m.Attempt, m.State = e.Key.Attempt, Live
 		}
@@ -154,10 +176,11 @@ func (src *source) ended(e core.WorkerChanged) {
 		case m.State != Live || m.Attempt != e.Key.Attempt:
 		case e.Change == job.Lost:
 			m.State = Lost
-			src.dismissRelay(m.Pilot)
+			src.dismissRelay(&m.Pilot)
 		default:
 			m.State = Ended
 		}
+		src.setMember(int(e.Key.Rank), m)
 		return e.Change == job.Lost // after a normal end, the worker's own pilot refuses connections to it
 	})
 }

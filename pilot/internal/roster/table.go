@@ -1,10 +1,12 @@
 package roster
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/ed25519"
 	"crypto/sha256"
 	"encoding/binary"
+	"iter"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -17,7 +19,7 @@ import (
 // A Table is an immutable snapshot of the locations of a job's workers.
 type Table struct {
 	Network wire.Network // NetworkHost or NetworkJob; empty until the job's primary has sent the table
-	Members []Member     // indexed by rank; empty until the job's primary has sent the table
+	pages   []*page      // empty until the job's primary has sent the table
 
 	version   uint64
 	required  uint64        // see source.required
@@ -27,16 +29,22 @@ type Table struct {
 
 	listed sync.Once
 	hosts  []byte
+}
 
-	indexed sync.Once
-	pilots  map[wire.NodeID]*Pilot
+// NewTable returns a table with the given members, which are indexed by rank.
+func NewTable(network wire.Network, members []Member) *Table {
+	t := &Table{Network: network}
+	for part := range slices.Chunk(members, pageSize) {
+		t.pages = append(t.pages, newPage(part))
+	}
+	return t
 }
 
 // A Member describes the latest start (attempt) of one worker of a job.
 type Member struct {
 	Attempt uint32
 	State   State
-	*Pilot  // the pilot that runs the worker; never nil, but empty while the worker has no slots
+	Pilot   // the pilot that runs the worker; empty while the worker has no slots
 }
 
 // State is the state of one worker in a [Table].
@@ -53,7 +61,6 @@ const (
 // A Pilot is a node that runs workers of the job. Host, Address and Port are reported by the pilot, and only
 // their form is verified.
 type Pilot struct {
-	_       struct{} `cbor:",toarray"` // every pilot decodes every other, so the encoding must be cheap
 	Node    wire.NodeID
 	Hub     wire.NodeID
 	Site    string
@@ -62,85 +69,116 @@ type Pilot struct {
 	Port    uint16 // a TCP port that was free on the host; 0 until reported
 }
 
+// Size returns the number of ranks.
+func (t *Table) Size() int {
+	last := len(t.pages) - 1
+	if last < 0 {
+		return 0
+	}
+	return last*pageSize + t.pages[last].size
+}
+
 // Member returns the member with the given rank, or a Waiting member if the rank is out of range.
 func (t *Table) Member(rank int) Member {
-	if rank < 0 || rank >= len(t.Members) {
-		return Member{Pilot: new(Pilot)}
+	if rank < 0 || rank >= t.Size() {
+		return Member{}
 	}
-	return t.Members[rank]
+	return t.pages[rank/pageSize].member(rank % pageSize)
+}
+
+// All iterates over the ranks and their members. Unlike [Table.Member], it retains no memory.
+func (t *Table) All() iter.Seq2[int, Member] {
+	return func(yield func(int, Member) bool) {
+		rank := 0
+		for _, p := range t.pages {
+			for m := range p.all {
+				if !yield(rank, m) {
+					return
+				}
+				rank++
+			}
+		}
+	}
+}
+
+// page returns the page with an index, or an empty page if the table is shorter.
+func (t *Table) page(i int) *page {
+	if i >= len(t.pages) {
+		return new(page)
+	}
+	return t.pages[i]
 }
 
 // pilot returns the entry of a node that has a rank in the table, or nil.
 func (t *Table) pilot(node wire.NodeID) *Pilot {
-	t.indexed.Do(func() {
-		t.pilots = make(map[wire.NodeID]*Pilot)
-		for _, m := range t.Members {
-			t.pilots[m.Node] = m.Pilot
+	for _, p := range t.pages {
+		if !bytes.Contains(p.pilots, node[:]) { // IDs are encoded verbatim
+			continue
 		}
-	})
-	return t.pilots[node]
+		for m := range p.all {
+			if m.Node == node {
+				return new(m.Pilot)
+			}
+		}
+	}
+	return nil
 }
 
 // completedFrom returns t with the entries and addresses that it lacks taken from an older table. A new primary learns
-// them one by one. The result is t itself if it lacks nothing.
+// them one by one.
 func (t *Table) completedFrom(older *Table) *Table {
-	result := t
-	for rank, old := range older.Members {
-		m := t.Member(rank)
-		switch {
-		case old.State == Waiting:
-			continue
-		case m.State == Waiting:
-			m = old
-		case m.Node.IsZero(): // the attempt ended before the primary learned its pilot
-			m.Attempt, m.Pilot = max(m.Attempt, old.Attempt), old.Pilot
-		case m.Node == old.Node && m.Address == "" && old.Address != "":
-			m.Pilot = old.Pilot
-		default:
-			continue
+	result := &Table{Network: t.Network, pages: make([]*page, max(len(t.pages), len(older.pages)))}
+	for i := range result.pages {
+		p, old := t.page(i), older.page(i)
+		mayLack := p.hasGaps || p.size < old.size
+		mayHave := old.size > 0 && old.digest != p.digest
+		if mayLack && mayHave {
+			members := grow(p.members(), old.size)
+			for j, m := range old.members() {
+				members[j] = members[j].completedFrom(m)
+			}
+			p = newPage(members)
 		}
-
-		if result == t {
-			result = &Table{Network: t.Network, Members: grow(slices.Clone(t.Members), len(older.Members))}
-		}
-		result.Members[rank] = m
+		result.pages[i] = p
 	}
 	return result
+}
+
+func (m Member) completedFrom(old Member) Member {
+	switch {
+	case old.State == Waiting:
+	case m.State == Waiting:
+		m = old
+	case m.Node.IsZero(): // the attempt ended before the primary learned its pilot
+		m.Attempt, m.Pilot = max(m.Attempt, old.Attempt), old.Pilot
+	case m.Node == old.Node && m.Address == "" && old.Address != "":
+		m.Pilot = old.Pilot
+	}
+	return m
 }
 
 // digest returns a hash of the table's version and contents.
 func (t *Table) digest() []byte {
 	h := sha256.New()
-	b := appendString(binary.AppendUvarint(nil, t.version), string(t.Network))
-	h.Write(b)
-	for _, m := range t.Members {
-		b = append(append(b[:0], m.Node[:]...), m.Hub[:]...)
-		for _, n := range [...]uint32{m.Attempt, uint32(m.State), uint32(m.Port)} {
-			b = binary.AppendUvarint(b, uint64(n))
-		}
-		for _, s := range [...]string{m.Site, m.Host, m.Address} {
-			b = appendString(b, s)
-		}
-		h.Write(b)
+	h.Write(appendString(binary.AppendUvarint(nil, t.version), string(t.Network)))
+	for _, p := range t.pages {
+		h.Write(p.digest[:])
 	}
 	return h.Sum(nil)
 }
 
-func appendString(b []byte, s string) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
-}
-
 // Complete reports whether the pilots of all workers in state [Live] have reported their addresses.
 func (t *Table) Complete() bool {
-	return !slices.ContainsFunc(t.Members, func(m Member) bool { return m.State == Live && m.Address == "" })
+	return !slices.ContainsFunc(t.pages, func(p *page) bool { return p.awaitsAddress })
 }
 
 // Address returns the address at which other workers reach a rank, or "" if it is unknown.
-func (t *Table) Address(rank int) string {
+func (t *Table) Address(rank int) string { return t.address(rank, t.Member(rank)) }
+
+func (t *Table) address(rank int, m Member) string {
 	if t.Network == wire.NetworkJob {
 		return Addr(rank).String()
 	}
-	m := t.Member(rank)
 	return cmp.Or(m.Address, m.Host)
 }
 
@@ -148,8 +186,8 @@ func (t *Table) Address(rank int) string {
 // the slice.
 func (t *Table) Hosts() []byte {
 	t.listed.Do(func() {
-		for rank := range t.Members {
-			if a := t.Address(rank); a != "" {
+		for rank, m := range t.All() {
+			if a := t.address(rank, m); a != "" {
 				t.hosts = append(strconv.AppendInt(t.hosts, int64(rank), 10), " "+a+"\n"...)
 			}
 		}

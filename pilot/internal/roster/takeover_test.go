@@ -2,7 +2,7 @@ package roster
 
 import (
 	"context"
-	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -39,7 +39,7 @@ func (w *world) keepTable() (stop func()) {
 		j := p.Job(testJob)
 		before, _ := j.Table()
 		go func() {
-			_, _ = j.Wait(ctx, func(t *Table) bool { return !reflect.DeepEqual(t.Members, before.Members) })
+			_, _ = j.Wait(ctx, func(t *Table) bool { return !slices.Equal(membersOf(t), membersOf(before)) })
 			if ctx.Err() == nil {
 				w.t.Errorf("the table of %s changed or was dropped", p.Host)
 			}
