@@ -3,14 +3,15 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
-	"strconv"
 	"sync"
 	"syscall"
 	"testing"
@@ -31,27 +32,53 @@ const (
 	tasksPerPilot = 4
 	taskTime      = 500 * time.Millisecond
 	phaseTimeout  = 2 * time.Minute // in virtual time
+	maxGrowth     = 1.3             // of the cost for each pilot, in a session of ten times the size
 )
+
+var onlyPilots = flag.Int("pilots", 0, "make TestScale measure only a session with this number of pilots")
 
 // TestScale measures a session whose pilots are behind two hubs. They join, run a parallel job with a shared input, run
 // a sweep, and exit. Everything is real except the clock, the network and the workers' processes. The figures are sums
 // over all nodes. For the share of each role, add -cpuprofile FILE and run "go tool pprof -tags FILE".
+//
+// With ZORILLA_LONG=1, it checks that a pilot costs about as much in a large session as in a small one.
 func TestScale(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(14 << 30))
-	for _, pilots := range []int{40, 500, 2000, 5000} {
-		t.Run(strconv.Itoa(pilots), func(t *testing.T) {
-			if pilots > 40 && os.Getenv("ZORILLA_LONG") == "" {
-				t.Skip("set ZORILLA_LONG=1")
-			}
-			inWorld(t, func(_ *testing.T, w *world) { newBenchmark(w, pilots).run() })
-		})
+	if *onlyPilots > 0 || os.Getenv("ZORILLA_LONG") == "" {
+		measure(t, cmp.Or(*onlyPilots, 40))
+		return
 	}
+
+	// The speed of a shared machine varies, so the small session runs before and after the large one. Only the first
+	// run counts for memory, because the runtime retains some for every goroutine that it has had.
+	small, large, again := measure(t, 500), measure(t, 5000), measure(t, 500)
+	check := func(what string, ratio float64) {
+		t.Logf("%s for each pilot: %.2f times that of the small session", what, ratio)
+		if ratio > maxGrowth {
+			t.Errorf("%s for each pilot grew more than %v times", what, maxGrowth)
+		}
+	}
+	check("CPU time", large.cpuSeconds/max(small.cpuSeconds, again.cpuSeconds))
+	check("memory", large.memoryBytes/small.memoryBytes)
+}
+
+// A cost is the use of resources by all nodes of a session, divided by the number of pilots.
+type cost struct {
+	cpuSeconds  float64
+	memoryBytes float64 // the most that was in use after any phase
+}
+
+func measure(t *testing.T, pilots int) (c cost) {
+	t.Logf("%d pilots", pilots)
+	inWorld(t, func(_ *testing.T, w *world) { c = newBenchmark(w, pilots).run() })
+	return c
 }
 
 type benchmark struct {
 	*world
-	pilots int
-	dir    string
+	pilots    int
+	dir       string
+	maxMemory uint64
 
 	// Every worker of the parallel job runs until all do, so that all their streams are open together.
 	allRunning chan struct{}
@@ -93,7 +120,7 @@ func (b *benchmark) count(e core.Event) {
 	}
 }
 
-func (b *benchmark) run() {
+func (b *benchmark) run() cost {
 	began := cpuTime()
 	sites := []wire.SiteRate{{Site: "east"}, {Site: "west"}}
 	nodes := b.pilots + len(sites)
@@ -146,7 +173,10 @@ func (b *benchmark) run() {
 		b.await("nodes that have left", &b.left, nodes)
 		b.world.running.Wait()
 	})
-	b.t.Logf("%-26s %6.1f s of CPU", "total", (cpuTime() - began).Seconds())
+
+	total := (cpuTime() - began).Seconds()
+	b.t.Logf("%-26s %6.1f s of CPU", "total", total)
+	return cost{total / float64(b.pilots), float64(b.maxMemory) / float64(b.pilots)}
 }
 
 // phase runs f, and logs its cost and the memory that is in use afterwards.
@@ -158,8 +188,10 @@ func (b *benchmark) phase(name string, f func()) {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&m)
+	memory := m.HeapAlloc + m.StackInuse
+	b.maxMemory = max(b.maxMemory, memory)
 	b.t.Logf("%-26s %6.1f s of CPU, %5.1f s of virtual time, %5d MiB, %6d goroutines",
-		name, cpu.Seconds(), time.Since(began).Seconds(), (m.HeapAlloc+m.StackInuse)>>20, runtime.NumGoroutine())
+		name, cpu.Seconds(), time.Since(began).Seconds(), memory>>20, runtime.NumGoroutine())
 }
 
 func cpuTime() time.Duration {
