@@ -9,16 +9,19 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
 
 const (
-	maxDepth  = 64  // maximum number of nested directories open at once; a deeper one is moved to the top of the tree and removed from there
-	maxPasses = 64  // maximum number of attempts to empty a directory that is still being written to
-	maxMounts = 32  // maximum number of file systems to unmount from one mount point
-	batch     = 512 // number of directory entries read at a time
+	maxDepth   = 64  // maximum number of nested directories open at once; a deeper one is moved to the top of the tree and removed from there
+	maxPasses  = 64  // maximum number of attempts to empty a directory that is still being written to
+	maxMounts  = 32  // maximum number of file systems to unmount from one mount point
+	maxUnlinks = 4   // maximum number of files that are unlinked at a time
+	batch      = 512 // number of directory entries read at a time
 )
 
 // errCrossing means that a name is a mount point.
@@ -193,7 +196,9 @@ func (r *remover) removeEntries(f *os.File, path string, depth int) (removedAny 
 	}
 	for {
 		names, err := f.Readdirnames(batch)
-		for _, n := range names {
+		rest := unlinkMany(int(f.Fd()), names)
+		removedAny = removedAny || len(rest) < len(names)
+		for _, n := range rest {
 			removedAny = r.remove(int(f.Fd()), n, filepath.Join(path, n), depth+1) || removedAny
 		}
 		if errors.Is(err, io.EOF) || err == nil && len(names) == 0 {
@@ -204,4 +209,27 @@ func (r *remover) removeEntries(f *os.File, path string, depth int) (removedAny 
 			return removedAny
 		}
 	}
+}
+
+// unlinkMany unlinks the files among many names of a directory, and returns the other names. It makes several calls
+// at a time, because each may wait for the disk.
+func unlinkMany(dir int, names []string) (rest []string) {
+	const perThread = 32
+	if len(names) < 2*perThread {
+		return names
+	}
+
+	rest = slices.Clone(names)
+	var wg sync.WaitGroup
+	for part := range slices.Chunk(rest, max(perThread, (len(rest)+maxUnlinks-1)/maxUnlinks)) {
+		wg.Go(func() {
+			for i, name := range part {
+				if unix.Unlinkat(dir, name, 0) == nil {
+					part[i] = ""
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return slices.DeleteFunc(rest, func(name string) bool { return name == "" })
 }
