@@ -28,13 +28,7 @@ const (
 // publishTimeout. A hub without an address leaves the files unchanged, because it may get its old
 // address back.
 func (ls *listeners) publish(ctx context.Context) {
-	var text []byte
-	ls.mu.Lock()
-	for _, l := range ls.site {
-		text = fmt.Appendf(text, "tcp:%s\n", l.Addr())
-	}
-	ls.mu.Unlock()
-	if len(text) == 0 || len(ls.files) == 0 {
+	if len(ls.files) == 0 {
 		return
 	}
 
@@ -43,6 +37,17 @@ func (ls *listeners) publish(ctx context.Context) {
 		defer close(written)
 		ls.publishing.Lock()
 		defer ls.publishing.Unlock()
+
+		var text []byte
+		ls.mu.Lock()
+		for _, l := range ls.site {
+			text = fmt.Appendf(text, "tcp:%s\n", l.Addr())
+		}
+		ls.mu.Unlock()
+		if len(text) == 0 {
+			return
+		}
+
 		for _, path := range ls.files {
 			if err := disk.Replace(path, text); err != nil {
 				ls.log.Warn("cannot publish the hub's addresses", "error", err)
