@@ -58,7 +58,7 @@ func TestScale(t *testing.T) {
 			t.Errorf("%s for each pilot grew more than %v times", what, maxGrowth)
 		}
 	}
-	check("CPU time", large.cpuSeconds/max(small.cpuSeconds, again.cpuSeconds))
+	check("CPU time", 2*large.cpuSeconds/(small.cpuSeconds+again.cpuSeconds))
 	check("memory", large.memoryBytes/small.memoryBytes)
 }
 
