@@ -81,6 +81,7 @@ func (h *siteHost) prepare(ctx context.Context, head *siteHost) error {
 		s.status.set(record.SiteProbing)
 	}
 
+	h.Cache = s.config.Cache.Dir
 	err := s.installer.Probe(ctx, h.Host, s.config.Scratch)
 	if err == nil {
 		err = s.installer.CanPlace(ctx, h.Host)

@@ -75,6 +75,7 @@ func (h *headNode) prepare(ctx context.Context) error {
 	s, head := h.site, h.host
 	s.addHost(head)
 	s.status.set(record.SiteProbing)
+	head.Cache = s.config.Cache.Dir
 	if err := s.installer.Probe(ctx, head.Host, s.config.Scratch); err != nil {
 		// Retry with the default scratch directories: the configured one is for the compute nodes, and
 		// need not exist on the head node.

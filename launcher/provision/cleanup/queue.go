@@ -19,11 +19,11 @@ import (
 // queuePollBackoff paces the checks whether cancelled jobs have left the queue.
 var queuePollBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 8 * time.Second}
 
-// Jobs that are exiting by themselves are checked sooner, because an idle scheduler notices that within milliseconds.
-const (
-	exitGrace = 500 * time.Millisecond // how long they are not cancelled
-	exitPoll  = 50 * time.Millisecond  // the shortest delay between two checks
-)
+// exitGrace is how long jobs that are exiting by themselves are not cancelled.
+const exitGrace = 500 * time.Millisecond
+
+// exitPolls are the delays before the first checks of such jobs. An idle scheduler notices an exit within milliseconds.
+var exitPolls = []time.Duration{50 * time.Millisecond, 200 * time.Millisecond}
 
 const (
 	// QueueTimeout is how long a scheduler that responds may take to end cancelled jobs. ARC needs more
@@ -93,7 +93,7 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 	began := time.Now()
 	var deadline time.Time // zero until the first round has ended
 	var wait time.Duration
-	for {
+	for round := 0; ; round++ {
 		polls.Refresh()
 		live, renamed, err := inQueue(ctx, site, ids, names)
 		if o.Reused == nil {
@@ -112,7 +112,7 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 			watchdog.Answered()
 		}
 
-		if !deadline.IsZero() && time.Since(began) >= exitGrace {
+		if round > 0 && time.Since(began) >= exitGrace {
 			o.Exiting = nil
 		}
 		var left []gat.JobID
@@ -134,8 +134,8 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 			deadline = time.Now().Add(QueueTimeout)
 		}
 		wait = queuePollBackoff.Next(wait)
-		if elapsed := time.Since(began); err == nil && len(left) == 0 && elapsed < exitGrace {
-			wait = exitPoll + elapsed
+		if onlyExiting := err == nil && len(left) == 0; onlyExiting && round < len(exitPolls) {
+			wait = exitPolls[round]
 		}
 		if time.Until(deadline) > wait && backoff.Sleep(ctx, wait) {
 			continue

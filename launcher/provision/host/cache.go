@@ -35,7 +35,7 @@ func (f *Facts) CacheError(name string) error {
 }
 
 // PrepareCache checks the directory of the site's cache, if it has one, and records the places that the cache may
-// have on a host. The host must have been probed.
+// have on a host. The host must have been probed with Host.Cache set.
 func (in *Installer) PrepareCache(h *Host) error {
 	cache := in.cfg.Site.Cache
 	if !cache.On() {

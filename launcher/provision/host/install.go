@@ -87,7 +87,7 @@ func NewInstaller(cfg InstallConfig) *Installer {
 
 // Probe inspects a host and creates the session's directory there, below scratch if that is set.
 func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
-	h.Scratch, h.Cache = scratch, in.cfg.Site.Cache.Dir
+	h.Scratch = scratch
 	seq, err := in.cfg.Ledger.Add(record.KindDir, h.Behind, record.Details{Path: h.Scratch})
 	if err != nil {
 		return err
