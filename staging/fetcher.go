@@ -141,6 +141,9 @@ type errFatal struct{ error }
 
 func (e errFatal) Unwrap() error { return e.error }
 
+// Fatal wraps an error of [Request.Open], so that the download fails without a retry.
+func Fatal(err error) error { return errFatal{err} }
+
 // work downloads chunks and manifests over one stream until none is left to request.
 func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte) error) error {
 	for {

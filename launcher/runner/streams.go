@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
@@ -70,7 +71,7 @@ func (r *Runner) serveInputs(ctx context.Context, st *transport.Stream, key *wir
 		return
 	}
 
-	answerWithSet(ctx, st, func() (name staging.Name, err error) {
+	agent.AnswerWithSet(ctx, st, func() (name staging.Name, err error) {
 		err = results.ErrRunEnded
 		r.jobs.with(context.Background(), key.Job, func(ctx context.Context, j *jobRun) { name, err = j.late.Get(ctx, key.Attempt) })
 		return name, err
@@ -90,7 +91,7 @@ func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *
 		return
 	}
 
-	answerWithSet(ctx, st, func() (staging.Name, error) {
+	agent.AnswerWithSet(ctx, st, func() (staging.Name, error) {
 		site := st.Peer().Site
 		set, err := j.packages.ForPilot(j.work, site, want)
 		if err != nil {
@@ -102,39 +103,6 @@ func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *
 		}
 		return set, nil
 	})
-}
-
-// waitEvery is the interval between "wait" replies to a pilot while its file set is built.
-const waitEvery = 10 * time.Second
-
-// answerWithSet calls build and replies with the name of the file set, or with the error. Until build
-// returns, it sends a "wait" reply every waitEvery.
-func answerWithSet(ctx context.Context, st *transport.Stream, build func() (staging.Name, error)) {
-	answer := make(chan *wire.Packages, 1)
-	go func() {
-		name, err := build()
-		a := &wire.Packages{Root: name.Root, Times: name.Times}
-		if err != nil {
-			a = &wire.Packages{Error: wire.Text(err.Error())}
-		}
-		answer <- a
-	}()
-
-	tick := time.NewTicker(waitEvery)
-	defer tick.Stop()
-	for {
-		var a *wire.Packages
-		select {
-		case a = <-answer:
-		case <-tick.C:
-			a = &wire.Packages{Wait: true}
-		case <-ctx.Done():
-			return
-		}
-		if !transport.Reply(st, a) || !a.Wait {
-			return
-		}
-	}
 }
 
 // serveInventory receives a pilot's report of a layer that it has installed.

@@ -342,10 +342,11 @@ func (inst installer) fetchSet(ctx context.Context, want *wire.PackagesWanted, s
 
 	if hub, ok := inst.hubWithFallback(ctx, want, set); ok {
 		open := func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
-			if s, err := x.files.open(ctx, holder); err == nil {
-				return s, nil
+			s, err := x.files.open(ctx, holder)
+			if err != nil {
+				return nil, staging.Fatal(err) // do not wait for a hub that may have died
 			}
-			return x.files.open(ctx, inst.primary().Source) // do not wait for a hub that may have died
+			return s, nil
 		}
 		f.From = []wire.NodeID{hub}
 		fetch := x.files.expectOver(x.Agent.Context(), f, open)
@@ -376,12 +377,10 @@ func (inst installer) hubWithFallback(ctx context.Context, want *wire.PackagesWa
 		return wire.NodeID{}, false
 	}
 
-	for {
-		answer, err := transport.Call[wire.Packages](ctx, inst.x.Agent, hub, wire.StreamPackages, want)
-		if err != nil || !answer.Wait {
-			return hub, err == nil && answer.Root == set.Root
-		}
-	}
+	cached, err := awaitSet(ctx, 0, wire.StreamPackages, func() (io.ReadCloser, error) {
+		return transport.Send(ctx, inst.x.Agent, hub, wire.StreamPackages, want)
+	})
+	return hub, err == nil && cached.Root == set.Root
 }
 
 // installSet downloads the package files that the launcher provides for this host, and installs them.

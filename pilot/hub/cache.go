@@ -20,9 +20,8 @@ import (
 )
 
 const (
-	retryDelay  = time.Minute      // retry delay after a failed download
-	waitEvery   = 10 * time.Second // longest time before a pilot gets a reply about packages that are being fetched
-	nearHolders = 2                // number of pilots that are asked for files before the launcher
+	retryDelay  = time.Minute // retry delay after a failed download
+	nearHolders = 2           // number of pilots that are asked for files before the launcher
 )
 
 // A sweepCache caches the files of one sweep on a hub.
@@ -31,11 +30,12 @@ type sweepCache struct {
 	job         wire.JobID
 	cancel      context.CancelFunc
 	appointment atomic.Pointer[wire.Appointment]
-	wake        chan struct{}         // signals that the launcher has sent a new share of the tasks; capacity 1
-	complete    atomic.Pointer[lease] // the lease with the job's files and packages, once they have been fetched
+	wake        chan struct{}            // signals that the launcher has sent a new share of the tasks; capacity 1
+	complete    atomic.Pointer[lease]    // the lease with the job's files and packages, once they have been fetched
+	download    atomic.Pointer[download] // the latest one; nil before the first
 
 	// The following fields belong to the goroutine of run.
-	lease *lease // for the job's files and packages
+	lease *lease // for the job's files and packages; set under mu, so that packagesFor can read it
 	store *staging.Store
 	sets  map[staging.Name]bool // file sets that are in the store
 
@@ -45,15 +45,14 @@ type sweepCache struct {
 
 	mu       sync.Mutex
 	packages []Packages
-	download *download             // the latest one; nil before the first
 	tasks    map[uint32]*taskBlock // the tasks whose inputs have been fetched
 	served   []staging.Source
 }
 
-// A download is one call of [sweepCache.fetchPackages].
+// A download is the transfer of one fallback by [sweepCache.prefetch].
 type download struct {
-	fallbacks []wire.PackagesWanted
-	done      chan struct{}
+	want wire.PackagesWanted
+	done chan struct{}
 }
 
 // A taskBlock has the inputs of tasks that were fetched together. Each block has its own lease, so that results evict
@@ -77,9 +76,13 @@ func (s *sweepCache) run(ctx context.Context) {
 	defer s.remove()
 
 	s.fallbacks = guessFallbacks(ctx, &s.appointment.Load().Program)
-	if err := s.prefetch(ctx); err != nil {
-		s.hub.log.Info("cannot fetch the job's fallbacks for queued pilots", "job", s.job.Short(), "error", err)
-	}
+	prefetchOnce := sync.OnceFunc(func() {
+		for _, want := range s.fallbacks {
+			if err := s.prefetch(ctx, want); err != nil {
+				s.hub.log.Info("cannot fetch a fallback for queued pilots", "job", s.job.Short(), "error", err)
+			}
+		}
+	})
 
 	type state struct {
 		launcher wire.NodeID
@@ -94,6 +97,9 @@ func (s *sweepCache) run(ctx context.Context) {
 			return
 		}
 
+		if a := s.appointment.Load(); a.Queue || a.Later { // the site may get workers
+			prefetchOnce()
+		}
 		if time.Now().Before(retryAt) || s.appointment.Load().Later {
 			continue
 		}
@@ -111,11 +117,8 @@ func (s *sweepCache) run(ctx context.Context) {
 	}
 }
 
-// prefetch fetches the fallbacks, such as a Java runtime, while the site's first pilot is still queued.
-func (s *sweepCache) prefetch(ctx context.Context) error {
-	if len(s.fallbacks) == 0 {
-		return nil
-	}
+// prefetch fetches a fallback, such as a Java runtime, if the site's first pilot is still queued.
+func (s *sweepCache) prefetch(ctx context.Context, want wire.PackagesWanted) error {
 	if near, err := s.nearPilots(ctx); err != nil || len(near) > 0 {
 		return err
 	}
@@ -123,7 +126,12 @@ func (s *sweepCache) prefetch(ctx context.Context) error {
 	if err := s.open(ctx); err != nil {
 		return err
 	}
-	return s.lease.use(ctx, func(ctx context.Context) error { return s.fetchPackages(ctx, Query{Fallbacks: s.fallbacks}) })
+
+	done := make(chan struct{})
+	defer close(done)
+	s.download.Store(&download{want, done})
+	q := Query{Fallbacks: []wire.PackagesWanted{want}}
+	return s.lease.use(ctx, func(ctx context.Context) error { return s.fetchPackages(ctx, q) })
 }
 
 // fill fetches the missing files that the hub needs to run its current share of the sweep without the
@@ -166,7 +174,12 @@ func (s *sweepCache) open(ctx context.Context) (err error) {
 	if s.lease != nil && !s.lease.ended() {
 		return nil
 	}
-	s.lease = s.hub.storage.newLease(contentInputs)
+
+	fresh := s.hub.storage.newLease(contentInputs)
+	s.mu.Lock()
+	s.lease, s.packages = fresh, nil
+	s.mu.Unlock()
+
 	s.sets = make(map[staging.Name]bool)
 	if s.store, err = s.lease.openStore(ctx, s.job); err != nil {
 		s.lease.end()
@@ -198,12 +211,6 @@ func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
 
 // fetchPackages fetches the packages with which the launcher answers q.
 func (s *sweepCache) fetchPackages(ctx context.Context, q Query) error {
-	done := make(chan struct{})
-	defer close(done)
-	s.mu.Lock()
-	s.download = &download{q.Fallbacks, done}
-	s.mu.Unlock()
-
 	answer, err := s.ask(ctx, q)
 	if err != nil {
 		return err
@@ -213,11 +220,12 @@ func (s *sweepCache) fetchPackages(ctx context.Context, q Query) error {
 		if err := s.fetch(ctx, p.Set); err != nil {
 			return err
 		}
-	}
 
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.packages = answer.Packages
+		s.mu.Lock()
+		s.packages = slices.DeleteFunc(s.packages, func(old Packages) bool { return old.Wanted.Same(&p.Wanted) })
+		s.packages = append(s.packages, p)
+		s.mu.Unlock()
+	}
 	return nil
 }
 
@@ -285,38 +293,20 @@ func (s *sweepCache) fetch(ctx context.Context, set staging.Name) error {
 	return nil
 }
 
-// awaitFallback waits while the hub is fetching the fallback that a pilot requests. It reports false if that takes
-// longer than waitEvery.
-func (s *sweepCache) awaitFallback(ctx context.Context, want *wire.PackagesWanted) bool {
-	s.mu.Lock()
-	d := s.download
-	s.mu.Unlock()
-
-	_, isCached := s.packagesFor(want)
-	isWanted := func(guess wire.PackagesWanted) bool { return guess.Same(want) }
-	if isCached || d == nil || !slices.ContainsFunc(d.fallbacks, isWanted) {
-		return true
+// packagesFor returns the cached set that answers want. It waits if that set is being prefetched.
+func (s *sweepCache) packagesFor(want *wire.PackagesWanted) (staging.Name, error) {
+	if d := s.download.Load(); d != nil && d.want.Same(want) {
+		<-d.done
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, waitEvery)
-	defer cancel()
-	select {
-	case <-d.done:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func (s *sweepCache) packagesFor(want *wire.PackagesWanted) (staging.Name, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.packages {
-		if p.Wanted.Same(want) {
-			return p.Set, true
+		if p.Wanted.Same(want) && !s.lease.ended() {
+			return p.Set, nil
 		}
 	}
-	return staging.Name{}, false
+	return staging.Name{}, errMissing
 }
 
 func taskName(index uint32) string { return strconv.FormatUint(uint64(index), 10) }

@@ -95,20 +95,19 @@ func (c *caches) appoint(ctx context.Context, o core.Appointment) {
 }
 
 // servePackages answers a pilot's request for the file set with a job's packages, as the launcher would.
-// After an answer with Wait, the pilot must repeat its request.
-func (c *caches) servePackages(ctx context.Context, from transport.Peer, want *wire.PackagesWanted) *wire.Packages {
+func (c *caches) servePackages(ctx context.Context, st *transport.Stream, want *wire.PackagesWanted) {
+	agent.AnswerWithSet(ctx, st, func() (staging.Name, error) { return c.packagesFor(ctx, st.Peer(), want) })
+}
+
+// packagesFor returns the set that a node requests, if the node may read it.
+func (c *caches) packagesFor(ctx context.Context, from transport.Peer, want *wire.PackagesWanted) (staging.Name, error) {
 	granted := false
-	if c.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.MayRead(want.Job, from.ID) }) != nil {
-		return nil
+	if err := c.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.MayRead(want.Job, from.ID) }); err != nil {
+		return staging.Name{}, err
 	}
-	answer := &wire.Packages{Error: errMissing.Error()}
-	if s := c.of(want.Job); s != nil && granted {
-		if !s.awaitFallback(ctx, want) {
-			return &wire.Packages{Wait: true}
-		}
-		if set, ok := s.packagesFor(want); ok {
-			answer = &wire.Packages{Root: set.Root, Times: set.Times}
-		}
+	s := c.of(want.Job)
+	if s == nil || !granted {
+		return staging.Name{}, errMissing
 	}
-	return answer
+	return s.packagesFor(want)
 }

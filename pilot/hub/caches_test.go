@@ -1,6 +1,7 @@
 package hub
 
 import (
+	"context"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/hostile"
@@ -18,12 +19,28 @@ func TestNoCachedPackagesWithoutGrant(t *testing.T) {
 
 	want := wire.PackagesWanted{Job: wire.JobID{1}}
 	m := newCaches(a, nil, nil)
-	m.jobs[want.Job] = &sweepCache{packages: []Packages{{Wanted: want, Set: staging.Name{Root: wire.Digest{1}}}}}
+	m.jobs[want.Job] = &sweepCache{lease: &lease{ctx: t.Context()}, packages: []Packages{{Wanted: want, Set: staging.Name{Root: wire.Digest{1}}}}}
 
 	for _, role := range []wire.Role{wire.RolePilot, wire.RoleHub, wire.RoleLauncher} {
-		got := m.servePackages(t.Context(), transport.Peer{ID: peer.ID, Role: role}, &want)
-		if got == nil || !got.Root.IsZero() {
+		got, err := m.packagesFor(t.Context(), transport.Peer{ID: peer.ID, Role: role}, &want)
+		if err == nil || !got.Root.IsZero() {
 			t.Errorf("reply to a %v: got %+v, want a refusal", role, got)
 		}
+	}
+}
+
+// A cached set is offered even while another one is downloading, but not after its eviction.
+func TestCachedPackagesUntilEviction(t *testing.T) {
+	ctx, evict := context.WithCancel(t.Context())
+	want := wire.PackagesWanted{Layer: wire.Digest{1}}
+	s := &sweepCache{lease: &lease{ctx: ctx}, packages: []Packages{{Wanted: want}}}
+	s.download.Store(&download{want: wire.PackagesWanted{Layer: wire.Digest{2}}})
+	if _, err := s.packagesFor(&want); err != nil {
+		t.Error(err)
+	}
+
+	evict()
+	if _, err := s.packagesFor(&want); err == nil {
+		t.Error("an evicted set is still offered")
 	}
 }

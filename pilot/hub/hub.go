@@ -111,7 +111,7 @@ func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamGrow:     transport.Handle(h.serveOrder),
 		wire.StreamHandover: transport.HandleStream(h.holder.serveHandover),
 		wire.StreamRetain:   h.agent.RetainHandler(h.holder.park),
-		wire.StreamPackages: transport.Handle(h.caches.servePackages),
+		wire.StreamPackages: transport.HandleStream(h.caches.servePackages),
 		wire.StreamExport:   transport.Handle(h.exports.serveExport),
 		wire.StreamOutDir:   transport.Handle(h.outDirs.serveLauncher),
 		wire.StreamDeliver:  transport.Handle(h.outDirs.servePilot),

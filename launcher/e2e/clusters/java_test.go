@@ -17,15 +17,15 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// A cluster without Java gets a runtime while its pilot is queued. It gets only one copy, although the pilot starts
+// A cluster without Java gets a runtime while its pilots are queued. It gets only one copy, although the pilots start
 // before the transfer has ended.
 func TestJavaDuringQueueWait(t *testing.T) {
 	long.Require(t)
 	job := jarJob(t)
 	spec := e2e.Tulip()
-	spec.Nodes = 1
+	spec.Nodes = 2
 	c := testbed.Clusters(t, spec).Clusters[0]
-	for _, h := range []*testbed.Host{c.Head, c.Nodes[0]} {
+	for _, h := range []*testbed.Host{c.Head, c.Nodes[0], c.Nodes[1]} {
 		e2e.OnHost(t, h, "mount -t tmpfs none /usr/lib/jvm\n"+testbed.EnlargeScratch)
 	}
 	received := func() int {
@@ -37,8 +37,8 @@ func TestJavaDuringQueueWait(t *testing.T) {
 		return n
 	}
 
-	e2e.OnHostAs(t, c.Head, "alice", "cd / && sbatch --exclusive -J other -o /dev/null --wrap 'sleep 900'")
-	run := e2e.NewBenchIn(t, c.Net).Start(job, e2e.SiteOf(c, ""), e2e.PollOften)
+	e2e.OnHostAs(t, c.Head, "alice", "cd / && sbatch --exclusive -N 2 -J other -o /dev/null --wrap 'sleep 900'")
+	run := e2e.NewBenchIn(t, c.Net).Start(job, e2e.SiteOf(c, "exclusive = true"), e2e.PollOften)
 	const moreThanPilot = 40 << 20 // bytes
 	e2e.Eventually(t, "the runtime is arriving", 5*time.Minute, func() bool { return received() > moreThanPilot })
 	e2e.OnHost(t, c.Head, "scancel --name other")
@@ -77,5 +77,5 @@ func jarJob(t *testing.T) workload.Job {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return workload.Job{App: jar, Workers: 1, Packages: layers}
+	return workload.Job{App: jar, Workers: 2, Packages: layers}
 }

@@ -39,12 +39,13 @@ type Server struct {
 	emitted format.Once // the warnings, the notes, and the names of the layers whose size has been reported
 
 	mu     sync.Mutex
-	served map[string][]hub.Packages // by site: the sets that its pilots have received
+	served map[string][]hub.Packages             // by site: the sets that its pilots have received
+	notes  map[staging.Name]record.PackagesFound // emitted when a pilot first requests the set
 }
 
 // NewServer returns a Server that has not prepared any layer yet.
 func NewServer(cfg Config) *Server {
-	s := &Server{cfg: cfg, served: make(map[string][]hub.Packages)}
+	s := &Server{cfg: cfg, served: make(map[string][]hub.Packages), notes: make(map[staging.Name]record.PackagesFound)}
 	for _, name := range cfg.Sized {
 		s.emitted.First(name.String())
 	}
@@ -168,10 +169,16 @@ func (s *Server) ForPilot(ctx context.Context, site string, want *wire.PackagesW
 	}
 
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	found := s.notes[set]
 	same := func(old hub.Packages) bool { return old.Wanted.Same(want) }
 	if list := s.served[site]; len(list) < maxHubSets && !slices.ContainsFunc(list, same) {
 		s.served[site] = append(list, hub.Packages{Wanted: *want, Set: set})
+	}
+	s.mu.Unlock()
+
+	if found.Note != "" && s.emitted.First(found.Note) {
+		found.Site = site
+		s.cfg.Emit(found)
 	}
 	return set, nil
 }
@@ -233,20 +240,17 @@ func (s *Server) set(ctx context.Context, site string, want *wire.PackagesWanted
 	if layer == nil {
 		return staging.Name{}, errors.New("the job has no such packages for this site")
 	}
-	return s.sets.get(ctx, site, want, func() (staging.Name, error) { return s.build(ctx, site, layer, want) })
+	return s.sets.get(ctx, site, want, func() (staging.Name, error) { return s.build(ctx, layer, want) })
 }
 
 // build prepares a layer for the host that a request describes, and offers the files to pilots.
-func (s *Server) build(ctx context.Context, site string, layer *software.Layer, want *wire.PackagesWanted) (staging.Name, error) {
+func (s *Server) build(ctx context.Context, layer *software.Layer, want *wire.PackagesWanted) (staging.Name, error) {
 	made, err := s.prepareLayer(ctx, layer, want.Platform, want.Lacks)
 	if err != nil {
 		return staging.Name{}, err
 	}
 	if made.Unfit != "" {
 		return staging.Name{}, errors.New(made.Unfit)
-	}
-	if made.Note != "" && s.emitted.First(made.Note) {
-		s.cfg.Emit(record.PackagesFound{From: layer.From, Site: site, Note: made.Note})
 	}
 
 	files := make([]staging.Input, len(made.Files))
@@ -264,6 +268,10 @@ func (s *Server) build(ctx context.Context, site string, layer *software.Layer, 
 	if err != nil {
 		return staging.Name{}, err
 	}
+
+	s.mu.Lock()
+	s.notes[set.Name()] = record.PackagesFound{From: layer.From, Note: made.Note}
+	s.mu.Unlock()
 
 	s.cfg.Offer(set.Set)
 	return set.Name(), nil
