@@ -29,8 +29,9 @@ const generatedMarker = "<!-- The rest of this page is generated. See docs.go. -
 
 // TestGuideReference checks that the generated parts of the reference pages are up to date.
 func TestGuideReference(t *testing.T) {
+	app := newApp(os.Stdout, os.Stderr)
 	for path, generated := range map[string]string{
-		"docs/commands.md":   commandReference("zorilla", newApp(os.Stdout, os.Stderr).Commands),
+		"docs/commands.md":   withoutRepeatedFlags(commandReference("zorilla", app.Commands), app.Command("run")),
 		"docs/sites-file.md": keyReference(),
 		"docs/isolation.md":  isolationReference(),
 		"docs/events.md":     eventReference(t),
@@ -64,6 +65,18 @@ func commandReference(parent string, commands []*cli.Command) string {
 		}
 	}
 	return b.String()
+}
+
+// withoutRepeatedFlags replaces the later copies of each group of run's flags with a pointer to the first.
+func withoutRepeatedFlags(page string, run *cli.Command) string {
+	for group := range strings.SplitAfterSeq(help.Of("zorilla run", run, 80), "\n\n") {
+		title, flags, _ := strings.Cut(group, "\n")
+		if strings.HasPrefix(flags, "   --") {
+			before, after, _ := strings.Cut(page, group)
+			page = before + group + strings.ReplaceAll(after, group, title+" as for zorilla run\n\n")
+		}
+	}
+	return page
 }
 
 func keyReference() string {

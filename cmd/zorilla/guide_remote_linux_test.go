@@ -135,7 +135,7 @@ func readerOf(t *testing.T, page string) *guideReader {
 		r.setup += "cp sim.py square.py\n"
 	case "tutorial", "hosts":
 		r.setup = ""
-	case "clusters":
+	case "clusters", "schedulers":
 		e2e.Masquerade(t, grid.Clusters[0])
 		r.setup = ""
 		r.replace("me.example.org", grid.AddressFor(t, grid.Clusters[0].Head))

@@ -191,6 +191,28 @@ func TestGuideIndex(t *testing.T) {
 	}
 }
 
+// TestGuideFirstWeek checks that the first section of the index has the tutorial and a few short pages. It counts
+// words as wc does.
+func TestGuideFirstWeek(t *testing.T) {
+	t.Parallel()
+	const maxPages, maxWords = 9, 1000
+
+	index, _ := docs.Page(docs.Index)
+	_, sections, _ := strings.Cut(index, "\n## ")
+	first, _, _ := strings.Cut(sections, "\n## ")
+	topics := regexp.MustCompile(`(?m)^- \[([a-z-]+)\]`).FindAllStringSubmatch(first, -1)
+	if len(topics) == 0 || len(topics) > maxPages || topics[0][1] != "tutorial" {
+		t.Fatalf("want at most %d pages, starting with the tutorial; the index begins with:\n%s", maxPages, first)
+	}
+
+	for _, m := range topics {
+		page, _ := docs.Page(m[1])
+		if words := len(strings.Fields(page)); words > maxWords {
+			t.Errorf("%s.md has %d words, want at most %d; move details to a reference page", m[1], words, maxWords)
+		}
+	}
+}
+
 // TestGuideFlags checks the commands, flags, keys and topics that the documents mention, including those in
 // blocks that cannot run here.
 func TestGuideFlags(t *testing.T) {

@@ -8,6 +8,9 @@
 //	needs=NAME   the commands run only where that program is installed and packages may be downloaded
 //	fails        the commands run, and the last one must fail
 //
+// The pages in the first section of the index teach a few rules, in at most 1,000 words each. Exceptions belong
+// on a reference page. State each fact once, and leave out what an error message explains.
+//
 // Parts of the reference pages are generated from the code. To update them, run:
 //
 //	ZORILLA_REWRITE=1 go test ./cmd/zorilla -run TestGuideReference
