@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -75,8 +76,12 @@ func helpText(app *cli.App, args []string, width int) (string, error) {
 
 	page, ok := docs.Page(strings.ReplaceAll(name, " ", "-"))
 	if !ok {
+		// Of equally near topics, Nearest returns the first. Prefer "sweeps" to "sweep-rules".
+		topics := docs.Topics()
+		slices.SortStableFunc(topics, func(a, b string) int { return cmp.Compare(len(a), len(b)) })
+
 		err := fmt.Errorf("unknown help topic %q", name)
-		if topic := format.Nearest(name, docs.Topics()); topic != "" {
+		if topic := format.Nearest(name, topics); topic != "" {
 			err = hint.Errorf(err, "did you mean %q?", topic)
 		}
 		return "", hint.Errorf(err, "run zorilla help to list the topics")
