@@ -9,6 +9,9 @@
 //	placer     moves the accepted results to their final paths
 //	recorder   syncs them, writes their rows to the table, and only then lets the pilot delete the bundle
 //
+// With --out SITE:/PATH, the hub of that site downloads and places the results instead; see results.SiteDir. A pilot of
+// that site asks the hub for both steps itself, and the launcher's requests then only confirm or replace the result.
+//
 // After a run has ended, [Fetched] takes the place of the receiver and the queue.
 //
 // A [Run] connects these parts with the others: the snapshot of the inputs, the tasks' own files (ownInputs), the hosts and
