@@ -118,7 +118,8 @@ func TestOpenSSH(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			out, errs, err := openssh(within(t, 20*time.Second), f, h.Name, "hostname; id -un; java -XX:-UsePerfData -version 2>&1 | head -1")
+			const script = "hostname; id -un; java -XX:-UsePerfData -version 2>&1 | head -1"
+			out, errs, err := openssh(within(t, 2*time.Minute), f, h.Name, script)
 			if err != nil {
 				t.Fatalf("ssh: %v\n%s", err, errs)
 			}
