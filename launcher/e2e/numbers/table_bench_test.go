@@ -16,12 +16,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
-// BenchmarkTable compares Zorilla with other tools, and prints the README's table:
+// BenchmarkTable compares Zorilla with other tools, and prints the guide's table:
 //
 //	ZORILLA_TESTBED=install go test ./launcher/e2e/numbers -run '^$' -bench Table -benchtime 1x
 //
 // Each row is a sub-benchmark. With -short, each runs once at a tenth of its size. With ZORILLA_REWRITE=1,
-// the measured rows replace those in the README, and the chart is drawn again. The method is explained in
+// the measured rows replace those in the guide, the README and its chart. The method is explained in
 // cmd/zorilla/docs/benchmarks.md.
 //
 // A peer that cannot be installed is left out, and the table gives the reason. A contender that fails or
@@ -29,7 +29,7 @@ import (
 func BenchmarkTable(b *testing.B) {
 	testbed.Require(b)
 	if golden.Rewrite() && testing.Short() {
-		b.Fatal("the README's table needs the full sizes; remove -short or unset ZORILLA_REWRITE")
+		b.Fatal("the guide's table needs the full sizes; remove -short or unset ZORILLA_REWRITE")
 	}
 	t := &tableRun{programs: buildPrograms(b), table: table{machine: machine(b), peers: make(map[string]string)}}
 	b.Setenv("ZORILLA_PILOT", t.pilot)

@@ -22,6 +22,17 @@ const (
 	chartPath  = "../../../.github/benchmarks.svg"
 )
 
+// readmeWorks selects the rows that the README and its chart repeat from the guide. They cover each kind of work, and
+// include losses as well as wins.
+var readmeWorks = []string{
+	"5000 tasks of `/bin/echo`, outputs kept",
+	"256 tasks of 1 s on 64 slots, project of 5000 files",
+	"10000 empty Python calls",
+	"20 MB to 20 hosts at five sites",
+	"one more task in a container",
+	"first output over SSH, new host",
+}
+
 // A table is the result of [BenchmarkTable]. It has only what its Markdown text shows, so that the text can
 // be parsed again.
 type table struct {
@@ -82,7 +93,7 @@ const tableHeader = "| work | Zorilla | peers that take as long or longer | peer
 // String returns the table as Markdown.
 func (t table) String() string { return t.figures() + t.versions() }
 
-// figures returns the part of the table that is in the README.
+// figures returns the rows and the machine as Markdown.
 func (t table) figures() string {
 	var text strings.Builder
 	text.WriteString(tableHeader)
@@ -101,7 +112,7 @@ func (t table) figures() string {
 	return text.String()
 }
 
-// versions returns the part of the table that is in the guide.
+// versions returns the line with the versions of the peers.
 func (t table) versions() string {
 	var peers []string
 	for _, name := range slices.Sorted(maps.Keys(t.peers)) {
@@ -110,9 +121,12 @@ func (t table) versions() string {
 	return fmt.Sprintf("\nVersions: %s.\n", strings.Join(peers, "; "))
 }
 
-var tablePattern = regexp.MustCompile(regexp.QuoteMeta(tableHeader) + `((?:\|.*\n)*)\nMachine: (.*)\.\n(?s:.*?)\nVersions: (.*)\.\n`)
+var (
+	figuresPattern = regexp.MustCompile(regexp.QuoteMeta(tableHeader) + `((?:\|.*\n)*)\nMachine: (.*)\.\n`)
+	tablePattern   = regexp.MustCompile(figuresPattern.String() + `\nVersions: (.*)\.\n`)
+)
 
-// parseTable finds the text of [table.String] in a document. Other text may precede the versions.
+// parseTable finds the text of [table.String] in a document.
 func parseTable(document string) (table, error) {
 	m := tablePattern.FindStringSubmatch(document)
 	if m == nil {
@@ -140,7 +154,7 @@ func parseTable(document string) (table, error) {
 		}
 		t.rows = append(t.rows, r)
 	}
-	if !strings.HasPrefix(m[0], t.figures()) || !strings.HasSuffix(m[0], t.versions()) {
+	if m[0] != t.String() {
 		return table{}, fmt.Errorf("the table differs from its standard form:\n%s", t)
 	}
 	return t, nil
@@ -168,20 +182,29 @@ func (t table) update(measured table, order []string) (table, error) {
 	return updated, nil
 }
 
-// readTable reads the table from the README and the guide.
-func readTable() (table, error) {
-	readme, err := os.ReadFile(readmePath)
-	if err != nil {
-		return table{}, err
+// excerpt returns the part of t that the README shows.
+func (t table) excerpt() (table, error) {
+	part := table{machine: t.machine}
+	for _, work := range readmeWorks {
+		i := slices.IndexFunc(t.rows, func(r row) bool { return r.work == work })
+		if i < 0 {
+			return table{}, fmt.Errorf("the table has no row %q; update readmeWorks", work)
+		}
+		part.rows = append(part.rows, t.rows[i])
 	}
+	return part, nil
+}
+
+// readTable reads the table from the guide.
+func readTable() (table, error) {
 	guide, err := os.ReadFile(guidePath)
 	if err != nil {
 		return table{}, err
 	}
-	return parseTable(string(readme) + string(guide))
+	return parseTable(string(guide))
 }
 
-// rewriteTable updates the README's table, its chart, and the versions in the guide.
+// rewriteTable updates the guide's table, and then the README's excerpt and its chart.
 func rewriteTable(measured table, order []string) error {
 	old, err := readTable()
 	if err != nil {
@@ -191,35 +214,54 @@ func rewriteTable(measured table, order []string) error {
 	if err != nil {
 		return err
 	}
+	if err := replaceInFile(guidePath, tablePattern, t.String()); err != nil {
+		return err
+	}
+
+	excerpt, err := t.excerpt()
+	if err != nil {
+		return err
+	}
+	return rewriteREADME(excerpt)
+}
+
+// rewriteREADME replaces the README's table and its chart.
+func rewriteREADME(excerpt table) error {
 	return errors.Join(
-		replaceInFile(readmePath, old.figures(), t.figures()),
-		replaceInFile(guidePath, old.versions(), t.versions()),
-		os.WriteFile(chartPath, []byte(chart(t)), 0o644),
+		replaceInFile(readmePath, figuresPattern, excerpt.figures()),
+		os.WriteFile(chartPath, []byte(chart(excerpt)), 0o644),
 	)
 }
 
-func replaceInFile(path, from, to string) error {
+func replaceInFile(path string, from *regexp.Regexp, to string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(path, []byte(strings.Replace(string(data), from, to, 1)), 0o644)
+	return os.WriteFile(path, from.ReplaceAllLiteral(data, []byte(to)), 0o644)
 }
 
-func TestChartMatchesREADME(t *testing.T) {
-	table, err := readTable()
+func TestREADMEMatchesGuide(t *testing.T) {
+	all, err := readTable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := chart(table)
+	excerpt, err := all.excerpt()
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	if golden.Rewrite() {
-		if err := os.WriteFile(chartPath, []byte(want), 0o644); err != nil {
+		if err := rewriteREADME(excerpt); err != nil {
 			t.Fatal(err)
 		}
 	}
-	got, err := os.ReadFile(chartPath)
-	if err != nil || string(got) != want {
-		t.Errorf("%s does not show the README's table (error %v); run this test with ZORILLA_REWRITE=1", chartPath, err)
+
+	for path, want := range map[string]string{readmePath: excerpt.figures(), chartPath: chart(excerpt)} {
+		got, err := os.ReadFile(path)
+		if err != nil || !strings.Contains(string(got), want) {
+			t.Errorf("%s does not show the guide's figures (error %v); run this test with ZORILLA_REWRITE=1", path, err)
+		}
 	}
 }
 
