@@ -177,6 +177,7 @@ func TestLeftReportsOmittedFiles(t *testing.T) {
 		{"dotenv by its path", "p", "p/conf/.env p/main.py=load('conf/.env')", "--input conf/.env", true},
 		{"above the project", "p", "params p/main.py=open('../params')", "../params", true},
 		{"excluded by zorillaignore", "p", "p/.zorillaignore=.env p/.env", "", false},
+		{"large and excluded", "p", "p/.zorillaignore=d p/d/x=" + strings.Repeat("x", 2<<20), "", false},
 		{"home directory", "home", "home/a.conf home/params home/main.py=open('params')", "--input params", true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -28,7 +28,7 @@ type omittedEntry struct {
 	likely    bool   // the program probably reads the entry
 	unlikely  bool   // list the entry only if the program mentions it
 	inProgram bool   // only a mention in the program itself counts, and not one in the command or in another script
-	excluded  bool   // .zorillaignore excludes the entry, so list it only if it is large
+	excluded  bool   // .zorillaignore excludes the entry, so it is not listed
 	amount
 }
 
@@ -211,7 +211,7 @@ func (c *Contents) listOmitted(supplied []string) []omittedEntry {
 	var list []omittedEntry
 	siblings := make(map[string]int)
 	for _, e := range c.omitted {
-		if companions[e.at] {
+		if e.excluded || companions[e.at] {
 			continue
 		}
 		if len(supplied) > 0 && isSupplied[Real(c.loc.localPath(e.at))] {
@@ -225,7 +225,7 @@ func (c *Contents) listOmitted(supplied []string) []omittedEntry {
 		if e.mention != "" {
 			isMentioned = isMentioned && c.Sources.Mentions(e.mention)
 		}
-		e.likely = !e.excluded && (e.likely || isMentioned)
+		e.likely = e.likely || isMentioned
 		if e.likely || !e.unlikely {
 			list = append(list, e)
 			siblings[parent(e.at)]++
@@ -238,9 +238,6 @@ func (c *Contents) listOmitted(supplied []string) []omittedEntry {
 	examined := 0
 	for _, e := range list {
 		c.computeSize(&e, &examined)
-		if e.excluded && e.bytes < largeOmitted {
-			continue
-		}
 
 		dir := parent(e.at)
 		isOneOfMany := siblings[dir] > maxSibling && !e.likely
