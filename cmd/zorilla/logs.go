@@ -31,19 +31,25 @@ func logsCommand(stdout, stderr *os.File) *cli.Command {
 		Usage:     "show the output of a run's workers or tasks",
 		UsageText: "[flags] [RUN] [RANK | TASK]",
 		Description: `Prints the standard output and standard error that the run has saved so far, one worker or
-task after another. RUN defaults to the newest run. To follow new output, use "zorilla
-attach". If TASK is still running, logs prints the last 64 KiB of each stream so far.
+task after another. RUN defaults to the newest run. If TASK is still running, logs prints
+the last 64 KiB of each stream so far.
+
+With -f, it also prints new output, until the run or TASK ends. Without TASK, it prints
+each task of a sweep when that task ends. Ctrl-C stops only the display.
 
 With --json, each line is an event of the type "output"; see "zorilla help events". Its
 time is when logs read the output. An event need not end at the end of a line.
 
 Examples:
    zorilla logs
+   zorilla logs -f
    zorilla logs 7                        # task or worker 7 of the newest run
    zorilla logs ab12cd34 7 2>/dev/null   # only its standard output
 
-Exit status: 0; 2 if there is no such run, worker or task.`,
+Exit status: 0, also if the run failed; 2 if there is no such run, worker or task; with -f,
+3 if the launcher was killed.`,
 		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, DisableDefaultText: true, Usage: "also print new output, until the run or task ends"},
 			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "start each line with [RANK], also in a file or pipe"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print both streams as JSON lines on standard output"},
 		},
@@ -63,9 +69,6 @@ Exit status: 0; 2 if there is no such run, worker or task.`,
 			if err != nil {
 				return err
 			}
-			if _, err := os.Stat(info.Header.Out); errors.Is(err, os.ErrNotExist) {
-				return fmt.Errorf("run %s has no output directory: it was removed, or the run never started", info.Header.Run)
-			}
 
 			p := logPrinter{
 				screen: terminal.NewScreen(stdout, stderr, false),
@@ -75,12 +78,17 @@ Exit status: 0; 2 if there is no such run, worker or task.`,
 			}
 			p.stdout = bufio.NewWriterSize(p.screen.Stdout(), 64<<10)
 
-			if isSweep(info) {
-				err = p.printTasks(c.Context, number)
-			} else {
-				err = p.printWorkers(number)
+			if !c.Bool("follow") {
+				return cmp.Or(p.printSaved(c.Context, number), p.stdout.Flush())
 			}
-			return cmp.Or(err, p.stdout.Flush())
+
+			f := &logFollower{logPrinter: p, state: state, cursors: make(map[int][2]*logCursor)}
+			err = cmp.Or(f.follow(c.Context, number), p.stdout.Flush())
+			wasKilled := !f.run.Running && !f.run.Ended
+			if err == nil && wasKilled {
+				return reportEnded(stderr, f.run, false)
+			}
+			return err
 		},
 	}
 }
@@ -133,6 +141,17 @@ func (p logPrinter) open(number int, stream record.Stream, several bool) (w io.W
 	}
 	lines := spool.NewLines(w, opts)
 	return lines, lines.Close
+}
+
+// printSaved shows the output so far of all workers or tasks, or only of the one in arg if that is not empty.
+func (p logPrinter) printSaved(ctx context.Context, arg string) error {
+	if _, err := os.Stat(p.run.Header.Out); errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("run %s has no output directory: it was removed, or the run never started", p.run.Header.Run)
+	}
+	if isSweep(p.run) {
+		return p.printTasks(ctx, arg)
+	}
+	return p.printWorkers(arg)
 }
 
 // printWorkers shows the output of all workers, or only of the worker in arg if that is not empty.
@@ -240,8 +259,7 @@ func (p logPrinter) printTasks(ctx context.Context, arg string) error {
 		number, err := strconv.Atoi(arg)
 		index := slices.Index(r.Numbers, number)
 		if err != nil || index < 0 {
-			table := terminal.ShortPath(filepath.Join(info.Header.Out, tasks.TableName))
-			return hint.Errorf(usage("", "run %s has no task %s", info.Header.Run, arg), "see its tasks in %s", table)
+			return noTaskError(info, arg)
 		}
 
 		running, err := readRunningOutput(ctx, info, number)
@@ -272,6 +290,11 @@ func (p logPrinter) printTasks(ctx context.Context, arg string) error {
 		}
 	}
 	return nil
+}
+
+func noTaskError(info record.RunInfo, arg string) error {
+	table := terminal.ShortPath(filepath.Join(info.Header.Out, tasks.TableName))
+	return hint.Errorf(usage("", "run %s has no task %s", info.Header.Run, arg), "see its tasks in %s", table)
 }
 
 // maxOutputEvent is the largest number of bytes of output in one event of logs --json.
