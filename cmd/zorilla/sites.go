@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -20,24 +22,26 @@ your configuration directory. For details, run "zorilla help hosts".
 Commands:
    add     log in to a site and add it to the sites file
    list    show the sites file and its sites
-   check   log in to each site and report whether it is usable`
+   check   log in to each site and report whether it is usable
+   remove  remove a site from the sites file`
 
 func sitesCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:        "sites",
-		Usage:       "add, list and check your sites",
-		UsageText:   "add|list|check [flags]",
+		Usage:       "add, list, check and remove your sites",
+		UsageText:   "add|list|check|remove [flags]",
 		Description: sitesHelp,
 		Subcommands: []*cli.Command{
 			addSiteCommand(stdout, stderr),
 			exitOnQuit(listSitesCommand(stdout)),
 			checkCommand(stdout, stderr),
+			exitOnQuit(removeSiteCommand(stdout)),
 		},
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
-				return hint.Errorf(usage("", "unknown command %q", c.Args().First()), "use zorilla sites add, list or check")
+				return hint.Errorf(usage("", "unknown command %q", c.Args().First()), "use zorilla sites add, list, check or remove")
 			}
-			return usage("zorilla sites", "missing command: add, list or check")
+			return usage("zorilla sites", "missing command: add, list, check or remove")
 		},
 	}
 }
@@ -94,4 +98,56 @@ func listSites(flag string, out terminal.PlainFile) error {
 		table.Row(site.Name, strings.Join(urls, ", "), dash(strings.Join(site.Settings(), " ")))
 	}
 	return table.Flush()
+}
+
+func removeSiteCommand(stdout *os.File) *cli.Command {
+	return &cli.Command{
+		Name:      "remove",
+		Usage:     "remove a site from the sites file",
+		UsageText: "NAME [flags]",
+		Description: `Removes the entry of a site, and keeps the rest of the file, including your comments above
+and below the entry. A file with nothing else in it is deleted. It does not log in, so
+it ends no run and deletes nothing at the site.
+
+Examples:
+   zorilla sites remove lab
+
+Exit status: 0; 1 if the file cannot be written; 2 if there is no such site, or the file is
+not valid TOML.`,
+		Flags: []cli.Flag{sitesFileFlag()},
+		Action: func(c *cli.Context) error {
+			if c.NArg() != 1 {
+				return usage(c.Command.HelpName, "expected the NAME of one site")
+			}
+			return removeSite(c.Context, c.String("sites"), c.Args().First(), terminal.PlainFile{File: stdout})
+		},
+	}
+}
+
+func removeSite(ctx context.Context, flag, name string, out terminal.PlainFile) error {
+	path, err := sites.Find("", flag)
+	if err != nil {
+		return &usageError{err: err}
+	}
+	if path == "" {
+		return hint.Errorf(usage("", "there is no sites file"), "name one with --sites FILE")
+	}
+
+	removal, err := sites.Remove(ctx, path, name)
+	if _, ok := errors.AsType[*sites.FileError](err); ok {
+		return &usageError{err: err}
+	}
+	if err != nil {
+		return &failure{fmt.Errorf("site %s was not removed: %w", name, err), exitUnusable}
+	}
+
+	text := fmt.Sprintf("removed site %s from %s", name, path)
+	switch {
+	case removal.Deleted:
+		text = hint.Add(text+", and deleted the empty file", "see which sites a run now uses with zorilla sites list")
+	case removal.Sites == 0:
+		text = hint.Add(text+", which now has no site", "before the next run, delete the file or run zorilla sites add HOST")
+	}
+	fmt.Fprintln(out, text)
+	return nil
 }

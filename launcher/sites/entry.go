@@ -134,23 +134,12 @@ func (e *Entry) Append(ctx context.Context, rules Rules) (string, error) {
 	if err := os.MkdirAll(filepath.Dir(e.Path), 0o700); err != nil {
 		return "", err
 	}
-	path, mode, err := targetOf(e.Path)
+	file, err := lockFile(ctx, e.Path)
 	if err != nil {
 		return "", err
 	}
+	defer file.unlock()
 
-	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
-	defer cancel()
-	lock, err := filelock.WaitPath(ctx, path+".lock", filelock.Exclusive)
-	if err != nil {
-		return "", fmt.Errorf("lock %s: %w", e.Path, err)
-	}
-	defer filelock.Remove(lock) //nolint:errcheck // the next edit uses a remaining lock file
-
-	// Open the file only under the lock, because on Windows an open file cannot be replaced.
-	if err := checkWritable(e.Path); err != nil {
-		return "", err
-	}
 	old, err := e.readOthers()
 	if err != nil {
 		return "", err
@@ -175,10 +164,49 @@ func (e *Entry) Append(ctx context.Context, rules Rules) (string, error) {
 		return "", fmt.Errorf("%s would be larger than %d bytes", e.Path, MaxSitesFile)
 	}
 
-	if err := disk.WriteFile(path, []byte(old+text), mode); err != nil {
-		return "", err
+	return text, file.replace(old + text)
+}
+
+// A lockedFile is a sites file that no other zorilla process is changing.
+type lockedFile struct {
+	target string // the path without symbolic links
+	mode   fs.FileMode
+	lock   *os.File
+}
+
+// lockFile locks a sites file, which must be writable or missing.
+func lockFile(ctx context.Context, path string) (*lockedFile, error) {
+	target, mode, err := targetOf(path)
+	if err != nil {
+		return nil, err
 	}
-	return text, os.Chmod(path, mode) // the umask may have removed permissions
+
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	lock, err := filelock.WaitPath(ctx, target+".lock", filelock.Exclusive)
+	if err != nil {
+		return nil, fmt.Errorf("lock %s: %w", path, err)
+	}
+	f := &lockedFile{target: target, mode: mode, lock: lock}
+
+	// Open the file only under the lock, because on Windows an open file cannot be replaced.
+	if err := checkWritable(path); err != nil {
+		f.unlock()
+		return nil, err
+	}
+	return f, nil
+}
+
+func (f *lockedFile) unlock() {
+	_ = filelock.Remove(f.lock) // the next edit uses a remaining lock file
+}
+
+// replace writes the file atomically.
+func (f *lockedFile) replace(text string) error {
+	if err := disk.WriteFile(f.target, []byte(text), f.mode); err != nil {
+		return err
+	}
+	return os.Chmod(f.target, f.mode) // the umask may have removed permissions
 }
 
 // checkWritable returns an error if a file exists and the user may not write to it.
@@ -239,11 +267,17 @@ func (e *Entry) format(site *Site) (string, error) {
 		if _, isSet := site.Keys[name]; isSet || key.For&classify(site.Kind) == 0 {
 			continue
 		}
-		b.WriteString("\n")
-		writeComment(&b, key.Doc+" Default: "+key.Default+".")
-		b.WriteString("# " + key.ExampleTOML() + "\n")
+		b.WriteString("\n" + suggestion(name))
 	}
 	return b.String(), nil
+}
+
+// suggestion returns the comment lines for one of suggestedKeys.
+func suggestion(name string) string {
+	key, _ := LookupKey(name)
+	var b strings.Builder
+	writeComment(&b, key.Doc+" Default: "+key.Default+".")
+	return b.String() + "# " + key.ExampleTOML() + "\n"
 }
 
 // writeComment writes text as wrapped comment lines. It replaces all characters that are not printable with

@@ -131,11 +131,7 @@ func Parse(name string, data []byte, rules Rules) (*File, error) {
 	data = bom.UTF8(data)
 	var tree map[string]any
 	if err := toml.Unmarshal(data, &tree); err != nil {
-		e := &FileError{File: name, Text: tomlProblem(err)}
-		if d, ok := errors.AsType[*toml.DecodeError](err); ok {
-			e.Line, e.Col = d.Position()
-		}
-		return nil, e
+		return nil, syntaxError(name, err)
 	}
 	r := &sitesReader{file: name, lines: linesOf(data), rules: rules}
 	return r.read(tree)
@@ -365,6 +361,15 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 	}
 	slices.SortStableFunc(sites, func(a, b *Site) int { return cmp.Compare(a.Line, b.Line) })
 	return &File{List: sites, Dialects: dialects}, nil
+}
+
+// syntaxError converts an error of the TOML library in the file with the given name.
+func syntaxError(name string, err error) error {
+	e := &FileError{File: name, Text: tomlProblem(err)}
+	if d, ok := errors.AsType[*toml.DecodeError](err); ok {
+		e.Line, e.Col = d.Position()
+	}
+	return e
 }
 
 // tomlProblem describes an error of the TOML library, which has no type for a duplicate key.
