@@ -23,8 +23,8 @@ import (
 )
 
 const planHelp = `Takes the flags of "zorilla run", and shows what is sent, what is started at each site, and
-what it can cost. plan changes nothing, and logs in only to list the files of --each or
---table at a site.
+what it can cost. For a sweep, it shows the commands of the first five tasks. plan changes
+nothing, and logs in only to list the files of --each or --table at a site.
 
 -v also shows how many workers fit at each site, which files are copied to which host and
 when they are removed, and which ports are opened. It lists Zorilla's own scripts with the
@@ -106,7 +106,7 @@ const minCopySize = 1_000_000
 func printPlannedJob(out io.Writer, p *provision.Plan) {
 	fmt.Fprintf(out, "%s: %s, ", p.App, p.Kind)
 	if p.Tasks > 0 {
-		fmt.Fprintf(out, "%d %s, starting with: %s", p.Tasks, format.Plural(p.Tasks, "task"), p.First)
+		fmt.Fprintf(out, "%d %s", p.Tasks, format.Plural(p.Tasks, "task"))
 	} else {
 		fmt.Fprintf(out, "%d %s", p.Workers, format.Plural(p.Workers, "worker"))
 	}
@@ -117,6 +117,13 @@ func printPlannedJob(out io.Writer, p *provision.Plan) {
 		fmt.Fprintf(out, " (at least %d)", p.Min)
 	}
 	fmt.Fprintf(out, "; %s of input files for each host\n", bytesize.Format(p.Inputs))
+
+	for _, c := range p.Commands {
+		printSteps(out, fmt.Sprintf("task %d: %s", c.Task, c.Command))
+	}
+	if more := p.Tasks - len(p.Commands); more > 0 {
+		fmt.Fprintf(out, "  and %d more\n", more)
+	}
 
 	if p.InputsSummary != "" {
 		fmt.Fprintf(out, "%s\n", p.InputsSummary)

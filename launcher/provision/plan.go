@@ -36,6 +36,7 @@ type Plan struct {
 	AllKnown      bool       `json:"all_known"`                // the capacity of all sites is known
 	Sites         []SitePlan `json:"sites"`
 
+	Commands   []TaskCommand         `json:"commands,omitempty"`   // the first tasks of a sweep
 	Notes      []string              `json:"notes,omitempty"`      // the notes that a run would print at its start
 	Directives []jobscript.Directive `json:"directives,omitempty"` // the directives of a job script
 
@@ -43,6 +44,12 @@ type Plan struct {
 	Scripts []ScriptPlan `json:"scripts"`
 
 	Capacity sites.Capacity `json:"-"`
+}
+
+// A TaskCommand is the command of one task, for display. Its URLs have no logins and queries.
+type TaskCommand struct {
+	Task    int    `json:"task"` // the number of the task
+	Command string `json:"command"`
 }
 
 // A SitePlan describes what a run would do at one site.

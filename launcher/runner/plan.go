@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/runner/packages"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -39,7 +40,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	}
 
 	p := &provision.Plan{
-		App:      cmp.Or(job.Name, job.App),
+		App:      record.PublicText(cmp.Or(job.Name, job.App)),
 		Kind:     j.app.Kind.String(),
 		Workers:  j.job.Workers,
 		Min:      j.job.Min,

@@ -220,9 +220,17 @@ func (p *Plan) task(index int) *coresweep.Task {
 // Traits implements [kind.Plan].
 func (p *Plan) Traits() kind.Traits { return kind.Traits{Remaining: p.remaining, Rerunnable: true} }
 
+// plannedCommands is the number of tasks whose commands a plan shows.
+const plannedCommands = 5
+
 // Describe implements [kind.Plan].
 func (p *Plan) Describe(plan *provision.Plan) {
-	plan.Tasks, plan.First = p.job.Sweep.Count(), typedCommand(p.job, 0)
+	plan.Tasks = p.job.Sweep.Count()
+	for index := range min(plan.Tasks, plannedCommands) {
+		text := record.PublicText(typedCommand(p.job, index))
+		plan.Commands = append(plan.Commands, provision.TaskCommand{Task: p.job.Sweep.Number(index), Command: text})
+	}
+	plan.First = plan.Commands[0].Command
 }
 
 // typedCommand returns the command of a task as the user would have typed it.
