@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -226,7 +227,7 @@ func (c *Contents) listOmitted(supplied []string) []omittedEntry {
 			isMentioned = isMentioned && c.Sources.Mentions(e.mention)
 		}
 		e.likely = e.likely || isMentioned
-		if e.likely || !e.unlikely {
+		if e.likely || !e.unlikely && !c.isDivided(e.at, companions) {
 			list = append(list, e)
 			siblings[parent(e.at)]++
 		}
@@ -266,6 +267,22 @@ func (c *Contents) listOmitted(supplied []string) []omittedEntry {
 		return cmp.Compare(b.bytes, a.bytes)
 	})
 	return merged
+}
+
+// isDivided reports whether each entry of a directory is sent to some task of a sweep, as its own file or as one of
+// the companions.
+func (c *Contents) isDivided(dir string, companions map[string]bool) bool {
+	if len(c.files.perTask) == 0 {
+		return false
+	}
+
+	list, err := os.ReadDir(c.loc.localPath(dir))
+	isLeftOut := func(d fs.DirEntry) bool {
+		at := join(dir, d.Name())
+		isSent := c.files.perTask[at] != "" || companions[at]
+		return !isSent && (!d.IsDir() || !c.isDivided(at, companions))
+	}
+	return err == nil && len(list) > 0 && !slices.ContainsFunc(list, isLeftOut)
 }
 
 // computeSize computes the size of an entry. The counter examined is shared by all calls, which stop when it
