@@ -31,12 +31,13 @@ func (s *FullSpec) Extend(given *Spec) error {
 
 	sweep := s.Earlier.Sweep
 	isArray := len(sweep.Params) == 0
+	hasArray := isArray || sweep.Array() >= 0
 	switch {
 	case s.Earlier.Same:
 		return hint.Errorf(fmt.Errorf("--same cannot add tasks, because run %s has not saved their files", s.Earlier.Run), "remove --same")
-	case len(given.Array) > 0 && !isArray:
+	case len(given.Array) > 0 && !hasArray:
 		return sweep.NoSuchParam("--array")
-	case len(given.Each) > 0 && isArray:
+	case len(given.Each) > 0 && hasArray:
 		return sweep.NoSuchParam("--each")
 	case given.Table != "" && sweep.Columns() == nil:
 		return sweep.NoSuchParam("--table")

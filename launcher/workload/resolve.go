@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
@@ -194,6 +195,8 @@ type resolver struct {
 	imageOfScript bool // a job script has chosen the image, and not the user
 
 	redirected []string // the result of [command.Command.Redirected]
+
+	named *tasks.Sweep // the tasks that the flags name now; nil if they were not read
 }
 
 // begin creates the job from the fields of the Spec that need no interpretation.

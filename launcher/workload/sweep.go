@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -88,7 +89,7 @@ func (r *resolver) parseSweep(wanted tasks.Flags, glob func(string) ([]string, e
 	}
 
 	r.windows.values(sweep, r.commandList(sweep))
-	r.job.Lists = lists
+	r.job.Lists, r.named = lists, sweep
 	return sweep, nil
 }
 
@@ -132,6 +133,9 @@ func (r *resolver) preparePlaceholders() error {
 
 	j.Workers = 0
 	typed := j.Sweep.Command(words)
+	if err := r.checkArrayInGrid(typed); err != nil {
+		return err
+	}
 	for i, p := range j.Sweep.Params {
 		if !p.Column && !typed.Uses(i) {
 			c.Notes = append(c.Notes, fmt.Sprintf("the command does not contain {%s}, so the values of --grid %[1]s are not passed to it", p.Name))
@@ -145,5 +149,29 @@ func (r *resolver) preparePlaceholders() error {
 		return err
 	}
 	j.Args = c.Args
+	return nil
+}
+
+// arrayIndex matches the variables in which schedulers pass the index of an array.
+var arrayIndex = lazyregexp.New(`\b(SLURM_ARRAY_TASK_ID|SGE_TASK_ID|PBS_ARRAY_INDEX|PBS_ARRAYID|LSB_JOBINDEX)\b`)
+
+// checkArrayInGrid returns an error if a sweep has both --array and --grid, and its program may expect the number of
+// --array in a variable. The variables have the task's number, which differs.
+func (r *resolver) checkArrayInGrid(typed *tasks.Command) error {
+	i := r.job.Sweep.Array()
+	if i < 0 {
+		return nil
+	}
+
+	text := strings.Join(r.spec.Command, " ")
+	if r.script != nil {
+		text += "\n" + r.script.text
+	}
+	if name := arrayIndex.FindString(text); name != "" {
+		return hint.Errorf(fmt.Errorf("with --grid, %s counts all tasks, and is not the number of --array", name), "pass that number as an argument with {}, and remove %s", name)
+	}
+	if !typed.Uses(i) {
+		return hint.Errorf(errors.New("with --grid, a task gets the number of --array only through {}"), "add {} to the command; to only repeat each task, replace --array with --grid repeat=1-10")
+	}
 	return nil
 }

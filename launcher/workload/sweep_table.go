@@ -47,7 +47,7 @@ func (r *resolver) checkColumnNames(typed *tasks.Command) error {
 // checkTable examines the cells of --table. The placeholders of a shell command line must be separate arguments.
 func (r *resolver) checkTable() error {
 	j := r.job
-	if j.Sweep == nil || j.Sweep.Columns() == nil {
+	if r.named == nil || r.named.Columns() == nil {
 		return nil
 	}
 	if _, atSite := sites.ParsePath(r.spec.Table); atSite { // its cells name no local files
@@ -62,7 +62,7 @@ func (r *resolver) checkTable() error {
 // missedFile returns a warning about the first cell that names no file, but was probably meant to.
 func (r *resolver) missedFile() string {
 	j, dir := r.job, filepath.Dir(r.spec.Table)
-	for _, p := range j.Sweep.Params {
+	for _, p := range r.named.Params {
 		hasDir := func(word string) bool { return strings.Contains(word, "/{"+p.Name+"}") }
 		if !p.Column || slices.ContainsFunc(r.spec.Command, hasDir) {
 			continue

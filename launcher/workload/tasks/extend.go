@@ -28,6 +28,12 @@ func (s *Sweep) Extend(wanted *Sweep) (all *Sweep, unnamed []int, err error) {
 		return all, nil, nil
 	}
 
+	if i := s.Array(); i >= 0 {
+		if err := checkSameZeros(s.Params[i].Values, wanted.Params[order[i]].Values); err != nil {
+			return nil, nil, err
+		}
+	}
+
 	var matches []int // for each task of wanted, its index in s or -1
 	if len(s.Params) > 0 {
 		matches = s.matchValues(wanted, order)
@@ -118,10 +124,28 @@ func (p Param) describe() string {
 	switch {
 	case p.Name == "":
 		return "--each"
+	case p.Array:
+		return "--array"
 	case p.Column:
 		return "column " + p.Name
 	}
 	return "--grid " + p.Name
+}
+
+const zerosHint = "write the numbers with the same leading zeros as before"
+
+// checkSameZeros returns an error if two lists of the values of --array write a number differently.
+func checkSameZeros(old, wanted []string) error {
+	written := make(map[string]string, len(old))
+	for _, value := range old {
+		written[strings.TrimLeft(value, "0")] = value
+	}
+	for _, value := range wanted {
+		if before, ok := written[strings.TrimLeft(value, "0")]; ok && before != value {
+			return hint.Errorf(fmt.Errorf("--array: the sweep has the value %s, not %s", before, value), zerosHint)
+		}
+	}
+	return nil
 }
 
 // matchNumbers returns the index in s of each task of wanted, or -1. Both sweeps are from --array.
@@ -134,7 +158,7 @@ func (s *Sweep) matchNumbers(wanted *Sweep) ([]int, error) {
 		index := indexOf(number)
 		if isPadded && index >= 0 && s.paddedNumber(index) != wanted.paddedNumber(i) {
 			err := fmt.Errorf("--array: task %d has the value %s, not %s", number, s.paddedNumber(index), wanted.paddedNumber(i))
-			return nil, hint.Errorf(err, "write the numbers with the same leading zeros as before")
+			return nil, hint.Errorf(err, zerosHint)
 		}
 		matches[i] = index
 	}

@@ -59,15 +59,18 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 	s := &Sweep{MaxConcurrent: w.MaxConcurrent}
 
 	if len(w.Array) > 0 {
-		if len(w.Each)+len(w.Table)+len(w.Grid) > 0 {
-			return nil, hint.Errorf(errors.New("--array cannot be combined with --each, --table or --grid"), "replace it with --grid n=1-10, and use {n} in the command")
+		if len(w.Each)+len(w.Table) > 0 {
+			return nil, hint.Errorf(errors.New("--array cannot be combined with --each or --table"), "replace it with --grid n=1-10, and use {n} in the command")
 		}
 		for _, text := range w.Array {
 			if err := s.array(text); err != nil {
 				return nil, fmt.Errorf("--array %w", err)
 			}
 		}
-		return s, nil
+		if len(w.Grid) == 0 {
+			return s, nil
+		}
+		s.numbersToParam()
 	}
 
 	if w.Table != "" {
@@ -98,6 +101,9 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 		}
 		if name == eachColumn && len(w.Each) > 0 {
 			return nil, hint.Errorf(fmt.Errorf("--grid %s: the name is reserved for the --each column of tasks.csv", name), "choose another parameter name")
+		}
+		if name == arrayColumn && len(w.Array) > 0 {
+			return nil, hint.Errorf(fmt.Errorf("--grid %s: the name is reserved for the --array column of tasks.csv", name), "choose another parameter name")
 		}
 		if slices.Contains(s.Columns(), name) {
 			return nil, hint.Errorf(fmt.Errorf("--grid %s: %s has a column of that name", name, w.Table), "choose another parameter name")
@@ -194,6 +200,16 @@ func (s *Sweep) array(text string) error {
 		}
 	}
 	return nil
+}
+
+// numbersToParam makes the numbers of --array the first parameter. In a grid they repeat, so they cannot identify tasks.
+func (s *Sweep) numbersToParam() {
+	values := make([]string, len(s.Numbers))
+	for i := range values {
+		values[i] = s.paddedNumber(i)
+	}
+	s.Params = []Param{{Name: arrayColumn, Values: values, Array: true}}
+	s.Numbers, s.Widths = nil, nil
 }
 
 // pad records how many digits the newest number was written with; 0 means no leading zeros.

@@ -134,7 +134,7 @@ func (s *Sweep) placeholder(name string) placeholder {
 	if name == "" && len(s.Params) == 0 {
 		return arrayPlaceholder
 	}
-	if i := slices.IndexFunc(s.Params, func(p Param) bool { return p.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(s.Params, func(p Param) bool { return p.Name == name || p.Array && name == "" }); i >= 0 {
 		return placeholder(i)
 	}
 	return noPlaceholder

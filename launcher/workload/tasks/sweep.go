@@ -18,13 +18,13 @@ const maxNumber = 1<<31 - 1
 // A Sweep describes the tasks of a job. Each task has an index, starting at 0, and a number, which the
 // user sees.
 type Sweep struct {
-	// Numbers are the numbers given to --array, in order. If nil, tasks are numbered from 1.
+	// Numbers are the numbers given to --array without --grid, in order. If nil, tasks are numbered from 1.
 	Numbers Numbers `json:"numbers,omitempty"`
 	// Widths records which numbers were written with leading zeros, which {} preserves. It is sorted.
 	Widths []Width `json:"widths,omitempty"`
 
 	// Params are the parameters that differ from task to task. The last one varies fastest. Params is
-	// empty for --array.
+	// empty for --array without --grid.
 	Params []Param `json:"params,omitempty"`
 
 	MaxConcurrent int `json:"max_concurrent,omitempty"` // maximum tasks running at once; 0 means one for each slot
@@ -95,6 +95,8 @@ type Param struct {
 	Joined bool `json:"joined,omitempty"`
 	// Column is set for a column of --table.
 	Column bool `json:"column,omitempty"`
+	// Array is set for the numbers of --array in a sweep with --grid. Their placeholder is {}.
+	Array bool `json:"array,omitempty"`
 }
 
 // NamesFiles reports whether a value of the parameter that names a file makes that file an input of its tasks only.
@@ -204,6 +206,11 @@ func (s *Sweep) Values(index int) []string {
 // Each returns the index of the --each parameter in Params, or -1 if there is none.
 func (s *Sweep) Each() int {
 	return slices.IndexFunc(s.Params, func(p Param) bool { return p.Name == "" })
+}
+
+// Array returns the index of the --array parameter in Params, or -1 if there is none.
+func (s *Sweep) Array() int {
+	return slices.IndexFunc(s.Params, func(p Param) bool { return p.Array })
 }
 
 // Columns returns the names of the columns of --table, or nil if the sweep has none.

@@ -20,6 +20,9 @@ const TableName = "tasks.csv"
 // eachColumn is the name of the column for the value of --each.
 const eachColumn = "value"
 
+// arrayColumn is the name of the column for the number of --array, in a sweep with --grid.
+const arrayColumn = "array"
+
 // maxResult is the maximum number of bytes of a task's last output line in the table, unless the line is a
 // JSON object.
 const maxResult = 1000

@@ -98,7 +98,7 @@ func TestParse(t *testing.T) {
 		array("1-10000000"),
 		array("1-99999999999999999999"),
 		array("0.5-1:0.5"),
-		{Array: []string{"1-2"}, Grid: []string{"a=1"}},
+		{Array: []string{"1-2"}, Grid: []string{"array=1"}},
 		each("*.gz"),
 		each(""),
 		each("["),
