@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"time"
 
 	gossh "golang.org/x/crypto/ssh"
 
@@ -34,6 +35,7 @@ type authentication struct {
 	partial     bool     // the server accepted one authentication method and requires another
 	signed      *key     // the key that signed last; nil if none has
 	stillLocked *key     // the last encrypted key that could not be unlocked; nil if there is none
+	expired     *key     // the last offered certificate that has expired; nil if there is none
 	factors
 }
 
@@ -72,10 +74,20 @@ func (a *authentication) nextKey() gossh.AuthMethod {
 			}
 			pub = signer.PublicKey()
 		}
+		if hasExpired(pub) {
+			a.expired = k
+		}
 		a.tried = append(a.tried, fmt.Sprintf("%s (%s %s)", k.name, pub.Type(), gossh.FingerprintSHA256(pub)))
 		return gossh.PublicKeys(&offer{a, k, pub, len(a.tried) - 1})
 	}
 	return nil
+}
+
+// hasExpired reports whether a key is a certificate that is no longer valid.
+func hasExpired(pub gossh.PublicKey) bool {
+	parsed, _ := gossh.ParsePublicKey(pub.Marshal()) // the keys of an agent have a type of their own
+	cert, ok := parsed.(*gossh.Certificate)
+	return ok && cert.ValidBefore <= uint64(time.Now().Unix())
 }
 
 // An offer is a key that is being offered to a server. It signs only after the server has accepted the
@@ -154,6 +166,8 @@ func (a *authentication) failure(ctx context.Context, timedOut bool, err error) 
 			fmt.Errorf("%s: the server accepts no keys, only these methods: %s", at, strings.Join(a.allowed, ", ")))
 	case a.stillLocked != nil:
 		key = unlockHint(runtime.GOOS, usershell.Current().QuotePath(a.stillLocked.name))
+	case a.expired != nil:
+		key = "renew the certificate " + a.expired.name + ", which has expired"
 	case a.ring.securityKey != nil:
 		key = "run `ssh-add " + usershell.Current().QuotePath(a.ring.securityKey.name) + "` to load the key into ssh-agent, or use " + systemClient + " for this host"
 	case len(a.tried) == 0:

@@ -409,6 +409,21 @@ func TestUserCertificates(t *testing.T) {
 			}
 		})
 	}
+	t.Run("expired", func(t *testing.T) {
+		t.Parallel()
+		s, tg := setup(t, "h")
+		s.accept(certified)
+		raw := newRawKey(t, "ed25519")
+		writeKey(t, tg.Home, "id_ed25519", raw, "")
+		cert := hostCert(t, signerOf(t, raw), ca, func(c *gossh.Certificate) { c.CertType, c.ValidBefore = gossh.UserCert, 1 })
+		if err := os.WriteFile(filepath.Join(tg.Home, ".ssh", "id_ed25519-cert.pub"), gossh.MarshalAuthorizedKey(cert.PublicKey()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+
+		if err := refused(t, ssh.Backend{}, tg, gat.Denied, "id_ed25519-cert.pub"); strings.Contains(err.Error(), "authorized_keys") {
+			t.Errorf("got %v, want a hint about the certificate", err)
+		}
+	})
 	t.Run("encrypted key", func(t *testing.T) {
 		t.Parallel()
 		s, tg := setup(t, "h")
