@@ -22,9 +22,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// MaxHistory is the number of commits in a copy. A command that needs an older one fails. The copy is shallow only
-// if the original is, because commands such as git rev-list --count would otherwise give a wrong answer.
-const MaxHistory = 256
+// MaxHistory limits the commits in a copy, to about 2 MB. A command that needs an older one fails. The copy is shallow
+// only if the original is, because commands such as git rev-list --count would otherwise give a wrong answer.
+const MaxHistory = 5000
 
 // A CopyConfig describes the work tree that a copy of a repository belongs to.
 type CopyConfig struct {
@@ -38,6 +38,7 @@ type CopyConfig struct {
 
 // Gaps lists the commands that may need something that a copy of a repository lacks.
 type Gaps struct {
+	Log      bool // and the other commands that read all commits
 	Describe bool
 	Archive  bool // set only if [CopyConfig].Archives asks for it
 }
@@ -80,7 +81,8 @@ func (r *Repo) Copy(ctx context.Context, dir string, cfg CopyConfig) (gaps Gaps,
 		return gaps, err
 	}
 
-	gaps.Describe = past.lacksTags
+	gaps.Log = past.isPartial
+	gaps.Describe = past.isPartial && !past.hasAnnotatedTag
 	objects := slices.Collect(maps.Keys(blobs))
 	for _, e := range tree {
 		if e.mode == modeTree {
@@ -122,11 +124,13 @@ func (r *Repo) Copy(ctx context.Context, dir string, cfg CopyConfig) (gaps Gaps,
 
 // A history describes the newest commits of a repository.
 type history struct {
-	objects   []string // the commits, their tags, and the top directory of the newest
-	refs      string   // the tags, in the format of the file packed-refs
-	shallow   string   // the commits at which a shallow clone ends, one on each line
-	abbrev    string   // the setting that makes short IDs as long as in the repository
-	lacksTags bool
+	objects []string // the commits, their tags, and the top directory of the newest
+	refs    string   // the tags, in the format of the file packed-refs
+	shallow string   // the commits at which a shallow clone ends, one on each line
+	abbrev  string   // the setting that makes short IDs as long as in the repository
+
+	isPartial       bool // the repository may have older commits
+	hasAnnotatedTag bool
 }
 
 func (r *Repo) history(ctx context.Context) (h history, err error) {
@@ -164,16 +168,15 @@ func (r *Repo) history(ctx context.Context) (h history, err error) {
 		}
 	}
 
-	hasAnnotated := false
 	for _, line := range split(tags, "\n") {
 		tag := strings.Fields(line)
 		if len(tag) >= 2 && commits[tag[len(tag)-1]] {
 			h.objects = append(h.objects, tag[1])
 			h.refs += tag[1] + " " + tag[0] + "\n"
-			hasAnnotated = hasAnnotated || len(tag) > 2
+			h.hasAnnotatedTag = h.hasAnnotatedTag || len(tag) > 2
 		}
 	}
-	h.lacksTags = len(commits) == MaxHistory && tags != "" && !hasAnnotated
+	h.isPartial = len(commits) == MaxHistory
 	return h, nil
 }
 

@@ -120,7 +120,7 @@ func IsSource(name string) bool { return sourceName.MatchString(name) }
 
 var (
 	// gitCall matches the use of git, of a library for it, or of an experiment tracker that records the commit.
-	gitCall = lazyregexp.New(`\bgit(\s+-[Cc]\s+\S+|\s+--[\w-]+)*["',\s\[(c]+(rev-parse|rev-list|archive|describe|log|show|status|diff|ls-files|branch|tag|symbolic-ref|remote|config)\b|` +
+	gitCall = lazyregexp.New(`\bgit(\s+-[Cc]\s+\S+|\s+--[\w-]+)*["',\s\[(c]+(rev-parse|rev-list|archive|describe|log|shortlog|show|status|diff|ls-files|branch|tag|symbolic-ref|remote|config)\b|` +
 		`\b(import|from|using|library)[ (]+(git|pygit2|git2r|gert|LibGit2|DrWatson|sacred|mlflow|wandb|setuptools_scm)\b`)
 	gitWords = []string{"git", "gert", "LibGit2", "DrWatson", "sacred", "mlflow", "wandb", "setuptools_scm"}
 )
