@@ -27,6 +27,7 @@ type Export struct {
 	Args     []string
 	Env      []string
 	Probe    []string // arguments that succeed if the installed program can export; nil if it always can
+	Verify   []string // arguments that fail if the lock file is outdated; nil if the export checks that itself
 	Packages []string // the packages that provide the program, if the installed one is missing or cannot export
 	Manifest string   // the path of the file from which the lock was made
 	InCopy   bool     // the export changes the project, so it must run in a copy of the manifest and the lock file
@@ -81,13 +82,13 @@ func (e *Export) run(w *Preparer, lock string) (_ []string, err error) {
 		_, err = w.Tools.Run(w.Ctx, c)
 	}
 
-	c.Args = e.Args
+	c.Args = nil
 	if err != nil || w.Tools.Confines() {
 		args := []string{"tool", "run", "--quiet", "--no-build", "--from", e.Packages[0]}
 		for _, name := range e.Packages[1:] {
 			args = append(args, "--with", name)
 		}
-		c = w.uv.command(dir, slices.Concat(args, []string{e.Program}, e.Args)...)
+		c = w.uv.command(dir, append(args, e.Program)...)
 		c.Reads = append(slices.Clip(c.Reads), e.Manifest)
 	}
 	c.Env = append(slices.Clip(c.Env), e.Env...)
@@ -95,10 +96,23 @@ func (e *Export) run(w *Preparer, lock string) (_ []string, err error) {
 		c.Writes = []string{dir}
 	}
 
+	runWith := func(args []string) (tool.Output, error) {
+		full := c
+		full.Args = slices.Concat(c.Args, args)
+		return w.Tools.Run(w.Ctx, full)
+	}
+
 	w.Report("exporting the lock file with " + e.Program)
-	out, err := w.Tools.Run(w.Ctx, c)
+	out, err := runWith(e.Args)
 	if err != nil {
 		return nil, hint.Errorf(err, "run %s install, and then try again", e.Program)
+	}
+
+	if e.Verify != nil && localfs.IsFile(e.Manifest) {
+		if _, err := runWith(e.Verify); err != nil {
+			text := fmt.Sprintf("workers get the packages of %s, which may not match %s: %v", filepath.Base(lock), filepath.Base(e.Manifest), err)
+			w.Warn(hint.Add(text, "run "+e.Program+" lock"))
+		}
 	}
 
 	// Local packages are named by their URLs. The user's settings may name a mirror of the default index.

@@ -79,5 +79,5 @@ func exportPipenv(_ []byte, args []string) *python.Export {
 	if i := slices.Index(flags, "-d"); i >= 0 {
 		flags[i] = "--dev"
 	}
-	return &python.Export{Args: append([]string{"requirements"}, flags...), Packages: []string{"pipenv"}}
+	return &python.Export{Args: append([]string{"requirements"}, flags...), Verify: []string{"verify"}, Packages: []string{"pipenv"}}
 }
