@@ -15,7 +15,9 @@ var (
 	// beforeCode matches the options that are followed by code or by a regular expression.
 	beforeCode = lazyregexp.New(`^(-[A-Za-z]{0,3}[ceE]|--eval|--regexp?)$`)
 	// beforeClassPath matches the options of Java that are followed by a search path.
-	beforeClassPath = lazyregexp.New(`^(-cp|-classpath|--class-path|--module-path|-Djava\.library\.path)$`)
+	beforeClassPath = lazyregexp.New(`^(-classpath|--class-path|--module-path|-Djava\.library\.path)$`)
+	// javaTool matches the programs for which -cp is such an option.
+	javaTool = lazyregexp.New(`(?i)(^|/)(java[cpw]?|javadoc|jdb|jdeps|jshell|(groovy|kotlin|scala)c?)(\.exe)?$`)
 	// pythonVersion matches the option with which py, the launcher for Python on Windows, selects a version.
 	pythonVersion = lazyregexp.New(`^-(3(?:\.\d+)?)$`)
 )
@@ -39,7 +41,7 @@ func (c *Converter) Command(words []string) []string {
 		mayGuess = mayGuess && !slices.Contains(takesEscapes, path.Base(previous))
 		option, value, hasValue := strings.Cut(word, "=")
 		switch {
-		case beforeClassPath.MatchString(previous):
+		case beforeClassPath.MatchString(previous), previous == "-cp" && slices.ContainsFunc(converted, javaTool.MatchString):
 			word = c.searchPath(word)
 		case hasValue && beforeClassPath.MatchString(option):
 			word = option + "=" + c.searchPath(value)

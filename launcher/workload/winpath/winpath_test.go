@@ -125,6 +125,8 @@ func TestCommand(t *testing.T) {
 		{`java --class-path=lib/a.jar;r`, `java --class-path=lib/a.jar:r`, ""},
 		{`java -cp lib/a.jar:/opt/b.jar`, `java -cp lib/a.jar:/opt/b.jar`, ""},
 		{`java -cp C:\Users\Me;lib`, `java -cp C:\Users\Me;lib`, "doubt"},
+		{`tool -cp one;two`, `tool -cp one;two`, ""},
+		{`time java -cp one;two`, `time java -cp one:two`, ""},
 		{`mv job.sh JOB.SH`, `mv job.sh JOB.SH`, ""},
 		{`mv data\a.fq data\A.fq`, `mv data/a.fq data/A.fq`, ""},
 		{`printf one\ntwo`, `printf one\ntwo`, ""},
