@@ -51,7 +51,8 @@ type SiteConfig struct {
 // A SiteDir is an output directory at a site. The hub of that site downloads the results into it, directly from their
 // holders. It is safe for concurrent use.
 type SiteDir struct {
-	cfg SiteConfig
+	cfg       SiteConfig
+	unmatched *unmatchedGlobs
 
 	open      context.Context // ends with Close
 	close     context.CancelFunc
@@ -67,7 +68,7 @@ type SiteDir struct {
 
 // NewSiteDir returns the directory that cfg describes. It does not contact the site. The caller must close it.
 func NewSiteDir(cfg SiteConfig) *SiteDir {
-	d := &SiteDir{cfg: cfg}
+	d := &SiteDir{cfg: cfg, unmatched: newUnmatchedGlobs(cfg.Open.Accepted, cfg.Open.Sweep)}
 	d.open, d.close = context.WithCancel(context.Background())
 	return d
 }
@@ -368,7 +369,10 @@ func (o *Outputs) storeAtSite(ctx context.Context, set *ResultSet, request *stag
 	}
 
 	isWanted := staging.LogsAnd(globs, d.cfg.Open.Sweep)
-	request.Only = func(name string) bool { return isWanted(name) || isWithheld(name) }
+	request.Only = func(name string) bool {
+		d.unmatched.record(name)
+		return isWanted(name) || isWithheld(name)
+	}
 	if d.cfg.Open.Sweep {
 		request.Listed = func(name string) {
 			if !isWithheld(name) {

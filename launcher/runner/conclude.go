@@ -34,8 +34,14 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 		}
 	}
 
-	if j.siteOut != nil && j.siteOut.err != nil {
-		r.fail(j.siteOut.err)
+	if s := j.siteOut; s != nil {
+		sawAllResults := s.isNew && j.hasStarted() && r.Exit == 0
+		if sawAllResults {
+			s.dir.WarnUnmatched()
+		}
+		if s.err != nil {
+			r.fail(s.err)
+		}
 	}
 
 	for _, w := range found.Warnings {
