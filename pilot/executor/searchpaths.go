@@ -62,7 +62,7 @@ func hasOwnClasses(w workerSettings, l *launch) (found bool) {
 	}
 
 	fs.WalkDir(disk.FS{Dir: w.dir.Root()}, ".", func(path string, _ fs.DirEntry, _ error) error { //nolint:errcheck // the function returns no error
-		found = found || strings.HasSuffix(path, ".class")
+		found = found || strings.HasSuffix(path, ".class") || strings.HasSuffix(path, ".jar")
 		return nil
 	})
 	return found
