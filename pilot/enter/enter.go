@@ -55,6 +55,8 @@ type Spec struct {
 	// Binds are mounted in this order, in a new mount namespace. The program keeps its user ID.
 	// Setuid programs do not work there.
 	Binds []mountns.Bind
+	// Covers is the directory for the files that the program creates beside the Binds, or empty; see [mountns.Mount].
+	Covers string
 	// NetworkFilter is the path of the socket to which the helper passes the seccomp filter of a job's
 	// private network, for the pilot to serve. Empty means no filter.
 	NetworkFilter string

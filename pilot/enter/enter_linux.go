@@ -51,7 +51,7 @@ func run(args []string) (status int, err error) {
 	case s.HasRoot():
 		layer, err = s.enterRoot()
 	case len(s.Binds) > 0:
-		err = mountns.Mount(s.Binds)
+		err = mountns.Mount(s.Binds, s.Covers)
 	}
 	if err != nil {
 		return 0, err

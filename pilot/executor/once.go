@@ -373,10 +373,17 @@ func (o *once) applyPlace(place mpi.Place) {
 // second choice is a mount, and the last is a link elsewhere.
 func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 	l := o.l
+	levels := []mountns.Bind{root}
+	if !l.plan.Root.HasKernel() {
+		levels = withWorkspace(root)
+	}
 	if l.plan.Root.IsOwn() {
-		l.bind(root)
+		for _, b := range levels { // see enterWorkDir for why each is a mount point
+			l.bind(b)
+		}
 		return nil
 	}
+	root = levels[0]
 
 	link := func() error {
 		remove, err := mountns.Link(root)
@@ -406,6 +413,21 @@ func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 		return nil
 	}
 	return fmt.Errorf("%w, and %w", noNamespace, err)
+}
+
+// withWorkspace returns the bind of a project, preceded by those of the workspace's directories above it, from the top
+// down. With these, a file that a process writes to ../results is a result.
+func withWorkspace(project mountns.Bind) []mountns.Bind {
+	binds := []mountns.Bind{project}
+	const suffix = "/" + staging.ProjectDir
+	if !strings.HasSuffix(project.Path, suffix) || !strings.HasSuffix(project.Real, suffix) {
+		return binds
+	}
+
+	for range staging.OutsideLevels {
+		binds = slices.Insert(binds, 0, mountns.Bind{Path: filepath.Dir(binds[0].Path), Real: filepath.Dir(binds[0].Real)})
+	}
+	return binds
 }
 
 // exited adjusts the outcome of the worker's process. After a success, worker 0 stops the other workers

@@ -61,6 +61,7 @@ func newPipeline() pipeline {
 		{worker | sweep, reads(exposeGPUs)},
 		{worker | sweep, reads(connectStdin)},
 		{worker | sweep, reportDiscardedFiles},
+		{worker, reportCoveredFiles},
 
 		// The following five stages register functions that change a worker's result when it exits. The
 		// functions run in this order.

@@ -77,7 +77,7 @@ func newShellLaunch(w workerSettings, worker *launch) (*workerSettings, *launch)
 	}
 	l.kind = kindShell
 	l.entry.Dir = ""
-	l.entry.Discarded = "" // the user's own files are not results of the worker
+	l.entry.Discarded, l.entry.Covers = "", "" // the user's own files are not results of the worker
 	return &workerSettings{program: w.program, root: w.root}, l
 }
 

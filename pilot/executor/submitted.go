@@ -10,11 +10,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/internal/discarded"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -121,6 +123,38 @@ func bindMissingParent(w workerSettings, l *launch, root string) error {
 	defer above.Close()
 	l.bind(mountns.Bind{Path: parent, Real: filepath.Dir(w.dir.Path())})
 	return above.MkdirAll(filepath.Base(root), 0o700) // the mount point of the project
+}
+
+// reportCoveredFiles warns about the files that a job from zorilla's sbatch creates in a directory of the host that its
+// mounts have covered, such as the one above the project.
+func reportCoveredFiles(_ context.Context, w *workerSettings, l *launch) (undo func(), err error) {
+	lacksMountPoint := func(b mountns.Bind) bool { return !exists(b.Path) }
+	if w.submitted() == nil || l.plan.Root.IsIsolated() || !slices.ContainsFunc(l.entry.Binds, lacksMountPoint) {
+		return nil, nil
+	}
+
+	dir := l.x.Dir.Own("covers-" + l.spec.ID)
+	root, err := makeRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	l.entry.Covers = dir
+
+	w.reviews = append(w.reviews, func(wire.Exit, *taskStream) []string {
+		files := discarded.Find(disk.FS{Dir: root}, "", time.Time{}, nil)
+		if len(files) == 0 {
+			return nil
+		}
+		for i, file := range files {
+			_, onHost, _ := strings.Cut(file, "/")
+			files[i] = "/" + onHost
+		}
+		return []string{discardedWarning(files, false)}
+	})
+	return func() {
+		root.Close()
+		_ = disk.Remove(dir) // otherwise it is removed with the pilot's directory
+	}, nil
 }
 
 // resolveSource returns the directory to mount for b. A sandbox must already contain it, because the job's links and

@@ -49,14 +49,17 @@ func (w *diskWatch) begin() {
 	}
 }
 
-// report returns a report of the files that commands have written since the last search. It returns nothing if that
-// search was too recent. The next search then covers these commands too.
+// report returns a report of the files that commands have written since the last search. If that search was too recent,
+// it reports only the files beside the project. The next search then covers these commands too.
 func (w *diskWatch) report() []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	began := time.Now()
-	if w.since.IsZero() || began.Before(w.next) {
+	if w.since.IsZero() {
 		return nil
+	}
+	if began.Before(w.next) {
+		return w.reportBesideProject()
 	}
 
 	// The VM's services write to /etc at any time.

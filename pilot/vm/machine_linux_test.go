@@ -151,7 +151,7 @@ func TestDiskWatchCatchesUp(t *testing.T) {
 }
 
 func TestDiskWatchFindsFilesBesideProject(t *testing.T) {
-	w := &diskWatch{root: t.TempDir()}
+	w := &diskWatch{root: t.TempDir(), next: time.Now().Add(time.Hour)} // even between two searches of the disk
 	project := "/tmp/worker/" + staging.ProjectDir
 	w.ignore(project)
 	w.begin()

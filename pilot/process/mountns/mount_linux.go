@@ -16,7 +16,10 @@ import (
 
 // Mount performs the bind mounts in the given order. The calling process must have its own mount
 // namespace, and CAP_SYS_ADMIN in it.
-func Mount(binds []Bind) error {
+//
+// To create a missing mount point, Mount covers a directory of the host with a tmpfs, in which new files are lost. If covers
+// is not empty, it uses covers/RANDOM/PATH to cover PATH instead, so that another process can find those files.
+func Mount(binds []Bind, covers string) (err error) {
 	// Open all source directories first, because one bind mount may hide the source of the next.
 	held := slices.Clone(binds)
 	named := slices.Concat(os.Args, os.Environ())
@@ -31,8 +34,14 @@ func Mount(binds []Bind) error {
 		}
 		held[i].Real = path
 	}
+	if covers != "" {
+		if covers, err = openPath(covers); err != nil {
+			return err
+		}
+	}
+
 	for _, b := range held {
-		if err := b.mount(named); err != nil {
+		if err := b.mount(named, covers); err != nil {
 			return fmt.Errorf("mount %s: %w", b.Path, err)
 		}
 	}
@@ -51,8 +60,8 @@ func openPath(dir string) (string, error) {
 func bind(from, to string) error { return unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, "") }
 
 // mount performs the bind mount. If b.Path does not exist, its deepest existing ancestor is covered with a
-// tmpfs that has the same entries, and b.Path is created there. For named, see [entriesOf].
-func (b Bind) mount(named []string) error {
+// directory that has the same entries, and b.Path is created there. For named, see [entriesOf].
+func (b Bind) mount(named []string, covers string) error {
 	if b.ReadOnly {
 		return protect(b.Path)
 	}
@@ -72,8 +81,8 @@ func (b Bind) mount(named []string) error {
 	}
 	entries := entriesOf(dir, named)
 
-	// The tmpfs is unbindable at first, so that no recursive bind copies it into itself.
-	if err := cmp.Or(unix.Mount("none", at, "tmpfs", 0, "mode=755"), unix.Mount("", at, "", unix.MS_UNBINDABLE, "")); err != nil {
+	// The cover is unbindable at first, so that no recursive bind copies it into itself.
+	if err := cmp.Or(cover(at, covers), unix.Mount("", at, "", unix.MS_UNBINDABLE, "")); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Join(at, b.Path[len(dir):]), 0o755); err != nil {
@@ -101,6 +110,22 @@ func (b Bind) mount(named []string) error {
 		}
 	}
 	return bind(b.Real, b.Path)
+}
+
+// cover mounts an empty directory on dir; see [Mount].
+func cover(dir, covers string) error {
+	if covers == "" || dir == "/tmp" { // nobody expects to keep temporary files
+		return unix.Mount("none", dir, "tmpfs", 0, "mode=755")
+	}
+
+	top, err := os.MkdirTemp(covers, "")
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(top+dir, 0o755); err != nil {
+		return err
+	}
+	return bind(top+dir, dir)
 }
 
 // protect makes a file or directory read-only, with all mounts below it.
