@@ -99,6 +99,7 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	end, err := background.Start[handover](c.Context, state, cmd)
 	log.Close()
+	f.printer.Flush()
 	screen.Close()
 
 	if end.Run == "" {

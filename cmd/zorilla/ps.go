@@ -21,9 +21,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 )
 
-// psWidth is the width of the narrowest terminal on which ps shows all its columns.
-const psWidth = 126
-
 func psCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:  "ps",
@@ -224,9 +221,8 @@ func printRuns(stdout *os.File, list []psRun) error {
 	t := terminal.NewTable(stdout, "RUN", "NAME", "STATE", "STARTED", "DONE", "RUNNING", "LEFTOVERS", "DIRECTORY", "COMMAND")
 
 	width := terminal.WidthOf(stdout)
-	isNarrow := width > 0 && width < psWidth
 	layout := "2006-01-02 15:04"
-	if isNarrow {
+	if width > 0 {
 		layout = "Jan _2 15:04"
 	}
 
@@ -248,15 +244,10 @@ func printRuns(stdout *os.File, list []psRun) error {
 	if !anyNamed {
 		t.Drop("NAME")
 	}
-	if isNarrow {
-		t.Drop("RUNNING")
-		if anyNamed {
-			t.Drop("DIRECTORY")
-		}
-		if !anyLeft {
-			t.Drop("LEFTOVERS")
-		}
+	if !anyLeft {
+		t.DropToFit("LEFTOVERS")
 	}
+	t.DropToFit("RUNNING", "DIRECTORY", "STARTED")
 
 	if err := t.Flush(); err != nil {
 		return err
@@ -264,7 +255,7 @@ func printRuns(stdout *os.File, list []psRun) error {
 
 	for _, p := range list {
 		for _, text := range p.notes() {
-			fmt.Fprintln(stdout, terminal.Plain(text))
+			fmt.Fprintln(stdout, terminal.Wrapped(text, width))
 		}
 	}
 	return nil

@@ -96,6 +96,7 @@ func startSession(c *cli.Context, view workload.View, stdout, stderr *os.File) e
 	defer f.close()
 
 	end, err := background.Start[handover](c.Context, state, background.Command{Args: os.Args, Stderr: log, Follower: f.follower()})
+	f.printer.Flush()
 	switch {
 	case err != nil:
 		return hint.Errorf(fmt.Errorf("start session %s: %w", name, err), "read its log in %s", log.Name())
@@ -148,6 +149,7 @@ func addToSession(c *cli.Context, r workload.Request, stdout, stderr *os.File) e
 	cfg := configOf(r)
 	cfg.Ask, cfg.Events = asker.Ask, printer.Event
 	err := frontend.AddBackgroundSites(ctx, cfg, name)
+	printer.Flush()
 	switch {
 	case ctx.Err() != nil:
 		return statusOf(record.ExitInterrupted)

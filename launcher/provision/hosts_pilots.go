@@ -333,6 +333,8 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 		d.idleHosts = append(d.idleHosts, h)
 	case planned && !d.finishing && !d.deps.Demand.Over():
 		d.restartPilot(h) // a planned end is no loss
+	case reason.Code == wire.ReasonNoWork:
+		d.replacePilot(h, "")
 	case timedOut(reason):
 		d.deploying++
 		d.owner.spawn(func(ctx context.Context) {
@@ -389,7 +391,8 @@ func (d *hostsDriver) pilotDenied(p wire.Peer, err error) {
 }
 
 // replacePilot starts a pilot to replace a lost one, unless that has happened too often on the host. It
-// reports whether it started one. The caller holds the site's lock.
+// reports whether it started one, and then warns with the text gone, unless that is empty.
+// The caller holds the site's lock.
 func (d *hostsDriver) replacePilot(h *siteHost, gone string) bool {
 	if d.productive.Swap(false) {
 		for _, h := range d.hosts {
@@ -402,7 +405,9 @@ func (d *hostsDriver) replacePilot(h *siteHost, gone string) bool {
 	}
 
 	losses.pilots++
-	d.status.warnWithCode(record.WarnPilotRestarted, gone+"; starting another")
+	if gone != "" {
+		d.status.warnWithCode(record.WarnPilotRestarted, gone+"; starting another")
+	}
 	d.restartPilot(h)
 	return true
 }

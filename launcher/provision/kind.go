@@ -173,7 +173,7 @@ func SizeNotes(list []*sites.Site, needs sites.Needs) []record.Noted {
 	}
 
 	for _, r := range Requests(list, needs) {
-		if r.Note != "" {
+		if r.Note != "" && !r.Scheduled { // see [queueLoop.fit]
 			notes = append(notes, record.Noted{Site: r.Site.Name, Text: r.Note})
 		}
 	}

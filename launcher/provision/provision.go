@@ -259,7 +259,6 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 	}
 
 	s.request = Requests([]*sites.Site{site}, needs)[0]
-	status.note(s.request.Note)
 	status.setWanted(s.request.Wanted())
 	return nil
 }

@@ -231,7 +231,8 @@ func (d *queueDriver) pilotUp(p wire.Peer) {
 func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	cancelled := false
 	d.call(func(l *queueLoop) { cancelled = l.resized != nil && l.queue.Dropped(gat.JobID(p.Job)) })
-	if d.needed() && !d.leftIdle(reason) && !cancelled {
+	expected := cancelled || reason.Code == wire.ReasonNoWork || d.leftIdle(reason)
+	if d.needed() && !expected {
 		text := goneText(p, reason)
 		if timedOut(reason) {
 			text += "; its program may still be running until the scheduler has ended its job"

@@ -14,8 +14,12 @@ func (l *queueLoop) fit(needs sites.Needs) {
 	d := l.d
 	fitted, reduced := d.choice.fit(needs, d.waitsForWork())
 	pilots := fitted.Count()
-	if reduced && d.fitted.Load() == nil {
-		d.status.note(fmt.Sprintf("the queue %s has room for only %d %s", d.choice.chosen.Name, pilots, format.Plural(pilots, "pilot")))
+	if d.fitted.Load() == nil && fitted.Note != "" {
+		text := fitted.Note
+		if reduced {
+			text += fmt.Sprintf(", because the queue %s has room for only %d %s", d.choice.chosen.Name, pilots, format.Plural(pilots, "pilot"))
+		}
+		d.status.noteWithCode(record.NoteRequest, text)
 	}
 
 	if pilots != d.sized().Count() {

@@ -178,6 +178,11 @@ func (r *reporter) note(text string) {
 	}
 }
 
+// noteWithCode emits a note that programs can recognize by its code.
+func (r *reporter) noteWithCode(code record.NoteCode, text string) {
+	r.events.Emit(record.Noted{Site: r.site, Text: text, Code: code})
+}
+
 // warnWithCode emits a warning that programs can recognize by its code.
 func (r *reporter) warnWithCode(code record.WarningCode, text string) {
 	r.events.Emit(record.Warned{Site: r.site, Text: text, Code: code})

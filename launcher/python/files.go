@@ -33,7 +33,7 @@ func (p *Pool) sendFileList() {
 	if job.Project != nil {
 		job.Project.Scan() //nolint:errcheck // the next job reports it; the running workers can continue
 		inputs = job.Project.Inputs()
-		if line, likely := job.Project.Contents.Omitted(job.Packages.OwnLibraries()...); likely {
+		if line, likely := job.Project.Contents.Omitted(job.Packages.Supplied()...); likely {
 			p.Events(record.Event{Data: record.TextWarning(line)})
 		}
 	}

@@ -239,13 +239,15 @@ type Noted struct {
 // A NoteCode identifies a note that programs treat specially.
 type NoteCode string
 
-// The codes of notes. A note with one of them replaces the previous one.
+// The codes of notes.
 const (
 	NoteSiteContinues NoteCode = "site-continues" // some sites can continue the job while the launcher is offline
 	NoteNeedsLauncher NoteCode = "needs-launcher" // no site can
+	NoteRequest       NoteCode = "request"        // the number of cores that Zorilla has chosen to request from a scheduler
 )
 
-// IsReadiness reports whether a note with this code says what happens while the launcher is offline.
+// IsReadiness reports whether a note with this code says what happens while the launcher is offline. Such a note
+// replaces the previous one.
 func (c NoteCode) IsReadiness() bool { return c == NoteSiteContinues || c == NoteNeedsLauncher }
 
 // EventType implements [EventData].

@@ -240,16 +240,23 @@ func (d *Demand) fit(p wire.Peer) int {
 
 // explain returns an error that describes why there is no room for the job.
 func (d *Demand) explain(room, need int) error {
-	text := "no site has room for a worker"
-	if len(d.excluded) > 0 {
-		text = "no site can start a worker"
-	}
-	if room > 0 {
+	causes := d.causes()
+	text := "no site can start a worker"
+	switch {
+	case room > 0:
 		text = fmt.Sprintf("the sites have room for only %d of the %d required workers", room, need)
 		text = hint.Add(text, sites.FewerWorkersHint(room, d.job.Whole))
+	case len(causes) == 0:
+		text = "no pilot is left for the job, and no site can start another"
+	case len(causes) == 1:
+		return causes[0]
 	}
+	return errors.Join(slices.Insert(causes, 0, errors.New(text))...)
+}
 
-	errs := append([]error{errors.New(text)}, d.exceeded...)
+// causes returns the reasons why sites and pilots cannot run the job's workers.
+func (d *Demand) causes() []error {
+	errs := slices.Clone(d.exceeded)
 	type shortfall struct{ site, text string }
 	reported := make(map[shortfall]bool)
 	pilots := slices.SortedFunc(maps.Values(d.u.peers), func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
@@ -270,12 +277,16 @@ func (d *Demand) explain(room, need int) error {
 		}
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(d.excluded), wire.NodeID.Compare) {
-		errs = append(errs, d.excluded[id])
+		s := shortfall{text: d.excluded[id].Error()}
+		if !reported[s] {
+			reported[s] = true
+			errs = append(errs, d.excluded[id])
+		}
 	}
-	return errors.Join(errs...)
+	return errs
 }
 
-// maxShortfalls is the maximum number of reasons that explain lists for pilots on which no worker fits.
+// maxShortfalls is the maximum number of reasons that causes lists for pilots on which no worker fits.
 const maxShortfalls = 10
 
 // shortfall returns the reason why no worker fits on a pilot even when all its slots are free. It returns ""

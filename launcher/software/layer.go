@@ -10,7 +10,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/images"
-	"github.com/zorilla-grid/zorilla/launcher/software/internal/libraries"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/renv"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
@@ -114,17 +113,11 @@ func (list List) Named(name wire.Digest) *Layer {
 	return list[i]
 }
 
-// OwnLibraries returns the local paths of the user's own shared libraries that the layers supply.
-func (list List) OwnLibraries() (paths []string) {
+// Supplied returns the local paths of the user's own files, such as libraries and wheels, that the layers supply.
+func (list List) Supplied() (paths []string) {
 	for _, l := range list {
-		s, ok := l.source.(*libraries.Source)
-		if !ok {
-			continue
-		}
-		for _, library := range s.Libraries {
-			if library.Own {
-				paths = append(paths, library.Path)
-			}
+		if s, ok := l.source.(source.Supplier); ok {
+			paths = append(paths, s.Supplies()...)
 		}
 	}
 	return paths

@@ -13,6 +13,9 @@ import (
 // unreachable launcher delays the result of a worker.
 const inventoryTimeout = 15 * time.Second
 
+// shortWait is the longest wait for another process's installation that is not reported to the user.
+const shortWait = 5 * time.Second
+
 // reportLayers starts to send the lists of the installed layers to the launcher, unless another worker of the
 // job has done so. It sends nothing while a hub manages the job. The caller must hold i.lock.
 func (a *attempt) reportLayers(i *installation) {

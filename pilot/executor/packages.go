@@ -297,11 +297,15 @@ func (inst installer) install(ctx context.Context, report *inventory.Report, lac
 		version := fmt.Sprintf("%x", in.Stamp.Digest[:])
 		name = install.NameOf(variantOf(report.Layer, []string{in.String(), version}), report.Platform)
 	}
-	if inst.x.installs.store.Installing(name) {
-		inst.reportWaiting(ctx, *report)
-	}
 
+	layer := *report // the timer must not share the report
+	slow := time.AfterFunc(shortWait, func() {
+		if inst.x.installs.store.Installing(name) {
+			inst.reportWaiting(ctx, layer)
+		}
+	})
 	place, err := inst.x.installs.store.Open(ctx, name)
+	slow.Stop()
 	if err != nil || place.Ready() {
 		return place, err
 	}

@@ -130,7 +130,7 @@ func ScanProject(job *workload.Job, remote bool) (leftOut string, err error) {
 	}
 
 	job.Warnings = slices.Concat(job.Warnings, job.Project.Contents.Warnings())
-	line, likely := job.Project.Contents.Omitted(job.Packages.OwnLibraries()...)
+	line, likely := job.Project.Contents.Omitted(job.Packages.Supplied()...)
 	if likely {
 		job.Warnings = append(job.Warnings, line)
 	} else {

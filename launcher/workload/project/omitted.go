@@ -48,7 +48,7 @@ var (
 	byproducts = lazyregexp.New(`^(\.(mypy_cache|pytest_cache|ruff_cache|ipynb_checkpoints|tox|nox|idea|vscode|DS_Store|coverage|gitignore|Rhistory|Rproj\.user)|` +
 		`Thumbs\.db)$|\.(o|pyc|swp|egg-info)$|~$`)
 	// generated matches the names of generated files and directories that some programs need.
-	generated = lazyregexp.New(`^(\.(cache|snakemake|nextflow.*)|build|dist|target|slurm-.*\.out)$|\.(class|bak)$`)
+	generated = lazyregexp.New(`^(\.(cache|snakemake|nextflow.*)|build|dist|target|slurm-.*\.out)$|\.(class|bak|s?mod)$`)
 )
 
 // recordOmitted records an entry that is not sent, for [Contents.Omitted]. List is its content if it is a directory.
@@ -108,7 +108,7 @@ func (c *Contents) Omitted(supplied ...string) (line string, likely bool) {
 		}
 		parts = append(parts, OmittedPrefix+shortlist.Join(names, len(list)))
 		if likely {
-			parts = append(parts, "the program probably reads "+likelyPart(list))
+			parts = append(parts, "the program may need "+likelyPart(list))
 		}
 		hints = append(hints, fmt.Sprintf("to send %s, add %s", pronoun, strings.Join(flags, " ")))
 	}

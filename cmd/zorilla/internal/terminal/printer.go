@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -37,6 +36,7 @@ type Printer struct {
 	output *output
 	tasks  *taskOutput
 	sweep  sweepPrinter
+	pilots pilotLines
 
 	created time.Time
 
@@ -45,7 +45,7 @@ type Printer struct {
 	steps      steps
 	stderrTail stderrTail
 
-	lastLine   map[string]string // the last line shown, by site
+	lastLine   map[string]string // the last line shown, for each site that is neither up nor queued
 	lastReason map[string]string // the last failure shown, by site
 	repeats    repeats
 	packages   packageSteps
@@ -61,6 +61,7 @@ func NewPrinter(s *Screen, o PrinterOptions) *Printer {
 	p := &Printer{
 		screen:     s,
 		o:          o,
+		pilots:     pilotLines{screen: s, sites: make(map[string]*sitePilots)},
 		created:    time.Now(),
 		lastLine:   make(map[string]string),
 		lastReason: make(map[string]string),
@@ -119,6 +120,7 @@ func (p *Printer) Event(e record.Event) {
 
 	if end, ok := e.Data.(record.RunEnded); ok {
 		p.end = &end
+		p.pilots.flush(true)
 		for _, text := range p.sweep.failures.counts() {
 			p.screen.Printf("%s", text)
 		}
@@ -148,14 +150,24 @@ func (p *Printer) Event(e record.Event) {
 	}
 }
 
-// Failed prints the error that ended the run. It omits errors that were already printed for earlier events.
+// Failed prints the error that ended the run. It repeats a cause that was printed earlier, unless the output
+// already ends with it.
 func (p *Printer) Failed(err error) {
 	// The two errors differ if something failed after the last event, such as the connection to a session.
 	if p.end != nil && p.end.Reported && err.Error() == p.end.Error {
 		return
 	}
-	p.screen.Printf("%s", p.repeats.unseen(hint.Of(err)))
+	p.pilots.flush(true)
+
+	failures := hint.Of(err)
+	if len(failures) == 1 && p.repeats.covers(failures[0]) && p.screen.endsWith(failures[0].Text) {
+		return
+	}
+	p.screen.Printf("%s", p.repeats.withNewHints(failures))
 }
+
+// Flush prints the lines about sites that are being delayed.
+func (p *Printer) Flush() { p.pilots.flush(false) }
 
 // check handles the result of a write to standard output. It acts only on the first error.
 func (p *Printer) check(err error) {
@@ -176,6 +188,7 @@ func (p *Printer) check(err error) {
 // Close flushes all remaining output. It returns the write error if standard output is incomplete, unless
 // standard output is a terminal or a broken pipe.
 func (p *Printer) Close() error {
+	p.Flush()
 	p.output.Close()
 	p.tasks.Close()
 	for _, text := range p.Notes() {
@@ -219,7 +232,7 @@ func (p *Printer) line(e record.Event) string {
 		}
 		return fmt.Sprintf("run %s: %s, %d %s", e.Run, d.App, d.Workers, format.Plural(d.Workers, "worker"))
 	case record.Noted:
-		if !p.o.Quiet {
+		if !p.o.Quiet && (p.o.Verbose || d.Code != record.NoteRequest) {
 			return p.repeats.addNewHints(hint.SiteLabel(d.Site)+d.Text, d.Hints...)
 		}
 	case record.Warned:
@@ -274,7 +287,8 @@ func (p *Printer) line(e record.Event) string {
 			return installedLine(d)
 		}
 	case record.RunEnded:
-		if !p.o.Quiet && !p.session {
+		onlyCause := d.NotStarted && d.Outcome == record.OutcomeSites // there is nothing to summarize
+		if !p.o.Quiet && !p.session && !onlyCause {
 			return p.summarize(e.Run, d)
 		}
 	}
@@ -289,7 +303,15 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 		return GuestLine(d)
 	}
 
-	var text string
+	if d.State == record.SiteUp || d.State == record.SiteQueued {
+		if isBlocked(d) || !live && !p.o.Quiet {
+			delete(p.lastLine, d.Site)
+			p.pilots.update(d, isBlocked(d) || p.o.Verbose)
+		}
+		return ""
+	}
+	p.pilots.forget(d.Site)
+
 	switch d.State {
 	case record.SiteSkipped:
 		if p.o.Quiet {
@@ -307,42 +329,14 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 			return fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)
 		}
 		return fmt.Sprintf("site %s: %s%s", d.Site, d.State, format.Because(p.repeats.withNewHints(d.Failures)))
-	case record.SiteUp:
-		text = fmt.Sprintf("site %s: %d of %d %s up, %d %s", d.Site, d.Up, max(d.Up, d.Wanted), format.Plural(max(d.Up, d.Wanted), "pilot"), d.Slots, format.Plural(d.Slots, "slot"))
-		if d.Busy > 0 {
-			text += fmt.Sprintf(" (%d busy at the start)", d.Busy)
-		}
-		if d.Queued > 0 && d.Held > 0 {
-			text = Waiting(d)
-		} else if live || p.o.Quiet || d.Up == 0 {
-			return ""
-		}
-	case record.SiteQueued:
-		// Always report held or rejected jobs. Jobs that are merely queued are normal.
-		text = Waiting(d)
-		merelyQueued := d.Held == 0 && d.Queued > 0
-		if (live || p.o.Quiet) && merelyQueued {
-			return ""
-		}
-	default:
-		if live || p.o.Quiet || !p.o.Verbose {
-			return ""
-		}
-		text = fmt.Sprintf("site %s: %s", d.Site, d.State)
 	}
 
-	same := text
-	if !d.Start.IsZero() { // ignore the start estimate, which changes constantly
-		same = strings.Replace(text, hour(d.Start), "then", 1)
-	}
-	if p.lastLine[d.Site] == same {
+	text := fmt.Sprintf("site %s: %s", d.Site, d.State)
+	shown := p.o.Verbose && !live && !p.o.Quiet
+	if !shown || p.lastLine[d.Site] == text {
 		return ""
 	}
-	p.lastLine[d.Site] = same
-
-	if text != "" && d.State == record.SiteQueued {
-		text = p.repeats.addNewHints(text, d.Hints...)
-	}
+	p.lastLine[d.Site] = text
 	return text
 }
 
@@ -368,8 +362,10 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 	case d.State == record.WorkerStopped && d.Reason == "" && d.Exit != nil && *d.Exit != 0:
 		return fmt.Sprintf("worker %d%s: exit status %d in attempt %d", d.Rank, where, *d.Exit, d.Attempt)
 	case d.State == record.WorkerLost && !p.running[d.Rank] && d.Reason != "":
-		if p.repeats.known(d.Site, d.Reason) && !p.o.Verbose {
-			return "" // a start is tried several times, and fails in the same way for each worker
+		// A start is tried several times, and fails in the same way for each worker. An idle pilot may leave at any time.
+		isRoutine := p.repeats.known(d.Site, d.Reason) || d.Code == wire.ReasonNoWork
+		if isRoutine && !p.o.Verbose {
+			return ""
 		}
 		p.repeats.remember(d.Site, d.Reason)
 		return fmt.Sprintf("worker %d%s: could not start%s", d.Rank, where, p.repeats.because(d.Reason, d.Hints))

@@ -73,18 +73,40 @@ func TestEachFailureIsPrintedOnce(t *testing.T) {
 		"two sites":        {failed, failedSite("b", err)},
 		"site and warning": {failed, record.ErrorWarning("a", format.Flattened(err).Err())},
 		"start of worker":  {lost, lost, lost, record.ErrorWarning("a", fmt.Errorf("host x: %w", err))},
-		"only at the end":  nil,
 	} {
 		var out strings.Builder
 		p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Workers: 1})
 		for _, e := range events {
 			p.Event(record.Event{Data: e})
 		}
-		p.Failed(errors.Join(errors.New("SUMMARY"), gat.AtSite("a", err)))
-		for _, part := range []string{"SUMMARY", "FAILURE", "DETAIL", "ADVICE"} {
+		for _, part := range []string{"FAILURE", "DETAIL", "ADVICE"} {
 			if n := strings.Count(out.String(), part); n != 1 {
 				t.Errorf("%s: %s is printed %d times:\n%s", name, part, n, out.String())
 			}
+		}
+	}
+}
+
+func TestFailedRunEndsWithItsCause(t *testing.T) {
+	err := errors.New("FAILURE")
+	failed := failedSite("a", err)
+	for _, tt := range []struct {
+		events []record.EventData
+		times  int
+	}{
+		{nil, 1},
+		{[]record.EventData{failed, record.RunEnded{Outcome: record.OutcomeSites, NotStarted: true}}, 1},
+		{[]record.EventData{failed, record.RunEnded{Outcome: record.OutcomeSites}}, 2},
+		{[]record.EventData{failed, record.Noted{Text: "NOTE"}}, 2},
+	} {
+		var out strings.Builder
+		p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Workers: 1})
+		for _, e := range tt.events {
+			p.Event(record.Event{Data: e})
+		}
+		p.Failed(gat.AtSite("a", err))
+		if got := out.String(); !strings.HasSuffix(got, "FAILURE\n") || strings.Count(got, "FAILURE") != tt.times {
+			t.Errorf("after %v: printed %q; want the cause %d times, and last", tt.events, got, tt.times)
 		}
 	}
 }
@@ -137,8 +159,7 @@ func TestSteps(t *testing.T) {
 }
 
 func TestSiteLineShowsBusySlots(t *testing.T) {
-	p := &Printer{lastLine: make(map[string]string), lastReason: make(map[string]string)}
-	line := p.siteLine(record.SiteChanged{Site: "lab", State: record.SiteUp, Up: 1, Slots: 8, Busy: 7}, false)
+	line := pilotsText(record.SiteChanged{Site: "lab", State: record.SiteUp, Up: 1, Slots: 8, Busy: 7})
 	if !strings.Contains(line, "7") {
 		t.Errorf("got %q, want the number of busy slots", line)
 	}

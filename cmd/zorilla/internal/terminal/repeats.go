@@ -95,27 +95,12 @@ func (r *repeats) withNewHints(failures hint.Failures) string {
 	return strings.Join(lines, "\n")
 }
 
-// unseen returns the part of a final error that was not printed before. Such an error has a summary,
-// followed by the failures of sites or workers.
-func (r *repeats) unseen(failures hint.Failures) string {
-	var text string
-	for i, f := range failures {
-		switch {
-		case i == 0:
-			text = f.Heading()
-			if short := r.brief(text); short != text {
-				text = short + ": see the error above"
-			}
-		case !r.covers(f):
-			text += "\n" + f.Heading()
-		}
-		text = r.addNewHints(text, f.Hints...)
-	}
-	return strings.TrimRight(text, "\n")
-}
-
-// covers reports whether the whole text of a site's failure was printed before, for the same site.
+// covers reports whether the whole text of a site's failure was printed before, for the same site, and its hints too.
 func (r *repeats) covers(f hint.Failure) bool {
+	if slices.ContainsFunc(f.Hints, func(h string) bool { return !slices.Contains(r.hints, h) }) {
+		return false
+	}
+
 	words := " " + format.Flat(f.Text) + " "
 	return f.Site != "" && slices.ContainsFunc(r.failures, func(printed siteFailure) bool {
 		return printed.site == f.Site && strings.Contains(" "+printed.reason+" ", words)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/term"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // redraw is the minimum time between two updates of the live view.
@@ -28,6 +30,7 @@ type Screen struct {
 	view    func() []string // returns the lines of the live view
 	drawn   int             // number of live view lines on the screen
 	midLine [2]bool         // the last permanent line lacks its newline; indexed by outputIndex
+	message string          // the last line about the run, unless other output has followed it
 	paused  int
 	dirty   bool
 	last    time.Time // time of the last draw
@@ -115,6 +118,14 @@ func (s *Screen) Printf(format string, args ...any) {
 		text = "\n" + text
 	}
 	_, _ = s.write(s.stderr, []byte(text))
+	s.message = text
+}
+
+// endsWith reports whether the last output is a line about the run that contains text.
+func (s *Screen) endsWith(text string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return strings.Contains(format.Flat(s.message), format.Flat(Plain(text)))
 }
 
 // Stdout returns the writer for the workers' standard output. It passes bytes through unchanged. The live
@@ -155,6 +166,7 @@ func (s *Screen) write(w io.Writer, p []byte) (int, error) {
 		s.dirty = true
 	}
 	s.midLine[s.outputIndex(w)] = p[len(p)-1] != '\n'
+	s.message = ""
 	return w.Write(p)
 }
 

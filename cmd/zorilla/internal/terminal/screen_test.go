@@ -205,13 +205,20 @@ func TestQueuedPilotsShowReason(t *testing.T) {
 		{record.SiteChanged{State: record.SiteUp, Submitted: 40, Queued: 10, Up: 30, Slots: 30}, true, false},
 		{record.SiteChanged{State: record.SiteUp, Submitted: 40, Queued: 10, Held: 2, Up: 30, Slots: 30, Reason: "Eqw"}, true, true},
 	}
-	plain := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard}, PrinterOptions{})
-	quiet := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard}, PrinterOptions{Quiet: true})
-	live := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard, live: true}, PrinterOptions{})
+	var out strings.Builder
+	plain := NewPrinter(&Screen{stdout: io.Discard, stderr: &out}, PrinterOptions{})
+	quiet := NewPrinter(&Screen{stdout: io.Discard, stderr: &out}, PrinterOptions{Quiet: true})
+	live := NewPrinter(&Screen{stdout: io.Discard, stderr: &out, live: true}, PrinterOptions{})
+	printed := func(p *Printer, site record.SiteChanged) string {
+		out.Reset()
+		p.Event(record.Event{Data: site})
+		p.Flush()
+		return strings.TrimSpace(strings.TrimPrefix(out.String(), "zorilla:"))
+	}
 	for i, s := range steps {
 		s.site.Site, s.site.Wanted = "big", 40
 		golden.Check(t, fmt.Sprint(i, " live view"), siteLine(record.SiteStatus{SiteChanged: s.site}, 4))
-		want := plain.line(record.Event{Data: s.site})
+		want := printed(plain, s.site)
 		if (want != "") != s.line {
 			t.Errorf("step %d: printed %q; want a line: %v", i, want, s.line)
 		}
@@ -222,7 +229,7 @@ func TestQueuedPilotsShowReason(t *testing.T) {
 			want = ""
 		}
 		for name, p := range map[string]*Printer{"quiet": quiet, "live": live} {
-			if got := p.line(record.Event{Data: s.site}); got != want {
+			if got := printed(p, s.site); got != want {
 				t.Errorf("step %d, %s: printed %q, want %q", i, name, got, want)
 			}
 		}

@@ -24,8 +24,9 @@ type Table struct {
 }
 
 const (
-	gap          = 2  // spaces between columns
-	minLastWidth = 12 // minimum width of a truncated last column
+	gap             = 2  // spaces between columns
+	minLastWidth    = 12 // minimum width of a truncated last column
+	usefulLastWidth = 20 // width of the last column for which [Table.DropToFit] makes room
 )
 
 // NewTable returns a Table with the given column headings.
@@ -67,6 +68,33 @@ func (t *Table) Drop(head string) {
 	}
 }
 
+// DropToFit drops the given columns, in order, until the table fits the terminal. See [Table.Drop].
+func (t *Table) DropToFit(heads ...string) {
+	for _, head := range heads {
+		widths, before := t.measure(append([][]string{t.headings}, t.rows...), nil)
+		if t.width == 0 || before+min(widths[len(widths)-1], usefulLastWidth) <= t.width {
+			return
+		}
+		t.Drop(head)
+	}
+}
+
+// measure returns the width of each column, and the offset of the last one.
+func (t *Table) measure(rows [][]string, minWidths []int) (widths []int, before int) {
+	widths = make([]int, len(t.headings))
+	copy(widths, minWidths)
+	for _, r := range rows {
+		for i, c := range r {
+			widths[i] = max(widths[i], utf8.RuneCountInString(c))
+		}
+	}
+
+	for _, w := range widths[:len(widths)-1] {
+		before += w + gap
+	}
+	return widths, before
+}
+
 // Flush writes the buffered rows. The first call also writes the headings. Later calls use the same
 // columns, so the first call can pass minimum column widths in minWidths.
 func (t *Table) Flush(minWidths ...int) error {
@@ -77,19 +105,8 @@ func (t *Table) Flush(minWidths ...int) error {
 		minWidths = t.widths
 	}
 
-	widths := make([]int, len(t.headings))
-	copy(widths, minWidths)
-	for _, r := range rows {
-		for i, c := range r {
-			widths[i] = max(widths[i], utf8.RuneCountInString(c))
-		}
-	}
-
-	before := 0 // width before the last column
+	widths, before := t.measure(rows, minWidths)
 	last := len(widths) - 1
-	for _, w := range widths[:last] {
-		before += w + gap
-	}
 	end := widths[last]
 	if t.width > 0 && before+end > t.width {
 		end = t.width - before

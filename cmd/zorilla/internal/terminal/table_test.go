@@ -58,3 +58,22 @@ func TestTableEmpty(t *testing.T) {
 		t.Errorf("got %q, %v; want the headings", b.String(), err)
 	}
 }
+
+func TestDropToFit(t *testing.T) {
+	for width, want := range map[int]string{0: "A B C D", 80: "A B C D", 56: "A C D", 40: "A D"} {
+		x := NewTable(nil, "A", "B", "C", "D")
+		x.width = width
+		x.Row("a", "b", strings.Repeat("c", 30), strings.Repeat("d", 60))
+		x.DropToFit("B", "C")
+		if got := strings.Join(x.headings, " "); got != want {
+			t.Errorf("width %d: got the columns %s, want %s", width, got, want)
+		}
+	}
+}
+
+func TestWrapped(t *testing.T) {
+	const want = "one two\n  three\n  a long command"
+	if got := Wrapped("one two three\na long command", 10); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -38,6 +39,19 @@ func Plain(s string) string {
 		lines[i] = shorten(strings.Map(printable, strings.ReplaceAll(l, "\t", "  ")))
 	}
 	return strings.Join(lines, "\n  ")
+}
+
+// Wrapped is like [Plain], but breaks the first line to fit a width, unless that is 0. Hints are not broken, so that
+// their commands can be copied.
+func Wrapped(s string, width int) string {
+	if width == 0 {
+		return Plain(s)
+	}
+
+	var b strings.Builder
+	first, rest, _ := strings.Cut(Plain(s), "\n")
+	format.Wrap(&b, first, "", "  ", width)
+	return strings.TrimSuffix(b.String()+rest, "\n")
 }
 
 // maxLine limits the characters in a line of a message, which may quote a value of any length.

@@ -31,6 +31,16 @@ import (
 // gob.
 type Source struct{ Libraries []Library }
 
+// Supplies implements [source.Supplier].
+func (s *Source) Supplies() (paths []string) {
+	for _, library := range s.Libraries {
+		if library.Own {
+			paths = append(paths, library.Path)
+		}
+	}
+	return paths
+}
+
 // A Library is a shared library on this machine.
 type Library struct {
 	Name  string // the name by which it is imported

@@ -115,8 +115,7 @@ func (s *packageSource) inProject() bool {
 // references returns the files that name the packages, and the local files and directories that packages come
 // from. It omits the packages that are taken from the environment.
 func (s *packageSource) references() (lists []string, local []Reference) {
-	hasList := s.kind == uvLock || s.kind == standardLock || s.kind == exported || s.kind == requirements
-	if !s.synced && hasList {
+	if !s.synced && s.hasList() {
 		lists = append(lists, s.path)
 	}
 	lists, local = s.o.withReferences(append(lists, s.o.uv.WithFiles...)...)
@@ -126,6 +125,27 @@ func (s *packageSource) references() (lists []string, local []Reference) {
 		}
 	}
 	return lists, local
+}
+
+// Supplies implements [source.Supplier].
+func (s *packageSource) Supplies() (paths []string) {
+	_, local := s.references()
+	if s.synced && s.hasList() {
+		_, installed := s.o.withReferences(s.path)
+		local = append(local, installed...)
+	}
+
+	for _, r := range local {
+		if localfs.IsFile(r.Path) {
+			paths = append(paths, r.Path)
+		}
+	}
+	return paths
+}
+
+// hasList reports whether the source is a lock or requirements file.
+func (s *packageSource) hasList() bool {
+	return s.kind == uvLock || s.kind == standardLock || s.kind == exported || s.kind == requirements
 }
 
 // defaultPython is the version for workers if this machine has no Python, and the project names no version.

@@ -60,6 +60,12 @@ type Setter interface {
 	Variables() []string
 }
 
+// A Supplier is a source that makes its packages from some of the user's files.
+type Supplier interface {
+	// Supplies returns the local paths of those files. Workers do not miss them if the project omits them.
+	Supplies() []string
+}
+
 // A Carrier is a source that sends some files of the project itself.
 type Carrier interface {
 	// Carries returns the local paths of the files that must not be sent with the project too.
