@@ -131,9 +131,47 @@ type QueueState struct {
 	NodeMemory int64 // bytes of memory of its largest node
 	NodeGPUs   int   // the most GPUs that one of its nodes has
 
+	// Sizes lists the different sizes of its nodes, if they are known. The node with the most cores need not have the
+	// most memory.
+	Sizes []NodeSize
+
 	// General means that the queue is known to take ordinary jobs on the same terms as the default queue:
 	// it has no access list, minimum size, preemption or price of its own.
 	General bool
+}
+
+// A NodeSize holds the amounts of cores, GPUs and memory of a compute node.
+type NodeSize struct {
+	Cores  int
+	GPUs   int
+	Memory int64 // bytes; 0 means unknown
+}
+
+// maxNodeSizes limits the sizes of one queue.
+const maxNodeSizes = 10_000
+
+// AddSize records that the queue has a node of the given size.
+func (q *QueueState) AddSize(n NodeSize) {
+	q.NodeCores, q.NodeMemory, q.NodeGPUs = max(q.NodeCores, n.Cores), max(q.NodeMemory, n.Memory), max(q.NodeGPUs, n.GPUs)
+	if len(q.Sizes) < maxNodeSizes && !slices.Contains(q.Sizes, n) {
+		q.Sizes = append(q.Sizes, n)
+	}
+}
+
+// SizesFor returns the sizes of the nodes that may have the cores, memory and GPUs of r together. If the queue's sizes
+// are unknown, it assumes that one node has the most of each.
+func (q *QueueState) SizesFor(r Resources) []NodeSize {
+	sizes := slices.Clone(q.Sizes)
+	if len(sizes) == 0 {
+		sizes = []NodeSize{{Cores: q.NodeCores, GPUs: q.NodeGPUs, Memory: q.NodeMemory}}
+	}
+
+	knowsGPUs := slices.ContainsFunc(sizes, func(n NodeSize) bool { return n.GPUs > 0 })
+	return slices.DeleteFunc(sizes, func(n NodeSize) bool {
+		return n.Cores > 0 && r.Cores > n.Cores ||
+			n.Memory > 0 && r.Memory > n.Memory ||
+			knowsGPUs && r.GPUs > n.GPUs
+	})
 }
 
 // Fitting returns the usable queues whose known limits allow a job, the queue with the shortest time limit
@@ -143,9 +181,7 @@ func (info *QueueInfo) Fitting(r Resources) []QueueState {
 	for _, q := range info.Queues {
 		exceeds := q.MaxWalltime > 0 && r.Walltime > q.MaxWalltime ||
 			q.Nodes > 0 && r.Nodes > q.Nodes ||
-			q.NodeCores > 0 && r.Cores > q.NodeCores ||
-			q.NodeMemory > 0 && r.Memory > q.NodeMemory ||
-			q.NodeGPUs > 0 && r.GPUs > q.NodeGPUs
+			len(q.SizesFor(r)) == 0
 		if q.Usable && !exceeds {
 			list = append(list, q)
 		}

@@ -121,6 +121,10 @@ type Dialect struct {
 
 	// Faults classifies the errors of the scheduler's commands. The first match is used.
 	Faults []Fault
+
+	// RefusalHint returns advice for a job that was refused for a reason that no fault explains, as by a site's own
+	// rules. It may be nil, or return "".
+	RefusalHint func(gat.Resources) string
 }
 
 // A Job is one submission, which a [Dialect] renders as a command line and a script.
@@ -148,12 +152,8 @@ type Facts struct {
 	Extra any // dialect-specific data
 }
 
-// A Node holds the amounts of cores, GPUs and memory of a compute node.
-type Node struct {
-	Cores  int
-	GPUs   int
-	Memory int64 // bytes
-}
+// A Node is the size of a compute node.
+type Node = gat.NodeSize
 
 // queue returns the state of the named queue, or of the default queue if name is empty.
 func (f *Facts) queue(name string) (gat.QueueState, bool) {

@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -41,13 +42,15 @@ const (
 // package, the submit command or the queue detected the problem.
 func rejection(about Subject, spec gat.JobSpec, limit string) error {
 	r := spec.Resources
+	amounts := nodeAmounts(r)
+	combined := about == Size && r.Nodes <= 1 && len(amounts) > 1
 	if about == Size {
 		switch {
 		case r.GPUs > 0:
 			about = GPUs
 		case r.Nodes > 1:
 			about = Nodes
-		case r.Memory > 0 && r.Cores == 0:
+		case r.Memory > 0 && r.Cores <= 1:
 			about = Memory
 		default:
 			about = Cores
@@ -85,10 +88,27 @@ func rejection(about Subject, spec gat.JobSpec, limit string) error {
 		problem, key = "the scheduler does not recognize a flag or resource of the job", "native"
 	}
 
+	if combined {
+		problem = "no node has " + strings.Join(amounts, " and ") + " together"
+	}
 	if limit != "" {
 		problem += " (" + limit + ")"
 	}
 	return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New(problem), Key: key}
+}
+
+// nodeAmounts describes the resources of r that a node may lack.
+func nodeAmounts(r gat.Resources) (amounts []string) {
+	if r.GPUs > 0 {
+		amounts = append(amounts, fmt.Sprintf("%d GPUs", r.GPUs))
+	}
+	if r.Cores > 1 {
+		amounts = append(amounts, fmt.Sprintf("%d cores", r.Cores))
+	}
+	if r.Memory > 0 {
+		amounts = append(amounts, fmt.Sprintf("%d MiB of memory", r.Memory>>20))
+	}
+	return amounts
 }
 
 // fault converts the output and exit status of a failed command into a classified error.
@@ -106,6 +126,11 @@ func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, stderr string, status 
 			Hint: fmt.Sprintf("check that this host submits %[2]s jobs, and that %[1]s is on the PATH of a non-interactive login", d.Tool, d.Title)}
 	}
 
+	advice := ""
+	if op == gat.OpSubmit && d.RefusalHint != nil {
+		advice = d.RefusalHint(spec.Resources)
+	}
+
 	text := stderr + "\n" + out
 	for _, f := range append(d.Faults, commonFaults...) {
 		if !f.Match.MatchString(text) {
@@ -114,14 +139,14 @@ func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, stderr string, status 
 		if f.About != Nothing && op == gat.OpSubmit {
 			return rejection(f.About, spec, d.Title+" reports: "+message)
 		}
-		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, message), Hint: f.Hint, Key: f.Key}
+		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, message), Hint: cmp.Or(f.Hint, advice), Key: f.Key}
 	}
 
 	class := gat.Permanent
 	if op == gat.OpStatus { // a failed listing is always worth a retry
 		class = gat.Transient
 	}
-	return &gat.Error{Class: class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, message)}
+	return &gat.Error{Class: class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, message), Hint: advice}
 }
 
 // HintUnavailable is the hint of a [Fault] for a scheduler that does not respond.

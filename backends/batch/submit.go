@@ -225,6 +225,7 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	}
 
 	where := cmp.Or(q.Name, anyQueue)
+	knowsSizes := n != Node{} && len(q.Sizes) > 0
 	switch {
 	case n.Cores > 0 && r.Cores > n.Cores:
 		return rejection(Cores, spec, fmt.Sprintf("the largest node in %s has %d", where, n.Cores))
@@ -232,6 +233,8 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 		return rejection(Memory, spec, fmt.Sprintf("the largest node in %s has %d MiB", where, n.Memory>>20))
 	case n.GPUs > 0 && r.GPUs > n.GPUs:
 		return rejection(GPUs, spec, fmt.Sprintf("the largest node in %s has %d", where, n.GPUs))
+	case knowsSizes && len(q.SizesFor(r)) == 0:
+		return rejection(Size, spec, "in "+where)
 	}
 
 	if names := f.Features[q.Name]; f.Features != nil && identifier.MatchString(r.Constraint) {

@@ -123,7 +123,7 @@ const MaxElasticCores = 64
 // sizing is the input for choosing the number and size of pilots.
 type sizing struct {
 	sites.Needs
-	node        nodeSize         // the scheduler's largest node, which is known only after the login
+	node        nodeSize         // the result of [bestNode], which is known only after the login
 	queues      []gat.QueueState // the queues whose size limits the number of pilots; nil means no limit
 	hasUnpaid   bool             // the session has a site that costs nothing
 	sharedCores int              // the cores of this machine if [sites.SharesCores], and otherwise 0

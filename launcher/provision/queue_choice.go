@@ -49,8 +49,11 @@ func (c *queueChoice) requestedQueues() string {
 
 // fit sizes the pilots for a job. Reduced reports that the queue has no room for all the pilots that the job could use.
 func (c *queueChoice) fit(needs sites.Needs, waitsForWork bool) (fitted sites.PilotRequest, reduced bool) {
-	node := cmp.Or(largestNode(c.chosen), largestNode(c.info.Queues...)) // if the queue is unknown, any node may be chosen
-	job := sizing{Needs: needs, node: node}
+	queues := []gat.QueueState{c.chosen}
+	if largestNode(c.chosen) == (nodeSize{}) {
+		queues = c.info.Queues // if the queue is unknown, any node may be chosen
+	}
+	job := sizing{Needs: needs, node: bestNode(c.request.Site, needs, queues)}
 	wanted := sizePilots(c.request.Site, job)
 
 	// A parallel job needs all its workers, and a scheduler may run more of them than it has cores.

@@ -48,6 +48,33 @@ func TestPilotsFitTheQueue(t *testing.T) {
 	}
 }
 
+func TestPilotsFitOneOfUnlikeNodes(t *testing.T) {
+	queue := gat.QueueState{Name: "mixed", Default: true}
+	queue.AddSize(gat.NodeSize{Cores: 8, Memory: 8 << 30})
+	queue.AddSize(gat.NodeSize{Cores: 3, Memory: 32 << 30})
+	queue.AddSize(gat.NodeSize{Cores: 2, Memory: 4 << 30, GPUs: 4})
+	for name, c := range map[string]struct {
+		site  sites.Site
+		each  sites.Resources
+		cores int
+	}{
+		"no memory":     {cores: 8},
+		"little memory": {each: sites.Resources{Memory: 1 << 30}, cores: 8},
+		"much memory":   {each: sites.Resources{Memory: 4 << 30}, cores: 3},
+		"many cores":    {each: sites.Resources{Cores: 4, Memory: 6 << 30}, cores: 4},
+		"key cores":     {site: sites.Site{Cores: 8}, each: sites.Resources{Memory: 4 << 30}, cores: 8},
+		"key memory":    {site: sites.Site{Memory: 16 << 30}, cores: 3},
+		"key gpus":      {site: sites.Site{GPUs: 4}, each: sites.Resources{GPUs: 1}, cores: 2},
+	} {
+		c.site.Kind.Queue = wire.Slurm
+		choice := queueChoice{request: new(c.site.Request()), chosen: queue}
+		pilots, _ := choice.fit(sites.Needs{Workers: 24, Elastic: true, Resources: c.each}, false)
+		if got := pilotResources(&pilots); got.Cores != c.cores || len(queue.SizesFor(got)) == 0 {
+			t.Errorf("%s: got %+v, want a pilot of %d cores that fits a node", name, got, c.cores)
+		}
+	}
+}
+
 func TestMaxWaiting(t *testing.T) {
 	for _, c := range []struct {
 		set  int

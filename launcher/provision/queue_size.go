@@ -233,12 +233,41 @@ type nodeSize struct {
 	memory int64 // bytes
 }
 
-// largestNode returns the size of the largest node in the queues.
+// largestNode returns the most cores and the most memory of any nodes in the queues.
 func largestNode(queues ...gat.QueueState) (n nodeSize) {
 	for _, q := range queues {
 		n.cores, n.memory = max(n.cores, q.NodeCores), max(n.memory, q.NodeMemory)
 	}
 	return n
+}
+
+// bestNode returns the size of the node that has room for the most workers of a job, among those that satisfy the
+// site's keys. If there is none, it returns [largestNode], and the submission reports what is missing.
+func bestNode(site *sites.Site, job sites.Needs, queues []gat.QueueState) nodeSize {
+	least := gat.Resources{
+		Cores:  max(cmp.Or(site.Cores, site.Slots), job.Cores),
+		Memory: cmp.Or(site.Memory, nativeMemoryOf(site), job.Memory),
+		GPUs:   cmp.Or(site.GPUs, job.GPUs),
+	}
+	var sizes []gat.NodeSize
+	for _, q := range queues {
+		sizes = append(sizes, q.SizesFor(least)...)
+	}
+	if len(sizes) == 0 {
+		return largestNode(queues...)
+	}
+
+	workers := func(n gat.NodeSize) int64 {
+		most := int64(n.Cores / max(1, job.Cores))
+		if job.Memory > 0 && n.Memory > 0 {
+			return min(most, n.Memory/job.Memory)
+		}
+		return most
+	}
+	best := slices.MaxFunc(sizes, func(a, b gat.NodeSize) int {
+		return cmp.Or(cmp.Compare(workers(a), workers(b)), cmp.Compare(a.Cores, b.Cores), cmp.Compare(a.Memory, b.Memory))
+	})
+	return nodeSize{cores: best.Cores, memory: best.Memory}
 }
 
 // sizeForScript gives each pilot the cores or nodes that the job script would have had as a job of its own.

@@ -118,6 +118,7 @@ func TestFacts(t *testing.T) {
 	want := gat.QueueInfo{Version: "23.9.6", Nodes: []string{"ep.test"}, Queues: []gat.QueueState{
 		{Name: "pool", Default: true, Usable: true, State: "up", Nodes: 1, Slots: 8, FreeSlots: 7, NodeCores: 8, NodeMemory: 16000 << 20},
 	}}
+	want.Queues[0].Sizes = []gat.NodeSize{{Cores: 8, Memory: 16000 << 20}}
 	if diff := cmp.Diff(want, facts.Info); diff != "" || facts.Largest["pool"].Cores != 8 {
 		t.Errorf("largest nodes %v; description (-want +got):\n%s", facts.Largest, diff)
 	}

@@ -210,9 +210,7 @@ func facts(out string) (*batch.Facts, error) {
 		seen[field[0]] = true
 		pool.Nodes++
 		pool.Slots += number(field[1])
-		pool.NodeCores = max(pool.NodeCores, number(field[1]))
-		pool.NodeMemory = max(pool.NodeMemory, int64(number(field[2]))<<20)
-		pool.NodeGPUs = max(pool.NodeGPUs, number(field[3]))
+		pool.AddSize(batch.Node{Cores: number(field[1]), Memory: int64(number(field[2])) << 20, GPUs: number(field[3])})
 		if len(f.Info.Nodes) < batch.MaxNodeNames {
 			f.Info.Nodes = append(f.Info.Nodes, printable(field[0]))
 		}

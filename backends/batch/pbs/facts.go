@@ -50,13 +50,19 @@ func facts(out string) (*batch.Facts, error) {
 	}
 
 	nodes, slots, free := parseNodes(f, s["nodes"])
-	largest := batch.ParseNode(s["largest"])
+	var all gat.QueueState // the nodes of each queue are not known
+	for _, line := range slices.Sorted(slices.Values(s["sizes"])) {
+		if n := batch.ParseNode([]string{line}); n.Cores > 0 {
+			all.AddSize(n)
+		}
+	}
+	largest := batch.Node{Cores: all.NodeCores, GPUs: all.NodeGPUs, Memory: all.NodeMemory}
 	groups := strings.Fields(strings.Join(s["groups"], " "))
 
 	for _, a := range parseObjects(s["queues"]) {
 		q := gat.QueueState{Name: a["name"], Default: a["name"] == def, Nodes: nodes, Slots: slots, FreeSlots: free, NodeCores: largest.Cores, NodeMemory: largest.Memory}
 		if !strings.Contains(a["route_destinations"], "@") { // another server may have larger nodes
-			f.Largest[q.Name] = largest
+			f.Largest[q.Name], q.Sizes = largest, all.Sizes
 		}
 		if d, ok := batch.ParseWalltime(a["resources_max.walltime"], time.Second); ok {
 			q.MaxWalltime = d

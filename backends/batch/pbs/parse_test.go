@@ -223,6 +223,9 @@ func TestFacts(t *testing.T) {
 		{Name: "workq", Default: true, MaxWalltime: 24 * time.Hour, Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, NodeMemory: 24105 << 20, State: "started", Usable: true, General: true},
 		{Name: "closed", Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, NodeMemory: 24105 << 20, State: "disabled"},
 	}}
+	for i := range want.Queues {
+		want.Queues[i].Sizes = []gat.NodeSize{{Cores: 2, Memory: 24105 << 20}, {Cores: 2, Memory: 4 << 30}}
+	}
 	if len(got.Queues) == 2 {
 		golden.Check(t, "disabled queue", got.Queues[1].Why)
 		got.Queues[1].Why = ""

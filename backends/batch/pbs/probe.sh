@@ -12,17 +12,23 @@ qstat -B -f || exit
 echo '== queues'
 qstat -Q -f || exit
 echo '== nodes'
-# The section "largest" has the most cores, MiB and GPUs of a host. One job can use all vnodes of its host.
+# The section "sizes" has the cores, MiB and GPUs of each kind of host. One job can use all vnodes of its host.
 pbsnodes -a 2>/dev/null | awk '
 function list(line) { if (++lines <= 20000) print line }
-function add(what, n) { if ((sum[host, what] += n) > most[what]) most[what] = sum[host, what] }
+function add(what, n) { hosts[host] = 1; sum[host, what] += n }
 /^[^ \t]/ { host = $1; list($0); next }
 $1 == "state" || $1 == "resources_available.ncpus" || $1 == "resources_assigned.ncpus" { list($1 " " $3) }
 $1 == "resources_available.host" { host = $3 }
 $1 == "resources_available.ncpus" { add("cores", $3) }
 $1 == "resources_available.ngpus" { add("gpus", $3) }
 $1 == "resources_available.mem" { add("mib", $3 * 1024 ^ (index("kmgtp", tolower(substr($3, length($3) - 1, 1))) - 2)) }
-END { printf "== largest\n%d %d %d\n", most["cores"], most["mib"], most["gpus"] }'
+END {
+	print "== sizes"
+	for (host in hosts) {
+		size = sprintf("%d %d %d", sum[host, "cores"], sum[host, "mib"], sum[host, "gpus"])
+		if (!seen[size]++) print size
+	}
+}'
 echo '== groups'
 id -Gn
 echo '== end'

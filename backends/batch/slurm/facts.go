@@ -29,7 +29,7 @@ func facts(out string) (*batch.Facts, error) {
 		return nil, errors.New("the description of the partitions is incomplete")
 	}
 
-	f := &batch.Facts{Features: make(map[string][]string)}
+	f := &batch.Facts{Features: make(map[string][]string), Largest: make(map[string]batch.Node)}
 	for _, line := range s["version"] {
 		if m := versionForm.FindString(line); m != "" {
 			f.Info.Version = m
@@ -73,10 +73,6 @@ func facts(out string) (*batch.Facts, error) {
 
 	for _, line := range s["sizes"] {
 		size(f, strings.Split(line, "|"))
-	}
-	for i := range f.Info.Queues {
-		q := &f.Info.Queues[i]
-		q.NodeMemory, q.NodeGPUs = f.Largest[q.Name].Memory, f.Largest[q.Name].GPUs
 	}
 
 	markGeneral(f.Info.Queues, s["limits"])
@@ -137,16 +133,6 @@ func size(f *batch.Facts, p []string) {
 		mib = 0 // 1 is Slurm's default if a node's memory is not configured
 	}
 
-	if i := slices.IndexFunc(f.Info.Queues, func(q gat.QueueState) bool { return q.Name == strings.TrimSuffix(p[0], "*") }); i >= 0 {
-		f.Info.Queues[i].NodeCores = max(f.Info.Queues[i].NodeCores, cores)
-	}
-
-	if f.Largest == nil {
-		f.Largest = make(map[string]batch.Node)
-	}
-	name := strings.TrimSuffix(p[0], "*")
-	n := f.Largest[name]
-
 	gpus := 0
 	for _, m := range gpuCount.FindAllStringSubmatch(strings.Join(p[3:], ""), -1) {
 		count, _ := batch.Number(m[2])
@@ -156,7 +142,14 @@ func size(f *batch.Facts, p []string) {
 			f.Info.GPUModels = append(f.Info.GPUModels, model)
 		}
 	}
-	f.Largest[name] = batch.Node{GPUs: max(n.GPUs, gpus), Cores: max(n.Cores, cores), Memory: max(n.Memory, int64(mib)<<20)}
+
+	i := slices.IndexFunc(f.Info.Queues, func(q gat.QueueState) bool { return q.Name == strings.TrimSuffix(p[0], "*") })
+	if i < 0 {
+		return
+	}
+	q := &f.Info.Queues[i]
+	q.AddSize(batch.Node{Cores: cores, GPUs: gpus, Memory: int64(mib) << 20})
+	f.Largest[q.Name] = batch.Node{Cores: q.NodeCores, GPUs: q.NodeGPUs, Memory: q.NodeMemory}
 }
 
 // partitionSettings parses a line of "scontrol -o show partition".

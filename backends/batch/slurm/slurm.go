@@ -72,6 +72,7 @@ func Dialect() *batch.Dialect {
 		Facts:     facts,
 		Faults:    faults,
 
+		RefusalHint:   refusalHint,
 		PrivateScript: true,
 	}
 }
@@ -134,6 +135,15 @@ func submit(j *batch.Job) ([]string, error) {
 
 	native, err := batch.Native(r.Native)
 	return append(argv, native...), err
+}
+
+// refusalHint helps at clusters whose submit filter forbids --mem.
+func refusalHint(r gat.Resources) string {
+	if r.Memory == 0 {
+		return ""
+	}
+	unit := int64(max(1, r.Cores)) << 20
+	return fmt.Sprintf("if the cluster forbids --mem, add --set native=--mem-per-cpu=%dM, and do not set the site's key memory", (r.Memory+unit-1)/unit)
 }
 
 func version(f *batch.Facts) string {
@@ -259,7 +269,7 @@ exec srun%[2]s $gat_more --jobid="$gat_j" --relative=%[3]d --nodes=1 --ntasks=1 
 
 var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)invalid partition|partition specification|not permitted to use this partition|required partition not available`), About: batch.Queue},
-	{Match: lazyregexp.New(`(?i)invalid account|account specified is invalid|invalid account or account/partition`), About: batch.Account},
+	{Match: lazyregexp.New(`(?i)invalid account|account specified is invalid|invalid account or account/partition|(specify|requires?) (an )?(--)?account\b`), About: batch.Account},
 	{Match: lazyregexp.New(`(?i)invalid feature|invalid constraint`), About: batch.Constraint},
 	{Match: lazyregexp.New(`(?i)requested time limit is invalid|exceeds? (the )?(partition )?time limit|invalid time limit|PartitionTimeLimit`), About: batch.Walltime},
 	{Match: lazyregexp.New(`(?i)node count specification|PartitionNodeLimit|too many nodes`), About: batch.Nodes},

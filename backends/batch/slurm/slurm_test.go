@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,6 +35,8 @@ func TestDescribe(t *testing.T) {
 		{Name: "debug", Default: true, MaxWalltime: time.Hour, Nodes: 4, FreeSlots: 6, Slots: 8, NodeCores: 4, NodeMemory: 2000 << 20, State: "up", Usable: true, General: true},
 		{Name: "short", MaxWalltime: time.Minute, Nodes: 2, FreeSlots: 4, Slots: 4, NodeCores: 2, NodeMemory: 1000 << 20, State: "up", Usable: true},
 	}}
+	small, large := gat.NodeSize{Cores: 2, Memory: 1000 << 20}, gat.NodeSize{Cores: 4, Memory: 2000 << 20}
+	want.Queues[0].Sizes, want.Queues[1].Sizes = []gat.NodeSize{small, large}, []gat.NodeSize{small}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil {
 		t.Error(err, diff)
 	}
@@ -90,5 +93,12 @@ func TestNodesWithoutMemory(t *testing.T) {
 		if err != nil || slices.Contains(argv, "--mem=1M") != want {
 			t.Errorf("with the facts %+v: got %q, %v; want --mem: %t", facts, argv, err, want)
 		}
+	}
+}
+
+func TestRefusalHintDividesTheMemory(t *testing.T) {
+	got := slurm.Dialect().RefusalHint(gat.Resources{Cores: 3, Memory: 1000 << 20})
+	if want := "--mem-per-cpu=334M"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want a hint with %s", got, want)
 	}
 }
