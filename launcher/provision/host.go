@@ -87,7 +87,7 @@ func (h *siteHost) prepare(ctx context.Context, head *siteHost) error {
 		err = s.installer.CanPlace(ctx, h.Host)
 	}
 	if err == nil {
-		err = s.installer.PrepareCache(h.Host)
+		err = s.installer.PrepareCache(h.Host, s.status.warn)
 	}
 	if err == nil {
 		if head != nil {

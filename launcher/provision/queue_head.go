@@ -93,7 +93,7 @@ func (h *headNode) prepare(ctx context.Context) error {
 		return err
 	}
 
-	if err := s.installer.PrepareCache(head.Host); err != nil {
+	if err := s.installer.PrepareCache(head.Host, s.status.warn); err != nil {
 		return err
 	}
 

@@ -41,7 +41,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 		case over := <-j.primary.ended:
 			err := j.demand.Cause(over)
 			wrongModel := j.job.Request.Spec.GPUModel != "" && j.demand.AllFailedWith(host.ErrNoGPUModel)
-			if err != nil && !j.hasStarted() && (wrongModel || j.demand.AllFailedWith(host.ErrCacheDir)) {
+			if err != nil && !j.hasStarted() && wrongModel {
 				err = &inputs.UsageError{Err: err}
 			}
 			return over, err

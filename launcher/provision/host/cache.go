@@ -2,11 +2,11 @@ package host
 
 import (
 	_ "embed"
-	"errors"
 	"fmt"
 	"path"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -16,8 +16,7 @@ var cacheText string
 // CacheScript removes the caches of a host. See cache.sh.
 var CacheScript = gat.RemoveScript + cacheText
 
-// ErrCacheDir matches the error of a host that cannot use the directory in the key "cache".
-var ErrCacheDir = errors.New("no usable directory")
+const cacheHint = "add --set cache=DIR with a directory of yours that exists, or --set cache=none"
 
 // CacheError returns an error if the probe found that the named host cannot use the directory of the cache. The
 // rules are those for a scratch directory.
@@ -29,14 +28,15 @@ func (f *Facts) CacheError(name string) error {
 		Class: gat.Permanent,
 		Op:    "open the cache",
 		Site:  name,
-		Err:   fmt.Errorf("%w: %s", ErrCacheDir, f.CacheRefused),
-		Hint:  "add --set cache=DIR with a directory of yours that exists, or --set cache=none",
+		Err:   fmt.Errorf("no usable directory: %s", f.CacheRefused),
+		Hint:  cacheHint,
 	}
 }
 
 // PrepareCache checks the directory of the site's cache, if it has one, and records the places that the cache may
-// have on a host. The host must have been probed with Host.Cache set.
-func (in *Installer) PrepareCache(h *Host) error {
+// have on a host. The host must have been probed with Host.Cache set. If that directory is unusable, it calls warn,
+// and the host's agents use their scratch directory.
+func (in *Installer) PrepareCache(h *Host, warn func(string)) error {
 	cache := in.cfg.Site.Cache
 	if !cache.On() {
 		return nil
@@ -45,14 +45,13 @@ func (in *Installer) PrepareCache(h *Host) error {
 		return err
 	}
 
-	err := h.CacheError(h.Name)
-	switch {
-	case err == nil:
+	if h.CacheError(h.Name) == nil {
 		return in.recordCache(h, h.CacheBase)
-	case in.onlyLeadsToHosts(h):
-		return nil
 	}
-	return err
+	if !in.onlyLeadsToHosts(h) {
+		warn(hint.Add(fmt.Sprintf("%s keeps the cache in its scratch directory instead of %s", h.Hostname, h.CacheRefused), cacheHint))
+	}
+	return nil
 }
 
 // recordCache adds a base directory with a cache to the ledger, unless it is there already.
