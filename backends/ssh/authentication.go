@@ -164,6 +164,8 @@ func (a *authentication) failure(ctx context.Context, timedOut bool, err error) 
 	case len(a.tried) == 0 && refusesKeys:
 		return problem(gat.Denied, "use "+systemClient+" for this host: the system's ssh supports more authentication methods",
 			fmt.Errorf("%s: the server accepts no keys, only these methods: %s", at, strings.Join(a.allowed, ", ")))
+	case a.ring.config.Sets("pkcs11provider"):
+		key = "use " + systemClient + " for this host: ssh:// does not load the keys of your PKCS11Provider"
 	case a.stillLocked != nil:
 		key = unlockHint(runtime.GOOS, usershell.Current().QuotePath(a.stillLocked.name))
 	case a.expired != nil:

@@ -35,7 +35,7 @@ var hostKeyOrder = [...]string{
 // unknownHost is the error for a host that has no known key.
 type unknownHost struct {
 	text string
-	bad  bool // the host presented an invalid certificate
+	bad  bool // only the user may accept the key, as after an invalid certificate
 }
 
 func (u *unknownHost) Error() string { return u.text }
@@ -299,6 +299,10 @@ func (k *knownHosts) check(h *hop, key gossh.PublicKey) error {
 		}
 	}
 
+	if len(have) == 0 && h.config.Sets("knownhostscommand") { // the command may know another key, so only the user may accept this one
+		text := fmt.Sprintf("the host key of %s is not in known_hosts, and ssh:// does not run your KnownHostsCommand", h.addr())
+		return problem(gat.Denied, "use "+systemClient+" for this host", &unknownHost{text: text, bad: true})
+	}
 	if len(have) == 0 {
 		why := ""
 		if authority {

@@ -562,3 +562,10 @@ func TestPassphraseShared(t *testing.T) {
 	close(answer)
 	wg.Wait()
 }
+
+// The command may know another key for the host.
+func TestKnownHostsCommandForbidsAcceptNew(t *testing.T) {
+	t.Parallel()
+	_, tg, _, _ := unknownServer(t, "StrictHostKeyChecking accept-new\nKnownHostsCommand /bin/true\n")
+	refused(t, ssh.Backend{}, tg, gat.Denied, "KnownHostsCommand", "openssh://")
+}

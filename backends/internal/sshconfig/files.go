@@ -19,7 +19,7 @@ var (
 	single = [...]string{
 		"hostname", "user", "port", "addressfamily", "hostkeyalias", "proxyjump", "proxycommand", "identitiesonly", "identityagent",
 		"userknownhostsfile", "globalknownhostsfile", "stricthostkeychecking", "hashknownhosts", "connecttimeout", "proxyusefdpass",
-		"pubkeyauthentication", "kexalgorithms", "ciphers", "macs", "hostkeyalgorithms",
+		"pubkeyauthentication", "kexalgorithms", "ciphers", "macs", "hostkeyalgorithms", "knownhostscommand", "pkcs11provider",
 	}
 	multiple = [...]string{"identityfile", "certificatefile"}
 )

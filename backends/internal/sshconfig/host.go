@@ -66,6 +66,12 @@ func (h Host) Value(keyword string) string {
 	return ""
 }
 
+// Sets reports whether a keyword has a value other than "none".
+func (h Host) Sets(keyword string) bool {
+	value := h.Value(keyword)
+	return value != "" && value != "none"
+}
+
 // An Error reports why a configuration could not be resolved.
 type Error struct {
 	Hint string // what the user can do; may be empty
