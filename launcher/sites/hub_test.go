@@ -21,7 +21,7 @@ func TestHubLimits(t *testing.T) {
 		invalid   bool
 	}{
 		{ssh + "hub_cpu = \"10%\"\nhub_bandwidth = \"10MB/s\"\n", 100, 10e6, false},
-		{ssh + "hub_cpu = \"2.5 %\"\nhub_bandwidth = \"1GiB/s\"\nhub = \"auto\"\n", 25, 1 << 30, false},
+		{ssh + "hub_cpu = \"7.5 %\"\nhub_bandwidth = \"1GiB/s\"\nhub = \"auto\"\n", 75, 1 << 30, false},
 		{"[defaults]\nhub_cpu = \"250%\"\n" + ssh, 2500, 0, false},
 		{"[defaults]\nhub_cpu = \"250%\"\n" + ssh + "hub = \"none\"\n", 0, 0, false},
 		{"[defaults]\nhub_cpu = \"250%\"\n[site.a]\nurl = \"local:\"\n", 0, 0, false},
@@ -29,6 +29,7 @@ func TestHubLimits(t *testing.T) {
 
 		{ssh + "hub_cpu = \"10\"\n", 0, 0, true},
 		{ssh + "hub_cpu = 10\n", 0, 0, true},
+		{ssh + "hub_cpu = \"4%\"\n", 0, 0, true},
 		{ssh + "hub_cpu = \"0%\"\n", 0, 0, true},
 		{ssh + "hub_cpu = \"-5%\"\n", 0, 0, true},
 		{ssh + "hub_cpu = \"1000000%\"\n", 0, 0, true},

@@ -364,9 +364,9 @@ var keys = []Key{
 		Example:  "10%",
 		Default:  "no limit, at the lowest priority",
 		For:      ForHost | ForCluster | ForCloud,
-		Doc:      "The share of one core that the hub may use.",
+		Doc:      "The share of one core that the hub may use, at least 5%.",
 		needsHub: true,
-		read:     func(f *siteField, s *Site) { s.HubCPU = bounded(f, "10%", policy.ParseCPU) },
+		read:     readHubCPU,
 	},
 	{
 		Name:     "hub_bandwidth",
@@ -652,4 +652,16 @@ var keys = []Key{
 		Doc:     "The address of another provider's EC2 API. It requires allow, type, price and image.",
 		read:    func(f *siteField, s *Site) { s.Cloud.Endpoint = f.name("https://cloud.example.org") },
 	},
+}
+
+// minHubCPU is the lowest value of hub_cpu, in thousandths of a core. With less, a hub on a busy host spends most of its
+// allowance on waking up.
+const minHubCPU = 50
+
+func readHubCPU(f *siteField, s *Site) {
+	s.HubCPU = bounded(f, "10%", policy.ParseCPU)
+	if s.HubCPU > 0 && s.HubCPU < minHubCPU {
+		f.errorf("%s leaves the hub almost no time for transfers", policy.FormatCPU(s.HubCPU))
+		f.hintf("allow at least %s, and limit the transfers with hub_bandwidth", policy.FormatCPU(minHubCPU))
+	}
 }

@@ -196,7 +196,7 @@ func Find(dir, flag string) (path string, err error) {
 	}
 	here := format.PathIn(dir, fileName)
 	if _, err := os.Lstat(here); err == nil {
-		if err := CheckOwnership(here); err != nil {
+		if err := checkFoundFile(here); err != nil {
 			return "", hint.Errorf(fmt.Errorf("%s was not read, because it is not safe to run its commands: %w", here, err),
 				"if you trust the file, add --sites %s", here)
 		}
