@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
@@ -96,6 +97,11 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 
 	jobs := info.Ended + len(info.Jobs)
 	screen.Printf("session %s is down after %d %s%s; for details, run zorilla receipt %s", info.Name, jobs, format.Plural(jobs, "job"), costText(sessionUsage(info.Run)), info.Run)
+	last := ""
+	for _, l := range end.Report.Leftovers {
+		screen.Printf("%s", leftoverText(l, last))
+		last = l.Reason
+	}
 	reportLeftovers(screen, end.Session, end.Report.Leftovers)
 	if len(end.Report.Leftovers) > 0 {
 		return exitStatus(exitLeftovers)
@@ -139,7 +145,7 @@ func costText(total *receipt.Usage) string {
 	}
 	text := fmt.Sprintf(", %s allocated, %s used", coreTime(total.Allocated), coreTime(total.Used))
 	if total.Cost > 0 {
-		text += fmt.Sprintf(", at most $%.2f", total.Cost)
+		text += fmt.Sprintf(", at most %v", iaas.Money(total.Cost*float64(iaas.Dollar)))
 	}
 	return text
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // queue records the description of a queueing system and checks the site's settings against it. It returns
@@ -64,6 +65,11 @@ func (c *SiteCheck) checkQueueSettings(site *sites.Site, info gat.QueueInfo) {
 			advice += "; your accounts there: " + strings.Join(info.Accounts, ", ")
 		}
 		c.fail("%s", hint.Add("jobs need an account", advice))
+	}
+	mayNeedAccount := site.Kind.Queue == wire.Slurm && len(info.Accounts) > 0 && !info.AccountNeeded
+	if mayNeedAccount && site.Account == "" {
+		c.warn("%s", hint.Add("Slurm does not report whether jobs must name one of your accounts",
+			"add "+sites.SetFlag(site.Name, "account", "NAME")+", or submit a test job with zorilla sites check --deep"))
 	}
 	if site.Account != "" && len(info.Accounts) > 0 && !slices.Contains(info.Accounts, site.Account) {
 		c.fail("%s", hint.Add(fmt.Sprintf("you cannot use the account %q", site.Account),
