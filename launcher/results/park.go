@@ -109,9 +109,12 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	defer p.mu.Unlock()
 	at := place{where.Site.Name, answer.Host, answer.Dir}
 	if _, ok := p.places[at]; !ok {
-		p.places[at] = until
 		what := record.Details{Path: path.Dir(filepath.ToSlash(at.path)), Out: cfg.Out.Path, Until: until}
 		seq, err := cfg.Ledger.Declare(where.entry(what))
+		if err != nil && where.HubInstance != "" { // only this entry keeps the instance running after the run
+			return none, err
+		}
+		p.places[at] = until
 		if err == nil {
 			err = cfg.Ledger.Confirm(seq, nil)
 		}
