@@ -128,6 +128,7 @@ func (n *node) giveWay(ctx context.Context, demand func() float64) {
 		paused = !paused
 		if paused {
 			n.agent.Do(func(now time.Duration, c *core.Node) { c.Pause(now, wire.ReasonOf(errOwnerBusy)) })
+			n.agent.ReportLimit(wire.LimitReached{Limit: wire.LimitOwnerBusy})
 		} else {
 			n.agent.Do(func(now time.Duration, c *core.Node) { c.Resume(now) })
 		}

@@ -110,7 +110,13 @@ func (r receiver) Event(e core.Event) {
 }
 
 func (s *Session) limitReached(e agent.LimitReached) {
-	warning := record.Warned{Text: format.Limit(e.Peer, e.LimitReached)}
+	text := format.Limit(e.Peer, e.LimitReached)
+	if e.Limit == wire.LimitOwnerBusy || e.Limit == wire.LimitPrivateFiles { // these are normal for a guest
+		s.cfg.Events.Emit(record.Noted{Site: e.Peer.Site, Text: text})
+		return
+	}
+
+	warning := record.Warned{Text: text}
 	if e.Peer.Role != wire.RoleLauncher {
 		warning.Site = e.Peer.Site
 	}

@@ -77,7 +77,9 @@ func newEnclosure(ctx context.Context, t *attempt, plan isolation.Plan) (enclosu
 	e.entry.Hidden = x.secrets(login)
 	e.entry.HideHome(x.home())
 	if plan.Mounts.Anonymous {
+		stop := x.reportIfSlow(wire.LimitPrivateFiles)
 		private, err := awaitPaths(ctx, x.privateFiles)
+		stop()
 		if err != nil {
 			return enclosure{}, err
 		}
