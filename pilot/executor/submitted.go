@@ -153,7 +153,7 @@ func reportCoveredFiles(_ context.Context, w *workerSettings, l *launch) (undo f
 	})
 	return func() {
 		root.Close()
-		_ = disk.Remove(dir) // otherwise it is removed with the pilot's directory
+		_ = disk.Remove(dir) //nolint:forbidigo // the path is in the pilot's own directory, with which a leftover is removed
 	}, nil
 }
 
