@@ -69,7 +69,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindParsed(&s.Walltime, atLeast(time.Second), &cli.StringFlag{Name: "walltime", Category: groupResources, Usage: "stop after `TIME`, such as 1h30m or 01:30:00"}),
 		bindIntOrNone(&s.Retries, workload.CheckRetries, &cli.IntFlag{Name: "retries", Category: groupResources, Usage: "restart a failed program up to `N` times"}),
 
-		bindName(&s.Project, &cli.StringFlag{Name: "dir", Category: groupFiles, Usage: "send `DIR`, or none", DefaultText: "the current project"}),
+		bindName(&s.Project, &cli.StringFlag{Name: "dir", Category: groupFiles, Usage: "start in `DIR` and send its project, or none", DefaultText: "."}),
 		bindInputs(s, &cli.StringSliceFlag{Name: "input", Category: groupFiles, Usage: "also send `SRC[:DST]`: a path, SITE:/PATH or a URL"}),
 		bindName(&s.Stdin, &cli.StringFlag{Name: "stdin", Category: groupFiles, Usage: "use `FILE` as standard input; - reads a pipe"}),
 		bindList(&s.Outputs, &cli.StringSliceFlag{Name: "return", Aliases: []string{help.HiddenAlias}, Category: groupFiles, Usage: "return only the files that match `GLOB`"}),

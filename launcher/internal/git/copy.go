@@ -109,7 +109,7 @@ func (r *Repo) Copy(ctx context.Context, dir string, cfg CopyConfig) (gaps Gaps,
 		"index.lock": "",
 		"HEAD.lock":  "",
 
-		staging.GitMarker: "Zorilla has added this read-only repository, which is not returned. See: zorilla help runs\n",
+		staging.GitMarker: "Zorilla has added this read-only repository, which is not returned. See: zorilla help file-rules\n",
 	}
 	if past.shallow != "" {
 		files["shallow"] = past.shallow

@@ -403,7 +403,11 @@ func (p *Printer) summarize(run string, d record.RunEnded) string {
 func endLine(st record.Status, d record.RunEnded) string {
 	text := fmt.Sprintf("%d of %d %s done in %s", st.Done, st.Workers, format.Plural(st.Workers, "worker"), Seconds(d.Wall))
 	if d.Outcome != record.OutcomeOK {
-		text += fmt.Sprintf(" (%s, exit %d)", record.OutcomeText(d.Outcome, d.NotStarted), d.Exit)
+		outcome := record.OutcomeText(d.Outcome, d.NotStarted)
+		if d.Outcome == record.OutcomeSites && st.Done > 0 && st.Done == st.Workers {
+			outcome = "results incomplete"
+		}
+		text += fmt.Sprintf(" (%s, exit %d)", outcome, d.Exit)
 	}
 	hours, about := 0.0, ""
 	for _, site := range st.Sites {
