@@ -2,6 +2,7 @@ package transport_test
 
 import (
 	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +16,7 @@ import (
 type pipeListener struct {
 	conns chan net.Conn
 	done  chan struct{}
+	once  sync.Once
 }
 
 func (p *pipeListener) Accept() (net.Conn, error) {
@@ -27,11 +29,7 @@ func (p *pipeListener) Accept() (net.Conn, error) {
 }
 
 func (p *pipeListener) Close() error {
-	select {
-	case <-p.done:
-	default:
-		close(p.done)
-	}
+	p.once.Do(func() { close(p.done) })
 	return nil
 }
 
@@ -60,7 +58,7 @@ func TestHubSignerIsRenewedForDays(t *testing.T) {
 		c := quiet
 		c.Join = &ca.JoinRequest{Pin: a.Pin(), Token: "hub", Secret: secret, WantSigner: true}
 		hub := start(t, c)
-		listener := &pipeListener{make(chan net.Conn), make(chan struct{})}
+		listener := &pipeListener{conns: make(chan net.Conn), done: make(chan struct{})}
 		defer listener.Close()
 		go hub.Serve(t.Context(), listener, transport.Local)
 		peer := connect(t, l, listener.dial(), transport.Local, transport.Options{Admit: true})
