@@ -173,5 +173,8 @@ func (r *resolver) checkArrayInGrid(typed *tasks.Command) error {
 	if !typed.Uses(i) {
 		return hint.Errorf(errors.New("with --grid, a task gets the number of --array only through {}"), "add {} to the command; to only repeat each task, replace --array with --grid repeat=1-10")
 	}
+
+	// The program itself may read the variables.
+	r.job.Remarks = append(r.job.Remarks, "{} is the number of --array, but ZORILLA_TASK and SLURM_ARRAY_TASK_ID count all tasks of the grid")
 	return nil
 }
