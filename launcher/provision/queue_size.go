@@ -241,8 +241,9 @@ func largestNode(queues ...gat.QueueState) (n nodeSize) {
 	return n
 }
 
-// bestNode returns the size of the node that has room for the most workers of a job, among those that satisfy the
-// site's keys. If there is none, it returns [largestNode], and the submission reports what is missing.
+// bestNode returns the size of the node that has room for the most workers of a job. It considers only nodes with the
+// cores, memory and GPUs that the site's settings and one worker require. If no node qualifies, it returns
+// [largestNode], and the submission later fails with an error that names the missing resource.
 func bestNode(site *sites.Site, job sites.Needs, queues []gat.QueueState) nodeSize {
 	least := gat.Resources{
 		Cores:  max(cmp.Or(site.Cores, site.Slots), job.Cores),
