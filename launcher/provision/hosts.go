@@ -113,6 +113,7 @@ type hostsDriver struct {
 	stopped   bool                   // the site has failed, and gets no more pilots
 	lastJoin  time.Time              // when the newest pilot joined
 	idleHosts []*siteHost            // the host of each pilot that exited for lack of work and is started again when there is work
+	dormant   bool                   // a pilot exited while the session had no job, and none has joined since
 	userLogin <-chan struct{}        // if not nil, idle pilots are not restarted until the user logs in again, which closes this channel
 }
 

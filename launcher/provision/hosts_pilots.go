@@ -298,6 +298,7 @@ func (d *hostsDriver) hostName(p wire.Peer) (name string, cleaned bool) {
 func (d *hostsDriver) pilotUp(p wire.Peer) {
 	d.mu.Lock()
 	d.joined++
+	d.dormant = false
 	d.lastJoin = time.Now()
 	if start := d.starts[p.Start]; start != nil {
 		if start.missed { // the pilot has joined after its timeout
@@ -319,6 +320,7 @@ func (d *hostsDriver) pilotUp(p wire.Peer) {
 
 func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	idle := d.leftIdle(reason)
+	betweenJobs := idle && d.deps.Demand.Workload().Jobs == 0
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	h, start := d.hostOf(p), d.starts[p.Start]
@@ -331,6 +333,7 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	case h == nil, start != nil && start.replaced:
 	case idle && !d.status.is(record.SiteFailed):
 		d.idleHosts = append(d.idleHosts, h)
+		d.dormant = betweenJobs
 	case planned && !d.finishing && !d.deps.Demand.Over():
 		d.restartPilot(h) // a planned end is no loss
 	case reason.Code == wire.ReasonNoWork:
@@ -420,8 +423,15 @@ func (d *hostsDriver) restartPilot(h *siteHost) {
 		d.err = nil // forget the error of an earlier attempt to start a pilot
 	}
 
+	dormant := d.dormant
 	d.owner.spawn(func(ctx context.Context) {
-		err := h.restartAgent(ctx, func() error { return d.startPilot(ctx, h) })
+		var err error
+		if dormant {
+			err = d.checkReachable(ctx, h)
+		}
+		if err == nil {
+			err = h.restartAgent(ctx, func() error { return d.startPilot(ctx, h) })
+		}
 		if err != nil && ctx.Err() == nil {
 			d.status.warnOf(err)
 		}
@@ -440,6 +450,20 @@ func (d *hostsDriver) restartPilot(h *siteHost) {
 				d.err = err
 			}
 		})
+	})
+}
+
+// checkReachable fails if a host does not answer and the connection to its site is known to be lost. A new job has no
+// work at the site, so it does not wait for the lease. It does wait for a login that needs the user.
+func (d *hostsDriver) checkReachable(ctx context.Context, h *siteHost) error {
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	return d.login.retry(ctx, h.Host, "connecting to "+h.Hostname, func() error {
+		_, err := h.maintainer.equipped(ctx, h)
+		if d.status.is(record.SiteDetached) && !errors.Is(err, gat.ErrDetached) {
+			giveUp()
+		}
+		return err
 	})
 }
 

@@ -171,3 +171,22 @@ func TestGCKeepsCloudResults(t *testing.T) {
 		w.Require(job.Starts() == 1, "the worker has started %d times", job.Starts())
 	})
 }
+
+// A new job fails if the only host of an idle session is unreachable. The session uses the host again when it returns.
+func TestIdleSessionWithUnreachableHost(t *testing.T) {
+	run(t, func(w *world.World) {
+		lab := w.Host("lab", 1)
+		session := w.Up(1)
+		w.Sleep(15 * minute)
+		w.Require(len(lab.Pilots()) == 0, "the idle pilot has not exited")
+
+		go w.Laptop.Disconnect(10 * minute)
+		w.Sleep(second)
+		result := session.Start(world.Job{Workers: 1, Takes: second}).Wait()
+		w.Require(result.Exit == record.ExitSites, "the job has ended with status %d", result.Exit)
+
+		w.Sleep(11 * minute)
+		session.Start(world.Job{Workers: 1, Takes: second}).Succeeds()
+		session.Down()
+	})
+}
