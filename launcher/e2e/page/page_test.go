@@ -64,7 +64,7 @@ func TestSweepWithKilledHost(t *testing.T) {
 	requireBrowser(t)
 	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 3, Shared: "/shared"})
 	das := grid.Clusters[0]
-	sites := "[site.lab]\nurl = 'ssh://%s@%s'\nuse = 'all'\nslots = 2\n[site.das]\nurl = %q\npilots = 3\ncores = 2\n"
+	sites := "[site.lab]\nurl = 'ssh://%s@%s'\nuse = 'all'\nslots = 2\n[site.das]\nurl = %q\npilots = 3\ncores = 2\nnode_timeout = '10s'\n"
 	u := newUser(t, grid.Net, fmt.Sprintf(sites, grid.Plain.User, grid.Plain.Addr, e2e.QueueURL(das)))
 	free := das.Fill(t, waitTimeout)
 	script := "echo started on $(hostname)\n" + e2e.GateScript + `exec python3 train.py "$@"`

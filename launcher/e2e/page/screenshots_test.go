@@ -40,6 +40,7 @@ func TestScreenshots(t *testing.T) {
 		pilots = 6
 		cores = 2
 		max_core_hours = 1
+		node_timeout = "10s"
 		[site.lisa]
 		url = %q
 		pilots = 6
