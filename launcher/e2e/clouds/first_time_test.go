@@ -39,7 +39,8 @@ func (u *user) buildJar() {
 }
 
 // forTestbed has the flags that adapt the README's sites file to the testbed.
-const forTestbed = "--set lab.use=all --set lab.slots=1 --set cloud.allow=10.0.0.0/8 --set cloud.after=30s --max-cost 20"
+const forTestbed = "--set lab.use=all --set lab.slots=1 --set cloud.allow=10.0.0.0/8 --set cloud.after=30s" +
+	" --set cloud.cores=2 --set cloud.pilots=1 --max-cost 20"
 
 // readmeUser returns a user with the README's sites file and a jar. The grid's clusters are the sites lab and das.
 func readmeUser(t *testing.T) *user {
@@ -61,6 +62,7 @@ func readmeUser(t *testing.T) *user {
 }
 
 // TestREADME runs the README's jar with its sites file. The workstations and the cluster have 5 of the 7 slots.
+// The cloud has only the other two, so that it cannot take the place of a site that starts slowly.
 func TestREADME(t *testing.T) {
 	u := readmeUser(t)
 	u.start("run --sites sites.toml "+forTestbed+" -n 7 app.jar").end(0, "works at ws", "works at das1")
@@ -79,7 +81,7 @@ func TestREADMEOvernight(t *testing.T) {
 	lab, das := u.grid.Clusters[0], u.grid.Clusters[1]
 	free := das.Fill(t, time.Hour)
 
-	run := u.start("run --sites sites.toml " + forTestbed + " --set cloud.cores=2 --set cloud.pilots=1 --array 1-12 app.jar {}")
+	run := u.start("run --sites sites.toml " + forTestbed + " --array 1-12 app.jar {}")
 	run.await(1, `sites \w+, \w+, \w+ can now continue.* be back before`)
 	u.start("ps").end(0, "can now continue")
 	run.kill()

@@ -45,7 +45,7 @@ class StartedPool(Pool):
             seen.update(self.executor.map(lambda _: time.sleep(0.2) or os.getpid(), range(self.worker_count)))
 
 
-class Executor(Pool, cpython.ExecutorTest, cpython.BaseTestCase):
+class Executor(StartedPool, cpython.ExecutorTest, cpython.BaseTestCase):
     pass
 
 
