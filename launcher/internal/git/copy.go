@@ -38,9 +38,8 @@ type CopyConfig struct {
 
 // Gaps lists the commands that may need something that a copy of a repository lacks.
 type Gaps struct {
-	Log      bool // and the other commands that read all commits
-	Describe bool
-	Archive  bool // set only if [CopyConfig].Archives asks for it
+	Log     bool // and the other commands that read all commits
+	Archive bool // set only if [CopyConfig].Archives asks for it
 }
 
 // Copy creates a small, read-only repository in dir, for a worker's copy of the work tree. It has:
@@ -82,7 +81,6 @@ func (r *Repo) Copy(ctx context.Context, dir string, cfg CopyConfig) (gaps Gaps,
 	}
 
 	gaps.Log = past.isPartial
-	gaps.Describe = past.isPartial && !past.hasAnnotatedTag
 	objects := slices.Collect(maps.Keys(blobs))
 	for _, e := range tree {
 		if e.mode == modeTree {
@@ -129,8 +127,7 @@ type history struct {
 	shallow string   // the commits at which a shallow clone ends, one on each line
 	abbrev  string   // the setting that makes short IDs as long as in the repository
 
-	isPartial       bool // the repository may have older commits
-	hasAnnotatedTag bool
+	isPartial bool // the repository may have older commits
 }
 
 func (r *Repo) history(ctx context.Context) (h history, err error) {
@@ -173,7 +170,6 @@ func (r *Repo) history(ctx context.Context) (h history, err error) {
 		if len(tag) >= 2 && commits[tag[len(tag)-1]] {
 			h.objects = append(h.objects, tag[1])
 			h.refs += tag[1] + " " + tag[0] + "\n"
-			h.hasAnnotatedTag = h.hasAnnotatedTag || len(tag) > 2
 		}
 	}
 	h.isPartial = len(commits) == MaxHistory

@@ -46,7 +46,7 @@ func TestCopy(t *testing.T) {
 		{name: "archive", setup: "git init; echo 1 >sent; git add .; git commit -m one", archives: true, same: "git archive HEAD", fails: "git add sent"},
 		{name: "part", setup: "git init; echo 2 >unsent2;" + commit, archives: true, same: ask, fails: "git archive HEAD", gaps: git.Gaps{Archive: true}},
 		{name: "unborn", setup: "git init; echo 1 >sent; git add sent", same: "git status --porcelain", fails: "git rev-parse --verify HEAD"},
-		{name: "long", setup: "git init;" + commit + long, same: ask, fails: "git rev-list --count HEAD", gaps: git.Gaps{Log: true, Describe: true}},
+		{name: "long", setup: "git init;" + commit + long, same: ask, fails: "git rev-list --count HEAD", gaps: git.Gaps{Log: true}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

@@ -95,9 +95,8 @@ func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, d
 		const text = "git archive fails in the job, because some committed files are too large or are not sent; setuptools-scm then omits data files"
 		r.Warnings = append(r.Warnings, hint.Add(text, "add --input .git, which also sends the repository's credentials"))
 	}
-	if slices.ContainsFunc(gaps, func(g git.Gaps) bool { return lacksCommits(g, calls()) }) {
-		text := fmt.Sprintf("git may give another count or version in the job, which has only the newest %d commits", git.MaxHistory)
-		r.Warnings = append(r.Warnings, hint.Add(text, passAnswer))
+	if slices.ContainsFunc(gaps, func(g git.Gaps) bool { return g.Log }) { // a pipe or a library can hide the failure of git
+		r.Warnings = append(r.Warnings, fmt.Sprintf("git in the job sees only the newest %d commits", git.MaxHistory))
 	}
 	if remoteCall.MatchString(calls()) {
 		r.Warnings = append(r.Warnings, hint.Add("the program may ask git for remotes or other branches, which are not sent", passAnswer))
@@ -106,19 +105,6 @@ func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, d
 }
 
 const passAnswer = "run that command here, and pass its answer with --env NAME=VALUE"
-
-// lacksCommits reports whether the calls of git may need older commits than a copy has. Git then fails, but a pipe or a
-// library can hide that.
-func lacksCommits(gaps git.Gaps, calls string) bool {
-	calls = shortLogCall.ReplaceAllString(calls, "")
-	return gaps.Log && logCall.MatchString(calls) || gaps.Describe && describeCall.MatchString(calls)
-}
-
-var (
-	logCall      = lazyregexp.New(`[\s"'](log|shortlog|rev-list)([^\w./]|$)`)
-	shortLogCall = lazyregexp.New(`\blog["',\s]+-(n["',\s]*)?\d{1,3}\b`)
-	describeCall = lazyregexp.New(`describe|setuptools_scm`)
-)
 
 var archiveCall = lazyregexp.New(`\bgit\b.*[\s"']archive([\s"']|$)`)
 
