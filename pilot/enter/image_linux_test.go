@@ -221,3 +221,25 @@ func TestSandboxCannotExecuteHelper(t *testing.T) {
 		})
 	}
 }
+
+// New files above a mount point that the host lacks can be found, even if the host lacks its top directory.
+func TestCoveredFilesAreFound(t *testing.T) {
+	needNamespaces(t)
+	hidden := directoryFrom(t, "mkdir .work; echo old >.work/old") + "/.work"
+	project := directoryFrom(t, "echo input >file")
+	spec := enter.Spec{Covers: t.TempDir()}
+	for _, path := range []string{"/NoUsers/me/p", "/NoUsers/me/data", "/NoVolumes/data", hidden + "/p"} {
+		spec.Binds = append(spec.Binds, mountns.Bind{Path: path, Real: project})
+	}
+
+	script := "cd /NoUsers/me/p; cat file ../data/file /NoVolumes/data/file; mkdir ../.cache; touch kept ../.cache/x ../.done ../../x /NoFile"
+	wantOutput(t, spec, script+"; cd "+hidden+"; cat old; cp old new", "input\ninput\ninput\nold\n")
+
+	got := discarded.FindCovered(os.DirFS(spec.Covers))
+	want := []string{"/NoFile", "/NoUsers/me/.done", "/NoUsers/x", hidden + "/new"}
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Errorf("got the files %q, want %q", got, want)
+	}
+}

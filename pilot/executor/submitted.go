@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -141,13 +140,9 @@ func reportCoveredFiles(_ context.Context, w *workerSettings, l *launch) (undo f
 	l.entry.Covers = dir
 
 	w.reviews = append(w.reviews, func(wire.Exit, *taskStream) []string {
-		files := discarded.Find(disk.FS{Dir: root}, "", time.Time{}, nil)
+		files := discarded.FindCovered(disk.FS{Dir: root})
 		if len(files) == 0 {
 			return nil
-		}
-		for i, file := range files {
-			_, onHost, _ := strings.Cut(file, "/")
-			files[i] = "/" + onHost
 		}
 		return []string{discardedWarning(files, false)}
 	})

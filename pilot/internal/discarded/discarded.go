@@ -39,7 +39,28 @@ func isCache(file string) bool {
 // for which skip, if not nil, returns true. It follows no symbolic link, and returns at most [MaxFiles] names.
 //
 // The tree is untrusted, so it should be a disk.FS of an [os.Root].
-func Find(tree fs.FS, prefix string, since time.Time, skip func(name string) bool) (files []string) {
+func Find(tree fs.FS, prefix string, since time.Time, skip func(name string) bool) []string {
+	ignores := func(file string) bool { return isCache(file) || skip != nil && skip(file) }
+	isNew := func(info fs.FileInfo) bool { return info.Size() > 0 && !info.ModTime().Before(since) }
+	return search(tree, prefix, ignores, isNew)
+}
+
+// FindCovered returns the files that a program has created in the covers of mountns.Mount, by the paths that it used.
+// Unlike [Find], it includes hidden and empty files, because covers replace the user's own directories.
+func FindCovered(covers fs.FS) []string {
+	ignores := func(file string) bool { return path.Base(file) == ".cache" || path.Base(file) == "__pycache__" }
+	isNew := func(info fs.FileInfo) bool { return info.Mode().Perm() != 0 } // the other files are mount points
+
+	files := search(covers, "", ignores, isNew)
+	for i, file := range files {
+		_, onHost, _ := strings.Cut(file, "/")
+		files[i] = "/" + onHost
+	}
+	return files
+}
+
+// search returns the first new regular files in tree that are not at or below an ignored path.
+func search(tree fs.FS, prefix string, ignores func(file string) bool, isNew func(fs.FileInfo) bool) (files []string) {
 	entries := 0
 	visit := func(name string, e fs.DirEntry, err error) error {
 		entries++
@@ -51,7 +72,7 @@ func Find(tree fs.FS, prefix string, since time.Time, skip func(name string) boo
 		}
 
 		file := path.Join(prefix, name)
-		ignored := isCache(file) || skip != nil && skip(file)
+		ignored := ignores(file)
 		if ignored && e.IsDir() {
 			return fs.SkipDir
 		}
@@ -59,7 +80,7 @@ func Find(tree fs.FS, prefix string, since time.Time, skip func(name string) boo
 			return nil
 		}
 
-		if info, err := e.Info(); err == nil && info.Size() > 0 && !info.ModTime().Before(since) {
+		if info, err := e.Info(); err == nil && isNew(info) {
 			files = append(files, file)
 		}
 		return nil

@@ -19,6 +19,7 @@ import (
 //
 // To create a missing mount point, Mount covers a directory of the host with a tmpfs, in which new files are lost. If covers
 // is not empty, it uses covers/RANDOM/PATH to cover PATH instead, so that another process can find those files.
+// The files that Mount itself creates there have no permissions.
 func Mount(binds []Bind, covers string) (err error) {
 	// Open all source directories first, because one bind mount may hide the source of the next.
 	held := slices.Clone(binds)
@@ -82,7 +83,7 @@ func (b Bind) mount(named []string, covers string) error {
 	entries := entriesOf(dir, named)
 
 	// The cover is unbindable at first, so that no recursive bind copies it into itself.
-	if err := cmp.Or(cover(at, covers), unix.Mount("", at, "", unix.MS_UNBINDABLE, "")); err != nil {
+	if err := cmp.Or(cover(dir, at, covers), unix.Mount("", at, "", unix.MS_UNBINDABLE, "")); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Join(at, b.Path[len(dir):]), 0o755); err != nil {
@@ -112,20 +113,20 @@ func (b Bind) mount(named []string, covers string) error {
 	return bind(b.Real, b.Path)
 }
 
-// cover mounts an empty directory on dir; see [Mount].
-func cover(dir, covers string) error {
+// cover mounts the empty directory that replaces dir on the path at; see [Mount].
+func cover(dir, at, covers string) error {
 	if covers == "" || dir == "/tmp" { // nobody expects to keep temporary files
-		return unix.Mount("none", dir, "tmpfs", 0, "mode=755")
+		return unix.Mount("none", at, "tmpfs", 0, "mode=755")
 	}
 
 	top, err := os.MkdirTemp(covers, "")
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(top+dir, 0o755); err != nil {
+	if err := cmp.Or(os.Chmod(top, 0o755), os.MkdirAll(top+dir, 0o755)); err != nil {
 		return err
 	}
-	return bind(top+dir, dir)
+	return bind(top+dir, at)
 }
 
 // protect makes a file or directory read-only, with all mounts below it.
@@ -170,7 +171,7 @@ func preserveEntry(from, to string, kind fs.FileMode) (err error) {
 	case fs.ModeDir:
 		err = os.Mkdir(to, 0o755)
 	default:
-		err = os.WriteFile(to, nil, 0o600)
+		err = os.WriteFile(to, nil, 0)
 	}
 	if err != nil {
 		return err
