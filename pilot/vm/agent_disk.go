@@ -13,9 +13,12 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// searchPause is the pause after a search of the VM's disk, as a multiple of that search's duration. Searches
+// searchPause is the pause after a full search of the VM's disk, as a multiple of its duration. Full searches
 // therefore take at most 2% of a sweep's time, apart from the first one.
 const searchPause = 50
+
+// maxQuickEntries is the number of entries up to which a top-level directory is also searched during that pause.
+const maxQuickEntries = 200
 
 // clockTick is the longest time by which the time stamps of files lag behind the kernel's clock.
 const clockTick = 20 * time.Millisecond
@@ -27,8 +30,9 @@ type diskWatch struct {
 
 	mu      sync.Mutex
 	ignored []string  // the paths that belong to the host
-	since   time.Time // the start of the first command that no search has covered, or zero
-	next    time.Time // the earliest time for the next search
+	large   []string  // the names of the top-level directories that exceed maxQuickEntries
+	since   time.Time // the start of the first command that no full search has covered, or zero
+	next    time.Time // the earliest time for the next full search
 }
 
 // ignore excludes a path from all searches.
@@ -49,8 +53,8 @@ func (w *diskWatch) begin() {
 	}
 }
 
-// report returns a report of the files that commands have written since the last search. If that search was too recent,
-// it reports only the files beside the project. The next search then covers these commands too.
+// report returns a report of the files that commands have written since the last full search. If that search was too
+// recent, it omits the large directories. The next full search then covers these commands too.
 func (w *diskWatch) report() []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -58,15 +62,31 @@ func (w *diskWatch) report() []byte {
 	if w.since.IsZero() {
 		return nil
 	}
-	if began.Before(w.next) {
-		return w.reportBesideProject()
-	}
 
-	// The VM's services write to /etc at any time.
-	report := append(w.reportBesideProject(), discarded.ReportRoot(w.root, w.since, append([]string{"/etc"}, w.ignored...))...)
-	w.since = time.Time{}
-	w.next = time.Now().Add(searchPause * time.Since(began))
+	isFull := !began.Before(w.next)
+	report := append(w.reportBesideProject(), w.reportDisk(isFull)...)
+	if isFull {
+		w.since = time.Time{}
+		w.next = time.Now().Add(searchPause * time.Since(began))
+	}
 	return report
+}
+
+// reportDisk searches the disk, and records which directories are large. Only a full search enters those.
+func (w *diskWatch) reportDisk(isFull bool) []byte {
+	entries := make(map[string]int)
+	return discarded.ReportRoot(w.root, w.since, func(name string) bool {
+		if name == "/etc" || slices.Contains(w.ignored, name) { // the VM's services write to /etc at any time
+			return true
+		}
+
+		top, _, _ := strings.Cut(name[1:], "/")
+		entries[top]++
+		if entries[top] > maxQuickEntries && !slices.Contains(w.large, top) {
+			w.large = append(w.large, top)
+		}
+		return !isFull && slices.Contains(w.large, top)
+	})
 }
 
 // reportBesideProject returns a report of the files in the directories above a worker's project, such as ../results. Those

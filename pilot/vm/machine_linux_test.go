@@ -134,18 +134,26 @@ func TestDiscardedFiles(t *testing.T) {
 	}
 }
 
-// A search that is skipped to save time loses no file.
+// Only large directories wait for the next full search.
 func TestDiskWatchCatchesUp(t *testing.T) {
-	w := &diskWatch{root: t.TempDir(), next: time.Now().Add(time.Hour)}
+	w := &diskWatch{root: t.TempDir()}
+	check(t, os.Mkdir(w.root+"/small", 0o700))
+	for i := range maxQuickEntries {
+		check(t, os.MkdirAll(filepath.Join(w.root, "large", strings.Repeat("d", i+1)), 0o700))
+	}
 	w.begin()
-	check(t, os.WriteFile(filepath.Join(w.root, "first"), []byte("data"), 0o600))
-	if got := w.report(); got != nil {
+	w.report()
+
+	w.since, w.next = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	check(t, os.WriteFile(w.root+"/large/a", []byte("data"), 0o600))
+	check(t, os.WriteFile(w.root+"/small/a", []byte("data"), 0o600))
+	if got := string(w.report()); got != "/small/a\x00" {
 		t.Errorf("got %q during the pause", got)
 	}
 
 	w.next = time.Time{}
 	w.begin()
-	if got := string(w.report()); got != "/first\x00" {
+	if got := string(w.report()); got != "/large/a\x00/small/a\x00" {
 		t.Errorf("got %q after the pause", got)
 	}
 }

@@ -21,9 +21,9 @@ var (
 )
 
 // ReportRoot returns a report of the files that [Find] finds in the whole root directory of a container or a virtual
-// machine, except below the paths in skip. It is for a caller that cannot see the writable layer alone. To save time
+// machine, except where skip returns true. It is for a caller that cannot see the writable layer alone. To save time
 // it omits the directories of installed software, and gives up after a few seconds.
-func ReportRoot(dir string, since time.Time, skip []string) []byte {
+func ReportRoot(dir string, since time.Time, skip func(name string) bool) []byte {
 	root, err := disk.OpenRoot(dir)
 	if err != nil {
 		return nil
@@ -33,7 +33,7 @@ func ReportRoot(dir string, since time.Time, skip []string) []byte {
 	deadline := time.Now().Add(rootTimeout)
 	files := Find(disk.FS{Dir: root}, "/", since, func(name string) bool {
 		isSoftware := slices.Contains(softwareDirs, name) || slices.Contains(softwareNames, path.Base(name))
-		return isSoftware || slices.Contains(skip, name) || time.Now().After(deadline)
+		return isSoftware || skip(name) || time.Now().After(deadline)
 	})
 
 	var report bytes.Buffer

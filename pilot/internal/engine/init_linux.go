@@ -147,11 +147,11 @@ func reportLayer(since time.Time) []byte {
 		return nil
 	}
 
-	var mountPoints []string
+	isMountPoint := make(map[string]bool)
 	for _, m := range mounts {
-		mountPoints = append(mountPoints, m.Mountpoint)
+		isMountPoint[m.Mountpoint] = true
 	}
-	return discarded.ReportRoot("/", since, mountPoints)
+	return discarded.ReportRoot("/", since, func(name string) bool { return isMountPoint[name] })
 }
 
 // becomeUser makes the program run with the host's user ID uid, by changing either this process or attr. It
