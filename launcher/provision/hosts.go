@@ -104,6 +104,7 @@ func (hostsKind) newDriver(s *Site) driver { return newHostsDriver(s) }
 // A hostsDriver starts pilots over logins, and replaces those that are lost.
 type hostsDriver struct {
 	*Site
+	bypassWarning sync.Once // see [hostsDriver.warnOfBypassedHub]
 	noteSlowJoin  func()
 	loginsNeedHub atomic.Bool // the login to a host behind the login host runs through the hub
 

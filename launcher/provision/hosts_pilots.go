@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -116,6 +117,7 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	var err error
 	switch {
 	case dialed:
+		d.warnOfBypassedHub(h)
 		token = newToken(wire.RolePilot, 1)
 		err = d.tokens.atLauncher(token)
 	case h.Behind != "":
@@ -152,6 +154,18 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 		d.wg.Go(func() { h.maintainConnection(d.owner.life, rec.Socket, p.exited, nil) })
 	}
 	return nil
+}
+
+// warnOfBypassedHub warns once if the launcher must dial a pilot although the site has a hub. The site is still reported
+// as able to continue alone, because that depends on its hub.
+func (d *hostsDriver) warnOfBypassedHub(h *siteHost) {
+	if !d.traits.Hub {
+		return
+	}
+	d.bypassWarning.Do(func() {
+		text := fmt.Sprintf("the hub has no port for some hosts, such as %s, so their pilots depend on your login", h.Hostname)
+		d.status.warn(hint.Add(text, "keep this machine online until the run ends"))
+	})
 }
 
 // newStart registers a pilot that is about to be started, and also returns its position among the pilots

@@ -467,6 +467,24 @@ func TestHostsBehindTheLogin(t *testing.T) {
 	})
 }
 
+func TestHubThatCannotListenIsReportedOnce(t *testing.T) {
+	withHubAndWithout(t, func(t *testing.T, w *world, site *sites.Site, head *hosttest.Host) {
+		w.behind(site, head, "a", "b")
+		w.listenErr = errors.New("no such address")
+		w.start(site)
+		pass(time.Second)
+		w.want("lab", record.SiteUp, 2)
+
+		want := 1
+		if site.NoHub {
+			want = 0
+		}
+		if got := eventsOf[record.Warned](w); len(got) != want {
+			t.Errorf("got the warnings %v, want %d", got, want)
+		}
+	})
+}
+
 func TestHostWithUnknownCoresHasNoWorkerLimit(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, h := w.hostSite("lab")

@@ -92,9 +92,10 @@ type queueDriver struct {
 	notedQueues  sync.Map    // names of the queues whose automatic choice has been reported to the user
 
 	// The following fields copy state for callers that must not wait for the [queueLoop].
-	growing      atomic.Bool  // more pilots may still join
-	lastWalltime atomic.Int64 // the wall time of the latest submission
-	nodeCores    atomic.Int64 // the cores of the largest node; 0 means unknown
+	growing        atomic.Bool  // more pilots may still join
+	lastWalltime   atomic.Int64 // the wall time of the latest submission
+	hubGetsNoOrder atomic.Bool  // only the launcher can submit pilots or connect to them
+	nodeCores      atomic.Int64 // the cores of the largest node; 0 means unknown
 }
 
 // newQueueDriver returns a driver and starts its loop, which ends with the provisioner's context.

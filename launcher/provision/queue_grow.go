@@ -136,6 +136,9 @@ func (g *growth) settle() {
 // that are needed during the lease, plus three replacements for losses. A wall time that the sites file
 // does not fix may change, so it counts as at most one hour.
 func (d *queueDriver) hubPilots() int {
+	if d.hubGetsNoOrder.Load() {
+		return 0
+	}
 	if d.config.MaxCoreHours > 0 || d.config.Shape == gat.Multi {
 		return 0 // a hub cannot enforce a limit on core hours or track jobs with several pilots, so it may submit none
 	}
@@ -149,6 +152,7 @@ func (d *queueDriver) hubPilots() int {
 func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	d, g := l.d, &l.growth
 	if g.unsupported || l.inside {
+		d.hubGetsNoOrder.Store(true)
 		g.settle()
 		return time.Time{}
 	}

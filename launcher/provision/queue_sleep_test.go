@@ -106,3 +106,16 @@ func TestWakeGivesUpSilentScheduler(t *testing.T) {
 		w.wantFailed("das")
 	})
 }
+
+// The fake scheduler is no [gat.Grower].
+func TestHubWithoutJobScriptSubmitsNoPilots(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, _ := w.queueSite("das", 1)
+		w.start(site)
+		pass(time.Second)
+		w.p.Site("das").AwaitHubOrder(t.Context())
+		if n, ok := w.p.Site("das").HubPilots(); n != 0 || !ok {
+			t.Errorf("HubPilots() = %d, %v; want 0, true", n, ok)
+		}
+	})
+}

@@ -69,6 +69,8 @@ type world struct {
 	asleep   chan struct{} // see [world.sleep]; nil while the launcher is awake
 	grown    wire.Grown    // the report of every hub
 
+	listenErr error // why no hub can listen
+
 	// startPilot decides what a pilot on a host does before it joins. If it returns false, the
 	// pilot exits with status 1. Nil lets every pilot join at once.
 	startPilot func(ctx context.Context, a *agent, stderr io.Writer) bool
@@ -433,7 +435,9 @@ func (hubs) Dial(context.Context, wire.NodeID, string) (net.Conn, error) {
 	return nil, errors.ErrUnsupported
 }
 
-func (hubs) Listen(context.Context, wire.NodeID, wire.Listen) (string, error) { return hubAddress, nil }
+func (h hubs) Listen(context.Context, wire.NodeID, wire.Listen) (string, error) {
+	return hubAddress, h.listenErr
+}
 
 func (h hubs) Grow(context.Context, wire.NodeID, *wire.GrowOrder) (*wire.Grown, error) {
 	var report wire.Grown
