@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/fstest"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
@@ -125,5 +126,27 @@ func TestDataFilesOfEachAreNotAdapted(t *testing.T) {
 		if want := hasScripts || !staging.HasModes; got != want {
 			t.Errorf("with scripts %t: adapts %t, want %t", hasScripts, got, want)
 		}
+	}
+}
+
+func TestSecretsInsideInput(t *testing.T) {
+	r, data := newReader(t)
+	must(t, os.CopyFS(data, fstest.MapFS{
+		".env":            {},
+		".env.example":    {},
+		".git/HEAD":       {},
+		"sub/.ssh/config": {},
+		"sub/private.pem": {Data: []byte("PRIVATE KEY-----")},
+		"sub/public.pem":  {},
+	}))
+	r.Job.Inputs = append(r.Job.Inputs, workload.Input{Src: filepath.Join(data, ".env")})
+	set, err := r.Read(t.Context(), nil) // a local run emits no warning
+	must(t, err)
+
+	if got, want := secrets(r.Job, set), []string{"data/.env", "data/sub/.ssh", "data/sub/private.pem"}; !slices.Equal(got, want) {
+		t.Errorf("got the secrets %q, want %q", got, want)
+	}
+	if got := Warnings(r.Job, set, true); len(got) != 1 {
+		t.Errorf("got the warnings %q for a remote run, want one", got)
 	}
 }

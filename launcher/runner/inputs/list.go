@@ -64,10 +64,15 @@ func List(job *workload.Job, app runtimes.App) []staging.Input {
 func ReadOnly(job *workload.Job) (list []string) {
 	for _, in := range job.Inputs {
 		if in.ReadOnly && in.Site == "" {
-			list = append(list, path.Clean(filepath.ToSlash(cmp.Or(in.Dst, filepath.Base(in.Src)))))
+			list = append(list, destination(in))
 		}
 	}
 	return list
+}
+
+// destination returns the path of an input in a job's file set.
+func destination(in workload.Input) string {
+	return path.Clean(filepath.ToSlash(cmp.Or(in.Dst, filepath.Base(in.Src))))
 }
 
 // CopiedSize returns the size in bytes of the files in set of which each worker gets its own copy.
@@ -166,11 +171,18 @@ func missingVariables(job *workload.Job, remote bool) []string {
 	return job.Project.Contents.Sources.Variables(names)
 }
 
-// Warnings returns warnings about the entries of set that cannot be sent, and about links whose targets are not sent.
-// Remote says whether some worker may run on another machine.
+// Warnings returns warnings about the entries of set that cannot be sent or are secret, and about links whose targets are
+// not sent. Remote says whether some worker may run on another machine.
 func Warnings(job *workload.Job, set *staging.Built, remote bool) (list []string) {
 	if len(set.Skipped) > 0 {
 		list = append(list, "inputs that cannot be sent are left out: "+shortlist.Of(set.Skipped, 3))
+	}
+
+	if remote {
+		if names := secrets(job, set); len(names) > 0 {
+			list = append(list, hint.Add("these inputs may hold secrets, and are sent to other machines: "+shortlist.Of(names, 3),
+				"move them out of the directory of --input, unless the program needs them"))
+		}
 	}
 
 	switch {
@@ -183,4 +195,33 @@ func Warnings(job *workload.Job, set *staging.Built, remote bool) (list []string
 			"to send a target, add --input TARGET"))
 	}
 	return list
+}
+
+// secrets returns the entries of set that hold credentials, and that are sent only because they are inside an input.
+func secrets(job *workload.Job, set *staging.Built) (names []string) {
+	sources := make(map[string]string) // by destination
+	for _, in := range job.Inputs {
+		if !in.IsRemote() {
+			sources[destination(in)] = in.Src
+		}
+	}
+	if len(sources) == 0 {
+		return nil
+	}
+
+	for f := range set.All() {
+		input := f.Path
+		for sources[input] == "" && input != "." {
+			input = path.Dir(input)
+		}
+		if sources[input] == "" || input == f.Path {
+			continue
+		}
+
+		dir, name := path.Split(strings.TrimPrefix(f.Path, input+"/"))
+		if project.HoldsCredentials(filepath.Join(sources[input], dir), name, f.Mode&(wire.ModeDir|wire.ModeLink) == 0) {
+			names = append(names, f.Path)
+		}
+	}
+	return names
 }

@@ -18,12 +18,21 @@ var vcsDirs = []string{".git", ".hg", ".svn", ".jj", ".bzr"}
 // isPrivate reports whether an entry of a project is sent only when it is named explicitly. That applies
 // to version control metadata, passwords, keys, and the list of the user's sites.
 func isPrivate(dir string, d fs.DirEntry) bool {
-	name := d.Name()
+	return hasPrivateName(d.Name()) || d.Type().IsRegular() && hasPrivateContent(dir, d.Name())
+}
+
+// HoldsCredentials reports whether an entry of dir is private for another reason than version control.
+func HoldsCredentials(dir, name string, isRegular bool) bool {
+	return hasPrivateName(name) && !slices.Contains(vcsDirs, name) || isRegular && hasPrivateContent(dir, name)
+}
+
+// hasPrivateContent reports whether a regular file has a password or a private key.
+func hasPrivateContent(dir, name string) bool {
 	read := func() []byte {
 		text, _ := os.ReadFile(filepath.Join(dir, name))
 		return text
 	}
-	return hasPrivateName(name) || d.Type().IsRegular() && (hasLogin(name, read) || isKey(dir, name))
+	return hasLogin(name, read) || isKey(dir, name)
 }
 
 // hasPrivateName reports whether a file or directory is private whatever it contains.
