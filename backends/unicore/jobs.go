@@ -16,12 +16,14 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/internal/rest"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 )
 
 const (
 	maxRequests = 4                // concurrent requests of one operation
 	maxEnded    = 4 * gat.MaxCount // final statuses that a login caches
 	pageSize    = 200              // jobs in one page of a listing
+	maxRemovals = 6                // repeated requests to delete a job that the server keeps
 )
 
 // properties are the fields of a job that the backend uses.
@@ -170,7 +172,8 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 // live reports whether a job exists and has not ended.
 func live(st gat.JobStatus) bool { return st.State != gat.Unknown && !st.State.Final() }
 
-// Find implements [gat.Finder]. Like Status, it deletes the jobs that have ended.
+// Find implements [gat.Finder]. Like Status, it deletes the jobs that have ended. It fails if the server keeps one of
+// those, because a cleanup takes an empty result as proof that nothing remains.
 func (l *login) Find(ctx context.Context, name string, _ time.Time) ([]gat.JobStatus, error) {
 	if name == "" {
 		return nil, nil // an empty tag would select all of the user's jobs
@@ -180,7 +183,34 @@ func (l *login) Find(ctx context.Context, name string, _ time.Time) ([]gat.JobSt
 		return nil, err
 	}
 	all, err := l.Status(ctx, ids...)
+	if err != nil {
+		return nil, err
+	}
+
+	err = each(ctx, len(all), func(i int) error {
+		if !all[i].State.Final() {
+			return nil
+		}
+		return l.confirmRemoval(ctx, all[i].ID)
+	})
 	return slices.DeleteFunc(all, func(st gat.JobStatus) bool { return !live(st) }), err
+}
+
+// confirmRemoval checks that a deleted job is gone, and otherwise deletes it again.
+func (l *login) confirmRemoval(ctx context.Context, id gat.JobID) error {
+	for tries := range maxRemovals {
+		err := l.get(ctx, jobPath(id), new(properties))
+		if gat.ClassOf(err) == gat.NotFound {
+			return nil
+		}
+		if err := l.remove(ctx, id); err != nil {
+			return err
+		}
+		if !backoff.Sleep(ctx, startBackoff.Delay(tries)) {
+			return context.Cause(ctx)
+		}
+	}
+	return &gat.Error{Class: gat.Transient, Err: fmt.Errorf("the server has not deleted job %s", id)}
 }
 
 // tagged returns at most [gat.MaxCount] of the user's jobs that have a tag.

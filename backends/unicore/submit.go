@@ -37,7 +37,7 @@ const (
 	scriptName = "job.sh"
 )
 
-// startBackoff paces the queries for a job that was just started.
+// startBackoff paces the queries for a job that was just started or deleted.
 var startBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: 2 * time.Second, Factor: 1.5}
 
 // A description is a job in UNICORE's JSON format.

@@ -349,6 +349,22 @@ func TestStatus(t *testing.T) {
 	}
 }
 
+func TestFindReportsUndeletedJob(t *testing.T) {
+	t.Parallel()
+	r := newReplay(t)
+	l, ended := r.open().(gat.Finder), r.recorded("successful")
+	r.on(list, r.recorded("one job"))
+	r.on(query, ended)
+	if _, err := l.Find(t.Context(), "name", noTime); err == nil || gat.ClassOf(err) != gat.Transient {
+		t.Errorf("got the error %v, want a transient one", err)
+	}
+
+	r.on(query, ended, ended, respond(http.StatusNotFound, ""))
+	if found, err := l.Find(t.Context(), "name", noTime); len(found) > 0 || err != nil {
+		t.Errorf("Find = %v, %v after a late deletion; want nothing", found, err)
+	}
+}
+
 func TestDescribe(t *testing.T) {
 	t.Parallel()
 	got, err := newReplay(t).open().(gat.Describer).Describe(t.Context())
