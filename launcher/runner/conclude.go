@@ -35,7 +35,8 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 	}
 
 	if s := j.siteOut; s != nil {
-		sawAllResults := s.isNew && j.hasStarted() && r.Exit == 0
+		onlyProgramFailed := r.Outcome == record.OutcomeApp && s.err == nil && len(found.Undelivered) == 0
+		sawAllResults := s.isNew && j.hasStarted() && (r.Exit == 0 || onlyProgramFailed)
 		if sawAllResults {
 			s.dir.WarnUnmatched()
 		}
