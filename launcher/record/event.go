@@ -32,7 +32,7 @@ type RunStarted struct {
 	Cores   int      `json:"cores,omitempty"`          // cores of each worker; omitted if each worker gets one slot
 	Memory  int64    `json:"memory,omitempty"`         // memory requested for each worker or task in bytes; omitted if none was requested, or a range
 	Once    bool     `json:"once,omitempty"`           // true if only worker 0 runs the command, which starts processes in the other workers
-	MaxCost float64  `json:"max_usd,omitempty"`        // cap on the cost of all clouds together in US dollars
+	MaxCost float64  `json:"max_usd,omitempty"`        // cap on the cost of all clouds together in US dollars; the jobs of a session share it
 	InPlace bool     `json:"in_place,omitempty"`       // true if the result files are moved to the command's directory at the end, as with --out .
 	Out     string   `json:"out"`                      // path of the output directory
 	Sites   []string `json:"sites"`                    // names of the sites that the run may use

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
@@ -168,4 +169,35 @@ func TestJobIsPlainData(t *testing.T) {
 		}
 	}
 	walk("Job", reflect.TypeFor[workload.Job]())
+}
+
+func TestJobRecordsCapOfSession(t *testing.T) {
+	skip.UnlessShell(t)
+	dir := t.TempDir()
+	cfg := Config{
+		SelfPilot: true,
+		Sites:     []*sites.Site{sites.LocalSite()},
+		Access:    sites.Access{Backends: []gat.Backend{local.Backend{}}, Home: dir},
+		State:     filepath.Join(dir, "state"),
+	}
+	cfg.MaxCost = 5 * iaas.Dollar
+	s, err := Up(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Down(true)
+
+	var dollars atomic.Int64
+	onEvent := func(e record.Event) {
+		if started, ok := e.Data.(record.RunStarted); ok {
+			dollars.Store(int64(started.MaxCost))
+		}
+	}
+	job := workload.Job{App: filepath.Join(dir, "app.sh"), Workers: 1, Out: filepath.Join(dir, "out")}
+	if err := os.WriteFile(job.App, []byte("#!/bin/sh\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if r := s.RunJob(t.Context(), job, Options{Events: onEvent}, Stopper{}); r.Err != nil || dollars.Load() != 5 {
+		t.Errorf("got the cap $%d and the error %v, want $5", dollars.Load(), r.Err)
+	}
 }

@@ -23,7 +23,6 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 	cfg.Sites = slices.DeleteFunc(r.Sites(), func(s *sites.Site) bool {
 		return !job.AllowsSite(s.Name) && !slices.Contains(job.HubOnly, s.Name)
 	})
-	cfg.MaxCost = 0 // the cap belongs to the session
 	j := newJobRun(&cfg, r.dir.Name, string(session.NewID()), job, opts)
 
 	if !r.beginCall() {

@@ -56,7 +56,9 @@ function progressCard(o) {
         ? stat("Slots in use", count(inUse), `of ${count(slots)} at ${plural(o.sites.filter((site) => site.slots).length, "site")}`)
         : stat("Failed", count(o.failed), o.failed ? `${percent(o.failed / o.total)} of the ${unit}s` : ""),
       coreHours && stat("Core hours", number(o.core_hours ?? 0, 3), "in batch queues"),
-      (o.usd || o.max_usd) && stat("Cost", dollars(o.usd), o.max_usd ? `of at most ${dollars(o.max_usd)}` : "at clouds"),
+      o.session
+        ? o.max_usd && stat("Spending cap", dollars(o.max_usd), "for the whole session")
+        : (o.usd || o.max_usd) && stat("Cost", dollars(o.usd), o.max_usd ? `of at most ${dollars(o.max_usd)}` : "at clouds"),
       o.files && stat("Inputs", bytes(o.files.size), "of files and packages")),
     h("div.large", progressMeter(o)),
     h("ul.counts", entries));
