@@ -97,13 +97,19 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 
 	jobs := info.Ended + len(info.Jobs)
 	screen.Printf("session %s is down after %d %s%s; for details, run zorilla receipt %s", info.Name, jobs, format.Plural(jobs, "job"), costText(sessionUsage(info.Run)), info.Run)
+	return listLeftovers(screen, end.Session, end.Report.Leftovers)
+}
+
+// listLeftovers prints where and why the resources of a session remain. It returns an [exitStatus] if there are any.
+func listLeftovers(screen *terminal.Screen, session string, leftovers []record.Leftover) error {
 	last := ""
-	for _, l := range end.Report.Leftovers {
+	for _, l := range leftovers {
 		screen.Printf("%s", leftoverText(l, last))
 		last = l.Reason
 	}
-	reportLeftovers(screen, end.Session, end.Report.Leftovers)
-	if len(end.Report.Leftovers) > 0 {
+
+	reportLeftovers(screen, session, leftovers)
+	if len(leftovers) > 0 {
 		return exitStatus(exitLeftovers)
 	}
 	return nil

@@ -126,3 +126,24 @@ func TestShadowingLibraries(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestOwnJavaCodeHidesClassPathOfSite(t *testing.T) {
+	for file, want := range map[string]string{"app.jar": "", "App.class": "", "data.txt": "/site"} {
+		x := newExecutor(t, 1)
+		x.Environment = &Environment{env: []string{"CLASSPATH=/site"}, ready: x.Environment.ready, stop: x.Environment.stop}
+		work, err := x.supervisor.NewWorkDir(0, "worker")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer work.Remove()
+		if err := os.WriteFile(filepath.Join(work.Path(), file), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		w := workerSettings{dir: work, program: new(wire.Program)}
+		env := withoutSitePaths(w, &launch{enclosure: enclosure{x: x}}, slices.Clone(x.Environment.env))
+		if got := valueOf(env, "CLASSPATH"); got != want {
+			t.Errorf("with %s: got CLASSPATH=%s, want %q", file, got, want)
+		}
+	}
+}
