@@ -81,8 +81,8 @@ func (r *resolver) parseSweep(wanted tasks.Flags, glob func(string) ([]string, e
 	}
 
 	sweep, err := tasks.Parse(wanted, tasks.Files{Read: read, Glob: glob})
-	if script := r.script; err != nil && script != nil && script.Tasks != "" {
-		return nil, fmt.Errorf("%s:%d: %w", script.file, script.Setting(jobscript.FlagArray).Line, err)
+	if err != nil && len(wanted.Grid) == 0 {
+		return nil, r.atArrayDirective(err)
 	}
 	if err != nil {
 		return nil, err
@@ -91,6 +91,15 @@ func (r *resolver) parseSweep(wanted tasks.Flags, glob func(string) ([]string, e
 	r.windows.values(sweep, r.commandList(sweep))
 	r.job.Lists, r.named = lists, sweep
 	return sweep, nil
+}
+
+// atArrayDirective adds the position of the job script's array directive to err, if the sweep uses that directive.
+func (r *resolver) atArrayDirective(err error) error {
+	script := r.script
+	if script == nil || script.Tasks == "" {
+		return err
+	}
+	return fmt.Errorf("%s:%d: %w", script.file, script.Setting(jobscript.FlagArray).Line, err)
 }
 
 // continueSweep sets up the job to run the unfinished tasks of the sweep in spec.Earlier.
@@ -134,7 +143,7 @@ func (r *resolver) preparePlaceholders() error {
 	j.Workers = 0
 	typed := j.Sweep.Command(words)
 	if err := r.checkArrayInGrid(typed); err != nil {
-		return err
+		return r.atArrayDirective(err)
 	}
 	for i, p := range j.Sweep.Params {
 		if !p.Column && !typed.Uses(i) {
@@ -175,6 +184,8 @@ func (r *resolver) checkArrayInGrid(typed *tasks.Command) error {
 	}
 
 	// The program itself may read the variables.
-	r.job.Remarks = append(r.job.Remarks, "{} is the number of --array, but ZORILLA_TASK and SLURM_ARRAY_TASK_ID count all tasks of the grid")
+	if r.spec.Earlier == nil {
+		r.job.Remarks = append(r.job.Remarks, "{} is the number of --array, but ZORILLA_TASK and SLURM_ARRAY_TASK_ID count all tasks of the grid")
+	}
 	return nil
 }

@@ -125,10 +125,22 @@ func processes(r *reader, value string) { set(r, &r.Processes, positive, value, 
 
 func perHost(r *reader, value string) { set(r, &r.perHost, positive, value, keyPerHost, "") }
 
-func tasks(r *reader, value string) { set(r, &r.Tasks, array, value, "sweep tasks", FlagArray) }
+func tasks(r *reader, value string) { setForArray(r, &r.Tasks, array, value, "sweep tasks") }
 
 func maxConcurrentTasks(r *reader, value string) {
-	set(r, &r.maxConcurrent, count, value, "maximum concurrent tasks", FlagArray)
+	setForArray(r, &r.maxConcurrent, count, value, "maximum concurrent tasks")
+}
+
+// setForArray is like set, for an option of a job array. An array cannot be combined with --each or --table, so with
+// those flags the option is ignored with a warning.
+func setForArray[T any](r *reader, to *T, f form[T], value, what string) {
+	for _, flag := range []string{FlagEach, FlagTable} {
+		if r.flagIsSet(flag) {
+			r.ignore("the job array is ignored, because --" + flag + " defines the tasks")
+			return
+		}
+	}
+	set(r, to, f, value, what, FlagArray)
 }
 
 func exclusive(r *reader, _ string) {

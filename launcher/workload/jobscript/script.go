@@ -87,6 +87,8 @@ const (
 	FlagGPUs     = "gpus"
 	FlagWalltime = "walltime"
 	FlagArray    = "array"
+	FlagEach     = "each"
+	FlagTable    = "table"
 	FlagRetries  = "retries"
 	FlagStdin    = "stdin"
 	FlagImage    = "image"
