@@ -28,12 +28,13 @@ func rerunCommand(stdout, stderr *os.File) *cli.Command {
 		Description: `Runs the tasks that failed or are new, with your current files, and updates the same output
 directory. It also repeats tasks whose own input changed or whose results were deleted.
 After a change to something shared, such as your script, it marks results as outdated.
-RUN defaults to the newest sweep. Flags are added to those of the original run, but those
-that name tasks replace them; --max-cost must be given again. If a killed sweep continues
-at its sites, use "zorilla attach" instead. For details, run "zorilla help sweeps".
+Flags are added to those of the original run, but those that name tasks replace them;
+--max-cost must be given again. If a killed sweep continues at its sites, use
+"zorilla attach" instead. For details, run "zorilla help sweeps".
 
 For any run with --out ., rerun also puts in place the results that a conflict, a full disk
-or a crash left in the output directory.
+or a crash left in the output directory. RUN defaults to the newest such run or sweep; with
+--all, to the newest run; with --same, --outdated or new tasks, to the newest sweep.
 
 Examples:
    zorilla rerun
@@ -80,7 +81,12 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	info, err := scope.choose(c, state, func(r record.RunInfo) bool { return canRerun(r) || c.Bool("all") && isJob(r) })
+	info, err := scope.choose(c, state, func(r record.RunInfo) bool {
+		if needsSweep(c) {
+			return isSweep(r)
+		}
+		return canRerun(r) || c.Bool("all") && isJob(r)
+	})
 	if err != nil {
 		return err
 	}
@@ -151,6 +157,11 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	}
 
 	return run(r)
+}
+
+// needsSweep reports whether a flag is set that applies only to a sweep.
+func needsSweep(c *cli.Context) bool {
+	return slices.ContainsFunc(taskFlags, c.IsSet) || c.Bool("same") || c.Bool("outdated")
 }
 
 // repeatOf returns the finished tasks that the flags select.

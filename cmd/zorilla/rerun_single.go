@@ -27,8 +27,7 @@ func notSweepError(r record.RunInfo) error {
 // readSingle returns the request that repeats a run that is not a sweep.
 func (s *rerunScope) readSingle(c *cli.Context, info record.RunInfo, stderr *os.File) (workload.Request, error) {
 	run := info.Header.Run
-	needsSweep := slices.ContainsFunc(taskFlags, c.IsSet) || c.Bool("same") || c.Bool("outdated")
-	if needsSweep || !c.Bool("all") || !isJob(info) {
+	if needsSweep(c) || !c.Bool("all") || !isJob(info) {
 		return workload.Request{}, notSweepError(info)
 	}
 
