@@ -137,7 +137,7 @@ func cmdCross(ts *testscript.TestScript, neg bool, args []string) {
 	for _, w := range waysToStart(args) {
 		want := w.runDirectly(ts)
 		for _, host := range hosts {
-			err := ts.Exec("zorilla", slices.Concat([]string{"run", "--site", host, "-n", "1"}, w.command)...)
+			err := ts.Exec("zorilla", slices.Concat([]string{"run", "-v", "--site", host, "-n", "1"}, w.command)...)
 			got, stderr := ts.ReadFile("stdout"), ts.ReadFile("stderr")
 
 			cell := fmt.Sprintf("%s, %s, host %s", strings.Join(args, " "), w.name, host)

@@ -244,7 +244,11 @@ const (
 	NoteSiteContinues NoteCode = "site-continues" // some sites can continue the job while the launcher is offline
 	NoteNeedsLauncher NoteCode = "needs-launcher" // no site can
 	NoteRequest       NoteCode = "request"        // the number of cores that Zorilla has chosen to request from a scheduler
+	NoteRoutine       NoteCode = "routine"        // a step has succeeded as expected
 )
+
+// IsDetail reports whether a note with this code is printed only with --verbose.
+func (c NoteCode) IsDetail() bool { return c == NoteRequest || c == NoteRoutine }
 
 // IsReadiness reports whether a note with this code says what happens while the launcher is offline. Such a note
 // replaces the previous one.

@@ -176,9 +176,9 @@ func (r *Runner) AddSite(site *sites.Site) error {
 		return err
 	}
 	requests := r.session.Requests()
-	note := requests[len(requests)-1].Note
-	if note != "" {
-		r.events.Emit(record.Noted{Site: site.Name, Text: note})
+	added := requests[len(requests)-1]
+	if added.Note != "" && !added.Scheduled { // a cluster reports its request after fitting it to the queue
+		r.events.Emit(record.Noted{Site: site.Name, Text: added.Note})
 	}
 	if err := r.keys.AddSite(site); err != nil {
 		r.events.Emit(record.ErrorWarning(site.Name, fmt.Errorf("cannot save this site for zorilla attach: %w", err)))

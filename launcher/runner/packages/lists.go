@@ -141,7 +141,9 @@ func (lists *Lists) Receive(ctx context.Context, stream io.ReadWriteCloser, laye
 
 	case report.Complete:
 		if report.List == l.here().Digest() && l.isComplete(ctx, lists.job.Interpreters) {
-			s.same.Do(func() { lists.emit(record.Noted{Site: site, Text: layer.String() + ": same versions as this machine"}) })
+			s.same.Do(func() {
+				lists.emit(record.Noted{Site: site, Code: record.NoteRoutine, Text: layer.String() + ": same versions as this machine"})
+			})
 		}
 		return false, nil
 
@@ -151,7 +153,7 @@ func (lists *Lists) Receive(ctx context.Context, stream io.ReadWriteCloser, laye
 	case layer.Image != "":
 		s.lists = append(s.lists, report.List)
 		if report.Took > 0 {
-			lists.emit(record.Noted{Site: site, Text: fmt.Sprintf("installed the %s in %.1f s", layer, report.Took.Seconds())})
+			lists.emit(record.Noted{Site: site, Code: record.NoteRoutine, Text: fmt.Sprintf("installed the %s in %.1f s", layer, report.Took.Seconds())})
 		}
 		return true, nil
 	}

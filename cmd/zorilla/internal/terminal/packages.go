@@ -15,7 +15,6 @@ type packageSteps struct {
 
 // line returns the line for a step, or "" if it has none. Consecutive steps name their source once.
 func (s *packageSteps) line(d record.PackagesFound, verbose bool) string {
-	// The line about the finished installation replaces those about its start and its size.
 	isRoutine := d.Note == "" && (d.Step == "" || d.Site != "")
 	if isRoutine && !verbose {
 		return ""
@@ -33,9 +32,9 @@ func (s *packageSteps) line(d record.PackagesFound, verbose bool) string {
 	return d.String()
 }
 
-// installedLine reports that a site has installed packages, and summarizes their expected differences. It
-// returns "" if the site had the packages already and there is nothing to summarize.
-func installedLine(d record.PackagesInstalled) string {
+// installedLine reports that a site has installed packages, and summarizes their expected differences. If there
+// is nothing to summarize, it returns "", except for a new installation with verbose.
+func installedLine(d record.PackagesInstalled, verbose bool) string {
 	expected := format.ExpectedDifferences(d.Differences)
 	text := fmt.Sprintf("site %s: has the %s", d.Site, record.PackagesOf(d.From))
 	if d.Seconds > 0 {
@@ -44,7 +43,7 @@ func installedLine(d record.PackagesInstalled) string {
 	switch {
 	case expected != "":
 		return fmt.Sprintf("%s; expected differences from %s: %s", text, d.ComparedWith, expected)
-	case d.Seconds == 0:
+	case d.Seconds == 0 || !verbose:
 		return ""
 	}
 	return text

@@ -232,7 +232,7 @@ func (p *Printer) line(e record.Event) string {
 		}
 		return fmt.Sprintf("run %s: %s, %d %s", e.Run, d.App, d.Workers, format.Plural(d.Workers, "worker"))
 	case record.Noted:
-		if !p.o.Quiet && (p.o.Verbose || d.Code != record.NoteRequest) {
+		if !p.o.Quiet && (p.o.Verbose || !d.Code.IsDetail()) {
 			return p.repeats.addNewHints(hint.SiteLabel(d.Site)+d.Text, d.Hints...)
 		}
 	case record.Warned:
@@ -284,7 +284,7 @@ func (p *Printer) line(e record.Event) string {
 		}
 	case record.PackagesInstalled:
 		if !p.o.Quiet {
-			return installedLine(d)
+			return installedLine(d, p.o.Verbose)
 		}
 	case record.RunEnded:
 		onlyCause := d.NotStarted && d.Outcome == record.OutcomeSites // there is nothing to summarize

@@ -87,6 +87,22 @@ func TestEachFailureIsPrintedOnce(t *testing.T) {
 	}
 }
 
+func TestRoutineStepsNeedVerbose(t *testing.T) {
+	for _, d := range []record.EventData{
+		record.Noted{Text: "NOTE", Code: record.NoteRoutine},
+		record.PackagesInstalled{Site: "a", Seconds: 1},
+	} {
+		for _, verbose := range []bool{false, true} {
+			var out strings.Builder
+			p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Verbose: verbose})
+			p.Event(record.Event{Data: d})
+			if printed := out.Len() > 0; printed != verbose {
+				t.Errorf("%+v with verbose = %t: printed %q", d, verbose, out.String())
+			}
+		}
+	}
+}
+
 func TestFailedRunEndsWithItsCause(t *testing.T) {
 	err := errors.New("FAILURE")
 	failed := failedSite("a", err)
