@@ -27,6 +27,7 @@ type omittedEntry struct {
 	at        string
 	mention   string // a text that a program which uses the entry contains besides its name; may be empty
 	likely    bool   // the program probably reads the entry
+	mentioned bool   // the command or a source file contains the name of the entry
 	unlikely  bool   // list the entry only if the program mentions it
 	inProgram bool   // only a mention in the program itself counts, and not one in the command or in another script
 	excluded  bool   // .zorillaignore excludes the entry, so it is not listed
@@ -102,15 +103,15 @@ func (c *Contents) Omitted(supplied ...string) (line string, likely bool) {
 			names = append(names, name)
 		}
 
-		pronoun := "it"
+		condition := "it is an input"
 		if len(flags) > 1 {
-			pronoun = "them"
+			condition = "they are inputs"
 		}
 		parts = append(parts, OmittedPrefix+shortlist.Join(names, len(list)))
 		if likely {
-			parts = append(parts, "the program may need "+likelyPart(list))
+			parts = append(parts, describeLikely(list))
 		}
-		hints = append(hints, fmt.Sprintf("to send %s, add %s", pronoun, strings.Join(flags, " ")))
+		hints = append(hints, fmt.Sprintf("if %s, add %s", condition, strings.Join(flags, " ")))
 	}
 
 	if n := len(c.unreadable); n > 0 {
@@ -131,6 +132,14 @@ func (c *Contents) Omitted(supplied ...string) (line string, likely bool) {
 		line = hint.Add(line, text)
 	}
 	return line, likely || len(warnings) > 0
+}
+
+// describeLikely says why a result of listOmitted causes a warning. A file that is mentioned may also be an output.
+func describeLikely(list []omittedEntry) string {
+	if slices.ContainsFunc(list, func(e omittedEntry) bool { return e.likely && !e.mentioned }) {
+		return "the program may need " + likelyPart(list)
+	}
+	return "the program mentions " + likelyPart(list)
 }
 
 // likelyPart says which entries of a result of listOmitted the program probably reads. There must be at least one.
@@ -219,14 +228,14 @@ func (c *Contents) listOmitted(supplied []string) []omittedEntry {
 			continue
 		}
 
-		isMentioned := mentioned(path.Base(e.at), !e.unlikely)
+		e.mentioned = mentioned(path.Base(e.at), !e.unlikely)
 		if e.inProgram {
-			isMentioned = c.Sources.programMentions(path.Base(e.at))
+			e.mentioned = c.Sources.programMentions(path.Base(e.at))
 		}
 		if e.mention != "" {
-			isMentioned = isMentioned && c.Sources.Mentions(e.mention)
+			e.mentioned = e.mentioned && c.Sources.Mentions(e.mention)
 		}
-		e.likely = e.likely || isMentioned
+		e.likely = e.likely || e.mentioned
 		if e.likely || !e.unlikely && !c.isDivided(e.at, companions) {
 			list = append(list, e)
 			siblings[parent(e.at)]++
