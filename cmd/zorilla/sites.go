@@ -73,6 +73,9 @@ Exit status: 0, also if there is no sites file; 2 if the file is invalid.`,
 	}
 }
 
+// noSiteHint is the hint for a sites file without sites.
+const noSiteHint = "to run without --site, delete the file or run zorilla sites add HOST"
+
 func listSites(flag string, out terminal.PlainFile) error {
 	path, err := sites.Find("", flag)
 	if err != nil {
@@ -86,6 +89,11 @@ func listSites(flag string, out terminal.PlainFile) error {
 	file, err := sites.Read(path, provision.RulesOf(newCatalog()))
 	if err != nil {
 		return &usageError{err: err}
+	}
+
+	if len(file.List) == 0 {
+		fmt.Fprintln(out, hint.Add(path+" has no site", noSiteHint))
+		return nil
 	}
 
 	fmt.Fprintf(out, "sites file: %s\n\n", path)
@@ -146,7 +154,7 @@ func removeSite(ctx context.Context, flag, name string, out terminal.PlainFile) 
 	case removal.Deleted:
 		text = hint.Add(text+", and deleted the empty file", "see which sites a run now uses with zorilla sites list")
 	case removal.Sites == 0:
-		text = hint.Add(text+", which now has no site", "before the next run, delete the file or run zorilla sites add HOST")
+		text = hint.Add(text+", which now has no site", noSiteHint)
 	}
 	fmt.Fprintln(out, text)
 	return nil

@@ -32,7 +32,7 @@ func Choose(rules Rules, dir, file string, args []string, settings ...string) ([
 		}
 	}
 
-	listed, err := listedSites(path, rules)
+	listed, err := listedSites(path, rules, len(args) == 0)
 	if err != nil {
 		return nil, err
 	}
@@ -43,18 +43,23 @@ func Choose(rules Rules, dir, file string, args []string, settings ...string) ([
 	return applySettings(chosen, parsed)
 }
 
-// listedSites returns the sites of the file at path, or this machine if path is empty.
-func listedSites(path string, rules Rules) ([]*Site, error) {
-	if path == "" {
-		site := LocalSite()
-		site.definition.reader.rules = rules // --set may give it another URL
-		return []*Site{site}, nil
+// listedSites returns the sites of the file at path, or this machine if path is empty or the file has no sites. If
+// usesAll is set, a file without sites is an error, because the user may expect other machines.
+func listedSites(path string, rules Rules, usesAll bool) ([]*Site, error) {
+	if path != "" {
+		switch f, err := Read(path, rules); {
+		case err != nil:
+			return nil, err
+		case len(f.List) > 0:
+			return f.List, nil
+		case usesAll:
+			return nil, &FileError{File: path, Text: hint.Add("the file defines no site", "run zorilla sites add HOST; to use this machine, add --site local")}
+		}
 	}
-	f, err := Read(path, rules)
-	if err != nil {
-		return nil, err
-	}
-	return f.List, nil
+
+	site := LocalSite()
+	site.definition.reader.rules = rules // --set may give it another URL
+	return []*Site{site}, nil
 }
 
 // needsFile reports whether the sites that args select depend on the sites file. An argument does if it may be the
@@ -131,7 +136,7 @@ func resolve(rules Rules, path string, listed []*Site, args []string) ([]*Site, 
 		if path != "" {
 			err = fmt.Errorf("%s: %w", path, err)
 		}
-		return nil, hint.Errorf(err, "write a host that is not in ~/.ssh/config as a URL, such as ssh://me@host")
+		return nil, hint.Errorf(err, "write a host that is not in ~/.ssh/config as USER@HOST")
 	}
 
 	for _, arg := range typed {

@@ -324,9 +324,6 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 	case tree["site"] != nil && !ok:
 		r.errorf([]string{"site"}, "", `"site" must be a table of sites`)
 		r.hintf("write [site.NAME]")
-	case len(tables) == 0:
-		r.errorf(nil, "", "the file defines no site")
-		r.hintf(`run zorilla sites add HOST, or write [site.NAME] with url = "ssh://me@head.example.org" below it`)
 	case len(tables) > MaxSites:
 		r.errorf([]string{"site"}, "", "the file has %d sites, but the limit is %d", len(tables), MaxSites)
 	}

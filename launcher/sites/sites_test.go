@@ -129,7 +129,6 @@ func TestParseSitesErrors(t *testing.T) {
 			"id = \"<([0-9]+)>\"\njob = \"(?P<id>.*)\"\nstates = {PEND = \"queued\"}\n"
 	)
 	for _, tt := range []struct{ name, file string }{
-		{"empty", ""},
 		{"not TOML", "[site.a\n"},
 		{"binary", "\x7fELF\x02"},
 		{"duplicate site", ok + "\n" + ok},
@@ -330,9 +329,6 @@ func FuzzParseSites(f *testing.F) {
 		parsed, err := sites.Parse("f", data, sites.Rules{Kind: rules.Kind})
 		if err != nil {
 			return
-		}
-		if len(parsed.List) == 0 {
-			t.Error("neither sites nor an error")
 		}
 		for _, s := range parsed.List {
 			if s.Kind.Queue == "" && (s.Queue+s.Shared != "" || len(s.Native) > 0) || s.MaxCoreHours < 0 || s.QueueTimeout < 0 {
