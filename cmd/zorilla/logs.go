@@ -194,6 +194,9 @@ func logsTarget(c *cli.Context, state *record.State) (info record.RunInfo, numbe
 	if err == nil && info.Status.Discarded() {
 		err = usage("", "%s", hint.Add("run "+info.Header.Run+" never started, so it has no output", "see why with zorilla attach "+info.Header.Run))
 	}
+	if err == nil && info.Name != "" {
+		err = withRunsHint(usage("", "%s is a session, and only the runs in it have output", info.Header.Run))
+	}
 	return info, number, err
 }
 

@@ -61,8 +61,8 @@ func (f *logFollower) follow(ctx context.Context, arg string) error {
 	return err
 }
 
-// isLive reports whether more output may arrive. A session has no output of its own.
-func (f *logFollower) isLive() bool { return f.run.Running && !f.run.Ended && f.run.Name == "" }
+// isLive reports whether more output may arrive.
+func (f *logFollower) isLive() bool { return f.run.Running && !f.run.Ended }
 
 // poll calls step until it is done. The last call is at the latest the first one after the end of the run.
 func (f *logFollower) poll(ctx context.Context, step func() (done bool, err error)) error {
