@@ -99,7 +99,7 @@ func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *
 		}
 
 		if layer := j.job.Packages.UsedAt(site).Named(want.Layer); !layer.IsFallback() { // a fallback has its own note
-			j.lists.Installing(site, layer)
+			j.lists.Installing(j.work, site, layer)
 		}
 		return set, nil
 	})

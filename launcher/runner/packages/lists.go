@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
@@ -21,6 +23,9 @@ import (
 
 // maxSiteLists limits the distinct lists of one layer that are recorded for a site.
 const maxSiteLists = 8
+
+// slowInstallation is the duration of an installation after which the user is told about the wait.
+const slowInstallation = 20 * time.Second
 
 // Lists records the lists of packages that a job's workers have, and warns of differences between them. It is safe for
 // concurrent use.
@@ -61,6 +66,8 @@ type siteLists struct {
 	// and a slow pilot delays only its own site. It protects lists.
 	turn  sync.Mutex
 	lists []wire.Digest
+
+	installed atomic.Bool // a pilot has finished the installation
 
 	installing sync.Once // reports the start of the installation
 	waiting    sync.Once // reports that a pilot waits for another installation
@@ -115,16 +122,28 @@ func (lists *Lists) ReportInPlace(list []*sites.Site) {
 // Wait waits until [Lists.ReportInPlace] has emitted its events.
 func (lists *Lists) Wait() { lists.reading.Wait() }
 
-// Installing reports, once for each site, that a pilot there has been offered the files of a layer.
-func (lists *Lists) Installing(site string, layer *software.Layer) {
+// Installing reports, once for each site, that a pilot there has been offered the files of a layer. If the installation
+// is slow, it also reports the wait, unless ctx has ended by then.
+func (lists *Lists) Installing(ctx context.Context, site string, layer *software.Layer) {
 	_, s := lists.at(layer, site)
-	s.installing.Do(func() { lists.emit(stepEvent(layer, site, "installing")) })
+	s.installing.Do(func() {
+		lists.emit(stepEvent(layer, site, "installing"))
+		time.AfterFunc(slowInstallation, func() {
+			if ctx.Err() == nil && !s.installed.Load() {
+				lists.emit(record.Noted{Site: site, Text: "has not yet finished installing the " + layer.String()})
+			}
+		})
+	})
 }
 
 // Receive records the list that a pilot of the site reports, and reports whether the list is new for the site. It asks
 // the pilot for the list only if this machine does not have it.
 func (lists *Lists) Receive(ctx context.Context, stream io.ReadWriteCloser, layer *software.Layer, site string, report *inventory.Report) (isNew bool, err error) {
 	l, s := lists.at(layer, site)
+	if !report.Waiting {
+		s.installed.Store(true)
+	}
+
 	s.turn.Lock()
 	defer s.turn.Unlock()
 

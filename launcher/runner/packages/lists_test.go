@@ -1,12 +1,15 @@
 package packages
 
 import (
+	"context"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -171,4 +174,23 @@ func TestListsOfASiteAreLimited(t *testing.T) {
 	if got := len(x.report()); got != maxSiteLists {
 		t.Errorf("the report has %d lists, want %d", got, maxSiteLists)
 	}
+}
+
+func TestOnlySlowInstallationIsNoted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newListsTest(t)
+		ended, cancel := context.WithCancel(t.Context())
+		x.lists.Installing(t.Context(), "fast", x.layer)
+		x.lists.Installing(t.Context(), "slow", x.layer)
+		x.lists.Installing(ended, "cancelled", x.layer)
+		x.send("fast", "1.0")
+		cancel()
+
+		<-time.After(slowInstallation)
+		synctest.Wait()
+		x.events.Close()
+		if len(x.notes) != 1 || x.notes[0].Site != "slow" {
+			t.Errorf("notes = %v, want one for the slow site", x.notes)
+		}
+	})
 }

@@ -142,7 +142,7 @@ func stepEvent(layer *software.Layer, site, step string) record.EventData {
 	if site == "" {
 		return record.Noted{Text: fmt.Sprintf("%s: %s", layer, step)}
 	}
-	return record.Noted{Site: site, Text: fmt.Sprintf("%s the %s", step, layer)}
+	return record.Noted{Site: site, Code: record.NoteRoutine, Text: fmt.Sprintf("%s the %s", step, layer)}
 }
 
 // foundEvent returns the event that reports the size of a prepared layer.
