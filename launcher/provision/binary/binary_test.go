@@ -108,6 +108,8 @@ func TestExplicit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		os.SameFile(before, before) // on Windows, only the first comparison reads the file's identity
+
 		later, err := find(t, binary.Options{Pilot: path, Cache: cache}, "linux/arm64")
 		if err != nil {
 			t.Fatal(err)
