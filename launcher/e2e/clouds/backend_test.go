@@ -24,7 +24,7 @@ import (
 func (u *user) backend() ec2.Backend {
 	program := filepath.Join(u.TempDir(), "backend")
 	argv := u.grid.Command(u.Context(), slices.Concat([]string{"env", "-i"}, u.env, []string{bin + "/zorilla-backend-ec2"})...).Args
-	if err := os.WriteFile(program, []byte("#!/bin/sh\nexec '"+strings.Join(argv, "' '")+"'\n"), 0o700); err != nil {
+	if err := gattest.WriteProgram(program, []byte("#!/bin/sh\nexec '"+strings.Join(argv, "' '")+"'\n"), 0o700); err != nil {
 		u.Fatal(err)
 	}
 	return ec2.Backend{Path: program}
