@@ -24,7 +24,7 @@ import (
 // maxSiteLists limits the distinct lists of one layer that are recorded for a site.
 const maxSiteLists = 8
 
-// slowInstallation is the duration of an installation after which the user is told about the wait.
+// slowInstallation is how long a site may install packages before Zorilla prints that it has not finished.
 const slowInstallation = 20 * time.Second
 
 // Lists records the lists of packages that a job's workers have, and warns of differences between them. It is safe for
