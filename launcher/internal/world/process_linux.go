@@ -230,11 +230,16 @@ func (p *Process) signal(s syscall.Signal, by cause) {
 	})
 }
 
-// ownFiles returns the entries of the session's directory that have the given prefix, and belong to this hub or pilot.
-func (p *Process) ownFiles(prefix string) []string {
-	// A dead predecessor has left files of the same kind, which nobody reads.
-	all, _ := filepath.Glob(filepath.Join(p.machine.base(), sessiondir.Name(p.session), prefix+"-*"))
-	return slices.DeleteFunc(all, func(path string) bool { return p.inherited(path) })
+// checkpointDirs returns the directories in which a hub stores checkpoints. A dead predecessor and the pilots on
+// the same machine have directories of the same kind, which do not count.
+func (p *Process) checkpointDirs() []string {
+	dir := filepath.Join(p.machine.base(), sessiondir.Name(p.session))
+	all, _ := filepath.Glob(filepath.Join(dir, "versions-*"))
+	return slices.DeleteFunc(all, func(path string) bool {
+		suffix := strings.TrimPrefix(filepath.Base(path), "versions-")
+		_, err := os.Stat(filepath.Join(dir, "files-"+suffix)) // only a pilot has this store
+		return err == nil || p.inherited(path)
+	})
 }
 
 // inherited reports whether a path has the suffix of an agent that had used the session's directory before p started.

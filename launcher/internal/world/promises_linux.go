@@ -285,7 +285,7 @@ func (w *World) dirsOf(match func(*Machine) bool) (dirs []string) {
 func (w *World) noteCheckpoints() map[string]int {
 	dirs := []string{w.Laptop.dir}
 	for _, hub := range w.find(func(p *Process) bool { return p.role == wire.RoleHub }) {
-		dirs = append(dirs, hub.ownFiles("versions")...)
+		dirs = append(dirs, hub.checkpointDirs()...)
 	}
 	steps := stepsIn(contents("", dirs...))
 
