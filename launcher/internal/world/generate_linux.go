@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // A Scenario is a story that [Generate] has made up.
@@ -263,10 +264,20 @@ func (f Fault) apply(run *Launch, s *Site) bool {
 	case Interrupted:
 		run.Interrupt()
 		if run.Wait().Exit != 0 {
-			run.Rerun()
+			rerunWhenOnline(run)
 		}
 	}
 	return true
+}
+
+// rerunWhenOnline reruns an interrupted sweep as soon as the user can log in. A site that has missed the interruption
+// still runs tasks, so the user first follows the run's advice to clean it up.
+func rerunWhenOnline(run *Launch) {
+	run.w.awaitLoginHosts()
+	if slices.ContainsFunc(Events[record.SiteChanged](run), func(e record.SiteChanged) bool { return e.State == record.SiteUnclean }) {
+		run.Discard()
+	}
+	run.Rerun()
 }
 
 func (f Fault) killLauncher(run *Launch) bool {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -287,4 +288,11 @@ func (w *World) find(match func(*Process) bool) (found []*Process) {
 // AwaitLaptop waits until the laptop is awake and online, so that the user can type a command.
 func (w *World) AwaitLaptop() {
 	w.expect("the laptop", maxDuration, func() bool { return w.Laptop.unplugged == 0 })
+}
+
+// awaitLoginHosts waits until the laptop and the login hosts of all sites are online.
+func (w *World) awaitLoginHosts() {
+	isOffline := func(s *Site) bool { return s.Head != nil && s.Head.unplugged > 0 }
+	w.AwaitLaptop()
+	w.expect("the login hosts", maxDuration, func() bool { return !slices.ContainsFunc(w.sites, isOffline) })
 }
