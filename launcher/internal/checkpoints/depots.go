@@ -279,6 +279,16 @@ func (tr *Tracker) warnOfLostDepots(rank uint32) {
 	}
 }
 
+// mayHaveUsedDepots reports whether a hub has received a checkpoint, or may have received one that it has not reported.
+func (tr *Tracker) mayHaveUsedDepots() bool {
+	for _, d := range tr.depots {
+		if d.after > 0 || d.mayHaveLost || !d.down && d.isOutdated() {
+			return true
+		}
+	}
+	return false
+}
+
 // SitesWithOnlyCopies returns the sites from whose hubs the newest checkpoint of a rank or task is still being copied.
 func (tr *Tracker) SitesWithOnlyCopies() (sites []string) {
 	tr.mu.Lock()

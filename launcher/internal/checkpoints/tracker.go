@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -78,10 +79,11 @@ type Earlier struct {
 }
 
 // A Tracker manages the checkpoints of one job. It is safe for concurrent use. On a nil Tracker, Saving,
-// Saved, Done, Down, AwaitDepot, Release and Close do nothing, and Has returns false.
+// Saved, Started, Done, Down, AwaitDepot, Release and Close do nothing, and Has returns false.
 type Tracker struct {
 	Config
 	began   time.Time
+	started atomic.Bool // see Started
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	wake    chan struct{} // wakes the goroutine that starts copies; has a buffer of one
@@ -354,6 +356,13 @@ func describe(p *point) string {
 	return fmt.Sprintf("the checkpoint of step %d", p.step)
 }
 
+// Started records that a worker of the job has started. It does not block.
+func (tr *Tracker) Started() {
+	if tr != nil {
+		tr.started.Store(true)
+	}
+}
+
 // Has reports whether a rank has ever had a checkpoint, or a hub may have stored one for it.
 func (tr *Tracker) Has(rank uint32) bool {
 	if tr == nil {
@@ -435,7 +444,7 @@ func (tr *Tracker) Close(ctx context.Context) {
 		tr.drop(u, func(*point) bool { return true })
 	}
 
-	if tr.added == 0 && !tr.takenOver() {
+	if tr.started.Load() && tr.added == 0 && !tr.takenOver() && !tr.mayHaveUsedDepots() {
 		tr.Emit(record.Noted{Text: "--checkpoint: no checkpoint was taken, because no matching file was complete while the program was running"})
 	}
 	if written {

@@ -2,10 +2,12 @@ package world_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // keepData has the two settings that decide whether a checkpoint may go to another site.
@@ -179,4 +181,40 @@ func TestAttachWaitsForCheckpoint(t *testing.T) {
 		w.Require(sweep.Attach(), "the run cannot be taken over")
 		sweep.Succeeds()
 	})
+}
+
+// A run says that its program took no checkpoint only if that is what happened.
+func TestNoteOfNoCheckpoint(t *testing.T) {
+	noted := func(job *world.Launch) bool {
+		job.Wait()
+		return slices.ContainsFunc(world.Events[record.Noted](job), func(n record.Noted) bool {
+			return strings.Contains(n.Text, "no checkpoint was taken")
+		})
+	}
+
+	t.Run("program too short", func(t *testing.T) {
+		runLong(t, func(w *world.World) {
+			go w.Cluster("das", 1).Occupy(minute)
+			w.Require(noted(w.Start(world.Job{Tasks: 1, Takes: second / 10, Checkpoint: true})), "the note is missing")
+		})
+	})
+	t.Run("program never started", func(t *testing.T) {
+		runLong(t, func(w *world.World) {
+			go w.Host("solo", 1).Head.Disconnect(5 * minute)
+			w.Sleep(second)
+			w.Require(!noted(w.Start(world.Job{Takes: minute, Checkpoint: true})), "the note blames the program")
+		})
+	})
+	for name, tasks := range map[string]int{"task at night": 1, "worker at night": 0} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 1)
+				job := w.Start(world.Job{Tasks: tasks, Takes: 200 * second, Checkpoint: true})
+				job.AwaitStarts(1)
+				job.AwaitReady(das)
+				w.CloseLaptop(10 * minute)
+				w.Require(!noted(job), "the note denies the checkpoints that the hub had")
+			})
+		})
+	}
 }

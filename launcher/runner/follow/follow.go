@@ -222,11 +222,12 @@ func (f *Follower) warnWithCode(code record.WarningCode, rank uint32, text strin
 	}
 }
 
-// WorkerChanged warns if a program that runs once gets other hosts than those of its checkpoint. It runs on the event
-// loop of the launcher's node.
+// WorkerChanged records the start of a worker, and warns if a program that runs once gets other hosts than those of
+// its checkpoint. It runs on the event loop of the launcher's node.
 func (f *Follower) WorkerChanged(e core.WorkerChanged) {
 	switch e.Change {
 	case job.Running:
+		f.Checkpoints.Started()
 		if e.Key.Rank == 0 {
 			f.layout.Runs()
 		}
