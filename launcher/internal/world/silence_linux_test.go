@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -291,6 +292,31 @@ func TestAttachToPausedPilot(t *testing.T) {
 				w.Require(sweep.Attach(), "the run cannot be taken over")
 				sweep.Succeeds()
 				w.Require(sweep.Starts() == 2, "%d starts for two tasks", sweep.Starts())
+			})
+		})
+	}
+}
+
+// A launcher attaches, but reaches the site only minutes later. No pilot gets a task that another one already has.
+func TestAttachReachesSiteLate(t *testing.T) {
+	for name, pause := range map[string]time.Duration{"pilots answer": second, "one pilot stays paused": 7 * minute} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				sky := w.Cloud("sky", 500*iaas.Dollar, "pilots = 3")
+				sweep := w.Start(world.Job{Tasks: 20, Takes: 70 * second})
+				sweep.AwaitReady(sky)
+				sweep.AwaitStarts(3)
+				w.Sleep(minute)
+
+				go sweep.Pilot(1).Pause(pause)
+				go sky.AwaitHub().Machine().Freeze(5 * minute)
+				w.Sleep(minute)
+				sweep.Launcher().Kill()
+				w.Sleep(minute)
+
+				w.Require(sweep.Attach(), "the run cannot be taken over")
+				sweep.Succeeds()
+				w.Require(sweep.Starts() == 20, "%d starts for 20 tasks", sweep.Starts())
 			})
 		})
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// PartitionsStale reports whether so many tasks were assigned that each site's share of the remaining
-// tasks should be recomputed soon.
+// PartitionsStale reports whether each site's share of the remaining tasks should be recomputed soon; see
+// [sweep.Shares.Stale].
 func (s *Sweep) PartitionsStale() bool { return s.tasks.Shares.Stale() }
 
 // SiteSilent calls [sweep.Shares.SiteSilent].

@@ -12,7 +12,8 @@ import (
 type Shares struct {
 	*state
 	bits  map[string]uint32
-	moved int // tasks assigned since the last call of Partitions
+	moved int  // tasks assigned since the last call of Partitions
+	long  bool // some of those tasks are expected to take longer than a heartbeat interval
 
 	partners map[string]uint32        // for each site, the bit set of the sites that have ever been its partners
 	heard    map[string]time.Duration // when the launcher has last heard from each site that has managers
@@ -93,6 +94,7 @@ func (sh *Shares) assigned(p *pilot, b wire.Batch) {
 	bit := sh.bitOf(p)
 	for _, r := range b.Ranges {
 		sh.moved += int(r.Count)
+		sh.long = sh.long || p.pace > sh.spec.Beat
 		sh.each(r, func(i uint32) { sh.tasks[i].sites |= bit })
 	}
 }
@@ -110,7 +112,7 @@ func (sh *Shares) siteBit(site string) uint32 {
 // to its weight. Pilots of the sites in near stop together with the launcher, so their tasks count as
 // free.
 func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]wire.Range {
-	sh.moved = 0
+	sh.moved, sh.long = 0, false
 	shares := make([][]wire.Range, len(weights))
 	if !sh.stopped.IsZero() {
 		return shares
@@ -180,8 +182,9 @@ func (sh *Shares) Assigned(partition []wire.Range) (list []wire.Range) {
 	return list
 }
 
-// Stale reports whether many tasks were assigned since the last call of [Shares.Partitions].
-func (sh *Shares) Stale() bool { return sh.moved > sh.slots+sh.left/20 }
+// Stale reports whether many tasks, or long ones, were assigned since the last call of [Shares.Partitions]. If contact
+// is lost before the managers learn of them, those tasks may run twice.
+func (sh *Shares) Stale() bool { return sh.long || sh.moved > sh.slots+sh.left/20 }
 
 // FailsLeft returns how many more tasks may fail; 0 means no limit.
 func (sh *Shares) FailsLeft() int {

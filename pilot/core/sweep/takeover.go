@@ -13,6 +13,10 @@ const (
 	rollQuiet = 2 * time.Second // a roll call ends after this long without reports
 	rollMax   = time.Minute     // maximum duration of a roll call
 	rollPause = 5 * time.Minute // minimum pause before nodes can trigger another roll call
+
+	// rollLate is how long a roll call may last after the first report of a site that has worked for the previous
+	// launcher, whatever rollMax and rollPause say.
+	rollLate = 15 * time.Second
 )
 
 // maxAttempt limits the attempt numbers that nodes report, so that the next number does not overflow.
@@ -25,6 +29,7 @@ type Takeover struct {
 	shares    *Shares
 	successor bool // this dispatcher took over the sweep from another node
 	roll      rollCall
+	unheard   []string // the sites of [Spec.Earlier] from which no node has reported
 }
 
 type rollCall struct {
@@ -46,7 +51,7 @@ func (tk *Takeover) Begin(now time.Duration) {
 	tk.successor = true
 	tk.shares.withholdAssigned(now)
 	tk.extendRollCall(now)
-	tk.roll.absent = slices.Clone(tk.spec.Earlier)
+	tk.roll.absent, tk.unheard = slices.Clone(tk.spec.Earlier), slices.Clone(tk.spec.Earlier)
 }
 
 // hadOtherPrimary reports whether another node may have started attempts that this dispatcher does not know.
@@ -78,6 +83,16 @@ func (tk *Takeover) extendRollCall(now time.Duration) {
 	}
 }
 
+// admitLateSite allows one more roll call when the first node of a site reports. Otherwise that node would get the
+// tasks that the site's other nodes are about to report.
+func (tk *Takeover) admitLateSite(now time.Duration, site string) {
+	if i := slices.Index(tk.unheard, site); i >= 0 {
+		tk.unheard = slices.Delete(tk.unheard, i, i+1)
+		tk.extendRollCall(now) // this may begin a roll call of the full length
+		tk.roll.limit = max(tk.roll.limit, now+rollLate)
+	}
+}
+
 // Rejoin takes over the tasks of a node that has worked for the sweep's previous primary. It returns the node's
 // term, a counter that grows each time the node's tasks are requeued, and whether the message was new. A term of 0
 // means that the node gets no answer now. [Dispatcher.Meet] must be called first.
@@ -93,6 +108,7 @@ func (tk *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (t
 	}
 
 	if !p.guest {
+		tk.admitLateSite(now, tk.sites[id])
 		tk.extendRollCall(now)
 	}
 	tk.roll.absent = slices.DeleteFunc(tk.roll.absent, func(site string) bool { return site == tk.sites[id] })
