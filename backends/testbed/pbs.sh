@@ -11,6 +11,9 @@ export PATH
 for c in $pbs/bin/*; do rm -f "/usr/bin/${c##*/}"; done
 # The commands are on the PATH only on the head node. Jobs must search for them.
 [ "$(hostname)" != "$head" ] || ln -s $pbs/bin/* /usr/bin/
+# Each command authenticates from one of about 500 privileged ports, which then stays in TIME_WAIT for a minute.
+# The tests poll often enough to use them all. This limit applies only to the host's network namespace.
+echo 100 >/proc/sys/net/ipv4/tcp_max_tw_buckets
 first=
 if [ ! -e $home/pbs_version ]; then
 	first=yes
