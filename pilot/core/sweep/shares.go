@@ -13,7 +13,7 @@ type Shares struct {
 	*state
 	bits  map[string]uint32
 	moved int  // tasks assigned since the last call of Partitions
-	long  bool // some of those tasks are expected to take longer than a heartbeat interval
+	long  bool // some of those tasks may take longer than a heartbeat interval
 
 	partners map[string]uint32        // for each site, the bit set of the sites that have ever been its partners
 	heard    map[string]time.Duration // when the launcher has last heard from each site that has managers
@@ -94,7 +94,7 @@ func (sh *Shares) assigned(p *pilot, b wire.Batch) {
 	bit := sh.bitOf(p)
 	for _, r := range b.Ranges {
 		sh.moved += int(r.Count)
-		sh.long = sh.long || p.pace > sh.spec.Beat
+		sh.long = sh.long || p.pace == 0 || p.pace > sh.spec.Beat
 		sh.each(r, func(i uint32) { sh.tasks[i].sites |= bit })
 	}
 }

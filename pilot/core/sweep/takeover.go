@@ -14,8 +14,8 @@ const (
 	rollMax   = time.Minute     // maximum duration of a roll call
 	rollPause = 5 * time.Minute // minimum pause before nodes can trigger another roll call
 
-	// rollLate is how long a roll call may last after the first report of a site that has worked for the previous
-	// launcher, whatever rollMax and rollPause say.
+	// rollLate is how long rollMax and rollPause are waived after the first report of a site that has worked for the
+	// previous launcher.
 	rollLate = 15 * time.Second
 )
 
@@ -35,12 +35,13 @@ type Takeover struct {
 type rollCall struct {
 	until  time.Duration // when the roll call ends unless more reports arrive; 0 if none is in progress
 	limit  time.Duration
-	absent []string // sites that have not answered; some logins take longer than others
+	late   time.Duration // until when a late site may extend it beyond the limit
+	absent []string      // sites that have not answered; some logins take longer than others
 }
 
 func (r *rollCall) end() time.Duration {
 	if len(r.absent) > 0 {
-		return r.limit
+		return max(r.limit, r.until)
 	}
 	return r.until
 }
@@ -81,6 +82,9 @@ func (tk *Takeover) extendRollCall(now time.Duration) {
 	} else if tk.roll.limit == 0 || now >= tk.roll.limit+rollPause {
 		tk.roll = rollCall{until: now + quiet, limit: now + rollMax}
 	}
+	if now < tk.roll.late {
+		tk.roll.until = max(tk.roll.until, min(now+quiet, tk.roll.late))
+	}
 }
 
 // admitLateSite allows one more roll call when the first node of a site reports. Otherwise that node would get the
@@ -88,8 +92,7 @@ func (tk *Takeover) extendRollCall(now time.Duration) {
 func (tk *Takeover) admitLateSite(now time.Duration, site string) {
 	if i := slices.Index(tk.unheard, site); i >= 0 {
 		tk.unheard = slices.Delete(tk.unheard, i, i+1)
-		tk.extendRollCall(now) // this may begin a roll call of the full length
-		tk.roll.limit = max(tk.roll.limit, now+rollLate)
+		tk.roll.late = now + rollLate
 	}
 }
 
