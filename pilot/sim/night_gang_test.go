@@ -40,9 +40,12 @@ type gangAttempt struct {
 	primary *node
 	run     int
 	exited  map[*node]bool // the primaries that know of its exit
+	reused  bool           // it had no process when another primary granted the same key at the same pilot
 }
 
-func (a *gangAttempt) running() bool { return a.pilot.alive && a.pilot.processes[a.key] != nil }
+func (a *gangAttempt) running() bool {
+	return !a.reused && a.pilot.alive && a.pilot.processes[a.key] != nil
+}
 
 // gangNightConfig describes the sites and the job of a gangNight. Each site has three pilots with two slots.
 type gangNightConfig struct {
@@ -163,6 +166,12 @@ func (x *gangNight) granted(n *node, e core.WorkerChanged) {
 	}
 	if e.Key.Attempt > 1 && n != x.launcher() {
 		x.repairs++
+	}
+
+	for _, earlier := range x.attempts {
+		if earlier.key == a.key && earlier.pilot == a.pilot && !earlier.running() {
+			earlier.reused = true
+		}
 	}
 	x.attempts = append(x.attempts, a)
 	x.views[n][e.Key.Rank] = a
