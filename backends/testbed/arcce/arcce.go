@@ -120,7 +120,8 @@ func (ce *CE) SignalManager(t testing.TB, signal string) {
 func (ce *CE) Jobs(t testing.TB) []string {
 	t.Helper()
 	// Errors of find are ignored, because files may be deleted during the search.
-	return strings.Fields(ce.Run(t, `cd /var/spool/arc; find jobstatus -name '*.status' || true; ls sessiondir`))
+	// The CE creates sessiondir when it accepts its first job.
+	return strings.Fields(ce.Run(t, `cd /var/spool/arc; find jobstatus -name '*.status' || true; [ ! -e sessiondir ] || ls sessiondir`))
 }
 
 var encode = base64.RawURLEncoding.EncodeToString
