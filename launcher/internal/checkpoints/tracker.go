@@ -445,7 +445,8 @@ func (tr *Tracker) Close(ctx context.Context) {
 	}
 
 	if tr.started.Load() && tr.added == 0 && !tr.takenOver() && !tr.mayHaveUsedDepots() {
-		tr.Emit(record.Noted{Text: "--checkpoint: no checkpoint was taken, because no matching file was complete while the program was running"})
+		tr.Emit(record.Noted{Text: "--checkpoint: no checkpoint was taken, because no matching file was complete " +
+			"while the program was running and in contact with a hub or this machine"})
 	}
 	if written {
 		tr.Emit(record.Noted{Text: "the last checkpoints of unfinished workers and tasks are in " + filepath.Join(tr.Out.Name(), DirName)})
