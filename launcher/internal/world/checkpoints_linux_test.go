@@ -188,7 +188,7 @@ func TestNoteOfNoCheckpoint(t *testing.T) {
 	noted := func(job *world.Launch) bool {
 		job.Wait()
 		return slices.ContainsFunc(world.Events[record.Noted](job), func(n record.Noted) bool {
-			return strings.Contains(n.Text, "no checkpoint was taken")
+			return n.Code == "" && strings.Contains(n.Text, "--checkpoint")
 		})
 	}
 
