@@ -11,7 +11,7 @@ import (
 )
 
 // Timing of certificate renewal. A certificate issued by a hub expires with the hub's own signing
-// certificate, after at most 24 hours. A certificate issued by the CA lasts as long as the session.
+// certificate, after at most [ca.HubValidity]. A certificate issued by the CA lasts as long as the session.
 const (
 	maxRenewInterval     = 8 * time.Hour    // maximum interval between renewals of a certificate near expiry
 	nearExpiry           = 24 * time.Hour   // remaining validity below which a certificate is near expiry

@@ -36,8 +36,8 @@ func TestRenewIn(t *testing.T) {
 	}
 }
 
-// A pilot renews its certificate for a week, including one day on which the hub is unreachable. The hub's
-// own certificate is renewed every 12 hours.
+// A pilot renews its certificate for four weeks. For nine days the hub is unreachable, so the certificate
+// expires. The hub's own certificate is renewed every 12 hours.
 func TestRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		secret := []byte("0123456789abcdef")
@@ -111,29 +111,30 @@ func TestRenewal(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		over := make(chan struct{})
 		go func() { defer close(over); r.run(ctx, first) }()
-		for hour := 1; hour <= 7*24; hour++ {
+		const leaves, returns = 15 * 24, 24 * 24 // hours
+		for hour := 1; hour <= 28*24; hour++ {
 			time.Sleep(time.Hour) //nolint:forbidigo // it advances the fake clock
 			synctest.Wait()
 			mu.Lock()
-			away = hour >= 72 && hour < 96
+			away = hour >= leaves && hour < returns
 			if hour%12 == 0 {
 				hub = newHub()
 			}
 			left := current.Expires().Sub(current.Now())
-			if !away && hour != 96 && left < 4*time.Hour {
+			if !away && hour != returns && left < 4*time.Hour {
 				t.Errorf("after %d hours the certificate is valid for only %v", hour, left)
 			}
-			if hour == 72 {
-				if renewals < 72/8 || renewals > 2*72/8 {
-					t.Errorf("%d renewals in 72 hours", renewals)
+			if hour == leaves {
+				if renewals < 2 || renewals > 3 {
+					t.Errorf("%d renewals in 15 days, want one in five to seven days", renewals)
 				}
 				tries = 0
 			}
-			if hour == 96 && (left > 0 || time.Since(lastTry) > 2*expiredRetryInterval) {
+			if hour == returns && (left > 0 || time.Since(lastTry) > 2*expiredRetryInterval) {
 				t.Errorf("with %v left the last try was %v ago", left, time.Since(lastTry))
 			}
-			if hour == 96 && (tries < 4*60/15 || tries > 24*60/7) {
-				t.Errorf("%d tries in a day without a hub", tries)
+			if hour == returns && (tries < 24*60/15 || tries > 3*24*60/7) {
+				t.Errorf("%d tries before the expiry, want one in about ten minutes for one to three days", tries)
 			}
 			mu.Unlock()
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -25,9 +26,9 @@ const (
 	growRetry        = 20 * time.Second // delay after an order could not be sent
 	growEvery        = time.Minute      // how often the hub may run each scheduler command
 	growOfflineAfter = 30 * time.Second // how long the launcher must be silent before the hub submits or cancels pilots
-	growTTL          = 24 * time.Hour   // how long a hub follows a [wire.GrowOrder]; as long as its permission to admit pilots lasts
+	growTTL          = ca.HubValidity   // how long a hub follows a [wire.GrowOrder]; as long as its permission to admit pilots lasts
 	growWait         = time.Minute      // timeout of [Site.AwaitHubOrder]; a site that submits no pilots never gets an order
-	growRenew        = 4 * time.Hour    // the hub's job script is renewed after this time, so that it remains valid through a night
+	growRenew        = 4 * time.Hour    // the hub's job script is renewed after this time, so that it remains valid through the lease
 )
 
 // growName is the file name of the job script with which a hub submits pilots.

@@ -110,6 +110,14 @@ func TestReadinessOfSweep(t *testing.T) {
 	r.wantStatement("no instances")
 }
 
+// A run promises no more time than its hubs can admit pilots for.
+func TestReadinessWithLongLease(t *testing.T) {
+	r := newReadinessTest(t, true)
+	r.das.Lease, r.lab.state = 14*24*time.Hour, record.SiteStandby
+	r.hubReports("das", true)
+	r.wantStatement("two weeks", "das")
+}
+
 func TestReadinessOfParallelJob(t *testing.T) {
 	r := newReadinessTest(t, false)
 	r.hubReports("das", true)

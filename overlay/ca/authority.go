@@ -20,8 +20,11 @@ const (
 	backdate = 24 * time.Hour
 	// defaultValidity is the default lifetime of a session's certificates.
 	defaultValidity = 30 * 24 * time.Hour
-	// HubValidity is how long a hub may admit pilots without the launcher.
-	HubValidity = 24 * time.Hour
+	// MaxAbsence is how long a hub can certainly admit pilots after it has lost contact with the launcher.
+	MaxAbsence = 7 * 24 * time.Hour
+	// HubValidity is the lifetime of a hub's certificate for admitting pilots. A connected launcher must
+	// renew it while at least MaxAbsence remains.
+	HubValidity = MaxAbsence + 24*time.Hour
 )
 
 // Authority is the CA of one session: an Ed25519 key and a self-signed

@@ -33,7 +33,7 @@ func TestVerifyAfterValidChain(t *testing.T) {
 		check("second time", launcher, chain, true)
 		check("without the hub's certificate", launcher, chain[:1], false)
 		check("in another session", identity(t, authority(t), wire.RoleLauncher, "home"), chain, false)
-		advance(25 * time.Hour)
+		advance(ca.HubValidity + time.Hour)
 		check("expired", launcher, chain, false)
 	})
 }

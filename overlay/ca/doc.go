@@ -12,7 +12,7 @@
 //	                                              <-    Admitted{chain, time, proof of membership}
 //
 // The CA can admit any node. A hub can request a signer, with which it admits pilots of its own
-// site for one day. A node that joins at a public hub uses [LauncherProtocol], which only the
+// site for [HubValidity]. A node that joins at a public hub uses [LauncherProtocol], which only the
 // launcher serves.
 //
 // A guest has an [Invitation] instead of a token. The launcher's [GuestList] makes each guest a site

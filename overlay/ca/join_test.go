@@ -131,8 +131,8 @@ func TestHubSigner(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The hub's estimate of the CA's time is late by the duration of the join.
-	if left := hubSigner.Expires().Sub(hub.Now()); left > 24*time.Hour+time.Minute || left < 23*time.Hour {
-		t.Errorf("the hub's signer is valid for %v, want 24h", left)
+	if left := hubSigner.Expires().Sub(hub.Now()); left > ca.HubValidity+time.Minute || left < ca.HubValidity-time.Hour {
+		t.Errorf("the hub's signer is valid for %v, want %v", left, ca.HubValidity)
 	}
 	for _, tok := range []ca.Token{
 		{Name: "x", Secret: secret, Role: wire.RolePilot, Site: "other", Joins: 1},

@@ -124,7 +124,7 @@ func TestRefusedCards(t *testing.T) {
 // A proof expires when the certificate of its signer does.
 func TestProofExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, err := ca.NewAuthority("abcdefgh", 72*time.Hour)
+		a, err := ca.NewAuthority("abcdefgh", ca.HubValidity+48*time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -142,7 +142,7 @@ func TestProofExpires(t *testing.T) {
 		if !good(pilot) || !good(hub) {
 			t.Error("a new proof was rejected")
 		}
-		advance(25 * time.Hour)
+		advance(ca.HubValidity + time.Hour)
 		if good(pilot) {
 			t.Error("a pilot's proof is still valid after its hub's signer has expired")
 		}

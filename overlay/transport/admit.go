@@ -63,7 +63,7 @@ func (a *admission) admit(ctx context.Context, signer *ca.Signer, conn net.Conn)
 
 // renewBefore is how long before its certificate for admitting pilots expires a hub starts to accept
 // offers to renew it.
-const renewBefore = ca.HubValidity / 2
+const renewBefore = ca.MaxAbsence + 12*time.Hour
 
 // serveOffer accepts a peer's offer to admit this node to its session, or to renew this node's
 // certificates.

@@ -80,7 +80,7 @@ func TestHubSignerIsRenewedForDays(t *testing.T) {
 			if hour < 11 && !joined.Signer.Expires().Equal(first) {
 				t.Fatalf("the hub's signer was renewed too early, after %d hours", hour+1)
 			}
-			if left := joined.Signer.Expires().Sub(id.Now()); left < 11*time.Hour {
+			if left := joined.Signer.Expires().Sub(id.Now()); left < ca.MaxAbsence {
 				t.Fatalf("the hub's signer has only %v left after %d hours", left, hour+1)
 			}
 			if hour%8 != 7 {
@@ -90,7 +90,7 @@ func TestHubSignerIsRenewedForDays(t *testing.T) {
 			if pilot, _, err = transport.Join(t.Context(), listener.dial(), transport.Local, request); err != nil {
 				t.Fatalf("renew after %d hours: %v", hour+1, err)
 			}
-			if left := pilot.Expires().Sub(pilot.Now()); left < 11*time.Hour {
+			if left := pilot.Expires().Sub(pilot.Now()); left < ca.MaxAbsence {
 				t.Fatalf("the pilot's renewed certificate has only %v left after %d hours", left, hour+1)
 			}
 		}

@@ -290,8 +290,8 @@ func (e *Endpoint) Admit(id *ca.Identity, s *ca.Signer) error {
 }
 
 // OfferAdmission offers a hub new certificates over an existing connection, as [Options].Admit does for a
-// new connection. A hub's certificate for admitting pilots is valid for one day. To keep admitting pilots,
-// the hub needs an offer well before the second half of that day ends. It is not an error if the hub does
+// new connection. A hub's certificate for admitting pilots lasts [ca.HubValidity]. To keep admitting pilots,
+// the hub needs an offer every few hours. It is not an error if the hub does
 // not need one yet. OfferAdmission times out after 10 seconds.
 func (e *Endpoint) OfferAdmission(ctx context.Context, hub wire.NodeID) error {
 	id, signer := e.self.get()

@@ -165,7 +165,7 @@ func TestHalfClose(t *testing.T) {
 	}
 }
 
-// A hub whose signer expires within half a day is admitted again when the launcher reconnects. Its ID and
+// A hub whose signer expires soon is admitted again when the launcher reconnects. Its ID and
 // its tokens remain the same.
 func TestHubRenewed(t *testing.T) {
 	t.Parallel()

@@ -42,6 +42,19 @@ func TestNight(t *testing.T) {
 	})
 }
 
+// With a lease of several days, a hub still submits and admits pilots on the second day.
+func TestLongLease(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1, "walltime = '1h'")
+		sweep := w.Start(world.Job{Tasks: 62, Takes: 25 * minute, Lease: 72 * time.Hour})
+		sweep.AwaitReady(das)
+
+		w.CloseLaptop(27 * time.Hour)
+		w.Require(sweep.Finishes() == 62, "only %d tasks have finished while the laptop slept", sweep.Finishes())
+		sweep.Succeeds()
+	})
+}
+
 // The lease counts from the loss of the connection, and not from the start of the session.
 func TestShortOutageOfOldSession(t *testing.T) {
 	run(t, func(w *world.World) {
