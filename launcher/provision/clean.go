@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	runjob "github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // Timeouts for the cleanup of a site.
@@ -252,7 +253,8 @@ func (c *cleaner) report(failure error, left []string) {
 		s.status.warn(hint.Add("some files or processes of the run could not be removed", advice))
 		return
 	}
-	text := "any remaining processes and files are removed automatically when the lease expires, within " + format.FormatDuration(s.login.lease)
+	text := fmt.Sprintf("any remaining processes and files are removed automatically when the lease expires, within %s; undelivered results may remain for %s",
+		format.FormatDuration(s.login.lease), format.FormatDuration(runjob.Retention(s.login.lease)))
 	s.status.warn(hint.Add(text, fmt.Sprintf("run zorilla gc %s to remove them sooner", s.cfg.Session)))
 }
 

@@ -55,6 +55,20 @@ func TestLongLease(t *testing.T) {
 	})
 }
 
+// A launcher that is offline for longer than the lease gives up. The results still wait for attach.
+func TestOfflineBeyondLease(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 3, Takes: 2 * minute, Lease: 20 * minute})
+		sweep.AwaitReady(das)
+
+		w.Laptop.Disconnect(2 * time.Hour)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.Succeeds()
+		w.Require(sweep.Finishes() == 3, "3 tasks have finished %d times", sweep.Finishes())
+	})
+}
+
 // The lease counts from the loss of the connection, and not from the start of the session.
 func TestShortOutageOfOldSession(t *testing.T) {
 	run(t, func(w *world.World) {
