@@ -1,11 +1,12 @@
-# gat_remove PATH: removes an absolute path recursively, without following links. File
-# systems that are mounted below it are unmounted or skipped, never emptied. It prints one
+# gat_remove PATH: removes PATH, which contains a slash, recursively and without following links.
+# File systems that are mounted below it are unmounted or skipped, never emptied. It prints one
 # line for each path that it cannot remove, at most three. If gat_tell is set and rm has
 # -v, it writes a newline to standard error for every 100 files.
 # The /bin/sh of macOS is bash 3.2, which needs both parentheses around a pattern inside $( ).
 gat_remove() (
-	gat_d=$(cd "${1%/*}/" && pwd -P) 2>/dev/null || return 0
-	gat_d=${gat_d%/}/${1##*/}
+	cd -P "${1%/*}/" 2>/dev/null && gat_b=$(pwd -P 2>/dev/null) && [ -n "$gat_b" ] || return 0
+	gat_b=${gat_b%/}
+	gat_d=$gat_b/${1##*/}
 	gat_t='
 '
 	# The system's rm supports at most one of these options.
@@ -20,7 +21,7 @@ gat_remove() (
 		echo "$gat_d: cannot check whether a file system is mounted there"
 		return 0
 	fi
-	gat_prune "$gat_d" | sed -n 1,3p
+	gat_prune "./${1##*/}" | sed -n 1,3p
 )
 
 # gat_list: sets gat_m to the mounts at gat_d and below, a line each. The kernel writes
@@ -60,14 +61,15 @@ gat_outer() {
 	done
 }
 
-# gat_prune PATH: removes PATH, except for the mounts in gat_m and their parents.
+# gat_prune ./NAME: removes NAME, except for the mounts in gat_m and their parents.
+# The current directory is gat_b.
 gat_prune() {
 	case $gat_t$gat_m$gat_t in
-	*"$gat_t$1$gat_t"*)
-		echo "$1: something is mounted there and cannot be unmounted"
+	*"$gat_t$gat_b${1#.}$gat_t"*)
+		echo "$gat_b${1#.}: something is mounted there and cannot be unmounted"
 		return
 		;;
-	*"$gat_t$1/"*)
+	*"$gat_t$gat_b${1#.}/"*)
 		for gat_l in "$1"/* "$1"/.[!.]* "$1"/..?*; do
 			gat_prune "$gat_l"
 		done
@@ -80,5 +82,10 @@ gat_prune() {
 	rm -rf $gat_o "$1" 2>/dev/null && return
 	# A program may have removed the permissions from its own directories.
 	find "$1" -xdev -type d ! -perm -700 -exec chmod u+rwx {} \; 2>/dev/null
-	LC_ALL=C rm -rf $gat_o "$1" 2>&1 | sed 's/^rm: //'
+	LC_ALL=C rm -rf $gat_o "$1" 2>&1 | sed 's/^rm: //' | while IFS= read -r gat_l; do
+		case $gat_l in
+		(*./*) printf '%s\n' "${gat_l%%./*}$gat_b/${gat_l#*./}" ;;
+		(*) printf '%s\n' "$gat_l" ;;
+		esac
+	done
 }

@@ -2,6 +2,19 @@ package gat
 
 import _ "embed"
 
+// EnterScript defines the shell function gat_enter. It is the only way in which a script may enter a directory that it,
+// or an earlier script, has created at a site. Another user may have created that path again since. The notes on
+// [RemoveScript] apply to it too.
+//
+// "gat_enter DIR" changes into DIR, and then checks that "." belongs to the user, that no one else has access to it, and
+// that the last element of DIR is not a link. A setgid bit is allowed. If a check fails, it changes to / and returns 1.
+// DIR is an absolute path or starts with "./", and does not end with a slash.
+//
+// After the call, the script must use relative names, and "cd -P" instead of "cd", which resolves $PWD again.
+//
+//go:embed enter.sh
+var EnterScript string
+
 // ScratchScript defines two functions for scripts that need a directory for temporary
 // files at a site. The notes on [RemoveScript] apply to it too.
 //

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Timeouts for connecting to an agent's socket.
@@ -59,9 +60,12 @@ func dialWithRetry(ctx context.Context, socket string) (*net.UnixConn, error) {
 	var refused time.Time // start of the current series of refusals
 
 	for {
-		conn, err := system.DialUnix(ctx, socket)
+		conn, err := dialPrivate(ctx, socket)
 		if err == nil {
 			return conn, nil
+		}
+		if disk.IsTaken(err) || errors.Is(err, os.ErrPermission) {
+			return nil, fmt.Errorf("attach: %w on %s: %w", errNoAgent, socket, err)
 		}
 		if !errors.Is(err, os.ErrNotExist) && !isRefused(err) {
 			return nil, fmt.Errorf("attach: %w", err)
@@ -80,6 +84,14 @@ func dialWithRetry(ctx context.Context, socket string) (*net.UnixConn, error) {
 		}
 		wait = retry.Next(wait)
 	}
+}
+
+// dialPrivate connects to a socket if its directory is private. Connections to agents rely on that instead of TLS.
+func dialPrivate(ctx context.Context, socket string) (*net.UnixConn, error) {
+	if err := disk.CheckDir(filepath.Dir(socket)); err != nil {
+		return nil, err
+	}
+	return system.DialUnix(ctx, socket)
 }
 
 // isDir reports whether path is a directory. A session's directory is created before attach runs, so a

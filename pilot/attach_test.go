@@ -88,7 +88,7 @@ func TestAttach(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			path := filepath.Join(t.TempDir(), "s")
+			path := filepath.Join(privateDir(t), "s")
 			done := serveOne(t, listenAt(t, path), c.server)
 			var in io.Reader = strings.NewReader(c.in)
 			if c.in == "" { // a launcher that keeps its end open
@@ -111,7 +111,7 @@ func TestAttach(t *testing.T) {
 // attach returns when the agent closes its side, even if the input is still open.
 func TestAttachHalfClosed(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(privateDir(t), "s")
 	got := make(chan string, 1)
 	done := serveOne(t, listenAt(t, path), func(conn *net.UnixConn) {
 		b := make([]byte, 5)
@@ -136,7 +136,7 @@ func TestAttachHalfClosed(t *testing.T) {
 // attach waits for an agent that is not listening yet.
 func TestAttachWaitsForSocket(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(privateDir(t), "s")
 	var out bytes.Buffer
 	ended := make(chan error, 1)
 	go func() { ended <- attach(t.Context(), path, strings.NewReader("hello"), &out) }()
@@ -157,7 +157,7 @@ func TestAttachWaitsForSocket(t *testing.T) {
 // The test is not parallel. A process that another test starts has a copy of the listener until it calls exec,
 // so the socket would accept connections after Close.
 func TestAttachWithoutAgent(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(privateDir(t), "s")
 	listenAt(t, path).Close()
 	err := attach(t.Context(), path, strings.NewReader(""), io.Discard)
 	if !errors.Is(err, errNoAgent) || !strings.Contains(err.Error(), "refused") || !strings.Contains(err.Error(), path) {
@@ -165,12 +165,34 @@ func TestAttachWithoutAgent(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	err = attach(ctx, filepath.Join(t.TempDir(), "absent"), strings.NewReader(""), io.Discard)
+	err = attach(ctx, filepath.Join(privateDir(t), "absent"), strings.NewReader(""), io.Discard)
 	if err == nil {
 		t.Error("attach to a missing socket succeeded")
 	}
-	err = attach(t.Context(), filepath.Join(path, "s"), strings.NewReader(""), io.Discard)
+	err = attach(t.Context(), filepath.Join(path, "below", "s"), strings.NewReader(""), io.Discard)
 	if err == nil || errors.Is(err, errNoAgent) {
 		t.Errorf("path below a socket: got error %v, want one other than errNoAgent", err)
 	}
+}
+
+// A socket in a directory that is not private may be another user's, so it counts as missing.
+func TestAttachRefusesOpenDirectory(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "s")
+	listenAt(t, path)
+	if err := os.Chmod(filepath.Dir(path), 0o777); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := dialWithRetry(t.Context(), path); !errors.Is(err, errNoAgent) {
+		t.Errorf("got error %v, want errNoAgent", err)
+	}
+}
+
+// privateDir returns a new directory with mode 0700.
+func privateDir(t *testing.T) string {
+	dir := t.TempDir()
+	if err := os.Chmod(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return dir
 }

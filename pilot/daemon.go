@@ -144,6 +144,11 @@ func (p Process) runDaemon(ctx context.Context, boot *boot.Record, owner *owner)
 		return err
 	}
 
+	// Nothing in a directory of another user may be run or returned, so the agent stops as if it had been killed.
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	dir.OnTaken = abort
+
 	stopReaper := func() {}
 	defer func() {
 		err = errors.Join(err, dir.Leave())
@@ -207,10 +212,14 @@ func (d *daemon) run(ctx context.Context, policyFile string) error {
 	housekeeping, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { d.touchFiles(housekeeping) })
+	wg.Go(func() { d.watchDir(housekeeping) })
 	wg.Go(func() { d.watchPolicy(housekeeping, policyFile) })
 	err := d.runNode(ctx)
 	stop()
 	wg.Wait()
+	if cause := context.Cause(ctx); disk.IsTaken(cause) {
+		err = cause
+	}
 	if err != nil {
 		d.log.Error("agent failed", "error", err)
 	}
@@ -224,6 +233,18 @@ func (d *daemon) removeStale(ctx context.Context) {
 	removed := append(sessions, workers...)
 	if err := errors.Join(workersErr, sessionsErr); err != nil || len(removed) > 0 {
 		d.log.Info("cleaned up after killed agents", "removed", removed, "error", err)
+	}
+}
+
+// dirCheckInterval is how often an agent checks that the path of the session's directory is still private.
+const dirCheckInterval = 10 * time.Second
+
+// watchDir stops the agent if another user takes the path of the session's directory.
+func (d *daemon) watchDir(ctx context.Context) {
+	for backoff.Sleep(ctx, dirCheckInterval) {
+		if d.dir.Check() != nil {
+			return
+		}
 	}
 }
 

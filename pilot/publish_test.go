@@ -75,7 +75,7 @@ func TestHubListensTowardHost(t *testing.T) {
 func TestPilotFindsHubThroughFile(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	file := filepath.Join(t.TempDir(), "boot-1.hubs")
+	file := filepath.Join(privateDir(t), "boot-1.hubs")
 	b := w.boot(wire.RolePilot)
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 2, TTL: time.Hour}
 	b.Token, b.Secret = token.Name, fmt.Sprintf("%x", token.Secret)

@@ -440,9 +440,11 @@ func TestAttachThroughProc(t *testing.T) {
 		p := w.run(w.unpackJob(b, fmt.Sprintf("GAT_JOB=%d", i)))
 		ps = append(ps, p)
 		proc := "/proc/" + strconv.Itoa(p.cmd.Process.Pid)
-		socket := proc + "/cwd/pilot.sock-" + strconv.Itoa(p.cmd.Process.Pid)
-		until(t, "the pilot's socket exists", func() bool { _, err := os.Stat(socket); return err == nil })
-		conn, err := newPipeConn(exec.Command(proc+"/exe", "attach", socket))
+		socket := "./pilot.sock-" + strconv.Itoa(p.cmd.Process.Pid)
+		until(t, "the pilot's socket exists", func() bool { _, err := os.Stat(proc + "/cwd/" + socket); return err == nil })
+		relay := exec.Command(proc+"/exe", "attach", socket)
+		relay.Dir = proc + "/cwd"
+		conn, err := newPipeConn(relay)
 		if err != nil {
 			t.Fatal(err)
 		}

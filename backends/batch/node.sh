@@ -10,7 +10,6 @@ gat_start() {
 # time. A directory that is still some process's working directory is skipped.
 gat_sweep() {
 	for gat_d in "$1/gat-$gat_me-"*; do
-		[ -d "$gat_d" ] && [ ! -h "$gat_d" ] && [ -O "$gat_d" ] || continue
 		gat_l=${gat_d##*"/gat-$gat_me-"}
 		case $gat_l in
 		*[!0-9-]* | *-*-* | -* | *-) continue ;;
@@ -18,7 +17,7 @@ gat_sweep() {
 		*) continue ;;
 		esac
 		[ "$(gat_start "${gat_l%-*}")" != "${gat_l#*-}" ] || continue
-		gat_l=$(cd "$gat_d" && pwd -P)
+		gat_l=$(gat_enter "$gat_d" && pwd -P) || continue
 		case $(ls -l /proc/[0-9]*/cwd) in
 		*" $gat_l" | *" $gat_l$gat_nl"* | *" $gat_l/"*) ;;
 		*) gat_remove "$gat_d" ;;
@@ -38,14 +37,15 @@ gat_try() {
 		gat_sweep "${1%/}"
 	fi
 	gat_dir=${1%/}/gat-$gat_me-$gat_n
-	(umask 077 && mkdir "$gat_dir") 2>/dev/null || return 1
-	case $(ls -ldn "$gat_dir") in
-	drwx--[-S]---*" $(id -u) "*) ;;
-	*) rmdir "$gat_dir"; return 1 ;;
-	esac
-	printf '#!/bin/sh\nexit 7\n' >"$gat_dir/probe" && chmod 700 "$gat_dir/probe" && "$gat_dir/probe"
-	[ $? -eq 7 ] && gat_free=$(df -Pk "$gat_dir" | awk 'NR==2 {print $4}') && [ "${gat_free:-999999999}" -ge "$2" ] && rm -f "$gat_dir/probe" && return 0
-	rm -f "$gat_dir/probe"
+	mkdir -m 700 "$gat_dir" || return 1
+	(
+		gat_enter "$gat_dir" || exit
+		printf '#!/bin/sh\nexit 7\n' >./probe && chmod 700 ./probe && ./probe
+		gat_s=$?
+		rm -f ./probe
+		gat_free=$(df -Pk . | awk 'NR==2 {print $4}')
+		[ "$gat_s" -eq 7 ] && [ "${gat_free:-999999999}" -ge "$2" ]
+	) && return 0
 	rmdir "$gat_dir"
 	return 1
 } 2>/dev/null
@@ -69,22 +69,25 @@ gat_put() {
 }
 
 # gat_fail STATUS: removes gat_dir and exits. It ignores signals, because schedulers
-# signal every process of a job repeatedly.
+# signal every process of a job repeatedly. The command may have removed gat_dir, and
+# another user may have created it again.
 gat_fail() {
 	trap '' TERM HUP INT USR1 USR2 PIPE
 	trap - 0
 	PATH=$gat_path
-	[ -z "$gat_dir" ] || { cd /; gat_remove "$gat_dir" >&2; }
+	if [ -n "$gat_dir" ] && gat_enter "$gat_dir" && cd -P ..; then
+		gat_remove "./${gat_dir##*/}" >&2
+	fi
 	exit "$1"
 }
 
-# gat_run COMMAND...: runs the command in gat_dir, then removes gat_dir.
+# gat_run COMMAND...: runs the command in gat_dir, which is the current directory, then removes it.
 # A forked shell loses signals until it has reset its traps, so it checks for the
 # marker file of gat_pass.
 gat_run() {
 	gat_catch
 	exec 4<&0
-	{ [ ! -e "$gat_dir/.signal" ] || exit 143; exec "$@"; } <&4 4<&- &
+	{ [ ! -e ./.signal ] || exit 143; exec "$@"; } <&4 4<&- &
 	gat_wait $!
 	gat_fail "$gat_s"
 }

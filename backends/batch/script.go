@@ -99,7 +99,7 @@ func requestedDefaults(r gat.Resources) string {
 // node writes the part of the job script that runs on a compute node: it unpacks the job's files and runs
 // the command.
 func (d *Dialect) node(b *strings.Builder, spec gat.JobSpec, pack packer) {
-	b.WriteString(gat.ScratchScript + gat.RemoveScript)
+	b.WriteString(gat.EnterScript + gat.ScratchScript + gat.RemoveScript)
 	b.WriteString(nodeText)
 
 	out := "/dev/null"
@@ -159,7 +159,7 @@ done
 [ -n "$gat_dir" ] || exit %d
 `, kib, exitNoScratch)
 	if len(spec.Files) > 0 {
-		fmt.Fprintf(b, "cd \"$gat_dir\" || gat_fail %d\n", exitNoScratch)
+		fmt.Fprintf(b, "gat_enter \"$gat_dir\" || gat_fail %d\n", exitNoScratch)
 	}
 
 	put := func(name string, mode uint32, data []byte) {

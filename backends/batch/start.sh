@@ -16,9 +16,9 @@ gat_catch() {
 }
 
 # gat_pass SIGNAL: forwards the signal, now or once the processes are known.
-# It creates a marker file for gat_run.
+# It creates a marker file for gat_run, whose current directory is gat_dir.
 gat_pass() {
-	[ -z "$gat_dir" ] || true >"$gat_dir/.signal"
+	[ -z "$gat_dir" ] || true >./.signal
 	if [ -n "$gat_pid" ]; then kill -"$1" $gat_pid; else gat_early=$1; fi
 } 2>/dev/null
 

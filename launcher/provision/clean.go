@@ -167,7 +167,7 @@ func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left [
 		var wg sync.WaitGroup
 		for i, h := range hosts {
 			wg.Go(func() {
-				probed := h.Base != "" // a host that has never finished a command is not worth a long wait
+				probed := h.Dir().Base != "" // a host that has never finished a command is not worth a long wait
 				ctx := gat.WithProgress(ctx, func() { waitFor[i].Store(probed) })
 				defer waitFor[i].Store(false)
 

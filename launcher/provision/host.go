@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"path"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,13 +22,15 @@ type siteHost struct {
 	site       *Site
 	maintainer maintainer
 
-	upWithHub   bool            // the site counts as up once this host's hub has joined
-	instanceCtx context.Context // is cancelled when a cloud instance is released; nil for other hosts
-	publish     []string        // files in which the hub writes its addresses
-	store       *host.Host      // on a head node, the session's directory on a shared file system, if that is not the scratch directory
+	upWithHub     bool            // the site counts as up once this host's hub has joined
+	instanceCtx   context.Context // is cancelled when a cloud instance is released; nil for other hosts
+	hubsFile      func() string   // returns the file in which the hub writes its addresses; nil if there is none
+	store         *host.Host      // on a head node, the session's directory on a shared file system, if the site names one
+	storeReplaced func()          // is called when the directory with the pilot binary has been created again; may be nil
 
 	// The following settings for pilots are set before the host's first pilot starts.
-	pilotHubs     []string      // the addresses at which pilots join; if empty, the launcher dials the pilots
+	pilotHubs     []string      // the addresses at which pilots join; see [siteHost.hubsForPilots]
+	besideHub     bool          // pilots join at the socket of this host's hub instead
 	pilotToken    wire.Token    // the token with which pilots join at pilotHubs
 	pilotWalltime time.Duration // the remaining lifetime of a rented host
 	maxHeld       int64         // see [boot.Record.MaxHeld]
@@ -50,8 +53,15 @@ type siteHost struct {
 	bridges     atomic.Int32 // the number of bridge processes on the host that each carry one bulk data stream
 }
 
-// A maintainer checks, repairs and shuts down a host on which the pilot binary has been installed.
+// A maintainer starts agents on a host on which the pilot binary has been installed, and checks, repairs and shuts down
+// that host.
 type maintainer interface {
+	// start submits spec as a run of the pilot binary with args, and sends its output to the named file of the session.
+	start(ctx context.Context, h *siteHost, spec gat.JobSpec, output string, args ...string) ([]gat.JobID, error)
+
+	// output returns the first maxOutput bytes of such a file.
+	output(ctx context.Context, h *siteHost, name string) ([]byte, error)
+
 	// equipped reports whether the session's directory and the pilot binary exist.
 	equipped(ctx context.Context, h *siteHost) (bool, error)
 
@@ -66,8 +76,13 @@ type maintainer interface {
 // life returns a context that ends when the host's hubs and pilots no longer need to be monitored.
 func (h *siteHost) life() context.Context { return cmp.Or(h.instanceCtx, h.site.owner.life) }
 
-// dir returns the session's directory on the host.
-func (h *siteHost) dir() string { return h.SessionDir(h.site.cfg.Session) }
+// hubsForPilots returns the addresses at which the host's pilots join. If there are none, the launcher dials the pilots.
+func (h *siteHost) hubsForPilots() []string {
+	if h.besideHub {
+		return []string{"unix:" + path.Join(h.Dir().Path(), h.hubSocket())}
+	}
+	return h.pilotHubs
+}
 
 func (h *siteHost) hubSocket() string             { return h.site.fileName("hub.sock") }
 func (h *siteHost) pilotSocket(number int) string { return h.site.fileName("pilot-%d.sock", number) }
@@ -132,8 +147,8 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	if err != nil || len(left) > 0 {
 		return left, err
 	}
-	if h.store != nil {
-		left, err = h.store.Clean(ctx, s.cfg.Session, "", 0)
+	if bases := h.storeBases(); len(bases) > 0 {
+		left, err = h.store.Clean(ctx, s.cfg.Session, bases, 0)
 		if err != nil || len(left) > 0 {
 			return left, err
 		}
@@ -143,6 +158,15 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 		return m.Leftover() && !m.Kind.IsJob() && m.Kind != record.KindResults
 	})
 	return nil, s.ledger.removeAll(gone, "removed at the end of the run")
+}
+
+// storeBases returns the base directories that the session has used only on the shared file system.
+func (h *siteHost) storeBases() []string {
+	if h.store == nil {
+		return nil
+	}
+	own := h.Bases()
+	return slices.DeleteFunc(h.store.Bases(), func(base string) bool { return slices.Contains(own, base) })
 }
 
 // processes returns the IDs of the hub and pilot processes that the run's resource ledger lists for the

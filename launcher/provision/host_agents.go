@@ -1,15 +1,13 @@
 package provision
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"path"
-	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -24,13 +22,15 @@ const maxOutput = 4096
 type agentProcess struct {
 	id     gat.JobID     // ID of the process; empty if the reply to the request that started it was lost
 	exited chan struct{} // closed by [siteHost.awaitExit]
-	stderr string        // path of the file that receives the process's standard error
+	stderr string        // name of the session's file that receives the process's standard error
 }
 
 // startAgent records a hub or pilot in the ledger, and then starts it.
 func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Record, t wire.Token) (agentProcess, error) {
 	s := h.site
-	rec.Base, rec.Name = h.Base, h.Hostname
+	dir := h.Dir()
+	rec.Base = dir.Base
+	rec.Name = h.Hostname
 	data, err := s.tokens.encodeBoot(rec, t)
 	if err != nil {
 		return agentProcess{}, err
@@ -38,31 +38,23 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 
 	s.mu.Lock()
 	h.agents++
-	p := agentProcess{exited: make(chan struct{}), stderr: path.Join(h.dir(), s.fileName("stderr-%d", h.agents))}
+	p := agentProcess{exited: make(chan struct{}), stderr: s.fileName("stderr-%d", h.agents)}
 	s.mu.Unlock()
 
-	seq, err := s.ledger.Add(kind, h.Behind, record.Details{Path: h.dir()})
+	seq, err := s.ledger.Add(kind, h.Behind, record.Details{Path: dir.Path()})
 	if err != nil {
 		return agentProcess{}, err
 	}
 
-	program := []string{h.Binary}
-	if !s.Traits().Remote {
-		program = binary.LocalCommand(h.Binary)
-	}
+	spec := gat.JobSpec{Name: jobName(s.cfg.Session), Stdin: data}
 	err = s.login.retry(ctx, h.Host, fmt.Sprintf("starting a %s on %s", kind, h.Hostname), func() error {
 		starting, cancel := h.Gat.WithTimeout(ctx)
 		defer cancel()
-		ids, err := h.Gat.Submit(starting, gat.JobSpec{
-			Name:   jobName(s.cfg.Session),
-			Argv:   append(program, "agent", string(s.cfg.Session), "-"),
-			Stdin:  data,
-			Stderr: p.stderr,
-		})
+		ids, err := h.maintainer.start(starting, h, spec, p.stderr, "agent", string(s.cfg.Session), "-")
 		if err == nil {
 			p.id = ids[0]
-		} else if errors.Is(err, gat.ErrUnsure) && ctx.Err() == nil && h.Has(ctx, p.stderr) {
-			err = nil // its stderr file exists, so the process has started and will either join or time out
+		} else if errors.Is(err, gat.ErrUnsure) && ctx.Err() == nil && h.hasStarted(ctx, p) {
+			err = nil // the process will either join or time out
 		}
 		return err
 	})
@@ -71,6 +63,14 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 		return agentProcess{}, err
 	}
 	return p, s.ledger.Confirm(seq, func(w *record.Details) { w.Job = string(p.id) })
+}
+
+// hasStarted reports whether the file for the standard error of a hub or pilot is known to exist.
+func (h *siteHost) hasStarted(ctx context.Context, p agentProcess) bool {
+	ctx, cancel := h.Gat.WithTimeout(ctx)
+	defer cancel()
+	_, err := h.maintainer.output(ctx, h, p.stderr)
+	return err == nil
 }
 
 // closedChannel stands for agentProcess.exited if a previous launcher has started the process.
@@ -99,17 +99,17 @@ func (h *siteHost) lastOutput(ctx context.Context, p agentProcess) host.AgentOut
 	ctx, cancel := h.Gat.WithTimeout(ctx)
 	defer cancel()
 
-	var b strings.Builder
-	if err := h.Gat.Get(ctx, p.stderr, &b, maxOutput); err == nil && strings.TrimSpace(b.String()) != "" {
-		if why, ok := process.Crashed(b.String()); ok {
+	data, err := h.maintainer.output(ctx, h, p.stderr)
+	if err == nil && len(bytes.TrimSpace(data)) > 0 {
+		if why, ok := process.Crashed(string(data)); ok {
 			return host.AgentOutput{Text: why.Error()}
 		}
-		return host.ParseAgentOutput(b.String())
+		return host.ParseAgentOutput(string(data))
 	}
 
 	// Check for a full disk, on which the hub or pilot could not have written its error message.
 	if free, err := h.FreeNow(ctx); err == nil && free < host.MinFree {
-		text := fmt.Sprintf("no space left on device: %s has %d KiB free", h.Base, free>>10)
+		text := fmt.Sprintf("no space left on device: %s has %d KiB free", h.Dir().Base, free>>10)
 		return host.AgentOutput{Text: hint.Add(text, host.ScratchHint)}
 	}
 	return host.AgentOutput{}

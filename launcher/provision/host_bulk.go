@@ -65,9 +65,10 @@ func (h *siteHost) claimDirect() (sockets []string) {
 }
 
 // forward asks the host's SSH server to connect to the socket of a hub or pilot, which is faster than
-// running a relay command.
+// running a relay command. The server uses the socket's absolute path, so forward may be called only while an agent of
+// the host is connected. That agent has checked the directory, and prevents its removal.
 func (h *siteHost) forward(ctx context.Context, socket string) (net.Conn, error) {
-	conn, err := h.Gat.Forward(ctx, "unix", path.Join(h.dir(), socket))
+	conn, err := h.Gat.Forward(ctx, "unix", path.Join(h.Dir().Path(), socket))
 	if err != nil {
 		return nil, err
 	}

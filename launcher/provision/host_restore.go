@@ -51,8 +51,17 @@ func (h *siteHost) restartAgent(ctx context.Context, start func() error) error {
 // remoteMaintainer is the [maintainer] of a host that is reached over a login.
 type remoteMaintainer struct{}
 
+func (remoteMaintainer) start(ctx context.Context, h *siteHost, spec gat.JobSpec, output string, args ...string) ([]gat.JobID, error) {
+	spec.Argv = h.Pilot().Argv(output, args...)
+	return h.Gat.Submit(ctx, spec)
+}
+
+func (remoteMaintainer) output(ctx context.Context, h *siteHost, name string) ([]byte, error) {
+	return h.ReadFile(ctx, h.Pilot().Dir, name, maxOutput)
+}
+
 func (remoteMaintainer) equipped(ctx context.Context, h *siteHost) (bool, error) {
-	return h.Equipped(ctx, h.site.cfg.Session)
+	return h.Equipped(ctx)
 }
 
 // remove first ends the site's setup commands, which may still run.
@@ -62,7 +71,7 @@ func (remoteMaintainer) remove(ctx context.Context, h *siteHost) (left []string,
 			return nil, err
 		}
 	}
-	return h.Clean(ctx, h.site.cfg.Session, "", leaveTimeout)
+	return h.Clean(ctx, h.site.cfg.Session, h.Bases(), leaveTimeout)
 }
 
 // restore installs the session's files on a host again if they are gone, as after a reboot. It fails if
@@ -96,7 +105,7 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	expected := s.waitsForWork() && s.config.NoHub
 	failsAgain := before > maxRestarts || before > 0 && joined > h.joinedAtRestore
 	if !expected && failsAgain {
-		err := gat.SiteErrorf(h.Name, "the run's files in %s on %s have disappeared again", h.Base, h.Hostname)
+		err := gat.SiteErrorf(h.Name, "the run's files in %s on %s have disappeared again", h.Dir().Base, h.Hostname)
 		return hint.Errorf(err, "add --set %s.scratch=DIR with a directory that is not emptied automatically", s.Name())
 	}
 	h.joinedAtRestore = joined
@@ -106,28 +115,52 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	return h.reinstall(ctx)
 }
 
-// reinstall creates the session's directory and uploads the pilot binary again, to the same path. It
-// probes with a copy of the [host.Host], because other goroutines read the original's probe results.
+// reinstall creates the session's directory and uploads the pilot binary again. It probes with a copy of the
+// [host.Host], because other goroutines read the original's probe results.
 func (h *siteHost) reinstall(ctx context.Context) error {
 	s := h.site
+	pilot := h.Pilot()
+	storeIsIntact, err := h.HasPilot(ctx)
+	if err != nil {
+		return err
+	}
+
 	fresh := &host.Host{Name: h.Name, Behind: h.Behind, Gat: h.Gat}
 	if err := s.installer.Probe(ctx, fresh, h.Scratch); err != nil {
 		return err
 	}
+	h.moveTo(h.Host, fresh.Dir())
+	if storeIsIntact {
+		return nil
+	}
 
-	store := fresh
+	owner := h.Host
 	if h.store != nil {
-		store = &host.Host{Name: h.Name, Gat: h.Gat, Beside: fresh.SessionDir(s.cfg.Session)}
-		if err := s.installer.Probe(ctx, store, h.store.Scratch); err != nil {
+		owner = h.store
+		fresh = &host.Host{Name: h.Name, Gat: h.Gat, Beside: path.Dir(h.Dir().Base)}
+		if err := s.installer.Probe(ctx, fresh, h.store.Scratch); err != nil {
 			return err
 		}
 	}
 
-	if err := s.installer.Upload(ctx, store, path.Dir(h.Binary) == store.Base); err != nil {
+	err = s.installer.Upload(ctx, fresh, pilot.IsCached())
+	h.moveTo(owner, fresh.Dir()) // also after an error, so that the cleanup finds the directory
+	if err != nil {
 		return err
 	}
-	if store.Binary != h.Binary {
-		return gat.SiteErrorf(h.Name, "cannot continue on this host: the pilot binary moved from %s to %s", h.Binary, store.Binary)
+	h.SetPilot(fresh.Pilot())
+	if h.storeReplaced != nil {
+		h.storeReplaced()
 	}
 	return nil
+}
+
+// moveTo makes dir the session's directory of owner, which is h.Host or h.store. It warns if the path has changed.
+func (h *siteHost) moveTo(owner *host.Host, dir host.Dir) {
+	old := owner.Dir()
+	owner.SetDir(dir)
+	if dir != old {
+		text := fmt.Sprintf("%s on %s is gone or is no longer private; continuing in %s", old.Path(), h.Hostname, dir.Path())
+		h.site.status.warnWithCode(record.WarnHostReinstalled, text)
+	}
 }

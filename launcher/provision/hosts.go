@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -192,7 +191,7 @@ func (d *hostsDriver) admitPilots(ctx context.Context, head *siteHost) error {
 // deployBesideHub starts the hub and the pilots on the login host. The pilots wait for the hub, so both
 // can start concurrently.
 func (d *hostsDriver) deployBesideHub(ctx context.Context, head *siteHost) error {
-	head.pilotHubs = []string{"unix:" + path.Join(head.dir(), head.hubSocket())}
+	head.besideHub = true
 	head.bulk = true
 	if d.login.Attended() && d.earlier == nil {
 		// Start the pilots before the hub. A login that prompts the user has only one connection, and the

@@ -79,7 +79,7 @@ func (d *hostsDriver) startPilots(ctx context.Context, h *siteHost, count int) e
 func (d *hostsDriver) adoptPilots(ctx context.Context, h *siteHost, count int) int {
 	started := d.earlier.Pilots[h.Behind]
 	d.update(func() { h.pilots = started })
-	if len(h.pilotHubs) == 0 {
+	if len(h.hubsForPilots()) == 0 {
 		for i := range started {
 			d.wg.Go(func() { h.maintainConnection(d.owner.life, h.pilotSocket(i), closedChannel, nil) })
 		}
@@ -108,9 +108,9 @@ func (d *hostsDriver) countCores(h *siteHost) {
 func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	d.countCores(h)
 
-	dialed := len(h.pilotHubs) == 0
 	rec := d.cfg.bootRecord(&d.request, wire.RolePilot)
-	rec.Hubs = h.pilotHubs
+	rec.Hubs = h.hubsForPilots()
+	dialed := len(rec.Hubs) == 0
 	rec.Walltime = max(rec.Walltime, boot.Duration(h.pilotWalltime))
 
 	token := h.pilotToken
@@ -122,7 +122,7 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 		err = d.tokens.atLauncher(token)
 	case h.Behind != "":
 		d.awaitRentedHub(ctx)
-		rec.Hubs = d.withPublicHubs(h.pilotHubs)
+		rec.Hubs = d.withPublicHubs(rec.Hubs)
 		// Repeat the admission, because a site with a public hub may have been added meanwhile.
 		err = d.admitViaPublicHubs(token)
 	}

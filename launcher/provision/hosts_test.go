@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -316,6 +318,29 @@ func TestWipedHostIsPreparedAgainOnce(t *testing.T) {
 		pass(time.Minute)
 		if s := w.p.Site("lab"); s.Failure() == nil || s.MayGrow() || len(h.Sessions()) > 0 {
 			t.Errorf("after the second wipe: Failure() = %v, MayGrow() = %t, directories %q; want the site given up", s.Failure(), s.MayGrow(), h.Sessions())
+		}
+		w.endClean()
+	})
+}
+
+// If another user takes the path of the run's directory, the run says so and continues in a new one.
+func TestTakenDirectoryIsReplaced(t *testing.T) {
+	withHubAndWithout(t, func(t *testing.T, w *world, site *sites.Site, h *hosttest.Host) {
+		w.start(site)
+		pass(time.Minute)
+		old := h.Sessions()[0]
+		h.TakeBase()
+		h.Wipe(old)
+
+		pass(time.Minute)
+		w.want("lab", record.SiteUp, 1)
+		dir, pilot := h.Sessions()[0], w.last(wire.RolePilot).boot
+		if pilot.Base != path.Dir(dir) || strings.Contains(strings.Join(pilot.Hubs, " "), old) {
+			t.Errorf("the pilot has the base %s and the hubs %q; want them in %s", pilot.Base, pilot.Hubs, dir)
+		}
+		namesBoth := func(e record.Warned) bool { return strings.Contains(e.Text, old) && strings.Contains(e.Text, dir) }
+		if warnings := eventsOf[record.Warned](w); !slices.ContainsFunc(warnings, namesBoth) {
+			t.Errorf("got the warnings %+v, want one with both directories", warnings)
 		}
 		w.endClean()
 	})

@@ -18,8 +18,8 @@ while [ $tries -lt 20 ]; do
 			${4:-cat} >"$dir/cwd/part" && exec mv "$dir/cwd/part" "$dir/cwd/pilot"
 			exit 1
 		fi
-		socket=$dir/cwd/$3-${dir#/proc/}
-		[ -S "$socket" ] && exec "$dir/exe" attach "$socket"
+		socket=./$3-${dir#/proc/}
+		[ -S "$dir/cwd/$socket" ] && cd -P "$dir/cwd" && exec "$dir/exe" attach "$socket"
 	done
 	tries=$((tries + 1))
 	sleep 0.5 2>/dev/null || sleep 1

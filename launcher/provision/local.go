@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -45,7 +46,7 @@ func (s *Site) LocalDir() string {
 	if _, ok := s.driver.(localDriver); !ok || len(hosts) == 0 {
 		return ""
 	}
-	return hosts[0].dir()
+	return hosts[0].Dir().Path()
 }
 
 // maxWorkersPerCore limits how many workers share one core of this machine.
@@ -117,14 +118,12 @@ func (d localDriver) deploy(ctx context.Context) error {
 		return err
 	}
 
-	err := d.makeScratch(ctx, h)
+	dir, err := d.makeScratch(ctx)
 	if err != nil {
 		return err
 	}
-	h.Binary, err = d.deps.Binaries.Local(ctx, h.dir())
-	if err != nil {
-		return err
-	}
+	h.SetDir(dir)
+	d.addHost(h)
 
 	h.pilotHubs, h.pilotToken = []string{"unix:" + d.cfg.Socket}, d.newPilotToken()
 	if err := d.tokens.atLauncher(h.pilotToken); err != nil {
@@ -146,7 +145,7 @@ func scratchPlaces(goos, temp string) []string {
 }
 
 // makeScratch creates the session's directory in the first usable scratch directory.
-func (d localDriver) makeScratch(ctx context.Context, h *siteHost) error {
+func (d localDriver) makeScratch(ctx context.Context) (host.Dir, error) {
 	candidates := []string{d.config.Scratch}
 	if d.config.Scratch == "" {
 		candidates = scratchPlaces(runtime.GOOS, os.TempDir())
@@ -157,50 +156,89 @@ func (d localDriver) makeScratch(ctx context.Context, h *siteHost) error {
 		if slices.Contains(candidates[:i], parent) {
 			continue
 		}
-		h.Base = filepath.Join(parent, disk.BaseName(os.Getuid()))
+		dir := host.SessionDir(filepath.Join(parent, disk.BaseName(os.Getuid())), d.cfg.Session)
 
-		seq, err := d.ledger.Add(record.KindDir, "", record.Details{Path: h.dir()})
+		seq, err := d.ledger.Add(record.KindDir, "", record.Details{Path: dir.Path()})
 		if err != nil {
-			return err
+			return host.Dir{}, err
 		}
 
-		base, err := sessiondir.TryScratch(ctx, parent)
+		dir.Base, err = sessiondir.TryScratch(ctx, parent)
 		if err == nil {
-			h.Base = base
-			err = disk.SafeDir(h.dir())
+			err = disk.SafeDir(dir.Path())
 		}
 		if err == nil {
-			d.addHost(h)
-			return d.ledger.Confirm(seq, func(w *record.Details) { w.Path = h.dir() })
+			return dir, d.ledger.Confirm(seq, func(w *record.Details) { w.Path = dir.Path() })
 		}
 
 		errs = append(errs, err)
 		if err := d.ledger.Remove(seq, "could not be created"); err != nil {
-			return err
+			return host.Dir{}, err
 		}
 	}
 
-	h.Base = ""
-	return &gat.Error{Class: gat.Permanent, Op: "find a scratch directory", Site: d.Name(), Err: errors.Join(errs...), Hint: host.ScratchHint}
+	return host.Dir{}, &gat.Error{Class: gat.Permanent, Op: "find a scratch directory", Site: d.Name(), Err: errors.Join(errs...), Hint: host.ScratchHint}
 }
 
 // capacity reports that the number of workers that fit on this machine is unknown until the pilots have
 // joined.
 func (localDriver) capacity(func(int) int) (int, bool) { return 0, false }
 
-// restore creates the session's directory and the pilot binary in it again. The last pilot to exit removes
-// both.
+// start enters the session's directory as an agent does, so that no pilot removes it while its paths are in use. It
+// uses no shell, which would change the environment that workers inherit.
+func (d localDriver) start(ctx context.Context, h *siteHost, spec gat.JobSpec, output string, args ...string) ([]gat.JobID, error) {
+	dir, err := sessiondir.Enter(h.Dir().Base, d.cfg.Session)
+	if err != nil {
+		return nil, err
+	}
+	dir.Keep()
+	defer dir.Leave() //nolint:errcheck // after Keep it only releases the lock
+
+	pilot, err := d.deps.Binaries.Local(ctx, dir.Path)
+	if err != nil {
+		return nil, err
+	}
+	spec.Argv = append(binary.LocalCommand(pilot), args...)
+	spec.Stderr = filepath.Join(dir.Path, output)
+	return h.Gat.Submit(ctx, spec)
+}
+
+func (localDriver) output(_ context.Context, h *siteHost, name string) ([]byte, error) {
+	dir, err := disk.OpenPrivate(h.Dir().Path())
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+
+	f, err := dir.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, maxOutput))
+}
+
+// restore creates the session's directory again, because the last pilot to exit removes it. It chooses another path if
+// the old one is no longer private.
 func (d localDriver) restore(ctx context.Context, h *siteHost) error {
-	if err := errors.Join(disk.SafeDir(h.Base), disk.SafeDir(h.dir())); err != nil {
+	h.restoring.Lock()
+	defer h.restoring.Unlock()
+
+	old := h.Dir()
+	if disk.CheckParent(filepath.Dir(old.Base)) == nil && disk.SafeDir(old.Base) == nil && disk.SafeDir(old.Path()) == nil {
+		return nil
+	}
+
+	dir, err := d.makeScratch(ctx)
+	if err != nil {
 		return err
 	}
-	_, err := d.deps.Binaries.Local(ctx, h.dir())
-	return err
+	h.moveTo(h.Host, dir)
+	return nil
 }
 
 func (localDriver) equipped(_ context.Context, h *siteHost) (bool, error) {
-	_, err := os.Stat(h.Binary)
-	return !errors.Is(err, os.ErrNotExist), nil
+	return disk.CheckDir(h.Dir().Path()) == nil, nil
 }
 
 // remove needs no shell, which Windows lacks.
@@ -212,8 +250,10 @@ func (localDriver) remove(ctx context.Context, h *siteHost) (left []string, err 
 		}
 	}
 
-	if err := sessiondir.Remove(h.Base, h.site.cfg.Session); err != nil {
-		left = append(left, h.Name+": "+err.Error())
+	for _, base := range h.Bases() {
+		if err := sessiondir.Remove(base, h.site.cfg.Session); err != nil {
+			left = append(left, h.Name+": "+err.Error())
+		}
 	}
 	return left, nil
 }
@@ -226,13 +266,14 @@ func agentsLeave(ctx context.Context, h *siteHost) bool {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 
+	dir := h.Dir().Path()
 	began := time.Now()
 	for {
-		if _, err := os.Lstat(h.dir()); errors.Is(err, fs.ErrNotExist) && !agentsRun(ctx, h) {
+		if disk.CheckDir(dir) != nil && !agentsRun(ctx, h) {
 			return true
 		}
 		if time.Since(began) > leaveTimeout/6 {
-			if files, _ := filepath.Glob(filepath.Join(h.dir(), "agent-*")); len(files) == 0 {
+			if files, _ := filepath.Glob(filepath.Join(dir, "agent-*")); len(files) == 0 {
 				return false
 			}
 		}

@@ -28,6 +28,7 @@ const (
 	bootScriptName   scriptName = "boot.sh"
 	probeScriptName  scriptName = "probe.sh"
 	uploadScriptName scriptName = "upload.sh"
+	pilotScriptName  scriptName = "pilot.sh"
 	pathsScriptName  scriptName = "paths.sh"
 	startScriptName  scriptName = "start.sh"
 	insideScriptName scriptName = "inside.sh"
@@ -37,7 +38,7 @@ const (
 )
 
 // loginScripts run on every remote host that the launcher logs in to.
-var loginScripts = []scriptName{probeScriptName, uploadScriptName, findScriptName, cleanScriptName}
+var loginScripts = []scriptName{probeScriptName, uploadScriptName, pilotScriptName, findScriptName, cleanScriptName}
 
 // planScripts returns the scripts that run at some site, in the order of their use.
 func planScripts(sitesOf map[scriptName][]string, paths []string) []ScriptPlan {
@@ -47,7 +48,8 @@ func planScripts(sitesOf map[scriptName][]string, paths []string) []ScriptPlan {
 	}{
 		{bootScriptName, "sets an instance's shutdown timers and traffic quota, as root", bootstrap.Script},
 		{probeScriptName, "inspects the host and creates the run's directory", host.ProbeScript},
-		{uploadScriptName, "receives the pilot binary", host.UploadScript},
+		{uploadScriptName, "receives the pilot binary", host.UploadScript.Text()},
+		{pilotScriptName, "runs the pilot binary, if the run's directory is still private", host.PilotScript.Text()},
 		{pathsScriptName, "checks for " + strings.Join(paths, ", ") + ", so that the run uses only hosts that have the paths", host.SurveyScript},
 		{startScriptName, "downloads, verifies and starts the pilot in a batch job", host.StartScript()},
 		{insideScriptName, "connects to a pilot through the scheduler, if its node cannot reach the hub", insideScript},

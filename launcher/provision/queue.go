@@ -138,7 +138,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	if d.traits.OnlySubmits {
 		d.head, err = inspectHead(ctx, d.Site)
 	} else {
-		d.head, err = deployHead(ctx, d.Site, info)
+		d.head, err = deployHead(ctx, d.Site, info, d.sharedReplaced)
 	}
 	if err != nil {
 		return err
@@ -166,6 +166,14 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 		d.call(func(l *queueLoop) { l.phase = stopped })
 	})
 	return ctx.Err()
+}
+
+// sharedReplaced records that the files which the waiting jobs and the hub's job script need are gone.
+func (d *queueDriver) sharedReplaced() {
+	d.call(func(l *queueLoop) {
+		l.queue.Excuse()
+		l.growth.script = nil
+	})
 }
 
 // chooseQueues decides what the pilots request from the scheduler, and sizes the first ones.

@@ -1,7 +1,6 @@
 package provision
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -340,7 +339,9 @@ func (d *queueDriver) growCommands(ctx context.Context, hub wire.NodeID) (*gat.S
 
 	s := growScript{spec: d.job(1), hub: hub, made: time.Now().Round(0)}
 	s.spec.Resources.Shape, s.spec.Resources.Nodes = gat.Single, 0
-	file := path.Join(d.head.host.dir(), d.fileName(growName))
+	dir := d.head.host.Dir()
+	name := d.fileName(growName)
+	file := path.Join(dir.Path(), name) // the hub checks its directory before each submission
 	var err error
 	if walltime := s.spec.Resources.Walltime; old != nil {
 		s = *old
@@ -362,8 +363,8 @@ func (d *queueDriver) growCommands(ctx context.Context, hub wire.NodeID) (*gat.S
 	if s.texts, err = d.login.Grow(ctx, s.spec, file); err != nil {
 		return nil, err
 	}
-	if err := d.head.host.Gat.Put(ctx, file, 0o600, bytes.NewReader(s.texts.Script)); err != nil {
-		return nil, gat.AtSite(d.Name(), err)
+	if err := d.head.host.WriteFile(ctx, dir, name, s.texts.Script); err != nil {
+		return nil, err
 	}
 	d.call(func(l *queueLoop) { l.growth.script = &s })
 	return &s.texts, nil

@@ -49,11 +49,12 @@ type headNode struct {
 func noHead(s *Site) *headNode { return &headNode{site: s, platform: host.UsualPlatform} }
 
 // deployHead prepares the head node and starts a hub there that compute nodes can reach. The function info waits for
-// the scheduler's description. With an error, the result describes what has been set up, for the cleanup.
-func deployHead(ctx context.Context, s *Site, info func() gat.QueueInfo) (h *headNode, err error) {
+// the scheduler's description. See [headNode.prepare] for sharedReplaced. With an error, the result describes what has
+// been set up, for the cleanup.
+func deployHead(ctx context.Context, s *Site, info func() gat.QueueInfo, sharedReplaced func()) (h *headNode, err error) {
 	h = noHead(s)
 	h.host = &siteHost{Host: &host.Host{Name: s.Name(), Gat: s.login.Head()}, site: s, maintainer: headMaintainer{}}
-	if err := h.prepare(ctx); err != nil {
+	if err := h.prepare(ctx, sharedReplaced); err != nil {
 		return h, err
 	}
 	h.platform = h.host.Platform
@@ -70,8 +71,9 @@ func deployHead(ctx context.Context, s *Site, info func() gat.QueueInfo) (h *hea
 	return h, err
 }
 
-// prepare uploads the pilot binary to the head node, and decides how the compute nodes get it.
-func (h *headNode) prepare(ctx context.Context) error {
+// prepare uploads the pilot binary to the head node, and decides how the compute nodes get it. The function
+// sharedReplaced is called whenever the shared directory has been lost and created again.
+func (h *headNode) prepare(ctx context.Context, sharedReplaced func()) error {
 	s, head := h.site, h.host
 	s.addHost(head)
 	s.status.set(record.SiteProbing)
@@ -105,14 +107,12 @@ func (h *headNode) prepare(ctx context.Context) error {
 	switch {
 	case shared == sharedNone:
 	case shared != "":
-		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: head.dir()}
+		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: path.Dir(head.Dir().Base)}
 		if err := s.installer.Probe(ctx, store, shared); err != nil {
 			return err
 		}
 		h.shared = store
-		if store.Base != head.Base {
-			head.store = store
-		}
+		head.store = store
 	case head.Networked():
 		h.shared = head.Host
 	}
@@ -120,18 +120,21 @@ func (h *headNode) prepare(ctx context.Context) error {
 	if h.shared == nil && s.config.Kind.ReadableSpool {
 		s.status.warn(readableSpoolWarning(s.Name()))
 	}
+	if h.shared != nil {
+		head.storeReplaced = sharedReplaced
+	}
 	if h.shared != nil && !s.config.NoHub {
-		head.publish = []string{h.hubsFile()}
+		head.hubsFile = h.hubsFile
 	}
 
 	if err := s.installer.Upload(ctx, store, keep); err != nil {
 		return err
 	}
-	head.Binary = store.Binary
+	head.SetPilot(store.Pilot())
 	s.status.change(func(c *record.SiteChanged) {
 		switch {
 		case h.shared != nil:
-			c.Files = path.Dir(h.shared.Base)
+			c.Files = path.Dir(h.shared.Dir().Base)
 		case s.config.NoHub:
 			c.Files = filesViaScheduler
 		default:
@@ -141,9 +144,12 @@ func (h *headNode) prepare(ctx context.Context) error {
 	return nil
 }
 
+// restore prepares the head node again if the session's files there are gone.
+func (h *headNode) restore(ctx context.Context) error { return h.host.maintainer.restore(ctx, h.host) }
+
 // hubsFile returns the path of the file in which the hub publishes its addresses.
 func (h *headNode) hubsFile() string {
-	return path.Join(h.shared.SessionDir(h.site.cfg.Session), h.site.fileName(hubsName))
+	return path.Join(h.shared.Dir().Path(), h.site.fileName(hubsName))
 }
 
 // listen makes the hub listen on the addresses that lead to the given compute nodes. If that fails,
@@ -248,5 +254,5 @@ type headMaintainer struct{ remoteMaintainer }
 
 // remove cancels nothing on a head node: [queueDriver.drain] ends the batch jobs, and the hub exits by itself.
 func (headMaintainer) remove(ctx context.Context, h *siteHost) (left []string, err error) {
-	return h.Clean(ctx, h.site.cfg.Session, "", leaveTimeout)
+	return h.Clean(ctx, h.site.cfg.Session, h.Bases(), leaveTimeout)
 }

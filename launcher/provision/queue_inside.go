@@ -106,7 +106,10 @@ func (l *insideLink) deliver(ctx context.Context, id gat.JobID, node int) error 
 	defer cancel()
 	command := l.command(id, "bring")
 	if l.head.host != nil {
-		command.Input = l.head.host.Binary
+		if err := l.head.restore(ctx); err != nil {
+			return err
+		}
+		l.head.host.Pilot().AsInput(&command)
 		return l.run(ctx, id, node, command, nil)
 	}
 

@@ -14,7 +14,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
 // QueuePlan describes what a run would request from a scheduler.
@@ -218,8 +217,8 @@ func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
 	}
 
 	if shared != "" {
-		dir := path.Join(shared, "zorilla-UID", sessiondir.Name(placeholderSession))
-		startFromShared(spec, placeholderSession, path.Join(dir, "zorilla-pilot"), path.Join(dir, fmt.Sprintf(bootName, 1)), path.Join(dir, stderrName))
+		dir := host.SessionDir(path.Join(shared, "zorilla-UID"), placeholderSession)
+		startFromShared(spec, placeholderSession, host.SessionPilot(dir), fmt.Sprintf(bootName, 1), stderrName)
 		return nil
 	}
 

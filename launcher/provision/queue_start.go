@@ -1,7 +1,6 @@
 package provision
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
@@ -67,27 +67,39 @@ func (h *headNode) addFiles(ctx context.Context, spec *gat.JobSpec, rec boot.Rec
 	return nil
 }
 
-// addSharedFiles implements addCommand for a site with a shared directory.
+// addSharedFiles implements addCommand for a site with a shared directory. It replaces that directory if it is gone.
 func (h *headNode) addSharedFiles(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token, number int) error {
+	err := h.writeSharedFiles(ctx, spec, rec, t, number)
+	if !errors.Is(err, host.ErrGone) {
+		return err
+	}
+	if err := h.restore(ctx); err != nil {
+		return err
+	}
+	return h.writeSharedFiles(ctx, spec, rec, t, number)
+}
+
+func (h *headNode) writeSharedFiles(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token, number int) error {
 	s := h.site
+	pilot := h.host.Pilot()
 	rec.Keep = true
 	if !spec.Resources.Inside && s.traits.Hub {
 		rec.HubsFile = h.hubsFile()
 	}
 	if h.shared == h.host.Host {
 		rec.Scratch = "" // the scratch directory is shared between nodes, so let each pilot choose a local one
-		rec.CacheDir = cmp.Or(rec.CacheDir, path.Dir(h.shared.Base))
+		rec.CacheDir = cmp.Or(rec.CacheDir, path.Dir(pilot.Dir.Base))
 	}
 	data, err := s.tokens.encodeBoot(rec, t)
 	if err != nil {
 		return err
 	}
 
-	file := path.Join(h.shared.SessionDir(s.cfg.Session), s.fileName(bootName, number))
-	if err := h.host.Gat.Put(ctx, file, 0o600, bytes.NewReader(data)); err != nil {
-		return gat.AtSite(s.Name(), err)
+	file := s.fileName(bootName, number)
+	if err := h.host.WriteFile(ctx, pilot.Dir, file, data); err != nil {
+		return err
 	}
-	startFromShared(spec, s.cfg.Session, h.shared.Binary, file, h.stderrFile())
+	startFromShared(spec, s.cfg.Session, pilot, file, s.fileName(stderrName))
 	return nil
 }
 
@@ -98,15 +110,9 @@ func startFromFiles(spec *gat.JobSpec, session wire.SessionID, program host.Prog
 	spec.Argv = []string{"./" + host.StartName, "agent", string(session), "boot"}
 }
 
-// startFromShared makes a job start the pilot from files in a shared directory.
-func startFromShared(spec *gat.JobSpec, session wire.SessionID, binary, bootFile, stderrFile string) {
-	spec.Argv = []string{binary, "agent", string(session), bootFile}
-	spec.Stderr = stderrFile
-}
-
-// stderrFile returns the path of the pilots' standard error in the shared directory.
-func (h *headNode) stderrFile() string {
-	return path.Join(h.shared.SessionDir(h.site.cfg.Session), h.site.fileName(stderrName))
+// startFromShared makes a job start a pilot that is in a shared directory. The two files are in that directory too.
+func startFromShared(spec *gat.JobSpec, session wire.SessionID, pilot host.Pilot, bootFile, stderrFile string) {
+	spec.Argv = pilot.Argv(stderrFile, "agent", string(session), bootFile)
 }
 
 // lastOutput returns the last line of the pilots' standard error. It is available only with a
@@ -118,11 +124,11 @@ func (h *headNode) lastOutput(ctx context.Context) host.AgentOutput {
 
 	ctx, cancel := h.host.Gat.WithTimeout(ctx)
 	defer cancel()
-	var text bytes.Buffer
-	if err := h.host.Gat.Get(ctx, h.stderrFile(), &text, maxOutput); err != nil {
+	text, err := h.host.maintainer.output(ctx, h.host, h.site.fileName(stderrName))
+	if err != nil {
 		return host.AgentOutput{}
 	}
-	lines := strings.Split(strings.TrimSpace(text.String()), "\n")
+	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	return host.ParseAgentOutput(lines[len(lines)-1])
 }
 
@@ -130,6 +136,9 @@ func (h *headNode) lastOutput(ctx context.Context) host.AgentOutput {
 func (h *headNode) explain(err error, st gat.JobStatus, output string) error {
 	if st.Exit == host.ExitNoProgram && h.shared == nil && !h.site.config.Kind.Containers {
 		err = fmt.Errorf("%w: the job could not download the pilot from the hub (%s)", err, h.hubText())
+	} else if st.Exit == host.ExitGone && h.shared != nil {
+		err = fmt.Errorf("%w: its node does not have %s as a private directory", err, h.shared.Dir().Path())
+		err = hint.Errorf(err, "name a directory that the nodes share with the head node, or none: %s", sites.SetFlag(h.site.Name(), "shared", "DIR"))
 	} else if st.Exit > 0 {
 		err = fmt.Errorf("%w, with exit status %d", err, st.Exit)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/hosttest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -127,7 +129,7 @@ func TestJobsWithoutPilotsFailTheSite(t *testing.T) {
 		site.Shared = hosttest.Base
 		w.start(site)
 		pass(time.Second)
-		must(t, q.head.WriteFile(q.submitted()[0].Stderr, []byte(output), 0o600))
+		must(t, q.head.WriteFile(path.Join(q.head.Sessions()[0], q.submitted()[0].Argv[6]), []byte(output), 0o600))
 		for n := range 5 {
 			q.set(n, gat.Failed, "", 126)
 		}
@@ -137,6 +139,30 @@ func TestJobsWithoutPilotsFailTheSite(t *testing.T) {
 			t.Errorf("got %q, want the output and the exit status of the jobs", got)
 		}
 		q.wantSubmissions(5)
+		w.endClean()
+	})
+}
+
+// Jobs that find their shared directory gone do not fail the site. Their successors start from a new directory.
+func TestTakenSharedDirectoryIsReplaced(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("das", 5)
+		site.Shared = hosttest.Base
+		w.start(site)
+		pass(time.Second)
+		q.head.TakeBase()
+		q.head.Wipe(q.head.Sessions()[0])
+		for n := range 5 {
+			q.set(n, gat.Failed, "", host.ExitGone)
+		}
+
+		pass(5 * time.Minute)
+		q.wantSubmissions(5, 5)
+		q.start(5)
+		w.want("das", record.SiteUp, 1)
+		if got, want := q.boot(5).HubsFile, w.last(wire.RoleHub).boot.Publish[0]; got != want || path.Dir(got) != q.head.Sessions()[0] {
+			t.Errorf("pilots read the hub's addresses from %s, and the hub writes them to %s; want both in %s", got, want, q.head.Sessions()[0])
+		}
 		w.endClean()
 	})
 }

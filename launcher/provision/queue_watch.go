@@ -33,6 +33,13 @@ func (l *queueLoop) follow(ids []gat.JobID, each int) {
 
 // handleFailed handles jobs that produced no pilot. The function symptom returns the error for each job.
 func (d *queueDriver) handleFailed(ctx context.Context, ids []gat.JobID, symptom func(gat.JobID) error) {
+	if d.head.shared != nil {
+		// If the shared directory is gone, this excuses the jobs, so that they do not count as failures.
+		if err := d.head.restore(ctx); err != nil {
+			d.log.Info("cannot restore the shared directory", "error", err)
+		}
+	}
+
 	output := d.head.lastOutput(ctx)
 	var denied error
 	d.call(func(l *queueLoop) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -114,7 +115,7 @@ func (q *scheduler) bootData(n int) []byte {
 	if len(spec.Files) > 0 {
 		return spec.Files[1].Data
 	}
-	data, err := q.head.ReadFile(spec.Argv[3])
+	data, err := q.head.ReadFile(path.Join(spec.Argv[4], spec.Argv[5], spec.Argv[len(spec.Argv)-1]))
 	must(q.w.t, err)
 	return data
 }

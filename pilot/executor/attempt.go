@@ -91,7 +91,7 @@ func (a *attempt) run(ctx context.Context) {
 	a.collected.Store(true)
 
 	if result.Exit.Reason == wire.ExitProgram && !result.Root.IsZero() {
-		os.Symlink(a.results.dir.Path(), a.x.Dir.Finished(a.start.Key)) //nolint:errcheck // not every file system has links
+		a.x.Dir.Link(a.results.dir.Path(), a.x.Dir.Finished(a.start.Key)) //nolint:errcheck // not every file system has links
 	}
 
 	a.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, a.start.Key, result) })

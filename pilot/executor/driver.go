@@ -93,7 +93,7 @@ func (e *Executor) tryImage(ctx context.Context, s enter.Spec) error {
 func (nativeDriver) start(ctx context.Context, e *enclosure, spec process.Spec) (*process.Process, error) {
 	e.entry.Apply(&spec)
 	spec.LowPriority = spec.LowPriority || e.entry.Limits.Idle
-	return e.x.supervisor.Start(ctx, spec)
+	return e.x.startProcess(ctx, spec)
 }
 
 func (nativeDriver) wait(_ *enclosure, p *process.Process) process.Exit { return p.Exit() }
@@ -180,3 +180,11 @@ var (
 	_ driver = engineDriver{}
 	_ driver = (*machineDriver)(nil)
 )
+
+// startProcess starts a process of a job. The paths in spec are absolute, so it first checks the session's directory.
+func (e *Executor) startProcess(ctx context.Context, spec process.Spec) (*process.Process, error) {
+	if err := e.Dir.Check(); err != nil {
+		return nil, err
+	}
+	return e.supervisor.Start(ctx, spec)
+}

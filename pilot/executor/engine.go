@@ -84,7 +84,7 @@ func (d engineDriver) start(ctx context.Context, e *enclosure, spec process.Spec
 
 	useStub(&spec, e.entry, func(s command.Stub) []string { return d.engine.Command(s, e.entry.Mounts, d.resources) })
 	outside.Apply(&spec)
-	return e.x.supervisor.Start(ctx, spec)
+	return e.x.startProcess(ctx, spec)
 }
 
 func (d engineDriver) wait(_ *enclosure, p *process.Process) process.Exit {

@@ -37,7 +37,7 @@ func (d *machineDriver) start(ctx context.Context, e *enclosure, spec process.Sp
 
 	useStub(&spec, e.entry, func(s command.Stub) []string { return d.machine.Command(s, spec.Memory) })
 	spec.Memory = 0
-	return e.x.supervisor.Start(ctx, spec)
+	return e.x.startProcess(ctx, spec)
 }
 
 // push updates the VM's copies of the enclosure's mounts.

@@ -26,6 +26,11 @@ func (a *attempt) collect(w workerSettings, l *launch, all bool, result *wire.Re
 	if a.ctx.Err() != nil {
 		return
 	}
+	if a.x.Dir.Check() != nil {
+		result.Missing = 1
+		return
+	}
+
 	a.results.dir = sessiondir.Folder(writtenDir(w)) // after an error, the launcher can have it parked
 	found, err := a.findResults(w, l, all, result)
 	if err != nil {

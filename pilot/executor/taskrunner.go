@@ -234,6 +234,10 @@ func (a *attempt) runTaskProcess(ctx context.Context, w workerSettings, l *taskL
 // current result bundle. runErr is the error of runTask. An error means that the worker cannot run further
 // tasks.
 func (a *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunch, end wire.TaskEnd, runErr error) error {
+	if err := a.x.Dir.Check(); err != nil {
+		return err // the pilot stops, and the task runs again
+	}
+
 	files, err := l.resetSlot(ctx, w, end.Exit)
 	err = errors.Join(runErr, err)
 	drained := a.killer.wasKilled() || end.Exit.Reason == wire.ExitDrained

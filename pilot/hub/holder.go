@@ -40,7 +40,7 @@ type holder struct {
 	accepted atomic.Int64 // the bytes that count against maxHeld
 	storage  *storage
 	outDirs  *outDirs
-	link     func(wire.Key) string // returns the path of the link to a finished worker's files; see [sessiondir.Dir.Finished]
+	dir      *sessiondir.Dir
 	parked   *sessiondir.Results
 	log      *slog.Logger
 	incoming chan struct{} // a semaphore for arriving result sets
@@ -75,7 +75,7 @@ func newHolder(ctx context.Context, cfg Config, st *storage, outDirs *outDirs) *
 		maxHeld:  cfg.Boot.MaxHeld,
 		storage:  st,
 		outDirs:  outDirs,
-		link:     cfg.Dir.Finished,
+		dir:      cfg.Dir,
 		parked:   sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
 		log:      cfg.Log,
 		incoming: make(chan struct{}, maxIncoming),
@@ -291,8 +291,8 @@ func (ho *holder) expose(ctx context.Context, j *heldJob, key wire.Key, set stag
 			return err
 		}
 
-		link := ho.link(key)
-		if err := os.Symlink(l.dir, link); err != nil {
+		link := ho.dir.Finished(key)
+		if err := ho.dir.Link(l.dir, link); err != nil {
 			return err
 		}
 		l.atEnd(func() { os.Remove(link) })

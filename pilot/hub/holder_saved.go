@@ -50,7 +50,7 @@ func (s Saver) KeepDir() {
 		if err != nil || !hub.IsZero() {
 			continue
 		}
-		if err := disk.Replace(filepath.Join(s.Dir, HeartbeatName), []byte(time.Now().String())); err != nil {
+		if err := replaceInPrivate(filepath.Join(s.Dir, HeartbeatName), []byte(time.Now().String())); err != nil {
 			s.Log.Info("cannot write to the shared directory", "error", err)
 		}
 	}

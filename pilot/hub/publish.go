@@ -49,7 +49,7 @@ func (ls *listeners) publish(ctx context.Context) {
 		}
 
 		for _, path := range ls.files {
-			if err := disk.Replace(path, text); err != nil {
+			if err := replaceInPrivate(path, text); err != nil {
 				ls.log.Warn("cannot publish the hub's addresses", "error", err)
 			}
 		}
@@ -61,6 +61,14 @@ func (ls *listeners) publish(ctx context.Context) {
 		ls.log.Warn("timed out waiting for the hub's address files to be written", "files", ls.files)
 	case <-ctx.Done():
 	}
+}
+
+// replaceInPrivate replaces a file in a directory that this process does not hold, unless that is no longer private.
+func replaceInPrivate(path string, data []byte) error {
+	if err := disk.CheckDir(filepath.Dir(path)); err != nil {
+		return err
+	}
+	return disk.Replace(path, data)
 }
 
 // ReadAddresses returns the addresses that a hub has published in a file. It refuses a file that

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -37,7 +38,7 @@ func OwnDir(parent string) (string, error) {
 
 	base := filepath.Join(parent, BaseName(os.Getuid()))
 	err := SafeDir(base)
-	if _, taken := errors.AsType[*TakenError](err); !taken {
+	if !IsTaken(err) {
 		return base, err
 	}
 
@@ -67,17 +68,61 @@ func SafeDir(path string) error {
 	return CheckDir(path)
 }
 
+// IsTaken reports whether err matches a [*TakenError].
+func IsTaken(err error) bool {
+	_, taken := errors.AsType[*TakenError](err)
+	return taken
+}
+
 // A TakenError reports that a path is not a directory that only this user can access.
 type TakenError struct{ Path, Why string }
 
 func (e *TakenError) Error() string { return e.Path + " " + e.Why }
 
-// CheckDir performs the checks of [SafeDir] without creating anything.
+// CheckDir performs the checks of [SafeDir] without creating anything. If path is below a base directory (see [IsBase]),
+// that directory must pass them too. Otherwise its owner could replace path after the check.
 func CheckDir(path string) error {
 	info, err := os.Lstat(path)
-	if err != nil {
+	if err == nil {
+		err = checkPrivate(path, info)
+	}
+	if err != nil || IsBase(path) {
 		return err
 	}
+
+	for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if IsBase(dir) {
+			return CheckDir(dir)
+		}
+	}
+	return nil
+}
+
+// OpenPrivate opens a directory that passes [CheckDir]. Names that are relative to the result stay in that directory,
+// even if another user takes its path afterwards.
+func OpenPrivate(path string) (*os.Root, error) {
+	if err := CheckDir(path); err != nil {
+		return nil, err // without this, a named pipe would block the next call
+	}
+	root, err := OpenRoot(path)
+	if err != nil {
+		return nil, err
+	}
+
+	opened, err := root.Stat(".")
+	if err == nil {
+		err = cmp.Or(checkPrivate(path, opened), CheckDir(path))
+	}
+	if err != nil {
+		root.Close()
+		return nil, err
+	}
+	return root, nil
+}
+
+// checkPrivate returns a [*TakenError] unless info describes a directory that only this user can access. The shell
+// function gat_enter of package gat has the same rules.
+func checkPrivate(path string, info fs.FileInfo) error {
 	if !info.IsDir() {
 		return &TakenError{path, "is not a directory"}
 	}

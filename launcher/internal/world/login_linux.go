@@ -5,16 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/url"
 	"os"
+	"path/filepath"
 	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // The timeouts of an SSH client.
@@ -119,10 +119,15 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 
 	rec, err := boot.Read(bytes.NewReader(spec.Stdin))
 	check(err)
-	if _, err := os.Stat(spec.Argv[0]); err != nil {
-		return nil, fileError(gat.OpSubmit, err)
+
+	output := spec.Stderr // the local site starts the pilot without a shell
+	if pilot, ok := parsePilotCommand(spec.Argv); ok {
+		if pilot.isGone() {
+			return []gat.JobID{l.machine.startFailing(host.ExitGone).id()}, nil
+		}
+		output = filepath.Join(pilot.dir, pilot.output)
 	}
-	if err := os.WriteFile(spec.Stderr, nil, 0o600); err != nil {
+	if err := os.WriteFile(output, nil, 0o600); err != nil {
 		return nil, fileError(gat.OpSubmit, err)
 	}
 	return []gat.JobID{l.machine.startAgent(rec, nil, nil).id()}, nil
@@ -176,46 +181,6 @@ func (p *Process) terminate(by cause, grace time.Duration) {
 		p.w.Logf("%s has not obeyed SIGTERM, and is killed", p)
 		p.kill(by, withHelpers)
 	}
-}
-
-// Put implements [gat.Files].
-func (l *login) Put(ctx context.Context, path string, _ fs.FileMode, r io.Reader) error {
-	data, err := io.ReadAll(r)
-	if err != nil {
-		return err
-	}
-	if err := l.beginCommand(ctx, gat.OpPut); err != nil {
-		return err
-	}
-	return fileError(gat.OpPut, disk.Replace(path, data))
-}
-
-// Get implements [gat.Files].
-func (l *login) Get(ctx context.Context, path string, w io.Writer, limit int64) error {
-	if err := l.beginCommand(ctx, gat.OpGet); err != nil {
-		return err
-	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return fileError(gat.OpGet, err)
-	}
-
-	if limit >= 0 {
-		data = data[:min(int64(len(data)), limit)]
-	}
-	_, err = w.Write(data)
-	return err
-}
-
-// Remove implements [gat.Files].
-func (l *login) Remove(ctx context.Context, paths ...string) error {
-	if err := l.beginCommand(ctx, gat.OpRemove); err != nil {
-		return err
-	}
-	for _, path := range paths {
-		os.Remove(path)
-	}
-	return nil
 }
 
 // fileError classifies the error of a file operation, which may be nil.

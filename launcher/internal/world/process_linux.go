@@ -130,6 +130,13 @@ func (m *Machine) startAgent(rec *boot.Record, job *batchJob, env map[string]str
 	return p
 }
 
+// startFailing starts a process that exits at once, as the script that runs a pilot does if its directory is gone.
+func (m *Machine) startFailing(status int) *Process {
+	p := &Process{machine: m}
+	m.w.spawn(p, func() int { return status })
+	return p
+}
+
 func (p *Process) String() string { return p.name }
 
 // alive reports whether the process runs. The caller holds w.mu.

@@ -9,12 +9,14 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
@@ -108,7 +110,7 @@ func (q *queue) run(j *batchJob) {
 
 	walltime := cmp.Or(j.spec.Resources.Walltime, maxWalltime)
 	env := map[string]string{"GAT_JOB": string(j.status.ID), "GAT_CORES": "1", "GAT_LEFT": fmt.Sprint(int(walltime.Seconds()))}
-	p := j.node.startAgent(bootRecordOf(j.spec), j, env)
+	p := j.start(env)
 	w.update(func() {
 		j.pilot, j.status.State = p, gat.Running
 		p.deadline = p.started.Add(walltime)
@@ -146,18 +148,24 @@ func (q *queue) allocate(j *batchJob) bool {
 	return false
 }
 
-// bootRecordOf returns the startup settings that a job brings along, or finds in a shared directory.
-func bootRecordOf(spec gat.JobSpec) *boot.Record {
-	name := spec.Argv[len(spec.Argv)-1]
-	data, err := os.ReadFile(name)
-	if i := slices.IndexFunc(spec.Files, func(f gat.JobFile) bool { return f.Name == name }); i >= 0 {
-		data, err = spec.Files[i].Data, nil
+// start starts the pilot of a job, with the startup settings that the job brings along or finds in a shared directory.
+func (j *batchJob) start(env map[string]string) *Process {
+	name := j.spec.Argv[len(j.spec.Argv)-1]
+	var data []byte
+	if pilot, ok := parsePilotCommand(j.spec.Argv); ok {
+		var err error
+		data, err = os.ReadFile(filepath.Join(pilot.dir, name))
+		if err != nil || pilot.isGone() {
+			return j.node.startFailing(host.ExitGone)
+		}
+	} else {
+		i := slices.IndexFunc(j.spec.Files, func(f gat.JobFile) bool { return f.Name == name })
+		data = j.spec.Files[i].Data
 	}
-	check(err)
 
 	rec, err := boot.Read(bytes.NewReader(data))
 	check(err)
-	return rec
+	return j.node.startAgent(rec, j, env)
 }
 
 // enforce warns and ends a job at its wall time.

@@ -93,8 +93,8 @@ func (l *login) Run(ctx context.Context, spec gat.Command) (gat.Process, error) 
 
 // execute runs a command line, and returns its exit status.
 func (l *login) execute(ctx context.Context, argv []string, s streams) int {
-	if argv[1] == "attach" {
-		return l.attach(ctx, argv[0], argv[2], s)
+	if pilot, ok := parsePilotCommand(argv); ok {
+		return l.attach(ctx, pilot, s)
 	}
 
 	// Read all input first, because the clock stands still while a real shell runs.
@@ -102,7 +102,7 @@ func (l *login) execute(ctx context.Context, argv []string, s streams) int {
 	if err != nil {
 		return 1
 	}
-	if argv[2] == host.UploadScript && l.machine.springs(&l.machine.traps.upload) {
+	if argv[2] == host.UploadScript.Text() && l.machine.springs(&l.machine.traps.upload) {
 		l.end(syscall.ECONNRESET)
 		return 1
 	}
@@ -118,11 +118,33 @@ func (l *login) execute(ctx context.Context, argv []string, s streams) int {
 	return status
 }
 
-// attach imitates "zorilla-pilot attach", which connects its streams to the socket of a hub or pilot.
-func (l *login) attach(ctx context.Context, program, socket string, s streams) int {
-	if _, err := os.Stat(program); err != nil {
-		return 127
+// A pilotCommand is the command line of [host.PilotScript].
+type pilotCommand struct {
+	dir     string
+	output  string // name of the file in dir that receives the output
+	program string // relative to dir
+	args    []string
+}
+
+func parsePilotCommand(argv []string) (c pilotCommand, ok bool) {
+	if len(argv) < 3 || argv[2] != host.PilotScript.Text() {
+		return c, false
 	}
+	return pilotCommand{dir: filepath.Join(argv[4], argv[5]), output: argv[6], program: argv[7], args: argv[8:]}, true
+}
+
+// isGone reports whether the script would exit with [host.ExitGone].
+func (c pilotCommand) isGone() bool {
+	_, err := os.Stat(filepath.Join(c.dir, c.program))
+	return err != nil || disk.CheckDir(c.dir) != nil
+}
+
+// attach imitates "zorilla-pilot attach", which connects its streams to the socket of a hub or pilot.
+func (l *login) attach(ctx context.Context, pilot pilotCommand, s streams) int {
+	if pilot.isGone() {
+		return host.ExitGone
+	}
+	socket := pilot.args[1]
 
 	const poll, refusedTimeout, missingTimeout = 50 * time.Millisecond, time.Second, 15 * time.Second
 	began := time.Now()
@@ -151,8 +173,8 @@ func (m *Machine) runScript(text string, args []string, s streams) int {
 	switch {
 	case text == host.ProbeScript:
 		m.probe(args, s.out)
-	case text == host.UploadScript:
-		m.upload(args, s.out)
+	case text == host.UploadScript.Text():
+		return m.upload(args, s.out)
 	case text == host.FindScript:
 		if _, err := os.Stat(filepath.Join(m.base(), args[0])); err == nil {
 			fmt.Fprintln(s.out, "base", m.base())
@@ -203,10 +225,14 @@ func (m *Machine) probe(args []string, out io.Writer) {
 }
 
 // upload imitates [host.UploadScript].
-func (m *Machine) upload(args []string, out io.Writer) {
-	m.makeSessionDir(args[4], args[5])
-	check(os.WriteFile(filepath.Join(args[0], args[1]), emptyProgram(), 0o700))
+func (m *Machine) upload(args []string, out io.Writer) int {
+	dir := filepath.Join(args[0], args[1])
+	if disk.CheckDir(dir) != nil {
+		return host.ExitGone
+	}
+	check(os.WriteFile(filepath.Join(dir, args[2]), emptyProgram(), 0o700))
 	fmt.Fprintln(out, "ok")
+	return 0
 }
 
 // makeSessionDir creates a session's directory, and a guard that removes it when no agent has used it for the lease.
@@ -262,9 +288,9 @@ func (m *Machine) removeSessionDir(dir string) {
 
 // clean imitates [host.CleanScript].
 func (m *Machine) clean(args []string, out io.Writer) {
-	w, dir, binary := m.w, filepath.Join(args[0], args[1]), args[2]
+	w, dir := m.w, filepath.Join(args[0], args[1])
 	var agents []*Process
-	w.awaitFor(context.Background(), time.Duration(number(args[3]))*time.Second/10, func() bool {
+	w.awaitFor(context.Background(), time.Duration(number(args[2]))*time.Second/10, func() bool {
 		agents = m.agentsIn(dir)
 		return len(agents) == 0
 	})
@@ -276,9 +302,6 @@ func (m *Machine) clean(args []string, out io.Writer) {
 	ending.Wait()
 	w.await(context.Background(), func() bool { return !slices.ContainsFunc(agents, func(p *Process) bool { return !p.exited }) })
 
-	if binary != "" {
-		os.Remove(binary)
-	}
 	m.removeSessionDir(dir)
 	fmt.Fprintln(out, "end")
 }

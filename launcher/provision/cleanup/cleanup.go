@@ -514,11 +514,14 @@ func cleanFiles(ctx context.Context, r *guard, site *gat.Site, h *host.Host, p s
 
 	var errs []error
 	for _, d := range dirs {
-		h.Base = d.base
+		var bases []string
+		if d.base != "" {
+			bases = []string{d.base}
+		}
 		if d.scratch != "" {
 			h.Scratch = d.scratch
 		}
-		left, err := h.Clean(ctx, wire.SessionID(run.Name), "", 0)
+		left, err := h.Clean(ctx, wire.SessionID(run.Name), bases, 0)
 		if err == nil && len(left) > 0 {
 			err = fmt.Errorf("could not remove %v", left)
 		}

@@ -179,9 +179,11 @@ func (c *collector) host(ctx context.Context, site *gat.Site, p siteHost) error 
 // download moves the results in one directory of a host to this machine.
 func (c *collector) download(ctx context.Context, h *host.Host, m record.Resource) error {
 	files := filesOf(h, m.Local)
-	dir, prefix := m.Details.Path, ""
-	if !isParked(m) {
-		dir, prefix = sessionDir(parentOf(dir, m.Local), c.run), sessiondir.FinishedPrefix
+	dir := sessionDir(parentOf(m.Details.Path, m.Local), c.run)
+	prefix := sessiondir.FinishedPrefix
+	if isParked(m) {
+		dir = parkedDir(m)
+		prefix = ""
 	}
 	names, err := files.subdirs(ctx, dir, prefix)
 	if err != nil {
@@ -192,29 +194,29 @@ func (c *collector) download(ctx context.Context, h *host.Host, m record.Resourc
 		d := Download{Host: h.Name}
 		out := cmp.Or(m.Details.Out, c.run.Ledger.Header().Out, ".")
 		if err := fetch(ctx, files, &d, dir, names, out); err != nil {
-			return fmt.Errorf("cannot download the results in %s, so they remain on the host: %w", dir, err)
+			return fmt.Errorf("cannot download the results in %s, so they remain on the host: %w", dir.Path(), err)
 		}
 		c.done = append(c.done, d)
 	}
 
 	if !isParked(m) {
-		for _, link := range names {
-			err = errors.Join(err, files.remove(ctx, path.Join(dir, link), 0))
+		if len(names) == 0 {
+			return nil
 		}
-		return err
+		return files.remove(ctx, dir, names...)
 	}
-	if err := files.remove(ctx, dir, parkedDepth); err != nil {
+	if err := removeParked(ctx, files, dir); err != nil {
 		return err
 	}
 	if len(names) == 0 {
-		return errors.Join(fmt.Errorf("%s: %w", dir, ErrGone), c.forget(m.Seq, "expired or removed"))
+		return errors.Join(fmt.Errorf("%s: %w", dir.Path(), ErrGone), c.forget(m.Seq, "expired or removed"))
 	}
 	return c.forget(m.Seq, "downloaded")
 }
 
 // fetch copies the named subdirectories of from, which may be links, to a new directory in out. If it
 // returns nil, the copy has been synced to disk.
-func fetch(ctx context.Context, files hostFiles, r *Download, from string, names []string, out string) (err error) {
+func fetch(ctx context.Context, files hostFiles, r *Download, from host.Dir, names []string, out string) (err error) {
 	if err := os.MkdirAll(out, 0o777); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,19 +20,19 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// hostFiles gives access to the results on one host.
+// hostFiles gives access to the results on one host. A directory that is not private counts as missing.
 type hostFiles interface {
 	// subdirs returns the names in dir that begin with prefix and are directories, or links to directories. It is not
 	// an error if dir does not exist.
-	subdirs(ctx context.Context, dir, prefix string) ([]string, error)
+	subdirs(ctx context.Context, dir host.Dir, prefix string) ([]string, error)
 
 	// archive calls read with a tar archive of the named subdirectories of dir. It returns an error if the archive is
 	// incomplete.
-	archive(ctx context.Context, dir string, names []string, read func(io.Reader) error) error
+	archive(ctx context.Context, dir host.Dir, names []string, read func(io.Reader) error) error
 
-	// remove removes a directory and its contents. It then removes as many as the given number of parents, if they
-	// are empty.
-	remove(ctx context.Context, dir string, parents int) error
+	// remove removes the named entries of dir, with their contents. It then removes dir and its parents below dir.Base,
+	// if they are empty. It is not an error if dir does not exist.
+	remove(ctx context.Context, dir host.Dir, names ...string) error
 }
 
 // filesOf returns the files of a host. If local is set, the host is the local site.
@@ -45,18 +46,43 @@ func filesOf(h *host.Host, local bool) hostFiles {
 // remoteFiles runs shell scripts over a login.
 type remoteFiles struct{ host *host.Host }
 
-func (f remoteFiles) subdirs(ctx context.Context, dir, prefix string) ([]string, error) {
+// The scripts of remoteFiles.
+var (
+	subdirsScript = host.InDir(`# Lists the subdirectories whose names begin with $1.
+for f in "$1"*; do [ -d "./$f" ] && echo "$f"; done
+exit 0
+`)
+	archiveScript = host.InDir(`# Archives subdirectories.
+exec tar -cf - "$@" 2>/dev/null
+`)
+	removeScript = host.InDir(`# Removes entries, and then as many as $1 directories if they are empty.
+gat_tell=yes depth=$1
+shift
+for name; do
+	gat_remove "./$name" >&2
+	[ ! -e "./$name" ] || exit
+done
+while [ "$depth" -gt 0 ] && name=${PWD##*/} && cd -P .. && rmdir "./$name"; do
+	depth=$((depth - 1))
+done 2>/dev/null
+exit 0
+`, gat.RemoveScript)
+)
+
+func (f remoteFiles) subdirs(ctx context.Context, dir host.Dir, prefix string) ([]string, error) {
 	ctx, cancel := f.host.Gat.WithTimeout(ctx)
 	defer cancel()
-	const script = `[ -d "$1" ] || exit 0; cd "$1" || exit; for f in "$2"*; do [ -d "$f" ] && echo "$f"; done; exit 0`
-	text, err := f.host.Script(ctx, script, nil, dir, prefix)
+	text, err := f.host.RunIn(ctx, dir, subdirsScript, nil, prefix)
+	if errors.Is(err, host.ErrGone) {
+		return nil, nil
+	}
 	return strings.Fields(string(text)), err
 }
 
-func (f remoteFiles) archive(ctx context.Context, dir string, names []string, read func(io.Reader) error) error {
-	argv := []string{"/bin/sh", "-c", `cd "$1" && shift && exec tar -cf - "$@" 2>/dev/null`, "zorilla", dir}
+func (f remoteFiles) archive(ctx context.Context, dir host.Dir, names []string, read func(io.Reader) error) error {
+	var args []string
 	for _, name := range names {
-		argv = append(argv, "./"+name+"/.")
+		args = append(args, "./"+name+"/.")
 	}
 
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -65,7 +91,7 @@ func (f remoteFiles) archive(ctx context.Context, dir string, names []string, re
 	stalled := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("the host sent no data for %v", timeout)) })
 	defer stalled.Stop()
 
-	p, err := f.host.Gat.Run(ctx, gat.Command{Argv: argv})
+	p, err := f.host.StartIn(ctx, dir, archiveScript, args...)
 	if err != nil {
 		return err
 	}
@@ -87,11 +113,14 @@ func (f remoteFiles) archive(ctx context.Context, dir string, names []string, re
 	return err
 }
 
-func (f remoteFiles) remove(ctx context.Context, dir string, parents int) error {
+func (f remoteFiles) remove(ctx context.Context, dir host.Dir, names ...string) error {
 	ctx, cancel := whileResponsive(ctx, f.host.Gat)
 	defer cancel()
-	script := `gat_tell=yes; gat_remove "$1" >&2; d=$1; ` + strings.Repeat(`d=${d%/*}; rmdir "$d" 2>/dev/null; `, parents) + `[ ! -e "$1" ]`
-	_, err := f.host.Script(ctx, gat.RemoveScript+script, nil, dir)
+	depth := strconv.Itoa(strings.Count(dir.Name, "/") + 1)
+	_, err := f.host.RunIn(ctx, dir, removeScript, nil, append([]string{depth}, names...)...)
+	if errors.Is(err, host.ErrGone) {
+		return nil
+	}
 	return err
 }
 
@@ -110,13 +139,32 @@ func (r watchedReader) Read(p []byte) (int, error) {
 // localFiles uses the file system of this machine, which may have no shell.
 type localFiles struct{}
 
-func (localFiles) subdirs(_ context.Context, dir, prefix string) (names []string, err error) {
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
+// enter opens dir if it and its base are private. Otherwise it returns [host.ErrGone].
+func (localFiles) enter(dir host.Dir) (*os.Root, error) {
+	err := disk.CheckDir(dir.Base)
+	var root *os.Root
+	if err == nil {
+		root, err = disk.OpenPrivate(dir.Path())
+	}
+	if errors.Is(err, fs.ErrNotExist) || disk.IsTaken(err) {
+		return nil, fmt.Errorf("%s: %w", dir.Path(), host.ErrGone)
+	}
+	return root, err
+}
+
+func (f localFiles) subdirs(_ context.Context, dir host.Dir, prefix string) (names []string, err error) {
+	root, err := f.enter(dir)
+	if errors.Is(err, host.ErrGone) {
 		return nil, nil
 	}
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+
+	entries, err := fs.ReadDir(root.FS(), ".")
 	for _, e := range entries {
-		info, err := os.Stat(filepath.Join(dir, e.Name()))
+		info, err := root.Stat(e.Name())
 		if err == nil && info.IsDir() && strings.HasPrefix(e.Name(), prefix) {
 			names = append(names, e.Name())
 		}
@@ -124,10 +172,16 @@ func (localFiles) subdirs(_ context.Context, dir, prefix string) (names []string
 	return names, err
 }
 
-func (localFiles) archive(ctx context.Context, dir string, names []string, read func(io.Reader) error) error {
+func (f localFiles) archive(ctx context.Context, dir host.Dir, names []string, read func(io.Reader) error) error {
+	root, err := f.enter(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+
 	write := func(archive *tar.Writer) (err error) {
 		for _, name := range names {
-			err = cmp.Or(err, addTree(archive, filepath.Join(dir, name), name, disk.UmaskChange{}))
+			err = cmp.Or(err, addTree(archive, root, name, name, disk.UmaskChange{}))
 		}
 		return err
 	}
@@ -152,9 +206,9 @@ func pipeArchive(ctx context.Context, write func(*tar.Writer) error, read func(i
 	return cmp.Or(err, <-written)
 }
 
-// addTree adds the directory dir to an archive, under the given name.
-func addTree(archive *tar.Writer, dir, name string, modes disk.UmaskChange) error {
-	root, err := os.OpenRoot(dir)
+// addTree adds the directory dir of parent to an archive, under the given name.
+func addTree(archive *tar.Writer, parent *os.Root, dir, name string, modes disk.UmaskChange) error {
+	root, err := parent.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
@@ -194,13 +248,21 @@ func addEntry(archive *tar.Writer, root *os.Root, file, name string, modes disk.
 	return err
 }
 
-func (localFiles) remove(_ context.Context, dir string, parents int) error {
-	err := disk.Remove(dir)
-	for range parents {
-		dir = filepath.Dir(dir)
-		if info, err := os.Lstat(dir); err == nil && info.IsDir() { // the user may have put a link there
-			os.Remove(dir) // succeeds only if the directory is empty
-		}
+func (f localFiles) remove(_ context.Context, dir host.Dir, names ...string) error {
+	root, err := f.enter(dir)
+	if errors.Is(err, host.ErrGone) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	root.Close() // Windows cannot remove an open directory
+
+	for _, name := range names {
+		err = errors.Join(err, disk.Remove(filepath.Join(dir.Path(), name)))
+	}
+	for name := dir.Name; name != "."; name = path.Dir(name) {
+		os.Remove(filepath.Join(dir.Base, name)) // succeeds only if the directory is empty
 	}
 	return err
 }

@@ -183,7 +183,7 @@ func TestResultsRemainAfterFailedFetch(t *testing.T) {
 				inBubble(t, func(t *testing.T, r *deadRun) {
 					r.site("mem", "lab").Install("/bin/sh", func(_ context.Context, p *gatmem.Proc) int {
 						script := p.Args[2]
-						if strings.HasPrefix(script, gat.RemoveScript) {
+						if strings.Contains(script, gat.RemoveScript) {
 							t.Error("the only copy of the results was removed")
 						}
 						if strings.Contains(script, "exec tar") {
@@ -300,6 +300,7 @@ func TestLocalSiteOfAnotherMachine(t *testing.T) {
 func TestUnconfirmedDirectoryOnThisMachine(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		scratch := t.TempDir()
+		must(t, os.Chmod(scratch, 0o700))
 		own, other := filepath.Join(scratch, sessiondir.Name(session)), filepath.Join(scratch, "other")
 		must(t, os.Mkdir(own, 0o700))
 		must(t, os.Mkdir(other, 0o700))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -35,15 +36,24 @@ const (
 	Discard Action = "discard" // remove the results from the host
 )
 
-// parkedDepth is the number of parents of a directory of parked results that Zorilla has created.
-const parkedDepth = 2
-
 // isParked reports whether a resource is a known directory of parked results.
 func isParked(m record.Resource) bool { return m.Kind == record.KindResults && m.Details.Path != "" }
 
+// parkedDir returns a directory of parked results, whose path has the form that [sessiondir.IsPlace] describes.
+func parkedDir(m record.Resource) host.Dir {
+	place := filepath.ToSlash(m.Details.Path)
+	base := path.Dir(path.Dir(path.Dir(place)))
+	return host.Dir{Base: base, Name: strings.TrimLeft(strings.TrimPrefix(place, base), "/")}
+}
+
+// removeParked removes a directory of parked results, and its parents if they are empty.
+func removeParked(ctx context.Context, files hostFiles, dir host.Dir) error {
+	return files.remove(ctx, host.Dir{Base: dir.Base, Name: path.Dir(dir.Name)}, path.Base(dir.Name))
+}
+
 // sessionDir returns the directory of a run's session, given its parent.
-func sessionDir(base string, run *record.Dir) string {
-	return path.Join(filepath.ToSlash(base), sessiondir.Name(wire.SessionID(run.Name)))
+func sessionDir(base string, run *record.Dir) host.Dir {
+	return host.SessionDir(filepath.ToSlash(base), wire.SessionID(run.Name))
 }
 
 // errKept reports that a host is not cleaned, because its results are to be kept.
@@ -59,14 +69,14 @@ type guard struct {
 	kept      map[int]bool // numbers of the ledger entries whose results remain on the host
 }
 
-// check looks for results in those subdirectories of r.Path whose names begin with prefix. It returns
+// check looks for results in those subdirectories of dir whose names begin with prefix. It returns
 // [errKept] if they must not be removed.
-func (g *guard) check(ctx context.Context, h *host.Host, r Results, prefix string) error {
-	names, err := filesOf(h, g.local).subdirs(ctx, r.Path, prefix)
+func (g *guard) check(ctx context.Context, h *host.Host, dir host.Dir, prefix string, until time.Time) error {
+	names, err := filesOf(h, g.local).subdirs(ctx, dir, prefix)
 	if err != nil || len(names) == 0 {
 		return err
 	}
-	return g.decide(ctx, h.Name, r)
+	return g.decide(ctx, h.Name, Results{Path: dir.Path(), Until: until})
 }
 
 // decide records the action for results that exist on a host. It returns [errKept] if they must not be removed.
@@ -89,7 +99,7 @@ func (g *guard) checkFinished(ctx context.Context, h *host.Host, dirs []dirLocat
 		if d.base == "" {
 			continue // no pilot was started there
 		}
-		if err := g.check(ctx, h, Results{Path: sessionDir(d.base, g.run)}, sessiondir.FinishedPrefix); err != nil {
+		if err := g.check(ctx, h, sessionDir(d.base, g.run), sessiondir.FinishedPrefix, time.Time{}); err != nil {
 			return err
 		}
 	}
@@ -102,7 +112,7 @@ func (g *guard) removeParked(ctx context.Context, h *host.Host, made []record.Re
 		if !isParked(m) {
 			continue
 		}
-		err := g.check(ctx, h, Results{Path: m.Details.Path, Until: m.Details.Until}, "")
+		err := g.check(ctx, h, parkedDir(m), "", m.Details.Until)
 		if errors.Is(err, errKept) {
 			g.kept[m.Seq] = true
 			continue
@@ -111,7 +121,7 @@ func (g *guard) removeParked(ctx context.Context, h *host.Host, made []record.Re
 			return err
 		}
 
-		if err := filesOf(h, g.local).remove(ctx, m.Details.Path, parkedDepth); err != nil {
+		if err := removeParked(ctx, filesOf(h, g.local), parkedDir(m)); err != nil {
 			return gat.SiteErrorf(h.Name, "remove %s: %w", m.Details.Path, err)
 		}
 	}

@@ -3,6 +3,7 @@
 package cleanup_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -21,19 +22,10 @@ import (
 // It must not run in parallel. A child process that is being started would briefly hold the lock of
 // another test's run, which would then count as running.
 func TestResults(t *testing.T) {
-	for _, kind := range []record.Kind{record.KindResults, record.KindDir} {
+	eachPlace(t, func(t *testing.T, kind record.Kind, isLocal bool) {
 		for _, action := range []cleanup.Action{cleanup.Keep, cleanup.Discard, "collect"} {
-			t.Run(string(kind)+" "+string(action), func(t *testing.T) {
-				const worker = sessiondir.FinishedPrefix + "0"
-				dir := filepath.Join(t.TempDir(), "scratch", "base", sessiondir.Name(session))
-				result := filepath.Join(dir, worker, "result")
-				must(t, os.MkdirAll(filepath.Dir(result), 0o700))
-				must(t, disk.NewUmask(0o022).WriteFile(disk.Paths{}, result, []byte("42")))
-
-				r := newRun(t)
-				r.opts.Backends = []gat.Backend{local.Backend{}}
-				r.made(record.Resource{Site: "here", Kind: record.KindLogin, Details: record.Details{URLs: []string{"local:"}}})
-				r.made(record.Resource{Site: "here", Kind: kind, Local: true, Details: record.Details{Path: dir}})
+			t.Run(string(action), func(t *testing.T) {
+				r, dir, result := runWithResult(t, t.TempDir(), kind, isLocal)
 
 				var results []cleanup.Results
 				switch action {
@@ -45,7 +37,7 @@ func TestResults(t *testing.T) {
 				default:
 					downloads, err := r.collect()
 					must(t, err)
-					if data, err := os.ReadFile(filepath.Join(downloads[0].Dir, worker, "result")); string(data) != "42" {
+					if data, err := os.ReadFile(filepath.Join(downloads[0].Dir, finishedWorker, "result")); string(data) != "42" {
 						t.Errorf("the copy has %q (%v), want 42", data, err)
 					}
 				}
@@ -59,7 +51,56 @@ func TestResults(t *testing.T) {
 				}
 			})
 		}
+	})
+}
+
+// Results in a directory that another user could have made are neither reported, collected nor removed.
+func TestForgedResults(t *testing.T) {
+	eachPlace(t, func(t *testing.T, kind record.Kind, isLocal bool) {
+		scratch, elsewhere := t.TempDir(), filepath.Join(t.TempDir(), "base")
+		r, _, result := runWithResult(t, scratch, kind, isLocal)
+		must(t, os.Rename(filepath.Join(scratch, "base"), elsewhere))
+		must(t, os.Symlink(elsewhere, filepath.Join(scratch, "base")))
+
+		if downloads, err := r.collect(); len(downloads) > 0 || (err != nil && !errors.Is(err, cleanup.ErrGone)) {
+			t.Errorf("Collect = %+v, %v; want no download", downloads, err)
+		}
+		for _, run := range r.gc().Runs {
+			if len(run.Results)+len(run.Left) > 0 {
+				t.Errorf("got %+v, want neither results nor leftovers", run)
+			}
+		}
+		if _, err := os.Stat(result); err != nil {
+			t.Errorf("a file behind the link was removed: %v", err)
+		}
+	})
+}
+
+// eachPlace runs a test for both kinds of directory with results, at the local site and through a shell.
+func eachPlace(t *testing.T, test func(t *testing.T, kind record.Kind, isLocal bool)) {
+	for _, kind := range []record.Kind{record.KindResults, record.KindDir} {
+		t.Run(string(kind)+" local", func(t *testing.T) { test(t, kind, true) })
+		t.Run(string(kind)+" shell", func(t *testing.T) { test(t, kind, false) })
 	}
+}
+
+const finishedWorker = sessiondir.FinishedPrefix + "0"
+
+// runWithResult returns a run that has left one result file in a directory below scratch/base.
+func runWithResult(t *testing.T, scratch string, kind record.Kind, isLocal bool) (r *deadRun, dir, result string) {
+	dir = filepath.Join(scratch, "base", sessiondir.Name(session))
+	if kind == record.KindResults {
+		dir = filepath.Join(scratch, "base", "results-"+string(session), "job", "parked-"+string(session))
+	}
+	result = filepath.Join(dir, finishedWorker, "result")
+	must(t, os.MkdirAll(filepath.Dir(result), 0o700))
+	must(t, disk.NewUmask(0o022).WriteFile(disk.Paths{}, result, []byte("42")))
+
+	r = newRun(t)
+	r.opts.Backends = []gat.Backend{local.Backend{}}
+	r.made(record.Resource{Site: "here", Kind: record.KindLogin, Details: record.Details{URLs: []string{"local:"}}})
+	r.made(record.Resource{Site: "here", Kind: kind, Local: isLocal, Details: record.Details{Path: dir}})
+	return r, dir, result
 }
 
 // An entry of an output directory at a site is replaced completely or not at all. Like TestResults, this test must not

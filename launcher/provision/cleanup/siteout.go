@@ -106,6 +106,8 @@ func (s *SiteOut) Close() {
 // accepts one that was cut between two files.
 const putScript = `umask "$4" && cd "$1" || exit
 [ -d "runs/$3" ] || [ -z "$(ls -A)" ] || { echo "the directory no longer belongs to run $3" >&2; exit 1; }
+mkdir .zorilla-part 2>/dev/null
+[ ! -h .zorilla-part ] && [ -O .zorilla-part ] || { echo "$1/.zorilla-part is not your own directory" >&2; exit 1; }
 part=$PWD/.zorilla-part/attach
 flush() { sync -f . 2>/dev/null || sync; }
 put() {
@@ -153,14 +155,15 @@ func (s *SiteOut) Put(ctx context.Context, name string, files map[string]string)
 
 // addPath adds a file, link or directory to an archive, under the given name.
 func addPath(archive *tar.Writer, file, name string, modes disk.UmaskChange) error {
-	if info, err := os.Lstat(file); err == nil && info.IsDir() {
-		return addTree(archive, file, name, modes)
-	}
-
 	root, err := os.OpenRoot(filepath.Dir(file))
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	return addEntry(archive, root, filepath.Base(file), name, modes)
+
+	base := filepath.Base(file)
+	if info, err := root.Lstat(base); err == nil && info.IsDir() {
+		return addTree(archive, root, base, name, modes)
+	}
+	return addEntry(archive, root, base, name, modes)
 }

@@ -14,7 +14,7 @@ import (
 var cacheText string
 
 // CacheScript removes the caches of a host. See cache.sh.
-var CacheScript = gat.RemoveScript + cacheText
+var CacheScript = gat.EnterScript + gat.RemoveScript + cacheText
 
 const cacheHint = "add --set cache=DIR with a directory of yours that exists, or --set cache=none"
 

@@ -1,7 +1,7 @@
 # Removes the user's caches in the directories given as arguments, except what a run is
 # using. The argument "-" stands for the usual places on a compute node. It prints
 # "host NAME" for each host that has used one of the caches, and fails if anything remains.
-# The function gat_remove is defined above.
+# The functions gat_enter and gat_remove are defined above.
 gat_tell=yes status=0
 
 # remove_packages TREE removes installed packages, unless a pilot has locked them. A file
@@ -15,23 +15,24 @@ remove_packages() (
 	rm -f "$1.lock"
 )
 
+# remove_cache BASE removes the cache in the current directory, whose path is BASE.
 remove_cache() {
-	ls "$1/hosts" 2>/dev/null | sed 's/^/host /'
-	for tree in "$1"/packages/*; do
-		[ -L "$1/packages" ] || [ ! -e "$tree" ] || remove_packages "${tree%.lock}"
+	ls ./hosts 2>/dev/null | sed 's/^/host /'
+	for tree in ./packages/*; do
+		[ -L ./packages ] || [ ! -e "$tree" ] || remove_packages "${tree%.lock}"
 	done
-	rmdir "$1/packages" 2>/dev/null
-	gat_remove "$1/files" >&2
-	ls -d "$1"/s-* >/dev/null 2>&1 || rm -f "$1"/pilot-* # a session may start more pilots
+	rmdir ./packages 2>/dev/null
+	gat_remove ./files >&2
+	ls -d ./s-* >/dev/null 2>&1 || rm -f ./pilot-* # a session may start more pilots
 
-	for rest in "$1/packages" "$1/files" "$1"/pilot-*; do
-		[ -e "$rest" ] || continue
-		echo "$rest is in use or cannot be removed" >&2
+	for rest in packages files pilot-*; do
+		[ -e "./$rest" ] || continue
+		echo "$1/$rest is in use or cannot be removed" >&2
 		status=1
 		return
 	done
-	gat_remove "$1/hosts" >&2
-	rmdir "$1" 2>/dev/null
+	gat_remove ./hosts >&2
+	rmdir "../${1##*/}" 2>/dev/null
 }
 
 for parent; do
@@ -40,7 +41,7 @@ done
 for parent; do
 	for base in "$parent/zorilla-$(id -u)" "$parent/zorilla-$(id -u)".????????; do
 		case $base in /*) ;; *) continue ;; esac
-		[ -d "$base" ] && [ ! -L "$base" ] && [ -O "$base" ] && remove_cache "$base"
+		gat_enter "$base" && remove_cache "$base"
 	done
 done
 exit $status

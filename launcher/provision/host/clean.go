@@ -13,27 +13,25 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
-// Clean removes the session's processes and files from the host, and returns one line for each item that
-// remains. It first waits up to grace for hubs and pilots to exit by themselves. If binary is not empty,
-// Clean also removes that file.
-func (h *Host) Clean(ctx context.Context, session wire.SessionID, binary string, grace time.Duration) (left []string, err error) {
-	bases := []string{h.Base}
-	if h.Base == "" { // the location of the session's directory was never recorded, so search for it
+// Clean removes the session's processes and files from the given base directories, and returns one line for each item
+// that remains. It first waits up to grace for hubs and pilots to exit by themselves. Without bases it searches the
+// host for the session's directory.
+func (h *Host) Clean(ctx context.Context, session wire.SessionID, bases []string, grace time.Duration) (left []string, err error) {
+	if len(bases) == 0 {
 		if bases, err = h.find(ctx, session); err != nil {
 			return nil, err
 		}
 	}
 	var errs []error
 	for _, base := range bases {
-		l, err := h.cleanBase(ctx, base, session, binary, grace)
+		l, err := h.cleanBase(ctx, base, session, grace)
 		left, errs = append(left, l...), append(errs, err)
 	}
 	return left, errors.Join(errs...)
 }
 
-func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionID, binary string, grace time.Duration) ([]string, error) {
-	out, err := h.Script(ctx, CleanScript, nil, base, sessiondir.Name(session), binary,
-		strconv.Itoa(int(grace/(100*time.Millisecond))))
+func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionID, grace time.Duration) ([]string, error) {
+	out, err := h.Script(ctx, CleanScript, nil, base, sessiondir.Name(session), strconv.Itoa(int(grace/(100*time.Millisecond))))
 	if err != nil {
 		return nil, gat.SiteErrorf(h.Name, "clean up: %w", err)
 	}

@@ -54,7 +54,7 @@ func wantExist(t *testing.T, want bool, dir string, names ...string) {
 func TestCleanAffectsOnlyItsSession(t *testing.T) {
 	t.Parallel()
 	h, base := localHost(t)
-	own := strings.Fields("s-abcdefgh/worker/file s-abcdefgh.RENAMED/lock pilot-own")
+	own := strings.Fields("s-abcdefgh/worker/file s-abcdefgh.RENAMED/lock")
 	others := strings.Fields("s-bbbbbbbb/worker/file s-abcdefghi/file results-abcdefgh/file pilot-cached ../data/s-abcdefgh/file ../../my/file")
 	writeFiles(t, base, own...)
 	writeFiles(t, base, others...)
@@ -68,7 +68,7 @@ func TestCleanAffectsOnlyItsSession(t *testing.T) {
 	must(t, worker.Start())
 	writeFiles(t, base, fmt.Sprint("s-abcdefgh/agent-x-", worker.Process.Pid))
 
-	left, err := h.Clean(t.Context(), "abcdefgh", filepath.Join(base, "pilot-own"), 0)
+	left, err := h.Clean(t.Context(), "abcdefgh", nil, 0)
 	if err != nil || len(left) > 0 {
 		t.Errorf("Clean = %q, %v", left, err)
 	}
@@ -88,12 +88,11 @@ func TestCleanPreservesFilesIfSessionIsUnknown(t *testing.T) {
 	others := []string{"s-bbbbbbbb/file", ".probe.bbbbbbbb.1"}
 	writeFiles(t, base, others...)
 
-	_, err := h.Clean(t.Context(), "abcdefgh", "", 0)
+	_, err := h.Clean(t.Context(), "abcdefgh", nil, 0)
 	must(t, err)
 
-	h.Base = base
 	for _, id := range []wire.SessionID{"", "*", "bbbbbbbb/file"} {
-		if _, err := h.Clean(t.Context(), id, "", 0); err == nil {
+		if _, err := h.Clean(t.Context(), id, []string{base}, 0); err == nil {
 			t.Errorf("Clean accepted the session %q", id)
 		}
 	}

@@ -2,7 +2,7 @@
 # for each match. It creates nothing. It removes the temporary file of a killed probe,
 # and the user's base directories if they are empty.
 # Arguments: name of the session's directory, the sites file's scratch directory
-# (may be empty).
+# (may be empty). The function gat_enter is defined above.
 dir=$1 wanted=$2
 if [ -n "$wanted" ]; then
 	set -- "$wanted"
@@ -11,16 +11,13 @@ else
 fi
 for parent in "$@"; do
 	for base in "$parent/zorilla-$(id -u)" "$parent/zorilla-$(id -u)".????????; do
-		[ ! -L "$base" ] && [ -O "$base" ] || continue
-		rm -f "$base/.probe.${dir#s-}".*
-		set -- "$base/$dir"*
+		gat_enter "$base" || continue
+		rm -f "./.probe.${dir#s-}".*
+		set -- "./$dir"*
 		if [ -d "$1" ]; then
 			echo "base $base"
 		else
-			# The probe may have created only the base. Remove it if it is private and empty.
-			case $(ls -ldn "$base" 2>/dev/null) in
-			drwx------*) rmdir "$base" 2>/dev/null ;;
-			esac
+			rmdir "../${base##*/}" 2>/dev/null # the probe may have created only the base
 		fi
 	done
 done

@@ -1,12 +1,14 @@
 # The guard is a background process that removes a session's directory once it has been unused
 # for the lease. That happens if the launcher dies before an agent starts, or together with
-# all agents. The function gat_remove is defined above.
-# Arguments: "zorilla-guard", the directory with a slash, the lease in seconds, another
-# directory (may be empty): while it exists, the first counts as in use.
+# all agents. It runs in the base directory, which its caller has entered. The functions
+# gat_enter and gat_remove are defined above.
+# Arguments: "zorilla-guard", the directory's path with a final slash, the lease in seconds,
+# another scratch directory (may be empty): while the session has a directory there, the
+# first counts as in use.
 watch() {
-	dir=${2%/} lease=$3 beside=$4 here=$(uname -n)
+	path=${2%/} lease=$3 beside=$4 here=$(uname -n) uid=$(id -u)
+	dir=./${path##*/} base=${path%/*}
 	trap '' HUP INT QUIT TERM
-	cd /
 	tick=$((lease / 5))
 	[ $tick -le 5 ] || tick=5
 	[ $tick -ge 1 ] || tick=1
@@ -27,7 +29,7 @@ watch() {
 		set -- "$dir"/kept-*/bundle-*
 		[ ! -f "$1" ] || [ $idle -ge 259200 ] || continue
 		gat_remove "$dir"
-		rmdir "${dir%/*}"
+		rmdir "../${base##*/}"
 		idle=0 tries=$((tries + 1))
 	done
 	# The last agent renames the directory to remove it. On NFS that fails while it has files open there.
@@ -35,14 +37,19 @@ watch() {
 		[ -d "$renamed" ] || continue
 		sleep $tick
 		gat_remove "$renamed"
-		rmdir "${dir%/*}"
+		rmdir "../${base##*/}"
 	done
 }
 
 # used succeeds if an agent is running in the directory. Each agent holds a lock and records its
 # start time and host name, because hosts may share the directory.
 used() {
-	[ -z "$beside" ] || { [ -d "$beside" ]; return; }
+	if [ -n "$beside" ]; then
+		for other in "$beside/zorilla-$uid" "$beside/zorilla-$uid".????????; do
+			(gat_enter "$other" && [ -d "$dir" ]) && return
+		done
+		return 1
+	fi
 	for f in "$dir"/agent-*; do
 		[ -f "$f" ] || continue
 		{ read -r started; read -r host; } <"$f"

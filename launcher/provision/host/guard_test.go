@@ -3,6 +3,7 @@
 package host
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,8 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // The guard removes a session's directory if no agent ever starts or all agents have died. It preserves
@@ -66,10 +69,12 @@ func TestGuard(t *testing.T) {
 			}
 			return ""
 		}, true},
-		"agent running":            {func(t *testing.T, dir string) string { startAgent(t, dir, host); return "" }, true},
-		"agent on another host":    {func(t *testing.T, dir string) string { startAgent(t, dir, "another"); return "" }, true},
-		"linked directory exists":  {func(t *testing.T, dir string) string { return t.TempDir() }, true},
-		"linked directory is gone": {func(t *testing.T, dir string) string { return dir + "gone" }, false},
+		"agent running":              {func(t *testing.T, dir string) string { startAgent(t, dir, host); return "" }, true},
+		"agent on another host":      {func(t *testing.T, dir string) string { startAgent(t, dir, "another"); return "" }, true},
+		"linked directory exists":    {func(t *testing.T, dir string) string { return scratchWith(t, dir, "", 0o700) }, true},
+		"linked directory has moved": {func(t *testing.T, dir string) string { return scratchWith(t, dir, ".12345678", 0o700) }, true},
+		"linked directory is taken":  {func(t *testing.T, dir string) string { return scratchWith(t, dir, "", 0o777) }, false},
+		"linked directory is gone":   {func(t *testing.T, dir string) string { return t.TempDir() }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -78,7 +83,7 @@ func TestGuard(t *testing.T) {
 				t.Fatal(err)
 			}
 			beside := c.use(t, dir)
-			cmd := exec.Command("/bin/sh", "-c", guardScript+`guard "$@"; guard "$@"`, "sh", dir, "1", beside)
+			cmd := exec.Command("/bin/sh", "-c", gat.EnterScript+guardScript+`gat_enter "${1%/*}" && guard "$@" && guard "$@"`, "sh", dir, "1", beside)
 			if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 				t.Fatalf("%v: %s", err, out)
 			}
@@ -112,13 +117,24 @@ func TestGuard(t *testing.T) {
 				t.Errorf("the directory was removed: %v", err)
 			}
 			// The cleanup script kills the guard when it removes the directory.
-			out, err := exec.Command("/bin/sh", "-c", CleanScript, "sh", filepath.Dir(dir), filepath.Base(dir), "", "0").Output()
+			out, err := exec.Command("/bin/sh", "-c", CleanScript, "sh", filepath.Dir(dir), filepath.Base(dir), "0").Output()
 			if err != nil || string(out) != "end\n" {
 				t.Errorf("clean: %v, %q", err, out)
 			}
 			until("the guard is gone", func() bool { return len(guards()) == 0 })
 		})
 	}
+}
+
+// scratchWith returns a new scratch directory that has a directory of the same session as dir. Its base directory has
+// the given suffix and mode.
+func scratchWith(t *testing.T, dir, suffix string, mode os.FileMode) string {
+	scratch := t.TempDir()
+	base := filepath.Join(scratch, disk.BaseName(os.Getuid())+suffix)
+	if err := errors.Join(os.MkdirAll(filepath.Join(base, filepath.Base(dir)), 0o700), os.Chmod(base, mode)); err != nil {
+		t.Fatal(err)
+	}
+	return scratch
 }
 
 // A long cleanup reports progress by writing newlines to stderr.
@@ -134,7 +150,7 @@ func TestCleanReportsProgress(t *testing.T) {
 		}
 	}
 	var stderr strings.Builder
-	cmd := exec.Command("/bin/sh", "-c", CleanScript, "sh", filepath.Dir(dir), filepath.Base(dir), "", "0")
+	cmd := exec.Command("/bin/sh", "-c", CleanScript, "sh", filepath.Dir(dir), filepath.Base(dir), "0")
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil || string(out) != "end\n" {
@@ -161,7 +177,7 @@ func TestCleanKillsOrphans(t *testing.T) {
 	ended := make(chan struct{})
 	go func() { daemon.Wait(); close(ended) }()
 	defer daemon.Process.Kill()
-	out, err := exec.Command("/bin/sh", "-c", CleanScript, "sh", filepath.Dir(dir), filepath.Base(dir), "", "0").Output()
+	out, err := exec.Command("/bin/sh", "-c", CleanScript, "sh", filepath.Dir(dir), filepath.Base(dir), "0").Output()
 	if err != nil || string(out) != "end\n" {
 		t.Errorf("clean: %v, %q", err, out)
 	}

@@ -6,9 +6,10 @@ import (
 	_ "embed"
 	"fmt"
 	"io"
-	"path"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -26,24 +27,29 @@ var (
 	//go:embed guard.sh
 	guardText string
 	//go:embed find.sh
-	FindScript string
+	findText string
 	//go:embed clean.sh
 	cleanText string
 
-	ProbeScript  = gat.ScratchScript + guardScript + probeText
-	UploadScript = guardScript + downloadText + uploadText
-	CleanScript  = gat.RemoveScript + cleanText
+	UploadScript = InDir(uploadText, downloadText)
+
+	// The following scripts search for directories, or also have work to do if theirs is gone. They therefore call
+	// gat_enter themselves.
+	ProbeScript = gat.EnterScript + gat.ScratchScript + guardScript + probeText
+	FindScript  = gat.EnterScript + findText
+	CleanScript = gat.EnterScript + gat.RemoveScript + cleanText
 )
 
-// guardScript defines the shell function guard. Each script that creates a session's directory calls it to
+// guardScript defines the shell function guard. The script that creates a session's directory calls it to
 // start a background process, at most one per host, that removes the directory once it is unused.
 var guardScript = `# guard DIR SECONDS BESIDE starts a process that removes DIR once it has been unused for SECONDS.
+# The caller has entered the parent of DIR.
 guard() {
-	[ "$2" -gt 0 ] && (set -C; : >"$1/guard-$(uname -n)") 2>/dev/null || return 0
+	[ "$2" -gt 0 ] && (set -C; : >"./${1##*/}/guard-$(uname -n)") 2>/dev/null || return 0
 	setsid=$(command -v setsid)
 	printf %s "$guard_text" | $setsid /bin/sh -s zorilla-guard "$1/" "$2" "$3" >/dev/null 2>&1 &
 }
-guard_text=` + shellquote.Word(gat.RemoveScript+guardText) + "\n"
+guard_text=` + shellquote.Word(gat.EnterScript+gat.RemoveScript+guardText) + "\n"
 
 // Limits for scripts that run on a host, apart from [gat.Site.Timeout].
 const (
@@ -62,17 +68,63 @@ type Host struct {
 	Cache   string    // directory of the cache from the sites file; may be empty
 
 	Facts
-	Binary string // path of the pilot binary on the host
-	Beside string // if not empty, this host's session directory is retained while the directory Beside exists
+
+	// Beside, if not empty, is another scratch directory of the host. This host's session directory is retained while the
+	// session has a directory there.
+	Beside string
 
 	// Hub, if it has an address, is where the host tries to download the pilot binary before it is uploaded.
 	// Only its fields Hubs and Name are used.
 	Hub Program
+
+	// The session's files move if another user takes their path.
+	mu    sync.Mutex
+	dir   Dir
+	pilot Pilot
+	bases []string // the Base of each directory that the session has had on this host
 }
 
-// SessionDir returns the path of the session's directory on the host.
-func (h *Host) SessionDir(session wire.SessionID) string {
-	return path.Join(h.Base, sessiondir.Name(session))
+// SessionDir returns the directory of a session in a base directory.
+func SessionDir(base string, session wire.SessionID) Dir {
+	return Dir{Base: base, Name: sessiondir.Name(session)}
+}
+
+// Dir returns the session's current directory on the host. It is zero until the host has been probed.
+func (h *Host) Dir() Dir {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.dir
+}
+
+// SetDir records that the session's directory has been created, or created again.
+func (h *Host) SetDir(d Dir) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.dir = d
+	if !slices.Contains(h.bases, d.Base) {
+		h.bases = append(h.bases, d.Base)
+	}
+}
+
+// Bases returns the base directories in which the session has had a directory on this host.
+func (h *Host) Bases() []string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.bases)
+}
+
+// Pilot returns the pilot binary that the host's agents run. It is zero until the binary has been uploaded.
+func (h *Host) Pilot() Pilot {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.pilot
+}
+
+// SetPilot changes the result of [Host.Pilot].
+func (h *Host) SetPilot(p Pilot) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.pilot = p
 }
 
 // seconds formats a lease for scripts, rounded up to whole seconds.
@@ -86,20 +138,19 @@ const ScratchHint = "add --set scratch=DIR with a directory of yours that has a 
 // MinFree is the free scratch space, in bytes, below which a failure is attributed to a full disk.
 const MinFree = 1 << 20
 
-// FreeNow returns the current free space in the host's scratch directory, in bytes.
-func (h *Host) FreeNow(ctx context.Context) (int64, error) {
-	out, err := h.Script(ctx, `df -Pk "$1" | { read -r _; read -r _ _ _ free _; echo "$free"; }`, nil, h.Base)
-	if err != nil {
-		return 0, err
-	}
-	kib, err := strconv.ParseInt(strings.TrimSpace(string(out)), 10, 64)
-	return kib << 10, err
+// Script runs a shell script on the host and returns its stdout. If the script exits with an error, the
+// returned error contains its stderr. A script that uses the files of a session needs [Host.RunIn] instead.
+func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ...string) ([]byte, error) {
+	return h.run(ctx, shellArgv(text, args...), stdin)
 }
 
-// Script runs a shell script on the host and returns its stdout. If the script exits with an error, the
-// returned error contains its stderr.
-func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ...string) ([]byte, error) {
-	p, err := h.Gat.Run(ctx, gat.Command{Argv: append([]string{"/bin/sh", "-c", text, "zorilla"}, args...)})
+// shellArgv returns the command line that runs a shell script.
+func shellArgv(text string, args ...string) []string {
+	return append([]string{"/bin/sh", "-c", text, "zorilla"}, args...)
+}
+
+func (h *Host) run(ctx context.Context, argv []string, stdin io.Reader) ([]byte, error) {
+	p, err := h.Gat.Run(ctx, gat.Command{Argv: argv})
 	if err != nil {
 		return nil, err
 	}
@@ -130,14 +181,6 @@ func (p watchedProcess) Stderr() io.Reader { return p.stderr }
 func firstLine(b []byte) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(string(b)), "\n")
 	return line[:min(len(line), 200)]
-}
-
-// Has reports whether a file exists on the host. It returns false if the check fails.
-func (h *Host) Has(ctx context.Context, file string) bool {
-	ctx, cancel := h.Gat.WithTimeout(ctx)
-	defer cancel()
-	_, err := h.Script(ctx, `[ -e "$1" ]`, nil, file)
-	return err == nil
 }
 
 // scriptError reports that a script ended with a status other than 0.

@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -102,7 +103,7 @@ func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 	}
 
 	in.cfg.Progress.Answered(h.Platform)
-	if err := in.cfg.Ledger.Confirm(seq, func(w *record.Details) { w.Path = h.SessionDir(in.cfg.Session) }); err != nil {
+	if err := in.cfg.Ledger.Confirm(seq, func(w *record.Details) { w.Path = h.Dir().Path() }); err != nil {
 		return err
 	}
 	return in.permitted(h)
@@ -117,14 +118,28 @@ func Platforms() []string { return []string{UsualPlatform, "linux/arm64"} }
 // Upload copies the pilot binary to a host, unless an earlier run has left it there. If keep is set, the
 // binary outlives the session. A host with a [Host.Hub] downloads it from there if it can, so that the binary
 // crosses the link to a site only once.
+//
+// If the session's directory has gone since the probe, for example because this machine has slept, Upload probes the
+// host again.
 func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
+	err := in.upload(ctx, h, keep)
+	if !errors.Is(err, ErrGone) {
+		return err
+	}
+	if err := in.Probe(ctx, h, h.Scratch); err != nil {
+		return err
+	}
+	return in.upload(ctx, h, keep)
+}
+
+func (in *Installer) upload(ctx context.Context, h *Host, keep bool) error {
 	if keep {
 		if err := in.recordCache(h, h.Base); err != nil {
 			return err
 		}
 	}
 	if h.CachedPilot != "" {
-		h.Binary = h.CachedPilot
+		h.SetPilot(cachedPilot(h.Dir(), h.CachedPilot))
 		return nil
 	}
 
@@ -139,7 +154,7 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 			return err
 		}
 		if h.CachedPilot != "" {
-			h.Binary = h.CachedPilot
+			h.SetPilot(cachedPilot(h.Dir(), h.CachedPilot))
 			return nil
 		}
 	}
@@ -148,7 +163,7 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 		in.cfg.Progress.State(record.SiteUploading)
 	}
 
-	x := installation{host: h, binary: b, session: in.cfg.Session, lease: in.cfg.Lease, keep: keep}
+	x := installation{host: h, binary: b, keep: keep}
 	if len(h.Hub.Hubs) > 0 && in.failedDownloads.Load() < maxFailedDownloads {
 		err := x.download(ctx)
 		if err == nil {

@@ -20,8 +20,8 @@ type Facts struct {
 	Hostname    string   // the host name that the host itself reports
 	From        string   // source address of the login, as the host sees it
 	Home        string   // the user's home directory; empty if unknown
-	Base        string   // the user's own directory in the scratch space
-	CachedPilot string   // path of a pilot binary with the right digest, or empty
+	Base        string   // the user's own directory in the scratch space when the host was probed; see [Host.Dir]
+	CachedPilot string   // name of a pilot binary in Base that has the right digest, or empty
 	Unchecked   bool     // some pilot binary is cached, but the probe had no digest to check it with
 	Cores       int      // number of cores; 0 if unknown
 	Free        int64    // free scratch space in bytes
@@ -37,8 +37,8 @@ type Facts struct {
 	PolicyErr error         // error from reading or parsing the policy
 }
 
-// Probe probes the host and sets h.Facts. The map digests holds the SHA-256 of each available pilot binary,
-// by platform.
+// Probe probes the host, sets h.Facts and creates the session's directory. The map digests holds the SHA-256 of each
+// available pilot binary, by platform.
 func (h *Host) Probe(ctx context.Context, session wire.SessionID, lease time.Duration, digests map[string]string) error {
 	args := []string{string(session), h.Scratch, seconds(lease), h.Beside}
 	for platform, digest := range digests {
@@ -53,6 +53,7 @@ func (h *Host) Probe(ctx context.Context, session wire.SessionID, lease time.Dur
 		return err
 	}
 	h.Facts = f
+	h.SetDir(SessionDir(f.Base, session))
 	return nil
 }
 

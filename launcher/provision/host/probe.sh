@@ -4,7 +4,7 @@
 # Arguments: session, the site's scratch directory (may be empty), the lease in seconds,
 # the BESIDE argument of guard (may be empty), then PLATFORM=DIGEST (SHA-256) for each
 # available pilot binary, and cache=DIR if the site has a directory for its cache.
-# The functions gat_open and guard are defined above.
+# The functions gat_enter, gat_open and guard are defined above.
 umask 077
 session=$1 wanted=$2 lease=$3 beside=$4
 shift 4
@@ -37,12 +37,6 @@ for pair in "$@"; do
 	[ "${pair%%=*}" = cache ] && cache=${pair#*=}
 done
 
-# private PATH succeeds if PATH is a directory that only this user can access.
-private() {
-	set -- $(ls -ldn "$1" 2>/dev/null)
-	case "$1 $3" in "drwx------"*" $uid") ;; *) return 1 ;; esac
-}
-
 # intact FILE succeeds if FILE has the pilot's digest.
 # OpenSSL is several times as fast as most builds of sha256sum.
 intact() {
@@ -55,39 +49,59 @@ plain() {
 	[ "$(printf %s "$1" | LC_ALL=C tr -d '\001-\042$&-*:;<>?\133-\136`{|}\177')" = "$1" ]
 }
 
-# own PARENT creates the user's directory below PARENT and prints "base DIR", or prints why
-# it cannot. If another user owns the usual name, it adds a random suffix.
+# enter_base PARENT enters the user's directory below PARENT and sets base to its path, or prints
+# why it cannot. It creates the directory if necessary. If another user has taken the usual name,
+# it adds a random suffix.
+enter_base() {
+	usual=${1%/}/zorilla-$uid
+	# A session that has had to use a suffix keeps it, because its hub may still run there.
+	for base in "$usual".????????; do
+		gat_enter "$base" && [ -d "./s-$session" ] && return
+	done
+
+	base=$usual
+	if [ "$session" = - ] && [ ! -e "$base" ]; then
+		base=$base.$$ # removed again immediately, so other runs must not use it
+	fi
+	if ! mkdir -m 700 "$base" 2>/dev/null; then
+		for base in "$usual" "$usual".????????; do
+			gat_enter "$base" && return
+		done
+		[ -w "$1" ] || { echo "$1: not writable"; return 1; }
+		base=$(mktemp -d "$usual.XXXXXXXX" 2>/dev/null) || { echo "$1: cannot create a directory"; return 1; }
+	fi
+
+	gat_enter "$base" && return
+	rmdir "$base" 2>/dev/null
+	echo "$1: a new directory there is not private"
+	return 1
+}
+
+# own PARENT prints "base DIR" if programs can run in the user's directory below PARENT.
+# Otherwise it prints the reason. Call it in a subshell.
 own() {
 	[ -d "$1" ] || { echo "$1: no such directory"; return; }
+	case $1 in /*) ;; *) echo "$1: not an absolute path"; return ;; esac
 	for name in "$1" "$(cd "$1" 2>/dev/null && pwd -P)"; do
 		plain "$name" || { echo "$name: the path has a character that is special in shell commands or patterns"; return; }
 	done
 	why=$(gat_open "$1")
 	[ -z "$why" ] || { echo "$why"; return; }
-	base=${1%/}/zorilla-$uid probe=
+
+	base= probe=
 	# Clean up after a signal. Ignore SIGPIPE: the shell first reports its killed child to a closed pipe.
 	trap '' PIPE
 	trap 'rm -f "$probe"; rmdir "$base" 2>/dev/null; exit 1' HUP INT TERM
-	if [ "$session" = - ] && [ ! -e "$base" ]; then
-		base=$base.$$ # removed again immediately, so other runs must not use it
-	fi
-	if ! mkdir "$base" 2>/dev/null && ! private "$base"; then
-		[ -w "$1" ] || { echo "$1: not writable"; return; }
-		new=
-		for base in "$base".????????; do
-			private "$base" && { new=$base; break; }
-		done
-		base=${new:-$(mktemp -d "${1%/}/zorilla-$uid.XXXXXXXX" 2>/dev/null)}
-		[ -n "$base" ] || { echo "$1: cannot create a directory"; return; }
-	fi
-	probe=$base/.probe.$session.$$ # find.sh removes it after a SIGKILL
+	enter_base "$1" || return
+
+	probe=./.probe.$session.$$ # find.sh removes it after a SIGKILL
 	if ! printf '#!/bin/sh\nexit 7\n' >"$probe" 2>/dev/null; then
 		why="cannot write (disk full?)"
 	else
 		chmod 700 "$probe"
 		"$probe" 2>/dev/null
 		[ $? -eq 7 ] || why="programs cannot run there (noexec)"
-		free=$(df -Pk "$base" 2>/dev/null | awk 'NR==2 {print $4}')
+		free=$(df -Pk . 2>/dev/null | awk 'NR==2 {print $4}')
 		[ -n "$why" ] || [ "${free:-999999}" -ge 32768 ] || why="only $free KiB free"
 	fi
 	rm -f "$probe"
@@ -99,12 +113,12 @@ own() {
 	echo "base $base"
 }
 
-# disk_info DIRECTORY prints the directory's free space in KiB, its file system type,
-# and whether it is in the home directory.
+# disk_info PATH prints the free space in KiB and the file system type of the current directory,
+# and whether its PATH is in the home directory.
 disk_info() {
-	echo "free $(df -Pk "$1" 2>/dev/null | awk 'NR==2 {print $4}')"
-	kind=$(df -PT "$1" 2>/dev/null | awk 'NR==2 {print $2}')
-	[ -n "$kind" ] || kind=$(stat -f -c %T "$1" 2>/dev/null)
+	echo "free $(df -Pk . 2>/dev/null | awk 'NR==2 {print $4}')"
+	kind=$(df -PT . 2>/dev/null | awk 'NR==2 {print $2}')
+	[ -n "$kind" ] || kind=$(stat -f -c %T . 2>/dev/null)
 	echo "fs $kind"
 	case $1/ in "${HOME:-/nowhere}"/*) echo home ;; esac
 }
@@ -117,13 +131,13 @@ check_cache() {
 	echo "cache ${found%.$$}"
 }
 
-# find_pilot BASE prints the path of the cached pilot binary, if there is one.
+# find_pilot prints the name of the cached pilot binary in the current directory, if there is one.
 find_pilot() {
 	if [ -z "$digest" ]; then
-		for kept in "$1"/pilot-*; do [ -f "$kept" ] && echo unchecked && break; done
-	elif [ -f "$1/pilot-$digest" ] && [ -x "$1/pilot-$digest" ] && intact "$1/pilot-$digest"; then
-		touch "$1/pilot-$digest" # mark the cached binary as recently used
-		echo "pilot $1/pilot-$digest"
+		for kept in ./pilot-*; do [ -f "$kept" ] && echo unchecked && break; done
+	elif [ -f "./pilot-$digest" ] && [ -x "./pilot-$digest" ] && intact "./pilot-$digest"; then
+		touch "./pilot-$digest" # mark the cached binary as recently used
+		echo "pilot pilot-$digest"
 	fi
 }
 
@@ -142,14 +156,16 @@ for parent in "$@"; do
 	esac
 	if [ "$session" = - ]; then
 		rmdir "$base" 2>/dev/null
-		disk_info "$parent"
+		cd "$parent" && disk_info "$parent"
 		echo "base ${base%.$$}"
 		break
 	fi
-	dir=$base/s-$session
-	mkdir "$dir" 2>/dev/null || [ -O "$dir" ] || { echo "refused $dir: cannot create the directory"; continue; }
-	guard "$dir" "$lease" "$beside"
-	find_pilot "$base" &
+	if ! { gat_enter "$base" && (mkdir -m 700 "./s-$session"; gat_enter "./s-$session"); } 2>/dev/null; then
+		echo "refused $base/s-$session: cannot create a private directory"
+		continue
+	fi
+	guard "$base/s-$session" "$lease" "$beside"
+	find_pilot &
 	finding=$!
 	disk_info "$base"
 	echo "base $base"

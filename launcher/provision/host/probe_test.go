@@ -135,7 +135,7 @@ func TestProbeWithoutDigest(t *testing.T) {
 	if f := probe(); !f.Unchecked || f.CachedPilot != "" {
 		t.Errorf("without a digest: %+v", f)
 	}
-	if f := probe(first.Platform + "=" + digest); f.Unchecked || f.CachedPilot != pilot {
+	if f := probe(first.Platform + "=" + digest); f.Unchecked || f.CachedPilot != filepath.Base(pilot) {
 		t.Errorf("with the digest: %+v", f)
 	}
 }

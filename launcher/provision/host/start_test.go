@@ -147,7 +147,10 @@ func TestUploadScriptDownloads(t *testing.T) {
 	}
 	for served, want := range map[string]int{program: 1, strings.ToUpper(program): 0} {
 		dir := filepath.Join(t.TempDir(), "session")
-		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", host.UploadScript, "zorilla", dir, "pilot", "hub", fmt.Sprint(len(program)), dir, "0", "")
+		if err := errors.Join(os.Mkdir(dir, 0o700), os.Chmod(filepath.Dir(dir), 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", host.UploadScript.Text(), "zorilla", filepath.Dir(dir), "session", "./pilot", "hub", fmt.Sprint(len(program)))
 		cmd.Stdin = strings.NewReader(hub(t, served) + "\n" + name + "\n" + digest(program) + "\n")
 		out, err := cmd.CombinedOutput()
 		files, _ := os.ReadDir(dir)

@@ -6,24 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // An installation copies the pilot binary into the session's directory on a host.
 type installation struct {
-	host    *Host
-	binary  *binary.Binary
-	session wire.SessionID
-	lease   time.Duration
-	keep    bool // copy the binary next to the session's directory instead, so that later runs can use it
+	host   *Host
+	binary *binary.Binary
+	keep   bool // copy the binary next to the session's directory instead, so that later runs can use it
 }
 
 // download makes the host fetch the binary from its hub, and verify its digest.
@@ -58,16 +53,15 @@ func (i installation) upload(ctx context.Context, compress bool, sent func(int))
 	return i.install(ctx, mode, &countingReader{io.TeeReader(data, step), sent})
 }
 
-// install runs the upload script in the given mode, and sets the host's Binary.
+// install runs the upload script in the given mode, and sets the host's pilot.
 func (i installation) install(ctx context.Context, mode string, stdin io.Reader) error {
 	h := i.host
-	dir, name := h.SessionDir(i.session), "zorilla-pilot"
+	pilot := SessionPilot(h.Dir())
 	if i.keep {
-		dir, name = h.Base, "pilot-"+i.binary.Digest
+		pilot = cachedPilot(h.Dir(), "pilot-"+i.binary.Digest)
 	}
 
-	out, err := h.Script(ctx, UploadScript, stdin,
-		dir, name, mode, strconv.FormatInt(i.binary.Size, 10), h.SessionDir(i.session), seconds(i.lease), h.Beside)
+	out, err := h.RunIn(ctx, pilot.Dir, UploadScript, stdin, pilot.file, mode, strconv.FormatInt(i.binary.Size, 10))
 	if err != nil {
 		return uploadError(h.Name, err)
 	}
@@ -75,7 +69,7 @@ func (i installation) install(ctx context.Context, mode string, stdin io.Reader)
 		return gat.SiteErrorf(h.Name, "upload the pilot: unexpected output %q", firstLine(out))
 	}
 
-	h.Binary = path.Join(dir, name)
+	h.SetPilot(pilot)
 	return nil
 }
 
@@ -88,23 +82,6 @@ func uploadError(site string, err error) error {
 		return &gat.Error{Class: gat.Permanent, Op: "upload the pilot", Site: site, Err: err, Hint: ScratchHint}
 	}
 	return gat.SiteErrorf(site, "upload the pilot: %w", err)
-}
-
-// EquippedScript prints "there" if the directory $1 and the program $2 exist, and then "end".
-const EquippedScript = `[ -d "$1" ] && [ -x "$2" ] && echo there; echo end`
-
-// Equipped reports whether the session's directory and the pilot binary still exist.
-func (h *Host) Equipped(ctx context.Context, session wire.SessionID) (bool, error) {
-	ctx, cancel := h.Gat.WithTimeout(ctx)
-	defer cancel()
-	out, err := h.Script(ctx, EquippedScript, nil, h.SessionDir(session), h.Binary)
-	if err != nil {
-		return false, gat.SiteErrorf(h.Name, "check for the run's files: %w", err)
-	}
-	if !strings.HasSuffix(string(out), "end\n") {
-		return false, gat.SiteErrorf(h.Name, "check for the run's files: unexpected output %q", firstLine(out))
-	}
-	return strings.HasPrefix(string(out), "there"), nil
 }
 
 // countingReader calls read with the byte count of each Read.

@@ -83,7 +83,7 @@ func (e *setupError) Error() string {
 // conda activate and module load, are written for bash. Otherwise it uses sh.
 //
 // Setup stops at the first line that fails. The lines get no input, and their output is used only to
-// explain a failure.
+// explain a failure. They run in the home directory, unless this process was started from the user's terminal.
 func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) {
 	ctx, cancel := context.WithTimeout(ctx, SetupTimeout)
 	defer cancel()
@@ -111,6 +111,9 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 
 	cmd := exec.Command(shell, "-c", text)
 	cmd.Env = env
+	if !FromTerminal() {
+		cmd.Dir = homeOrRoot(env)
+	}
 	cmd.Stdout, cmd.Stderr = a, stderr
 	err := s.run(ctx, cmd, a)
 

@@ -19,8 +19,7 @@ func offeredName(id wire.BundleID, root wire.Digest) string {
 // the session's directory. Offer returns the path of a link that the caller must remove, or "" if it made none.
 func (d *Dir) Offer(id wire.BundleID, root wire.Digest, dir string) string {
 	link := filepath.Join(d.Path, offeredName(id, root))
-	target, err := filepath.Rel(d.Path, dir)
-	if err != nil || os.Symlink(target, link) != nil {
+	if d.Link(dir, link) != nil {
 		return "" // the launcher downloads the files
 	}
 	return link
@@ -29,7 +28,7 @@ func (d *Dir) Offer(id wire.BundleID, root wire.Digest, dir string) string {
 // OpenOffered opens the directory that a pilot has passed to [Dir.Offer], or returns nil. The directory is always
 // below sessionDir, and is reached without following a link that a job may have made.
 func OpenOffered(sessionDir string, id wire.BundleID, root wire.Digest) *os.Root {
-	top, err := disk.OpenRoot(sessionDir)
+	top, err := disk.OpenPrivate(sessionDir)
 	if err != nil {
 		return nil
 	}

@@ -41,6 +41,10 @@ func ReaperMain(pipe io.Reader, dir, suffix string) error {
 
 	var err error
 	for deadline := time.Now().Add(reaperTimeout); time.Now().Before(deadline); time.Sleep(reaperPollInterval) { //nolint:forbidigo // this loop polls other processes until the deadline
+		if disk.CheckDir(dir) != nil {
+			return nil // another agent has removed the directory, and anyone may have created it again
+		}
+
 		// On NFS, the guards leave their directory empty, because they have its lock files open.
 		if err = os.Remove(filepath.Join(dir, "workers-"+suffix)); errors.Is(err, os.ErrExist) {
 			process.RemoveStale(filepath.Join(dir, LockName)) //nolint:errcheck // the next iteration checks again

@@ -26,12 +26,11 @@ var ErrInUse = errors.New("a process of the session is still running")
 
 // Remove removes a session's directory from a base directory on this machine, and the base too if that is then
 // empty. It kills the workers that dead pilots have left. It does not stop a pilot, so the caller must do that first.
-// It is not an error if the directory does not exist.
+// It is not an error if the directory does not exist, or if another user has taken its path.
 func Remove(base string, session wire.SessionID) error {
 	if err := session.Validate(); err != nil {
 		return err
 	}
-	defer os.Remove(base) // succeeds only if the directory is empty
 
 	for deadline := time.Now().Add(removeTimeout); ; {
 		err := removeOnce(base, Name(session))
@@ -44,11 +43,20 @@ func Remove(base string, session wire.SessionID) error {
 
 // removeOnce removes the named directory, and those to which [removeLocked] has renamed it.
 func removeOnce(base, name string) error {
-	entries, err := os.ReadDir(base)
+	err := disk.CheckDir(base)
+	if disk.IsTaken(err) {
+		return exposed(base, name, err)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
+		return err
+	}
+	defer os.Remove(base) // succeeds only if the directory is empty
+
+	entries, err := os.ReadDir(base)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 
@@ -65,10 +73,23 @@ func removeOnce(base, name string) error {
 	return errors.Join(errs...)
 }
 
+// exposed returns why if base is the user's own directory and has the named entry, which then remains. The base has
+// failed its check for the reason why.
+func exposed(base, name string, why error) error {
+	info, err := os.Lstat(base)
+	if err != nil || !info.IsDir() || !isOwn(info, 0) {
+		return nil
+	}
+	if _, err := os.Lstat(filepath.Join(base, name)); err != nil {
+		return nil
+	}
+	return why
+}
+
 // removeUnused removes a session's directory, unless a pilot or the guard of a worker still uses it.
 func removeUnused(path string) error {
-	if disk.CheckDir(filepath.Dir(path)) != nil || disk.CheckDir(path) != nil {
-		return disk.Remove(path) // no pilot enters such a directory, and another user could have put links there
+	if disk.CheckDir(path) != nil {
+		return disk.Remove(path) // no pilot enters such a directory, so its files are not trusted
 	}
 
 	lockPath := filepath.Join(path, LockName)

@@ -178,10 +178,10 @@ func ResultsMain(path, lease string) error {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
 	// Use the clock that keeps running while the machine is suspended.
 	for end := clock.Now() + d; clock.Now() < end; {
-		if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {
+		time.Sleep(min(max(end-clock.Now(), 0), time.Minute)) //nolint:forbidigo // this process only waits for the lease to end
+		if err := disk.CheckDir(dir); errors.Is(err, os.ErrNotExist) || disk.IsTaken(err) {
 			return nil // another process has removed the results
 		}
-		time.Sleep(min(max(end-clock.Now(), 0), time.Minute)) //nolint:forbidigo // this process only waits for the lease to end
 	}
 
 	err = disk.Remove(path)

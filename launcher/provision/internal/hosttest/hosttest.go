@@ -13,6 +13,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
@@ -21,7 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
-// Base is the user's scratch directory on every host.
+// Base is the user's scratch directory on every host, until [Host.TakeBase] is called.
 const Base = "/scratch"
 
 // A Host is a machine in memory with a shell. Set its fields before the first login.
@@ -40,6 +41,7 @@ type Host struct {
 	BeforeScript func(text string)
 
 	mu       sync.Mutex
+	base     string
 	sessions map[string]*session // by directory
 }
 
@@ -47,12 +49,12 @@ type Host struct {
 type session struct {
 	ctx      context.Context
 	kill     context.CancelFunc
-	uploaded bool
+	uploaded atomic.Bool
 }
 
 // New returns a host with four cores. The caller must close it.
 func New(name string) *Host {
-	h := &Host{Machine: gatmem.New(), Name: name, Cores: 4, sessions: make(map[string]*session)}
+	h := &Host{Machine: gatmem.New(), Name: name, Cores: 4, base: Base, sessions: make(map[string]*session)}
 	h.Install("/bin/sh", h.shell)
 	return h
 }
@@ -66,14 +68,14 @@ func (h *Host) Sessions() []string {
 
 // MakeSession creates the directory of a session, as a probe does, and returns its path.
 func (h *Host) MakeSession(id wire.SessionID) string {
-	dir := path.Join(Base, sessiondir.Name(id))
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	dir := path.Join(h.base, sessiondir.Name(id))
 	if h.sessions[dir] == nil {
 		ctx, kill := context.WithCancel(context.Background())
 		h.sessions[dir] = &session{ctx: ctx, kill: kill}
-		h.Mkdir(Base) //nolint:errcheck // it may exist
-		h.Mkdir(dir)  //nolint:errcheck // it may exist
+		h.Mkdir(h.base) //nolint:errcheck // it may exist
+		h.Mkdir(dir)    //nolint:errcheck // it may exist
 	}
 	return dir
 }
@@ -88,8 +90,21 @@ func (h *Host) Wipe(dir string) {
 	}
 }
 
+// TakeBase makes later probes choose another base directory, as they do if another user has taken the path.
+func (h *Host) TakeBase() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.base += "x"
+}
+
+func (h *Host) currentBase() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.base
+}
+
 // shell handles "/bin/sh -c TEXT NAME ARGS...". An unknown script succeeds without output.
-func (h *Host) shell(_ context.Context, p *gatmem.Proc) int {
+func (h *Host) shell(ctx context.Context, p *gatmem.Proc) int {
 	text, args := p.Args[2], p.Args[min(4, len(p.Args)):]
 	if h.BeforeScript != nil {
 		h.BeforeScript(text)
@@ -99,17 +114,9 @@ func (h *Host) shell(_ context.Context, p *gatmem.Proc) int {
 		if args[0] != host.InspectOnly {
 			h.MakeSession(wire.SessionID(args[0]))
 		}
-		fmt.Fprintf(p.Stdout, "platform %s\nhost %s\nfrom 10.0.0.1\ncores %d\nbase %s\n", host.UsualPlatform, h.Name, h.Cores, Base)
-	case host.UploadScript:
-		if _, err := io.Copy(io.Discard, p.Stdin); err != nil || !h.upload(args[4], path.Join(args[0], args[1])) {
-			return 1
-		}
-		fmt.Fprintln(p.Stdout, "ok")
-	case host.EquippedScript:
-		if h.equipped(args[0]) {
-			fmt.Fprintln(p.Stdout, "there")
-		}
-		fmt.Fprintln(p.Stdout, "end")
+		fmt.Fprintf(p.Stdout, "platform %s\nhost %s\nfrom 10.0.0.1\ncores %d\nbase %s\n", host.UsualPlatform, h.Name, h.Cores, h.currentBase())
+	case host.UploadScript.Text(), host.EquippedScript.Text(), host.PilotScript.Text(), host.WriteScript.Text(), host.ReadScript.Text():
+		return h.shellInDir(ctx, p, text, path.Join(args[0], args[1]), args[2:])
 	case host.SurveyScript:
 		for _, name := range args {
 			digit := "0"
@@ -130,31 +137,75 @@ func (h *Host) shell(_ context.Context, p *gatmem.Proc) int {
 	return 0
 }
 
-// upload installs the pilot program. It returns false if the session's directory is missing.
-func (h *Host) upload(dir, binary string) bool {
+// shellInDir simulates a [host.DirScript].
+func (h *Host) shellInDir(ctx context.Context, p *gatmem.Proc, text, dir string, args []string) int {
 	h.mu.Lock()
-	defer h.mu.Unlock()
 	s := h.sessions[dir]
+	h.mu.Unlock()
 	if s == nil {
-		return false
+		return host.ExitGone
 	}
-	s.uploaded = true
-	h.Install(binary, func(ctx context.Context, p *gatmem.Proc) int {
-		if s.ctx.Err() != nil {
-			return 127 // the binary was removed with its directory
+
+	switch text {
+	case host.UploadScript.Text():
+		if _, err := io.Copy(io.Discard, p.Stdin); err != nil {
+			return 1
 		}
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		defer context.AfterFunc(s.ctx, cancel)()
-		return h.Pilot(ctx, p)
-	})
-	return true
+		s.uploaded.Store(true)
+		fmt.Fprintln(p.Stdout, "ok")
+	case host.EquippedScript.Text():
+		if args[0] == "" || s.uploaded.Load() {
+			fmt.Fprintln(p.Stdout, "there")
+		}
+		fmt.Fprintln(p.Stdout, "end")
+	case host.WriteScript.Text():
+		data, err := io.ReadAll(p.Stdin)
+		if err != nil || h.WriteFile(path.Join(dir, args[0]), data, 0o600) != nil {
+			return 1
+		}
+	case host.ReadScript.Text():
+		data, err := h.ReadFile(path.Join(dir, args[0]))
+		if err != nil {
+			return 1
+		}
+		_, _ = p.Stdout.Write(data) // an error means that the caller has stopped reading
+	case host.PilotScript.Text():
+		return h.runPilot(ctx, p, s, dir, args)
+	}
+	return 0
 }
 
-func (h *Host) equipped(dir string) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.sessions[dir] != nil && h.sessions[dir].uploaded
+// runPilot simulates [host.PilotScript].
+func (h *Host) runPilot(ctx context.Context, p *gatmem.Proc, s *session, dir string, args []string) int {
+	if !s.uploaded.Load() {
+		return host.ExitGone
+	}
+
+	pilot := &gatmem.Proc{Args: args[1:], Dir: dir, Stdin: p.Stdin, Stdout: p.Stdout, Stderr: p.Stderr}
+	if args[0] != "" {
+		output := appender{h, path.Join(dir, args[0])}
+		if _, err := output.Write(nil); err != nil {
+			return 1
+		}
+		pilot.Stdout = output
+		pilot.Stderr = output
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.ctx, cancel)()
+	return h.Pilot(ctx, pilot)
+}
+
+// An appender appends to a file of a host.
+type appender struct {
+	host *Host
+	file string
+}
+
+func (a appender) Write(p []byte) (int, error) {
+	old, _ := a.host.ReadFile(a.file) // the file may be new
+	return len(p), a.host.WriteFile(a.file, slices.Concat(old, p), 0o600)
 }
 
 // Backend is a [gatmem.Backend] with its own URL scheme, whose sites have the given kind.

@@ -103,6 +103,7 @@ type job struct {
 	cancelled bool // the launcher or the hub has cancelled the job
 	failed    bool // the job produced no pilot
 	outdated  bool // the job's pilots can no longer reach a hub; see [Queue.Outdate]
+	excused   bool // the job's files are gone; see [Queue.Excuse]
 	inherited bool // the job may have been running under a previous launcher; see [Queue.Inherit]
 
 	unobserved bool // the job may have done its work and ended while no launcher was there
@@ -376,6 +377,10 @@ func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 	if j.failed || j.cancelled || j.joined > 0 {
 		return
 	}
+	if j.excused {
+		j.cancelled = true // the failure says nothing about later jobs
+		return
+	}
 
 	q.account(now)
 	j.failed, q.lastErr = true, err
@@ -393,6 +398,14 @@ func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 func (q *Queue) Outdate() {
 	for _, j := range q.order {
 		j.outdated = true
+	}
+}
+
+// Excuse records that the files from which the existing jobs start are gone. Such a job is replaced if it produces no
+// pilot, and does not count as a failure. It is not cancelled, because it may have started in time.
+func (q *Queue) Excuse() {
+	for _, j := range q.order {
+		j.excused = true
 	}
 }
 
