@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher"
 )
 
-// This example runs a command at the sites of sites.toml, or on this machine, and prints its output.
+// This example runs a command at the user's sites, or on this machine, and prints its output.
 func Example() {
 	ctx := context.Background()
 	session, err := launcher.Open(ctx, launcher.Config{})

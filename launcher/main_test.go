@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -31,11 +32,16 @@ func TestMain(m *testing.M) {
 	must(os.Symlink(self, pilot))
 	must(os.Mkdir(project, 0o700))
 	must(os.Chdir(project))
-	must(os.WriteFile("sites.toml", []byte("[site.here]\nurl = \"local:\"\nslots = 2\n"), 0o600))
 	must(os.Setenv("ZORILLA_PILOT", pilot))
 	for _, name := range []string{"HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME"} {
 		must(os.Setenv(name, home))
 	}
+
+	sitesFile, err := sites.UserFile()
+	must(err)
+	must(os.MkdirAll(filepath.Dir(sitesFile), 0o700))
+	must(os.WriteFile(sitesFile, []byte("[site.here]\nurl = \"local:\"\nslots = 2\n"), 0o600))
+
 	status := m.Run()
 	must(disk.Remove(home))
 	os.Exit(status)

@@ -66,6 +66,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		return err
 	}
 
+	noteUnreadSites(c, stderr)
 	catalog := newCatalog()
 	chosen, err := sites.Choose(provision.RulesOf(catalog), "", c.String("sites"), c.StringSlice("site"), c.StringSlice("set")...)
 	if err != nil {

@@ -34,7 +34,7 @@ func jobFlags(r *workload.Request) boundFlags {
 	s, m := &r.Spec, &r.Machines
 	return boundFlags{
 		bindList(&m.Sites, &cli.StringSliceFlag{Name: "site", Category: groupSites, Usage: "run on `SITE`: its name, an SSH host or a URL"}),
-		bindName(&m.SitesFile, &cli.StringFlag{Name: "sites", Category: groupSites, Usage: "read the sites from `FILE`", DefaultText: "sites.toml"}),
+		bindName(&m.SitesFile, &cli.StringFlag{Name: "sites", Category: groupSites, Usage: "read the sites from `FILE`", DefaultText: "your own"}),
 		bindSettings(&m.Set, setFlag()),
 		bindName(&m.Session, &cli.StringFlag{Name: "session", Category: groupSites, Usage: "use the session `NAME`", DefaultText: "the one that is up"}),
 		bindBool(&m.New, &cli.BoolFlag{Name: "new", Category: groupSites, Usage: "get new machines even if a session is up"}),

@@ -56,21 +56,23 @@ could not be reached, or the record of a run is damaged.`,
 // provides the custom schedulers.
 func recordedAccess(c *cli.Context, screen *terminal.Screen, asker *terminal.Asker) (access sites.Access, list []*sites.Site, err error) {
 	access = sites.Access{Backends: all.Registry(), Ask: asker.Ask, Notify: func(text string) { screen.Printf("%s", text) }}
-	path, err := sites.Find("", c.String("sites"))
-	if err == nil && path != "" {
-		catalog := newCatalog()
-		var file *sites.File
-		if file, err = sites.Read(path, provision.RulesOf(catalog)); err == nil {
-			access.Backends, list = catalog.Backends(), file.List
-		}
+	path := sites.Find("", c.String("sites"))
+	if path == "" {
+		return access, nil, nil
 	}
+
+	catalog := newCatalog()
+	file, err := sites.Read(path, provision.RulesOf(catalog))
 	switch {
 	case err != nil && c.IsSet("sites"):
 		return access, nil, &usageError{err, ""}
 	case err != nil:
 		screen.Printf("warning: %v", err)
+		return access, nil, nil
 	}
-	return access, list, nil
+
+	access.Backends = catalog.Backends()
+	return access, file.List, nil
 }
 
 func gc(c *cli.Context, stdout, stderr *os.File) error {
@@ -119,6 +121,7 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 	result.Report, result.err = cleanup.Run(ctx, opts)
 
 	if len(opts.Runs) == 0 {
+		noteUnreadSites(c, stderr) // its clouds are not searched
 		clouds := slices.DeleteFunc(slices.Clone(list), func(s *sites.Site) bool { return !provision.TraitsOf(s).Paid })
 		result.clouds, err = cleanup.Clouds(ctx, opts, clouds)
 		result.err = errors.Join(result.err, err)

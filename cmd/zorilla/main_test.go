@@ -392,8 +392,12 @@ func TestExamples(t *testing.T) {
 						env.Setenv(name, value)
 					}
 				}
+				config := filepath.Join(env.WorkDir, ".config", "zorilla")
+				if err := errors.Join(setup(env), os.MkdirAll(config, 0o700)); err != nil {
+					return err
+				}
 				sites := "[site.here]\nurl = \"local:\"\nslots = 2\n"
-				return errors.Join(setup(env), os.WriteFile(filepath.Join(env.WorkDir, "sites.toml"), []byte(sites), 0o600))
+				return os.WriteFile(filepath.Join(config, "sites.toml"), []byte(sites), 0o600)
 			}
 			testscript.Run(t, p)
 		})

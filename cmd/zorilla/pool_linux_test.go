@@ -77,7 +77,7 @@ print(hosts)`
 
 	// A host with a different Python version gets no calls.
 	other := testbed.Conda(t, "python39", "python=3.9")
-	u.run(fmt.Sprintf(`(cat sites.toml; echo 'setup = ["mkdir -p /tmp/bin", "ln -sf %s/bin/python3 /tmp/bin/$(readlink /usr/bin/python3)", "PATH=/tmp/bin:%[1]s/bin:$PATH"]') >other.toml`, other), "")
+	u.run(fmt.Sprintf(`(cat ~/.config/zorilla/sites.toml; echo 'setup = ["mkdir -p /tmp/bin", "ln -sf %s/bin/python3 /tmp/bin/$(readlink /usr/bin/python3)", "PATH=/tmp/bin:%[1]s/bin:$PATH"]') >other.toml`, other), "")
 	u.run(inPool(`sites="other.toml"`, where), `(?s)b\).* 3\.9.*virtual environment.*\{'a'\}`)
 	u.run("! "+inPool(`sites="other.toml", site="b"`, where), `BrokenPool: .* 3\.9`)
 
@@ -105,7 +105,7 @@ print(sum(pool.map(call, range(50))))`), "(?sm)at b.*^1225$")
 }
 
 func TestPythonPoolOnBrokenHosts(t *testing.T) {
-	pythonUser(t).run("/usr/bin/python3 "+pythonPath("tests", "test_hosts.py")+" -v", "")
+	pythonUser(t).run("cp ~/.config/zorilla/sites.toml . && /usr/bin/python3 "+pythonPath("tests", "test_hosts.py")+" -v", "")
 }
 
 // Remote workers get read-only copies of mapped arrays. Several pools share a few file descriptors.
@@ -164,11 +164,14 @@ func TestPythonPoolMatchesProcessPool(t *testing.T) {
 func TestPythonPoolMatchesProcessPoolOnHosts(t *testing.T) {
 	u := pythonUser(t)
 	testbed.Require(t, "python3-numpy")
-	u.run("SITE=a /usr/bin/python3 "+pythonPath("tests", "test_differential.py"), "")
+	u.run("cp ~/.config/zorilla/sites.toml . && SITE=a /usr/bin/python3 "+pythonPath("tests", "test_differential.py"), "")
 }
 
 func TestPythonPoolWithPrograms(t *testing.T) {
 	longTest(t)
-	env := append(os.Environ(), "XDG_STATE_HOME="+t.TempDir(), "TESTS="+pythonPath("tests"))
-	inEnvironment(t, t.TempDir(), env, "scikit-learn ipykernel", `printf '[site.here]\nurl = "local:"\n' >sites.toml; python "$TESTS/test_programs.py" -v`)
+	env := append(os.Environ(), "XDG_STATE_HOME="+t.TempDir(), "CONFIG="+t.TempDir(), "TESTS="+pythonPath("tests"))
+	inEnvironment(t, t.TempDir(), env, "scikit-learn ipykernel", `export XDG_CONFIG_HOME="$CONFIG"
+mkdir "$XDG_CONFIG_HOME/zorilla"
+printf '[site.here]\nurl = "local:"\n' >"$XDG_CONFIG_HOME/zorilla/sites.toml"
+python "$TESTS/test_programs.py" -v`)
 }

@@ -63,7 +63,6 @@ func runCommand(stdout, stderr *os.File) *cli.Command {
 func configOf(r workload.Request) frontend.Config {
 	cfg := frontend.Config{
 		Machines:    r.Machines,
-		Sandbox:     r.Spec.Sandbox,
 		Self:        true,
 		Version:     version(),
 		CommandLine: commandLine(),

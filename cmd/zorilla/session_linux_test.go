@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"runtime"
 	"strings"
@@ -44,10 +43,8 @@ func newSessionUser(t *testing.T, net *testbed.Net, sites string) *sessionUser {
 		t.Fatal(err)
 	}
 	u := &sessionUser{Bench: e2e.NewBenchIn(t, net)}
-	u.env = append(os.Environ(), "HOME="+u.Home, "XDG_STATE_HOME="+u.Home, "ZORILLA_PILOT="+pilot.Path, "SSH_AUTH_SOCK=")
-	if err := os.WriteFile(filepath.Join(u.Dir, "sites.toml"), []byte(sites), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	u.env = append(os.Environ(), "HOME="+u.Home, "XDG_STATE_HOME="+u.Home, "XDG_CONFIG_HOME=", "ZORILLA_PILOT="+pilot.Path, "SSH_AUTH_SOCK=")
+	u.SaveSites(sites)
 	t.Cleanup(func() {
 		if out, _ := u.command("zorilla down -y --now; cat ~/zorilla/sessions/*/stderr; cat ~/zorilla/runs/*/events.jsonl | sort").CombinedOutput(); t.Failed() {
 			t.Logf("%s", out)
@@ -188,7 +185,7 @@ func TestSessionInAQueue(t *testing.T) {
 	u.run("zorilla down", "")
 	das.NoLeftovers(t)
 
-	u.run("echo 'max_core_hours = 0.005' >>sites.toml && zorilla up", "--walltime")
+	u.run("echo 'max_core_hours = 0.005' >>~/.config/zorilla/sites.toml && zorilla up", "--walltime")
 	u.run("while zorilla run -q sleep 2; do echo ran; done", "(?s)ran.*max_core_hours")
 	u.run("zorilla down", "")
 	das.NoLeftovers(t)

@@ -16,8 +16,8 @@ import (
 )
 
 const sitesHelp = `A site is a source of machines, such as an SSH host, a cluster or a cloud. The sites file
-lists your sites. It is sites.toml in the current directory, or else zorilla/sites.toml in
-your configuration directory. For details, run "zorilla help hosts".
+lists your sites. Your own is zorilla/sites.toml in your configuration directory. Any other,
+such as ./sites.toml, is read only if --sites names it. For details, run "zorilla help hosts".
 
 Commands:
    add     log in to a site and add it to the sites file
@@ -33,9 +33,9 @@ func sitesCommand(stdout, stderr *os.File) *cli.Command {
 		Description: sitesHelp,
 		Subcommands: []*cli.Command{
 			addSiteCommand(stdout, stderr),
-			exitOnQuit(listSitesCommand(stdout)),
+			exitOnQuit(listSitesCommand(stdout, stderr)),
 			checkCommand(stdout, stderr),
-			exitOnQuit(removeSiteCommand(stdout)),
+			exitOnQuit(removeSiteCommand(stdout, stderr)),
 		},
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
@@ -48,16 +48,22 @@ func sitesCommand(stdout, stderr *os.File) *cli.Command {
 
 // sitesFileFlag returns the definition of --sites for the subcommands of sites.
 func sitesFileFlag() cli.Flag {
-	return &cli.StringFlag{Name: "sites", Usage: "use `FILE` as the sites file", DefaultText: "sites.toml"}
+	return &cli.StringFlag{Name: "sites", Usage: "use `FILE` as the sites file", DefaultText: "your own"}
 }
 
-func listSitesCommand(stdout *os.File) *cli.Command {
+// noteUnreadSites prints a line if the current directory has a sites.toml that the command does not read.
+func noteUnreadSites(c *cli.Context, stderr *os.File) {
+	if path := sites.Unread("", c.String("sites")); path != "" {
+		printLine(stderr, "%s", sites.UnreadNote(path))
+	}
+}
+
+func listSitesCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "list",
 		Usage:     "show the sites file and its sites",
 		UsageText: "[flags]",
-		Description: `Prints the path of the sites file that "zorilla run" uses in this directory, and the URL
-and keys of each site. It does not log in.
+		Description: `Prints the path of the sites file, and the URL and keys of each site. It does not log in.
 
 Examples:
    zorilla sites list
@@ -68,21 +74,28 @@ Exit status: 0, also if there is no sites file; 2 if the file is invalid.`,
 			if err := noArguments(c); err != nil {
 				return err
 			}
+			noteUnreadSites(c, stderr)
 			return listSites(c.String("sites"), terminal.PlainFile{File: stdout})
 		},
 	}
 }
 
-// noSiteHint is the hint for a sites file without sites.
-const noSiteHint = "to run without --site, delete the file or run zorilla sites add HOST"
+// noSiteHint returns the hint for a sites file without sites.
+func noSiteHint(path string) string {
+	if sites.IsUserFile(path) {
+		return "to run without --site, delete the file or run zorilla sites add HOST"
+	}
+	return "add one with " + sites.Command("zorilla sites add HOST", path)
+}
 
 func listSites(flag string, out terminal.PlainFile) error {
-	path, err := sites.Find("", flag)
-	if err != nil {
-		return &usageError{err: err}
-	}
+	path := sites.Find("", flag)
 	if path == "" {
-		fmt.Fprintln(out, hint.Add("there is no sites file, so zorilla run uses this machine", "add an SSH host or a cluster with zorilla sites add HOST"))
+		text := "there is no sites file, so zorilla run uses this machine"
+		if sites.Unread("", flag) != "" {
+			text = "you have no sites file of your own"
+		}
+		fmt.Fprintln(out, hint.Add(text, "add an SSH host or a cluster with zorilla sites add HOST"))
 		return nil
 	}
 
@@ -92,7 +105,7 @@ func listSites(flag string, out terminal.PlainFile) error {
 	}
 
 	if len(file.List) == 0 {
-		fmt.Fprintln(out, hint.Add(path+" has no site", noSiteHint))
+		fmt.Fprintln(out, hint.Add(path+" has no site", noSiteHint(path)))
 		return nil
 	}
 
@@ -108,7 +121,7 @@ func listSites(flag string, out terminal.PlainFile) error {
 	return table.Flush()
 }
 
-func removeSiteCommand(stdout *os.File) *cli.Command {
+func removeSiteCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "remove",
 		Usage:     "remove a site from the sites file",
@@ -127,18 +140,16 @@ not valid TOML.`,
 			if c.NArg() != 1 {
 				return usage(c.Command.HelpName, "expected the NAME of one site")
 			}
+			noteUnreadSites(c, stderr)
 			return removeSite(c.Context, c.String("sites"), c.Args().First(), terminal.PlainFile{File: stdout})
 		},
 	}
 }
 
 func removeSite(ctx context.Context, flag, name string, out terminal.PlainFile) error {
-	path, err := sites.Find("", flag)
-	if err != nil {
-		return &usageError{err: err}
-	}
+	path := sites.Find("", flag)
 	if path == "" {
-		return hint.Errorf(usage("", "there is no sites file"), "name one with --sites FILE")
+		return hint.Errorf(usage("", "there is no sites file in your configuration directory"), "name one with --sites FILE")
 	}
 
 	removal, err := sites.Remove(ctx, path, name)
@@ -154,7 +165,7 @@ func removeSite(ctx context.Context, flag, name string, out terminal.PlainFile) 
 	case removal.Deleted:
 		text = hint.Add(text+", and deleted the empty file", "see which sites a run now uses with zorilla sites list")
 	case removal.Sites == 0:
-		text = hint.Add(text+", which now has no site", noSiteHint)
+		text = hint.Add(text+", which now has no site", noSiteHint(path))
 	}
 	fmt.Fprintln(out, text)
 	return nil

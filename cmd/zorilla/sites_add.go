@@ -26,8 +26,8 @@ import (
 )
 
 const addSiteHelp = `Logs in, finds the scheduler, queues, accounts and cores, and appends a commented entry to
-the sites file. If there is no sites file, it creates one in your configuration directory.
-From then on, "zorilla run" without --site uses all sites of that file, not this machine.
+your own sites file, which it creates in your configuration directory if necessary. From
+then on, "zorilla run" without --site uses all sites of that file, not this machine.
 
 HOST is what you would give to ssh, such as lab or me@head.example.org. If the host has a
 scheduler, jobs are submitted to it. A URL is more exact: ssh://HOST is the host itself,
@@ -66,6 +66,7 @@ func addSiteCommand(stdout, stderr *os.File) *cli.Command {
 			&cli.BoolFlag{Name: "no-check", DisableDefaultText: true, Usage: "add a URL without logging in"},
 		},
 		Action: func(c *cli.Context) error {
+			noteUnreadSites(c, stderr)
 			entry, err := entryOf(c)
 			if err != nil {
 				return err
@@ -91,12 +92,12 @@ func entryOf(c *cli.Context) (*sites.Entry, error) {
 		address = "local:"
 	}
 
-	path, err := sites.Find("", c.String("sites"))
-	if err == nil && path == "" {
-		path, err = sites.UserFile()
-	}
-	if err != nil {
-		return nil, &usageError{err: err}
+	path := c.String("sites")
+	if path == "" {
+		var err error
+		if path, err = sites.UserFile(); err != nil {
+			return nil, &usageError{err: err}
+		}
 	}
 
 	entry, err := sites.NewEntry(path, name, address)
@@ -338,24 +339,14 @@ func printAdded(out io.Writer, entry *sites.Entry, text, advice string) {
 	}
 
 	try := []string{"zorilla", "run", "--site", entry.Name, "hostname"}
-	if isDefaultSitesFile(entry.Path) {
-		fmt.Fprintln(out, `zorilla run without --site now uses all sites of this file; "--site local:" selects this machine`)
-	} else {
+	switch {
+	case !sites.IsUserFile(entry.Path):
 		try = slices.Insert(try, 2, "--sites", entry.Path)
+	case sites.Unread("", "") == "":
+		fmt.Fprintln(out, `zorilla run without --site now uses all sites of this file; "--site local:" selects this machine`)
 	}
 	if advice != "" {
 		fmt.Fprintln(out, "hint:", advice)
 	}
 	fmt.Fprintln(out, "try it with:", usershell.Join(try...))
-}
-
-// isDefaultSitesFile reports whether commands in the current directory use the file at path without --sites.
-func isDefaultSitesFile(path string) bool {
-	found, err := sites.Find("", "")
-	if err != nil {
-		return false
-	}
-	a, errA := os.Stat(found)
-	b, errB := os.Stat(path)
-	return errA == nil && errB == nil && os.SameFile(a, b)
 }

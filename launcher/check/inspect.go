@@ -246,7 +246,7 @@ func (c *SiteCheck) java(site *sites.Site, err error) {
 		// The check does not run shell startup files, because they may start an agent that only a pilot
 		// would clean up.
 		if provision.IsRemote(site) {
-			text = hint.Add(text, "to include the programs that ~/.bashrc adds, run zorilla sites check --deep")
+			text = hint.Add(text, "to include the programs that ~/.bashrc adds, run "+deepCommand(site))
 		}
 		c.note("%s", text)
 	}

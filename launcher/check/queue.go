@@ -24,7 +24,7 @@ func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err e
 	case errors.Is(err, gat.ErrCannot):
 		info = gat.QueueInfo{Scheduler: provision.TraitsOf(site).Scheduler}
 		c.note("%s", hint.Add("this scheduler does not report its queues and limits",
-			"to submit a test job, run zorilla sites check --deep"))
+			"to submit a test job, run "+deepCommand(site)))
 	case err != nil:
 		c.fail("%w", gat.WithoutSite(site.Name, err))
 		return site
@@ -48,6 +48,11 @@ func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err e
 	return site
 }
 
+// deepCommand returns the command that runs a test job at the site.
+func deepCommand(site *sites.Site) string {
+	return sites.Command("zorilla sites check --deep", site.File)
+}
+
 func queueOf(info gat.QueueInfo) *QueueCheck {
 	q := &QueueCheck{Scheduler: info.Scheduler, Version: info.Version, AccountNeeded: info.AccountNeeded, Accounts: info.Accounts}
 	for _, s := range info.Queues {
@@ -69,7 +74,7 @@ func (c *SiteCheck) checkQueueSettings(site *sites.Site, info gat.QueueInfo) {
 	mayNeedAccount := site.Kind.Queue == wire.Slurm && len(info.Accounts) > 0 && !info.AccountNeeded
 	if mayNeedAccount && site.Account == "" {
 		c.warn("%s", hint.Add("Slurm does not report whether jobs must name one of your accounts",
-			"add "+sites.SetFlag(site.Name, "account", "NAME")+", or submit a test job with zorilla sites check --deep"))
+			"add "+sites.SetFlag(site.Name, "account", "NAME")+", or submit a test job with "+deepCommand(site)))
 	}
 	if site.Account != "" && len(info.Accounts) > 0 && !slices.Contains(info.Accounts, site.Account) {
 		c.fail("%s", hint.Add(fmt.Sprintf("you cannot use the account %q", site.Account),

@@ -108,6 +108,18 @@ func NewBenchIn(t testing.TB, net *testbed.Net) *Bench {
 	return b
 }
 
+// SaveSites writes the user's own sites file, which is .config/zorilla/sites.toml in b.Home.
+func (b *Bench) SaveSites(text string) {
+	b.T.Helper()
+	dir := filepath.Join(b.Home, ".config", "zorilla")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		b.T.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "sites.toml"), []byte(text), 0o600); err != nil {
+		b.T.Fatal(err)
+	}
+}
+
 // Script writes an executable sh script and returns its path.
 func (b *Bench) Script(body string) string {
 	b.T.Helper()

@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -90,7 +91,7 @@ func AddBackgroundSites(ctx context.Context, cfg Config, name string) error {
 	if err != nil {
 		return &UsageError{err}
 	}
-	list, err := cfg.chooseSites(provision.RulesOf(cfg.newCatalog()), cfg.Sites, cfg.Set)
+	list, err := sites.Choose(provision.RulesOf(cfg.newCatalog()), cfg.Dir, cfg.SitesFile, cfg.Sites, cfg.Set...)
 	if err != nil {
 		return &UsageError{err}
 	}

@@ -18,13 +18,9 @@ import (
 )
 
 // Config describes a session. The zero value uses all sites of the user's sites file, or this
-// machine if there is no such file.
+// machine if there is no such file. If Dir has a sites.toml, a new session needs Sites or SitesFile.
 type Config struct {
 	workload.Machines
-
-	// Sandbox indicates that jobs will have Spec.Sandbox. A sites.toml in Dir is then an error, unless SitesFile
-	// names it. [Prepare] and [Plan] set it themselves.
-	Sandbox bool
 
 	// Ask prompts the user for passwords, one-time codes and consent to spend money. If it is nil, a site
 	// that needs an answer fails.
@@ -63,6 +59,7 @@ type Config struct {
 	pathSites []string // the last elements of Sites, which paths have selected and the user has not named
 
 	planOnly       bool // the project must not be changed
+	hasSession     bool // the job's session exists already, so its sites have been chosen
 	sessionSandbox bool // the job would run in a background session that requires a sandbox
 
 	system system.System // see [OnSystem]; nil means [system.Real]
@@ -96,14 +93,6 @@ func (cfg *Config) access(catalog *all.Catalog) sites.Access {
 	return sites.Access{Backends: catalog.Backends(), Ask: cfg.Ask, Log: cfg.Log, System: cfg.system}
 }
 
-// chooseSites is [sites.Choose] for the session. It refuses the sites file of a project that is not trusted.
-func (cfg *Config) chooseSites(rules sites.Rules, args, settings []string) ([]*sites.Site, error) {
-	if err := sites.CheckProjectFile(rules, cfg.Dir, cfg.SitesFile, args, settings, cfg.Sandbox); err != nil {
-		return nil, err
-	}
-	return sites.Choose(rules, cfg.Dir, cfg.SitesFile, args, settings...)
-}
-
 // forRunner reads the sites, and returns the configuration of a new session. Its errors are usage errors.
 func (cfg *Config) forRunner() (runner.Config, error) {
 	m := cfg.Machines
@@ -111,8 +100,15 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 		return runner.Config{}, err
 	}
 
+	userNamedSites := len(m.Sites) > len(cfg.pathSites)
+	if !userNamedSites && !cfg.hasSession {
+		if err := sites.CheckDefault(m.Dir, m.SitesFile); err != nil {
+			return runner.Config{}, err
+		}
+	}
+
 	catalog := cfg.newCatalog()
-	list, err := cfg.chooseSites(provision.RulesOf(catalog), m.Sites, m.Set)
+	list, err := sites.Choose(provision.RulesOf(catalog), m.Dir, m.SitesFile, m.Sites, m.Set...)
 	if err != nil {
 		return runner.Config{}, err
 	}

@@ -227,7 +227,7 @@ func (s *Session) AddSite(site string, settings ...string) error {
 		return AddBackgroundSites(context.Background(), cfg, s.Name())
 	}
 
-	list, err := s.cfg.chooseSites(provision.RulesOf(s.cfg.newCatalog()), []string{site}, settings)
+	list, err := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, s.cfg.SitesFile, []string{site}, settings...)
 	if err != nil {
 		return &UsageError{err}
 	}

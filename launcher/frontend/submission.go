@@ -118,7 +118,8 @@ func (s *Submission) Resolved() *workload.Job { return s.job }
 func Plan(ctx context.Context, cfg Config, spec workload.FullSpec) (*provision.Plan, error) {
 	cfg.planOnly = true
 	s, sessionErr := Connect(ctx, cfg.ForData(&spec.Spec))
-	cfg.sessionSandbox = sessionErr == nil && s.first.RequiresSandbox()
+	cfg.hasSession = sessionErr == nil
+	cfg.sessionSandbox = cfg.hasSession && s.first.RequiresSandbox()
 
 	logins := provision.NewEarlyLogins(cfg.access(cfg.newCatalog()))
 	defer logins.Close()
@@ -173,7 +174,6 @@ func resolveAlone(cfg Config, spec workload.FullSpec, logins *provision.EarlyLog
 	if spec.Earlier != nil && spec.Earlier.Resume {
 		return resolveTakeOver(cfg.withSites(cfg.PathSites), spec, logins)
 	}
-	cfg.Sandbox = spec.Sandbox
 	err = resolveWithData(&spec.Spec, func(typed []string, lists map[string][]byte) (err error) {
 		if err := cfg.ForData(&spec.Spec).checkListedSites(typed); err != nil {
 			return err
@@ -238,6 +238,7 @@ func resolveTakeOver(cfg Config, spec workload.FullSpec, logins *provision.Early
 		return job, err
 	}
 
+	cfg.hasSession = true
 	if run.Session == "" {
 		job.session, err = cfg.forRunner()
 	} else if job.session, err = killedSession(cfg, state, run.Session); err != nil {
@@ -284,7 +285,6 @@ func killedSession(cfg Config, state *record.State, name string) (runner.Config,
 
 	saved.Machines.Verbose = cfg.Verbose
 	cfg.Machines = saved.Machines
-	cfg.Sandbox = false // the user has started the session with these sites
 	session, err := cfg.forRunner()
 	session.Killed = name
 	return session, err

@@ -2,12 +2,10 @@ package sites
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // Choose returns the sites that the user has selected, for a command run in directory dir.
@@ -27,17 +25,19 @@ func Choose(rules Rules, dir, file string, args []string, settings ...string) ([
 
 	var path string
 	if file != "" || needsFile(rules, args) {
-		if path, err = Find(dir, file); err != nil {
-			return nil, err
-		}
+		path = Find(dir, file)
 	}
 
 	listed, err := listedSites(path, rules, len(args) == 0)
 	if err != nil {
 		return nil, err
 	}
+
 	chosen, err := resolve(rules, path, listed, args)
 	if err != nil {
+		if unread := Unread(dir, file); unread != "" && needsFile(rules, args) {
+			err = hint.Errorf(err, "%s", UnreadNote(unread))
+		}
 		return nil, err
 	}
 	return applySettings(chosen, parsed)
@@ -53,7 +53,8 @@ func listedSites(path string, rules Rules, usesAll bool) ([]*Site, error) {
 		case len(f.List) > 0:
 			return f.List, nil
 		case usesAll:
-			return nil, &FileError{File: path, Text: hint.Add("the file defines no site", "run zorilla sites add HOST; to use this machine, add --site local")}
+			advice := "run " + Command("zorilla sites add HOST", path) + "; to use this machine, add --site local"
+			return nil, &FileError{File: path, Text: hint.Add("the file defines no site", advice)}
 		}
 	}
 
@@ -69,36 +70,6 @@ func needsFile(rules Rules, args []string) bool {
 		scheme, _, _ := strings.Cut(arg, ":")
 		return !IsURL(arg) || !rules.Serves(scheme)
 	})
-}
-
-// CheckProjectFile returns an error if [Choose], with the same arguments, would read the sites.toml in dir although
-// the project is not trusted. The commands in that file would run outside the sandbox. The project is not trusted
-// if sandbox is set, or if a setting or the user's own sites file requests a sandbox.
-func CheckProjectFile(rules Rules, dir, file string, args, settings []string, sandbox bool) error {
-	here := format.PathIn(dir, fileName)
-	found, err := os.Lstat(here)
-	if err != nil || file != "" || !needsFile(rules, args) {
-		return nil //nolint:nilerr // the directory has no sites file
-	}
-
-	user, _ := UserFile() // without a configuration directory, the user has no file
-	if own, err := os.Lstat(user); err == nil && os.SameFile(own, found) {
-		return nil
-	}
-
-	if f, err := Read(user, rules); err == nil {
-		sandbox = sandbox || slices.ContainsFunc(f.List, func(s *Site) bool { return s.Sandbox })
-	}
-	setsSandbox := func(setting string) bool {
-		key, value, _ := strings.Cut(setting, "=")
-		return strings.HasSuffix("."+strings.TrimSpace(key), ".sandbox") && value != "false"
-	}
-
-	if !sandbox && !slices.ContainsFunc(settings, setsSandbox) {
-		return nil
-	}
-	return hint.Errorf(fmt.Errorf("%s was not read, because it belongs to the project, and its commands would run outside the sandbox", here),
-		"if you trust the file, add --sites %s; to run on this machine, add --site local:", here)
 }
 
 // resolve returns the sites that args select. The listed sites are those of the file at path.

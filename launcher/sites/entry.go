@@ -92,7 +92,7 @@ func (e *Entry) readOthers() (string, error) {
 	_ = toml.Unmarshal(data, &tree) // Parse reports syntax errors later
 	if tables, _ := tree["site"].(map[string]any); tables[e.Name] != nil {
 		err := fmt.Errorf("site %s %w in %s:%d", e.Name, ErrExists, e.Path, linesOf(data)[keyPath("site", e.Name)])
-		return "", hint.Errorf(err, "edit that entry, or choose another name: zorilla sites add NAME HOST")
+		return "", hint.Errorf(err, "edit that entry, or choose another name: %s", Command("zorilla sites add NAME HOST", e.Path))
 	}
 	return string(data), nil
 }
@@ -106,7 +106,8 @@ func (e *Entry) siteAfter(old string, rules Rules) (*Site, error) {
 	for _, s := range settings {
 		_, isList := s.value.([]any)
 		if s.isURL() && (!isList || e.Detect) {
-			return nil, hint.Errorf(fmt.Errorf("%s cannot replace the address of a new site", s), "run zorilla sites add NAME URL")
+			err := fmt.Errorf("%s cannot replace the address of a new site", s)
+			return nil, hint.Errorf(err, "run %s", Command("zorilla sites add NAME URL", e.Path))
 		}
 	}
 

@@ -3,9 +3,7 @@ package sites
 import (
 	"fmt"
 	"os"
-	"os/user"
 	"path/filepath"
-	"runtime"
 )
 
 // CheckOwnership returns an error if another user may have created or changed a file. Callers use it
@@ -40,34 +38,6 @@ func CheckOwnership(path string) error {
 		if why := untrustedReason(filepath.Dir(p), dir); why != "" {
 			return fmt.Errorf("the directory %s %s", filepath.Dir(p), why)
 		}
-	}
-	return nil
-}
-
-// checkFoundFile is [CheckOwnership] for a sites file. On Windows the file must also be in the user's profile, because
-// other directories often let all users change their files.
-func checkFoundFile(path string) error {
-	if err := CheckOwnership(path); err != nil || runtime.GOOS != "windows" {
-		return err
-	}
-
-	me, err := user.Current()
-	if err != nil {
-		return err
-	}
-	profile, err := filepath.EvalSymlinks(me.HomeDir) // also expands short names, such as ALICE~1
-	if err != nil {
-		return err
-	}
-	if path, err = filepath.Abs(path); err != nil {
-		return err
-	}
-	if path, err = filepath.EvalSymlinks(path); err != nil {
-		return err
-	}
-
-	if below, err := filepath.Rel(profile, path); err != nil || !filepath.IsLocal(below) {
-		return fmt.Errorf("other users may be able to change files outside %s", profile)
 	}
 	return nil
 }

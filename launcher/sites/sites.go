@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
@@ -182,43 +179,6 @@ func LocalSite() *Site {
 // only site, and the user has not set its size.
 func SharesCores(list []*Site) bool {
 	return len(list) == 1 && list[0].isLocal() && list[0].Slots == 0 && list[0].Cores == 0
-}
-
-// Find returns the path of the sites file. That is flag if it is not empty, or else sites.toml in dir, or
-// else zorilla/sites.toml in the user's configuration directory. Find does not check that a file named by
-// flag exists. The path is empty if there is no file, and the caller should then use [LocalSite].
-//
-// A sites file contains commands that run as the user. Find therefore returns an error if another user may
-// have created or changed the sites.toml in dir; see [CheckOwnership].
-func Find(dir, flag string) (path string, err error) {
-	if flag != "" {
-		return format.PathIn(dir, flag), nil
-	}
-	here := format.PathIn(dir, fileName)
-	if _, err := os.Lstat(here); err == nil {
-		if err := checkFoundFile(here); err != nil {
-			return "", hint.Errorf(fmt.Errorf("%s was not read, because it is not safe to run its commands: %w", here, err),
-				"if you trust the file, add --sites %s", here)
-		}
-		return here, nil
-	}
-	if path, err := UserFile(); err == nil {
-		if _, err := os.Lstat(path); err == nil {
-			return path, nil
-		}
-	}
-	return "", nil
-}
-
-const fileName = "sites.toml"
-
-// UserFile returns the path of the sites file in the user's configuration directory. The file may not exist.
-func UserFile() (string, error) {
-	config, err := os.UserConfigDir()
-	if err != nil {
-		return "", fmt.Errorf("find the sites file: %w", err)
-	}
-	return filepath.Join(config, "zorilla", fileName), nil
 }
 
 // Select returns the sites with the given names, in the order of the file. It returns all sites if names

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -370,53 +369,6 @@ func TestHostForms(t *testing.T) {
 		case want != "" && got.List[0].Hosts[0] != want:
 			t.Errorf("%q is %q, want %q", in, got.List[0].Hosts[0], want)
 		}
-	}
-}
-
-func TestFindSites(t *testing.T) {
-	dir, config := t.TempDir(), t.TempDir()
-	t.Chdir(dir)
-	t.Setenv("XDG_CONFIG_HOME", config)
-	t.Setenv("HOME", config)
-	if p, err := sites.Find("", ""); p != "" || err != nil {
-		t.Errorf("found %q, %v where there is none", p, err)
-	}
-	if p, err := sites.Find("", "x.toml"); err != nil || p != "x.toml" {
-		t.Errorf("the flag was ignored: %q, %v", p, err)
-	}
-	user, err := os.UserConfigDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	write := func(path string) {
-		t.Helper()
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte("x"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	own := filepath.Join(user, "zorilla", "sites.toml")
-	write(own)
-	if p, err := sites.Find("", ""); err != nil || p != own {
-		t.Errorf("got %q, %v; want the user's file %q", p, err, own)
-	}
-	write("sites.toml")
-	if p, err := sites.Find("", ""); err != nil || p != "sites.toml" {
-		t.Errorf("got %q, %v; want ./sites.toml before the user's", p, err)
-	}
-	if runtime.GOOS == "windows" {
-		return
-	}
-	if err := os.Chmod("sites.toml", 0o666); err != nil {
-		t.Fatal(err)
-	}
-	if p, err := sites.Find("", ""); err == nil || !strings.Contains(err.Error(), "--sites sites.toml") {
-		t.Errorf("got %q, %v; want an error for a world-writable file", p, err)
-	}
-	if p, err := sites.Find("", "sites.toml"); err != nil || p != "sites.toml" {
-		t.Errorf("got %q, %v; want the file from the flag", p, err)
 	}
 }
 

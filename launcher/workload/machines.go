@@ -12,11 +12,10 @@ import (
 // Machines says which machines to use, and within which limits. The zero value means all sites of
 // the user's sites file, or this machine if there is no such file.
 type Machines struct {
-	// Dir is the base of relative paths, and is searched for sites.toml. Empty means the current
-	// directory.
+	// Dir is the base of relative paths. Empty means the current directory.
 	Dir string `json:"dir,omitempty"`
-	// SitesFile is the path of the sites file. Empty means sites.toml in Dir, else
-	// zorilla/sites.toml in the user's configuration directory.
+	// SitesFile is the path of the sites file. Empty means zorilla/sites.toml in the user's
+	// configuration directory. A sites.toml in Dir is read only if SitesFile names it.
 	SitesFile string `json:"sites_file,omitempty"`
 	// Sites selects sites by their names in the file, by URLs such as "local:" or
 	// "slurm+ssh://me@host", or by the host names of ssh. Empty means all sites of the file.

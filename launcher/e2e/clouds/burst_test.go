@@ -57,7 +57,7 @@ func TestSmokeBurst(t *testing.T) {
 	free := cluster.Fill(t, time.Hour)
 	u.sites(fmt.Sprintf("after = \"1s\"\n[site.tulip]\nurl = %q", e2e.QueueURL(cluster)))
 
-	u.start("run --sites sites.toml --max-cost 5 --array 1-2", "echo {} >result").end(0)
+	u.start("run --max-cost 5 --array 1-2", "echo {} >result").end(0)
 	for _, task := range []string{"1", "2"} {
 		got, err := os.ReadFile(filepath.Join(u.dir, "zorilla-last", "task-"+task, "result"))
 		if want := task + "\n"; string(got) != want {

@@ -91,7 +91,7 @@ func TestREADMEOvernight(t *testing.T) {
 		h.Await(t, 3*time.Minute, "! pgrep -x java")
 	}
 
-	u.start("gc").end(0)
+	u.start("gc --sites sites.toml").end(0)
 	u.start("attach").end(0, "12 of 12 tasks done")
 	table, err := os.ReadFile(u.dir + "/zorilla-last/tasks.csv")
 	for _, site := range []string{",lab,", ",cloud,"} {
@@ -109,7 +109,7 @@ func TestJarOnInstancesWithoutJava(t *testing.T) {
 	u := besideFullCluster(t)
 	u.buildJar()
 	u.start("plan -v --max-cost 2 -n 8 app.jar").end(0, "Java", `sky 2 4 8 `)
-	run := u.start("run --sites sites.toml --max-cost 2 -n 8 app.jar")
+	run := u.start("run --max-cost 2 -n 8 app.jar")
 	if run.end(0); strings.Count(run.output(), "java works") != 8 {
 		t.Error("want the output of 8 workers")
 	}

@@ -89,14 +89,14 @@ func (u *user) colleague() *user {
 	return other
 }
 
-// sites writes the sites file. The lines in more follow the keys of the cloud site.
+// sites writes the user's own sites file. The lines in more follow the keys of the cloud site.
 func (u *user) sites(more string) {
 	u.plainSites("allow = \"10.0.0.0/8\"\ncores = 2\n" + more)
 }
 
 // plainSites is like sites, but the cloud site has no keys of its own except for its URL.
 func (u *user) plainSites(more string) {
-	u.write(filepath.Join(u.dir, "sites.toml"), fmt.Sprintf("[site.sky]\nurl = \"ec2://%s\"\n%s\n", ec2test.Region, more))
+	u.write(u.home()+"/.config/zorilla/sites.toml", fmt.Sprintf("[site.sky]\nurl = \"ec2://%s\"\n%s\n", ec2test.Region, more))
 }
 
 func (u *user) home() string { return strings.TrimPrefix(u.env[0], "HOME=") }

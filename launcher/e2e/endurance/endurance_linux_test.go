@@ -144,9 +144,7 @@ func startSession(t *testing.T) *session {
 		cores = 2
 		shape = "single"
 		`, s.URL(s.lab), s.URL(s.flaky), e2e.QueueURL(s.das))
-	if err := os.WriteFile(filepath.Join(s.Dir, "sites.toml"), []byte(sites), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	s.SaveSites(sites)
 
 	s.must(`mkdir ~/tmp ~/out data; for i in $(seq 200); do seq $i >data/$i; done`)
 	s.must(fmt.Sprintf("zorilla up -n 8 --idle 1d --walltime %v; zorilla run --out ~/out/first -n 8 true", *duration+time.Hour))

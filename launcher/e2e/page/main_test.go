@@ -48,11 +48,11 @@ func newUser(t testing.TB, net *testbed.Net, sites string) *user {
 	if err == nil {
 		err = os.CopyFS(u.Dir, os.DirFS("testdata"))
 	}
-	if err == nil && sites != "" {
-		err = os.WriteFile(filepath.Join(u.Dir, "sites.toml"), []byte(sites), 0o600)
-	}
 	if err != nil {
 		t.Fatal(err)
+	}
+	if sites != "" {
+		u.SaveSites(sites)
 	}
 	t.Cleanup(u.stopBackground)
 	return u
