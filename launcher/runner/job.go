@@ -307,14 +307,24 @@ func (j *jobRun) announce(notes []record.Noted) {
 // describeInputs returns a phrase that describes the files and packages sent with the program, or "" if there are
 // none. It also returns the layers whose size is known; see [packages.Describe].
 func (j *jobRun) describeInputs() (phrase string, sized []wire.Digest) {
-	scanned := j.job.Project != nil && !j.job.Submitted() && j.opts.Saved == nil
-	if !scanned {
+	if j.job.Submitted() || j.opts.Saved != nil { // the project has not been scanned
 		return "", nil
 	}
 
+	own := ""
+	if files := j.plan.Traits().OwnOutside; files != "" {
+		own = "sending to single tasks, from outside the project: " + files
+	}
+	if j.job.Project == nil {
+		return own, nil
+	}
+
 	phrase = j.job.Project.String()
+	if phrase == "" {
+		phrase, own = own, ""
+	}
 	layers, sized := packages.Describe(j.job.Packages, j.cfg.Sites)
-	for _, more := range []string{layers, j.leftOut} {
+	for _, more := range []string{own, layers, j.leftOut} {
 		if phrase != "" && more != "" {
 			phrase += "; " + more
 		}

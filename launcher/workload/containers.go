@@ -13,7 +13,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
 // useContainerOptions applies the image that a script requests, unless the Spec has one. It removes those mounts from
@@ -21,7 +20,7 @@ import (
 func (r *resolver) useContainerOptions(s *jobscript.Script) error {
 	spec := &r.spec
 	if image := cmp.Or(spec.ScriptImage, s.Image); spec.Image == "" && image != "" {
-		if err := checkScriptImage(r.boundary, r.job.Dir, image); err != nil {
+		if err := r.checkScriptImage(image); err != nil {
 			return err
 		}
 		spec.Image = image
@@ -43,15 +42,17 @@ func (r *resolver) useContainerOptions(s *jobscript.Script) error {
 }
 
 // checkScriptImage returns an error if a script's image is invalid, or is a file that the script must not read.
-func checkScriptImage(b project.Boundary, dir, text string) error {
-	image, err := software.ParseImage(dir, text)
+func (r *resolver) checkScriptImage(text string) error {
+	image, err := software.ParseImage(r.job.Dir, text)
 	switch {
 	case err != nil:
 		return err
 	case image.Site != "": // the site may require a sandbox
 		err = errors.New("--container-image cannot name a file at a site")
-	case image.Path != "" && !b.Allows(image.Path):
+	case image.Path != "" && !r.boundary.Allows(image.Path):
 		err = errors.New("in a sandbox, --container-image cannot name a file outside the project")
+	case image.Path != "" && r.job.Secrets.Check(image.Path) != nil:
+		err = errors.New("--container-image cannot name a path that may hold a secret")
 	default:
 		return nil
 	}

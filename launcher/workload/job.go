@@ -113,6 +113,8 @@ type Job struct {
 	Untrusted bool
 	// Boundary limits the files that the command may send. It is zero unless the job is Untrusted.
 	Boundary project.Boundary
+	// Secrets decides whether a value of the sweep may select a file.
+	Secrets project.Secrets
 	// ArgFiles has the workers' version of each of Java's argument files whose paths were rewritten, by its real path.
 	ArgFiles map[string][]byte
 	// ToolDirs lists the directories of the command's programs from outside the project, if those are not sent.

@@ -48,6 +48,7 @@ func (r *resolver) findProject() error {
 		Image:       r.imagePaths(),
 		BindTargets: bindTargets(binds),
 		Untrusted:   r.boundary,
+		Secrets:     j.Secrets,
 		Remote:      r.target.Remote,
 		Written:     r.redirected,
 		Sites:       r.siteNames(),
@@ -201,7 +202,8 @@ func (r *resolver) workerWord(p *project.Project, word string, untyped []string)
 	}
 
 	sendsEnvironment := !r.hasImage() || r.spec.Packages != software.None
-	if sendsEnvironment && !slices.Contains(untyped, word) {
+	isOfUntrustedScript := j.Untrusted && slices.Contains(untyped, word)
+	if sendsEnvironment && !isOfUntrustedScript {
 		if to, ok := c.CondaWord(word); ok {
 			return to
 		}
@@ -248,7 +250,7 @@ func (r *resolver) hasSiteValues(p *tasks.Param) bool {
 func (r *resolver) rewriteArgFile(p *project.Project, file string) {
 	top := path.Join(".", strings.Repeat("../", strings.Count(path.Join("x", p.Dir), "/")))
 	text := command.MapArgFile(file, func(arg string) string {
-		arg = wire.ExpandHostPaths(p.Args.AddIndirect(arg), func(h wire.HostPath) string { return top + "/" + h.Base })
+		arg = wire.ExpandHostPaths(p.Args.Add(arg), func(h wire.HostPath) string { return top + "/" + h.Base })
 		return strings.ReplaceAll(arg, wire.DirMark, top)
 	})
 

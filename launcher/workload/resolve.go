@@ -135,6 +135,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.findSiteVersions,
 		r.findSiteValues,
 		r.trustValues,
+		r.typeMatches,
 		r.chooseSites,
 		r.checkSiteText,
 		r.findProject,
@@ -255,6 +256,7 @@ func (r *resolver) begin() error {
 	}
 
 	r.job.PlacedList = r.placedList()
+	r.job.Secrets = r.newSecrets()
 	r.job.Untrusted = spec.Sandbox || r.target.Sandbox
 	if r.job.Untrusted {
 		r.boundary = sandboxBoundary(spec, r.job.Dir)

@@ -140,6 +140,10 @@ func (r *resolver) preparePlaceholders() error {
 		return err
 	}
 
+	if err := r.checkInterpreterArgs(); err != nil {
+		return err
+	}
+
 	j.Workers = 0
 	typed := j.Sweep.Command(words)
 	if err := r.checkArrayInGrid(typed); err != nil {

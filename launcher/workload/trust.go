@@ -155,11 +155,11 @@ func (r *resolver) checkTypedLinks() error {
 	return nil
 }
 
-// interpreterArgs returns the arguments that the first line of an untrusted script has added to the command. They do not
+// interpreterArgs returns the arguments that the first line of a script has added to the command. They do not
 // count as typed by the user.
 func (r *resolver) interpreterArgs() (args []string) {
 	c := r.command
-	if !r.job.Untrusted || c.Script == "" {
+	if c.Script == "" {
 		return nil
 	}
 	added := slices.Clone(c.Args[:max(0, slices.Index(c.Args, c.Script))])
@@ -167,20 +167,24 @@ func (r *resolver) interpreterArgs() (args []string) {
 }
 
 // allowedStdin returns the path of the file that a job script names as its standard input. It returns an error if
-// the script is untrusted and must not read that file.
+// the script must not choose that file.
 func (r *resolver) allowedStdin(name string) (string, error) {
-	if !r.job.Untrusted || name == "" || name == os.DevNull {
+	if name == "" || name == os.DevNull {
 		return name, nil
 	}
 	file, err := filepath.Abs(r.job.Path(name))
 	if err != nil {
 		return "", err
 	}
-	file = project.Real(file) // a background session must open the same file
-	if err := r.boundary.Check(file); err != nil {
+	real := project.Real(file)
+	if err := cmp.Or(r.boundary.Check(real), r.job.Secrets.Check(file)); err != nil {
 		return "", fmt.Errorf("the standard input of the job script: %w", err)
 	}
-	return file, nil
+
+	if r.job.Untrusted {
+		return real, nil // a background session must open the same file
+	}
+	return name, nil
 }
 
 // dropNames removes the script's queue, account and other options, which would become settings of the pilots. They could

@@ -43,6 +43,8 @@ type Traits struct {
 	Stateful bool
 	// NeedsLauncher is set if no hub can be the job's primary while this machine is offline.
 	NeedsLauncher bool
+	// OwnOutside names the files from outside the project that single tasks get, in a phrase. It may be empty.
+	OwnOutside string
 }
 
 // A Plan is a job that has been checked.

@@ -26,6 +26,8 @@ type eachFiles struct {
 	job    *workload.Job
 	own    map[string]ownFile // the files that are sent only to their own tasks, by the value that names them
 	shared map[string]ownFile // the files that every task gets, likewise
+
+	outside string // see [kind.Traits].OwnOutside
 }
 
 // An ownFile is a file or directory that is sent only to the tasks that have a value which names it.
@@ -40,32 +42,95 @@ func namesFiles(s *tasks.Sweep) bool {
 	return slices.ContainsFunc(s.Params, func(p tasks.Param) bool { return p.NamesFiles() })
 }
 
-// find determines which values name a local file or directory.
-func (e *eachFiles) find() error {
+// find determines which values name a local file or directory. It returns an error if a task that may run uses a file
+// that its value must not select.
+func (e *eachFiles) find(command *tasks.Command, mayRun func(index int) bool) error {
 	e.own = make(map[string]ownFile)
-	for _, p := range e.job.Sweep.Params {
+	projectDir := e.projectDir()
+	var outside []string
+
+	for i, p := range e.job.Sweep.Params {
 		if !p.NamesFiles() {
 			continue
 		}
+
+		isUsed := command.Uses(i)
+		refused := make(map[string]bool)
 		for _, value := range p.Values {
-			if e.job.SiteValues.IsOfSite(&p, value) {
+			_, isKnown := e.own[value]
+			if isKnown || refused[value] || e.job.SiteValues.IsOfSite(&p, value) {
 				continue
 			}
-			if err := e.examine(value, p.Column); err != nil {
+			file, err := e.fileOf(value, p.Column)
+			if err != nil {
 				return err
 			}
+			if file == "" {
+				continue
+			}
+
+			// The user may never have looked at a column that the command does not use.
+			isOutside := !projectDir.Allows(file)
+			if isOutside && !isUsed || e.job.Secrets.Check(file) != nil {
+				refused[value] = true
+				continue
+			}
+
+			f := e.add(value)
+			if f.at == "" {
+				continue
+			}
+			e.own[value] = f
+			if isOutside {
+				outside = append(outside, f.realPath())
+			}
+		}
+
+		if err := e.reportRefused(i, isUsed, refused, mayRun); err != nil {
+			return err
 		}
 	}
+
+	slices.Sort(outside)
+	e.outside = project.DescribeFiles(project.Resolved(e.job.Path(".")), slices.Compact(outside))
 	return e.checkPlaces()
 }
 
-// examine adds the file that a value names, if any.
-func (e *eachFiles) examine(value string, isCell bool) error {
-	if _, ok := e.own[value]; ok {
-		return nil
+// projectDir returns the boundary that separates the files of the project from the others.
+func (e *eachFiles) projectDir() project.Boundary {
+	if p := e.job.Project; p != nil {
+		return project.BoundaryOf(filepath.Join(p.Root, filepath.FromSlash(p.Dir)), "")
 	}
+	return project.BoundaryOf(project.Resolved(e.job.Path(".")), "")
+}
+
+// reportRefused reports the first task that may run, and whose value of a parameter is refused. That is an
+// error if the command uses the parameter. Otherwise it is a warning, because the program may read the sheet itself.
+func (e *eachFiles) reportRefused(param int, isUsed bool, refused map[string]bool, mayRun func(index int) bool) error {
+	list := e.job.Sweep
+	for index := 0; len(refused) > 0 && index < list.Count(); index++ {
+		value := list.Values(index)[param]
+		if !refused[value] || !mayRun(index) {
+			continue
+		}
+		if isUsed {
+			return fmt.Errorf("a task's input %q: %w", value, e.job.Secrets.Check(e.job.ValuePath(value)))
+		}
+
+		name := list.Params[param].Name
+		text := fmt.Sprintf("the command does not use the column %s, so it sends no secret and no file from outside the project, such as %q", name, value)
+		advice := fmt.Sprintf("if the tasks need such a file, add {%s} to the command, or send the file with --input", name)
+		e.job.Warnings = append(slices.Clip(e.job.Warnings), hint.Add(text, advice))
+		break
+	}
+	return nil
+}
+
+// fileOf returns the path of the local file that a value names, or "" if the value is text. It returns an error if the
+// file is outside the boundary of a sandbox.
+func (e *eachFiles) fileOf(value string, isCell bool) (string, error) {
 	if _, isLine := e.job.Lines[value]; isLine && strings.Contains(value, " ") {
-		return nil // the shell does not take the whole line for one path
+		return "", nil // the shell does not take the whole line for one path
 	}
 
 	file := e.job.ValuePath(value)
@@ -73,24 +138,22 @@ func (e *eachFiles) examine(value string, isCell bool) error {
 	isUnreachable := errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ELOOP)
 	switch {
 	case isUnreachable && filepath.IsLocal(value):
-		return fmt.Errorf("a task's input: %w", err)
+		return "", fmt.Errorf("a task's input: %w", err)
 	case err != nil: // the value is text, which may be too long for a file name
-		return nil
+		return "", nil
 	case isCell && !e.isInput(file, info):
-		return nil
+		return "", nil
+	case info.IsDir() && e.job.Project != nil && project.Resolved(file) == e.job.Project.Root: // all tasks get it
+		return "", nil
 	}
 
 	// The system resolves ".." after links, and package project before them.
 	for _, name := range []string{file, filepath.Clean(file)} {
 		if boundary := e.job.Boundary; !boundary.Admits(name) {
-			return fmt.Errorf("a task's input %q: %w", value, boundary.Check(name))
+			return "", fmt.Errorf("a task's input %q: %w", value, boundary.Check(name))
 		}
 	}
-
-	if f := e.add(value); f.at != "" {
-		e.own[value] = f
-	}
-	return nil
+	return file, nil
 }
 
 // isInput reports whether an existing file that a cell names is an input. Cells such as "/", ".." and "/dev/null" are

@@ -184,32 +184,35 @@ func (p *Plan) findInputs() error {
 	if p.saved != nil {
 		return nil
 	}
-	if err := p.each.find(); err != nil || p.job.Project == nil {
+	if err := p.each.find(p.command, p.mayRun); err != nil || p.job.Project == nil {
 		return err
 	}
 
 	// Expand every task's command before the project is scanned, so that the files named in the tasks'
 	// arguments are sent too.
-	p.command.Path, p.command.Existing = p.job.Project.Args.Add, p.job.Project.Args.Existing
+	p.command.Path, p.command.Existing = p.job.Project.Args.AddExpanded, p.job.Project.Args.Existing
 	if !p.command.Varies() {
 		return nil
 	}
 
-	files := p.job.Project.Files
-	before := len(files.Withheld())
 	for i := range p.job.Sweep.Count() {
-		p.task(i)
-		if withheld := files.Withheld(); len(withheld) > before {
-			return fmt.Errorf("the command of task %d: %w", p.job.Sweep.Number(i), p.job.Boundary.Check(withheld[before]))
+		if err := p.job.Project.Files.Strictly(func() { p.task(i) }); err != nil {
+			return fmt.Errorf("the command of task %d: %w", p.job.Sweep.Number(i), err)
 		}
 	}
 	return nil
 }
 
+// mayRun reports whether the flags name the task with the given index, or it is [recallable].
+func (p *Plan) mayRun(index int) bool {
+	_, isUnnamed := slices.BinarySearch(p.job.Unnamed, index)
+	return !isUnnamed || p.recalled[index]
+}
+
 // task returns the task with the given index. The values of a task that the flags no longer name may have come from a
 // site, so they are not looked up. Such a task does not run, unless it is [recallable].
 func (p *Plan) task(index int) *coresweep.Task {
-	if _, isUnnamed := slices.BinarySearch(p.job.Unnamed, index); isUnnamed && !p.recalled[index] {
+	if !p.mayRun(index) {
 		plain := *p.command
 		plain.Path, plain.Existing = nil, nil
 		return plain.Task(index)
@@ -218,7 +221,9 @@ func (p *Plan) task(index int) *coresweep.Task {
 }
 
 // Traits implements [kind.Plan].
-func (p *Plan) Traits() kind.Traits { return kind.Traits{Remaining: p.remaining, Rerunnable: true} }
+func (p *Plan) Traits() kind.Traits {
+	return kind.Traits{Remaining: p.remaining, Rerunnable: true, OwnOutside: p.each.outside}
+}
 
 // plannedCommands is the number of tasks whose commands a plan shows.
 const plannedCommands = 5

@@ -26,7 +26,6 @@ type Args struct {
 	sites   []string // see [Options]
 
 	searchEntries map[string]bool // see [Args.AddSearchPath]
-	indirect      bool            // set during [Args.AddIndirect]
 	blind         bool            // set during [Args.AddTemplate]
 
 	sitePaths   []string // paths that may exist only at a site
@@ -50,7 +49,8 @@ func newArgs(loc *Location, files *Selection, local *inspector, o Options) *Args
 
 // Add sends the files that an argument of the command names, and returns the argument to pass to the worker. A path may
 // be the whole argument, a part between "=", "," and ":", or follow "@" or a short option as in "-I../include". In the
-// rest of the argument, Add replaces paths as [Args.Rewrite] does. It sends nothing that leaves the [Boundary].
+// rest of the argument, Add replaces paths as [Args.Rewrite] does. The argument counts as text that was read
+// from a file, so Add sends no secret, and nothing that leaves the [Boundary].
 //
 // Never pass text that came from a site.
 func (a *Args) Add(word string) string {
@@ -69,26 +69,21 @@ func isNumeric(word string) bool {
 	return strings.Trim(word, "0123456789.") == "" && strings.Trim(word, ".") == word
 }
 
-// AddTyped is like [Args.Add] for an argument that the user has typed. Its paths extend the [Boundary].
+// AddTyped is like [Args.Add] for an argument that the user has typed. Its paths may name [Secrets], and
+// extend the [Boundary].
 func (a *Args) AddTyped(word string) string {
 	a.files.typed = true
 	defer func() { a.files.typed = false }()
 	return a.Add(word)
 }
 
-// AddIndirect is like [Args.Add] for an argument that was read from a file. It sends no secrets.
-func (a *Args) AddIndirect(word string) string {
-	a.indirect = true
-	defer func() { a.indirect = false }()
-	return a.Add(word)
-}
-
-// wholeKind returns how a file is selected whose path is a whole argument, or the value of KEY=VALUE.
-func (a *Args) wholeKind() placeKind {
-	if a.indirect {
-		return listed
+// AddExpanded is [Args.AddTyped] or [Args.Add] for an argument of a task. Typed reports whether the user has typed all
+// values in it.
+func (a *Args) AddExpanded(word string, typed bool) string {
+	if typed {
+		return a.AddTyped(word)
 	}
-	return named
+	return a.Add(word)
 }
 
 // Placeholder stands for a task's value in the argument of [Args.AddTemplate]. It is not a Unicode character.
@@ -113,6 +108,7 @@ func (a *Args) template(text string) (to string, ok bool) {
 	}
 	suffix := strings.TrimRight(text[strings.LastIndex(text, Placeholder)+len(Placeholder):], "/")
 	a.local.untrusted.TypePattern(typed, prefix[len(dir):], filepath.FromSlash(suffix))
+	a.local.secrets.TypeDir(typed)
 
 	child, direct := a.files.route(filepath.Join(typed, Placeholder))
 	file := filepath.Dir(child)
@@ -197,13 +193,16 @@ func (a *Args) knownPrefix(word string) (known string) {
 	return known
 }
 
-// Existing is like [Args.Add], but it only recognizes the paths of existing files. For an argument
+// Existing is like [Args.AddExpanded], but it only recognizes the paths of existing files. For an argument
 // without a directory it makes no system call, so it can be called for each of many tasks.
-func (a *Args) Existing(word string) string {
+func (a *Args) Existing(word string, typed bool) string {
 	// Most arguments of a sweep's tasks are plain values, and there may be millions of them.
 	if !strings.ContainsAny(word, separators+"/.") && !a.existsLocally(word) {
 		return word
 	}
+
+	a.files.typed = typed
+	defer func() { a.files.typed = false }()
 	return a.translate(word, lookupExisting)
 }
 
@@ -295,22 +294,25 @@ func (a *Args) path(word string, kind placeKind) (to string, ok bool) {
 		selected = a.files.place(file, created)
 	case kind == listed:
 		a.files.nameEmptyDir(parent(at))
-	case parent(at) != a.loc.Dir && a.files.admit(file):
+	case parent(at) != a.loc.Dir && a.files.admit(file, created):
 		a.files.name(parent(at))
 	}
 	if !selected {
 		return word, true
 	}
+	if isHere && kind == named && a.files.typed {
+		a.local.secrets.Type(typed) // a task may name the file through the same links
+	}
 
 	companions := a.local.companions(file)
 	if kind == listed {
-		companions = slices.DeleteFunc(companions, a.local.isRestricted)
+		companions = slices.DeleteFunc(companions, a.local.isUnusable)
 	}
 	for _, other := range companions {
 		if isHere { // whoever may name a file may have its indexes
 			a.local.untrusted.Type(other)
 		}
-		a.files.send(other, named)
+		a.files.send(other, kind)
 	}
 
 	if direct && portable {
@@ -323,11 +325,11 @@ func (a *Args) path(word string, kind placeKind) (to string, ok bool) {
 	return a.mark(at) + slash, true
 }
 
-// sendListed sends a file that a part of an argument names, unless it may hold a secret. It reports whether the file is
+// sendListed sends a file that a part of an argument names, unless it is unusable. It reports whether the file is
 // sent. Portable reports whether the argument needs no change for that.
 func (a *Args) sendListed(file string, portable bool) bool {
-	mayBeSecret := a.local.isRestricted(file) || a.local.linksToRestricted(file)
-	if mayBeSecret && !a.local.isJar(file) && !a.files.isInput(file) && !a.files.common[a.files.at(file)] {
+	isUnusable := a.local.isUnusable(file) || a.local.linksToUnusable(file)
+	if isUnusable && !isJar(file) && !a.files.isInput(file) && !a.files.common[a.files.at(file)] {
 		a.files.leaveOut(file, portable)
 		return false
 	}
@@ -348,7 +350,7 @@ func (a *Args) belowNewDir(file string) (to string, ok bool) {
 // AddPerTask registers a sweep value that may name a file. The file is sent only to the tasks that have this
 // value, and not with its directory, unless [Contents.Shared] reports true. AddPerTask returns the argument to
 // pass to such a task, and the file's path in the worker's directory. The path is empty if the value names
-// no local file.
+// no local file. The caller must have checked the value with [Secrets.Check].
 func (a *Args) AddPerTask(value string) (word, at string) {
 	if !mayBePath(value) {
 		return value, ""

@@ -77,7 +77,9 @@ func (i *inspector) companions(file string) (list []string) {
 			continue
 		}
 
-		isForbidden := isPrivate(dir, fs.FileInfoToDirEntry(info)) || i.linksToRestricted(other) || i.untrusted.Leaves(other)
+		_, err = os.Readlink(other)
+		linksToRestricted := err == nil && i.isRestricted(Real(other))
+		isForbidden := isPrivate(dir, fs.FileInfoToDirEntry(info)) || linksToRestricted || i.untrusted.Leaves(other)
 		if !isForbidden && canRead(other) {
 			list = append(list, other)
 		}

@@ -54,6 +54,12 @@ func (p *Project) String() string {
 // maxNamed is the number of files in the project, and of those outside it, that [Project.String] names one by one.
 const maxNamed = 3
 
+// DescribeFiles names files, which have absolute paths, in a phrase of limited length. Cwd is the user's current directory.
+func DescribeFiles(cwd string, files []string) string {
+	names := describeFiles(cwd, files)
+	return shortlist.Of(names, len(names))
+}
+
 // describeFiles names files for a user whose current directory is cwd. If there are many, it groups them by the
 // directories that contain them, starting with the deepest ones.
 func describeFiles(cwd string, files []string) (names []string) {
@@ -66,7 +72,13 @@ func describeFiles(cwd string, files []string) (names []string) {
 	for ; len(groups) > maxNamed && deepest > 1; deepest-- {
 		for _, key := range slices.Sorted(maps.Keys(groups)) {
 			dir := filepath.Dir(key)
-			if depth(key) == deepest && (!isShared(dir) || len(groups[key]) == 1 && len(files) > maxListed) {
+			if depth(key) != deepest {
+				continue
+			}
+
+			// A directory such as the home directory says little about its files.
+			isOneOfMany := len(groups[key]) == 1 && len(files) > maxListed
+			if isOneOfMany || len(groups) > maxListed || !isShared(dir) {
 				groups[dir] = append(groups[dir], groups[key]...)
 				delete(groups, key)
 			}

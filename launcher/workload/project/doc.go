@@ -17,10 +17,12 @@
 //
 // A jar is sent with the jars and class directories that its manifest names, and a start script with its jars.
 //
+// Text that was read from a file, such as a cell of a sheet or a job script, never selects one of the user's [Secrets].
+//
 // A project that runs in a sandbox is not trusted. A file from outside its [Boundary] is then selected only if the user
 // has typed its path. Text from a site is never looked up.
 //
-// Call [New] to find the directory, [Args.Add] for each argument of the command, and then
+// Call [New] to find the directory, [Args.AddTyped] for each argument of the command, and then
 // [Project.Scan] to list the files. Package staging reads their content.
 //
 // # Parts

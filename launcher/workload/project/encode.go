@@ -21,7 +21,7 @@ func (s *Selection) state() []any {
 	return []any{
 		&s.script, &s.namedOnly, &s.all, &s.withPlaced, &s.thin,
 		&s.named, &s.forced, &s.requiredDirs, &s.inputs,
-		&s.places, &s.placeOf, &s.withheld,
+		&s.places, &s.placeOf, &s.withheld, &s.secrets, &s.refused,
 		&s.sources, &s.aliases, &s.leftOut, &s.warnings, &s.examined, &s.typed,
 		&s.perTask, &s.common, &s.via, &s.bound,
 	}

@@ -17,11 +17,16 @@ type inspector struct {
 	loc       *Location
 	ownDirs   []string // see [Options.Own]
 	untrusted Boundary
+	secrets   Secrets
 	listings  map[string][]string // cache of [inspector.listing]
 }
 
-func newInspector(loc *Location, ownDirs []string, untrusted Boundary) *inspector {
-	return &inspector{loc: loc, ownDirs: ownDirs, untrusted: untrusted, listings: make(map[string][]string)}
+func newInspector(loc *Location, o Options) *inspector {
+	secrets := o.Secrets
+	if secrets.Start == "" {
+		secrets = NewSecrets(loc.start, o.Own, o.Inputs)
+	}
+	return &inspector{loc: loc, ownDirs: o.Own, untrusted: o.Untrusted, secrets: secrets, listings: make(map[string][]string)}
 }
 
 // listing returns the sorted names in a directory, as they were at the first call.
@@ -48,38 +53,43 @@ func (i *inspector) mayFollow(target string) bool {
 	return Boundary{Dir: i.untrusted.Dir}.Allows(target)
 }
 
-// isRestricted reports whether a file is sent only when the command names it. That applies to private files,
-// virtual environments, zorilla's own state, hidden entries of the home directory, and everything inside
-// them.
+// isRestricted reports whether a link is not enough to send a file, because that is a secret or is unusable.
 func (i *inspector) isRestricted(file string) bool {
+	return i.secrets.find(file) != "" || i.isUnusable(file)
+}
+
+// isUnusable reports whether a copy of a file is probably of no use to a worker. That applies to virtual environments,
+// special and unreadable files, everything inside them, and the paths that overlap with [Options.Own].
+func (i *inspector) isUnusable(file string) bool {
 	if slices.ContainsFunc(i.ownDirs, func(dir string) bool { return in(Real(dir), file) || in(file, Real(dir)) }) {
 		return true
 	}
 
-	homeDir := Real(home())
 	for ; !in(file, i.loc.Root) && file != filepath.Dir(file); file = filepath.Dir(file) {
-		isHiddenInHome := filepath.Dir(file) == homeDir && strings.HasPrefix(filepath.Base(file), ".")
-		if isHiddenInHome || !isSendable(file) {
+		info, err := os.Lstat(file)
+		if err != nil || !isPlain(file, info) {
 			return true
 		}
 	}
 	return false
 }
 
-// linksToRestricted reports whether a file is a link to a file for which [inspector.isRestricted] is true. Matching a
+// linksToUnusable reports whether a file is a link to a file for which [inspector.isUnusable] is true. Matching a
 // wildcard is not enough to send such a link.
-func (i *inspector) linksToRestricted(file string) bool {
+func (i *inspector) linksToUnusable(file string) bool {
 	_, err := os.Readlink(file)
-	return err == nil && i.isRestricted(Real(file))
+	return err == nil && i.isUnusable(Real(file))
 }
 
-// isSendable reports whether an entry of a linked directory is sent: it is readable, it is not
-// private, and it is neither an environment nor a special file.
+// isSendable reports whether an entry of a linked directory is sent.
 func isSendable(file string) bool {
 	info, err := os.Lstat(file)
+	return err == nil && !isPrivate(filepath.Dir(file), fs.FileInfoToDirEntry(info)) && isPlain(file, info)
+}
+
+// isPlain reports whether a file is readable, and is neither an environment nor a special file.
+func isPlain(file string, info fs.FileInfo) bool {
 	switch {
-	case err != nil, isPrivate(filepath.Dir(file), fs.FileInfoToDirEntry(info)):
-		return false
 	case info.IsDir():
 		return canRead(file) && !envdir.Is(filepath.ToSlash(file), envdir.Entries(file))
 	case info.Mode().IsRegular():

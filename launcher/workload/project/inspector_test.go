@@ -27,7 +27,7 @@ func newTree(t *testing.T, files ...string) *Location {
 
 func TestInspectorFindsCompanions(t *testing.T) {
 	loc := newTree(t, "x.bam", "x.bam.bai", "x.bai", "x.txt", "x.bam.p12", "xy.bai", "db", "db-wal", "db-old")
-	local := newInspector(loc, nil, Boundary{})
+	local := newInspector(loc, Options{})
 	for name, want := range map[string][]string{
 		"x.bam": {"x.bai", "x.bam.bai"},
 		"db":    {"db-wal"},
@@ -45,7 +45,7 @@ func TestInspectorFindsCompanions(t *testing.T) {
 
 func TestInspectorRestrictsFiles(t *testing.T) {
 	loc := newTree(t, "plain", ".env", ".ssh/config", "venv/pyvenv.cfg", "state/runs/key")
-	local := newInspector(loc, []string{loc.localPath("state/runs")}, Boundary{})
+	local := newInspector(loc, Options{Own: []string{loc.localPath("state/runs")}})
 	for name, want := range map[string]bool{"plain": false, ".env": true, ".ssh/config": true, "venv/pyvenv.cfg": true, "state": true, "state/runs/key": true} {
 		if got := local.isRestricted(loc.localPath(name)); got != want {
 			t.Errorf("isRestricted(%s) = %v, want %v", name, got, want)

@@ -52,7 +52,7 @@ func (s *Selection) sendJavaFiles(file string) {
 		for _, entry := range command.StartScriptClassPath(file) {
 			if command.IsJarName(entry) {
 				s.sendJar(entry)
-			} else if s.local.isRestricted(Real(entry)) || isShared(Real(entry)) {
+			} else if s.local.isUnusable(Real(entry)) || isShared(Real(entry)) {
 				s.leaveOut(entry, true)
 			} else {
 				s.send(entry, listed)
@@ -67,7 +67,7 @@ func (s *Selection) sendJavaFiles(file string) {
 
 // sendJar sends a jar that a file names, unless it is a link to another kind of file.
 func (s *Selection) sendJar(jar string) {
-	if !s.local.isJar(jar) {
+	if !isJar(jar) {
 		s.leaveOut(jar, true)
 		return
 	}
@@ -107,21 +107,6 @@ func (s *Selection) sendManifestEntry(jar, entry string) {
 	case isReachable && !isShared(file) && file != filepath.Dir(local):
 		s.leaveOut(file, true)
 	}
-}
-
-// isJar reports whether a file has the name of a jar, also at the end of its links, and is not private. It may be in a
-// hidden directory such as ~/.m2.
-func (i *inspector) isJar(file string) bool {
-	real := Real(file)
-	if !command.IsJarName(real) || !isRegular(real) {
-		return false
-	}
-	for ; real != filepath.Dir(real); real = filepath.Dir(real) {
-		if hasPrivateName(filepath.Base(real)) {
-			return false
-		}
-	}
-	return true
 }
 
 // maxClassSize is the size in bytes of the largest class file that [inspector.isClassDir] reads.

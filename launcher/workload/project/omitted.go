@@ -174,24 +174,38 @@ func (c *Contents) describeWithheld() (text, advice string) {
 		"if you trust the project with them, add " + strings.Join(flags, " ")
 }
 
-// Warnings returns the warnings about paths in the command, or in the manifest of a jar, whose files are not sent.
+// Warnings returns the warnings about paths in the command, or in a file that it uses, whose files are not sent.
 func (c *Contents) Warnings() []string {
-	var names, flags []string
-	for _, file := range slices.Sorted(maps.Keys(c.files.leftOut)) {
-		isFound := c.files.leftOut[file] && (c.sent(file) || c.files.isInput(file))
-		if !isFound && len(names) < maxListed {
-			name := Shown(c.loc.workDir, file)
-			names = append(names, name)
-			flags = append(flags, "--input "+shellArgument(name))
-		}
+	list := slices.Clip(c.files.warnings)
+
+	parts := slices.DeleteFunc(slices.Sorted(maps.Keys(c.files.leftOut)), func(file string) bool {
+		return c.files.leftOut[file] && (c.sent(file) || c.files.isInput(file))
+	})
+	if names, flags := c.inputsFor(parts); names != "" {
+		text := "these paths are only a part of an argument or of a Java class path, and are not sent: " + names
+		list = append(list, hint.Add(text, "if the program needs them, add "+flags))
 	}
 
-	list := slices.Clip(c.files.warnings)
-	if len(names) > 0 {
-		text := "these paths are only a part of an argument or of a Java class path, and are not sent: " + strings.Join(names, ", ")
-		list = append(list, hint.Add(text, "if the program needs them, add "+strings.Join(flags, " ")))
+	// A file of the project may be sent anyway, but a link there is sent without its target.
+	secrets := slices.DeleteFunc(slices.Sorted(maps.Keys(c.files.secrets)), func(file string) bool {
+		return in(c.loc.Root, file) && c.sent(Real(file))
+	})
+	if names, flags := c.inputsFor(secrets); names != "" {
+		text := "these paths were read from a file and may hold secrets, so they are not sent: " + names
+		list = append(list, hint.Add(text, "if the sites may have them, add "+flags))
 	}
 	return list
+}
+
+// inputsFor returns the names of the first few local files, and the flags that would send those.
+func (c *Contents) inputsFor(files []string) (names, flags string) {
+	var nameList, flagList []string
+	for _, file := range files[:min(len(files), maxListed)] {
+		name := Shown(c.loc.workDir, file)
+		nameList = append(nameList, name)
+		flagList = append(flagList, "--input "+shellArgument(name))
+	}
+	return shortlist.Join(nameList, len(files)), strings.Join(flagList, " ")
 }
 
 // shellArgument quotes a result of [Shown] for a shell.

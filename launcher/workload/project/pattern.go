@@ -30,9 +30,18 @@ func (a *Args) pattern(word, file string, portable bool) (to string, ok bool) {
 
 	child, direct := a.files.route(filepath.Join(dir, "*"))
 	dir = filepath.Dir(child)
+	if a.files.typed {
+		a.local.secrets.TypeDir(dir)
+	}
 	for _, name := range found {
-		match, _ := a.files.route(filepath.Join(dir, filepath.FromSlash(name)))
-		if a.local.linksToRestricted(match) {
+		match := filepath.Join(dir, filepath.FromSlash(name))
+		if a.files.typed {
+			a.local.secrets.TypeMatch(match)
+		}
+
+		// Like a part of an argument, a wildcard may match a link to a secret by chance.
+		match, _ = a.files.route(match)
+		if a.local.linksToUnusable(match) || !a.files.admit(match, listed) {
 			continue
 		}
 		a.files.send(match, named)

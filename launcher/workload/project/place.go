@@ -65,15 +65,20 @@ func (s *Selection) outside() string {
 func (s *Selection) place(file string, kind placeKind) bool {
 	// Admitting a typed directory would admit its files, which a place without content does not need.
 	isTypedDir := s.typed && (kind == receiving || kind == passed) && !s.local.untrusted.Leaves(file)
-	if !isTypedDir && !s.admit(file) {
+	if !isTypedDir && !s.admit(file, kind) {
 		return false
 	}
+	s.addPlace(file, kind)
+	return true
+}
+
+// addPlace is [Selection.place] for a file that has been admitted.
+func (s *Selection) addPlace(file string, kind placeKind) {
 	kinds := s.placeOf[file]
 	if kinds&(1<<kind) == 0 {
 		s.placeOf[file] = kinds | 1<<kind
 		s.places = append(s.places, place{src: file, at: s.at(file), kind: kind})
 	}
-	return true
 }
 
 // placed returns file, or its nearest parent, if that is a path outside Root that is sent with its

@@ -23,7 +23,7 @@ func isPrivate(dir string, d fs.DirEntry) bool {
 
 // HoldsCredentials reports whether an entry of dir is private for another reason than version control.
 func HoldsCredentials(dir, name string, isRegular bool) bool {
-	return hasPrivateName(name) && !slices.Contains(vcsDirs, name) || isRegular && hasPrivateContent(dir, name)
+	return hasPrivateName(name) && !slices.Contains(vcsDirs, strings.ToLower(name)) || isRegular && hasPrivateContent(dir, name)
 }
 
 // hasPrivateContent reports whether a regular file has a password or a private key.
@@ -32,11 +32,13 @@ func hasPrivateContent(dir, name string) bool {
 		text, _ := os.ReadFile(filepath.Join(dir, name))
 		return text
 	}
-	return hasLogin(name, read) || isKey(dir, name)
+	return hasLogin(strings.ToLower(name), read) || isKey(dir, name)
 }
 
-// hasPrivateName reports whether a file or directory is private whatever it contains.
+// hasPrivateName reports whether a file or directory is private whatever it contains. Case does not matter,
+// because many file systems ignore it.
 func hasPrivateName(name string) bool {
+	name = strings.ToLower(name)
 	if kind, ok := strings.CutPrefix(name, ".env."); ok { // .env.example has no secrets, but .env.local does
 		return !slices.Contains([]string{"example", "sample", "template", "dist"}, kind)
 	}
@@ -75,10 +77,11 @@ func hasKeyName(name string) bool {
 
 // isKey reports whether a file is a private key.
 func isKey(dir, name string) bool {
-	ext := filepath.Ext(name)
-	isSSHIdentity := ext == "" && strings.HasPrefix(name, "id_")
+	lower := strings.ToLower(name)
+	ext := filepath.Ext(lower)
+	isSSHIdentity := ext == "" && strings.HasPrefix(lower, "id_")
 	switch {
-	case hasKeyName(name):
+	case hasKeyName(lower):
 		return true
 	case ext != ".pem" && ext != ".key" && !isSSHIdentity:
 		return false

@@ -37,6 +37,8 @@ type Options struct {
 	BindTargets []string
 	// Untrusted limits the files that the project's links and its job script can send.
 	Untrusted Boundary
+	// Secrets is set by a caller that checks paths itself, and so must know the typed ones. It may be zero.
+	Secrets Secrets
 	// Remote is set if some worker may run on another machine, which may have files that this one lacks.
 	Remote bool
 	// Written lists the paths that the command certainly writes, as patterns in the form of its arguments.
@@ -141,7 +143,8 @@ func New(o Options) (*Project, error) {
 
 // newProject returns a project at a given location, in which no file has been named yet.
 func newProject(o Options, loc *Location) *Project {
-	local := newInspector(loc, o.Own, o.Untrusted)
+	local := newInspector(loc, o)
+	o.Secrets = local.secrets // so that the typed paths are encoded
 	files := newSelection(loc, local, o.Script)
 	files.sources = o.Inputs
 	return &Project{

@@ -100,7 +100,7 @@ func begin(t *testing.T, o project.Options, program string, words ...string) (*p
 		t.Fatal(err)
 	}
 	for i := range words {
-		words[i] = strings.ReplaceAll(p.Args.Add(words[i]), "\x00", "@")
+		words[i] = strings.ReplaceAll(p.Args.AddTyped(words[i]), "\x00", "@")
 	}
 	if err := p.Program(program); err != nil {
 		t.Fatal(err)
@@ -332,7 +332,7 @@ func TestHostPaths(t *testing.T) {
 		{"host:TOP/home/data/here", "host:TOP/home/data/here"},
 		{"TOP/home/data/set/c/d", "<TOP/home/data/set>TOP/home/data/set/c/d"},
 	} {
-		got := p.Args.Add(strings.ReplaceAll(tt.word, "TOP", top))
+		got := p.Args.AddTyped(strings.ReplaceAll(tt.word, "TOP", top))
 		got = wire.ExpandHostPaths(got, func(h wire.HostPath) string { return "<" + h.Path + ">" })
 		got = strings.NewReplacer(wire.DirMark, "@", top, "TOP").Replace(short(top, got))
 		if got != tt.want {

@@ -53,10 +53,11 @@ func (p *Project) Script(reads, writes []string) {
 		}
 	}
 	p.moveRootUp(root)
+	files = slices.DeleteFunc(files, func(file string) bool { return !isShared(file) && !p.Files.admit(file, named) })
 
 	for _, file := range files {
 		switch {
-		case isShared(file), !exact[file] && p.local.linksToRestricted(file):
+		case isShared(file), !exact[file] && p.local.linksToUnusable(file):
 		case file == p.Root:
 			p.Files.namedOnly = false
 		default:

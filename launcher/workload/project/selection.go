@@ -29,9 +29,12 @@ type Selection struct {
 	requiredDirs map[string]bool // directories that must exist on a worker, such as the parents of forced paths
 	inputs       map[string]bool // paths that --input sends
 
-	places   []place        // files and directories outside Root
-	placeOf  map[string]int // for each local path outside Root, a bit set of its placeKind values
-	withheld []string       // local files that are not sent, because only an untrusted project names them
+	places  []place        // files and directories outside Root
+	placeOf map[string]int // for each local path outside Root, a bit set of its placeKind values
+
+	withheld []string        // local files that are not sent, because only an untrusted project names them
+	secrets  map[string]bool // local paths that are not sent, because they lead to secrets and were read from a file
+	refused  string          // see [Selection.Strictly]
 
 	sources  []string          // local paths of the inputs; see [Options.Inputs]
 	aliases  map[string]string // local paths of the inputs that [Selection.Unify] has moved, by their former places
@@ -58,6 +61,7 @@ func newSelection(loc *Location, local *inspector, script bool) *Selection {
 		inputs:       make(map[string]bool),
 		placeOf:      make(map[string]int),
 		perTask:      make(map[string]string),
+		secrets:      make(map[string]bool),
 		common:       make(map[string]bool),
 		via:          make(map[string]bool),
 		aliases:      make(map[string]string),
@@ -75,12 +79,12 @@ func (s *Selection) sendsRoot() bool { return s.needsRoot() || s.withPlaced }
 // SendsAll reports whether the whole directory Root is sent, except for the files that are ignored.
 func (s *Selection) SendsAll() bool { return s.needsRoot() && !s.namedOnly }
 
-// Require makes the project send files below Root even if they are ignored.
+// Require makes the project send files below Root even if they are ignored. It sends no secret.
 func (s *Selection) Require(files []string) {
 	for _, file := range files {
 		file = Real(file)
 		if in(s.loc.Root, file) {
-			s.force(slashed(s.loc.Root, file))
+			s.forceUnlessSecret(slashed(s.loc.Root, file))
 		}
 	}
 }
@@ -120,9 +124,52 @@ func (s *Selection) isInput(file string) bool {
 	return slices.ContainsFunc(s.sources, func(src string) bool { return in(src, file) || in(Real(src), Real(file)) })
 }
 
-// admit reports whether a file may be selected, and records it otherwise. It is the one place where the [Boundary]
-// limits the paths in a command, whichever text they came from.
-func (s *Selection) admit(file string) bool {
+// admit reports whether a file may be selected in the given way, and records it otherwise. It is the one place where the
+// [Boundary] and the [Secrets] limit the paths in a command, whichever text they came from.
+func (s *Selection) admit(file string, kind placeKind) bool {
+	return s.isWithinBoundary(file) && s.passesSecrets(file, kind)
+}
+
+// passesSecrets is the part of [Selection.admit] that applies the [Secrets].
+func (s *Selection) passesSecrets(file string, kind placeKind) bool {
+	secrets := s.local.secrets
+	isInside := in(s.loc.Root, file)
+	switch {
+	case kind == passed, kind == receiving: // no content is sent
+		return true
+	case isInside && slices.Contains(strings.Split(s.at(file), "/"), ".git"): // the walk never enters that directory
+		return true
+	case s.typed && kind != listed: // a part of a typed argument may be a path only by chance
+		if kind == named {
+			secrets.Type(file)
+		}
+		delete(s.secrets, file)
+		return true
+	case s.placeOf[file]&(1<<named|1<<kind) != 0, isInside && s.common[s.at(file)]: // admitted before
+		return true
+	}
+
+	// The scan leaves out the private files of the project's directories, and those below the target of a link.
+	find := secrets.findWithin
+	if isInside || kind == linked || s.typed {
+		find = secrets.find
+	}
+	secret := find(file)
+
+	switch {
+	case secret == "":
+		return true
+	case s.typed:
+		s.leaveOut(file, isInside)
+	default:
+		s.secrets[file] = true
+		s.refused = secret
+	}
+	return false
+}
+
+// isWithinBoundary is the part of [Selection.admit] that applies the [Boundary].
+func (s *Selection) isWithinBoundary(file string) bool {
 	b := s.local.untrusted
 	if s.typed {
 		b.Type(file)
@@ -133,16 +180,31 @@ func (s *Selection) admit(file string) bool {
 	if !b.IsSet() || isInProject || b.Admits(file) {
 		return true
 	}
-	if real := Real(file); !slices.Contains(s.withheld, real) {
-		s.withheld = append(s.withheld, real)
+	s.refused = Real(file)
+	if !slices.Contains(s.withheld, s.refused) {
+		s.withheld = append(s.withheld, s.refused)
 	}
 	return false
+}
+
+// Strictly calls add, which adds arguments, and returns an error if one of their files is withheld. Otherwise such a file
+// only causes a warning.
+func (s *Selection) Strictly(add func()) error {
+	s.refused = ""
+	add()
+	if s.refused == "" {
+		return nil
+	}
+	if slices.Contains(s.withheld, s.refused) {
+		return s.local.untrusted.Check(s.refused)
+	}
+	return s.local.secrets.refusal(s.refused)
 }
 
 // send sends a file or directory that the command names to every worker and task, and reports whether that is allowed.
 // Kind is named or listed.
 func (s *Selection) send(file string, kind placeKind) bool {
-	if !s.admit(file) {
+	if !s.admit(file, kind) {
 		return false
 	}
 
@@ -152,9 +214,9 @@ func (s *Selection) send(file string, kind placeKind) bool {
 	case in(s.loc.Root, file):
 		s.name(at)
 	case kind == listed && isRegular(file):
-		s.place(file, named)
+		s.addPlace(file, named)
 	default:
-		s.place(file, kind)
+		s.addPlace(file, kind)
 	}
 	s.sendJavaFiles(file)
 	return true
@@ -163,6 +225,8 @@ func (s *Selection) send(file string, kind placeKind) bool {
 // sendTyped sends a file or directory that the user has typed, and returns its path in a worker's directory.
 func (s *Selection) sendTyped(file string) string {
 	s.local.untrusted.Type(file)
+	s.local.secrets.Type(file)
+	delete(s.secrets, file)
 	s.send(file, named)
 	return s.at(file)
 }
@@ -185,9 +249,6 @@ func (s *Selection) warn(text string) {
 	}
 }
 
-// Withheld returns the files that the [Boundary] has excluded so far.
-func (s *Selection) Withheld() []string { return s.withheld }
-
 // name records a path below Root that the command names.
 func (s *Selection) name(at string) {
 	s.named[at] = true
@@ -206,6 +267,14 @@ func (s *Selection) nameEmptyDir(at string) {
 func (s *Selection) force(at string) {
 	s.forced[at] = true
 	s.requireDir(parent(at))
+}
+
+// forceUnlessSecret is like force for a path that was read from a file. A [Whole] project is exempt, because its sites
+// are trusted with this machine, and no warning would report the missing file.
+func (s *Selection) forceUnlessSecret(at string) {
+	if s.all || s.passesSecrets(s.loc.localPath(at), named) {
+		s.force(at)
+	}
 }
 
 // forceAll calls force for each of the names in the directory at.

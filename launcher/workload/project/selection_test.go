@@ -6,7 +6,7 @@ import (
 )
 
 func emptySelection(loc *Location) *Selection {
-	return newSelection(loc, newInspector(loc, nil, Boundary{}), false)
+	return newSelection(loc, newInspector(loc, Options{}), false)
 }
 
 func TestSelectionRequiresParents(t *testing.T) {

@@ -60,10 +60,10 @@ func (a *Args) translate(word string, l lookup) string {
 				to, ok = a.template(text)
 			}
 		case a.existsLocally(text):
-			to, ok = a.path(text, a.wholeKind())
+			to, ok = a.path(text, named)
 		case l == lookupExisting, followsOption:
 		case !a.isList(word, parts, start):
-			to, ok = a.path(text, a.wholeKind())
+			to, ok = a.path(text, named)
 		case strings.Contains(text, "{") && !a.inImage(text): // the commas may belong to a pattern such as {a,b}.txt
 			file, portable := a.absolute(text)
 			to, ok = a.pattern(text, file, portable)

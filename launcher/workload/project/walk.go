@@ -116,7 +116,7 @@ func (w *walker) readRules(dir, at string, list []fs.DirEntry, in rule, r *rules
 	}
 	if has(list, ownRules) {
 		for _, name := range r.reincluded(dir, at) {
-			w.files.force(name)
+			w.files.forceUnlessSecret(name)
 		}
 	}
 	return in, r

@@ -18,12 +18,12 @@ type Command struct {
 	// AtSite reports whether such a value was read at a site or names a file there, and returns its form on the worker.
 	// An argument with any text of that value is passed to none of the other functions. AtSite may be nil.
 	AtSite func(p *Param, value string) (word string, ok bool)
-	// Path translates an argument that may be a path to its form on the worker. If Path is nil, arguments
-	// are not changed.
-	Path func(word string) string
+	// Path translates an argument that may be a path to its form on the worker. Typed reports whether
+	// [Param.IsTyped] is true for all values in it. If Path is nil, arguments are not changed.
+	Path func(word string, typed bool) string
 	// Existing is like Path, but only for the path of an existing file. It is called for arguments that
 	// need not be paths, so it must be fast. It is nil if Path is.
-	Existing func(word string) string
+	Existing func(word string, typed bool) string
 	// Lines maps each value that a shell runs as a command line to its form on the worker. It may be nil.
 	Lines map[string]string
 
@@ -218,15 +218,19 @@ func (c *Command) argument(w []part, v *taskValues) string {
 		}
 	}
 
+	typed := !slices.ContainsFunc(w, func(p part) bool {
+		return p.placeholder >= 0 && !c.sweep.Params[p.placeholder].IsTyped()
+	})
+
 	switch {
 	case hasFilePath:
 		// An argument such as {}.idx or {.}.bam names another file. Unless that exists, it is next to the task's file.
-		if to := c.Existing(text); to != text {
+		if to := c.Existing(text, typed); to != text {
 			return to
 		}
 		return c.expand(w, v.index, v.sent)
 	case mayBePath(text):
-		return c.Path(text)
+		return c.Path(text, typed)
 	}
-	return c.Existing(text)
+	return c.Existing(text, typed)
 }

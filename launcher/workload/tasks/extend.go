@@ -22,6 +22,8 @@ func (s *Sweep) Extend(wanted *Sweep) (all *Sweep, unnamed []int, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	s, wanted = s.listedAsIn(wanted), wanted.listedAsIn(s)
+
 	all = &Sweep{MaxConcurrent: s.MaxConcurrent, MaxFails: s.MaxFails, PackLogs: s.PackLogs}
 	if slices.EqualFunc(s.Params, wanted.Params, Param.equal) && slices.Equal(s.Numbers, wanted.Numbers) && slices.Equal(s.Widths, wanted.Widths) {
 		all.Numbers, all.Widths, all.Params = s.Numbers, s.Widths, s.Params
@@ -76,6 +78,17 @@ func (s *Sweep) Extend(wanted *Sweep) (all *Sweep, unnamed []int, err error) {
 		}
 	}
 	return all, unnamed, nil
+}
+
+// listedAsIn returns a copy of s in which a parameter is Listed if it is so in either sweep.
+func (s *Sweep) listedAsIn(other *Sweep) *Sweep {
+	c := *s
+	c.Params = slices.Clone(s.Params)
+	for i, p := range c.Params {
+		isListed := func(q Param) bool { return q.Name == p.Name && q.Listed }
+		c.Params[i].Listed = p.Listed || slices.ContainsFunc(other.Params, isListed)
+	}
+	return &c
 }
 
 func (p Param) equal(q Param) bool {

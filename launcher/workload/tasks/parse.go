@@ -126,7 +126,8 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 		if err := l.checkOverlap(); err != nil {
 			return nil, fmt.Errorf("--grid %s: %w", names[i], err)
 		}
-		s.Params = append(s.Params, Param{Name: names[i], Values: l.values()})
+		isListed := slices.ContainsFunc(l, func(one item) bool { return one.isListed })
+		s.Params = append(s.Params, Param{Name: names[i], Values: l.values(), Listed: isListed})
 	}
 	return s, nil
 }

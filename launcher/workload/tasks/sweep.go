@@ -95,12 +95,18 @@ type Param struct {
 	Joined bool `json:"joined,omitempty"`
 	// Column is set for a column of --table.
 	Column bool `json:"column,omitempty"`
+	// Listed is set for a parameter of --each or --grid if some of its values were read from a list.
+	Listed bool `json:"listed,omitempty"`
 	// Array is set for the numbers of --array in a sweep with --grid. Their placeholder is {}.
 	Array bool `json:"array,omitempty"`
 }
 
 // NamesFiles reports whether a value of the parameter that names a file makes that file an input of its tasks only.
 func (p *Param) NamesFiles() bool { return p.Name == "" || p.Column }
+
+// IsTyped reports whether the user has typed all values of the parameter. Other people may have chosen the values in a
+// list or a sheet, and the names that a pattern matches.
+func (p *Param) IsTyped() bool { return !p.NamesFiles() && !p.Listed }
 
 // Count returns how many tasks there are.
 func (s *Sweep) Count() int {

@@ -103,9 +103,10 @@ func (s span) widthOf(n int64) int {
 type list []item
 
 type item struct {
-	text    string // the item as the user wrote it
-	span    span
-	isRange bool // the item is a range
+	text     string // the item as the user wrote it
+	span     span
+	isRange  bool // the item is a range
+	isListed bool // the item was read from a file
 }
 
 func (l list) count() *big.Int {
@@ -264,7 +265,7 @@ func lines(name string, data []byte) (list, error) {
 	for line := range bytes.Lines(data) {
 		line = bytes.TrimRight(line, "\r\n")
 		if len(bytes.TrimSpace(line)) > 0 {
-			l = append(l, item{text: string(line)})
+			l = append(l, item{text: string(line), isListed: true})
 		}
 	}
 
