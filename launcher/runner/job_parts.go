@@ -134,7 +134,6 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Leases:   j.cfg.leases(),
 		Sites:    r.session.Sites,
 		Peers:    func(ctx context.Context) []wire.Peer { return queryNode(ctx, r.agent, (*core.Node).Peers) },
-		Call:     r.agent.Call,
 		Emit:     emit,
 		Log:      r.log,
 	})

@@ -24,13 +24,12 @@ func (a *appointer) partners() map[string][]wire.Partner {
 		for i, p := range all {
 			partners[p.Site] = slices.Concat(all[i+1:], all[:i]) // so that the sites do not all ask the same partner first
 		}
-		a.primary.Sweep().AllowLoans(all)
 	}
 	return partners
 }
 
-// watchSites tells a sweep when the launcher has last heard from each site. That decides whose results the
-// sweep accepts for the site's tasks.
+// watchSites tells a sweep when the launcher has last heard from each site. After a silence, a task may have a
+// checkpoint from an attempt that the launcher does not know.
 func (a *appointer) watchSites() {
 	sweep := a.primary.Sweep()
 	for _, site := range a.sites {

@@ -30,7 +30,7 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 	for _, j := range n.jobs.primaries {
 		j.NoteContact(now, p.ID)
 		if j.appointer != nil && j.appointer.reached(p) && isNew {
-			j.Resume(now, p.Site)
+			j.Resume(now)
 		}
 		j.PilotUp(now, p.ID, n.jobs.out.jobEffects())
 		// The hub's site may have continued the job without this launcher, so announce the job at once.

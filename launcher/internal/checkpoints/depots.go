@@ -146,18 +146,13 @@ func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 		order := &wire.DepotOrder{Job: tr.Job, Site: d.hub.Site, Lease: tr.Lease(d.hub.Site), After: d.after, Saved: tr.savedTasks()}
 		reply, err := tr.Node.Request(ctx, d.hub.ID, &wire.Replicate{Depot: order}, listTimeout)
 		more := err == nil && len(reply.Deposits) == wire.MaxDeposited
-
-		var foreign map[uint32]bool
-		if err == nil && len(reply.Deposits) > 0 {
-			foreign = tr.Foreign(ctx, d.hub.Site, reply.Deposits)
-		}
 		if ctx.Err() != nil {
 			return
 		}
 
 		done := tr.change()
 		if err == nil {
-			tr.takeListing(d, reply, foreign)
+			tr.takeListing(d, reply)
 			if !more {
 				d.known, d.awaited = asked, time.Time{}
 			}
@@ -175,8 +170,8 @@ func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 	}
 }
 
-// takeListing handles a hub's answer to a [wire.DepotOrder]. It drops the checkpoints of foreign tasks.
-func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply, foreign map[uint32]bool) {
+// takeListing handles a hub's answer to a [wire.DepotOrder].
+func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply) {
 	if d.down {
 		d.down, d.mayHaveLost = false, false
 	}
@@ -188,7 +183,7 @@ func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply, foreign map[u
 		d.after = x.Seq
 		if c := x.Checkpoint; c.Version.Root.IsZero() && c.Of.Rank < wire.MaxTasks {
 			d.withdrawn[c.Of.Rank] = true
-		} else if foreign[c.Of.Rank] || !tr.acceptDeposit(d.hub, x) {
+		} else if !tr.acceptDeposit(d.hub, x) {
 			tr.dropAt(d.hub.ID, x.Checkpoint.Version.Ticket)
 		}
 	}
@@ -201,7 +196,7 @@ func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply, foreign map[u
 
 // acceptDeposit adds a checkpoint that a pilot stored at a hub to the catalog, and reports whether it is
 // useful. Programs can start while the launcher is disconnected, so an unknown attempt is accepted,
-// unless it conflicts with a known one.
+// unless it conflicts with a known one. That happens if the managers of two sites use the same attempt number.
 func (tr *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 	m := x.Checkpoint
 	last := tr.runners[m.Of.Rank]

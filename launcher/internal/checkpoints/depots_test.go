@@ -17,7 +17,7 @@ func TestAcceptsOnlyAuthorizedDeposits(t *testing.T) {
 		"the known attempt":                 {0, "das", 0, 2, true},
 		"an older attempt":                  {0, "das", 0, 1, false},
 		"an attempt that a manager started": {0, "das", 0, 3, true},
-		"forged by the hub of another site": {0, "lab", 0, 2, false},
+		"the same attempt at another site":  {0, "lab", 0, 2, false},
 		"no such rank":                      {0, "das", 1, 1, false},
 		"a task that started offline":       {5, "lab", 4, 1, true},
 		"no such task":                      {5, "das", 5, 1, false},
@@ -31,26 +31,6 @@ func TestAcceptsOnlyAuthorizedDeposits(t *testing.T) {
 		if step := stepOf(k.decide(k.unit(c.rank))); taken != c.want || (step == 7) != c.want {
 			t.Errorf("%s: accepted is %v, and the next start has step %d", name, taken, step)
 		}
-	}
-}
-
-func TestDropsForeignDeposits(t *testing.T) {
-	k := &Tracker{
-		Config:   Config{Tasks: 2},
-		catalog:  *newCatalog(0),
-		tickets:  make(map[wire.Ticket]*point),
-		unwanted: make(map[wire.NodeID][]wire.Ticket),
-	}
-	var reply wire.VersionReply
-	for task := range uint32(2) {
-		c := wire.Checkpoint{Of: wire.Attempt{Rank: task, Attempt: 9}, Number: 1}
-		c.Version.Root[0], c.Version.Ticket[0] = 1, byte(task)
-		reply.Deposits = append(reply.Deposits, wire.Deposited{Checkpoint: c})
-	}
-
-	k.takeListing(&depot{hub: wire.Peer{ID: wire.NodeID{3}, Site: "lab"}}, &reply, map[uint32]bool{0: true})
-	if k.Has(0) || !k.Has(1) {
-		t.Errorf("the foreign task has a checkpoint: %v; the site's own task: %v", k.Has(0), k.Has(1))
 	}
 }
 

@@ -62,8 +62,6 @@ type Config struct {
 	Warn   func(rank uint32, text string)
 	// WarnLost is like Warn, for a rank that cannot continue from its newest checkpoint.
 	WarnLost func(rank uint32, text string)
-	// Foreign returns those tasks of a sweep's deposits that a site cannot have run. It may block.
-	Foreign func(ctx context.Context, site string, list []wire.Deposited) map[uint32]bool
 }
 
 // Earlier describes the run whose checkpoints a sweep continues from.

@@ -55,8 +55,6 @@ type Config struct {
 
 	Sites func() []*sites.Site
 	Peers func(context.Context) []wire.Peer
-	// Call runs a function on the event loop of the launcher's node, and waits for it.
-	Call func(context.Context, func(time.Duration, *core.Node)) error
 
 	Emit func(record.EventData)
 	Log  *slog.Logger
@@ -172,7 +170,6 @@ func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Ea
 		Node:        f.cfg.Replicas,
 		Peers:       f.cfg.Peers,
 		Lease:       f.depotLease,
-		Foreign:     f.foreignTasks,
 		Emit:        f.cfg.Emit,
 		Warn:        f.warn,
 		WarnLost:    func(rank uint32, text string) { f.warnWithCode(record.WarnCheckpointLost, rank, text) },
@@ -183,22 +180,6 @@ func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Ea
 		cfg.Ranks = f.cfg.Units.Count
 	}
 	return checkpoints.New(ctx, cfg), nil
-}
-
-// foreignTasks implements [checkpoints.Config.Foreign], with the rule that also applies to results.
-func (f *Follower) foreignTasks(ctx context.Context, site string, list []wire.Deposited) map[uint32]bool {
-	foreign := make(map[uint32]bool)
-	err := f.cfg.Call(ctx, func(now time.Duration, n *core.Node) {
-		tasks := n.Dispatcher(f.cfg.ID)
-		for _, x := range list {
-			i := x.Checkpoint.Of.Rank
-			foreign[i] = tasks != nil && !tasks.Takeover.MayHaveRun(now, site, i)
-		}
-	})
-	if err != nil {
-		return nil
-	}
-	return foreign
 }
 
 // depotLease returns how long the named site may store checkpoints without contact to the launcher; see

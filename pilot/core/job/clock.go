@@ -35,13 +35,13 @@ func (p *Primary) Excuse(now time.Duration, ids []wire.NodeID) {
 func (p *Primary) noteTime(now time.Duration) {
 	if p.spec.Beat > 0 && p.lastInput != 0 && now > p.lastInput+2*p.spec.Beat {
 		p.wokeAt = now
-		p.takeover.resume(now, "")
+		p.takeover.resume(now)
 	}
 	p.lastInput = now
 }
 
 // Resume records that this launcher has reached a site again whose managers may have continued the job.
-func (p *Primary) Resume(now time.Duration, site string) { p.takeover.resume(now, site) }
+func (p *Primary) Resume(now time.Duration) { p.takeover.resume(now) }
 
 // Tick handles timeouts and repeats unanswered messages. Call it at [Primary.Next].
 func (p *Primary) Tick(now time.Duration, fx *Effects) {

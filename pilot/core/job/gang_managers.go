@@ -264,7 +264,7 @@ type EarlierWorker struct {
 func (t *takeover) restore(now time.Duration, earlier *Earlier) {
 	p := t.p
 	for _, site := range earlier.Sites {
-		t.mandated[site], t.wasAway[site] = true, true
+		t.mandated[site] = true
 	}
 
 	for _, w := range earlier.Workers {

@@ -50,7 +50,6 @@ type takeover struct {
 	outdated   bool // this manager has inherited the ranks of an older generation, and so cannot tell which have workers
 
 	mandated    map[string]bool // on a launcher: the sites that were given a mandate
-	wasAway     map[string]bool // on a launcher: those of them that have been out of contact, and so may report new workers
 	home        []string        // on a launcher: the sites that may start the job
 	homeHeardAt time.Duration   // when all of those were last reachable
 
@@ -58,7 +57,7 @@ type takeover struct {
 }
 
 func newTakeover(now time.Duration, g *Gang) *takeover {
-	t := &takeover{gang: g, p: g.p, mandated: make(map[string]bool), wasAway: make(map[string]bool), homeHeardAt: now}
+	t := &takeover{gang: g, p: g.p, mandated: make(map[string]bool), homeHeardAt: now}
 	t.usedAt = make(map[string]time.Duration)
 	if g.p.IsManager() || g.p.spec.Earlier != nil {
 		t.extendRollCall(now)
@@ -80,13 +79,14 @@ func (t *takeover) next() time.Duration {
 	return min(t.until, t.p.lastInput+rollMin)
 }
 
-// resume begins a roll call, because managers may have continued the job at a site. An empty site means any.
-func (t *takeover) resume(now time.Duration, site string) {
-	if t == nil || !t.p.IsManager() && len(t.mandated) == 0 {
+// resume begins a roll call, because managers may have continued the job.
+func (t *takeover) resume(now time.Duration) {
+	if t == nil {
 		return
 	}
-	for name := range t.mandated {
-		t.wasAway[name] = t.wasAway[name] || site == "" || site == name
+	othersMayHaveActed := t.p.IsManager() || len(t.mandated) > 0
+	if !othersMayHaveActed {
+		return
 	}
 	t.began, t.until = now, now+rollQuiet
 }
@@ -185,7 +185,7 @@ func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool
 	// The scheduler may report the end of a pilot before the launcher has reached the pilot's hub again.
 	launcherNotCalling := t.until == 0 && !t.p.IsManager()
 	if !IsTimeout(exit.Why) && launcherNotCalling && t.p.view.Silent(r.site) {
-		t.resume(now, r.site)
+		t.resume(now)
 	}
 	if !t.inRollCall() {
 		return false
@@ -274,7 +274,8 @@ func (t *takeover) mayAdopt(m *member, s *wire.Status) bool {
 	p, own, other := t.p, t.generation, s.Origin.Generation
 	r := p.ranks.get(s.Attempt.Rank)
 
-	trusted := t.wasAway[m.site] || p.IsManager()
+	// A guest has no mandate. It could otherwise take any rank, and with it the job's inputs.
+	trusted := t.mandated[m.site] || p.IsManager()
 	unfinished := r != nil && r.state <= rankExited
 	if !trusted || !p.state.active() || !unfinished {
 		return false

@@ -71,7 +71,8 @@ func (s *Sweep) Report(now time.Duration, from wire.NodeID, hubSite string, rep 
 			if hubSite != "" && s.tasks.Site(b.Of) == hubSite {
 				s.tasks.AddHolder(from, managed)
 			} else {
-				b.Of = wire.NodeID{} // only the hub of a pilot's site may report its tasks
+				// Only the hub of a pilot's site may report its tasks. A guest could otherwise end the attempts of other pilots.
+				b.Of = wire.NodeID{}
 			}
 		}
 

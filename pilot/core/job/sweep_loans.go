@@ -20,11 +20,5 @@ func (s *Sweep) Loan(now time.Duration, from wire.NodeID, site string, m wire.Me
 	s.p.replan(now)
 }
 
-// AllowLoans calls [sweep.Shares.AllowLoans].
-func (s *Sweep) AllowLoans(group []wire.Partner) { s.tasks.Shares.AllowLoans(group) }
-
-// Heard calls [sweep.Shares.Heard].
-func (s *Sweep) Heard(site string, at time.Duration) { s.tasks.Shares.Heard(site, at) }
-
 // Lending calls [sweep.Loans.Lending].
 func (s *Sweep) Lending() bool { return s.tasks.Loans.Lending() }

@@ -22,9 +22,12 @@ func (s *Sweep) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
 }
 
 // WithholdGiven calls [sweep.Shares.WithholdGiven].
-func (s *Sweep) WithholdGiven(now time.Duration, site string, tasks []wire.Range) {
-	s.tasks.Shares.WithholdGiven(now, site, tasks)
+func (s *Sweep) WithholdGiven(now time.Duration, tasks []wire.Range) {
+	s.tasks.Shares.WithholdGiven(now, tasks)
 }
+
+// Heard calls [sweep.Takeover.Heard].
+func (s *Sweep) Heard(site string, at time.Duration) { s.tasks.Takeover.Heard(site, at) }
 
 // maxAssignedRanges keeps an appointment within one frame.
 const maxAssignedRanges = 2000

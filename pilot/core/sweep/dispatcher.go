@@ -62,7 +62,7 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 		job:    job,
 		lease:  lease,
 	}
-	d.Takeover = &Takeover{state: s, shares: d.Shares}
+	d.Takeover = &Takeover{state: s, shares: d.Shares, heard: make(map[string]time.Duration)}
 	d.Loans = newLoans(d)
 	return d, nil
 }

@@ -256,8 +256,8 @@ func (l *Loans) borrowedTasks() (all, open []wire.Range) {
 	return all, open
 }
 
-// nextLender returns the index of the next partner that has tasks to lend. The partners take turns, so that one that
-// only promises tasks cannot keep this site idle.
+// nextLender returns the index of the next partner that has tasks to lend. The partners take turns, so that this site
+// does not stay idle while one of them waits for a silent pilot to return the tasks that it has promised.
 func (l *Loans) nextLender() int {
 	next := l.asked
 	for range l.partners {
@@ -269,7 +269,8 @@ func (l *Loans) nextLender() int {
 	return next
 }
 
-// Lend handles the answer to a Borrow, from a node of the given site.
+// Lend handles the answer to a Borrow, from a node of the given site. It ignores the tasks of a late or repeated
+// answer, which would run twice if the lender has taken them back.
 func (l *Loans) Lend(now time.Duration, from wire.NodeID, site string, m *wire.Lend) {
 	p := l.partnerAt(site)
 	if p == nil || l.askedAt == 0 || m.Seq != uint64(l.askedAt) {

@@ -11,13 +11,8 @@ import (
 // offline.
 type Shares struct {
 	*state
-	bits  map[string]uint32
 	moved int  // tasks assigned since the last call of Partitions
 	long  bool // some of those tasks may take longer than a heartbeat interval
-
-	partners map[string]uint32        // for each site, the bit set of the sites that have ever been its partners
-	heard    map[string]time.Duration // when the launcher has last heard from each site that has managers
-	alone    uint32                   // bit set of those sites that have ever been out of contact
 
 	withheldUntil map[uint16]time.Duration // by the result of groupOf
 	forPilots     pending                  // among the withheld tasks, those that a silent pilot may have
@@ -27,84 +22,18 @@ type Shares struct {
 
 func newShares(s *state) *Shares {
 	return &Shares{
-		state:    s,
-		bits:     make(map[string]uint32),
-		partners: make(map[string]uint32),
-		heard:    make(map[string]time.Duration),
-
+		state:         s,
 		withheldUntil: make(map[uint16]time.Duration),
 		forPilots:     newPending(len(s.tasks)),
 	}
 }
 
-// aloneBeats is the number of heartbeat intervals without contact after which a site may have lent or borrowed tasks.
-// Its manager takes over after three.
-const aloneBeats = 2
-
-// AllowLoans records that the sites of a group may lend each other tasks; see [Loans].
-func (sh *Shares) AllowLoans(group []wire.Partner) {
-	var bits uint32
-	for _, p := range group {
-		bits |= sh.siteBit(p.Site)
-	}
-	for _, p := range group {
-		sh.partners[p.Site] |= bits
-	}
-}
-
-// Heard records the time of the latest message from the first manager of a site.
-func (sh *Shares) Heard(site string, at time.Duration) {
-	bit := sh.siteBit(site)
-	if last, ok := sh.heard[site]; ok && at-last > aloneBeats*sh.spec.Beat {
-		sh.alone |= bit
-	}
-	sh.heard[site] = at
-}
-
-// noteSilence records the sites that are out of contact now.
-func (sh *Shares) noteSilence(now time.Duration) {
-	for site, last := range sh.heard {
-		if now-last > aloneBeats*sh.spec.Beat {
-			sh.alone |= sh.bits[site]
-		}
-	}
-}
-
-// sourcesOf returns the bits of the sites whose tasks a site may have. Tasks move only between partners that have been
-// out of contact with the launcher.
-func (sh *Shares) sourcesOf(site string) uint32 {
-	bit := sh.siteBit(site)
-	if bit&sh.alone != 0 {
-		return bit | sh.alone&sh.partners[site]
-	}
-	return bit
-}
-
-// bitOf returns the bit for the site of p in task.sites. A guest has none: it gets no share of the tasks, and
-// thousands of guests would share all bits with other sites.
-func (sh *Shares) bitOf(p *pilot) uint32 {
-	if p.guest {
-		return 0
-	}
-	return sh.siteBit(sh.sites[p.id])
-}
-
 // assigned records that p has got the tasks of batch b.
 func (sh *Shares) assigned(p *pilot, b wire.Batch) {
-	bit := sh.bitOf(p)
 	for _, r := range b.Ranges {
 		sh.moved += int(r.Count)
 		sh.long = sh.long || p.pace == 0 || p.pace > sh.spec.Beat
-		sh.each(r, func(i uint32) { sh.tasks[i].sites |= bit })
 	}
-}
-
-// siteBit returns the bit for site in task.sites. With more than 32 sites, some share a bit.
-func (sh *Shares) siteBit(site string) uint32 {
-	if sh.bits[site] == 0 {
-		sh.bits[site] = 1 << (len(sh.bits) % 32)
-	}
-	return sh.bits[site]
 }
 
 // Partitions divides the unfinished tasks among the named sites, which must be in the same order in every
@@ -157,13 +86,8 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 		}
 	}
 
-	var bits []uint32
-	for _, name := range names {
-		bits = append(bits, sh.siteBit(name))
-	}
 	for i := range sh.tasks {
 		if s := sh.tasks[i].partition; s > 0 {
-			sh.tasks[i].sites |= bits[s-1]
 			shares[s-1] = appendIndex(shares[s-1], uint32(i))
 		}
 	}

@@ -91,7 +91,6 @@ type task struct {
 	status    int32  // exit status of the program
 	retried   uint16 // bit set of the attempts counted in retries; see attemptBit
 	partition uint16 // 1 + index of the site that runs the task if the launcher goes offline; 0 means none
-	sites     uint32 // bit set of the sites that have had the task; see siteBit
 	holder    int32  // when standing in for the launcher: 1 + index of the node that stores the result; 0 means the launcher
 }
 
@@ -122,7 +121,7 @@ type pilot struct {
 	loss     *loss // the tasks that the pilot's end has interrupted; nil if there are none
 	isolates int   // while the pilot runs suspects of [Deaths]: the most that it may have at once
 
-	rejoined bool   // the pilot may have results of tasks that the sweep's previous primary assigned
+	rejoined bool   // the pilot may have results of tasks that the sweep's previous primary assigned; never set for a guest
 	replay   uint64 // number of the last result bundle that the pilot completed before it switched to this dispatcher
 	holds    bool   // when standing in for the launcher: the pilot stores results
 

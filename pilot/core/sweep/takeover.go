@@ -12,24 +12,34 @@ import (
 const (
 	rollQuiet = 2 * time.Second // a roll call ends after this long without reports
 	rollMax   = time.Minute     // maximum duration of a roll call
-	rollPause = 5 * time.Minute // minimum pause before nodes can trigger another roll call
+
+	// rollPause is the minimum pause before nodes can trigger another roll call. Without it, a pilot whose link keeps
+	// breaking would keep all others idle.
+	rollPause = 5 * time.Minute
 
 	// rollLate is how long rollMax and rollPause are waived after the first report of a site that has worked for the
 	// previous launcher.
 	rollLate = 15 * time.Second
 )
 
+// aloneBeats is the number of heartbeat intervals without contact after which a site's manager may have started tasks.
+// It takes over after three.
+const aloneBeats = 2
+
 // maxAttempt limits the attempt numbers that nodes report, so that the next number does not overflow.
 const maxAttempt = 1 << 30
 
 // Takeover is the part of a [Dispatcher] that accepts the tasks and results of pilots that have worked for another
-// primary.
+// primary. It believes them about any unfinished task, because a manager may have borrowed that task from another site.
+// It never believes a guest, which could otherwise take any task.
 type Takeover struct {
 	*state
-	shares    *Shares
-	successor bool // this dispatcher took over the sweep from another node
-	roll      rollCall
-	unheard   []string // the sites of [Spec.Earlier] from which no node has reported
+	shares  *Shares
+	roll    rollCall
+	unheard []string // the sites of [Spec.Earlier] from which no node has reported
+
+	heard    map[string]time.Duration // when the launcher has last heard from each site that has managers
+	hadOther bool                     // see [Takeover.hadOtherPrimary]
 }
 
 type rollCall struct {
@@ -49,16 +59,28 @@ func (r *rollCall) end() time.Duration {
 // Begin records that another node has managed the sweep until now, and starts a roll call, in which
 // nodes report their tasks and results. It is called on a new dispatcher.
 func (tk *Takeover) Begin(now time.Duration) {
-	tk.successor = true
-	tk.shares.withholdAssigned(now)
+	tk.hadOther = true
+	tk.shares.WithholdGiven(now, tk.spec.Assigned)
 	tk.extendRollCall(now)
 	tk.roll.absent, tk.unheard = slices.Clone(tk.spec.Earlier), slices.Clone(tk.spec.Earlier)
 }
 
+// Heard records the time of the latest message from the first manager of a site.
+func (tk *Takeover) Heard(site string, at time.Duration) {
+	if last, ok := tk.heard[site]; ok && at-last > aloneBeats*tk.spec.Beat {
+		tk.hadOther = true
+	}
+	tk.heard[site] = at
+}
+
 // hadOtherPrimary reports whether another node may have started attempts that this dispatcher does not know.
 func (tk *Takeover) hadOtherPrimary(now time.Duration) bool {
-	tk.shares.noteSilence(now)
-	return tk.successor || tk.shares.alone != 0
+	for _, last := range tk.heard {
+		if now-last > aloneBeats*tk.spec.Beat {
+			tk.hadOther = true
+		}
+	}
+	return tk.hadOther
 }
 
 // AwaitNoSites stops waiting for the sites that have not reported their tasks and results after a
@@ -102,7 +124,6 @@ func (tk *Takeover) admitLateSite(now time.Duration, site string) {
 func (tk *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (term uint32, isNew bool) {
 	p := tk.index[id]
 	tk.activate(p)
-	tk.shares.noteSilence(now)
 	if m.Life == p.incarnation {
 		return p.term, false
 	}
@@ -147,8 +168,8 @@ func (tk *Takeover) markDelivered(i uint32) {
 	}
 }
 
-// hold assigns task i to p, which reports that it already has the task. If the task is done or cannot
-// belong to p, it is recalled instead.
+// hold assigns task i to p, which reports that it already has the task. If the task is done or p is
+// a guest, it is recalled instead.
 func (tk *Takeover) hold(p *pilot, i, attempt uint32) {
 	t := &tk.tasks[i]
 	if t.state == taskExcluded && tk.spec.Manager { // the task is borrowed, or was assigned after the partition was computed
@@ -156,7 +177,7 @@ func (tk *Takeover) hold(p *pilot, i, attempt uint32) {
 	}
 
 	unfinished := t.state == taskWaiting || t.state == taskAssigned
-	if !unfinished || !tk.mayHave(p, t) {
+	if !unfinished || p.guest {
 		p.obsolete = append(p.obsolete, i)
 		return
 	}
@@ -196,20 +217,4 @@ func (tk *Takeover) tick(now time.Duration) {
 	if tk.InRollCall() && now >= tk.roll.end() {
 		tk.roll.until, tk.roll.absent = 0, nil
 	}
-}
-
-// MayHaveRun reports whether a site was ever given task i, to run or in its partition, or may have borrowed it. A
-// dispatcher that has taken over from another node cannot know, and reports true.
-func (tk *Takeover) MayHaveRun(now time.Duration, site string, i uint32) bool {
-	tk.shares.noteSilence(now)
-	return i < uint32(len(tk.tasks)) && tk.siteMayHave(site, &tk.tasks[i])
-}
-
-func (tk *Takeover) siteMayHave(site string, t *task) bool {
-	return tk.successor || t.sites&tk.shares.sourcesOf(site) != 0
-}
-
-// mayHave is like MayHaveRun for the site of p. A guest is never believed, because it could then take any task.
-func (tk *Takeover) mayHave(p *pilot, t *task) bool {
-	return !p.guest && tk.siteMayHave(tk.shares.sites[p.id], t)
 }

@@ -34,11 +34,40 @@ func exited(task, attempt uint32, code int32) wire.TaskEnd {
 	return wire.TaskEnd{Index: task, Attempt: attempt, Exit: wire.Exit{Reason: wire.ExitProgram, Code: code}}
 }
 
-// A site can neither finish nor hold the tasks in another site's partition.
-func TestResultsOutsideTheShare(t *testing.T) {
+// A site may have borrowed the tasks of another site's partition, so it can both finish and hold them.
+func TestResultsOfBorrowedTasks(t *testing.T) {
 	d := partitioned(t, 0)
-	rejoinAndReport(d, 1, []wire.HeldTasks{{Tasks: wire.Range{First: 1, Count: 1000}, Attempt: 1}}, exited(0, 1, 0), exited(5, 1, 0))
-	if got, want := d.Summary(), (sweep.Summary{Tasks: 10, Done: 1, Assigned: 2, Waiting: 7}); got != want {
+	rejoinAndReport(d, 1, []wire.HeldTasks{{Tasks: wire.Range{First: 8, Count: 1000}, Attempt: 1}}, exited(0, 1, 0), exited(5, 1, 0))
+	if got, want := d.Summary(), (sweep.Summary{Tasks: 10, Done: 2, Assigned: 2, Waiting: 6}); got != want {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+}
+
+// Neither a pilot nor a hub can replace a delivered result, or make its task run again.
+func TestDeliveredResultIsFinal(t *testing.T) {
+	d, fx := partitioned(t, 1), new(sweep.Effects)
+	rejoinAndReport(d, 1, nil, exited(0, 1, 0))
+	ran, other, hub := wire.NodeID{1}, wire.NodeID{2}, wire.NodeID{3}
+
+	d.Lost(time.Second, ran, wire.Reason{Code: wire.ReasonPilotSilent}, fx)
+	for _, id := range []wire.NodeID{ran, other, hub} {
+		d.Meet(time.Second, sweep.Pilot{ID: id, Site: "b", Host: "host"})
+		held := []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 99}}
+		term, _ := d.Takeover.Rejoin(time.Second, id, &wire.Rejoin{Life: 2, Held: held})
+
+		b := wire.Bundle{Seq: 1, Root: wire.Digest{1}, Ended: []wire.TaskEnd{exited(0, 1, 0), exited(0, 99, 1), exited(0, 99, 0)}}
+		if id == hub {
+			b.Of = ran
+		}
+		d.Report(time.Second, id, &wire.TaskReport{Term: term, Life: 2, Bundles: []wire.Bundle{b}}, fx)
+	}
+	d.Shares.WithholdGiven(time.Second, []wire.Range{{Count: 1}})
+	d.Tick(time.Hour, fx)
+
+	if len(fx.Collects)+len(fx.Done)+len(fx.Requeues) > 0 {
+		t.Errorf("got the effects %+v, want none on results", fx)
+	}
+	if got, want := d.Summary(), (sweep.Summary{Tasks: 10, Done: 1, Waiting: 9}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
@@ -95,7 +124,7 @@ func TestStartTimes(t *testing.T) {
 func TestWithheldTasksSurviveNewPartitions(t *testing.T) {
 	d := partitioned(t, 0)
 	given := []wire.Range{{First: 8, Count: 2}}
-	d.Shares.WithholdGiven(time.Second, "a", given)
+	d.Shares.WithholdGiven(time.Second, given)
 
 	got := d.Shares.Partitions([]string{"a", "b"}, []int{0, 1}, nil)
 	if !slices.Equal(got[0], given) || !slices.Equal(d.Shares.Assigned(got[0]), given) {

@@ -1,7 +1,6 @@
 package sweep
 
 import (
-	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -66,13 +65,6 @@ func (sh *Shares) withholdBriefly(list []uint32, until time.Duration) {
 	}
 }
 
-// withholdAssigned is called when a manager takes over.
-func (sh *Shares) withholdAssigned(now time.Duration) {
-	for _, r := range sh.spec.Assigned {
-		sh.each(r, func(i uint32) { sh.withholdForPilots(now, i) })
-	}
-}
-
 // Given returns the tasks that a manager's pilots have, or may have.
 func (sh *Shares) Given() (list []wire.Range) {
 	for i := range uint32(len(sh.tasks)) {
@@ -83,19 +75,10 @@ func (sh *Shares) Given() (list []wire.Range) {
 	return list
 }
 
-// WithholdGiven withholds the tasks that the manager of a site has listed with [Shares.Given], as far as that site
-// was allowed to run them. A launcher that has attached cannot know that, and believes the sites of the earlier one.
-func (sh *Shares) WithholdGiven(now time.Duration, site string, tasks []wire.Range) {
-	inherited := slices.Contains(sh.spec.Earlier, site)
-	sh.noteSilence(now)
-	sources := sh.sourcesOf(site)
-
+// WithholdGiven withholds the tasks that the manager of a site has listed with [Shares.Given].
+func (sh *Shares) WithholdGiven(now time.Duration, tasks []wire.Range) {
 	for _, r := range tasks {
-		sh.each(r, func(i uint32) {
-			if inherited || sh.tasks[i].sites&sources != 0 {
-				sh.withholdForPilots(now, i)
-			}
-		})
+		sh.each(r, func(i uint32) { sh.withholdForPilots(now, i) })
 	}
 }
 
