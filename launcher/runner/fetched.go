@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -175,17 +177,28 @@ func (p placement) warnNotAtSite(at sites.Path, isSweep bool) {
 	}
 }
 
-// placeWorkers places the results of each worker's newest attempt.
+// placeWorkers places the results of each worker's newest attempt. It never replaces results that have been delivered,
+// because any site can offer a directory for any worker.
 func (p placement) placeWorkers(ctx context.Context, placer results.Placer) error {
 	newest := make(map[uint32]uint32)
+	delivered := make(map[uint32]uint32) // the attempt whose results the launcher has received completely
 	_, err := p.state.History(p.run.Header.Run, func(e record.Event) {
-		if w, ok := e.Data.(record.WorkerChanged); ok {
-			newest[uint32(w.Rank)] = max(newest[uint32(w.Rank)], uint32(w.Attempt))
+		w, ok := e.Data.(record.WorkerChanged)
+		if !ok {
+			return
+		}
+
+		rank, attempt := uint32(w.Rank), uint32(w.Attempt)
+		newest[rank] = max(newest[rank], attempt)
+		if w.State == record.WorkerDone && w.Undelivered == nil {
+			delivered[rank] = attempt
 		}
 	})
 	if err != nil {
 		return err
 	}
+	maps.DeleteFunc(delivered, func(rank, attempt uint32) bool { return attempt < newest[rank] }) // a later pass has repeated the worker
+
 	dirs := make(map[wire.Attempt]string)
 	for _, r := range p.fetched {
 		for worker, dir := range sessiondir.FetchedWorkers(r.Dir) {
@@ -199,19 +212,43 @@ func (p placement) placeWorkers(ctx context.Context, placer results.Placer) erro
 		if worker.Attempt < newest[worker.Rank] {
 			continue
 		}
+
 		name := record.WorkerName(int(worker.Rank))
-		err := placer.Worker(ctx, worker, dir)
-		if err == nil {
-			err = disk.SyncTrees(filepath.Join(placer.Out.Path, name))
+		if _, ok := delivered[worker.Rank]; ok || p.wasPlaced(name) {
+			p.report(inplace.Line{Warning: true, Text: fmt.Sprintf("%s already has its results, so those in %s are not used", name, dir)})
+			continue
 		}
-		if err == nil {
-			err = disk.Remove(dir)
-		}
-		if err != nil && first == nil {
+		if err := p.placeWorker(ctx, placer, worker, dir); err != nil && first == nil {
 			first = fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return first
+}
+
+// placedPrefix begins the name of an empty file in a run's state directory. The file records that [Collect] has placed
+// the results of the worker whose name follows.
+const placedPrefix = "placed-"
+
+// wasPlaced reports whether an earlier call of [Collect] has placed the results of the named worker.
+func (p placement) wasPlaced(name string) bool {
+	_, err := os.Lstat(filepath.Join(p.run.Path, placedPrefix+name))
+	return err == nil
+}
+
+// placeWorker moves the results in dir to the directory of their worker.
+func (p placement) placeWorker(ctx context.Context, placer results.Placer, worker wire.Attempt, dir string) error {
+	name := record.WorkerName(int(worker.Rank))
+	if err := placer.Worker(ctx, worker, dir); err != nil {
+		return err
+	}
+	if err := disk.SyncTrees(filepath.Join(placer.Out.Path, name)); err != nil {
+		return err
+	}
+
+	if err := os.WriteFile(filepath.Join(p.run.Path, placedPrefix+name), nil, 0o600); err != nil {
+		return err
+	}
+	return disk.Remove(dir)
 }
 
 // placeTasks places the results of the tasks that still lack theirs, and updates the task table. It returns the

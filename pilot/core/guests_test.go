@@ -334,3 +334,29 @@ func TestExcludedSiteAfterTakeOver(t *testing.T) {
 		}
 	}
 }
+
+// A site with a mandate can report a newer attempt of a worker, unless that worker's results have been delivered. A
+// guest never can.
+func TestNewerAttemptAfterTakeOver(t *testing.T) {
+	for name, tt := range map[string]struct {
+		from    wire.Peer
+		earlier job.Change
+		want    bool
+	}{
+		"running worker":   {pilotA, job.Running, true},
+		"delivered worker": {pilotA, job.Done, false},
+		"guest":            {rogueGuest, job.Running, false},
+	} {
+		first := job.EarlierWorker{Attempt: wire.Attempt{Attempt: 1}, Change: tt.earlier, Exit: wire.Exit{Reason: wire.ExitProgram}}
+		spec := job.Spec{Want: 2, Epoch: 2, Beat: time.Second, Needs: wire.Requirements{Guests: true}}
+		spec.Earlier = &job.Earlier{Sites: []string{pilotA.Site}, Workers: []job.EarlierWorker{first}}
+		l := newInviter(t, spec)
+
+		newer := wire.Status{Attempt: wire.Attempt{Attempt: 99}, State: wire.WorkerRunning}
+		newer.Origin.Generation = wire.Generation{Start: 9, Round: 9}
+		l.receive(tt.from, &wire.Report{Job: jobID("J"), Epoch: 2, Seq: 1, Workers: []wire.Status{newer}})
+		if got := l.Runs(jobID("J"), tt.from.ID, newer.Attempt); got != tt.want {
+			t.Errorf("%s: the newer attempt counts: %t, want %t", name, got, tt.want)
+		}
+	}
+}
