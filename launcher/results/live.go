@@ -188,11 +188,14 @@ func (ms *Mirrors) Clear(rank uint32) error {
 }
 
 // MoveAside moves the files in the directory of a rank to a new directory in the output. It creates that
-// directory only if there are files to move. It skips the entries for which skip returns true. It must not
-// be called on a nil Mirrors.
-func (ms *Mirrors) MoveAside(rank uint32, to string, skip func(name string) bool) (moved bool, err error) {
+// directory only if there are files to move. It skips the entries for which skip returns true. The function
+// runs is that of [Mirrors.Receive]. MoveAside must not be called on a nil Mirrors.
+func (ms *Mirrors) MoveAside(rank uint32, to string, skip func(name string) bool, runs func() bool) (moved bool, err error) {
 	c := ms.takeOver(rank, func() {})
 	defer c.Unlock()
+	if !runs() { // the directory may have the final result by now
+		return false, nil
+	}
 
 	entries, err := fs.ReadDir(ms.Out.FS(), c.dir)
 	if errors.Is(err, fs.ErrNotExist) {

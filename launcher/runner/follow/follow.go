@@ -230,7 +230,7 @@ func (f *Follower) Answer(ctx context.Context, pilot wire.Peer, m wire.Message, 
 		}
 		reply, err = f.Checkpoints.Wanted(ctx, pilot, m)
 		if !reply.Version.Root.IsZero() {
-			f.keepEarlierStart(m.Of)
+			f.keepEarlierStart(m.Of, running)
 		}
 		return reply, err
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/replica"
@@ -54,6 +55,23 @@ func TestEarlierStartKeepsLogsAndOutputs(t *testing.T) {
 	}
 	if next := f.earlierStartDir(0, 1); next == dir {
 		t.Errorf("the directory %s would be used twice", dir)
+	}
+}
+
+// The answer to a request for a checkpoint can take long. A result that arrives meanwhile stays in its directory.
+func TestLateRestartMovesNoResult(t *testing.T) {
+	for _, running := range []bool{true, false} {
+		f, _ := newFollower(t, new(workload.Job))
+		root, result := f.cfg.Out.Root, "worker-0/result"
+		f.Live = results.NewMirrors(results.MirrorConfig{Out: root, Name: f.cfg.Units.Name})
+		if err := errors.Join(root.Mkdir(path.Dir(result), 0o700), root.WriteFile(result, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+
+		f.keepEarlierStart(wire.Attempt{Attempt: 2}, func() bool { return running })
+		if _, err := root.Lstat(result); (err != nil) != running {
+			t.Errorf("the attempt is running: %v, and %s has the error %v", running, result, err)
+		}
 	}
 }
 

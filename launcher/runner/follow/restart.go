@@ -22,18 +22,20 @@ import (
 func (f *Follower) Carried(a wire.Attempt) { f.carried.Store(a, true) }
 
 // keepEarlierStart moves aside the files already received from a worker or task, before attempt a
-// continues from a checkpoint.
-func (f *Follower) keepEarlierStart(a wire.Attempt) {
+// continues from a checkpoint. Running reports whether that attempt still counts.
+func (f *Follower) keepEarlierStart(a wire.Attempt, running func() bool) {
 	if _, done := f.carried.LoadOrStore(a, true); done {
 		return
 	}
 
-	dir := f.earlierStartDir(a.Rank, a.Attempt-1)
-	moved, err := f.Live.MoveAside(a.Rank, dir, func(name string) bool {
+	isWorkerLog := func(name string) bool {
 		// Ignore the suffix that a worker's earlier logs get when its next attempt is assigned to a pilot.
 		stream, _, _ := strings.Cut(name, ".start-")
 		return !f.cfg.Units.Tasks && isLog(stream)
-	})
+	}
+
+	dir := f.earlierStartDir(a.Rank, a.Attempt-1)
+	moved, err := f.Live.MoveAside(a.Rank, dir, isWorkerLog, running)
 	if moved || err != nil {
 		f.reportEarlierStart(a.Rank, dir, err)
 	}
