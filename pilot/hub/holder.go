@@ -373,6 +373,7 @@ func (ho *holder) enter(id wire.JobID) (*heldJob, error) {
 			id:         id,
 			lease:      l,
 			store:      files,
+			index:      blobIndex{dir: l.dir},
 			delivering: semaphore.NewWeighted(maxDelivering),
 			bundles:    make(map[wire.BundleID]context.CancelFunc),
 		}

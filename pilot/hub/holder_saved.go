@@ -82,7 +82,7 @@ func (s Saver) Save(ctx context.Context, h wire.Handover, outputs io.Reader, onl
 	if w := h.Bundle.Worker; w != nil {
 		spools, err = readSpools(outputs, h.Job, w, dir, func(int64) error { return nil }, s.Log)
 	}
-	var index blobIndex
+	index := blobIndex{dir: dir}
 	if err == nil && !h.Bundle.Root.IsZero() {
 		request := s.Agent.ResultsFrom(ctx, h.Job, pilot.ID, nil)
 		request.Set, request.Only = filesOf(&h.Bundle), only

@@ -101,7 +101,16 @@ func (s *Spool) Sync() (Stored, error) {
 	return stored, disk.Sync(stored.Path)
 }
 
-// Open returns a spool like that of [TakeOver]. A file that is gone was removed after its delivery.
+// Validate returns an error that matches [wire.ErrInvalid] if the key or the offsets are impossible.
+func (stored Stored) Validate() error {
+	inOrder := 0 <= stored.From && stored.From <= stored.Size
+	if !inOrder || stored.Size > wire.MaxBytes {
+		return fmt.Errorf("%w: an output is stored from offset %d to %d", wire.ErrInvalid, stored.From, stored.Size)
+	}
+	return stored.Key.Validate()
+}
+
+// Open returns a spool like that of [TakeOver]. A file that is gone was removed after its delivery. Stored must be valid.
 func (stored Stored) Open(log *slog.Logger) *Spool {
 	s := spoolOfFile(nil, stored.Key, stored.Size, log)
 	s.acked = stored.Size

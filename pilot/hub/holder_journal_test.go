@@ -1,0 +1,219 @@
+package hub
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"log/slog"
+	"math"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/spool"
+	"github.com/zorilla-grid/zorilla/staging/store"
+)
+
+var (
+	journalBlob = []byte("result")
+
+	// journalOutput is a spool's handover of one byte: one block, and the end.
+	journalOutput = []byte{7: 0, 11: 1, 12: 'x', 20: 1, 24: 0}
+)
+
+// writeJournal stores a bundle with one blob as a hub does, and returns its record.
+func writeJournal(t testing.TB, dir string, b wire.Bundle) *bundleRecord {
+	job, index := wire.JobID{1}, &blobIndex{dir: dir}
+	files, err := staging.OpenStore(filepath.Join(dir, "files"), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { files.Close() })
+	files.Added = index.add
+	if err := errors.Join(files.Put(job, blake3.Sum256(journalBlob), journalBlob), files.Flush(job)); err != nil {
+		t.Fatal(err)
+	}
+
+	var spools []*spool.Spool
+	if b.Worker != nil {
+		spools, err = readSpools(bytes.NewReader(bytes.Repeat(journalOutput, 2)), job, b.Worker, dir, func(int64) error { return nil }, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	r := &bundleRecord{
+		Site:     "a",
+		Pilot:    wire.NodeID{2},
+		Handover: wire.Handover{Job: job, Primary: wire.NodeID{3}, Lease: time.Hour, Bundle: b},
+		path:     filepath.Join(dir, savedRecord),
+	}
+	if err := r.write(index, spools); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func workerBundle() wire.Bundle {
+	return wire.WorkerBundle(wire.Attempt{Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}, Stdout: 1, Stderr: 1})
+}
+
+// Another hub finds the files of a journal, also if it knows the directory by another path.
+func TestJournalInMovedDirectory(t *testing.T) {
+	written, moved := t.TempDir(), t.TempDir()
+	writeJournal(t, written, workerBundle())
+	if err := os.CopyFS(moved, os.DirFS(written)); err != nil {
+		t.Fatal(err)
+	}
+
+	blobs, err := readIndex(moved)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := blobs.Blob(t.Context(), blake3.Sum256(journalBlob), nil); !bytes.Equal(got, journalBlob) {
+		t.Errorf("got the blob %q and the error %v, want %q", got, err, journalBlob)
+	}
+
+	r, err := readRecord(filepath.Join(moved, savedRecord))
+	if err != nil {
+		t.Fatal(err)
+	}
+	spools := r.openOutputs(slog.New(slog.DiscardHandler))
+	if len(spools) != 2 {
+		t.Fatalf("got %d outputs, want 2", len(spools))
+	}
+	for _, s := range spools {
+		if stored, err := s.Sync(); filepath.Dir(stored.Path) != moved || stored.From != 0 || stored.Size != 1 {
+			t.Errorf("got the output %+v and the error %v, want one byte in %s", stored, err, moved)
+		}
+	}
+}
+
+// FuzzJournal reads a record and an index as a hub does that replaces a killed one.
+func FuzzJournal(f *testing.F) {
+	addJournalSeeds(f)
+	parent := f.TempDir()
+	dir, outside := filepath.Join(parent, "held"), filepath.Join(parent, "outside")
+	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(outside, journalBlob, 0o600)); err != nil {
+		f.Fatal(err)
+	}
+
+	f.Fuzz(func(t *testing.T, record, index []byte) {
+		for name, data := range map[string][]byte{savedRecord: record, indexName: index, "output": journalBlob} {
+			if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		r, recordErr := readRecord(filepath.Join(dir, savedRecord))
+		blobs, err := readIndex(dir)
+		runtime.ReadMemStats(&after)
+		if err != nil {
+			t.Fatal(err)
+		}
+		size := uint64(len(record) + len(index))
+		if used := after.TotalAlloc - before.TotalAlloc; used > 4<<20+1000*size {
+			t.Errorf("reading %d bytes has allocated %d", size, used)
+		}
+
+		checkBlobs(t, blobs, dir)
+		if recordErr == nil {
+			checkRoundTrip(t, r)
+			checkOutputs(t, r, dir)
+		}
+		if _, err := os.Lstat(outside); err != nil {
+			t.Errorf("a file outside the directory was removed: %v", err)
+		}
+	})
+}
+
+// addJournalSeeds adds the journals of a worker and of a task, and damaged variants of them.
+func addJournalSeeds(f *testing.F) {
+	add := func(r *bundleRecord, index []byte) {
+		record, err := wire.EncodeLocal(r)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(record, index)
+	}
+
+	dir := f.TempDir()
+	worker := writeJournal(f, dir, workerBundle())
+	index, err := os.ReadFile(filepath.Join(dir, indexName))
+	if err != nil {
+		f.Fatal(err)
+	}
+	add(worker, index)
+
+	ended := []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}
+	add(writeJournal(f, f.TempDir(), wire.Bundle{Seq: 1, Ended: ended}), index[:len(index)-1])
+
+	for _, stored := range []spool.Stored{
+		{Path: "output", Size: 1},
+		{Path: "../outside", Size: 1},
+		{Path: "/outside", Size: 1},
+		{Path: "output", From: -2, Size: -1},
+		{Path: "output", Size: math.MaxInt64},
+	} {
+		stored.Key = worker.Outputs[0].Key
+		worker.Outputs[0] = stored
+
+		var index bytes.Buffer
+		l := store.Location{Digest: blake3.Sum256(journalBlob), Path: stored.Path, Offset: stored.From, Size: stored.Size}
+		if err := wire.WriteValue(&index, l); err != nil {
+			f.Fatal(err)
+		}
+		add(worker, index.Bytes())
+	}
+}
+
+func checkWithin(t *testing.T, path, dir string) {
+	t.Helper()
+	if rel, err := filepath.Rel(dir, path); err != nil || !filepath.IsLocal(rel) {
+		t.Fatalf("%q is outside %s", path, dir)
+	}
+}
+
+// checkBlobs checks that the blobs are in dir, and that only those with the right content are served.
+func checkBlobs(t *testing.T, blobs *inheritedBlobs, dir string) {
+	for digest, l := range blobs.locations {
+		checkWithin(t, l.Path, dir)
+		if data, err := blobs.Blob(t.Context(), digest, nil); err == nil && blake3.Sum256(data) != digest {
+			t.Errorf("blob %s has the content %q", digest, data)
+		}
+	}
+}
+
+// checkRoundTrip checks that a record that was accepted can be written and read again without change.
+func checkRoundTrip(t *testing.T, r *bundleRecord) {
+	first, err := wire.EncodeLocal(r)
+	if err := errors.Join(err, os.WriteFile(r.path, first, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	again, err := readRecord(r.path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if second, err := wire.EncodeLocal(again); !bytes.Equal(first, second) {
+		t.Errorf("the record %+v has become %+v; error %v", r, again, err)
+	}
+}
+
+// checkOutputs reads and removes the outputs of a record, which must be in dir.
+func checkOutputs(t *testing.T, r *bundleRecord, dir string) {
+	for _, s := range r.openOutputs(slog.New(slog.DiscardHandler)) {
+		if stored, _ := s.Sync(); stored.Path != "" {
+			checkWithin(t, stored.Path, dir)
+		}
+		_ = s.HandOver(io.Discard) // it may fail, but must not panic
+		s.Drop()
+	}
+}
