@@ -87,9 +87,12 @@
 // node and relays. A pilot runs on a host of a site and starts workers there. The other parties are
 // the workers' programs, other users of the same hosts, and strangers in the network.
 //
-// A session belongs to one user. Each site is trusted with the data that it was given, and with
-// nothing that belongs to other sites. An attacker who is root on a cluster node must not get
-// beyond that site.
+// A session belongs to one user. The sites of a job are trusted with its results and its progress. They get no
+// other file, run no other program, and cannot replace a result that has been delivered. This holds against an
+// attacker who is root at a site. Guests are trusted less.
+//
+// A site can always return wrong results, so no rule exists only to stop it from claiming or stalling the tasks of
+// another site.
 //
 // # Rules
 //
@@ -149,36 +152,34 @@
 //	pilot/core TestPowersAcrossSites
 //	pilot/core TestSiteEnforcesItsLimit
 //
-// The launcher accepts newer workers from a site that has a mandate and has been out of contact, unless
-// the rank has succeeded. A hostile site can thus take the ranks of other sites, as it could by claiming them.
-// The results of a gang come from one run; see package pilot/core/job.
-//
-//	pilot/sim TestGangNights
-//	pilot/sim TestLauncherInTheMinority
-//
-// In a sweep, a site can report results for the tasks that it was assigned or had in its partition.
-// A launcher that takes over from a dead one does not know these tasks. It accepts the result of an
-// open task from any site at which the job may run.
+// The launcher accepts newer workers from any site that has a mandate, unless the rank has succeeded. In a sweep,
+// it accepts the result of an unfinished task from any site at which the job may run, because a manager may have
+// assigned or borrowed that task. The results of a gang come from one run; see package pilot/core/job.
 //
 //	pilot/core TestExcludedSiteAfterTakeOver
 //	pilot/core TestOnlyLaunchersAppoint
 //	pilot/core TestPilotFollowsOnlyValidManager
 //	pilot/core TestPowersOfAManager
-//	pilot/core/sweep TestResultsOutsideTheShare
+//	pilot/core/sweep TestResultsOfBorrowedTasks
 //	pilot/hub/internal/grow TestMandatedPilots
+//	pilot/sim TestGangNights
+//	pilot/sim TestLauncherInTheMinority
+//
+// The delivered result of a successful worker or task is final. No report, live file or checkpoint replaces it, and
+// neither do the files that "zorilla attach" fetches after the run has ended.
+//
+//	pilot/core TestNewerAttemptAfterTakeOver
+//	pilot/core/sweep TestDeliveredResultIsFinal
+//	launcher/runner TestAttachKeepsDeliveredWorker
+//	launcher/runner TestAttachKeepsDeliveredTask
+//	launcher/runner/follow TestLateRestartMovesNoResult
 //
 // Managers lend each other tasks, but only among the partners that the launcher has named in their appointments.
 // Those are sites that may run the sweep and reach each other, and never guests. A loan has only indices into the
 // signed table. A manager accepts tasks only in answer to its own request, and runs them within its own mandate.
 // No results move.
 //
-// The launcher therefore also accepts a site's result for a task of a partner, but only if both sites have
-// been out of contact with it for two heartbeat intervals, at any time during the sweep. A hostile site can then
-// return wrong results for the other site's unfinished tasks, or borrow them and not run them until the launcher
-// is back. The tasks of a site that stays in contact are not affected.
-//
 //	pilot/core/sweep TestHostileLender
-//	pilot/core/sweep TestResultsOfBorrowedTasks
 //	pilot/sim TestPartners
 //
 // Only a node that may start workers can stop them, renew their lease and end their job. The
@@ -199,8 +200,8 @@
 //	pilot/core TestLyingPilot
 //	launcher/runner TestQueueClaims
 //
-// A pilot can report results only for the tasks that it was assigned. It accepts tasks only from
-// the primary of a job for which it has workers.
+// Unless a pilot has worked for another primary, only the results of its own attempts count. It accepts tasks only
+// from the primary of a job for which it has workers.
 //
 //	pilot/core/sweep TestClaimedResults
 //	pilot/core TestTasksOnlyFromPrimary
@@ -500,8 +501,9 @@
 // the keys of pilots and hubs that run under the same account. It therefore has the powers of its
 // site, as does root on that host. A site can:
 //
-//   - return wrong results for the workers that it was assigned,
-//   - read the inputs of jobs that have workers there,
+//   - read the inputs of the jobs that may run there,
+//   - return wrong results for any unfinished worker or task of those jobs,
+//   - stall those jobs, by claiming work that it does not do,
 //   - report that its own nodes are dead, or have free slots,
 //   - drop traffic that only its hub can relay,
 //   - keep the pilots that its hub serves alive beyond their lease.
