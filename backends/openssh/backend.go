@@ -105,7 +105,7 @@ type connector struct {
 // connect uses the user's open ControlMaster connection if there is one, and otherwise starts ssh as a new
 // ControlMaster.
 func (c *connector) connect(ctx context.Context) (*line, error) {
-	dir, err := newDir()
+	dir, err := newSocketDir()
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (c *connector) connect(ctx context.Context) (*line, error) {
 }
 
 func (c *connector) connectIn(ctx context.Context, m *master) (*line, error) {
-	if err := c.findConfig(m.dir); err != nil {
+	if err := c.findConfig(m.dir.path); err != nil {
 		return nil, err
 	}
 
@@ -149,7 +149,7 @@ func (c *connector) connectIn(ctx context.Context, m *master) (*line, error) {
 func (c *connector) startMaster(ctx context.Context, m *master, s settings, env []string) (*line, error) {
 	var err error
 	if c.t.Ask != nil && c.b.Self != "" {
-		if m.prompter, err = newPrompter(ctx, m.dir, c.t); err != nil {
+		if m.prompter, err = newPrompter(ctx, m.dir.path, c.t); err != nil {
 			return nil, err
 		}
 		env = c.p.environment(c.b.Self, m.prompter.listener.Addr().String())
@@ -160,7 +160,7 @@ func (c *connector) startMaster(ctx context.Context, m *master, s settings, env 
 
 	var r *relayer
 	if dial := c.dialer(s); dial != nil {
-		if r, err = newRelayer(ctx, m.dir, dial, s["hostname"], s["port"]); err != nil {
+		if r, err = newRelayer(ctx, m.dir.path, dial, s["hostname"], s["port"]); err != nil {
 			return nil, err
 		}
 		defer r.close()

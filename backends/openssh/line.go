@@ -111,6 +111,12 @@ func (l *line) Open(ctx context.Context) (shell.Session, error) {
 // connection is unusable and dial closes it.
 func (l *line) dial(ctx context.Context) (*mux, error) {
 	m, err := dialMux(ctx, l.path)
+	if err == nil && l.own != nil {
+		// Check after connecting. A directory that is still ours now was also ours then.
+		if err = l.own.dir.check(); err != nil {
+			m.conn.Close()
+		}
+	}
 	if err == nil {
 		return m, nil
 	}

@@ -32,7 +32,7 @@ var watchdogScript string
 // A master is an ssh process, started by this package, that makes a connection and shares it through a
 // socket. It never outlives this process, however this process ends.
 type master struct {
-	dir      string // private directory, removed with the master
+	dir      *socketDir // removed with the master
 	to       address
 	stderr   *tailBuffer // ssh's standard error
 	prompter *prompter   // nil if the user cannot be prompted
@@ -42,33 +42,11 @@ type master struct {
 	once     sync.Once
 }
 
-// newDir makes a directory for sockets, with a path short enough for them.
-func newDir() (string, error) {
-	dir, err := os.MkdirTemp("", "zorilla-ssh-")
-	if err == nil && len(filepath.Join(dir, "m")) > maxSocket {
-		os.Remove(dir)
-		dir, err = os.MkdirTemp("/tmp", "zorilla-ssh-")
-	}
-	if err != nil {
-		return "", fmt.Errorf("create a directory for ssh's control socket: %w", err)
-	}
-	return dir, nil
-}
-
-// removeDir removes a directory that newDir made. Such a directory has no subdirectories.
-func removeDir(dir string) {
-	files, _ := os.ReadDir(dir)
-	for _, f := range files {
-		os.Remove(filepath.Join(dir, f.Name()))
-	}
-	os.Remove(dir)
-}
-
-func (m *master) socket() string { return filepath.Join(m.dir, "m") }
+func (m *master) socket() string { return filepath.Join(m.dir.path, "m") }
 
 // start runs ssh as a ControlMaster, with the given arguments and environment.
 func (m *master) start(program string, args, env []string) error {
-	argv := append([]string{"-c", watchdogScript, "zorilla-ssh-watchdog", m.dir, program}, args...)
+	argv := append([]string{"-c", watchdogScript, "zorilla-ssh-watchdog", m.dir.path, program}, args...)
 	m.cmd = exec.Command("/bin/sh", argv...)
 	m.cmd.Env, m.cmd.Stderr, m.cmd.WaitDelay = env, m.stderr, exitTimeout
 	detach(m.cmd)
@@ -171,7 +149,7 @@ func (m *master) end() {
 			<-m.done
 		}
 	}
-	removeDir(m.dir)
+	m.dir.remove()
 }
 
 // A tailBuffer is a writer that retains the last maxStderr bytes.
