@@ -384,6 +384,28 @@ func (w *world) workDirs(id wire.JobID) []string {
 	return list
 }
 
+// A pilot stops if the path of its directory is no longer private, and starts no further program there.
+func TestPilotStopsInTakenDirectory(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	b := w.boot(wire.RolePilot)
+	b.Idle = boot.Duration(core.Forever)
+	p := w.start(b)
+	wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
+	if err := os.Chmod(filepath.Join(w.base, sessiondir.Name(session)), 0o777); err != nil {
+		t.Fatal(err)
+	}
+
+	ran := filepath.Join(t.TempDir(), "ran")
+	w.submit(1, "touch "+ran)
+	if stderr := p.waitExit(testTimeout); p.err == nil || !strings.Contains(stderr, w.base) {
+		t.Errorf("the pilot ended with %v and %q; want an error that names the directory", p.err, stderr)
+	}
+	if _, err := os.Stat(ran); err == nil {
+		t.Error("the program has run")
+	}
+}
+
 // Cancelling a job kills its worker, even one that ignores SIGTERM. The working directory is removed while
 // the pilot keeps running.
 func TestCancelKillsWorker(t *testing.T) {

@@ -198,3 +198,35 @@ func TestNextJobCleansUpAfterKill(t *testing.T) {
 		return len(dirs()) == 0
 	})
 }
+
+// The command may remove the job's directory, as a pilot does. The script then leaves that path alone, because another
+// user may have created it again.
+func TestScriptIgnoresRecreatedDirectory(t *testing.T) {
+	t.Parallel()
+	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
+	f.Write(t, "hold", "")
+	l := f.Open(t)
+	defer l.Close()
+
+	scratch, thesis := t.TempDir(), filepath.Join(t.TempDir(), "thesis")
+	if err := os.WriteFile(thesis, []byte("text"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	script := scriptWithFiles(t, f, l, 1, `dir=$PWD; cd /; rm "$dir"/* && rmdir "$dir" && mkdir -m 777 "$dir" || exit
+ln -s `+thesis+` "$dir/.signal"
+trap 'exit 0' USR1
+kill -USR1 $PPID
+while sleep 0.05; do :; done`)
+
+	cmd := exec.CommandContext(t.Context(), "/bin/sh")
+	cmd.Stdin, cmd.Dir = bytes.NewReader(script), "/"
+	cmd.Env = append(os.Environ(), "TMPDIR="+scratch)
+	out, _ := cmd.CombinedOutput() // the status depends on the moment of the signal
+
+	if text, err := os.ReadFile(thesis); string(text) != "text" {
+		t.Errorf("the link's target has %q, %v; the script printed %q", text, err, out)
+	}
+	if links, _ := filepath.Glob(filepath.Join(scratch, "*", ".signal")); len(links) != 1 {
+		t.Errorf("found the links %q, want the other user's one; the script printed %q", links, out)
+	}
+}

@@ -32,12 +32,12 @@ for gat_a; do
 	gat_a=$(printf '%s.\n' "$gat_a" | sed "s/'/'\\\\''/g")
 	gat_text="$gat_text '${gat_a%.}'"
 done
-gat_tidy() {
-	[ ! -d "$gat_d" ] || { rm -f "$gat_d"/* && rmdir "$gat_d"; }
-}
+gat_tidy() (
+	[ -z "$gat_d" ] || ! gat_enter "$gat_d" || { rm -f ./* && rmdir "../${gat_d##*/}"; }
+)
 # qrsh hangs if it gets much input before the remote shell reads. The remote shell
 # therefore reports when it is ready, and again when the command starts.
-gat_enter() {
+gat_connect() {
 	gat_d=$(umask 077; mktemp -d "$(gat_temp)/gat-inside-XXXXXX") || exit
 	mkfifo "$gat_d/go" "$gat_d/in" "$gat_d/out" || exit
 	{
@@ -63,14 +63,14 @@ gat_enter() {
 	gat_s=$?
 	wait "$gat_drain"
 	kill "$gat_feed" 2>/dev/null
-	[ ! -d "$gat_d" ]
+	! (gat_enter "$gat_d")
 }
 trap gat_tidy 0
 exec 3<&0
 # Retry, because the job may have just arrived on the node, or an interrupted task may
 # still occupy the slot.
 for gat_l in 1 2 3 4; do
-	gat_enter && break
+	gat_connect && break
 	gat_tidy
 	sleep 1
 done

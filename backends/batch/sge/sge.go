@@ -212,7 +212,7 @@ func ids(out string, j *batch.Job) []gat.JobID {
 // connects back to this host on an arbitrary port, so this fails if a firewall blocks that.
 func inside(id gat.JobID, node int) string {
 	m := idForm.FindStringSubmatch(string(id))
-	return fmt.Sprintf("gat_job=%s gat_task=%s gat_node=%d\n", m[1], m[2], node) + gat.ScratchScript + insideText
+	return fmt.Sprintf("gat_job=%s gat_task=%s gat_node=%d\n", m[1], m[2], node) + gat.EnterScript + gat.ScratchScript + insideText
 }
 
 // cancel returns a command line that runs one qdel for all plain jobs and one for each range of array
