@@ -260,7 +260,7 @@ var keys = []Key{
 		Example: "module load java",
 		Default: "none",
 		For:     forAll,
-		Doc:     "Bash commands that each pilot runs when it starts. Workers inherit the resulting environment.",
+		Doc:     "Bash commands that each pilot runs when it starts. Workers inherit the resulting environment. On a remote host the commands run in your home directory.",
 		read:    func(f *siteField, s *Site) { s.Setup, s.SetupAt = f.lines(), f.at() },
 	},
 	{
