@@ -11,7 +11,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -30,8 +29,8 @@ type hostFiles interface {
 	// incomplete.
 	archive(ctx context.Context, dir host.Dir, names []string, read func(io.Reader) error) error
 
-	// remove removes the named entries of dir, with their contents. It then removes dir and its parents below dir.Base,
-	// if they are empty. It is not an error if dir does not exist.
+	// remove removes the named entries of dir, with their contents. It then removes dir and dir.Base, its parent, if
+	// they are empty. It is not an error if dir does not exist.
 	remove(ctx context.Context, dir host.Dir, names ...string) error
 }
 
@@ -55,16 +54,13 @@ exit 0
 	archiveScript = host.InDir(`# Archives subdirectories.
 exec tar -cf - "$@" 2>/dev/null
 `)
-	removeScript = host.InDir(`# Removes entries, and then as many as $1 directories if they are empty.
-gat_tell=yes depth=$1
-shift
+	removeScript = host.InDir(`# Removes entries, and then the directory and its parent if they are empty.
+gat_tell=yes
 for name; do
 	gat_remove "./$name" >&2
 	[ ! -e "./$name" ] || exit
 done
-while [ "$depth" -gt 0 ] && name=${PWD##*/} && cd -P .. && rmdir "./$name"; do
-	depth=$((depth - 1))
-done 2>/dev/null
+{ name=${PWD##*/} && cd -P .. && rmdir "./$name" && rmdir "../${PWD##*/}"; } 2>/dev/null
 exit 0
 `, gat.RemoveScript)
 )
@@ -116,8 +112,7 @@ func (f remoteFiles) archive(ctx context.Context, dir host.Dir, names []string, 
 func (f remoteFiles) remove(ctx context.Context, dir host.Dir, names ...string) error {
 	ctx, cancel := whileResponsive(ctx, f.host.Gat)
 	defer cancel()
-	depth := strconv.Itoa(strings.Count(dir.Name, "/") + 1)
-	_, err := f.host.RunIn(ctx, dir, removeScript, nil, append([]string{depth}, names...)...)
+	_, err := f.host.RunIn(ctx, dir, removeScript, nil, names...)
 	if errors.Is(err, host.ErrGone) {
 		return nil
 	}
@@ -261,9 +256,8 @@ func (f localFiles) remove(_ context.Context, dir host.Dir, names ...string) err
 	for _, name := range names {
 		err = errors.Join(err, disk.Remove(filepath.Join(dir.Path(), name)))
 	}
-	for name := dir.Name; name != "."; name = path.Dir(name) {
-		os.Remove(filepath.Join(dir.Base, name)) // succeeds only if the directory is empty
-	}
+	os.Remove(dir.Path()) // succeeds only if the directory is empty
+	os.Remove(dir.Base)
 	return err
 }
 

@@ -39,10 +39,10 @@ const (
 // isParked reports whether a resource is a known directory of parked results.
 func isParked(m record.Resource) bool { return m.Kind == record.KindResults && m.Details.Path != "" }
 
-// parkedDir returns a directory of parked results, whose path has the form that [sessiondir.IsPlace] describes.
+// parkedDir returns a directory of parked results, whose recorded path has the form BASE/results-SESSION/JOB.
 func parkedDir(m record.Resource) host.Dir {
 	place := filepath.ToSlash(m.Details.Path)
-	base := path.Dir(path.Dir(path.Dir(place)))
+	base := path.Dir(path.Dir(place))
 	return host.Dir{Base: base, Name: strings.TrimLeft(strings.TrimPrefix(place, base), "/")}
 }
 

@@ -49,6 +49,9 @@ func TestResults(t *testing.T) {
 				if _, err := os.Stat(result); (err == nil) != (action == cleanup.Keep) {
 					t.Errorf("stat of the result on the host: %v; want the file to exist only after Keep", err)
 				}
+				if _, err := os.Stat(filepath.Dir(filepath.Dir(dir))); kind == record.KindResults && (err == nil) != (action == cleanup.Keep) {
+					t.Errorf("stat of the base directory: %v; want it to exist only after Keep", err)
+				}
 			})
 		}
 	})
@@ -90,7 +93,7 @@ const finishedWorker = sessiondir.FinishedPrefix + "0"
 func runWithResult(t *testing.T, scratch string, kind record.Kind, isLocal bool) (r *deadRun, dir, result string) {
 	dir = filepath.Join(scratch, "base", sessiondir.Name(session))
 	if kind == record.KindResults {
-		dir = filepath.Join(scratch, "base", "results-"+string(session), "job", "parked-"+string(session))
+		dir = filepath.Join(scratch, "base", "results-"+string(session), "job")
 	}
 	result = filepath.Join(dir, finishedWorker, "result")
 	must(t, os.MkdirAll(filepath.Dir(result), 0o700))
