@@ -241,6 +241,21 @@ func (h *Host) InNetwork(fn func() error) error {
 	return inNetwork(h.net, fn)
 }
 
+// As runs fn on a thread in all of the host's namespaces, with the user and group IDs of user, and returns
+// fn's result. In its own goroutine, fn sees the host's files, and has only that user's permissions.
+func (h *Host) As(user string, fn func() error) error {
+	a, ok := accountOf(user)
+	if !ok {
+		return fmt.Errorf("host %s has no user %q", h.Name, user)
+	}
+	return h.inside(func() error {
+		if err := setThreadUser(a.uid); err != nil {
+			return fmt.Errorf("become %s on %s: %w", user, h.Name, err)
+		}
+		return fn()
+	})
+}
+
 // inside runs fn on a thread in all of the host's namespaces.
 func (h *Host) inside(fn func() error) error {
 	if !h.up() {

@@ -78,6 +78,21 @@ func inHost(pidfd *os.File, fn func() error) error {
 	})
 }
 
+// setThreadUser makes uid the user ID and the only group ID of the calling thread; it is called through inHost.
+// The functions of package syscall would change all threads.
+func setThreadUser(uid uint32) error {
+	id := uintptr(uid)
+	if _, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, 0, 0, 0); errno != 0 {
+		return errno
+	}
+	for _, call := range []uintptr{unix.SYS_SETRESGID, unix.SYS_SETRESUID} {
+		if _, _, errno := unix.RawSyscall(call, id, id, id); errno != 0 {
+			return errno
+		}
+	}
+	return nil
+}
+
 // initScript is process 1 of a host. It reaps orphans. It exits when the last writer closes the pipe on
 // its descriptor 3, and the kernel then kills all other processes of the host. Its arguments are paths to make
 // read-only.

@@ -16,6 +16,7 @@ var errLinuxOnly = errors.New("the testbed requires Linux namespaces")
 func newNetwork() (*os.File, error)                           { return nil, errLinuxOnly }
 func inNetwork(*os.File, func() error) error                  { return errLinuxOnly }
 func inHost(*os.File, func() error) error                     { return errLinuxOnly }
+func setThreadUser(uint32) error                              { return errLinuxOnly }
 func openPidfd(int) (*os.File, error)                         { return nil, errLinuxOnly }
 func mountScratch(path string, size int64, noexec bool) error { return errLinuxOnly }
 func unmountScratch(path string) error                        { return errLinuxOnly }

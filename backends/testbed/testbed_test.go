@@ -251,6 +251,22 @@ func TestExec(t *testing.T) {
 	}
 }
 
+func TestAs(t *testing.T) {
+	h := testbed.Shared(t).Plain
+	file := h.TempDir(t) + "/file"
+	write := func() error { return os.WriteFile(file, nil, 0o644) }
+
+	if err := h.As("bob", write); !errors.Is(err, os.ErrPermission) {
+		t.Errorf("bob writes to a directory of alice: got the error %v, want %v", err, os.ErrPermission)
+	}
+	if err := h.As("alice", write); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := h.Run(t, `stat -c %U:%G "$1"`, file), "alice:alice\n"; got != want {
+		t.Errorf("the file belongs to %q, want %q", got, want)
+	}
+}
+
 // A host is isolated from the machine, and its process 1 reaps orphans.
 func TestIsolation(t *testing.T) {
 	f := testbed.Shared(t)
