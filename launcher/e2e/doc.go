@@ -6,8 +6,8 @@
 // separate process, which a test can kill.
 //
 // The suites that need real daemons are subpackages, each of which takes a few minutes: hosts, odd
-// (unusual hosts), faults and clusters. The suites clouds, page and talk run only through .ci/suites, and
-// numbers contains benchmarks.
+// (unusual hosts), faults, neighbours (hostile users of a host) and clusters. The suites clouds, page and talk
+// run only through .ci/suites, and numbers contains benchmarks.
 //
 // The suites do not depend on the wording of messages. They check states, codes and error classes, and the
 // data that a message must contain, such as a host, a path or a flag.
