@@ -25,23 +25,34 @@ const (
 // bypassHub gives the host's pilots a second connection, for bulk data, which avoids a copy through the
 // hub. It is only an optimization, so a failure is not retried before the next call.
 func (h *siteHost) bypassHub(ctx context.Context) {
-	s := h.site
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
+
+	// The relay command waits for the socket of a pilot that has died. The other pilots must not wait behind it: by then
+	// the run may have ended, and their sockets' paths may belong to another user. See [siteHost.forward].
+	var connecting sync.WaitGroup
 	for _, socket := range h.claimDirect() {
-		release := func(error) {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			delete(h.direct, socket)
-		}
-		peer, err := h.connectBulk(s.owner.life, ctx, socket, release)
-		if err != nil {
-			release(err)
-			s.log.Info("cannot open a bulk connection that bypasses the hub", "socket", socket, "error", err)
-			continue
-		}
-		s.deps.Rerouted(peer.ID)
+		connecting.Go(func() { h.connectDirect(ctx, socket) })
 	}
+	connecting.Wait()
+}
+
+// connectDirect makes the bulk connection to a pilot's socket that claimDirect has returned.
+func (h *siteHost) connectDirect(ctx context.Context, socket string) {
+	s := h.site
+	release := func(error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(h.direct, socket)
+	}
+
+	peer, err := h.connectBulk(s.owner.life, ctx, socket, release)
+	if err != nil {
+		release(err)
+		s.log.Info("cannot open a bulk connection that bypasses the hub", "socket", socket, "error", err)
+		return
+	}
+	s.deps.Rerouted(peer.ID)
 }
 
 // claimDirect returns the sockets of pilots that should get a bulk connection, and marks them as connected.
