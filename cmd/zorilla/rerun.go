@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -130,6 +131,11 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 			return hint.Errorf(err, "add --new to use other machines")
 		}
 	}
+	if !c.IsSet("sites") {
+		if err := checkSameSitesFile(r); err != nil {
+			return err
+		}
+	}
 
 	if r.Spec.Earlier != nil {
 		r.Spec.Earlier.Same = c.Bool("same")
@@ -157,6 +163,19 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	}
 
 	return run(r)
+}
+
+// checkSameSitesFile returns an error if the saved --sites of a request now leads into a copy of the project. The user
+// has not named that file, and the copy may have come from someone else.
+func checkSameSitesFile(r workload.Request) error {
+	file := r.Machines.SitesFile
+	if file == "" || format.IsAbs(file) || !r.HasOtherDir() {
+		return nil
+	}
+
+	path := format.PathIn(r.Machines.Dir, file)
+	err := usage("", "the run was started in another copy of this directory, so its --sites does not name %s", quoted.Path(path))
+	return hint.Errorf(err, "if you trust that file, add --sites %s", usershell.Quote(path))
 }
 
 // needsSweep reports whether a flag is set that applies only to a sweep.
