@@ -7,6 +7,8 @@ gat_remove() (
 	cd -P "${1%/*}/" 2>/dev/null && gat_b=$(pwd -P 2>/dev/null) && [ -n "$gat_b" ] || return 0
 	gat_b=${gat_b%/}
 	gat_d=$gat_b/${1##*/}
+	# Others may write to the parent of an absolute path, so no program may run there.
+	case $1 in (/*) cd / && gat_b= || return 0 ;; esac
 	gat_t='
 '
 	# The system's rm supports at most one of these options.
@@ -21,7 +23,7 @@ gat_remove() (
 		echo "$gat_d: cannot check whether a file system is mounted there"
 		return 0
 	fi
-	gat_prune "./${1##*/}" | sed -n 1,3p
+	gat_prune ".${gat_d#"$gat_b"}" | sed -n 1,3p
 )
 
 # gat_list: sets gat_m to the mounts at gat_d and below, a line each. The kernel writes

@@ -11,6 +11,8 @@ import _ "embed"
 // DIR is an absolute path or starts with "./", and does not end with a slash.
 //
 // After the call, the script must use relative names, and "cd -P" instead of "cd", which resolves $PWD again.
+// It must run no program while its current directory is one that others can write to, such as /tmp. An empty element of
+// $PATH or $LD_LIBRARY_PATH stands for that directory.
 //
 //go:embed enter.sh
 var EnterScript string

@@ -230,3 +230,31 @@ while sleep 0.05; do :; done`)
 		t.Errorf("found the links %q, want the other user's one; the script printed %q", links, out)
 	}
 }
+
+// A job script runs no program from the temporary directory, to which other users can write.
+func TestScriptRunsNothingInTemporaryDirectory(t *testing.T) {
+	t.Parallel()
+	f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
+	f.Write(t, "hold", "")
+	l := f.Open(t)
+	defer l.Close()
+
+	scratch, ran := t.TempDir(), filepath.Join(t.TempDir(), "ran")
+	if err := gattest.WriteProgram(filepath.Join(scratch, "rm"), []byte("#!/bin/sh\n: >"+ran+"\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	cmd := exec.CommandContext(t.Context(), "/bin/sh")
+	cmd.Stdin, cmd.Dir = bytes.NewReader(scriptWithFiles(t, f, l, 1, "true")), "/"
+	cmd.Env = append(os.Environ(), "TMPDIR="+scratch, "PATH=:"+os.Getenv("PATH"))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+
+	if _, err := os.Stat(ran); err == nil {
+		t.Error("the script ran a program in the temporary directory")
+	}
+	if left, _ := filepath.Glob(filepath.Join(scratch, "gat-*")); len(left) > 0 {
+		t.Errorf("directories left behind: %q", left)
+	}
+}

@@ -75,8 +75,8 @@ gat_fail() {
 	trap '' TERM HUP INT USR1 USR2 PIPE
 	trap - 0
 	PATH=$gat_path
-	if [ -n "$gat_dir" ] && gat_enter "$gat_dir" && cd -P ..; then
-		gat_remove "./${gat_dir##*/}" >&2
+	if [ -n "$gat_dir" ] && gat_enter "$gat_dir" && cd /; then
+		gat_remove "$gat_dir" >&2
 	fi
 	exit "$1"
 }

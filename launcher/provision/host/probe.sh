@@ -113,14 +113,14 @@ own() {
 	echo "base $base"
 }
 
-# disk_info PATH prints the free space in KiB and the file system type of the current directory,
-# and whether its PATH is in the home directory.
+# disk_info DIR PATH prints the free space in KiB and the file system type of DIR, and whether
+# its absolute PATH is in the home directory.
 disk_info() {
-	echo "free $(df -Pk . 2>/dev/null | awk 'NR==2 {print $4}')"
-	kind=$(df -PT . 2>/dev/null | awk 'NR==2 {print $2}')
-	[ -n "$kind" ] || kind=$(stat -f -c %T . 2>/dev/null)
+	echo "free $(df -Pk "$1" 2>/dev/null | awk 'NR==2 {print $4}')"
+	kind=$(df -PT "$1" 2>/dev/null | awk 'NR==2 {print $2}')
+	[ -n "$kind" ] || kind=$(stat -f -c %T "$1" 2>/dev/null)
 	echo "fs $kind"
-	case $1/ in "${HOME:-/nowhere}"/*) echo home ;; esac
+	case $2/ in "${HOME:-/nowhere}"/*) echo home ;; esac
 }
 
 # check_cache prints the result of own for the directory of the cache. It leaves no files.
@@ -156,7 +156,7 @@ for parent in "$@"; do
 	esac
 	if [ "$session" = - ]; then
 		rmdir "$base" 2>/dev/null
-		cd "$parent" && disk_info "$parent"
+		disk_info "$parent" "$parent"
 		echo "base ${base%.$$}"
 		break
 	fi
@@ -167,7 +167,7 @@ for parent in "$@"; do
 	guard "$base/s-$session" "$lease" "$beside"
 	find_pilot &
 	finding=$!
-	disk_info "$base"
+	disk_info . "$base"
 	echo "base $base"
 	break
 done

@@ -165,3 +165,23 @@ func TestProbeChecksCache(t *testing.T) {
 		t.Errorf("files left behind: %v", left)
 	}
 }
+
+// The probe runs no program from the scratch directory, to which other users can write.
+func TestProbeRunsNothingInScratch(t *testing.T) {
+	t.Parallel()
+	scratch, ran := t.TempDir(), filepath.Join(t.TempDir(), "ran")
+	if err := gattest.WriteProgram(filepath.Join(scratch, "df"), []byte("#!/bin/sh\n: >"+ran+"\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, session := range []string{InspectOnly, "abcdefgh"} {
+		probe := exec.Command("/bin/sh", "-c", ProbeScript, "sh", session, scratch, "0", "")
+		probe.Env = append(os.Environ(), "PATH=:"+os.Getenv("PATH"))
+		if out, err := probe.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		if _, err := os.Stat(ran); err == nil {
+			t.Fatalf("the probe for the session %q ran a program in the scratch directory", session)
+		}
+	}
+}
