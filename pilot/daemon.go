@@ -38,6 +38,10 @@ type Process struct {
 	PolicyFile string // the path of the administrator's policy; the file need not exist
 	Name       string // argv[0]
 	Program    string // a path by which the process can execute its own binary
+
+	// Abort ends the process at once, and may be nil. It is called if the session's directory is gone. An orderly exit
+	// would read and remove files at paths that another user may now control.
+	Abort func(error)
 }
 
 // Run runs the hub or pilot that rec describes, until it leaves its session. It is not for guests.
@@ -144,10 +148,7 @@ func (p Process) runDaemon(ctx context.Context, boot *boot.Record, owner *owner)
 		return err
 	}
 
-	// Nothing in a directory of another user may be run or returned, so the agent stops as if it had been killed.
-	ctx, abort := context.WithCancelCause(ctx)
-	defer abort(nil)
-	dir.OnTaken = abort
+	dir.OnGone = p.Abort
 
 	stopReaper := func() {}
 	defer func() {
@@ -217,9 +218,6 @@ func (d *daemon) run(ctx context.Context, policyFile string) error {
 	err := d.runNode(ctx)
 	stop()
 	wg.Wait()
-	if cause := context.Cause(ctx); disk.IsTaken(cause) {
-		err = cause
-	}
 	if err != nil {
 		d.log.Error("agent failed", "error", err)
 	}
@@ -239,7 +237,7 @@ func (d *daemon) removeStale(ctx context.Context) {
 // dirCheckInterval is how often an agent checks that the path of the session's directory is still private.
 const dirCheckInterval = 10 * time.Second
 
-// watchDir stops the agent if another user takes the path of the session's directory.
+// watchDir checks the session's directory periodically; see [Process.Abort].
 func (d *daemon) watchDir(ctx context.Context) {
 	for backoff.Sleep(ctx, dirCheckInterval) {
 		if d.dir.Check() != nil {

@@ -148,12 +148,18 @@ func agentMain(policy, self, session, bootFile string) error {
 	}
 
 	ctx := context.Background()
-	p := Process{System: system.Real{}, PolicyFile: policy, Name: self, Program: program}
+	p := Process{System: system.Real{}, PolicyFile: policy, Name: self, Program: program, Abort: abort}
 	if boot.Guest == nil {
 		return p.Run(ctx, boot)
 	}
 	reportToOwner(ctx, os.Stdout, func(o *owner) error { return p.runDaemon(ctx, boot, o) })
 	return nil
+}
+
+// abort implements [Process.Abort]. The guard processes then kill the workers, as they do if the agent is killed.
+func abort(err error) {
+	boot.WriteFailure(os.Stderr, err)
+	os.Exit(1)
 }
 
 // readBootFrom reads the agent's startup configuration (boot record) from standard input ("-") or from a

@@ -333,9 +333,9 @@ func (g *guardState) receive() error {
 // clean does the cleanup for a pilot that has died. It removes the slot's working directories. The last
 // guard also removes the lock files.
 func (g *guardState) clean() error {
-	root, err := os.OpenRoot(g.root)
+	root, err := disk.OpenPrivate(g.root)
 	if err != nil {
-		return nil // another guard process has already removed the root
+		return nil // another guard process has already removed the root, or another user has taken its path
 	}
 	defer root.Close()
 	if err := disk.RemoveBelow(root, g.slot); err != nil {

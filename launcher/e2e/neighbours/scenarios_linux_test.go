@@ -30,6 +30,7 @@ func scenarios() []scenario {
 		{"cache-reboot", cacheAfterReboot, []trick{forgery}},
 		{"setgid-reboot", setgidAfterReboot, []trick{locked}},
 		{"rename-crashed", renameAfterCrash, []trick{forgery}},
+		{"rename-running", renameWhileRunning, []trick{forgery}},
 		{"queued-asleep", queuedWhileAsleep, []trick{linkedFiles}},
 		{"session-lease", sessionAfterLease, []trick{linkToForgery}},
 		{"run-sigterm", runAfterSIGTERM, []trick{forgery}},
@@ -188,6 +189,19 @@ func renameAfterCrash(t *testing.T, p play) {
 	remove := s.rename()
 	wake()
 	s.wantRunDone(run)
+
+	remove()
+	s.wantClean()
+}
+
+// He renames it while a task runs, so that the pilot would start the next one in his directory.
+func renameWhileRunning(t *testing.T, p play) {
+	s := p.atHost(t, groupScratch, shortLease)
+	s.asRoot(s.site, `chmod -t "$1"`, groupDir)
+	sweep := s.startSweep()
+
+	remove := s.rename()
+	s.wantSweepDone(sweep)
 
 	remove()
 	s.wantClean()

@@ -19,7 +19,7 @@ func TestTakenBaseCountsAsGone(t *testing.T) {
 	base := filepath.Join(t.TempDir(), disk.BaseName(os.Getuid()))
 	d := enter(t, base)
 	var reported error
-	d.OnTaken = func(err error) { reported = err }
+	d.OnGone = func(err error) { reported = err }
 	if err := d.Check(); err != nil {
 		t.Fatal(err)
 	}
