@@ -1,6 +1,7 @@
 package queue_test
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -26,4 +27,24 @@ func TestOutdatedJobsAreReplacedUnlessTheyWork(t *testing.T) {
 	replaced("waits")
 	q.Down(now, pilot, queue.Lost)
 	replaced("works")
+}
+
+// An excused job is left in the queue. It is still cancelled if it runs and its pilot never joins.
+func TestExcusedJobThatHangsIsCancelled(t *testing.T) {
+	q := queue.New(queue.Limits{Pilots: 1, Lost: 5, Hold: time.Hour, Join: time.Minute})
+	now := time.Unix(1e9, 0)
+	q.Next(now)
+	q.Submitted(now, []gat.JobID{"hangs"}, 1)
+	q.Excuse()
+	if d := q.Next(now); len(d.Cancel) > 0 {
+		t.Errorf("got %+v, want no cancellation yet", d)
+	}
+
+	q.UpdateStatus(now, gat.JobStatus{ID: "hangs", State: gat.Running})
+	now = now.Add(time.Hour)
+	q.Next(now)
+	q.Fail(now, "hangs", errors.New("late"))
+	if d := q.Next(now); !slices.Equal(d.Cancel, []gat.JobID{"hangs"}) {
+		t.Errorf("got %+v, want the job cancelled", d)
+	}
 }

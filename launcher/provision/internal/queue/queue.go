@@ -377,7 +377,7 @@ func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 	if j.failed || j.cancelled || j.joined > 0 {
 		return
 	}
-	if j.excused {
+	if j.excused && j.state.Final() {
 		j.cancelled = true // the failure says nothing about later jobs
 		return
 	}
@@ -401,8 +401,8 @@ func (q *Queue) Outdate() {
 	}
 }
 
-// Excuse records that the files from which the existing jobs start are gone. Such a job is replaced if it produces no
-// pilot, and does not count as a failure. It is not cancelled, because it may have started in time.
+// Excuse records that the files from which the existing jobs start are gone. Such a job is replaced if it ends without
+// a pilot, and does not count as a failure. It is not cancelled, because it may have started in time.
 func (q *Queue) Excuse() {
 	for _, j := range q.order {
 		j.excused = true
