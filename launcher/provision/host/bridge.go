@@ -84,7 +84,11 @@ func (c *BridgeConn) awaitExit() bool {
 // NoAgent reports whether the bridge process exited because no hub or pilot runs on the host. It also
 // counts if the session's directory is gone, because hubs and pilots remove it when they exit.
 func (c *BridgeConn) NoAgent() bool {
-	return c.awaitExit() && (c.status == boot.ExitNoAgent || c.status == ExitGone || c.status == exitNotFound)
+	if !c.awaitExit() {
+		return false
+	}
+	filesAreGone := c.status == ExitGone || c.status == exitNotFound
+	return filesAreGone || c.status == boot.ExitNoAgent
 }
 
 // Failure returns an error with the exit status and the error output of a bridge that has failed. It

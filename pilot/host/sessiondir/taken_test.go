@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Whoever has taken the path of a base directory can make it lead to a private directory of the user. Nothing is removed
-// there.
+// An attacker can replace the base directory with a link to a private directory of the user. No cleanup may follow
+// that link.
 func TestTakenBaseCountsAsGone(t *testing.T) {
 	t.Parallel()
 	base := filepath.Join(t.TempDir(), disk.BaseName(os.Getuid()))
