@@ -292,8 +292,11 @@ func (d *hostsDriver) hostOf(p wire.Peer) *siteHost {
 	if start := d.starts[p.Start]; start != nil {
 		return start.host
 	}
-	for _, h := range d.hosts { // a previous launcher may have started the pilot
-		if h.Hostname == p.Name && h.pilots > 0 {
+
+	// A previous launcher may have started the pilot. A host without pilots may be in the middle of its probe,
+	// which writes Hostname without the lock.
+	for _, h := range d.hosts {
+		if h.pilots > 0 && h.Hostname == p.Name {
 			return h
 		}
 	}
