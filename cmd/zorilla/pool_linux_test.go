@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/hermetic"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
@@ -26,7 +27,7 @@ func pythonTests(t *testing.T, file string, debs ...string) {
 	testbed.Require(t, append(debs, "python3-cloudpickle")...)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*waitTimeout)
 	defer cancel()
-	home, tmp := t.TempDir(), t.TempDir()
+	home, tmp := hermetic.TempDir(t), t.TempDir()
 	cmd := exec.CommandContext(ctx, "/usr/bin/python3", pythonPath("tests", file), "-v")
 	cmd.Dir, cmd.WaitDelay = t.TempDir(), time.Second
 	cmd.Env = append(os.Environ(), "PYTHONPATH="+pythonPath(), "PYTHONDONTWRITEBYTECODE=1", "TMPDIR="+tmp, "ZORILLA_PILOT=",
@@ -133,7 +134,7 @@ func inEnvironment(t *testing.T, dir string, env []string, packages, line string
 		"/usr/bin/python3 -m venv .venv; PATH=$PWD/.venv/bin:$PATH; pip -q install --no-compile cloudpickle "+packages+"\n"+line)
 	cmd.Dir, cmd.WaitDelay = dir, time.Second
 	cmd.Env = append(env, "HOME="+os.Getenv("HOME"), // pip's configuration is there
-		"XDG_CACHE_HOME="+t.TempDir(), "PYTHONPATH="+pythonPath(), "PYTHONDONTWRITEBYTECODE=1")
+		"XDG_CACHE_HOME="+hermetic.TempDir(t), "PYTHONPATH="+pythonPath(), "PYTHONDONTWRITEBYTECODE=1")
 	out, err := cmd.CombinedOutput()
 	if t.Logf("%s", out); err != nil {
 		t.Fatal(err)

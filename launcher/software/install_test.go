@@ -14,17 +14,19 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/hermetic"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// TestMain installs uv if it is missing and ZORILLA_TESTBED=install is set.
+// TestMain keeps uv out of the user's cache directory. It installs uv if it is missing and ZORILLA_TESTBED=install
+// is set.
 func TestMain(m *testing.M) {
 	_, err := exec.LookPath("uv")
 	if err == nil || os.Getenv("ZORILLA_TESTBED") != "install" {
-		os.Exit(m.Run())
+		os.Exit(hermetic.WithOwnCache(m.Run))
 	}
 	dir, err := os.MkdirTemp("", "uv-")
 	if err == nil {

@@ -1,16 +1,18 @@
 // Package hermetic keeps a plain go test quick, and out of the user's cache directory.
 //
-// Its functions do nothing if the testbed or the long tests are enabled. Those store their servers in the user's
-// cache, and use the pilot that a user's run would build.
+// [WithOwnCache] and [LinkPilot] do nothing if the testbed or the long tests are enabled. Those store their servers
+// in the user's cache, and use the pilot that a user's run would build.
 package hermetic
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
+	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
@@ -29,6 +31,7 @@ func WithOwnCache(run func() int) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
+	defer makeRemovable(dir)
 
 	env := map[string]string{"GOCACHE": goEnv("GOCACHE")}
 	switch runtime.GOOS {
@@ -46,6 +49,25 @@ func WithOwnCache(run func() int) int {
 		}
 	}
 	return run()
+}
+
+// TempDir is like t.TempDir, but the directory may contain read-only directories when the test ends. Use it for
+// a directory in which Zorilla may install packages.
+func TempDir(t testing.TB) string {
+	dir := t.TempDir()
+	t.Cleanup(func() { makeRemovable(dir) })
+	return dir
+}
+
+// makeRemovable gives the owner full access to dir and all directories below it. It follows no links.
+func makeRemovable(dir string) {
+	//nolint:errcheck // the removal reports what remains
+	filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() {
+			os.Chmod(path, 0o700)
+		}
+		return nil
+	})
 }
 
 // LinkPilot links a static pilot for this machine in dir, and returns its path. It uses the packages that go test
