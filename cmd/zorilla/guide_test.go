@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -16,9 +17,13 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/hermetic"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/docs"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
@@ -79,7 +84,7 @@ func TestGuideCommands(t *testing.T) {
 		}
 		t.Run(strings.TrimSuffix(filepath.Base(d.path), ".md"), func(t *testing.T) {
 			t.Parallel()
-			home := t.TempDir()
+			home := hermetic.TempDir(t)
 			dir := filepath.Join(home, "project")
 			if err := os.Mkdir(dir, 0o755); err != nil {
 				t.Fatal(err)
@@ -101,6 +106,61 @@ func TestGuideCommands(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestGuideDeletesCache checks that each command which the guide gives for deleting the cache removes installed
+// packages. They are read-only, which stops everyone but root.
+func TestGuideDeletesCache(t *testing.T) {
+	t.Parallel()
+	skip.UnlessLinux(t, "the guide names the cache directory of Linux")
+	page, _ := docs.Page("runs")
+	_, section, _ := strings.Cut(page, "\n## Delete the caches\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	blocks := fence.FindAllStringSubmatch(section, -1)
+	if len(blocks) == 0 {
+		t.Fatal("runs.md has no commands that delete the caches")
+	}
+
+	for _, block := range blocks {
+		script := block[3]
+		home := hermetic.TempDir(t)
+		tree := installPackages(t, filepath.Join(home, ".cache", "zorilla", "packages"))
+
+		cmd := exec.CommandContext(t.Context(), "sh", "-exc", script)
+		cmd.Dir = home
+		cmd.Env = readerEnv(t, home)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
+		if _, err := os.Stat(tree); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("want no %s, got the error %v after:\n%s", tree, err, script)
+		}
+	}
+}
+
+// installPackages installs one file in a package cache, as a pilot on this machine does. It returns the
+// installation's directory.
+func installPackages(t *testing.T, cache string) string {
+	t.Helper()
+	dir, err := software.InstallDir(cache)
+	if err != nil {
+		t.Fatal(err)
+	}
+	store := install.Store{Dir: dir}
+	place, err := store.Open(t.Context(), "packages")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer place.Close()
+
+	recipe := &install.Recipe{Steps: []install.Step{{Argv: []string{install.Tree}}}}
+	err = place.Install(t.Context(), recipe, t.TempDir(), func(_ context.Context, argv, _ []string) error {
+		return os.WriteFile(filepath.Join(argv[0], "module.py"), nil, 0o644)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return place.Tree()
 }
 
 // mayDownload reports whether tests may download packages.

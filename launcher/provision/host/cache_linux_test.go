@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/hermetic"
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -18,15 +19,16 @@ func TestCacheScript(t *testing.T) {
 	if _, err := exec.LookPath("flock"); err != nil {
 		t.Skip(err)
 	}
-	parent := t.TempDir()
+	parent := hermetic.TempDir(t)
 	base := filepath.Join(parent, disk.BaseName(os.Getuid()))
 	stays := map[string]bool{
-		"packages/used/ready": true,
-		"packages/idle/ready": false,
-		"files/pack-1":        false,
-		"hosts/node1":         true,
-		"pilot-1":             true,
-		"s-abcd2345/lock":     true,
+		"packages/used/ready":  true,
+		"packages/idle/ready":  false,
+		"packages/idle/tree/a": false,
+		"files/pack-1":         false,
+		"hosts/node1":          true,
+		"pilot-1":              true,
+		"s-abcd2345/lock":      true,
 	}
 	for name := range stays {
 		file := filepath.Join(base, name)
@@ -36,6 +38,9 @@ func TestCacheScript(t *testing.T) {
 		if err := os.WriteFile(file, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if err := os.Chmod(filepath.Join(base, "packages/idle/tree"), 0o500); err != nil { // installed packages are read-only
+		t.Fatal(err)
 	}
 	remove := exec.Command("/bin/sh", "-c", host.CacheScript, "zorilla", parent)
 	again := exec.Command(remove.Path, remove.Args[1:]...)
