@@ -33,7 +33,8 @@ jobs:
         with: {persist-credentials: false}
       - uses: ./.github/actions/testbed
         with:
-          run: .ci/suites ${{ matrix.suite }}
+          # Each run tries new seeds, and prints them. A repeated job gets the same ones.
+          run: .ci/suites --round ${{ github.run_number }} ${{ matrix.suite }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
