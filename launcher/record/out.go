@@ -29,13 +29,17 @@ import (
 //	report.json              the newest run's report
 //	runs/RUN/                what made the results of each run; see [Provenance]
 type Out struct {
-	Path   string // absolute path of the output directory
-	Root   *os.Root
-	Umask  disk.Umask // umask of the command that requested the results; applies to all files here
-	made   bool       // CreateOut created the directory
-	unlock func()     // ends the lock that excludes other runs
-	named  bool       // the user chose the path
-	before string     // previous target of the link to the latest output directory ([LastOut]); empty if none
+	Path  string // absolute path of the output directory
+	Root  *os.Root
+	Umask disk.Umask // umask of the command that requested the results; applies to all files here
+
+	// Disk syncs the files in the directory. Nil means the real disk.
+	Disk interface{ SyncTrees(paths ...string) error }
+
+	made   bool   // CreateOut created the directory
+	unlock func() // ends the lock that excludes other runs
+	named  bool   // the user chose the path
+	before string // previous target of the link to the latest output directory ([LastOut]); empty if none
 }
 
 // CreateOut creates the output directory at path, or dir/zorilla-runs/RUN if path is empty. Files in
@@ -121,6 +125,28 @@ func LockOut(path string, umask disk.Umask) (*Out, error) {
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
 	return o, nil
+}
+
+// Sync writes the files and directory trees with the given names in the output directory to the disk, together with
+// their entries in their directories. It ignores names that do not exist. A site may delete its copy of a result only
+// after Sync has succeeded for the result.
+func (o *Out) Sync(names ...string) error {
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = filepath.Join(o.Path, name)
+	}
+	if o.Disk == nil {
+		return disk.SyncTrees(paths...)
+	}
+	return o.Disk.SyncTrees(paths...)
+}
+
+// SyncFile is like [Out.Sync] for the contents of one file. It saves a flush, because it need not sync the directory.
+func (o *Out) SyncFile(name string) error {
+	if o.Disk == nil {
+		return disk.Sync(filepath.Join(o.Path, name))
+	}
+	return o.Sync(name)
 }
 
 // becomeLast points the link to the latest output directory ([LastOut]) at this directory, unless the user

@@ -45,7 +45,7 @@ func (d *Dir) ListFiles(rows map[int]tasks.Row, atSite map[int][]string) error {
 		return err
 	}
 	_, err = f.Write(append(lines, '\n')) // each line also starts with a newline, which ends an interrupted write
-	return errors.Join(err, f.Close(), disk.Sync(f.Name()))
+	return errors.Join(err, f.Close(), d.out.SyncFile(filesName))
 }
 
 // appendFiles appends the line of a task, if it has files.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -30,7 +31,7 @@ func TestDeleted(t *testing.T) {
 	} {
 		path, s := t.TempDir(), sweepOf(t, "1-3")
 		s.PackLogs = c.packLogs
-		d, err := results.Open(path, s, 0)
+		d, err := results.Open(&record.Out{Path: path}, s)
 		must(t, err)
 
 		for index := range 3 {

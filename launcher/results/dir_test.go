@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -65,7 +66,7 @@ func must(t *testing.T, err error) {
 // After a launcher is killed, the complete results remain, and the next run continues from them.
 func TestOpenRecoversAfterKill(t *testing.T) {
 	path, s := t.TempDir(), sweepOf(t, "5-8")
-	d, err := results.Open(path, s, 0)
+	d, err := results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	must(t, d.Place(1, write(t, d, "six\n")))
 	must(t, d.Set(map[int]tasks.Row{1: {State: tasks.Done, Result: "six", CPU: 0.5, Memory: 1000, Run: "first"}}))
@@ -84,7 +85,7 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 		t.Errorf("ReadTable returned %+v for a row in the log, want %+v", got, want)
 	}
 
-	d, err = results.Open(path, s, 0)
+	d, err = results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	if diff := cmp.Diff([]wire.Range{{First: 0, Count: 1}, {First: 2, Count: 2}}, d.Missing()); diff != "" {
 		t.Errorf("not done: %s", diff)
@@ -114,13 +115,13 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 // Another run may add rows between the reading of a table and the opening of its directory.
 func TestOpenAfterTableHasChanged(t *testing.T) {
 	path, s := t.TempDir(), sweepOf(t, "1-3")
-	other, err := results.Open(path, s, 0)
+	other, err := results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	table, err := results.ReadTable(path, s)
 	must(t, err)
 	must(t, other.Set(map[int]tasks.Row{1: {State: tasks.Done}}))
 	other.Kill()
-	d, err := table.Open(path, 0)
+	d, err := table.Open(&record.Out{Path: path})
 	must(t, err)
 	if got := d.Count(tasks.Done); got != 1 {
 		t.Errorf("%d tasks are done, want 1", got)
@@ -131,11 +132,11 @@ func TestOpenAfterTableHasChanged(t *testing.T) {
 // A rerun of failed tasks must not write the whole table for each bundle of results.
 func TestRerunWritesTableAtEnd(t *testing.T) {
 	path, s := t.TempDir(), sweepOf(t, "1-2")
-	d, err := results.Open(path, s, 0)
+	d, err := results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	must(t, d.Set(map[int]tasks.Row{0: {State: tasks.Failed}, 1: {State: tasks.Failed}}))
 	must(t, d.Close())
-	d, err = results.Open(path, s, 0)
+	d, err = results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	for index, want := range []int{0, 2} {
 		must(t, d.Set(map[int]tasks.Row{index: {State: tasks.Done}}))
@@ -152,7 +153,7 @@ func TestRerunWritesTableAtEnd(t *testing.T) {
 func TestPackedWithoutDirs(t *testing.T) {
 	const n = 100
 	path := t.TempDir()
-	d, err := results.Open(path, sweepOf(t, "1-100"), 0)
+	d, err := results.Open(&record.Out{Path: path}, sweepOf(t, "1-100"))
 	must(t, err)
 	text := func(i int) string { return strings.Repeat(string(rune('a'+i%26)), i*i) }
 	for i := range n {
@@ -182,7 +183,7 @@ func TestPackedWithoutDirs(t *testing.T) {
 // The short outputs of many tasks share one file. A later record of a task replaces an earlier one.
 func TestPacked(t *testing.T) {
 	path, s := t.TempDir(), sweepOf(t, "1-3")
-	d, err := results.Open(path, s, 0)
+	d, err := results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	pack := func(index uint32, out, errs string) []byte {
 		return (&sweep.Output{Index: index, Attempt: 1, Stdout: []byte(out), Stderr: []byte(errs)}).Append(nil)
@@ -196,7 +197,7 @@ func TestPacked(t *testing.T) {
 	_, err = f.Write(pack(2, "half", "")[:18])
 	must(t, errors.Join(err, f.Close()))
 
-	d, err = results.Open(path, s, 0)
+	d, err = results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	must(t, d.AddOutputs(pack(1, "", "x")))
 	must(t, d.Close())
@@ -223,7 +224,7 @@ func TestLongResults(t *testing.T) {
 	}
 	for run := range 2 { // the second run reads the rows of the first
 		before := heap()
-		d, err := results.Open(path, s, 0)
+		d, err := results.Open(&record.Out{Path: path}, s)
 		must(t, err)
 		rows := make(map[int]tasks.Row)
 		for i := run; i < count; i += 2 {
@@ -255,7 +256,7 @@ func TestLongResults(t *testing.T) {
 func TestTableCannotBeReplaced(t *testing.T) {
 	path, s := t.TempDir(), sweepOf(t, "1-1")
 	table, beside := filepath.Join(path, tasks.TableName), filepath.Join(path, results.NewTableName)
-	d, err := results.Open(path, s, 0)
+	d, err := results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	must(t, errors.Join(os.Rename(table, table+".old"), os.Mkdir(table, 0o700)))
 
@@ -266,7 +267,7 @@ func TestTableCannotBeReplaced(t *testing.T) {
 	complete, err := os.ReadFile(beside)
 	must(t, errors.Join(err, os.Remove(table), os.Rename(table+".old", table)))
 
-	d, err = results.Open(path, s, 0)
+	d, err = results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	must(t, d.Close())
 	got, _ := os.ReadFile(table)

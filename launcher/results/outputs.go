@@ -57,9 +57,6 @@ type Config struct {
 	// same node. It is called only if that is at least a megabyte, and may be nil.
 	Receiving func(ctx context.Context, holder wire.NodeID, bytes int64)
 
-	// SyncTrees writes results to the disk. Nil means [disk.SyncTrees].
-	SyncTrees func(paths ...string) error
-
 	Holders Holders
 	Library *staging.Library // serves saved files to the next attempt of a worker
 	Ledger  *record.Ledger   // records where undelivered results are stored on hosts
@@ -139,9 +136,6 @@ type grantee struct {
 
 // NewOutputs returns the receiver for a job's outputs. The caller must close it.
 func NewOutputs(cfg Config) *Outputs {
-	if cfg.SyncTrees == nil {
-		cfg.SyncTrees = disk.SyncTrees
-	}
 	o := &Outputs{
 		cfg:            cfg,
 		parking:        parking{asked: make(map[wire.NodeID]int), places: make(map[place]time.Time)},

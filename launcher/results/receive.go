@@ -241,9 +241,7 @@ func (o *Outputs) Sync(names ...string) error {
 		s.next = new(syncBatch)
 	}
 	batch := s.next
-	for _, name := range names {
-		batch.paths = append(batch.paths, filepath.Join(o.cfg.Out.Path, name))
-	}
+	batch.names = append(batch.names, names...)
 	s.mu.Unlock()
 
 	s.disk.Lock()
@@ -256,7 +254,7 @@ func (o *Outputs) Sync(names ...string) error {
 	s.mu.Unlock()
 
 	if first {
-		batch.err = o.cfg.SyncTrees(batch.paths...)
+		batch.err = o.cfg.Out.Sync(batch.names...)
 		if batch.err == nil && !s.named {
 			s.named = true
 			disk.Sync(filepath.Dir(o.cfg.Out.Path)) //nolint:errcheck // the parent need not be readable
@@ -268,14 +266,14 @@ func (o *Outputs) Sync(names ...string) error {
 // A syncer combines concurrent calls of [Outputs.Sync].
 type syncer struct {
 	mu   sync.Mutex
-	next *syncBatch // collects the paths of new calls; nil if there are none
+	next *syncBatch // collects the names of new calls; nil if there are none
 
 	disk  sync.Mutex // held during a sync
 	named bool       // the output directory's entry in its parent has been synced
 }
 
 type syncBatch struct {
-	paths []string
+	names []string
 	err   error
 }
 

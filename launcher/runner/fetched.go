@@ -103,6 +103,7 @@ func (p placement) placeAll(ctx context.Context, complete bool) error {
 		return err
 	}
 	defer out.Close()
+	out.Disk = p.access.System
 
 	placer := results.Placer{Out: out}
 	if at, ok := sites.ParsePath(spec.Out); ok {
@@ -241,7 +242,7 @@ func (p placement) placeWorker(ctx context.Context, placer results.Placer, worke
 	if err := placer.Worker(ctx, worker, dir); err != nil {
 		return err
 	}
-	if err := disk.SyncTrees(filepath.Join(placer.Out.Path, name)); err != nil {
+	if err := placer.Out.Sync(name); err != nil {
 		return err
 	}
 

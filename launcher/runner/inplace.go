@@ -141,7 +141,7 @@ func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) 
 		}
 		defer out.Close()
 
-		dir, err := results.Open(r.Out, request.Spec.Earlier.Sweep, r.Umask)
+		dir, err := results.Open(out, request.Spec.Earlier.Sweep)
 		if err != nil {
 			return false, err
 		}

@@ -213,6 +213,7 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 	if err != nil {
 		return err
 	}
+	j.out.Disk = j.cfg.System
 
 	j.results, err = j.plan.Open(j.name, j.out)
 	if err == nil {

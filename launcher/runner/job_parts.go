@@ -109,7 +109,6 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Log:     r.log,
 
 		Receiving: p.renting.receiving,
-		SyncTrees: r.agent.System().SyncTrees,
 	}
 	if job.HasSiteOut() {
 		p.siteOut = r.newSiteOut(j, outputs.Holders)

@@ -81,13 +81,12 @@ func (tr *Tracker) install(ranks []uint32) (err error) {
 	if len(ranks) == 0 {
 		return nil
 	}
-	top := filepath.Join(tr.Out.Name(), DirName)
 	var parts []string
 	for _, rank := range ranks {
-		parts = append(parts, filepath.Join(top, tr.Name(rank)+partSuffix))
+		parts = append(parts, tr.dirOf(rank)+partSuffix)
 	}
 
-	err = disk.SyncTrees(parts...)
+	err = tr.Sync(parts...)
 	for _, rank := range ranks {
 		dir := tr.dirOf(rank)
 		if err == nil {
@@ -99,7 +98,7 @@ func (tr *Tracker) install(ranks []uint32) (err error) {
 	}
 
 	if err == nil {
-		err = errors.Join(disk.Sync(top), disk.Sync(tr.Out.Name()))
+		err = errors.Join(disk.Sync(filepath.Join(tr.Out.Name(), DirName)), disk.Sync(tr.Out.Name()))
 	}
 
 	for _, rank := range ranks {

@@ -52,8 +52,9 @@ type Config struct {
 	Sites  func() []*sites.Site   // returns the current sites of the session
 	Remote func(*sites.Site) bool // reports whether a site is on another machine
 	Out    *os.Root
-	Umask  disk.Umask               // limits the modes of files written to Out
-	Name   func(rank uint32) string // returns a directory name such as "worker-0"; in a sweep, rank is the task's index
+	Sync   func(names ...string) error // syncs files in Out; see [record.Out.Sync]
+	Umask  disk.Umask                  // limits the modes of files written to Out
+	Name   func(rank uint32) string    // returns a directory name such as "worker-0"; in a sweep, rank is the task's index
 	Globs  glob.List
 	Node   *replica.Node
 	Peers  func(context.Context) []wire.Peer // returns the nodes that are up

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
@@ -64,6 +65,7 @@ func Collect(ctx context.Context, o Options, info record.RunInfo) ([]Download, e
 		inventory: inventoryOf(run.Ledger),
 		ledger:    run.Ledger,
 		run:       run,
+		sync:      system.OrReal(o.System).SyncTrees,
 		mayHold: func(m record.Resource) bool {
 			return isParked(m) || m.Kind == record.KindDir && m.Confirmed && !onlyParked
 		},
@@ -107,6 +109,7 @@ func collectInSession(ctx context.Context, o Options, state *record.State, sessi
 		inventory: inventoryOf(ledger),
 		ledger:    ledger,
 		run:       run,
+		sync:      system.OrReal(o.System).SyncTrees,
 		mayHold:   func(m record.Resource) bool { return isParked(m) && m.Details.Out == job.Header.Out },
 		forget:    func(seq int, how string) error { return launcher.ForgetResults(ctx, seq, how) },
 	}
@@ -121,6 +124,7 @@ type collector struct {
 
 	mayHold func(record.Resource) bool      // selects the directories that may contain results
 	forget  func(seq int, how string) error // marks an entry of ledger as removed
+	sync    func(paths ...string) error     // see [disk.SyncTrees]
 
 	done []Download
 }
@@ -193,7 +197,7 @@ func (c *collector) download(ctx context.Context, h *host.Host, m record.Resourc
 	if len(names) > 0 {
 		d := Download{Host: h.Name}
 		out := cmp.Or(m.Details.Out, c.run.Ledger.Header().Out, ".")
-		if err := fetch(ctx, files, &d, dir, names, out); err != nil {
+		if err := c.fetch(ctx, files, &d, dir, names, out); err != nil {
 			return fmt.Errorf("cannot download the results in %s, so they remain on the host: %w", dir.Path(), err)
 		}
 		c.done = append(c.done, d)
@@ -216,7 +220,7 @@ func (c *collector) download(ctx context.Context, h *host.Host, m record.Resourc
 
 // fetch copies the named subdirectories of from, which may be links, to a new directory in out. If it
 // returns nil, the copy has been synced to disk.
-func fetch(ctx context.Context, files hostFiles, r *Download, from host.Dir, names []string, out string) (err error) {
+func (c *collector) fetch(ctx context.Context, files hostFiles, r *Download, from host.Dir, names []string, out string) (err error) {
 	if err := os.MkdirAll(out, 0o777); err != nil {
 		return err
 	}
@@ -241,7 +245,7 @@ func fetch(ctx context.Context, files hostFiles, r *Download, from host.Dir, nam
 	}
 
 	r.Dir = dir
-	return disk.SyncTrees(dir)
+	return c.sync(dir)
 }
 
 // entryCost is the number of bytes that each entry of an archive is assumed to take besides its content.

@@ -163,6 +163,7 @@ func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Ea
 		Remote:      provision.IsRemote,
 		TrustGuests: f.cfg.Job.TrustGuests,
 		Out:         f.cfg.Out.Root,
+		Sync:        f.cfg.Out.Sync,
 		Umask:       f.cfg.Job.Umask,
 		Name:        f.cfg.Units.Name,
 		Globs:       globs,

@@ -47,7 +47,7 @@ type stagedTask struct {
 // call [Fetched.Close].
 func OpenFetched(run string, list *tasks.Sweep, files results.Placer, emit func(record.EventData)) (*Fetched, error) {
 	out := files.Out
-	dir, err := results.Open(out.Path, list, out.Umask)
+	dir, err := results.Open(out, list)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func OpenFetched(run string, list *tasks.Sweep, files results.Placer, emit func(
 		diagnose: func(wire.Exit, []byte) string { return "" }, // a diagnosis needs the resolved job
 		take:     func(e core.TasksDone) *bundle { return f.staged[e.Bundle.Seq].bundle },
 		origin:   time.Now,
-		sync:     f.sync,
+		sync:     out.Sync,
 		setRows:  f.setRows,
 		release:  f.release,
 		emit:     emit,
@@ -143,14 +143,6 @@ func (f *Fetched) fail(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.err = cmp.Or(f.err, err)
-}
-
-func (f *Fetched) sync(names ...string) error {
-	paths := make([]string, len(names))
-	for i, name := range names {
-		paths[i] = filepath.Join(f.table.out, name)
-	}
-	return disk.SyncTrees(paths...)
 }
 
 func (f *Fetched) setRows(rows map[int]tasks.Row) {

@@ -18,7 +18,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // ownRecordName returns the path in the output directory of the table that lists the own files of a run's tasks. A
@@ -139,7 +138,7 @@ func (r *ownRecord) flush() error {
 		_, err = r.pending.WriteTo(f)
 	}
 	if err == nil && hasRows {
-		err = disk.Sync(filepath.Join(r.out.Path, name))
+		err = r.out.SyncFile(name)
 	}
 	if err == nil {
 		r.pending, r.exists = bytes.Buffer{}, true

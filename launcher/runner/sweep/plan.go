@@ -340,10 +340,10 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 func (p *Plan) openTable(out *record.Out) (t *table, err error) {
 	t = &table{tasks: p.job.Sweep, out: out.Path}
 	if p.rows != nil {
-		t.dir, err = p.rows.Open(out.Path, p.job.Umask)
+		t.dir, err = p.rows.Open(out)
 		p.rows = nil
 	} else {
-		t.dir, err = results.Open(out.Path, p.job.Sweep, p.job.Umask)
+		t.dir, err = results.Open(out, p.job.Sweep)
 	}
 	return t, err
 }

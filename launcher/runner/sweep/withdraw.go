@@ -38,7 +38,7 @@ func Withdraw(job *workload.Job) (note string, err error) {
 
 	which := describeTasks(job.Sweep, job.Withdrawn)
 	to := shownPaths(job, filepath.Join(job.Out, record.ReplacedDir))
-	moved, left, err := withdrawResults(job)
+	moved, left, err := withdrawResults(job, out)
 	if err != nil {
 		return "", hint.Errorf(fmt.Errorf("cannot move the results of %s to %s: %w", which, to, err), "%s, then run the command again", record.DiskAdvice(err))
 	}
@@ -59,8 +59,8 @@ func Withdraw(job *workload.Job) (note string, err error) {
 }
 
 // withdrawResults does the work of [Withdraw] in the locked output directory. Its results are those of [inplace.TakeBack].
-func withdrawResults(job *workload.Job) (moved, left []string, err error) {
-	dir, err := results.Open(job.Out, job.Sweep, job.Umask)
+func withdrawResults(job *workload.Job, out *record.Out) (moved, left []string, err error) {
+	dir, err := results.Open(out, job.Sweep)
 	if err != nil {
 		return nil, nil, err
 	}
