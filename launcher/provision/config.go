@@ -69,7 +69,7 @@ type Deps struct {
 	Hubs     Hubs
 	Binaries Binaries
 
-	// Uptime is a clock that also runs while this machine sleeps. Only cloud sites need it.
+	// Uptime is a clock that also runs while this machine sleeps.
 	Uptime func() time.Duration
 
 	// Rerouted is called when the launcher has established a faster connection to a pilot.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -35,6 +36,7 @@ type Provisioner struct {
 	cfg    Config
 	deps   Deps
 	survey *host.Survey
+	sleeps *sleep.Detector
 
 	life context.Context // when this context ends, the connections to hubs and pilots are closed
 	work context.Context // when this context ends, all operations that create remote resources are cancelled
@@ -59,6 +61,7 @@ type Provisioner struct {
 // must outlive the cleanup.
 func New(ctx context.Context, cfg Config, deps Deps) *Provisioner {
 	p := &Provisioner{cfg: cfg, deps: deps, survey: host.NewSurvey(cfg.Paths, nil), life: ctx, hurried: make(chan struct{})}
+	p.sleeps = sleep.NewDetector(ctx, deps.Uptime)
 	p.logins = make(map[string]*gat.Site)
 	p.work, p.halt = context.WithCancel(ctx)
 	return p

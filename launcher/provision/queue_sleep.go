@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -16,7 +17,6 @@ import (
 // get done. A launcher that wakes therefore suspends the decisions of each queue, and catches up first.
 
 const (
-	minSleep      = 10 * time.Second // a pause of the loop that is this long counts as a sleep
 	wakeRetry     = 2 * time.Second  // delay between attempts to reach the hub
 	wakeHubWait   = time.Minute      // how long a launcher that has woken tries to reach the hub
 	wakeSettle    = 15 * time.Second // time for the site's nodes to report their pilots and results
@@ -26,29 +26,26 @@ const (
 // listBackoff paces the attempts to list the jobs after a sleep.
 var listBackoff = backoff.Policy{First: 2 * time.Second, Max: time.Minute}
 
-// sleepState is the part of a [queueLoop] that detects and follows the launcher's sleeps.
+// sleepState is the part of a [queueLoop] that follows the launcher's sleeps.
 type sleepState struct {
-	lastAwake     time.Time // when the loop last ran, by the wall clock
-	count         int       // number of sleeps so far
-	catchingUp    bool      // the queue is suspended until [queueDriver.catchUp] has finished
-	onlyDownloads bool      // all work was done during the sleep, and its results are being downloaded
+	watcher       *sleep.Watcher
+	count         int  // number of sleeps so far
+	catchingUp    bool // the queue is suspended until [queueDriver.catchUp] has finished
+	onlyDownloads bool // all work was done during the sleep, and its results are being downloaded
 }
 
 // checkSleep starts to catch up if the launcher has slept since the last call. It returns the current time.
-//
-// It compares readings of the wall clock, which advances both while the machine is suspended and while the
-// process is stopped. If the clock is set forward, the loop catches up needlessly.
 func (l *queueLoop) checkSleep() time.Time {
 	d, s := l.d, &l.sleep
-	now, last := time.Now(), s.lastAwake
-	s.lastAwake = now.Round(0)
-	if l.phase == preparing || s.lastAwake.Sub(last) < minSleep {
+	slept := s.watcher.Slept()
+	now := time.Now()
+	if l.phase == preparing || slept == 0 {
 		return now
 	}
 
-	d.log.Info("the launcher has slept", "for", s.lastAwake.Sub(last))
+	d.log.Info("the launcher has slept", "for", slept)
 	d.login.noteHubLost()
-	l.queue.Slept(last)
+	l.queue.Slept(now.Round(0).Add(-slept))
 	s.count++
 	if !s.catchingUp && l.phase == active && d.owner.work.Err() == nil {
 		s.catchingUp = true

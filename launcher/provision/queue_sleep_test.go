@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// sleep blocks the loops of the queues for d, as if the launcher were stopped. It calls meanwhile first. The
+// sleep blocks all readers of the clock for d, as if the launcher were stopped. It calls meanwhile first. The
 // scheduler q does not answer until the test removes that fault.
 func (w *world) sleep(q *scheduler, d time.Duration, meanwhile func()) {
 	q.fail(gat.OpStatus, func(context.Context) error { return errors.New("no network") })

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -239,7 +240,7 @@ func (s *Site) run(ctx context.Context, detection error) {
 // deploy waits until the site is wanted, and then starts its driver.
 func (s *Site) deploy(ctx context.Context) error {
 	if s.traits.Deferred && s.earlier == nil {
-		if err := awaitShortage(ctx, s.deps.Demand, s.Name(), s.request.After); err != nil {
+		if err := awaitShortage(ctx, s.deps.Demand, s.owner.sleeps.Watch(), s.Name(), s.request.After); err != nil {
 			return err
 		}
 	}
@@ -255,15 +256,13 @@ func (s *Site) deploy(ctx context.Context) error {
 // awaitShortage waits for the given time, and then until the jobs that may run at a site want more workers
 // than fit on the running pilots. After the launcher has slept, it first gives the other sites time to report,
 // because they may have done the work.
-func awaitShortage(ctx context.Context, demand Demand, site string, after time.Duration) error {
+func awaitShortage(ctx context.Context, demand Demand, sleeps *sleep.Watcher, site string, after time.Duration) error {
 	due := time.Now().Add(after)
-	lastAwake := time.Now().Round(0) // by the wall clock, which advances during a sleep
 	for {
 		short, changed := demand.Short(site)
 
+		slept := sleeps.Slept() > 0
 		now := time.Now()
-		slept := now.Round(0).Sub(lastAwake) >= minSleep
-		lastAwake = now.Round(0)
 		if slept && due.Sub(now) < wakeHubWait {
 			due = now.Add(wakeHubWait)
 		}

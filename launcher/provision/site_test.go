@@ -1,31 +1,36 @@
 package provision
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 )
 
-// frozenDemand is always short of workers. Its first answer takes an hour, as if the process had been stopped.
-type frozenDemand struct {
+// sleepyDemand is always short of workers. The machine is suspended for an hour during the first answer.
+type sleepyDemand struct {
 	Demand
-	woke time.Time
+	suspended atomic.Int64
 }
 
-func (d *frozenDemand) Short(string) (bool, <-chan struct{}) {
-	if d.woke.IsZero() {
-		d.woke = <-time.After(time.Hour)
-	}
+func (d *sleepyDemand) Short(string) (bool, <-chan struct{}) {
+	d.suspended.Store(int64(time.Hour))
 	return true, nil
 }
 
 func TestDeferredSiteIgnoresShortageFromBeforeSleep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		demand := new(frozenDemand)
-		if err := awaitShortage(t.Context(), demand, "cloud", 10*time.Minute); err != nil {
+		demand := new(sleepyDemand)
+		began := time.Now()
+		uptime := func() time.Duration { return time.Since(began) + time.Duration(demand.suspended.Load()) }
+		sleeps := sleep.NewDetector(t.Context(), uptime).Watch()
+
+		if err := awaitShortage(t.Context(), demand, sleeps, "cloud", 0); err != nil {
 			t.Fatal(err)
 		}
-		if got := time.Since(demand.woke); got != wakeHubWait {
+		if got := time.Since(began); got != wakeHubWait {
 			t.Errorf("the site started %v after the launcher woke, want %v", got, wakeHubWait)
 		}
 	})

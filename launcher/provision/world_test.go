@@ -169,7 +169,7 @@ func (w *world) start(list ...*sites.Site) {
 		Hubs:     hubs{w},
 		Binaries: binaries{w.binary},
 		Rerouted: func(wire.NodeID) {},
-		Uptime:   func() time.Duration { return time.Since(started) },
+		Uptime:   func() time.Duration { w.awaitWake(); return time.Since(started) },
 		Login:    login,
 		Cloud:    &cloud.Account{Job: sites.Needs{Workers: 1, Min: 1}},
 		Log:      slog.New(slog.DiscardHandler),
@@ -496,7 +496,6 @@ func (d demand) Workload() (load provision.Workload) {
 }
 
 func (d demand) Wants(time.Time, string) (wanted bool, ending int) {
-	d.awaitWake()
 	d.locked(func() { wanted = d.wanted })
 	return wanted, 0
 }

@@ -358,12 +358,10 @@ func TestFailedRemovalOfFleetIsRepeated(t *testing.T) {
 func TestNothingIsRentedAfterSleepWithoutListing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		must(t, w.start(0))
-		w.sleep.Store(int64(time.Hour))
-		pass(time.Minute)
 		w.provider.Set(cloudtest.Behavior{ListErr: errOffline})
-		pass(time.Hour - 50*time.Second)
-
+		w.sleep.Store(int64(20 * time.Second))
 		w.need(1)
+		pass(time.Minute)
 		if n := len(w.provider.Orders()); n > 0 {
 			t.Fatalf("%d orders were sent without a listing", n)
 		}

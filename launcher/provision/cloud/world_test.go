@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
+	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/hosttest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -34,7 +35,8 @@ var (
 
 // A world is a run with one cloud site, on a fake clock. It implements [Hosts].
 type world struct {
-	sleep atomic.Int64 // how long the next call of Demand blocks the loop, as if the launcher slept
+	sleep     atomic.Int64 // for how long the machine is suspended during the next call of Demand
+	suspended atomic.Int64 // the length of all suspensions so far
 
 	t        *testing.T
 	provider *cloudtest.Provider
@@ -129,10 +131,11 @@ func (w *world) start(workers int) error {
 		Hosts:   w,
 	})
 	boot := time.Now().Add(-time.Hour)
-	w.renter.Uptime = func() time.Duration { return time.Since(boot) }
+	w.renter.Uptime = func() time.Duration { return time.Since(boot) + time.Duration(w.suspended.Load()) }
 
 	var ctx context.Context
 	ctx, w.cancel = context.WithCancel(w.t.Context())
+	w.renter.Sleeps = sleep.NewDetector(ctx, w.renter.Uptime)
 	if err := w.renter.Start(ctx); err != nil {
 		return err
 	}
@@ -214,7 +217,7 @@ func (w *world) maxRent(began time.Time) (sum iaas.Money) {
 }
 
 func (w *world) Demand(context.Context) (budget.Demand, error) {
-	<-time.After(time.Duration(w.sleep.Swap(0)))
+	w.suspended.Add(w.sleep.Swap(0))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	d := w.demand
@@ -222,6 +225,7 @@ func (w *world) Demand(context.Context) (budget.Demand, error) {
 	return d, nil
 }
 
+func (w *world) Woke()                               {}
 func (w *world) Report(int, error)                   {}
 func (w *world) Build(context.Context, string) error { return w.buildErr }
 

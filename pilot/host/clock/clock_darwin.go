@@ -1,0 +1,17 @@
+package clock
+
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Now returns the time since an arbitrary origin. It reads CLOCK_MONOTONIC_RAW, which on macOS includes the time
+// during which the machine was suspended. Go's monotonic clock does not.
+func Now() time.Duration {
+	var ts unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC_RAW, &ts); err != nil {
+		return time.Since(processStart)
+	}
+	return time.Duration(ts.Nano())
+}
