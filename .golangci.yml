@@ -34,6 +34,8 @@ linters:
       forbid:
         - pattern: ^time\.Sleep$
           msg: wait for a condition, with a timeout
+        - pattern: ^(time\.(After|AfterFunc|Tick|NewTimer|NewTicker)|context\.With(Timeout|Deadline)(Cause)?)$
+          msg: use gat/x/timing, so that the test world can stop this timer while the laptop sleeps
         # The next three apply only to the files that are listed under exclusions.
         - pattern: ^os\.(Open|OpenFile|OpenRoot|OpenInRoot|Create|CreateTemp|ReadFile|WriteFile|ReadDir|Readlink|Stat|Lstat|Mkdir|MkdirAll|MkdirTemp|Remove|RemoveAll|Rename|Link|Symlink|Chmod|Chown|Lchown|Chtimes|Truncate|Chdir|DirFS|CopyFS)$
           msg: a job or an image controls this tree, so use disk.OpenRoot and the methods of os.Root
@@ -62,6 +64,13 @@ linters:
           pilot/process/workdir\\.go|\
           pilot/vm/(appliance/|hardware\\.go|mirror)|\
           launcher/software/internal/images/)"
+      # The timers of a running session are in these packages. Package binary only waits for local programs.
+      - linters: [forbidigo]
+        text: use gat/x/timing
+        path-except: ^(gat/[^/]*\.go|launcher/(internal/checkpoints|progress|provision|results|runner|session|sitefiles)/)
+      - linters: [forbidigo]
+        text: use gat/x/timing
+        path: _test\.go$|^launcher/provision/(binary|internal/hosttest)/
       # Tests build the hostile trees, and notify_linux.go reads /proc.
       - linters: [forbidigo]
         text: controls this tree

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // collectGrace is how long Collect waits for a process after its context has ended.
@@ -65,12 +67,10 @@ func Collect(ctx context.Context, p Process, stdin io.Reader, stdout, stderr int
 	case <-ctx.Done():
 	}
 
-	timer := time.NewTimer(collectGrace)
-	defer timer.Stop()
 	select {
 	case r := <-got:
 		return r.Printed, r.err
-	case <-timer.C:
+	case <-timing.After(ctx, collectGrace):
 		return Printed{Status: -1}, context.Cause(ctx)
 	}
 }

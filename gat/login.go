@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"sync/atomic"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // route is one URL of a site and the one login made over it. Its mutable
@@ -174,7 +176,7 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 	limit := s.cfg.LoginTimeout
 	timeout := &Error{Class: Transient, Op: OpLogIn,
 		Err: fmt.Errorf("no response within %v", limit), Hint: "check that the host is up and reachable from this machine"}
-	timer := time.AfterFunc(limit, func() { d.cancel(timeout) })
+	timer := timing.AfterFunc(ctx, limit, func() { d.cancel(timeout) })
 	defer timer.Stop()
 
 	slot := &loginSlot{semaphore: s.cfg.Logins, timer: timer, limit: limit}

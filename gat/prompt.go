@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // ErrUnanswered matches the error of a login whose prompt timed out.
@@ -29,7 +31,7 @@ func (s *Site) prompt(ctx context.Context, site, question string, secret bool) (
 	defer func() { <-s.cfg.Questions }()
 
 	limit := s.cfg.AskTimeout
-	asking, cancel := context.WithTimeoutCause(ctx, limit, ErrUnanswered)
+	asking, cancel := timing.WithTimeoutCause(ctx, limit, ErrUnanswered)
 	defer cancel()
 	answer, err := s.cfg.Ask(asking, site, question, secret)
 	if err == nil {

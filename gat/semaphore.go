@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // Semaphore limits the number of logins in progress across all sites that share it. Servers and jump hosts
@@ -34,8 +36,8 @@ func (s semaphore) Acquire(ctx context.Context) (func(), error) {
 
 // loginSlot holds one login's slot in the semaphore and the timer for its timeout.
 type loginSlot struct {
-	semaphore Semaphore   // nil means no limit
-	timer     *time.Timer // login timeout; stopped while the login waits
+	semaphore Semaphore    // nil means no limit
+	timer     timing.Timer // login timeout; stopped while the login waits
 	limit     time.Duration
 	note      func(answered bool) // called with false when the login needs the user, and with true after an answer
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // The defaults of [SiteConfig].
@@ -83,6 +84,9 @@ type SiteConfig struct {
 
 	// Logins limits the number of concurrent logins, together with other sites. Nil means no limit.
 	Logins Semaphore
+
+	// Timers is the clock of the site's logins and polls. Nil means [timing.Real].
+	Timers timing.Clock
 
 	// Observe, if not nil, is called at the end of each attempt of each operation. For a long-running
 	// operation it is also called at the start (see Operation.InProgress). It may be called from any goroutine
@@ -172,7 +176,7 @@ func NewSite(cfg SiteConfig) (*Site, error) {
 func newSite(cfg SiteConfig) *Site {
 	s := &Site{cfg: cfg, broken: make(chan struct{})}
 	s.log = cfg.Logger.With("site", cfg.Name)
-	s.life, s.end = context.WithCancel(context.Background())
+	s.life, s.end = context.WithCancel(timing.Background(cfg.Timers))
 	s.poll.known = make(map[JobID]*record)
 	s.poll.added = make(chan struct{}, 1)
 	return s
@@ -267,7 +271,7 @@ func (s *Site) Timeout() time.Duration { return s.cfg.Timeout }
 // WithTimeout returns a context for a command, which ends after [Site.Timeout]. The site limits only its own polls and
 // [Site.FindQueue] in this way. All other operations last as long as the caller's context.
 func (s *Site) WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, s.cfg.Timeout, noResponseError(s.cfg.Timeout))
+	return timing.WithTimeoutCause(ctx, s.cfg.Timeout, noResponseError(s.cfg.Timeout))
 }
 
 // A noResponseError is the cause of a context from [Site.WithTimeout] that has timed out.

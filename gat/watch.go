@@ -5,6 +5,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // slowPoll is the duration of a poll after which its watchers get an error. The poll continues until [Site.Timeout].
@@ -173,7 +175,7 @@ func (s *Site) pollLoop() {
 		s.mu.Unlock()
 
 		select {
-		case <-time.After(wait):
+		case <-timing.After(s.life, wait):
 			s.pollOnce()
 		case <-s.poll.added: // a login may request a shorter interval after a submission
 		case <-s.life.Done():
@@ -218,7 +220,7 @@ func (s *Site) pollOnce() {
 
 	ctx, cancel := s.WithTimeout(s.life)
 	defer cancel()
-	slow := time.AfterFunc(slowPoll, func() {
+	slow := timing.AfterFunc(s.life, slowPoll, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.setPollErrorLocked(s.fill(noResponseError(slowPoll), OpStatus, s.routes[0]))

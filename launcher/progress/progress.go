@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 const (
@@ -78,12 +80,11 @@ func (s *Step) start(ctx context.Context, name string, measure func() int64) {
 	}
 
 	s.wg.Go(func() {
-		timer := time.NewTimer(Delay)
-		defer timer.Stop()
+		due := timing.After(ctx, Delay)
 		for reported := false; ; reported = true {
 			finished := false
 			select {
-			case <-timer.C:
+			case <-due:
 			case <-s.stop:
 				finished = true
 			}
@@ -94,7 +95,7 @@ func (s *Step) start(ctx context.Context, name string, measure func() int64) {
 			if finished {
 				return
 			}
-			timer.Reset(interval)
+			due = timing.After(ctx, interval)
 		}
 	})
 }

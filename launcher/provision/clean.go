@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
@@ -137,10 +138,10 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain drainFunc) {
 // site's timeout, unless its login ends or the user stops waiting.
 func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left []string, err error) {
 	s := c.site
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(cleanTimeout, s.login.Timeout()))
+	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), max(cleanTimeout, s.login.Timeout()))
 	defer cancel()
 
-	slow := time.AfterFunc(slowStep, func() {
+	slow := timing.AfterFunc(ctx, slowStep, func() {
 		s.status.note(s.stopWaitingHint("still removing the run's files; waiting up to " + format.FormatDuration(s.login.Timeout())))
 	})
 	defer slow.Stop()

@@ -7,6 +7,7 @@ import (
 	"path"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -25,7 +26,7 @@ const (
 // bypassHub gives the host's pilots a second connection, for bulk data, which avoids a copy through the
 // hub. It is only an optimization, so a failure is not retried before the next call.
 func (h *siteHost) bypassHub(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 
 	// The relay command waits for the socket of a pilot that has died. The other pilots must not wait behind it: by then
@@ -133,7 +134,7 @@ func (h *siteHost) dialBulk(socket string) func(context.Context) (io.ReadWriteCl
 			release()
 			return nil, err
 		}
-		return &bulkBridge{host.NewBridgeConn(p, s.status.countBytes), release}, nil
+		return &bulkBridge{host.NewBridgeConn(ctx, p, s.status.countBytes), release}, nil
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -226,7 +227,7 @@ func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agent
 				d.neverJoined(start, "exited before it connected", h.lastOutput(ctx, p), exit)
 			}
 			return
-		case <-time.After(wait):
+		case <-timing.After(ctx, wait):
 		}
 
 		deadline, awaited := d.deadline(start, began)
@@ -382,7 +383,7 @@ func (d *hostsDriver) endSilent(ctx context.Context, h *siteHost, start *pilotSt
 	}
 	d.mu.Unlock()
 
-	limited, cancel := context.WithTimeout(ctx, endSilentTimeout)
+	limited, cancel := timing.WithTimeout(ctx, endSilentTimeout)
 	defer cancel()
 	if (id == "" || h.Gat.Cancel(limited, id) != nil) && ctx.Err() == nil {
 		d.status.warn(fmt.Sprintf("cannot end the silent pilot on %s, so its program may still be running there", h.Hostname))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
@@ -261,9 +262,9 @@ func (localDriver) remove(ctx context.Context, h *siteHost) (left []string, err 
 // agentsLeave waits until the pilots on this machine have exited and removed the session's directory.
 // It reports whether they have. Each pilot creates a file there when it starts. Without any such file the wait is short.
 func agentsLeave(ctx context.Context, h *siteHost) bool {
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
-	tick := time.NewTicker(2 * time.Millisecond)
+	tick := timing.NewTicker(ctx, 2*time.Millisecond)
 	defer tick.Stop()
 
 	dir := h.Dir().Path()

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -138,8 +139,8 @@ func (l *login) reportDetached(err error, since time.Time) {
 
 // expect tells the user if a step, such as "probing lab", is slow. The caller calls the returned function when the
 // step has ended. A site with many slow hosts gets at most one note a minute.
-func (l *login) expect(step string) (done func()) {
-	timer := time.AfterFunc(slowStep, func() {
+func (l *login) expect(ctx context.Context, step string) (done func()) {
+	timer := timing.AfterFunc(ctx, slowStep, func() {
 		l.mu.Lock()
 		isDue := time.Since(l.notedAt) >= time.Minute
 		if isDue {
@@ -162,7 +163,7 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 	wait, tries := redialBackoff.First, 0
 	for {
 		redialed, began := l.nextRedial(), time.Now()
-		done := l.expect(step)
+		done := l.expect(ctx, step)
 		err := do()
 		done()
 
@@ -194,7 +195,7 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 		}
 
 		select {
-		case <-time.After(wait):
+		case <-timing.After(ctx, wait):
 		case <-redialed:
 		case <-ctx.Done():
 			return err

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -31,7 +32,7 @@ func (f *logFetcher) fetch(ctx context.Context) {
 	}
 	defer f.busy.Unlock()
 
-	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	agent, ok := f.source(ctx)
 	if !ok {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -246,7 +247,7 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 		return err
 	}
 
-	done := s.login.expect("checking for a scheduler")
+	done := s.login.expect(ctx, "checking for a scheduler")
 	site, err := s.request.Site.DetectScheduler(ctx, s.login.Site)
 	done()
 	if err != nil {
@@ -333,9 +334,9 @@ func (p *Provisioner) Halt() {
 // previous launcher are found.
 func (p *Provisioner) Stop() {
 	p.refuseSites()
-	waitAtMost(&p.rediscoveries, rediscoverTimeout)
+	waitAtMost(p.life, &p.rediscoveries, rediscoverTimeout)
 	p.halt()
-	waitAtMost(&p.deploys, stopTimeout)
+	waitAtMost(p.life, &p.deploys, stopTimeout)
 }
 
 func (p *Provisioner) refuseSites() {
@@ -345,7 +346,7 @@ func (p *Provisioner) refuseSites() {
 }
 
 // waitAtMost waits for wg or for the timeout, whichever comes first.
-func waitAtMost(wg *sync.WaitGroup, timeout time.Duration) {
+func waitAtMost(ctx context.Context, wg *sync.WaitGroup, timeout time.Duration) {
 	done := make(chan struct{})
 	go func() {
 		wg.Wait()
@@ -353,7 +354,7 @@ func waitAtMost(wg *sync.WaitGroup, timeout time.Duration) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(timeout):
+	case <-timing.After(ctx, timeout):
 	}
 }
 

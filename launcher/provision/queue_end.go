@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -62,7 +63,7 @@ func (d *queueDriver) drain(ctx context.Context, release func()) error {
 
 	// Ask the running pilots to exit, and do not cancel their jobs yet, so that they can remove their own
 	// files.
-	leaving, stop := context.WithTimeout(ctx, leaveTimeout)
+	leaving, stop := timing.WithTimeout(ctx, leaveTimeout)
 	defer stop()
 	d.retire(leaving)
 	select {
@@ -114,7 +115,7 @@ func (d *queueDriver) drainSilence() time.Duration {
 // superviseDrain tells the user about a slow scheduler, and calls cancel if the user stops waiting. It
 // returns when ctx ends.
 func (d *queueDriver) superviseDrain(ctx context.Context, cancel context.CancelCauseFunc) {
-	slow := time.AfterFunc(cleanup.SlowQueue, func() {
+	slow := timing.AfterFunc(ctx, cleanup.SlowQueue, func() {
 		d.status.note(d.stopWaitingHint(cleanup.SlowQueueText(d.login.Site)))
 	})
 	defer slow.Stop()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
@@ -108,7 +109,7 @@ func (s *Site) AwaitHubOrder(ctx context.Context) {
 
 	select {
 	case <-submitter.orderSettled():
-	case <-time.After(growWait):
+	case <-timing.After(ctx, growWait):
 	case <-ctx.Done():
 	}
 }

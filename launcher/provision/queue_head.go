@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -224,7 +225,7 @@ func (h *headNode) linkedHub() wire.NodeID {
 // askHub sends the hub its instructions for submitting and cancelling pilots, and returns its report. An
 // empty [wire.GrowOrder] only requests the report on the previous instructions.
 func (h *headNode) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
-	ctx, cancel := context.WithTimeout(ctx, growTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, growTimeout)
 	defer cancel()
 	report, err := h.site.deps.Hubs.Grow(ctx, hub, o)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -52,7 +53,7 @@ func newScheduler(s *Site) *scheduler {
 func (s *scheduler) describe(ctx context.Context) gat.QueueInfo {
 	ctx, cancel := s.login.WithTimeout(ctx)
 	defer cancel()
-	defer s.expectAnswer()()
+	defer s.expectAnswer(ctx)()
 
 	info, err := s.login.Describe(ctx)
 	if err != nil {
@@ -82,7 +83,7 @@ func (s *scheduler) resources(ctx context.Context, request *sites.PilotRequest, 
 	// Without an answer nothing is submitted, because the wrong queue or account might be charged.
 	ctx, cancel := s.login.WithTimeout(ctx)
 	defer cancel()
-	defer s.expectAnswer()()
+	defer s.expectAnswer(ctx)()
 	named, known, err := s.login.AddNames(ctx, r, names)
 	if err == nil {
 		r = named
@@ -115,7 +116,7 @@ func (s *scheduler) submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, 
 		return nil, err
 	}
 
-	answered := s.expectAnswer()
+	answered := s.expectAnswer(ctx)
 	ids, err := s.login.Submit(ctx, spec)
 	answered()
 
@@ -192,8 +193,8 @@ func (s *scheduler) cancel(ctx context.Context, ids []gat.JobID) {
 
 // expectAnswer warns the user if the scheduler is slow. The caller calls the returned function when
 // the answer has arrived.
-func (s *scheduler) expectAnswer() (answered func()) {
-	timer := time.AfterFunc(slowAnswer, func() {
+func (s *scheduler) expectAnswer(ctx context.Context) (answered func()) {
+	timer := timing.AfterFunc(ctx, slowAnswer, func() {
 		s.unanswered(fmt.Sprintf("the scheduler has not responded for %v; still waiting, for up to %s", slowAnswer, format.FormatDuration(s.site.StartTimeout())))
 	})
 	return func() { timer.Stop() }

@@ -13,7 +13,7 @@ func TestSchedulerNoticesSlowAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &scheduler{site: new(sites.Site), ending: func() bool { return true }} // no warning is emitted
 		answerAfter := func(delay time.Duration) (noticed bool) {
-			answered := s.expectAnswer()
+			answered := s.expectAnswer(t.Context())
 			<-time.After(delay)
 			answered()
 			<-time.After(2 * slowAnswer)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -131,7 +132,7 @@ func (d *queueDriver) askHubAfterSleep(ctx context.Context) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, wakeHubWait)
+	ctx, cancel := timing.WithTimeout(ctx, wakeHubWait)
 	defer cancel()
 	for {
 		d.login.noteHubLost() // pilots whose departure is reported now have left during the sleep
@@ -191,7 +192,7 @@ func (l *queueLoop) estimateSleep() {
 // A launcher that has taken over does not know when its predecessor stopped counting. For such a launcher,
 // countLastHours returns all core hours that the hub has measured. Otherwise it returns 0.
 func (d *queueDriver) countLastHours(ctx context.Context) (hubHours float64) {
-	ctx, cancel := context.WithTimeout(ctx, lastHoursWait)
+	ctx, cancel := timing.WithTimeout(ctx, lastHoursWait)
 	defer cancel()
 
 	var uncounted bool

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -27,7 +28,7 @@ func (d *queueDriver) submit(ctx context.Context, n int, unconfirmed unconfirmed
 	// A submission in progress gets time to finish when the session stops, so that its jobs are known.
 	sctx, cancel := d.login.WithTimeout(context.WithoutCancel(ctx))
 	defer cancel()
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(submitStopGrace, cancel) })
+	stop := context.AfterFunc(ctx, func() { timing.AfterFunc(ctx, submitStopGrace, cancel) })
 	defer stop()
 
 	ids, err := d.findLost(sctx, unconfirmed)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
@@ -275,7 +276,7 @@ func awaitShortage(ctx context.Context, demand Demand, sleeps *sleep.Watcher, si
 		}
 		select {
 		case <-changed:
-		case <-time.After(pause):
+		case <-timing.After(ctx, pause):
 		case <-ctx.Done():
 			return ctx.Err()
 		}

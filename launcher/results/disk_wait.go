@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -120,16 +121,15 @@ func (w *diskWaiter) wait(ctx context.Context, err error, need int64, pause time
 	if !errors.Is(err, disk.ErrFull) {
 		need = 0
 	}
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
+	due := timing.After(ctx, pause)
 	for {
 		select {
-		case <-timer.C:
+		case <-due:
 			free, err := disk.Free(w.out.Path)
 			if err != nil || free >= need {
 				return true
 			}
-			timer.Reset(writeBackoff.First)
+			due = timing.After(ctx, writeBackoff.First)
 		case <-w.abort:
 			return false
 		case <-ctx.Done():

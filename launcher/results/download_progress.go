@@ -1,9 +1,9 @@
 package results
 
 import (
-	"context"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 )
 
@@ -24,6 +24,7 @@ type downloads struct {
 // A download is the share of one result set in [downloads]. It is not safe for concurrent use.
 type download struct {
 	all         *downloads
+	timers      timing.Clock   // nil means [timing.Real]
 	step        *progress.Step // nil until the set is known to be large
 	done, total int64
 }
@@ -34,7 +35,7 @@ func (d *download) update(done, total int64) {
 		if total < minReportedSet {
 			return
 		}
-		d.step = d.all.join()
+		d.step = d.all.join(d.timers)
 	}
 	d.step.Add(done-d.done, total-d.total)
 	d.done, d.total = done, total
@@ -48,11 +49,11 @@ func (d *download) end() {
 	}
 }
 
-func (d *downloads) join() *progress.Step {
+func (d *downloads) join(timers timing.Clock) *progress.Step {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.active == 0 {
-		d.step = progress.Start(progress.WithReporter(context.Background(), d.report), "downloading results", 0)
+		d.step = progress.Start(progress.WithReporter(timing.Background(timers), d.report), "downloading results", 0)
 	}
 	d.active++
 	return d.step

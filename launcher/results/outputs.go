@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -56,6 +57,9 @@ type Config struct {
 	// Receiving is called when a download begins, with the size of all results that are being downloaded from the
 	// same node. It is called only if that is at least a megabyte, and may be nil.
 	Receiving func(ctx context.Context, holder wire.NodeID, bytes int64)
+
+	// Timers is the clock for work that outlives its caller. Nil means [timing.Real].
+	Timers timing.Clock
 
 	Holders Holders
 	Library *staging.Library // serves saved files to the next attempt of a worker

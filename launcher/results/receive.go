@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -77,7 +78,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		delete(o.receiving, set)
 	}()
 
-	download := download{all: &o.downloads}
+	download := download{all: &o.downloads, timers: timing.ClockOf(ctx)}
 	missing := int64(-1) // bytes that remain to be downloaded; negative until the size is known
 	source := staging.Request{
 		Job:     o.cfg.Job,

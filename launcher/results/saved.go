@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -122,7 +123,7 @@ func (s *Saves) Export(rank uint32, dir string, done func(error)) {
 }
 
 func (s *Saves) export(saved savedSet, dir string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), SaveTimeout)
+	ctx, cancel := timing.WithTimeout(timing.Background(s.cfg.Timers), SaveTimeout)
 	defer cancel()
 
 	if err := s.cfg.Out.Umask.MkdirAll(s.cfg.Out.Root, dir, 0o777); err != nil {
@@ -178,7 +179,7 @@ func (s *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) 
 func (s *Saves) Close() {
 	s.wg.Wait()
 
-	ctx, cancel := context.WithTimeout(context.Background(), SaveTimeout)
+	ctx, cancel := timing.WithTimeout(timing.Background(s.cfg.Timers), SaveTimeout)
 	defer cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -69,7 +70,7 @@ type SiteDir struct {
 // NewSiteDir returns the directory that cfg describes. It does not contact the site. The caller must close it.
 func NewSiteDir(cfg SiteConfig) *SiteDir {
 	d := &SiteDir{cfg: cfg, unmatched: newUnmatchedGlobs(cfg.Open.Accepted, cfg.Open.Sweep)}
-	d.open, d.close = context.WithCancel(context.Background())
+	d.open, d.close = context.WithCancel(timing.Background(cfg.Agent.System().Timers()))
 	return d
 }
 
@@ -163,7 +164,7 @@ func (d *SiteDir) openAt(ctx context.Context, hub wire.NodeID) (*wire.OutReply, 
 		return new(wire.OutReply), nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	reply, err := d.send(ctx, hub, &wire.OutRequest{Open: &d.cfg.Open})
 	if err == nil && reply.Error == "" {
@@ -192,7 +193,7 @@ func (d *SiteDir) retry(ctx context.Context, stop <-chan struct{}, write func() 
 		}
 
 		select {
-		case <-time.After(pause):
+		case <-timing.After(ctx, pause):
 		case <-stop:
 			return err
 		case <-ctx.Done():
@@ -247,7 +248,7 @@ func (d *SiteDir) allowReader(ctx context.Context, holder, hub wire.NodeID) {
 	if holder == hub {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	_, _ = transport.Call[wire.Accepted](ctx, d.cfg.Agent, holder, wire.StreamReader, &wire.AllowReader{Job: d.cfg.Job, Hub: hub})
 }

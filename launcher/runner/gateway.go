@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -210,7 +211,7 @@ func (g *gateway) listens(port uint16, maxAge time.Duration) error {
 }
 
 func (g *gateway) await(ctx context.Context, port uint16) error {
-	ctx, cancel := context.WithTimeout(ctx, access.RequestTimeout/2)
+	ctx, cancel := timing.WithTimeout(ctx, access.RequestTimeout/2)
 	defer cancel()
 	for g.listens(port, portPollInterval) != nil {
 		if !backoff.Sleep(ctx, portPollInterval) {

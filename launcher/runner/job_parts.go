@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"path/filepath"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -109,6 +110,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Log:     r.log,
 
 		Receiving: p.renting.receiving,
+		Timers:    r.agent.System().Timers(),
 	}
 	if job.HasSiteOut() {
 		p.siteOut = r.newSiteOut(j, outputs.Holders)
@@ -124,6 +126,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 	p.outputs = results.NewOutputs(outputs)
 
 	p.follower = follow.New(follow.Config{
+		Timers:   r.agent.System().Timers(),
 		Job:      job,
 		Units:    j.results.Units(),
 		ID:       id,
@@ -197,7 +200,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 
 // close stops serving the job's inputs and writes its last results. The job has left the session.
 func (j *jobRun) close() {
-	j.remote.Exports.End(context.Background())
+	j.remote.Exports.End(timing.Background(j.agent.System().Timers()))
 	j.remote.ReportTransfer(j.agent.Swarms().Progress(j.jobID), true)
 	j.agent.Swarms().Withdraw(j.jobID)
 	j.agent.Library().Drop(j.jobID)

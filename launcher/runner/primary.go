@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -54,7 +55,7 @@ func (p *primary) interrupt() {
 	p.stop(job.Interrupted, false)
 	select {
 	case <-p.ended:
-	case <-time.After(haltTimeout):
+	case <-timing.After(p.agent.Context(), haltTimeout):
 	}
 }
 

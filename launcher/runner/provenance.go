@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/internal/git"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -25,6 +26,7 @@ type origin struct {
 	repositories func() inputs.Repositories
 	copying      sync.WaitGroup
 	stopGit      func()
+	timers       timing.Clock
 }
 
 // newOrigin begins the record of a job that has been opened. Git then runs in the background while the session starts.
@@ -41,6 +43,7 @@ func newOrigin(ctx context.Context, j *jobRun) *origin {
 
 	asking, stopAsking := context.WithCancelCause(context.WithoutCancel(ctx)) // a cancelled job has a record too
 	copying, stopCopying := context.WithCancel(ctx)
+	o.timers = timing.ClockOf(ctx)
 	o.stopGit = func() {
 		stopAsking(errors.New("git had not answered when the job ended"))
 		stopCopying()
@@ -78,7 +81,7 @@ const gitGrace = 30 * time.Second
 
 // wait waits for the work in the background.
 func (o *origin) wait() {
-	defer time.AfterFunc(gitGrace, o.stopGit).Stop()
+	defer o.timers.AfterFunc(gitGrace, o.stopGit).Stop()
 	o.copying.Wait()
 	o.recorder.Wait()
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -231,7 +232,7 @@ func (s *killedSharedSession) finish(ctx context.Context, r *Runner, j *jobRun, 
 // jobs.
 func (r *Runner) leaveAfter(j *jobRun, end core.JobEnded) {
 	j.primary.stop(record.OutcomeInterrupted, false) // has no effect if the job has ended
-	ticker := time.NewTicker(20 * time.Millisecond)
+	ticker := timing.NewTicker(r.agent.Context(), 20*time.Millisecond)
 	defer ticker.Stop()
 	deadline := time.Now().Add(haltTimeout)
 	for j.primary.hasJob() && time.Now().Before(deadline) {

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
@@ -152,7 +152,7 @@ func (j *jobRun) endSiteOut(ctx context.Context, stop Stopper) {
 		case <-stop.Now:
 		case <-j.requests.Now:
 		}
-		time.AfterFunc(haltTimeout, cancel)
+		timing.AfterFunc(ctx, haltTimeout, cancel)
 	}()
 
 	var out *record.Out

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
@@ -115,7 +116,7 @@ func getsDefaultWalltime(site *sites.Site) bool {
 // the session has been unused for too long, or if its state directory was removed, so that the user can no
 // longer reach it.
 func (r *Runner) awaitStop(ctx context.Context) {
-	ticker := time.NewTicker(time.Second)
+	ticker := timing.NewTicker(ctx, time.Second)
 	defer ticker.Stop()
 	for {
 		select {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
@@ -30,7 +31,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 	graceful, requested := stop.Graceful, j.requests.Graceful
 	end := func() {
 		if timeout == nil {
-			timeout = time.After(stopTimeout)
+			timeout = timing.After(ctx, stopTimeout)
 			j.primary.stop(job.Interrupted, true)
 			j.outputs.StopWaiting()
 		}
@@ -55,7 +56,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 			if !late || j.outputs.Parking() {
 				late = true
 				j.outputs.StopReceiving()
-				timeout = time.After(parkTimeout)
+				timeout = timing.After(ctx, parkTimeout)
 				continue
 			}
 			j.primary.stop(job.Interrupted, false)

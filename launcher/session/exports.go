@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -112,14 +113,14 @@ func (exp *Exports) add(ctx context.Context, e *export) {
 }
 
 func (e *export) ask(ctx context.Context) (*wire.Exported, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return transport.Call[wire.Exported](ctx, e.agent, e.hub, wire.StreamExport, &e.request)
 }
 
 // end asks the hub to stop exporting the input.
 func (e *export) end(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	e.request.End = true
 	e.ask(ctx) //nolint:errcheck // the export also ends when the hub exits
@@ -162,7 +163,7 @@ func (exp *Exports) follow(ctx context.Context) {
 
 // update polls each hub once. If a hub does not answer in time, its previous answer is kept.
 func (exp *Exports) update(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, reportInterval)
+	ctx, cancel := timing.WithTimeout(ctx, reportInterval)
 	defer cancel()
 	exp.mu.Lock()
 	list := exp.list

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -100,7 +101,7 @@ func (g *Guests) save() error {
 // dismiss tells all guests that the session has ended. It waits briefly for them to leave, because the message
 // may have to pass through a hub that is about to stop.
 func (g *Guests) dismiss(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, farewellTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, farewellTimeout)
 	defer cancel()
 	g.s.Agent.Do(func(now time.Duration, n *core.Node) {
 		n.Retire(now, wire.AllGuests, wire.Reason{Code: wire.ReasonRunOver})
@@ -151,7 +152,7 @@ func (g *Guests) Invite(ctx context.Context, count int, valid time.Duration) (re
 
 // hubs returns the addresses for a new token.
 func (g *Guests) hubs(ctx context.Context) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, publicHubTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, publicHubTimeout)
 	defer cancel()
 	hubs, err := g.s.provisioner.AwaitPublicHubs(ctx)
 	if g.s.Closing() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
@@ -78,7 +79,7 @@ func (h Hubs) Download(ctx context.Context, url, sha256 string, begin func(site 
 
 func (h Hubs) dialFrom(hub wire.NodeID) software.Dial {
 	return func(ctx context.Context, _, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		ctx, cancel := timing.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		return provision.HubClient{Endpoint: h.agent}.Dial(ctx, hub, address)
 	}

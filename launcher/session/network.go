@@ -33,6 +33,7 @@ func (s *Session) newNode(identity *ca.Identity, signer *ca.Signer, streams Stre
 		Logger:   s.log,
 		Handlers: handlers,
 		Network:  sys.Direct(),
+		Timers:   sys.Timers(),
 		NoListen: true,
 		Request:  s.programServer(),
 

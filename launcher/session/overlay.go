@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -89,7 +90,7 @@ func (s *Session) saveOnRequest() {
 
 // updateHistory adds the present state of the network to its history, and returns that state.
 func (s *Session) updateHistory() core.Overview {
-	ctx, cancel := context.WithTimeout(s.life, callTimeout)
+	ctx, cancel := timing.WithTimeout(s.life, callTimeout)
 	defer cancel()
 	present, err := s.overview(ctx)
 	if err == nil { // otherwise the node has stopped, and the history has its last known state
@@ -101,7 +102,7 @@ func (s *Session) updateHistory() core.Overview {
 // askHubsForTraffic adds the traffic of the hubs' links to the history. A hub that does not answer keeps its
 // previous figures.
 func (s *Session) askHubsForTraffic(present core.Overview) {
-	ctx, cancel := context.WithTimeout(s.life, trafficTimeout)
+	ctx, cancel := timing.WithTimeout(s.life, trafficTimeout)
 	defer cancel()
 
 	var asking sync.WaitGroup

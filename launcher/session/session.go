@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
@@ -183,7 +184,7 @@ func (s *Session) giveUp(id wire.JobID) {
 
 // tick does the periodic work until the session ends.
 func (s *Session) tick() {
-	ticker := time.NewTicker(time.Second)
+	ticker := timing.NewTicker(s.life, time.Second)
 	defer ticker.Stop()
 	var unsaved time.Duration // time since the last periodic request to save the network
 	for {
@@ -224,7 +225,7 @@ func (s *Session) Close() {
 	s.updateHistory()
 	s.provisioner.Stop()
 
-	ctx, cancel := context.WithTimeout(context.Background(), cleanTimeout)
+	ctx, cancel := timing.WithTimeout(context.WithoutCancel(s.life), cleanTimeout)
 	defer cancel()
 	for _, id := range s.Supply.jobs() {
 		err := s.Agent.Call(ctx, func(now time.Duration, n *core.Node) { n.Cancel(now, id, job.Interrupted, false) })

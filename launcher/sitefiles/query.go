@@ -14,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // Limits of a query.
@@ -163,7 +164,7 @@ func Answer(ctx context.Context, login *gat.Site, q Query) (Reply, error) {
 	defer p.Close()
 
 	late := hint.Errorf(fmt.Errorf("no answer within %v", Timeout), "check that the file system responds, or use a narrower pattern")
-	defer time.AfterFunc(Timeout, func() { cancel(late) }).Stop()
+	defer timing.AfterFunc(ctx, Timeout, func() { cancel(late) }).Stop()
 	printed, err := gat.Collect(ctx, p, bytes.NewReader(q.Input), maxOutput, maxStderr)
 	if err != nil {
 		if ctx.Err() != nil {

@@ -36,6 +36,7 @@ func (a Access) Config() gat.SiteConfig {
 	return gat.SiteConfig{
 		Backends: a.Backends, Dial: a.Dial, Home: a.Home, Logger: a.Log, Ask: a.Ask, AskTimeout: a.AskTimeout,
 		Logins: gat.NewSemaphore(maxLogins), Questions: make(chan struct{}, 1),
+		Timers: system.OrReal(a.System).Timers(),
 	}
 }
 

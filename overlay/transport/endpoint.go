@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
@@ -68,6 +70,8 @@ type Config struct {
 	// DeadAfter is how long a connection may receive no bytes at all before it is closed. Zero means
 	// [liveness.ConnectionTimeout].
 	DeadAfter time.Duration
+	// Timers is the clock that checks connections for silence. Nil means [timing.Real].
+	Timers timing.Clock
 	// Network is used for direct connections to other nodes by NAT hole punching. If it is nil, the node
 	// neither requests nor accepts them.
 	Network Network
@@ -166,7 +170,7 @@ func New(c Config) (*Endpoint, error) {
 	e.throttle = throttle.New(c.Limits, e.tasks.ctx.Done())
 
 	// Carriers, and the routes over them.
-	e.keepalive = &keepalive{once: once, self: e.self, pingAfter: c.Keepalive, deadAfter: c.DeadAfter, started: time.Now()}
+	e.keepalive = &keepalive{timers: cmp.Or[timing.Clock](c.Timers, timing.Real{}), once: once, self: e.self, pingAfter: c.Keepalive, deadAfter: c.DeadAfter, started: time.Now()}
 	e.carriers = &carrierTable{
 		events:     e.events,
 		self:       e.self,

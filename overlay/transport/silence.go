@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/errno"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -18,6 +19,7 @@ import (
 
 // A keepalive pings silent carriers, and closes those that stay silent. It is safe for concurrent use.
 type keepalive struct {
+	timers    timing.Clock
 	once      *onceLog
 	self      *credentials
 	pingAfter time.Duration // see Config.Keepalive
@@ -34,10 +36,8 @@ const authTimeout = 30 * time.Second
 func (k *keepalive) watch(c *carrier) {
 	var pings sync.WaitGroup
 	defer pings.Wait()
-	tick := time.NewTimer(k.untilCheck(k.pingAfter))
-	defer tick.Stop()
-	late := time.NewTimer(authTimeout)
-	defer late.Stop()
+	tick := k.timers.After(k.untilCheck(k.pingAfter))
+	late := k.timers.After(authTimeout)
 
 	authenticated := c.authenticated
 	asked := make(chan struct{}, 1)
@@ -55,15 +55,15 @@ func (k *keepalive) watch(c *carrier) {
 			c.close(mux.ErrCarrierClosed)
 			return
 		case <-authenticated:
-			late.Stop()
+			late = nil
 			authenticated = nil
 			ask()
-		case <-late.C:
+		case <-late:
 			k.once.warn("unauthenticated connection closed", c.conn, errors.New("the peer did not authenticate in time"))
 			c.close(errors.New("the peer did not authenticate in time"))
-		case <-tick.C:
+		case <-tick:
 			pingAfter, deadAfter := k.timeouts(c.currentPeer())
-			tick.Reset(k.untilCheck(pingAfter))
+			tick = k.timers.After(k.untilCheck(pingAfter))
 			switch silence := c.mux.Pipe.Silence(); {
 			case silence >= deadAfter:
 				c.close(fmt.Errorf("%w for %v", ErrSilent, silence.Round(time.Second)))

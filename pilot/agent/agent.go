@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -86,7 +87,7 @@ func New(sys system.System, receiver Receiver, log *slog.Logger) *Agent {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	ctx, stopped := context.WithCancel(context.Background())
+	ctx, stopped := context.WithCancel(timing.Background(sys.Timers()))
 	return &Agent{
 		log:      log,
 		system:   sys,

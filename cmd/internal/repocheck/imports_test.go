@@ -59,13 +59,13 @@ var rules = []rule{
 		reason: "only overlay/wire knows the encoding"},
 	{packages: sitePaths, except: "backends/batch/batchtest", never: "path/filepath",
 		reason: "its paths are those of a site or a project, which have slashes on every system"},
-	{packages: pure, only: pure + " gat gat/iaas launcher/format", never: "net net/http/... os/... sync/... log/... syscall crypto/tls golang.org/x/sys/... gat/x/filelock gat/x/jobobject gat/x/procstat gat/x/usershell",
+	{packages: pure, only: pure + " gat gat/iaas launcher/format", never: "net net/http/... os/... sync/... log/... syscall crypto/tls golang.org/x/sys/... gat/x/filelock gat/x/jobobject gat/x/procstat gat/x/timing gat/x/usershell",
 		reason: "a pure package has no I/O, lock or log"},
 }
 
 // anywhere lists the small packages that every rule's list of allowed imports includes implicitly.
 // They need only the standard library.
-const anywhere = "gat/x/backoff gat/x/bom gat/x/bytesize gat/x/errno gat/x/filelock gat/x/hint gat/x/jobobject gat/x/lazyregexp gat/x/procstat gat/x/quoted gat/x/shellquote gat/x/shortlist gat/x/usershell"
+const anywhere = "gat/x/backoff gat/x/bom gat/x/bytesize gat/x/errno gat/x/filelock gat/x/hint gat/x/jobobject gat/x/lazyregexp gat/x/procstat gat/x/quoted gat/x/shellquote gat/x/shortlist gat/x/timing gat/x/usershell"
 
 // pure lists the packages that only make decisions. The simulator can run them.
 const pure = `

@@ -9,6 +9,8 @@ import (
 	"cmp"
 	"context"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // A Policy describes delays that start at First and grow up to Max.
@@ -37,12 +39,10 @@ func (p Policy) Delay(n int) time.Duration {
 	return d
 }
 
-// Sleep waits until d has passed or ctx ends. It returns false if ctx has ended.
+// Sleep waits until d has passed on the clock of ctx, or ctx ends. It returns false if ctx has ended.
 func Sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-timing.After(ctx, d):
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -41,7 +42,7 @@ func (p *point) cancel() {
 
 // run copies and drops checkpoints as the catalog decides, until ctx ends.
 func (tr *Tracker) run(ctx context.Context) {
-	tick := time.NewTicker(pollInterval)
+	tick := timing.NewTicker(ctx, pollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -177,7 +178,7 @@ func (tr *Tracker) Release(ctx context.Context) {
 	if tr == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	defer tr.running.Wait()
 	tr.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -164,7 +165,7 @@ func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 		}
 		select {
 		case <-d.wake:
-		case <-time.After(listInterval):
+		case <-timing.After(ctx, listInterval):
 		case <-ctx.Done():
 		}
 	}
@@ -227,7 +228,7 @@ func (tr *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 // awaitDepots waits, for at most depotTimeout, until the hubs have reported all checkpoints that they
 // received up to a second before the call.
 func (tr *Tracker) awaitDepots(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, depotTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, depotTimeout)
 	defer cancel()
 
 	since := wallTime().Add(-time.Second)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -127,7 +128,7 @@ func (tr *Tracker) retire(dir string) error {
 func (tr *Tracker) exportLoop(ctx context.Context) {
 	for pause := pollInterval; ; {
 		select {
-		case <-time.After(pause):
+		case <-timing.After(ctx, pause):
 		case <-tr.urgent:
 		case <-ctx.Done():
 			return

@@ -223,6 +223,7 @@ type cloudLogin struct {
 
 func (l cloudLogin) begin(ctx context.Context) error {
 	p := l.client
+	p.checkAwake("calls the cloud")
 	if !p.w.awaitFor(ctx, connectTimeout, func() bool { return p.paused == 0 && p.machine.unplugged == 0 }) || p.ctx.Err() != nil {
 		return &gat.Error{Class: gat.Transient, Err: errors.Join(syscall.ETIMEDOUT, ctx.Err())}
 	}

@@ -204,6 +204,7 @@ func (l *Launch) observe(p *Process, e record.Event) {
 	if p.ctx.Err() != nil {
 		return
 	}
+	p.checkAwake("reports %+v", e.Data)
 	l.w.logEvent(e)
 	l.w.locked(func() { l.events = append(l.events, e) })
 
@@ -464,7 +465,10 @@ func (w *World) Up(workers int) *Session {
 
 	w.spawn(p, func() int {
 		cfg, id := p.config(m), ""
-		cfg.Events = func(e record.Event) { id = cmp.Or(id, e.Run) }
+		cfg.Events = func(e record.Event) {
+			p.checkAwake("reports %+v", e.Data)
+			id = cmp.Or(id, e.Run)
+		}
 		session, err := frontend.Open(p.ctx, cfg)
 		check(err)
 		w.update(func() { s.session = session })

@@ -22,10 +22,25 @@
 //     imitated, because all nodes share one real process.
 //   - The scheduler behaves like Slurm, and the cloud like EC2 with Zorilla's boot script. The adapters are not used.
 //   - The user's program is a goroutine that takes virtual time, saves checkpoints and writes a result.
-//   - A paused process gets no traffic, and blocks when it reads its clock. Its other timers still fire.
+//   - A paused process gets no traffic, and blocks when it reads its clock. The timers of a hub or pilot still fire.
 //   - A killed process is cut off from the world, and then ended. Its files are put back as they were at the kill.
 //
 // Sandboxes, packages, private networks, MPI and the local site need real processes, and are tested elsewhere.
+//
+// # Sleep
+//
+// A launcher starts its timers with package gat/x/timing, on a clock that the world gives it. None of them fires while
+// the launcher sleeps. After [World.CloseLaptop], a suspension, each has its remaining time left. After [Process.Pause],
+// a SIGSTOP, all that are due fire at once. The launcher then detects the sleep from its system's clock, as a real one
+// does. A scenario fails if a sleeping launcher reports an event, sends a request over a login or calls the cloud, or if
+// a file on the closed laptop appears, disappears or changes its size.
+//
+// The model has two limits:
+//
+//   - All nodes share Go's monotonic clock, so [time.Since] includes a suspension. That is true on Windows, but not on
+//     Linux or macOS. [Process.SkipTime] shows the difference, by advancing only the system's clock.
+//   - The timeouts of single streams in the packages overlay/transport and staging, and those of yamux, still expire. A
+//     transfer may therefore fail during the sleep and not after it. The run's heartbeat file is still rewritten.
 //
 // # Debugging
 //

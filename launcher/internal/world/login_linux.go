@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
@@ -50,6 +51,7 @@ type login struct {
 
 // logIn opens a login from the end of a route. The login ends at the latest with parent.
 func logIn(ctx, parent context.Context, client *Process, from route, name string) (gat.Login, error) {
+	client.checkAwake("logs in to %s", name)
 	w, m := client.w, client.w.machineAt(name)
 	if m == nil {
 		return nil, &gat.Error{Class: gat.NotFound, Op: gat.OpLogIn, Err: fmt.Errorf("no host %s", name)}
@@ -63,8 +65,10 @@ func logIn(ctx, parent context.Context, client *Process, from route, name string
 	w.locked(func() { m.logins++ })
 	l.ctx, l.end = context.WithCancelCause(parent)
 	go func() {
-		for w.await(l.ctx, func() bool { return !l.route.works() }) && w.awaitFor(l.ctx, keepAliveTimeout, l.route.works) {
+		server := timing.WithClock(l.ctx, nil) // the connection also breaks while the client sleeps
+		for w.await(server, func() bool { return !l.route.works() }) && w.awaitFor(server, keepAliveTimeout, l.route.works) {
 		}
+		client.awaitAwake()
 		l.end(errors.New("the server does not answer"))
 	}()
 	return l, nil
@@ -105,6 +109,7 @@ func (l *login) Close() error {
 
 // Inner implements [gat.Inward].
 func (l *login) Inner(ctx context.Context, host string, _ gat.DialFunc) (gat.Login, error) {
+	l.client.checkAwake("logs in to %s", host)
 	if err := l.begin(ctx, gat.OpLogIn); err != nil {
 		return nil, err
 	}

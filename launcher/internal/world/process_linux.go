@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
@@ -45,6 +46,7 @@ type Process struct {
 	killed         bool
 	exited         bool
 	status         int
+	sleep          sleepRecord
 
 	doomed    time.Time     // when the world first made the process leave; zero if it has not
 	deadline  time.Time     // the end of its wall time; zero if it has none
@@ -56,7 +58,7 @@ var _ system.System = (*Process)(nil)
 // spawn starts a process, whose main function returns its exit status.
 func (w *World) spawn(p *Process, main func() int) {
 	p.w, p.started, p.done = w, time.Now(), make(chan struct{})
-	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.ctx, p.cancel = context.WithCancel(timing.Background(p.Timers()))
 	w.update(func() {
 		p.pid = len(w.processes)
 		p.name = fmt.Sprintf("%s %d on %s", p.role, p.pid, p.machine.Name)
@@ -153,9 +155,10 @@ func (p *Process) isSilent() bool {
 	return p.paused > 0
 }
 
-// Pause stops the process, as SIGSTOP does. The workers of a pilot continue.
+// Pause stops the process, as SIGSTOP does. The workers of a pilot continue. The timers of a launcher that
+// become due meanwhile all fire at the end.
 func (p *Process) Pause(d time.Duration) {
-	p.w.during(d, p.name+" is paused", func(n int) { p.paused += n })
+	p.w.during(d, p.name+" is paused", p.pause)
 }
 
 // Kill ends the process, as SIGKILL does. The helper processes of a pilot then kill its workers and remove their files.
@@ -307,10 +310,12 @@ func linkMissing(from, to string, wanted func(name string) bool) {
 
 // Now implements [system.System]. It blocks while the process is paused, which stops the loop of its node.
 func (p *Process) Now() time.Duration {
-	p.w.await(p.ctx, func() bool { return p.paused == 0 })
+	p.awaitAwake()
+	var skipped time.Duration
+	p.w.locked(func() { skipped = p.sleep.skipped })
 
 	// Each machine has booted at another time.
-	return time.Since(p.w.began) + time.Duration(p.machine.host.Addr().As4()[3])*time.Hour
+	return time.Since(p.w.began) + skipped + time.Duration(p.machine.host.Addr().As4()[3])*time.Hour
 }
 
 // Getenv implements [system.Processes].

@@ -39,6 +39,7 @@ func (l queueLogin) beginQuery(ctx context.Context, op gat.Op) error {
 }
 
 func (l *login) beginAfter(ctx context.Context, op gat.Op, delay time.Duration) error {
+	l.client.checkAwake("sends a request (%s) to %s", op, l.machine.Name)
 	if delay > 0 && l.begin(ctx, op) == nil {
 		gat.NoteProgress(ctx) // an SSH server opens the session before it starts the shell
 		backoff.Sleep(ctx, delay)

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/transport/memnet"
 )
@@ -135,7 +136,7 @@ func (w *World) await(ctx context.Context, condition func() bool) bool {
 
 // awaitFor is like await, and also reports false after a timeout.
 func (w *World) awaitFor(ctx context.Context, timeout time.Duration, condition func() bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := timing.WithTimeout(ctx, timeout)
 	defer cancel()
 	return w.await(ctx, condition)
 }
@@ -244,14 +245,11 @@ func (m *Machine) Freeze(d time.Duration) {
 	m.w.during(d, m.Name+" is frozen", func(n int) {
 		m.unplugged += n
 		for _, p := range frozen {
-			p.paused += n
+			p.pause(n)
 			p.programsPaused += n
 		}
 	})
 }
-
-// CloseLaptop puts the laptop to sleep.
-func (w *World) CloseLaptop(d time.Duration) { w.Laptop.Freeze(d) }
 
 // Crash cuts the machine's power for ever. Its connections fall silent.
 func (m *Machine) Crash() {

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -220,7 +221,7 @@ func isPending(job gat.JobStatus) bool { return job.State != gat.Unknown && !job
 // awaitJobs returns the status of jobs when all have left the queue, or else after nodeJobTimeout.
 func awaitJobs(ctx context.Context, site *gat.Site, polls *record.PollStore, jobs []gat.JobID) ([]gat.JobStatus, error) {
 	deadline := time.Now().Add(nodeJobTimeout)
-	ctx, cancel := context.WithDeadline(ctx, deadline.Add(timeout))
+	ctx, cancel := timing.WithTimeout(ctx, nodeJobTimeout+timeout)
 	defer cancel()
 
 	for wait := queuePollBackoff.First; ; wait = queuePollBackoff.Next(wait) {
@@ -234,7 +235,7 @@ func awaitJobs(ctx context.Context, site *gat.Site, polls *record.PollStore, job
 
 // submitRemoval submits a job that removes the cache of a node. The argument scratch is the site's key of that name.
 func submitRemoval(ctx context.Context, site *gat.Site, node string, cache record.Details, scratch string) (gat.JobID, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := timing.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	short, _, _ := strings.Cut(node, ".") // the scheduler may use either name

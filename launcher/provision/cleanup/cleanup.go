@@ -22,6 +22,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -419,7 +420,7 @@ func cleanHost(ctx context.Context, r *guard, site *gat.Site, p siteHost, login 
 			r.Notify("site " + p.site + ": " + text)
 		}
 	}
-	slow := time.AfterFunc(SlowQueue, func() { notify(SlowQueueText(site)) })
+	slow := timing.AfterFunc(ctx, SlowQueue, func() { notify(SlowQueueText(site)) })
 	err := CancelQueued(ctx, site, r.polls, made, CancelOptions{
 		Silence: timeout,
 		Reused: func(id gat.JobID) {
@@ -454,7 +455,7 @@ func reach(ctx context.Context, run *record.Dir, site *gat.Site, h *host.Host) (
 		return func() {}, nil
 	}
 
-	login, cancel := context.WithTimeout(ctx, timeout)
+	login, cancel := timing.WithTimeout(ctx, timeout)
 	inner, err := innerHost(login, site, h.Behind)
 	if err != nil {
 		cancel()
@@ -476,7 +477,7 @@ func cleanFiles(ctx context.Context, r *guard, site *gat.Site, h *host.Host, p s
 	}
 	defer leave()
 
-	slow := time.AfterFunc(timeout, func() {
+	slow := timing.AfterFunc(ctx, timeout, func() {
 		if r.Notify != nil {
 			r.Notify(fmt.Sprintf("site %s: still cleaning up; waiting up to %s for each answer", h.Name, format.FormatDuration(h.Gat.Timeout())))
 		}
@@ -533,7 +534,7 @@ func cleanFiles(ctx context.Context, r *guard, site *gat.Site, h *host.Host, p s
 // whileResponsive returns a context for the removal of files, which can take long on a network file system. It ends
 // when the host's scripts have stopped reporting progress, and at the latest after removalTimeout.
 func whileResponsive(ctx context.Context, login *gat.Site) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, removalTimeout)
 	ctx, watchdog := host.WithWatchdog(ctx, timeout, timeout)
 	watchdog.Extend(login.Timeout(), login.Connected)
 	return ctx, func() {

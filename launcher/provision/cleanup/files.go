@@ -12,9 +12,9 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -84,7 +84,7 @@ func (f remoteFiles) archive(ctx context.Context, dir host.Dir, names []string, 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timeout := f.host.Gat.Timeout()
-	stalled := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("the host sent no data for %v", timeout)) })
+	stalled := timing.AfterFunc(ctx, timeout, func() { cancel(fmt.Errorf("the host sent no data for %v", timeout)) })
 	defer stalled.Stop()
 
 	p, err := f.host.StartIn(ctx, dir, archiveScript, args...)

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -41,7 +42,7 @@ type recentResource struct {
 }
 
 func (c *Client) removeAll(ctx context.Context, w *removal) error {
-	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	w.filter.All, w.removed = true, make(map[string]iaas.Resource)
 	poll := backoff.Policy{First: 250 * time.Millisecond, Max: 10 * time.Second}

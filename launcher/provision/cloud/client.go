@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
 
@@ -77,7 +78,7 @@ func (c *Client) prompter(ask gat.Asker) gat.Asker {
 		if c.wasLoggedIn {
 			timeout = callTimeout
 		}
-		ctx, cancel := context.WithTimeout(ctx, timeout)
+		ctx, cancel := timing.WithTimeout(ctx, timeout)
 		defer cancel()
 		answer, err := ask(ctx, site, question, secret)
 		if err != nil {
@@ -100,7 +101,7 @@ func (c *Client) Close() {
 // listing from that account would suggest that the run's resources are gone.
 func (c *Client) logIn(ctx context.Context) error {
 	c.Close()
-	ctx, cancel := context.WithTimeout(ctx, callTimeout+gat.DefaultAskTimeout) // the backend may prompt for a code
+	ctx, cancel := timing.WithTimeout(ctx, callTimeout+gat.DefaultAskTimeout) // the backend may prompt for a code
 	defer cancel()
 
 	login, err := c.backend.Open(ctx, c.target)
@@ -143,7 +144,7 @@ func callOnce[With, Result any](ctx context.Context, c *Client, method func(iaas
 			return r, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if r, err = method(c.login.(iaas.Cloud), ctx, arg); gat.ClassOf(err) == gat.Denied {
 		c.Close() // the next call reads the credentials again, which the user may have renewed
@@ -161,7 +162,7 @@ func (c *Client) remove(ctx context.Context, resources []iaas.Resource) error {
 // awaitSignal waits for a [signal] on wake, for at most d. It returns false if ctx has ended.
 func awaitSignal(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	select {
-	case <-time.After(d):
+	case <-timing.After(ctx, d):
 	case <-wake:
 	case <-ctx.Done():
 	}

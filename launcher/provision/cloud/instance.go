@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
@@ -91,7 +92,7 @@ func (renter *Renter) newLogin(t iaas.Resource, boot bootstrap.Boot) (*bootstrap
 // release powers off the instances, which needs no cloud credentials, and records how many bytes each has
 // sent.
 func (renter *Renter) release(ids []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), sealTimeout)
+	ctx, cancel := timing.WithTimeout(timing.Background(renter.Gat.Timers), sealTimeout)
 	defer cancel()
 
 	var wg sync.WaitGroup

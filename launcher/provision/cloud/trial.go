@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 )
@@ -138,7 +139,7 @@ func (t *Trial) probeFirewall(ctx context.Context, dial gat.DialFunc, address ne
 	if len(rules.Firewalls) > 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, closedPortTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, closedPortTimeout)
 	defer cancel()
 	conn, err := dial(ctx, "tcp", netip.AddrPortFrom(address, closedPort).String())
 	if err == nil {

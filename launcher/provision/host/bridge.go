@@ -1,6 +1,7 @@
 package host
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
@@ -16,6 +18,7 @@ import (
 // relays them to a socket there. It counts the transferred bytes and records the bridge's exit status.
 type BridgeConn struct {
 	gat.Process
+	timers      timing.Clock
 	moved       func(sent, got int)
 	outputEnded atomic.Bool   // the bridge's output has ended
 	ended       chan struct{} // closed when the bridge has exited
@@ -27,8 +30,9 @@ type BridgeConn struct {
 const maxBridgeOutput = 1024
 
 // NewBridgeConn returns a connection over p. It calls moved with the byte counts of each write and read.
-func NewBridgeConn(p gat.Process, moved func(sent, got int)) *BridgeConn {
-	c := &BridgeConn{Process: p, moved: moved, ended: make(chan struct{}), stderr: make(chan string, 1)}
+// It takes only the clock from ctx.
+func NewBridgeConn(ctx context.Context, p gat.Process, moved func(sent, got int)) *BridgeConn {
+	c := &BridgeConn{Process: p, timers: timing.ClockOf(ctx), moved: moved, ended: make(chan struct{}), stderr: make(chan string, 1)}
 	go func() {
 		defer close(c.ended)
 		c.status, _ = p.Wait()
@@ -76,7 +80,7 @@ func (c *BridgeConn) awaitExit() bool {
 	select {
 	case <-c.ended:
 		return true
-	case <-time.After(time.Second):
+	case <-c.timers.After(time.Second):
 		return false
 	}
 }
@@ -106,7 +110,7 @@ func (c *BridgeConn) Failure() error {
 	select {
 	case text := <-c.stderr:
 		return fmt.Errorf("the relay command exited with status %d: %q", c.status, strings.TrimSpace(text))
-	case <-time.After(time.Second):
+	case <-c.timers.After(time.Second):
 		return fmt.Errorf("the relay command exited with status %d", c.status)
 	}
 }

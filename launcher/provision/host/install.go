@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -189,7 +190,7 @@ func (in *Installer) upload(ctx context.Context, h *Host, keep bool) error {
 
 // readyBinary returns the pilot binary, or nil if it is still being built.
 func (in *Installer) readyBinary(ctx context.Context, platform string) *binary.Binary {
-	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+	ctx, cancel := timing.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
 	b, err := in.cfg.Binaries.Find(ctx, platform)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // publicTimeout limits a connection attempt to the public address of a hub.
@@ -20,7 +21,7 @@ const publicTimeout = 5 * time.Second
 // DialPublic tests whether the public address of a hub accepts connections. Its error names the likely
 // obstacle and how to fix it. If nothing listens at the address, the error matches [syscall.ECONNREFUSED].
 func DialPublic(ctx context.Context, dial gat.DialFunc, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, publicTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, publicTimeout)
 	defer cancel()
 	if dial == nil {
 		dial = new(net.Dialer).DialContext

@@ -28,7 +28,7 @@ func RelayThrough(site *gat.Site) gat.DialFunc {
 		if err != nil {
 			return nil, fmt.Errorf("connect to %s from %s: %w", address, site.Name(), err)
 		}
-		return relayConn{NewBridgeConn(p, func(int, int) {}), address}, nil
+		return relayConn{NewBridgeConn(ctx, p, func(int, int) {}), address}, nil
 	}
 }
 

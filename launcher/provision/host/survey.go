@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // SurveyScript prints a digit for each of its arguments: 2 if the path exists, 1 if only its parent
@@ -102,7 +104,7 @@ func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 		return nil
 	}
 
-	late := time.After(SurveyTimeout)
+	late := timing.After(ctx, SurveyTimeout)
 	for {
 		s.mu.Lock()
 		err, all, changed := s.lacks(digits), len(s.awaited) == 0, s.changed

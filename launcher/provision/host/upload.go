@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
@@ -23,7 +24,7 @@ type installation struct {
 
 // download makes the host fetch the binary from its hub, and verify its digest.
 func (i installation) download(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, downloadTimeout)
 	defer cancel()
 	hub := i.host.Hub
 	return i.install(ctx, "hub", strings.NewReader(fmt.Sprintf("%s\n%s\n%s\n", strings.Join(hub.Hubs, " "), hub.Name, i.binary.Digest)))
@@ -46,7 +47,7 @@ func (i installation) upload(ctx context.Context, compress bool, sent func(int))
 		data, size, mode = bytes.NewReader(packed), int64(len(packed)), "gzip"
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, max(uploadTimeout, i.host.Gat.Timeout()))
+	ctx, cancel := timing.WithTimeout(ctx, max(uploadTimeout, i.host.Gat.Timeout()))
 	defer cancel()
 	step := progress.Start(ctx, "uploading the pilot to "+i.host.Name, size)
 	defer step.End()

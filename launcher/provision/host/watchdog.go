@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // A Watchdog cancels a context when the hosts of a site have not responded for too long. The context
@@ -16,7 +17,7 @@ type Watchdog struct {
 	cancel  context.CancelCauseFunc
 
 	mu        sync.Mutex
-	timer     *time.Timer
+	timer     timing.Timer
 	heardAt   time.Time
 	limit     time.Duration // see [Watchdog.Extend]
 	connected func() bool
@@ -31,7 +32,7 @@ func WithWatchdog(ctx context.Context, silence, scriptSilence time.Duration) (co
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.timer = time.AfterFunc(silence, w.expire)
+	w.timer = timing.AfterFunc(ctx, silence, w.expire)
 	return gat.WithProgress(ctx, func() { w.restart(max(silence, scriptSilence)) }), w
 }
 

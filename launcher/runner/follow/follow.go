@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -52,6 +53,7 @@ type Config struct {
 	Outputs  *results.Outputs
 	Replicas *replica.Node
 	Leases   session.Leases
+	Timers   timing.Clock // nil means [timing.Real]
 
 	Sites func() []*sites.Site
 	Peers func(context.Context) []wire.Peer
@@ -265,7 +267,7 @@ func (f *Follower) receive(ctx context.Context, pilot wire.Peer, m *wire.NewVers
 // in the output directory. If the session continues, Close asks its hubs and pilots to delete their copies of the
 // checkpoints.
 func (f *Follower) Close(sessionClosing func() bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), results.SaveTimeout)
+	ctx, cancel := timing.WithTimeout(timing.Background(f.cfg.Timers), results.SaveTimeout)
 	defer cancel()
 	f.Checkpoints.Close(ctx)
 	if !sessionClosing() {

@@ -14,8 +14,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -244,7 +244,7 @@ func (s *saver) start(ctx context.Context, save func()) {
 	s.running.Go(func() {
 		defer close(s.done)
 		select {
-		case <-time.After(inputs.SaveAfter):
+		case <-timing.After(ctx, inputs.SaveAfter):
 		case <-s.now:
 		case <-ctx.Done():
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -128,7 +129,7 @@ func (lists *Lists) Installing(ctx context.Context, site string, layer *software
 	_, s := lists.at(layer, site)
 	s.installing.Do(func() {
 		lists.emit(stepEvent(layer, site, "installing"))
-		time.AfterFunc(slowInstallation, func() {
+		timing.AfterFunc(ctx, slowInstallation, func() {
 			if ctx.Err() == nil && !s.installed.Load() {
 				lists.emit(record.Noted{Site: site, Text: "has not yet finished installing the " + layer.String()})
 			}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -33,7 +34,7 @@ func platformOf(site *sites.Site) string {
 // LearnPlatforms asks a pilot of each site for its platform, if that is unknown and the site installs packages.
 // Packages are then not resolved and downloaded a second time for an assumed platform.
 func LearnPlatforms(ctx context.Context, job *workload.Job, list []*sites.Site, supply *session.Supply, node transport.Opener) {
-	ctx, cancel := context.WithTimeout(ctx, platformTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, platformTimeout)
 	defer cancel()
 
 	var asking sync.WaitGroup

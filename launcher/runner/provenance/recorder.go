@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/internal/git"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -189,7 +190,7 @@ func (r *Recorder) Inputs(built *staging.Built) {
 		if isLarge && r.cfg.Local {
 			select {
 			case <-r.hurried:
-			case <-time.After(maxDelay):
+			case <-timing.After(r.asking, maxDelay):
 			}
 		}
 

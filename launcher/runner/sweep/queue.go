@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -26,10 +27,10 @@ type queue struct {
 }
 
 // newQueue starts a goroutine that calls apply with each batch of events, and tick periodically. The caller must finally
-// call close.
-func newQueue(apply func([]core.Event), tick func()) *queue {
+// call close. The queue takes only its clock from ctx.
+func newQueue(ctx context.Context, apply func([]core.Event), tick func()) *queue {
 	q := &queue{wake: make(chan struct{}, 1), flushes: make(chan chan struct{}), over: make(chan struct{})}
-	q.running.Go(func() { q.run(apply, tick) })
+	q.running.Go(func() { q.run(ctx, apply, tick) })
 	return q
 }
 
@@ -45,8 +46,8 @@ func (q *queue) add(e core.Event) {
 	}
 }
 
-func (q *queue) run(apply func([]core.Event), tick func()) {
-	ticker := time.NewTicker(tickInterval)
+func (q *queue) run(ctx context.Context, apply func([]core.Event), tick func()) {
+	ticker := timing.NewTicker(ctx, tickInterval)
 	defer ticker.Stop()
 	var pace commitPace
 	var resume <-chan time.Time // not nil during a pause
@@ -76,7 +77,7 @@ func (q *queue) run(apply func([]core.Event), tick func()) {
 
 		if len(batch) > 0 {
 			if pause := pace.next(time.Now()); pause > 0 {
-				resume = time.After(pause)
+				resume = timing.After(ctx, pause)
 			}
 			apply(batch)
 		}

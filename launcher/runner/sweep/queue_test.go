@@ -15,7 +15,7 @@ func TestQueueBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sizes []int
 		disk := make(chan struct{})
-		q := newQueue(func(batch []core.Event) {
+		q := newQueue(t.Context(), func(batch []core.Event) {
 			sizes = append(sizes, len(batch))
 			<-disk
 		}, func() {})

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -103,7 +104,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 	}
 
 	r.saver = &saver{table: o.table, log: env.Log, emit: env.Events.Emit}
-	r.queue = newQueue(r.apply, r.tick)
+	r.queue = newQueue(ctx, r.apply, r.tick)
 	r.watcher = newWatcher(env.ID, o.table.tasks, env.Agent, env.Ended, r.queue.unrecorded)
 	o.series.watcher.Store(r.watcher)
 	return r
@@ -264,7 +265,7 @@ func (r *Run) Specify(spec *job.Spec) {
 func (r *Run) saveSnapshot() {
 	if !r.env.Resumable {
 		select {
-		case <-time.After(inputs.SaveAfter):
+		case <-timing.After(r.work, inputs.SaveAfter):
 		case <-r.closed:
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -70,7 +71,7 @@ func (w *watcher) runningTasks(ctx context.Context) ([]control.RunningTask, erro
 	if answered != nil {
 		select {
 		case <-answered:
-		case <-time.After(answerWait):
+		case <-timing.After(ctx, answerWait):
 		case <-ctx.Done():
 		}
 	}

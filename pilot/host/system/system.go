@@ -2,8 +2,7 @@
 //
 // A node gets its clock, network, processes and signals from one [System], which is normally [Real]. With another
 // implementation, the nodes of a whole session can run in one process and in virtual time; see package
-// launcher/internal/world. Timers and ordinary files are not part of a System, because testing/synctest replaces the
-// former, and the latter work there as they are.
+// launcher/internal/world. Ordinary files are not part of a System, because they work there as they are.
 //
 // Features that need a real kernel, such as sandboxes and private networks, call the operating system directly.
 package system
@@ -21,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -31,6 +31,8 @@ import (
 type System interface {
 	// Now returns the time since an arbitrary origin, including the time during which the machine was suspended.
 	Now() time.Duration
+	// Timers returns the clock for the root contexts of the process. It may stand still while the machine is suspended.
+	Timers() timing.Clock
 
 	Network
 	Processes
@@ -84,6 +86,9 @@ func OrReal(s System) System {
 
 // Now implements [System].
 func (Real) Now() time.Duration { return clock.Now() }
+
+// Timers implements [System].
+func (Real) Timers() timing.Clock { return timing.Real{} }
 
 // Listen implements [Network].
 func (Real) Listen(network, address string) (net.Listener, error) {

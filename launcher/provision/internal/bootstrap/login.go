@@ -17,6 +17,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 )
 
@@ -103,7 +104,7 @@ func (l *Login) trust(keys ...string) error {
 }
 
 func (l *Login) run(ctx context.Context, script string, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, scriptTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, scriptTimeout)
 	defer cancel()
 	return (&host.Host{Gat: l.Gat}).Script(ctx, script, nil, args...)
 }
