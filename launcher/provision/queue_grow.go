@@ -97,6 +97,7 @@ func (s *Site) HubPilots() (n int, ok bool) {
 type hubSubmitter interface {
 	hubPilots() int
 	orderSettled() <-chan struct{}
+	awaitHubReport(ctx context.Context)
 }
 
 // AwaitHubOrder waits until the site's hub can submit pilots that fit the session's current jobs, so that the

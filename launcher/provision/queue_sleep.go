@@ -21,7 +21,7 @@ const (
 	wakeRetry     = 2 * time.Second  // delay between attempts to reach the hub
 	wakeHubWait   = time.Minute      // how long a launcher that has woken tries to reach the hub
 	wakeSettle    = 15 * time.Second // time for the site's nodes to report their pilots and results
-	lastHoursWait = 5 * time.Second  // how long the cleanup waits for the hub's count of core hours
+	hubReportWait = 5 * time.Second  // how long the end of a job, and then the cleanup, waits for the hub's report
 )
 
 // listBackoff paces the attempts to list the jobs after a sleep.
@@ -33,6 +33,8 @@ type sleepState struct {
 	count         int  // number of sleeps so far
 	catchingUp    bool // the queue is suspended until [queueDriver.catchUp] has finished
 	onlyDownloads bool // all work was done during the sleep, and its results are being downloaded
+
+	hubAsked chan struct{} // closed when the hub has reported on the last sleep, or was given up; nil after that
 }
 
 // checkSleep starts to catch up if the launcher has slept since the last call. It returns the current time.
@@ -50,6 +52,7 @@ func (l *queueLoop) checkSleep() time.Time {
 	s.count++
 	if !s.catchingUp && l.phase == active && d.owner.work.Err() == nil {
 		s.catchingUp = true
+		s.hubAsked = make(chan struct{})
 		d.owner.spawn(d.catchUp)
 	}
 	return now
@@ -63,6 +66,7 @@ func (d *queueDriver) catchUp(ctx context.Context) {
 		d.call(func(l *queueLoop) { sleeps = l.sleep.count })
 		d.listAfterSleep(ctx, sleeps)
 		d.askHubAfterSleep(ctx)
+		d.call(func(l *queueLoop) { l.sleep.noteHubAsked() })
 		if !backoff.Sleep(ctx, wakeSettle) {
 			return
 		}
@@ -87,6 +91,41 @@ func (d *queueDriver) catchUp(ctx context.Context) {
 				onlyDownloads = false // a later call of catchUp has taken over
 			}
 		})
+	}
+}
+
+// noteHubAsked ends the waits of [Provisioner.AwaitHubReports].
+func (s *sleepState) noteHubAsked() {
+	if s.hubAsked != nil {
+		close(s.hubAsked)
+		s.hubAsked = nil
+	}
+}
+
+// AwaitHubReports waits briefly until the hubs have reported the pilots that they have submitted during a sleep. It
+// returns at once unless the launcher has just woken. Without it, a job that was done during the sleep would end before
+// the user learns of those pilots.
+func (p *Provisioner) AwaitHubReports(ctx context.Context) {
+	ctx, cancel := timing.WithTimeout(ctx, hubReportWait)
+	defer cancel()
+
+	for _, s := range p.Sites() {
+		if submitter, ok := s.driver.(hubSubmitter); ok {
+			submitter.awaitHubReport(ctx)
+		}
+	}
+}
+
+func (d *queueDriver) awaitHubReport(ctx context.Context) {
+	var asked <-chan struct{}
+	d.call(func(l *queueLoop) { asked = l.sleep.hubAsked })
+	if asked == nil {
+		return
+	}
+
+	select {
+	case <-asked:
+	case <-ctx.Done():
 	}
 }
 
@@ -192,7 +231,7 @@ func (l *queueLoop) estimateSleep() {
 // A launcher that has taken over does not know when its predecessor stopped counting. For such a launcher,
 // countLastHours returns all core hours that the hub has measured. Otherwise it returns 0.
 func (d *queueDriver) countLastHours(ctx context.Context) (hubHours float64) {
-	ctx, cancel := timing.WithTimeout(ctx, lastHoursWait)
+	ctx, cancel := timing.WithTimeout(ctx, hubReportWait)
 	defer cancel()
 
 	var uncounted bool

@@ -148,6 +148,9 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 	if lateErr := j.late.Err(); lateErr != nil {
 		err = lateErr
 	}
+	if end.Outcome != record.OutcomeInterrupted {
+		r.session.AwaitHubReports(ctx)
+	}
 	j.remote.Exports.End(ctx) // stop serving the inputs that are stored at sites now, while their hubs are still running
 	return end, err
 }

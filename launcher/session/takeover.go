@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -52,6 +53,9 @@ func (s *Session) Deadline(site string) time.Time {
 	}
 	return time.Time{}
 }
+
+// AwaitHubReports calls [provision.Provisioner.AwaitHubReports].
+func (s *Session) AwaitHubReports(ctx context.Context) { s.provisioner.AwaitHubReports(ctx) }
 
 // openAuthority creates the session's certificate authority, or reads that of the previous launcher.
 // From then on the keys are saved in the session's record.
