@@ -125,7 +125,8 @@ func (e *Emitter) deliver() {
 
 		for _, t := range list {
 			if t.event.Data != nil {
-				_ = e.journal.Write(t.event) // the journal retains a write error, and its Close returns it
+				t.event.Time = t.event.Time.Round(0) // the time between two events must include a suspension of this machine
+				_ = e.journal.Write(t.event)         // the journal retains a write error, and its Close returns it
 				e.user(t.event)
 			}
 			if t.delivered != nil {

@@ -85,7 +85,7 @@ func (j *jobRun) lastEvent(r Result, end core.JobEnded, err error) record.Event 
 		Outcome: r.Outcome,
 		Exit:    r.Exit,
 		Out:     r.Out,
-		Wall:    time.Since(j.began).Seconds(),
+		Wall:    j.stopwatch.elapsed().Seconds(),
 		Idle:    end.Idle.Seconds(),
 
 		NotStarted: j.neverStarted(r),

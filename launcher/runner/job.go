@@ -55,6 +55,7 @@ type jobRun struct {
 	jobParts               // set by [Runner.enter]
 	late     *inputs.Late  // set by [jobRun.submit] for a job from Zorilla's sbatch; otherwise nil
 
+	stopwatch stopwatch
 	meter     *session.Meter
 	explainer *failure.Explainer
 	requests  stopRequests
@@ -93,7 +94,8 @@ func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Opti
 		name:      name,
 		job:       want,
 		opts:      opts,
-		began:     time.Now(),
+		began:     time.Now().Round(0),
+		stopwatch: startStopwatch(cfg.System),
 		command:   command,
 		meter:     new(session.Meter),
 		explainer: newExplainer(&want),

@@ -80,6 +80,7 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass kind.Passe
 
 	// The new job gets the state that belongs to the whole run.
 	j.began, j.largeArgs = old.began, old.largeArgs
+	j.stopwatch = old.stopwatch
 	j.jobFiles, j.requests, j.meter = old.jobFiles, old.requests, old.meter
 	j.laterPass = true
 	j.earlierAttempts = queryNode(context.Background(), r.agent, func(*core.Node) int { return old.workers.lastAttempt })

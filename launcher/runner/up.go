@@ -36,7 +36,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	}
 
 	id := string(session.NewID())
-	begun := record.Header{Run: id, Name: cmp.Or(cfg.Name, id), Time: time.Now()}
+	begun := record.Header{Run: id, Name: cmp.Or(cfg.Name, id), Time: time.Now().Round(0)}
 	pilots := pilotsForAnyJob(&cfg)
 	notes := provision.SizeNotes(cfg.Sites, pilots.Needs)
 	if err := sites.CapacityOf(pilots.Needs, provision.Requests(cfg.Sites, pilots.Needs)).Err(); err != nil {

@@ -12,6 +12,7 @@ import (
 )
 
 // A Meter adds up the core time of one job's workers. The zero value is ready.
+// Its times are those of a clock that also runs while this machine is suspended.
 type Meter struct {
 	mu      sync.Mutex
 	running map[wire.Key]span
@@ -21,19 +22,21 @@ type Meter struct {
 type span struct {
 	site  string
 	cores float64
-	from  time.Time
+	from  time.Duration
 }
 
 // Worker records a state change of a worker that has the given number of cores. Zero cores means the cores
 // of one slot.
-func (m *Meter) Worker(now time.Time, e core.WorkerChanged, cores int) {
+func (m *Meter) Worker(now time.Duration, e core.WorkerChanged, cores int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.running == nil {
 		m.running, m.used = make(map[wire.Key]span), make(map[string]float64)
 	}
 	if s, ok := m.running[e.Key]; ok {
-		m.used[s.site] += s.cores * now.Sub(s.from).Seconds()
+		// After a sleep, the launcher learns late that a worker has ended. The worker's host knows when it did.
+		took := cmp.Or(e.Result.Took, now-s.from)
+		m.used[s.site] += s.cores * took.Seconds()
 		delete(m.running, e.Key)
 	}
 	if o := e.Peer.Offer; e.Change == job.Running {
@@ -43,12 +46,12 @@ func (m *Meter) Worker(now time.Time, e core.WorkerChanged, cores int) {
 
 // Read returns the number of running workers, and the core-seconds that all workers have used so far, by
 // site.
-func (m *Meter) Read(now time.Time) (workers int, used map[string]float64) {
+func (m *Meter) Read(now time.Duration) (workers int, used map[string]float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	used = maps.Clone(m.used)
 	for _, s := range m.running {
-		used[s.site] += s.cores * now.Sub(s.from).Seconds()
+		used[s.site] += s.cores * (now - s.from).Seconds()
 	}
 	return len(m.running), used
 }

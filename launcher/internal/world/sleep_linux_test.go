@@ -61,3 +61,16 @@ func TestTimeoutOfSleepingLauncher(t *testing.T) {
 		})
 	}
 }
+
+func TestDurationsIncludeSuspension(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		w.Host("lab", 1)
+		run := w.Start(world.Job{Takes: minute})
+		run.AwaitStarts(1)
+		run.Launcher().SkipTime(2 * minute)
+		run.Succeeds()
+
+		wall := run.Wait().Report.Wall
+		w.Require(wall >= 180, "the report says that the run took %v s, want at least 180", wall)
+	})
+}
