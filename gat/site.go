@@ -85,8 +85,8 @@ type SiteConfig struct {
 	// Logins limits the number of concurrent logins, together with other sites. Nil means no limit.
 	Logins Semaphore
 
-	// Timers is the clock of the site's logins and polls. Nil means [timing.Real].
-	Timers timing.Clock
+	// BaseContext, if not nil, returns the context whose values the site's logins and polls get. It must never end.
+	BaseContext func() context.Context
 
 	// Observe, if not nil, is called at the end of each attempt of each operation. For a long-running
 	// operation it is also called at the start (see Operation.InProgress). It may be called from any goroutine
@@ -176,7 +176,13 @@ func NewSite(cfg SiteConfig) (*Site, error) {
 func newSite(cfg SiteConfig) *Site {
 	s := &Site{cfg: cfg, broken: make(chan struct{})}
 	s.log = cfg.Logger.With("site", cfg.Name)
-	s.life, s.end = context.WithCancel(timing.Background(cfg.Timers))
+
+	base := context.Background()
+	if cfg.BaseContext != nil {
+		base = cfg.BaseContext()
+	}
+	s.life, s.end = context.WithCancel(base)
+
 	s.poll.known = make(map[JobID]*record)
 	s.poll.added = make(chan struct{}, 1)
 	return s

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/internal/compress"
 )
@@ -360,7 +361,7 @@ func (f *fetcher) stream(ctx context.Context, h *holder) (*fetchStream, error) {
 	}
 	f.mu.Unlock()
 
-	openCtx, cancel := context.WithTimeout(ctx, f.r.Stall)
+	openCtx, cancel := timing.WithTimeout(ctx, f.r.Stall)
 	defer cancel()
 	raw, err := f.r.Open(openCtx, h.id)
 	if err != nil {

@@ -1,11 +1,13 @@
 package sites
 
 import (
+	"context"
 	"log/slog"
 	"net"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
@@ -36,7 +38,7 @@ func (a Access) Config() gat.SiteConfig {
 	return gat.SiteConfig{
 		Backends: a.Backends, Dial: a.Dial, Home: a.Home, Logger: a.Log, Ask: a.Ask, AskTimeout: a.AskTimeout,
 		Logins: gat.NewSemaphore(maxLogins), Questions: make(chan struct{}, 1),
-		Timers: system.OrReal(a.System).Timers(),
+		BaseContext: func() context.Context { return timing.Background(system.OrReal(a.System).Timers()) },
 	}
 }
 

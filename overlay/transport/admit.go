@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -168,7 +169,7 @@ func (a *admission) forward(ctx context.Context, in net.Conn, previous wire.Node
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, ca.JoinTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, ca.JoinTimeout)
 	defer cancel()
 
 	out, err := a.openToSigner(ctx, previous, hops)

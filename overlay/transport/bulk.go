@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -169,7 +170,7 @@ func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
 		return nil, fmt.Errorf("open a stream: %w", err)
 	}
 
-	limited, cancel := context.WithTimeout(ctx, laneTimeout)
+	limited, cancel := timing.WithTimeout(ctx, laneTimeout)
 	defer cancel()
 	defer context.AfterFunc(limited, st.Reset)()
 	l, err := c.negotiateLane(limited, st, o, dial)
@@ -230,7 +231,7 @@ func (c *carrier) negotiateLane(ctx context.Context, st *mux.Stream, o *wire.Ope
 }
 
 func connectLane(ctx context.Context, dial func(context.Context) (io.ReadWriteCloser, error)) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, laneDialTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, laneDialTimeout)
 	defer cancel()
 	rwc, err := dial(ctx)
 	if err != nil {
@@ -270,7 +271,7 @@ func (c *carrier) acceptLane(ctx context.Context, st *mux.Stream, o *wire.Open) 
 		return nil, errNoLane
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, laneTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, laneTimeout)
 	defer cancel()
 
 	_ = st.SetDeadline(time.Now().Add(laneTimeout))

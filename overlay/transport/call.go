@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -123,7 +124,7 @@ func read[T any](ctx context.Context, c io.ReadCloser, limit int, timeout time.D
 func withTimeout(ctx context.Context, c io.Closer, timeout time.Duration, f func() error) error {
 	if timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, timeout, os.ErrDeadlineExceeded)
+		ctx, cancel = timing.WithTimeoutCause(ctx, timeout, os.ErrDeadlineExceeded)
 		defer cancel()
 	}
 	stop := context.AfterFunc(ctx, func() { reset(c) })

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -49,7 +50,7 @@ func (pn *puncher) describe(ctx context.Context, port uint16, listens, ask bool)
 
 	var mu sync.Mutex
 	var conns []net.Conn
-	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, observeTimeout)
 	defer cancel()
 
 	var asked sync.WaitGroup

@@ -10,6 +10,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -60,7 +61,7 @@ func (cn *connector) connect(ctx context.Context, conn io.ReadWriteCloser, kind 
 		return Peer{}, ErrNotAdmitted
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 
 	from := mux.Conn(conn)

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,7 +69,7 @@ type Config struct {
 	// DeadAfter is how long a connection may receive no bytes at all before it is closed. Zero means
 	// [liveness.ConnectionTimeout].
 	DeadAfter time.Duration
-	// Timers is the clock that checks connections for silence. Nil means [timing.Real].
+	// Timers is the clock of the endpoint's timeouts, and of the contexts that handlers get. Nil means [timing.Real].
 	Timers timing.Clock
 	// Network is used for direct connections to other nodes by NAT hole punching. If it is nil, the node
 	// neither requests nor accepts them.
@@ -160,7 +159,7 @@ func New(c Config) (*Endpoint, error) {
 	once := newOnceLog(c.Logger)
 	tickets := new(ticketTable)
 	e := &Endpoint{
-		tasks:    newTaskGroup(),
+		tasks:    newTaskGroup(c.Timers),
 		self:     &credentials{identity: c.Identity, signer: c.Signer},
 		expelled: new(expulsions),
 		meters:   newMeterTable(c.CountTraffic),
@@ -170,7 +169,7 @@ func New(c Config) (*Endpoint, error) {
 	e.throttle = throttle.New(c.Limits, e.tasks.ctx.Done())
 
 	// Carriers, and the routes over them.
-	e.keepalive = &keepalive{timers: cmp.Or[timing.Clock](c.Timers, timing.Real{}), once: once, self: e.self, pingAfter: c.Keepalive, deadAfter: c.DeadAfter, started: time.Now()}
+	e.keepalive = &keepalive{timers: timing.ClockOf(e.tasks.ctx), once: once, self: e.self, pingAfter: c.Keepalive, deadAfter: c.DeadAfter, started: time.Now()}
 	e.carriers = &carrierTable{
 		events:     e.events,
 		self:       e.self,
@@ -308,7 +307,7 @@ func (e *Endpoint) OfferAdmission(ctx context.Context, hub wire.NodeID) error {
 		return fmt.Errorf("offer new certificates to hub %s: %w", hub.Short(), ErrNoRoute)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, ca.JoinTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, ca.JoinTimeout)
 	defer cancel()
 	return e.admission.offer(ctx, c, id, signer)
 }

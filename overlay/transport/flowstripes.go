@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"golang.org/x/sync/errgroup"
@@ -62,7 +63,7 @@ func (f *flow) grow(want int) error {
 
 // openStripe opens an additional data connection to the other end of the stream.
 func (f *flow) openStripe(number uint8) (*stripe, error) {
-	ctx, cancel := context.WithTimeout(f.ctx, dialTimeout)
+	ctx, cancel := timing.WithTimeout(f.ctx, dialTimeout)
 	defer cancel()
 
 	w, ok := f.table.router.find(f.peer, wire.StreamStripe)

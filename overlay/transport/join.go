@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -18,7 +19,7 @@ func Join(ctx context.Context, conn io.ReadWriteCloser, kind CarrierKind, req ca
 	c := mux.Conn(conn)
 	defer c.Close()
 
-	ctx, cancel := context.WithTimeout(ctx, ca.JoinTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, ca.JoinTimeout)
 	defer cancel()
 	if kind == TCP {
 		return ca.Join(ctx, c, req)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/errno"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -296,7 +297,7 @@ func newIncoming(parent context.Context, conn net.Conn) *incoming {
 // move waits for room in the pool of the connection's next setup phase, until ctx ends, and then leaves
 // the current pool.
 func (i *incoming) move(ctx context.Context, to *connPool) error {
-	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	inPool, leave, err := to.enter(ctx, i.parent, i.conn)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 // A stopped task group starts nothing, and waits for the goroutines that it has started.
 func TestTaskGroup(t *testing.T) {
-	g := newTaskGroup()
+	g := newTaskGroup(nil)
 	var ended bool
 	g.spawn(func() {
 		g.await(nil)
@@ -35,7 +35,7 @@ func TestTaskGroup(t *testing.T) {
 // Each limit is reported once in each interval.
 func TestReportLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newEventQueue(newTaskGroup())
+		q := newEventQueue(newTaskGroup(nil))
 		report := func(limit wire.Limit, want int) {
 			t.Helper()
 			q.reportLimit(wire.LimitReached{Limit: limit})
@@ -55,7 +55,7 @@ func TestReportLimit(t *testing.T) {
 
 func newTestCarriers(t *testing.T) *carrierTable {
 	table := &carrierTable{
-		events:     newEventQueue(newTaskGroup()),
+		events:     newEventQueue(newTaskGroup(nil)),
 		self:       &credentials{identity: &ca.Identity{ID: wire.NodeID{99}}},
 		expelled:   new(expulsions),
 		meters:     newMeterTable(false),

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -71,7 +72,7 @@ type puncher struct {
 
 // approach implements [Endpoint.Approach].
 func (pn *puncher) approach(ctx context.Context, id wire.NodeID, wait time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, punchTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, punchTimeout)
 	defer cancel()
 
 	// Poll, because a hole punch from either node may create the connection, and the limit on concurrent
@@ -115,7 +116,7 @@ func (pn *puncher) improve(id wire.NodeID, o Options) {
 	}
 
 	if !pn.tasks.spawn(func() {
-		ctx, cancel := context.WithTimeout(pn.tasks.ctx, punchTimeout)
+		ctx, cancel := timing.WithTimeout(pn.tasks.ctx, punchTimeout)
 		defer cancel()
 		err := try(ctx, id, o)
 		connected := pn.carriers.isNeighbour(id)
@@ -174,7 +175,7 @@ func (pn *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 		return ctx.Err()
 	}
 
-	calling, cancel := context.WithTimeout(ctx, punchDialTimeout+extra)
+	calling, cancel := timing.WithTimeout(ctx, punchDialTimeout+extra)
 	defer cancel()
 
 	lastErr := errors.New("no connection attempt succeeded")
@@ -194,7 +195,7 @@ func (pn *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 // securePunched authenticates a connection made by hole punching, and starts multiplexing it. The timeout
 // should be short, because other connections may be waiting.
 func (pn *puncher) securePunched(ctx context.Context, f punchedConn, o Options, timeout time.Duration) (Peer, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := timing.WithTimeout(ctx, timeout)
 	defer cancel()
 	return pn.connector.connect(ctx, f.conn, TCP, o)
 }
@@ -232,7 +233,7 @@ func (pn *puncher) serveReach(ctx context.Context, s *Stream) {
 	}
 	defer free()
 
-	ctx, cancel := context.WithTimeout(ctx, punchTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, punchTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, s.Reset)()
 	if err := pn.answer(ctx, s); err != nil {
@@ -266,7 +267,7 @@ func (pn *puncher) answer(ctx context.Context, s *Stream) error {
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, bound)
+	ctx, cancel := timing.WithTimeout(ctx, bound)
 	defer cancel()
 
 	var gone sync.WaitGroup

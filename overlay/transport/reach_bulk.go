@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -42,7 +43,7 @@ func (pn *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, err
 		return nil, err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, redialTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, redialTimeout)
 	defer cancel()
 
 	for f := range a.run(ctx, asks, routing.Reverse) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
@@ -35,7 +36,7 @@ func (m *streamMaker) openTo(ctx context.Context, dst wire.NodeID, kind wire.Str
 	if !ok || dst == id.ID {
 		return nil, ErrNoRoute
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	return m.open(ctx, w.carrier, id, w.open(dst, id.ID, kind))
 }
@@ -107,7 +108,7 @@ func (m *streamMaker) acceptPipe(c *carrier, p pipe, o *wire.Open, id *ca.Identi
 		return channel{}, fmt.Errorf("accept a stream: %w", err)
 	}
 	_ = p.SetDeadline(time.Now().Add(dialTimeout)) // the handshake needs a round trip through all hubs
-	ctx, cancel := context.WithTimeout(m.tasks.ctx, dialTimeout)
+	ctx, cancel := timing.WithTimeout(m.tasks.ctx, dialTimeout)
 	defer cancel()
 	return c.authenticate(ctx, p, o, id, false)
 }

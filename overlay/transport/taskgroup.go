@@ -3,6 +3,8 @@ package transport
 import (
 	"context"
 	"sync"
+
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 )
 
 // A taskGroup is the lifetime of an endpoint, and owns the goroutines that must end with it. It is safe for
@@ -15,8 +17,9 @@ type taskGroup struct {
 	wg sync.WaitGroup
 }
 
-func newTaskGroup() *taskGroup {
-	ctx, cancel := context.WithCancel(context.Background())
+// newTaskGroup returns a group whose context carries the given clock, which may be nil.
+func newTaskGroup(timers timing.Clock) *taskGroup {
+	ctx, cancel := context.WithCancel(timing.Background(timers))
 	return &taskGroup{ctx: ctx, cancel: cancel}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -25,7 +26,7 @@ type RetainFunc func(ctx context.Context, from wire.NodeID, m *wire.Retain) (wir
 // RetainHandler returns the handler for streams of kind [wire.StreamRetain], which calls retain.
 func (a *Agent) RetainHandler(retain RetainFunc) transport.Handler {
 	return transport.Handle(func(ctx context.Context, from transport.Peer, request *wire.Retain) *wire.Retained {
-		ctx, cancel := context.WithTimeout(ctx, retainTimeout)
+		ctx, cancel := timing.WithTimeout(ctx, retainTimeout)
 		defer cancel()
 		answer, err := retain(ctx, from.ID, request)
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -191,7 +192,7 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, finalCheckpointTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, finalCheckpointTimeout)
 	defer cancel()
 	take := f.checkpoints.TakeAll
 	if f.killed {

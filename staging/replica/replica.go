@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -165,7 +166,7 @@ func (n *Node) lookup(ticket wire.JobID) (staging.Source, error) {
 
 // serve answers one call. The work is cancelled when the caller closes the stream.
 func serve(ctx context.Context, s *transport.Stream, m wire.Message, answer AnswerFunc) {
-	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
+	ctx, cancel := timing.WithTimeout(ctx, TransferTimeout)
 	defer cancel()
 	var reader sync.WaitGroup
 	defer reader.Wait()
@@ -186,7 +187,7 @@ func serve(ctx context.Context, s *transport.Stream, m wire.Message, answer Answ
 
 // call sends a message to a node and waits for its reply. An error means that no reply arrived in time.
 func (n *Node) call(ctx context.Context, to wire.NodeID, m wire.Message, timeout time.Duration) (*wire.VersionReply, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := timing.WithTimeout(ctx, timeout)
 	defer cancel()
 	return transport.Call[wire.VersionReply](ctx, n.Endpoint, to, wire.StreamVersions, m)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -87,7 +88,7 @@ func (s *Spool) Confirm(ctx context.Context, open func(context.Context) (staging
 }
 
 func (s *Spool) openAndSend(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
-	openCtx, cancel := context.WithTimeout(ctx, openTimeout)
+	openCtx, cancel := timing.WithTimeout(ctx, openTimeout)
 	stream, err := open(openCtx)
 	cancel()
 	if err != nil {

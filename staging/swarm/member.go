@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -131,7 +132,7 @@ func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size in
 // await waits until holds returns true or the timeout expires, and reports whether the condition was met.
 // It calls holds with m.mu held.
 func (m *Member) await(ctx context.Context, timeout time.Duration, holds func() bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := timing.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		m.mu.Lock()

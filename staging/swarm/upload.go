@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/internal/compress"
@@ -149,7 +150,7 @@ func (u *upload) send(ctx context.Context, n int) error {
 // buffer waits for a buffer, and sends heartbeats meanwhile.
 func (u *upload) buffer(ctx context.Context, size int64) (*[]byte, error) {
 	for {
-		beat, cancel := context.WithTimeout(ctx, heartbeatInterval)
+		beat, cancel := timing.WithTimeout(ctx, heartbeatInterval)
 		buf, err := u.buffers.get(beat, size)
 		cancel()
 		if err == nil || ctx.Err() != nil {

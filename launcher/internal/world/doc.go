@@ -33,14 +33,15 @@
 // the launcher sleeps. After [World.CloseLaptop], a suspension, each has its remaining time left. After [Process.Pause],
 // a SIGSTOP, all that are due fire at once. The launcher then detects the sleep from its system's clock, as a real one
 // does. A scenario fails if a sleeping launcher reports an event, sends a request over a login or calls the cloud, or if
-// a file on the closed laptop appears, disappears or changes its size.
+// an output file on the closed laptop appears, disappears or changes its size.
 //
 // The model has two limits:
 //
 //   - All nodes share Go's monotonic clock, so [time.Since] includes a suspension. That is true on Windows, but not on
 //     Linux or macOS. [Process.SkipTime] shows the difference, by advancing only the system's clock.
-//   - The timeouts of single streams in the packages overlay/transport and staging, and those of yamux, still expire. A
-//     transfer may therefore fail during the sleep and not after it. The run's heartbeat file is still rewritten.
+//   - The timers of yamux, and the deadlines and stall timers of single streams, still expire. A connection or transfer
+//     that was already stalled may therefore fail during the sleep and not after it. The state directory may record
+//     that, and its heartbeat file is still rewritten.
 //
 // # Debugging
 //

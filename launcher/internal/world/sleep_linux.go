@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -86,16 +87,16 @@ func (p *Process) checkAwake(format string, args ...any) {
 	}
 }
 
-// checkFilesRest records a breach if a file on the laptop is created, removed or resized during the next d. It ignores
+// checkFilesRest records a breach if an output file is created, removed or resized during the next d. It ignores
 // the first and last instants, and a period in which a launcher is not asleep throughout.
 func (w *World) checkFilesRest(d time.Duration) {
 	const margin = time.Microsecond
 	isLauncher := func(p *Process) bool { return p.role == wire.RoleLauncher }
 
 	w.Sleep(margin)
-	launchers, before := w.find(isLauncher), fileSizes(w.Laptop.dir)
+	launchers, before := w.find(isLauncher), w.outputSizes()
 	w.Sleep(d - 2*margin)
-	after := fileSizes(w.Laptop.dir)
+	after := w.outputSizes()
 
 	awake := w.find(func(p *Process) bool { return isLauncher(p) && p.paused == 0 })
 	if len(launchers) == 0 || len(awake) > 0 || !slices.Equal(launchers, w.find(isLauncher)) {
@@ -106,12 +107,12 @@ func (w *World) checkFilesRest(d time.Duration) {
 	}
 }
 
-// fileSizes returns the sizes of the files in a tree, by path.
-func fileSizes(dir string) map[string]int64 {
+// outputSizes returns the sizes of the files in the laptop's output directories, by path.
+func (w *World) outputSizes() map[string]int64 {
 	sizes := make(map[string]int64)
 	// Errors mean that a file has just been removed.
-	_ = filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
-		if err == nil && !info.IsDir() {
+	_ = filepath.Walk(w.Laptop.dir, func(path string, info fs.FileInfo, err error) error {
+		if err == nil && !info.IsDir() && !strings.HasPrefix(path, w.stateDir()) {
 			sizes[path] = info.Size()
 		}
 		return nil

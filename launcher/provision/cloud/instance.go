@@ -91,8 +91,8 @@ func (renter *Renter) newLogin(t iaas.Resource, boot bootstrap.Boot) (*bootstrap
 
 // release powers off the instances, which needs no cloud credentials, and records how many bytes each has
 // sent.
-func (renter *Renter) release(ids []string) {
-	ctx, cancel := timing.WithTimeout(timing.Background(renter.Gat.Timers), sealTimeout)
+func (renter *Renter) release(ctx context.Context, ids []string) {
+	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), sealTimeout)
 	defer cancel()
 
 	var wg sync.WaitGroup

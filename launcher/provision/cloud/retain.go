@@ -53,7 +53,7 @@ func (renter *Renter) finishExcept(ctx context.Context, retained map[string]bool
 		return t.Kind != iaas.KindFleet || orders[t.Order]
 	}
 
-	renter.release(slices.DeleteFunc(slices.Collect(maps.Keys(renter.instances)), func(id string) bool { return retained[id] }))
+	renter.release(ctx, slices.DeleteFunc(slices.Collect(maps.Keys(renter.instances)), func(id string) bool { return retained[id] }))
 	renter.failed(renter.client.removeAll(ctx, &removal{
 		filter: iaas.Filter{Run: renter.Run.Name, Site: renter.config.Name},
 		choose: func(l iaas.Listing) []iaas.Resource {
