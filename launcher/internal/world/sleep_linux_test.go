@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 )
@@ -72,5 +73,34 @@ func TestDurationsIncludeSuspension(t *testing.T) {
 
 		wall := run.Wait().Report.Wall
 		w.Require(wall >= 180, "the report says that the run took %v s, want at least 180", wall)
+	})
+}
+
+// Instances end themselves after five minutes without a login. Each sleep is shorter than that.
+func TestInstanceWaitsInVainForSleepingLauncher(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		sky := w.Cloud("sky", 200*iaas.Dollar)
+		run := w.Start(world.Job{Tasks: 4, Takes: second})
+		w.Sleep(20 * second)
+		for _, m := range sky.Machines() {
+			go m.Disconnect(4 * minute)
+		}
+		w.CloseLaptop(3 * minute)
+		w.Sleep(second) // the launcher lists the instances, but cannot log in
+		w.CloseLaptop(3 * minute)
+		run.Succeeds()
+	})
+}
+
+// The network fails during the first connection to the hub, which then times out during a sleep.
+func TestSleepDuringFirstConnection(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		w.Cluster("das", 1)
+		run := w.Start(world.Job{Takes: second})
+		w.Sleep(time.Microsecond)
+		go w.Laptop.Disconnect(134 * second)
+		w.Sleep(second)
+		w.CloseLaptop(100 * second)
+		run.Succeeds()
 	})
 }

@@ -37,6 +37,7 @@ type Instance struct {
 	worked            bool // the instance was busy for at least a minute, so its workers did not just fail at startup
 	pilotFailed       bool // the instance remains only until its hub has delivered its results
 	terminateAccepted bool // the provider has accepted a terminate call
+	neglected         bool // the launcher has slept while the instance waited for its pilot
 }
 
 // Listed updates the planner with a listing of the site's instances.
@@ -57,6 +58,13 @@ func (planner *Planner) Listed(l iaas.Listing) {
 		o.settle(l.Now, planner.cfg.Fleets)
 	}
 	planner.listed, planner.listingWanted = l.Now, false
+}
+
+// Slept records that the launcher has slept. It must precede the next listing.
+func (planner *Planner) Slept() {
+	for _, in := range planner.live {
+		in.neglected = in.state < serving
+	}
 }
 
 // Woke restarts the instances' timeouts after the launcher has slept. It could neither log in to an instance
@@ -93,6 +101,7 @@ func (planner *Planner) observe(now time.Time, t iaas.Resource) {
 		case now.Sub(planner.listed) >= LoginTimeout: // the instance's timers terminated it while the launcher was disconnected
 		case in.state == serving && now.Sub(planner.listed) > max(planner.cfg.Idle, 2*slowListInterval): // it has finished its work meanwhile
 		case in.state < serving && planner.takenOver: // it was already idle at the take-over
+		case in.state < serving && in.neglected: // its timers did not wait for the launcher to wake
 		case in.state < serving:
 			planner.diagnose(in)
 		case in.state == serving:
