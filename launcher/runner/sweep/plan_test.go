@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/disktest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -25,13 +26,24 @@ func newSweep(t *testing.T) *workload.Job {
 	return &workload.Job{App: "true", Out: t.TempDir(), Sweep: &tasks.Sweep{Numbers: []int{10, 20, 30}}}
 }
 
-// open plans a job and opens its results.
-func open(t *testing.T, job *workload.Job) *outcome {
+// reviewed returns the plan of a job, after its review.
+func reviewed(t *testing.T, job *workload.Job) *Plan {
 	t.Helper()
 	p, err := NewPlan(job, nil)
 	must(t, err)
 	must(t, p.Review(t.Context(), filepath.Join(t.TempDir(), "state"), runtimes.App{Kind: runtimes.Command}, nil))
-	results, err := p.Open("run", &record.Out{Path: job.Out})
+	return p
+}
+
+// open plans a job and opens its results.
+func open(t *testing.T, job *workload.Job) *outcome {
+	t.Helper()
+	return openIn(t, job, &record.Out{Path: job.Out, Disk: disktest.New(t, job.Out)})
+}
+
+func openIn(t *testing.T, job *workload.Job, out *record.Out) *outcome {
+	t.Helper()
+	results, err := reviewed(t, job).Open("run", out)
 	must(t, err)
 	return results.(*outcome)
 }

@@ -62,3 +62,21 @@ func TestCommitPace(t *testing.T) {
 		now = now.Add((commitBurst + 1) * commitInterval)
 	}
 }
+
+// The end of a run does not wait for the pause between two commits, and loses no event to it.
+func TestQueueClosesDuringPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const events = 2 * commitBurst
+		applied := 0
+		q := newQueue(func(batch []core.Event) { applied += len(batch) }, func() {})
+		for range events {
+			q.add(core.TasksDone{})
+			synctest.Wait()
+		}
+
+		q.close()
+		if applied != events {
+			t.Errorf("%d events were applied, want %d", applied, events)
+		}
+	})
+}
