@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/disktest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -68,4 +69,31 @@ func TestOlderCheckpointIsRetainedUntilDurable(t *testing.T) {
 		}
 		newer.volatile = false
 	}
+}
+
+// A checkpoint in the output directory is replaced only by one that is on the disk.
+func TestCheckpointIsSyncedBeforeItReplaces(t *testing.T) {
+	disktest.EachFailure(t, func(t *testing.T, n int) *disktest.Disk {
+		const final, part = DirName + "/worker-0/state", DirName + "/worker-0" + partSuffix + "/state"
+		out, err := record.LockOut(t.TempDir(), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer out.Close()
+		disktest.Write(t, out.Path, map[string]string{final: "older", part: "newer"})
+		disk := disktest.New(t, out.Path)
+		disk.FailAt(n)
+		out.Disk = disk
+
+		tr := &Tracker{Config: Config{Out: out.Root, Sync: out.Sync, Name: func(uint32) string { return "worker-0" }}}
+		err = tr.install([]uint32{0})
+		want := "older"
+		if disktest.Read(disk.Synced(), part) == "newer" {
+			want = "newer"
+		}
+		if got := disktest.Read(out.Path, final); got != want || (err != nil) != disk.HasFailed() {
+			t.Errorf("the checkpoint is the %s one, want the %s one; error %v", got, want, err)
+		}
+		return disk
+	})
 }

@@ -38,6 +38,45 @@ func TestCloudOrder(t *testing.T) {
 	})
 }
 
+// An instance with the only copy of results is terminated only if the user gives them up.
+func TestInstanceWithResults(t *testing.T) {
+	for name, tt := range map[string]struct {
+		command func(*deadRun)
+		remains bool
+	}{
+		"gc": {func(r *deadRun) { r.gc() }, true},
+		"gc without consent": {func(r *deadRun) {
+			r.opts.Runs = []string{string(session)}
+			r.gc()
+		}, true},
+		"gc with consent": {func(r *deadRun) {
+			r.opts.Runs, r.opts.Discard = []string{string(session)}, agree
+			r.gc()
+		}, false},
+		"attach cannot log in": {func(r *deadRun) {
+			if _, err := r.collect(); err == nil {
+				r.t.Error("the download has succeeded")
+			}
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, r *deadRun) {
+				provider := new(cloudtest.Provider)
+				id := provider.Add(iaas.KindInstance, iaas.Tags{Run: r.run.Name, Site: "sky"})
+				r.opts.Backends = append(r.opts.Backends, provider)
+				r.made(record.Resource{Site: "sky", Kind: record.KindLogin, Details: record.Details{URLs: []string{"ec2://region"}}})
+				r.made(record.Resource{Site: "sky", Kind: record.KindOrder, Details: record.Details{Account: cloudtest.Account}})
+				r.made(record.Resource{Site: "sky", Host: id, Kind: record.KindResults, Details: record.Details{Path: "/scratch/results/job"}})
+
+				tt.command(r)
+				if got := slices.Contains(provider.Existing(), id); got != tt.remains {
+					t.Errorf("the instance remains: %v, want %v", got, tt.remains)
+				}
+			})
+		})
+	}
+}
+
 func TestCloudsWithoutLedger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		provider := new(cloudtest.Provider)

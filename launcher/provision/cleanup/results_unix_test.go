@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/internal/disktest"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
@@ -55,6 +56,30 @@ func TestResults(t *testing.T) {
 			})
 		}
 	})
+}
+
+// The host keeps its results until their copy is on the disk. Like TestResults, this test must not run in parallel.
+func TestCollectSyncsBeforeRemoval(t *testing.T) {
+	for _, kind := range []record.Kind{record.KindResults, record.KindDir} {
+		t.Run(string(kind), func(t *testing.T) {
+			disktest.EachFailure(t, func(t *testing.T, n int) *disktest.Disk {
+				r, _, result := runWithResult(t, t.TempDir(), kind, true)
+				drive := disktest.New(t, r.run.Ledger.Header().Out)
+				drive.FailAt(n)
+				r.opts.System = drive
+				_, err := r.collect()
+
+				synced, _ := filepath.Glob(filepath.Join(drive.Synced(), "*", finishedWorker, "result"))
+				if _, statErr := os.Stat(result); statErr != nil && len(synced) == 0 {
+					t.Error("the host has lost a result that is not synced")
+				}
+				if (err != nil) != drive.HasFailed() {
+					t.Errorf("got the error %v; a sync has failed: %v", err, drive.HasFailed())
+				}
+				return drive
+			})
+		})
+	}
 }
 
 // Results in a directory that another user could have made are neither reported, collected nor removed.

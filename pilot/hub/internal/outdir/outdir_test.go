@@ -231,3 +231,32 @@ func TestPlantedLinksAreNotFollowed(t *testing.T) {
 	wantEntries(t, filepath.Join(path, "mine"), "file")
 	wantEntries(t, filepath.Join(path, "task-7"), "result")
 }
+
+// A pilot deletes its copy of a set when Store succeeds, so the set must be on the disk by then.
+func TestSetIsStoredOnlyIfSynced(t *testing.T) {
+	from := t.TempDir()
+	must(t, os.Mkdir(filepath.Join(from, "0"), 0o700), os.WriteFile(filepath.Join(from, "0", "result"), nil, 0o600))
+	root, err := os.OpenRoot(from)
+	must(t, err)
+	defer root.Close()
+	found, err := staging.Collect(t.Context(), root)
+	must(t, err)
+	set := &wire.OutSet{Root: found.Set.Root(), Times: found.Set.Name().Times, Units: []wire.OutUnit{{Number: 7}}}
+
+	var synced []string
+	errSync := errors.New("the disk has failed")
+	m := &wire.OpenOut{Path: t.TempDir(), Runs: []string{"run"}, Sweep: true}
+	d, err := outdir.Open(wire.JobID{1}, m, 0, func(paths ...string) error {
+		synced, _ = filepath.Glob(filepath.Join(paths[0], "*", "0", "result"))
+		return errSync
+	})
+	must(t, err)
+	defer d.Close()
+
+	_, err = d.Store(t.Context(), set, true, func() staging.Request {
+		return staging.LocalRequest(t.Context(), func(wire.JobID) (staging.Source, error) { return found.Set, nil })
+	})
+	if !errors.Is(err, errSync) || d.Has(set) || len(synced) != 1 {
+		t.Errorf("got the error %v after a sync of %q, and the set is stored: %v", err, synced, d.Has(set))
+	}
+}
