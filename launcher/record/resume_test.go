@@ -1,13 +1,19 @@
 package record_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/filltest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // The keys are on disk only while the session has a sweep. They include the tokens that were issued before
@@ -62,4 +68,74 @@ func TestSweepsOfASession(t *testing.T) {
 	waiting(session, second)
 	must(next.Forget(second))
 	noKeys()
+}
+
+func TestKeysHaveWholeJob(t *testing.T) {
+	var saved record.SavedJob
+	filltest.Fill(&saved)
+	dir, keys := t.TempDir(), new(record.Keys)
+	if err := errors.Join(keys.Save(dir), keys.Add("run", saved)); err != nil {
+		t.Fatal(err)
+	}
+
+	next, err := record.ReadKeys(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(saved, next.Jobs["run"]); diff != "" {
+		t.Errorf("the job has changed (-saved +read):\n%s", diff)
+	}
+}
+
+// A run must not go on as if another launcher could take it over.
+func TestUnwrittenKeysAreReported(t *testing.T) {
+	keys := new(record.Keys)
+	if err := keys.Save(filepath.Join(t.TempDir(), "missing")); err != nil {
+		t.Fatal(err)
+	}
+	if keys.Add("run", record.SavedJob{}) == nil || keys.Begin("run") == nil {
+		t.Error("a change of the keys has succeeded without their file")
+	}
+}
+
+// The sites of a dead launcher may have results from when its job has begun, until their retention has ended.
+func TestDeadRunMayHaveResults(t *testing.T) {
+	const lease = time.Hour
+	for name, tt := range map[string]struct {
+		begun bool
+		dead  time.Duration
+		want  bool
+	}{
+		"not begun":           {false, 0, false},
+		"within the lease":    {true, 0, true},
+		"after the lease":     {true, lease + job.Retention(lease) - time.Hour, true},
+		"after the retention": {true, lease + job.Retention(lease), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			state, err := record.OpenState(filepath.Join(t.TempDir(), "state"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			dir, err := state.Create(record.Header{Run: "aaaaaaaa", Lease: lease.Seconds()})
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			keys := new(record.Keys)
+			err = errors.Join(keys.Save(dir.Path), keys.Add(dir.Name, record.SavedJob{}))
+			if tt.begun {
+				err = errors.Join(err, keys.Begin(dir.Name))
+			}
+			died := time.Now().Add(-tt.dead - time.Minute)
+			err = errors.Join(err, dir.Close(), os.Chtimes(filepath.Join(dir.Path, "heartbeat"), died, died))
+			info, runErr := state.Run(dir.Name)
+			if err := errors.Join(err, runErr); err != nil {
+				t.Fatal(err)
+			}
+
+			if got := record.MayHaveResults(info, nil); got != tt.want {
+				t.Errorf("got %v, want %v", got, tt.want)
+			}
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -8,9 +9,13 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
+	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/hub"
 )
 
 // A readinessTest has a tracker for the cluster das and the host lab.
@@ -147,4 +152,138 @@ func TestCloudIsNotReadyBeforeParallelJobStarts(t *testing.T) {
 	r.workerAtLab(job.Running)
 	r.report(r.now)
 	r.events.want(t, "the job runs", 1)
+}
+
+// promisesLab reports whether any statement calls the host ready, after all delays.
+func (r *readinessTest) promisesLab() bool {
+	r.report(r.now)
+	r.now = r.now.Add(readinessDelay)
+	r.report(r.now)
+
+	return slices.ContainsFunc(r.events, func(e record.EventData) bool { return slices.Contains(e.(record.Noted).Sites, "lab") })
+}
+
+// A readySite lists the facts that make the host ready.
+type readySite struct {
+	siteCondition
+	answered, ordered bool
+	cached, caches    bool
+	problem           string
+	coverage          job.Coverage
+	workers           []job.Change // the changes of its only worker
+	hubDown           wire.ReasonCode
+}
+
+func (r *readinessTest) setLab(s readySite) {
+	r.lab = s.siteCondition
+	r.covered(core.SiteCovered{Site: "lab", Coverage: s.coverage, Caches: s.caches})
+	if s.answered {
+		r.answered("lab", wire.NodeID{1}, s.cached, s.problem)
+	}
+	if s.ordered {
+		r.ordered("lab")
+	}
+	for _, change := range s.workers {
+		r.workerAtLab(change)
+	}
+
+	if s.hubDown != "" {
+		var down core.PeersDown
+		down.Peers = []wire.Peer{{ID: wire.NodeID{1}, Site: "lab", Role: wire.RoleHub}}
+		down.Reason.Code = s.hubDown
+		r.down(down)
+	}
+}
+
+// The user closes the laptop when a site is called ready, so each condition must hold.
+func TestEachConditionOfReadiness(t *testing.T) {
+	withoutCache := func(changes ...job.Change) func(*readySite) {
+		return func(s *readySite) { s.cached, s.caches, s.workers = false, false, changes }
+	}
+	for name, tt := range map[string]struct {
+		change          func(*readySite)
+		sweep, parallel bool // the site is ready for this kind of job
+	}{
+		"all conditions hold":             {func(*readySite) {}, true, true},
+		"the hub has no order":            {change: func(s *readySite) { s.ordered = false }},
+		"the hub has not answered":        {change: func(s *readySite) { s.answered = false }},
+		"the hub is still caching":        {change: func(s *readySite) { s.cached, s.workers = false, []job.Change{job.Running} }},
+		"the hub lacks files":             {change: func(s *readySite) { s.problem = "its disk is full" }},
+		"the hub was killed":              {change: func(s *readySite) { s.hubDown = wire.ReasonKilled }},
+		"the site has no lease":           {change: func(s *readySite) { s.Lease = 0 }},
+		"a busy site has no lease":        {change: func(s *readySite) { s.Lease, s.workers = 0, []job.Change{job.Running} }},
+		"the site has failed":             {change: func(s *readySite) { s.state = record.SiteFailed }},
+		"the site was skipped":            {change: func(s *readySite) { s.state = record.SiteSkipped }},
+		"the site is on standby":          {change: func(s *readySite) { s.state = record.SiteStandby }},
+		"the site is isolated":            {change: func(s *readySite) { s.coverage = job.Isolated }},
+		"the site is not covered":         {func(s *readySite) { s.coverage = 0 }, true, false},
+		"an instance has no worker":       {func(s *readySite) { s.Paid = true }, true, false},
+		"no cache, and no worker":         {change: withoutCache()},
+		"no cache, and a worker stages":   {change: withoutCache(job.Staging)},
+		"no cache, and a worker runs":     {withoutCache(job.Staging, job.Running), true, true},
+		"no cache, and a worker restarts": {change: withoutCache(job.Running, job.Staging)},
+	} {
+		for isSweep, want := range map[bool]bool{true: tt.sweep, false: tt.parallel} {
+			r := newReadinessTest(t, isSweep)
+			r.das.state = record.SiteSkipped
+			site := readySite{
+				siteCondition: r.lab,
+				answered:      true,
+				ordered:       true,
+				cached:        true,
+				caches:        true,
+				coverage:      job.Covered,
+			}
+			tt.change(&site)
+			r.setLab(site)
+
+			if got := r.promisesLab(); got != want {
+				t.Errorf("%s: the site is called ready: %v, want %v; the job is a sweep: %v", name, got, want, isSweep)
+			}
+		}
+	}
+}
+
+// A parallel job continues only if each of its sites has the files. The sites of a sweep do not need each other.
+func TestReadinessWhileAnotherSiteLacksFiles(t *testing.T) {
+	for _, problem := range []string{"", "its disk is full"} {
+		for _, isSweep := range []bool{false, true} {
+			r := newReadinessTest(t, isSweep)
+			for _, site := range []string{"das", "lab"} {
+				r.covered(core.SiteCovered{Site: site, Coverage: job.Covered, Caches: true})
+			}
+			r.hubReports("lab", true)
+			r.answered("das", wire.NodeID{2}, false, problem)
+
+			if got := r.promisesLab(); got != isSweep {
+				t.Errorf("problem %q: the host is called ready: %v; the job is a sweep: %v", problem, got, isSweep)
+			}
+		}
+	}
+}
+
+// A slowRun is a job that calls a function while it is being saved.
+type slowRun struct {
+	kind.Run
+	whileSaving func()
+}
+
+func (r slowRun) AwaitSaved(context.Context) { r.whileSaving() }
+
+// No later launcher could collect the results of a job that has not been saved.
+func TestSiteIsNotReadyBeforeJobIsSaved(t *testing.T) {
+	r := newReadinessTest(t, true)
+	r.das.state = record.SiteSkipped
+	r.ordered("lab")
+
+	awaited := false
+	j := new(jobRun)
+	j.readiness, j.follower = r.readinessTracker, follow.New(follow.Config{})
+	j.run = slowRun{whileSaving: func() { awaited = !r.promisesLab() }}
+	if _, err := j.answerHub(t.Context(), transport.Peer{Site: "lab"}, &hub.Query{Cached: true}); err != nil {
+		t.Fatal(err)
+	}
+	if ready := r.promisesLab(); !awaited || !ready {
+		t.Errorf("the site waits for the saved job: %v, and is ready afterwards: %v; want both", awaited, ready)
+	}
 }
