@@ -197,6 +197,29 @@ func TestIdleAndHead(t *testing.T) {
 	b.want(t, "2 cheap", 0)
 }
 
+// An instance that the jobs no longer need is terminated, unless it may have the only copy of work.
+func TestInstanceWithWorkRemains(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(*bench)
+		alive  int
+	}{
+		"idle":                      {func(b *bench) { clear(b.demand.Busy) }, 0},
+		"its pilot has left":        {func(b *bench) { b.leave("0") }, 0},
+		"busy":                      {func(*bench) {}, 1},
+		"its site has not reported": {func(b *bench) { clear(b.demand.Busy); b.demand.Unknown = true }, 1},
+		"it retains results":        {func(b *bench) { b.leave("0"); b.demand.Retained = map[string]bool{"0": true} }, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBench(five(), config(), 2)
+			b.pass(2 * time.Minute)
+			b.Stop(errors.New("enough"))
+			tt.change(b)
+			b.pass(2*config().Idle + time.Minute)
+			b.want(t, "1 cheap", tt.alive)
+		})
+	}
+}
+
 func TestTypesWithoutCapacity(t *testing.T) {
 	cfg := config()
 	cfg.Spot = true

@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/hosttest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -44,6 +45,7 @@ type world struct {
 	run      *record.Dir
 	events   *record.Emitter
 	sealed   atomic.Int32 // number of instances that were asked to power off
+	retained atomic.Int32 // number of instances that were asked to stop their idle timer
 
 	// A test may change these fields before it calls start.
 	account  *Account
@@ -105,6 +107,9 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 
 // shell answers the scripts of a bootstrap.Login. Each instance reports that it has sent one GB.
 func (w *world) shell(_ context.Context, p *gatmem.Proc) int {
+	if slices.Contains(p.Args, bootstrap.RetainFile) {
+		w.retained.Add(1)
+	}
 	switch p.Args[len(p.Args)-1] {
 	case "seal":
 		w.sealed.Add(1)
