@@ -69,6 +69,31 @@ func TestBulkyBundleIsAcknowledgedAtOnce(t *testing.T) {
 	w.complete(2)
 }
 
+// A pilot keeps its results, and the sweep goes on, until the launcher has them on its disk.
+func TestResultsStayUntilRecorded(t *testing.T) {
+	const tasks = 3
+	w := newWorld(t, sweep.Spec{Tasks: tasks, AwaitRecord: true})
+	w.bulky = true
+	w.took = func(*machine, uint32) time.Duration { return time.Minute }
+	m := w.add("a", 1)
+
+	recorded := 0
+	w.arrived = func(done sweep.Done) {
+		slowDisk := time.Duration(tasks-len(w.done)) * 5 * time.Minute // later results are recorded first
+		w.after(slowDisk, func() {
+			if _, ok := m.kept[done.Bundle.Seq]; !ok {
+				t.Errorf("the pilot has deleted bundle %d before it was recorded", done.Bundle.Seq)
+			}
+			recorded += len(done.Bundle.Ended)
+			w.primary(func(*sweep.Effects) { w.d.Recorded(w.now, done.Node, done.Bundle.Seq) })
+		})
+	}
+	w.run(time.Hour)
+	if recorded != tasks {
+		t.Errorf("the sweep has ended with %d of %d results recorded", recorded, tasks)
+	}
+}
+
 // Tasks that wait at a slow pilot are moved to an idle pilot.
 func TestLastTasksMoveToIdlePilot(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 400})

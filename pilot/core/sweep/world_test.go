@@ -51,6 +51,7 @@ type world struct {
 	starts   map[uint32]int
 	kills    func(task uint32) bool // the task kills its pilot instead of ending; may be nil
 	gone     func(*machine)         // called when a pilot has ended; may be nil
+	arrived  func(sweep.Done)       // called when results have reached the launcher; may be nil
 	usual    time.Duration          // see [world.failWhen]
 	nextTick time.Duration
 
@@ -318,6 +319,9 @@ func (w *world) apply(fx *sweep.Effects) {
 		}
 	}
 	for _, x := range fx.Done {
+		if w.arrived != nil {
+			w.arrived(x)
+		}
 		for _, e := range x.Bundle.Ended {
 			w.finished[x.Site] = append(w.finished[x.Site], e.Index)
 			if _, twice := w.done[e.Index]; twice {

@@ -1,0 +1,157 @@
+package core_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/member"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// A billing describes what a host costs while its pilot runs.
+type billing struct {
+	batchJob string // ID of the pilot's batch job, if it has one
+	rented   bool
+}
+
+var (
+	freeHost = billing{}
+	batchJob = billing{batchJob: "7"}
+	instance = billing{rented: true}
+)
+
+// billedNode is like [members.join] for a node at a site with the given billing.
+func billedNode(t *testing.T, p wire.Peer, b billing, peers ...wire.Peer) *core.Node {
+	cfg := member.Config{ID: p.ID, Role: p.Role, Site: p.Site, Offer: p.Offer, Platform: "linux/amd64", Verify: session}
+	if p.Role == wire.RolePilot {
+		cfg.Job = b.batchJob
+	}
+	return linkedNode(t, core.Config{Config: cfg, Idle: core.Forever, Rented: b.rented}, peers...)
+}
+
+// While the launcher is away, a hub asks the pilots that cost something to leave when they have had no work for long.
+func TestHubReleasesIdlePilots(t *testing.T) {
+	const (
+		gangWait = time.Minute
+		never    = time.Duration(0)
+		delay    = 30 * time.Second // for the hub to notice the launcher's absence, and for its next check
+	)
+	for name, tt := range map[string]struct {
+		billing
+		gang          bool
+		busy          bool
+		launcherStays bool
+		atOtherSite   bool
+		want          time.Duration
+	}{
+		"instance":                {billing: instance, want: job.DefaultGangWait},
+		"batch job":               {billing: batchJob, want: job.DefaultGangWait},
+		"instance of a gang":      {billing: instance, gang: true, want: gangWait},
+		"free host":               {billing: freeHost, want: never},
+		"busy instance":           {billing: instance, busy: true, want: never},
+		"the launcher is present": {billing: instance, launcherStays: true, want: never},
+		"pilot of another site":   {billing: instance, atOtherSite: true, want: never},
+	} {
+		t.Run(name, func(t *testing.T) {
+			pilot := pilotA
+			if tt.atOtherSite {
+				pilot = evil
+			}
+			hello := &wire.Hello{Version: wire.ProtocolVersion, Offer: pilot.Offer, Platform: "linux/amd64", Hubs: []wire.NodeID{hubH.ID}, Job: tt.batchJob}
+			h := billedNode(t, hubH, tt.billing, launcher)
+			h.LinkUp(time.Second, pilot)
+
+			appointment := &wire.Appointment{Program: sweepProgram, Lease: time.Hour, Beat: time.Second, Place: 1}
+			if tt.gang {
+				appointment.Program = program
+				appointment.Gang = &wire.GangTerms{Min: 2, Wait: gangWait, MayStart: true, Leaders: []wire.NodeID{hubH.ID}}
+			} else {
+				appointment.Tasks, appointment.Partition = 9, wire.TaskSetOf([]wire.Range{{Count: 9}})
+			}
+			appointment.Mandate = *mandateFor(hubH, launcher, appointment.Program, 3600)
+			h.Receive(2*time.Second, launcher.ID, appointment)
+			if tt.gang {
+				h.Receive(2*time.Second, launcher.ID, &wire.Ranks{Job: jobID("J"), Ranks: make([]wire.Rank, 2)})
+			}
+
+			released := never
+			for now := 2 * time.Second; now < 2*job.DefaultGangWait && released == never; now += time.Second {
+				h.Receive(now, pilot.ID, hello) // the pilot is alive
+				if tt.launcherStays {
+					ad := beatOf(launcher, nil)
+					ad.Seq = uint64(now / time.Second)
+					sign(launcher, ad, &ad.Author)
+					h.Receive(now, launcher.ID, ad)
+				}
+				if tt.busy && now == delay {
+					h.Receive(now, pilot.ID, &wire.Claim{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: 1, TTL: time.Second})
+					running := wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerRunning}
+					h.Receive(now, pilot.ID, &wire.Report{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: []wire.Status{running}})
+				}
+
+				h.Tick(now)
+				if len(sentTo[*wire.Retire](h.Ready().Sends, pilot)) > 0 {
+					released = now
+				}
+			}
+
+			isOnTime := tt.want <= released && released <= tt.want+delay
+			if !isOnTime || tt.want == never && released != never {
+				t.Errorf("the pilot is released after %v, want %v (0s means never)", released, tt.want)
+			}
+		})
+	}
+}
+
+// A billed pilot for which a manager has no more work hands its results to the hub. It gives up the job only when the
+// hub has them.
+func TestIdlePilotHandsOverBeforeItLeaves(t *testing.T) {
+	for name, b := range map[string]billing{"instance": instance, "batch job": batchJob, "free host": freeHost} {
+		t.Run(name, func(t *testing.T) {
+			a, id := billedNode(t, pilotA, b, hubH, launcher), jobID("J")
+			now := 2 * time.Second
+			a.Receive(now, hubH.ID, beatOf(launcher, nil))
+			a.Receive(now, launcher.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: sweepProgram})
+			a.Receive(now, launcher.ID, &wire.Tasks{Job: id, Term: 1, Batches: []wire.Batch{{Seq: 1, Attempt: 1, Ranges: []wire.Range{{Count: 1}}}}})
+			a.TasksEnded(now, id, wire.Bundle{Seq: 1, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}})
+
+			// The hub becomes the manager, and needs no worker.
+			now = 5 * time.Second
+			a.Receive(now, hubH.ID, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)))
+			a.Receive(now, hubH.ID, &wire.Rejoined{Job: id, Life: rejoinIn(a.Ready()).Life, Term: 1})
+			a.Exited(now, wire.Key{Job: id, Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}})
+			now += time.Second
+			a.Tick(now)
+
+			fx, isBilled := a.Ready(), b != freeHost
+			if (len(fx.Handovers) > 0) != isBilled || len(fx.DroppedJobs) > 0 {
+				t.Fatalf("got the handovers %+v and the dropped jobs %v; want only a handover, if the host is billed", fx.Handovers, fx.DroppedJobs)
+			}
+			if !isBilled {
+				return
+			}
+
+			a.Handed(now, wire.BundleID{Job: id, Seq: 1})
+			a.Tick(now + time.Second)
+			if dropped := a.Ready().DroppedJobs; !slices.Contains(dropped, id) {
+				t.Error("the pilot keeps the job, although the hub has its results")
+			}
+		})
+	}
+}
+
+// Results that must outlive a billed pilot are retained by its hub.
+func TestBilledPilotRetainsResultsAtHub(t *testing.T) {
+	for b, want := range map[billing]wire.NodeID{instance: hubH.ID, batchJob: hubH.ID, freeHost: {}} {
+		a, id := billedNode(t, pilotA, b, hubH, launcher), jobID("J")
+		a.Receive(2*time.Second, hubH.ID, beatOf(launcher, nil))
+		a.Receive(2*time.Second, launcher.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: sweepProgram})
+
+		if hub, err := a.MayRetain(launcher.ID, &wire.Retain{Bundle: wire.BundleID{Job: id}, Primary: launcher.ID}); hub != want || err != nil {
+			t.Errorf("%+v: got the hub %v and the error %v, want %v", b, hub, err, want)
+		}
+	}
+}

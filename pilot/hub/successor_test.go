@@ -1,0 +1,208 @@
+package hub
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
+	"github.com/zorilla-grid/zorilla/staging/store"
+)
+
+const testSession = "abcdefgh"
+
+var (
+	heldJobID    = wire.JobID{1}
+	testLauncher = wire.Peer{ID: wire.NodeID{1}, Role: wire.RoleLauncher, Site: "home"}
+	testPilot    = wire.Peer{ID: wire.NodeID{2}, Role: wire.RolePilot, Site: "a"}
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// credulous accepts every signature.
+type credulous struct{}
+
+func (credulous) Verify(*wire.Card, []byte) bool { return true }
+
+// A runningHub is a started hub that knows a running sweep.
+type runningHub struct {
+	*Hub
+	t    *testing.T
+	exit func() // ends the hub as its process does; may be called again
+}
+
+// startHub starts a hub of a site in the session's directory below base, and waits until it has inherited all results.
+func startHub(t *testing.T, base, site string) *runningHub {
+	skip.UnlessUnix(t, "hubs run only on Unix")
+	authority, err := ca.NewAuthority(testSession, 0)
+	must(t, err)
+	identity, err := authority.Identity(wire.RoleHub, site)
+	must(t, err)
+	endpoint, err := transport.New(transport.Config{Identity: identity})
+	must(t, err)
+	dir, err := sessiondir.Enter(base, testSession)
+	must(t, err)
+
+	a := agent.New(system.Real{}, nil, nil)
+	cfg := agent.Member(system.Real{}, identity)
+	cfg.Verify = credulous{}
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { a.Run(ctx, endpoint, cfg) })
+
+	h := &runningHub{t: t}
+	h.Hub = New(t.Context(), Config{Agent: a, Boot: &boot.Record{Site: site}, Dir: dir, Log: slog.New(slog.DiscardHandler), Checkpoints: new(store.Store)})
+	h.exit = sync.OnceFunc(func() {
+		stop()
+		running.Wait()
+		must(t, errors.Join(h.Close(), dir.Leave()))
+		endpoint.Close()
+	})
+	t.Cleanup(h.exit)
+
+	must(t, a.Call(ctx, announceSweep))
+	h.Start(identity, nil)
+	h.holder.busy.Wait()
+	return h
+}
+
+// announceSweep connects the launcher and the pilot to a node, and lets the launcher advertise its sweep.
+func announceSweep(now time.Duration, n *core.Node) {
+	for _, p := range []wire.Peer{testLauncher, testPilot} {
+		n.LinkUp(now, p)
+		n.Receive(now, p.ID, &wire.Hello{Version: wire.ProtocolVersion, Platform: "linux/amd64"})
+		n.Receive(now, p.ID, &wire.Welcome{})
+	}
+	author := &wire.Author{Role: testLauncher.Role, Site: testLauncher.Site, Signature: make([]byte, wire.SignatureSize)}
+	n.Receive(now, testLauncher.ID, &wire.Advert{Job: heldJobID, Epoch: 1, Seq: 1, Primary: testLauncher.ID, Lease: time.Hour, Beat: 10 * time.Second, Author: author})
+}
+
+// holdTasks stores n bundles of the pilot, each with one task, and a blob.
+func (h *runningHub) holdTasks(n int) {
+	ho := h.holder
+	j, release, err := ho.reserve(heldJobID, 0)
+	must(h.t, err)
+	defer release()
+	must(h.t, errors.Join(j.store.Put(heldJobID, blake3.Sum256(journalBlob), journalBlob), j.store.Flush(heldJobID)))
+
+	for i := range n {
+		ended := []wire.TaskEnd{{Index: uint32(i), Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}
+		m := &wire.Handover{Job: heldJobID, Epoch: 1, Primary: testLauncher.ID, Lease: time.Hour, Bundle: wire.Bundle{Seq: uint64(i + 1), Ended: ended}}
+		output := &heldOutput{lease: j.lease}
+		output.record, err = ho.save(j, output, testPilot.ID, m)
+		must(h.t, errors.Join(err, ho.hold(j, output, testPilot.ID, m)))
+	}
+}
+
+// held returns the bundles that the hub offers to the launcher.
+func (h *runningHub) held() []wire.BundleID {
+	h.holder.mu.Lock()
+	defer h.holder.mu.Unlock()
+	if j := h.holder.jobs[heldJobID]; j != nil {
+		return slices.Collect(maps.Keys(j.bundles))
+	}
+	return nil
+}
+
+// deliver reports that the launcher has stored n bundles.
+func (h *runningHub) deliver(n int) {
+	h.Apply(h.t.Context(), core.Effects{Transfers: sweep.Transfers{Discards: h.held()[:n]}})
+}
+
+// signal ends the hub as SIGTERM does. A node that leaves drops its jobs.
+func (h *runningHub) signal() {
+	h.KeepResults()
+	h.Apply(h.t.Context(), core.Effects{DroppedJobs: []wire.JobID{heldJobID}})
+	h.exit()
+}
+
+// wantHeld checks that the hub offers n bundles, and that their files exist.
+func (h *runningHub) wantHeld(n int) {
+	t := h.t
+	t.Helper()
+	records := sessiondir.HeldRecords(h.dir.Path)
+	if held := h.held(); len(held) != n || len(records) != n {
+		t.Fatalf("the hub offers %d bundles and has %d records, want %d", len(held), len(records), n)
+	}
+
+	for _, path := range records {
+		blobs, err := readIndex(filepath.Dir(path))
+		must(t, err)
+		if got, err := blobs.Blob(t.Context(), blake3.Sum256(journalBlob), nil); !bytes.Equal(got, journalBlob) {
+			t.Errorf("got the blob %q and the error %v, want %q", got, err, journalBlob)
+		}
+	}
+}
+
+// Each hub of a site finds the results that its predecessors have not delivered, and only those.
+func TestSuccessorsFindUndeliveredResults(t *testing.T) {
+	const bundles = 3
+	for name, tt := range map[string]struct {
+		first, second int // the numbers of bundles that the two hubs deliver
+		end           func(*runningHub)
+	}{
+		"a signal ends the second hub":           {0, 0, (*runningHub).signal},
+		"both hubs deliver a part":               {1, 1, (*runningHub).signal},
+		"the second hub exits at once":           {0, 0, func(h *runningHub) { h.exit() }},
+		"the second hub exits after a part":      {0, 2, func(h *runningHub) { h.exit() }},
+		"the second hub exits after all of them": {1, 2, func(h *runningHub) { h.exit() }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			base := filepath.Join(t.TempDir(), "base")
+			first := startHub(t, base, "a")
+			first.holdTasks(bundles)
+			first.deliver(tt.first)
+			first.signal()
+
+			// Another process of the session keeps its directory from being removed.
+			second := startHub(t, base, "a")
+			other, err := sessiondir.Enter(base, testSession)
+			must(t, err)
+			defer other.Leave()
+
+			second.wantHeld(bundles - tt.first)
+			second.deliver(tt.second)
+			tt.end(second)
+
+			startHub(t, base, "a").wantHeld(bundles - tt.first - tt.second)
+		})
+	}
+}
+
+// The hubs of two sites may share a directory.
+func TestHubLeavesResultsOfOtherSite(t *testing.T) {
+	base := filepath.Join(t.TempDir(), "base")
+	first := startHub(t, base, "a")
+	first.holdTasks(1)
+	first.signal()
+
+	other := startHub(t, base, "b")
+	if held := other.held(); len(held) > 0 {
+		t.Errorf("the hub of another site offers %v", held)
+	}
+	other.signal()
+	startHub(t, base, "a").wantHeld(1)
+}
