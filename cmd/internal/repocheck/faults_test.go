@@ -1,0 +1,81 @@
+package repocheck
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+)
+
+// A fault replaces one piece of text in a file.
+type fault struct{ harm, file, correct, faulty string }
+
+// faults lists faults that the default tests once missed.
+var faults = []fault{
+	{"a failed sync of results is ignored", "launcher/runner/sweep/recorder.go",
+		"if syncErr != nil {", "if syncErr != nil && ctx.Err() != nil {"},
+	{"results are acknowledged before they are recorded", "pilot/core/sweep/results.go",
+		"if len(p.unrecorded) > 0 {", "if false {"},
+	{"rows are not synced", "launcher/results/dir.go",
+		"return d.out.SyncFile(logName)", "return nil"},
+	{"attach deletes results without a row", "launcher/runner/sweep/fetched.go",
+		"f.staged = nil // the originals must remain", ""},
+	{"attach records a failed task as done", "launcher/runner/sweep/table.go",
+		"Code: t.Status", "Code: 0"},
+	{"attach loses the variables", "launcher/runner/takeover.go",
+		"j.job.Env,", "nil,"},
+	{"a site is ready before its hub has an order", "launcher/runner/readiness.go",
+		"needed && r.ordered &&", "needed &&"},
+	{"idle instances are not released", "pilot/core/idle.go",
+		" || js.hosting.rented", ""},
+	{"a hub deletes the results of its predecessor", "pilot/hub/holder_journal.go",
+		"!slices.ContainsFunc(records, (*bundleRecord).isUndelivered)", "len(records) > 0"},
+}
+
+// planted returns the text of the file with the fault.
+func (f fault) planted(t *testing.T) string {
+	text, err := fs.ReadFile(repository, f.file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := strings.Count(string(text), f.correct); n != 1 {
+		t.Fatalf("%s contains %q %d times, want once; update the fault %q", f.file, f.correct, n, f.harm)
+	}
+	return strings.Replace(string(text), f.correct, f.faulty, 1)
+}
+
+func TestFaultsApply(t *testing.T) {
+	for _, f := range faults {
+		f.planted(t)
+	}
+}
+
+// Each fault fails a default test of its own package.
+func TestPlantedFaults(t *testing.T) {
+	long.Require(t)
+	t.Setenv("ZORILLA_LONG", "")
+
+	for _, f := range faults {
+		t.Run(f.harm, func(t *testing.T) {
+			dir := t.TempDir()
+			faulty, overlay := filepath.Join(dir, "faulty.go"), filepath.Join(dir, "overlay.json")
+			text, err := json.Marshal(map[string]any{"Replace": map[string]string{f.file: faulty}})
+			if err := errors.Join(err, os.WriteFile(faulty, []byte(f.planted(t)), 0o600), os.WriteFile(overlay, text, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+
+			cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-failfast", "./"+path.Dir(f.file))
+			cmd.Dir = "../../.."
+			if out, err := cmd.CombinedOutput(); !strings.Contains(string(out), "--- FAIL") {
+				t.Errorf("no test has failed; error %v\n%s", err, out)
+			}
+		})
+	}
+}
