@@ -68,14 +68,14 @@ func (w *world) grow(hub wire.NodeID, o *wire.GrowOrder) *wire.Grown {
 	return m.(*wire.Grown)
 }
 
-// A hub is killed after it has acted on a grow order. Its replacement restores that state, and continues
-// while the launcher is offline.
+// A hub is killed after it has acted on a grow order. Its replacement restores that state, and cancels
+// the order's jobs when its lease ends.
 func TestGrowOrderSurvivesHubRestart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	q := &fakeQueue{t, t.TempDir()}
 	shared := filepath.Join(t.TempDir(), "hubs")
-	first, hub := w.publisher(8*time.Second, shared)
+	first, hub := w.publisher(shared)
 	if got := w.grow(hub, &wire.GrowOrder{}); got.Seq != 0 || len(got.Jobs) > 0 {
 		t.Errorf("status without an order = %+v, want none", got)
 	}
@@ -94,7 +94,7 @@ func TestGrowOrderSurvivesHubRestart(t *testing.T) {
 		old.cmd.Process.Kill()
 		<-old.ended
 		var next *pilotProcess
-		next, hub = w.publisher(8*time.Second, shared)
+		next, hub = w.publisher(shared)
 		return next, w.grow(hub, &wire.GrowOrder{})
 	}
 	second, got := replace(first)
@@ -110,12 +110,12 @@ func TestGrowOrderSurvivesHubRestart(t *testing.T) {
 	if got.Seq != 3 || got.Cancelled != 0 || len(got.Jobs) != 2 {
 		t.Errorf("status of the third hub = %+v", got)
 	}
-	w.disconnect()
+	w.endLease(hub)
 	if stderr := third.waitExit(testTimeout); third.err != nil {
 		t.Errorf("the hub ended with %v: %s", third.err, stderr)
 	}
 	if got, want := q.states(), "1 done, 2 done, 4 done, 5 done"; got != want {
-		t.Errorf("jobs after the launcher disconnected: %q, want %q", got, want)
+		t.Errorf("jobs after the lease: %q, want %q", got, want)
 	}
 	if list := names(t, w.base); len(list) > 0 {
 		t.Errorf("files remain: %q", list)

@@ -77,10 +77,7 @@ func newOfflineSite(t *testing.T) *offlineSite {
 // connect connects the launcher to the hub.
 func (w *offlineSite) connect() wire.NodeID {
 	w.t.Helper()
-	conn, err := dialWithRetry(w.t.Context(), w.socket)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	conn := w.head.dial(w.socket)
 	peer, err := w.ep.Connect(w.t.Context(), conn, transport.Local, transport.Options{Admit: true})
 	if err != nil {
 		w.t.Fatal(err)

@@ -32,10 +32,7 @@ func (w *world) hub() (*pilotProcess, wire.NodeID) {
 		w.configureHub(&b)
 	}
 	p := w.start(b)
-	conn, err := dialWithRetry(w.t.Context(), filepath.Join(w.base, sessiondir.Name(session), b.Socket))
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	conn := p.dial(filepath.Join(w.base, sessiondir.Name(session), b.Socket))
 	peer, err := w.ep.Connect(w.t.Context(), conn, transport.Local, transport.Options{Admit: true})
 	if err != nil || peer.Role != wire.RoleHub {
 		w.t.Fatalf("connected to %+v, %v", peer, err)

@@ -105,17 +105,18 @@ func TestDeniedBatchPilotReportsReason(t *testing.T) {
 	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 	b := w.boot(wire.RolePilot)
 	b.Hubs, b.Token, b.Secret = []string{"tcp:" + w.listen(hub, "127.0.0.1").Address}, token.Name, fmt.Sprintf("%x", token.Secret)
-	began := time.Now()
 	p := w.start(b)
-	up := wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
-	if up.Peer.Offer != (wire.Offer{}) || up.Peer.Job != "17" || up.Peer.Name != "there" {
-		t.Errorf("the denied pilot joined as %+v", up.Peer)
-	}
-	down := wait(w, func(e core.PeersDown) bool { return e.Peers[0].ID == up.Peer.ID })
+
+	down := wait(w, func(core.PeersDown) bool { return true })
 	if down.Reason != (wire.Reason{Code: wire.ReasonDenied, Name: "there", Detail: "nodes are for MPI"}) {
 		t.Errorf("the pilot left with the reason %q", down.Reason)
 	}
-	t.Log(time.Since(began))
+	for _, peer := range down.Peers { // empty if a slow hub has learned of the departure before it reported the arrival
+		if peer.Offer != (wire.Offer{}) || peer.Job != "17" || peer.Name != "there" {
+			t.Errorf("the denied pilot joined as %+v", peer)
+		}
+	}
+
 	p.waitExit(testTimeout)
 	if exit, ok := errors.AsType[*exec.ExitError](p.err); !ok || exit.ExitCode() != policy.ExitDenied {
 		t.Errorf("the pilot ended with %v, want exit status %d", p.err, policy.ExitDenied)

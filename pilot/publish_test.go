@@ -14,7 +14,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -25,21 +24,22 @@ import (
 )
 
 // publisher starts and admits a hub that publishes its addresses.
-func (w *world) publisher(lease time.Duration, files ...string) (*pilotProcess, wire.NodeID) {
+func (w *world) publisher(files ...string) (*pilotProcess, wire.NodeID) {
 	w.t.Helper()
-	b := w.boot(wire.RoleHub)
-	b.Socket, b.Publish, b.Lease = "hub.sock", files, boot.Duration(lease)
-	os.Remove(filepath.Join(w.base, sessiondir.Name(session), b.Socket)) // the socket of a killed hub
-	p := w.start(b)
-	conn, err := dialWithRetry(w.t.Context(), filepath.Join(w.base, sessiondir.Name(session), b.Socket))
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	peer, err := w.ep.Connect(w.t.Context(), conn, transport.Local, transport.Options{Admit: true})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return p, peer.ID
+	os.Remove(filepath.Join(w.base, sessiondir.Name(session), "hub.sock")) // the socket of a killed hub
+	w.configureHub = func(b *boot.Record) { b.Publish = files }
+	return w.hub()
+}
+
+// endLease makes a hub leave as if its lease had expired. A short lease would not do, because it also limits the
+// hub's wait for admission. The story TestHubGivesUpAfterLease waits for a whole lease, in virtual time.
+func (w *world) endLease(hub wire.NodeID) {
+	w.t.Helper()
+	wait(w, func(e core.PeerUp) bool { return e.Peer.ID == hub })
+	w.call(func(now time.Duration, n *core.Node) error {
+		n.Retire(now, "", wire.Reason{Code: wire.ReasonLeaseOver})
+		return nil
+	})
 }
 
 // With Toward, a hub listens on the local address from which it would connect to the given host.
@@ -83,7 +83,7 @@ func TestPilotFindsHubThroughFile(t *testing.T) {
 	b.Base, b.Scratch = "", t.TempDir()
 	pilot := w.start(b) // no hub is running yet
 
-	first, hub := w.publisher(testTimeout, file, filepath.Join(t.TempDir(), "no", "such", "directory"))
+	first, hub := w.publisher(file, filepath.Join(t.TempDir(), "no", "such", "directory"))
 	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 	at := w.listen(hub, "127.0.0.1").Address
 	want := "tcp:" + at + "\n"
@@ -98,7 +98,7 @@ func TestPilotFindsHubThroughFile(t *testing.T) {
 	if err := os.WriteFile(file, []byte("nonsense\nunix:/tmp/x\n"+want), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	second, again := w.publisher(testTimeout, file)
+	second, again := w.publisher(file)
 	w.call(func(now time.Duration, n *core.Node) error {
 		n.Gone(now, hub, wire.Reason{Code: wire.ReasonKilled})
 		return nil
@@ -128,7 +128,7 @@ func TestPilotFindsHubThroughFile(t *testing.T) {
 	}
 }
 
-// If the launcher never returns, the hub removes the session's shared directory, and no other.
+// A hub whose lease is over removes the session's shared directory, and no other.
 func TestHubRemovesSharedDirectory(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -141,8 +141,8 @@ func TestHubRemovesSharedDirectory(t *testing.T) {
 	}
 	touch(t, filepath.Join(shared, "pilot"))
 	touch(t, filepath.Join(other, "mine"))
-	p, _ := w.publisher(2*time.Second, filepath.Join(shared, "boot-1.hubs"), filepath.Join(other, "x.hubs"))
-	w.disconnect()
+	p, hub := w.publisher(filepath.Join(shared, "boot-1.hubs"), filepath.Join(other, "x.hubs"))
+	w.endLease(hub)
 	if stderr := p.waitExit(testTimeout); p.err != nil {
 		t.Errorf("the hub ended with %v: %s", p.err, stderr)
 	}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -298,6 +299,24 @@ func (w *world) start(b boot.Record) *pilotProcess {
 		<-p.ended
 	})
 	return p
+}
+
+// dial waits until the agent listens on its socket, and connects to it. It does not use dialWithRetry, which
+// expects a launcher to have created the socket's directory.
+func (p *pilotProcess) dial(socket string) net.Conn {
+	p.t.Helper()
+	for {
+		conn, err := dialPrivate(p.t.Context(), socket)
+		if err == nil {
+			return conn
+		}
+
+		select {
+		case <-p.ended: // at the latest when its lease expires
+			p.t.Fatalf("%v; the agent ended with %v: %s", err, p.err, &p.stderr)
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
 }
 
 // waitExit waits for the agent to exit, and returns its standard error.

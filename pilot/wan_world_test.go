@@ -105,8 +105,11 @@ func (w *wanWorld) startHub(ctx context.Context, at *testbed.Site) (*site, error
 	if s.hub, err = w.startOn(at.Head, b); err != nil {
 		return nil, err
 	}
-	bridge := w.net.Command(context.WithoutCancel(ctx), "ssh", "-F", w.net.SSHConfig, at.Head.Name,
-		hostProgram+" attach "+filepath.Join(w.base, sessiondir.Name(session), b.Socket))
+	socket := filepath.Join(w.base, sessiondir.Name(session), b.Socket)
+	if _, err := at.Head.Exec(ctx, "sh", "-c", `until [ -S "$0" ]; do sleep 0.05; done`, socket); err != nil {
+		return nil, fmt.Errorf("wait for the hub of %s: %w", at.Name, err)
+	}
+	bridge := w.net.Command(context.WithoutCancel(ctx), "ssh", "-F", w.net.SSHConfig, at.Head.Name, hostProgram+" attach "+socket)
 	conn, err := newPipeConn(bridge)
 	if err != nil {
 		return nil, err
