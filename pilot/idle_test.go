@@ -64,8 +64,11 @@ func TestIdlePilot(t *testing.T) {
 	}
 }
 
-// TestIdleHub measures the CPU use of a hub with 50 idle pilots, after their initial gossip. It takes three
+// TestIdleHub measures the work of a hub with 50 idle pilots, after their initial gossip. It takes three
 // minutes, because it must include the pilots' rarest messages, their probes.
+//
+// The hub's share of a core depends on the machine, so the test only logs it. It limits the hub's writes, and its CPU
+// time relative to that of the pilots. On an ordinary machine, each limit corresponds to about 1 % of a core.
 func TestIdleHub(t *testing.T) {
 	long.Require(t)
 	const pilots, span = 50, 2 * time.Minute
@@ -75,20 +78,28 @@ func TestIdleHub(t *testing.T) {
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: pilots, TTL: time.Hour}
 	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 
+	var pids []int
 	for range pilots {
 		b := w.boot(wire.RolePilot)
 		b.Hubs, b.Token, b.Secret = []string{"tcp:" + address}, token.Name, fmt.Sprintf("%x", token.Secret)
-		w.start(b)
+		pids = append(pids, w.start(b).cmd.Process.Pid)
 		wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
 	}
 	<-time.After(40 * time.Second)
 
-	before := cpuOf(t, p.cmd.Process.Pid)
+	before := usageOf(t, p.cmd.Process.Pid, pids)
 	<-time.After(span)
-	share := 100 * (cpuOf(t, p.cmd.Process.Pid) - before).Seconds() / span.Seconds()
-	t.Logf("%d pilots: %.2f %% of a core", pilots, share)
-	if share >= 1 {
-		t.Errorf("%.2f %% of a core, want less than 1", share)
+	after := usageOf(t, p.cmd.Process.Pid, pids)
+
+	hubCPU := after.hubCPU - before.hubCPU
+	pilotsCPU := after.pilotsCPU - before.pilotsCPU
+	rate := float64(after.writes-before.writes) / pilots / span.Seconds()
+	t.Logf("%d pilots: %.2f %% of a core, %.2f writes per pilot and second", pilots, 100*hubCPU.Seconds()/span.Seconds(), rate)
+	if rate > 1.25 {
+		t.Errorf("%.2f writes per pilot and second, want at most 1.25", rate)
+	}
+	if hubCPU > pilotsCPU/4 {
+		t.Errorf("the hub has used %v of CPU time, want at most a quarter of its pilots' %v", hubCPU, pilotsCPU)
 	}
 
 	w.call(func(_ time.Duration, n *core.Node) error {
@@ -97,6 +108,31 @@ func TestIdleHub(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// A hubUsage is the work that a hub and its pilots have done since they started.
+type hubUsage struct {
+	hubCPU    time.Duration
+	pilotsCPU time.Duration
+	writes    int // system calls of the hub
+}
+
+func usageOf(t *testing.T, hub int, pilots []int) hubUsage {
+	t.Helper()
+	u := hubUsage{hubCPU: cpuOf(t, hub)}
+	for _, pid := range pilots {
+		u.pilotsCPU += cpuOf(t, pid)
+	}
+
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", hub))
+	if err != nil {
+		t.Skip(err)
+	}
+	_, count, _ := strings.Cut(string(text), "syscw:")
+	if _, err := fmt.Sscan(count, &u.writes); err != nil {
+		t.Fatalf("the number of writes in %q: %v", text, err)
+	}
+	return u
 }
 
 // answerPings answers greetings and pings, like a node that does nothing else.
