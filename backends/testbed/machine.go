@@ -138,7 +138,6 @@ func (n *Net) sshConfig() []byte {
 	GlobalKnownHostsFile /dev/null
 	StrictHostKeyChecking yes
 	BatchMode yes
-	ConnectTimeout 10
 `, n.Key, n.KnownHosts)
 	return b.Bytes()
 }

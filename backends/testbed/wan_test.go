@@ -134,22 +134,60 @@ func pings(t *testing.T, h *testbed.Host, server string, n int) []time.Duration 
 	return took
 }
 
-// iperf returns the TCP throughput from one host to another, in bits per second.
-func iperf(t *testing.T, from, to *testbed.Host, args ...string) float64 {
+// echo sends size bytes to a server of [serveOn], and returns how long it took until they had come back.
+func echo(t *testing.T, h *testbed.Host, server string, size int) time.Duration {
 	t.Helper()
-	rate, err := from.IPerf(within(t, time.Minute), to, args...)
+	c, err := dialFrom(t.Context(), h, 0, server)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return rate
+	defer c.Close()
+	var address string
+	if _, err := fmt.Fscanln(c, &address); err != nil {
+		t.Fatal(err)
+	}
+
+	start := time.Now()
+	go c.Write(make([]byte, size)) // the read below reports a broken connection
+	if _, err := io.CopyN(io.Discard, c, int64(size)); err != nil {
+		t.Fatal(err)
+	}
+	return time.Since(start)
+}
+
+// twoOpenSites starts a WAN whose two sites accept all connections.
+func twoOpenSites(t testing.TB) (w *testbed.WAN, east, west *testbed.Site) {
+	open := func(name string) testbed.Place { return testbed.Place{Name: name, Inbound: testbed.Anything} }
+	w = testbed.WideArea(t, open("east"), open("west"))
+	return w, w.Sites[0], w.Sites[1]
+}
+
+// BenchmarkWANRate measures the TCP throughput of a line. It fails below 90 % of the line's rate, so it needs an
+// idle machine.
+func BenchmarkWANRate(b *testing.B) {
+	w, east, west := twoOpenSites(b)
+	w.SetPath(west, east, testbed.Line{Delay: 10 * time.Millisecond})
+	for _, rate := range []float64{10e6, 100e6} {
+		b.Run(fmt.Sprintf("%.0fMbit", rate/1e6), func(b *testing.B) {
+			w.SetPath(east, west, testbed.Line{Rate: rate, Delay: 10 * time.Millisecond})
+			got, err := east.Head.IPerf(b.Context(), west.Head, "-t", "3", "-O", "1")
+			if err != nil {
+				b.Fatal(err)
+			}
+
+			b.ReportMetric(got/1e6, "Mbit/s")
+			want := rate * 1448 / 1500 // a packet of 1500 bytes carries 1448 bytes of payload
+			if got < 0.9*want {
+				b.Errorf("%.2f Mbit/s through a line of %.0f", got/1e6, rate/1e6)
+			}
+		})
+	}
 }
 
 func TestWANLines(t *testing.T) {
 	started := time.Now()
-	open := func(name string) testbed.Place { return testbed.Place{Name: name, Inbound: testbed.Anything} }
-	w := testbed.WideArea(t, open("east"), open("west"))
+	w, east, west := twoOpenSites(t)
 	t.Logf("starting the WAN took %v", time.Since(started))
-	east, west := w.Sites[0], w.Sites[1]
 	serveOn(t, west.Head, 7000)
 	server := west.Head.Addr + ":7000"
 
@@ -172,26 +210,19 @@ func TestWANLines(t *testing.T) {
 		east.SetLines(testbed.Line{}, testbed.Line{})
 	})
 
+	// A busy machine only slows a transfer, so this checks the least time that it takes. TestLineRate in package
+	// router checks the exact rate, and BenchmarkWANRate measures how much of it TCP gets.
 	t.Run("rate", func(t *testing.T) {
+		defer w.SetPath(east, west, testbed.Line{})
 		for _, rate := range []float64{10e6, 100e6} {
-			w.SetPath(east, west, testbed.Line{Rate: rate, Delay: 10 * time.Millisecond})
-			w.SetPath(west, east, testbed.Line{Delay: 10 * time.Millisecond})
-			// A packet of 1500 bytes carries 1448 bytes of payload.
-			want := rate * 1448 / 1500
-			var best float64
-			for range 3 {
-				if best = max(best, iperf(t, east.Head, west.Head, "-t", "3", "-O", "1")); best > 0.9*want {
-					break
-				}
-			}
-			t.Logf("%.0f Mbit/s: %.1f", rate/1e6, best/1e6)
-			if best < 0.9*want/load.Factor() || best > 1.1*want {
-				t.Errorf("%.2f Mbit/s through a line of %.0f", best/1e6, rate/1e6)
+			w.SetPath(east, west, testbed.Line{Rate: rate})
+			size := int(rate / 8) // the headers outweigh the line's initial burst
+			took := echo(t, east.Head, server, size)
+			t.Logf("%.0f Mbit/s: %d bytes in %v", rate/1e6, size, took)
+			if took < time.Second {
+				t.Errorf("%d bytes passed a line of %.0f Mbit/s in %v, want at least 1s", size, rate/1e6, took)
 			}
 		}
-		w.SetPath(east, west, testbed.Line{})
-		w.SetPath(west, east, testbed.Line{})
-		t.Logf("unlimited: %.0f Mbit/s", iperf(t, east.Head, west.Head, "-t", "2")/1e6)
 	})
 
 	t.Run("loss", func(t *testing.T) {
