@@ -146,7 +146,11 @@ func TestLinkBreaks(t *testing.T) {
 func TestTenThousandConnections(t *testing.T) {
 	w := newWorld(t, 1)
 	script := w.Script(`"$@" && awk '/VmHWM/ {print "the pilot took", $2, $3}' /proc/$(awk '/PPid/ {print $2}' /proc/$PPID/status)/status >&2`)
-	w.want(w.start(w.python(2, script, root+"pilot/network/testdata/many.py", "10000"), 0), 1, "10000 answered, 0 refused")
+	x := w.start(w.python(2, script, root+"pilot/network/testdata/many.py", "10000"), 0)
+	for n := 1000; n <= 10000; n += 1000 {
+		x.Await(fmt.Sprint(n, " connections"), 6*time.Minute, printed(1, fmt.Sprint(n, " tried")))
+	}
+	w.want(x, 1, "10000 answered, 0 refused")
 }
 
 // BenchmarkAllreduce compares the total traffic of the sites in a run with the data that the ranks send

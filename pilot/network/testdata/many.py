@@ -1,5 +1,8 @@
-"""many.py N: worker 0 is an echo server. Any other worker opens N connections at once and leaves them open."""
+"""many.py N: worker 0 is an echo server. Any other worker opens N connections and leaves them open."""
 import resource, selectors, socket, sys, time
+
+# Connections that are opened at once. They exceed the pilot's queues, but each has only two minutes to succeed.
+BATCH = 500
 
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 n, events = int(sys.argv[1]), selectors.DefaultSelector()
@@ -19,19 +22,22 @@ server = (socket.gethostbyname("worker-0"), 7)
 sockets = [socket.socket() for _ in range(n)]
 while sockets[0].connect_ex(server):
     time.sleep(0.1)
-for s in sockets[1:]:
-    s.setblocking(False)
-    s.connect_ex(server)
-    events.register(s, selectors.EVENT_WRITE)
 connected = sockets[:1]
-while events.get_map():
-    for key, _ in events.select():
-        events.unregister(key.fileobj)
-        try:
-            key.fileobj.getpeername()
-            connected.append(key.fileobj)
-        except OSError:
-            pass
+for end in range(BATCH, n + BATCH, BATCH):
+    for s in sockets[max(end - BATCH, 1) : end]:
+        s.setblocking(False)
+        s.connect_ex(server)
+        events.register(s, selectors.EVENT_WRITE)
+    while events.get_map():
+        for key, _ in events.select():
+            events.unregister(key.fileobj)
+            try:
+                key.fileobj.getpeername()
+                connected.append(key.fileobj)
+            except OSError:
+                pass
+    if end <= n:
+        print(end, "tried", flush=True)
 for s in connected:
     s.setblocking(True)
     s.send(b"x")
