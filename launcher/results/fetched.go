@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -45,7 +46,7 @@ func (p Placer) Task(ctx context.Context, from, to string, listed func(string)) 
 		}
 		r.Listed = listed
 		_, err := new(staging.Gathered).Fetch(ctx, r, into)
-		return err
+		return errors.Join(err, removeMark(to))
 	})
 }
 
@@ -56,7 +57,7 @@ func (p Placer) Worker(ctx context.Context, worker wire.Attempt, from string) er
 	if err != nil {
 		return err
 	}
-	if p.PutAtSite != nil {
+	if p.PutAtSite != nil && !sessiondir.WasDelivered(from) {
 		if err := p.putWorker(ctx, record.WorkerName(int(worker.Rank)), from, entries); err != nil {
 			return err
 		}
@@ -75,9 +76,12 @@ func (p Placer) Worker(ctx context.Context, worker wire.Attempt, from string) er
 	return p.receive(ctx, from, func(r staging.ResultRequest) error {
 		r.Downloaded = removeOlder
 		_, err := sets.Fetch(ctx, r, worker.Rank, worker.Attempt)
-		return err
+		return errors.Join(err, removeMark(filepath.Join(p.Out.Path, record.WorkerName(int(worker.Rank)))))
 	})
 }
+
+// removeMark removes the file [sessiondir.DeliveredName] from a directory of results, because it is not one of them.
+func removeMark(dir string) error { return disk.Remove(filepath.Join(dir, sessiondir.DeliveredName)) }
 
 // putWorker makes the entries of from, and the logs on this machine, the directory of a worker at the site.
 func (p Placer) putWorker(ctx context.Context, name, from string, entries []fs.DirEntry) error {

@@ -129,7 +129,7 @@ func (f *Fetched) stage(ctx context.Context, end wire.TaskEnd, from string) (*bu
 	}
 
 	listed := func(name string) {
-		if f.files.PutAtSite != nil {
+		if f.files.PutAtSite != nil && name != sessiondir.DeliveredName {
 			b.set.AtSite = append(b.set.AtSite, fmt.Sprintf("%d/%s", end.Index, name))
 		}
 	}
@@ -183,6 +183,10 @@ func (endedOutputs) PlaceTask(d *results.Dir, index int, from string) error {
 
 func (o endedOutputs) PlaceAtSite(ctx context.Context, set *results.ResultSet, list []wire.TaskNumber) error {
 	b, index := o.staged[set.ID.Seq], list[0].Index
+	if sessiondir.WasDelivered(b.original) {
+		return nil
+	}
+
 	files := make(map[string]string)
 	if b.outputs[index].hasDir {
 		files["."] = b.taskDir(index)

@@ -20,6 +20,16 @@ import (
 // [wire.TaskNumber] in JSON, and replaces earlier lines for the same task.
 const endsName = "tasks.jsonl"
 
+// DeliveredName is an empty file among the results of a task or worker. It means that they are incomplete, because the
+// pilot has removed files after it delivered them to the output directory at its site.
+const DeliveredName = ".zorilla-delivered"
+
+// WasDelivered reports whether a directory with the results of a task or worker has the file [DeliveredName].
+func WasDelivered(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, DeliveredName))
+	return err == nil
+}
+
 // appendEnds records in a directory of parked results how tasks ended.
 func appendEnds(place string, list []wire.TaskNumber) error {
 	lines := []byte("\n") // an earlier write may have ended within a line
