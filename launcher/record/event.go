@@ -243,12 +243,13 @@ type NoteCode string
 const (
 	NoteSiteContinues NoteCode = "site-continues" // some sites can continue the job while the launcher is offline
 	NoteNeedsLauncher NoteCode = "needs-launcher" // no site can
+	NoteSitesLend     NoteCode = "sites-lend"     // some sites can also exchange tasks while the launcher is offline
 	NoteRequest       NoteCode = "request"        // the number of cores that Zorilla has chosen to request from a scheduler
 	NoteRoutine       NoteCode = "routine"        // a step has succeeded as expected
 )
 
 // IsDetail reports whether a note with this code is printed only with --verbose.
-func (c NoteCode) IsDetail() bool { return c == NoteRequest || c == NoteRoutine }
+func (c NoteCode) IsDetail() bool { return c == NoteSitesLend || c == NoteRequest || c == NoteRoutine }
 
 // IsReadiness reports whether a note with this code says what happens while the launcher is offline. Such a note
 // replaces the previous one.
