@@ -75,11 +75,11 @@ func backgroundSession(cfg Config, client *daemon.Client, info Info, names []str
 // when the session can take jobs. Until then, closing abort ends the session at once. When ctx ends, the session
 // shuts down gracefully.
 func ServeBackground(ctx context.Context, cfg Config, name string, abort <-chan struct{}, up func(Info)) (Result, error) {
+	cfg = Named(cfg, name)
 	session, err := cfg.forRunner()
 	if err != nil {
 		return Result{}, &UsageError{err}
 	}
-	session.Name = name
 	return daemon.Serve(ctx, session, abort, up), nil
 }
 

@@ -63,6 +63,14 @@ type Config struct {
 	sessionSandbox bool // the job would run in a background session that requires a sandbox
 
 	system system.System // see [OnSystem]; nil means [system.Real]
+	name   string        // see [Named]
+}
+
+// Named returns cfg for a session that has a name, as one in the background has. Only the jobs of such a session can
+// be taken over after it was killed.
+func Named(cfg Config, name string) Config {
+	cfg.name = name
+	return cfg
 }
 
 // OnSystem returns cfg for a launcher that runs on sys. This is not a field, because Config is part of the stable API.
@@ -125,6 +133,7 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 	settings.Pilot = format.PathIn(cfg.Dir, m.Pilot)
 	return runner.Config{
 		Access:    cfg.access(catalog),
+		Name:      cfg.name,
 		Settings:  settings,
 		Sites:     list,
 		State:     cfg.StateDir,
