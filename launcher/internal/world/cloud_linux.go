@@ -48,7 +48,9 @@ type instance struct {
 	*Machine
 	id, run        string
 	started, ended time.Time
-	entered        bool // the launcher has logged in
+	expires        time.Time // the end of its lifetime
+	entered        bool      // the launcher has logged in
+	idle           periods   // when it had no purpose
 }
 
 // timers are the limits that the boot script enforces.
@@ -63,14 +65,18 @@ func (c *cloud) boot(id string, o iaas.Order) netip.Addr {
 
 	w := c.site.w
 	in := &instance{Machine: w.newMachine(c.site.Name+"-"+id, c.site), id: id, run: o.Run, started: time.Now()}
+	in.expires = in.started.Add(min(time.Duration(t.lifetime)*time.Second, time.Until(time.Unix(t.expires, 0))))
 	check(os.MkdirAll(in.localPaths("/run/zorilla/ask"), 0o700))
 	check(os.WriteFile(in.localPaths("/run/zorilla/key"), []byte(hostKey), 0o600))
-	w.Logf("instance %s starts", in.Name)
+	w.Logf("instance %s starts, with a lifetime of %v", in.Name, in.expires.Sub(in.started).Round(time.Second))
 
 	w.update(func() {
 		in.unplugged++
 		c.instances = append(c.instances, in)
 	})
+	w.noteProtected(Idle)
+	c.checkCap(in)
+
 	time.AfterFunc(bootTime, func() { w.update(func() { in.unplugged-- }) })
 	go c.runTimers(in, t)
 	return in.host.Addr()
@@ -79,7 +85,7 @@ func (c *cloud) boot(id string, o iaas.Order) netip.Addr {
 // runTimers imitates the boot script's timers for the lifetime and for idleness.
 func (c *cloud) runTimers(in *instance, t timers) {
 	w, seconds := c.site.w, func(n int64) time.Duration { return time.Duration(n) * time.Second }
-	ctx, cancel := context.WithTimeout(context.Background(), min(seconds(t.lifetime), time.Until(time.Unix(t.expires, 0))))
+	ctx, cancel := context.WithDeadline(context.Background(), in.expires)
 	defer cancel()
 
 	hasAgent := func() bool {
@@ -143,7 +149,7 @@ func (c *cloud) askRoot(m *Machine, request string, out io.Writer) {
 
 // Reclaim ends a spot instance, after a notice of two minutes.
 func (m *Machine) Reclaim() {
-	m.w.Logf("FAULT %s is reclaimed", m.Name)
+	m.w.logFault("%s is reclaimed", m.Name)
 	check(os.WriteFile(filepath.Join(m.dir, "run", "stop"), []byte("spot-reclaimed"), 0o600))
 	for _, p := range m.Processes() {
 		m.w.update(func() { p.doom(byWorld) })
@@ -166,26 +172,6 @@ func (c *cloud) existing(run string) (list []string) {
 		}
 	}
 	return list
-}
-
-// checkCost waits for the remaining instances to end by themselves, and checks the bill of each run.
-func (c *cloud) checkCost() {
-	w := c.site.w
-	w.expect("the instances to end", maxDuration, func() bool {
-		return !slices.ContainsFunc(c.instances, func(in *instance) bool { return in.ended.IsZero() })
-	})
-
-	bills := make(map[string]iaas.Money)
-	w.locked(func() {
-		for _, in := range c.instances {
-			bills[in.run] += iaas.Money(float64(cloudtest.Price) * in.ended.Sub(in.started).Hours())
-		}
-	})
-	for run, bill := range bills {
-		if bill > c.maxCost {
-			w.breach(Cost, "run %s has cost %v, but its cap is %v", run, bill, c.maxCost)
-		}
-	}
 }
 
 // A cloudBackend is the provider's API, as one launcher reaches it.
@@ -255,6 +241,7 @@ func (l cloudLogin) Remove(ctx context.Context, list []iaas.Resource) error {
 	existing := l.cloud.provider.Existing(iaas.KindInstance)
 	for _, in := range all {
 		if !slices.Contains(existing, in.id) {
+			l.client.w.locked(func() { in.expires = time.Now() }) // the bill ends before the machine has stopped
 			go l.cloud.terminate(in, byZorilla, "the launcher has terminated it")
 		}
 	}

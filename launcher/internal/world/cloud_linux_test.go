@@ -61,7 +61,7 @@ func TestLifetimeDrains(t *testing.T) {
 func TestHubMovesWhenHeadIsLost(t *testing.T) {
 	for name, lose := range map[string]func(*world.Machine){"terminated": (*world.Machine).Terminate, "silent": (*world.Machine).Crash} {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				sky := w.Cloud("sky", 200*iaas.Dollar)
 				job := w.Start(world.Job{Workers: 2, Takes: 15 * minute})
 				job.AwaitStarts(2)
@@ -119,7 +119,7 @@ func TestInstancesLeaveWorkToCluster(t *testing.T) {
 	for _, lifetime := range []string{"10m", "4h"} {
 		for name, leave := range absences {
 			t.Run(lifetime+"-"+name, func(t *testing.T) {
-				runLong(t, func(w *world.World) {
+				runCostly(t, func(w *world.World) {
 					das, sky := w.Cluster("das", 2), w.Cloud("sky", 200*iaas.Dollar, "after = '5s'", "lifetime = '"+lifetime+"'")
 					go das.Occupy(5 * minute)
 					sweep := w.Start(world.Job{Tasks: 10, AtOnce: 2, Takes: 2 * minute})

@@ -9,11 +9,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -51,9 +53,15 @@ type Launch struct {
 	abort     chan struct{}
 
 	ready     []string // the sites that are said to be able to continue without the launcher
+	lends     bool     // the sites are said to be able to exchange tasks
 	events    []record.Event
 	warnings  []record.Warned
-	stoppedAt time.Time // when the user last stopped the run, or discarded its results
+	stoppedAt time.Time // when the user last stopped the run
+	failedAt  time.Time // when a command last ended with a status other than 0
+	stalls    map[*Site]stall
+
+	isHidden           bool // see [Launch.HideOutput]
+	startedDuringFault bool // a fault was in progress while the last command started
 }
 
 // Start runs "zorilla run" at all sites of the world, and returns at once.
@@ -82,7 +90,7 @@ func (j Job) String() string {
 }
 
 func (w *World) newLaunch(job Job) *Launch {
-	l := &Launch{w: w, job: job}
+	l := &Launch{w: w, job: job, stalls: make(map[*Site]stall)}
 	w.update(func() {
 		l.index = len(w.runs)
 		w.runs = append(w.runs, l)
@@ -121,8 +129,13 @@ func (l *Launch) spec() workload.FullSpec {
 	if job.Edit != nil {
 		job.Edit(&spec)
 	}
+	spec.Env = append(spec.Env, l.variable())
+	spec.Inputs = append(spec.Inputs, workload.Input{Src: inputName})
 	return workload.FullSpec{Spec: spec}
 }
+
+// variable returns the argument of the job's flag --env.
+func (l *Launch) variable() string { return fmt.Sprintf("%s=%d", variableName, l.index) }
 
 // outDir returns the directory in which the user expects the results.
 func (l *Launch) outDir() string {
@@ -170,13 +183,16 @@ func (l *Launch) start(r workload.Request) {
 
 // begin records that a launcher has the job.
 func (l *Launch) begin(p *Process) {
-	l.w.update(func() { l.launcher, l.result, l.interrupt, l.abort = p, nil, make(chan struct{}), make(chan struct{}) })
+	l.w.update(func() {
+		l.launcher, l.result, l.interrupt, l.abort = p, nil, make(chan struct{}), make(chan struct{})
+		l.ready, l.lends = nil, false
+		l.startedDuringFault = l.w.hasFault()
+	})
 }
 
 // submit runs a job unless preparing it has failed with err, and returns the command's exit status.
 func (l *Launch) submit(p *Process, s *frontend.Submission, err error) int {
 	var r frontend.Result
-	before := l.w.findResults()
 	if err != nil {
 		r = frontend.Refused(err)
 	} else {
@@ -189,8 +205,10 @@ func (l *Launch) submit(p *Process, s *frontend.Submission, err error) int {
 	l.w.Logf("zorilla: job%d ends with status %d: %v", l.index, r.Exit, r.Err)
 	if r.Exit == 0 {
 		l.checkResults()
+	} else {
+		l.w.locked(func() { l.failedAt = time.Now() })
 	}
-	l.w.checkKept("the run", before)
+	l.w.checkKept("after the run")
 	if l.session == nil && r.State != "" {
 		l.w.checkClean(r.Run)
 	}
@@ -216,6 +234,9 @@ func (l *Launch) observe(p *Process, e record.Event) {
 	case record.Noted:
 		if d.Code.IsReadiness() {
 			l.w.update(func() { l.ready = d.Sites })
+		}
+		if d.Code == record.NoteSitesLend {
+			l.w.update(func() { l.lends = true })
 		}
 	}
 }
@@ -272,6 +293,12 @@ func (l *Launch) AwaitStarts(n int) {
 	l.w.expect(fmt.Sprint(n, " starts"), maxDuration, func() bool { return len(l.attempts()) >= n })
 }
 
+// AwaitStartsOrEnd is like [Launch.AwaitStarts], but reports false if the job's command ends first.
+func (l *Launch) AwaitStartsOrEnd(n int) bool {
+	l.w.expect(fmt.Sprint(n, " starts"), maxDuration, func() bool { return len(l.attempts()) >= n || l.result != nil })
+	return l.Starts() >= n
+}
+
 // AwaitFinishes waits until the job's program has run to its end n times.
 func (l *Launch) AwaitFinishes(n int) {
 	l.w.expect(fmt.Sprint(n, " finishes"), maxDuration, func() bool { return l.finishes() >= n })
@@ -284,6 +311,12 @@ func (l *Launch) attempts() []*attempt {
 
 func (l *Launch) finishes() int {
 	return len(slices.DeleteFunc(l.attempts(), func(a *attempt) bool { return !a.finished }))
+}
+
+// synced returns the number of the job's results that are safe in its output directory.
+func (l *Launch) synced() (n int) {
+	l.w.locked(func() { n = len(slices.DeleteFunc(l.attempts(), func(a *attempt) bool { return !a.synced })) })
+	return n
 }
 
 // Warnings returns the warnings that the user has seen.
@@ -313,8 +346,20 @@ func (l *Launch) Wait() frontend.Result {
 
 // Succeeds waits for the job's command to end, and requires status 0.
 func (l *Launch) Succeeds() {
+	l.w.noteProtected(Completes)
 	r := l.Wait()
-	l.w.Require(r.Exit == 0, "the run has ended with status %d: %v", r.Exit, r.Err)
+	if r.Exit == 0 {
+		return
+	}
+
+	var after Circumstance
+	l.w.locked(func() {
+		lost := slices.DeleteFunc(slices.Clone(l.w.processes), func(p *Process) bool { return p.role != wire.RolePilot || p.doomed.IsZero() })
+		if len(lost) > 3 {
+			after = ManyPilotsWereLost
+		}
+	})
+	l.w.breachAfter(Completes, after, "the run has ended with status %d: %v", r.Exit, r.Err)
 }
 
 // Require records a broken [Expectation] unless a condition holds.
@@ -327,17 +372,39 @@ func (w *World) Require(condition bool, format string, args ...any) {
 // Interrupt presses Ctrl-C once.
 func (l *Launch) Interrupt() {
 	l.w.Logf("$ ^C")
+	l.w.noteDisturbance()
+	l.w.noteCheckpoints()
 	l.w.update(func() {
 		l.stoppedAt = time.Now()
 		close(l.interrupt)
 	})
 }
 
+// InterruptAgain presses Ctrl-C for the second time.
+func (l *Launch) InterruptAgain() {
+	l.w.Logf("$ ^C")
+	l.w.locked(func() { close(l.abort) })
+}
+
 // Abort presses Ctrl-C twice.
 func (l *Launch) Abort() {
 	l.Interrupt()
-	l.w.Logf("$ ^C")
-	close(l.abort)
+	l.InterruptAgain()
+}
+
+// Terminate sends SIGTERM to the launcher, and SIGKILL after grace, as a shutdown does. The command treats SIGTERM
+// like Ctrl-C.
+func (l *Launch) Terminate(grace time.Duration) {
+	l.Interrupt()
+	p := l.Launcher()
+	if !l.w.awaitFor(context.Background(), grace, func() bool { return p.exited }) {
+		p.Kill()
+	}
+}
+
+func (l *Launch) hasSucceeded() (ok bool) {
+	l.w.locked(func() { ok = l.result != nil && l.result.Exit == 0 })
+	return ok
 }
 
 // record returns Zorilla's record of the job's newest run.
@@ -377,15 +444,27 @@ func (l *Launch) Collect() (results int, err error) {
 	w, p := l.w, l.w.newLauncher()
 	w.Logf("$ zorilla attach")
 	w.spawn(p, func() int {
+		before := l.synced()
 		var downloads []cleanup.Download
-		downloads, err = cleanup.Collect(p.ctx, p.cleanupOptions(cleanup.Options{}), l.record())
-		for _, d := range downloads {
-			results += len(w.resultsIn(contents("", d.Dir)))
-		}
+		downloads, err = frontend.Collect(p.ctx, p.cleanupOptions(cleanup.Options{}), l.record(), func(inplace.Line) {})
+		w.Logf("zorilla: attach has made %d downloads: %v", len(downloads), err)
+		results = l.synced() - before
 		return 0
 	})
 	w.expect("attach to end", time.Hour, func() bool { return p.exited })
 	return results, err
+}
+
+// Fetch runs "zorilla attach" for a run without a launcher, waits for its end, and checks that the user then has all
+// finished results.
+func (l *Launch) Fetch() {
+	l.w.awaitRepairs()
+	if l.Attach() {
+		l.Wait()
+	} else {
+		_, _ = l.Collect() // CheckDelivered judges the outcome
+	}
+	l.CheckDelivered()
 }
 
 // cleanupOptions completes o for a command that runs as p.
@@ -401,26 +480,22 @@ func (l *Launch) Rerun() {
 	check(err)
 
 	r.Machines = l.w.machinesFor(l.job.Lease)
-	l.w.locked(func() {
-		l.session, l.stoppedAt = nil, time.Now()
-		clear(l.ready)
-	})
+	l.w.locked(func() { l.session = nil })
 	l.start(r)
 }
 
 // GC runs "zorilla gc" without arguments, and returns the leftovers that it reports.
 func (w *World) GC() []record.Leftover {
 	w.Logf("$ zorilla gc")
-	before := w.findResults()
 	left := w.gc(cleanup.Options{})
-	w.checkKept("gc", before)
+	w.checkKept("after gc")
 	return left
 }
 
 // Discard runs "zorilla gc --yes RUN", which may destroy the job's results at the sites.
 func (l *Launch) Discard() {
 	l.w.Logf("$ zorilla gc --yes RUN")
-	l.w.update(func() { l.stoppedAt = time.Now() })
+	l.noteDiscard()
 	l.w.gc(cleanup.Options{
 		Runs:    []string{l.record().Owner()},
 		Discard: func(context.Context, string, []string) bool { return true },
@@ -454,6 +529,7 @@ type Session struct {
 	launcher *Process
 	session  *frontend.Session
 	down     chan struct{}
+	jobs     sync.WaitGroup
 }
 
 // Up starts a session for the given number of workers at all sites of the world.
@@ -464,7 +540,7 @@ func (w *World) Up(workers int) *Session {
 	m.Size.Workers = workers
 
 	w.spawn(p, func() int {
-		cfg, id := p.config(m), ""
+		cfg, id := frontend.Named(p.config(m), "default"), ""
 		cfg.Events = func(e record.Event) {
 			p.checkAwake("reports %+v", e.Data)
 			id = cmp.Or(id, e.Run)
@@ -478,6 +554,7 @@ func (w *World) Up(workers int) *Session {
 		case <-p.ctx.Done():
 		}
 		err = session.Close()
+		s.jobs.Wait() // the files of a killed launcher are put back only when nothing writes them
 		if p.ctx.Err() == nil {
 			w.Logf("zorilla: the session has ended: %v", err)
 			w.checkClean(id)
@@ -496,10 +573,10 @@ func (s *Session) Start(job Job) *Launch {
 	l.session = s
 	l.begin(p)
 
-	go func() {
+	s.jobs.Go(func() {
 		submission, err := s.session.Prepare(l.spec())
 		l.submit(p, submission, err)
-	}()
+	})
 	return l
 }
 

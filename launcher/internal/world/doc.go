@@ -13,7 +13,8 @@
 //	})
 //
 // The world records what happens to programs, files and instances. It judges each [Promise] by that record, and reads
-// Zorilla's own events only to learn what the user was told.
+// Zorilla's own events only to learn what the user was told. A [Report] also says which promises had something to
+// protect, so that a set of generated scenarios can show that it tests them.
 //
 // # What is simulated
 //
@@ -21,7 +22,9 @@
 //   - A login runs the launcher's shell scripts in a real shell. The scripts that start, find or kill processes are
 //     imitated, because all nodes share one real process.
 //   - The scheduler behaves like Slurm, and the cloud like EC2 with Zorilla's boot script. The adapters are not used.
-//   - The user's program is a goroutine that takes virtual time, saves checkpoints and writes a result.
+//   - The user's program is a goroutine. It checks its variable and its input, takes virtual time, saves checkpoints and
+//     writes a result.
+//   - Ctrl-C and SIGTERM reach a launcher as the command passes them on, through a frontend.Stopper.
 //   - A paused process gets no traffic, and blocks when it reads its clock. The timers of a hub or pilot still fire.
 //   - A killed process is cut off from the world, and then ended. Its files are put back as they were at the kill.
 //

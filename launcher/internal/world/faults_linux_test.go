@@ -1,6 +1,7 @@
 package world_test
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,11 +15,26 @@ import (
 // noHub is the line of the sites file with which the launcher reaches each pilot through a login.
 const noHub = "hub = 'none'"
 
-// runLong is like run, for a story that only the long suite runs.
+// runLong is like run, for a story that go test -short skips.
 func runLong(t *testing.T, story func(*world.World)) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a few stories suffice in short mode")
+	}
+	run(t, story)
+}
+
+// runCostly is like run, for a story that needs several seconds of processor time. Only .ci/run plays it.
+func runCostly(t *testing.T, story func(*world.World)) {
 	t.Helper()
 	skipUnlessLong(t)
 	run(t, story)
+}
+
+func skipUnlessLong(t *testing.T) {
+	if os.Getenv("ZORILLA_LONG") == "" {
+		t.Skip("set ZORILLA_LONG=1 to run this long test")
+	}
 }
 
 // requireUnclean waits for the end of a run. It must report leftovers only at the given site, and name the command
@@ -63,7 +79,7 @@ func TestShortOutage(t *testing.T) {
 
 // A host is offline for longer than the lease. Its worker starts again at another site, and the host cleans itself.
 func TestOutageBeyondLease(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		w.Host("east", 1)
 		w.Host("west", 1)
 		job := w.Start(world.Job{Takes: 20 * minute, Lease: 12 * minute})

@@ -1,299 +1,211 @@
 package world
 
 import (
-	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
-	"github.com/zorilla-grid/zorilla/launcher/record"
-)
-
-// A Scenario is a story that [Generate] has made up.
-type Scenario struct {
-	Seed    uint64
-	Sites   []SiteKind
-	Job     Job
-	Session bool // the job runs in a session of "zorilla up"
-	Faults  []Fault
-}
-
-// A SiteKind is a kind of site. Its value is the site's name.
-type SiteKind string
-
-// The kinds of site.
-const (
-	OneHost    SiteKind = "solo"  // an SSH host with two slots
-	ManyHosts  SiteKind = "lab"   // three SSH hosts behind a login host
-	Cluster    SiteKind = "das"   // three nodes behind a batch queue
-	ShortQueue SiteKind = "short" // a cluster whose wall time ends during the job
-	Cloud      SiteKind = "sky"
-)
-
-// A Fault is one event of a [Scenario].
-type Fault struct {
-	After time.Duration // from the start of the previous fault, or of the first program
-	Kind  FaultKind
-	Site  SiteKind
-	Which int           // chooses one of the site's pilots or machines
-	For   time.Duration // how long the fault lasts, if it does
-}
-
-// A FaultKind describes a fault in words.
-type FaultKind string
-
-// Faults that only delay. They may overlap.
-const (
-	LaptopSleeps   FaultKind = "the laptop sleeps"
-	LaptopOffline  FaultKind = "the laptop is offline"
-	LauncherPaused FaultKind = "the launcher is paused"
-	HubPaused      FaultKind = "a hub is paused"
-	PilotPaused    FaultKind = "a pilot is paused"
-	HostFrozen     FaultKind = "a host is frozen"
-	HostOffline    FaultKind = "a host is offline"
-	HeadCutOff     FaultKind = "the login host is cut off from its nodes"
-	JobsSuspended  FaultKind = "the batch jobs are suspended"
-	QueueBusy      FaultKind = "the queue is busy"
-)
-
-// Faults that end something.
-const (
-	PilotKilled    FaultKind = "a pilot is killed"
-	HubKilled      FaultKind = "a hub is killed"
-	NodeFails      FaultKind = "a node loses power"
-	JobPreempted   FaultKind = "a batch job is preempted"
-	LauncherKilled FaultKind = "the launcher is killed, and the user runs gc and attach"
-	Interrupted    FaultKind = "the user interrupts the sweep, and reruns it"
-)
-
-// The choices of faults for [Generate].
-var (
-	Delays    = []FaultKind{LaptopSleeps, LaptopOffline, LauncherPaused, HubPaused, PilotPaused, HostFrozen, HostOffline, HeadCutOff, JobsSuspended, QueueBusy}
-	Losses    = []FaultKind{PilotKilled, HubKilled, NodeFails, JobPreempted, LauncherKilled, Interrupted}
-	AllFaults = slices.Concat(Delays, Losses)
+	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 )
 
 // Limits of a generated scenario.
 const (
-	maxFaults     = 3
+	maxEvents     = 3
+	maxAbsences   = 4
 	maxDelay      = 5 * time.Minute
 	maxSuspension = time.Hour
 	shortWalltime = 8 * time.Minute
 )
 
-// Generate returns the scenario of a seed, with faults of the given kinds. Its job should succeed in spite of them.
-func Generate(seed uint64, kinds []FaultKind) Scenario {
-	r := rand.New(rand.NewPCG(seed, 0))
-	s := Scenario{Seed: seed, Session: r.IntN(6) == 0}
+// FullNight is the length of a night in which the clusters have their default wall time.
+const FullNight = 8 * time.Hour
 
-	all := []SiteKind{OneHost, ManyHosts, Cluster, Cluster, ShortQueue, Cloud}
-	for range 1 + r.IntN(2) {
-		if kind := all[r.IntN(len(all))]; !slices.Contains(s.Sites, kind) {
-			s.Sites = append(s.Sites, kind)
+// A generator makes the random choices of one scenario.
+type generator struct{ *rand.Rand }
+
+func (g generator) oneIn(n int) bool { return g.IntN(n) == 0 }
+
+// between returns a whole number of seconds in a range.
+func (g generator) between(least, most time.Duration) time.Duration {
+	return (least + time.Duration(g.Int64N(int64(most-least)))).Round(time.Second)
+}
+
+// anyMoment returns a time of at most the given length. Each order of magnitude is equally likely, so that it can
+// fall into the start of a site or into a reconnection.
+func (g generator) anyMoment(most time.Duration) time.Duration {
+	const least = 100 * time.Millisecond
+	factor := math.Pow(float64(most)/float64(least), g.Float64())
+	return time.Duration(factor * float64(least)).Round(time.Millisecond)
+}
+
+func pick[T any](g generator, choices ...T) T { return choices[g.IntN(len(choices))] }
+
+// Generate returns the scenario of a seed. It lasts some minutes, and has events of the given kinds.
+func Generate(seed uint64, kinds []EventKind) Scenario {
+	g := generator{rand.New(rand.NewPCG(seed, 0))}
+	var sites []SiteKind
+	for range 1 + g.IntN(2) {
+		if kind := pick(g, OneHost, ManyHosts, Cluster, Cluster, ShortQueue, Cloud); !slices.Contains(sites, kind) {
+			sites = append(sites, kind)
 		}
 	}
 
-	s.Job = s.generateJob(r)
-	for want, tries := 1+r.IntN(maxFaults), 0; len(s.Faults) < want && tries < 100; tries++ {
-		f := Fault{
-			After: between(r, time.Second, 2*time.Minute),
-			Kind:  kinds[r.IntN(len(kinds))],
-			Site:  s.Sites[r.IntN(len(s.Sites))],
-			Which: r.IntN(6),
-			For:   between(r, 5*time.Second, maxDelay),
+	s := g.scenario(seed, sites, 10*time.Minute)
+	s.Session = g.oneIn(6)
+	s.Start = pick(g, AtCommand, AtProgram, AtProgram, AtProgram)
+	s.Job.Takes = g.between(2*time.Minute, 5*time.Minute)
+	if s.Job.Tasks > 0 {
+		s.Job.Takes = g.between(20*time.Second, 2*time.Minute)
+	}
+
+	for range 1 + g.IntN(maxEvents) {
+		e := g.event(s, kinds, 2*time.Minute)
+		if !e.Kind.isAction() {
+			s.Faults = append(s.Faults, e)
+			continue
 		}
-		if f.Kind == JobsSuspended && r.IntN(4) == 0 {
-			f.For = between(r, maxDelay, maxSuspension)
+		if g.oneIn(3) {
+			e.After = g.anyMoment(2 * time.Minute)
 		}
-		if s.allows(f) {
-			s.Faults = append(s.Faults, f)
-		}
+		s.Actions = append(s.Actions, e)
 	}
 	return s
 }
 
-func (s Scenario) generateJob(r *rand.Rand) Job {
-	job := Job{Checkpoint: r.IntN(3) == 0}
-	if r.IntN(2) == 0 {
-		job.Tasks, job.Takes = 4+r.IntN(12), between(r, 20*time.Second, 2*time.Minute)
-		if r.IntN(4) == 0 {
-			job.AtOnce = 1 + r.IntN(3)
-		}
-	} else {
-		job.Workers, job.Takes = 1+r.IntN(2), between(r, 2*time.Minute, 5*time.Minute)
+// nightFaults are the faults that occur while the user is away.
+var nightFaults = []EventKind{
+	HubPaused, PilotPaused, HostOffline, JobsSuspended, QueueBusy, QueueRefuses, SyncFails,
+	PilotKilled, HubKilled, NodeFails, JobPreempted, JobCancelled,
+}
+
+// GenerateNight returns the night of a seed. The user waits until the run says that it can continue, and is then away
+// for about the given time, with some brief returns. The times of the job are in proportion to that time.
+func GenerateNight(seed uint64, length time.Duration) Scenario {
+	g := generator{rand.New(rand.NewPCG(seed, 1))}
+	cluster := ShortQueue
+	if length >= FullNight {
+		cluster = Cluster
+	}
+	sites := pick(g, [][]SiteKind{{cluster}, {cluster}, {OneHost}, {Cloud}, {OneHost, cluster}, {ManyHosts, cluster}, {cluster, Cloud}, {ManyHosts, cluster, Cloud}}...)
+
+	s := g.scenario(seed, sites, length)
+	s.Start = AtStatement
+	s.Job.Takes = g.between(length/30, length/10)
+	if s.Job.Checkpoint { // the program may outlast a pilot
+		s.Job.Takes = g.between(length/6, length/2)
+		s.Job.Tasks = min(s.Job.Tasks, 4)
 	}
 
-	if first := s.Sites[0]; first != Cloud && r.IntN(5) == 0 {
+	for range g.IntN(maxEvents + 1) {
+		s.Faults = append(s.Faults, g.event(s, nightFaults, length/4))
+	}
+	s.Actions = g.absences(length)
+
+	// Only a launcher rents. Most users of a cloud stay until it may have done so, but some obey the statement at once.
+	if slices.Contains(sites, Cloud) && !g.oneIn(4) {
+		s.Actions[0].After += 90 * time.Second
+	}
+	return s
+}
+
+// absences returns the user's actions during a night, and in the morning.
+func (g generator) absences(length time.Duration) (list []Event) {
+	n := 1 + g.IntN(maxAbsences)
+	for range n {
+		list = append(list, Event{
+			After: g.anyMoment(time.Minute),
+			Kind:  pick(g, LaptopSleeps, LaptopSleeps, LaptopSleeps, LauncherKilled),
+			Which: g.IntN(6),
+			For:   g.between(length/2, length*3/2) / time.Duration(n),
+			Late:  g.lateness(),
+		})
+	}
+
+	if g.oneIn(2) {
+		morning := Event{After: g.anyMoment(time.Minute), Kind: pick(g, Interrupted, Interrupted, ShutDown, PlainGC), Which: g.IntN(6), For: time.Minute}
+		list = append(list, morning)
+	}
+	return list
+}
+
+// lateness returns how long the network is missing after the laptop has woken or started.
+func (g generator) lateness() time.Duration {
+	if g.oneIn(2) {
+		return 0
+	}
+	return g.between(time.Second, 2*time.Minute)
+}
+
+// scenario returns a scenario without events, for a job that takes about the given time.
+func (g generator) scenario(seed uint64, sites []SiteKind, length time.Duration) Scenario {
+	s := Scenario{Seed: seed, Sites: sites, Joined: len(sites) > 1 && g.oneIn(2), Job: g.job(sites[0])}
+	if g.oneIn(3) {
+		s.Slow = Slowness{Login: g.anyMoment(2 * time.Second), Scheduler: g.anyMoment(5 * time.Second)}
+	}
+
+	hasCloud := slices.Contains(sites, Cloud)
+	if hasCloud || g.oneIn(3) {
+		s.Busy = g.between(length/4, length/2)
+	}
+	if hasCloud {
+		// The cap pays for one to four instances during the job, and for their traffic.
+		hours := max(length, 30*time.Minute).Hours() * (1 + 3*g.Float64())
+		s.Cap = iaas.Money(hours * float64(cloudtest.Price))
+	}
+	return s
+}
+
+func (g generator) job(first SiteKind) Job {
+	job := Job{Checkpoint: g.oneIn(3)}
+	if g.oneIn(3) {
+		job.Workers = 1 + g.IntN(2)
+	} else {
+		job.Tasks = 4 + g.IntN(12)
+	}
+
+	if job.Tasks > 0 && g.oneIn(4) {
+		job.AtOnce = 1 + g.IntN(3)
+	}
+	if first != Cloud && g.oneIn(5) {
 		job.OutAt = string(first)
 	}
 	return job
 }
 
-// between returns a whole number of seconds in a range.
-func between(r *rand.Rand, least, most time.Duration) time.Duration {
-	return (least + time.Duration(r.Int64N(int64(most-least)))).Round(time.Second)
+// event returns an event of one of the kinds that is possible in the scenario, at most after the given time.
+func (g generator) event(s Scenario, kinds []EventKind, within time.Duration) Event {
+	for {
+		e := Event{
+			After: g.between(time.Second, within),
+			Kind:  pick(g, kinds...),
+			Site:  pick(g, s.Sites...),
+			Which: g.IntN(6),
+			For:   g.between(5*time.Second, maxDelay),
+			Late:  g.lateness(),
+		}
+		if e.Kind == JobsSuspended && g.oneIn(4) {
+			e.For = g.between(maxDelay, maxSuspension)
+		}
+		if slices.Contains(launcherAbsences, e.Kind) && !g.oneIn(3) { // a program ends meanwhile
+			e.For = max(e.For, s.Job.Takes+time.Minute)
+		}
+		if s.allows(e) {
+			return e
+		}
+	}
 }
 
-// allows reports whether a further fault makes sense, and leaves the job enough machines.
-func (s Scenario) allows(f Fault) bool {
-	// A launcher that has taken over does not replace instances.
-	with := Scenario{Faults: append(slices.Clip(s.Faults), f)}
-	if slices.Equal(s.Sites, []SiteKind{Cloud}) && with.Has(LauncherKilled) && with.Has(PilotKilled, NodeFails) {
-		return false
-	}
-
-	hasQueue := f.Site == Cluster || f.Site == ShortQueue
-	switch f.Kind {
-	case JobsSuspended, QueueBusy, JobPreempted:
-		return hasQueue
+// allows reports whether a further event is possible at its site, and leaves the site enough machines for the job.
+func (s Scenario) allows(e Event) bool {
+	switch e.Kind {
+	case JobsSuspended, QueueBusy, QueueRefuses, JobPreempted, JobCancelled:
+		return e.Site.hasQueue()
 	case HeadCutOff:
-		return hasQueue || f.Site == ManyHosts
+		return e.Site.hasQueue() || e.Site == ManyHosts
 	case NodeFails:
-		return f.Site != OneHost && !s.Has(NodeFails)
-	case Interrupted:
-		return s.Job.Tasks > 0 && !s.Session
+		return e.Site != OneHost && !s.Has(NodeFails)
 	}
 	return true
-}
-
-// Has reports whether the scenario has a fault of one of the kinds.
-func (s Scenario) Has(kinds ...FaultKind) bool {
-	return slices.ContainsFunc(s.Faults, func(f Fault) bool { return slices.Contains(kinds, f.Kind) })
-}
-
-func (s Scenario) String() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d: at %v, zorilla run %s", s.Seed, s.Sites, s.Job)
-	if s.Session {
-		b.WriteString(", in a session")
-	}
-	for _, f := range s.Faults {
-		fmt.Fprintf(&b, "\n  after %v: %s (site %s, choice %d, for %v)", f.After, f.Kind, f.Site, f.Which, f.For)
-	}
-	return b.String()
-}
-
-// Play plays the scenario in a world.
-func (s Scenario) Play(w *World) {
-	w.Logf("%s", s)
-	sites := make(map[SiteKind]*Site)
-	for _, kind := range s.Sites {
-		sites[kind] = kind.add(w)
-	}
-
-	start := w.Start
-	var session *Session
-	if s.Session {
-		session = w.Up(2)
-		start = session.Start
-	}
-	run := start(s.Job)
-	run.AwaitStarts(1)
-
-	for _, f := range s.Faults {
-		w.Sleep(f.After)
-		if run.Ended() {
-			break
-		}
-		if !f.apply(run, sites[f.Site]) {
-			return
-		}
-	}
-
-	run.Succeeds()
-	if session != nil && session.launcher == run.Launcher() {
-		session.Down()
-	}
-}
-
-func (k SiteKind) add(w *World) *Site {
-	name := string(k)
-	switch k {
-	case OneHost:
-		return w.Host(name, 2)
-	case ManyHosts:
-		return w.Hosts(name, 3)
-	case Cluster:
-		return w.Cluster(name, 3)
-	case ShortQueue:
-		return w.Cluster(name, 3, fmt.Sprintf("walltime = '%v'", shortWalltime))
-	}
-	return w.Cloud(name, 500*iaas.Dollar, "pilots = 2")
-}
-
-// apply starts the fault. It reports false if the run cannot continue afterwards, and Zorilla has said so.
-func (f Fault) apply(run *Launch, s *Site) bool {
-	w := run.w
-	onPilot := func(do func(*Process)) { choose(s.Pilots(), f.Which, do) }
-	pause := func(p *Process) { go p.Pause(f.For) }
-
-	switch f.Kind {
-	case LaptopSleeps:
-		go w.CloseLaptop(f.For)
-	case LaptopOffline:
-		go w.Laptop.Disconnect(f.For)
-	case LauncherPaused:
-		pause(run.Launcher())
-	case HubPaused:
-		choose(s.Hubs(), f.Which, pause)
-	case PilotPaused:
-		onPilot(pause)
-	case HostFrozen:
-		choose(s.Machines(), f.Which, func(m *Machine) { go m.Freeze(f.For) })
-	case HostOffline:
-		choose(s.Machines(), f.Which, func(m *Machine) { go m.Disconnect(f.For) })
-	case HeadCutOff:
-		go s.Head.Disconnect(f.For, s.Nodes...)
-	case JobsSuspended:
-		go s.Suspend(f.For)
-	case QueueBusy:
-		go s.Occupy(f.For)
-
-	case PilotKilled:
-		onPilot((*Process).Kill)
-	case HubKilled:
-		choose(s.Hubs(), f.Which, (*Process).Kill)
-	case NodeFails:
-		onPilot(func(p *Process) { p.machine.Crash() })
-	case JobPreempted:
-		onPilot((*Process).Preempt)
-	case LauncherKilled:
-		return f.killLauncher(run)
-	case Interrupted:
-		run.Interrupt()
-		if run.Wait().Exit != 0 {
-			rerunWhenOnline(run)
-		}
-	}
-	return true
-}
-
-// rerunWhenOnline reruns an interrupted sweep as soon as the user can log in. A site that has missed the interruption
-// still runs tasks, so the user first follows the run's advice to clean it up.
-func rerunWhenOnline(run *Launch) {
-	run.w.awaitLoginHosts()
-	if slices.ContainsFunc(Events[record.SiteChanged](run), func(e record.SiteChanged) bool { return e.State == record.SiteUnclean }) {
-		run.Discard()
-	}
-	run.Rerun()
-}
-
-func (f Fault) killLauncher(run *Launch) bool {
-	w := run.w
-	run.Launcher().Kill()
-	w.Sleep(f.For)
-	w.AwaitLaptop()
-	if f.Which%2 == 0 {
-		w.GC()
-	}
-	return run.Ended() || run.Attach()
-}
-
-// choose calls f with one element of list, unless that is empty.
-func choose[T any](list []T, which int, f func(T)) {
-	if len(list) > 0 {
-		f(list[which%len(list)])
-	}
 }

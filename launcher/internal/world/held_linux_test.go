@@ -139,3 +139,32 @@ func TestPilotsEndWithoutHub(t *testing.T) {
 		}
 	}
 }
+
+// The laptop cannot sync a result, so the run ends and leaves it at its host. Attach collects it. With an output
+// directory at the site, the pilot has only the files that it has not delivered, and those must not replace the rest.
+func TestAttachAfterFailedSync(t *testing.T) {
+	jobs := map[string]world.Job{
+		"task":               {Tasks: 1},
+		"worker":             {},
+		"task at the site":   {Tasks: 1, OutAt: "lab"},
+		"worker at the site": {OutAt: "lab"},
+	}
+	for name, job := range jobs {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(w *world.World) {
+				w.Hosts("lab", 1)
+				job.Takes = 20 * second
+				l := w.Start(job)
+				l.AwaitStarts(1)
+				w.Sleep(10 * second)
+
+				w.Laptop.SetDiskFull(true)
+				w.Sleep(30 * second)
+				l.Interrupt()
+				w.Require(l.Wait().Exit != 0, "the run has succeeded")
+				w.Laptop.SetDiskFull(false)
+				l.Fetch()
+			})
+		})
+	}
+}

@@ -64,8 +64,8 @@ func (m *Machine) Logins() (n int) {
 
 // Jobs returns the number of batch jobs that a cluster has accepted so far, and how many of them have not ended.
 func (s *Site) Jobs() (submitted, active int) {
-	all := s.queue.list(func(*batchJob) bool { return true })
-	return len(all), len(s.queue.list(func(j *batchJob) bool { return !j.status.State.Final() }))
+	s.w.locked(func() { submitted, active = len(s.queue.jobs), s.queue.active() })
+	return submitted, active
 }
 
 // Rented returns the number of instances that a cloud has started so far.

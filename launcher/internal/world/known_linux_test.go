@@ -1,26 +1,48 @@
 package world_test
 
 import (
-	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 )
 
 // A knownFailure is a fault of Zorilla that a story reproduces. The guide's known-issues.md describes each.
 type knownFailure struct {
-	test   string        // the story
-	breaks world.Promise // the promise that the story must break
-
-	// provokedBy reports whether a generated scenario may break that promise in the same way. Nil means that none does.
-	provokedBy func(world.Scenario) bool
+	test   string // the story
+	breaks world.Promise
+	after  world.Circumstance
 }
 
 // knownFailures is the only list of broken promises that the tests accept. Remove an entry when its fault is fixed.
-var knownFailures []knownFailure
+var knownFailures = []knownFailure{
+	{"TestInterruptBeforeNetworkIsBack", world.Kept, world.StoppedWithoutContact},
+	{"TestInterruptDeletesCheckpoint", world.Checkpoints, world.StoppedWithoutContact},
+	{"TestSyncFailsAfterNightWithOutputAtSite", world.Kept, world.LeftForSiteOutput},
+	{"TestPilotDiesWithResults", world.Kept, world.PilotWasKilled},
+	{"TestHubDiesBeforePilotEnds", world.Kept, world.HubWasLost},
+	{"TestCheckpointOfTheEvening", world.Continues, world.CheckpointWentToLaptop},
+	{"TestWaitingTaskFreesItsSlot", world.Continues, world.CheckpointWentToLaptop},
+	{"TestSchedulerRefusesAtNight", world.Continues, world.HubWasRefused},
+	{"TestJobIsPreemptedOften", world.Completes, world.ManyPilotsWereLost},
+}
 
-// run runs a story. It must keep all promises, unless it is a known failure.
+func (k knownFailure) explains(b world.Breach) bool {
+	return b.Promise == k.breaks && b.After == k.after
+}
+
+// knownFailureOf returns the known failure that a breach in a generated scenario is an example of.
+func knownFailureOf(b world.Breach) (knownFailure, bool) {
+	for _, k := range knownFailures {
+		if k.explains(b) {
+			return k, true
+		}
+	}
+	return knownFailure{}, false
+}
+
+// run runs a story. It must keep all promises, except that the story of a known failure must break that one.
 func run(t *testing.T, story func(*world.World)) {
 	t.Helper()
 	i := slices.IndexFunc(knownFailures, func(k knownFailure) bool { return k.test == t.Name() })
@@ -29,14 +51,134 @@ func run(t *testing.T, story func(*world.World)) {
 		return
 	}
 
-	known := knownFailures[i]
-	if !slices.ContainsFunc(world.Try(t, story).Broken, func(b world.Breach) bool { return b.Promise == known.breaks }) {
+	known, broken := knownFailures[i], world.Try(t, story).Broken
+	if !slices.ContainsFunc(broken, known.explains) {
 		t.Errorf("the story no longer breaks the promise %q; remove it from knownFailures", known.breaks)
+	}
+	for _, b := range slices.DeleteFunc(broken, known.explains) {
+		t.Error(b)
 	}
 }
 
-func skipUnlessLong(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("set ZORILLA_LONG=1 to run this long test")
-	}
+// startNight starts a sweep on one node, and closes the laptop for the given time before the first task starts. It
+// returns when three tasks have finished, and the fourth has run for 30 s.
+func startNight(w *world.World, length time.Duration) (*world.Site, *world.Launch) {
+	das := w.Cluster("das", 1)
+	go das.Occupy(minute)
+	sweep := w.Start(world.Job{Tasks: 8, Takes: minute})
+	sweep.AwaitReady(das)
+
+	go w.CloseLaptop(length)
+	sweep.AwaitFinishes(3)
+	w.Sleep(30 * second)
+	return das, sweep
+}
+
+// The user opens the laptop, sees no progress, and presses Ctrl-C. The network returns during the cleanup.
+func TestInterruptBeforeNetworkIsBack(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		_, sweep := startNight(w, 5*minute)
+		w.AwaitLaptop()
+		go w.Laptop.Disconnect(11 * second)
+		w.Sleep(3 * second)
+
+		sweep.Interrupt()
+		sweep.Wait()
+		sweep.Fetch()
+	})
+}
+
+// The same for a task whose newest checkpoint is at the hub. The rerun starts from the beginning, and does not say so.
+func TestInterruptDeletesCheckpoint(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		go das.Occupy(minute)
+		sweep := w.Start(world.Job{Tasks: 1, Takes: 4 * minute, Checkpoint: true})
+		sweep.AwaitReady(das)
+		w.CloseLaptop(4 * minute)
+		go w.Laptop.Disconnect(11 * second)
+		w.Sleep(3 * second)
+
+		sweep.Interrupt()
+		sweep.Wait()
+		sweep.Fetch()
+		sweep.Rerun()
+		sweep.Succeeds()
+	})
+}
+
+// At night the results go to the output directory at a cluster, and the pilot leaves. In the morning the laptop cannot
+// sync its record of them. The user follows the advice.
+func TestSyncFailsAfterNightWithOutputAtSite(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 1, Takes: minute, OutAt: "das"})
+		sweep.AwaitReady(das)
+
+		w.Laptop.FailSync(1)
+		w.CloseLaptop(3 * minute)
+		sweep.Wait()
+		sweep.Fetch()
+		sweep.Rerun()
+		sweep.Succeeds()
+	})
+}
+
+// A pilot is killed at night, long after its first tasks have finished.
+func TestPilotDiesWithResults(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das, sweep := startNight(w, 5*minute)
+		das.Pilots()[0].Kill()
+		sweep.Succeeds()
+	})
+}
+
+// The hub is killed at night, and the pilot's job then ends in order.
+func TestHubDiesBeforePilotEnds(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das, sweep := startNight(w, 6*minute)
+		das.AwaitHub().Kill()
+		w.Sleep(3 * second)
+		das.Pilots()[0].Preempt()
+		sweep.Succeeds()
+	})
+}
+
+// The pilot of a sweep with checkpoints ends in the evening. Its successor starts after the laptop was closed.
+func TestCheckpointOfTheEvening(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 1, Takes: 2 * minute, Checkpoint: true})
+		sweep.AwaitReady(das)
+		w.Sleep(minute)
+
+		go das.Occupy(2 * minute)
+		sweep.Pilot(1).Preempt()
+		w.Sleep(40 * second)
+		w.CloseLaptop(8 * minute)
+		sweep.Succeeds()
+	})
+}
+
+// The hub must replace a pilot while the scheduler restarts, which takes four minutes.
+func TestSchedulerRefusesAtNight(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das, sweep := startNight(w, 15*minute)
+		das.Pilots()[0].Preempt()
+		das.Refuse(4 * minute)
+		sweep.Succeeds()
+	})
+}
+
+// A job with a checkpoint is preempted five times. A plain batch job would be requeued each time.
+func TestJobIsPreemptedOften(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		w.Cluster("das", 1)
+		job := w.Start(world.Job{Takes: 100 * second, Checkpoint: true})
+		for n := 1; n <= 5 && job.AwaitStartsOrEnd(n); n++ {
+			w.Sleep(15 * second)
+			job.Pilot(n).Preempt()
+		}
+		job.Succeeds()
+	})
 }

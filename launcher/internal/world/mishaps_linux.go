@@ -1,6 +1,12 @@
 package world
 
-import "github.com/zorilla-grid/zorilla/staging/disk"
+import (
+	"errors"
+	"os"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
 
 // The traps of a machine are faults that wait for an operation. Each occurs once.
 type traps struct{ upload, start bool }
@@ -13,19 +19,20 @@ func (m *Machine) springs(trap *bool) (set bool) {
 
 // BreakNextUpload breaks the login over which the pilot is next uploaded to the machine.
 func (m *Machine) BreakNextUpload() {
-	m.w.Logf("FAULT the next upload to %s breaks its login", m.Name)
+	m.w.logFault("the next upload to %s breaks its login", m.Name)
 	m.w.locked(func() { m.traps.upload = true })
 }
 
 // KillNextAgent kills the machine's next hub or pilot before it has opened its socket.
 func (m *Machine) KillNextAgent() {
-	m.w.Logf("FAULT the next hub or pilot on %s is killed at its start", m.Name)
+	m.w.logFault("the next hub or pilot on %s is killed at its start", m.Name)
 	m.w.locked(func() { m.traps.start = true })
 }
 
 // Wipe kills the user's processes on the machine, and empties its scratch space. Logins survive.
 func (m *Machine) Wipe() {
-	m.w.Logf("FAULT %s is wiped", m.Name)
+	m.w.logFault("%s is wiped", m.Name)
+	m.w.noteDestruction(m)
 	victims := m.Processes()
 
 	// No process may be replaced before the files of all are gone.
@@ -39,12 +46,36 @@ func (m *Machine) Wipe() {
 
 // Terminate ends an instance without a notice.
 func (m *Machine) Terminate() {
-	m.w.Logf("FAULT %s is terminated", m.Name)
+	m.w.logFault("%s is terminated", m.Name)
 	m.site.cloud.terminate(m.site.cloud.instanceOf(m), byWorld, "somebody else has terminated it")
 }
 
 // SetDiskFull makes the machine unable to sync results or to start programs, or ends that fault.
 func (m *Machine) SetDiskFull(full bool) {
-	m.w.Logf("FAULT the disk of %s is full: %v", m.Name, full)
+	m.w.logFault("the disk of %s is full: %v", m.Name, full)
 	m.diskFull.Store(full)
+}
+
+// FailSync makes the machine's nth next sync fail, counting from 1.
+func (m *Machine) FailSync(n int) {
+	m.w.logFault("sync number %d on %s will fail", n, m.Name)
+	m.untilBadSync.Store(int32(n))
+}
+
+// HideOutput makes all writes below the job's output directory fail, as when its file system is unavailable.
+// It does nothing unless that directory exists.
+func (l *Launch) HideOutput(d time.Duration) {
+	dir, hidden := l.outDir(), l.outDir()+".hidden"
+	l.w.settle()
+	if _, err := os.Stat(hidden); err == nil || os.Rename(dir, hidden) != nil {
+		return
+	}
+
+	check(os.Symlink(dir, dir)) // any path through this link fails with ELOOP
+	l.w.during(d, "the output directory is unavailable", func(n int) {
+		l.isHidden, l.w.history.diskFailed = n > 0, time.Now()
+		if !l.isHidden {
+			check(errors.Join(os.Remove(dir), os.Rename(hidden, dir)))
+		}
+	})
 }

@@ -48,9 +48,14 @@ type Process struct {
 	status         int
 	sleep          sleepRecord
 
-	doomed    time.Time     // when the world first made the process leave; zero if it has not
-	deadline  time.Time     // the end of its wall time; zero if it has none
-	unreached silenceRecord // the times at which the launcher could not reach it
+	slots          int       // how many programs a pilot may run at once
+	doomed         time.Time // when the world first made the process leave; zero if it has not
+	deadline       time.Time // the end of its wall time; zero if it has none
+	ended          time.Time // zero until it has exited
+	deserted       bool      // the pilot has left by itself while work waited for it
+	leftWithoutHub bool      // the world has ended the pilot while it could not reach a hub
+	unreached      periods   // when the launcher could not reach it
+	hasHub         periods   // when a pilot could hand results to a hub
 }
 
 var _ system.System = (*Process)(nil)
@@ -79,7 +84,11 @@ func (w *World) spawn(p *Process, main func() int) {
 func (p *Process) end(status int) {
 	p.cancel()
 	p.closeConns()
-	p.w.update(func() { p.exited, p.status = true, status })
+	p.w.update(func() {
+		p.w.notePilotEnd(p)
+		p.noteDesertion()
+		p.exited, p.status, p.ended = true, status, time.Now()
+	})
 }
 
 func (p *Process) closeConns() {
@@ -107,7 +116,7 @@ func (m *Machine) startAgent(rec *boot.Record, job *batchJob, env map[string]str
 		*path = m.localPaths(*path)
 	}
 
-	p := &Process{machine: m, role: rec.Role, session: rec.Session, job: job, env: env}
+	p := &Process{machine: m, role: rec.Role, session: rec.Session, job: job, env: env, slots: rec.Cores}
 	p.older, _ = filepath.Glob(filepath.Join(m.base(), sessiondir.Name(rec.Session), "log-*"))
 	if rec.Walltime > 0 {
 		p.deadline = time.Now().Add(time.Duration(rec.Walltime))
@@ -163,19 +172,19 @@ func (p *Process) Pause(d time.Duration) {
 
 // Kill ends the process, as SIGKILL does. The helper processes of a pilot then kill its workers and remove their files.
 func (p *Process) Kill() {
-	p.w.Logf("FAULT %s is killed", p)
+	p.w.logFault("%s is killed", p)
 	p.kill(byWorld, alone)
 }
 
 // Terminate sends SIGTERM, as an administrator's script does, and SIGKILL if that is not obeyed.
 func (p *Process) Terminate() {
-	p.w.Logf("FAULT %s is terminated", p)
+	p.w.logFault("%s is terminated", p)
 	p.terminate(byWorld, killWait)
 }
 
 // AskToExit sends only SIGTERM.
 func (p *Process) AskToExit() {
-	p.w.Logf("FAULT %s gets SIGTERM", p)
+	p.w.logFault("%s gets SIGTERM", p)
 	p.signal(syscall.SIGTERM, byWorld)
 }
 
@@ -340,6 +349,17 @@ func (p *Process) SyncTrees(paths ...string) error {
 	if p.machine.diskFull.Load() {
 		return syscall.ENOSPC
 	}
+	if p.machine.untilBadSync.Add(-1) == 0 {
+		p.w.Logf("%s cannot sync %s", p, strings.Join(paths, ", "))
+		p.w.locked(func() { p.w.history.diskFailed = time.Now() })
+		return syscall.EIO
+	}
+	for _, path := range paths {
+		if _, err := os.Lstat(path); errors.Is(err, syscall.ELOOP) { // see [Launch.HideOutput]
+			return err
+		}
+	}
+
 	if p.ctx.Err() == nil {
 		p.w.noteSynced(paths)
 	}

@@ -24,6 +24,9 @@ const (
 	programName    = "work"
 	resultName     = "result"
 	checkpointName = "state"
+	inputName      = "input"
+	inputText      = "<input>\n"
+	variableName   = "JOB_INDEX" // its value is the index of the run
 )
 
 // checkpointSteps is the number of equal steps of a program that saves a checkpoint after each.
@@ -48,7 +51,12 @@ type attempt struct {
 	finished   bool      // it has written its result
 	superseded bool      // its program has started again
 	synced     bool      // its result has been synced in the output directory
+	released   bool      // its result may disappear, or its loss has been reported
+
+	endedNearLauncher bool // the hubs had not taken the launcher's place when it ended
 }
+
+func (a *attempt) site() *Site { return a.pilot.machine.site }
 
 func (a *attempt) String() string {
 	return fmt.Sprintf("%s (attempt %d, under %s)", a.unit, a.number, a.pilot)
@@ -100,6 +108,8 @@ func (s *spawner) Launch(_ context.Context, proc *process.Process, _, dir string
 		return s.p.ctx.Err()
 	}
 
+	w.checkInputs(u, slices.Concat(spec.Common, spec.Env), dir)
+
 	stdout, closeOutput := spec.Stdout, func() {}
 	if stdout == nil {
 		r, pipe := io.Pipe()
@@ -123,6 +133,17 @@ func (s *spawner) Launch(_ context.Context, proc *process.Process, _, dir string
 		proc.Finish(exit)
 	}()
 	return nil
+}
+
+// checkInputs checks the environment and the working directory with which a program starts.
+func (w *World) checkInputs(u unit, env []string, dir string) {
+	w.noteProtected(Inputs)
+	if !slices.Contains(env, u.run.variable()) {
+		w.breach(Inputs, "%s starts without the variable %s", u, u.run.variable())
+	}
+	if data, err := os.ReadFile(filepath.Join(dir, inputName)); string(data) != inputText {
+		w.breach(Inputs, "%s starts with the input %q: %v", u, data, err)
+	}
 }
 
 // unitOf returns the task or worker that a command belongs to.

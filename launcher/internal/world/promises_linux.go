@@ -22,38 +22,82 @@ type Promise string
 
 // The promises.
 const (
+	// Kept: a finished result does not disappear. The file kept_linux.go lists the exceptions.
+	Kept Promise = "kept"
 	// Results: status 0 means that every result is there, once, and was synced before its last other copy was deleted.
 	Results Promise = "results"
+	// Inputs: every start of a program has the job's variable and input file.
+	Inputs Promise = "inputs"
 	// Restarts: a program starts again only if its earlier attempt really ended, or its pilot was silent for too long.
 	Restarts Promise = "restarts"
 	// Checkpoints: a checkpoint never goes backwards while a newer copy exists, and never without a warning.
 	Checkpoints Promise = "checkpoints"
-	// Continues: a site that was reported as able to continue without the launcher does so.
+	// Continues: a site that was reported as able to continue without the launcher leaves no usable slot idle for
+	// minutes while work waits.
 	Continues Promise = "continues"
-	// OnlyCopy: no command destroys the only copy of a result, unless the user asked for that.
-	OnlyCopy Promise = "only copy"
+	// Completes: a job ends with status 0 if the user lets it, and its sites still have machines.
+	Completes Promise = "completes"
 	// Clean: a receipt that says "left nothing" is true.
 	Clean Promise = "clean"
-	// Cost: the instances of a cloud cost no more than the cap.
-	Cost Promise = "cost"
-	// Expectation is whatever the scenario itself requires, such as status 0.
+	// Cap: the instances of a run cannot cost more than its cap.
+	Cap Promise = "cap"
+	// Idle: no instance runs without work or results for longer than the documented time.
+	Idle Promise = "idle"
+	// Expectation is whatever the scenario itself requires.
 	Expectation Promise = "expectation"
+)
+
+// A Circumstance is an accident that preceded a breach, according to the world's own record. It excuses nothing, but
+// tells a known failure from a new one.
+type Circumstance string
+
+// The circumstances.
+const (
+	PilotWasKilled         Circumstance = "its pilot was killed"
+	HubWasLost             Circumstance = "its hub was killed, or unreachable when its pilot ended"
+	StoppedWithoutContact  Circumstance = "the run was stopped without contact to the site"
+	LeftForSiteOutput      Circumstance = "a run with --out at a site ended before it had recorded the result"
+	HubWasRefused          Circumstance = "the scheduler refused three submissions of the hub"
+	CheckpointWentToLaptop Circumstance = "a task was stopped while the launcher was connected"
+	ManyPilotsWereLost     Circumstance = "more than three pilots were lost"
 )
 
 // A Breach is a broken promise.
 type Breach struct {
 	Promise Promise
+	After   Circumstance // empty if the world knows of none
 	Text    string
 }
 
-func (b Breach) String() string { return fmt.Sprintf("broken promise (%s): %s", b.Promise, b.Text) }
+func newBreach(p Promise, after Circumstance, format string, args ...any) Breach {
+	return Breach{p, after, fmt.Sprintf(format, args...)}
+}
+
+func (b Breach) String() string {
+	text := fmt.Sprintf("broken promise (%s): %s", b.Promise, b.Text)
+	if b.After != "" {
+		text += fmt.Sprintf(" (%s)", b.After)
+	}
+	return text
+}
 
 // breach records a broken promise. The caller must not hold w.mu.
-func (w *World) breach(p Promise, format string, args ...any) {
-	b := Breach{p, fmt.Sprintf(format, args...)}
-	w.Logf("%s", b)
-	w.locked(func() { w.report.Broken = append(w.report.Broken, b) })
+func (w *World) breach(p Promise, format string, args ...any) { w.breachAfter(p, "", format, args...) }
+
+func (w *World) breachAfter(p Promise, after Circumstance, format string, args ...any) {
+	w.record(newBreach(p, after, format, args...))
 }
+
+func (w *World) record(b Breach) {
+	w.Logf("%s", b)
+	w.locked(func() {
+		w.report.Broken = append(w.report.Broken, b)
+		w.report.Protected[b.Promise] = true
+	})
+}
+
+// noteProtected records that a promise had something to protect. The caller must not hold w.mu.
+func (w *World) noteProtected(p Promise) { w.locked(func() { w.report.Protected[p] = true }) }
 
 // The limits by which the promises are judged. They are the documented ones, and deliberately not the product's constants.
 const (
@@ -61,7 +105,7 @@ const (
 	heartbeatGap   = 10 * time.Second // how long before a fault a pilot may have sent its last message
 	walltimeMargin = 5 * time.Minute  // how long before the end of its wall time a pilot may stop its programs
 	lastMoment     = 5 * time.Second  // a task that starts this shortly before the launcher leaves may run twice
-	idleLimit      = 10 * time.Minute // how long sites that can continue may run nothing
+	takeOverTime   = 30 * time.Second // how long the launcher is silent before the hubs take its place
 )
 
 // A history is the world's own record of what has happened.
@@ -70,70 +114,71 @@ type history struct {
 	safeSteps map[string]int // by unit, the newest checkpoint that the laptop or a hub has had
 	setbacks  []setback
 
-	away      time.Time   // since when no launcher has been in contact with the sites; zero if one is
+	away      periods     // when no launcher was running, awake and online
 	departure []time.Time // each time at which the launcher has left a site, or all sites
+
+	diskFailed time.Time // when a sync last failed, or an output directory was last unavailable
 }
 
 // A setback is a start from an older checkpoint than one that was once safe.
 type setback struct {
 	attempt  *attempt
 	from, to int
-}
-
-// A silenceRecord measures how long a pilot has been out of contact.
-type silenceRecord struct {
-	since   time.Time // zero while it is in contact
-	tooLong time.Time // when a silence last exceeded the limit; zero if none has
-}
-
-func (s *silenceRecord) set(silent bool, limit time.Duration) {
-	if !s.since.IsZero() && time.Since(s.since) >= limit-heartbeatGap {
-		s.tooLong = time.Now()
-	}
-	if !silent {
-		s.since = time.Time{}
-	} else if s.since.IsZero() {
-		s.since = time.Now()
-	}
+	after    Circumstance
 }
 
 var timeoutKey = regexp.MustCompile(`node_timeout = '(\w+)'`)
 
 // silenceLimit returns how long the site's pilots may be silent.
-func (s *Site) silenceLimit() time.Duration {
-	m := timeoutKey.FindStringSubmatch(strings.Join(s.keys, "\n"))
+func (s *Site) silenceLimit() time.Duration { return s.duration(timeoutKey, silenceLimit) }
+
+// duration returns the value of the site's key that matches a pattern, or fallback if the site has no such key.
+func (s *Site) duration(key *regexp.Regexp, fallback time.Duration) time.Duration {
+	m := key.FindStringSubmatch(strings.Join(s.keys, "\n"))
 	if m == nil {
-		return silenceLimit
+		return fallback
 	}
 	d, err := time.ParseDuration(m[1])
 	check(err)
 	return d
 }
 
-// follow updates the times of silence and of faults after a change of the world. The caller holds w.mu.
+// follow updates the periods of contact and of silence after a change of the world. The caller holds w.mu.
 func (h *history) follow(w *World) {
 	present := slices.ContainsFunc(w.runs, func(l *Launch) bool {
 		return l.launcher != nil && l.launcher.w != nil && l.launcher.alive() && l.launcher.paused == 0
 	})
 	present = present && w.Laptop.unplugged == 0
-	if present {
-		h.away = time.Time{}
-	} else if h.away.IsZero() {
-		h.away = time.Now()
-		if len(h.attempts) > 0 {
-			h.departure = append(h.departure, h.away)
-		}
+	if !present && !h.away.holds() && len(h.attempts) > 0 {
+		h.departure = append(h.departure, time.Now())
 	}
+	h.away.set(!present)
 
 	for _, p := range w.processes {
-		if p.role != wire.RoleLauncher && !p.exited {
-			cutOff := p.isCutOff(present)
-			if p.role == wire.RoleHub && cutOff && p.paused == 0 && p.unreached.since.IsZero() {
-				h.departure = append(h.departure, time.Now())
-			}
-			p.unreached.set(cutOff, p.machine.site.silenceLimit())
+		if p.role == wire.RoleLauncher || p.machine.site == nil {
+			continue
 		}
+		cutOff := !p.exited && p.isCutOff(present)
+		hubLosesLauncher := p.role == wire.RoleHub && p.paused == 0 && !p.unreached.holds()
+		if cutOff && hubLosesLauncher {
+			h.departure = append(h.departure, time.Now())
+		}
+		p.unreached.set(cutOff)
+		p.hasHub.set(p.role == wire.RolePilot && p.reachesHub())
 	}
+
+	for _, s := range w.sites {
+		isSilent := s.isSilent()
+		s.unreached.set(present && isSilent)
+		s.noLauncher.set(!present || isSilent)
+		s.noteSize()
+	}
+}
+
+// isSilent reports whether a launcher that is online would get no answer from the site. The caller holds w.mu.
+func (s *Site) isSilent() bool {
+	isSilent := func(hub *Process) bool { return hub.paused > 0 || !hub.machine.reaches(s.w.Laptop) }
+	return s.Head != nil && !s.Head.reaches(s.w.Laptop) || slices.ContainsFunc(s.alive(wire.RoleHub), isSilent)
 }
 
 // isCutOff reports whether a pilot is silent for a reason that nobody can learn from its scheduler. While the launcher
@@ -147,62 +192,86 @@ func (p *Process) isCutOff(launcherPresent bool) bool {
 		head = m
 	}
 
-	hubPaused := slices.ContainsFunc(p.w.processes, func(hub *Process) bool {
-		return hub.role == wire.RoleHub && hub.machine.site == m.site && hub.alive() && hub.paused > 0
-	})
+	hubPaused := slices.ContainsFunc(m.site.alive(wire.RoleHub), func(hub *Process) bool { return hub.paused > 0 })
 	return p.paused > 0 || hubPaused || m.unplugged > 0 || !m.reaches(head) || launcherPresent && !head.reaches(p.w.Laptop)
 }
 
 // noteStart records the start of a program from the given step, and checks that it was due.
 func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 	a := &attempt{unit: u, pilot: pilot, started: time.Now()}
-	var needless []*attempt
+	var earlier, needless, finished []*attempt
 	w.update(func() {
-		w.history.follow(w)
-		for _, earlier := range w.history.attempts {
-			if earlier.unit == u && !earlier.superseded && !w.mayRepeat(earlier) {
-				needless = append(needless, earlier)
+		for _, e := range w.history.attempts {
+			if e.unit != u || e.superseded {
+				continue
 			}
-			earlier.superseded = earlier.superseded || earlier.unit == u
+			earlier = append(earlier, e)
+			switch {
+			case w.mayRepeat(e):
+			case e.finished:
+				finished = append(finished, e)
+			default:
+				needless = append(needless, e)
+			}
 		}
 
 		a.number = len(w.history.attempts)
 		w.history.attempts = append(w.history.attempts, a)
+		if w.history.away.current() >= takeOverTime && u.run.isPromisedBy(a.site()) {
+			w.report.Protected[Continues] = true
+		}
 	})
 	w.Logf("%s starts at step %d", a, step)
 
-	for _, earlier := range needless {
-		w.breach(Restarts, "%s has started, although nothing had happened to %s", a, earlier)
+	for _, e := range needless {
+		w.breach(Restarts, "%s has started, although nothing had happened to %s", a, e)
 	}
+	for _, e := range finished {
+		w.reportLoss(e, "its program has started again")
+	}
+	w.locked(func() {
+		for _, e := range earlier {
+			e.superseded = true
+		}
+	})
+
 	if u.run.job.Checkpoint && !a.followsKeptData() {
 		w.checkStep(a, step)
 	}
 	return a
 }
 
-// mayRepeat reports whether there is a reason to start the program of an attempt again. The caller holds w.mu.
+// mayRepeat reports whether there is a reason to start the program of an attempt again. The promise [Kept] has further
+// reasons for a finished attempt. The caller holds w.mu.
 func (w *World) mayRepeat(a *attempt) bool {
-	p := a.pilot
-	if a.run.stoppedAt.After(a.started) || p.unreached.tooLong.After(a.started) {
+	p, s := a.pilot, a.site()
+	silence := max(p.unreached.longestEndingAfter(a.started), s.unreached.longestEndingAfter(a.started))
+	if !a.synced && silence >= s.silenceLimit()-heartbeatGap {
 		return true
 	}
 
-	// An output directory at a site has the files, but only a pilot or a hub can report how the program has ended.
-	unreported := a.run.job.OutAt != "" && w.lostHubSince(p.machine.site, a.ended)
-	if !a.ended.IsZero() && (!a.synced || unreported) {
-		atWalltime := !p.deadline.IsZero() && p.deadline.Sub(a.ended) < walltimeMargin
-		if !p.doomed.IsZero() || atWalltime && !a.finished || a.finished && w.lostHubSince(p.machine.site, a.ended) {
+	if !a.finished {
+		madeToStop := !a.ended.IsZero() && (!p.doomed.IsZero() || p.isNearWalltime(a.ended))
+		if madeToStop || a.run.stoppedAt.After(a.started) {
 			return true
 		}
 	}
 
 	justBefore := func(left time.Time) bool { return left.Sub(a.started).Abs() <= lastMoment }
-	if a.run.job.Tasks > 0 && slices.ContainsFunc(w.history.departure, justBefore) {
+	if a.run.job.Tasks > 0 && !a.synced && slices.ContainsFunc(w.history.departure, justBefore) {
 		w.report.LastMinute++
 		return true
 	}
 	return false
 }
+
+// isNearWalltime reports whether a pilot may stop its programs at time t because its wall time ends.
+func (p *Process) isNearWalltime(t time.Time) bool {
+	return !p.deadline.IsZero() && p.deadline.Sub(t) < walltimeMargin
+}
+
+// wasMadeToLeave reports whether the world or the wall time ends the process. The caller holds w.mu.
+func (p *Process) wasMadeToLeave() bool { return !p.doomed.IsZero() || p.isNearWalltime(time.Now()) }
 
 // lostHubSince reports whether the world has ended a hub of the site since t. The caller holds w.mu.
 func (w *World) lostHubSince(s *Site, t time.Time) bool {
@@ -212,7 +281,10 @@ func (w *World) lostHubSince(s *Site, t time.Time) bool {
 }
 
 func (w *World) noteEnd(a *attempt, finished bool) {
-	w.update(func() { a.ended, a.finished = time.Now(), finished })
+	w.update(func() {
+		a.ended, a.finished = time.Now(), finished
+		a.endedNearLauncher = a.site().noLauncher.current() < takeOverTime
+	})
 	if finished {
 		w.Logf("%s finishes", a)
 	} else {
@@ -269,16 +341,10 @@ func contents(skip string, paths ...string) (all []byte) {
 	return all
 }
 
-// dirsOf returns the directories of the machines that have power and match. It calls match with w.mu held.
-func (w *World) dirsOf(match func(*Machine) bool) (dirs []string) {
-	w.locked(func() {
-		for _, m := range w.machines {
-			if !m.down && match(m) {
-				dirs = append(dirs, m.dir)
-			}
-		}
-	})
-	return dirs
+// poweredMachines returns the machines that have power.
+func (w *World) poweredMachines() (list []*Machine) {
+	w.locked(func() { list = slices.DeleteFunc(slices.Clone(w.machines), func(m *Machine) bool { return m.down }) })
+	return list
 }
 
 // noteCheckpoints returns the newest checkpoints that the laptop or a running hub has, and remembers them.
@@ -303,6 +369,9 @@ func (w *World) noteCheckpoints() map[string]int {
 // checkStep checks the step from which an attempt starts.
 func (w *World) checkStep(a *attempt, step int) {
 	name := a.unit.String()
+	if step > 0 {
+		w.noteProtected(Checkpoints)
+	}
 	if newest := w.noteCheckpoints()[name]; newest > step {
 		w.breach(Checkpoints, "%s has started at step %d, although step %d is stored", a, step, newest)
 		return
@@ -310,10 +379,19 @@ func (w *World) checkStep(a *attempt, step int) {
 
 	w.locked(func() {
 		if safe := w.history.safeSteps[name]; safe > step {
-			w.history.setbacks = append(w.history.setbacks, setback{a, safe, step})
+			w.history.setbacks = append(w.history.setbacks, setback{a, safe, step, a.circumstanceOfSetback()})
 		}
 		w.history.safeSteps[name] = step
 	})
+}
+
+// circumstanceOfSetback returns the accident that preceded a start from an old checkpoint. The caller holds w.mu.
+func (a *attempt) circumstanceOfSetback() Circumstance {
+	wasCutShort := func(e *attempt) bool { return e.unit == a.unit && e.wasStoppedWithoutContact() }
+	if slices.ContainsFunc(a.run.attempts(), wasCutShort) {
+		return StoppedWithoutContact
+	}
+	return ""
 }
 
 // noteSynced records that the results at and below the paths are safe from a power cut.
@@ -322,13 +400,19 @@ func (w *World) noteSynced(paths []string) {
 		var first, mayBeLost bool
 		w.locked(func() {
 			first, a.synced = !a.synced, true
-			mayBeLost = a.pilot.killed || w.lostHubSince(a.pilot.machine.site, a.ended)
+			if first && time.Since(a.ended) > handOverTime {
+				w.report.Protected[Kept] = true
+			}
+			mayBeLost = a.pilot.killed || w.lostHubSince(a.site(), a.ended)
 		})
 		if !first || mayBeLost {
 			continue
 		}
 
-		atSite := w.dirsOf(func(m *Machine) bool { return m.site == a.pilot.machine.site })
+		var atSite []string
+		for _, m := range a.site().Machines() {
+			atSite = append(atSite, m.dir)
+		}
 		if !slices.Contains(w.resultsIn(contents(a.run.outDir(), atSite...)), a) {
 			w.breach(Results, "the site has deleted the result of %s before it was synced", a)
 		}
@@ -338,6 +422,8 @@ func (w *World) noteSynced(paths []string) {
 // checkResults checks the output directory of a job that has ended with status 0.
 func (l *Launch) checkResults() {
 	w, expected := l.w, make(map[string]bool)
+	w.noteProtected(Results)
+	w.await(context.Background(), func() bool { return !l.isHidden })
 	for _, u := range l.units() {
 		expected[u.name] = true
 		found := w.resultsIn(contents("", filepath.Join(l.outDir(), u.name)))
@@ -362,36 +448,6 @@ func (l *Launch) checkResults() {
 	}
 }
 
-// An inventory lists the tasks and workers that have a result on some machine.
-type inventory struct {
-	at    time.Time
-	units map[unit]bool
-}
-
-func (w *World) findResults() inventory {
-	found := inventory{at: time.Now(), units: make(map[unit]bool)}
-	for _, a := range w.resultsIn(contents("", w.dirsOf(func(*Machine) bool { return true })...)) {
-		found.units[a.unit] = true
-	}
-	return found
-}
-
-// checkKept checks that a command has destroyed no result that existed before it.
-func (w *World) checkKept(command string, before inventory) {
-	w.settle()
-	after := w.findResults()
-	for u := range before.units {
-		excused := after.units[u]
-		w.locked(func() {
-			lostByWorld := slices.ContainsFunc(w.processes, func(p *Process) bool { return !p.doomed.Before(before.at) })
-			excused = excused || lostByWorld || u.run.stoppedAt.After(before.at)
-		})
-		if !excused {
-			w.breach(OnlyCopy, "%s has destroyed the only copy of the result of %s", command, u)
-		}
-	}
-}
-
 // checkClean compares the receipt of a run with what is left at the sites.
 func (w *World) checkClean(run string) {
 	r, err := receipt.Read(w.state(), run)
@@ -403,6 +459,7 @@ func (w *World) checkClean(run string) {
 			continue
 		}
 
+		w.noteProtected(Clean)
 		var site *Site
 		w.locked(func() { site = w.sites[slices.IndexFunc(w.sites, func(s *Site) bool { return s.Name == claim.Site })] })
 		if left := site.leftovers(wire.SessionID(run), claim.Unconfirmed); len(left) > 0 {
@@ -446,63 +503,17 @@ func (s *Site) leftovers(session wire.SessionID, except []string) (left []string
 	return left
 }
 
-// watchProgress checks that sites keep working while the launcher is away, if all were said to be able to.
-func (w *World) watchProgress() {
-	for {
-		var stalled *Launch
-		isStalled := func() bool {
-			i := slices.IndexFunc(w.runs, (*Launch).isStalled)
-			if i >= 0 {
-				stalled = w.runs[i]
-			}
-			return i >= 0
-		}
+// checkInterval is the time between two checks for idle slots and idle instances.
+const checkInterval = 10 * time.Second
 
-		w.await(context.Background(), isStalled)
-		if !w.awaitFor(context.Background(), idleLimit, func() bool { return !isStalled() }) {
-			w.breach(Continues, "job%d has run nothing for %v, although its sites were said to be able to continue", stalled.index, idleLimit)
-			return
+// watch checks the promises that are broken by waiting.
+func (w *World) watch() {
+	for range time.Tick(checkInterval) {
+		w.checkProgress()
+		if c := w.cloud(); c != nil {
+			c.checkIdle()
 		}
 	}
-}
-
-// isStalled reports whether the job runs nothing, although it should while the launcher is away. The caller holds w.mu.
-func (l *Launch) isStalled() bool {
-	h := &l.w.history
-	lease := l.job.Lease
-	if h.away.IsZero() || len(l.ready) == 0 || l.result != nil || l.stoppedAt.After(l.launcher.started) || lease > 0 && time.Since(h.away) > lease-idleLimit {
-		return false
-	}
-
-	for _, s := range l.w.sites {
-		if !slices.Contains(l.ready, s.Name) || s.isDisturbed() {
-			return false
-		}
-	}
-
-	finished := make(map[unit]bool)
-	for _, a := range l.attempts() {
-		switch {
-		case a.ended.IsZero():
-			return false
-		case a.finished:
-			finished[a.unit] = true
-		case l.job.Tasks == 0 && l.job.Checkpoint:
-			return false // the user was told that a lost worker waits for its checkpoint
-		}
-	}
-	return len(finished) < len(l.units())
-}
-
-// isDisturbed reports whether the site has a fault, or has had one that only a launcher can repair. The caller holds w.mu.
-func (s *Site) isDisturbed() bool {
-	if s.queue != nil && s.queue.busy > 0 || slices.ContainsFunc(s.machines, func(m *Machine) bool { return m.down || m.unplugged > 0 }) {
-		return true
-	}
-	return slices.ContainsFunc(s.w.processes, func(p *Process) bool {
-		lost := p.job == nil && !p.doomed.IsZero()
-		return p.machine.site == s && (lost || p.alive() && p.paused > 0)
-	})
 }
 
 // checkAtEnd checks the promises that need the whole scenario.
@@ -514,10 +525,11 @@ func (w *World) checkAtEnd() {
 		})
 	})
 	for _, s := range setbacks {
-		w.breach(Checkpoints, "%s went back from step %d to step %d without a warning", s.attempt, s.from, s.to)
+		w.breachAfter(Checkpoints, s.after, "%s went back from step %d to step %d without a warning", s.attempt, s.from, s.to)
 	}
 
 	if c := w.cloud(); c != nil {
-		c.checkCost()
+		c.awaitEnd()
 	}
+	w.checkKept("at the end of the scenario")
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
@@ -43,6 +45,10 @@ type queue struct {
 	site *Site
 	jobs []*batchJob // by ID
 	busy int         // the number of faults that keep jobs waiting
+	size int         // the number of active jobs when a launcher was last connected
+
+	refusing     int // the number of faults that make submissions fail
+	refusedToHub int // the number of a hub's submissions that have failed
 }
 
 // A batchJob is a job that runs one pilot.
@@ -59,6 +65,27 @@ type batchJob struct {
 // Occupy lets other users have the free nodes of a cluster, so that new jobs wait.
 func (s *Site) Occupy(d time.Duration) {
 	s.w.during(d, s.Name+" is busy", func(n int) { s.queue.busy += n })
+}
+
+// Refuse makes all submissions fail, as they do while the scheduler restarts.
+func (s *Site) Refuse(d time.Duration) {
+	s.w.during(d, s.Name+" refuses submissions", func(n int) { s.queue.refusing += n })
+}
+
+var errRefused = errors.New("unable to contact the controller")
+
+// refuses reports whether a submission fails.
+func (q *queue) refuses(from wire.Role) (refused bool) {
+	q.site.w.locked(func() {
+		refused = q.refusing > 0
+		if refused && from == wire.RoleHub {
+			q.refusedToHub++
+		}
+	})
+	if refused {
+		q.site.w.Logf("%s: a submission of the %s is refused", q.site.Name, from)
+	}
+	return refused
 }
 
 // Suspend suspends the running jobs of a cluster, as "scontrol suspend" does. Their wall time stands still.
@@ -79,8 +106,14 @@ func (s *Site) Suspend(d time.Duration) {
 
 // Preempt ends the batch job of a pilot, to make room for another user's.
 func (p *Process) Preempt() {
-	p.w.Logf("FAULT %s is preempted", p)
+	p.w.logFault("%s is preempted", p)
 	p.machine.site.queue.end(p.job, byWorld, gat.JobStatus{State: gat.Failed, Reason: "PREEMPTED"})
+}
+
+// Cancel ends the batch job of a pilot, as an administrator's scancel does.
+func (p *Process) Cancel() {
+	p.w.logFault("the job of %s is cancelled", p)
+	p.machine.site.queue.end(p.job, byWorld, gat.JobStatus{State: gat.Cancelled, Reason: "CANCELLED by 0"})
 }
 
 func (q *queue) submit(spec gat.JobSpec) gat.JobID {
@@ -135,17 +168,37 @@ func (q *queue) run(j *batchJob) {
 
 // allocate gives a job a node, if one is free. The caller holds w.mu.
 func (q *queue) allocate(j *batchJob) bool {
-	if q.busy > 0 {
-		return false
+	i := slices.IndexFunc(q.site.Nodes, q.isFree)
+	if i >= 0 {
+		j.node = q.site.Nodes[i]
 	}
+	return i >= 0
+}
+
+// isFree reports whether a node can start a job now. The caller holds w.mu.
+func (q *queue) isFree(m *Machine) bool {
+	taken := slices.ContainsFunc(q.jobs, func(j *batchJob) bool { return j.node == m && !j.status.State.Final() })
+	return q.busy == 0 && !taken && m.reaches(q.site.Head)
+}
+
+// freeNodes returns the number of jobs that could be submitted and start now. The caller holds w.mu.
+func (q *queue) freeNodes() (n int) {
 	for _, m := range q.site.Nodes {
-		taken := slices.ContainsFunc(q.jobs, func(other *batchJob) bool { return other.node == m && !other.status.State.Final() })
-		if !taken && m.reaches(q.site.Head) {
-			j.node = m
-			return true
+		if q.refusing == 0 && q.isFree(m) {
+			n++
 		}
 	}
-	return false
+	return n
+}
+
+// active returns the number of jobs that have not ended. The caller holds w.mu.
+func (q *queue) active() (n int) {
+	for _, j := range q.jobs {
+		if !j.status.State.Final() {
+			n++
+		}
+	}
+	return n
 }
 
 // start starts the pilot of a job, with the startup settings that the job brings along or finds in a shared directory.
@@ -238,6 +291,9 @@ func (q *queue) runHubCommand(cmd *exec.Cmd) error {
 
 	switch verb {
 	case "submit":
+		if q.refuses(wire.RoleHub) {
+			return errRefused
+		}
 		data, err := os.ReadFile(file)
 		if err != nil {
 			return err
@@ -299,6 +355,9 @@ func (l queueLogin) Submit(ctx context.Context, spec gat.JobSpec) (ids []gat.Job
 	}
 	if spec.Resources.Nodes > 1 || spec.Resources.Inside {
 		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: gat.ErrCannot}
+	}
+	if l.queue.refuses(wire.RoleLauncher) {
+		return nil, &gat.Error{Class: gat.Transient, Op: gat.OpSubmit, Err: errRefused}
 	}
 
 	for range max(spec.Count, 1) {

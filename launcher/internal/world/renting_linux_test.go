@@ -40,7 +40,7 @@ func TestRentingStops(t *testing.T) {
 		setting, flag := fmt.Sprintf("%s = '%s'", c.key, c.value), "sky."+c.key+"="
 
 		t.Run(name+"-alone", func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				sky := w.Cloud("sky", 20*iaas.Dollar, setting)
 				result := w.Start(c.job).Wait()
 
@@ -50,7 +50,7 @@ func TestRentingStops(t *testing.T) {
 		})
 
 		t.Run(name+"-beside-cluster", func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				das, sky := w.Cluster("das", 1), w.Cloud("sky", 20*iaas.Dollar, setting)
 				go das.Occupy(20 * minute)
 				w.Sleep(second)
@@ -66,7 +66,7 @@ func TestRentingStops(t *testing.T) {
 
 // Tasks that wait only because of the default limit of 64 cores are no reason to rent.
 func TestNoRentBesideFreeCluster(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		w.Cluster("das", 70)
 		sky := w.Cloud("sky", 20*iaas.Dollar, "after = '15s'")
 		sweep := w.Start(world.Job{Tasks: 66, Takes: 25 * second})

@@ -29,8 +29,9 @@ const reportName = "report.json"
 // A Report is the outcome of a scenario.
 type Report struct {
 	Broken     []Breach
-	Duration   time.Duration // in virtual time
-	LastMinute int           // tasks that ran twice because they started just as the launcher left
+	Protected  map[Promise]bool // the promises that had something to protect
+	Duration   time.Duration    // in virtual time
+	LastMinute int              // tasks that ran twice because they started just as the launcher left
 
 	CPU        time.Duration `json:"-"`
 	Transcript string        `json:"-"` // the faults, programs and events, one per line
@@ -89,6 +90,7 @@ func scenarioCommand(t *testing.T, dir string) *exec.Cmd {
 	}
 
 	cmd := exec.CommandContext(t.Context(), self, "-test.run="+strings.Join(pattern, "/"))
+	cmd.Dir = dir
 	cmd.Env = []string{
 		dirVariable + "=" + dir, "HOME=" + dir, "TMPDIR=" + dir, "PATH=" + os.Getenv("PATH"),
 		"GORACE=atexit_sleep_ms=0",
@@ -115,7 +117,7 @@ func (w *World) play(scenario func(*World)) {
 			ticks.Add(1)
 		}
 	}()
-	go w.watchProgress()
+	go w.watch()
 
 	scenario(w)
 	w.checkAtEnd()

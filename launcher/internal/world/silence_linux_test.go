@@ -60,7 +60,7 @@ func TestReapedHub(t *testing.T) {
 
 // The delay between hubs grows to ten minutes, which does not count against the pilots.
 func TestHubIsReapedForHours(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		job := w.Start(world.Job{Takes: 90 * minute})
 		job.AwaitStarts(1)
@@ -258,7 +258,7 @@ func TestShortTimeoutWithoutHub(t *testing.T) {
 func TestLauncherReturnsToSuspendedPilots(t *testing.T) {
 	for _, silent := range []time.Duration{second, 7 * second, 30 * second} {
 		t.Run(silent.String(), func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				das := w.Cluster("das", 3)
 				sweep := w.Start(world.Job{Tasks: 5, Takes: minute})
 				sweep.AwaitStarts(3)
@@ -326,7 +326,7 @@ func TestAttachReachesSiteLate(t *testing.T) {
 func TestSilenceDuringDownload(t *testing.T) {
 	for name, outAt := range map[string]string{"laptop": "", "site": "das"} {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				das := w.Cluster("das", 1)
 				job := w.Start(world.Job{Takes: minute, OutAt: outAt})
 				job.AwaitStarts(1)

@@ -25,6 +25,9 @@ type Site struct {
 
 	machines []*Machine
 	slowness Slowness
+
+	unreached  periods // when the site was silent although a launcher was online
+	noLauncher periods // when the site had no contact with a launcher, for any reason
 }
 
 func (w *World) newSite(name string) *Site {
@@ -89,18 +92,28 @@ func (s *Site) Hubs() []*Process { return s.running(wire.RoleHub) }
 // Pilots returns the site's running pilots, oldest first.
 func (s *Site) Pilots() []*Process { return s.running(wire.RolePilot) }
 
-func (s *Site) running(role wire.Role) []*Process {
-	return s.w.find(func(p *Process) bool { return p.machine.site == s && p.role == role })
+func (s *Site) running(role wire.Role) (list []*Process) {
+	s.w.locked(func() { list = s.alive(role) })
+	return list
+}
+
+// alive returns the site's running hubs or pilots. The caller holds w.mu.
+func (s *Site) alive(role wire.Role) (list []*Process) {
+	for _, p := range s.w.processes {
+		if p.role == role && p.machine.site == s && p.alive() {
+			list = append(list, p)
+		}
+	}
+	return list
 }
 
 // AwaitHub waits until the site has a hub, and returns it.
 func (s *Site) AwaitHub() (hub *Process) {
 	s.w.expect("a hub at "+s.Name, time.Hour, func() bool {
-		i := slices.IndexFunc(s.w.processes, func(p *Process) bool { return p.alive() && p.machine.site == s && p.role == wire.RoleHub })
-		if i >= 0 {
-			hub = s.w.processes[i]
+		if hubs := s.alive(wire.RoleHub); len(hubs) > 0 {
+			hub = hubs[0]
 		}
-		return i >= 0
+		return hub != nil
 	})
 	return hub
 }

@@ -35,7 +35,7 @@ func (w *World) CloseLaptop(d time.Duration) {
 // SkipTime advances only the clock of the process's system, and takes no virtual time. To the process it looks like a
 // suspension in which Go's monotonic clock has stood still.
 func (p *Process) SkipTime(d time.Duration) {
-	p.w.Logf("FAULT the clock of %s skips %v", p, d)
+	p.w.logFault("the clock of %s skips %v", p, d)
 	p.w.update(func() { p.sleep.skipped += d })
 }
 

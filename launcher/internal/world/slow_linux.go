@@ -18,7 +18,7 @@ type Slowness struct {
 
 // SlowDown sets the delays of the site's next commands and batch jobs.
 func (s *Site) SlowDown(d Slowness) {
-	s.w.Logf("FAULT %s has the delays %+v", s.Name, d)
+	s.w.logFault("%s has the delays %+v", s.Name, d)
 	s.w.update(func() { s.slowness = d })
 }
 

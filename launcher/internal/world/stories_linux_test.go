@@ -30,7 +30,7 @@ func TestLaptopSleeps(t *testing.T) {
 
 // The same for a whole night, during which the cluster's pilots reach their wall time.
 func TestNight(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		lab, das := w.Host("lab", 2), w.Cluster("das", 2, "walltime = '3h'")
 		sweep := w.Start(world.Job{Tasks: 80, Takes: 20 * minute})
 		sweep.AwaitReady(lab, das)
@@ -44,7 +44,7 @@ func TestNight(t *testing.T) {
 
 // With a lease of several days, a hub still submits and admits pilots on the second day.
 func TestLongLease(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1, "walltime = '1h'")
 		sweep := w.Start(world.Job{Tasks: 62, Takes: 25 * minute, Lease: 72 * time.Hour})
 		sweep.AwaitReady(das)

@@ -84,7 +84,7 @@ func TestOtherSiteTakesQueuedTasks(t *testing.T) {
 // The laptop sleeps during a sweep in a session, and the pilot is preempted. The hub submits one with the wall time
 // that the sweep needs, which is longer than that of the session. The next job does not wait for that pilot.
 func TestHubReplacesPilotOfSession(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		session := w.Up(1)
 		w.Sleep(minute)

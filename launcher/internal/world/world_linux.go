@@ -55,11 +55,13 @@ func newWorld(dir string) *World {
 		shown:   make(map[string]record.SiteState),
 		conns:   make(map[*conn]bool),
 		cuts:    make(map[[2]*Machine]int),
+		report:  Report{Protected: make(map[Promise]bool)},
 	}
 	w.Laptop = w.newMachine("laptop", nil)
 
 	check(os.MkdirAll(w.projectDir(), 0o700))
 	check(os.WriteFile(filepath.Join(w.projectDir(), programName), []byte("#!/bin/sh\n"), 0o700))
+	check(os.WriteFile(filepath.Join(w.projectDir(), inputName), []byte(inputText), 0o600))
 	check(os.WriteFile(w.pilotFile(), emptyProgram(), 0o700))
 	return w
 }
@@ -87,6 +89,21 @@ func (w *World) Logf(format string, args ...any) {
 	t := time.Since(w.began)
 	text := strings.ReplaceAll(fmt.Sprintf(format, args...), w.dir+"/", "")
 	fmt.Printf("%d:%02d:%05.2f %s\n", t/time.Hour, t%time.Hour/time.Minute, (t % time.Minute).Seconds(), text)
+}
+
+// logFault adds a fault to the transcript.
+func (w *World) logFault(format string, args ...any) {
+	w.Logf("FAULT "+format, args...)
+	w.noteDisturbance()
+}
+
+// noteDisturbance records that something has happened which could make Zorilla start undelivered work again.
+func (w *World) noteDisturbance() {
+	w.locked(func() {
+		if slices.ContainsFunc(w.history.attempts, func(a *attempt) bool { return !a.synced && !a.superseded }) {
+			w.report.Protected[Restarts] = true
+		}
+	})
 }
 
 // Sleep lets virtual time pass.
@@ -161,7 +178,7 @@ func (w *World) expect(what string, timeout time.Duration, condition func() bool
 
 // during applies a fault for some time. The function count is called with 1 at its start, and with -1 at its end.
 func (w *World) during(d time.Duration, what string, count func(n int)) {
-	w.Logf("FAULT %s for %v", what, d)
+	w.logFault("%s for %v", what, d)
 	w.update(func() { count(1) })
 	w.Sleep(d)
 	w.Logf("END OF FAULT %s", what)
@@ -184,7 +201,8 @@ type Machine struct {
 	logins    int               // the number of logins so far
 	traps     traps
 
-	diskFull atomic.Bool
+	diskFull     atomic.Bool
+	untilBadSync atomic.Int32 // counts down to the sync that fails
 }
 
 // newMachine adds a machine. Each site has a subnet of its own.
@@ -253,13 +271,16 @@ func (m *Machine) Freeze(d time.Duration) {
 
 // Crash cuts the machine's power for ever. Its connections fall silent.
 func (m *Machine) Crash() {
-	m.w.Logf("FAULT %s loses power", m.Name)
+	m.w.logFault("%s loses power", m.Name)
 	m.powerOff(byWorld)
 }
 
 // powerOff ends the machine with all its processes.
 func (m *Machine) powerOff(by cause) {
 	m.w.noteCheckpoints()
+	if by == byWorld {
+		m.w.noteDestruction(m)
+	}
 	m.w.update(func() { m.down = true })
 	for _, p := range m.Processes() {
 		p.kill(by, withHelpers)
@@ -288,9 +309,15 @@ func (w *World) AwaitLaptop() {
 	w.expect("the laptop", maxDuration, func() bool { return w.Laptop.unplugged == 0 })
 }
 
-// awaitLoginHosts waits until the laptop and the login hosts of all sites are online.
-func (w *World) awaitLoginHosts() {
-	isOffline := func(s *Site) bool { return s.Head != nil && s.Head.unplugged > 0 }
-	w.AwaitLaptop()
-	w.expect("the login hosts", maxDuration, func() bool { return !slices.ContainsFunc(w.sites, isOffline) })
+// hasFault reports whether a temporary fault would get in the way of a new command. The caller holds w.mu.
+func (w *World) hasFault() bool {
+	isOffline := func(m *Machine) bool { return m.unplugged > 0 && !m.down }
+	isPaused := func(p *Process) bool { return p.alive() && p.paused > 0 }
+	isHidden := func(l *Launch) bool { return l.isHidden }
+	return slices.ContainsFunc(w.machines, isOffline) || slices.ContainsFunc(w.processes, isPaused) || slices.ContainsFunc(w.runs, isHidden)
+}
+
+// awaitRepairs waits until the temporary faults are over.
+func (w *World) awaitRepairs() {
+	w.expect("the faults to end", maxDuration, func() bool { return !w.hasFault() })
 }

@@ -1,0 +1,187 @@
+package world
+
+import (
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// This file judges the promise [Kept]. A result has disappeared if no disk has it, or if its program starts again.
+// The promise has only these exceptions:
+//
+//   - Every disk that held the result was destroyed. The end of an instance's lifetime destroys its disk.
+//   - The world ended its pilot before a hub had been able to take the result for handOverTime.
+//   - Its announced retention has ended.
+//   - The user has discarded it.
+//
+// In addition, the work of a pilot or site that stays unreachable may be repeated; see [World.mayRepeat].
+
+// The documented limits for results that wait at a site.
+const (
+	handOverTime = 10 * time.Second
+	retention    = 3 * 24 * time.Hour
+	shortLease   = 10 * time.Minute // a shorter lease is also the retention
+)
+
+// isProtected reports whether the attempt has a result that must not disappear. The caller holds w.mu.
+func (a *attempt) isProtected() bool {
+	if !a.finished || a.superseded || a.released {
+		return false
+	}
+	return a.site().noLauncher.longestEndingAfter(a.ended) < a.retention()-heartbeatGap
+}
+
+var leaseKey = regexp.MustCompile(`lease = '(\w+)'`)
+
+// retention returns how long the attempt's result waits at its site for a launcher.
+func (a *attempt) retention() time.Duration {
+	if lease := a.site().duration(leaseKey, a.run.job.Lease); lease > 0 && lease < shortLease {
+		return lease
+	}
+	return retention
+}
+
+// protected returns the attempts whose results must not disappear.
+func (w *World) protected() (list []*attempt) {
+	w.locked(func() {
+		list = slices.DeleteFunc(slices.Clone(w.history.attempts), func(a *attempt) bool { return !a.isProtected() })
+	})
+	return list
+}
+
+// holders returns the machines that have a result of each task or worker.
+func (w *World) holders() map[unit][]*Machine {
+	w.settle() // a file that is being moved could be missed
+
+	found := make(map[unit][]*Machine)
+	for _, m := range w.poweredMachines() {
+		for _, a := range w.resultsIn(contents("", m.dir)) {
+			found[a.unit] = append(found[a.unit], m)
+		}
+	}
+	return found
+}
+
+// checkKept checks that each protected result is on some disk. The argument describes the moment of the check.
+func (w *World) checkKept(when string) {
+	list := w.protected()
+	if len(list) == 0 {
+		return
+	}
+
+	holders := w.holders()
+	for _, a := range list {
+		if len(holders[a.unit]) == 0 {
+			w.reportLoss(a, "no disk has it "+when)
+		}
+	}
+}
+
+// CheckDelivered checks that each protected result of the job is on the laptop or in the output directory. Call it
+// after the user has done everything to get the results.
+func (l *Launch) CheckDelivered() {
+	w := l.w
+	w.settle()
+	delivered := l.delivered()
+	for _, a := range w.protected() {
+		if a.run == l && !delivered[a.unit] {
+			w.reportLoss(a, "no command has delivered it")
+		}
+	}
+}
+
+// delivered returns the tasks and workers that have a result on the laptop or in the job's output directory.
+func (l *Launch) delivered() map[unit]bool {
+	found := make(map[unit]bool)
+	for _, a := range l.w.resultsIn(contents("", l.w.Laptop.dir, l.w.projectDir(), l.outDir())) {
+		found[a.unit] = true
+	}
+	return found
+}
+
+// reportLoss records that a result has disappeared, unless an exception applies or the loss is known already.
+func (w *World) reportLoss(a *attempt, evidence string) {
+	var isProtected bool
+	var after Circumstance
+	w.locked(func() {
+		isProtected, after = a.isProtected(), w.circumstanceOfLoss(a)
+		a.released = true
+	})
+	if isProtected {
+		w.breachAfter(Kept, after, "the result of %s has disappeared: %s", a, evidence)
+	}
+}
+
+// circumstanceOfLoss returns the accident that preceded the loss of a result. The caller holds w.mu.
+func (w *World) circumstanceOfLoss(a *attempt) Circumstance {
+	switch {
+	case a.pilot.killed && !a.pilot.doomed.IsZero():
+		return PilotWasKilled
+	case w.lostHubSince(a.site(), a.pilot.started) || a.pilot.leftWithoutHub:
+		return HubWasLost
+	case a.wasStoppedWithoutContact():
+		return StoppedWithoutContact
+	case a.run.job.OutAt != "" && !a.run.failedAt.Before(a.ended):
+		return LeftForSiteOutput
+	}
+	return ""
+}
+
+// wasStoppedWithoutContact reports whether the user stopped the attempt's run before the launcher could have learned
+// what had happened at the site. The caller holds w.mu.
+func (a *attempt) wasStoppedWithoutContact() bool {
+	const catchUpTime = time.Minute // to reconnect, and to download
+
+	stopped := a.run.stoppedAt
+	cleanedUp := stopped
+	if ended := a.run.failedAt; ended.After(stopped) && ended.Sub(stopped) < silenceLimit {
+		cleanedUp = ended
+	}
+	return stopped.After(a.started) && a.site().noLauncher.heldBetween(stopped.Add(-catchUpTime), cleanedUp)
+}
+
+// noteDestruction applies the exception for a machine whose disk the world is about to destroy.
+func (w *World) noteDestruction(m *Machine) {
+	w.checkKept("before the disk of " + m.Name + " is destroyed")
+
+	holders := w.holders()
+	survives := func(holder *Machine) bool { return holder != m }
+	for _, a := range w.protected() {
+		if slices.Contains(holders[a.unit], m) && !slices.ContainsFunc(holders[a.unit], survives) {
+			w.locked(func() { a.released = true })
+		}
+	}
+}
+
+// notePilotEnd applies the exception for the results that no hub could take from a pilot. The caller holds w.mu.
+func (w *World) notePilotEnd(p *Process) {
+	if p.role != wire.RolePilot || !p.wasMadeToLeave() {
+		return
+	}
+
+	p.leftWithoutHub = !p.hasHub.holds()
+	for _, a := range w.history.attempts {
+		if a.pilot == p && a.finished && !a.synced {
+			a.released = a.released || p.hasHub.longestSince(a.ended) <= handOverTime
+		}
+	}
+}
+
+// reachesHub reports whether a pilot could hand results to a hub now. The caller holds w.mu.
+func (p *Process) reachesHub() bool {
+	canTake := func(hub *Process) bool {
+		return hub.paused == 0 && p.machine.reaches(hub.machine) && !hub.machine.diskFull.Load()
+	}
+	return p.alive() && p.paused == 0 && slices.ContainsFunc(p.machine.site.alive(wire.RoleHub), canTake)
+}
+
+// noteDiscard applies the exception for the results of a job that the user discards at the sites.
+func (l *Launch) noteDiscard() {
+	l.w.locked(func() {
+		for _, a := range l.attempts() {
+			a.released = a.released || !a.synced
+		}
+	})
+}

@@ -1,0 +1,305 @@
+package world
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A user plays a generated scenario. After a run has stopped for an acceptable reason, the user follows Zorilla's
+// advice: attach, and then rerun a sweep.
+type user struct {
+	Scenario
+	w     *World
+	sites map[SiteKind]*Site
+	run   *Launch
+
+	session *Session // nil unless the job's launcher is that of a session
+	isDone  bool     // the results of an ended run have been collected, and nothing can be run again
+}
+
+// Play plays the scenario in a world.
+func (s Scenario) Play(w *World) {
+	w.Logf("%s", s)
+	u := &user{Scenario: s, w: w, sites: s.build(w)}
+	if s.Session {
+		u.session = w.Up(2)
+		u.run = u.session.Start(s.Job)
+	} else {
+		u.run = w.Start(s.Job)
+	}
+	w.expect(string(s.Start), FullNight, func() bool { return u.run.hasReached(s.Start) })
+
+	go u.causeFaults()
+	for _, e := range s.Actions {
+		w.Sleep(e.After)
+		if u.run.Ended() || u.isDone {
+			break
+		}
+		u.act(e)
+	}
+	u.finish()
+}
+
+// hasReached reports whether the job has come to a moment, or has ended. The caller holds w.mu.
+func (l *Launch) hasReached(m Moment) bool {
+	switch {
+	case m == AtCommand || l.result != nil:
+		return true
+	case m == AtProgram:
+		return len(l.attempts()) > 0
+	}
+	return len(l.ready) > 0
+}
+
+// build adds the scenario's sites to a world.
+func (s Scenario) build(w *World) map[SiteKind]*Site {
+	if s.Joined {
+		w.JoinNetworks()
+	}
+
+	sites := make(map[SiteKind]*Site)
+	for _, kind := range s.Sites {
+		site := kind.add(w, s.Cap)
+		sites[kind] = site
+		if kind != Cloud && s.Slow != (Slowness{}) {
+			site.SlowDown(s.Slow)
+		}
+		if kind.hasQueue() && s.Busy > 0 {
+			go site.Occupy(s.Busy)
+		}
+	}
+	return sites
+}
+
+func (k SiteKind) add(w *World, maxCost iaas.Money) *Site {
+	name := string(k)
+	switch k {
+	case OneHost:
+		return w.Host(name, 2)
+	case ManyHosts:
+		return w.Hosts(name, 3)
+	case Cluster:
+		return w.Cluster(name, 3)
+	case ShortQueue:
+		return w.Cluster(name, 3, fmt.Sprintf("walltime = '%v'", shortWalltime))
+	}
+	return w.Cloud(name, maxCost, "pilots = 2", "after = '30s'")
+}
+
+// causeFaults starts each fault at its time.
+func (u *user) causeFaults() {
+	for _, e := range u.Faults {
+		u.w.Sleep(e.After)
+		go e.apply(u.run, u.sites[e.Site])
+	}
+}
+
+// apply causes a fault at a site, and returns when the fault is over.
+func (e Event) apply(run *Launch, s *Site) {
+	w := run.w
+	pause := func(p *Process) { p.Pause(e.For) }
+
+	switch e.Kind {
+	case LaptopOffline:
+		w.Laptop.Disconnect(e.For)
+	case LauncherPaused:
+		pause(run.Launcher())
+	case HubPaused:
+		choose(s.Hubs(), e.Which, pause)
+	case PilotPaused:
+		choose(s.Pilots(), e.Which, pause)
+	case HostFrozen:
+		choose(s.Machines(), e.Which, func(m *Machine) { m.Freeze(e.For) })
+	case HostOffline:
+		choose(s.Machines(), e.Which, func(m *Machine) { m.Disconnect(e.For) })
+	case HeadCutOff:
+		s.Head.Disconnect(e.For, s.Nodes...)
+	case JobsSuspended:
+		s.Suspend(e.For)
+	case QueueBusy:
+		s.Occupy(e.For)
+	case QueueRefuses:
+		// A scheduler that restarts has often ended a job too.
+		if e.Which%2 == 0 {
+			go choose(s.Pilots(), e.Which, (*Process).Preempt)
+		}
+		s.Refuse(e.For)
+	case SyncFails:
+		w.Laptop.FailSync(1 + e.Which)
+	case WritesFail:
+		run.HideOutput(e.For)
+
+	case PilotKilled:
+		e.onPilot(run, s, (*Process).Kill)
+	case HubKilled:
+		choose(s.Hubs(), e.Which, (*Process).Kill)
+	case NodeFails:
+		e.onPilot(run, s, e.failNode)
+	case JobCancelled:
+		e.onPilot(run, s, (*Process).Cancel)
+	case JobPreempted:
+		for range 1 + e.Which {
+			e.onPilot(run, s, (*Process).Preempt)
+			w.Sleep(e.For / 4)
+		}
+	}
+}
+
+// onPilot waits until a program has run at the site for a part of its time, and then calls f with a pilot that runs one.
+func (e Event) onPilot(run *Launch, s *Site, f func(*Process)) {
+	w := s.w
+	var working []*Process
+	hasProgram := func() bool {
+		working = slices.DeleteFunc(s.alive(wire.RolePilot), func(p *Process) bool { return p.programs() == 0 })
+		return len(working) > 0
+	}
+
+	if w.awaitFor(context.Background(), time.Hour, hasProgram) {
+		w.Sleep(run.job.Takes / 10 * time.Duration(2+e.Which))
+		w.locked(func() { hasProgram() })
+		choose(working, e.Which, f)
+	}
+}
+
+func (e Event) failNode(p *Process) {
+	if p.Site().cloud != nil && e.Which%2 == 0 {
+		p.machine.Reclaim()
+	} else {
+		p.machine.Crash()
+	}
+}
+
+// choose calls f with one element of list, unless that is empty.
+func choose[T any](list []T, which int, f func(T)) {
+	if len(list) > 0 {
+		f(list[which%len(list)])
+	}
+}
+
+// act performs an action, and returns when the user is back at a run that has a launcher, or is done.
+func (u *user) act(e Event) {
+	w, run := u.w, u.run
+	switch e.Kind {
+	case PlainGC:
+		w.GC()
+	case LaptopSleeps:
+		if e.Late > 0 {
+			go w.Laptop.Disconnect(e.For + e.Late)
+		}
+		w.CloseLaptop(e.For)
+
+	case Interrupted:
+		run.Interrupt()
+		if e.Which%3 == 0 {
+			w.Sleep(time.Duration(e.Which) * time.Second)
+			run.InterruptAgain()
+		}
+		if run.Wait().Exit != 0 {
+			u.resume(e.Which%2 == 0)
+		}
+	case LauncherKilled, ShutDown:
+		if e.Kind == ShutDown {
+			run.Terminate(time.Duration(e.Which*e.Which) * time.Second)
+		} else {
+			run.Launcher().Kill()
+		}
+		u.session = nil
+		w.Sleep(e.For)
+		if !run.hasSucceeded() {
+			u.resume(e.Which%2 == 0)
+		}
+	}
+}
+
+// resume continues a job whose launcher is gone, or whose run has ended without success.
+func (u *user) resume(afterGC bool) {
+	w, run := u.w, u.run
+	u.endSession()
+	w.AwaitLaptop()
+	if afterGC {
+		w.GC()
+	}
+	if run.Attach() {
+		return
+	}
+
+	if _, err := run.Collect(); err != nil {
+		// The error tells the user to try again.
+		w.awaitRepairs()
+		_, _ = run.Collect() // CheckDelivered judges the outcome
+	}
+	run.CheckDelivered()
+
+	if u.Job.Tasks > 0 && run.hasTasksLeft() {
+		run.Rerun()
+	} else {
+		u.isDone = true
+	}
+}
+
+// hasTasksLeft reports whether the sweep's table has a task that is not done.
+func (l *Launch) hasTasksLeft() bool {
+	table, _ := os.ReadFile(filepath.Join(l.record().Header.Out, tasks.TableName)) // without a table, all tasks are left
+	return bytes.Count(table, []byte(","+string(tasks.Done)+",")) < l.job.Tasks
+}
+
+func (u *user) endSession() {
+	if u.session != nil {
+		u.session.Down()
+		u.session = nil
+	}
+}
+
+// finish waits until the job has succeeded, and resumes it after each acceptable failure.
+func (u *user) finish() {
+	const maxResumptions = 4
+	for range maxResumptions {
+		if u.isDone {
+			return
+		}
+		if r := u.run.Wait(); r.Exit == 0 || !u.accepts(r.Exit) {
+			break
+		}
+
+		u.w.awaitRepairs()
+		if c := u.w.cloud(); c != nil {
+			u.w.locked(func() { c.maxCost *= 2 })
+		}
+		u.resume(false)
+	}
+
+	if !u.isDone {
+		u.run.Succeeds()
+		u.endSession()
+	}
+}
+
+// accepts reports whether the guide allows the job's last command to end with a status other than 0.
+func (u *user) accepts(status int) (ok bool) {
+	if status != record.ExitSites {
+		return false
+	}
+
+	u.w.locked(func() {
+		// The cap may be too small or used up, and attach replaces no instance.
+		hasEnded := func(in *instance) bool { return !in.ended.IsZero() }
+		sky := u.sites[Cloud]
+		needsInstances := len(u.sites) == 1 && sky != nil && (len(sky.cloud.instances) == 0 || slices.ContainsFunc(sky.cloud.instances, hasEnded))
+
+		// Results that cannot be written remain at their site.
+		diskHasFailed := u.w.history.diskFailed.After(u.run.launcher.started)
+
+		ok = needsInstances || diskHasFailed || u.run.startedDuringFault
+	})
+	return ok
+}
