@@ -411,7 +411,7 @@ func (js *jobs) receiveSiteTasks(now time.Duration, from wire.NodeID, site strin
 	}
 
 	if js.overlay.RoleOf(from) == wire.RoleHub && p.AllowsSite(site) {
-		p.Sweep().WithholdGiven(now, m.Tasks.Ranges())
+		p.Sweep().WithholdAt(now, site, m.Tasks.Ranges())
 	}
 }
 

@@ -223,3 +223,25 @@ func TestHubGivesUpAfterLease(t *testing.T) {
 		requireClean(w, job, das)
 	})
 }
+
+// A node fails just before attach, and the user leaves again while the run still waits for it. The hub repeats its task.
+func TestHubRepeatsTaskThatAttachAwaited(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 3)
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 3 * minute})
+		sweep.AwaitReady(das)
+		w.Sleep(20 * second)
+		sweep.Launcher().Kill()
+		w.Sleep(minute)
+
+		sweep.Pilot(1).Machine().Crash()
+		w.Sleep(12 * second)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.AwaitReady(das)
+		w.Sleep(12 * second)
+
+		w.CloseLaptop(17 * minute)
+		w.Require(sweep.Finishes() == 2, "%d tasks have finished while the laptop slept", sweep.Finishes())
+		sweep.Succeeds()
+	})
+}

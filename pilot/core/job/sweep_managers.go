@@ -21,9 +21,9 @@ func (s *Sweep) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
 	s.tasks.Shares.CheckPilots(now, silent)
 }
 
-// WithholdGiven calls [sweep.Shares.WithholdGiven].
-func (s *Sweep) WithholdGiven(now time.Duration, tasks []wire.Range) {
-	s.tasks.Shares.WithholdGiven(now, tasks)
+// WithholdAt calls [sweep.Shares.WithholdAt].
+func (s *Sweep) WithholdAt(now time.Duration, site string, tasks []wire.Range) {
+	s.tasks.Shares.WithholdAt(now, site, tasks)
 }
 
 // Heard calls [sweep.Takeover.Heard].

@@ -16,6 +16,7 @@ type Shares struct {
 
 	withheldUntil map[uint16]time.Duration // by the result of groupOf
 	forPilots     pending                  // among the withheld tasks, those that a silent pilot may have
+	givenAt       map[string][]wire.Range  // by site, the tasks that its manager has last listed
 	awaited       map[wire.NodeID]bool     // the silent pilots for which tasks are withheld
 	awaitNewUntil time.Duration            // until then, a pilot that becomes silent is added to awaited
 }
@@ -25,6 +26,7 @@ func newShares(s *state) *Shares {
 		state:         s,
 		withheldUntil: make(map[uint16]time.Duration),
 		forPilots:     newPending(len(s.tasks)),
+		givenAt:       make(map[string][]wire.Range),
 	}
 }
 
@@ -45,6 +47,10 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 	shares := make([][]wire.Range, len(weights))
 	if !sh.stopped.IsZero() {
 		return shares
+	}
+
+	for i, site := range names {
+		sh.keepGiven(site, uint16(i+1))
 	}
 
 	const stopsWithLauncher = -2

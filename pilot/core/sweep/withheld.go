@@ -82,6 +82,24 @@ func (sh *Shares) WithholdGiven(now time.Duration, tasks []wire.Range) {
 	}
 }
 
+// WithholdAt is like [Shares.WithholdGiven] for a launcher. The tasks remain in the share of that site, so that its
+// manager runs them if the silent pilots never return.
+func (sh *Shares) WithholdAt(now time.Duration, site string, tasks []wire.Range) {
+	sh.WithholdGiven(now, tasks)
+	sh.givenAt[site] = tasks
+}
+
+// keepGiven adds the tasks that are withheld for the silent pilots of a site to its partition, if they have none.
+func (sh *Shares) keepGiven(site string, partition uint16) {
+	for _, r := range sh.givenAt[site] {
+		sh.each(r, func(i uint32) {
+			if sh.forPilots.has(i) && sh.tasks[i].partition == noPartition {
+				sh.tasks[i].partition = partition
+			}
+		})
+	}
+}
+
 func (sh *Shares) withholdForPilots(now time.Duration, i uint32) {
 	if sh.tasks[i].state == taskWaiting {
 		sh.withhold(i)
