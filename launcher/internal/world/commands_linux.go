@@ -355,7 +355,7 @@ func (l *Launch) Succeeds() {
 	var after Circumstance
 	l.w.locked(func() {
 		lost := slices.DeleteFunc(slices.Clone(l.w.processes), func(p *Process) bool { return p.role != wire.RolePilot || p.doomed.IsZero() })
-		if len(lost) > 3 {
+		if len(lost) > 3 && r.Exit == record.ExitSites {
 			after = ManyPilotsWereLost
 		}
 	})

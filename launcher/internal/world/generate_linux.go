@@ -76,7 +76,7 @@ func Generate(seed uint64, kinds []EventKind) Scenario {
 
 // nightFaults are the faults that occur while the user is away.
 var nightFaults = []EventKind{
-	HubPaused, PilotPaused, HostOffline, JobsSuspended, QueueBusy, QueueRefuses, SyncFails,
+	HubPaused, PilotPaused, HostOffline, JobsSuspended, QueueBusy, QueueRefuses, SyncFails, SiteSyncFails,
 	PilotKilled, HubKilled, NodeFails, JobPreempted, JobCancelled,
 }
 
@@ -187,6 +187,9 @@ func (g generator) event(s Scenario, kinds []EventKind, within time.Duration) Ev
 		}
 		if e.Kind == JobsSuspended && g.oneIn(4) {
 			e.For = g.between(maxDelay, maxSuspension)
+		}
+		if e.Kind == HostOffline && g.oneIn(4) {
+			e.For = g.between(silenceLimit, 2*silenceLimit)
 		}
 		if slices.Contains(launcherAbsences, e.Kind) && !g.oneIn(3) { // a program ends meanwhile
 			e.For = max(e.For, s.Job.Takes+time.Minute)

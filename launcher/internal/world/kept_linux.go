@@ -27,7 +27,7 @@ const (
 
 // isProtected reports whether the attempt has a result that must not disappear. The caller holds w.mu.
 func (a *attempt) isProtected() bool {
-	if !a.finished || a.superseded || a.released {
+	if !a.finished || a.released {
 		return false
 	}
 	return a.site().noLauncher.longestEndingAfter(a.ended) < a.retention()-heartbeatGap
@@ -116,15 +116,18 @@ func (w *World) reportLoss(a *attempt, evidence string) {
 
 // circumstanceOfLoss returns the accident that preceded the loss of a result. The caller holds w.mu.
 func (w *World) circumstanceOfLoss(a *attempt) Circumstance {
+	diskFailed := !w.history.diskFailed.Before(a.ended)
 	switch {
+	case a.run.job.OutAt != "" && diskFailed && !a.run.failedAt.Before(a.ended):
+		return LeftForSiteOutput
+	case a.synced && a.run.job.OutAt == "": // no accident at a site explains the loss of a delivered result
+		return ""
 	case a.pilot.killed && !a.pilot.doomed.IsZero():
 		return PilotWasKilled
 	case w.lostHubSince(a.site(), a.pilot.started) || a.pilot.leftWithoutHub:
 		return HubWasLost
 	case a.wasStoppedWithoutContact():
 		return StoppedWithoutContact
-	case a.run.job.OutAt != "" && !a.run.failedAt.Before(a.ended):
-		return LeftForSiteOutput
 	}
 	return ""
 }
@@ -155,18 +158,34 @@ func (w *World) noteDestruction(m *Machine) {
 	}
 }
 
-// notePilotEnd applies the exception for the results that no hub could take from a pilot. The caller holds w.mu.
+// notePilotEnd applies the exception for the results that no hub could take from a pilot.
 func (w *World) notePilotEnd(p *Process) {
-	if p.role != wire.RolePilot || !p.wasMadeToLeave() {
+	var untaken []*attempt
+	var hubDirs []string
+	w.locked(func() {
+		if p.role != wire.RolePilot || !p.wasMadeToLeave() {
+			return
+		}
+		p.leftWithoutHub = !p.hasHub.holds()
+		for _, a := range w.history.attempts {
+			if a.pilot == p && a.isProtected() && p.hasHub.longestSince(a.ended) <= handOverTime {
+				untaken = append(untaken, a)
+			}
+		}
+		if !p.killed && !p.leftWithoutHub { // it has had time for the hub
+			hubDirs = append(hubDirs, p.machine.site.alive(wire.RoleHub)[0].machine.dir)
+		}
+	})
+	if len(untaken) == 0 {
 		return
 	}
 
-	p.leftWithoutHub = !p.hasHub.holds()
-	for _, a := range w.history.attempts {
-		if a.pilot == p && a.finished && !a.synced {
-			a.released = a.released || p.hasHub.longestSince(a.ended) <= handOverTime
+	atHub := w.resultsIn(contents("", hubDirs...))
+	w.locked(func() {
+		for _, a := range untaken {
+			a.released = a.released || !a.synced && !slices.Contains(atHub, a)
 		}
-	}
+	})
 }
 
 // reachesHub reports whether a pilot could hand results to a hub now. The caller holds w.mu.

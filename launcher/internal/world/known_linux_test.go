@@ -25,6 +25,7 @@ var knownFailures = []knownFailure{
 	{"TestCheckpointOfTheEvening", world.Continues, world.CheckpointWentToLaptop},
 	{"TestWaitingTaskFreesItsSlot", world.Continues, world.CheckpointWentToLaptop},
 	{"TestSchedulerRefusesAtNight", world.Continues, world.HubWasRefused},
+	{"TestNodeFailsWithoutHub", world.Clean, world.NodeHadFailed},
 	{"TestJobIsPreemptedOften", world.Completes, world.ManyPilotsWereLost},
 }
 
@@ -180,5 +181,21 @@ func TestJobIsPreemptedOften(t *testing.T) {
 			job.Pilot(n).Preempt()
 		}
 		job.Succeeds()
+	})
+}
+
+// A pilot starts at night. Its hub is killed, and then its node fails. The run does not know that files remain there.
+func TestNodeFailsWithoutHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		go das.Occupy(minute)
+		sweep := w.Start(world.Job{Tasks: 1, Takes: 2 * minute})
+		sweep.AwaitReady(das)
+		go w.CloseLaptop(8 * minute)
+
+		node := sweep.Pilot(1).Machine()
+		das.AwaitHub().Kill()
+		node.Crash()
+		sweep.Succeeds()
 	})
 }

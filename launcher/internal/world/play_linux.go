@@ -136,6 +136,8 @@ func (e Event) apply(run *Launch, s *Site) {
 		s.Refuse(e.For)
 	case SyncFails:
 		w.Laptop.FailSync(1 + e.Which)
+	case SiteSyncFails:
+		choose(s.Machines(), 0, func(m *Machine) { m.FailSync(1 + e.Which) })
 	case WritesFail:
 		run.HideOutput(e.For)
 
@@ -214,6 +216,9 @@ func (u *user) act(e Event) {
 			run.Launcher().Kill()
 		}
 		u.session = nil
+		if e.Late > 0 {
+			go w.Laptop.Disconnect(e.For + e.Late)
+		}
 		w.Sleep(e.For)
 		if !run.hasSucceeded() {
 			u.resume(e.Which%2 == 0)
@@ -225,7 +230,6 @@ func (u *user) act(e Event) {
 func (u *user) resume(afterGC bool) {
 	w, run := u.w, u.run
 	u.endSession()
-	w.AwaitLaptop()
 	if afterGC {
 		w.GC()
 	}

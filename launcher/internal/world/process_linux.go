@@ -62,9 +62,9 @@ var _ system.System = (*Process)(nil)
 
 // spawn starts a process, whose main function returns its exit status.
 func (w *World) spawn(p *Process, main func() int) {
-	p.w, p.started, p.done = w, time.Now(), make(chan struct{})
-	p.ctx, p.cancel = context.WithCancel(timing.Background(p.Timers()))
 	w.update(func() {
+		p.w, p.started, p.done = w, time.Now(), make(chan struct{})
+		p.ctx, p.cancel = context.WithCancel(timing.Background(p.Timers()))
 		p.pid = len(w.processes)
 		p.name = fmt.Sprintf("%s %d on %s", p.role, p.pid, p.machine.Name)
 		w.processes = append(w.processes, p)
@@ -84,8 +84,8 @@ func (w *World) spawn(p *Process, main func() int) {
 func (p *Process) end(status int) {
 	p.cancel()
 	p.closeConns()
+	p.w.notePilotEnd(p)
 	p.w.update(func() {
-		p.w.notePilotEnd(p)
 		p.noteDesertion()
 		p.exited, p.status, p.ended = true, status, time.Now()
 	})

@@ -56,7 +56,7 @@ func (l *Launch) extendStall(s *Site) bool {
 
 // isPromisedBy reports whether the user expects a site to work on the job without the launcher. The caller holds w.mu.
 func (l *Launch) isPromisedBy(s *Site) bool {
-	if l.result != nil || l.stoppedAt.After(l.launcher.started) {
+	if len(l.ready) == 0 || l.result != nil || l.stoppedAt.After(l.launcher.started) {
 		return false
 	}
 	leaseHasEnded := l.job.Lease > 0 && l.w.history.away.current() >= l.job.Lease
@@ -67,6 +67,12 @@ func (l *Launch) isPromisedBy(s *Site) bool {
 func (l *Launch) isStalledAt(s *Site) bool {
 	waiting, running := l.waitingWork()
 	if l.job.AtOnce > 0 && running >= l.job.AtOnce {
+		return false
+	}
+
+	// The limit of %N is divided among the sites, so a site need only use one of its slots.
+	isDivided := l.job.AtOnce > 0 && len(l.w.sites) > 1
+	if isDivided && slices.ContainsFunc(s.alive(wire.RolePilot), func(p *Process) bool { return p.programs() > 0 }) {
 		return false
 	}
 

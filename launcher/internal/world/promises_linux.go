@@ -59,6 +59,7 @@ const (
 	LeftForSiteOutput      Circumstance = "a run with --out at a site ended before it had recorded the result"
 	HubWasRefused          Circumstance = "the scheduler refused three submissions of the hub"
 	CheckpointWentToLaptop Circumstance = "a task was stopped while the launcher was connected"
+	NodeHadFailed          Circumstance = "the files are on a compute node that has failed"
 	ManyPilotsWereLost     Circumstance = "more than three pilots were lost"
 )
 
@@ -206,6 +207,7 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 				continue
 			}
 			earlier = append(earlier, e)
+			e.released = e.released || !e.finished || e.stayedUnreachable()
 			switch {
 			case w.mayRepeat(e):
 			case e.finished:
@@ -244,12 +246,11 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 // mayRepeat reports whether there is a reason to start the program of an attempt again. The promise [Kept] has further
 // reasons for a finished attempt. The caller holds w.mu.
 func (w *World) mayRepeat(a *attempt) bool {
-	p, s := a.pilot, a.site()
-	silence := max(p.unreached.longestEndingAfter(a.started), s.unreached.longestEndingAfter(a.started))
-	if !a.synced && silence >= s.silenceLimit()-heartbeatGap {
+	if a.stayedUnreachable() {
 		return true
 	}
 
+	p := a.pilot
 	if !a.finished {
 		madeToStop := !a.ended.IsZero() && (!p.doomed.IsZero() || p.isNearWalltime(a.ended))
 		if madeToStop || a.run.stoppedAt.After(a.started) {
@@ -257,12 +258,21 @@ func (w *World) mayRepeat(a *attempt) bool {
 		}
 	}
 
+	// Such a task may run twice, but its first result remains protected.
 	justBefore := func(left time.Time) bool { return left.Sub(a.started).Abs() <= lastMoment }
 	if a.run.job.Tasks > 0 && !a.synced && slices.ContainsFunc(w.history.departure, justBefore) {
 		w.report.LastMinute++
 		return true
 	}
 	return false
+}
+
+// stayedUnreachable reports whether the attempt's pilot or site has been silent for longer than node_timeout before its
+// result was delivered. The caller holds w.mu.
+func (a *attempt) stayedUnreachable() bool {
+	s := a.site()
+	silence := max(a.pilot.unreached.longestEndingAfter(a.started), s.unreached.longestEndingAfter(a.started))
+	return !a.synced && silence >= s.silenceLimit()-heartbeatGap
 }
 
 // isNearWalltime reports whether a pilot may stop its programs at time t because its wall time ends.
@@ -373,7 +383,9 @@ func (w *World) checkStep(a *attempt, step int) {
 		w.noteProtected(Checkpoints)
 	}
 	if newest := w.noteCheckpoints()[name]; newest > step {
-		w.breach(Checkpoints, "%s has started at step %d, although step %d is stored", a, step, newest)
+		var after Circumstance
+		w.locked(func() { after = a.circumstanceOfSetback() })
+		w.breachAfter(Checkpoints, after, "%s has started at step %d, although step %d is stored", a, step, newest)
 		return
 	}
 
@@ -463,9 +475,22 @@ func (w *World) checkClean(run string) {
 		var site *Site
 		w.locked(func() { site = w.sites[slices.IndexFunc(w.sites, func(s *Site) bool { return s.Name == claim.Site })] })
 		if left := site.leftovers(wire.SessionID(run), claim.Unconfirmed); len(left) > 0 {
-			w.breach(Clean, "the receipt says that nothing is left at %s, which has %s", site.Name, strings.Join(left, ", "))
+			w.breachAfter(Clean, site.circumstanceOfLeftovers(left), "the receipt says that nothing is left at %s, which has %s", site.Name, strings.Join(left, ", "))
 		}
 	}
+}
+
+// circumstanceOfLeftovers returns the accident that explains all the given results of [Site.leftovers].
+func (s *Site) circumstanceOfLeftovers(left []string) (after Circumstance) {
+	s.w.locked(func() {
+		isOnWorkingHost := func(item string) bool {
+			return !slices.ContainsFunc(s.Nodes, func(m *Machine) bool { return m.down && strings.HasSuffix(item, " on "+m.Name) })
+		}
+		if s.queue != nil && !slices.ContainsFunc(left, isOnWorkingHost) {
+			after = NodeHadFailed
+		}
+	})
+	return after
 }
 
 // leftovers describes the files, processes, batch jobs and instances that a session has at the site. It ignores

@@ -76,6 +76,7 @@ const (
 	QueueBusy      EventKind = "the queue is busy"
 	QueueRefuses   EventKind = "the scheduler refuses submissions"
 	SyncFails      EventKind = "a sync on the laptop fails"
+	SiteSyncFails  EventKind = "a sync on the host of a hub fails"
 	WritesFail     EventKind = "the output directory is unavailable"
 )
 
@@ -101,7 +102,7 @@ const (
 var (
 	Delays = []EventKind{
 		LaptopSleeps, LaptopOffline, LauncherPaused, HubPaused, PilotPaused, HostFrozen, HostOffline, HeadCutOff,
-		JobsSuspended, QueueBusy, QueueRefuses, SyncFails, WritesFail, PlainGC,
+		JobsSuspended, QueueBusy, QueueRefuses, SyncFails, SiteSyncFails, WritesFail, PlainGC,
 	}
 	Losses    = []EventKind{PilotKilled, HubKilled, NodeFails, JobPreempted, JobCancelled, LauncherKilled, ShutDown, Interrupted}
 	AllEvents = slices.Concat(Delays, Losses)

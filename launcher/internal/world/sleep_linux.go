@@ -94,6 +94,7 @@ func (w *World) checkFilesRest(d time.Duration) {
 	isLauncher := func(p *Process) bool { return p.role == wire.RoleLauncher }
 
 	w.Sleep(margin)
+	began := time.Now()
 	launchers, before := w.find(isLauncher), w.outputSizes()
 	w.Sleep(d - 2*margin)
 	after := w.outputSizes()
@@ -102,7 +103,9 @@ func (w *World) checkFilesRest(d time.Duration) {
 	if len(launchers) == 0 || len(awake) > 0 || !slices.Equal(launchers, w.find(isLauncher)) {
 		return
 	}
-	if !maps.Equal(before, after) {
+	var hiddenByWorld bool // see [Launch.HideOutput]
+	w.locked(func() { hiddenByWorld = !w.history.diskFailed.Before(began) })
+	if !hiddenByWorld && !maps.Equal(before, after) {
 		w.breach(Expectation, "the laptop sleeps, but its files %v have become %v", without(before, after), without(after, before))
 	}
 }
