@@ -56,6 +56,10 @@ func newSessionUser(t *testing.T, net *testbed.Net, sites string) *sessionUser {
 func (u *sessionUser) command(line string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*waitTimeout)
 	u.T.Cleanup(cancel)
+	return u.commandContext(ctx, line)
+}
+
+func (u *sessionUser) commandContext(ctx context.Context, line string) *exec.Cmd {
 	cmd := u.Net.Command(ctx, "sh", "-c", line)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = u.Dir, u.env, time.Second
 	return cmd
@@ -118,15 +122,13 @@ func TestSessionPromptsAfterLostLogin(t *testing.T) {
 	head.NoLeftovers(t)
 }
 
-func TestSessionOnAHost(t *testing.T) {
+// Files remain cached on the host. The pilot may exit when idle more often than a lost pilot would be replaced.
+func TestSessionCachesFiles(t *testing.T) {
 	longTest(t)
 	net := testbed.OddHosts(t, testbed.Oddity{Name: "lab"})
-	lab := net.Host("lab")
-	u := newSessionUser(t, net.Net, hostSite(lab, 1))
-	u.run("zorilla up --idle 2s --lease 10s", "")
+	u := newSessionUser(t, net.Net, hostSite(net.Host("lab"), 1))
+	u.run("zorilla up --idle 2s", "")
 
-	// Files remain cached on the host. The pilot may exit when idle more often than a lost pilot would be
-	// replaced.
 	u.run("head -c 20000000 /dev/urandom >data", "")
 	for range 5 {
 		if out := u.run("zorilla run wc -c data", "20000000"); strings.Contains(out, "warning") {
@@ -134,7 +136,18 @@ func TestSessionOnAHost(t *testing.T) {
 		}
 		u.awaitPs("default: 0 ")
 	}
-	u.run(`cat ~/zorilla/runs/*/events.jsonl | grep '"transfer"' | tail -1`, `"up":[23]\d{7},`)
+
+	// Only the first run has sent a megabyte or more. It may have sent two copies, if the hub was faster than the pilot.
+	u.run(`grep -lE '"type":"files".*"bytes":[0-9]{7}' ~/zorilla/runs/*/events.jsonl | wc -l`, "^1\n$")
+}
+
+func TestSessionOnAHost(t *testing.T) {
+	longTest(t)
+	net := testbed.OddHosts(t, testbed.Oddity{Name: "lab"})
+	lab := net.Host("lab")
+	u := newSessionUser(t, net.Net, hostSite(lab, 1))
+	u.run("zorilla up --idle 2s --lease 10s", "")
+	u.awaitPs("default: 0 ")
 
 	// The session's process is suspended twice, each time until its files are gone from the host.
 	defer u.command("kill -CONT " + sessionPID).Run()

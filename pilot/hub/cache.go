@@ -287,6 +287,9 @@ func (s *sweepCache) fetch(ctx context.Context, set staging.Name) error {
 	}
 
 	s.sets[set] = true
+	if !s.hub.storage.fillsCache {
+		return nil
+	}
 	if err := s.store.AddToCache(s.job); err != nil {
 		s.hub.log.Warn("cannot add files to the site's cache", "error", err)
 	}

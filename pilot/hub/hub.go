@@ -43,8 +43,10 @@ type Config struct {
 	Name    string // argv[0] for the processes that it starts from that binary
 	Log     *slog.Logger
 
-	// Cache retains the files and packages of jobs for later sessions. It may be nil.
+	// Cache has the files and packages of earlier jobs, which the hub need not download. It may be nil.
 	Cache *store.Cache
+	// FillsCache is set if the hub adds its downloads to Cache, where they no longer count towards its quota.
+	FillsCache bool
 	// Checkpoints is the node's store for checkpoints, which must still be empty. New sets its quota.
 	Checkpoints *store.Store
 	// Serve accepts connections of other nodes in the background, until ctx ends.
@@ -75,12 +77,13 @@ type Hub struct {
 func New(ctx context.Context, cfg Config) *Hub {
 	ctx, stop := context.WithCancel(ctx)
 	storage := &storage{
-		path:    cfg.Dir.Own,
-		free:    func() (int64, error) { return disk.Free(cfg.Dir.Path) },
-		library: cfg.Agent.Library(),
-		cache:   cfg.Cache,
-		warn:    cfg.Agent.ReportLimit,
-		log:     cfg.Log,
+		path:       cfg.Dir.Own,
+		free:       func() (int64, error) { return disk.Free(cfg.Dir.Path) },
+		library:    cfg.Agent.Library(),
+		cache:      cfg.Cache,
+		fillsCache: cfg.FillsCache,
+		warn:       cfg.Agent.ReportLimit,
+		log:        cfg.Log,
 	}
 	cfg.Checkpoints.Quota = storage.newLease(contentCheckpoints)
 	caches := newCaches(cfg.Agent, storage, cfg.Log)

@@ -23,12 +23,13 @@ import (
 // available to the hub. Each group of files belongs to a [lease], and is removed when that ends. If files do not
 // fit, the storage evicts leases of lower priority. It is safe for concurrent use.
 type storage struct {
-	path    func(name string) string // returns a path for a new directory
-	free    func() (int64, error)    // returns the free space of the disk, in bytes
-	library *staging.Library
-	cache   *store.Cache            // see [Config]
-	warn    func(wire.LimitReached) // sends a warning to the user; must not block
-	log     *slog.Logger
+	path       func(name string) string // returns a path for a new directory
+	free       func() (int64, error)    // returns the free space of the disk, in bytes
+	library    *staging.Library
+	cache      *store.Cache            // see [Config]
+	fillsCache bool                    // see [Config]
+	warn       func(wire.LimitReached) // sends a warning to the user; must not block
+	log        *slog.Logger
 
 	mu       sync.Mutex
 	leases   []*lease // those that have not ended, oldest first
