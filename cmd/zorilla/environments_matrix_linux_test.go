@@ -139,6 +139,7 @@ func cmdCross(ts *testscript.TestScript, neg bool, args []string) {
 		for _, host := range hosts {
 			err := ts.Exec("zorilla", slices.Concat([]string{"run", "-v", "--site", host, "-n", "1"}, w.command)...)
 			got, stderr := ts.ReadFile("stdout"), ts.ReadFile("stderr")
+			restartTimeout(ts)
 
 			cell := fmt.Sprintf("%s, %s, host %s", strings.Join(args, " "), w.name, host)
 			switch {

@@ -77,7 +77,9 @@ func params(t *testing.T, dir string) testscript.Params {
 			} {
 				env.Setenv(k, v)
 			}
-			env.Defer(watchScript(env.WorkDir, scriptTimeout(), env.T().(testing.TB).Errorf))
+			restart, stop := watchScript(env.WorkDir, scriptTimeout(), env.T().(testing.TB).Errorf)
+			env.Values[restartKey{}] = restart
+			env.Defer(stop)
 			return os.MkdirAll(tmp, 0o700)
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
@@ -210,6 +212,9 @@ func cmdRunning(ts *testscript.TestScript, neg bool, args []string) {
 
 // cmdAwait implements "await FILE [PATTERN]", which waits until the file exists and matches the pattern.
 // FILE may be a glob.
+//
+// Its timeout counts only idle time. A guest has the lowest priority, and searches the machine's system directories
+// before its first task. That takes minutes while other tests keep all cores busy.
 func cmdAwait(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 1 || len(args) > 2 {
 		ts.Fatalf("usage: await FILE [PATTERN]")
@@ -220,7 +225,7 @@ func cmdAwait(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(waitTimeout); ; <-tick.C {
+	for deadline := load.IdleTime() + waitTimeout; ; <-tick.C {
 		files, err := filepath.Glob(ts.MkAbs(args[0]))
 		ts.Check(err)
 		for _, f := range files {
@@ -228,7 +233,7 @@ func cmdAwait(ts *testscript.TestScript, neg bool, args []string) {
 				return
 			}
 		}
-		if time.Now().After(deadline) {
+		if load.IdleTime() > deadline {
 			ts.Fatalf("waited %v for %s", waitTimeout, strings.Join(args, " to match "))
 		}
 	}

@@ -165,7 +165,14 @@ func TestPythonPoolMatchesProcessPool(t *testing.T) {
 func TestPythonPoolMatchesProcessPoolOnHosts(t *testing.T) {
 	u := pythonUser(t)
 	testbed.Require(t, "python3-numpy")
-	u.run("cp ~/.config/zorilla/sites.toml . && SITE=a /usr/bin/python3 "+pythonPath("tests", "test_differential.py"), "")
+
+	// The script ends each of its programs that hangs, so it needs no timeout as a whole.
+	line := "cp ~/.config/zorilla/sites.toml . && SITE=a /usr/bin/python3 " + pythonPath("tests", "test_differential.py")
+	out, err := u.commandContext(t.Context(), line).CombinedOutput()
+	t.Logf("%s", out)
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestPythonPoolWithPrograms(t *testing.T) {

@@ -9,8 +9,10 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -30,9 +32,12 @@ func scriptTimeout() time.Duration { return long.Amount(4*time.Minute, 12*time.M
 
 // watchScript ends the processes of the script in the directory work after a timeout, so that the script fails
 // at the line that hangs and the next script can run. Time counts more slowly while the machine is busy.
-// Go programs print their goroutines before they end. The function stop ends the watch.
-func watchScript(work string, timeout time.Duration, report func(format string, args ...any)) (stop func()) {
+// Go programs print their goroutines before they end.
+//
+// The function restart starts the timeout again, and stop ends the watch.
+func watchScript(work string, timeout time.Duration, report func(format string, args ...any)) (restart, stop func()) {
 	const interval = time.Second
+	var restarted atomic.Bool
 	ctx, cancel := context.WithCancel(context.Background())
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
@@ -48,6 +53,9 @@ func watchScript(work string, timeout time.Duration, report func(format string, 
 				killLeftovers(work)
 				continue
 			}
+			if restarted.Swap(false) {
+				left = timeout
+			}
 			left -= time.Duration(float64(interval) / load.Factor())
 			if left <= 0 {
 				report("the script has not ended after %v; its processes:\n%s", timeout, strings.Join(leftoverProcesses(work), "\n"))
@@ -55,11 +63,19 @@ func watchScript(work string, timeout time.Duration, report func(format string, 
 			}
 		}
 	})
-	return func() {
+
+	restart = func() { restarted.Store(true) }
+	return restart, func() {
 		cancel()
 		watcher.Wait()
 	}
 }
+
+// restartKey is the key of a script's value that holds the function restart of [watchScript].
+type restartKey struct{}
+
+// restartTimeout starts the script's timeout again. A command that consists of many steps calls it after each.
+func restartTimeout(ts *testscript.TestScript) { ts.Value(restartKey{}).(func())() }
 
 // killLeftovers kills the local processes that a failed script has left running, such as a session.
 func killLeftovers(work string) { signalLeftovers(work, os.Kill) }
@@ -108,12 +124,24 @@ func TestWatchdogEndsHungScript(t *testing.T) {
 	cmd.Env = append(os.Environ(), "XDG_STATE_HOME="+filepath.Join(work, ".state"))
 
 	reports := 0
-	stop := watchScript(work, time.Nanosecond, func(string, ...any) { reports++ })
+	_, stop := watchScript(work, time.Nanosecond, func(string, ...any) { reports++ })
 	_, err := cmd.Output()
 	stop()
 	if err == nil || reports != 1 {
 		t.Errorf("the command ended with the error %v after %d reports, want an error and one report", err, reports)
 	}
+}
+
+func TestWatchdogSparesAdvancingScript(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		restart, stop := watchScript(t.TempDir(), 5*time.Second, t.Errorf)
+		defer stop()
+		for range 100 {
+			<-time.After(time.Second)
+			restart()
+		}
+	})
 }
 
 // A script polls with the commands until and await, which have timeouts, and not with a shell loop.

@@ -5,6 +5,7 @@ only the scripts that are marked "remote" run, at that site. Arguments select sc
 """
 
 import concurrent.futures
+import contextlib
 import copy
 import os
 import pathlib
@@ -16,7 +17,7 @@ import tempfile
 
 SITE = os.environ.get("SITE")
 OPTIONS = {"quiet": True, **({"sites": os.path.abspath("sites.toml"), "site": SITE} if SITE else {})}
-TIMEOUT = 100  # seconds for one run
+TIMEOUT = 100  # for one run, in the seconds of idle_time
 
 # Scripts contain "import POOL", which is replaced by one of these lines. They define Executor and backend.
 BACKEND = "backend = lambda: __import__('joblib').parallel_config"
@@ -30,6 +31,22 @@ shell = InteractiveShell.instance()
 for cell in open("main.py").read().split("# %%"):
     shell.run_cell(cell, store_history=True).raise_error()
 """
+
+
+def idle_time():
+    """Returns the seconds for which the average core has been idle. A busy machine thus stops this clock."""
+    ticks = int(pathlib.Path("/proc/stat").read_text().split()[4])
+    return ticks / os.sysconf("SC_CLK_TCK") / os.cpu_count()
+
+
+def communicate(process):
+    """Returns the output and the errors of a process. If it hangs, it is killed and TimeoutExpired is raised."""
+    deadline = idle_time() + TIMEOUT
+    while idle_time() < deadline:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            return process.communicate(timeout=1)
+    process.kill()
+    raise subprocess.TimeoutExpired(process.args, TIMEOUT)
 
 
 class Script:
@@ -61,10 +78,11 @@ class Script:
 
             command = self.marks.get("run", "python main.py").replace("python", shlex.quote(sys.executable), 1)
             env = {**os.environ, "NOTEBOOK": NOTEBOOK, "IPYTHONDIR": top}
-            p = subprocess.run(command, shell=True, cwd=project, env=env, stdin=subprocess.DEVNULL, capture_output=True, timeout=TIMEOUT)
+            with subprocess.Popen(command, shell=True, cwd=project, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as p:
+                output, errors = communicate(p)
             found = {path: path.read_bytes() for path in project.rglob("*") if path.is_file()}
             changed = {str(path.relative_to(project)): data for path, data in found.items() if data != files.get(path)}
-            return (p.returncode, p.stdout, changed), p.stderr.decode()
+            return (p.returncode, output, changed), errors.decode()
 
     def check(self):
         """Returns a description of the difference, or None."""
