@@ -155,3 +155,21 @@ func TestFailureReportedByHubToo(t *testing.T) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
+
+// A new launcher leaves the tasks of a site's silent pilots in that site's share, and tells its manager to wait for them.
+func TestWithheldTasksStayInShare(t *testing.T) {
+	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 4}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	given := []wire.Range{{First: 1, Count: 2}}
+	d.Shares.WithholdAt(time.Second, "b", given)
+
+	shares := d.Shares.Partitions([]string{"a", "b"}, []int{1, 0}, nil)
+	if !slices.Equal(shares[1], given) {
+		t.Errorf("the share of b is %v, want %v", shares[1], given)
+	}
+	if got := d.Shares.Assigned(shares[1]); !slices.Equal(got, given) {
+		t.Errorf("the assigned tasks of b are %v, want %v", got, given)
+	}
+}
