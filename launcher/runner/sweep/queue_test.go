@@ -68,7 +68,7 @@ func TestQueueClosesDuringPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const events = 2 * commitBurst
 		applied := 0
-		q := newQueue(func(batch []core.Event) { applied += len(batch) }, func() {})
+		q := newQueue(t.Context(), func(batch []core.Event) { applied += len(batch) }, func() {})
 		for range events {
 			q.add(core.TasksDone{})
 			synctest.Wait()
