@@ -173,7 +173,6 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		kind:            p.run,
 		demand:          p.demand,
 		meter:           j.meter,
-		stopwatch:       j.stopwatch,
 		gateway:         p.gateway,
 		network:         &networkNotices{job: job, manySites: len(j.cfg.Sites) > 1, emit: emit},
 		follower:        p.follower,

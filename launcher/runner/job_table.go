@@ -251,12 +251,14 @@ func (t *jobTable) Event(e core.Event) {
 		pass(e.Job, func(j *jobRun) {
 			j.renting.tasksEnded(e.Peer, e.Bundle.Ended)
 			j.mounts.AddTasks(e.Peer.Site, e.Bundle.Ended)
+			j.meter.Tasks(e.Peer.Site, e.Bundle.Ended)
 			j.run.Event(e)
 		})
 	case core.TasksRequeued:
 		pass(e.Job, func(j *jobRun) {
 			j.renting.tasksEnded(e.Peer, e.Ended)
 			j.mounts.AddTasks(e.Peer.Site, e.Ended)
+			j.meter.Tasks(e.Peer.Site, e.Ended)
 			j.run.Event(e)
 		})
 	case core.SweepNotice:

@@ -309,7 +309,7 @@ func (r *Runner) Info() Info {
 
 // info returns the state of the job.
 func (j *jobRun) info() JobInfo {
-	workers, used := j.meter.Read(j.stopwatch.elapsed())
+	workers, used := j.meter.Read(time.Now())
 	info := JobInfo{
 		Run:     j.name,
 		Command: j.job.CommandLine,

@@ -66,7 +66,7 @@ func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.Jo
 	if err != nil && end.Outcome == record.OutcomeSites {
 		err = r.addHint(err)
 	}
-	_, used := j.meter.Read(j.stopwatch.elapsed())
+	_, used := j.meter.Read(time.Now())
 	r.events.Emit(record.JobCounted{Job: j.name, Used: used})
 	return j.conclude(end, err, sessionSummary{})
 }

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync/atomic"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/failure"
@@ -27,7 +28,6 @@ type workerTracker struct {
 	kind      kind.Handler
 	demand    *session.Demand
 	meter     *session.Meter
-	stopwatch stopwatch // the job's
 	gateway   *gateway
 	network   *networkNotices
 	readiness *readinessTracker
@@ -57,7 +57,7 @@ func (t *workerTracker) changed(e core.WorkerChanged) {
 	rank, site := e.Key.Rank, e.Peer.Site
 
 	t.network.changed(e)
-	t.meter.Worker(t.stopwatch.elapsed(), e, t.cores)
+	t.meter.Worker(time.Now(), e, t.cores)
 	t.gateway.changed(e)
 	t.mounts.Add(site, e.Result.Mounts, e.Result.Exit)
 	if e.Change == job.HeldByHub {
