@@ -69,6 +69,18 @@ func TestTally(t *testing.T) {
 	}
 }
 
+func TestWallOfWorkerThatEndedDuringSleep(t *testing.T) {
+	var tally record.Tally
+	began := time.Now()
+	tally.Add(record.Event{Time: began, Data: record.RunStarted{Workers: 1}})
+	tally.Add(record.Event{Time: began, Data: record.WorkerChanged{Attempt: 1, State: record.WorkerRunning}})
+	tally.Add(record.Event{Time: began.Add(8 * time.Hour), Data: record.WorkerChanged{Attempt: 1, State: record.WorkerDone, Seconds: 60}})
+
+	if got := tally.Report().Workers[0].Wall; got != 60 {
+		t.Errorf("the worker ran for %v s, want 60", got)
+	}
+}
+
 func TestOut(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "out")
 	o, err := record.CreateOut("", dir, "abcdefgh", 0)

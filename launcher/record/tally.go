@@ -301,7 +301,8 @@ func (t *Tally) Report() Report {
 	for _, rank := range slices.Sorted(maps.Keys(t.Workers)) {
 		w := *t.Workers[rank]
 		if !w.Started.IsZero() && !w.Ended.IsZero() {
-			w.Wall = w.Ended.Sub(w.Started).Seconds()
+			// After a sleep, the launcher learns late that a worker has ended.
+			w.Wall = cmp.Or(w.Seconds, w.Ended.Sub(w.Started).Seconds())
 			if w.State == WorkerDone {
 				busy += w.Ended.Sub(w.Started)
 			}
