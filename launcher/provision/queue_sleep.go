@@ -50,9 +50,15 @@ func (l *queueLoop) checkSleep() time.Time {
 	d.login.noteHubLost()
 	l.queue.Slept(now.Round(0).Add(-slept))
 	s.count++
-	if !s.catchingUp && l.phase == active && d.owner.work.Err() == nil {
-		s.catchingUp = true
+	if l.phase != active || d.owner.work.Err() != nil {
+		return now
+	}
+
+	if s.hubAsked == nil {
 		s.hubAsked = make(chan struct{})
+	}
+	if !s.catchingUp {
+		s.catchingUp = true
 		d.owner.spawn(d.catchUp)
 	}
 	return now
@@ -66,7 +72,7 @@ func (d *queueDriver) catchUp(ctx context.Context) {
 		d.call(func(l *queueLoop) { sleeps = l.sleep.count })
 		d.listAfterSleep(ctx, sleeps)
 		d.askHubAfterSleep(ctx)
-		d.call(func(l *queueLoop) { l.sleep.noteHubAsked() })
+		d.call(func(l *queueLoop) { l.sleep.noteHubAsked(sleeps) })
 		if !backoff.Sleep(ctx, wakeSettle) {
 			return
 		}
@@ -94,9 +100,10 @@ func (d *queueDriver) catchUp(ctx context.Context) {
 	}
 }
 
-// noteHubAsked ends the waits of [Provisioner.AwaitHubReports].
-func (s *sleepState) noteHubAsked() {
-	if s.hubAsked != nil {
+// noteHubAsked ends the waits of [Provisioner.AwaitHubReports], unless the launcher has slept again since it
+// counted the given number of sleeps.
+func (s *sleepState) noteHubAsked(sleeps int) {
+	if s.hubAsked != nil && s.count == sleeps {
 		close(s.hubAsked)
 		s.hubAsked = nil
 	}

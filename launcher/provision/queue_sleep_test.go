@@ -64,6 +64,42 @@ func TestWakeWaitsForListingAndHub(t *testing.T) {
 	})
 }
 
+// A job waits for the hub's report on the last sleep, however far the launcher has caught up with the one before.
+func TestSecondSleepAwaitsHubAgain(t *testing.T) {
+	for name, listed := range map[string]bool{"before the listing": false, "after the hub's report": true} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				site, q := w.queueSite("das", 1)
+				w.start(site)
+				pass(time.Second)
+				wantWait := func(want bool) {
+					t.Helper()
+					began := time.Now()
+					w.p.AwaitHubReports(t.Context())
+					if waited := time.Since(began); (waited > 0) != want {
+						t.Errorf("AwaitHubReports took %v; want a wait: %v", waited, want)
+					}
+				}
+
+				w.sleep(q, time.Minute, func() {})
+				if listed {
+					q.fail(gat.OpStatus, nil)
+				}
+				pass(5 * time.Second)
+				wantWait(!listed)
+
+				w.sleep(q, time.Minute, func() {})
+				pass(time.Second)
+				wantWait(true)
+
+				q.fail(gat.OpStatus, nil)
+				pass(5 * time.Minute)
+				wantWait(false)
+			})
+		})
+	}
+}
+
 // The run may end before the launcher has caught up.
 func TestCleanupCountsSleep(t *testing.T) {
 	for name, tt := range map[string]struct {
