@@ -41,6 +41,7 @@ func (renter *Renter) retain(ctx context.Context) map[string]bool {
 }
 
 // finishExcept is [Renter.Finish] for a site with retained instances. Their fleets, the firewall and the keys remain.
+// Their logins remain open until [Renter.Close], so that the caller can ask their hubs and pilots to leave.
 func (renter *Renter) finishExcept(ctx context.Context, retained map[string]bool) error {
 	orders := make(map[int]bool)
 	for id := range retained {
@@ -73,13 +74,11 @@ func (renter *Renter) finishExcept(ctx context.Context, retained map[string]bool
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(renter.instances)) {
-		renter.instances[id].cancel() // closes the login, and leaves the instance running
 		order := renter.instances[id].order
 		text := fmt.Sprintf("instance %s keeps running for %v an hour, because it has results that were not downloaded; they are lost on %s, when its lifetime ends; the run costs at most %v at this site",
 			id, order.Hourly(), time.Now().Add(renter.remainingLifetime(order)).Format("Mon 15:04"), most)
 		renter.warn(hint.Add(text, fmt.Sprintf("zorilla attach %[1]s downloads them, and zorilla gc %[1]s deletes them; both terminate the instance", renter.Run.Name)))
 	}
-	renter.wg.Wait()
 	return errRetained
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -29,6 +30,11 @@ func TestOnlyInstanceWithResultsRemains(t *testing.T) {
 
 				if err := w.finish(); !errors.Is(err, errRetained) {
 					t.Errorf("Finish: got %v, want %v", err, errRetained)
+				}
+				defer w.renter.Close()
+				synctest.Wait()
+				if _, ok := w.forgotten.Load(holder); ok {
+					t.Error("the retained instance was reported as gone, so its hub cannot be asked to leave")
 				}
 				if running := w.want(2, 1); running[0] != holder || w.retained.Load() != 1 {
 					t.Errorf("%q runs and %d idle timers were stopped, want only %s without its timer", running, w.retained.Load(), holder)

@@ -47,6 +47,8 @@ type world struct {
 	sealed   atomic.Int32 // number of instances that were asked to power off
 	retained atomic.Int32 // number of instances that were asked to stop their idle timer
 
+	forgotten sync.Map // has the IDs of the instances for which [Host.Forget] was called
+
 	// A test may change these fields before it calls start.
 	account  *Account
 	site     *sites.Site
@@ -258,7 +260,7 @@ type fakeHost struct {
 
 func (h fakeHost) StartHub(address string) (string, error) { return address, nil }
 func (h fakeHost) Spare()                                  { h.endPilot(h.id, wire.ReasonNotNeeded) }
-func (h fakeHost) Forget()                                 {}
+func (h fakeHost) Forget()                                 { h.forgotten.Store(h.id, true) }
 
 func (h fakeHost) StartPilot(string, time.Duration) error {
 	if h.pilotErr == nil {
