@@ -5,6 +5,9 @@
 // reads that clock every second in a goroutine that does nothing else. A long gap between two readings is therefore a
 // sleep, and a loop that is merely busy or blocked causes none.
 //
+// That clock stands still in a paused virtual machine, such as WSL 2 on a sleeping host. Only the wall clock jumps
+// there, so a Detector reads both and takes the larger gap. A wall clock that is set forward also counts as a sleep.
+//
 // There is no notification, because a loop's own timer could fire first. A loop instead asks its [Watcher] after it
 // has gathered the facts for a decision, and before it acts on them.
 //
@@ -31,12 +34,13 @@ type Detector struct {
 
 	mu     sync.Mutex
 	readAt time.Duration // the latest reading of the clock
+	wallAt time.Time     // the latest reading of the wall clock
 	total  time.Duration // the length of all sleeps so far
 }
 
 // NewDetector returns a Detector that works until ctx ends. The clock must advance while the machine is suspended.
 func NewDetector(ctx context.Context, clock func() time.Duration) *Detector {
-	d := &Detector{clock: clock, readAt: clock()}
+	d := &Detector{clock: clock, readAt: clock(), wallAt: time.Now().Round(0)}
 	go func() {
 		for backoff.Sleep(ctx, readInterval) {
 			d.read()
@@ -45,15 +49,17 @@ func NewDetector(ctx context.Context, clock func() time.Duration) *Detector {
 	return d
 }
 
-// read reads the clock, and returns the length of all sleeps so far.
+// read reads the clocks, and returns the length of all sleeps so far.
 func (d *Detector) read() time.Duration {
 	now := d.clock()
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if gap := now - d.readAt; gap >= minSleep {
+	wall := time.Now().Round(0)
+	if gap := max(now-d.readAt, wall.Sub(d.wallAt)); gap >= minSleep {
 		d.total += gap
 	}
+	d.wallAt = wall
 	d.readAt = max(d.readAt, now) // another goroutine may have stored a later reading
 	return d.total
 }

@@ -1,6 +1,7 @@
 package sleep_test
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -53,6 +54,19 @@ func TestBlockedLoopAndBriefStopAreNoSleep(t *testing.T) {
 		wantSlept(t, w, 0)
 
 		m.suspend(5 * time.Second)
+		wantSlept(t, w, 0)
+	})
+}
+
+// In a paused virtual machine no goroutine runs, and only the wall clock advances.
+func TestPausedVirtualMachine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, pause := context.WithCancel(t.Context())
+		w := sleep.NewDetector(ctx, func() time.Duration { return 0 }).Watch()
+
+		pause()
+		<-time.After(time.Hour)
+		wantSlept(t, w, time.Hour)
 		wantSlept(t, w, 0)
 	})
 }
