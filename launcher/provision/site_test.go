@@ -35,3 +35,25 @@ func TestDeferredSiteIgnoresShortageFromBeforeSleep(t *testing.T) {
 		}
 	})
 }
+
+func TestCloudDistrustsDemandAfterPossibleOutage(t *testing.T) {
+	var c hubContact
+	now := time.Now()
+	for i, step := range []struct {
+		after              time.Duration
+		inContact, settled bool
+	}{
+		{0, true, true},
+		{time.Second, false, false},
+		{rejoinTime, true, false},
+		{rejoinTime, true, true},
+		{time.Minute, true, false}, // the loop was blocked
+		{rejoinTime, true, false},
+		{rejoinTime, true, true},
+	} {
+		now = now.Add(step.after)
+		if got := c.check(now, step.inContact); got != step.settled {
+			t.Errorf("step %d, %+v: got %v", i, step, got)
+		}
+	}
+}
