@@ -287,3 +287,17 @@ func TestSiteIsNotReadyBeforeJobIsSaved(t *testing.T) {
 		t.Errorf("the site waits for the saved job: %v, and is ready afterwards: %v; want both", awaited, ready)
 	}
 }
+
+// A site must not be called ready before the handover of the job has begun.
+func TestHandoverBeginsBeforeSiteIsReady(t *testing.T) {
+	r := newReadinessTest(t, true)
+	r.das.state = record.SiteSkipped
+	r.ordered("lab")
+
+	begunFirst := false
+	r.begin = func() { begunFirst = !r.promisesLab() }
+	r.answered("lab", wire.NodeID{1}, true, "")
+	if ready := r.promisesLab(); !begunFirst || !ready {
+		t.Errorf("the handover begins first: %v, and the site is ready afterwards: %v; want both", begunFirst, ready)
+	}
+}

@@ -99,7 +99,7 @@ func (tr *Tracker) install(ranks []uint32) (err error) {
 	}
 
 	if err == nil {
-		err = errors.Join(disk.Sync(filepath.Join(tr.Out.Name(), DirName)), disk.Sync(tr.Out.Name()))
+		err = errors.Join(tr.syncDir(filepath.Join(tr.Out.Name(), DirName)), tr.syncDir(tr.Out.Name()))
 	}
 
 	for _, rank := range ranks {

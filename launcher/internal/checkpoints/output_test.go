@@ -75,6 +75,7 @@ func TestOlderCheckpointIsRetainedUntilDurable(t *testing.T) {
 func TestCheckpointIsSyncedBeforeItReplaces(t *testing.T) {
 	disktest.EachFailure(t, func(t *testing.T, n int) *disktest.Disk {
 		const final, part = DirName + "/worker-0/state", DirName + "/worker-0" + partSuffix + "/state"
+		const old = DirName + "/worker-0" + oldSuffix + "/state"
 		out, err := record.LockOut(t.TempDir(), 0)
 		if err != nil {
 			t.Fatal(err)
@@ -86,6 +87,14 @@ func TestCheckpointIsSyncedBeforeItReplaces(t *testing.T) {
 		out.Disk = disk
 
 		tr := &Tracker{Config: Config{Out: out.Root, Sync: out.Sync, Name: func(uint32) string { return "worker-0" }}}
+		var renamedIn []string // the directories that were synced after the rename, while the older checkpoint existed
+		tr.syncDir = func(dir string) error {
+			if disktest.Read(out.Path, final) == "newer" && disktest.Read(out.Path, old) == "older" {
+				renamedIn = append(renamedIn, dir)
+			}
+			return nil
+		}
+
 		err = tr.install([]uint32{0})
 		want := "older"
 		if disktest.Read(disk.Synced(), part) == "newer" {
@@ -93,6 +102,10 @@ func TestCheckpointIsSyncedBeforeItReplaces(t *testing.T) {
 		}
 		if got := disktest.Read(out.Path, final); got != want || (err != nil) != disk.HasFailed() {
 			t.Errorf("the checkpoint is the %s one, want the %s one; error %v", got, want, err)
+		}
+		dirs := []string{filepath.Join(out.Root.Name(), DirName), out.Root.Name()}
+		if err == nil && !slices.Equal(renamedIn, dirs) {
+			t.Errorf("the directories %q were synced after the rename, want %q", renamedIn, dirs)
 		}
 		return disk
 	})

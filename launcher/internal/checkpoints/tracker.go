@@ -88,6 +88,8 @@ type Tracker struct {
 	wake    chan struct{} // wakes the goroutine that starts copies; has a buffer of one
 	urgent  chan struct{} // signals that a pilot waits for its checkpoint to reach the disk
 
+	syncDir func(path string) error // [disk.Sync]; unlike Sync, it omits the directory's files
+
 	mu sync.Mutex
 	catalog
 	tickets  map[wire.Ticket]*point
@@ -110,6 +112,7 @@ func New(ctx context.Context, cfg Config) *Tracker {
 		runners: make(map[uint32]runner), earlier: make(map[uint32]*earlierCheckpoint), exported: make(map[uint32]*point)}
 	k.catalog = catalog{ranks: cfg.Ranks, units: make(map[uint32]*unit), dropped: k.forget}
 	k.began = time.Now()
+	k.syncDir = disk.Sync
 	k.findEarlier()
 	ctx, k.stop = context.WithCancel(ctx)
 	k.running.Go(func() { k.run(ctx) })

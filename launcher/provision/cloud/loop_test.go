@@ -371,3 +371,21 @@ func TestNothingIsRentedAfterSleepWithoutListing(t *testing.T) {
 		w.want(1, 1)
 	})
 }
+
+// An instance ends itself if nobody logs in. After a sleep, that does not show that logins fail.
+func TestInstanceThatEndsDuringSleepIsReplaced(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.provider.Set(cloudtest.Behavior{NoAddresses: true})
+		must(t, w.start(1))
+		id := w.want(1, 1)[0]
+
+		w.provider.Set(cloudtest.Behavior{ListErr: errOffline})
+		w.sleep.Store(int64(time.Minute))
+		pass(2 * time.Second)
+		must(t, w.provider.Terminate(id))
+		w.provider.Set(cloudtest.Behavior{})
+
+		pass(wakeSettle + 10*time.Second)
+		w.want(2, 1)
+	})
+}

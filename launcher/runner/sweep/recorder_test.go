@@ -1,15 +1,22 @@
 package sweep
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
+	"github.com/zorilla-grid/zorilla/launcher/internal/disktest"
 	"github.com/zorilla-grid/zorilla/launcher/internal/failure"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -84,5 +91,63 @@ func TestCommitOrder(t *testing.T) {
 	r.requeue(core.TasksRequeued{Ended: ended})
 	if got := events[0].(record.TasksRequeued); got.Done != 1 || got.Failed != 2 || o.table.dir.Count(tasks.Waiting) != 3 {
 		t.Errorf("got the event %+v and %d waiting tasks, want 1 done and 2 failed tasks to wait again", got, o.table.dir.Count(tasks.Waiting))
+	}
+}
+
+// A task that has failed, or whose results were not delivered, may run again, and then needs its checkpoint.
+func TestCommitRemovesOnlyCheckpointsOfDoneTasks(t *testing.T) {
+	const done, failed, undelivered = 0, 1, 2
+	job := newSweep(t)
+	job.HideTaskOutput = true
+	o := open(t, job)
+	defer o.Close(ignore)
+
+	out, err := os.OpenRoot(t.TempDir())
+	must(t, err)
+	defer out.Close()
+	disktest.Write(t, out.Name(), map[string]string{"checkpoints/task-0/a": "", "checkpoints/task-1/a": "", "checkpoints/task-2/a": ""})
+	follower := follow.New(follow.Config{})
+	follower.Checkpoints = checkpoints.New(t.Context(), checkpoints.Config{
+		Sites:   func() []*sites.Site { return nil },
+		Tasks:   3,
+		Out:     out,
+		Name:    func(index uint32) string { return fmt.Sprint("task-", index) },
+		Emit:    func(record.EventData) {},
+		Peers:   func(context.Context) []wire.Peer { return nil },
+		Earlier: &checkpoints.Earlier{Index: func(number int) int { return number }, Done: func(uint32) bool { return false }},
+	})
+
+	r := &recorder{
+		job:   job,
+		table: o.table,
+		pass:  o.pass,
+		take: func(e core.TasksDone) *bundle {
+			if e.Bundle.Ended[0].Index == undelivered {
+				return &bundle{undelivered: new(record.Undelivered)}
+			}
+			return nil
+		},
+		parked:   new(parkedTasks),
+		follower: follower,
+		diagnose: failure.NewExplainer(failure.Job{}).Explain,
+		origin:   time.Now,
+		sync:     func(...string) error { return nil },
+		setRows:  func(map[int]tasks.Row) {},
+		release:  func([]core.TasksDone) {},
+		emit:     func(record.EventData) {},
+		failed:   make(map[int]bool),
+	}
+	ended := []wire.TaskEnd{
+		{Index: done, Exit: wire.Exit{Reason: wire.ExitProgram}},
+		{Index: failed, Exit: wire.Exit{Reason: wire.ExitProgram, Signal: 9}},
+		{Index: undelivered, Exit: wire.Exit{Reason: wire.ExitProgram}},
+	}
+	r.commit(t.Context(), []core.TasksDone{{Bundle: wire.Bundle{Ended: ended[:undelivered]}}, {Bundle: wire.Bundle{Ended: ended[undelivered:]}}})
+	follower.Checkpoints.Close(t.Context())
+
+	got, err := fs.Glob(out.FS(), "checkpoints/*")
+	must(t, err)
+	if want := []string{"checkpoints/task-1", "checkpoints/task-2"}; !slices.Equal(got, want) {
+		t.Errorf("got the checkpoints %q, want %q", got, want)
 	}
 }
