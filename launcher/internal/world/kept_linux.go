@@ -129,7 +129,7 @@ func (w *World) circumstanceOfLoss(a *attempt) Circumstance {
 	case a.wasStoppedWithoutContact():
 		return StoppedWithoutContact
 	}
-	return ""
+	return a.repeatedAfter
 }
 
 // wasStoppedWithoutContact reports whether the user stopped the attempt's run before the launcher could have learned

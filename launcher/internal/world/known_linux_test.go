@@ -27,6 +27,11 @@ var knownFailures = []knownFailure{
 	{"TestSchedulerRefusesAtNight", world.Continues, world.HubWasRefused},
 	{"TestNodeFailsWithoutHub", world.Clean, world.NodeHadFailed},
 	{"TestJobIsPreemptedOften", world.Completes, world.ManyPilotsWereLost},
+	{"TestOutageRepeatsFinishedLoan", world.Kept, world.HubsLostContact},
+	{"TestOutageRepeatsRunningLoan", world.Restarts, world.HubsLostContact},
+	{"TestOutageEndsLoans", world.Continues, world.HubsLostContact},
+	{"TestBorrowerLosesHub", world.Restarts, world.HubWasLost},
+	{"TestCheckpointSweepLosesHub", world.Continues, world.NoHubKnewCheckpoints},
 }
 
 func (k knownFailure) explains(b world.Breach) bool {

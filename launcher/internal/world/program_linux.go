@@ -54,6 +54,8 @@ type attempt struct {
 	released   bool      // its result may disappear, or its loss has been reported
 
 	endedNearLauncher bool // the hubs had not taken the launcher's place when it ended
+
+	repeatedAfter Circumstance // the accident that preceded the next start of its program
 }
 
 func (a *attempt) site() *Site { return a.pilot.machine.site }

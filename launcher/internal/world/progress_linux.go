@@ -209,6 +209,10 @@ func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
 		return HubWasRefused
 	case l.job.Checkpoint && slices.ContainsFunc(l.attempts(), leftCheckpoint):
 		return CheckpointWentToLaptop
+	case l.job.Checkpoint && l.job.Tasks > 0 && len(s.alive(wire.RoleHub)) == 0:
+		return NoHubKnewCheckpoints
+	case l.couldNotBorrow(s):
+		return HubsLostContact
 	}
 	return ""
 }

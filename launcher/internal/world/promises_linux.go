@@ -61,6 +61,8 @@ const (
 	CheckpointWentToLaptop Circumstance = "a task was stopped while the launcher was connected"
 	NodeHadFailed          Circumstance = "the files are on a compute node that has failed"
 	ManyPilotsWereLost     Circumstance = "more than three pilots were lost"
+	HubsLostContact        Circumstance = "the connection between two hubs broke while the launcher was away"
+	NoHubKnewCheckpoints   Circumstance = "the sweep has checkpoints, and the site had no hub"
 )
 
 // A Breach is a broken promise.
@@ -208,6 +210,7 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 			}
 			earlier = append(earlier, e)
 			e.released = e.released || !e.finished || e.stayedUnreachable()
+			e.repeatedAfter = w.circumstanceOfRepeat(e, a.site())
 			switch {
 			case w.mayRepeat(e):
 			case e.finished:
@@ -226,7 +229,7 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 	w.Logf("%s starts at step %d", a, step)
 
 	for _, e := range needless {
-		w.breach(Restarts, "%s has started, although nothing had happened to %s", a, e)
+		w.breachAfter(Restarts, e.repeatedAfter, "%s has started, although nothing had happened to %s", a, e)
 	}
 	for _, e := range finished {
 		w.reportLoss(e, "its program has started again")

@@ -1,0 +1,102 @@
+package world_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+)
+
+// startLoan starts a sweep of three tasks on a host and a full cluster, and closes the laptop. It returns when the host
+// has run the last task for 20 s. That task is borrowed from the cluster, whose node becomes free three minutes later.
+func startLoan(w *world.World, takes time.Duration) (lab, das *world.Site, sweep *world.Launch) {
+	lab, das = w.Host("lab", 1), w.Cluster("das", 1)
+	w.JoinNetworks()
+	busy := 2*takes + 20*second + 3*minute
+	go das.Occupy(busy)
+	sweep = w.Start(world.Job{Tasks: 3, Takes: takes})
+	sweep.AwaitReady(lab, das)
+	w.Sleep(20 * second)
+
+	go w.CloseLaptop(busy + minute)
+	sweep.AwaitStarts(3)
+	w.Sleep(20 * second)
+	return lab, das, sweep
+}
+
+// A lender is offline for 45 s at night, and the borrower finishes the task meanwhile. The hubs cannot connect again
+// without the launcher, so the lender takes the task back.
+func TestOutageRepeatsFinishedLoan(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		_, das, sweep := startLoan(w, minute)
+		das.Head.Disconnect(45 * second)
+		sweep.Succeeds()
+	})
+}
+
+// The same for a task that still runs at the borrower.
+func TestOutageRepeatsRunningLoan(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		_, das, sweep := startLoan(w, 4*minute)
+		das.Head.Disconnect(45 * second)
+		sweep.Succeeds()
+	})
+}
+
+// After the same outage, an idle host cannot borrow the tasks that wait for a full cluster.
+func TestOutageEndsLoans(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab, das := w.Host("lab", 1), w.Cluster("das", 1)
+		w.JoinNetworks()
+		go das.Occupy(10 * minute)
+		sweep := w.Start(world.Job{Tasks: 6, Takes: minute})
+		sweep.AwaitReady(lab, das)
+		w.Sleep(20 * second)
+
+		time.AfterFunc(minute, func() { das.Head.Disconnect(45 * second) })
+		w.CloseLaptop(10 * minute)
+		sweep.Succeeds()
+	})
+}
+
+// The borrower's hub is killed. The lender takes the running task back after two minutes, but the borrower's pilot
+// would take over only after node_timeout.
+func TestBorrowerLosesHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab, _, sweep := startLoan(w, 4*minute)
+		lab.AwaitHub().Kill()
+		sweep.Succeeds()
+	})
+}
+
+// The connection between the hubs survives a brief outage, and so does the loan.
+func TestLoanSurvivesBriefOutage(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		_, das, sweep := startLoan(w, minute)
+		das.Head.Disconnect(10 * second)
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 3, "%d starts for 3 tasks", sweep.Starts())
+	})
+}
+
+// loseHubAtNight runs two tasks on a host with one slot. The hub is killed during the first, while the laptop sleeps.
+func loseHubAtNight(w *world.World, checkpoint bool) {
+	solo := w.Host("solo", 1, "node_timeout = '1m'")
+	sweep := w.Start(world.Job{Tasks: 2, Takes: minute, Checkpoint: checkpoint})
+	sweep.AwaitReady(solo)
+	w.Sleep(10 * second)
+
+	time.AfterFunc(40*second, solo.AwaitHub().Kill)
+	w.CloseLaptop(9 * minute)
+	sweep.Succeeds()
+}
+
+// The pilot takes over from the hub, and starts the second task.
+func TestSweepLosesHub(t *testing.T) {
+	runLong(t, func(w *world.World) { loseHubAtNight(w, false) })
+}
+
+// Only the hub knew that the second task has no checkpoint, so the pilot leaves that task for the launcher.
+func TestCheckpointSweepLosesHub(t *testing.T) {
+	runLong(t, func(w *world.World) { loseHubAtNight(w, true) })
+}
