@@ -232,3 +232,27 @@ func TestOverviewOfHubLink(t *testing.T) {
 		}
 	}
 }
+
+// A pilot uses its second hub while its own is silent. It returns to its own hub when that connects again.
+func TestPilotReturnsToOwnHub(t *testing.T) {
+	t.Parallel()
+	w := clusters(t, 1, map[string]string{"a": "L", "b": "L"})
+	w.link("a0", "hub-b", 8*time.Millisecond)
+	w.run(time.Minute)
+	wantFirst := func(when, want string) {
+		t.Helper()
+		if got := w.names[w.node("a0").Hubs()[0]]; got != want {
+			t.Errorf("%s, the pilot's first hub is %s, want %s", when, got, want)
+		}
+	}
+
+	w.isolate("hub-a")
+	w.run(20 * time.Second)
+	w.unlink("a0", "hub-a")
+	wantFirst("during the silence", "hub-b")
+
+	w.lose = nil
+	w.link("a0", "hub-a", 200*time.Microsecond)
+	w.run(time.Minute)
+	wantFirst("after the silence", "hub-a")
+}

@@ -127,9 +127,9 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 		}
 	}
 
-	n.routing.updateHubs()
 	n.peers.departed.drop(p.ID)
 	n.watch.linkUp(now, l, timeout)
+	n.routing.updateHubs() // only now is the peer no longer suspected; see TestPilotReturnsToOwnHub
 	n.routing.linkUp(now, l)
 	if !l.isGuest() {
 		n.cards.linkUp(now, p.ID)

@@ -100,3 +100,22 @@ func TestSweepLosesHub(t *testing.T) {
 func TestCheckpointSweepLosesHub(t *testing.T) {
 	runLong(t, func(w *world.World) { loseHubAtNight(w, true) })
 }
+
+// A hub is paused at night, and its pilot turns to the hub of another site. The pilot must return afterwards, because a
+// hub that serves no pilot leaves after ten minutes without the launcher.
+func TestHubStaysAfterPause(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		east, west := w.Host("east", 1), w.Host("west", 1)
+		w.JoinNetworks()
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 13 * minute})
+		sweep.AwaitReady(east, west)
+		w.Sleep(20 * second)
+
+		go w.CloseLaptop(13 * minute)
+		w.Sleep(minute)
+		east.AwaitHub().Pause(45 * second)
+		w.Sleep(10*minute + 30*second)
+		w.Require(len(east.Hubs()) == 1, "the hub has left while its pilot runs a task")
+		sweep.Succeeds()
+	})
+}
