@@ -25,6 +25,8 @@ var knownFailures = []knownFailure{
 	{"TestCheckpointOfTheEvening", world.Continues, world.CheckpointWentToLaptop},
 	{"TestWaitingTaskFreesItsSlot", world.Continues, world.CheckpointWentToLaptop},
 	{"TestSchedulerRefusesAtNight", world.Continues, world.HubWasRefused},
+	{"TestAttachIsKilledAtOnce", world.Kept, world.AttachWasKilled},
+	{"TestTaskWaitsBesideNewPilot", world.Continues, world.PilotWasReplaced},
 	{"TestNodeFailsWithoutHub", world.Clean, world.NodeHadFailed},
 	{"TestJobIsPreemptedOften", world.Completes, world.ManyPilotsWereLost},
 	{"TestOutageRepeatsFinishedLoan", world.Kept, world.HubsLostContact},
@@ -201,6 +203,48 @@ func TestNodeFailsWithoutHub(t *testing.T) {
 		node := sweep.Pilot(1).Machine()
 		das.AwaitHub().Kill()
 		node.Crash()
+		sweep.Succeeds()
+	})
+}
+
+// A worker is replaced and finishes without a launcher. Attach is then killed, and the hub starts the worker again.
+func TestAttachIsKilledAtOnce(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		go das.Occupy(minute)
+		job := w.Start(world.Job{Workers: 2, Takes: minute})
+		job.AwaitReady(das)
+		job.Launcher().Kill()
+
+		first := job.Pilot(1)
+		w.Sleep(30 * second)
+		first.Kill()
+		job.AwaitFinishes(2)
+		w.Sleep(minute)
+
+		for range 2 {
+			w.Require(job.Attach(), "the run cannot be taken over")
+			w.Sleep(second / 2)
+			job.Launcher().Kill()
+			w.Sleep(2 * minute)
+		}
+		w.Require(job.Attach(), "the run cannot be taken over")
+		job.Succeeds()
+	})
+}
+
+// The only pilot of a host is killed at night. The launcher wakes and replaces it, but the lost task still waits.
+func TestTaskWaitsBesideNewPilot(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Host("lab", 2)
+		lab.SlowDown(world.Slowness{Login: 2 * second})
+		sweep := w.Start(world.Job{Tasks: 4, AtOnce: 1, Takes: minute, OutAt: "lab"})
+		sweep.AwaitReady(lab)
+
+		time.AfterFunc(150*second, sweep.Pilot(1).Kill)
+		w.CloseLaptop(5 * minute)
+		w.Sleep(28 * second)
+		w.CloseLaptop(7 * minute)
 		sweep.Succeeds()
 	})
 }

@@ -301,7 +301,7 @@ func (u *user) accepts(status int) (ok bool) {
 		needsInstances := len(u.sites) == 1 && sky != nil && (len(sky.cloud.instances) == 0 || slices.ContainsFunc(sky.cloud.instances, hasEnded))
 
 		// Results that cannot be written remain at their site.
-		diskHasFailed := u.w.history.diskFailed.After(u.run.launcher.started)
+		diskHasFailed := !u.w.history.diskFailed.Before(u.run.launcher.started)
 
 		ok = needsInstances || diskHasFailed || u.run.startedDuringFault
 	})

@@ -204,11 +204,19 @@ func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
 		isWaiting := !a.ended.IsZero() && !a.finished && !a.superseded
 		return isWaiting && a.site() == s && a.endedNearLauncher
 	}
+	awaitsReplacement := func(a *attempt) bool {
+		wasKilledAtNight := a.pilot.killed && !a.finished && !a.endedNearLauncher
+		isReplacement := func(p *Process) bool { return p.started.After(a.ended) }
+		return wasKilledAtNight && !a.superseded && slices.ContainsFunc(s.alive(wire.RolePilot), isReplacement)
+	}
+
 	switch {
 	case s.queue != nil && s.queue.refusedToHub >= 3:
 		return HubWasRefused
 	case l.job.Checkpoint && slices.ContainsFunc(l.attempts(), leftCheckpoint):
 		return CheckpointWentToLaptop
+	case s.queue == nil && slices.ContainsFunc(l.attempts(), awaitsReplacement):
+		return PilotWasReplaced
 	case l.job.Checkpoint && l.job.Tasks > 0 && len(s.alive(wire.RoleHub)) == 0:
 		return NoHubKnewCheckpoints
 	case l.couldNotBorrow(s):
