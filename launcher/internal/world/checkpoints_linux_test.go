@@ -18,7 +18,7 @@ var keepData = map[string]string{"anywhere": "keep_data = 'anywhere'", "here": w
 func TestJobOutlivesItsCluster(t *testing.T) {
 	for name, key := range keepData {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				east, west := w.Cluster("east", 1, key), w.Cluster("west", 1)
 				go west.Occupy(10 * second)
 				job := w.Start(world.Job{Takes: 200 * second, Checkpoint: true})

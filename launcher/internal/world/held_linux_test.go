@@ -116,7 +116,7 @@ func TestPilotsEndWithoutHub(t *testing.T) {
 	for name, story := range stories {
 		for how, stayAway := range absences {
 			t.Run(name+" "+how, func(t *testing.T) {
-				runLong(t, func(w *world.World) {
+				runCostly(t, func(w *world.World) {
 					das := w.Cluster("das", 2, "walltime = '15m'", "shared = '"+story.shared+"'")
 					job := story.job
 					job.Takes = 3 * minute

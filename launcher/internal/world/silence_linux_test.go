@@ -169,7 +169,7 @@ func TestLongNodeTimeout(t *testing.T) {
 
 // The delay between hubs stays well below a short lease.
 func TestReapedHubWithShortLease(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		job := w.Start(world.Job{Takes: 10 * minute, Lease: 2 * minute})
 		job.AwaitStarts(1)
@@ -202,7 +202,7 @@ func TestOneSilentHostWithoutHub(t *testing.T) {
 
 // A launcher that has taken over asks the scheduler about a silent pilot, although it has submitted nothing itself.
 func TestSuspendedAfterAttach(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		job := w.Start(world.Job{Takes: 3 * minute})
 		job.AwaitReady(das)
@@ -301,7 +301,7 @@ func TestAttachToPausedPilot(t *testing.T) {
 func TestAttachReachesSiteLate(t *testing.T) {
 	for name, pause := range map[string]time.Duration{"pilots answer": second, "one pilot stays paused": 7 * minute} {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				sky := w.Cloud("sky", 500*iaas.Dollar, "pilots = 3")
 				sweep := w.Start(world.Job{Tasks: 20, Takes: 70 * second})
 				sweep.AwaitReady(sky)
