@@ -295,10 +295,8 @@ func (u *user) accepts(status int) (ok bool) {
 	}
 
 	u.w.locked(func() {
-		// The cap may be too small or used up, and attach replaces no instance.
-		hasEnded := func(in *instance) bool { return !in.ended.IsZero() }
 		sky := u.sites[Cloud]
-		needsInstances := len(u.sites) == 1 && sky != nil && (len(sky.cloud.instances) == 0 || slices.ContainsFunc(sky.cloud.instances, hasEnded))
+		needsInstances := len(u.sites) == 1 && sky != nil && sky.cloud.mayLackInstances()
 
 		// Results that cannot be written remain at their site.
 		diskHasFailed := !u.w.history.diskFailed.Before(u.run.launcher.started)
@@ -306,4 +304,11 @@ func (u *user) accepts(status int) (ok bool) {
 		ok = needsInstances || diskHasFailed || u.run.startedDuringFault
 	})
 	return ok
+}
+
+// mayLackInstances reports whether a run may have ended for lack of instances. The cap may be too small or used up, and
+// attach replaces none. The caller holds w.mu.
+func (c *cloud) mayLackInstances() bool {
+	hasEnded := func(in *instance) bool { return !in.ended.IsZero() }
+	return len(c.instances) == 0 || slices.ContainsFunc(c.instances, hasEnded)
 }

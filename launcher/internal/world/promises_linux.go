@@ -165,7 +165,7 @@ func (h *history) follow(w *World) {
 		}
 		cutOff := !p.exited && p.isCutOff(present)
 		hubLosesLauncher := p.role == wire.RoleHub && p.paused == 0 && !p.unreached.holds()
-		if cutOff && hubLosesLauncher {
+		if cutOff && hubLosesLauncher && present {
 			h.departure = append(h.departure, time.Now())
 		}
 		p.unreached.set(cutOff)
