@@ -21,7 +21,7 @@ type Placer struct {
 	Wanted []string // see [staging.ResultRequest]
 
 	// PutAtSite replaces an entry of the run's output directory at a site. It is nil if there is no such directory. Files
-	// maps paths in the entry to paths on this machine.
+	// maps paths in the entry to paths on this machine. It may be called concurrently.
 	PutAtSite func(ctx context.Context, name string, files map[string]string) error
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"sync"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/disktest"
@@ -149,12 +150,15 @@ func TestFetchedResultsFillOnlyGaps(t *testing.T) {
 func TestFetchedResultsGoToSite(t *testing.T) {
 	for _, failing := range []string{"", "task-10", tasks.TableName} {
 		e := newEndedSweep(t)
+		var mu sync.Mutex
 		atSite := make(map[string]bool)
 		e.placer.PutAtSite = func(_ context.Context, name string, files map[string]string) error {
 			if name == failing {
 				return os.ErrPermission
 			}
 			_, err := os.Stat(files["."])
+			mu.Lock()
+			defer mu.Unlock()
 			atSite[name] = err == nil
 			return nil
 		}
