@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
-// A rerun gets each field of the request, and what the job has added to it.
+// A rerun gets each field of the request, including those that the job has set.
 func TestSavedSweepHasWholeRequest(t *testing.T) {
 	var job workload.Job
 	filltest.Fill(&job)

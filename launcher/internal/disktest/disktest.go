@@ -1,4 +1,4 @@
-// Package disktest provides a disk on which a test sees what has been synced, and makes a sync fail.
+// Package disktest provides a fake disk that records the synced files, and can make a sync fail.
 package disktest
 
 import (

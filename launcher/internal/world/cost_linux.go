@@ -41,7 +41,7 @@ func (c *cloud) checkCap(last *instance) {
 	}
 }
 
-// highestCost returns what the instance has cost, or will have cost at the end of its lifetime. The caller holds w.mu.
+// highestCost returns the cost of the instance until its actual end, or else the end of its lifetime. The caller holds w.mu.
 func (in *instance) highestCost() iaas.Money {
 	end := in.ended
 	if end.IsZero() {

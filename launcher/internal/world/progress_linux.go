@@ -141,8 +141,9 @@ func (s *Site) isInDoubt() bool {
 		if p.alive() {
 			return p.paused > 0 || p.machine.unplugged > 0
 		}
-		diedSilently := p.machine.down && !p.doomed.IsZero() || p.role == wire.RoleHub && p.killed
-		return diedSilently && time.Since(p.ended) < s.silenceLimit()
+		lostPower := p.machine.down && !p.doomed.IsZero()
+		isKilledHub := p.role == wire.RoleHub && p.killed
+		return (lostPower || isKilledHub) && time.Since(p.ended) < s.silenceLimit()
 	})
 }
 

@@ -19,7 +19,7 @@ var promises = []world.Promise{
 	world.Continues, world.Completes, world.Clean, world.Cap, world.Idle,
 }
 
-// A tally counts what the scenarios of a set have tested and found. It is safe for concurrent use.
+// A tally counts the tested promises and the known failures of a set of scenarios. It is safe for concurrent use.
 type tally struct {
 	mu        sync.Mutex
 	applies   map[world.Promise]int

@@ -77,8 +77,8 @@ func (p *Process) awaitAwake() bool {
 	return p.w.await(p.ctx, func() bool { return p.paused == 0 })
 }
 
-// checkAwake records a breach if a launcher does something while it sleeps. In the instant in which it falls asleep,
-// it may still finish what it has begun.
+// checkAwake records a breach if a launcher does something while it sleeps. It ignores an action at the same
+// virtual instant as the start of the sleep.
 func (p *Process) checkAwake(format string, args ...any) {
 	var asleep bool
 	p.w.locked(func() { asleep = p.alive() && p.paused > 0 && time.Now().After(p.sleep.pausedAt) })

@@ -382,8 +382,8 @@ func TestIncompleteResultsAreRetained(t *testing.T) {
 	})
 }
 
-// Only a program that has exited with status 0 is done. Attach records the same row as a live run, from what the host
-// has retained.
+// Only a program that has exited with status 0 is done. Attach records the same row as a live run, from the results
+// that the host has retained.
 func TestRowOfEachExit(t *testing.T) {
 	overMemory := wire.Reason{Code: wire.ReasonOverMemory}
 	for name, tt := range map[string]struct {
