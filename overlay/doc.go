@@ -117,6 +117,14 @@
 //	overlay/transport TestLoopback
 //	overlay/transport TestLoopbackIsNotForged
 //
+// If the direct link between two hubs breaks, both repeat the hole punch that has made it, for at most 16 hours. They
+// use no other port or address, and connect only to each other. No other node does that.
+//
+//	overlay/transport TestHubsRestoreTheirLink
+//	overlay/transport TestRestoringIsBounded
+//	overlay/transport TestRestoringAcceptsOnlyThePeer
+//	overlay/transport TestOnlyBrokenHubLinksAreRestored
+//
 // Streams through hubs are encrypted end to end. Every flooded or forwarded message is signed by
 // its author: adverts, ends of jobs, tables of free slots, death notices, links between hubs, and
 // cards. A hub can drop these messages, but can change only their next recipient. A peer that

@@ -33,6 +33,7 @@
 //	acceptor       limits incoming connections until they have authenticated
 //	connector      secures a connection, and makes it a carrier
 //	puncher        makes direct connections
+//	restorer       connects two hubs again after an outage
 //	carrierTable   holds the carriers to each neighbour
 //	keepalive      pings silent carriers, and closes dead ones
 //	router         chooses a carrier and a route for each stream
@@ -95,6 +96,9 @@
 //	dials as routing.Calls lists   <->  dials     for 5 seconds, or longer on busy hosts
 //	secret, method                 <->  secret, method
 //	TLS, then an ordinary carrier
+//
+// If such a connection between two hubs breaks, both repeat the dials with the same ports and secrets. That
+// needs no other route. It fails if an address has changed, or if a NAT now uses another port.
 //
 // A node never dials a loopback address that a peer names. Two nodes use 127.0.0.1 if each proves
 // that it knows the other's [LoopbackNetwork] key.

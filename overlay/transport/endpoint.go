@@ -131,7 +131,7 @@ func (c *Config) validate() error {
 // [Endpoint.Events], or links are no longer read.
 type Endpoint struct {
 	// The parts, in the order of their dependencies. Each has its own lock, if it needs one. Locks are taken in
-	// the order links, router, carriers, one carrier. The other parts call nothing under their locks but
+	// the order restorer, links, router, carriers, one carrier. The other parts call nothing under their locks but
 	// [taskGroup.spawn].
 	tasks     *taskGroup
 	events    *eventQueue
@@ -204,6 +204,9 @@ func New(c Config) (*Endpoint, error) {
 		nodes:   make(map[wire.NodeID]*linkedNode),
 	}
 
+	restorer := &restorer{tasks: e.tasks, log: c.Logger, linked: e.links.isDirect, punches: make(map[punchKey]*savedPunch)}
+	e.links.broke = restorer.linkBroke
+
 	e.admission = &admission{
 		tasks:     e.tasks,
 		events:    e.events,
@@ -270,6 +273,7 @@ func New(c Config) (*Endpoint, error) {
 		connector: e.connector,
 		acceptor:  e.acceptor,
 		schedule:  newPunchSchedule(),
+		restorer:  restorer,
 	}
 
 	return e, nil

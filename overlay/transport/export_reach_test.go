@@ -31,6 +31,13 @@ func (e *Endpoint) OpenReach(ctx context.Context, id wire.NodeID) (*Stream, erro
 	return e.streams.openTo(ctx, id, wire.StreamReach)
 }
 
+// TimeOutCarriers closes all connections as if they had been silent for too long.
+func (e *Endpoint) TimeOutCarriers() {
+	for _, c := range e.carriers.list() {
+		c.close(ErrSilent)
+	}
+}
+
 // ServeConn serves one connection that a test has accepted.
 func (e *Endpoint) ServeConn(conn net.Conn) error { return e.acceptor.serveConn(conn, TCP) }
 

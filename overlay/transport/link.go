@@ -32,6 +32,7 @@ type linkTable struct {
 	self    *credentials
 	router  *router
 	streams *streamMaker
+	broke   func(wire.NodeID) // called without the lock when a direct link has ended with an error
 
 	mu     sync.Mutex
 	closed bool
@@ -237,6 +238,9 @@ func (t *linkTable) endLink(l *link, err error) {
 	l.wakeWriter()
 	if err != nil {
 		l.Stream.Reset()
+		if l.peer.Direct {
+			t.broke(n.id)
+		}
 		down()
 		return
 	}
@@ -560,6 +564,14 @@ func (t *linkTable) isRelayed(id wire.NodeID) bool {
 	defer t.mu.Unlock()
 	n := t.nodes[id]
 	return n != nil && n.link != nil && !n.link.peer.Direct
+}
+
+// isDirect reports whether the link in use to a node is a direct one.
+func (t *linkTable) isDirect(id wire.NodeID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := t.nodes[id]
+	return n != nil && n.link != nil && n.link.peer.Direct
 }
 
 // noteVanished records that the host of a node has ended a connection. A direct link that ends soon afterwards

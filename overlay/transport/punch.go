@@ -40,8 +40,10 @@ type punch struct {
 	own            routing.End
 	other          routing.End
 	sameSite       bool
-	ownSecret      []byte // the secret that this end sends
-	peerSecret     []byte // the secret expected from the other end
+	joinsHubs      bool          // both nodes are hubs, and have no direct connection yet
+	redialDelay    time.Duration // delay before retrying a refused simultaneous dial
+	ownSecret      []byte        // the secret that this end sends
+	peerSecret     []byte        // the secret expected from the other end
 }
 
 // prepare sets up this node's side of NAT hole punching, and exchanges addresses and secrets with the
@@ -52,6 +54,7 @@ func (pn *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 	}
 
 	id, _ := pn.self.get()
+	areHubs := id.Role == wire.RoleHub && s.Peer().Role == wire.RoleHub
 	a := &punch{
 		network:        pn.network,
 		tasks:          pn.tasks,
@@ -60,13 +63,15 @@ func (pn *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 		peer:           s.Peer().ID,
 		closeObservers: func() {},
 		sameSite:       id.Site == s.Peer().Site,
+		joinsHubs:      areHubs && !s.Peer().Direct,
+		redialDelay:    redialDelay,
 		ownSecret:      make([]byte, wire.ReachSecret),
 	}
 
 	crand.Read(a.ownSecret)
 	if pn.noListen {
 		a.port = minSourcePort + uint16(rand.IntN(maxSourcePort-minSourcePort))
-	} else if err := a.listen(); err != nil {
+	} else if err := a.listen(0); err != nil {
 		return nil, err
 	}
 
@@ -78,9 +83,9 @@ func (pn *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 	return a, nil
 }
 
-// listen opens the socket on which the peer may connect during hole punching.
-func (p *punch) listen() error {
-	l, err := p.network.Listen(0)
+// listen opens the socket on which the peer may connect during hole punching. Zero means any port.
+func (p *punch) listen(port uint16) error {
+	l, err := p.network.Listen(port)
 	if err != nil {
 		return err
 	}
@@ -217,7 +222,7 @@ func (p *punch) call(ctx context.Context, c routing.Call) net.Conn {
 		}
 		// A NAT may refuse the dial until the peer has opened its filter.
 		again := errno.Is(err, syscall.ECONNREFUSED, syscall.ECONNRESET)
-		if !c.Bound || !again || !backoff.Sleep(ctx, redialDelay) {
+		if !c.Bound || !again || !backoff.Sleep(ctx, p.redialDelay) {
 			return nil
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -68,6 +69,7 @@ type puncher struct {
 	connector *connector
 	acceptor  *acceptor
 	schedule  *punchSchedule
+	restorer  *restorer
 }
 
 // approach implements [Endpoint.Approach].
@@ -178,18 +180,34 @@ func (pn *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	calling, cancel := timing.WithTimeout(ctx, punchDialTimeout+extra)
 	defer cancel()
 
+	tlsTimeout := punchTLSTimeout + extra
+	by, err := pn.connectFirst(ctx, id, a.run(calling, asks, routing.Reverse), o, tlsTimeout)
+	if err != nil {
+		return err
+	}
+
+	pn.restorer.save(a, true, by, asks, func(ctx context.Context, conns iter.Seq[punchedConn]) error {
+		_, err := pn.connectFirst(ctx, id, conns, Options{}, tlsTimeout)
+		return err
+	})
+	return nil
+}
+
+// connectFirst makes a carrier of the first connection on which the node id authenticates, and returns the method of
+// that connection. It is for the end that has requested the hole punch.
+func (pn *puncher) connectFirst(ctx context.Context, id wire.NodeID, conns iter.Seq[punchedConn], o Options, tlsTimeout time.Duration) (routing.Method, error) {
 	lastErr := errors.New("no connection attempt succeeded")
-	for f := range a.run(calling, asks, routing.Reverse) {
+	for f := range conns {
 		o.Path, o.want = f.path(), id
 		o.More = func(ctx context.Context) (io.ReadWriteCloser, error) { return pn.dialAgain(ctx, id) }
-		p, err := pn.securePunched(ctx, f, o, punchTLSTimeout+extra)
+		p, err := pn.securePunched(ctx, f, o, tlsTimeout)
 		if err == nil {
 			pn.log.Info("direct connection", "peer", id, "path", p.Path.String(), "address", f.conn.RemoteAddr().String())
-			return nil
+			return f.method, nil
 		}
 		lastErr = err
 	}
-	return lastErr
+	return 0, lastErr
 }
 
 // securePunched authenticates a connection made by hole punching, and starts multiplexing it. The timeout
@@ -278,17 +296,30 @@ func (pn *puncher) answer(ctx context.Context, s *Stream) error {
 	})
 	defer s.Reset()
 
-	for f := range a.run(ctx, answers, routing.Direct) {
-		conn := &pathConn{Conn: f.conn, want: s.Peer().ID, path: f.path()}
+	again := func(_ context.Context, conns iter.Seq[punchedConn]) error {
+		pn.serveAll(a.peer, conns, func(routing.Method) {})
+		return nil
+	}
+	pn.serveAll(a.peer, a.run(ctx, answers, routing.Direct), func(by routing.Method) {
+		pn.restorer.save(a, false, by, answers, again)
+	})
+	return nil
+}
+
+// serveAll serves the connections of a hole punch that the node id has requested. That node chooses one of them, and
+// serveAll then calls chosen, possibly after it has returned.
+func (pn *puncher) serveAll(id wire.NodeID, conns iter.Seq[punchedConn], chosen func(routing.Method)) {
+	for f := range conns {
+		conn := &pathConn{Conn: f.conn, want: id, path: f.path()}
 		if !pn.tasks.spawn(func() {
 			if err := pn.acceptor.serveConn(conn, TCP); err != nil {
 				conn.Close()
-				pn.log.Debug("direct connection not used", "peer", s.Peer().ID, "err", err)
+				pn.log.Debug("direct connection not used", "peer", id, "err", err)
+				return
 			}
+			chosen(f.method)
 		}) {
 			conn.Close()
 		}
 	}
-
-	return nil
 }
