@@ -27,9 +27,10 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 
 	pilots, submits := site.HubPilots()
 	terms := job.Terms{
-		Lease: s.cfg.Leases.At(request.Site),
-		Paid:  site.Paid(),
-		Queue: submits && site.Failure() == nil,
+		Lease:   s.cfg.Leases.At(request.Site),
+		Paid:    site.Paid(),
+		Queue:   submits && site.Failure() == nil,
+		Timeout: request.Site.Patience(),
 	}
 	if hub && !sweep.alone() {
 		now, later := sweep.fitsAt(name)

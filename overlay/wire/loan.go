@@ -15,6 +15,9 @@ const MaxPartners = 256
 type Partner struct {
 	Site     string   `cbor:"1,keyasint"`
 	Managers []NodeID `cbor:"2,keyasint"` // in the order of succession
+
+	// Timeout is how long the site waits for a silent node; see [Peer].
+	Timeout time.Duration `cbor:"3,keyasint,omitempty"`
 }
 
 func checkPartners(list []Partner) error {
@@ -25,7 +28,7 @@ func checkPartners(list []Partner) error {
 		if IsGuest(p.Site) || len(p.Managers) == 0 || len(p.Managers) > MaxManagers {
 			return invalidf("partner %.64q is a guest, or has %d managers", p.Site, len(p.Managers))
 		}
-		if err := checkText("site", p.Site, MaxName); err != nil {
+		if err := firstError(checkText("site", p.Site, MaxName), checkTime("timeout", p.Timeout)); err != nil {
 			return err
 		}
 	}

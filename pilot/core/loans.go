@@ -19,7 +19,7 @@ func (a *appointer) partners() map[string][]wire.Partner {
 	for _, group := range a.groups() {
 		var all []wire.Partner
 		for _, site := range group {
-			all = append(all, wire.Partner{Site: site.Name, Managers: a.managers[site.Name]})
+			all = append(all, wire.Partner{Site: site.Name, Managers: a.managers[site.Name], Timeout: site.Timeout})
 		}
 		for i, p := range all {
 			partners[p.Site] = slices.Concat(all[i+1:], all[:i]) // so that the sites do not all ask the same partner first

@@ -27,7 +27,7 @@ func startQueuedNight(t *testing.T, seed uint64, sites, tasks int) *night {
 	return x
 }
 
-// linkHubs connects all hubs directly. They cannot do so themselves once the launcher is away.
+// linkHubs connects all hubs directly. The simulated transport does not restore their links while the launcher is away.
 func (nt *night) linkHubs() {
 	hubs := live(nt.spots[1 : 1+nt.hubs])
 	for i, a := range hubs {
@@ -64,12 +64,16 @@ func TestPartners(t *testing.T) {
 	w.build(time.Second)
 	w.k.Run(15 * time.Second)
 
+	timeouts := map[string]time.Duration{"site0": time.Minute, "site1": time.Hour}
 	got := make(map[string][]string)
 	w.onSend = func(_, to *node, m wire.Message) {
 		if a, ok := m.(*wire.Appointment); ok {
 			var sites []string
 			for _, p := range a.Partners {
 				sites = append(sites, p.Site)
+				if p.Timeout != timeouts[p.Site] {
+					t.Errorf("partner %s has the timeout %v, want %v", p.Site, p.Timeout, timeouts[p.Site])
+				}
 			}
 			got[to.spot.site.name] = sites
 		}
@@ -84,7 +88,7 @@ func TestPartners(t *testing.T) {
 		if site == "site3" {
 			return job.Terms{}
 		}
-		return job.Terms{Lease: nightLease, Queue: true}
+		return job.Terms{Lease: nightLease, Queue: true, Timeout: timeouts[site]}
 	}
 	spec := job.Spec{ID: w.jobID(), Want: 8, Beat: nightBeat, Sweep: &sweep.Spec{Tasks: 100}, Managers: terms}
 	spec.Program = wire.Program{Argv: []string{"app"}, Table: "tasks"}

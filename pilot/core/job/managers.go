@@ -16,6 +16,9 @@ type Terms struct {
 	Shared bool          // the site's pilots could run the job, but may be busy with other jobs of the session
 	Paid   bool          // the site's hosts are rented
 
+	// Timeout is how long the site waits for a silent node. A pilot waits that long before it succeeds its hub in a sweep.
+	Timeout time.Duration
+
 	// Shortfall is the number of a gang's workers for which the site is too small. It is an estimate, so it limits
 	// the number of workers that the site is expected to start, but not the number that it may get.
 	Shortfall int

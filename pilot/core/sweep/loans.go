@@ -13,7 +13,8 @@ const (
 	// stockBeats is the work that a borrower asks for, in heartbeat intervals. It is small, so that a lender keeps
 	// its place in its batch queue until its last tasks are about to start.
 	stockBeats = 6
-	// loanBeats is how long a lender waits for a silent borrower. It allows for the borrower's last successor.
+	// loanBeats is how long a lender waits for a silent borrower after the timeout of the borrower's site. It allows for
+	// the borrower's last successor.
 	loanBeats = 12
 	// freshBeats is how long a message from a partner counts as recent.
 	freshBeats = 2
@@ -32,8 +33,8 @@ const (
 // A task remains the responsibility of the site that has it in its partition, and is never lent on. The borrower
 // repeats Borrow, and accepts only the answer to the latest one. The lender can therefore take back each task that
 // the next Borrow does not list, whether the answer was lost, the borrower has returned the task, or its successor
-// does not know of it. A lender's successor learns of the loans from the same list. If a borrower is silent, the
-// lender takes back the unfinished tasks.
+// does not know of it. A lender's successor learns of the loans from the same list. If a borrower stays silent for
+// longer than its site's timeout, the lender takes back the unfinished tasks.
 //
 // Only task indices move. Results remain at the site that has produced them.
 type Loans struct {
@@ -122,7 +123,9 @@ func (l *Loans) tick(now time.Duration, fx *Effects) time.Duration {
 	}
 
 	for _, p := range l.partners {
-		if now < p.renewedAt+l.beats(loanBeats) {
+		// Without the site's timeout, running tasks would start again after a short outage, or before a pilot has
+		// succeeded the borrower's dead hub. See TestLenderTakesTasksBack.
+		if now < p.renewedAt+p.Timeout+l.beats(loanBeats) {
 			continue
 		}
 		for _, r := range p.open {

@@ -9,7 +9,10 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-const loanBeat = 10 * time.Second
+const (
+	loanBeat    = 10 * time.Second
+	loanTimeout = 10 * time.Minute // of each site
+)
 
 // A lendingSite is the manager of one of the sites a, b and c in a sweep of 100 tasks.
 type lendingSite struct {
@@ -24,7 +27,7 @@ func newLendingSite(t *testing.T, name string, partition wire.Range, workers int
 	spec := sweep.Spec{Tasks: 100, Run: []wire.Range{partition}, Manager: true, Beat: loanBeat}
 	for _, other := range []string{"a", "b", "c"} {
 		if other != name {
-			spec.Partners = append(spec.Partners, wire.Partner{Site: other, Managers: []wire.NodeID{managerOf(other)}})
+			spec.Partners = append(spec.Partners, wire.Partner{Site: other, Managers: []wire.NodeID{managerOf(other)}, Timeout: loanTimeout})
 		}
 	}
 	d, err := sweep.New(wire.JobID{1}, spec, time.Hour)
@@ -125,9 +128,9 @@ func TestLenderTakesTasksBack(t *testing.T) {
 	a.borrow("b", has)
 	check("after a lost answer", 30)
 
-	a.Tick(a.now+time.Minute, new(sweep.Effects))
-	check("after a short silence", 30)
-	a.Tick(a.now+2*time.Minute, new(sweep.Effects))
+	a.Tick(a.now+loanTimeout+time.Minute, new(sweep.Effects))
+	check("while a pilot may still succeed the borrower's hub", 30)
+	a.Tick(a.now+loanTimeout+2*time.Minute, new(sweep.Effects))
 	check("after a long silence", 34)
 }
 
