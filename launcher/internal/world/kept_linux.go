@@ -16,7 +16,7 @@ import (
 //   - Its announced retention has ended.
 //   - The user has discarded it.
 //
-// In addition, the work of a pilot or site that stays unreachable may be repeated; see [World.mayRepeat].
+// In addition, the work of a pilot or site that stays unreachable may be repeated; see [attempt.stayedUnreachable].
 
 // The documented limits for results that wait at a site.
 const (
@@ -131,7 +131,7 @@ func (w *World) circumstanceOfLoss(a *attempt) Circumstance {
 	case a.run.job.Tasks == 0 && w.wasAttachKilledSince(a.ended):
 		return AttachWasKilled
 	}
-	return a.repeatedAfter
+	return ""
 }
 
 // wasAttachKilledSince reports whether a launcher has started after t, and was killed before it can have caught up with

@@ -29,10 +29,6 @@ var knownFailures = []knownFailure{
 	{"TestTaskWaitsBesideNewPilot", world.Continues, world.PilotWasReplaced},
 	{"TestNodeFailsWithoutHub", world.Clean, world.NodeHadFailed},
 	{"TestJobIsPreemptedOften", world.Completes, world.ManyPilotsWereLost},
-	{"TestOutageRepeatsFinishedLoan", world.Kept, world.HubsLostContact},
-	{"TestOutageRepeatsRunningLoan", world.Restarts, world.HubsLostContact},
-	{"TestOutageEndsLoans", world.Continues, world.HubsLostContact},
-	{"TestBorrowerLosesHub", world.Restarts, world.HubWasLost},
 	{"TestCheckpointSweepLosesHub", world.Continues, world.NoHubKnewCheckpoints},
 }
 

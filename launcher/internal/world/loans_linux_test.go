@@ -9,8 +9,8 @@ import (
 
 // startLoan starts a sweep of three tasks on a host and a full cluster, and closes the laptop. It returns when the host
 // has run the last task for 20 s. That task is borrowed from the cluster, whose node becomes free three minutes later.
-func startLoan(w *world.World, takes time.Duration) (lab, das *world.Site, sweep *world.Launch) {
-	lab, das = w.Host("lab", 1), w.Cluster("das", 1)
+func startLoan(w *world.World, takes time.Duration, labKeys ...string) (lab, das *world.Site, sweep *world.Launch) {
+	lab, das = w.Host("lab", 1, labKeys...), w.Cluster("das", 1)
 	w.JoinNetworks()
 	busy := 2*takes + 20*second + 3*minute
 	go das.Occupy(busy)
@@ -24,27 +24,27 @@ func startLoan(w *world.World, takes time.Duration) (lab, das *world.Site, sweep
 	return lab, das, sweep
 }
 
-// A lender is offline for 45 s at night, and the borrower finishes the task meanwhile. The hubs cannot connect again
-// without the launcher, so the lender takes the task back.
-func TestOutageRepeatsFinishedLoan(t *testing.T) {
+// A lender is offline for 45 s at night, and the borrower finishes the task meanwhile. The hubs connect again without
+// the launcher, so the lender learns of that before the loan expires.
+func TestFinishedLoanSurvivesOutage(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		_, das, sweep := startLoan(w, minute)
+		_, das, sweep := startLoan(w, minute, "node_timeout = '30s'")
 		das.Head.Disconnect(45 * second)
 		sweep.Succeeds()
 	})
 }
 
 // The same for a task that still runs at the borrower.
-func TestOutageRepeatsRunningLoan(t *testing.T) {
+func TestRunningLoanSurvivesOutage(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		_, das, sweep := startLoan(w, 4*minute)
+		_, das, sweep := startLoan(w, 4*minute, "node_timeout = '30s'")
 		das.Head.Disconnect(45 * second)
 		sweep.Succeeds()
 	})
 }
 
-// After the same outage, an idle host cannot borrow the tasks that wait for a full cluster.
-func TestOutageEndsLoans(t *testing.T) {
+// After the same outage, an idle host still borrows the tasks that wait for a full cluster.
+func TestLoansContinueAfterOutage(t *testing.T) {
 	runLong(t, func(w *world.World) {
 		lab, das := w.Host("lab", 1), w.Cluster("das", 1)
 		w.JoinNetworks()
@@ -59,13 +59,33 @@ func TestOutageEndsLoans(t *testing.T) {
 	})
 }
 
-// The borrower's hub is killed. The lender takes the running task back after two minutes, but the borrower's pilot
-// would take over only after node_timeout.
+// The borrower's hub is killed. The lender does not take the running task back while the borrower's pilot waits for
+// node_timeout.
 func TestBorrowerLosesHub(t *testing.T) {
 	runLong(t, func(w *world.World) {
 		lab, _, sweep := startLoan(w, 4*minute)
 		lab.AwaitHub().Kill()
 		sweep.Succeeds()
+	})
+}
+
+// The borrower's pilot succeeds its killed hub in time to renew the loan of a task that is longer than node_timeout.
+func TestSuccessorRenewsLoan(t *testing.T) {
+	runCostly(t, func(w *world.World) {
+		lab, _, sweep := startLoan(w, 6*minute, "node_timeout = '1m'")
+		lab.AwaitHub().Kill()
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 3, "%d starts for 3 tasks", sweep.Starts())
+	})
+}
+
+// A lender stays offline for longer than the borrower's node_timeout, and takes its task back.
+func TestLongOutageEndsLoan(t *testing.T) {
+	runCostly(t, func(w *world.World) {
+		_, das, sweep := startLoan(w, 6*minute, "node_timeout = '1m'")
+		das.Head.Disconnect(200 * second)
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 4, "%d starts for 3 tasks, want one more", sweep.Starts())
 	})
 }
 

@@ -55,7 +55,6 @@ type attempt struct {
 
 	endedNearLauncher bool // the hubs had not taken the launcher's place when it ended
 
-	repeatedAfter Circumstance // the accident that preceded the next start of its program
 }
 
 func (a *attempt) site() *Site { return a.pilot.machine.site }

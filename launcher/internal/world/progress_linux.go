@@ -220,8 +220,6 @@ func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
 		return PilotWasReplaced
 	case l.job.Checkpoint && l.job.Tasks > 0 && len(s.alive(wire.RoleHub)) == 0:
 		return NoHubKnewCheckpoints
-	case l.couldNotBorrow(s):
-		return HubsLostContact
 	}
 	return ""
 }

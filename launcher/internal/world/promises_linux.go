@@ -63,7 +63,6 @@ const (
 	CheckpointWentToLaptop Circumstance = "a task was stopped while the launcher was connected"
 	NodeHadFailed          Circumstance = "the files are on a compute node that has failed"
 	ManyPilotsWereLost     Circumstance = "more than three pilots were lost"
-	HubsLostContact        Circumstance = "the connection between two hubs broke while the launcher was away"
 	NoHubKnewCheckpoints   Circumstance = "the sweep has checkpoints, and the site had no hub"
 )
 
@@ -211,10 +210,10 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 				continue
 			}
 			earlier = append(earlier, e)
-			e.released = e.released || !e.finished || e.stayedUnreachable()
-			e.repeatedAfter = w.circumstanceOfRepeat(e, a.site())
+			wasUnreachable := e.stayedUnreachable() || e.stayedUnreachableFrom(a.site())
+			e.released = e.released || !e.finished || wasUnreachable
 			switch {
-			case w.mayRepeat(e):
+			case wasUnreachable, w.mayRepeat(e):
 			case e.finished:
 				finished = append(finished, e)
 			default:
@@ -231,7 +230,7 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 	w.Logf("%s starts at step %d", a, step)
 
 	for _, e := range needless {
-		w.breachAfter(Restarts, e.repeatedAfter, "%s has started, although nothing had happened to %s", a, e)
+		w.breach(Restarts, "%s has started, although nothing had happened to %s", a, e)
 	}
 	for _, e := range finished {
 		w.reportLoss(e, "its program has started again")
@@ -248,13 +247,9 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 	return a
 }
 
-// mayRepeat reports whether there is a reason to start the program of an attempt again. The promise [Kept] has further
-// reasons for a finished attempt. The caller holds w.mu.
+// mayRepeat reports whether there is a reason other than a silence to start the program of an attempt again. The
+// promise [Kept] has further reasons for a finished attempt. The caller holds w.mu.
 func (w *World) mayRepeat(a *attempt) bool {
-	if a.stayedUnreachable() {
-		return true
-	}
-
 	p := a.pilot
 	if !a.finished {
 		madeToStop := !a.ended.IsZero() && (!p.doomed.IsZero() || p.isNearWalltime(a.ended))
