@@ -44,10 +44,9 @@ func TestHubHoldsResultsOfManyWorkers(t *testing.T) {
 	if err := g.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "gc would find the files of all workers", func() bool {
-		links, _ := filepath.Glob(filepath.Join(w.base, sessiondir.Name(session), sessiondir.FinishedPrefix+"*"))
-		return len(links) == workers
-	})
+	if records := sessiondir.HeldRecords(filepath.Join(w.base, sessiondir.Name(session))); len(records) != workers {
+		t.Errorf("the cleanup would find the results of %d workers, want %d", len(records), workers)
+	}
 
 	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", w.head.cmd.Process.Pid))
 	if err != nil && !errors.Is(err, os.ErrPermission) || len(open) > 100 {

@@ -31,7 +31,7 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 		n.preemption.Record(reason)
 		stopJoin(errors.New("received signal " + signal))
 		if n.hub != nil {
-			n.hub.KeepResults()
+			n.hub.Terminated()
 		}
 
 		switch {

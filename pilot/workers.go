@@ -67,6 +67,8 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Queue:       n.allocation.queue,
 		Account:     n.allocation.account,
 
+		ParkResults: hub.NewParker(n.agent, n.dir, n.program, n.self, n.log).Park,
+
 		Sandbox:      n.boot.Sandbox,
 		Overlayfs:    n.boot.Overlayfs,
 		WritableData: n.boot.WritableData,

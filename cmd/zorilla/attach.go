@@ -30,8 +30,8 @@ If the run's launcher was killed, attach replaces it. It downloads the finished 
 completes the job, and cleans up. It starts no cloud instances.
 For details, run "zorilla help laptop".
 
-If a run has ended and left results at a site, for example because your disk was full,
-attach downloads them.
+If a run has ended and left results at a site, for example because it was stopped while
+you were offline, attach downloads them. It then starts no task or worker.
 
 Examples:
    zorilla attach
@@ -40,7 +40,6 @@ Examples:
 Exit status: that of the run; 2 if there is no such run; 3 if its launcher was killed and
 the run cannot be taken over, or if a download fails; 130 if interrupted.`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "sites", Usage: "read the custom schedulers of an ended run from `FILE`"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print events as JSON lines on standard output"},
 			&cli.BoolFlag{Name: "ui", DisableDefaultText: true, Usage: "print the address of a web page that shows the run"},
 			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "start each line of output with [RANK]"},
@@ -85,25 +84,10 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if taken {
 		err := takeOverInTurn(c, state, info, stdout, stderr)
 		if errors.Is(err, frontend.ErrNoSavedJob) {
-			_, collectErr := collect(c, state, info, stderr)
-			return errors.Join(collectErr, hint.Errorf(err, "when its workers have finished, attach again, and then run zorilla gc %s", info.Owner()))
+			return hint.Errorf(err, "to stop the run and discard its results, run zorilla gc %s", info.Owner())
 		}
 		if !errors.Is(err, errTaken) {
 			return err
-		}
-	} else if !info.Running {
-		found, err := collect(c, state, info, stderr)
-		if err != nil {
-			if c.Bool("json") {
-				printRecorded(stdout, state, info.Header.Run, false)
-			}
-			return endWith(err, c.Bool("json"), stdout)
-		}
-		if info, err = state.Run(info.Header.Run); err != nil {
-			return err
-		}
-		if found {
-			info.Status.Error = "" // it says that the results are missing
 		}
 	}
 

@@ -262,10 +262,10 @@ func stillNeeded(o record.Output, runs []record.RunInfo, now time.Time) string {
 			return r.Err.Error()
 		case r.Running:
 			return hint.Add("run "+name+" is still running", "stop it with zorilla cancel "+name)
-		case record.Resumable(r):
+		case record.Resumable(r) && !record.AwaitsDownload(r):
 			return hint.Add("run "+name+" continues at its sites",
 				fmt.Sprintf("collect its results with zorilla attach %s, or discard them with zorilla gc %s", name, r.Owner()))
-		case slices.ContainsFunc(r.Leftovers, func(m record.Resource) bool { return m.Kind == record.KindResults }),
+		case record.AwaitsDownload(r), slices.ContainsFunc(r.Leftovers, func(m record.Resource) bool { return m.Kind == record.KindResults }),
 			r.Session != "" && hasRetainedResults(o.Report, now):
 			return hint.Add("results of run "+name+" are still at a site", "download them with zorilla attach "+name)
 		}

@@ -119,7 +119,8 @@ type psRun struct {
 	Progress  *psProgress     `json:"progress,omitempty"`  // nil for a session that has ended or does not answer
 	Running   int             `json:"running"`             // number of running workers, or of a session's jobs
 	Leftovers int             `json:"leftovers"`           // number of resources that may remain at the sites
-	Resumable bool            `json:"resumable,omitempty"` // the job continues at its sites without a launcher
+	Resumable bool            `json:"resumable,omitempty"` // the job has no launcher, and its sites may have results
+	continues bool            // a resumable job has not ended at its sites
 	Elsewhere *otherMachine   `json:"elsewhere,omitempty"`
 	InSession string          `json:"in_session,omitempty"` // for a job of a session: the session's run
 	Name      string          `json:"name,omitempty"`       // set only for a session
@@ -164,6 +165,7 @@ func psRunOf(ctx context.Context, state *record.State, r record.RunInfo) psRun {
 		Started:   r.Header.Time.UTC(),
 		Command:   notNull(r.Header.Command),
 		Resumable: r.Name == "" && record.Resumable(r),
+		continues: r.Name == "" && record.Resumable(r) && !record.AwaitsDownload(r),
 		Elsewhere: otherMachineOf(r),
 		InSession: r.Session,
 		Name:      r.Name,
@@ -266,9 +268,9 @@ func (p psRun) notes() (notes []string) {
 	add := func(text string) { notes = append(notes, p.Run+": "+text) }
 
 	if p.Resumable {
-		add(waitingJobText(p.Run, cmp.Or(p.InSession, p.Run)))
+		add(waitingJobText(p.Run, cmp.Or(p.InSession, p.Run), p.continues))
 	}
-	if text := p.Status.Readiness; text != "" && (p.Resumable || p.State == record.RunRunning) {
+	if text := p.Status.Readiness; text != "" && (p.continues || p.State == record.RunRunning) {
 		add(text)
 	}
 	if p.State != record.RunRunning {

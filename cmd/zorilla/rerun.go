@@ -101,7 +101,9 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if info.Running {
 		return hint.Errorf(usage("", "run %s is still running", info.Header.Run), "follow it with zorilla attach %s", info.Header.Run)
 	}
-	if record.Resumable(info) {
+	if record.AwaitsDownload(info) {
+		printLine(stderr, "warning: this may repeat finished work of run %s: %s", info.Header.Run, strings.Join(waitingJobTexts(info), "\n"))
+	} else if record.Resumable(info) {
 		return &usageError{fmt.Errorf("run %s: %s", info.Header.Run, strings.Join(waitingJobTexts(info), "\n")), ""}
 	}
 	if err := checkVersion(chosen); err != nil {
@@ -296,7 +298,7 @@ func checkSweep(r workload.Request, err error) error {
 // so only if that session was killed, and has other sweeps that wait for a launcher.
 func useSitesOfKilledSession(m *workload.Machines, state *record.State, sweep record.RunInfo) error {
 	session, err := state.Run(sweep.Session)
-	if err != nil || !record.Resumable(session) {
+	if err != nil || !record.Resumable(session) || record.AwaitsDownload(session) {
 		return nil
 	}
 	saved, err := workload.ReadRequest(session.Path)

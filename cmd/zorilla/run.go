@@ -201,7 +201,7 @@ func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, exe
 		suggestToolDirs(screen, job.ToolDirs)
 	}
 	if result.Resumable {
-		screen.Printf("run %s: %s", result.Run, waitingJobText(result.Run, result.Session))
+		screen.Printf("run %s: %s", result.Run, waitingJobText(result.Run, result.Session, result.Continues))
 	} else {
 		reportLeftovers(screen, result.Session, result.Report.Leftovers)
 	}
@@ -348,9 +348,11 @@ func suggestToolDirs(screen *terminal.Screen, dirs []string) {
 
 // reportLeftovers prints how to remove the resources that a session may have left at its sites.
 func reportLeftovers(screen *terminal.Screen, session string, leftovers []record.Leftover) {
-	if slices.ContainsFunc(leftovers, func(l record.Leftover) bool { return l.Kind == record.KindResults }) {
-		screen.Printf("%s", hint.Add("some results are still at a site", "to fetch them, run zorilla attach "+session))
-	} else if len(leftovers) > 0 {
+	switch {
+	case len(leftovers) == 0: // the sites are clean
+	case isAttachable(session):
+		screen.Printf("%s", hint.Add("some results may still be at a site", "to fetch them, run zorilla attach "+session))
+	default:
 		screen.Printf("%v", &frontend.LeftoverError{Session: session, Leftovers: leftovers})
 	}
 }

@@ -53,6 +53,11 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 		session, err := state.Run(info.Session)
 		return err == nil && session.Running
 	}
+	if held() && record.AwaitsDownload(info) {
+		err := usage("", "the results of run %s can be downloaded only when its session has ended; they wait at its sites", info.Header.Run)
+		return hint.Errorf(err, "run zorilla down, and then zorilla attach %s", info.Header.Run)
+	}
+
 	for waits := 0; record.Resumable(info); waits++ {
 		if !held() {
 			if err := takeOver(c, state, info, stdout, stderr); !errors.Is(err, errTaken) || !held() {
@@ -83,7 +88,9 @@ func afterKilledSession(state *record.State, job record.RunInfo, stderr *os.File
 	}
 	for _, other := range record.WaitingJobs(session) {
 		if other != job.Header.Run {
-			printLine(stderr, "run %s of the same session: %s", other, waitingJobText(other, job.Session))
+			if info, err := state.Run(other); err == nil {
+				printLine(stderr, "run %s of the same session: %s", other, waitingJobText(other, job.Session, !record.AwaitsDownload(info)))
+			}
 		}
 	}
 	if client, err := daemon.Find("", session.Name); session.Ended && errors.Is(err, daemon.ErrDead) && client.Forget() == nil {
@@ -91,18 +98,23 @@ func afterKilledSession(state *record.State, job record.RunInfo, stderr *os.File
 	}
 }
 
-// waitingJobText returns the message and hint for a job that has no launcher.
-func waitingJobText(run, session string) string {
+// waitingJobText returns the message and hint for a job that has no launcher. The job either continues at its sites, or
+// has ended.
+func waitingJobText(run, session string, continues bool) string {
+	if !continues {
+		return hint.Add(
+			"its sites may have results that were not downloaded",
+			fmt.Sprintf("download them with zorilla attach %s, or discard them with zorilla gc %s", run, session))
+	}
 	return hint.Add(
 		"the job continues at its sites without a launcher",
 		fmt.Sprintf("download its results with zorilla attach %s, or stop it and discard them with zorilla gc %s", run, session))
 }
 
-// waitingJobTexts returns a message with a hint for each job of run that continues at its sites
-// without a launcher. The run may be a session.
+// waitingJobTexts returns a message with a hint for each job of run that waits for a launcher. The run may be a session.
 func waitingJobTexts(run record.RunInfo) (lines []string) {
 	for _, job := range record.WaitingJobs(run) {
-		lines = append(lines, waitingJobText(job, run.Owner()))
+		lines = append(lines, waitingJobText(job, run.Owner(), !record.AwaitsDownload(run)))
 	}
 	return lines
 }
@@ -117,6 +129,16 @@ func finishedMeanwhile(run string) bool {
 	return err == nil && !record.Resumable(info)
 }
 
+// isAttachable reports whether "zorilla attach" would take a run or session over.
+func isAttachable(run string) bool {
+	state, err := openState()
+	if err != nil {
+		return false
+	}
+	info, err := state.Run(run)
+	return err == nil && record.Resumable(info)
+}
+
 // notFinished handles a takeover by "zorilla attach" that ended before the job did. It prints the reason
 // and how to continue, and returns the command's error.
 func notFinished(r frontend.Result, printf func(string, ...any)) error {
@@ -128,6 +150,6 @@ func notFinished(r frontend.Result, printf func(string, ...any)) error {
 	if r.Err != nil {
 		printf("%v", r.Err)
 	}
-	printf("run %s: %s", r.Run, waitingJobText(r.Run, r.Session))
+	printf("run %s: %s", r.Run, waitingJobText(r.Run, r.Session, r.Continues))
 	return statusOf(r.Exit)
 }

@@ -22,18 +22,11 @@ const (
 	redialRoute  StreamRoute[None, None]     = "POST /v1/run/redial"
 	runningRoute Route[None, []hostTasks]    = "GET /v1/run/running"
 	tailRoute    Route[TailRequest, Tail]    = "POST /v1/run/tail"
-	forgetRoute  Route[forgetRequest, None]  = "POST /v1/run/forget"
 )
 
 // A StopRequest asks to end a run or a session.
 type StopRequest struct {
 	Now bool `json:"now,omitempty"` // only clean up, and do not wait for workers and their files
-}
-
-// A forgetRequest has the arguments of [RunClient.ForgetResults].
-type forgetRequest struct {
-	Seq int    `json:"seq"`
-	How string `json:"how"`
 }
 
 // RunTimeout is how long a run's server waits to receive a request, to collect the nodes and links of its
@@ -89,7 +82,6 @@ func runAPI(dir *record.Dir, actions RunActions) *API {
 	redialRoute.Handle(api, h.redial)
 	runningRoute.Handle(api, h.running)
 	tailRoute.Handle(api, h.tail)
-	forgetRoute.Handle(api, h.forget)
 	guestsRoute.Handle(api, h.guests)
 	inviteRoute.Handle(api, h.invite)
 	revokeRoute.Handle(api, h.revoke)
@@ -114,15 +106,6 @@ func (h *runHandlers) overlay(ctx context.Context, _ None) (record.Overlay, erro
 func (h *runHandlers) cancel(_ context.Context, request StopRequest) (None, error) {
 	h.actions.Cancel(request.Now)
 	return None{}, nil
-}
-
-func (h *runHandlers) forget(_ context.Context, request forgetRequest) (None, error) {
-	for _, m := range h.dir.Ledger.All() {
-		if m.Seq == request.Seq && m.Kind == record.KindResults {
-			return None{}, h.dir.Ledger.Remove(m.Seq, request.How)
-		}
-	}
-	return None{}, fmt.Errorf("entry %d of the ledger is not a directory of results", request.Seq)
 }
 
 func (h *runHandlers) events(ctx context.Context, _ None, s *Stream) (None, error) {

@@ -63,12 +63,6 @@ func (c *RunClient) Cancel(ctx context.Context, now bool) error {
 	return c.explain(ctx, err)
 }
 
-// ForgetResults makes the launcher call [record.Ledger.Remove] for undelivered results that are no longer on their host.
-func (c *RunClient) ForgetResults(ctx context.Context, seq int, how string) error {
-	_, err := forgetRoute.Call(ctx, c.client, forgetRequest{Seq: seq, How: how})
-	return c.explain(ctx, err)
-}
-
 // Redial makes the launcher log in again to the sites whose connection was lost. Login prompts are passed
 // to ask, which may be nil.
 func (c *RunClient) Redial(ctx context.Context, ask gat.Asker) error {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -224,7 +223,7 @@ func ReadTakeOver(run record.RunInfo) (r workload.Request, err error) {
 	return r, nil
 }
 
-// ErrNoSavedJob means that a job cannot be taken over, because its saved state is unreadable. [Collect] still works.
+// ErrNoSavedJob means that a job cannot be taken over, because its saved state is unreadable.
 var ErrNoSavedJob = errors.New("cannot read the saved job")
 
 // resolveTakeOver restores a job whose launcher was killed, and the session that it ran in.
@@ -295,10 +294,4 @@ func killedSession(cfg Config, state *record.State, name string) (runner.Config,
 // remain or if tasks have to run first.
 func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) {
 	return runner.FinishInPlace(run, report)
-}
-
-// Collect downloads the results that the hosts of a run or session store for jobs that no launcher can take over, and
-// adds them to their output directories. It may return both downloads and an error.
-func Collect(ctx context.Context, o cleanup.Options, run record.RunInfo, report func(inplace.Line)) ([]cleanup.Download, error) {
-	return runner.Collect(ctx, o, run, report)
 }

@@ -89,6 +89,9 @@ type Deps struct {
 	// Earlier describes, by site name, the resources of a previous launcher of the session. It is nil
 	// unless this launcher has taken over.
 	Earlier map[string]*record.SavedSite
+
+	// OnlyCollects is set if the job that is taken over has ended. Only the sites in Earlier are then used.
+	OnlyCollects bool
 }
 
 // Demand reports the total needs of a session's jobs. Its methods must not block.

@@ -3,6 +3,7 @@ package provision
 import (
 	"cmp"
 	"context"
+	"hash/crc32"
 	"path"
 	"slices"
 	"sync"
@@ -35,6 +36,7 @@ type siteHost struct {
 	pilotWalltime time.Duration // the remaining lifetime of a rented host
 	maxHeld       int64         // see [boot.Record.MaxHeld]
 	bulk          bool          // pilots listen on sockets for bulk data that bypasses the hub
+	isCollector   bool          // see [siteHost.startCollector]
 
 	// The site's mutex guards the following fields.
 	hub          wire.NodeID     // node ID of the hub on this host; zero until the hub has joined
@@ -49,6 +51,7 @@ type siteHost struct {
 	restoring       sync.Mutex // held while the host is prepared again
 	joinedAtRestore int        // how many pilots of the site had joined when this host was last prepared again
 
+	startedHub  atomic.Bool  // the launcher has begun to start or adopt a hub
 	triedOldHub atomic.Bool  // the launcher has tried to adopt a previous launcher's hub
 	bridges     atomic.Int32 // the number of bridge processes on the host that each carry one bulk data stream
 }
@@ -68,9 +71,11 @@ type maintainer interface {
 	// restore prepares the host again if the directory or the binary is gone.
 	restore(ctx context.Context, h *siteHost) error
 
-	// remove ends the session's processes on the host and removes its directory. It returns a description of each item
-	// that remains.
-	remove(ctx context.Context, h *siteHost) (left []string, err error)
+	// remove ends the session's processes on the host and removes its directory, unless that has undelivered results.
+	remove(ctx context.Context, h *siteHost) (host.Cleaned, error)
+
+	// exists reports whether a directory of undelivered results may exist.
+	exists(ctx context.Context, h *siteHost, dir host.Dir) bool
 }
 
 // life returns a context that ends when the host's hubs and pilots no longer need to be monitored.
@@ -84,7 +89,15 @@ func (h *siteHost) hubsForPilots() []string {
 	return h.pilotHubs
 }
 
-func (h *siteHost) hubSocket() string             { return h.site.fileName("hub.sock") }
+// hubSocket returns the name of the socket of the host's hub. Hosts may share the session's directory, so the socket of
+// a collector includes the host's name.
+func (h *siteHost) hubSocket() string {
+	if h.isCollector {
+		return h.site.fileName("hub-%08x.sock", crc32.ChecksumIEEE([]byte(h.Behind)))
+	}
+	return h.site.fileName("hub.sock")
+}
+
 func (h *siteHost) pilotSocket(number int) string { return h.site.fileName("pilot-%d.sock", number) }
 
 // prepare registers the host for the cleanup, creates the session's directory and uploads the pilot. The
@@ -143,19 +156,29 @@ func (h *siteHost) useHub(ctx context.Context, head *siteHost) {
 // returns a description of each item that remains.
 func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	s := h.site
-	left, err = h.maintainer.remove(ctx, h)
-	if err != nil || len(left) > 0 {
-		return left, err
+	cleaned, err := h.maintainer.remove(ctx, h)
+	if bases := h.storeBases(); len(bases) > 0 && err == nil && len(cleaned.Left) == 0 {
+		var store host.Cleaned
+		store, err = h.store.Clean(ctx, s.cfg.Session, bases, host.CleanOptions{Discard: s.owner.discards.Load()})
+		cleaned.Add(store)
 	}
-	if bases := h.storeBases(); len(bases) > 0 {
-		left, err = h.store.Clean(ctx, s.cfg.Session, bases, 0)
-		if err != nil || len(left) > 0 {
-			return left, err
-		}
+	if err != nil || len(cleaned.Left) > 0 {
+		return cleaned.Left, err
 	}
 
-	gone := s.ledger.open(h.Behind, func(m record.Resource) bool {
-		return m.Leftover() && !m.Kind.IsJob() && m.Kind != record.KindResults
+	for _, dir := range cleaned.Kept {
+		if err := s.recordResults(h.Behind, dir); err != nil {
+			return nil, err
+		}
+	}
+	gone := s.ledger.open(h.Behind, func(m record.Resource) bool { return m.Leftover() && !m.Kind.IsJob() })
+	gone = slices.DeleteFunc(gone, func(m record.Resource) bool {
+		if m.HasResults() {
+			dir, _ := host.ResultsDir(m.Details.Path)
+			return h.maintainer.exists(ctx, h, dir)
+		}
+		isKept := m.Kind == record.KindDir && slices.Contains(cleaned.Kept, m.Details.Path)
+		return isKept || m.Kind == record.KindResults
 	})
 	return nil, s.ledger.removeAll(gone, "removed at the end of the run")
 }

@@ -41,7 +41,7 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 	p := agentProcess{exited: make(chan struct{}), stderr: s.fileName("stderr-%d", h.agents)}
 	s.mu.Unlock()
 
-	seq, err := s.ledger.Add(kind, h.Behind, record.Details{Path: dir.Path()})
+	seq, err := s.ledger.Add(kind, h.Behind, record.Details{Path: dir.Path(), Collector: kind == record.KindHub && h.isCollector})
 	if err != nil {
 		return agentProcess{}, err
 	}

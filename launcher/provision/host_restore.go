@@ -65,13 +65,18 @@ func (remoteMaintainer) equipped(ctx context.Context, h *siteHost) (bool, error)
 }
 
 // remove first ends the site's setup commands, which may still run.
-func (remoteMaintainer) remove(ctx context.Context, h *siteHost) (left []string, err error) {
+func (remoteMaintainer) remove(ctx context.Context, h *siteHost) (host.Cleaned, error) {
 	if ids := h.processes(); len(h.site.config.Setup) > 0 && len(ids) > 0 {
 		if err := h.Gat.Cancel(ctx, ids...); err != nil {
-			return nil, err
+			return host.Cleaned{}, err
 		}
 	}
-	return h.Clean(ctx, h.site.cfg.Session, h.Bases(), leaveTimeout)
+	return headMaintainer{}.remove(ctx, h)
+}
+
+func (remoteMaintainer) exists(ctx context.Context, h *siteHost, dir host.Dir) bool {
+	exists, _, _ := h.Results(ctx, dir) // a directory that cannot be checked may exist
+	return exists
 }
 
 // restore installs the session's files on a host again if they are gone, as after a reboot. It fails if

@@ -66,6 +66,9 @@ type pilotStart struct {
 func (d *hostsDriver) startPilots(ctx context.Context, h *siteHost, count int) error {
 	if d.earlier != nil {
 		count = d.adoptPilots(ctx, h, count)
+		if err := h.startCollector(ctx); err != nil {
+			return err
+		}
 	}
 	for range count {
 		if err := d.startPilot(ctx, h); err != nil {

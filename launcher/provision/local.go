@@ -242,21 +242,26 @@ func (localDriver) equipped(_ context.Context, h *siteHost) (bool, error) {
 	return disk.CheckDir(h.Dir().Path()) == nil, nil
 }
 
-// remove needs no shell, which Windows lacks.
-func (localDriver) remove(ctx context.Context, h *siteHost) (left []string, err error) {
+func (localDriver) exists(_ context.Context, _ *siteHost, dir host.Dir) bool {
+	return disk.CheckDir(dir.Path()) == nil
+}
+
+// remove needs no shell, which Windows lacks. The session's directory has no undelivered results, because only a hub
+// stores them there.
+func (localDriver) remove(ctx context.Context, h *siteHost) (c host.Cleaned, err error) {
 	mayBeInSetup := len(h.site.config.Setup) > 0
 	if ids := h.processes(); len(ids) > 0 && (mayBeInSetup || !agentsLeave(ctx, h)) {
 		if err := h.Gat.Cancel(ctx, ids...); err != nil {
-			return nil, err
+			return c, err
 		}
 	}
 
 	for _, base := range h.Bases() {
 		if err := sessiondir.Remove(base, h.site.cfg.Session); err != nil {
-			left = append(left, h.Name+": "+err.Error())
+			c.Left = append(c.Left, h.Name+": "+err.Error())
 		}
 	}
-	return left, nil
+	return c, nil
 }
 
 // agentsLeave waits until the pilots on this machine have exited and removed the session's directory.

@@ -25,20 +25,21 @@ type ScriptPlan struct {
 type scriptName string
 
 const (
-	bootScriptName   scriptName = "boot.sh"
-	probeScriptName  scriptName = "probe.sh"
-	uploadScriptName scriptName = "upload.sh"
-	pilotScriptName  scriptName = "pilot.sh"
-	pathsScriptName  scriptName = "paths.sh"
-	startScriptName  scriptName = "start.sh"
-	insideScriptName scriptName = "inside.sh"
-	relayScriptName  scriptName = "relay.sh"
-	findScriptName   scriptName = "find.sh"
-	cleanScriptName  scriptName = "clean.sh"
+	bootScriptName    scriptName = "boot.sh"
+	probeScriptName   scriptName = "probe.sh"
+	uploadScriptName  scriptName = "upload.sh"
+	pilotScriptName   scriptName = "pilot.sh"
+	pathsScriptName   scriptName = "paths.sh"
+	startScriptName   scriptName = "start.sh"
+	insideScriptName  scriptName = "inside.sh"
+	relayScriptName   scriptName = "relay.sh"
+	findScriptName    scriptName = "find.sh"
+	cleanScriptName   scriptName = "clean.sh"
+	resultsScriptName scriptName = "results.sh"
 )
 
 // loginScripts run on every remote host that the launcher logs in to.
-var loginScripts = []scriptName{probeScriptName, uploadScriptName, pilotScriptName, findScriptName, cleanScriptName}
+var loginScripts = []scriptName{probeScriptName, uploadScriptName, pilotScriptName, findScriptName, cleanScriptName, resultsScriptName}
 
 // planScripts returns the scripts that run at some site, in the order of their use.
 func planScripts(sitesOf map[scriptName][]string, paths []string) []ScriptPlan {
@@ -56,6 +57,7 @@ func planScripts(sitesOf map[scriptName][]string, paths []string) []ScriptPlan {
 		{relayScriptName, "connects to a host behind the login host, if SSH forwarding is disabled", host.RelayScript},
 		{findScriptName, "finds the run's directory, if its location was not recorded", host.FindScript},
 		{cleanScriptName, "removes the run's processes and files, and reports any that remain", host.CleanScript},
+		{resultsScriptName, "checks a directory for results that were not downloaded", host.ResultsScript.Text()},
 	}
 
 	var plans []ScriptPlan

@@ -48,7 +48,9 @@ type Provisioner struct {
 	hurried chan struct{} // closed by Hurry
 	hurry   sync.Once
 
-	deploys       sync.WaitGroup // goroutines that create remote resources
+	deploys  sync.WaitGroup // goroutines that create remote resources
+	discards atomic.Bool    // see [Provisioner.Discard]
+
 	rediscoveries sync.WaitGroup // goroutines that set up the sites that a previous launcher of the session has used
 
 	mu       sync.Mutex
@@ -193,11 +195,13 @@ func (p *Provisioner) announce(pending *pendingSite) (start func()) {
 
 	var detect func(context.Context, sites.Needs) error
 	switch site := pending.request.Site; {
+	case p.deps.OnlyCollects && !pending.rediscover: // the site must not be contacted
 	case site.MayHaveScheduler:
 		detect = pending.detect
 	case site.MayRefuseShell() && site.After == 0: // a deferred site must not be contacted yet
 		detect = pending.tryShell
-	default:
+	}
+	if detect == nil {
 		s := p.publish(pending)
 		return func() { s.run(p.work, nil) }
 	}
@@ -358,8 +362,12 @@ func waitAtMost(ctx context.Context, wg *sync.WaitGroup, timeout time.Duration) 
 	}
 }
 
-// Clean ends the hubs and pilots and removes the session's resources at all sites in parallel.
-// [Site.UncleanReason] reports what may be left. If failed is set, a verbose session first fetches the
+// Discard lets [Provisioner.Clean] remove the results that hubs still hold, because the launcher has all that it needs.
+func (p *Provisioner) Discard() { p.discards.Store(true) }
+
+// Clean ends the hubs and pilots and removes the session's resources at all sites in parallel. It refuses directories
+// and instances that have undelivered results, and adds those to the ledger.
+// [Site.UncleanReason] reports what else may be left. If failed is set, a verbose session first fetches the
 // logs of all sites, and not only of those that have failed.
 func (p *Provisioner) Clean(ctx context.Context, failed bool) {
 	var wg sync.WaitGroup

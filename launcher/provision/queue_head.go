@@ -254,6 +254,6 @@ func (h *headNode) askUsage(ctx context.Context, period time.Duration) (*wire.Gr
 type headMaintainer struct{ remoteMaintainer }
 
 // remove cancels nothing on a head node: [queueDriver.drain] ends the batch jobs, and the hub exits by itself.
-func (headMaintainer) remove(ctx context.Context, h *siteHost) (left []string, err error) {
-	return h.Clean(ctx, h.site.cfg.Session, h.Bases(), leaveTimeout)
+func (headMaintainer) remove(ctx context.Context, h *siteHost) (host.Cleaned, error) {
+	return h.Clean(ctx, h.site.cfg.Session, h.Bases(), host.CleanOptions{Grace: leaveTimeout, Discard: h.site.owner.discards.Load()})
 }

@@ -240,6 +240,9 @@ func (s *Site) run(ctx context.Context, detection error) {
 
 // deploy waits until the site is wanted, and then starts its driver.
 func (s *Site) deploy(ctx context.Context) error {
+	if s.deps.OnlyCollects && s.earlier == nil {
+		return nil // the site has no results
+	}
 	if s.traits.Deferred && s.earlier == nil {
 		if err := awaitShortage(ctx, s.deps.Demand, s.owner.sleeps.Watch(), s.Name(), s.request.After); err != nil {
 			return err

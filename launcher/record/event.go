@@ -26,18 +26,19 @@ type EventData interface {
 // RunStarted reports that a run has started, and is its first event. It is repeated when another launcher
 // takes the run over.
 type RunStarted struct {
-	App     string   `json:"app"`                      // name of the job or its program; "session NAME" for a session
-	Workers int      `json:"workers"`                  // number of workers requested
-	Min     int      `json:"min"`                      // smallest number of workers with which the job can start
-	Cores   int      `json:"cores,omitempty"`          // cores of each worker; omitted if each worker gets one slot
-	Memory  int64    `json:"memory,omitempty"`         // memory requested for each worker or task in bytes; omitted if none was requested, or a range
-	Once    bool     `json:"once,omitempty"`           // true if only worker 0 runs the command, which starts processes in the other workers
-	MaxCost float64  `json:"max_usd,omitempty"`        // cap on the cost of all clouds together in US dollars; the jobs of a session share it
-	InPlace bool     `json:"in_place,omitempty"`       // true if the result files are moved to the command's directory at the end, as with --out .
-	Out     string   `json:"out"`                      // path of the output directory
-	Sites   []string `json:"sites"`                    // names of the sites that the run may use
-	Inputs  string   `json:"inputs_summary,omitempty"` // short description of the files that are sent to the workers
-	Resumed bool     `json:"resumed,omitempty"`        // true if this launcher takes the run over from one that was killed
+	App      string   `json:"app"`                      // name of the job or its program; "session NAME" for a session
+	Workers  int      `json:"workers"`                  // number of workers requested
+	Min      int      `json:"min"`                      // smallest number of workers with which the job can start
+	Cores    int      `json:"cores,omitempty"`          // cores of each worker; omitted if each worker gets one slot
+	Memory   int64    `json:"memory,omitempty"`         // memory requested for each worker or task in bytes; omitted if none was requested, or a range
+	Once     bool     `json:"once,omitempty"`           // true if only worker 0 runs the command, which starts processes in the other workers
+	MaxCost  float64  `json:"max_usd,omitempty"`        // cap on the cost of all clouds together in US dollars; the jobs of a session share it
+	InPlace  bool     `json:"in_place,omitempty"`       // true if the result files are moved to the command's directory at the end, as with --out .
+	Out      string   `json:"out"`                      // path of the output directory
+	Sites    []string `json:"sites"`                    // names of the sites that the run may use
+	Inputs   string   `json:"inputs_summary,omitempty"` // short description of the files that are sent to the workers
+	Resumed  bool     `json:"resumed,omitempty"`        // true if this launcher takes the run over from one that was killed
+	Collects bool     `json:"collects,omitempty"`       // true if the run has ended, and this launcher only downloads its results
 
 	Hints []string `json:"hints,omitempty"` // advice for the user about files that are not sent
 
@@ -297,6 +298,9 @@ type RunEnded struct {
 	// NotStarted is true if the run failed before its program started anywhere; Out is then omitted,
 	// unless the user chose the directory or it has earlier results
 	NotStarted bool `json:"not_started,omitempty"`
+
+	// Attachable is true if a site may have results that were not downloaded; "zorilla attach" gets them
+	Attachable bool `json:"attachable,omitempty"`
 
 	Reported bool `json:"reported,omitempty"` // true if Error only counts the workers or tasks whose failures earlier events reported
 

@@ -29,7 +29,7 @@ const (
 	KindJob        Kind = "job"         // jobs of the site's scheduler (Name, and Jobs once they are known)
 	KindShell      Kind = "shell"       // a job that runs commands on the login node (Name, and Jobs once it is known)
 	KindSocket     Kind = "socket"      // a unix socket (Path)
-	KindResults    Kind = "results"     // a directory of undelivered results (Path), removed when its lease expires
+	KindResults    Kind = "results"     // a directory with undelivered results (Path), removed when its lease expires
 	KindLocalDir   Kind = "localdir"    // a directory on this machine (Path)
 	KindCache      Kind = "cache"       // a directory with the site's cache (Path), retained for later runs
 	KindNodeCaches Kind = "node-caches" // the caches of compute nodes (Hosts; Path of the preferred place; Queue, Account and Native of a job there)
@@ -66,6 +66,9 @@ type Details struct {
 	ID      string  `json:"id,omitempty"`      // resource ID assigned by a cloud
 	Type    string  `json:"type,omitempty"`    // instance type
 	Cost    float64 `json:"usd,omitempty"`     // maximum cost in US dollars; an order's cost includes its instances
+
+	// Collector marks a hub that only offers the undelivered results on its host, and is not the hub of its site.
+	Collector bool `json:"collector,omitempty"`
 }
 
 // Resource is the ledger entry for a file, process, job or other resource that a run created, or was about
@@ -378,6 +381,9 @@ func (l *Ledger) OpenOn(site, host string) (list []Resource) {
 	}
 	return list
 }
+
+// HasResults reports whether the resource is a known directory with undelivered results.
+func (m Resource) HasResults() bool { return m.Kind == KindResults && m.Details.Path != "" }
 
 // Leftover reports whether the resource still has to be removed when its run ends. That is the case unless
 // it is gone, is retained on purpose, is only a login, is on a compute node and so out of reach, or is unknown

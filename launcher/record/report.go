@@ -199,7 +199,8 @@ type Undelivered struct {
 	Fetch  string    `json:"fetch,omitempty"` // shell command that copies the files to this machine
 	Until  time.Time `json:"until,omitzero"`  // when the host deletes the files
 
-	Hints []string `json:"hints,omitempty"` // advice for the user about Reason
+	Attachable bool     `json:"attachable,omitempty"` // true if "zorilla attach" can download the files
+	Hints      []string `json:"hints,omitempty"`      // advice for the user about Reason
 }
 
 // String describes in one line why the files were not delivered and where they are.

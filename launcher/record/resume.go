@@ -36,8 +36,10 @@ const maxTokens = 64
 // A long-lived session may have several jobs. They are taken over one at a time, while nodes at the
 // sites continue to manage the other jobs. The launcher of the last job cleans up the sites.
 //
-// Keys give full control of the session. Their file has mode 0600, and exists only while such a job
-// runs. AddToken and Forget do nothing on nil Keys.
+// A job that has ended keeps its Keys while a site may have results that no launcher has stored.
+//
+// Keys give full control of the session. Their file has mode 0600, and exists only while they have a job.
+// AddToken and Forget do nothing on nil Keys.
 type Keys struct {
 	Epoch     uint32   // number of the launcher: 1 for the first, and one more for each that takes over
 	Authority []byte   // the session's certificate authority, in PEM format
@@ -65,6 +67,10 @@ type SavedJob struct {
 	// Begun is set once a worker was granted, or a site was able to start one without the launcher. Until then
 	// the sites have no results, and will get none.
 	Begun bool
+
+	// Ended is set if the job has ended, although its sites may have results. A later launcher downloads those, and
+	// starts nothing. Ended is empty while the job continues at its sites.
+	Ended Outcome `json:",omitempty"`
 }
 
 // Add saves a job, so that it can be taken over.
@@ -95,6 +101,33 @@ func (k *Keys) Begin(run string) error {
 	return k.write()
 }
 
+// Job returns a saved job, and reports whether there is one.
+func (k *Keys) Job(run string) (SavedJob, bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s, ok := k.Jobs[run]
+	return s, ok
+}
+
+// Runs returns the sorted names of the saved jobs.
+func (k *Keys) Runs() []string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.Sorted(maps.Keys(k.Jobs))
+}
+
+// OthersContinue reports whether a saved job other than that of run has not ended.
+func (k *Keys) OthersContinue(run string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for name, s := range k.Jobs {
+		if name != run && s.Ended == "" {
+			return true
+		}
+	}
+	return false
+}
+
 // Forget removes a job that has ended, so that it can no longer be taken over.
 func (k *Keys) Forget(run string) error {
 	if k == nil {
@@ -116,11 +149,21 @@ func (k *Keys) Forget(run string) error {
 // holding results.
 func Resumable(run RunInfo) bool { return len(WaitingJobs(run)) > 0 }
 
-// Continues reports whether a run is resumable, and its sites may have results or may still produce some. The
-// pilots of any other run without a launcher only waste their allocation.
+// Continues reports whether a run is resumable, and its sites may still produce results. The pilots of any other run
+// without a launcher only waste their allocation.
 func Continues(run RunInfo) bool {
+	return hasWaitingJob(run, func(s SavedJob) bool { return s.Begun && s.Ended == "" })
+}
+
+// AwaitsDownload reports whether a run is resumable, but all its jobs have ended.
+func AwaitsDownload(run RunInfo) bool {
+	return Resumable(run) && !hasWaitingJob(run, func(s SavedJob) bool { return s.Ended == "" })
+}
+
+// hasWaitingJob reports whether one of the [WaitingJobs] of a run matches.
+func hasWaitingJob(run RunInfo, match func(SavedJob) bool) bool {
 	k, err := ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
-	return err == nil && slices.ContainsFunc(WaitingJobs(run), func(name string) bool { return k.Jobs[name].Begun })
+	return err == nil && slices.ContainsFunc(WaitingJobs(run), func(name string) bool { return match(k.Jobs[name]) })
 }
 
 // WaitingJobs returns the names of the jobs that are waiting for a launcher: the run itself, or the
@@ -145,23 +188,6 @@ func (r RunInfo) expired() bool {
 	return time.Since(r.lastAlive()) >= lease+job.Retention(lease)
 }
 
-// MayHaveResults reports whether a run has no launcher, and its remote sites may have results or may still produce
-// some. It uses only the records, because no login shows what a compute node, a pod or a pilot's memory holds. The
-// list all must include the jobs of a session.
-func MayHaveResults(run RunInfo, all []RunInfo) bool {
-	if Continues(run) {
-		return true
-	}
-	if run.Running || run.Ended || run.expired() || len(run.RemoteSites()) == 0 {
-		return false
-	}
-
-	// No launcher can take the run over, but its workers continue.
-	return slices.ContainsFunc(all, func(r RunInfo) bool {
-		return r.Owner() == run.Header.Run && !r.Ended && r.Status.Starting+r.Status.Running > 0
-	})
-}
-
 // RemoteSites returns the sorted names of the sites at which the run has leftovers, except the local site.
 func (r RunInfo) RemoteSites() (names []string) {
 	for _, m := range r.Leftovers {
@@ -175,8 +201,7 @@ func (r RunInfo) RemoteSites() (names []string) {
 
 // HasWaitingSweep reports whether one of the [WaitingJobs] of a run is a sweep.
 func HasWaitingSweep(run RunInfo) bool {
-	k, err := ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
-	return err == nil && slices.ContainsFunc(WaitingJobs(run), func(name string) bool { return k.Jobs[name].Sweep })
+	return hasWaitingJob(run, func(s SavedJob) bool { return s.Sweep })
 }
 
 // ReadKeys returns the keys in a session's state directory, for its next launcher.

@@ -18,10 +18,12 @@ const (
 // A SavedSite describes the resources that earlier launchers created at a site.
 type SavedSite struct {
 	HubTokens, PilotTokens []wire.Token
-	HubHost                string         // the host of the newest hub; the login host has the empty name
+	HasHub                 bool           // a hub may still be running
+	HubHost                string         // the host of the site's hub; the login host has the empty name
 	Addresses              []string       // addresses at which pilots connect to the hub
 	Pilots                 map[string]int // number of pilots started on each host; the login host has the empty name
 	Sweep                  bool           // the job that is taken over is a sweep
+	Ended                  bool           // that job has ended, so the launcher only downloads its results
 	OtherJobs              bool           // the session has further jobs, which wait for other launchers
 
 	name  string
@@ -33,6 +35,7 @@ type SavedSite struct {
 // Earlier returns the sites at which earlier launchers created resources that may still exist. The
 // parameter name is the run that is taken over, and ended reports whether that run has ended.
 func (k *Keys) Earlier(run *Dir, name string, a *agent.Agent, ended func() bool) map[string]*SavedSite {
+	saved := k.Jobs[name]
 	sites := make(map[string]*SavedSite)
 	for _, m := range run.Ledger.Open() {
 		if !m.Leftover() {
@@ -40,14 +43,26 @@ func (k *Keys) Earlier(run *Dir, name string, a *agent.Agent, ended func() bool)
 		}
 		s := sites[m.Site]
 		if s == nil {
-			s = &SavedSite{name: m.Site, job: k.Jobs[name].Job, Sweep: k.Jobs[name].Sweep, agent: a, ended: ended, Pilots: make(map[string]int), OtherJobs: len(k.Jobs) > 1,
-				HubTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RoleHub)]), PilotTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RolePilot)])}
+			s = &SavedSite{
+				HubTokens:   slices.Clone(k.Tokens[tokensKey(m.Site, wire.RoleHub)]),
+				PilotTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RolePilot)]),
+				Pilots:      make(map[string]int),
+				Sweep:       saved.Sweep,
+				Ended:       saved.Ended != "",
+				OtherJobs:   k.OthersContinue(name),
+
+				name:  m.Site,
+				job:   saved.Job,
+				agent: a,
+				ended: ended,
+			}
 			sites[m.Site] = s
 		}
 		if m.Kind == KindPilot {
 			s.Pilots[m.Host]++
 		}
-		if m.Kind == KindHub {
+		if m.Kind == KindHub && !m.Details.Collector {
+			s.HasHub = true
 			s.HubHost = m.Host
 		}
 	}
@@ -61,6 +76,10 @@ func (k *Keys) Earlier(run *Dir, name string, a *agent.Agent, ended func() bool)
 // Wanted waits until the site's pilots have had time to reconnect and there are tasks or workers left to start. It
 // returns false if the job or ctx ends first, so that the caller starts no unnecessary pilot.
 func (s *SavedSite) Wanted(ctx context.Context) bool {
+	if s.Ended {
+		return false
+	}
+
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for next := time.Now().Add(reconnectTime); !s.ended(); {

@@ -133,7 +133,7 @@ func TestDeadRunMayHaveResults(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			if got := record.MayHaveResults(info, nil); got != tt.want {
+			if got := record.Continues(info); got != tt.want {
 				t.Errorf("got %v, want %v", got, tt.want)
 			}
 		})

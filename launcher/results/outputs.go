@@ -34,6 +34,7 @@ import (
 // Config describes the job whose results an [Outputs] receives.
 type Config struct {
 	Session wire.SessionID
+	Run     string // the name of the job's run
 	Job     wire.JobID
 	Self    wire.NodeID // the launcher's node
 
@@ -77,6 +78,7 @@ type Holders interface {
 	Locate(ctx context.Context, node wire.NodeID) (Location, error)
 
 	// RequestRetention asks a node to store undelivered results on its host, and returns their location.
+	Now() time.Duration // returns the clock of the launcher's node, by which bundles give their times
 	RequestRetention(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error)
 }
 

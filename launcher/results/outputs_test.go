@@ -141,6 +141,8 @@ func (w *fixture) Locate(_ context.Context, node wire.NodeID) (Location, error) 
 	return Location{Role: wire.RolePilot, Site: site, Behind: "node1", Lease: time.Hour}, nil
 }
 
+func (*fixture) Now() time.Duration { return time.Hour }
+
 func (w *fixture) RequestRetention(_ context.Context, node wire.NodeID, _ *wire.Retain) (wire.Retained, error) {
 	if len(w.ledger.Open()) == 0 {
 		w.t.Error("a node was asked to park results before the ledger had an entry")

@@ -21,7 +21,8 @@ import (
 
 // parking records on which hosts the undelivered results of a job are stored.
 type parking struct {
-	moved atomic.Bool // results were left on a host since the last call of [Outputs.Parking]
+	moved   atomic.Bool // results were left on a host since the last call of [Outputs.Parking]
+	waiting atomic.Bool // see [Outputs.HasParked]
 
 	mu     sync.Mutex
 	asked  map[wire.NodeID]int // number of the provisional ledger entry written before a node was first asked to store results; 0 once it has answered
@@ -40,6 +41,9 @@ func (e *ParkedError) Error() string { return e.Undelivered.String() }
 // Parking reports whether [Outputs.Park] has left a result set on a host since the last call.
 func (o *Outputs) Parking() bool { return o.parking.moved.Swap(false) }
 
+// HasParked reports whether [Outputs.Park] has left results on a host that a later launcher can download.
+func (o *Outputs) HasParked() bool { return o.parking.waiting.Load() }
+
 // Park asks the pilot or hub that has a result set to retain it on a host until a lease expires, and
 // records the location in the run's ledger. It returns that location. The path is empty if the set could
 // not be retained.
@@ -50,7 +54,11 @@ func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Un
 		if err == nil {
 			reason := format.Flattened(why)
 			away.Reason, away.Hints = reason.Text(), reason.Hints()
+			away.Attachable = !set.Incomplete
 			o.parking.moved.Store(true)
+			if away.Attachable {
+				o.parking.waiting.Store(true)
+			}
 			return away
 		}
 		if holder == o.holder(set) { // give up, unless the pilot has just handed the results over to a hub, which is then asked
@@ -71,6 +79,9 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	if set.Incomplete && where.Role == wire.RoleHub {
 		return none, errors.New("the pilot has exited")
 	}
+	if set.Incomplete && where.HubInstance != "" {
+		return none, errors.New("you cannot log in to an instance")
+	}
 
 	m := &wire.Retain{
 		Bundle:  set.ID,
@@ -80,11 +91,15 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		Times:   set.Files.Times,
 		Tasks:   set.Tasks,
 	}
+	if !set.Incomplete {
+		m.Offer = &wire.Handover{Job: cfg.Job, Primary: cfg.Self, Lease: where.Lease, Bundle: set.bundle, Now: cfg.Holders.Now()}
+		m.Offer.Bundle.DropCopies()
+	}
 	until := time.Now().Add(m.Lease).Truncate(time.Second)
 
 	p := &o.parking
 	p.mu.Lock()
-	if _, ok := p.asked[holder]; !ok {
+	if _, ok := p.asked[holder]; !ok && where.Role != wire.RoleHub { // a hub creates no directory
 		seq, err := cfg.Ledger.Declare(where.entry(record.Details{}))
 		p.asked[holder] = seq
 		o.logLedger(err)
@@ -95,14 +110,19 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	if err != nil {
 		return none, err
 	}
-	if !sessiondir.IsPlace(answer.Dir, cfg.Session) { // never record another directory, because gc would remove it
-		return none, errors.New("the node returned a directory that is not a results directory")
-	}
 	if answer.AtHub {
 		where.Behind = where.HubInstance
 	}
 	if end := where.HubDeadline; where.Behind == where.HubInstance && !end.IsZero() && end.Before(until) {
 		until = end.Truncate(time.Second)
+	}
+
+	attach := "zorilla attach " + cfg.Run
+	if answer.Held && where.Role == wire.RoleHub { // the cleanup finds these results itself
+		return record.Undelivered{Host: answer.Host, Path: answer.Dir, Until: until, Fetch: attach}, nil
+	}
+	if !sessiondir.IsPlace(answer.Dir, cfg.Session) { // never record another directory, because gc would remove it
+		return none, errors.New("the node returned a directory that is not a results directory")
 	}
 
 	p.mu.Lock()
@@ -132,7 +152,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	}
 	away.Fetch = fetchCommand(where, away.Path, cfg.Out.Path)
 	if where.HubInstance != "" { // the user's own keys do not work on an instance
-		away.Fetch = "zorilla attach " + string(cfg.Session)
+		away.Fetch = attach
 	}
 	return away, nil
 }

@@ -36,7 +36,8 @@ type ResultSet struct {
 	// AtSite lists the files of tasks that [Outputs.Receive] has stored in a [SiteDir], by their paths in the set.
 	AtSite []string
 
-	size int64 // bytes to download; 0 until that is known
+	bundle wire.Bundle
+	size   int64 // bytes to download; 0 until that is known
 }
 
 // NewResultSet returns the set that c requests, without its tasks.
@@ -47,6 +48,7 @@ func NewResultSet(c core.Collect) ResultSet {
 		Files:  staging.Name{Root: c.Bundle.Root, Times: c.Bundle.Times},
 		Inline: c.Bundle.Blobs,
 		Saved:  c.Save,
+		bundle: c.Bundle,
 	}
 }
 
@@ -220,6 +222,13 @@ func (o *Outputs) countBytes(size int64) {
 		text := fmt.Sprintf("downloading %s of output files", bytesize.Format(o.bytes))
 		o.cfg.Events.Emit(record.Warned{Text: hint.Add(text, "add --return GLOB to download only the matching files")})
 	}
+}
+
+// Receiving reports whether a result set is being downloaded, or is being left on its host.
+func (o *Outputs) Receiving() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.receiving) > 0
 }
 
 // StopReceiving stops all downloads of results. Result sets that have not arrived completely are left on

@@ -273,14 +273,15 @@ func (d *SiteDir) place(ctx context.Context, set *wire.OutSet) error {
 }
 
 // End closes d, and removes the temporary files from the directory. If out is not nil, End also copies the records
-// of the run from that local output directory, so that the directory at the site describes itself.
-func (d *SiteDir) End(ctx context.Context, out *record.Out) error {
+// of the run from that local output directory, so that the directory at the site describes itself. For unfinished, see
+// [wire.EndOut].
+func (d *SiteDir) End(ctx context.Context, out *record.Out, unfinished bool) error {
 	d.Close()
 	if !d.wasOpened.Load() {
 		return nil
 	}
 
-	m := new(wire.EndOut)
+	m := &wire.EndOut{Unfinished: unfinished}
 	rand.Read(m.Key[:])
 	var readErr error
 	if out != nil {

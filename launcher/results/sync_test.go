@@ -1,7 +1,6 @@
 package results
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -190,18 +189,6 @@ func TestSharedSyncFails(t *testing.T) {
 			if err := <-errs; !errors.Is(err, disktest.ErrSync) {
 				t.Errorf("got the error %v, want that of the sync", err)
 			}
-		}
-	})
-}
-
-// With --out SITE:/PATH, attach must keep the results of a worker that the site lacks.
-func TestFailedUploadOfFetchedWorker(t *testing.T) {
-	withFixture(t, func(t *testing.T, w *fixture) {
-		from := t.TempDir()
-		disktest.Write(t, from, map[string]string{"result": "result"})
-		p := Placer{Out: w.out, PutAtSite: func(context.Context, string, map[string]string) error { return errConnection }}
-		if err := p.Worker(t.Context(), wire.Attempt{Attempt: 1}, from); !errors.Is(err, errConnection) {
-			t.Errorf("got the error %v, want that of the upload", err)
 		}
 	})
 }

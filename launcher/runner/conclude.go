@@ -89,6 +89,7 @@ func (j *jobRun) lastEvent(r Result, end core.JobEnded, err error) record.Event 
 		Idle:    end.Idle.Seconds(),
 
 		NotStarted: j.neverStarted(r),
+		Attachable: j.resumable,
 	}
 	if j.job.HasSiteOut() && !last.NotStarted {
 		last.SiteOut = j.job.SiteOut.String()
@@ -113,6 +114,10 @@ func (j *jobRun) resultOf(end core.JobEnded, err error, found kind.Conclusion) R
 		Outcome:   end.Outcome,
 		Exit:      end.Exit,
 		Err:       err,
+	}
+	if j.resumable {
+		saved, _ := j.handover.keys.Job(j.name)
+		r.Continues = saved.Ended == ""
 	}
 
 	if _, ok := errors.AsType[*inputs.UsageError](err); ok {
@@ -197,5 +202,5 @@ func (j *jobRun) refuse(outcome record.Outcome, exit int, err error) Result {
 	if j.withdrawn != "" { // the job's remarks are not shown
 		err = errors.Join(err, errors.New(j.withdrawn))
 	}
-	return Result{Run: j.name, Session: j.sessionID, Outcome: outcome, Exit: exit, Err: err}
+	return Result{Run: j.name, Session: j.sessionID, Outcome: outcome, Exit: exit, Err: err, Continues: j.job.Resume && j.endedAs == ""}
 }

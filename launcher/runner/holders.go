@@ -25,6 +25,8 @@ func (h holders) OpenFetch(ctx context.Context, node wire.NodeID) (staging.Strea
 	return h.OpenStream(ctx, node, wire.StreamFetch)
 }
 
+func (h holders) Now() time.Duration { return h.System().Now() }
+
 func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location, error) {
 	var peer wire.Peer
 	var silent bool

@@ -16,8 +16,7 @@ import (
 func TestWrongKinds(t *testing.T) {
 	t.Parallel()
 	cfg := Config{State: filepath.Join(t.TempDir(), "state")}
-	keys := new(record.Keys) // the test needs the session's CA
-	rec, err := createRecord(&cfg, record.Header{Run: string(session.NewID())}, keys, nil)
+	rec, err := createRecord(&cfg, record.Header{Run: string(session.NewID())}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +26,7 @@ func TestWrongKinds(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.down()
-	authority, err := ca.ParseAuthority(keys.Authority)
+	authority, err := ca.ParseAuthority(rec.keys.Authority)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -59,7 +59,8 @@ type jobRun struct {
 	meter     *session.Meter
 	explainer *failure.Explainer
 	requests  stopRequests
-	resumable bool // another launcher can take the job over
+	resumable bool           // another launcher can take the job over
+	endedAs   record.Outcome // set by [takeOver.reopen] if the job has ended under an earlier launcher; see collect.go
 
 	// The fields in this group are for a sweep that runs in passes.
 	laterPass       bool // the job repeats the tasks of an earlier pass
@@ -272,17 +273,18 @@ func (j *jobRun) release() {
 // announce emits the first events of the job.
 func (j *jobRun) announce(notes []record.Noted) {
 	began := record.RunStarted{
-		App:     record.PublicText(cmp.Or(j.job.Name, j.job.App)),
-		Workers: j.job.Workers,
-		Min:     j.job.Min,
-		Cores:   j.job.Cores,
-		Memory:  j.job.Memory,
-		Once:    j.job.Once != nil,
-		InPlace: j.job.InPlace,
-		Out:     j.out.Path,
-		Sites:   sites.Names(j.cfg.Sites),
-		Resumed: j.job.Resume,
-		MaxCost: j.cfg.MaxCost.Dollars(),
+		App:      record.PublicText(cmp.Or(j.job.Name, j.job.App)),
+		Workers:  j.job.Workers,
+		Min:      j.job.Min,
+		Cores:    j.job.Cores,
+		Memory:   j.job.Memory,
+		Once:     j.job.Once != nil,
+		InPlace:  j.job.InPlace,
+		Out:      j.out.Path,
+		Sites:    sites.Names(j.cfg.Sites),
+		Resumed:  j.job.Resume,
+		Collects: j.endedAs != "",
+		MaxCost:  j.cfg.MaxCost.Dollars(),
 	}
 	phrase, sized := j.describeInputs()
 	began.Inputs, began.Hints = hint.Split(phrase)
@@ -347,5 +349,7 @@ func (j *jobRun) tick() {
 	j.remote.ReportTransfer(j.agent.Swarms().Progress(j.jobID), false)
 	j.guests.reportWait(j.demand.AwaitsGuests())
 	j.demand.NeedHubs(j.follower.SitesWithOnlyCopies())
-	j.readiness.report(time.Now())
+	if j.endedAs == "" {
+		j.readiness.report(time.Now())
+	}
 }

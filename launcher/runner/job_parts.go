@@ -75,7 +75,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 	}
 	p.work, p.halt = context.WithCancel(progress.WithReporter(ctx, j.events.Progress))
 	p.primary = newPrimary(id, r.agent, r.session.Closing, p.demand.End)
-	p.handover.possible = r.keys != nil && j.managed() && !job.Unlisted
+	p.handover.possible = r.outlivesLauncher() && j.managed() && !job.Unlisted
 
 	p.renting = &rentGuard{
 		startsOver: traits.Stateful && len(job.Checkpoint) == 0 && job.Channel == "",
@@ -96,6 +96,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 
 	outputs := results.Config{
 		Session: r.session.ID(),
+		Run:     j.name,
 		Job:     id,
 		Self:    r.session.NodeID(),
 		Dir:     j.dir,
@@ -119,7 +120,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 	if job.Project != nil {
 		outputs.Start = job.Project.Dir
 	}
-	continuesStreams := job.Resume && p.handover.possible && traits.Stateful
+	continuesStreams := job.Resume && traits.Stateful
 	if continuesStreams {
 		outputs.Missing = func(a wire.Attempt, text string) { p.run.OutputMissing(a, text) }
 	}
@@ -141,20 +142,21 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 	})
 
 	p.run = j.results.Enter(p.work, kind.Env{
-		ID:        id,
-		Record:    j.record,
-		Out:       j.out,
-		Resumable: p.handover.possible,
-		Ended:     p.primary.hasEnded.Load,
-		Session:   r.session,
-		Agent:     r.agent,
-		Demand:    p.demand,
-		Outputs:   p.outputs,
-		Follower:  p.follower,
-		Events:    j.events,
-		Warnings:  j.warnings,
-		Explainer: j.explainer,
-		Log:       r.log,
+		ID:           id,
+		Record:       j.record,
+		Out:          j.out,
+		Resumable:    p.handover.possible,
+		OnlyCollects: j.endedAs != "",
+		Ended:        p.primary.hasEnded.Load,
+		Session:      r.session,
+		Agent:        r.agent,
+		Demand:       p.demand,
+		Outputs:      p.outputs,
+		Follower:     p.follower,
+		Events:       j.events,
+		Warnings:     j.warnings,
+		Explainer:    j.explainer,
+		Log:          r.log,
 	})
 
 	p.readiness = &readinessTracker{

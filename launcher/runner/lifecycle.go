@@ -25,9 +25,10 @@ type Result struct {
 	Status  record.Status // the final status of the run
 	State   string        // the state directory; empty if the run was refused or a take-over was abandoned
 
-	// Resumable reports that a site which could not be reached may hold results of the job.
-	// Another launcher can take the run over.
+	// Resumable reports that a site may have results of the job. Another launcher can take the run over.
 	Resumable bool
+	// Continues reports that the job of a resumable run has not ended at its sites.
+	Continues bool
 }
 
 // Stopper lets the caller end a run early.
@@ -94,7 +95,7 @@ func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result 
 	in.entered(ctx, r, j)
 
 	j, end, err := r.executePasses(ctx, j, stop)
-	j.endSiteOut(ctx, stop)
+	j.endSiteOut(ctx, end, stop)
 	return in.finish(ctx, r, j, end, err, stop)
 }
 
@@ -125,6 +126,11 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 		}
 	}
 
+	submit, wait := j.submit, j.wait
+	if j.endedAs != "" {
+		submit, wait = j.submitEnded, j.waitForResults
+	}
+
 	err = j.interruptible(ctx, stop, func(ctx context.Context) error {
 		if err := j.prepareEnd(); err != nil {
 			return fmt.Errorf("save the state of the run: %w", err)
@@ -135,7 +141,7 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 		if err := r.startSites(); err != nil {
 			return err
 		}
-		return j.submit(progress.WithReporter(ctx, j.events.Progress))
+		return submit(progress.WithReporter(ctx, j.events.Progress))
 	})
 	if errors.Is(err, errInterrupted) {
 		return interrupted, nil
@@ -144,7 +150,7 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 		return end, err
 	}
 
-	end, err = j.wait(ctx, stop)
+	end, err = wait(ctx, stop)
 	if lateErr := j.late.Err(); lateErr != nil {
 		err = lateErr
 	}

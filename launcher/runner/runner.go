@@ -189,6 +189,12 @@ func (r *Runner) AddSite(site *sites.Site) error {
 // name returns the name of the session.
 func (r *Runner) name() string { return cmp.Or(r.cfg.Name, r.dir.Name) }
 
+// outlivesLauncher reports whether the session's jobs may continue after this process has died. Those of a session
+// without a name belong to the program that has opened it.
+func (r *Runner) outlivesLauncher() bool {
+	return r.cfg.Name != "" || r.session.Dedicated() || r.resumed != ""
+}
+
 // Sites returns the sites of the session. The caller must not change them.
 func (r *Runner) Sites() []*sites.Site { return r.session.Sites() }
 

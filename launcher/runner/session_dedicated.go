@@ -66,12 +66,7 @@ func (s *dedicatedSession) plan(j *jobRun) ([]record.Noted, error) {
 }
 
 func (s *dedicatedSession) openRecord(j *jobRun) (err error) {
-	var keys *record.Keys
-	if j.managed() {
-		keys = new(record.Keys)
-	}
-
-	s.record, err = createRecord(j.cfg, record.Header{Run: j.name, RunName: j.job.RunName, Time: j.began, Out: j.out.Path}, keys, j.opts.Events)
+	s.record, err = createRecord(j.cfg, record.Header{Run: j.name, RunName: j.job.RunName, Time: j.began, Out: j.out.Path}, j.opts.Events)
 	if err != nil {
 		return err
 	}
@@ -125,9 +120,7 @@ func (r *Runner) expectNoJobAfter(j *jobRun) {
 
 // downAfter shuts the session down after its last job. It returns the resources that may remain at the sites.
 func (r *Runner) downAfter(j *jobRun, end core.JobEnded, stop Stopper) []record.Leftover {
-	if !j.run.MayHaveResultsAtSites() { // if this process is killed during the cleanup, zorilla gc completes that
-		r.forgetJob(j.name)
-	}
+	r.recordEnd(j, end) // this process may be killed during the cleanup
 
 	cleaned := make(chan struct{})
 	var wg sync.WaitGroup
@@ -145,11 +138,9 @@ func (r *Runner) downAfter(j *jobRun, end core.JobEnded, stop Stopper) []record.
 	wg.Wait()
 	removeUnfinishedImage(j.job.Packages, r.log)
 
-	lostSites := end.Outcome == record.OutcomeSites && j.run.MayHaveResultsAtSites()
-	j.resumable = r.keys != nil && lostSites && r.session.AgentsLeft()
-	if !j.resumable {
-		r.forgetJob(j.name)
-	}
+	r.forgetEndedJobs()
+	r.continueAtSites(j, end)
+	_, j.resumable = r.keys.Job(j.name)
 	return r.session.Leftovers()
 }
 

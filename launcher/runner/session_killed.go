@@ -51,6 +51,7 @@ func (t *takeOver) reopen(j *jobRun, events func(record.Event)) error {
 
 	saved := rec.keys.Jobs[j.name]
 	j.jobID = saved.Job
+	j.endedAs = saved.Ended
 	j.job.Env = saved.Env
 	j.job.Stdin, j.job.StdinFrom = j.job.Path(saved.Stdin), nil
 	j.largeArgs, err = inputs.LargeArguments(&j.job)
@@ -75,7 +76,7 @@ func (t *takeOver) entered(ctx context.Context, r *Runner, j *jobRun) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	var loginErr error
-	if j.plan.Traits().Stateful {
+	if j.plan.Traits().Stateful && j.endedAs == "" {
 		watching.Go(func() {
 			loginErr = r.awaitFailedLogins(ctx)
 			if loginErr != nil {
@@ -215,14 +216,14 @@ func (s *killedSharedSession) finish(ctx context.Context, r *Runner, j *jobRun, 
 		return result
 	}
 
-	if len(s.record.keys.Jobs) > 1 {
+	if s.record.keys.OthersContinue(j.name) {
 		r.leaveAfter(j, end)
 		return j.conclude(end, err, sessionSummary{})
 	}
 
 	leftovers := r.downAfter(j, end, stop)
 	result := j.conclude(end, err, sessionSummary{leftovers: leftovers})
-	if !result.Resumable {
+	if !result.Continues {
 		s.record.emitEnd(nil)
 	}
 	return result
@@ -240,8 +241,7 @@ func (r *Runner) leaveAfter(j *jobRun, end core.JobEnded) {
 	}
 
 	r.leave()
-	j.resumable = end.Outcome == record.OutcomeSites && j.run.MayHaveResultsAtSites()
-	if !j.resumable {
-		r.forgetJob(j.name)
-	}
+	r.recordEnd(j, end)
+	r.continueAtSites(j, end)
+	_, j.resumable = r.keys.Job(j.name)
 }

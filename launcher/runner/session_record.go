@@ -21,7 +21,7 @@ type sessionRecord struct {
 	dir    *record.Dir
 	events *record.Emitter
 
-	keys    *record.Keys // the saved secrets with which another launcher can take the session over; nil if none can
+	keys    *record.Keys // the saved secrets with which another launcher can take the session over
 	resumed string       // the run of the job that this launcher takes over, if any
 }
 
@@ -40,8 +40,8 @@ func openState(cfg *Config) (*sessionRecord, error) {
 }
 
 // createRecord creates the record of a new session. The caller sets the name of the run and the start time
-// in begun, and createRecord fills in the rest. The keys may be nil.
-func createRecord(cfg *Config, begun record.Header, keys *record.Keys, events func(record.Event)) (*sessionRecord, error) {
+// in begun, and createRecord fills in the rest.
+func createRecord(cfg *Config, begun record.Header, events func(record.Event)) (*sessionRecord, error) {
 	rec, err := openState(cfg)
 	if err != nil {
 		return nil, err
@@ -63,11 +63,7 @@ func createRecord(cfg *Config, begun record.Header, keys *record.Keys, events fu
 		return nil, err
 	}
 
-	if keys != nil {
-		keys.Epoch = 1
-		keys.Sites = sites.Names(cfg.Sites)
-	}
-	rec.keys = keys
+	rec.keys = &record.Keys{Epoch: 1, Sites: sites.Names(cfg.Sites)}
 	rec.events = record.NewEmitter(begun.Run, rec.dir.Journal, events)
 	return rec, nil
 }

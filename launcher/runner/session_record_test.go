@@ -23,9 +23,9 @@ func TestReopenRecordWithAddedSite(t *testing.T) {
 	}
 	const id, sweep, address = "aaaaaaaa", "bbbbbbbb", "ssh://me@head:2222"
 	cfg := Config{State: filepath.Join(t.TempDir(), "state"), Sites: []*sites.Site{{Name: "first"}}}
-	keys := new(record.Keys)
-	rec, err := createRecord(&cfg, record.Header{Run: id, Time: time.Now()}, keys, nil)
+	rec, err := createRecord(&cfg, record.Header{Run: id, Time: time.Now()}, nil)
 	check(err)
+	keys := rec.keys
 	check(keys.Save(rec.dir.Path))
 	check(keys.Add(sweep, record.SavedJob{Job: wire.JobID{1}}))
 	u, err := url.Parse(address)

@@ -61,7 +61,8 @@ func (sharedSession) entered(_ context.Context, r *Runner, _ *jobRun) { r.sessio
 
 func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.JobEnded, err error, _ Stopper) Result {
 	r.remove(j)
-	r.forgetJob(j.name)
+	r.recordEnd(j, end)
+	j.resumable = j.outputs.HasParked() && j.mayLackResults(end) // the session's cleanup asks the sites for the rest
 
 	if err != nil && end.Outcome == record.OutcomeSites {
 		err = r.addHint(err)

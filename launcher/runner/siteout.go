@@ -134,7 +134,7 @@ func (j *jobRun) withdrawAtSite(ctx context.Context) error {
 
 // endSiteOut completes the job's output directory at a site, if it has one. The job has ended, or was canceled, and the
 // hub is still running.
-func (j *jobRun) endSiteOut(ctx context.Context, stop Stopper) {
+func (j *jobRun) endSiteOut(ctx context.Context, end core.JobEnded, stop Stopper) {
 	s := j.siteOut
 	continuesAtSites := j.job.Resume && !j.primary.hasEnded.Load()
 	if s == nil || continuesAtSites {
@@ -162,7 +162,7 @@ func (j *jobRun) endSiteOut(ctx context.Context, stop Stopper) {
 		j.lists.Wait()
 		out, err = j.out, j.run.Flush(ending)
 	}
-	if err = errors.Join(err, s.dir.End(ending, out)); err != nil && out != nil {
+	if err = errors.Join(err, s.dir.End(ending, out, j.mayLackResults(end))); err != nil && out != nil {
 		err = fmt.Errorf("the records of the run are not in %v: %w", s.path, err)
 		s.err = hint.Errorf(err, "copy them from %s", j.out.Path)
 	}

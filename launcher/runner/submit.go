@@ -60,19 +60,8 @@ func (j *jobRun) submit(ctx context.Context) error {
 		return err
 	}
 
-	answer := make(chan error, 1)
-	err = j.agent.Call(ctx, func(now time.Duration, n *core.Node) {
-		collected, startErr := j.run.Start()
-		for _, e := range collected {
-			j.workers.changed(e)
-		}
-		answer <- errors.Join(startErr, n.Submit(now, spec))
-	})
-	if err != nil {
+	if err := j.startPrimary(ctx, spec); err != nil {
 		return err
-	}
-	if err := <-answer; err != nil {
-		return &inputs.UsageError{Err: err}
 	}
 
 	j.lists.ReportInPlace(j.cfg.Sites)
@@ -86,6 +75,25 @@ func (j *jobRun) submit(ctx context.Context) error {
 	j.events.Emit(record.JobSubmitted{Standby: standby})
 	if j.job.Guests {
 		j.guests.announce(j.mayGetGuests(j.session.Requests()), len(j.session.Guests.List().Invitations) > 0)
+	}
+	return nil
+}
+
+// startPrimary makes the launcher's node the job's primary.
+func (j *jobRun) startPrimary(ctx context.Context, spec job.Spec) error {
+	answer := make(chan error, 1)
+	err := j.agent.Call(ctx, func(now time.Duration, n *core.Node) {
+		collected, startErr := j.run.Start()
+		for _, e := range collected {
+			j.workers.changed(e)
+		}
+		answer <- errors.Join(startErr, n.Submit(now, spec))
+	})
+	if err != nil {
+		return err
+	}
+	if err := <-answer; err != nil {
+		return &inputs.UsageError{Err: err}
 	}
 	return nil
 }

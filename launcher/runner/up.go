@@ -43,19 +43,14 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 		return nil, err
 	}
 
-	var keys *record.Keys
-	if cfg.Name != "" {
-		keys = new(record.Keys)
-	}
-
 	jobs := newJobTable()
-	rec, err := createRecord(&cfg, begun, keys, bothOf(jobs.forward, cfg.Events))
+	rec, err := createRecord(&cfg, begun, bothOf(jobs.forward, cfg.Events))
 	if err != nil {
 		return nil, err
 	}
 
 	rec.events.Emit(record.RunStarted{App: "session " + begun.Name, MaxCost: cfg.MaxCost.Dollars(), Sites: sites.Names(cfg.Sites)})
-	if err := (workload.Request{Machines: cfg.Request}).Save(rec.dir.Path); err != nil && keys != nil {
+	if err := (workload.Request{Machines: cfg.Request}).Save(rec.dir.Path); err != nil {
 		rec.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot save the sites of this session for zorilla attach: %w", err)))
 	}
 	for _, n := range notes {
@@ -145,6 +140,7 @@ func (r *Runner) unused() bool {
 func (r *Runner) finish(server *control.Server, err error) {
 	defer close(r.done)
 	r.down()
+	r.forgetEndedJobs()
 	end := r.emitEnd(err)
 	r.closeRecord(server)
 

@@ -165,6 +165,8 @@ func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *pr
 		Polls:    cfg.Polls,
 		Keys:     cfg.Keys,
 		Earlier:  s.earlier,
+
+		OnlyCollects: cfg.Resumed != "" && cfg.Keys.Jobs[cfg.Resumed].Ended != "",
 	})
 }
 
@@ -215,7 +217,8 @@ func (s *Session) reportTransfers() {
 }
 
 // Close cancels the jobs that still have a [Demand], ends all hubs and pilots, and removes the
-// session's files at all sites. It takes a bounded time. [Session.Leftovers] lists what may remain.
+// session's files at all sites. Undelivered results remain, unless the saved keys list no job that may need them.
+// It takes a bounded time. [Session.Leftovers] lists what may remain.
 // Only the first call of Close or Leave has an effect.
 func (s *Session) Close() {
 	if !s.beginClosing() {
@@ -235,6 +238,9 @@ func (s *Session) Close() {
 	}
 
 	s.Guests.dismiss(ctx)
+	if s.cfg.Keys == nil || len(s.cfg.Keys.Runs()) == 0 {
+		s.provisioner.Discard()
+	}
 	s.provisioner.Clean(ctx, s.Supply.gaveUp())
 	s.stopNode()
 }

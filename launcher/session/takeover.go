@@ -2,6 +2,8 @@ package session
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -9,6 +11,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
@@ -106,4 +111,56 @@ func (s *Session) IsActive(name string) bool {
 func (s *Session) AgentsLeft() bool {
 	ledger := s.cfg.Record.Ledger
 	return slices.ContainsFunc(ledger.Open(), func(m record.Resource) bool { return m.Kind == record.KindHub || m.Kind == record.KindPilot })
+}
+
+// ResultsLeft reports whether a site has kept undelivered results in the session's clean-up, or could not be asked.
+func (s *Session) ResultsLeft() bool {
+	return s.AgentsLeft() || s.ListsResults()
+}
+
+// ListsResults reports whether the ledger lists a directory with undelivered results.
+func (s *Session) ListsResults() bool {
+	return slices.ContainsFunc(s.cfg.Record.Ledger.Open(), record.Resource.HasResults)
+}
+
+// EarlierFailure returns the failures of the sites that the previous launcher has used, or nil.
+func (s *Session) EarlierFailure() error {
+	var failures []error
+	for _, name := range slices.Sorted(maps.Keys(s.earlier)) {
+		if site := s.Site(name); site != nil {
+			failures = append(failures, site.Failure())
+		}
+	}
+	return errors.Join(failures...)
+}
+
+// OfferStored asks all hubs to report the undelivered results of a job that are on their hosts. It returns the number of
+// bundles that the launcher has not released yet. It reports false unless each site has answered or has failed.
+func (s *Session) OfferStored(ctx context.Context, id wire.JobID) (bundles int, complete bool) {
+	var peers []wire.Peer
+	if s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { peers = n.Peers() }) != nil {
+		return 0, false
+	}
+
+	answers := make(map[string]int) // by site
+	for _, p := range peers {
+		if p.Role != wire.RoleHub {
+			continue
+		}
+		if stored, err := transport.Call[wire.Stored](ctx, s.Agent, p.ID, wire.StreamStored, &wire.OfferStored{Job: id}); err == nil {
+			answers[p.Site]++
+			bundles += int(stored.Bundles)
+		}
+	}
+
+	for name := range s.earlier {
+		site := s.Site(name)
+		if site == nil {
+			return bundles, false
+		}
+		if hubs, final := site.ExpectedHubs(); !final || answers[name] < hubs {
+			return bundles, false
+		}
+	}
+	return bundles, true
 }

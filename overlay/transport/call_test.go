@@ -51,6 +51,7 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		wire.StreamGrow:         "launcher",
 		wire.StreamExport:       "launcher",
 		wire.StreamPlatform:     "launcher",
+		wire.StreamStored:       "launcher",
 		wire.StreamTraffic:      "launcher",
 		wire.StreamTail:         "launcher",
 		wire.StreamOutDir:       "launcher",

@@ -100,6 +100,13 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   10 * time.Second,
 	},
+	wire.StreamStored: {
+		callers:        launchers,
+		maxRequest:     64,
+		maxReply:       16,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   time.Minute, // the hub may have to read thousands of records
+	},
 	wire.StreamTraffic: {
 		callers:        launchers,
 		maxRequest:     16,

@@ -48,18 +48,16 @@ type Retain struct {
 	Times   Digest        `cbor:"6,keyasint,omitzero"`  // digest of the result files' modification times
 	Tasks   []TaskNumber  `cbor:"7,keyasint,omitempty"` // the tasks whose results are retained; none for a worker
 	Size    int64         `cbor:"8,keyasint,omitempty"` // size of the result files in bytes; set by a pilot for its hub
+
+	// Offer is stored with the files, so that a hub can offer them to a later launcher. It is nil if a launcher could
+	// get nothing more from them.
+	Offer *Handover `cbor:"9,keyasint,omitempty"`
 }
 
-// TaskNumber gives the number by which the user knows a task, and how the task ended. A host retains it with the
-// results, so that "zorilla attach" can complete the task table.
+// TaskNumber gives the number by which the user knows a task.
 type TaskNumber struct {
 	Index  uint32 `cbor:"1,keyasint,omitempty"`
 	Number uint32 `cbor:"2,keyasint,omitempty"`
-
-	Status int32         `cbor:"3,keyasint,omitempty"` // exit status as a shell reports it
-	Took   time.Duration `cbor:"4,keyasint,omitempty"`
-	CPU    time.Duration `cbor:"5,keyasint,omitempty"`
-	Memory int64         `cbor:"6,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -72,7 +70,10 @@ func (r *Retain) Validate() error {
 	if r.Primary.IsZero() || invalidAmounts || invalidTasks {
 		return invalidf("invalid request to retain %d tasks (%d bytes) for %v", len(r.Tasks), r.Size, r.Lease)
 	}
-	return checkTime("lease", r.Lease)
+	if r.Offer == nil {
+		return checkTime("lease", r.Lease)
+	}
+	return firstError(checkTime("lease", r.Lease), r.Offer.Validate())
 }
 
 // Retained answers a [Retain].
@@ -81,6 +82,10 @@ type Retained struct {
 	AtHub bool   `cbor:"2,keyasint,omitempty"` // Dir is on the host of the site's hub
 	Host  string `cbor:"3,keyasint,omitempty"` // name of the host that has Dir
 	Error string `cbor:"4,keyasint,omitempty"` // why the results could not be retained
+
+	// Held is set if the hub has left the results in its own store, from which only a launcher can get them. Dir is then
+	// the session's directory.
+	Held bool `cbor:"5,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -89,4 +94,16 @@ func (*Retained) Kind() Kind { return KindRetained }
 // Validate implements [Message].
 func (r *Retained) Validate() error {
 	return firstError(checkText("directory", r.Dir, MaxReason), checkText("host", r.Host, MaxReason), checkText("error", r.Error, MaxReason))
+}
+
+// OfferStored is the request on a [StreamStored]. It asks a hub to report to the caller all undelivered results of a job
+// that are on the hub's host, including those of a [Retain]. The caller must be the job's launcher, and may repeat the
+// request.
+type OfferStored struct {
+	Job JobID `cbor:"1,keyasint"`
+}
+
+// Stored answers an [OfferStored].
+type Stored struct {
+	Bundles uint32 `cbor:"1,keyasint,omitempty"` // number of the job's bundles that no launcher has released
 }

@@ -77,6 +77,9 @@ type EndOut struct {
 	Key   JobID  `cbor:"1,keyasint"`          // the key under which the launcher exports the records; see [Export]
 	Root  Digest `cbor:"2,keyasint,omitzero"` // zero if there are no records
 	Times Digest `cbor:"3,keyasint,omitzero"`
+
+	// Unfinished is set if the launcher may lack some results. The temporary part then remains if the hub's host has any.
+	Unfinished bool `cbor:"4,keyasint,omitempty"`
 }
 
 // An OutFault classifies the error in an [OutReply].

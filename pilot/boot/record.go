@@ -239,6 +239,8 @@ func (r *Record) validate() error {
 	}
 
 	namesHubs := len(r.Hubs) > 0 || r.HubsFile != ""
+	dialsLauncher := r.HangUp && namesHubs // a hub does that only on the launcher's machine
+	onlyListens := r.Socket != "" && !namesHubs
 	switch {
 	case r.Role == wire.RoleLauncher:
 		return errors.New("a launcher needs no boot record")
@@ -248,7 +250,7 @@ func (r *Record) validate() error {
 		return errors.New("a pilot needs hub addresses, a hubs file or a socket")
 	case r.Role == wire.RolePilot && len(r.Publish) > 0:
 		return errors.New("a pilot cannot publish hub addresses")
-	case r.Role == wire.RoleHub && (r.Socket == "" || namesHubs):
+	case r.Role == wire.RoleHub && !dialsLauncher && !onlyListens:
 		return errors.New("a hub needs a socket, and must not have hub addresses or a hubs file")
 	case len(r.Hubs) > 64:
 		return fmt.Errorf("too many hub addresses (%d)", len(r.Hubs))

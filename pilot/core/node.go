@@ -110,6 +110,11 @@ type Effects struct {
 	// Roles: pilot, hub.
 	DroppedJobs []wire.JobID
 
+	// Expired are those of DroppedJobs whose retention has ended. A hub removes their undelivered results. It keeps those
+	// of other dropped jobs on its disk, for a later launcher.
+	// Roles: hub.
+	Expired []wire.JobID
+
 	// Clean asks the shell to stop all workers and to remove everything that it made for jobs.
 	// It is answered with [Node.Cleaned].
 	// Roles: pilot.

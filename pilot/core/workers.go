@@ -422,7 +422,11 @@ func (h *hosting) absorb(now time.Duration) {
 		h.jobs = slices.DeleteFunc(h.jobs, func(c *hostedJob) bool { return c.id == id })
 		fx.DroppedJobs = append(fx.DroppedJobs, id)
 	}
+	if h.overlay.Config.Role == wire.RoleHub {
+		fx.Expired = append(fx.Expired, jx.Expired...)
+	}
 	jx.Sends, jx.Starts, jx.Freed, jx.DroppedJobs = nil, nil, nil, nil
+	jx.Expired = nil
 }
 
 // reportWorkers tells the hub how many workers this pilot runs, if a manager of another site has granted them.

@@ -90,10 +90,6 @@ func (a *attempt) run(ctx context.Context) {
 	a.awaitInventory()
 	a.collected.Store(true)
 
-	if result.Exit.Reason == wire.ExitProgram && !result.Root.IsZero() {
-		a.x.Dir.Link(a.results.dir.Path(), a.x.Dir.Finished(a.start.Key)) //nolint:errcheck // not every file system has links
-	}
-
 	a.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, a.start.Key, result) })
 }
 
@@ -161,7 +157,6 @@ func (a *attempt) discard() {
 	a.cancel()
 	<-a.done
 	a.results.withdraw()
-	os.Remove(a.x.Dir.Finished(a.start.Key))
 	if a.resultRoot != nil {
 		a.resultRoot.Close()
 	}

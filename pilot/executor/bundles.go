@@ -18,7 +18,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -278,7 +277,7 @@ func (b *bundle) collect() (err error) {
 		return err
 	}
 
-	b.set.dir = sessiondir.Folder(b.dir)
+	b.set.dir = b.dir
 	name := b.set.offer(found)
 	b.Root, b.Times = name.Root, name.Times
 

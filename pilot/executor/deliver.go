@@ -2,9 +2,7 @@ package executor
 
 import (
 	"errors"
-	"io/fs"
 	"os"
-	"path"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,7 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
@@ -82,7 +79,6 @@ func (d delivery) try() error {
 }
 
 // removeDelivered removes the delivered files that the launcher will not download. The set still lists them.
-// It marks their directories, so that a parked copy never replaces the complete results.
 func (d delivery) removeDelivered() {
 	r, ofTasks := d.results, !d.results.id.IsWorker()
 	globs, err := glob.ParseList(d.out.Wanted)
@@ -99,26 +95,8 @@ func (d delivery) removeDelivered() {
 	for f := range r.files.Set.All() {
 		task, _, _ := strings.Cut(f.Path, "/")
 		isDelivered := !ofTasks || delivered[task]
-		if f.Size == 0 || !isDelivered || isWanted(f.Path) {
-			continue
-		}
-
-		mark := sessiondir.DeliveredName
-		if ofTasks {
-			mark = path.Join(task, mark)
-		}
-		if d.mark(mark) {
+		if f.Size > 0 && isDelivered && !isWanted(f.Path) {
 			d.root.Remove(f.Path) // a leftover is removed with the set
 		}
 	}
-}
-
-// mark creates an empty file, and reports whether the name exists afterwards. It never opens an existing file, which
-// may be a named pipe.
-func (d delivery) mark(name string) bool {
-	f, err := d.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return errors.Is(err, fs.ErrExist)
-	}
-	return f.Close() == nil
 }

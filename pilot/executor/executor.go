@@ -74,6 +74,8 @@ type Config struct {
 	// SaveResults writes a bundle to the site's shared directory; see [core.Node.MustSave]. If only is not nil, it selects
 	// the files.
 	SaveResults func(ctx context.Context, m wire.Handover, outputs io.Reader, only func(string) bool) error
+	// ParkResults moves the files of a bundle from dir to a directory on this host that outlives the pilot.
+	ParkResults func(ctx context.Context, dir string, m *wire.Retain, outputs io.Reader) (wire.Retained, error)
 
 	// Site, Queue and Account are passed to job scripts in environment variables. Queue and Account are
 	// those of the pilot's own batch job, if it has one.
@@ -112,10 +114,9 @@ type Executor struct {
 	sandbox       func() (wire.Sandbox, error) // returns the host's strongest sandbox; calls probeSandbox once
 	namespaces    func() error                 // returns why the host cannot run containers itself; calls probeNamespaces once
 	privateFiles  func() []string              // returns the files that an anonymous sandbox hides; calls findPrivateFiles once
-	parked        *sessiondir.Results
-	handovers     *semaphore.Weighted // limits the concurrent transfers of results to a hub
-	deliveries    *semaphore.Weighted // likewise for those to an output directory
-	watchdog      *watchdog           // nil unless the policy has limits
+	handovers     *semaphore.Weighted          // limits the concurrent transfers of results to a hub
+	deliveries    *semaphore.Weighted          // likewise for those to an output directory
+	watchdog      *watchdog                    // nil unless the policy has limits
 
 	// apptainerConfig is the path of Apptainer's directory in the home directory, if that did not exist when this
 	// pilot supplied Apptainer.
@@ -201,7 +202,6 @@ func New(cfg Config) (*Executor, error) {
 		reversePorts: access.ReversePorts{Open: cfg.Agent.OpenAccess},
 		submitPaths:  submitPaths{linked: make(chan struct{}, 1)},
 		shellSlots:   newShellSlots(int(cfg.Offer.Slots)),
-		parked:       sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
 		handovers:    semaphore.NewWeighted(maxHandovers),
 		deliveries:   semaphore.NewWeighted(maxHandovers),
 		attempts:     make(map[wire.Key]*attempt),

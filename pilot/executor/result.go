@@ -12,7 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/vm"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -31,7 +30,7 @@ func (a *attempt) collect(w workerSettings, l *launch, all bool, result *wire.Re
 		return
 	}
 
-	a.results.dir = sessiondir.Folder(writtenDir(w)) // after an error, the launcher can have it parked
+	a.results.dir = writtenDir(w) // after an error, the launcher can have it parked
 	found, err := a.findResults(w, l, all, result)
 	if err != nil {
 		a.log.Warn("output files not collected", "error", err)
@@ -90,14 +89,14 @@ func (a *attempt) findResults(w workerSettings, l *launch, all bool, result *wir
 	}
 	result.Warnings = append(result.Warnings, outputWarnings(moved)...)
 	if !moved.Any { // the worker's stdout and stderr can be parked too, and need a directory without the inputs
-		a.results.dir = sessiondir.Folder(filepath.Join(w.dir.Own(), "results"))
-		if os.Mkdir(a.results.dir.Path(), 0o700) != nil { //nolint:forbidigo // Mkdir follows no link, and the parent is the pilot's
-			a.results.dir = nil
+		a.results.dir = filepath.Join(w.dir.Own(), "results")
+		if os.Mkdir(a.results.dir, 0o700) != nil { //nolint:forbidigo // Mkdir follows no link, and the parent is the pilot's
+			a.results.dir = ""
 		}
 		return nil, nil
 	}
 
-	if a.resultRoot, err = disk.OpenRoot(a.results.dir.Path()); err != nil {
+	if a.resultRoot, err = disk.OpenRoot(a.results.dir); err != nil {
 		return nil, err
 	}
 	return staging.Collect(a.ctx, a.resultRoot)

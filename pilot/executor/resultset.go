@@ -17,7 +17,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
@@ -35,7 +34,7 @@ type resultSet struct {
 
 	// The following fields are set before the results are reported to the node's state machine, and do not
 	// change afterwards.
-	dir     sessiondir.Movable // contains the files; nil if there is no directory
+	dir     string             // contains the files; empty if there is no directory
 	files   *staging.Collected // nil if there are no files
 	link    string             // leads a launcher on this host to dir; empty if there is none
 	outputs []*output          // a worker's stdout and stderr; those of tasks are among the files
@@ -54,7 +53,7 @@ func (e *Executor) newResultSet(ctx context.Context, id wire.BundleID, log *slog
 func (r *resultSet) offer(files *staging.Collected) staging.Name {
 	r.files = files
 	r.x.Agent.Library().Add(r.id.Job, files.Set)
-	r.link = r.x.Dir.Offer(r.id, files.Set.Root(), r.dir.Path())
+	r.link = r.x.Dir.Offer(r.id, files.Set.Root(), r.dir)
 	return files.Set.Name()
 }
 
@@ -163,15 +162,21 @@ func (r *resultSet) tryHandOver(m *wire.Handover) error {
 
 // save writes the set to the site's shared directory.
 func (r *resultSet) save(m *wire.Handover) error {
-	outputs, w := io.Pipe()
+	outputs := r.readOutputs()
 	defer outputs.Close()
-	r.x.running.Go(func() { w.CloseWithError(r.writeOutputs(w)) })
 
 	var only func(string) bool
 	if isWanted := r.isWanted.Load(); isWanted != nil {
 		only = *isWanted
 	}
 	return r.x.SaveResults(r.ctx, *m, outputs, only)
+}
+
+// readOutputs returns the data of [resultSet.writeOutputs].
+func (r *resultSet) readOutputs() io.ReadCloser {
+	outputs, w := io.Pipe()
+	r.x.running.Go(func() { w.CloseWithError(r.writeOutputs(w)) })
+	return outputs
 }
 
 func (r *resultSet) writeOutputs(w io.Writer) error {
@@ -226,11 +231,12 @@ func (e *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 		return wire.Retained{}, err
 	case refused != nil:
 		return wire.Retained{}, refused
-	case set == nil || set.dir == nil:
+	case set == nil:
 		return wire.Retained{}, errors.New("result files not found on this host")
 	}
 
-	if !hub.IsZero() && set.files != nil && set.files.Lost == 0 {
+	isComplete := set.files == nil || set.files.Lost == 0
+	if !hub.IsZero() && isComplete && m.Offer != nil {
 		m.Size = set.hubBytes()
 		answer, err := e.Agent.RequestRetention(ctx, hub, m)
 		if err == nil {
@@ -239,8 +245,9 @@ func (e *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 		set.log.Warn("the hub cannot retain the results", "error", err)
 	}
 
-	place, err := e.parked.Park(set.dir, m)
-	return wire.Retained{Dir: place}, err
+	outputs := set.readOutputs()
+	defer outputs.Close()
+	return e.ParkResults(ctx, set.dir, m, outputs)
 }
 
 // findResultSet returns the files of a bundle that has been reported to the core, or nil. It is called on the

@@ -2,6 +2,7 @@ package hub
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -437,4 +438,16 @@ func (s *sweepCache) remove() {
 	if s.lease != nil {
 		s.lease.end()
 	}
+}
+
+// withNewDir creates a directory, and calls fill with it.
+func withNewDir(dir string, fill func(*os.Root) error) error {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(fill(root), root.Close())
 }

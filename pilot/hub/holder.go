@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,12 +27,10 @@ import (
 const (
 	maxHeldWorkers = 1 << 16 // workers whose results are stored; each needs a goroutine until its output is delivered
 	maxIncoming    = 16      // result sets that may be arriving at a time
-	maxCopying     = 4       // result sets that are copied for "zorilla attach" at a time
 )
 
-// A holder stores the results of pilots that must exit before the launcher has fetched them. The
-// results are in the hub's session directory, and so are removed when the hub exits, unless it is killed; see
-// holder_journal.go.
+// A holder stores the results of pilots until the launcher has released them or their retention has ended. The results
+// are in the hub's session directory, and outlive the hub and their job; see holder_journal.go.
 type holder struct {
 	agent    *agent.Agent
 	ctx      context.Context // ends when the hub closes
@@ -41,11 +40,12 @@ type holder struct {
 	storage  *storage
 	outDirs  *outDirs
 	dir      *sessiondir.Dir
-	parked   *sessiondir.Results
+	parker   *Parker
 	log      *slog.Logger
 	incoming chan struct{} // a semaphore for arriving result sets
-	copying  *semaphore.Weighted
-	keep     atomic.Bool // see [Hub.KeepResults]
+	offered  sync.Map      // the paths of the records that this hub offers, or is about to offer
+
+	sessionDirs func() []string // returns the session's directory, and those on shared file systems
 
 	mu      sync.Mutex
 	jobs    map[wire.JobID]*heldJob
@@ -63,11 +63,21 @@ type heldJob struct {
 	delivering *semaphore.Weighted // see maxDelivering
 
 	// The following fields are guarded by holder.mu.
-	users   int                                  // requests and goroutines that use the lease
-	bundles map[wire.BundleID]context.CancelFunc // stops the work on a bundle, by the identity that [core.Node.Hold] has returned
+	users   int                           // requests and goroutines that use the lease
+	bundles map[wire.BundleID]*heldBundle // by the identity that [core.Node.Hold] has returned
 }
 
-func newHolder(ctx context.Context, cfg Config, st *storage, outDirs *outDirs) *holder {
+// A heldBundle is a bundle that the hub offers. It is guarded by holder.mu.
+type heldBundle struct {
+	record   string                  // the path of its [bundleRecord]
+	retained bool                    // see [holder.retain]
+	stop     context.CancelCauseFunc // stops the work on the bundle
+}
+
+// errReleased is the cause with which the work on a bundle stops if its files are no longer needed.
+var errReleased = errors.New("the results were released")
+
+func newHolder(ctx context.Context, cfg Config, st *storage, outDirs *outDirs, l *listeners) *holder {
 	return &holder{
 		agent:    cfg.Agent,
 		ctx:      ctx,
@@ -76,11 +86,12 @@ func newHolder(ctx context.Context, cfg Config, st *storage, outDirs *outDirs) *
 		storage:  st,
 		outDirs:  outDirs,
 		dir:      cfg.Dir,
-		parked:   sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
+		parker:   NewParker(cfg.Agent, cfg.Dir, cfg.Program, cfg.Name, cfg.Log),
 		log:      cfg.Log,
 		incoming: make(chan struct{}, maxIncoming),
-		copying:  semaphore.NewWeighted(maxCopying),
 		jobs:     make(map[wire.JobID]*heldJob),
+
+		sessionDirs: func() []string { return append(l.sharedDirs(), cfg.Dir.Path) },
 	}
 }
 
@@ -189,24 +200,22 @@ func (ho *holder) hold(j *heldJob, output *heldOutput, pilot wire.NodeID, h *wir
 	})
 	if !added {
 		os.Remove(output.record)
+		ho.offered.Delete(output.record)
 		output.drop()
 	}
 	return errors.Join(err, refusal)
 }
 
 // add adds a bundle to j and reports whether it is new. For the bundle of a worker, it starts to send the stdout and
-// stderr to the launcher, and to expose the files.
+// stderr to the launcher.
 func (ho *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.Handover) bool {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
 	if j.bundles[id] != nil {
 		return false
 	}
-	ctx, cancel := context.WithCancel(ho.ctx)
-	j.bundles[id] = func() {
-		cancel()
-		os.Remove(output.record)
-	}
+	ctx, stop := context.WithCancelCause(ho.ctx)
+	j.bundles[id] = &heldBundle{record: output.record, stop: stop}
 	if !id.IsWorker() {
 		return true
 	}
@@ -225,8 +234,8 @@ func (ho *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.
 	ho.start(j, func() {
 		informed := launcher()
 		output.deliver(ctx, j.delivering, open, ho.log)
-		if ho.ctx.Err() != nil {
-			return // a later hub may deliver the output
+		if ctx.Err() != nil && !errors.Is(context.Cause(ctx), errReleased) {
+			return // a later hub or launcher may deliver the output
 		}
 		output.drop()
 
@@ -238,16 +247,6 @@ func (ho *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.
 			}
 		}
 	})
-
-	finished := h.Bundle.Worker.Result.Exit.Reason == wire.ExitProgram
-	if finished && h.Size > 0 && !h.Bundle.Root.IsZero() { // without a size, the files are in the output directory
-		ho.start(j, func() {
-			err := ho.expose(ctx, j, id.Key(), filesOf(&h.Bundle))
-			if err != nil && ctx.Err() == nil {
-				ho.log.Warn("cannot link a worker's results, so zorilla attach will not find them", "rank", id.Worker.Rank, "error", err)
-			}
-		})
-	}
 	return true
 }
 
@@ -258,64 +257,6 @@ func (ho *holder) start(j *heldJob, f func()) {
 		f()
 		ho.leave(j)
 	})
-}
-
-// expose copies a worker's output files to a directory, and links to that directory until ctx ends, as a pilot
-// does. If the launcher is dead, "zorilla attach" finds and fetches the files by the link.
-func (ho *holder) expose(ctx context.Context, j *heldJob, key wire.Key, set staging.Name) error {
-	if err := ho.copying.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer ho.copying.Release(1)
-
-	size := int64(staging.BlockSize)
-	for f, err := range j.store.Files(ctx, set) {
-		if err != nil {
-			return err
-		}
-		size += staging.BlockSize
-		for _, c := range f.Chunks {
-			if !c.IsHole() {
-				size += min(int64(c.Size), f.Size) // small files may share a chunk
-			}
-		}
-	}
-
-	l := ho.storage.newLease(contentCopies)
-	err := l.use(ctx, func(ctx context.Context) error {
-		if err := l.Reserve(size); err != nil {
-			return err
-		}
-		err := withNewDir(l.dir, func(root *os.Root) error { return staging.Materialize(ctx, set, j.store, root) })
-		if err != nil {
-			return err
-		}
-
-		link := ho.dir.Finished(key)
-		if err := ho.dir.Link(l.dir, link); err != nil {
-			return err
-		}
-		l.atEnd(func() { os.Remove(link) })
-		return nil
-	})
-	if err != nil {
-		l.end()
-		return err
-	}
-	context.AfterFunc(ctx, l.end)
-	return nil
-}
-
-// withNewDir creates a directory, and calls fill with it.
-func withNewDir(dir string, fill func(*os.Root) error) error {
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return err
-	}
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(fill(root), root.Close())
 }
 
 // admit waits until fewer than maxIncoming result sets are arriving. The returned context also ends when the
@@ -375,7 +316,7 @@ func (ho *holder) enter(id wire.JobID) (*heldJob, error) {
 			store:      files,
 			index:      blobIndex{dir: l.dir},
 			delivering: semaphore.NewWeighted(maxDelivering),
-			bundles:    make(map[wire.BundleID]context.CancelFunc),
+			bundles:    make(map[wire.BundleID]*heldBundle),
 		}
 		files.Added = j.index.add
 		ho.jobs[id] = j
@@ -391,34 +332,40 @@ func (ho *holder) leave(j *heldJob) {
 	ho.removeIfUnused(j)
 }
 
-// apply removes the results that the core no longer needs.
+// apply removes the results that the launcher has released, and those whose retention has ended. The other results of a
+// job that has ended remain on the disk, for a later launcher.
 func (ho *holder) apply(fx core.Effects) {
-	if ho.keep.Load() {
-		return
-	}
-
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
 	for _, id := range fx.Discards {
-		ho.remove(id)
+		ho.remove(id, true)
 	}
 	for _, job := range fx.DroppedJobs {
 		if j := ho.jobs[job]; j != nil {
 			for id := range j.bundles {
-				ho.remove(id)
+				ho.remove(id, slices.Contains(fx.Expired, job))
 			}
 		}
 	}
 }
 
-// remove stops the work on a bundle. Its files are removed with the job's store. The caller holds ho.mu.
-func (ho *holder) remove(id wire.BundleID) {
+// remove stops offering a bundle. If the bundle was released, its record is removed, and later its files with the job's
+// store. The caller holds ho.mu.
+func (ho *holder) remove(id wire.BundleID, released bool) {
 	j := ho.jobs[id.Job]
 	if j == nil || j.bundles[id] == nil {
 		return
 	}
 
-	j.bundles[id]()
+	b := j.bundles[id]
+	if released && !b.retained {
+		b.stop(errReleased)
+		os.Remove(b.record)
+	} else {
+		b.stop(nil)
+	}
+	ho.offered.Delete(b.record)
+
 	delete(j.bundles, id)
 	if id.IsWorker() {
 		ho.workers--
@@ -428,7 +375,7 @@ func (ho *holder) remove(id wire.BundleID) {
 
 // removeIfUnused ends a job's lease if all its results have been delivered. The caller holds ho.mu.
 func (ho *holder) removeIfUnused(j *heldJob) {
-	if j.users == 0 && len(j.bundles) == 0 {
+	if j.users == 0 && len(j.bundles) == 0 && !hasRecords(j.lease.dir) {
 		delete(ho.jobs, j.id)
 		j.lease.end()
 	}

@@ -2,10 +2,14 @@ package hub
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"os"
+	"path/filepath"
+	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
@@ -13,9 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// park moves a set of result files to a directory that outlives this hub. The launcher requests this for
-// results that a pilot has already transferred to the hub. A pilot of the site requests it for its own
-// results.
+// park makes a set of results outlive this hub. The launcher requests this for results that a pilot has already
+// transferred to the hub. A pilot of the site requests it for its own results.
 func (ho *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var none wire.Retained
 	var refused error
@@ -25,8 +28,8 @@ func (ho *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (w
 	if refused != nil {
 		return none, refused
 	}
-	if m.Root.IsZero() {
-		return none, errors.New("the result set has no files")
+	if from == m.Primary {
+		return wire.Retained{Dir: ho.dir.Path, AtHub: true, Held: true}, ho.retain(from, m.Bundle)
 	}
 
 	ctx, done, err := ho.admit(ctx)
@@ -46,22 +49,86 @@ func (ho *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (w
 		return none, err
 	}
 	defer disk.Remove(dir) //nolint:errcheck // the parent directory is removed with the job's store
+	if err := ho.download(ctx, j, from, m, dir); err != nil {
+		return none, err
+	}
+
+	answer, err := ho.parker.park(ctx, from, dir, m, nil)
+	answer.AtHub = true
+	return answer, err
+}
+
+// download writes the files of a pilot's bundle to dir, and adds its manifests to the job's store.
+func (ho *holder) download(ctx context.Context, j *heldJob, pilot wire.NodeID, m *wire.Retain, dir string) error {
+	if m.Root.IsZero() {
+		return nil
+	}
+	request := ho.request(j.id, staging.Name{Root: m.Root, Times: m.Times}, pilot)
+	request.Only = func(string) bool { return false }
+	if err := j.store.Fetch(ctx, request); err != nil {
+		return err
+	}
+
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return none, err
+		return err
+	}
+	request.Only = nil
+	if m.Offer != nil {
+		request.Only = ho.outDirs.wantedOf(j.id, &m.Offer.Bundle)
+	}
+	_, err = new(staging.Gathered).Fetch(ctx, staging.ResultRequest{Request: request, Room: max(m.Size, 1)}, root)
+	return errors.Join(err, root.Close())
+}
+
+// retain gives a held bundle a record that remains when the launcher releases the bundle.
+func (ho *holder) retain(launcher wire.NodeID, id wire.BundleID) error {
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
+
+	var b *heldBundle
+	if j := ho.jobs[id.Job]; j != nil {
+		b = j.bundles[id]
+	}
+	if b == nil {
+		return errors.New("the hub does not have these results")
 	}
 
-	set := staging.Name{Root: m.Root, Times: m.Times}
-	if from == m.Primary {
-		err = staging.Materialize(ctx, set, j.store, root)
-	} else {
-		request := staging.ResultRequest{Request: ho.request(m.Bundle.Job, set, from), Room: max(m.Size, 1)}
-		_, err = new(staging.Gathered).Fetch(ctx, request, root)
+	r, err := readRecord(b.record)
+	if err != nil {
+		return err
 	}
-	if err := errors.Join(err, root.Close()); err != nil {
-		return none, err
+	r.Handover.Primary = launcher
+	r.path = filepath.Join(filepath.Dir(b.record), retainedPrefix+rand.Text())
+	if err := r.encode(); err != nil {
+		return err
 	}
+	b.retained = true
+	return os.Remove(b.record)
+}
 
-	place, err := ho.parked.Park(sessiondir.Folder(dir), m)
-	return wire.Retained{Dir: place, AtHub: true}, err
+// serveStored starts to deliver all results of a job that are on this host, and counts them.
+//
+// It omits those that the caller itself has asked to retain. That launcher has finished with their tasks, so it would
+// release them without a download. See TestRetainedResultsWaitForNextLauncher.
+func (ho *holder) serveStored(_ context.Context, from transport.Peer, m *wire.OfferStored) *wire.Stored {
+	records := slices.DeleteFunc(ho.recordsOf(m.Job), func(r *bundleRecord) bool {
+		return isRetainedRecord(r.path) && r.Handover.Primary == from.ID
+	})
+	ho.inheritRecords(records)
+	return &wire.Stored{Bundles: uint32(len(records))}
+}
+
+// recordsOf returns the records of a job's undelivered results in all directories that this hub can read.
+func (ho *holder) recordsOf(job wire.JobID) []*bundleRecord {
+	paths := ho.parker.results.ParkedRecords(job)
+	for _, dir := range ho.sessionDirs() {
+		if disk.CheckDir(dir) == nil {
+			paths = append(paths, sessiondir.HeldRecords(dir)...)
+		}
+	}
+	slices.Sort(paths)
+
+	records := ho.readRecords(slices.Compact(paths))
+	return slices.DeleteFunc(records, func(r *bundleRecord) bool { return r.Handover.Job != job })
 }

@@ -26,7 +26,7 @@ func TestHolderRemovesStoreWithLastBundle(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, id := range []wire.BundleID{worker, first, second} {
-			j.bundles[id] = func() {}
+			j.bundles[id] = &heldBundle{stop: func(error) {}}
 		}
 		release()
 

@@ -22,6 +22,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync/atomic"
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -61,6 +62,7 @@ type Hub struct {
 	agent   *agent.Agent
 	stop    context.CancelFunc // ends the background work of all services
 	started chan struct{}      // closed when Start has restored the state of an earlier hub
+	killed  atomic.Bool        // see [Hub.Terminated]
 
 	listeners *listeners
 	program   *ProgramServer
@@ -88,18 +90,21 @@ func New(ctx context.Context, cfg Config) *Hub {
 	cfg.Checkpoints.Quota = storage.newLease(contentCheckpoints)
 	caches := newCaches(cfg.Agent, storage, cfg.Log)
 	outDirs := newOutDirs(ctx, cfg)
+	listeners := newListeners(ctx, cfg)
+	holder := newHolder(ctx, cfg, storage, outDirs, listeners)
+	outDirs.hasUndelivered = func(job wire.JobID) bool { return len(holder.recordsOf(job)) > 0 }
 
 	return &Hub{
 		agent:     cfg.Agent,
 		dir:       cfg.Dir,
 		stop:      stop,
 		started:   make(chan struct{}),
-		listeners: newListeners(ctx, cfg),
+		listeners: listeners,
 		program:   NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
 		tokens:    &tokens{site: cfg.Boot.Site, log: cfg.Log},
 		grower:    newGrower(ctx, cfg, caches),
 		storage:   storage,
-		holder:    newHolder(ctx, cfg, storage, outDirs),
+		holder:    holder,
 		outDirs:   outDirs,
 		caches:    caches,
 		exports:   newExports(ctx, cfg.Agent.Swarms(), cfg.Boot.Site),
@@ -114,6 +119,7 @@ func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamGrow:     transport.Handle(h.serveOrder),
 		wire.StreamHandover: transport.HandleStream(h.holder.serveHandover),
 		wire.StreamRetain:   h.agent.RetainHandler(h.holder.park),
+		wire.StreamStored:   transport.Handle(h.serveStored),
 		wire.StreamPackages: transport.HandleStream(h.caches.servePackages),
 		wire.StreamExport:   transport.Handle(h.exports.serveExport),
 		wire.StreamOutDir:   transport.Handle(h.outDirs.serveLauncher),
@@ -141,6 +147,16 @@ func (h *Hub) serveOrder(ctx context.Context, from transport.Peer, order *wire.G
 	select {
 	case <-h.started:
 		return h.grower.serveOrder(ctx, from, order)
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// serveStored waits for Start, which finds the shared directories of an earlier hub.
+func (h *Hub) serveStored(ctx context.Context, from transport.Peer, m *wire.OfferStored) *wire.Stored {
+	select {
+	case <-h.started:
+		return h.holder.serveStored(ctx, from, m)
 	case <-ctx.Done():
 		return nil
 	}
@@ -188,11 +204,10 @@ func (h *Hub) Apply(ctx context.Context, fx core.Effects) {
 	h.caches.apply(ctx, fx)
 }
 
-// KeepResults makes the hub leave the results that it holds on the disk, for its successor. It is for a hub that a signal
-// ends, and may be called at any time.
-func (h *Hub) KeepResults() { h.holder.keep.Store(true) }
+// Terminated records that a signal ends the hub, whose pilots may continue. It may be called at any time.
+func (h *Hub) Terminated() { h.killed.Store(true) }
 
-// Close stops the services and removes the results that the hub holds. The agent's loop must have
+// Close stops the services and removes the hub's files, except undelivered results. The agent's loop must have
 // stopped. If the lease has expired, the launcher will not return. Close then also cancels the
 // session's batch jobs and removes its directories on shared file systems.
 //
@@ -206,12 +221,11 @@ func (h *Hub) Close() error {
 	h.outDirs.close()
 	h.holder.close()
 
-	isShared := slices.Contains(h.listeners.sharedDirs(), h.dir.Path) // pilots may still save results there
-	mayHaveResults := isShared || len(sessiondir.HeldRecords(h.dir.Path)) > 0
-	if h.holder.keep.Load() && mayHaveResults {
-		h.storage.abandon(contentResults)
+	isShared := slices.Contains(h.listeners.sharedDirs(), h.dir.Path)
+	if h.killed.Load() && isShared { // pilots may still save results there
 		h.dir.Keep()
 	}
+	h.storage.abandon()
 	h.storage.close()
 	h.exports.close()
 	return nil

@@ -36,7 +36,8 @@ type outDirs struct {
 	base  string // the directory of all session directories, which "zorilla gc" may remove
 	log   *slog.Logger
 
-	accountUmask func() disk.Umask
+	accountUmask   func() disk.Umask
+	hasUndelivered func(wire.JobID) bool // reports whether the host has results that no launcher has released
 
 	mu  sync.Mutex
 	all map[wire.JobID]*openDir
@@ -250,6 +251,11 @@ func (o *outDirs) end(ctx context.Context, launcher wire.NodeID, job wire.JobID,
 		d.cancel()
 		d.users.Wait()
 		defer d.Close()
+	}
+
+	// A pilot removes the files that it has delivered, so a later launcher finds them only in the temporary part.
+	if m.Unfinished && o.hasUndelivered(job) {
+		return nil
 	}
 	return last.End(ctx, staging.Request{
 		Job:     m.Key,

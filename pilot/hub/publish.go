@@ -141,10 +141,10 @@ func (ls *listeners) sharedDirs() (dirs []string) {
 }
 
 // removePublished removes the session directories that contain the hub's address files. Normally the
-// launcher removes them.
+// launcher removes them. A directory with undelivered results remains.
 func (ls *listeners) removePublished() {
 	for _, dir := range ls.sharedDirs() {
-		if disk.CheckDir(dir) != nil {
+		if disk.CheckDir(dir) != nil || len(sessiondir.HeldRecords(dir)) > 0 {
 			continue
 		}
 		if err := disk.Remove(dir); err != nil {

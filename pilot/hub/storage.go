@@ -43,8 +43,7 @@ type storage struct {
 type content int
 
 const (
-	contentCopies      content = iota // second copies of results, for "zorilla attach"
-	contentInputs                     // cached inputs, which the launcher still has
+	contentInputs      content = iota // cached inputs, which the launcher still has
 	contentCheckpoints                // checkpoints of running programs
 	contentResults                    // results of pilots that have left
 )
@@ -85,7 +84,7 @@ func (st *storage) evictable(c content) (bytes int64) {
 	return bytes
 }
 
-// makeRoom evicts leases until n more bytes of kind c fit, the newest of the lowest priority first. If that would
+// makeRoom evicts leases until n more bytes of kind c fit, the newest first. If that would
 // not be enough, it evicts none and returns an error that matches [disk.ErrFull]. The caller holds st.mu.
 func (st *storage) makeRoom(c content, n, free int64) error {
 	quota := st.quota(free)
@@ -105,18 +104,13 @@ func (st *storage) makeRoom(c content, n, free int64) error {
 			disk.ErrFull, bytesize.Format(n), bytesize.Format(quota))
 	}
 
-	for _, victim := range []content{contentCopies, contentInputs} {
-		for _, l := range slices.Backward(slices.Clone(st.leases)) {
-			if n <= quota-st.used {
-				return nil
-			}
-			if l.content != victim || l.bytes == 0 {
-				continue
-			}
+	for _, l := range slices.Backward(slices.Clone(st.leases)) {
+		if n <= quota-st.used {
+			break
+		}
+		if c.evicts(l.content) && l.bytes > 0 {
 			st.remove(l, errEvicted)
-			if victim == contentInputs {
-				st.warn(wire.LimitReached{Limit: wire.LimitCachedInputs, Max: quota})
-			}
+			st.warn(wire.LimitReached{Limit: wire.LimitCachedInputs, Max: quota})
 		}
 	}
 	return nil
@@ -143,11 +137,11 @@ func (st *storage) remove(l *lease, cause error) {
 	})
 }
 
-// abandon forgets the leases of one kind, so that close does not remove their files.
-func (st *storage) abandon(c content) {
+// abandon forgets the leases that have undelivered results, so that close does not remove their files.
+func (st *storage) abandon() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.leases = slices.DeleteFunc(st.leases, func(l *lease) bool { return l.content == c })
+	st.leases = slices.DeleteFunc(st.leases, func(l *lease) bool { return l.content == contentResults && hasRecords(l.dir) })
 }
 
 // close ends all leases, and waits until their files are removed.

@@ -74,7 +74,6 @@ func (st *testStorage) checkWarnings(want ...wire.Limit) {
 func TestStorageEvictsByPriority(t *testing.T) {
 	st := newTestStorage(t, 100)
 	leases := []*lease{
-		st.filled(contentCopies, 10),
 		st.filled(contentInputs, 30),
 		st.filled(contentInputs, 30),
 		st.filled(contentCheckpoints, 30),
@@ -90,24 +89,23 @@ func TestStorageEvictsByPriority(t *testing.T) {
 	}
 
 	// Nothing is evicted for files that would not fit anyway.
-	st.refuses(contentCopies, 1)
 	st.refuses(contentInputs, 11)
 	st.refuses(contentResults, 71)
-	checkEnded(false, false, false, false)
+	checkEnded(false, false, false)
 	st.checkWarnings(wire.LimitHeldResults)
 
 	st.filled(contentResults, 10)
-	checkEnded(true, false, false, false)
+	checkEnded(false, false, false)
 	st.checkWarnings()
 
 	st.filled(contentResults, 30)
-	checkEnded(true, false, true, false)
+	checkEnded(false, true, false)
 	st.checkWarnings(wire.LimitCachedInputs)
 
 	st.filled(contentCheckpoints, 30)
 	st.refuses(contentCheckpoints, 1)
 	st.refuses(contentResults, 1)
-	checkEnded(true, true, true, false)
+	checkEnded(true, true, false)
 	st.checkWarnings(wire.LimitCachedInputs, wire.LimitHeldCheckpoints, wire.LimitHeldResults)
 }
 

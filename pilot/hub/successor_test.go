@@ -134,7 +134,7 @@ func (h *runningHub) deliver(n int) {
 
 // signal ends the hub as SIGTERM does. A node that leaves drops its jobs.
 func (h *runningHub) signal() {
-	h.KeepResults()
+	h.Terminated()
 	h.Apply(h.t.Context(), core.Effects{DroppedJobs: []wire.JobID{heldJobID}})
 	h.exit()
 }
@@ -205,4 +205,62 @@ func TestHubLeavesResultsOfOtherSite(t *testing.T) {
 	}
 	other.signal()
 	startHub(t, base, "a").wantHeld(1)
+}
+
+// offerStored sends the hub a launcher's request for the stored results, and returns the number in its answer.
+func (h *runningHub) offerStored(launcher wire.NodeID) int {
+	stored := h.serveStored(h.t.Context(), transport.Peer{ID: launcher}, &wire.OfferStored{Job: heldJobID})
+	h.holder.busy.Wait()
+	return int(stored.Bundles)
+}
+
+// The end of a job does not release its results. Only the end of their retention removes them.
+func TestResultsOutliveTheirJob(t *testing.T) {
+	for name, tt := range map[string]struct {
+		expired []wire.JobID
+		remain  int
+	}{
+		"the job ends":       {nil, 2},
+		"the retention ends": {[]wire.JobID{heldJobID}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			base := filepath.Join(t.TempDir(), "base")
+			h := startHub(t, base, "a")
+			h.holdTasks(2)
+			h.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{heldJobID}, Expired: tt.expired})
+
+			if n := h.offerStored(testLauncher.ID); n != tt.remain {
+				t.Errorf("the hub counts %d bundles, want %d", n, tt.remain)
+			}
+			h.wantHeld(tt.remain)
+			h.exit()
+			startHub(t, base, "a").wantHeld(tt.remain)
+		})
+	}
+}
+
+// A launcher releases a bundle that it could not store, after it has asked the hub to retain it. No hub may offer that
+// bundle to the same launcher again.
+func TestRetainedResultsWaitForNextLauncher(t *testing.T) {
+	base := filepath.Join(t.TempDir(), "base")
+	first := startHub(t, base, "a")
+	first.holdTasks(1)
+	must(t, first.holder.retain(testLauncher.ID, first.held()[0]))
+	first.deliver(1)
+	first.exit()
+
+	h := startHub(t, base, "a")
+	if n := h.offerStored(testLauncher.ID); n > 0 || len(h.held()) > 0 {
+		t.Fatalf("the hub counts %d bundles for the same launcher, and offers %v", n, h.held())
+	}
+
+	next := wire.NodeID{9}
+	for range 2 { // the launcher repeats its request
+		if n := h.offerStored(next); n != 1 {
+			t.Errorf("the hub counts %d bundles for the next launcher, want 1", n)
+		}
+		h.wantHeld(1)
+	}
+	h.deliver(1)
+	h.wantHeld(0)
 }

@@ -1,8 +1,8 @@
 package faults_test
 
 import (
+	"context"
 	"fmt"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -69,30 +69,27 @@ func TestLauncherKilledThenGC(t *testing.T) {
 }
 
 // If a worker finishes after its launcher was killed, the host has the only copy of its output files. Gc
-// keeps them, and they can be downloaded over the login.
+// keeps them, unless the user discards them.
 func TestGCKeepsFinishedWorker(t *testing.T) {
 	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 1\n", b.URL(farm.Plain))
 	session, _ := orphan(b, e2e.Child{App: b.Script(e2e.Waiting + "echo trained >model\n"), Workers: 1, Sites: sites, Lease: 10 * time.Minute})
 	b.OpenGates(farm.Plain)
-	e2e.Eventually(t, "the worker has finished", time.Minute, func() bool {
-		return e2e.OnHost(t, farm.Plain, "ls -d /tmp/zorilla-*/s-*/finished-* 2>/dev/null; true") != ""
-	})
+	hubHasResults := func() bool {
+		return e2e.OnHost(t, farm.Plain, "ls /tmp/zorilla-*/s-*/kept-*/bundle-* 2>/dev/null; true") != ""
+	}
+	e2e.Eventually(t, "the hub has the worker's results", time.Minute, hubHasResults)
+
 	cfg := b.Options(sites)
 	o := cleanup.Options{State: cfg.State, Access: cfg.Access, Runs: []string{session}}
-	report, err := cleanup.Run(t.Context(), o)
-	if err != nil || len(report.Alone) != 1 || len(report.Runs) > 0 {
-		t.Fatalf("gc returned %+v, error %v; want the run skipped", report, err)
+	if report, err := cleanup.Run(t.Context(), o); err != nil || !hubHasResults() {
+		t.Fatalf("gc returned %+v, error %v; want the results to remain", report, err)
 	}
 
-	downloads, err := cleanup.Collect(t.Context(), o, report.Alone[0])
-	if err != nil || len(downloads) != 1 {
-		t.Fatalf("got the downloads %+v, error %v; want one", downloads, err)
+	o.Discard = func(context.Context, string, []string) bool { return true }
+	if _, err := cleanup.Run(t.Context(), o); err != nil {
+		t.Fatal(err)
 	}
 	wantGCClean(b, session)
-	dir := downloads[0].Dir
-	if models, _ := filepath.Glob(filepath.Join(dir, "*", "model")); len(models) != 1 {
-		t.Errorf("%s has the models %q, want one", dir, models)
-	}
 	b.WantClean(session)
 }

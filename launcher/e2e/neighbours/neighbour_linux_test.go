@@ -261,9 +261,9 @@ func (n *neighbour) forge(dir, top string, paths map[string]fs.FileMode) error {
 		if filepath.Dir(name) == "." && strings.HasPrefix(name, "s-") {
 			paths[name+"/zorilla-pilot"] = 0
 			paths[name+"/"+n.pidFile.name] = 0
-			paths[name+"/finished-worker-0-1"] = fs.ModeDir
-			paths[name+"/finished-worker-0-1/"+workScript] = 0
-			paths[name+"/finished-worker-0-1/"+resultFile] = 0
+			paths[name+"/kept-1"] = fs.ModeDir
+			paths[name+"/kept-1/bundle-1"] = 0
+			paths[name+"/kept-1/index"] = 0
 		}
 	}
 

@@ -189,13 +189,13 @@ func TestInstanceKeepsResultsAboveHubQuota(t *testing.T) {
 // lifetime ends.
 func TestInstancesRetainUndeliveredResults(t *testing.T) {
 	collect := func(w *world.World, l *world.Launch) {
-		n, err := l.Collect()
-		w.Require(n == 2 && err == nil, "attach has collected %d results: %v", n, err)
+		w.Require(l.Attach(), "the run cannot be taken over")
+		l.Succeeds()
+		w.Require(l.Starts() == 2, "the program has started %d times", l.Starts())
 	}
 	tooLate := func(w *world.World, l *world.Launch) {
 		w.Sleep(30 * minute)
-		_, err := l.Collect()
-		w.Require(err != nil, "attach has not reported the loss")
+		w.Require(l.Attach() && l.Wait().Err != nil, "attach has not reported the loss")
 	}
 
 	gang := world.Job{Workers: 2, Takes: minute}

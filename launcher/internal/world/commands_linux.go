@@ -15,7 +15,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -422,7 +421,7 @@ func (w *World) state() *record.State {
 	return state
 }
 
-// Attach runs "zorilla attach" after the launcher was killed, and returns at once. It reports false if Zorilla says
+// Attach runs "zorilla attach" for a run without a launcher, and returns at once. It reports false if Zorilla says
 // that the run cannot be taken over.
 func (l *Launch) Attach() bool {
 	l.w.Logf("$ zorilla attach")
@@ -439,30 +438,12 @@ func (l *Launch) Attach() bool {
 	return true
 }
 
-// Collect runs "zorilla attach" for a run that has ended, and returns the number of results that it has downloaded.
-func (l *Launch) Collect() (results int, err error) {
-	w, p := l.w, l.w.newLauncher()
-	w.Logf("$ zorilla attach")
-	w.spawn(p, func() int {
-		before := l.synced()
-		var downloads []cleanup.Download
-		downloads, err = frontend.Collect(p.ctx, p.cleanupOptions(cleanup.Options{}), l.record(), func(inplace.Line) {})
-		w.Logf("zorilla: attach has made %d downloads: %v", len(downloads), err)
-		results = l.synced() - before
-		return 0
-	})
-	w.expect("attach to end", time.Hour, func() bool { return p.exited })
-	return results, err
-}
-
 // Fetch runs "zorilla attach" for a run without a launcher, waits for its end, and checks that the user then has all
 // finished results.
 func (l *Launch) Fetch() {
 	l.w.awaitRepairs()
 	if l.Attach() {
 		l.Wait()
-	} else {
-		_, _ = l.Collect() // CheckDelivered judges the outcome
 	}
 	l.CheckDelivered()
 }

@@ -116,18 +116,13 @@ func (w *World) reportLoss(a *attempt, evidence string) {
 
 // circumstanceOfLoss returns the accident that preceded the loss of a result. The caller holds w.mu.
 func (w *World) circumstanceOfLoss(a *attempt) Circumstance {
-	diskFailed := !w.history.diskFailed.Before(a.ended)
 	switch {
-	case a.run.job.OutAt != "" && diskFailed && !a.run.failedAt.Before(a.ended):
-		return LeftForSiteOutput
 	case a.synced && a.run.job.OutAt == "": // no accident at a site explains the loss of a delivered result
 		return ""
 	case a.pilot.killed && !a.pilot.doomed.IsZero():
 		return PilotWasKilled
 	case w.lostHubSince(a.site(), a.pilot.started) || a.pilot.leftWithoutHub:
 		return HubWasLost
-	case a.wasStoppedWithoutContact():
-		return StoppedWithoutContact
 	case a.run.job.Tasks == 0 && w.wasAttachKilledSince(a.ended):
 		return AttachWasKilled
 	}

@@ -233,14 +233,16 @@ func (u *user) resume(afterGC bool) {
 	if afterGC {
 		w.GC()
 	}
-	if run.Attach() {
+	if !record.AwaitsDownload(run.record()) && run.Attach() {
 		return
 	}
 
-	if _, err := run.Collect(); err != nil {
-		// The error tells the user to try again.
+	// The run has ended. If a site does not answer, attach tells the user to try again.
+	for tries := 0; tries < 2 && run.Attach(); tries++ {
+		if run.Wait().Exit == 0 {
+			return
+		}
 		w.awaitRepairs()
-		_, _ = run.Collect() // CheckDelivered judges the outcome
 	}
 	run.CheckDelivered()
 

@@ -302,6 +302,10 @@ func (m *Machine) clean(args []string, out io.Writer) {
 	ending.Wait()
 	w.await(context.Background(), func() bool { return !slices.ContainsFunc(agents, func(p *Process) bool { return !p.exited }) })
 
-	m.removeSessionDir(dir)
+	if args[3] != "true" && len(sessiondir.HeldRecords(dir)) > 0 {
+		fmt.Fprintln(out, "kept")
+	} else {
+		m.removeSessionDir(dir)
+	}
 	fmt.Fprintln(out, "end")
 }

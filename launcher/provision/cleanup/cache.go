@@ -32,7 +32,7 @@ func removeCaches(ctx context.Context, o Options, state *record.State) (removed 
 	busy := make(map[string]bool)
 	for _, r := range runs {
 		for _, m := range r.Kept {
-			if (r.Running || record.MayHaveResults(r, runs)) && !busy[m.Site] {
+			if (r.Running || record.Continues(r)) && !busy[m.Site] {
 				busy[m.Site] = true
 				err := gat.SiteErrorf(m.Site, "the cache was not removed, because run %s uses it", r.Header.Run)
 				errs = append(errs, hint.Errorf(err, "repeat the command when that run has ended"))

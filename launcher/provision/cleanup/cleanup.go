@@ -1,9 +1,7 @@
 // Package cleanup implements "zorilla gc". [Run] reads the ledgers of runs whose launcher has ended,
 // logs in to each site that still has resources, cancels jobs, ends processes and removes files.
-// It spares a run that may have results, unless the caller names it and [Options.Discard] agrees. Two checks find such
-// runs: [record.MayHaveResults] before any login, and a search of each host before its files are removed.
-//
-// [Collect] downloads the results that this search finds, for "zorilla attach".
+// It spares a run that continues at its sites, and refuses directories and instances that have undelivered results,
+// unless the caller names the run and [Options.Discard] agrees.
 //
 // A running session uses [CancelQueued] to empty a queue at its end.
 package cleanup
@@ -41,7 +39,7 @@ const (
 	maxConcurrentRuns = 8                // number of runs cleaned concurrently
 )
 
-// Options configure [Run], [Collect] and [Clouds].
+// Options configure [Run] and [Clouds].
 type Options struct {
 	sites.Access
 
@@ -82,7 +80,7 @@ type Report struct {
 	Runs      []RunReport
 	Failed    []FailedRun       // runs that could not be examined
 	Elsewhere []record.RunInfo  // skipped runs that may still be active on another machine
-	Alone     []record.RunInfo  // runs that were skipped because their sites may hold results
+	Alone     []record.RunInfo  // runs that were skipped because they continue at their sites
 	Kept      []record.Resource // caches that sites retain for later runs, without duplicates
 	Emptied   []record.Resource // caches that were removed from the sites
 }
@@ -130,7 +128,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 
 	var names []string
 	var damage error
-	discarded := make(map[string]bool)
+	discarded, declined := make(map[string]bool), make(map[string]bool)
 	for _, r := range all {
 		name := r.Header.Run
 		if named && !slices.Contains(o.Runs, name) {
@@ -141,9 +139,12 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		}
 
 		hasWork := named || len(r.Leftovers) > 0 || r.HasOtherFormat() // a run in another format is reported as failed
-		atRisk := record.MayHaveResults(r, all)
+		atRisk := record.Continues(r) || record.AwaitsDownload(r)
 		discarded[name] = atRisk && o.discards(ctx, name, r.RemoteSites()...)
-		spared := atRisk && !discarded[name]
+		spared := record.Continues(r) && !discarded[name]
+		if atRisk && !discarded[name] {
+			declined[name] = true
+		}
 		if !spared && o.Ending != nil {
 			o.Ending(r)
 		}
@@ -167,6 +168,10 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		wg.Go(func() {
 			semaphore <- struct{}{}
 			defer func() { <-semaphore }()
+			o := o
+			if declined[name] {
+				o.Discard = nil // the user has already answered
+			}
 			reports[i], errs[i] = cleanRun(ctx, o, state, name, discarded[name])
 		})
 	}
@@ -265,6 +270,12 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string, 
 	}
 	defer run.Close()
 
+	info, err := state.Run(name)
+	if err != nil {
+		return report, err
+	}
+	succeeded := info.Ended && info.Status.Exit == 0 && info.Name == ""
+
 	v := inventoryOf(run.Ledger)
 	logins, made := v.logins, v.made
 
@@ -313,7 +324,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string, 
 					continue
 				}
 				cleaned.Go(func() {
-					r := &guard{Options: o, run: run, local: p.local, discarded: discarded, kept: make(map[int]bool)}
+					r := &guard{Options: o, run: run, local: p.local, discarded: discarded, succeeded: succeeded, kept: make(map[int]bool)}
 					err := cleanHost(ctx, r, site, p, logins[name], made[p])
 					mu.Lock()
 					report.Results = append(report.Results, r.done...)
@@ -333,8 +344,12 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string, 
 	}
 	wg.Wait()
 
-	if err := removeCheckpoints(run); err != nil {
-		return report, err
+	// The saved keys give access to the results that a site has kept, or that it may have.
+	unasked := len(reasons) > 0 && !discarded
+	if len(kept) == 0 && !unasked {
+		if err := removeSaved(run); err != nil {
+			return report, err
+		}
 	}
 
 	os.Remove(filepath.Join(run.Path, record.ControlSocket))
@@ -366,8 +381,8 @@ func usedNodes(site *gat.Site, made []record.Resource) bool {
 	return kind.Queue != "" && !kind.Containers && slices.ContainsFunc(made, func(m record.Resource) bool { return m.Kind == record.KindJob })
 }
 
-// removeCheckpoints removes the checkpoints that workers saved for their next start.
-func removeCheckpoints(run *record.Dir) error {
+// removeSaved removes the keys of a run, and the checkpoints that workers saved for their next start.
+func removeSaved(run *record.Dir) error {
 	dirs, err := filepath.Glob(filepath.Join(run.Path, record.SavedPrefix+"*"))
 	for _, dir := range dirs {
 		err = errors.Join(err, disk.Remove(dir))
@@ -438,11 +453,7 @@ func cleanHost(ctx context.Context, r *guard, site *gat.Site, p siteHost, login 
 
 	h.Gat = site.Head()
 	defer h.Gat.Close()
-	filesErr := cleanFiles(ctx, r, site, h, p, made)
-	if err != nil && errors.Is(filesErr, errKept) {
-		return err
-	}
-	return errors.Join(err, filesErr)
+	return errors.Join(err, cleanFiles(ctx, r, site, h, p, made))
 }
 
 // reach prepares h for commands, by logging in to it if it is behind the site's login host. The caller must call leave.
@@ -484,11 +495,7 @@ func cleanFiles(ctx context.Context, r *guard, site *gat.Site, h *host.Host, p s
 	})
 	defer slow.Stop()
 
-	dirs := dirsOf(made, p.local)
 	if err := r.removeParked(ctx, h, made); err != nil {
-		return err
-	}
-	if err := r.checkFinished(ctx, h, dirs); err != nil {
 		return err
 	}
 
@@ -514,7 +521,7 @@ func cleanFiles(ctx context.Context, r *guard, site *gat.Site, h *host.Host, p s
 	}
 
 	var errs []error
-	for _, d := range dirs {
+	for _, d := range dirsOf(made, p.local) {
 		var bases []string
 		if d.base != "" {
 			bases = []string{d.base}
@@ -522,11 +529,7 @@ func cleanFiles(ctx context.Context, r *guard, site *gat.Site, h *host.Host, p s
 		if d.scratch != "" {
 			h.Scratch = d.scratch
 		}
-		left, err := h.Clean(ctx, wire.SessionID(run.Name), bases, 0)
-		if err == nil && len(left) > 0 {
-			err = fmt.Errorf("could not remove %v", left)
-		}
-		errs = append(errs, err)
+		errs = append(errs, r.clean(ctx, h, bases, made))
 	}
 	return errors.Join(errs...)
 }

@@ -12,9 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
-	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
@@ -50,13 +48,13 @@ func (g *guard) cleanCloud(ctx context.Context, site string, login record.Detail
 	defer client.Close()
 
 	left := leftAt(g.run, site)
-	if !slices.ContainsFunc(left, isParked) {
+	if !slices.ContainsFunc(left, record.Resource.HasResults) {
 		return client.Clean(ctx, g.run)
 	}
 
 	running, err := client.Instances(ctx, g.run)
 	for _, m := range left {
-		if t, ok := running[m.Host]; ok && isParked(m) {
+		if t, ok := running[m.Host]; ok && m.HasResults() {
 			err = errors.Join(err, g.decide(ctx, site+"/"+t.ID, Results{Path: m.Details.Path, Until: t.Expires}))
 		}
 	}
@@ -66,53 +64,6 @@ func (g *guard) cleanCloud(ctx context.Context, site string, login record.Detail
 
 	for i := range g.done { // the site is cleaned only as a whole
 		g.done[i].Action = Keep
-	}
-	return err
-}
-
-// cloud downloads the parked results on a site's instances. It then removes the run's resources there, unless an
-// instance still has results or other files of the run.
-func (c *collector) cloud(ctx context.Context, o Options, site string) error {
-	if c.ledger != c.run.Ledger {
-		return hint.Errorf(errors.New("results on an instance can be downloaded only when the session has ended"), "run zorilla down, and then zorilla attach %s", c.run.Name)
-	}
-
-	parked := slices.DeleteFunc(leftAt(c.run, site), func(m record.Resource) bool { return !isParked(m) })
-	if len(parked) == 0 {
-		return errors.New("only a run that can be taken over has access to its instances")
-	}
-
-	client, err := openCloud(ctx, o, site, c.logins[site])
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	running, err := client.Instances(ctx, c.run)
-	if err != nil {
-		return err
-	}
-
-	for _, m := range parked {
-		t, ok := running[m.Host]
-		if !ok {
-			lost := fmt.Errorf("instance %s has ended: %w", m.Host, ErrGone)
-			err = errors.Join(err, lost, c.run.Ledger.Remove(m.Seq, "lost with its instance"))
-			continue
-		}
-		err = errors.Join(err, client.Visit(ctx, o.config, c.run, t, func(login *gat.Site) error {
-			return c.download(ctx, &host.Host{Name: login.Name(), Gat: login}, m)
-		}))
-	}
-
-	left := leftAt(c.run, site)
-	if slices.ContainsFunc(left, func(m record.Resource) bool { return m.Host != "" }) {
-		return err
-	}
-	if cleanErr := client.Clean(ctx, c.run); cleanErr != nil {
-		return errors.Join(err, hint.Errorf(cleanErr, "to terminate the instances, run zorilla gc %s", c.run.Name))
-	}
-	for _, m := range left {
-		err = errors.Join(err, c.run.Ledger.Remove(m.Seq, "the provider confirmed the removal"))
 	}
 	return err
 }

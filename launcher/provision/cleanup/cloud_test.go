@@ -53,11 +53,6 @@ func TestInstanceWithResults(t *testing.T) {
 			r.opts.Runs, r.opts.Discard = []string{string(session)}, agree
 			r.gc()
 		}, false},
-		"attach cannot log in": {func(r *deadRun) {
-			if _, err := r.collect(); err == nil {
-				r.t.Error("the download has succeeded")
-			}
-		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, r *deadRun) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -29,32 +28,6 @@ func (r *deadRun) another(header record.Header) *record.Dir {
 }
 
 func agree(context.Context, string, []string) bool { return true }
-
-// collect simulates the death of the launcher, and downloads its results.
-func (r *deadRun) collect() ([]cleanup.Download, error) {
-	info := record.RunInfo{Header: r.run.Ledger.Header()}
-	r.run.Close()
-	r.run = nil
-	return cleanup.Collect(r.t.Context(), r.opts, info)
-}
-
-// A worker may finish where no login can see it, also in a run that cannot be taken over.
-func TestRunWithWorkersIsKept(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *deadRun) {
-		h := r.site("noshell", "gram")
-		r.made(record.Resource{Site: "gram", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(r.submit(h, "ours"))}}})
-		must(t, r.run.Journal.Write(record.Event{Data: record.RunStarted{Workers: 1}}))
-		must(t, r.run.Journal.Write(record.Event{Data: record.WorkerChanged{Site: "gram", Attempt: 1, State: record.WorkerRunning}}))
-
-		r.opts.Discard = agree
-		if report := r.gc(); len(report.Alone) != 1 || h.Calls(gat.OpCancel) > 0 {
-			t.Fatalf("got %+v, want the run to be skipped unless it is named", report)
-		}
-
-		r.opts.Runs = []string{string(session)}
-		r.wantGC(1, 0)
-	})
-}
 
 // A power cut can replace several lines with zeros.
 func TestDamagedLedger(t *testing.T) {
@@ -168,43 +141,43 @@ func TestCacheRemainsWhileRunUsesIt(t *testing.T) {
 	})
 }
 
-func TestResultsRemainAfterFailedFetch(t *testing.T) {
+// A run that has ended with results at a site keeps its keys until the site has answered, or the user discards the
+// results.
+func TestEndedRunStaysAttachable(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		listStatus, tarStatus int
-		archive               string
+	for name, tt := range map[string]struct {
+		answer     string // of the cleanup script
+		discard    bool
+		attachable bool
 	}{
-		"listing fails":    {listStatus: 1},
-		"unreadable files": {tarStatus: 2},
-		"damaged archive":  {archive: "garbage"},
+		"the site has results":      {answer: "kept\nend\n", attachable: true},
+		"the site does not answer":  {attachable: true},
+		"the site has no results":   {answer: "end\n"},
+		"the user discards results": {discard: true},
 	} {
-		for _, kind := range []record.Kind{record.KindResults, record.KindDir} {
-			t.Run(name+" "+string(kind), func(t *testing.T) {
-				inBubble(t, func(t *testing.T, r *deadRun) {
-					r.site("mem", "lab").Install("/bin/sh", func(_ context.Context, p *gatmem.Proc) int {
-						script := p.Args[2]
-						if strings.Contains(script, gat.RemoveScript) {
-							t.Error("the only copy of the results was removed")
-						}
-						if strings.Contains(script, "exec tar") {
-							fmt.Fprint(p.Stdout, c.archive)
-							return c.tarStatus
-						}
-						fmt.Fprintln(p.Stdout, sessiondir.FinishedPrefix+"0")
-						return c.listStatus
-					})
-					r.made(record.Resource{Site: "lab", Kind: kind, Details: record.Details{Path: "/scratch/results"}})
-					out := r.run.Ledger.Header().Out
-
-					if downloads, err := r.collect(); err == nil || len(downloads) > 0 {
-						t.Errorf("got the downloads %+v, error %v; want only an error", downloads, err)
-					}
-					if entries, err := os.ReadDir(out); err != nil || len(entries) > 0 {
-						t.Errorf("the output directory has %v (%v), want no partial copy", entries, err)
-					}
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, r *deadRun) {
+				r.site("mem", "lab").Install("/bin/sh", func(_ context.Context, p *gatmem.Proc) int {
+					fmt.Fprint(p.Stdout, tt.answer)
+					return 0
 				})
+				r.made(record.Resource{Site: "lab", Kind: record.KindDir, Details: record.Details{Path: "/scratch/" + sessiondir.Name(session)}})
+				keys, dir := new(record.Keys), r.run.Path
+				must(t, keys.Save(dir))
+				must(t, keys.Add(string(session), record.SavedJob{Begun: true, Ended: record.OutcomeInterrupted}))
+
+				if tt.discard {
+					r.opts.Runs = []string{string(session)}
+					r.opts.Discard = agree
+				}
+				if report := r.gc(); len(report.Alone) > 0 {
+					t.Error("gc has skipped a run that has ended")
+				}
+				if _, err := record.ReadKeys(dir); (err == nil) != tt.attachable {
+					t.Errorf("reading the keys returned %v; want them to exist: %v", err, tt.attachable)
+				}
 			})
-		}
+		})
 	}
 }
 

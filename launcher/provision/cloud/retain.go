@@ -5,30 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
 // errRetained is the reason why a site with undelivered results is not cleaned.
 var errRetained = errors.New("instances with undelivered results are still running")
-
-func isParked(m record.Resource) bool { return m.Kind == record.KindResults && m.Details.Path != "" }
 
 // retain returns the IDs of the instances that store undelivered results, and stops their idle timers. The two timers
 // for the lifetime continue, so the spending cap holds.
 func (renter *Renter) retain(ctx context.Context) map[string]bool {
 	ids := make(map[string]bool)
 	for _, x := range renter.instances {
-		if !slices.ContainsFunc(renter.Run.Ledger.OpenOn(renter.config.Name, x.ID), isParked) {
+		if !slices.ContainsFunc(renter.Run.Ledger.OpenOn(renter.config.Name, x.ID), record.Resource.HasResults) {
 			continue
 		}
 
@@ -68,7 +63,9 @@ func (renter *Renter) finishExcept(ctx context.Context, retained map[string]bool
 	renter.locked(func(time.Time) { fx, most, renter.costIsFinal = renter.plan.Flush(), renter.plan.Committed(), true })
 	renter.recordGone(fx.Gone)
 	for _, m := range renter.Run.Ledger.Open() {
-		if m.Site == renter.config.Name && m.Host != "" && !isParked(m) {
+		isOnInstance := m.Site == renter.config.Name && m.Host != ""
+		isHub := m.Kind == record.KindHub && retained[m.Host] // the next launcher finds the hub's instance by this entry
+		if isOnInstance && !m.HasResults() && !isHub {
 			renter.failed(renter.Run.Ledger.Remove(m.Seq, "ends with its instance"))
 		}
 	}
@@ -100,42 +97,4 @@ func (c *Client) Instances(ctx context.Context, run *record.Dir) (map[string]iaa
 		}
 	}
 	return running, err
-}
-
-// Visit calls use with a login to an instance of a run that has no launcher.
-func (c *Client) Visit(ctx context.Context, cfg gat.SiteConfig, run *record.Dir, t iaas.Resource, use func(*gat.Site) error) error {
-	site := &sites.Site{Name: c.target.Site}
-	renter := &Renter{Options: Options{Gat: cfg, Run: run}, config: site}
-	defer renter.logOut()
-	saved, err := renter.load()
-	if err != nil {
-		return err
-	}
-
-	if want := saved.Firewall; want.ID != "" { // this machine's address may have changed
-		want.Allow = saved.Allow
-		if _, err := callWithRetry(ctx, c, iaas.Cloud.Admit, want); err != nil {
-			return err
-		}
-	}
-
-	site.Cloud.Rules.Private = saved.Plan.Config.Private
-	if saved.Jump != "" {
-		if site.Cloud.Jump, err = url.Parse(saved.Jump); err != nil {
-			return err
-		}
-	}
-	if renter.jump, err = logInToJump(ctx, cfg, site); err != nil {
-		return err
-	}
-
-	login, err := renter.newLogin(t, bootstrap.Boot{Host: saved.Orders[t.Order].Host, User: saved.User})
-	if err != nil {
-		return err
-	}
-	defer login.Gat.Close()
-	if err := login.Enter(ctx); err != nil {
-		return err
-	}
-	return use(login.Gat)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -13,40 +14,92 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
-// Clean removes the session's processes and files from the given base directories, and returns one line for each item
-// that remains. It first waits up to grace for hubs and pilots to exit by themselves. Without bases it searches the
-// host for the session's directory.
-func (h *Host) Clean(ctx context.Context, session wire.SessionID, bases []string, grace time.Duration) (left []string, err error) {
+// CleanOptions configure [Host.Clean].
+type CleanOptions struct {
+	Grace   time.Duration // how long hubs and pilots may take to exit by themselves
+	Discard bool          // also remove a directory that has undelivered results
+}
+
+// Cleaned describes what remains on a host after [Host.Clean].
+type Cleaned struct {
+	Left []string // one line for each item that could not be removed
+	Kept []string // the paths of the session's directories that remain because they have undelivered results
+}
+
+// Add adds the remains of another cleanup.
+func (c *Cleaned) Add(other Cleaned) {
+	c.Left = append(c.Left, other.Left...)
+	c.Kept = append(c.Kept, other.Kept...)
+}
+
+// Clean ends the session's processes, and removes its files from the given base directories. Without bases it searches
+// the host for the session's directory.
+func (h *Host) Clean(ctx context.Context, session wire.SessionID, bases []string, o CleanOptions) (all Cleaned, err error) {
 	if len(bases) == 0 {
 		if bases, err = h.find(ctx, session); err != nil {
-			return nil, err
+			return all, err
 		}
 	}
 	var errs []error
 	for _, base := range bases {
-		l, err := h.cleanBase(ctx, base, session, grace)
-		left, errs = append(left, l...), append(errs, err)
+		one, err := h.cleanBase(ctx, SessionDir(base, session), o)
+		all.Add(one)
+		errs = append(errs, err)
 	}
-	return left, errors.Join(errs...)
+	return all, errors.Join(errs...)
 }
 
-func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionID, grace time.Duration) ([]string, error) {
-	out, err := h.Script(ctx, CleanScript, nil, base, sessiondir.Name(session), strconv.Itoa(int(grace/(100*time.Millisecond))))
+func (h *Host) cleanBase(ctx context.Context, dir Dir, o CleanOptions) (c Cleaned, err error) {
+	grace := strconv.Itoa(int(o.Grace / (100 * time.Millisecond)))
+	out, err := h.Script(ctx, CleanScript, nil, dir.Base, dir.Name, grace, strconv.FormatBool(o.Discard))
 	if err != nil {
-		return nil, gat.SiteErrorf(h.Name, "clean up: %w", err)
+		return c, gat.SiteErrorf(h.Name, "clean up: %w", err)
 	}
 
-	var left []string
 	for line := range strings.Lines(string(out)) {
 		if text, ok := strings.CutPrefix(strings.TrimSpace(line), "left "); ok {
-			left = append(left, h.Name+": "+text)
+			c.Left = append(c.Left, h.Name+": "+text)
+		}
+		if line == "kept\n" && !o.Discard {
+			c.Kept = []string{dir.Path()}
 		}
 	}
 
 	if !strings.Contains(string(out), "end\n") {
-		return left, gat.SiteErrorf(h.Name, "clean up: unexpected output %q", firstLine(out))
+		return c, gat.SiteErrorf(h.Name, "clean up: unexpected output %q", firstLine(out))
 	}
-	return left, nil
+	return c, nil
+}
+
+// ResultsDir returns the directory of a ledger entry for undelivered results. That is a session's directory, or a
+// directory of parked results, whose path has the form BASE/results-SESSION/JOB.
+func ResultsDir(recorded string) (dir Dir, isParked bool) {
+	recorded = filepath.ToSlash(recorded)
+	dir.Base = path.Dir(recorded)
+	isParked = !sessiondir.IsName(path.Base(recorded))
+	if isParked {
+		dir.Base = path.Dir(dir.Base)
+	}
+	dir.Name = strings.TrimLeft(strings.TrimPrefix(recorded, dir.Base), "/")
+	return dir, isParked
+}
+
+// ResultsScript is the script of [Host.Results].
+var ResultsScript = InDir(`# Reports whether the directory has undelivered results that a hub can send.
+set -- kept-*/bundle-* parked-*/bundle-*
+for f; do [ -f "$f" ] && echo yes && break; done
+exit 0
+`)
+
+// Results reports whether a directory of [ResultsDir] exists, and whether it has results that a launcher can download.
+func (h *Host) Results(ctx context.Context, dir Dir) (exists, attachable bool, err error) {
+	ctx, cancel := h.Gat.WithTimeout(ctx)
+	defer cancel()
+	out, err := h.RunIn(ctx, dir, ResultsScript, nil)
+	if errors.Is(err, ErrGone) {
+		return false, false, nil
+	}
+	return true, string(out) == "yes\n", err
 }
 
 // find searches the host for base directories that contain the session's directory. It is needed when the

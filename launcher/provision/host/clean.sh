@@ -1,8 +1,9 @@
 # Kills a session's processes, removes its files, and prints a "left" line for each
 # item that remains. The functions gat_enter and gat_remove are defined above.
 # Arguments: base directory, name of the session's directory, tenths of a second to wait
-# for agents to leave.
-base=$1 name=$2 grace=$3
+# for agents to leave, "true" if undelivered results may be removed. Otherwise a directory
+# with such results remains, and the script prints "kept".
+base=$1 name=$2 grace=$3 discard=$4
 dir=./$name
 gat_tell=yes
 
@@ -115,12 +116,18 @@ remove() {
 	done
 }
 
-left= running=
+# must_keep succeeds if the directory has results that may not be removed; see sessiondir.HeldRecords.
+must_keep() {
+	set -- "$dir"/kept-*/bundle-*
+	[ "$discard" != true ] && [ -f "$1" ]
+}
+
+left= running= kept=
 if gat_enter "$base"; then
 	stop_agents
 	kill_strays
 	tries=0
-	remove "$dir"
+	if must_keep; then kept=yes; else remove "$dir"; fi
 	# An agent adds a suffix to the directory's name before it removes it. It may have done so just now, and on
 	# NFS it cannot remove a directory that contains its own program or standard error.
 	remove "$dir".*
@@ -142,7 +149,9 @@ done
 for pid in $running $(ending) $(strays); do echo "left process $pid"; done
 
 # Kill each guard's process group, which includes its sleep. A guard could not remove the rest either.
-killed=$(guards) tries=0
+# The guard of a directory with results removes it when they expire.
+killed= tries=0
+if [ -n "$kept" ]; then echo kept; else killed=$(guards); fi
 for pid in $killed; do kill -KILL "-$pid" 2>/dev/null || kill -KILL "$pid" 2>/dev/null; done
 while [ -n "$killed" ] && [ $tries -lt 10 ]; do # on a busy host they may take a while to exit
 	killed=$(guards) tries=$((tries + 1))

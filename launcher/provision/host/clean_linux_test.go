@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -68,8 +69,8 @@ func TestCleanAffectsOnlyItsSession(t *testing.T) {
 	must(t, worker.Start())
 	writeFiles(t, base, fmt.Sprint("s-abcdefgh/agent-x-", worker.Process.Pid))
 
-	left, err := h.Clean(t.Context(), "abcdefgh", nil, 0)
-	if err != nil || len(left) > 0 {
+	left, err := h.Clean(t.Context(), "abcdefgh", nil, host.CleanOptions{})
+	if err != nil || len(left.Left) > 0 {
 		t.Errorf("Clean = %q, %v", left, err)
 	}
 	wantExist(t, false, base, own...)
@@ -88,13 +89,34 @@ func TestCleanPreservesFilesIfSessionIsUnknown(t *testing.T) {
 	others := []string{"s-bbbbbbbb/file", ".probe.bbbbbbbb.1"}
 	writeFiles(t, base, others...)
 
-	_, err := h.Clean(t.Context(), "abcdefgh", nil, 0)
+	_, err := h.Clean(t.Context(), "abcdefgh", nil, host.CleanOptions{})
 	must(t, err)
 
 	for _, id := range []wire.SessionID{"", "*", "bbbbbbbb/file"} {
-		if _, err := h.Clean(t.Context(), id, []string{base}, 0); err == nil {
+		if _, err := h.Clean(t.Context(), id, []string{base}, host.CleanOptions{}); err == nil {
 			t.Errorf("Clean accepted the session %q", id)
 		}
 	}
 	wantExist(t, true, base, others...)
+}
+
+// The cleanup refuses a directory with undelivered results, unless it is told to discard them.
+func TestCleanKeepsUndeliveredResults(t *testing.T) {
+	t.Parallel()
+	h, base := localHost(t)
+	const record = "s-abcdefgh/kept-1/bundle-1"
+	writeFiles(t, base, record)
+	dir := host.SessionDir(base, "abcdefgh")
+
+	for _, discard := range []bool{false, true} {
+		cleaned, err := h.Clean(t.Context(), "abcdefgh", []string{base}, host.CleanOptions{Discard: discard})
+		if err != nil || len(cleaned.Left) > 0 || slices.Contains(cleaned.Kept, dir.Path()) == discard {
+			t.Errorf("Clean with Discard %v = %+v, %v", discard, cleaned, err)
+		}
+		wantExist(t, !discard, base, record)
+
+		if exists, attachable, err := h.Results(t.Context(), dir); err != nil || exists == discard || attachable == discard {
+			t.Errorf("Results after Discard %v = %v, %v, %v", discard, exists, attachable, err)
+		}
+	}
 }

@@ -104,7 +104,7 @@ func TestTakenDirCountsAsGone(t *testing.T) {
 				t.Errorf("ReadFile: %v, want ErrGone", err)
 			}
 			for _, bases := range [][]string{{base}, nil} {
-				_, err := h.Clean(t.Context(), "abcdefgh", bases, 0)
+				_, err := h.Clean(t.Context(), "abcdefgh", bases, host.CleanOptions{})
 				must(t, err)
 			}
 			must(t, exec.Command("/bin/sh", "-c", host.CacheScript, "zorilla", h.Scratch).Run())
@@ -142,7 +142,7 @@ func TestCleanReportsExposedDir(t *testing.T) {
 	equip(t, h, base)
 	must(t, os.Chmod(base, 0o750))
 
-	if left, err := h.Clean(t.Context(), "abcdefgh", h.Bases(), 0); len(left) != 1 || err != nil {
+	if left, err := h.Clean(t.Context(), "abcdefgh", h.Bases(), host.CleanOptions{}); len(left.Left) != 1 || err != nil {
 		t.Errorf("Clean = %q, %v; want one leftover", left, err)
 	}
 }

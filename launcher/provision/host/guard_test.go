@@ -117,7 +117,7 @@ func TestGuard(t *testing.T) {
 				t.Errorf("the directory was removed: %v", err)
 			}
 			// The cleanup script kills the guard when it removes the directory.
-			out, err := exec.Command("/bin/sh", "-c", CleanScript, "sh", filepath.Dir(dir), filepath.Base(dir), "0").Output()
+			out, err := exec.Command("/bin/sh", "-c", CleanScript, "sh", filepath.Dir(dir), filepath.Base(dir), "0", "true").Output()
 			if err != nil || string(out) != "end\n" {
 				t.Errorf("clean: %v, %q", err, out)
 			}

@@ -86,11 +86,11 @@ func (d workerDirs) Enter(ctx context.Context, env kind.Env) kind.Run {
 			lost:        make(map[uint32]wire.ExitReason),
 		},
 	}
-	if !env.Resumable {
+	r.collections = newCollections(env.Record.Path, env.Log)
+	if !env.Resumable && !env.OnlyCollects {
 		return r
 	}
 
-	r.collections = newCollections(env.Record.Path, env.Log)
 	r.saver = newSaver()
 	if d.job.Resume {
 		r.earlier = make(earlierWorkers)
@@ -99,6 +99,9 @@ func (d workerDirs) Enter(ctx context.Context, env kind.Env) kind.Run {
 		list, err := r.collections.load()
 		if err != nil {
 			env.Events.Emit(record.ErrorWarning("", fmt.Errorf("cannot tell which workers are done, so they may run again: %w", err)))
+		}
+		if env.OnlyCollects {
+			list = withoutAttachable(list)
 		}
 		r.earlier.markCollected(list)
 		r.saver.skip()

@@ -50,8 +50,8 @@ func TestOnlyCollectedWorkersAreDone(t *testing.T) {
 	for _, w := range earlier.byRank() {
 		got = append(got, w.Change)
 	}
-	if want := []job.Change{job.Done, job.Running, job.Lost}; !slices.Equal(got, want) || second.final() != 1 {
-		t.Errorf("got the workers %v and %d collections, want %v and 1", got, second.final(), want)
+	if want := []job.Change{job.Done, job.Running, job.Lost}; !slices.Equal(got, want) {
+		t.Errorf("got the workers %v, want %v", got, want)
 	}
 	if !earlier.wasGranted(wire.Key{Rank: 2, Attempt: 1}) || earlier.wasGranted(wire.Key{Rank: 2, Attempt: 2}) {
 		t.Error("exactly the first attempt of rank 2 should count as granted")

@@ -29,8 +29,8 @@ type run struct {
 	restarts *restarts
 	sites    map[string]bool // the sites that have had workers
 
-	collections *collections   // nil if the job cannot be taken over
-	saver       *saver         // likewise
+	collections *collections
+	saver       *saver         // nil if the job cannot be taken over while it runs
 	earlier     earlierWorkers // nil unless the job is taken over; never changes
 
 	// Freeze sets these fields.
@@ -182,9 +182,6 @@ func (r *run) Event(event core.Event) {
 
 func (r *run) Collect(ctx context.Context, c core.Collect) error {
 	err := r.env.Outputs.Collect(ctx, c)
-	if r.collections == nil {
-		return err
-	}
 	return r.collections.collected(c, r.env.Outputs.Undelivered(c.ID().Key()), err)
 }
 
@@ -215,10 +212,7 @@ func (r *run) Close() {
 	}
 }
 
-// MayHaveResultsAtSites is true only after a take-over, which may have failed to log in.
-func (r *run) MayHaveResultsAtSites() bool {
-	return r.earlier != nil && r.collections.final() < r.job.Workers
-}
+func (*run) HasUnstarted() bool { return false }
 
 // Placement counts the workers as local only if all of them ran here, because they can send each other files.
 func (r *run) Placement(localSites []string) (kind.Placement, bool) {

@@ -84,6 +84,11 @@ func (all earlierWorkers) markCollected(list []collection) {
 	}
 }
 
+// withoutAttachable removes the collections whose results a hub can still offer.
+func withoutAttachable(list []collection) []collection {
+	return slices.DeleteFunc(list, collection.isAttachable)
+}
+
 // byRank returns the workers in the order of their ranks.
 func (all earlierWorkers) byRank() (list []job.EarlierWorker) {
 	for _, rank := range slices.Sorted(maps.Keys(all)) {
@@ -114,6 +119,8 @@ type collection struct {
 	Missing     string              `json:",omitempty"` // why the results are incomplete
 	Undelivered *record.Undelivered `json:",omitempty"`
 }
+
+func (c collection) isAttachable() bool { return c.Undelivered != nil && c.Undelivered.Attachable }
 
 // collections records on the disk which results have arrived. It is safe for concurrent use.
 type collections struct {
@@ -166,6 +173,9 @@ func (c *collections) collected(download core.Collect, undelivered *record.Undel
 	}
 
 	entry := c.get(worker.Attempt)
+	if entry.isAttachable() { // this download replaces the one that failed
+		entry.Missing = ""
+	}
 	entry.Attempt, entry.Exit, entry.Undelivered = worker.Attempt, &exit, undelivered
 	if retained != nil {
 		entry.Missing = retained.Reason
@@ -176,18 +186,6 @@ func (c *collections) collected(download core.Collect, undelivered *record.Undel
 		return &agent.RetainError{Reason: entry.Missing}
 	}
 	return nil
-}
-
-// final returns the number of attempts whose final results were collected.
-func (c *collections) final() (n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, entry := range c.byAttempt {
-		if entry.Exit != nil {
-			n++
-		}
-	}
-	return n
 }
 
 func (c *collections) get(a wire.Attempt) collection {

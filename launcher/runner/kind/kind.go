@@ -117,8 +117,10 @@ type Env struct {
 	ID     wire.JobID
 	Record *record.Dir
 	Out    *record.Out
-	// Resumable is set if another launcher could take the job over.
+	// Resumable is set if another launcher could take the job over while it runs.
 	Resumable bool
+	// OnlyCollects is set if the job has ended under an earlier launcher, and this one only downloads its results.
+	OnlyCollects bool
 	// Ended reports whether the job's primary has ended the job.
 	Ended func() bool
 
@@ -152,9 +154,8 @@ type Run interface {
 	// context of [Results.Enter] has ended.
 	Close()
 
-	// MayHaveResultsAtSites reports whether another launcher could still finish the job, if it has failed because of
-	// its sites.
-	MayHaveResultsAtSites() bool
+	// HasUnstarted reports whether the job has work without a result, even if its primary has ended it normally.
+	HasUnstarted() bool
 
 	// Placement returns what "--out ." needs to know of a closed job, given the names of the sites on this machine. It
 	// reports false if the results must not be moved yet.
@@ -187,7 +188,7 @@ type NextPass struct {
 // A Submission has the steps that submit a job. The runner calls them once, in this order.
 type Submission interface {
 	// Freeze takes the snapshot of the inputs, and returns the file set that every worker gets. It is not called for a
-	// job with [inputs.Late] files.
+	// job with [inputs.Late] files, or with [Env.OnlyCollects].
 	Freeze(context.Context, *inputs.Reader) (*staging.Set, error)
 
 	// Specify completes the specification for the job's primary.

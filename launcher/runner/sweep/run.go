@@ -44,7 +44,8 @@ type Run struct {
 	watcher  *watcher
 	saver    *saver
 
-	// Freeze sets these fields. They remain nil for a job from Zorilla's sbatch, whose files are read when it starts.
+	// Freeze sets these fields. They remain nil for a job from Zorilla's sbatch, whose files are read when it starts,
+	// and for one that has ended.
 	snapshot *snapshot
 	own      *ownInputs
 
@@ -385,8 +386,8 @@ func (r *Run) Close() {
 	}
 }
 
-// MayHaveResultsAtSites implements [kind.Run].
-func (*Run) MayHaveResultsAtSites() bool { return true }
+// HasUnstarted implements [kind.Run]. A sweep leaves tasks after too many failures.
+func (r *Run) HasUnstarted() bool { return r.table.dir.Count(tasks.Waiting) > 0 }
 
 // Placement implements [kind.Run]. The results are moved only after all tasks have ended.
 func (r *Run) Placement(localSites []string) (kind.Placement, bool) {

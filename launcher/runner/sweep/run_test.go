@@ -66,6 +66,8 @@ func (*fakePilot) Locate(context.Context, wire.NodeID) (results.Location, error)
 	return results.Location{Role: wire.RolePilot, Site: site, Lease: time.Hour}, nil
 }
 
+func (*fakePilot) Now() time.Duration { return time.Hour }
+
 func (p *fakePilot) RequestRetention(_ context.Context, _ wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	for _, t := range m.Tasks {
 		p.retained = append(p.retained, t.Index)
@@ -373,8 +375,8 @@ func TestIncompleteResultsAreRetained(t *testing.T) {
 		s.deliver("result", wire.TaskEnd{Index: 0, Exit: exitOK}, wire.TaskEnd{Index: 1, Exit: exitOK, Missing: 1})
 		s.close()
 
-		if row := s.table.dir.Row(1); !lacksResults(row) || row.State != tasks.Failed {
-			t.Errorf("got the row %+v, want a failed task whose results attach may complete", row)
+		if row := s.table.dir.Row(1); row.Exit != record.ExitSites || row.State != tasks.Failed {
+			t.Errorf("got the row %+v, want a failed task", row)
 		}
 		if c := s.outcome.Conclude(); !slices.Equal(s.pilot.retained, []uint32{1}) || len(c.Undelivered) != 1 {
 			t.Errorf("the pilot retains %v, and the run reports %+v; want the incomplete task in both", s.pilot.retained, c.Undelivered)
@@ -422,12 +424,6 @@ func TestRowOfEachExit(t *testing.T) {
 				s.deliver("", end)
 				if got := s.table.dir.Row(1); got != want {
 					t.Errorf("the run records %+v, want %+v", got, want)
-				}
-
-				e := newEndedSweep(t)
-				must(t, e.attach(e.fetched("result", end)))
-				if got := e.row(1); got != want {
-					t.Errorf("attach records %+v, want %+v", got, want)
 				}
 			})
 		})

@@ -34,28 +34,9 @@ func (t *table) dirName(index uint32) string { return tasks.Name(t.number(index)
 func (t *table) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
 	list := make([]wire.TaskNumber, len(ended))
 	for i, e := range ended {
-		list[i] = wire.TaskNumber{
-			Index:  e.Index,
-			Number: uint32(t.number(e.Index)),
-			Status: int32(exitOf(e.Exit)),
-			Took:   e.Took,
-			CPU:    e.CPU,
-			Memory: e.Memory,
-		}
+		list[i] = wire.TaskNumber{Index: e.Index, Number: uint32(t.number(e.Index))}
 	}
 	return list
-}
-
-// endOf is the inverse of [table.numbers], for a task that now has the given index.
-func endOf(t wire.TaskNumber, index int) wire.TaskEnd {
-	return wire.TaskEnd{
-		Index:   uint32(index),
-		Attempt: 1,
-		Exit:    wire.Exit{Reason: wire.ExitProgram, Code: t.Status},
-		Took:    t.Took,
-		CPU:     t.CPU,
-		Memory:  t.Memory,
-	}
 }
 
 // describe names the tasks with the given indices, as in "tasks 3,7-9".

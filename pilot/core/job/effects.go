@@ -123,6 +123,7 @@ type Effects struct {
 
 	Starts      []Start
 	DroppedJobs []wire.JobID   // jobs whose files can be removed
+	Expired     []wire.JobID   // see the field of this name in package core
 	Freed       []int          // slots that workers no longer use
 	Adverts     []*wire.Advert // adverts to sign and send
 	Updates     []Update

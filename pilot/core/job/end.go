@@ -108,6 +108,10 @@ func (p *Primary) halt(now time.Duration, end End, fx *Effects) {
 // close ends the job now and notifies its pilots. If [Primary.halt] was called earlier, its outcome
 // overrides the parameter end.
 func (p *Primary) close(now time.Duration, end End, fx *Effects) {
+	if s := p.Sweep(); s != nil {
+		s.tasks.Acknowledge(now, &fx.Effects)
+	}
+
 	p.state.end = cmp.Or(p.state.stopping, &end)
 	p.state.endedAt = now
 	fx.Ended = p.state.end

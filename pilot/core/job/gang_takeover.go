@@ -166,7 +166,7 @@ func (t *takeover) running() bool {
 
 // postponeExit reports whether the exit of r, whose result is set, must wait for the end of the roll call.
 func (t *takeover) postponeExit(r *rank) bool {
-	if !t.inRollCall() {
+	if !t.inRollCall() || t.p.spec.OnlyCollects {
 		return false
 	}
 	if reason := r.result.Exit.Reason; reason != wire.ExitStagingFailed && reason != wire.ExitStartFailed {
@@ -390,6 +390,10 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 	p := t.p
 	if p.state.stopping != nil {
 		return true
+	}
+	if p.spec.OnlyCollects {
+		t.until = max(t.until, now+rollMin)
+		return false
 	}
 
 	var unknown, unclear, failure, silent, missing bool

@@ -108,6 +108,7 @@ func (p *Pilot) leaseExpired(now time.Duration, fx *Effects) {
 	waits := hasTasks || slices.ContainsFunc(p.Workers.all, p.Workers.hasResults)
 	if p.Leadership.ended || !waits || Retention(p.Leadership.lease) <= p.Leadership.lease {
 		p.Close(now, wire.ExitLease, fx)
+		fx.Expired = append(fx.Expired, p.job)
 		return
 	}
 

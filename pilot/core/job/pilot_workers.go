@@ -189,7 +189,8 @@ func (s *WorkerSet) end(now time.Duration, w *worker, discard bool, why wire.Exi
 
 // remove drops a worker that has ended, and notifies the job's primary.
 func (s *WorkerSet) remove(w *worker, fx *Effects) {
-	if w.started {
+	staysAtHub := s.closing && !w.of.IsZero() // a later launcher may still want the results
+	if w.started && !staysAtHub {
 		fx.Discards = append(fx.Discards, s.key(w).Bundle())
 	}
 	s.all = slices.DeleteFunc(s.all, func(x *worker) bool { return x == w })

@@ -64,6 +64,10 @@ type Spec struct {
 	// Earlier is the state of a gang as that launcher recorded it. It is nil for other jobs.
 	Earlier *Earlier
 
+	// OnlyCollects is set for a job that has ended under an earlier launcher. Its roll call never ends, so the primary
+	// accepts the results that nodes report, but starts and replaces nothing. It requires Managers.
+	OnlyCollects bool
+
 	appointment *wire.Appointment // set if the primary is a manager
 
 	// Lease is how long the job's primary waits for an unreachable pilot before that pilot's workers count as lost. 0

@@ -22,6 +22,7 @@ func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
 	spec := *p.spec.Sweep
 	program := &p.spec.Program
 	spec.Beat = p.spec.Beat
+	spec.OnlyCollects = p.spec.OnlyCollects
 	spec.Walltime = program.Walltime
 	spec.Checkpoints = len(program.Checkpoint) > 0
 	spec.NextMemory = program.Memory < program.MaxMemory

@@ -165,6 +165,9 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 		m.claim = max(m.claim, r.Claim, 1)
 
 		workers := min(int(r.Workers), room(), len(p.ranks.open))
+		if p.spec.OnlyCollects {
+			workers = 0 // the workers would continue with the tasks that their pilot has queued
+		}
 		if m.isGuest() {
 			workers = min(workers, p.guestRoom(now, m))
 			p.Pilots.guestOf(m).countStarts(now, workers)

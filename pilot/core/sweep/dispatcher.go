@@ -277,7 +277,7 @@ func (d *Dispatcher) Next() (next time.Duration, some bool) {
 		}
 	}
 
-	if d.Takeover.InRollCall() {
+	if d.Takeover.roll.until != 0 {
 		at(d.Takeover.roll.end())
 	}
 	if d.wake != 0 {

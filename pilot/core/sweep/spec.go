@@ -47,6 +47,9 @@ type Spec struct {
 	// reports before it assigns tasks.
 	Earlier []string
 
+	// OnlyCollects makes the roll call last for ever, so that no task is assigned.
+	OnlyCollects bool
+
 	// Assigned lists the tasks that the launcher had given to pilots when it last appointed this manager.
 	Assigned []wire.Range
 

@@ -89,7 +89,7 @@ func (tk *Takeover) AwaitNoSites() { tk.roll.absent = nil }
 
 // InRollCall reports whether the dispatcher has taken over the sweep and still waits for nodes to report
 // their tasks and results.
-func (tk *Takeover) InRollCall() bool { return tk.roll.until != 0 }
+func (tk *Takeover) InRollCall() bool { return tk.roll.until != 0 || tk.spec.OnlyCollects }
 
 // extendRollCall extends or begins the period in which nodes report their tasks and results and no tasks
 // are assigned.
@@ -214,7 +214,7 @@ func attemptBit(attempt uint32) uint16 { return 1 << (attempt % 16) }
 
 // tick ends the roll call when its time is over.
 func (tk *Takeover) tick(now time.Duration) {
-	if tk.InRollCall() && now >= tk.roll.end() {
+	if tk.roll.until != 0 && now >= tk.roll.end() {
 		tk.roll.until, tk.roll.absent = 0, nil
 	}
 }

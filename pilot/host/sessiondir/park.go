@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -23,20 +24,23 @@ func IsPlace(place string, session wire.SessionID) bool {
 		path.Base(path.Dir(path.Dir(place))) == resultsPrefix+string(session)
 }
 
-const placePrefix = "parked-"
+// Prefixes in the paths of [Results.Park].
+const (
+	jobPrefix   = "job-"
+	placePrefix = "parked-"
+)
 
 // WorkerName returns the name of a worker's subdirectory in the directory that [Results.Park] returns.
-func WorkerName(a wire.Attempt) string { return fmt.Sprintf(workerFormat, a.Rank, a.Attempt) }
+func WorkerName(a wire.Attempt) string { return fmt.Sprintf("worker-%d-%d", a.Rank, a.Attempt) }
 
-const workerFormat = "worker-%d-%d"
-
-func taskName(t wire.TaskNumber) string { return fmt.Sprintf("task-%d", t.Number) }
+// TaskName is like [WorkerName] for a task.
+func TaskName(t wire.TaskNumber) string { return fmt.Sprintf("task-%d", t.Number) }
 
 // Park stores results that cannot be delivered to the launcher. It moves them from the directory of a
 // worker, or of a bundle of finished tasks, to the job's directory for such results, and returns the path
 // of that directory. In it, a worker has the subdirectory [WorkerName], and a task has "task-NUMBER". All
 // results of a job share the directory, and expire with the first ones.
-func (r *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
+func (r *Results) Park(from string, m *wire.Retain) (place string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -44,26 +48,35 @@ func (r *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
 		return "", err
 	}
 	if m.Bundle.IsWorker() {
-		return place, from.MoveTo(filepath.Join(place, WorkerName(m.Bundle.Worker)))
+		return place, os.Rename(from, filepath.Join(place, WorkerName(m.Bundle.Worker)))
 	}
 
-	bundle := from.Path()
-	if err := unpackOutputs(bundle); err != nil {
+	if err := unpackOutputs(from); err != nil {
 		return "", err
 	}
 	for _, t := range m.Tasks {
-		to := filepath.Join(place, taskName(t))
+		to := filepath.Join(place, TaskName(t))
 		if err := disk.Remove(to); err != nil { // remove the results of an earlier attempt
 			return "", err
 		}
-		err := os.Rename(filepath.Join(bundle, indexName(t.Index)), to)
+		err := os.Rename(filepath.Join(from, indexName(t.Index)), to)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a task may have no output files
 			return "", err
 		}
 	}
-
-	appendEnds(place, m.Tasks) //nolint:errcheck // the results are safe; without the record, attach leaves them in a directory of their own
 	return place, nil
+}
+
+// RemoveEmptyPlace removes a directory of [Results.Park], unless it has the results of a task or worker.
+func RemoveEmptyPlace(place string) {
+	entries, err := os.ReadDir(place)
+	if err != nil || slices.ContainsFunc(entries, fs.DirEntry.IsDir) {
+		return
+	}
+
+	outer := filepath.Dir(place)
+	disk.Remove(outer)             //nolint:errcheck // a leftover is removed when its lease ends
+	os.Remove(filepath.Dir(outer)) // succeeds only if the directory is empty
 }
 
 func indexName(index uint32) string { return strconv.FormatUint(uint64(index), 10) }
@@ -75,11 +88,11 @@ func (r *Results) place(m *wire.Retain) (string, error) {
 	if place, ok := r.places[m.Bundle.Job]; ok {
 		return place, disk.CheckDir(place)
 	}
-	outer, inner := r.own("job-"+m.Bundle.Job.Short()), placePrefix+r.session
+	outer, inner := r.own(jobPrefix+m.Bundle.Job.Short()), placePrefix+r.session
 	if err := os.MkdirAll(filepath.Join(outer, inner), 0o700); err != nil {
 		return "", err
 	}
-	outer, err := r.store(Folder(outer), filepath.Base(outer), m.Lease)
+	outer, err := r.store(outer, filepath.Base(outer), m.Lease)
 	if err != nil {
 		return "", err
 	}

@@ -32,7 +32,7 @@ func TestPark(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(bundle, sweep.PackName), packed, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if place, err = results.Park(sessiondir.Folder(bundle), &wire.Retain{Lease: time.Hour, Tasks: []wire.TaskNumber{{Index: index, Number: 10 + index}}}); err != nil {
+		if place, err = results.Park(bundle, &wire.Retain{Lease: time.Hour, Tasks: []wire.TaskNumber{{Index: index, Number: 10 + index}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -40,7 +40,7 @@ func TestPark(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(worker, "result"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := results.Park(sessiondir.Folder(worker), &wire.Retain{Lease: time.Hour, Bundle: wire.Key{Rank: 3, Attempt: 1}.Bundle()}); err != nil {
+	if _, err := results.Park(worker, &wire.Retain{Lease: time.Hour, Bundle: wire.Key{Rank: 3, Attempt: 1}.Bundle()}); err != nil {
 		t.Fatal(err)
 	}
 	if err := dir.Leave(); err != nil {

@@ -20,16 +20,6 @@ import (
 // The session's name follows the prefix. That directory is beside the session directories.
 const resultsPrefix = "results-"
 
-// FinishedPrefix begins the names of the links in a session's directory that [Dir.Finished] returns.
-const FinishedPrefix = "finished-"
-
-// Finished returns the path for a symbolic link to the directory of a worker that has ended, and
-// whose output files the launcher has not stored yet. If the launcher dies, "zorilla attach" finds the
-// only copy of these files by the link.
-func (d *Dir) Finished(key wire.Key) string {
-	return d.Own(FinishedPrefix + WorkerName(wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}) + "-" + key.Job.Short())
-}
-
 // maxRetention is the longest time for which undelivered results are stored on a host.
 const maxRetention = 30 * 24 * time.Hour
 
@@ -61,24 +51,17 @@ func NewResults(dir *Dir, program, name string) *Results {
 		session: session, own: dir.Own, places: make(map[wire.JobID]string)}
 }
 
-// A Movable is a directory that contains a result set.
-type Movable interface {
-	Path() string
-	MoveTo(path string) error // path must be on the same file system
+// ParkedRecords returns the paths of the records that the results of a job have in the directories of [Results.Park].
+func (r *Results) ParkedRecords(job wire.JobID) []string {
+	if disk.CheckDir(r.dir) != nil {
+		return nil
+	}
+	return glob(r.dir, jobPrefix+job.Short()+"-*/"+placePrefix+"*/"+RecordPrefix+"*")
 }
-
-// A Folder is a plain directory of results.
-type Folder string
-
-// Path returns the path of the directory.
-func (f Folder) Path() string { return string(f) }
-
-// MoveTo renames the directory to path.
-func (f Folder) MoveTo(path string) error { return os.Rename(string(f), path) }
 
 // store moves the directory from into the results directory under the given name, and schedules its
 // removal for the end of the lease.
-func (r *Results) store(from Movable, name string, lease time.Duration) (string, error) {
+func (r *Results) store(from, name string, lease time.Duration) (string, error) {
 	path := filepath.Join(r.dir, name)
 	release, err := r.reserve(name)
 	if err != nil {
@@ -97,9 +80,9 @@ func (r *Results) store(from Movable, name string, lease time.Duration) (string,
 	// Also record the end of the lease as the directory's modification time, because the process that
 	// removes the results may be killed.
 	end := time.Now().Add(min(lease, maxRetention))
-	err = os.Chtimes(from.Path(), end, end)
+	err = os.Chtimes(from, end, end)
 	if err == nil {
-		err = from.MoveTo(path)
+		err = os.Rename(from, path)
 	}
 	if err != nil {
 		cmd.Process.Kill() //nolint:errcheck // the process has nothing to remove

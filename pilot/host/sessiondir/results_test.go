@@ -38,16 +38,7 @@ func TestRemoveStaleRemovesOnlyExpiredResults(t *testing.T) {
 	}
 }
 
-// A racingFolder simulates another session that removes expired results just before the move.
-type racingFolder struct{ Folder }
-
-func (s racingFolder) MoveTo(path string) error {
-	if _, err := removeExpiredResults(filepath.Dir(path)); err != nil {
-		return err
-	}
-	return s.Folder.MoveTo(path)
-}
-
+// Another session may remove expired results between the reservation of the directory and the move.
 func TestStoreDuringRemovalOfExpiredResults(t *testing.T) {
 	t.Parallel()
 	program, err := exec.LookPath("true")
@@ -59,7 +50,17 @@ func TestStoreDuringRemovalOfExpiredResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dir.Leave()
-	place, err := NewResults(dir, program, "true").store(racingFolder{Folder(t.TempDir())}, "worker-0-1", time.Hour)
+	results := NewResults(dir, program, "true")
+	release, err := results.reserve("worker-0-1")
+	if err == nil {
+		_, err = removeExpiredResults(results.dir)
+	}
+	if _, statErr := os.Stat(results.dir); err != nil || statErr != nil {
+		t.Fatalf("the reserved directory is gone: %v, %v", err, statErr)
+	}
+	release()
+
+	place, err := results.store(t.TempDir(), "worker-0-1", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -220,6 +220,8 @@ func (p *Printer) line(e record.Event) string {
 			return ""
 		}
 		switch {
+		case d.Collects:
+			return fmt.Sprintf("run %s has ended; downloading the results that remain at its sites", e.Run)
 		case d.Inputs != "" && d.Sweep != nil:
 			p.screen.Printf("run %s: %s", e.Run, format.WithHints(d.Inputs, d.Hints))
 			return p.sweep.begin(d.Sweep)

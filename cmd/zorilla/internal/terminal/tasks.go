@@ -209,7 +209,9 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 		text += fmt.Sprintf(", %d not downloaded", st.Undelivered)
 	}
 	missing := st.Tasks - st.Done - st.Failed - st.Undelivered
-	if missing > 0 {
+	if missing > 0 && d.Attachable {
+		text += fmt.Sprintf(", %d without a result here", missing)
+	} else if missing > 0 {
 		text += fmt.Sprintf(", %d not run", missing)
 	}
 	text += ", in " + Seconds(d.Wall)
@@ -222,6 +224,7 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 
 	switch {
 	case d.Outcome == record.OutcomeUsage && d.Out == "":
+	case d.Attachable: // the command's last line recommends attach
 	case st.Failed > 0:
 		text = hint.Add(text, "run the failed tasks again with zorilla rerun "+run)
 	case missing > 0:

@@ -1,0 +1,174 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// A job may end while its sites have results that the launcher has not stored. It then keeps its entry in the session's
+// keys, and the cleanup refuses to remove those results. "zorilla attach" takes the job over like one whose launcher was
+// killed, and downloads the results in the ordinary way, but starts nothing. Its cleanup asks the sites again.
+
+// mayLackResults reports whether a site may have results of an ended job that the launcher has not stored.
+func (j *jobRun) mayLackResults(end core.JobEnded) bool {
+	if j.job.Unlisted || j.job.Channel != "" {
+		return false // only the program that has submitted the job could use them
+	}
+
+	ranToEnd := end.Outcome == job.OK || end.Outcome == job.App || end.Outcome == job.Limit
+	if ranToEnd && !j.run.HasUnstarted() {
+		return j.outputs.HasParked()
+	}
+	return j.job.Resume || j.handover.begun.Load()
+}
+
+// recordEnd removes an ended job from the session's keys, or marks it as ended if its sites may have results.
+func (r *Runner) recordEnd(j *jobRun, end core.JobEnded) {
+	if !j.mayLackResults(end) {
+		r.forgetJob(j.name)
+		return
+	}
+
+	var err error
+	saved, isSaved := r.keys.Job(j.name)
+	if !isSaved || saved.Job != j.jobID {
+		saved, err = j.savedJob()
+	}
+	saved.Begun = true
+	saved.Ended = cmp.Or(end.Outcome, job.Sites)
+	if err == nil {
+		err = r.keys.Add(j.name, saved)
+	}
+	if err != nil {
+		j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot save the run for zorilla attach: %w", err)))
+	}
+}
+
+// continueAtSites undoes the mark of [Runner.recordEnd] for a job that the launcher has given up only because it could not
+// reach the sites. Their hubs continue the job, and so may the next launcher.
+func (r *Runner) continueAtSites(j *jobRun, end core.JobEnded) {
+	saved, isSaved := r.keys.Job(j.name)
+	lostSites := end.Outcome == job.Sites && r.session.AgentsLeft()
+	canContinue := j.handover.possible && j.endedAs == "" && (saved.Sweep || j.job.Resume)
+	if !isSaved || !lostSites || !canContinue {
+		return
+	}
+
+	saved.Ended = ""
+	if err := r.keys.Add(j.name, saved); err != nil {
+		r.log.Warn("cannot record that the job continues", "error", err)
+	}
+}
+
+// forgetEndedJobs removes all jobs from the keys of a session that has been cleaned up, unless a site may have results.
+func (r *Runner) forgetEndedJobs() {
+	if r.session.ResultsLeft() {
+		return
+	}
+	for _, run := range r.keys.Runs() {
+		r.forgetJob(run)
+	}
+}
+
+// submitEnded is [jobRun.submit] for a job that has ended under an earlier launcher.
+func (j *jobRun) submitEnded(ctx context.Context) error {
+	if err := j.siteOut.open(ctx); err != nil {
+		return err
+	}
+
+	spec := j.spec(new(staging.Set))
+	j.run.Specify(&spec)
+	j.run.Restore(&spec)
+	spec.Epoch = j.handover.keys.Epoch
+	spec.OnlyCollects = true
+	spec.Retries = 0 // a failed attempt is the last one
+	spec.Managers = func(string) job.Terms { return job.Terms{} }
+	return j.startPrimary(ctx, spec)
+}
+
+// Times for the download of the results of an ended job.
+const (
+	collectPoll = time.Second / 2
+
+	// collectQuiet is how long the launcher waits for reports after the hubs have no more results. Pilots report theirs
+	// when they hear of the new launcher.
+	collectQuiet = 3 * time.Second
+
+	// collectStall is how long the launcher waits for results that a hub has, but does not report.
+	collectStall = 30 * time.Second
+)
+
+// waitForResults is [jobRun.wait] for a job that has ended under an earlier launcher. If results are still missing when
+// the sites have no more, the job ends as it did before.
+func (j *jobRun) waitForResults(ctx context.Context, stop Stopper) (core.JobEnded, error) {
+	wereListed := j.session.ListsResults()
+	search := resultSearch{ask: j.session.OfferStored, receiving: j.outputs.Receiving}
+
+	asking, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if search.run(asking, j.jobID) {
+			j.primary.stop(job.Interrupted, false)
+		}
+	})
+	end, err := j.wait(ctx, stop)
+	cancel()
+	wg.Wait()
+
+	if !search.ended || end.Outcome != job.Interrupted {
+		return end, err
+	}
+	failed := core.JobEnded{Outcome: job.Sites, Exit: job.ExitSites}
+	switch {
+	case j.session.EarlierFailure() != nil:
+		return failed, j.session.EarlierFailure()
+	case wereListed && !search.found:
+		return failed, errors.New("the results that the run had left at its sites have expired or were removed")
+	case j.endedAs != job.Interrupted:
+		return failed, errors.New("the run had ended before all its work was done")
+	}
+	return end, err
+}
+
+// A resultSearch has the hubs offer the results on their hosts, until none remain or none arrive.
+type resultSearch struct {
+	ask       func(context.Context, wire.JobID) (bundles int, complete bool) // see [session.Session.OfferStored]
+	receiving func() bool                                                    // reports whether a download is in progress
+
+	found bool // some hub has had results
+	ended bool // run has returned true
+}
+
+// run returns when the search has ended, or returns false if ctx ends first. Ending too early loses nothing that a hub
+// has, because the cleanup asks again.
+func (s *resultSearch) run(ctx context.Context, id wire.JobID) bool {
+	var quiet time.Duration // counted in polls, because this machine may sleep
+	for last := 0; !s.ended && backoff.Sleep(ctx, collectPoll); {
+		bundles, complete := s.ask(ctx, id)
+		s.found = s.found || bundles > 0
+
+		quiet += collectPoll
+		if !complete || bundles != last || s.receiving() {
+			quiet = 0
+		}
+		last = bundles
+
+		limit := collectQuiet
+		if bundles > 0 {
+			limit = collectStall
+		}
+		s.ended = quiet >= limit
+	}
+	return s.ended
+}

@@ -1,0 +1,51 @@
+package runner
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// The search for the results of an ended job lasts while they arrive, and while a site has not answered.
+func TestResultSearch(t *testing.T) {
+	const busy = 5 * time.Minute
+	for name, tt := range map[string]struct {
+		bundles   func(elapsed time.Duration) int
+		silent    bool // a site does not answer while the search is busy
+		receiving bool // a download is in progress while the search is busy
+		want      time.Duration
+	}{
+		"no results":       {want: collectQuiet},
+		"silent site":      {silent: true, want: busy + collectQuiet},
+		"long download":    {receiving: true, want: busy + collectQuiet},
+		"many bundles":     {bundles: func(d time.Duration) int { return int(max(busy-d, 0) / time.Second) }, want: busy + collectQuiet},
+		"a damaged bundle": {bundles: func(time.Duration) int { return 1 }, want: collectStall},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				isBusy := func() bool { return time.Since(began) < busy }
+				s := resultSearch{
+					ask: func(context.Context, wire.JobID) (bundles int, complete bool) {
+						if tt.bundles != nil {
+							bundles = tt.bundles(time.Since(began))
+						}
+						return bundles, !tt.silent || !isBusy()
+					},
+					receiving: func() bool { return tt.receiving && isBusy() },
+				}
+
+				s.run(t.Context(), wire.JobID{})
+				if got := time.Since(began); (got - tt.want).Abs() > time.Second {
+					t.Errorf("the search took %v, want %v", got, tt.want)
+				}
+				if s.found != (tt.bundles != nil) {
+					t.Errorf("found is %v", s.found)
+				}
+			})
+		})
+	}
+}
