@@ -123,19 +123,8 @@ func (w *World) circumstanceOfLoss(a *attempt) Circumstance {
 		return PilotWasKilled
 	case w.lostHubSince(a.site(), a.pilot.started) || a.pilot.leftWithoutHub:
 		return HubWasLost
-	case a.run.job.Tasks == 0 && w.wasAttachKilledSince(a.ended):
-		return AttachWasKilled
 	}
 	return ""
-}
-
-// wasAttachKilledSince reports whether a launcher has started after t, and was killed before it can have caught up with
-// the sites. The caller holds w.mu.
-func (w *World) wasAttachKilledSince(t time.Time) bool {
-	return slices.ContainsFunc(w.processes, func(p *Process) bool {
-		wasKilledEarly := p.killed && p.doomed.Sub(p.started) < takeOverTime
-		return p.role == wire.RoleLauncher && p.started.After(t) && wasKilledEarly
-	})
 }
 
 // wasStoppedWithoutContact reports whether the user stopped the attempt's run before the launcher could have learned

@@ -23,7 +23,6 @@ var knownFailures = []knownFailure{
 	{"TestCheckpointOfTheEvening", world.Continues, world.CheckpointWentToLaptop},
 	{"TestWaitingTaskFreesItsSlot", world.Continues, world.CheckpointWentToLaptop},
 	{"TestSchedulerRefusesAtNight", world.Continues, world.HubWasRefused},
-	{"TestAttachIsKilledAtOnce", world.Kept, world.AttachWasKilled},
 	{"TestTaskWaitsBesideNewPilot", world.Continues, world.PilotWasReplaced},
 	{"TestNodeFailsWithoutHub", world.Clean, world.NodeHadFailed},
 	{"TestJobIsPreemptedOften", world.Completes, world.ManyPilotsWereLost},
@@ -168,32 +167,6 @@ func TestNodeFailsWithoutHub(t *testing.T) {
 		das.AwaitHub().Kill()
 		node.Crash()
 		sweep.Succeeds()
-	})
-}
-
-// A worker is replaced and finishes without a launcher. Attach is then killed, and the hub starts the worker again.
-func TestAttachIsKilledAtOnce(t *testing.T) {
-	runLong(t, func(w *world.World) {
-		das := w.Cluster("das", 2)
-		go das.Occupy(minute)
-		job := w.Start(world.Job{Workers: 2, Takes: minute})
-		job.AwaitReady(das)
-		job.Launcher().Kill()
-
-		first := job.Pilot(1)
-		w.Sleep(30 * second)
-		first.Kill()
-		job.AwaitFinishes(2)
-		w.Sleep(minute)
-
-		for range 2 {
-			w.Require(job.Attach(), "the run cannot be taken over")
-			w.Sleep(second / 2)
-			job.Launcher().Kill()
-			w.Sleep(2 * minute)
-		}
-		w.Require(job.Attach(), "the run cannot be taken over")
-		job.Succeeds()
 	})
 }
 

@@ -56,7 +56,6 @@ const (
 	PilotWasKilled         Circumstance = "its pilot was killed"
 	HubWasLost             Circumstance = "its hub was killed, or unreachable when its pilot ended"
 	StoppedWithoutContact  Circumstance = "the run was stopped without contact to the site"
-	AttachWasKilled        Circumstance = "a launcher was killed while it took a parallel job over"
 	PilotWasReplaced       Circumstance = "a launcher replaced a killed pilot of a host after an absence"
 	HubWasRefused          Circumstance = "the scheduler refused three submissions of the hub"
 	CheckpointWentToLaptop Circumstance = "a task was stopped while the launcher was connected"

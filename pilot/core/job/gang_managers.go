@@ -252,8 +252,8 @@ type Earlier struct {
 // An EarlierWorker is the newest attempt of a rank that a dead launcher has recorded.
 type EarlierWorker struct {
 	wire.Attempt
-	Change  Change // the last change that was recorded; Done if the final results were collected
-	Node    wire.NodeID
+	Change  Change      // the last change that was recorded; Done if the final results were collected
+	Node    wire.NodeID // the pilot; zero if only a hub has reported the attempt
 	Site    string
 	Exit    wire.Exit   // set if Change is Done
 	Missing wire.Reason // why some of the collected results are missing
@@ -305,7 +305,14 @@ func (t *takeover) inheritLive(now time.Duration, a wire.Attempt, node wire.Node
 	p := t.p
 	p.ranks.live++
 	p.ranks.all[a.Rank] = rank{attempt: a.Attempt, state: rankGranted, confirmed: true, claim: unknownClaim}
-	if node.IsZero() || a.Attempt == 0 {
+	if a.Attempt == 0 {
+		return
+	}
+
+	if node.IsZero() { // see [rank.awaitsHolder]
+		r := &p.ranks.all[a.Rank]
+		r.site = site
+		r.inherited = site != ""
 		return
 	}
 	if m := p.Pilots.add(now, node); m != nil {

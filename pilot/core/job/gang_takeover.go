@@ -232,9 +232,20 @@ func (t *takeover) report(now time.Duration, m *member, s *wire.Status, fx *Effe
 	}
 	p, i, origin := t.p, s.Attempt.Rank, &s.Origin
 
+	// Without this, a launcher would order a hub to discard the results that its killed predecessor had just found
+	// there. See TestAttachKeepsRecordedWorkers.
+	if r := p.ranks.get(i); r != nil && r.awaitsHolder() {
+		if r.attempt == s.Attempt.Attempt && r.site == m.site {
+			t.place(s.Attempt, m)
+		}
+	}
+
 	r := p.ranks.current(m.id, s.Attempt)
 	switch {
 	case r != nil && !r.inherited:
+		return
+	case r != nil && t.precedesRestart(s):
+		t.vacate(now, i, wire.Reason{Code: wire.ReasonGangRestart}, fx)
 		return
 	case r == nil && !t.mayAdopt(m, s):
 		return
@@ -295,18 +306,34 @@ func (t *takeover) mayAdopt(m *member, s *wire.Status) bool {
 	return (restarted || sameStart) && !r.hasSucceeded()
 }
 
+// precedesRestart reports whether the gang has been started again since the attempt in s began, and has no use for it.
+func (t *takeover) precedesRestart(s *wire.Status) bool {
+	start := s.Origin.Generation.Start // 0 if the launcher that granted the attempt did not know the generation yet
+	isOlder := start > 0 && start < t.generation.Start
+	succeeded := s.Result != nil && s.Result.Exit.OK()
+	return isOlder && !t.survivesRestart(succeeded)
+}
+
+// survivesRestart reports whether an attempt still counts after the gang has been started again.
+func (t *takeover) survivesRestart(succeeded bool) bool { return succeeded && t.gang.once == nil }
+
 // changeGeneration gives up the running workers if the gang has been started again. The pilots of the new workers
 // are unknown until they report.
+//
+// A launcher's record has no generation, so the attempts in it are judged when their pilots report them. Otherwise the
+// replacement of one worker would end all others if it reported first. See TestAttachKeepsRecordedWorkers.
 func (t *takeover) changeGeneration(now time.Duration, newer wire.Generation, fx *Effects) {
 	if newer.Start <= t.generation.Start {
 		return
 	}
+	isFirst := t.generation.Start == 0
 	t.generation.Start, t.generation.By = newer.Start, newer.By
 	t.outdated = t.p.IsManager()
 
 	for i := range t.p.ranks.all {
 		r := &t.p.ranks.all[i]
-		if r.state <= rankExited && (!r.hasSucceeded() || t.gang.once != nil) {
+		mayBeCurrent := isFirst && r.inherited
+		if r.state <= rankExited && !mayBeCurrent && !t.survivesRestart(r.hasSucceeded()) {
 			t.vacate(now, uint32(i), wire.Reason{Code: wire.ReasonGangRestart}, fx)
 		}
 	}

@@ -50,6 +50,9 @@ func (r *rank) hasSucceeded() bool {
 	return r.state != rankOpen && r.result != nil && r.result.Exit.OK()
 }
 
+// awaitsHolder reports whether an earlier launcher has recorded the site of the attempt, but not its node.
+func (r *rank) awaitsHolder() bool { return r.state == rankGranted && r.inherited && r.node.IsZero() }
+
 // A rankTable holds the ranks of a job.
 type rankTable struct {
 	job        wire.JobID

@@ -1,0 +1,88 @@
+package core_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/member"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// attach returns a launcher that takes over a job from a killed one. It has links to the hub and the pilot of the
+// job's site, and to the hub of another site.
+func attach(t *testing.T, spec job.Spec, recorded ...job.EarlierWorker) *inviter {
+	t.Helper()
+	cfg := core.Config{Config: member.Config{ID: launcher.ID, Role: wire.RoleLauncher}}
+	l := &inviter{Node: linkedNode(t, cfg, hubH, evilHub), now: 2 * time.Second}
+
+	spec.ID = jobID("J")
+	spec.Epoch = 2
+	spec.Managers = func(string) job.Terms { return job.Terms{Lease: time.Hour} }
+	spec.Earlier = &job.Earlier{Sites: []string{hubH.Site, evilHub.Site}, Workers: recorded}
+	if err := l.Submit(l.now, spec); err != nil {
+		t.Fatal(err)
+	}
+
+	l.LinkUp(l.now, pilotA)
+	l.receive(pilotA, &wire.Hello{Version: wire.ProtocolVersion, Offer: pilotA.Offer, Platform: "linux/amd64"})
+	return l
+}
+
+// runningWorker returns the status of an attempt that belongs to the gang's start with the given number.
+func runningWorker(rank, attempt, start uint32) wire.Status {
+	s := wire.Status{Attempt: wire.Attempt{Rank: rank, Attempt: attempt}, State: wire.WorkerRunning}
+	s.Origin.Generation = wire.Generation{Start: start, By: hubH.ID}
+	return s
+}
+
+// finishedWorker is like runningWorker, for an attempt that has succeeded.
+func finishedWorker(rank, attempt, start uint32) wire.Status {
+	s := runningWorker(rank, attempt, start)
+	s.State = wire.WorkerExited
+	s.Result = &wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}}
+	return s
+}
+
+func (l *inviter) report(from wire.Peer, workers ...wire.Status) core.Effects {
+	l.seq++
+	return l.receive(from, &wire.Report{Job: jobID("J"), Epoch: 2, Seq: l.seq, Workers: workers})
+}
+
+// The record of a killed launcher has no generations, and no node for a result that it has found at a hub. Its
+// successor keeps a recorded worker, whether or not the other worker reports first.
+func TestAttachKeepsRecordedWorkers(t *testing.T) {
+	atHub := job.EarlierWorker{Attempt: wire.Attempt{Attempt: 1}, Change: job.Running, Site: hubH.Site}
+	atPilot := atHub
+	atPilot.Node = pilotA.ID
+
+	held := finishedWorker(0, 1, 1)
+	held.Of = pilotB.ID
+	replacement := []wire.Status{runningWorker(1, 2, 1)}
+	restarted := []wire.Status{runningWorker(1, 2, 2)}
+
+	for name, tt := range map[string]struct {
+		recorded job.EarlierWorker
+		before   []wire.Status // what the pilot reports first
+		from     wire.Peer
+		worker   wire.Status
+		kept     bool
+	}{
+		"result at the hub":                      {atHub, nil, hubH, held, true},
+		"result at the hub, after a replacement": {atHub, replacement, hubH, held, true},
+		"result at the hub of another site":      {atHub, nil, evilHub, held, false},
+		"result after a replacement":             {atPilot, replacement, pilotA, finishedWorker(0, 1, 1), true},
+		"running worker after a replacement":     {atPilot, replacement, pilotA, runningWorker(0, 1, 1), true},
+		"result after a restart":                 {atPilot, restarted, pilotA, finishedWorker(0, 1, 1), true},
+		"running worker after a restart":         {atPilot, restarted, pilotA, runningWorker(0, 1, 1), false},
+	} {
+		l := attach(t, job.Spec{Want: 2, Program: program}, tt.recorded)
+		sends := slices.Concat(l.report(pilotA, tt.before...).Sends, l.report(tt.from, tt.worker).Sends)
+
+		if stopped := len(sentTo[*wire.Stop](sends, tt.from)) > 0; stopped == tt.kept {
+			t.Errorf("%s: the launcher discards the attempt: %t, want %t", name, stopped, !tt.kept)
+		}
+	}
+}
