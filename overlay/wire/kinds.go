@@ -51,6 +51,7 @@ var messageTypes = typesByKind(
 	new(Ranks),
 	new(SiteWorkers),
 	new(SiteTasks),
+	new(Delivered),
 	new(Open),
 	new(Accepted),
 	new(Lane),

@@ -147,6 +147,22 @@ func (*SiteTasks) Kind() Kind { return KindSiteTasks }
 // Validate implements [Message].
 func (t *SiteTasks) Validate() error { return t.Tasks.validate() }
 
+// KindDelivered is the kind of [Delivered].
+const KindDelivered Kind = 0xbd
+
+// Delivered tells the first manager of a site which results the launcher has just downloaded. It corrects the latest
+// [Appointment] and [Ranks], in which that work is still unfinished.
+type Delivered struct {
+	Job  JobID   `cbor:"1,keyasint"`
+	Done TaskSet `cbor:"2,keyasint,omitempty"` // the tasks of a sweep, or the ranks of a gang
+}
+
+// Kind implements [Message].
+func (*Delivered) Kind() Kind { return KindDelivered }
+
+// Validate implements [Message].
+func (d *Delivered) Validate() error { return d.Done.validate() }
+
 // A TaskSet is a compact encoding of ascending task ranges. Each range is two varints: the gap before it
 // and its length.
 type TaskSet []byte

@@ -113,6 +113,7 @@ var samples = []wire.Message{
 		Ranks: []wire.Rank{{Attempt: 2, State: wire.RankLive, Retries: 1}, {}}, Nodes: []wire.RankNode{{ID: id(3), Site: 1}}},
 	&wire.SiteWorkers{Job: jobID, Workers: 3},
 	&wire.SiteTasks{Job: jobID, Tasks: wire.TaskSetOf([]wire.Range{{First: 2, Count: 3}})},
+	&wire.Delivered{Job: jobID, Done: wire.TaskSetOf([]wire.Range{{First: 2, Count: 3}})},
 	&wire.Rejoined{Job: jobID, Life: 3, Term: 2, Workers: []wire.Attempt{{Rank: 1, Attempt: 2}}},
 	&wire.Open{Dst: id(3), Src: id(4), Stream: wire.StreamFetch, Hops: 8, Hubs: []wire.NodeID{id(5), id(6)}, Route: []wire.NodeID{id(7), id(5)},
 		Flow: bytes.Repeat([]byte{7}, wire.FlowSize), Ticket: bytes.Repeat([]byte{8}, wire.TicketSize), Call: true},

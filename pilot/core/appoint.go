@@ -13,6 +13,7 @@ import (
 // An appointer chooses the managers of one job, and keeps them up to date. It runs on the launcher.
 type appointer struct {
 	overlay  *member.Node
+	job      wire.JobID
 	primary  *job.Primary
 	terms    func(site string) job.Terms
 	hubsOnly bool // only hubs may be managers, because the tasks have their own input files, which only hubs cache
@@ -22,6 +23,8 @@ type appointer struct {
 	hubs     map[string]wire.NodeID   // the first manager, normally the hub, of each site that has a mandate; zero if an earlier launcher gave it
 	hubDied  map[string]bool          // the sites whose first manager has died, and has not been replaced
 	coverage map[string]SiteCovered   // as last reported for each site
+
+	delivered []uint32 // the finished tasks or ranks that the managers have yet to be told of
 
 	submitted  time.Duration
 	last, next time.Duration // when appointments were last sent, and when they are due
@@ -35,6 +38,7 @@ func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appo
 	}
 	a := &appointer{
 		overlay:   overlay,
+		job:       spec.ID,
 		terms:     spec.Managers,
 		hubsOnly:  spec.Sweep != nil && spec.Sweep.Inputs,
 		managers:  make(map[string][]wire.NodeID),

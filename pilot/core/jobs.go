@@ -112,6 +112,8 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		js.receiveAppointment(now, from, m)
 	case *wire.Ranks:
 		js.receiveRanks(now, from, m)
+	case *wire.Delivered:
+		js.receiveDelivered(from, m)
 	case *wire.SiteTasks:
 		js.receiveSiteTasks(now, from, site, m)
 	case *wire.SiteWorkers:
@@ -349,6 +351,7 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 
 	p.updateMembership(now, jx.Updates)
 	js.scheduleRanks(now, p, jx.Updates)
+	p.appointer.noteDeliveries(jx)
 	for _, s := range jx.Excluded {
 		js.out.emit(PilotExcluded{p.id, js.overlay.Describe(s.Node), s.Reason})
 	}
@@ -465,6 +468,7 @@ func (js *jobs) tickJobs(now time.Duration) {
 		if js.overlay.IsCutOff(now) {
 			p.NoteCutOff(now)
 		}
+		p.appointer.announceDeliveries()
 		p.Tick(now, js.out.jobEffects())
 		js.absorbJob(now, p)
 		js.appoint(now, p)

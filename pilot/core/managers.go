@@ -33,6 +33,7 @@ type managerRole struct {
 	leader       wire.NodeID   // the launcher, or the manager earlier in the order of succession, that was heard last
 	leaderSeenAt time.Duration // time of its last heartbeat
 	age          time.Duration // for how long the launcher's heartbeats have arrived since it last renewed the appointment
+	delivered    []wire.Range  // the tasks or ranks whose results have reached the launcher since the appointment
 
 	successors []wire.NodeID // the pilots that this node has appointed while it manages the job
 	informAt   time.Duration // when it next updates the other managers
@@ -191,6 +192,7 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 	}
 	js.resign(m.Job)
 	clear(o.workers)
+	o.delivered = nil
 	o.Appointment, o.leader, o.leaderSeenAt, o.age = a, from, now, 0
 
 	fx := js.out.effects()
@@ -307,8 +309,11 @@ func (js *jobs) takeOver(now time.Duration, o *managerRole) bool {
 	fx := js.out.effects()
 	fx.Takeovers = append(fx.Takeovers, p.id)
 
+	if sweep := p.Sweep(); sweep != nil {
+		sweep.Dispatcher().Takeover.MarkDelivered(o.delivered)
+	}
 	if gang := p.Gang(); gang != nil {
-		gang.Inherit(now, o.ranks)
+		gang.Inherit(now, withDone(o.ranks, o.delivered))
 		for _, n := range o.ranks.Nodes {
 			if d, dead := o.dead[n.ID]; dead {
 				p.PilotsDown(now, []wire.NodeID{n.ID}, d.why, js.out.jobEffects())

@@ -32,3 +32,28 @@ func TestAttachIsKilledAtOnce(t *testing.T) {
 		job.Succeeds()
 	})
 }
+
+// Attach collects the result of one worker, and is killed before it has renewed the hub's appointment. The hub does not
+// start that worker again.
+func TestAttachIsKilledAfterDownload(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		job := w.Start(world.Job{Workers: 2, Takes: 5 * minute})
+		job.AwaitReady(das)
+		first := job.Pilot(1)
+		w.Sleep(10 * second)
+		job.Launcher().Kill()
+
+		w.Sleep(4 * minute)
+		first.Kill()
+		job.AwaitFinishes(1)
+		w.Sleep(86 * second)
+
+		w.Require(job.Attach(), "the run cannot be taken over")
+		w.Sleep(3 * second / 2)
+		job.Launcher().Kill()
+		w.Sleep(minute)
+		w.Require(job.Attach(), "the run cannot be taken over")
+		job.Succeeds()
+	})
+}

@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"math/bits"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -59,6 +60,14 @@ func appendIndex(list []wire.Range, i uint32) []wire.Range {
 		return list
 	}
 	return append(list, wire.Range{First: i, Count: 1})
+}
+
+// RangesOf returns the ascending ranges that contain exactly the given indices, which may be in any order.
+func RangesOf(indices []uint32) (list []wire.Range) {
+	for _, i := range slices.Compact(slices.Sorted(slices.Values(indices))) {
+		list = appendIndex(list, i)
+	}
+	return list
 }
 
 // skip returns the task that follows n others, counted from the lowest one that is at least i. It returns false if

@@ -69,12 +69,8 @@ func (q *Queue) Joining() bool { return q.joining }
 // Rejoin returns the message for the sweep's new primary, with the tasks that this pilot has or recently finished.
 // The caller adds the workers.
 func (q *Queue) Rejoin() *wire.Rejoin {
-	var done []wire.Range
-	for _, i := range slices.Compact(slices.Sorted(slices.Values(q.recent))) {
-		done = appendIndex(done, i)
-	}
 	return &wire.Rejoin{Job: q.job, Life: q.incarnation, Delivered: q.delivered, Last: q.last,
-		Held: slices.Clone(q.held[:min(len(q.held), wire.MaxTaskRanges)]), Done: wire.TaskSetOf(done)}
+		Held: slices.Clone(q.held[:min(len(q.held), wire.MaxTaskRanges)]), Done: wire.TaskSetOf(RangesOf(q.recent))}
 }
 
 // Rejoined handles the answer of the sweep's new primary, and reports whether the queue was waiting for it.

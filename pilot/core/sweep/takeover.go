@@ -148,9 +148,7 @@ func (tk *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (t
 	p.rejoined, p.obsolete = !p.guest, nil
 
 	if tk.spec.Manager {
-		for _, r := range m.Done.Ranges() {
-			tk.each(r, tk.markDelivered)
-		}
+		tk.MarkDelivered(m.Done.Ranges())
 	}
 	for _, h := range m.Held {
 		tk.each(h.Tasks, func(i uint32) { tk.hold(p, i, h.Attempt) })
@@ -158,13 +156,16 @@ func (tk *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (t
 	return p.term, true
 }
 
-// markDelivered records, on a node that stands in for the launcher, that the launcher has the result of
-// task i.
-func (tk *Takeover) markDelivered(i uint32) {
-	if t := &tk.tasks[i]; t.state == taskWaiting || t.state == taskAssigned {
-		tk.release(i, nil)
-		t.state, t.reason, t.status, t.holder = taskDone, wire.ExitProgram, 0, 0
-		tk.left--
+// MarkDelivered records, on a node that stands in for the launcher, that the launcher has the results of tasks.
+func (tk *Takeover) MarkDelivered(tasks []wire.Range) {
+	for _, r := range tasks {
+		tk.each(r, func(i uint32) {
+			if t := &tk.tasks[i]; t.state == taskWaiting || t.state == taskAssigned {
+				tk.release(i, nil)
+				t.state, t.reason, t.status, t.holder = taskDone, wire.ExitProgram, 0, 0
+				tk.left--
+			}
+		})
 	}
 }
 
