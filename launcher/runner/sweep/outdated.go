@@ -183,15 +183,15 @@ func (r *review) judgeUnfinished(ctx context.Context, c *comparison, marks map[i
 }
 
 // marking returns a function that adds f.marks to new rows, and then calls write.
-func (f findings) marking(write func(map[int]tasks.Row)) func(map[int]tasks.Row) {
-	return func(rows map[int]tasks.Row) {
+func (f findings) marking(write func(map[int]tasks.Row) error) func(map[int]tasks.Row) error {
+	return func(rows map[int]tasks.Row) error {
 		for index, row := range rows {
 			if row.State == tasks.Done && f.marks[index] != "" {
 				row.Outdated = f.marks[index]
 				rows[index] = row
 			}
 		}
-		write(rows)
+		return write(rows)
 	}
 }
 

@@ -167,11 +167,15 @@ func logTable(log *slog.Logger, err error) {
 
 // rowWriter returns a function that writes rows to the task table. If the disk cannot be written, that waits and retries
 // until ctx ends, in the same way as for result files.
-func rowWriter(ctx context.Context, dir *results.Dir, outputs *results.Outputs, log *slog.Logger) func(map[int]tasks.Row) {
-	return func(rows map[int]tasks.Row) {
-		if len(rows) > 0 {
-			logTable(log, outputs.Retry(ctx, func() (int64, error) { return 0, destinationError(dir.Set(rows)) }))
+func rowWriter(ctx context.Context, dir *results.Dir, outputs *results.Outputs, log *slog.Logger) func(map[int]tasks.Row) error {
+	return func(rows map[int]tasks.Row) error {
+		if len(rows) == 0 {
+			return nil
 		}
+
+		err := outputs.Retry(ctx, func() (int64, error) { return 0, destinationError(dir.Set(rows)) })
+		logTable(log, err)
+		return err
 	}
 }
 

@@ -318,6 +318,14 @@ func TestUnstoredResultsStayAtSite(t *testing.T) {
 	for name, damage := range map[string]func(*liveSweep){
 		"the run ends first":       func(s *liveSweep) { s.env.Outputs.StopReceiving() },
 		"the files are not synced": func(s *liveSweep) { s.disk.FailAt(1) },
+		"the rows are not synced": func(s *liveSweep) {
+			s.env.Outputs.StopWaiting()
+			write := s.recorder.setRows
+			s.recorder.setRows = func(rows map[int]tasks.Row) error {
+				s.disk.FailAt(1)
+				return write(rows)
+			}
+		},
 		"the files are not moved": func(s *liveSweep) {
 			s.recorder.placer.outputs = brokenDestination{destination: s.env.Outputs}
 		},
