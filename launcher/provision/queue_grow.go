@@ -27,7 +27,7 @@ const (
 	growEvery        = time.Minute      // how often the hub may run each scheduler command
 	growOfflineAfter = 30 * time.Second // how long the launcher must be silent before the hub submits or cancels pilots
 	growTTL          = ca.HubValidity   // how long a hub follows a [wire.GrowOrder]; as long as its permission to admit pilots lasts
-	growWait         = time.Minute      // timeout of [Site.AwaitHubOrder]; a site that submits no pilots never gets an order
+	growWait         = time.Minute      // how long [Site.AwaitHubOrder] waits for a site that has no reason to send an order
 	growRenew        = 4 * time.Hour    // the hub's job script is renewed after this time, so that it remains valid through the lease
 )
 
@@ -97,22 +97,47 @@ func (s *Site) HubPilots() (n int, ok bool) {
 type hubSubmitter interface {
 	hubPilots() int
 	orderSettled() <-chan struct{}
+	owesOrder() bool
 	awaitHubReport(ctx context.Context)
 }
 
 // AwaitHubOrder waits until the site's hub can submit pilots that fit the session's current jobs, so that the
-// launcher may disconnect. It returns at once if the hub cannot submit pilots, and after a minute at the latest.
+// launcher may disconnect. It returns at once if the hub cannot submit pilots, and after a minute if the hub will get
+// no order. It keeps waiting for an order that is only late, because the run would otherwise say that the site can
+// continue before its pilots are submitted. See TestHubOrderOutlastsSlowScheduler.
 func (s *Site) AwaitHubOrder(ctx context.Context) {
 	submitter, ok := s.driver.(hubSubmitter)
 	if !ok || !s.traits.Hub {
 		return
 	}
 
-	select {
-	case <-submitter.orderSettled():
-	case <-timing.After(ctx, growWait):
-	case <-ctx.Done():
+	settled := submitter.orderSettled()
+	for {
+		select {
+		case <-settled:
+			return
+		case <-ctx.Done():
+			return
+		case <-timing.After(ctx, growWait):
+			if !submitter.owesOrder() {
+				return
+			}
+		}
 	}
+}
+
+// owesOrder reports whether this launcher has submitted pilots at the site or is about to, so that the hub gets an
+// order. A launcher that takes over leaves the previous order in force until it needs pilots.
+func (d *queueDriver) owesOrder() (owes bool) {
+	d.call(func(l *queueLoop) {
+		switch l.phase {
+		case preparing:
+			owes = d.earlier == nil && !d.request.HubOnly
+		case active:
+			owes = l.submitting || l.submissions > 0
+		}
+	})
+	return owes
 }
 
 // orderSettled returns a channel that is closed when the hub needs no further order.

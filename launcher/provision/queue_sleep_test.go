@@ -143,6 +143,45 @@ func TestWakeGivesUpSilentScheduler(t *testing.T) {
 	})
 }
 
+// The hub gets its order only after the first submission, which may take longer than a minute.
+func TestHubOrderOutlastsSlowScheduler(t *testing.T) {
+	for _, slow := range []gat.Op{gat.OpDescribe, gat.OpSubmit} {
+		t.Run(string(slow), func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				site, q := w.queueSite("das", 1)
+				q.fail(slow, func(context.Context) error {
+					<-time.After(90 * time.Second)
+					return nil
+				})
+				w.start(site)
+				pass(time.Second)
+
+				w.p.Site("das").AwaitHubOrder(t.Context())
+				if q.count(gat.Queued) == 0 {
+					t.Error("the wait for the hub's order has ended before a pilot was submitted")
+				}
+			})
+		})
+	}
+}
+
+// A site that needs no pilots sends its hub no order.
+func TestHubOrderOfUnneededSite(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("das", 1)
+		w.setWanted(false)
+		w.start(site)
+
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		w.p.Site("das").AwaitHubOrder(ctx)
+		if ctx.Err() != nil {
+			t.Error("the wait for the hub's order has not ended")
+		}
+		q.wantSubmissions()
+	})
+}
+
 // The fake scheduler is no [gat.Grower].
 func TestHubWithoutJobScriptSubmitsNoPilots(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
