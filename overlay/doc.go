@@ -235,7 +235,10 @@
 // the job's globs match them. Only a launcher can order a hub to accept checkpoints. The hub accepts
 // and returns them only for pilots of its own site. A checkpoint that a hub reports counts as written at
 // the hub's site. It may belong to an attempt that the launcher does not know, which a manager has started.
+// The launcher also sends a hub the checkpoints of waiting tasks, if they may be restored at its site.
 //
+//	launcher/internal/checkpoints TestDeliverable
+//	staging/replica TestSuppliedCheckpointStaysForeign
 //	staging/replica TestNoDepotAtAnotherSite
 //	launcher/internal/checkpoints TestAcceptsOnlyAuthorizedDeposits
 //	staging/replica TestStrangers

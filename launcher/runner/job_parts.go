@@ -161,7 +161,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 
 	p.readiness = &readinessTracker{
 		independent: !traits.Stateful,
-		exceptions:  offlineExceptions(job, traits),
+		exceptions:  func() []string { return offlineExceptions(job, traits, p.follower.HubLacksCheckpoints()) },
 		conditions:  func() []siteCondition { return r.siteConditions(job, p.demand) },
 		over:        p.primary.over,
 		begin:       p.handover.begin,

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
 	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -35,6 +36,7 @@ func newReadinessTest(t *testing.T, sweep bool) *readinessTest {
 		lab: siteCondition{name: "lab", state: record.SiteUp, Terms: job.Terms{Lease: 2 * time.Hour}},
 	}
 	r.readinessTracker = &readinessTracker{
+		exceptions:  func() []string { return nil },
 		independent: sweep,
 		conditions:  func() []siteCondition { return []siteCondition{r.das, r.lab} },
 		over:        func() bool { return false },
@@ -77,6 +79,20 @@ func (r *readinessTest) wantStatement(step string, ready ...string) {
 		golden.Check(t, step, format.WithHints(note.Text, note.Hints))
 	}
 	r.events.want(t, step, 1)
+}
+
+// The statement about a sweep mentions checkpoints only while a hub lacks some.
+func TestReadinessOfCheckpoints(t *testing.T) {
+	r := newReadinessTest(t, true)
+	r.lab.state = record.SiteSkipped
+	sweep, lacks := new(workload.Job), true
+	sweep.Checkpoint = []string{"state"}
+	r.exceptions = func() []string { return offlineExceptions(sweep, kind.Traits{}, lacks) }
+
+	r.hubReports("das", true)
+	r.wantStatement("hub lacks checkpoints", "das")
+	lacks = false
+	r.wantStatement("hub has all checkpoints", "das")
 }
 
 func TestReadinessOfSweep(t *testing.T) {

@@ -64,7 +64,8 @@ func (v *NewVersion) Validate() error {
 type CheckpointWanted struct {
 	Job    JobID   `cbor:"1,keyasint"`
 	Of     Attempt `cbor:"2,keyasint"`
-	Failed Ticket  `cbor:"3,keyasint,omitzero"` // the checkpoint named in the previous answer, if it could not be fetched
+	Failed Ticket  `cbor:"3,keyasint,omitzero"`  // the checkpoint named in the previous answer, if it could not be fetched
+	List   bool    `cbor:"4,keyasint,omitempty"` // the request is only for [VersionReply.Saved]
 }
 
 // Kind implements [Message].
@@ -87,6 +88,7 @@ type DepotOrder struct {
 	After uint64        `cbor:"3,keyasint,omitempty"` // the launcher knows the stored checkpoints up to this sequence number, and orders their removal itself
 	Site  string        `cbor:"4,keyasint,omitempty"` // the hub's site
 	Saved TaskSet       `cbor:"5,keyasint,omitempty"` // includes all tasks of which the launcher knows a checkpoint
+	Newer TaskSet       `cbor:"6,keyasint,omitempty"` // includes all tasks that must not start from a stored checkpoint up to After
 }
 
 // Kind implements [Message].
@@ -100,10 +102,10 @@ func (r *Replicate) Validate() error {
 	if r.Depot == nil {
 		return nil
 	}
-	return firstError(checkTime("lease", r.Depot.Lease), r.Depot.Saved.validate())
+	return firstError(checkTime("lease", r.Depot.Lease), r.Depot.Saved.validate(), r.Depot.Newer.validate())
 }
 
-// A Checkpoint describes a checkpoint that a pilot stores at a hub. The fields are those of [NewVersion].
+// A Checkpoint describes a checkpoint that is stored at a hub. The fields are those of [NewVersion].
 type Checkpoint struct {
 	Of      Attempt     `cbor:"1,keyasint"`
 	Version FileVersion `cbor:"2,keyasint,omitzero"`
@@ -111,11 +113,16 @@ type Checkpoint struct {
 	Step    int64       `cbor:"4,keyasint,omitempty"`
 }
 
-// Deposit asks a hub to fetch and hold a checkpoint.
+// Deposit asks a hub to fetch a checkpoint from the caller, and to hold it. The caller is a pilot of the hub's site, or
+// the launcher.
 type Deposit struct {
 	Job        JobID      `cbor:"1,keyasint"`
 	Checkpoint Checkpoint `cbor:"2,keyasint"`           // without a version, it only announces the checkpoint
 	Done       bool       `cbor:"4,keyasint,omitempty"` // the worker or task no longer needs its stored checkpoints
+
+	// Only a launcher sets these fields.
+	After   uint64 `cbor:"5,keyasint,omitempty"` // see [DepotOrder.After]; the hub refuses the request if it has a later checkpoint of the task
+	Foreign bool   `cbor:"6,keyasint,omitempty"` // the checkpoint was written at another site
 }
 
 // Kind implements [Message].
@@ -129,11 +136,13 @@ func (d *Deposit) Validate() error {
 	return checkStep(d.Checkpoint.Step)
 }
 
-// Deposited is a hub's record of a checkpoint that it stores for a pilot. Without a version, it records a [Deposit] with Done.
+// Deposited is a hub's record of a checkpoint that it stores. Without a version, it records a [Deposit] with Done.
 type Deposited struct {
 	Seq        uint64     `cbor:"1,keyasint"`
 	From       NodeID     `cbor:"2,keyasint"`
 	Checkpoint Checkpoint `cbor:"3,keyasint"`
+	Supplied   bool       `cbor:"4,keyasint,omitempty"` // a launcher has sent the checkpoint
+	Outdated   bool       `cbor:"5,keyasint,omitempty"` // see [DepotOrder.Newer]
 }
 
 // VersionReply answers the other messages on a [StreamVersions].
@@ -152,6 +161,10 @@ type VersionReply struct {
 	// SameSite means that the checkpoint was written at the site of the attempt. Only then
 	// may it replace the job's inputs.
 	SameSite bool `cbor:"8,keyasint,omitempty"`
+	// Reused is set, together with Wait, if the checkpoint belongs to an attempt with the same number or a higher one.
+	Reused bool `cbor:"12,keyasint,omitempty"`
+	// Saved includes all tasks that may have a checkpoint; see [CheckpointWanted.List].
+	Saved TaskSet `cbor:"13,keyasint,omitempty"`
 
 	// The following fields answer a [DepotOrder].
 	Deposits []Deposited `cbor:"7,keyasint,omitempty"`
@@ -164,7 +177,7 @@ func (*VersionReply) Kind() Kind { return KindVersionReply }
 
 // Validate implements [Message].
 func (r *VersionReply) Validate() error {
-	err := firstError(checkText("error", r.Error, MaxReason), checkVersionHolders(r.From))
+	err := firstError(checkText("error", r.Error, MaxReason), checkVersionHolders(r.From), r.Saved.validate())
 	for _, x := range r.Deposits {
 		err = firstError(err, checkStep(x.Checkpoint.Step))
 	}

@@ -39,8 +39,8 @@ func followTaskFiles(ctx context.Context, w workerSettings, l *taskLaunch) (func
 	}
 
 	err := l.follower.Start(ctx)
-	if errors.Is(err, replica.ErrNeedsLauncher) {
-		l.needsLauncher = true
+	l.needsLauncher = errors.Is(err, replica.ErrNeedsLauncher)
+	if l.needsLauncher || errors.Is(err, replica.ErrAttemptReused) { // the latter makes the manager assign the next attempt
 		return l.follower.Close, taskFailure{wire.Exit{Reason: wire.ExitDrained}}
 	}
 	if err != nil {

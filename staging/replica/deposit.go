@@ -4,14 +4,18 @@ import (
 	"context"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 const (
 	depotTimeout    = 5 * time.Second // timeout of a request about depots that transfers no files
-	depotRetryDelay = time.Minute     // delay before retrying a hub that did not accept a checkpoint for storage
+	maxDepositPause = time.Second     // longest pause between two checkpoints that a program sends to its hub
 )
+
+// depositBackoff delays the next checkpoint for a hub that did not accept one.
+var depositBackoff = backoff.Policy{First: time.Second, Max: time.Minute}
 
 // isLauncherAway reports whether the launcher is silent, or another node manages the job in its place.
 func (f *Follower) isLauncherAway() bool {
@@ -26,14 +30,14 @@ func (f *Follower) wakeDepositor() {
 	}
 }
 
-// depositWhileOffline sends the newest checkpoint to the depot whenever the launcher is away.
-func (f *Follower) depositWhileOffline(ctx context.Context) {
+// depositCheckpoints sends each newest checkpoint to the hub of this site, and to a hub that replaces it.
+func (f *Follower) depositCheckpoints(ctx context.Context) {
 	tick := time.NewTicker(liveness.Period)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		if f.isLauncherAway() {
-			f.deposit(ctx)
-		}
+		began := time.Now()
+		f.deposit(ctx)
+		backoff.Sleep(ctx, min(10*time.Since(began), maxDepositPause)) // a program that saves continuously must not occupy the login node
 
 		select {
 		case <-f.changed:
@@ -45,30 +49,43 @@ func (f *Follower) depositWhileOffline(ctx context.Context) {
 
 // A depotUse records the outcome of sending one program's checkpoints to a hub.
 type depotUse struct {
-	hub    wire.NodeID // zero if the program has used none
-	has    uint32      // number of the newest checkpoint that the hub has
-	failed time.Time
+	hub       wire.NodeID // zero if the program has used none
+	has       uint32      // number of the newest checkpoint that the hub has
+	failures  int         // consecutive failures
+	notBefore time.Time
 }
 
 // deposit sends the newest checkpoint to the hub of this site, if that hub lacks it.
 func (f *Follower) deposit(ctx context.Context) {
-	m, hub, use := f.latest.Load(), f.node.Hub(), &f.deposited
-	if m == nil || hub.IsZero() {
+	m := f.latest.Load()
+	if m == nil {
 		return
 	}
-	if use.hub != hub {
-		*use = depotUse{hub: hub}
-	}
-	if use.has == m.Checkpoint || time.Since(use.failed) < depotRetryDelay {
+	hub := f.node.Hub()
+	if hub.IsZero() {
 		return
 	}
 
-	err := f.depositAt(ctx, hub, m)
-	replaced := f.node.Held(m.Version.Ticket) == nil // by newer checkpoints, which is not the hub's fault
-	if err == nil {
-		use.has = m.Checkpoint
-	} else if ctx.Err() == nil && !replaced {
-		use.failed = time.Now()
+	use := &f.deposited
+	if use.hub != hub {
+		*use = depotUse{hub: hub}
+	}
+	if use.has == m.Checkpoint || time.Now().Before(use.notBefore) {
+		return
+	}
+
+	// Without this, no transfer would end while the program saves faster than the hub receives.
+	unpin := f.node.pin(m.Version.Ticket)
+	if unpin == nil {
+		return
+	}
+	defer unpin()
+
+	if err := f.depositAt(ctx, hub, m); err == nil {
+		*use = depotUse{hub: hub, has: m.Checkpoint}
+	} else {
+		use.notBefore = time.Now().Add(depositBackoff.Delay(use.failures))
+		use.failures++
 	}
 }
 
@@ -85,9 +102,10 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.NodeID, m *wire.NewVe
 }
 
 // withdraw asks the hub to delete the stored checkpoints of a program that succeeded. Many tasks may
-// succeed while the launcher is disconnected, and their checkpoints would fill the hub's storage.
+// succeed while the launcher is disconnected, and their checkpoints would fill the hub's storage. A launcher that is
+// connected orders the deletion itself, when it has the result.
 func (f *Follower) withdraw(ctx context.Context) {
-	if !f.deposited.hub.IsZero() {
+	if !f.deposited.hub.IsZero() && f.isLauncherAway() {
 		m := &wire.Deposit{Job: f.Job, Checkpoint: wire.Checkpoint{Of: f.Of}, Done: true}
 		f.node.call(ctx, f.deposited.hub, m, depotTimeout) //nolint:errcheck // otherwise the launcher orders the hub to drop them
 	}

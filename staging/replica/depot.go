@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -17,12 +18,12 @@ const (
 	maxDepositing      = 4        // checkpoints that a hub downloads at once; few, because a hub runs on a login node
 )
 
-// A depot holds the checkpoints that pilots have sent to a hub for one job. The node's mutex guards it.
+// A depot holds the checkpoints of one job at a hub. The node's mutex guards it.
 type depot struct {
 	site     string
 	lease    time.Duration
 	renewed  time.Time
-	deposits []wire.Deposited // stored checkpoints that the launcher has not acknowledged yet, oldest first
+	deposits []deposit // in the order of their arrival
 	count    uint64
 	listed   uint64 // sequence number of the last checkpoint reported to the launcher, which may rely on the reported ones
 
@@ -31,15 +32,37 @@ type depot struct {
 	setbacks []uint32        // see [wire.VersionReply.Setbacks]
 }
 
-// depotFor returns the depot of a job, or nil if there is none that the peer may use. The caller holds n.mu.
-func (n *Node) depotFor(job wire.JobID, from transport.Peer) *depot {
-	if d := n.depots[job]; d != nil && d.site == from.Site {
-		return d
-	}
-	return nil
+// A deposit is a stored checkpoint, or the record of a withdrawal.
+type deposit struct {
+	wire.Deposited
+	foreign bool // see [wire.Deposit.Foreign]
 }
 
-var errNoDepot = errors.New("this node does not store checkpoints for the job")
+func (dep deposit) isWithdrawal() bool { return dep.Checkpoint.Version == wire.FileVersion{} }
+
+// newest returns the last deposit of a worker or task, or zero if there is none.
+func (d *depot) newest(rank uint32) deposit {
+	for _, x := range slices.Backward(d.deposits) {
+		if x.Checkpoint.Of.Rank == rank {
+			return x
+		}
+	}
+	return deposit{}
+}
+
+// depotFor returns the depot of a job, or nil if there is none that the peer may use. The caller holds n.mu.
+func (n *Node) depotFor(job wire.JobID, from transport.Peer) *depot {
+	d := n.depots[job]
+	if d == nil || (d.site != from.Site && from.Role != wire.RoleLauncher) {
+		return nil
+	}
+	return d
+}
+
+var (
+	errNoDepot    = errors.New("this node does not store checkpoints for the job")
+	errSuperseded = errors.New("the hub has received a later checkpoint")
+)
 
 // manageDepot opens, renews or closes a job's checkpoint storage on this hub, as the launcher orders. It
 // returns the stored checkpoints that the launcher has not acknowledged.
@@ -53,18 +76,38 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (reply wire.VersionReply) {
 		d = &depot{site: o.Site, count: o.After, missed: make(map[uint32]bool)}
 		n.depots[o.Job], reply.Opened = d, true
 	}
-	d.lease, d.renewed, d.saved = o.Lease, time.Now(), o.Saved.Ranges()
+	d.lease = o.Lease
+	d.renewed = time.Now()
+	d.saved = o.Saved.Ranges()
+	d.deposits = slices.DeleteFunc(d.deposits, func(x deposit) bool { return x.isWithdrawal() && x.Seq <= o.After })
 
-	d.deposits = slices.DeleteFunc(d.deposits, func(x wire.Deposited) bool { return x.Seq <= o.After })
-	for _, x := range d.deposits[:min(len(d.deposits), wire.MaxDeposited)] {
-		reply.Deposits, d.listed = append(reply.Deposits, x), x.Seq
+	// The order is only about the checkpoints that the launcher knows. A later one may be the very checkpoint that the
+	// launcher has just copied from its pilot. See TestDepotKnowsWhatIsOutdated.
+	newer := o.Newer.Ranges()
+	for i, x := range d.deposits {
+		if x.Seq <= o.After {
+			d.deposits[i].Outdated = includes(newer, x.Checkpoint.Of.Rank)
+		} else if len(reply.Deposits) < wire.MaxDeposited {
+			reply.Deposits = append(reply.Deposits, x.Deposited)
+			d.listed = max(d.listed, x.Seq)
+		}
 	}
 	reply.Setbacks = slices.Clone(d.setbacks)
 	return reply
 }
 
-// findDeposit answers a pilot's request for the checkpoint that a task starts from while the launcher is away. The
-// reply has Wait set if a newer checkpoint may exist elsewhere.
+// forgetDropped removes the deposits whose checkpoints the node no longer holds.
+func (n *Node) forgetDropped() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	isDropped := func(x deposit) bool { return !x.isWithdrawal() && n.held[x.Checkpoint.Version.Ticket] == nil }
+	for _, d := range n.depots {
+		d.deposits = slices.DeleteFunc(d.deposits, isDropped)
+	}
+}
+
+// findDeposit answers a pilot's request for the checkpoint that a task starts from while the launcher is away, or for
+// the list of tasks with checkpoints.
 func (n *Node) findDeposit(from transport.Peer, m *wire.CheckpointWanted) (reply wire.VersionReply, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -73,46 +116,57 @@ func (n *Node) findDeposit(from transport.Peer, m *wire.CheckpointWanted) (reply
 		return reply, errNoDepot
 	}
 
-	reply.Version, reply.Wait = d.resume(from.ID, m)
-	reply.SameSite = true
-	return reply, nil
+	if m.List {
+		return wire.VersionReply{Saved: d.savedTasks()}, nil
+	}
+	return d.resume(from.ID, m), nil
 }
 
-// resume returns the checkpoint that an attempt starts from, or zero if the task has none. The attempt's pilot becomes
-// the owner of the task's checkpoints, so that its own checkpoints evict them.
-func (d *depot) resume(pilot wire.NodeID, m *wire.CheckpointWanted) (_ wire.FileVersion, wait bool) {
+// savedTasks returns the value of [wire.VersionReply.Saved].
+func (d *depot) savedTasks() wire.TaskSet {
+	tasks := slices.Collect(maps.Keys(d.missed))
+	for _, x := range d.deposits {
+		tasks = append(tasks, x.Checkpoint.Of.Rank)
+	}
+	return Cover(tasks, d.saved...)
+}
+
+// resume returns the checkpoint that an attempt starts from. The reply has Wait set if a newer checkpoint may exist
+// elsewhere. The attempt's pilot becomes the owner of the task's checkpoints, so that its own checkpoints evict them.
+// See TestDepotResumes.
+func (d *depot) resume(pilot wire.NodeID, m *wire.CheckpointWanted) wire.VersionReply {
 	task := m.Of.Rank
-	var newest wire.Deposited
 	for i, x := range d.deposits {
-		if x.Checkpoint.Of.Rank == task && x.Checkpoint.Version != (wire.FileVersion{}) {
-			newest, d.deposits[i].From = x, pilot
+		if x.Checkpoint.Of.Rank == task {
+			d.deposits[i].From = pilot
 		}
 	}
 
+	newest := d.newest(task)
 	c := newest.Checkpoint
-	includesTask := func(r wire.Range) bool { return task >= r.First && task-r.First < r.Count }
 	switch {
-	case newest.Seq == 0:
-		if slices.ContainsFunc(d.saved, includesTask) {
-			return wire.FileVersion{}, true
+	case c.Version == wire.FileVersion{}:
+		if includes(d.saved, task) {
+			return wire.VersionReply{Wait: true}
 		}
-	case newest.Seq <= d.listed, // the launcher has been back, and may have got a newer checkpoint
-		c.Of.Attempt >= m.Of.Attempt, // the checkpoints of the new attempt would seem older
-		c.Version.Ticket == m.Failed:
-		return wire.FileVersion{}, true
+	case newest.Outdated, c.Version.Ticket == m.Failed:
+		return wire.VersionReply{Wait: true}
+	case c.Of.Attempt >= m.Of.Attempt:
+		// A manager counts attempts from 1. The launcher would take the checkpoints of this attempt for older ones.
+		return wire.VersionReply{Wait: true, Reused: true}
 	}
 
 	if d.missed[task] && len(d.setbacks) < wire.MaxDeposited {
 		d.setbacks = append(d.setbacks, task)
 	}
-	return c.Version, false
+	return wire.VersionReply{Version: c.Version, SameSite: !newest.foreign}
 }
 
 // updateLeases deletes the stored checkpoints of each job whose lease at this hub has expired, and keeps
 // the node running for the longest remaining lease.
 func (n *Node) updateLeases() {
 	var longest time.Duration
-	var unwanted []wire.Deposited
+	var unwanted []deposit
 	n.mu.Lock()
 	for job, d := range n.depots {
 		left := d.lease - time.Since(d.renewed)
@@ -127,18 +181,19 @@ func (n *Node) updateLeases() {
 	n.Needed(longest)
 }
 
-func (n *Node) dropDeposits(list []wire.Deposited) {
+func (n *Node) dropDeposits(list []deposit) {
 	for _, x := range list {
 		n.Drop(x.Checkpoint.Version.Ticket)
 	}
 }
 
-// takeDeposit handles a pilot's request to store or delete a checkpoint on this hub.
+// takeDeposit handles a request to store or delete a checkpoint on this hub.
 func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Deposit) (reply wire.VersionReply, err error) {
 	c := m.Checkpoint
+	fromPilot := from.Role != wire.RoleLauncher
 	n.mu.Lock()
 	d := n.depotFor(m.Job, from)
-	if d != nil {
+	if d != nil && fromPilot {
 		d.missed[c.Of.Rank] = true // until the checkpoint has arrived, or for good if it is being deleted
 	}
 	n.mu.Unlock()
@@ -154,22 +209,25 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 		return reply, nil
 	}
 
-	select {
-	case n.depositing <- struct{}{}:
-		defer func() { <-n.depositing }()
-	case <-ctx.Done():
-		return reply, ctx.Err()
+	// The launcher limits its own transfers, which are slow and must not hold up those of the pilots.
+	if fromPilot {
+		select {
+		case n.depositing <- struct{}{}:
+			defer func() { <-n.depositing }()
+		case <-ctx.Done():
+			return reply, ctx.Err()
+		}
 	}
 
 	source := []wire.Address{{ID: from.ID}}
 	v, err := n.Fetch(ctx, c.Version, source, snapshot.Filter{})
-	if errors.Is(err, snapshot.ErrStore) && n.evict(d, from.ID, c.Of.Rank, 1) > 0 {
+	if fromPilot && errors.Is(err, snapshot.ErrStore) && n.evict(d, from.ID, c.Of.Rank, 1) > 0 {
 		v, err = n.Fetch(ctx, c.Version, source, snapshot.Filter{})
 	}
 	if err != nil {
 		return reply, err
 	}
-	return reply, n.addDeposit(from.ID, m, v)
+	return reply, n.addDeposit(from, m, v)
 }
 
 // recordWithdrawal lists for the launcher that the checkpoints of a finished attempt were deleted. Its result may still
@@ -178,44 +236,64 @@ func (n *Node) recordWithdrawal(d *depot, from wire.NodeID, of wire.Attempt) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if len(d.deposits) < maxDeposits/2 { // leave room for checkpoints
-		d.count++
-		d.deposits = append(d.deposits, wire.Deposited{Seq: d.count, From: from, Checkpoint: wire.Checkpoint{Of: of}})
+		d.add(deposit{Deposited: wire.Deposited{From: from, Checkpoint: wire.Checkpoint{Of: of}}})
 	}
+}
+
+// add gives x the next sequence number, and appends it.
+func (d *depot) add(x deposit) {
+	d.count++
+	x.Seq = d.count
+	d.deposits = append(d.deposits, x)
 }
 
 // addDeposit takes ownership of v, the content of the checkpoint that m names, and serves it under the
 // checkpoint's own ticket.
-func (n *Node) addDeposit(from wire.NodeID, m *wire.Deposit, v *snapshot.Version) error {
-	c := m.Checkpoint
-	n.mu.Lock()
-	d := n.depots[m.Job]
-	if d == nil || len(d.deposits) == maxDeposits {
-		n.mu.Unlock()
-		v.Release()
-		return errNoDepot
+func (n *Node) addDeposit(from transport.Peer, m *wire.Deposit, v *snapshot.Version) error {
+	defer v.Release()
+	d, err := n.register(from, m, v)
+	if err != nil {
+		return err
 	}
 
-	delete(d.missed, c.Of.Rank)
-	if n.held[c.Version.Ticket] != nil { // the pilot has repeated its request
-		n.mu.Unlock()
-		v.Release()
-		return nil
+	if from.Role != wire.RoleLauncher { // the launcher relies on the checkpoints that it has sent
+		n.evict(d, from.ID, m.Checkpoint.Of.Rank, maxDepositsPerRank)
 	}
-
-	n.held[c.Version.Ticket] = v
-	d.count, d.renewed = d.count+1, time.Now()
-	d.deposits = append(d.deposits, wire.Deposited{Seq: d.count, From: from, Checkpoint: c})
-	n.mu.Unlock()
-	n.evict(d, from, c.Of.Rank, maxDepositsPerRank)
 	n.updateLeases()
 	return nil
+}
+
+// register adds the checkpoint that m names to its depot, with a clone of v, and returns that depot.
+func (n *Node) register(from transport.Peer, m *wire.Deposit, v *snapshot.Version) (*depot, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	d := n.depots[m.Job]
+	if d == nil || len(d.deposits) == maxDeposits {
+		return nil, errNoDepot
+	}
+
+	c := m.Checkpoint
+	supplied := from.Role == wire.RoleLauncher
+	if n.held[c.Version.Ticket] == nil { // otherwise the request is a repetition
+		// Without this, a slow transfer from the launcher could end after the task has started and has stored a newer
+		// checkpoint. The older one would then count as the newest. See TestLateSupplyIsRefused.
+		if supplied && d.newest(c.Of.Rank).Seq > m.After {
+			return nil, errSuperseded
+		}
+
+		n.held[c.Version.Ticket] = v.Clone()
+		d.add(deposit{wire.Deposited{From: from.ID, Checkpoint: c, Supplied: supplied}, m.Foreign})
+		d.renewed = time.Now()
+	}
+	delete(d.missed, c.Of.Rank)
+	return d, nil
 }
 
 // evict deletes checkpoints that a pilot has stored on this hub for one worker or task, and returns how
 // many. It never deletes those already reported to the launcher. The argument keep is how many of the
 // newest unreported ones remain.
 func (n *Node) evict(d *depot, from wire.NodeID, rank uint32, keep int) int {
-	var unwanted []wire.Deposited
+	var unwanted []deposit
 	n.mu.Lock()
 	for i, x := range slices.Backward(d.deposits) {
 		if x.From != from || x.Checkpoint.Of.Rank != rank || x.Seq <= d.listed {

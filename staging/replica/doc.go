@@ -5,11 +5,14 @@
 //	  ▲                        │
 //	  └────────── fetch ───────┘
 //
-// While the launcher is unreachable, a pilot sends its checkpoints to a depot: the hub of its site. A depot keeps the
-// newest checkpoints, and reports them when the launcher returns. Until then it also answers the tasks that start at
-// its site, but only if it is sure that no newer checkpoint exists. Other tasks wait for the launcher.
+// A pilot also sends each checkpoint to a depot: the hub of its site. The launcher sends a depot the checkpoints that
+// the site's tasks may need and that it lacks, and tells it which of its own are outdated. While the launcher is away,
+// the depot answers the tasks that start at its site, but only if it is sure that no newer checkpoint exists. Other
+// tasks wait for the launcher.
 //
-//	pilot ── Deposit ──► hub ◄── DepotOrder ── launcher
+//	pilot ── Deposit ──► hub ◄── DepotOrder, Deposit ── launcher
+//
+// A pilot keeps a list of the tasks that may have a checkpoint. If there is no hub, the other tasks can still start.
 //
 // A node serves a version to any peer that knows its ticket, a random secret ID. Only the launcher, the depot
 // and the pilots that run the job learn the ticket. A node holds a version until the launcher orders it to drop

@@ -86,7 +86,7 @@ type Follower struct {
 	succeeded   bool // the program exited by itself with status 0
 
 	latest    atomic.Pointer[wire.NewVersion] // the newest checkpoint, copied for use by other goroutines
-	changed   chan struct{}                   // signals that a checkpoint may need to be sent to a hub, which stores it while the launcher is unreachable; capacity 1
+	changed   chan struct{}                   // signals that a checkpoint may need to be sent to the hub; capacity 1
 	deposited depotUse
 }
 
@@ -130,7 +130,8 @@ func watchOtherFiles(ctx context.Context, cfg snapshot.Config, p Program) (*snap
 }
 
 // Start restores the checkpoint that the job's primary selects, if this attempt can have one, and starts
-// sending files. The program may be started after Start returns. For a task, the error may wrap [ErrNeedsLauncher].
+// sending files. The program may be started after Start returns. For a task, the error may wrap [ErrNeedsLauncher]
+// or [ErrAttemptReused].
 func (f *Follower) Start(ctx context.Context) error {
 	if f == nil {
 		return nil
@@ -147,7 +148,10 @@ func (f *Follower) Start(ctx context.Context) error {
 	if f.checkpoints != nil {
 		f.running.Go(func() { f.takeCheckpoints(ctx) })
 		f.running.Go(func() { f.announceCheckpoints(ctx) })
-		f.running.Go(func() { f.depositWhileOffline(ctx) })
+		f.running.Go(func() { f.depositCheckpoints(ctx) })
+	}
+	if f.checkpoints != nil && f.Task {
+		f.running.Go(func() { f.watchSavedTasks(ctx) })
 	}
 	return nil
 }
@@ -201,10 +205,12 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 	v, err := take(ctx)
 	f.queue(ctx, v, err)
 
-	f.deposited.failed = time.Time{} // there will be no later chance
-	if f.isLauncherAway() {
-		f.deposit(ctx)
-	}
+	// Either node may be silent, and the pilot may have only seconds left, so neither transfer waits for the other.
+	var depositing sync.WaitGroup
+	defer depositing.Wait()
+	f.deposited.notBefore = time.Time{} // there will be no later chance
+	depositing.Go(func() { f.deposit(ctx) })
+
 	for len(f.waiting) > 0 {
 		if m := <-f.waiting; m != f.newest {
 			f.announce(ctx, m, finalCallTimeout)
@@ -217,7 +223,6 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 		}
 		f.newest.Last = true
 		if !f.announce(ctx, f.newest, finalCallTimeout) {
-			f.deposit(ctx)
 			return
 		}
 	}
@@ -274,6 +279,10 @@ var errLauncherOffline = errors.New("the launcher is disconnected")
 
 // ErrNeedsLauncher means that a task may have a checkpoint that only the launcher can find, and the launcher is away.
 var ErrNeedsLauncher = errors.New("only the launcher can find the newest checkpoint")
+
+// ErrAttemptReused means that a task's checkpoint was written by an attempt whose number is not lower than this one's.
+// A later attempt can start from it.
+var ErrAttemptReused = errors.New("the number of the attempt has been used before")
 
 // callWithRetry repeats a message until the launcher answers or ctx ends, which happens at the latest when the job's
 // lease expires. It does not wait for an absent launcher after the program has ended, or when a program
@@ -339,7 +348,7 @@ func (f *Follower) findCheckpoint(ctx context.Context, wanted *wire.CheckpointWa
 
 		if f.Task {
 			reply, err = f.askManager(ctx, wanted)
-			if err == nil || errors.Is(err, ErrNeedsLauncher) {
+			if err == nil || errors.Is(err, ErrNeedsLauncher) || errors.Is(err, ErrAttemptReused) {
 				return reply, err
 			}
 		} else if f.Carried || f.isFirstStart(ctx, wanted) {
@@ -362,21 +371,26 @@ func (f *Follower) isFirstStart(ctx context.Context, wanted *wire.CheckpointWant
 	return err == nil && !reply.Wait
 }
 
-// askManager asks the manager of a sweep for a task's checkpoint. Only a hub can know it.
+// askManager asks the manager of a sweep for a task's checkpoint. Only a hub can know it. If the manager is a pilot,
+// a task starts only if it has no checkpoint.
 func (f *Follower) askManager(ctx context.Context, wanted *wire.CheckpointWanted) (*wire.VersionReply, error) {
 	manager := f.Manager()
 	if launcher, _ := f.Launcher(); manager == launcher {
 		return nil, errors.New("the launcher has returned")
 	}
 	if manager.IsZero() || manager == f.node.Endpoint.ID() {
-		return nil, ErrNeedsLauncher
+		return f.startWithoutHub(ctx)
 	}
 
 	reply, err := f.node.call(ctx, manager, wanted, callTimeout)
 	switch {
 	case err != nil:
 		return nil, err
-	case reply.Wait || reply.Error != "":
+	case reply.Error != "":
+		return f.startWithoutHub(ctx)
+	case reply.Reused:
+		return nil, ErrAttemptReused
+	case reply.Wait:
 		return nil, ErrNeedsLauncher
 	case !reply.Version.Root.IsZero():
 		reply.From, f.deposited.hub = []wire.Address{{ID: manager}}, manager

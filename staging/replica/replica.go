@@ -44,12 +44,21 @@ type Node struct {
 	mu     sync.Mutex
 	depots map[wire.JobID]*depot
 	held   map[wire.Ticket]*snapshot.Version
+	pinned map[wire.Ticket]bool // true if the snapshot has been dropped; see [Node.pin]
+	saved  map[wire.JobID]*savedList
 }
 
 // New returns a node that stores its chunks in dir. The directory is created when first needed.
 func New(dir string) *Node {
-	return &Node{Store: store.OpenLazy(dir, disk.Free), held: make(map[wire.Ticket]*snapshot.Version),
-		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.JobID]*depot)}
+	return &Node{
+		Store:      store.OpenLazy(dir, disk.Free),
+		Needed:     func(time.Duration) {},
+		depositing: make(chan struct{}, maxDepositing),
+		depots:     make(map[wire.JobID]*depot),
+		held:       make(map[wire.Ticket]*snapshot.Version),
+		pinned:     make(map[wire.Ticket]bool),
+		saved:      make(map[wire.JobID]*savedList),
+	}
 }
 
 // Hold takes ownership of the file snapshot v, and gives it a new random ID, the Ticket field of the
@@ -65,6 +74,12 @@ func (n *Node) Hold(v *snapshot.Version) wire.FileVersion {
 // snapshot that had that ID before.
 func (n *Node) HoldAs(t wire.Ticket, v *snapshot.Version) {
 	n.mu.Lock()
+	if _, isPinned := n.pinned[t]; isPinned && v == nil {
+		n.pinned[t] = true
+		n.mu.Unlock()
+		return
+	}
+
 	old := n.held[t]
 	n.held[t] = v
 	if v == nil {
@@ -82,6 +97,27 @@ func (n *Node) Held(t wire.Ticket) *snapshot.Version {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.held[t]
+}
+
+// pin defers the effect of [Node.Drop] on the snapshot with ID t until unpin is called. It returns nil if the node does
+// not hold that snapshot. A snapshot must not be pinned twice at a time.
+func (n *Node) pin(t wire.Ticket) (unpin func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.held[t] == nil {
+		return nil
+	}
+
+	n.pinned[t] = false
+	return func() {
+		n.mu.Lock()
+		dropped := n.pinned[t]
+		delete(n.pinned, t)
+		n.mu.Unlock()
+		if dropped {
+			n.Drop(t)
+		}
+	}
 }
 
 func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Request {
@@ -120,7 +156,7 @@ var ErrUnknownAttempt = errors.New("the node is not known to run this attempt")
 // An AnswerFunc answers one message of a peer.
 type AnswerFunc func(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error)
 
-// HandleRequest answers, on a pilot or hub, a pilot's request to store or find a checkpoint, or a launcher's order
+// HandleRequest answers, on a pilot or hub, a request to store or find a checkpoint, or a launcher's order
 // about checkpoints. It is an [AnswerFunc].
 func (n *Node) HandleRequest(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error) {
 	switch m := m.(type) {
@@ -138,6 +174,7 @@ func (n *Node) HandleRequest(ctx context.Context, from transport.Peer, m wire.Me
 	for _, t := range order.Drop {
 		n.Drop(t)
 	}
+	n.forgetDropped()
 	if order.Depot == nil {
 		return wire.VersionReply{}, nil
 	}

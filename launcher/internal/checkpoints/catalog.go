@@ -29,12 +29,12 @@ type point struct {
 	step      int64
 	site      string // site at which the checkpoint was written
 	announced time.Time
-	atStop    bool      // the program saved the checkpoint when it was asked to stop
-	origin    wire.Peer // pilot on which the checkpoint was written; zero if that pilot is gone
-	hub       wire.Peer // hub that stored the checkpoint while the launcher was disconnected; zero if there is none
-	copied    bool      // the launcher has a copy
-	copying   func()    // cancels the transfer to the launcher; nil if none is in progress
-	failures  int       // failed transfers to the launcher
+	atStop    bool        // the program saved the checkpoint when it was asked to stop
+	origin    wire.Peer   // pilot on which the checkpoint was written; zero if that pilot is gone
+	hubs      []wire.Peer // hubs that store the checkpoint
+	copied    bool        // the launcher has a copy
+	copying   func()      // cancels the transfer to the launcher; nil if none is in progress
+	failures  int         // failed transfers to the launcher
 
 	// volatile is set while the launcher's copy is only in the store of this process. The copy is not yet
 	// in the output directory and would not survive a crash.
@@ -42,11 +42,36 @@ type point struct {
 	unwritten bool // writing the checkpoint to the output directory has failed
 }
 
-func (p *point) atHub() bool      { return !p.hub.ID.IsZero() }
+func (p *point) atHub() bool      { return len(p.hubs) > 0 }
 func (p *point) atLauncher() bool { return p.copied }
 func (p *point) safe() bool       { return p.atHub() || p.atLauncher() }
 func (p *point) durable() bool    { return p.atHub() || p.atLauncher() && !p.volatile }
 func (p *point) exists() bool     { return p.safe() || !p.origin.ID.IsZero() }
+
+// isAt reports whether a hub stores the checkpoint.
+func (p *point) isAt(hub wire.NodeID) bool {
+	return slices.ContainsFunc(p.hubs, func(h wire.Peer) bool { return h.ID == hub })
+}
+
+// addHub records that a hub stores the checkpoint.
+func (p *point) addHub(hub wire.Peer) {
+	if !p.isAt(hub.ID) {
+		p.hubs = append(p.hubs, hub)
+	}
+}
+
+// removeHub records that a hub no longer stores the checkpoint.
+func (p *point) removeHub(hub wire.NodeID) {
+	p.hubs = slices.DeleteFunc(p.hubs, func(h wire.Peer) bool { return h.ID == hub })
+}
+
+// hubSite returns the site of the first hub that has stored the checkpoint, or "".
+func (p *point) hubSite() string {
+	if !p.atHub() {
+		return ""
+	}
+	return p.hubs[0].Site
+}
 
 // A unit holds the checkpoints of one rank or one task.
 type unit struct {
@@ -59,6 +84,9 @@ type unit struct {
 	// saves that are still missing.
 	bound     int
 	boundStep int64
+
+	pilot   wire.NodeID // the pilot that runs the rank or task; zero if none is known to
+	stopped time.Time   // when the last known attempt ended; zero if that is unknown
 
 	start    start
 	slot     slot
@@ -112,6 +140,14 @@ func (c *catalog) drop(u *unit, unwanted func(*point) bool) {
 		return true
 	})
 }
+
+// stop records that no pilot runs the rank or task.
+func (u *unit) stop(now time.Time) {
+	u.pilot = wire.NodeID{}
+	u.stopped = now
+}
+
+func (u *unit) isRunning() bool { return !u.pilot.IsZero() }
 
 func (u *unit) newest(ok func(*point) bool) *point {
 	for _, p := range slices.Backward(u.points) {

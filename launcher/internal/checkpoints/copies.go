@@ -52,6 +52,7 @@ func (tr *Tracker) run(ctx context.Context) {
 			tr.mu.Lock()
 			tr.hubs = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role != wire.RoleHub || tr.Lease(p.Site) == 0 || tr.isLocal(p.Site) })
 			slices.SortFunc(tr.hubs, func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
+			tr.reviewDepots()
 			tr.emitChanges()
 			tr.sendDrops(ctx)
 			tr.mu.Unlock()
@@ -64,6 +65,7 @@ func (tr *Tracker) run(ctx context.Context) {
 		tr.openDepots(ctx)
 		tr.readEarlier(ctx)
 		tr.startCopies(ctx)
+		tr.supplyDepots(ctx)
 		tr.prune(began)
 		tr.mu.Unlock()
 		backoff.Sleep(ctx, roundPause+5*time.Since(began))
@@ -79,7 +81,7 @@ func (tr *Tracker) startCopies(ctx context.Context) {
 			continue
 		}
 
-		name, from := p.name, tr.addresses(p.origin, p.hub)
+		name, from := p.name, append(tr.addresses(p.origin), tr.addresses(p.hubs...)...)
 		ctx, cancel := context.WithCancel(ctx)
 		s.busy, p.copying = true, cancel
 		tr.copying++
@@ -135,7 +137,9 @@ func (tr *Tracker) forget(p *point) {
 	delete(tr.tickets, p.name.Ticket)
 	tr.Node.Drop(p.name.Ticket)
 	tr.dropAt(p.origin.ID, p.name.Ticket)
-	tr.dropAt(p.hub.ID, p.name.Ticket)
+	for _, hub := range p.hubs {
+		tr.dropAt(hub.ID, p.name.Ticket)
+	}
 }
 
 func (tr *Tracker) dropAt(node wire.NodeID, t wire.Ticket) {
@@ -206,7 +210,7 @@ func (tr *Tracker) emitChanges() {
 func (tr *Tracker) status(rank uint32, p *point) record.Checkpoint {
 	c := record.Checkpoint{Owner: tr.Name(rank)}
 	if p != nil {
-		c.Time, c.AtLauncher, c.Site = p.announced, p.atLauncher() && !p.volatile, p.hub.Site
+		c.Time, c.AtLauncher, c.Site = p.announced, p.atLauncher() && !p.volatile, p.hubSite()
 		if p.step != wire.NoStep {
 			c.Step = new(p.step)
 		}

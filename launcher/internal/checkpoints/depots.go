@@ -11,17 +11,16 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
 const (
 	listInterval = 10 * time.Second
 	listTimeout  = 5 * time.Second
 	depotTimeout = 20 * time.Second // how long a starting worker waits for an unresponsive hub of another site
-
-	maxSavedRanges = wire.MaxTaskSet / 6 // a range takes at most six bytes
 )
 
-// A depot is a hub that stores the checkpoints of its site's pilots while the launcher is disconnected.
+// A depot is a hub that stores the checkpoints of its site's pilots, and serves them while the launcher is away.
 type depot struct {
 	hub     wire.Peer
 	wake    chan struct{} // see query; has a buffer of one
@@ -33,6 +32,18 @@ type depot struct {
 	mayHaveLost bool // this hub or its predecessor has ended with checkpoints that it may not have reported
 
 	withdrawn map[uint32]bool // the ranks and tasks whose checkpoints the hub has deleted, because they had finished
+
+	order  *wire.DepotOrder // the last order that the hub has answered
+	supply supply
+}
+
+func newDepot(hub wire.Peer) *depot {
+	return &depot{
+		hub:       hub,
+		wake:      make(chan struct{}, 1),
+		withdrawn: make(map[uint32]bool),
+		supply:    supply{sending: make(map[uint32]bool)},
+	}
 }
 
 // query makes watchDepot ask the hub at once.
@@ -42,6 +53,12 @@ func (d *depot) query() {
 	default:
 	}
 }
+
+// hasListed reports whether the hub has ever listed its checkpoints.
+func (d *depot) hasListed() bool { return !d.known.IsZero() }
+
+// isOpen reports whether the hub accepts checkpoints.
+func (d *depot) isOpen() bool { return d.hasListed() && !d.down }
 
 // isOutdated reports whether the hub has missed a query. Its pilots may then have sent it checkpoints.
 func (d *depot) isOutdated() bool { return wallTime().Sub(d.known) > 2*listInterval+listTimeout }
@@ -55,9 +72,13 @@ type runner struct {
 // wallTime returns the wall clock time, which advances even while this machine sleeps.
 func wallTime() time.Time { return time.Now().Round(0) }
 
+// isDone reports whether the result of a rank or task has been delivered.
+func (tr *Tracker) isDone(rank uint32) bool { return tr.runners[rank].attempt == math.MaxUint32 }
+
 func (tr *Tracker) recordRunner(pilot wire.Peer, of wire.Attempt) {
-	if done := tr.runners[of.Rank].attempt == math.MaxUint32; !done {
+	if !tr.isDone(of.Rank) {
 		tr.runners[of.Rank] = runner{of.Attempt, pilot.Site}
+		tr.unit(of.Rank).pilot = pilot.ID
 	}
 }
 
@@ -65,33 +86,34 @@ func (tr *Tracker) recordRunner(pilot wire.Peer, of wire.Attempt) {
 func (tr *Tracker) openDepots(ctx context.Context) {
 	for _, hub := range tr.hubs {
 		if tr.depots[hub.ID] == nil {
-			d := &depot{hub: hub, wake: make(chan struct{}, 1), withdrawn: make(map[uint32]bool)}
+			d := newDepot(hub)
 			tr.depots[hub.ID] = d
 			tr.running.Go(func() { tr.watchDepot(ctx, d) })
 		}
 	}
 }
 
-// AwaitDepot waits until a hub of the site accepts checkpoints, or ctx ends. It returns at once for a site that
-// stores none.
+// AwaitDepot waits until a hub of the site accepts checkpoints, or ctx ends. It then waits until that hub has the
+// checkpoints of the waiting tasks, or [Tracker.HubLacksCheckpoints] reports that it does not. It returns at once for a
+// site that stores none.
 func (tr *Tracker) AwaitDepot(ctx context.Context, site string) {
 	if tr == nil || tr.Lease(site) == 0 || tr.isLocal(site) {
 		return
 	}
 
-	for !tr.hasListed(site) {
+	for !tr.hasDepot(site, (*depot).isSettled) {
 		if !backoff.Sleep(ctx, 5*roundPause) {
 			return
 		}
 	}
 }
 
-// hasListed reports whether a hub of the site has listed its checkpoints.
-func (tr *Tracker) hasListed(site string) bool {
+// hasDepot reports whether a hub of the site satisfies ok.
+func (tr *Tracker) hasDepot(site string, ok func(*depot) bool) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for _, d := range tr.depots {
-		if d.hub.Site == site && !d.known.IsZero() {
+		if d.hub.Site == site && ok(d) {
 			return true
 		}
 	}
@@ -107,7 +129,7 @@ func (tr *Tracker) awaitsEarlierHub(task uint32) bool {
 
 	for _, site := range tr.Earlier.Hubs {
 		switch {
-		case tr.Lease(site) == 0 || tr.hasListed(site):
+		case tr.Lease(site) == 0 || tr.hasDepot(site, (*depot).hasListed):
 		case time.Since(tr.began) < copyTimeout && tr.Earlier.Expected(site):
 			tr.Warn(task, "waiting for the hub of site "+site+", which may have a checkpoint")
 			return true
@@ -120,23 +142,65 @@ func (tr *Tracker) awaitsEarlierHub(task uint32) bool {
 
 // savedTasks returns the value of [wire.DepotOrder.Saved].
 func (tr *Tracker) savedTasks() wire.TaskSet {
-	tr.mu.Lock()
-	tasks := slices.AppendSeq(slices.Collect(maps.Keys(tr.units)), maps.Keys(tr.earlier))
-	tr.mu.Unlock()
-	slices.Sort(tasks)
+	return replica.Cover(slices.AppendSeq(slices.Collect(maps.Keys(tr.units)), maps.Keys(tr.earlier)))
+}
 
-	var list []wire.Range
-	end := uint32(0)
-	for _, i := range tasks {
-		// If the list is full, its last range also covers tasks without a checkpoint. They only wait needlessly.
-		if len(list) == 0 || i > end && len(list) < maxSavedRanges {
-			list = append(list, wire.Range{First: i})
-		}
-		end = i + 1
-		last := &list[len(list)-1]
-		last.Count = end - last.First
+// newerTasks returns the value of [wire.DepotOrder.Newer]. It lists the tasks whose newest checkpoint the hub lacks. It
+// also lists those that run at another site, which may save a checkpoint after the launcher has left. See TestNewerTasks.
+func (tr *Tracker) newerTasks(d *depot) wire.TaskSet {
+	if tr.Tasks == 0 {
+		return nil // no worker starts from a checkpoint that a hub has chosen
 	}
-	return wire.TaskSetOf(list)
+
+	var tasks []uint32
+	for rank, u := range tr.units {
+		runsElsewhere := u.isRunning() && tr.runners[rank].site != d.hub.Site
+		if runsElsewhere || d.lacks(u) {
+			tasks = append(tasks, rank)
+		}
+	}
+	for rank := range tr.earlier {
+		if tr.units[rank] == nil {
+			tasks = append(tasks, rank)
+		}
+	}
+	return replica.Cover(tasks)
+}
+
+// lacks reports whether the hub lacks the checkpoint that a task would start from.
+func (d *depot) lacks(u *unit) bool {
+	p := u.newest((*point).safe)
+	return p != nil && !p.isAt(d.hub.ID)
+}
+
+// nextOrder returns the order that tells a hub what the launcher knows now.
+func (tr *Tracker) nextOrder(d *depot) *wire.DepotOrder {
+	order := &wire.DepotOrder{Job: tr.Job, Site: d.hub.Site, Lease: tr.Lease(d.hub.Site)}
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	order.After = d.after
+	order.Saved = tr.savedTasks()
+	order.Newer = tr.newerTasks(d)
+	return order
+}
+
+// reviewDepots queries the hubs whose last order is out of date, and chooses the checkpoints that the hubs should get.
+func (tr *Tracker) reviewDepots() {
+	tr.saved = tr.savedTasks()
+	tr.chooseSpares()
+	for _, d := range tr.depots {
+		if !d.isOpen() {
+			continue
+		}
+
+		tr.noteLack(d)
+		isOverdue := wallTime().Sub(d.known) > listInterval // this machine may have slept, and may not stay awake for long
+		newer := tr.newerTasks(d)
+		coversMore := len(newer) > 0 && d.after > d.order.After
+		if isOverdue || coversMore || !slices.Equal(newer, d.order.Newer) {
+			d.query()
+		}
+	}
 }
 
 // watchDepot periodically renews the lease under which a hub stores checkpoints, and adds the checkpoints
@@ -144,7 +208,7 @@ func (tr *Tracker) savedTasks() wire.TaskSet {
 func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 	for backoff.Sleep(ctx, roundPause) {
 		asked := wallTime()
-		order := &wire.DepotOrder{Job: tr.Job, Site: d.hub.Site, Lease: tr.Lease(d.hub.Site), After: d.after, Saved: tr.savedTasks()}
+		order := tr.nextOrder(d)
 		reply, err := tr.Node.Request(ctx, d.hub.ID, &wire.Replicate{Depot: order}, listTimeout)
 		more := err == nil && len(reply.Deposits) == wire.MaxDeposited
 		if ctx.Err() != nil {
@@ -153,9 +217,11 @@ func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 
 		done := tr.change()
 		if err == nil {
+			d.order = order
 			tr.takeListing(d, reply)
 			if !more {
 				d.known, d.awaited = asked, time.Time{}
+				tr.noteLack(d)
 			}
 		}
 		done()
@@ -183,7 +249,7 @@ func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply) {
 	for _, x := range reply.Deposits {
 		d.after = x.Seq
 		if c := x.Checkpoint; c.Version.Root.IsZero() && c.Of.Rank < wire.MaxTasks {
-			d.withdrawn[c.Of.Rank] = true
+			tr.takeWithdrawal(d, c.Of.Rank)
 		} else if !tr.acceptDeposit(d.hub, x) {
 			tr.dropAt(d.hub.ID, x.Checkpoint.Version.Ticket)
 		}
@@ -195,34 +261,62 @@ func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply) {
 	}
 }
 
-// acceptDeposit adds a checkpoint that a pilot stored at a hub to the catalog, and reports whether it is
-// useful. Programs can start while the launcher is disconnected, so an unknown attempt is accepted,
-// unless it conflicts with a known one. That happens if the managers of two sites use the same attempt number.
-func (tr *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
-	m := x.Checkpoint
-	last := tr.runners[m.Of.Rank]
-	isCurrent := last == runner{m.Of.Attempt, hub.Site}
-	isNewer := int(m.Of.Rank) < max(tr.Tasks, tr.Ranks) && m.Of.Attempt > last.attempt
-	if !isCurrent && !isNewer {
-		return false
-	}
-	if tr.Earlier != nil && tr.Earlier.Done(m.Of.Rank) {
-		return false
+// takeWithdrawal records that a hub no longer serves the checkpoints of a rank or task that has finished.
+func (tr *Tracker) takeWithdrawal(d *depot, rank uint32) {
+	d.withdrawn[rank] = true
+	u := tr.units[rank]
+	if u == nil {
+		return
 	}
 
-	u, p := tr.unit(m.Of.Rank), tr.tickets[m.Version.Ticket]
-	switch {
-	case p == nil && len(u.points) >= maxPoints:
-		return false
-	case p == nil:
+	for _, p := range u.points {
+		if p.isAt(d.hub.ID) {
+			p.removeHub(d.hub.ID)
+			tr.dropAt(d.hub.ID, p.name.Ticket)
+		}
+	}
+}
+
+// acceptDeposit adds a checkpoint that a hub has listed to the catalog, and reports whether it is useful.
+func (tr *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
+	m := x.Checkpoint
+	p := tr.tickets[m.Version.Ticket]
+	if p == nil {
+		if !tr.isUsable(hub.Site, x) || len(tr.unit(m.Of.Rank).points) >= maxPoints {
+			return false
+		}
 		p = &point{name: m.Version, order: orderOf(m.Of.Attempt, m.Number), step: m.Step, site: hub.Site, announced: time.Now()}
 		tr.tickets[p.name.Ticket] = p
 		tr.add(m.Of.Rank, p)
-	case p.atHub():
+	}
+
+	p.addHub(hub)
+	return true
+}
+
+// isUsable reports whether a checkpoint that only the hub of a site has reported may be restored. Programs can start
+// while the launcher is disconnected, so an unknown attempt is accepted, unless it conflicts with a known one. That
+// happens if the managers of two sites use the same attempt number. See TestAcceptsOnlyAuthorizedDeposits.
+func (tr *Tracker) isUsable(site string, x wire.Deposited) bool {
+	of := x.Checkpoint.Of
+	switch {
+	case int(of.Rank) >= max(tr.Tasks, tr.Ranks), tr.Earlier != nil && tr.Earlier.Done(of.Rank):
+		return false
+	case x.Supplied: // it may have been written at another site, and the earlier launcher had a copy
+		return false
+	case x.Outdated && tr.earlier[of.Rank] != nil: // the earlier launcher has left a newer one
 		return false
 	}
-	p.hub = hub
-	return true
+
+	last := tr.runners[of.Rank]
+	if last == (runner{of.Attempt, site}) || of.Attempt > last.attempt {
+		return true
+	}
+
+	// A manager may use the number of an attempt that has ended without a checkpoint.
+	u := tr.units[of.Rank]
+	isWaitingTask := tr.Tasks > 0 && u != nil && !u.isRunning()
+	return isWaitingTask && orderOf(of.Attempt, x.Checkpoint.Number) > u.order
 }
 
 // awaitDepots waits, for at most depotTimeout, until the hubs have reported all checkpoints that they
@@ -292,8 +386,8 @@ func (tr *Tracker) SitesWithOnlyCopies() (sites []string) {
 	for _, u := range tr.units {
 		p := u.newest((*point).safe)
 		pending := p != nil && !p.atLauncher() && p.failures < maxTries
-		if pending && !slices.Contains(sites, p.hub.Site) {
-			sites = append(sites, p.hub.Site)
+		if pending && !slices.Contains(sites, p.hubSite()) {
+			sites = append(sites, p.hubSite())
 		}
 	}
 	return sites

@@ -3,9 +3,10 @@
 //
 // A pilot announces each complete checkpoint, and the [Tracker] copies it to the launcher. When the copy
 // finishes, it continues with the newest checkpoint, so a slow link skips steps and delays nothing.
-// Checkpoints that no attempt can use any more are dropped on all nodes. While the launcher is disconnected,
-// pilots send their checkpoints to the hub of their own site, which is then called a depot. The Tracker
-// queries the depots before it chooses a checkpoint.
+// Checkpoints that no attempt can use any more are dropped on all nodes. Pilots also send their checkpoints
+// to the hub of their own site, which is then called a depot. The Tracker queries the depots before it chooses a
+// checkpoint. It tells them which of their checkpoints are outdated, and sends them those that they lack, so that tasks
+// can continue while the launcher is away.
 //
 // If the ranks of one program number their checkpoints with steps, all ranks resume from the same step.
 // Copies therefore aim at a step that all ranks have, and a step is retained until a later one is safe for
@@ -19,5 +20,6 @@
 //   - tracker.go answers pilots.
 //   - copies.go copies and drops checkpoints.
 //   - depots.go queries hubs.
+//   - supply.go sends checkpoints to hubs.
 //   - output.go stores checkpoints in the output directory.
 package checkpoints

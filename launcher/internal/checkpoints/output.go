@@ -160,7 +160,7 @@ func (tr *Tracker) exportAll(ctx context.Context, running bool) {
 		}
 	}
 	for rank := range tr.exported {
-		if tr.runners[rank].attempt == math.MaxUint32 {
+		if tr.isDone(rank) {
 			changes[rank].version.Release()
 			changes[rank] = change{}
 		}
@@ -343,7 +343,9 @@ func (tr *Tracker) readEarlier(ctx context.Context) {
 			v, err := snapshot.ReadCheckpoint(ctx, snapshot.Config{Dir: dir, Globs: tr.Globs, Store: tr.Node.Store})
 			defer tr.change()()
 			e.read, tr.reading = true, tr.reading-1
-			if err != nil {
+			if tr.isDone(rank) {
+				v.Release()
+			} else if err != nil {
 				e.err = hint.Errorf(err, "remove %s to start the task from the beginning", dir)
 			} else if v != nil {
 				p := &point{name: tr.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: earlierSite(site), announced: time.Now()}

@@ -57,7 +57,7 @@ func noPeers(context.Context) []wire.Peer { return nil }
 func TestOlderCheckpointIsRetainedUntilDurable(t *testing.T) {
 	b := newCatalog(0)
 	older := &point{order: 1, step: wire.NoStep}
-	older.hub = somewhere
+	older.addHub(somewhere)
 	newer := &point{order: 2, step: wire.NoStep, volatile: true}
 	newer.copied = true
 	b.add(0, older)

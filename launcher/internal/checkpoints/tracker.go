@@ -29,9 +29,6 @@ const (
 	// saving, and copyTimeout for one that is being copied.
 	saveTimeout = 15 * time.Second
 	copyTimeout = 10 * time.Minute
-	// lastCopyTimeout is how long a pilot waits for its program's last checkpoint to reach the launcher,
-	// if a hub already has a copy.
-	lastCopyTimeout = 5 * time.Second
 	// maxPoints limits the number of checkpoints tracked for one rank or task, however fast its pilot
 	// announces them.
 	maxPoints = 32
@@ -99,6 +96,8 @@ type Tracker struct {
 	unwanted map[wire.NodeID][]wire.Ticket // checkpoint copies that each node still has to delete
 	dropping map[wire.NodeID]bool
 	depots   map[wire.NodeID]*depot
+	saved    wire.TaskSet // the result of savedTasks, about a second ago
+	spares   []uint32     // see chooseSpares
 	runners  map[uint32]runner
 	earlier  map[uint32]*earlierCheckpoint
 	reading  int               // number of checkpoints of earlier runs that are being read
@@ -114,6 +113,7 @@ func New(ctx context.Context, cfg Config) *Tracker {
 	k.began = time.Now()
 	k.syncDir = disk.Sync
 	k.findEarlier()
+	k.saved = k.savedTasks()
 	ctx, k.stop = context.WithCancel(ctx)
 	k.running.Go(func() { k.run(ctx) })
 	k.running.Go(func() { k.exportLoop(ctx) })
@@ -149,6 +149,9 @@ func (tr *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	u, order := tr.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
 	p := tr.tickets[m.Version.Ticket]
 	tr.recordRunner(from, m.Of)
+	if m.Last {
+		u.stop(time.Now())
+	}
 
 	switch {
 	case p != nil:
@@ -166,9 +169,10 @@ func (tr *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 		tr.add(m.Of.Rank, p)
 	}
 
-	// Do not wait for ranks that resume together, because only a step that all of them have is written to
-	// disk.
-	awaitsDisk := p.atLauncher() && !p.durable() && !p.unwritten
+	// The pilot waits even if its hub has a copy, because a run that is stopped removes its hubs when the pilots have
+	// left. See TestLastCheckpointWaitsForDisk. It does not wait for ranks that resume together, because only a step
+	// that all of them have is written to disk.
+	awaitsDisk := p.atLauncher() && p.volatile && !p.unwritten
 	if m.Last && awaitsDisk && !u.inGang {
 		select {
 		case tr.urgent <- struct{}{}:
@@ -178,10 +182,7 @@ func (tr *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	}
 
 	copying := !p.atLauncher() && p.failures < maxTries
-	if !m.Last || !copying {
-		return false
-	}
-	return !p.safe() || time.Since(p.announced) < lastCopyTimeout
+	return m.Last && copying
 }
 
 // Saving records that the directory of a stopped worker is being fetched. The caller must call done when
@@ -236,6 +237,12 @@ func (tr *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *
 
 // Wanted answers a pilot's request for the checkpoint that an attempt starts from.
 func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointWanted) (reply wire.VersionReply, err error) {
+	if m.List {
+		tr.mu.Lock()
+		defer tr.mu.Unlock()
+		return wire.VersionReply{Saved: tr.saved}, nil
+	}
+
 	if v := tr.Node.Held(m.Failed); v != nil && v.Intact(ctx, snapshot.Filter{}) {
 		return reply, errors.New("the checkpoint is intact on the launcher, but the pilot cannot download it")
 	}
@@ -284,14 +291,33 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 		tr.recordRunner(from, m.Of)
 	}
 
-	if p := u.start.point; p != nil {
-		reply.Version, reply.From = p.name, tr.addresses(p.hub) // the launcher comes last, because its link is the slowest
-		if p.atLauncher() {
-			reply.From = append(reply.From, tr.addresses(wire.Peer{ID: tr.Node.Endpoint.ID()})...)
-		}
-		reply.SameSite = p.site == from.Site
+	p := u.start.point
+	if p == nil {
+		return reply, nil
 	}
-	return reply, nil
+	if tr.awaitsSupply(u, from.Site) {
+		return wire.VersionReply{Wait: true}, nil
+	}
+	return wire.VersionReply{Version: p.name, From: tr.addresses(tr.sources(p, from.Site)...), SameSite: p.site == from.Site}, nil
+}
+
+// sources returns the nodes from which a pilot of a site fetches a checkpoint, in the order of preference. The hubs of
+// other sites come last, because their data often passes through the launcher, and a cloud charges for it.
+func (tr *Tracker) sources(p *point, site string) []wire.Peer {
+	var near, far []wire.Peer
+	for _, hub := range p.hubs {
+		if hub.Site == site {
+			near = append(near, hub)
+		} else {
+			far = append(far, hub)
+		}
+	}
+
+	if p.atLauncher() {
+		near = append(near, wire.Peer{ID: tr.Node.Endpoint.ID()})
+	}
+	all := slices.Concat(near, far)
+	return all[:min(len(all), wire.MaxHolders)]
 }
 
 // shouldAwaitNewer reports whether a starting rank or task should wait for a newer checkpoint that has not
@@ -409,15 +435,22 @@ func (tr *Tracker) Down(peers []wire.Peer) {
 			d.mayHaveLost = d.mayHaveLost || d.isOutdated()
 		}
 	}
-	tr.hubs = slices.DeleteFunc(tr.hubs, func(p wire.Peer) bool { return gone[p.ID] })
+	isGone := func(p wire.Peer) bool { return gone[p.ID] }
+	tr.hubs = slices.DeleteFunc(tr.hubs, isGone)
 
 	for _, u := range tr.units {
+		if gone[u.pilot] {
+			u.stop(time.Now())
+		}
+
 		for _, p := range u.points {
-			for _, holder := range []*wire.Peer{&p.origin, &p.hub} {
-				if gone[holder.ID] {
-					*holder = wire.Peer{}
-					p.cancel() // cancel transfers of the checkpoint; they restart from the nodes that still have it
-				}
+			hubs := len(p.hubs)
+			p.hubs = slices.DeleteFunc(p.hubs, isGone)
+			if isGone(p.origin) || len(p.hubs) < hubs {
+				p.cancel() // the transfer restarts from the nodes that still have the checkpoint
+			}
+			if isGone(p.origin) {
+				p.origin = wire.Peer{}
 			}
 		}
 	}

@@ -129,7 +129,78 @@ func TestCheckpointOfUnknownAttempt(t *testing.T) {
 	}
 }
 
-// A task whose checkpoint is on the sleeping laptop holds up neither the other tasks nor the cluster's node.
+// stopInTheEvening starts a task, and preempts its pilot while the laptop is awake. The cluster is then busy for a time.
+func stopInTheEvening(w *world.World, das *world.Site, busy time.Duration) *world.Launch {
+	sweep := w.Start(world.Job{Tasks: 1, Takes: 2 * minute, Checkpoint: true})
+	sweep.AwaitReady(das)
+	w.Sleep(minute)
+
+	go das.Occupy(busy)
+	sweep.Pilot(1).Preempt()
+	w.Sleep(40 * second)
+	return sweep
+}
+
+// finishesAtNight closes the laptop, and requires that the only task of a sweep finishes meanwhile.
+func finishesAtNight(w *world.World, sweep *world.Launch) {
+	w.CloseLaptop(8 * minute)
+	w.Require(sweep.Finishes() == 1, "the task has not finished at night")
+	sweep.Succeeds()
+}
+
+// The pilot of a sweep with checkpoints ends in the evening. Its successor starts after the laptop was closed.
+func TestCheckpointOfTheEvening(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		finishesAtNight(w, stopInTheEvening(w, w.Cluster("das", 1), 2*minute))
+	})
+}
+
+// The hub ends too. The one that replaces it gets the checkpoint from the laptop.
+func TestCheckpointReachesNewHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := stopInTheEvening(w, das, 4*minute)
+		das.AwaitHub().Kill()
+		w.Sleep(2 * minute)
+		finishesAtNight(w, sweep)
+	})
+}
+
+// A waiting task may start at any site, so the other site's hub gets its checkpoint, unless that must not leave its site.
+func TestWaitingCheckpointReachesOtherHub(t *testing.T) {
+	for name, key := range keepData {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				east, west := w.Cluster("east", 1, key), w.Cluster("west", 1)
+				go west.Occupy(5 * minute)
+				sweep := stopInTheEvening(w, east, 2*minute)
+				moved := west.Head.StoresCheckpoint()
+				w.Require(moved == (key != world.KeepData), "the other site has the checkpoint: %v", moved)
+				sweep.Succeeds()
+			})
+		})
+	}
+}
+
+// A task loses a pilot during each of several brief wakes, and continues in the absence that follows.
+func TestCheckpointSurvivesBriefWakes(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 1, Takes: 10 * minute, Checkpoint: true})
+		sweep.AwaitReady(das)
+		for n := 1; n <= 2; n++ {
+			w.CloseLaptop(4 * minute)
+			w.Require(sweep.Starts() == n, "%d starts before wake %d", sweep.Starts(), n)
+			w.Sleep(10 * second)
+			go das.Occupy(minute)
+			sweep.Pilot(n).Preempt()
+			w.Sleep(20 * second)
+		}
+		finishesAtNight(w, sweep)
+	})
+}
+
+// A task whose pilot is killed in the evening holds up neither the other tasks nor the cluster's node.
 func TestWaitingTaskFreesItsSlot(t *testing.T) {
 	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
@@ -141,7 +212,24 @@ func TestWaitingTaskFreesItsSlot(t *testing.T) {
 		w.Sleep(30 * second)
 
 		w.CloseLaptop(12 * minute)
-		w.Require(sweep.Finishes() == 2 && len(das.Pilots()) == 0, "%d results and %d pilots in the morning", sweep.Finishes(), len(das.Pilots()))
+		w.Require(sweep.Finishes() == 3 && len(das.Pilots()) == 0, "%d results and %d pilots in the morning", sweep.Finishes(), len(das.Pilots()))
+		sweep.Succeeds()
+	})
+}
+
+// A site loses its hub and one of two pilots at night. The other pilot runs the tasks that have never started. The task
+// of the lost pilot waits for the laptop, which has its checkpoint.
+func TestOnlyCheckpointedTaskWaitsWithoutHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 2, "node_timeout = '1m'")
+		sweep := w.Start(world.Job{Tasks: 4, Takes: 2 * minute, Checkpoint: true})
+		sweep.AwaitReady(lab)
+		w.Sleep(30 * second)
+
+		time.AfterFunc(40*second, lab.Pilots()[0].Kill)
+		time.AfterFunc(45*second, lab.AwaitHub().Kill)
+		w.CloseLaptop(12 * minute)
+		w.Require(sweep.Finishes() == 3 && sweep.Starts() == 4, "%d starts and %d results at night", sweep.Starts(), sweep.Finishes())
 		sweep.Succeeds()
 	})
 }

@@ -20,13 +20,10 @@ var knownFailures = []knownFailure{
 	{"TestInterruptDeletesCheckpoint", world.Checkpoints, world.StoppedWithoutContact},
 	{"TestPilotDiesWithResults", world.Kept, world.PilotWasKilled},
 	{"TestHubDiesBeforePilotEnds", world.Kept, world.HubWasLost},
-	{"TestCheckpointOfTheEvening", world.Continues, world.CheckpointWentToLaptop},
-	{"TestWaitingTaskFreesItsSlot", world.Continues, world.CheckpointWentToLaptop},
 	{"TestSchedulerRefusesAtNight", world.Continues, world.HubWasRefused},
 	{"TestTaskWaitsBesideNewPilot", world.Continues, world.PilotWasReplaced},
 	{"TestNodeFailsWithoutHub", world.Clean, world.NodeHadFailed},
 	{"TestJobIsPreemptedOften", world.Completes, world.ManyPilotsWereLost},
-	{"TestCheckpointSweepLosesHub", world.Continues, world.NoHubKnewCheckpoints},
 }
 
 func (k knownFailure) explains(b world.Breach) bool {
@@ -111,22 +108,6 @@ func TestHubDiesBeforePilotEnds(t *testing.T) {
 		das.AwaitHub().Kill()
 		w.Sleep(3 * second)
 		das.Pilots()[0].Preempt()
-		sweep.Succeeds()
-	})
-}
-
-// The pilot of a sweep with checkpoints ends in the evening. Its successor starts after the laptop was closed.
-func TestCheckpointOfTheEvening(t *testing.T) {
-	runLong(t, func(w *world.World) {
-		das := w.Cluster("das", 1)
-		sweep := w.Start(world.Job{Tasks: 1, Takes: 2 * minute, Checkpoint: true})
-		sweep.AwaitReady(das)
-		w.Sleep(minute)
-
-		go das.Occupy(2 * minute)
-		sweep.Pilot(1).Preempt()
-		w.Sleep(40 * second)
-		w.CloseLaptop(8 * minute)
 		sweep.Succeeds()
 	})
 }

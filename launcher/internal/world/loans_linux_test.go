@@ -116,7 +116,7 @@ func TestSweepLosesHub(t *testing.T) {
 	runLong(t, func(w *world.World) { loseHubAtNight(w, false) })
 }
 
-// Only the hub knew that the second task has no checkpoint, so the pilot leaves that task for the launcher.
+// The hub has told the pilot that the second task has no checkpoint, so the pilot starts that task too.
 func TestCheckpointSweepLosesHub(t *testing.T) {
 	runLong(t, func(w *world.World) { loseHubAtNight(w, true) })
 }

@@ -109,6 +109,7 @@ func (l *Launch) waitingWork() (waiting []*Site, running int) {
 			running++
 		case a.finished:
 		case l.job.Tasks == 0 && l.job.Checkpoint: // the user was told that a lost worker waits for its checkpoint
+		case l.job.Checkpoint && len(a.site().alive(wire.RoleHub)) == 0: // the task must not start without its checkpoint
 		case a.started.Before(l.stoppedAt): // a rerun divides the work again
 			waiting = append(waiting, nil)
 		default:
@@ -201,10 +202,6 @@ func (p *Process) programs() (n int) {
 
 // circumstanceOfStall returns the accident that preceded a stall. The caller holds w.mu.
 func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
-	leftCheckpoint := func(a *attempt) bool {
-		isWaiting := !a.ended.IsZero() && !a.finished && !a.superseded
-		return isWaiting && a.site() == s && a.endedNearLauncher
-	}
 	awaitsReplacement := func(a *attempt) bool {
 		wasKilledAtNight := a.pilot.killed && !a.finished && !a.endedNearLauncher
 		isReplacement := func(p *Process) bool { return p.started.After(a.ended) }
@@ -214,12 +211,8 @@ func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
 	switch {
 	case s.queue != nil && s.queue.refusedToHub >= 3:
 		return HubWasRefused
-	case l.job.Checkpoint && slices.ContainsFunc(l.attempts(), leftCheckpoint):
-		return CheckpointWentToLaptop
 	case s.queue == nil && slices.ContainsFunc(l.attempts(), awaitsReplacement):
 		return PilotWasReplaced
-	case l.job.Checkpoint && l.job.Tasks > 0 && len(s.alive(wire.RoleHub)) == 0:
-		return NoHubKnewCheckpoints
 	}
 	return ""
 }

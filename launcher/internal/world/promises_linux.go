@@ -53,15 +53,13 @@ type Circumstance string
 
 // The circumstances.
 const (
-	PilotWasKilled         Circumstance = "its pilot was killed"
-	HubWasLost             Circumstance = "its hub was killed, or unreachable when its pilot ended"
-	StoppedWithoutContact  Circumstance = "the run was stopped without contact to the site"
-	PilotWasReplaced       Circumstance = "a launcher replaced a killed pilot of a host after an absence"
-	HubWasRefused          Circumstance = "the scheduler refused three submissions of the hub"
-	CheckpointWentToLaptop Circumstance = "a task was stopped while the launcher was connected"
-	NodeHadFailed          Circumstance = "the files are on a compute node that has failed"
-	ManyPilotsWereLost     Circumstance = "more than three pilots were lost"
-	NoHubKnewCheckpoints   Circumstance = "the sweep has checkpoints, and the site had no hub"
+	PilotWasKilled        Circumstance = "its pilot was killed"
+	HubWasLost            Circumstance = "its hub was killed, or unreachable when its pilot ended"
+	StoppedWithoutContact Circumstance = "the run was stopped without contact to the site"
+	PilotWasReplaced      Circumstance = "a launcher replaced a killed pilot of a host after an absence"
+	HubWasRefused         Circumstance = "the scheduler refused three submissions of the hub"
+	NodeHadFailed         Circumstance = "the files are on a compute node that has failed"
+	ManyPilotsWereLost    Circumstance = "more than three pilots were lost"
 )
 
 // A Breach is a broken promise.

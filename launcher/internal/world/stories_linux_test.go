@@ -176,6 +176,7 @@ func TestCheckpointWhileAway(t *testing.T) {
 		sweep.Rerun()
 		sweep.AwaitReady(das)
 		w.CloseLaptop(3 * minute)
+		w.Require(sweep.Finishes() == 1, "the task has not finished at night")
 		sweep.Succeeds()
 	})
 }

@@ -152,6 +152,11 @@ func (f *Follower) SitesWithOnlyCopies() []string {
 	return f.Checkpoints.SitesWithOnlyCopies()
 }
 
+// HubLacksCheckpoints calls [checkpoints.Tracker.HubLacksCheckpoints]. It may be called concurrently with Start.
+func (f *Follower) HubLacksCheckpoints() bool {
+	return f.started.Load() && f.Checkpoints != nil && f.Checkpoints.HubLacksCheckpoints()
+}
+
 // trackCheckpoints starts the tracker of the job's checkpoints.
 func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Earlier) (*checkpoints.Tracker, error) {
 	globs, err := glob.ParseList(f.cfg.Job.Checkpoint)
