@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
@@ -138,6 +139,35 @@ func (tr *Tracker) awaitsEarlierHub(task uint32) bool {
 		}
 	}
 	return false
+}
+
+// unheardSites returns the sites that may have stored checkpoints for an earlier launcher, and have not listed them.
+func (tr *Tracker) unheardSites() (sites []string) {
+	if tr.Earlier == nil {
+		return nil
+	}
+
+	depots := slices.Collect(maps.Values(tr.depots))
+	for _, site := range tr.Earlier.Hubs {
+		hasListed := func(d *depot) bool { return d.hub.Site == site && d.hasListed() }
+		if tr.Lease(site) > 0 && !tr.isLocal(site) && !slices.ContainsFunc(depots, hasListed) {
+			sites = append(sites, site)
+		}
+	}
+	return sites
+}
+
+// warnOfUnheardSites warns, at the end of a sweep with unfinished tasks, of checkpoints that a rerun will not find.
+func (tr *Tracker) warnOfUnheardSites() {
+	for _, site := range tr.unheardSites() {
+		for task := range uint32(tr.Tasks) {
+			if !tr.Earlier.Done(task) {
+				text := "the hub of site " + site + " did not answer, so a rerun starts without any checkpoint that only this hub had"
+				tr.Emit(record.Warned{Code: record.WarnCheckpointLost, Text: text})
+				break
+			}
+		}
+	}
 }
 
 // savedTasks returns the value of [wire.DepotOrder.Saved].

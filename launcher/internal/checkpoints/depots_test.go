@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -117,6 +118,24 @@ func TestHubIsToldOfChanges(t *testing.T) {
 		das.known = das.known.Add(-time.Hour)
 		check("a sleep", true)
 	})
+}
+
+// A launcher that takes over, and ends without reaching a hub, says that checkpoints may be lost.
+func TestWarnsOfUnheardSites(t *testing.T) {
+	for _, c := range []struct{ heard, done, want bool }{{want: true}, {heard: true}, {done: true}} {
+		tr := newSweepTracker(t)
+		tr.Earlier = &Earlier{Hubs: []string{"das"}, Done: func(uint32) bool { return c.done }}
+		warned := false
+		tr.Emit = func(e record.EventData) { warned = e.(record.Warned).Code == record.WarnCheckpointLost }
+		if c.heard {
+			tr.open("das")
+		}
+
+		tr.warnOfUnheardSites()
+		if warned != c.want {
+			t.Errorf("%+v: warned is %v", c, warned)
+		}
+	}
 }
 
 // A pilot stays until the last checkpoint is on the launcher's disk, although its hub has a copy.

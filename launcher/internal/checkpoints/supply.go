@@ -127,16 +127,7 @@ func (tr *Tracker) chooseSpares() {
 // maySendSpares reports whether a hub is open, and all hubs of an earlier launcher have listed their checkpoints. One
 // that has not may have newer checkpoints than this machine. See TestNoSparesBeforeEarlierHubsAnswer.
 func (tr *Tracker) maySendSpares() bool {
-	depots := slices.Collect(maps.Values(tr.depots))
-	isUnheard := func(site string) bool {
-		hasListed := func(d *depot) bool { return d.hub.Site == site && d.hasListed() }
-		return tr.Lease(site) > 0 && !tr.isLocal(site) && !slices.ContainsFunc(depots, hasListed)
-	}
-
-	if tr.Earlier != nil && slices.ContainsFunc(tr.Earlier.Hubs, isUnheard) {
-		return false
-	}
-	return slices.ContainsFunc(depots, (*depot).isOpen)
+	return len(tr.unheardSites()) == 0 && slices.ContainsFunc(slices.Collect(maps.Values(tr.depots)), (*depot).isOpen)
 }
 
 // supplyDepots starts to send the hubs the checkpoints that they lack, first those of tasks that have started.

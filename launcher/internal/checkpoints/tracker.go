@@ -479,6 +479,7 @@ func (tr *Tracker) Close(ctx context.Context) {
 		tr.drop(u, func(*point) bool { return true })
 	}
 
+	tr.warnOfUnheardSites()
 	if tr.started.Load() && tr.added == 0 && !tr.takenOver() && !tr.mayHaveUsedDepots() {
 		tr.Emit(record.Noted{Text: "--checkpoint: no checkpoint was taken, because no matching file was complete " +
 			"while the program was running and in contact with a hub or this machine"})
