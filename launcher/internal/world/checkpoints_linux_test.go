@@ -106,6 +106,22 @@ func TestCheckpointsOutlastWalltimeAtNight(t *testing.T) {
 	}
 }
 
+// A worker outlasts its first pilot at night, and its second pilot is killed. It does not start again from the older
+// checkpoint among the files that it saved at the first.
+func TestLostWorkerKeepsNewestCheckpoint(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1, "walltime = '8m'")
+		job := w.Start(world.Job{Takes: 12 * minute, Checkpoint: true})
+		job.AwaitReady(das)
+		go w.CloseLaptop(12 * minute)
+		job.AwaitStarts(2)
+		w.Sleep(3 * minute)
+
+		job.Pilot(2).Kill()
+		job.Succeeds()
+	})
+}
+
 // A program starts and loses its pilot while the laptop sleeps. The launcher has never heard of that attempt, but finds
 // its checkpoint.
 func TestCheckpointOfUnknownAttempt(t *testing.T) {

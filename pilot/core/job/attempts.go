@@ -104,6 +104,7 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 		m.failedStarts, m.ranWorker = 0, true
 		r.state = rankRunning
 		r.began = now
+		r.saved.superseded = true
 		p.ranks.update(fx, a.Rank, Running, wire.Reason{}).PID = int(s.PID)
 	case wire.WorkerExited:
 		m.stops = slices.DeleteFunc(m.stops, func(x stop) bool { return x.Attempt == a && x.keep })

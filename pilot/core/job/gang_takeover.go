@@ -148,7 +148,15 @@ func (t *takeover) mayGrant() bool {
 // provide. A restart from the beginning could discard hours of work.
 func (t *takeover) needsLauncher(i uint32) bool {
 	r := &t.p.ranks.all[i]
-	hasState := t.gang.history[i].resumes || r.attempt > 0 && len(t.p.spec.Program.Checkpoint) > 0
+	mayHaveCheckpoint := r.attempt > 0 && len(t.p.spec.Program.Checkpoint) > 0
+
+	// Without this, a worker whose pilot was killed would start again from the files that its predecessor saved, and so
+	// from an older checkpoint. See TestLostWorkerKeepsNewestCheckpoint.
+	if mayHaveCheckpoint && r.saved.superseded {
+		return true
+	}
+
+	hasState := t.gang.history[i].resumes || mayHaveCheckpoint
 	return hasState && r.saved.from.Root.IsZero()
 }
 

@@ -17,6 +17,9 @@ type savedFiles struct {
 	from wire.From
 	site string // site of the newest attempt
 
+	// superseded is set when the program has run again since the files were saved. It may have a newer checkpoint.
+	superseded bool
+
 	moves     int // attempts that started from scratch because the files were from another site
 	timeouts  int // attempts that used the whole wall time of a pilot
 	fruitless int // number of consecutive attempts, up to the latest, that ran out of wall time without saving new files
@@ -42,6 +45,7 @@ func (s *savedFiles) moveTo(site string, checkpoints bool) {
 func (s *savedFiles) record(res *wire.Result, ran time.Duration, collected bool) {
 	if collected {
 		s.from = wire.From{Root: res.Root, Times: res.Times, Used: s.from.Used + ran}
+		s.superseded = false
 	}
 	if res.Requeued {
 		s.from.Used = 0
