@@ -14,7 +14,7 @@ import (
 
 const (
 	drainGrace     = 5 * time.Second  // how long workers may continue before they are stopped, when a node leaves without a deadline
-	walltimeMargin = 30 * time.Second // by default, a node starts to leave this long before its wall time ends
+	walltimeMargin = 30 * time.Second // by default, a node starts to leave at least this long before its wall time ends
 	killAfter      = 30 * time.Second // the usual time between a scheduler's SIGTERM and its SIGKILL
 )
 
@@ -151,10 +151,11 @@ func (d *daemon) limit() (time.Duration, wire.Reason) {
 }
 
 // stopTime returns how long after its start a node stops its workers, and how much of its wall time is
-// left then. margin is the site's setting for that remainder; 0 means walltimeMargin. The remainder is at
-// most half of the wall time.
+// left then. margin is the site's setting for that remainder, or 0. The remainder is at most half of the wall time.
 func stopTime(walltime, margin time.Duration) (after, left time.Duration) {
-	left = min(cmp.Or(margin, walltimeMargin), walltime/2)
+	// Workers get half of the remainder. By default that is the whole grace period, unless the wall time is short.
+	usual := max(walltimeMargin, min(2*wire.GracePeriod, walltime/10))
+	left = min(cmp.Or(margin, usual), walltime/2)
 	return walltime - left, left
 }
 

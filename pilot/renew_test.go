@@ -149,7 +149,8 @@ func TestRenewal(t *testing.T) {
 func TestStopTime(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ walltime, before, after, left time.Duration }{
-		{time.Hour, 0, time.Hour - 30*time.Second, 30 * time.Second},
+		{time.Hour, 0, 59 * time.Minute, time.Minute},
+		{4 * time.Minute, 0, 210 * time.Second, 30 * time.Second},
 		{time.Minute, 0, 30 * time.Second, 30 * time.Second},
 		{30 * time.Second, 0, 15 * time.Second, 15 * time.Second},
 		{time.Hour, 5 * time.Minute, 55 * time.Minute, 5 * time.Minute},

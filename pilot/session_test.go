@@ -219,7 +219,7 @@ func (w *world) call(f func(now time.Duration, n *core.Node) error) {
 func (w *world) submit(workers int, script string, outputs ...string) wire.JobID {
 	w.t.Helper()
 	return w.submitSpec(job.Spec{Want: workers,
-		Program: wire.Program{Argv: []string{"/bin/sh", "-c", script}, WorkerOptions: wire.WorkerOptions{Outputs: outputs}, KillGrace: time.Second}})
+		Program: wire.Program{Argv: []string{"/bin/sh", "-c", script}, WorkerOptions: wire.WorkerOptions{Outputs: outputs}}})
 }
 
 // submitSpec starts a job. It assigns a random ID if spec has none.
@@ -425,7 +425,7 @@ func TestPilotStopsInTakenDirectory(t *testing.T) {
 	}
 }
 
-// Cancelling a job kills its worker, even one that ignores SIGTERM. The working directory is removed while
+// Cancelling a job kills its worker, and a hurry also one that ignores SIGTERM. The working directory is removed while
 // the pilot keeps running.
 func TestCancelKillsWorker(t *testing.T) {
 	t.Parallel()
@@ -440,6 +440,9 @@ func TestCancelKillsWorker(t *testing.T) {
 			t.Errorf("a worker has the working directories %q", got)
 		}
 		w.call(func(now time.Duration, n *core.Node) error { n.Cancel(now, id, job.Interrupted, true); return nil })
+		if strings.HasPrefix(script, "trap") {
+			w.call(func(now time.Duration, n *core.Node) error { n.Hurry(now, id); return nil })
+		}
 		if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.Interrupted {
 			t.Errorf("the job ended with %+v", e)
 		}
@@ -501,7 +504,7 @@ func TestToldToEnd(t *testing.T) {
 	w.checkNoFiles()
 
 	p := w.start(w.boot(wire.RolePilot))
-	w.submit(1, `echo $$ > stays; trap '' TERM; while :; do sleep 1; done`)
+	w.submit(1, `echo $$ > stays; while :; do sleep 1; done`)
 	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
 	p.cmd.Process.Signal(os.Interrupt)
 	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Lost || e.Change == job.Exited })

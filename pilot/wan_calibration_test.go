@@ -373,7 +373,7 @@ func runReal(t *testing.T, script *scenario) outcome {
 	}
 	w.keepLogs(heads...)
 	spec := job.Spec{Want: script.job.workers, Lease: calibrationLease, GangWait: time.Minute, Program: wire.Program{
-		Argv: []string{"/bin/sh", "-c", fmt.Sprintf("exec sleep %d", int(script.job.runs.Seconds()))}, KillGrace: time.Second}}
+		Argv: []string{"/bin/sh", "-c", fmt.Sprintf("exec sleep %d", int(script.job.runs.Seconds()))}}}
 	rand.Read(spec.ID[:])
 	submitted := time.Now()
 	w.call(func(now time.Duration, n *core.Node) error { return n.Submit(now, spec) })

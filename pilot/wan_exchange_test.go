@@ -142,7 +142,7 @@ func (m *world) exchange(size int) (time.Duration, error) {
 	began := time.Now()
 	spec := job.Spec{ID: id, Want: 1, Program: wire.Program{
 		Argv: []string{"/bin/sh", "-c", "cat data; mv data back"}, Root: set.Root(), Holders: []wire.NodeID{m.ep.ID()},
-		WorkerOptions: wire.WorkerOptions{Outputs: []string{"back"}}, KillGrace: time.Second}}
+		WorkerOptions: wire.WorkerOptions{Outputs: []string{"back"}}}}
 	if e := m.agent.Call(m.t.Context(), func(now time.Duration, n *core.Node) { err = n.Submit(now, spec) }); e != nil || err != nil {
 		return 0, errors.Join(e, err)
 	}

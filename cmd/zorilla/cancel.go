@@ -32,7 +32,7 @@ Examples:
 Exit status: 0 if the run is stopping or has ended; 2 if there is no such run; 3 if its
 launcher was killed, in which case "zorilla gc RUN" cleans up.`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "clean up without collecting the workers' files"},
+			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "kill the workers at once, and discard their files"},
 		},
 		Action: func(c *cli.Context) error {
 			info, launcher, err := controlOf(c)

@@ -37,7 +37,7 @@ Exit status: 0, also if no session is up; 1 if something may be left at a site; 
 is no session with that NAME, or you did not agree to stop its jobs.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "stop running jobs without asking"},
-			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "clean up without collecting the files of running jobs"},
+			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "kill running jobs at once, and discard their files"},
 		},
 		Action: func(c *cli.Context) error { return down(c, stdout, stderr) },
 	}

@@ -15,7 +15,7 @@ type JobInfo = runner.JobInfo
 const MaxJobs = runner.MaxJobs
 
 // A Stopper has two channels that end a job early when they are closed. Graceful stops the workers
-// and collects their results. Now only cleans up. Either may be nil.
+// and collects their results. Now kills them, and discards the files of unfinished work. Either may be nil.
 type Stopper = runner.Stopper
 
 // A UsageError is a mistake in a [Config] or a [Spec], or in a file that one of them names.

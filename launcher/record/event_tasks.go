@@ -45,8 +45,11 @@ type TaskEnded struct {
 
 	Signature string `json:"signature,omitempty"` // equal for the tasks of a run that have failed in the same way
 
-	Code wire.ReasonCode `json:"code,omitempty"` // why the pilot ended the task, such as "over-time" or "over-memory"
+	Code wire.ReasonCode `json:"code,omitempty"` // why the pilot ended the task, such as "over-time" or "over-memory"; "job-ended" means that the task is stopped
 }
+
+// Stopped reports whether the task was running when its run was stopped. Its Exit is then never 0.
+func (t TaskEnded) Stopped() bool { return t.Exit != 0 && t.Code == wire.ReasonJobEnded }
 
 // TasksRequeued reports tasks that had ended and will run again, for example because they are retried or
 // because all tasks fail on their host.
@@ -85,6 +88,7 @@ type TasksStatus struct {
 	Tasks       int `json:"tasks"`
 	Done        int `json:"done"`
 	Failed      int `json:"failed"`
+	Stopped     int `json:"stopped,omitempty"`     // number of tasks that were running when the run was stopped
 	Undelivered int `json:"undelivered,omitempty"` // number of tasks whose results were not delivered and remain on a host
 
 	// Remaining is the estimated remaining time in seconds, at the rate so far. 0 means unknown.
@@ -95,18 +99,21 @@ type TasksStatus struct {
 type tasksTally struct {
 	Sweep SweepStarted
 
-	Done, Failed, Undelivered int       // tasks of this run
-	Ended                     int       // tasks that ended in this run
-	First                     time.Time // when the first worker started running
-	Last                      time.Time // when tasks last ended
-	Busy                      float64   // total run time of the tasks in seconds
+	Done, Failed, Stopped, Undelivered int       // tasks of this run
+	Ended                              int       // tasks that ended in this run
+	First                              time.Time // when the first worker started running
+	Last                               time.Time // when tasks last ended
+	Busy                               float64   // total run time of the tasks in seconds
 }
 
 func (t *tasksTally) add(at time.Time, d TasksEnded) {
 	for _, task := range d.Tasks {
-		if task.Exit == 0 {
+		switch {
+		case task.Exit == 0:
 			t.Done++
-		} else {
+		case task.Stopped():
+			t.Stopped++
+		default:
 			t.Failed++
 		}
 		t.Busy += task.Seconds
@@ -125,9 +132,9 @@ func (t *tasksTally) requeue(d TasksRequeued) {
 
 // status returns the progress of the sweep.
 func (t *tasksTally) status() *TasksStatus {
-	s := &TasksStatus{Tasks: t.Sweep.Tasks, Done: t.Sweep.Done + t.Done, Failed: t.Failed, Undelivered: t.Undelivered}
+	s := &TasksStatus{Tasks: t.Sweep.Tasks, Done: t.Sweep.Done + t.Done, Failed: t.Failed, Stopped: t.Stopped, Undelivered: t.Undelivered}
 
-	left := s.Tasks - s.Done - s.Failed
+	left := s.Tasks - s.Done - s.Failed - s.Stopped
 	hasRate := t.Ended > 0 && !t.First.IsZero()
 	if left > 0 && hasRate {
 		s.Remaining = t.Last.Sub(t.First).Seconds() / float64(t.Ended) * float64(left)

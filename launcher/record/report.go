@@ -69,6 +69,7 @@ type SweepReport struct {
 	Tasks       int           `json:"tasks"`
 	Done        int           `json:"done"`
 	Failed      int           `json:"failed"`
+	Stopped     int           `json:"stopped,omitempty"`     // tasks that were running when the run was stopped
 	Busy        float64       `json:"busy_s"`                // total run time of this run's tasks in seconds
 	EarlierRun  string        `json:"earlier_run,omitempty"` // name of the earlier run whose remaining tasks this run executed
 	Undelivered []Undelivered `json:"undelivered,omitempty"` // results that remain on hosts

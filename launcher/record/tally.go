@@ -291,7 +291,14 @@ func (t *Tally) Report() Report {
 		r.Wall, r.Idle = t.End.Wall, t.End.Idle
 	}
 	if s.Sweep != nil {
-		r.Sweep = &SweepReport{Tasks: s.Sweep.Tasks, Done: s.Sweep.Done, Failed: s.Sweep.Failed, Busy: t.Tasks.Busy, EarlierRun: t.Tasks.Sweep.EarlierRun}
+		r.Sweep = &SweepReport{
+			Tasks:      s.Sweep.Tasks,
+			Done:       s.Sweep.Done,
+			Failed:     s.Sweep.Failed,
+			Stopped:    s.Sweep.Stopped,
+			Busy:       t.Tasks.Busy,
+			EarlierRun: t.Tasks.Sweep.EarlierRun,
+		}
 	}
 	r.Checkpoints = t.Checkpoints.list(true)
 	r.Image = t.Image

@@ -42,7 +42,7 @@ func (r *RunStarted) usage(t TaskEnded) Usage {
 		Cores:       cores,
 		PeakCores:   t.CPU / t.Seconds,
 	}
-	if t.Exit == exitKilled && t.Code != wire.ReasonOverTime {
+	if t.Exit == exitKilled && t.Code != wire.ReasonOverTime && !t.Stopped() {
 		u.Killed = 1
 	}
 	return u

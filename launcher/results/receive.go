@@ -232,14 +232,15 @@ func (o *Outputs) Receiving() bool {
 }
 
 // StopReceiving stops all downloads of results. Result sets that have not arrived completely are left on
-// their hosts (see [Outputs.Park]), and so are later ones.
-func (o *Outputs) StopReceiving() {
+// their hosts (see [Outputs.Park]), and so are later ones. It reports whether a download was in progress.
+func (o *Outputs) StopReceiving() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.stopped = true
 	for _, cancel := range o.receiving {
 		cancel(ErrRunEnded)
 	}
+	return len(o.receiving) > 0
 }
 
 // Sync writes files and directory trees in the output directory to the disk. It must return before a pilot

@@ -163,7 +163,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		independent: !traits.Stateful,
 		exceptions:  func() []string { return offlineExceptions(job, traits, p.follower.HubLacksCheckpoints()) },
 		conditions:  func() []siteCondition { return r.siteConditions(job, p.demand) },
-		over:        p.primary.over,
+		over:        p.primary.ending,
 		begin:       p.handover.begin,
 		emit:        emit,
 		sites:       make(map[string]*readiness),
@@ -196,6 +196,9 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		lease:     j.cfg.leases().Agent,
 		exclude:   p.demand.Exclude,
 		emit:      emit,
+	}
+	if !j.job.Unlisted {
+		p.pilots.run = j.name
 	}
 	return p
 }

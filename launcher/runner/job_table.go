@@ -237,6 +237,8 @@ func (t *jobTable) Event(e core.Event) {
 		pass(e.Job, func(j *jobRun) { j.pilots.released(e) })
 	case core.GangWaits:
 		pass(e.Job, func(j *jobRun) { j.pilots.awaited() })
+	case core.WorkersLinger:
+		pass(e.Job, func(j *jobRun) { j.pilots.lingering(e.Count) })
 	case core.SiteCovered:
 		pass(e.Job, func(j *jobRun) { j.readiness.covered(e) })
 	case core.WorkerChanged:

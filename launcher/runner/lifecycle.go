@@ -35,8 +35,8 @@ type Result struct {
 type Stopper struct {
 	// Graceful is closed to stop the workers, collect their results, and clean up.
 	Graceful <-chan struct{}
-	// Now is closed to clean up without waiting for results. If the cleanup has already begun, it stops
-	// waiting for slow schedulers.
+	// Now is closed to kill the running workers and tasks, discard their files, and clean up. Finished results are
+	// kept. If the cleanup has already begun, it stops waiting for slow schedulers.
 	Now <-chan struct{}
 }
 

@@ -16,6 +16,7 @@ import (
 // pilotNotices tells the user how pilots treat a job, and what the job's primary decides about them. Only the event loop
 // of the launcher's node uses it.
 type pilotNotices struct {
+	run       string // the name by which the user can cancel the job; empty for an unlisted job
 	needs     wire.Requirements
 	dedicated bool                           // the session has only this job
 	lease     time.Duration                  // how long the primary waits for an unreachable site
@@ -69,4 +70,13 @@ func (p *pilotNotices) released(e core.GangDispersed) {
 func (p *pilotNotices) awaited() {
 	p.emit(record.Warned{Text: fmt.Sprintf("a site that cannot be reached may be running the job, so no workers start elsewhere until it answers, for at most %s",
 		format.FormatDuration(p.lease))})
+}
+
+// lingering tells the user that a job which is being stopped waits for some workers to exit.
+func (p *pilotNotices) lingering(count int) {
+	text := fmt.Sprintf("waiting for %d %s to exit; SIGKILL follows %v after SIGTERM", count, format.Plural(count, "worker"), wire.GracePeriod)
+	if p.run != "" {
+		text = hint.Add(text, "to kill now and discard the files of unfinished work, run zorilla cancel --now "+p.run)
+	}
+	p.emit(record.Noted{Text: text})
 }

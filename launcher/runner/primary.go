@@ -20,6 +20,7 @@ type primary struct {
 	closing func() bool // reports whether the session is closing
 	onEnd   func()
 
+	stopped  atomic.Bool // stop was called
 	hasEnded atomic.Bool
 	ended    chan core.JobEnded // receives the event of the job's end, once
 }
@@ -41,9 +42,18 @@ func (p *primary) end(e core.JobEnded) {
 // over reports whether the job has ended, or its session is closing.
 func (p *primary) over() bool { return p.hasEnded.Load() || p.closing() }
 
+// ending reports whether the job is over, or the launcher has begun to stop it.
+func (p *primary) ending() bool { return p.stopped.Load() || p.over() }
+
 // stop ends the job with an outcome. It does not wait.
 func (p *primary) stop(outcome job.Outcome, graceful bool) {
+	p.stopped.Store(true)
 	p.agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, p.id, outcome, graceful) })
+}
+
+// hurry ends the grace period of a job that is being stopped. It does not wait.
+func (p *primary) hurry() {
+	p.agent.Do(func(now time.Duration, n *core.Node) { n.Hurry(now, p.id) })
 }
 
 // interrupt cancels the job if it is still running, and waits briefly for its end.

@@ -10,30 +10,45 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // Timeouts for the end of a job.
 const (
-	haltTimeout = 4 * time.Second  // wait for the end of a job that was canceled immediately
-	stopTimeout = 30 * time.Second // wait for the end of a job that was canceled gracefully
-	parkTimeout = 5 * time.Second  // further wait after stopTimeout, for results that were not downloaded to be stored at their sites
+	haltTimeout  = 4 * time.Second                   // wait for the end of a job that was canceled immediately
+	stopTimeout  = wire.GracePeriod + 30*time.Second // wait for the end of a job that was canceled gracefully
+	hurryTimeout = 1500 * time.Millisecond           // replaces the rest of stopTimeout after a request to stop at once
+	parkTimeout  = 5 * time.Second                   // further wait, for results that were not downloaded to be stored at their sites
 )
 
 // interrupted is the end event of a job that the user has canceled without waiting for its results.
 var interrupted = core.JobEnded{Outcome: job.Interrupted, Exit: record.ExitInterrupted}
 
-// wait waits until the job ends, or is canceled at once.
+// wait waits until the job or ctx ends. A request to stop at once kills the workers, but does not end the job, because
+// its pilots would then delete the finished results that they hold. Those are first downloaded or parked.
 func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) {
 	var timeout <-chan time.Time
 	late := false
+	hurried := false
 	graceful, requested := stop.Graceful, j.requests.Graceful
+	now, requestedNow := stop.Now, j.requests.Now
 	end := func() {
 		if timeout == nil {
 			timeout = timing.After(ctx, stopTimeout)
 			j.primary.stop(job.Interrupted, true)
 			j.outputs.StopWaiting()
+		}
+	}
+	hurry := func() {
+		end()
+		hurried = true
+		now = nil
+		requestedNow = nil
+		j.primary.hurry()
+		if !late {
+			timeout = timing.After(ctx, hurryTimeout)
 		}
 	}
 
@@ -53,17 +68,23 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 			requested = nil
 			end()
 		case <-timeout:
-			if !late || j.outputs.Parking() {
+			parks := j.outputs.Parking()
+			if !late {
 				late = true
-				j.outputs.StopReceiving()
+				parks = j.outputs.StopReceiving() || parks || !hurried
+			}
+			if parks {
 				timeout = timing.After(ctx, parkTimeout)
 				continue
 			}
 			j.primary.stop(job.Interrupted, false)
-		case <-stop.Now:
-			return interrupted, nil
-		case <-j.requests.Now:
-			return interrupted, nil
+			if hurried {
+				return interrupted, nil
+			}
+		case <-now:
+			hurry()
+		case <-requestedNow:
+			hurry()
 		case <-ctx.Done():
 			return interrupted, nil
 		}

@@ -222,7 +222,7 @@ var keys = []Key{
 		Name:    "stop_before",
 		Type:    Duration,
 		Example: "5m",
-		Default: "30s, or the scheduler's warning time",
+		Default: "1m, or at least 30s for a pilot with less than 10m",
 		For:     forAll,
 		Doc:     "Workers get SIGTERM this long before their pilot's time ends. They have half of this time to save their state.",
 		read:    func(f *siteField, s *Site) { s.StopBefore = f.time(10 * time.Second) },

@@ -7,20 +7,23 @@ import (
 	"time"
 )
 
+// GracePeriod is the time between SIGTERM and SIGKILL for a task or worker that is stopped, or has reached its time
+// limit. It is Slurm's default. A pilot that must leave sooner allows less.
+const GracePeriod = 30 * time.Second
+
 // Program describes what every worker of a job runs. None of its fields is ever interpolated into a shell
 // command.
 type Program struct {
 	WorkerOptions
 
-	Argv      []string      `cbor:"1,keyasint"`            // the program (a manifest path or an absolute path) and its arguments
-	Runtime   string        `cbor:"3,keyasint,omitempty"`  // kind of runtime, such as "native" or "jvm"
-	Java      uint32        `cbor:"4,keyasint,omitempty"`  // minimum Java release, such as 17
-	Root      Digest        `cbor:"6,keyasint"`            // digest of the manifest of the job's files; zero means no files
-	Holders   []NodeID      `cbor:"7,keyasint,omitempty"`  // nodes that have all the job's files; the original source is last
-	Stdin     string        `cbor:"8,keyasint,omitempty"`  // path in the manifest; empty means no input
-	KillGrace time.Duration `cbor:"11,keyasint,omitempty"` // delay between the termination signal and the kill signal
-	GPUs      uint32        `cbor:"12,keyasint,omitempty"` // GPUs reserved for each worker
-	Times     Digest        `cbor:"13,keyasint,omitzero"`  // digest of the files' modification times; zero means unknown
+	Argv    []string `cbor:"1,keyasint"`            // the program (a manifest path or an absolute path) and its arguments
+	Runtime string   `cbor:"3,keyasint,omitempty"`  // kind of runtime, such as "native" or "jvm"
+	Java    uint32   `cbor:"4,keyasint,omitempty"`  // minimum Java release, such as 17
+	Root    Digest   `cbor:"6,keyasint"`            // digest of the manifest of the job's files; zero means no files
+	Holders []NodeID `cbor:"7,keyasint,omitempty"`  // nodes that have all the job's files; the original source is last
+	Stdin   string   `cbor:"8,keyasint,omitempty"`  // path in the manifest; empty means no input
+	GPUs    uint32   `cbor:"12,keyasint,omitempty"` // GPUs reserved for each worker
+	Times   Digest   `cbor:"13,keyasint,omitzero"`  // digest of the files' modification times; zero means unknown
 
 	// ArgumentsFile is the manifest path of a file with the arguments and environment variables that do not fit in
 	// a message; see [Arguments]. Empty means none.
@@ -194,8 +197,7 @@ func (p *Program) Validate() error {
 		checkText("standard input", p.Stdin, MaxPath),
 		checkText("locale", p.Locale, MaxName),
 		checkText("runtime", p.Runtime, 64),
-		checkTime("wall time", p.Walltime),
-		checkTime("grace period", p.KillGrace))
+		checkTime("wall time", p.Walltime))
 }
 
 // Linux's limits on a program's arguments and environment, in bytes. MaxExecString limits one argument or

@@ -82,6 +82,10 @@ type Exit struct {
 // OK reports whether the program ended by itself with status 0.
 func (e Exit) OK() bool { return e.Reason == ExitProgram && e.Code == 0 && e.Signal == 0 }
 
+// Stopped reports whether the program was still running when its job was stopped. Its status does not matter, because
+// a program that saves its state on SIGTERM may exit with 0.
+func (e Exit) Stopped() bool { return e.Reason == ExitKilled && e.Why.Code == ReasonJobEnded }
+
 // Validate reports the first field that is out of its limits.
 func (e *Exit) Validate() error {
 	if e.Reason < ExitProgram || e.Reason > ExitLimit {

@@ -99,8 +99,8 @@ func CheckRanges(list []Range) error {
 }
 
 // TaskEnd describes how a task ended. A pilot reports one for every task assigned to it. Exit.Reason is
-// [ExitDrained] if the task was not started, or was stopped, because it was recalled or the pilot is
-// leaving. Such a task runs again elsewhere.
+// [ExitDrained] if the task was not started, or was interrupted, because it was recalled or the pilot is
+// leaving. Such a task runs again elsewhere. A task that is stopped with its job has results; see [Exit.Stopped].
 type TaskEnd struct {
 	Index   uint32        `cbor:"1,keyasint,omitempty"`
 	Attempt uint32        `cbor:"2,keyasint"` // attempt number of the task, copied from the [Batch] that assigned it

@@ -43,7 +43,7 @@ var (
 		Needs: wire.Requirements{Cores: 2, Memory: 4 << 30, Disk: 1 << 30, GPUs: 1, Platforms: []string{"linux/amd64", "linux/arm64"}, Runtime: "jvm", Walltime: 2 * time.Hour, Exclusive: true},
 		Lease: 10 * time.Minute, Hubs: []wire.NodeID{id(2)}, To: []wire.Ask{{Node: id(4), Workers: 12}, {Node: id(5), Workers: 1}}, Hops: 3, Author: &author, Mandate: &mandate, Place: 1}
 	program = wire.Program{Argv: []string{"app.jar", "-x", "é"}, WorkerOptions: wire.WorkerOptions{Env: []string{"A=b", "C="}, JVM: []string{"-Xss1m"}, Outputs: []string{"*.csv"}}, Memory: 1 << 30, Walltime: 3 * time.Hour, Runtime: "jvm", Java: 17,
-		Root: digest, Holders: []wire.NodeID{id(2), id(1)}, Stdin: "in/data", KillGrace: 5 * time.Second, GPUs: 2, Times: wire.Digest{4, 5}, ArgumentsFile: "words", Table: "tasks", Packages: []wire.Layer{{Name: digest, Sites: []string{"a"}, Except: true, Env: []string{"A=b"}, Links: []wire.Link{{Path: "a", Target: "/b"}}, Needs: &needs}}, Script: &script}
+		Root: digest, Holders: []wire.NodeID{id(2), id(1)}, Stdin: "in/data", GPUs: 2, Times: wire.Digest{4, 5}, ArgumentsFile: "words", Table: "tasks", Packages: []wire.Layer{{Name: digest, Sites: []string{"a"}, Except: true, Env: []string{"A=b"}, Links: []wire.Link{{Path: "a", Target: "/b"}}, Needs: &needs}}, Script: &script}
 	script = wire.Script{Scheduler: wire.Slurm, Name: "sim", Path: "sim.sh", SubmitHost: "laptop", Cores: 8, Processes: 4, PerHost: true, ProcessCores: 2, ProcessGPUs: 1, MemoryPerCore: 1 << 30,
 		Exclusive: true, Stdout: "%j.out", Stderr: "%j.err", Join: true, Append: true, Dir: "run", Warning: wire.Warning{Signal: "USR1", Before: time.Minute, Shell: true},
 		Array: wire.Array{First: 2, Last: 10, Step: 2, Count: 5}, Defaults: []string{"LR=1"}, Withheld: []string{"TOKEN"}}
@@ -415,7 +415,6 @@ func TestRefused(t *testing.T) {
 		"environment without value":        grant(func(g *wire.Grant) { g.Program.Env = []string{"x"} }),
 		"standard input outside":           grant(func(g *wire.Grant) { g.Program.Stdin = "../x" }),
 		"too much text":                    grant(func(g *wire.Grant) { g.Program.Argv = repeat(strings.Repeat("x", 1<<16), 3) }),
-		"negative grace":                   grant(func(g *wire.Grant) { g.Program.KillGrace = -1 }),
 		"exited without result":            status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerExited}),
 		"running with result":              status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerRunning, Result: &exited}),
 		"unknown state":                    status(wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: 9}),

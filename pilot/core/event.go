@@ -10,7 +10,7 @@ import (
 
 // An Event is a notification for the user of a node. It is one of [PeerUp], [PeersDown], [Remains],
 // [Misbehaved], [WorkerChanged], [PilotExcluded], [PilotSandboxed], [GangDispersed], [GangWaits],
-// [SlotsBorrowed], [TasksDone],
+// [SlotsBorrowed], [TasksDone], [WorkersLinger],
 // [TasksRequeued], [SweepNotice], [SiteCovered] and [JobEnded].
 type Event any
 
@@ -96,6 +96,12 @@ type SweepNotice struct {
 	Job    wire.JobID
 	Peer   wire.Peer // the pilot that the decision concerns, if any
 	Reason wire.Reason
+}
+
+// WorkersLinger reports that a job which is being stopped waits for workers that are using their grace period.
+type WorkersLinger struct {
+	Job   wire.JobID
+	Count int
 }
 
 // JobEnded is the last event of a job.

@@ -363,6 +363,10 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 		js.out.emit(GangWaits{p.id})
 		jx.Outvoted = false
 	}
+	if jx.Lingering > 0 {
+		js.out.emit(WorkersLinger{p.id, jx.Lingering})
+		jx.Lingering = 0
+	}
 
 	for _, d := range jx.Done {
 		peer := js.overlay.Describe(d.Node)
@@ -420,6 +424,15 @@ func (js *jobs) scheduleRanks(now time.Duration, p *primary, updates []job.Updat
 func (n *Node) Cancel(now time.Duration, id wire.JobID, outcome job.Outcome, graceful bool) {
 	if p := n.jobs.primary(id); p != nil {
 		p.Cancel(now, outcome, graceful, n.jobs.out.jobEffects())
+		n.jobs.absorbJob(now, p)
+	}
+	n.settle(now)
+}
+
+// Hurry calls [job.Primary.Hurry], if this node manages the job.
+func (n *Node) Hurry(now time.Duration, id wire.JobID) {
+	if p := n.jobs.primary(id); p != nil {
+		p.Hurry(now, n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)

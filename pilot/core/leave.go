@@ -40,7 +40,7 @@ type leaving struct {
 type departure struct {
 	killAt    time.Duration // when to stop the workers; 0 once they have been stopped
 	until     time.Duration // when uncollected results are abandoned
-	grace     time.Duration // time from the stop signal to the kill; 0 means the job's own grace
+	grace     time.Duration // time from the stop signal to the kill; 0 means [wire.GracePeriod]
 	waitUntil time.Duration // until when a hub waits for the nodes of its site to leave first
 	by        wire.NodeID   // the node that requested the departure, which is not waited for
 
@@ -56,10 +56,10 @@ type departure struct {
 }
 
 // Drain makes this node refuse new work and leave. Its workers have the duration grace to finish before
-// they are killed. Their results can be collected for a while after that. Jobs that this node manages are
-// interrupted.
+// they are stopped, and then [wire.GracePeriod] to exit. Their results can be collected for a while after that.
+// Jobs that this node manages are interrupted.
 func (n *Node) Drain(now time.Duration, reason wire.Reason, grace time.Duration) {
-	n.exit.drain(now, reason, max(grace, 0), collectTimeout)
+	n.exit.drain(now, reason, max(grace, 0), wire.GracePeriod+collectTimeout)
 	n.settle(now)
 }
 
@@ -228,6 +228,12 @@ func (lv *leaving) tick(now time.Duration) {
 	}
 	if lv.killAt != 0 && now >= lv.killAt-1 {
 		lv.killAt = 0
+	}
+
+	// Without a deadline, the time for collecting results begins when the last worker has exited.
+	hasWorkers := slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return !c.Workers.Stopped() })
+	if lv.grace == 0 && lv.killAt == 0 && !hasWorkers {
+		lv.until = min(lv.until, now+collectTimeout)
 	}
 
 	lv.handOver(now)

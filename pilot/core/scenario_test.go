@@ -151,7 +151,7 @@ func (s *stage) command(line string) {
 		}
 		spec := job.Spec{ID: jobID(arg(1)), Want: number(opt["want"]), Min: number(opt["min"]), Retries: number(opt["retries"]), OnFailure: policy,
 			Lease: span(opt["lease"]), Alone: span(opt["alone"]), GangWait: span(opt["gangwait"]), Needs: wire.Requirements{Cores: uint32(number(opt["cores"])), Walltime: span(opt["walltime"])},
-			Program: wire.Program{Argv: []string{"app"}, KillGrace: 2 * time.Second, Walltime: span(opt["limit"])}}
+			Program: wire.Program{Argv: []string{"app"}, Walltime: span(opt["limit"])}}
 		if opt["platform"] != "" {
 			spec.Needs.Platforms = []string{opt["platform"]}
 		}
@@ -403,6 +403,8 @@ func (s *stage) apply(name string, fx core.Effects) {
 			s.printf("%s! job %s ended %v, exit %d %s", name, jobName(e.Job), e.Outcome, e.Exit, e.Reason)
 		case core.GangDispersed:
 			s.printf("%s! gang of %s dispersed: %d held, %d missing after %v, again in %v", name, jobName(e.Job), e.Held, e.Missing, e.Waited, e.Pause)
+		case core.WorkersLinger:
+			s.printf("%s! %d workers of %s linger", name, e.Count, jobName(e.Job))
 		case core.PilotExcluded:
 			s.printf("%s! pilot %s excluded", name, nodeName(e.Peer.ID))
 		case core.Remains:

@@ -142,10 +142,9 @@ func (a *attempt) started(w workerSettings, l *launch, pid int) {
 	a.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, a.start.Key, pid, sandbox) })
 }
 
-// kill stops the worker, or cancels its start, and does not wait. If save is set, all files that
-// the worker has changed are collected for its next attempt.
-func (a *attempt) kill(grace time.Duration, save bool) {
-	hadProcess := a.killer.kill(grace, save)
+// kill stops the worker, or cancels its start, and does not wait. The zero order kills it at once.
+func (a *attempt) kill(order core.Kill) {
+	hadProcess := a.killer.kill(order)
 	if !hadProcess || a.tasks != nil { // also cancel the context of a sweep's worker, so that it starts no further task
 		a.killer.cancelStart()
 	}
@@ -153,7 +152,7 @@ func (a *attempt) kill(grace time.Duration, save bool) {
 
 // discard removes all files of the attempt.
 func (a *attempt) discard() {
-	a.kill(0, false)
+	a.kill(core.Kill{})
 	a.cancel()
 	<-a.done
 	a.results.withdraw()
@@ -180,7 +179,9 @@ type killer struct {
 	mu      sync.Mutex
 	process *process.Process // the most recently started process, or nil
 	killed  bool
-	save    bool // collect all files that the worker has changed, for its next attempt
+	reason  wire.Reason   // of the first order
+	grace   time.Duration // of the latest order
+	save    bool          // collect all files that the worker has changed, for its next attempt
 }
 
 // track records a process that has started, and kills it if the worker has been killed meanwhile.
@@ -189,18 +190,22 @@ func (k *killer) track(p *process.Process) {
 	defer k.mu.Unlock()
 	k.process = p
 	if k.killed {
-		p.Kill(0)
+		p.Kill(k.grace)
 	}
 }
 
 // kill kills the current process and all later ones. It reports whether there was a process.
-func (k *killer) kill(grace time.Duration, save bool) bool {
+func (k *killer) kill(order core.Kill) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if !k.killed {
+		k.reason = order.Reason
+	}
 	k.killed = true
-	k.save = save
+	k.grace = order.Grace
+	k.save = order.Save
 	if k.process != nil {
-		k.process.Kill(grace)
+		k.process.Kill(order.Grace)
 	}
 	return k.process != nil
 }
@@ -218,6 +223,13 @@ func (k *killer) wasKilled() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.killed
+}
+
+// killedFor returns why the worker was first killed. The reason is zero if it was not.
+func (k *killer) killedFor() wire.Reason {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.reason
 }
 
 func (k *killer) mustSave() bool {

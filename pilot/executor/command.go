@@ -194,7 +194,6 @@ func setCommand(ctx context.Context, w workerSettings, l *launch) error {
 	l.spec.Env = append(l.spec.Env, command.Env...)
 	l.spec.Dir = p.Dir
 	l.spec.Umask = disk.Umask(p.Umask)
-	l.spec.KillGrace = p.KillGrace
 	l.spec.Memory = p.Memory
 	l.spec.LowPriority = l.attempt.start.LowPriority
 	l.entry.LowPriority = l.attempt.start.LowPriority

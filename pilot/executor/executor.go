@@ -304,7 +304,7 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 		case k.AfterTask && t.tasks != nil:
 			t.tasks.dismiss(k.Key)
 		default:
-			t.kill(k.Grace, k.Save)
+			t.kill(k)
 		}
 	}
 
@@ -375,7 +375,7 @@ func (e *Executor) startCleanup() {
 	}
 	for _, t := range e.attempts {
 		t.cancel()
-		t.kill(0, false)
+		t.kill(core.Kill{})
 	}
 
 	go func() {

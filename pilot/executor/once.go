@@ -52,9 +52,6 @@ const (
 	// meetingFailureDelay is how long a worker waits before it reports that the startup exchange with
 	// worker 0 failed because of another worker. That other worker then reports the real cause first.
 	meetingFailureDelay = 10 * time.Second
-	// releaseGrace is the time between the termination and kill signals for processes that still run when
-	// worker 0's command has exited.
-	releaseGrace = 5 * time.Second
 )
 
 // meetWorkers exchanges hosts, directories and devices with the other workers, in a job whose
@@ -271,7 +268,7 @@ func (a *attempt) serveFirstWorker(c net.Conn, op access.Op) {
 		access.Relay(a.ctx, c, to, err)
 	case o != nil && op == access.Release:
 		o.released.Store(true)
-		a.killer.release(releaseGrace)
+		a.killer.release(wire.GracePeriod)
 		access.Answer(c, nil)
 	default:
 		access.Answer(c, errNoAccess)

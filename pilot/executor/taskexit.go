@@ -28,6 +28,22 @@ func classifyTask(ctx context.Context, w workerSettings, l *taskLaunch, exit wir
 	return exit, lost
 }
 
+// classifyKilled returns the exit of a task whose worker was killed for the given reason. If the job is being stopped, a
+// task that has run keeps its results. Otherwise the task runs again, unless it had reached its time limit before.
+func classifyKilled(exit wire.Exit, reason wire.Reason) wire.Exit {
+	jobStops := reason.Code == wire.ReasonJobEnded
+	switch {
+	case exit.Reason == wire.ExitLimit:
+		return exit
+	case jobStops && exit.Reason == wire.ExitProgram: // the task has ended just before the signal
+		return exit
+	case jobStops && exit.Reason == wire.ExitKilled:
+		exit.Why = reason
+		return exit
+	}
+	return wire.Exit{Reason: wire.ExitDrained}
+}
+
 // filledJavaHeap reports whether Java has run out of heap space. The heap is smaller than the memory limit, so
 // Java stops before it can be killed.
 func filledJavaHeap(stderr *taskStream) bool {

@@ -29,7 +29,14 @@ type taskSlot struct {
 	globs   glob.List // of --return
 	temp    taskTemp
 	outputs *taskOutputs
+
+	// starting is the context for starting a task's process. It ends startWait after the worker is killed. A process
+	// is running before its start is confirmed, and would otherwise be killed without its grace period.
+	starting context.Context
 }
+
+// startWait is how long a killed worker waits for a process that is being started.
+const startWait = 5 * time.Second
 
 // A taskLaunch is the state of one task. The stages of [prepareTask] fill it in.
 type taskLaunch struct {
@@ -91,6 +98,11 @@ func (a *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch
 	}
 	defer a.discardTaskOutput(slot)
 
+	starting, cancelStart := context.WithCancel(a.ctx)
+	defer cancelStart()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(startWait, cancelStart) })()
+	slot.starting = starting
+
 	a.started(w, worker, os.Getpid())
 	defer a.tasks.leave(a.start.Key)
 
@@ -98,6 +110,7 @@ func (a *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch
 	for {
 		next, err := a.tasks.next(ctx, a.start.Key)
 		if err != nil {
+			a.tasks.results.idle() // report the last results now: a job that is being stopped waits for them only briefly
 			o := outcome{Result: wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}}}
 			if errors.Is(err, errOverQuota) {
 				o.Exit.Why = wire.ReasonOf(err)
@@ -198,7 +211,10 @@ func (a *attempt) runTaskProgram(ctx context.Context, w workerSettings, l *taskL
 
 // runTaskProcess starts a task's process and waits until it exits or exceeds its wall time.
 func (a *attempt) runTaskProcess(ctx context.Context, w workerSettings, l *taskLaunch) (wire.Exit, error) {
-	proc, err := l.start(ctx, w)
+	if ctx.Err() != nil {
+		return wire.Exit{Reason: wire.ExitDrained}, nil
+	}
+	proc, err := l.start(l.slot.starting, w)
 	if err != nil {
 		return wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}, l.driver.failure()
 	}
@@ -207,8 +223,8 @@ func (a *attempt) runTaskProcess(ctx context.Context, w workerSettings, l *taskL
 	var timedOut atomic.Bool
 	if limit := w.program.Walltime; limit > 0 {
 		timer := time.AfterFunc(limit, func() {
-			timedOut.Store(true)
-			proc.Kill(-1)
+			timedOut.Store(!a.killer.wasKilled()) // the first cause counts
+			proc.Kill(wire.GracePeriod)
 		})
 		defer timer.Stop()
 	}
@@ -240,7 +256,10 @@ func (a *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunc
 
 	files, err := l.resetSlot(ctx, w, end.Exit)
 	err = errors.Join(runErr, err)
-	drained := a.killer.wasKilled() || end.Exit.Reason == wire.ExitDrained
+	if a.killer.wasKilled() {
+		end.Exit = classifyKilled(end.Exit, a.killer.killedFor())
+	}
+	drained := end.Exit.Reason == wire.ExitDrained
 
 	if err == nil && !drained {
 		if end.Exit.Deferred(w.program.Memory, w.program.MaxMemory) {

@@ -168,7 +168,6 @@ func (ts *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 		if overQuota && hadTurn || slices.Contains(ts.surplus, worker) {
 			delete(ts.workers, worker)
 			ts.mu.Unlock()
-			ts.results.idle()
 			return task{}, errOverQuota
 		}
 

@@ -37,7 +37,7 @@ const (
 	maxID               = 128              // bytes of a worker's ID
 	maxFrame            = 8 << 20          // bytes of argv and environment together, with framing
 	killTimeout         = 5 * time.Second  // timeout for killing the processes that one worker left running
-	closeTimeout        = 10 * time.Second // timeout for the guard processes to exit after Close, in addition to the workers' KillGrace
+	closeTimeout        = 10 * time.Second // timeout for the guard processes to exit after Close
 	defaultStartTimeout = 30 * time.Second // default for Config.StartTimeout
 )
 
@@ -135,9 +135,6 @@ type Spec struct {
 	// a user and a mount namespace, with the capabilities to make mounts there. Program must then be an absolute path,
 	// and not a script. For a new PID namespace, see SignalPipe. Unshare needs Linux.
 	Unshare uintptr
-	// KillGrace is how long the worker has between SIGTERM and SIGKILL when
-	// the supervisor is closed, and for Kill with a negative grace.
-	KillGrace time.Duration
 }
 
 // A Limit is a soft resource limit of a worker.
@@ -243,14 +240,11 @@ func (p *Process) Exit() Exit {
 }
 
 // Kill stops the worker. It sends SIGTERM to the worker's process group and, after grace, SIGKILL to all
-// of its descendants. A grace of zero kills immediately, and a negative grace means Spec.KillGrace.
+// of its descendants. A grace of zero kills immediately.
 //
 // Kill does not wait; see Done. It may be called again to shorten the grace, and does nothing once the
 // worker has ended.
 func (p *Process) Kill(grace time.Duration) {
-	if grace < 0 {
-		grace = max(0, p.spec.KillGrace)
-	}
 	select {
 	case <-p.done:
 	default:

@@ -222,39 +222,37 @@ func TestManyOrphansReaped(t *testing.T) {
 
 func TestKill(t *testing.T) {
 	sup := open(t, 1)
-	begin := func(id, script string, grace time.Duration) *process.Process {
-		s := sh(id, script)
-		s.KillGrace = grace
-		p := start(t, sup, s)
+	begin := func(id, script string) *process.Process {
+		p := start(t, sup, sh(id, script))
 		if line, err := bufio.NewReader(p.Stdout).ReadString('\n'); line != "up\n" {
 			t.Fatalf("%q, %v", line, err)
 		}
 		return p
 	}
-	p := begin("polite", `trap 'exit 7' TERM; echo up; while :; do sleep 0.01; done`, 0)
+	p := begin("polite", `trap 'exit 7' TERM; echo up; while :; do sleep 0.01; done`)
 	p.Kill(time.Minute)
 	if e := exit(t, p); e.Code != 7 || !e.Killed {
 		t.Errorf("polite worker: %+v", e)
 	}
-	p = begin("stubborn", `trap '' TERM; echo up; while :; do sleep 0.01; done`, 50*time.Millisecond)
-	p.Kill(-1)
+	p = begin("stubborn", `trap '' TERM; echo up; while :; do sleep 0.01; done`)
+	p.Kill(50 * time.Millisecond)
 	if e := exit(t, p); e.Signal != syscall.SIGKILL || !e.Killed {
 		t.Errorf("stubborn worker: %+v", e)
 	}
-	p = begin("shortened", `trap '' TERM; echo up; while :; do sleep 0.01; done`, 0)
+	p = begin("shortened", `trap '' TERM; echo up; while :; do sleep 0.01; done`)
 	p.Kill(time.Hour)
 	p.Kill(0)
 	if e := exit(t, p); e.Signal != syscall.SIGKILL || !e.Killed {
 		t.Errorf("shortened grace: %+v", e)
 	}
-	p = begin("stopped", `echo up; kill -STOP $$`, 0)
+	p = begin("stopped", `echo up; kill -STOP $$`)
 	p.Kill(time.Minute)
 	if e := exit(t, p); e.Signal != syscall.SIGTERM || !e.Killed {
 		t.Errorf("stopped worker: %+v", e)
 	}
 	p.Kill(0) // has no effect on a worker that has exited
 
-	p = begin("whole-tree", `trap '' TERM; (trap '' TERM; while :; do sleep 0.01; done) & echo up; wait; wait`, 0)
+	p = begin("whole-tree", `trap '' TERM; (trap '' TERM; while :; do sleep 0.01; done) & echo up; wait; wait`)
 	p.Kill(20 * time.Millisecond)
 	if e := exit(t, p); !e.Killed {
 		t.Errorf("whole tree: %+v", e)
@@ -483,20 +481,14 @@ func TestClose(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := sh("w", `trap 'echo bye; exit 5' TERM; echo up; while :; do sleep 0.01; done`)
-	s.KillGrace = time.Minute
-	p := start(t, sup, s)
-	r := bufio.NewReader(p.Stdout)
-	r.ReadString('\n')
+	p := start(t, sup, sh("w", `trap '' TERM; echo up; while :; do sleep 0.01; done`))
+	bufio.NewReader(p.Stdout).ReadString('\n')
 	guards := sup.GuardPIDs()
 	if err := sup.Close(); err != nil {
 		t.Error(err)
 	}
-	if e := exit(t, p); e.Code != 5 || !e.Killed {
+	if e := exit(t, p); e.Signal != syscall.SIGKILL || !e.Killed {
 		t.Errorf("exit %#v", e)
-	}
-	if line, _ := r.ReadString('\n'); line != "bye\n" {
-		t.Errorf("last line of output = %q, want bye", line)
 	}
 	for _, g := range guards {
 		if alive(g) {

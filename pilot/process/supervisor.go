@@ -44,7 +44,7 @@ type Spawner interface {
 	// Launch starts program in dir, as p's [Process.Spec] describes, and sets p's pipes. Unless it returns an
 	// error, it calls [Process.Finish] when the program has ended.
 	Launch(ctx context.Context, p *Process, program, dir string) error
-	// Kill implements [Process.Kill] for a grace that is not negative.
+	// Kill implements [Process.Kill].
 	Kill(p *Process, grace time.Duration)
 	// Family implements [Process.Family].
 	Family(p *Process) []int
@@ -361,9 +361,9 @@ func (sup *Supervisor) releaseSlot(slot int, p *Process) {
 	}
 }
 
-// Close kills the running workers, each with its KillGrace, stops the guards and removes all working
-// directories. It also removes the root, unless that contains other files. Close blocks for at most the
-// longest grace plus about 20 seconds. Further calls do nothing.
+// Close kills the running workers at once, stops the guards and removes all working directories. It also
+// removes the root, unless that contains other files. Close blocks for at most about 20 seconds. Further calls
+// do nothing.
 func (sup *Supervisor) Close() error {
 	sup.mu.Lock()
 	if sup.closed {
@@ -372,19 +372,17 @@ func (sup *Supervisor) Close() error {
 	}
 	sup.closed = true
 	var running []*Process
-	var grace time.Duration
 	for _, s := range sup.slots {
 		if s.proc != nil {
 			running = append(running, s.proc)
-			grace = max(grace, s.proc.spec.KillGrace)
 		}
 	}
 	sup.mu.Unlock()
 
-	timer := time.NewTimer(grace + closeTimeout)
+	timer := time.NewTimer(closeTimeout)
 	defer timer.Stop()
 	for _, p := range running {
-		p.Kill(-1)
+		p.Kill(0)
 	}
 wait:
 	for _, p := range running {

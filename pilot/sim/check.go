@@ -19,7 +19,7 @@ const (
 	// margin is the time allowed for the messages, kills and reports that follow the expiry of a lease.
 	margin = 15 * time.Second
 	// promptly is the time within which workers must be gone after their job ends, if there are no faults.
-	// Their grace period is one second.
+	// See also exitTime.
 	promptly = 5 * time.Second
 )
 

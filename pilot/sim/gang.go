@@ -164,7 +164,7 @@ func RunGang(cfg GangConfig) (Gang, error) {
 
 // gangSpec returns the specification of a parallel job with want workers.
 func gangSpec(w *world, want int) job.Spec {
-	return job.Spec{ID: w.jobID(), Want: want, Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second}}
+	return job.Spec{ID: w.jobID(), Want: want, Program: wire.Program{Argv: []string{"app"}}}
 }
 
 // count counts a message of the gang's search for slots.

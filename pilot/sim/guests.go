@@ -110,7 +110,7 @@ func RunGuests(cfg GuestsConfig) (Guests, error) {
 		ID:      w.jobID(),
 		Want:    min(cfg.Tasks, 65_536), // as the launcher sets it
 		Needs:   wire.Requirements{Guests: true},
-		Program: wire.Program{Argv: []string{"app"}, Table: "tasks", KillGrace: time.Second},
+		Program: wire.Program{Argv: []string{"app"}, Table: "tasks"},
 		Sweep:   cfg.sweep(),
 	}, cfg.Took)
 	j.steady = false

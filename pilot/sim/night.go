@@ -72,7 +72,7 @@ func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, lo
 	x.build(time.Second)
 	x.k.Run(5 * time.Second)
 	spec := job.Spec{ID: x.jobID(), Want: tasks, Lease: nodeLease, Alone: lease, Beat: nightBeat, Epoch: 1, Sweep: &sweep.Spec{Tasks: tasks, AwaitRecord: true},
-		Program:  wire.Program{Argv: []string{"app"}, Table: "tasks", KillGrace: time.Second},
+		Program:  wire.Program{Argv: []string{"app"}, Table: "tasks"},
 		Managers: func(string) job.Terms { return job.Terms{Lease: lease, Queue: true} }}
 	x.job = x.submit(spec, nightTask)
 	x.job.steady = false

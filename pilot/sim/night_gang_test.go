@@ -86,7 +86,7 @@ func newGangNight(seed uint64, cfg gangNightConfig, log func(time.Duration, stri
 
 	spec := cfg.spec
 	spec.ID, spec.Lease, spec.Alone, spec.Beat, spec.Epoch = w.jobID(), cmp.Or(cfg.lease, nodeLease), nightLease, gangBeat, 1
-	spec.Program.Argv, spec.Program.KillGrace, spec.Program.Network = []string{"app"}, time.Second, wire.NetworkJob
+	spec.Program.Argv, spec.Program.Network = []string{"app"}, wire.NetworkJob
 	spec.Managers = func(string) job.Terms { return job.Terms{Lease: nightLease, Queue: true} }
 	x.job = w.submit(spec, cfg.runs)
 	w.k.After(time.Second, x.checkHalves)

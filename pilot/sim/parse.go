@@ -201,7 +201,7 @@ func (p *parser) job() error {
 		return fmt.Errorf("job name %q is empty or already in use", j.name)
 	}
 	j.spec = job.Spec{Want: 1, Lease: 30 * time.Second, GangWait: time.Minute,
-		Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second, Root: wire.Digest{1, byte(len(p.s.jobs))}}}
+		Program: wire.Program{Argv: []string{"app"}, Root: wire.Digest{1, byte(len(p.s.jobs))}}}
 
 	err := p.options(map[string]func() error{
 		"workers":    func() (err error) { j.spec.Want, err = p.number("workers", 1, wire.MaxRanks); return },

@@ -104,7 +104,7 @@ func (s *Session) Run(workers int, limit time.Duration, start func(*Process)) Re
 	w := s.w
 	s.start = start
 	spec := job.Spec{ID: w.jobID(), Want: workers, Lease: nodeLease,
-		Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second, Root: wire.Digest{1}}}
+		Program: wire.Program{Argv: []string{"app"}, Root: wire.Digest{1}}}
 	if slices.ContainsFunc(s.sites, func(site Site) bool { return site.Managed }) {
 		spec.Lease, spec.Alone, spec.Managers = job.DefaultLease, nightLease, s.terms
 	}

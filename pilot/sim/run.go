@@ -224,7 +224,7 @@ func (w *world) planJobs(calm time.Duration) {
 			spec.OnFailure = job.Cancel
 		}
 
-		spec.Program = wire.Program{Argv: []string{"app"}, KillGrace: time.Second, Root: wire.Digest{1, byte(i)}}
+		spec.Program = wire.Program{Argv: []string{"app"}, Root: wire.Digest{1, byte(i)}}
 		if k.Chance(0.3) {
 			spec.Program.Root = wire.Digest{}
 		}

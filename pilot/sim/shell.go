@@ -201,13 +201,20 @@ func (w *world) end(n *node, p *process, exit wire.Exit) {
 	w.input(n, func(n *node) { n.core.Exited(w.local(n), p.key, result) })
 }
 
+// exitTime is the longest time that a program needs to exit after SIGTERM, unless its pilot is leaving.
+const exitTime = time.Second
+
 func (w *world) kill(n *node, x core.Kill) {
 	p := n.processes[x.Key]
 	if p == nil {
 		return
 	}
 	p.save = x.Save
-	w.k.After(w.k.Between(0, x.Grace)+w.opDelay(n, time.Millisecond, 20*time.Millisecond), func() {
+	grace := x.Grace
+	if grace == wire.GracePeriod {
+		grace = exitTime
+	}
+	w.k.After(w.k.Between(0, grace)+w.opDelay(n, time.Millisecond, 20*time.Millisecond), func() {
 		w.end(n, p, wire.Exit{Reason: wire.ExitKilled, Signal: 9, Why: x.Reason})
 	})
 }

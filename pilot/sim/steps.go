@@ -74,7 +74,7 @@ func RunSteps(cfg StepsConfig) (Steps, error) {
 	idleEnd := w.k.Now() + cfg.Idle
 	steps.Idle = w.measure(func() {}, func() bool { return w.k.Now() >= idleEnd })
 
-	program := wire.Program{Argv: []string{"app"}, KillGrace: time.Second}
+	program := wire.Program{Argv: []string{"app"}}
 	tasks := program
 	tasks.Table = "tasks"
 	steps.Sweep = w.measureJob(job.Spec{ID: w.jobID(), Want: slots, Program: tasks, Sweep: &sweep.Spec{Tasks: cfg.Tasks}}, cfg.Took)

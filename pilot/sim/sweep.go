@@ -88,7 +88,7 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 
 	r := Sweep{Tasks: cfg.Tasks, Slots: cfg.Slots, Seed: cfg.Seed, Kinds: make(map[string]int)}
 	first, began := w.k.Now(), clock()
-	spec := job.Spec{ID: w.jobID(), Want: cfg.Slots, Program: wire.Program{Argv: []string{"app"}, Table: "tasks", KillGrace: time.Second},
+	spec := job.Spec{ID: w.jobID(), Want: cfg.Slots, Program: wire.Program{Argv: []string{"app"}, Table: "tasks"},
 		Sweep: &sweep.Spec{Tasks: cfg.Tasks}}
 
 	if cfg.Away > 0 {

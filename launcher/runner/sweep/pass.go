@@ -74,7 +74,7 @@ func (p *pass) sort(j *workload.Job, ended []wire.TaskEnd) (final, deferred []wi
 			deferred = append(deferred, t)
 			continue
 		}
-		if exitOf(t.Exit) != 0 {
+		if exitOf(t.Exit) != 0 && !t.Exit.Stopped() {
 			p.failed[t.Index] = t.Exit
 		}
 		final = append(final, t)

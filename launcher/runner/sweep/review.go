@@ -66,7 +66,7 @@ func (r *review) skipUnnamed() {
 
 	var skipped []int
 	for _, index := range r.job.Unnamed {
-		if state := r.saved.State(index); state == tasks.Waiting || state == tasks.Failed {
+		if r.saved.State(index).Unfinished() {
 			r.rows[index] = tasks.Row{State: tasks.Skipped}
 			skipped = append(skipped, index)
 		}
@@ -168,9 +168,9 @@ func (r *review) shown(file string) string {
 
 // remaining returns the number of tasks that are to run.
 func (r *review) remaining() int {
-	n := r.saved.Count(tasks.Waiting) + r.saved.Count(tasks.Failed)
+	n := r.saved.Unfinished()
 	for index, row := range r.rows {
-		if was := r.saved.State(index); was == tasks.Waiting || was == tasks.Failed {
+		if r.saved.State(index).Unfinished() {
 			n--
 		}
 		if row.State == tasks.Waiting {

@@ -357,9 +357,9 @@ func (r *Run) ReportDemand() {
 	deferred, _ := r.pass.counts()
 	left := max(0, r.table.dir.Count(tasks.Waiting)-deferred)
 
-	// In a rerun, also count the tasks that the task table still lists as failed, because they will run again.
+	// In a rerun, also count the tasks that the task table still lists as failed or stopped, because they will run again.
 	if r.job.EarlierRun != "" && !r.pass.isLater() {
-		left += r.table.dir.Count(tasks.Failed)
+		left += r.table.dir.Count(tasks.Failed) + r.table.dir.Count(tasks.Stopped)
 	}
 	r.env.Demand.Tasks(left)
 }

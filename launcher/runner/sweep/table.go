@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -68,7 +69,9 @@ func (t *table) isDoneDir(name string) bool {
 }
 
 // unfinished returns the number of tasks that are neither done nor skipped.
-func (t *table) unfinished() int { return t.dir.Count(tasks.Waiting) + t.dir.Count(tasks.Failed) }
+func (t *table) unfinished() int {
+	return t.tasks.Count() - t.dir.Count(tasks.Done) - t.dir.Count(tasks.Skipped)
+}
 
 func (t *table) allDone() bool { return t.unfinished() == 0 }
 
@@ -90,9 +93,9 @@ func nothingToRun(list *tasks.Sweep, rows taskRows) error {
 	return err
 }
 
-// failedDirs returns the names of the failed tasks' directories, if all tasks of a sweep have ended.
+// failedDirs returns the names of the failed tasks' directories, if all tasks of a sweep have ended by themselves.
 func (t *table) failedDirs() (failed map[string]bool, ended bool) {
-	if t.dir.Count(tasks.Waiting) > 0 {
+	if t.dir.Count(tasks.Waiting)+t.dir.Count(tasks.Stopped) > 0 {
 		return nil, false
 	}
 
@@ -107,9 +110,10 @@ func (t *table) failedDirs() (failed map[string]bool, ended bool) {
 
 // Exit statuses that follow the conventions of a shell.
 const (
-	exitTimeout  = 124     // as in timeout(1)
-	exitNotFound = 127     // the program cannot be found
-	exitKilled   = 128 + 9 // the program got SIGKILL
+	exitTimeout    = 124      // as in timeout(1)
+	exitNotFound   = 127      // the program cannot be found
+	exitKilled     = 128 + 9  // the program got SIGKILL
+	exitTerminated = 128 + 15 // the program got SIGTERM
 )
 
 // exitOf returns the exit status of a task.
@@ -121,6 +125,8 @@ func exitOf(e wire.Exit) int {
 		return exitKilled
 	case e.Reason == wire.ExitProgram:
 		return int(e.Code)
+	case e.Stopped():
+		return cmp.Or(int(e.Code), exitTerminated) // 0 would mean that the task is done
 	case e.Reason == wire.ExitLimit:
 		return exitTimeout
 	case e.Reason == wire.ExitStartFailed:

@@ -35,10 +35,12 @@ function outcomeNotices(o) {
 
 function progressCard(o) {
   const unit = o.sweep ? "task" : "worker";
-  const rest = o.total - o.done - o.failed - o.running;
+  const stopped = o.stopped ?? 0;
+  const rest = o.total - o.done - o.failed - stopped - o.running;
   const counts = [
     ["good", "done", o.done, "done"],
     ["bad", "failed", o.failed, "failed"],
+    ["warn", "stopped", stopped, "stopped"],
     ["busy", "running", o.running, "running"],
     ["idle", o.state === "running" ? "waiting" : "unfinished", rest, o.sweep || o.state === "running" ? "waiting" : "stopped"],
   ];

@@ -40,6 +40,7 @@ type Summary struct {
 	Total     int             `json:"total"`
 	Done      int             `json:"done"`
 	Failed    int             `json:"failed"`
+	Stopped   int             `json:"stopped,omitempty"` // tasks that were running when the sweep was stopped
 	Running   int             `json:"running"`
 	Remaining float64         `json:"remaining_s,omitempty"` // estimated remaining time
 	Cost      float64         `json:"usd,omitempty"`
@@ -119,6 +120,7 @@ func (s *source) summary() Summary {
 	if sweep := status.Sweep; sweep != nil {
 		line.Sweep = true
 		line.Total, line.Done, line.Failed = sweep.Tasks, sweep.Done, sweep.Failed
+		line.Stopped = sweep.Stopped
 	}
 
 	switch {

@@ -196,7 +196,7 @@ func (r *Run) addTask(at float64, place Place, t *record.TaskEnded) {
 		start = t.Started - float64(r.info.Time.UnixMicro())/1e6
 	}
 	one := row{
-		state:   stateOfExit(t.Exit),
+		state:   stateOfTask(t.Exit, t.Stopped()),
 		exit:    int16(t.Exit),
 		place:   r.table.places.id(place),
 		start:   min(max(0, start), at), // the pilot may lie
@@ -377,12 +377,12 @@ func (r *Run) readMissingTasks() {
 			one.changed = r.table.changes.id(from.Outdated)
 		}
 
-		missing := from.State == tasks.Done || from.State == tasks.Failed && repair
+		missing := from.State == tasks.Done || (from.State.Ended() && repair)
 		if !addsRows || !missing || r.table.rows[i].state.ended() {
 			continue
 		}
 		one := row{
-			state:   stateOfExit(from.Exit),
+			state:   stateOfTask(from.Exit, from.State == tasks.Stopped),
 			exit:    int16(from.Exit),
 			place:   r.table.places.id(Place{from.Site, from.Host}),
 			run:     r.table.runs.id(cmp.Or(from.Run, unknownRun)),

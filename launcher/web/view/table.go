@@ -21,7 +21,7 @@ const (
 	skipped // unfinished, and no longer named by the sweep
 	done
 	failed
-	stopped // only for workers: the attempt was lost or stopped
+	stopped // the task was stopped with its run, or the worker was lost or stopped
 	stateCount
 )
 
@@ -31,9 +31,12 @@ func (s state) String() string { return stateNames[s] }
 
 func (s state) ended() bool { return s >= done }
 
-func stateOfExit(exit int) state {
-	if exit == 0 {
+func stateOfTask(exit int, wasStopped bool) state {
+	switch {
+	case exit == 0:
 		return done
+	case wasStopped:
+		return stopped
 	}
 	return failed
 }

@@ -24,7 +24,7 @@ const (
 // A Task is one row of the table of tasks.
 type Task struct {
 	Task   int      `json:"task"`
-	State  string   `json:"state"`            // "waiting", "running", "skipped", "done" or "failed"; for a worker also "stopped"
+	State  string   `json:"state"`            // "waiting", "running", "skipped", "done", "failed" or "stopped"
 	Params []string `json:"params,omitempty"` // the value of each parameter
 	Run    string   `json:"run,omitempty"`    // the run in which the task ended
 	Place

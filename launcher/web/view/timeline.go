@@ -137,7 +137,7 @@ func (r *Run) busyWorkers(w Window) bySite {
 
 	busy := make(bySite)
 	attempts := h.wasted
-	if r.info.Ended && t.count[waiting] > 0 { // otherwise the stopped workers were idle
+	if r.info.Ended && t.count[waiting] > 0 && t.count[stopped] == 0 { // otherwise the stopped workers were idle, or their tasks have rows
 		attempts = slices.Concat(attempts, h.cutShort)
 	}
 	for _, s := range attempts {

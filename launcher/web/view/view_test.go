@@ -329,6 +329,17 @@ func TestExtendedSweep(t *testing.T) {
 	})
 }
 
+func TestStoppedTask(t *testing.T) {
+	state := newState(t)
+	r := viewtest.NewRun(t, state, record.RunStarted{}, array(2))
+	r.At(1, ended("lab", record.TaskEnded{Task: 1, Exit: 143}, record.TaskEnded{Task: 2, Exit: 143, Code: wire.ReasonJobEnded}))
+	run := open(t, state, r.Name)
+
+	o := run.Overview(10)
+	check(t, "failed and stopped", []int{o.Failed, o.Stopped}, []int{1, 1})
+	check(t, "stopped tasks", numbers(query(t, run, view.Query{State: "stopped"}).Rows), []int{2})
+}
+
 func TestSkippedTask(t *testing.T) {
 	state := newState(t)
 	sweep := &tasks.Sweep{Numbers: []int{1, 2}}

@@ -27,11 +27,15 @@ const (
 	Waiting State = "waiting" // the task has not ended, or its results have not arrived
 	Done    State = "done"    // the task exited with status 0
 	Failed  State = "failed"
+	Stopped State = "stopped" // the task was running when its run was stopped
 	Skipped State = "skipped" // the task is not done, and the flags of the latest run do not name it
 )
 
 // Ended reports whether a task in state s has an outcome.
-func (s State) Ended() bool { return s == Done || s == Failed }
+func (s State) Ended() bool { return s == Done || s == Failed || s == Stopped }
+
+// Unfinished reports whether a rerun runs a task in state s.
+func (s State) Unfinished() bool { return s != Done && s != Skipped }
 
 // A Row is the outcome of one task. Each field is a column, and the functions in this file are the only ones
 // that list them.

@@ -27,7 +27,7 @@ type rowRef struct {
 // blockSize is the size in bytes after which a block gets no further row.
 const blockSize = math.MaxUint16
 
-var states = [...]State{Waiting, Done, Failed, Skipped}
+var states = [...]State{Waiting, Done, Failed, Skipped, Stopped}
 
 func newRows(n int) rows { return rows{refs: make([]rowRef, n), ids: make(map[labels]int)} }
 

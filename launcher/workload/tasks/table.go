@@ -36,6 +36,7 @@ type Table struct {
 	rows       rows
 	done       int
 	failed     int
+	stopped    int
 	skipped    int
 	unknown    int     // see [Table.Unknown]
 	hasObjects bool    // some result may be a JSON object
@@ -80,6 +81,8 @@ func (t *Table) count(s State, n int) {
 		t.done += n
 	case Failed:
 		t.failed += n
+	case Stopped:
+		t.stopped += n
 	case Skipped:
 		t.skipped += n
 	}
@@ -92,11 +95,16 @@ func (t *Table) Count(s State) int {
 		return t.done
 	case Failed:
 		return t.failed
+	case Stopped:
+		return t.stopped
 	case Skipped:
 		return t.skipped
 	}
-	return t.sweep.Count() - t.done - t.failed - t.skipped
+	return t.Unfinished() - t.failed - t.stopped
 }
+
+// Unfinished returns the number of tasks that are neither done nor skipped.
+func (t *Table) Unfinished() int { return t.sweep.Count() - t.done - t.skipped }
 
 // Unknown returns the number of outcomes that [Table.Read] has ignored, because the sweep lacks their tasks. A later
 // run has added those.

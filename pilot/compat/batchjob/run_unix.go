@@ -18,12 +18,13 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 // killWait is the time between SIGTERM and SIGKILL for a job that cancels or requeues itself, like Slurm's
 // KillWait.
-const killWait = 30 * time.Second
+const killWait = wire.GracePeriod
 
 // ownGroup reports whether the script gets its own process group, so that this process controls which
 // signals it receives and when. Systems other than Linux have no guard process and kill a worker through

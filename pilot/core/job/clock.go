@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -71,6 +72,9 @@ func (p *Primary) Tick(now time.Duration, fx *Effects) {
 	}
 
 	p.haltIfStuck(now, fx)
+	if p.awaitsStop() {
+		p.reportLingering(now, fx)
+	}
 	if p.awaitsStop() && now >= p.state.stopDeadline {
 		p.close(now, *p.state.stopping, fx)
 	}
@@ -135,7 +139,7 @@ func (p *Primary) Next() time.Duration {
 
 	next := p.advert.due
 	if p.awaitsStop() {
-		next = min(next, p.state.stopDeadline)
+		next = min(next, cmp.Or(p.state.lingerAt, p.state.stopDeadline))
 	}
 
 	g := p.Gathering

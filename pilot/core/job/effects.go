@@ -131,6 +131,7 @@ type Effects struct {
 	Sandboxed   []Sandboxed
 	Dispersed   *Dispersed
 	Outvoted    bool // the launcher has begun to hold back grants, because silent sites may be running the gang
+	Lingering   int  // number of workers that still run some seconds after the job began to stop
 	Ended       *End
 }
 

@@ -8,10 +8,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
+// lingerTime is how long stopped workers may run before the user is told that the job waits for them.
+const lingerTime = 5 * time.Second
+
 // A runState records whether a job is active, is being stopped, or has ended.
 type runState struct {
 	stopping     *End // the outcome, while the workers are being stopped
 	stopDeadline time.Duration
+	lingerAt     time.Duration // when to report the workers that have not exited since the stop; 0 if no report is due
+	hurried      bool          // see [Primary.Hurry]
 	end          *End
 	endedAt      time.Duration
 	lastFailure  wire.Reason
@@ -19,6 +24,11 @@ type runState struct {
 
 // active reports whether the job is neither being stopped nor has ended.
 func (s *runState) active() bool { return s.stopping == nil && s.end == nil }
+
+// stopReason returns the reason for stopping the workers of a job that is being stopped.
+func (s *runState) stopReason() wire.Reason {
+	return wire.Reason{Code: wire.ReasonJobEnded, Name: string(s.stopping.Outcome)}
+}
 
 // sitesFailed returns the outcome of a job that cannot continue because its sites have failed. The reason
 // is the latest failure.
@@ -46,6 +56,22 @@ func (p *Primary) Cancel(now time.Duration, outcome Outcome, graceful bool, fx *
 	default:
 		p.state.stopping = &end
 	}
+	p.finish(now, fx)
+}
+
+// Hurry ends the grace period of a job that is being stopped. Its running workers and tasks are killed, and their files
+// are not collected. The job still waits for the results of those that had finished.
+func (p *Primary) Hurry(now time.Duration, fx *Effects) {
+	if !p.awaitsStop() {
+		return
+	}
+
+	p.state.hurried = true
+	p.state.lingerAt = 0
+	for _, m := range p.Pilots.sorted {
+		p.stopWorkers(now, m, fx)
+	}
+	p.policy.discardStopped(now, fx)
 	p.finish(now, fx)
 }
 
@@ -84,9 +110,9 @@ func (p *Primary) halt(now time.Duration, end End, fx *Effects) {
 	}
 
 	p.state.stopping = &end
-	p.state.stopDeadline = now + cmp.Or(p.spec.Program.KillGrace, defaultKillGrace) + collectTimeout
-	why := wire.Reason{Code: wire.ReasonJobEnded, Name: string(end.Outcome)}
-	p.policy.stop(why)
+	p.state.stopDeadline = now + wire.GracePeriod + collectTimeout
+	p.state.lingerAt = now + lingerTime
+	p.policy.stop(p.state.stopReason())
 	for _, i := range p.ranks.open {
 		p.ranks.finish(i, rankStopped)
 	}
@@ -94,15 +120,42 @@ func (p *Primary) halt(now time.Duration, end End, fx *Effects) {
 	p.ranks.open = nil
 	for _, m := range p.Pilots.sorted {
 		p.Gathering.refuseHeld(now, m, 0, fx)
-		for _, i := range m.live {
-			if p.ranks.all[i].state < rankExited {
-				p.courier.stop(now, m, stop{Attempt: p.ranks.newest(i), keep: true, reason: why}, fx)
-			}
-		}
+		p.stopWorkers(now, m, fx)
 	}
 
 	p.Gathering.reset()
 	p.replan(now)
+}
+
+// stopWorkers orders a pilot to stop its running workers, and to keep their files. The order keeps them even in a
+// hurry, because a worker may have finished while the order was on its way. See TestHurryCollectsFinishedWorker.
+func (p *Primary) stopWorkers(now time.Duration, m *member, fx *Effects) {
+	for _, i := range m.live {
+		if p.ranks.all[i].state < rankExited {
+			p.courier.stop(now, m, stop{Attempt: p.ranks.newest(i), keep: true, now: p.state.hurried, reason: p.state.stopReason()}, fx)
+		}
+	}
+}
+
+// finishStopped ends rank i of a job that is being stopped, without collecting its files.
+func (p *Primary) finishStopped(now time.Duration, i uint32, fx *Effects) {
+	p.unassign(now, i, fx)
+	p.ranks.finish(i, rankStopped)
+	p.ranks.update(fx, i, Stopped, wire.Reason{})
+}
+
+// reportLingering reports, once, the workers that have not exited some time after the job began to stop.
+func (p *Primary) reportLingering(now time.Duration, fx *Effects) {
+	if p.state.lingerAt == 0 || now < p.state.lingerAt {
+		return
+	}
+
+	p.state.lingerAt = 0
+	for _, r := range p.ranks.all {
+		if r.state == rankRunning {
+			fx.Lingering++
+		}
+	}
 }
 
 // close ends the job now and notifies its pilots. If [Primary.halt] was called earlier, its outcome

@@ -103,6 +103,8 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 	h.saving = p.state.stopping == nil && leftFiles && p.spec.OnFailure == Replace
 
 	switch {
+	case p.state.hurried && res.Exit.Stopped():
+		p.finishStopped(now, i, fx)
 	case h.saving || reason == wire.ExitLimit || p.state.stopping != nil:
 		g.collect(i, h.saving, fx)
 	case reason == wire.ExitProgram && (res.Exit.OK() || h.retries >= p.spec.Retries):
@@ -120,6 +122,14 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 			g.countLoss(now, m, i, whyEnded(res.Exit), fx)
 		}
 		p.lose(now, i, res.Exit, fx)
+	}
+}
+
+func (g *Gang) discardStopped(now time.Duration, fx *Effects) {
+	for i, r := range g.p.ranks.all {
+		if r.state == rankExited && r.result.Exit.Stopped() {
+			g.p.finishStopped(now, uint32(i), fx)
+		}
 	}
 }
 

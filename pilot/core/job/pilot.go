@@ -292,7 +292,7 @@ func (p *Pilot) Tick(now time.Duration, fx *Effects) {
 	for _, w := range p.Workers.all {
 		if w.ends != 0 && now >= w.ends {
 			w.ends = 0
-			p.Workers.end(now, w, false, wire.ExitLimit, p.grace(), wire.Reason{Code: wire.ReasonOverTime}, fx)
+			p.Workers.end(now, w, false, wire.ExitLimit, wire.GracePeriod, wire.Reason{Code: wire.ReasonOverTime}, fx)
 		}
 	}
 

@@ -96,7 +96,7 @@ func (p *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, rented bool, fx *E
 			w.surplus, w.discard = true, true
 			fx.Kills = append(fx.Kills, Kill{Key: p.Workers.key(w), Reason: wire.Reason{Code: wire.ReasonEnoughWorkers}, AfterTask: true})
 		case here:
-			p.Workers.end(now, w, true, wire.ExitKilled, p.grace(), wire.Reason{Code: wire.ReasonEnoughWorkers}, fx)
+			p.Workers.end(now, w, true, wire.ExitKilled, wire.GracePeriod, wire.Reason{Code: wire.ReasonEnoughWorkers}, fx)
 		}
 	}
 

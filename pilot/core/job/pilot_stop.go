@@ -25,7 +25,7 @@ func (p *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 		if w.state == wire.WorkerExited && m.Keep && w.changed <= p.Reports.acked {
 			p.Workers.touch(w) // report the exit again: the primary acknowledged it, but still asks to stop the worker
 		}
-		grace := p.grace()
+		grace := wire.GracePeriod
 		if m.Now {
 			grace = 0
 		}
@@ -72,7 +72,7 @@ func (p *Pilot) Close(now time.Duration, why wire.ExitReason, fx *Effects) {
 }
 
 // Drain stops the running workers because the pilot is leaving. They have the duration grace to save their
-// state; 0 means the program's own grace period.
+// state; 0 means [wire.GracePeriod].
 func (p *Pilot) Drain(now time.Duration, reason wire.Reason, grace time.Duration, fx *Effects) {
 	p.Tasks.Recall(reason, fx)
 	p.Pause(now, reason, grace, fx)
@@ -83,7 +83,7 @@ func (p *Pilot) Pause(now time.Duration, reason wire.Reason, grace time.Duration
 	p.Tasks.Return(fx)
 	for _, w := range slices.Clone(p.Workers.all) {
 		if w.state < wire.WorkerExited {
-			p.Workers.end(now, w, false, wire.ExitDrained, cmp.Or(grace, p.grace()), reason, fx)
+			p.Workers.end(now, w, false, wire.ExitDrained, cmp.Or(grace, wire.GracePeriod), reason, fx)
 		}
 	}
 	p.Reports.report(now, fx)
@@ -104,5 +104,3 @@ func (p *Pilot) Evict(now time.Duration, reason wire.Reason, fx *Effects) time.D
 	p.Reports.report(now, fx)
 	return now - p.Workers.evictedAt
 }
-
-func (p *Pilot) grace() time.Duration { return cmp.Or(p.program.KillGrace, defaultKillGrace) }

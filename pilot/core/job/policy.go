@@ -68,6 +68,8 @@ type lifetime interface {
 	postponeFailure(now time.Duration) bool
 	// stop is called when the job begins to stop its workers.
 	stop(why wire.Reason)
+	// discardStopped is called by [Primary.Hurry]. The job no longer waits for the files of stopped workers or tasks.
+	discardStopped(now time.Duration, fx *Effects)
 }
 
 // succession handles the change of a job's primary.

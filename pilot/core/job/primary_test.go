@@ -99,6 +99,51 @@ func TestGracefulCancelTimesOut(t *testing.T) {
 	}
 }
 
+// The user is told, once, that a job waits for workers that use their grace period. The job outlasts that period.
+func TestLingeringWorkers(t *testing.T) {
+	p, fx := start(t, spec(2))
+	running := wire.Status{Attempt: wire.Attempt{Rank: 1, Attempt: 1}, State: wire.WorkerRunning}
+	p.Report(0, pilot, &wire.Report{Job: id, Epoch: 1, Seq: 1, Workers: []wire.Status{running}}, fx)
+	p.Cancel(0, job.Interrupted, true, fx)
+
+	for now := time.Duration(0); now < wire.GracePeriod+10*time.Second; now = max(now+1, p.Next()) {
+		p.Tick(now, fx)
+	}
+	if fx.Lingering != 1 || p.Ended() != nil {
+		t.Errorf("%d workers were reported, and the end is %+v; want 1 worker and no end", fx.Lingering, p.Ended())
+	}
+}
+
+// A job in a hurry kills its workers, and does not wait for their files. It still collects a worker that had finished.
+func TestHurryCollectsFinishedWorker(t *testing.T) {
+	stopped := wire.Exit{Reason: wire.ExitKilled, Why: wire.Reason{Code: wire.ReasonJobEnded}}
+	p, fx := start(t, spec(3))
+	p.Cancel(0, job.Interrupted, true, fx)
+	p.Report(0, pilot, &wire.Report{Job: id, Epoch: 1, Seq: 1, Workers: []wire.Status{status(0, 1, stopped)}}, fx)
+
+	fx = new(job.Effects)
+	p.Hurry(0, fx)
+	orders := 0
+	for _, s := range fx.Sends {
+		if m, ok := s.Msg.(*wire.Stop); ok && m.Now && m.Keep {
+			orders++
+		}
+	}
+	if orders != 2 {
+		t.Errorf("got %d orders to kill a worker at once and keep its files, want 2", orders)
+	}
+
+	finished := wire.Exit{Reason: wire.ExitProgram}
+	p.Report(0, pilot, &wire.Report{Job: id, Epoch: 1, Seq: 2, Workers: []wire.Status{status(1, 1, stopped), status(2, 1, finished)}}, fx)
+	if len(fx.Collects) != 1 || p.Ended() != nil {
+		t.Fatalf("got the downloads %+v and the end %+v, want only a download for the finished worker", fx.Collects, p.Ended())
+	}
+	p.Collected(0, pilot, fx.Collects[0].ID(), "", fx)
+	if p.Ended() == nil {
+		t.Error("the job still waits for the files of a stopped worker")
+	}
+}
+
 // A pilot repeats a claim until it gets an answer. The repetition must not get it another worker.
 func TestRepeatedClaim(t *testing.T) {
 	s := spec(2)

@@ -11,10 +11,9 @@ import (
 
 // Limits and defaults of a job.
 const (
-	MaxRetries       = 1000
-	DefaultLease     = 10 * time.Minute
-	DefaultGangWait  = 10 * time.Minute
-	defaultKillGrace = 5 * time.Second
+	MaxRetries      = 1000
+	DefaultLease    = 10 * time.Minute
+	DefaultGangWait = 10 * time.Minute
 )
 
 // FailurePolicy selects what happens when a worker is lost: its node died, its pilot left or killed it, or

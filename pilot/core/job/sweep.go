@@ -187,9 +187,7 @@ func (s *Sweep) runs(node wire.NodeID, a wire.Attempt) bool {
 func (s *Sweep) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 	p := s.p
 	if p.state.stopping != nil {
-		p.unassign(now, i, fx)
-		p.ranks.finish(i, rankStopped)
-		p.ranks.update(fx, i, Stopped, wire.Reason{})
+		p.finishStopped(now, i, fx)
 		return
 	}
 
@@ -217,6 +215,8 @@ func (s *Sweep) workersChanged(now time.Duration, m *member, fx *Effects) {
 func (s *Sweep) pilotUp(now time.Duration, m *member) { s.tasks.Up(now, m.id) }
 func (s *Sweep) stop(why wire.Reason)                 { s.tasks.Stop(why) }
 func (s *Sweep) next() (time.Duration, bool)          { return s.tasks.Next() }
+
+func (s *Sweep) discardStopped(time.Duration, *Effects) { s.tasks.DiscardStopped() }
 
 func (s *Sweep) pilotLost(now time.Duration, m *member, why wire.Reason, fx *Effects) {
 	if !m.ranWorker && !why.IsZero() {

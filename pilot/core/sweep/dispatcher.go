@@ -42,6 +42,8 @@ type Dispatcher struct {
 	fromOwn, fromGuests collector // separate, so that guests cannot delay the results of other pilots
 
 	unrecorded int // number of result bundles, of all pilots, that are downloaded but not yet on the launcher's disk
+
+	discardsStopped bool // see [Dispatcher.DiscardStopped]
 }
 
 // New returns the dispatcher of a new sweep. lease is how long pilots continue without the sweep's
@@ -375,6 +377,9 @@ func (d *Dispatcher) Stop(reason wire.Reason) {
 	d.Takeover.AwaitNoSites()
 }
 
+// DiscardStopped makes a stopped sweep end without the output and files of the tasks that were stopped.
+func (d *Dispatcher) DiscardStopped() { d.discardsStopped = true }
+
 // Stopped returns the reason why dispatching has stopped, or the zero Reason if it has not.
 func (d *Dispatcher) Stopped() wire.Reason { return d.stopped }
 
@@ -387,11 +392,17 @@ func (d *Dispatcher) Ended() bool {
 		return d.left == 0 && !d.Hosts.Awaiting()
 	}
 	for _, p := range d.active {
-		if p.assigned > 0 || len(p.gathers) > 0 {
+		if p.assigned > 0 || slices.ContainsFunc(p.gathers, d.awaits) {
 			return false
 		}
 	}
 	return !d.Takeover.InRollCall()
+}
+
+// awaits reports whether a stopped sweep waits for a download.
+func (d *Dispatcher) awaits(g gather) bool {
+	hasFinished := slices.ContainsFunc(g.bundle.Ended, func(e wire.TaskEnd) bool { return !e.Exit.Stopped() })
+	return hasFinished || !d.discardsStopped
 }
 
 // Gathering reports whether results are being collected, or nodes are still reporting them after a

@@ -236,6 +236,53 @@ func TestMaxFails(t *testing.T) {
 	}
 }
 
+// A stopped attempt is the result of its task only in a sweep that is being stopped, and wants its files.
+func TestStoppedTask(t *testing.T) {
+	stopped := wire.Exit{Reason: wire.ExitKilled, Why: wire.Reason{Code: wire.ReasonJobEnded}}
+	stop := func(w *world) { w.d.Stop(stopped.Why) }
+	hurry := func(w *world) {
+		stop(w)
+		w.d.DiscardStopped()
+	}
+
+	for name, c := range map[string]struct {
+		act          func(*world) // called while task 1 runs
+		at           time.Duration
+		stalls       bool // no download ends after task 0
+		wantReason   wire.ExitReason
+		wantAttempts int
+	}{
+		"stopped":                 {act: stop, at: 90 * time.Second, wantReason: wire.ExitKilled, wantAttempts: 1},
+		"discarded":               {act: hurry, at: 90 * time.Second, wantAttempts: 1},
+		"by an earlier launcher":  {act: func(*world) {}, wantReason: wire.ExitProgram, wantAttempts: 2},
+		"discarded in a download": {act: stop, at: 90 * time.Second, stalls: true, wantAttempts: 1},
+	} {
+		w := newWorld(t, sweep.Spec{Tasks: 2, Retries: 1})
+		w.bulky = true
+		w.took = func(*machine, uint32) time.Duration { return time.Minute }
+		w.exit = func(_ *machine, task, attempt uint32) wire.Exit {
+			if task == 1 && attempt == 1 {
+				return stopped
+			}
+			return wire.Exit{Reason: wire.ExitProgram}
+		}
+		m := w.add("a", 1)
+		w.after(c.at, func() { c.act(w) })
+		if c.stalls {
+			w.after(c.at, func() { w.stalls = m })
+			w.after(3*time.Minute, func() { hurry(w) })
+		}
+
+		w.run(time.Hour)
+		if !w.d.Ended() || !w.done[0].Exit.OK() {
+			t.Errorf("%s: Ended() = %v with the results %+v, want an end with task 0 done", name, w.d.Ended(), w.done)
+		}
+		if got := w.done[1].Exit.Reason; got != c.wantReason || w.starts[1] != c.wantAttempts {
+			t.Errorf("%s: task 1 has the reason %d after %d attempts, want %d after %d", name, got, w.starts[1], c.wantReason, c.wantAttempts)
+		}
+	}
+}
+
 // The sweep's exit status is that of the failed tasks if they agree, and 1 if they differ.
 func TestStatus(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -41,7 +41,8 @@
 // pilot run in order, after those that wait unless First is set. With Recall set, it withdraws those of the listed tasks that have not started. The
 // executor answers every task that it received exactly once, with a [wire.TaskEnd] in some bundle. A task
 // that was recalled, or whose worker was asked to stop, has the exit reason [wire.ExitDrained]. Such a
-// task runs elsewhere, and its answer is sent without waiting for other tasks. Bundles are numbered
+// task runs elsewhere, and its answer is sent without waiting for other tasks. If the whole job is
+// stopped, a running task has results instead; see [wire.Exit.Stopped]. Bundles are numbered
 // consecutively from 1 and passed to the node's TasksEnded. [BundleWait] and BundleBytes determine when a
 // bundle is closed. The executor stores a bundle's files until the effect Discards names it.
 // The program's wall time limit applies to each task.

@@ -174,6 +174,12 @@ func (s *sweepPrinter) ended(d record.TasksEnded, printed *repeats, verbose, std
 			}
 			continue
 		}
+		if t.Stopped() {
+			if verbose {
+				lines = append(lines, fmt.Sprintf("task %d stopped at %s after %s", t.Task, d.Site, Seconds(t.Seconds)))
+			}
+			continue
+		}
 
 		kind := newFailure
 		if !verbose {
@@ -205,10 +211,13 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 	if st.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", st.Failed)
 	}
+	if st.Stopped > 0 {
+		text += fmt.Sprintf(", %d stopped", st.Stopped)
+	}
 	if st.Undelivered > 0 {
 		text += fmt.Sprintf(", %d not downloaded", st.Undelivered)
 	}
-	missing := st.Tasks - st.Done - st.Failed - st.Undelivered
+	missing := st.Tasks - st.Done - st.Failed - st.Stopped - st.Undelivered
 	if missing > 0 && d.Attachable {
 		text += fmt.Sprintf(", %d without a result here", missing)
 	} else if missing > 0 {
@@ -227,7 +236,7 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 	case d.Attachable: // the command's last line recommends attach
 	case st.Failed > 0:
 		text = hint.Add(text, "run the failed tasks again with zorilla rerun "+run)
-	case missing > 0:
+	case missing+st.Stopped > 0:
 		text = hint.Add(text, "run the remaining tasks with zorilla rerun "+run)
 	}
 	return append(lines, text)
