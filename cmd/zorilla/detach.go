@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"strings"
 	"time"
@@ -151,7 +150,7 @@ func (d *detachedDisplay) show(job *workload.Job, session *frontend.Session, exe
 		d.warn("%s", unreadPipe)
 	}
 
-	graceful, restoreSignals := signal.NotifyContext(graceful, stopsRun()...)
+	signals, graceful, restoreSignals := listenDetached(graceful)
 	defer restoreSignals()
 
 	start := startup{inSession: session != nil}
@@ -160,6 +159,7 @@ func (d *detachedDisplay) show(job *workload.Job, session *frontend.Session, exe
 		if _, output := e.Data.(record.OutputWritten); output || detached {
 			return
 		}
+		signals.run.Store(e.Run)
 		d.parent.Event(e)
 		if start.add(e.Data) && graceful.Err() == nil {
 			detached = true

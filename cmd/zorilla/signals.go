@@ -5,8 +5,8 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Every command that acts on remote machines handles signals as follows:
@@ -25,11 +26,15 @@ import (
 //	SIGPIPE          the output has no reader; only the write fails
 //	SIGQUIT          exit at once, without cleaning up
 //
+// A shutdown sends SIGTERM too, and must not cancel a run that can continue at its sites. The launcher of such a run
+// exits on SIGTERM if it is detached or has lost its terminal, and "zorilla attach" takes the run over.
+//
 // SIGHUP and SIGPIPE are caught, not ignored, because child processes inherit ignored signals. If SIGHUP
 // was already ignored at startup (nohup), it remains ignored, for child processes too.
 //
 // On Windows, Ctrl-C and Ctrl-Break arrive as SIGINT. SIGTERM means that the console is closing, or that the user is
-// logging out, and Windows kills the process a few seconds later. See [stopsRun].
+// logging out, and Windows kills the process a few seconds later. A stop would be cut off halfway, so
+// a launcher always exits on it.
 
 // exitTimeout limits the time for printing the last message before an immediate exit, because output to
 // the terminal may be blocked.
@@ -39,13 +44,54 @@ const exitTimeout = time.Second
 // and its process group, and wrapper scripts forward signals that the terminal has already sent.
 const sameInterrupt = 100 * time.Millisecond
 
-// stopsRun returns the signals that stop a run. On Windows they do not include SIGTERM. The run must survive
-// a closed terminal, which it can do only at its sites, and a stop would be cut off halfway.
-func stopsRun() []os.Signal {
-	if runtime.GOOS == "windows" {
-		return []os.Signal{os.Interrupt}
+// hangUpDelay is how long SIGTERM waits for the loss of the terminal, before it stops a run that could continue. A
+// shutdown may signal the launcher before it closes the terminal. See TestSIGTERM.
+const hangUpDelay = time.Second
+
+// canContinue reports whether the sites would continue a run, or a job of a session, if its launcher exited now.
+func canContinue(run string) bool {
+	state, err := openState()
+	if err != nil || run == "" {
+		return false
 	}
-	return []os.Signal{os.Interrupt, syscall.SIGTERM}
+	info, err := state.Run(run)
+	return err == nil && record.CanContinue(info)
+}
+
+// detachedSignals handles the signals of a background process that holds a run or a session.
+type detachedSignals struct {
+	signals chan os.Signal
+	run     atomic.Value // a string; the name of the run, once it has one
+}
+
+// watch returns a context that is cancelled by the signals that stop the run. If SIGTERM finds a run that can continue,
+// watch calls exit instead.
+func (d *detachedSignals) watch(ctx context.Context, canContinue func(run string) bool, exit func(status int)) (context.Context, func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		select {
+		case sig := <-d.signals:
+			run, _ := d.run.Load().(string)
+			if sig == syscall.SIGTERM && (runtime.GOOS == "windows" || canContinue(run)) {
+				exit(record.ExitInterrupted)
+			}
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
+
+// listenDetached starts to listen for signals. The context is cancelled by a signal that stops the run. The function
+// restores the default signal handling.
+func listenDetached(ctx context.Context) (*detachedSignals, context.Context, func()) {
+	d := &detachedSignals{signals: make(chan os.Signal, 1)}
+	signal.Notify(d.signals, os.Interrupt, syscall.SIGTERM)
+	ctx, cancel := d.watch(ctx, canContinue, os.Exit)
+	return d, ctx, func() {
+		signal.Stop(d.signals)
+		cancel()
+	}
 }
 
 // listen relays the handled signals to c. It omits SIGHUP if that signal is ignored.
@@ -118,7 +164,7 @@ func exitNow(s *terminal.Screen, a *terminal.Asker, text string) {
 }
 
 // A stopper turns signals into an early end of the run. The first signal stops the run gracefully, the
-// second skips the collection of files, and the third exits this program.
+// second kills the workers, and the third exits this program.
 type stopper struct {
 	graceful, now chan struct{}
 	screen        *terminal.Screen
@@ -152,23 +198,7 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 	}
 
 	listen(st.signals)
-	st.wg.Go(func() {
-		for {
-			select {
-			case sig := <-st.signals:
-				switch {
-				case slices.Contains(stopsRun(), sig):
-					st.interrupt(time.Now())
-				case sig == syscall.SIGHUP:
-					st.hangUp()
-				case sig == syscall.SIGQUIT, sig == syscall.SIGTERM:
-					exitNow(s, a, st.exitMessage())
-				}
-			case <-st.done:
-				return
-			}
-		}
-	})
+	st.wg.Go(func() { st.watch(canContinue, func(message string) { exitNow(s, a, message) }) })
 
 	st.wg.Go(func() {
 		for {
@@ -185,6 +215,56 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 	})
 
 	return st
+}
+
+// watch handles signals until the stopper is closed. It calls exit to end this program without a cleanup.
+func (st *stopper) watch(canContinue func(run string) bool, exit func(message string)) {
+	var terminated <-chan time.Time // not nil while SIGTERM waits for the loss of the terminal
+	for {
+		select {
+		case sig := <-st.signals:
+			switch {
+			case sig == syscall.SIGHUP:
+				st.hangUp()
+			case sig == syscall.SIGQUIT, sig == syscall.SIGTERM && runtime.GOOS == "windows":
+				exit(st.exitMessage())
+			case sig == syscall.SIGTERM && canContinue(st.activeRun()):
+				terminated = time.After(hangUpDelay)
+			case sig == syscall.SIGTERM, sig == os.Interrupt:
+				terminated = nil
+				st.interrupt(time.Now())
+			}
+		case <-terminated:
+			if !st.lostTerminal() {
+				terminated = nil
+				st.interrupt(time.Now())
+			}
+		case <-st.done:
+			return
+		}
+
+		if terminated != nil && st.lostTerminal() {
+			exit(exitedWhileJobContinues(st.activeRun()))
+		}
+	}
+}
+
+// activeRun returns the name of the run that a signal would stop. It is empty if the run is being stopped already, or
+// if signals only detach from it.
+func (st *stopper) activeRun() string {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.count > 0 || st.detach != nil {
+		return ""
+	}
+	return st.run
+}
+
+// lostTerminal reports whether the terminal was closed. Under nohup, no signal announces that.
+func (st *stopper) lostTerminal() bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.closed || (st.terminal && !terminal.HaveTerminal())
 }
 
 // stopper returns the channels that are closed by the first interrupt (Graceful) and by the second (Now).
@@ -234,7 +314,7 @@ func (st *stopper) interrupt(now time.Time) {
 	case 1:
 		close(st.graceful)
 		st.pending <- st.asker.Close
-		st.printf("stopping the workers; press Ctrl-C again to skip collecting their files")
+		st.printf("stopping the workers; press Ctrl-C again to skip the grace period of %v, and discard the files of unfinished work", wire.GracePeriod)
 	case 2:
 		close(st.now)
 		st.printf("cleaning up; press Ctrl-C again to exit immediately")
@@ -255,9 +335,14 @@ func (st *stopper) exitMessageLocked() string {
 		return "exiting; nothing was started yet"
 	}
 	if st.detach != nil {
-		return hint.Add("exiting; the job continues at its sites", "download its results with zorilla attach "+st.run)
+		return exitedWhileJobContinues(st.run)
 	}
 	return exitedWithoutCleanup("zorilla gc " + st.run)
+}
+
+// exitedWhileJobContinues returns the message for an exit that leaves a run to its sites.
+func exitedWhileJobContinues(run string) string {
+	return hint.Add("exiting; the job continues at its sites", "download its results with zorilla attach "+run)
 }
 
 // exitedWithoutCleanup returns the message for an immediate exit, with the command that cleans up.
@@ -281,13 +366,13 @@ func (st *stopper) hangUp() {
 // outputClosed stops the run because its output no longer has a reader, unless the cause is a closed
 // terminal.
 func (st *stopper) outputClosed() {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-
-	if st.count > 0 || st.closed {
+	if st.lostTerminal() {
 		return
 	}
-	if st.terminal && !terminal.HaveTerminal() {
+
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.count > 0 {
 		return
 	}
 

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"os/signal"
 	"slices"
-	"syscall"
 
 	"github.com/urfave/cli/v2"
 
@@ -110,7 +108,7 @@ func startSession(c *cli.Context, view workload.View, stdout, stderr *os.File) e
 
 // serveSession runs in the background process of up. It returns when the session has ended.
 func serveSession(c *cli.Context, r workload.Request, parent *background.Parent[handover]) (frontend.Result, error) {
-	ctx, restoreSignals := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+	signals, ctx, restoreSignals := listenDetached(c.Context)
 	defer restoreSignals()
 	abort, cancel := parent.WithStop(c.Context)
 	defer cancel()
@@ -118,6 +116,7 @@ func serveSession(c *cli.Context, r workload.Request, parent *background.Parent[
 	cfg := configOf(r)
 	cfg.Ask, cfg.Events = parent.Ask, parent.Event
 	return frontend.ServeBackground(ctx, cfg, c.String("name"), abort.Done(), func(info frontend.Info) {
+		signals.run.Store(info.Run)
 		parent.Detach(handover{Run: info.Run, Slots: info.Slots()})
 	})
 }

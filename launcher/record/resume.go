@@ -166,6 +166,12 @@ func hasWaitingJob(run RunInfo, match func(SavedJob) bool) bool {
 	return err == nil && slices.ContainsFunc(WaitingJobs(run), func(name string) bool { return match(k.Jobs[name]) })
 }
 
+// CanContinue reports whether [Continues] would be true if the run's launcher exited now.
+func CanContinue(run RunInfo) bool {
+	run.Running = false
+	return Continues(run)
+}
+
 // WaitingJobs returns the names of the jobs that are waiting for a launcher: the run itself, or the
 // jobs of a session.
 func WaitingJobs(run RunInfo) []string {

@@ -391,14 +391,27 @@ func (l *Launch) Abort() {
 	l.InterruptAgain()
 }
 
-// Terminate sends SIGTERM to the launcher, and SIGKILL after grace, as a shutdown does. The command treats SIGTERM
-// like Ctrl-C.
+// Terminate sends SIGTERM to the launcher, and SIGKILL after grace, as a shutdown does. A shutdown closes the
+// terminal, so the command exits at once if the run can continue. Otherwise it treats SIGTERM like Ctrl-C.
 func (l *Launch) Terminate(grace time.Duration) {
-	l.Interrupt()
 	p := l.Launcher()
+	if l.canContinue() {
+		l.w.Logf("the laptop shuts down, and leaves the run to its sites")
+		p.Kill()
+		return
+	}
+
+	l.Interrupt()
 	if !l.w.awaitFor(context.Background(), grace, func() bool { return p.exited }) {
 		p.Kill()
 	}
+}
+
+// canContinue reports whether Zorilla's record says that the sites would continue the job without its launcher.
+func (l *Launch) canContinue() bool {
+	var started bool
+	l.w.locked(func() { started = l.id != "" })
+	return started && record.CanContinue(l.record())
 }
 
 func (l *Launch) hasSucceeded() (ok bool) {

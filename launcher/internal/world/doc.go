@@ -24,7 +24,8 @@
 //   - The scheduler behaves like Slurm, and the cloud like EC2 with Zorilla's boot script. The adapters are not used.
 //   - The user's program is a goroutine. It checks its variable and its input, takes virtual time, saves checkpoints and
 //     writes a result.
-//   - Ctrl-C and SIGTERM reach a launcher as the command passes them on, through a frontend.Stopper.
+//   - Ctrl-C and SIGTERM reach a launcher as the command passes them on, through a frontend.Stopper. A launcher that
+//     exits on SIGTERM is killed.
 //   - A paused process gets no traffic, and blocks when it reads its clock. The timers of a hub or pilot still fire.
 //   - A killed process is cut off from the world, and then ended. Its files are put back as they were at the kill.
 //

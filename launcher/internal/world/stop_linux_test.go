@@ -1,0 +1,60 @@
+package world_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// A pilot reports short tasks in groups, so it always holds some finished results. A second Ctrl-C does not lose them.
+func TestSecondInterruptKeepsFinishedTasks(t *testing.T) {
+	run(t, func(w *world.World) {
+		w.Host("solo", 1)
+		job := w.Start(world.Job{Tasks: 100, Takes: 900 * time.Millisecond})
+		job.AwaitFinishes(25)
+		w.Sleep(100 * time.Millisecond)
+
+		job.Abort()
+		sweep := job.Wait().Report.Sweep
+		w.Require(sweep.Done == job.Finishes(), "%d tasks have finished, but %d are done", job.Finishes(), sweep.Done)
+		w.Require(sweep.Stopped == 0, "the files of %d stopped tasks were collected", sweep.Stopped)
+	})
+}
+
+// A program that exits on SIGTERM does not make a stop wait for the grace period.
+func TestStopIsPrompt(t *testing.T) {
+	run(t, func(w *world.World) {
+		w.Host("solo", 2)
+		job := w.Start(world.Job{Tasks: 3, Takes: time.Hour})
+		job.AwaitStarts(2)
+		w.Sleep(10 * second)
+
+		job.Interrupt()
+		w.Sleep(5 * second)
+		w.Require(job.Ended(), "the run has not ended")
+		r := job.Wait()
+		w.Require(r.Exit == record.ExitInterrupted && r.Report.Sweep.Stopped == 2, "got status %d and %+v, want 2 stopped tasks", r.Exit, r.Report.Sweep)
+
+		job.Rerun()
+		job.Succeeds()
+	})
+}
+
+// An orderly shutdown of the laptop leaves the run to its site, and no task runs twice.
+func TestShutdownLeavesRun(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 1)
+		job := w.Start(world.Job{Tasks: 3, Takes: minute})
+		job.AwaitReady(lab)
+		job.AwaitStarts(1)
+		w.Sleep(10 * second)
+
+		job.Terminate(20 * second)
+		job.AwaitFinishes(3)
+		w.Require(job.Attach(), "the run cannot be taken over")
+		job.Succeeds()
+		w.Require(job.Starts() == 3, "%d starts for three tasks", job.Starts())
+	})
+}
