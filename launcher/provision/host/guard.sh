@@ -1,7 +1,7 @@
 # The guard is a background process that removes a session's directory once it has been unused
 # for the lease. That happens if the launcher dies before an agent starts, or together with
 # all agents. It runs in the base directory, which its caller has entered. The functions
-# gat_enter and gat_remove are defined above.
+# gat_enter, gat_remove and holds_results are defined above.
 # Arguments: "zorilla-guard", the directory's path with a final slash, the lease in seconds,
 # another scratch directory (may be empty): while the session has a directory there, the
 # first counts as in use.
@@ -25,9 +25,8 @@ watch() {
 		fi
 		idle=$((idle + tick))
 		[ $idle -ge "$lease" ] || continue
-		# Undelivered results wait for three days; see sessiondir.HeldRecords.
-		set -- "$dir"/kept-*/bundle-*
-		[ ! -f "$1" ] || [ $idle -ge 259200 ] || continue
+		# Undelivered results wait for three days.
+		! holds_results "$dir" || [ $idle -ge 259200 ] || continue
 		gat_remove "$dir"
 		rmdir "../${base##*/}"
 		idle=0 tries=$((tries + 1))

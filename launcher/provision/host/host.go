@@ -40,6 +40,11 @@ var (
 	CleanScript = gat.EnterScript + gat.RemoveScript + cleanText
 )
 
+// HeldScript defines the shell function holds_results.
+//
+//go:embed held.sh
+var HeldScript string
+
 // guardScript defines the shell function guard. The script that creates a session's directory calls it to
 // start a background process, at most one per host, that removes the directory once it is unused.
 var guardScript = `# guard DIR SECONDS BESIDE starts a process that removes DIR once it has been unused for SECONDS.
@@ -49,7 +54,7 @@ guard() {
 	setsid=$(command -v setsid)
 	printf %s "$guard_text" | $setsid /bin/sh -s zorilla-guard "$1/" "$2" "$3" >/dev/null 2>&1 &
 }
-guard_text=` + shellquote.Word(gat.EnterScript+gat.RemoveScript+guardText) + "\n"
+guard_text=` + shellquote.Word(gat.EnterScript+gat.RemoveScript+HeldScript+guardText) + "\n"
 
 // Limits for scripts that run on a host, apart from [gat.Site.Timeout].
 const (

@@ -1,4 +1,4 @@
-# This script runs as root, early in every boot. The lines above set its variables.
+# This script runs as root, early in every boot. The lines above set its variables, and define holds_results.
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 umask 022
 state=/var/lib/zorilla reply=/run/zorilla ask=/run/zorilla/ask key=/etc/ssh/zorilla_host_key
@@ -120,6 +120,17 @@ monitor() {
 	done
 }
 
+# in_use succeeds while the idle timer must not expire. A killed hub leaves its results on the disk. Without the last
+# test, they would end with the instance before a launcher can start the next hub. See TestIdleTimer.
+in_use() {
+	[ ! -e $ask/retain ] || return 0
+	! pgrep -u zorilla -f " agent $run" || return 0
+	for dir in "$state"/scratch/*/"s-$run"; do
+		! holds_results "$dir" || return 0
+	done
+	return 1
+}
+
 # watch is the idle timer. It also serves the two requests that need root: rekey and seal.
 watch() {
 	trap 'off "the idle timer was killed"' EXIT TERM
@@ -140,7 +151,7 @@ watch() {
 			sleep 10
 			off "the launcher has released the instance"
 		fi
-		if [ -e $ask/retain ] || pgrep -u zorilla -f " agent $run"; then
+		if in_use; then
 			end=$((up + idle))
 			# The provider does not charge for the first hour of an instance that it reclaims.
 			[ ! -e $reply/stop ] || end=$((up + 150))

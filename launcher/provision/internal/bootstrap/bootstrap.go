@@ -18,14 +18,16 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
+//go:embed boot.sh
+var bootText string
+
 // Script is the boot script of an instance (a cloud-init boothook), without the lines that set its
 // variables.
-//
-//go:embed boot.sh
-var Script string
+var Script = host.HeldScript + bootText
 
 // Paths on an instance.
 const (
@@ -37,8 +39,8 @@ const (
 )
 
 const (
-	// noAgentTimeout is how long an instance continues to run after its last hub or pilot has exited. Hubs
-	// and pilots exit when their lease expires.
+	// noAgentTimeout is how long an instance continues to run after its last hub or pilot has exited, unless
+	// it has undelivered results. Hubs and pilots exit when their lease expires.
 	noAgentTimeout = 20 * time.Second
 
 	lastBytes = 100_000 // bytes that an instance may still send after [Login.Seal] has read its traffic counters

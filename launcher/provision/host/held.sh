@@ -1,0 +1,5 @@
+# holds_results DIR succeeds if a session's directory has undelivered results; see sessiondir.HeldRecords.
+holds_results() {
+	set -- "$1"/kept-*/bundle-*
+	[ -f "$1" ]
+}
