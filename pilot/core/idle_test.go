@@ -15,12 +15,15 @@ import (
 type billing struct {
 	batchJob string // ID of the pilot's batch job, if it has one
 	rented   bool
+	host     string // the host name of the hub and of its pilot; empty if they have different hosts
 }
 
 var (
 	freeHost = billing{}
 	batchJob = billing{batchJob: "7"}
 	instance = billing{rented: true}
+
+	hubInstance = billing{rented: true, host: "i-1"}
 )
 
 // billedNode is like [members.join] for a node at a site with the given billing.
@@ -29,6 +32,7 @@ func billedNode(t *testing.T, p wire.Peer, b billing, peers ...wire.Peer) *core.
 	if p.Role == wire.RolePilot {
 		cfg.Job = b.batchJob
 	}
+	cfg.Name = b.host
 	return linkedNode(t, core.Config{Config: cfg, Idle: core.Forever, Rented: b.rented}, peers...)
 }
 
@@ -51,6 +55,7 @@ func TestHubReleasesIdlePilots(t *testing.T) {
 		"batch job":               {billing: batchJob, want: job.DefaultGangWait},
 		"instance of a gang":      {billing: instance, gang: true, want: gangWait},
 		"free host":               {billing: freeHost, want: never},
+		"the hub's own instance":  {billing: hubInstance, want: never},
 		"busy instance":           {billing: instance, busy: true, want: never},
 		"the launcher is present": {billing: instance, launcherStays: true, want: never},
 		"pilot of another site":   {billing: instance, atOtherSite: true, want: never},
@@ -60,7 +65,7 @@ func TestHubReleasesIdlePilots(t *testing.T) {
 			if tt.atOtherSite {
 				pilot = evil
 			}
-			hello := &wire.Hello{Version: wire.ProtocolVersion, Offer: pilot.Offer, Platform: "linux/amd64", Hubs: []wire.NodeID{hubH.ID}, Job: tt.batchJob}
+			hello := &wire.Hello{Version: wire.ProtocolVersion, Offer: pilot.Offer, Platform: "linux/amd64", Hubs: []wire.NodeID{hubH.ID}, Job: tt.batchJob, Name: tt.host}
 			h := billedNode(t, hubH, tt.billing, launcher)
 			h.LinkUp(time.Second, pilot)
 
@@ -152,6 +157,29 @@ func TestBilledPilotRetainsResultsAtHub(t *testing.T) {
 
 		if hub, err := a.MayRetain(launcher.ID, &wire.Retain{Bundle: wire.BundleID{Job: id}, Primary: launcher.ID}); hub != want || err != nil {
 			t.Errorf("%+v: got the hub %v and the error %v, want %v", b, hub, err, want)
+		}
+	}
+}
+
+// The pilot on the hub's instance keeps the job and its files, although it has no work.
+func TestPilotBesideHubStays(t *testing.T) {
+	for hubHost, stays := range map[string]bool{"i-1": true, "i-2": false} {
+		a, id := billedNode(t, pilotA, hubInstance, hubH, launcher), jobID("J")
+		hello := &wire.Hello{Version: wire.ProtocolVersion, Platform: "linux/amd64", Name: hubHost}
+		now := 2 * time.Second
+		a.Receive(now, hubH.ID, hello)
+		a.Receive(now, hubH.ID, beatOf(launcher, nil))
+		a.Receive(now, launcher.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: sweepProgram})
+
+		// The hub becomes the manager, and needs no worker.
+		now = 5 * time.Second
+		a.Receive(now, hubH.ID, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)))
+		a.Receive(now, hubH.ID, &wire.Rejoined{Job: id, Life: rejoinIn(a.Ready()).Life, Term: 1})
+		a.Exited(now, wire.Key{Job: id, Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}})
+		a.Tick(now + time.Second)
+
+		if dropped := slices.Contains(a.Ready().DroppedJobs, id); dropped == stays {
+			t.Errorf("with the hub on %s, the pilot on i-1 drops the job: %t, want %t", hubHost, dropped, !stays)
 		}
 	}
 }

@@ -448,7 +448,7 @@ func (js *jobs) receiveSiteWorkers(now time.Duration, from wire.NodeID, site str
 // openJobs counts the announced jobs by their need for this node's site.
 type openJobs struct {
 	all     int // jobs that may need it: all but those that a manager has finished or given enough workers
-	wanting int // jobs whose manager wants more workers now
+	wanting int // jobs whose manager wants more workers now, or runs on this pilot's instance
 	running int // gangs whose manager may want a replacement later
 }
 
@@ -456,7 +456,7 @@ func (js *jobs) countOpenJobs() (c openJobs) {
 	for _, ad := range js.overlay.Board.All() {
 		switch {
 		case ad.Mandate == nil:
-		case ad.Open > 0:
+		case ad.Open > 0, js.overlay.Config.Role == wire.RolePilot && js.hosting.sharesInstance(ad.Primary):
 			c.wanting++
 		case ad.Running:
 			c.running++

@@ -341,9 +341,18 @@ func (h *hosting) tick(now time.Duration) {
 	}
 }
 
-// billed reports whether the pilot occupies an allocation or a rented host.
+// billed reports whether the pilot occupies an allocation, or a rented host that could end without it.
 func (h *hosting) billed() bool {
-	return h.overlay.Config.Job != "" || h.rented && h.overlay.Config.Role == wire.RolePilot
+	onInstance := h.rented && h.overlay.Config.Role == wire.RolePilot
+	return h.overlay.Config.Job != "" || (onInstance && !h.sharesInstance(h.mandates.resultsHub()))
+}
+
+// sharesInstance reports whether a peer runs on this node's rented host. The hub keeps its instance running, so an idle
+// pilot beside it costs nothing, and stays. Otherwise the site would have no pilot left for the night when its other
+// instances are reclaimed or expire. See TestHeadReplacesReclaimedInstance.
+func (h *hosting) sharesInstance(peer wire.NodeID) bool {
+	name := h.overlay.Config.Name
+	return h.rented && name != "" && h.overlay.Describe(peer).Name == name
 }
 
 // releaseIfIdle lets a pilot in a batch job or on a rented host give up a job for which a manager has no more work.
