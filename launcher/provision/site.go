@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -139,6 +140,14 @@ func (s *Site) Deadline() time.Time {
 		return d.deadline()
 	}
 	return time.Time{}
+}
+
+// Renting describes the instances that the site is about to rent. It is zero unless the site is a cloud.
+func (s *Site) Renting() cloud.Renting {
+	if d, ok := s.driver.(interface{ renting() cloud.Renting }); ok {
+		return d.renting()
+	}
+	return cloud.Renting{}
 }
 
 // ReportTraffic emits the bytes that were sent to the site and received from it, if they have changed.

@@ -235,6 +235,8 @@ type Noted struct {
 	Hints []string `json:"hints,omitempty"` // advice for the user
 	Code  NoteCode `json:"code,omitempty"`  // the kind of note, if scripts can recognize it
 	Sites []string `json:"sites,omitempty"` // with the code "site-continues", all sites that can continue without this machine
+
+	Renting []string `json:"renting,omitempty"` // with the code "site-continues", the clouds that still need this machine to rent instances
 }
 
 // A NoteCode identifies a note that programs treat specially.

@@ -30,7 +30,7 @@ func requirements(job *workload.Job, app runtimes.App) wire.Requirements {
 func cloudAccount(cfg *Config, job *workload.Job, app runtimes.App) *cloud.Account {
 	needs := job.Needs()
 	needs.Platforms = platformsOf(app)
-	return &cloud.Account{Cap: cfg.MaxCost, Job: needs, Trial: cfg.Trial}
+	return &cloud.Account{Cap: cfg.MaxCost, Job: needs, Lease: cfg.leases().Worker, Trial: cfg.Trial}
 }
 
 // platformsOf returns the platforms that an application runs on. Nil means all platforms.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
 	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
@@ -129,6 +130,35 @@ func TestReadinessOfSweep(t *testing.T) {
 	r.wantSilence("the instances have just ended")
 	r.now = r.now.Add(retractionDelay)
 	r.wantStatement("no instances")
+}
+
+// The statement names the renting of instances, and their deadline, only while these matter.
+func TestReadinessDuringBurst(t *testing.T) {
+	r := newReadinessTest(t, true)
+	r.lab.state = record.SiteStandby
+	r.lab.renting = cloud.Renting{Pending: true, Until: r.now.Add(4 * time.Minute)}
+	r.hubReports("das", true)
+	r.wantSilence("the cluster may yet supply the workers")
+	r.now = r.now.Add(readinessDelay)
+	r.wantStatement("before renting", "das")
+
+	r.lab.state = record.SiteStarting
+	r.now = r.now.Add(readinessDelay)
+	r.wantSilence("the instances boot")
+	r.lab.renting.Until = time.Time{}
+	r.wantSilence("the instances are late")
+	r.now = r.now.Add(readinessDelay)
+	r.wantStatement("late instances", "das")
+
+	r.lab.renting = cloud.Renting{}
+	r.lab.deadline = r.now.Add(30 * 24 * time.Hour)
+	r.hubReports("lab", true)
+	r.wantStatement("the instances outlive the results", "das", "lab")
+
+	r.lab.renting.Pending = true
+	r.wantSilence("an instance has just been lost")
+	r.now = r.now.Add(retractionDelay)
+	r.wantStatement("replacement", "das", "lab")
 }
 
 // A run promises no more time than its hubs can admit pilots for.

@@ -96,7 +96,7 @@ func pilotsForAnyJob(cfg *Config) session.Pilots {
 		RequiredWalltime: size.Walltime,
 		JobNetwork:       true,
 		Placement:        cfg.Placement,
-		Cloud:            &cloud.Account{Cap: cfg.MaxCost, Job: needs, Idle: idle},
+		Cloud:            &cloud.Account{Cap: cfg.MaxCost, Job: needs, Idle: idle, Lease: cfg.leases().Worker},
 	}
 	pilots.PackageDir, _ = software.InstallDir("") // the first job with packages reports the error
 	return pilots

@@ -52,7 +52,7 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 }
 
 // Deadline returns when the lifetime of the instance with the named site's hub ends. The results and checkpoints that
-// have not been downloaded are lost then. It returns zero if the site has no such instance. It does not block.
+// have not been downloaded are lost then. It returns zero if the site has had no such instance. It does not block.
 func (s *Session) Deadline(site string) time.Time {
 	if found := s.Site(site); found != nil {
 		return found.Deadline()

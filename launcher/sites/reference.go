@@ -516,7 +516,7 @@ var keys = []Key{
 		Example: "4h",
 		Default: "--walltime plus 15m, or 4h",
 		For:     ForCloud,
-		Doc:     "The longest time that an instance runs, at most 30 days. It is shortened if the spending limit requires that.",
+		Doc:     "The longest time that an instance runs, at most 30 days. It is shortened if the spending limit requires that. Without this key, spare money extends the lifetime of the hub's instance up to the lease.",
 		read:    func(f *siteField, s *Site) { s.Cloud.Lifetime = f.time(time.Minute) },
 	},
 	{

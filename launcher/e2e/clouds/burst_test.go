@@ -126,7 +126,7 @@ func TestSession(t *testing.T) {
 	u.start("run true").end(0)
 	used := time.Now()
 	u.start("run --max-cost 9 true").end(2, "--max-cost")
-	u.start("ps").end(0, `default.*\$1\.4`) // the amount that is reserved for the instance
+	u.start("ps").end(0, `default.*\$2\.[78]`) // the amount that is reserved for the instance
 	if u.running(0); time.Since(used) < 38*time.Second {
 		t.Errorf("the instance ended %v after the last job, want the idle time of 40s", time.Since(used))
 	}

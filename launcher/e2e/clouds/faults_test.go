@@ -151,7 +151,7 @@ func TestGCSparesInstancesOfColleagues(t *testing.T) {
 	if all := u.running(1); all[1].Ended != "" {
 		t.Error("gc has ended the colleague's instance")
 	}
-	faults.Ahead = 5 * time.Hour
+	faults.Ahead = 17 * time.Hour // longer than the default lease
 	u.cloud.Set(faults)
 	stranger.start("gc").end(0)
 	u.clean(2)

@@ -187,11 +187,11 @@ func TestSmallQuota(t *testing.T) {
 func TestSmallQuotaGivesSmallerInstances(t *testing.T) {
 	u := newUser(t, ec2test.Faults{Quota: 5})
 	u.plainSites(`allow = "10.0.0.0/8"`)
-	u.start("run --max-cost 20 --array 1-100 true").end(0, `c7i\.2xlarge.* 2 instances of c7i\.large`)
+	u.start("run --max-cost 20 --array 1-100 true").end(0, `c7i\.2xlarge.* 1 instance of c7i\.large`)
 	u.clean(2)
 }
 
-// An instance that dies or cannot be reached is explained after one order.
+// An instance that dies or cannot be reached is explained without a second try.
 func TestFailedInstances(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

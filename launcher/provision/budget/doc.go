@@ -17,7 +17,8 @@
 //
 //	booting > ready > serving > finishing > relaying > ending > gone
 //
-// The head is the instance that runs the site's hub.
+// The head is the instance that runs the site's hub. It holds the results while the launcher is away, so money that the
+// other instances do not need extends its lifetime; see [Config.HeadLifetime].
 //
 // Money is not spent twice on the same mistake. A refusal that no other request can avoid stops the site, and so
 // does an order whose instances all fail before any pilot of the site has joined.

@@ -38,6 +38,29 @@ type Instance struct {
 	pilotFailed       bool // the instance remains only until its hub has delivered its results
 	terminateAccepted bool // the provider has accepted a terminate call
 	neglected         bool // the launcher has slept while the instance waited for its pilot
+	mayHoldResults    bool // the instance is the head, and the site had work when it last reported
+}
+
+// A Loss is the end of a head that the launcher had not released.
+type Loss struct {
+	iaas.Resource      // only the ID is set if the provider no longer lists the instance
+	Expired       bool // the instance's lifetime is over
+}
+
+// noteWork records whether results may reach the head without the launcher's knowledge.
+func (planner *Planner) noteWork(d Demand) {
+	if head := planner.head; head != nil {
+		hasWork := planner.has(func(in *Instance) bool { return d.Busy[in.ID] })
+		head.mayHoldResults = hasWork || (d.Unknown && head.mayHoldResults)
+	}
+}
+
+// lose is like [Planner.end] for an instance that ends whether or not it has results.
+func (planner *Planner) lose(in *Instance, expired bool) {
+	if in.mayHoldResults {
+		planner.fx.Lost = append(planner.fx.Lost, Loss{in.Resource, expired})
+	}
+	planner.end(in)
 }
 
 // Listed updates the planner with a listing of the site's instances.
@@ -111,7 +134,7 @@ func (planner *Planner) observe(now time.Time, t iaas.Resource) {
 			}
 			planner.fail(in.Order, fmt.Sprintf("instance %s stopped unexpectedly: %s", in.ID, why))
 		}
-		planner.end(in)
+		planner.lose(in, !now.Before(in.Order.Expires))
 	}
 
 	hasAddresses := (t.Public.IsValid() || planner.cfg.Private) && t.Private.IsValid()
@@ -237,7 +260,17 @@ func (planner *Planner) Interrupted(id, reason string) { planner.giveUp(id, reas
 func (planner *Planner) giveUp(id, reason string, fail func(*Order, string)) {
 	if in := planner.byID[id]; in != nil && in.state < ending {
 		fail(in.Order, fmt.Sprintf("gave up on instance %s: %s", id, reason))
-		planner.end(in)
+		planner.lose(in, false)
+	}
+}
+
+// Unreachable records that a login to an instance has failed. If the listings have also omitted the instance for long,
+// it has ended so long ago that the provider no longer lists it. Without this rule, a launcher that wakes would wait for
+// its head until the end of that lifetime. See TestUnlistedAndUnreachableInstanceIsLost.
+func (planner *Planner) Unreachable(now time.Time, id string) {
+	in := planner.byID[id]
+	if in != nil && in.state < ending && planner.listed.Sub(in.lastListed) >= listingRetention {
+		planner.lose(in, !now.Before(in.Order.Expires))
 	}
 }
 
@@ -275,7 +308,7 @@ func betterHead(a, b *Order) bool {
 }
 
 // chooseHead picks the instance for the hub. It prefers an on-demand instance, and then the longest
-// lifetime. It waits for an on-demand instance only while no pilot needs a hub.
+// lifetime. It waits for a better instance only while no pilot needs a hub.
 func (planner *Planner) chooseHead() {
 	if planner.head != nil {
 		return
@@ -291,23 +324,29 @@ func (planner *Planner) chooseHead() {
 		}
 	}
 
-	better := slices.ContainsFunc(planner.orders, func(o *Order) bool { return !o.Spot && (o.awaited() || o.inUse()) })
-	hasPilot := func(in *Instance) bool { return in.state == serving || in.state == finishing }
 	if best == nil {
 		return
 	}
-	if !best.Order.Spot || !better || planner.has(hasPilot) {
+
+	bringsBetter := func(o *Order) bool { return !o.Spot && o.expectsPilots() && betterHead(o, best.Order) }
+	hasPilot := func(in *Instance) bool { return in.state == serving || in.state == finishing }
+	if !slices.ContainsFunc(planner.orders, bringsBetter) || planner.has(hasPilot) {
 		planner.head = best
 	}
 }
 
 // needed reports whether other sites, or other instances in states up to upTo, depend on the hub of in.
 func (planner *Planner) needed(in *Instance, upTo state) bool {
-	mayBeHead := in == planner.head || planner.head == nil && in.state < serving
+	mayBeHead := in == planner.head || (planner.head == nil && in.state < serving)
 	if planner.public && mayBeHead {
 		return true
 	}
-	return in == planner.head && planner.has(func(other *Instance) bool { return other != in && other.state <= upTo })
+
+	dependsOnIt := func(other *Instance) bool {
+		isItsHub := in == planner.head || betterHead(in.Order, other.Order)
+		return other != in && other.state <= upTo && isItsHub
+	}
+	return mayBeHead && planner.has(dependsOnIt)
 }
 
 func (planner *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
@@ -315,7 +354,7 @@ func (planner *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 	switch waited := now.Sub(in.since); {
 	case in.state == ending:
 	case !now.Before(in.Order.Expires):
-		planner.end(in)
+		planner.lose(in, true)
 	case in.state == booting && planner.takenOver:
 		planner.tickAdopted(now, in)
 	case in.state == booting && (waited >= LoginTimeout || noAddress):

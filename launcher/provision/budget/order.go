@@ -19,6 +19,8 @@ type Order struct {
 	Spot    bool
 	Expires time.Time
 
+	Extension time.Duration // the part of Lifetime that the order has only because it is for the head
+
 	at          time.Time // when the money for the order was reserved
 	lastCall    time.Time // when the caller was last asked to send or to close the order
 	lastExplain time.Time // when the caller was last asked for the state of the order's fleet
@@ -40,6 +42,11 @@ type Order struct {
 func (o *Order) unseen() int   { return max(0, o.Count-len(o.instances)) }
 func (o *Order) awaited() bool { return o.waiting && o.unseen() > 0 }
 
+// expectsPilots reports whether an instance of the order may still get a pilot.
+func (o *Order) expectsPilots() bool {
+	return o.awaited() || slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state < serving })
+}
+
 // Names returns the names of the quote's instance types.
 func (q Quote) Names() (names []string) {
 	for _, t := range q.Types {
@@ -52,7 +59,7 @@ func (q Quote) Names() (names []string) {
 type Limits struct {
 	Traffic  int64 // bytes
 	Lifetime time.Duration
-	Longest  bool // no instance of the site has had a longer lifetime
+	Longest  bool // no instance of the site has had a longer lifetime, apart from the extension of a head
 }
 
 // Limits returns the limits of an instance, also after its end. It reports false for an unknown ID.
@@ -62,7 +69,7 @@ func (planner *Planner) Limits(id string) (Limits, bool) {
 		return Limits{}, false
 	}
 
-	longer := func(o *Order) bool { return len(o.instances) > 0 && o.Lifetime > in.Order.Lifetime }
+	longer := func(o *Order) bool { return len(o.instances) > 0 && o.Lifetime-o.Extension > in.Order.Lifetime }
 	return Limits{Traffic: in.Order.Traffic, Lifetime: in.Order.Lifetime, Longest: !slices.ContainsFunc(planner.orders, longer)}, true
 }
 
@@ -112,6 +119,10 @@ func (planner *Planner) grow(now time.Time, d Demand) {
 		}
 	}
 
+	if planner.Quote(want, 1).Count > 0 {
+		planner.orderDue = planner.shortSince.Add(after)
+	}
+
 	// If several cloud sites become ready to order instances at about the same time, the cheapest site
 	// orders first.
 	wait := max(after-now.Sub(planner.shortSince), planner.pausedUntil.Sub(now))
@@ -131,7 +142,8 @@ func (planner *Planner) grow(now time.Time, d Demand) {
 		}
 		planner.listingWanted = true
 	case !cheaper && wait <= 0:
-		planner.place(now, q)
+		reserve := planner.moneyForShortage(d, d.Want-room-q.workers(), forHub)
+		planner.place(now, q, planner.Extension(q, reserve))
 	}
 }
 
@@ -174,30 +186,47 @@ var (
 )
 
 // place reserves the money for a quote and orders its instances. It ensures that one instance, which can
-// run the hub, is an on-demand (not spot) instance and outlives the others.
-func (planner *Planner) place(now time.Time, q Quote) {
+// run the hub, is an on-demand (not spot) instance and outlives the others. If that must be a new instance, it gets the
+// extension. It then needs an order of its own, because the instances of an order expire together.
+func (planner *Planner) place(now time.Time, q Quote, extension time.Duration) {
 	headLeft := planner.headLeft(now)
-	onDemand := 1
-	if headLeft >= max(planner.cfg.MinLifetime, q.Lifetime/2) {
-		onDemand, q.Lifetime = 0, min(q.Lifetime, headLeft)
+	hasHead := headLeft >= max(planner.cfg.MinLifetime, q.Lifetime/2)
+	if hasHead {
+		q.Lifetime = min(q.Lifetime, headLeft)
 	}
 
-	spot := q
-	spot.Types = slices.DeleteFunc(slices.Clone(q.Types), func(t Type) bool { return now.Before(planner.noCapacityUntil[market{t.Name, true}]) })
-	if !planner.cfg.Spot || len(spot.Types) == 0 {
-		onDemand = q.Count
+	spotTypes := slices.DeleteFunc(slices.Clone(q.Types), func(t Type) bool { return now.Before(planner.noCapacityUntil[market{t.Name, true}]) })
+	others := &Order{Quote: q, Spot: planner.cfg.Spot && len(spotTypes) > 0}
+	if others.Spot {
+		others.Types = spotTypes
 	}
-	spot.Count, q.Count = q.Count-onDemand, onDemand
 
-	for i, q := range []Quote{q, spot} {
-		if q.Count > 0 {
-			q.Each = planner.cfg.ceiling(q.Hourly(), q)
-			o := &Order{Quote: q, Number: len(planner.orders) + 1, Spot: i == 1, Expires: now.Add(q.Lifetime), at: now, lastCall: now, unseenCost: q.Each, waiting: true}
-			planner.orders = append(planner.orders, o)
-			planner.fx.Launch = append(planner.fx.Launch, o)
-		}
+	headDiffers := others.Spot || extension > 0
+	if !hasHead && headDiffers {
+		head := &Order{Quote: q, Extension: extension}
+		head.Count = 1
+		head.Lifetime += extension
+		planner.add(now, head)
+		others.Count--
+	}
+	if others.Count > 0 {
+		planner.add(now, others)
 	}
 	planner.listRequested = time.Time{}
+}
+
+// add completes a new order, reserves its money, and asks the caller to send it.
+func (planner *Planner) add(now time.Time, o *Order) {
+	o.Number = len(planner.orders) + 1
+	o.Expires = now.Add(o.Lifetime)
+	o.Each = planner.cfg.ceiling(o.Hourly(), o.Quote)
+	o.unseenCost = o.Each
+	o.at = now
+	o.lastCall = now
+	o.waiting = true
+
+	planner.orders = append(planner.orders, o)
+	planner.fx.Launch = append(planner.fx.Launch, o)
 }
 
 // headLeft returns the longest remaining lifetime of an on-demand instance.

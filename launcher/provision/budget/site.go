@@ -20,6 +20,7 @@ const (
 	fillTimeout      = 90 * time.Second // time for the instances of an order to appear in a listing
 	retryPause       = 10 * time.Second // delay between retries of a call
 	spotNotice       = 3 * time.Minute  // time for the provider to reclaim a spot instance
+	usualStartTime   = 2 * time.Minute  // estimate of the time from an order until its pilots join
 	listingRetention = 30 * time.Minute // minimum time that a terminated instance remains listed
 
 	fastListInterval = 3 * time.Second // interval between requests for the list of instances while some are starting
@@ -54,6 +55,10 @@ type Config struct {
 	Spot        bool
 	Fleets      bool // the provider supports fleets, which are groups of instances that it terminates at an expiry time; see [iaas.Catalogue]
 	PublicHub   bool // pilots of other sites use this site's hub: start its instance at once, and retain it while they have a job
+
+	// HeadLifetime is the lifetime of the instance for the hub, as far as the other instances leave money for it. It has
+	// no effect unless it is longer than Lifetime.
+	HeadLifetime time.Duration
 }
 
 // Demand describes the jobs' need for workers at one moment.
@@ -86,6 +91,7 @@ type Demand struct {
 // planner requests failed calls again.
 type Effects struct {
 	Warnings  []string
+	Lost      []Loss      // heads that have ended, and may have had results; report them to the user
 	Diagnose  []*Instance // instances that died or are unreachable; find out why, and call Planner.Diagnosed
 	Gone      []*Instance // instances whose cost is now final
 	Connect   []*Instance // instances to log in to; report the result with Planner.Ready or Planner.Failed
@@ -115,6 +121,7 @@ type Planner struct {
 	listed, listRequested time.Time // times of the last listing and of the last request for one
 	listingWanted         bool      // the provider's list of instances should be fetched soon
 	shortSince            time.Time
+	orderDue              time.Time // when the shortage leads to an order; zero if no order is expected
 	hubNeededAt           time.Time // when other sites last needed the public hub
 	public                bool      // other sites need this site's public hub, so an instance must run for it
 	pausedUntil           time.Time
@@ -167,6 +174,7 @@ func (planner *Planner) Tick(now time.Time, d Demand) Effects {
 	planner.public = now.Sub(planner.hubNeededAt) < planner.cfg.Idle
 
 	planner.chooseHead()
+	planner.noteWork(d)
 	if !d.Unknown {
 		planner.shrink(now, d)
 	}
@@ -183,6 +191,7 @@ func (planner *Planner) Tick(now time.Time, d Demand) Effects {
 	}
 
 	planner.quota.expire(now)
+	planner.orderDue = time.Time{}
 	delivers := planner.head != nil && planner.head.state == relaying && d.Busy[planner.head.ID]
 	if d.Unknown || delivers { // the missing workers may have done their work already
 		planner.blocked, planner.orderable = nil, 0
@@ -244,6 +253,25 @@ func (planner *Planner) Err() error { return cmp.Or(planner.err, planner.blocked
 // MayGrow reports whether more pilots may still come up.
 func (planner *Planner) MayGrow() bool { return planner.expectsPilots() || planner.Err() == nil }
 
+// RentingUntil reports whether instances are about to be ordered, or have no pilot yet. Both need the launcher. It also
+// returns an estimate of when the pilots will have joined, which may be in the past.
+func (planner *Planner) RentingUntil() (until time.Time, renting bool) {
+	if planner.takenOver {
+		return time.Time{}, false
+	}
+
+	var last time.Time
+	if planner.Err() == nil {
+		last = planner.orderDue
+	}
+	for _, o := range planner.orders {
+		if o.expectsPilots() && o.at.After(last) {
+			last = o.at
+		}
+	}
+	return last.Add(usualStartTime), !last.IsZero()
+}
+
 // Count returns how many instances are ordered or in use.
 func (planner *Planner) Count() int {
 	n, _ := planner.capacity()
@@ -255,7 +283,7 @@ func (planner *Planner) has(is func(*Instance) bool) bool {
 }
 
 func (planner *Planner) expectsPilots() bool {
-	return slices.ContainsFunc(planner.orders, (*Order).awaited) || planner.has(func(in *Instance) bool { return in.state < serving })
+	return slices.ContainsFunc(planner.orders, (*Order).expectsPilots)
 }
 
 // capacity counts the instances that are ordered or have a pilot, and the workers that fit on

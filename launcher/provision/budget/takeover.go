@@ -2,6 +2,7 @@ package budget
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
@@ -33,7 +34,7 @@ func (planner *Planner) Save() Saved {
 
 	for _, o := range planner.orders {
 		s := SavedOrder{
-			Order:      Order{Quote: o.Quote, Number: o.Number, Spot: o.Spot, Expires: o.Expires},
+			Order:      Order{Quote: o.Quote, Number: o.Number, Spot: o.Spot, Expires: o.Expires, Extension: o.Extension},
 			At:         o.at,
 			UnseenCost: o.unseenCost,
 			Gone:       make(map[string]iaas.Money),
@@ -46,6 +47,37 @@ func (planner *Planner) Save() Saved {
 		saved.Orders = append(saved.Orders, s)
 	}
 	return saved
+}
+
+// An Exposure is an upper bound on what a site's orders rent and cost without a launcher.
+type Exposure struct {
+	Instances int
+	Hourly    iaas.Money // the price of all these instances
+	Until     time.Time  // when the last of them expires
+	Total     iaas.Money // the cost of the whole run, including the instances that are gone
+}
+
+// Exposure returns the exposure of the saved orders from now on.
+func (saved Saved) Exposure(now time.Time) (e Exposure) {
+	for _, s := range saved.Orders {
+		o := s.Order
+		remaining := max(0, o.Count-len(s.Gone))
+		e.Total += iaas.Money(remaining) * s.UnseenCost
+		for _, cost := range s.Gone {
+			e.Total += cost
+		}
+
+		isOpen := s.UnseenCost == o.Each && o.Expires.After(now) // a refusal or a removed fleet lowers the cost
+		if !isOpen || remaining == 0 {
+			continue
+		}
+		e.Instances += remaining
+		e.Hourly += iaas.Money(remaining) * o.Hourly()
+		if o.Expires.After(e.Until) {
+			e.Until = o.Expires
+		}
+	}
+	return e
 }
 
 // TakeOver adds a site whose instances an earlier launcher has ordered, and returns its planner and its orders. The
@@ -70,8 +102,26 @@ func (b *Budget) TakeOver(saved Saved, l iaas.Listing, head string) (*Planner, [
 	planner.Listed(l)
 	if in := planner.byID[head]; in != nil && in.state < ending {
 		planner.head = in
+		in.mayHoldResults = true
+	} else if head != "" {
+		planner.fx.Lost = append(planner.fx.Lost, planner.lossOf(head))
 	}
 	return planner, planner.orders
+}
+
+// lossOf describes an earlier launcher's head that has ended. Providers list an ended instance only for a short time,
+// so its order may be unknown. It then counts as expired if all orders have.
+func (planner *Planner) lossOf(id string) Loss {
+	var loss Loss
+	orders := planner.orders
+	if in := planner.byID[id]; in != nil {
+		loss.Resource = in.Resource
+		orders = []*Order{in.Order}
+	}
+
+	loss.ID = id
+	loss.Expired = !slices.ContainsFunc(orders, func(o *Order) bool { return o.Expires.After(planner.listed) })
+	return loss
 }
 
 // tickAdopted gives up an earlier launcher's instance that accepts no login. The instance may hold results, so its

@@ -200,6 +200,7 @@ func (i *instance) serve(ctx context.Context) error {
 			return errors.New("the instance runs the hub and is unreachable, although other instances respond")
 		case down:
 			if i.login.Gat.Login(ctx) != nil {
+				s.update(func(now time.Time) { s.plan.Unreachable(now, i.ID) })
 				backoff.Sleep(ctx, 3*time.Second)
 			}
 		case head == i.ID && hub == "":

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -77,6 +78,9 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 	cfg.MinLifetime = min(cfg.Lifetime, lifetimeMargin)
 	if job.Walltime > 0 {
 		cfg.Lifetime, cfg.MinLifetime = cmp.Or(c.Lifetime, job.Walltime+lifetimeMargin), job.Walltime+bootTime
+	}
+	if c.Lifetime == 0 {
+		cfg.HeadLifetime = min(cmp.Or(site.Lease, a.Lease), ca.MaxAbsence)
 	}
 	if a.Trial != nil {
 		a.Trial.configure(cfg)
@@ -170,28 +174,45 @@ func candidates(site *sites.Site, job sites.Needs, cat iaas.Catalogue) (list []i
 	return list, nil
 }
 
+// A quote describes instances for the user.
+type quote struct {
+	budget.Quote
+	extension time.Duration // how much longer one of the instances lives, which runs the hub
+}
+
+// total returns the most that the instances can cost.
+func (q quote) total() iaas.Money { return q.Total() + q.Hourly().For(q.extension) }
+
 // quote returns the instances that limit buys for the whole job. If it buys none, the error states the
 // price of the cheapest type.
-func (o offer) quote(limit iaas.Money, job sites.Needs) (budget.Quote, error) {
+func (o offer) quote(limit iaas.Money, job sites.Needs) (quote, error) {
 	site := (&budget.Budget{Cap: limit}).Add(o.config)
 	for _, least := range []int{job.Min, 1} {
 		if q := site.Quote(job.Workers, least); q.Count > 0 {
-			return q, nil
+			return quote{q, site.Extension(q, 0)}, nil
 		}
 	}
 	t := slices.MinFunc(o.config.Types, func(a, b budget.Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
 	err := fmt.Errorf("the spending cap of %v is too low to rent one instance for %s and pay for its traffic: %s costs %v an hour", limit, format.FormatDuration(o.config.MinLifetime), t.Name, t.Hourly)
-	return budget.Quote{}, hint.Errorf(err, "raise the cap with --max-cost DOLLARS, and with --set max_cost=DOLLARS if the site has its own cap")
+	return quote{}, hint.Errorf(err, "raise the cap with --max-cost DOLLARS, and with --set max_cost=DOLLARS if the site has its own cap")
 }
 
 // text describes the number, types, lifetime and cost of a quote's instances for the user.
-func (o offer) text(q budget.Quote) string {
+func (o offer) text(q quote) string {
 	life := format.FormatDuration(q.Lifetime)
 	if q.Lifetime < o.config.Lifetime*9/10 {
 		life += " (reduced from " + format.FormatDuration(o.config.Lifetime) + " by the spending cap or the lifetime of the hub's instance)"
 	}
+
+	headLife := format.FormatDuration(q.Lifetime + q.extension)
+	switch {
+	case q.extension > 0 && q.Count == 1:
+		life = headLife
+	case q.extension > 0:
+		life += " (" + headLife + " for the hub's instance)"
+	}
 	return fmt.Sprintf("%d %s of %s at up to %v an hour each, with a lifetime of %s and %s of outgoing traffic: at most %v",
-		q.Count, format.Plural(q.Count, "instance"), strings.Join(q.Names(), " or "), q.Hourly(), life, bytesize.Format(q.Traffic), q.Each*iaas.Money(q.Count))
+		q.Count, format.Plural(q.Count, "instance"), strings.Join(q.Names(), " or "), q.Hourly(), life, bytesize.Format(q.Traffic), q.total())
 }
 
 // extras describes the parts of an instance that its hourly price includes.
@@ -225,6 +246,8 @@ type Plan struct {
 	Hourly   float64  `json:"usd_per_hour,omitempty"` // price of each instance
 	Lifetime float64  `json:"lifetime_s,omitempty"`
 	Ceiling  float64  `json:"ceiling_usd,omitempty"` // maximum cost of all these instances
+
+	HubLifetime float64 `json:"hub_lifetime_s,omitempty"` // of the instance that runs the hub, if that is longer
 
 	Steps     []string `json:"-"`
 	MainSteps []string `json:"-"` // the steps about the cost, and about problems
@@ -269,7 +292,10 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 	} else if q, err := o.quote(limit, job); err != nil {
 		mainStep("%v", err)
 	} else {
-		p.Count, p.Types, p.Hourly, p.Lifetime, p.Ceiling = q.Count, q.Names(), q.Hourly().Dollars(), q.Lifetime.Seconds(), (q.Each * iaas.Money(q.Count)).Dollars()
+		p.Count, p.Types, p.Hourly, p.Lifetime, p.Ceiling = q.Count, q.Names(), q.Hourly().Dollars(), q.Lifetime.Seconds(), q.total().Dollars()
+		if q.extension > 0 {
+			p.HubLifetime = (q.Lifetime + q.extension).Seconds()
+		}
 		mainStep("rent %s", o.text(q))
 		step("prices are from %s, and include %s", o.Source, o.extras())
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
@@ -93,5 +94,27 @@ func TestLimitsReachThePlanner(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, o.config); diff != "" {
 		t.Errorf("configuration (-want +got):\n%s", diff)
+	}
+}
+
+func TestHeadLifetimeFollowsLease(t *testing.T) {
+	catalogue := iaas.Catalogue{Types: []iaas.Type{{Arch: "amd64", Cores: 1, Price: 1}}}
+	for name, c := range map[string]struct {
+		site  sites.Site
+		trial *Trial
+		want  time.Duration
+	}{
+		"the run's lease":  {want: 16 * time.Hour},
+		"the site's lease": {site: sites.Site{Lease: 20 * time.Hour}, want: 20 * time.Hour},
+		"a very long one":  {site: sites.Site{Lease: 10 * ca.MaxAbsence}, want: ca.MaxAbsence},
+		"a set lifetime":   {site: sites.Site{Cloud: sites.Cloud{Lifetime: time.Hour}}},
+		"a trial":          {trial: new(Trial)},
+	} {
+		account := &Account{Lease: 16 * time.Hour, Trial: c.trial}
+		o, err := account.offerOf(&sites.PilotRequest{Site: &c.site}, catalogue)
+		must(t, err)
+		if o.config.HeadLifetime != c.want {
+			t.Errorf("%s: got %v, want %v", name, o.config.HeadLifetime, c.want)
+		}
 	}
 }

@@ -24,7 +24,7 @@ func TestOnlyYesIsConsent(t *testing.T) {
 			}
 			return c.answer, c.err
 		}
-		if err := s.consent(t.Context(), 5*iaas.Dollar, budget.Quote{Types: make([]budget.Type, 1)}); (err == nil) != c.agreed {
+		if err := s.consent(t.Context(), 5*iaas.Dollar, quote{Quote: budget.Quote{Types: make([]budget.Type, 1)}}); (err == nil) != c.agreed {
 			t.Errorf("%+v: got %v", c, err)
 		}
 	}

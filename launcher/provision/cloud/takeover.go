@@ -119,10 +119,9 @@ func (renter *Renter) TakeOver(ctx context.Context, head string) error {
 	}
 
 	var orders []*budget.Order
-	var headEnded bool
 	renter.locked(func(time.Time) {
 		renter.plan, orders = renter.account.budget.TakeOver(saved.Plan, l, head)
-		renter.limit, headEnded = saved.Limit, renter.plan.Head() != head
+		renter.limit = saved.Limit
 	})
 	for _, o := range orders {
 		if s, sent := saved.Orders[o.Number]; sent {
@@ -130,11 +129,6 @@ func (renter *Renter) TakeOver(ctx context.Context, head string) error {
 		}
 	}
 	renter.listed(l)
-
-	if headEnded {
-		text := fmt.Sprintf("instance %s, which ran the hub, has ended; any results and checkpoints that it held are lost", head)
-		renter.warn(hint.Add(text, renter.lifetimeHint()))
-	}
 	return nil
 }
 
@@ -163,7 +157,7 @@ func (i *instance) retryIfAdopted(ctx context.Context, step func() error) error 
 }
 
 // Close ends the logins to the provider and the instances. Without a call of [Renter.Finish], the instances continue
-// for the next launcher. The context of [Renter.Loop] must have ended.
+// for the next launcher, and Close reports their cost. The context of [Renter.Loop] must have ended.
 func (renter *Renter) Close() {
 	renter.running.Lock()
 	defer renter.running.Unlock()
@@ -173,35 +167,5 @@ func (renter *Renter) Close() {
 	}
 	renter.wg.Wait()
 	renter.logOut()
-}
-
-// Deadline returns when the lifetime of the hub's instance ends, on this machine's clock. It is zero without a hub.
-func (renter *Renter) Deadline() (t time.Time) {
-	renter.locked(func(time.Time) {
-		if renter.plan != nil && renter.plan.Head() == renter.deadline.instance {
-			t = renter.deadline.time
-		}
-	})
-	return t
-}
-
-// A deadline is the end of an instance's lifetime.
-type deadline struct {
-	instance string
-	time     time.Time
-}
-
-// announceDeadline records that the instance is about to run the hub, and notifies the user of its deadline.
-func (i *instance) announceDeadline() {
-	s := i.s
-	end := time.Now().Add(s.remainingLifetime(i.order)).Round(0)
-	s.locked(func(time.Time) { s.deadline = deadline{i.ID, end} })
-
-	text := fmt.Sprintf("if this machine goes offline, be back before %s: the lifetime of instance %s ends then, and the results and checkpoints that it holds are lost",
-		end.Format("Mon 15:04"), i.ID)
-	s.note("%s", hint.Add(text, s.lifetimeHint()))
-}
-
-func (renter *Renter) lifetimeHint() string {
-	return fmt.Sprintf("for a longer absence, start runs with --set %s.lifetime=DURATION, and a --max-cost that pays for it", renter.config.Name)
+	renter.warnOfExposure()
 }

@@ -67,6 +67,7 @@ type finding struct {
 func (*Trial) configure(cfg *budget.Config) {
 	cfg.Lifetime = min(cfg.Lifetime, trialExpiry) + trialWindow
 	cfg.MinLifetime, cfg.Idle = cfg.Lifetime, cfg.Lifetime
+	cfg.HeadLifetime = 0
 	cfg.Instances, cfg.Traffic, cfg.Spot, cfg.PublicHub = 1, trialTraffic, false, false
 }
 

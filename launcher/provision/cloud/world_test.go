@@ -61,8 +61,9 @@ type world struct {
 	cancel context.CancelFunc
 	loop   sync.WaitGroup
 
-	mu     sync.Mutex
-	demand budget.Demand
+	mu       sync.Mutex
+	demand   budget.Demand
+	warnings []string
 }
 
 func must(t *testing.T, err error) {
@@ -94,7 +95,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 		w.run, err = state.Create(record.Header{Run: "abcdefgh"})
 		must(t, err)
 		defer w.run.Close()
-		w.events = record.NewEmitter(w.run.Name, w.run.Journal, nil)
+		w.events = record.NewEmitter(w.run.Name, w.run.Journal, w.observe)
 		defer w.events.Close()
 
 		defer func() {
@@ -105,6 +106,22 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 		}()
 		test(t, w)
 	})
+}
+
+func (w *world) observe(e record.Event) {
+	if warning, ok := e.Data.(record.Warned); ok {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.warnings = append(w.warnings, fmt.Sprint(warning.Text, warning.Hints))
+	}
+}
+
+// warned reports whether a warning contains the given data.
+func (w *world) warned(data string) bool {
+	w.events.Flush()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(w.warnings, func(text string) bool { return strings.Contains(text, data) })
 }
 
 // shell answers the scripts of a bootstrap.Login. Each instance reports that it has sent one GB.

@@ -52,6 +52,9 @@ func newProvider(w *world, ledger *budget.Budget) *provider {
 		Lifetime: 20*time.Minute + w.upTo(4*time.Hour), MinLifetime: 15 * time.Minute, After: w.upTo(3 * time.Minute), Idle: 3 * time.Minute,
 		Spot: w.rand.IntN(2) == 0, Fleets: w.rand.IntN(5) > 0, PublicHub: w.rand.IntN(5) == 0, Linger: w.rand.IntN(4) == 0,
 	}
+	if w.rand.IntN(2) == 0 {
+		cfg.HeadLifetime = w.upTo(16 * time.Hour)
+	}
 	if w.rand.IntN(3) == 0 {
 		cfg.Cap = ledger.Cap / 2
 	}
