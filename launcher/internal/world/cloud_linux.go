@@ -17,6 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
 // bootTime is how long an instance needs until it accepts logins.
@@ -92,8 +94,8 @@ func (c *cloud) runTimers(in *instance, t timers) {
 		return slices.ContainsFunc(w.processes, func(p *Process) bool { return p.machine == in.Machine && p.alive() })
 	}
 	if w.awaitFor(ctx, seconds(t.login), func() bool { return in.entered }) {
-		for wait := t.join; w.awaitFor(ctx, seconds(wait), hasAgent); wait = t.idle {
-			if !w.await(ctx, func() bool { return !hasAgent() }) {
+		for wait := t.join; w.awaitFor(ctx, seconds(wait), hasAgent) || in.hasHeldRecords(); wait = t.idle {
+			if !w.await(ctx, func() bool { return !hasAgent() }) || ctx.Err() != nil {
 				break
 			}
 		}
@@ -107,6 +109,11 @@ func (c *cloud) runTimers(in *instance, t timers) {
 	} else {
 		c.terminate(in, byZorilla, "it is idle")
 	}
+}
+
+// hasHeldRecords imitates the shell function holds_results for the directory of the instance's run.
+func (in *instance) hasHeldRecords() bool {
+	return len(sessiondir.HeldRecords(filepath.Join(in.base(), sessiondir.Name(wire.SessionID(in.run))))) > 0
 }
 
 // terminate ends an instance and destroys its disk.

@@ -53,6 +53,7 @@ type Launch struct {
 
 	ready     []string // the sites that are said to be able to continue without the launcher
 	lends     bool     // the sites are said to be able to exchange tasks
+	renting   bool     // the launcher is said to be needed for renting instances
 	events    []record.Event
 	warnings  []record.Warned
 	stoppedAt time.Time // when the user last stopped the run
@@ -185,6 +186,7 @@ func (l *Launch) begin(p *Process) {
 	l.w.update(func() {
 		l.launcher, l.result, l.interrupt, l.abort = p, nil, make(chan struct{}), make(chan struct{})
 		l.ready, l.lends = nil, false
+		l.renting = false
 		l.startedDuringFault = l.w.hasFault()
 	})
 }
@@ -232,7 +234,10 @@ func (l *Launch) observe(p *Process, e record.Event) {
 		l.w.update(func() { l.warnings = append(l.warnings, d) })
 	case record.Noted:
 		if d.Code.IsReadiness() {
-			l.w.update(func() { l.ready = d.Sites })
+			l.w.update(func() {
+				l.ready = d.Sites
+				l.renting = len(d.Renting) > 0
+			})
 		}
 		if d.Code == record.NoteSitesLend {
 			l.w.update(func() { l.lends = true })
@@ -273,6 +278,11 @@ func (l *Launch) AwaitReady(list ...*Site) {
 	for _, s := range list {
 		l.w.expect(s.Name+" to be ready", time.Hour, func() bool { return slices.Contains(l.ready, s.Name) })
 	}
+}
+
+// AwaitRented waits until the user has been told that some site can continue, and that no renting needs the launcher.
+func (l *Launch) AwaitRented() {
+	l.w.expect(string(AtRented), time.Hour, func() bool { return l.hasReached(AtRented) })
 }
 
 // Starts returns how often the job's program has started.

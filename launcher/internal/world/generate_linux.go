@@ -103,9 +103,9 @@ func GenerateNight(seed uint64, length time.Duration) Scenario {
 	}
 	s.Actions = g.absences(length)
 
-	// Only a launcher rents. Most users of a cloud stay until it may have done so, but some obey the statement at once.
+	// Only a launcher rents. Most users of a cloud stay for as long as the statement asks, but some leave at once.
 	if slices.Contains(sites, Cloud) && !g.oneIn(4) {
-		s.Actions[0].After += 90 * time.Second
+		s.Start = AtRented
 	}
 	return s
 }

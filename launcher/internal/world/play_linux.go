@@ -57,6 +57,8 @@ func (l *Launch) hasReached(m Moment) bool {
 		return true
 	case m == AtProgram:
 		return len(l.attempts()) > 0
+	case m == AtRented && l.renting:
+		return false
 	}
 	return len(l.ready) > 0
 }

@@ -33,7 +33,8 @@ type Moment string
 const (
 	AtCommand   Moment = "the command"
 	AtProgram   Moment = "the first start of the program"
-	AtStatement Moment = "the statement that the run can continue" // the start of a night
+	AtStatement Moment = "the statement that the run can continue"   // the start of a night
+	AtRented    Moment = "a statement that names no further renting" // the same, for a user who reads all of it
 )
 
 // A SiteKind is a kind of site. Its value is the site's name.
@@ -130,7 +131,7 @@ func (s Scenario) Applies(p Promise) bool {
 		endsEarly := s.Job.Tasks == 0 && s.Has(Interrupted, ShutDown) // only a sweep is run again
 		return s.Job.Checkpoint && losesPilot && !endsEarly
 	case Continues:
-		return s.Start == AtStatement
+		return s.Start == AtStatement || s.Start == AtRented
 	case Cap, Idle:
 		return slices.Contains(s.Sites, Cloud)
 	}
