@@ -253,7 +253,7 @@
 //	staging/snapshot TestRestoreHostileCheckpoint
 //	staging TestShareConfined
 //
-// A pilot that must leave can hand its workers' results only to the hub of its own site. A primary
+// A pilot can hand its workers' results only to the hub of its own site. A primary
 // accepts such results only from a hub of that pilot's site.
 //
 //	pilot TestKeepsForItsSite

@@ -123,6 +123,8 @@ func Reason(r wire.Reason) string {
 		return "most workers are at sites that cannot be reached, and may be continuing without this one"
 	case wire.ReasonGangRestart:
 		return "all workers are restarting"
+	case wire.ReasonHeldByHub:
+		return "the hub has a copy of the results"
 	case wire.ReasonRankChanged:
 		return "the worker was given another rank"
 	case wire.ReasonNoMoreTasks:

@@ -35,6 +35,7 @@ type siteHost struct {
 	pilotToken    wire.Token    // the token with which pilots join at pilotHubs
 	pilotWalltime time.Duration // the remaining lifetime of a rented host
 	maxHeld       int64         // see [boot.Record.MaxHeld]
+	holdsInShared bool          // see [boot.Record.HoldInShared]
 	bulk          bool          // pilots listen on sockets for bulk data that bypasses the hub
 	isCollector   bool          // see [siteHost.startCollector]
 

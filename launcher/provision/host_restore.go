@@ -115,7 +115,11 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	}
 	h.joinedAtRestore = joined
 	if !s.waitsForWork() { // do not warn if idle pilots exit and restart: the last one to exit normally removes the directory
-		s.status.warnWithCode(record.WarnHostReinstalled, fmt.Sprintf("the run's files on %s have disappeared, possibly after a reboot; uploading them again", h.Hostname))
+		text := fmt.Sprintf("the run's files on %s have disappeared, possibly after a reboot; uploading them again", h.Hostname)
+		if !h.holdsInShared {
+			text += "; if finished work had its only results there, it runs again"
+		}
+		s.status.warnWithCode(record.WarnHostReinstalled, text)
 	}
 	return h.reinstall(ctx)
 }

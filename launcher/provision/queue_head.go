@@ -126,6 +126,7 @@ func (h *headNode) prepare(ctx context.Context, sharedReplaced func()) error {
 	}
 	if h.shared != nil && !s.config.NoHub {
 		head.hubsFile = h.hubsFile
+		head.holdsInShared = sharedDir(s.config) != "" // never in a home directory that the user has not named
 	}
 
 	if err := s.installer.Upload(ctx, store, keep); err != nil {

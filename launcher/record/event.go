@@ -199,6 +199,7 @@ const (
 	WarnEmulated           WarningCode = "emulated"            // virtual machines run without KVM
 	WarnAwaitsGuests       WarningCode = "awaits-guests"       // a job has no room, and waits for guests
 	WarnCheckpointLost     WarningCode = "checkpoint-lost"     // a worker or task cannot continue from its newest checkpoint
+	WarnResultsLost        WarningCode = "results-lost"        // finished tasks or workers run again, because no copy of their results is left
 	WarnSubstitute         WarningCode = "substitute"          // a result has another name or form, because this machine cannot represent it
 )
 

@@ -212,8 +212,8 @@ func (o *Outputs) Grant(key wire.Key, pilot wire.Peer) {
 	}
 }
 
-// HeldByHub records that a hub holds the output files of an attempt, because its pilot had to leave. The
-// remaining data is fetched from that hub.
+// HeldByHub records that the remaining output of an attempt comes from another node. That is the site's hub, or
+// the pilot again if the hub has failed.
 func (o *Outputs) HeldByHub(key wire.Key, hub wire.Peer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -345,6 +345,7 @@ func (j *jobRun) tick() {
 		j.cancel(false)
 	}
 
+	j.losses.report()
 	j.run.ReportDemand()
 	j.remote.ReportTransfer(j.agent.Swarms().Progress(j.jobID), false)
 	j.guests.reportWait(j.demand.AwaitsGuests())

@@ -48,6 +48,7 @@ type jobParts struct {
 	workers   *workerTracker
 	pilots    *pilotNotices
 	guests    *guestNotices
+	losses    *lossNotices
 	readiness *readinessTracker
 }
 
@@ -72,6 +73,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		lists:    packages.NewLists(job, j.out.Path, recordAndEmit),
 		gateway:  newGateway(job.Workers, job.ReversePorts, r.agent.ReportLimit),
 		guests:   &guestNotices{sessionID: j.sessionID, emit: emit},
+		losses:   &lossNotices{isSweep: job.Sweep != nil, emit: emit},
 	}
 	p.work, p.halt = context.WithCancel(progress.WithReporter(ctx, j.events.Progress))
 	p.primary = newPrimary(id, r.agent, r.session.Closing, p.demand.End)
@@ -214,6 +216,7 @@ func (j *jobRun) close() {
 	if j.siteOut != nil {
 		j.siteOut.dir.Close()
 	}
+	j.losses.report()
 	j.run.Close()
 	j.lists.Wait()
 	if err := j.late.Close(); err != nil {

@@ -263,6 +263,8 @@ func (t *jobTable) Event(e core.Event) {
 			j.meter.Tasks(e.Peer.Site, e.Ended)
 			j.run.Event(e)
 		})
+	case core.ResultsLost:
+		pass(e.Job, func(j *jobRun) { j.losses.add(e) })
 	case core.SweepNotice:
 		if e.Reason.Code == wire.ReasonOutlastsPilots {
 			pass(e.Job, func(j *jobRun) { j.renting.outlasted(e.Peer, "a task") })

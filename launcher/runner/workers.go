@@ -62,7 +62,8 @@ func (t *workerTracker) changed(e core.WorkerChanged) {
 	t.mounts.Add(site, e.Result.Mounts, e.Result.Exit)
 	if e.Change == job.HeldByHub {
 		t.outputs.HeldByHub(e.Key, e.Peer)
-		if !e.Adopted {
+		lostPilot := !e.Reason.IsZero() && e.Peer.Role == wire.RoleHub
+		if lostPilot && !e.Adopted {
 			t.warnings.Worker(rank, site, "the pilot exited before all results were downloaded; the rest will be downloaded from the head node")
 		}
 		return

@@ -451,7 +451,7 @@ var keys = []Key{
 		Example: "/home/me/zorilla",
 		Default: "detected",
 		For:     ForCluster,
-		Doc:     `A directory that the login node and the compute nodes share, from which pilots start. The value "none" means that there is no such directory. OAR and custom dialects need one, and use the home directory if none is detected.`,
+		Doc:     `A directory that the login node and the compute nodes share, from which pilots start. If you name it, results also wait there, and so survive a reboot of the login node. The value "none" means that there is no such directory. OAR and custom dialects need one, and use the home directory if none is detected.`,
 		instead: map[Kinds]string{ForLocal | ForHost: `choose the directory with "scratch"`},
 		read:    func(f *siteField, s *Site) { s.Shared = f.shared() },
 	},

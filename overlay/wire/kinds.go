@@ -52,6 +52,7 @@ var messageTypes = typesByKind(
 	new(SiteWorkers),
 	new(SiteTasks),
 	new(Delivered),
+	new(ResultsLost),
 	new(Open),
 	new(Accepted),
 	new(Lane),

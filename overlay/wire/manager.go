@@ -163,6 +163,26 @@ func (*Delivered) Kind() Kind { return KindDelivered }
 // Validate implements [Message].
 func (d *Delivered) Validate() error { return d.Done.validate() }
 
+// KindResultsLost is the kind of [ResultsLost].
+const KindResultsLost Kind = 0xbe
+
+// ResultsLost tells a launcher that has returned how many finished tasks or workers must run again, because the sending
+// manager has seen the loss of their results.
+type ResultsLost struct {
+	Job    JobID  `cbor:"1,keyasint"`
+	Site   string `cbor:"2,keyasint,omitempty"` // the site that had the results
+	Count  uint32 `cbor:"3,keyasint"`
+	Reason Reason `cbor:"4,keyasint,omitzero"` // why the node that had the results is gone
+}
+
+// Kind implements [Message].
+func (*ResultsLost) Kind() Kind { return KindResultsLost }
+
+// Validate implements [Message].
+func (l *ResultsLost) Validate() error {
+	return firstError(checkText("site", l.Site, MaxName), l.Reason.Validate())
+}
+
 // A TaskSet is a compact encoding of ascending task ranges. Each range is two varints: the gap before it
 // and its length.
 type TaskSet []byte

@@ -201,6 +201,7 @@ const (
 	ReasonMajoritySilent    ReasonCode = "majority-silent"    // most workers of a gang were at silent sites, so the others restart too
 	ReasonGangRestart       ReasonCode = "gang-restart"       // all workers restart together
 	ReasonRankChanged       ReasonCode = "rank-changed"       // a node that took over the job has given the worker another rank
+	ReasonHeldByHub         ReasonCode = "held-by-hub"        // a manager knows that the hub has a copy of the worker's results
 	ReasonNoMoreTasks       ReasonCode = "no-more-tasks"      // the sweep has no tasks left for the worker
 	ReasonOverTime          ReasonCode = "over-time"          // the attempt reached its wall time limit
 	ReasonOverMemory        ReasonCode = "over-memory"        // the attempt exceeded its memory limit; Reason.Number holds the bytes used and Reason.Total the limit

@@ -112,6 +112,7 @@ var samples = []wire.Message{
 	&wire.Ranks{Job: jobID, Generation: wire.Generation{Start: 1, By: id(4), Round: 2, Network: wire.NetworkJob},
 		Ranks: []wire.Rank{{Attempt: 2, State: wire.RankLive, Retries: 1}, {}}, Nodes: []wire.RankNode{{ID: id(3), Site: 1}}},
 	&wire.SiteWorkers{Job: jobID, Workers: 3},
+	&wire.ResultsLost{Job: jobID, Site: "das", Count: 6, Reason: wire.Reason{Code: wire.ReasonKilled}},
 	&wire.SiteTasks{Job: jobID, Tasks: wire.TaskSetOf([]wire.Range{{First: 2, Count: 3}})},
 	&wire.Delivered{Job: jobID, Done: wire.TaskSetOf([]wire.Range{{First: 2, Count: 3}})},
 	&wire.Rejoined{Job: jobID, Life: 3, Term: 2, Workers: []wire.Attempt{{Rank: 1, Attempt: 2}}},

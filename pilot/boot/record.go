@@ -70,13 +70,15 @@ type Record struct {
 
 	// Rented is set at a site whose hosts cost money for as long as their pilots run.
 	Rented bool `json:"rented,omitempty"`
-	// MaxHeld limits the bytes of results that a hub accepts from pilots during its life, because its host may send
+	// MaxHeld limits the bytes of results that a hub holds or has sent on during its life, because its host may send
 	// only so much. 0 means no limit.
 	MaxHeld int64 `json:"max_held,omitempty"`
 
 	// Publish lists the files that a hub maintains for use as the pilots' HubsFile. The hub writes its
 	// listening addresses to each, with mode 0600, whenever they change.
 	Publish []string `json:"publish,omitempty"`
+	// HoldInShared makes a hub store results beside the first of those files, where they survive a reboot of its host.
+	HoldInShared bool `json:"hold_in_shared,omitempty"`
 
 	// Program is the secret name under which compute nodes download the pilot binary from a hub's
 	// listening addresses. Empty means that the hub does not serve it.

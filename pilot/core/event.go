@@ -11,7 +11,7 @@ import (
 // An Event is a notification for the user of a node. It is one of [PeerUp], [PeersDown], [Remains],
 // [Misbehaved], [WorkerChanged], [PilotExcluded], [PilotSandboxed], [GangDispersed], [GangWaits],
 // [SlotsBorrowed], [TasksDone], [WorkersLinger],
-// [TasksRequeued], [SweepNotice], [SiteCovered] and [JobEnded].
+// [TasksRequeued], [ResultsLost], [SweepNotice], [SiteCovered] and [JobEnded].
 type Event any
 
 // A node's view of the overlay, and the overlay's events.
@@ -90,6 +90,9 @@ type TasksRequeued struct {
 	Ended  []wire.TaskEnd
 	Reason wire.Reason
 }
+
+// ResultsLost reports that finished tasks or workers run again, because no copy of their results is left.
+type ResultsLost wire.ResultsLost
 
 // A SweepNotice reports a decision of a sweep that the user should know about.
 type SweepNotice struct {

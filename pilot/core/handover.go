@@ -3,7 +3,6 @@ package core
 import (
 	"cmp"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -13,37 +12,43 @@ import (
 // ErrNotSitePilot is returned by a hub for results from a node that is not a pilot of the hub's site.
 var ErrNotSitePilot = errors.New("the hub accepts results only from pilots of this site")
 
-// handOver transfers the results that the launcher has not collected to the site's hub, while this pilot
-// is leaving.
-func (lv *leaving) handOver(now time.Duration) {
-	lv.handOverAt = 0
+// handOver copies the results that the launcher has not collected in time to the site's hub. A leaving pilot without a hub
+// saves them in the site's shared directory. It returns the time of the next call, or 0.
+func (lv *leaving) handOver(now time.Duration) (next time.Duration) {
 	hub := lv.jobs.mandates.resultsHub()
-	if hub.IsZero() && !lv.canSave || now >= lv.until {
-		return
+	isLeaving := !lv.reason.IsZero()
+	maySave := isLeaving && lv.canSave
+	if hub.IsZero() && !maySave {
+		return 0
 	}
 
-	for _, c := range slices.Clone(lv.jobs.hosting.jobs) {
-		pause := lv.pause
-		if lv.orphaned(c) {
-			pause = 1 // the launcher will not collect the results itself
+	for _, c := range lv.jobs.hosting.jobs {
+		if c.Workers.Closing() {
+			continue
+		}
+		if isLeaving {
+			c.Handovers.Finish()
 		}
 
-		if pause != 0 && !c.Workers.Closing() {
-			at := c.Handovers.Start(now, pause, hub, lv.jobs.out.jobEffects())
-			isEarliest := lv.handOverAt == 0 || at < lv.handOverAt
-			if at != 0 && isEarliest {
-				lv.handOverAt = at
-			}
-			lv.jobs.hosting.absorb(now)
+		at := c.Handovers.Start(now, lv.handoverDelay(c), hub, lv.jobs.out.jobEffects())
+		if at != 0 && (next == 0 || at < next) {
+			next = at
 		}
 	}
+	return next
 }
 
-// handOverSiteOut calls [job.Pilot.HandOverSiteOut] for all jobs.
-func (h *hosting) handOverSiteOut() {
-	for _, c := range h.jobs {
-		c.HandOverSiteOut(h.overlay.Config.Site, h.mandates.resultsHub(), h.out.jobEffects())
+// handoverDelay returns how long the results of a job wait for the launcher.
+func (lv *leaving) handoverDelay(c *hostedJob) time.Duration {
+	switch {
+	case c.Leadership.Managed(): // the launcher is away
+		return 0
+	case lv.reason.IsZero():
+		return job.HandoverDelay
+	case lv.orphaned(c):
+		return 0
 	}
+	return min(job.HandoverDelay, cmp.Or(lv.pause, job.HandoverDelay))
 }
 
 // MustSave reports whether a [Handover] goes to the site's shared directory, because this pilot is leaving and has no hub.
@@ -125,7 +130,7 @@ func (n *Node) AllowOwnHub(id wire.JobID) wire.NodeID {
 	return hub
 }
 
-// Hold records that this hub has stored a bundle that it received from a leaving pilot. The hub reports the
+// Hold records that this hub has stored a bundle that it received from a pilot. The hub reports the
 // results to the job's primary, and the launcher collects them from the hub. Hold returns the bundle's identity on
 // this hub. The bundle is released when [Effects].Discards has that identity, or when the job is dropped.
 func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) (wire.BundleID, error) {

@@ -111,39 +111,18 @@ func TestHubReleasesIdlePilots(t *testing.T) {
 	}
 }
 
-// A billed pilot for which a manager has no more work hands its results to the hub. It gives up the job only when the
-// hub has them.
+// A billed pilot for which a manager has no more work gives up the job only when the hub has its results.
 func TestIdlePilotHandsOverBeforeItLeaves(t *testing.T) {
 	for name, b := range map[string]billing{"instance": instance, "batch job": batchJob, "free host": freeHost} {
 		t.Run(name, func(t *testing.T) {
-			a, id := billedNode(t, pilotA, b, hubH, launcher), jobID("J")
-			now := 2 * time.Second
-			a.Receive(now, hubH.ID, beatOf(launcher, nil))
-			a.Receive(now, launcher.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: sweepProgram})
-			a.Receive(now, launcher.ID, &wire.Tasks{Job: id, Term: 1, Batches: []wire.Batch{{Seq: 1, Attempt: 1, Ranges: []wire.Range{{Count: 1}}}}})
-			a.TasksEnded(now, id, wire.Bundle{Seq: 1, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}})
+			a := pilotWithTaskResult(t, b, 0)
+			a.followHub()
+			a.loseWorker()
+			a.require(1, false)
 
-			// The hub becomes the manager, and needs no worker.
-			now = 5 * time.Second
-			a.Receive(now, hubH.ID, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)))
-			a.Receive(now, hubH.ID, &wire.Rejoined{Job: id, Life: rejoinIn(a.Ready()).Life, Term: 1})
-			a.Exited(now, wire.Key{Job: id, Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}})
-			now += time.Second
-			a.Tick(now)
-
-			fx, isBilled := a.Ready(), b != freeHost
-			if (len(fx.Handovers) > 0) != isBilled || len(fx.DroppedJobs) > 0 {
-				t.Fatalf("got the handovers %+v and the dropped jobs %v; want only a handover, if the host is billed", fx.Handovers, fx.DroppedJobs)
-			}
-			if !isBilled {
-				return
-			}
-
-			a.Handed(now, wire.BundleID{Job: id, Seq: 1})
-			a.Tick(now + time.Second)
-			if dropped := a.Ready().DroppedJobs; !slices.Contains(dropped, id) {
-				t.Error("the pilot keeps the job, although the hub has its results")
-			}
+			a.Handed(a.now, taskResult)
+			a.wait(time.Second)
+			a.require(1, b != freeHost)
 		})
 	}
 }

@@ -52,12 +52,13 @@ type primary struct {
 	*job.Primary
 	id       wire.JobID
 	search   flood.Search
-	searchAt time.Duration // when the search for slots continues; 0 means when the job changes
-	floodAt  time.Duration // when to broadcast the next advert, to show that the job still exists
-	findSeq  uint64        // Seq of the unanswered Find message, which asks the hub for free slots
-	mandate  *wire.Mandate // nil on a launcher
-	place    uint8         // see [wire.Advert]
-	closed   *wire.Closed  // the signed Closed message; nil until the job has ended
+	searchAt time.Duration      // when the search for slots continues; 0 means when the job changes
+	floodAt  time.Duration      // when to broadcast the next advert, to show that the job still exists
+	findSeq  uint64             // Seq of the unanswered Find message, which asks the hub for free slots
+	mandate  *wire.Mandate      // nil on a launcher
+	place    uint8              // see [wire.Advert]
+	closed   *wire.Closed       // the signed Closed message; nil until the job has ended
+	losses   []wire.ResultsLost // on a manager: the lost results, of which the launcher does not know yet
 
 	appointer   *appointer            // chooses the nodes that stand in for this launcher; nil if the job has none
 	membership  *membership.Sequencer // orders the workers' join, leave and election events; nil until a worker makes such a request
@@ -116,6 +117,8 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		js.receiveDelivered(from, m)
 	case *wire.SiteTasks:
 		js.receiveSiteTasks(now, from, site, m)
+	case *wire.ResultsLost:
+		js.receiveLosses(site, m)
 	case *wire.SiteWorkers:
 		js.receiveSiteWorkers(now, from, site, m)
 	case *wire.Rejoin:
@@ -384,6 +387,9 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	for _, a := range jx.Requeues { // a verdict may take back a failure that was reported just now
 		js.out.emit(TasksRequeued{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
 	}
+
+	js.reportLosses(p, jx.Losses)
+	jx.Losses = nil
 
 	end := jx.Ended
 	jx.Adverts, jx.Updates, jx.Excluded, jx.Ended, jx.Dispersed, jx.Requeues, jx.Done = nil, nil, nil, nil, nil, nil, nil

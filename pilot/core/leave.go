@@ -48,8 +48,7 @@ type departure struct {
 	cleaned bool
 	remains *wire.Remains // files that could not be removed; nil if none
 
-	pause      time.Duration // delay from a worker's end until its results are transferred to the hub; 0 means no transfer
-	handOverAt time.Duration // time of the next transfer of results to the hub; 0 if none is pending
+	pause time.Duration // the longest wait of a result for the launcher that the deadline allows; 0 means no limit
 
 	terminated bool          // see [Node.Terminate]
 	giveUpAt   time.Duration // when a terminated pilot closes its stranded jobs; 0 if it has none
@@ -236,7 +235,6 @@ func (lv *leaving) tick(now time.Duration) {
 		lv.until = min(lv.until, now+collectTimeout)
 	}
 
-	lv.handOver(now)
 	if len(lv.jobs.hosting.jobs) > 0 && now < lv.until+killTimeout {
 		return
 	}
@@ -266,12 +264,13 @@ func (lv *leaving) orphaned(c *hostedJob) bool {
 // stranded reports whether an orphaned job has nothing left that a reachable node would accept. Only the
 // site's hub and shared directory accept results, but any hub may accept the checkpoints of running workers.
 func (lv *leaving) stranded(c *hostedJob) bool {
+	hub := lv.jobs.mandates.resultsHub()
 	switch {
 	case !lv.orphaned(c):
 		return false
-	case !lv.jobs.mandates.resultsHub().IsZero():
-		return c.Workers.Stopped() && c.Handovers.AllStored()
-	case lv.canSave && !c.Handovers.AllStored():
+	case !hub.IsZero():
+		return c.Workers.Stopped() && c.Handovers.AllStored(hub)
+	case lv.canSave && !c.Handovers.AllStored(hub):
 		return false
 	}
 	return c.Workers.Stopped() || len(lv.overlay.Hubs()) == 0
@@ -311,7 +310,7 @@ func (lv *leaving) next(now time.Duration) time.Duration {
 	}
 
 	next := now + time.Hour
-	for _, t := range []time.Duration{lv.killAt, lv.until, lv.waitUntil, lv.until + killTimeout, lv.handOverAt, lv.giveUpAt, lv.cleanBy} {
+	for _, t := range []time.Duration{lv.killAt, lv.until, lv.waitUntil, lv.until + killTimeout, lv.giveUpAt, lv.cleanBy} {
 		if t > now {
 			next = min(next, t)
 		}

@@ -189,6 +189,7 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 		js.managerRoles = append(js.managerRoles, o)
 	} else {
 		js.sendSiteTasks(from, o, false)
+		js.sendLosses(m.By, m.Job)
 	}
 	js.resign(m.Job)
 	clear(o.workers)
@@ -389,6 +390,7 @@ func (js *jobs) heardLeader(now time.Duration, o *managerRole, l job.Leader, ad 
 	if l.Place == 0 {
 		o.age += min(now-o.leaderSeenAt, o.Beat)
 		js.sendSiteTasks(l.Node, o, attached)
+		js.sendLosses(l.Node, ad.Job)
 	}
 
 	o.leader, o.leaderSeenAt = l.Node, now

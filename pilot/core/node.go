@@ -248,7 +248,7 @@ func (n *Node) settle(now time.Duration) {
 		n.slots.checkSoon(now)
 	}
 
-	n.jobs.hosting.handOverSiteOut()
+	handOverAt := n.exit.handOver(now)
 	n.exit.checkLease(now)
 	if n.exit.done {
 		n.next = now + wire.MaxTime
@@ -258,6 +258,9 @@ func (n *Node) settle(now time.Duration) {
 	next := min(n.overlay.Next(now), n.jobs.hosting.next(now), n.jobs.next, n.jobs.nextMembership(now), n.exit.next(now))
 	if n.jobs.hosting.turnAt > now {
 		next = min(next, n.jobs.hosting.turnAt)
+	}
+	if handOverAt != 0 {
+		next = min(next, handOverAt)
 	}
 	if n.exit.idleAt != 0 {
 		next = min(next, n.exit.idleAt)

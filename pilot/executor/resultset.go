@@ -113,7 +113,7 @@ func outputWarnings(moved staging.Moved) (warnings []string) {
 var handoverBackoff = backoff.Policy{First: time.Second, Max: 10 * time.Second}
 
 // maxHandovers is the number of result sets that are sent to the hub concurrently. A pilot that is leaving has
-// little time, and there may be thousands of sets after the launcher was offline overnight.
+// little time, and a new hub may need thousands of sets.
 const maxHandovers = 16
 
 // handOver transfers the set to a hub, and reports that to the core. It retries until the set is withdrawn.
@@ -125,10 +125,12 @@ func (r *resultSet) handOver(m *wire.Handover) {
 
 	// Each try waits for a new turn, so that sets which the hub refuses do not block the others. The turn
 	// includes the pause after a failure, which limits the rate of all retries.
+	level := slog.LevelWarn
 	for wait := handoverBackoff.First; r.x.handovers.Acquire(r.ctx, 1) == nil; wait = handoverBackoff.Next(wait) {
 		err := r.tryHandOver(m)
-		if err != nil {
-			r.log.Warn("cannot hand over results to the hub, retrying", "error", err)
+		if err != nil && r.ctx.Err() == nil {
+			r.log.Log(r.ctx, level, "cannot hand over results to the hub, retrying", "error", err)
+			level = slog.LevelDebug // a full hub may refuse the set all night
 			backoff.Sleep(r.ctx, wait)
 		}
 		r.x.handovers.Release(1)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -19,7 +18,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
@@ -29,15 +30,15 @@ const (
 	maxIncoming    = 16      // result sets that may be arriving at a time
 )
 
-// A holder stores the results of pilots until the launcher has released them or their retention has ended. The results
-// are in the hub's session directory, and outlive the hub and their job; see holder_journal.go.
+// A holder stores copies of the pilots' results until the launcher has released them or their retention has ended.
+// The copies are in a directory of the session, and outlive the hub and their job; see holder_journal.go.
 type holder struct {
 	agent    *agent.Agent
 	ctx      context.Context // ends when the hub closes
 	site     string
-	maxHeld  int64        // see [boot.Record.MaxHeld]
-	accepted atomic.Int64 // the bytes that count against maxHeld
+	maxHeld  int64 // see [boot.Record.MaxHeld]
 	storage  *storage
+	disk     system.Disk
 	outDirs  *outDirs
 	dir      *sessiondir.Dir
 	parker   *Parker
@@ -48,18 +49,18 @@ type holder struct {
 	sessionDirs func() []string // returns the session's directory, and those on shared file systems
 
 	mu      sync.Mutex
-	jobs    map[wire.JobID]*heldJob
-	workers int // number of bundles of workers, in all jobs
+	jobs    map[wire.JobID][]*heldJob // oldest first
+	workers int                       // number of bundles of workers, in all jobs
 	busy    sync.WaitGroup
 }
 
-// A heldJob has the bundles of one job, from all pilots that had to leave. Their files are
-// in one store, which is removed when all bundles have been delivered.
+// A heldJob has bundles of one job that have arrived one after the other, from any pilots. Their files are
+// in one store, which is removed when all those bundles have been delivered.
 type heldJob struct {
 	id         wire.JobID
 	lease      *lease
 	store      *staging.Store
-	index      blobIndex
+	index      *blobIndex
 	delivering *semaphore.Weighted // see maxDelivering
 
 	// The following fields are guarded by holder.mu.
@@ -84,22 +85,27 @@ func newHolder(ctx context.Context, cfg Config, st *storage, outDirs *outDirs, l
 		site:     cfg.Boot.Site,
 		maxHeld:  cfg.Boot.MaxHeld,
 		storage:  st,
+		disk:     cfg.Agent.System(),
 		outDirs:  outDirs,
 		dir:      cfg.Dir,
 		parker:   NewParker(cfg.Agent, cfg.Dir, cfg.Program, cfg.Name, cfg.Log),
 		log:      cfg.Log,
 		incoming: make(chan struct{}, maxIncoming),
-		jobs:     make(map[wire.JobID]*heldJob),
+		jobs:     make(map[wire.JobID][]*heldJob),
 
 		sessionDirs: func() []string { return append(l.sharedDirs(), cfg.Dir.Path) },
 	}
 }
 
-// serveHandover stores a bundle that a leaving pilot transfers to this hub.
+// serveHandover stores a bundle that a pilot transfers to this hub.
 func (ho *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wire.Handover) {
 	answer := new(wire.Accepted)
 	if err := ho.receive(ctx, s, h); err != nil {
-		ho.log.Warn("cannot store a pilot's results", "job", h.Job.Short(), "pilot", s.Peer().ID.Short(), "error", err)
+		level := slog.LevelWarn
+		if errors.Is(err, disk.ErrFull) || errors.Is(err, errTrafficQuota) {
+			level = slog.LevelDebug // the pilot logs the refusal, and may retry all night
+		}
+		ho.log.Log(ctx, level, "cannot store a pilot's results", "job", h.Job.Short(), "pilot", s.Peer().ID.Short(), "error", err)
 		answer.Error = wire.Text(err.Error())
 	}
 	transport.Reply(s, answer)
@@ -137,14 +143,14 @@ func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hand
 	if request.Only != nil {
 		h.Size = 0
 	}
-	if err := ho.checkTraffic(h.Size); err != nil {
-		return err
-	}
 	j, release, err := ho.reserve(h.Job, h.Size)
 	if err != nil {
 		return err
 	}
 	defer release()
+	if err := ho.checkTraffic(); err != nil {
+		return err
+	}
 
 	output := &heldOutput{lease: j.lease}
 	if h.Bundle.Worker != nil {
@@ -153,13 +159,13 @@ func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hand
 	if err == nil && !request.Set.Root.IsZero() {
 		err = j.store.Fetch(ctx, request)
 	}
+	if err == nil {
+		output.record, err = ho.save(j, output, pilot, h)
+	}
 	if err != nil {
+		os.Remove(output.record)
 		output.drop()
 		return err
-	}
-
-	if output.record, err = ho.save(j, output, pilot, h); err != nil {
-		ho.log.Warn("cannot record results for a later hub", "error", err)
 	}
 	return ho.hold(j, output, pilot, h)
 }
@@ -177,14 +183,15 @@ func (ho *holder) checkWorkers() error {
 	return fmt.Errorf("the hub already stores the results of %d workers, which is its limit", maxHeldWorkers)
 }
 
-// checkTraffic counts the size of arriving results, or returns an error if the hub's host could not send them on. The
-// pilot then keeps them.
-func (ho *holder) checkTraffic(size int64) error {
-	if ho.maxHeld == 0 || ho.accepted.Add(size) <= ho.maxHeld {
-		return nil
+var errTrafficQuota = errors.New("the results do not fit in the traffic quota of the hub's host")
+
+// checkTraffic returns an error if the hub's host could not send on the results that it holds or has reserved room for.
+// The pilot then keeps them. A copy that was removed without being sent does not count.
+func (ho *holder) checkTraffic() error {
+	if ho.maxHeld > 0 && ho.storage.sentResults.Load()+ho.storage.bytesOf(contentResults) > ho.maxHeld {
+		return errTrafficQuota
 	}
-	ho.accepted.Add(-size)
-	return errors.New("the results do not fit in the traffic quota of the hub's host")
+	return nil
 }
 
 // hold passes a complete bundle to the core, and adds it to j. It drops the output if the core refuses the bundle
@@ -211,7 +218,7 @@ func (ho *holder) hold(j *heldJob, output *heldOutput, pilot wire.NodeID, h *wir
 func (ho *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.Handover) bool {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
-	if j.bundles[id] != nil {
+	if ho.find(id) != nil {
 		return false
 	}
 	ctx, stop := context.WithCancelCause(ho.ctx)
@@ -297,13 +304,16 @@ func (ho *holder) reserve(id wire.JobID, bytes int64) (j *heldJob, release func(
 	}, nil
 }
 
-// enter returns a job's state, which it creates if necessary. The caller must call [holder.leave].
+// enter returns the state that takes a job's next bundle, which it creates if necessary. The caller must call [holder.leave].
 func (ho *holder) enter(id wire.JobID) (*heldJob, error) {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
 
-	j := ho.jobs[id]
-	if j == nil {
+	var j *heldJob
+	if list := ho.jobs[id]; len(list) > 0 {
+		j = list[len(list)-1]
+	}
+	if j == nil || j.lease.isLarge() {
 		l := ho.storage.newLease(contentResults)
 		files, err := l.openStore(ho.ctx, id)
 		if err != nil {
@@ -314,12 +324,11 @@ func (ho *holder) enter(id wire.JobID) (*heldJob, error) {
 			id:         id,
 			lease:      l,
 			store:      files,
-			index:      blobIndex{dir: l.dir},
+			index:      newBlobIndex(l.dir, files, id, ho.disk),
 			delivering: semaphore.NewWeighted(maxDelivering),
 			bundles:    make(map[wire.BundleID]*heldBundle),
 		}
-		files.Added = j.index.add
-		ho.jobs[id] = j
+		ho.jobs[id] = append(ho.jobs[id], j)
 	}
 	j.users++
 	return j, nil
@@ -341,7 +350,7 @@ func (ho *holder) apply(fx core.Effects) {
 		ho.remove(id, true)
 	}
 	for _, job := range fx.DroppedJobs {
-		if j := ho.jobs[job]; j != nil {
+		for _, j := range slices.Clone(ho.jobs[job]) {
 			for id := range j.bundles {
 				ho.remove(id, slices.Contains(fx.Expired, job))
 			}
@@ -349,11 +358,21 @@ func (ho *holder) apply(fx core.Effects) {
 	}
 }
 
-// remove stops offering a bundle. If the bundle was released, its record is removed, and later its files with the job's
+// find returns the state that has a bundle, or nil. The caller holds ho.mu.
+func (ho *holder) find(id wire.BundleID) *heldJob {
+	for _, j := range ho.jobs[id.Job] {
+		if j.bundles[id] != nil {
+			return j
+		}
+	}
+	return nil
+}
+
+// remove stops offering a bundle. If the bundle was released, its record is removed, and later its files with their
 // store. The caller holds ho.mu.
 func (ho *holder) remove(id wire.BundleID, released bool) {
-	j := ho.jobs[id.Job]
-	if j == nil || j.bundles[id] == nil {
+	j := ho.find(id)
+	if j == nil {
 		return
 	}
 
@@ -373,11 +392,15 @@ func (ho *holder) remove(id wire.BundleID, released bool) {
 	ho.removeIfUnused(j)
 }
 
-// removeIfUnused ends a job's lease if all its results have been delivered. The caller holds ho.mu.
+// removeIfUnused ends the lease of j if all its results have been delivered. The caller holds ho.mu.
 func (ho *holder) removeIfUnused(j *heldJob) {
-	if j.users == 0 && len(j.bundles) == 0 && !hasRecords(j.lease.dir) {
+	if j.users > 0 || len(j.bundles) > 0 || hasRecords(j.lease.dir) {
+		return
+	}
+	j.lease.end()
+	ho.jobs[j.id] = slices.DeleteFunc(ho.jobs[j.id], func(other *heldJob) bool { return other == j })
+	if len(ho.jobs[j.id]) == 0 {
 		delete(ho.jobs, j.id)
-		j.lease.end()
 	}
 }
 

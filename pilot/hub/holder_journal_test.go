@@ -15,6 +15,7 @@ import (
 	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 	"github.com/zorilla-grid/zorilla/staging/store"
@@ -29,13 +30,13 @@ var (
 
 // writeJournal stores a bundle with one blob as a hub does, and returns its record.
 func writeJournal(t testing.TB, dir string, b wire.Bundle) *bundleRecord {
-	job, index := wire.JobID{1}, &blobIndex{dir: dir}
+	job := wire.JobID{1}
 	files, err := staging.OpenStore(filepath.Join(dir, "files"), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { files.Close() })
-	files.Added = index.add
+	index := newBlobIndex(dir, files, job, system.Real{})
 	if err := errors.Join(files.Put(job, blake3.Sum256(journalBlob), journalBlob), files.Flush(job)); err != nil {
 		t.Fatal(err)
 	}
@@ -215,5 +216,52 @@ func checkOutputs(t *testing.T, r *bundleRecord, dir string) {
 		}
 		_ = s.HandOver(io.Discard) // it may fail, but must not panic
 		s.Drop()
+	}
+}
+
+// A syncLog is a disk that records the sizes of the files that it syncs.
+type syncLog struct {
+	system.Real
+	err   error
+	sizes map[string]int64
+}
+
+func (d *syncLog) SyncTrees(paths ...string) error {
+	if d.err != nil {
+		return d.err
+	}
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err != nil {
+			return err
+		}
+		d.sizes[path] = info.Size()
+	}
+	return nil
+}
+
+// All files of a bundle are synced completely, also if the first try has failed.
+func TestJournalIsSynced(t *testing.T) {
+	dir, job := t.TempDir(), wire.JobID{1}
+	files, err := staging.OpenStore(filepath.Join(dir, "files"), 0)
+	must(t, err)
+	defer files.Close()
+	d := &syncLog{err: errors.New("bad disk"), sizes: make(map[string]int64)}
+	index := newBlobIndex(dir, files, job, d)
+	must(t, files.Put(job, blake3.Sum256(journalBlob), journalBlob))
+
+	r := &bundleRecord{path: filepath.Join(dir, savedRecord)}
+	if err := r.write(index, nil); !errors.Is(err, d.err) {
+		t.Errorf("got %v from a disk that cannot sync", err)
+	}
+	d.err = nil
+	must(t, r.write(index, nil))
+
+	blobs, err := readIndex(dir)
+	must(t, err)
+	for _, path := range []string{blobs.locations[blake3.Sum256(journalBlob)].Path, filepath.Join(dir, indexName), r.path} {
+		if d.sizes[path] == 0 {
+			t.Errorf("no content of %s was synced", path)
+		}
 	}
 }

@@ -44,11 +44,11 @@ func (ho *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (w
 	}
 	defer release()
 
-	dir, err := os.MkdirTemp(j.lease.dir, "stay-")
+	dir, err := os.MkdirTemp(ho.dir.Path, "stay-") // the store may be on another file system
 	if err != nil {
 		return none, err
 	}
-	defer disk.Remove(dir) //nolint:errcheck // the parent directory is removed with the job's store
+	defer disk.Remove(dir) //nolint:errcheck // the parent directory is removed with the session
 	if err := ho.download(ctx, j, from, m, dir); err != nil {
 		return none, err
 	}
@@ -86,13 +86,11 @@ func (ho *holder) retain(launcher wire.NodeID, id wire.BundleID) error {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
 
-	var b *heldBundle
-	if j := ho.jobs[id.Job]; j != nil {
-		b = j.bundles[id]
-	}
-	if b == nil {
+	j := ho.find(id)
+	if j == nil {
 		return errors.New("the hub does not have these results")
 	}
+	b := j.bundles[id]
 
 	r, err := readRecord(b.record)
 	if err != nil {
@@ -100,7 +98,7 @@ func (ho *holder) retain(launcher wire.NodeID, id wire.BundleID) error {
 	}
 	r.Handover.Primary = launcher
 	r.path = filepath.Join(filepath.Dir(b.record), retainedPrefix+rand.Text())
-	if err := r.encode(); err != nil {
+	if err := r.encode(j.index); err != nil {
 		return err
 	}
 	b.retained = true

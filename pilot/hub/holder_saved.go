@@ -2,7 +2,6 @@ package hub
 
 import (
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"os"
@@ -82,43 +81,31 @@ func (s Saver) Save(ctx context.Context, h wire.Handover, outputs io.Reader, onl
 	if w := h.Bundle.Worker; w != nil {
 		spools, err = readSpools(outputs, h.Job, w, dir, func(int64) error { return nil }, s.Log)
 	}
-	index := blobIndex{dir: dir}
-	if err == nil && !h.Bundle.Root.IsZero() {
-		request := s.Agent.ResultsFrom(ctx, h.Job, pilot.ID, nil)
-		request.Set, request.Only = filesOf(&h.Bundle), only
-		err = saveFiles(ctx, request, dir, &index)
-	}
 	if err != nil {
 		return err
 	}
 
-	r := bundleRecord{Site: pilot.Site, Pilot: pilot.ID, Handover: h, Origin: clockOrigin(s.Agent)}
-	r.path = filepath.Join(dir, savedRecord)
-	return r.write(&index, spools)
-}
-
-// saveFiles fetches a file set into a new store in dir. It does not close the store, which would remove the files.
-func saveFiles(ctx context.Context, request staging.Request, dir string, index *blobIndex) error {
+	// The store is never closed, which would remove the files.
 	free, err := disk.Free(dir)
 	if err != nil {
 		return err
 	}
-	dir = filepath.Join(dir, "files")
-	files, err := staging.OpenStore(dir, max(free/2, 1))
+	files, err := staging.OpenStore(filepath.Join(dir, "files"), max(free/2, 1))
 	if err != nil {
 		return err
 	}
-	files.Added = index.add
-	if err := files.Fetch(ctx, request); err != nil {
-		return err
+	index := newBlobIndex(dir, files, h.Job, s.Agent.System())
+	if !h.Bundle.Root.IsZero() {
+		request := s.Agent.ResultsFrom(ctx, h.Job, pilot.ID, nil)
+		request.Set, request.Only = filesOf(&h.Bundle), only
+		if err := files.Fetch(ctx, request); err != nil {
+			return err
+		}
 	}
 
-	// A network file system may not send the data of an open file to its server.
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		err = errors.Join(err, disk.Sync(filepath.Join(dir, e.Name())))
-	}
-	return err
+	r := bundleRecord{Site: pilot.Site, Pilot: pilot.ID, Handover: h, Origin: clockOrigin(s.Agent)}
+	r.path = filepath.Join(dir, savedRecord)
+	return r.write(index, spools)
 }
 
 func isSavedRecord(path string) bool { return filepath.Base(path) == savedRecord }

@@ -21,6 +21,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 
@@ -58,17 +59,19 @@ type Config struct {
 
 // A Hub is the set of services that only a hub provides.
 type Hub struct {
-	dir     *sessiondir.Dir
-	agent   *agent.Agent
-	stop    context.CancelFunc // ends the background work of all services
-	started chan struct{}      // closed when Start has restored the state of an earlier hub
-	killed  atomic.Bool        // see [Hub.Terminated]
+	dir        *sessiondir.Dir
+	resultsDir string
+	agent      *agent.Agent
+	stop       context.CancelFunc // ends the background work of all services
+	started    chan struct{}      // closed when Start has restored the state of an earlier hub
+	killed     atomic.Bool        // see [Hub.Terminated]
 
 	listeners *listeners
 	program   *ProgramServer
 	tokens    *tokens
 	grower    *grower
 	storage   *storage
+	results   *storage // the same as storage, unless the results are in the shared directory
 	holder    *holder
 	caches    *caches
 	exports   *exports
@@ -91,23 +94,56 @@ func New(ctx context.Context, cfg Config) *Hub {
 	caches := newCaches(cfg.Agent, storage, cfg.Log)
 	outDirs := newOutDirs(ctx, cfg)
 	listeners := newListeners(ctx, cfg)
-	holder := newHolder(ctx, cfg, storage, outDirs, listeners)
+	results := resultStorage(cfg, storage)
+	holder := newHolder(ctx, cfg, results, outDirs, listeners)
 	outDirs.hasUndelivered = func(job wire.JobID) bool { return len(holder.recordsOf(job)) > 0 }
 
 	return &Hub{
-		agent:     cfg.Agent,
-		dir:       cfg.Dir,
-		stop:      stop,
-		started:   make(chan struct{}),
-		listeners: listeners,
-		program:   NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
-		tokens:    &tokens{site: cfg.Boot.Site, log: cfg.Log},
-		grower:    newGrower(ctx, cfg, caches),
-		storage:   storage,
-		holder:    holder,
-		outDirs:   outDirs,
-		caches:    caches,
-		exports:   newExports(ctx, cfg.Agent.Swarms(), cfg.Boot.Site),
+		agent:      cfg.Agent,
+		dir:        cfg.Dir,
+		resultsDir: resultsDir(cfg),
+		stop:       stop,
+		started:    make(chan struct{}),
+		listeners:  listeners,
+		program:    NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
+		tokens:     &tokens{site: cfg.Boot.Site, log: cfg.Log},
+		grower:     newGrower(ctx, cfg, caches),
+		storage:    storage,
+		results:    results,
+		holder:     holder,
+		outDirs:    outDirs,
+		caches:     caches,
+		exports:    newExports(ctx, cfg.Agent.Swarms(), cfg.Boot.Site),
+	}
+}
+
+// resultsDir returns the directory in which a hub stores results.
+func resultsDir(cfg Config) string {
+	if cfg.Boot.HoldInShared && len(cfg.Boot.Publish) > 0 {
+		return filepath.Dir(cfg.Boot.Publish[0])
+	}
+	return cfg.Dir.Path
+}
+
+// resultStorage returns the storage for results, given the one in the hub's own directory.
+func resultStorage(cfg Config, own *storage) *storage {
+	dir := resultsDir(cfg)
+	if dir == cfg.Dir.Path {
+		return own
+	}
+
+	free := func() (int64, error) {
+		if err := disk.CheckDir(dir); err != nil { // this process does not hold the directory
+			return 0, err
+		}
+		return disk.Free(dir)
+	}
+	return &storage{
+		path:    func(name string) string { return filepath.Join(dir, filepath.Base(cfg.Dir.Own(name))) },
+		free:    free,
+		library: own.library,
+		warn:    own.warn,
+		log:     own.log,
 	}
 }
 
@@ -187,7 +223,9 @@ func (h *Hub) Start(identity *ca.Identity, signer *ca.Signer) {
 	h.tokens.now = identity.Now
 	h.listeners.resume()
 	h.grower.resume()
-	h.holder.resume(h.dir.Path)
+	if disk.CheckDir(h.resultsDir) == nil {
+		h.holder.resume(h.resultsDir)
+	}
 	for _, dir := range h.listeners.sharedDirs() {
 		h.holder.watchSaved(dir)
 	}
@@ -225,7 +263,8 @@ func (h *Hub) Close() error {
 	if h.killed.Load() && isShared { // pilots may still save results there
 		h.dir.Keep()
 	}
-	h.storage.abandon()
+	h.results.abandon()
+	h.results.close()
 	h.storage.close()
 	h.exports.close()
 	return nil

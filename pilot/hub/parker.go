@@ -17,7 +17,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
@@ -92,15 +91,15 @@ func (p *Parker) record(ctx context.Context, pilot wire.NodeID, dir string, b pa
 		}
 	}
 
-	index := blobIndex{dir: b.place}
-	if err := b.addBlobs(ctx, p.agent.Library(), &index); err != nil {
+	index := &blobIndex{dir: b.place, disk: p.agent.System(), flushStore: func() error { return nil }, unsynced: make(map[string]bool)}
+	if err := b.addBlobs(ctx, p.agent.Library(), index); err != nil {
 		return err
 	}
 	spools, err := p.storeOutputs(&r, b.place, outputs)
 	if err != nil {
 		return err
 	}
-	return r.write(&index, spools)
+	return r.write(index, spools)
 }
 
 // storeOutputs stores the part of a worker's stdout and stderr that the launcher lacks. Without outputs it records that
@@ -189,14 +188,19 @@ func (b parkedBundle) addBlobs(ctx context.Context, library *staging.Library, in
 			return err
 		},
 		File: func(f *wire.File) {
+			path := locate(f.Path)
+			if _, err := os.Lstat(path); err != nil {
+				return // the file is in the job's output directory at this site
+			}
+
 			var offset int64
 			for _, c := range f.Chunks {
 				if !c.IsHole() {
-					index.add(store.Location{Digest: c.Digest, Path: locate(f.Path), Offset: offset, Size: int64(c.Size)})
+					index.add(store.Location{Digest: c.Digest, Path: path, Offset: offset, Size: int64(c.Size)})
 				}
 				offset += int64(c.Size)
 			}
 		},
 	})
-	return errors.Join(err, disk.SyncFile(lists), lists.Close())
+	return errors.Join(err, lists.Close())
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -31,6 +32,8 @@ type storage struct {
 	warn       func(wire.LimitReached) // sends a warning to the user; must not block
 	log        *slog.Logger
 
+	sentResults atomic.Int64 // the bytes that the stores of results have served
+
 	mu       sync.Mutex
 	leases   []*lease // those that have not ended, oldest first
 	created  int      // number of leases so far
@@ -45,7 +48,7 @@ type content int
 const (
 	contentInputs      content = iota // cached inputs, which the launcher still has
 	contentCheckpoints                // checkpoints of running programs
-	contentResults                    // results of pilots that have left
+	contentResults                    // results that the launcher has not collected
 )
 
 // evicts reports whether files of kind c may take the place of files of another kind. Checkpoints and results
@@ -72,6 +75,18 @@ func (st *storage) quota(free int64) int64 {
 	st.mostFree = max(st.mostFree, free)
 	// The sum alone would be too high, because st.used includes bytes that have not been written yet.
 	return min(st.mostFree, free+st.used) / 2
+}
+
+// bytesOf returns the bytes in the leases of one kind.
+func (st *storage) bytesOf(c content) (bytes int64) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	for _, l := range st.leases {
+		if l.content == c {
+			bytes += l.bytes
+		}
+	}
+	return bytes
 }
 
 // evictable returns the bytes in the leases that files of kind c may evict. The caller holds st.mu.
@@ -207,6 +222,9 @@ func (l *lease) atEnd(undo func()) {
 // openStore creates the lease's directory with a store in it, and serves that store to the nodes of a job.
 func (l *lease) openStore(ctx context.Context, job wire.JobID) (files *staging.Store, err error) {
 	err = l.use(ctx, func(context.Context) error {
+		if _, err := l.storage.free(); err != nil { // a shared directory may no longer be private
+			return err
+		}
 		if err := os.Mkdir(l.dir, 0o700); err != nil {
 			return err
 		}
@@ -215,15 +233,51 @@ func (l *lease) openStore(ctx context.Context, job wire.JobID) (files *staging.S
 		}
 		files.Quota, files.Cache = l, l.storage.cache
 
+		var source staging.Source = files
+		if l.content == contentResults {
+			source = meteredSource{files, &l.storage.sentResults}
+		}
 		library := l.storage.library
-		library.Add(job, files)
+		library.Add(job, source)
 		l.atEnd(func() {
-			library.Remove(job, files)
+			library.Remove(job, source)
 			files.Close()
 		})
 		return nil
 	})
 	return files, err
+}
+
+// A meteredSource adds up the bytes that a source serves.
+type meteredSource struct {
+	source staging.Source
+	bytes  *atomic.Int64
+}
+
+// Blob implements [staging.Source].
+func (s meteredSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
+	data, err := s.source.Blob(ctx, d, buf)
+	if err == nil {
+		s.bytes.Add(int64(len(data)))
+	}
+	return data, err
+}
+
+// A lease is large if it has at least minLargeLease bytes, and 1/largeLeaseShare of the bytes of its kind.
+const (
+	minLargeLease   = 1 << 20
+	largeLeaseShare = 8
+)
+
+// isLarge reports whether further files should go to a new lease. Files are removed only with their lease. With a single
+// one, a launcher that is always a little behind would let delivered results fill the disk. See
+// TestHolderFreesDeliveredResults.
+func (l *lease) isLarge() bool {
+	all := l.storage.bytesOf(l.content)
+
+	l.storage.mu.Lock()
+	defer l.storage.mu.Unlock()
+	return l.bytes-l.credit >= max(minLargeLease, all/largeLeaseShare)
 }
 
 // room returns the largest number of bytes that [lease.Reserve] would accept now.

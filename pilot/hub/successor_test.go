@@ -56,10 +56,14 @@ type runningHub struct {
 
 // startHub starts a hub of a site in the session's directory below base, and waits until it has inherited all results.
 func startHub(t *testing.T, base, site string) *runningHub {
+	return startHubWith(t, base, &boot.Record{Site: site})
+}
+
+func startHubWith(t *testing.T, base string, rec *boot.Record) *runningHub {
 	skip.UnlessUnix(t, "hubs run only on Unix")
 	authority, err := ca.NewAuthority(testSession, 0)
 	must(t, err)
-	identity, err := authority.Identity(wire.RoleHub, site)
+	identity, err := authority.Identity(wire.RoleHub, rec.Site)
 	must(t, err)
 	endpoint, err := transport.New(transport.Config{Identity: identity})
 	must(t, err)
@@ -74,7 +78,7 @@ func startHub(t *testing.T, base, site string) *runningHub {
 	running.Go(func() { a.Run(ctx, endpoint, cfg) })
 
 	h := &runningHub{t: t}
-	h.Hub = New(t.Context(), Config{Agent: a, Boot: &boot.Record{Site: site}, Dir: dir, Log: slog.New(slog.DiscardHandler), Checkpoints: new(store.Store)})
+	h.Hub = New(t.Context(), Config{Agent: a, Boot: rec, Dir: dir, Log: slog.New(slog.DiscardHandler), Checkpoints: new(store.Store)})
 	h.exit = sync.OnceFunc(func() {
 		stop()
 		running.Wait()
@@ -121,10 +125,11 @@ func (h *runningHub) holdTasks(n int) {
 func (h *runningHub) held() []wire.BundleID {
 	h.holder.mu.Lock()
 	defer h.holder.mu.Unlock()
-	if j := h.holder.jobs[heldJobID]; j != nil {
-		return slices.Collect(maps.Keys(j.bundles))
+	var ids []wire.BundleID
+	for _, j := range h.holder.jobs[heldJobID] {
+		ids = slices.AppendSeq(ids, maps.Keys(j.bundles))
 	}
-	return nil
+	return ids
 }
 
 // deliver reports that the launcher has stored n bundles.
@@ -263,4 +268,22 @@ func TestRetainedResultsWaitForNextLauncher(t *testing.T) {
 	}
 	h.deliver(1)
 	h.wantHeld(0)
+}
+
+// Results in the shared directory survive the loss of the hub's own directory.
+func TestResultsInSharedDirectorySurviveReboot(t *testing.T) {
+	skip.UnlessUnix(t, "hubs run only on Unix")
+	shared, err := sessiondir.Enter(filepath.Join(t.TempDir(), "shared"), testSession)
+	must(t, err)
+	t.Cleanup(func() { must(t, shared.Leave()) })
+	rec := &boot.Record{Site: "a", Publish: []string{filepath.Join(shared.Path, "hubs")}, HoldInShared: true}
+
+	first := startHubWith(t, filepath.Join(t.TempDir(), "before"), rec)
+	first.holdTasks(2)
+	first.signal()
+
+	second := startHubWith(t, filepath.Join(t.TempDir(), "after"), rec)
+	if held := second.held(); len(held) != 2 {
+		t.Errorf("the second hub has the bundles %v, want two", held)
+	}
 }

@@ -227,11 +227,11 @@ func (w *world) queueJob(s *spot) string {
 
 // handOver passes a pilot's bundle to a hub. It retries until the hub has stored the bundle.
 func (w *world) handOver(n *node, h core.Handover) {
-	id, hub := h.Msg.Bundle.ID(h.Msg.Job), w.byID[h.Hub]
-	if !n.alive || !hub.alive || !n.bundles[id] {
+	id := h.Msg.Bundle.ID(h.Msg.Job)
+	if !n.alive || !n.bundles[id] {
 		return
 	}
-	if !blocked(n.spot, hub.spot) {
+	if hub := w.byID[n.core.SiteHub()]; hub != nil && hub.alive && !blocked(n.spot, hub.spot) {
 		if held, err := hub.core.Hold(w.local(hub), n.id, &h.Msg); err == nil {
 			hub.bundles[held] = true
 			t := hub.tasksOf(id.Job)

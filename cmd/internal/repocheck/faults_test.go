@@ -22,7 +22,7 @@ var faults = []fault{
 	{"a failed sync of results is ignored", "launcher/runner/sweep/recorder.go",
 		"if syncErr != nil {", "if syncErr != nil && ctx.Err() != nil {"},
 	{"results are acknowledged before they are recorded", "pilot/core/sweep/results.go",
-		"if len(p.unrecorded) > 0 {", "if false {"},
+		"for i := range p.unrecorded {", "for i := range 0 {"},
 	{"rows are not synced", "launcher/results/dir.go",
 		"return d.out.SyncFile(logName)", "return nil"},
 	{"results without a row are deleted", "launcher/runner/sweep/recorder.go",

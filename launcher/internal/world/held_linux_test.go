@@ -99,6 +99,26 @@ func TestPilotIsLostAfterWritingToSite(t *testing.T) {
 	}
 }
 
+// A pilot is killed at night, long after its first tasks have finished. The hub has their results.
+func TestPilotDiesWithResults(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das, sweep := startNight(w, 5*minute)
+		das.Pilots()[0].Kill()
+		sweep.Succeeds()
+	})
+}
+
+// The hub is killed at night, and the pilot's job then ends in order. The next hub delivers the earlier results.
+func TestHubDiesBeforePilotEnds(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das, sweep := startNight(w, 6*minute)
+		das.AwaitHub().Kill()
+		w.Sleep(3 * second)
+		das.Pilots()[0].Preempt()
+		sweep.Succeeds()
+	})
+}
+
 // The hub dies at night, and then the pilots end. They save their results in the shared directory for the next hub.
 func TestPilotsEndWithoutHub(t *testing.T) {
 	stories := map[string]struct {

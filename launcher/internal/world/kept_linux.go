@@ -104,27 +104,13 @@ func (l *Launch) delivered() map[unit]bool {
 // reportLoss records that a result has disappeared, unless an exception applies or the loss is known already.
 func (w *World) reportLoss(a *attempt, evidence string) {
 	var isProtected bool
-	var after Circumstance
 	w.locked(func() {
-		isProtected, after = a.isProtected(), w.circumstanceOfLoss(a)
+		isProtected = a.isProtected()
 		a.released = true
 	})
 	if isProtected {
-		w.breachAfter(Kept, after, "the result of %s has disappeared: %s", a, evidence)
+		w.breach(Kept, "the result of %s has disappeared: %s", a, evidence)
 	}
-}
-
-// circumstanceOfLoss returns the accident that preceded the loss of a result. The caller holds w.mu.
-func (w *World) circumstanceOfLoss(a *attempt) Circumstance {
-	switch {
-	case a.synced && a.run.job.OutAt == "": // no accident at a site explains the loss of a delivered result
-		return ""
-	case a.pilot.killed && !a.pilot.doomed.IsZero():
-		return PilotWasKilled
-	case w.lostHubSince(a.site(), a.pilot.started) || a.pilot.leftWithoutHub:
-		return HubWasLost
-	}
-	return ""
 }
 
 // wasStoppedWithoutContact reports whether the user stopped the attempt's run before the launcher could have learned
@@ -161,13 +147,12 @@ func (w *World) notePilotEnd(p *Process) {
 		if p.role != wire.RolePilot || !p.wasMadeToLeave() {
 			return
 		}
-		p.leftWithoutHub = !p.hasHub.holds()
 		for _, a := range w.history.attempts {
 			if a.pilot == p && a.isProtected() && p.hasHub.longestSince(a.ended) <= handOverTime {
 				untaken = append(untaken, a)
 			}
 		}
-		if !p.killed && !p.leftWithoutHub { // it has had time for the hub
+		if !p.killed && p.hasHub.holds() { // it has had time for the hub
 			hubDirs = append(hubDirs, p.machine.site.alive(wire.RoleHub)[0].machine.dir)
 		}
 	})

@@ -48,14 +48,13 @@ type Process struct {
 	status         int
 	sleep          sleepRecord
 
-	slots          int       // how many programs a pilot may run at once
-	doomed         time.Time // when the world first made the process leave; zero if it has not
-	deadline       time.Time // the end of its wall time; zero if it has none
-	ended          time.Time // zero until it has exited
-	deserted       bool      // the pilot has left by itself while work waited for it
-	leftWithoutHub bool      // the world has ended the pilot while it could not reach a hub
-	unreached      periods   // when the launcher could not reach it
-	hasHub         periods   // when a pilot could hand results to a hub
+	slots     int       // how many programs a pilot may run at once
+	doomed    time.Time // when the world first made the process leave; zero if it has not
+	deadline  time.Time // the end of its wall time; zero if it has none
+	ended     time.Time // zero until it has exited
+	deserted  bool      // the pilot has left by itself while work waited for it
+	unreached periods   // when the launcher could not reach it
+	hasHub    periods   // when a pilot could hand results to a hub
 }
 
 var _ system.System = (*Process)(nil)
@@ -360,7 +359,8 @@ func (p *Process) SyncTrees(paths ...string) error {
 		}
 	}
 
-	if p.ctx.Err() == nil {
+	isHubsCopy := slices.ContainsFunc(paths, func(path string) bool { return strings.Contains(path, "/"+sessiondir.HeldPrefix) })
+	if p.ctx.Err() == nil && !isHubsCopy { // such a copy is not a delivery
 		p.w.noteSynced(paths)
 	}
 	return nil

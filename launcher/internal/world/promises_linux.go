@@ -53,8 +53,6 @@ type Circumstance string
 
 // The circumstances.
 const (
-	PilotWasKilled        Circumstance = "its pilot was killed"
-	HubWasLost            Circumstance = "its hub was killed, or unreachable when its pilot ended"
 	StoppedWithoutContact Circumstance = "the run was stopped without contact to the site"
 	PilotWasReplaced      Circumstance = "a launcher replaced a killed pilot of a host after an absence"
 	HubWasRefused         Circumstance = "the scheduler refused three submissions of the hub"

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // Report handles a pilot's report about its workers, and acknowledges it.
@@ -21,6 +22,9 @@ func (p *Primary) Report(now time.Duration, from wire.NodeID, rep *wire.Report, 
 	}
 
 	for i := range rep.Workers {
+		if isSpare := p.noteCopy(now, m, &rep.Workers[i], fx); isSpare {
+			continue
+		}
 		p.takeover.report(now, m, &rep.Workers[i], fx)
 		p.status(now, m, &rep.Workers[i], fx)
 	}
@@ -28,43 +32,6 @@ func (p *Primary) Report(now time.Duration, from wire.NodeID, rep *wire.Report, 
 		fx.send(from, &wire.Ack{Job: p.spec.ID, Epoch: p.spec.Epoch, Of: wire.KindReport, Seq: rep.Seq})
 	}
 	p.advance(now, fx)
-}
-
-// HeldByHub handles the report of a site's hub, which holds the results of attempts whose pilots had
-// to leave. The hub takes the place of those pilots. It cannot take attempts from another site.
-func (p *Primary) HeldByHub(now time.Duration, hub wire.NodeID, site string, rep *wire.Report, fx *Effects) {
-	m := p.Pilots.add(now, hub)
-	if m == nil {
-		return
-	}
-
-	m.site = site
-	m.hub = hub
-	for _, s := range rep.Workers {
-		r := p.ranks.current(s.Of, s.Attempt)
-		if s.Of.IsZero() || r == nil || r.site != site {
-			continue
-		}
-
-		if pilot := p.Pilots.byID[s.Of]; pilot != nil {
-			pilot.remove(s.Attempt.Rank)
-			p.policy.workersChanged(now, pilot, fx)
-			if p.IsManager() { // the pilot waits for this before it gives up its allocation
-				p.courier.stop(now, pilot, stop{Attempt: s.Attempt, now: true}, fx)
-			}
-		}
-		m.live = insert(m.live, s.Attempt.Rank)
-		m.renewAt = now
-		r.node = hub
-		r.claim = 0 // a hub offers no slots, so the attempt has no claim number there
-		r.confirmed = true
-		r.postponed = nil
-		if !r.inherited {
-			p.ranks.update(fx, s.Attempt.Rank, HeldByHub, wire.Reason{}).Adopted = p.InRollCall()
-		}
-	}
-
-	p.Report(now, hub, rep, fx)
 }
 
 // status handles the status of one worker in a pilot's report.
@@ -86,6 +53,7 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 	}
 
 	r.confirmed = true
+	r.ran = cmp.Or(m.ranBy(s), r.ran)
 	m.grantedAt = now
 	if rankState(s.State) <= r.state {
 		return
@@ -113,7 +81,7 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 			p.policy.exited(now, m, a.Rank, fx)
 		}
 	case wire.WorkerGone:
-		p.lose(now, a.Rank, wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonUnknownAttempt}}, fx)
+		p.loseCopy(now, a.Rank, wire.Reason{Code: wire.ReasonUnknownAttempt}, fx)
 	}
 }
 
@@ -125,6 +93,11 @@ func (p *Primary) Collected(now time.Duration, node wire.NodeID, id wire.BundleI
 // unassign takes the attempt of rank i from its pilot, which kills it and removes its files.
 func (p *Primary) unassign(now time.Duration, i uint32, fx *Effects) {
 	p.ranks.live--
+	if spare := p.Pilots.byID[p.ranks.all[i].spare.node]; spare != nil {
+		p.courier.stop(now, spare, stop{Attempt: p.ranks.newest(i), now: true}, fx)
+	}
+	p.ranks.all[i].spare = holder{}
+
 	m := p.Pilots.byID[p.ranks.all[i].node]
 	if m == nil {
 		return
@@ -163,6 +136,9 @@ func (p *Primary) lose(now time.Duration, i uint32, exit wire.Exit, fx *Effects)
 		return
 	}
 	p.policy.lost(now, i, exit, fx)
+	if r.finished && r.state == rankOpen {
+		fx.Losses = append(fx.Losses, sweep.Loss{Site: r.site, Count: 1, Reason: whyEnded(exit)})
+	}
 }
 
 // whyEnded returns the most exact reason of an exit.
@@ -172,7 +148,7 @@ func whyEnded(exit wire.Exit) wire.Reason { return cmp.Or(exit.Why, exit.Reason.
 func (p *Primary) loseWhere(now time.Duration, m *member, why wire.Reason, fx *Effects, match func(*rank) bool) {
 	for _, i := range slices.Clone(m.live) {
 		if match(&p.ranks.all[i]) {
-			p.lose(now, i, wire.Exit{Reason: wire.ExitLost, Why: why}, fx)
+			p.loseCopy(now, i, why, fx)
 		}
 	}
 }

@@ -10,7 +10,7 @@ const (
 	Staging                     // the input files are being fetched
 	Running                     // the process is running
 	Exited                      // the process has ended, and the outputs are being collected
-	HeldByHub                   // a hub stores the results because the pilot had to leave; reported before or after Exited
+	HeldByHub                   // the results now come from a hub, or from the pilot again; reported before or after Exited
 	Done                        // final: the outputs are collected, and this is the attempt that counts
 	Failed                      // final: the program failed and is retried
 	Lost                        // final: the node or pilot was lost, or the process did not start; the job's failure policy decides whether the worker restarts

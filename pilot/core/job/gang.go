@@ -23,6 +23,7 @@ type history struct {
 	losses  int         // lost attempts that count towards [MaxFails]
 	resumes bool        // the rank has saved files that this primary lacks, so a manager must not restart it from the beginning
 	saving  bool        // the attempt was stopped, and its changed files are being collected
+	source  wire.NodeID // the node that the newest [Collect] names
 	missing wire.Reason // why the worker's outputs are missing or incomplete
 	limit   wire.Reason // the limit that prevents another attempt
 }
@@ -137,11 +138,16 @@ func (g *Gang) discardStopped(now time.Duration, fx *Effects) {
 func (g *Gang) collect(i uint32, save bool, fx *Effects) {
 	r := &g.p.ranks.all[i]
 	r.state = rankExited
+	r.finished = r.result.Exit.Reason == wire.ExitProgram
 	g.p.ranks.update(fx, i, Exited, wire.Reason{})
-	if g.p.IsManager() {
-		return
+	if !g.p.IsManager() {
+		g.download(i, save, fx)
 	}
+}
 
+func (g *Gang) download(i uint32, save bool, fx *Effects) {
+	r := &g.p.ranks.all[i]
+	g.history[i].source = r.node
 	bundle := wire.WorkerBundle(g.p.ranks.newest(i), *r.result)
 	fx.Collects = append(fx.Collects, Collect{Job: g.p.spec.ID, Node: r.node, Bundle: bundle, Save: save})
 }
@@ -155,7 +161,7 @@ func (g *Gang) collecting(key wire.Key) *rank {
 	return r
 }
 
-// collected counts the attempt as lost if its outputs could not be fetched.
+// collected counts the attempt as lost if its outputs could not be fetched from any node.
 func (g *Gang) collected(now time.Duration, _ wire.NodeID, id wire.BundleID, err string, fx *Effects) {
 	key := id.Key()
 	r := g.collecting(key)
@@ -164,7 +170,10 @@ func (g *Gang) collected(now time.Duration, _ wire.NodeID, id wire.BundleID, err
 	}
 
 	p, h := g.p, &g.history[key.Rank]
+	hasMoved := h.source != r.node
 	switch {
+	case err != "" && (hasMoved || p.useSpare(now, key.Rank, wire.ErrorReason(err), fx)):
+		g.download(key.Rank, h.saving, fx)
 	case h.saving && p.state.stopping == nil:
 		h.saving = false
 		g.saved(now, key.Rank, err, fx)

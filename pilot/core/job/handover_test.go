@@ -92,3 +92,73 @@ func TestNoTasksForWorkerHeldByHub(t *testing.T) {
 		t.Error("tasks are assigned to the dead pilot")
 	}
 }
+
+// The pilot and the hub both have a worker's results. The launcher downloads one copy at a time, has neither removed
+// before the end, and needs only one of the nodes.
+func TestSpareCopyOfWorker(t *testing.T) {
+	hub := wire.NodeID{8}
+	key := wire.Key{Job: id, Attempt: 1}
+	for name, order := range map[string][2]wire.NodeID{"pilot first": {pilot, hub}, "hub first": {hub, pilot}} {
+		for _, fault := range []string{"none", "node dies", "download fails", "spare dies", "both die"} {
+			p, fx := start(t, spec(1))
+			*fx = job.Effects{}
+			for _, from := range order {
+				rep := &wire.Report{Job: id, Seq: 9, Workers: []wire.Status{status(0, 1, wire.Exit{Reason: wire.ExitProgram})}}
+				if from == hub {
+					rep.Workers[0].Of = pilot
+					p.HeldByHub(time.Second, hub, "site", rep, fx)
+				} else {
+					p.Report(time.Second, pilot, rep, fx)
+				}
+			}
+			if len(fx.Collects) != 1 || fx.Collects[0].Node != order[0] || len(stopped(fx)) > 0 {
+				t.Fatalf("%s: got the downloads %+v and stops at %v; want one download from the first node", name, fx.Collects, stopped(fx))
+			}
+
+			down := func(nodes ...wire.NodeID) {
+				p.PilotsDown(2*time.Second, nodes, wire.Reason{Code: wire.ReasonKilled}, fx)
+			}
+			source, alive := order[0], order[:]
+			switch fault {
+			case "node dies":
+				down(source)
+				p.Collected(2*time.Second, source, key.Bundle(), "gone", fx)
+				source, alive = order[1], order[1:]
+			case "download fails":
+				p.Collected(2*time.Second, source, key.Bundle(), "damaged", fx)
+				source, alive = order[1], order[1:]
+			case "spare dies":
+				down(order[1])
+				alive = order[:1]
+			case "both die":
+				down(order[:]...)
+				if len(fx.Losses) != 1 || p.Counts().Open != 1 {
+					t.Errorf("%s, %s: got the losses %+v and %+v; want one loss", name, fault, fx.Losses, p.Counts())
+				}
+				continue
+			}
+
+			newest := fx.Collects[len(fx.Collects)-1].Node
+			p.Collected(3*time.Second, source, key.Bundle(), "", fx)
+			if newest != source || p.Counts().Done != 1 || len(fx.Losses) > 0 {
+				t.Errorf("%s, %s: got the downloads %+v, the losses %+v and %+v", name, fault, fx.Collects, fx.Losses, p.Counts())
+			}
+			for _, node := range alive {
+				if !stopped(fx)[node] {
+					t.Errorf("%s, %s: node %s keeps its copy", name, fault, node.Short())
+				}
+			}
+		}
+	}
+}
+
+// stopped returns the nodes that have been sent a Stop message.
+func stopped(fx *job.Effects) map[wire.NodeID]bool {
+	nodes := make(map[wire.NodeID]bool)
+	for _, s := range fx.Sends {
+		if _, ok := s.Msg.(*wire.Stop); ok {
+			nodes[s.To] = true
+		}
+	}
+	return nodes
+}

@@ -12,6 +12,7 @@ type member struct {
 	id        wire.NodeID
 	site      string
 	hub       wire.NodeID  // the hub that relays to the pilot; zero if unknown
+	isHub     bool         // the node runs no workers, and only holds copies of results
 	noNetwork string       // why the pilot cannot provide a private network; empty if it can
 	sandbox   wire.Sandbox // the sandbox that the pilot has last reported for a worker
 

@@ -106,17 +106,17 @@ func (p *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, rented bool, fx *E
 }
 
 // ReleaseIfIdle releases a pilot in a batch job or on a rented host when a manager has no more work for it. The pilot
-// transfers its results to the hub and then drops the job. Otherwise it would occupy its host until the launcher returns.
+// drops the job once the hub has its results. Otherwise it would occupy its host until the launcher returns.
 func (p *Pilot) ReleaseIfIdle(now time.Duration, hub wire.NodeID, fx *Effects) {
 	switch {
 	case p.Workers.closing || !p.Leadership.Managed():
 	case p.Tasks.queue == nil:
 		p.releaseWorkers(now, hub, fx)
 	case len(p.Workers.all) > 0 || !p.Tasks.queue.Idle():
-	case p.Tasks.queue.Safe():
+	case p.Handovers.AllStored(hub):
 		p.Close(now, wire.ExitDrained, fx)
-	case !p.Handovers.handed && !hub.IsZero():
-		p.Handovers.startTasks(hub, fx)
+	default:
+		p.Handovers.Finish()
 	}
 }
 
@@ -126,13 +126,13 @@ const (
 	releaseTimeout = time.Minute     // the manager does not know yet that the hub has the results, and would regard them as lost
 )
 
-// releaseWorkers transfers the results of a gang's workers to the hub, and then drops the job.
+// releaseWorkers drops a gang once the hub has the results of its workers.
 func (p *Pilot) releaseWorkers(now time.Duration, hub wire.NodeID, fx *Effects) {
-	if !hub.IsZero() {
-		p.Handovers.startWorkers(p.Reports.acked, hub, fx)
+	if p.Workers.Stopped() {
+		p.Handovers.Finish()
 	}
 
-	if !p.Workers.Stopped() || !p.Handovers.AllStored() || p.Reports.Pending() {
+	if !p.Workers.Stopped() || !p.Handovers.AllStored(hub) || p.Reports.Pending() {
 		p.releaseAt = 0
 		return
 	}

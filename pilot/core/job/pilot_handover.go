@@ -13,10 +13,13 @@ import (
 // does not manage the job.
 var ErrNotPrimary = errors.New("the job has ended or has a different primary")
 
-// Results remain on their pilot until the launcher has collected them. A pilot that must leave at a known
-// time hands them over to its site's hub, which outlives it. The hub holds a [Pilot] for such results and
-// takes the pilot's place towards the primary. It reports the results and serves them. It drops them when
-// the primary orders that or the job's lease ends.
+// A pilot gives its site's hub a copy of each result that the launcher has not collected within [HandoverDelay]. It keeps
+// its own copy too, so the result survives the death of either node. The hub holds a [Pilot] for its copies, reports
+// them to the primary and serves them. It drops them when the primary orders that or the job's lease ends.
+
+// HandoverDelay is how long a result waits for the launcher before it is copied to the hub. It is longer than a
+// launcher that keeps up needs to download, sync and acknowledge a result.
+const HandoverDelay = 5 * time.Second
 
 // Handover asks a pilot to transfer a bundle to a hub. The transfer has no timeout.
 type Handover struct {
@@ -32,71 +35,75 @@ type Handovers struct {
 	tasks      *TaskQueue
 	workers    *WorkerSet
 
-	hub     wire.NodeID   // the hub that may fetch the workers' results; zero if none
-	writer  wire.NodeID   // the hub that writes the output directory at its site, and may fetch them too; zero if none
-	tasksAt time.Duration // when a leaving pilot hands over task results; 0 if it is not leaving
-	handed  bool          // task results are being handed to the hub
+	hub    wire.NodeID // the hub that may fetch the workers' results; zero if none
+	writer wire.NodeID // the hub that writes the output directory at its site, and may fetch them too; zero if none
+
+	destination wire.NodeID // the hub that has the stored results; zero for the site's shared directory
+	final       bool        // see [Handovers.Finish]
 }
 
-// Start transfers to the hub the results of workers that ended at least pause ago. The pause lets the
-// launcher collect small results directly. Start returns the time at which it must be called again, or 0 if that
-// is not needed.
-func (h *Handovers) Start(now, pause time.Duration, hub wire.NodeID, fx *Effects) (next time.Duration) {
+// Start transfers the results that have waited for delay. They go to hub, or to the site's shared directory if that is
+// zero. Start returns the time at which it must be called again, or 0 if that is not needed.
+func (h *Handovers) Start(now, delay time.Duration, hub wire.NodeID, fx *Effects) (next time.Duration) {
+	if hub != h.destination {
+		h.redirect(hub)
+	}
+	due := func(ended time.Duration) {
+		if next == 0 || ended+delay < next {
+			next = ended + delay
+		}
+	}
+
 	for _, w := range h.workers.all {
 		switch {
-		case w.handed || !h.workers.hasResults(w):
-		case now < w.ended+pause:
-			if next == 0 || w.ended+pause < next {
-				next = w.ended + pause
-			}
+		case w.handed || !h.mayCopy(w): // nothing to transfer
+		case now < w.ended+delay:
+			due(w.ended)
 		default:
-			h.startWorker(w, hub, fx)
+			w.handed = true
+			h.start(wire.WorkerBundle(w.local, *w.result), w.origin, hub, fx)
 		}
 	}
 
-	switch {
-	case h.tasks.queue == nil || h.handed:
-	case h.tasksAt == 0:
-		h.tasksAt = now + pause
-		fallthrough
-	case now < h.tasksAt:
-		if next == 0 || h.tasksAt < next {
-			next = h.tasksAt
+	if queue := h.tasks.queue; queue != nil {
+		for _, b := range queue.HandOver(now-delay, h.final) {
+			h.start(b, wire.Origin{}, hub, fx)
 		}
-	case h.tasks.queue.HasUndelivered():
-		h.startTasks(hub, fx)
+		if ended, ok := queue.WaitingSince(); ok {
+			due(ended)
+		}
 	}
-
 	return next
 }
 
-// startTasks transfers the undelivered bundles of tasks to the hub. [Pilot.TasksEnded] transfers later ones.
-func (h *Handovers) startTasks(hub wire.NodeID, fx *Effects) {
-	h.handed = true
-	h.startBundles(hub, fx)
-}
+// Finish records that the pilot is about to give up the job, so that [Handovers.Start] transfers all results.
+//
+// Until then it omits the workers of a sweep, and results with files that cannot be sent. The launcher might otherwise
+// take the hub's incomplete copy, and the pilot would delete those files instead of retaining them. See
+// TestIncompleteResultStaysWithPilot.
+func (h *Handovers) Finish() { h.final = true }
 
-// startBundles transfers the undelivered bundles of tasks whose transfer has not started.
-func (h *Handovers) startBundles(hub wire.NodeID, fx *Effects) {
-	for _, b := range h.tasks.queue.HandOver() {
-		h.start(b, wire.Origin{}, hub, fx)
+// mayCopy reports whether w has results that the hub should get now.
+func (h *Handovers) mayCopy(w *worker) bool {
+	if !h.workers.hasResults(w) {
+		return false
 	}
+	return h.final || (h.tasks.queue == nil && w.result.Missing == 0)
 }
 
-// startWorkers transfers the results of a gang's workers, once the manager has acknowledged their end and has not
-// restarted them.
-func (h *Handovers) startWorkers(acked uint64, hub wire.NodeID, fx *Effects) {
+// redirect transfers the stored results again, to another destination. The previous hub may have lost its disk, and the
+// pilot would later leave with the only copy. See TestNewHubGetsResultsAgain.
+func (h *Handovers) redirect(hub wire.NodeID) {
+	h.destination = hub
 	for _, w := range h.workers.all {
-		unhanded := h.workers.hasResults(w) && !w.handed
-		if unhanded && w.changed <= acked {
-			h.startWorker(w, hub, fx)
+		if w.stored {
+			w.handed = false
+			w.stored = false
 		}
 	}
-}
-
-func (h *Handovers) startWorker(w *worker, hub wire.NodeID, fx *Effects) {
-	w.handed = true
-	h.start(wire.WorkerBundle(w.local, *w.result), w.origin, hub, fx)
+	if h.tasks.queue != nil {
+		h.tasks.queue.HandOverAgain()
+	}
 }
 
 func (h *Handovers) start(b wire.Bundle, origin wire.Origin, hub wire.NodeID, fx *Effects) {
@@ -114,10 +121,20 @@ func (h *Handovers) Stored(id wire.BundleID) {
 	}
 }
 
-// AllStored reports whether the hub has stored all results that the launcher has not collected.
-func (h *Handovers) AllStored() bool {
-	pending := func(w *worker) bool { return h.workers.hasResults(w) && !w.stored }
-	return !slices.ContainsFunc(h.workers.all, pending) && (h.tasks.queue == nil || h.tasks.queue.Safe())
+// AllStored reports whether hub has stored all results that the launcher has not collected. A zero hub stands for the
+// site's shared directory.
+//
+// The copies at a hub that has died do not count. An idle pilot would otherwise drop its own, and the next manager
+// would repeat the work. See TestIdlePilotStaysWithoutHub.
+func (h *Handovers) AllStored(hub wire.NodeID) bool {
+	sameHub := hub == h.destination
+	pending := func(w *worker) bool { return h.workers.hasResults(w) && (!w.stored || !sameHub) }
+	if slices.ContainsFunc(h.workers.all, pending) {
+		return false
+	}
+
+	queue := h.tasks.queue
+	return queue == nil || queue.Empty() || (sameHub && queue.Safe())
 }
 
 // MayRead reports whether a node may fetch the workers' results.
@@ -131,22 +148,7 @@ func (h *Handovers) AllowReader(hub wire.NodeID) { h.hub = hub }
 // AllowWriter permits the hub that writes the job's output directory to fetch the workers' results.
 func (h *Handovers) AllowWriter(hub wire.NodeID) { h.writer = hub }
 
-// HandOverSiteOut transfers results to the hub as soon as they exist, if a manager runs the job and its output directory
-// is at the pilot's site. The files are there already, but the work would run again if its exit status were lost with
-// the pilot.
-func (p *Pilot) HandOverSiteOut(site string, hub wire.NodeID, fx *Effects) {
-	out := p.program.SiteOut
-	switch {
-	case out == nil || out.Site != site:
-	case hub.IsZero(), p.Workers.closing, !p.Leadership.Managed():
-	case p.Tasks.queue == nil:
-		p.Handovers.startWorkers(p.Reports.acked, hub, fx)
-	default:
-		p.Handovers.startBundles(hub, fx)
-	}
-}
-
-// NewHolder returns the Pilot in which a hub tracks the results that leaving pilots have transferred to it
+// NewHolder returns the Pilot in which a hub tracks the results that pilots have transferred to it
 // for one job.
 func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
 	c := NewPilot(now, m.Primary, &wire.Grant{Job: m.Job, Epoch: m.Epoch, Lease: m.Lease})
@@ -154,7 +156,7 @@ func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
 	return c
 }
 
-// Hold records on a hub that a leaving pilot has transferred a bundle to it. It returns the bundle's identity on
+// Hold records on a hub that a pilot has transferred a bundle to it. It returns the bundle's identity on
 // the hub, which numbers the bundles of tasks anew.
 func (p *Pilot) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (wire.BundleID, error) {
 	id := m.Bundle.ID(p.job)

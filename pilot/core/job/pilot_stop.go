@@ -17,7 +17,8 @@ func (p *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 			continue
 		}
 		w := p.Workers.all[i]
-		if !m.Keep && p.Workers.protects(w) {
+		isSpare := m.Reason.Code == wire.ReasonHeldByHub
+		if isSpare || (!m.Keep && p.Workers.protects(w)) {
 			w.kept, p.releaseAt = true, 0
 			fx.send(p.Leadership.primary, p.Workers.gone(a))
 			continue

@@ -58,7 +58,4 @@ func (p *Pilot) TasksExited(now time.Duration, seq uint64, count int, fx *Effect
 // TasksEnded records the executor's next bundle of task results.
 func (p *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
 	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { p.Tasks.queue.Ended(now, b, sx) })
-	if p.Tasks.queue != nil && p.Handovers.handed {
-		p.Handovers.startTasks(p.Handovers.hub, fx)
-	}
 }

@@ -38,6 +38,10 @@ type rank struct {
 	result    *wire.Result  // the attempt's exit status and outputs; nil until it has ended
 	saved     savedFiles
 
+	finished bool        // the program has ended by itself, and only its results are missing
+	ran      wire.NodeID // the pilot that has run the attempt; zero until a node has reported it
+	spare    holder      // a node other than node that has a copy of the results; zero if none is known
+
 	inherited bool       // an earlier primary has granted the attempt, and its pilot has not reported to this one
 	postponed *wire.Exit // a loss of the attempt that waits for the end of a roll call
 }
@@ -112,6 +116,8 @@ func (t *rankTable) assign(n int, m *member, claim uint64) []uint32 {
 		r.node, r.site = m.id, m.site
 		r.claim = claim
 		r.result = nil
+		r.finished = false
+		r.ran = wire.NodeID{}
 		m.live = insert(m.live, i)
 	}
 	return assigned

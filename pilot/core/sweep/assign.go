@@ -313,7 +313,7 @@ func (d *Dispatcher) give(now time.Duration, p *pilot, i uint32) {
 	}
 	t.newest++
 	t.state, t.pilot, t.attempt, t.since = taskAssigned, p.index, t.newest, seconds(now)
-	t.recalled, t.lost, t.heldByHub = false, false, false
+	t.recalled, t.lost = false, false
 	if p.guest {
 		t.reserved = t.reserved || t.attempt >= maxGuestAttempts
 		t.race = noRace

@@ -41,6 +41,7 @@ type Dispatcher struct {
 
 	fromOwn, fromGuests collector // separate, so that guests cannot delay the results of other pilots
 
+	transfers  map[bundleKey]*transfer
 	unrecorded int // number of result bundles, of all pilots, that are downloaded but not yet on the launcher's disk
 
 	discardsStopped bool // see [Dispatcher.DiscardStopped]
@@ -63,6 +64,8 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 		timing: timing{limit: spec.Walltime, checkpoints: spec.Checkpoints, overruns: make(map[uint32]overrun)},
 		job:    job,
 		lease:  lease,
+
+		transfers: make(map[bundleKey]*transfer),
 	}
 	d.Takeover = &Takeover{state: s, shares: d.Shares, heard: make(map[string]time.Duration)}
 	d.Loans = newLoans(d)
@@ -151,10 +154,13 @@ func (d *Dispatcher) Lost(now time.Duration, id wire.NodeID, why wire.Reason, fx
 	}
 	if !why.IsZero() {
 		p.retire()
+		d.replaceSource(p, fx)
 	}
 	d.Deaths.lost(now, p, why, cmp.Or(p.took, d.took), fx)
 	d.lose(p)
-	d.loseResults(p)
+	if n := d.loseResults(p); n > 0 {
+		fx.Losses = append(fx.Losses, Loss{d.sites[id], n, cmp.Or(why, wire.Reason{Code: wire.ReasonUnknownJob})})
+	}
 
 	// A provider can report the end of an instance before the hub that has its results is reachable.
 	if p.paid {

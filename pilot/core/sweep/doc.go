@@ -16,9 +16,9 @@
 // previous attempt counts instead if its pilot was lost and then returns with the result first. The
 // results of other attempts are dropped, so a task's result comes from a single attempt.
 //
-// A pilot that must leave at a known time hands its undelivered bundles over to the hub of its site. The
-// hub has its own Queue, which renumbers the bundles, and from then on the hub reports them in place of
-// the pilot.
+// A pilot gives the hub of its site a copy of each bundle that the launcher does not collect soon. The hub
+// has its own Queue, which renumbers the bundles and reports them too. The launcher downloads one copy, and
+// both nodes keep theirs until it is delivered; see held.go.
 //
 // The primary may change (see package core). Each pilot therefore keeps a record of its tasks and their
 // results. It sends the new primary the list of tasks that it holds, and reports all undelivered bundles

@@ -60,6 +60,13 @@ type Requeue struct {
 	Reason wire.Reason
 }
 
+// A Loss reports that finished tasks or workers must run again, because no copy of their results is left.
+type Loss struct {
+	Site   string // the site that had the results
+	Count  int
+	Reason wire.Reason // why the node that had the results is gone, or why their download has failed
+}
+
 // Broken reports that a pilot gets no more tasks.
 type Broken struct {
 	Node   wire.NodeID
@@ -118,6 +125,7 @@ type Effects struct {
 	Reports  []*wire.TaskReport // messages for the sweep's primary
 	Done     []Done
 	Requeues []Requeue
+	Losses   []Loss
 	Broken   []Broken
 	Released []Released
 	Notices  []Notice

@@ -69,3 +69,110 @@ func TestHandoverDuringCollection(t *testing.T) {
 		t.Errorf("%d tasks ran, repeated: %q; want 4 and no repeats", w.runs, w.again)
 	}
 }
+
+// twoCopies is a launcher's dispatcher, and a pilot and a hub that both have the results of its tasks.
+type twoCopies struct {
+	*sweep.Dispatcher
+	fx         sweep.Effects
+	pilot, hub wire.NodeID
+	bundles    []wire.Bundle
+}
+
+// newTwoCopies returns a sweep in which each task has a bundle.
+func newTwoCopies(t *testing.T, tasks int) *twoCopies {
+	d, err := sweep.New(job, sweep.Spec{Tasks: tasks, AwaitRecord: true, Proven: true}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &twoCopies{Dispatcher: d, pilot: wire.NodeID{1}, hub: wire.NodeID{2}}
+	c.Meet(0, sweep.Pilot{ID: c.pilot, Site: "a", Host: "a"})
+	c.Slots(0, c.pilot, tasks, &c.fx)
+	c.AddHolder(c.hub, false)
+
+	for i := range uint32(tasks) {
+		ended := []wire.TaskEnd{{Index: i, Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}
+		c.bundles = append(c.bundles, wire.Bundle{Seq: uint64(i + 1), Root: wire.Digest{1}, Ended: ended})
+	}
+	return c
+}
+
+func (c *twoCopies) report(nodes ...wire.NodeID) {
+	for _, node := range nodes {
+		bundles := slices.Clone(c.bundles)
+		for i := range bundles {
+			if node == c.hub {
+				bundles[i].Of = c.pilot
+			}
+		}
+		c.Report(time.Second, node, &wire.TaskReport{Job: job, Term: 1, Life: 1, Bundles: bundles}, &c.fx)
+	}
+}
+
+// released reports whether a node has been told by now to delete a bundle.
+func (c *twoCopies) released(now time.Duration, node wire.NodeID) bool {
+	c.Tick(now, &c.fx)
+	return slices.ContainsFunc(c.fx.Sends, func(s sweep.Send) bool { return s.To == node && s.Msg.(*wire.Tasks).Delivered > 0 })
+}
+
+// The launcher downloads one copy, or the other if that fails. Both stay until the results are on its disk.
+func TestSpareCopy(t *testing.T) {
+	for _, hubIsFirst := range []bool{false, true} {
+		for _, fails := range []bool{false, true} {
+			c := newTwoCopies(t, 1)
+			first, second := c.pilot, c.hub
+			if hubIsFirst {
+				first, second = second, first
+			}
+			c.report(first, second)
+
+			source, downloads := first, 1
+			if fails {
+				c.Collected(time.Second, first, 1, "gone", &c.fx)
+				source, downloads = second, 2
+			}
+			if got := c.fx.Collects; len(got) != downloads || got[downloads-1].Node != source {
+				t.Fatalf("hub first %v, failure %v: got the downloads %+v", hubIsFirst, fails, got)
+			}
+
+			c.Collected(time.Second, source, 1, "", &c.fx)
+			if len(c.fx.Done) != 1 || len(c.fx.Requeues) > 0 || c.released(time.Minute, second) {
+				t.Fatalf("hub first %v, failure %v: got %+v before the record; want one result, and no release", hubIsFirst, fails, c.fx)
+			}
+			c.Recorded(time.Minute, source, 1)
+			if !c.released(2*time.Minute, first) || !c.released(2*time.Minute, second) {
+				t.Errorf("hub first %v, failure %v: a node keeps its copy", hubIsFirst, fails)
+			}
+		}
+	}
+}
+
+// After the death of a pilot, only the downloads that have begun wait for it. There are more bundles than may be
+// downloaded at a time.
+func TestSparesReplaceDeadPilot(t *testing.T) {
+	const tasks = 100
+	c := newTwoCopies(t, tasks)
+	c.report(c.pilot, c.hub)
+	begun := len(c.fx.Collects)
+	c.Lost(time.Second, c.pilot, wire.Reason{Code: wire.ReasonKilled}, &c.fx)
+
+	for i := 0; i < len(c.fx.Collects); i++ {
+		request, err := c.fx.Collects[i], ""
+		if request.Node == c.pilot {
+			err = "gone"
+		}
+		c.Collected(time.Second, request.Node, request.Bundle.Seq, err, &c.fx)
+	}
+	if len(c.fx.Collects) != begun+tasks || len(c.fx.Done) != tasks || len(c.fx.Losses) > 0 {
+		t.Errorf("%d downloads, %d results and the losses %v; want %d, %d and none", len(c.fx.Collects), len(c.fx.Done), c.fx.Losses, begun+tasks, tasks)
+	}
+}
+
+func TestLossOfBothCopiesIsReported(t *testing.T) {
+	c := newTwoCopies(t, 1)
+	c.report(c.pilot, c.hub)
+	c.Collected(time.Second, c.pilot, 1, "gone", &c.fx)
+	c.Collected(time.Second, c.hub, 1, "gone", &c.fx)
+	if got := c.fx.Losses; len(got) != 1 || got[0].Count != 1 || got[0].Site != "a" || c.Summary().Waiting != 1 {
+		t.Errorf("got the losses %+v and %+v; want one task of site a, which waits", got, c.Summary())
+	}
+}

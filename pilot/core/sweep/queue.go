@@ -34,16 +34,15 @@ type Queue struct {
 	leaving     wire.Reason   // why the pilot is leaving; zero if it is not
 
 	record
+	handover handover
 	joining  bool // see [Queue.Joining]
 	followed bool // the sweep's primary has changed since the queue was created
 	managed  bool // the primary only stands in for the launcher, so its acknowledgements do not remove results
 
-	bundles   []wire.Bundle   // bundles of task results that the launcher has not stored yet
-	exited    map[uint64]int  // number of tasks in each delayed bundle; see [Queue.Exited]
-	offered   uint64          // newest bundle that [Queue.HandOver] has returned
-	handed    map[uint64]bool // undelivered bundles that the hub has a copy of
-	known     uint64          // number of the newest result bundle that the primary knows of
-	last      uint64          // number of the newest result bundle
+	bundles   []wire.Bundle  // bundles of task results that the launcher has not stored yet
+	exited    map[uint64]int // number of tasks in each delayed bundle; see [Queue.Exited]
+	known     uint64         // number of the newest result bundle that the primary knows of
+	last      uint64         // number of the newest result bundle
 	delivered uint64
 	inFlight  uint64 // newest bundle in the unacknowledged report; 0 means none
 	due       time.Duration
@@ -107,7 +106,7 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	if m.Delivered > q.delivered && !q.managed {
 		for ; q.delivered < m.Delivered; q.delivered++ {
 			q.noteDelivered(&q.bundles[0])
-			delete(q.handed, q.delivered+1)
+			q.handover.forget(q.delivered + 1)
 			q.bundles[0], q.bundles = wire.Bundle{}, q.bundles[1:]
 			fx.Discards = append(fx.Discards, wire.BundleID{Job: q.job, Seq: q.delivered + 1})
 		}
@@ -160,6 +159,7 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 		q.answered(e)
 	}
 	q.bundles = append(q.bundles, b)
+	q.handover.waiting = append(q.handover.waiting, waitingBundle{b.Seq, now})
 	q.Tick(now, fx)
 }
 

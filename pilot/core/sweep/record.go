@@ -82,25 +82,3 @@ func (q *Queue) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) bool 
 	q.Tick(now, fx)
 	return true
 }
-
-// HandOver returns the undelivered bundles that no earlier call has returned. The slice is valid until the
-// queue changes.
-func (q *Queue) HandOver() []wire.Bundle {
-	first := max(q.offered, q.delivered)
-	q.offered = q.last
-	return q.bundles[first-q.delivered:]
-}
-
-// Handed records that the hub has a copy of the bundle of task results with number seq.
-func (q *Queue) Handed(seq uint64) {
-	if seq <= q.delivered || seq > q.last {
-		return
-	}
-	if q.handed == nil {
-		q.handed = make(map[uint64]bool)
-	}
-	q.handed[seq] = true
-}
-
-// Safe reports whether every task has ended and every result is delivered or copied to the hub.
-func (q *Queue) Safe() bool { return q.Idle() && len(q.handed) == len(q.bundles) }

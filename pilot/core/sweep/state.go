@@ -84,7 +84,6 @@ type task struct {
 	sample    sampleKind
 	recalled  bool
 	lost      bool            // the task's pilot was lost before it answered
-	heldByHub bool            // a hub has the result, and the pilot may also have it
 	reason    wire.ExitReason // why the task ended
 	losses    uint8
 	retries   uint16
@@ -141,7 +140,8 @@ type pilot struct {
 	known, delivered, announced uint64 // numbers of the newest result bundle that was reported, delivered, and announced to the pilot as delivered
 	bulky                       uint64 // number of the newest bundle that is [wire.Bundle.Bulky]
 	gathers                     []gather
-	unrecorded                  []uint64 // downloaded result bundles that wait for [Dispatcher.Recorded]
+	unrecorded                  []gather // downloaded result bundles that wait for [Dispatcher.Recorded]
+	spares                      []uint64 // numbers of the bundles that are a [spare], ascending
 
 	clock    clockOffset
 	rtt      time.Duration
@@ -162,9 +162,11 @@ type batch struct {
 	preparing bool
 }
 
+// A gather is the download of one copy of a bundle.
 type gather struct {
-	bundle wire.Bundle
-	ended  bool
+	transfer *transfer
+	bundle   wire.Bundle
+	ended    bool
 }
 
 // queue marks task i as waiting for a pilot.
@@ -290,14 +292,14 @@ func (s *state) release(i uint32, newOwner *pilot) {
 	}
 
 	s.queueOf(i).remove(i)
-	t.state, t.earlier, t.recalled, t.lost, t.heldByHub = taskWaiting, 0, false, false, false
+	t.state, t.earlier, t.recalled, t.lost = taskWaiting, 0, false, false
 }
 
 // loseResults requeues the tasks whose results were stored only on the lost node p. It applies only on a
-// node that stands in for the launcher.
-func (s *state) loseResults(p *pilot) {
+// node that stands in for the launcher. It returns the number of those tasks.
+func (s *state) loseResults(p *pilot) (n int) {
 	if !p.holds {
-		return
+		return 0
 	}
 	p.holds = false
 	for i := range uint32(len(s.tasks)) {
@@ -305,8 +307,10 @@ func (s *state) loseResults(p *pilot) {
 			s.uncountFailure(i)
 			s.queue(i)
 			s.left++
+			n++
 		}
 	}
+	return n
 }
 
 // setHolder records, on a node that stands in for the launcher, that p stores the result of t.

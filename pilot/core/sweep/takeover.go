@@ -146,6 +146,7 @@ func (tk *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (t
 	tk.loseResults(p)
 	p.incarnation, p.known, p.delivered, p.announced, p.replay = m.Life, m.Delivered, m.Delivered, m.Delivered, m.Last
 	p.rejoined, p.obsolete = !p.guest, nil
+	p.spares = nil // the node reports them again
 
 	if tk.spec.Manager {
 		tk.MarkDelivered(m.Done.Ranges())
