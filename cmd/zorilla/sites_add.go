@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -34,8 +33,9 @@ scheduler, jobs are submitted to it. A URL is more exact: ssh://HOST is the host
 slurm+ssh://HOST is its Slurm, and local: is this machine. Several URLs with commas between
 them are tried in order. NAME defaults to the host's name.
 
-On a terminal, it asks for the queue and the account if there is a choice, and whether to
-keep packages at the site between runs. Otherwise it uses the flags and the defaults.
+On a terminal, it asks for the queue and the account if there is a choice, whether to keep
+packages at the site between runs, and whether results may wait in a cluster's shared home
+directory. Otherwise it uses the flags and the defaults.
 
 Examples:
    zorilla sites add lab
@@ -154,9 +154,12 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 		}
 		entry.Detect, entry.Comments = false, factsOf(found, time.Now())
 		printWrapped(out, "", "found "+summaryOf(found))
+		if found.Queue != nil {
+			v.networkHome = found.Queue.NetworkHome
+		}
 	}
 
-	cacheHint, err := v.offerCache(ctx)
+	advice, err := v.offer(ctx)
 	if ctx.Err() != nil {
 		return exitStatus(record.ExitInterrupted)
 	}
@@ -168,15 +171,17 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 	if err != nil {
 		return &failure{fmt.Errorf("site %s was not added: %w", entry.Name, err), exitUnusable}
 	}
-	printAdded(out, entry, text, cacheHint)
+	printAdded(out, entry, text, advice)
 	return nil
 }
 
-// An interview asks the user for the queue, the account and the cache of a new sites file entry.
+// An interview asks the user for the queue, the account and the directories of a new sites file entry.
 type interview struct {
 	entry *sites.Entry
 	out   io.Writer
 	ask   gat.Asker // nil if there is no terminal
+
+	networkHome string // see [check.QueueCheck]
 }
 
 // complete implements [check.Options.Complete]. It records the scheduler in the entry, and chooses the
@@ -244,11 +249,42 @@ func (i *interview) answer(ctx context.Context, q check.Question) (string, error
 	return "", fmt.Errorf("no valid %s was chosen", q.Key)
 }
 
+// offer asks for the optional settings. Without a terminal it returns hints instead.
+func (i *interview) offer(ctx context.Context) (hints []string, err error) {
+	for _, offer := range []func(context.Context) (string, error){i.offerCache, i.offerShared} {
+		advice, err := offer(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if advice != "" {
+			hints = append(hints, advice)
+		}
+	}
+	return hints, nil
+}
+
+// offerShared asks whether a cluster's hub may store results in the home directory, if that is on a network file system.
+// Without a terminal it returns a hint instead.
+func (i *interview) offerShared(ctx context.Context) (advice string, err error) {
+	site, err := i.entry.Site(provision.RulesOf(newCatalog()))
+	if err != nil {
+		return "", err
+	}
+	if i.networkHome == "" || site.NoHub {
+		return "", nil
+	}
+	if i.ask == nil {
+		return fmt.Sprintf("so that waiting results survive a reboot of the login node, add shared = %q to the entry, or another directory that the nodes share", i.networkHome), nil
+	}
+
+	prompt := fmt.Sprintf("Let results wait in %s, where they survive a reboot of the login node (y, n, or another directory that the nodes share)? [n]", i.networkHome)
+	return "", i.askSetting(ctx, "shared", terminal.Plain(prompt), i.networkHome, "not an absolute path")
+}
+
 // offerCache asks whether the site should keep packages between runs, unless that is decided. Without a
 // terminal it returns a hint instead.
 func (i *interview) offerCache(ctx context.Context) (advice string, err error) {
-	rules := provision.RulesOf(newCatalog())
-	site, err := i.entry.Site(rules)
+	site, err := i.entry.Site(provision.RulesOf(newCatalog()))
 	if err != nil {
 		return "", err
 	}
@@ -264,28 +300,34 @@ func (i *interview) offerCache(ctx context.Context) (advice string, err error) {
 		dir += " that the nodes share"
 	}
 	prompt := fmt.Sprintf("Keep up to %s of packages at the site between runs (y, n, a size, or %s)? [n]", sites.DefaultCache, dir)
+	return "", i.askSetting(ctx, "cache", prompt, sites.DefaultCache, "neither a size nor an absolute path")
+}
+
+// askSetting asks for an optional key, and adds it to the entry. The answer "y" stands for the suggested value. The text
+// invalid describes an answer that the key does not accept.
+func (i *interview) askSetting(ctx context.Context, key, prompt, suggested, invalid string) error {
 	for range maxAnswers {
 		answer, err := i.ask(ctx, "", prompt, false)
 		if err != nil {
-			return "", fmt.Errorf("ask for the cache: %w", err)
+			return fmt.Errorf("ask for the key %s: %w", key, err)
 		}
 		answer = strings.TrimSpace(answer)
 		switch strings.ToLower(answer) {
 		case "", "n", "no":
-			return "", nil
+			return nil
 		case "y", "yes":
-			answer = sites.DefaultCache
+			answer = suggested
 		}
 
 		with := *i.entry
-		with.Settings = append(slices.Clip(with.Settings), "cache="+answer)
-		if _, err := with.Site(rules); err == nil {
+		with.Settings = append(slices.Clip(with.Settings), key+"="+answer)
+		if _, err := with.Site(provision.RulesOf(newCatalog())); err == nil {
 			*i.entry = with
-			return "", nil
+			return nil
 		}
-		fmt.Fprintf(i.out, "%q is neither a size nor an absolute path\n", answer)
+		fmt.Fprintf(i.out, "%q is %s\n", answer, invalid)
 	}
-	return "", errors.New("no valid cache was chosen")
+	return fmt.Errorf("no valid value of %s was chosen", key)
 }
 
 // summaryOf describes a checked site in one phrase.
@@ -328,9 +370,8 @@ func factsOf(s check.SiteCheck, now time.Time) []string {
 	return facts
 }
 
-// printAdded prints the keys of a new entry, and explains how it changes later commands. The advice
-// may be empty.
-func printAdded(out io.Writer, entry *sites.Entry, text, advice string) {
+// printAdded prints the keys of a new entry, and explains how it changes later commands.
+func printAdded(out io.Writer, entry *sites.Entry, text string, hints []string) {
 	fmt.Fprintf(out, "added site %s to %s:\n", entry.Name, entry.Path)
 	for line := range strings.Lines(text) {
 		if line != "\n" && !strings.HasPrefix(line, "#") {
@@ -345,7 +386,7 @@ func printAdded(out io.Writer, entry *sites.Entry, text, advice string) {
 	case sites.Unread("", "") == "":
 		fmt.Fprintln(out, `zorilla run without --site now uses all sites of this file; "--site local:" selects this machine`)
 	}
-	if advice != "" {
+	for _, advice := range hints {
 		fmt.Fprintln(out, "hint:", advice)
 	}
 	fmt.Fprintln(out, "try it with:", usershell.Join(try...))

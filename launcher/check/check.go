@@ -145,6 +145,9 @@ type QueueCheck struct {
 	AccountNeeded bool         `json:"account_needed"`
 	Accounts      []string     `json:"accounts,omitempty"` // accounts that the user may charge, if known
 	Shared        string       `json:"shared,omitempty"`   // directory assumed to be shared by head node and compute nodes
+
+	// NetworkHome is the home directory, if it is on a network file system and the site has no shared directory.
+	NetworkHome string `json:"-"`
 }
 
 // QueueLimit is one queue of a queueing system. Numbers that are not known are 0.

@@ -150,6 +150,7 @@ func (c *SiteCheck) shared(site *sites.Site, f host.Facts, about hostProperties)
 		c.Queue.Shared = dir
 		c.note("pilots are started from %s, %s", dir, why)
 	case site.Shared == "" && (&host.Facts{FS: about.homeFS}).Networked():
+		c.Queue.NetworkHome = about.home
 		c.note("%s", hint.Add(provision.DescribeUpload(site, "the pilot"),
 			fmt.Sprintf("if the compute nodes can read %s, which is on a network file system (%s), add %s", about.home, about.homeFS, sites.SetFlag(site.Name, "shared", about.home))))
 	default:
