@@ -39,7 +39,7 @@ func TestRunOnTwoInstances(t *testing.T) {
 		t.Errorf("the run has the resources %s", left)
 	}
 	u.open()
-	run.end(0, `\b2 .*c7i\.large`, `\$0\.0`)
+	run.end(0, `c7i\.large.* 16h .*c7i\.large.* 4h `, `\$0\.0`)
 	if who, err := os.ReadFile(filepath.Join(u.dir, "zorilla-last/worker-3/who")); string(who) != "zorilla\n" {
 		t.Errorf("a worker ran as %q, error %v; want zorilla", who, err)
 	}
