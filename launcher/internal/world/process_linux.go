@@ -359,8 +359,8 @@ func (p *Process) SyncTrees(paths ...string) error {
 		}
 	}
 
-	isHubsCopy := slices.ContainsFunc(paths, func(path string) bool { return strings.Contains(path, "/"+sessiondir.HeldPrefix) })
-	if p.ctx.Err() == nil && !isHubsCopy { // such a copy is not a delivery
+	isAgentsCopy := slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path, p.machine.base()) })
+	if p.ctx.Err() == nil && !isAgentsCopy { // such a copy is not a delivery
 		p.w.noteSynced(paths)
 	}
 	return nil
