@@ -256,7 +256,7 @@ func (c *cleaner) report(failure error, left []string) {
 	}
 	text := fmt.Sprintf("any remaining processes and files are removed automatically when the lease expires, within %s; undelivered results may remain for %s",
 		format.FormatDuration(s.login.lease), format.FormatDuration(runjob.Retention(s.login.lease)))
-	s.status.warn(hint.Add(text, fmt.Sprintf("run zorilla gc %s to remove them sooner", s.cfg.Session)))
+	s.status.warn(hint.Add(text, fmt.Sprintf("when the site can be reached, zorilla attach %[1]s downloads any results, and zorilla gc %[1]s removes the rest", s.cfg.Session)))
 }
 
 // setUnclean records why resources may be left, and shows the failures to the user.

@@ -40,7 +40,7 @@ func TestPlanNamesScriptsAsReceiptsDo(t *testing.T) {
 			t.Errorf("%s: the plan has %d bytes and digest %s, but the receipt has %s", s.Name, s.Bytes, s.Digest, inReceipt)
 		}
 	}
-	if diff := cmp.Diff([]string{"probe.sh", "upload.sh", "pilot.sh", "relay.sh", "find.sh", "clean.sh"}, names); diff != "" {
+	if diff := cmp.Diff([]string{"probe.sh", "upload.sh", "pilot.sh", "relay.sh", "find.sh", "clean.sh", "results.sh"}, names); diff != "" {
 		t.Errorf("scripts (-want +got):\n%s", diff)
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
 // startWith starts a run whose sites have the given queues.
@@ -309,9 +310,26 @@ func testRetainedResults(t *testing.T, preempted bool) {
 	close(x.Graceful)
 	r := x.End(2 * time.Minute)
 	undelivered := r.Report.Workers[0].Undelivered
-	if r.Exit == 0 || undelivered == nil || undelivered.Path == "" || !strings.HasPrefix(undelivered.Fetch, "cp -a "+undelivered.Path) {
+	if r.Exit == 0 || undelivered == nil || undelivered.Path == "" {
 		t.Fatalf("exit %d, away %+v; want a directory of the head node that has the results", r.Exit, undelivered)
+	}
+	if preempted {
+		wantHeldByHub(t, undelivered)
+		collect(b, x, q, undelivered.Path)
+		return
+	}
+
+	if !strings.HasPrefix(undelivered.Fetch, "cp -a "+undelivered.Path) {
+		t.Errorf("%q does not copy %s", undelivered.Fetch, undelivered.Path)
 	}
 	wantResult(t, undelivered.Path)
 	collect(b, x, q, filepath.Dir(filepath.Dir(undelivered.Path)))
+}
+
+// wantHeldByHub checks that results are in the directory of a hub, where only zorilla attach can read them.
+func wantHeldByHub(t *testing.T, u *record.Undelivered) {
+	t.Helper()
+	if records := sessiondir.HeldRecords(u.Path); !u.Attachable || len(records) == 0 {
+		t.Errorf("the results are %+v, with the records %q; want some that can be attached", u, records)
+	}
 }

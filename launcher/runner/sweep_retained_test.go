@@ -93,9 +93,9 @@ func TestUndeliveredTaskResultsAreRetained(t *testing.T) {
 			defer log.Close()
 			b.Log = slog.New(slog.NewTextHandler(log, nil))
 			x, _ := startUnwritableSweep(b, q, site)
-			numbers, listed := []int{7, 8, 12}, "7-8,12"
+			listed := "7-8,12"
 			if where == "preempted queue" {
-				numbers, listed = []int{7}, "7" // a task that ends just before the signal counts as stopped by it
+				listed = "7" // a task that ends just before the signal counts as stopped by it
 				q.do(func() { q.arrive = nil; q.job(0).kill(syscall.SIGTERM) })
 				e2e.Eventually(t, "the launcher knows that the hub has the first task", time.Minute, func() bool {
 					text, _ := os.ReadFile(log.Name())
@@ -111,10 +111,16 @@ func TestUndeliveredTaskResultsAreRetained(t *testing.T) {
 				t.Fatalf("exit %d, report %+v, error %v; want one place with tasks %s", r.Exit, report.Sweep, err, listed)
 			}
 			undelivered := report.Sweep.Undelivered[0]
+			if where == "preempted queue" {
+				wantHeldByHub(t, &undelivered)
+				collect(b, x, q, undelivered.Path)
+				return
+			}
+
 			if out, err := exec.Command("sh", "-c", undelivered.Fetch).CombinedOutput(); err != nil {
 				t.Errorf("%s: %v: %s", undelivered.Fetch, err, out)
 			}
-			wantTasks(t, filepath.Join(r.Out, "parked-"+r.Run), numbers...)
+			wantTasks(t, filepath.Join(r.Out, "parked-"+r.Run), 7, 8, 12)
 			if info, err := os.Stat(filepath.Dir(undelivered.Path)); err != nil || info.ModTime().Before(undelivered.Until) || info.Mode().Perm() != 0o700 {
 				t.Errorf("the directory is %+v, error %v; want a private one with a lease until %v", info, err, undelivered.Until)
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
@@ -123,11 +124,13 @@ func (s *Session) ListsResults() bool {
 	return slices.ContainsFunc(s.cfg.Record.Ledger.Open(), record.Resource.HasResults)
 }
 
-// EarlierFailure returns the failures of the sites that the previous launcher has used, or nil.
+// EarlierFailure returns the failures of the sites that the previous launcher has used, or nil. A cloud that only
+// rents no further instances has not failed.
 func (s *Session) EarlierFailure() error {
 	var failures []error
 	for _, name := range slices.Sorted(maps.Keys(s.earlier)) {
-		if site := s.Site(name); site != nil {
+		site := s.Site(name)
+		if site != nil && !errors.Is(site.Failure(), budget.ErrTakenOver) {
 			failures = append(failures, site.Failure())
 		}
 	}

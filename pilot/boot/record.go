@@ -241,7 +241,7 @@ func (r *Record) validate() error {
 	}
 
 	namesHubs := len(r.Hubs) > 0 || r.HubsFile != ""
-	dialsLauncher := r.HangUp && namesHubs // a hub does that only on the launcher's machine
+	dialsLauncher := r.HangUp && len(r.Hubs) > 0 && r.Socket == "" // a hub does that only on the launcher's machine
 	onlyListens := r.Socket != "" && !namesHubs
 	switch {
 	case r.Role == wire.RoleLauncher:

@@ -1,5 +1,5 @@
 # Kills a session's processes, removes its files, and prints a "left" line for each
-# item that remains. The functions gat_enter and gat_remove are defined above.
+# item that remains. The functions gat_enter, gat_remove and holds_results are defined above.
 # Arguments: base directory, name of the session's directory, tenths of a second to wait
 # for agents to leave, "true" if undelivered results may be removed. Otherwise a directory
 # with such results remains, and the script prints "kept".
@@ -116,11 +116,8 @@ remove() {
 	done
 }
 
-# must_keep succeeds if the directory has results that may not be removed; see sessiondir.HeldRecords.
-must_keep() {
-	set -- "$dir"/kept-*/bundle-*
-	[ "$discard" != true ] && [ -f "$1" ]
-}
+# must_keep succeeds if the directory has results that may not be removed.
+must_keep() { [ "$discard" != true ] && holds_results "$dir"; }
 
 left= running= kept=
 if gat_enter "$base"; then

@@ -37,7 +37,7 @@ var (
 	// gat_enter themselves.
 	ProbeScript = gat.EnterScript + gat.ScratchScript + guardScript + probeText
 	FindScript  = gat.EnterScript + findText
-	CleanScript = gat.EnterScript + gat.RemoveScript + cleanText
+	CleanScript = gat.EnterScript + gat.RemoveScript + HeldScript + cleanText
 )
 
 // HeldScript defines the shell function holds_results.
