@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -19,6 +21,7 @@ import (
 // A job may end while its sites have results that the launcher has not stored. It then keeps its entry in the session's
 // keys, and the cleanup refuses to remove those results. "zorilla attach" takes the job over like one whose launcher was
 // killed, and downloads the results in the ordinary way, but starts nothing. Its cleanup asks the sites again.
+// Checkpoints that only a hub has are kept and downloaded in the same way.
 
 // mayLackResults reports whether a site may have results of an ended job that the launcher has not stored.
 func (j *jobRun) mayLackResults(end core.JobEnded) bool {
@@ -52,6 +55,33 @@ func (r *Runner) recordEnd(j *jobRun, end core.JobEnded) {
 	}
 	if err != nil {
 		j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot save the run for zorilla attach: %w", err)))
+	}
+}
+
+// finishCheckpoints lets the hubs delete the checkpoints of an ended job, except those that the output directory may lack.
+func (j *jobRun) finishCheckpoints(end core.JobEnded) {
+	tracker := j.follower.Tracker()
+	if tracker == nil {
+		return
+	}
+	unfetched := tracker.Finish(timing.Background(j.agent.System().Timers()), j.mayLackResults(end))
+
+	for _, name := range unfetched.Kept {
+		text := "site " + name + " may have newer checkpoints than the output directory"
+		if site := j.session.Site(name); site != nil && site.Paid() {
+			text += "; they are lost when its instances end"
+		} else if j.name == j.sessionID {
+			text = hint.Add(text, "zorilla attach "+j.name+" downloads them")
+		}
+		j.events.Emit(record.Warned{Code: record.WarnCheckpointLost, Text: text})
+	}
+
+	if j.endedAs != "" {
+		return // the launcher that has ended the job has reported the losses
+	}
+	for _, name := range unfetched.Lost {
+		text := "newer checkpoints than those in the output directory may have been lost with the hub of site " + name
+		j.events.Emit(record.Warned{Code: record.WarnCheckpointLost, Text: text})
 	}
 }
 
@@ -113,7 +143,11 @@ const (
 // the sites have no more, the job ends as it did before.
 func (j *jobRun) waitForResults(ctx context.Context, stop Stopper) (core.JobEnded, error) {
 	wereListed := j.session.ListsResults()
-	search := resultSearch{ask: j.session.OfferStored, receiving: j.outputs.Receiving}
+	isReceiving := func() bool {
+		tracker := j.follower.Tracker()
+		return j.outputs.Receiving() || (tracker != nil && tracker.IsFetching())
+	}
+	search := resultSearch{ask: j.session.OfferStored, receiving: isReceiving}
 
 	asking, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -129,11 +163,13 @@ func (j *jobRun) waitForResults(ctx context.Context, stop Stopper) (core.JobEnde
 	if !search.ended || end.Outcome != job.Interrupted {
 		return end, err
 	}
+	tracker := j.follower.Tracker()
+	found := search.found || (tracker != nil && tracker.FoundAtHubs())
 	failed := core.JobEnded{Outcome: job.Sites, Exit: job.ExitSites}
 	switch {
 	case j.session.EarlierFailure() != nil:
 		return failed, j.session.EarlierFailure()
-	case wereListed && !search.found:
+	case wereListed && !found:
 		return failed, errors.New("the results that the run had left at its sites have expired or were removed")
 	case j.endedAs != job.Interrupted:
 		return failed, errors.New("the run had ended before all its work was done")

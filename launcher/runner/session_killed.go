@@ -217,6 +217,7 @@ func (s *killedSharedSession) finish(ctx context.Context, r *Runner, j *jobRun, 
 	}
 
 	if s.record.keys.OthersContinue(j.name) {
+		j.finishCheckpoints(end)
 		r.leaveAfter(j, end)
 		return j.conclude(end, err, sessionSummary{})
 	}

@@ -60,6 +60,7 @@ func (s sharedSession) start(context.Context, *jobRun) (*Runner, error) { return
 func (sharedSession) entered(_ context.Context, r *Runner, _ *jobRun) { r.session.UpdateLimits() }
 
 func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.JobEnded, err error, _ Stopper) Result {
+	j.finishCheckpoints(end)
 	r.remove(j)
 	r.recordEnd(j, end)
 	j.resumable = j.outputs.HasParked() && j.mayLackResults(end) // the session's cleanup asks the sites for the rest

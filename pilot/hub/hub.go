@@ -33,6 +33,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
@@ -49,8 +50,8 @@ type Config struct {
 	Cache *store.Cache
 	// FillsCache is set if the hub adds its downloads to Cache, where they no longer count towards its quota.
 	FillsCache bool
-	// Checkpoints is the node's store for checkpoints, which must still be empty. New sets its quota.
-	Checkpoints *store.Store
+	// Checkpoints stores the node's checkpoints, and must still be empty. New sets its quota and its KeptRecords.
+	Checkpoints *replica.Node
 	// Serve accepts connections of other nodes in the background, until ctx ends.
 	Serve func(ctx context.Context, l net.Listener, kind transport.CarrierKind)
 	// SendFile copies a file to a connection, within the node's bandwidth limit.
@@ -59,12 +60,14 @@ type Config struct {
 
 // A Hub is the set of services that only a hub provides.
 type Hub struct {
-	dir        *sessiondir.Dir
-	resultsDir string
-	agent      *agent.Agent
-	stop       context.CancelFunc // ends the background work of all services
-	started    chan struct{}      // closed when Start has restored the state of an earlier hub
-	killed     atomic.Bool        // see [Hub.Terminated]
+	dir         *sessiondir.Dir
+	resultsDir  string
+	agent       *agent.Agent
+	checkpoints *replica.Node
+	log         *slog.Logger
+	stop        context.CancelFunc // ends the background work of all services
+	started     chan struct{}      // closed when Start has restored the state of an earlier hub
+	killed      atomic.Bool        // see [Hub.Terminated]
 
 	listeners *listeners
 	program   *ProgramServer
@@ -90,7 +93,8 @@ func New(ctx context.Context, cfg Config) *Hub {
 		warn:       cfg.Agent.ReportLimit,
 		log:        cfg.Log,
 	}
-	cfg.Checkpoints.Quota = storage.newLease(contentCheckpoints)
+	cfg.Checkpoints.Store.Quota = storage.newLease(contentCheckpoints)
+	cfg.Checkpoints.KeptRecords = func() []string { return checkpointRecords(cfg.Dir.Path) }
 	caches := newCaches(cfg.Agent, storage, cfg.Log)
 	outDirs := newOutDirs(ctx, cfg)
 	listeners := newListeners(ctx, cfg)
@@ -99,21 +103,39 @@ func New(ctx context.Context, cfg Config) *Hub {
 	outDirs.hasUndelivered = func(job wire.JobID) bool { return len(holder.recordsOf(job)) > 0 }
 
 	return &Hub{
-		agent:      cfg.Agent,
-		dir:        cfg.Dir,
-		resultsDir: resultsDir(cfg),
-		stop:       stop,
-		started:    make(chan struct{}),
-		listeners:  listeners,
-		program:    NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
-		tokens:     &tokens{site: cfg.Boot.Site, log: cfg.Log},
-		grower:     newGrower(ctx, cfg, caches),
-		storage:    storage,
-		results:    results,
-		holder:     holder,
-		outDirs:    outDirs,
-		caches:     caches,
-		exports:    newExports(ctx, cfg.Agent.Swarms(), cfg.Boot.Site),
+		agent:       cfg.Agent,
+		checkpoints: cfg.Checkpoints,
+		log:         cfg.Log,
+		dir:         cfg.Dir,
+		resultsDir:  resultsDir(cfg),
+		stop:        stop,
+		started:     make(chan struct{}),
+		listeners:   listeners,
+		program:     NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
+		tokens:      &tokens{site: cfg.Boot.Site, log: cfg.Log},
+		grower:      newGrower(ctx, cfg, caches),
+		storage:     storage,
+		results:     results,
+		holder:      holder,
+		outDirs:     outDirs,
+		caches:      caches,
+		exports:     newExports(ctx, cfg.Agent.Swarms(), cfg.Boot.Site),
+	}
+}
+
+// checkpointRecords returns the records of the checkpoints that hubs have left in a session's directory.
+func checkpointRecords(dir string) []string {
+	if disk.CheckDir(dir) != nil {
+		return nil
+	}
+	return slices.DeleteFunc(sessiondir.HeldRecords(dir), func(path string) bool { return !replica.IsRecord(path) })
+}
+
+// keepCheckpoints leaves the checkpoints that the launcher has not released where the cleanup of the host finds them.
+func (h *Hub) keepCheckpoints() {
+	dirOf := func(job wire.JobID) string { return h.dir.Own(sessiondir.HeldPrefix + "checkpoints-" + job.Short()) }
+	if err := h.checkpoints.KeepDepots(dirOf); err != nil {
+		h.log.Warn("cannot keep the checkpoints for a later launcher", "error", err)
 	}
 }
 
@@ -243,10 +265,13 @@ func (h *Hub) Apply(ctx context.Context, fx core.Effects) {
 }
 
 // Terminated records that a signal ends the hub, whose pilots may continue. It may be called at any time.
-func (h *Hub) Terminated() { h.killed.Store(true) }
+func (h *Hub) Terminated() {
+	h.killed.Store(true)
+	h.keepCheckpoints() // SIGKILL may come before Close; see TestInterruptKeepsCheckpoint
+}
 
-// Close stops the services and removes the hub's files, except undelivered results. The agent's loop must have
-// stopped. If the lease has expired, the launcher will not return. Close then also cancels the
+// Close stops the services and removes the hub's files, except undelivered results and checkpoints. The agent's loop
+// must have stopped. If the lease has expired, the launcher will not return. Close then also cancels the
 // session's batch jobs and removes its directories on shared file systems.
 //
 // Failures are logged, and the error is always nil.
@@ -255,6 +280,8 @@ func (h *Hub) Close() error {
 	if h.agent.Left().Code == wire.ReasonLeaseOver {
 		h.grower.cancelAll()
 		h.listeners.removePublished()
+	} else {
+		h.keepCheckpoints()
 	}
 	h.outDirs.close()
 	h.holder.close()

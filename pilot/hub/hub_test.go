@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
-	"github.com/zorilla-grid/zorilla/staging/store"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
 // The launcher's first requests arrive before the hub has restored the state of an earlier hub.
@@ -23,7 +23,7 @@ func TestRequestsWaitForStart(t *testing.T) {
 			Boot:        new(boot.Record),
 			Dir:         &sessiondir.Dir{Path: t.TempDir()},
 			Log:         slog.New(slog.DiscardHandler),
-			Checkpoints: new(store.Store),
+			Checkpoints: replica.New(t.TempDir()),
 		})
 
 		replies := make(chan *wire.Listening, 1)

@@ -24,7 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
-	"github.com/zorilla-grid/zorilla/staging/store"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
 const testSession = "abcdefgh"
@@ -78,7 +78,7 @@ func startHubWith(t *testing.T, base string, rec *boot.Record) *runningHub {
 	running.Go(func() { a.Run(ctx, endpoint, cfg) })
 
 	h := &runningHub{t: t}
-	h.Hub = New(t.Context(), Config{Agent: a, Boot: rec, Dir: dir, Log: slog.New(slog.DiscardHandler), Checkpoints: new(store.Store)})
+	h.Hub = New(t.Context(), Config{Agent: a, Boot: rec, Dir: dir, Log: slog.New(slog.DiscardHandler), Checkpoints: replica.New(t.TempDir())})
 	h.exit = sync.OnceFunc(func() {
 		stop()
 		running.Wait()

@@ -35,7 +35,8 @@ type depot struct {
 // A deposit is a stored checkpoint, or the record of a withdrawal.
 type deposit struct {
 	wire.Deposited
-	foreign bool // see [wire.Deposit.Foreign]
+	foreign     bool // see [wire.Deposit.Foreign]
+	unconfirmed bool // an earlier hub has left the checkpoint, and the launcher has not said whether it is outdated
 }
 
 func (dep deposit) isWithdrawal() bool { return dep.Checkpoint.Version == wire.FileVersion{} }
@@ -74,7 +75,8 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (reply wire.VersionReply) {
 	d := n.depots[o.Job]
 	if d == nil {
 		d = &depot{site: o.Site, count: o.After, missed: make(map[uint32]bool)}
-		n.depots[o.Job], reply.Opened = d, true
+		n.depots[o.Job] = d
+		reply.Opened = !n.inherit(o.Job, d)
 	}
 	d.lease = o.Lease
 	d.renewed = time.Now()
@@ -87,6 +89,7 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (reply wire.VersionReply) {
 	for i, x := range d.deposits {
 		if x.Seq <= o.After {
 			d.deposits[i].Outdated = includes(newer, x.Checkpoint.Of.Rank)
+			d.deposits[i].unconfirmed = false
 		} else if len(reply.Deposits) < wire.MaxDeposited {
 			reply.Deposits = append(reply.Deposits, x.Deposited)
 			d.listed = max(d.listed, x.Seq)
@@ -100,7 +103,10 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (reply wire.VersionReply) {
 func (n *Node) forgetDropped() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	isDropped := func(x deposit) bool { return !x.isWithdrawal() && n.held[x.Checkpoint.Version.Ticket] == nil }
+	isDropped := func(x deposit) bool {
+		t := x.Checkpoint.Version.Ticket
+		return !x.isWithdrawal() && n.held[t] == nil && n.kept[t] == nil
+	}
 	for _, d := range n.depots {
 		d.deposits = slices.DeleteFunc(d.deposits, isDropped)
 	}
@@ -149,7 +155,7 @@ func (d *depot) resume(pilot wire.NodeID, m *wire.CheckpointWanted) wire.Version
 		if includes(d.saved, task) {
 			return wire.VersionReply{Wait: true}
 		}
-	case newest.Outdated, c.Version.Ticket == m.Failed:
+	case newest.Outdated, newest.unconfirmed, c.Version.Ticket == m.Failed:
 		return wire.VersionReply{Wait: true}
 	case c.Of.Attempt >= m.Of.Attempt:
 		// A manager counts attempts from 1. The launcher would take the checkpoints of this attempt for older ones.
@@ -282,8 +288,9 @@ func (n *Node) register(from transport.Peer, m *wire.Deposit, v *snapshot.Versio
 		}
 
 		n.held[c.Version.Ticket] = v.Clone()
-		d.add(deposit{wire.Deposited{From: from.ID, Checkpoint: c, Supplied: supplied}, m.Foreign})
+		d.add(deposit{Deposited: wire.Deposited{From: from.ID, Checkpoint: c, Supplied: supplied}, foreign: m.Foreign})
 		d.renewed = time.Now()
+		_ = n.keep(keptRecord{m.Job, d.site, d.newest(c.Of.Rank).Deposited}) // KeepDepots tries again when the hub exits
 	}
 	delete(d.missed, c.Of.Rank)
 	return d, nil

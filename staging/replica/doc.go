@@ -16,5 +16,5 @@
 //
 // A node serves a version to any peer that knows its ticket, a random secret ID. Only the launcher, the depot
 // and the pilots that run the job learn the ticket. A node holds a version until the launcher orders it to drop
-// the version, or until the node leaves.
+// the version, or until the node leaves. The checkpoints of an open depot outlive their hub; see [Node.KeepDepots].
 package replica

@@ -38,6 +38,8 @@ type Node struct {
 	IsLauncherSilent func() bool
 	// Hub returns the hub of this pilot's site, or zero if there is none. It must be set before a [Follower] starts.
 	Hub func() wire.NodeID
+	// KeptRecords returns the paths of the records that [Node.KeepDepots] has written in earlier hubs.
+	KeptRecords func() []string
 
 	depositing chan struct{} // semaphore that limits concurrent downloads of pilots' checkpoints
 
@@ -46,18 +48,25 @@ type Node struct {
 	held   map[wire.Ticket]*snapshot.Version
 	pinned map[wire.Ticket]bool // true if the snapshot has been dropped; see [Node.pin]
 	saved  map[wire.JobID]*savedList
+
+	kept      map[wire.Ticket]keptCheckpoint // the checkpoints that outlive this hub, including those of earlier hubs
+	keptIn    map[string]int                 // the number of their records, by directory
+	keptDirOf func(wire.JobID) string        // the argument of [Node.KeepDepots]; nil before that call
 }
 
 // New returns a node that stores its chunks in dir. The directory is created when first needed.
 func New(dir string) *Node {
 	return &Node{
-		Store:      store.OpenLazy(dir, disk.Free),
-		Needed:     func(time.Duration) {},
-		depositing: make(chan struct{}, maxDepositing),
-		depots:     make(map[wire.JobID]*depot),
-		held:       make(map[wire.Ticket]*snapshot.Version),
-		pinned:     make(map[wire.Ticket]bool),
-		saved:      make(map[wire.JobID]*savedList),
+		Store:       store.OpenLazy(dir, disk.Free),
+		Needed:      func(time.Duration) {},
+		KeptRecords: func() []string { return nil },
+		kept:        make(map[wire.Ticket]keptCheckpoint),
+		keptIn:      make(map[string]int),
+		depositing:  make(chan struct{}, maxDepositing),
+		depots:      make(map[wire.JobID]*depot),
+		held:        make(map[wire.Ticket]*snapshot.Version),
+		pinned:      make(map[wire.Ticket]bool),
+		saved:       make(map[wire.JobID]*savedList),
 	}
 }
 
@@ -90,7 +99,10 @@ func (n *Node) HoldAs(t wire.Ticket, v *snapshot.Version) {
 }
 
 // Drop stops serving the file snapshot with ID t and releases it, if the node has it.
-func (n *Node) Drop(t wire.Ticket) { n.HoldAs(t, nil) }
+func (n *Node) Drop(t wire.Ticket) {
+	n.HoldAs(t, nil)
+	n.dropKept(t)
+}
 
 // Held returns the file snapshot that the node serves under the ID t, or nil.
 func (n *Node) Held(t wire.Ticket) *snapshot.Version {
@@ -197,6 +209,12 @@ func (n *Node) Handle(handlers map[wire.StreamKind]transport.Handler, answer Ans
 func (n *Node) lookup(ticket wire.JobID) (staging.Source, error) {
 	if v := n.Held(wire.Ticket(ticket)); v != nil {
 		return v, nil
+	}
+
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if kept := n.kept[wire.Ticket(ticket)]; kept != nil {
+		return kept, nil
 	}
 	return nil, staging.ErrNotHeld
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -51,6 +53,15 @@ func (v *Version) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, 
 		return data, nil
 	}
 	return v.chunks.Blob(ctx, d, buf)
+}
+
+// LinkBlobs puts the manifest, modification times and chunks of the downloaded snapshot v into dir, each in a file whose
+// name is its digest. The chunks are not copied, so dir must be on the file system of the store.
+func (v *Version) LinkBlobs(dir string) error {
+	return errors.Join(
+		os.WriteFile(filepath.Join(dir, v.Name.Root.String()), v.manifest, 0o600),
+		os.WriteFile(filepath.Join(dir, v.Name.Times.String()), v.times, 0o600),
+		v.chunks.Link(dir))
 }
 
 // Intact reads all chunks of the snapshot v. It reports whether none is damaged and the filter allows

@@ -3,6 +3,10 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -62,6 +66,19 @@ func (r *Refs) Chunks() []wire.Chunk {
 		chunks = append(chunks, wire.Chunk{Digest: d, Size: uint32(at.size)})
 	}
 	return chunks
+}
+
+// Link gives each blob that [Refs.Put] has stored a hard link in dir, whose name is the blob's digest. The links outlive
+// the store.
+func (r *Refs) Link(dir string) error {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	for d, at := range r.blobs {
+		if err := os.Link(at.segment.path, filepath.Join(dir, d.String())); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 // Clone returns a copy of r that must be released separately.

@@ -48,10 +48,8 @@ func (tr *Tracker) run(ctx context.Context) {
 		select {
 		case <-tr.wake:
 		case <-tick.C:
-			peers := tr.Peers(ctx)
+			tr.findHubs(ctx)
 			tr.mu.Lock()
-			tr.hubs = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role != wire.RoleHub || tr.Lease(p.Site) == 0 || tr.isLocal(p.Site) })
-			slices.SortFunc(tr.hubs, func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
 			tr.reviewDepots()
 			tr.emitChanges()
 			tr.sendDrops(ctx)
@@ -70,6 +68,14 @@ func (tr *Tracker) run(ctx context.Context) {
 		tr.mu.Unlock()
 		backoff.Sleep(ctx, roundPause+5*time.Since(began))
 	}
+}
+
+// findHubs updates the list of the hubs that can be depots.
+func (tr *Tracker) findHubs(ctx context.Context) {
+	peers := tr.Peers(ctx)
+	defer tr.change()()
+	tr.hubs = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role != wire.RoleHub || tr.Lease(p.Site) == 0 || tr.isLocal(p.Site) })
+	slices.SortFunc(tr.hubs, func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
 }
 
 func (tr *Tracker) startCopies(ctx context.Context) {
@@ -176,8 +182,9 @@ func (tr *Tracker) sendDrops(ctx context.Context) {
 	}
 }
 
-// Release asks other nodes to delete all their checkpoint copies for a job that was closed. It is not
-// needed if the nodes exit with the job. A node that does not answer retains its copies until it exits.
+// Release asks other nodes to delete all their checkpoint copies for a job that was closed, except the hubs
+// that [Tracker.Finish] has skipped. It is not needed if the nodes exit with the job. A node that does not answer retains
+// its copies.
 func (tr *Tracker) Release(ctx context.Context) {
 	if tr == nil {
 		return
@@ -185,14 +192,14 @@ func (tr *Tracker) Release(ctx context.Context) {
 	ctx, cancel := timing.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	defer tr.running.Wait()
+
 	tr.mu.Lock()
-	defer tr.mu.Unlock()
-	tr.sendDrops(ctx)
-	for _, d := range tr.depots {
-		tr.running.Go(func() {
-			tr.Node.Request(ctx, d.hub.ID, &wire.Replicate{Depot: &wire.DepotOrder{Job: tr.Job}}, listTimeout) //nolint:errcheck // the depot expires with its lease anyway
-		})
+	for hub := range tr.depots {
+		delete(tr.unwanted, hub) // the depot is either closed, or keeps its checkpoints
 	}
+	tr.sendDrops(ctx)
+	tr.mu.Unlock()
+	tr.closeDepots(ctx)
 }
 
 // emitChanges emits an event for each rank or task whose best durable checkpoint has changed. A durable

@@ -21,5 +21,6 @@
 //   - copies.go copies and drops checkpoints.
 //   - depots.go queries hubs.
 //   - supply.go sends checkpoints to hubs.
+//   - finish.go closes the depots of a job that has ended.
 //   - output.go stores checkpoints in the output directory.
 package checkpoints

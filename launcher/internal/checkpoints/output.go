@@ -139,6 +139,14 @@ func (tr *Tracker) exportLoop(ctx context.Context) {
 	}
 }
 
+// hurryExport ends the pause of exportLoop, because a caller waits for a checkpoint to reach the disk.
+func (tr *Tracker) hurryExport() {
+	select {
+	case tr.urgent <- struct{}{}:
+	default:
+	}
+}
+
 // installBytes is how many bytes of new checkpoints are written before they replace the older ones, which
 // frees the space of those.
 const installBytes = 256 << 20

@@ -80,10 +80,11 @@ type Tracker struct {
 	Config
 	began   time.Time
 	started atomic.Bool // see Started
+	stopped atomic.Bool // Finish or Close has been called
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	wake    chan struct{} // wakes the goroutine that starts copies; has a buffer of one
-	urgent  chan struct{} // signals that a pilot waits for its checkpoint to reach the disk
+	urgent  chan struct{} // see hurryExport
 
 	syncDir func(path string) error // [disk.Sync]; unlike Sync, it omits the directory's files
 
@@ -96,25 +97,27 @@ type Tracker struct {
 	unwanted map[wire.NodeID][]wire.Ticket // checkpoint copies that each node still has to delete
 	dropping map[wire.NodeID]bool
 	depots   map[wire.NodeID]*depot
-	saved    wire.TaskSet // the result of savedTasks, about a second ago
-	spares   []uint32     // see chooseSpares
+	finished map[wire.NodeID]bool // the hubs whose depots are closed, or stay open for a later launcher
+	saved    wire.TaskSet         // the result of savedTasks, about a second ago
+	spares   []uint32             // see chooseSpares
 	runners  map[uint32]runner
 	earlier  map[uint32]*earlierCheckpoint
 	reading  int               // number of checkpoints of earlier runs that are being read
 	exported map[uint32]*point // checkpoints in the output directory, by rank; nil for one of an earlier run that has not been read
 }
 
-// New returns a Tracker that runs in the background until Close is called.
+// New returns a Tracker that runs in the background until Finish or Close is called, even if ctx ends.
 func New(ctx context.Context, cfg Config) *Tracker {
 	k := &Tracker{Config: cfg, wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), tickets: make(map[wire.Ticket]*point),
 		unwanted: make(map[wire.NodeID][]wire.Ticket), dropping: make(map[wire.NodeID]bool), depots: make(map[wire.NodeID]*depot),
 		runners: make(map[uint32]runner), earlier: make(map[uint32]*earlierCheckpoint), exported: make(map[uint32]*point)}
 	k.catalog = catalog{ranks: cfg.Ranks, units: make(map[uint32]*unit), dropped: k.forget}
+	k.finished = make(map[wire.NodeID]bool)
 	k.began = time.Now()
 	k.syncDir = disk.Sync
 	k.findEarlier()
 	k.saved = k.savedTasks()
-	ctx, k.stop = context.WithCancel(ctx)
+	ctx, k.stop = context.WithCancel(context.WithoutCancel(ctx))
 	k.running.Go(func() { k.run(ctx) })
 	k.running.Go(func() { k.exportLoop(ctx) })
 	return k
@@ -174,10 +177,7 @@ func (tr *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	// that all of them have is written to disk.
 	awaitsDisk := p.atLauncher() && p.volatile && !p.unwritten
 	if m.Last && awaitsDisk && !u.inGang {
-		select {
-		case tr.urgent <- struct{}{}:
-		default:
-		}
+		tr.hurryExport()
 		return true
 	}
 
@@ -462,6 +462,7 @@ func (tr *Tracker) Close(ctx context.Context) {
 		return
 	}
 
+	tr.stopped.Store(true)
 	tr.stop()
 	tr.running.Wait()
 	tr.exportAll(ctx, false)

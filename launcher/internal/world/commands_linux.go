@@ -57,7 +57,6 @@ type Launch struct {
 	events    []record.Event
 	warnings  []record.Warned
 	stoppedAt time.Time // when the user last stopped the run
-	failedAt  time.Time // when a command last ended with a status other than 0
 	stalls    map[*Site]stall
 
 	isHidden           bool // see [Launch.HideOutput]
@@ -206,8 +205,6 @@ func (l *Launch) submit(p *Process, s *frontend.Submission, err error) int {
 	l.w.Logf("zorilla: job%d ends with status %d: %v", l.index, r.Exit, r.Err)
 	if r.Exit == 0 {
 		l.checkResults()
-	} else {
-		l.w.locked(func() { l.failedAt = time.Now() })
 	}
 	l.w.checkKept("after the run")
 	if l.session == nil && r.State != "" {

@@ -58,6 +58,122 @@ func TestInterruptBeforeNetworkIsBack(t *testing.T) {
 	}
 }
 
+// The user presses Ctrl-C before the network is back, and only the hub has the newest checkpoint. No cleanup removes it,
+// whenever the network returns. Attach downloads it, and a rerun continues from it.
+func TestInterruptKeepsCheckpoint(t *testing.T) {
+	cluster := func(w *world.World) *world.Site { return w.Cluster("das", 1) }
+	host := func(w *world.World) *world.Site { return w.Host("lab", 1) }
+	sweep := world.Job{Tasks: 1, Takes: 10 * minute, Checkpoint: true}
+	single := world.Job{Takes: 10 * minute, Checkpoint: true}
+
+	const duringCleanup, afterCleanup = 72 * second, 5 * minute
+	for name, tt := range map[string]struct {
+		site    func(*world.World) *world.Site
+		job     world.Job
+		offline time.Duration
+		run     func(*testing.T, func(*world.World))
+	}{
+		"sweep, back during the cleanup":         {cluster, sweep, duringCleanup, runLong},
+		"sweep, back after the cleanup":          {cluster, sweep, afterCleanup, runLong},
+		"job on a host, back during the cleanup": {host, single, duringCleanup, runCostly},
+		"job on a host, back after the cleanup":  {host, single, afterCleanup, runCostly},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tt.run(t, func(w *world.World) {
+				site := tt.site(w)
+				l := w.Start(tt.job)
+				l.AwaitReady(site)
+				l.AwaitStarts(1)
+
+				go w.Laptop.Disconnect(150*second + tt.offline)
+				w.CloseLaptop(150 * second)
+				atSite := site.Head.NewestStep()
+				w.Sleep(3 * second)
+				l.Interrupt()
+				l.Wait()
+				w.Require(l.DeliveredStep() < atSite, "the laptop already has step %d", atSite)
+				w.Require(l.Warned(record.WarnCheckpointLost), "the run has not mentioned the checkpoint")
+
+				w.Sleep(tt.offline)
+				w.GC()
+				l.Fetch()
+				w.Require(l.DeliveredStep() >= atSite, "attach has delivered step %d, want at least %d", l.DeliveredStep(), atSite)
+				w.Require(!l.Attach(), "the run is still attachable")
+				requireClean(w, l, site)
+
+				if tt.job.Tasks > 0 {
+					l.Rerun()
+					l.AwaitStarts(2) // the world checks its step
+					l.Abort()
+					l.Wait()
+				}
+			})
+		})
+	}
+}
+
+// The hub also holds a result when gc ends it. It still has the time to keep the checkpoint of the next task.
+func TestGCKeepsResultAndCheckpoint(t *testing.T) {
+	runCostly(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 4 * minute, Checkpoint: true})
+		sweep.AwaitReady(das)
+		sweep.AwaitStarts(1)
+
+		go w.Laptop.Disconnect(5 * minute)
+		w.Sleep(3 * second)
+		sweep.Interrupt()
+		sweep.Wait()
+		sweep.AwaitFinishes(1)
+		w.Sleep(150 * second)
+
+		w.GC()
+		sweep.Fetch()
+		w.Require(sweep.DeliveredStep() > 0, "the output directory has no checkpoint")
+		requireClean(w, sweep, das)
+	})
+}
+
+// The network returns a few seconds after Ctrl-C, while the newest checkpoint of a task is at the hub.
+func TestNetworkReturnsAfterInterrupt(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		go das.Occupy(minute)
+		sweep := w.Start(world.Job{Tasks: 1, Takes: 4 * minute, Checkpoint: true})
+		sweep.AwaitReady(das)
+		w.CloseLaptop(4 * minute)
+		go w.Laptop.Disconnect(11 * second)
+		w.Sleep(3 * second)
+
+		sweep.Interrupt()
+		sweep.Wait()
+		sweep.Fetch()
+		w.Require(sweep.DeliveredStep() > 0, "the output directory has no checkpoint")
+		sweep.Rerun()
+		sweep.Succeeds()
+	})
+}
+
+// A job with checkpoints that is stopped in contact with its site leaves none there.
+func TestInterruptLeavesNoCheckpoint(t *testing.T) {
+	for name, stop := range map[string]func(*world.Launch){"once": (*world.Launch).Interrupt, "twice": (*world.Launch).Abort} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 1)
+				sweep := w.Start(world.Job{Tasks: 1, Takes: 10 * minute, Checkpoint: true})
+				sweep.AwaitStarts(1)
+				w.Sleep(65 * second)
+				w.Require(das.Head.StoresCheckpoint(), "the hub has no checkpoint")
+				stop(sweep)
+
+				r := sweep.Wait()
+				w.Require(!r.Resumable && !sweep.Warned(record.WarnCheckpointLost), "the run is attachable, or has warned")
+				requireClean(w, sweep, das)
+			})
+		})
+	}
+}
+
 // A run that is stopped in contact with its site leaves nothing to attach.
 func TestInterruptLeavesNoResults(t *testing.T) {
 	run(t, func(w *world.World) {

@@ -80,6 +80,19 @@ func (m *Machine) Stores(text string) bool { return bytes.Contains(contents("", 
 // StoresCheckpoint reports whether the machine has a checkpoint of any program.
 func (m *Machine) StoresCheckpoint() bool { return checkpointPattern.Match(contents("", m.dir)) }
 
+// NewestStep returns the step of the newest checkpoint on the machine, or 0.
+func (m *Machine) NewestStep() (newest int) { return newestStep(m.dir) }
+
+// DeliveredStep returns the step of the newest checkpoint in the job's output directory, or 0.
+func (l *Launch) DeliveredStep() int { return newestStep(l.outDir()) }
+
+func newestStep(dir string) (newest int) {
+	for _, step := range stepsIn(contents("", dir)) {
+		newest = max(newest, step)
+	}
+	return newest
+}
+
 // KeepData is the line of the sites file that forbids a site's checkpoints to go to other sites.
 const KeepData = "keep_data = 'here'"
 

@@ -113,19 +113,6 @@ func (w *World) reportLoss(a *attempt, evidence string) {
 	}
 }
 
-// wasStoppedWithoutContact reports whether the user stopped the attempt's run before the launcher could have learned
-// what had happened at the site. The caller holds w.mu.
-func (a *attempt) wasStoppedWithoutContact() bool {
-	const catchUpTime = time.Minute // to reconnect, and to download
-
-	stopped := a.run.stoppedAt
-	cleanedUp := stopped
-	if ended := a.run.failedAt; ended.After(stopped) && ended.Sub(stopped) < silenceLimit {
-		cleanedUp = ended
-	}
-	return stopped.After(a.started) && a.site().noLauncher.heldBetween(stopped.Add(-catchUpTime), cleanedUp)
-}
-
 // noteDestruction applies the exception for a machine whose disk the world is about to destroy.
 func (w *World) noteDestruction(m *Machine) {
 	w.checkKept("before the disk of " + m.Name + " is destroyed")

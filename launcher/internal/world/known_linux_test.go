@@ -17,7 +17,6 @@ type knownFailure struct {
 
 // knownFailures is the only list of broken promises that the tests accept. Remove an entry when its fault is fixed.
 var knownFailures = []knownFailure{
-	{"TestInterruptDeletesCheckpoint", world.Checkpoints, world.StoppedWithoutContact},
 	{"TestSchedulerRefusesAtNight", world.Continues, world.HubWasRefused},
 	{"TestTaskWaitsBesideNewPilot", world.Continues, world.PilotWasReplaced},
 	{"TestNodeFailsWithoutHub", world.Clean, world.NodeHadFailed},
@@ -68,26 +67,6 @@ func startNight(w *world.World, length time.Duration) (*world.Site, *world.Launc
 	sweep.AwaitFinishes(3)
 	w.Sleep(30 * second)
 	return das, sweep
-}
-
-// The user presses Ctrl-C before the network is back, and the newest checkpoint of a task is at the hub.
-// The rerun starts from the beginning, and does not say so.
-func TestInterruptDeletesCheckpoint(t *testing.T) {
-	runLong(t, func(w *world.World) {
-		das := w.Cluster("das", 1)
-		go das.Occupy(minute)
-		sweep := w.Start(world.Job{Tasks: 1, Takes: 4 * minute, Checkpoint: true})
-		sweep.AwaitReady(das)
-		w.CloseLaptop(4 * minute)
-		go w.Laptop.Disconnect(11 * second)
-		w.Sleep(3 * second)
-
-		sweep.Interrupt()
-		sweep.Wait()
-		sweep.Fetch()
-		sweep.Rerun()
-		sweep.Succeeds()
-	})
 }
 
 // The hub must replace a pilot while the scheduler restarts, which takes four minutes.

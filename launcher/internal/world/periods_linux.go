@@ -1,9 +1,6 @@
 package world
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // periods records when a condition has held, oldest first.
 type periods []period
@@ -55,10 +52,4 @@ func (ps periods) longestEndingAfter(t time.Time) (longest time.Duration) {
 		}
 	}
 	return longest
-}
-
-// heldBetween reports whether the condition has held at some time in an interval.
-func (ps periods) heldBetween(from, to time.Time) bool {
-	overlaps := func(p period) bool { return p.from.Before(to) && p.end().After(from) && p.end().After(p.from) }
-	return slices.ContainsFunc(ps, overlaps)
 }

@@ -281,11 +281,13 @@ func (p *Process) saveFiles(hit reach) (restore func()) {
 		}
 	}
 
-	// Other nodes may work in the same directory, so only put back what is missing.
+	// Other nodes may work in the same directory, so only put back what is missing. Remove only what an
+	// orderly exit leaves for the user.
 	linkMissing(dir, saved, func(string) bool { return true })
 	return func() {
 		parked, _ := filepath.Glob(filepath.Join(p.machine.base(), "results-*"))
-		for _, path := range parked {
+		kept, _ := filepath.Glob(filepath.Join(p.machine.base(), "*", sessiondir.HeldPrefix+"checkpoints-*"))
+		for _, path := range append(parked, kept...) {
 			check(disk.Remove(path))
 		}
 

@@ -53,11 +53,10 @@ type Circumstance string
 
 // The circumstances.
 const (
-	StoppedWithoutContact Circumstance = "the run was stopped without contact to the site"
-	PilotWasReplaced      Circumstance = "a launcher replaced a killed pilot of a host after an absence"
-	HubWasRefused         Circumstance = "the scheduler refused three submissions of the hub"
-	NodeHadFailed         Circumstance = "the files are on a compute node that has failed"
-	ManyPilotsWereLost    Circumstance = "more than three pilots were lost"
+	PilotWasReplaced   Circumstance = "a launcher replaced a killed pilot of a host after an absence"
+	HubWasRefused      Circumstance = "the scheduler refused three submissions of the hub"
+	NodeHadFailed      Circumstance = "the files are on a compute node that has failed"
+	ManyPilotsWereLost Circumstance = "more than three pilots were lost"
 )
 
 // A Breach is a broken promise.
@@ -122,7 +121,6 @@ type history struct {
 type setback struct {
 	attempt  *attempt
 	from, to int
-	after    Circumstance
 }
 
 var timeoutKey = regexp.MustCompile(`node_timeout = '(\w+)'`)
@@ -377,27 +375,16 @@ func (w *World) checkStep(a *attempt, step int) {
 		w.noteProtected(Checkpoints)
 	}
 	if newest := w.noteCheckpoints()[name]; newest > step {
-		var after Circumstance
-		w.locked(func() { after = a.circumstanceOfSetback() })
-		w.breachAfter(Checkpoints, after, "%s has started at step %d, although step %d is stored", a, step, newest)
+		w.breach(Checkpoints, "%s has started at step %d, although step %d is stored", a, step, newest)
 		return
 	}
 
 	w.locked(func() {
 		if safe := w.history.safeSteps[name]; safe > step {
-			w.history.setbacks = append(w.history.setbacks, setback{a, safe, step, a.circumstanceOfSetback()})
+			w.history.setbacks = append(w.history.setbacks, setback{a, safe, step})
 		}
 		w.history.safeSteps[name] = step
 	})
-}
-
-// circumstanceOfSetback returns the accident that preceded a start from an old checkpoint. The caller holds w.mu.
-func (a *attempt) circumstanceOfSetback() Circumstance {
-	wasCutShort := func(e *attempt) bool { return e.unit == a.unit && e.wasStoppedWithoutContact() }
-	if slices.ContainsFunc(a.run.attempts(), wasCutShort) {
-		return StoppedWithoutContact
-	}
-	return ""
 }
 
 // noteSynced records that the results at and below the paths are safe from a power cut.
@@ -544,7 +531,7 @@ func (w *World) checkAtEnd() {
 		})
 	})
 	for _, s := range setbacks {
-		w.breachAfter(Checkpoints, s.after, "%s went back from step %d to step %d without a warning", s.attempt, s.from, s.to)
+		w.breach(Checkpoints, "%s went back from step %d to step %d without a warning", s.attempt, s.from, s.to)
 	}
 
 	if c := w.cloud(); c != nil {

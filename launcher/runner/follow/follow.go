@@ -157,6 +157,14 @@ func (f *Follower) HubLacksCheckpoints() bool {
 	return f.started.Load() && f.Checkpoints != nil && f.Checkpoints.HubLacksCheckpoints()
 }
 
+// Tracker returns the field Checkpoints, or nil before Start. It may be called concurrently with Start.
+func (f *Follower) Tracker() *checkpoints.Tracker {
+	if !f.started.Load() {
+		return nil
+	}
+	return f.Checkpoints
+}
+
 // trackCheckpoints starts the tracker of the job's checkpoints.
 func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Earlier) (*checkpoints.Tracker, error) {
 	globs, err := glob.ParseList(f.cfg.Job.Checkpoint)

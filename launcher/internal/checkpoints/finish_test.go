@@ -1,0 +1,38 @@
+package checkpoints
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A depot is closed only if the hub has answered since the job's end, and the output directory has its newest checkpoint.
+func TestKeepsUnfetchedDepots(t *testing.T) {
+	for name, c := range map[string]struct {
+		change     func(*depot, *point)
+		kept, lost bool
+	}{
+		"on the disk":       {change: func(*depot, *point) {}},
+		"only at the hub":   {change: func(_ *depot, p *point) { p.copied = false }, kept: true},
+		"not written yet":   {change: func(_ *depot, p *point) { p.volatile = true }, kept: true},
+		"cannot be copied":  {change: func(_ *depot, p *point) { *p = point{hubs: p.hubs, failures: maxTries} }},
+		"cannot be written": {change: func(_ *depot, p *point) { *p = point{hubs: p.hubs, copied: true, volatile: true, unwritten: true} }},
+		"at another hub":    {change: func(_ *depot, p *point) { *p = point{hubs: []wire.Peer{{ID: wire.NodeID{1}}}} }},
+		"silent hub":        {change: func(d *depot, _ *point) { d.known = d.known.Add(-time.Second) }, kept: true},
+		"lost hub":          {change: func(d *depot, _ *point) { *d = depot{hub: d.hub, down: true, mayHaveLost: true} }, lost: true},
+	} {
+		tr := newSweepTracker(t)
+		tr.finished = make(map[wire.NodeID]bool)
+		p, d := tr.saveAt(0, "das"), tr.open("das")
+		p.addHub(d.hub)
+		ended := d.known
+		c.change(d, p)
+
+		got := tr.keepUnfetched(ended)
+		asWanted := (len(got.Kept) > 0) == c.kept && (len(got.Lost) > 0) == c.lost
+		if !asWanted || tr.finished[d.hub.ID] != c.kept {
+			t.Errorf("%s: got %+v, and the depot stays open: %v", name, got, tr.finished[d.hub.ID])
+		}
+	}
+}
