@@ -78,6 +78,8 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		saver := hub.Saver{Agent: n.agent, Dir: dir, Log: n.log}
 		cfg.SaveResults = saver.Save
 		n.agent.Go(saver.KeepDir)
+	} else if n.rescues() && !n.allocation.inJob() && !n.boot.Rented {
+		cfg.SaveResults = hub.Saver{Agent: n.agent, Dir: n.dir.Path, Log: n.log}.Save
 	}
 
 	if g := n.boot.Guest; g != nil {
@@ -104,6 +106,10 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	return &workers{executor: x, offer: offer, gpus: gpus}, nil
 }
 
+// rescues returns the value of [core.Config.Rescues] for a pilot. No launcher could get results from a guest's disk, and
+// the launcher's own machine keeps nothing of a session.
+func (d *daemon) rescues() bool { return d.boot.Guest == nil && !d.boot.HangUp }
+
 // startPilot adds the pilot's offer to cfg. It starts to watch the host's load and the files that
 // ask the pilot to leave.
 func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
@@ -113,6 +119,7 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 	cfg.Job = n.allocation.job
 	cfg.Part = n.allocation.part
 	cfg.Start = n.boot.Start
+	cfg.Rescues = n.rescues()
 
 	if limit, _ := n.limit(); limit > 0 {
 		left := limit - time.Since(n.started)

@@ -31,7 +31,16 @@ func (h *siteHost) startCollector(ctx context.Context) error {
 	s := h.site
 	hasSiteHub := s.traits.Hub && h.Behind == s.HubInstance()
 	jobHasEnded := s.earlier != nil && s.earlier.Ended
-	if !jobHasEnded || hasSiteHub || len(s.ledger.open(h.Behind, record.Resource.HasResults)) == 0 {
+	if !jobHasEnded || hasSiteHub {
+		return nil
+	}
+
+	// The ledger does not list the results that a pilot has rescued after its launcher had ended.
+	hasResults := len(s.ledger.open(h.Behind, record.Resource.HasResults)) > 0
+	if !hasResults && s.traits.Remote {
+		_, hasResults, _ = h.Results(ctx, h.Dir()) // after an error, the cleanup asks again
+	}
+	if !hasResults {
 		return nil
 	}
 

@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -72,15 +73,85 @@ func (n *Node) Handed(now time.Duration, id wire.BundleID) {
 	n.settle(now)
 }
 
+// releaseTimeout is how long a pilot that must give up a job waits for the launcher to release the job's results.
+const releaseTimeout = time.Second
+
+// A jobEnd is a pilot's decision to give up a job.
+type jobEnd struct {
+	why wire.ExitReason
+	by  time.Duration // when the wait for releases ends
+}
+
+// giveUp closes a job before the retention of its results has ended.
+//
+// A hub's Closed or Retire message may overtake the launcher's last releases. The pilot therefore waits for those, or
+// for the launcher's own Closed message. It would otherwise rescue delivered results. See TestReleaseMayFollowEnd.
+func (h *hosting) giveUp(now time.Duration, c *hostedJob, why wire.ExitReason) {
+	if !h.rescues {
+		c.Close(now, why, h.out.jobEffects())
+		return
+	}
+	if c.end == nil {
+		c.end = &jobEnd{why: why, by: now + releaseTimeout}
+	}
+
+	mayBeReleased := c.HasResults() && h.overlay.Link(c.Leadership.Launcher()) != nil
+	if !mayBeReleased || now >= c.end.by {
+		c.GiveUp(now, c.end.why, h.out.jobEffects())
+	}
+}
+
+// continueGiveUps closes the jobs whose wait for releases is over.
+func (h *hosting) continueGiveUps(now time.Duration) {
+	if !slices.ContainsFunc(h.jobs, (*hostedJob).isEnding) {
+		return
+	}
+	for _, c := range slices.Clone(h.jobs) {
+		if c.isEnding() {
+			h.giveUp(now, c, c.end.why)
+			h.absorb(now)
+		}
+	}
+}
+
+func (j *hostedJob) isEnding() bool { return j.end != nil && !j.Workers.Closing() }
+
+// rescuesToOwnHost reports whether this pilot rescues results, and its host's disk outlives it.
+func (h *hosting) rescuesToOwnHost() bool {
+	return h.rescues && h.overlay.Config.Job == "" && !h.rented
+}
+
+// Rescued answers a [Handover] that is a rescue, whether or not the bundle was stored.
+func (n *Node) Rescued(now time.Duration, id wire.BundleID) {
+	if c := n.jobs.hosting.job(id.Job); c != nil {
+		c.Workers.Rescued(id, n.jobs.out.jobEffects())
+		n.jobs.hosting.absorb(now)
+	}
+	n.settle(now)
+}
+
+// OnlyStores reports whether this hub stores a pilot's results without offering them, because their job or the session
+// has ended. A later launcher asks for them. See TestSecondInterruptWithoutContact.
+func (n *Node) OnlyStores(pilot wire.NodeID, m *wire.Handover) bool {
+	hasEnded := n.overlay.Board.Closed(m.Job, m.Primary) || n.exit.reason.Code == wire.ReasonRunOver
+	return hasEnded && n.isSitePilot(pilot)
+}
+
+// isSitePilot reports whether a node is a linked pilot of this node's site.
+func (n *Node) isSitePilot(id wire.NodeID) bool {
+	l := n.overlay.Link(id)
+	return l != nil && l.Peer.Role == wire.RolePilot && l.Peer.Site == n.overlay.Config.Site
+}
+
 // MayHold returns an error if this hub does not accept the results that a pilot wants to hand over.
 func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
-	l, launcher, ad := n.overlay.Link(pilot), n.jobs.primaryOf(m.Job), n.overlay.Board.Advert(m.Job)
+	launcher, ad := n.jobs.primaryOf(m.Job), n.overlay.Board.Advert(m.Job)
 	mayChange := len(m.Bundle.Ended) > 0 || ad != nil && ad.Beat > 0 // the job may have a different launcher by now
 	otherPrimary := !launcher.IsZero() && launcher != m.Primary && !mayChange
 	switch {
 	case n.overlay.Config.Role != wire.RoleHub || !n.exit.reason.IsZero():
 		return errors.New("this node is not a hub, or is leaving, and cannot store results")
-	case l == nil || l.Peer.Role != wire.RolePilot || l.Peer.Site != n.overlay.Config.Site:
+	case !n.isSitePilot(pilot):
 		return ErrNotSitePilot
 	case n.overlay.Board.Closed(m.Job, m.Primary) || otherPrimary:
 		return job.ErrNotPrimary

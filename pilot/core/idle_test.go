@@ -16,6 +16,7 @@ type billing struct {
 	batchJob string // ID of the pilot's batch job, if it has one
 	rented   bool
 	host     string // the host name of the hub and of its pilot; empty if they have different hosts
+	rescues  bool   // see core.Config.Rescues
 }
 
 var (
@@ -33,7 +34,7 @@ func billedNode(t *testing.T, p wire.Peer, b billing, peers ...wire.Peer) *core.
 		cfg.Job = b.batchJob
 	}
 	cfg.Name = b.host
-	return linkedNode(t, core.Config{Config: cfg, Idle: core.Forever, Rented: b.rented}, peers...)
+	return linkedNode(t, core.Config{Config: cfg, Idle: core.Forever, Rented: b.rented, Rescues: b.rescues}, peers...)
 }
 
 // While the launcher is away, a hub asks the pilots that cost something to leave when they have had no work for long.

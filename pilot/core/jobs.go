@@ -284,6 +284,9 @@ func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Close
 		on.Ack = false
 		js.overlay.Flood(from, &on)
 	}
+	if c := js.hosting.job(m.Job); c != nil && from == m.Primary && from == c.Leadership.Launcher() {
+		c.end = &jobEnd{why: wire.ExitKilled, by: now} // no release can follow on this link
+	}
 	js.closeJob(now, m.Job, m.Primary)
 }
 
@@ -525,7 +528,7 @@ func (js *jobs) closeJob(now time.Duration, id wire.JobID, primary wire.NodeID) 
 
 	js.hosting.hadJob = true
 	if c := js.hosting.job(id); c != nil && c.Leadership.Launcher() == primary {
-		c.Close(now, wire.ExitKilled, js.out.jobEffects())
+		js.hosting.giveUp(now, c, wire.ExitKilled)
 		js.hosting.absorb(now)
 	}
 }

@@ -13,6 +13,7 @@ import (
 const (
 	collectTimeout = 30 * time.Second // timeout for collecting the results of ended workers
 	killTimeout    = 10 * time.Second // timeout for killed processes to exit
+	rescueTimeout  = 5 * time.Minute  // timeout for rescuing results; clean.sh waits as long
 	retireTimeout  = 10 * time.Second // how long a leaving hub waits for the nodes of its site to leave first
 	cleanTimeout   = time.Minute      // timeout for removing the jobs' files
 	spareTime      = time.Minute      // how long a pilot in a batch job waits for more work from a manager
@@ -213,11 +214,17 @@ func (lv *leaving) tick(now time.Duration) {
 	}
 
 	for _, c := range slices.Clone(lv.jobs.hosting.jobs) {
+		// The cleanup of an SSH host kills a pilot two seconds after its signal, unless it sees a rescue.
+		launcherIsAway := lv.orphaned(c) || lv.overlay.Heartbeats.IsLauncherSilent(now)
+		if lv.terminated && launcherIsAway && lv.jobs.hosting.rescuesToOwnHost() {
+			c.Handovers.Rescue(lv.jobs.out.jobEffects())
+		}
+
 		idle := !c.Workers.Closing() && c.Tasks.Recall(lv.reason, lv.jobs.out.jobEffects())
 		switch {
 		case c.Workers.Closing():
 		case over, lv.stranded(c) && now >= lv.giveUpAt:
-			c.Close(now, wire.ExitDrained, lv.jobs.out.jobEffects())
+			lv.jobs.hosting.giveUp(now, c, wire.ExitDrained)
 		case c.Empty():
 			c.Close(now, wire.ExitDrained, lv.jobs.out.jobEffects())
 		case idle || lv.killAt != 0 && now >= lv.killAt-1:
@@ -236,6 +243,10 @@ func (lv *leaving) tick(now time.Duration) {
 	}
 
 	if len(lv.jobs.hosting.jobs) > 0 && now < lv.until+killTimeout {
+		return
+	}
+	isRescuing := slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Workers.Rescuing() })
+	if isRescuing && now < lv.until+rescueTimeout {
 		return
 	}
 	if now < lv.waitUntil && slices.ContainsFunc(lv.overlay.Links(), lv.waitsFor) {
@@ -310,7 +321,7 @@ func (lv *leaving) next(now time.Duration) time.Duration {
 	}
 
 	next := now + time.Hour
-	for _, t := range []time.Duration{lv.killAt, lv.until, lv.waitUntil, lv.until + killTimeout, lv.giveUpAt, lv.cleanBy} {
+	for _, t := range []time.Duration{lv.killAt, lv.until, lv.waitUntil, lv.until + killTimeout, lv.until + rescueTimeout, lv.giveUpAt, lv.cleanBy} {
 		if t > now {
 			next = min(next, t)
 		}

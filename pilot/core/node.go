@@ -56,6 +56,8 @@ type Config struct {
 	Rented bool
 	// CanSave is set if this pilot can save results in a directory that a later hub of its site reads.
 	CanSave bool
+	// Rescues is set if this pilot stores its finished results elsewhere before it gives up a job; see [job.Pilot.GiveUp].
+	Rescues bool
 }
 
 // The effects that concern workers. See [Effects] for their handling.
@@ -174,6 +176,7 @@ func New(cfg Config, now time.Duration) *Node {
 	n.slots.overlay, n.slots.jobs = n.overlay, &n.jobs
 	n.slots.until, n.slots.runtimes, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Idle
 	n.exit.canSave = cfg.CanSave
+	n.jobs.hosting.rescues = cfg.Rescues
 	n.slots.span = job.Span{Start: now, End: cmp.Or(cfg.StopAt, cfg.Until)}
 	n.slots.borrows = cfg.Borrow
 	n.slots.noNetwork = clip(cfg.NoNetwork)
@@ -248,6 +251,7 @@ func (n *Node) settle(now time.Duration) {
 		n.slots.checkSoon(now)
 	}
 
+	n.jobs.hosting.continueGiveUps(now)
 	handOverAt := n.exit.handOver(now)
 	n.exit.checkLease(now)
 	if n.exit.done {

@@ -34,6 +34,7 @@ type hosting struct {
 	jobs       []*hostedJob  // in order of arrival
 	takesTurns bool          // see Config.TakeTurns
 	rented     bool          // see Config.Rented
+	rescues    bool          // see Config.Rescues
 	turnAt     time.Duration // when takeTurns is due; 0 means never
 	hadJob     bool
 	workedAt   time.Duration // when this node last dropped a job, or had a worker removed by a manager
@@ -46,6 +47,8 @@ type hostedJob struct {
 
 	quota           int // 1 + the limit on a sweep's workers; 0 means no limit
 	reportedWorkers int // see [hosting.reportWorkers]
+
+	end *jobEnd // nil until the pilot must give up the job
 
 	membership *membership.Replica // this pilot's copy of the job's membership state; nil until a worker here uses it
 }
@@ -392,6 +395,9 @@ func (h *hosting) next(now time.Duration) time.Duration {
 	for _, c := range h.jobs {
 		if t, ok := c.Next(); ok {
 			next = min(next, t)
+		}
+		if c.isEnding() {
+			next = min(next, c.end.by)
 		}
 	}
 	return next

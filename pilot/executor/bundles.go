@@ -41,6 +41,7 @@ type bundles struct {
 	first     time.Time          // when the first task ended
 	current   *bundle            // the bundle to which new results are added, or nil
 	last      uint64             // number of the newest bundle
+	newest    <-chan struct{}    // the channel reported of the newest bundle; nil if there is none
 	closed    []*bundle          // completed bundles not yet reported to the node's state machine, in order
 	reporting bool               // a goroutine is running reportClosed
 	reported  map[uint64]*bundle // reported bundles that the launcher has not stored yet, by number
@@ -57,6 +58,7 @@ type bundle struct {
 	times      []time.Time // end time of each task
 	packed     []byte      // short stdout and stderr of the tasks, in the format of [sweep.Output]
 	closeTimer *time.Timer
+	reported   chan struct{} // closed when the bundle has been reported to the core
 
 	siteOut *wire.SiteOut // see [wire.Program]
 	numbers []uint32      // the number of each task, if siteOut is set
@@ -109,6 +111,8 @@ func (bs *bundles) add(end wire.TaskEnd, result taskResult) {
 	if b == nil {
 		bs.last++
 		b = &bundle{Bundle: wire.Bundle{Seq: bs.last}, dir: filepath.Join(bs.dir, strconv.FormatUint(bs.last, 10))}
+		b.reported = make(chan struct{})
+		bs.newest = b.reported
 		b.set = bs.x.newResultSet(bs.ctx, wire.BundleID{Job: bs.job, Seq: b.Seq}, bs.log.With("bundle", b.Seq), func() { bs.remove(b) })
 		b.closeTimer = time.AfterFunc(sweep.BundleWait(now.Sub(bs.first)), func() { bs.finish(b) })
 		bs.current = b
@@ -159,6 +163,22 @@ func (bs *bundles) idle() {
 	defer bs.mu.Unlock()
 	if bs.current != nil {
 		bs.finishLocked(bs.current)
+	}
+}
+
+// flush is like idle, but waits until all results so far have been reported to the core. A closed job is dropped when its
+// last worker has exited, so later results could not be rescued. See TestSecondInterruptWithoutContact.
+func (bs *bundles) flush() {
+	bs.mu.Lock()
+	newest := bs.newest
+	bs.mu.Unlock()
+
+	bs.idle()
+	if newest != nil {
+		select {
+		case <-newest:
+		case <-bs.ctx.Done():
+		}
 	}
 }
 
@@ -235,6 +255,7 @@ func (bs *bundles) reportClosed() {
 			bs.remove(b) // the job was dropped meanwhile
 		}
 		bs.x.tasksEnded(bs.job, b.Bundle)
+		close(b.reported)
 	}
 }
 

@@ -71,8 +71,8 @@ type Config struct {
 	Policy isolation.Policy
 	// Observer, if not nil, is told which programs start.
 	Observer Observer
-	// SaveResults writes a bundle to the site's shared directory; see [core.Node.MustSave]. If only is not nil, it selects
-	// the files.
+	// SaveResults writes a bundle to a directory that outlives the pilot; see [core.Node.MustSave]. If only is not nil, it
+	// selects the files. It is nil if the pilot has no such directory.
 	SaveResults func(ctx context.Context, m wire.Handover, outputs io.Reader, only func(string) bool) error
 	// ParkResults moves the files of a bundle from dir to a directory on this host that outlives the pilot.
 	ParkResults func(ctx context.Context, dir string, m *wire.Retain, outputs io.Reader) (wire.Retained, error)
@@ -115,6 +115,7 @@ type Executor struct {
 	namespaces    func() error                 // returns why the host cannot run containers itself; calls probeNamespaces once
 	privateFiles  func() []string              // returns the files that an anonymous sandbox hides; calls findPrivateFiles once
 	handovers     *semaphore.Weighted          // limits the concurrent transfers of results to a hub
+	rescues       *semaphore.Weighted          // limits the concurrent rescues, which must not wait for transfers that a hub refuses
 	deliveries    *semaphore.Weighted          // likewise for those to an output directory
 	watchdog      *watchdog                    // nil unless the policy has limits
 
@@ -203,6 +204,7 @@ func New(cfg Config) (*Executor, error) {
 		submitPaths:  submitPaths{linked: make(chan struct{}, 1)},
 		shellSlots:   newShellSlots(int(cfg.Offer.Slots)),
 		handovers:    semaphore.NewWeighted(maxHandovers),
+		rescues:      semaphore.NewWeighted(maxHandovers),
 		deliveries:   semaphore.NewWeighted(maxHandovers),
 		attempts:     make(map[wire.Key]*attempt),
 		tasks:        make(map[wire.JobID]*tasks),
@@ -315,7 +317,10 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 		}
 	}
 	for _, h := range fx.Handovers {
-		if r := e.findResultSet(h.Msg.Bundle.ID(h.Msg.Job)); r != nil {
+		switch r := e.findResultSet(h.Msg.Bundle.ID(h.Msg.Job)); {
+		case h.IsRescue:
+			e.running.Go(func() { e.rescue(r, &h.Msg) })
+		case r != nil:
 			e.running.Go(func() { r.handOver(&h.Msg) })
 		}
 	}

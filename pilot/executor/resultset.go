@@ -41,6 +41,7 @@ type resultSet struct {
 	tried   chan struct{}      // closed after the first try of a [delivery]; nil if there is none
 
 	isWanted atomic.Pointer[func(string) bool] // selects the files that remain after a [delivery]; nil before that
+	isParked atomic.Bool                       // the files are retained on this host or at the hub
 }
 
 func (e *Executor) newResultSet(ctx context.Context, id wire.BundleID, log *slog.Logger, discard func()) *resultSet {
@@ -162,7 +163,28 @@ func (r *resultSet) tryHandOver(m *wire.Handover) error {
 	return r.sendTo(hub, m)
 }
 
-// save writes the set to the site's shared directory.
+// rescue makes the last attempt to store a set, which is nil if it is gone, and reports the end of that to the core.
+func (e *Executor) rescue(r *resultSet, m *wire.Handover) {
+	defer e.Agent.Do(func(now time.Duration, n *core.Node) { n.Rescued(now, m.Bundle.ID(m.Job)) })
+	if r == nil || r.isParked.Load() || e.rescues.Acquire(r.ctx, 1) != nil {
+		return
+	}
+	defer e.rescues.Release(1)
+
+	// The directory comes first, because the hub may be leaving too.
+	var saveErr error
+	if e.SaveResults != nil {
+		if saveErr = r.save(m); saveErr == nil {
+			return
+		}
+	}
+	m.Size = r.hubBytes()
+	if err := r.tryHandOver(m); err != nil {
+		r.log.Warn("cannot keep undelivered results", "error", errors.Join(saveErr, err))
+	}
+}
+
+// save writes the set with [Config].SaveResults.
 func (r *resultSet) save(m *wire.Handover) error {
 	outputs := r.readOutputs()
 	defer outputs.Close()
@@ -242,6 +264,7 @@ func (e *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 		m.Size = set.hubBytes()
 		answer, err := e.Agent.RequestRetention(ctx, hub, m)
 		if err == nil {
+			set.isParked.Store(true)
 			return answer, nil
 		}
 		set.log.Warn("the hub cannot retain the results", "error", err)
@@ -249,7 +272,9 @@ func (e *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 
 	outputs := set.readOutputs()
 	defer outputs.Close()
-	return e.ParkResults(ctx, set.dir, m, outputs)
+	answer, err := e.ParkResults(ctx, set.dir, m, outputs)
+	set.isParked.Store(err == nil)
+	return answer, err
 }
 
 // findResultSet returns the files of a bundle that has been reported to the core, or nil. It is called on the

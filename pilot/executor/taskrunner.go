@@ -110,7 +110,7 @@ func (a *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch
 	for {
 		next, err := a.tasks.next(ctx, a.start.Key)
 		if err != nil {
-			a.tasks.results.idle() // report the last results now: a job that is being stopped waits for them only briefly
+			a.tasks.results.flush() // report the last results now: a job that is being stopped waits for them only briefly
 			o := outcome{Result: wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}}}
 			if errors.Is(err, errOverQuota) {
 				o.Exit.Why = wire.ReasonOf(err)

@@ -119,6 +119,9 @@ func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hand
 	refusal := errors.New("the hub is shutting down")
 	ask := func(_ time.Duration, n *core.Node) {
 		refusal, h.Bundle.Host = n.MayHold(pilot, h), n.Describe(pilot).Name
+		if n.OnlyStores(pilot, h) {
+			refusal = nil
+		}
 	}
 	if err := ho.agent.Call(ctx, ask); err != nil || refusal != nil {
 		return errors.Join(err, refusal)
@@ -199,12 +202,21 @@ func (ho *holder) checkTraffic() error {
 // that the core has accepted must not be removed.
 func (ho *holder) hold(j *heldJob, output *heldOutput, pilot wire.NodeID, h *wire.Handover) error {
 	var refusal error
-	var added bool
+	var added, onlyStores bool
 	err := ho.agent.Call(ho.agent.Context(), func(now time.Duration, n *core.Node) {
+		onlyStores = n.OnlyStores(pilot, h)
+		if onlyStores {
+			return
+		}
+
 		var id wire.BundleID
 		id, refusal = n.Hold(now, pilot, h)
 		added = refusal == nil && ho.add(j, id, output, h)
 	})
+	if onlyStores {
+		ho.offered.Delete(output.record)
+		return nil
+	}
 	if !added {
 		os.Remove(output.record)
 		ho.offered.Delete(output.record)

@@ -29,10 +29,10 @@ const (
 const savedPoll = 10 * time.Second
 
 // A Saver writes the results of a pilot that must leave without a hub to the site's shared directory. The next hub
-// delivers them like those of a killed hub.
+// delivers them like those of a killed hub. On an SSH host, it writes rescued results to the session's directory.
 type Saver struct {
 	Agent *agent.Agent // the pilot
-	Dir   string       // see [SharedDir]
+	Dir   string       // the session's directory, or the result of [SharedDir]
 	Log   *slog.Logger
 }
 

@@ -25,6 +25,7 @@ type Pilot struct {
 	span    Span
 	program *wire.Program // the program from the latest Grant message; never modified
 	files   fileState
+	givenUp bool // see [Pilot.GiveUp]
 
 	releaseAt time.Duration // when the pilot drops a gang for which it has nothing more to do; 0 if it has
 	offered   []*worker     // running workers that the unanswered Rejoin message offers to the new primary
@@ -62,7 +63,7 @@ func NewPilot(now time.Duration, primary wire.NodeID, g *wire.Grant) *Pilot {
 		Tasks:      tasks,
 		Workers:    workers,
 		Reports:    &Reporter{job: g.Job, epoch: g.Epoch, leadership: leadership, tasks: tasks, workers: workers, backoff: repeatBackoff.First},
-		Handovers:  &Handovers{job: g.Job, epoch: g.Epoch, leadership: leadership, tasks: tasks, workers: workers},
+		Handovers:  &Handovers{job: g.Job, epoch: g.Epoch, isSweep: tasks.IsSweep(), leadership: leadership, tasks: tasks, workers: workers},
 		job:        g.Job,
 		first:      g.Seq,
 		program:    &g.Program,
@@ -101,12 +102,16 @@ func (p *Pilot) First() uint64 {
 	return first
 }
 
+// HasResults reports whether the pilot has results that the launcher has not released.
+func (p *Pilot) HasResults() bool {
+	hasTasks := p.Tasks.queue != nil && p.Tasks.queue.HasUndelivered()
+	return hasTasks || slices.ContainsFunc(p.Workers.all, p.Workers.hasResults)
+}
+
 // leaseExpired stops the workers after the job's lease has expired. The results of finished workers and tasks are
 // stored for longer; see [Retention].
 func (p *Pilot) leaseExpired(now time.Duration, fx *Effects) {
-	hasTasks := p.Tasks.queue != nil && p.Tasks.queue.HasUndelivered()
-	waits := hasTasks || slices.ContainsFunc(p.Workers.all, p.Workers.hasResults)
-	if p.Leadership.ended || !waits || Retention(p.Leadership.lease) <= p.Leadership.lease {
+	if p.Leadership.ended || !p.HasResults() || Retention(p.Leadership.lease) <= p.Leadership.lease {
 		p.Close(now, wire.ExitLease, fx)
 		fx.Expired = append(fx.Expired, p.job)
 		return
@@ -259,6 +264,10 @@ func (p *Pilot) Exited(now time.Duration, key wire.Key, r wire.Result, fx *Effec
 	}
 
 	w.ended = now
+	if p.givenUp { // the program may have finished before the kill
+		w.result = &r
+		p.Handovers.rescueWorker(w, fx)
+	}
 	p.Workers.exited(w, r, fx)
 	p.Reports.report(now, fx)
 }

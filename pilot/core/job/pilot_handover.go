@@ -25,12 +25,15 @@ const HandoverDelay = 5 * time.Second
 type Handover struct {
 	Hub wire.NodeID   // the site's hub at the start of the transfer, if there is one
 	Msg wire.Handover // the sender sets Size and Now
+
+	IsRescue bool // make only one attempt, and answer it with [WorkerSet.Rescued]; see pilot_rescue.go
 }
 
 // Handovers transfers the results of one job from a pilot to its hub.
 type Handovers struct {
 	job        wire.JobID
 	epoch      uint32
+	isSweep    bool
 	leadership *Leadership
 	tasks      *TaskQueue
 	workers    *WorkerSet
@@ -108,8 +111,11 @@ func (h *Handovers) redirect(hub wire.NodeID) {
 
 func (h *Handovers) start(b wire.Bundle, origin wire.Origin, hub wire.NodeID, fx *Effects) {
 	h.hub = hub
-	m := wire.Handover{Job: h.job, Epoch: h.epoch, Primary: h.leadership.launcher, Lease: h.leadership.lease, Bundle: b, Origin: origin}
-	fx.Handovers = append(fx.Handovers, Handover{hub, m})
+	fx.Handovers = append(fx.Handovers, Handover{Hub: hub, Msg: h.message(b, origin)})
+}
+
+func (h *Handovers) message(b wire.Bundle, origin wire.Origin) wire.Handover {
+	return wire.Handover{Job: h.job, Epoch: h.epoch, Primary: h.leadership.launcher, Lease: h.leadership.lease, Bundle: b, Origin: origin}
 }
 
 // Stored records that the hub has stored a bundle.

@@ -57,5 +57,8 @@ func (p *Pilot) TasksExited(now time.Duration, seq uint64, count int, fx *Effect
 
 // TasksEnded records the executor's next bundle of task results.
 func (p *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
+	if p.givenUp {
+		p.Handovers.rescueTasks(b, fx)
+	}
 	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { p.Tasks.queue.Ended(now, b, sx) })
 }

@@ -48,6 +48,7 @@ type WorkerSet struct {
 	seq       uint64        // sequence number of the latest state change of a worker
 	evictedAt time.Duration // see [Pilot.Evict]; 0 if the job was not evicted
 	closing   bool          // nothing more is reported; the job is dropped when its processes have exited
+	rescues   rescues       // they delay the removal of a closing job's files
 }
 
 // add adds a worker, to be reported. It returns false if the set already has that attempt.
@@ -189,6 +190,10 @@ func (s *WorkerSet) end(now time.Duration, w *worker, discard bool, why wire.Exi
 
 // remove drops a worker that has ended, and notifies the job's primary.
 func (s *WorkerSet) remove(w *worker, fx *Effects) {
+	if s.closing && s.rescues.pending[s.key(w).Bundle()] {
+		return // see [WorkerSet.Rescued]
+	}
+
 	staysAtHub := s.closing && !w.of.IsZero() // a later launcher may still want the results
 	if w.started && !staysAtHub {
 		fx.Discards = append(fx.Discards, s.key(w).Bundle())
@@ -200,9 +205,9 @@ func (s *WorkerSet) remove(w *worker, fx *Effects) {
 	s.drop(fx)
 }
 
-// drop requests the removal of the job's files once a closing job has no worker left.
+// drop requests the removal of the job's files once a closing job has no worker and no rescue left.
 func (s *WorkerSet) drop(fx *Effects) {
-	if s.closing && len(s.all) == 0 {
+	if s.closing && len(s.all) == 0 && !s.Rescuing() {
 		fx.DroppedJobs = append(fx.DroppedJobs, s.job)
 	}
 }

@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -80,6 +81,17 @@ func (q *Queue) HandOverAgain() {
 	h.overdue = slices.AppendSeq(h.overdue, maps.Keys(h.stored))
 	slices.Sort(h.overdue)
 	h.stored = nil
+}
+
+// Unstored returns the undelivered bundles of which the hub has no copy.
+func (q *Queue) Unstored() iter.Seq[wire.Bundle] {
+	return func(yield func(wire.Bundle) bool) {
+		for _, b := range q.bundles {
+			if !q.handover.stored[b.Seq] && !yield(b) {
+				return
+			}
+		}
+	}
 }
 
 // Safe reports whether every task has ended and every result is delivered or copied to the hub.
