@@ -383,7 +383,7 @@ func (l *Ledger) OpenOn(site, host string) (list []Resource) {
 }
 
 // HasResults reports whether the resource is a known directory with undelivered results.
-func (m Resource) HasResults() bool { return m.Kind == KindResults && m.Details.Path != "" }
+func (r Resource) HasResults() bool { return r.Kind == KindResults && r.Details.Path != "" }
 
 // Leftover reports whether the resource still has to be removed when its run ends. That is the case unless
 // it is gone, is retained on purpose, is only a login, is on a compute node and so out of reach, or is unknown

@@ -116,6 +116,13 @@ type Dir struct {
 	stopHeartbeat func() // stops the heartbeat; nil if there is none
 }
 
+// Precedes reports whether the run began before another run of the same state directory. It reports false if that run is
+// unknown.
+func (d *Dir) Precedes(run string) bool {
+	other, err := ReadLedger(filepath.Join(filepath.Dir(d.Path), filepath.Base(run), ledgerName))
+	return err == nil && other.Header().Time.After(d.Ledger.Header().Time)
+}
+
 // heartbeatInterval is how often a launcher writes its run's heartbeat file, to show other machines that it
 // is alive.
 const heartbeatInterval = 15 * time.Second

@@ -25,8 +25,6 @@ var uncheckedFuncs = map[string]string{
 	"launcher/provision.start":                  "the local site holds the directory as an agent does",
 	"launcher/provision.startFromFiles":         "the backend enters the job's new directory",
 	"launcher/provision.tryInside":              "it lists processes",
-	"launcher/provision/cleanup.Put":            "the user has named the directory",
-	"launcher/provision/cleanup.readUmask":      "the user has named the directory",
 	"launcher/provision/cleanup.removeFromHost": "cache.sh enters the directories that it finds",
 	"launcher/provision/cleanup.submitRemoval":  "cache.sh enters the directories that it finds",
 	"launcher/provision/internal/bootstrap.run": "an instance has no other users",

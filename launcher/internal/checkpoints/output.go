@@ -312,6 +312,11 @@ func (tr *Tracker) findEarlier() {
 
 		rank := uint32(index)
 		dir := tr.dirOf(rank)
+		if tr.isOfLaterRun(dir) {
+			tr.runners[rank] = runner{attempt: math.MaxUint32}
+			continue
+		}
+
 		tr.exported[rank] = nil
 		if tr.Earlier.Done(rank) {
 			tr.runners[rank] = runner{attempt: math.MaxUint32}
@@ -323,6 +328,13 @@ func (tr *Tracker) findEarlier() {
 			tr.earlier[rank] = new(earlierCheckpoint)
 		}
 	}
+}
+
+// isOfLaterRun reports whether a rerun has written the checkpoint in dir since the run that is taken over has ended. The
+// older checkpoint at a hub must not replace it. See TestAttachKeepsCheckpointOfRerun.
+func (tr *Tracker) isOfLaterRun(dir string) bool {
+	isLater := tr.Earlier.IsLater
+	return isLater != nil && isLater(originOf(filepath.Join(tr.Out.Name(), dir)).Run)
 }
 
 // wantEarlier requests that a task's checkpoint from an earlier run be read, if there is one. It reports

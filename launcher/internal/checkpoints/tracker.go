@@ -68,6 +68,9 @@ type Earlier struct {
 	Index     func(number int) int   // returns the index of a task by its number, or -1
 	Done      func(rank uint32) bool // reports whether the task's result has been delivered
 
+	// IsLater reports whether a run began after the one that is taken over. It is nil unless TakenOver is set.
+	IsLater func(run string) bool
+
 	// Hubs lists the sites whose hubs may have stored checkpoints for a run that is taken over. Expected reports
 	// whether the launcher still tries to reach one of them.
 	Hubs     []string

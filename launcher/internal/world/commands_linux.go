@@ -428,11 +428,21 @@ func (l *Launch) hasSucceeded() (ok bool) {
 
 // record returns Zorilla's record of the job's newest run.
 func (l *Launch) record() record.RunInfo {
-	var id string
-	l.w.locked(func() { id = l.id })
-	info, err := l.w.state().Run(id)
+	info, err := l.w.state().Run(l.ID())
 	check(err)
 	return info
+}
+
+// ID returns the name of the job's latest run.
+func (l *Launch) ID() (id string) {
+	l.w.locked(func() { id = l.id })
+	return id
+}
+
+// AttachTo is like [Launch.Attach] for an earlier run of the job.
+func (l *Launch) AttachTo(run string) bool {
+	l.w.locked(func() { l.id = run })
+	return l.Attach()
 }
 
 func (w *World) state() *record.State {

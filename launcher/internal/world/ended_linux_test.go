@@ -112,6 +112,36 @@ func TestInterruptKeepsCheckpoint(t *testing.T) {
 	}
 }
 
+// The user reruns a stopped sweep before downloading its checkpoint from the hub, and the rerun gets further.
+func TestAttachKeepsCheckpointOfRerun(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		l := w.Start(world.Job{Tasks: 1, Takes: 20 * minute, Checkpoint: true})
+		l.AwaitReady(das)
+		l.AwaitStarts(1)
+
+		go w.Laptop.Disconnect(5 * minute)
+		w.Sleep(3 * second)
+		l.Interrupt()
+		l.Wait()
+		w.Sleep(5 * minute)
+		w.GC() // it stops the task, which the Ctrl-C has not reached
+		first := l.ID()
+
+		l.Rerun()
+		l.AwaitStarts(2)
+		w.Sleep(15 * minute)
+		l.Interrupt()
+		l.Wait()
+		ofRerun := l.DeliveredStep()
+
+		w.Require(l.AttachTo(first), "the first run cannot be taken over")
+		l.Wait()
+		w.Require(l.DeliveredStep() == ofRerun, "attach has replaced step %d by step %d", ofRerun, l.DeliveredStep())
+		requireClean(w, l, das)
+	})
+}
+
 // The hub also holds a result when gc ends it. It still has the time to keep the checkpoint of the next task.
 func TestGCKeepsResultAndCheckpoint(t *testing.T) {
 	runCostly(t, func(w *world.World) {

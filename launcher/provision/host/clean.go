@@ -3,8 +3,8 @@ package host
 import (
 	"context"
 	"errors"
+	"os"
 	"path"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -74,7 +74,7 @@ func (h *Host) cleanBase(ctx context.Context, dir Dir, o CleanOptions) (c Cleane
 // ResultsDir returns the directory of a ledger entry for undelivered results. That is a session's directory, or a
 // directory of parked results, whose path has the form BASE/results-SESSION/JOB.
 func ResultsDir(recorded string) (dir Dir, isParked bool) {
-	recorded = filepath.ToSlash(recorded)
+	recorded = strings.ReplaceAll(recorded, string(os.PathSeparator), "/") // as recorded for the local site on Windows
 	dir.Base = path.Dir(recorded)
 	isParked = !sessiondir.IsName(path.Base(recorded))
 	if isParked {

@@ -299,6 +299,7 @@ func (r *Run) Start() ([]core.WorkerChanged, error) {
 		earlier = &checkpoints.Earlier{TakenOver: r.job.Resume, Index: r.table.tasks.Index, Done: r.table.isDone}
 		if r.job.Resume && len(r.job.Checkpoint) > 0 {
 			earlier.Hubs, earlier.Expected = r.env.Session.EarlierHubs(), r.env.Session.IsActive
+			earlier.IsLater = r.env.Record.Precedes
 		}
 	}
 	return nil, r.env.Follower.Start(r.work, earlier)
