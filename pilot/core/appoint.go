@@ -22,6 +22,7 @@ type appointer struct {
 	managers map[string][]wire.NodeID // the managers of each site, in the order in which they take over
 	hubs     map[string]wire.NodeID   // the first manager, normally the hub, of each site that has a mandate; zero if an earlier launcher gave it
 	hubDied  map[string]bool          // the sites whose first manager has died, and has not been replaced
+	hubDueBy map[string]time.Duration // for those whose hub has died, until when its successor is awaited
 	coverage map[string]SiteCovered   // as last reported for each site
 
 	delivered []uint32 // the finished tasks or ranks that the managers have yet to be told of
@@ -44,6 +45,7 @@ func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appo
 		managers:  make(map[string][]wire.NodeID),
 		hubs:      make(map[string]wire.NodeID),
 		hubDied:   make(map[string]bool),
+		hubDueBy:  make(map[string]time.Duration),
 		coverage:  make(map[string]SiteCovered),
 		submitted: now,
 	}
@@ -88,13 +90,24 @@ func (a *appointer) reached(p wire.Peer) bool {
 
 // down forgets the hubs that are known to be dead. A hub that is only unreachable may be managing the job. A
 // pilot in the place of a hub is forgotten too once it is given up, because the launcher then ends it.
-func (a *appointer) down(e PeersDown) {
+func (a *appointer) down(now time.Duration, e PeersDown) {
 	for _, p := range e.Peers {
 		if a.hubs[p.Site] == p.ID && (p.Role == wire.RolePilot || !job.IsTimeout(e.Reason)) {
 			delete(a.hubs, p.Site)
 			a.hubDied[p.Site] = true
+			if p.Role == wire.RoleHub {
+				a.hubDueBy[p.Site] = now + nextHubWait
+			}
 		}
 	}
+}
+
+// nextHubWait is how long the launcher waits for the successor of a dead hub before it repeats the site's work.
+const nextHubWait = time.Minute
+
+// awaitsHub implements [job.View].AwaitsHub.
+func (a *appointer) awaitsHub(now time.Duration, site string) bool {
+	return a != nil && a.hubDied[site] && now < a.hubDueBy[site]
 }
 
 // isSilent implements [job.View].Silent.

@@ -55,6 +55,9 @@ func (a *appointer) withholdFromSilent(now time.Duration) {
 		if a.isSilent(site.Name) && a.overlay.Describe(a.hubs[site.Name]).Site != "" {
 			sweep.SiteSilent(now, i)
 		}
+		if a.awaitsHub(now, site.Name) {
+			sweep.SiteAwaitsHub(now, i)
+		}
 	}
 	sweep.CheckPilots(now, a.overlay.SilentPilots)
 }

@@ -344,15 +344,16 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 func (js *jobs) lead(now time.Duration, spec job.Spec) (*primary, error) {
 	a := newAppointer(now, js.overlay, &spec)
 	jp, err := job.NewPrimary(now, spec, job.View{
-		Self:     js.overlay.Config.ID,
-		Role:     js.overlay.Config.Role,
-		Order:    js.overlay.Board.NextOrder(),
-		Describe: js.overlay.Describe,
-		Cores:    func(pilot wire.NodeID) int { return js.coresOf(pilot, &spec.Needs) },
-		Place:    js.slots.placeOf,
-		Linked:   func(id wire.NodeID) bool { return js.overlay.Link(id) != nil },
-		Unheard:  js.overlay.IsSilent,
-		Silent:   a.isSilent,
+		Self:      js.overlay.Config.ID,
+		Role:      js.overlay.Config.Role,
+		Order:     js.overlay.Board.NextOrder(),
+		Describe:  js.overlay.Describe,
+		Cores:     func(pilot wire.NodeID) int { return js.coresOf(pilot, &spec.Needs) },
+		Place:     js.slots.placeOf,
+		Linked:    func(id wire.NodeID) bool { return js.overlay.Link(id) != nil },
+		Unheard:   js.overlay.IsSilent,
+		Silent:    a.isSilent,
+		AwaitsHub: a.awaitsHub,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("submit job %s: %w", spec.ID.Short(), err)

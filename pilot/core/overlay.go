@@ -102,7 +102,7 @@ func (js *jobs) absorbEvents(now time.Duration) {
 
 			for _, j := range js.primaries {
 				if j.appointer != nil {
-					j.appointer.down(down)
+					j.appointer.down(now, down)
 				}
 				j.PilotsDown(now, js.certainlyDead(j, down), down.Reason, js.out.jobEffects())
 				js.absorbJob(now, j)

@@ -51,20 +51,22 @@ func TestBurstSurvivesNight(t *testing.T) {
 	})
 }
 
-// startWithLoneHub starts two tasks on two instances, and returns when the launcher may leave. The pilot beside the hub
-// is killed 45 s later. The other instance repeats its task and ends, so that only the hub remains, with both results.
-func startWithLoneHub(w *world.World) (*world.Site, *world.Launch) {
+var twoTasks = world.Job{Tasks: 2, Takes: minute}
+
+// startWithLoneHub starts a job on two instances, and returns when the launcher may leave. The pilot beside the hub
+// is killed 45 s later. The other instance repeats its work and ends, so that only the hub remains, with both results.
+func startWithLoneHub(w *world.World, job world.Job) (*world.Site, *world.Launch) {
 	sky := w.Cloud("sky", 200*iaas.Dollar)
-	sweep := w.Start(world.Job{Tasks: 2, Takes: minute})
-	sweep.AwaitRented()
-	sweep.AwaitStarts(2)
+	l := w.Start(job)
+	l.AwaitRented()
+	l.AwaitStarts(2)
 
 	for _, p := range sky.Pilots() {
 		if p.Machine() == sky.AwaitHub().Machine() {
 			time.AfterFunc(45*second, p.Kill)
 		}
 	}
-	return sky, sweep
+	return sky, l
 }
 
 // The hub is killed at night. No process remains on its instance, but the idle timer sees the results.
@@ -72,7 +74,7 @@ func TestInstanceOutlivesKilledHub(t *testing.T) {
 	for name, leave := range absences {
 		t.Run(name, func(t *testing.T) {
 			runLong(t, func(w *world.World) {
-				sky, sweep := startWithLoneHub(w)
+				sky, sweep := startWithLoneHub(w, twoTasks)
 				time.AfterFunc(5*minute, sky.AwaitHub().Kill)
 				leave(w, sweep, 7*minute)
 
@@ -84,10 +86,42 @@ func TestInstanceOutlivesKilledHub(t *testing.T) {
 	}
 }
 
+// The hub is killed at night, with the results of both workers. The launcher hears that their instance has ended before
+// it has started the next hub.
+func TestGangAwaitsNextHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky, gang := startWithLoneHub(w, world.Job{Workers: 2, Takes: minute})
+		sky.SlowDown(world.Slowness{Login: 5 * second})
+		time.AfterFunc(5*minute, sky.AwaitHub().Kill)
+		w.CloseLaptop(6 * minute)
+		gang.Succeeds()
+	})
+}
+
+// The hub and the pilot of a host are killed at night, and its login is slow. The other host does not repeat the task
+// whose result the next hub delivers.
+func TestSweepAwaitsNextHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		slow := w.Host("slow", 1)
+		fast := w.Host("fast", 1)
+		sweep := w.Start(world.Job{Tasks: 2, Takes: minute})
+		sweep.AwaitReady(slow)
+		sweep.AwaitReady(fast)
+		sweep.AwaitStarts(2)
+		w.Sleep(10 * second)
+
+		time.AfterFunc(90*second, slow.Pilots()[0].Kill)
+		time.AfterFunc(100*second, slow.AwaitHub().Kill)
+		slow.SlowDown(world.Slowness{Login: 15 * second})
+		w.CloseLaptop(2 * minute)
+		sweep.Succeeds()
+	})
+}
+
 // The launcher needs a minute to replace a killed hub. It neither releases the hub's instance nor rents another.
 func TestHeadAwaitsItsNextHub(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		sky, sweep := startWithLoneHub(w)
+		sky, sweep := startWithLoneHub(w, twoTasks)
 		hub := sky.AwaitHub()
 		time.AfterFunc(5*minute, func() {
 			hub.Kill()

@@ -192,7 +192,7 @@ func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool
 
 	// The scheduler may report the end of a pilot before the launcher has reached the pilot's hub again.
 	launcherNotCalling := t.until == 0 && !t.p.IsManager()
-	if !IsTimeout(exit.Why) && launcherNotCalling && t.p.view.Silent(r.site) {
+	if !IsTimeout(exit.Why) && launcherNotCalling && t.lacksHub(now, r.site) {
 		t.resume(now)
 	}
 	if !t.inRollCall() {
@@ -202,6 +202,11 @@ func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool
 		r.state, r.result, r.postponed = min(r.state, rankRunning), nil, &exit
 	}
 	return true
+}
+
+// lacksHub reports whether a site may have results that no hub can report at present.
+func (t *takeover) lacksHub(now time.Duration, site string) bool {
+	return t.p.view.Silent(site) || t.p.view.AwaitsHub(now, site)
 }
 
 // CertainlyDead returns the pilots that this primary may give up, of those that a node has declared dead. The
@@ -431,7 +436,7 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 		return false
 	}
 
-	var unknown, unclear, failure, silent, missing bool
+	var unknown, unclear, failure, silent, missing, awaitsHub bool
 	for i := range p.ranks.all {
 		r := &p.ranks.all[i]
 		if r.state > rankRunning {
@@ -444,6 +449,7 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 		failure = failure || r.postponed != nil || failed
 		silent = silent || assigned && t.isSilent(r)
 		missing = missing || assigned && r.inherited && r.postponed == nil && p.view.Describe(r.node).Site == ""
+		awaitsHub = awaitsHub || (r.postponed != nil && p.view.AwaitsHub(now, r.site))
 		unclear = unclear || !assigned || r.inherited
 	}
 	unclear = unclear || unknown || failure
@@ -455,7 +461,11 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 		limit = t.began + p.spec.Lease
 	}
 	mayRedial := missing && !p.IsManager() && now < t.began+rollRedial
-	if mayRedial || now < limit && t.anySilent() {
+	awaitsSite := now < limit && t.anySilent()
+
+	// Without the wait for a dead hub's successor, a worker whose result is on that hub's disk would run again.
+	// See TestGangAwaitsNextHub.
+	if mayRedial || awaitsSite || awaitsHub {
 		t.until = max(t.until, now+rollMin)
 		return false
 	}

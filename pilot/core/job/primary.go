@@ -79,6 +79,9 @@ type View struct {
 	// Silent reports whether a site has managers, and this launcher cannot reach them. It is required if the job
 	// can have managers.
 	Silent func(site string) bool
+	// AwaitsHub reports whether the hub of a site has just died, and this launcher has not reached the next one, which
+	// delivers the results on its disk. By default it never has.
+	AwaitsHub func(now time.Duration, site string) bool
 }
 
 // NewPrimary returns the primary of a new job, or an error if spec is invalid.
@@ -88,6 +91,9 @@ func NewPrimary(now time.Duration, spec Spec, view View) (*Primary, error) {
 		return nil, err
 	}
 	spec.Epoch = max(1, spec.Epoch)
+	if view.AwaitsHub == nil {
+		view.AwaitsHub = func(time.Duration, string) bool { return false }
+	}
 
 	ranks := newRankTable(spec.ID, spec.Want)
 	pilots := &PilotSet{spec: &spec, view: &view, ranks: ranks, byID: make(map[wire.NodeID]*member)}

@@ -16,6 +16,9 @@ func (s *Sweep) PartitionsStale() bool { return s.tasks.Shares.Stale() }
 // SiteSilent calls [sweep.Shares.SiteSilent].
 func (s *Sweep) SiteSilent(now time.Duration, index int) { s.tasks.Shares.SiteSilent(now, index) }
 
+// SiteAwaitsHub calls [sweep.Shares.SiteAwaitsHub].
+func (s *Sweep) SiteAwaitsHub(now time.Duration, index int) { s.tasks.Shares.SiteAwaitsHub(now, index) }
+
 // CheckPilots calls [sweep.Shares.CheckPilots].
 func (s *Sweep) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
 	s.tasks.Shares.CheckPilots(now, silent)

@@ -46,6 +46,14 @@ func (sh *Shares) SiteSilent(now time.Duration, index int) {
 	}
 }
 
+// SiteAwaitsHub is like [Shares.SiteSilent] for a site whose hub has died, but only prolongs a silence. Without it, other
+// sites would repeat the tasks whose results the next hub delivers. See TestSweepAwaitsNextHub.
+func (sh *Shares) SiteAwaitsHub(now time.Duration, index int) {
+	if _, wasSilent := sh.withheldUntil[uint16(index+1)]; wasSilent {
+		sh.SiteSilent(now, index)
+	}
+}
+
 // withholdRequeued withholds the tasks of silent sites that were requeued since the last call of [Shares.SiteSilent].
 func (sh *Shares) withholdRequeued() {
 	for i := range sh.tasks {
