@@ -51,13 +51,15 @@ type Launch struct {
 	interrupt chan struct{}
 	abort     chan struct{}
 
-	ready     []string // the sites that are said to be able to continue without the launcher
-	lends     bool     // the sites are said to be able to exchange tasks
-	renting   bool     // the launcher is said to be needed for renting instances
-	events    []record.Event
-	warnings  []record.Warned
-	stoppedAt time.Time // when the user last stopped the run
-	stalls    map[*Site]stall
+	ready        []string // the sites that are said to be able to continue without the launcher
+	lends        bool     // the sites are said to be able to exchange tasks
+	renting      bool     // the launcher is said to be needed for renting instances
+	events       []record.Event
+	warnings     []record.Warned
+	stoppedAt    time.Time // when the user last stopped the run
+	stoppedUntil time.Time // when the user last began a rerun after a stop; a hub that missed the stop starts tasks until then
+	rerunAt      time.Time // when the user last began a rerun
+	stalls       map[*Site]stall
 
 	isHidden           bool // see [Launch.HideOutput]
 	startedDuringFault bool // a fault was in progress while the last command started
@@ -491,7 +493,13 @@ func (l *Launch) Rerun() {
 	check(err)
 
 	r.Machines = l.w.machinesFor(l.job.Lease)
-	l.w.locked(func() { l.session = nil })
+	l.w.locked(func() {
+		l.session = nil
+		if l.stoppedAt.After(l.rerunAt) {
+			l.stoppedUntil = time.Now()
+		}
+		l.rerunAt = time.Now()
+	})
 	l.start(r)
 }
 

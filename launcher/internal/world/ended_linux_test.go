@@ -233,3 +233,28 @@ func TestSyncFailsAfterNightWithOutputAtSite(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// The user stops a sweep while the laptop is offline, so the hub starts another task. A later cleanup stops that task,
+// and the rerun repeats it.
+func TestTaskStartsAfterInterrupt(t *testing.T) {
+	runCostly(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 4 * minute})
+		sweep.AwaitReady(das)
+		sweep.AwaitStarts(1)
+		w.Sleep(minute)
+
+		go w.Laptop.Disconnect(4 * minute)
+		w.Sleep(second)
+		sweep.Interrupt()
+		sweep.Wait()
+		sweep.AwaitStarts(2)
+		w.Sleep(70 * second)
+		w.GC()
+		sweep.Fetch()
+		r := sweep.Wait()
+		w.Require(r.Exit == record.ExitInterrupted, "attach has ended with status %d", r.Exit)
+		sweep.Rerun()
+		sweep.Succeeds()
+	})
+}

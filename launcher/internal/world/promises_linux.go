@@ -245,7 +245,8 @@ func (w *World) mayRepeat(a *attempt) bool {
 	p := a.pilot
 	if !a.finished {
 		madeToStop := !a.ended.IsZero() && (!p.doomed.IsZero() || p.isNearWalltime(a.ended))
-		if madeToStop || a.run.stoppedAt.After(a.started) {
+		isOfStoppedRun := a.run.stoppedAt.After(a.started) || a.run.stoppedUntil.After(a.started)
+		if madeToStop || isOfStoppedRun {
 			return true
 		}
 	}
