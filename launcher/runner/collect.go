@@ -139,6 +139,28 @@ const (
 	collectStall = 30 * time.Second
 )
 
+// offerBackoff paces the requests of [jobRun.waitAfterTakeOver]. Its pauses are shorter than a sweep's roll call.
+var offerBackoff = backoff.Policy{First: collectPoll / 4, Max: 2 * time.Second}
+
+// waitAfterTakeOver is [jobRun.wait] for a job whose earlier launcher was killed. It asks the hubs for the results that
+// the earlier launcher had left at their sites, because their programs would otherwise run again.
+// See TestAttachFindsRetainedResult.
+func (j *jobRun) waitAfterTakeOver(ctx context.Context, stop Stopper) (core.JobEnded, error) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	asking, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	wg.Go(func() {
+		for pause := offerBackoff.First; backoff.Sleep(asking, pause); pause = offerBackoff.Next(pause) {
+			if _, complete := j.session.OfferStored(asking, j.jobID); complete {
+				return
+			}
+		}
+	})
+	return j.wait(ctx, stop)
+}
+
 // waitForResults is [jobRun.wait] for a job that has ended under an earlier launcher. If results are still missing when
 // the sites have no more, the job ends as it did before.
 func (j *jobRun) waitForResults(ctx context.Context, stop Stopper) (core.JobEnded, error) {

@@ -129,6 +129,8 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 	submit, wait := j.submit, j.wait
 	if j.endedAs != "" {
 		submit, wait = j.submitEnded, j.waitForResults
+	} else if j.job.Resume {
+		wait = j.waitAfterTakeOver
 	}
 
 	err = j.interruptible(ctx, stop, func(ctx context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
@@ -98,7 +99,8 @@ func (t *takeOver) leaveIfAbandoned(ctx context.Context, r *Runner, j *jobRun, e
 	if r != nil {
 		loginErr := t.stopWatching()
 		canceled := ctx.Err() != nil && !j.primary.hasEnded.Load()
-		if !canceled && end.Outcome != "" {
+		hasEnded := !canceled && end.Outcome != ""
+		if hasEnded && !r.wasOffline(ctx, j, end) {
 			return Result{}, false
 		}
 		r.leave()
@@ -113,25 +115,43 @@ func (t *takeOver) leaveIfAbandoned(ctx context.Context, r *Runner, j *jobRun, e
 	return j.refuse(record.OutcomeSites, record.ExitSites, err), true
 }
 
-// awaitFailedLogins returns an error once every site of the earlier launcher has failed, and none of their nodes is
-// connected. It returns nil when ctx ends.
+// awaitFailedLogins waits until [Runner.failedLogins] returns an error, and returns that. It returns nil when ctx ends.
 func (r *Runner) awaitFailedLogins(ctx context.Context) error {
 	for backoff.Sleep(ctx, time.Second) {
-		names, peers := r.session.EarlierSites(), queryNode(ctx, r.agent, (*core.Node).Peers)
-		var failures []error
-		for _, name := range names {
-			site := r.session.Site(name)
-			connected := slices.ContainsFunc(peers, func(p wire.Peer) bool { return p.Site == name })
-			if site != nil && site.Failure() != nil && !connected {
-				failures = append(failures, site.Failure())
-			}
-		}
-
-		if len(names) > 0 && len(failures) == len(names) && ctx.Err() == nil {
-			return errors.Join(failures...)
+		if err := r.failedLogins(ctx); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// failedLogins returns an error if every site of the earlier launcher has failed, and none of their nodes is connected.
+func (r *Runner) failedLogins(ctx context.Context) error {
+	peers := queryNode(ctx, r.agent, (*core.Node).Peers)
+	if ctx.Err() != nil {
+		return nil
+	}
+
+	var failures []error
+	for _, name := range r.session.EarlierSites() {
+		site := r.session.Site(name)
+		connected := slices.ContainsFunc(peers, func(p wire.Peer) bool { return p.Site == name })
+		if site == nil || site.Failure() == nil || connected {
+			return nil
+		}
+		failures = append(failures, site.Failure())
+	}
+	return errors.Join(failures...)
+}
+
+// wasOffline reports whether a take-over has failed only because it could not reach any site. The job continues there.
+// A cleanup would stop its tasks if the network returned meanwhile. See TestAttachWhileOffline.
+func (r *Runner) wasOffline(ctx context.Context, j *jobRun, end core.JobEnded) bool {
+	if j.endedAs != "" || end.Outcome != record.OutcomeSites {
+		return false
+	}
+	err := r.failedLogins(ctx)
+	return err != nil && gat.ClassOf(err) == gat.Transient
 }
 
 // A killedDedicatedSession is the [jobSession] for a job that had a [dedicatedSession].

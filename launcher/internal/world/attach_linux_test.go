@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // A worker is replaced and finishes without a launcher. Attach is then killed twice, before it has collected
@@ -55,5 +56,69 @@ func TestAttachIsKilledAfterDownload(t *testing.T) {
 		w.Sleep(minute)
 		w.Require(job.Attach(), "the run cannot be taken over")
 		job.Succeeds()
+	})
+}
+
+// The laptop sleeps just after attach has begun, and again just after it has reached one site. That site does not get
+// the tasks that the other site has finished.
+func TestAttachSleepsInRollCall(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		near := w.Host("near", 1)
+		far := w.Host("far", 1)
+		sweep := w.Start(world.Job{Tasks: 8, Takes: minute})
+		sweep.AwaitReady(near)
+		sweep.AwaitReady(far)
+		w.Sleep(10 * second)
+		sweep.Launcher().Kill()
+		w.Sleep(2 * minute)
+
+		near.SlowDown(world.Slowness{Login: second})
+		far.SlowDown(world.Slowness{Login: 10 * second})
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		w.Sleep(second)
+		w.CloseLaptop(70 * second)
+		w.Sleep(15 * second)
+		w.CloseLaptop(3 * minute)
+		sweep.Succeeds()
+	})
+}
+
+// The launcher cannot store a result, asks the site to retain it, and is killed. Attach downloads that result.
+func TestAttachFindsRetainedResult(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Host("lab", 2)
+		sweep := w.Start(world.Job{Tasks: 3, Takes: 30 * second})
+		sweep.AwaitReady(lab)
+		sweep.AwaitStarts(2)
+		w.Laptop.FailSync(1)
+		sweep.AwaitFinishes(2)
+		w.Sleep(second)
+		sweep.Launcher().Kill()
+
+		w.Sleep(minute)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.Succeeds()
+	})
+}
+
+// Attach gives up, because the laptop is offline. It does not stop the sweep when the network returns a moment later.
+func TestAttachWhileOffline(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 1, Takes: 2 * minute})
+		sweep.AwaitReady(das)
+		sweep.AwaitStarts(1)
+		w.Sleep(10 * second)
+		sweep.Launcher().Kill()
+
+		go w.Laptop.Disconnect(40 * second)
+		w.Sleep(second)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		r := sweep.Wait()
+		w.Require(r.Exit == record.ExitSites && r.Continues, "got status %d; the run continues: %v", r.Exit, r.Continues)
+
+		w.Sleep(20 * second)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.Succeeds()
 	})
 }

@@ -36,7 +36,7 @@ func (p *Primary) Excuse(now time.Duration, ids []wire.NodeID) {
 func (p *Primary) noteTime(now time.Duration) {
 	if p.spec.Beat > 0 && p.lastInput != 0 && now > p.lastInput+2*p.spec.Beat {
 		p.wokeAt = now
-		p.takeover.resume(now)
+		p.policy.woke(now)
 	}
 	p.lastInput = now
 }

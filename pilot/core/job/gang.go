@@ -48,6 +48,7 @@ func (g *Gang) wanted() int {
 
 func (g *Gang) acceptsClaims() bool                    { return g.p.takeover.mayGrant() }
 func (g *Gang) acting() bool                           { return g.p.takeover.acting() }
+func (g *Gang) woke(now time.Duration)                 { g.p.takeover.resume(now) }
 func (g *Gang) inRollCall() bool                       { return g.p.takeover.inRollCall() }
 func (g *Gang) waitsForPilots() bool                   { return g.p.IsManager() || !g.acting() }
 func (g *Gang) postponeFailure(now time.Duration) bool { return g.p.takeover.postponeFailure(now) }

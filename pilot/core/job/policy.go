@@ -77,6 +77,8 @@ type succession interface {
 	// acting and inRollCall implement the methods of [Primary] with these names.
 	acting() bool
 	inRollCall() bool
+	// woke is called when this machine has slept, so that managers may have continued the job.
+	woke(now time.Duration)
 }
 
 // newPolicy returns the policy for p's job.

@@ -169,6 +169,8 @@ func (s *Sweep) acceptsClaims() bool { return s.acting() }
 func (s *Sweep) acting() bool        { return !s.inRollCall() }
 func (s *Sweep) inRollCall() bool    { return s.tasks.Takeover.InRollCall() }
 
+func (s *Sweep) woke(now time.Duration) { s.tasks.Takeover.Woke(now) }
+
 func (s *Sweep) needsOwnSite() bool { return s.tasks.Guests.OnlyOwnTasksWait() }
 
 func (s *Sweep) remaining() int {

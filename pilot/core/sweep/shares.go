@@ -11,8 +11,9 @@ import (
 // offline.
 type Shares struct {
 	*state
-	moved int  // tasks assigned since the last call of Partitions
-	long  bool // some of those tasks may take longer than a heartbeat interval
+	divided bool // Partitions has been called
+	moved   int  // tasks assigned since the last call of Partitions
+	long    bool // some of those tasks may take longer than a heartbeat interval
 
 	withheldUntil map[uint16]time.Duration // by the result of groupOf
 	forPilots     pending                  // among the withheld tasks, those that a silent pilot may have
@@ -43,6 +44,7 @@ func (sh *Shares) assigned(p *pilot, b wire.Batch) {
 // to its weight. Pilots of the sites in near stop together with the launcher, so their tasks count as
 // free.
 func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]wire.Range {
+	sh.divided = true
 	sh.moved, sh.long = 0, false
 	shares := make([][]wire.Range, len(weights))
 	if !sh.stopped.IsZero() {

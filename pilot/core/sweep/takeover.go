@@ -65,6 +65,18 @@ func (tk *Takeover) Begin(now time.Duration) {
 	tk.roll.absent, tk.unheard = slices.Clone(tk.spec.Earlier), slices.Clone(tk.spec.Earlier)
 }
 
+// Woke begins the roll call of a new launcher again, if that launcher has slept before it divided the tasks. It cannot
+// tell yet which tasks belong to a silent site. Without this, the first site to answer after the sleep would get the
+// tasks that the others have finished. See TestRollCallAfterSleep.
+func (tk *Takeover) Woke(now time.Duration) {
+	isNewLauncher := tk.hadOther && len(tk.spec.Earlier) > 0
+	if !isNewLauncher || tk.shares.divided || !tk.stopped.IsZero() {
+		return
+	}
+	tk.roll = rollCall{}
+	tk.Begin(now)
+}
+
 // Heard records the time of the latest message from the first manager of a site.
 func (tk *Takeover) Heard(site string, at time.Duration) {
 	if last, ok := tk.heard[site]; ok && at-last > aloneBeats*tk.spec.Beat {

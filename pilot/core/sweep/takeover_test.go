@@ -173,3 +173,29 @@ func TestWithheldTasksStayInShare(t *testing.T) {
 		t.Errorf("the assigned tasks of b are %v, want %v", got, given)
 	}
 }
+
+// A new launcher that sleeps before it has divided the tasks waits for all sites again. Later sleeps begin no roll call.
+func TestRollCallAfterSleep(t *testing.T) {
+	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 4, Earlier: []string{"a", "b"}}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Takeover.Begin(time.Second)
+	rejoinAndReport(d, 1, nil, exited(0, 1, 0))
+
+	const wake = time.Hour
+	d.Takeover.Woke(wake)
+	d.Meet(wake, sweep.Pilot{ID: wire.NodeID{2}, Site: "a", Host: "other"})
+	d.Takeover.Rejoin(wake, wire.NodeID{2}, &wire.Rejoin{Life: 1})
+	d.Tick(wake+30*time.Second, new(sweep.Effects))
+	if !d.Takeover.InRollCall() {
+		t.Error("the roll call has ended, although site b has not answered since the sleep")
+	}
+
+	d.Tick(2*wake, new(sweep.Effects))
+	d.Shares.Partitions([]string{"a", "b"}, []int{1, 1}, nil)
+	d.Takeover.Woke(3 * wake)
+	if d.Takeover.InRollCall() {
+		t.Error("a sleep has begun a roll call after the tasks were divided")
+	}
+}
