@@ -124,7 +124,7 @@ func newHostsDriver(s *Site) *hostsDriver {
 // deploy logs in, uploads the pilot binary, and starts the hub and the pilots.
 func (d *hostsDriver) deploy(ctx context.Context) error {
 	d.status.set(record.SiteConnecting)
-	if err := d.login.Login(ctx); err != nil {
+	if err := d.login.begin(ctx); err != nil {
 		return err
 	}
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -12,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -35,6 +37,10 @@ type login struct {
 	session wire.SessionID
 	lease   time.Duration // how long the site's workers continue without the connection
 	status  *reporter
+	sleeps  *sleep.Watcher // used only by begin
+	patient bool           // other sites would repeat the site's work if the first login failed
+
+	begun atomic.Bool // the first login has succeeded or failed
 
 	mu        sync.Mutex
 	firstUse  time.Time     // when the first request was sent to a host of the site
@@ -42,6 +48,31 @@ type login struct {
 	hubLostAt time.Time     // when the connection to the hub was last found broken, by the wall clock
 	notedAt   time.Time     // when the user was last told about a slow step
 	redialed  chan struct{} // closed and replaced when the user has logged in again
+}
+
+// begin logs in for the first time. A patient login is repeated after transient errors, until the site's timeout has
+// passed without a sleep. See TestAttachMissesOneSite.
+func (l *login) begin(ctx context.Context) error {
+	defer l.begun.Store(true)
+
+	began := time.Now()
+	for tries := 0; ; tries++ {
+		err := l.Login(ctx)
+		if !l.patient || gat.ClassOf(err) != gat.Transient {
+			return err
+		}
+		if l.sleeps.Slept() > 0 {
+			began = time.Now()
+		}
+		if time.Since(began) >= l.Timeout() || !backoff.Sleep(ctx, redialBackoff.Delay(tries)) {
+			return err
+		}
+
+		if tries == 0 {
+			limit := format.FormatDuration(l.Timeout())
+			l.status.warnOf(fmt.Errorf("retrying for %s before the site's work starts elsewhere: %w", limit, shortLine(err).Err()))
+		}
+	}
 }
 
 // noteUse records that a request is about to be sent to a host of the site.

@@ -170,6 +170,8 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 		status.resume(p.deps.Run)
 	}
 
+	hasWorked := p.deps.Earlier[site.Name] != nil
+	othersContinue := len(p.deps.Earlier) > 1 && !p.deps.OnlyCollects
 	return &pendingSite{
 		request: request,
 		number:  number,
@@ -179,10 +181,12 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 			session:  p.cfg.Session,
 			lease:    p.cfg.leaseAt(site),
 			status:   status,
+			sleeps:   p.sleeps.Watch(),
+			patient:  hasWorked && othersContinue,
 			redialed: make(chan struct{}),
 		},
 		ledger:     siteLedger{Ledger: p.deps.Run.Ledger, site: site.Name, local: !traits.Remote},
-		rediscover: p.deps.Earlier[site.Name] != nil,
+		rediscover: hasWorked,
 	}, nil
 }
 
@@ -221,7 +225,7 @@ func (s *pendingSite) connect(ctx context.Context) error {
 	if err := s.ledger.addLogin(s.request.Site); err != nil {
 		return err
 	}
-	return s.login.Login(ctx)
+	return s.login.begin(ctx)
 }
 
 // tryShell logs in to find out whether the site allows commands on its head node. If not, the site's pilots

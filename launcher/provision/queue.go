@@ -129,7 +129,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	}
 
 	d.status.set(record.SiteConnecting)
-	if err := d.login.Login(ctx); err != nil {
+	if err := d.login.begin(ctx); err != nil {
 		return err
 	}
 

@@ -247,6 +247,12 @@ func (s *Site) run(ctx context.Context, detection error) {
 	}
 }
 
+// Reconnecting reports whether the site has worked for a previous launcher, and this one still tries to log in to it.
+func (s *Site) Reconnecting() bool {
+	hadLogin := s.earlier != nil && s.traits.Remote
+	return hadLogin && !s.login.begun.Load() && s.Failure() == nil
+}
+
 // deploy waits until the site is wanted, and then starts its driver.
 func (s *Site) deploy(ctx context.Context) error {
 	if s.deps.OnlyCollects && s.earlier == nil {

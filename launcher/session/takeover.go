@@ -22,7 +22,10 @@ import (
 // continue a sweep while the launcher is offline. It returns the zero value if the site cannot do that.
 func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	site := s.Site(name)
-	if site == nil || !site.Traits().Managed || !sweep.needs.AllowsSite(name) {
+	if site == nil {
+		return job.Terms{Reconnecting: s.earlier[name] != nil} // the site is being checked for a scheduler
+	}
+	if !site.Traits().Managed || !sweep.needs.AllowsSite(name) {
 		return job.Terms{}
 	}
 
@@ -37,6 +40,8 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 		Paid:    site.Paid(),
 		Queue:   submits && site.Failure() == nil,
 		Timeout: request.Site.Patience(),
+
+		Reconnecting: site.Reconnecting(),
 	}
 	if hub && !sweep.alone() {
 		now, later := sweep.fitsAt(name)

@@ -139,13 +139,19 @@ const KindSiteTasks Kind = 0xb7
 type SiteTasks struct {
 	Job   JobID   `cbor:"1,keyasint"`
 	Tasks TaskSet `cbor:"2,keyasint,omitempty"`
+	Share TaskSet `cbor:"3,keyasint,omitempty"` // for a new launcher: the partition in the hub's [Appointment]
 }
 
 // Kind implements [Message].
 func (*SiteTasks) Kind() Kind { return KindSiteTasks }
 
 // Validate implements [Message].
-func (t *SiteTasks) Validate() error { return t.Tasks.validate() }
+func (t *SiteTasks) Validate() error {
+	if err := t.Tasks.validate(); err != nil {
+		return err
+	}
+	return t.Share.validate()
+}
 
 // KindDelivered is the kind of [Delivered].
 const KindDelivered Kind = 0xbd

@@ -25,6 +25,8 @@ type appointer struct {
 	hubDueBy map[string]time.Duration // for those whose hub has died, until when its successor is awaited
 	coverage map[string]SiteCovered   // as last reported for each site
 
+	reconnecting []string // the sites of a sweep's previous launcher that have [job.Terms].Reconnecting
+
 	delivered []uint32 // the finished tasks or ranks that the managers have yet to be told of
 
 	submitted  time.Duration
@@ -48,6 +50,9 @@ func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appo
 		hubDueBy:  make(map[string]time.Duration),
 		coverage:  make(map[string]SiteCovered),
 		submitted: now,
+	}
+	if spec.Sweep != nil {
+		a.reconnecting = slices.Clone(spec.Sweep.Earlier)
 	}
 	if spec.Earlier == nil {
 		return a

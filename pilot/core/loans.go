@@ -60,6 +60,9 @@ func (a *appointer) withholdFromSilent(now time.Duration) {
 		}
 	}
 	sweep.CheckPilots(now, a.overlay.SilentPilots)
+
+	a.reconnecting = slices.DeleteFunc(a.reconnecting, func(site string) bool { return !a.terms(site).Reconnecting })
+	sweep.SetReconnecting(len(a.reconnecting) > 0)
 }
 
 // receiveLoan handles a Borrow or a Lend. A node that does not manage the sweep ignores it.

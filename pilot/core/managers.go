@@ -225,12 +225,19 @@ func (js *jobs) sendSiteTasks(launcher wire.NodeID, o *managerRole, attached boo
 		return
 	}
 
-	id := o.Mandate.Job
-	if p := js.primary(id); p != nil {
-		js.overlay.Send(launcher, &wire.SiteTasks{Job: id, Tasks: wire.TaskSetOf(p.Sweep().Dispatcher().Shares.Given())})
-	} else if attached { // the previous launcher's assignments still hold
-		js.overlay.Send(launcher, &wire.SiteTasks{Job: id, Tasks: o.Assigned})
+	p := js.primary(o.Mandate.Job)
+	if p == nil && !attached {
+		return
 	}
+
+	m := &wire.SiteTasks{Job: o.Mandate.Job, Tasks: o.Assigned} // without a manager, the previous launcher's assignments hold
+	if p != nil {
+		m.Tasks = wire.TaskSetOf(p.Sweep().Dispatcher().Shares.Given())
+	}
+	if attached {
+		m.Share = o.Partition
+	}
+	js.overlay.Send(launcher, m)
 }
 
 // resign stops managing a job in place of its launcher. The job's pilots continue, and switch to the next primary
@@ -419,6 +426,7 @@ func (js *jobs) receiveSiteTasks(now time.Duration, from wire.NodeID, site strin
 
 	if js.overlay.RoleOf(from) == wire.RoleHub && p.AllowsSite(site) {
 		p.Sweep().WithholdAt(now, site, m.Tasks.Ranges())
+		p.Sweep().Place(now, m.Share.Ranges())
 	}
 }
 

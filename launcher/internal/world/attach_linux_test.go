@@ -122,3 +122,24 @@ func TestAttachWhileOffline(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// One site is offline for three minutes when attach begins. The other site continues with its own tasks, and repeats none.
+func TestAttachMissesOneSite(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		near := w.Host("near", 1)
+		far := w.Host("far", 1)
+		sweep := w.Start(world.Job{Tasks: 8, Takes: 50 * second})
+		sweep.AwaitReady(near)
+		sweep.AwaitReady(far)
+		w.Sleep(10 * second)
+		sweep.Launcher().Kill()
+		w.Sleep(minute)
+
+		go far.Head.Disconnect(3 * minute)
+		w.Sleep(second)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		w.Sleep(170 * second)
+		w.Require(sweep.Starts() == 8, "%d tasks have started during the outage, want all", sweep.Starts())
+		sweep.Succeeds()
+	})
+}

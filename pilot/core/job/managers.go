@@ -16,6 +16,9 @@ type Terms struct {
 	Shared bool          // the site's pilots could run the job, but may be busy with other jobs of the session
 	Paid   bool          // the site's hosts are rented
 
+	// Reconnecting is set while a launcher that has taken over still tries to log in to the site for the first time.
+	Reconnecting bool
+
 	// Timeout is how long the site waits for a silent node. A pilot waits that long before it succeeds its hub in a sweep.
 	Timeout time.Duration
 

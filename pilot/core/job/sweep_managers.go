@@ -29,6 +29,12 @@ func (s *Sweep) WithholdAt(now time.Duration, site string, tasks []wire.Range) {
 	s.tasks.Shares.WithholdAt(now, site, tasks)
 }
 
+// Place calls [sweep.Shares.Place].
+func (s *Sweep) Place(now time.Duration, share []wire.Range) { s.tasks.Shares.Place(now, share) }
+
+// SetReconnecting calls [sweep.Takeover.SetReconnecting].
+func (s *Sweep) SetReconnecting(some bool) { s.tasks.Takeover.SetReconnecting(some) }
+
 // Heard calls [sweep.Takeover.Heard].
 func (s *Sweep) Heard(site string, at time.Duration) { s.tasks.Takeover.Heard(site, at) }
 

@@ -17,6 +17,8 @@ type Shares struct {
 
 	withheldUntil map[uint16]time.Duration // by the result of groupOf
 	forPilots     pending                  // among the withheld tasks, those that a silent pilot may have
+	placed        pending                  // the tasks that were in the share of a site that has answered this launcher
+	unplaced      pending                  // among the withheld tasks, those of the group anySite
 	givenAt       map[string][]wire.Range  // by site, the tasks that its manager has last listed
 	awaited       map[wire.NodeID]bool     // the silent pilots for which tasks are withheld
 	awaitNewUntil time.Duration            // until then, a pilot that becomes silent is added to awaited
@@ -27,6 +29,8 @@ func newShares(s *state) *Shares {
 		state:         s,
 		withheldUntil: make(map[uint16]time.Duration),
 		forPilots:     newPending(len(s.tasks)),
+		placed:        newPending(len(s.tasks)),
+		unplaced:      newPending(len(s.tasks)),
 		givenAt:       make(map[string][]wire.Range),
 	}
 }

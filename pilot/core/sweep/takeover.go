@@ -38,6 +38,9 @@ type Takeover struct {
 	roll    rollCall
 	unheard []string // the sites of [Spec.Earlier] from which no node has reported
 
+	reconnecting bool          // see [Takeover.SetReconnecting]
+	lateUntil    time.Duration // until when a site that the launcher was reconnecting to may report
+
 	heard    map[string]time.Duration // when the launcher has last heard from each site that has managers
 	hadOther bool                     // see [Takeover.hadOtherPrimary]
 }
@@ -76,6 +79,11 @@ func (tk *Takeover) Woke(now time.Duration) {
 	tk.roll = rollCall{}
 	tk.Begin(now)
 }
+
+// SetReconnecting records whether a new launcher still tries to log in to a site of its predecessor. While it does, the
+// sweep runs only the tasks that the other sites have named as their own; see [Shares.Place]. Without this, a short
+// outage of one site would make the others repeat its work. See TestTasksOfUnreachedSite.
+func (tk *Takeover) SetReconnecting(some bool) { tk.reconnecting = some }
 
 // Heard records the time of the latest message from the first manager of a site.
 func (tk *Takeover) Heard(site string, at time.Duration) {
@@ -226,9 +234,17 @@ func (tk *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
 
 func attemptBit(attempt uint32) uint16 { return 1 << (attempt % 16) }
 
-// tick ends the roll call when its time is over.
+// tick ends the roll call when its time is over, and then withholds the tasks of the sites that are still to come.
 func (tk *Takeover) tick(now time.Duration) {
 	if tk.roll.until != 0 && now >= tk.roll.end() {
 		tk.roll.until, tk.roll.absent = 0, nil
+	}
+
+	if tk.reconnecting {
+		tk.lateUntil = now + reportBeats*tk.spec.Beat
+	}
+	awaitsSite := now < tk.lateUntil && len(tk.unheard) > 0
+	if awaitsSite && !tk.InRollCall() {
+		tk.shares.withholdUnplaced(tk.lateUntil)
 	}
 }

@@ -199,3 +199,31 @@ func TestRollCallAfterSleep(t *testing.T) {
 		t.Error("a sleep has begun a roll call after the tasks were divided")
 	}
 }
+
+// A new launcher withholds the tasks that may be at a site that it has not reached, until it gives up that site.
+func TestTasksOfUnreachedSite(t *testing.T) {
+	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 6, Earlier: []string{"a", "b", "c"}, Beat: time.Second}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	check := func(now time.Duration, want ...wire.Range) {
+		t.Helper()
+		d.Tick(now, new(sweep.Effects))
+		if got := d.Shares.Given(); !slices.Equal(got, want) {
+			t.Errorf("at %v the tasks %v are withheld, want %v", now, got, want)
+		}
+	}
+
+	d.Takeover.Begin(time.Second)
+	d.Takeover.SetReconnecting(true)
+	d.Shares.Place(time.Second, []wire.Range{{Count: 2}})
+	check(2*time.Minute, wire.Range{First: 2, Count: 4})
+
+	d.Shares.Place(2*time.Minute, []wire.Range{{First: 2, Count: 2}})
+	check(2*time.Minute+time.Second, wire.Range{First: 2, Count: 4})
+	check(3*time.Minute, wire.Range{First: 4, Count: 2})
+
+	d.Takeover.SetReconnecting(false)
+	check(3*time.Minute+time.Second, wire.Range{First: 4, Count: 2})
+	check(4 * time.Minute)
+}

@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"math"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -12,15 +13,22 @@ import (
 //   - A launcher withholds the partition of a site that it cannot reach, because the site's manager runs those tasks.
 //   - A manager withholds the tasks that the launcher had assigned, until the silent pilots have returned or ended.
 //   - A launcher that returns does the same with the tasks that a manager has assigned.
-//   - Both withhold the tasks of a pilot that returns from another primary, until it has reported their results.
+//   - A new launcher that has not reached all sites withholds the tasks that were in no reached site's partition.
+//   - All withhold the tasks of a pilot that returns from another primary, until it has reported their results.
 
 // noPartition is the group of the tasks that are withheld for silent pilots, and not for a whole site.
 const noPartition = 0
 
-// groupOf returns the group of a withheld task: its partition, or noPartition. A group's tasks are restored together.
+// anySite is the group of the tasks that a new launcher withholds for the sites that it has not reached.
+const anySite = math.MaxUint16
+
+// groupOf returns the group of a withheld task: its partition, noPartition or anySite. A group's tasks are restored together.
 func (sh *Shares) groupOf(i uint32) uint16 {
 	if sh.forPilots.has(i) {
 		return noPartition
+	}
+	if sh.unplaced.has(i) {
+		return anySite
 	}
 	return sh.tasks[i].partition
 }
@@ -51,6 +59,35 @@ func (sh *Shares) SiteSilent(now time.Duration, index int) {
 func (sh *Shares) SiteAwaitsHub(now time.Duration, index int) {
 	if _, wasSilent := sh.withheldUntil[uint16(index+1)]; wasSilent {
 		sh.SiteSilent(now, index)
+	}
+}
+
+// Place records the partition that a site had from the previous launcher. No other site has run those tasks, unless it
+// has borrowed them.
+func (sh *Shares) Place(now time.Duration, share []wire.Range) {
+	for _, r := range share {
+		sh.each(r, func(i uint32) {
+			sh.placed.add(i)
+			if sh.withheld.has(i) && sh.unplaced.has(i) {
+				sh.unplaced.remove(i)
+				sh.withholdForPilots(now, i) // the site has yet to report its results
+			}
+		})
+	}
+}
+
+// withholdUnplaced withholds the tasks that are in no known partition, at least until the given time.
+func (sh *Shares) withholdUnplaced(until time.Duration) {
+	if sh.withheldUntil[anySite] >= until {
+		return
+	}
+
+	sh.withheldUntil[anySite] = until + sh.spec.Beat // as in SiteSilent
+	for i := range uint32(len(sh.tasks)) {
+		if sh.tasks[i].partition == noPartition && !sh.placed.has(i) {
+			sh.withhold(i)
+			sh.unplaced.add(i)
+		}
 	}
 }
 
@@ -142,6 +179,7 @@ func (sh *Shares) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
 func (sh *Shares) withhold(i uint32) {
 	if sh.tasks[i].state == taskWaiting && !sh.withheld.has(i) {
 		sh.forPilots.remove(i)
+		sh.unplaced.remove(i)
 		sh.queueOf(i).remove(i)
 		sh.withheld.add(i)
 	}
