@@ -116,6 +116,7 @@ type Outputs struct {
 	// others.
 	fetching    sync.Map
 	skipped     atomic.Int64 // number of links and special files that were left out of the results
+	received    atomic.Bool  // Receive has been called
 	limitedOnce sync.Once    // ensures that the user is warned only once that the umask has changed a mode
 	outsideOnce sync.Once    // likewise for files that were written beside the project
 

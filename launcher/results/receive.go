@@ -66,6 +66,7 @@ var (
 // If the job has a [SiteDir], Receive first stores the set there in the same way. The request then selects only the
 // files that this machine gets too.
 func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(context.Context, staging.ResultRequest) error) error {
+	o.received.Store(true)
 	receiving, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	o.mu.Lock()
@@ -230,6 +231,9 @@ func (o *Outputs) Receiving() bool {
 	defer o.mu.Unlock()
 	return len(o.receiving) > 0
 }
+
+// HasReceived reports whether the download of any result set has begun.
+func (o *Outputs) HasReceived() bool { return o.received.Load() }
 
 // StopReceiving stops all downloads of results. Result sets that have not arrived completely are left on
 // their hosts (see [Outputs.Park]), and so are later ones. It reports whether a download was in progress.

@@ -185,13 +185,15 @@ func (j *jobRun) waitForResults(ctx context.Context, stop Stopper) (core.JobEnde
 	if !search.ended || end.Outcome != job.Interrupted {
 		return end, err
 	}
+
 	tracker := j.follower.Tracker()
-	found := search.found || (tracker != nil && tracker.FoundAtHubs())
+	hadResults := search.found || j.outputs.HasReceived() // a hub may deliver all its results before it is asked
+	hadCheckpoints := tracker != nil && tracker.FoundAtHubs()
 	failed := core.JobEnded{Outcome: job.Sites, Exit: job.ExitSites}
 	switch {
 	case j.session.EarlierFailure() != nil:
 		return failed, j.session.EarlierFailure()
-	case wereListed && !found:
+	case wereListed && !hadResults && !hadCheckpoints:
 		return failed, errors.New("the results that the run had left at its sites have expired or were removed")
 	case j.endedAs != job.Interrupted:
 		return failed, errors.New("the run had ended before all its work was done")

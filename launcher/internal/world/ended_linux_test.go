@@ -258,3 +258,24 @@ func TestTaskStartsAfterInterrupt(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// The hub on an instance delivers its results before attach asks for them. Attach does not report them as expired.
+func TestResultsArriveBeforeSearch(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky := w.Cloud("sky", 20*iaas.Dollar)
+		sweep := w.Start(world.Job{Tasks: 8, AtOnce: 1, Takes: minute})
+		sweep.AwaitReady(sky)
+		sweep.AwaitStarts(1)
+
+		go w.Laptop.Disconnect(4 * minute)
+		w.CloseLaptop(90 * second)
+		sweep.Interrupt()
+		sweep.Wait()
+		w.Sleep(90 * second)
+
+		w.GC()
+		sweep.Fetch()
+		r := sweep.Wait()
+		w.Require(r.Exit != record.ExitSites, "attach has failed: %v", r.Err)
+	})
+}
