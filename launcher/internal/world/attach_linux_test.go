@@ -128,7 +128,7 @@ func TestAttachMissesOneSite(t *testing.T) {
 	runLong(t, func(w *world.World) {
 		near := w.Host("near", 1)
 		far := w.Host("far", 1)
-		sweep := w.Start(world.Job{Tasks: 8, Takes: 50 * second})
+		sweep := w.Start(world.Job{Tasks: 12, Takes: 35 * second})
 		sweep.AwaitReady(near)
 		sweep.AwaitReady(far)
 		w.Sleep(10 * second)
@@ -139,7 +139,7 @@ func TestAttachMissesOneSite(t *testing.T) {
 		w.Sleep(second)
 		w.Require(sweep.Attach(), "the run cannot be taken over")
 		w.Sleep(170 * second)
-		w.Require(sweep.Starts() == 8, "%d tasks have started during the outage, want all", sweep.Starts())
+		w.Require(sweep.Starts() == 12, "%d tasks have started during the outage, want all", sweep.Starts())
 		sweep.Succeeds()
 	})
 }

@@ -98,13 +98,13 @@ func TestGangAwaitsNextHub(t *testing.T) {
 	})
 }
 
-// The hub and the pilot of a host are killed at night, and its login is slow. The other host does not repeat the task
-// whose result the next hub delivers.
+// The hub and the pilot of a host are killed at night, and its login is slow. The other host does not repeat the tasks
+// whose results the next hub delivers.
 func TestSweepAwaitsNextHub(t *testing.T) {
 	runLong(t, func(w *world.World) {
 		slow := w.Host("slow", 1)
 		fast := w.Host("fast", 1)
-		sweep := w.Start(world.Job{Tasks: 2, Takes: minute})
+		sweep := w.Start(world.Job{Tasks: 6, Takes: 25 * second})
 		sweep.AwaitReady(slow)
 		sweep.AwaitReady(fast)
 		sweep.AwaitStarts(2)
