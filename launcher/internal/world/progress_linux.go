@@ -70,10 +70,10 @@ func (l *Launch) isStalledAt(s *Site) bool {
 		return false
 	}
 
-	// The limit of %N is divided among the sites, so a site need only use one of its slots.
+	// The limit of %N is divided among the sites, so a site that runs one program may have reached its part.
 	isDivided := l.job.AtOnce > 0 && len(l.w.sites) > 1
-	if isDivided && slices.ContainsFunc(s.alive(wire.RolePilot), func(p *Process) bool { return p.programs() > 0 }) {
-		return false
+	isAtLimit := func(s *Site) bool {
+		return isDivided && slices.ContainsFunc(s.alive(wire.RolePilot), func(p *Process) bool { return p.programs() > 0 })
 	}
 
 	// The workers of a parallel job start together.
@@ -81,7 +81,7 @@ func (l *Launch) isStalledAt(s *Site) bool {
 	if l.job.Tasks == 0 && len(l.attempts()) == 0 {
 		needed = len(waiting)
 	}
-	hasRoom := func(s *Site) bool { return s.idleSlots() >= needed }
+	hasRoom := func(s *Site) bool { return s.idleSlots() >= needed && !isAtLimit(s) }
 	lacksRoom := func(s *Site) bool { return s.hasShare() && !hasRoom(s) }
 
 	// The world cannot see how the work was divided. A program that has run belongs to its last site. Any other
