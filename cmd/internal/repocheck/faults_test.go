@@ -27,7 +27,7 @@ var faults = []fault{
 		"return d.out.SyncFile(logName)", "return nil"},
 	{"results without a row are deleted", "launcher/runner/sweep/recorder.go",
 		"if err := r.setRows(rows); err != nil {", "if err := r.setRows(rows); false {"},
-	{"a failed task is recorded as done", "launcher/runner/sweep/recorder.go",
+	{"a failed task is recorded as done", "launcher/runner/sweep/table.go",
 		"return int(e.Code)", "return 0"},
 	{"attach loses the variables", "launcher/runner/takeover.go",
 		"j.job.Env,", "nil,"},
