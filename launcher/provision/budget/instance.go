@@ -120,7 +120,6 @@ func (planner *Planner) observe(now time.Time, t iaas.Resource) {
 	in.Resource = t
 
 	if t.State != iaas.Alive && in.state < ending {
-		planner.warnOfLostResults(now, in)
 		switch {
 		case now.Sub(planner.listed) >= LoginTimeout: // the instance's timers terminated it while the launcher was disconnected
 		case in.state == serving && now.Sub(planner.listed) > max(planner.cfg.Idle, 2*slowListInterval): // it has finished its work meanwhile
@@ -148,16 +147,6 @@ func (planner *Planner) observe(now time.Time, t iaas.Resource) {
 		planner.fx.Connect = append(planner.fx.Connect, in)
 	}
 	in.lastListed = now
-}
-
-// warnOfLostResults warns if the lifetime of the hub's instance has ended while the launcher was away. Nothing is left
-// that could tell how many results it had.
-func (planner *Planner) warnOfLostResults(now time.Time, in *Instance) {
-	ranHub := in == planner.head && in.state >= serving
-	wasAway := now.Sub(planner.listed) > 2*slowListInterval
-	if ranHub && wasAway && !now.Before(in.Order.Expires) {
-		planner.warn("the lifetime of instance %s, which ran the hub, ended while this machine was away; any results that it held are lost, and that work runs again", in.ID)
-	}
 }
 
 // diagnose asks the caller why an instance has failed before its pilot joined. One instance of each order is

@@ -304,19 +304,3 @@ func TestIdleInstanceIsReleasedFirst(t *testing.T) {
 		t.Errorf("finishing instances = %q, want 1", b.finished)
 	}
 }
-
-// A launcher that was away warns if the lifetime of the hub's instance has ended, but not of an earlier end.
-func TestEndOfHubsLifetimeIsReported(t *testing.T) {
-	for absence, want := range map[time.Duration]bool{time.Hour: false, 5 * time.Hour: true} {
-		b := newBench(five(), config(), 2)
-		b.pass(time.Minute)
-		head := b.resources[0]
-		head.State = iaas.Gone
-
-		b.jump(absence, head)
-		warnings := b.Tick(b.now, b.demand).Warnings
-		if (len(warnings) == 1) != want {
-			t.Errorf("after %v: got the warnings %q", absence, warnings)
-		}
-	}
-}
