@@ -170,6 +170,25 @@ func TestEndOfLifetimeIsReported(t *testing.T) {
 	}
 }
 
+// The user stops the run before it has noticed that the lifetime has ended the instance with the results.
+// The cleanup learns that from the provider, so it has nothing to retain.
+func TestStopAfterLifetime(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		w.Cloud("sky", 20*iaas.Dollar, "lifetime = '10m'")
+		sweep := w.Start(world.Job{Tasks: 1, Takes: minute})
+		sweep.AwaitRented()
+
+		go w.Laptop.Disconnect(12*minute + 20*second)
+		w.CloseLaptop(12 * minute)
+		w.Sleep(15 * second)
+		sweep.Interrupt()
+		w.AwaitLaptop()
+		sweep.InterruptAgain()
+		sweep.Wait()
+		sweep.LeavesNothing()
+	})
+}
+
 // An attach without a network leaves the instance running, and names its price and the command that ends it.
 func TestLeftInstanceIsReported(t *testing.T) {
 	runLong(t, func(w *world.World) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -35,9 +34,9 @@ func (renter *Renter) retain(ctx context.Context) map[string]bool {
 	return ids
 }
 
-// finishExcept is [Renter.Finish] for a site with retained instances. Their fleets, the firewall and the keys remain.
-// Their logins remain open until [Renter.Close], so that the caller can ask their hubs and pilots to leave.
-func (renter *Renter) finishExcept(ctx context.Context, retained map[string]bool) error {
+// removeExcept removes the site's resources, except the retained instances, their fleets, the firewall and the keys.
+// The provider's listing may show that a retained instance has ended. It is then deleted from renter.instances too.
+func (renter *Renter) removeExcept(ctx context.Context, retained map[string]bool) {
 	orders := make(map[int]bool)
 	for id := range retained {
 		orders[renter.instances[id].order.Number] = true
@@ -58,10 +57,13 @@ func (renter *Renter) finishExcept(ctx context.Context, retained map[string]bool
 		},
 	}))
 
-	var fx budget.Effects
-	var most iaas.Money
-	renter.locked(func(time.Time) { fx, most, renter.costIsFinal = renter.plan.Flush(), renter.plan.Committed(), true })
-	renter.recordGone(fx.Gone)
+	renter.recordEnded()
+}
+
+// leaveRunning ends the run's use of the retained instances, and prints their cost. Their logins remain open until
+// [Renter.Close], so that the caller can ask their hubs and pilots to leave.
+func (renter *Renter) leaveRunning(retained map[string]bool) {
+	most := renter.finalCost()
 	for _, m := range renter.Run.Ledger.Open() {
 		isOnInstance := m.Site == renter.config.Name && m.Host != ""
 		isHub := m.Kind == record.KindHub && retained[m.Host] // the next launcher finds the hub's instance by this entry
@@ -76,7 +78,6 @@ func (renter *Renter) finishExcept(ctx context.Context, retained map[string]bool
 			id, order.Hourly(), time.Now().Add(renter.remainingLifetime(order)).Format("Mon 15:04"), most)
 		renter.warn(hint.Add(text, fmt.Sprintf("zorilla attach %[1]s downloads them, and zorilla gc %[1]s deletes them; both terminate the instance", renter.Run.Name)))
 	}
-	return errRetained
 }
 
 // Head returns the ID of the instance that runs the site's hub, or "" if there is none.
