@@ -274,7 +274,7 @@ func (r gcResult) print(screen *terminal.Screen) {
 
 // confirmDiscard asks whether to destroy the results that a run may have at the given sites or hosts.
 func confirmDiscard(ctx context.Context, asker *terminal.Asker, run string, places []string) bool {
-	question := fmt.Sprintf("%s may have the only copy of results, which zorilla attach %s downloads. Discard them? [y/N]", strings.Join(places, ", "), run)
+	question := fmt.Sprintf("%s may have the only copy of results of run %s. Discard them? [y/N]", strings.Join(places, ", "), run)
 	answer, _ := asker.Ask(ctx, "", question, false) // an error counts as "no"
 	answer = strings.ToLower(strings.TrimSpace(answer))
 	return answer == "y" || answer == "yes"
@@ -290,9 +290,13 @@ func resultsText(r cleanup.Results) string {
 	if !r.Until.IsZero() {
 		until = " until " + r.Until.Local().Format("Jan 2 15:04")
 	}
-	return hint.Add(
-		fmt.Sprintf("%s keeps the only copy of results in %s%s", r.Host, r.Path, until),
-		fmt.Sprintf("download them with zorilla attach %s, or discard them with zorilla gc --yes %[1]s", r.Run))
+	text := fmt.Sprintf("%s keeps the only copy of results in %s%s", r.Host, r.Path, until)
+
+	discard := "discard them with zorilla gc --yes " + r.Run
+	if r.Attach == "" {
+		return hint.Add(text+", but the run cannot be attached", discard)
+	}
+	return hint.Add(text, fmt.Sprintf("download them with zorilla attach %s, or %s", r.Attach, discard))
 }
 
 // leftoverText describes one resource that could not be removed from a site, and the reason. It does not

@@ -129,6 +129,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	var names []string
 	var damage error
 	discarded, declined := make(map[string]bool), make(map[string]bool)
+	attach := make(map[string]string) // for each run, its first job that waits for a launcher
 	for _, r := range all {
 		name := r.Header.Run
 		if named && !slices.Contains(o.Runs, name) {
@@ -136,6 +137,10 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		}
 		if r.Damaged && !r.Running {
 			damage = errors.Join(damage, damageError(r))
+		}
+
+		if jobs := record.WaitingJobs(r); len(jobs) > 0 {
+			attach[name] = jobs[0]
 		}
 
 		hasWork := named || len(r.Leftovers) > 0 || r.HasOtherFormat() // a run in another format is reported as failed
@@ -178,6 +183,11 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	wg.Wait()
 
 	for i, run := range reports {
+		for k := range run.Results {
+			if run.Results[k].Action == Keep {
+				run.Results[k].Attach = attach[names[i]]
+			}
+		}
 		if errs[i] == nil {
 			report.Runs = append(report.Runs, run)
 		} else {

@@ -21,6 +21,9 @@ type Results struct {
 	Until time.Time `json:"until,omitzero"` // when the host removes the results; zero if unknown
 
 	Action Action `json:"action"` // the action that [Run] took
+
+	// Attach names a run for which "zorilla attach" downloads results. It is empty if there is none, as for a Python pool.
+	Attach string `json:"attach,omitempty"`
 }
 
 // An Action is what [Run] does with [Results].

@@ -38,6 +38,8 @@ func TestResults(t *testing.T) {
 				reported := len(results) == 1 && results[0].Action == action && results[0].Path == dir
 				if !reported {
 					t.Errorf("got %+v, want action %s for %s", results, action, dir)
+				} else if results[0].Attach != "" {
+					t.Errorf("got %+v, want no run to attach, because no job was saved", results)
 				}
 				if _, err := os.Stat(result); (err == nil) != (action == cleanup.Keep) {
 					t.Errorf("stat of the result on the host: %v; want the file to exist only after Keep", err)
