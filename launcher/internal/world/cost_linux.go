@@ -87,7 +87,7 @@ func (in *instance) isBusy() bool {
 
 // holdsResults reports whether the instance has a result that has not been delivered.
 func (in *instance) holdsResults() (holds bool) {
-	found := in.w.resultsIn(contents("", in.dir))
+	found := in.w.resultsIn(contents(in.dir))
 	in.w.locked(func() { holds = slices.ContainsFunc(found, func(a *attempt) bool { return !a.synced }) })
 	return holds
 }

@@ -75,10 +75,10 @@ func (s *Site) Rented() (n int) {
 }
 
 // Stores reports whether a file on the machine contains text.
-func (m *Machine) Stores(text string) bool { return bytes.Contains(contents("", m.dir), []byte(text)) }
+func (m *Machine) Stores(text string) bool { return bytes.Contains(contents(m.dir), []byte(text)) }
 
 // StoresCheckpoint reports whether the machine has a checkpoint of any program.
-func (m *Machine) StoresCheckpoint() bool { return checkpointPattern.Match(contents("", m.dir)) }
+func (m *Machine) StoresCheckpoint() bool { return checkpointPattern.Match(contents(m.dir)) }
 
 // NewestStep returns the step of the newest checkpoint on the machine, or 0.
 func (m *Machine) NewestStep() (newest int) { return newestStep(m.dir) }
@@ -87,7 +87,7 @@ func (m *Machine) NewestStep() (newest int) { return newestStep(m.dir) }
 func (l *Launch) DeliveredStep() int { return newestStep(l.outDir()) }
 
 func newestStep(dir string) (newest int) {
-	for _, step := range stepsIn(contents("", dir)) {
+	for _, step := range stepsIn(contents(dir)) {
 		newest = max(newest, step)
 	}
 	return newest

@@ -57,7 +57,7 @@ func (w *World) holders() map[unit][]*Machine {
 
 	found := make(map[unit][]*Machine)
 	for _, m := range w.poweredMachines() {
-		for _, a := range w.resultsIn(contents("", m.dir)) {
+		for _, a := range w.resultsIn(contents(m.dir)) {
 			found[a.unit] = append(found[a.unit], m)
 		}
 	}
@@ -95,7 +95,7 @@ func (l *Launch) CheckDelivered() {
 // delivered returns the tasks and workers that have a result on the laptop or in the job's output directory.
 func (l *Launch) delivered() map[unit]bool {
 	found := make(map[unit]bool)
-	for _, a := range l.w.resultsIn(contents("", l.w.Laptop.dir, l.w.projectDir(), l.outDir())) {
+	for _, a := range l.w.resultsIn(contents(l.w.Laptop.dir, l.w.projectDir(), l.outDir())) {
 		found[a.unit] = true
 	}
 	return found
@@ -147,7 +147,7 @@ func (w *World) notePilotEnd(p *Process) {
 		return
 	}
 
-	atHub := w.resultsIn(contents("", hubDirs...))
+	atHub := w.resultsIn(contents(hubDirs...))
 	w.locked(func() {
 		for _, a := range untaken {
 			a.released = a.released || !a.synced && !slices.Contains(atHub, a)

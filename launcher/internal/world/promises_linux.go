@@ -326,12 +326,17 @@ func (w *World) resultsIn(data []byte) (list []*attempt) {
 	return list
 }
 
-// contents returns the contents of all files at and below the paths, except below skip.
-func contents(skip string, paths ...string) (all []byte) {
+// contents returns the contents of all files at and below the paths.
+func contents(paths ...string) []byte {
+	return contentsExcept(func(string) bool { return false }, paths...)
+}
+
+// contentsExcept is like [contents], but omits the directories for which skip is true.
+func contentsExcept(skip func(dir string) bool, paths ...string) (all []byte) {
 	for _, top := range paths {
 		// Errors mean that a file has just been removed.
 		_ = filepath.WalkDir(top, func(path string, e fs.DirEntry, err error) error {
-			if path == skip {
+			if err == nil && e.IsDir() && skip(path) {
 				return filepath.SkipDir
 			}
 			if err == nil && e.Type().IsRegular() {
@@ -356,7 +361,12 @@ func (w *World) noteCheckpoints() map[string]int {
 	for _, hub := range w.find(func(p *Process) bool { return p.role == wire.RoleHub }) {
 		dirs = append(dirs, hub.checkpointDirs()...)
 	}
-	steps := stepsIn(contents("", dirs...))
+
+	// A stopped task's files are returned as they are. Only a file that the task is known to have completed is a checkpoint.
+	isTaskResult := func(dir string) bool {
+		return strings.HasPrefix(filepath.Base(dir), "task-") && filepath.Base(filepath.Dir(dir)) != "checkpoints"
+	}
+	steps := stepsIn(contentsExcept(isTaskResult, dirs...))
 
 	w.locked(func() {
 		if w.history.safeSteps == nil {
@@ -390,7 +400,7 @@ func (w *World) checkStep(a *attempt, step int) {
 
 // noteSynced records that the results at and below the paths are safe from a power cut.
 func (w *World) noteSynced(paths []string) {
-	for _, a := range w.resultsIn(contents("", paths...)) {
+	for _, a := range w.resultsIn(contents(paths...)) {
 		var first, mayBeLost bool
 		w.locked(func() {
 			first, a.synced = !a.synced, true
@@ -407,7 +417,8 @@ func (w *World) noteSynced(paths []string) {
 		for _, m := range a.site().Machines() {
 			atSite = append(atSite, m.dir)
 		}
-		if !slices.Contains(w.resultsIn(contents(a.run.outDir(), atSite...)), a) {
+		isOutDir := func(dir string) bool { return dir == a.run.outDir() }
+		if !slices.Contains(w.resultsIn(contentsExcept(isOutDir, atSite...)), a) {
 			w.breach(Results, "the site has deleted the result of %s before it was synced", a)
 		}
 	}
@@ -420,7 +431,7 @@ func (l *Launch) checkResults() {
 	w.await(context.Background(), func() bool { return !l.isHidden })
 	for _, u := range l.units() {
 		expected[u.name] = true
-		found := w.resultsIn(contents("", filepath.Join(l.outDir(), u.name)))
+		found := w.resultsIn(contents(filepath.Join(l.outDir(), u.name)))
 		if len(found) != 1 || found[0].unit != u {
 			w.breach(Results, "the directory of %s has the results %v", u, found)
 			continue
