@@ -173,13 +173,12 @@
 //	pilot/sim TestGangNights
 //	pilot/sim TestLauncherInTheMinority
 //
-// The delivered result of a successful worker or task is final. No report, live file or checkpoint replaces it, and
-// neither do the files that "zorilla attach" fetches after the run has ended.
+// The delivered result of a successful worker or task is final. No report, live file or checkpoint replaces it,
+// not even after "zorilla attach" has taken the job over.
 //
 //	pilot/core TestNewerAttemptAfterTakeOver
 //	pilot/core/sweep TestDeliveredResultIsFinal
-//	launcher/runner TestAttachKeepsDeliveredWorker
-//	launcher/runner TestAttachKeepsDeliveredTask
+//	pilot/core TestAttachKeepsRecordedWorkers
 //	launcher/runner/follow TestLateRestartMovesNoResult
 //
 // Managers lend each other tasks, but only among the partners that the launcher has named in their appointments.
