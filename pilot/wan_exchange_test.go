@@ -170,7 +170,24 @@ func (m *world) exchange(size int) (time.Duration, error) {
 			return 0, fmt.Errorf("%s has %d bytes that differ from the %d that were sent", name, len(got), len(data))
 		}
 	}
-	return took, nil
+	return took, m.awaitForgotten(id)
+}
+
+// awaitForgotten waits until the pilots of an ended job know of its end. Until then, they would keep its results if they
+// had to leave.
+func (m *world) awaitForgotten(id wire.JobID) error {
+	ctx, cancel := context.WithTimeout(m.t.Context(), testTimeout)
+	defer cancel()
+
+	for tick := time.Tick(10 * time.Millisecond); ; <-tick {
+		var isKnown bool
+		if err := m.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, isKnown = n.Job(id) }); err != nil {
+			return fmt.Errorf("wait for the pilots to learn that the job has ended: %w", err)
+		}
+		if !isKnown {
+			return nil
+		}
+	}
 }
 
 // A node inside one cluster runs a job on a pilot inside another. Each can reach only the head node of its
