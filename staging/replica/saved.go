@@ -101,6 +101,12 @@ func (f *Follower) watchSavedTasks(ctx context.Context) {
 		}
 		backoff.Sleep(ctx, listInterval)
 	}
+
+	// The hub may have ended since the last request. The next one is made only when a pilot has become the manager,
+	// and the list would then count as too old. See TestCheckpointSweepLosesHub.
+	if f.node.Hub().IsZero() && f.isLauncherAway() {
+		f.node.withSavedList(f.Job, func(l *savedList) { l.record(time.Now(), nil) })
+	}
 }
 
 // updateSavedList asks for the tasks that may have a checkpoint.

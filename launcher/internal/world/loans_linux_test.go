@@ -99,10 +99,11 @@ func TestLoanSurvivesBriefOutage(t *testing.T) {
 	})
 }
 
-// loseHubAtNight runs two tasks on a host with one slot. The hub is killed during the first, while the laptop sleeps.
+// loseHubAtNight runs two tasks on a host with one slot. The hub is killed just before the first ends, while the
+// laptop sleeps.
 func loseHubAtNight(w *world.World, checkpoint bool) {
 	solo := w.Host("solo", 1, "node_timeout = '1m'")
-	sweep := w.Start(world.Job{Tasks: 2, Takes: minute, Checkpoint: checkpoint})
+	sweep := w.Start(world.Job{Tasks: 2, Takes: 55 * second, Checkpoint: checkpoint})
 	sweep.AwaitReady(solo)
 	w.Sleep(10 * second)
 
