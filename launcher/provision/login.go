@@ -37,7 +37,7 @@ type login struct {
 	session wire.SessionID
 	lease   time.Duration // how long the site's workers continue without the connection
 	status  *reporter
-	sleeps  *sleep.Watcher // used only by begin
+	sleeps  *sleep.Watcher // used only by beginWith
 	patient bool           // other sites would repeat the site's work if the first login failed
 
 	begun atomic.Bool // the first login has succeeded or failed
@@ -50,14 +50,17 @@ type login struct {
 	redialed  chan struct{} // closed and replaced when the user has logged in again
 }
 
-// begin logs in for the first time. A patient login is repeated after transient errors, until the site's timeout has
-// passed without a sleep. See TestAttachMissesOneSite.
-func (l *login) begin(ctx context.Context) error {
+// begin logs in for the first time.
+func (l *login) begin(ctx context.Context) error { return l.beginWith(ctx, l.Login) }
+
+// beginWith makes the first contact with the site by calling connect. A patient login repeats that after transient errors,
+// until the site's timeout has passed without a sleep. See TestAttachMissesOneSite and TestAttachMissesCloud.
+func (l *login) beginWith(ctx context.Context, connect func(context.Context) error) error {
 	defer l.begun.Store(true)
 
 	began := time.Now()
 	for tries := 0; ; tries++ {
-		err := l.Login(ctx)
+		err := connect(ctx)
 		if !l.patient || gat.ClassOf(err) != gat.Transient {
 			return err
 		}

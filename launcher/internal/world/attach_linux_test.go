@@ -3,6 +3,7 @@ package world_test
 import (
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -120,6 +121,27 @@ func TestAttachWhileOffline(t *testing.T) {
 		w.Sleep(20 * second)
 		w.Require(sweep.Attach(), "the run cannot be taken over")
 		sweep.Succeeds()
+	})
+}
+
+// The network returns three minutes after attach has begun. The cluster must not repeat what the instance has finished.
+func TestAttachMissesCloud(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sky := w.Cloud("sky", 20*iaas.Dollar)
+		go das.Occupy(5 * minute)
+		sweep := w.Start(world.Job{Tasks: 2, AtOnce: 1, Takes: minute})
+		sweep.AwaitRented()
+		sweep.AwaitReady(sky)
+		w.Sleep(10 * second)
+		sweep.Launcher().Kill()
+		w.Sleep(2 * minute)
+
+		go w.Laptop.Disconnect(3 * minute)
+		w.Sleep(second)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.Succeeds()
+		w.Require(len(sky.Machines()) == 0, "the instance still runs")
 	})
 }
 

@@ -87,7 +87,8 @@ func (renter *Renter) load() (saved savedRenter, err error) {
 
 // TakeOver replaces [Renter.Start] in a launcher that continues the run of another. The renter then uses and releases
 // the existing instances, but rents no others. The instance with the ID head has run the hub. TakeOver returns
-// [budget.ErrTakenOver] if nothing was rented. After any error, [Renter.Finish] leaves the instances running.
+// [budget.ErrTakenOver] if nothing was rented. After any error, [Renter.Finish] leaves the instances running, and
+// TakeOver may be called again.
 func (renter *Renter) TakeOver(ctx context.Context, head string) error {
 	renter.running.Lock()
 	defer renter.running.Unlock()
@@ -97,6 +98,8 @@ func (renter *Renter) TakeOver(ctx context.Context, head string) error {
 	if err != nil {
 		return err
 	}
+
+	renter.logOut() // of a failed call
 	if renter.client, err = Open(ctx, renter.Gat, renter.config.Name, renter.config.URLs[0], renter.warn); err != nil {
 		return err
 	}
