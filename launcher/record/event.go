@@ -200,6 +200,7 @@ const (
 	WarnAwaitsGuests       WarningCode = "awaits-guests"       // a job has no room, and waits for guests
 	WarnCheckpointLost     WarningCode = "checkpoint-lost"     // a worker or task cannot continue from its newest checkpoint
 	WarnResultsLost        WarningCode = "results-lost"        // finished tasks or workers run again, because no copy of their results is left
+	WarnInstanceLost       WarningCode = "instance-lost"       // the instance that ran a hub has ended, with any results and checkpoints that it held
 	WarnSubstitute         WarningCode = "substitute"          // a result has another name or form, because this machine cannot represent it
 )
 

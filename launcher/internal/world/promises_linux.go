@@ -537,9 +537,12 @@ func (w *World) watch() {
 // checkAtEnd checks the promises that need the whole scenario.
 func (w *World) checkAtEnd() {
 	var setbacks []setback
+	reportsLoss := func(seen record.Warned) bool {
+		return seen.Code == record.WarnCheckpointLost || seen.Code == record.WarnInstanceLost
+	}
 	w.locked(func() {
 		setbacks = slices.DeleteFunc(slices.Clone(w.history.setbacks), func(s setback) bool {
-			return slices.ContainsFunc(s.attempt.run.warnings, func(seen record.Warned) bool { return seen.Code == record.WarnCheckpointLost })
+			return slices.ContainsFunc(s.attempt.run.warnings, reportsLoss)
 		})
 	})
 	for _, s := range setbacks {

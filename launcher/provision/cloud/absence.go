@@ -7,6 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -83,12 +84,12 @@ func (renter *Renter) endingHint() string {
 // warnOfLoss reports the end of the hub's instance, and its reason.
 func (renter *Renter) warnOfLoss(loss budget.Loss) {
 	const consequence = "any results and checkpoints that it held are lost"
+	text := fmt.Sprintf("instance %s, which ran the hub, has ended early%s; %s", loss.ID, format.Because(loss.Ended.Text), consequence)
 	if loss.Expired {
-		text := fmt.Sprintf("instance %s, which ran the hub, has reached the end of its lifetime; %s", loss.ID, consequence)
-		renter.warn(hint.Add(text, renter.lifetimeHint()))
-		return
+		text = fmt.Sprintf("instance %s, which ran the hub, has reached the end of its lifetime; %s", loss.ID, consequence)
+		text = hint.Add(text, renter.lifetimeHint())
 	}
-	renter.warn(fmt.Sprintf("instance %s, which ran the hub, has ended early%s; %s", loss.ID, format.Because(loss.Ended.Text), consequence))
+	renter.Events.Emit(record.Warned{Site: renter.config.Name, Code: record.WarnInstanceLost, Text: text})
 }
 
 // warnOfExposure reports the instances that continue after this launcher, unless [Renter.Finish] has dealt with them.
