@@ -161,7 +161,12 @@ func (s *Site) idleSlots() (n int) {
 		return 0
 	}
 
+	// Only the launcher starts hubs. Without one, several pilots have no common manager; see laptop.md.
 	pilots := s.alive(wire.RolePilot)
+	if len(pilots) > 1 && len(s.alive(wire.RoleHub)) == 0 {
+		return 0
+	}
+
 	for _, p := range pilots {
 		if !p.wasMadeToLeave() {
 			n += p.slots - p.programs()
