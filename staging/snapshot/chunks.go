@@ -57,6 +57,8 @@ func (v *Version) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, 
 
 // LinkBlobs puts the manifest, modification times and chunks of the downloaded snapshot v into dir, each in a file whose
 // name is its digest. The chunks are not copied, so dir must be on the file system of the store.
+//
+//nolint:forbidigo // dir belongs to the hub, and no job writes to it
 func (v *Version) LinkBlobs(dir string) error {
 	return errors.Join(
 		os.WriteFile(filepath.Join(dir, v.Name.Root.String()), v.manifest, 0o600),

@@ -321,12 +321,6 @@ func (l *Launch) finishes() int {
 	return len(slices.DeleteFunc(l.attempts(), func(a *attempt) bool { return !a.finished }))
 }
 
-// synced returns the number of the job's results that are safe in its output directory.
-func (l *Launch) synced() (n int) {
-	l.w.locked(func() { n = len(slices.DeleteFunc(l.attempts(), func(a *attempt) bool { return !a.synced })) })
-	return n
-}
-
 // Warnings returns the warnings that the user has seen.
 func (l *Launch) Warnings() (list []record.Warned) {
 	l.w.locked(func() { list = slices.Clone(l.warnings) })
