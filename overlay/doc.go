@@ -78,7 +78,7 @@
 //	place           a hub with its pilots, as a location for workers
 //	token           the secret with which a process joins a session
 //	guard           the process that kills a worker's processes when the worker or its pilot ends
-//	holder          a node that has a file set; a hub holds the results of pilots that had to leave
+//	holder          a node that has a file set; a hub holds copies of the results that the launcher lacks
 //	growth          the submission of more pilots to a site's queue by its hub
 //
 // # Trust

@@ -106,8 +106,8 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	return &workers{executor: x, offer: offer, gpus: gpus}, nil
 }
 
-// rescues returns the value of [core.Config.Rescues] for a pilot. No launcher could get results from a guest's disk, and
-// the launcher's own machine keeps nothing of a session.
+// rescues returns the value of [core.Config.Rescues] for a pilot. It is false on a guest, whose disk no later launcher
+// can reach, and on the launcher's own machine, where the session's directory is always removed.
 func (d *daemon) rescues() bool { return d.boot.Guest == nil && !d.boot.HangUp }
 
 // startPilot adds the pilot's offer to cfg. It starts to watch the host's load and the files that

@@ -26,7 +26,7 @@ const (
 
 // A StopRequest asks to end a run or a session.
 type StopRequest struct {
-	Now bool `json:"now,omitempty"` // only clean up, and do not wait for workers and their files
+	Now bool `json:"now,omitempty"` // kill the workers at once, and discard the files of unfinished work
 }
 
 // RunTimeout is how long a run's server waits to receive a request, to collect the nodes and links of its

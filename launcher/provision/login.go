@@ -38,7 +38,7 @@ type login struct {
 	lease   time.Duration // how long the site's workers continue without the connection
 	status  *reporter
 	sleeps  *sleep.Watcher // used only by beginWith
-	patient bool           // other sites would repeat the site's work if the first login failed
+	retries bool           // beginWith retries, because other sites would repeat the site's work if the first login failed
 
 	begun atomic.Bool // the first login has succeeded or failed
 
@@ -53,15 +53,16 @@ type login struct {
 // begin logs in for the first time.
 func (l *login) begin(ctx context.Context) error { return l.beginWith(ctx, l.Login) }
 
-// beginWith makes the first contact with the site by calling connect. A patient login repeats that after transient errors,
-// until the site's timeout has passed without a sleep. See TestAttachMissesOneSite and TestAttachMissesCloud.
+// beginWith makes the first contact with the site by calling connect. If l.retries is set, it retries after transient
+// errors until the site's timeout has passed. That timeout restarts when this machine wakes.
+// See TestAttachMissesOneSite and TestAttachMissesCloud.
 func (l *login) beginWith(ctx context.Context, connect func(context.Context) error) error {
 	defer l.begun.Store(true)
 
 	began := time.Now()
 	for tries := 0; ; tries++ {
 		err := connect(ctx)
-		if !l.patient || gat.ClassOf(err) != gat.Transient {
+		if !l.retries || gat.ClassOf(err) != gat.Transient {
 			return err
 		}
 		if l.sleeps.Slept() > 0 {

@@ -182,7 +182,7 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 			lease:    p.cfg.leaseAt(site),
 			status:   status,
 			sleeps:   p.sleeps.Watch(),
-			patient:  hasWorked && othersContinue,
+			retries:  hasWorked && othersContinue,
 			redialed: make(chan struct{}),
 		},
 		ledger:     siteLedger{Ledger: p.deps.Run.Ledger, site: site.Name, local: !traits.Remote},

@@ -75,7 +75,8 @@ func (s *Site) ExpectedHubs() (n int, final bool) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	awaitsInstance := s.traits.Paid && n == 0 && s.earlier != nil && s.earlier.HasHub
+	hadHub := s.earlier != nil && s.earlier.HasHub
+	awaitsInstance := s.traits.Paid && hadHub && n == 0
 	return n, s.deploying == 0 && !awaitsInstance
 }
 

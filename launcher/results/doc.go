@@ -10,8 +10,8 @@
 //	  └──► hub (handover) ──┘        └──► [Outputs.Park]
 //
 // While this machine cannot write (see Outputs.Retry), a set waits at its holder. If the job ends first,
-// or if the pilot cannot send some files, the set is parked: its host stores it until a lease expires, and
-// the run's ledger records where.
+// or if the pilot cannot send some files, the set is parked: its host stores it until a lease expires. A later
+// launcher downloads a complete set from a hub on that host.
 //
 // At the local site, Receive creates hard links to the pilot's files where it can, and downloads the others. The
 // pilot's copy thus remains complete until the launcher has synced its own.

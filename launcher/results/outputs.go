@@ -77,8 +77,10 @@ type Holders interface {
 	// Locate returns where a node runs. It returns [ErrNodeGone] if that is no longer known.
 	Locate(ctx context.Context, node wire.NodeID) (Location, error)
 
+	// Now returns the time on the clock of the launcher's node. The times in a bundle are on that clock.
+	Now() time.Duration
+
 	// RequestRetention asks a node to store undelivered results on its host, and returns their location.
-	Now() time.Duration // returns the clock of the launcher's node, by which bundles give their times
 	RequestRetention(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error)
 }
 

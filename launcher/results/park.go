@@ -44,9 +44,9 @@ func (o *Outputs) Parking() bool { return o.parking.moved.Swap(false) }
 // HasParked reports whether [Outputs.Park] has left results on a host that a later launcher can download.
 func (o *Outputs) HasParked() bool { return o.parking.waiting.Load() }
 
-// Park asks the pilot or hub that has a result set to retain it on a host until a lease expires, and
-// records the location in the run's ledger. It returns that location. The path is empty if the set could
-// not be retained.
+// Park asks the pilot or hub that has a result set to retain it on a host until a lease expires, and returns the
+// location. The path is empty if the set could not be retained. Park records the location in the run's ledger, unless
+// the cleanup finds the set without that.
 func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Undelivered {
 	for {
 		holder := o.holder(set)

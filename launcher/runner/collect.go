@@ -90,7 +90,8 @@ func (j *jobRun) finishCheckpoints(end core.JobEnded) {
 func (r *Runner) continueAtSites(j *jobRun, end core.JobEnded) {
 	saved, isSaved := r.keys.Job(j.name)
 	lostSites := end.Outcome == job.Sites && r.session.AgentsLeft()
-	canContinue := j.handover.possible && j.endedAs == "" && (saved.Sweep || j.job.Resume)
+	sitesWorkAlone := saved.Sweep || j.job.Resume
+	canContinue := j.handover.possible && j.endedAs == "" && sitesWorkAlone
 	if !isSaved || !lostSites || !canContinue {
 		return
 	}
@@ -201,7 +202,7 @@ func (j *jobRun) waitForResults(ctx context.Context, stop Stopper) (core.JobEnde
 	return end, err
 }
 
-// A resultSearch has the hubs offer the results on their hosts, until none remain or none arrive.
+// A resultSearch polls the hubs for the results on their hosts, until none remain or the downloads stall.
 type resultSearch struct {
 	ask       func(context.Context, wire.JobID) (bundles int, complete bool) // see [session.Session.OfferStored]
 	receiving func() bool                                                    // reports whether a download is in progress

@@ -7,7 +7,7 @@ const KindHandover Kind = 0x27
 
 // Handover transfers a [Bundle] to a hub. A pilot sends it when the launcher has not collected the results within
 // a few seconds. A worker's unacknowledged stdout and stderr follow on the stream, and the hub fetches the
-// files from the pilot. The hub answers [Accepted] once it has everything. From then on the hub reports the
+// files from the pilot. The hub answers [Accepted] once it has everything. From then on the hub also reports the
 // results to the job's primary; see [Status] and [TaskReport].
 type Handover struct {
 	Job     JobID         `cbor:"1,keyasint"`

@@ -175,8 +175,8 @@ type Status struct {
 	PID     int32       `cbor:"3,keyasint,omitempty"` // set while the process runs
 	Result  *Result     `cbor:"4,keyasint,omitempty"` // set if and only if State is WorkerExited
 
-	// Of is the pilot that ran the attempt. It is set only when a hub has taken over the pilot's results
-	// and reports them in its place; see [Handover].
+	// Of is the pilot that ran the attempt. It is set only when a hub reports its copy of the pilot's results;
+	// see [Handover].
 	Of NodeID `cbor:"6,keyasint,omitzero"`
 
 	Sandbox Sandbox `cbor:"7,keyasint,omitzero"` // set once the attempt has started in a sandbox

@@ -22,12 +22,12 @@ type appointer struct {
 	managers map[string][]wire.NodeID // the managers of each site, in the order in which they take over
 	hubs     map[string]wire.NodeID   // the first manager, normally the hub, of each site that has a mandate; zero if an earlier launcher gave it
 	hubDied  map[string]bool          // the sites whose first manager has died, and has not been replaced
-	hubDueBy map[string]time.Duration // for those whose hub has died, until when its successor is awaited
+	hubDueBy map[string]time.Duration // by site, the deadline for the successor of a dead hub
 	coverage map[string]SiteCovered   // as last reported for each site
 
 	reconnecting []string // the sites of a sweep's previous launcher that have [job.Terms].Reconnecting
 
-	delivered []uint32 // the finished tasks or ranks that the managers have yet to be told of
+	delivered []uint32 // the delivered tasks or ranks that have not been announced to the managers
 
 	submitted  time.Duration
 	last, next time.Duration // when appointments were last sent, and when they are due

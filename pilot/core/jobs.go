@@ -58,7 +58,7 @@ type primary struct {
 	mandate  *wire.Mandate      // nil on a launcher
 	place    uint8              // see [wire.Advert]
 	closed   *wire.Closed       // the signed Closed message; nil until the job has ended
-	losses   []wire.ResultsLost // on a manager: the lost results, of which the launcher does not know yet
+	losses   []wire.ResultsLost // on a manager: the losses that have not been reported to the launcher
 
 	appointer   *appointer            // chooses the nodes that stand in for this launcher; nil if the job has none
 	membership  *membership.Sequencer // orders the workers' join, leave and election events; nil until a worker makes such a request

@@ -54,7 +54,7 @@ type holder struct {
 	busy    sync.WaitGroup
 }
 
-// A heldJob has bundles of one job that have arrived one after the other, from any pilots. Their files are
+// A heldJob has consecutive bundles of one job, from any of the site's pilots. Their files are
 // in one store, which is removed when all those bundles have been delivered.
 type heldJob struct {
 	id         wire.JobID

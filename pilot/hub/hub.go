@@ -7,7 +7,7 @@
 //     the launcher's join tokens.
 //   - It sends the pilot's binary to compute nodes, and connects the launcher to hosts of the site.
 //   - It submits and cancels batch jobs while the launcher is offline. Package grow decides when.
-//   - It holds the results of pilots that must exit before the launcher has stored them.
+//   - It holds copies of the results that the launcher has not stored yet, and leaves them on its disk when it exits.
 //   - It caches the files that it needs to manage a sweep in place of the launcher.
 //   - It serves inputs that are stored on its host.
 //   - It writes the results of "--out SITE:/PATH" to a directory on its host. Package outdir has the details.
@@ -264,7 +264,7 @@ func (h *Hub) Apply(ctx context.Context, fx core.Effects) {
 	h.caches.apply(ctx, fx)
 }
 
-// Terminated records that a signal ends the hub, whose pilots may continue. It may be called at any time.
+// Terminated records that the hub has received a signal to exit. Its pilots may continue. It may be called at any time.
 func (h *Hub) Terminated() {
 	h.killed.Store(true)
 	h.keepCheckpoints() // SIGKILL may come before Close; see TestInterruptKeepsCheckpoint

@@ -85,7 +85,7 @@ type unit struct {
 	bound     int
 	boundStep int64
 
-	pilot   wire.NodeID // the pilot that runs the rank or task; zero if none is known to
+	pilot   wire.NodeID // the pilot that runs the rank or task; zero if there is none, or it is unknown
 	stopped time.Time   // when the last known attempt ended; zero if that is unknown
 
 	start    start

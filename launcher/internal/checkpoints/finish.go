@@ -88,8 +88,8 @@ func (tr *Tracker) isFetching(since time.Time) bool {
 }
 
 // hasFetched reports whether a hub has listed its checkpoints since the given time, and the output directory has those
-// that a rank or task would start from. A checkpoint does not count if copying or writing it has failed, which the user
-// is told.
+// that a rank or task would start from. It ignores a checkpoint that could not be copied or written, because the user
+// has been warned of that.
 func (tr *Tracker) hasFetched(d *depot, since time.Time) bool {
 	if !d.hasListed() || d.known.Before(since) {
 		return false

@@ -44,7 +44,8 @@ func (s *supply) hasLackedLong() bool {
 	return !s.lacking.IsZero() && time.Since(s.lacking) >= lackDelay
 }
 
-// isSettled reports whether the hub has listed its checkpoints, and has either all that it needs or a lasting lack.
+// isSettled reports whether the hub has listed its checkpoints, and either has all that it needs or has lacked one for
+// lackDelay.
 func (d *depot) isSettled() bool {
 	return d.hasListed() && (d.supply.lacking.IsZero() || d.supply.hasLackedLong())
 }

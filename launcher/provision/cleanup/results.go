@@ -63,8 +63,8 @@ func (g *guard) decide(ctx context.Context, hostName string, r Results) error {
 	return nil
 }
 
-// clean ends the run's processes on a host, and removes its directory from the given bases. The host refuses a directory
-// with undelivered results, until the user gives them up.
+// clean ends the run's processes on a host, and removes its directory from the given bases. A directory with
+// undelivered results remains, unless the user discards them.
 func (g *guard) clean(ctx context.Context, h *host.Host, bases []string, made []record.Resource) error {
 	session := wire.SessionID(g.run.Name)
 	cleaned, err := h.Clean(ctx, session, bases, host.CleanOptions{Discard: g.succeeded})

@@ -19,8 +19,8 @@ type Renting struct {
 	Until   time.Time // an estimate of when they will have started, on this machine's clock; zero if there is none
 }
 
-// update takes the state from a planner, whose time is now. It ignores a small change of the estimate, which would
-// make the run repeat its statement.
+// update copies the state from a planner. The parameter now is the time on the planner's clock.
+// It ignores a small change of the estimate, which would make the run repeat its statement.
 func (r *Renting) update(planner *budget.Planner, now time.Time) {
 	until, pending := planner.RentingUntil()
 	local := time.Now().Add(until.Sub(now)).Round(0)

@@ -154,7 +154,8 @@ type Run interface {
 	// context of [Results.Enter] has ended.
 	Close()
 
-	// HasUnstarted reports whether the job has work without a result, even if its primary has ended it normally.
+	// HasUnstarted reports whether some tasks have no result. That is possible even if the primary has ended the job
+	// normally.
 	HasUnstarted() bool
 
 	// Placement returns what "--out ." needs to know of a closed job, given the names of the sites on this machine. It

@@ -123,7 +123,7 @@ type Effects struct {
 
 	Starts      []Start
 	DroppedJobs []wire.JobID   // jobs whose files can be removed
-	Expired     []wire.JobID   // see the field of this name in package core
+	Expired     []wire.JobID   // those of DroppedJobs whose retention has ended
 	Freed       []int          // slots that workers no longer use
 	Adverts     []*wire.Advert // adverts to sign and send
 	Updates     []Update

@@ -140,7 +140,10 @@ func (h *Handovers) AllStored(hub wire.NodeID) bool {
 	}
 
 	queue := h.tasks.queue
-	return queue == nil || queue.Empty() || (sameHub && queue.Safe())
+	if queue == nil || queue.Empty() {
+		return true
+	}
+	return sameHub && queue.Safe()
 }
 
 // MayRead reports whether a node may fetch the workers' results.

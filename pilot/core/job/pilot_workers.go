@@ -48,7 +48,7 @@ type WorkerSet struct {
 	seq       uint64        // sequence number of the latest state change of a worker
 	evictedAt time.Duration // see [Pilot.Evict]; 0 if the job was not evicted
 	closing   bool          // nothing more is reported; the job is dropped when its processes have exited
-	rescues   rescues       // they delay the removal of a closing job's files
+	rescues   rescues       // a pending rescue delays the removal of a closing job's files
 }
 
 // add adds a worker, to be reported. It returns false if the set already has that attempt.

@@ -80,7 +80,7 @@ type View struct {
 	// can have managers.
 	Silent func(site string) bool
 	// AwaitsHub reports whether the hub of a site has just died, and this launcher has not reached the next one, which
-	// delivers the results on its disk. By default it never has.
+	// delivers the results on its disk. Nil means that it is always false.
 	AwaitsHub func(now time.Duration, site string) bool
 }
 

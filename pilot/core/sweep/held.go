@@ -24,7 +24,7 @@ func (d *Dispatcher) AddHolder(hub wire.NodeID, managers bool) {
 	d.index[hub].rejoined = managers
 }
 
-// A transfer is the way of one bundle to the launcher's disk, from the first report of any copy.
+// A transfer tracks one bundle from the first report of any copy until the bundle is on the launcher's disk.
 type transfer struct {
 	key    bundleKey
 	ran    *pilot         // the pilot that ran the tasks
@@ -64,7 +64,7 @@ func (d *Dispatcher) download(tr *transfer, at *pilot, b wire.Bundle, fx *Effect
 	c.request(fx)
 }
 
-// addSpare records the bundle b at a node as a spare, if another copy is on its way to the launcher's disk.
+// addSpare records the bundle b at a node as a spare, if another copy is being downloaded or recorded.
 func (d *Dispatcher) addSpare(at, ran *pilot, b *wire.Bundle, fx *Effects) {
 	tr := d.transfers[d.keyOf(ran, b)]
 	if tr == nil || at.guest {

@@ -13,7 +13,7 @@ import (
 // being transferred.
 type handover struct {
 	waiting []waitingBundle // the bundles that the launcher may still collect in time, oldest first
-	overdue []uint64        // the bundles that it has not, and whose transfer has yet to start
+	overdue []uint64        // the bundles that the launcher has not collected in time, and whose transfer has not started
 	stored  map[uint64]bool // the bundles that the hub has
 }
 
@@ -55,8 +55,8 @@ func (q *Queue) HandOver(endedBy time.Duration, final bool) (list []wire.Bundle)
 	return list
 }
 
-// WaitingSince returns when the oldest bundle was complete that was too recent for [Queue.HandOver]. It returns false
-// if there is none.
+// WaitingSince returns the completion time of the oldest bundle that [Queue.HandOver] has skipped as too recent. It
+// returns false if there is none.
 func (q *Queue) WaitingSince() (time.Duration, bool) {
 	if len(q.handover.waiting) == 0 {
 		return 0, false
@@ -75,7 +75,7 @@ func (q *Queue) Handed(seq uint64) {
 	q.handover.stored[seq] = true
 }
 
-// HandOverAgain makes [Queue.HandOver] return the bundles once more that the hub has stored.
+// HandOverAgain makes [Queue.HandOver] return the stored bundles again, for a new hub.
 func (q *Queue) HandOverAgain() {
 	h := &q.handover
 	h.overdue = slices.AppendSeq(h.overdue, maps.Keys(h.stored))

@@ -141,7 +141,7 @@ type pilot struct {
 	bulky                       uint64 // number of the newest bundle that is [wire.Bundle.Bulky]
 	gathers                     []gather
 	unrecorded                  []gather // downloaded result bundles that wait for [Dispatcher.Recorded]
-	spares                      []uint64 // numbers of the bundles that are a [spare], ascending
+	spares                      []uint64 // ascending numbers of the bundles that are spares; see [spare]
 
 	clock    clockOffset
 	rtt      time.Duration
