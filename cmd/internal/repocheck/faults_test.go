@@ -36,7 +36,7 @@ var faults = []fault{
 	{"idle instances are not released", "pilot/core/idle.go",
 		" || js.hosting.rented", ""},
 	{"a hub deletes the results of its predecessor", "pilot/hub/holder_journal.go",
-		"!slices.ContainsFunc(records, (*bundleRecord).isUndelivered)", "len(records) > 0"},
+		"if hasRecords(dir) {", "if false {"},
 }
 
 // planted returns the text of the file with the fault.
