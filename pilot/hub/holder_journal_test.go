@@ -96,6 +96,19 @@ func TestJournalInMovedDirectory(t *testing.T) {
 	}
 }
 
+// A directory that cannot be listed may still have undelivered results, so the hub does not remove it.
+func TestUnreadableDirectoryIsKept(t *testing.T) {
+	unreadable := filepath.Join(t.TempDir(), "kept-1") // listing a file fails for root too
+	if err := os.WriteFile(unreadable, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	removeDelivered(unreadable, []*bundleRecord{{}})
+	if _, err := os.Lstat(unreadable); err != nil {
+		t.Errorf("the hub has removed it: %v", err)
+	}
+}
+
 // FuzzJournal reads a record and an index as a hub does that replaces a killed one.
 func FuzzJournal(f *testing.F) {
 	addJournalSeeds(f)
