@@ -86,3 +86,35 @@ func TestAttachKeepsRecordedWorkers(t *testing.T) {
 		}
 	}
 }
+
+// A launcher that only collects for an ended job accepts no other result for a worker that has been delivered.
+func TestCollectionKeepsDeliveredWorker(t *testing.T) {
+	for recorded, want := range map[job.Change]bool{job.Running: true, job.Done: false} {
+		worker := job.EarlierWorker{Attempt: wire.Attempt{Attempt: 1}, Change: recorded, Site: pilotA.Site, Node: pilotA.ID}
+		worker.Exit.Reason = wire.ExitProgram
+		l := attach(t, job.Spec{Want: 2, Program: program, OnlyCollects: true}, worker)
+
+		fx := l.report(pilotA, finishedWorker(0, 99, 1))
+		if got := len(fx.Collects) > 0; got != want {
+			t.Errorf("worker recorded as %v: the launcher downloads a newer attempt: %t, want %t", recorded, got, want)
+		}
+	}
+}
+
+// A site cannot fill the run's record with reports of lost results.
+func TestReportsOfLossesAreLimited(t *testing.T) {
+	const sent = 10_000
+	l := attach(t, job.Spec{Want: 2, Program: program})
+
+	reported := 0
+	for range sent {
+		for _, e := range l.receive(evilHub, &wire.ResultsLost{Job: jobID("J"), Site: evilHub.Site, Count: 1}).Events {
+			if _, ok := e.(core.ResultsLost); ok {
+				reported++
+			}
+		}
+	}
+	if reported == 0 || reported == sent {
+		t.Errorf("the launcher has passed on %d of %d reports", reported, sent)
+	}
+}

@@ -60,6 +60,8 @@ type primary struct {
 	closed   *wire.Closed       // the signed Closed message; nil until the job has ended
 	losses   []wire.ResultsLost // on a manager: the losses that have not been reported to the launcher
 
+	lossReports int // on a launcher: see maxLossReports
+
 	appointer   *appointer            // chooses the nodes that stand in for this launcher; nil if the job has none
 	membership  *membership.Sequencer // orders the workers' join, leave and election events; nil until a worker makes such a request
 	interrupted bool                  // another primary may have ordered such events before membership was set

@@ -37,13 +37,18 @@ func (js *jobs) sendLosses(launcher wire.NodeID, id wire.JobID) {
 	}
 }
 
+// maxLossReports limits the [wire.ResultsLost] messages that a launcher accepts for a job. Each becomes a warning in the
+// run's record.
+const maxLossReports = 1024
+
 // receiveLosses handles the losses that a manager at a site has seen. A guest is never a manager.
 func (js *jobs) receiveLosses(site string, m *wire.ResultsLost) {
 	p := js.primary(m.Job)
-	if p == nil || p.IsManager() {
+	if p == nil || p.IsManager() || p.lossReports == maxLossReports {
 		return
 	}
 	if p.AllowsSite(site) && !wire.IsGuest(site) {
+		p.lossReports++
 		js.out.emit(ResultsLost(*m))
 	}
 }
