@@ -29,8 +29,10 @@ func (j *jobRun) mayLackResults(end core.JobEnded) bool {
 		return false // only the program that has submitted the job could use them
 	}
 
+	// The table of a rerun has the rows of the earlier run, so it does not show that the sweep has ended early.
 	ranToEnd := end.Outcome == job.OK || end.Outcome == job.App || end.Outcome == job.Limit
-	if ranToEnd && !j.run.HasUnstarted() {
+	gaveUp := end.Reason.Code == wire.ReasonTasksFailed && end.Reason.Cause != nil
+	if ranToEnd && !gaveUp && !j.run.HasUnstarted() {
 		return j.outputs.HasParked()
 	}
 	return j.job.Resume || j.handover.begun.Load()

@@ -6,7 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // The search for the results of an ended job lasts while they arrive, and while a site has not answered.
@@ -47,5 +51,26 @@ func TestResultSearch(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// fullTable is a rerun in which every task has a row, because all have failed before.
+type fullTable struct{ kind.Run }
+
+func (fullTable) HasUnstarted() bool { return false }
+
+// A rerun that ends after too many failures has not waited for a silent site, whose results must not be discarded.
+func TestRerunThatEndsEarlyMayLackResults(t *testing.T) {
+	j := new(jobRun)
+	j.run = fullTable{}
+	j.outputs = new(results.Outputs)
+	j.handover = new(handover)
+	j.handover.begun.Store(true)
+
+	for cause, want := range map[wire.ReasonCode]bool{"": false, wire.ReasonMaxFails: true} {
+		reason := wire.Reason{Code: wire.ReasonTasksFailed}.Because(wire.Reason{Code: cause})
+		if got := j.mayLackResults(core.JobEnded{Outcome: job.App, Reason: reason}); got != want {
+			t.Errorf("with the cause %q: mayLackResults = %t, want %t", cause, got, want)
+		}
 	}
 }
