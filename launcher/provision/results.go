@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -78,6 +79,23 @@ func (s *Site) ExpectedHubs() (n int, final bool) {
 	hadHub := s.earlier != nil && s.earlier.HasHub
 	awaitsInstance := s.traits.Paid && hadHub && n == 0
 	return n, s.deploying == 0 && !awaitsInstance
+}
+
+// idleSearchInterval is the time between two searches of [cloudDriver.findResultsIfIdle].
+const idleSearchInterval = time.Minute
+
+// findResultsIfIdle calls findResults while the hub's instance is idle, and a job of the session has ended with results
+// that the launcher may lack. The planner would otherwise release the instance. See TestSessionKeepsInstanceWithResults.
+func (d *cloudDriver) findResultsIfIdle(ctx context.Context, demand budget.Demand) {
+	isIdle := !demand.Unknown && !demand.Busy[d.HubInstance()]
+	if !isIdle || !d.deps.Keys.HasEndedJob() {
+		d.searchedAt = time.Time{}
+		return
+	}
+	if time.Since(d.searchedAt) >= idleSearchInterval {
+		d.findResults(ctx)
+		d.searchedAt = time.Now()
+	}
 }
 
 // findResults brings the ledger's list of the instances with undelivered results up to date. An instance that does not

@@ -116,6 +116,21 @@ func (k *Keys) Runs() []string {
 	return slices.Sorted(maps.Keys(k.Jobs))
 }
 
+// HasEndedJob reports whether a saved job has ended, so that the sites may have its results. The keys may be nil.
+func (k *Keys) HasEndedJob() bool {
+	if k == nil {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, s := range k.Jobs {
+		if s.Ended != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // OthersContinue reports whether a saved job other than that of run has not ended.
 func (k *Keys) OthersContinue(run string) bool {
 	k.mu.Lock()

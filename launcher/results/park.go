@@ -118,10 +118,20 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	}
 
 	attach := "zorilla attach " + cfg.Run
-	if answer.Held && where.Role == wire.RoleHub { // the cleanup finds these results itself
+	isHeld := answer.Held && where.Role == wire.RoleHub
+	if isHeld && where.HubInstance == "" { // the cleanup finds these results itself
 		return record.Undelivered{Host: answer.Host, Path: answer.Dir, Until: until, Fetch: attach}, nil
 	}
-	if !sessiondir.IsPlace(answer.Dir, cfg.Session) { // never record another directory, because gc would remove it
+
+	// An instance needs an entry even for held results, or the run would release it when it is idle. See
+	// TestRunKeepsInstanceWithRetainedResult.
+	dir := filepath.ToSlash(answer.Dir)
+	isOwnDir := path.Base(dir) == sessiondir.Name(cfg.Session)
+	if !isHeld {
+		isOwnDir = sessiondir.IsPlace(answer.Dir, cfg.Session)
+		dir = path.Dir(dir)
+	}
+	if !isOwnDir { // never record another directory, because gc would remove it
 		return none, errors.New("the node returned a directory that is not a results directory")
 	}
 
@@ -129,7 +139,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	defer p.mu.Unlock()
 	at := place{where.Site.Name, answer.Host, answer.Dir}
 	if _, ok := p.places[at]; !ok {
-		what := record.Details{Path: path.Dir(filepath.ToSlash(at.path)), Out: cfg.Out.Path, Until: until}
+		what := record.Details{Path: dir, Out: cfg.Out.Path, Until: until}
 		seq, err := cfg.Ledger.Declare(where.entry(what))
 		if err != nil && where.HubInstance != "" { // only this entry keeps the instance running after the run
 			return none, err
@@ -147,7 +157,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	}
 
 	away := record.Undelivered{Host: at.host, Path: at.path, Until: p.places[at]}
-	if set.ID.IsWorker() {
+	if set.ID.IsWorker() && !isHeld {
 		away.Path += "/" + sessiondir.WorkerName(set.ID.Worker)
 	}
 	away.Fetch = fetchCommand(where, away.Path, cfg.Out.Path)

@@ -279,3 +279,66 @@ func TestResultsArriveBeforeSearch(t *testing.T) {
 		w.Require(r.Exit != record.ExitSites, "attach has failed: %v", r.Err)
 	})
 }
+
+// The user presses Ctrl-C before the network is back, and then kills the command during its cleanup. A later gc leaves
+// the instance that has the results of the night.
+func TestGCAfterKilledCleanup(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky := w.Cloud("sky", 20*iaas.Dollar)
+		sweep := w.Start(world.Job{Tasks: 8, AtOnce: 1, Takes: minute})
+		sweep.AwaitReady(sky)
+		sweep.AwaitStarts(1)
+
+		go w.Laptop.Disconnect(3 * minute)
+		w.CloseLaptop(90 * second)
+		sweep.Abort()
+		w.Sleep(5 * second)
+		sweep.Launcher().Kill()
+		w.Sleep(2 * minute)
+
+		w.GC()
+		sweep.Fetch()
+		requireClean(w, sweep, sky)
+	})
+}
+
+// A job of a session is stopped before the network is back. The session does not release the idle instance that has
+// its results.
+func TestSessionKeepsInstanceWithResults(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky := w.Cloud("sky", 20*iaas.Dollar)
+		session := w.Up(1)
+		sweep := session.Start(world.Job{Tasks: 8, AtOnce: 1, Takes: minute})
+		sweep.AwaitReady(sky)
+		sweep.AwaitStarts(1)
+
+		go w.Laptop.Disconnect(3 * minute)
+		w.CloseLaptop(90 * second)
+		sweep.Interrupt()
+		sweep.Wait()
+		w.Sleep(20 * minute)
+
+		session.Down()
+		sweep.Fetch()
+		requireClean(w, sweep, sky)
+	})
+}
+
+// In the morning the laptop cannot store a result from the hub's instance. The sweep continues at another site, and
+// no longer needs the instance.
+func TestRunKeepsInstanceWithRetainedResult(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab, sky := w.Host("lab", 1), w.Cloud("sky", 20*iaas.Dollar, "after = '15s'")
+		sweep := w.Start(world.Job{Tasks: 2, Takes: minute, FirstTakes: 15 * minute})
+		sweep.AwaitRented()
+		sweep.AwaitReady(lab, sky)
+		sweep.AwaitStarts(2)
+
+		w.Laptop.FailSync(1)
+		w.CloseLaptop(2 * minute)
+		sweep.Wait()
+		sweep.Fetch()
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 2, "%d tasks have started", sweep.Starts())
+	})
+}

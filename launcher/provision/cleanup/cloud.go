@@ -38,6 +38,27 @@ func leftAt(run *record.Dir, site string) []record.Resource {
 	return slices.DeleteFunc(run.Ledger.Open(), func(m record.Resource) bool { return m.Site != site || !m.Leftover() })
 }
 
+// resultsAtCloud returns the ledger entries for the directories on a site's instances that may have undelivered results.
+//
+// The launcher lists those in its cleanup, because gc cannot log in to an instance. If it was killed before that, any hub
+// may have the results of an ended job. See TestGCAfterKilledCleanup.
+func resultsAtCloud(run *record.Dir, site string) []record.Resource {
+	left := leftAt(run, site)
+	listed := slices.DeleteFunc(slices.Clone(left), func(m record.Resource) bool { return !m.HasResults() })
+	keys, err := record.ReadKeys(run.Path)
+	if err != nil || !keys.HasEndedJob() {
+		return listed
+	}
+
+	for _, m := range left {
+		isListed := slices.ContainsFunc(listed, func(other record.Resource) bool { return other.Host == m.Host })
+		if m.Kind == record.KindHub && !isListed {
+			listed = append(listed, m)
+		}
+	}
+	return listed
+}
+
 // cleanCloud removes a run's resources at a cloud, unless results on its instances are to be kept. Files and processes
 // on the instances disappear with the instances.
 func (g *guard) cleanCloud(ctx context.Context, site string, login record.Details) error {
@@ -47,14 +68,14 @@ func (g *guard) cleanCloud(ctx context.Context, site string, login record.Detail
 	}
 	defer client.Close()
 
-	left := leftAt(g.run, site)
-	if !slices.ContainsFunc(left, record.Resource.HasResults) {
+	holders := resultsAtCloud(g.run, site)
+	if len(holders) == 0 {
 		return client.Clean(ctx, g.run)
 	}
 
 	running, err := client.Instances(ctx, g.run)
-	for _, m := range left {
-		if t, ok := running[m.Host]; ok && m.HasResults() {
+	for _, m := range holders {
+		if t, ok := running[m.Host]; ok {
 			err = errors.Join(err, g.decide(ctx, site+"/"+t.ID, Results{Path: m.Details.Path, Until: t.Expires}))
 		}
 	}
