@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
@@ -50,6 +51,23 @@ func TestResults(t *testing.T) {
 			})
 		}
 	})
+}
+
+// Only after a successful run are the results at a hub known to be copies, which gc removes without asking.
+func TestResultsOfEndedRun(t *testing.T) {
+	for _, end := range []record.RunEnded{
+		{Outcome: record.OutcomeOK},
+		{Outcome: record.OutcomeInterrupted, Exit: record.ExitInterrupted},
+		{Outcome: record.OutcomeSites, Exit: record.ExitSites},
+	} {
+		r, _, result := runWithResult(t, t.TempDir(), record.KindDir, false)
+		must(t, r.run.Journal.Write(record.Event{Time: time.Now(), Run: string(session), Data: end}))
+
+		r.gc()
+		if _, err := os.Stat(result); (err == nil) != (end.Exit != 0) {
+			t.Errorf("outcome %s: stat of the result returned %v", end.Outcome, err)
+		}
+	}
 }
 
 // Results in a directory that another user could have made are neither reported nor removed.

@@ -105,6 +105,21 @@ func TestLeavePreservesOtherFiles(t *testing.T) {
 	}
 }
 
+func TestLeaveKeepsUndeliveredResults(t *testing.T) {
+	t.Parallel()
+	d := enter(t, filepath.Join(t.TempDir(), "base"))
+	held := filepath.Join(d.Path, HeldPrefix+"1")
+	if err := os.Mkdir(held, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	makeFile(t, filepath.Join(held, RecordPrefix+"1"))
+
+	leave(t, d)
+	if len(namesIn(t, held)) == 0 {
+		t.Error("the last agent has removed the results")
+	}
+}
+
 // While agents enter and leave concurrently, each one's directory exists until it leaves. No session
 // directory remains at the end.
 func TestConcurrentEnterAndLeave(t *testing.T) {
