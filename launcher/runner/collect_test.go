@@ -74,3 +74,15 @@ func TestRerunThatEndsEarlyMayLackResults(t *testing.T) {
 		}
 	}
 }
+
+// An attach that is refused before it has read the session's keys does not claim that an ended job continues.
+func TestRefusedAttach(t *testing.T) {
+	for _, ended := range []bool{false, true} {
+		j := new(jobRun)
+		j.job.Resume = true
+		j.opts.Saved = &SavedJob{ended: ended}
+		if r := j.refuse(job.Sites, job.ExitSites, nil); r.Continues == ended {
+			t.Errorf("the job has ended: %t; Continues is %t", ended, r.Continues)
+		}
+	}
+}

@@ -202,5 +202,7 @@ func (j *jobRun) refuse(outcome record.Outcome, exit int, err error) Result {
 	if j.withdrawn != "" { // the job's remarks are not shown
 		err = errors.Join(err, errors.New(j.withdrawn))
 	}
-	return Result{Run: j.name, Session: j.sessionID, Outcome: outcome, Exit: exit, Err: err, Continues: j.job.Resume && j.endedAs == ""}
+
+	hasEnded := j.opts.Saved != nil && j.opts.Saved.ended // j.endedAs may not be set yet
+	return Result{Run: j.name, Session: j.sessionID, Outcome: outcome, Exit: exit, Err: err, Continues: j.job.Resume && !hasEnded}
 }
