@@ -346,7 +346,7 @@ func (js *jobs) informSuccessors(now time.Duration, o *managerRole, p *primary) 
 	}
 
 	if js.overlay.Config.Role == wire.RoleHub && !o.Inputs { // only hubs cache the tasks' own input files
-		o.appointPilots(js.overlay, p.Pilots.RunsOn)
+		o.appointPilots(js.overlay, p.Primary)
 	}
 	if o.Gang == nil {
 		return
@@ -361,14 +361,14 @@ func (js *jobs) informSuccessors(now time.Duration, o *managerRole, p *primary) 
 }
 
 // appointPilots makes some of a hub's pilots its successors. They may have started after the launcher left.
-func (r *managerRole) appointPilots(overlay *member.Node, works func(wire.NodeID) bool) {
+func (r *managerRole) appointPilots(overlay *member.Node, p *job.Primary) {
 	var pilots []wire.NodeID
 	for _, l := range overlay.Links() {
 		if overlay.Serves(l) && l.Peer.Site == r.Mandate.Site {
 			pilots = append(pilots, l.Peer.ID)
 		}
 	}
-	r.successors = choosePilots(r.successors, pilots, works)
+	r.successors = choosePilots(r.successors, pilots, p.Pilots.RunsOn)
 	r.successors = r.successors[:min(len(r.successors), wire.MaxManagers-1)]
 
 	before := int(r.Place)
@@ -378,8 +378,22 @@ func (r *managerRole) appointPilots(overlay *member.Node, works func(wire.NodeID
 	for i, id := range r.successors {
 		a := *r.Appointment
 		a.Place = uint8(before + i + 1)
+		if sweep := p.Sweep(); sweep != nil {
+			a.Partition = r.partitionFor(id, sweep)
+		}
 		overlay.Send(id, &a)
 	}
+}
+
+// partitionFor returns the tasks that a pilot runs if it succeeds this hub. With the launcher's whole partition, it would
+// repeat the tasks of pilots that have left, whose results are on the hub's disk. See TestSuccessorSkipsFinishedTasks.
+func (r *managerRole) partitionFor(pilot wire.NodeID, sweep *job.Sweep) wire.TaskSet {
+	left := sweep.Dispatcher().Shares.LeftFor(pilot, r.Partition.Ranges())
+	set := wire.TaskSetOf(left)
+	if len(set.Ranges()) < len(left) {
+		return r.Partition // the ranges do not fit into a message, and repeating tasks is better than omitting some
+	}
+	return set
 }
 
 // heardLeader handles an advert from the primary l on a standby manager. The advert is a heartbeat if l precedes

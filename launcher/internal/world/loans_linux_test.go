@@ -122,6 +122,22 @@ func TestCheckpointSweepLosesHub(t *testing.T) {
 	runLong(t, func(w *world.World) { loseHubAtNight(w, true) })
 }
 
+// A pilot has finished a task and died. Then the hub is killed too. The pilot that takes over must not repeat that task,
+// whose result is on the hub's disk.
+func TestSuccessorSkipsFinishedTasks(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 2, "node_timeout = '1m'")
+		sweep := w.Start(world.Job{Tasks: 5, Takes: minute})
+		sweep.AwaitReady(lab)
+		w.Sleep(10 * second)
+
+		time.AfterFunc(70*second, sweep.Pilot(1).Kill)
+		time.AfterFunc(100*second, lab.AwaitHub().Kill)
+		w.CloseLaptop(9 * minute)
+		sweep.Succeeds()
+	})
+}
+
 // A hub is paused at night, and its pilot turns to the hub of another site. The pilot must return afterwards, because a
 // hub that serves no pilot leaves after ten minutes without the launcher.
 func TestHubStaysAfterPause(t *testing.T) {

@@ -118,6 +118,22 @@ func (sh *Shares) Assigned(partition []wire.Range) (list []wire.Range) {
 	return list
 }
 
+// LeftFor returns those tasks of a manager's partition that its successor must know of. It omits the finished tasks whose
+// results another node stores, because the successor may never hear from that node.
+func (sh *Shares) LeftFor(successor wire.NodeID, partition []wire.Range) (list []wire.Range) {
+	p := sh.index[successor]
+	for _, r := range partition {
+		sh.each(r, func(i uint32) {
+			t := &sh.tasks[i]
+			isOwn := p != nil && t.holder == p.index+1
+			if t.state != taskDone || isOwn {
+				list = appendIndex(list, i)
+			}
+		})
+	}
+	return list
+}
+
 // Stale reports whether many tasks, or long ones, were assigned since the last call of [Shares.Partitions]. If contact
 // is lost before the managers learn of them, those tasks may run twice.
 func (sh *Shares) Stale() bool { return sh.long || sh.moved > sh.slots+sh.left/20 }
