@@ -118,13 +118,14 @@ func (d *SiteDir) call(ctx context.Context, build func(hub wire.NodeID) *wire.Ou
 	defer cancel()
 	defer context.AfterFunc(d.open, cancel)()
 
-	var deadline time.Time
+	var waited time.Duration // summed over the tries, so that a sleep of this machine hardly counts
 	for pause := writeBackoff.First / 4; ; pause = min(2*pause, reopenEvery) {
 		hub, err := d.cfg.Hub(ctx)
 		if err != nil {
 			return nil, d.failure(wire.OutSource, err)
 		}
 
+		tried := time.Now()
 		reply, err := d.openAt(ctx, hub)
 		if err == nil && reply.Error != "" {
 			return nil, d.failure(cmp.Or(reply.Fault, wire.OutRefused), errors.New(reply.Error))
@@ -139,11 +140,10 @@ func (d *SiteDir) call(ctx context.Context, build func(hub wire.NodeID) *wire.Ou
 			return nil, gat.SiteErrorf(d.cfg.Path.Site, "%s", reply.Error)
 		case err == nil:
 			return nil, d.failure(reply.Fault, errors.New(reply.Error))
-		case deadline.IsZero():
-			deadline = time.Now().Add(hubTimeout)
 		}
 
-		if time.Now().After(deadline) || !backoff.Sleep(ctx, pause) {
+		waited += min(time.Since(tried), answerTimeout) + pause
+		if waited > hubTimeout || !backoff.Sleep(ctx, pause) {
 			return nil, d.failure(wire.OutSource, err)
 		}
 	}

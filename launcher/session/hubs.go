@@ -33,7 +33,7 @@ type Hubs struct {
 
 // Await waits until the hub of a site is up, and returns its ID.
 func (h Hubs) Await(ctx context.Context, site string) (hub wire.NodeID, err error) {
-	for began := time.Now(); time.Since(began) < hubTimeout; {
+	for range hubTimeout / retryEvery { // count the polls, because this machine may sleep
 		var known []wire.Peer
 		if err := errors.Join(h.failure(site), h.agent.Call(ctx, func(_ time.Duration, n *core.Node) { known = n.Peers() })); err != nil {
 			return hub, err

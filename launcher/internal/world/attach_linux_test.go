@@ -124,6 +124,23 @@ func TestAttachWhileOffline(t *testing.T) {
 	})
 }
 
+// The laptop sleeps while attach waits for the hub that stores the results. The sleep does not count as a timeout.
+func TestAttachSleepsBeforeHubAnswers(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Host("lab", 1)
+		lab.SlowDown(world.Slowness{Login: 2 * second})
+		sweep := w.Start(world.Job{Tasks: 2, Takes: minute, OutAt: "lab"})
+		sweep.AwaitReady(lab)
+		sweep.Launcher().Kill()
+		w.Sleep(minute)
+
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		w.Sleep(second)
+		w.CloseLaptop(12 * minute)
+		sweep.Succeeds()
+	})
+}
+
 // The network returns three minutes after attach has begun. The cluster must not repeat what the instance has finished.
 func TestAttachMissesCloud(t *testing.T) {
 	runLong(t, func(w *world.World) {
