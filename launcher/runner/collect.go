@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -140,6 +141,9 @@ const (
 
 	// collectStall is how long the launcher waits for results that a hub has, but does not report.
 	collectStall = 30 * time.Second
+
+	// collectSilence is how long the launcher waits for a site that has neither answered nor failed.
+	collectSilence = 10 * time.Minute
 )
 
 // offerBackoff paces the requests of [jobRun.waitAfterTakeOver]. Its pauses are shorter than a sweep's roll call.
@@ -196,6 +200,9 @@ func (j *jobRun) waitForResults(ctx context.Context, stop Stopper) (core.JobEnde
 	switch {
 	case j.session.EarlierFailure() != nil:
 		return failed, j.session.EarlierFailure()
+	case !search.complete:
+		err := fmt.Errorf("a site has not listed its results for %s", format.FormatDuration(collectSilence))
+		return failed, hint.Errorf(err, "try again with zorilla attach %s", j.name)
 	case wereListed && !hadResults && !hadCheckpoints:
 		return failed, errors.New("the results that the run had left at its sites have expired or were removed")
 	case j.endedAs != job.Interrupted:
@@ -209,8 +216,9 @@ type resultSearch struct {
 	ask       func(context.Context, wire.JobID) (bundles int, complete bool) // see [session.Session.OfferStored]
 	receiving func() bool                                                    // reports whether a download is in progress
 
-	found bool // some hub has had results
-	ended bool // run has returned true
+	found    bool // some hub has had results
+	complete bool // every site has answered the last poll, or has failed
+	ended    bool // run has returned true
 }
 
 // run returns when the search has ended, or returns false if ctx ends first. Ending too early loses nothing that a hub
@@ -222,13 +230,18 @@ func (s *resultSearch) run(ctx context.Context, id wire.JobID) bool {
 		s.found = s.found || bundles > 0
 
 		quiet += collectPoll
-		if !complete || bundles != last || s.receiving() {
+		hasChanged := complete != s.complete || bundles != last
+		if hasChanged || s.receiving() {
 			quiet = 0
 		}
 		last = bundles
+		s.complete = complete
 
 		limit := collectQuiet
-		if bundles > 0 {
+		switch {
+		case !complete:
+			limit = collectSilence
+		case bundles > 0:
 			limit = collectStall
 		}
 		s.ended = quiet >= limit

@@ -54,6 +54,22 @@ func TestResultSearch(t *testing.T) {
 	}
 }
 
+// A hub that never answers does not make attach wait for ever.
+func TestResultSearchGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := resultSearch{
+			ask:       func(context.Context, wire.JobID) (int, bool) { return 0, false },
+			receiving: func() bool { return false },
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+
+		if !s.run(ctx, wire.JobID{}) || s.complete {
+			t.Errorf("got %+v, want a search that has ended without an answer", s)
+		}
+	})
+}
+
 // fullTable is a rerun in which every task has a row, because all have failed before.
 type fullTable struct{ kind.Run }
 
