@@ -59,6 +59,7 @@ type jobRun struct {
 	meter     *session.Meter
 	explainer *failure.Explainer
 	requests  stopRequests
+	cutShort  bool           // the launcher has stopped waiting for the results of a stopped job
 	resumable bool           // another launcher can take the job over
 	endedAs   record.Outcome // set by [takeOver.reopen] if the job has ended under an earlier launcher; see collect.go
 

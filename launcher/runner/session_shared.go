@@ -63,7 +63,10 @@ func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.Jo
 	j.finishCheckpoints(end)
 	r.remove(j)
 	r.recordEnd(j, end)
-	j.resumable = j.outputs.HasParked() && j.mayLackResults(end) // the session's cleanup asks the sites for the rest
+
+	// Only the session's cleanup asks the sites, so mention their results only if there is a sign of some.
+	missedSite := j.cutShort || end.TimedOut || end.Outcome == record.OutcomeSites
+	j.resumable = (missedSite || j.outputs.HasParked()) && j.mayLackResults(end)
 
 	if err != nil && end.Outcome == record.OutcomeSites {
 		err = r.addHint(err)

@@ -77,6 +77,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 				timeout = timing.After(ctx, parkTimeout)
 				continue
 			}
+			j.cutShort = true
 			j.primary.stop(job.Interrupted, false)
 			if hurried {
 				return interrupted, nil

@@ -121,7 +121,9 @@ func (s *Session) AgentsLeft() bool {
 
 // ResultsLeft reports whether a site has kept undelivered results in the session's clean-up, or could not be asked.
 func (s *Session) ResultsLeft() bool {
-	return s.AgentsLeft() || s.ListsResults()
+	// A queue without a hub has no entries for agents, but only for their batch jobs.
+	isBatchJob := func(m record.Resource) bool { return m.Kind.IsJob() }
+	return s.AgentsLeft() || s.ListsResults() || slices.ContainsFunc(s.cfg.Record.Ledger.Open(), isBatchJob)
 }
 
 // ListsResults reports whether the ledger lists a directory with undelivered results.

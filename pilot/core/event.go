@@ -117,6 +117,8 @@ type JobEnded struct {
 	// Idle is the core time for which slots were reserved for the job but unused, while the job waited for
 	// more slots.
 	Idle time.Duration
+
+	TimedOut bool // see [job.End]
 }
 
 // SlotsBorrowed reports that a pilot on a busy host is going to run workers of a job at the lowest

@@ -404,7 +404,7 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 
 	js.hosting.absorb(now)
 	if end != nil {
-		js.out.emit(JobEnded{p.id, end.Outcome, end.Exit, end.Reason, p.Counts().Idle})
+		js.out.emit(JobEnded{p.id, end.Outcome, end.Exit, end.Reason, p.Counts().Idle, end.TimedOut})
 		if js.overlay.Board.Close(p.id, js.overlay.Config.ID) {
 			js.overlay.Flood(js.overlay.Config.ID, js.signedEnd(p))
 		}

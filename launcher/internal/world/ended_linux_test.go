@@ -315,7 +315,7 @@ func TestSessionKeepsInstanceWithResults(t *testing.T) {
 		go w.Laptop.Disconnect(3 * minute)
 		w.CloseLaptop(90 * second)
 		sweep.Interrupt()
-		sweep.Wait()
+		w.Require(sweep.Wait().Resumable, "the job does not say that its site may have results")
 		w.Sleep(20 * minute)
 
 		session.Down()

@@ -76,6 +76,7 @@ func (p *Primary) Tick(now time.Duration, fx *Effects) {
 		p.reportLingering(now, fx)
 	}
 	if p.awaitsStop() && now >= p.state.stopDeadline {
+		p.state.stopping.TimedOut = true
 		p.close(now, *p.state.stopping, fx)
 	}
 

@@ -65,6 +65,8 @@ type End struct {
 	Outcome Outcome
 	Exit    int         // exit status for the user
 	Reason  wire.Reason // zero if the job succeeded
+
+	TimedOut bool // the job was stopped, and some pilot had not reported its results by the deadline
 }
 
 // Sandboxed reports that a pilot has begun to run the job's workers in a sandbox.
