@@ -155,6 +155,14 @@ func (w *World) notePilotEnd(p *Process) {
 	})
 }
 
+// wasStranded applies the exception of [World.notePilotEnd] to a pilot that still runs, although its wall time has ended.
+// Such a pilot has been paused, and cannot tell whether the scheduler's signal ended its task. The caller holds w.mu.
+func (a *attempt) wasStranded() bool {
+	p := a.pilot
+	isOverdue := !p.deadline.IsZero() && time.Now().After(p.deadline)
+	return a.finished && isOverdue && p.alive() && p.hasHub.longestSince(a.ended) <= handOverTime
+}
+
 // reachesHub reports whether a pilot could hand results to a hub now. The caller holds w.mu.
 func (p *Process) reachesHub() bool {
 	canTake := func(hub *Process) bool {
