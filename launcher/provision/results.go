@@ -98,6 +98,14 @@ func (d *cloudDriver) findResultsIfIdle(ctx context.Context, demand budget.Deman
 	}
 }
 
+// missedEarlierHub reports whether the previous launcher's hub may have results, and this launcher has not got as far as
+// any instance that it could ask. See TestAttachIsStoppedBeforeInstanceAnswers.
+func (d *cloudDriver) missedEarlierHub() bool {
+	hadHub := d.earlier != nil && d.earlier.HasHub
+	hasReached := slices.ContainsFunc(d.allHosts(), func(h *siteHost) bool { return h.startedHub.Load() })
+	return hadHub && !hasReached && !d.owner.discards.Load()
+}
+
 // findResults brings the ledger's list of the instances with undelivered results up to date. An instance that does not
 // answer may have results if it has run the hub, or is listed already.
 func (d *cloudDriver) findResults(ctx context.Context) {

@@ -141,6 +141,30 @@ func TestAttachSleepsBeforeHubAnswers(t *testing.T) {
 	})
 }
 
+// The user stops attach before it has logged in to the instance, so nobody has asked that for results.
+func TestAttachIsStoppedBeforeInstanceAnswers(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky := w.Cloud("sky", 20*iaas.Dollar)
+		job := w.Start(world.Job{Takes: minute})
+		job.AwaitRented()
+		job.AwaitReady(sky)
+		job.Launcher().Kill()
+		w.Sleep(2 * minute)
+
+		go sky.Machines()[0].Disconnect(20 * second)
+		w.Sleep(second)
+		w.Require(job.Attach(), "the run cannot be taken over")
+		w.Sleep(second)
+		job.Abort()
+		job.Wait()
+		w.Require(len(sky.Machines()) == 1, "the instance with the result was terminated")
+
+		w.Sleep(20 * second)
+		job.Fetch()
+		requireClean(w, job, sky)
+	})
+}
+
 // The network returns three minutes after attach has begun. The cluster must not repeat what the instance has finished.
 func TestAttachMissesCloud(t *testing.T) {
 	runLong(t, func(w *world.World) {

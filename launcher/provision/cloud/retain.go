@@ -17,6 +17,16 @@ import (
 // errRetained is the reason why a site with undelivered results is not cleaned.
 var errRetained = errors.New("instances with undelivered results are still running")
 
+// Spare makes [Renter.Finish] leave all instances running if the site still has a head. Use it if they may have results
+// that the ledger does not list.
+func (renter *Renter) Spare() { renter.spared.Store(true) }
+
+// isSpared reports whether [Renter.Spare] applies. The renter must have a planner.
+func (renter *Renter) isSpared() (spared bool) {
+	renter.locked(func(time.Time) { spared = renter.spared.Load() && renter.plan.Head() != "" })
+	return spared
+}
+
 // retain returns the IDs of the instances that store undelivered results, and stops their idle timers. The two timers
 // for the lifetime continue, so the spending cap holds.
 func (renter *Renter) retain(ctx context.Context) map[string]bool {
