@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 )
 
@@ -134,6 +135,21 @@ func TestSuccessorSkipsFinishedTasks(t *testing.T) {
 		time.AfterFunc(70*second, sweep.Pilot(1).Kill)
 		time.AfterFunc(100*second, lab.AwaitHub().Kill)
 		w.CloseLaptop(9 * minute)
+		sweep.Succeeds()
+	})
+}
+
+// The hub is killed at night, and a pilot takes over. The launcher reaches the other pilot first, and takes its results.
+func TestLauncherReturnsToSuccessor(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky := w.Cloud("sky", 200*iaas.Dollar, "node_timeout = '1m'")
+		sweep := w.Start(world.Job{Tasks: 6, AtOnce: 2, Takes: minute})
+		sweep.AwaitRented()
+		sweep.AwaitReady(sky)
+		sweep.AwaitStarts(2)
+
+		time.AfterFunc(150*second, sky.AwaitHub().Kill)
+		w.CloseLaptop(7 * minute)
 		sweep.Succeeds()
 	})
 }

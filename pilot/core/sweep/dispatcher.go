@@ -158,8 +158,14 @@ func (d *Dispatcher) Lost(now time.Duration, id wire.NodeID, why wire.Reason, fx
 	}
 	d.Deaths.lost(now, p, why, cmp.Or(p.took, d.took), fx)
 	d.lose(p)
-	if n := d.loseResults(p); n > 0 {
-		fx.Losses = append(fx.Losses, Loss{d.sites[id], n, cmp.Or(why, wire.Reason{Code: wire.ReasonUnknownJob})})
+
+	// A launcher that returns reaches the nodes one by one. A pilot may have given it its results, and then have left or
+	// stopped answering this manager. Those tasks must not run again. See TestManagerRepeatsOnlyLostResults.
+	hasMovedOn := why.IsZero() || why.Code == wire.ReasonNoWork || why.Code == wire.ReasonRunOver
+	if !hasMovedOn {
+		if n := d.loseResults(p); n > 0 {
+			fx.Losses = append(fx.Losses, Loss{d.sites[id], n, why})
+		}
 	}
 
 	// A provider can report the end of an instance before the hub that has its results is reachable.

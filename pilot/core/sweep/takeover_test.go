@@ -227,3 +227,20 @@ func TestTasksOfUnreachedSite(t *testing.T) {
 	check(3*time.Minute+time.Second, wire.Range{First: 4, Count: 2})
 	check(4 * time.Minute)
 }
+
+// A manager repeats the finished tasks of a pilot that has died, but not of one that has moved on to the launcher.
+func TestManagerRepeatsOnlyLostResults(t *testing.T) {
+	for why, wantWaiting := range map[wire.ReasonCode]int{wire.ReasonKilled: 1, "": 0, wire.ReasonNoWork: 0, wire.ReasonRunOver: 0} {
+		d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 1, Run: []wire.Range{{Count: 1}}, Manager: true}, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		rejoinAndReport(d, 1, nil, exited(0, 1, 0))
+
+		fx := new(sweep.Effects)
+		d.Lost(2*time.Second, wire.NodeID{1}, wire.Reason{Code: why}, fx)
+		if got := d.Summary(); got.Waiting != wantWaiting || len(fx.Losses) != wantWaiting {
+			t.Errorf("after %q: got %+v and the losses %v, want %d waiting", why, got, fx.Losses, wantWaiting)
+		}
+	}
+}
