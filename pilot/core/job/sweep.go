@@ -221,7 +221,7 @@ func (s *Sweep) next() (time.Duration, bool)          { return s.tasks.Next() }
 func (s *Sweep) discardStopped(time.Duration, *Effects) { s.tasks.DiscardStopped() }
 
 func (s *Sweep) pilotLost(now time.Duration, m *member, why wire.Reason, fx *Effects) {
-	if !m.ranWorker && !why.IsZero() {
+	if !m.ranWorker && !sweep.HasMovedOn(why) {
 		why = wire.Reason{Code: wire.ReasonUnknownAttempt} // no task has started, so none can be the cause
 	}
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Lost(now, m.id, why, sx) })

@@ -161,8 +161,7 @@ func (d *Dispatcher) Lost(now time.Duration, id wire.NodeID, why wire.Reason, fx
 
 	// A launcher that returns reaches the nodes one by one. A pilot may have given it its results, and then have left or
 	// stopped answering this manager. Those tasks must not run again. See TestManagerRepeatsOnlyLostResults.
-	hasMovedOn := why.IsZero() || why.Code == wire.ReasonNoWork || why.Code == wire.ReasonRunOver
-	if !hasMovedOn {
+	if !HasMovedOn(why) {
 		if n := d.loseResults(p); n > 0 {
 			fx.Losses = append(fx.Losses, Loss{d.sites[id], n, why})
 		}
@@ -172,6 +171,11 @@ func (d *Dispatcher) Lost(now time.Duration, id wire.NodeID, why wire.Reason, fx
 	if p.paid {
 		d.Shares.withholdRequeued()
 	}
+}
+
+// HasMovedOn reports whether a reason for [Dispatcher.Lost] means that the pilot has left in order, or has forgotten the job.
+func HasMovedOn(why wire.Reason) bool {
+	return why.IsZero() || why.Code == wire.ReasonNoWork || why.Code == wire.ReasonRunOver
 }
 
 // review applies the policies for failed tasks, unless the sweep's state is incomplete or no longer matters.
