@@ -254,7 +254,12 @@ func TestDetachedAtTheEnd(t *testing.T) {
 	}
 	unblockLogins(b, head)
 	o := b.Options("[site.none]\nurl = \"local:\"\n")
-	report, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{r.Run}, State: o.State, Access: sites.Access{Backends: o.Backends, Dial: o.Dial, Home: o.Home, Ask: u.Ask}})
+	report, err := cleanup.Run(t.Context(), cleanup.Options{
+		Runs:    []string{r.Run},
+		State:   o.State,
+		Access:  sites.Access{Backends: o.Backends, Dial: o.Dial, Home: o.Home, Ask: u.Ask},
+		Discard: func(context.Context, string, []string) bool { return true }, // the site may have results, so gc asks
+	})
 	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 {
 		t.Errorf("gc returned %+v, error %v; want no leftovers", report, err)
 	}
