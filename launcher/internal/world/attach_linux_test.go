@@ -165,7 +165,7 @@ func TestAttachIsStoppedBeforeInstanceAnswers(t *testing.T) {
 	})
 }
 
-// The network returns three minutes after attach has begun. The cluster must not repeat what the instance has finished.
+// The network returns three minutes after attach has begun. The cluster must not rerun the cloud's finished task.
 func TestAttachMissesCloud(t *testing.T) {
 	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 1)

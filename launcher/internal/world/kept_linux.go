@@ -159,8 +159,9 @@ func (w *World) notePilotEnd(p *Process) {
 // Such a pilot has been paused, and cannot tell whether the scheduler's signal ended its task. The caller holds w.mu.
 func (a *attempt) wasStranded() bool {
 	p := a.pilot
-	isOverdue := !p.deadline.IsZero() && time.Now().After(p.deadline)
-	return a.finished && isOverdue && p.alive() && p.hasHub.longestSince(a.ended) <= handOverTime
+	isOverdue := p.alive() && !p.deadline.IsZero() && time.Now().After(p.deadline)
+	lackedHub := p.hasHub.longestSince(a.ended) <= handOverTime
+	return a.finished && isOverdue && lackedHub
 }
 
 // reachesHub reports whether a pilot could hand results to a hub now. The caller holds w.mu.
