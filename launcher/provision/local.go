@@ -246,8 +246,8 @@ func (localDriver) exists(_ context.Context, _ *siteHost, dir host.Dir) bool {
 	return disk.CheckDir(dir.Path()) == nil
 }
 
-// remove needs no shell, which Windows lacks. The session's directory has no undelivered results, because only a hub
-// stores them there.
+// remove needs no shell, which Windows lacks. Undelivered results in the session's directory belong to another site
+// on this machine, whose cleanup reports them.
 func (localDriver) remove(ctx context.Context, h *siteHost) (c host.Cleaned, err error) {
 	mayBeInSetup := len(h.site.config.Setup) > 0
 	if ids := h.processes(); len(ids) > 0 && (mayBeInSetup || !agentsLeave(ctx, h)) {

@@ -105,18 +105,42 @@ func TestLeavePreservesOtherFiles(t *testing.T) {
 	}
 }
 
-func TestLeaveKeepsUndeliveredResults(t *testing.T) {
+// A pilot shares the hub's directory if its node is the login node, or if the launcher runs there and has a local site.
+// The pilot's cleanup may come after the hub's.
+func TestUndeliveredResultsRemain(t *testing.T) {
 	t.Parallel()
-	d := enter(t, filepath.Join(t.TempDir(), "base"))
-	held := filepath.Join(d.Path, HeldPrefix+"1")
-	if err := os.Mkdir(held, 0o700); err != nil {
-		t.Fatal(err)
+	kill := func(d *Dir) {
+		filelock.Release(d.lock)
+		if d.shield != nil {
+			d.shield.Close()
+		}
 	}
-	makeFile(t, filepath.Join(held, RecordPrefix+"1"))
+	for name, clean := range map[string]func(*Dir) error{
+		"last agent": (*Dir).Leave,
+		"reaper": func(d *Dir) error {
+			kill(d)
+			return ReaperMain(strings.NewReader(""), d.Path, d.suffix)
+		},
+		"local site": func(d *Dir) error {
+			kill(d)
+			return Remove(d.base, "abcdefgh")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := enter(t, filepath.Join(t.TempDir(), "base"))
+			held := filepath.Join(d.Path, HeldPrefix+"1")
+			if err := os.Mkdir(held, 0o700); err != nil {
+				t.Fatal(err)
+			}
+			makeFile(t, filepath.Join(held, RecordPrefix+"1"))
 
-	leave(t, d)
-	if len(namesIn(t, held)) == 0 {
-		t.Error("the last agent has removed the results")
+			if err := clean(d); err != nil {
+				t.Error(err)
+			}
+			if len(HeldRecords(d.Path)) == 0 {
+				t.Error("the results were removed")
+			}
+		})
 	}
 }
 

@@ -58,9 +58,9 @@ func ReaperMain(pipe io.Reader, dir, suffix string) error {
 	return err
 }
 
-// removeDead removes the files of a dead agent from a session directory, and the directory too if
-// no other agent uses it. If one does, the error matches [filelock.ErrLocked]. That agent may be the
-// dead one, whose files the kernel has not closed yet.
+// removeDead removes the files of a dead pilot from a session directory. It removes the directory too, unless that has
+// undelivered results or another agent uses it. In the latter case the error matches [filelock.ErrLocked]. That agent
+// may be the dead one, whose files the kernel has not closed yet.
 func removeDead(dir, suffix string) error {
 	f, err := os.OpenFile(filepath.Join(dir, LockName), os.O_RDWR|OpenNoFollow, 0o600)
 	if errors.Is(err, os.ErrNotExist) {
@@ -71,16 +71,16 @@ func removeDead(dir, suffix string) error {
 	}
 	defer filelock.Release(f)
 
-	if err := filelock.Try(f, filelock.Exclusive); err != nil {
-		own, _ := filepath.Glob(filepath.Join(dir, "*-"+suffix))
-		own = append(own, filepath.Join(dir, temporaryName(suffix)))
-		for _, path := range own {
-			disk.Remove(path) //nolint:errcheck // the last agent to leave removes the rest
-		}
-		return err
+	own, _ := filepath.Glob(filepath.Join(dir, "*-"+suffix))
+	own = append(own, filepath.Join(dir, temporaryName(suffix)))
+	for _, path := range own {
+		disk.Remove(path) //nolint:errcheck // a leftover is removed with the directory
 	}
 
-	err = removeLocked(dir, f)
+	if err := filelock.Try(f, filelock.Exclusive); err != nil {
+		return err
+	}
+	err = removeUnlessHeld(dir, f)
 	os.Remove(filepath.Dir(dir)) // succeeds only if the directory is empty
 	return err
 }

@@ -26,6 +26,7 @@ var ErrInUse = errors.New("a process of the session is still running")
 
 // Remove removes a session's directory from a base directory on this machine, and the base too if that is then
 // empty. It kills the workers that dead pilots have left. It does not stop a pilot, so the caller must do that first.
+// A directory with undelivered results remains, for the cleanup of the site whose hub has stored them.
 // It is not an error if the directory does not exist, or if another user has taken its path.
 func Remove(base string, session wire.SessionID) error {
 	if err := session.Validate(); err != nil {
@@ -106,5 +107,5 @@ func removeUnused(path string) error {
 	if err == nil && process.AnyInUse(path) {
 		return fmt.Errorf("%s: %w", path, ErrInUse)
 	}
-	return removeLocked(path, lock) // reports the files that RemoveStale could not remove
+	return removeUnlessHeld(path, lock) // reports the files that RemoveStale could not remove
 }
