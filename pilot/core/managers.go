@@ -50,6 +50,13 @@ type death struct {
 	at  time.Duration
 }
 
+// updateAssigned records in the appointment which tasks the pilots have now.
+func (o *managerRole) updateAssigned(sweep *job.Sweep) {
+	a := *o.Appointment // the sender of the message may still use the original
+	a.Assigned = sweep.Assigned(a.Partition.Ranges())
+	o.Appointment = &a
+}
+
 // takeOverAt returns when this node takes over the job. Each standby manager waits two heartbeat
 // intervals longer than its living predecessor.
 //
@@ -252,6 +259,9 @@ func (js *jobs) resign(id wire.JobID) {
 		js.managerRole(id).setRanks(gang.Ranks(p.mandate))
 		fx := js.out.effects()
 		fx.Resignations = append(fx.Resignations, id)
+	} else {
+		// The launcher may leave again before it renews the appointment. See TestSuspendedDuringBriefWake.
+		js.managerRole(id).updateAssigned(p.Sweep())
 	}
 	js.primaries = slices.DeleteFunc(js.primaries, func(other *primary) bool { return other == p })
 	js.overlay.Board.Withdraw(id, js.overlay.Config.ID)

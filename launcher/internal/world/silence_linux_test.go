@@ -40,6 +40,25 @@ func TestSuspendedWhileAway(t *testing.T) {
 	})
 }
 
+// The tasks start at night. The laptop then wakes just long enough for the hub to resign, but not to appoint it again.
+func TestSuspendedDuringBriefWake(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 3)
+		go das.Occupy(minute)
+		sweep := w.Start(world.Job{Tasks: 4, Takes: minute})
+		sweep.AwaitReady(das)
+
+		time.AfterFunc(150*second, func() { das.Suspend(8 * minute) })
+		w.CloseLaptop(5 * minute)
+		for len(world.Events[record.PilotChanged](sweep)) < 2 { // the hub, and then the pilot
+			w.Sleep(10 * time.Millisecond)
+		}
+		w.CloseLaptop(7 * minute)
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 4, "%d starts for four tasks", sweep.Starts())
+	})
+}
+
 // The login node kills the hub again and again, and the batch job continues.
 func TestReapedHub(t *testing.T) {
 	run(t, func(w *world.World) {

@@ -41,6 +41,12 @@ func (s *Sweep) Heard(site string, at time.Duration) { s.tasks.Takeover.Heard(si
 // maxAssignedRanges keeps an appointment within one frame.
 const maxAssignedRanges = 2000
 
+// Assigned returns the value of [wire.Appointment.Assigned] for a partition.
+func (s *Sweep) Assigned(partition []wire.Range) wire.TaskSet {
+	assigned := s.tasks.Shares.Assigned(partition)
+	return wire.TaskSetOf(assigned[:min(len(assigned), maxAssignedRanges)])
+}
+
 // Appointments divides the unfinished tasks and the workers among sites, which must have the same order in
 // every call. near lists the sites whose pilots stop when the launcher does. The caller signs
 // the mandates.
@@ -89,8 +95,7 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 		a.Queue = sites[i].Queue || working[i] == 0 && weights[i] > 0
 		a.Tasks = uint32(spec.Sweep.Tasks)
 		a.Partition = wire.TaskSetOf(partition)
-		assigned := s.tasks.Shares.Assigned(partition)
-		a.Assigned = wire.TaskSetOf(assigned[:min(len(assigned), maxAssignedRanges)])
+		a.Assigned = s.Assigned(partition)
 		a.Inputs = spec.Sweep.Inputs
 		a.Retries = uint32(spec.Sweep.Retries)
 		a.MaxFails = uint32(s.tasks.Shares.FailsLeft())
