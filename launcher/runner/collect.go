@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -63,11 +64,12 @@ func (r *Runner) recordEnd(j *jobRun, end core.JobEnded) {
 
 // finishCheckpoints lets the hubs delete the checkpoints of an ended job, except those that the output directory may lack.
 func (j *jobRun) finishCheckpoints(end core.JobEnded) {
-	tracker := j.follower.Tracker()
-	if tracker == nil {
-		return
+	var unfetched checkpoints.Unfetched
+	if tracker := j.follower.Tracker(); tracker != nil {
+		unfetched = tracker.Finish(timing.Background(j.agent.System().Timers()), j.mayLackResults(end))
+	} else if j.job.Resume && len(j.job.Checkpoint) > 0 { // this launcher has asked no hub
+		unfetched.Kept = j.session.EarlierHubs()
 	}
-	unfetched := tracker.Finish(timing.Background(j.agent.System().Timers()), j.mayLackResults(end))
 
 	for _, name := range unfetched.Kept {
 		text := "site " + name + " may have newer checkpoints than the output directory"

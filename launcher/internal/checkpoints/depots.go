@@ -291,6 +291,17 @@ func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply) {
 	}
 }
 
+// noteDown records that a hub has ended. It warns at once if checkpoints may be lost, because a launcher that takes over
+// would find a working hub. See TestLostHubIsReportedAtOnce.
+func (tr *Tracker) noteDown(d *depot) {
+	if !d.down && d.isOutdated() && !tr.stopped.Load() {
+		text := "the hub of site " + d.hub.Site + " may have received newer checkpoints while this machine was away; those are lost unless their pilots are still running"
+		tr.Emit(record.Warned{Code: record.WarnCheckpointLost, Text: text})
+	}
+	d.down = true
+	d.mayHaveLost = d.mayHaveLost || d.isOutdated()
+}
+
 // takeWithdrawal records that a hub no longer serves the checkpoints of a rank or task that has finished.
 func (tr *Tracker) takeWithdrawal(d *depot, rank uint32) {
 	d.withdrawn[rank] = true

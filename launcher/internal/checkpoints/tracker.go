@@ -434,8 +434,7 @@ func (tr *Tracker) Down(peers []wire.Peer) {
 		gone[p.ID] = true
 		delete(tr.unwanted, p.ID)
 		if d := tr.depots[p.ID]; d != nil {
-			d.down = true
-			d.mayHaveLost = d.mayHaveLost || d.isOutdated()
+			tr.noteDown(d)
 		}
 	}
 	isGone := func(p wire.Peer) bool { return gone[p.ID] }

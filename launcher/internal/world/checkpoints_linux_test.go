@@ -287,6 +287,41 @@ func TestAttachWaitsForCheckpoint(t *testing.T) {
 	})
 }
 
+// A launcher reports at once that a hub has died with the checkpoints of the night. Its successor could not tell.
+func TestLostHubIsReportedAtOnce(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		job := w.Start(world.Job{Takes: 4 * minute, Checkpoint: true})
+		job.AwaitReady(das)
+
+		time.AfterFunc(2*minute, das.AwaitHub().Kill)
+		w.CloseLaptop(150 * second)
+		w.Sleep(10 * second)
+		w.Require(job.Warned(record.WarnCheckpointLost), "the run has not mentioned the checkpoints")
+		job.Succeeds()
+	})
+}
+
+// A launcher that is stopped before it has reached the site of the output directory has asked no hub for checkpoints.
+func TestAttachIsStoppedBeforeListing(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 1, Takes: 4 * minute, Checkpoint: true, OutAt: "das"})
+		sweep.AwaitReady(das)
+		sweep.AwaitStarts(1)
+		sweep.Launcher().Kill()
+		w.Sleep(2 * minute)
+
+		go w.Laptop.Disconnect(3 * minute)
+		w.Sleep(second)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		w.Sleep(second)
+		sweep.Interrupt()
+		sweep.Wait()
+		w.Require(sweep.Warned(record.WarnCheckpointLost), "the run has not mentioned the checkpoints")
+	})
+}
+
 // A run says that its program took no checkpoint only if that is what happened.
 func TestNoteOfNoCheckpoint(t *testing.T) {
 	noted := func(job *world.Launch) bool {
