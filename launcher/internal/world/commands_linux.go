@@ -59,6 +59,7 @@ type Launch struct {
 	stoppedAt    time.Time // when the user last stopped the run
 	stoppedUntil time.Time // when the user last began a rerun after a stop; a hub that missed the stop starts tasks until then
 	rerunAt      time.Time // when the user last began a rerun
+	statedAt     time.Time // when the run last said which sites can continue
 	stalls       map[*Site]stall
 
 	isHidden           bool // see [Launch.HideOutput]
@@ -234,7 +235,7 @@ func (l *Launch) observe(p *Process, e record.Event) {
 	case record.Noted:
 		if d.Code.IsReadiness() {
 			l.w.update(func() {
-				l.ready = d.Sites
+				l.ready, l.statedAt = d.Sites, time.Now()
 				l.renting = len(d.Renting) > 0
 			})
 		}

@@ -19,7 +19,8 @@ type knownFailure struct {
 var knownFailures = []knownFailure{
 	{"TestSchedulerRefusesAtNight", world.Continues, world.HubWasRefused},
 	{"TestTaskWaitsBesideNewPilot", world.Continues, world.PilotWasReplaced},
-	{"TestNodeFailsWithoutHub", world.Clean, world.NodeHadFailed},
+	{"TestTaskAvoidsIdleNode", world.Continues, world.PilotDiedOnIdleNode},
+	{"TestNodeFailsWithoutHub", world.Clean, world.PilotCouldNotClean},
 	{"TestJobIsPreemptedOften", world.Completes, world.ManyPilotsWereLost},
 }
 
@@ -120,6 +121,20 @@ func TestTaskWaitsBesideNewPilot(t *testing.T) {
 		w.CloseLaptop(5 * minute)
 		w.Sleep(28 * second)
 		w.CloseLaptop(7 * minute)
+		sweep.Succeeds()
+	})
+}
+
+// A pilot is killed, and its replacement starts on the same node. The lost task waits for the other node, which is busy.
+func TestTaskAvoidsIdleNode(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 8 * minute})
+		sweep.AwaitReady(das)
+		sweep.AwaitStarts(2)
+
+		time.AfterFunc(minute, sweep.Pilot(1).Kill)
+		w.CloseLaptop(9 * minute)
 		sweep.Succeeds()
 	})
 }

@@ -53,7 +53,7 @@ type attempt struct {
 	synced     bool      // its result has been synced in the output directory
 	released   bool      // its result may disappear, or its loss has been reported
 
-	endedNearLauncher bool // the hubs had not taken the launcher's place when it ended
+	endedAtNight bool // its site had no launcher when it ended
 
 }
 

@@ -60,7 +60,19 @@ func (l *Launch) isPromisedBy(s *Site) bool {
 		return false
 	}
 	leaseHasEnded := l.job.Lease > 0 && l.w.history.away.current() >= l.job.Lease
-	return slices.Contains(l.ready, s.Name) && !leaseHasEnded
+	return slices.Contains(l.ready, s.Name) && !leaseHasEnded && !l.leftNewHubAt(s)
+}
+
+// retractionTime is how long a launcher needs to tell the user that a site can no longer continue.
+const retractionTime = 3 * time.Second
+
+// leftNewHubAt reports whether the launcher went away just after it had replaced the site's hub. It could then neither
+// instruct that hub nor retract its statement. The caller holds w.mu.
+func (l *Launch) leftNewHubAt(s *Site) bool {
+	return s.noLauncher.holds() && slices.ContainsFunc(s.alive(wire.RoleHub), func(hub *Process) bool {
+		withLauncher := time.Since(hub.started) - s.noLauncher.current()
+		return hub.started.After(l.statedAt) && withLauncher < retractionTime
+	})
 }
 
 // isStalledAt reports whether a site has an idle slot for waiting work. The caller holds w.mu.
@@ -121,7 +133,7 @@ func (l *Launch) waitingWork() (waiting []*Site, running int) {
 
 // canLend reports whether a site without tasks can borrow those of any other site. The caller holds w.mu.
 func (l *Launch) canLend() bool {
-	cannotLend := func(s *Site) bool { return s.isInDoubt() || len(s.alive(wire.RoleHub)) == 0 }
+	cannotLend := func(s *Site) bool { return s.isInDoubt() || len(s.alive(wire.RoleHub)) == 0 || l.leftNewHubAt(s) }
 	isMovable := l.job.Tasks > 0 && !l.job.Checkpoint
 
 	// With more than two sites, the run does not say which ones reach each other.
@@ -208,9 +220,14 @@ func (p *Process) programs() (n int) {
 // circumstanceOfStall returns the accident that preceded a stall. The caller holds w.mu.
 func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
 	awaitsReplacement := func(a *attempt) bool {
-		wasKilledAtNight := a.pilot.killed && !a.finished && !a.endedNearLauncher
+		wasKilledAtNight := a.pilot.killed && !a.finished && a.endedAtNight
 		isReplacement := func(p *Process) bool { return p.started.After(a.ended) }
 		return wasKilledAtNight && !a.superseded && slices.ContainsFunc(s.alive(wire.RolePilot), isReplacement)
+	}
+
+	diedOnIdleNode := func(a *attempt) bool {
+		isIdleThere := func(p *Process) bool { return p.machine == a.pilot.machine && p.programs() == 0 }
+		return a.pilot.killed && !a.finished && !a.superseded && slices.ContainsFunc(s.alive(wire.RolePilot), isIdleThere)
 	}
 
 	switch {
@@ -218,6 +235,8 @@ func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
 		return HubWasRefused
 	case s.queue == nil && slices.ContainsFunc(l.attempts(), awaitsReplacement):
 		return PilotWasReplaced
+	case s.queue != nil && slices.ContainsFunc(l.attempts(), diedOnIdleNode):
+		return PilotDiedOnIdleNode
 	}
 	return ""
 }

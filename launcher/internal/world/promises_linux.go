@@ -53,10 +53,11 @@ type Circumstance string
 
 // The circumstances.
 const (
-	PilotWasReplaced   Circumstance = "a launcher replaced a killed pilot of a host after an absence"
-	HubWasRefused      Circumstance = "the scheduler refused three submissions of the hub"
-	NodeHadFailed      Circumstance = "the files are on a compute node that has failed"
-	ManyPilotsWereLost Circumstance = "more than three pilots were lost"
+	PilotWasReplaced    Circumstance = "a launcher replaced a killed pilot of a host after an absence"
+	PilotDiedOnIdleNode Circumstance = "the waiting task has lost its pilot on the compute node that is idle"
+	HubWasRefused       Circumstance = "the scheduler refused three submissions of the hub"
+	PilotCouldNotClean  Circumstance = "the files are on a compute node that has failed, or whose pilot was killed"
+	ManyPilotsWereLost  Circumstance = "more than three pilots were lost"
 )
 
 // A Breach is a broken promise.
@@ -286,7 +287,7 @@ func (w *World) lostHubSince(s *Site, t time.Time) bool {
 func (w *World) noteEnd(a *attempt, finished bool) {
 	w.update(func() {
 		a.ended, a.finished = time.Now(), finished
-		a.endedNearLauncher = a.site().noLauncher.current() < takeOverTime
+		a.endedAtNight = a.site().noLauncher.holds()
 	})
 	if finished {
 		w.Logf("%s finishes", a)
@@ -476,11 +477,14 @@ func (w *World) checkClean(run string) {
 // circumstanceOfLeftovers returns the accident that explains all the given results of [Site.leftovers].
 func (s *Site) circumstanceOfLeftovers(left []string) (after Circumstance) {
 	s.w.locked(func() {
-		isOnWorkingHost := func(item string) bool {
-			return !slices.ContainsFunc(s.Nodes, func(m *Machine) bool { return m.down && strings.HasSuffix(item, " on "+m.Name) })
+		hadAccident := func(m *Machine) bool {
+			return m.down || slices.ContainsFunc(s.w.processes, func(p *Process) bool { return p.machine == m && p.killed })
 		}
-		if s.queue != nil && !slices.ContainsFunc(left, isOnWorkingHost) {
-			after = NodeHadFailed
+		isUnexplained := func(item string) bool {
+			return !slices.ContainsFunc(s.Nodes, func(m *Machine) bool { return hadAccident(m) && strings.HasSuffix(item, " on "+m.Name) })
+		}
+		if s.queue != nil && !slices.ContainsFunc(left, isUnexplained) {
+			after = PilotCouldNotClean
 		}
 	})
 	return after
