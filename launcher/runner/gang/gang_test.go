@@ -37,7 +37,7 @@ func TestOnlyCollectedWorkersAreDone(t *testing.T) {
 
 	earlier := make(earlierWorkers)
 	for rank, state := range []record.WorkerState{record.WorkerRunning, record.WorkerDone, record.WorkerLost} {
-		earlier.replay(record.Event{Data: record.WorkerChanged{Rank: rank, Attempt: 1, State: state}})
+		earlier.replay(record.Event{Data: record.WorkerChanged{Rank: rank, Attempt: 1, State: state, Node: "01"}})
 	}
 	second := newCollections(dir, log)
 	list, err := second.load()
@@ -55,6 +55,36 @@ func TestOnlyCollectedWorkersAreDone(t *testing.T) {
 	}
 	if !earlier.wasGranted(wire.Key{Rank: 2, Attempt: 1}) || earlier.wasGranted(wire.Key{Rank: 2, Attempt: 2}) {
 		t.Error("exactly the first attempt of rank 2 should count as granted")
+	}
+}
+
+// A launcher that is stopped during its roll call gives up an attempt that it has invented. The next one must still
+// accept the result of the real attempt.
+func TestUnseenAttemptIsIgnored(t *testing.T) {
+	earlier := make(earlierWorkers)
+	earlier.replay(record.Event{Data: record.WorkerChanged{Attempt: 1, State: record.WorkerGranted, Site: "das"}})
+	earlier.replay(record.Event{Data: record.WorkerChanged{Attempt: 2, State: record.WorkerLost}})
+
+	want := job.EarlierWorker{Attempt: wire.Attempt{Attempt: 1}, Site: "das", Change: job.Running}
+	if got := earlier[0]; got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// An attach asks again for results that were not downloaded, unless it is known that no hub can offer them.
+func TestUnconfirmedRetentionIsAttachable(t *testing.T) {
+	for name, tt := range map[string]struct {
+		undelivered *record.Undelivered
+		want        bool
+	}{
+		"downloaded":                {nil, false},
+		"retained":                  {&record.Undelivered{Path: "/results", Attachable: true}, true},
+		"holder did not answer":     {&record.Undelivered{Reason: "no route"}, true},
+		"files that cannot be sent": {&record.Undelivered{Path: "/results"}, false},
+	} {
+		if got := len(withoutAttachable([]collection{{Undelivered: tt.undelivered}})) == 0; got != tt.want {
+			t.Errorf("%s: attachable = %v, want %v", name, got, tt.want)
+		}
 	}
 }
 

@@ -45,7 +45,11 @@ func (all earlierWorkers) replay(e record.Event) {
 	case record.WorkerChanged:
 		a := wire.Attempt{Rank: uint32(d.Rank), Attempt: uint32(d.Attempt)}
 		w := all[a.Rank]
-		if a.Attempt < w.Attempt.Attempt {
+
+		// A roll call that finds no worker reports the loss of an attempt that nobody has seen. A stop ends the roll call
+		// early, so a hub may still have the result of an attempt with the same or a lower number.
+		isUnseen := d.State == record.WorkerLost && d.Node == "" && a != w.Attempt
+		if a.Attempt < w.Attempt.Attempt || isUnseen {
 			return
 		}
 		if a != w.Attempt {
@@ -84,7 +88,7 @@ func (all earlierWorkers) markCollected(list []collection) {
 	}
 }
 
-// withoutAttachable removes the collections whose results a hub can still offer.
+// withoutAttachable removes the collections whose results a hub may still offer.
 func withoutAttachable(list []collection) []collection {
 	return slices.DeleteFunc(list, collection.isAttachable)
 }
@@ -120,7 +124,11 @@ type collection struct {
 	Undelivered *record.Undelivered `json:",omitempty"`
 }
 
-func (c collection) isAttachable() bool { return c.Undelivered != nil && c.Undelivered.Attachable }
+// isAttachable reports whether a hub may still offer the results. That includes those whose holder did not answer the
+// request to retain them, because it has not released them either.
+func (c collection) isAttachable() bool {
+	return c.Undelivered != nil && (c.Undelivered.Attachable || c.Undelivered.Path == "")
+}
 
 // collections records on the disk which results have arrived. It is safe for concurrent use.
 type collections struct {
