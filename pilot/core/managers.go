@@ -51,10 +51,10 @@ type death struct {
 }
 
 // updateAssigned records in the appointment which tasks the pilots have now.
-func (o *managerRole) updateAssigned(sweep *job.Sweep) {
-	a := *o.Appointment // the sender of the message may still use the original
+func (r *managerRole) updateAssigned(sweep *job.Sweep) {
+	a := *r.Appointment // the sender of the message may still use the original
 	a.Assigned = sweep.Assigned(a.Partition.Ranges())
-	o.Appointment = &a
+	r.Appointment = &a
 }
 
 // takeOverAt returns when this node takes over the job. Each standby manager waits two heartbeat
