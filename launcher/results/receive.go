@@ -58,6 +58,10 @@ var (
 	ErrRunEnded = errors.New("the run ended before all results had arrived")
 )
 
+// refusalRetries is how often, a second apart, a hub is asked again for a set that it could not fetch. A pilot that has
+// just joined refuses the hub until the launcher's permission has reached it.
+const refusalRetries = 15
+
 // Receive downloads a result set to this machine. It calls store with a request for the set's files, in
 // which store sets the fields Wanted and Place. While store fails because this machine cannot write,
 // Receive waits and calls it again. If the run ends first, the set is left on its host, and the error is a
@@ -120,6 +124,12 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 			}
 			if err == nil {
 				return missing, nil
+			}
+
+			_, isSiteError := errors.AsType[*SiteError](err)
+			mayBeRefusal := failedAtHub && !isSiteError
+			if mayBeRefusal && tries < refusalRetries && backoff.Sleep(receiving, time.Second) {
+				continue
 			}
 
 			mayBeSilence := failedAtHub || errors.Is(err, staging.ErrStalled)

@@ -206,3 +206,24 @@ func TestAttachMissesOneSite(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// The pilots join a new hub while the launcher already asks that hub to fetch their results. A pilot may refuse the hub
+// at first.
+func TestAttachStoresResultsOfJoiningPilots(t *testing.T) {
+	runCostly(t, func(w *world.World) {
+		das := w.Cluster("das", 4)
+		sweep := w.Start(world.Job{Tasks: 20, Takes: minute, OutAt: "das"})
+		sweep.AwaitReady(das)
+		sweep.Launcher().Kill()
+
+		sweep.AwaitStarts(8)
+		w.Sleep(10 * second)
+		das.AwaitHub().Kill()
+		sweep.AwaitStarts(12)
+		w.Sleep(10 * second)
+
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 20, "%d starts for 20 tasks", sweep.Starts())
+	})
+}
