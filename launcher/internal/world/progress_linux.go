@@ -227,7 +227,8 @@ func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
 
 	diedOnIdleNode := func(a *attempt) bool {
 		isIdleThere := func(p *Process) bool { return p.machine == a.pilot.machine && p.programs() == 0 }
-		return a.pilot.killed && !a.finished && !a.superseded && slices.ContainsFunc(s.alive(wire.RolePilot), isIdleThere)
+		awaitsRetry := a.pilot.killed && !a.finished && !a.superseded
+		return awaitsRetry && slices.ContainsFunc(s.alive(wire.RolePilot), isIdleThere)
 	}
 
 	switch {
