@@ -90,8 +90,8 @@ func (renter *Renter) load() (saved savedRenter, err error) {
 // [budget.ErrTakenOver] if nothing was rented. After any error, [Renter.Finish] leaves the instances running, and
 // TakeOver may be called again.
 func (renter *Renter) TakeOver(ctx context.Context, head string) error {
-	renter.running.Lock()
-	defer renter.running.Unlock()
+	renter.running <- struct{}{}
+	defer func() { <-renter.running }()
 	defer renter.locked(func(time.Time) { renter.started = true })
 
 	saved, err := renter.load()
@@ -162,8 +162,8 @@ func (i *instance) retryIfAdopted(ctx context.Context, step func() error) error 
 // Close ends the logins to the provider and the instances. Without a call of [Renter.Finish], the instances continue
 // for the next launcher, and Close reports their cost. The context of [Renter.Loop] must have ended.
 func (renter *Renter) Close() {
-	renter.running.Lock()
-	defer renter.running.Unlock()
+	renter.running <- struct{}{}
+	defer func() { <-renter.running }()
 
 	for _, x := range renter.instances {
 		x.cancel()
