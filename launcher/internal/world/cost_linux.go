@@ -57,15 +57,20 @@ func (c *cloud) checkIdle() {
 	w.locked(func() {
 		for _, in := range c.instances {
 			in.idle.set(in.ended.IsZero() && !in.isBusy())
-			if in.idle.current() >= idleInstanceLimit {
+			if in.idle.current() >= time.Minute { // reading the disk at every poll would be slow
 				suspects = append(suspects, in)
-				in.idle.set(false)
 			}
 		}
 	})
 
 	for _, in := range suspects {
-		if !in.holdsResults() {
+		holds := in.holdsResults()
+		var isOverdue bool
+		w.locked(func() {
+			isOverdue = !holds && in.idle.current() >= idleInstanceLimit
+			in.idle.set(!holds && !isOverdue)
+		})
+		if isOverdue {
 			w.breach(Idle, "the instance %s has been idle for %v", in.Name, idleInstanceLimit)
 		}
 	}
