@@ -46,7 +46,7 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 
 	r := p.ranks.current(m.id, a)
 	if r == nil {
-		if s.State != wire.WorkerGone {
+		if s.State != wire.WorkerGone && !p.leavesForAttach(s) {
 			p.courier.stop(now, m, stop{Attempt: a, now: true, reason: wire.Reason{Code: wire.ReasonSuperseded}}, fx)
 		}
 		return
@@ -83,6 +83,15 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 	case wire.WorkerGone:
 		p.loseCopy(now, a.Rank, wire.Reason{Code: wire.ReasonUnknownAttempt}, fx)
 	}
+}
+
+// leavesForAttach reports whether a result that the job does not expect must stay at its site. A job that is being stopped
+// starts no attempt that could replace it. See TestWorkerIsLostDuringStop.
+func (p *Primary) leavesForAttach(s *wire.Status) bool {
+	r := p.ranks.get(s.Attempt.Rank)
+	hasFinished := s.State == wire.WorkerExited && s.Result.Exit.Reason == wire.ExitProgram
+	isLacking := r.state != rankDone && s.Attempt.Attempt >= r.attempt
+	return p.state.stopping != nil && hasFinished && isLacking
 }
 
 // Collected answers a [Collect] for a bundle at node. If err is not empty, the bundle could not be fetched.
