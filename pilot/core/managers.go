@@ -64,10 +64,22 @@ func (r *managerRole) updateAssigned(sweep *job.Sweep) {
 // site's timeout as well, and meanwhile runs the tasks that it has.
 func (r *managerRole) takeOverAt(overlay *member.Node) time.Duration {
 	at := r.leaderSeenAt + time.Duration(1+2*(int(r.Place)-r.deadPredecessors()))*r.Beat
-	if r.Gang == nil && r.Place > 1 {
+	if r.succeedsHub() {
 		at += overlay.Config.Timeout
 	}
 	return at
+}
+
+// succeedsHub reports whether this node is a pilot that would manage a sweep in place of its hub.
+func (r *managerRole) succeedsHub() bool { return r.Gang == nil && r.Place > 1 }
+
+// silentNodes returns the nodes for which this manager withholds the tasks that were assigned before it took over. A
+// pilot may never hear from the other pilots, so its silent leader stands for them. See TestPilotsWithoutHubRepeatNothing.
+func (r *managerRole) silentNodes(overlay *member.Node) []wire.NodeID {
+	if r.succeedsHub() {
+		return []wire.NodeID{r.leader}
+	}
+	return overlay.SilentPilots()
 }
 
 // deadPredecessors counts the sites' first managers that precede this node and are known to be dead.
@@ -302,7 +314,7 @@ func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 				gang.SetIsolated(o.isIsolated(js.overlay))
 			}
 			if sweep := p.Sweep(); sweep != nil {
-				sweep.CheckPilots(now, js.overlay.SilentPilots)
+				sweep.CheckPilots(now, func() []wire.NodeID { return o.silentNodes(js.overlay) })
 			}
 			js.informSuccessors(now, o, p)
 			next = min(next, o.informAt)
@@ -390,6 +402,7 @@ func (r *managerRole) appointPilots(overlay *member.Node, p *job.Primary) {
 		a.Place = uint8(before + i + 1)
 		if sweep := p.Sweep(); sweep != nil {
 			a.Partition = r.partitionFor(id, sweep)
+			a.Assigned = sweep.Assigned(a.Partition.Ranges())
 		}
 		overlay.Send(id, &a)
 	}

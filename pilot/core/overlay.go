@@ -1,10 +1,12 @@
 package core
 
 import (
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // LinkUp reports a direct link to a peer, opened by either side. The peer's ID, Role and Site must be set
@@ -113,11 +115,19 @@ func (js *jobs) absorbEvents(now time.Duration) {
 
 // certainlyDead returns the departed nodes that the primary p gives up; see [job.Gang.CertainlyDead].
 func (js *jobs) certainlyDead(p *primary, e PeersDown) []wire.NodeID {
+	ids := e.IDs
+
+	// A pilot manages others of its site only if their hub has died, and then cannot restore a broken link. Silence proves
+	// nothing there, and the silent pilot has the only copy of its results. See TestPilotsWithoutHubRepeatNothing.
+	if p.IsManager() && js.overlay.Config.Role == wire.RolePilot && job.IsTimeout(e.Reason) {
+		ids = slices.DeleteFunc(slices.Clone(ids), func(id wire.NodeID) bool { return p.Pilots.SiteOf(id) == p.mandate.Site })
+	}
+
 	gang := p.Gang()
 	if gang == nil || e.Judge == "" {
-		return e.IDs
+		return ids
 	}
-	return gang.CertainlyDead(e.IDs, func(site string) bool {
+	return gang.CertainlyDead(ids, func(site string) bool {
 		if p.IsManager() {
 			return js.managerRole(p.id).believes(js.overlay, site, e.Judge)
 		}

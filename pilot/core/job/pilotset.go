@@ -156,3 +156,11 @@ func (s *PilotSet) Working() int {
 	}
 	return n
 }
+
+// SiteOf returns the site of a pilot, or the empty string if the job does not know the pilot.
+func (s *PilotSet) SiteOf(pilot wire.NodeID) string {
+	if m := s.byID[pilot]; m != nil {
+		return m.site
+	}
+	return ""
+}

@@ -178,7 +178,12 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 		m.involved = true
 		m.claim = max(m.claim, r.Claim, 1)
 
-		workers := min(int(r.Workers), room(), len(p.ranks.open))
+		fitting := func() int { return min(int(r.Workers), room(), len(p.ranks.open)) }
+		if !m.isGuest() && !p.IsManager() {
+			s.dismissSilent(now, site, func() bool { return fitting() < int(r.Workers) }, fx)
+		}
+
+		workers := fitting()
 		if p.spec.OnlyCollects {
 			workers = 0 // the workers would continue with the tasks that their pilot has queued
 		}
@@ -194,6 +199,24 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 	fx.send(from, &wire.Rejoined{Job: p.spec.ID, Life: r.Life, Term: term, Workers: m.adopted})
 	s.workersChanged(now, m, fx)
 	p.replan(now)
+}
+
+// dismissSilent takes the ranks from pilots that a silent manager may have replaced, for as long as needsRanks returns
+// true. It begins with those of the given site. Without this, the workers that a launcher remembers from before its
+// sleep would displace the running ones. See TestWakeKeepsTaskOfNewPilot.
+func (s *Sweep) dismissSilent(now time.Duration, site string, needsRanks func() bool, fx *Effects) {
+	view := s.p.view
+	for _, sameSite := range []bool{true, false} {
+		if !needsRanks() {
+			return
+		}
+		for _, m := range s.p.Pilots.sorted {
+			isSilent := (m.site == site) == sameSite && view.Silent(m.site) && !view.Linked(m.id)
+			if isSilent && needsRanks() {
+				s.dismiss(now, m, wire.Reason{Code: wire.ReasonRankChanged}, fx)
+			}
+		}
+	}
 }
 
 // adopt gives ranks to n workers that are already running on a pilot.
