@@ -81,6 +81,9 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	} else if n.rescues() && !n.allocation.inJob() && !n.boot.Rented {
 		cfg.SaveResults = hub.Saver{Agent: n.agent, Dir: n.dir.Path, Log: n.log}.Save
 	}
+	if n.boot.Rented {
+		cfg.HubWait = rentedHubWait
+	}
 
 	if g := n.boot.Guest; g != nil {
 		limits := quota.LimitsOf(offer)
@@ -105,6 +108,10 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	}
 	return &workers{executor: x, offer: offer, gpus: gpus}, nil
 }
+
+// rentedHubWait is how long a pilot on an instance waits for the successor of a dead hub before it drops undelivered
+// results. The launcher starts that hub before it ends the site. See TestStopBeforePilotJoinsNewHub.
+const rentedHubWait = 20 * time.Second
 
 // rescues returns the value of [core.Config.Rescues] for a pilot. It is false on a guest, whose disk no later launcher
 // can reach, and on the launcher's own machine, where the session's directory is always removed.

@@ -35,7 +35,8 @@ const maxRemains = 1000
 
 // A cleaner removes the session's resources from the hosts of a site, and records any leftovers.
 type cleaner struct {
-	site *Site
+	site   *Site
+	waited time.Duration // how long the site has not answered just before the cleanup
 
 	mu      sync.Mutex
 	remains []core.Remains // directories that pilots could not remove, on hosts that the launcher cannot clean
@@ -70,6 +71,8 @@ func (s *Site) UncleanReason() hint.Failures {
 
 // finish ends the site's hubs and pilots, and removes everything that the session has created there.
 func (s *Site) finish(ctx context.Context, failed bool) {
+	s.awaitPilots(ctx)
+
 	s.mu.Lock()
 	s.finishing = true
 	s.mu.Unlock()
@@ -98,7 +101,7 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain drainFunc) {
 		return
 	}
 
-	silence := cleanSilence
+	silence := cleanSilence - c.waited
 	if silent, since := s.login.silence(); silent { // subtract the time already spent waiting for the site's first answer
 		silence = max(minSilence, silence-time.Since(since))
 	}

@@ -63,7 +63,7 @@ func (h *siteHost) startCollector(ctx context.Context) error {
 }
 
 // ExpectedHubs returns the number of hubs that the launcher has started or adopted at the site. It reports false while
-// it may start more. A site that has failed has none.
+// it may start more, or pilots may still join a new hub. A site that has failed has none.
 func (s *Site) ExpectedHubs() (n int, final bool) {
 	if s.Failure() != nil {
 		return 0, true
@@ -72,6 +72,10 @@ func (s *Site) ExpectedHubs() (n int, final bool) {
 		if h.startedHub.Load() {
 			n++
 		}
+	}
+
+	if s.hasNewHub() {
+		return n, false
 	}
 
 	s.mu.Lock()
@@ -102,8 +106,21 @@ func (d *cloudDriver) findResultsIfIdle(ctx context.Context, demand budget.Deman
 // any instance that it could ask. See TestAttachIsStoppedBeforeInstanceAnswers.
 func (d *cloudDriver) missedEarlierHub() bool {
 	hadHub := d.earlier != nil && d.earlier.HasHub
-	hasReached := slices.ContainsFunc(d.allHosts(), func(h *siteHost) bool { return h.startedHub.Load() })
-	return hadHub && !hasReached && !d.owner.discards.Load()
+	return hadHub && !d.hasStartedHub() && d.keepsResults()
+}
+
+// hubExitTimeout is how long [cloudDriver.gatherResults] waits. A hub waits ten seconds for its pilots.
+const hubExitTimeout = 12 * time.Second
+
+// gatherResults asks the pilots and the hub to exit, and waits for the hub. The pilots give it their undelivered results
+// first, so that [cloudDriver.findResults] finds those too.
+func (d *cloudDriver) gatherResults(ctx context.Context) {
+	if !d.keepsResults() {
+		return
+	}
+
+	d.retire(ctx)
+	pollWhile(ctx, hubExitTimeout, d.isHubConnected)
 }
 
 // findResults brings the ledger's list of the instances with undelivered results up to date. An instance that does not
@@ -125,7 +142,7 @@ func (d *cloudDriver) findResults(ctx context.Context) {
 
 func (d *cloudDriver) findResultsOn(ctx context.Context, h *siteHost) error {
 	mayHaveResults := func(dir host.Dir) bool {
-		if d.owner.discards.Load() {
+		if !d.keepsResults() {
 			return false
 		}
 		_, attachable, err := h.Results(ctx, dir)

@@ -58,13 +58,14 @@ type Site struct {
 	logs      *logFetcher
 	driver    driver
 
-	wg            sync.WaitGroup // goroutines that monitor the site's hub and pilots
-	maxWorkers    atomic.Int64
-	replacingHubs atomic.Int32                       // the number of dead hubs whose replacements have not joined yet
-	productive    atomic.Bool                        // Forgive was called since a pilot was last lost
-	publicPort    atomic.Int32                       // 0, portOpen or portFailed
-	queues        atomic.Pointer[queueLimits]        // nil until the site's scheduler has described its queues
-	fitted        atomic.Pointer[sites.PilotRequest] // see [Site.sized]; nil until the site's scheduler has described its nodes
+	wg             sync.WaitGroup // goroutines that monitor the site's hub and pilots
+	maxWorkers     atomic.Int64
+	replacingHubs  atomic.Int32                       // the number of dead hubs whose replacements have not joined yet
+	hubConnections atomic.Int32                       // the launcher's open connections to the site's hubs
+	productive     atomic.Bool                        // Forgive was called since a pilot was last lost
+	publicPort     atomic.Int32                       // 0, portOpen or portFailed
+	queues         atomic.Pointer[queueLimits]        // nil until the site's scheduler has described its queues
+	fitted         atomic.Pointer[sites.PilotRequest] // see [Site.sized]; nil until the site's scheduler has described its nodes
 
 	limitNotice limitNotice // used only by [Provisioner.Tick]
 
@@ -76,6 +77,8 @@ type Site struct {
 	joined    int         // pilots that have ever joined
 	err       error       // why the site has failed
 	finishing bool
+
+	hubReplacedAt time.Time // when the successor of a dead hub has joined
 }
 
 // newSite returns a site that has not started any pilots yet. Any check for a scheduler must have
@@ -247,10 +250,14 @@ func (s *Site) run(ctx context.Context, detection error) {
 	}
 }
 
-// Reconnecting reports whether the site has worked for a previous launcher, and this one still tries to log in to it.
+// Reconnecting reports whether the site has worked for a previous launcher, and this one still tries to log in to it
+// or waits for its pilots to join a new hub.
 func (s *Site) Reconnecting() bool {
 	hadLogin := s.earlier != nil && s.traits.Remote
-	return hadLogin && !s.login.begun.Load() && s.Failure() == nil
+	if !hadLogin || s.Failure() != nil {
+		return false
+	}
+	return !s.login.begun.Load() || s.hasNewHub()
 }
 
 // deploy waits until the site is wanted, and then starts its driver.

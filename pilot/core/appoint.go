@@ -25,7 +25,7 @@ type appointer struct {
 	hubDueBy map[string]time.Duration // by site, the deadline for the successor of a dead hub
 	coverage map[string]SiteCovered   // as last reported for each site
 
-	reconnecting []string // the sites of a sweep's previous launcher that have [job.Terms].Reconnecting
+	earlier []string // the sites of a sweep's previous launcher that may still have [job.Terms].Reconnecting
 
 	delivered []uint32 // the delivered tasks or ranks that have not been announced to the managers
 
@@ -52,7 +52,7 @@ func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appo
 		submitted: now,
 	}
 	if spec.Sweep != nil {
-		a.reconnecting = slices.Clone(spec.Sweep.Earlier)
+		a.earlier = slices.Clone(spec.Sweep.Earlier)
 	}
 	if spec.Earlier == nil {
 		return a

@@ -138,7 +138,7 @@ func (lv *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTi
 // needed reports whether the node must keep running although its lease has expired. That is the case if:
 //   - it runs workers or holds undelivered results, both of which end with the job's own lease;
 //   - it is a hub that still serves pilots, or waits for silent ones (pilots without workers or results have already left);
-//   - it is a hub that has lent tasks of a sweep to other sites;
+//   - it is a hub that manages a sweep with unfinished tasks, or has lent tasks to other sites;
 //   - a manager wants workers;
 //   - a manager may want replacement workers. A pilot in a batch job waits for that only briefly.
 func (lv *leaving) needed(now time.Duration) bool {
@@ -152,7 +152,7 @@ func (lv *leaving) needed(now time.Duration) bool {
 		return false
 	}
 	hasPilots := slices.ContainsFunc(lv.overlay.Links(), lv.overlay.Serves) || len(lv.overlay.SilentPilots()) > 0
-	return hasPilots || slices.ContainsFunc(lv.jobs.primaries, (*primary).isLending)
+	return hasPilots || slices.ContainsFunc(lv.jobs.primaries, (*primary).hasOpenTasks)
 }
 
 // NeededUntil prevents the node from leaving because of an expired lease before time t. It is used while

@@ -61,8 +61,9 @@ func (a *appointer) withholdFromSilent(now time.Duration) {
 	}
 	sweep.CheckPilots(now, a.overlay.SilentPilots)
 
-	a.reconnecting = slices.DeleteFunc(a.reconnecting, func(site string) bool { return !a.terms(site).Reconnecting })
-	sweep.SetReconnecting(len(a.reconnecting) > 0)
+	isReconnecting := func(site string) bool { return a.terms(site).Reconnecting }
+	a.earlier = slices.DeleteFunc(a.earlier, func(site string) bool { return !a.hubs[site].IsZero() && !isReconnecting(site) })
+	sweep.SetReconnecting(slices.ContainsFunc(a.earlier, isReconnecting))
 }
 
 // receiveLoan handles a Borrow or a Lend. A node that does not manage the sweep ignores it.
@@ -73,5 +74,13 @@ func (js *jobs) receiveLoan(now time.Duration, from wire.NodeID, site string, id
 	}
 }
 
-// isLending reports whether other sites have tasks that this node would have to take back.
-func (p *primary) isLending() bool { return p.Sweep() != nil && p.Sweep().Lending() }
+// hasOpenTasks reports whether a sweep has tasks that this node must still run, or would have to take back from other sites.
+// Such a sweep may want no workers for a moment after its only pilot has died. See TestHubOutlivesItsOnlyPilot.
+func (p *primary) hasOpenTasks() bool {
+	s := p.Sweep()
+	if s == nil {
+		return false
+	}
+	tasks := s.Dispatcher()
+	return s.Lending() || (tasks.Stopped().IsZero() && tasks.Unanswered() > 0)
+}

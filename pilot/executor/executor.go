@@ -74,6 +74,9 @@ type Config struct {
 	// SaveResults writes a bundle to a directory that outlives the pilot; see [core.Node.MustSave]. If only is not nil, it
 	// selects the files. It is nil if the pilot has no such directory.
 	SaveResults func(ctx context.Context, m wire.Handover, outputs io.Reader, only func(string) bool) error
+
+	// HubWait is how long the last attempt to store a result waits for a hub, if the pilot has none.
+	HubWait time.Duration
 	// ParkResults moves the files of a bundle from dir to a directory on this host that outlives the pilot.
 	ParkResults func(ctx context.Context, dir string, m *wire.Retain, outputs io.Reader) (wire.Retained, error)
 

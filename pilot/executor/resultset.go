@@ -163,6 +163,9 @@ func (r *resultSet) tryHandOver(m *wire.Handover) error {
 	return r.sendTo(hub, m)
 }
 
+// hubPoll is how often a rescue looks for a hub; see [Config].HubWait.
+const hubPoll = time.Second / 4
+
 // rescue makes the last attempt to store a set, which is nil if it is gone, and reports the end of that to the core.
 func (e *Executor) rescue(r *resultSet, m *wire.Handover) {
 	defer e.Agent.Do(func(now time.Duration, n *core.Node) { n.Rescued(now, m.Bundle.ID(m.Job)) })
@@ -179,7 +182,11 @@ func (e *Executor) rescue(r *resultSet, m *wire.Handover) {
 		}
 	}
 	m.Size = r.hubBytes()
-	if err := r.tryHandOver(m); err != nil {
+	err := r.tryHandOver(m)
+	for waited := time.Duration(0); errors.Is(err, errNoHub) && waited < e.HubWait && backoff.Sleep(r.ctx, hubPoll); waited += hubPoll {
+		err = r.tryHandOver(m)
+	}
+	if err != nil {
 		r.log.Warn("cannot keep undelivered results", "error", errors.Join(saveErr, err))
 	}
 }

@@ -227,3 +227,22 @@ func TestAttachStoresResultsOfJoiningPilots(t *testing.T) {
 		w.Require(sweep.Starts() == 20, "%d starts for 20 tasks", sweep.Starts())
 	})
 }
+
+// The pilots of a dead hub join the new one up to ten seconds apart. The first must not get the others' finished tasks.
+func TestAttachAwaitsAllPilots(t *testing.T) {
+	runCostly(t, func(w *world.World) {
+		das := w.Cluster("das", 4)
+		sweep := w.Start(world.Job{Tasks: 8, Takes: minute})
+		sweep.AwaitReady(das)
+		sweep.AwaitStarts(4)
+		w.Sleep(10 * second)
+		sweep.Launcher().Kill()
+
+		w.Sleep(53 * second)
+		das.AwaitHub().Kill()
+		w.Sleep(3 * minute)
+
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.Succeeds()
+	})
+}

@@ -68,3 +68,29 @@ func TestRepeatedWorkIsReported(t *testing.T) {
 		}
 	}
 }
+
+// After the hub's death, a pause breaks the link between two pilots. Neither may repeat the other's finished work.
+func TestPilotsWithoutHubRepeatNothing(t *testing.T) {
+	for name, job := range map[string]world.Job{
+		"gang":  {Workers: 2, Takes: minute},
+		"sweep": {Tasks: 2, Takes: minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runCostly(t, func(w *world.World) {
+				w.JoinNetworks()
+				lab := w.Hosts("lab", 2, "node_timeout = '3m'")
+				go w.Cluster("das", 1).Occupy(15 * minute) // its hub keeps the pilots from being isolated
+				l := w.Start(job)
+				l.AwaitStarts(2)
+				l.AwaitReady(lab)
+				w.Sleep(10 * second)
+
+				time.AfterFunc(30*second, lab.AwaitHub().Kill)
+				time.AfterFunc(90*second, func() { l.Pilot(2).Pause(2 * minute) })
+				w.CloseLaptop(9 * minute)
+				l.Succeeds()
+				w.Require(l.Starts() == 2, "%d starts for 2 programs", l.Starts())
+			})
+		})
+	}
+}

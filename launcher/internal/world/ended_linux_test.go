@@ -342,3 +342,87 @@ func TestRunKeepsInstanceWithRetainedResult(t *testing.T) {
 		w.Require(sweep.Starts() == 2, "%d tasks have started", sweep.Starts())
 	})
 }
+
+// The user presses Ctrl-C before the network is back. The launcher then hears that a worker's pilot has left, before the
+// hub reports its copy of the result.
+func TestWorkerIsLostDuringStop(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky := w.Cloud("sky", 20*iaas.Dollar, "pilots = 2")
+		gang := w.Start(world.Job{Workers: 2, Takes: minute})
+		gang.AwaitRented()
+		gang.AwaitReady(sky)
+		w.Sleep(10 * second)
+
+		go w.Laptop.Disconnect(6 * minute)
+		w.CloseLaptop(5 * minute)
+		w.Sleep(30 * second)
+		gang.Interrupt()
+		gang.Wait()
+
+		w.GC()
+		gang.Fetch()
+		requireClean(w, gang, sky)
+	})
+}
+
+// The hub dies at night, so only the pilot has the later results. The user presses Ctrl-C twice before the pilot has
+// reported them.
+func TestStopBeforePilotJoinsNewHub(t *testing.T) {
+	cloud := func(w *world.World) *world.Site { return w.Cloud("sky", 20*iaas.Dollar, "pilots = 1") }
+	cluster := func(w *world.World) *world.Site { return w.Cluster("das", 1) }
+
+	for name, tt := range map[string]struct {
+		site  func(*world.World) *world.Site
+		awake time.Duration
+		run   func(*testing.T, func(*world.World))
+	}{
+		"cloud, dead hub":  {cloud, 100 * time.Millisecond, runCostly},
+		"cloud, new hub":   {cloud, 1500 * time.Millisecond, runLong},
+		"cluster, new hub": {cluster, 2 * second, runCostly},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tt.run(t, func(w *world.World) {
+				s := tt.site(w)
+				sweep := w.Start(world.Job{Tasks: 2, AtOnce: 1, Takes: minute})
+				sweep.AwaitStarts(1)
+				sweep.AwaitReady(s)
+				w.Sleep(10 * second)
+
+				time.AfterFunc(20*second, s.AwaitHub().Kill)
+				w.CloseLaptop(2 * minute)
+				w.Sleep(tt.awake)
+				sweep.Abort()
+				sweep.Wait()
+
+				w.GC()
+				sweep.Fetch()
+				requireClean(w, sweep, s)
+			})
+		})
+	}
+}
+
+// The run was stopped while the network was down, and its hub had died. Attach starts a new hub, and the pilot needs
+// several seconds to find it.
+func TestAttachAwaitsPilotOfDeadHub(t *testing.T) {
+	for _, delay := range []time.Duration{0, 5 * second} { // one of them is long before the pilot's next try
+		t.Run(delay.String(), func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				lab := w.Host("lab", 2)
+				sweep := w.Start(world.Job{Tasks: 2, Takes: minute, OutAt: "lab"})
+				sweep.AwaitReady(lab)
+				w.Sleep(10 * second)
+
+				time.AfterFunc(20*second, lab.AwaitHub().Kill)
+				go w.Laptop.Disconnect(4 * minute)
+				w.CloseLaptop(2 * minute)
+				sweep.Abort()
+				sweep.Wait()
+
+				w.Sleep(2*minute + delay)
+				sweep.Fetch()
+				requireClean(w, sweep, lab)
+			})
+		})
+	}
+}

@@ -104,3 +104,62 @@ func TestSleepDuringFirstConnection(t *testing.T) {
 		run.Succeeds()
 	})
 }
+
+// The hub has replaced a pilot at night, and is paused when the launcher wakes. The launcher reaches the new pilot
+// through another site, and must not stop its task because of the old pilot's worker.
+func TestWakeKeepsTaskOfNewPilot(t *testing.T) {
+	runCostly(t, func(w *world.World) {
+		w.JoinNetworks()
+		lab := w.Host("lab", 1)
+		das := w.Cluster("das", 1, "walltime = '5m'")
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 8 * minute, Checkpoint: true})
+		sweep.AwaitStarts(2)
+		sweep.AwaitReady(lab, das)
+		w.Sleep(10 * second)
+
+		time.AfterFunc(270*second, func() { das.AwaitHub().Pause(3 * minute) })
+		w.CloseLaptop(7 * minute)
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 3, "%d starts for 2 tasks and one wall time", sweep.Starts())
+	})
+}
+
+// The only pilot is killed after the hub's own lease has expired. The hub must stay, and replace it.
+func TestHubOutlivesItsOnlyPilot(t *testing.T) {
+	runCostly(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		go das.Occupy(11 * minute)
+		sweep := w.Start(world.Job{Tasks: 2, AtOnce: 1, Takes: 2 * minute, OutAt: "das"})
+		sweep.AwaitReady(das)
+		go w.CloseLaptop(20 * minute)
+
+		pilot := sweep.Pilot(1)
+		w.Sleep(minute)
+		go das.Occupy(minute)
+		pilot.Kill()
+		w.Sleep(7 * minute)
+		w.Require(sweep.Finishes() == 2, "%d tasks have finished at night, want 2", sweep.Finishes())
+		sweep.Succeeds()
+	})
+}
+
+// The hub and the only pilot end at night. The run must not say that the site can continue before the new hub can submit
+// a pilot.
+func TestNewHubGetsOrderBeforeStatement(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 1, Takes: minute})
+		pilot := sweep.Pilot(1)
+		sweep.AwaitReady(das)
+
+		time.AfterFunc(5*second, pilot.Kill)
+		time.AfterFunc(10*second, das.AwaitHub().Terminate)
+		w.CloseLaptop(2 * minute)
+		w.Sleep(5 * second)
+		sweep.AwaitReady(das)
+
+		w.CloseLaptop(3 * minute)
+		w.Require(sweep.Finishes() == 1, "the task has not finished during the second sleep")
+		sweep.Succeeds()
+	})
+}

@@ -16,7 +16,8 @@ type Terms struct {
 	Shared bool          // the site's pilots could run the job, but may be busy with other jobs of the session
 	Paid   bool          // the site's hosts are rented
 
-	// Reconnecting is set while a launcher that has taken over still tries to log in to the site for the first time.
+	// Reconnecting is set while a launcher that has taken over still tries to log in to the site for the first time,
+	// or waits for the site's pilots to join a new hub.
 	Reconnecting bool
 
 	// Timeout is how long the site waits for a silent node. A pilot waits that long before it succeeds its hub in a sweep.

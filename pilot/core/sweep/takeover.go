@@ -80,9 +80,9 @@ func (tk *Takeover) Woke(now time.Duration) {
 	tk.Begin(now)
 }
 
-// SetReconnecting records whether a new launcher still tries to log in to a site of its predecessor. While it does, the
-// sweep runs only the tasks that the other sites have named as their own; see [Shares.Place]. Without this, a short
-// outage of one site would make the others repeat its work. See TestTasksOfUnreachedSite.
+// SetReconnecting records whether a new launcher still waits for a site of its predecessor, or for that site's pilots.
+// While it does, the sweep runs only the tasks that the other sites have named as their own; see [Shares.Place]. Without
+// this, a short outage of one site would make the others repeat its work. See TestTasksOfUnreachedSite.
 func (tk *Takeover) SetReconnecting(some bool) { tk.reconnecting = some }
 
 // Heard records the time of the latest message from the first manager of a site.
@@ -243,7 +243,7 @@ func (tk *Takeover) tick(now time.Duration) {
 	if tk.reconnecting {
 		tk.lateUntil = now + reportBeats*tk.spec.Beat
 	}
-	awaitsSite := now < tk.lateUntil && len(tk.unheard) > 0
+	awaitsSite := tk.reconnecting || (now < tk.lateUntil && len(tk.unheard) > 0)
 	if awaitsSite && !tk.InRollCall() {
 		tk.shares.withholdUnplaced(tk.lateUntil)
 	}
