@@ -94,7 +94,8 @@ func (l *Launch) isStalledAt(s *Site) bool {
 		needed = len(waiting)
 	}
 	hasRoom := func(s *Site) bool { return s.idleSlots() >= needed && !isAtLimit(s) }
-	lacksRoom := func(s *Site) bool { return s.hasShare() && !hasRoom(s) }
+	wasRetracted := func(s *Site) bool { return !slices.Contains(l.ready, s.Name) && l.w.lostHubSince(s, l.launcher.started) }
+	lacksRoom := func(s *Site) bool { return s.hasShare() && (!hasRoom(s) || wasRetracted(s)) }
 
 	// The world cannot see how the work was divided. A program that has run belongs to its last site. Any other
 	// belongs to some site, which may be one without room, unless the sites can lend each other tasks.
