@@ -23,7 +23,7 @@ var errorPatterns = [...]errorPattern{
 	{"revoked host key detected|is revoked by|is marked as revoked", gat.Denied, "the host key is revoked", "contact the host's administrator, because someone may be intercepting the connection"},
 	{"remote host identification has changed", gat.Denied, "the host key has changed, so someone may be intercepting the connection", "if the host's administrator confirms the new key, run REMOVE_KEY, then log in once with `COMMAND`"},
 	{"host key verification failed", gat.Denied, "the host key is unknown", "log in once with `COMMAND`, and answer yes only if the fingerprint matches the one from the host's administrator"},
-	{"bad configuration option|bad owner or permissions on|unsupported option|terminating, ", gat.Invalid, "", "correct ~/.ssh/config"},
+	{"bad configuration option|bad owner or permissions on|terminating, ", gat.Invalid, "", "correct ~/.ssh/config"},
 	{"too many authentication failures", gat.Denied, "", "set IdentityFile and `IdentitiesOnly yes` for the host in ~/.ssh/config, so that ssh offers fewer keys"},
 	{"permission denied (", gat.Denied, "", ""},
 	{"no more authentication methods|permission denied, please try again", gat.Denied, "", ""},
