@@ -170,6 +170,10 @@ type JobStatus struct {
 
 	// Exceeded is the limit for which the middleware has killed a failed job, if that is known.
 	Exceeded Limit
+
+	// Key is the site setting that the user would have to change, if a job is held because of the size of its request.
+	// See [Error].Key.
+	Key string
 }
 
 // A Limit is a resource that the middleware limits for each job. The zero value means none.

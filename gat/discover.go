@@ -68,10 +68,11 @@ func (s *Site) FindQueue(ctx context.Context) (string, error) {
 }
 
 // UseQueue makes the site submit its jobs to the named scheduler of its host, over the same login.
-// It returns the site's new URLs and kind. It must be called before any job is submitted.
-func (s *Site) UseQueue(name string) (urls []*url.URL, k Kind, err error) {
+// It returns the site's new URLs and kind. It must be called before any job is submitted. For cluster, which may be
+// empty, see [WithCluster].
+func (s *Site) UseQueue(name, cluster string) (urls []*url.URL, k Kind, err error) {
 	for _, r := range s.routes {
-		if err := s.layer(r, name); err != nil {
+		if err := s.layer(r, name, cluster); err != nil {
 			return nil, k, s.fill(err, "use the scheduler of", r)
 		}
 		urls = append(urls, r.url)
@@ -79,10 +80,28 @@ func (s *Site) UseQueue(name string) (urls []*url.URL, k Kind, err error) {
 	return urls, s.Kind(), nil
 }
 
+// ClusterOption is the option of a scheduler's URL that selects one of several clusters behind its login host.
+const ClusterOption = "cluster"
+
+// WithCluster returns a copy of u whose [ClusterOption] is cluster. An empty name removes the option.
+func WithCluster(u *url.URL, cluster string) *url.URL {
+	v, options := *u, u.Query()
+	if options.Get(ClusterOption) == cluster {
+		return &v // other options keep their spelling
+	}
+
+	options.Del(ClusterOption)
+	if cluster != "" {
+		options.Set(ClusterOption, cluster)
+	}
+	v.RawQuery = options.Encode()
+	return &v
+}
+
 // layer switches one of the site's URLs to the backend for the named scheduler, and reuses the URL's login
 // to the host.
-func (s *Site) layer(r *route, queue string) error {
-	u := *r.url
+func (s *Site) layer(r *route, queue, cluster string) error {
+	u := *WithCluster(r.url, cluster)
 	u.Scheme = queue + "+" + u.Scheme
 	b := Serving(s.cfg.Backends, u.Scheme)
 	d, ok := b.(Detector)

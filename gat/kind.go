@@ -23,6 +23,9 @@ type Kind struct {
 	// file that other users of the node can read.
 	ReadableSpool bool
 
+	// TimeRanges is set if the scheduler observes [Resources].MinWalltime. Its jobs then learn the time that was granted.
+	TimeRanges bool
+
 	// Containers is set if each job is a container of Resources.Image, which the caller reaches only as an
 	// [Insider]. It implies NoShell.
 	Containers bool

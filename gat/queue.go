@@ -74,6 +74,10 @@ type Resources struct {
 	Disk     int64         // bytes of scratch space per node; ignored by schedulers that do not allocate disk space
 	Walltime time.Duration // rounded up to the scheduler's unit
 
+	// MinWalltime, if not 0, allows a scheduler with [Kind].TimeRanges to grant less than Walltime, but at least this
+	// time. Other schedulers ignore it.
+	MinWalltime time.Duration
+
 	Queue      string // queue, partition or pool
 	Account    string // account or project that is charged
 	Constraint string // required node property, in the scheduler's syntax
@@ -138,6 +142,9 @@ type QueueState struct {
 	// General means that the queue is known to take ordinary jobs on the same terms as the default queue:
 	// it has no access list, minimum size, preemption or price of its own.
 	General bool
+
+	// WholeNodes means that the queue is known to give each job whole nodes, whatever the job requests.
+	WholeNodes bool
 }
 
 // A NodeSize holds the amounts of cores, GPUs and memory of a compute node.

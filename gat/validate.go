@@ -103,7 +103,7 @@ func (r Resources) validate() error {
 	switch {
 	case r.Shape < Array || r.Shape > Multi:
 		return fmt.Errorf("invalid shape %d: must be array, single or multi", r.Shape)
-	case min(r.Nodes, r.Cores, r.GPUs) < 0, min(r.Memory, r.Disk) < 0, min(r.Walltime, r.Warning) < 0:
+	case min(r.Nodes, r.Cores, r.GPUs) < 0, min(r.Memory, r.Disk) < 0, min(r.Walltime, r.MinWalltime, r.Warning) < 0:
 		return errors.New("resources cannot be negative")
 	case r.Nodes > 1 && r.Shape != Multi:
 		return fmt.Errorf("a job with %d nodes requires the shape multi", r.Nodes)

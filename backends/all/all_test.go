@@ -51,7 +51,9 @@ func TestSchemes(t *testing.T) {
 			if !queued {
 				queue = ""
 			}
-			if got, want := gat.KindOf(b), (gat.Kind{Here: strings.HasSuffix(s, "local"), Queue: queue, PublicScripts: queue == "oar", ReadableSpool: queue == "sge", MakesHosts: s == "ec2"}); got != want {
+			want := gat.Kind{Here: strings.HasSuffix(s, "local"), Queue: queue, MakesHosts: s == "ec2"}
+			want.PublicScripts, want.ReadableSpool, want.TimeRanges = queue == "oar", queue == "sge", queue == "slurm"
+			if got := gat.KindOf(b); got != want {
 				t.Errorf("KindOf(%s) = %+v, want %+v", s, got, want)
 			}
 			_, renders := b.(gat.Renderer)

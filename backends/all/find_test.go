@@ -66,8 +66,8 @@ func TestFindQueue(t *testing.T) {
 			if got == "" {
 				return
 			}
-			urls, kind, err := s.UseQueue(got)
-			if want := (gat.Kind{Here: true, Queue: got, PublicScripts: got == "oar", ReadableSpool: got == "sge"}); err != nil || kind != want || kind != s.Kind() || urls[0].Scheme != got+"+local" {
+			urls, kind, err := s.UseQueue(got, "")
+			if want := (gat.Kind{Here: true, Queue: got, PublicScripts: got == "oar", ReadableSpool: got == "sge", TimeRanges: got == "slurm"}); err != nil || kind != want || kind != s.Kind() || urls[0].Scheme != got+"+local" {
 				t.Errorf("UseQueue returned %+v at %v, %v; want %+v", kind, urls, err, want)
 			}
 			if _, err := s.Find(t.Context(), "none", time.Time{}); errors.Is(err, gat.ErrCannot) {

@@ -44,19 +44,31 @@ func (b backend) Schemes() []string {
 	return all
 }
 
-// shellURL returns the URL for the underlying backend: u without the scheduler's prefix, such as "slurm+".
+// shellURL returns the URL for the underlying backend: u without the scheduler's prefix, such as "slurm+", and
+// without its option.
 func (b backend) shellURL(u *url.URL) *url.URL {
-	v := *u
+	v := gat.WithCluster(u, "")
 	v.Scheme = strings.TrimPrefix(u.Scheme, b.d.Name+"+")
-	return &v
+	return v
 }
 
-func (b backend) Check(u *url.URL) error { return b.shell.Check(b.shellURL(u)) }
+func (b backend) Check(u *url.URL) error {
+	if u.Query().Has(gat.ClusterOption) && b.d.ClusterVariable == "" {
+		return fmt.Errorf("the option %s does not apply to %s", gat.ClusterOption, b.d.Title)
+	}
+	return b.shell.Check(b.shellURL(u))
+}
 
 // Kind reports the name of the scheduler, whether its commands run on this machine, and whether other
 // users may see its job scripts.
 func (b backend) Kind() gat.Kind {
-	return gat.Kind{Here: gat.KindOf(b.shell).Here, Queue: b.d.Name, PublicScripts: !b.d.PrivateScript, ReadableSpool: b.d.ReadableSpool}
+	return gat.Kind{
+		Here:          gat.KindOf(b.shell).Here,
+		Queue:         b.d.Name,
+		PublicScripts: !b.d.PrivateScript,
+		ReadableSpool: b.d.ReadableSpool,
+		TimeRanges:    b.d.TimeRanges,
+	}
 }
 
 // Open logs in to the scheduler's login host. It does not contact the scheduler, so that the host can be
@@ -93,6 +105,7 @@ func (b backend) Over(t gat.Target, head gat.Login) (gat.Login, error) {
 		return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpLogIn, Err: fmt.Errorf("%s needs a login that can run commands: %w", b.d.Title, gat.ErrCannot)}
 	}
 	l := &login{Login: head, d: b.d, key: shown.String(), polls: t.Polls, minInterval: pollEvery, observe: t.Observe, files: b.files}
+	l.cluster = t.URL.Query().Get(gat.ClusterOption)
 	if t.PollEvery > 0 {
 		// Cached listings expire a little before the interval ends, so that each poll gets a new one.
 		l.minInterval, l.configuredInterval = t.PollEvery*4/5, t.PollEvery
@@ -178,6 +191,9 @@ func (d *Dialect) job(spec gat.JobSpec, n int, facts *Facts) *Job {
 	}
 	if spec.Resources.Nodes == 0 {
 		spec.Resources.Nodes = 1
+	}
+	if !d.TimeRanges || spec.Resources.MinWalltime >= spec.Resources.Walltime {
+		spec.Resources.MinWalltime = 0
 	}
 	return &Job{Spec: spec, Name: name, Count: n, Facts: facts}
 }

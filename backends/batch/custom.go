@@ -354,13 +354,13 @@ func (c *custom) list(out string) (*Listing, error) {
 			return nil, fmt.Errorf("invalid job ID %.80q", id)
 		}
 
-		state, ok := c.states[group("state")]
-		if !ok {
-			return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpStatus, Err: fmt.Errorf("the dialect %s does not know the state %.40q", c.Name, group("state")),
-				Hint: "add the state to the dialect's states table in the sites file"}
+		state, isKnown := c.states[group("state")]
+		st := gat.JobStatus{State: state, Exit: -1, Reason: group("reason")}
+		if !isKnown {
+			st = UnknownState(group("state"))
+			st.Reason += ", which the dialect's states table should list"
 		}
-
-		st := gat.JobStatus{ID: id, State: state, Exit: -1, Reason: group("reason")}
+		st.ID = id
 		if state == gat.Done {
 			st.Exit = 0
 		}

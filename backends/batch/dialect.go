@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,6 +28,12 @@ type Dialect struct {
 	Present string
 
 	Variables Variables // the scheduler's environment variables
+
+	// ClusterVariable is the environment variable that directs the scheduler's commands to the cluster that the URL
+	// names; see [gat.ClusterOption]. It is empty if the scheduler has only one cluster for each login host.
+	ClusterVariable string
+
+	TimeRanges bool // see [gat.Kind]
 
 	// ID reports whether id has the form of this scheduler's job IDs. Other IDs are never put on a command
 	// line.
@@ -76,8 +83,8 @@ type Dialect struct {
 	// not needed. Env must then set GAT_NODE.
 	RunsOnEachNode bool
 
-	// Status returns shell code that lists the user's jobs, with a single command if all ids belong to one
-	// cluster. States parses its output.
+	// Status returns shell code that lists the user's jobs. States parses its output. A listed job in a state that
+	// States does not know is alive; see [UnknownState].
 	Status func(ids []gat.JobID) string
 	States func(out string) (*Listing, error)
 
@@ -169,6 +176,12 @@ func (f *Facts) queue(name string) (gat.QueueState, bool) {
 	return gat.QueueState{}, false
 }
 
+// UnknownState returns the status of a listed job whose state a dialect does not know. Such a job counts as alive,
+// because a new version of a scheduler may add states, and one job must not make a whole listing useless.
+func UnknownState(state string) gat.JobStatus {
+	return gat.JobStatus{State: gat.Running, Exit: -1, Reason: fmt.Sprintf("unknown state %.40q", state)}
+}
+
 // A Listing holds the states of single jobs, and of ranges of array tasks that have the same state.
 type Listing struct {
 	Jobs   map[gat.JobID]gat.JobStatus
@@ -179,10 +192,9 @@ type Listing struct {
 	Gone []gat.JobID
 }
 
-// A Range is a set of array tasks. Their IDs consist of Prefix, a number from First to Last in steps of
-// Step, and Suffix.
+// A Range is a set of array tasks. Their IDs consist of Prefix and a number from First to Last in steps of Step.
 type Range struct {
-	Prefix, Suffix    string
+	Prefix            string
 	First, Last, Step int
 	Status            gat.JobStatus // status of every task; its ID is not set
 	Name              string
@@ -220,7 +232,7 @@ func (l *Listing) named(name string) []gat.JobStatus {
 		}
 		for n := r.First; n <= r.Last && len(all) < gat.MaxCount; n += max(r.Step, 1) {
 			st := r.Status
-			st.ID = gat.JobID(r.Prefix + strconv.Itoa(n) + r.Suffix)
+			st.ID = gat.JobID(r.Prefix + strconv.Itoa(n))
 			all = append(all, st)
 		}
 	}
@@ -254,9 +266,6 @@ func (l *Listing) Find(id gat.JobID) (gat.JobStatus, bool) {
 func (r Range) number(id string) (int, bool) {
 	text, ok := strings.CutPrefix(id, r.Prefix)
 	if !ok {
-		return 0, false
-	}
-	if text, ok = strings.CutSuffix(text, r.Suffix); !ok {
 		return 0, false
 	}
 	return Number(text)

@@ -14,7 +14,6 @@ type Growing struct {
 	ID     string // filter that extracts the job ID from the submit command's output
 	Status string // prints a line per job of the user: ID, then queued, held, running or done
 	Cancel string // cancels the jobs "$@"; fails unless each has ended or is ending
-	Refuse func(spec gat.JobSpec) error
 }
 
 // CancelScript returns shell code for [Growing].Cancel. It runs command, and ignores a failure if each line of
@@ -61,11 +60,6 @@ func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.
 	if err := d.valid(spec); err != nil {
 		return gat.SubmitScripts{}, err
 	}
-	if d.Growing.Refuse != nil {
-		if err := d.Growing.Refuse(spec); err != nil {
-			return gat.SubmitScripts{}, &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%w: %w", err, gat.ErrCannot)}
-		}
-	}
 
 	facts, err := l.checkLimits(ctx, spec)
 	if err != nil {
@@ -83,10 +77,10 @@ func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.
 		return gat.SubmitScripts{}, err
 	}
 
-	begin := d.tools() + cLocale
+	begin := l.tools() + cLocale
 	return gat.SubmitScripts{
 		Script: []byte(body),
-		Submit: d.tools() + newlineVariable + fmt.Sprintf(submitLoop, quoteAll(argv), Quote(script), d.Growing.ID),
+		Submit: l.tools() + newlineVariable + fmt.Sprintf(submitLoop, quoteAll(argv), Quote(script), d.Growing.ID),
 		Status: begin + d.Growing.Status,
 		Cancel: begin + d.Growing.Cancel,
 	}, nil

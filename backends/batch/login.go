@@ -20,6 +20,7 @@ import (
 type login struct {
 	gat.Login          // the underlying login, which runs commands on the host
 	d                  *Dialect
+	cluster            string // see [gat.ClusterOption]; may be empty
 	key                string // identifies the site in the cache of job listings that logins share
 	polls              gat.Polls
 	minInterval        time.Duration // minimum interval between two status commands
@@ -174,7 +175,7 @@ func (l *login) Inside(ctx context.Context, id gat.JobID, node int, c gat.Comman
 		argv = append([]string{"/bin/sh", "-c", `cd "$1" && shift && exec "$@"`, "sh", c.Dir}, argv...)
 	}
 
-	text := l.d.tools() + l.d.Inside(id, node)
+	text := l.tools() + l.d.Inside(id, node)
 	if c.Input != "" {
 		text = "exec <" + Quote(c.Input) + " || exit\n" + text
 	}
@@ -193,6 +194,14 @@ done
 gat_find || PATH=$PATH:%[2]s
 gat_find || { echo "%[1]s: not found" >&2; exit 127; }
 %[3]s`, d.Tool, strings.Join(append([]string{"/usr/local/bin", "/usr/bin"}, d.Paths...), ":"), d.Variables.outside())
+}
+
+// tools is like [Dialect.tools], and also selects the site's cluster.
+func (l *login) tools() string {
+	if l.cluster == "" {
+		return l.d.tools()
+	}
+	return l.d.tools() + fmt.Sprintf("%[1]s=%[2]s; export %[1]s\n", l.d.ClusterVariable, Quote(l.cluster))
 }
 
 // cLocale is shell code that precedes commands whose output is parsed. It turns off translated messages.
@@ -221,7 +230,7 @@ func (l *login) sh(ctx context.Context, text, in string, args ...string) (comman
 }
 
 func (l *login) run(ctx context.Context, text, in string, args ...string) (commandResult, error) {
-	p, err := l.Run(ctx, gat.Command{Argv: append([]string{"/bin/sh", "-c", l.d.tools() + text, "sh"}, args...)})
+	p, err := l.Run(ctx, gat.Command{Argv: append([]string{"/bin/sh", "-c", l.tools() + text, "sh"}, args...)})
 	if err != nil {
 		return commandResult{}, notRun{err}
 	}

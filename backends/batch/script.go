@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"slices"
@@ -90,7 +91,7 @@ func requestedDefaults(r gat.Resources) string {
 			fmt.Fprintf(&b, "[ -n \"$%[1]s\" ] || { %[1]s=%[2]d; export %[1]s; }\n", name, value)
 		}
 	}
-	set("GAT_LEFT", Seconds(r.Walltime))
+	set("GAT_LEFT", Seconds(cmp.Or(r.MinWalltime, r.Walltime)))
 	set("GAT_CORES", int64(r.Cores))
 	set("GAT_MEMORY", r.Memory)
 	return b.String()

@@ -126,7 +126,7 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 		}
 		return ids, err
 	case a.status != 0:
-		err := d.fault(gat.OpSubmit, j.Spec, a.stdout, a.stderr, a.status)
+		err := j.Facts.withQueues(d.fault(gat.OpSubmit, j.Spec, a.stdout, a.stderr, a.status), j.Spec)
 		if d.unsure(a) {
 			err = unsure(err)
 		}
@@ -190,14 +190,8 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 		return nil
 	}
 
-	if r.Queue != "" && !strings.ContainsAny(r.Queue, ",@*") {
-		if _, ok := f.queue(r.Queue); !ok {
-			var names []string
-			for _, q := range f.Info.Queues {
-				names = append(names, q.Name)
-			}
-			return rejection(Queue, spec, "the queues are "+strings.Join(names, ", "))
-		}
+	if f.lacksQueue(r.Queue) {
+		return nil // the queue may be hidden, so only the scheduler knows whether it exists
 	}
 
 	noAccount := r.Account == "" && len(r.Native) == 0
@@ -249,8 +243,28 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	return nil
 }
 
-// queueFlag matches a native flag of qsub or sbatch that may select a queue or a cluster.
-var queueFlag = lazyregexp.New(`(^| )(-q|-p($|[^e]|e\w)|-M|--partition|--clusters)`)
+// lacksQueue reports whether name is that of a single queue at this server, and the description does not list it.
+func (f *Facts) lacksQueue(name string) bool {
+	_, isListed := f.queue(name)
+	return name != "" && !strings.ContainsAny(name, ",@*") && !isListed
+}
+
+// withQueues adds the names of the known queues to the rejection of a queue that is not among them.
+func (f *Facts) withQueues(err error, spec gat.JobSpec) error {
+	isDescribed := f != nil && len(f.Info.Queues) > 0
+	if gat.KeyOf(err) != "queue" || !isDescribed || !f.lacksQueue(spec.Resources.Queue) {
+		return err
+	}
+
+	var names []string
+	for _, q := range f.Info.Queues {
+		names = append(names, q.Name)
+	}
+	return rejection(Queue, spec, "the queues are "+strings.Join(names, ", "))
+}
+
+// queueFlag matches a native flag of qsub or sbatch that may select a queue.
+var queueFlag = lazyregexp.New(`(^| )(-q|-p($|[^e]|e\w)|--partition)`)
 
 // anyQueue stands for a queue's name in messages about a job that may go to several.
 const anyQueue = "any queue"

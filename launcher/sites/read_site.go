@@ -143,6 +143,7 @@ func (r *sitesReader) checkCombination(path []string, t map[string]any, s *Site)
 		s.NoHub = true
 	case ForLocal, ForHost, ForCluster:
 		r.hub(path, t, s)
+		s.addClusterToURLs()
 	}
 
 	if s.Pilots > 0 && s.Pilots < len(s.Hosts) {

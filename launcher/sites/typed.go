@@ -80,7 +80,7 @@ func (s *Site) DetectScheduler(ctx context.Context, g *gat.Site) (*Site, error) 
 
 	urls := s.URLs
 	if name != "" {
-		if urls, _, err = g.UseQueue(name); err != nil {
+		if urls, _, err = g.UseQueue(name, s.clusterUnder(name)); err != nil {
 			return nil, err
 		}
 	}

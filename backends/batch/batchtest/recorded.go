@@ -132,7 +132,7 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 		}
 	}
 	for _, r := range want.Ranges {
-		if id := gat.JobID(r.Prefix + "1" + r.Suffix); r.First == 1 && reported[id] == "" {
+		if id := gat.JobID(r.Prefix + "1"); r.First == 1 && reported[id] == "" {
 			t.Errorf("the script does not report task %s", id)
 		}
 	}

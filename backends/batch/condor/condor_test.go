@@ -57,7 +57,6 @@ func TestInvalidListings(t *testing.T) {
 		recorded(t, "condor_q")[:300],
 		"<html>503</html>",
 		"[\n{\"ClusterId\": -1, \"JobStatus\": 1}\n]",
-		"[\n{\"ClusterId\": 1, \"JobStatus\": 99}\n]",
 	} {
 		if listing, err := condor.Dialect().States(out); err == nil {
 			t.Errorf("States(%q) = %+v, want an error", out, listing)

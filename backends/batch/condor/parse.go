@@ -112,7 +112,8 @@ func (ad jobAd) status() (gat.JobStatus, error) {
 	case removed:
 		st.State, st.Reason = ad.removal()
 	default:
-		return st, fmt.Errorf("job %s has the unknown status %d", st.ID, ad.JobStatus)
+		unknown := batch.UnknownState(fmt.Sprint(ad.JobStatus))
+		st.State, st.Reason = unknown.State, unknown.Reason
 	}
 
 	if st.State == gat.Failed && cmp.Or(ad.HoldReasonCode, ad.LastHoldReasonCode) == holdMemory {

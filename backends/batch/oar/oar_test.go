@@ -68,7 +68,7 @@ func TestStates(t *testing.T) {
 
 func TestInvalidListing(t *testing.T) {
 	t.Parallel()
-	for _, text := range []string{"<html>", `{"1": {"state": "Running"}`, `{"1": {"state": "New"}}`, `{"-x": {"state": "Running"}}`, `{"1": null}`} {
+	for _, text := range []string{"<html>", `{"1": {"state": "Running"}`, `{"-x": {"state": "Running"}}`, `{"1": null}`} {
 		if l, err := oar.Dialect().States(text); err == nil {
 			t.Errorf("States(%q) = %+v, want an error", text, l)
 		}

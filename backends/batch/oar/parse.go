@@ -79,7 +79,11 @@ func (j job) status(id gat.JobID) (gat.JobStatus, error) {
 	st := gat.JobStatus{ID: id, State: jobStates[j.State], Suspended: j.State == "Suspended", Exit: -1}
 	switch st.State {
 	case gat.Unknown:
-		return st, fmt.Errorf("unknown job state %.40q", j.State)
+		if j.State == "" {
+			return st, fmt.Errorf("job %s has no state", id)
+		}
+		st = batch.UnknownState(j.State)
+		st.ID = id
 	case gat.Queued:
 		if seconds, err := cmp.Or(j.Start, j.Start3).Int64(); err == nil && seconds > 0 {
 			st.Start = time.Unix(seconds, 0)

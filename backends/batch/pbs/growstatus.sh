@@ -11,6 +11,7 @@ function report() {
 	else if (state ~ /^[REB]$/) s = "running"
 	else if (state ~ /^[SU]$/) s = "suspended"
 	else if (state ~ /^[FX]$/) s = "done"
+	else if (state != "") s = "running" # an unknown state
 	if (s != "") print id, s
 }
 /^== / { exit }

@@ -82,10 +82,10 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 		if id == "" || strings.Contains(id, "[]") {
 			return nil // an array's parent does not show its tasks' states
 		}
-		st, err := state(attrs)
-		if err != nil {
-			return fmt.Errorf("%s: %w", id, err)
+		if attrs["job_state"] == "" {
+			return fmt.Errorf("qstat printed no state for job %s", id)
 		}
+		st := state(attrs)
 		st.ID = gat.JobID(id)
 		l.AddNamed(st, attrs["Job_Name"])
 		return nil
@@ -114,7 +114,7 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 }
 
 // state converts a job's attributes to its status.
-func state(a map[string]string) (gat.JobStatus, error) {
+func state(a map[string]string) gat.JobStatus {
 	st := gat.JobStatus{Exit: -1}
 	comment := a["comment"]
 	switch a["job_state"] {
@@ -122,6 +122,9 @@ func state(a map[string]string) (gat.JobStatus, error) {
 		st.State = gat.Queued
 		if strings.Contains(comment, "Can Never Run") || strings.Contains(comment, "Queue not started") {
 			st.State = gat.Held
+		}
+		if strings.Contains(comment, "Can Never Run") {
+			st.Key = "cores" // or another resource of the nodes
 		}
 		st.Reason = comment
 	case "H":
@@ -134,11 +137,11 @@ func state(a map[string]string) (gat.JobStatus, error) {
 	case "S", "U":
 		st.State, st.Suspended, st.Reason = gat.Running, true, strings.TrimSuffix("suspended: "+comment, ": ")
 	case "F", "X":
-		return ended(a), nil
+		return ended(a)
 	default:
-		return st, fmt.Errorf("qstat printed the unknown state %.40q", a["job_state"])
+		return batch.UnknownState(a["job_state"])
 	}
-	return st, nil
+	return st
 }
 
 // limits holds the values of Exit_status for jobs that PBS has killed for exceeding a limit.

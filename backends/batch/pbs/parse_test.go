@@ -37,7 +37,7 @@ func listing(text string) string {
 func TestStates(t *testing.T) {
 	t.Parallel()
 	d := pbs.Dialect()
-	never := gat.JobStatus{State: gat.Held, Exit: -1, Reason: "Can Never Run: Insufficient amount of resource: ncpus (R: 16 A: 4 T: 4)"}
+	never := gat.JobStatus{State: gat.Held, Exit: -1, Reason: "Can Never Run: Insufficient amount of resource: ncpus (R: 16 A: 4 T: 4)", Key: "cores"}
 	held := gat.JobStatus{State: gat.Held, Exit: -1, Reason: "held (Hold_Types = u)"}
 	for name, want := range map[string]map[gat.JobID]gat.JobStatus{
 		"full":  {"1.pbs0": never, "2.pbs0": held, "4.pbs0": {State: gat.Running, Exit: -1}, "5[].pbs0": {}, "9999.pbs0": {}},

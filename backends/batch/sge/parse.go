@@ -120,8 +120,10 @@ func state(letters string) (gat.JobStatus, error) {
 	st := gat.JobStatus{Exit: -1}
 	has := func(set string) bool { return strings.ContainsAny(letters, set) }
 	switch {
-	case !stateForm.MatchString(letters) || !has("dEhrRsSTtqwz"):
-		return st, fmt.Errorf("qstat -xml printed the unknown state %.40q", letters)
+	case !stateForm.MatchString(letters):
+		return st, fmt.Errorf("qstat -xml printed the invalid state %.40q", letters)
+	case !has("dEhrRsSTtqwz"):
+		return batch.UnknownState(letters), nil
 	case has("E"):
 		st.State, st.Reason = gat.Held, letters
 	case has("sST"):

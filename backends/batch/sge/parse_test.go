@@ -73,7 +73,7 @@ func TestStateLetters(t *testing.T) {
 			t.Errorf("%s is %v, want %v", letters, st, want)
 		}
 	}
-	for _, letters := range []string{"", "x", "q w", "7"} {
+	for _, letters := range []string{"", "q w", "7"} {
 		if _, err := sge.Dialect().States("<job_info><queue_info><job_list><JB_job_number>1</JB_job_number><state>" + letters + "</state></job_list></queue_info></job_info>"); err == nil {
 			t.Errorf("the invalid state %q was accepted", letters)
 		}

@@ -2,6 +2,7 @@ package slurm
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +28,11 @@ func facts(out string) (*batch.Facts, error) {
 	s := batch.Sections(out)
 	if s["partitions"] == nil || s["accounts"] == nil {
 		return nil, errors.New("the description of the partitions is incomplete")
+	}
+
+	if list := strings.Join(s["clusters"], ""); strings.Contains(list, ",") || list == "all" {
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("a site must be one Slurm cluster, but %.80q is selected", list),
+			Hint: "define one site for each cluster, and name it there with native = [\"--clusters=NAME\"]"}
 	}
 
 	f := &batch.Facts{Features: make(map[string][]string), Largest: make(map[string]batch.Node)}
@@ -76,6 +82,7 @@ func facts(out string) (*batch.Facts, error) {
 	}
 
 	markGeneral(f.Info.Queues, s["limits"])
+	markWholeNodes(f.Info.Queues, s["limits"], config["SelectType"])
 	markForbidden(f, s["limits"], strings.Fields(strings.Join(s["groups"], " ")))
 	if enforce := config["AccountingStorageEnforce"]; strings.Contains(enforce, "associations") && len(f.Info.Accounts) == 0 {
 		f.Info.Notes = append(f.Info.Notes, "Slurm's accounting has no account for this user.")
@@ -164,7 +171,7 @@ func partitionSettings(line string) map[string]string {
 // partitionTerms are the settings that decide who may use a partition, and at what price or risk.
 var partitionTerms = []string{
 	"AllowGroups", "AllowAccounts", "DenyAccounts", "AllowQos", "DenyQos", "AllocNodes", "RootOnly", "ReqResv",
-	"Hidden", "MinNodes", "PreemptMode", "OverSubscribe", "ExclusiveUser", "TRESBillingWeights",
+	"Hidden", "MinNodes", "PreemptMode", "OverSubscribe", "ExclusiveUser", "Exclusive", "QoS", "TRESBillingWeights",
 }
 
 // markGeneral sets General on the partitions whose access, price and preemption settings equal those of
@@ -184,6 +191,18 @@ func markGeneral(queues []gat.QueueState, limits []string) {
 		settings := byName[queues[i].Name]
 		differs := func(term string) bool { return settings[term] != usual[term] }
 		queues[i].General = settings != nil && !slices.ContainsFunc(partitionTerms, differs)
+	}
+}
+
+// markWholeNodes sets WholeNodes on the partitions in which jobs do not share nodes.
+func markWholeNodes(queues []gat.QueueState, limits []string, selectType string) {
+	exclusive := make(map[string]bool)
+	for _, line := range limits {
+		p := partitionSettings(line)
+		exclusive[p["PartitionName"]] = p["OverSubscribe"] == "EXCLUSIVE" || p["Exclusive"] == "NODE"
+	}
+	for i := range queues {
+		queues[i].WholeNodes = selectType == "select/linear" || exclusive[queues[i].Name]
 	}
 }
 

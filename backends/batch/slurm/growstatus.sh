@@ -1,15 +1,12 @@
-gat_l=$(squeue -h -r -t all -u "$(id -un)" -o '%i|%T|%r' </dev/null) || exit
+gat_l=$(@LIST@ </dev/null) || exit
 printf '%s\n' "$gat_l" | awk -F'|' '
-NF < 3 { next }
+NF < 3 || $1 !~ /^[0-9]/ { next }
 {
-	s = ""
-	if ($2 ~ /^(PENDING|CONFIGURING|REQUEUED|REQUEUE_FED)$/)
-		s = $3 ~ /^(JobHeld|PartitionNodeLimit|PartitionTimeLimit|PartitionConfig|PartitionDown|PartitionInactive|BadConstraints|AccountNotAllowed|Invalid|QOSNotAllowed|(QOS|Assoc).*PerJob|DependencyNever|ReservationDeleted|JobHoldMaxRequeue)|account not (known|allowed|permitted)|requeued?[ _]held/ ? "held" : "queued"
-	else if ($2 ~ /^(REQUEUE_HOLD|RESV_DEL_HOLD|SPECIAL_EXIT)$/) s = "held"
-	else if ($2 ~ /^(RUNNING|COMPLETING|STAGE_OUT|SIGNALING|RESIZING)$/) s = "running"
-	else if ($2 ~ /^(SUSPENDED|STOPPED)$/) s = "suspended"
-	else if ($2 ~ /^(COMPLETED|CANCELLED|FAILED|BOOT_FAIL|NODE_FAIL|OUT_OF_ME|TIMEOUT|DEADLINE|PREEMPTED|REVOKED|LAUNCH_FAILED|RECONFIG_FAIL)/) s = "done"
-	if (s == "") next
+	s = "running" # also in an unknown state
+	if ($2 ~ /@PENDING@/) s = $3 ~ /@HELD_REASON@/ ? "held" : "queued"
+	else if ($2 ~ /@HELD@/) s = "held"
+	else if ($2 ~ /@SUSPENDED@/) s = "suspended"
+	else if ($2 ~ /@DONE@/) s = "done"
 	if ($1 !~ /_\[/) { print $1, s; next }
 	# Queued tasks may share one line: 6_[2-3,7%2].
 	split($1, whole, /_\[/)

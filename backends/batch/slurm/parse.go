@@ -12,41 +12,28 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
-// status returns shell code that lists the user's jobs, one line per array task, with fields that every
-// Slurm version has. The heading proves that squeue produced a listing. squeue prints times in the host's
-// local time, so the code first prints the host's current time.
-func status(ids []gat.JobID) string {
-	clusters, _ := byCluster(ids)
-	if len(clusters) == 0 {
-		clusters = []string{""}
-	}
-	var b strings.Builder
-	b.WriteString("date '+NOW %s %Y-%m-%dT%H:%M:%S'; unset SLURM_TIME_FORMAT\n")
-	for _, c := range clusters {
-		fmt.Fprintf(&b, "squeue%s -r -t all -u \"$(id -un)\" -o '%%i|%%T|%%r|%%S|%%j' || exit\n", clusterFlag(c))
-	}
-	return b.String()
-}
+// listJobs is the command with which the launcher and the hub list the user's jobs, also in hidden partitions. It prints
+// one line per array task, with fields that every Slurm version has.
+const listJobs = `squeue -a -r -t all -u "$(id -un)" -o '%i|%T|%r|%S|%j'`
 
-// states parses the output of the code that status returns.
+// statusText is shell code that lists the user's jobs. The heading proves that squeue produced a listing. squeue prints
+// times in the host's local time, so the code first prints the host's current time.
+const statusText = "date '+NOW %s %Y-%m-%dT%H:%M:%S'; unset SLURM_TIME_FORMAT\n" + listJobs + " || exit\n"
+
+// states parses the output of statusText.
 func states(out string) (*batch.Listing, error) {
 	var l batch.Listing
-	columns, cluster := 0, "" // columns is the number of fields in squeue's heading, or 0 before the heading
-	var offset time.Duration  // converts the host's local time, parsed as UTC, to real time
+	columns := 0             // the number of fields in squeue's heading, or 0 before the heading
+	var offset time.Duration // converts the host's local time, parsed as UTC, to real time
 
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
-		if name, ok := strings.CutPrefix(line, "CLUSTER: "); ok {
-			cluster = ";" + strings.TrimSpace(name)
-			continue
-		}
-
 		f := strings.SplitN(line, "|", max(columns, 4))
 		switch {
 		case line == "":
 		case line == "JOBID|STATE|REASON|NAME", line == "JOBID|STATE|REASON|START_TIME|NAME":
 			columns = strings.Count(line, "|") + 1
-		case columns == 0: // before the heading: the time, or output of a startup file or wrapper
+		case columns == 0: // before the heading: the time, the cluster, or output of a startup file or wrapper
 			if now := strings.Fields(line); len(now) == 3 && now[0] == "NOW" {
 				if sec, err := strconv.ParseInt(now[1], 10, 64); err == nil {
 					offset = time.Unix(sec, 0).Sub(clock(now[2]))
@@ -60,9 +47,9 @@ func states(out string) (*batch.Listing, error) {
 				st.Start = at.Add(offset)
 			}
 			if st.State == gat.Unknown {
-				return nil, fmt.Errorf("squeue printed the unknown state %.80q", f[1])
+				st = batch.UnknownState(f[1])
 			}
-			if err := add(&l, f[0], cluster, f[columns-1], st); err != nil {
+			if err := add(&l, f[0], f[columns-1], st); err != nil {
 				return nil, err
 			}
 		}
@@ -77,9 +64,9 @@ func states(out string) (*batch.Listing, error) {
 var ranged = lazyregexp.New(`^([1-9][0-9]{0,9})_\[([0-9,:-]+)(%[0-9]+)?\]$`)
 
 // add adds a job to l, or all queued tasks of an ID such as 6_[2-3,7%2].
-func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
+func add(l *batch.Listing, id, name string, st gat.JobStatus) error {
 	if idForm.MatchString(id) {
-		st.ID = gat.JobID(id + cluster)
+		st.ID = gat.JobID(id)
 		l.AddNamed(st, name)
 		return nil
 	}
@@ -101,7 +88,7 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 			last = first
 		}
 
-		r := batch.Range{Prefix: m[1] + "_", Suffix: cluster, Step: 1, Status: st, Name: name}
+		r := batch.Range{Prefix: m[1] + "_", Step: 1, Status: st, Name: name}
 		var ok1, ok2 bool
 		r.First, ok1 = batch.Number(first)
 		r.Last, ok2 = batch.Number(last)
@@ -117,66 +104,12 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 	return nil
 }
 
-var (
-	heldReason = lazyregexp.New(`^(JobHeld.*|PartitionNodeLimit|PartitionTimeLimit|PartitionConfig|.*account not (known|allowed|permitted).*|PartitionDown|PartitionInactive|BadConstraints|AccountNotAllowed|Invalid(Account|QOS)|QOSNotAllowed|(QOS|Assoc).*PerJob(Limit)?|DependencyNeverSatisfied|ReservationDeleted|JobHoldMaxRequeue|.*requeued?[ _]held.*)$`)
-
-	// explanations explains some of Slurm's reason codes.
-	explanations = map[string]string{
-		"PartitionTimeLimit": "the wall time is over the partition's limit",
-		"PartitionNodeLimit": "the partition does not have enough nodes",
-		"BadConstraints":     "no node satisfies the constraint",
-		"PartitionConfig":    "no node of the partition has the requested resources",
-	}
-)
-
 // clock parses a host's local time as if it were UTC. It returns the zero time for other text, such as
 // "N/A".
 func clock(text string) time.Time {
 	at, _ := time.Parse("2006-01-02T15:04:05", text)
 	return at
 }
-
-// state parses a state and its reason as squeue, sacct and scontrol print them.
-func state(text, reason string) gat.JobStatus {
-	word, _, _ := strings.Cut(text, " ") // drop the suffix of a state such as "CANCELLED by 1000"
-	word = strings.TrimSuffix(word, "+")
-	st := gat.JobStatus{Exit: -1, Reason: reason}
-	if reason == "None" || reason == "(null)" {
-		st.Reason = ""
-	}
-
-	switch word {
-	case "PENDING", "CONFIGURING", "REQUEUED", "REQUEUE_FED":
-		st.State = gat.Queued
-		if heldReason.MatchString(reason) {
-			st.State = gat.Held
-		}
-		if text := explanations[reason]; text != "" {
-			st.Reason += ": " + text
-		}
-	case "REQUEUE_HOLD", "RESV_DEL_HOLD", "SPECIAL_EXIT":
-		st.State, st.Reason = gat.Held, join(word, st.Reason)
-	case "RUNNING", "COMPLETING", "STAGE_OUT", "SIGNALING", "RESIZING":
-		st.State = gat.Running
-	case "SUSPENDED", "STOPPED":
-		st.State, st.Suspended, st.Reason = gat.Running, true, join(word, st.Reason)
-	case "COMPLETED":
-		st.State, st.Exit = gat.Done, 0
-	case "CANCELLED":
-		st.State, st.Reason = gat.Cancelled, join(text, st.Reason)
-	case "FAILED", "BOOT_FAIL", "NODE_FAIL", "OUT_OF_MEMORY", "TIMEOUT", "DEADLINE", "PREEMPTED", "REVOKED", "LAUNCH_FAILED", "RECONFIG_FAIL":
-		st.State = gat.Failed
-		if word != "FAILED" || st.Reason == "" {
-			st.Reason = join(word, st.Reason)
-		}
-		st.Exceeded = limits[word]
-	}
-
-	return st
-}
-
-// limits holds the states of jobs that were killed for exceeding a limit.
-var limits = map[string]gat.Limit{"OUT_OF_MEMORY": gat.MemoryLimit, "TIMEOUT": gat.TimeLimit}
 
 func join(a, b string) string {
 	if b == "" {
@@ -185,19 +118,16 @@ func join(a, b string) string {
 	return a + ": " + b
 }
 
-// scontrolAtOnce is the maximum number of jobs per cluster that are looked up individually with scontrol.
+// scontrolAtOnce is the maximum number of jobs that are looked up individually with scontrol.
 const scontrolAtOnce = 50
 
 // account returns shell code that looks jobs up in the accounting, and asks the controller about those
 // that it does not find there.
 func account(ids []gat.JobID) string {
 	var b strings.Builder
-	clusters, jobs := byCluster(ids)
-	for _, c := range clusters {
-		fmt.Fprintf(&b, "echo 'CLUSTER: %s'\nif gat_a=$(sacct%s -n -X -P -o JobID,State,ExitCode -j %s 2>/dev/null); then printf '%%s\\n' \"$gat_a\"; fi\n", c, clusterFlag(c), strings.Join(jobs[c], ","))
-		for _, w := range jobs[c][:min(len(jobs[c]), scontrolAtOnce)] {
-			fmt.Fprintf(&b, "case $gat_a in *'%[1]s|'*) ;; *) scontrol%[2]s -o show job %[1]s 2>/dev/null ;; esac\n", w, clusterFlag(c))
-		}
+	fmt.Fprintf(&b, "if gat_a=$(sacct -n -X -P -o JobID,State,ExitCode -j %s 2>/dev/null); then printf '%%s\\n' \"$gat_a\"; fi\n", strings.Join(texts(ids), ","))
+	for _, id := range ids[:min(len(ids), scontrolAtOnce)] {
+		fmt.Fprintf(&b, "case $gat_a in *'%[1]s|'*) ;; *) scontrol -o show job %[1]s 2>/dev/null ;; esac\n", id)
 	}
 	b.WriteString(":\n")
 	return b.String()
@@ -212,16 +142,11 @@ var (
 // it contains, so it is never attributed to another job.
 func accounts(out string) (*batch.Listing, error) {
 	var l batch.Listing
-	cluster := ""
 
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
-		if name, ok := strings.CutPrefix(line, "CLUSTER: "); ok {
-			cluster = ";" + name
-		} else if line == "CLUSTER:" {
-			cluster = ""
-		} else if m := accounted.FindStringSubmatch(line); m != nil {
-			if err := add(&l, m[1], cluster, "", ended(state(m[2], ""), m[3], m[4])); err != nil {
+		if m := accounted.FindStringSubmatch(line); m != nil {
+			if err := add(&l, m[1], "", ended(state(m[2], ""), m[3], m[4])); err != nil {
 				return nil, err
 			}
 		} else if strings.HasPrefix(line, "JobId=") {
@@ -237,7 +162,7 @@ func accounts(out string) (*batch.Listing, error) {
 			}
 			code, signal, _ := strings.Cut(f["ExitCode"], ":")
 			if idForm.MatchString(id) {
-				if err := add(&l, id, cluster, "", ended(state(f["JobState"], f["Reason"]), code, signal)); err != nil {
+				if err := add(&l, id, "", ended(state(f["JobState"], f["Reason"]), code, signal)); err != nil {
 					return nil, err
 				}
 			}

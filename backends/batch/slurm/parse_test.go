@@ -1,6 +1,7 @@
 package slurm_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,8 +29,8 @@ func TestStates(t *testing.T) {
 		"1":    {State: gat.Done},
 		"6_3":  {State: gat.Done},
 		"9":    {State: gat.Failed, Exit: -1, Reason: "NonZeroExitCode"},
-		"3":    {State: gat.Held, Exit: -1, Reason: l.Jobs["3"].Reason},
-		"4":    {State: gat.Held, Exit: -1, Reason: l.Jobs["4"].Reason},
+		"3":    {State: gat.Held, Exit: -1, Reason: l.Jobs["3"].Reason, Key: "pilots"},
+		"4":    {State: gat.Held, Exit: -1, Reason: l.Jobs["4"].Reason, Key: "walltime"},
 		"7":    {State: gat.Held, Exit: -1, Reason: "JobHeldUser"},
 		"10":   {State: gat.Running, Exit: -1},
 		"18":   {State: gat.Failed, Exit: -1, Reason: "NODE_FAIL: NodeDown"},
@@ -52,25 +53,84 @@ func TestStates(t *testing.T) {
 	}
 }
 
-func TestClusters(t *testing.T) {
+// With SLURM_CLUSTERS, sbatch adds the cluster to the ID, and squeue prints it before its heading.
+func TestClusterIsNoPartOfID(t *testing.T) {
 	t.Parallel()
 	d := slurm.Dialect()
-	ids := []gat.JobID{"5;beta", "6_1;beta", "7"}
-	if text := d.Status(ids); !strings.Contains(text, "squeue -r") || !strings.Contains(text, "squeue -M beta -r") {
-		t.Errorf("the listing is %q", text)
+	for _, name := range []string{"sbatch parsable", "sbatch"} {
+		if got := d.IDs(newer(t, name), &batch.Job{Count: 2}); len(got) != 2 || got[0] != "29_1" {
+			t.Errorf("%s: the IDs are %q, want 29_1 and 29_2", name, got)
+		}
 	}
-	l, err := d.States("JOBID|STATE|REASON|NAME\n7|RUNNING|None|n\nCLUSTER: beta\nJOBID|STATE|REASON|NAME\n5|PENDING|Priority|n\n6_1|RUNNING|None|n\n")
+
+	l, err := d.States(newer(t, "squeue cluster"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	batchtest.Expect(t, l, map[gat.JobID]gat.JobStatus{
-		"7": {State: gat.Running, Exit: -1}, "5;beta": {State: gat.Queued, Exit: -1, Reason: "Priority"}, "6_1;beta": {State: gat.Running, Exit: -1}, "5": {},
+		"28": {State: gat.Running, Exit: -1},
+		"30": {State: gat.Queued, Exit: -1, Reason: "Priority"},
 	})
-	if text := strings.Join(d.Cancel(ids), " "); !strings.Contains(text, "scancel 7") || !strings.Contains(text, "scancel -M beta 5 6_1") {
-		t.Errorf("the cancellation is %q", text)
+	batchtest.GrowStatus(t, d, "squeue", newer(t, "squeue cluster"))
+}
+
+// newer returns an output of Slurm 26.05.
+func newer(t *testing.T, name string) string {
+	t.Helper()
+	return batchtest.Recorded(t, "testdata/26.05.txtar", name)
+}
+
+func TestLimitsAndNewStates(t *testing.T) {
+	t.Parallel()
+	d, listing := slurm.Dialect(), newer(t, "squeue limits")+"70|FUTURE|None|N/A|other\n71|PENDING|QOSMinCpuNotSatisfied|N/A|other\n"
+	l, err := d.States(listing)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if got := d.IDs("7;beta\n", &batch.Job{Count: 2}); got[0] != "7_1;beta" || got[1] != "7_2;beta" {
-		t.Errorf("identifiers are %q", got)
+
+	batchtest.Expect(t, l, map[gat.JobID]gat.JobStatus{
+		"19_1": {State: gat.Held, Exit: -1, Reason: "QOSMaxCpuPerJobLimit", Key: "cores"},
+		"18_1": {State: gat.Held, Exit: -1, Reason: "QOSMaxCpuPerNode", Key: "cores"},
+		"20":   {State: gat.Held, Exit: -1, Reason: "QOSMaxWallDurationPerJobLimit", Key: "walltime"},
+		"21_1": {State: gat.Queued, Exit: -1, Reason: "QOSMaxCpuPerUserLimit"},
+		"69":   {State: gat.Queued, Exit: -1, Reason: "PartitionDown"},
+		"70":   batch.UnknownState("FUTURE"),
+		"71":   {State: gat.Held, Exit: -1, Reason: "QOSMinCpuNotSatisfied", Key: "cores"},
+	})
+	batchtest.GrowStatus(t, d, "squeue", listing)
+}
+
+func TestRefusalForLimit(t *testing.T) {
+	t.Parallel()
+	const general = "sbatch: error: Batch job submission failed: Job violates accounting/QOS policy (job submit limit, user's size and/or time limits)"
+	for code, key := range map[string]string{
+		"QOSMaxCpuPerJobLimit":            "cores",
+		"QOSMaxCpuPerNode":                "cores",
+		"QOSMinCpuNotSatisfied":           "cores",
+		"QOSMaxCpuMinutesPerJobLimit":     "walltime",
+		"AssocMaxWallDurationPerJobLimit": "walltime",
+		"QOSMaxMemoryPerNode":             "memory",
+		"QOSMaxNodePerJobLimit":           "pilots",
+		"QOSMaxSubmitJobPerUserLimit":     "",
+		"AssocGrpSubmitJobsLimit":         "",
+	} {
+		faults := slurm.Dialect().Faults
+		f := faults[slices.IndexFunc(faults, func(f batch.Fault) bool { return f.Match.MatchString("sbatch: error: " + code + "\n" + general) })]
+		if isTemporary := f.Class == gat.Transient; f.Key != key || isTemporary != (key == "") {
+			t.Errorf("%s: got class %v and key %q, want key %q, and a temporary error only without a key", code, f.Class, f.Key, key)
+		}
+	}
+}
+
+func TestTimeRange(t *testing.T) {
+	t.Parallel()
+	d := slurm.Dialect()
+	j := &batch.Job{Count: 1, Spec: gat.JobSpec{Resources: gat.Resources{Walltime: 41 * time.Minute, MinWalltime: 11 * time.Minute}}}
+	if argv, err := d.Submit(j); err != nil || !slices.Contains(argv, "--time-min=11") {
+		t.Errorf("the command is %q, %v; want --time-min=11", argv, err)
+	}
+	if !strings.Contains(d.Env(j), "%L") {
+		t.Error("the job does not ask for the time that it was granted")
 	}
 }
 

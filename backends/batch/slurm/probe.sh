@@ -1,17 +1,19 @@
 echo '== version'
 sbatch --version
+echo '== clusters'
+echo "${SLURM_CLUSTERS-}"
 echo '== partitions'
-sinfo -h -o '%P|%a|%l|%F|%C' || exit
+sinfo -a -h -o '%P|%a|%l|%F|%C' || exit
 echo '== limits'
-scontrol -o show partition 2>/dev/null
+scontrol -a -o show partition 2>/dev/null
 echo '== features'
-sinfo -h -o '%P|%f'
+sinfo -a -h -o '%P|%f'
 echo '== sizes'
-sinfo -h -e -o '%P|%c|%m|%G'
+sinfo -a -h -e -o '%P|%c|%m|%G'
 echo '== nodes'
-sinfo -h -N -o '%N' | sort -u | head -n 16
+sinfo -a -h -N -o '%N' | sort -u | head -n 16
 echo '== config'
-gat_config=$(scontrol show config 2>/dev/null | grep -E '^(AccountingStorage(Enforce|Type)|MaxArraySize|SchedulerParameters)[ =]')
+gat_config=$(scontrol show config 2>/dev/null | grep -E '^(AccountingStorage(Enforce|Type)|MaxArraySize|SchedulerParameters|SelectType)[ =]')
 echo "$gat_config"
 echo '== groups'
 id -Gn

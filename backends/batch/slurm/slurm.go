@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
-// Shell code that sets a job's variables, finds its time limit if none was requested, checks whether it
+// Shell code that sets a job's variables, finds the time limit that Slurm has chosen, checks whether it
 // was cancelled, starts a multi-node job on each node, and probes the site.
 var (
 	//go:embed env.sh
@@ -37,7 +37,7 @@ const (
 const present = `limit=; command -v timeout >/dev/null && limit="timeout 5"
 case $($limit sinfo -h -o %P 2>&1) in *"configuration source"*|*"fetch config"*|*"status file"*) exit 1;; esac`
 
-var idForm = lazyregexp.New(`^([1-9][0-9]{0,9})(_[0-9]{1,9})?(?:;([A-Za-z0-9][A-Za-z0-9_.-]{0,62}))?$`)
+var idForm = lazyregexp.New(`^([1-9][0-9]{0,9})(_[0-9]{1,9})?$`)
 
 // gone matches the output of scancel for a job that has ended or is ending.
 const gone = `invalid job id|already completing or completed|job/step already|does not exist`
@@ -59,21 +59,23 @@ func Dialect() *batch.Dialect {
 		IDs:       ids,
 		Env:       env,
 		Spread:    func(*batch.Job) string { return spreadText },
-		Status:    status,
+		Status:    func([]gat.JobID) string { return statusText },
 		States:    states,
 		Account:   account,
 		Accounts:  accounts,
-		Cancel:    cancel,
+		Cancel:    func(ids []gat.JobID) []string { return append([]string{"scancel"}, texts(ids)...) },
 		Gone:      lazyregexp.New("(?i)" + gone),
 		Inside:    inside,
-		Growing:   growing,
+		Growing:   growing(),
 		Naming:    &batch.Naming{Script: namesText, Add: addName},
 		Probe:     probeText,
 		Facts:     facts,
-		Faults:    faults,
+		Faults:    slices.Concat(limitFaults(), faults),
 
-		RefusalHint:   refusalHint,
-		PrivateScript: true,
+		ClusterVariable: "SLURM_CLUSTERS",
+		TimeRanges:      true,
+		RefusalHint:     refusalHint,
+		PrivateScript:   true,
 	}
 }
 
@@ -111,6 +113,9 @@ func submit(j *batch.Job) ([]string, error) {
 
 	if r.Walltime > 0 {
 		add("--time=%d", batch.Minutes(r.Walltime))
+	}
+	if r.MinWalltime > 0 {
+		add("--time-min=%d", batch.Minutes(r.MinWalltime))
 	}
 	if r.Queue != "" {
 		add("--partition=%s", r.Queue)
@@ -163,108 +168,61 @@ func before(v string, major, minor int) bool {
 }
 
 var (
-	parsable  = lazyregexp.New(`^([1-9][0-9]{0,9})(;[A-Za-z0-9][A-Za-z0-9_.-]{0,62})?$`)
-	submitted = lazyregexp.New(`Submitted batch job ([1-9][0-9]{0,9})(?: on cluster ([A-Za-z0-9][A-Za-z0-9_.-]{0,62}))?`)
+	parsable  = lazyregexp.New(`^([1-9][0-9]{0,9})(?:;[A-Za-z0-9][A-Za-z0-9_.-]{0,62})?$`)
+	submitted = lazyregexp.New(`Submitted batch job ([1-9][0-9]{0,9})`)
 )
 
 // ids extracts the job IDs from the output of sbatch --parsable, or from the sentence that is printed when
-// a wrapper drops that flag. It ignores other lines.
-func ids(out string, j *batch.Job) []gat.JobID {
-	var found []gat.JobID
-	add := func(job, cluster string) {
-		if j.Count <= 1 {
-			found = append(found, gat.JobID(job+cluster))
-			return
-		}
-		for n := 1; n <= j.Count; n++ {
-			found = append(found, gat.JobID(fmt.Sprintf("%s_%d%s", job, n, cluster)))
-		}
-	}
-
+// a wrapper drops that flag. It ignores other lines, and the name of the cluster.
+func ids(out string, j *batch.Job) (found []gat.JobID) {
 	for line := range strings.Lines(out) {
-		line = strings.TrimSpace(line)
-		if m := parsable.FindStringSubmatch(line); m != nil {
-			add(m[1], m[2])
-		} else if m := submitted.FindStringSubmatch(line); m != nil {
-			if m[2] != "" {
-				m[2] = ";" + m[2]
+		m := parsable.FindStringSubmatch(strings.TrimSpace(line))
+		if m == nil {
+			m = submitted.FindStringSubmatch(line)
+		}
+
+		switch {
+		case m == nil:
+		case j.Count <= 1:
+			found = append(found, gat.JobID(m[1]))
+		default:
+			for n := 1; n <= j.Count; n++ {
+				found = append(found, gat.JobID(fmt.Sprintf("%s_%d", m[1], n)))
 			}
-			add(m[1], m[2])
 		}
 	}
 	return found
 }
 
-// env returns shell code that sets the job's variables. If the submission selects a cluster, GAT_JOB
-// includes the cluster's name.
+// env returns shell code that sets the job's variables.
 func env(j *batch.Job) string {
 	text := envText
 	if j.Count > 1 { // use Slurm's array variables only in an array, because another job may have inherited them
 		text += "GAT_JOB=${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID\n"
 	}
 	text += cancelledText
-	if slices.ContainsFunc(j.Spec.Resources.Native, namesCluster) {
-		text += "[ -z \"$SLURM_CLUSTER_NAME\" ] || GAT_JOB=\"$GAT_JOB;$SLURM_CLUSTER_NAME\"\n"
-	}
-	if j.Spec.Resources.Walltime == 0 {
+	if r := j.Spec.Resources; r.Walltime == 0 || r.MinWalltime > 0 {
 		text += leftText
 	}
 	return text
 }
 
-// byCluster groups ids by cluster. It returns the sorted cluster names, and each cluster's IDs without the
-// cluster suffix.
-func byCluster(ids []gat.JobID) (clusters []string, jobs map[string][]string) {
-	jobs = make(map[string][]string)
+func texts(ids []gat.JobID) (list []string) {
 	for _, id := range ids {
-		m := idForm.FindStringSubmatch(string(id))
-		if m == nil {
-			continue
-		}
-		if jobs[m[3]] == nil {
-			clusters = append(clusters, m[3])
-		}
-		jobs[m[3]] = append(jobs[m[3]], m[1]+m[2])
+		list = append(list, string(id))
 	}
-	slices.Sort(clusters)
-	return clusters, jobs
-}
-
-// clusterFlag returns the flag that selects a cluster, or "" for the default cluster.
-func clusterFlag(cluster string) string {
-	if cluster == "" {
-		return ""
-	}
-	return " -M " + cluster
-}
-
-func cancel(ids []gat.JobID) []string {
-	clusters, jobs := byCluster(ids)
-	if len(clusters) == 1 && clusters[0] == "" {
-		return append([]string{"scancel"}, jobs[""]...)
-	}
-	if len(clusters) == 0 { // there are no real job IDs, because the command is only displayed
-		return []string{"scancel", "ID"}
-	}
-	var b strings.Builder
-	b.WriteString("gat_s=0\n")
-	for _, c := range clusters {
-		fmt.Fprintf(&b, "scancel%s %s || gat_s=$?\n", clusterFlag(c), strings.Join(jobs[c], " "))
-	}
-	b.WriteString("exit $gat_s\n")
-	return []string{"/bin/sh", "-c", b.String()}
+	return list
 }
 
 // inside returns shell code that starts a step on one of the job's nodes. An array task has its own job
 // number, which srun needs. The output is not line buffered.
 func inside(id gat.JobID, node int) string {
-	m := idForm.FindStringSubmatch(string(id))
-	return fmt.Sprintf(`gat_j=$(squeue -h -r%[2]s -j '%[1]s' -t running -o %%A </dev/null | head -n 1)
+	return fmt.Sprintf(`gat_j=$(squeue -h -r -j '%[1]s' -t running -o %%A </dev/null | head -n 1)
 [ -n "$gat_j" ] || { echo "job %[1]s is not running" >&2; exit 1; }
 gat_more=
 srun --help 2>&1 </dev/null | grep -e --overlap >/dev/null && gat_more=--overlap
-exec srun%[2]s $gat_more --jobid="$gat_j" --relative=%[3]d --nodes=1 --ntasks=1 --quiet --unbuffered "$@"
-`, m[1]+m[2], clusterFlag(m[3]), node)
+exec srun $gat_more --jobid="$gat_j" --relative=%[2]d --nodes=1 --ntasks=1 --quiet --unbuffered "$@"
+`, id, node)
 }
 
 var faults = []batch.Fault{

@@ -49,7 +49,6 @@ func TestRealQueue(t *testing.T) {
 	}
 	h.Waiting = map[string]queuetest.Refusal{
 		"account": ask(gat.Resources{Queue: "members", Account: "bio"}, "account"),
-		"state":   ask(gat.Resources{Queue: "down"}, "PartitionDown"),
 		"held":    ask(gat.Resources{Native: []string{"--hold"}}, "JobHeldUser"),
 	}
 	h.Warned, h.Warn = &gat.Resources{}, "scancel --batch --signal=USR1"
