@@ -133,6 +133,8 @@ type Workload struct {
 	// its remaining tasks that could run now, but have no worker.
 	OnlySweep bool
 	Unplaced  int
+	Left      int // with OnlySweep: the tasks that have not ended
+	Waiting   int // those of them that exceed the number of workers, whether or not they could run now
 }
 
 // An Observer is notified of changes in the supply of pilots. No site's lock is held during a call.

@@ -82,7 +82,8 @@ const parallelSubmits = 4
 // description, which the middleware may store anywhere. Each job therefore gets its own token, which
 // admits one node for each of its pilots. The [queueLoop] withdraws the token when it stops waiting for them.
 func (d *queueDriver) submitSeparately(ctx, sctx context.Context, n int) (ids []gat.JobID, each int, err error) {
-	jobs := make([][]gat.JobID, d.job(n).Count)
+	_, spec := d.job(batch{pilots: n})
+	jobs := make([][]gat.JobID, spec.Count)
 	each = n / len(jobs)
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(parallelSubmits)
@@ -93,7 +94,7 @@ func (d *queueDriver) submitSeparately(ctx, sctx context.Context, n int) (ids []
 				return err
 			}
 			t := newToken(wire.RolePilot, each)
-			if jobs[i], _, err = d.trySubmit(ctx, sctx, each, t); len(jobs[i]) == 0 {
+			if jobs[i], _, err = d.trySubmit(ctx, sctx, batch{pilots: each}, t); len(jobs[i]) == 0 {
 				d.tokens.Withdraw(t.Name)
 			} else {
 				d.call(func(l *queueLoop) { l.ownTokens[jobs[i][0]] = t.Name })

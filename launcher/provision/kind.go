@@ -125,6 +125,7 @@ type sizing struct {
 	sites.Needs
 	node        nodeSize         // the result of [bestNode], which is known only after the login
 	queues      []gat.QueueState // the queues whose size limits the number of pilots; nil means no limit
+	oneWorker   bool             // a pilot gets room for only one worker, unless the site sets its size
 	hasUnpaid   bool             // the session has a site that costs nothing
 	sharedCores int              // the cores of this machine if [sites.SharesCores], and otherwise 0
 }

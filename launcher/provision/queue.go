@@ -92,6 +92,8 @@ type queueDriver struct {
 	notedQueues  sync.Map    // names of the queues whose automatic choice has been reported to the user
 
 	// The following fields copy state for callers that must not wait for the [queueLoop].
+	sizes          atomic.Pointer[pilotSizes]
+	blocked        atomic.Bool  // see [queue.Queue.Blocked]
 	growing        atomic.Bool  // more pilots may still join
 	lastWalltime   atomic.Int64 // the wall time of the latest submission
 	hubGetsNoOrder atomic.Bool  // only the launcher can submit pilots or connect to them
@@ -110,6 +112,7 @@ func newQueueDriver(s *Site) *queueDriver {
 		head:         noHead(s),
 		choice:       new(queueChoice),
 	}
+	d.sizes.Store(new(pilotSizes))
 	d.status.setMaxCoreHours(d.config.MaxCoreHours)
 	d.wg.Go(newQueueLoop(d).run)
 	return d
@@ -211,6 +214,12 @@ func (d *queueDriver) describeInBackground(ctx context.Context) func() gat.Queue
 // hostName returns the name of a compute node. The launcher has no login there.
 func (d *queueDriver) hostName(p wire.Peer) (name string, cleaned bool) { return p.Name, false }
 
+// Blocked reports whether the site's scheduler has refused or held all its pilots. It does not block.
+func (s *Site) Blocked() bool {
+	d, ok := s.driver.(*queueDriver)
+	return ok && d.blocked.Load()
+}
+
 func (d *queueDriver) mayGrow() bool { return d.growing.Load() }
 
 // capacity assumes that every pilot gets the largest node that the scheduler describes.
@@ -301,7 +310,7 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 		l.issued, l.growth.jobs = d.earlier.PilotTokens, ids
 		// Number submissions above the previous launcher's, so that their startup files get new names.
 		l.submissions = int(d.deps.Keys.Epoch) << 16
-		l.submitted(ids, each, nil)
+		l.submitted(ids, each, batch{}, nil)
 		l.queue.Inherit(ids)
 		if d.config.MaxCoreHours > 0 {
 			l.queue.GiveUp(errors.New("no more pilots are submitted, because it is unknown how much of max_core_hours the previous launcher used"))

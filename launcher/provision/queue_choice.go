@@ -37,7 +37,7 @@ func newQueueChoice(request *sites.PilotRequest, info gat.QueueInfo, resources g
 		c.chosen = info.Queues[i]
 	}
 
-	first, _ := c.fit(needs, waitsForWork)
+	first, _ := c.fit(needs, waitsForWork, false)
 	c.longer = longerQueues(info, pilotJob(placeholderSession, c.fittedResources(&first), first.Count()).Resources)
 	return c
 }
@@ -47,13 +47,32 @@ func (c *queueChoice) requestedQueues() string {
 	return cmp.Or(nativeQueueOf(c.request.Site), c.resources.Queue)
 }
 
-// fit sizes the pilots for a job. Reduced reports that the queue has no room for all the pilots that the job could use.
-func (c *queueChoice) fit(needs sites.Needs, waitsForWork bool) (fitted sites.PilotRequest, reduced bool) {
+// maySplit reports whether a job may get one pilot for each worker. MPI is faster on few pilots, and a site that gives
+// each job whole nodes would charge for the unused cores.
+func (c *queueChoice) maySplit(needs sites.Needs) bool {
+	site := c.request.Site
+	getsWholeNodes := c.chosen.WholeNodes || c.request.Exclusive || nativeExclusive.MatchString(nativeFlags(site))
+	hasEnoughPilots := needs.Elastic || needs.Workers <= sites.MaxPilots
+	return hasEnoughPilots && !needs.MPI && !getsWholeNodes && site.Shape != gat.Multi
+}
+
+// smallTime returns the time level of small pilots beside pilots of the given level. With a range of times, the scheduler
+// shortens a pilot only if it must.
+func (c *queueChoice) smallTime(level timeLevel) timeLevel {
+	if c.request.Site.Kind.TimeRanges {
+		return level
+	}
+	return max(level, oneTask)
+}
+
+// fit sizes the pilots for a job, each for only one worker if oneWorker is set and that is allowed.
+// Reduced reports that the queue has no room for all the pilots that the job could use.
+func (c *queueChoice) fit(needs sites.Needs, waitsForWork, oneWorker bool) (fitted sites.PilotRequest, reduced bool) {
 	queues := []gat.QueueState{c.chosen}
 	if largestNode(c.chosen) == (nodeSize{}) {
 		queues = c.info.Queues // if the queue is unknown, any node may be chosen
 	}
-	job := sizing{Needs: needs, node: bestNode(c.request.Site, needs, queues)}
+	job := sizing{Needs: needs, node: bestNode(c.request.Site, needs, queues), oneWorker: oneWorker && c.maySplit(needs)}
 	wanted := sizePilots(c.request.Site, job)
 
 	// A parallel job needs all its workers, and a scheduler may run more of them than it has cores.
@@ -74,8 +93,9 @@ func (c *queueChoice) fittedResources(size *sites.PilotRequest) gat.Resources {
 }
 
 // forWorkload returns the resources for pilots of the given size, with the queue and the wall time that a workload
-// needs. For tasks, see [Site.runsTasks].
-func (c *queueChoice) forWorkload(size *sites.PilotRequest, load Workload, tasks bool) gat.Resources {
+// needs. A pilot has time for the given number of tasks, one after another. If exact is set, it asks for no more than the
+// user has.
+func (c *queueChoice) forWorkload(size *sites.PilotRequest, load Workload, rounds int, exact bool) gat.Resources {
 	r := c.fittedResources(size)
 	wanted, limit := load.Walltime, c.chosen.MaxWalltime
 
@@ -96,7 +116,16 @@ func (c *queueChoice) forWorkload(size *sites.PilotRequest, load Workload, tasks
 	if limit == 0 && c.chosen.Name != "" { // the queue is known to have no limit
 		limit = math.MaxInt64
 	}
-	r.Walltime = pilotWalltime(c.request, wanted, limit, tasks)
+
+	r.Walltime = pilotWalltime(c.request, wanted, limit, rounds)
+	least := pilotWalltime(c.request, wanted, limit, 1)
+	switch site := c.request.Site; {
+	case exact:
+		r.Walltime = cmp.Or(site.Walltime, required)
+	case least < r.Walltime && site.Kind.TimeRanges && !nativeTime.MatchString(nativeFlags(site)):
+		r.MinWalltime = least
+	}
+	r.Warning = warningTime(c.request.StopBefore, cmp.Or(r.MinWalltime, r.Walltime))
 	return r
 }
 
@@ -250,6 +279,9 @@ func nativeQueueOf(site *sites.Site) string {
 	}
 	return ""
 }
+
+// nativeTime matches Slurm's flags for the wall time. A range must not contradict them.
+var nativeTime = lazyregexp.New(`(^| )(-t|--time)`)
 
 // These match the flag that selects a queue, and capture its value.
 var (

@@ -12,7 +12,11 @@ import (
 // fit sizes the next pilots for a job, now that the scheduler has described its queues and nodes.
 func (l *queueLoop) fit(needs sites.Needs) {
 	d := l.d
-	fitted, reduced := d.choice.fit(needs, d.waitsForWork())
+	l.needs = needs
+	sizes := pilotSizes{reduction: d.sizes.Load().reduction, small: l.smallSize()}
+	d.sizes.Store(&sizes)
+
+	fitted, reduced := d.choice.fit(needs, d.waitsForWork(), sizes.oneWorker)
 	pilots := fitted.Count()
 	if d.fitted.Load() == nil && fitted.Note != "" {
 		text := fitted.Note
@@ -60,9 +64,9 @@ func (l *queueLoop) resize() {
 }
 
 // maxWaiting returns how many pilots may wait in a queue for a workload, or -1 if there is no limit. The last
-// tasks of a sweep need fewer pilots than the first. A number that the user has set is not reduced.
+// tasks of a sweep need fewer pilots than the first. A number that the user has set is not reduced while tasks wait.
 func maxWaiting(r *sites.PilotRequest, load Workload) int {
-	if !load.OnlySweep || r.Site.Pilots > 0 {
+	if !load.OnlySweep || (r.Site.Pilots > 0 && load.Waiting > 0) {
 		return -1
 	}
 	return divideUp(load.Unplaced, max(1, r.WorkersEach))

@@ -68,7 +68,7 @@ func TestPilotsFitOneOfUnlikeNodes(t *testing.T) {
 	} {
 		c.site.Kind.Queue = wire.Slurm
 		choice := queueChoice{request: new(c.site.Request()), chosen: queue}
-		pilots, _ := choice.fit(sites.Needs{Workers: 24, Elastic: true, Resources: c.each}, false)
+		pilots, _ := choice.fit(sites.Needs{Workers: 24, Elastic: true, Resources: c.each}, false, false)
 		if got := pilotResources(&pilots); got.Cores != c.cores || len(queue.SizesFor(got)) == 0 {
 			t.Errorf("%s: got %+v, want a pilot of %d cores that fits a node", name, got, c.cores)
 		}
@@ -84,7 +84,8 @@ func TestMaxWaiting(t *testing.T) {
 		{0, Workload{}, -1},
 		{0, Workload{OnlySweep: true}, 0},
 		{0, Workload{OnlySweep: true, Unplaced: 9}, 2},
-		{5, Workload{OnlySweep: true, Unplaced: 9}, -1},
+		{5, Workload{OnlySweep: true, Unplaced: 9, Waiting: 9}, -1},
+		{5, Workload{OnlySweep: true}, 0},
 	} {
 		r := sites.PilotRequest{Site: &sites.Site{Pilots: c.set}, WorkersEach: 8}
 		if got := maxWaiting(&r, c.load); got != c.want {

@@ -101,7 +101,8 @@ func DescribeUpload(site *sites.Site, binary string) string {
 func describeSubmission(p *sitePlanner) error {
 	site := p.site
 	spec := pilotJob(placeholderSession, pilotResources(p.request), p.Pilots)
-	spec.Resources.Walltime = pilotWalltime(p.request, p.opts.Walltime, 0, p.cfg.Needs.Elastic)
+	spec.Resources.Walltime = pilotWalltime(p.request, p.opts.Walltime, 0, 1)
+	spec.Resources.Warning = warningTime(p.request.StopBefore, spec.Resources.Walltime)
 
 	q := &QueuePlan{
 		Jobs:   spec.Count,

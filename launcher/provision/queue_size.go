@@ -172,6 +172,10 @@ func (job sizing) concurrent() int {
 
 // chooseWorkers returns the number of workers on each pilot of a site that does not set its cores.
 func chooseWorkers(r *sites.PilotRequest, job sizing) int {
+	if job.oneWorker {
+		return 1
+	}
+
 	cores := cmp.Or(job.node.cores, defaultPilotCores)
 	// MPI is fastest on few nodes, but the node with the most cores may lack the memory or GPUs.
 	fillsNodes := job.MPI && job.Memory == 0 && r.Memory == 0 && r.GPUs == 0
@@ -401,13 +405,21 @@ func SampleJob(site *sites.Site) gat.JobSpec {
 // Amounts by which a pilot's wall time exceeds that of its workers.
 const (
 	startAllowance = time.Minute // extra time for a pilot to join and to fetch files
-	tasksPerPilot  = 4           // number of consecutive tasks that a pilot's wall time allows for, since the last one may be cut off
+	tasksPerPilot  = 4           // maximum number of consecutive tasks that a pilot's wall time allows for, since the last one may be cut off
 )
 
-// pilotWalltime returns the wall time to request for workers or tasks that take up to the given
+// roundsOf returns the number of consecutive tasks that a pilot's wall time allows for. Zero tasks means an unknown number.
+func roundsOf(tasks int, r *sites.PilotRequest) int {
+	if tasks == 0 {
+		return tasksPerPilot
+	}
+	return min(tasksPerPilot, divideUp(tasks, r.Count()*max(1, r.WorkersEach)))
+}
+
+// pilotWalltime returns the wall time to request for a number of rounds of workers or tasks that take up to the given
 // time, in a queue with the given limit. Zero means no limit. A worker that asks for the
 // queue's whole limit gets slightly less.
-func pilotWalltime(r *sites.PilotRequest, worker, limit time.Duration, tasks bool) time.Duration {
+func pilotWalltime(r *sites.PilotRequest, worker, limit time.Duration, rounds int) time.Duration {
 	if fixed := r.Site.Walltime; fixed > 0 || worker == 0 {
 		return fixed
 	}
@@ -418,8 +430,6 @@ func pilotWalltime(r *sites.PilotRequest, worker, limit time.Duration, tasks boo
 		return pilot
 	case worker > limit:
 		return worker // request the time unchanged, so that the scheduler's rejection names the user's own value
-	case tasks:
-		pilot += (tasksPerPilot - 1) * worker
 	}
-	return min(pilot, limit)
+	return min(pilot+time.Duration(rounds-1)*worker, limit)
 }

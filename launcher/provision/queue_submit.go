@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -20,9 +21,15 @@ const (
 	joinsPerPilot   = 3               // joins that a token allows for each pilot; more than one, because a scheduler may rerun a job
 )
 
-// submit submits n pilots. If the answer to an earlier submission was lost, it first searches for that
+// A batch is a number of pilots that are submitted together.
+type batch struct {
+	pilots int
+	small  bool // see [queue.Small]
+}
+
+// submit submits a batch. If the answer to an earlier submission was lost, it first searches for that
 // submission's jobs, and submits nothing if it finds any.
-func (d *queueDriver) submit(ctx context.Context, n int, unconfirmed unconfirmedSubmission) {
+func (d *queueDriver) submit(ctx context.Context, b batch, unconfirmed unconfirmedSubmission) {
 	d.awaitRentedHub(ctx)
 
 	// A submission in progress gets time to finish when the session stops, so that its jobs are known.
@@ -33,54 +40,64 @@ func (d *queueDriver) submit(ctx context.Context, n int, unconfirmed unconfirmed
 
 	ids, err := d.findLost(sctx, unconfirmed)
 	each := unconfirmed.each
+	if len(ids) > 0 {
+		b.small = unconfirmed.small
+	}
 	if err == nil {
 		unconfirmed = unconfirmedSubmission{}
 	}
 	if err == nil && len(ids) == 0 && ctx.Err() == nil {
 		if !d.traits.Shell {
-			ids, each, err = d.submitSeparately(ctx, sctx, n)
+			ids, each, err = d.submitSeparately(ctx, sctx, b.pilots)
 		} else {
-			ids, each, err = d.trySubmit(ctx, sctx, n, newToken(wire.RolePilot, joinsPerPilot*n))
+			ids, each, err = d.trySubmit(ctx, sctx, b, newToken(wire.RolePilot, joinsPerPilot*b.pilots))
 		}
 		if errors.Is(err, gat.ErrUnsure) {
-			unconfirmed = unconfirmedSubmission{time.Now(), each}
+			unconfirmed = unconfirmedSubmission{time.Now(), each, b.small}
 		}
 	}
 
-	err = d.explainRefusal(err, n)
 	d.call(func(l *queueLoop) {
 		l.submitting, l.unconfirmed = false, unconfirmed
-		l.submitted(ids, each, err)
+		l.submitted(ids, each, b, err)
 	})
 }
 
 // submitted handles the result of a submission, which may have succeeded in part.
-func (l *queueLoop) submitted(ids []gat.JobID, each int, err error) {
+func (l *queueLoop) submitted(ids []gat.JobID, each int, b batch, err error) {
 	d := l.d
 	now := time.Now()
 	l.queue.Submitted(now, ids, each)
+	if b.small {
+		l.queue.MarkSmall(ids)
+	}
+	l.accepted = l.accepted || len(ids) > 0
 	l.follow(ids, each)
 	if err == nil || d.owner.work.Err() != nil {
 		return
 	}
 
 	d.log.Info("the submission failed", "error", err)
-	if errors.Is(err, gat.ErrDetached) || errors.Is(err, gat.ErrClosed) {
+	switch {
+	case errors.Is(err, gat.ErrDetached) || errors.Is(err, gat.ErrClosed):
 		l.queue.Postpone(now)
-		return
+	case b.small:
+		l.queue.RefuseSmall(now, gat.ClassOf(err) == gat.Invalid)
+	default:
+		l.handleRefusal(now, b, err)
 	}
-	class := gat.ClassOf(err)
-	l.queue.Refused(now, err, class == gat.Invalid || class == gat.Denied || class == gat.NotFound)
 }
 
-// trySubmit submits n pilots with the join token t. It returns the jobs and the number of pilots in each.
-func (d *queueDriver) trySubmit(ctx, sctx context.Context, n int, t wire.Token) (ids []gat.JobID, each int, err error) {
-	spec := d.job(n)
+// trySubmit submits a batch with the join token t. It returns the jobs and the number of pilots in each.
+func (d *queueDriver) trySubmit(ctx, sctx context.Context, b batch, t wire.Token) (ids []gat.JobID, each int, err error) {
+	size, spec := d.job(b)
 	d.noteQueue(spec.Resources)
-	each = n / spec.Count
-	d.lastWalltime.Store(int64(spec.Resources.Walltime))
+	each = b.pilots / spec.Count
+	if !b.small {
+		d.lastWalltime.Store(int64(spec.Resources.Walltime))
+	}
 
-	if err := d.addPilotCommand(ctx, &spec, t); err != nil {
+	if err := d.addPilotCommand(ctx, size, &spec, t); err != nil {
 		return nil, each, err
 	}
 	if err := d.caches.declare(spec.Resources); err != nil {
@@ -114,7 +131,7 @@ func (l *queueLoop) addToken(t wire.Token) int {
 }
 
 // addPilotCommand makes the join token t valid, and gives a submission the command that starts its pilots.
-func (d *queueDriver) addPilotCommand(ctx context.Context, spec *gat.JobSpec, t wire.Token) error {
+func (d *queueDriver) addPilotCommand(ctx context.Context, size *sites.PilotRequest, spec *gat.JobSpec, t wire.Token) error {
 	var number int
 	var inside bool // pilots are reached through the scheduler; this can change during a run
 	d.call(func(l *queueLoop) { number, inside = l.addToken(t), l.inside })
@@ -122,7 +139,7 @@ func (d *queueDriver) addPilotCommand(ctx context.Context, spec *gat.JobSpec, t 
 		return err
 	}
 
-	rec := d.cfg.bootRecord(d.sized(), wire.RolePilot)
+	rec := d.cfg.bootRecord(size, wire.RolePilot)
 	rec.Scratch = d.config.Scratch
 	if d.gpusChosen {
 		rec.GPUModel = ""
@@ -138,6 +155,7 @@ const submitSettleTime = 10 * time.Second
 type unconfirmedSubmission struct {
 	since time.Time // zero if there is no such submission
 	each  int       // number of pilots in each job of the submission
+	small bool      // see [batch]
 }
 
 // findLost searches for the jobs of a submission whose answer was lost: they have the session's name, and
@@ -180,10 +198,10 @@ func (d *queueDriver) findLost(ctx context.Context, unconfirmed unconfirmedSubmi
 	return ids, nil
 }
 
-// job returns a submission of n pilots, without its command.
-func (d *queueDriver) job(n int) gat.JobSpec {
-	each := d.choice.forWorkload(d.sized(), d.deps.Demand.Workload(), d.runsTasks())
-	return pilotJob(d.cfg.Session, each, n)
+// job returns the size of the pilots in a batch, and their submission without its command.
+func (d *queueDriver) job(b batch) (*sites.PilotRequest, gat.JobSpec) {
+	size, each := d.nextPilots(b.small)
+	return size, pilotJob(d.cfg.Session, each, b.pilots)
 }
 
 // noteQueue emits a note the first time that a submission goes to one of the [longerQueues].
@@ -200,10 +218,11 @@ func (d *queueDriver) noteQueue(r gat.Resources) {
 		r.Queue, usual.Name, format.FormatDuration(usual.MaxWalltime)))
 }
 
-// explainRefusal adds a hint to the error of a submission of n pilots.
-func (d *queueDriver) explainRefusal(err error, n int) error {
+// explainRefusal adds a hint to the error of a submission.
+func (d *queueDriver) explainRefusal(err error, b batch) error {
 	if refusal, ok := errors.AsType[*gat.Error](err); ok && refusal.Key == "walltime" {
-		if advice := d.choice.refusalHint(d.job(n).Resources); advice != "" {
+		_, spec := d.job(b)
+		if advice := d.choice.refusalHint(spec.Resources); advice != "" {
 			return refusal.WithKeyHint(advice)
 		}
 	}

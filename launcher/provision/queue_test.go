@@ -87,15 +87,15 @@ func TestPermanentRefusalFailsTheSite(t *testing.T) {
 func TestTemporaryRefusalIsRetried(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.queueSite("das", 1)
-		q.fail(gat.OpSubmit, gatmem.Fail(gat.Permanent, "limit reached"))
+		q.fail(gat.OpSubmit, gatmem.Fail(gat.Transient, "limit reached"))
 		w.start(site)
-		pass(3 * time.Second)
+		pass(5 * time.Second)
 		if s := w.status("das"); s.State != record.SiteQueued || s.Reason == "" {
 			t.Errorf("got %+v, want a waiting site with the reason", s)
 		}
 		q.fail(gat.OpSubmit, nil)
 		pass(time.Minute)
-		q.wantSubmissions(1, 1, 1)
+		q.wantSubmissions(1, 1, 1, 1, 1) // the login has retried three times
 		q.start(0)
 		w.want("das", record.SiteUp, 1)
 		w.endClean()

@@ -160,18 +160,18 @@ func TestPilotWalltime(t *testing.T) {
 	for _, c := range []struct {
 		site          sites.Site
 		worker, limit time.Duration
-		tasks         bool
+		rounds        int
 		want          time.Duration
 	}{
-		{sites.Site{}, 0, h, false, 0},
-		{sites.Site{Walltime: 2 * h}, h, 0, false, 2 * h},
-		{sites.Site{StopBefore: 5 * m}, h, 0, false, h + 6*m},
-		{sites.Site{}, h, h, false, h},
-		{sites.Site{}, 2 * h, h, false, 2 * h},
-		{sites.Site{}, h, 24 * h, true, 4*h + m},
+		{sites.Site{}, 0, h, 1, 0},
+		{sites.Site{Walltime: 2 * h}, h, 0, 1, 2 * h},
+		{sites.Site{StopBefore: 5 * m}, h, 0, 1, h + 6*m},
+		{sites.Site{}, h, h, 1, h},
+		{sites.Site{}, 2 * h, h, 1, 2 * h},
+		{sites.Site{}, h, 24 * h, 4, 4*h + m},
 	} {
 		r := c.site.Request()
-		if got := pilotWalltime(&r, c.worker, c.limit, c.tasks); got != c.want {
+		if got := pilotWalltime(&r, c.worker, c.limit, c.rounds); got != c.want {
 			t.Errorf("workers of %v in a queue of %v: got %v, want %v", c.worker, c.limit, got, c.want)
 		}
 	}

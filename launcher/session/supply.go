@@ -137,7 +137,9 @@ func (sup *Supply) Workload() provision.Workload {
 		Required:     required,
 	}
 	if !sup.renews() && len(sup.demands) == 1 && sup.demands[0].tasks > 0 {
-		load.OnlySweep, load.Unplaced = !sup.demands[0].lacksOwnPilot(), sup.demands[0].unplaced()
+		d := sup.demands[0]
+		load.OnlySweep, load.Unplaced, load.Left = !d.lacksOwnPilot(), d.unplaced(), d.left
+		load.Waiting = max(0, d.work()-d.count(job.Granted, job.Staging, job.Running))
 	}
 	return load
 }

@@ -35,6 +35,8 @@ type Needs struct {
 	Whole   bool // a worker can restart only together with all others
 	MPI     bool // the workers on one node should share one pilot
 
+	Tasks int // the number of a sweep's tasks; 0 if unknown
+
 	// Remaining is the number of unfinished tasks of a sweep that is run again or taken over, or 0. Queues
 	// get no more pilots than these tasks can use, even if the site sets a larger number.
 	Remaining int

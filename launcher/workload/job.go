@@ -176,7 +176,7 @@ type Job struct {
 
 // Needs returns the description of the job from which the size of its pilots is chosen.
 func (j *Job) Needs() sites.Needs {
-	return sites.Needs{
+	needs := sites.Needs{
 		Resources: j.Resources,
 		Workers:   j.Workers,
 		Min:       j.Min,
@@ -186,6 +186,10 @@ func (j *Job) Needs() sites.Needs {
 		Script:    j.Script,
 		HubOnly:   j.HubOnly,
 	}
+	if j.Sweep != nil {
+		needs.Tasks = j.Sweep.Count()
+	}
+	return needs
 }
 
 // AllowsSite reports whether the job may run at the named site of its session.

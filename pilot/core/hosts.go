@@ -56,14 +56,13 @@ func (h Hosts) InContact() bool {
 
 // Spare stops assigning tasks to the pilots of a host, and recalls their tasks that have not started.
 func (h Hosts) Spare(now time.Duration, host string) {
+	var pilots []wire.NodeID
 	for _, peer := range h.peers {
-		for _, p := range h.n.jobs.primaries {
-			if peer.Name == host && p.Sweep() != nil {
-				p.Sweep().Spare(now, peer.ID)
-			}
+		if peer.Name == host {
+			pilots = append(pilots, peer.ID)
 		}
 	}
-	h.n.settle(now)
+	h.n.Spare(now, pilots)
 }
 
 // Gone calls [Node.Gone] for all nodes of a host. If pilots of other sites were connected to a hub on that

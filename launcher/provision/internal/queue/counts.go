@@ -107,7 +107,7 @@ func (q *Queue) Status(id gat.JobID) gat.JobStatus {
 	if j == nil {
 		return gat.JobStatus{ID: id, Exit: -1}
 	}
-	return gat.JobStatus{ID: id, State: j.state, Exit: j.exit, Reason: j.reason, Exceeded: j.limit}
+	return gat.JobStatus{ID: id, State: j.state, Exit: j.exit, Reason: j.reason, Exceeded: j.limit, Key: j.key}
 }
 
 // Unfinished lists the jobs that may still be in the queue, in the order of
@@ -149,8 +149,12 @@ func (q *Queue) rate() (cores int) {
 		for _, p := range j.up {
 			cores += p.cores
 		}
+		each := q.lim.Cores
+		if j.small {
+			each = q.small.Cores
+		}
 		if j.state == gat.Running && !j.failed {
-			cores += q.lim.Cores * max(0, j.pilots-j.joined)
+			cores += each * max(0, j.pilots-j.joined)
 		}
 	}
 	return cores

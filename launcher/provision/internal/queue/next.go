@@ -14,6 +14,14 @@ type Actions struct {
 	// Submit is the number of pilots to submit. If it is not 0, the caller must report the result with
 	// [Queue.Submitted], [Queue.Refused], or both.
 	Submit int
+	Small  bool // those pilots are small; the caller also calls [Queue.MarkSmall], and [Queue.RefuseSmall] in place of Refused
+
+	// Oversized is the status of a job that the scheduler holds because of its size, or nil. Each job is reported at most
+	// once, and only when no submission is in progress or due.
+	Oversized *gat.JobStatus
+
+	// Spare lists the small pilots that should get no further work, because the ordinary ones have started.
+	Spare []wire.NodeID
 
 	// Cancel lists the jobs that are no longer wanted.
 	Cancel []gat.JobID
@@ -74,8 +82,7 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		case j.state.Final() && j.unobserved:
 			j.cancelled = true // not a failure
 		case j.state == gat.Held && due(j.since.Add(q.lim.Hold)):
-			err := fmt.Errorf("the scheduler held job %s for %v: %s", j.id, q.lim.Hold, orUnknown(j.reason))
-			q.close(hint.Errorf(err, "correct the request, which zorilla plan shows, or wait longer with --set queue_timeout=DURATION"))
+			q.close(j.holdError(q.lim.Hold))
 		case running && due(j.since.Add(q.lim.Join)):
 			j.late = true
 			d.Late = append(d.Late, j.id)
@@ -102,10 +109,15 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		if q.maxWaiting < min(waiting, q.pendingPilots()) && due(q.maxWaitingAt.Add(surplusGrace)) {
 			waiting = q.maxWaiting
 		}
-		q.cancelSurplus(&d, waiting)
+		q.cancelNewest(&d, q.pendingPilots()-waiting, false)
 	}
 
 	q.cancel(&d, func(j *job) bool { return j.failed || j.outdated && len(j.up) == 0 })
+	if d.Oversized = q.findOversized(); d.Oversized != nil {
+		by(now) // the caller may change the request first
+		return d
+	}
+
 	n := min(q.shortfall(), q.maxWaiting-q.pendingPilots())
 	maySubmit := q.submitting == 0 && !q.full
 	if n > 0 && maySubmit && due(q.pausedUntil) {
@@ -114,7 +126,34 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		}
 		q.submitting, q.lastBatch, d.Submit = n, n, n
 	}
+
+	q.addSmall(&d, due)
 	return d
+}
+
+// findOversized returns the value of [Actions].Oversized.
+func (q *Queue) findOversized() *gat.JobStatus {
+	if q.submitting > 0 || q.closed != nil {
+		return nil
+	}
+
+	for _, j := range q.order {
+		isOversized := j.state == gat.Held && j.key != "" && j.pending() > 0
+		if isOversized && !j.oversized {
+			j.oversized = true
+			return new(q.Status(j.id))
+		}
+	}
+	return nil
+}
+
+// holdError returns the error for a job that the scheduler has held for too long.
+func (j *job) holdError(held time.Duration) error {
+	err := fmt.Errorf("the scheduler held job %s for %v: %s", j.id, held, orUnknown(j.reason))
+	if j.key != "" {
+		return hint.Errorf(err, "change the request with --set %s=VALUE", j.key)
+	}
+	return hint.Errorf(err, "correct the request, which zorilla plan shows, or wait longer with --set queue_timeout=DURATION")
 }
 
 func orUnknown(reason string) string {
@@ -144,15 +183,15 @@ func (q *Queue) cancel(d *Actions, which func(*job) bool) {
 	})...)
 }
 
-// cancelSurplus cancels the newest waiting jobs while more pilots are waiting than wanted. That happens, for
+// cancelNewest cancels the newest waiting jobs of one size, for up to surplus pilots. A surplus arises, for
 // example, when the scheduler reruns a job whose pilot has already been replaced.
-func (q *Queue) cancelSurplus(d *Actions, wanted int) {
-	surplus := q.pendingPilots() - wanted
+func (q *Queue) cancelNewest(d *Actions, surplus int, small bool) {
 	for i := len(q.order) - 1; i >= 0 && surplus > 0; i-- {
 		j := q.order[i]
 		n := j.pending()
 		notRunning := len(j.up) == 0 && j.state < gat.Running && !j.mayReconnect()
-		if n > 0 && n <= surplus && notRunning {
+		fits := n > 0 && n <= surplus
+		if fits && notRunning && j.small == small {
 			j.cancelled = true
 			surplus -= n
 			d.Cancel = append(d.Cancel, j.id)

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -76,6 +77,8 @@ type Queue struct {
 	drained bool
 	offered int // cores of the pilot that connected last
 
+	small smallState
+
 	stale bool // the jobs' states date from before a sleep; see [Queue.Slept]
 }
 
@@ -84,10 +87,12 @@ type job struct {
 	id        gat.JobID
 	confirmed bool // the scheduler has confirmed the ID; otherwise only a pilot has named it
 	pilots    int  // number of pilots that the job is to run
+	small     bool // see [Small]
 
 	state  gat.State // state reported by the scheduler
 	reason string
 	limit  gat.Limit
+	key    string    // see [gat.JobStatus]
 	exit   int       // exit status; -1 if unknown
 	since  time.Time // when the job's current state was first seen
 	start  time.Time // start time that the scheduler expects; zero if unknown
@@ -100,6 +105,7 @@ type job struct {
 	lost   []wire.NodeID // the lost pilots that are not yet in Actions.Losses
 	leftAt time.Time     // when the last pilot left
 
+	oversized bool // the job has been reported in Actions.Oversized
 	cancelled bool // the launcher or the hub has cancelled the job
 	failed    bool // the job produced no pilot
 	outdated  bool // the job's pilots can no longer reach a hub; see [Queue.Outdate]
@@ -114,6 +120,8 @@ type pilot struct {
 	reportedJob gat.JobID // the job ID that the pilot reported
 	cores       int
 	since       time.Time
+	spared      bool // the pilot has been listed in Actions.Spare
+	released    bool // see [Queue.Release]
 }
 
 // New returns an empty queue.
@@ -150,13 +158,16 @@ func (q *Queue) Inherit(ids []gat.JobID) {
 // and the parameter each is the number of pilots per job.
 func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 	q.account(now)
-	q.submitting = 0
+	wasSmall := q.small.submitting
+	q.submitting, q.small.submitting = 0, false
 	if len(ids) == 0 {
 		return
 	}
 
-	q.refused = 0
-	q.maxBatch *= 4
+	if !wasSmall {
+		q.refused = 0
+		q.maxBatch *= 4
+	}
 	for _, id := range ids {
 		if !q.Knows(id) {
 			q.add(now, id, each)
@@ -226,13 +237,32 @@ func (q *Queue) Refused(now time.Time, err error, final bool) {
 	switch {
 	case final:
 		q.close(err)
-	case q.live()+q.pendingPilots() > 0:
+	case q.live() > 0 || q.awaitsPilots():
 	case q.refused >= MaxRefused:
 		q.close(fmt.Errorf("the scheduler rejected %d submissions in a row: %w", q.refused, err))
 	case now.Sub(q.refusedAt) >= q.lim.Hold:
 		q.close(fmt.Errorf("the scheduler rejected all submissions for %v: %w", q.lim.Hold, err))
 	}
 	q.backOff(now, q.refused)
+}
+
+// RetryOne makes the queue submit a single pilot at once, after a call of [Queue.Refused].
+func (q *Queue) RetryOne() { q.maxBatch, q.pausedUntil = 1, time.Time{} }
+
+// Replace drops the jobs that wait in the queue, so that new ones are submitted at once. The caller must cancel the
+// returned jobs at the scheduler.
+func (q *Queue) Replace() []gat.JobID {
+	ids := q.ids(func(j *job) bool { return j.pending() > 0 && len(j.up) == 0 && j.state < gat.Running })
+	q.Drop(ids)
+	q.pausedUntil = time.Time{}
+	return ids
+}
+
+// Blocked reports whether the site has no job that runs or may start, because the scheduler has refused or held them.
+func (q *Queue) Blocked() bool {
+	c := q.Counts()
+	mayRun := c.Up+c.Starting > 0 || c.Queued > c.Held
+	return !mayRun && (q.refused > 0 || c.Held > 0)
 }
 
 // backOff delays the next submission. The delay grows with the number of consecutive failures.
@@ -262,7 +292,7 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 	}
 
 	j.state, j.reason, j.exit, j.start = st.State, st.Reason, st.Exit, st.Start
-	j.limit = st.Exceeded
+	j.limit, j.key = st.Exceeded, st.Key
 	j.unobserved = j.unobserved || j.inherited && st.State.Final()
 	j.inherited = j.inherited && st.State == gat.Running
 	j.gone = st.State == gat.Failed && st.Exit < 0
@@ -289,13 +319,15 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 		j = q.newJob(now, id)
 	}
 
-	if q.lim.Cores > 0 {
-		cores = q.lim.Cores
+	if j.small {
+		cores = max(cores, q.small.Cores) // the scheduler may have granted a whole node
+	} else {
+		cores = cmp.Or(q.lim.Cores, cores)
+		q.offered = cores
 	}
-	q.offered = cores
 
 	again = j.joined >= j.pilots
-	j.up[node] = pilot{id, cores, now}
+	j.up[node] = pilot{reportedJob: id, cores: cores, since: now}
 	j.joined = min(j.joined+1, j.pilots)
 	j.failed = false
 	q.failed, q.lastErr = 0, nil
@@ -517,22 +549,29 @@ func (q *Queue) live() (n int) {
 	return n
 }
 
-// staying returns the number of connected pilots whose jobs are not being cancelled.
+// staying returns the number of connected ordinary pilots whose jobs are not being cancelled.
 func (q *Queue) staying() (n int) {
 	for _, j := range q.order {
-		if !j.cancelled {
+		if !j.cancelled && !j.small {
 			n += len(j.up)
 		}
 	}
 	return n
 }
 
-// pendingPilots returns the number of pilots that may still connect.
+// pendingPilots returns the number of ordinary pilots that may still connect.
 func (q *Queue) pendingPilots() (n int) {
 	for _, j := range q.order {
-		n += j.pending()
+		if !j.small {
+			n += j.pending()
+		}
 	}
 	return n
+}
+
+// awaitsPilots reports whether a pilot of any size may still connect.
+func (q *Queue) awaitsPilots() bool {
+	return slices.ContainsFunc(q.order, func(j *job) bool { return j.pending() > 0 })
 }
 
 // shortfall returns the number of pilots that need to be submitted.
@@ -548,6 +587,6 @@ func (q *Queue) MayGrow() bool {
 	if q.closed != nil {
 		return false
 	}
-	underWay := q.submitting > 0 || q.pendingPilots() > 0
+	underWay := q.submitting > 0 || q.awaitsPilots()
 	return q.stale || underWay || q.shortfall() > 0
 }

@@ -1,0 +1,203 @@
+package provision
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// Zorilla asks for more cores and time than one worker needs, but that is only a preference. If the scheduler rejects or
+// holds such a request, the launcher steps down towards the user's own numbers. If the request merely keeps waiting, the
+// launcher adds small pilots beside it. Neither needs any knowledge of the site's limits.
+
+// A reduction says how far a site's request has been stepped down. The zero value is the preferred request.
+type reduction struct {
+	oneWorker bool // a pilot has room for only one worker
+	time      timeLevel
+}
+
+// A timeLevel says how much wall time a pilot asks for.
+type timeLevel int
+
+const (
+	severalTasks timeLevel = iota // the time for several tasks, one after another
+	oneTask                       // the time for one task or worker, and the allowance for starting and stopping
+	ownTime                       // exactly the user's own time
+)
+
+// next returns the reductions to try, in order, after the scheduler has objected to the site's key. An empty key means
+// that the scheduler has given no known reason.
+func (r reduction) next(key string) []reduction {
+	shorter := max(r.time, oneTask)
+	switch key {
+	case "walltime":
+		return []reduction{{r.oneWorker, shorter}, {r.oneWorker, ownTime}, {true, ownTime}} // a limit may be on cores times time
+	case "cores", "memory", "gpus":
+		return []reduction{{true, r.time}}
+	case "":
+		return []reduction{{true, shorter}, {true, ownTime}}
+	}
+	return nil
+}
+
+// pilotSizes holds the requests for a site's next pilots. It does not change.
+type pilotSizes struct {
+	reduction
+	small *sites.PilotRequest // the size of small pilots; nil if they would be no easier to start
+}
+
+// nextPilots returns the size and the resources of the site's next pilots, or of its next small ones.
+func (d *queueDriver) nextPilots(small bool) (*sites.PilotRequest, gat.Resources) {
+	sizes := d.sizes.Load()
+	size, level := d.sized(), sizes.time
+	if small && sizes.small != nil {
+		size, level = sizes.small, d.choice.smallTime(level)
+	}
+	return size, d.resources(size, level)
+}
+
+func (d *queueDriver) resources(size *sites.PilotRequest, level timeLevel) gat.Resources {
+	load := d.deps.Demand.Workload()
+	rounds := 1
+	if d.runsTasks() && level == severalTasks {
+		rounds = roundsOf(cmp.Or(load.Left, d.cfg.Needs.Tasks), d.sized())
+	}
+	return d.choice.forWorkload(size, load, rounds, level == ownTime)
+}
+
+// sameSize reports whether two requests ask for the same amounts.
+func sameSize(a, b gat.Resources) bool {
+	return a.Cores == b.Cores && a.Memory == b.Memory && a.Walltime == b.Walltime
+}
+
+// smallSize returns the size of small pilots beside those that fit has chosen, or nil if the site gets none.
+func (l *queueLoop) smallSize() *sites.PilotRequest {
+	d := l.d
+	mayAdd := d.traits.Shell && !d.waitsForWork() && d.config.Pilots == 0 && d.choice.maySplit(l.needs)
+	if !mayAdd {
+		return nil
+	}
+
+	small, _ := d.choice.fit(l.needs, false, true)
+	if small.WorkersEach > 1 { // the user has set the cores
+		return nil
+	}
+	return &small
+}
+
+// allowSmall tells the queue which small pilots it may add for a workload.
+func (l *queueLoop) allowSmall(load Workload) {
+	d := l.d
+	size, small := d.nextPilots(true)
+	large, resources := d.nextPilots(false)
+	allowed := queue.Small{Cores: max(1, size.RequestedCores()), Workers: large.Count() * max(1, large.WorkersEach)}
+	allowed.Workers = min(allowed.Workers, max(1, l.needs.Workers))
+	allowed.Wanted = allowed.Workers
+	if load.OnlySweep {
+		allowed.Wanted = load.Unplaced
+	}
+
+	if sameSize(small, resources) {
+		allowed.Wanted = 0
+	}
+	l.queue.AllowSmall(allowed)
+}
+
+// noteSmall tells the user, once, that small pilots are added.
+func (l *queueLoop) noteSmall() {
+	if l.notedSmall {
+		return
+	}
+	l.notedSmall = true
+	_, small := l.d.nextPilots(true)
+	l.d.status.note(fmt.Sprintf("pilots have waited for %s, so pilots with %s are submitted beside them",
+		format.FormatDuration(queue.SmallAfter), sizeText(small)))
+}
+
+// stepDown reduces the site's request after the scheduler has objected to the site's key, and replaces the waiting
+// jobs. It reports false if the request cannot be reduced.
+func (l *queueLoop) stepDown(key, objection string) bool {
+	d := l.d
+	_, refused := d.nextPilots(false)
+	for _, r := range d.sizes.Load().next(key) {
+		size, _ := d.choice.fit(l.needs, d.waitsForWork(), r.oneWorker)
+		reduced := d.resources(&size, r.time)
+		if sameSize(reduced, refused) {
+			continue
+		}
+
+		d.sizes.Store(&pilotSizes{reduction: r})
+		l.fit(l.needs)
+		l.growth.script = nil
+		waiting := l.queue.Replace()
+		l.withdraw(waiting)
+		l.unwanted = append(l.unwanted, waiting...)
+
+		_, reduced = d.nextPilots(false)
+		d.status.note(fmt.Sprintf("the scheduler does not run pilots with %s, so they now ask for %s: %s", sizeText(refused), sizeText(reduced), objection))
+		return true
+	}
+	return false
+}
+
+// sizeText describes the amounts of a request that a step down may change.
+func sizeText(r gat.Resources) string {
+	cores := max(1, r.Cores)
+	text := fmt.Sprint(cores, " ", format.Plural(cores, "core"))
+	if r.Walltime > 0 {
+		text += " for " + format.FormatDuration(r.Walltime)
+	}
+	return text
+}
+
+// handleOversized handles a job that the scheduler holds because of its size.
+func (l *queueLoop) handleOversized(now time.Time, st gat.JobStatus) {
+	isSmall := l.queue.IsSmall(st.ID)
+	if isSmall && st.Key != "walltime" { // the site may demand a minimum size
+		l.queue.RefuseSmall(now, true)
+		return
+	}
+	l.stepDown(st.Key, st.Reason)
+}
+
+// handleRefusal handles the error of a submission of ordinary pilots.
+func (l *queueLoop) handleRefusal(now time.Time, b batch, err error) {
+	class, key := gat.ClassOf(err), gat.KeyOf(err)
+	refusal, _ := errors.AsType[*gat.Error](err)
+	isByScheduler := refusal != nil && refusal.Op == gat.OpSubmit
+
+	// Without a known reason, only an earlier success suggests that a refusal is temporary. A grid's errors may also come
+	// from its middleware.
+	isUnexplained := isByScheduler && class == gat.Permanent
+	isUnexplained = isUnexplained && !l.accepted && l.d.traits.Shell
+	isOversized := isByScheduler && class == gat.Invalid && key != ""
+	if (isUnexplained || isOversized) && l.stepDown(key, format.OneLine(refusal.Err)) {
+		return
+	}
+
+	isFinal := class == gat.Invalid || class == gat.Denied || class == gat.NotFound
+	l.queue.Refused(now, l.d.explainRefusal(err, b), isFinal || (isUnexplained && b.pilots == 1))
+	if isUnexplained {
+		l.queue.RetryOne() // the site may limit the jobs of each submission
+	}
+}
+
+// releaseIdle asks the pilots of a sweep to leave if they have no work, and no task waits for them. A later retry gets a
+// new pilot if it must.
+func (l *queueLoop) releaseIdle() {
+	d := l.d
+	load := d.deps.Demand.Workload()
+	if !load.OnlySweep || l.sleep.catchingUp || d.owner.work.Err() != nil {
+		return
+	}
+	if pilots := l.queue.Release(load.Waiting > 0); len(pilots) > 0 {
+		d.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Release(now, pilots) })
+	}
+}

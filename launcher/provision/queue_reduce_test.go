@@ -1,0 +1,117 @@
+package provision_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// sweepSite returns a cluster with default settings, for a sweep whose tasks may take 20 minutes each.
+func (w *world) sweepSite(tasks, atOnce int) (*sites.Site, *scheduler) {
+	site, q := w.queueSite("das", 0)
+	site.Cores = 0
+	q.info.Queues = []gat.QueueState{{Name: "all", Default: true, Usable: true, Nodes: 9, Slots: 36, NodeCores: 4, MaxWalltime: 10 * time.Hour}}
+	w.cfg.Needs = sites.Needs{Workers: atOnce, Elastic: true, Tasks: tasks}
+	w.workload = provision.Workload{Jobs: 1, Walltime: 20 * time.Minute, OnlySweep: true, Left: tasks, Waiting: tasks, Unplaced: atOnce}
+	return site, q
+}
+
+// wantRequests checks all submissions, each written as "JOBS x CORES for MINUTES".
+func (q *scheduler) wantRequests(want ...string) {
+	q.w.t.Helper()
+	var got []string
+	for _, spec := range q.submitted() {
+		got = append(got, fmt.Sprintf("%d x %d for %g", spec.Count, spec.Resources.Cores, spec.Resources.Walltime.Minutes()))
+	}
+	if !slices.Equal(got, want) {
+		q.w.t.Errorf("got the submissions %q, want %q", got, want)
+	}
+}
+
+func TestRefusedRequestStepsDown(t *testing.T) {
+	refusal := func(class gat.Class, key string) error {
+		return &gat.Error{Class: class, Key: key, Err: errors.New("refused")}
+	}
+	for name, tt := range map[string]struct {
+		refusal error
+		want    []string
+	}{
+		"time":    {refusal(gat.Invalid, "walltime"), []string{"2 x 4 for 81", "2 x 4 for 21", "2 x 4 for 20", "8 x 1 for 20"}},
+		"cores":   {refusal(gat.Invalid, "cores"), []string{"2 x 4 for 81", "8 x 1 for 81"}},
+		"account": {refusal(gat.Invalid, "account"), []string{"2 x 4 for 81"}},
+		"filter":  {refusal(gat.Permanent, ""), []string{"2 x 4 for 81", "8 x 1 for 21", "8 x 1 for 20", "1 x 1 for 20"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				site, q := w.sweepSite(100, 8)
+				q.fail(gat.OpSubmit, func(context.Context) error { return tt.refusal })
+				w.start(site)
+				pass(time.Second)
+
+				w.wantFailed("das")
+				q.wantRequests(tt.want...)
+				w.endClean()
+			})
+		})
+	}
+}
+
+func TestHeldRequestStepsDown(t *testing.T) {
+	for key, want := range map[string][]string{
+		"walltime": {"2 x 4 for 41", "2 x 4 for 21"},
+		"":         {"2 x 4 for 41"}, // a person may have held the job
+	} {
+		t.Run(key, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				site, q := w.sweepSite(16, 8)
+				w.start(site)
+				pass(time.Second)
+				q.locked(func() {
+					for _, j := range q.jobs {
+						j.State, j.Key = gat.Held, key
+					}
+				})
+				pass(15 * time.Second)
+
+				q.wantRequests(want...)
+				if blocked := w.p.Sites()[0].Blocked(); blocked != (key == "") {
+					t.Errorf("the site is blocked: %v", blocked)
+				}
+				w.endClean()
+			})
+		})
+	}
+}
+
+func TestWhoGetsSmallPilots(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(*world, *sites.Site, *scheduler)
+		want   []string
+	}{
+		"default": {func(*world, *sites.Site, *scheduler) {}, []string{"2 x 4 for 81", "4 x 1 for 21"}},
+		"cores":   {func(_ *world, s *sites.Site, _ *scheduler) { s.Cores = 4 }, []string{"2 x 4 for 81"}},
+		"pilots":  {func(_ *world, s *sites.Site, _ *scheduler) { s.Pilots, s.Cores = 2, 4 }, []string{"2 x 4 for 81"}},
+		"MPI":     {func(w *world, _ *sites.Site, _ *scheduler) { w.cfg.Needs = sites.Needs{Workers: 8, MPI: true} }, []string{"2 x 4 for 21"}},
+
+		"whole nodes": {func(_ *world, _ *sites.Site, q *scheduler) { q.info.Queues[0].WholeNodes = true }, []string{"2 x 4 for 81"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				site, q := w.sweepSite(100, 8)
+				tt.change(w, site, q)
+				w.start(site)
+				pass(5 * time.Minute)
+
+				q.wantRequests(tt.want...)
+				w.endClean()
+			})
+		})
+	}
+}
