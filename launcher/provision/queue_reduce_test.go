@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // sweepSite returns a cluster with default settings, for a sweep whose tasks may take 20 minutes each.
@@ -114,4 +115,19 @@ func TestWhoGetsSmallPilots(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNoPilotIsSubmittedAfterSweep(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		site, q := w.sweepSite(4, 4)
+		w.start(site)
+		pass(time.Second)
+		q.start(0)
+
+		w.locked(func() { w.workload = provision.Workload{} })
+		w.last(wire.RolePilot).leave(wire.ReasonNoWork)
+		pass(5 * time.Second)
+		q.wantRequests("1 x 4 for 21")
+		w.endClean()
+	})
 }
