@@ -167,11 +167,16 @@ func (l *queueLoop) handleOversized(now time.Time, st gat.JobStatus) {
 	l.stepDown(st.Key, st.Reason)
 }
 
+// refusalOf returns the scheduler's answer in the error of a submission. It reports false if an earlier step has failed.
+func refusalOf(err error) (*gat.Error, bool) {
+	refusal, ok := errors.AsType[*gat.Error](err)
+	return refusal, ok && refusal.Op == gat.OpSubmit
+}
+
 // handleRefusal handles the error of a submission of ordinary pilots.
 func (l *queueLoop) handleRefusal(now time.Time, b batch, err error) {
 	class, key := gat.ClassOf(err), gat.KeyOf(err)
-	refusal, _ := errors.AsType[*gat.Error](err)
-	isByScheduler := refusal != nil && refusal.Op == gat.OpSubmit
+	refusal, isByScheduler := refusalOf(err)
 
 	// Without a known reason, only an earlier success suggests that a refusal is temporary. A grid's errors may also come
 	// from its middleware.
@@ -190,14 +195,20 @@ func (l *queueLoop) handleRefusal(now time.Time, b batch, err error) {
 }
 
 // releaseIdle asks the pilots of a sweep to leave if they have no work, and no task waits for them. A later retry gets a
-// new pilot if it must.
+// new pilot if it must. Surplus small pilots get no further tasks, and leave in the same way.
 func (l *queueLoop) releaseIdle() {
 	d := l.d
-	load := d.deps.Demand.Workload()
-	if !load.OnlySweep || l.sleep.catchingUp || d.owner.work.Err() != nil {
+	if l.sleep.catchingUp || d.owner.work.Err() != nil {
 		return
 	}
-	if pilots := l.queue.Release(load.Waiting > 0); len(pilots) > 0 {
-		d.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Release(now, pilots) })
+
+	load := d.deps.Demand.Workload()
+	surplus := l.queue.Release(false)
+	leaving := l.queue.Release(load.OnlySweep && load.Waiting == 0)
+	if len(leaving) > 0 {
+		d.deps.Node.Do(func(now time.Duration, n *core.Node) {
+			n.Spare(now, surplus)
+			n.Release(now, leaving)
+		})
 	}
 }

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -128,6 +130,21 @@ func TestNoPilotIsSubmittedAfterSweep(t *testing.T) {
 		w.last(wire.RolePilot).leave(wire.ReasonNoWork)
 		pass(5 * time.Second)
 		q.wantRequests("1 x 4 for 21")
+		w.endClean()
+	})
+}
+
+// The scheduler refuses small pilots once a minute. The large ones must still be able to join after hours.
+func TestSmallPilotsDisplaceNoToken(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		site, q := w.sweepSite(4, 4)
+		w.start(site)
+		pass(time.Second)
+		q.fail(gat.OpSubmit, gatmem.Fail(gat.Transient, "too many jobs"))
+		pass(2 * time.Hour)
+
+		q.start(0)
+		w.want("das", record.SiteUp, 1)
 		w.endClean()
 	})
 }

@@ -82,7 +82,8 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, b batch, err error) {
 	case errors.Is(err, gat.ErrDetached) || errors.Is(err, gat.ErrClosed):
 		l.queue.Postpone(now)
 	case b.small:
-		l.queue.RefuseSmall(now, gat.ClassOf(err) == gat.Invalid)
+		_, isByScheduler := refusalOf(err)
+		l.queue.RefuseSmall(now, isByScheduler && gat.ClassOf(err) != gat.Transient)
 	default:
 		l.handleRefusal(now, b, err)
 	}
@@ -104,6 +105,7 @@ func (d *queueDriver) trySubmit(ctx, sctx context.Context, b batch, t wire.Token
 		return nil, each, err
 	}
 	ids, err = d.scheduler.submit(sctx, spec)
+	d.call(func(l *queueLoop) { l.tokenJobs[t.Name] = ids })
 	return ids, each, err
 }
 
@@ -122,10 +124,17 @@ func (d *queueDriver) admit(ctx context.Context, t wire.Token, inside bool) erro
 	})
 }
 
-// addToken stores the join token of a new submission and returns the submission's number.
+// addToken stores the join token of a new submission and returns the submission's number. If there are too many,
+// it drops the oldest that no waiting job needs. Many small submissions would otherwise invalidate that of the large pilots.
 func (l *queueLoop) addToken(t wire.Token) int {
+	isSpent := func(old wire.Token) bool { return !slices.ContainsFunc(l.tokenJobs[old.Name], l.queue.Unseen) }
+	for len(l.issued) >= maxBatchToken {
+		i := max(0, slices.IndexFunc(l.issued, isSpent))
+		delete(l.tokenJobs, l.issued[i].Name)
+		l.issued = slices.Delete(slices.Clone(l.issued), i, i+1)
+	}
+
 	l.issued = append(l.issued, t)
-	l.issued = l.issued[max(0, len(l.issued)-maxBatchToken):]
 	l.submissions++
 	return l.submissions
 }

@@ -461,7 +461,7 @@ var keys = []Key{
 		Example: "30m",
 		Default: "10m",
 		For:     forQueues | ForKubernetes,
-		Doc:     "Zorilla stops using the site when the scheduler has held or rejected its jobs for this long. Ordinary waiting in the queue does not count.",
+		Doc:     "Zorilla stops using the site when the scheduler has held or rejected its jobs for this long. Ordinary waiting in the queue does not count. A request that is rejected for its content fails at once.",
 		read:    func(f *siteField, s *Site) { s.QueueTimeout = f.time(10 * time.Second) },
 	},
 	{

@@ -70,7 +70,7 @@ func Dialect() *batch.Dialect {
 		Naming:    &batch.Naming{Script: namesText, Add: addName},
 		Probe:     probeText,
 		Facts:     facts,
-		Faults:    slices.Concat(limitFaults(), faults),
+		Faults:    slices.Concat(limitFaults, faults),
 
 		ClusterVariable: "SLURM_CLUSTERS",
 		TimeRanges:      true,

@@ -20,9 +20,6 @@ type Actions struct {
 	// once, and only when no submission is in progress or due.
 	Oversized *gat.JobStatus
 
-	// Spare lists the small pilots that should get no further work, because the ordinary ones have started.
-	Spare []wire.NodeID
-
 	// Cancel lists the jobs that are no longer wanted.
 	Cancel []gat.JobID
 
@@ -113,13 +110,14 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 	}
 
 	q.cancel(&d, func(j *job) bool { return j.failed || j.outdated && len(j.up) == 0 })
-	if d.Oversized = q.findOversized(); d.Oversized != nil {
+	d.Oversized = q.findOversized()
+	if d.Oversized != nil {
 		by(now) // the caller may change the request first
 		return d
 	}
 
 	n := min(q.shortfall(), q.maxWaiting-q.pendingPilots())
-	maySubmit := q.submitting == 0 && !q.full
+	maySubmit := q.submitting == 0 && !q.full && !q.smallSuffices()
 	if n > 0 && maySubmit && due(q.pausedUntil) {
 		if q.maxBatch > 0 {
 			n = min(n, q.maxBatch)

@@ -89,6 +89,8 @@ type job struct {
 	pilots    int  // number of pilots that the job is to run
 	small     bool // see [Small]
 
+	unknownSize bool // a previous launcher has submitted the job, so only its pilot shows whether it is small
+
 	state  gat.State // state reported by the scheduler
 	reason string
 	limit  gat.Limit
@@ -118,9 +120,10 @@ type job struct {
 
 type pilot struct {
 	reportedJob gat.JobID // the job ID that the pilot reported
-	cores       int
+	cores       int       // the cores that the pilot is charged for
+	offered     int       // the cores that it offers
 	since       time.Time
-	spared      bool // the pilot has been listed in Actions.Spare
+	spared      bool // the pilot is small, and should get no further work
 	released    bool // see [Queue.Release]
 }
 
@@ -149,7 +152,7 @@ func (j *job) mayReconnect() bool { return j.inherited && j.joined == 0 }
 func (q *Queue) Inherit(ids []gat.JobID) {
 	for _, id := range ids {
 		if j := q.jobs[id]; j != nil {
-			j.inherited = true
+			j.inherited, j.unknownSize = true, true
 		}
 	}
 }
@@ -319,6 +322,7 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 		j = q.newJob(now, id)
 	}
 
+	offered := cores
 	if j.small {
 		cores = max(cores, q.small.Cores) // the scheduler may have granted a whole node
 	} else {
@@ -327,7 +331,7 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 	}
 
 	again = j.joined >= j.pilots
-	j.up[node] = pilot{reportedJob: id, cores: cores, since: now}
+	j.up[node] = pilot{reportedJob: id, cores: cores, offered: offered, since: now}
 	j.joined = min(j.joined+1, j.pilots)
 	j.failed = false
 	q.failed, q.lastErr = 0, nil
@@ -492,6 +496,7 @@ func (q *Queue) GiveUp(err error) { q.close(err) }
 func (q *Queue) Postpone(now time.Time) {
 	q.submitting = 0
 	q.pausedUntil = now.Add(submitBackoff.First)
+	q.small.pausedUntil = q.pausedUntil
 }
 
 func (q *Queue) close(err error) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // beginWaiting returns a queue whose two pilots of four cores have waited long enough for small ones.
@@ -52,12 +51,12 @@ func TestSmallPilotsYieldToLargeOnes(t *testing.T) {
 	x.Up(x.now, small[0], node(1), 1)
 	x.Up(x.now, large[0], node(2), 4)
 	x.Up(x.now, large[1], node(3), 4)
-	x.want(queue.Actions{Cancel: []gat.JobID{small[3], small[2], small[1]}, Spare: []wire.NodeID{node(1)}})
+	x.want(queue.Actions{Cancel: []gat.JobID{small[3], small[2], small[1]}})
 
-	if got := x.Release(true); len(got) != 1 || got[0] != node(1) {
+	if got := x.Release(false); len(got) != 1 || got[0] != node(1) {
 		t.Errorf("while work waits, the pilots %v are released, want only the small one", got)
 	}
-	if got := x.Release(false); len(got) != 3 || !x.Released(node(2)) {
+	if got := x.Release(true); len(got) != 3 || !x.Released(node(2)) {
 		t.Errorf("without waiting work, the pilots %v are released, want all three", got)
 	}
 }
@@ -84,4 +83,38 @@ func TestRefusedSmallPilotsDoNotFailTheSite(t *testing.T) {
 	if x.Err() != nil || x.Blocked() {
 		t.Errorf("the error is %v, and blocked is %v; want neither", x.Err(), x.Blocked())
 	}
+}
+
+func TestPostponedSmallPilotsWait(t *testing.T) {
+	x, _ := beginWaiting(t)
+	x.want(queue.Actions{Submit: 4, Small: true})
+	x.Submitted(x.now, nil, 1)
+	x.Postpone(x.now)
+	x.want(queue.Actions{})
+	x.pass(time.Minute).submitSmall(4)
+}
+
+func TestSmallPilotReplacesSmallPilot(t *testing.T) {
+	x, large := beginWaiting(t)
+	x.AllowSmall(queue.Small{Cores: 1, Workers: 2, Wanted: 2})
+	small := x.submitSmall(2)
+	x.Up(x.now, small[0], node(1), 1)
+	x.Up(x.now, small[1], node(2), 1)
+	x.Full(x.now, true)
+	x.pass(time.Minute).want(queue.Actions{Cancel: large})
+
+	x.Down(x.now, node(1), queue.Expired)
+	x.Full(x.now, false)
+	x.submitSmall(1)
+}
+
+func TestInheritedSmallPilotsDisplaceNoLargeOne(t *testing.T) {
+	x := begin(t, queue.Limits{Pilots: 1, Cores: 4, Lost: 3})
+	ids := []gat.JobID{"large", "small"}
+	x.Submitted(x.now, ids, 1)
+	x.Inherit(ids)
+	x.setStatus(gat.Queued, "Resources", "large")
+	x.Up(x.now, "small", node(1), 1)
+	x.AllowSmall(queue.Small{Cores: 1, Workers: 4})
+	x.want(queue.Actions{})
 }
