@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -263,17 +264,26 @@ func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 }
 
 func (d *queueDriver) watchPilot(ctx context.Context, p wire.Peer) iter.Seq2[gat.JobStatus, error] {
-	id, known := gat.JobID(p.Job), false
-	d.call(func(l *queueLoop) { known = l.queue.Knows(id) })
-
-	// A launcher that has taken over adopts its predecessor's jobs only when it needs more pilots.
-	inherited := d.earlier != nil && id != ""
-	if !known && !inherited {
+	id := gat.JobID(p.Job)
+	if id == "" {
 		return noStatuses
 	}
 
-	d.login.PollSoon()
-	return d.login.Watch(ctx, id)
+	// A launcher that has taken over adopts its predecessor's jobs only when it needs more pilots.
+	isOurs := func() (known bool) {
+		d.call(func(l *queueLoop) { known = l.queue.Knows(id) })
+		return known || d.earlier != nil
+	}
+
+	return func(yield func(gat.JobStatus, error) bool) {
+		for !isOurs() { // the hub may have submitted the job; see TestHubsPilotIsSuspended
+			if !backoff.Sleep(ctx, tickInterval) {
+				return
+			}
+		}
+		d.login.PollSoon()
+		d.login.Watch(ctx, id)(yield)
+	}
 }
 
 func (d *queueDriver) pilotDenied(_ wire.Peer, err error) { d.handleDenied(err) }

@@ -360,3 +360,22 @@ func TestSilenceDuringDownload(t *testing.T) {
 		})
 	}
 }
+
+// The hub has submitted a pilot at night, whose job is then suspended. The launcher notices the silence before a slow
+// scheduler lets it adopt that job. It must still ask for the job's state.
+func TestHubsPilotIsSuspended(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		das.SlowDown(world.Slowness{Scheduler: 3 * second})
+		sweep := w.Start(world.Job{Tasks: 1, Takes: 3 * minute})
+		first := sweep.Pilot(1)
+		sweep.AwaitReady(das)
+
+		time.AfterFunc(minute, first.Preempt)
+		go w.CloseLaptop(5 * minute)
+		sweep.AwaitStarts(2)
+		das.Suspend(17 * minute)
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 2, "%d starts for one task and one preemption", sweep.Starts())
+	})
+}
