@@ -94,7 +94,9 @@ func (l *Launch) isStalledAt(s *Site) bool {
 		needed = len(waiting)
 	}
 	hasRoom := func(s *Site) bool { return s.idleSlots() >= needed && !isAtLimit(s) }
-	wasRetracted := func(s *Site) bool { return !slices.Contains(l.ready, s.Name) && l.w.lostHubSince(s, l.launcher.started) }
+	wasRetracted := func(s *Site) bool {
+		return !slices.Contains(l.ready, s.Name) && l.w.lostHubSince(s, l.launcher.started)
+	}
 	lacksRoom := func(s *Site) bool { return s.hasShare() && (!hasRoom(s) || wasRetracted(s)) }
 
 	// The world cannot see how the work was divided. A program that has run belongs to its last site. Any other
