@@ -20,6 +20,7 @@ var knownFailures = []knownFailure{
 	{"TestSchedulerRefusesAtNight", world.Continues, world.HubWasRefused},
 	{"TestTaskWaitsBesideNewPilot", world.Continues, world.PilotWasReplaced},
 	{"TestTaskAvoidsIdleNode", world.Continues, world.PilotDiedOnIdleNode},
+	{"TestPilotDiesWhileHubIsPaused", world.Continues, world.PilotDiedInPause},
 	{"TestNodeFailsWithoutHub", world.Clean, world.PilotCouldNotClean},
 	{"TestJobIsPreemptedOften", world.Completes, world.ManyPilotsWereLost},
 }
@@ -134,6 +135,21 @@ func TestTaskAvoidsIdleNode(t *testing.T) {
 		sweep.AwaitStarts(2)
 
 		time.AfterFunc(minute, sweep.Pilot(1).Kill)
+		w.CloseLaptop(9 * minute)
+		sweep.Succeeds()
+	})
+}
+
+// A pilot is killed at night while its hub is paused. Its task waits for node_timeout beside the other pilot.
+func TestPilotDiesWhileHubIsPaused(t *testing.T) {
+	runCostly(t, func(w *world.World) {
+		lab := w.Hosts("lab", 2)
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 2 * minute})
+		sweep.AwaitStarts(2)
+		sweep.AwaitReady(lab)
+
+		time.AfterFunc(minute, func() { lab.AwaitHub().Pause(2 * minute) })
+		time.AfterFunc(80*second, sweep.Pilot(1).Kill)
 		w.CloseLaptop(9 * minute)
 		sweep.Succeeds()
 	})

@@ -44,6 +44,7 @@ type Process struct {
 	paused         int // the number of faults that stop the process
 	programsPaused int // the number of faults that stop its workers
 	killed         bool
+	killedInPause  bool // the process or its site's hub was paused when the process was killed
 	exited         bool
 	status         int
 	sleep          sleepRecord
@@ -195,6 +196,12 @@ const (
 	byWorld
 )
 
+// hubIsPaused reports whether a hub of a pilot's site is paused. The caller holds w.mu.
+func (p *Process) hubIsPaused() bool {
+	isPaused := func(hub *Process) bool { return hub.paused > 0 }
+	return p.role == wire.RolePilot && slices.ContainsFunc(p.machine.site.alive(wire.RoleHub), isPaused)
+}
+
 // A reach says which processes a kill hits.
 type reach int
 
@@ -215,6 +222,7 @@ func (p *Process) kill(by cause, hit reach) {
 		wasAlive = p.alive()
 		if wasAlive {
 			p.killed = true
+			p.killedInPause = p.paused > 0 || p.hubIsPaused()
 			p.doom(by)
 		}
 	})

@@ -234,6 +234,11 @@ func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
 		return awaitsRetry && slices.ContainsFunc(s.alive(wire.RolePilot), isIdleThere)
 	}
 
+	diedInPause := func(a *attempt) bool {
+		awaitsRetry := !a.finished && !a.superseded
+		return awaitsRetry && a.pilot.killedInPause && a.site() == s
+	}
+
 	switch {
 	case s.queue != nil && s.queue.refusedToHub >= 3:
 		return HubWasRefused
@@ -241,6 +246,8 @@ func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
 		return PilotWasReplaced
 	case s.queue != nil && slices.ContainsFunc(l.attempts(), diedOnIdleNode):
 		return PilotDiedOnIdleNode
+	case slices.ContainsFunc(l.attempts(), diedInPause):
+		return PilotDiedInPause
 	}
 	return ""
 }
