@@ -53,7 +53,9 @@ func (c *queueChoice) maySplit(needs sites.Needs) bool {
 	site := c.request.Site
 	getsWholeNodes := c.chosen.WholeNodes || c.request.Exclusive || nativeExclusive.MatchString(nativeFlags(site))
 	hasEnoughPilots := needs.Elastic || needs.Workers <= sites.MaxPilots
-	return hasEnoughPilots && !needs.MPI && !getsWholeNodes && site.Shape != gat.Multi
+	jobAllows := hasEnoughPilots && !needs.MPI
+	siteAllows := !getsWholeNodes && site.Shape != gat.Multi
+	return jobAllows && siteAllows
 }
 
 // smallTime returns the time level of small pilots beside pilots of the given level. With a range of times, the scheduler

@@ -80,7 +80,8 @@ func sameSize(a, b gat.Resources) bool {
 // smallSize returns the size of small pilots beside those that fit has chosen, or nil if the site gets none.
 func (l *queueLoop) smallSize() *sites.PilotRequest {
 	d := l.d
-	mayAdd := d.traits.Shell && !d.waitsForWork() && d.config.Pilots == 0 && d.choice.maySplit(l.needs)
+	choosesCount := d.config.Pilots == 0 && !d.waitsForWork() // neither the user nor a session has fixed it
+	mayAdd := d.traits.Shell && choosesCount && d.choice.maySplit(l.needs)
 	if !mayAdd {
 		return nil
 	}
