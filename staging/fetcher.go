@@ -313,6 +313,12 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 			}
 		}
 
+		// The stream is closed by another goroutine when ctx ends, and may have megabytes in its buffers.
+		if ctx.Err() != nil {
+			s.Stop()
+			return context.Cause(ctx)
+		}
+
 		data, missing, err := s.next(asked[0])
 		if err != nil {
 			s.Stop()
