@@ -84,7 +84,7 @@ func Dialect() *batch.Dialect {
 		Gone:          lazyregexp.New(gone),
 		Growing: &batch.Growing{
 			ID:     `sed -n 's/^\([1-9][0-9]*\.0\) - .*/\1/p'`,
-			Status: growStatus,
+			Status: stateTable.Script(growStatus, listJobs),
 			Cancel: batch.CancelScript(`condor_rm "$@"`, gone),
 		},
 		Probe:  probeText,

@@ -133,3 +133,10 @@ func FuzzParse(f *testing.F) {
 	f.Add("1.0 - 1.999999999\n")
 	f.Fuzz(func(t *testing.T, text string) { batchtest.Parse(t, condor.Dialect(), text) })
 }
+
+func TestGrowStatus(t *testing.T) {
+	t.Parallel()
+	for _, listing := range []string{"condor_q", "condor_history"} {
+		batchtest.GrowStatus(t, condor.Dialect(), "condor_q", recorded(t, listing))
+	}
+}

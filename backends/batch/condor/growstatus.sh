@@ -1,9 +1,10 @@
-gat_l=$(condor_q "$(id -un)" -af:j JobStatus NumJobStarts HoldReasonCode </dev/null) || exit
+gat_l=$(@LIST@ </dev/null) || exit
 printf '%s\n' "$gat_l" | awk '
-$1 !~ /^[0-9]+\.[0-9]+$/ { next }
-$2 == 2 || $2 == 6 { print $1, "running"; next }
-$2 == 7 { print $1, "suspended"; next }
-$2 == 3 || $2 == 4 || $3 + 0 > 0 { print $1, "done"; next }
-$2 == 5 && $4 != 16 { print $1, "held"; next }
-{ print $1, "queued" }
+@PHASE@
+# Each attribute has a line of its own. One that is missing or null counts as 0.
+/^\{/ { split("", ad) }
+/^  "[A-Za-z]+": / { ad[substr($1, 2, length($1) - 3)] = $2 + 0 }
+/^\}/ && ad["ClusterId"] > 0 {
+	printf "%d.%d %s\n", ad["ClusterId"], ad["ProcId"], phase(sprintf("%d %d %d", ad["JobStatus"], ad["NumJobStarts"], ad["HoldReasonCode"]))
+}
 '

@@ -12,19 +12,25 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// The values of the attribute JobStatus.
+// Values of the attribute JobStatus. The others are 1 (idle), 2 (running), 6 (transferring output) and 7 (suspended).
 const (
-	idle = iota + 1
-	running
-	removed
-	completed
-	held
-	transferringOutput
-	suspended
+	removed   = 3
+	completed = 4
+	held      = 5
 )
 
 // holdSpooling is the HoldReasonCode of a job whose script condor_submit is still sending.
 const holdSpooling = 16
+
+// stateTable classifies a job's JobStatus, NumJobStarts and HoldReasonCode, which are separated by spaces. An idle or held
+// job that has already started will not start again.
+var stateTable = batch.NewStateTable(
+	batch.StateRule{Pattern: `^[26] `, Phase: batch.Running},
+	batch.StateRule{Pattern: `^7 `, Phase: batch.Suspended},
+	batch.StateRule{Pattern: `^[34] |^[15] [1-9]`, Phase: batch.Ended},
+	batch.StateRule{Pattern: fmt.Sprintf(`^1 |^5 0 %d$`, holdSpooling), Phase: batch.Queued},
+	batch.StateRule{Pattern: `^5 `, Phase: batch.Held},
+)
 
 // holdMemory is the HoldReasonCode of a job that has exceeded its memory limit.
 const holdMemory = 34
@@ -57,7 +63,10 @@ type jobAd struct {
 const asJSON = "-json -attributes ClusterId,ProcId,JobStatus,JobBatchName,NumJobStarts,ExitCode,ExitBySignal,ExitSignal," +
 	"HoldReasonCode,HoldReason,LastHoldReasonCode,LastHoldReason,RemoveReason,LastRejMatchReason"
 
-func status([]gat.JobID) string { return `condor_q "$(id -un)" ` + asJSON + "\n" }
+// listJobs is the command that lists the user's jobs.
+const listJobs = `condor_q "$(id -un)" ` + asJSON
+
+func status([]gat.JobID) string { return listJobs + "\n" }
 
 // history returns shell code that looks up ended jobs. It reads only the newest records, because the
 // history of a large access point has millions.
@@ -100,17 +109,17 @@ func (ad jobAd) status() (gat.JobStatus, error) {
 		return st, fmt.Errorf("invalid job ID %s", st.ID)
 	}
 
-	switch ad.JobStatus {
-	case running, transferringOutput:
+	switch stateTable.Phase(fmt.Sprint(ad.JobStatus, ad.NumJobStarts, ad.HoldReasonCode)) {
+	case batch.Queued:
+		st.State, st.Reason = gat.Queued, cmp.Or(ad.HoldReason, ad.LastRejMatchReason)
+	case batch.Held:
+		st.State, st.Reason = gat.Held, ad.HoldReason
+	case batch.Running:
 		st.State = gat.Running
-	case suspended:
+	case batch.Suspended:
 		st.State, st.Suspended, st.Reason = gat.Running, true, "suspended"
-	case completed:
-		st.State, st.Exit = ad.exit()
-	case idle, held:
-		st.State, st.Reason = ad.waiting()
-	case removed:
-		st.State, st.Reason = ad.removal()
+	case batch.Ended:
+		ad.end(&st)
 	default:
 		unknown := batch.UnknownState(fmt.Sprint(ad.JobStatus))
 		st.State, st.Reason = unknown.State, unknown.Reason
@@ -141,19 +150,18 @@ const (
 	heldPrefix = "held: "
 )
 
-// waiting returns the state and the reason of an idle or held job. A job that has already started will not
-// start again, so it has failed.
-func (ad jobAd) waiting() (gat.State, string) {
-	onHold := ad.JobStatus == held && ad.HoldReasonCode != holdSpooling
+// end sets the state, the exit status and the reason of a job that has ended.
+func (ad jobAd) end(st *gat.JobStatus) {
 	switch {
-	case ad.NumJobStarts > 0 && onHold:
-		return gat.Failed, heldPrefix + ad.HoldReason
-	case ad.NumJobStarts > 0:
-		return gat.Failed, evicted
-	case onHold:
-		return gat.Held, ad.HoldReason
+	case ad.JobStatus == completed:
+		st.State, st.Exit = ad.exit()
+	case ad.JobStatus == removed:
+		st.State, st.Reason = ad.removal()
+	case ad.JobStatus == held && ad.HoldReasonCode != holdSpooling:
+		st.State, st.Reason = gat.Failed, heldPrefix+ad.HoldReason
+	default:
+		st.State, st.Reason = gat.Failed, evicted
 	}
-	return gat.Queued, cmp.Or(ad.HoldReason, ad.LastRejMatchReason)
 }
 
 // removal returns the state and the reason of a removed job. It has failed if [removeWhen] removed it.

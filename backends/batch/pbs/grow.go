@@ -6,13 +6,13 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch"
 )
 
-// growStatus is shell code with which a hub on the login host lists batch jobs.
+// growStatus is the template of the shell code with which a hub on the login host lists batch jobs.
 //
 //go:embed growstatus.sh
 var growStatus string
 
 var growing = &batch.Growing{
 	ID:     `sed -n 's/^\([0-9][0-9]*\.[A-Za-z0-9][A-Za-z0-9_.-]*\)$/\1/p'`,
-	Status: statusText + growStatus,
+	Status: statusText + stateTable.Script(growStatus, listText),
 	Cancel: batch.CancelScript(`qdel "$@"`, gone),
 }

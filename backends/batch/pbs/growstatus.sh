@@ -1,20 +1,12 @@
-gat_ids=$(qselect -u "$(id -un)" </dev/null) || exit
-[ -n "$gat_ids" ] || exit 0
-gat_l=$(gat_ask -t -f $gat_ids </dev/null) || exit
+gat_l=$({
+@LIST@} </dev/null) || exit
 printf '%s\n' "$gat_l" | awk '
+@PHASE@
 function report() {
 	# The parent of an array does not show the states of its tasks.
-	if (id == "" || id ~ /\[\]/) return
-	s = ""
-	if (state ~ /^[QWTM]$/) s = comment ~ /Can Never Run|Queue not started/ ? "held" : "queued"
-	else if (state == "H") s = "held"
-	else if (state ~ /^[REB]$/) s = "running"
-	else if (state ~ /^[SU]$/) s = "suspended"
-	else if (state ~ /^[FX]$/) s = "done"
-	else if (state != "") s = "running" # an unknown state
-	if (s != "") print id, s
+	if (id != "" && id !~ /\[\]/ && state != "") print id, phase(state " " comment)
 }
-/^== / { exit }
+/^== gone/ { exit }
 /^Job Id: / { report(); id = $3; state = comment = last = ""; next }
 /^    [A-Za-z_.]+ = / {
 	last = $1

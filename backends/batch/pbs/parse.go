@@ -1,6 +1,7 @@
 package pbs
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -113,30 +114,32 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 	return &l, seen, flush()
 }
 
+// stateTable classifies a job's state, followed by a space and its comment.
+var stateTable = batch.NewStateTable(
+	batch.StateRule{Pattern: `^H |^[QWTM] .*(Can Never Run|Queue not started)`, Phase: batch.Held},
+	batch.StateRule{Pattern: `^[QWTM] `, Phase: batch.Queued},
+	batch.StateRule{Pattern: `^[REB] `, Phase: batch.Running},
+	batch.StateRule{Pattern: `^[SU] `, Phase: batch.Suspended},
+	batch.StateRule{Pattern: `^[FX] `, Phase: batch.Ended},
+)
+
 // state converts a job's attributes to its status.
 func state(a map[string]string) gat.JobStatus {
 	st := gat.JobStatus{Exit: -1}
 	comment := a["comment"]
-	switch a["job_state"] {
-	case "Q", "W", "T", "M":
-		st.State = gat.Queued
-		if strings.Contains(comment, "Can Never Run") || strings.Contains(comment, "Queue not started") {
-			st.State = gat.Held
-		}
-		if strings.Contains(comment, "Can Never Run") {
+	switch stateTable.Phase(a["job_state"] + " " + comment) {
+	case batch.Queued:
+		st.State, st.Reason = gat.Queued, comment
+	case batch.Held:
+		st.State, st.Reason = gat.Held, cmp.Or(comment, "held (Hold_Types = "+a["Hold_Types"]+")")
+		if a["job_state"] != "H" && strings.Contains(comment, "Can Never Run") {
 			st.Key = "cores" // or another resource of the nodes
 		}
-		st.Reason = comment
-	case "H":
-		st.State, st.Reason = gat.Held, comment
-		if comment == "" {
-			st.Reason = "held (Hold_Types = " + a["Hold_Types"] + ")"
-		}
-	case "R", "E", "B":
+	case batch.Running:
 		st.State = gat.Running
-	case "S", "U":
+	case batch.Suspended:
 		st.State, st.Suspended, st.Reason = gat.Running, true, strings.TrimSuffix("suspended: "+comment, ": ")
-	case "F", "X":
+	case batch.Ended:
 		return ended(a)
 	default:
 		return batch.UnknownState(a["job_state"])

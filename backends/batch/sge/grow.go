@@ -16,6 +16,6 @@ var (
 
 var growing = &batch.Growing{
 	ID:     `sed -n -e 's/^\([1-9][0-9]*\)$/\1/p' -e 's/.*Your job \([1-9][0-9]*\) (.*/\1/p'`,
-	Status: growStatus,
+	Status: stateTable.Script(growStatus, listJobs),
 	Cancel: batch.CancelScript(growCancel, gone),
 }

@@ -1,5 +1,6 @@
-gat_l=$(qstat -s a -g t -xml -u "$(id -un)" </dev/null) || exit
+gat_l=$(@LIST@ </dev/null) || exit
 printf '%s\n' "$gat_l" | tr '<' '\n' | awk -F'>' '
+@PHASE@
 $1 ~ /^job_list/ { id = state = tasks = "" }
 $1 == "JB_job_number" { id = $2 }
 $1 == "state" { state = $2 }
@@ -7,11 +8,7 @@ $1 == "tasks" { tasks = $2 }
 $1 == "/job_list" {
 	gsub(/[ \t\r]/, "", id)
 	gsub(/[ \t\r]/, "", tasks)
-	s = "queued"
-	if (state ~ /E/) s = "held"
-	else if (state ~ /[sST]/) s = "suspended"
-	else if (state ~ /[rt]/ || state ~ /R/ && state !~ /qw/) s = "running"
-	else if (state ~ /h/) s = "held"
+	s = phase(state)
 	if (seen[id tasks]++) next # a parallel job has several entries
 	if (tasks == "") { print id, s; next }
 	# 3, or 4-9:1, or several of them

@@ -114,29 +114,40 @@ func addTasks(l *batch.Listing, id, tasks, name string, st gat.JobStatus) error 
 
 var stateForm = lazyregexp.New(`^[a-zA-Z]{1,8}$`)
 
-// state parses a job's state letters: d deletion, E error, h hold, r running, R restarted, s S T
-// suspended, t transferring, q queued, w waiting.
+// listJobs is the command that lists the user's jobs.
+const listJobs = `qstat -s a -g t -xml -u "$(id -un)"`
+
+// stateTable classifies a job's state letters: d deletion, E error, h hold, r running, R restarted, s S T
+// suspended, t transferring, q queued, w waiting, z zombie.
+var stateTable = batch.NewStateTable(
+	batch.StateRule{Pattern: `E`, Phase: batch.Held},
+	batch.StateRule{Pattern: `[sST]`, Phase: batch.Suspended},
+	batch.StateRule{Pattern: `[rt]|^[^qw]*R[^qw]*$`, Phase: batch.Running},
+	batch.StateRule{Pattern: `h`, Phase: batch.Held},
+	batch.StateRule{Pattern: `[dqwz]`, Phase: batch.Queued},
+)
+
+// state parses a job's state letters.
 func state(letters string) (gat.JobStatus, error) {
 	st := gat.JobStatus{Exit: -1}
-	has := func(set string) bool { return strings.ContainsAny(letters, set) }
-	switch {
-	case !stateForm.MatchString(letters):
+	if !stateForm.MatchString(letters) {
 		return st, fmt.Errorf("qstat -xml printed the invalid state %.40q", letters)
-	case !has("dEhrRsSTtqwz"):
-		return batch.UnknownState(letters), nil
-	case has("E"):
-		st.State, st.Reason = gat.Held, letters
-	case has("sST"):
-		st.State, st.Suspended, st.Reason = gat.Running, true, letters+": suspended"
-	case has("rt") || has("R") && !has("qw"):
-		st.State = gat.Running
-	case has("h"):
-		st.State, st.Reason = gat.Held, letters
-	default:
-		st.State = gat.Queued
 	}
 
-	if has("d") {
+	switch stateTable.Phase(letters) {
+	case batch.Queued:
+		st.State = gat.Queued
+	case batch.Held:
+		st.State, st.Reason = gat.Held, letters
+	case batch.Running:
+		st.State = gat.Running
+	case batch.Suspended:
+		st.State, st.Suspended, st.Reason = gat.Running, true, letters+": suspended"
+	default:
+		return batch.UnknownState(letters), nil
+	}
+
+	if strings.Contains(letters, "d") {
 		st.Reason = letters + ": being deleted"
 	}
 	return st, nil

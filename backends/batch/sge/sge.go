@@ -57,7 +57,7 @@ func Dialect() *batch.Dialect {
 		IDs:         ids,
 		Env:         env,
 		Spread:      func(*batch.Job) string { return spreadText },
-		Status:      func([]gat.JobID) string { return `qstat -s a -g t -xml -u "$(id -un)"` + "\n" },
+		Status:      func([]gat.JobID) string { return listJobs + "\n" },
 		States:      states,
 		Account:     account,
 		Accounts:    accounts,

@@ -1,12 +1,9 @@
 gat_l=$(@LIST@ </dev/null) || exit
 printf '%s\n' "$gat_l" | awk -F'|' '
+@PHASE@
 NF < 3 || $1 !~ /^[0-9]/ { next }
 {
-	s = "running" # also in an unknown state
-	if ($2 ~ /@PENDING@/) s = $3 ~ /@HELD_REASON@/ ? "held" : "queued"
-	else if ($2 ~ /@HELD@/) s = "held"
-	else if ($2 ~ /@SUSPENDED@/) s = "suspended"
-	else if ($2 ~ /@DONE@/) s = "done"
+	s = phase($2 " " $3)
 	if ($1 !~ /_\[/) { print $1, s; next }
 	# Queued tasks may share one line: 6_[2-3,7%2].
 	split($1, whole, /_\[/)
