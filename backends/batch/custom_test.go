@@ -146,8 +146,8 @@ func TestCustomExamples(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(string(text), "Untested") {
-			t.Errorf("%s is not marked as untested", file)
+		if !strings.Contains(string(text), "Untested") && !strings.Contains(string(text), "one trial by hand") {
+			t.Errorf("%s does not say how little it has been tested", file)
 		}
 		var sites struct {
 			Dialect map[string]gat.CustomDialect

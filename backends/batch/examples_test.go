@@ -3,6 +3,7 @@
 package batch_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -78,6 +79,80 @@ func TestExampleAnswers(t *testing.T) {
 				t.Errorf("Find with a failing status command: got %v, want a transient error", err)
 			}
 		})
+	}
+}
+
+// A recordedSite runs an example dialect against programs that repeat the answers of a real server.
+type recordedSite struct {
+	gat.Login
+	answer func(program, recording string, status int)
+}
+
+func openRecorded(t *testing.T, name string) recordedSite {
+	t.Parallel()
+	f := batchtest.Scripted(t, exampleDialect(t, name), local.Backend{})
+	f.Command(t, "id", "echo me")
+	answer := func(program, recording string, status int) {
+		text, stream := "", 1
+		if recording != "" {
+			text = batchtest.Recorded(t, "testdata/examples.txtar", recording)
+		}
+		if status != 0 {
+			stream = 2
+		}
+		f.Command(t, program, fmt.Sprintf("cat >&%d <<'END'\n%sEND\nexit %d", stream, text, status))
+	}
+
+	for _, program := range []string{"qsub", "bsub"} {
+		answer(program, "", 1)
+	}
+	l := f.Open(t)
+	t.Cleanup(func() { l.Close() })
+	return recordedSite{l, answer}
+}
+
+func TestRecordedTorque(t *testing.T) {
+	s := openRecorded(t, "torque")
+	s.answer("qstat", "qstat", 0)
+	if all, err := s.Status(t.Context(), "27.head"); err != nil || !all[0].State.Final() {
+		t.Errorf("Status = %v, %v; want an ended job", all, err)
+	}
+
+	for recording, status := range map[string]int{"qdel ended": 170, "": 153} {
+		s.answer("qdel", recording, status)
+		if err := s.Cancel(t.Context(), "999.head"); err != nil {
+			t.Errorf("Cancel with exit status %d: %v", status, err)
+		}
+	}
+
+	s.answer("qsub", "qsub unknown queue", 172)
+	_, err := s.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Name: "x"})
+	if err == nil || gat.ClassOf(err) == gat.Transient {
+		t.Errorf("Submit to an unknown queue: got %v, want an error that is not transient", err)
+	}
+}
+
+func TestRecordedVolclava(t *testing.T) {
+	s := openRecorded(t, "volclava")
+	s.answer("bjobs", "bjobs", 0)
+	s.answer("bsub", "bsub", 0)
+	ids, err := s.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Name: "x", Count: 2})
+	if err != nil || !slices.Equal(ids, []gat.JobID{"1[1]", "1[2]"}) {
+		t.Errorf("Submit = %q, %v; want two tasks of job 1", ids, err)
+	}
+
+	find := func() ([]gat.JobStatus, error) { return s.Login.(gat.Finder).Find(t.Context(), "x", time.Now()) }
+	if found, err := find(); err != nil || len(found) != 2 || found[1].State != gat.Running {
+		t.Errorf("Find = %v, %v; want two running jobs", found, err)
+	}
+	s.answer("bjobs", "bjobs none", 254)
+	if found, err := find(); err != nil || len(found) > 0 {
+		t.Errorf("Find without jobs = %v, %v", found, err)
+	}
+
+	s.answer("bkill", "bkill unknown", 255)
+	if err := s.Cancel(t.Context(), "99999"); err != nil {
+		t.Errorf("Cancel of an unknown job: %v", err)
 	}
 }
 

@@ -253,6 +253,7 @@ func TestExplain(t *testing.T) {
 		"@@@ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @@@\r\nSHA256:abc.\r\n":                                                                gat.Denied,
 		"kex_exchange_identification: banner line contains invalid characters\r\n":                                                                   gat.Permanent,
 		"ssh: connect to host h port 2222: Connection refused\r\n":                                                                                   gat.Transient,
+		"/etc/ssh/ssh_config line 53: Unsupported option \"gssapiauthentication\"\nssh: connect to host 10.8.0.2 port 24: Connection refused\n":      gat.Transient,
 		"me@h: Permission denied (publickey,gssapi-with-mic).\r\n":                                                                                   gat.Denied,
 		"Received disconnect from 192.0.2.1 port 22:2: Too many authentication failures\r\nDisconnected\r\n":                                         gat.Denied,
 		"ssh: Could not resolve hostname h: Temporary failure in name resolution\r\n":                                                                gat.Transient,
