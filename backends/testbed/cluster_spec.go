@@ -11,7 +11,7 @@ import (
 type System string
 
 const (
-	// Slurm is Slurm 22.05 with accounting disabled. Each node has two cores, and the last node also has
+	// Slurm is Slurm 22.05, by default without accounting. Each node has two cores, and the last node also has
 	// two fake GPUs. The first two nodes have the feature "old", and the others "new". A job that exceeds
 	// its partition's limits stays pending forever. The partitions are:
 	//   - "batch", the default;
@@ -67,6 +67,9 @@ type Spec struct {
 	// LimitMemory makes Slurm allocate memory, and kill jobs that exceed theirs. A node then has 6000 MiB, and a
 	// job gets 1000 MiB for each core by default.
 	LimitMemory bool
+	// Accounting gives Slurm a database, with slurmdbd and MariaDB, and enforces the limits in it. Alice and bob belong to the
+	// account "lab", and have the QOS "normal". The database does not survive a reboot.
+	Accounting bool
 }
 
 func (s Spec) check() error {

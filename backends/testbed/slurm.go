@@ -34,7 +34,18 @@ type slurm struct {
 	settings []string // lines at the end of slurm.conf
 }
 
-func (s *slurm) packages() []string { return []string{"slurm-wlm", "slurm-client", "munge"} }
+// accountingScript starts the database and slurmdbd.
+//
+//go:embed slurmdbd.sh
+var accountingScript string
+
+func (s *slurm) packages() []string {
+	list := []string{"slurm-wlm", "slurm-client", "munge"}
+	if s.Spec.Accounting {
+		list = append(list, "slurmdbd", "slurm-wlm-mysql-plugin", "mariadb-server-core", "mariadb-client-core")
+	}
+	return list
+}
 
 func (s *slurm) disks() []string { return []string{slurmState} }
 
@@ -61,11 +72,18 @@ func (s *slurm) conf() []byte {
 	line("SlurmctldLogFile=%s\nSlurmdLogFile=%s", slurmctldLog, slurmdLog)
 	line("SlurmctldDebug=info\nSlurmdDebug=info\nMailProg=/bin/true")
 	line("MpiDefault=none\nSwitchType=switch/none\nProctrackType=proctrack/linuxproc\nTaskPlugin=task/none")
-	line("AccountingStorageType=accounting_storage/none\nJobCompType=jobcomp/none")
+	line("JobCompType=jobcomp/none")
 	line("SchedulerType=sched/backfill\nSchedulerParameters=sched_interval=2,bf_interval=2,batch_sched_delay=0")
 	line("SelectType=select/cons_tres\nSlurmdParameters=config_overrides\nReturnToService=2")
 	line("TreeWidth=65533\nTCPTimeout=1\nMessageTimeout=5\nSlurmctldTimeout=10\nSlurmdTimeout=10\nMinJobAge=30\nKillWait=3")
 	line("GresTypes=gpu")
+
+	if s.Spec.Accounting {
+		line("AccountingStorageType=accounting_storage/slurmdbd\nAccountingStorageHost=%s", s.Head.Name)
+		line("AccountingStorageEnforce=associations,limits,qos")
+	} else {
+		line("AccountingStorageType=accounting_storage/none")
+	}
 
 	memory := 1000
 	if s.Spec.LimitMemory {
@@ -137,11 +155,16 @@ func (s *slurm) start(ctx context.Context, h *Host) error {
 	if h == s.Head {
 		daemon = "/usr/sbin/slurmctld"
 	}
-	for _, argv := range [][]string{
+
+	commands := [][]string{
 		{"sh", "-c", slurmDirs},
 		{"runuser", "-u", "munge", "--", "/usr/sbin/munged", "--force"},
-		{daemon},
-	} {
+	}
+	if h == s.Head && s.Spec.Accounting {
+		commands = append(commands, []string{"sh", "-c", accountingScript, "sh", s.Spec.Name})
+	}
+
+	for _, argv := range append(commands, []string{daemon}) {
 		if _, err := h.Exec(ctx, argv...); err != nil {
 			return err
 		}

@@ -21,11 +21,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
-
-// seedsVariable selects the seeds of generated tests: one, such as 17, or a range, such as 1-2000.
-const seedsVariable = "ZORILLA_SEEDS"
 
 const (
 	parallelSeeds   = 4
@@ -49,21 +47,9 @@ func TestDifferential(t *testing.T) {
 
 func seedRange(t *testing.T) (first, last uint64) {
 	if testing.Short() {
-		return seedsOr(t, "1-2")
+		return long.Seeds(t, "1-2")
 	}
-	return seedsOr(t, "1-8")
-}
-
-// seedsOr returns the seeds of [seedsVariable], or else the usual ones.
-func seedsOr(t *testing.T, usual string) (first, last uint64) {
-	text := cmp.Or(os.Getenv(seedsVariable), usual)
-	from, to, _ := strings.Cut(text, "-")
-	first, errFirst := strconv.ParseUint(from, 10, 32)
-	last, errLast := strconv.ParseUint(cmp.Or(to, from), 10, 32)
-	if errFirst != nil || errLast != nil || last < first {
-		t.Fatalf("%s=%s: want a seed or a range, such as 17 or 1-2000", seedsVariable, text)
-	}
-	return first, last
+	return long.Seeds(t, "1-8")
 }
 
 // A mode is one way to run a program under Zorilla.
@@ -300,7 +286,7 @@ func (l *lab) record(t *testing.T, p *program, m mode, c *comparison) {
 		}
 		return
 	}
-	replay := fmt.Sprintf("%s=%d go test ./cmd/zorilla -run '^%s$'", seedsVariable, p.seed, t.Name())
+	replay := fmt.Sprintf("%s=%d go test ./cmd/zorilla -run '^%s$'", long.SeedsVariable, p.seed, t.Name())
 	if os.Getenv(testbed.Env) != "" {
 		replay = "ZORILLA_LONG=1 " + testbed.Env + "=install " + replay
 	}

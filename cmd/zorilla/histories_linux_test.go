@@ -18,7 +18,7 @@ import (
 // outdated, and each mark has a cause. After "rerun --outdated" no result differs.
 func TestHistories(t *testing.T) {
 	t.Parallel()
-	first, last := seedsOr(t, "1-3")
+	first, last := long.Seeds(t, "1-3")
 	kinds := []outputKind{outputDirectory, outputInPlace, outputAtSite}
 	for i, kind := range kinds {
 		t.Run(string(kind), func(t *testing.T) {
@@ -374,5 +374,5 @@ func (h *history) execute(argv ...string) outcome {
 
 func (h *history) fatalf(format string, args ...any) {
 	h.t.Helper()
-	h.t.Fatalf("%s\n%sreplay: %s=%d go test ./cmd/zorilla -run TestHistories", fmt.Sprintf(format, args...), &h.log, seedsVariable, h.seed)
+	h.t.Fatalf("%s\n%sreplay: %s=%d go test ./cmd/zorilla -run TestHistories", fmt.Sprintf(format, args...), &h.log, long.SeedsVariable, h.seed)
 }

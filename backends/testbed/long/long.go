@@ -5,12 +5,14 @@
 package long
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -76,4 +78,20 @@ func suiteOf(table, pkg, test string) string {
 		}
 	}
 	return ""
+}
+
+// SeedsVariable selects the seeds of generated tests: one, such as 17, or a range, such as 1-2000.
+const SeedsVariable = "ZORILLA_SEEDS"
+
+// Seeds returns the seeds of [SeedsVariable], or else the usual ones, which have the same form.
+func Seeds(t testing.TB, usual string) (first, last uint64) {
+	t.Helper()
+	text := cmp.Or(os.Getenv(SeedsVariable), usual)
+	from, to, _ := strings.Cut(text, "-")
+	first, errFirst := strconv.ParseUint(from, 10, 32)
+	last, errLast := strconv.ParseUint(cmp.Or(to, from), 10, 32)
+	if errFirst != nil || errLast != nil || last < first {
+		t.Fatalf("%s=%s: want a seed or a range, such as 17 or 1-2000", SeedsVariable, text)
+	}
+	return first, last
 }
