@@ -165,6 +165,10 @@ type JobStatus struct {
 	// Suspended is set for a running job whose processes the middleware has stopped for a while.
 	Suspended bool
 
+	// Assumed is set for a job that counts as queued only because its submission has succeeded. The middleware has not
+	// been asked about it since, and may be holding it.
+	Assumed bool
+
 	// Start is the middleware's estimate of when a queued job will start, or zero if there is none.
 	Start time.Time
 

@@ -31,7 +31,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	if l.justSubmitted(valid) {
 		for i, id := range ids {
 			if l.d.ID(id) {
-				all[i].State = gat.Queued
+				all[i].State, all[i].Assumed = gat.Queued, true
 			}
 		}
 		return all, nil
@@ -220,7 +220,7 @@ func (l *login) resolveStatus(id gat.JobID, listing *Listing, when time.Time) ga
 		st.Reason = m.accounted.Reason
 	case listed:
 	case m.submitted.After(when):
-		st = gat.JobStatus{State: gat.Queued, Exit: -1} // the listing predates the submission
+		st = gat.JobStatus{State: gat.Queued, Exit: -1, Assumed: true} // the listing predates the submission
 	case m.accounted.State != gat.Unknown && !m.lookedUpAt.Before(when):
 		st = m.accounted
 	case m.cancelled:

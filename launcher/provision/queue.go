@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -94,7 +95,7 @@ type queueDriver struct {
 
 	// The following fields copy state for callers that must not wait for the [queueLoop].
 	sizes          atomic.Pointer[pilotSizes]
-	blocked        atomic.Bool  // see [queue.Queue.Blocked]
+	outlook        atomic.Int32 // an [Outlook]
 	growing        atomic.Bool  // more pilots may still join
 	lastWalltime   atomic.Int64 // the wall time of the latest submission
 	hubGetsNoOrder atomic.Bool  // only the launcher can submit pilots or connect to them
@@ -176,7 +177,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 func (d *queueDriver) sharedReplaced() {
 	d.call(func(l *queueLoop) {
 		l.queue.Excuse()
-		l.growth.script = nil
+		clear(l.growth.scripts)
 	})
 }
 
@@ -215,10 +216,21 @@ func (d *queueDriver) describeInBackground(ctx context.Context) func() gat.Queue
 // hostName returns the name of a compute node. The launcher has no login there.
 func (d *queueDriver) hostName(p wire.Peer) (name string, cleaned bool) { return p.Name, false }
 
-// Blocked reports whether the site's scheduler has refused or held all its pilots. It does not block.
-func (s *Site) Blocked() bool {
-	d, ok := s.driver.(*queueDriver)
-	return ok && d.blocked.Load()
+// An Outlook says whether a site's scheduler can be expected to run its pilots.
+type Outlook = queue.Outlook
+
+// The outlooks of a site that is not ready to continue alone.
+const (
+	Unlisted = queue.Unlisted
+	Blocked  = queue.Blocked
+)
+
+// Outlook returns what the site's scheduler has said about its pilots. It does not block.
+func (s *Site) Outlook() Outlook {
+	if d, ok := s.driver.(*queueDriver); ok {
+		return Outlook(d.outlook.Load())
+	}
+	return queue.Clear
 }
 
 func (d *queueDriver) mayGrow() bool { return d.growing.Load() }

@@ -161,7 +161,12 @@ func (c *queueChoice) totalCores() (cores int) {
 }
 
 // refusalHint names the queues that would accept a job whose wall time the scheduler has refused, or returns "".
+// Another queue does not help against a limit of the user's account.
 func (c *queueChoice) refusalHint(r gat.Resources) string {
+	if limit := c.chosen.MaxWalltime; r.Walltime > 0 && limit >= r.Walltime {
+		return ""
+	}
+
 	r.Queue = cmp.Or(r.Queue, c.chosen.Name)
 	return queueHint("--set", c.request.Site.Name, c.info, r)
 }

@@ -52,7 +52,8 @@ func (l *queueLoop) resize() {
 		return
 	}
 	l.fit(*needs)
-	l.resized, l.growth.script = needs, nil
+	l.resized = needs
+	clear(l.growth.scripts)
 
 	if memory := l.d.sized().Memory; l.leastMemory < min(needs.Memory, memory) {
 		l.leastMemory = memory

@@ -98,17 +98,15 @@ func (l *queueLoop) allowSmall(load Workload) {
 	d := l.d
 	size, small := d.nextPilots(true)
 	large, resources := d.nextPilots(false)
-	allowed := queue.Small{Cores: max(1, size.RequestedCores()), Workers: large.Count() * max(1, large.WorkersEach)}
+	allowed := queue.SmallTerms{Cores: max(1, size.RequestedCores()), Workers: large.Count() * max(1, large.WorkersEach)}
 	allowed.Workers = min(allowed.Workers, max(1, l.needs.Workers))
 	allowed.Wanted = allowed.Workers
 	if load.OnlySweep {
 		allowed.Wanted = load.Unplaced
 	}
 
-	if sameSize(small, resources) {
-		allowed.Wanted = 0
-	}
-	l.queue.AllowSmall(allowed)
+	allowed.Easier = !sameSize(small, resources)
+	l.queue.Small.Allow(allowed)
 }
 
 // noteSmall tells the user, once, that small pilots are added.
@@ -136,7 +134,7 @@ func (l *queueLoop) stepDown(key, objection string) bool {
 
 		d.sizes.Store(&pilotSizes{reduction: r})
 		l.fit(l.needs)
-		l.growth.script = nil
+		clear(l.growth.scripts)
 		waiting := l.queue.Replace()
 		l.withdraw(waiting)
 		l.unwanted = append(l.unwanted, waiting...)
@@ -160,9 +158,9 @@ func sizeText(r gat.Resources) string {
 
 // handleOversized handles a job that the scheduler holds because of its size.
 func (l *queueLoop) handleOversized(now time.Time, st gat.JobStatus) {
-	isSmall := l.queue.IsSmall(st.ID)
+	isSmall := l.queue.Small.Has(st.ID)
 	if isSmall && st.Key != "walltime" { // the site may demand a minimum size
-		l.queue.RefuseSmall(now, true)
+		l.queue.Small.Refuse(now, true)
 		return
 	}
 	l.stepDown(st.Key, st.Reason)

@@ -84,7 +84,7 @@ func TestHeldRequestStepsDown(t *testing.T) {
 				pass(15 * time.Second)
 
 				q.wantRequests(want...)
-				if blocked := w.p.Sites()[0].Blocked(); blocked != (key == "") {
+				if blocked := w.p.Sites()[0].Outlook() == provision.Blocked; blocked != (key == "") {
 					t.Errorf("the site is blocked: %v", blocked)
 				}
 				w.endClean()

@@ -24,7 +24,7 @@ const (
 // A batch is a number of pilots that are submitted together.
 type batch struct {
 	pilots int
-	small  bool // see [queue.Small]
+	small  bool // see [queue.SmallPilots]
 }
 
 // submit submits a batch. If the answer to an earlier submission was lost, it first searches for that
@@ -69,7 +69,7 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, b batch, err error) {
 	now := time.Now()
 	l.queue.Submitted(now, ids, each)
 	if b.small {
-		l.queue.MarkSmall(ids)
+		l.queue.Small.Mark(ids)
 	}
 	l.accepted = l.accepted || len(ids) > 0
 	l.follow(ids, each)
@@ -83,7 +83,7 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, b batch, err error) {
 		l.queue.Postpone(now)
 	case b.small:
 		_, isByScheduler := refusalOf(err)
-		l.queue.RefuseSmall(now, isByScheduler && gat.ClassOf(err) != gat.Transient)
+		l.queue.Small.Refuse(now, isByScheduler && gat.ClassOf(err) != gat.Transient)
 	default:
 		l.handleRefusal(now, b, err)
 	}
@@ -127,7 +127,9 @@ func (d *queueDriver) admit(ctx context.Context, t wire.Token, inside bool) erro
 // addToken stores the join token of a new submission and returns the submission's number. If there are too many,
 // it drops the oldest that no waiting job needs. Many small submissions would otherwise invalidate that of the large pilots.
 func (l *queueLoop) addToken(t wire.Token) int {
-	isSpent := func(old wire.Token) bool { return !slices.ContainsFunc(l.tokenJobs[old.Name], l.queue.Unseen) }
+	isSpent := func(old wire.Token) bool {
+		return !slices.ContainsFunc(l.tokenJobs[old.Name], l.queue.Unseen) && !l.growth.usesToken(old.Name)
+	}
 	for len(l.issued) >= maxBatchToken {
 		i := max(0, slices.IndexFunc(l.issued, isSpent))
 		delete(l.tokenJobs, l.issued[i].Name)

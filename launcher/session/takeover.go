@@ -37,13 +37,14 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	pilots, submits := site.HubPilots()
 	terms := job.Terms{
 		Lease:   s.cfg.Leases.At(request.Site),
+		Sole:    sweep.alone(),
 		Paid:    site.Paid(),
 		Queue:   submits && site.Failure() == nil,
 		Timeout: request.Site.Patience(),
 
 		Reconnecting: site.Reconnecting(),
 	}
-	if hub && !sweep.alone() {
+	if hub && !terms.Sole {
 		now, later := sweep.fitsAt(name)
 		terms.Shared = now
 		terms.Queue = terms.Queue && later

@@ -339,7 +339,8 @@ func TestLargest(t *testing.T) {
 		&wire.Want{Job: jobID, Digests: repeat(digest, 1024)},
 		&asking,
 		&wire.GrowOrder{Seq: 1 << 63, Submit: strings.Repeat("x", wire.MaxGrowText), Status: strings.Repeat("x", wire.MaxGrowText), Cancel: strings.Repeat("x", wire.MaxGrowText),
-			Pilots: wire.MaxCounted, MaxSubmits: wire.MaxCounted, Interval: wire.MaxTime, Away: wire.MaxTime, TTL: wire.MaxTime, Jobs: repeat(long, wire.MaxGrowJobs)},
+			Pilots: wire.MaxCounted, MaxSubmits: wire.MaxCounted, Interval: wire.MaxTime, Away: wire.MaxTime, TTL: wire.MaxTime, Jobs: repeat(long, wire.MaxGrowJobs),
+			Small: wire.GrowSmall{Submit: strings.Repeat("x", wire.MaxGrowText), Cores: wire.MaxCounted, Workers: wire.MaxCounted, First: wire.MaxCounted, After: wire.MaxTime}},
 		&wire.Grown{Seq: 1 << 63, Jobs: repeat(wire.GrowJob{ID: long, State: wire.GrowDone, Ours: true, Cancelled: true}, wire.MaxGrowJobs), Error: strings.Repeat("x", wire.MaxReason)},
 		&wire.Found{Seq: 1 << 63, More: true, Rows: rows},
 	} {
@@ -466,6 +467,8 @@ func TestRefused(t *testing.T) {
 		"NUL in a grow order":              &wire.GrowOrder{Submit: "x\x00"},
 		"long script in a grow order":      &wire.GrowOrder{Submit: strings.Repeat("x", wire.MaxGrowText+1)},
 		"job name like an option":          &wire.GrowOrder{Jobs: []string{"-1"}},
+		"small job named like an option":   &wire.GrowOrder{Small: wire.GrowSmall{Jobs: []string{"-1"}}},
+		"NUL in a script for small pilots": &wire.GrowOrder{Small: wire.GrowSmall{Submit: "x\x00"}},
 		"job name with a space":            &wire.GrowOrder{Jobs: []string{"1 2"}},
 		"job name with shell syntax":       &wire.GrowOrder{Jobs: []string{"$(x)"}},
 		"too many jobs in a grow order":    &wire.GrowOrder{Jobs: repeat("1", wire.MaxGrowJobs+1)},

@@ -262,8 +262,8 @@ func (a *appointer) send(appointment wire.Appointment, managers []wire.NodeID, p
 	}
 }
 
-// appointForSweep gives the managers of each site their share of the tasks. It returns the sites that have got
-// their first partners.
+// appointForSweep gives the managers of each site their share of the tasks. It returns the changes of the
+// sites' coverage.
 func (a *appointer) appointForSweep() (changes []SiteCovered) {
 	a.watchSites() // some may be new
 	partners := a.partners()
@@ -272,9 +272,12 @@ func (a *appointer) appointForSweep() (changes []SiteCovered) {
 		appointment.Partners = partners[site]
 		a.send(appointment, a.managers[site], func(i int) int { return i + 1 })
 
-		if len(partners[site]) > 0 && !a.coverage[site].Lends {
-			a.coverage[site] = SiteCovered{Site: site, Coverage: job.Covered, Lends: true}
-			changes = append(changes, a.coverage[site])
+		old := a.coverage[site]
+		e := SiteCovered{Site: site, Coverage: job.Covered, Lends: old.Lends || len(partners[site]) > 0}
+		e.Unshared = a.primary.Sweep().Dispatcher().Shares.Unshared(i)
+		if e.Lends != old.Lends || e.Unshared != old.Unshared {
+			a.coverage[site] = e
+			changes = append(changes, e)
 		}
 	}
 	return changes

@@ -22,6 +22,7 @@ type Stats struct {
 	Manages int // jobs that this node manages in place of their launcher
 	Managed int // jobs for which this node has a mandate, and whose primary is a manager of any site
 	Pilots  int // pilots that the mandates allow this node to submit, for those of the jobs that want workers
+	Open    int // workers that those jobs want
 
 	member.Stats
 }
@@ -46,6 +47,7 @@ func (n *Node) Stats(now time.Duration) Stats {
 			continue
 		}
 		s.Managed++
+		s.Open += int(ad.Open)
 		if ad.Open > 0 {
 			s.Pilots = max(s.Pilots, int(o.Mandate.Pilots))
 		}

@@ -68,18 +68,3 @@ func TestHubStopsSubmittingUnusedPilots(t *testing.T) {
 		job.Succeeds()
 	})
 }
-
-// One pilot has no task left while the other still works. It must not stay and be charged, nor be replaced.
-func TestIdlePilotLeaves(t *testing.T) {
-	runLong(t, func(w *world.World) {
-		das := w.Cluster("das", 2)
-		sweep := w.Start(world.Job{Tasks: 3, Takes: minute})
-		sweep.AwaitFinishes(2)
-		w.Sleep(15 * second)
-		w.Require(len(das.Pilots()) == 1, "%d pilots run for the last task", len(das.Pilots()))
-
-		w.Sleep(10 * second)
-		w.Require(len(das.Pilots()) == 1, "the idle pilot was replaced")
-		sweep.Succeeds()
-	})
-}

@@ -246,3 +246,23 @@ func TestAttachAwaitsAllPilots(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// The launcher and the hub are dead. Attach withholds the tasks until old pilots have had time to join the new hub.
+// It must not say that the site can continue before the site has got them.
+func TestAttachReplacesHubBeforeSleep(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 3, Takes: minute})
+		sweep.AwaitStarts(1)
+		sweep.AwaitReady(das)
+		sweep.Launcher().Kill()
+		das.AwaitHub().Kill()
+
+		w.Sleep(10 * second)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.AwaitReady(das)
+		w.CloseLaptop(6 * minute)
+		w.Require(sweep.Finishes() >= 3, "%d tasks have finished at night", sweep.Finishes())
+		sweep.Succeeds()
+	})
+}

@@ -111,6 +111,9 @@ func (m *Machine) startAgent(rec *boot.Record, job *batchJob, env map[string]str
 	rec.Nice, rec.Free, rec.JobNetwork, rec.Overlayfs = 0, false, false, boot.OverlayfsNever
 	rec.Container = true // there is no login shell
 	rec.Base, rec.Scratch = m.base(), ""
+	if job != nil {
+		rec.Cores = cmp.Or(rec.Cores, job.spec.Resources.Cores)
+	}
 	rec.Name, rec.Cores = cmp.Or(rec.Name, m.Name), cmp.Or(rec.Cores, 1)
 	for _, path := range []*string{&rec.HubsFile, &rec.StopFile, &rec.FinishFile} {
 		*path = m.localPaths(*path)
@@ -378,3 +381,6 @@ func (p *Process) SyncTrees(paths ...string) error {
 
 // CanWatchFiles implements [system.Disk]. A goroutine that waits for the kernel would stop the virtual clock.
 func (*Process) CanWatchFiles() bool { return false }
+
+// Slots returns how many programs a pilot may run at once.
+func (p *Process) Slots() int { return p.slots }

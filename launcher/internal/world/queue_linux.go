@@ -33,19 +33,28 @@ const (
 
 // Cluster adds a site with a batch queue and n nodes of one core. The keys are lines of the sites file.
 func (w *World) Cluster(name string, n int, keys ...string) *Site {
+	return w.addCluster(name, n, 1, append(keys, "cores = 1")...)
+}
+
+// WideCluster is like [World.Cluster] for nodes of two cores. Zorilla chooses the size of its pilots.
+func (w *World) WideCluster(name string, n int) *Site { return w.addCluster(name, n, 2) }
+
+func (w *World) addCluster(name string, n, cores int, keys ...string) *Site {
 	s := w.newSite(name)
 	s.addNodes(n)
-	s.queue = &queue{site: s}
-	s.keys = append(keys, fmt.Sprintf("url = 'batch+ssh://%s'\ncores = 1", name))
+	s.queue = &queue{site: s, cores: cores}
+	s.keys = append(keys, fmt.Sprintf("url = 'batch+ssh://%s'", name))
 	return s
 }
 
 // A queue is the scheduler of a cluster. It runs one job on each node.
 type queue struct {
-	site *Site
-	jobs []*batchJob // by ID
-	busy int         // the number of faults that keep jobs waiting
-	size int         // the number of active jobs when a launcher was last connected
+	site      *Site
+	cores     int         // of each node
+	jobs      []*batchJob // by ID
+	fragments int         // see [Site.Fragment]; 0 if the whole cluster is available
+	busy      int         // the number of faults that keep jobs waiting
+	size      int         // the number of active jobs when a launcher was last connected
 
 	refusing     int // the number of faults that make submissions fail
 	refusedToHub int // the number of a hub's submissions that have failed
@@ -65,6 +74,11 @@ type batchJob struct {
 // Occupy lets other users have the free nodes of a cluster, so that new jobs wait.
 func (s *Site) Occupy(d time.Duration) {
 	s.w.during(d, s.Name+" is busy", func(n int) { s.queue.busy += n })
+}
+
+// Fragment lets other users have all of a cluster but n single cores.
+func (s *Site) Fragment(n int, d time.Duration) {
+	s.w.during(d, fmt.Sprintf("%s has only %d single cores", s.Name, n), func(sign int) { s.queue.fragments += sign * n })
 }
 
 // Refuse makes all submissions fail, as they do while the scheduler restarts.
@@ -122,7 +136,7 @@ func (q *queue) submit(spec gat.JobSpec) gat.JobID {
 		j.status = gat.JobStatus{ID: gat.JobID(fmt.Sprint(len(q.jobs))), State: gat.Queued, Exit: -1}
 		q.jobs = append(q.jobs, j)
 	})
-	q.site.w.Logf("%s: job %s is submitted for %v", q.site.Name, j.status.ID, spec.Resources.Walltime)
+	q.site.w.Logf("%s: job %s is submitted for %v on %d cores", q.site.Name, j.status.ID, spec.Resources.Walltime, max(1, spec.Resources.Cores))
 
 	go q.run(j)
 	return j.status.ID
@@ -142,7 +156,7 @@ func (q *queue) run(j *batchJob) {
 	}
 
 	walltime := cmp.Or(j.spec.Resources.Walltime, maxWalltime)
-	env := map[string]string{"GAT_JOB": string(j.status.ID), "GAT_CORES": "1", "GAT_LEFT": fmt.Sprint(int(walltime.Seconds()))}
+	env := map[string]string{"GAT_JOB": string(j.status.ID), "GAT_CORES": fmt.Sprint(max(1, j.spec.Resources.Cores)), "GAT_LEFT": fmt.Sprint(int(walltime.Seconds()))}
 	p := j.start(env)
 	w.update(func() {
 		j.pilot, j.status.State = p, gat.Running
@@ -168,11 +182,25 @@ func (q *queue) run(j *batchJob) {
 
 // allocate gives a job a node, if one is free. The caller holds w.mu.
 func (q *queue) allocate(j *batchJob) bool {
+	if q.fragments > 0 && (j.spec.Resources.Cores > 1 || q.allocated() >= q.fragments) {
+		return false
+	}
+
 	i := slices.IndexFunc(q.site.Nodes, q.isFree)
 	if i >= 0 {
 		j.node = q.site.Nodes[i]
 	}
 	return i >= 0
+}
+
+// allocated returns the number of jobs that have a node. The caller holds w.mu.
+func (q *queue) allocated() (n int) {
+	for _, j := range q.jobs {
+		if j.node != nil && !j.status.State.Final() {
+			n++
+		}
+	}
+	return n
 }
 
 // isFree reports whether a node can start a job now. The caller holds w.mu.
@@ -345,7 +373,7 @@ func (queueLogin) PollEvery() time.Duration { return pollInterval }
 
 func (l queueLogin) Describe(ctx context.Context) (gat.QueueInfo, error) {
 	nodes := l.queue.site.Nodes
-	state := gat.QueueState{Name: "all", Default: true, Usable: true, MaxWalltime: maxWalltime, Nodes: len(nodes), Slots: len(nodes), NodeCores: 1}
+	state := gat.QueueState{Name: "all", Default: true, Usable: true, MaxWalltime: maxWalltime, Nodes: len(nodes), Slots: len(nodes) * l.queue.cores, NodeCores: l.queue.cores}
 	return gat.QueueInfo{Scheduler: "Batch", Queues: []gat.QueueState{state}, Nodes: []string{nodes[0].Name}}, l.beginQuery(ctx, gat.OpDescribe)
 }
 

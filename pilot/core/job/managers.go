@@ -14,6 +14,7 @@ type Terms struct {
 	Queue  bool          // the site's pilots come from a batch queue
 	Pilots int           // how many pilots the site's hub may submit while the launcher is away
 	Shared bool          // the site's pilots could run the job, but may be busy with other jobs of the session
+	Sole   bool          // see [wire.Appointment]
 	Paid   bool          // the site's hosts are rented
 
 	// Reconnecting is set while a launcher that has taken over still tries to log in to the site for the first time,
@@ -81,6 +82,7 @@ func newAppointment(spec *Spec, by wire.NodeID, site ManagedSite, size int, limi
 		Lease:       spec.Lease,
 		WorkerLease: site.Lease,
 		Beat:        spec.Beat,
+		Sole:        site.Sole,
 	}
 }
 

@@ -112,7 +112,7 @@ func (d *Dispatcher) Refusal(now time.Duration, id wire.NodeID, fx *Effects) tim
 	d.checkPilot(now, p, fx)
 
 	switch {
-	case p.excluded, p.late:
+	case p.excluded, p.late, p.spared:
 		return d.lease
 	case d.Hosts.withholds(p):
 		return standbyWait

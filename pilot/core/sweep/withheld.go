@@ -76,6 +76,22 @@ func (sh *Shares) Place(now time.Duration, share []wire.Range) {
 	}
 }
 
+// Unshared reports whether the site with the given index in [Shares.Partitions] has no waiting task in its partition, while
+// tasks are withheld for the sites that a new launcher has not reached. It would become idle if the launcher left now.
+func (sh *Shares) Unshared(index int) (unshared bool) {
+	if _, withholds := sh.withheldUntil[anySite]; !withholds {
+		return false
+	}
+
+	for i, t := range sh.tasks {
+		if t.state == taskWaiting && t.partition == uint16(index+1) {
+			return false
+		}
+		unshared = unshared || (sh.withheld.has(uint32(i)) && sh.groupOf(uint32(i)) == anySite)
+	}
+	return unshared
+}
+
 // withholdUnplaced withholds the tasks that are in no known partition, at least until the given time.
 func (sh *Shares) withholdUnplaced(until time.Duration) {
 	if sh.withheldUntil[anySite] >= until {

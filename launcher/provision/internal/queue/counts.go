@@ -151,7 +151,7 @@ func (q *Queue) rate() (cores int) {
 		}
 		each := q.lim.Cores
 		if j.small {
-			each = q.small.Cores
+			each = q.Small.terms.Cores
 		}
 		if j.state == gat.Running && !j.failed {
 			cores += each * max(0, j.pilots-j.joined)

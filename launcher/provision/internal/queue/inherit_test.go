@@ -52,7 +52,7 @@ func TestEndedJobsOfTheNightAreReplaced(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	q := queue.New(queue.Limits{Pilots: 3, Lost: 6, Join: 2 * time.Minute})
 	ids := []gat.JobID{"1", "2", "3"}
-	q.Adopt(now, ids)
+	q.Adopt(now, ids, false)
 	for _, id := range ids {
 		q.UpdateStatus(now, gat.JobStatus{ID: id, State: gat.Failed, Exit: 1})
 	}

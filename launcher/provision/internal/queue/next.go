@@ -14,7 +14,7 @@ type Actions struct {
 	// Submit is the number of pilots to submit. If it is not 0, the caller must report the result with
 	// [Queue.Submitted], [Queue.Refused], or both.
 	Submit int
-	Small  bool // those pilots are small; the caller also calls [Queue.MarkSmall], and [Queue.RefuseSmall] in place of Refused
+	Small  bool // those pilots are small; the caller also calls [SmallPilots.Mark], and [SmallPilots.Refuse] in place of Refused
 
 	// Oversized is the status of a job that the scheduler holds because of its size, or nil. Each job is reported at most
 	// once, and only when no submission is in progress or due.
@@ -102,7 +102,7 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		// scheduler may rerun them.
 		q.cancel(&d, func(j *job) bool { return len(j.up) == 0 && !j.mayReconnect() && due(j.leftAt.Add(exitGrace)) })
 	case !q.full:
-		waiting := q.lim.Pilots + q.ending - q.staying()
+		waiting := min(q.lim.Pilots+q.ending-q.staying(), q.Small.placesLeft())
 		if q.maxWaiting < min(waiting, q.pendingPilots()) && due(q.maxWaitingAt.Add(surplusGrace)) {
 			waiting = q.maxWaiting
 		}
@@ -116,8 +116,8 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		return d
 	}
 
-	n := min(q.shortfall(), q.maxWaiting-q.pendingPilots())
-	maySubmit := q.submitting == 0 && !q.full && !q.smallSuffices()
+	n := min(q.shortfall(), min(q.maxWaiting, q.Small.placesLeft())-q.pendingPilots())
+	maySubmit := q.submitting == 0 && !q.full && !q.Small.suffice()
 	if n > 0 && maySubmit && due(q.pausedUntil) {
 		if q.maxBatch > 0 {
 			n = min(n, q.maxBatch)
@@ -125,7 +125,7 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		q.submitting, q.lastBatch, d.Submit = n, n, n
 	}
 
-	q.addSmall(&d, due)
+	q.Small.add(&d, due)
 	return d
 }
 

@@ -51,6 +51,8 @@ type Limits struct {
 type Queue struct {
 	// Meter counts the core time of the queue's pilots.
 	Meter Meter
+	// Small adds small pilots.
+	Small SmallPilots
 
 	lim   Limits
 	jobs  map[gat.JobID]*job
@@ -77,8 +79,6 @@ type Queue struct {
 	drained bool
 	offered int // cores of the pilot that connected last
 
-	small smallState
-
 	stale bool // the jobs' states date from before a sleep; see [Queue.Slept]
 }
 
@@ -87,10 +87,11 @@ type job struct {
 	id        gat.JobID
 	confirmed bool // the scheduler has confirmed the ID; otherwise only a pilot has named it
 	pilots    int  // number of pilots that the job is to run
-	small     bool // see [Small]
+	small     bool // see [SmallPilots]
 
 	unknownSize bool // a previous launcher has submitted the job, so only its pilot shows whether it is small
 
+	listed bool      // the scheduler has reported a state
 	state  gat.State // state reported by the scheduler
 	reason string
 	limit  gat.Limit
@@ -129,7 +130,9 @@ type pilot struct {
 
 // New returns an empty queue.
 func New(l Limits) *Queue {
-	return &Queue{lim: l, jobs: make(map[gat.JobID]*job), maxWaiting: math.MaxInt}
+	q := &Queue{lim: l, jobs: make(map[gat.JobID]*job), maxWaiting: math.MaxInt}
+	q.Small.q = q
+	return q
 }
 
 // pending returns how many pilots of the job may still connect for the first time.
@@ -161,8 +164,8 @@ func (q *Queue) Inherit(ids []gat.JobID) {
 // and the parameter each is the number of pilots per job.
 func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 	q.account(now)
-	wasSmall := q.small.submitting
-	q.submitting, q.small.submitting = 0, false
+	wasSmall := q.Small.submitting
+	q.submitting, q.Small.submitting = 0, false
 	if len(ids) == 0 {
 		return
 	}
@@ -261,11 +264,31 @@ func (q *Queue) Replace() []gat.JobID {
 	return ids
 }
 
-// Blocked reports whether the site has no job that runs or may start, because the scheduler has refused or held them.
-func (q *Queue) Blocked() bool {
+// An Outlook says whether a site's pilots can be expected to run.
+type Outlook int32
+
+// The outlooks.
+const (
+	Clear    Outlook = iota // a job runs, or is queued and not held, or none is wanted
+	Unlisted                // the scheduler has yet to say whether it accepts or holds the jobs
+	Blocked                 // the scheduler has refused or held all jobs
+)
+
+// Outlook returns what the scheduler has said about the site's jobs.
+func (q *Queue) Outlook() Outlook {
 	c := q.Counts()
-	mayRun := c.Up+c.Starting > 0 || c.Queued > c.Held
-	return !mayRun && (q.refused > 0 || c.Held > 0)
+	isQueued := func(j *job) bool { return j.pending() > 0 && j.state == gat.Queued && j.listed }
+	switch {
+	case c.Up+c.Starting > 0 || slices.ContainsFunc(q.order, isQueued):
+		return Clear
+	case c.Queued > c.Held:
+		return Unlisted
+	case q.refused > 0 || c.Held > 0:
+		return Blocked
+	case q.submitting > 0 || (q.shortfall() > 0 && !q.full && q.maxWaiting > 0):
+		return Unlisted
+	}
+	return Clear
 }
 
 // backOff delays the next submission. The delay grows with the number of consecutive failures.
@@ -296,6 +319,7 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 
 	j.state, j.reason, j.exit, j.start = st.State, st.Reason, st.Exit, st.Start
 	j.limit, j.key = st.Exceeded, st.Key
+	j.listed = j.listed || !st.Assumed
 	j.unobserved = j.unobserved || j.inherited && st.State.Final()
 	j.inherited = j.inherited && st.State == gat.Running
 	j.gone = st.State == gat.Failed && st.Exit < 0
@@ -324,10 +348,11 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 
 	offered := cores
 	if j.small {
-		cores = max(cores, q.small.Cores) // the scheduler may have granted a whole node
+		cores = max(cores, q.Small.terms.Cores) // the scheduler may have granted a whole node
 	} else {
 		cores = cmp.Or(q.lim.Cores, cores)
 		q.offered = cores
+		q.Small.maxOrdinary = 0
 	}
 
 	again = j.joined >= j.pilots
@@ -463,15 +488,23 @@ func (q *Queue) Drop(ids []gat.JobID) {
 	}
 }
 
-// Adopt records single-pilot jobs that the site's hub has submitted to replace lost pilots.
-func (q *Queue) Adopt(now time.Time, ids []gat.JobID) {
+// Adopt records single-pilot jobs that the site's hub has submitted. Unless they are small, they replace lost pilots.
+func (q *Queue) Adopt(now time.Time, ids []gat.JobID, small bool) {
 	q.account(now)
 	for _, id := range ids {
-		if !q.Knows(id) {
-			q.add(now, id, 1)
-			q.jobs[id].inherited = true // its pilot may be working, and about to reach a new hub
+		if q.Knows(id) {
+			continue
+		}
+
+		q.add(now, id, 1)
+		q.jobs[id].inherited = true // its pilot may be working, and about to reach a new hub
+		if !small {
 			q.lost++
 		}
+	}
+
+	if small {
+		q.Small.Mark(ids)
 	}
 	q.assignPilots()
 }
@@ -496,7 +529,7 @@ func (q *Queue) GiveUp(err error) { q.close(err) }
 func (q *Queue) Postpone(now time.Time) {
 	q.submitting = 0
 	q.pausedUntil = now.Add(submitBackoff.First)
-	q.small.pausedUntil = q.pausedUntil
+	q.Small.pausedUntil = q.pausedUntil
 }
 
 func (q *Queue) close(err error) {

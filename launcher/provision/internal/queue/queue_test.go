@@ -397,8 +397,8 @@ func TestAdopt(t *testing.T) {
 	if pilots, most := x.Wanted(); pilots != 2 || most != 2 {
 		t.Errorf("Wanted() = %d, %d; want 2, 2", pilots, most)
 	}
-	x.Adopt(x.now, []gat.JobID{"7"})
-	x.Adopt(x.now, []gat.JobID{"7"})
+	x.Adopt(x.now, []gat.JobID{"7"}, false)
+	x.Adopt(x.now, []gat.JobID{"7"}, false)
 	x.Drop(ids[:1])
 	if !x.Dropped(ids[0]) || x.Dropped(ids[1]) {
 		t.Error("Dropped does not match the jobs passed to Drop")
@@ -479,7 +479,7 @@ func TestJobConfirmedAfterItsPilot(t *testing.T) {
 	if c := x.Counts(); c.Up != 1 || c.Queued != 0 {
 		t.Errorf("counts %+v, want 1 up", c)
 	}
-	x.Adopt(x.now, []gat.JobID{"7"})
+	x.Adopt(x.now, []gat.JobID{"7"}, false)
 	if c := x.Counts(); c.Up != 1 || c.Queued != 1 {
 		t.Errorf("counts %+v, want 1 up, 1 queued", c)
 	}
@@ -513,7 +513,7 @@ func TestAdoptedPilotsDoNotExhaustReplacements(t *testing.T) {
 	q, now := queue.New(queue.Limits{Pilots: 1, Lost: 3}), time.Unix(1, 0)
 	for day := range byte(7) {
 		id, pilot := gat.JobID([]byte{'a' + day}), wire.NodeID{day}
-		q.Adopt(now, []gat.JobID{id})
+		q.Adopt(now, []gat.JobID{id}, false)
 		q.Up(now, id, pilot, 1)
 		q.Down(now, pilot, queue.Unneeded)
 	}

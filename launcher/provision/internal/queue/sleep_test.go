@@ -90,7 +90,7 @@ func TestHubsReplacementIsNotSubmittedAgain(t *testing.T) {
 
 	x.Down(x.now, node(1), queue.Expired)
 	x.want(queue.Actions{})
-	x.Adopt(x.now, []gat.JobID{"hub"})
+	x.Adopt(x.now, []gat.JobID{"hub"}, false)
 	x.resume(ids, gat.Done)
 	x.want(queue.Actions{})
 }
@@ -142,7 +142,7 @@ func TestEstimateOfSleep(t *testing.T) {
 	x.wantSpent(0, false)
 
 	x.sleep(10 * time.Hour)
-	x.Adopt(x.now, []gat.JobID{"hub"})
+	x.Adopt(x.now, []gat.JobID{"hub"}, false)
 	x.resume(append(ids, "hub"), gat.Done, gat.Running, gat.Queued, gat.Unknown, gat.Running)
 	x.Estimate(x.now, 3*time.Hour)
 	x.wantSpent(4*2*3*time.Hour, true)

@@ -1,0 +1,98 @@
+package grow
+
+import (
+	"slices"
+	"time"
+)
+
+// maxSmallDelay is the longest delay between submissions of small pilots that the scheduler refuses, in intervals.
+const maxSmallDelay = 16
+
+// smallState is the pace at which a hub adds small pilots; see [wire.GrowSmall].
+type smallState struct {
+	submitAt time.Duration // the earliest time of the next submission
+	delay    time.Duration // the delay after the last submission, if that was refused
+}
+
+// submitted records that the scheduler has accepted n small pilots.
+func (s *smallState) submitted(now, interval time.Duration, n int) {
+	if n > 0 {
+		s.delay = 0
+	} else {
+		s.delay = min(max(2*s.delay, interval), maxSmallDelay*interval)
+	}
+	s.submitAt = now + max(s.delay, interval)
+}
+
+// batch returns the maximum number of pilots in the next submission.
+func (s *smallState) batch() int {
+	if s.delay > 0 {
+		return 1
+	}
+	return MaxBatch
+}
+
+// workersOf returns the number of workers for which a connected pilot has room.
+func (g *Growth) workersOf(v View, job string) int {
+	return max(1, v.Cores[job]/max(1, int(g.Order.Small.Cores)))
+}
+
+// room returns how many more workers the site's pilots may run. It is negative if they have room for too many.
+func (g *Growth) room(v View) int {
+	room := int(g.Order.Small.Workers)
+	for id := range v.Joined {
+		if !slices.ContainsFunc(g.jobs, func(j growJob) bool { return j.ID == id && j.spared }) {
+			room -= g.workersOf(v, id)
+		}
+	}
+	return room
+}
+
+// allowedSmall returns how many small pilots may wait in the queue.
+func (g *Growth) allowedSmall(v View, small tally) int {
+	switch {
+	case !v.Work:
+		return 0
+	case !v.Manages: // the demand is unknown
+		return small.pending
+	case v.Open == 0:
+		return 0
+	}
+	return max(0, min(max(int(g.Order.Small.First), small.connected), g.room(v)))
+}
+
+// smallIsDue reports whether the cluster starts no ordinary pilots, so that the hub should add small ones now.
+func (g *Growth) smallIsDue(v View, small tally) bool {
+	if g.Order.Small.Submit == "" || v.Now < g.small.submitAt {
+		return false
+	}
+
+	runAlone := small.connected > 0 && small.connected == v.Pilots
+	keepsWaiting := func(j growJob) bool { return !j.Small && j.isPending() && j.waitsLong }
+	return runAlone || slices.ContainsFunc(g.jobs, keepsWaiting)
+}
+
+// Surplus returns the jobs of the connected small pilots that should get no further tasks, and leave. The other pilots
+// have room for all the workers that the site may run.
+func (g *Growth) Surplus(v View) (jobs []string) {
+	if !v.Manages {
+		return nil
+	}
+
+	room := g.room(v)
+	for i := len(g.jobs) - 1; i >= 0; i-- {
+		j := &g.jobs[i]
+		if !j.Small || !v.Joined[j.ID] {
+			continue
+		}
+
+		if workers := g.workersOf(v, j.ID); !j.spared && room+workers <= 0 {
+			j.spared = true
+			room += workers
+		}
+		if j.spared {
+			jobs = append(jobs, j.ID)
+		}
+	}
+	return jobs
+}
