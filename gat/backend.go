@@ -175,10 +175,23 @@ type JobStatus struct {
 	// Exceeded is the limit for which the middleware has killed a failed job, if that is known.
 	Exceeded Limit
 
+	// Eviction says why the middleware has ended or requeued a job through no fault of the job, if it has.
+	Eviction Eviction
+
 	// Key is the site setting that the user would have to change, if a job is held because of the size of its request.
 	// See [Error].Key.
 	Key string
 }
+
+// An Eviction is a reason for which the middleware takes a running job's nodes away. The zero value means none.
+type Eviction uint8
+
+// The evictions.
+const (
+	Preempted Eviction = iota + 1
+	NodeFailed
+	Requeued // the job waits again, and the middleware does not say why
+)
 
 // A Limit is a resource that the middleware limits for each job. The zero value means none.
 type Limit uint8

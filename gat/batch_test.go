@@ -181,7 +181,7 @@ func (b targetRecorder) Open(_ context.Context, t gat.Target) (gat.Login, error)
 	return nil, &gat.Error{Class: gat.Denied, Err: errors.New("seen enough")}
 }
 
-// The release of a held job is the only backward state change that watchers see.
+// The release of a held job is the only backward state change that watchers see, unless a job is requeued.
 func TestHeldAndReleased(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()

@@ -48,8 +48,8 @@ func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 	return got, err
 }
 
-// Status queries the site and returns the status of the given jobs, in the same order. States never move
-// backwards (see [Site.Watch]).
+// Status queries the site and returns the status of the given jobs, in the same order. A final state never
+// changes (see [Site.Watch]).
 func (s *Site) Status(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
 	return s.status(ctx, ids, true)
 }
@@ -318,7 +318,7 @@ func (p *poller) record(id JobID) *record {
 }
 
 // merge updates the record with a reported status, and reports whether watchers should be notified. A
-// state does not move backwards once the job has started, and a final state never changes. A job that is
+// state moves backwards only for a job that is reported as requeued, and a final state never changes. A job that is
 // Unknown grace times in a row becomes Failed.
 func (rec *record) merge(st JobStatus, grace int) bool {
 	first := !rec.reported
@@ -340,7 +340,7 @@ func (rec *record) merge(st JobStatus, grace int) bool {
 	rec.missing = 0
 
 	movesBack := st.State < rec.status.State && rec.status.State > Held
-	if movesBack || st == rec.status {
+	if (movesBack && st.Eviction != Requeued) || st == rec.status {
 		return first
 	}
 	rec.status = st

@@ -1,7 +1,7 @@
 package gat
 
-// State is the state of a job in its middleware. States are ordered, and a [Site] never moves a job to a
-// lower state, even if the scheduler reports one. The only exception is a held job that is released.
+// State is the state of a job in its middleware. States are ordered as in a job's usual life. A job may return to a
+// lower state when it is released or requeued, but a [Site] never changes a final state.
 type State int
 
 // The states of a job, in order.

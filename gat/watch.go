@@ -41,8 +41,8 @@ func (w *watcher) wake() {
 // Watch yields the status of each job after the first poll, and again whenever its state or reason
 // changes. A slow consumer gets only the latest status.
 //
-// States never move backwards, except that a held job may be released. A job that the site has no record
-// of is reported as [Unknown], and after SiteConfig.Grace such polls as [Failed] with a reason.
+// A final state never changes. A running job waits again only if it is [Requeued]. A job that the site has no
+// record of is reported as [Unknown], and after SiteConfig.Grace such polls as [Failed] with a reason.
 //
 // The sequence ends when all jobs have ended, when ctx ends, or when the site is closed. In the last case
 // the final error matches [ErrClosed]. A failed poll yields an error with an empty status, and polling

@@ -147,7 +147,7 @@ func TestFirstListing(t *testing.T) {
 	if n := q.ran("squeue"); n != 0 {
 		t.Errorf("%d listings, want none yet", n)
 	}
-	pace(4*time.Second, 6*time.Second)
+	pace(2*time.Second, 4*time.Second)
 	if _, err := l.Status(t.Context(), "77"); err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 // lists and cancels batch jobs by itself. The output of the code is machine-readable.
 type Growing struct {
 	ID     string // filter that extracts the job ID from the submit command's output
-	Status string // prints a line per job of the user: ID, then queued, held, running or done
+	Status string // prints a line per job of the user: ID, then its [Phase]
 	Cancel string // cancels the jobs "$@"; fails unless each has ended or is ending
 }
 

@@ -99,7 +99,7 @@ func TestGrow(t *testing.T) {
 			must(g.Cancel, ids[0], waits, string(array[1]))
 			until(t, "only the cancelled jobs have ended", func() bool {
 				got := states()
-				over := func(id string) bool { return got[id] == "" || got[id] == "done" }
+				over := func(id string) bool { return got[id] == "" || got[id] == "done" || got[id] == "cancelled" }
 				return over(ids[0]) && over(waits) && over(string(array[1])) && got[ids[1]] == "running" && got[string(array[0])] == "queued"
 			})
 			must(g.Cancel, ids[0], ids[1], string(array[0]), string(array[2])) // ids[0] has already ended

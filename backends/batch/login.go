@@ -44,6 +44,7 @@ type login struct {
 type memo struct {
 	submitted  time.Time     // time of submission; zero if another login submitted the job
 	cancelled  bool          // this login cancelled the job
+	hasRun     bool          // a listing has shown the job as running
 	lookedUpAt time.Time     // time of the listing that caused the last accounting lookup
 	accounted  gat.JobStatus // result of the last accounting lookup
 }
@@ -70,7 +71,7 @@ func (l *login) Head() gat.Login { return l.Login }
 
 // startDelay returns how long to wait after a submission before asking the scheduler for the jobs' states.
 // The delay is long enough for an idle node to start the jobs.
-func (l *login) startDelay() time.Duration { return min(5*time.Second, l.minInterval/12) }
+func (l *login) startDelay() time.Duration { return min(3*time.Second, l.minInterval/12) }
 
 // PollEvery returns the interval at which to call Status. It is a little longer than listings are cached,
 // so that each call gets a new listing. After a submission it is shorter if a listing is due sooner, so

@@ -17,6 +17,7 @@ const (
 	Running   Phase = "running"
 	Suspended Phase = "suspended"
 	Ended     Phase = "done"
+	Cancelled Phase = "cancelled" // somebody has cancelled the job; a scheduler that does not tell has only Ended
 )
 
 // A StateRule gives the phase of the states that match a pattern. The pattern must mean the same to Go and to awk, and

@@ -228,6 +228,11 @@ func (l *login) resolveStatus(id gat.JobID, listing *Listing, when time.Time) ga
 	default:
 		st = gat.JobStatus{Exit: -1}
 	}
+	if listed && m.hasRun && st.State < gat.Running {
+		st.Eviction = gat.Requeued
+	}
+	m.hasRun = m.hasRun || st.State == gat.Running
+
 	if m.cancelled && st.State == gat.Failed {
 		st.State = gat.Cancelled // the cancellation caused the failure
 	}

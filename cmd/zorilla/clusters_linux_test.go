@@ -56,7 +56,7 @@ func TestSweepsWithoutLauncher(t *testing.T) {
 }
 
 // TestJobsWithoutLauncher suspends the launcher while the pilots of other jobs than sweeps are queued. Its scripts
-// get these shell commands: BLOCK fills the cluster with another job, UNBLOCK ends that job, CANCEL cancels all jobs,
+// get these shell commands: BLOCK fills the cluster with another job, UNBLOCK ends that job, CANCEL ends all running jobs,
 // and EMPTY prints a line on the head node if there are none.
 func TestJobsWithoutLauncher(t *testing.T) {
 	long.Require(t)
@@ -65,7 +65,7 @@ func TestJobsWithoutLauncher(t *testing.T) {
 		atCluster(t, testbed.Slurm, "asleep",
 			"BLOCK=cd /shared && sbatch -J block --exclusive -o /dev/null --wrap 'sleep 1000' && until squeue -h -t R | grep -q .; do sleep 1; done",
 			"UNBLOCK=scancel -n block",
-			"CANCEL=scancel --me",
+			"CANCEL=scancel --me --full --signal TERM --state RUNNING",
 			`EMPTY=jobs=$(squeue -h) && [ -z "$jobs" ] && echo empty`)
 	})
 	t.Run("gridengine", func(t *testing.T) {

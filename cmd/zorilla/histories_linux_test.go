@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
 
 // TestHistories changes the project of a sweep at random, and reruns the sweep. After each rerun, every row of the sheet

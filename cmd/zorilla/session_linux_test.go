@@ -221,7 +221,7 @@ func TestSessionSleepsInAQueue(t *testing.T) {
 			u.run("kill -CONT "+sessionPID+"; zorilla run hostname", "(?ms)--cores 2.*^das1$")
 
 			u.run("zorilla run --out out --array 1-15 sleep 1 & until grep -qs ,done, out/tasks.csv; do sleep 0.2; done; kill -KILL "+sessionPID+"; wait", control.ErrDisconnected.Error())
-			u.Exec(das.Head, "scancel", "--user", das.Head.User)
+			u.Exec(das.Head, "scancel", "--full", "--signal", "TERM", "--state", "RUNNING", "--user", das.Head.User)
 			u.run("zorilla down; test $? = 1", "zorilla attach")
 			u.run("zorilla attach", `\b15\D+15\b`)
 			das.NoLeftovers(t)

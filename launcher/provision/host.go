@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/pace"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -46,6 +47,7 @@ type siteHost struct {
 	pilots       int             // the number of pilots that were started on this host
 	hasPilot     bool            // a pilot has started or is about to start on this host, so its cores count towards the site's capacity
 	direct       map[string]bool // the sockets of pilots to which the launcher has a direct connection for bulk data
+	pace         pace.Pace       // of the replacements for the host's pilots
 	losses       losses
 	filesExpired bool // the last hub or pilot to exit had a good reason to remove the session's files
 

@@ -12,15 +12,15 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// losses counts how often pilots, hubs and the session's files had to be replaced on a host.
+// losses counts how often hubs and the session's files had to be replaced on a host.
 type losses struct {
-	pilots, hubs int
-	hubDelay     time.Duration // the delay before the next hub is replaced
-	files        int           // how often the session's directory and the pilot binary had to be installed again
-	since        time.Time     // when counting began, by the wall clock
+	hubs     int
+	hubDelay time.Duration // the delay before the next hub is replaced
+	files    int           // how often the session's directory and the pilot binary had to be installed again
+	since    time.Time     // when counting began, by the wall clock
 }
 
-// recentLosses returns the host's counts of replaced pilots, hubs and files. If the session's pilots wait
+// recentLosses returns the host's counts of replaced hubs and files. If the session's pilots wait
 // for more work, it first resets old counts, because such a session loses its hubs and pilots whenever
 // this machine is suspended. The caller holds the site's mutex.
 func (h *siteHost) recentLosses() *losses {

@@ -105,11 +105,13 @@ type hostsDriver struct {
 	*Site
 	bypassWarning sync.Once // see [hostsDriver.warnOfBypassedHub]
 	noteSlowJoin  func()
+	began         time.Time   // the zero of the clock of the hosts' paces
 	loginsNeedHub atomic.Bool // the login to a host behind the login host runs through the hub
 
 	// The site's mutex guards the following fields.
 	starts    map[uint32]*pilotStart // the pilots that were started, by pilotStart.number
 	missed    int                    // number of started pilots that never joined
+	worked    bool                   // a task has ended, or a pilot has run for a while
 	stopped   bool                   // the site has failed, and gets no more pilots
 	lastJoin  time.Time              // when the newest pilot joined
 	idleHosts []*siteHost            // the host of each pilot that exited for lack of work and is started again when there is work
@@ -118,7 +120,7 @@ type hostsDriver struct {
 }
 
 func newHostsDriver(s *Site) *hostsDriver {
-	return &hostsDriver{Site: s, noteSlowJoin: slowJoinNote(s), starts: make(map[uint32]*pilotStart)}
+	return &hostsDriver{Site: s, began: time.Now(), noteSlowJoin: slowJoinNote(s), starts: make(map[uint32]*pilotStart)}
 }
 
 // deploy logs in, uploads the pilot binary, and starts the hub and the pilots.
@@ -170,7 +172,7 @@ func (d *hostsDriver) newPilotToken() wire.Token {
 	if d.waitsForWork() || d.runsTasks() {
 		return newToken(wire.RolePilot, idleJoins*d.request.Count())
 	}
-	return newToken(wire.RolePilot, 3*d.request.Count()+maxRestarts)
+	return newToken(wire.RolePilot, joinsPerPilot*d.request.Count())
 }
 
 // admitPilots chooses the join token of the site's pilots, and makes it valid at the hub on the login

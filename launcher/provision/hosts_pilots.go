@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/pace"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
@@ -53,6 +55,7 @@ func slowJoinNote(s *Site) func() {
 type pilotStart struct {
 	host   *siteHost
 	number uint32
+	began  time.Time
 	up     chan struct{} // closed when the pilot joins
 
 	process   gat.JobID // empty if unknown
@@ -176,7 +179,7 @@ func (d *hostsDriver) warnOfBypassedHub(h *siteHost) {
 // of its host. The number that identifies the pilot is random, since pilots of a previous launcher may
 // still exist.
 func (d *hostsDriver) newStart(h *siteHost) (start *pilotStart, position int) {
-	start = &pilotStart{host: h, up: make(chan struct{})}
+	start = &pilotStart{host: h, began: time.Now(), up: make(chan struct{})}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for start.number == 0 || d.starts[start.number] != nil {
@@ -279,7 +282,7 @@ func (d *hostsDriver) neverJoined(start *pilotStart, symptom string, output host
 		}
 		start.missed = true
 		d.missed++
-		start.replaced = retry && d.replacePilot(h, symptom)
+		start.replaced = retry && d.replacePilot(h, start, wire.Reason{}, symptom)
 		failed = !start.replaced
 		if failed {
 			d.err = err
@@ -347,7 +350,7 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	h, start := d.hostOf(p), d.starts[p.Start]
 	planned := reason.Code == wire.ReasonWalltime && d.config.Walltime > 0
 	if h != nil {
-		h.filesExpired = planned || reason.Code == wire.ReasonLifetime
+		h.filesExpired = reason.IsGoodbye() // the last pilot to leave removes the files
 	}
 
 	switch {
@@ -356,20 +359,21 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 		d.idleHosts = append(d.idleHosts, h)
 		d.dormant = betweenJobs
 	case planned && !d.finishing && !d.deps.Demand.Over():
-		d.restartPilot(h) // a planned end is no loss
+		h.pace.Progress()
+		d.restartPilot(h, 0) // a planned end is no loss
 	case reason.Code == wire.ReasonNoWork:
-		d.replacePilot(h, "")
+		d.replacePilot(h, start, reason, "")
 	case timedOut(reason):
 		d.deploying++
 		d.owner.spawn(func(ctx context.Context) {
 			d.endSilent(ctx, h, start)
 			d.update(func() {
 				d.deploying--
-				d.replacePilot(h, goneText(p, reason))
+				d.replacePilot(h, start, reason, goneText(p, reason))
 			})
 		})
 	default:
-		d.replacePilot(h, goneText(p, reason))
+		d.replacePilot(h, start, reason, goneText(p, reason))
 	}
 }
 
@@ -414,31 +418,57 @@ func (d *hostsDriver) pilotDenied(p wire.Peer, err error) {
 	d.status.pilotFailed(err)
 }
 
-// replacePilot starts a pilot to replace a lost one, unless that has happened too often on the host. It
-// reports whether it started one, and then warns with the text gone, unless that is empty.
-// The caller holds the site's lock.
-func (d *hostsDriver) replacePilot(h *siteHost, gone string) bool {
-	if d.productive.Swap(false) {
-		for _, h := range d.hosts {
-			h.losses.pilots = -lossesForTasks
-		}
-	}
-	losses := h.recentLosses()
-	if losses.pilots >= maxRestarts || d.stopped || d.finishing || d.deps.Demand.Over() {
+// replacePilot starts a pilot to replace a lost one, after a delay that grows while the host's pilots end soon. It gives up
+// after [Site.maxDeaths]. It reports whether it starts one, and then warns with the text gone, unless that is empty.
+// The start is nil for the pilot of a previous launcher. The caller holds the site's lock.
+func (d *hostsDriver) replacePilot(h *siteHost, start *pilotStart, why wire.Reason, gone string) bool {
+	mayBeKilled := d.countsAllDeaths() && !why.IsPlanned() && !timedOut(why)
+	delay := d.paceOf(h, start, mayBeKilled)
+	isHopeless := (mayBeKilled || !d.worked) && h.pace.Setbacks() > d.maxDeaths()
+	isOver := d.stopped || d.finishing || d.deps.Demand.Over()
+	if isHopeless || isOver {
 		return false
 	}
 
-	losses.pilots++
 	if gone != "" {
-		d.status.warnWithCode(record.WarnPilotRestarted, gone+"; starting another")
+		text := gone + "; starting another"
+		if delay >= slowStep {
+			text += " in " + format.FormatDuration(delay)
+		}
+		d.status.warnWithCode(record.WarnPilotRestarted, text)
 	}
-	d.restartPilot(h)
+	d.restartPilot(h, delay)
 	return true
 }
 
-// restartPilot starts a pilot in the background, on a host that has had one. The caller holds the
+// paceOf records the end of a host's pilot, and returns the delay before the next one. The caller holds the site's lock.
+func (d *hostsDriver) paceOf(h *siteHost, start *pilotStart, mayBeKilled bool) time.Duration {
+	if _, hasProgressed := d.progressedOn.LoadAndDelete(h.Hostname); hasProgressed {
+		h.pace.Progress()
+	}
+	d.worked = d.worked || d.progressed.Load()
+	if start == nil {
+		return 0
+	}
+
+	var lived time.Duration
+	if start.joined {
+		lived = time.Since(start.began.Round(0))
+	}
+	d.worked = d.worked || lived >= pace.ProvenLife
+	if lived >= pace.HealthyLife && !mayBeKilled {
+		h.pace.Progress()
+		return 0
+	}
+
+	now := time.Since(d.began)
+	h.pace.Setback(now, start.began.Sub(d.began))
+	return max(0, h.pace.ResumeAt()-now)
+}
+
+// restartPilot starts a pilot in the background after a delay, on a host that has had one. The caller holds the
 // site's lock.
-func (d *hostsDriver) restartPilot(h *siteHost) {
+func (d *hostsDriver) restartPilot(h *siteHost, delay time.Duration) {
 	d.deploying++
 	if d.waitsForWork() && !d.status.is(record.SiteFailed) {
 		d.err = nil // forget the error of an earlier attempt to start a pilot
@@ -447,7 +477,9 @@ func (d *hostsDriver) restartPilot(h *siteHost) {
 	dormant := d.dormant
 	d.owner.spawn(func(ctx context.Context) {
 		var err error
-		if dormant {
+		if delay > 0 && !backoff.Sleep(ctx, delay) {
+			err = ctx.Err()
+		} else if dormant {
 			err = d.checkReachable(ctx, h)
 		}
 		if err == nil {
@@ -503,7 +535,7 @@ func (d *hostsDriver) nudge() {
 		return
 	}
 	for len(d.idleHosts) > 0 && d.deploying < host.MaxHosts && !d.deps.Demand.Over() {
-		d.restartPilot(d.idleHosts[0])
+		d.restartPilot(d.idleHosts[0], 0)
 		d.idleHosts = d.idleHosts[1:]
 	}
 }

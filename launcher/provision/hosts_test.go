@@ -260,11 +260,33 @@ func TestCleanupWaitsForSlowHost(t *testing.T) {
 	}
 }
 
-func TestLostPilotIsReplacedThreeTimes(t *testing.T) {
+// A sweep's pilots that die at once are replaced ever more slowly. Only a site that has never worked is given up.
+func TestPilotsOfWorkingSiteAreAlwaysReplaced(t *testing.T) {
+	withHubAndWithout(t, func(t *testing.T, w *world, site *sites.Site, _ *hosttest.Host) {
+		w.cfg.Needs.Elastic = true
+		w.start(site)
+		pass(2 * time.Minute)
+		for _, delay := range []time.Duration{0, 2, 4, 8, 16, 32, 64} {
+			w.last(wire.RolePilot).leave(wire.ReasonKilled)
+			if delay > 2 {
+				started := len(w.started(wire.RolePilot))
+				pass((delay - 1) * time.Second)
+				if len(w.started(wire.RolePilot)) > started {
+					t.Errorf("a pilot was replaced sooner than after %d s", delay)
+				}
+			}
+			pass(5 * time.Second)
+			w.want("lab", record.SiteUp, 1)
+		}
+		w.endClean()
+	})
+}
+
+func TestSiteThatNeverWorkedGetsFourPilots(t *testing.T) {
 	withHubAndWithout(t, func(t *testing.T, w *world, site *sites.Site, _ *hosttest.Host) {
 		w.start(site)
 		for range 4 {
-			pass(time.Second)
+			pass(10 * time.Second)
 			w.want("lab", record.SiteUp, 1)
 			w.last(wire.RolePilot).leave(wire.ReasonKilled)
 		}

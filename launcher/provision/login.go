@@ -40,7 +40,8 @@ type login struct {
 	sleeps  *sleep.Watcher // used only by beginWith
 	retries bool           // beginWith retries, because other sites would repeat the site's work if the first login failed
 
-	begun atomic.Bool // the first login has succeeded or failed
+	begun       atomic.Bool // the first login has succeeded or failed
+	mayHaveWork atomic.Bool // a pilot has joined, or a batch job was submitted
 
 	mu        sync.Mutex
 	firstUse  time.Time     // when the first request was sent to a host of the site
@@ -162,7 +163,7 @@ func (l *login) reportDetached(err error, since time.Time) {
 		// Put the zorilla attach command in the message and not in a hint, so that one-line views such as
 		// "zorilla ps" show it too.
 		text := fmt.Sprintf("the site needs a new login, and \"zorilla attach %s\" brings it back; its workers continue until %s",
-			l.session, since.Add(l.lease).Format("15:04"))
+			l.session, deadlineText(since.Add(l.lease)))
 		failures = hint.Failures{{Text: text}}
 	}
 
@@ -191,7 +192,7 @@ func (l *login) expect(ctx context.Context, step string) (done func()) {
 }
 
 // retry repeats a step on a host after transient errors, and warns once. While the login is broken
-// it tries until the lease ends, otherwise a few times. It does not repeat a step that has used up
+// it tries for [login.patience], otherwise a few times. It does not repeat a step that has used up
 // the site's timeout.
 func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() error) error {
 	var firstFailure time.Time
@@ -217,7 +218,7 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 		}
 
 		hung := !broken(h) && time.Since(began) >= l.Timeout()
-		exhausted := tries > maxRestarts || time.Since(firstFailure) > l.lease
+		exhausted := tries > maxRestarts || time.Since(firstFailure) > l.patience()
 		if hung || exhausted {
 			return err
 		}
@@ -237,6 +238,14 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 		}
 		wait = redialBackoff.Next(wait)
 	}
+}
+
+// patience returns how long a broken login is retried. Only a site that has work, or needs the user, gets the lease.
+func (l *login) patience() time.Duration {
+	if l.mayHaveWork.Load() || l.Detached() {
+		return l.lease
+	}
+	return min(l.lease, l.Timeout())
 }
 
 // broken reports whether there is no login to a host at present.

@@ -24,7 +24,7 @@ type nodeFiles struct {
 // A nodeEntry is an open ledger entry of kind [record.KindNodeFiles].
 type nodeEntry struct {
 	seq int
-	job gat.JobID // the job whose exit status is the pilot's; empty if there is none
+	job gat.JobID // see [nodeFiles.expectExit]; empty before that
 }
 
 // newNodeFiles continues with the entries that previous launchers of the session have left open.
@@ -51,7 +51,7 @@ func (f *nodeFiles) add(p wire.Peer) error {
 	if err != nil {
 		return err
 	}
-	f.open[id] = &nodeEntry{seq: seq, job: gat.JobID(p.Job)}
+	f.open[id] = &nodeEntry{seq: seq}
 	return nil
 }
 
@@ -88,19 +88,19 @@ func (f *nodeFiles) left(pilots []wire.NodeID) error {
 	return nil
 }
 
-// rerun records that the scheduler has started a job again, with the pilot p. The job's exit status then says nothing
-// about its earlier pilots.
-func (f *nodeFiles) rerun(p wire.Peer) {
+// expectExit records the pilots that are alive when the cleanup asks them to leave. The hub leaves too, and may miss their
+// goodbyes. The exit status of any other pilot's job proves nothing, because the scheduler may have run that job again.
+func (f *nodeFiles) expectExit(pilots []wire.Peer) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for id, e := range f.open {
-		if e.job == gat.JobID(p.Job) && id != p.ID.String() {
-			e.job = ""
+	for _, p := range pilots {
+		if e := f.open[p.ID.String()]; e != nil {
+			e.job = gat.JobID(p.Job)
 		}
 	}
 }
 
-// update accepts an exit status of 0 in place of a goodbye, which is lost if no hub or launcher is there to receive it.
+// update accepts an exit status of 0 as the goodbye of a pilot that was passed to expectExit.
 func (f *nodeFiles) update(st gat.JobStatus) error {
 	if st.State != gat.Done || st.Exit != 0 {
 		return nil

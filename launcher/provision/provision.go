@@ -45,6 +45,9 @@ type Provisioner struct {
 
 	resized atomic.Pointer[sites.Needs] // the argument of the last call of Resize, or nil
 
+	renting     context.Context // when this context ends, no further instances are rented
+	stopRenting context.CancelCauseFunc
+
 	hurried chan struct{} // closed by Hurry
 	hurry   sync.Once
 
@@ -64,6 +67,7 @@ type Provisioner struct {
 // must outlive the cleanup.
 func New(ctx context.Context, cfg Config, deps Deps) *Provisioner {
 	p := &Provisioner{cfg: cfg, deps: deps, survey: host.NewSurvey(cfg.Paths, nil), life: ctx, hurried: make(chan struct{})}
+	p.renting, p.stopRenting = context.WithCancelCause(context.WithoutCancel(ctx))
 	p.sleeps = sleep.NewDetector(ctx, deps.Uptime)
 	p.logins = make(map[string]*gat.Site)
 	p.work, p.halt = context.WithCancel(ctx)

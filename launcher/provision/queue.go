@@ -262,7 +262,7 @@ func (d *queueDriver) pilotUp(p wire.Peer) {
 func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	cancelled := false
 	d.call(func(l *queueLoop) { cancelled = l.resized != nil && l.queue.Dropped(gat.JobID(p.Job)) })
-	hasUsedItsTime := reason.Code == wire.ReasonWalltime && d.runsTasks() // a sweep's pilots may be short
+	hasUsedItsTime := reason.Code == wire.ReasonWalltime
 	expected := cancelled || reason.Code == wire.ReasonNoWork || d.leftIdle(reason)
 	expected = expected || hasUsedItsTime
 	if d.needed() && !expected {

@@ -49,6 +49,8 @@ func (d *queueDriver) drain(ctx context.Context, release func()) error {
 		return nil
 	}
 	hubHours := d.countLastHours(ctx)
+	d.withdrawOrder(ctx)
+	d.nodeFiles.expectExit(d.answeringPilots(ctx))
 
 	cancelled := make(chan error, 1)
 	go func() {

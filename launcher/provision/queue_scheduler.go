@@ -147,9 +147,9 @@ func jobTexts(ids []gat.JobID) (texts []string) {
 
 // The timing of queries to the scheduler, and of cancelling batch jobs.
 const (
-	cancelRetryDelay = 10 * time.Second // the delay after a failed cancellation
-	slowAnswer       = 10 * time.Second // the user is warned if the scheduler has not answered for this long
-	firstQueryDelay  = 5 * time.Second  // delay before the first query for a job's state; an idle scheduler has started the job by then
+	cancelRetryDelay = 10 * time.Second        // the delay after a failed cancellation
+	slowAnswer       = 10 * time.Second        // the user is warned if the scheduler has not answered for this long
+	firstQueryDelay  = 3500 * time.Millisecond // delay before the first query for a job's state; an idle scheduler has started the job by then
 )
 
 // watch passes the states that the scheduler reports for jobs to update.

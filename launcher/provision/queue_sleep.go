@@ -49,6 +49,7 @@ func (l *queueLoop) checkSleep() time.Time {
 	d.log.Info("the launcher has slept", "for", slept)
 	d.login.noteHubLost()
 	l.queue.Slept(now.Round(0).Add(-slept))
+	l.queue.Ends.Unwatch()
 	s.count++
 	if l.phase != active || d.owner.work.Err() != nil {
 		return now
@@ -84,6 +85,9 @@ func (d *queueDriver) catchUp(ctx context.Context) {
 				l.sleep.catchingUp, l.sleep.onlyDownloads = false, onlyDownloads
 				l.estimateSleep()
 				l.queue.Resume(time.Now())
+				if l.growth.order.Seq == 0 { // no hub cancels jobs
+					l.queue.Ends.Watch(true)
+				}
 			}
 		})
 	}

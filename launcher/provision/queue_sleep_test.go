@@ -189,8 +189,8 @@ func TestHubWithoutJobScriptSubmitsNoPilots(t *testing.T) {
 		w.start(site)
 		pass(time.Second)
 		w.p.Site("das").AwaitHubOrder(t.Context())
-		if n, ok := w.p.Site("das").HubPilots(); n != 0 || !ok {
-			t.Errorf("HubPilots() = %d, %v; want 0, true", n, ok)
+		if submits, ok := w.p.Site("das").HubSubmits(); submits || !ok {
+			t.Errorf("HubSubmits() = %v, %v; want false, true", submits, ok)
 		}
 	})
 }

@@ -18,7 +18,7 @@ import (
 const (
 	submitStopGrace = 3 * time.Second // how long a submission may continue after the session has stopped
 	maxBatchToken   = 64              // number of recent submissions whose join tokens remain valid at the site's hub
-	joinsPerPilot   = 3               // joins that a token allows for each pilot; more than one, because a scheduler may rerun a job
+	joinsPerPilot   = 100             // joins that a token allows for each pilot; a scheduler reruns a job after each preemption
 )
 
 // A batch is a number of pilots that are submitted together.

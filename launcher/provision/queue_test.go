@@ -184,7 +184,7 @@ func TestLostQueuePilotIsReplaced(t *testing.T) {
 	})
 }
 
-// A pilot confirms its cleanup with a goodbye, or with the exit status of its job.
+// A pilot confirms its cleanup with a goodbye. The exit status of its job may be that of a later run on another node.
 func TestUnconfirmedCleanup(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -196,7 +196,7 @@ func TestUnconfirmedCleanup(t *testing.T) {
 	}{
 		{"goodbye", wire.ReasonSignal, gat.Failed, 143, 0},
 		{"killed", wire.ReasonDisconnected, gat.Failed, 137, 1},
-		{"lost goodbye", wire.ReasonReportedGone, gat.Done, 0, 0},
+		{"requeued", wire.ReasonReportedGone, gat.Done, 0, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {

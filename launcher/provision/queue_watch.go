@@ -20,6 +20,7 @@ func (l *queueLoop) follow(ids []gat.JobID, each int) {
 		return
 	}
 	d := l.d
+	d.login.mayHaveWork.Store(true)
 	d.status.change(func(c *record.SiteChanged) { c.Submitted += each * len(ids) })
 	d.wg.Go(func() {
 		d.scheduler.watch(d.owner.life, ids, func(st gat.JobStatus) {

@@ -26,13 +26,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// maxRestarts is the maximum number of times that a dead pilot is replaced on one host. It also applies to hubs that
-// die before the first has joined.
+// maxRestarts is how often a step, a hub or a pilot is tried again at a site that has never worked.
 const maxRestarts = 3
 
-// lossesForTasks is how many more pilots a site may lose after [Site.Forgive]. A sweep needs three deaths to name a
-// task that kills its pilots, or more if they have many slots.
-const lossesForTasks = 5
+// maxSweepDeaths replaces maxRestarts for the pilots of a sweep. It needs three deaths to name a task that kills its pilots,
+// or more if they have many slots.
+const maxSweepDeaths = 7
 
 // A Site is one site in a running session. It holds the state that all kinds of sites have, and
 // leaves the rest to its driver. Its methods are safe for concurrent use.
@@ -62,7 +61,10 @@ type Site struct {
 	maxWorkers     atomic.Int64
 	replacingHubs  atomic.Int32                       // the number of dead hubs whose replacements have not joined yet
 	hubConnections atomic.Int32                       // the launcher's open connections to the site's hubs
-	productive     atomic.Bool                        // Forgive was called since a pilot was last lost
+	progressed     atomic.Bool                        // NoteProgress was called since the driver last checked
+	progressedOn   sync.Map                           // the hosts of those calls, as keys
+	probed         atomic.Bool                        // see [Site.probe]
+	standsBy       atomic.Bool                        // see [Site.standBy]
 	publicPort     atomic.Int32                       // 0, portOpen or portFailed
 	queues         atomic.Pointer[queueLimits]        // nil until the site's scheduler has described its queues
 	fitted         atomic.Pointer[sites.PilotRequest] // see [Site.sized]; nil until the site's scheduler has described its nodes
@@ -117,6 +119,7 @@ func newSite(p *Provisioner, pending *pendingSite) *Site {
 		Log:         s.log,
 	})
 
+	s.login.mayHaveWork.Store(s.earlier != nil)
 	s.cleaner = &cleaner{site: s}
 	s.nodeFiles = newNodeFiles(s.ledger)
 	s.logs = &logFetcher{site: s}
@@ -178,6 +181,7 @@ func (s *Site) PilotUp(p wire.Peer) {
 	if p.Offer.Slots == 0 {
 		return // the pilot has joined only to report why it cannot work
 	}
+	s.login.mayHaveWork.Store(true)
 	s.status.note(freeText(s.Name(), p.Offer, s.deps.Demand.Workload().MinCores, s.runsTasks()))
 	s.driver.pilotUp(p)
 }
@@ -202,8 +206,25 @@ func (s *Site) PilotDown(p wire.Peer, reason wire.Reason) {
 	s.driver.pilotDown(p, reason)
 }
 
-// Forgive forgets the pilots that the site has lost so far, because it runs tasks in spite of them. It does not block.
-func (s *Site) Forgive() { s.productive.Store(true) }
+// NoteProgress records that a task has ended on a host, so that lost pilots are replaced without a delay. It does not block.
+func (s *Site) NoteProgress(host string) {
+	s.progressed.Store(true)
+	if s.traits.Scheduler == "" {
+		s.progressedOn.Store(host, true)
+	}
+}
+
+// maxDeaths returns how often pilots may die soon after their start, before a site that has never worked is given up.
+func (s *Site) maxDeaths() int {
+	if s.runsTasks() {
+		return maxSweepDeaths
+	}
+	return maxRestarts
+}
+
+// countsAllDeaths reports whether maxDeaths applies even after the site has worked, until a pilot ends normally. A sweep
+// finds the tasks that kill their pilots, but a single job would be restarted for ever.
+func (s *Site) countsAllDeaths() bool { return !s.runsTasks() && !s.waitsForWork() }
 
 // Behind returns the name of the host on which a node runs. It is empty for the host that the launcher
 // logs in to.
@@ -266,7 +287,7 @@ func (s *Site) deploy(ctx context.Context) error {
 		return nil // the site has no results
 	}
 	if s.traits.Deferred && s.earlier == nil {
-		if err := awaitShortage(ctx, s.deps.Demand, s.owner.sleeps.Watch(), s.Name(), s.request.After); err != nil {
+		if err := s.standBy(ctx); err != nil {
 			return err
 		}
 	}
@@ -277,6 +298,24 @@ func (s *Site) deploy(ctx context.Context) error {
 	}
 	s.wg.Go(func() { s.watchSilence(s.owner.life) })
 	return s.driver.deploy(ctx)
+}
+
+// standBy waits until the other sites leave work for this one. It fails if the site must no longer be rented.
+func (s *Site) standBy(ctx context.Context) error {
+	s.standsBy.Store(true)
+	defer s.standsBy.Store(false)
+
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	if s.Paid() {
+		stop := context.AfterFunc(s.owner.renting, func() { cancel(context.Cause(s.owner.renting)) })
+		defer stop()
+	}
+
+	if awaitShortage(ctx, s.deps.Demand, s.owner.sleeps.Watch(), s.Name(), s.request.After) != nil {
+		return context.Cause(ctx)
+	}
+	return nil
 }
 
 // awaitShortage waits for the given time, and then until the jobs that may run at a site want more workers

@@ -84,7 +84,7 @@ func TestQueueNoShellCancelled(t *testing.T) {
 	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 || len(report.Runs[0].Removed) != 1 {
 		t.Errorf("gc: %+v, error %v; want one submission removed", report, err)
 	}
-	q.await("the job is cancelled and replaced", func() bool { return q.in(gat.Cancelled) == 1 && q.in(gat.Queued) == 1 })
+	x.Site("fake", record.SiteFailed, time.Minute) // a job that somebody has cancelled is not replaced
 	close(x.Now)
 	r := x.End(time.Minute)
 	text, err := os.ReadFile(filepath.Join(r.Out, "receipt.json"))

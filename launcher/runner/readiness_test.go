@@ -33,7 +33,7 @@ func newReadinessTest(t *testing.T, sweep bool) *readinessTest {
 	r := &readinessTest{
 		t:   t,
 		now: time.Date(2030, 1, 1, 22, 0, 0, 0, time.UTC),
-		das: siteCondition{name: "das", state: record.SiteQueued, Terms: job.Terms{Lease: time.Hour, Queue: true, Pilots: 4}},
+		das: siteCondition{name: "das", state: record.SiteQueued, Terms: job.Terms{Lease: time.Hour, Queue: true, Submits: true}},
 		lab: siteCondition{name: "lab", state: record.SiteUp, Terms: job.Terms{Lease: 2 * time.Hour}},
 	}
 	r.readinessTracker = &readinessTracker{
@@ -109,7 +109,7 @@ func TestReadinessOfSweep(t *testing.T) {
 
 	r.workerAtLab(job.Running)
 	r.wantStatement("ready", "das", "lab")
-	r.lab.deadline, r.das.Pilots = r.now.Add(90*time.Minute), 0
+	r.lab.deadline, r.das.Submits = r.now.Add(90*time.Minute), false
 	r.wantStatement("limits", "das", "lab")
 
 	var down core.PeersDown

@@ -63,9 +63,9 @@ func (d *Demand) NeedAnotherHost(need bool) {
 	}
 }
 
-// Forgive records that the pilots which a site has lost so far are no reason to give it up.
-func (d *Demand) Forgive(site string) {
+// NoteProgress records that a task has ended on a host of a site.
+func (d *Demand) NoteProgress(site, host string) {
 	if r := d.u.site(site); r != nil {
-		r.Forgive()
+		r.NoteProgress(host)
 	}
 }

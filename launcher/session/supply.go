@@ -45,12 +45,12 @@ type source interface {
 	Name() string
 	PilotUp(p wire.Peer)
 	PilotDown(p wire.Peer, reason wire.Reason)
-	Paid() bool      // reports whether the site's pilots cost money
-	MayGrow() bool   // more pilots may still come up
-	MaxWorkers() int // the limit on the number of workers at the site; 0 if none is known
-	Failure() error  // returns why the site provided fewer pilots than requested, or nil
-	Forgive()        // see [provision.Site.Forgive]
-	Nudge()          // makes the site check soon whether more pilots are needed
+	Paid() bool               // reports whether the site's pilots cost money
+	MayGrow() bool            // more pilots may still come up
+	MaxWorkers() int          // the limit on the number of workers at the site; 0 if none is known
+	Failure() error           // returns why the site provided fewer pilots than requested, or nil
+	NoteProgress(host string) // see [provision.Site.NoteProgress]
+	Nudge()                   // makes the site check soon whether more pilots are needed
 
 	Asked(sites.Needs) (pilots, workersEach int, limited bool) // see [provision.Site.Asked]
 	WalltimeLimit(needed time.Duration) string                 // see [provision.Site.WalltimeLimit]

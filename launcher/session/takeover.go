@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// Terms returns the conditions, such as the lease and the number of pilots, under which the named site may
+// Terms returns the conditions, such as the lease, under which the named site may
 // continue a sweep while the launcher is offline. It returns the zero value if the site cannot do that.
 func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	site := s.Site(name)
@@ -34,12 +34,12 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 		return job.Terms{} // without a hub, the site's pilots cannot reach each other
 	}
 
-	pilots, submits := site.HubPilots()
+	submits, hasQueue := site.HubSubmits()
 	terms := job.Terms{
 		Lease:   s.cfg.Leases.At(request.Site),
 		Sole:    sweep.alone(),
 		Paid:    site.Paid(),
-		Queue:   submits && site.Failure() == nil,
+		Queue:   hasQueue && site.Failure() == nil,
 		Timeout: request.Site.Patience(),
 
 		Reconnecting: site.Reconnecting(),
@@ -49,9 +49,7 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 		terms.Shared = now
 		terms.Queue = terms.Queue && later
 	}
-	if terms.Queue {
-		terms.Pilots = pilots
-	}
+	terms.Submits = terms.Queue && submits
 	if len(s.Requests()) > 1 { // the only site of a job may always try, because some schedulers run more workers than they have cores
 		terms.Shortfall = site.Shortfall(sweep.job.Workers, sweep.job.Cores)
 	}

@@ -72,13 +72,27 @@ func (ps *peers) lose(now time.Duration, p *peer) {
 	}
 }
 
-// patience returns how long an unreachable peer has to return. The hub of a pilot may apply a shorter timeout.
+// patience returns how long an unreachable peer has to return. A launcher applies the timeout of a site's pilots to its hub too.
 func (ps *peers) patience(p *peer) time.Duration {
-	hasNoHub := ps.Config.Role == wire.RoleLauncher && p.via.IsZero()
-	if hasNoHub && p.Timeout != 0 {
-		return p.Timeout
+	if ps.Config.Role != wire.RoleLauncher {
+		return max(ps.Config.Lease, p.Timeout)
 	}
-	return max(ps.Config.Lease, p.Timeout)
+
+	timeout := p.Timeout
+	if p.Role == wire.RoleHub {
+		for _, other := range ps.known {
+			if other.Site == p.Site {
+				timeout = max(timeout, other.Timeout)
+			}
+		}
+	}
+	timeout = cmp.Or(timeout, ps.Config.Lease)
+
+	// A whole site is not given up before the launcher could have noticed that it is offline itself.
+	if p.Role == wire.RoleHub || !p.via.IsZero() {
+		timeout = max(timeout, ps.Config.offlineAfter())
+	}
+	return timeout
 }
 
 // linked adds the node at the other end of a link to the peers. A hub does not add a pilot that it reaches
@@ -253,6 +267,9 @@ func (ls *linkTable) IsCutOff(now time.Duration) bool {
 	silence := now - ls.lastRemoteContact
 	return ls.Config.Role == wire.RoleLauncher && ls.Config.Alone > ls.Config.Lease && silence >= ls.Config.offlineAfter() && silence < ls.Config.Alone
 }
+
+// Online records that a launcher has reached another machine outside the session, so that it is not cut off.
+func (n *Node) Online(now time.Duration) { n.peers.recordRemoteContact(now) }
 
 // recordRemoteContact records that a launcher has heard from another machine. If the launcher had been
 // offline, each unreachable peer gets its whole time to reconnect again.

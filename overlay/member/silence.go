@@ -15,6 +15,9 @@ type Silence struct {
 
 	// Unrelayed is set if the pilot is reached through a hub, and none answers. Its silence then says nothing about it.
 	Unrelayed bool
+
+	// Offline is set if no other machine answers either, so that this node may be the one that is cut off.
+	Offline bool
 }
 
 // Silences returns the silent and the unreachable pilots of a site, sorted by ID. On a pilot it returns nil.
@@ -32,14 +35,15 @@ func (n *Node) Silences(now time.Duration, site string) (list []Silence) {
 		}
 
 		until, served := p.lostAt, p.via.IsZero() || n.Answers(p.via)
+		offline := n.Config.Alone > n.Config.Lease && now-n.lastRemoteContact >= liveness.SilentTimeout(liveness.Period) // see IsCutOff
 		switch {
 		case p.expected != 0:
-		case n.Config.Alone > n.Config.Lease && now-n.lastRemoteContact >= liveness.SilentTimeout(liveness.Period): // see IsCutOff
+		case offline:
 			until = n.lastRemoteContact + n.Config.Alone
 		case served:
 			until -= n.peers.patience(p) - p.Timeout // the node that serves the pilot applies the pilot's own timeout
 		}
-		list = append(list, Silence{*p.Peer, until, !served && !hasHub})
+		list = append(list, Silence{*p.Peer, until, !served && !hasHub, offline})
 	}
 
 	slices.SortFunc(list, func(a, b Silence) int { return a.Peer.ID.Compare(b.Peer.ID) })

@@ -13,7 +13,7 @@ import (
 var (
 	author  = wire.Author{Role: wire.RoleLauncher, Site: "home", Proof: []byte{4, 5}, Signature: bytes.Repeat([]byte{9}, wire.SignatureSize)}
 	issuer  = wire.Author{Role: wire.RoleLauncher, Site: "home", Proof: []byte{6}, Signature: author.Signature}
-	mandate = wire.Mandate{Job: jobID, Program: program.Sum(), Size: 40, By: id(9), Author: &issuer, Site: "das", Pilots: 8,
+	mandate = wire.Mandate{Job: jobID, Program: program.Sum(), Size: 40, By: id(9), Author: &issuer, Site: "das", Submits: true,
 		Sites: []wire.SiteLimit{{Site: "das", Workers: 40, Until: 1 << 33}, {Site: "lab", Workers: 4, Until: 1 << 32}}}
 	notice = wire.Notice{Origin: id(2), Seq: 5, Dead: []wire.NodeID{id(9)}, Reason: wire.Reason{Code: wire.ReasonDisconnected}, Author: &author}
 	closed = wire.Closed{Job: jobID, Epoch: 1, Ack: true, Primary: id(1), Author: &author}

@@ -17,8 +17,8 @@ type Mandate struct {
 	By      NodeID   `cbor:"6,keyasint"` // the launcher
 	Author  *Author  `cbor:"7,keyasint"` // the launcher's signature
 
-	Site   string `cbor:"8,keyasint"`            // the site whose nodes may be the manager
-	Pilots uint32 `cbor:"10,keyasint,omitempty"` // number of pilots that the hub of Site may submit
+	Site    string `cbor:"8,keyasint"`            // the site whose nodes may be the manager
+	Submits bool   `cbor:"10,keyasint,omitempty"` // the hub of Site may submit pilots for the job
 
 	Beat time.Duration `cbor:"12,keyasint"` // see [Advert]; it decides how soon a manager may replace the launcher
 

@@ -249,3 +249,8 @@ const (
 	ReasonPilotsExpired    ReasonCode = "pilots-expired"    // the wall time of the pilots ended a job that cannot restart
 	ReasonTasksFailed      ReasonCode = "tasks-failed"      // Reason.Number of Reason.Total tasks failed; Reason.Cause, if set, is why the sweep stopped; Reason.Time, if set, is a wall time limit that a task reached
 )
+
+// IsPlanned reports whether a pilot has left for a reason of its own, so that its scheduler has nothing to explain.
+func (r Reason) IsPlanned() bool {
+	return r.Code == ReasonWalltime || r.Code == ReasonLifetime || r.Code == ReasonNoWork
+}

@@ -142,6 +142,12 @@ func (n *Node) Gone(now time.Duration, id wire.NodeID, reason wire.Reason) {
 	n.settle(now)
 }
 
+// Online records that a launcher has reached a machine outside the session. It then stops assuming that it is offline itself.
+func (n *Node) Online(now time.Duration) {
+	n.overlay.Online(now)
+	n.settle(now)
+}
+
 // Expect gives the unreachable pilots of a site until now+within to reconnect. That deadline replaces
 // their lease. The caller uses it when their hub is gone, and none will replace it.
 func (n *Node) Expect(now time.Duration, site string, within time.Duration) {

@@ -159,7 +159,7 @@ func (s *stage) command(line string) {
 			spec.Program.Table, spec.Sweep = "tasks", &sweep.Spec{Tasks: number(opt["tasks"])}
 		}
 		if opt["queues"] != "" {
-			spec.Managers = func(string) job.Terms { return job.Terms{Lease: time.Hour, Queue: true, Pilots: 2} }
+			spec.Managers = func(string) job.Terms { return job.Terms{Lease: time.Hour, Queue: true, Submits: true} }
 		}
 		if opt["once"] != "" {
 			spec.Program.Once = new(wire.Once)

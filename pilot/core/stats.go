@@ -18,11 +18,11 @@ type Stats struct {
 	Leads   int           // jobs that this node manages
 	Leaving bool
 
-	Acts    int // jobs that this node manages and for which it may grant workers now; see [job.Primary.Acting]
-	Manages int // jobs that this node manages in place of their launcher
-	Managed int // jobs for which this node has a mandate, and whose primary is a manager of any site
-	Pilots  int // pilots that the mandates allow this node to submit, for those of the jobs that want workers
-	Open    int // workers that those jobs want
+	Acts    int  // jobs that this node manages and for which it may grant workers now; see [job.Primary.Acting]
+	Manages int  // jobs that this node manages in place of their launcher
+	Managed int  // jobs for which this node has a mandate, and whose primary is a manager of any site
+	Open    int  // workers that those jobs want
+	Submits bool // the mandate of a job that wants workers allows this node to submit pilots
 
 	member.Stats
 }
@@ -48,9 +48,7 @@ func (n *Node) Stats(now time.Duration) Stats {
 		}
 		s.Managed++
 		s.Open += int(ad.Open)
-		if ad.Open > 0 {
-			s.Pilots = max(s.Pilots, int(o.Mandate.Pilots))
-		}
+		s.Submits = s.Submits || (ad.Open > 0 && o.Mandate.Submits)
 	}
 
 	if n.slots.own != nil {

@@ -118,6 +118,9 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 		as := map[gat.State]string{gat.Queued: "queued", gat.Held: "held", gat.Running: "running"}[st.State]
 		if st.State.Final() {
 			as = "done"
+			if st.State == gat.Cancelled && word == "cancelled" {
+				as = word
+			}
 		} else if st.Suspended {
 			as = "suspended"
 		}

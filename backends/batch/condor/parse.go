@@ -166,6 +166,9 @@ func (ad jobAd) end(st *gat.JobStatus) {
 
 // removal returns the state and the reason of a removed job. It has failed if [removeWhen] removed it.
 func (ad jobAd) removal() (gat.State, string) {
+	if strings.Contains(ad.RemoveReason, "SYSTEM_PERIODIC_REMOVE") { // the pool's policy, and not a person
+		return gat.Failed, ad.RemoveReason
+	}
 	if !strings.Contains(ad.RemoveReason, "PeriodicRemove") {
 		return gat.Cancelled, ad.RemoveReason
 	}

@@ -87,7 +87,7 @@ func Grow(t *testing.T, h Harness) {
 		}
 	}
 	running := func(state string) bool { return state == "running" }
-	over := func(state string) bool { return state == "" || state == "done" }
+	over := func(state string) bool { return state == "" || state == "done" || state == "cancelled" }
 	wait("both jobs run", running, running)
 
 	for deadline := time.Now().Add(waitTimeout); ; {

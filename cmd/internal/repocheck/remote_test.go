@@ -18,6 +18,7 @@ const hostPackage = "launcher/provision/host"
 var uncheckedFuncs = map[string]string{
 	"launcher/check.inspect":                    "its probe enters the directories that it tests",
 	"launcher/provision.SampleJob":              "its command does nothing",
+	"launcher/provision.probe":                  "it runs an empty command",
 	"launcher/provision.command":                "inside.sh finds the pilot's directory through the pilot's process",
 	"launcher/provision.forward":                "a connected agent holds the directory",
 	"launcher/provision.listen":                 "it lists network addresses",

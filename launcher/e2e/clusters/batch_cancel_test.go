@@ -42,17 +42,21 @@ func useDefaultKillWait(t *testing.T, c *testbed.Cluster) {
 
 // TestJobCancelledByOthers cancels the job of a working pilot, as an administrator would. Slurm sends
 // SIGTERM to every process of the job, so the program, which does not handle the signal, exits before its
-// pilot. That does not count as a failure of the program, and the worker is restarted.
+// pilot. That does not count as a failure of the program. The job is not replaced, so the worker restarts on the other pilot.
 func TestJobCancelledByOthers(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	useDefaultKillWait(t, c)
 	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, `shape = "single"`), e2e.PollOften)
 	x.Running(2)
 	b.Exec(c.Head, "scancel", queued(b, c)[0])
-	x.Await("the loss of a worker", time.Minute, func(e record.Event) bool {
-		w, ok := e.Data.(record.WorkerChanged)
-		return ok && w.State == record.WorkerLost && w.Attempt == 1
+	x.Await("the warning about the cancellation", time.Minute, func(e record.Event) bool {
+		w, ok := e.Data.(record.Warned)
+		return ok && w.Code == record.WarnJobCancelled
 	})
+	if jobs := queued(b, c); len(jobs) != 1 {
+		t.Errorf("the queue has the jobs %q, want only the one that was not cancelled", jobs)
+	}
+
 	b.OpenGates()
 	r := x.End(2 * time.Minute)
 	b.CloseGates()

@@ -43,7 +43,7 @@ func TestWorkerResumesAfterPilotWalltime(t *testing.T) {
 	e2e.WantNoLocalLeftovers(t, r.Run)
 }
 
-// TestWorkerResumesAfterCancelOrRequeue cancels or requeues the job of a working pilot. The next attempt of the worker gets
+// TestWorkerResumesAfterCancelOrRequeue signals, deletes or requeues the job of a working pilot. The next attempt of the worker gets
 // the state that the first one saved after SIGTERM.
 func TestWorkerResumesAfterCancelOrRequeue(t *testing.T) {
 	t.Parallel()
@@ -51,7 +51,7 @@ func TestWorkerResumesAfterCancelOrRequeue(t *testing.T) {
 		spec    testbed.Spec
 		command string
 	}{
-		"cancelled": {e2e.Tulip(), "scancel"},
+		"signalled": {e2e.Tulip(), "scancel --full --signal TERM"},
 		"requeued":  {e2e.Tulip(), "scontrol requeue"},
 		"deleted":   {e2e.Poppy(), "qdel"},
 		"run again": {e2e.Poppy(), "qmod -rj"},
@@ -91,7 +91,7 @@ func TestWorkerRestartsAfterJobIsKilled(t *testing.T) {
 		return ok && slices.Equal(e2e.Numbers(format.WithHints(w.Text, w.Hints)), []int{0, 2})
 	})
 	x.OutputAfter(1, warning.Time, time.Minute)
-	b.Exec(c.Head, "scancel", queued(b, c)[0])
+	b.Exec(c.Head, "scancel", "--full", "--signal", "TERM", queued(b, c)[0])
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0); !strings.HasSuffix(got, "resumed from 2\n") {

@@ -49,7 +49,7 @@ func TestHubReplacesPilotWithoutLauncher(t *testing.T) {
 		}
 	})
 	hub := func(what string) bool { return strings.Contains(hubLog(t.Context()), what) }
-	e2e.Eventually(t, "the hub has a grow order with both jobs", time.Minute, func() bool { return hub("pilots=2 max_submits=6 jobs=2") })
+	e2e.Eventually(t, "the hub has a grow order with both jobs", time.Minute, func() bool { return hub("pilots=2 submits=true jobs=2") })
 	if hub("jobs=0") {
 		t.Error("the hub got a grow order without the jobs of a submission in progress")
 	}
@@ -70,7 +70,7 @@ func TestHubReplacesPilotWithoutLauncher(t *testing.T) {
 	if err := x.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	b.Exec(c.Head, "scancel", before[0])
+	b.Exec(c.Head, "scancel", "--full", "--signal", "TERM", before[0])
 	e2e.Eventually(t, "a new job is in the queue", 2*time.Minute, func() bool {
 		now := jobs()
 		return len(now) == 2 && now[0] != before[0] && now[1] != before[0]

@@ -248,7 +248,9 @@ func (s *session) faults() map[string]func(time.Duration) {
 		"a lost login to the cluster":  logOut(s.das.Head),
 		"a disconnected host":          cut(s.flaky),
 		"a disconnected node":          cut(node),
-		"a cancelled batch job":        func(time.Duration) { s.Exec(s.das.Head, "scancel", "--nodelist", node.Name) },
+		"a terminated batch job": func(time.Duration) {
+			s.Exec(s.das.Head, "scancel", "--full", "--signal", "TERM", "--nodelist", node.Name)
+		},
 		"a sleeping launcher": func(d time.Duration) {
 			s.must(fmt.Sprintf("kill -STOP %s; sleep %.1f; kill -CONT %[1]s", s.pid, d.Seconds()))
 		},

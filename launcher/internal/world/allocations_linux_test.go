@@ -55,8 +55,8 @@ func TestHubReleasesUnusablePilots(t *testing.T) {
 	})
 }
 
-// A job needs two clusters, of which one stays busy. The other one's hub replaces its idle pilot only three times.
-func TestHubStopsSubmittingUnusedPilots(t *testing.T) {
+// A job needs two clusters, of which one stays busy. The other one's hub replaces its idle pilot ever more slowly.
+func TestHubDelaysUnusedPilots(t *testing.T) {
 	runLong(t, func(w *world.World) {
 		free, busy := w.Cluster("free", 1, "pilots = 1", fmt.Sprintf("public = 'free:%d'", world.PublicPort)), w.Cluster("busy", 1, "pilots = 1")
 		go busy.Occupy(25 * minute)
@@ -64,7 +64,7 @@ func TestHubStopsSubmittingUnusedPilots(t *testing.T) {
 		job.AwaitReady(free, busy)
 
 		w.CloseLaptop(20 * minute)
-		requireJobs(w, free, 1+3)
+		requireJobs(w, free, 1+4)
 		job.Succeeds()
 	})
 }

@@ -347,7 +347,8 @@ func (l *Launch) Wait() frontend.Result {
 	return *r
 }
 
-// Succeeds waits for the job's command to end, and requires status 0.
+// Succeeds waits for the job's command to end, and requires status 0. After an administrator has cancelled a batch job, the
+// command may also fail for lack of pilots.
 func (l *Launch) Succeeds() {
 	l.w.noteProtected(Completes)
 	r := l.Wait()
@@ -355,14 +356,13 @@ func (l *Launch) Succeeds() {
 		return
 	}
 
-	var after Circumstance
+	wasCancelled := false
 	l.w.locked(func() {
-		lost := slices.DeleteFunc(slices.Clone(l.w.processes), func(p *Process) bool { return p.role != wire.RolePilot || p.doomed.IsZero() })
-		if len(lost) > 3 && r.Exit == record.ExitSites {
-			after = ManyPilotsWereLost
-		}
+		wasCancelled = slices.ContainsFunc(l.w.sites, func(s *Site) bool { return s.queue != nil && s.queue.revoked > 0 })
 	})
-	l.w.breachAfter(Completes, after, "the run has ended with status %d: %v", r.Exit, r.Err)
+	if !wasCancelled || r.Exit != record.ExitSites {
+		l.w.breach(Completes, "the run has ended with status %d: %v", r.Exit, r.Err)
+	}
 }
 
 // Require records a broken [Expectation] unless a condition holds.

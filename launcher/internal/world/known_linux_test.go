@@ -17,12 +17,9 @@ type knownFailure struct {
 
 // knownFailures is the only list of broken promises that the tests accept. Remove an entry when its fault is fixed.
 var knownFailures = []knownFailure{
-	{"TestSchedulerRefusesAtNight", world.Continues, world.HubWasRefused},
 	{"TestTaskWaitsBesideNewPilot", world.Continues, world.PilotWasReplaced},
-	{"TestTaskAvoidsIdleNode", world.Continues, world.PilotDiedOnIdleNode},
 	{"TestPilotDiesWhileHubIsPaused", world.Continues, world.PilotDiedInPause},
 	{"TestNodeFailsWithoutHub", world.Clean, world.PilotCouldNotClean},
-	{"TestJobIsPreemptedOften", world.Completes, world.ManyPilotsWereLost},
 }
 
 func (k knownFailure) explains(b world.Breach) bool {

@@ -194,8 +194,8 @@ func (s *Site) idleSlots() (n int) {
 		}
 	}
 
-	// Only a hub replaces pilots, and only at a cluster.
-	if s.queue != nil && len(s.alive(wire.RoleHub)) > 0 {
+	// Only a hub replaces pilots, and only at a cluster. It must not replace those that an administrator has cancelled.
+	if s.queue != nil && len(s.alive(wire.RoleHub)) > 0 && s.queue.revoked == 0 {
 		n += max(0, min(s.queue.freeNodes(), s.queue.size-len(pilots)))
 	}
 	return n
@@ -228,24 +228,14 @@ func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
 		return wasKilledAtNight && !a.superseded && slices.ContainsFunc(s.alive(wire.RolePilot), isReplacement)
 	}
 
-	diedOnIdleNode := func(a *attempt) bool {
-		isIdleThere := func(p *Process) bool { return p.machine == a.pilot.machine && p.programs() == 0 }
-		awaitsRetry := a.pilot.killed && !a.finished && !a.superseded
-		return awaitsRetry && slices.ContainsFunc(s.alive(wire.RolePilot), isIdleThere)
-	}
-
 	diedInPause := func(a *attempt) bool {
 		awaitsRetry := !a.finished && !a.superseded
 		return awaitsRetry && a.pilot.killedInPause && a.site() == s
 	}
 
 	switch {
-	case s.queue != nil && s.queue.refusedToHub >= 3:
-		return HubWasRefused
 	case s.queue == nil && slices.ContainsFunc(l.attempts(), awaitsReplacement):
 		return PilotWasReplaced
-	case s.queue != nil && slices.ContainsFunc(l.attempts(), diedOnIdleNode):
-		return PilotDiedOnIdleNode
 	case slices.ContainsFunc(l.attempts(), diedInPause):
 		return PilotDiedInPause
 	}

@@ -53,12 +53,9 @@ type Circumstance string
 
 // The circumstances.
 const (
-	PilotWasReplaced    Circumstance = "a launcher replaced a killed pilot of a host after an absence"
-	PilotDiedOnIdleNode Circumstance = "the waiting task has lost its pilot on the compute node that is idle"
-	PilotDiedInPause    Circumstance = "the waiting work has lost its pilot while that or its hub was paused"
-	HubWasRefused       Circumstance = "the scheduler refused three submissions of the hub"
-	PilotCouldNotClean  Circumstance = "the files are on a compute node that has failed, or whose pilot was killed"
-	ManyPilotsWereLost  Circumstance = "more than three pilots were lost"
+	PilotWasReplaced   Circumstance = "a launcher replaced a killed pilot of a host after an absence"
+	PilotDiedInPause   Circumstance = "the waiting work has lost its pilot while that or its hub was paused"
+	PilotCouldNotClean Circumstance = "the files are on a compute node that has failed, or whose pilot was killed"
 )
 
 // A Breach is a broken promise.

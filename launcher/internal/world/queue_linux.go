@@ -56,8 +56,8 @@ type queue struct {
 	busy      int         // the number of faults that keep jobs waiting
 	size      int         // the number of active jobs when a launcher was last connected
 
-	refusing     int // the number of faults that make submissions fail
-	refusedToHub int // the number of a hub's submissions that have failed
+	revoked  int // the number of jobs that an administrator has cancelled
+	refusing int // the number of faults that make submissions fail
 }
 
 // A batchJob is a job that runs one pilot.
@@ -90,12 +90,7 @@ var errRefused = errors.New("unable to contact the controller")
 
 // refuses reports whether a submission fails.
 func (q *queue) refuses(from wire.Role) (refused bool) {
-	q.site.w.locked(func() {
-		refused = q.refusing > 0
-		if refused && from == wire.RoleHub {
-			q.refusedToHub++
-		}
-	})
+	q.site.w.locked(func() { refused = q.refusing > 0 })
 	if refused {
 		q.site.w.Logf("%s: a submission of the %s is refused", q.site.Name, from)
 	}
@@ -121,12 +116,13 @@ func (s *Site) Suspend(d time.Duration) {
 // Preempt ends the batch job of a pilot, to make room for another user's.
 func (p *Process) Preempt() {
 	p.w.logFault("%s is preempted", p)
-	p.machine.site.queue.end(p.job, byWorld, gat.JobStatus{State: gat.Failed, Reason: "PREEMPTED"})
+	p.machine.site.queue.end(p.job, byWorld, gat.JobStatus{State: gat.Failed, Reason: "PREEMPTED", Eviction: gat.Preempted})
 }
 
 // Cancel ends the batch job of a pilot, as an administrator's scancel does.
 func (p *Process) Cancel() {
 	p.w.logFault("the job of %s is cancelled", p)
+	p.w.update(func() { p.machine.site.queue.revoked++ })
 	p.machine.site.queue.end(p.job, byWorld, gat.JobStatus{State: gat.Cancelled, Reason: "CANCELLED by 0"})
 }
 
@@ -174,9 +170,9 @@ func (q *queue) run(j *batchJob) {
 	w.update(func() {
 		end := j.ending
 		if down {
-			end = gat.JobStatus{State: gat.Failed, Reason: "NODE_FAIL"}
+			end = gat.JobStatus{State: gat.Failed, Reason: "NODE_FAIL", Eviction: gat.NodeFailed}
 		}
-		j.status = gat.JobStatus{ID: j.status.ID, State: cmp.Or(end.State, finalState(p.status)), Exit: p.status, Reason: end.Reason, Exceeded: end.Exceeded}
+		j.status = gat.JobStatus{ID: j.status.ID, State: cmp.Or(end.State, finalState(p.status)), Exit: p.status, Reason: end.Reason, Exceeded: end.Exceeded, Eviction: end.Eviction}
 	})
 }
 
@@ -333,7 +329,7 @@ func (q *queue) runHubCommand(cmd *exec.Cmd) error {
 		}
 	case "status":
 		for _, status := range q.list(func(*batchJob) bool { return true }) {
-			words := map[gat.State]string{gat.Queued: "queued", gat.Running: "running"}
+			words := map[gat.State]string{gat.Queued: "queued", gat.Running: "running", gat.Cancelled: "cancelled"}
 			if status.Suspended {
 				words[gat.Running] = "suspended"
 			}

@@ -23,16 +23,15 @@ type hosts struct {
 	do       func(func(time.Duration, *core.Node))
 	emit     func(record.EventData)
 
-	tried    map[string][]string // the first two hosts of each site that have ended a task
-	proven   map[string]bool     // the sites at which a task has succeeded
-	isolates bool                // the sweep has begun to isolate tasks that may kill pilots
+	tried  map[string][]string // the first two hosts of each site that have ended a task
+	proven map[string]bool     // the sites at which a task has succeeded
 }
 
 // demand is the part of [session.Demand] that hosts uses.
 type demand interface {
 	Untried(tried map[string][]string, proven map[string]bool) time.Duration
 	NeedAnotherHost(need bool)
-	Forgive(site string)
+	NoteProgress(site, host string)
 
 	HasOwnSites() bool
 	NeedOwnSite(need bool)
@@ -45,7 +44,7 @@ const initialWait = 5 * time.Second
 func (h *hosts) ended(p wire.Peer, list []wire.TaskEnd) {
 	h.proven[p.Site] = h.proven[p.Site] || slices.ContainsFunc(list, func(e wire.TaskEnd) bool { return e.Exit.OK() })
 	if slices.ContainsFunc(list, func(e wire.TaskEnd) bool { return e.Exit.OK() || e.Exit.Why.IsZero() }) {
-		h.demand.Forgive(p.Site)
+		h.demand.NoteProgress(p.Site, p.Name)
 	}
 
 	names := h.tried[p.Site]
@@ -72,15 +71,9 @@ func (h *hosts) notice(e core.SweepNotice) {
 	e.Reason.Name = cmp.Or(e.Peer.Name, "a host")
 	text := format.Reason(e.Reason)
 
-	switch e.Reason.Code {
-	case wire.ReasonHostRecovered:
+	if e.Reason.Code == wire.ReasonHostRecovered {
 		h.emit(record.Noted{Site: e.Peer.Site, Text: text})
 		return
-	case wire.ReasonIsolating:
-		if !h.isolates { // only once, because the site may kill its pilots regardless of their tasks
-			h.demand.Forgive(e.Peer.Site)
-		}
-		h.isolates = true
 	}
 	h.emit(record.Warned{Site: e.Peer.Site, Text: text})
 }

@@ -79,7 +79,7 @@ func (p *fakePilot) RequestRetention(_ context.Context, _ wire.NodeID, m *wire.R
 type idleDemand struct{ demand }
 
 func (idleDemand) Untried(map[string][]string, map[string]bool) time.Duration { return 0 }
-func (idleDemand) Forgive(string)                                             {}
+func (idleDemand) NoteProgress(string, string)                                {}
 
 // A liveSweep is a [Run] that receives results from one pilot. It runs in a synctest bubble.
 //

@@ -10,12 +10,12 @@ import (
 // Terms are the limits for the managers of a site. A manager is a node that is the primary of a job while the
 // launcher is away. A site with the zero Terms gets no managers.
 type Terms struct {
-	Lease  time.Duration // how long the managers continue without the launcher
-	Queue  bool          // the site's pilots come from a batch queue
-	Pilots int           // how many pilots the site's hub may submit while the launcher is away
-	Shared bool          // the site's pilots could run the job, but may be busy with other jobs of the session
-	Sole   bool          // see [wire.Appointment]
-	Paid   bool          // the site's hosts are rented
+	Lease   time.Duration // how long the managers continue without the launcher
+	Queue   bool          // the site's pilots come from a batch queue
+	Submits bool          // the site's hub may submit pilots while the launcher is away
+	Shared  bool          // the site's pilots could run the job, but may be busy with other jobs of the session
+	Sole    bool          // see [wire.Appointment]
+	Paid    bool          // the site's hosts are rented
 
 	// Reconnecting is set while a launcher that has taken over still tries to log in to the site for the first time,
 	// or waits for the site's pilots to join a new hub.
@@ -73,7 +73,7 @@ func newAppointment(spec *Spec, by wire.NodeID, site ManagedSite, size int, limi
 			Size:    uint32(size),
 			By:      by,
 			Site:    site.Name,
-			Pilots:  uint32(site.Pilots),
+			Submits: site.Submits,
 			Beat:    spec.Beat,
 			Sites:   limits,
 		},

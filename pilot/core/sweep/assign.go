@@ -279,6 +279,8 @@ func (d *Dispatcher) avoids(p *pilot, i uint32) bool {
 	switch {
 	case !d.judge.Avoids(h, i):
 		return false
+	case d.Deaths.suspects[i] != nil && !d.Hosts.paused(p): // see [Deaths.needsOtherHost] for repeated deaths
+		return false
 	case !h.Proven() || h.Suspicious() || h.Untrusted():
 		return true
 	case d.wait.n > 0 || d.judge.Compares(i):

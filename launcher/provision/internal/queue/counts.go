@@ -27,18 +27,12 @@ func (q *Queue) Pilots(id gat.JobID) int {
 	return 0
 }
 
-// Limit returns the maximum number of lost pilots that are replaced.
-func (q *Queue) Limit() int { return q.lim.Lost }
-
-// Wanted returns how many pilots are wanted now, and how many more may be submitted to replace lost ones.
-func (q *Queue) Wanted() (pilots, most int) {
-	switch {
-	case q.closed != nil, q.full:
-		return min(q.live(), q.lim.Pilots), 0 // cap the count, because a pilot and its successor may run at the same time
-	case q.tooManyLost():
-		return q.lim.Pilots, 0
+// Wanted returns how many ordinary pilots are wanted now.
+func (q *Queue) Wanted() int {
+	if q.closed != nil || q.full {
+		return min(q.live(), q.target()) // cap the count, because a pilot and its successor may run at the same time
 	}
-	return q.lim.Pilots, q.lim.Lost - q.lost
+	return min(q.target(), q.Small.placesLeft())
 }
 
 // Counts are the numbers of pilots in each state, for display.
@@ -107,7 +101,7 @@ func (q *Queue) Status(id gat.JobID) gat.JobStatus {
 	if j == nil {
 		return gat.JobStatus{ID: id, Exit: -1}
 	}
-	return gat.JobStatus{ID: id, State: j.state, Exit: j.exit, Reason: j.reason, Exceeded: j.limit, Key: j.key}
+	return gat.JobStatus{ID: id, State: j.state, Exit: j.exit, Reason: j.reason, Exceeded: j.limit, Eviction: j.eviction, Key: j.key}
 }
 
 // Unfinished lists the jobs that may still be in the queue, in the order of
@@ -120,7 +114,7 @@ func (q *Queue) Unfinished() []gat.JobID {
 func (q *Queue) Useful() []gat.JobID {
 	return q.ids(func(j *job) bool {
 		mayStart := !j.state.Final() || j.gone && j.pending() > 0
-		return len(j.up) > 0 || !j.cancelled && mayStart
+		return !j.revoked && (len(j.up) > 0 || !j.cancelled && mayStart)
 	})
 }
 

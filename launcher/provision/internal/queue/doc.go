@@ -6,6 +6,7 @@
 //   - A queued job is never late, however long it waits.
 //   - A job that the scheduler does not list is not considered dead.
 //   - A job whose pilot is connected is alive, even if the scheduler reports that it has ended.
+//   - A lost pilot is replaced only after the scheduler has had time to say why; see [Ends].
 //   - After the launcher has slept, nothing is decided until the scheduler has listed the jobs again.
 //
 // A [Queue] has no clock and does no I/O. Its caller reports events together with the time, and

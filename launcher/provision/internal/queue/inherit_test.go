@@ -19,7 +19,7 @@ func TestInheritedJobsWaitForTheirPilots(t *testing.T) {
 		"no submissions":   func(q *queue.Queue) { q.GiveUp(errors.New("unknown core hours")) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			q := queue.New(queue.Limits{Pilots: 2, Lost: 4, Join: 2 * time.Minute})
+			q := queue.New(queue.Limits{Pilots: 2, Join: 2 * time.Minute})
 			ids := []gat.JobID{"running", "queued"}
 			q.Submitted(start, ids, 1)
 			q.Inherit(ids)
@@ -50,7 +50,7 @@ func TestInheritedJobsWaitForTheirPilots(t *testing.T) {
 // Jobs that have ended during the night say nothing about the site: their pilots may have worked, or found no hub.
 func TestEndedJobsOfTheNightAreReplaced(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	q := queue.New(queue.Limits{Pilots: 3, Lost: 6, Join: 2 * time.Minute})
+	q := queue.New(queue.Limits{Pilots: 3, Join: 2 * time.Minute})
 	ids := []gat.JobID{"1", "2", "3"}
 	q.Adopt(now, ids, false)
 	for _, id := range ids {

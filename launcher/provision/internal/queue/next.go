@@ -31,8 +31,11 @@ type Actions struct {
 	// reported again at that interval.
 	Slow []gat.JobID
 
-	// Losses lists the jobs that have ended after losing pilots. Each job is reported once.
+	// Losses lists the jobs that have ended or were requeued after losing pilots. Each job is reported once.
 	Losses []JobLoss
+
+	// Revoked lists the jobs that a person has cancelled. Each job is reported once.
+	Revoked []gat.JobID
 
 	// Drain is set, once, when the connected pilots must leave.
 	Drain bool
@@ -69,12 +72,10 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		return true
 	}
 
+	q.Ends.explain(now, &d, due)
 	for _, j := range q.order {
 		running := j.state == gat.Running && j.reason == ""
 		switch {
-		case len(j.lost) > 0 && j.state.Final() && !j.cancelled:
-			d.Losses = append(d.Losses, JobLoss{q.Status(j.id), j.lost})
-			j.lost = nil
 		case j.pending() == 0 || j.late || len(j.up) > 0:
 		case j.state.Final() && j.unobserved:
 			j.cancelled = true // not a failure
@@ -100,9 +101,12 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 	case q.full && due(q.fullAt.Add(max(settle, q.lim.Settle))):
 		// Cancel all jobs without a connected pilot. That includes jobs that lost their pilot, because the
 		// scheduler may rerun them.
-		q.cancel(&d, func(j *job) bool { return len(j.up) == 0 && !j.mayReconnect() && due(j.leftAt.Add(exitGrace)) })
+		q.cancel(&d, func(j *job) bool {
+			isIdle := len(j.up) == 0 && !j.mayReconnect()
+			return isIdle && !j.loss.unexplained && due(j.leftAt.Add(exitGrace))
+		})
 	case !q.full:
-		waiting := min(q.lim.Pilots+q.ending-q.staying(), q.Small.placesLeft())
+		waiting := min(q.target()+q.ending-q.staying(), q.Small.placesLeft())
 		if q.maxWaiting < min(waiting, q.pendingPilots()) && due(q.maxWaitingAt.Add(surplusGrace)) {
 			waiting = q.maxWaiting
 		}
@@ -116,9 +120,9 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		return d
 	}
 
-	n := min(q.shortfall(), min(q.maxWaiting, q.Small.placesLeft())-q.pendingPilots())
+	n := min(q.shortfall(), min(q.maxWaiting, q.Small.placesLeft())-q.pendingPilots()) - q.Ends.unexplained(false)
 	maySubmit := q.submitting == 0 && !q.full && !q.Small.suffice()
-	if n > 0 && maySubmit && due(q.pausedUntil) {
+	if n > 0 && maySubmit && due(q.pausedUntil) && due(q.Ends.resumeAt()) {
 		if q.maxBatch > 0 {
 			n = min(n, q.maxBatch)
 		}

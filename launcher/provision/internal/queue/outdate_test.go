@@ -12,7 +12,7 @@ import (
 )
 
 func TestOutdatedJobsAreReplacedUnlessTheyWork(t *testing.T) {
-	q, now, pilot := queue.New(queue.Limits{Pilots: 2, Lost: 5, Hold: time.Hour, Join: time.Minute}), time.Unix(1e9, 0), wire.NodeID{1}
+	q, now, pilot := queue.New(queue.Limits{Pilots: 2, Deaths: 3, Hold: time.Hour, Join: time.Minute}), time.Unix(1e9, 0), wire.NodeID{1}
 	replaced := func(id gat.JobID) {
 		t.Helper()
 		if d := q.Next(now); !slices.Equal(d.Cancel, []gat.JobID{id}) || d.Submit != 1 {
@@ -31,7 +31,7 @@ func TestOutdatedJobsAreReplacedUnlessTheyWork(t *testing.T) {
 
 // An excused job is left in the queue. It is still cancelled if it runs and its pilot never joins.
 func TestExcusedJobThatHangsIsCancelled(t *testing.T) {
-	q := queue.New(queue.Limits{Pilots: 1, Lost: 5, Hold: time.Hour, Join: time.Minute})
+	q := queue.New(queue.Limits{Pilots: 1, Hold: time.Hour, Join: time.Minute})
 	now := time.Unix(1e9, 0)
 	q.Next(now)
 	q.Submitted(now, []gat.JobID{"hangs"}, 1)

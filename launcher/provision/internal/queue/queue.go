@@ -15,7 +15,7 @@ import (
 )
 
 // The queue gives up on a site after MaxRefused consecutive rejected submissions, or after maxFailed
-// consecutive jobs that started but produced no pilot.
+// jobs that started but produced no pilot, if none has ever connected.
 const (
 	MaxRefused = 10
 	maxFailed  = 3
@@ -28,16 +28,17 @@ const (
 	settle       = 2 * time.Second  // minimum time for which the application must have all its workers before queued jobs are cancelled
 	exitGrace    = 2 * time.Second  // time for a job to end by itself after its pilots have left
 	surplusGrace = 10 * time.Second // see [Queue.LimitWaiting]
-	minPilotLife = time.Minute      // a pilot that reaches its wall time sooner than this counts as lost
 )
 
-// submitBackoff delays the next submission after a refusal or a failed start.
+// submitBackoff delays the next submission after a refusal.
 var submitBackoff = backoff.Policy{First: 2 * time.Second, Max: time.Minute}
 
 // Limits specify how many pilots a queue provides and which failures it tolerates.
 type Limits struct {
 	Pilots int           // number of pilots wanted
-	Lost   int           // maximum number of lost pilots that are replaced
+	Deaths int           // quick deaths after which a site that has never worked is given up
+	Strict bool          // Deaths also applies to a site that has worked, because its job does not notice that it kills its pilots
+	Reason time.Duration // how long a lost pilot's replacement waits for the scheduler's reason
 	Hold   time.Duration // how long the scheduler may hold a job or reject submissions before the site is given up
 	Join   time.Duration // timeout from the start of a job until its pilot connects
 	Slow   time.Duration // see [Actions].Slow; 0 means that no job is reported as slow
@@ -53,6 +54,8 @@ type Queue struct {
 	Meter Meter
 	// Small adds small pilots.
 	Small SmallPilots
+	// Ends decides what follows the end of a pilot.
+	Ends Ends
 
 	lim   Limits
 	jobs  map[gat.JobID]*job
@@ -64,8 +67,8 @@ type Queue struct {
 	pausedUntil time.Time // earliest time of the next submission
 	refused     int       // number of consecutive refused submissions
 	refusedAt   time.Time // time of the first of the consecutive refused submissions
-	failed      int       // jobs that produced no pilot since the last pilot connected
-	lost        int       // lost pilots, counted against Limits.Lost
+	failed      int       // jobs that produced no pilot
+	connected   bool      // a pilot has connected at some time
 	closed      error     // why nothing is submitted any more
 	lastErr     error     // the last refusal or failure since a pilot connected
 
@@ -91,25 +94,31 @@ type job struct {
 
 	unknownSize bool // a previous launcher has submitted the job, so only its pilot shows whether it is small
 
-	listed bool      // the scheduler has reported a state
-	state  gat.State // state reported by the scheduler
-	reason string
-	limit  gat.Limit
-	key    string    // see [gat.JobStatus]
-	exit   int       // exit status; -1 if unknown
-	since  time.Time // when the job's current state was first seen
-	start  time.Time // start time that the scheduler expects; zero if unknown
-	gone   bool      // the scheduler no longer has a record of the job
-	late   bool      // the job has already been reported in Actions.Late or Actions.Ended
-	slow   time.Time // when the job was last reported in Actions.Slow
+	listed   bool      // the scheduler has reported a state
+	state    gat.State // state reported by the scheduler
+	reason   string
+	limit    gat.Limit
+	key      string // see [gat.JobStatus]
+	eviction gat.Eviction
+	exit     int       // exit status; -1 if unknown
+	since    time.Time // when the job's current state was first seen
+	start    time.Time // start time that the scheduler expects; zero if unknown
+	gone     bool      // the scheduler no longer has a record of the job
+	late     bool      // the job has already been reported in Actions.Late or Actions.Ended
+	slow     time.Time // when the job was last reported in Actions.Slow
 
-	up     map[wire.NodeID]pilot
-	joined int           // number of the job's pilots that have connected; never more than the field pilots
-	lost   []wire.NodeID // the lost pilots that are not yet in Actions.Losses
-	leftAt time.Time     // when the last pilot left
+	up        map[wire.NodeID]pilot
+	joined    int           // number of the job's pilots that have connected; never more than the field pilots
+	lost      []wire.NodeID // the lost pilots that are not yet in Actions.Losses
+	leftAt    time.Time     // when the last pilot left
+	loss      loss
+	submitted time.Time
 
 	oversized bool // the job has been reported in Actions.Oversized
 	cancelled bool // the launcher or the hub has cancelled the job
+	revoked   bool // a person has cancelled the job
+	doubted   bool // the job was cancelled while it was unwatched
+	unwatched bool // see [Ends.Unwatch]
 	failed    bool // the job produced no pilot
 	outdated  bool // the job's pilots can no longer reach a hub; see [Queue.Outdate]
 	excused   bool // the job's files are gone; see [Queue.Excuse]
@@ -131,14 +140,14 @@ type pilot struct {
 // New returns an empty queue.
 func New(l Limits) *Queue {
 	q := &Queue{lim: l, jobs: make(map[gat.JobID]*job), maxWaiting: math.MaxInt}
-	q.Small.q = q
+	q.Small.q, q.Ends.q = q, q
 	return q
 }
 
 // pending returns how many pilots of the job may still connect for the first time.
 func (j *job) pending() int {
 	switch {
-	case j.cancelled, j.failed, !j.confirmed:
+	case j.cancelled, j.revoked, j.failed, !j.confirmed:
 		return 0
 	case j.state.Final() && j.joined > 0:
 		return 0 // the job has ended, so the pilots on its other nodes will never connect
@@ -155,7 +164,7 @@ func (j *job) mayReconnect() bool { return j.inherited && j.joined == 0 }
 func (q *Queue) Inherit(ids []gat.JobID) {
 	for _, id := range ids {
 		if j := q.jobs[id]; j != nil {
-			j.inherited, j.unknownSize = true, true
+			j.inherited, j.unknownSize, j.unwatched = true, true, true
 		}
 	}
 }
@@ -221,7 +230,7 @@ func (q *Queue) assignPilots() {
 }
 
 func (q *Queue) newJob(now time.Time, id gat.JobID) *job {
-	j := &job{id: id, pilots: 1, state: gat.Queued, exit: -1, since: now, up: make(map[wire.NodeID]pilot)}
+	j := &job{id: id, pilots: 1, state: gat.Queued, exit: -1, since: now, submitted: now, up: make(map[wire.NodeID]pilot)}
 	_, j.mayHaveRun = q.Meter.Uncounted()
 	q.jobs[id] = j
 	q.order = append(q.order, j)
@@ -318,11 +327,12 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 	}
 
 	j.state, j.reason, j.exit, j.start = st.State, st.Reason, st.Exit, st.Start
-	j.limit, j.key = st.Exceeded, st.Key
+	j.limit, j.key, j.eviction = st.Exceeded, st.Key, st.Eviction
 	j.listed = j.listed || !st.Assumed
 	j.unobserved = j.unobserved || j.inherited && st.State.Final()
 	j.inherited = j.inherited && st.State == gat.Running
-	j.gone = st.State == gat.Failed && st.Exit < 0
+	j.gone = st.State == gat.Failed && st.Exit < 0 && st.Eviction == 0
+	q.Ends.updated(j, st)
 }
 
 // Up records that a pilot has connected from the job id and offers the given number of cores. It reports
@@ -358,11 +368,9 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 	again = j.joined >= j.pilots
 	j.up[node] = pilot{reportedJob: id, cores: cores, offered: offered, since: now}
 	j.joined = min(j.joined+1, j.pilots)
-	j.failed = false
-	q.failed, q.lastErr = 0, nil
-	if q.refused == 0 {
-		q.pausedUntil = time.Time{}
-	}
+	j.failed, j.unwatched = false, false
+	j.loss.unexplained, j.eviction = false, 0 // the scheduler has rerun the job
+	q.connected, q.lastErr = true, nil
 	return again
 }
 
@@ -378,56 +386,6 @@ func (q *Queue) likelyJob() *job {
 	return best
 }
 
-// Loss is why a pilot is gone.
-type Loss int
-
-// The reasons for the loss of a pilot.
-const (
-	Lost      Loss = iota // the pilot died, or left for any other reason
-	Expired               // the pilot reached its wall time
-	Restarted             // the scheduler is rerunning its job with a new pilot
-	Unneeded              // the pilot had no work
-)
-
-// Down records that a pilot is gone. A pilot that reached its wall time is replaced without counting as
-// lost, unless it ran for less than a minute. If the scheduler reruns the pilot's job, the queue waits for
-// that job's new pilot.
-func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
-	q.account(now)
-	for _, j := range q.order {
-		p, ok := j.up[node]
-		if !ok {
-			continue
-		}
-
-		delete(j.up, node)
-		j.leftAt = now
-		switch {
-		case j.cancelled || q.drained:
-		case why == Unneeded, why == Expired && now.Round(0).Sub(p.since) >= minPilotLife:
-			if q.lost > 0 && !q.tooManyLost() { // a normal exit cancels out one earlier loss, so that losses do not add up over days
-				q.lost--
-			}
-		case why == Restarted && len(j.up) == j.pilots: // the new pilot has connected already
-		case why == Restarted:
-			j.joined--
-			j.since, j.late = now, false
-		default:
-			q.lost++
-			j.lost = append(j.lost, node)
-		}
-		return
-	}
-}
-
-// Forgive forgets the pilots that were lost so far, and tolerates extra further losses. It does nothing once too many
-// pilots were lost.
-func (q *Queue) Forgive(extra int) {
-	if !q.tooManyLost() {
-		q.lost = -extra
-	}
-}
-
 // Fail records that a job which [Queue.Next] reported as late or ended has produced no pilot. If the site
 // is given up as a result, its error wraps err.
 func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
@@ -435,7 +393,7 @@ func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 	if j == nil {
 		return
 	}
-	if j.failed || j.cancelled || j.joined > 0 {
+	if j.failed || j.pending() == 0 || j.joined > 0 {
 		return
 	}
 	if j.excused && j.state.Final() {
@@ -446,12 +404,12 @@ func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 	q.account(now)
 	j.failed, q.lastErr = true, err
 	q.failed++
-	q.lost++
-
-	if q.failed >= maxFailed && q.live() == 0 {
+	if q.failed >= maxFailed && !q.connected {
 		q.close(fmt.Errorf("%d jobs started, but no pilot connected: %w", q.failed, err))
 	}
-	q.backOff(now, q.failed)
+	if j.eviction == 0 {
+		q.Ends.setback(now, j, err)
+	}
 }
 
 // Outdate records that no further pilot of the existing jobs will be able to connect. Each job is
@@ -488,7 +446,7 @@ func (q *Queue) Drop(ids []gat.JobID) {
 	}
 }
 
-// Adopt records single-pilot jobs that the site's hub has submitted. Unless they are small, they replace lost pilots.
+// Adopt records single-pilot jobs that the site's hub has submitted.
 func (q *Queue) Adopt(now time.Time, ids []gat.JobID, small bool) {
 	q.account(now)
 	for _, id := range ids {
@@ -498,9 +456,6 @@ func (q *Queue) Adopt(now time.Time, ids []gat.JobID, small bool) {
 
 		q.add(now, id, 1)
 		q.jobs[id].inherited = true // its pilot may be working, and about to reach a new hub
-		if !small {
-			q.lost++
-		}
 	}
 
 	if small {
@@ -509,14 +464,8 @@ func (q *Queue) Adopt(now time.Time, ids []gat.JobID, small bool) {
 	q.assignPilots()
 }
 
-// Resize sets the number of pilots wanted and the cores that each new one is charged for. It does not change
-// whether too many pilots were lost.
-func (q *Queue) Resize(pilots, cores int) {
-	if !q.tooManyLost() {
-		q.lim.Lost = max(q.lost, q.lim.Lost/max(1, q.lim.Pilots)*pilots)
-	}
-	q.lim.Pilots, q.lim.Cores = pilots, cores
-}
+// Resize sets the number of pilots wanted and the cores that each new one is charged for.
+func (q *Queue) Resize(pilots, cores int) { q.lim.Pilots, q.lim.Cores = pilots, cores }
 
 // SetJoin sets the timeout from the start of a job until its pilot connects.
 func (q *Queue) SetJoin(d time.Duration) { q.lim.Join = d }
@@ -564,17 +513,8 @@ func (q *Queue) LimitWaiting(now time.Time, pilots int) {
 	q.maxWaiting = pilots
 }
 
-// Err returns the reason why no more pilots are submitted: the queue was given up, or too many pilots were
-// lost. Otherwise it returns nil.
-func (q *Queue) Err() error {
-	if q.closed == nil && q.tooManyLost() {
-		return fmt.Errorf("%d pilots were lost, so no more are submitted", q.lost)
-	}
-	return q.closed
-}
-
-// tooManyLost reports whether more pilots were lost than are replaced.
-func (q *Queue) tooManyLost() bool { return q.lost > q.lim.Lost }
+// Err returns the reason why no more pilots are submitted, or nil.
+func (q *Queue) Err() error { return q.closed }
 
 // ErrCoreTime is the error of a queue whose pilots have used up [Limits.CoreTime].
 var ErrCoreTime = errors.New("the site's limit on core hours (max_core_hours) is reached")
@@ -590,7 +530,7 @@ func (q *Queue) live() (n int) {
 // staying returns the number of connected ordinary pilots whose jobs are not being cancelled.
 func (q *Queue) staying() (n int) {
 	for _, j := range q.order {
-		if !j.cancelled && !j.small {
+		if !j.cancelled && !j.revoked && !j.small {
 			n += len(j.up)
 		}
 	}
@@ -614,17 +554,20 @@ func (q *Queue) awaitsPilots() bool {
 
 // shortfall returns the number of pilots that need to be submitted.
 func (q *Queue) shortfall() int {
-	if q.closed != nil || q.tooManyLost() {
+	if q.closed != nil {
 		return 0
 	}
-	return max(0, q.lim.Pilots+q.ending-q.staying()-q.pendingPilots()-q.submitting)
+	return max(0, q.target()+q.ending-q.staying()-q.pendingPilots()-q.submitting)
 }
+
+// target returns the number of ordinary pilots that the site should have.
+func (q *Queue) target() int { return max(0, q.lim.Pilots-q.Ends.revoked) }
 
 // MayGrow reports whether more pilots may still connect.
 func (q *Queue) MayGrow() bool {
 	if q.closed != nil {
 		return false
 	}
-	underWay := q.submitting > 0 || q.awaitsPilots()
+	underWay := q.submitting > 0 || q.awaitsPilots() || q.Ends.unexplained(true) > 0
 	return q.stale || underWay || q.shortfall() > 0
 }

@@ -28,6 +28,7 @@ func begin(t *testing.T, l queue.Limits) *trial {
 	if l.Hold == 0 {
 		l.Hold = 10 * time.Minute
 	}
+	l.Deaths = 3
 	if l.Join == 0 {
 		l.Join = time.Minute
 	}
@@ -74,7 +75,7 @@ func node(n byte) wire.NodeID { return wire.NodeID{n} }
 // Until a pilot connects, Counts reports why none has: a rejected submission, an unlisted job, or a failed
 // job.
 func TestCountsReportWhyNoPilotConnects(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 1, Lost: 3, Hold: time.Hour})
+	x := begin(t, queue.Limits{Pilots: 1, Hold: time.Hour})
 	wantReason := func(want string) {
 		t.Helper()
 		if c := x.Counts(); !strings.Contains(c.Reason, want) || want == "" && c.Reason != "" {
@@ -163,7 +164,7 @@ func TestQueuedJobIsNeverLate(t *testing.T) {
 
 // A pilot has a minute to connect after its job starts. The time restarts when a suspended job resumes.
 func TestJoin(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 1, Lost: 9})
+	x := begin(t, queue.Limits{Pilots: 1})
 	ids := x.submit(1)
 	x.pass(time.Hour).setStatus(gat.Running, "", ids...)
 	x.pass(50*time.Second).setStatus(gat.Running, "suspended", ids...)
@@ -173,13 +174,12 @@ func TestJoin(t *testing.T) {
 	x.pass(2 * time.Second).want(queue.Actions{Late: ids})
 	x.want(queue.Actions{}) // a late job is reported only once
 	x.Fail(x.now, ids[0], errors.New("no call"))
-	x.want(queue.Actions{Cancel: ids})
-	x.pass(2 * time.Second).submit(1)
+	x.want(queue.Actions{Cancel: ids, Submit: 1})
 }
 
 // A job is reported as slow at regular intervals, until it is late.
 func TestSlowJoin(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 2, Lost: 9, Slow: time.Minute, Join: 3 * time.Minute})
+	x := begin(t, queue.Limits{Pilots: 2, Slow: time.Minute, Join: 3 * time.Minute})
 	ids := x.submit(2)
 	x.setStatus(gat.Running, "", ids...)
 	x.pass(59 * time.Second).want(queue.Actions{})
@@ -192,7 +192,7 @@ func TestSlowJoin(t *testing.T) {
 
 // The queue gives up after three consecutive jobs without a pilot, unless another pilot is connected.
 func TestFailedStarts(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 4, Lost: 9})
+	x := begin(t, queue.Limits{Pilots: 4})
 	ids := x.submit(4)
 	x.setStatus(gat.Failed, "", ids[:3]...)
 	x.want(queue.Actions{})
@@ -209,26 +209,24 @@ func TestFailedStarts(t *testing.T) {
 	}
 }
 
+// A site that has had a pilot is never given up for jobs that produce none. They are replaced ever more slowly.
 func TestFailedStartsWhileAPilotIsUp(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 4, Lost: 4})
+	x := begin(t, queue.Limits{Pilots: 4})
 	ids := x.submit(4)
 	x.Up(x.now, ids[3], node(1), 1)
-	x.setStatus(gat.Failed, "", ids[:3]...)
-	x.pass(11 * time.Second).want(queue.Actions{Ended: ids[:3]})
-	for _, id := range ids[:3] {
-		x.Fail(x.now, id, errors.New("broken node"))
-	}
-	x.want(queue.Actions{})
-	x.pass(9 * time.Second)
-	again := x.submit(3) // the backoff is 2, 4, then 8 seconds
-	x.setStatus(gat.Failed, "", again...)
-	x.pass(11 * time.Second).want(queue.Actions{Ended: again})
-	for _, id := range again {
-		x.Fail(x.now, id, errors.New("broken node"))
-	}
-	x.pass(time.Hour).want(queue.Actions{}) // the limit on replacements is reached
-	if x.Err() == nil || x.MayGrow() || x.Counts().Up != 1 {
-		t.Errorf("Err() = %v, MayGrow() = %v, counts %+v; want an error, false and one pilot up", x.Err(), x.MayGrow(), x.Counts())
+
+	ids = ids[:3]
+	for _, delay := range []time.Duration{0, 2, 4, 8, 16, 32} {
+		x.setStatus(gat.Failed, "", ids...)
+		x.pass(11 * time.Second).want(queue.Actions{Ended: ids})
+		for _, id := range ids {
+			x.Fail(x.now, id, errors.New("broken node"))
+		}
+		if delay > 0 {
+			x.pass((delay - 1) * time.Second).want(queue.Actions{})
+			x.pass(time.Second)
+		}
+		ids = x.submit(3)
 	}
 }
 
@@ -288,7 +286,7 @@ func TestPermanentRefusal(t *testing.T) {
 // Queued jobs are cancelled shortly after the application has all its workers, and submitted again when it
 // needs more.
 func TestSurplus(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 3, Lost: 9})
+	x := begin(t, queue.Limits{Pilots: 3})
 	ids := x.submit(3)
 	x.Up(x.now, ids[0], node(1), 1)
 	x.Full(x.now, true)
@@ -303,50 +301,41 @@ func TestSurplus(t *testing.T) {
 
 // The scheduler reruns a job whose lost pilot has already been replaced.
 func TestRequeue(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 2, Lost: 1})
+	x := begin(t, queue.Limits{Pilots: 2})
 	ids := x.submit(2)
 	for i, id := range ids {
-		if x.Up(x.now, id, node(byte(i)), 1) {
-			t.Errorf("job %s is reported as rerun on its first start", id)
-		}
+		x.Up(x.now, id, node(byte(i)), 1)
 	}
 	x.Down(x.now, node(1), queue.Lost)
 	more := x.submit(1)
-	if !x.Up(x.now, ids[1], node(7), 1) {
-		t.Errorf("job %s is not reported as rerun", ids[1])
-	}
+	x.Up(x.now, ids[1], node(7), 1)
 	x.want(queue.Actions{Cancel: more})
 	x.Down(x.now, node(7), queue.Restarted) // the job is rerun again before the pilot's exit is noticed
 	x.want(queue.Actions{})
-	x.Up(x.now, ids[1], node(8), 1)
-	x.Down(x.now, node(8), queue.Lost)
-	x.pass(time.Hour).want(queue.Actions{}) // the one allowed replacement is used up
 }
 
-// A pilot that reaches its wall time is always replaced, but one that exits immediately counts as lost.
+// A pilot that reaches its wall time is replaced at once, unless pilots keep doing that as soon as they start.
 func TestWalltime(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 1})
 	for n := range byte(5) {
-		ids := x.submit(1)
-		x.Up(x.now, ids[0], node(n), 1)
-		x.pass(time.Hour).Down(x.now, node(n), queue.Expired)
+		x.Up(x.now, x.submit(1)[0], node(n), 1)
+		x.pass(2*time.Minute).Down(x.now, node(n), queue.Expired)
 	}
-	ids := x.submit(1)
-	x.Up(x.now, ids[0], node(9), 1)
-	x.pass(time.Second).Down(x.now, node(9), queue.Expired)
-	x.pass(time.Hour).want(queue.Actions{})
+	for range 2 {
+		x.Up(x.now, x.submit(1)[0], node(9), 1)
+		x.pass(time.Second).Down(x.now, node(9), queue.Expired)
+	}
+	x.want(queue.Actions{})
 }
 
 // The pilots of a multi-node job are counted individually.
 func TestMultiNodeJob(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 3, Lost: 9})
+	x := begin(t, queue.Limits{Pilots: 3})
 	x.want(queue.Actions{Submit: 3})
 	x.Submitted(x.now, []gat.JobID{"1"}, 3)
 	x.setStatus(gat.Running, "", "1")
 	for n := range byte(2) {
-		if x.Up(x.now, "1", node(n), 1) {
-			t.Error("the job is reported as rerun")
-		}
+		x.Up(x.now, "1", node(n), 1)
 	}
 	if c := x.Counts(); c.Up != 2 || c.Starting != 1 {
 		t.Errorf("counts %+v, want 2 up, 1 starting", c)
@@ -369,7 +358,7 @@ func TestPilotWithoutJobID(t *testing.T) {
 
 // When the core time limit is reached, the queue drains its pilots and cancels waiting jobs.
 func TestCoreTime(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 3, Cores: 4, CoreTime: 8 * time.Hour, Lost: 9})
+	x := begin(t, queue.Limits{Pilots: 3, Cores: 4, CoreTime: 8 * time.Hour})
 	ids := x.submit(3)
 	x.Up(x.now, ids[0], node(1), 1)
 	x.pass(30*time.Minute).Up(x.now, ids[1], node(2), 64)
@@ -392,11 +381,8 @@ func TestCoreTime(t *testing.T) {
 // Jobs that a hub has submitted count as replacements. The queue does not wait for jobs that the hub has
 // cancelled.
 func TestAdopt(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 2, Lost: 2})
+	x := begin(t, queue.Limits{Pilots: 2})
 	ids := x.submit(2)
-	if pilots, most := x.Wanted(); pilots != 2 || most != 2 {
-		t.Errorf("Wanted() = %d, %d; want 2, 2", pilots, most)
-	}
 	x.Adopt(x.now, []gat.JobID{"7"}, false)
 	x.Adopt(x.now, []gat.JobID{"7"}, false)
 	x.Drop(ids[:1])
@@ -404,13 +390,13 @@ func TestAdopt(t *testing.T) {
 		t.Error("Dropped does not match the jobs passed to Drop")
 	}
 	x.want(queue.Actions{})
-	if pilots, most := x.Wanted(); pilots != 2 || most != 1 {
-		t.Errorf("Wanted() = %d, %d; want 2, 1", pilots, most)
+	if pilots := x.Wanted(); pilots != 2 {
+		t.Errorf("Wanted() = %d, want 2", pilots)
 	}
 	x.Up(x.now, "7", node(1), 1)
 	x.Full(x.now, true)
-	if pilots, most := x.Wanted(); pilots != 1 || most != 0 {
-		t.Errorf("Wanted() = %d, %d with all workers running; want 1, 0", pilots, most)
+	if pilots := x.Wanted(); pilots != 1 {
+		t.Errorf("Wanted() = %d with all workers running, want 1", pilots)
 	}
 	if diff := cmp.Diff([]gat.JobID{ids[0], ids[1]}, x.Idle()); diff != "" {
 		t.Errorf("idle jobs (-want +got):\n%s", diff)
@@ -473,7 +459,7 @@ func TestForeignJob(t *testing.T) {
 
 // A pilot that was attributed to another job moves to its own job once that job is confirmed.
 func TestJobConfirmedAfterItsPilot(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 1, Lost: 2, Hold: time.Hour})
+	x := begin(t, queue.Limits{Pilots: 1, Hold: time.Hour})
 	ids := x.submit(1)
 	x.Up(x.now, "7", node(1), 1) // a hub submitted job 7, or its submission has not returned yet
 	if c := x.Counts(); c.Up != 1 || c.Queued != 0 {
@@ -507,24 +493,9 @@ func TestPilotsOfASession(t *testing.T) {
 	x.pass(51 * time.Minute).want(queue.Actions{Drain: true})
 }
 
-// Pilots that a hub submits while the launcher is disconnected do not use up the limit on replacements,
-// even over many days.
-func TestAdoptedPilotsDoNotExhaustReplacements(t *testing.T) {
-	q, now := queue.New(queue.Limits{Pilots: 1, Lost: 3}), time.Unix(1, 0)
-	for day := range byte(7) {
-		id, pilot := gat.JobID([]byte{'a' + day}), wire.NodeID{day}
-		q.Adopt(now, []gat.JobID{id}, false)
-		q.Up(now, id, pilot, 1)
-		q.Down(now, pilot, queue.Unneeded)
-	}
-	if err := q.Err(); err != nil {
-		t.Error(err)
-	}
-}
-
 // The scheduler's reason is reported once for a job that lost its pilot, and not for one whose pilot left.
 func TestReasonOfLostPilot(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 2, Lost: 5})
+	x := begin(t, queue.Limits{Pilots: 2})
 	ids := x.submit(2)
 	x.Up(x.now, ids[0], node(1), 1)
 	x.Up(x.now, ids[1], node(2), 1)
@@ -536,24 +507,6 @@ func TestReasonOfLostPilot(t *testing.T) {
 	}
 	x.want(queue.Actions{Losses: []queue.JobLoss{{JobStatus: x.Status(ids[0]), Pilots: []wire.NodeID{node(1)}}}})
 	x.want(queue.Actions{})
-}
-
-// A site that runs tasks is not given up for the pilots that some of them kill.
-func TestForgive(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 1, Lost: 1})
-	for i := range byte(5) {
-		if err := x.Err(); err != nil {
-			t.Fatalf("after %d losses: %v", i, err)
-		}
-		if i == 1 {
-			x.Forgive(2)
-		}
-		x.Up(x.now, x.submit(1)[0], node(i), 1)
-		x.Down(x.now, node(i), queue.Lost)
-	}
-	if x.Err() == nil {
-		t.Error("the queue tolerates more losses than were forgiven")
-	}
 }
 
 // A job gets time to end by itself after its pilot has left.

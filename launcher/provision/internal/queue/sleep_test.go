@@ -83,7 +83,7 @@ func TestJobsThatEndDuringSleep(t *testing.T) {
 }
 
 func TestHubsReplacementIsNotSubmittedAgain(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 1, Lost: 3})
+	x := begin(t, queue.Limits{Pilots: 1})
 	ids := x.submit(1)
 	x.Up(x.now, ids[0], node(1), 1)
 	x.sleep(time.Hour)

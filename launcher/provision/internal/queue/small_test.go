@@ -11,7 +11,7 @@ import (
 
 // beginWaiting returns a queue whose two pilots of four cores have waited long enough for small ones.
 func beginWaiting(t *testing.T) (x *trial, large []gat.JobID) {
-	x = begin(t, queue.Limits{Pilots: 2, Cores: 4, Lost: 6})
+	x = begin(t, queue.Limits{Pilots: 2, Cores: 4})
 	x.Small.Allow(queue.SmallTerms{Cores: 1, Workers: 8, Wanted: 8, Easier: true})
 	large = x.submit(2)
 	x.pass(queue.SmallAfter - time.Second).want(queue.Actions{})
@@ -104,7 +104,7 @@ func TestSmallPilotReplacesSmallPilot(t *testing.T) {
 }
 
 func TestInheritedSmallPilotsDisplaceNoLargeOne(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 1, Cores: 4, Lost: 3})
+	x := begin(t, queue.Limits{Pilots: 1, Cores: 4})
 	ids := []gat.JobID{"large", "small"}
 	x.Submitted(x.now, ids, 1)
 	x.Inherit(ids)
@@ -124,7 +124,7 @@ func (x *trial) refuseSmall(n int) {
 
 // The large pilots fill the site's limit on submitted jobs. All but the oldest give way, one at a time.
 func TestLargePilotYieldsItsPlace(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 3, Cores: 4, Lost: 9})
+	x := begin(t, queue.Limits{Pilots: 3, Cores: 4})
 	x.Small.Allow(queue.SmallTerms{Cores: 1, Workers: 12, Wanted: 12, Easier: true})
 	large := x.submit(3)
 	x.pass(queue.SmallAfter).refuseSmall(4)
@@ -149,7 +149,7 @@ func TestLargePilotYieldsItsPlace(t *testing.T) {
 }
 
 func TestOutlookAwaitsListing(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 1, Lost: 3})
+	x := begin(t, queue.Limits{Pilots: 1})
 	id := x.submit(1)[0]
 	for _, step := range []struct {
 		status gat.JobStatus

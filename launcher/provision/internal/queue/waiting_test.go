@@ -12,7 +12,7 @@ import (
 
 func TestLimitWaiting(t *testing.T) {
 	now := time.Unix(1, 0)
-	q := queue.New(queue.Limits{Pilots: 8, Lost: 8})
+	q := queue.New(queue.Limits{Pilots: 8})
 	q.LimitWaiting(now, 3)
 	if got := q.Next(now).Submit; got != 3 {
 		t.Fatalf("submitted %d pilots, want 3", got)

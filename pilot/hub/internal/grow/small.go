@@ -12,16 +12,39 @@ const maxSmallDelay = 16
 type smallState struct {
 	submitAt time.Duration // the earliest time of the next submission
 	delay    time.Duration // the delay after the last submission, if that was refused
+
+	yielded     int // number of ordinary pilots that have given up their place in the queue
+	maxOrdinary int // limit on the ordinary pilots while none is running; 0 means none
 }
 
-// submitted records that the scheduler has accepted n small pilots.
-func (s *smallState) submitted(now, interval time.Duration, n int) {
-	if n > 0 {
+// submittedSmall records that the scheduler has accepted n small pilots.
+func (g *Growth) submittedSmall(now time.Duration, n int) {
+	s, interval := &g.small, g.Order.Interval
+	switch {
+	case n > 0:
 		s.delay = 0
-	} else {
+	case s.delay > 0 && g.mayYield():
+		s.yielded++
+		s.maxOrdinary = g.count(false).pending - 1
+	default:
 		s.delay = min(max(2*s.delay, interval), maxSmallDelay*interval)
 	}
 	s.submitAt = now + max(s.delay, interval)
+}
+
+// mayYield reports whether the newest ordinary pilot should give its place to a small one, because the site may limit the
+// submitted jobs. The oldest always keeps its own. Each small pilot must start before another gets a place.
+func (g *Growth) mayYield() bool {
+	ordinary, small := g.count(false), g.count(true)
+	allHaveStarted := small.pending == 0 && g.small.yielded <= small.connected
+	return allHaveStarted && ordinary.connected == 0 && ordinary.pending > 1
+}
+
+// smallSuffices reports whether only small pilots run, and no ordinary one waits. A small pilot that ends is then replaced
+// by another, and not by ordinary ones that would be cancelled again.
+func (g *Growth) smallSuffices(v View, ordinary, small tally) bool {
+	runAlone := small.connected > 0 && small.connected == v.Pilots
+	return runAlone && ordinary.pending == 0 && g.Order.Small.Submit != ""
 }
 
 // batch returns the maximum number of pilots in the next submission.
@@ -40,6 +63,9 @@ func (g *Growth) workersOf(v View, job string) int {
 // room returns how many more workers the site's pilots may run. It is negative if they have room for too many.
 func (g *Growth) room(v View) int {
 	room := int(g.Order.Small.Workers)
+	each := max(1, room/max(1, int(g.Order.Pilots))) // the workers of an ordinary pilot
+	room -= each*g.count(false).revoked + g.count(true).revoked
+
 	for id := range v.Joined {
 		if !slices.ContainsFunc(g.jobs, func(j growJob) bool { return j.ID == id && j.spared }) {
 			room -= g.workersOf(v, id)
@@ -69,7 +95,7 @@ func (g *Growth) smallIsDue(v View, small tally) bool {
 
 	runAlone := small.connected > 0 && small.connected == v.Pilots
 	keepsWaiting := func(j growJob) bool { return !j.Small && j.isPending() && j.waitsLong }
-	return runAlone || slices.ContainsFunc(g.jobs, keepsWaiting)
+	return runAlone || g.refused || slices.ContainsFunc(g.jobs, keepsWaiting)
 }
 
 // Surplus returns the jobs of the connected small pilots that should get no further tasks, and leave. The other pilots

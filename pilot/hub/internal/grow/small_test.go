@@ -23,14 +23,14 @@ type busyNight struct {
 
 func beginBusyNight(t *testing.T) *busyNight {
 	t.Parallel()
-	o := order(2, 0, "large1", "large2")
+	o := order(2, "large1", "large2")
 	o.Small = wire.GrowSmall{Submit: "small", Cores: 1, Workers: 8, First: 4, After: 20 * time.Second}
 	return &busyNight{T: t, Growth: New(0, o), open: 100}
 }
 
 func (n *busyNight) view() View {
 	v := view(n.minute, n.joined...)
-	v.Manages, v.Mandated, v.Open = true, 100, n.open
+	v.Manages, v.Mandated, v.Open = true, true, n.open
 	v.Cores, v.Working = make(map[string]int), v.Joined
 	for _, id := range n.joined {
 		v.Cores[id] = 1
@@ -98,6 +98,8 @@ func TestHubAddsNoMoreSmallPilotsThanWorkers(t *testing.T) {
 func TestHubRetriesRefusedSmallPilotsSlowly(t *testing.T) {
 	n := beginBusyNight(t)
 	n.turn(growStep{Submit: 4, Small: true}, "!")
+	n.turn(growStep{Submit: 1, Small: true}, "!")
+	n.turn(growStep{Cancel: []string{"large2"}}, "") // the site may limit the submitted jobs
 	n.turn(growStep{Submit: 1, Small: true}, "!")
 	n.turn(growStep{}, "")
 	n.turn(growStep{Submit: 1, Small: true}, "a")
