@@ -16,12 +16,13 @@ import (
 func TestRequeuedJob(t *testing.T) {
 	t.Parallel()
 	f := batchtest.Scripted(t, slurm.Dialect(), local.Backend{})
-	f.Command(t, "squeue", ":")
+	f.Command(t, "sbatch", ":") // the login looks for it
+	f.Command(t, "squeue", "echo 'JOBID|STATE|REASON|START_TIME|NAME'")
 	l := f.Open(t)
 	defer l.Close()
 
 	for i, state := range []string{"PENDING", "RUNNING", "PENDING", "RUNNING"} {
-		f.Command(t, "squeue", "echo '7|"+state+"|None|N/A|x'")
+		f.Command(t, "squeue", "echo 'JOBID|STATE|REASON|START_TIME|NAME'; echo '7|"+state+"|None|N/A|x'")
 		if _, err := l.(gat.Finder).Find(t.Context(), "x", time.Now()); err != nil { // waits for a new listing
 			t.Fatal(err)
 		}
