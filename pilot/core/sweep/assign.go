@@ -19,7 +19,7 @@ const (
 	tickPause     = 50 * time.Millisecond  // longest delay between a change and the next Tick
 	trialTime     = time.Minute            // a host without failures for this long may prefetch tasks
 	paidPrefetch  = time.Minute            // a rented host prefetches only the work that bridges a change of the primary
-	maxRetryWait  = time.Minute            // see [Dispatcher.avoids]
+	maxRetryWait  = time.Minute            // how long a retry waits for another host while its own has an idle slot
 	maxCollecting = 64                     // limit on result bundles that are downloaded concurrently
 	maxGathers    = 64                     // a pilot with this many undelivered result bundles gets no more tasks
 
@@ -259,7 +259,7 @@ func (d *Dispatcher) mayTake(now time.Duration, p *pilot, i uint32) bool {
 	if !d.tasks[i].again {
 		return !p.isolating()
 	}
-	if !d.Deaths.allows(p, i) || d.avoids(p, i) {
+	if !d.Deaths.allows(p, i) || d.avoids(p, i) && !d.hasWaitedEnough(now, p, i) {
 		return false
 	}
 
@@ -276,10 +276,11 @@ func (d *Dispatcher) mayTake(now time.Duration, p *pilot, i uint32) bool {
 // avoids reports whether task i has failed, and another host than that of p should run it.
 func (d *Dispatcher) avoids(p *pilot, i uint32) bool {
 	h := p.host.Host
+	wasKilled := d.Deaths.suspects[i] != nil || d.tasks[i].vanished
 	switch {
 	case !d.judge.Avoids(h, i):
 		return false
-	case d.Deaths.suspects[i] != nil && !d.Hosts.paused(p): // see [Deaths.needsOtherHost] for repeated deaths
+	case wasKilled && !d.Hosts.paused(p): // see [Deaths.needsOtherHost] for repeated deaths
 		return false
 	case !h.Proven() || h.Suspicious() || h.Untrusted():
 		return true
@@ -290,6 +291,19 @@ func (d *Dispatcher) avoids(p *pilot, i uint32) bool {
 	// A healthy host does not stay idle while the others would need long for the retries.
 	rounds := max(2, int(maxRetryWait/max(d.took, time.Millisecond)))
 	return d.again.n <= rounds*d.judge.ReferenceWorkers(h)
+}
+
+// hasWaitedEnough reports whether an idle slot of p should take task i, although the task would prefer another host.
+func (d *Dispatcher) hasWaitedEnough(now time.Duration, p *pilot, i uint32) bool {
+	isIdle := p.load() < p.slots && d.wait.n == 0
+	needsOtherHost := d.Hosts.paused(p) || p.host.Untrusted() || d.judge.Compares(i)
+	if !isIdle || needsOtherHost {
+		return false
+	}
+
+	due := time.Duration(d.tasks[i].since)*time.Second + maxRetryWait
+	d.wakeAt(now, due)
+	return now >= due
 }
 
 // lastsElsewhere reports whether another site than that of p has a pilot with more time than task i has had.

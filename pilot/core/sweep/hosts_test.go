@@ -81,6 +81,62 @@ func TestRetryMovesToAnotherHost(t *testing.T) {
 	w.want(0, 110)
 }
 
+// A retry prefers another host, but does not wait long for a busy one while its own host has an idle slot.
+func TestRetryTakesIdleSlot(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 6, Retries: 1})
+	w.took = func(m *machine, _ uint32) time.Duration {
+		if m.host == "b" {
+			return 10 * time.Hour
+		}
+		return 10 * time.Minute
+	}
+	attemptsOnA := 0
+	w.exit = func(m *machine, _, _ uint32) wire.Exit {
+		if m.host == "a" {
+			attemptsOnA++
+		}
+		if m.host == "a" && attemptsOnA == 2 {
+			return wire.Exit{Reason: wire.ExitProgram, Code: 1}
+		}
+		return succeeds
+	}
+
+	w.add("a", 1)
+	w.add("b", 1)
+	w.run(24 * time.Hour)
+	w.want(0, 7)
+	if w.now > 11*time.Hour {
+		t.Errorf("the sweep took %v, want 10h", w.now)
+	}
+}
+
+// The guard of a long task is killed once. The task starts again in the idle slot, and does not wait for the other host.
+func TestVanishedTaskTakesIdleSlot(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 2})
+	vanished := false
+	w.took = func(m *machine, _ uint32) time.Duration {
+		if m.host == "a" && !vanished {
+			return time.Minute
+		}
+		return 20 * time.Minute
+	}
+	w.exit = func(m *machine, _, _ uint32) wire.Exit {
+		if m.host == "a" && !vanished {
+			vanished = true
+			return wire.Exit{Reason: wire.ExitLost}
+		}
+		return succeeds
+	}
+
+	w.add("a", 1)
+	w.add("b", 1)
+	w.run(time.Hour)
+	w.want(0, 3)
+	if w.now > 22*time.Minute {
+		t.Errorf("the sweep took %v, want about 21m", w.now)
+	}
+}
+
 // Failures of the tasks themselves cost few extra attempts, and no host.
 func TestTasksAtFault(t *testing.T) {
 	for name, c := range map[string]struct {

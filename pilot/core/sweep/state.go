@@ -83,6 +83,7 @@ type task struct {
 	saved     bool // an attempt has reported a checkpoint
 	sample    sampleKind
 	recalled  bool
+	vanished  bool            // the process of the last attempt vanished, and no earlier attempt was lost
 	lost      bool            // the task's pilot was lost before it answered
 	reason    wire.ExitReason // why the task ended
 	losses    uint8
