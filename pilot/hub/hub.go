@@ -277,6 +277,7 @@ func (h *Hub) Terminated() {
 // Failures are logged, and the error is always nil.
 func (h *Hub) Close() error {
 	h.stop()
+	h.grower.saving.Wait()
 	if h.agent.Left().Code == wire.ReasonLeaseOver {
 		h.grower.cancelAll()
 		h.listeners.removePublished()
