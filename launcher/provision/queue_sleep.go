@@ -86,7 +86,7 @@ func (d *queueDriver) catchUp(ctx context.Context) {
 				l.estimateSleep()
 				l.queue.Resume(time.Now())
 				if l.growth.order.Seq == 0 { // no hub cancels jobs
-					l.queue.Ends.Watch(true)
+					l.queue.Ends.Watch(time.Now(), true)
 				}
 			}
 		})

@@ -97,6 +97,9 @@ func (j job) status(id gat.JobID) (gat.JobStatus, error) {
 		}
 	case gat.Failed:
 		st.State, st.Reason = j.failure()
+		if j.has("BESTEFFORT_KILL") {
+			st.Eviction = gat.Preempted
+		}
 	}
 	return st, nil
 }
@@ -113,18 +116,20 @@ func exitStatus(wait json.Number) int {
 	return n >> 8 & 0xff
 }
 
+// has reports whether the job has an event of the given type.
+func (j job) has(kind string) bool {
+	return slices.ContainsFunc(j.Events, func(e event) bool { return e.Type == kind })
+}
+
 // failure returns the final state and the reason of a job in OAR's state Error. OAR itself requests the
 // deletion of a job that it ends, so only the other events show whether a person cancelled the job.
 func (j job) failure() (gat.State, string) {
-	has := func(kind string) bool {
-		return slices.ContainsFunc(j.Events, func(e event) bool { return e.Type == kind })
-	}
 	switch {
-	case has("WALLTIME"):
+	case j.has("WALLTIME"):
 		return gat.Failed, "the job reached its wall time"
-	case has("BESTEFFORT_KILL"):
+	case j.has("BESTEFFORT_KILL"):
 		return gat.Failed, "the best-effort job was preempted"
-	case has("FRAG_JOB_REQUEST"):
+	case j.has("FRAG_JOB_REQUEST"):
 		return gat.Cancelled, ""
 	case len(j.Events) > 0:
 		return gat.Failed, fmt.Sprintf("%.200q", j.Events[0].Type+": "+j.Events[0].Description)

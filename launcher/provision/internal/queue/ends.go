@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,9 +28,11 @@ type Ends struct {
 	origin time.Time // the zero of the pace's clock
 	worked bool      // the site has made progress, or has had a pilot for [pace.ProvenLife]
 
-	revoked      int         // ordinary pilots whose jobs a person has cancelled
-	revokedCores int         // the cores of all such pilots, including small ones
+	maxPilots    int         // the ordinary pilots that remained when a person last cancelled one; math.MaxInt before that
+	revokedCores int         // the cores of all pilots whose jobs a person has cancelled, including small ones
 	unreported   []gat.JobID // see [Actions].Revoked
+
+	requeued []JobLoss // see [Ends.rerun]
 }
 
 // A loss is the state of a job that has lost a pilot.
@@ -137,12 +140,28 @@ func (e *Ends) updated(j *job, st gat.JobStatus) {
 	}
 }
 
+// rerun handles a new pilot of a job. If the job has lost one, the scheduler has requeued it, perhaps between two polls.
+func (e *Ends) rerun(j *job) {
+	if len(j.lost) > 0 && j.pilots == 1 {
+		status := e.q.Status(j.id)
+		status.Eviction = cmp.Or(j.eviction, gat.Requeued)
+		e.requeued = append(e.requeued, JobLoss{status, j.lost})
+		j.lost = nil
+	}
+	j.loss.unexplained, j.eviction = false, 0
+}
+
 // explain acts on the scheduler's reasons for lost pilots. The function due is that of [Queue.Next].
 func (e *Ends) explain(now time.Time, d *Actions, due func(time.Time) bool) {
 	q := e.q
 	d.Revoked, e.unreported = e.unreported, nil
+	d.Losses, e.requeued = e.requeued, nil
 
 	for _, j := range q.order {
+		if j.unwatched && !j.watchAt.IsZero() && due(j.watchAt) {
+			j.unwatched, j.watchAt = j.state.Final(), time.Time{}
+		}
+
 		hasEnded := j.state.Final() || j.eviction != 0
 		if j.loss.unexplained {
 			isMoot := j.cancelled || j.outdated
@@ -211,7 +230,8 @@ func (e *Ends) revoke(j *job) {
 	if j.small {
 		e.revokedCores += q.Small.terms.Cores
 	} else {
-		e.revoked += j.pilots
+		remaining := q.staying() + q.pendingPilots() + e.unexplained(false) + q.submitting
+		e.maxPilots = max(0, min(q.target()-j.pilots, remaining))
 		e.revokedCores += j.pilots * max(1, q.lim.Cores)
 	}
 
@@ -228,16 +248,19 @@ func (e *Ends) revoke(j *job) {
 // counts as a person's only if the caller passes the job to [Ends.Revoke].
 func (e *Ends) Unwatch() {
 	for _, j := range e.q.order {
-		j.unwatched = true
+		j.unwatched, j.watchAt = true, time.Time{}
 	}
 }
 
-// Watch undoes [Ends.Unwatch] for the jobs with connected pilots, and for all unfinished ones if all is set. The caller must
-// have dropped the jobs that the hub has cancelled.
-func (e *Ends) Watch(all bool) {
+// Watch undoes [Ends.Unwatch] for the jobs with connected pilots, and for all unfinished ones if all is set. The other jobs
+// follow if the next polls find them unfinished. The caller must have dropped the jobs that the hub has cancelled.
+func (e *Ends) Watch(now time.Time, all bool) {
 	for _, j := range e.q.order {
-		if len(j.up) > 0 || (all && !j.state.Final()) {
+		switch {
+		case len(j.up) > 0, all && !j.state.Final():
 			j.unwatched = false
+		case j.unwatched && j.watchAt.IsZero():
+			j.watchAt = now.Add(e.q.lim.Reason)
 		}
 	}
 }

@@ -96,6 +96,29 @@ func TestCancelledJobIsNotReplaced(t *testing.T) {
 	}
 }
 
+// The site has fewer jobs than it wants, because of a limit. A cancellation does not make room for the next job.
+func TestCancellationFreesNoPlace(t *testing.T) {
+	x := beginAsking(t, 20)
+	x.next()
+	ids := []gat.JobID{"a", "b", "c"}
+	x.Submitted(x.now, ids, 1)
+	x.setStatus(gat.Cancelled, "", ids[0])
+	if d := x.pass(time.Hour).next(); d.Submit > 0 || x.Wanted() != 2 {
+		t.Errorf("%d pilots are submitted and %d are wanted; want 0 and 2", d.Submit, x.Wanted())
+	}
+}
+
+// A job that was still queued long after a takeover cannot have been cancelled by the previous hub.
+func TestCancellationCountsAfterTakeover(t *testing.T) {
+	x := beginAsking(t, 2)
+	ids := x.submit(2)
+	x.Ends.Unwatch()
+	x.Ends.Watch(x.now, false)
+	x.pass(10 * time.Minute).next()
+	x.setStatus(gat.Cancelled, "", ids[0])
+	x.want(queue.Actions{Revoked: ids[:1]})
+}
+
 func TestOwnCancellationsDoNotCount(t *testing.T) {
 	x := beginAsking(t, 3)
 	ids := x.submit(3)

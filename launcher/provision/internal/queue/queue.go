@@ -113,6 +113,7 @@ type job struct {
 	leftAt    time.Time     // when the last pilot left
 	loss      loss
 	submitted time.Time
+	watchAt   time.Time // when the job ceases to be unwatched; zero if that is not planned
 
 	oversized bool // the job has been reported in Actions.Oversized
 	cancelled bool // the launcher or the hub has cancelled the job
@@ -140,7 +141,7 @@ type pilot struct {
 // New returns an empty queue.
 func New(l Limits) *Queue {
 	q := &Queue{lim: l, jobs: make(map[gat.JobID]*job), maxWaiting: math.MaxInt}
-	q.Small.q, q.Ends.q = q, q
+	q.Small.q, q.Ends.q, q.Ends.maxPilots = q, q, math.MaxInt
 	return q
 }
 
@@ -369,7 +370,7 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 	j.up[node] = pilot{reportedJob: id, cores: cores, offered: offered, since: now}
 	j.joined = min(j.joined+1, j.pilots)
 	j.failed, j.unwatched = false, false
-	j.loss.unexplained, j.eviction = false, 0 // the scheduler has rerun the job
+	q.Ends.rerun(j)
 	q.connected, q.lastErr = true, nil
 	return again
 }
@@ -561,7 +562,7 @@ func (q *Queue) shortfall() int {
 }
 
 // target returns the number of ordinary pilots that the site should have.
-func (q *Queue) target() int { return max(0, q.lim.Pilots-q.Ends.revoked) }
+func (q *Queue) target() int { return min(q.lim.Pilots, q.Ends.maxPilots) }
 
 // MayGrow reports whether more pilots may still connect.
 func (q *Queue) MayGrow() bool {

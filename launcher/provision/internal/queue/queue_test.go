@@ -309,7 +309,8 @@ func TestRequeue(t *testing.T) {
 	x.Down(x.now, node(1), queue.Lost)
 	more := x.submit(1)
 	x.Up(x.now, ids[1], node(7), 1)
-	x.want(queue.Actions{Cancel: more})
+	requeued := gat.JobStatus{ID: ids[1], State: gat.Queued, Exit: -1, Eviction: gat.Requeued}
+	x.want(queue.Actions{Cancel: more, Losses: []queue.JobLoss{{JobStatus: requeued, Pilots: []wire.NodeID{node(1)}}}})
 	x.Down(x.now, node(7), queue.Restarted) // the job is rerun again before the pilot's exit is noticed
 	x.want(queue.Actions{})
 }
