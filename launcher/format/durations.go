@@ -104,3 +104,6 @@ func FormatDuration(d time.Duration) string {
 	}
 	return b.String()
 }
+
+// Deadline returns a time with its day of the week, as in "Mon 09:15".
+func Deadline(t time.Time) string { return t.Format("Mon 15:04") }

@@ -163,7 +163,7 @@ func (l *login) reportDetached(err error, since time.Time) {
 		// Put the zorilla attach command in the message and not in a hint, so that one-line views such as
 		// "zorilla ps" show it too.
 		text := fmt.Sprintf("the site needs a new login, and \"zorilla attach %s\" brings it back; its workers continue until %s",
-			l.session, deadlineText(since.Add(l.lease)))
+			l.session, format.Deadline(since.Add(l.lease)))
 		failures = hint.Failures{{Text: text}}
 	}
 

@@ -238,7 +238,7 @@ func (t *jobTable) Event(e core.Event) {
 	case core.GangWaits:
 		pass(e.Job, func(j *jobRun) { j.pilots.awaited() })
 	case core.WorkersLinger:
-		pass(e.Job, func(j *jobRun) { j.pilots.lingering(e.Count) })
+		pass(e.Job, func(j *jobRun) { j.pilots.lingering(e) })
 	case core.SiteCovered:
 		pass(e.Job, func(j *jobRun) { j.readiness.covered(e) })
 	case core.WorkerChanged:

@@ -1,16 +1,20 @@
 package runner
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // pilotNotices tells the user how pilots treat a job, and what the job's primary decides about them. Only the event loop
@@ -72,9 +76,18 @@ func (p *pilotNotices) awaited() {
 		format.FormatDuration(p.lease))})
 }
 
-// lingering tells the user that a job which is being stopped waits for some workers to exit.
-func (p *pilotNotices) lingering(count int) {
-	text := fmt.Sprintf("waiting for %d %s to exit; SIGKILL follows %v after SIGTERM", count, format.Plural(count, "worker"), wire.GracePeriod)
+// lingering tells the user that a job which is being stopped waits for some workers to exit, or for silent pilots.
+func (p *pilotNotices) lingering(e core.WorkersLinger) {
+	text := fmt.Sprintf("waiting for %d %s to exit; SIGKILL follows %v after SIGTERM", e.Count, format.Plural(e.Count, "worker"), wire.GracePeriod)
+	if len(e.Silent) > 0 {
+		var hosts []string
+		for _, pilot := range e.Silent {
+			hosts = append(hosts, cmp.Or(pilot.Name, "an unknown host"))
+		}
+		slices.Sort(hosts)
+		text = fmt.Sprintf("waiting up to %s for an answer from %s", format.FormatDuration(job.StopTimeout), shortlist.Of(slices.Compact(hosts), 5))
+	}
+
 	if p.run != "" {
 		text = hint.Add(text, "to kill now and discard the files of unfinished work, run zorilla cancel --now "+p.run)
 	}

@@ -102,10 +102,12 @@ type SweepNotice struct {
 	Reason wire.Reason
 }
 
-// WorkersLinger reports that a job which is being stopped waits for workers that are using their grace period.
+// WorkersLinger reports that a job which is being stopped waits for workers that are using their grace period, or for
+// pilots that do not answer.
 type WorkersLinger struct {
-	Job   wire.JobID
-	Count int
+	Job    wire.JobID
+	Count  int
+	Silent []wire.Peer
 }
 
 // JobEnded is the last event of a job.

@@ -371,9 +371,13 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 		js.out.emit(GangWaits{p.id})
 		jx.Outvoted = false
 	}
-	if jx.Lingering > 0 {
-		js.out.emit(WorkersLinger{p.id, jx.Lingering})
-		jx.Lingering = 0
+	if jx.Lingering > 0 || len(jx.Unheard) > 0 {
+		e := WorkersLinger{Job: p.id, Count: jx.Lingering}
+		for _, id := range jx.Unheard {
+			e.Silent = append(e.Silent, js.overlay.Describe(id))
+		}
+		js.out.emit(e)
+		jx.Lingering, jx.Unheard = 0, nil
 	}
 
 	for _, d := range jx.Done {

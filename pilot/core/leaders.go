@@ -56,8 +56,12 @@ func (ss *slots) changePrimary(ad *wire.Advert) {
 	}
 
 	for _, s := range ss.interests {
-		if s.job == ad.Job {
-			s.tried, s.settled = 0, 0 // the new primary numbers its own adverts
+		if s.job != ad.Job {
+			continue
+		}
+		s.tried, s.settled = 0, 0 // the new primary numbers its own adverts
+		if s.byManager {          // it may have refused the pilot only because it lacked the job's files
+			s.refusedUntil = 0
 		}
 	}
 }

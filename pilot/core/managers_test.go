@@ -289,3 +289,18 @@ func TestManagerPosesAsLauncher(t *testing.T) {
 		t.Error("the manager may read results")
 	}
 }
+
+// A manager that lacks the job's files refuses a pilot for long. The launcher can use that pilot at once.
+func TestRefusalOfManagerDoesNotBindLauncher(t *testing.T) {
+	a, now := session.join(t, pilotA, hubH, launcher), 2*time.Second
+	a.Receive(now, hubH.ID, advertOf(hubH, "J", mandateFor(hubH, launcher, program, 60)))
+	a.Receive(now, hubH.ID, &wire.Refuse{Job: jobID("J"), Epoch: 1, Seq: 1, Backoff: time.Hour})
+	if to := claims(a.Ready()); !slices.Equal(to, []wire.NodeID{hubH.ID}) {
+		t.Fatalf("the pilot sent claims to %v, want the manager", to)
+	}
+
+	a.Receive(now+time.Second, hubH.ID, beatOf(launcher, nil))
+	if to := claims(a.Ready()); !slices.Equal(to, []wire.NodeID{launcher.ID}) {
+		t.Errorf("the pilot sent claims to %v, want the launcher", to)
+	}
+}

@@ -54,7 +54,8 @@ func (n *Node) Evict(now time.Duration, id wire.JobID, reason wire.Reason) {
 		}
 	}
 
-	js.slots.interest(id).refusedUntil = now + wire.MaxTime
+	s := js.slots.interest(id)
+	s.refusedUntil, s.byManager = now+wire.MaxTime, false
 	if c.Evict(now, reason, js.out.jobEffects()) >= evictGrace {
 		c.Close(now, wire.ExitKilled, js.out.jobEffects())
 	}

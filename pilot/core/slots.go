@@ -35,6 +35,7 @@ type interest struct {
 	tried        uint64        // Seq of the job's last advert that the pilot has handled
 	retryAt      time.Duration // when to claim slots again for the same advert; 0 means never
 	refusedUntil time.Duration
+	byManager    bool        // a manager has set refusedUntil
 	final        wire.Reason // why the job will never use this pilot again; see [wire.Refuse]
 	backoff      time.Duration
 	borrowAt     time.Duration // when the job may use slots that other users of the host occupy; 0 unless it waits for them
@@ -243,7 +244,7 @@ func (ss *slots) refuse(now time.Duration, from wire.NodeID, m *wire.Refuse) {
 
 	s := ss.interest(m.Job)
 	s.backoff = claimEvery
-	s.refusedUntil = now + max(m.Backoff, claimEvery)
+	s.refusedUntil, s.byManager = now+max(m.Backoff, claimEvery), c.Mandate != nil
 	ss.retry(m.Job)
 }
 

@@ -68,6 +68,28 @@ func (n *Node) Dispatcher(id wire.JobID) *sweep.Dispatcher {
 	return nil
 }
 
+// StalledTasks returns the tasks of a sweep that a silent node may be running, once no other task waits. It also returns
+// about when the last silent pilot is given up, or 0 if this node knows of none.
+func (n *Node) StalledTasks(now time.Duration, id wire.JobID) (tasks []uint32, until time.Duration) {
+	if d := n.Dispatcher(id); d != nil {
+		tasks = d.Stalled()
+	}
+	if len(tasks) == 0 {
+		return nil, 0
+	}
+
+	sites := make(map[string]bool)
+	for _, pilot := range n.overlay.SilentPilots() {
+		sites[n.Describe(pilot).Site] = true
+	}
+	for site := range sites {
+		for _, s := range n.Silences(now, site) {
+			until = max(until, s.Until)
+		}
+	}
+	return tasks, until
+}
+
 // Describe returns the known information about another node.
 func (n *Node) Describe(id wire.NodeID) wire.Peer { return n.overlay.Describe(id) }
 

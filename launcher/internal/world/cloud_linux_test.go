@@ -13,7 +13,7 @@ import (
 
 // Four instances start while a cluster is full. When its two nodes become free, two instances end, and no task is lost.
 func TestBurst(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		das, sky := w.Cluster("das", 2), w.Cloud("sky", 200*iaas.Dollar, "after = '20s'")
 		go das.Occupy(90 * second)
 		sweep := w.Start(world.Job{Tasks: 24, AtOnce: 4, Takes: 30 * second})

@@ -206,7 +206,7 @@ func TestInterruptLeavesNoCheckpoint(t *testing.T) {
 
 // A run that is stopped in contact with its site leaves nothing to attach.
 func TestInterruptLeavesNoResults(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		sweep := w.Start(world.Job{Tasks: 4, Takes: 20 * second})
 		sweep.AwaitFinishes(2)

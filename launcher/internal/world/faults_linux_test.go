@@ -15,20 +15,20 @@ import (
 // noHub is the line of the sites file with which the launcher reaches each pilot through a login.
 const noHub = "hub = 'none'"
 
-// runLong is like run, for a story that go test -short skips.
+// runLong is like [world.Run], for a story that go test -short skips.
 func runLong(t *testing.T, story func(*world.World)) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("a few stories suffice in short mode")
 	}
-	run(t, story)
+	world.Run(t, story)
 }
 
-// runCostly is like run, for a story that needs several seconds of processor time. Only .ci/run plays it.
+// runCostly is like [world.Run], for a story that needs several seconds of processor time. Only .ci/run plays it.
 func runCostly(t *testing.T, story func(*world.World)) {
 	t.Helper()
 	skipUnlessLong(t)
-	run(t, story)
+	world.Run(t, story)
 }
 
 func skipUnlessLong(t *testing.T) {
@@ -118,7 +118,7 @@ func TestOutageOfOnlySite(t *testing.T) {
 
 // A run that is aborted while a site is offline ends soon. It cleans the other site, and the first cleans itself.
 func TestAbortedWhileUnreachable(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		solo, lab := w.Host("solo", 1), w.Hosts("lab", 1)
 		job := w.Start(world.Job{Workers: 2, Takes: time.Hour, Lease: 2 * minute})
 		job.AwaitStarts(2)
@@ -228,7 +228,7 @@ func TestScratchWiped(t *testing.T) {
 
 // The run retries after faults during the start of a site, as it does after later ones.
 func TestRetriesWhileSiteStarts(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		lab := w.Host("lab", 1)
 		lab.Head.BreakNextUpload()
 		lab.Head.KillNextAgent()

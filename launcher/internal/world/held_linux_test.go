@@ -171,7 +171,7 @@ func TestAttachAfterFailedSync(t *testing.T) {
 	}
 	for name, job := range jobs {
 		t.Run(name, func(t *testing.T) {
-			run(t, func(w *world.World) {
+			world.Run(t, func(w *world.World) {
 				w.Hosts("lab", 1)
 				job.Takes = 20 * second
 				l := w.Start(job)

@@ -232,6 +232,7 @@ func (u *user) act(e Event) {
 func (u *user) resume(afterGC bool) {
 	w, run := u.w, u.run
 	u.endSession()
+	w.expect("the output directory", maxDuration, func() bool { return !run.isHidden }) // attach would refuse to start
 	if afterGC {
 		w.GC()
 	}

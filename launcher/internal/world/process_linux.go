@@ -44,7 +44,7 @@ type Process struct {
 	paused         int // the number of faults that stop the process
 	programsPaused int // the number of faults that stop its workers
 	killed         bool
-	killedInPause  bool // the process or its site's hub was paused when the process was killed
+	seemsSilent    time.Time // if it was killed while it or its hub was paused: when the hub's timeout began
 	exited         bool
 	status         int
 	sleep          sleepRecord
@@ -225,7 +225,9 @@ func (p *Process) kill(by cause, hit reach) {
 		wasAlive = p.alive()
 		if wasAlive {
 			p.killed = true
-			p.killedInPause = p.paused > 0 || p.hubIsPaused()
+			if p.paused > 0 || p.hubIsPaused() {
+				p.seemsSilent = time.Now()
+			}
 			p.doom(by)
 		}
 	})

@@ -53,8 +53,6 @@ type attempt struct {
 	synced     bool      // its result has been synced in the output directory
 	released   bool      // its result may disappear, or its loss has been reported
 
-	endedAtNight bool // its site had no launcher when it ended
-
 }
 
 func (a *attempt) site() *Site { return a.pilot.machine.site }

@@ -27,7 +27,7 @@ func (w *World) checkProgress() {
 			for _, l := range w.runs {
 				if l.extendStall(s) {
 					text := "%s has left a slot idle for %v while work of job%d waited, although it was said to be able to continue"
-					breaches = append(breaches, newBreach(Continues, l.circumstanceOfStall(s), text, s.Name, stallLimit, l.index))
+					breaches = append(breaches, newBreach(Continues, text, s.Name, stallLimit, l.index))
 				}
 			}
 		}
@@ -159,7 +159,12 @@ func (s *Site) isInDoubt() bool {
 		}
 		lostPower := p.machine.down && !p.doomed.IsZero()
 		isKilledHub := p.role == wire.RoleHub && p.killed
-		return (lostPower || isKilledHub) && time.Since(p.ended) < s.silenceLimit()
+		if lostPower || isKilledHub {
+			return time.Since(p.ended) < s.silenceLimit()
+		}
+
+		// A link that closes during a pause is no evidence of a death, and without a scheduler the hub has nobody to ask.
+		return s.queue == nil && time.Since(p.seemsSilent) < s.silenceLimit()
 	})
 }
 
@@ -218,26 +223,4 @@ func (p *Process) programs() (n int) {
 		}
 	}
 	return n
-}
-
-// circumstanceOfStall returns the accident that preceded a stall. The caller holds w.mu.
-func (l *Launch) circumstanceOfStall(s *Site) Circumstance {
-	awaitsReplacement := func(a *attempt) bool {
-		wasKilledAtNight := a.pilot.killed && !a.finished && a.endedAtNight
-		isReplacement := func(p *Process) bool { return p.started.After(a.ended) }
-		return wasKilledAtNight && !a.superseded && slices.ContainsFunc(s.alive(wire.RolePilot), isReplacement)
-	}
-
-	diedInPause := func(a *attempt) bool {
-		awaitsRetry := !a.finished && !a.superseded
-		return awaitsRetry && a.pilot.killedInPause && a.site() == s
-	}
-
-	switch {
-	case s.queue == nil && slices.ContainsFunc(l.attempts(), awaitsReplacement):
-		return PilotWasReplaced
-	case slices.ContainsFunc(l.attempts(), diedInPause):
-		return PilotDiedInPause
-	}
-	return ""
 }

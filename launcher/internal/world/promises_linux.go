@@ -47,41 +47,21 @@ const (
 	Expectation Promise = "expectation"
 )
 
-// A Circumstance is an accident that preceded a breach, according to the world's own record. It excuses nothing, but
-// tells a known failure from a new one.
-type Circumstance string
-
-// The circumstances.
-const (
-	PilotWasReplaced   Circumstance = "a launcher replaced a killed pilot of a host after an absence"
-	PilotDiedInPause   Circumstance = "the waiting work has lost its pilot while that or its hub was paused"
-	PilotCouldNotClean Circumstance = "the files are on a compute node that has failed, or whose pilot was killed"
-)
-
 // A Breach is a broken promise.
 type Breach struct {
 	Promise Promise
-	After   Circumstance // empty if the world knows of none
 	Text    string
 }
 
-func newBreach(p Promise, after Circumstance, format string, args ...any) Breach {
-	return Breach{p, after, fmt.Sprintf(format, args...)}
+func newBreach(p Promise, format string, args ...any) Breach {
+	return Breach{p, fmt.Sprintf(format, args...)}
 }
 
-func (b Breach) String() string {
-	text := fmt.Sprintf("broken promise (%s): %s", b.Promise, b.Text)
-	if b.After != "" {
-		text += fmt.Sprintf(" (%s)", b.After)
-	}
-	return text
-}
+func (b Breach) String() string { return fmt.Sprintf("broken promise (%s): %s", b.Promise, b.Text) }
 
 // breach records a broken promise. The caller must not hold w.mu.
-func (w *World) breach(p Promise, format string, args ...any) { w.breachAfter(p, "", format, args...) }
-
-func (w *World) breachAfter(p Promise, after Circumstance, format string, args ...any) {
-	w.record(newBreach(p, after, format, args...))
+func (w *World) breach(p Promise, format string, args ...any) {
+	w.record(newBreach(p, format, args...))
 }
 
 func (w *World) record(b Breach) {
@@ -283,10 +263,7 @@ func (w *World) lostHubSince(s *Site, t time.Time) bool {
 }
 
 func (w *World) noteEnd(a *attempt, finished bool) {
-	w.update(func() {
-		a.ended, a.finished = time.Now(), finished
-		a.endedAtNight = a.site().noLauncher.holds()
-	})
+	w.update(func() { a.ended, a.finished = time.Now(), finished })
 	if finished {
 		w.Logf("%s finishes", a)
 	} else {
@@ -467,25 +444,9 @@ func (w *World) checkClean(run string) {
 		var site *Site
 		w.locked(func() { site = w.sites[slices.IndexFunc(w.sites, func(s *Site) bool { return s.Name == claim.Site })] })
 		if left := site.leftovers(wire.SessionID(run), claim.Unconfirmed); len(left) > 0 {
-			w.breachAfter(Clean, site.circumstanceOfLeftovers(left), "the receipt says that nothing is left at %s, which has %s", site.Name, strings.Join(left, ", "))
+			w.breach(Clean, "the receipt says that nothing is left at %s, which has %s", site.Name, strings.Join(left, ", "))
 		}
 	}
-}
-
-// circumstanceOfLeftovers returns the accident that explains all the given results of [Site.leftovers].
-func (s *Site) circumstanceOfLeftovers(left []string) (after Circumstance) {
-	s.w.locked(func() {
-		hadAccident := func(m *Machine) bool {
-			return m.down || slices.ContainsFunc(s.w.processes, func(p *Process) bool { return p.machine == m && p.killed })
-		}
-		isUnexplained := func(item string) bool {
-			return !slices.ContainsFunc(s.Nodes, func(m *Machine) bool { return hadAccident(m) && strings.HasSuffix(item, " on "+m.Name) })
-		}
-		if s.queue != nil && !slices.ContainsFunc(left, isUnexplained) {
-			after = PilotCouldNotClean
-		}
-	})
-	return after
 }
 
 // leftovers describes the files, processes, batch jobs and instances that a session has at the site. It ignores

@@ -11,18 +11,18 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// requireBreach plays a scenario, and requires that it breaks each of the promises without a known circumstance.
+// requireBreach plays a scenario, and requires that it breaks each of the promises.
 func requireBreach(t *testing.T, promises []Promise, scenario func(*World)) {
 	t.Helper()
 	r := Try(t, scenario)
 	for _, p := range promises {
-		if !slices.ContainsFunc(r.Broken, func(b Breach) bool { return b.Promise == p && b.After == "" }) {
+		if !slices.ContainsFunc(r.Broken, func(b Breach) bool { return b.Promise == p }) {
 			t.Errorf("the promise %q was not reported as broken", p)
 		}
 	}
 }
 
-// The known failures show that some promises can break. For the others, these tests falsify the world.
+// These tests falsify the world, to show that its checks can fail.
 
 func TestChecksNoticeDamageAfterRun(t *testing.T) {
 	requireBreach(t, []Promise{Kept, Results, Clean}, func(w *World) {
@@ -59,6 +59,23 @@ func TestChecksNoticeCost(t *testing.T) {
 		run.AwaitStarts(1)
 		w.locked(func() { w.history.attempts[0].ended = time.Now() }) // the instance now seems to be idle
 		run.Succeeds()
+	})
+}
+
+func TestChecksNoticeIdleSlot(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a few stories suffice in short mode")
+	}
+	requireBreach(t, []Promise{Continues}, func(w *World) {
+		lab := w.Host("lab", 1)
+		run := w.Start(Job{Tasks: 2, Takes: stallLimit + 2*time.Minute})
+		run.AwaitReady(lab)
+
+		pilot := run.Pilot(1)
+		w.locked(func() { pilot.slots++ })
+		w.CloseLaptop(stallLimit + time.Minute)
+		run.Interrupt()
+		run.Wait()
 	})
 }
 

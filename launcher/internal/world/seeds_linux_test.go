@@ -3,9 +3,7 @@ package world_test
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"os"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -19,21 +17,16 @@ var promises = []world.Promise{
 	world.Continues, world.Completes, world.Clean, world.Cap, world.Idle,
 }
 
-// A tally counts the tested promises and the known failures of a set of scenarios. It is safe for concurrent use.
+// A tally counts the tested promises of a set of scenarios. It is safe for concurrent use.
 type tally struct {
 	mu        sync.Mutex
 	applies   map[world.Promise]int
 	protected map[world.Promise]int // among the scenarios to which the promise applies
-	known     map[string]int        // by story, the scenarios that have met a known failure
 }
 
-func (c *tally) add(s world.Scenario, r world.Report, known map[string]bool) {
+func (c *tally) add(s world.Scenario, r world.Report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for story := range known {
-		c.known[story]++
-	}
-
 	for _, p := range promises {
 		if s.Applies(p) {
 			c.applies[p]++
@@ -58,14 +51,11 @@ func (c *tally) report(t *testing.T) {
 			t.Errorf("the set hardly tests the promise %q", p)
 		}
 	}
-	for _, story := range slices.Sorted(maps.Keys(c.known)) {
-		t.Logf("%d scenarios have met the known failure of %s", c.known[story], story)
-	}
 }
 
 // playSet plays the scenario of each seed in a subtest that is named after the seed.
 func playSet(t *testing.T, first, last uint64, generate func(seed uint64) world.Scenario) {
-	c := &tally{applies: make(map[world.Promise]int), protected: make(map[world.Promise]int), known: make(map[string]int)}
+	c := &tally{applies: make(map[world.Promise]int), protected: make(map[world.Promise]int)}
 	t.Cleanup(func() { c.report(t) })
 
 	for seed := first; seed <= last; seed++ {
@@ -76,15 +66,10 @@ func playSet(t *testing.T, first, last uint64, generate func(seed uint64) world.
 				t.Logf("%d tasks ran twice because they started just as the launcher left", r.LastMinute)
 			}
 
-			known := make(map[string]bool)
 			for _, b := range r.Broken {
-				if k, ok := knownFailureOf(b); ok {
-					known[k.test] = true
-				} else {
-					t.Errorf("%v\n%v", s, b)
-				}
+				t.Errorf("%v\n%v", s, b)
 			}
-			c.add(s, r, known)
+			c.add(s, r)
 		})
 	}
 }

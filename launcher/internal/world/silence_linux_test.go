@@ -1,6 +1,8 @@
 package world_test
 
 import (
+	"regexp"
+	"slices"
 	"testing"
 	"time"
 
@@ -11,7 +13,7 @@ import (
 
 // A suspended batch job continues, as a plain one does. Neither the site's timeout nor the wall time advances meanwhile.
 func TestSuspendedJob(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		das := w.Cluster("das", 2, "walltime = '10m'")
 		job := w.Start(world.Job{Takes: 3 * minute})
 		job.AwaitStarts(1)
@@ -61,7 +63,7 @@ func TestSuspendedDuringBriefWake(t *testing.T) {
 
 // The login node kills the hub again and again, and the batch job continues.
 func TestReapedHub(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		job := w.Start(world.Job{Takes: 4 * minute})
 		job.AwaitStarts(1)
@@ -110,7 +112,7 @@ func TestStalledHubs(t *testing.T) {
 
 // A silent pilot is named within 30 seconds. After the site's timeout it is killed, and then replaced.
 func TestSilenceEnds(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		lab := w.Host("lab", 1)
 		job := w.Start(world.Job{Takes: 12 * minute})
 		job.AwaitStarts(1)
@@ -377,5 +379,44 @@ func TestHubsPilotIsSuspended(t *testing.T) {
 		das.Suspend(17 * minute)
 		sweep.Succeeds()
 		w.Require(sweep.Starts() == 2, "%d starts for one task and one preemption", sweep.Starts())
+	})
+}
+
+// hasNoted reports whether the user was given a note that matches a pattern.
+func hasNoted(l *world.Launch, pattern string) bool {
+	matches := func(n record.Noted) bool { return regexp.MustCompile(pattern).MatchString(n.Text) }
+	return slices.ContainsFunc(world.Events[record.Noted](l), matches)
+}
+
+// A host loses power. The run names the task that waits for node_timeout, and Ctrl-C names the host at once.
+func TestDeadHostIsNamed(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		w.Hosts("lab", 2)
+		sweep := w.Start(world.Job{Tasks: 2, Takes: minute})
+		sweep.AwaitStarts(2)
+
+		host := sweep.Pilot(1).Machine()
+		host.Crash()
+		w.Sleep(90 * second)
+		w.Require(hasNoted(sweep, `^waiting until \w+ \d\d:\d\d for task [12],`), "the stalled task was not named")
+
+		sweep.Interrupt()
+		w.Sleep(second)
+		w.Require(hasNoted(sweep, "for an answer from "+host.Name), "Ctrl-C did not name the dead host")
+		sweep.Wait()
+	})
+}
+
+// The hub gives a task to a pilot whose host then goes offline. The launcher wakes, and does not repeat that task.
+func TestSilentPilotKeepsTaskAfterWake(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 3)
+		sweep := w.Start(world.Job{Tasks: 13, Takes: 46 * second})
+		sweep.AwaitStarts(3)
+
+		time.AfterFunc(74*second, func() { lab.Nodes[0].Disconnect(5 * minute) })
+		w.Sleep(32 * second)
+		w.CloseLaptop(106 * second)
+		sweep.Succeeds()
 	})
 }

@@ -70,6 +70,13 @@ func (p *Process) pause(n int) {
 		p.sleep.pausedAt = time.Now()
 	}
 	p.paused += n
+
+	hubResumes := p.role == wire.RoleHub && p.paused == 0
+	for _, other := range p.w.processes {
+		if hubResumes && other.machine.site == p.machine.site && !other.seemsSilent.Before(p.sleep.pausedAt) {
+			other.seemsSilent = time.Now()
+		}
+	}
 }
 
 // awaitAwake waits until the process is not paused, and reports false if it ends first.

@@ -9,7 +9,7 @@ import (
 
 // A batch job is listed as running during its prolog, and is not cancelled for that.
 func TestSlowProlog(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		das := w.Cluster("das", 2)
 		das.SlowDown(world.Slowness{Prolog: 5 * minute})
 
@@ -44,7 +44,7 @@ func TestSlowLogins(t *testing.T) {
 
 // The receipt names the node that has lost its power, and no other.
 func TestReceiptNamesCrashedNode(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		das := w.Cluster("das", 2, "node_timeout = '10s'")
 		sweep := w.Start(world.Job{Tasks: 4, Takes: 20 * second})
 		sweep.AwaitStarts(2)

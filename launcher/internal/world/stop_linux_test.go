@@ -10,7 +10,7 @@ import (
 
 // A pilot reports short tasks in groups, so it always holds some finished results. A second Ctrl-C does not lose them.
 func TestSecondInterruptKeepsFinishedTasks(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		w.Host("solo", 1)
 		job := w.Start(world.Job{Tasks: 100, Takes: 900 * time.Millisecond})
 		job.AwaitFinishes(25)
@@ -25,7 +25,7 @@ func TestSecondInterruptKeepsFinishedTasks(t *testing.T) {
 
 // A program that exits on SIGTERM does not make a stop wait for the grace period.
 func TestStopIsPrompt(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		w.Host("solo", 2)
 		job := w.Start(world.Job{Tasks: 3, Takes: time.Hour})
 		job.AwaitStarts(2)

@@ -16,7 +16,7 @@ const (
 
 // Two sites work through a sweep while the laptop sleeps for five minutes.
 func TestLaptopSleeps(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		lab, das := w.Host("lab", 2), w.Cluster("das", 2)
 		sweep := w.Start(world.Job{Tasks: 40, Takes: 20 * second})
 		sweep.AwaitReady(lab, das)
@@ -71,7 +71,7 @@ func TestOfflineBeyondLease(t *testing.T) {
 
 // The lease counts from the loss of the connection, and not from the start of the session.
 func TestShortOutageOfOldSession(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		w.Host("lab", 2)
 		sweep := w.Start(world.Job{Tasks: 20, Takes: minute, Lease: 5 * minute})
 		w.Sleep(370 * second)
@@ -84,7 +84,7 @@ func TestShortOutageOfOldSession(t *testing.T) {
 // While the launcher is dead, the hub waits for a busy queue for longer than its own lease, and replaces the pilots at
 // their wall time. A plain gc leaves all that alone.
 func TestHubRunsSweepAlone(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		das := w.Cluster("das", 2, "walltime = '5m'")
 		go das.Occupy(12 * minute)
 		sweep := w.Start(world.Job{Tasks: 12, Takes: minute})
@@ -101,7 +101,7 @@ func TestHubRunsSweepAlone(t *testing.T) {
 
 // A worker continues from its checkpoint after its pilot was killed, and another launcher collects the results.
 func TestCheckpointAndAttach(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		lab := w.Hosts("lab", 2)
 		job := w.Start(world.Job{Workers: 2, Takes: 200 * second, Checkpoint: true})
 		job.AwaitReady(lab)
@@ -120,7 +120,7 @@ func TestCheckpointAndAttach(t *testing.T) {
 
 // An interrupted sweep continues from its checkpoints, and its results go to a directory at the site.
 func TestRerunWithOutputAtSite(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		w.Cluster("das", 2)
 		sweep := w.Start(world.Job{Tasks: 4, Takes: minute, Checkpoint: true, OutAt: "das"})
 		sweep.AwaitStarts(4)
@@ -136,7 +136,7 @@ func TestRerunWithOutputAtSite(t *testing.T) {
 
 // A cloud helps while the cluster is busy.
 func TestCloudHelps(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		das := w.Cluster("das", 2)
 		w.Cloud("sky", 20*iaas.Dollar)
 		go das.Occupy(time.Hour)
@@ -148,7 +148,7 @@ func TestCloudHelps(t *testing.T) {
 
 // A session runs a second job after a job of its pilots was preempted.
 func TestSessionSurvivesPreemption(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		das := w.Cluster("das", 2)
 		session := w.Up(2)
 		first := session.Start(world.Job{Tasks: 4, Takes: 30 * second})
@@ -164,7 +164,7 @@ func TestSessionSurvivesPreemption(t *testing.T) {
 
 // The task of a rerun starts while the laptop sleeps, and continues from the earlier run's checkpoint.
 func TestCheckpointWhileAway(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		sweep := w.Start(world.Job{Tasks: 1, Takes: 200 * second, Checkpoint: true})
 		sweep.AwaitStarts(1)
@@ -183,7 +183,7 @@ func TestCheckpointWhileAway(t *testing.T) {
 
 // A plain gc keeps a result that exists only on an instance, and attach collects it.
 func TestGCKeepsCloudResults(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		w.Cloud("sky", 20*iaas.Dollar)
 		job := w.Start(world.Job{Takes: minute})
 		job.AwaitStarts(1)
@@ -202,7 +202,7 @@ func TestGCKeepsCloudResults(t *testing.T) {
 
 // A new job fails if the only host of an idle session is unreachable. The session uses the host again when it returns.
 func TestIdleSessionWithUnreachableHost(t *testing.T) {
-	run(t, func(w *world.World) {
+	world.Run(t, func(w *world.World) {
 		lab := w.Host("lab", 1)
 		session := w.Up(1)
 		w.Sleep(15 * minute)

@@ -65,7 +65,7 @@ func (i *instance) announceDeadline() {
 	s.locked(func(time.Time) { s.deadline = end })
 
 	text := fmt.Sprintf("if this machine goes offline, be back before %s: instance %s runs until then for up to %v an hour, and the results and checkpoints that it holds are then lost",
-		end.Format("Mon 15:04"), i.ID, i.order.Hourly())
+		format.Deadline(end), i.ID, i.order.Hourly())
 	text = hint.Add(text, s.lifetimeHint())
 	s.note("%s", hint.Add(text, "if this command is killed, "+s.endingHint()))
 }
@@ -105,7 +105,7 @@ func (renter *Renter) warnOfExposure() {
 	e := saved.Plan.Exposure(time.Now())
 	if e.Instances > 0 {
 		text := fmt.Sprintf("the run leaves up to %d %s running, for %v an hour and until %s at the latest; it costs at most %v at this site",
-			e.Instances, format.Plural(e.Instances, "instance"), e.Hourly, e.Until.Local().Format("Mon 15:04"), e.Total)
+			e.Instances, format.Plural(e.Instances, "instance"), e.Hourly, format.Deadline(e.Until.Local()), e.Total)
 		renter.warn(hint.Add(text, renter.endingHint()))
 	}
 }

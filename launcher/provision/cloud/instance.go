@@ -253,7 +253,7 @@ func (i *instance) announce(address string) {
 	s, h := i.s, hub{instance: i.ID, platform: "linux/" + i.order.Types[0].Arch, address: address}
 	if port := s.Request.PublicPort; port != 0 {
 		h.public = netip.AddrPortFrom(i.Public, port).String()
-		s.note("instance %s runs the public hub at %s, until %s at the latest", i.ID, h.public, time.Now().Add(s.remainingLifetime(i.order)).Format("Mon 15:04"))
+		s.note("instance %s runs the public hub at %s, until %s at the latest", i.ID, h.public, format.Deadline(time.Now().Add(s.remainingLifetime(i.order))))
 	}
 	s.update(func(time.Time) {
 		if s.plan.Head() == i.ID {

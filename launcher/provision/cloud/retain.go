@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -85,7 +86,7 @@ func (renter *Renter) leaveRunning(retained map[string]bool) {
 	for _, id := range slices.Sorted(maps.Keys(renter.instances)) {
 		order := renter.instances[id].order
 		text := fmt.Sprintf("instance %s keeps running for %v an hour, because it has results that were not downloaded; they are lost on %s, when its lifetime ends; the run costs at most %v at this site",
-			id, order.Hourly(), time.Now().Add(renter.remainingLifetime(order)).Format("Mon 15:04"), most)
+			id, order.Hourly(), format.Deadline(time.Now().Add(renter.remainingLifetime(order))), most)
 		renter.warn(hint.Add(text, fmt.Sprintf("zorilla attach %[1]s downloads them, and zorilla gc %[1]s deletes them; both terminate the instance", renter.Run.Name)))
 	}
 }

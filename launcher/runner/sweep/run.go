@@ -41,6 +41,7 @@ type Run struct {
 	queue    *queue
 	recorder *recorder
 	hosts    *hosts
+	stalls   *stallNotices
 	watcher  *watcher
 	saver    *saver
 
@@ -104,6 +105,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 		proven:   make(map[string]bool),
 	}
 
+	r.stalls = &stallNotices{tasks: o.table.tasks, emit: env.Events.Emit}
 	r.saver = &saver{table: o.table, log: env.Log, emit: env.Events.Emit}
 	r.queue = newQueue(ctx, r.apply, r.tick)
 	r.watcher = newWatcher(env.ID, o.table.tasks, env.Agent, env.Ended, r.queue.unrecorded)
@@ -155,6 +157,10 @@ func (r *Run) tick() {
 	r.saver.save()
 	r.hosts.watchOwnSites()
 	r.hosts.update()
+	r.hosts.do(func(now time.Duration, n *core.Node) {
+		stalled, until := n.StalledTasks(now, r.env.ID)
+		r.stalls.update(now, stalled, until)
+	})
 }
 
 // logTable logs an error from writing the task table. Such an error is not fatal: the next write tries

@@ -8,6 +8,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
+// StopTimeout is how long a job that is being stopped waits for its workers and their results, unless downloads make progress.
+const StopTimeout = wire.GracePeriod + collectTimeout
+
 // lingerTime is how long stopped workers may run before the user is told that the job waits for them.
 const lingerTime = 5 * time.Second
 
@@ -110,8 +113,11 @@ func (p *Primary) halt(now time.Duration, end End, fx *Effects) {
 	}
 
 	p.state.stopping = &end
-	p.state.stopDeadline = now + wire.GracePeriod + collectTimeout
+	p.state.stopDeadline = now + StopTimeout
 	p.state.lingerAt = now + lingerTime
+	if len(p.unheardPilots()) > 0 {
+		p.state.lingerAt = max(now, 1)
+	}
 	p.policy.stop(p.state.stopReason())
 	for _, i := range p.ranks.open {
 		p.ranks.finish(i, rankStopped)
@@ -144,7 +150,8 @@ func (p *Primary) finishStopped(now time.Duration, i uint32, fx *Effects) {
 	p.ranks.update(fx, i, Stopped, wire.Reason{})
 }
 
-// reportLingering reports, once, the workers that have not exited some time after the job began to stop.
+// reportLingering reports, once, the workers that have not exited some time after the job began to stop. If a
+// pilot is silent, it does so at once.
 func (p *Primary) reportLingering(now time.Duration, fx *Effects) {
 	if p.state.lingerAt == 0 || now < p.state.lingerAt {
 		return
@@ -156,6 +163,17 @@ func (p *Primary) reportLingering(now time.Duration, fx *Effects) {
 			fx.Lingering++
 		}
 	}
+	fx.Unheard = p.unheardPilots()
+}
+
+// unheardPilots returns the pilots that have workers, and with which the overlay has lost contact.
+func (p *Primary) unheardPilots() (list []wire.NodeID) {
+	for _, m := range p.Pilots.sorted {
+		if len(m.live) > 0 && p.view.Unheard != nil && p.view.Unheard(m.id) {
+			list = append(list, m.id)
+		}
+	}
+	return list
 }
 
 // close ends the job now and notifies its pilots. If [Primary.halt] was called earlier, its outcome

@@ -1,6 +1,10 @@
 package sweep
 
-import "github.com/zorilla-grid/zorilla/overlay/wire"
+import (
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
 
 // Unanswered returns the number of tasks that wait or are assigned. Unlike [Dispatcher.Summary], it does not
 // visit every task.
@@ -10,6 +14,24 @@ func (s *state) Unanswered() int {
 		n += p.assigned
 	}
 	return n
+}
+
+// Stalled returns the tasks that a silent node may be running, in ascending order. It returns nil while other tasks wait,
+// because the stalled ones then delay nothing.
+func (s *state) Stalled() (list []uint32) {
+	hasSilentTasks := func(p *pilot) bool { return p.silent && !p.guest && p.assigned > 0 }
+	hasStalled := s.withheld.n > 0 || slices.ContainsFunc(s.active, hasSilentTasks)
+	if !hasStalled || s.waiting() > 0 || !s.stopped.IsZero() {
+		return nil
+	}
+
+	for i := range uint32(len(s.tasks)) {
+		t := &s.tasks[i]
+		if s.withheld.has(i) || t.state == taskAssigned && hasSilentTasks(s.pilots[t.pilot]) {
+			list = append(list, i)
+		}
+	}
+	return list
 }
 
 // Summary counts the tasks of a sweep by state.

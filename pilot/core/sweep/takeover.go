@@ -174,6 +174,7 @@ func (tk *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (t
 	for _, h := range m.Held {
 		tk.each(h.Tasks, func(i uint32) { tk.hold(p, i, h.Attempt) })
 	}
+	tk.shares.withholdIfGiven(now, tk.sites[id], had)
 	return p.term, true
 }
 

@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -148,6 +149,17 @@ func (sh *Shares) WithholdGiven(now time.Duration, tasks []wire.Range) {
 func (sh *Shares) WithholdAt(now time.Duration, site string, tasks []wire.Range) {
 	sh.WithholdGiven(now, tasks)
 	sh.givenAt[site] = tasks
+}
+
+// withholdIfGiven withholds those of the listed tasks that the manager of a site has given to its pilots. They did not wait
+// when its list arrived, because the launcher had assigned them as it woke. See TestSilentPilotKeepsTaskAfterWake.
+func (sh *Shares) withholdIfGiven(now time.Duration, site string, list []uint32) {
+	for _, i := range list {
+		has := func(r wire.Range) bool { return i >= r.First && i-r.First < r.Count }
+		if slices.ContainsFunc(sh.givenAt[site], has) {
+			sh.withholdForPilots(now, i)
+		}
+	}
 }
 
 // keepGiven adds the tasks that are withheld for the silent pilots of a site to its partition, if they have none.

@@ -1,58 +1,11 @@
 package world_test
 
 import (
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 )
-
-// A knownFailure is a fault of Zorilla that a story reproduces. The guide's known-issues.md describes each.
-type knownFailure struct {
-	test   string // the story
-	breaks world.Promise
-	after  world.Circumstance
-}
-
-// knownFailures is the only list of broken promises that the tests accept. Remove an entry when its fault is fixed.
-var knownFailures = []knownFailure{
-	{"TestTaskWaitsBesideNewPilot", world.Continues, world.PilotWasReplaced},
-	{"TestPilotDiesWhileHubIsPaused", world.Continues, world.PilotDiedInPause},
-	{"TestNodeFailsWithoutHub", world.Clean, world.PilotCouldNotClean},
-}
-
-func (k knownFailure) explains(b world.Breach) bool {
-	return b.Promise == k.breaks && b.After == k.after
-}
-
-// knownFailureOf returns the known failure that a breach in a generated scenario is an example of.
-func knownFailureOf(b world.Breach) (knownFailure, bool) {
-	for _, k := range knownFailures {
-		if k.explains(b) {
-			return k, true
-		}
-	}
-	return knownFailure{}, false
-}
-
-// run runs a story. It must keep all promises, except that the story of a known failure must break that one.
-func run(t *testing.T, story func(*world.World)) {
-	t.Helper()
-	i := slices.IndexFunc(knownFailures, func(k knownFailure) bool { return k.test == t.Name() })
-	if i < 0 {
-		world.Run(t, story)
-		return
-	}
-
-	known, broken := knownFailures[i], world.Try(t, story).Broken
-	if !slices.ContainsFunc(broken, known.explains) {
-		t.Errorf("the story no longer breaks the promise %q; remove it from knownFailures", known.breaks)
-	}
-	for _, b := range slices.DeleteFunc(broken, known.explains) {
-		t.Error(b)
-	}
-}
 
 // startNight starts a sweep on one node, and closes the laptop for the given time before the first task starts. It
 // returns when three tasks have finished, and the fourth has run for 30 s.
@@ -91,7 +44,7 @@ func TestJobIsPreemptedOften(t *testing.T) {
 	})
 }
 
-// A pilot starts at night. Its hub is killed, and then its node fails. The run does not know that files remain there.
+// A pilot starts at night. Its hub is killed, and then its node fails. The next hub names the node that has files.
 func TestNodeFailsWithoutHub(t *testing.T) {
 	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 2)
@@ -107,8 +60,9 @@ func TestNodeFailsWithoutHub(t *testing.T) {
 	})
 }
 
-// The only pilot of a host is killed at night. The launcher wakes and replaces it, but the lost task still waits.
-func TestTaskWaitsBesideNewPilot(t *testing.T) {
+// The only pilot of a host is killed at night. The launcher wakes and replaces it, but leaves before it has given the new pilot
+// any work. The hub must have the job's files for it.
+func TestTaskStartsOnNewPilot(t *testing.T) {
 	runLong(t, func(w *world.World) {
 		lab := w.Host("lab", 2)
 		lab.SlowDown(world.Slowness{Login: 2 * second})
@@ -123,8 +77,8 @@ func TestTaskWaitsBesideNewPilot(t *testing.T) {
 	})
 }
 
-// A pilot is killed, and its replacement starts on the same node. The lost task waits for the other node, which is busy.
-func TestTaskAvoidsIdleNode(t *testing.T) {
+// A pilot is killed, and its replacement starts on the same node. The lost task does not wait for the other node, which is busy.
+func TestTaskTakesIdleNode(t *testing.T) {
 	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 2)
 		sweep := w.Start(world.Job{Tasks: 2, Takes: 8 * minute})
@@ -137,7 +91,8 @@ func TestTaskAvoidsIdleNode(t *testing.T) {
 	})
 }
 
-// A pilot is killed at night while its hub is paused. Its task waits for node_timeout beside the other pilot.
+// A pilot is killed at night while its hub is paused. The hub cannot tell that from a silence, so it starts the task on the
+// other pilot after node_timeout.
 func TestPilotDiesWhileHubIsPaused(t *testing.T) {
 	runCostly(t, func(w *world.World) {
 		lab := w.Hosts("lab", 2)
@@ -147,7 +102,8 @@ func TestPilotDiesWhileHubIsPaused(t *testing.T) {
 
 		time.AfterFunc(minute, func() { lab.AwaitHub().Pause(2 * minute) })
 		time.AfterFunc(80*second, sweep.Pilot(1).Kill)
-		w.CloseLaptop(9 * minute)
+		w.CloseLaptop(14 * minute)
+		w.Require(sweep.Starts() == 3, "the hub has not started the task again")
 		sweep.Succeeds()
 	})
 }

@@ -1,0 +1,52 @@
+package sweep
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// stallNoticeAfter is how long tasks are stalled before the user is told. A takeover stalls them for a shorter time.
+const stallNoticeAfter = 45 * time.Second
+
+// stallNotices names the tasks that cannot start because a silent machine may be running them. Only the loop of the
+// launcher's node uses it.
+type stallNotices struct {
+	tasks *tasks.Sweep
+	emit  func(record.EventData)
+
+	since time.Duration // when the stall began, on the node's clock; 0 if there is none
+	told  bool
+}
+
+// update takes the results of [core.Node.StalledTasks]. It reports each stall once.
+func (s *stallNotices) update(now time.Duration, stalled []uint32, until time.Duration) {
+	switch {
+	case len(stalled) == 0:
+		s.since, s.told = 0, false
+		return
+	case s.since == 0:
+		s.since = max(now, 1)
+	}
+	if s.told || now-s.since < stallNoticeAfter {
+		return
+	}
+	s.told = true
+
+	numbers := make([]int, len(stalled))
+	for i, index := range stalled {
+		numbers[i] = s.tasks.Number(int(index))
+	}
+	names := format.Plural(len(numbers), "task") + " " + shortlist.Of(strings.Split(tasks.Ranges(numbers), ","), 5)
+
+	text := fmt.Sprintf("waiting for %s, which may be running at a site that has not answered yet", names)
+	if until > now {
+		text = fmt.Sprintf("waiting until %s for %s, which may be running on a machine that does not answer", format.Deadline(time.Now().Add(until-now)), names)
+	}
+	s.emit(record.Noted{Text: text})
+}
