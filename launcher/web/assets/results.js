@@ -24,17 +24,18 @@ function resultsView(results, o) {
     return card([results.metric, h("span.muted", " by "), plot.param], "", resultsChart(results, i, cardWidth(perRow), [low, high, logarithmic], best[0]));
   });
   const sampled = results.points.length < results.count;
-  const outdated = results.no_current ? "All of these results are outdated." : `This view leaves out ${plural(results.outdated ?? 0, "outdated result")}.`;
+  const outdated = `This view includes ${plural(results.outdated ?? 0, "outdated result")}.`;
   return [
     results.outdated > 0 && notice("warn", h("span", `${outdated} To repeat those tasks, run `, h("code", "zorilla rerun --outdated"), ".")),
     h("section.card.best",
       h("div.stats",
-        stat(`★ Best ${results.metric}`, number(value(best[0]), 5), ["task ", taskLink(best[0].task), `, among ${coverage}`]),
+        stat(`★ Best ${results.metric}`, number(value(best[0]), 5), ["task ", taskLink(best[0].task), best[0].outdated && [" ", taskBadge(best[0])], `, among ${coverage}`]),
         params.map((name, i) => stat(name, shorten(best[0].params[i], 24)))),
       controls),
     columns(perRow, plots),
     h("div.below", legend([
       [h("circle.point", { r: 3.5 }), sampled ? "a sample of the tasks" : "a task"],
+      results.outdated > 0 && [h("circle.point.outdated", { r: 3.5 }), "outdated"],
       [h("path.mean", { d: "M-10 0H10" }), "mean"],
       [swatch("range"), "range of all tasks"],
       [h("path.star", { d: starPath, transform: "scale(.75)" }), "best"],
@@ -70,11 +71,13 @@ function resultsChart(results, index, width, [low, high, logarithmic], best) {
   const spread = single && results.count > bins.length ? Math.min(26, (x.end - x.start) / bins.length / 2.5) : 0;
   const pointX = (point) => x(point.x[index]) + spread * (((point.task * 0.618034) % 1) - 0.5);
   const pointAttributes = (point) => ({
-    "data-tip": `task ${point.task}\n${results.metric}: ${number(point.y, 6)}`,
+    "data-tip": `task ${point.task}${point.outdated ? " (outdated)" : ""}\n${results.metric}: ${number(point.y, 6)}`,
     onclick: () => (location.hash = here({ task: point.task })),
   });
   const radius = results.points.length > 300 ? 2.2 : 3.2;
-  const points = results.points.map((point) => h("circle.point", { cx: pointX(point).toFixed(1), cy: y(point.y), r: radius, ...pointAttributes(point) }));
+  const points = results.points.map((point) => {
+    return h(point.outdated ? "circle.point.outdated" : "circle.point", { cx: pointX(point).toFixed(1), cy: y(point.y), r: radius, ...pointAttributes(point) });
+  });
   const half = Math.max(2, spread / 2 + 5);
   const summary = category && single
     ? bins.map((bin) => [
@@ -99,7 +102,7 @@ function bestTable(results, best, params) {
   const others = results.metrics.filter((name) => name !== results.metric && !params.includes(name)).slice(0, maxMetricColumns - 1);
   return table(
     [
-      { title: "Task", cell: (task) => taskLink(task.task), class: "fit" },
+      { title: "Task", cell: (task) => [taskLink(task.task), task.outdated && [" ", taskBadge(task)]], class: "fit" },
       { title: results.metric, cell: (task) => h("strong", number(task.metrics[results.metric], 5)), class: "number" },
       ...params.map((name, i) => ({ title: name, cell: (task) => shorten(task.params[i], 40), class: "number mono" })),
       ...others.map((name) => ({ title: name, cell: (task) => number(metricOf(task, name)), class: "number" })),

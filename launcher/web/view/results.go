@@ -25,9 +25,7 @@ type Results struct {
 	Count   int      `json:"count"`            // tasks that have the metric
 	Missing int      `json:"missing"`          // successful tasks that do not
 
-	// Outdated is the number of outdated results with the metric. They are left out, unless no result is current.
-	Outdated  int  `json:"outdated,omitempty"`
-	NoCurrent bool `json:"no_current,omitempty"`
+	Outdated int `json:"outdated,omitempty"` // tasks among Count whose results are outdated
 
 	Lowest  []Task  `json:"lowest"`  // the ten tasks with the lowest values, lowest first
 	Highest []Task  `json:"highest"` // the ten with the highest values, highest first
@@ -60,6 +58,8 @@ type Point struct {
 	Task int       `json:"task"`
 	X    []float64 `json:"x"` // one for each plot
 	Y    float64   `json:"y"`
+
+	Outdated bool `json:"outdated,omitempty"`
 }
 
 var (
@@ -101,27 +101,11 @@ func (r *Run) Results(name string, points int) (Results, error) {
 	}
 	res.Metric, res.Goal = name, goalOf(name)
 
-	current := &metric{name: name, values: slices.Clone(m.values)}
-	res.Missing = t.count[done]
-	for i, y := range m.values {
-		if math.IsNaN(y) {
-			continue
-		}
-		res.Missing--
-		if t.rows[i].changed != 0 {
-			current.values[i] = math.NaN()
-			res.Outdated++
-		}
-	}
-	res.NoCurrent = res.Outdated > 0 && res.Outdated+res.Missing == t.count[done]
-	if !res.NoCurrent {
-		m = current
-	}
-
 	has := func(i int) bool { return !math.IsNaN(m.values[i]) }
 	lowest, count := t.top(maxBest, has, func(a, b int) int { return cmp.Compare(m.values[a], m.values[b]) })
 	highest, _ := t.top(maxBest, has, func(a, b int) int { return cmp.Compare(m.values[b], m.values[a]) })
 	res.Count = count
+	res.Missing = t.count[done] - count
 	res.Lowest, res.Highest = r.rowsAt(lowest), r.rowsAt(highest)
 	if count == 0 {
 		return res, nil
@@ -135,10 +119,15 @@ func (r *Run) Results(name string, points int) (Results, error) {
 	random := rand.New(rand.NewPCG(1, 1))
 	share := float64(points) / float64(count)
 	for i, y := range m.values {
+		outdated := t.rows[i].changed != 0
+		if outdated && has(i) {
+			res.Outdated++
+		}
+
 		extreme := i == lowest[0] || i == highest[0]
 		if random.Float64() < share && has(i) || extreme {
 			x := each(axes, func(a *axis) float64 { return a.x[a.of(i)] })
-			res.Points = append(res.Points, Point{Task: t.sweep.Number(i), X: x, Y: y})
+			res.Points = append(res.Points, Point{Task: t.sweep.Number(i), X: x, Y: y, Outdated: outdated})
 		}
 	}
 	return res, nil
