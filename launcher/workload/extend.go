@@ -94,6 +94,7 @@ func (r *resolver) extendSweep(wanted tasks.Flags) error {
 	wanted.MayMatchNothing = len(earlier.Given.Each) == 0 // the tasks may have removed their files
 	named, err := r.parseSweep(wanted, glob)
 	if err == nil {
+		named.DropNewColumns(j.Sweep, r.spec.Command)
 		r.windows.keepValues(named, j.Sweep)
 		j.Sweep, j.Unnamed, err = j.Sweep.Extend(named)
 	}

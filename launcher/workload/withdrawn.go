@@ -34,6 +34,7 @@ func (r *resolver) findWithdrawn(named *tasks.Sweep) error {
 		if err != nil {
 			return fmt.Errorf("the sheet of run %s: %w", earlier.Run, err)
 		}
+		before.DropNewColumns(j.Sweep, nil)
 		r.windows.values(before, r.commandList(before))
 		r.windows.keepValues(before, j.Sweep)
 		wasInSheet = j.Sweep.InSheet(before, filepath.ToSlash)

@@ -80,6 +80,23 @@ func (s *Sweep) Extend(wanted *Sweep) (all *Sweep, unnamed []int, err error) {
 	return all, unnamed, nil
 }
 
+// DropNewColumns removes the columns of --table that an earlier sweep lacks and its command does not use. It keeps a
+// sheet that has no other columns, so that [Sweep.Extend] refuses it.
+func (s *Sweep) DropNewColumns(earlier *Sweep, argv []string) {
+	command := s.Command(argv)
+	var kept []Param
+	for i, p := range s.Params {
+		if !p.Column || slices.Contains(earlier.Columns(), p.Name) || command.Uses(i) {
+			kept = append(kept, p)
+		}
+	}
+
+	if len(kept) > 0 && kept[0].Column { // the columns are the first parameters
+		kept[0].Joined = false
+		s.Params = kept
+	}
+}
+
 // listedAsIn returns a copy of s in which a parameter is Listed if it is so in either sweep.
 func (s *Sweep) listedAsIn(other *Sweep) *Sweep {
 	c := *s
