@@ -41,7 +41,8 @@ STATE is one of:
    on MACHINE         started on another machine with this home directory,
                       where it may still be running
 
-A rerun has its own row, with the directory of the run that it continues.
+A sweep has one row, with its original command and the ID and state of its newest run. An
+earlier run is listed only while it needs your attention.
 
 LEFTOVERS counts the resources that may still be at the sites; "zorilla gc" removes them. A run
 that left nothing is forgotten after 30 days.
@@ -81,9 +82,10 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 			}
 
 			list, here := []psRun{}, currentProject()
-			for _, r := range runs {
-				needsAttention := r.Running || r.Err != nil || len(r.Leftovers) > 0 || record.Resumable(r)
-				isListed := c.Bool("all") || c.Bool("json") || needsAttention || here.has(r)
+			entries := record.Entries(runs)
+			for _, r := range entries {
+				wantsAll := c.Bool("all") || c.Bool("json")
+				isListed := wantsAll || r.NeedsAttention() || here.has(r.RunInfo)
 				if !isListed {
 					continue
 				}
@@ -100,7 +102,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 				}{jsonVersion, list})
 			}
 			err = printRuns(stdout, list)
-			if n := len(runs) - len(list); n > 0 {
+			if n := len(entries) - len(list); n > 0 {
 				printLine(stderr, "%d more %s in other projects; list them with zorilla ps --all", n, format.Plural(n, "run"))
 			}
 			return err
@@ -131,6 +133,8 @@ type psRun struct {
 
 	RunName string `json:"run_name,omitempty"` // the value of --name
 	Dir     string `json:"dir,omitempty"`      // working directory of the command
+
+	EarlierRuns []string `json:"earlier_runs,omitempty"` // the other runs of the sweep, oldest first
 }
 
 // psProgress counts the successful tasks or workers of a run, or the ended jobs of a session.
@@ -157,13 +161,14 @@ type psJob struct {
 }
 
 // psRunOf describes a run. If the run has a launcher, it asks that for the current status.
-func psRunOf(ctx context.Context, state *record.State, r record.RunInfo) psRun {
+func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun {
+	r := entry.RunInfo
 	p := psRun{
 		Run:       r.Header.Run,
 		State:     record.RunState(cmp.Or(string(r.Status.Outcome), string(record.RunDead))),
 		StateText: r.StateText(),
 		Started:   r.Header.Time.UTC(),
-		Command:   notNull(r.Header.Command),
+		Command:   notNull(r.Original().Command),
 		Resumable: r.Name == "" && record.Resumable(r),
 		continues: r.Name == "" && record.Resumable(r) && !record.AwaitsDownload(r),
 		Elsewhere: otherMachineOf(r),
@@ -174,6 +179,9 @@ func psRunOf(ctx context.Context, state *record.State, r record.RunInfo) psRun {
 		Dir:       r.Dir,
 	}
 
+	for _, earlier := range entry.Earlier {
+		p.EarlierRuns = append(p.EarlierRuns, earlier.Run)
+	}
 	if r.Err != nil {
 		p.Error, p.Failures = r.Err.Error(), hint.Of(r.Err)
 	}

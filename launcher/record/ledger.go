@@ -111,6 +111,9 @@ type Header struct {
 	Name    string `json:"name,omitempty"`     // name of a long-lived session
 	Session string `json:"session,omitempty"`  // for a job that runs in a long-lived session: the name of the session's run, whose ledger lists the resources
 
+	// First is the run that began the sweep, if this run is a rerun.
+	First *FirstRun `json:"first,omitempty"`
+
 	// MachineID is the machine that the launcher runs on. If a ledger has none, it is taken to be this machine.
 	// Lease is how many seconds the remote resources survive without the launcher, as the maximum over all
 	// sites.

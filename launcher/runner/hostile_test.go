@@ -16,7 +16,7 @@ import (
 func TestWrongKinds(t *testing.T) {
 	t.Parallel()
 	cfg := Config{State: filepath.Join(t.TempDir(), "state")}
-	rec, err := createRecord(&cfg, record.Header{Run: string(session.NewID())}, nil)
+	rec, err := createRecord(&cfg, record.Header{Run: string(session.NewID())}, "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

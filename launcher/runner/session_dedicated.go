@@ -66,7 +66,8 @@ func (s *dedicatedSession) plan(j *jobRun) ([]record.Noted, error) {
 }
 
 func (s *dedicatedSession) openRecord(j *jobRun) (err error) {
-	s.record, err = createRecord(j.cfg, record.Header{Run: j.name, RunName: j.job.RunName, Time: j.began, Out: j.out.Path}, j.opts.Events)
+	begun := record.Header{Run: j.name, RunName: j.job.RunName, Time: j.began, Out: j.out.Path}
+	s.record, err = createRecord(j.cfg, begun, j.job.EarlierRun, j.opts.Events)
 	if err != nil {
 		return err
 	}

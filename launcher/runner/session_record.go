@@ -40,8 +40,8 @@ func openState(cfg *Config) (*sessionRecord, error) {
 }
 
 // createRecord creates the record of a new session. The caller sets the name of the run and the start time
-// in begun, and createRecord fills in the rest.
-func createRecord(cfg *Config, begun record.Header, events func(record.Event)) (*sessionRecord, error) {
+// in begun, and createRecord fills in the rest. Earlier is the run that the session's job continues, if any.
+func createRecord(cfg *Config, begun record.Header, earlier string, events func(record.Event)) (*sessionRecord, error) {
 	rec, err := openState(cfg)
 	if err != nil {
 		return nil, err
@@ -50,6 +50,7 @@ func createRecord(cfg *Config, begun record.Header, events func(record.Event)) (
 	machine := rec.state.Machine()
 	_, lease := cfg.leases().Range(cfg.Sites)
 	begun.Command = maskedCommand(cfg.Command)
+	begun.First = rec.state.FirstRunOf(earlier)
 	begun.Dir, _ = filepath.Abs(cfg.Request.Dir)
 	begun.PID = os.Getpid()
 	begun.Version = cfg.Version

@@ -23,7 +23,7 @@ func TestReopenRecordWithAddedSite(t *testing.T) {
 	}
 	const id, sweep, address = "aaaaaaaa", "bbbbbbbb", "ssh://me@head:2222"
 	cfg := Config{State: filepath.Join(t.TempDir(), "state"), Sites: []*sites.Site{{Name: "first"}}}
-	rec, err := createRecord(&cfg, record.Header{Run: id, Time: time.Now()}, nil)
+	rec, err := createRecord(&cfg, record.Header{Run: id, Time: time.Now()}, "", nil)
 	check(err)
 	keys := rec.keys
 	check(keys.Save(rec.dir.Path))

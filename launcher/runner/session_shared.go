@@ -131,6 +131,7 @@ func (r *Runner) createJobRecord(j *jobRun) (err error) {
 		begun.RunName = j.job.RunName
 		begun.Time = j.began
 		begun.Command = j.job.CommandLine
+		begun.First = r.state.FirstRunOf(j.job.EarlierRun)
 		begun.Dir = cmp.Or(j.job.Dir, begun.Dir)
 		begun.Out = j.out.Path
 		j.record, err = r.state.Create(begun)

@@ -32,7 +32,7 @@ func (p plainPlan) Traits() kind.Traits { return p.traits }
 
 // saveForTakeOver records a run as its first launcher does, and returns it after that launcher's death.
 func saveForTakeOver(t *testing.T, j *jobRun) record.RunInfo {
-	rec, err := createRecord(j.cfg, record.Header{Run: j.name}, nil)
+	rec, err := createRecord(j.cfg, record.Header{Run: j.name}, "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

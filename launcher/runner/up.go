@@ -44,7 +44,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	}
 
 	jobs := newJobTable()
-	rec, err := createRecord(&cfg, begun, bothOf(jobs.forward, cfg.Events))
+	rec, err := createRecord(&cfg, begun, "", bothOf(jobs.forward, cfg.Events))
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,7 @@
 // {"error": TEXT, "failures": PARTS}, as in the events.
 //
 //	GET  /TOKEN/                                      the page
-//	GET  /TOKEN/api/runs                              all runs
+//	GET  /TOKEN/api/runs                              all runs, with one entry for each sweep
 //	GET  /TOKEN/api/runs/RUN                          the overview
 //	GET  /TOKEN/api/runs/RUN/network                  ?open=SITE
 //	GET  /TOKEN/api/runs/RUN/timeline                 ?from= &to= &buckets=

@@ -31,7 +31,7 @@ type Summary struct {
 	Name      string          `json:"name,omitempty"`     // name of the session, if the run is a session
 	Session   string          `json:"session,omitempty"`  // the run of the session that this job runs in
 	App       string          `json:"app"`                // name of the job or its program
-	Command   string          `json:"command"`
+	Command   string          `json:"command"`            // for a rerun, that of the sweep's first run
 	State     record.RunState `json:"state"`
 	StateText string          `json:"state_text"` // the state as zorilla ps shows it
 	Started   time.Time       `json:"started"`
@@ -99,15 +99,15 @@ func (s *source) refresh(ctx context.Context) error {
 	return s.read(s.info.Header.Run)
 }
 
-func (s *source) summary() Summary {
-	info, status := s.info, s.info.Status
+func summaryOf(info record.RunInfo) Summary {
+	status := info.Status
 	line := Summary{
 		Run:       info.Header.Run,
 		RunName:   info.RunName,
 		Name:      info.Name,
 		Session:   info.Session,
 		App:       format.Shortened(status.App, maxText),
-		Command:   format.Shortened(cmp.Or(shellquote.JoinReadable(info.Command), status.App), maxMessage),
+		Command:   format.Shortened(cmp.Or(shellquote.JoinReadable(info.Original().Command), status.App), maxMessage),
 		State:     record.RunDead,
 		StateText: info.StateText(),
 		Started:   info.Time,
@@ -156,6 +156,7 @@ type List struct {
 func NewList(state *record.State) *List { return &List{state: state} }
 
 // Runs returns the running runs, and then the others. Each group is sorted newest first.
+// A sweep is listed as its newest run, with the costs of all its runs.
 func (l *List) Runs(ctx context.Context) ([]Summary, error) {
 	names, err := l.state.Names()
 	if err != nil {
@@ -178,9 +179,20 @@ func (l *List) Runs(ctx context.Context) ([]Summary, error) {
 	}
 	l.sources = sources
 
-	list := make([]Summary, 0, len(sources))
+	var runs []record.RunInfo
 	for s := range maps.Values(sources) {
-		list = append(list, s.summary())
+		runs = append(runs, s.info)
+	}
+	slices.SortFunc(runs, func(a, b record.RunInfo) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Run, b.Run)) })
+
+	list := []Summary{}
+	for _, entry := range record.Entries(runs) {
+		line := summaryOf(entry.RunInfo)
+		for _, earlier := range each(entry.Earlier, summaryOf) {
+			line.Cost += earlier.Cost
+			line.CoreHours += earlier.CoreHours
+		}
+		list = append(list, line)
 	}
 	slices.SortFunc(list, func(a, b Summary) int {
 		return cmp.Or(trueFirst(a.State == record.RunRunning, b.State == record.RunRunning), b.Started.Compare(a.Started), cmp.Compare(a.Run, b.Run))

@@ -70,7 +70,7 @@ func (r *Run) Overview(limit int) Overview {
 	status := r.info.Status
 	resumable := !r.info.Running && record.Resumable(r.info)
 	o := Overview{
-		Summary:   r.summary(),
+		Summary:   summaryOf(r.info),
 		Seconds:   round(r.now),
 		Exit:      status.Exit,
 		Error:     format.Shortened(status.Error, maxMessage),

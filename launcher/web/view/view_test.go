@@ -436,3 +436,38 @@ func TestList(t *testing.T) {
 	}
 	check(t, "at the end", lines(), []string{"limit 1 2 1.5"})
 }
+
+func TestListHasOneEntryForSweep(t *testing.T) {
+	state := newState(t)
+	first := viewtest.NewRun(t, state, record.RunStarted{}, array(1))
+	first.At(1, record.SiteChanged{Site: "ec2", Cost: 1.5})
+	first.End(2, record.OutcomeApp)
+	rerun := func(name, earlier string) *record.Dir {
+		dir, err := state.Create(record.Header{Run: name, Out: first.Out, Command: []string{"zorilla", "rerun"}, First: state.FirstRunOf(earlier)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { dir.Close() })
+		return dir
+	}
+	lines := func() (all []string) {
+		runs, err := view.NewList(state).Runs(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, run := range runs {
+			all = append(all, fmt.Sprint(run.Run, " ", run.Command, " ", run.Cost))
+		}
+		return all
+	}
+
+	second := rerun("rerunone", first.Name)
+	rerun("reruntwo", second.Name)
+	check(t, "with two running reruns", lines(), []string{"reruntwo zorilla run ./sim 1.5", "rerunone zorilla run ./sim 0"})
+	second.Close()
+	check(t, "with one", lines(), []string{"reruntwo zorilla run ./sim 1.5"})
+	if err := state.Forget(first.Name); err != nil {
+		t.Fatal(err)
+	}
+	check(t, "without the first run's record", lines(), []string{"reruntwo zorilla run ./sim 0"})
+}
