@@ -50,7 +50,7 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 		return usage(c.Command.HelpName, "expected at most one RUN")
 	}
 
-	state, err := openState()
+	state, err := openStateForDisplay()
 	if err != nil {
 		return err
 	}

@@ -72,6 +72,29 @@ func runsOfDir(dir string, all []record.RunInfo) (runs []record.RunInfo) {
 	return runs
 }
 
+// openStateForDisplay is like openState, but runs that were moved to the current directory or a parent have their
+// present paths. A run that was only copied still belongs to the original.
+func openStateForDisplay() (*record.State, error) {
+	state, err := openState()
+	if err != nil {
+		return nil, err
+	}
+	scope, err := newRerunScope(state)
+	if err != nil {
+		return state, nil // the recorded paths need no current directory
+	}
+
+	recordedOut := make(map[string]string)
+	for _, r := range scope.all {
+		recordedOut[r.Run] = r.Out
+	}
+	hasStayed := func(r record.RunInfo) bool {
+		out := recordedOut[r.Run]
+		return out == r.Out || record.HasRun(out, r.Run)
+	}
+	return state.WithMoved(slices.DeleteFunc(slices.Concat(scope.above, scope.own), hasStayed)), nil
+}
+
 // choose returns the run that the first argument names, or else the newest one for which match returns true.
 func (s *rerunScope) choose(c *cli.Context, state *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
 	if c.Args().Present() {

@@ -100,7 +100,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress
 		}
 	}
 
-	state, err := openState()
+	state, err := openStateForDisplay()
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,27 @@ const RunRetention = 30 * 24 * time.Hour
 // ledger, its events, its operations at the sites, a control socket while it runs, and a lock that its
 // launcher holds.
 type State struct {
-	dir string // parent of the runs' directories
+	dir   string            // parent of the runs' directories
+	moved map[string]Header // the present Dir and Out of runs whose projects have moved
+}
+
+// WithMoved returns a State whose [State.Run] and [State.Runs] report the Dir and Out of the given runs in place of
+// the recorded ones. It changes no record.
+func (s *State) WithMoved(runs []RunInfo) *State {
+	moved := make(map[string]Header)
+	for _, r := range runs {
+		moved[r.Run] = r.Header
+	}
+	return &State{dir: s.dir, moved: moved}
+}
+
+// withPresentPaths applies [State.WithMoved] to a run.
+func (s *State) withPresentPaths(r RunInfo) RunInfo {
+	if present, ok := s.moved[r.Run]; ok {
+		r.Dir = present.Dir
+		r.Out = present.Out
+	}
+	return r
 }
 
 // RunsDir returns the directory that holds the state directories of all runs.
@@ -368,7 +388,7 @@ func (s *State) Run(name string) (RunInfo, error) {
 	if err != nil {
 		return RunInfo{}, err
 	}
-	return readRun(name, path), nil
+	return s.withPresentPaths(readRun(name, path)), nil
 }
 
 // Names returns the names of all runs. It reads none of their files.
@@ -399,7 +419,7 @@ func (s *State) Runs() ([]RunInfo, error) {
 	}
 	var runs []RunInfo
 	for _, name := range names {
-		runs = append(runs, readRun(name, filepath.Join(s.dir, name)))
+		runs = append(runs, s.withPresentPaths(readRun(name, filepath.Join(s.dir, name))))
 	}
 	slices.SortStableFunc(runs, func(a, b RunInfo) int {
 		return cmp.Or(a.Header.Time.Compare(b.Header.Time), strings.Compare(a.Header.Run, b.Header.Run))
