@@ -163,6 +163,7 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if r.Machines.New { // --new overrides the session that the earlier run selected with --session
 		r.Machines.Session = ""
 	}
+	noteRerunFlags(c, &r)
 
 	return run(r)
 }

@@ -135,6 +135,9 @@ type FullSpec struct {
 	// View holds the display flags, which are saved with the run for the zorilla command. It has no effect
 	// on the job.
 	View View `json:"view,omitzero"`
+	// RerunFlags are the flags that reruns have added to a sweep, each with its value and without secrets. They are
+	// saved only for display.
+	RerunFlags [][]string `json:"rerun_flags,omitempty"`
 
 	// Repeats lists the earlier runs of a single command that this job repeats, newest first. The job may use their Out.
 	Repeats []string `json:"repeats,omitempty"`
@@ -184,6 +187,8 @@ type Earlier struct {
 
 	// Given holds the flags that [FullSpec.Extend] has put in place of the earlier ones.
 	Given tasks.Flags `json:"given,omitzero"`
+	// Inherited lists the flags of earlier reruns that apply to this one, as they would be typed.
+	Inherited string `json:"inherited,omitempty"`
 	// Same gives the tasks the files that the earlier run had, not the current ones. It adds no tasks.
 	Same bool `json:"same,omitempty"`
 	// InCopy is [Job].InCopy.

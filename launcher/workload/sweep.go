@@ -30,6 +30,9 @@ func (r *resolver) readSweep() error {
 
 	if earlier := spec.Earlier; earlier != nil {
 		r.job.continueSweep(spec)
+		if earlier.Inherited != "" {
+			r.job.Remarks = append(r.job.Remarks, "using the flags of an earlier rerun: "+earlier.Inherited)
+		}
 		if err := r.windows.checkValues(r.job.Sweep); err != nil || earlier.Same || earlier.Resume || !wanted.Any() {
 			return err
 		}

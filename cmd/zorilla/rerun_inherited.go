@@ -1,0 +1,76 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+// noteRerunFlags makes the rerun of a sweep report the flags of earlier reruns that still apply, and saves its own
+// flags for the next one. The flags of c must have been applied to r.
+func noteRerunFlags(c *cli.Context, r *workload.Request) {
+	if r.Spec.Earlier == nil {
+		return
+	}
+
+	// The flags that name tasks are part of the sweep. No rerun inherits --max-cost or --ui.
+	var given [][]string
+	inherited := slices.DeleteFunc(r.Spec.RerunFlags, func(flag []string) bool { return isWithdrawn(flag, r) })
+	for _, f := range rerunFlags(r, r).without(taskFlags...).without("max-cost", "ui") {
+		if !c.IsSet(f.name()) {
+			continue
+		}
+		_, isList := f.Flag.(*cli.StringSliceFlag)
+		typed := typedFlags(c, f)
+		inherited = slices.DeleteFunc(inherited, func(old []string) bool {
+			isRepeated := slices.ContainsFunc(typed, func(flag []string) bool { return slices.Equal(flag, old) })
+			return isRepeated || !isList && old[0] == "--"+f.name()
+		})
+		given = append(given, typed...)
+	}
+
+	r.Spec.Earlier.Inherited = shellquote.JoinReadable(slices.Concat(inherited...))
+	r.Spec.RerunFlags = slices.Concat(inherited, given)
+}
+
+// typedFlags returns the words of each use of a flag, without secrets. It omits a flag that is turned off.
+func typedFlags(c *cli.Context, f boundFlag) (flags [][]string) {
+	name := f.name()
+	values := []string{c.String(name)}
+	switch f.Flag.(type) {
+	case *cli.BoolFlag:
+		if !c.Bool(name) {
+			return nil
+		}
+		return [][]string{{"--" + name}}
+	case *cli.StringSliceFlag:
+		values = c.StringSlice(name)
+	}
+	if name == onEndFlag {
+		values = []string{onEndHidden}
+	}
+
+	for _, value := range values {
+		flags = append(flags, record.PublicCommand([]string{"--" + name, value}))
+	}
+	return flags
+}
+
+// isWithdrawn reports whether another flag has ended the effect of an earlier rerun's flag on r.
+func isWithdrawn(flag []string, r *workload.Request) bool {
+	switch flag[0] {
+	case "--session":
+		return r.Machines.Session == ""
+	case "--trust-guests":
+		return !r.Spec.TrustGuests
+	case "--set":
+		return !slices.ContainsFunc(r.Machines.Set, func(setting string) bool {
+			return slices.Equal(flag, record.PublicCommand([]string{"--set", setting}))
+		})
+	}
+	return false
+}
