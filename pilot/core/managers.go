@@ -375,11 +375,28 @@ func (js *jobs) informSuccessors(now time.Duration, o *managerRole, p *primary) 
 	}
 
 	ranks := p.Gang().Ranks(p.mandate)
-	for _, id := range slices.Concat(o.Gang.Leaders, o.successors) {
-		if _, dead := o.dead[id]; !dead && id != js.overlay.Config.ID {
-			js.overlay.Send(id, ranks)
+	inform := func(managers []wire.NodeID, ranks *wire.Ranks) {
+		for _, id := range managers {
+			if _, dead := o.dead[id]; !dead && id != js.overlay.Config.ID {
+				js.overlay.Send(id, ranks)
+			}
 		}
 	}
+	inform(o.Gang.Leaders, ranks)
+
+	// Results on a hub's disk outlive the hub, so its pilots must not repeat them. See TestSuccessorSkipsFinishedWorker.
+	inform(o.successors, withDone(ranks, ranksAt(ranks, js.overlay.Config.ID)))
+}
+
+// ranksAt returns the live ranks that belong to a node.
+func ranksAt(table *wire.Ranks, node wire.NodeID) (list []wire.Range) {
+	for i, row := range table.Ranks {
+		isLive := row.State == wire.RankLive || row.State == wire.RankResumed
+		if isLive && table.Nodes[row.Node].ID == node {
+			list = append(list, wire.Range{First: uint32(i), Count: 1})
+		}
+	}
+	return list
 }
 
 // appointPilots makes some of a hub's pilots its successors. They may have started after the launcher left.

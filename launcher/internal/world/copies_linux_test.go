@@ -94,3 +94,19 @@ func TestPilotsWithoutHubRepeatNothing(t *testing.T) {
 		})
 	}
 }
+
+// The hub dies with the only copy of a worker's result on its disk. The pilot that succeeds it does not repeat that worker.
+func TestSuccessorSkipsFinishedWorker(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		job := w.Start(world.Job{Workers: 2, Takes: 230 * second})
+		job.AwaitStarts(2)
+		job.AwaitReady(das)
+
+		time.AfterFunc(110*second, job.Pilot(1).Kill)
+		time.AfterFunc(370*second, das.AwaitHub().Kill)
+		w.CloseLaptop(10 * minute)
+		job.Succeeds()
+		w.Require(job.Starts() == 3, "%d starts, want 3", job.Starts())
+	})
+}
