@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 )
 
@@ -75,15 +76,31 @@ func (r *Row) appendTo(b []byte, keyed []string) []byte {
 	return appendCells(appendCells(b, keyed...), r.Outdated, r.Run)
 }
 
-// parseRow is the inverse of [Row.appendTo]. Trailing is the number of columns after those for keys.
-func parseRow(cells []string, trailing int) (Row, error) {
-	r := Row{State: State(cells[0]), Site: cells[3], Host: cells[4], Result: cells[5]}
-	if trailing > 1 {
-		r.Outdated = cells[len(cells)-2]
+// A layout gives the position of each of the [columns] in the lines of a table, or -1 for a missing one.
+type layout []int
+
+func layoutOf(header []string) (l layout) {
+	for _, name := range columns {
+		l = append(l, slices.Index(header, name))
 	}
-	if trailing > 0 {
-		r.Run = cells[len(cells)-1]
+	return l
+}
+
+// cells holds the texts of the [columns] in one line. A missing column is empty.
+type cells struct{ task, state, exit, seconds, site, host, result, cpu, memory, outdated, run string }
+
+func (l layout) cells(line []string) (c cells) {
+	for i, cell := range [...]*string{&c.task, &c.state, &c.exit, &c.seconds, &c.site, &c.host, &c.result, &c.cpu, &c.memory, &c.outdated, &c.run} {
+		if at := l[i]; at >= 0 {
+			*cell = line[at]
+		}
 	}
+	return c
+}
+
+// parse is the inverse of [Row.appendTo].
+func (c cells) parse() (Row, error) {
+	r := Row{State: State(c.state), Site: c.site, Host: c.host, Result: c.result, Outdated: c.outdated, Run: c.run}
 	if r.State == Waiting {
 		return Row{}, nil
 	}
@@ -95,10 +112,10 @@ func parseRow(cells []string, trailing int) (Row, error) {
 	}
 
 	var errs [len(numbers{})]error
-	r.Exit, errs[0] = strconv.Atoi(cells[1])
-	r.Seconds, errs[1] = strconv.ParseFloat(cells[2], 64)
-	r.CPU, errs[2] = strconv.ParseFloat(cmp.Or(cells[6], "0"), 64)
-	r.Memory, errs[3] = strconv.ParseInt(cmp.Or(cells[7], "0"), 10, 64)
+	r.Exit, errs[0] = strconv.Atoi(cmp.Or(c.exit, "0"))
+	r.Seconds, errs[1] = strconv.ParseFloat(cmp.Or(c.seconds, "0"), 64)
+	r.CPU, errs[2] = strconv.ParseFloat(cmp.Or(c.cpu, "0"), 64)
+	r.Memory, errs[3] = strconv.ParseInt(cmp.Or(c.memory, "0"), 10, 64)
 	return r, errors.Join(errs[:]...)
 }
 

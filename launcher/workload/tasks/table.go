@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"encoding/csv"
@@ -38,9 +39,11 @@ type Table struct {
 	failed     int
 	stopped    int
 	skipped    int
-	unknown    int     // see [Table.Unknown]
-	hasObjects bool    // some result may be a JSON object
-	scanned    keyScan // the keys of the first rows, which [Table.Keys] need not parse again
+	wasRead    []bool   // by index; see [Table.WasRead]
+	header     []string // the last one that [Table.Read] has found
+	unknown    int      // see [Table.Unknown]
+	hasObjects bool     // some result may be a JSON object
+	scanned    keyScan  // the keys of the first rows, which [Table.Keys] need not parse again
 }
 
 // A keyScan holds the keys of the JSON results in the first rows of a table.
@@ -51,7 +54,9 @@ type keyScan struct {
 }
 
 // NewTable returns the table of a sweep in which no task has run.
-func NewTable(s *Sweep) *Table { return &Table{sweep: s, rows: newRows(s.Count())} }
+func NewTable(s *Sweep) *Table {
+	return &Table{sweep: s, rows: newRows(s.Count()), wasRead: make([]bool, s.Count())}
+}
 
 // SpillTo lets the table move results to an empty file, so that its memory use does not depend on their
 // length. If a write fails, the results stay in memory. If a read fails, [Table.Row] returns an empty result
@@ -110,6 +115,9 @@ func (t *Table) Unfinished() int { return t.sweep.Count() - t.done - t.skipped }
 // run has added those.
 func (t *Table) Unknown() int { return t.unknown }
 
+// WasRead reports whether [Table.Read] has found a row for the task with the given index.
+func (t *Table) WasRead(index int) bool { return t.wasRead[index] }
+
 // head returns the names of the columns that precede those for keys.
 // A column of --table gets the prefix "table." if another column has its name.
 func (t *Table) head() []string {
@@ -161,8 +169,21 @@ func (t *Table) Keys() (keys []string, omitted bool) {
 	return slices.Clone(keys), omitted
 }
 
-// appendHead appends the header line. A key that is empty or names another column gets the prefix "result.".
+// UsersColumns returns the columns that [Table.Read] has found, and that [Table.Write] would drop.
+func (t *Table) UsersColumns() []string {
+	keys, _ := t.Keys()
+	own := t.fullHead(keys)
+	return slices.DeleteFunc(slices.Clone(t.header), func(name string) bool { return slices.Contains(own, name) })
+}
+
+// appendHead appends the header line.
 func (t *Table) appendHead(b []byte, keys []string) []byte {
+	head := t.fullHead(keys)
+	return append(appendCells(appendCell(b, head[0]), head[1:]...), '\n')
+}
+
+// fullHead returns the names of all columns. A key that is empty or names another column gets the prefix "result.".
+func (t *Table) fullHead(keys []string) []string {
 	head := t.head()
 	for _, key := range keys {
 		isTaken := func(name string) bool {
@@ -175,8 +196,7 @@ func (t *Table) appendHead(b []byte, keys []string) []byte {
 		}
 		head = append(head, name)
 	}
-	head = append(head, outdatedColumn, runColumn)
-	return append(appendCells(appendCell(b, head[0]), head[1:]...), '\n')
+	return append(head, outdatedColumn, runColumn)
 }
 
 // AppendRow appends the CSV line of the task with the given index to b. The line lacks the columns for keys,
@@ -255,19 +275,28 @@ func (t *Table) Write(w io.Writer) error {
 	return errors.Join(err, t.rows.spill.readErr)
 }
 
-// Read parses the rows of a table, with or without the header line. A later row of a task replaces an
-// earlier one. A last line without a newline comes from an interrupted write and is ignored. The columns
-// for keys are ignored too, because they repeat the column "result".
+// Read parses the rows of a table, with or without the header line. With one, the columns may have any order, and
+// unknown ones are ignored. A later row of a task replaces an earlier one. A last line without a newline comes from an
+// interrupted write and is ignored. The columns for keys are ignored too, because they repeat the column "result".
 func (t *Table) Read(in io.Reader) error {
-	r := csv.NewReader(&completeLines{r: in})
-	head := t.head()
+	text := bufio.NewReader(&completeLines{r: in})
+	if start, _ := text.Peek(len(byteOrderMark)); string(start) == byteOrderMark { // from a spreadsheet program
+		text.Discard(len(byteOrderMark)) //nolint:errcheck // the bytes are buffered
+	}
+
+	r := csv.NewReader(text)
 	r.FieldsPerRecord = -1
 	r.ReuseRecord = true
-	state := 1 + len(t.sweep.Params)
 	indexOf := t.sweep.Indexer()
-	trailing := 2 // the number of columns after those for keys
 
-	for {
+	// A line is matched to a layout by its length. Those of [Table.AppendRow] have no header, and older ones lack columns.
+	layouts := make(map[int]layout)
+	for _, last := range [][]string{nil, {runColumn}, {outdatedColumn, runColumn}} {
+		header := append(t.head(), last...)
+		layouts[len(header)] = layoutOf(header)
+	}
+
+	for isFirst := true; ; isFirst = false {
 		f, err := r.Read()
 		if errors.Is(err, io.EOF) {
 			return nil
@@ -281,40 +310,59 @@ func (t *Table) Read(in io.Reader) error {
 			return fmt.Errorf("%s: %w", TableName, err)
 		}
 
-		complete := len(f) >= len(head)
-		if f[0] == columns[0] {
-			if !complete || !slices.Equal(f[:len(head)], head) {
+		if _, err := strconv.Atoi(f[0]); isFirst && err != nil {
+			if !t.matches(f) {
 				return fmt.Errorf("the columns of %s do not match this sweep: %s", TableName, strings.Join(f, ","))
 			}
-			if f[len(f)-1] != runColumn {
-				trailing = 0
-			} else if f[len(f)-2] != outdatedColumn {
-				trailing = 1
-			}
+			t.header, layouts[len(f)] = slices.Clone(f), layoutOf(f)
 			continue
 		}
-		if !complete {
+
+		at, ok := layouts[len(f)]
+		if !ok {
 			return fmt.Errorf("%s: task %q: %w", TableName, f[0], csv.ErrFieldCount)
 		}
-
-		number, err := strconv.Atoi(f[0])
-		index := indexOf(number)
-		if err != nil {
-			return fmt.Errorf("%s: invalid task number %q", TableName, f[0])
+		if err := t.readRow(at.cells(f), indexOf); err != nil {
+			return fmt.Errorf("%s: %w", TableName, err)
 		}
-		if index < 0 {
-			if State(f[state]).Ended() {
-				t.unknown++
-			}
-			continue
-		}
-
-		row, err := parseRow(f[state:], min(trailing, len(f)-len(head)))
-		if err != nil {
-			return fmt.Errorf("%s: task %d: %w", TableName, number, err)
-		}
-		t.Set(index, row)
 	}
+}
+
+const byteOrderMark = "\ufeff"
+
+// matches reports whether a header line has the columns that identify the sweep's tasks and their states. Those of a
+// sheet are optional.
+func (t *Table) matches(header []string) bool {
+	for i, name := range t.head()[:len(t.sweep.Params)+2] {
+		isOfSheet := i > 0 && i <= len(t.sweep.Params) && t.sweep.Params[i-1].Column
+		if !isOfSheet && !slices.Contains(header, name) {
+			return false
+		}
+	}
+	return true
+}
+
+// readRow sets the row that a line of the table describes.
+func (t *Table) readRow(c cells, indexOf func(number int) int) error {
+	number, err := strconv.Atoi(c.task)
+	if err != nil {
+		return fmt.Errorf("invalid task number %q", c.task)
+	}
+	index := indexOf(number)
+	if index < 0 {
+		if State(c.state).Ended() {
+			t.unknown++
+		}
+		return nil
+	}
+
+	row, err := c.parse()
+	if err != nil {
+		return fmt.Errorf("task %d: %w", number, err)
+	}
+	t.Set(index, row)
+	t.wasRead[index] = true
+	return nil
 }
 
 // completeLines is a reader that omits the bytes after the last newline of r.
