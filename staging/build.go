@@ -58,7 +58,8 @@ type BuildOptions struct {
 	// is nil, none is excluded.
 	Exclude func(dir string) bool
 	// Adapt, if not nil, is called for each regular file, and returns the file to send in its place. The argument's
-	// path is absolute and has no symbolic links. Its mode is the result of [ModeOf].
+	// path is absolute and has no symbolic links. Its mode is the result of [ModeOf]. If the result has no path,
+	// the file is not sent.
 	Adapt func(LocalFile) (LocalFile, error)
 	// Digests, if not nil, caches the digests of files, so that later builds need not read unchanged
 	// files. A value can be used for only one build. Files that are copied to Snapshot are read in any
@@ -307,7 +308,9 @@ func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 			return
 		}
 		if !t.info.IsDir() {
-			yield(b.regular(t.dst, t.info, uint32(n)))
+			if e, err := b.regular(t.dst, t.info, uint32(n)); e != nil || err != nil {
+				yield(e, err)
+			}
 			return
 		}
 		if t.dst != "" && !yield(directory(t.dst, t.info, uint32(n)), nil) {
@@ -358,6 +361,9 @@ func (b *builder) regular(at string, fi fs.FileInfo, input uint32) (_ *sourceEnt
 	sent := LocalFile{Path: file, Mode: ModeOf(file, fi)}
 	if b.adapt != nil {
 		sent, err = b.adapt(sent)
+	}
+	if err == nil && sent.Path == "" {
+		return nil, nil
 	}
 	if err == nil && sent.Path != file {
 		b.replacements.Store(file, sent.Path)

@@ -35,19 +35,21 @@ Flags are added to those of the original run, but those that name tasks replace 
 
 For any run with --out ., rerun also puts in place the results that a conflict, a full disk
 or a crash left in the output directory. RUN defaults to the newest such run or sweep; with
---all, to the newest run; with --same, --outdated or new tasks, to the newest sweep.
+--all, to the newest run; with a flag that needs a sweep, to the newest sweep.
 
 Examples:
    zorilla rerun
    zorilla rerun --array 1-150
    zorilla rerun ab12cd34 --memory 8GB
 
-Exit status: as for "zorilla run"; 2 if there is no such sweep, or nothing to do.`,
+Exit status: as for "zorilla run"; 0 if there is nothing to do; 2 if there is no such sweep.`,
 		Flags: slices.Concat(
 			[]cli.Flag{
 				&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "use the files and tasks of the original run"},
 				&cli.BoolFlag{Name: "outdated", DisableDefaultText: true, Usage: "also repeat the tasks whose results are outdated"},
 				&cli.BoolFlag{Name: "all", DisableDefaultText: true, Usage: "repeat every task, or a single command"},
+				&cli.BoolFlag{Name: "touch", DisableDefaultText: true, Usage: "accept the present files for the finished tasks"},
+				&cli.BoolFlag{Name: "dry-run", DisableDefaultText: true, Usage: "list the tasks that would run, and why"},
 			},
 			rerunFlags(new(workload.Request), new(workload.Request)).definitions(detachFlag())),
 		Action: func(c *cli.Context) error {
@@ -74,6 +76,10 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 		return hint.Errorf(usage("", "--same cannot repeat finished tasks, because their files are not saved"), "remove --same")
 	}
 
+	if c.Bool("touch") && (repeatOf(c) != "" || c.Bool("same")) {
+		return hint.Errorf(usage("", "--touch cannot be combined with --all, --outdated or --same"), "remove one of these flags")
+	}
+
 	state, err := openState()
 	if err != nil {
 		return err
@@ -98,6 +104,9 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 		return err
 	}
 
+	if !isSweep(info) && (c.Bool("touch") || c.Bool("dry-run")) {
+		return usage("", "--touch and --dry-run apply only to sweeps, and run %s is not one", info.Header.Run)
+	}
 	if info.Running {
 		return hint.Errorf(usage("", "run %s is still running", info.Header.Run), "follow it with zorilla attach %s", info.Header.Run)
 	}
@@ -116,7 +125,7 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if !continues && (put || err != nil) {
 		return err
 	}
-	placement := workload.Placement{Complete: put && err == nil, Conflicts: hint.Of(err)}
+	conflicts := hint.Of(err)
 
 	var r workload.Request
 	if isSweep(info) {
@@ -142,7 +151,8 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if r.Spec.Earlier != nil {
 		r.Spec.Earlier.Same = c.Bool("same")
 		r.Spec.Earlier.Repeat = repeatOf(c)
-		r.Spec.Earlier.Placement = placement
+		r.Spec.Earlier.Touch, r.Spec.Earlier.DryRun = c.Bool("touch"), c.Bool("dry-run")
+		r.Spec.Earlier.Conflicts = conflicts
 	}
 	r.Machines.MaxCost = 0 // the spending limit applied only to the first run
 	r.Spec.View.UI = false // a rerun from the page must not start another server
@@ -150,6 +160,9 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	var given workload.Request
 	if err := rerunFlags(&r, &given).apply(c); err != nil {
 		return err
+	}
+	if c.Bool("dry-run") { // its report consists of notes
+		r.Spec.View.Quiet = false
 	}
 	if err := r.Spec.Extend(&given.Spec.Spec); err != nil {
 		return &usageError{err: err}
@@ -183,7 +196,7 @@ func checkSameSitesFile(r workload.Request) error {
 
 // needsSweep reports whether a flag is set that applies only to a sweep.
 func needsSweep(c *cli.Context) bool {
-	return slices.ContainsFunc(taskFlags, c.IsSet) || c.Bool("same") || c.Bool("outdated")
+	return slices.ContainsFunc(taskFlags, c.IsSet) || slices.ContainsFunc([]string{"same", "outdated", "touch", "dry-run"}, c.Bool)
 }
 
 // repeatOf returns the finished tasks that the flags select.
@@ -333,7 +346,8 @@ func canRerun(r record.RunInfo) bool {
 // finishInPlace moves the remaining result files of a run with "--out ." into the project directory, if no
 // task has to run again. It reports whether it did so. Origin is the directory in which the run was started.
 func finishInPlace(c *cli.Context, info record.RunInfo, origin string, stderr *os.File) (bool, error) {
-	if c.Bool("all") && (!isSweep(info) || origin != info.Dir) {
+	repeatsAll := c.Bool("all") && (!isSweep(info) || origin != info.Dir)
+	if repeatsAll || c.Bool("dry-run") {
 		return false, nil
 	}
 	if origin != info.Dir {

@@ -25,6 +25,7 @@ const (
 	DigestsName    = "inputs.sha256"   // in the format of sha256sum
 	TaskInputsName = "task-inputs.csv" // the own files of a sweep's tasks
 
+	AcceptedName     = "accepted.csv"      // the later changes of inputs that the user has declared harmless for the run's results
 	SharedInputsName = "shared-inputs.csv" // the versions of the files and settings that all tasks of a sweep get
 )
 

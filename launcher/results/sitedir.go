@@ -326,7 +326,7 @@ func recordFiles(out string) (list []staging.Input) {
 // withoutPrivateRecords omits the records that stay on this machine. A patch has the content of the user's files, and
 // a short secret in a setting can be guessed from its digest.
 func withoutPrivateRecords(name string) staging.Part {
-	for _, private := range []string{record.PatchName, record.SharedInputsName} {
+	for _, private := range []string{record.PatchName, record.SharedInputsName, record.AcceptedName} {
 		if strings.HasSuffix(name, private) { // the files of a take-over have a prefix
 			return staging.None
 		}
@@ -387,12 +387,15 @@ func (o *Outputs) storeAtSite(ctx context.Context, set *ResultSet, request *stag
 
 // PlaceAtSite makes the results of some tasks of a received set the final ones in the output directory at a site, if the
 // job has one. It waits while that directory is full.
-func (o *Outputs) PlaceAtSite(ctx context.Context, set *ResultSet, list []wire.TaskNumber) error {
+func (o *Outputs) PlaceAtSite(ctx context.Context, set *ResultSet, units []wire.OutUnit) error {
 	d := o.cfg.Site
-	if d == nil || len(list) == 0 {
+	if d == nil || len(units) == 0 {
 		return nil
 	}
-	return d.retry(ctx, o.abort, func() error { return d.place(ctx, d.outSet(set, list)) })
+
+	m := d.outSet(set, nil)
+	m.Units = units
+	return d.retry(ctx, o.abort, func() error { return d.place(ctx, m) })
 }
 
 // placeWorkerAtSite is like [Outputs.PlaceAtSite] for the set of a worker. It does nothing if the worker has a newer

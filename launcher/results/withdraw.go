@@ -3,8 +3,13 @@ package results
 import (
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -25,18 +30,123 @@ func (d *Dir) Withdraw(indices []int) error {
 
 	for _, index := range indices {
 		name := tasks.Name(d.sweep.Number(index))
-		from, to := filepath.Join(d.path, name), name
-		if isMissing(from) {
-			continue
-		}
-		for n := 2; statIn(replaced, to) != nil; n++ {
-			to = fmt.Sprintf("%s-%d", name, n)
-		}
-		if err := disk.RetryHeld(func() error { return os.Rename(from, filepath.Join(replaced, to)) }); err != nil {
+		if err := d.moveToReplaced(filepath.Join(d.path, name), name); err != nil {
 			return err
 		}
 	}
 	return errors.Join(disk.Sync(replaced), disk.Sync(d.path))
+}
+
+// replacedPath returns a free path in [record.ReplacedDir], and creates that directory. A name that is taken gets a number.
+func (d *Dir) replacedPath(name string) (string, error) {
+	replaced := filepath.Join(d.path, record.ReplacedDir)
+	to := filepath.Join(replaced, name)
+	for n := 2; statIn(to, "") != nil; n++ {
+		to = filepath.Join(replaced, fmt.Sprintf("%s-%d", name, n))
+	}
+	return to, d.umask.MkdirAll(disk.Paths{}, replaced, 0o777)
+}
+
+// KeepTable copies tasks.csv to [record.ReplacedDir], if it exists.
+func (d *Dir) KeepTable() error { return d.copyToReplaced(tasks.TableName) }
+
+// KeepPacked copies the file with the packed output of all tasks to [record.ReplacedDir], if it exists.
+func (d *Dir) KeepPacked() error { return d.copyToReplaced(outputsName) }
+
+func (d *Dir) copyToReplaced(name string) error {
+	from, err := os.Open(filepath.Join(d.path, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+
+	path, err := d.replacedPath(name)
+	if err != nil {
+		return err
+	}
+	to, err := d.umask.OpenFile(disk.Paths{}, path, os.O_WRONLY|os.O_EXCL, 0o666)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return errors.Join(err, disk.SyncFile(to), to.Close())
+}
+
+// moveToReplaced moves a directory to the given name in [record.ReplacedDir], if it exists.
+func (d *Dir) moveToReplaced(from, name string) error {
+	if isMissing(from) {
+		return nil
+	}
+	to, err := d.replacedPath(name)
+	if err != nil {
+		return err
+	}
+
+	err = disk.RetryHeld(func() error { return os.Rename(from, to) })
+	if !disk.IsHeld(err) {
+		return err
+	}
+
+	// Windows cannot move a directory while another program has one of its files open. Only that file stays.
+	entries, err := os.ReadDir(from)
+	if err == nil {
+		err = d.umask.Mkdir(disk.Paths{}, to, 0o777)
+	}
+	for _, e := range entries {
+		if moveErr := os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); !disk.IsHeld(moveErr) {
+			err = errors.Join(err, moveErr)
+		}
+	}
+	return err
+}
+
+// KeepEarlier notes which tasks have directories from earlier runs, for [Dir.SetAside].
+func (d *Dir) KeepEarlier() {
+	entries, _ := os.ReadDir(d.path) // the directory is open, so it can be read
+	indexOf := d.sweep.Indexer()
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.earlier = make([]bool, d.sweep.Count())
+	for _, e := range entries {
+		digits, isTask := strings.CutPrefix(strings.TrimSuffix(e.Name(), earlierSuffix), "task-")
+		if number, err := strconv.Atoi(digits); isTask && err == nil && indexOf(number) >= 0 {
+			d.earlier[indexOf(number)] = true
+		}
+	}
+}
+
+// SetAside moves the directory that an earlier run has left for a task to [record.ReplacedDir]. Call it before the task's
+// new result is placed. It leaves a directory that has only empty output, or only the output of a failed attempt.
+// After an error the call may be repeated.
+func (d *Dir) SetAside(index int) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.earlier == nil || !d.earlier[index] {
+		return nil
+	}
+
+	name := tasks.Name(d.sweep.Number(index))
+	dir := filepath.Join(d.path, name+earlierSuffix) // live files have taken its place
+	if isMissing(dir) {
+		dir = filepath.Join(d.path, name)
+	}
+
+	hasFailed := d.table.Row(index).Exit != 0 // the user may have changed the state, to have the task repeated
+	isWorthKeeping := func(e fs.DirEntry) bool {
+		isOutput := e.Name() == "stdout" || e.Name() == "stderr"
+		return !isOutput || !hasFailed && !isEmpty(e)
+	}
+	if entries, err := os.ReadDir(dir); err != nil || slices.ContainsFunc(entries, isWorthKeeping) {
+		if err := d.moveToReplaced(dir, name); err != nil {
+			return err
+		}
+	}
+	d.earlier[index] = false
+	return nil
 }
 
 // unpack moves the output of tasks from the shared file to their directories.

@@ -77,7 +77,7 @@ func (j *jobRun) putInPlace() error {
 		return nil
 	}
 
-	j.inPlace.Local = placement.Local
+	j.inPlace.Local, j.inPlace.Unsuccessful = placement.Local, placement.Unsuccessful
 	err := j.inPlace.Put(placement.Failed, func(l inplace.Line) {
 		switch {
 		case l.Substitute != nil && j.outputs != nil:
@@ -95,7 +95,7 @@ func (j *jobRun) putInPlace() error {
 }
 
 // decline returns the result of a job that does not start because of err. That is a usage error, except for a rerun
-// whose only work was to put results in place.
+// that has nothing to run.
 func (j *jobRun) decline(err error) Result {
 	idle, isIdle := errors.AsType[*kind.IdleError](err)
 	if !isIdle {
@@ -107,18 +107,18 @@ func (j *jobRun) decline(err error) Result {
 			j.opts.Events(record.Event{Time: time.Now(), Run: j.name, Data: data})
 		}
 	}
+	for _, text := range idle.Notes {
+		emit(record.Noted{Text: text})
+	}
 	for _, w := range idle.Warnings {
 		emit(w)
 	}
 
-	switch placement := j.job.Placement; {
-	case len(placement.Conflicts) > 0:
-		return j.refuse(record.OutcomeSites, record.ExitSites, errors.Join(err, placement.Conflicts.Err()))
-	case placement.Complete:
-		emit(record.Noted{Text: err.Error()})
-		return j.refuse(record.OutcomeOK, 0, nil)
+	if conflicts := j.job.Conflicts; len(conflicts) > 0 {
+		return j.refuse(record.OutcomeSites, record.ExitSites, errors.Join(err, conflicts.Err()))
 	}
-	return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+	emit(record.Noted{Text: err.Error()})
+	return j.refuse(record.OutcomeOK, 0, nil)
 }
 
 // FinishInPlace moves into place the results that a run could not move, because of a conflict, a crash or a full
@@ -148,6 +148,7 @@ func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) 
 		if err := dir.Close(); err != nil || len(dir.Missing()) > 0 {
 			return false, err
 		}
+		r.Unsuccessful = dir.Unsuccessful()
 		if dir.Count(tasks.Skipped) == 0 { // a skipped task may still continue from its checkpoint
 			follow.TidyFinished(out)
 		}

@@ -41,7 +41,6 @@ type jobRun struct {
 	opts      Options
 	began     time.Time
 	command   []string // the whole command line, without secrets
-	withdrawn string   // set by [jobRun.withdraw]: names the results that it has moved
 
 	// The fields in this group are set by [jobRun.check].
 	plan      kind.Plan
@@ -128,15 +127,6 @@ func newPlan(job *workload.Job, saved *SavedJob) (kind.Plan, error) {
 		return gang.NewPlan(job, original), nil
 	}
 	return sweep.NewPlan(job, original)
-}
-
-// withdraw moves away the results for the rows that the sheet of a sweep no longer has.
-func (j *jobRun) withdraw() (err error) {
-	j.withdrawn, err = sweep.Withdraw(&j.job)
-	if j.withdrawn != "" {
-		j.job.Remarks = append(j.job.Remarks, j.withdrawn)
-	}
-	return err
 }
 
 // check validates the job before anything is created.

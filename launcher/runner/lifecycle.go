@@ -58,9 +58,6 @@ type jobSession interface {
 
 // runJob takes a job through the steps that the package comment lists.
 func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result {
-	if err := j.withdraw(); err != nil {
-		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
-	}
 	if err := j.check(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}

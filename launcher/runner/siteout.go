@@ -113,7 +113,7 @@ func (s *siteOut) open(ctx context.Context) error {
 	return s.ledger.Confirm(seq, nil)
 }
 
-// withdrawAtSite does the work of [jobRun.withdraw] in the job's output directory at a site, if it has one. That
+// withdrawAtSite moves away the results for removed rows in the job's output directory at a site, if it has one. That
 // directory must be open, which proves that it belongs to the sweep.
 func (j *jobRun) withdrawAtSite(ctx context.Context) error {
 	s := j.siteOut

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
@@ -71,8 +72,8 @@ type Job struct {
 	InCopy bool
 	// Added is the number of tasks at the end of Sweep that EarlierRun did not have.
 	Added int
-	// Placement is [Earlier].Placement.
-	Placement Placement
+	// Conflicts is [Earlier].Conflicts.
+	Conflicts hint.Failures
 	// Unnamed has the indices of the tasks of EarlierRun that the flags no longer name, in order. They do not run.
 	Unnamed []int
 	// Withdrawn has those of Unnamed whose rows were corrected or removed in their sheet, and whose results may still be
@@ -83,6 +84,8 @@ type Job struct {
 	Same bool
 	// Repeat selects finished tasks that run again.
 	Repeat Repeat
+	// Touch and DryRun are those of [Earlier].
+	Touch, DryRun bool
 	// Resume takes over the earlier run, whose launcher was killed, instead of starting a new run.
 	Resume bool
 
@@ -172,7 +175,21 @@ type Job struct {
 	CommandLine []string // the command line that ps and the report show
 	Remarks     []string // informational messages, printed when the job starts
 	Warnings    []string // warnings, printed when the job starts
+
+	history *project.SweepHistory
 }
+
+// ReadHistory reads the value of [Job.History] from the output directory of the earlier run, if there is one.
+func (j *Job) ReadHistory() (err error) {
+	if j.EarlierRun != "" {
+		j.history, err = project.ReadSweepHistory(j.Out)
+	}
+	return err
+}
+
+// History describes the results that earlier runs of the sweep have put in place. The job's tasks do not get those.
+// It is nil before [Job.ReadHistory], and for a first run.
+func (j *Job) History() *project.SweepHistory { return j.history }
 
 // Needs returns the description of the job from which the size of its pilots is chosen.
 func (j *Job) Needs() sites.Needs {

@@ -91,6 +91,9 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 	if spec.WantsGuests() {
 		target = target.withGuests()
 	}
+	if spec.Earlier != nil && spec.Earlier.DryRun {
+		target.Updating = nil
+	}
 
 	r := &resolver{spec: spec, target: target}
 	if err := r.begin(); err != nil {

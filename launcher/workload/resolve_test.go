@@ -118,6 +118,8 @@ func TestResolveUsesEveryField(t *testing.T) {
 			continue
 		case "Repeats", "UnsavedEnv", "UnsavedStdin": // they are read from the request; see rerun_single.txt of the command
 			continue
+		case "RerunFlags": // only the command reads them; see rerun_inherited.txt
+			continue
 		case "ScriptImage": // see TestScriptImageIsNotTheUsers
 			continue
 		case "WorkerOptions":

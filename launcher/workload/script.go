@@ -249,6 +249,19 @@ func (s *scriptFile) locateFiles(j *Job) {
 	s.Stderr = place(s.Stderr, jobscript.StderrName)
 }
 
+// LogPatterns returns the patterns that match the files to which a job script's output goes, in a worker's directory.
+func (j *Job) LogPatterns() (list []string) {
+	if j.Script == nil {
+		return nil
+	}
+	for _, file := range []string{j.Script.Stdout, j.Script.Stderr} {
+		if file != "" {
+			list = append(list, outputPattern(file, j.Script.Name))
+		}
+	}
+	return list
+}
+
 // outputPattern returns a pattern for --return that matches a script's output file. It is as narrow as
 // possible, because every match is returned, and may replace one of the user's files.
 func outputPattern(file, jobName string) string {

@@ -195,17 +195,15 @@ type Earlier struct {
 	InCopy bool `json:"in_copy,omitempty"`
 	// Repeat selects finished tasks that run again.
 	Repeat Repeat `json:"repeat,omitempty"`
+	// Touch accepts the present inputs for all finished tasks, so that their results count as current.
+	Touch bool `json:"touch,omitempty"`
+	// DryRun only reports which tasks would run.
+	DryRun bool `json:"dry_run,omitempty"`
 	// Resume takes over the earlier run, whose launcher was killed, and starts no new run.
 	Resume bool `json:"resume,omitempty"`
 
-	Placement Placement `json:"placement,omitzero"`
-}
-
-// A Placement is the outcome of putting the remaining results of an earlier run with "--out ." in place. It becomes
-// the outcome of a rerun that has no task to run.
-type Placement struct {
-	Complete  bool          `json:"complete,omitempty"`  // some results remained, and none does now
-	Conflicts hint.Failures `json:"conflicts,omitempty"` // the reasons why some still remain
+	// Conflicts says why results of that run could not be put in place. It becomes the error of a rerun that has no task to run.
+	Conflicts hint.Failures `json:"conflicts,omitempty"`
 }
 
 // A Repeat selects finished tasks for a rerun. The zero value selects only those whose own inputs have changed, or whose

@@ -113,13 +113,14 @@ func (j *Job) continueSweep(spec *FullSpec) {
 	if spec.Jobs != 0 {
 		sweep.MaxConcurrent = max(spec.Jobs, 0)
 	}
-	j.Placement = earlier.Placement
+	j.Conflicts = earlier.Conflicts
 	j.Sweep = &sweep
 	j.Lists = earlier.Lists
 	j.Withdrawn = earlier.Withdrawn
 	j.Same = earlier.Same
 	j.InCopy = earlier.InCopy
 	j.Repeat = earlier.Repeat
+	j.Touch, j.DryRun = earlier.Touch, earlier.DryRun
 	j.continueRun(earlier)
 }
 

@@ -62,7 +62,12 @@ type OutSet struct {
 type OutUnit struct {
 	_             struct{} `cbor:",toarray"`
 	Index, Number uint32
+	Failed        bool // the task has failed or was stopped, so its directory belongs in [OutFailedDir]
 }
+
+// OutFailedDir is the subdirectory of an output directory at a site that has the directories of failed tasks. A next stage
+// that reads task-* does not find them there.
+const OutFailedDir = "failed"
 
 // StoreOut asks a hub to download a set of results, and to sync it in a temporary part of the output directory.
 type StoreOut struct {

@@ -302,13 +302,13 @@ func (b *bundle) collect() (err error) {
 	name := b.set.offer(found)
 	b.Root, b.Times = name.Root, name.Times
 
+	if found.Lost > 0 {
+		b.noteMissing(found)
+	}
 	if b.siteOut != nil {
 		delivery{b.set, b.root, b.siteOut, b.succeeded()}.start()
 	} else if b.Bulky {
 		b.Blobs = found.Set.Blobs(b.set.ctx, maxInlineFiles)
-	}
-	if found.Lost > 0 {
-		b.noteMissing(found)
 	}
 	return nil
 }
@@ -316,7 +316,7 @@ func (b *bundle) collect() (err error) {
 // succeeded returns the tasks whose results are likely to be final.
 func (b *bundle) succeeded() (units []wire.OutUnit) {
 	for i, e := range b.Ended {
-		if e.Exit.OK() && e.Exit.Why.IsZero() {
+		if e.Exit.OK() && e.Exit.Why.IsZero() && e.Missing == 0 {
 			units = append(units, wire.OutUnit{Index: e.Index, Number: b.numbers[i]})
 		}
 	}

@@ -11,6 +11,9 @@
 // edited since the start, or if the worker did not receive it. The worker's version is then stored beside
 // it. A result of an earlier run is replaced even if the worker did not receive it; see [project.PlacedList].
 //
+// Only a task that has succeeded has results. The files of any other task remain in its directory, except for the log
+// files of a job script.
+//
 // A path about which tasks disagree is not changed. Tasks disagree if they wrote different content, or
 // if one removed a file that another wrote. A task that did not touch a file does not disagree with any
 // other, so each task of a sweep can remove its own input.

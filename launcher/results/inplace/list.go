@@ -183,10 +183,40 @@ func (p *putter) add(f *result) *result {
 	return p.found[f.path]
 }
 
+// selectResults returns a function that reports whether a path in a task's directory is put in place, and the result of
+// [putter.readChanges]. A task that has not succeeded has only its log files, and removes nothing.
+func (p *putter) selectResults(dir string) (isWanted func(file string) bool, removed map[string]bool, err error) {
+	if !p.Unsuccessful[dir] {
+		removed, err = p.readChanges(dir)
+		return func(string) bool { return true }, removed, err
+	}
+
+	top, wanted, hasOthers := filepath.Join(p.Out, dir), make(map[string]bool), false
+	filepath.WalkDir(top, func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // an unreadable file is no log
+		if err != nil || d.IsDir() {
+			return nil
+		}
+
+		name := filepath.ToSlash(file[len(top)+1:])
+		if !p.logs.Match(name) {
+			hasOthers = hasOthers || !streamName.MatchString(name) && !isIgnored(name)
+			return nil
+		}
+		for ; file != top; file = filepath.Dir(file) {
+			wanted[file] = true
+		}
+		return nil
+	})
+	if hasOthers {
+		p.summary.unsuccessful.add(top)
+	}
+	return func(file string) bool { return wanted[file] }, nil, nil
+}
+
 // walk adds the results of one task.
 func (p *putter) walk(dir string) error {
 	top := filepath.Join(p.Out, dir)
-	removed, err := p.readChanges(dir)
+	isWanted, removed, err := p.selectResults(dir)
 	if err != nil {
 		return err
 	}
@@ -211,6 +241,11 @@ func (p *putter) walk(dir string) error {
 		var skip error
 		if d.IsDir() {
 			skip = fs.SkipDir
+		}
+		if !isWanted(file) {
+			return skip
+		}
+		if d.IsDir() {
 			p.walked = append(p.walked, file)
 		}
 		substitute, _ := substitutes.Lookup(filepath.ToSlash(file[len(top)+1:]))

@@ -31,6 +31,7 @@ type putter struct {
 	summary *summary
 	mask    fs.FileMode // the permissions that the user's umask allows
 	outputs glob.List
+	logs    glob.List
 	earlier map[string]project.PlacedFile // the results of earlier runs, by local path
 
 	// The list method sets the following fields.
@@ -113,6 +114,13 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	if p.outputs, err = glob.ParseList(p.Outputs); err != nil {
 		return nil, err
 	}
+	if p.logs, err = glob.ParseList(p.Logs); err != nil {
+		return nil, err
+	}
+	if err := p.takeBackStale(); err != nil {
+		return nil, err
+	}
+
 	if list, err = p.list(); err != nil {
 		return nil, err
 	}
@@ -136,6 +144,9 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 
 	p.linkAnchors(list)
 	shareModes(list)
+	if err := p.saveOriginals(list); err != nil {
+		return nil, err
+	}
 
 	if len(failed) > 0 {
 		p.notePlaced(list, failed, p.earlier)
@@ -685,16 +696,25 @@ func (p *putter) backUp(f *result, old string) error {
 
 // moveBelow moves a file to a slash-separated name in the directory top. If that name is taken, it gets a number.
 func moveBelow(file, top, name string) error {
-	name = filepath.FromSlash(name)
-	dir, err := mkdirBelow(top, filepath.Dir(name))
-	if err != nil {
+	to, present, err := pathBelow(file, top, name)
+	switch {
+	case err != nil:
 		return err
-	}
-	to, present := nameFor(file, filepath.Join(dir, filepath.Base(name)))
-	if present {
+	case present:
 		return os.Remove(file)
 	}
 	return move(file, to)
+}
+
+// pathBelow returns the path to which [moveBelow] moves a file, and whether an equal file is there already.
+func pathBelow(file, top, name string) (path string, present bool, err error) {
+	name = filepath.FromSlash(name)
+	dir, err := mkdirBelow(top, filepath.Dir(name))
+	if err != nil {
+		return "", false, err
+	}
+	path, present = nameFor(file, filepath.Join(dir, filepath.Base(name)))
+	return path, present, nil
 }
 
 // mkdirBelow makes a directory below dir and returns its path. If an earlier run of the sweep

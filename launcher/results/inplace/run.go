@@ -34,6 +34,15 @@ type Run struct {
 	NamesFiles bool            // the values of the sweep can name files
 	Unnamed    map[string]bool // directories of the tasks that are no longer part of the sweep; other tasks may replace their files
 
+	// Unsuccessful has the directories of the tasks that have not succeeded. Of their files, only those that match
+	// Logs are put in place. The caller sets it before each [Run.Put].
+	Unsuccessful map[string]bool
+	Logs         []string // patterns for the files to which a job script's output goes
+
+	// Repeated has the directories of the tasks that run again. When such a task has succeeded, its earlier files
+	// that it has not written again are taken back.
+	Repeated map[string]bool
+
 	Outputs  []string        // the globs of --return
 	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine
 	Local    map[string]bool // if AllLocal is false: directories of the tasks and workers that ran on this machine
@@ -97,7 +106,7 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 		case err == nil:
 			r.Since, r.SinceHere, r.Placed = old.Since, old.SinceHere, old.Placed
 			r.Sent, r.Loaded, r.AllLocal = old.Sent, old.Loaded, r.AllLocal && old.AllLocal
-			r.Corrected = old.Corrected
+			r.Corrected, r.Repeated = old.Corrected, merged(old.Repeated, r.Repeated)
 			r.Each, r.Own = merged(old.Each, r.Each), merged(old.Own, r.Own)
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err

@@ -73,6 +73,7 @@ type summary struct {
 
 	placed   names
 	removed  names
+	stale    names // earlier results that repeated tasks have not written again
 	replaced int
 
 	besides     int   // number of results that were stored next to a conflicting local file
@@ -89,6 +90,8 @@ type summary struct {
 type problems struct {
 	hidden    names     // local files that have the path of a result
 	contested []*result // results about which tasks disagree in any way
+
+	unsuccessful names // directories of failed tasks that have files
 
 	different names
 	disputed  names             // paths that one task removed and another wrote
@@ -207,6 +210,7 @@ func (s *summary) end() error {
 	s.warnWithHint("each of these files "+ReasonNotReplaced+" either, because it was edited on this machine or not sent to the worker; the run's version is NAME."+labelOf(s.out),
 		s.moreBesides, "add --input FILE to send a file to the worker")
 	s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld, "check them and move them yourself, or add --return '**' to accept every file of a run")
+	s.warnOf("the files of failed tasks are not put in place, and remain in", s.unsuccessful)
 	for _, why := range slices.Sorted(maps.Keys(s.refused)) {
 		s.warnOf("not put in place, because "+why, *s.refused[why])
 	}
@@ -236,6 +240,9 @@ func (s *summary) end() error {
 	}
 	if n := s.removed.count; n > 0 {
 		s.report(Line{Text: fmt.Sprintf("moved %d %s that the program removed to %s: %s", n, format.Plural(n, "path"), replaced, s.names(s.removed, namesInNote))})
+	}
+	if n := s.stale.count; n > 0 {
+		s.report(Line{Text: fmt.Sprintf("moved %d earlier %s that the repeated tasks did not write to %s: %s", n, format.Plural(n, "result"), replaced, s.names(s.stale, namesInNote))})
 	}
 
 	if s.err != nil {

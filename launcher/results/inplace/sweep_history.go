@@ -30,6 +30,39 @@ func (r *Run) continueHistory() error {
 	return nil
 }
 
+// saveOriginals records which inputs the results will replace, and where the user's versions will be. Later runs of the
+// sweep send those versions. It must be called before any file is replaced, because the process may be killed.
+func (p *putter) saveOriginals(list []*result) error {
+	writesInput := func(f *result) bool {
+		replacesFile := f.isFile() && f.old != nil && !f.conflicts()
+		return replacesFile && slices.ContainsFunc(f.copies, func(c source) bool { return p.received(c.dir, f.path) })
+	}
+	if !p.IsSweep || !slices.ContainsFunc(list, writesInput) {
+		return nil
+	}
+
+	h, err := project.ReadSweepHistory(p.Out)
+	if err != nil {
+		return err
+	}
+	for _, f := range list {
+		_, isKnown := h.Originals[f.path]
+		_, isPlaced := p.earlier[f.path]
+		switch {
+		case !writesInput(f) || h.IsResult(f.path):
+		case !f.equal:
+			backup, _, err := pathBelow(f.path, p.Out, replacedName+"/"+f.name)
+			if err != nil {
+				return err
+			}
+			h.AddOriginal(f.path, f.copies[0].path, filepath.ToSlash(backup[len(p.Out)+1:]))
+		case !isKnown && (!isPlaced || p.wasSent(f.path)): // otherwise a killed Put has created the file in an input directory
+			h.Originals[f.path] = project.Original{}
+		}
+	}
+	return h.Save(p.Out, p.mask&0o666)
+}
+
 // saveHistory adds the applied results to the sweep's history. It must be called before they are removed from the
 // tasks' directories.
 func (p *putter) saveHistory(failed map[string]bool) error {

@@ -20,6 +20,37 @@ import (
 //
 // TakeBack returns the local paths of the files that it has moved and left. After an error the call may be repeated.
 func TakeBack(out string, dirs map[string]bool) (moved, left []string, err error) {
+	return takeBack(out, "", func(name string) bool { return dirs[taskOf(name)] })
+}
+
+// takeBackStale moves those files of repeated tasks to replaced/ that their new results lack. A fresh run would not have them.
+func (p *putter) takeBackStale() error {
+	succeeded := maps.Clone(p.Repeated)
+	maps.DeleteFunc(succeeded, func(dir string, _ bool) bool { return p.Unsuccessful[dir] })
+	if len(succeeded) == 0 {
+		return nil
+	}
+
+	moved, _, err := takeBack(p.Out, replacedName+"/", func(name string) bool {
+		dir, inDir, _ := strings.Cut(name, "/")
+		return succeeded[dir] && !p.logs.Match(inDir) && !exists(filepath.Join(p.Out, filepath.FromSlash(name)))
+	})
+	if err != nil {
+		return err
+	}
+	for _, path := range moved {
+		delete(p.Placed, path)
+		p.summary.stale.add(path)
+	}
+
+	// Once the new results are in place, their tasks' directories lack them too.
+	maps.DeleteFunc(p.Repeated, func(dir string, _ bool) bool { return succeeded[dir] })
+	return p.save()
+}
+
+// takeBack implements [TakeBack] for the selected keys of [project.SweepHistory].Moved. The files get the prefix before
+// their names in the output directory.
+func takeBack(out, prefix string, selects func(name string) bool) (moved, left []string, err error) {
 	h, err := project.ReadSweepHistory(out)
 	if err != nil || len(h.Moved) == 0 {
 		return nil, nil, err
@@ -29,7 +60,7 @@ func TakeBack(out string, dirs map[string]bool) (moved, left []string, err error
 		return nil, nil, err
 	}
 
-	names := releaseFiles(h, out, dirs)
+	names := releaseFiles(h, out, selects)
 	for _, path := range slices.Sorted(maps.Keys(names)) {
 		placed, isPlaced := h.Placed[path]
 		info, err := os.Lstat(path)
@@ -43,11 +74,11 @@ func TakeBack(out string, dirs map[string]bool) (moved, left []string, err error
 			h.Placed[path] = project.SweepFile{Size: info.Size(), Modified: info.ModTime(), Edited: true}
 			left = append(left, path)
 			continue
-		case placed.WasUsers:
+		case !h.IsResult(path):
 			left = append(left, path)
 			continue
 		default:
-			if err := disk.RetryHeld(func() error { return moveBelow(path, out, names[path]) }); err != nil {
+			if err := disk.RetryHeld(func() error { return moveBelow(path, out, prefix+names[path]) }); err != nil {
 				return nil, nil, err
 			}
 			moved = append(moved, path)
@@ -57,12 +88,12 @@ func TakeBack(out string, dirs map[string]bool) (moved, left []string, err error
 	return moved, left, h.Save(out, outInfo.Mode()&0o666)
 }
 
-// releaseFiles removes the results of some tasks from h.Moved. It returns the names of those that no other task has
+// releaseFiles removes the selected results from h.Moved. It returns the names of those that no other task has
 // put in place, by local path.
-func releaseFiles(h *project.SweepHistory, out string, dirs map[string]bool) map[string]string {
+func releaseFiles(h *project.SweepHistory, out string, selects func(name string) bool) map[string]string {
 	names := make(map[string]string)
 	for name, path := range h.Moved {
-		if dirs[taskOf(name)] {
+		if selects(name) {
 			names[path] = name
 			delete(h.Moved, name)
 		}

@@ -22,7 +22,7 @@ import (
 
 // An Adapter makes the files of a job fit for Unix. It corrects the scripts that were written on Windows, and restores
 // the executable bits that only git knows. It also replaces Java's argument files by [workload.Job.ArgFiles].
-// The user's files do not change. It is safe for concurrent use.
+// In a rerun, it undoes the results of the sweep itself. The user's files do not change. It is safe for concurrent use.
 type Adapter struct {
 	job   *workload.Job
 	dir   string // holds the corrected copies; empty if none are written
@@ -52,7 +52,8 @@ func ScriptCopies(dir string) string { return filepath.Join(dir, "scripts") }
 // Common is [staging.BuildOptions].Adapt for the files that every worker gets.
 func (a *Adapter) Common(f staging.LocalFile) (staging.LocalFile, error) {
 	f, err := a.withMode(f)
-	if err != nil {
+	f = a.withoutResult(f)
+	if err != nil || f.Path == "" {
 		return f, err
 	}
 
@@ -66,7 +67,7 @@ func (a *Adapter) Common(f staging.LocalFile) (staging.LocalFile, error) {
 // Own returns [staging.BuildOptions].Adapt for the tasks' own files. It returns nil if no file can need a change, which
 // saves resolving the path of each file.
 func (a *Adapter) Own() func(staging.LocalFile) (staging.LocalFile, error) {
-	if staging.HasModes && !a.job.EachHasScripts {
+	if staging.HasModes && !a.job.EachHasScripts && !a.job.History().HasResults() {
 		return nil
 	}
 	return a.own
@@ -74,7 +75,8 @@ func (a *Adapter) Own() func(staging.LocalFile) (staging.LocalFile, error) {
 
 func (a *Adapter) own(f staging.LocalFile) (staging.LocalFile, error) {
 	f, err := a.withMode(f)
-	if err != nil {
+	f = a.withoutResult(f)
+	if err != nil || f.Path == "" {
 		return f, err
 	}
 
@@ -82,6 +84,22 @@ func (a *Adapter) own(f staging.LocalFile) (staging.LocalFile, error) {
 		return f, nil
 	}
 	return a.correct(f, fs.ModePerm) // a shell also runs a script that is not executable
+}
+
+// withoutResult returns the file that a fresh run would send in place of f. It has no path if the sweep has created f.
+// If the original of a replaced input is gone, withoutResult returns f; the review of a rerun refuses to send that.
+func (a *Adapter) withoutResult(f staging.LocalFile) staging.LocalFile {
+	h := a.job.History()
+	if h.IsResult(f.Path) {
+		return staging.LocalFile{}
+	}
+
+	if original, isReplaced := h.OriginalOf(f.Path); isReplaced {
+		if info, err := os.Lstat(original); err == nil && info.Mode().IsRegular() {
+			f.Path = original
+		}
+	}
+	return f
 }
 
 func (a *Adapter) withMode(f staging.LocalFile) (staging.LocalFile, error) {

@@ -139,7 +139,8 @@ func (r *Reader) ReportCorrections() error {
 }
 
 // Excluded returns a function that reports whether a directory inside an input must not be sent. That applies to
-// zorilla-runs, to the run's own output directory, and to the state directory of all runs, which contains their keys.
+// zorilla-runs, to the run's own output directory and results, and to the state directory of all runs, which contains
+// their keys.
 func (r *Reader) Excluded() func(dir string) bool {
 	var ours []os.FileInfo // the output and state directories, compared by file identity and not by path
 	for _, path := range []string{r.OutDir, r.RunsDir, r.Job.PlacedList.Store} {
@@ -151,7 +152,7 @@ func (r *Reader) Excluded() func(dir string) bool {
 	return func(dir string) bool {
 		fi, err := os.Lstat(dir)
 		isOurs := err == nil && slices.ContainsFunc(ours, func(o os.FileInfo) bool { return os.SameFile(o, fi) })
-		return r.Job.Project.LeavesOut(dir) || isOurs
+		return r.Job.Project.LeavesOut(dir) || isOurs || r.Job.History().IsResult(dir)
 	}
 }
 

@@ -70,9 +70,10 @@ type Plan interface {
 	Open(name string, out *record.Out) (Results, error)
 }
 
-// An IdleError reports that a rerun has nothing to run.
+// An IdleError reports that a rerun runs nothing. That is not a failure, and Err is the last line for the user.
 type IdleError struct {
 	Err      error
+	Notes    []string
 	Warnings []record.Warned // about the existing results
 }
 
@@ -231,6 +232,7 @@ type Handler interface {
 
 // A Placement describes the directories of results, by name, for "--out .".
 type Placement struct {
-	Failed map[string]bool // the directories whose files are not moved
-	Local  map[string]bool // the directories whose files were written on this machine, in this run
+	Failed       map[string]bool // the directories that may get other results later
+	Unsuccessful map[string]bool // the directories whose files are not moved
+	Local        map[string]bool // the directories whose files were written on this machine, in this run
 }

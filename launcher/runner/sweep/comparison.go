@@ -9,9 +9,11 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -28,7 +30,9 @@ type comparison struct {
 	now       sharedRecord
 	arguments *argumentPaths
 	values    *changeFinder
-	copies    string // a temporary directory for corrected scripts
+	accepted  *acceptedChanges
+	sheets    func() map[string]bool // see [sheetsOf]
+	copies    string                 // a temporary directory for corrected scripts
 
 	runs   map[string]*difference
 	doubts map[string]bool // the inputs that could not be compared, with the reasons
@@ -75,11 +79,16 @@ type fileChange struct {
 func (f *fileChange) source() string { return cmp.Or(f.now.source, f.was.source) }
 
 // newComparison reads the present files. Described is the result of [describeJob]. The caller must close the comparison.
-func newComparison(ctx context.Context, each *eachFiles, app runtimes.App, described sharedRecord, runsDir string) (_ *comparison, err error) {
-	job := each.job
-	c := &comparison{job: job, arguments: newArgumentPaths(job), runs: make(map[string]*difference), doubts: make(map[string]bool)}
-	if c.history, err = project.ReadSweepHistory(job.Out); err != nil {
-		return nil, err
+func newComparison(ctx context.Context, each *eachFiles, app runtimes.App, described sharedRecord, state *record.State) (_ *comparison, err error) {
+	job, runsDir := each.job, state.RunsDir()
+	c := &comparison{
+		job:       job,
+		history:   job.History(),
+		arguments: newArgumentPaths(job),
+		accepted:  newAcceptedChanges(job.Out, job.Touch),
+		sheets:    sync.OnceValue(func() map[string]bool { return sheetsOf(state) }),
+		runs:      make(map[string]*difference),
+		doubts:    make(map[string]bool),
 	}
 	if c.copies, err = os.MkdirTemp("", "zorilla-scripts-"); err != nil {
 		return nil, err
@@ -88,9 +97,10 @@ func newComparison(ctx context.Context, each *eachFiles, app runtimes.App, descr
 	adapter := inputs.NewAdapter(job, c.copies)
 	excluded := (&inputs.Reader{Job: job, RunsDir: runsDir, OutDir: job.Out}).Excluded()
 	c.values = &changeFinder{
-		each:    each,
-		history: c.history,
-		touched: openTouchedCache(inputs.DigestsDir(runsDir), job.Out),
+		each:     each,
+		history:  c.history,
+		accepted: c.accepted,
+		touched:  openTouchedCache(inputs.DigestsDir(runsDir), job.Out),
 		build: func() staging.BuildOptions {
 			return staging.BuildOptions{Exclude: excluded, Adapt: adapter.Own(), Digests: inputs.Digests(runsDir)}
 		},
@@ -111,8 +121,22 @@ func newComparison(ctx context.Context, each *eachFiles, app runtimes.App, descr
 	return c, nil
 }
 
+// withoutTouch returns a comparison that accepts no further changes. It need not be closed.
+func (c *comparison) withoutTouch() *comparison {
+	if !c.job.Touch {
+		return c
+	}
+
+	strict, values := *c, *c.values
+	strict.accepted, strict.runs, strict.values = newAcceptedChanges(c.job.Out, false), make(map[string]*difference), &values
+	values.accepted, values.verdicts, values.touched = strict.accepted, make(map[ownUse]string), &touchedCache{used: make(map[string]bool)}
+	return &strict
+}
+
 func (c *comparison) close() {
-	c.values.touched.save()
+	if !c.job.Touch { // the acceptance may never be recorded
+		c.values.touched.save()
+	}
 	disk.Remove(c.copies) //nolint:errcheck // it holds only copies
 }
 
@@ -137,7 +161,7 @@ func (c *comparison) judgeRun(ctx context.Context, index int, run, site string) 
 	d := c.since(ctx, run)
 	v, isKnown := d.bySite[site]
 	if !isKnown {
-		v = c.judgeShared(d, site)
+		v = c.judgeShared(d, run, site)
 		d.bySite[site] = v
 	}
 
@@ -147,7 +171,7 @@ func (c *comparison) judgeRun(ctx context.Context, index int, run, site string) 
 	// Users remove data that they have processed. Its tasks then leave the sweep, and their results remain valid.
 	if _, isUnnamed := slices.BinarySearch(c.job.Unnamed, index); !isUnnamed {
 		v.removed = d.removed[index]
-		if value := c.values.lostInput(index, run); value != "" && c.values.isRemovedByUser(value) {
+		if value := c.values.lostInput(index, run); value != "" && c.values.isRemovedByUser(value) && !c.accepted.accepts(run, value, "") {
 			v.removed = value
 		}
 	}
@@ -155,7 +179,7 @@ func (c *comparison) judgeRun(ctx context.Context, index int, run, site string) 
 }
 
 // judgeShared returns the part of a verdict that is the same for all tasks of a run at a site.
-func (c *comparison) judgeShared(d *difference, site string) verdict {
+func (c *comparison) judgeShared(d *difference, run, site string) verdict {
 	if d.was == nil {
 		return verdict{shared: unknownInputs}
 	}
@@ -168,6 +192,7 @@ func (c *comparison) judgeShared(d *difference, site string) verdict {
 		case key.site != "" && !hasNow:
 			v.isPartial = true
 			c.doubts[fmt.Sprintf("the %s has changed, because this run does not use site %s", key.setting, site)] = true
+		case c.accepted.accepts(run, cmp.Or(c.now[key].source, key.setting), c.now[key].version):
 		case !slices.Contains(names, c.now[key].source):
 			names = append(names, cmp.Or(c.now[key].source, key.setting))
 		}
@@ -218,6 +243,14 @@ func (c *comparison) since(ctx context.Context, run string) *difference {
 	}
 
 	d.own, d.removed = c.findOwners(changes, d.was)
+	isAccepted := func(f *fileChange) bool {
+		return (f.isOwn || c.concernsAll(f)) && c.accepted.accepts(run, f.source(), f.now.version)
+	}
+	if slices.ContainsFunc(changes, isAccepted) {
+		changes = slices.DeleteFunc(changes, isAccepted)
+		d.own, d.removed = c.findOwners(changes, d.was)
+	}
+
 	for _, f := range changes {
 		d.files = append(d.files, f.source())
 		if c.concernsAll(f) {
@@ -358,5 +391,5 @@ func (c *comparison) concernsAll(f *fileChange) bool {
 	isInput := slices.ContainsFunc(c.job.Inputs, func(in workload.Input) bool {
 		return disk.IsInside(project.Resolved(in.Src), format.PathIn(c.arguments.start, f.source()))
 	})
-	return isInput || cmp.Or(f.now.kind, f.was.kind) != kindResult
+	return isInput || cmp.Or(f.now.kind, f.was.kind) != kindResult && !c.isBystander(f.source())
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -26,7 +27,7 @@ type outcome struct {
 	pass   *pass
 	series *series
 
-	outdated []record.Warned // set by Close
+	warnings []record.Warned // set by Close
 	closeErr error           // error from the final write of the task table
 }
 
@@ -63,6 +64,16 @@ func (o *outcome) AddPlaces(r *inplace.Run) {
 	for _, index := range o.plan.job.Unnamed {
 		r.Unnamed[o.table.dirName(uint32(index))] = true
 	}
+
+	r.Logs = o.plan.job.LogPatterns()
+	r.Repeated = make(map[string]bool)
+	if h := o.plan.job.History(); h != nil {
+		for name := range h.Moved {
+			if dir, _, _ := strings.Cut(name, "/"); o.table.stateOfDir(dir).Unfinished() {
+				r.Repeated[dir] = true
+			}
+		}
+	}
 }
 
 func (o *outcome) Enter(ctx context.Context, env kind.Env) kind.Run { return newRun(ctx, o, env) }
@@ -72,7 +83,11 @@ func (o *outcome) Close(emit func(record.EventData)) {
 		text := fmt.Sprintf("%s has columns for only %d keys of the tasks' JSON results, with names of up to %d bytes", tasks.TableName, tasks.MaxKeys, tasks.MaxKeyLength)
 		emit(record.Warned{Text: hint.Add(text, `read the other keys from the column "result"`)})
 	}
-	o.outdated = o.plan.findings.warnings(o.plan.job, o.table.dir)
+	o.warnings = o.plan.findings.warnings(o.plan.job, o.table.dir)
+	if job := o.plan.job; job.HasSiteOut() && o.table.dir.Count(tasks.Failed)+o.table.dir.Count(tasks.Stopped) > 0 {
+		text := fmt.Sprintf("the files of failed and stopped tasks are in %v/%s", job.SiteOut, wire.OutFailedDir)
+		o.warnings = append(o.warnings, record.Warned{Text: text})
+	}
 	o.closeErr = o.table.dir.Close()
 }
 
@@ -90,7 +105,7 @@ func (o *outcome) Conclude() (c kind.Conclusion) {
 	}
 
 	c.Undelivered, c.Warnings = o.series.parked.report()
-	c.Warnings = append(c.Warnings, o.outdated...)
+	c.Warnings = append(c.Warnings, o.warnings...)
 	return c
 }
 

@@ -71,6 +71,7 @@ func (r *review) judgeResults(ctx context.Context, c *comparison, recalled map[i
 		switch {
 		case mayRun && r.job.Repeat == workload.RepeatAll:
 			r.rows[index] = tasks.Row{State: tasks.Waiting}
+			r.reasons[index] = "--all"
 		case mayRun && v.unrecorded != "":
 			unrecorded[index] = v.unrecorded
 		case mayRun && isWanted:
@@ -150,7 +151,7 @@ func (r *review) compare(ctx context.Context, c *comparison, recalled map[int]bo
 	if err := r.repeatDeleted(c.history.Moved); err != nil {
 		return f, err
 	}
-	if err := r.judgeCheckpoints(ctx, c, &f); err != nil {
+	if err := r.judgeCheckpoints(ctx, c.withoutTouch(), &f); err != nil { // --touch vouches only for finished tasks
 		return f, err
 	}
 
@@ -213,7 +214,7 @@ func (f findings) warnings(job *workload.Job, rows taskRows) (list []record.Warn
 	if job.Repeat != "" {
 		advice = "the sweep no longer names those tasks; to repeat them, run zorilla rerun --outdated with the flags that named them"
 	}
-	warn := func(n int, problem string) {
+	warn := func(n int, problem, advice string) {
 		done, verb := rows.Count(tasks.Done), "were"
 		if n == 1 {
 			verb = "was"
@@ -227,7 +228,8 @@ func (f findings) warnings(job *workload.Job, rows taskRows) (list []record.Warn
 	unknown := counts[unknownInputs]
 	delete(counts, unknownInputs)
 	marks := slices.Sorted(maps.Keys(counts))
-	warn(unknown, "with unknown inputs, because a record in "+record.RecordsDir+"/ is missing or damaged")
-	warn(outdated-unknown, "with an older "+shortlist.JoinClauses(marks[:min(maxShown, len(marks))], len(marks)))
+	warn(unknown, "with unknown inputs, because a record in "+record.RecordsDir+"/ is missing or damaged", advice)
+	warn(outdated-unknown, "with an older "+shortlist.JoinClauses(marks[:min(maxShown, len(marks))], len(marks)),
+		advice+"; if the change is harmless, run zorilla rerun --touch")
 	return list
 }

@@ -20,10 +20,11 @@ import (
 
 // A changeFinder is the part of a [comparison] for the files that the tasks' values name, which are in the [ownRecord].
 type changeFinder struct {
-	each    *eachFiles
-	history *project.SweepHistory
-	build   func() staging.BuildOptions // for reading the current files
-	touched *touchedCache
+	each     *eachFiles
+	history  *project.SweepHistory
+	accepted *acceptedChanges
+	build    func() staging.BuildOptions // for reading the current files
+	touched  *touchedCache
 
 	records  map[string]map[string]*ownVersion // by run
 	verdicts map[ownUse]string                 // the changed file, or ""
@@ -98,7 +99,7 @@ func (c *changeFinder) namesInput(value string) bool {
 func (c *changeFinder) compare(ctx context.Context, use ownUse, was *ownVersion) (string, error) {
 	value := use.value
 	if f, ok := c.each.job.SiteValues.Files[value]; ok {
-		if hasChangedAtSite(f, was.stamp) {
+		if hasChangedAtSite(f, was.stamp) && !c.accepted.accepts(use.run, f.String(), siteStamp(f)) {
 			return f.String(), nil
 		}
 		if isUnlisted(f, was.stamp) {
@@ -142,10 +143,11 @@ func (c *changeFinder) compare(ctx context.Context, use ownUse, was *ownVersion)
 			differing = append(differing, old.name)
 		}
 	}
+	added := maps.Clone(current)
 	for _, old := range was.files {
-		delete(current, old.name)
+		delete(added, old.name)
 	}
-	for _, name := range slices.Sorted(maps.Keys(current)) {
+	for _, name := range slices.Sorted(maps.Keys(added)) {
 		if isPart(name) {
 			differing = append(differing, name)
 		}
@@ -153,8 +155,11 @@ func (c *changeFinder) compare(ctx context.Context, use ownUse, was *ownVersion)
 
 	for _, name := range differing {
 		file, err := filepath.Abs(c.each.job.ValuePath(name))
-		if err != nil || !c.history.Explains(file) {
+		if err != nil {
 			return name, err
+		}
+		if !c.history.Explains(file) && !c.accepted.accepts(use.run, name, current[name]) {
+			return name, nil
 		}
 	}
 	c.touched.used[key] = true

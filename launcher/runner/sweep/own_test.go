@@ -76,10 +76,11 @@ func TestTouchedFileIsReadOnce(t *testing.T) {
 	rerun := func() (isChanged, isRead bool) {
 		adapt := func(f staging.LocalFile) (staging.LocalFile, error) { isRead = true; return f, nil }
 		finder := changeFinder{
-			each:    each,
-			history: new(project.SweepHistory),
-			touched: openTouchedCache(cache, "out"),
-			build:   func() staging.BuildOptions { return staging.BuildOptions{Adapt: adapt} },
+			each:     each,
+			history:  new(project.SweepHistory),
+			accepted: newAcceptedChanges(cache, false),
+			touched:  openTouchedCache(cache, "out"),
+			build:    func() staging.BuildOptions { return staging.BuildOptions{Adapt: adapt} },
 		}
 		changed, err := finder.compare(t.Context(), ownUse{someRun, file}, was)
 		must(t, err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"path/filepath"
-	"slices"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -31,7 +30,7 @@ type placer struct {
 // A destination stores results, and handles those that cannot be stored. See [results.Outputs] for the methods.
 type destination interface {
 	PlaceTask(d *results.Dir, index int, from string) error
-	PlaceAtSite(ctx context.Context, set *results.ResultSet, list []wire.TaskNumber) error
+	PlaceAtSite(ctx context.Context, set *results.ResultSet, units []wire.OutUnit) error
 	Retry(ctx context.Context, write func() (need int64, err error)) error
 	Park(ctx context.Context, set *results.ResultSet, why error) record.Undelivered
 }
@@ -40,7 +39,14 @@ type destination interface {
 // has one. If that fails, they are left on their host for a later download.
 func (p *placer) placeAtSite(ctx context.Context, b *bundle, accepted []wire.TaskEnd) {
 	b.set.Tasks = p.table.numbers(accepted)
-	started := slices.DeleteFunc(slices.Clone(b.set.Tasks), func(t wire.TaskNumber) bool { return b.outputs[t.Index].Attempt == 0 })
+
+	var started []wire.OutUnit
+	for _, e := range accepted {
+		if b.outputs[e.Index].Attempt > 0 {
+			failed := exitOf(e.Exit) != 0 || e.Missing > 0
+			started = append(started, wire.OutUnit{Index: e.Index, Number: uint32(p.table.number(e.Index)), Failed: failed})
+		}
+	}
 	if err := p.outputs.PlaceAtSite(ctx, &b.set, started); err != nil {
 		b.removePart(p.log)
 		p.park(ctx, b, err)
@@ -58,6 +64,9 @@ func (p *placer) place(ctx context.Context, b *bundle, accepted []wire.TaskEnd, 
 	err := p.outputs.Retry(ctx, func() (int64, error) {
 		for ; len(rest) > 0; rest = rest[1:] {
 			t := rest[0]
+			if err := p.table.dir.SetAside(int(t.Index)); err != nil {
+				return 0, staging.DestinationError(err)
+			}
 			p.follower.Live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
 			hasDir, err := p.placeTask(b, t, mayExist)
 			if errors.Is(err, results.ErrPartlyPlaced) {

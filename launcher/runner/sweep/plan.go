@@ -54,7 +54,7 @@ type Plan struct {
 // it is nil.
 func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 	list := job.Sweep
-	if err := list.Check(); err != nil {
+	if err := cmp.Or(list.Check(), job.ReadHistory()); err != nil {
 		return nil, err
 	}
 
@@ -97,7 +97,7 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 		return p, nil
 	}
 
-	p.review = &review{job: job, saved: p.rows, rows: make(map[int]tasks.Row)}
+	p.review = &review{job: job, saved: p.rows, rows: make(map[int]tasks.Row), reasons: make(map[int]string)}
 	p.remaining = max(1, p.review.remaining())
 	return p, nil
 }
@@ -128,7 +128,10 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 		}
 		r.reportAdded()
 		r.skipUnnamed()
+		r.skipWithdrawn()
 	}
+	r.reportUnlisted()
+	r.usersColumns = p.rows.UsersColumns()
 
 	if err := p.compare(ctx, stateDir, app); err != nil {
 		if !job.Same { // which does not need the present files
@@ -136,9 +139,13 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 		}
 		p.findings.doubts = []string{"the inputs have changed: " + err.Error()}
 	}
+	if job.DryRun {
+		defer p.rows.Close()
+		return r.dryRun(p.findings)
+	}
 	job.Remarks = slices.Concat(job.Remarks, r.remarks)
 
-	changesRows := len(r.rows)+len(r.marks) > 0 || job.Withdraws()
+	changesRows := len(r.rows)+len(r.marks)+len(r.accepted) > 0
 	if r.remaining() == 0 && !changesRows && p.rows.WasClosed() { // leave the output directory untouched
 		defer p.rows.Close()
 		return &kind.IdleError{Err: nothingToRun(job.Sweep, p.rows), Warnings: p.findings.warnings(job, p.rows)}
@@ -166,7 +173,7 @@ func (p *Plan) compare(ctx context.Context, stateDir string, app runtimes.App) e
 	if err != nil {
 		return err
 	}
-	c, err := newComparison(ctx, p.each, app, p.shared, state.RunsDir())
+	c, err := newComparison(ctx, p.each, app, p.shared, state)
 	if err != nil {
 		return err
 	}
@@ -176,7 +183,12 @@ func (p *Plan) compare(ctx context.Context, stateDir string, app runtimes.App) e
 	if p.shared != nil {
 		maps.Copy(p.shared, p.findings.resumed)
 	}
-	return err
+	if err != nil || p.job.Same {
+		return err
+	}
+
+	p.review.noteAccepted(c.accepted)
+	return p.review.checkResults(c)
 }
 
 // findInputs finds the files that the tasks' arguments name.
@@ -308,12 +320,15 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 		return nil, err
 	}
 
+	var notes []string
 	hasWork := p.job.Resume || p.job.Withdraws() // even if no task is to run
 	if p.review != nil {
 		hasWork = hasWork || p.job.HasSiteOut() && len(p.review.marks) > 0
-		if err := p.review.apply(t); err != nil {
+		if err := p.review.apply(t, out); err != nil {
 			return nil, err
 		}
+		notes = p.review.remarks
+		t.dir.KeepEarlier()
 	}
 	p.review = nil
 
@@ -327,7 +342,7 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 			if p.job.InPlace && hadWaiting {
 				err = hint.Errorf(err, "to put the results of the other tasks in place, run zorilla rerun %s", p.job.EarlierRun)
 			}
-			return nil, &kind.IdleError{Err: err, Warnings: p.findings.warnings(p.job, t.dir)}
+			return nil, &kind.IdleError{Err: err, Notes: notes, Warnings: p.findings.warnings(p.job, t.dir)}
 		}
 		// The earlier launcher was killed after the last result, or rows were only removed or marked. The run still
 		// has to complete its records and its work at the sites.

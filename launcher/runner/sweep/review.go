@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -25,6 +26,10 @@ type review struct {
 	outdated []int             // the indices of the tasks whose checkpoints are for other inputs
 	remarks  []string          // the reasons, for the user
 	marks    map[int]string    // the changes to the column "outdated", by index
+	reasons  map[int]string    // why finished tasks are repeated, by index
+	accepted map[string][]byte // the new contents of [record.AcceptedName], by run
+
+	usersColumns []string // see [tasks.Table.UsersColumns]
 }
 
 // isNamed reports whether the flags of the rerun name a task.
@@ -76,6 +81,21 @@ func (r *review) skipUnnamed() {
 	}
 }
 
+// reportUnlisted names the tasks that run because the user has removed their rows.
+func (r *review) reportUnlisted() {
+	var unlisted []int
+	for index := range r.job.Sweep.Count() - r.job.Added {
+		if r.saved.Lacks(index) && r.stateOf(index) == tasks.Waiting {
+			unlisted = append(unlisted, index)
+			r.reasons[index] = "row is missing from " + tasks.TableName
+		}
+	}
+	if len(unlisted) > 0 {
+		r.remarks = append(r.remarks, fmt.Sprintf("repeating %s, which %s no longer lists; earlier results move to %s/",
+			describeTasks(r.job.Sweep, unlisted), tasks.TableName, record.ReplacedDir))
+	}
+}
+
 // reportKept names the finished tasks that the flags no longer name, and that the review does not repeat.
 func (r *review) reportKept() {
 	kept := slices.DeleteFunc(slices.Clone(r.job.Unnamed), func(index int) bool { return r.stateOf(index) != tasks.Done })
@@ -111,7 +131,15 @@ func (r *review) restart(files map[int]string, why string) {
 }
 
 // apply writes the decisions to the output directory, which must be locked.
-func (r *review) apply(t *table) error {
+func (r *review) apply(t *table, out *record.Out) error {
+	if err := r.keepOverwritten(t); err != nil {
+		return fmt.Errorf("cannot copy earlier results to %s: %w", record.ReplacedDir, err)
+	}
+	for run, text := range r.accepted {
+		if err := out.WriteRecord(run, record.AcceptedName, text); err != nil {
+			return fmt.Errorf("cannot record the accepted inputs: %w", err)
+		}
+	}
 	for _, index := range r.outdated {
 		if err := checkpoints.Discard(t.out, t.dirName(uint32(index))); err != nil {
 			return fmt.Errorf("cannot remove an outdated checkpoint: %w", err)
@@ -128,13 +156,36 @@ func (r *review) apply(t *table) error {
 	if len(r.rows)+r.job.Added == 0 {
 		return nil
 	}
-	return t.dir.Set(r.rows) // tasks.csv also gets the rows of the added tasks
+
+	// Write the rows first, so that no task is done without its results. The added tasks get their rows too.
+	if err := t.dir.Set(r.rows); err != nil {
+		return err
+	}
+	return r.withdraw(t)
+}
+
+// keepOverwritten copies the files of the whole sweep from which the run would drop something: tasks.csv if the user has
+// added columns, and the packed output if finished tasks are repeated.
+func (r *review) keepOverwritten(t *table) error {
+	if len(r.reasons) > 0 {
+		if err := t.dir.KeepPacked(); err != nil {
+			return err
+		}
+	}
+	if len(r.usersColumns) == 0 {
+		return nil
+	}
+
+	r.job.Remarks = append(r.job.Remarks, fmt.Sprintf("%s will lose the %s %s, so a copy is in %s/",
+		tasks.TableName, format.Plural(len(r.usersColumns), "column"), format.Shown(shortlist.Of(r.usersColumns, maxShown)), record.ReplacedDir))
+	return t.dir.KeepTable()
 }
 
 // repeat marks the tasks among the keys of files as waiting. The values are the paths that are the reason.
 func (r *review) repeat(files map[int]string, why string) {
-	for index := range files {
+	for index, file := range files {
 		r.rows[index] = tasks.Row{State: tasks.Waiting}
+		r.reasons[index] = why + ": " + r.shown(file)
 	}
 	r.explain("repeating", files, why)
 }

@@ -118,16 +118,14 @@ func TestRerunNeedsItsRows(t *testing.T) {
 func TestWithdraw(t *testing.T) {
 	job := sweepWithRows(t, tasks.Done, tasks.Done, tasks.Waiting)
 	job.Unnamed, job.Withdrawn = []int{1}, []int{1}
-	_, err := Withdraw(job)
-	must(t, err)
+	o := open(t, job)
+	defer o.Close(ignore)
 
 	for name, want := range map[string]string{"task-10/result": "result", "task-20/result": "", record.ReplacedDir + "/task-20/result": "result"} {
 		if got := disktest.Read(job.Out, name); got != want {
 			t.Errorf("%s has %q, want %q", name, got, want)
 		}
 	}
-	o := open(t, job)
-	defer o.Close(ignore)
 	if row := o.table.dir.Row(1); row.State != tasks.Skipped {
 		t.Errorf("the task has the row %+v, want it to be skipped", row)
 	}

@@ -403,8 +403,7 @@ func (r *Run) HasUnstarted() bool { return r.table.dir.Count(tasks.Waiting) > 0 
 // Placement implements [kind.Run]. The results are moved only after all tasks have ended.
 func (r *Run) Placement(localSites []string) (kind.Placement, bool) {
 	t := r.table
-	failed, ended := t.failedDirs()
-	if !ended {
+	if !t.allEnded() {
 		return kind.Placement{}, false
 	}
 
@@ -414,5 +413,9 @@ func (r *Run) Placement(localSites []string) (kind.Placement, bool) {
 			local[t.dirName(i)] = slices.Contains(localSites, t.dir.Row(int(i)).Site)
 		}
 	}
-	return kind.Placement{Failed: failed, Local: local}, true
+	p := kind.Placement{Local: local}
+	if !r.job.Submitted() { // as under Slurm, a failed job leaves its files
+		p.Unsuccessful = t.dir.Unsuccessful()
+	}
+	return p, true
 }

@@ -310,7 +310,7 @@ func (d brokenDestination) PlaceTask(dir *results.Dir, index int, from string) e
 	return os.ErrPermission
 }
 
-func (brokenDestination) PlaceAtSite(context.Context, *results.ResultSet, []wire.TaskNumber) error {
+func (brokenDestination) PlaceAtSite(context.Context, *results.ResultSet, []wire.OutUnit) error {
 	return os.ErrPermission
 }
 
@@ -466,7 +466,7 @@ func TestConclusion(t *testing.T) {
 					t.Errorf("got the conclusion %+v; want complete results: %v", c, tt.complete)
 				}
 				p, mayMove := s.Placement(nil)
-				if mayMove != (len(tt.ended) == 3) || !slices.Equal(slices.Sorted(maps.Keys(p.Failed)), tt.unmoved) {
+				if mayMove != (len(tt.ended) == 3) || !slices.Equal(slices.Sorted(maps.Keys(p.Unsuccessful)), tt.unmoved) {
 					t.Errorf("got the placement %+v, %v; want all but %v, once no task waits", p, mayMove, tt.unmoved)
 				}
 			})

@@ -56,17 +56,23 @@ func describeTasks[T int | uint32](list *tasks.Sweep, indices []T) string {
 // isDone reports whether the task with the given index is done and its result is on this machine.
 func (t *table) isDone(index uint32) bool { return t.dir.Row(int(index)).State == tasks.Done }
 
-// isDoneDir is isDone for the name of a task's directory.
-func (t *table) isDoneDir(name string) bool {
+// stateOfDir returns the state of the task with the named directory, or "" if there is no such task.
+func (t *table) stateOfDir(name string) tasks.State {
 	_, digits, _ := strings.Cut(name, "-")
 	number, err := strconv.Atoi(digits)
 	if err != nil || tasks.Name(number) != name {
-		return false
+		return ""
 	}
 
 	index := t.tasks.Index(number)
-	return index >= 0 && t.isDone(uint32(index))
+	if index < 0 {
+		return ""
+	}
+	return t.dir.Row(index).State
 }
+
+// isDoneDir is isDone for the name of a task's directory.
+func (t *table) isDoneDir(name string) bool { return t.stateOfDir(name) == tasks.Done }
 
 // unfinished returns the number of tasks that are neither done nor skipped.
 func (t *table) unfinished() int {
@@ -93,20 +99,8 @@ func nothingToRun(list *tasks.Sweep, rows taskRows) error {
 	return err
 }
 
-// failedDirs returns the names of the failed tasks' directories, if all tasks of a sweep have ended by themselves.
-func (t *table) failedDirs() (failed map[string]bool, ended bool) {
-	if t.dir.Count(tasks.Waiting)+t.dir.Count(tasks.Stopped) > 0 {
-		return nil, false
-	}
-
-	failed = make(map[string]bool)
-	for i := range t.tasks.Count() {
-		if t.dir.Row(i).State == tasks.Failed {
-			failed[tasks.Name(t.tasks.Number(i))] = true
-		}
-	}
-	return failed, true
-}
+// allEnded reports whether all tasks of a sweep have ended by themselves.
+func (t *table) allEnded() bool { return t.dir.Count(tasks.Waiting)+t.dir.Count(tasks.Stopped) == 0 }
 
 // Exit statuses that follow the conventions of a shell.
 const (

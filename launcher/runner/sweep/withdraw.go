@@ -1,85 +1,74 @@
 package sweep
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
-// Withdraw skips the tasks whose rows were corrected or removed, and moves their results on this machine to
-// [record.ReplacedDir]. It returns a note for the user, which is empty if there are no such tasks.
-//
-// It must precede [NewPlan], so that the results of "--out ." do not become inputs of the tasks that replace them. If the
-// run then does not start, the next rerun finds the same tasks.
-func Withdraw(job *workload.Job) (note string, err error) {
+// skipWithdrawn skips the tasks whose rows were corrected or removed.
+func (r *review) skipWithdrawn() {
+	if !r.job.Withdraws() {
+		return
+	}
+	for _, index := range r.job.Withdrawn {
+		r.rows[index] = tasks.Row{State: tasks.Skipped}
+	}
+}
+
+// withdrawnText says where the results of the tasks of [review.skipWithdrawn] go.
+func (r *review) withdrawnText() string {
+	job := r.job
+	to := shownPaths(job, filepath.Join(job.Out, record.ReplacedDir))
+	if job.HasSiteOut() {
+		to = job.SiteOut.String() + "/" + record.ReplacedDir
+	}
+	return fmt.Sprintf("%s no longer has the %s of %s; any results move to %s",
+		format.Shown(job.Request.Spec.Table), format.Plural(len(job.Withdrawn), "row"), describeTasks(job.Sweep, job.Withdrawn), to)
+}
+
+// withdraw moves the results of those tasks on this machine to [record.ReplacedDir], and tells the user. After an error,
+// the next rerun finds the same tasks.
+func (r *review) withdraw(t *table) error {
+	job := r.job
 	if !job.Withdraws() {
-		return "", nil
+		return nil
 	}
-	if _, err := os.Stat(filepath.Join(job.Out, tasks.TableName)); errors.Is(err, fs.ErrNotExist) {
-		return "", nil // see [Plan.ReopenOut]
+
+	names := make(map[string]bool)
+	for _, index := range job.Withdrawn {
+		names[t.dirName(uint32(index))] = true
 	}
-	out, err := record.LockOut(job.Out, job.Umask)
-	if err != nil {
-		return "", err
+	moved, left, err := inplace.TakeBack(job.Out, names)
+	if err == nil {
+		err = t.dir.Withdraw(job.Withdrawn)
 	}
-	defer out.Close()
 
 	which := describeTasks(job.Sweep, job.Withdrawn)
-	to := shownPaths(job, filepath.Join(job.Out, record.ReplacedDir))
-	moved, left, err := withdrawResults(job, out)
 	if err != nil {
-		return "", hint.Errorf(fmt.Errorf("cannot move the results of %s to %s: %w", which, to, err), "%s, then run the command again", record.DiskAdvice(err))
+		to := shownPaths(job, filepath.Join(job.Out, record.ReplacedDir))
+		return hint.Errorf(fmt.Errorf("cannot move the results of %s to %s: %w", which, to, err), "%s, then run the command again", record.DiskAdvice(err))
 	}
-
 	if len(left) > 0 {
 		text := fmt.Sprintf("the results of %s no longer count, but files that you have made or edited stay in place: %s", which, shownPaths(job, left...))
 		job.Warnings = append(job.Warnings, hint.Add(text, "move them away if the next stage must not read them"))
 	}
-	if job.HasSiteOut() {
-		to = job.SiteOut.String() + "/" + record.ReplacedDir
-	}
-	note = fmt.Sprintf("%s no longer has the %s of %s; any results move to %s",
-		format.Shown(job.Request.Spec.Table), format.Plural(len(job.Withdrawn), "row"), which, to)
+
+	note := r.withdrawnText()
 	if len(moved) > 0 {
 		note += ", including " + shownPaths(job, moved...)
 	}
-	return note, nil
-}
-
-// withdrawResults does the work of [Withdraw] in the locked output directory. Its results are those of [inplace.TakeBack].
-func withdrawResults(job *workload.Job, out *record.Out) (moved, left []string, err error) {
-	dir, err := results.Open(out, job.Sweep)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
-
-	// Write the rows first, so that no task is done without its results.
-	rows, names := make(map[int]tasks.Row), make(map[string]bool)
-	for _, index := range job.Withdrawn {
-		rows[index] = tasks.Row{State: tasks.Skipped}
-		names[tasks.Name(job.Sweep.Number(index))] = true
-	}
-	if err := dir.Set(rows); err != nil {
-		return nil, nil, err
-	}
-
-	if moved, left, err = inplace.TakeBack(job.Out, names); err != nil {
-		return nil, nil, err
-	}
-	return moved, left, dir.Withdraw(job.Withdrawn)
+	job.Remarks = slices.Insert(job.Remarks, 0, note)
+	return nil
 }
 
 // shownPaths formats the first of some local paths for a message.

@@ -192,6 +192,9 @@ func (p *Project) SystemScript(file string) (arg string, ok bool) {
 	return p.Args.mark(p.Files.sendTyped(abs)), true
 }
 
+// Omit makes later scans ignore the results of a sweep. The history may be nil.
+func (p *Project) Omit(results *SweepHistory) { p.scanner.results = results }
+
 // Scan determines which files are sent, and sets Contents. Call it after all arguments have been registered.
 func (p *Project) Scan() (err error) {
 	p.Contents, err = p.scanner.scan()

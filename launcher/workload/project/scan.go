@@ -19,6 +19,7 @@ type scanner struct {
 	local   *inspector
 	git     *gitRunner
 	options Options
+	results *SweepHistory // see [Project.Omit]
 
 	placed   *placedTree // cache of [scanner.placedFiles]
 	followed amount      // total size of the link targets that are sent only because of a link
@@ -57,6 +58,7 @@ func (s *scanner) scanOnce() (*Contents, error) {
 		noPackages: s.options.NoPackages,
 		out:        s.options.Out,
 		placed:     s.placedFiles(),
+		results:    s.results,
 		found:      found,
 	}
 	err := w.run()

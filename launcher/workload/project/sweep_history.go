@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/zeebo/blake3"
@@ -33,6 +34,8 @@ type SweepHistory struct {
 	// have their own inputs.
 	Edits map[string][]byte
 
+	Originals map[string]Original // the inputs that tasks have written to, by local path
+
 	Remote bool // some task may have run on another machine
 
 	Out string // the output directory at the time of [SweepHistory.Save]
@@ -48,6 +51,12 @@ type SweepFile struct {
 	Edited   bool // Size and Modified describe the user's edit of a result that no longer counts
 }
 
+// An Original describes an input that the tasks of a sweep have written to.
+type Original struct {
+	Backup  string   // the slash-separated name of its last version from the user, in the output directory
+	Results [][]byte // the digests of the results that have replaced that version; empty if none has differed from it
+}
+
 // Describes reports whether the file has not changed.
 func (f SweepFile) Describes(info fs.FileInfo) bool {
 	return f.Size == info.Size() && f.Modified.Equal(info.ModTime())
@@ -61,6 +70,8 @@ func ReadSweepHistory(out string) (*SweepHistory, error) {
 		Dirs:    make(map[string]bool),
 		Removed: make(map[string]bool),
 		Edits:   make(map[string][]byte),
+
+		Originals: make(map[string]Original),
 	}
 	f, err := os.Open(filepath.Join(out, historyName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -76,6 +87,7 @@ func ReadSweepHistory(out string) (*SweepHistory, error) {
 	}
 	if out := Resolved(out); h.Out != "" && h.Out != out {
 		h.moveTo(out)
+		h.Out = out
 	}
 	return h, nil
 }
@@ -92,6 +104,7 @@ func (h *SweepHistory) moveTo(out string) {
 
 	h.Placed, h.Edits = mapKeys(h.Placed, move), mapKeys(h.Edits, move)
 	h.Dirs, h.Removed = mapKeys(h.Dirs, move), mapKeys(h.Removed, move)
+	h.Originals = mapKeys(h.Originals, move)
 	for name, path := range h.Moved {
 		h.Moved[name] = move(path)
 	}
@@ -119,6 +132,53 @@ func (h *SweepHistory) Save(out string, perm fs.FileMode) error {
 
 // AddEdit records that the file at a local path is a result that has replaced a file of the user.
 func (h *SweepHistory) AddEdit(path string) { h.Edits[path] = editDigest(path) }
+
+// HasResults reports whether the sweep has put any result in place. The history may be nil.
+func (h *SweepHistory) HasResults() bool {
+	return h != nil && len(h.Placed)+len(h.Dirs)+len(h.Originals) > 0
+}
+
+// IsResult reports whether a path would not exist without the sweep, so that its tasks must not get it. A directory
+// counts unless the user has added a file. The path has no links in its parent directories. The history may be nil.
+func (h *SweepHistory) IsResult(path string) bool {
+	if h == nil {
+		return false
+	}
+	if placed, isPlaced := h.Placed[path]; isPlaced {
+		_, isInput := h.Originals[path]
+		return !isInput && !placed.WasUsers
+	}
+	if !h.Dirs[path] {
+		return false
+	}
+
+	entries, err := os.ReadDir(path)
+	isUsers := func(e fs.DirEntry) bool { return !h.IsResult(filepath.Join(path, e.Name())) }
+	return err == nil && !slices.ContainsFunc(entries, isUsers)
+}
+
+// OriginalOf returns the path of the user's version of a file, if a result of the sweep is in its place. That version
+// may no longer exist. The argument and the history are as for [SweepHistory.IsResult].
+func (h *SweepHistory) OriginalOf(path string) (backup string, isReplaced bool) {
+	if h == nil || len(h.Originals[path].Results) == 0 {
+		return "", false
+	}
+
+	o, digest := h.Originals[path], editDigest(path)
+	isReplaced = slices.ContainsFunc(o.Results, func(result []byte) bool { return bytes.Equal(result, digest) })
+	return filepath.Join(h.Out, filepath.FromSlash(o.Backup)), isReplaced
+}
+
+// AddOriginal records that the file named result is about to replace the input at path. If the input is the user's
+// version, it will have the given name in the output directory.
+func (h *SweepHistory) AddOriginal(path, result, backup string) {
+	o := h.Originals[path]
+	if _, isReplaced := h.OriginalOf(path); !isReplaced {
+		o = Original{Backup: backup}
+	}
+	o.Results = append(o.Results, editDigest(result))
+	h.Originals[path] = o
+}
 
 // Created reports whether the sweep has created an absolute path.
 func (h *SweepHistory) Created(path string) bool {

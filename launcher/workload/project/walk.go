@@ -30,6 +30,7 @@ type walker struct {
 	noPackages bool     // see [Options]
 	out        string   // see [Options]
 	placed     *placedTree
+	results    *SweepHistory // see [Project.Omit]
 
 	outputs  amount // total size of the directories that [walker.admitOutput] has admitted
 	examined int    // number of entries that it has examined
@@ -139,6 +140,11 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 	}
 
 	path := filepath.Join(dir, d.Name())
+	if w.results.IsResult(path) {
+		w.found.excluded[at] = staging.None
+		return nil
+	}
+
 	var list []fs.DirEntry
 	if d.IsDir() {
 		var err error

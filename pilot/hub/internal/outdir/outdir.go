@@ -3,6 +3,8 @@
 // The directory is the user's. While a job runs, it also has a temporary part:
 //
 //	task-7/                                the complete results of one attempt
+//	failed/task-8/                         the files of a task that has failed or was stopped
+//	replaced/task-7/                       the results of an earlier run, which those in task-7 have replaced
 //	runs/RUN/                              marks the directory as that of the run
 //	.zorilla-part/JOB/tmp/                 downloads in progress, and results that are being removed
 //	.zorilla-part/JOB/sets/KEY/files/6/    the results of the task with index 6, complete and synced, until they are placed
@@ -44,6 +46,7 @@ import (
 const (
 	partName     = ".zorilla-part"
 	runsName     = "runs"
+	replacedName = "replaced"
 	workerPrefix = "worker-"
 	taskPrefix   = "task-"
 )
@@ -379,17 +382,72 @@ func (d *Dir) Preview(set *wire.OutSet) error { return d.placeAll(set, false) }
 
 func (d *Dir) placeAll(set *wire.OutSet, replace bool) error {
 	files := path.Join(d.setDir(set), "files")
+	changed := []string{".", files, path.Join(d.part, "placed")}
 	for _, unit := range set.Units {
 		name := workerPrefix + indexName(unit.Number)
 		if d.sweep {
 			name = taskPrefix + indexName(unit.Number)
 		}
+
+		failedName := path.Join(wire.OutFailedDir, name)
+		if unit.Failed {
+			name = failedName
+			if err := d.umask.MkdirAll(d.root, wire.OutFailedDir, 0o777); err != nil {
+				return staging.DestinationError(err)
+			}
+		}
 		if err := d.place(path.Join(files, indexName(unit.Index)), name, replace); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
+		if replace && !unit.Failed && d.sweep {
+			d.clearFailed(failedName)
+		}
 	}
-	return destinationError(d.sync(".", files, path.Join(d.part, "placed")))
+
+	for _, dir := range []string{wire.OutFailedDir, replacedName} {
+		if d.exists(dir) {
+			changed = append(changed, dir)
+		}
+	}
+	return destinationError(d.sync(changed...))
 }
+
+// clearFailed takes away the directory of a failed attempt, once its task has succeeded. After an error the directory
+// stays, and is not among the results.
+func (d *Dir) clearFailed(name string) {
+	d.placing.Lock()
+	defer d.placing.Unlock()
+	if !d.exists(name) {
+		return
+	}
+
+	trash := d.tempName()
+	defer disk.RemoveBelow(d.root, trash) //nolint:errcheck // End removes a leftover
+	if to, err := d.earlierPath(name, trash); err == nil {
+		d.root.Rename(name, to) //nolint:errcheck // see above
+	}
+}
+
+// earlierPath returns the path to which a directory moves when it is replaced. That is in replaced/ for a task, unless
+// the task has failed and has only its output. Otherwise it is trash.
+func (d *Dir) earlierPath(name, trash string) (string, error) {
+	entries, err := fs.ReadDir(d.root.FS(), name)
+	isOther := func(e fs.DirEntry) bool { return e.Name() != "stdout" && e.Name() != "stderr" }
+	hasOnlyOutput := err == nil && !slices.ContainsFunc(entries, isOther)
+	if !d.sweep || path.Dir(name) == wire.OutFailedDir && hasOnlyOutput {
+		return trash, nil
+	}
+
+	base := path.Join(replacedName, flatName(name))
+	to := base
+	for n := 2; d.exists(to); n++ {
+		to = base + "-" + strconv.Itoa(n)
+	}
+	return to, d.umask.MkdirAll(d.root, replacedName, 0o777)
+}
+
+// flatName turns failed/task-7 into failed-task-7.
+func flatName(name string) string { return strings.ReplaceAll(name, "/", "-") }
 
 // place moves the directory from to name, unless it is there already.
 func (d *Dir) place(from, name string, replace bool) error {
@@ -398,7 +456,7 @@ func (d *Dir) place(from, name string, replace bool) error {
 	d.placing.Lock()
 	defer d.placing.Unlock()
 
-	record := path.Join(d.part, "placed", name)
+	record := path.Join(d.part, "placed", flatName(name))
 	text, readErr := d.root.ReadFile(record)
 	hasRecord := !errors.Is(readErr, fs.ErrNotExist)
 	if hasRecord && readErr != nil {
@@ -422,10 +480,14 @@ func (d *Dir) place(from, name string, replace bool) error {
 
 	// The record is written while the name is free, so it never describes another directory.
 	var err error
+	earlier := outdated
 	if isPlaced {
 		err = d.root.Rename(name, origin)
 	} else if occupied { // by the results of an earlier run
-		err = d.root.Rename(name, outdated)
+		earlier, err = d.earlierPath(name, outdated)
+		if err == nil {
+			err = d.root.Rename(name, earlier)
+		}
 	}
 	if err == nil {
 		err = d.root.WriteFile(record, []byte(from), 0o600)
@@ -434,7 +496,7 @@ func (d *Dir) place(from, name string, replace bool) error {
 		err = d.root.Rename(from, name)
 	}
 	if err != nil && occupied && !isPlaced {
-		d.root.Rename(outdated, name) //nolint:errcheck // the task must run again in any case
+		d.root.Rename(earlier, name) //nolint:errcheck // the task must run again in any case
 	}
 
 	if err != nil {
@@ -464,6 +526,7 @@ func (d *Dir) End(ctx context.Context, source staging.Request) error {
 		err = d.addRecords(ctx, source)
 		err = errors.Join(err, destinationError(disk.RemoveBelow(d.root, partName)))
 	}
+	d.root.Remove(wire.OutFailedDir) // fails if it has files
 	if entries, _ := d.count(".", 2); entries == 1 {
 		d.root.Remove(path.Join(runsName, d.Run)) // fails if it has files
 		d.root.Remove(runsName)

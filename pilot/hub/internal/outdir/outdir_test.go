@@ -85,7 +85,8 @@ func TestOnlyOneAttemptIsInPlace(t *testing.T) {
 		t.Errorf("Place of results that the user has moved: %v, want %v", err, outdir.ErrMissing)
 	}
 	must(t, d.Preview(second), d.End(t.Context(), staging.Request{}))
-	wantEntries(t, path, "moved", "runs")
+	wantEntries(t, path, "moved", "replaced", "runs")
+	wantEntries(t, filepath.Join(path, "replaced", filepath.Base(task)), "of-an-earlier-run")
 }
 
 func TestLateAttemptReplacesNothing(t *testing.T) {
@@ -259,4 +260,22 @@ func TestSetIsStoredOnlyIfSynced(t *testing.T) {
 	if !errors.Is(err, errSync) || d.Has(set) || len(synced) != 1 {
 		t.Errorf("got the error %v after a sync of %q, and the set is stored: %v", err, synced, d.Has(set))
 	}
+}
+
+// The files of a failed task do not match task-*, and do not replace a complete result.
+func TestFailedTaskIsKeptApart(t *testing.T) {
+	path := t.TempDir()
+	d := open(t, path)
+	must(t, os.MkdirAll(filepath.Join(path, "task-7", "complete"), 0o700))
+
+	failed, _ := store(t, d, true, "echo >half")
+	failed.Units[0].Failed = true
+	must(t, d.Place(failed), open(t, path).Place(failed))
+	wantEntries(t, filepath.Join(path, "task-7"), "complete")
+	wantEntries(t, filepath.Join(path, "failed", "task-7"), "half")
+
+	succeeded, _ := store(t, d, true, "echo >new")
+	must(t, d.Place(succeeded), d.End(t.Context(), staging.Request{}))
+	wantEntries(t, path, "replaced", "runs", "task-7")
+	wantEntries(t, filepath.Join(path, "replaced"), "failed-task-7", "task-7")
 }
