@@ -17,7 +17,8 @@ import (
 
 // TestHistories changes the project of a sweep at random, and reruns the sweep. After each rerun, every row of the sheet
 // has exactly one result for each value of the grid. A result that differs from that of a direct run is marked as
-// outdated, and each mark has a cause. After "rerun --outdated" no result differs.
+// outdated, and each mark has a cause. After "rerun --outdated" no result differs. No rerun deletes a result or a file of
+// the user, not even one whose tasks fail halfway or are stopped.
 func TestHistories(t *testing.T) {
 	t.Parallel()
 	first, last := long.Seeds(t, "1-3")
@@ -51,6 +52,15 @@ const (
 	outputAtSite    outputKind = "site"
 )
 
+// habits has the ways in which a program treats its files. Each is a line of shell that must write $line to the file $1,
+// and print it.
+var habits = []string{
+	`echo "$line" | tee "$1"`,
+	`echo "$line" | tee -a "$1"`,
+	`[ -e "$1" ] || echo "$line" >"$1"; cat "$1"`,
+	`echo "$line" | tee "$1"; echo used >"$3"`,
+}
+
 // A history is the life of one sweep. Each task reads a shared script, a shared file, the file in a cell of its row,
 // and a file whose path is built from another cell.
 type history struct {
@@ -61,6 +71,7 @@ type history struct {
 	log  strings.Builder
 
 	kind       outputKind
+	habit      string
 	top        string // holds the project and Zorilla's state
 	project    string
 	out        string // the local output directory, relative to the project
@@ -96,8 +107,11 @@ func newHistory(t *testing.T, l *lab, kind outputKind, seed uint64) *history {
 		rows:       map[string]string{"s1": "a.txt", "s2": "b.txt"},
 		width:      1,
 	}
-	if err := os.MkdirAll(filepath.Join(h.project, "data"), 0o755); err != nil {
-		t.Fatal(err)
+	h.habit = h.pick(habits)
+	for _, dir := range []string{h.project, filepath.Join(top, "originals")} {
+		if err := os.MkdirAll(filepath.Join(dir, "data"), 0o755); err != nil {
+			t.Fatal(err)
+		}
 	}
 	t.Cleanup(func() { os.RemoveAll(top) })
 	return h
@@ -109,12 +123,15 @@ func (h *history) play() {
 		h.editScript,
 		func() { h.writeData("ref", h.version()) },
 		func() { h.editInput(h.writeData, h.pick(sampleFiles)) },
-		func() { h.editInput(h.write, "data/"+h.pick(sampleIDs)+".fq") },
+		func() { h.editInput(h.writeOriginal, "data/"+h.pick(sampleIDs)+".fq") },
 		h.correctRow,
 		h.correctRow,
 		h.removeRow,
 		h.widenGrid,
 		h.deleteResult,
+		h.compressResult,
+		h.addNotes,
+		h.filterTable,
 		h.moveProject,
 		func() { h.shell("touch quant.sh data/* notes-" + h.version()) },
 	}
@@ -123,6 +140,12 @@ func (h *history) play() {
 	for i := range reruns {
 		for range 1 + h.rand.IntN(3) {
 			changes[h.rand.IntN(len(changes))]()
+		}
+		switch h.rand.IntN(6) {
+		case 0:
+			h.rerunAndFail()
+		case 1:
+			h.rerunAndStop()
 		}
 		h.rerun(i == reruns-1 || h.rand.IntN(5) == 0)
 	}
@@ -134,7 +157,7 @@ func (h *history) start() {
 	h.writeSheet()
 	h.writeData("ref", h.version())
 	for i := range sampleIDs {
-		h.write("data/"+sampleIDs[i]+".fq", h.version())
+		h.writeOriginal("data/"+sampleIDs[i]+".fq", h.version())
 		h.writeData(sampleFiles[i], h.version())
 	}
 	if h.rand.IntN(2) == 0 {
@@ -175,15 +198,83 @@ func (h *history) rerun(outdated bool) {
 	}
 	h.flags = nil
 
-	const nothingToRun = 2
-	if status := h.zorilla(args); status != 0 && status != nothingToRun {
+	defer h.checkKept()()
+	if status := h.zorilla(args); status != 0 {
 		h.fatalf("the rerun has status %d", status)
 	}
 	h.check(!outdated)
 }
 
+// rerunAndFail repeats all tasks. Those of one sample fail after they have written a part of their result.
+func (h *history) rerunAndFail() {
+	defer h.checkKept()()
+	h.atWorkers("touch fail-" + h.pick(slices.Sorted(maps.Keys(h.rows))))
+	if status := h.zorilla(append([]string{"rerun", "--all", "--max-fails", "100"}, h.flags...)); status != 1 {
+		h.fatalf("the rerun has status %d, want 1", status)
+	}
+	h.atWorkers("rm fail-*")
+	h.checkNoPart()
+}
+
+// rerunAndStop repeats all tasks. They hang after they have written a part of their result, and the user stops the run.
+func (h *history) rerunAndStop() {
+	defer h.checkKept()()
+	h.atWorkers("mkfifo hang")
+	run := strings.TrimSpace(h.shell("zorilla rerun --all --detach " + strings.Join(h.flags, " ")))
+	h.atWorkers("cat hang")
+	h.shell(fmt.Sprintf("zorilla cancel %s; zorilla attach %[1]s || :", run))
+	h.atWorkers("rm hang")
+	h.checkNoPart()
+}
+
+// checkNoPart checks that a next stage finds no file of an unsuccessful task. In a local output directory, task-N has them.
+func (h *history) checkNoPart() {
+	if h.kind != outputDirectory && strings.Contains(h.amongResults("cat "+h.pattern()+" || :"), "half") {
+		h.fatalf("the file of an unsuccessful task is among the results")
+	}
+}
+
+// checkKept returns a function that checks that the present results and files of the user still exist somewhere.
+func (h *history) checkKept() func() {
+	sums := func(which string) []string {
+		return strings.Fields(h.amongResults(`find . -type f \( ` + which + ` \) -exec cksum {} + | cut -d' ' -f1`))
+	}
+	const users = "-name '*.gz' -o -name 'notes-*'"
+	before := sums(users + " -o -name '*.n' ! -exec grep -q half {} \\;")
+
+	return func() {
+		if h.t.Failed() {
+			return
+		}
+		after := sums(users + " -o -name '*.n*'")
+		if slices.ContainsFunc(before, func(sum string) bool { return !slices.Contains(after, sum) }) {
+			h.fatalf("a result or a file of the user has ceased to exist")
+		}
+	}
+}
+
 func (h *history) editScript() {
-	h.write("quant.sh", `mkdir -p res && echo "$1" $(cat "$2" "$3") shared $(cat "$4") `+h.version()+` | tee "$1"`)
+	h.write("quant.sh", fmt.Sprintf(`mkdir -p res; line=$(echo "$1" $(cat "$2" "$3") shared $(cat "$4") %s); id=${1#res/}
+if [ -e %[2]s/fail-${id%%-*} ]; then echo half >>"$1"; exit 1; fi
+if [ -p %[2]s/hang ]; then echo half >>"$1"; echo >%[2]s/hang; exec sleep 600; fi
+%[3]s`, h.version(), h.troubleDir(), h.habit))
+}
+
+// troubleDir returns the directory in which the tasks look for reasons to fail or hang.
+func (h *history) troubleDir() string {
+	if h.kind == outputAtSite {
+		return h.siteDir
+	}
+	return h.top
+}
+
+// atWorkers runs a shell command in the directory [history.troubleDir].
+func (h *history) atWorkers(line string) {
+	if h.kind == outputAtSite {
+		h.atSite(line)
+	} else {
+		h.shell("cd " + h.top + "; " + line)
+	}
 }
 
 func (h *history) editInput(write func(name, text string), name string) {
@@ -211,19 +302,36 @@ func (h *history) widenGrid() {
 
 func (h *history) deleteResult() { h.amongResults("rm -f " + h.pick(h.results)) }
 
+func (h *history) compressResult() {
+	h.amongResults(fmt.Sprintf("[ ! -e %s ] || gzip -S .%s.gz %[1]s", h.pick(h.results), h.version()))
+}
+
+func (h *history) addNotes() {
+	h.amongResults(fmt.Sprintf("echo 'my %s' >%s/notes-%[1]s", h.version(), path.Dir(h.pick(h.results))))
+}
+
+// filterTable removes the rows of one sample from tasks.csv.
+func (h *history) filterTable() {
+	h.shell(fmt.Sprintf("cd %s; grep -v ,%s, tasks.csv >rows; mv rows tasks.csv", h.out, h.pick(sampleIDs)))
+}
+
 func (h *history) moveProject() {
 	to := filepath.Join(h.top, h.version())
 	h.shell(fmt.Sprintf("mv '%s' '%s'", h.project, to))
 	h.project = to
 }
 
-// check compares the results that a next stage would find with tasks.csv, and with those of a direct run.
-func (h *history) check(mayBeOutdated bool) {
-	pattern := "task-*/res/*"
+// pattern matches the results that a next stage would find.
+func (h *history) pattern() string {
 	if h.kind == outputInPlace {
-		pattern = "res/*"
+		return "res/*.n"
 	}
-	found := linesByFile(h.amongResults("grep -H . " + pattern))
+	return "task-*/res/*.n"
+}
+
+// check compares those results with tasks.csv, and with those of a direct run.
+func (h *history) check(mayBeOutdated bool) {
+	found := linesByFile(h.amongResults("grep -H . " + h.pattern()))
 	h.results = slices.Sorted(maps.Keys(found))
 
 	fresh, done := h.runDirectly(), h.doneTasks()
@@ -262,18 +370,18 @@ func (h *history) runDirectly() map[string]string {
 	}
 	for _, id := range slices.Sorted(maps.Keys(h.rows)) {
 		for k := 1; k <= h.width; k++ {
-			line += fmt.Sprintf(`; sh "$p/quant.sh" res/%s-%d.n "%s/%s" "$p/data/%[1]s.fq" "%[3]s/ref" >/dev/null`, id, k, data, h.rows[id])
+			line += fmt.Sprintf(`; cp ../originals/data/%s.fq own; sh "$p/quant.sh" res/%[1]s-%d.n "%s/%s" own "%[3]s/ref" >/dev/null`, id, k, data, h.rows[id])
 		}
 	}
 	return linesByFile(h.shell(line + "; grep -H . res/*"))
 }
 
-// linesByFile parses the output of grep -H for files of one line.
+// linesByFile parses the output of grep -H. It joins the lines of a file.
 func linesByFile(text string) map[string]string {
 	files := make(map[string]string)
 	for line := range strings.Lines(text) {
 		name, content, _ := strings.Cut(strings.TrimSpace(line), ":")
-		files[name] = content
+		files[name] += content
 	}
 	return files
 }
@@ -323,6 +431,12 @@ func (h *history) writeData(name, text string) {
 		name = "../" + name
 	}
 	h.write(name, text)
+}
+
+// writeOriginal writes an input that tasks may change. The direct run uses a copy beside the project.
+func (h *history) writeOriginal(name, text string) {
+	h.write(name, text)
+	h.write("../originals/"+name, text)
 }
 
 func (h *history) write(name, text string) {
