@@ -70,6 +70,10 @@ func takeBack(out, prefix string, selects func(name string) bool) (moved, left [
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		case err != nil:
 			return nil, nil, err
+		case isUsersVersion(h, path):
+			delete(h.Placed, path)
+			delete(h.Edits, path)
+			continue
 		case isRelinked(path), !isAsPlaced(placed, info):
 			h.Placed[path] = project.SweepFile{Size: info.Size(), Modified: info.ModTime(), Edited: true}
 			left = append(left, path)
@@ -110,6 +114,13 @@ func releaseFiles(h *project.SweepHistory, out string, selects func(name string)
 func taskOf(name string) string {
 	dir, _, _ := strings.Cut(name, "/")
 	return dir
+}
+
+// isUsersVersion reports whether a path is an input that tasks have written to, and that now has the user's content.
+func isUsersVersion(h *project.SweepHistory, path string) bool {
+	_, isInput := h.Originals[path]
+	_, isReplaced := h.OriginalOf(path)
+	return isInput && !isReplaced
 }
 
 // isAsPlaced reports whether a file is still the result of a task. A link does not retain the time of that result.
