@@ -220,16 +220,6 @@ func (q *fakeQueue) do(f func()) {
 // job returns the nth submitted job. The caller must hold q.mu.
 func (q *fakeQueue) job(n int) *fakeJob { return q.jobs[q.order[n]] }
 
-// in returns the number of jobs in a state. The caller must hold q.mu.
-func (q *fakeQueue) in(s gat.State) (n int) {
-	for _, j := range q.jobs {
-		if j.State == s {
-			n++
-		}
-	}
-	return n
-}
-
 // start runs the job's command on each of its nodes. The caller must hold q.mu.
 func (j *fakeJob) start() {
 	j.State, j.Reason = gat.Running, ""
