@@ -164,6 +164,10 @@ func mentions(line, name string) bool {
 // Complete is a direct run with all files.
 func (c *comparison) check(want, complete *result, omit []string) {
 	c.checkOutput(want.outcome)
+	if c.mode.failsAsTask(want.outcome) {
+		c.checkFailedTask(want)
+		return
+	}
 
 	// The omitted files and their directories must remain unchanged in the project.
 	files := maps.Clone(want.after)
@@ -182,6 +186,22 @@ func (c *comparison) check(want, complete *result, omit []string) {
 	}
 	equal := c.checkFiles(files)
 	c.checkHardLinks(equal, want.after)
+}
+
+// checkFailedTask checks that the project is unchanged, and that the files in the task's directory have the right content.
+func (c *comparison) checkFailedTask(want *result) {
+	for _, name := range union(c.got.before, c.got.after) {
+		if !same(c.got.before[name], c.got.after[name]) {
+			c.faultf("a failed task has changed %q from %v to %v", name, c.got.before[name], c.got.after[name])
+		}
+	}
+
+	for name, e := range want.after {
+		kept := c.got.out[c.mode.dirs[0]+"/"+staging.ResultName(name)]
+		if kept != nil && kept.mode.IsRegular() && e.mode.IsRegular() && kept.text != e.text {
+			c.faultf("%q is %v in the task's directory, want %v", name, kept, e)
+		}
+	}
 }
 
 func (c *comparison) checkOutput(want outcome) {

@@ -94,7 +94,7 @@ func (l *lab) compareOnLaptop(p *program, laptop string) error {
 		case sameContent(e, files[name]):
 		case e != nil && e.mode.IsRegular() && !contents[e.text]:
 			c.faultf("the content of %q is lost", name)
-		case !c.isExplained(name):
+		case !c.isExplained(name) && !m.failsAsTask(want):
 			c.faultf("%q is %v, want %v", name, files[name], e)
 		}
 	}

@@ -77,6 +77,11 @@ func modes(seed uint64) []mode {
 	return []mode{worker, task, script, []mode{worker, worker, task}[seed%3].inSession()}
 }
 
+// failsAsTask reports whether a program with the given outcome is a failed task, whose files are not put in place.
+func (m mode) failsAsTask(o outcome) bool {
+	return o.status != 0 && strings.HasPrefix(m.dirs[0], "task-")
+}
+
 func (m mode) inSession() mode {
 	m.name += " in a session"
 	m.session = true

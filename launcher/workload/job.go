@@ -162,6 +162,9 @@ type Job struct {
 	InPlace bool
 	// PlacedList records the results that are put in the project, for later runs.
 	PlacedList project.PlacedList
+	// History describes the results that earlier runs of the sweep have put in place. The tasks do not get those. It is
+	// read when the job is checked, and is nil for a first run.
+	History *project.SweepHistory
 	// OnEnd is a shell command that is saved in the state of the run, for the caller to run.
 	OnEnd string
 	// HasOnEnd is set if the job has an OnEnd command, or inherits one from the earlier run.
@@ -175,21 +178,7 @@ type Job struct {
 	CommandLine []string // the command line that ps and the report show
 	Remarks     []string // informational messages, printed when the job starts
 	Warnings    []string // warnings, printed when the job starts
-
-	history *project.SweepHistory
 }
-
-// ReadHistory reads the value of [Job.History] from the output directory of the earlier run, if there is one.
-func (j *Job) ReadHistory() (err error) {
-	if j.EarlierRun != "" {
-		j.history, err = project.ReadSweepHistory(j.Out)
-	}
-	return err
-}
-
-// History describes the results that earlier runs of the sweep have put in place. The job's tasks do not get those.
-// It is nil before [Job.ReadHistory], and for a first run.
-func (j *Job) History() *project.SweepHistory { return j.history }
 
 // Needs returns the description of the job from which the size of its pilots is chosen.
 func (j *Job) Needs() sites.Needs {

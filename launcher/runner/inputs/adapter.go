@@ -67,7 +67,7 @@ func (a *Adapter) Common(f staging.LocalFile) (staging.LocalFile, error) {
 // Own returns [staging.BuildOptions].Adapt for the tasks' own files. It returns nil if no file can need a change, which
 // saves resolving the path of each file.
 func (a *Adapter) Own() func(staging.LocalFile) (staging.LocalFile, error) {
-	if staging.HasModes && !a.job.EachHasScripts && !a.job.History().HasResults() {
+	if staging.HasModes && !a.job.EachHasScripts && !a.job.History.HasResults() {
 		return nil
 	}
 	return a.own
@@ -89,7 +89,7 @@ func (a *Adapter) own(f staging.LocalFile) (staging.LocalFile, error) {
 // withoutResult returns the file that a fresh run would send in place of f. It has no path if the sweep has created f.
 // If the original of a replaced input is gone, withoutResult returns f; the review of a rerun refuses to send that.
 func (a *Adapter) withoutResult(f staging.LocalFile) staging.LocalFile {
-	h := a.job.History()
+	h := a.job.History
 	if h.IsResult(f.Path) {
 		return staging.LocalFile{}
 	}

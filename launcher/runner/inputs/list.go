@@ -125,7 +125,7 @@ func LargeArguments(job *workload.Job) (wire.Arguments, error) {
 // Remote says whether some worker may run on another machine.
 func ScanProject(job *workload.Job, remote bool) (leftOut string, err error) {
 	job.UnifyInputs()
-	job.Project.Omit(job.History())
+	job.Project.Omit(job.History)
 	if err := job.Project.Scan(); err != nil {
 		return "", err
 	}

@@ -152,7 +152,7 @@ func (r *Reader) Excluded() func(dir string) bool {
 	return func(dir string) bool {
 		fi, err := os.Lstat(dir)
 		isOurs := err == nil && slices.ContainsFunc(ours, func(o os.FileInfo) bool { return os.SameFile(o, fi) })
-		return r.Job.Project.LeavesOut(dir) || isOurs || r.Job.History().IsResult(dir)
+		return r.Job.Project.LeavesOut(dir) || isOurs || r.Job.History.IsResult(dir)
 	}
 }
 

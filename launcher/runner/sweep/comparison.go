@@ -83,7 +83,7 @@ func newComparison(ctx context.Context, each *eachFiles, app runtimes.App, descr
 	job, runsDir := each.job, state.RunsDir()
 	c := &comparison{
 		job:       job,
-		history:   job.History(),
+		history:   job.History,
 		arguments: newArgumentPaths(job),
 		accepted:  newAcceptedChanges(job.Out, job.Touch),
 		sheets:    sync.OnceValue(func() map[string]bool { return sheetsOf(state) }),

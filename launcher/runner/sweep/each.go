@@ -141,7 +141,7 @@ func (e *eachFiles) fileOf(value string, isCell bool) (string, error) {
 		return "", fmt.Errorf("a task's input: %w", err)
 	case err != nil: // the value is text, which may be too long for a file name
 		return "", nil
-	case e.job.History().HasResults() && e.job.History().IsResult(project.Resolved(file)): // a fresh run would not find it
+	case e.job.History.HasResults() && e.job.History.IsResult(project.Resolved(file)): // a fresh run would not find it
 		return "", nil
 	case isCell && !e.isInput(file, info):
 		return "", nil

@@ -67,7 +67,7 @@ func (o *outcome) AddPlaces(r *inplace.Run) {
 
 	r.Logs = o.plan.job.LogPatterns()
 	r.Repeated = make(map[string]bool)
-	if h := o.plan.job.History(); h != nil {
+	if h := o.plan.job.History; h != nil {
 		for name := range h.Moved {
 			if dir, _, _ := strings.Cut(name, "/"); o.table.stateOfDir(dir).Unfinished() {
 				r.Repeated[dir] = true

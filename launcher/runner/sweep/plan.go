@@ -23,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -54,8 +55,15 @@ type Plan struct {
 // it is nil.
 func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 	list := job.Sweep
-	if err := cmp.Or(list.Check(), job.ReadHistory()); err != nil {
+	if err := list.Check(); err != nil {
 		return nil, err
+	}
+	if job.EarlierRun != "" {
+		history, err := project.ReadSweepHistory(job.Out)
+		if err != nil {
+			return nil, err
+		}
+		job.History = history
 	}
 
 	if job.Workers == 0 {
