@@ -67,8 +67,8 @@ func (u *unconfirmedPilots) died() []wire.Peer {
 	return slices.Clone(u.dead)
 }
 
-// keepSaved writes the file after each change, until ctx ends.
-func (u *unconfirmedPilots) keepSaved(ctx context.Context, file string, log *slog.Logger) {
+// keepSaved writes the file, which is in dir, after each change. It returns when ctx ends or dir is gone.
+func (u *unconfirmedPilots) keepSaved(ctx context.Context, dir *sessiondir.Dir, file string, log *slog.Logger) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -76,6 +76,9 @@ func (u *unconfirmedPilots) keepSaved(ctx context.Context, file string, log *slo
 		case <-u.changed:
 		}
 
+		if dir.Check() != nil { // the path may now lead to another user's directory
+			return
+		}
 		if err := u.save(file); err != nil {
 			log.Warn("cannot save the list of pilots", "error", err)
 		}
