@@ -220,6 +220,19 @@ func (w *wanWorld) retire(agents ...*pilotProcess) {
 		}
 	}
 	w.disconnect()
+	w.discardCopies()
+}
+
+// discardCopies removes the session's directories that still have a copy of a result, as the launcher's cleanup does after
+// a successful run. If a download takes more than a few seconds, its pilot makes such a copy, and the release can miss it.
+func (w *wanWorld) discardCopies() {
+	w.t.Helper()
+	script := fmt.Sprintf(`set -- "$0"/s-*/%s*; [ ! -e "$1" ] || rm -r "$0"`, sessiondir.HeldPrefix)
+	for _, h := range w.net.Hosts() {
+		if _, err := h.Exec(w.t.Context(), "sh", "-c", script, w.base); err != nil {
+			w.t.Error(err)
+		}
+	}
 }
 
 // pipeConn is a command's standard input and output as a connection.
