@@ -88,6 +88,7 @@ func TestTakeOverRestoresJob(t *testing.T) {
 			want.Request, want.Sweep, want.Lists = workload.Request{}, nil, nil
 			want.SiteValues.Files = nil
 			want.OnEnd = ""
+			want.History = nil // the output directory has it
 			// These concern only the start of a run.
 			want.Added, want.Unnamed = 0, nil
 			want.Unsent, want.Remarks, want.Warnings = nil, nil, nil
