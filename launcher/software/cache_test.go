@@ -1,6 +1,7 @@
 package software
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -26,7 +27,7 @@ func TestTouchPreservesModTime(t *testing.T) {
 		}
 	}
 	c.Use(used)
-	if err := c.Prune(1); err != nil || localfs.IsFile(unused) {
+	if err := c.Prune(1, nil); err != nil || localfs.IsFile(unused) {
 		t.Errorf("prune() = %v, want nil and the unused artefact removed", err)
 	}
 	if info, err := os.Stat(used); err != nil || !info.ModTime().Equal(old) {
@@ -55,5 +56,42 @@ func TestSweep(t *testing.T) {
 	}
 	if left, _ := filepath.Glob(c.Join("*", "*")); len(left) != 1 || filepath.Base(left[0]) != "complete" {
 		t.Errorf("the cache has %v, want only the complete file", left)
+	}
+}
+
+// A run waits only for one that adds the same entry. Nothing is pruned meanwhile.
+func TestLockCoversOneEntry(t *testing.T) {
+	c, err := cache.Open(filepath.Join(t.TempDir(), "cache"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := c.Join(cache.Files, "wheel")
+	if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	waits := func(entry string) bool {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		unlock, err := c.Lock(ctx, c.Join(cache.Sets, entry), cancel)
+		if err == nil {
+			unlock()
+		}
+		return err != nil
+	}
+
+	unlock, err := c.Lock(t.Context(), c.Join(cache.Sets, "python"), func() {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if other, same := waits("java"), waits("python"); other || !same {
+		t.Errorf("a run waits for another entry: %v, and for the same entry: %v; want false and true", other, same)
+	}
+	if err := c.Prune(0, nil); err != nil || !localfs.IsFile(file) {
+		t.Errorf("Prune beside a run that adds an entry = %v, want nil and the file kept", err)
+	}
+
+	unlock()
+	if err := c.Prune(0, nil); err != nil || localfs.IsFile(file) || waits("python") {
+		t.Errorf("Prune after the run = %v, want nil, the file removed and the entry free", err)
 	}
 }

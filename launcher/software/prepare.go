@@ -18,7 +18,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Set holds the files that a host of one platform needs to install the packages of a layer.
@@ -85,11 +84,20 @@ func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report f
 	if _, err := cache.Open(l.cache.Dir); err != nil {
 		return nil, err
 	}
-	lock, err := l.cache.Lock(ctx, func() { report("waiting for the packages of another run or platform") })
+	set, err := l.build(ctx, dir, host, lacks, report)
 	if err != nil {
 		return nil, err
 	}
-	defer lock.Close()
+	return set, l.cache.Prune(MaxCache, func(dir string) bool { return readSet(dir) != nil })
+}
+
+// build prepares the set that belongs in dir, unless another run does that first.
+func (l *Layer) build(ctx context.Context, dir string, host platform.Platform, lacks []string, report func(string)) (*Set, error) {
+	unlock, err := l.cache.Lock(ctx, dir, func() { report("waiting for another run that prepares the same packages") })
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
 	if s := l.useSet(dir); s != nil {
 		return s, nil
 	}
@@ -110,7 +118,7 @@ func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report f
 	if err := storeSet(p, dir); err != nil {
 		return nil, err
 	}
-	return &p.Set, prune(l.cache)
+	return &p.Set, nil
 }
 
 // newPlan returns an empty plan for the layer. The caller must close it.
@@ -213,20 +221,6 @@ func (l *Layer) useSet(dir string) *Set {
 		}
 	}
 	return s
-}
-
-// prune removes the least recently used files from a full cache, and then the sets that lack a file. The caller must
-// have the cache's lock.
-func prune(c *cache.Cache) error {
-	errs := []error{c.Prune(MaxCache)}
-	sets, err := os.ReadDir(c.Join(cache.Sets))
-	for _, e := range sets {
-		isUnfinished := strings.HasPrefix(e.Name(), cache.TempPrefix) // another run may still be filling it
-		if dir := c.Join(cache.Sets, e.Name()); !isUnfinished && readSet(dir) == nil {
-			errs = append(errs, disk.Remove(dir))
-		}
-	}
-	return errors.Join(append(errs, err)...)
 }
 
 // describe returns the exact [Estimate] for a prepared set of the layer.

@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -35,6 +36,7 @@ const (
 	Files     = "files" // downloaded package files, named by their hash
 	usedName  = "used"  // an empty file for each file, whose modification time is the last use
 	Sets      = "sets"  // one directory for each [source.Set] of files that was prepared for a platform
+	locksName = "locks" // the lock file of each entry that is being added
 	toolsName = "tools" // uv and other downloaded tools
 	treesName = "installed"
 	// Solutions has the resolved versions of conda packages.
@@ -43,8 +45,8 @@ const (
 
 // Lock files in the cache.
 const (
-	downloadLock = "lock"      // held exclusively by the process that downloads files
-	tempLock     = "temp.lock" // shared by the processes that have a temporary directory
+	useLock  = "lock"      // shared by the processes that add files, and held exclusively by one that removes files
+	tempLock = "temp.lock" // shared by the processes that have a temporary directory
 )
 
 // TempPrefix starts the names of unfinished files and directories in the cache's subdirectories.
@@ -65,7 +67,7 @@ func Open(dir string) (*Cache, error) {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return nil, fmt.Errorf("open the package cache: %w", err)
 	}
-	for _, path := range []string{dir, c.Join(Files), c.Join(usedName), c.Join(Sets), c.Join(toolsName), c.Join(Solutions)} {
+	for _, path := range []string{dir, c.Join(Files), c.Join(usedName), c.Join(Sets), c.Join(locksName), c.Join(toolsName), c.Join(Solutions)} {
 		if err := disk.SafeDir(path); err != nil {
 			return nil, fmt.Errorf("open the package cache: %w", err)
 		}
@@ -118,7 +120,7 @@ func (c *Cache) sweep() {
 	if len(unfinished) == 0 {
 		return
 	}
-	for _, name := range []string{downloadLock, tempLock} {
+	for _, name := range []string{useLock, tempLock} {
 		lock, err := filelock.TryPath(c.Join(name), filelock.Exclusive)
 		if err != nil {
 			return
@@ -137,18 +139,30 @@ func Sweep(dir string) {
 	}
 }
 
-// Lock prevents two runs from downloading the same files at once. It calls waiting if another run has the lock.
-func (c *Cache) Lock(ctx context.Context, waiting func()) (io.Closer, error) {
-	path := c.Join(downloadLock)
-	f, err := filelock.TryPath(path, filelock.Exclusive)
+// Lock prevents two runs from adding the entry at path at once, and prevents [Cache.Prune] and [Clear] meanwhile. It
+// calls waiting if another run is adding that entry. Runs that add other entries do not wait for each other.
+func (c *Cache) Lock(ctx context.Context, path string, waiting func()) (unlock func(), err error) {
+	inUse, err := filelock.WaitPath(ctx, c.Join(useLock), filelock.Shared)
+	if err != nil {
+		return nil, fmt.Errorf("lock the package cache %s: %w", c.Dir, err)
+	}
+
+	name := c.Join(locksName, localfs.Sum([]byte(path)))
+	entry, err := filelock.TryPath(name, filelock.Exclusive)
 	if errors.Is(err, filelock.ErrLocked) {
 		waiting()
-		f, err = filelock.WaitPath(ctx, path, filelock.Exclusive)
+		entry, err = filelock.WaitPath(ctx, name, filelock.Exclusive)
 	}
 	if err != nil {
+		filelock.Release(inUse)
 		return nil, fmt.Errorf("%s is locked by another run: %w", path, err)
 	}
-	return f, nil
+
+	return func() {
+		os.Remove(name)
+		filelock.Release(entry)
+		filelock.Release(inUse)
+	}, nil
 }
 
 // touch records the use of the file at path, if it is a file. It does not change the file's own
@@ -171,9 +185,34 @@ func (c *Cache) lastUse(file fs.FileInfo) time.Time {
 	return file.ModTime()
 }
 
-// Prune removes the least recently used files until the rest total at most limit bytes.
-// The caller must hold the cache's lock.
-func (c *Cache) Prune(limit int64) error {
+// Prune removes the least recently used files until the rest total at most limit bytes. It then removes the sets for
+// which isComplete reports false, unless that is nil. It does nothing while some run adds an entry; that run prunes later.
+func (c *Cache) Prune(limit int64, isComplete func(set string) bool) error {
+	lock, err := filelock.TryPath(c.Join(useLock), filelock.Exclusive)
+	if errors.Is(err, filelock.ErrLocked) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer filelock.Release(lock)
+
+	if err := c.pruneFiles(limit); err != nil || isComplete == nil {
+		return err
+	}
+
+	sets, err := os.ReadDir(c.Join(Sets))
+	errs := []error{err}
+	for _, e := range sets {
+		isUnfinished := strings.HasPrefix(e.Name(), TempPrefix) // another run may still be planning in it
+		if dir := c.Join(Sets, e.Name()); !isUnfinished && !isComplete(dir) {
+			errs = append(errs, disk.Remove(dir))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (c *Cache) pruneFiles(limit int64) error {
 	entries, err := os.ReadDir(c.Join(Files))
 	if err != nil {
 		return err
@@ -210,16 +249,16 @@ func Clear(dir string) error {
 	c := &Cache{path}
 	busy, cancel := context.WithTimeoutCause(context.Background(), time.Second, errors.New("that run is downloading packages"))
 	defer cancel()
-	lock, err := c.Lock(busy, func() {})
+	lock, err := filelock.WaitPath(busy, c.Join(useLock), filelock.Exclusive)
 	if err != nil {
-		return err
+		return fmt.Errorf("%s is locked by another run: %w", c.Join(useLock), err)
 	}
-	defer lock.Close()
+	defer filelock.Release(lock)
 
 	installed := install.Store{Dir: c.Installed()}
 	_, err = installed.Clear()
 	errs := []error{err}
-	for _, name := range []string{Sets, Files, usedName, toolsName, Solutions} {
+	for _, name := range []string{Sets, Files, usedName, locksName, toolsName, Solutions} {
 		errs = append(errs, disk.Remove(c.Join(name)))
 	}
 	return errors.Join(errs...)

@@ -37,8 +37,7 @@ const (
 	maxResumes   = 20          // resumptions per download
 )
 
-// Fetch downloads the files that are not in the cache, and verifies each against its hash. The caller must have the
-// cache's lock.
+// Fetch downloads the files that are not in the cache, and verifies each against its hash.
 func (c *Cache) Fetch(ctx context.Context, access *Access, files []File) error {
 	d := newDownloader(access)
 	if base, ok := d.client.HTTPClient.Transport.(*http.Transport); ok && access.Transport != nil {
@@ -81,6 +80,15 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a File) error {
 	if h == nil {
 		return errors.New("the lock file has no SHA-256 or SHA-512 hash for this file")
 	}
+	if c.Use(c.PathOf(a)) {
+		return nil
+	}
+
+	unlock, err := c.Lock(ctx, c.PathOf(a), func() {}) // the step of the download shows the wait
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	if c.Use(c.PathOf(a)) {
 		return nil
 	}
@@ -298,12 +306,6 @@ func Download(ctx context.Context, dir, url, sha256 string, dial Dial, begin fun
 		return "", err
 	}
 
-	lock, err := c.Lock(ctx, func() {})
-	if err != nil {
-		return "", err
-	}
-	defer lock.Close()
-
 	a := File{URL: url, Hashes: map[string]string{"sha256": sha256}}
 	path = c.PathOf(a)
 	if localfs.IsFile(path) {
@@ -321,7 +323,7 @@ func Download(ctx context.Context, dir, url, sha256 string, dial Dial, begin fun
 	d.step = progress.Start(ctx, "downloading "+a.FileName(), 0)
 	defer d.step.End()
 	err = c.fetchOne(ctx, d, a)
-	return path, errors.Join(err, c.Prune(MaxBytes))
+	return path, errors.Join(err, c.Prune(MaxBytes, nil))
 }
 
 // LocalFile returns the file for a package file on this machine.

@@ -278,6 +278,11 @@ func (prep *Preparer) addInstaller() error {
 // micromambaFor returns the path of a micromamba that runs on the platform. That is the user's own if possible.
 func (prep *Preparer) micromambaFor() (string, error) {
 	path := prep.Cache.Tool("micromamba-" + Subdir(prep.Host))
+	unlock, err := prep.Cache.Lock(prep.Ctx, path, func() { prep.Report("waiting for another run that downloads micromamba") })
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
 	if localfs.IsFile(path) {
 		return path, nil
 	}

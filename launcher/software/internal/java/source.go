@@ -207,6 +207,11 @@ func (s *Source) addLinked(w *conda.Preparer, user runtimes.Java) error {
 
 	parent := w.Cache.Tool(fmt.Sprintf("java-%.8x", sha256.Sum256([]byte(s.Java))))
 	dir := filepath.Join(parent, w.Name.String()[:16])
+	unlock, err := w.Cache.Lock(w.Ctx, parent, func() { w.Report("waiting for another run that makes a runtime of this JDK") })
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	if !localfs.IsDir(dir) {
 		w.Report("making a runtime with jlink, once for this JDK")
 		temp := filepath.Join(w.Scratch, "java")

@@ -221,6 +221,11 @@ func (prep *Preparer) uvFor() (string, error) {
 	}
 
 	path := prep.Cache.Tool("uv-" + uvPlatform(on))
+	unlock, err := prep.Cache.Lock(prep.Ctx, path, func() { prep.Report("waiting for another run that downloads uv") })
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
 	if localfs.IsFile(path) {
 		return path, nil
 	}
