@@ -46,6 +46,7 @@ func buildEnvironment(ctx context.Context, w workerSettings, l *launch) (func(),
 	env := mergeEnv(
 		l.torchVariables(w, slices.Concat(login, p.Env)),
 		l.shieldVariables(),
+		[]string{unbufferedPython},
 		login,
 		tempVariables(w.tempDir, host.desktop && !l.plan.Root.IsIsolated()),
 		l.system.env,
@@ -59,6 +60,10 @@ func buildEnvironment(ctx context.Context, w workerSettings, l *launch) (func(),
 	l.spec.Limits = host.limits
 	return nil, nil
 }
+
+// unbufferedPython makes Python write its output at once, as it does in a terminal. Otherwise the last 8 KiB would be
+// lost when the program is killed. Any value of the user's own has priority.
+const unbufferedPython = "PYTHONUNBUFFERED=1"
 
 // shieldVariables returns the variables that make Java ignore the scheduler's warnings, as other programs do. A JVM
 // suspends its threads with SIGUSR2, even if that signal was ignored, and Java 17 crashes when another process sends
