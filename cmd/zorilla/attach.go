@@ -141,6 +141,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		Quiet:        c.Bool("quiet"),
 		Verbose:      c.Bool("verbose"),
 		OnBrokenPipe: cancel,
+		Status:       statusOfRun,
 	})
 	if st.Sweep != nil && !c.Bool("quiet") && !c.Bool("json") {
 		screen.Printf("%s", hint.Add("following run "+info.Header.Run, "see the output of finished tasks with zorilla logs "+info.Header.Run))

@@ -119,7 +119,7 @@ type psRun struct {
 	Command   []string        `json:"command"`
 	Out       string          `json:"out,omitempty"`       // the output directory, if it exists
 	Progress  *psProgress     `json:"progress,omitempty"`  // nil for a session that has ended or does not answer
-	Running   int             `json:"running"`             // number of running workers, or of a session's jobs
+	Running   int             `json:"running"`             // number of running workers or tasks, or of a session's jobs
 	Leftovers int             `json:"leftovers"`           // number of resources that may remain at the sites
 	Resumable bool            `json:"resumable,omitempty"` // the job has no launcher, and its sites may have results
 	continues bool            // a resumable job has not ended at its sites
@@ -352,6 +352,15 @@ func statusNow(ctx context.Context, s *record.State, run string) (record.Status,
 		return record.Status{}, err
 	}
 	return launcher.Status(ctx)
+}
+
+// statusOfRun is [statusNow] for a run in the user's state directory.
+func statusOfRun(ctx context.Context, run string) (record.Status, error) {
+	state, err := openState()
+	if err != nil {
+		return record.Status{}, err
+	}
+	return statusNow(ctx, state, run)
 }
 
 // commandText returns a command line for a table.

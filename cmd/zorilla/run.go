@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -16,7 +15,6 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -141,6 +139,7 @@ func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, exe
 		Quiet:        view.Quiet,
 		Verbose:      view.Verbose,
 		OnBrokenPipe: stop.outputClosed,
+		Status:       statusOfRun,
 	})
 
 	warned := false
@@ -197,8 +196,9 @@ func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, exe
 		printer.Failed(result.Err)
 	}
 	if result.Outcome == record.OutcomeApp {
-		suggestInputs(screen, job.MissingInputs(printer.StderrTail()))
-		suggestToolDirs(screen, job.ToolDirs)
+		if advice := job.InputAdvice(printer.StderrTail()); advice != "" {
+			screen.Printf("%s", advice)
+		}
 	}
 	if result.Resumable {
 		screen.Printf("run %s: %s", result.Run, waitingJobText(result.Run, result.Session, result.Continues))
@@ -322,28 +322,6 @@ func dropsPipedInput(job *workload.Job) bool {
 	}
 	info, err := os.Stdin.Stat()
 	return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 && terminal.Unread(os.Stdin)
-}
-
-// suggestInputs shows the flags that send the files which a failed program did not find.
-func suggestInputs(screen *terminal.Screen, missing []workload.Input) {
-	var flags []string
-	for _, in := range missing {
-		flags = append(flags, "--input "+usershell.Quote(in.String()))
-	}
-	if len(flags) > 0 {
-		screen.Printf("%s", hint.Add("the program's error output names files that were not sent", "add "+strings.Join(flags, " ")))
-	}
-}
-
-// suggestToolDirs prints the flags that send the directories of the programs from outside the project.
-func suggestToolDirs(screen *terminal.Screen, dirs []string) {
-	var flags []string
-	for _, dir := range dirs {
-		flags = append(flags, "--input "+usershell.Quote(dir))
-	}
-	if len(flags) > 0 {
-		screen.Printf("%s", hint.Add("the program is outside the project, and was sent without the rest of its directory", "if it needs those files, add "+strings.Join(flags, " ")))
-	}
 }
 
 // reportLeftovers prints how to remove the resources that a session may have left at its sites.

@@ -55,6 +55,8 @@ type RunActions struct {
 	// RunningTasks lists the running tasks, with those of one host next to each other. It is nil if the run
 	// is not a sweep.
 	RunningTasks func(ctx context.Context) ([]RunningTask, error)
+	// TaskValues describes the values of the task with the given number. It is set if RunningTasks is.
+	TaskValues func(task int) string
 	// Tail fetches the end of a task's output from its host. It is nil if the run is not a sweep.
 	Tail func(ctx context.Context, request TailRequest) (Tail, error)
 	// Guests manages the guests of the session.
@@ -93,9 +95,29 @@ type runHandlers struct {
 	actions RunActions
 }
 
-func (h *runHandlers) status(context.Context, None) (record.Status, error) {
-	return h.dir.Journal.Status(), nil
+func (h *runHandlers) status(ctx context.Context, _ None) (record.Status, error) {
+	if h.actions.RunningTasks == nil {
+		return h.dir.Journal.Status(), nil
+	}
+
+	// The rest of the status is useful even if the launcher is too busy to list the tasks.
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	running, err := h.actions.RunningTasks(ctx)
+
+	status := h.dir.Journal.Status()
+	if err != nil || status.Sweep == nil {
+		return status, nil
+	}
+	status.SetRunning(running, time.Now())
+	for i, task := range status.Sweep.Oldest {
+		status.Sweep.Oldest[i].Values = h.actions.TaskValues(task.Task)
+	}
+	return status, nil
 }
+
+// listTimeout limits the wait for the running tasks in a request for the status.
+const listTimeout = time.Second
 
 func (h *runHandlers) overlay(ctx context.Context, _ None) (record.Overlay, error) {
 	ctx, cancel := context.WithTimeout(ctx, RunTimeout)

@@ -9,13 +9,7 @@ import (
 )
 
 // A RunningTask is a task of a sweep that has started and whose end has not been recorded.
-type RunningTask struct {
-	Task    int       `json:"task"` // number of the task
-	Site    string    `json:"site"`
-	Host    string    `json:"host"`
-	Started time.Time `json:"started,omitzero"` // on the launcher's clock
-	Ended   bool      `json:"ended,omitempty"`  // the program has exited, and its results are in transit
-}
+type RunningTask = record.RunningTask
 
 // RunningTasks lists the tasks that are running, in no particular order. The list is empty if the run is
 // not a sweep.

@@ -3,6 +3,7 @@ package format
 import (
 	"cmp"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
@@ -14,7 +15,7 @@ var condaPackages = map[string]string{
 	"R": "r-base", "Rscript": "r-base",
 	"mpirun": "openmpi", "mpiexec": "openmpi", "mpicc": "openmpi",
 	"node": "nodejs", "npm": "nodejs", "npx": "nodejs",
-	"java": "openjdk", "javac": "openjdk", "mvn": "maven",
+	"java": "openjdk", "javac": "openjdk",
 	"python3": "python", "pip3": "pip", "ipython3": "ipython",
 	"cc": "c-compiler", "c++": "cxx-compiler", "g++": "gxx", "nvcc": "cuda-nvcc",
 	"cargo": "rust", "rustc": "rust", "runghc": "ghc", "tclsh": "tk", "octave-cli": "octave",
@@ -26,9 +27,23 @@ var condaPackages = map[string]string{
 	"snakemake": "bioconda::snakemake", "nextflow": "bioconda::nextflow",
 }
 
+// sameNamed lists the programs that are in a package of conda-forge with the same name.
+var sameNamed = strings.Fields(`python pip ipython julia ruby perl lua php octave gnuplot deno zsh tcsh go make cmake ninja gcc gfortran clang
+	git jq ffmpeg curl wget parallel pandoc quarto zstd pigz xz unzip zip rsync sed grep bc pytest jupyter papermill uv poetry pixi`)
+
+// javaCommands maps the build tools of the JVM to a hint that runs their projects without them. On a host such a tool
+// would have to download its plugins and the project's libraries.
+var javaCommands = map[string]string{
+	"mvn":    `build on your machine with mvn package dependency:copy-dependencies, then use the command java -cp 'target/classes:target/dependency/*' MAIN_CLASS`,
+	"gradle": `build on your machine with gradle installDist, then use the command java -cp 'build/install/NAME/lib/*' MAIN_CLASS`,
+	"sbt":    `use the command java -cp "$(sbt --error 'export Runtime/fullClasspath')" MAIN_CLASS, which builds on your machine`,
+	"lein":   `use the command java -cp "$(lein classpath)" clojure.main -m NAMESPACE, which needs lein only on your machine`,
+}
+
+// IsJavaBuildTool reports whether [WithHint] replaces a program with a java command.
+func IsJavaBuildTool(program string) bool { return javaCommands[program] != "" }
+
 var (
-	// plainName matches the names that are valid for a conda package, and safe to copy into a shell command.
-	plainName = lazyregexp.New(`^[a-z0-9][a-z0-9_.+-]{0,63}$`)
 	// versioned matches the name of an interpreter that includes its version.
 	versioned = lazyregexp.New(`^(python|lua)(\d\.\d+)$`)
 	// notFound matches the messages of bash, dash, zsh and env about a missing program.
@@ -43,8 +58,8 @@ func NotOnPath(program string) string {
 	return "there is no " + program + " on the PATH"
 }
 
-// WithHint returns the hint that suggests --with for a missing program. The name of the program may be empty, and
-// may come from a site.
+// WithHint returns the hint for a missing program, which usually suggests --with. It names only packages that
+// are known to exist. The name of the program may be empty, and may come from a site.
 func WithHint(program string) string {
 	if program == "bash" {
 		return "write the command for sh, or install bash from a conda package: add --with bash"
@@ -52,17 +67,19 @@ func WithHint(program string) string {
 	if program == "sh" { // no conda package has this name
 		return "run the program without a shell, or use a host that has one"
 	}
+	if text := javaCommands[program]; text != "" {
+		return text
+	}
+	if slices.Contains(sameNamed, program) {
+		return "to install it from a conda package, add --with " + program
+	}
 	if name := condaPackages[program]; name != "" {
 		return "to install it from a conda package, add --with " + name
 	}
 	if m := versioned.FindStringSubmatch(program); m != nil {
 		return "to install it from a conda package, add --with " + m[1] + "=" + m[2]
 	}
-	name := strings.ToLower(program)
-	if !plainName.MatchString(name) {
-		name = "NAME"
-	}
-	return "if a conda package provides it, add --with " + name
+	return "if a conda package provides it, add --with NAME"
 }
 
 // ProgramNotFound returns the name of the missing program that a shell reports in a line of its standard error.

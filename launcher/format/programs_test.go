@@ -36,3 +36,15 @@ func TestProgramNotFound(t *testing.T) {
 		}
 	}
 }
+
+// A hint names no package that may not exist, and replaces a build tool of the JVM with a java command.
+func TestHintSuggestsOnlyWhatWorks(t *testing.T) {
+	if got := format.WithHint("solver"); strings.Contains(got, "solver") {
+		t.Errorf("the hint for an unknown program is %q, want no package of its name", got)
+	}
+	for _, tool := range []string{"mvn", "gradle", "sbt", "lein"} {
+		if got := format.WithHint(tool); !strings.Contains(got, "java -cp") || strings.Contains(got, "--with") {
+			t.Errorf("the hint for %s is %q, want a java command", tool, got)
+		}
+	}
+}

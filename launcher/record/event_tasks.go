@@ -1,6 +1,8 @@
 package record
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -91,8 +93,57 @@ type TasksStatus struct {
 	Stopped     int `json:"stopped,omitempty"`     // number of tasks that were running when the run was stopped
 	Undelivered int `json:"undelivered,omitempty"` // number of tasks whose results were not delivered and remain on a host
 
-	// Remaining is the estimated remaining time in seconds, at the rate so far. 0 means unknown.
+	// Remaining is the estimated remaining time in seconds, at the rate so far. It is 0 if that rate supports no estimate.
 	Remaining float64 `json:"remaining_s,omitempty"`
+	// Longest is the longest running time of a task that has ended in this run, in seconds.
+	Longest float64 `json:"longest_s,omitempty"`
+
+	// Oldest lists up to [MaxOldest] running tasks, the oldest first. Only a running launcher reports them.
+	Oldest []RunningTask `json:"oldest,omitempty"`
+}
+
+// MaxOldest limits [TasksStatus].Oldest.
+const MaxOldest = 5
+
+// A RunningTask is a task of a sweep that has started and whose end has not been recorded.
+type RunningTask struct {
+	Task    int       `json:"task"`             // number of the task
+	Values  string    `json:"values,omitempty"` // its values, as text for people; set only in [TasksStatus].Oldest
+	Site    string    `json:"site"`
+	Host    string    `json:"host"`
+	Started time.Time `json:"started,omitzero"` // on the launcher's clock
+	Ended   bool      `json:"ended,omitempty"`  // the program has exited, and its results are in transit
+}
+
+// SetRunning makes the status of a sweep count the running tasks in list instead of its workers. It withdraws an estimate
+// that they contradict.
+func (s *Status) SetRunning(list []RunningTask, now time.Time) {
+	atSite := make(map[string]int)
+	for _, task := range list {
+		atSite[task.Site]++
+	}
+	s.Running = len(list)
+	for i := range s.Sites {
+		s.Sites[i].Running = atSite[s.Sites[i].Site]
+	}
+
+	byAge := func(a, b RunningTask) int { return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.Task, b.Task)) }
+	s.Sweep.Oldest = slices.SortedFunc(slices.Values(list), byAge)[:min(len(list), MaxOldest)]
+
+	if !s.Sweep.HasUsualPace(list, now) {
+		s.Sweep.Remaining = 0
+	}
+}
+
+// HasUsualPace reports whether the running tasks support an estimate from the rate so far. That rate says nothing about a
+// task that takes much longer than all earlier ones, or about a wait for pilots.
+func (t *TasksStatus) HasUsualPace(running []RunningTask, now time.Time) bool {
+	const listAge = 2 // seconds; a list may miss shorter tasks
+	if len(running) == 0 {
+		return t.Longest <= listAge
+	}
+	isOutlier := func(task RunningTask) bool { return now.Sub(task.Started).Seconds() > 2*t.Longest+listAge }
+	return !slices.ContainsFunc(running, isOutlier)
 }
 
 // tasksTally counts the tasks of a sweep.
@@ -104,6 +155,7 @@ type tasksTally struct {
 	First                              time.Time // when the first worker started running
 	Last                               time.Time // when tasks last ended
 	Busy                               float64   // total run time of the tasks in seconds
+	Longest                            float64   // the longest of those times
 }
 
 func (t *tasksTally) add(at time.Time, d TasksEnded) {
@@ -117,6 +169,7 @@ func (t *tasksTally) add(at time.Time, d TasksEnded) {
 			t.Failed++
 		}
 		t.Busy += task.Seconds
+		t.Longest = max(t.Longest, task.Seconds)
 	}
 
 	t.Ended += len(d.Tasks)
@@ -130,13 +183,21 @@ func (t *tasksTally) requeue(d TasksRequeued) {
 	t.Ended -= d.Done + d.Failed
 }
 
-// status returns the progress of the sweep.
-func (t *tasksTally) status() *TasksStatus {
-	s := &TasksStatus{Tasks: t.Sweep.Tasks, Done: t.Sweep.Done + t.Done, Failed: t.Failed, Stopped: t.Stopped, Undelivered: t.Undelivered}
+// status returns the progress of the sweep, whose workers can run the given number of tasks at once.
+func (t *tasksTally) status(slots int) *TasksStatus {
+	s := &TasksStatus{
+		Tasks:       t.Sweep.Tasks,
+		Done:        t.Sweep.Done + t.Done,
+		Failed:      t.Failed,
+		Stopped:     t.Stopped,
+		Undelivered: t.Undelivered,
+		Longest:     t.Longest,
+	}
 
+	// The first tasks to end are the quickest ones, and the last round lasts as long as its slowest task.
 	left := s.Tasks - s.Done - s.Failed - s.Stopped
-	hasRate := t.Ended > 0 && !t.First.IsZero()
-	if left > 0 && hasRate {
+	hasRate := t.Ended >= slots && slots > 0 && !t.First.IsZero()
+	if hasRate && left > slots {
 		s.Remaining = t.Last.Sub(t.First).Seconds() / float64(t.Ended) * float64(left)
 	}
 	return s

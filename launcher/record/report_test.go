@@ -191,7 +191,7 @@ func TestTallyOfSweep(t *testing.T) {
 	after(0, record.RunStarted{App: "x", Workers: 2, Sites: []string{"a"}, Sweep: &record.SweepStarted{Tasks: 10, Done: 2, EarlierRun: "bbbbbbbb"}})
 	after(1, record.WorkerChanged{Rank: 0, Attempt: 1, Site: "a", State: record.WorkerRunning})
 	after(3, record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Task: 1, Seconds: 1}, {Task: 2, Seconds: 1, Exit: 1}}})
-	if got, want := *tally.Status().Sweep, (record.TasksStatus{Tasks: 10, Done: 3, Failed: 1, Remaining: 6}); got != want {
+	if got, want := *tally.Status().Sweep, (record.TasksStatus{Tasks: 10, Done: 3, Failed: 1, Remaining: 6, Longest: 1}); !cmp.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	after(3, record.TasksRequeued{Site: "a", Failed: 1, Reason: "bad host"})
@@ -199,5 +199,48 @@ func TestTallyOfSweep(t *testing.T) {
 	r := tally.Report()
 	if got, want := *r.Sweep, (record.SweepReport{Tasks: 10, Done: 4, Busy: 4, EarlierRun: "bbbbbbbb"}); !cmp.Equal(got, want) || r.Sites[0].Tasks != 3 {
 		t.Errorf("got %+v, %d tasks at the site, want %+v and 3", got, r.Sites[0].Tasks, want)
+	}
+}
+
+// An estimate of the remaining time needs a whole round of ended tasks, waiting tasks, and no task that hangs.
+func TestEstimateNeedsSupport(t *testing.T) {
+	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	now := start.Add(time.Minute)
+	for _, tt := range []struct {
+		name  string
+		ended int   // of 10 tasks, each of which took 10 s, on 2 workers
+		ages  []int // of the running tasks, in seconds
+		want  bool
+	}{
+		{"steady", 4, []int{3, 9}, true},
+		{"first round", 1, []int{3, 9}, false},
+		{"last round", 8, []int{3, 9}, false},
+		{"a task hangs", 4, []int{3, 50}, false},
+		{"nothing runs", 4, nil, false},
+	} {
+		var tally record.Tally
+		tally.Add(record.Event{Time: start, Data: record.RunStarted{Sites: []string{"a"}, Sweep: &record.SweepStarted{Tasks: 10}}})
+		for rank := range 2 {
+			tally.Add(record.Event{Time: start, Data: record.WorkerChanged{Rank: rank, Site: "a", State: record.WorkerRunning}})
+		}
+		for task := range tt.ended {
+			tally.Add(record.Event{Time: now, Data: record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Task: task, Seconds: 10}}}})
+		}
+		var running []record.RunningTask
+		for _, age := range tt.ages {
+			running = append(running, record.RunningTask{Task: age, Site: "a", Started: now.Add(-time.Duration(age) * time.Second)})
+		}
+
+		status := tally.Status()
+		status.SetRunning(running, now)
+		if got := status.Sweep.Remaining > 0; got != tt.want {
+			t.Errorf("%s: the estimate is %v s, want one: %v", tt.name, status.Sweep.Remaining, tt.want)
+		}
+		if status.Running != len(running) || status.Sites[0].Running != len(running) {
+			t.Errorf("%s: %d are running, and %d at the site; want %d", tt.name, status.Running, status.Sites[0].Running, len(running))
+		}
+		if len(running) > 0 && status.Sweep.Oldest[0].Task != tt.ages[1] {
+			t.Errorf("%s: the oldest tasks are %v, want task %d first", tt.name, status.Sweep.Oldest, tt.ages[1])
+		}
 	}
 }

@@ -19,7 +19,7 @@ type Status struct {
 
 	Workers  int `json:"workers"`  // number of workers wanted
 	Starting int `json:"starting"` // number of workers that have a slot but are not running yet
-	Running  int `json:"running"`  // number of running workers, including those whose output files are being fetched
+	Running  int `json:"running"`  // number of running workers, including those whose output files are being fetched; see [Status.SetRunning]
 	Done     int `json:"done"`     // number of workers that exited with status 0
 	Failed   int `json:"failed"`   // number of workers that exited with a non-zero status or were killed by a signal
 	Lost     int `json:"lost"`     // number of workers that were lost or stopped, and have not been started again
@@ -227,9 +227,6 @@ func (t *Tally) Status() Status {
 			s.Out = t.End.Out
 		}
 	}
-	if t.Tasks != nil {
-		s.Sweep = t.Tasks.status()
-	}
 	s.Readiness = t.Readiness
 	s.Checkpoints = t.Checkpoints.list(false)
 	if len(s.Checkpoints) > maxInStatus {
@@ -274,6 +271,10 @@ func (t *Tally) Status() Status {
 		s.Sites = append(s.Sites, *site)
 	}
 	s.Usage.round()
+
+	if t.Tasks != nil {
+		s.Sweep = t.Tasks.status(s.Running)
+	}
 	return s
 }
 

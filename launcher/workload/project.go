@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software"
@@ -41,7 +43,7 @@ func (r *resolver) findProject() error {
 	p, err := project.New(project.Options{
 		WorkDir:     j.Dir,
 		Dir:         r.spec.Project,
-		Script:      c.Reads,
+		ReadsDir:    c.MayReadDirectory(),
 		Command:     slices.Clone(c.Args),
 		Own:         r.unsentPaths(),
 		NoPackages:  r.spec.Packages == software.None,
@@ -76,6 +78,9 @@ func (r *resolver) findProject() error {
 	}
 
 	r.rewriteCommand(p, calls)
+	if r.scriptStartsJava(p.Root) {
+		p.Files.SendBuiltJars()
+	}
 
 	if r.mayHaveEntrypoint() {
 		if c.Site && filepath.IsLocal(c.App) { // to an entry point, the name may be that of a file or directory
@@ -102,6 +107,24 @@ func (r *resolver) findProject() error {
 	j.Project = p
 	r.findToolDirs(calls)
 	return nil
+}
+
+// scriptStartsJava reports whether a script or makefile of the project may start Java. The start script of an
+// application does not count, because that brings its own jars.
+func (r *resolver) scriptStartsJava(root string) bool {
+	isOwn := func(script string) bool {
+		return disk.IsInside(root, project.Real(script)) && command.ApplicationJars(script) == nil
+	}
+	for _, script := range r.job.Scripts.Run {
+		if isOwn(script) && command.MentionsJava(script) {
+			return true
+		}
+	}
+
+	isJava := func(name string) bool { return name == "java" }
+	return slices.ContainsFunc(r.calls, func(call command.Call) bool {
+		return call.Script != "" && call.Command(isJava) != nil && isOwn(call.Script)
+	})
 }
 
 // siteNames returns the names that mean a site before a colon.
@@ -377,15 +400,48 @@ func (r *resolver) sendScriptAlone() {
 	j.Inputs = append(j.Inputs, Input{Src: script, Dst: path.Clean(filepath.ToSlash(j.Args[i]))})
 }
 
-// maxMissingInputs limits the result of [Job.MissingInputs].
+// InputAdvice returns a message with the one hint that most probably repairs a program which has failed for lack of a
+// file. It returns "" if there is no sign of that. Output is the end of the program's error output.
+func (j *Job) InputAdvice(output []byte) string {
+	var flags []string
+	for _, in := range j.missingInputs(output) {
+		flags = append(flags, "--input "+usershell.Quote(in.String()))
+	}
+	if len(flags) > 0 {
+		return hint.Add("the program's error output names files that were not sent", "add "+strings.Join(flags, " "))
+	}
+
+	// The shell's message names the cause if a program is missing.
+	text := strings.TrimSpace(string(output))
+	if format.ProgramNotFound(text[strings.LastIndexByte(text, '\n')+1:]) != "" {
+		return ""
+	}
+
+	for _, dir := range j.ToolDirs {
+		flags = append(flags, "--input "+usershell.Quote(dir))
+	}
+	if len(flags) > 0 {
+		return hint.Add("the program is outside the project, and was sent without the rest of its directory", "if it needs those files, add "+strings.Join(flags, " "))
+	}
+
+	if j.Project == nil {
+		return ""
+	}
+	if name := j.Project.Contents.MentionedInput(j.Packages.Supplied()...); name != "" {
+		return hint.Add("the program mentions "+name+", which was left out", "if it is an input, add --input "+project.ShellArgument(name))
+	}
+	return ""
+}
+
+// maxMissingInputs limits the result of [Job.missingInputs].
 const maxMissingInputs = 5
 
 // javaFrame matches the source file in a line of Java's stack trace. The program does not read that file.
 var javaFrame = lazyregexp.New(`\(\w+\.java:\d+\)`)
 
-// MissingInputs searches the error output of a failed program for the names of local files that were
+// missingInputs searches the error output of a failed program for the names of local files that were
 // not sent. It returns the inputs that would send them.
-func (j *Job) MissingInputs(output []byte) (missing []Input) {
+func (j *Job) missingInputs(output []byte) (missing []Input) {
 	words := strings.FieldsFunc(javaFrame.ReplaceAllString(string(output), ""), func(r rune) bool { return strings.ContainsRune(" \t\r\n\"'`:;,()[]<>=‘’", r) })
 	for _, word := range words {
 		// Python names a module without its extension.

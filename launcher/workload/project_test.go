@@ -4,9 +4,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -24,19 +26,19 @@ func TestMissingInputs(t *testing.T) {
 	for _, tt := range []struct {
 		text   string
 		inputs []workload.Input
-		want   []workload.Input
+		want   string // the flags in the hint
 	}{
-		{"cat: data.csv: No such file or directory\ncat: data.csv: No such file or directory\n", nil, []workload.Input{{Src: "data.csv"}}},
-		{"File \"./app\", line 2\nModuleNotFoundError: No module named 'helper'\n", nil, []workload.Input{{Src: "helper.py"}}},
-		{"open ./in/x: no such file", nil, []workload.Input{{Src: filepath.FromSlash("in/x"), Dst: "in/x"}}},
-		{"open in/x, data.csv", []workload.Input{{Src: "in"}, {Src: "data.csv"}}, nil},
-		{"open in/x", []workload.Input{{Src: "."}}, nil},
-		{"at App.main(App.java:3)", nil, nil},
-		{". .. / /etc/passwd ../x nothing here", nil, nil},
+		{"cat: data.csv: No such file or directory\ncat: data.csv: No such file or directory\n", nil, "--input data.csv"},
+		{"File \"./app\", line 2\nModuleNotFoundError: No module named 'helper'\n", nil, "--input helper.py"},
+		{"open ./in/x: no such file", nil, "--input " + usershell.Quote(filepath.FromSlash("in/x")+":in/x")},
+		{"open in/x, data.csv", []workload.Input{{Src: "in"}, {Src: "data.csv"}}, ""},
+		{"open in/x", []workload.Input{{Src: "."}}, ""},
+		{"at App.main(App.java:3)", nil, ""},
+		{". .. / /etc/passwd ../x nothing here", nil, ""},
 	} {
 		job := workload.Job{Dir: dir, App: "./app", Inputs: tt.inputs}
-		if got := job.MissingInputs([]byte(tt.text)); !slices.Equal(got, tt.want) {
-			t.Errorf("MissingInputs(%q) = %q, want %q", tt.text, got, tt.want)
+		if _, got, _ := strings.Cut(job.InputAdvice([]byte(tt.text)), "add "); got != tt.want {
+			t.Errorf("InputAdvice(%q) suggests %q, want %q", tt.text, got, tt.want)
 		}
 	}
 }

@@ -161,12 +161,33 @@ func (r *resolver) preparePlaceholders() error {
 	if err := r.checkColumnNames(typed); err != nil {
 		return err
 	}
+	if err := r.checkWords(typed); err != nil {
+		return err
+	}
 
 	if err := c.Separate(j.Sweep.IsPlaceholder, j.Sweep.Each() >= 0); err != nil {
 		return err
 	}
 	j.Args = c.Args
 	return nil
+}
+
+// checkWords checks the placeholders for the words of a line, such as {1}. It warns if a line of options is one argument.
+func (r *resolver) checkWords(typed *tasks.Command) error {
+	sweep, c := r.job.Sweep, r.command
+	if c.Lines != nil { // the lines are the commands
+		return nil
+	}
+
+	if typed.PassesOptionsAsOne() && !c.IsLine() {
+		c.Notes = append(c.Notes, hint.Add("each line of --each is passed as a single argument", "to pass its words separately, write the command as "+tasks.AllWordsForm))
+	}
+
+	texts := r.spec.Command
+	if c.HasLine() {
+		texts = c.PlainText()
+	}
+	return cmp.Or(sweep.CheckNumbered(texts), typed.CheckWords())
 }
 
 // arrayIndex matches the variables in which schedulers pass the index of an array.

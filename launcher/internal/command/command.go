@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // A Command is an interpreted command line.
@@ -25,10 +23,6 @@ type Command struct {
 
 	// JVMOpts are the options that precede -jar in a java command. App is then the jar.
 	JVMOpts []string
-
-	// Reads is set if the program may read any file in its start directory, even one that no argument
-	// names. That is true of scripts, and of programs such as python3, make and uv.
-	Reads bool
 
 	// Script is the local path of the script that runs, or empty if there is none. It is App or one of
 	// Args.
@@ -48,6 +42,8 @@ type Command struct {
 	shell    string // the shell that runs that line
 	lineOnly bool   // the shell command line was the user's only argument
 	inImage  bool   // the command runs in an image
+
+	lineReads bool // the shell command line, or one of Lines, runs a program that is not [fileless]
 
 	parsable []*listLine // the keys of Lines whose syntax is valid, in their original order
 	samples  []string    // those of parsable that [Command.Calls] examines
@@ -75,8 +71,16 @@ func ReadInImage(dir string, words []string, ofImage bool) (*Command, error) {
 	c.inImage = true
 	c.useSiteProgram(filepath.Base(words[0]))
 	c.App = words[0]
-	c.Reads = c.Reads || c.App == wire.EntryPoint // the entry point may be any program
 	return c, nil
+}
+
+// MayReadDirectory reports whether the command may read a file in its start directory that no argument names. That is
+// true of all programs except a few utilities, such as hostname.
+func (c *Command) MayReadDirectory() bool {
+	if c.lineOnly {
+		return c.lineReads
+	}
+	return !c.Site || !isFileless(c.App)
 }
 
 // IsData reports whether App is a local file that is neither a script, a jar nor a program for Linux.
@@ -91,7 +95,8 @@ func (c *Command) IsData() bool {
 // UseSiteJava makes the command run the jar c.App with the java on the workers' PATH.
 func (c *Command) UseSiteJava() {
 	c.Args, c.JVMOpts = slices.Concat(c.JVMOpts, []string{"-jar", c.App}, c.Args), nil
-	c.App, c.Site, c.Reads = "java", true, true
+	c.App = "java"
+	c.Site = true
 }
 
 func read(dir string, words []string, inImage bool) (*Command, error) {
@@ -117,7 +122,6 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 			"write zorilla run jupyter nbconvert --to notebook --execute %s", usershell.Quote(c.App))
 	case isFile && !bare && (isInterpreter(c.App) || isCommonExe(c.App)), err == nil && (isSystem(c.App) || isInstalled(c.path(c.App))):
 		c.useSiteProgram(SiteName(c.App))
-		c.Reads = c.Reads || isInstalled(c.path(words[0]))
 	case isFile && !(bare && c.isData(info)):
 		return c, c.inspectFile(info)
 	case isLine(words):
@@ -131,9 +135,6 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 		return nil, hint.Errorf(fmt.Errorf("%s is a variable assignment, not a program", c.App), "to set the variable, put --env %s before the command", usershell.Quote(c.App))
 	case bare:
 		c.useSiteProgram(c.App)
-		if path, err := exec.LookPath(words[0]); err == nil && isInstalled(path) {
-			c.Reads = true // a script in a virtual environment, possibly the project's own
-		}
 	case err == nil && info.IsDir():
 		return nil, fmt.Errorf("%s is a directory, not a program", c.App)
 	case err == nil:
@@ -162,7 +163,6 @@ var assignment = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*=`)
 // useSiteProgram makes the command run the program that each site finds under name on its own PATH.
 func (c *Command) useSiteProgram(name string) {
 	c.App, c.Site = name, true
-	c.Reads = isInterpreter(name) || readsDirectory(name)
 	switch {
 	case name == "java" && !c.inImage:
 		c.findJar()
@@ -180,7 +180,7 @@ func (c *Command) setLine(line string) error {
 	}
 	c.App, c.Site, c.Args = parsed.shell, true, []string{"-c", line}
 	c.line, c.shell, c.lineOnly = 1, parsed.shell, true
-	_, c.Reads = programsOf(parsed.File)
+	_, c.lineReads = programsOf(parsed.File)
 	return nil
 }
 
@@ -210,6 +210,7 @@ func (c *Command) findJar() {
 	if info, err := os.Stat(c.path(c.Args[i+1])); err != nil || !info.Mode().IsRegular() {
 		return
 	}
-	c.App, c.Site, c.Reads = c.Args[i+1], false, false
+	c.App = c.Args[i+1]
+	c.Site = false
 	c.JVMOpts, c.Args = c.Args[:i:i], c.Args[i+2:]
 }

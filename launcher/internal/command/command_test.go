@@ -38,7 +38,7 @@ func TestRead(t *testing.T) {
 	for _, tt := range []struct {
 		words []string
 		want  string // the resulting command, with "./" before a local program; "!" if Read must fail
-		flags string // r: Reads is set, n: there is a warning
+		flags string // r: it may read its directory, n: there is a warning
 	}{
 		{[]string{"python3", "sim.py", "1"}, "python3 sim.py 1", "r"},
 		{[]string{"python3", "-m", "http.server"}, "python3 -m http.server", "r"},
@@ -46,7 +46,14 @@ func TestRead(t *testing.T) {
 		{[]string{"venv/bin/python", "sim.py"}, "python sim.py", "r"},
 		{[]string{"/nowhere/bin/julia", "x.jl"}, "julia x.jl", "r"},
 		{[]string{"hostname"}, "hostname", ""},
-		{[]string{"cat", "data.csv"}, "cat data.csv", ""},
+		{[]string{"cat", "data.csv"}, "cat data.csv", "r"},
+		{[]string{"solver", "-e"}, "solver -e", "r"},
+		{[]string{"ls"}, "ls", "r"},
+		{[]string{"/bin/echo", "a"}, "echo a", ""},
+		{[]string{"hostname; nvidia-smi -L"}, "sh -c 'hostname; nvidia-smi -L'", ""},
+		{[]string{"hostname; solver"}, "sh -c 'hostname; solver'", "r"},
+		{[]string{"echo $(solver)"}, "sh -c 'echo $(solver)'", "r"},
+		{[]string{"$PROGRAM -x"}, "sh -c '$PROGRAM -x'", "r"},
 		{[]string{"uv", "run", "sim.py"}, "uv run sim.py", "r"},
 		{[]string{"sh", "-x"}, "sh -x", "r"}, // the text file named sh is not the program
 		{[]string{"sim.py", "1"}, "python3 sim.py 1", "r"},
@@ -59,11 +66,11 @@ func TestRead(t *testing.T) {
 		{[]string{"old", "1"}, "sh old 1", "rn"},
 		{[]string{"my prog", "1"}, "./my prog 1", "r"},
 		{[]string{"my prog"}, "./my prog", "r"},
-		{[]string{"echo a | wc"}, "sh -c 'echo a | wc'", ""},
+		{[]string{"echo a | wc"}, "sh -c 'echo a | wc'", "r"},
 		{[]string{"python3 sim.py > x"}, "sh -c 'python3 sim.py > x'", "r"},
-		{[]string{"diff <(ls) data.csv"}, "bash -c 'diff <(ls) data.csv'", ""},
+		{[]string{"diff <(ls) data.csv"}, "bash -c 'diff <(ls) data.csv'", "r"},
 		{[]string{"echo", "a | wc"}, "echo 'a | wc'", ""},
-		{[]string{"java", "-Xmx1g", "-jar", "sim.jar", "7"}, "./sim.jar 7", ""},
+		{[]string{"java", "-Xmx1g", "-jar", "sim.jar", "7"}, "./sim.jar 7", "r"},
 		{[]string{"java", "-cp", ".", "Main"}, "java -cp . Main", "r"},
 		{[]string{"echo 'a"}, "!", ""},
 		{[]string{"./nowhere"}, "!", ""},
@@ -90,7 +97,7 @@ func TestRead(t *testing.T) {
 		for _, f := range []struct {
 			is   bool
 			name string
-		}{{c.Reads, "r"}, {len(c.Notes) > 0, "n"}} {
+		}{{c.MayReadDirectory(), "r"}, {len(c.Notes) > 0, "n"}} {
 			if f.is {
 				flags += f.name
 			}

@@ -24,7 +24,7 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 	}
 
 	if first, ok := bytes.CutPrefix(head, []byte("#!")); ok {
-		c.Script, c.Reads = c.App, true
+		c.Script = c.App
 		line, _, _ := bytes.Cut(first, []byte("\n"))
 		data := readScript(c.path(c.App))
 		runsAsItIs := staging.ModeOf(c.path(c.App), info)&0o111 != 0 && bytes.Equal(data, FixEncoding(data))
@@ -46,7 +46,7 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 				name = "sh"
 			}
 		}
-		c.Script, c.Reads = c.App, true
+		c.Script = c.App
 		c.useInterpreter([]string{name})
 		return nil
 	}
@@ -56,7 +56,7 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 	executable := info.Mode()&0o111 != 0 || !staging.HasModes && filepath.Ext(c.App) == ""
 	isText := len(head) > 0 && !isProgram(head) && !bytes.Contains(head, []byte{0})
 	if executable && isText {
-		c.Script, c.Reads = c.App, true
+		c.Script = c.App
 		c.warn("%s has no #! line, such as #!/bin/sh, so it is run with sh", c.App)
 		c.useInterpreter([]string{"sh"})
 	}

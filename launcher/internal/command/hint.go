@@ -20,13 +20,16 @@ var moduleName = lazyregexp.New(`^\w[\w./+@-]*$`)
 // MissingProgramHint returns a hint for the user when a site lacks a program. The module argument is the environment
 // module that provides the program according to the site, or empty if there is none.
 func MissingProgramHint(program, module, site string) string {
+	if format.IsJavaBuildTool(program) {
+		return format.WithHint(program)
+	}
 	if moduleName.MatchString(module) {
 		return fmt.Sprintf("load the module that provides it: add --set '%s.setup=module load %s'; or %s", site, module, WithHint(program))
 	}
 	text := fmt.Sprintf("%s; or load it at the site with --set '%s.setup=module load NAME'", WithHint(program), site)
 
 	path, err := exec.LookPath(program)
-	if err != nil || isInterpreter(program) || readsDirectory(program) {
+	if err != nil || isInterpreter(program) || isTool(program) {
 		return text
 	}
 	if isSystem(path) || strings.HasPrefix(path, "/usr/") {

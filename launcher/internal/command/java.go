@@ -23,34 +23,24 @@ func JarsIn(dir string) (jars []string) {
 	return jars
 }
 
-// StartScriptClassPath returns the class path of an application whose start script is APP/bin/NAME, as Gradle's
-// installDist writes it. That is the jars and directories in APP/lib that the script names, in its order. The result is
-// nil for any other file.
-func StartScriptClassPath(script string) (paths []string) {
-	lib := filepath.Join(script, "..", "..", "lib")
-	if filepath.Base(filepath.Dir(script)) != "bin" || !isRegular(script) || JarsIn(lib) == nil {
+// ApplicationJars returns the jars in APP/lib, if file is a script APP/bin/NAME. Gradle's installDist and other packaging
+// tools write that layout. The result is nil for any other file.
+func ApplicationJars(file string) []string {
+	if filepath.Base(filepath.Dir(file)) != "bin" {
 		return nil
 	}
-
-	text := ScriptText(script)
-	if strings.Contains(text, "lib/*") {
-		return JarsIn(lib)
-	}
-	for _, m := range libraryEntry.FindAllStringSubmatch(text, -1) {
-		path := filepath.Join(lib, m[1])
-		if info, err := os.Stat(path); err == nil && (info.IsDir() || IsJarName(path)) {
-			paths = append(paths, path)
-		}
-	}
-
-	if !slices.ContainsFunc(paths, IsJarName) {
+	jars := JarsIn(filepath.Join(file, "..", "..", "lib"))
+	if jars == nil || ScriptText(file) == "" {
 		return nil
 	}
-	return paths
+	return jars
 }
 
-// libraryEntry matches a path in the directory lib, and captures its name there.
-var libraryEntry = lazyregexp.New(`\blib/(\w[^\s:"'/]*)`)
+// javaWord matches the name of Java's launcher in a script, also in a variable such as JAVA_HOME or JAVACMD.
+var javaWord = lazyregexp.New(`\b(java\b|JAVA)`)
+
+// MentionsJava reports whether a script may start Java.
+func MentionsJava(script string) bool { return javaWord.MatchString(ScriptText(script)) }
 
 // The options of java and javac whose value is the next argument.
 var (

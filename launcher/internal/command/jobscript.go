@@ -15,7 +15,7 @@ func ScriptText(path string) string { return string(FixEncoding(readScript(path)
 // sbatch and qsub, the script need not be executable. The interpreter is shell if that is not empty.
 // Otherwise it comes from the script's first line or file extension, and the default is sh.
 func JobScript(dir string, words []string, text, shell string) *Command {
-	c := &Command{Script: words[0], Args: slices.Clone(words[1:]), Reads: true, dir: dir}
+	c := &Command{Script: words[0], Args: slices.Clone(words[1:]), dir: dir}
 	first, _, _ := strings.Cut(text, "\n")
 	var interpreter []string
 	if line, ok := strings.CutPrefix(first, "#!"); ok {

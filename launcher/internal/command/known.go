@@ -23,20 +23,28 @@ func isInterpreter(path string) bool {
 	return slices.Contains(interpreters, name) || slices.Contains(versionedInterpreters, strings.TrimRight(name, "0123456789."))
 }
 
-// readers are the programs that read files in their start directory even if no argument names those files.
-var readers = []string{
+// tools are the build and workflow tools that exist for every system. They may run the programs among their arguments.
+var tools = []string{
 	"java", "make", "gmake", "cmake", "ninja", "just", "cargo", "go", "gradle", "mvn", "ant", "scons", "bazel",
 	"rye", "npm", "npx", "yarn", "pnpm", "bundle",
 	"pytest", "tox", "nox", "ipython", "jupyter", "papermill", "torchrun", "accelerate", "deepspeed", "snakemake", "nextflow", "dvc", "quarto",
 	"matlab", "stata", "sas", "maple", "mathematica", "wolframscript",
 }
 
-// readsDirectory reports whether a program, or one that it starts, may read any file in its start directory.
-func readsDirectory(name string) bool {
+// isTool reports whether the named program is a common tool that starts other programs.
+func isTool(name string) bool {
 	isBuiltin := name == "exec" || name == "command"
 	startsOthers := isWrapper(name) && !isBuiltin
-	return slices.Contains(readers, name) || IsEnvironmentTool(name) || startsOthers
+	return slices.Contains(tools, name) || IsEnvironmentTool(name) || startsOthers
 }
+
+// fileless are the utilities that read no file unless an argument names it. Any other program may read its start
+// directory.
+var fileless = strings.Fields(`: date df echo exit false free hostname id lscpu nproc nvidia-smi printenv printf ps pwd seq sleep
+	true uname uptime whoami yes`)
+
+// isFileless reports whether a program, given by its name or path, is one of the [fileless] utilities.
+func isFileless(program string) bool { return slices.Contains(fileless, programName(program)) }
 
 // The programs that run a command given by their arguments.
 var (
@@ -74,7 +82,7 @@ func SiteName(program string) string {
 }
 
 // IsCommon reports whether the named program is an interpreter or a tool that exists for every system.
-func IsCommon(name string) bool { return isInterpreter(name) || readsDirectory(name) }
+func IsCommon(name string) bool { return isInterpreter(name) || isTool(name) }
 
 // utilities are the shell's commands and the standard programs that need no packages, and start no other program.
 var utilities = strings.Fields(`: [ break cd continue echo exit false getopts kill ml module popd printf pushd pwd read return set shift

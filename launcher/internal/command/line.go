@@ -193,6 +193,9 @@ func leaves(f *syntax.File) (list []leaf) {
 	return list
 }
 
+// HasLine reports whether the command runs a shell command line.
+func (c *Command) HasLine() bool { return c.line > 0 }
+
 // pathWithBraces matches a path that contains a possible placeholder.
 var pathWithBraces = lazyregexp.New(`^[\w./-]*\{[^{}]*\}[\w./-]*$`)
 
@@ -380,6 +383,24 @@ func prologue(n int, numbers map[int]bool) string {
 	return b.String()
 }
 
+// Separated returns a typed command in the form that [Command.Separate] gives it, for [Text]. IsLine means that the
+// command is only a shell command line. It reads no files.
+func Separated(typed []string, isLine bool, isPlaceholder func(name string) bool, appendValue bool) []string {
+	if len(typed) == 0 { // an image has its own command
+		return nil
+	}
+
+	c := Literal("", typed, true)
+	c.findLine()
+	if isLine && c.setLine(typed[0]) != nil {
+		return typed
+	}
+	if c.Separate(isPlaceholder, appendValue) != nil {
+		return typed
+	}
+	return append([]string{c.App}, c.Args...)
+}
+
 // Text formats a command for display. A shell command line produced by [Command.Separate] is shown with
 // its values substituted.
 func Text(argv []string) string {
@@ -399,7 +420,7 @@ func Text(argv []string) string {
 			if k < 1 || k > n {
 				return text
 			}
-			return shellquote.Readable(values[k-1])
+			return quoteInPlaceOf(text, values[k-1])
 		})
 		argv = slices.Concat(argv[:i], []string{line}, argv[i+1:i+2], values[n:])
 		isPlainShell := i == 2 && len(argv) == 4 && argv[1] == "-c"
@@ -409,6 +430,17 @@ func Text(argv []string) string {
 		break
 	}
 	return shellquote.JoinReadable(argv)
+}
+
+// quoteInPlaceOf returns a value with the quotes that it needs in place of a match of [referencePattern].
+func quoteInPlaceOf(reference, value string) string {
+	switch {
+	case strings.HasPrefix(reference, `''`), strings.HasPrefix(reference, `"`): // a word of its own
+		return shellquote.Readable(value)
+	case strings.HasPrefix(reference, `'`): // within single quotes
+		return strings.ReplaceAll(value, `'`, `'\''`)
+	}
+	return strings.NewReplacer(`\`, `\\`, `"`, `\"`, `$`, `\$`, "`", "\\`").Replace(value)
 }
 
 var (

@@ -48,6 +48,7 @@ func (c *Command) UseLines(placeholder string, lines []string, fromSite bool) {
 	}
 	c.Args[c.line] = placeholder
 	c.Lines = make(map[string]string, len(lines))
+	c.lineReads = false
 
 	list := make([]listLine, 0, len(lines))
 	for _, line := range lines {
@@ -74,7 +75,7 @@ func (c *Command) UseLines(placeholder string, lines []string, fromSite bool) {
 			seen[programs] = true
 			c.samples = append(c.samples, line)
 		}
-		c.Reads = c.Reads || one.reads
+		c.lineReads = c.lineReads || one.reads
 		if c.lineOnly && one.shell == "bash" {
 			c.App, c.shell = one.shell, one.shell
 		}
@@ -89,7 +90,7 @@ type listLine struct {
 	typed    string
 	shell    string // the shell that the line needs; empty if its syntax is not valid
 	programs string // see [programsOf]
-	reads    bool   // see [Command.Reads]
+	reads    bool   // see [Command.MayReadDirectory]
 
 	paths pathLine // the form on the workers
 }
@@ -121,7 +122,8 @@ func (l *listLine) examine() {
 	}
 }
 
-// programsOf returns the programs and scripts that a line runs, as one text, and the line's value of [Command.Reads].
+// programsOf returns the programs and scripts that a line runs, as one text, and whether one of them may read
+// its start directory.
 func programsOf(f *syntax.File) (_ string, reads bool) {
 	var programs []string
 	syntax.Walk(f, func(node syntax.Node) bool {
@@ -135,7 +137,7 @@ func programsOf(f *syntax.File) (_ string, reads bool) {
 			call.Words[i], _ = textOf(w.Parts) // as in Call.Words, a word with an expansion is empty
 		}
 		programs = append(programs, call.Programs()...)
-		reads = reads || IsCommon(filepath.Base(expr.Args[0].Lit()))
+		reads = reads || !isFileless(call.Words[0])
 		return true
 	})
 	return strings.Join(programs, "\n"), reads

@@ -39,8 +39,8 @@ func TestUseLines(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.UseLines("{}", append(lines, last), false)
-	if programs := c.Calls().Programs(); !slices.Contains(programs, "fit.R") || !c.Reads || c.App != "bash" {
-		t.Errorf("got the programs %q, Reads = %v and the shell %s, want fit.R, true and bash", programs, c.Reads, c.App)
+	if programs := c.Calls().Programs(); !slices.Contains(programs, "fit.R") || !c.MayReadDirectory() || c.App != "bash" {
+		t.Errorf("got the programs %q, Reads = %v and the shell %s, want fit.R, true and bash", programs, c.MayReadDirectory(), c.App)
 	}
 
 	c.Paths(strings.NewReplacer("fit.R", "new.R").Replace)

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -69,7 +70,7 @@ func (w *receiptWriter) head(r Receipt) {
 	w.line("")
 
 	if len(r.Command) > 0 {
-		w.row(0, "What", "%s", printable(strings.Join(r.Command, " ")))
+		w.row(0, "What", "%s", printable(shellquote.JoinReadable(r.Command)))
 	}
 	if r.App != "" && r.Workers > 0 { // skip the row for a long-lived session, which has no application of its own
 		n, what := r.Workers, "worker"

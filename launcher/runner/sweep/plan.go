@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -258,14 +257,23 @@ func (p *Plan) Describe(plan *provision.Plan) {
 	plan.First = plan.Commands[0].Command
 }
 
-// typedCommand returns the command of a task as the user would have typed it.
+// typedCommand returns the command of a task as the user would have typed it, with the quotes that its values get.
 func typedCommand(job *workload.Job, index int) string {
-	typed := job.TypedCommand()
-	args := job.Sweep.Command(typed).Args(index)
-	if len(typed) <= 1 { // a single argument may be a shell command line
-		return strings.Join(args, " ")
+	typed, sweep := job.TypedCommand(), job.Sweep
+	if job.Lines != nil { // the value is a shell command line
+		args := sweep.Command(typed).Args(index)
+		if len(args) == 1 {
+			return args[0]
+		}
+		return command.Text(args)
 	}
-	return command.Text(args)
+
+	if job.ShellLine && !sweep.Command(typed).Varies() {
+		return typed[0]
+	}
+
+	separated := command.Separated(typed, job.ShellLine, sweep.IsPlaceholder, sweep.Each() >= 0)
+	return command.Text(sweep.Command(separated).Args(index))
 }
 
 // argumentsFile is the file in the job's state directory that has the arguments of all tasks, while the job runs.

@@ -50,6 +50,9 @@ type Run struct {
 	snapshot *snapshot
 	own      *ownInputs
 
+	following     sync.WaitGroup // waits for [watcher.follow]
+	stopFollowing func()
+
 	closed    chan struct{}  // closed when every task that has ended is in the task table
 	saving    sync.WaitGroup // waits until the snapshot is written to disk
 	continued bool           // another pass follows, which needs the snapshot
@@ -110,6 +113,10 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 	r.queue = newQueue(ctx, r.apply, r.tick)
 	r.watcher = newWatcher(env.ID, o.table.tasks, env.Agent, env.Ended, r.queue.unrecorded)
 	o.series.watcher.Store(r.watcher)
+
+	following, stop := context.WithCancel(ctx)
+	r.stopFollowing = stop
+	r.following.Go(func() { r.watcher.follow(following, r.table.dir.ShowRunning) })
 	return r
 }
 
@@ -353,6 +360,7 @@ func (r *Run) AddActions(actions *control.RunActions) {
 	actions.RunningTasks = func(ctx context.Context) ([]control.RunningTask, error) {
 		return newest.Load().runningTasks(ctx)
 	}
+	actions.TaskValues = r.table.describeValues
 	actions.Tail = func(ctx context.Context, request control.TailRequest) (control.Tail, error) {
 		return newest.Load().tail(ctx, request)
 	}
@@ -379,6 +387,8 @@ func (r *Run) Flush(ctx context.Context) error {
 
 // Close implements [kind.Run]. It first records the remaining events. No further events may arrive.
 func (r *Run) Close() {
+	r.stopFollowing()
+	r.following.Wait()
 	r.queue.close()
 	close(r.closed)
 	r.outcome.Close(r.env.Events.Emit)

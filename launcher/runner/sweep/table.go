@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -51,6 +52,19 @@ func describeTasks[T int | uint32](list *tasks.Sweep, indices []T) string {
 		numbers[i] = list.Number(int(index))
 	}
 	return format.Plural(len(numbers), "task") + " " + format.Shortened(tasks.Ranges(numbers), attempt.MaxText)
+}
+
+// describeValues returns the values of the task with the given number, as in "lr=0.1 seed=2".
+func (t *table) describeValues(number int) string {
+	var words []string
+	for i, value := range t.tasks.Values(t.tasks.Index(number)) {
+		word := shellquote.Readable(value)
+		if name := t.tasks.Params[i].Name; name != "" {
+			word = name + "=" + word
+		}
+		words = append(words, word)
+	}
+	return format.Shortened(record.PublicText(strings.Join(words, " ")), attempt.MaxText)
 }
 
 // isDone reports whether the task with the given index is done and its result is on this machine.

@@ -19,12 +19,13 @@ import (
 	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Only the pilots know which of their tasks have started. When a client asks for the running tasks, the launcher
-// sends the question to all pilots, unless it did so recently.
+// Only the pilots know which of their tasks have started. When a client or the task table needs the running tasks,
+// the launcher sends the question to all pilots, unless it did so recently.
 const (
 	minAskInterval = 250 * time.Millisecond
 	askPerPilot    = time.Millisecond       // the interval grows with the number of pilots
 	answerWait     = 200 * time.Millisecond // later answers are used for the next request
+	followInterval = 2 * time.Second        // between the requests for tasks.csv
 )
 
 // A watcher answers a client's questions about the running tasks.
@@ -82,6 +83,26 @@ func (w *watcher) runningTasks(ctx context.Context) ([]control.RunningTask, erro
 		return nil, err
 	}
 	return list, nil
+}
+
+// follow passes the running tasks to show periodically, by index. When ctx ends, it passes none and returns.
+func (w *watcher) follow(ctx context.Context, show func(map[int]tasks.Place)) {
+	defer show(nil)
+	indexOf := w.tasks.Indexer()
+	for {
+		select {
+		case <-timing.After(ctx, followInterval):
+		case <-ctx.Done():
+			return
+		}
+
+		list, _ := w.runningTasks(ctx) // this fails only when ctx has ended
+		running := make(map[int]tasks.Place, len(list))
+		for _, task := range list {
+			running[indexOf(task.Task)] = tasks.Place{Site: task.Site, Host: task.Host}
+		}
+		show(running)
+	}
 }
 
 // withDispatcher calls f on the loop of the launcher's node, and reports whether f has returned. It returns

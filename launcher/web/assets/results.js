@@ -1,5 +1,7 @@
 const starPath = "M0 -9L2.6 -3.2L8.6 -2.8L4 1.4L5.3 7.3L0 4.2L-5.3 7.3L-4 1.4L-8.6 -2.8L-2.6 -3.2Z";
 
+const logLabel = () => h("span.muted", " (log scale)");
+
 function resultsView(results, o) {
   if (!results.count) {
     const examples = [h("code", "0.93"), " or ", h("code", '{"loss": 0.21, "accuracy": 0.93}')];
@@ -21,7 +23,8 @@ function resultsView(results, o) {
   const coverage = plural(results.count, "task") + (results.missing ? `; ${count(results.missing)} more printed no such number` : "");
   const perRow = Math.max(1, Math.min(results.plots.length === 4 ? 2 : 3, results.plots.length, Math.floor(page.width / 360)));
   const plots = results.plots.map((plot, i) => {
-    return card([results.metric, h("span.muted", " by "), plot.param], "", resultsChart(results, i, cardWidth(perRow), [low, high, logarithmic], best[0]));
+    const title = [results.metric, logarithmic && logLabel(), h("span.muted", " by "), plot.param, plot.scale === "log" && logLabel()];
+    return card(title, "", resultsChart(results, i, cardWidth(perRow), [low, high, logarithmic], best[0]));
   });
   const sampled = results.points.length < results.count;
   const outdated = `This view includes ${plural(results.outdated ?? 0, "outdated result")}.`;

@@ -109,6 +109,9 @@ func (r *Run) Overview(limit int) Overview {
 		}
 		o.Running = min(o.Running, busy)
 	}
+	if r.hasUnusualPace {
+		o.Remaining = 0
+	}
 
 	incomplete := o.Sweep && o.Done < o.Total && r.tableErr == nil
 	finished := !r.info.Running && !resumable && r.laterRun == ""

@@ -176,7 +176,8 @@ func (t *table) axes() []*axis {
 	return t.cachedAxes
 }
 
-// divide assigns the values to bins of equal size, and chooses a logarithmic scale if that spreads them better.
+// divide assigns the values to bins of equal size, and chooses a logarithmic scale if they span at least two orders of
+// magnitude and that spreads them better.
 func (a *axis) divide() {
 	order := make([]int, len(a.x))
 	for i := range order {
@@ -188,8 +189,9 @@ func (a *axis) divide() {
 		a.bin[value] = uint8(position * min(maxBins, len(order)) / len(order))
 	}
 	low, median, high := a.x[order[0]], a.x[order[(len(order)-1)/2]], a.x[order[len(order)-1]]
-	skewed := low > 0 && high >= 8*low && median < 0.35*high
-	if a.scale == "linear" && skewed {
+	spansOrders := low > 0 && high >= 100*low
+	isSkewed := median < 0.35*high
+	if a.scale == "linear" && spansOrders && isSkewed {
 		a.scale = "log"
 	}
 }

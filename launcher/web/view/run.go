@@ -39,6 +39,8 @@ type Run struct {
 	packed   *results.Packed
 	lastLive Detail // the running task whose output was fetched last
 
+	hasUnusualPace bool // the running tasks contradict the estimate of the remaining time
+
 	laterRun string          // a run that has written to the same output directory since
 	compared map[string]bool // the runs whose output directories are known
 
@@ -122,6 +124,8 @@ func (r *Run) Update(ctx context.Context, budget time.Duration) error {
 	}
 
 	r.table.knowsRunning = known
+	sweep := r.info.Status.Sweep
+	r.hasUnusualPace = known && sweep != nil && !sweep.HasUsualPace(running, time.Now())
 	if known || !r.live() {
 		r.setRunning(running)
 	}

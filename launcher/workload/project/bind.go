@@ -33,6 +33,6 @@ func (s *Selection) Bind(file string) (at string, err error) {
 	}
 
 	at = s.sendTyped(file)
-	s.bound = append(s.bound, at)
+	s.unfiltered = append(s.unfiltered, at)
 	return at, nil
 }

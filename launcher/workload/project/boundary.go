@@ -142,7 +142,7 @@ func (b Boundary) Check(file string) error {
 	}
 	name := Shown(b.Dir, physical(file))
 	return hint.Errorf(fmt.Errorf("%s is outside the project, so a sandbox does not get it", name),
-		"if you trust the project with it, add --input %s", shellArgument(name))
+		"if you trust the project with it, add --input %s", ShellArgument(name))
 }
 
 // Leaves reports whether a path begins in the untrusted project, and a link leads it to a file that is not allowed.
@@ -160,5 +160,5 @@ func (b Boundary) CheckLink(file string) error {
 	}
 	target := Shown(b.Dir, physical(file))
 	return hint.Errorf(fmt.Errorf("a symbolic link leads from %s out of the project, so a sandbox does not get that file", file),
-		"if you trust the project with the file, write its own path: %s", shellArgument(target))
+		"if you trust the project with the file, write its own path: %s", ShellArgument(target))
 }

@@ -55,16 +55,16 @@ func TestPlacedFilesAreSent(t *testing.T) {
 	check(t, os.WriteFile("r/1", []byte("edited"), 0o644))
 	check(t, os.Truncate("x.dat", 1))
 
-	wantSent(t, project.Options{Script: true, PlacedList: h}, "", "a.py r/1 r/deep/2 r/empty/ x.dat")
+	wantSent(t, project.Options{ReadsDir: true, PlacedList: h}, "", "a.py r/1 r/deep/2 r/empty/ x.dat")
 	wantSent(t, project.Options{InPlace: true, PlacedList: h}, "", "r/1 r/deep/2 r/empty/ x.dat")
 	wantSent(t, project.Options{PlacedList: h}, "", "")
 
 	check(t, os.WriteFile(".zorillaignore", []byte("/r\n"), 0o644))
-	wantSent(t, project.Options{Script: true, PlacedList: h}, "", "a.py r/ x.dat")
-	wantSent(t, project.Options{Script: true, PlacedList: h}, "r/mine", "a.py r/mine x.dat")
+	wantSent(t, project.Options{ReadsDir: true, PlacedList: h}, "", "a.py r/ x.dat")
+	wantSent(t, project.Options{ReadsDir: true, PlacedList: h}, "r/mine", "a.py r/mine x.dat")
 
 	check(t, os.Truncate("x.dat", 2<<30))
-	p, _ := begin(t, project.Options{Script: true, PlacedList: h}, "")
+	p, _ := begin(t, project.Options{ReadsDir: true, PlacedList: h}, "")
 	if err := p.Scan(); err != nil || !strings.Contains(p.Contents.LargeResults(), "/x.dat") {
 		t.Errorf("Scan() = %v, LargeResults() = %q; want no error and a warning about x.dat", err, p.Contents.LargeResults())
 	}
@@ -76,11 +76,11 @@ func TestPlacedFilesOfOtherDirectories(t *testing.T) {
 	h := place(t, top, "x.dat")
 	t.Chdir("..")
 	h.Start = filepath.Dir(h.Start)
-	wantSent(t, project.Options{Script: true, PlacedList: h}, "", "sub/x.dat")
+	wantSent(t, project.Options{ReadsDir: true, PlacedList: h}, "", "sub/x.dat")
 
 	t.Chdir("..")
 	h = place(t, top, "log.dat")
-	wantSent(t, project.Options{Script: true, PlacedList: h}, "a.py", "a.py log.dat")
+	wantSent(t, project.Options{ReadsDir: true, PlacedList: h}, "a.py", "a.py log.dat")
 }
 
 func TestPlacedFilesRevealNoSecret(t *testing.T) {
@@ -91,11 +91,11 @@ func TestPlacedFilesRevealNoSecret(t *testing.T) {
 	h := place(t, top, "link", "r/link", "r/.env.local", "r/credentials.json", "r/config.yaml", "r/sandboxed.py")
 	check(t, os.WriteFile("r/credentials.json", []byte("filled in"), 0o644))
 
-	p := wantSent(t, project.Options{Script: true, PlacedList: h}, "", "link r/config.yaml r/link")
+	p := wantSent(t, project.Options{ReadsDir: true, PlacedList: h}, "", "link r/config.yaml r/link")
 	if line, likely := p.Contents.Omitted(); !likely || !strings.Contains(line, "sandboxed.py") {
 		t.Errorf("Omitted() = %q, %t; want a warning about sandboxed.py", line, likely)
 	}
-	wantSent(t, project.Options{Script: true, PlacedList: h, Untrusted: project.BoundaryOf(".", "")}, "", "link r/config.yaml r/link r/sandboxed.py")
+	wantSent(t, project.Options{ReadsDir: true, PlacedList: h, Untrusted: project.BoundaryOf(".", "")}, "", "link r/config.yaml r/link r/sandboxed.py")
 }
 
 func TestPlacedListOfConcurrentRuns(t *testing.T) {
@@ -150,7 +150,7 @@ func TestOutputDirectories(t *testing.T) {
 			top := tree(t, "p", tt.files...)
 			h := place(t, top)
 			check(t, h.AddOutput(filepath.Join(top, "p", "r", "o")))
-			p := wantSent(t, project.Options{Script: true, PlacedList: h}, tt.words, tt.want)
+			p := wantSent(t, project.Options{ReadsDir: true, PlacedList: h}, tt.words, tt.want)
 			if line, likely := p.Contents.Omitted(); likely != tt.warns {
 				t.Errorf("Omitted() = %q, %t; want %t", line, likely, tt.warns)
 			}

@@ -19,11 +19,11 @@ func (p *Project) state() []any {
 // state returns pointers to all fields except the dependencies.
 func (s *Selection) state() []any {
 	return []any{
-		&s.script, &s.namedOnly, &s.all, &s.withPlaced, &s.thin,
+		&s.readsDir, &s.namedOnly, &s.all, &s.withPlaced, &s.withJars, &s.thin,
 		&s.named, &s.forced, &s.requiredDirs, &s.inputs,
 		&s.places, &s.placeOf, &s.withheld, &s.secrets, &s.refused,
 		&s.sources, &s.aliases, &s.leftOut, &s.warnings, &s.examined, &s.typed,
-		&s.perTask, &s.common, &s.via, &s.bound,
+		&s.perTask, &s.common, &s.via, &s.unfiltered,
 	}
 }
 

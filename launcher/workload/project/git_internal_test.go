@@ -24,7 +24,7 @@ func TestScanNeedsAnswerOfGit(t *testing.T) {
 	}
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 
-	p, err := New(Options{WorkDir: dir, Script: true})
+	p, err := New(Options{WorkDir: dir, ReadsDir: true})
 	if err != nil {
 		t.Fatal(err)
 	}

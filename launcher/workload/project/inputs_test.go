@@ -48,7 +48,7 @@ func TestRepositories(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			top := tree(t, tt.at, strings.Split(tt.files, " ")...)
-			p, _ := begin(t, project.Options{Script: true}, "")
+			p, _ := begin(t, project.Options{ReadsDir: true}, "")
 			if got := sent(t, top, p); got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
@@ -68,7 +68,7 @@ git -c user.name=u -c user.email=u@example.org commit -qm one; cd ../..; git add
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	p, _ := begin(t, project.Options{Script: true}, "")
+	p, _ := begin(t, project.Options{ReadsDir: true}, "")
 	if got, want := sent(t, top, p), "lib/m/a lib/m/kept.csv"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -84,7 +84,7 @@ func TestLinks(t *testing.T) {
 	symlinks(t, "ignored -> raw/a", "hop -> raw/d", "chain -> hop/c", "relative -> ../far/f", "absolute -> "+top+"/far/f", "dir -> ../dir",
 		"../dir/next -> ../far/g", "../dir/back -> ../p/raw/a", "loop -> loop", "dangling -> none",
 		"secret -> .env", "keys -> ../home/.aws", "huge -> ../huge", "system -> /dev/null", "up -> ..")
-	p, _ := begin(t, project.Options{Script: true}, "", "sec*") // a wildcard match is not enough to send a secret
+	p, _ := begin(t, project.Options{ReadsDir: true}, "", "sec*") // a wildcard match is not enough to send a secret
 	if err := p.Scan(); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestNamedFiles(t *testing.T) {
 			top := tree(t, "p", "p/.gitignore=raw\ndata", "p/raw/x.db", "p/raw/x.db-wal", "p/raw/y", "p/zorilla-runs/abcdefgh/report.json", "p/zorilla-runs/abcdefgh/x",
 				"ref/g.fa", "ref/g.fa.fai", "ref/g.dict", "ref/g.txt", "ref/gg", "ref/g.fa.p12")
 			symlinks(t, "data -> ../ref", "../alias -> ref", "zorilla-last -> zorilla-runs/abcdefgh")
-			p, args := begin(t, project.Options{Script: true}, "", strings.Fields(tt.words)...)
+			p, args := begin(t, project.Options{ReadsDir: true}, "", strings.Fields(tt.words)...)
 			if got := sent(t, top, p); got != tt.want {
 				t.Errorf("got the files %q, want %q", got, tt.want)
 			}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -33,10 +34,16 @@ func (a *Args) jars(entry string) (to string, ok bool) {
 	return a.mark(a.files.at(child)), true
 }
 
-// sendJavaFiles sends the class path that a selected file needs, if that is a jar or the start script of a Java application.
+// sendJavaFiles sends the files that a selected file needs, if that is a jar or the start script of a Java application.
 func (s *Selection) sendJavaFiles(file string) {
+	if s.examined[file] {
+		return
+	}
+	if target := s.linkedScript(file); target != "" {
+		file = target
+	}
 	mayNeedJars := command.IsJarName(file) || filepath.Base(filepath.Dir(file)) == "bin"
-	if !mayNeedJars || s.examined[file] {
+	if !mayNeedJars {
 		return
 	}
 	s.examined[file] = true
@@ -44,25 +51,101 @@ func (s *Selection) sendJavaFiles(file string) {
 		return
 	}
 
-	// The content of the file names the jars, even if the user has typed the file's name.
+	// The user has typed at most the file's own name, so the other files must not be secrets.
 	defer func(typed bool) { s.typed = typed }(s.typed)
 	s.typed = false
 
 	if !command.IsJarName(file) {
-		for _, entry := range command.StartScriptClassPath(file) {
-			if command.IsJarName(entry) {
-				s.sendJar(entry)
-			} else if s.local.isUnusable(Real(entry)) || isShared(Real(entry)) {
-				s.leaveOut(entry, true)
-			} else {
-				s.send(entry, listed)
-			}
-		}
+		s.sendApplication(file)
 		return
 	}
 	for _, entry := range runtimes.ClassPath(file) {
 		s.sendManifestEntry(file, entry)
 	}
+}
+
+// linkedScript returns the target of a link in the project that leads to a file in a directory bin, and "" for any other
+// file. A start script resolves such a link to find its application.
+func (s *Selection) linkedScript(file string) string {
+	if _, err := os.Readlink(file); err != nil || !in(s.loc.Root, file) {
+		return ""
+	}
+	if target := Real(file); filepath.Base(filepath.Dir(target)) == "bin" {
+		return target
+	}
+	return ""
+}
+
+// sendApplication sends the directory APP of a start script APP/bin/NAME, without its secrets. If APP may hold unrelated
+// files, only the jars in APP/lib are sent. That applies to a home, hidden or system directory, and to one that contains
+// the project.
+func (s *Selection) sendApplication(script string) {
+	jars := command.ApplicationJars(script)
+	if jars == nil {
+		return
+	}
+
+	dir := filepath.Dir(filepath.Dir(script))
+	isHidden := strings.HasPrefix(filepath.Base(dir), ".") || s.local.isRestricted(dir)
+	if isHidden || isShared(Real(dir)) || in(Real(dir), s.loc.Root) {
+		if command.MentionsJava(script) {
+			for _, jar := range jars {
+				s.sendJar(jar)
+			}
+		}
+		return
+	}
+
+	if !s.admit(dir, linked) {
+		return
+	}
+	at := s.at(dir)
+	s.common[at] = true
+	if in(s.loc.Root, dir) {
+		s.name(at)
+		s.unfiltered = append(s.unfiltered, at)
+	} else {
+		s.addPlace(dir, linked)
+	}
+}
+
+// SendBuiltJars makes the project send the jars and classes that its build has made, although git ignores them.
+func (s *Selection) SendBuiltJars() { s.withJars = true }
+
+// buildDirs are the names of the directories in which Java's build tools put jars.
+var buildDirs = []string{"target", "build", "dist", "out", "lib", "libs"}
+
+// forceBuilt selects the jars and the class directories at or below an entry that git ignores. The rules of
+// .zorillaignore still apply.
+func (w *walker) forceBuilt(top string, d fs.DirEntry, r *rules) {
+	if d.IsDir() && !slices.Contains(buildDirs, d.Name()) {
+		return
+	}
+
+	examined := 0
+	filepath.WalkDir(top, func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // unreadable files are not sent
+		examined++
+		if examined > maxExamined {
+			return fs.SkipAll
+		}
+		at := slashed(w.loc.Root, file)
+		if err != nil || r.excluded(at, d.IsDir()) {
+			return skipEntry(d)
+		}
+
+		holdsClasses := d.IsDir() && (d.Name() == "classes" || d.Name() == "resources")
+		if holdsClasses || isBuiltJar(d) {
+			w.files.force(at)
+			return skipEntry(d)
+		}
+		return nil
+	})
+}
+
+// isBuiltJar reports whether an entry is a jar that a program may load.
+func isBuiltJar(d fs.DirEntry) bool {
+	isForReaders := strings.HasSuffix(d.Name(), "-sources.jar") || strings.HasSuffix(d.Name(), "-javadoc.jar")
+	return d.Type().IsRegular() && command.IsJarName(d.Name()) && !isForReaders
 }
 
 // sendJar sends a jar that a file names, unless it is a link to another kind of file.

@@ -46,8 +46,8 @@ var (
 	settings = lazyregexp.New(`(?i)^\.env($|\.)|^\.(Renviron|Rprofile)$|\.(env|conf|cfg|cnf|config|ini|toml|ya?ml|nml|properties)$|config|settings|params|(^|[._])local([._]|$)`)
 	// byproducts matches the names of files that compilers, editors and other tools leave behind. No program
 	// needs them, whichever file mentions them.
-	byproducts = lazyregexp.New(`^(\.(mypy_cache|pytest_cache|ruff_cache|ipynb_checkpoints|tox|nox|idea|vscode|DS_Store|coverage|gitignore|Rhistory|Rproj\.user)|` +
-		`Thumbs\.db)$|\.(o|pyc|swp|egg-info)$|~$`)
+	byproducts = lazyregexp.New(`^(\.(mypy_cache|pytest_cache|ruff_cache|ipynb_checkpoints|tox|nox|idea|vscode|DS_Store|coverage|gitignore|Rhistory|Rproj\.user|` +
+		`gradle|bsp|bloop|metals|cpcache|lein-[a-z-]+|nrepl-port)|Thumbs\.db)$|\.(o|pyc|swp|egg-info)$|~$`)
 	// generated matches the names of generated files and directories that some programs need.
 	generated = lazyregexp.New(`^(\.(cache|snakemake|nextflow.*)|build|dist|target|slurm-.*\.out)$|\.(class|bak|s?mod)$`)
 )
@@ -70,7 +70,8 @@ func (w *walker) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry
 		isDotenv := strings.HasPrefix(name, ".env")
 		// In a directory with many projects, such as the home directory, nearly everything is left out.
 		inSharedDir := w.files.namedOnly && w.found.sparse[parent(at)]
-		e.unlikely = !isDotenv && (inSharedDir || generated.MatchString(name) || isPrivate(dir, d))
+		isRestOfBuild := w.files.withJars && w.found.sparse[parent(at)]
+		e.unlikely = !isDotenv && (inSharedDir || isRestOfBuild || generated.MatchString(name) || isPrivate(dir, d))
 		e.likely = !e.unlikely && settings.MatchString(name) || w.placed.has(at, false)
 
 		if d.IsDir() && generated.MatchString(name) {
@@ -96,7 +97,7 @@ func (c *Contents) Omitted(supplied ...string) (line string, likely bool) {
 		var names, flags []string
 		for _, e := range list[:min(maxListed, len(list))] {
 			name := c.loc.shown(e.at)
-			flags = append(flags, "--input "+shellArgument(name))
+			flags = append(flags, "--input "+ShellArgument(name))
 			if e.bytes >= largeOmitted {
 				name += " (" + bytesize.FormatCoarse(e.bytes) + ")"
 			}
@@ -134,6 +135,27 @@ func (c *Contents) Omitted(supplied ...string) (line string, likely bool) {
 	return line, likely || len(warnings) > 0
 }
 
+// MentionedInput returns the one input that a failed program most probably lacks, or "" if the program mentions no
+// file that was left out. The result is a path as the user would type it. Supplied is as for [Contents.Omitted].
+func (c *Contents) MentionedInput(supplied ...string) string {
+	list := slices.DeleteFunc(c.listOmitted(supplied), func(e omittedEntry) bool { return !e.mentioned })
+	if len(list) == 0 {
+		return ""
+	}
+
+	// A directory that has all of the files sends them at once, unless the command runs in it.
+	dir := list[0].at
+	for slices.ContainsFunc(list, func(e omittedEntry) bool { return !in(c.loc.localPath(dir), c.loc.localPath(e.at)) }) {
+		dir = parent(dir)
+	}
+	if !in(c.loc.localPath(dir), c.loc.start) {
+		return c.loc.shown(dir)
+	}
+
+	isInProgram := func(e omittedEntry) bool { return c.Sources.programMentions(path.Base(e.at)) }
+	return c.loc.shown(list[max(0, slices.IndexFunc(list, isInProgram))].at)
+}
+
 // describeLikely says why a result of listOmitted causes a warning. A file that is mentioned may also be an output.
 func describeLikely(list []omittedEntry) string {
 	if slices.ContainsFunc(list, func(e omittedEntry) bool { return e.likely && !e.mentioned }) {
@@ -164,7 +186,7 @@ func (c *Contents) describeWithheld() (text, advice string) {
 		if !c.sent(file) && len(names) < maxListed {
 			name := Shown(c.loc.workDir, file)
 			names = append(names, name)
-			flags = append(flags, "--input "+shellArgument(name))
+			flags = append(flags, "--input "+ShellArgument(name))
 		}
 	}
 	if len(names) == 0 {
@@ -203,13 +225,13 @@ func (c *Contents) inputsFor(files []string) (names, flags string) {
 	for _, file := range files[:min(len(files), maxListed)] {
 		name := Shown(c.loc.workDir, file)
 		nameList = append(nameList, name)
-		flagList = append(flagList, "--input "+shellArgument(name))
+		flagList = append(flagList, "--input "+ShellArgument(name))
 	}
 	return shortlist.Join(nameList, len(files)), strings.Join(flagList, " ")
 }
 
-// shellArgument quotes a result of [Shown] for a shell.
-func shellArgument(name string) string {
+// ShellArgument quotes a result of [Shown] for a shell.
+func ShellArgument(name string) string {
 	if strings.HasPrefix(name, `"`) { // a name with unprintable characters is quoted already
 		return name
 	}

@@ -19,9 +19,9 @@ type Options struct {
 	WorkDir string
 	// Dir is the directory that is sent. Empty means WorkDir.
 	Dir string
-	// Script indicates that the command is a script or an interpreter, which may need any file in its
-	// directory. [Project.Program] implies it for a program that is a local file.
-	Script bool
+	// ReadsDir indicates that the command may need any file in its directory. [Project.Program] implies it for a
+	// program that is a local file.
+	ReadsDir bool
 	// Command is the command as it was typed. It is searched for the names of files and
 	// variables that are not sent.
 	Command []string
@@ -110,7 +110,7 @@ func New(o Options) (*Project, error) {
 		return nil, fmt.Errorf("%s is not a directory", o.Dir)
 	}
 
-	o.Script = o.Script || o.Dir != "" // an explicitly named directory is always sent
+	o.ReadsDir = o.ReadsDir || o.Dir != "" // an explicitly named directory is always sent
 	p := newProject(o, locate(workDir, start, start))
 	if isShared(start) {
 		p.Files.namedOnly = true
@@ -128,7 +128,7 @@ func New(o Options) (*Project, error) {
 
 	// Measure the enclosing directory as if the command needed all of it.
 	enclosing := newProject(o, locate(workDir, root, start))
-	enclosing.Files.script = true
+	enclosing.Files.readsDir = true
 	enclosing.Contents, err = enclosing.scanner.scanOnce()
 	if errors.Is(err, tool.ErrTimeout) {
 		return nil, err
@@ -137,7 +137,7 @@ func New(o Options) (*Project, error) {
 		p.note = fmt.Sprintf("its repository or project %s is too large to send: %s", Shown(start, root), enclosing.Contents.tally.amount)
 		return p, nil
 	}
-	enclosing.Files.script = o.Script
+	enclosing.Files.readsDir = o.ReadsDir
 	return enclosing, nil
 }
 
@@ -145,7 +145,7 @@ func New(o Options) (*Project, error) {
 func newProject(o Options, loc *Location) *Project {
 	local := newInspector(loc, o)
 	o.Secrets = local.secrets // so that the typed paths are encoded
-	files := newSelection(loc, local, o.Script)
+	files := newSelection(loc, local, o.ReadsDir)
 	files.sources = o.Inputs
 	return &Project{
 		Location: loc,
@@ -163,7 +163,7 @@ func newProject(o Options, loc *Location) *Project {
 // Call Program after the last call of [Args.Add] for the arguments.
 func (p *Project) Program(file string) error {
 	if file == "" {
-		if !p.Files.script && !p.Files.needsRoot() {
+		if !p.Files.readsDir && !p.Files.needsRoot() {
 			p.Root, p.Dir, p.note = p.start, "", ""
 		}
 		if p.options.InPlace && !p.Files.needsRoot() { // the program may append to its earlier results
@@ -172,7 +172,7 @@ func (p *Project) Program(file string) error {
 		return nil
 	}
 
-	p.Files.script = true
+	p.Files.readsDir = true
 	abs, err := located(format.PathIn(p.workDir, file))
 	if err != nil {
 		return err

@@ -135,7 +135,7 @@ func TestWhichDirectory(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			top := tree(t, tt.at, files...)
-			p, args := begin(t, project.Options{Script: tt.script}, tt.program, strings.Fields(tt.words)...)
+			p, args := begin(t, project.Options{ReadsDir: tt.script}, tt.program, strings.Fields(tt.words)...)
 			list := workerFiles(t, p)
 			root, _ := filepath.Rel(top, p.Root)
 			got := strings.TrimSpace(root + " " + p.Dir + " " + p.App + ": " + strings.Join(list, " "))
@@ -192,7 +192,7 @@ func TestIgnoredFilesAreNotSent(t *testing.T) {
 				list = append(slices.Clone(files), "p/.zorillaignore="+tt.rules)
 			}
 			tree(t, "p", list...)
-			p, _ := begin(t, project.Options{Script: true}, "", strings.Fields(tt.words)...)
+			p, _ := begin(t, project.Options{ReadsDir: true}, "", strings.Fields(tt.words)...)
 			want := slices.Concat(always, tt.more)
 			want = slices.DeleteFunc(want, func(w string) bool { return strings.HasPrefix(w, "-") || slices.Contains(tt.more, "-"+w) })
 			slices.Sort(want)
@@ -218,7 +218,7 @@ func TestSpecialFiles(t *testing.T) {
 		}
 	}
 	t.Cleanup(func() { os.Chmod(filepath.Join(top, "p/locked"), 0o700) })
-	p, _ := begin(t, project.Options{Script: true}, "a.py")
+	p, _ := begin(t, project.Options{ReadsDir: true}, "a.py")
 	got := workerFiles(t, p)
 	want := []string{"a.py", "dangling", "locked/", "loop", "up", "\xff\xfe"}
 	if os.Getuid() == 0 { // root can read every file
@@ -242,20 +242,20 @@ func TestLimits(t *testing.T) {
 	}
 	grow("image.sif", 3<<30)
 	grow("big/x", 2<<30)
-	p, _ := begin(t, project.Options{Script: true}, "a.py")
+	p, _ := begin(t, project.Options{ReadsDir: true}, "a.py")
 	if err := p.Scan(); err != nil || p.Dir != "" {
 		t.Errorf("Scan() = %v, Dir = %q; want only the current directory to be sent", err, p.Dir)
 	}
 	golden.Check(t, "large repository", p)
 	t.Chdir("..")
-	p, _ = begin(t, project.Options{Script: true}, "", "image.sif")
+	p, _ = begin(t, project.Options{ReadsDir: true}, "", "image.sif")
 	if err := p.Scan(); err != nil {
 		t.Errorf("Scan() with a large named file = %v", err)
 	}
 	golden.Check(t, "large named file", p)
 	golden.Check(t, "large ignored file", left(p))
 	grow("data/raw/x", 2<<30)
-	p, _ = begin(t, project.Options{Script: true}, "", "image.sif")
+	p, _ = begin(t, project.Options{ReadsDir: true}, "", "image.sif")
 	golden.Check(t, "large project", p.Scan())
 	if at := p.Files.Input("data/raw", ""); at != "data/raw" || p.Scan() != nil {
 		t.Errorf("Input() = %s, Scan() = %v; want data/raw and no error, because inputs have no size limit", at, p.Scan())
@@ -302,7 +302,7 @@ func TestIgnoreRulesMatchGit(t *testing.T) {
 		git("add", "-f", "build/x.o", "doc/a.txt") // git does not ignore tracked files
 		want := strings.Split(strings.TrimSuffix(git("ls-files", "-z", "--cached", "--others", "--exclude-standard"), "\x00"), "\x00")
 		slices.Sort(want)
-		p, _ := begin(t, project.Options{Script: true}, "")
+		p, _ := begin(t, project.Options{ReadsDir: true}, "")
 		got := slices.DeleteFunc(workerFiles(t, p), func(name string) bool { return strings.HasSuffix(name, "/") })
 		slices.Sort(got)
 		if d := cmp.Diff(want, got); d != "" {
@@ -341,5 +341,76 @@ func TestHostPaths(t *testing.T) {
 	}
 	if paths := p.Args.SitePaths(); len(paths) > 0 {
 		t.Errorf("sites must have %q, which the command may create", paths)
+	}
+}
+
+// Without git, the file of a build tool marks the root. A module belongs to the build that includes it.
+func TestRootMarkers(t *testing.T) {
+	for _, tt := range []struct{ files, want string }{
+		{"p/a/pom.xml", "p/a"},
+		{"p/pom.xml=<modules> p/a/pom.xml=<modules> p/a/b/pom.xml", "p"},
+		{"p/pom.xml p/a/pom.xml", "p/a"},
+		{"p/settings.gradle=include('a') p/a/build.gradle", "p"},
+		{"p/settings.gradle.kts", "p"},
+		{"p/build.gradle.kts", "p"},
+		{"p/build.sbt", "p"},
+		{"p/project.clj", "p"},
+		{"p/study.Rproj", "p"},
+		{"p/.Rproj.user/", "p/a/b"},
+	} {
+		t.Run(tt.files, func(t *testing.T) {
+			top := tree(t, "p/a/b", append(strings.Fields(tt.files), "p/a/b/")...)
+			p, _ := begin(t, project.Options{ReadsDir: true}, "")
+			if want := filepath.Join(top, tt.want); p.Root != want {
+				t.Errorf("the root is %s, want %s", p.Root, want)
+			}
+		})
+	}
+}
+
+// A start script gets its whole application without the secrets, unless that directory may hold unrelated files.
+func TestApplicationDirectory(t *testing.T) {
+	skip.UnlessUnix(t, "start scripts are for Unix")
+	const whole, onlyJars = "bin/sim conf/sim.conf lib/sim.jar", "bin/sim lib/sim.jar"
+	for app, want := range map[string]string{
+		"p/build/install/sim": whole,
+		"p/tracked":           whole,
+		"home/tools/sim":      whole,
+		"home":                onlyJars,
+		"home/.local":         onlyJars,
+		"home/.sdkman/sim":    onlyJars,
+		"p/build/.hidden":     onlyJars,
+	} {
+		t.Run(app, func(t *testing.T) {
+			files := []string{"p/.git/HEAD", "p/.gitignore=build\n*.jar\n*.conf", "p/build/other"}
+			for _, name := range []string{"bin/sim=#!/bin/sh\njava Main", "lib/sim.jar=PK\x03\x04", "conf/sim.conf", "conf/.env", "conf/store.p12"} {
+				files = append(files, app+"/"+name)
+			}
+			top := tree(t, "p", files...)
+			p, _ := begin(t, project.Options{}, filepath.Join(top, app, "bin", "sim"))
+
+			var got []string
+			for _, name := range workerFiles(t, p) {
+				if name != ".gitignore" && name != "build/" {
+					got = append(got, strings.TrimPrefix(name, strings.TrimSuffix(p.App, "bin/sim")))
+				}
+			}
+			if got := strings.Join(got, " "); got != want {
+				t.Errorf("workers get %s, want %s", got, want)
+			}
+		})
+	}
+}
+
+// Of the files that git ignores, a script that starts Java gets the jars and classes of the build.
+func TestBuiltJars(t *testing.T) {
+	tree(t, "p", "p/.git/HEAD", "p/.gitignore=target\ndata\n*.jar", "p/.zorillaignore=old.jar", "p/run.sh", "p/tool.jar", "p/data/x.jar",
+		"p/m/target/m.jar", "p/m/target/m-sources.jar", "p/m/target/old.jar", "p/m/target/classes/A.class", "p/m/target/site/index.html")
+	p, _ := begin(t, project.Options{}, "run.sh")
+	p.Files.SendBuiltJars()
+
+	const want = ".gitignore .zorillaignore data/ m/target/classes/A.class m/target/m.jar run.sh tool.jar"
+	if got := strings.Join(workerFiles(t, p), " "); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }

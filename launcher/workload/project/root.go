@@ -2,6 +2,7 @@ package project
 
 import (
 	"cmp"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -12,8 +13,35 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// rootMarkers lists the files that identify the root of a project.
-var rootMarkers = []string{"pyproject.toml", "pixi.toml", "Project.toml", "JuliaProject.toml", "renv.lock", "package.json"}
+// rootMarkers lists the files that identify the root of a project. So does a file NAME.Rproj of RStudio.
+var rootMarkers = []string{
+	"pyproject.toml", "pixi.toml", "Project.toml", "JuliaProject.toml", "renv.lock", "package.json",
+	"pom.xml", "build.gradle", "build.gradle.kts", "settings.gradle", "settings.gradle.kts", "build.sbt", "project.clj",
+}
+
+// projectAbove returns the nearest directory at or above dir that is the root of a project, or "".
+func projectAbove(dir string) string {
+	for {
+		hasFile := func(name string) bool { return exists(filepath.Join(dir, name)) }
+		if slices.ContainsFunc(rootMarkers, hasFile) || hasRStudioProject(dir) {
+			return dir
+		}
+		up := filepath.Dir(dir)
+		if up == dir {
+			return ""
+		}
+		dir = up
+	}
+}
+
+// hasRStudioProject reports whether dir has a file NAME.Rproj. It lists no shared directory, which may be very large.
+func hasRStudioProject(dir string) bool {
+	if isShared(dir) {
+		return false
+	}
+	list, _ := os.ReadDir(dir) // a directory that cannot be listed is no project
+	return slices.ContainsFunc(list, func(d fs.DirEntry) bool { return !d.IsDir() && filepath.Ext(d.Name()) == ".Rproj" })
+}
 
 // rootOf returns the directory that is sent with a command that runs in dir. It is the root of the git
 // repository, or else the root of the nearest project, or else dir itself.
@@ -22,24 +50,26 @@ func rootOf(dir string) string {
 	if top != "" && !isShared(top) {
 		return top
 	}
-	if at := above(dir, rootMarkers...); at != "" {
+	if at := projectAbove(dir); at != "" {
 		return workspaceOf(at)
 	}
 	return cmp.Or(top, dir)
 }
 
-// workspace matches the uv and npm settings that combine several projects into a workspace.
-var workspace = lazyregexp.New(`(?m)^\[tool\.uv\.workspace\]|"workspaces"\s*:`)
+// workspace matches the settings that combine several projects into a workspace. They are those of uv, npm, Maven,
+// Gradle and sbt.
+var workspace = lazyregexp.New(`(?m)^\[tool\.uv\.workspace\]|"workspaces"\s*:|<modules>|^\s*include\s*[('"]|\.aggregate\(`)
 
-// workspaceOf returns the root of the workspace that contains a project, or the project itself if there is
+// workspaceOf returns the root of the outermost workspace that contains a project, or the project itself if there is
 // none.
 func workspaceOf(project string) string {
-	if up := above(filepath.Dir(project), rootMarkers...); up != "" && !isShared(up) {
-		for _, name := range rootMarkers {
-			if workspace.Match(readIn(up, name)) {
-				return up
-			}
-		}
+	up := projectAbove(filepath.Dir(project))
+	if up == "" || up == project || isShared(up) {
+		return project
+	}
+	definesWorkspace := func(name string) bool { return workspace.Match(readIn(up, name)) }
+	if slices.ContainsFunc(rootMarkers, definesWorkspace) {
+		return workspaceOf(up)
 	}
 	return project
 }
@@ -57,10 +87,10 @@ func readIn(dir, name string) []byte {
 	return data
 }
 
-// above returns the nearest directory at or above dir that contains one of the named files, or "".
-func above(dir string, names ...string) string {
+// above returns the nearest directory at or above dir that contains the named file, or "".
+func above(dir, name string) string {
 	for {
-		if slices.ContainsFunc(names, func(n string) bool { return exists(filepath.Join(dir, n)) }) {
+		if exists(filepath.Join(dir, name)) {
 			return dir
 		}
 		up := filepath.Dir(dir)

@@ -104,7 +104,7 @@ func (r *rules) excluded(at string, isDir bool) bool {
 // repository above it. Examples are a build directory, and a project below a repository of dot files. The
 // rules of that repository would leave out every file. Start is the directory that the command runs in.
 func (r *rules) isUnversioned(dir, at, start string) bool {
-	isUsers := dir == start || (in(dir, start) && dir == above(start, rootMarkers...))
+	isUsers := dir == start || (in(dir, start) && dir == projectAbove(start))
 	if !isUsers {
 		return false
 	}

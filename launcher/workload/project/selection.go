@@ -17,10 +17,11 @@ type Selection struct {
 	loc   *Location
 	local *inspector
 
-	script     bool   // the command may need any file in Root; see [Options.Script]
+	readsDir   bool   // the command may need any file in Root; see [Options.ReadsDir]
 	namedOnly  bool   // send only named files, because Root holds more than one project
 	all        bool   // send files that git ignores too, with no size limit; see [Whole]
 	withPlaced bool   // send the files that earlier runs have placed, even if the command needs no other file of Root
+	withJars   bool   // see [Selection.SendBuiltJars]
 	thin       string // directory of which only selected paths are sent; see [Selection.Thin]
 
 	// The keys of these maps are paths below Root.
@@ -47,14 +48,16 @@ type Selection struct {
 	perTask map[string]string // local paths of the files that only some tasks of a sweep get
 	common  map[string]bool   // files and directories that every task needs
 	via     map[string]bool   // links that a path in the command passes through
-	bound   []string          // paths that binds show; see [Selection.Bind]
+
+	// unfiltered lists the directories that are sent with their ignored files: those that binds show, and applications.
+	unfiltered []string
 }
 
-func newSelection(loc *Location, local *inspector, script bool) *Selection {
+func newSelection(loc *Location, local *inspector, readsDir bool) *Selection {
 	return &Selection{
 		loc:          loc,
 		local:        local,
-		script:       script,
+		readsDir:     readsDir,
 		named:        make(map[string]bool),
 		forced:       make(map[string]bool),
 		requiredDirs: make(map[string]bool),
@@ -71,7 +74,7 @@ func newSelection(loc *Location, local *inspector, script bool) *Selection {
 }
 
 // needsRoot reports whether the command needs the project directory.
-func (s *Selection) needsRoot() bool { return (s.script && !s.namedOnly) || len(s.named) > 0 }
+func (s *Selection) needsRoot() bool { return (s.readsDir && !s.namedOnly) || len(s.named) > 0 }
 
 // sendsRoot reports whether the project directory, or a part of it, is sent.
 func (s *Selection) sendsRoot() bool { return s.needsRoot() || s.withPlaced }

@@ -98,6 +98,7 @@ func (t *tally) check(dir string, followed amount) error {
 	advice := "choose another directory with --dir DIR, or send none with --dir none"
 	if len(largest) > 0 {
 		advice = fmt.Sprintf("list unneeded files in .zorillaignore, such as /%s, or send large files with --input, which has no limit", largest[0])
+		advice += "; if the program reads none of them, add --dir none"
 	}
 	err := fmt.Errorf("%s is too large to send: %s%s (the limit is %d files and 1 GiB); largest entries: %s",
 		dir, more, counted, maxFiles, strings.Join(list, ", "))

@@ -171,13 +171,17 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 		w.found.links = append(w.found.links, link{path: path, at: at, partial: defaultPart != staging.Whole && w.files.onlyPassed(at)})
 	}
 
+	if w.files.withJars && in == sendUnignored && defaultPart == staging.Empty {
+		w.forceBuilt(path, d, r)
+	}
+
 	switch {
 	case w.files.forced[at]:
 		if in == sendNamed {
 			in = sendUnignored
 		}
 		isIgnored := defaultPart != staging.Whole && in == sendUnignored && r.ignored(at, d.IsDir())
-		if isIgnored || in != sendResults && slices.Contains(w.files.bound, at) {
+		if isIgnored || in != sendResults && slices.Contains(w.files.unfiltered, at) {
 			in = sendAll
 		}
 	case defaultPart == staging.Whole:

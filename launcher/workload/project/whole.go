@@ -30,7 +30,7 @@ func RootFor(dir string) (string, error) {
 // in [Options.Own].
 func Whole(root, dir string, own []string) *Project {
 	workDir, _ := os.Getwd() // only for the paths in messages
-	p := newProject(Options{Script: true, Own: own}, locate(workDir, root, dir))
+	p := newProject(Options{ReadsDir: true, Own: own}, locate(workDir, root, dir))
 	p.Files.all = true
 	p.Files.requireDir(p.Dir)
 	return p

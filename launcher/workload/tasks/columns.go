@@ -30,6 +30,9 @@ const (
 	Failed  State = "failed"
 	Stopped State = "stopped" // the task was running when its run was stopped
 	Skipped State = "skipped" // the task is not done, and the flags of the latest run do not name it
+
+	// running appears only in the file, while a launcher writes it. It is read as Waiting.
+	running State = "running"
 )
 
 // Ended reports whether a task in state s has an outcome.
@@ -101,7 +104,7 @@ func (l layout) cells(line []string) (c cells) {
 // parse is the inverse of [Row.appendTo].
 func (c cells) parse() (Row, error) {
 	r := Row{State: State(c.state), Site: c.site, Host: c.host, Result: c.result, Outdated: c.outdated, Run: c.run}
-	if r.State == Waiting {
+	if r.State == Waiting || r.State == running {
 		return Row{}, nil
 	}
 	if r.State == Skipped {

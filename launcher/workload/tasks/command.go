@@ -110,9 +110,9 @@ func (c *Command) expand(w []part, index int, values []string) string {
 		case numberPlaceholder:
 			text += strconv.Itoa(c.sweep.Number(index))
 		case arrayPlaceholder:
-			text += p.modifier.apply(c.sweep.paddedNumber(index))
+			text += p.of(c.sweep.paddedNumber(index))
 		default:
-			text += p.modifier.apply(values[p.placeholder])
+			text += p.of(values[p.placeholder])
 		}
 	}
 	return text
@@ -189,7 +189,8 @@ func (c *Command) argument(w []part, v *taskValues) string {
 
 	hasFilePath := false
 	for i, p := range w {
-		if !slices.Contains(v.files, p.placeholder) || p.modifier != whole && p.modifier != noExtension {
+		startsLikeValue := p.word == 0 && (p.modifier == whole || p.modifier == noExtension)
+		if !slices.Contains(v.files, p.placeholder) || !startsLikeValue {
 			continue
 		}
 		before := ""

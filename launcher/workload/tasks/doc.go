@@ -6,6 +6,7 @@
 //
 //	{}      the value of --each, or the number of --array
 //	{#}     the task's number
+//	{2}     the second word of a line of --each, if its lines have several
 //	{NAME}  the value of a parameter of --grid, or the cell in a column of --table
 //
 // As in GNU parallel, {.} and {NAME.} remove the extension of a value, {/} is its base name, {//} its directory, and

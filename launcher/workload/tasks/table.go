@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,6 +45,8 @@ type Table struct {
 	unknown    int      // see [Table.Unknown]
 	hasObjects bool     // some result may be a JSON object
 	scanned    keyScan  // the keys of the first rows, which [Table.Keys] need not parse again
+
+	running map[int]Place // by index; see [Table.ShowRunning]
 }
 
 // A keyScan holds the keys of the JSON results in the first rows of a table.
@@ -74,10 +77,24 @@ func (t *Table) Set(index int, r Row) {
 	t.count(t.State(index), -1)
 	t.count(r.State, +1)
 	t.rows.set(index, r)
+	delete(t.running, index)
 	t.hasObjects = t.hasObjects || strings.Contains(r.Result, "{")
 	if index < t.scanned.rows {
 		t.scanned = keyScan{}
 	}
+}
+
+// A Place is the location of a running task.
+type Place struct{ Site, Host string }
+
+// ShowRunning makes [Table.Write] show the tasks with the given indices as running, until the next call or until their
+// rows are set. It affects no other method, and no task that is done. It takes ownership of the map, and reports whether
+// the output of Write has changed.
+func (t *Table) ShowRunning(running map[int]Place) (changed bool) {
+	maps.DeleteFunc(running, func(index int, _ Place) bool { return t.State(index) == Done })
+	changed = !maps.Equal(running, t.running)
+	t.running = running
+	return changed
 }
 
 func (t *Table) count(s State, n int) {
@@ -256,6 +273,9 @@ func (t *Table) Write(w io.Writer) error {
 
 	for i := range t.sweep.Count() {
 		row := t.Row(i)
+		if at, ok := t.running[i]; ok {
+			row = Row{State: running, Site: at.Site, Host: at.Host}
+		}
 		clear(values)
 		for _, f := range Fields(row.Result) {
 			if at, ok := position[f.Key]; ok {

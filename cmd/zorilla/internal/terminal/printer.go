@@ -26,17 +26,21 @@ type PrinterOptions struct {
 	Quiet        bool   // report only problems
 	Verbose      bool   // report every pilot and worker
 	OnBrokenPipe func() // called once when standard output becomes a broken pipe
+
+	// Status supplies the running tasks of a sweep to the live view. If it is nil, the view shows none.
+	Status StatusFunc
 }
 
 // A Printer shows the events of a run: the output of the workers, and the progress, either as a
 // live view or as plain lines.
 type Printer struct {
-	screen *Screen
-	o      PrinterOptions
-	output *output
-	tasks  *taskOutput
-	sweep  sweepPrinter
-	pilots pilotLines
+	screen       *Screen
+	o            PrinterOptions
+	output       *output
+	tasks        *taskOutput
+	sweep        sweepPrinter
+	pilots       pilotLines
+	runningTasks runningTasks
 
 	created time.Time
 
@@ -74,7 +78,11 @@ func NewPrinter(s *Screen, o PrinterOptions) *Printer {
 		defer p.mu.Unlock()
 		w, h := s.size()
 		bars := p.steps.lines(w, h/3)
-		return append(view(p.tally.Status(), time.Now(), w, h-len(bars), s.colour), bars...)
+		st := p.tally.Status()
+		if st.Sweep != nil {
+			p.runningTasks.complete(&st)
+		}
+		return append(view(st, time.Now(), w, h-len(bars), s.colour), bars...)
 	})
 	return p
 }
@@ -118,6 +126,10 @@ func (p *Printer) Event(e record.Event) {
 	p.mu.Unlock()
 	p.screen.changed()
 
+	started, _ := e.Data.(record.RunStarted)
+	if started.Sweep != nil && p.screen.live && p.o.Status != nil {
+		p.runningTasks.start(p.o.Status, e.Run, p.screen.changed)
+	}
 	if end, ok := e.Data.(record.RunEnded); ok {
 		p.end = &end
 		p.pilots.flush(true)
@@ -188,6 +200,7 @@ func (p *Printer) check(err error) {
 // Close flushes all remaining output. It returns the write error if standard output is incomplete, unless
 // standard output is a terminal or a broken pipe.
 func (p *Printer) Close() error {
+	p.runningTasks.stop()
 	p.Flush()
 	p.output.Close()
 	p.tasks.Close()

@@ -68,8 +68,13 @@ func (s *step) bar() string {
 	if s.Total <= 0 {
 		return ""
 	}
-	full := int(barWidth * min(1, max(0, float64(s.Done)/float64(s.Total))))
-	return "[" + strings.Repeat("=", full) + strings.Repeat(" ", barWidth-full) + "] "
+	return bar(float64(s.Done)/float64(s.Total), barWidth) + " "
+}
+
+// bar returns a progress bar with the given number of cells. The fraction is between 0 and 1.
+func bar(fraction float64, cells int) string {
+	full := int(float64(cells) * min(1, max(0, fraction)))
+	return "[" + strings.Repeat("=", full) + strings.Repeat(" ", cells-full) + "]"
 }
 
 // amount describes the bytes processed and, if they are known, the total and the remaining time.

@@ -252,3 +252,36 @@ func TestText(t *testing.T) {
 		t.Errorf("seconds: %q", got)
 	}
 }
+
+// The view of a sweep counts the tasks that the launcher lists, and names the oldest ones.
+func TestViewOfSweep(t *testing.T) {
+	now := time.Unix(754, 0)
+	site := func(name string, running int) record.SiteStatus {
+		changed := record.SiteChanged{Site: name, State: record.SiteUp, Wanted: 2, Up: 2}
+		return record.SiteStatus{SiteChanged: changed, Running: running, Tasks: 85, Sent: 5e6}
+	}
+	ofWorkers := func() record.Status {
+		return record.Status{
+			Started: time.Unix(0, 0),
+			Running: 8,
+			Sweep:   &record.TasksStatus{Tasks: 300, Done: 168, Failed: 2, Remaining: 570, Longest: 200},
+			Sites:   []record.SiteStatus{site("lab", 4), site("das", 4)},
+		}
+	}
+	answer := ofWorkers()
+	answer.SetRunning([]record.RunningTask{
+		{Task: 171, Site: "lab", Host: "lab", Values: "temperature=900 seed=1", Started: now.Add(-9 * time.Second)},
+		{Task: 17, Site: "das", Host: "node031", Values: "\x1b[31m" + strings.Repeat("long ", 30), Started: now.Add(-151 * time.Second)},
+	}, now)
+
+	var running runningTasks
+	running.set(answer)
+	st := ofWorkers()
+	running.complete(&st)
+	for _, width := range []int{40, 80, 120} {
+		golden.Check(t, fmt.Sprint(width, " columns"), strings.Join(view(st, now, width, 24, false), "\n"))
+	}
+	if lines := view(st, now, 80, 5, false); len(lines) != 4 {
+		t.Errorf("a terminal of 5 lines gets %q, want 4 lines", lines)
+	}
+}

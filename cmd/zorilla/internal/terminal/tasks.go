@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
@@ -242,16 +244,47 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 	return append(lines, text)
 }
 
-// tasksLine returns the line of the live view that shows a sweep's progress.
-func tasksLine(st record.Status, now time.Time) string {
+// tasksLine returns the line of the live view that shows a sweep's progress, for a terminal of the given width.
+func tasksLine(st record.Status, now time.Time, width int) string {
+	const textWidth, widestBar = 68, 30 // the length of the bar must not change with the text
 	t := st.Sweep
-	text := fmt.Sprintf("%s  %d of %d tasks done", clock(now.Sub(st.Started)), t.Done, t.Tasks)
+	text := clock(now.Sub(st.Started)) + "  "
+	if cells := min(widestBar, width-textWidth); cells >= 5 {
+		text += bar(float64(t.Done+t.Failed)/float64(max(t.Tasks, 1)), cells) + " "
+	}
+
+	text += fmt.Sprintf("%d of %d %s done", t.Done, t.Tasks, format.Plural(t.Tasks, "task"))
 	if t.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", t.Failed)
 	}
 	text += fmt.Sprintf(", %d running", st.Running)
-	if t.Remaining > 0 {
+	if t.Remaining >= 1 {
 		text += fmt.Sprintf(", %s left", clock(time.Duration(t.Remaining*float64(time.Second))))
 	}
 	return text
+}
+
+// oldestLines returns the lines of the live view about the oldest running tasks, in columns.
+func oldestLines(oldest []record.RunningTask, now time.Time) (lines []string) {
+	const maxHost = 20
+	var names, ages, hosts []string
+	for _, t := range oldest {
+		names = append(names, fmt.Sprint("task ", t.Task))
+		ages = append(ages, clock(now.Sub(t.Started)))
+		hosts = append(hosts, CutTo(cmp.Or(t.Host, t.Site), maxHost))
+	}
+
+	for i, t := range oldest {
+		line := fmt.Sprintf("  %-*s  %*s on %-*s  %s", widest(names), names[i], widest(ages), ages[i], widest(hosts), hosts[i], t.Values)
+		lines = append(lines, strings.TrimRight(line, " "))
+	}
+	return lines
+}
+
+// widest returns the number of characters in the longest text.
+func widest(texts []string) (width int) {
+	for _, text := range texts {
+		width = max(width, utf8.RuneCountInString(text))
+	}
+	return width
 }

@@ -8,19 +8,18 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // view renders the status of a run in at most height lines of at most width columns. The first line is
 // about the workers or tasks, and one line for each site follows. Sites that do not fit are summarised as
-// a count.
+// a count. A sweep's oldest running tasks get the lines that remain.
 func view(st record.Status, now time.Time, width, height int, colour bool) []string {
 	width = max(width, 1)
 	first := workersLine(st, now)
 	if st.Sweep != nil {
-		first = tasksLine(st, now)
+		first = tasksLine(st, now, width)
 	}
 	lines := []string{CutTo(first, width-1)}
 
@@ -42,6 +41,14 @@ func view(st record.Status, now time.Time, width, height int, colour bool) []str
 			l = "\x1b[" + code + "m" + l + "\x1b[0m"
 		}
 		lines = append(lines, l)
+	}
+
+	if st.Sweep != nil {
+		spare := max(0, height-1-len(lines))
+		oldest := st.Sweep.Oldest[:min(len(st.Sweep.Oldest), spare)]
+		for _, l := range oldestLines(oldest, now) {
+			lines = append(lines, CutTo(l, width-1))
+		}
 	}
 	return lines
 }
@@ -108,9 +115,6 @@ func siteLine(s record.SiteStatus, name int) string {
 		fmt.Fprintf(&b, ", %d running, %d %s ended", s.Running, s.Tasks, format.Plural(s.Tasks, "task"))
 	case s.Running+s.Done > 0:
 		fmt.Fprintf(&b, ", %d running, %d done", s.Running, s.Done)
-	}
-	if s.Sent+s.Received > 0 && s.Error == "" { // an error needs the space
-		fmt.Fprintf(&b, ", %s sent, %s received", bytesize.Format(s.Sent), bytesize.Format(s.Received))
 	}
 
 	switch {

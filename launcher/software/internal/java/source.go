@@ -41,7 +41,7 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	needs := &wire.Needs{Lenient: true}
 	for _, call := range o.Calls {
 		i := slices.IndexFunc(call.Words, func(word string) bool { return word == "java" || word == "javac" || word == "bin/java" })
-		ownJars := slices.DeleteFunc(command.StartScriptClassPath(o.File(call, call.Words[0])), func(jar string) bool { return o.File(call, jar) == "" })
+		ownJars := applicationJars(o, call)
 		if (i < 0 || !call.Starts(i)) && len(ownJars) == 0 {
 			continue
 		}
@@ -50,9 +50,10 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 		}
 
 		release := 1
-		if len(ownJars) > 0 { // the script lists the application's jar first
-			release = max(release, jarRelease(ownJars[0], isOrdinaryClass))
-		} else {
+		for _, jar := range ownJars {
+			release = max(release, jarRelease(jar, isOrdinaryClass))
+		}
+		if len(ownJars) == 0 {
 			release = releaseOf(o, call, call.Words[i+1:], s.Java)
 		}
 		needs.Java = max(needs.Java, uint32(release))
@@ -64,6 +65,16 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	}
 	needs.Lenient = needs.Lenient || o.MayRun(source.EnvironmentChanger.MatchString)
 	return s, needs
+}
+
+// applicationJars returns the jars of the Java application whose start script a call runs, or nil for any other call.
+func applicationJars(o *source.FallbackOptions, call command.Call) []string {
+	script := o.File(call, call.Words[0])
+	jars := command.ApplicationJars(script)
+	if jars == nil || !command.MentionsJava(script) {
+		return nil
+	}
+	return slices.DeleteFunc(jars, func(jar string) bool { return o.File(call, jar) == "" })
 }
 
 // releaseOf is [NeededRelease] for a call that gives args to java.
