@@ -186,7 +186,7 @@ func formatArg(arg string) string {
 // sanitize replaces control characters and invalid UTF-8 with question marks.
 func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r < ' ' || r >= 0x7f && r < 0xa0 {
+		if r < ' ' || (r >= 0x7f && r < 0xa0) {
 			return '?'
 		}
 		return r

@@ -175,9 +175,9 @@ func (q *QueueState) SizesFor(r Resources) []NodeSize {
 
 	knowsGPUs := slices.ContainsFunc(sizes, func(n NodeSize) bool { return n.GPUs > 0 })
 	return slices.DeleteFunc(sizes, func(n NodeSize) bool {
-		return n.Cores > 0 && r.Cores > n.Cores ||
-			n.Memory > 0 && r.Memory > n.Memory ||
-			knowsGPUs && r.GPUs > n.GPUs
+		return (n.Cores > 0 && r.Cores > n.Cores) ||
+			(n.Memory > 0 && r.Memory > n.Memory) ||
+			(knowsGPUs && r.GPUs > n.GPUs)
 	})
 }
 
@@ -186,8 +186,8 @@ func (q *QueueState) SizesFor(r Resources) []NodeSize {
 func (info *QueueInfo) Fitting(r Resources) []QueueState {
 	var list []QueueState
 	for _, q := range info.Queues {
-		exceeds := q.MaxWalltime > 0 && r.Walltime > q.MaxWalltime ||
-			q.Nodes > 0 && r.Nodes > q.Nodes ||
+		exceeds := (q.MaxWalltime > 0 && r.Walltime > q.MaxWalltime) ||
+			(q.Nodes > 0 && r.Nodes > q.Nodes) ||
 			len(q.SizesFor(r)) == 0
 		if q.Usable && !exceeds {
 			list = append(list, q)

@@ -299,7 +299,7 @@ func (s *Site) Detached() bool {
 		}
 		wasLoggedIn := r.lost || r.login != nil
 		needsUser := r.prompted || s.cfg.NeverRedial
-		detached = detached || wasLoggedIn && needsUser
+		detached = detached || (wasLoggedIn && needsUser)
 	}
 	return detached
 }

@@ -77,7 +77,7 @@ func (s JobSpec) validateFiles() error {
 	return nil
 }
 
-func isLetter(r rune) bool { return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' }
+func isLetter(r rune) bool { return ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') }
 
 // isNameRune reports whether r may appear in the name of a job or of its files.
 func isNameRune(r rune) bool {
@@ -92,7 +92,7 @@ func plainName(name string) bool {
 		return false
 	}
 	for i, r := range name {
-		if !isNameRune(r) || i == 0 && !isLetter(r) {
+		if !isNameRune(r) || (i == 0 && !isLetter(r)) {
 			return false
 		}
 	}

@@ -200,7 +200,7 @@ func parseGPUs(list string) []process.GPU {
 // isGPU reports whether id names a device: a number, or a name such as GPU-1a2b or MIG-GPU-1a2b/1/0.
 func isGPU(id string) bool {
 	invalid := func(r rune) bool {
-		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+		letter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
 		digit := '0' <= r && r <= '9'
 		return !letter && !digit && !strings.ContainsRune("-_/.:", r)
 	}

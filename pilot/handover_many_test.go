@@ -49,7 +49,7 @@ func TestHubHoldsResultsOfManyWorkers(t *testing.T) {
 	}
 
 	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", w.head.cmd.Process.Pid))
-	if err != nil && !errors.Is(err, os.ErrPermission) || len(open) > 100 {
+	if (err != nil && !errors.Is(err, os.ErrPermission)) || len(open) > 100 {
 		t.Errorf("the hub has %d open files, want at most 100; error %v", len(open), err)
 	}
 	t.Logf("the hub holds the results of %d workers with %d open files", workers, len(open))

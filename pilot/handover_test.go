@@ -39,7 +39,7 @@ func TestKeepsForItsSite(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Close()
-		if a, ok := m.(*wire.Retained); !ok || !strings.Contains(a.Error, core.ErrNotSitePilot.Error()) && !strings.Contains(a.Error, job.ErrNotPrimary.Error()) {
+		if a, ok := m.(*wire.Retained); !ok || (!strings.Contains(a.Error, core.ErrNotSitePilot.Error()) && !strings.Contains(a.Error, job.ErrNotPrimary.Error())) {
 			t.Errorf("the hub answers %+v", m)
 		}
 	}

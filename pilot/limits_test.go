@@ -179,8 +179,8 @@ func TestHubObeysLimits(t *testing.T) {
 					least /= load.Factor() // the hub has a low priority, so on a busy machine it stays below its limit
 				}
 				near := func(got, limit float64) bool { return got >= limit*least && got <= limit*(1+tolerance) }
-				good := c.bandwidth > 0 && near(rate, float64(c.bandwidth)) && (c.cpu == 0 || share <= float64(c.cpu)/1000*(1+tolerance)) ||
-					c.bandwidth == 0 && near(share, float64(c.cpu)/1000)
+				good := (c.bandwidth > 0 && near(rate, float64(c.bandwidth)) && (c.cpu == 0 || share <= float64(c.cpu)/1000*(1+tolerance))) ||
+					(c.bandwidth == 0 && near(share, float64(c.cpu)/1000))
 				if good {
 					return
 				}

@@ -39,7 +39,7 @@ func TestOverview(t *testing.T) {
 		t.Fatalf("%d nodes and %d links: %+v", len(o.Nodes), len(o.Links), o)
 	}
 	for _, l := range o.Links {
-		if l.A != self && l.B != self || l.Path != wire.PathLocal {
+		if (l.A != self && l.B != self) || l.Path != wire.PathLocal {
 			t.Errorf("link %s - %s is %v", l.A.Short(), l.B.Short(), l.Path)
 		}
 	}

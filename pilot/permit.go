@@ -145,7 +145,7 @@ func (p *permit) limits(b *boot.Record) throttle.Limits {
 
 // lowerLimit returns the lower of two limits, where 0 means no limit.
 func lowerLimit[N int | int64 | time.Duration](a, b N) N {
-	if a == 0 || b != 0 && b < a {
+	if a == 0 || (b != 0 && b < a) {
 		return b
 	}
 	return a

@@ -201,7 +201,7 @@ func TestPolicyLimitsLifetime(t *testing.T) {
 		{time.Minute, time.Hour, time.Minute, wire.ReasonWalltime},
 	} {
 		r := &daemon{boot: &boot.Record{Walltime: boot.Duration(c.walltime)}, permit: &permit{Policy: policy.Policy{Lifetime: c.lifetime}}}
-		if d, why := r.limit(); d != c.want || d > 0 && why.Code != c.why {
+		if d, why := r.limit(); d != c.want || (d > 0 && why.Code != c.why) {
 			t.Errorf("wall time %v and lifetime %v: limit = %v, %q; want %v, %q", c.walltime, c.lifetime, d, why, c.want, c.why)
 		}
 	}

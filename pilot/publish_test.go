@@ -189,7 +189,7 @@ func TestReadHubs(t *testing.T) {
 		"others read it": {write("tcp:h:1\n", 0o644), 1},
 	} {
 		got, err := hub.ReadAddresses(c.path)
-		if (err != nil) != (c.want < 0) || err == nil && len(got) != c.want {
+		if (err != nil) != (c.want < 0) || (err == nil && len(got) != c.want) {
 			t.Errorf("%s: %q, %v; want %d", name, got, err, c.want)
 		}
 	}

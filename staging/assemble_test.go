@@ -50,7 +50,7 @@ func TestAssemble(t *testing.T) {
 				t.Errorf("the assembled set is named %v, want %v", set.Name(), built.Name())
 			}
 			got, err := set.Blob(t.Context(), staging.ChunkOf([]byte("first")).Digest, nil)
-			if !errors.Is(err, tt.want) || err == nil && string(got) != "first" {
+			if !errors.Is(err, tt.want) || (err == nil && string(got) != "first") {
 				t.Errorf("got %q, %v; want the original content or %v", got, err, tt.want)
 			}
 		})

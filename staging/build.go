@@ -333,7 +333,7 @@ func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 		}
 		w := changes.Walker{Prefix: t.dst, Enter: func(f *changes.Entry) bool { return part(f) == Whole }, Visit: func(f *changes.Entry) error {
 			p := part(f)
-			if p == None || p == Empty && !f.Info.IsDir() {
+			if p == None || (p == Empty && !f.Info.IsDir()) {
 				return fs.SkipDir
 			}
 			g, err := b.entry(uint32(n), f)
@@ -461,7 +461,7 @@ func destination(in *Input, isDir bool) (string, error) {
 	}
 
 	dst := path.Clean(in.Dst) // "" becomes "."
-	namesDir := strings.HasSuffix(in.Dst, "/") && dst != "." || in.Dst == "./"
+	namesDir := (strings.HasSuffix(in.Dst, "/") && dst != ".") || in.Dst == "./"
 	if in.Dst == "" || namesDir {
 		abs, err := filepath.Abs(in.Src)
 		if err != nil {

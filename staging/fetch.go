@@ -99,7 +99,7 @@ func (r *Request) validate() error {
 
 // selects reports whether an entry is to be downloaded. With [Request.Only], no directory is.
 func (r *Request) selects(f *wire.File) bool {
-	return r.Only == nil || f.Mode&wire.ModeDir == 0 && r.Only(f.Path)
+	return r.Only == nil || (f.Mode&wire.ModeDir == 0 && r.Only(f.Path))
 }
 
 // A callKey identifies the download of one file set for one job. Several workers may wait for the same
@@ -218,7 +218,7 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 	if err != nil {
 		return err
 	}
-	if opts.Swarm == nil || l.bytes() < opts.Large && !f.largeManifests {
+	if opts.Swarm == nil || (l.bytes() < opts.Large && !f.largeManifests) {
 		return s.fetchFiles(ctx, f, l, opts.Room, report)
 	}
 

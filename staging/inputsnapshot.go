@@ -311,7 +311,7 @@ func (s *Set) snapshotFile(ctx context.Context, n, i int) (name string, ok bool)
 	defer in.Close()
 
 	at, ok := s.snapshot.copy(in, file, func() error { return s.awaitIdle(ctx) })
-	if !ok || unchanged(in, file.Size, l.time(i), func() string { return name }) != nil && !s.snapshot.has(at, file) {
+	if !ok || (unchanged(in, file.Size, l.time(i), func() string { return name }) != nil && !s.snapshot.has(at, file)) {
 		return name, false
 	}
 

@@ -38,7 +38,7 @@ func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 	real, err := filepath.EvalSymlinks(local)
 	if slashed := filepath.ToSlash(target); !filepath.IsAbs(target) && tree.IsInnerLink(at, slashed) {
 		place := path.Join(parent(at), slashed)
-		if err != nil && b.isSent(place) || b.hasDestination(n, place) {
+		if (err != nil && b.isSent(place)) || b.hasDestination(n, place) {
 			return slashed, true
 		}
 	}
@@ -61,7 +61,7 @@ func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 func (b *builder) hasDestination(n uint32, at string) bool {
 	for i := range b.inputs {
 		t := &b.inputs[i]
-		covers := t.dst == at || t.dst != "" && isBelow(at, t.dst)
+		covers := t.dst == at || (t.dst != "" && isBelow(at, t.dst))
 		isOwnTop := t.dst == "" && i == int(n)
 		if !covers && !isOwnTop {
 			continue

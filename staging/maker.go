@@ -77,7 +77,7 @@ func (m *maker) add(e entry) error {
 
 	n := len(m.batch)
 	full := m.bytes+weight > maxLeafBytes || n >= maxLeafEntries
-	endsLeaf := full || n >= minLeafEntries && isLeafBoundary(e.file.Path)
+	endsLeaf := full || (n >= minLeafEntries && isLeafBoundary(e.file.Path))
 	if n > 0 && endsLeaf {
 		if err := m.flush(); err != nil {
 			return err

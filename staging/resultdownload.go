@@ -282,7 +282,7 @@ func (d *resultDownload) choose(f *wire.File, modified int64) (bool, error) {
 			d.parents = append(d.parents, omittedDir{*f, modified})
 		case f.Absent != 0:
 			d.out.skip(f, f.Absent)
-		case isLink && (!tree.IsInnerLink(f.Path, f.Link) || d.nested && !d.isLinkInsideTask(f)):
+		case isLink && (!tree.IsInnerLink(f.Path, f.Link) || (d.nested && !d.isLinkInsideTask(f))):
 			d.out.skip(f, wire.AbsentLink)
 		}
 		return false, nil
@@ -414,7 +414,7 @@ func caseTwins(entries []*tree.Entry) map[*tree.Entry]bool {
 // that the order of the manifest decides which of them keeps its name.
 func (d *resultDownload) prepare(e *tree.Entry, chunks int32, hasTwin bool) error {
 	switch {
-	case e == nil || e.Name != "" || isOneChunk(e.File) && !hasTwin:
+	case e == nil || e.Name != "" || (isOneChunk(e.File) && !hasTwin):
 		return nil
 	case e.File.Size == 0:
 		return d.writer.WriteBytes(e, nil)

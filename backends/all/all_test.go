@@ -107,7 +107,7 @@ func TestProgram(t *testing.T) {
 	t.Setenv("PATH", dir)
 	for scheme, want := range map[string]bool{"here": true, "slurm+here": true, "sulrm+here": false, "there": false, "slurm+there": false} {
 		b, ok := all.Program(all.Registry(), scheme)
-		if ok != want || ok && !slices.Equal(b.Schemes(), []string{scheme}) {
+		if ok != want || (ok && !slices.Equal(b.Schemes(), []string{scheme})) {
 			t.Errorf("Program(%q) = %v, %v; want found = %v", scheme, b, ok, want)
 		}
 	}

@@ -179,7 +179,7 @@ func (d *Dialect) summarize(text string) string {
 		if strings.HasPrefix(strings.ToLower(line), "usage: ") {
 			break // the error comes before the usage text
 		}
-		if line == "" || len(lines) > 0 && lines[len(lines)-1] == line {
+		if line == "" || (len(lines) > 0 && lines[len(lines)-1] == line) {
 			continue
 		}
 		n += len(line)

@@ -56,7 +56,7 @@ func FuzzParseWalltime(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if d, ok := batch.ParseWalltime(text, time.Minute); d < 0 || !ok && d != 0 {
+		if d, ok := batch.ParseWalltime(text, time.Minute); d < 0 || (!ok && d != 0) {
 			t.Errorf("ParseWalltime(%q) = %v, %v", text, d, ok)
 		}
 	})

@@ -226,7 +226,7 @@ func TestSiteScriptLimit(t *testing.T) {
 		}
 		rand.Read(data)
 		ids, err := q.Submit(t.Context(), gat.JobSpec{Argv: []string{"./f"}, Files: []gat.JobFile{{Name: "f", Mode: 0o700, Data: data}}})
-		if accepted && (err != nil || len(ids) != 1) || !accepted && (gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != "shared") {
+		if (accepted && (err != nil || len(ids) != 1)) || (!accepted && (gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != "shared")) {
 			t.Errorf("file of %d bytes, script limit %s: unexpected result %v", len(data), limit, err)
 		}
 		q.Cancel(t.Context(), ids...)

@@ -93,7 +93,7 @@ func TestTable(t *testing.T) {
 		for _, row := range c.Types {
 			gpuFamily := row.Name[0] == 'g' || row.Name[0] == 'p'
 			if names[row.Name] || !ec2.InTable(row.Name) || row.Price <= 0 || row.Cores <= 0 || row.Memory <= 0 ||
-				row.Arch != "amd64" && row.Arch != "arm64" || gpuFamily != (row.GPUs > 0) {
+				(row.Arch != "amd64" && row.Arch != "arm64") || gpuFamily != (row.GPUs > 0) {
 				t.Errorf("%s: duplicate or invalid row %+v", region, row)
 			}
 			names[row.Name] = true
@@ -105,7 +105,7 @@ func TestTable(t *testing.T) {
 				kinds[row.Arch] = true
 			}
 		}
-		if !kinds["amd64"] || !kinds["arm64"] || !kinds["GPU"] && slices.Contains(withGPUs, region) {
+		if !kinds["amd64"] || !kinds["arm64"] || (!kinds["GPU"] && slices.Contains(withGPUs, region)) {
 			t.Errorf("%s: the only kinds of ordinary types are %v", region, kinds)
 		}
 	}
@@ -141,7 +141,7 @@ func TestOwnAddress(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintln(w, r.URL.Path[1:]) }))
 	defer server.Close()
 	for answer, good := range map[string]bool{"203.0.113.7": true, "0.0.0.0": false, "0.0.0.0/0": false, "<html>": false} {
-		if p, err := ec2.OwnAddress(t.Context(), server.URL+"/"+answer); (err == nil) != good || good && p.String() != answer+"/32" {
+		if p, err := ec2.OwnAddress(t.Context(), server.URL+"/"+answer); (err == nil) != good || (good && p.String() != answer+"/32") {
 			t.Errorf("%s: got %v, %v", answer, p, err)
 		}
 	}

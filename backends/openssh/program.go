@@ -28,7 +28,7 @@ var (
 )
 
 func (v version) before(w version) bool {
-	return v.major < w.major || v.major == w.major && v.minor < w.minor
+	return v.major < w.major || (v.major == w.major && v.minor < w.minor)
 }
 
 func (v version) String() string { return fmt.Sprintf("%d.%d", v.major, v.minor) }
@@ -171,7 +171,7 @@ func (b Backend) options(s settings, canPrompt bool) []string {
 	if !canPrompt {
 		o = append(o, "-o", "BatchMode=yes")
 	}
-	if alive := s.value("serveraliveinterval"); alive == "" || alive == "300" && s.value("batchmode") == "yes" { // Debian's default in batch mode
+	if alive := s.value("serveraliveinterval"); alive == "" || (alive == "300" && s.value("batchmode") == "yes") { // Debian's default in batch mode
 		o = append(o, "-o", fmt.Sprintf("ServerAliveInterval=%d", seconds(b.KeepAlive)), "-o", fmt.Sprintf("ServerAliveCountMax=%d", aliveMisses))
 	}
 	if s.value("connecttimeout") == "" {

@@ -96,7 +96,7 @@ func escape(data []byte) string {
 	var b strings.Builder
 	b.WriteByte('\'')
 	for _, c := range data {
-		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+		letter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
 		digit := c >= '0' && c <= '9'
 		if letter || digit || strings.IndexByte(" {}\":,.+/=_-", c) >= 0 {
 			b.WriteByte(c)

@@ -146,7 +146,7 @@ func (p *process) cutOff() bool {
 // startError returns the error for a command that did not start.
 func (l *Login) startError(ctx context.Context, cut bool, why, out, errs error, noise []byte) error {
 	err := out
-	if err == nil || errors.Is(err, errNoFrame) && errs != nil {
+	if err == nil || (errors.Is(err, errNoFrame) && errs != nil) {
 		err = errs
 	}
 

@@ -156,7 +156,7 @@ func (a *authentication) failure(ctx context.Context, timedOut bool, err error) 
 		return problem(gat.Denied, tooMany, fmt.Errorf("%s: %s: %w", at, tried, err))
 	case broken(err) && len(a.tried) >= manyKeys && a.signed == nil:
 		return problem(gat.Denied, tooMany, fmt.Errorf("%s: the connection was closed after %d keys: %s: %w", at, len(a.tried), tried, err))
-	case broken(err) || !strings.Contains(text, "unable to authenticate") && len(a.allowed) == 0:
+	case broken(err) || (!strings.Contains(text, "unable to authenticate") && len(a.allowed) == 0):
 		return problem(gat.Transient, "check the user name, or try again later", fmt.Errorf("%s: the connection was closed: %s: %w", at, tried, err))
 	case a.partial:
 		return problem(gat.Denied, "use "+systemClient+" for this host: the system's ssh supports more authentication methods",

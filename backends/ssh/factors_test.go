@@ -321,7 +321,7 @@ func TestServerTextIsSanitized(t *testing.T) {
 				if strings.ContainsFunc(l, func(r rune) bool { return !unicode.IsPrint(r) }) {
 					t.Errorf("line %q contains unprintable characters", l)
 				}
-				ours := i == 0 && strings.HasPrefix(l, "me@h ") && len(strings.Fields(l)) == 2 || i == len(all)-1 && strings.HasPrefix(l, "(me@h) ")
+				ours := (i == 0 && strings.HasPrefix(l, "me@h ") && len(strings.Fields(l)) == 2) || (i == len(all)-1 && strings.HasPrefix(l, "(me@h) "))
 				if !ours && !strings.HasPrefix(l, "  | ") {
 					t.Errorf("line %q is not marked as text from the server", l)
 				}

@@ -152,7 +152,7 @@ func (ke *keyring) files() (keys []*key, only bool) {
 			keys = append(keys, k)
 		case errors.Is(err, fs.ErrNotExist) && readPublic(path+".pub") != nil:
 			keys = append(keys, &key{name: ke.short(path) + ".pub", path: path, pub: readPublic(path + ".pub")})
-		case !errors.Is(err, fs.ErrNotExist) || !usual && !slices.Contains(defaultKeyNames, filepath.Base(path)):
+		case !errors.Is(err, fs.ErrNotExist) || (!usual && !slices.Contains(defaultKeyNames, filepath.Base(path))):
 			ke.notes = append(ke.notes, err.Error())
 		}
 	}

@@ -218,7 +218,7 @@ func (k *key) open(ctx context.Context, r *keyring) (gossh.Signer, error) {
 			return nil, fmt.Errorf("prompt for its passphrase: %w", promptCause(err))
 		}
 		raw, err := gossh.ParseRawPrivateKeyWithPassphrase(k.pem, []byte(answer))
-		if errors.Is(err, x509.IncorrectPasswordError) || err != nil && isLegacyPEM(k.pem) {
+		if errors.Is(err, x509.IncorrectPasswordError) || (err != nil && isLegacyPEM(k.pem)) {
 			question = "wrong, try again: passphrase of " + k.name + ":"
 			continue
 		}

@@ -363,7 +363,7 @@ func TestInvalidHostCertificatePrompts(t *testing.T) {
 			}
 			login(t, ssh.Backend{}, tg)
 			login(t, ssh.Backend{}, tg)
-			if len(d.asked) != len(c.answers) || len(d.asked) > 0 && !(strings.Contains(d.asked[0], c.asked) && strings.Contains(d.asked[0], gossh.FingerprintSHA256(key.PublicKey()))) {
+			if len(d.asked) != len(c.answers) || (len(d.asked) > 0 && !(strings.Contains(d.asked[0], c.asked) && strings.Contains(d.asked[0], gossh.FingerprintSHA256(key.PublicKey())))) {
 				t.Errorf("asked %q", d.asked)
 			}
 			s.hostKeys = []gossh.Signer{newKey(t, "ed25519")}

@@ -202,7 +202,7 @@ func (h *Host) newFiles() ([]string, error) {
 // mayOwn reports whether the files and sockets of user can count as leftovers.
 func (h *Host) mayOwn(user string) bool {
 	a, ok := accountOf(user)
-	return h.daemons == nil || ok && a.login
+	return h.daemons == nil || (ok && a.login)
 }
 
 func kind(mode fs.FileMode) string {

@@ -37,7 +37,7 @@ type properties struct {
 
 // submitted reports whether the job has reached the scheduler.
 func (p properties) submitted() bool {
-	return p.BatchSystemID != "" && p.BatchSystemID != "N/A" || p.ExitCode != ""
+	return (p.BatchSystemID != "" && p.BatchSystemID != "N/A") || p.ExitCode != ""
 }
 
 // status converts the properties of the job id.

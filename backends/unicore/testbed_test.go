@@ -84,7 +84,7 @@ func (s realSite) testCredentials(t *testing.T) {
 		if err == nil {
 			l.Close()
 		}
-		if c.accepted && err != nil || !c.accepted && gat.ClassOf(err) != gat.Denied {
+		if (c.accepted && err != nil) || (!c.accepted && gat.ClassOf(err) != gat.Denied) {
 			t.Errorf("options %q and answer %q: error %v, want accepted = %v", c.options, c.answer, err, c.accepted)
 		}
 	}

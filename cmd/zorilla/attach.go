@@ -107,7 +107,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	st, err := launcher.Status(ctx)
 	// Retry for a while, because a launcher that has just taken the run over may not answer yet.
 	starting := func() bool {
-		hasLauncher := info.Running || taken && !info.Ended
+		hasLauncher := info.Running || (taken && !info.Ended)
 		return hasLauncher && !info.Elsewhere()
 	}
 	deadline := time.Now().Add(launcherStart)

@@ -279,7 +279,7 @@ func hasRetainedResults(report *record.Report, now time.Time) bool {
 		return false
 	}
 	retained := func(a record.Undelivered) bool { return a.Path != "" && now.Before(a.Until) }
-	return report.Sweep != nil && slices.ContainsFunc(report.Sweep.Undelivered, retained) ||
+	return (report.Sweep != nil && slices.ContainsFunc(report.Sweep.Undelivered, retained)) ||
 		slices.ContainsFunc(report.Workers, func(w record.WorkerReport) bool { return w.Undelivered != nil && retained(*w.Undelivered) })
 }
 

@@ -93,7 +93,7 @@ func generateArguments(random *rand.Rand, dir string, withURLs, inList bool) (li
 				path, _ = filepath.Rel(filepath.Join(dir, "project"), path) // both paths are absolute
 			}
 			paths, arg.names = append(paths, path), append(arg.names, name)
-			arg.mayLack = arg.mayLack || !strings.Contains(e.sends, kind) || inList && kind == "d"
+			arg.mayLack = arg.mayLack || !strings.Contains(e.sends, kind) || (inList && kind == "d")
 		}
 		arg.text = fmt.Sprintf(e.format, paths...)
 		list = append(list, arg)
@@ -143,7 +143,7 @@ func (l *lab) testArguments(t *testing.T, seed uint64, dir string) error {
 			isNamed := slices.ContainsFunc(strings.Split(got.stderr, "\n"), func(line string) bool {
 				return strings.Contains(line, "warning") && strings.Contains(line, name)
 			})
-			if !strings.Contains(wantLines[i], name) || !strings.Contains(gotLines[i], name) && !(arg.mayLack && isNamed) {
+			if !strings.Contains(wantLines[i], name) || (!strings.Contains(gotLines[i], name) && !(arg.mayLack && isNamed)) {
 				t.Errorf("seed %d: %s gives %q, want %q\n%q\n%s", seed, arg.text, gotLines[i], wantLines[i], command, got.stderr)
 			}
 		}
@@ -187,7 +187,7 @@ func (l *lab) testCanary(t *testing.T, seed uint64, dir string) error {
 		}
 
 		mayFail := got.status == 2 || flags[0] == "--sandbox" // the table may be refused, and some hosts have no sandbox
-		if strings.Contains(got.stdout, "CANARY") || !mayFail && !strings.Contains(got.stdout, "ran") {
+		if strings.Contains(got.stdout, "CANARY") || (!mayFail && !strings.Contains(got.stdout, "ran")) {
 			t.Errorf("seed %d: %q with the table\n%s%s%s", seed, command, table, got.stdout, got.stderr)
 		}
 	}

@@ -60,10 +60,10 @@ var permitted = []class{
 	{"files that other programs obey", inplace.ReasonVersionControl, difference.withheld},
 	{"files that other programs obey", inplace.ReasonSettings, difference.withheld},
 	{"link out of the project, pipe, socket or device", results.SkippedWarning, func(d difference) bool {
-		if d.want == nil || d.got != nil && !same(d.got, d.before) {
+		if d.want == nil || (d.got != nil && !same(d.got, d.before)) {
 			return false
 		}
-		return d.want.mode.Type() == fs.ModeNamedPipe || d.want.mode.Type() == fs.ModeSymlink && mayLeadOutside(d.name, d.want.text)
+		return d.want.mode.Type() == fs.ModeNamedPipe || (d.want.mode.Type() == fs.ModeSymlink && mayLeadOutside(d.name, d.want.text))
 	}},
 	{"same text appended by several tasks", inplace.ReasonAppended, difference.withheld},
 	{"permissions", inplace.ReasonPermissions, func(d difference) bool {
@@ -221,7 +221,7 @@ func (c *comparison) checkOutput(want outcome) {
 	}
 	checkFile := func(name, want string) {
 		got := c.got.out[name]
-		if got == nil && want != "" || got != nil && got.text != want {
+		if (got == nil && want != "") || (got != nil && got.text != want) {
 			c.faultf("%s is %v, want %s", name, got, excerpt(want))
 		}
 	}

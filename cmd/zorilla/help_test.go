@@ -38,7 +38,7 @@ func TestHelp(t *testing.T) {
 			for line := range strings.Lines(help.Of(name, c, width)) {
 				line = strings.TrimSuffix(line, "\n")
 				verbatim := strings.HasPrefix(line, "   ")
-				if n := utf8.RuneCountInString(line); n > width && (width == 80 || !verbatim && strings.Contains(line, " ")) {
+				if n := utf8.RuneCountInString(line); n > width && (width == 80 || (!verbatim && strings.Contains(line, " "))) {
 					t.Errorf("%s: at a width of %d, a line has %d columns: %s", name, width, n, line)
 				}
 			}

@@ -101,7 +101,7 @@ func restartWithoutToken(c *cli.Context) error {
 		token = invitation.Encode()
 	}
 
-	onlyFlagsFollow := len(rest) == 0 || rest[0] != "-" && strings.HasPrefix(rest[0], "-")
+	onlyFlagsFollow := len(rest) == 0 || (rest[0] != "-" && strings.HasPrefix(rest[0], "-"))
 	if !onlyFlagsFollow {
 		return usage(c.Command.HelpName, "unexpected argument after the token")
 	}

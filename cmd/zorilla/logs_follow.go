@@ -89,7 +89,7 @@ func (f *logFollower) poll(ctx context.Context, step func() (done bool, err erro
 func (f *logFollower) followWorkers(ctx context.Context, arg string) error {
 	f.several = arg == "" && f.run.Status.Workers > 1
 	rank, err := strconv.Atoi(arg)
-	isExpected := arg == "" || err == nil && rank >= 0 && rank < f.run.Status.Workers
+	isExpected := arg == "" || (err == nil && rank >= 0 && rank < f.run.Status.Workers)
 
 	return f.poll(ctx, func() (bool, error) {
 		ranks, err := ranksOf(f.run, arg)

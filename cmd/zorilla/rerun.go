@@ -92,7 +92,7 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 		if needsSweep(c) {
 			return isSweep(r)
 		}
-		return canRerun(r) || c.Bool("all") && isJob(r)
+		return canRerun(r) || (c.Bool("all") && isJob(r))
 	})
 	if err != nil {
 		return err
@@ -376,7 +376,7 @@ func finishInPlace(c *cli.Context, info record.RunInfo, origin string, stderr *o
 func checkNothingToPlace(info record.RunInfo, origin string) error {
 	_, err := inplace.Open(info.Path)
 	isPending := err == nil
-	if sweep := info.Status.Sweep; !isPending || sweep != nil && sweep.Done < sweep.Tasks {
+	if sweep := info.Status.Sweep; !isPending || (sweep != nil && sweep.Done < sweep.Tasks) {
 		return nil
 	}
 	err = usage("", "the remaining results of run %s can be put in place only in %s", info.Header.Run, quoted.Path(origin))

@@ -28,7 +28,7 @@ func noteRerunFlags(c *cli.Context, r *workload.Request) {
 		typed := typedFlags(c, f)
 		inherited = slices.DeleteFunc(inherited, func(old []string) bool {
 			isRepeated := slices.ContainsFunc(typed, func(flag []string) bool { return slices.Equal(flag, old) })
-			return isRepeated || !isList && old[0] == "--"+f.name()
+			return isRepeated || (!isList && old[0] == "--"+f.name())
 		})
 		given = append(given, typed...)
 	}

@@ -143,7 +143,7 @@ func isAttachable(run string) bool {
 // and how to continue, and returns the command's error.
 func notFinished(r frontend.Result, printf func(string, ...any)) error {
 	hasLauncher := errors.Is(r.Err, record.ErrRunning) || errors.Is(r.Err, record.ErrOutInUse)
-	if hasLauncher || r.Err != nil && finishedMeanwhile(r.Run) {
+	if hasLauncher || (r.Err != nil && finishedMeanwhile(r.Run)) {
 		return errTaken
 	}
 

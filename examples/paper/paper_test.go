@@ -30,7 +30,7 @@ func TestExperiments(t *testing.T) {
 		f, err := x.Simulate(1, 1, nil)
 		check(t, err)
 		before, after, recovered, _ := f.Recovery()
-		if f.Efficiency < x.Goal || f.Efficiency >= 1 || f.Lost+f.Duplicated > 0 || before != x.Workers || number == 2 && (after != 29 || recovered != 40) {
+		if f.Efficiency < x.Goal || f.Efficiency >= 1 || f.Lost+f.Duplicated > 0 || before != x.Workers || (number == 2 && (after != 29 || recovered != 40)) {
 			t.Error(f)
 		}
 		if far := func(s SiteFigures) bool { return s.Name == "chicago" || s.Name == "amazon" }; number == 2 && slices.ContainsFunc(f.Sites, far) {

@@ -134,7 +134,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	for i, id := range ids {
 		all[i] = gat.JobStatus{ID: id, Exit: -1}
 		j := l.m.jobs[id]
-		if j == nil || l.m.ForgetEndedJobs && j.status.State.Final() {
+		if j == nil || (l.m.ForgetEndedJobs && j.status.State.Final()) {
 			continue
 		}
 		all[i] = j.status

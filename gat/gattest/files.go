@@ -71,7 +71,7 @@ var fileTests = map[string]func(*site){
 		})
 		for ctx.Err() == nil {
 			got, err := s.read(name)
-			if err != nil || !bytes.Equal(got, one) && !bytes.Equal(got, two) {
+			if err != nil || (!bytes.Equal(got, one) && !bytes.Equal(got, two)) {
 				s.Errorf("during replacement the file had %d bytes, matching neither version (%v)", len(got), err)
 				break
 			}

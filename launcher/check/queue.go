@@ -121,7 +121,7 @@ func (c *SiteCheck) checkQueueSettings(site *sites.Site, info gat.QueueInfo) {
 // chosenQueue returns the queue that the site names, or else the default queue.
 func chosenQueue(site *sites.Site, info gat.QueueInfo) (gat.QueueState, bool) {
 	for _, q := range info.Queues {
-		if site.Queue == q.Name || site.Queue == "" && q.Default {
+		if site.Queue == q.Name || (site.Queue == "" && q.Default) {
 			return q, true
 		}
 	}

@@ -56,7 +56,7 @@ func TestAddSite(t *testing.T) {
 				Ask:   func(context.Context, string, string, bool) (string, error) { return test.password, nil },
 			})
 
-			wanted := err == nil && test.code == "" || control.HasCode(err, test.code)
+			wanted := (err == nil && test.code == "") || control.HasCode(err, test.code)
 			if !wanted || !slices.Equal(states, test.states) {
 				t.Errorf("%s: got %v after the states %v; want the code %q after %v", test.name, err, states, test.code, test.states)
 			}

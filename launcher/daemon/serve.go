@@ -151,5 +151,5 @@ func ready(list []*sites.Site, info runner.Info, hadSlot bool) bool {
 			coming = true
 		}
 	}
-	return hadSlot || standby && !coming
+	return hadSlot || (standby && !coming)
 }

@@ -67,7 +67,7 @@ func parseHMS(s string) (time.Duration, bool) {
 		days, clock = "0", s
 	}
 	parts := strings.Split(clock, ":")
-	if len(parts) > 3 || len(parts) < 3 && !dashed {
+	if len(parts) > 3 || (len(parts) < 3 && !dashed) {
 		return 0, false
 	}
 	units := [...]time.Duration{time.Hour, time.Minute, time.Second}

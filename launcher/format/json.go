@@ -112,7 +112,7 @@ func mapInPlace(v reflect.Value, f func(string) string) {
 	case reflect.Struct:
 		for field, value := range v.Fields() {
 			// The fields of an embedded struct are visible even if its type is not exported.
-			if field.IsExported() || field.Anonymous && value.Kind() == reflect.Struct {
+			if field.IsExported() || (field.Anonymous && value.Kind() == reflect.Struct) {
 				mapInPlace(value, f)
 			}
 		}

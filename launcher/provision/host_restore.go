@@ -108,7 +108,7 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 
 	// Missing files are normal here, because the last idle pilot removes the directory.
 	expected := s.waitsForWork() && s.config.NoHub
-	failsAgain := before > maxRestarts || before > 0 && joined > h.joinedAtRestore
+	failsAgain := before > maxRestarts || (before > 0 && joined > h.joinedAtRestore)
 	if !expected && failsAgain {
 		err := gat.SiteErrorf(h.Name, "the run's files in %s on %s have disappeared again", h.Dir().Base, h.Hostname)
 		return hint.Errorf(err, "add --set %s.scratch=DIR with a directory that is not emptied automatically", s.Name())

@@ -493,7 +493,7 @@ func (d *hostsDriver) restartPilot(h *siteHost, delay time.Duration) {
 
 		d.update(func() {
 			d.deploying--
-			if needsUser || canWait && d.status.is(record.SiteDetached) {
+			if needsUser || (canWait && d.status.is(record.SiteDetached)) {
 				d.idleHosts = append(d.idleHosts, h) // retry when the login is restored
 				d.userLogin = nil
 			}

@@ -107,7 +107,7 @@ func (p *Provisioner) Tick(now time.Time) {
 
 // atDefaultLimit reports whether a site has all the pilots that [MaxElasticCores] allows, and could provide more.
 func atDefaultLimit(r *sites.PilotRequest, status record.SiteChanged) bool {
-	hasAll := status.Up >= r.Count() || r.MaxWorkers > 0 && status.Slots >= MaxElasticCores
+	hasAll := status.Up >= r.Count() || (r.MaxWorkers > 0 && status.Slots >= MaxElasticCores)
 	return r.UsefulPilots > 0 && hasAll
 }
 

@@ -107,7 +107,7 @@ func fixedPublicHubs(listen string, all []sites.PilotRequest, site *sites.Site) 
 // mayUseRentedHub reports whether the site's pilots may need the public hub of a cloud. Rented
 // hosts always reach their own hub.
 func (s *Site) mayUseRentedHub() bool {
-	return s.traits.NeedsPublicHub || !s.traits.Paid && !s.config.NoHub
+	return s.traits.NeedsPublicHub || (!s.traits.Paid && !s.config.NoHub)
 }
 
 // publicHubs returns the addresses of the public hubs outside the site. If platform is not empty, it returns

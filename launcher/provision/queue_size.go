@@ -49,7 +49,7 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 		workers := chooseWorkers(r, job)
 		r.Cores = workers * max(1, job.Cores)
 		// A pilot divides its resources among its cores, so additional cores could leave room for fewer workers.
-		r.OffersAllCores = workers == 1 || job.Memory == 0 && job.GPUs == 0
+		r.OffersAllCores = workers == 1 || (job.Memory == 0 && job.GPUs == 0)
 	}
 
 	share := shareOf(r, job)
@@ -86,7 +86,7 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 		r.Pilots = min(r.Pilots, divideUp(job.Remaining, share.workers()))
 	}
 
-	if choosesCores || choosesCount && r.Pilots > 1 {
+	if choosesCores || (choosesCount && r.Pilots > 1) {
 		r.Note = fmt.Sprintf("asks %s for %d %s", site.Kind.Queue, r.Pilots*cores, format.Plural(r.Pilots*cores, "core"))
 		if choosesCount && r.Pilots == sites.MaxPilots {
 			r.Note += fmt.Sprintf(" in %d pilots, which is the limit for one site", r.Pilots)

@@ -599,7 +599,7 @@ func TestPlanAgreesWithRun(t *testing.T) {
 					t.Errorf("the plan has %d jobs; submission (-run +plan):\n%s", plan.Queue.Jobs, diff)
 				}
 				hubs := w.started(wire.RoleHub)
-				if (plan.Hub != nil) != (len(hubs) > 0) || plan.Hub != nil && plan.Hub.CPU*10 != float64(hubs[0].boot.HubCPU) {
+				if (plan.Hub != nil) != (len(hubs) > 0) || (plan.Hub != nil && plan.Hub.CPU*10 != float64(hubs[0].boot.HubCPU)) {
 					t.Errorf("the plan has the hub %v, the run %d hubs", plan.Hub, len(hubs))
 				}
 			})

@@ -398,7 +398,7 @@ func (s *Site) leftIdle(reason wire.Reason) bool {
 
 // runsTasks reports whether the workers run the tasks of a sweep. That is always so for a session taken
 // over from a previous launcher, because only sweeps can be taken over.
-func (s *Site) runsTasks() bool { return s.cfg.Needs.Elastic || s.earlier != nil && s.earlier.Sweep }
+func (s *Site) runsTasks() bool { return s.cfg.Needs.Elastic || (s.earlier != nil && s.earlier.Sweep) }
 
 // addHost registers a host for the cleanup.
 func (s *Site) addHost(h *siteHost) {

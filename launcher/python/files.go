@@ -92,7 +92,7 @@ func listFiles(projectInputs []staging.Input, given []workload.Input) (list []by
 				part = staging.None
 			}
 
-			if part == staging.Whole || part == staging.Empty && d.IsDir() {
+			if part == staging.Whole || (part == staging.Empty && d.IsDir()) {
 				add(kind, path.Join(in.Dst, rel), file)
 			}
 			if part != staging.Whole && d.IsDir() {

@@ -258,7 +258,7 @@ func (y *yielder) due(now time.Time, jobs []frontend.JobInfo) bool {
 	wanted, served := false, 0
 	for key, n := range workers {
 		hasFewer := n == 0 || n+1 < own
-		wanted = wanted || waiting[key] && hasFewer
+		wanted = wanted || (waiting[key] && hasFewer)
 		served += n
 	}
 

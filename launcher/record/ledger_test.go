@@ -84,7 +84,7 @@ func TestLedger(t *testing.T) {
 	if _, err := read.Declare(record.Resource{}); err == nil {
 		t.Error("Declare succeeded on a read-only ledger")
 	}
-	if info, err := os.Stat(path); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
+	if info, err := os.Stat(path); err != nil || (runtime.GOOS != "windows" && info.Mode().Perm() != 0o600) {
 		t.Errorf("mode %v, %v; want 0600", info.Mode(), err)
 	}
 }

@@ -133,7 +133,7 @@ func readLines(r io.Reader, maxLine int, take func(line []byte) error) (readStat
 		if errors.Is(err, errLongLine) {
 			// Skip the rest of the line.
 			err = nil
-			for err == nil && line[len(line)-1] != '\n' || errors.Is(err, bufio.ErrBufferFull) {
+			for (err == nil && line[len(line)-1] != '\n') || errors.Is(err, bufio.ErrBufferFull) {
 				line, err = br.ReadSlice('\n')
 				size += int64(len(line))
 			}

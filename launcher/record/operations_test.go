@@ -67,7 +67,7 @@ func TestOperationsAreCounted(t *testing.T) {
 	if diff := cmp.Diff(want, got, listened); err != nil || diff != "" {
 		t.Errorf("the file after close: %v (-want +got):\n%s", err, diff)
 	}
-	if info, err := os.Stat(filepath.Join(dir, operationsName)); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
+	if info, err := os.Stat(filepath.Join(dir, operationsName)); err != nil || (runtime.GOOS != "windows" && info.Mode().Perm() != 0o600) {
 		t.Errorf("%v, %v; want mode 0600", info.Mode(), err)
 	}
 }

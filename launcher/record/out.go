@@ -212,7 +212,7 @@ func checkEmpty(path string) error {
 	}
 	hasRecords := hasOurRecords(path)
 	names = slices.DeleteFunc(names, func(n string) bool {
-		return n == ignoreName && hasOurIgnore(path) || n == RecordsDir && hasRecords
+		return (n == ignoreName && hasOurIgnore(path)) || (n == RecordsDir && hasRecords)
 	})
 
 	if len(names) > 0 {
@@ -293,7 +293,7 @@ func (o *Out) Unused() bool {
 	defer d.Close()
 	names, err := d.Readdirnames(3)
 	isUsed := slices.ContainsFunc(names, func(name string) bool { return name != ignoreName && name != RecordsDir })
-	return err == io.EOF || err == nil && !isUsed
+	return err == io.EOF || (err == nil && !isUsed)
 }
 
 // Removed reports whether the directory has been removed. A directory that was only moved remains usable

@@ -64,7 +64,7 @@ func TestPollsShared(t *testing.T) {
 		t.Fatalf("%d files, error %v; want an answer and a lock for each key", len(files), err)
 	}
 	for _, f := range files {
-		if info, err := f.Info(); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
+		if info, err := f.Info(); err != nil || (runtime.GOOS != "windows" && info.Mode().Perm() != 0o600) {
 			t.Errorf("%s: %v, error %v; want mode 0600", f.Name(), info.Mode(), err)
 		}
 	}

@@ -116,7 +116,7 @@ func ReadOutput(path string) (Output, error) {
 	switch {
 	case err != nil && hasOurIgnore(path): // there is no report because the run is still active, or was killed
 		return out, nil
-	case err == nil && (report.Run == run || report.Sweep != nil && report.Sweep.EarlierRun != ""):
+	case err == nil && (report.Run == run || (report.Sweep != nil && report.Sweep.EarlierRun != "")):
 		out.Report = &report
 		return out, nil
 	}

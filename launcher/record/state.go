@@ -372,7 +372,7 @@ const heartbeatSlack = heartbeatInterval + time.Minute
 // zero if the free lock proves that the launcher is dead.
 func presumedAliveUntil(b Header, path string) time.Time {
 	here := thisMachine(filepath.Dir(path))
-	if b.MachineID == nil || *b.MachineID == here || b.MachineID.mayBe(here) && !isSharedFileSystem(path) {
+	if b.MachineID == nil || *b.MachineID == here || (b.MachineID.mayBe(here) && !isSharedFileSystem(path)) {
 		return time.Time{}
 	}
 	info, err := os.Stat(filepath.Join(path, heartbeatName))

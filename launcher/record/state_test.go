@@ -201,7 +201,7 @@ func TestStateDir(t *testing.T) {
 	}
 	t.Setenv("XDG_STATE_HOME", "relative")
 	t.Setenv("HOME", "/home/me")
-	if got, err := record.StateDir(); err != nil || runtime.GOOS == "linux" && got != "/home/me/.local/state/zorilla" {
+	if got, err := record.StateDir(); err != nil || (runtime.GOOS == "linux" && got != "/home/me/.local/state/zorilla") {
 		t.Errorf("StateDir = %q, %v; want a relative XDG_STATE_HOME to be ignored", got, err)
 	}
 }

@@ -53,7 +53,7 @@ func (s *trackedStep) update(now time.Time, p Progressed) {
 		s.readings = nil
 	}
 	s.readings = append(s.readings, reading{now, p.Done})
-	for len(s.readings) > maxReadings || len(s.readings) > 2 && now.Sub(s.readings[0].time) > rateWindow {
+	for len(s.readings) > maxReadings || (len(s.readings) > 2 && now.Sub(s.readings[0].time) > rateWindow) {
 		s.readings = s.readings[1:]
 	}
 	s.Step = Step{Name: p.Step, Site: p.Site, Done: p.Done, Total: p.Total}

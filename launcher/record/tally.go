@@ -213,7 +213,7 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 
 // failed reports whether a finished worker ended with a signal or a nonzero status.
 func (w *WorkerReport) failed() bool {
-	return w.Signal != "" || w.Exit != nil && *w.Exit != 0
+	return w.Signal != "" || (w.Exit != nil && *w.Exit != 0)
 }
 
 // Status returns the current status of the run.

@@ -167,7 +167,7 @@ func (t *SavedTable) withoutOutput(dir string) map[int]string {
 
 	hasDirs := mayHaveTaskDirs(dir)
 	for index := range t.sweep.Count() {
-		if t.State(index) != tasks.Done || isPacked != nil && isPacked[index] {
+		if t.State(index) != tasks.Done || (isPacked != nil && isPacked[index]) {
 			continue
 		}
 

@@ -135,7 +135,7 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 		name := staging.ResultName(f.Path)
 		old := m.files[name]
 		delete(gone, name)
-		if !f.IsRegular() || old.info != nil && f.Equal(&old.File) {
+		if !f.IsRegular() || (old.info != nil && f.Equal(&old.File)) {
 			continue
 		}
 

@@ -382,7 +382,7 @@ func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request stagin
 func (o *Outputs) makeRoom(rank uint32) error {
 	dir := record.WorkerName(int(rank))
 	err := o.live.Clear(rank)
-	if o.cfg.Missing == nil || err != nil && !disk.IsHeld(err) {
+	if o.cfg.Missing == nil || (err != nil && !disk.IsHeld(err)) {
 		return o.skipHeld(dir, err)
 	}
 

@@ -185,7 +185,7 @@ func (o *Outputs) logLedger(err error) {
 func fetchCommand(where Location, from, to string) string {
 	u, behind := where.Site.URLs[0], where.Behind
 	// The results are on this machine, which may also be a cluster's head node.
-	isHere := where.Local || u.Hostname() == "" && behind == ""
+	isHere := where.Local || (u.Hostname() == "" && behind == "")
 	if isHere {
 		return usershell.Current().CopyDir(from, to)
 	}

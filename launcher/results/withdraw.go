@@ -138,7 +138,7 @@ func (d *Dir) SetAside(index int) error {
 	hasFailed := d.table.Row(index).Exit != 0 // the user may have changed the state, to have the task repeated
 	isWorthKeeping := func(e fs.DirEntry) bool {
 		isOutput := e.Name() == "stdout" || e.Name() == "stderr"
-		return !isOutput || !hasFailed && !isEmpty(e)
+		return !isOutput || (!hasFailed && !isEmpty(e))
 	}
 	if entries, err := os.ReadDir(dir); err != nil || slices.ContainsFunc(entries, isWorthKeeping) {
 		if err := d.moveToReplaced(dir, name); err != nil {

@@ -135,7 +135,7 @@ func (j *jobRun) resultOf(end core.JobEnded, err error, found kind.Conclusion) R
 	}
 
 	refused := r.Outcome == record.OutcomeUsage && j.out.Unused()
-	unneeded := refused || j.neverStarted(r) && j.out.Disposable()
+	unneeded := refused || (j.neverStarted(r) && j.out.Disposable())
 	if unneeded {
 		r.Out = "" // discard the output directory, so that the user has nothing to remove before the next try
 		return r
@@ -156,7 +156,7 @@ func (j *jobRun) resultOf(end core.JobEnded, err error, found kind.Conclusion) R
 
 // hasStarted reports whether the job's program has started anywhere.
 func (j *jobRun) hasStarted() bool {
-	return j.laterPass || j.workers != nil && j.workers.started.Load()
+	return j.laterPass || (j.workers != nil && j.workers.started.Load())
 }
 
 // neverStarted reports whether a job with result r failed before its program started anywhere.

@@ -29,7 +29,7 @@ func moveImageToPilots(job *workload.Job, list []*sites.Site) string {
 
 	img, _ := software.ParseImage(job.Dir, job.Request.Spec.Image) // Resolve has reported any error
 	needsDefault := job.App == wire.EntryPoint && len(job.Args) == 0
-	hasBinds := len(job.Binds) > 0 || job.Script != nil && len(job.Script.Binds) > 0
+	hasBinds := len(job.Binds) > 0 || (job.Script != nil && len(job.Script.Binds) > 0)
 	needsUnpacking := needsDefault || hasBinds
 	movable := job.Packages.Image() != nil && img.Digest() != "" && !job.Untrusted
 	if len(names) == 0 || !movable || needsUnpacking {

@@ -107,7 +107,7 @@ func (d *Demand) alone() bool {
 // Worker records a state change of the newest attempt of a rank.
 func (d *Demand) Worker(rank uint32, c job.Change) {
 	// The rank needs slots again, and its pilot may have been the last one.
-	needsSlots := c == job.Lost || c == job.Stopped && d.job.Whole
+	needsSlots := c == job.Lost || (c == job.Stopped && d.job.Whole)
 	if needsSlots {
 		d.u.update(func() { d.ranks[rank] = c })
 	} else {

@@ -408,7 +408,7 @@ func TestAddSiteRacesWithClose(t *testing.T) {
 			}
 			wg.Go(func() {
 				err := s.AddSite(site)
-				if added := s.Site(site.Name) != nil; added != (err == nil) || !added && !errors.Is(err, provision.ErrStopped) {
+				if added := s.Site(site.Name) != nil; added != (err == nil) || (!added && !errors.Is(err, provision.ErrStopped)) {
 					t.Errorf("AddSite(%s): %v, but added is %t", site.Name, err, added)
 				}
 			})

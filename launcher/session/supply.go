@@ -241,7 +241,7 @@ func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 		}
 
 		restricted := len(d.needs.Sites) > 0
-		stranded = stranded || restricted && room == 0
+		stranded = stranded || (restricted && room == 0)
 		shared = shared || !restricted || d.allowsAny(func(r source) bool { return r.Paid() && r.Name() != site })
 		b.Sole = !shared
 	}
@@ -274,7 +274,7 @@ func (d *Demand) unpaidRoom() (room int, bySite map[string]siteRoom) {
 	bySite = make(map[string]siteRoom)
 	for id, p := range d.u.peers {
 		r := named(d.u.sites, p.Site)
-		unpaid := r != nil && !r.Paid() || wire.IsGuest(p.Site)
+		unpaid := (r != nil && !r.Paid()) || wire.IsGuest(p.Site)
 		if unpaid && d.excluded[id] == nil && p.Offer.Slots > p.Offer.Busy {
 			free := d.fit(p) * int(p.Offer.Slots-p.Offer.Busy) / int(p.Offer.Slots)
 			room += free
@@ -296,7 +296,7 @@ func (d *Demand) unsupplied(supplied map[string]siteRoom) (workers int, limited 
 		pilots, each, atLimit := r.Asked(d.job)
 		got := supplied[r.Name()]
 		workers += max(0, min(pilots*each-got.workers, (pilots-got.pilots)*each))
-		limited = limited || atLimit && r.Failure() == nil
+		limited = limited || (atLimit && r.Failure() == nil)
 	}
 	return workers, limited
 }

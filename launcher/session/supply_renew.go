@@ -125,7 +125,7 @@ func (sup *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 		}
 	}
 
-	return wanted || lacking && part > 1+1e-9, ending
+	return wanted || (lacking && part > 1+1e-9), ending
 }
 
 // pilotTime returns the wall time to request when the session has a minimum wall time (see [Pilots]). The

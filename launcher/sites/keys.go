@@ -237,7 +237,7 @@ func CheckPublicAddress(address, example string) error {
 
 // notInName reports whether c is invalid in a host name.
 func notInName(c rune) bool {
-	letter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+	letter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
 	digit := '0' <= c && c <= '9'
 	return !letter && !digit && !strings.ContainsRune("-._", c)
 }

@@ -23,7 +23,7 @@ func untrustedReason(path string, _ fs.FileInfo) string {
 	}
 
 	me, err := windows.GetCurrentProcessToken().GetTokenUser()
-	if err == nil && owner.Equals(me.User.Sid) || slices.ContainsFunc(trustedOwners, owner.IsWellKnown) {
+	if (err == nil && owner.Equals(me.User.Sid)) || slices.ContainsFunc(trustedOwners, owner.IsWellKnown) {
 		return ""
 	}
 	if name, _, _, err := owner.LookupAccount(""); err == nil {

@@ -63,7 +63,7 @@ func TestCheckOwnership(t *testing.T) {
 				path = link
 			}
 			err := sites.CheckOwnership(path)
-			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+			if (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
 		})

@@ -130,7 +130,7 @@ func spansOf(data []byte, name string) (spans []textSpan) {
 			key = slices.Concat(table, key)
 		}
 
-		continues := isOpen || e.Kind == unstable.KeyValue && isOfSite(table)
+		continues := isOpen || (e.Kind == unstable.KeyValue && isOfSite(table))
 		isOpen = isOfSite(key)
 		if isOpen && continues {
 			spans[len(spans)-1].end = len(data)

@@ -86,7 +86,7 @@ func TestKeysMatchParser(t *testing.T) {
 				settings = append(settings, required[key.Name]...)
 			}
 			_, err := Choose(kindRules, "", "", []string{u}, settings...)
-			if want := key.For&kind != 0; want && err != nil || !want && !errors.Is(err, ErrNotApplicable) {
+			if want := key.For&kind != 0; (want && err != nil) || (!want && !errors.Is(err, ErrNotApplicable)) {
 				t.Errorf("%s is for %s, but at %s the error is %v", key.Name, key.For, u, err)
 			}
 		}

@@ -214,7 +214,7 @@ func validSiteName(s string) bool {
 }
 
 // isLowerOrDigit reports whether c is a lower-case ASCII letter or a digit.
-func isLowerOrDigit(c rune) bool { return 'a' <= c && c <= 'z' || '0' <= c && c <= '9' }
+func isLowerOrDigit(c rune) bool { return ('a' <= c && c <= 'z') || ('0' <= c && c <= '9') }
 
 // NamesOf returns the names of the sites for which match reports true.
 func NamesOf(list []*Site, match func(*Site) bool) (names []string) {

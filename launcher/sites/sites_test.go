@@ -108,7 +108,7 @@ url = "local:"
 			File: "sites.toml", Line: 22,
 		},
 	}}
-	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a == b || a != nil && b != nil && a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys"), cmpopts.IgnoreUnexported(sites.Site{}, sites.File{})); d != "" {
+	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a == b || (a != nil && b != nil && a.String() == b.String()) }), cmpopts.IgnoreFields(sites.Site{}, "Keys"), cmpopts.IgnoreUnexported(sites.Site{}, sites.File{})); d != "" {
 		t.Errorf("sites (-want +got):\n%s", d)
 	}
 	request := got.List[0].Request()
@@ -311,7 +311,7 @@ url = "ssh://me@d"
 			Array: true, Directives: []string{"#BSUB -q {queue}"}, Env: map[string]string{"GAT_JOB": "$LSB_JOBID"},
 		}},
 	}
-	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a == b || a != nil && b != nil && a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys"), cmpopts.IgnoreUnexported(sites.Site{}, sites.File{})); d != "" {
+	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a == b || (a != nil && b != nil && a.String() == b.String()) }), cmpopts.IgnoreFields(sites.Site{}, "Keys"), cmpopts.IgnoreUnexported(sites.Site{}, sites.File{})); d != "" {
 		t.Errorf("sites (-want +got):\n%s", d)
 	}
 	if got.List[1].Kind.Queue == "" || got.List[2].Kind.Queue != "" || sites.LocalSite().Kind.Queue != "" {
@@ -330,7 +330,7 @@ func FuzzParseSites(f *testing.F) {
 			return
 		}
 		for _, s := range parsed.List {
-			if s.Kind.Queue == "" && (s.Queue+s.Shared != "" || len(s.Native) > 0) || s.MaxCoreHours < 0 || s.QueueTimeout < 0 {
+			if (s.Kind.Queue == "" && (s.Queue+s.Shared != "" || len(s.Native) > 0)) || s.MaxCoreHours < 0 || s.QueueTimeout < 0 {
 				t.Errorf("a site without a scheduler has scheduler settings: %+v", s)
 			}
 			if len(s.URLs) == 0 || len(s.Hosts) > sites.MaxHosts || s.Lease < 0 || s.Memory < 0 {

@@ -171,7 +171,7 @@ func (c *capacity) admit(s *jobscript.Script) bool {
 		// Submit the job anyway: the session starts more pilots, or reports why it cannot.
 		c.requests--
 	default:
-		c.reserved = c.reserved || fits && a.slots > c.free.slots
+		c.reserved = c.reserved || (fits && a.slots > c.free.slots)
 		return false
 	}
 	c.use(s)

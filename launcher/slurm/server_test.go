@@ -173,7 +173,7 @@ func TestCloseWithSrun(t *testing.T) {
 					}
 				})
 				<-closed
-				if suspended && !errors.Is(err, control.ErrDisconnected) || !suspended && (exit != 1 || err != nil) {
+				if (suspended && !errors.Is(err, control.ErrDisconnected)) || (!suspended && (exit != 1 || err != nil)) {
 					t.Errorf("Run = %d, %v", exit, err)
 				}
 			})

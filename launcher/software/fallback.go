@@ -61,7 +61,7 @@ func (list List) Fallbacks() List {
 func (list List) HasFallbackFor(program string) bool {
 	isJava := program == "java" || program == "javac"
 	return slices.ContainsFunc(list.Fallbacks(), func(l *Layer) bool {
-		return isJava && l.Needs.Java > 0 || slices.Contains(l.Needs.Apptainer, program)
+		return (isJava && l.Needs.Java > 0) || slices.Contains(l.Needs.Apptainer, program)
 	})
 }
 

@@ -250,7 +250,7 @@ func (list List) SetsSearchPath(e inventory.Ecosystem) bool {
 		s, ok := l.source.(*renv.Source)
 		return ok && s.IsActivated()
 	}
-	return e == inventory.Julia || e == inventory.R && slices.ContainsFunc(list, usesRenv)
+	return e == inventory.Julia || (e == inventory.R && slices.ContainsFunc(list, usesRenv))
 }
 
 // Image returns the layer in which the workers run, or nil if the job has no image.

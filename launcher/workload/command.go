@@ -78,7 +78,7 @@ func (r *resolver) readCommand() (err error) {
 	}
 
 	// A pilot starts a jar with the same options for all tasks.
-	needsJava := j.Runtime == "jvm" || len(c.JVMOpts) > 0 || r.spec.detectsRuntime() && filepath.Ext(c.App) == ".jar"
+	needsJava := j.Runtime == "jvm" || len(c.JVMOpts) > 0 || (r.spec.detectsRuntime() && filepath.Ext(c.App) == ".jar")
 	optionsVary := j.Sweep != nil && slices.ContainsFunc(slices.Concat(c.JVMOpts, j.JVM), j.Sweep.HasPlaceholder)
 	if (r.hasImage() || optionsVary) && !c.Site && needsJava {
 		c.UseSiteJava()

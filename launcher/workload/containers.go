@@ -26,7 +26,7 @@ func (r *resolver) useContainerOptions(s *jobscript.Script) error {
 		spec.Image = image
 		r.imageOfScript = true
 	}
-	skipsEntrypoint := s.SkipEntrypoint || r.imageOfScript && !s.RunEntrypoint // as in Pyxis
+	skipsEntrypoint := s.SkipEntrypoint || (r.imageOfScript && !s.RunEntrypoint) // as in Pyxis
 	if skipsEntrypoint && len(spec.Entrypoint) == 0 {
 		r.job.Entrypoint = []string{""}
 	}

@@ -47,7 +47,7 @@ func (in Input) String() string {
 	if in.Site != "" {
 		src = sites.Path{Site: in.Site, Path: in.Src}.String()
 	}
-	if in.Dst == "" || in.Site != "" && in.Dst == path.Base(in.Src) {
+	if in.Dst == "" || (in.Site != "" && in.Dst == path.Base(in.Src)) {
 		return src
 	}
 	return src + ":" + in.Dst

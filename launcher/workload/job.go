@@ -210,7 +210,7 @@ func (j *Job) MayProvide(program string) bool {
 		return true
 	}
 	programs := j.Packages.Programs()
-	return programs == software.AnyProgram || programs == software.LanguagePrograms && command.Packaged(program)
+	return programs == software.AnyProgram || (programs == software.LanguagePrograms && command.Packaged(program))
 }
 
 // HasSiteOut reports whether the results go to a directory at a site.

@@ -95,7 +95,7 @@ func (s *librarySurvey) isSupplied(file string) bool {
 	}
 	for _, layer := range s.job.Packages {
 		inLayer := slices.ContainsFunc(layer.Dirs, func(top string) bool { return disk.IsInside(project.Real(top), file) })
-		if inLayer || layer.Needs != nil && slices.ContainsFunc(layer.Needs.Libraries, isSame) {
+		if inLayer || (layer.Needs != nil && slices.ContainsFunc(layer.Needs.Libraries, isSame)) {
 			return true
 		}
 	}

@@ -100,7 +100,7 @@ func ReadSweep(stateDir string) (Request, error) {
 	r, err := ReadRequest(stateDir)
 	earlier := r.Spec.Earlier
 	hasSweep := earlier != nil && earlier.Sweep != nil
-	if errors.Is(err, fs.ErrNotExist) || err == nil && !hasSweep {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && !hasSweep) {
 		return Request{}, fmt.Errorf("run %s: %w", run, ErrNoSweep)
 	}
 	if err == nil {

@@ -276,7 +276,7 @@ func (j *Job) adopt(spec FullSpec, machines Machines) (err error) {
 	j.TrustGuests = spec.TrustGuests
 	j.RunName = cmp.Or(spec.Name, j.RunName)
 	j.OnEnd = spec.OnEnd
-	j.HasOnEnd = spec.OnEnd != "" || spec.Earlier != nil && spec.Earlier.HasOnEnd
+	j.HasOnEnd = spec.OnEnd != "" || (spec.Earlier != nil && spec.Earlier.HasOnEnd)
 	j.CommandLine = spec.CommandLine
 	if j.CommandLine == nil {
 		j.CommandLine = spec.Command

@@ -150,7 +150,7 @@ func TestRequestIsExact(t *testing.T) {
 		t.Errorf("ReadRequest: %v (-want +got):\n%s", err, d)
 	}
 	info, err := os.Stat(filepath.Join(dir, "spec.json"))
-	if err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
+	if err != nil || (runtime.GOOS != "windows" && info.Mode().Perm() != 0o600) {
 		t.Errorf("the file is %v, %v; want mode 0600", info, err)
 	}
 }

@@ -230,7 +230,7 @@ func (f *pathFinder) reportUserDirs(language *searchpath.Language) {
 		}
 		list := f.packagesOf(language)
 		version := language.CondaVersion(list)
-		if list == nil || version == "" && strings.Contains(d.Path, placeholder) {
+		if list == nil || (version == "" && strings.Contains(d.Path, placeholder)) {
 			continue
 		}
 
@@ -267,7 +267,7 @@ func (f *pathFinder) reportStartup(language *searchpath.Language) {
 	if len(notes) == 0 {
 		return
 	}
-	if f.packagesOf(language) != nil || len(j.Packages.ToInstall()) > 0 && f.mayUse(language) {
+	if f.packagesOf(language) != nil || (len(j.Packages.ToInstall()) > 0 && f.mayUse(language)) {
 		j.Remarks = append(j.Remarks, notes...)
 	}
 }

@@ -87,7 +87,7 @@ func TestSearchPaths(t *testing.T) {
 			if want := fields(c.want); !slices.Equal(got, want) {
 				t.Errorf("workers get %q, want %q", got, want)
 			}
-			if text := strings.Join(job.Warnings, "\n"); !strings.Contains(text, c.warned) || c.warned == "" && text != "" {
+			if text := strings.Join(job.Warnings, "\n"); !strings.Contains(text, c.warned) || (c.warned == "" && text != "") {
 				t.Errorf("got the warnings %q, want one that names %q", text, c.warned)
 			}
 			if text := strings.Join(job.Remarks, "\n"); !strings.Contains(text, c.remarked) {

@@ -38,7 +38,7 @@ type SiteValues struct {
 
 // FromSite reports whether the values of a parameter were read at a site.
 func (s *SiteValues) FromSite(p *tasks.Param) bool {
-	return p.Column && s.TableAtSite || p.Name == "" && s.ListAtSite
+	return (p.Column && s.TableAtSite) || (p.Name == "" && s.ListAtSite)
 }
 
 // IsOfSite reports whether a value of a parameter was read at a site, or is the path of a file there.

@@ -110,7 +110,7 @@ func (v valueReader) isStray(pattern, match string) bool {
 	named := strings.Split(filepath.ToSlash(pattern), "/")
 	for path := match; path != filepath.Dir(path); path = filepath.Dir(path) {
 		name := filepath.Base(path)
-		isOurs := project.IsRuns(path) || slices.Contains(recordNames, name) && project.IsResults(v.path(filepath.Dir(path)))
+		isOurs := project.IsRuns(path) || (slices.Contains(recordNames, name) && project.IsResults(v.path(filepath.Dir(path))))
 		if isOurs && !slices.Contains(named, name) {
 			return true
 		}

@@ -48,7 +48,7 @@ func (r *resolver) findWithdrawn(named *tasks.Sweep) error {
 		// The earlier run may have ended before it reached the output directory at a site.
 		_, wasWithdrawn := slices.BinarySearch(earlier.Withdrawn, index)
 		_, isAtSite := slices.BinarySearch(j.SiteOutFiles, tasks.Name(j.Sweep.Number(index)))
-		if wasInSheet[index] && !isInSheet[index] || wasWithdrawn && isAtSite {
+		if (wasInSheet[index] && !isInSheet[index]) || (wasWithdrawn && isAtSite) {
 			j.Withdrawn = append(j.Withdrawn, index)
 		}
 	}

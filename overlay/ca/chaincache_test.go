@@ -25,7 +25,7 @@ func TestVerifyAfterValidChain(t *testing.T) {
 		check := func(name string, by *ca.Identity, chain []*x509.Certificate, want bool) {
 			t.Helper()
 			m, err := by.Verify(tls.ConnectionState{PeerCertificates: chain}, "")
-			if (err == nil) != want || want && (m.ID != pilot.ID || !m.ByHub) {
+			if (err == nil) != want || (want && (m.ID != pilot.ID || !m.ByHub)) {
 				t.Errorf("%s: got %+v and error %v, want valid = %v", name, m, err, want)
 			}
 		}

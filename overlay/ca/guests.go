@@ -149,7 +149,7 @@ func (l *GuestList) redeem(req *wire.Join, node wire.NodeID, matches func(secret
 		return g.Invitation == i.ID && subtle.ConstantTimeCompare(g.key[:], req.Guest.Key[:]) == 1
 	})
 	switch {
-	case i.Revoked || n >= 0 && l.guests[n].Revoked:
+	case i.Revoked || (n >= 0 && l.guests[n].Revoked):
 		return Guest{}, replaced, wire.RefusedRevoked
 	case req.Guest.Protocol != wire.Protocol:
 		return Guest{}, replaced, wire.RefusedProtocol

@@ -115,7 +115,7 @@ func TestPerWorker(t *testing.T) {
 		"largest quantities":           {wire.Offer{Slots: wire.MaxSlots, Memory: wire.MaxBytes}, wire.Requirements{Memory: wire.MaxBytes}, wire.MaxSlots, true},
 	} {
 		per, ok := flood.NewSlots(tt.offer).PerWorker(&tt.needs)
-		if ok != tt.ok || ok && per != tt.per {
+		if ok != tt.ok || (ok && per != tt.per) {
 			t.Errorf("%s: %d slots, %v; want %d, %v", name, per, ok, tt.per, tt.ok)
 		}
 	}

@@ -50,7 +50,7 @@ func TestSearchAsksNearbyHubs(t *testing.T) {
 	var s flood.Search
 	step := s.Next(0, 32, view(line(20, 0, 0, 0, 0, 0, 20, 20, 20)))
 	hubs, workers := asked(step.To)
-	if !slices.Equal(hubs, []int{6, 7}) && !slices.Equal(hubs, []int{7, 8}) || workers != 34 || step.Spare != 2 || step.Flood {
+	if (!slices.Equal(hubs, []int{6, 7}) && !slices.Equal(hubs, []int{7, 8})) || workers != 34 || step.Spare != 2 || step.Flood {
 		t.Errorf("asked hubs %v for %d workers, %d to spare; want two neighbours, for 34, 2 to spare", hubs, workers, step.Spare)
 	}
 	if again := s.Next(time.Second, 32, view(line())); len(again.To) > 0 || again.Flood || again.Until != step.Until {

@@ -387,7 +387,7 @@ func TestOwnCardIsSignedAgain(t *testing.T) {
 			d.Describe(about)
 		}
 		e := ask(step.after)
-		if e.Card.Seq != step.seq || e.Age != step.age || step.seq == 3 && e.Card.Free != step.free {
+		if e.Card.Seq != step.seq || e.Age != step.age || (step.seq == 3 && e.Card.Free != step.free) {
 			t.Errorf("step %d: number %d, %v old, %d free; want %d, %v", i, e.Card.Seq, e.Age, e.Card.Free, step.seq, step.age)
 		}
 		if !new(checker).Verify(e.Card, e.Card.AppendSigned(nil)) {

@@ -76,7 +76,7 @@ func (n *Node) FlushChanges() {
 // the primary of a running job.
 func (n *Node) mayManage(l *Link) bool {
 	for _, ad := range n.Board.All() {
-		if ad.Primary == l.Peer.ID || l.Peer.Role != wire.RolePilot && ad.Primary != n.Config.ID {
+		if ad.Primary == l.Peer.ID || (l.Peer.Role != wire.RolePilot && ad.Primary != n.Config.ID) {
 			return true
 		}
 	}

@@ -24,7 +24,7 @@ func (n *Node) Expel(now time.Duration, list []wire.Expulsion) {
 	var fresh []wire.Expulsion
 	for _, x := range list {
 		old, known := n.expulsions[x.Site]
-		if x.Serial <= old.Serial || !known && len(n.expulsions) >= maxExpulsions {
+		if x.Serial <= old.Serial || (!known && len(n.expulsions) >= maxExpulsions) {
 			continue
 		}
 		if n.expulsions == nil {
@@ -103,5 +103,5 @@ func (n *Node) informs(l *Link) bool {
 	if wire.IsGuest(l.Peer.Site) {
 		return false
 	}
-	return n.Config.Role == wire.RoleLauncher || n.Config.Role == wire.RoleHub && l.Peer.Role == wire.RolePilot
+	return n.Config.Role == wire.RoleLauncher || (n.Config.Role == wire.RoleHub && l.Peer.Role == wire.RolePilot)
 }

@@ -60,7 +60,7 @@ func plainGuest(p wire.Peer) wire.Peer {
 // plainText replaces all characters except ASCII letters, digits and those in also by hyphens.
 func plainText(s, also string) string {
 	plain := strings.Map(func(r rune) rune {
-		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+		letter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
 		digit := '0' <= r && r <= '9'
 		if letter || digit || strings.ContainsRune(also, r) {
 			return r

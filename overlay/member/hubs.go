@@ -392,7 +392,7 @@ func (r *router) requestLinks(now time.Duration, cards *gossip.Sampler) {
 // current list. A launcher does the same for the pilots of other machines that have no hub.
 func (r *router) advise() {
 	isHub := r.Config.Role == wire.RoleHub
-	if r.Config.Role == wire.RolePilot || !isHub && len(r.routes) == 0 {
+	if r.Config.Role == wire.RolePilot || (!isHub && len(r.routes) == 0) {
 		return
 	}
 

@@ -83,7 +83,7 @@ type eventHeap struct {
 func (a *eventHeap) Len() int { return len(a.list) }
 func (a *eventHeap) Less(i, j int) bool {
 	x, y := &a.list[i], &a.list[j]
-	return x.at < y.at || x.at == y.at && x.seq < y.seq
+	return x.at < y.at || (x.at == y.at && x.seq < y.seq)
 }
 func (a *eventHeap) Swap(i, j int) { a.list[i], a.list[j] = a.list[j], a.list[i] }
 func (a *eventHeap) Push(x any)    { a.list = append(a.list, x.(entry)) }
@@ -218,7 +218,7 @@ func (w *mesh) path(from, to string) (time.Duration, bool) {
 	for list := []string{from}; len(list) > 0; list = list[1:] {
 		at := list[0]
 		n := w.node(at)
-		if n == nil || at != from && !n.Stats().Relays {
+		if n == nil || (at != from && !n.Stats().Relays) {
 			continue
 		}
 		for p, d := range w.delays {

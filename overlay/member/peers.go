@@ -330,7 +330,7 @@ func (ps *peers) handleRemains(l *Link, m *wire.Remains) {
 	if p == nil || p.reportedRemains {
 		return
 	}
-	mayReport := m.Node == l.Peer.ID || ps.Config.Role == wire.RoleLauncher && ps.mayReportDeparture(l.Peer.ID, m.Node)
+	mayReport := m.Node == l.Peer.ID || (ps.Config.Role == wire.RoleLauncher && ps.mayReportDeparture(l.Peer.ID, m.Node))
 	if !mayReport {
 		return
 	}

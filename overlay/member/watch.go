@@ -190,7 +190,7 @@ func (n *Node) revive(now time.Duration, l *Link) {
 
 // earlier returns the earlier of two times. A time of 0 means unset and is ignored.
 func earlier(a, b time.Duration) time.Duration {
-	if a == 0 || b != 0 && b < a {
+	if a == 0 || (b != 0 && b < a) {
 		return b
 	}
 	return a

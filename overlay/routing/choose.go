@@ -33,7 +33,7 @@ func Choose(site string, candidates []Candidate, n int) []wire.NodeID {
 			for _, o := range chosen {
 				shared += sharedCuts(*c, o)
 			}
-			better := best == nil || shared < fewest || shared == fewest && prefers(site, c, best)
+			better := best == nil || shared < fewest || (shared == fewest && prefers(site, c, best))
 			if better {
 				best, fewest = c, shared
 			}
@@ -56,7 +56,7 @@ func prefers(site string, a, b *Candidate) bool {
 	case a.RTT == b.RTT:
 		return a.ID.Compare(b.ID) < 0
 	}
-	return b.RTT == 0 || a.RTT != 0 && a.RTT < b.RTT
+	return b.RTT == 0 || (a.RTT != 0 && a.RTT < b.RTT)
 }
 
 // sharedCuts counts the nodes whose single failure would disconnect both hubs a and b from the session.

@@ -201,7 +201,7 @@ func punch(a, b view) (toB, back []netip.AddrPort, ok bool) {
 
 	// If one node's NAT uses unpredictable ports, the other node must accept the connection on a listening
 	// socket, because its own dial is never answered.
-	unanswered := a.dependent && !b.Listens || b.dependent && !a.Listens
+	unanswered := (a.dependent && !b.Listens) || (b.dependent && !a.Listens)
 	if unanswered {
 		return nil, nil, false
 	}

@@ -72,7 +72,7 @@ func (n *neighbour) sample(rtt uint32) bool {
 	}
 	n.rtt = low
 	d := max(low, n.declared) - min(low, n.declared)
-	return n.declared == 0 || d > 1000 && d > n.declared/maxRTTChange
+	return n.declared == 0 || (d > 1000 && d > n.declared/maxRTTChange)
 }
 
 func (n *neighbour) cost() uint32 {

@@ -146,7 +146,7 @@ func (w *world) connect(a, b *node, rtt time.Duration) {
 		l = &trueLink{rtt: rtt}
 		w.links[key] = l
 	}
-	if l.up || a.dead || b.dead || w.group != nil && w.group(a.n) != w.group(b.n) {
+	if l.up || a.dead || b.dead || (w.group != nil && w.group(a.n) != w.group(b.n)) {
 		return
 	}
 	l.up = true
@@ -238,7 +238,7 @@ func (w *world) floyd() (cost [][]int64, hops [][]int) {
 			}
 			for j := range n {
 				if c, h := cost[i][k]+launcherCost+cost[k][j], hops[i][k]+hops[k][j]; j != i && j != k &&
-					(c < cost[i][j] || c == cost[i][j] && h < hops[i][j]) {
+					(c < cost[i][j] || (c == cost[i][j] && h < hops[i][j])) {
 					cost[i][j], hops[i][j] = c, h
 				}
 			}
@@ -274,7 +274,7 @@ func (w *world) compareRoutes() (wrong, pairs, long int) {
 				}
 				continue
 			}
-			if (c < infinity) != (route != nil) || route != nil && w.routeCost(a, route) != c {
+			if (c < infinity) != (route != nil) || (route != nil && w.routeCost(a, route) != c) {
 				wrong++
 			}
 		}

@@ -34,7 +34,7 @@ type scheduledEvent struct {
 }
 
 func (e *scheduledEvent) before(o *scheduledEvent) bool {
-	return e.at < o.at || e.at == o.at && e.seq < o.seq
+	return e.at < o.at || (e.at == o.at && e.seq < o.seq)
 }
 
 // New returns a simulation kernel whose virtual clock is at time 0.

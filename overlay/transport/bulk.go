@@ -267,7 +267,7 @@ func readLane(st io.Reader) error {
 // acceptLane sets up the separate data connection (a [lane]) that an incoming stream requests.
 func (c *carrier) acceptLane(ctx context.Context, st *mux.Stream, o *wire.Open) (*lane, error) {
 	dial, ok := c.canOpenLane()
-	if !ok || o.Call && dial == nil {
+	if !ok || (o.Call && dial == nil) {
 		return nil, errNoLane
 	}
 

@@ -128,7 +128,7 @@ func (g *gatherer) readFrame(f *flow, s *stripe, h frame) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	_, twice := g.held[h.offset]
-	delivered := h.offset < g.nextOffset || g.current != nil && h.offset == g.nextOffset
+	delivered := h.offset < g.nextOffset || (g.current != nil && h.offset == g.nextOffset)
 	if err == nil && (twice || delivered) {
 		err = fmt.Errorf("%w: %d bytes at offset %d were sent twice", errFrame, h.length, h.offset)
 	}
@@ -161,7 +161,7 @@ func (g *gatherer) wake() {
 func (g *gatherer) finishAt(end uint64) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.ended && g.end != end || end < g.nextOffset {
+	if (g.ended && g.end != end) || end < g.nextOffset {
 		return fmt.Errorf("%w: inconsistent final offset %d", errFrame, end)
 	}
 	g.end, g.ended = end, true

@@ -80,7 +80,7 @@ func (s *punchSchedule) tryStart(id wire.NodeID, now time.Time, near, bulk bool)
 		return false
 	}
 
-	running := p.inProgress || bulk && p.answering
+	running := p.inProgress || (bulk && p.answering)
 	tooSoon := now.Before(p.next) && !near
 	if running || tooSoon {
 		return false

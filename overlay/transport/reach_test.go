@@ -242,7 +242,7 @@ func TestPaths(t *testing.T) {
 				if got, took := tryNodes(t, a, b, from.name+" to "+to.name); got != want {
 					t.Errorf("%s to %s: path is %v after %v, want %v", from.name, to.name, got, took, want)
 				}
-				if from.noListen && spies[a].listens() > 0 || to.noListen && spies[b].listens() > 0 {
+				if (from.noListen && spies[a].listens() > 0) || (to.noListen && spies[b].listens() > 0) {
 					t.Errorf("%s to %s: a node with NoListen has listened", from.name, to.name)
 				}
 			}

@@ -97,7 +97,7 @@ func (p *stripePolicy) update(c flowSample) int {
 	case p.rate > 0 && rate < minGain*p.rate: // the connections added last did not raise the throughput
 		p.rate, p.resume = 0, c.at.Add(stripeRetry)
 		return 0
-	case !lossy && !blind || full:
+	case (!lossy && !blind) || full:
 		return 0
 	}
 

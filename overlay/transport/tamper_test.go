@@ -142,7 +142,7 @@ func TestTamperingHubIsDetected(t *testing.T) {
 				if !bytes.HasPrefix(sent, got) {
 					t.Errorf("the %d echoed bytes differ from those sent", len(got))
 				}
-				if tt.intact != (err == nil) || tt.intact && len(got) != len(sent) {
+				if tt.intact != (err == nil) || (tt.intact && len(got) != len(sent)) {
 					t.Errorf("%d of %d bytes were echoed, with error %v", len(got), len(sent), err)
 				}
 				if err != nil {

@@ -202,7 +202,7 @@ func TestLocality(t *testing.T) {
 	})
 	for i, want := range map[int]*wire.Locality{1: there, 2: there, 3: nil} {
 		p, ok := n.Find(id(i))
-		if ok != (want != nil) || p.At != want || ok && p.Site != "there" {
+		if ok != (want != nil) || p.At != want || (ok && p.Site != "there") {
 			t.Errorf("Find(%d): found %v, locality %+v", i, ok, p.At)
 		}
 	}

@@ -119,7 +119,7 @@ func (ranks *Ranks) Validate() error {
 	}
 	for i, r := range ranks.Ranks {
 		live := r.State == RankLive || r.State == RankResumed
-		if r.State > RankEnded || live && int(r.Node) >= len(ranks.Nodes) {
+		if r.State > RankEnded || (live && int(r.Node) >= len(ranks.Nodes)) {
 			return invalidf("rank %d has an invalid state or node", i)
 		}
 	}

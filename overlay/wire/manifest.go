@@ -151,7 +151,7 @@ func ComparePaths(a, b string) int {
 // Validate reports the first entry that is out of its limits. Properties of the whole set, such as that
 // all directories are listed, are checked by the reader of the set.
 func (m *Manifest) Validate() error {
-	if len(m.Parts) > MaxParts || len(m.Parts) > 0 && len(m.Files) > 0 {
+	if len(m.Parts) > MaxParts || (len(m.Parts) > 0 && len(m.Files) > 0) {
 		return invalidf("manifest has too many parts (%d), or both parts and files (%d)", len(m.Parts), len(m.Files))
 	}
 	for _, p := range m.Parts {
@@ -175,7 +175,7 @@ func (f *File) validate() error {
 	if !ValidPath(f.Path) {
 		return invalidf("manifest has invalid path %q", f.Path)
 	}
-	if f.Mode&^(ModeDir|ModeLink|0o777) != 0 || f.Mode&ModeDir != 0 && f.Mode&ModeLink != 0 {
+	if f.Mode&^(ModeDir|ModeLink|0o777) != 0 || (f.Mode&ModeDir != 0 && f.Mode&ModeLink != 0) {
 		return invalidf("invalid mode %o of file %q", f.Mode, f.Path)
 	}
 	if len(f.Link) > MaxPath || strings.IndexByte(f.Link, 0) >= 0 {
@@ -184,7 +184,7 @@ func (f *File) validate() error {
 
 	if f.Absent != 0 || f.Mode&(ModeDir|ModeLink) != 0 {
 		hasContent := len(f.Chunks) != 0 || f.Size != 0 || f.Inode != 0
-		if hasContent || f.Absent != 0 && f.Mode != 0 {
+		if hasContent || (f.Absent != 0 && f.Mode != 0) {
 			return invalidf("entry %q has content but is not a regular file", f.Path)
 		}
 	}
@@ -205,7 +205,7 @@ func (f *File) validate() error {
 
 	var sum int64
 	for _, c := range f.Chunks {
-		tooLarge := c.Size > MaxHole || c.Size > MaxChunk && !c.IsHole()
+		tooLarge := c.Size > MaxHole || (c.Size > MaxChunk && !c.IsHole())
 		if c.Size == 0 || tooLarge {
 			return invalidf("chunk size %d is out of range in file %q", c.Size, f.Path)
 		}
@@ -267,7 +267,7 @@ func DecodeTimes(b []byte) (*Times, error) {
 	if err := decodeList(b, t); err != nil {
 		return nil, err
 	}
-	if len(t.Parts) > MaxParts || len(t.Parts) > 0 && len(t.Of) > 0 {
+	if len(t.Parts) > MaxParts || (len(t.Parts) > 0 && len(t.Of) > 0) {
 		return nil, invalidf("list of modification times has too many parts (%d), or both parts and files (%d)", len(t.Parts), len(t.Of))
 	}
 	return t, nil

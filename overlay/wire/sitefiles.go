@@ -37,7 +37,7 @@ type SiteInput struct {
 
 func checkSiteInputs(list []SiteInput) error {
 	for i, in := range list {
-		valid := ValidPath(in.Path) && ValidSitePath(in.Src) || in.Path == "" && in.Src == ""
+		valid := (ValidPath(in.Path) && ValidSitePath(in.Src)) || (in.Path == "" && in.Src == "")
 		if i == MaxSiteInputs || !valid {
 			return invalidf("site input %d (%.64q) has an invalid path or exceeds the number of site inputs", i+1, in.Path)
 		}
@@ -112,7 +112,7 @@ func (*Export) Kind() Kind { return KindExport }
 
 // Validate implements [Message].
 func (e *Export) Validate() error {
-	valid := ValidSitePath(e.Src) || e.Src == "" && e.Secret != Secret{}
+	valid := ValidSitePath(e.Src) || (e.Src == "" && e.Secret != Secret{})
 	if !valid || len(e.Sites) > MaxSiteLinks {
 		return invalidf("export of %.64q to %d sites has an invalid path or too many sites", e.Src, len(e.Sites))
 	}

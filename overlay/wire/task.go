@@ -65,7 +65,7 @@ func (t *Tasks) Validate() error {
 	last, ranges := t.After, 0
 	for i := range t.Batches {
 		b := &t.Batches[i]
-		invalidRecall := b.Recall != (b.Attempt == 0) || b.Recall && !b.Root.IsZero()
+		invalidRecall := b.Recall != (b.Attempt == 0) || (b.Recall && !b.Root.IsZero())
 		if b.Seq <= last || invalidRecall {
 			return invalidf("batch %d (after %d, attempt %d) is out of order or inconsistent", b.Seq, last, b.Attempt)
 		}

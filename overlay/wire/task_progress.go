@@ -72,7 +72,7 @@ type Tail struct {
 
 // Validate reports the first field that is out of its limits.
 func (t *Tail) Validate() error {
-	if int64(len(t.Data)) > min(t.Size, MaxTail) || !t.Running && t.Size != 0 {
+	if int64(len(t.Data)) > min(t.Size, MaxTail) || (!t.Running && t.Size != 0) {
 		return invalidf("end of a task's output is inconsistent: %d of %d bytes", len(t.Data), t.Size)
 	}
 	return nil

@@ -160,7 +160,7 @@ func readFrame(r io.Reader) (f frame, err error) {
 	if err := wire.ReadValue(r, 2*maxData, &f); err != nil {
 		return frame{}, err
 	}
-	if f.Signal > maxSignal || f.Exit != nil && f.Exit.Signal > maxSignal {
+	if f.Signal > maxSignal || (f.Exit != nil && f.Exit.Signal > maxSignal) {
 		return frame{}, fmt.Errorf("%w: unknown signal", wire.ErrInvalid)
 	}
 

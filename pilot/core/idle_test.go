@@ -105,7 +105,7 @@ func TestHubReleasesIdlePilots(t *testing.T) {
 			}
 
 			isOnTime := tt.want <= released && released <= tt.want+delay
-			if !isOnTime || tt.want == never && released != never {
+			if !isOnTime || (tt.want == never && released != never) {
 				t.Errorf("the pilot is released after %v, want %v (0s means never)", released, tt.want)
 			}
 		})

@@ -122,7 +122,7 @@ func (js *jobs) floodManaged(now time.Duration, from wire.NodeID, ad *wire.Adver
 	for _, l := range js.overlay.Links() {
 		peer := l.Peer
 		onTheWay := len(m.Sites) > 1 && !l.Routed && peer.Role == wire.RoleHub
-		listed := peer.Site == js.overlay.Config.Site || !l.Routed && m.Covers(peer.Site)
+		listed := peer.Site == js.overlay.Config.Site || (!l.Routed && m.Covers(peer.Site))
 		hasIt := peer.ID == from || peer.ID == ad.Primary
 		needsIt := listed || onTheWay || peer.ID == m.By
 		if needsIt && !hasIt {

@@ -144,7 +144,7 @@ func (lv *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTi
 func (lv *leaving) needed(now time.Duration) bool {
 	open := lv.jobs.countOpenJobs()
 	spare := !lv.jobs.hosting.billed() || now < lv.jobs.hosting.workedAt+spareTime
-	managed := open.wanting > 0 || open.running > 0 && spare
+	managed := open.wanting > 0 || (open.running > 0 && spare)
 	if managed || slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Needed() }) {
 		return true
 	}
@@ -227,7 +227,7 @@ func (lv *leaving) tick(now time.Duration) {
 			lv.jobs.hosting.giveUp(now, c, wire.ExitDrained)
 		case c.Empty():
 			c.Close(now, wire.ExitDrained, lv.jobs.out.jobEffects())
-		case idle || lv.killAt != 0 && now >= lv.killAt-1:
+		case idle || (lv.killAt != 0 && now >= lv.killAt-1):
 			c.Drain(now, lv.reason, lv.grace, lv.jobs.out.jobEffects())
 		}
 		lv.jobs.hosting.absorb(now)

@@ -170,7 +170,7 @@ func (js *jobs) managerConnected(now time.Duration, p wire.Peer, routed bool) {
 		}
 		delete(o.dead, p.ID)
 
-		precedes := p.Site == o.Mandate.Site || !routed && slices.Contains(o.Gang.Leaders, p.ID)
+		precedes := p.Site == o.Mandate.Site || (!routed && slices.Contains(o.Gang.Leaders, p.ID))
 		if pilotToHub && precedes {
 			o.leaderSeenAt = now
 			js.resign(o.Mandate.Job)

@@ -64,7 +64,7 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 		}
 
 		s := ss.interest(ad.Job)
-		again := ad.Seq > s.tried || s.retryAt != 0 && now >= s.retryAt
+		again := ad.Seq > s.tried || (s.retryAt != 0 && now >= s.retryAt)
 		if s.claim != 0 || now < s.refusedUntil || !again {
 			continue
 		}

@@ -276,7 +276,7 @@ func (ss *slots) tickTables(now time.Duration) {
 	if ss.overlay.Config.Role == wire.RoleHub || hasSlots || t.own != nil {
 		sum := ss.summarize(now)
 		due := !sameSlots(t.own, sum) || now >= t.sentAt+flood.TableInterval
-		if due || ss.hasMoved(now) && t.moves.Take(now, moveRate, moveBurst) {
+		if due || (ss.hasMoved(now) && t.moves.Take(now, moveRate, moveBurst)) {
 			sum.Seq = 1
 			if old := t.known.Get(ss.overlay.Config.ID); old != nil {
 				sum.Seq = old.Seq + 1

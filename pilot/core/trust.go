@@ -39,8 +39,8 @@ func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
 		return false
 	}
 	ad := n.overlay.Board.Advert(id)
-	hubCaches := c.Tasks.IsSweep() || ad != nil && ad.Beat > 0
-	return c.Handovers.MayRead(with) || hubCaches && with == js.mandates.resultsHub()
+	hubCaches := c.Tasks.IsSweep() || (ad != nil && ad.Beat > 0)
+	return c.Handovers.MayRead(with) || (hubCaches && with == js.mandates.resultsHub())
 }
 
 // LauncherOf returns the launcher of a job that has work or results on this node, or else zero.

@@ -99,7 +99,7 @@ func supervise(path string, argv []string, attr *syscall.ProcAttr) (status unix.
 
 	for {
 		pid, err := unix.Wait4(-1, &status, 0, nil)
-		if pid == child || err != nil && !errors.Is(err, unix.EINTR) {
+		if pid == child || (err != nil && !errors.Is(err, unix.EINTR)) {
 			return status, err
 		}
 	}

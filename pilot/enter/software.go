@@ -41,7 +41,7 @@ func (s Spec) Shows(b mountns.Bind) bool {
 
 	// A path in a system directory leads through the same links as on the host.
 	unresolved := mountns.Bind{Path: b.Path, Real: b.Path, ReadOnly: true}
-	isSystem := b.CoveredBy(s.System) || b.Path != b.Real && unresolved.CoveredBy(s.System)
+	isSystem := b.CoveredBy(s.System) || (b.Path != b.Real && unresolved.CoveredBy(s.System))
 	return isSystem && !s.Hides(b.Path)
 }
 
@@ -78,7 +78,7 @@ type Software struct {
 func (s Software) refuses(path string) bool {
 	isActive := slices.ContainsFunc(s.Active, func(prefix string) bool { return isBelow(filepath.Clean(path), prefix) })
 	leaves := func(dir string) bool { return disk.HasLinkIn(path, dir) && !isBelow(realPath(path), dir) }
-	return s.IsUntrusted(path) || !isActive && slices.ContainsFunc(s.Writable, leaves)
+	return s.IsUntrusted(path) || (!isActive && slices.ContainsFunc(s.Writable, leaves))
 }
 
 // AddPathEntry adds the installation of one directory of the variable PATH.

@@ -85,7 +85,7 @@ func (s *inputSize) cost() int64 { return s.bytes + s.entries*fileCost }
 // isExpensive reports whether it is worth avoiding copies for the given number of workers.
 func (s *inputSize) isExpensive(workers int) bool {
 	cost := s.cost()
-	return cost >= hugeCopy || cost >= expensiveCopy && int64(workers-1)*cost >= expensiveSum
+	return cost >= hugeCopy || (cost >= expensiveCopy && int64(workers-1)*cost >= expensiveSum)
 }
 
 // maxNamedInputs limits the inputs in the hint of [inputSize.readOnlyHint].

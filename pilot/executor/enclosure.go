@@ -72,7 +72,7 @@ func newEnclosure(ctx context.Context, t *attempt, plan isolation.Plan) (enclosu
 		return enclosure{}, err
 	}
 	hasWholeHost := program.Script != nil && program.Script.Exclusive
-	hasGPUs := program.GPUs > 0 || hasWholeHost && len(x.GPUs) > 0
+	hasGPUs := program.GPUs > 0 || (hasWholeHost && len(x.GPUs) > 0)
 	e.entry.System = systemMounts(plan, hasGPUs)
 	e.entry.Hidden = x.secrets(login)
 	e.entry.HideHome(x.home())
@@ -243,7 +243,7 @@ func (e *enclosure) software() enter.Software {
 // must not decide what a sandbox contains.
 func (c *Config) isJobFile(path string) bool {
 	dir := realPath(filepath.Dir(path))
-	return isBelow(dir, realPath(c.Dir.Path)) || c.Packages.Dir != "" && isBelow(dir, realPath(c.Packages.Dir))
+	return isBelow(dir, realPath(c.Dir.Path)) || (c.Packages.Dir != "" && isBelow(dir, realPath(c.Packages.Dir)))
 }
 
 // canRun is like [enclosure.mayInspect] for a program. If the program is a link in the host's software, such as pipx

@@ -74,7 +74,7 @@ func (e *entrypoint) chooseDir(w workerSettings, l *launch, isDefault bool) {
 
 	switch {
 	case e.Dir == "":
-	case isDefault || isBound && getsArguments:
+	case isDefault || (isBound && getsArguments):
 		l.entry.Dir = e.Dir
 		l.spec.Env = mergeEnv(l.spec.Env, []string{"PWD=" + e.Dir})
 	case slices.ContainsFunc(e.Words, inDir):

@@ -94,7 +94,7 @@ func privateFilesIn(dir string, depth int) (paths []string) {
 		case err != nil: // the file was removed
 		case info.IsDir() && info.Mode()&0o005 == 0o005:
 			paths = append(paths, privateFilesIn(path, depth+1)...)
-		case !info.Mode().IsRegular() || info.Mode()&0o004 == 0 && isReadable(path):
+		case !info.Mode().IsRegular() || (info.Mode()&0o004 == 0 && isReadable(path)):
 			paths = append(paths, path)
 		}
 	}

@@ -182,7 +182,7 @@ func prependLine(l *launch, dir, name, known, line string) error {
 	} else {
 		data, _ := disk.ReadSmallFile("/", "etc/"+name) // an unreadable file counts as empty
 		text = string(data)
-		if text == "" || strings.Contains(text, known) && name != "hosts" {
+		if text == "" || (strings.Contains(text, known) && name != "hosts") {
 			return nil
 		}
 	}

@@ -406,7 +406,7 @@ func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 
 	err = link()
 	_, atFirstSite := o.firstSite()
-	if err == nil || errors.Is(err, os.ErrExist) && atFirstSite { // the hosts of a site may share their scratch
+	if err == nil || (errors.Is(err, os.ErrExist) && atFirstSite) { // the hosts of a site may share their scratch
 		return nil
 	}
 	return fmt.Errorf("%w, and %w", noNamespace, err)

@@ -89,7 +89,7 @@ func (p *packagesTest) worker(slot int) ([]layer, error) {
 // checkRemoved fails the test if any file of an installation remains.
 func (p *packagesTest) checkRemoved() {
 	p.Helper()
-	if left, err := os.ReadDir(p.x.installs.store.Dir); err != nil && !errors.Is(err, fs.ErrNotExist) || len(left) > 0 {
+	if left, err := os.ReadDir(p.x.installs.store.Dir); (err != nil && !errors.Is(err, fs.ErrNotExist)) || len(left) > 0 {
 		p.Errorf("files remain in the store: %v, %v", left, err)
 	}
 }

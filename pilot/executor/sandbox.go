@@ -110,7 +110,7 @@ func (e *enclosure) forSandbox(login []string) []string {
 			return false
 		}
 		isHarmless := strings.HasPrefix(name, "LC_") || strings.HasPrefix(name, "OMP_") || strings.HasSuffix(name, "_NUM_THREADS")
-		isNeeded := slices.Contains(software, name) || hasNetwork && slices.Contains(networkVariables, strings.ToUpper(name))
+		isNeeded := slices.Contains(software, name) || (hasNetwork && slices.Contains(networkVariables, strings.ToUpper(name)))
 		return !isHarmless && !isNeeded && !slices.Contains(e.x.Environment.fromSetup, kv)
 	})
 	if !e.plan.Mounts.Software {

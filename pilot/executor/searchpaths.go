@@ -188,7 +188,7 @@ func userDirs(w workerSettings, l *launch, name string) (dirs []string) {
 	}
 	hasUserFiles := l.x.Environment.fromTerminal && !l.plan.Root.IsImage()
 	for _, entry := range w.program.SearchPaths {
-		if entry.Variable != name || entry.Local && !hasUserFiles {
+		if entry.Variable != name || (entry.Local && !hasUserFiles) {
 			continue
 		}
 		dirs = append(dirs, strings.ReplaceAll(entry.Dir, wire.DirMark, root))

@@ -59,7 +59,7 @@ func explainHeap(_ context.Context, w *workerSettings, l *launch) (func(), error
 	w.reviews = append(w.reviews, func(_ wire.Exit, stderr *taskStream) []string {
 		isFull := stderr != nil && filledJavaHeap(stderr)
 		runsJava := isJar || needsJava(p)
-		if isFull || isFromHost && runsJava {
+		if isFull || (isFromHost && runsJava) {
 			return []string{hint.Add(text, advice)}
 		}
 		return nil

@@ -184,7 +184,7 @@ func (in *siteInput) isHere() (bool, error) {
 // trustsOwners reports whether the files on this host belong to the user, to root, or to the owners of the originals.
 // A user ID has no meaning at another site.
 func (in *siteInput) trustsOwners(ours, original wire.Stamp) bool {
-	return ours.Owners.IsZero() || in.Site == in.x.Site && ours.Owners == original.Owners
+	return ours.Owners.IsZero() || (in.Site == in.x.Site && ours.Owners == original.Owners)
 }
 
 // fetch copies the input from the hub, and returns the path of the copy.

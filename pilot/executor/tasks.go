@@ -165,7 +165,7 @@ func (ts *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 		ts.workers[worker] = worked || len(ts.waiting) > 0
 		overQuota := ts.quota >= 0 && len(ts.workers) > ts.quota
 		hadTurn := worked || len(ts.waiting) == 0
-		if overQuota && hadTurn || slices.Contains(ts.surplus, worker) {
+		if (overQuota && hadTurn) || slices.Contains(ts.surplus, worker) {
 			delete(ts.workers, worker)
 			ts.mu.Unlock()
 			return task{}, errOverQuota

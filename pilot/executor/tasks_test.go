@@ -163,7 +163,7 @@ func (s *sweepTest) awaitEnds(n int) (ends []wire.TaskEnd, places map[uint32]str
 	for seq := uint64(0); len(ends) < n; {
 		select {
 		case b := <-s.bundles:
-			if err := b.Validate(); err != nil || seq != 0 && b.Seq != seq+1 {
+			if err := b.Validate(); err != nil || (seq != 0 && b.Seq != seq+1) {
 				s.Errorf("bundle %d after %d: %v", b.Seq, seq, err)
 			}
 			seq = b.Seq

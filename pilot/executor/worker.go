@@ -39,7 +39,7 @@ func (a *attempt) runWorker(ctx context.Context, w workerSettings, l *launch) (w
 	l.runExitHooks(&o)
 	o.Warnings = append(o.Warnings, l.hostPaths.warnings(o.Exit.OK() && a.start.Key.Rank == 0)...)
 
-	save := o.Exit.Reason == wire.ExitDrained || o.Exit.Reason == wire.ExitKilled && a.killer.mustSave()
+	save := o.Exit.Reason == wire.ExitDrained || (o.Exit.Reason == wire.ExitKilled && a.killer.mustSave())
 	o.FullWalltime = save && a.x.MaxRunTime > 0 && o.ran >= a.x.MaxRunTime/5*4
 	l.follower.End(save, o.Exit)
 	if !save {

@@ -95,7 +95,7 @@ func stay(ctx context.Context, events func(Event), runPilot func(func(Event)) er
 			}
 		case failure == nil:
 			return wire.Reason{}, fmt.Errorf("the pilot process ended unexpectedly: %w", cmp.Or(err, io.ErrUnexpectedEOF))
-		case lost.IsZero() || failure.Kind != Unreachable && failure.Kind != Closed:
+		case lost.IsZero() || (failure.Kind != Unreachable && failure.Kind != Closed):
 			return wire.Reason{}, failure
 		case failure.Kind == Closed && now.Sub(open) >= closedAfter, now.Sub(lost) >= GiveUpAfter:
 			return wire.Reason{}, failure

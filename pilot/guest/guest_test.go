@@ -46,7 +46,7 @@ func TestStay(t *testing.T) {
 				if reason.Code != c.reason || (c.reason == "") != (failure != nil && failure.Kind == c.failure) {
 					t.Errorf("got %v and %#v, want %q or a failure of kind %d", reason, err, c.reason, c.failure)
 				}
-				if took := time.Since(began); took < c.after || took > c.after+rejoinBackoff.Max || c.after == 0 && n != len(c.pilots) {
+				if took := time.Since(began); took < c.after || took > c.after+rejoinBackoff.Max || (c.after == 0 && n != len(c.pilots)) {
 					t.Errorf("ended after %v and %d pilots, want %v", took, n, c.after)
 				}
 			})

@@ -223,7 +223,7 @@ func (e *export) examine(ctx context.Context, m *wire.SiteFileWanted) (state wir
 	}
 
 	// A directory may get new entries during the run. Outside the scope, only its time shows that it is the listed one.
-	isListed := now.Matches(m.Listed) || isBelow && now.IsDir && m.Listed.IsDir
+	isListed := now.Matches(m.Listed) || (isBelow && now.IsDir && m.Listed.IsDir)
 	isOwn := e.Src == ""
 	switch {
 	case errors.Is(err, stamp.ErrEscapes):

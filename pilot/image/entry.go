@@ -69,7 +69,7 @@ func (u unpacked) locate(command []string) []string {
 			option, name = key+"=", value
 		}
 		hasSlash := strings.Contains(name, "/")
-		if path.IsAbs(name) || i == 0 && !hasSlash {
+		if path.IsAbs(name) || (i == 0 && !hasSlash) {
 			continue
 		}
 

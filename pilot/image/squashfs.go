@@ -324,7 +324,7 @@ func (s *squashFS) create(t *tree, name string, ref uint64, n *inode) error {
 	e := entry{name: name, mode: n.mode, time: n.time}
 	first, seen := s.names[ref]
 	switch {
-	case len(name) > maxPath || n.kind == symlinkInode && n.size > maxPath:
+	case len(name) > maxPath || (n.kind == symlinkInode && n.size > maxPath):
 		return errLongPath
 	case seen && n.kind == dirInode:
 		return corruptf("the directory also has the path %.200q", first)

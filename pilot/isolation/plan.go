@@ -349,7 +349,7 @@ func (d *decision) chooseNetwork() error {
 	case plan.Root.HasKernel(), job.Sweep && !isShared: // a virtual machine gets its ports through its agent
 		n.Kind = NoNetwork
 	default:
-		*n = Network{Kind: PrivateNetwork, Namespaces: true, Closed: true, Required: isShared || job.Channel && avoidsHost}
+		*n = Network{Kind: PrivateNetwork, Namespaces: true, Closed: true, Required: isShared || (job.Channel && avoidsHost)}
 	}
 	return nil
 }
@@ -361,7 +361,7 @@ func (d *decision) filterSockets() {
 	needsPorts := len(job.SharedPorts) > 0 && !plan.Root.HasKernel()
 
 	switch {
-	case job.Network != "" || needsPorts && !d.host.PortRules:
+	case job.Network != "" || (needsPorts && !d.host.PortRules):
 		plan.Sandbox.Gaps |= wire.GapNetwork
 	case needsPorts:
 		plan.Network = Network{Kind: NoNetwork, Ports: job.SharedPorts}

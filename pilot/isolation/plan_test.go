@@ -100,7 +100,7 @@ func violation(in input, p Plan) string {
 	sandboxed := p.Sandbox.Level != ""
 	isOwners := policy.Owner != User
 	isOfHost := func(b wire.Bind) bool { return !b.InProject() }
-	usesHostNetwork := p.Network.Kind == HostNetwork || p.Network.Kind == JobNetwork && !p.Network.Closed
+	usesHostNetwork := p.Network.Kind == HostNetwork || (p.Network.Kind == JobNetwork && !p.Network.Closed)
 
 	for _, promise := range []struct {
 		applies, holds bool
@@ -113,7 +113,7 @@ func violation(in input, p Plan) string {
 		{p.Driver == Native && p.Root.IsOwn(), in.Host.Namespaces, "a new root needs namespaces"},
 		{p.Root.IsIsolated(), len(p.Mounts.Binds) == len(job.Binds)+len(job.ScriptBinds), "no bind is dropped"},
 		{sandboxed, len(job.ScriptBinds) == 0 && (job.Sandbox || !job.InPlace), "a job's files choose no path of the host"},
-		{sandboxed && !job.AllowShell || isOwners, p.NoShell != nil, "a shell needs consent"},
+		{(sandboxed && !job.AllowShell) || isOwners, p.NoShell != nil, "a shell needs consent"},
 		{!isOwners && (!sandboxed || job.AllowShell), p.NoShell == nil, "the user's own shell works"},
 		{sandboxed && !job.AllowNetwork && usesHostNetwork, p.Sandbox.Gaps&wire.GapNetwork != 0, "an open network is reported"},
 		{sandboxed && !job.AllowNetwork && usesHostNetwork, !in.Host.Namespaces, "namespaces close the network"},

@@ -95,7 +95,7 @@ func exchange(server netip.AddrPort, message []byte) ([]byte, error) {
 // and nil for any other query.
 func (j *job) lookup(q question) []byte {
 	name, domain, _ := strings.Cut(q.name, ".")
-	if rank, isWorker := roster.RankNamed(name); isWorker && rank < j.size || name == pilotName {
+	if rank, isWorker := roster.RankNamed(name); (isWorker && rank < j.size) || name == pilotName {
 		switch {
 		case domain != "" && (slices.Contains(j.search, domain) || slices.Contains(j.search, domain+".")):
 			return q.reply(noName, nil) // the resolver then tries the bare name, which works at all sites

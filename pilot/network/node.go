@@ -186,7 +186,7 @@ func (j *job) watch() {
 // isCurrentAttempt reports whether attempt a is still valid, that is, neither lost nor replaced by a newer one.
 func isCurrentAttempt(t *roster.Table, a wire.Attempt) bool {
 	m := t.Member(int(a.Rank))
-	return m.Attempt < a.Attempt || m.Attempt == a.Attempt && m.State != roster.Lost
+	return m.Attempt < a.Attempt || (m.Attempt == a.Attempt && m.State != roster.Lost)
 }
 
 func (j *job) worker(rank int) *Worker {

@@ -307,7 +307,7 @@ func TestGuardStopped(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), tt.give)
 			defer cancel()
 			err = tt.start(ctx)
-			if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
+			if (tt.want == "" && err != nil) || (tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want))) {
 				t.Errorf("start = %.300v, want %q", err, tt.want)
 			}
 			if alive(stopped) {

@@ -49,7 +49,7 @@ func TestMemoryGroup(t *testing.T) {
 			p := start(t, sup, s)
 			out, serr := drain(p)
 			e := exit(t, p)
-			if most := s.Memory + s.Memory/2; e.OverMemory != tt.over || tt.over && e.Memory < s.Memory || e.Memory > most || !tt.over && !e.Success() {
+			if most := s.Memory + s.Memory/2; e.OverMemory != tt.over || (tt.over && e.Memory < s.Memory) || e.Memory > most || (!tt.over && !e.Success()) {
 				t.Errorf("%v, over %v with %d MiB of %d; it printed %q, %q", e, e.OverMemory, e.Memory/mib, tt.limit, out, serr)
 			}
 			if tt.name == "enough" && e.Memory < 100*mib {

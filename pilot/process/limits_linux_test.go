@@ -63,7 +63,7 @@ func TestCrashed(t *testing.T) {
 		"cannot allocate memory":          "",
 		"panic: out of memory in my head": "",
 	} {
-		if why, ok := process.Crashed(output); ok != (want != "") || ok && !strings.Contains(why.Error(), want) {
+		if why, ok := process.Crashed(output); ok != (want != "") || (ok && !strings.Contains(why.Error(), want)) {
 			t.Errorf("%q: %v, %v", output, why, ok)
 		}
 	}

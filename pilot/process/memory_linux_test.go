@@ -84,7 +84,7 @@ func TestMemory(t *testing.T) {
 			p := start(t, sup, s)
 			out, serr := drain(p)
 			e := exit(t, p)
-			if e.OverMemory != tt.over || e.OverMemory != (e.Memory > s.Memory) || !tt.over && !e.Success() {
+			if e.OverMemory != tt.over || e.OverMemory != (e.Memory > s.Memory) || (!tt.over && !e.Success()) {
 				t.Errorf("%v, over %v with %d MiB of %d; it printed %q, %q", e, e.OverMemory, e.Memory/mib, tt.limit, out, serr)
 			}
 		})

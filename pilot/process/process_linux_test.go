@@ -301,7 +301,7 @@ func TestCannotStart(t *testing.T) {
 				}
 			}
 			_, err = sup.Start(t.Context(), tt.spec)
-			if err == nil || tt.is != nil && !errors.Is(err, tt.is) {
+			if err == nil || (tt.is != nil && !errors.Is(err, tt.is)) {
 				t.Errorf("Start(%.60q) = %.300v, want %v", tt.spec.Argv, err, tt.is)
 			}
 			golden.Check(t, "", err)

@@ -48,7 +48,7 @@ func descendantsOf(all []procstat.Process, root func(procstat.Process) bool, sel
 		}
 		seen[p.PID] = true
 		for _, c := range children[p.PID] {
-			if seen[c.PID] || root(c) && self {
+			if seen[c.PID] || (root(c) && self) {
 				continue
 			}
 			queue = append(queue, c)

@@ -96,7 +96,7 @@ func validID(id string) error {
 	}
 
 	invalid := func(r rune) bool {
-		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+		letter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
 		digit := '0' <= r && r <= '9'
 		return !letter && !digit && !strings.ContainsRune("._-", r)
 	}

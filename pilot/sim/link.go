@@ -382,7 +382,7 @@ func (w *world) send(n *node, s core.Send) {
 		msg = w.tamper(o, msg)
 	}
 
-	if w.noise > 0 && w.k.Chance(w.noise) || l.blocked() {
+	if (w.noise > 0 && w.k.Chance(w.noise)) || l.blocked() {
 		w.net.lost++
 		return
 	}

@@ -180,7 +180,7 @@ func (x *gangNight) granted(n *node, e core.WorkerChanged) {
 func (x *gangNight) adopted(n *node, e core.WorkerChanged) {
 	holder := x.byID[e.Peer.ID]
 	for _, a := range slices.Backward(x.attempts) {
-		if a.key != e.Key || a.pilot != holder && (holder.spot.role != wire.RoleHub || a.pilot.spot.site != holder.spot.site) {
+		if a.key != e.Key || (a.pilot != holder && (holder.spot.role != wire.RoleHub || a.pilot.spot.site != holder.spot.site)) {
 			continue
 		}
 		for _, other := range x.views[n] {
@@ -224,7 +224,7 @@ func (x *gangNight) checkHalves() {
 			if replaced[p] && replaced[pair{p.of, p.by}] {
 				x.violate("run %d has two halves, under %s and %s", older.run, x.nameOf(p.by), x.nameOf(p.of))
 			}
-			rivals = rivals || x.acts(p.by, newer) && x.acts(p.of, older)
+			rivals = rivals || (x.acts(p.by, newer) && x.acts(p.of, older))
 		}
 	}
 

@@ -160,7 +160,7 @@ func (s *Scenario) judge(w *world, out *Outcome, jobs []*jobState) {
 			if j.ended {
 				got = string(j.end.Outcome)
 			}
-			if took := j.endedAt - j.submitted; got != e.word || e.within != 0 && took > e.within {
+			if took := j.endedAt - j.submitted; got != e.word || (e.within != 0 && took > e.within) {
 				wrong = fmt.Sprintf("%s after %v", got, took.Round(time.Millisecond))
 			}
 		case "lost":

@@ -109,7 +109,7 @@ func (s *search) toward(x *node, dst wire.NodeID, hubs []wire.NodeID) *link {
 	var best *link
 	var rest []wire.NodeID
 	try := func(route []wire.NodeID) {
-		if len(route) == 0 || best != nil && len(route) > len(rest) {
+		if len(route) == 0 || (best != nil && len(route) > len(rest)) {
 			return
 		}
 		if l := s.neighbour(x, route[0]); l != nil {

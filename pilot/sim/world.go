@@ -221,7 +221,7 @@ func (w *world) build(within time.Duration) {
 
 // boot starts a node on machine s, unless one is running there or the session has ended.
 func (w *world) boot(s *spot) {
-	if w.over || s.node != nil && s.node.alive {
+	if w.over || (s.node != nil && s.node.alive) {
 		return
 	}
 	w.ids++

@@ -42,7 +42,7 @@ func (c *console) awaitTimeout(ctx context.Context, timeout time.Duration) (wait
 	const parts = 5
 	for i := 1; backoff.Sleep(ctx, timeout/parts); i++ {
 		wasActive := c.active.Swap(false)
-		if i >= parts && !wasActive || i == 3*parts {
+		if (i >= parts && !wasActive) || i == 3*parts {
 			return timeout * time.Duration(i) / parts, true
 		}
 	}

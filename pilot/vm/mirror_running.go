@@ -80,7 +80,7 @@ func (t *tree) sendCheckpoint(ctx context.Context, conn io.ReadWriter, selected 
 		if !unchanged {
 			return false
 		}
-		return marked || backoff.Sleep(ctx, settleTime) && len(processes()) > 0
+		return marked || (backoff.Sleep(ctx, settleTime) && len(processes()) > 0)
 	})
 }
 

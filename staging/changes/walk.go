@@ -163,7 +163,7 @@ func (w Walker) open(e *Entry) {
 	if e.Err == nil {
 		e.Err = w.list(e)
 	}
-	removed := errors.Is(e.Err, fs.ErrNotExist) || e.Err != nil && e.isReplaced()
+	removed := errors.Is(e.Err, fs.ErrNotExist) || (e.Err != nil && e.isReplaced())
 	if removed {
 		e.Err = nil // the directory was just removed, so treat it as empty
 	}

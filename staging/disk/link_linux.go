@@ -45,5 +45,5 @@ func inheritedOwner(dir int) *unix.Stat_t {
 func hasNoAttributes(path string) bool { return isEmptyList(unix.Llistxattr(path, nil)) }
 
 func isEmptyList(size int, err error) bool {
-	return err == nil && size == 0 || err == unix.ENOTSUP //nolint:errorlint // package unix returns bare numbers
+	return (err == nil && size == 0) || err == unix.ENOTSUP //nolint:errorlint // package unix returns bare numbers
 }

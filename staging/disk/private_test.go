@@ -85,7 +85,7 @@ func TestCheckParent(t *testing.T) {
 			}
 		}
 		err := disk.CheckParent(inner)
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("mode %v below mode %v, group %d: got %v, want an error that names %q", c.mode, c.above, c.group, err, c.want)
 		}
 	}

@@ -201,7 +201,7 @@ func (r *remover) removeEntries(f *os.File, path string, depth int) (removedAny 
 		for _, n := range rest {
 			removedAny = r.remove(int(f.Fd()), n, filepath.Join(path, n), depth+1) || removedAny
 		}
-		if errors.Is(err, io.EOF) || err == nil && len(names) == 0 {
+		if errors.Is(err, io.EOF) || (err == nil && len(names) == 0) {
 			return removedAny
 		}
 		if err != nil {

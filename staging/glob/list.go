@@ -124,7 +124,7 @@ func AlsoIn(dir, pattern string) string {
 func ThroughLink(pattern, link, target string) (extended string, ok bool) {
 	body := strings.TrimLeft(strings.TrimPrefix(pattern, "!"), "/")
 	rest, ok := strings.CutPrefix(body, link)
-	if !ok || rest != "" && rest[0] != '/' {
+	if !ok || (rest != "" && rest[0] != '/') {
 		return pattern, false
 	}
 	return strings.TrimSuffix(pattern, body) + "{" + Literal(link)[1:] + "," + Literal(target) + "}" + rest, true

@@ -325,7 +325,7 @@ func (f *Follower) call(ctx context.Context, m wire.Message, timeout time.Durati
 	defer cancel()
 	watcher.Go(func() {
 		for backoff.Sleep(ctx, time.Second) {
-			if now, offline := f.Launcher(); now != to || offline && !wasOffline {
+			if now, offline := f.Launcher(); now != to || (offline && !wasOffline) {
 				cancel()
 			}
 		}

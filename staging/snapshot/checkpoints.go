@@ -42,7 +42,7 @@ const (
 
 // InCheckpoint returns a function that reports whether a path may be part of a checkpoint.
 func InCheckpoint(globs glob.List) func(name string) bool {
-	return func(name string) bool { return name == MarkerName || globs.Match(name) && !isInternal(name) }
+	return func(name string) bool { return name == MarkerName || (globs.Match(name) && !isInternal(name)) }
 }
 
 // StepOf returns the step number that the program wrote into the file [MarkerName] of checkpoint v, or
@@ -208,7 +208,7 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	next, unfinished, err := c.read(ctx, func(list []*entry) {
 		c.events.drain()
 		for _, e := range list {
-			e.complete = e.info.IsDir() || e.stamp.Changed <= c.marker.Changed && !c.events.writtenAfter(e.Path, MarkerName)
+			e.complete = e.info.IsDir() || (e.stamp.Changed <= c.marker.Changed && !c.events.writtenAfter(e.Path, MarkerName))
 		}
 	})
 	if ctx.Err() != nil {

@@ -59,7 +59,7 @@ func ReadCheckpoint(ctx context.Context, cfg Config) (*Version, error) {
 	lists, belongs := &tree.Lists{Root: root}, InCheckpoint(cfg.Globs)
 	t, err := newScanner(cfg, func(name string) bool {
 		original := lists.Original(name)
-		return belongs(original) || original != name && cfg.Globs.Enters(original)
+		return belongs(original) || (original != name && cfg.Globs.Enters(original))
 	})
 	if err != nil {
 		return nil, err

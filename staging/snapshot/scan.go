@@ -94,7 +94,7 @@ func newScanner(cfg Config, matches func(string) bool) (t *scanner, err error) {
 		}
 		t.events.onOverlayfs = true
 	}
-	t.events.relevant = func(name string, isDir bool) bool { return matches(name) || isDir && cfg.Globs.Enters(name) }
+	t.events.relevant = func(name string, isDir bool) bool { return matches(name) || (isDir && cfg.Globs.Enters(name)) }
 	return t, nil
 }
 
@@ -160,7 +160,7 @@ func (sc *scanner) scan(ctx context.Context, captured map[string]capturedFile) (
 	}
 
 	w.Visit = func(e *changes.Entry) error {
-		wanted := e.Info.Mode().IsRegular() || e.Info.Mode()&fs.ModeSymlink != 0 || e.Info.IsDir() && entered
+		wanted := e.Info.Mode().IsRegular() || e.Info.Mode()&fs.ModeSymlink != 0 || (e.Info.IsDir() && entered)
 		if !wanted || !sc.matches(e.Path) || sc.inputs.Verify(e, sc.clock) {
 			return e.Err
 		}
@@ -319,7 +319,7 @@ func (sc *scanner) findWriters(ctx context.Context, list []*entry) {
 	pids := sc.Processes()
 	written := BeingWritten(sc.Dir, sc.seenAs, pids)
 	for _, e := range list {
-		e.complete = e.file == nil || len(pids) > 0 && !written(e.info)
+		e.complete = e.file == nil || (len(pids) > 0 && !written(e.info))
 	}
 }
 

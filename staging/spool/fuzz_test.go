@@ -31,7 +31,7 @@ func FuzzSink(f *testing.F) {
 		if serr != nil {
 			t.Fatal(serr)
 		}
-		if fi.Size() != int64(shown) || shown > len(data) || err == nil && len(data) < 4 {
+		if fi.Size() != int64(shown) || shown > len(data) || (err == nil && len(data) < 4) {
 			t.Errorf("%d bytes sent, %d shown, %d in the file: %v", len(data), shown, fi.Size(), err)
 		}
 	})

@@ -66,7 +66,7 @@ func (l *Lines) redrawn(p []byte) []byte {
 	// A trailing carriage return overwrites nothing, and may be part of the line ending.
 	text = bytes.TrimRight(text, "\r")
 	cr := bytes.LastIndexByte(text, '\r')
-	if cr >= 0 || len(text) > 0 && bytes.HasSuffix(l.part, []byte("\r")) {
+	if cr >= 0 || (len(text) > 0 && bytes.HasSuffix(l.part, []byte("\r"))) {
 		l.part, l.shown = l.part[:0], 0
 	}
 	return p[cr+1:]

@@ -336,7 +336,7 @@ func (sink *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutp
 			return nil
 		}
 
-		worthAck := off-acked >= ackBytes || due && off > acked
+		worthAck := off-acked >= ackBytes || (due && off > acked)
 		switch {
 		case last || worthAck:
 			if err := wire.WriteFrame(s, &wire.Received{Offset: off}); err != nil {

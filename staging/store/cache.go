@@ -212,7 +212,7 @@ func (c *Cache) list() (within []cached, over []string) {
 	packs := 0
 	for _, s := range all {
 		tooLarge := bytes+s.Size()+s.indexed > c.MaxBytes || indexed+s.indexed > int64(maxIndexed*indexRecord)
-		tooMany := len(within) == maxSegments || isPack(s.Name()) && packs == maxPacks
+		tooMany := len(within) == maxSegments || (isPack(s.Name()) && packs == maxPacks)
 		exceeds := tooLarge || tooMany
 		if c.expired(s) || !s.Mode().IsRegular() || exceeds {
 			over = append(over, s.Name())

@@ -31,7 +31,7 @@ func (s *Store) Verify(ctx context.Context, job wire.JobID) {
 // present. It returns the chunks that the caller must still pass to [Store.Put]. A private file is never
 // shared with other stores or added to a cache.
 func (s *Store) Expect(ctx context.Context, job wire.JobID, f *wire.File, private bool) (missing []wire.Chunk, err error) {
-	if f.Size > SmallFile || private && !f.Grouped() {
+	if f.Size > SmallFile || (private && !f.Grouped()) {
 		return s.expectWhole(ctx, job, f, private)
 	}
 	for _, c := range f.Chunks {
@@ -54,7 +54,7 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 		h.addFile(name, fileSegment)
 	}
 	s.mu.Unlock()
-	if fileSegment != nil || s.Cache != nil && s.takeCachedFile(ctx, h, name, f) {
+	if fileSegment != nil || (s.Cache != nil && s.takeCachedFile(ctx, h, name, f)) {
 		return nil, nil
 	}
 
@@ -109,7 +109,7 @@ func (s *jobState) addFile(name string, seg *segment) {
 func (s *Store) reserveFile(h *jobState, name string, f *wire.File, private bool) (shared *segment, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old := h.files[name]; old == nil || old.damaged && old.missing == 0 {
+	if old := h.files[name]; old == nil || (old.damaged && old.missing == 0) {
 		seg, stored := s.newSegment(), int64(0)
 		seg.chunks, seg.size, seg.cacheable = f.Chunks, f.Size, !private
 		for _, at := range seg.extents() {
@@ -225,7 +225,7 @@ func (s *Store) useFile(f *wire.File) *segment {
 	s.mu.Unlock()
 
 	now := stampOf(seg.path)
-	valid := now == known || now.size == seg.size && seg.intact()
+	valid := now == known || (now.size == seg.size && seg.intact())
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

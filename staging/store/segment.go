@@ -145,7 +145,7 @@ func (at extent) read(buf []byte) (_ []byte, err error) {
 func (at extent) verified(d wire.Digest, buf []byte) ([]byte, error) {
 	buf, err := at.read(buf)
 	missing := errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist)
-	if missing || err == nil && !at.matches(d, buf) {
+	if missing || (err == nil && !at.matches(d, buf)) {
 		err = fmt.Errorf("%s: %w", d, ErrWrongBytes)
 	}
 	return buf, err

@@ -218,7 +218,7 @@ func (s *Store) Hold(job wire.JobID, d wire.Digest) bool {
 	h := s.jobStateOf(job)
 	ok := h.hold(d)
 	s.mu.Unlock()
-	return ok || s.Cache != nil && s.takeCachedBlob(h, d)
+	return ok || (s.Cache != nil && s.takeCachedBlob(h, d))
 }
 
 // Put verifies a chunk or manifest and stores it for a job. It writes the data to all files that
@@ -354,7 +354,7 @@ func (s *Store) readFrom(find func(wire.Digest) (extent, bool), d wire.Digest, b
 	defer s.done(at.segment)
 
 	buf, err := at.verified(d, buf)
-	if errors.Is(err, ErrWrongBytes) || err != nil && at.segment.single {
+	if errors.Is(err, ErrWrongBytes) || (err != nil && at.segment.single) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		at.segment.damaged = true

@@ -214,7 +214,7 @@ func (lk *linker) plan(target place, depth int) ([]part, error) {
 	}
 
 	free, err := disk.Free(lk.w.Root.Name())
-	if size > lk.left || err == nil && size > free/2 {
+	if size > lk.left || (err == nil && size > free/2) {
 		return nil, nil
 	}
 	lk.left -= size

@@ -96,7 +96,7 @@ func (c Conflict) claim(dir *os.Root, base string, create func(base string) erro
 // claimFreeName calls the function create with the names base, base~2, base~3 and so on, until one does
 // not exist yet. It escapes a name that the file system rejects.
 func claimFreeName(dir *os.Root, base string, create func(base string) error) (string, error) {
-	if checkName(base) != nil || mayBeChanged(base) && dropsDots(dir) {
+	if checkName(base) != nil || (mayBeChanged(base) && dropsDots(dir)) {
 		return claimNumbered(escapeName(base), create)
 	}
 
@@ -166,7 +166,7 @@ func escapeBytes(name string) string {
 		r, size := utf8.DecodeRuneInString(name[i:])
 		last := i == len(name)-1
 		control := r < ' '
-		reserved := strings.ContainsRune(`<>:"|?*\%`, r) || last && (r == '.' || r == ' ')
+		reserved := strings.ContainsRune(`<>:"|?*\%`, r) || (last && (r == '.' || r == ' '))
 		escaped := r == utf8.RuneError || control || reserved
 		if size == 1 && escaped {
 			fmt.Fprintf(&b, "%%%02X", name[i])

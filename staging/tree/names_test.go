@@ -40,7 +40,7 @@ func TestRename(t *testing.T) {
 		{"a|b", "a%7Cb"},
 	} {
 		got, err := Rename.claim(nil, tt.base, dir.create)
-		if err != nil || tt.want != "" && got != tt.want {
+		if err != nil || (tt.want != "" && got != tt.want) {
 			t.Errorf("%q is named %q, %v; want %q", tt.base, got, err, tt.want)
 		}
 	}

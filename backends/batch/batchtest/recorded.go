@@ -39,7 +39,7 @@ func Expect(t testing.TB, l *batch.Listing, want map[gat.JobID]gat.JobStatus) {
 	for id, w := range want {
 		got, ok := l.Find(id)
 		w.ID = id
-		if ok != (w.State != gat.Unknown) || ok && got != w {
+		if ok != (w.State != gat.Unknown) || (ok && got != w) {
 			t.Errorf("status of %s = %v (listed: %v), want %v", id, got, ok, w)
 		}
 	}

@@ -95,7 +95,7 @@ func isGeneral(attributes map[string]string) bool {
 	for name, value := range attributes {
 		restricted := value == "True" && (strings.HasPrefix(name, "acl_") || name == "from_route_only")
 		special := strings.HasPrefix(name, "default_chunk.") ||
-			strings.HasPrefix(name, "resources_min.") && name != "resources_min.walltime"
+			(strings.HasPrefix(name, "resources_min.") && name != "resources_min.walltime")
 		hasGPUs := strings.HasSuffix(name, ".ngpus") && value != "0" // the queue's nodes are not known
 		if restricted || special || hasGPUs {
 			return false

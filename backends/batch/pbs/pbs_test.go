@@ -44,7 +44,7 @@ func TestMulti(t *testing.T) {
 			t.Fatal(err)
 		}
 		st := batchtest.Await(t, l, ids[0], func(st gat.JobStatus) bool { return st.State.Final() })
-		if want := map[string]int{"large": 4, "no keys": 117}[name]; st.Exit != want || want == 117 && !strings.Contains(st.Reason, "shared=") {
+		if want := map[string]int{"large": 4, "no keys": 117}[name]; st.Exit != want || (want == 117 && !strings.Contains(st.Reason, "shared=")) {
 			t.Errorf("%s: the job is %v, want exit status %d", name, st, want)
 		}
 		if by := strings.Join(f.Commands(t), "\n"); strings.Contains(by, "pbsdsh") != (files == nil) {

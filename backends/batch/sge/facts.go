@@ -64,7 +64,7 @@ func (f siteFacts) environment(r gat.Resources) (name string, slots int, err err
 
 		fixed, isFixed := batch.Number(e.rule)
 		fits := fixed > 0 && (fixed == cores || r.Cores == 0)
-		oneNode := e.rule == "$pe_slots" || isFixed && fixed == cores
+		oneNode := e.rule == "$pe_slots" || (isFixed && fixed == cores)
 		spreads := isFixed && e.slaves
 		switch {
 		case multi && spreads && fits:

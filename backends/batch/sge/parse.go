@@ -267,7 +267,7 @@ func recordStatus(r map[string]string) (gat.JobStatus, bool) {
 }
 
 func worse(a, b gat.JobStatus) bool {
-	return a.State > b.State || a.State == b.State && a.Exit > b.Exit
+	return a.State > b.State || (a.State == b.State && a.Exit > b.Exit)
 }
 
 var errIncomplete = errors.New("the description of the queues is incomplete")

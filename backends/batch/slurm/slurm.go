@@ -163,7 +163,7 @@ func before(v string, major, minor int) bool {
 	parts := append(strings.Split(v, "."), "", "")
 	a, ok := batch.Number(parts[0])
 	b, _ := batch.Number(parts[1])
-	older := a < major || a == major && b < minor
+	older := a < major || (a == major && b < minor)
 	return ok && older
 }
 

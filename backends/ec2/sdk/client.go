@@ -183,7 +183,7 @@ func (c *Client) refusal(err error, o iaas.Order) iaas.Refusal {
 	}
 	class := gat.ClassOf(c.classify(err))
 
-	namesNewResource := has(err, "LaunchTemplate") || has(err, "InvalidGroup") && o.Firewall != ""
+	namesNewResource := has(err, "LaunchTemplate") || (has(err, "InvalidGroup") && o.Firewall != "")
 	notVisibleYet := class == gat.NotFound && namesNewResource
 	transient := r.Cause == iaas.Unknown && class == gat.Transient
 	if notVisibleYet || transient {

@@ -292,7 +292,7 @@ func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 	}
 
 	at := slices.IndexFunc(cat.Types, func(t iaas.Type) bool {
-		suits := len(q.Types) > 0 || !t.Special && t.GPUs > 0 == q.GPU
+		suits := len(q.Types) > 0 || (!t.Special && t.GPUs > 0 == q.GPU)
 		return cat.Images[t.Arch].ID != "" && suits
 	})
 	if c.at.Endpoint != "" || at < 0 {

@@ -153,7 +153,7 @@ func (tables routeTables) defaultRoute(subnet string) string {
 	var routes []types.Route
 	for _, t := range tables {
 		for _, a := range t.Associations {
-			if aws.ToString(a.SubnetId) == subnet || aws.ToBool(a.Main) && routes == nil {
+			if aws.ToString(a.SubnetId) == subnet || (aws.ToBool(a.Main) && routes == nil) {
 				routes = t.Routes
 			}
 		}

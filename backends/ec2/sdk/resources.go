@@ -75,7 +75,7 @@ func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err e
 		ours = []types.Filter{filter("tag:"+tagRun, f.Run)}
 	}
 	add := func(t iaas.Resource) { // listed resources may be deleted, so recheck the provider's filter
-		inRun := f.Run == "" || t.Run == f.Run && t.Site == f.Site
+		inRun := f.Run == "" || (t.Run == f.Run && t.Site == f.Site)
 		if t.Run != "" && inRun {
 			l.Resources = append(l.Resources, t)
 		}

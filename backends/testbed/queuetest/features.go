@@ -22,7 +22,7 @@ func testEnvironment(s *site) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		got[key] = value
 	}
-	if got["GAT_JOB"] != string(ids[0]) || got["GAT_CORES"] != "2" && !s.Blocks {
+	if got["GAT_JOB"] != string(ids[0]) || (got["GAT_CORES"] != "2" && !s.Blocks) {
 		s.Errorf("job %s with 2 cores has the environment %v", ids[0], got)
 	}
 	left, err := strconv.Atoi(got["GAT_LEFT"])
@@ -263,7 +263,7 @@ func testDescription(s *site) {
 		s.Fatal(err)
 	}
 	s.Logf("%+v", info)
-	if info.Scheduler == "" || info.Version == "" && !s.Blocks {
+	if info.Scheduler == "" || (info.Version == "" && !s.Blocks) {
 		s.Errorf("the scheduler is %q, version %q", info.Scheduler, info.Version)
 	}
 	for name, r := range s.Refused {

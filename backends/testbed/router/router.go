@@ -196,7 +196,7 @@ type inFlight []*packet
 
 func (f inFlight) Len() int { return len(f) }
 func (f inFlight) Less(i, j int) bool {
-	return f[i].at < f[j].at || f[i].at == f[j].at && f[i].seq < f[j].seq
+	return f[i].at < f[j].at || (f[i].at == f[j].at && f[i].seq < f[j].seq)
 }
 func (f inFlight) Swap(i, j int) { f[i], f[j] = f[j], f[i] }
 func (f *inFlight) Push(p any)   { *f = append(*f, p.(*packet)) }

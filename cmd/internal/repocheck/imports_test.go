@@ -103,7 +103,7 @@ func TestScriptsRemove(t *testing.T) {
 	root := repository
 	recursive := regexp.MustCompile(`\brm -[a-zA-Z]*[rR]`)
 	err := fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil || path.Ext(name) != ".sh" && path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") ||
+		if err != nil || (path.Ext(name) != ".sh" && path.Ext(name) != ".go") || strings.HasSuffix(name, "_test.go") ||
 			strings.HasPrefix(name, "backends/testbed/") || name == "gat/remove.sh" {
 			return err
 		}
@@ -304,16 +304,16 @@ func inspectPure(pkg string, f *ast.File, imported map[string]string, report fun
 // for which own is true, is relative to the module's root.
 func (r rule) forbids(name string, own bool) bool {
 	if own {
-		return matches(name, r.never) || r.only != "" && !matches(name, anywhere) && !matches(name, r.only)
+		return matches(name, r.never) || (r.only != "" && !matches(name, anywhere) && !matches(name, r.only))
 	}
 	first, _, _ := strings.Cut(name, "/")
-	return matches(name, r.never) || r.never == "." && strings.Contains(first, ".")
+	return matches(name, r.never) || (r.never == "." && strings.Contains(first, "."))
 }
 
 // matches reports whether a package is in a list of a [rule].
 func matches(pkg, list string) bool {
 	return slices.ContainsFunc(strings.Fields(list), func(pattern string) bool {
 		dir, tree := strings.CutSuffix(pattern, "/...")
-		return pkg == dir || tree && (dir == "." || strings.HasPrefix(pkg, dir+"/"))
+		return pkg == dir || (tree && (dir == "." || strings.HasPrefix(pkg, dir+"/")))
 	})
 }

@@ -112,11 +112,11 @@ func matchesMessage(fn *ast.FuncDecl) bool {
 			}
 		case *ast.BinaryExpr:
 			if n.Op == token.EQL || n.Op == token.NEQ {
-				found = found || vars.isMessage(n.X) && isText(n.Y)
+				found = found || (vars.isMessage(n.X) && isText(n.Y))
 			}
 		case *ast.SwitchStmt:
 			for _, clause := range n.Body.List {
-				found = found || vars.isMessage(n.Tag) && slices.ContainsFunc(clause.(*ast.CaseClause).List, isText)
+				found = found || (vars.isMessage(n.Tag) && slices.ContainsFunc(clause.(*ast.CaseClause).List, isText))
 			}
 		}
 		return !found

@@ -16,7 +16,7 @@ func captured(board []byte, colour byte) bool {
 			return false
 		}
 		seen |= 1 << at
-		return board[at] == '.' || board[at] == colour && (free(at-1, seen) || free(at+1, seen) || free(at-4, seen) || free(at+4, seen))
+		return board[at] == '.' || (board[at] == colour && (free(at-1, seen) || free(at+1, seen) || free(at-4, seen) || free(at+4, seen)))
 	}
 	for at, c := range board {
 		if c == colour && !free(at, 0) {

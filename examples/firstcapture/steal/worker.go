@@ -304,7 +304,7 @@ func (w *Worker) holds(now time.Duration) []Range {
 // members and each has reported since the last audit.
 func (w *Worker) audit(now time.Duration) {
 	others := len(w.near.victims) + len(w.far.victims)
-	if w.newestCaller > w.newestMember || len(w.held) < others || others == 0 && len(w.queue) > 0 {
+	if w.newestCaller > w.newestMember || len(w.held) < others || (others == 0 && len(w.queue) > 0) {
 		return
 	}
 	held := append(w.holds(now), Range{w.tasks, w.tasks})

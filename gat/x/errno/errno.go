@@ -17,7 +17,7 @@ func Is(err error, targets ...syscall.Errno) bool { return is(runtime.GOOS, err,
 func is(goos string, err error, targets []syscall.Errno) bool {
 	matches := func(target syscall.Errno) bool { return errors.Is(err, target) }
 	return slices.ContainsFunc(targets, func(target syscall.Errno) bool {
-		return matches(target) || goos == "windows" && slices.ContainsFunc(onWindows(target), matches)
+		return matches(target) || (goos == "windows" && slices.ContainsFunc(onWindows(target), matches))
 	})
 }
 

@@ -142,7 +142,7 @@ func (n *neighbour) learn() error {
 	for _, top := range entries {
 		// Ignore errors, because files disappear all the time.
 		filepath.WalkDir(top, func(path string, e fs.DirEntry, err error) error {
-			if err != nil || path == top && !e.IsDir() {
+			if err != nil || (path == top && !e.IsDir()) {
 				return nil
 			}
 			name, _ := filepath.Rel(top, path)

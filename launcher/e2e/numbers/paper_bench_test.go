@@ -92,7 +92,7 @@ func reportPaper(b *testing.B, x *paper.Experiment, f *paper.Figures) {
 	b.ReportMetric(100*f.Efficiency, "%-efficiency")
 	b.ReportMetric(100*x.Goal, "%-reach")
 	b.ReportMetric(0, "ns/op")
-	if _, _, again, _ := f.Recovery(); f.Lost+f.Duplicated > 0 || x.KillAt > 0 && (f.Killed != 11 || again != x.Workers) {
+	if _, _, again, _ := f.Recovery(); f.Lost+f.Duplicated > 0 || (x.KillAt > 0 && (f.Killed != 11 || again != x.Workers)) {
 		b.Error("results were lost or counted twice, or the run did not lose 11 nodes and replace them")
 	}
 }

@@ -89,7 +89,7 @@ func TestSweepWithKilledHost(t *testing.T) {
 	e2e.Eventually(t, "every link has traffic, and a round-trip time unless it is relayed", waitTimeout, func() bool {
 		var network view.Network
 		u.get(r.server+"api/runs/"+r.name+"/network", &network)
-		return !slices.ContainsFunc(network.Links, func(l view.Link) bool { return l.AToB == 0 || l.RTT == 0 && l.Kind != "relayed" })
+		return !slices.ContainsFunc(network.Links, func(l view.Link) bool { return l.AToB == 0 || (l.RTT == 0 && l.Kind != "relayed") })
 	})
 
 	if err := das.Kill(das.Nodes[0]); err != nil {

@@ -45,7 +45,7 @@ type point struct {
 func (p *point) atHub() bool      { return len(p.hubs) > 0 }
 func (p *point) atLauncher() bool { return p.copied }
 func (p *point) safe() bool       { return p.atHub() || p.atLauncher() }
-func (p *point) durable() bool    { return p.atHub() || p.atLauncher() && !p.volatile }
+func (p *point) durable() bool    { return p.atHub() || (p.atLauncher() && !p.volatile) }
 func (p *point) exists() bool     { return p.safe() || !p.origin.ID.IsZero() }
 
 // isAt reports whether a hub stores the checkpoint.
@@ -125,7 +125,7 @@ func (c *catalog) add(rank uint32, p *point) {
 	// Sort, because a hub may report an older checkpoint late.
 	slices.SortStableFunc(u.points, func(a, b *point) int { return cmp.Compare(a.order, b.order) })
 	c.added++
-	u.inGang = u.inGang || c.ranks > 1 && p.step != wire.NoStep
+	u.inGang = u.inGang || (c.ranks > 1 && p.step != wire.NoStep)
 	if !p.atStop {
 		u.bound = max(u.bound-1, 0)
 	}

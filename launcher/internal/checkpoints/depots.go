@@ -256,7 +256,7 @@ func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 		}
 		done()
 
-		if more || err != nil && !backoff.Sleep(ctx, pollInterval) {
+		if more || (err != nil && !backoff.Sleep(ctx, pollInterval)) {
 			continue
 		}
 		select {
@@ -390,7 +390,7 @@ func (tr *Tracker) awaitsSilentDepot(rank uint32) bool {
 	site := tr.runners[rank].site // if it is unknown, a sweep's dispatcher withholds the tasks of silent sites
 	for _, d := range tr.depots {
 		silent := !d.down && !d.awaited.IsZero() && time.Since(d.awaited) > listTimeout
-		if silent && (d.hub.Site == site || site == "" && tr.Ranks > 0) {
+		if silent && (d.hub.Site == site || (site == "" && tr.Ranks > 0)) {
 			return true
 		}
 	}
@@ -413,7 +413,7 @@ func (tr *Tracker) warnOfLostDepots(rank uint32) {
 // mayHaveUsedDepots reports whether a hub has received a checkpoint, or may have received one that it has not reported.
 func (tr *Tracker) mayHaveUsedDepots() bool {
 	for _, d := range tr.depots {
-		if d.after > 0 || d.mayHaveLost || !d.down && d.isOutdated() {
+		if d.after > 0 || d.mayHaveLost || (!d.down && d.isOutdated()) {
 			return true
 		}
 	}

@@ -331,7 +331,7 @@ func (tr *Tracker) shouldAwaitNewer(u *unit) bool {
 		return false
 	}
 
-	coming := func(p *point) bool { return p.safe() || p.exists() && p.failures == 0 }
+	coming := func(p *point) bool { return p.safe() || (p.exists() && p.failures == 0) }
 	best, own := tr.best((*point).safe)(u), u.newest((*point).exists)
 	if best != tr.best(coming)(u) && (waited < saveTimeout || tr.copying > 0) {
 		return true
@@ -339,7 +339,7 @@ func (tr *Tracker) shouldAwaitNewer(u *unit) bool {
 	if !u.inGang || own == nil || own == best {
 		return false
 	}
-	return tr.saving > 0 || own.atStop && time.Since(own.announced) < saveTimeout
+	return tr.saving > 0 || (own.atStop && time.Since(own.announced) < saveTimeout)
 }
 
 // choose picks the checkpoint that a rank or task starts from at a site, and reports the choice to the

@@ -221,7 +221,7 @@ func (l *login) List(ctx context.Context, f iaas.Filter) (iaas.Listing, error) {
 
 	listing := iaas.Listing{Now: time.Now().Add(l.behavior.ClockAhead), Account: l.account}
 	for _, r := range l.resources {
-		selected := f.Run == "" || r.Run == f.Run && r.Site == f.Site
+		selected := f.Run == "" || (r.Run == f.Run && r.Site == f.Site)
 		visible := f.All && r.State != iaas.Gone
 		if r.Kind == iaas.KindInstance {
 			visible = !l.behavior.Unlisted

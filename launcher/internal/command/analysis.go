@@ -197,7 +197,7 @@ func (a *analysis) takesData(call *Call, i int) bool {
 	}
 
 	file := call.File(word)
-	if file == "" || a.mayRead != nil && !a.mayRead(file) {
+	if file == "" || (a.mayRead != nil && !a.mayRead(file)) {
 		return false
 	}
 	head, _ := readHead(file) // an unreadable file has no content
@@ -246,7 +246,7 @@ func (a *analysis) followShell(s *scope, call *Call, words []string) bool {
 		}
 		isOption := strings.HasPrefix(word, "-") || strings.HasPrefix(word, "+")
 		isValue := i > 0 && takesValue.MatchString(words[i])
-		if word == "" || !isOption && !isValue {
+		if word == "" || (!isOption && !isValue) {
 			return a.runScript(s, a.scriptPath(call, word))
 		}
 	}

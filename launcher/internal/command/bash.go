@@ -29,7 +29,7 @@ func usesBash(f *syntax.File) bool {
 func isBasic(f *syntax.File) bool {
 	basic := true
 	syntax.Walk(f, func(node syntax.Node) bool {
-		basic = basic && (node == nil || isBasicNode(node) && !isBashOnly(node))
+		basic = basic && (node == nil || (isBasicNode(node) && !isBashOnly(node)))
 		return basic
 	})
 	return basic

@@ -50,7 +50,7 @@ func (c *Call) Starts(i int) bool {
 // program may follow a wrapper such as srun, but not a tool that selects an environment.
 func (c *Call) Command(match func(name string) bool) []string {
 	i := slices.IndexFunc(c.Words, func(word string) bool { return match(programName(word)) })
-	if i < 0 || i > 0 && !isWrapper(filepath.Base(c.Words[0])) {
+	if i < 0 || (i > 0 && !isWrapper(filepath.Base(c.Words[0]))) {
 		return nil
 	}
 	return c.Words[i:]

@@ -178,7 +178,7 @@ func TestParseConda(t *testing.T) {
 		". /c/etc/profile.d/conda.sh": {},
 	} {
 		got, ok := ParseConda(strings.Split(command, " "))
-		if ok != (want != Conda{}) || ok && got != want {
+		if ok != (want != Conda{}) || (ok && got != want) {
 			t.Errorf("ParseConda(%q) = %+v, %v; want %+v", command, got, ok, want)
 		}
 	}

@@ -17,7 +17,7 @@ func isCondaProgram(path string) bool {
 	if err != nil || !info.Mode().IsRegular() || filepath.Base(path) == "activate" {
 		return false
 	}
-	return CondaPrefixOf(path) != "" || filepath.IsAbs(path) && IsCondaTool(path)
+	return CondaPrefixOf(path) != "" || (filepath.IsAbs(path) && IsCondaTool(path))
 }
 
 // CondaProgramDirs returns the directories that the activation of a conda environment adds to the PATH on a system.

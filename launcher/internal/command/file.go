@@ -53,7 +53,7 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 
 	// As a shell does, run an executable text file without a "#!" line as a shell script.
 	// On Windows, the user cannot mark it as executable, so a name without an extension is enough.
-	executable := info.Mode()&0o111 != 0 || !staging.HasModes && filepath.Ext(c.App) == ""
+	executable := info.Mode()&0o111 != 0 || (!staging.HasModes && filepath.Ext(c.App) == "")
 	isText := len(head) > 0 && !isProgram(head) && !bytes.Contains(head, []byte{0})
 	if executable && isText {
 		c.Script = c.App

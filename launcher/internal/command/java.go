@@ -59,7 +59,7 @@ func (c *Call) JavaArgs(mayRead func(string) bool) (args, files []string) {
 
 	for _, word := range words[1:] {
 		name, isFile := strings.CutPrefix(word, "@")
-		if !isFile || programName(words[0]) == "java" && namesProgram(args) {
+		if !isFile || (programName(words[0]) == "java" && namesProgram(args)) {
 			args = append(args, word)
 			continue
 		}

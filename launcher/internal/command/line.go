@@ -214,7 +214,7 @@ func (c *Command) PlainText() (texts []string) {
 	for _, l := range leaves(f) {
 		text := line[l.from:l.to]
 		isDescriptor := strings.IndexAny(line[l.to:], "<>") == 0 // as in exec {fd}>file
-		if l.quoting == plain && !isDescriptor || l.quoting == double && pathWithBraces.MatchString(text) {
+		if (l.quoting == plain && !isDescriptor) || (l.quoting == double && pathWithBraces.MatchString(text)) {
 			texts = append(texts, text)
 		}
 	}

@@ -20,7 +20,7 @@ func TestLinePlaceholder(t *testing.T) {
 		"sh|-c|echo $0|{c}":      false,
 		"python3|-c|{c}":         false,
 	} {
-		if name, _, ok := LinePlaceholder(strings.Split(command, "|")); ok != want || ok && name != "c" {
+		if name, _, ok := LinePlaceholder(strings.Split(command, "|")); ok != want || (ok && name != "c") {
 			t.Errorf("%s: got %q and %v, want %v", command, name, ok, want)
 		}
 	}

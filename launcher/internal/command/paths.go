@@ -295,7 +295,7 @@ var plainName = lazyregexp.New(`^[\w\x{E000}-\x{E3E7}-]{2,}$`)
 // placeholder mark and needs no expansion by the shell.
 func isPathWithPlaceholder(w *syntax.Word, text string) bool {
 	slash := strings.LastIndex(text, "/")
-	if !strings.ContainsAny(text, "/.") && !plainName.MatchString(w.Lit()) || !strings.ContainsFunc(text, isMark) {
+	if (!strings.ContainsAny(text, "/.") && !plainName.MatchString(w.Lit())) || !strings.ContainsFunc(text, isMark) {
 		return false
 	}
 	if strings.HasPrefix(text, "~/") { // a path that does not exist here refers to the site's home directory

@@ -208,7 +208,7 @@ func (r *Repo) differing(ctx context.Context, tree map[string]entry, c Compariso
 
 // matches reports whether a file is known to equal an entry of the commit.
 func (r *Repo) matches(f File, e entry) (bool, error) {
-	if f.Write == nil || f.mode() != e.mode && r.hasModes() {
+	if f.Write == nil || (f.mode() != e.mode && r.hasModes()) {
 		return false, nil
 	}
 	id, err := r.blobID(f.Size, f.Write)
@@ -255,7 +255,7 @@ func (r *Repo) removed(ctx context.Context, tree map[string]entry, c Comparison)
 			continue
 		}
 		info, err := top.Lstat(filepath.FromSlash(name))
-		if errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir() || isBelowFile(name, c.Files) {
+		if errors.Is(err, fs.ErrNotExist) || (err == nil && info.IsDir()) || isBelowFile(name, c.Files) {
 			missing[name] = true
 		}
 	}
@@ -312,7 +312,7 @@ func (r *Repo) private(ctx context.Context, names []string, files map[string]Fil
 	found := make(map[string]bool)
 	for _, name := range names {
 		mode := files[name].Mode
-		if mode.IsRegular() && mode&0o044 == 0 || r.inPrivateDir(name) {
+		if (mode.IsRegular() && mode&0o044 == 0) || r.inPrivateDir(name) {
 			found[name] = true
 		}
 	}

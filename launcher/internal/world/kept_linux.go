@@ -150,7 +150,7 @@ func (w *World) notePilotEnd(p *Process) {
 	atHub := w.resultsIn(contents(hubDirs...))
 	w.locked(func() {
 		for _, a := range untaken {
-			a.released = a.released || !a.synced && !slices.Contains(atHub, a)
+			a.released = a.released || (!a.synced && !slices.Contains(atHub, a))
 		}
 	})
 }

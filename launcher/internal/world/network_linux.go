@@ -180,7 +180,7 @@ func (p *Process) dialUnix(ctx context.Context, r route, path string) (net.Conn,
 
 // dial connects to a port of the last machine of a route. It waits while the route is broken.
 func (p *Process) dial(ctx context.Context, r route, from, to uint16) (net.Conn, error) {
-	if !p.w.await(ctx, func() bool { return p.killed || !p.isSilent() && r.works() }) {
+	if !p.w.await(ctx, func() bool { return p.killed || (!p.isSilent() && r.works()) }) {
 		return nil, ctx.Err()
 	}
 	if p.ctx.Err() != nil {
@@ -217,7 +217,7 @@ func (n directNetwork) Addresses() ([]netip.Prefix, error) {
 
 func (n directNetwork) Dial(ctx context.Context, port uint16, to netip.AddrPort) (net.Conn, error) {
 	from, target := n.p.machine, n.p.w.machineAt(to.Addr().String())
-	if target == nil || target.site != from.site && !from.w.oneNetwork && to.Port() != PublicPort {
+	if target == nil || (target.site != from.site && !from.w.oneNetwork && to.Port() != PublicPort) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}

@@ -307,7 +307,7 @@ func (p *Process) saveFiles(hit reach) (restore func()) {
 		helpersClean := hit == alone && p.role == wire.RolePilot
 		linkMissing(saved, dir, func(name string) bool {
 			hasReaper := p.job != nil && name == sessiondir.Name(p.session)
-			return !helpersClean || !hasReaper && !strings.HasPrefix(name, "workers-")
+			return !helpersClean || (!hasReaper && !strings.HasPrefix(name, "workers-"))
 		})
 		check(disk.Remove(saved))
 	}

@@ -102,7 +102,7 @@ func (l *Launch) isStalledAt(s *Site) bool {
 	// The world cannot see how the work was divided. A program that has run belongs to its last site. Any other
 	// belongs to some site, which may be one without room, unless the sites can lend each other tasks.
 	anySiteCould := l.canLend() || !slices.ContainsFunc(l.w.sites, lacksRoom)
-	isDue := func(owner *Site) bool { return owner == s || owner == nil && anySiteCould }
+	isDue := func(owner *Site) bool { return owner == s || (owner == nil && anySiteCould) }
 	return hasRoom(s) && slices.ContainsFunc(waiting, isDue)
 }
 

@@ -153,7 +153,7 @@ func (h *history) follow(w *World) {
 // isSilent reports whether a launcher that is online would get no answer from the site. The caller holds w.mu.
 func (s *Site) isSilent() bool {
 	isSilent := func(hub *Process) bool { return hub.paused > 0 || !hub.machine.reaches(s.w.Laptop) }
-	return s.Head != nil && !s.Head.reaches(s.w.Laptop) || slices.ContainsFunc(s.alive(wire.RoleHub), isSilent)
+	return (s.Head != nil && !s.Head.reaches(s.w.Laptop)) || slices.ContainsFunc(s.alive(wire.RoleHub), isSilent)
 }
 
 // isCutOff reports whether a pilot is silent for a reason that nobody can learn from its scheduler. While the launcher
@@ -168,7 +168,7 @@ func (p *Process) isCutOff(launcherPresent bool) bool {
 	}
 
 	hubPaused := slices.ContainsFunc(m.site.alive(wire.RoleHub), func(hub *Process) bool { return hub.paused > 0 })
-	return p.paused > 0 || hubPaused || m.unplugged > 0 || !m.reaches(head) || launcherPresent && !head.reaches(p.w.Laptop)
+	return p.paused > 0 || hubPaused || m.unplugged > 0 || !m.reaches(head) || (launcherPresent && !head.reaches(p.w.Laptop))
 }
 
 // noteStart records the start of a program from the given step, and checks that it was due.
@@ -436,7 +436,7 @@ func (w *World) checkClean(run string) {
 	w.Sleep(time.Second) // a process that has said goodbye needs a moment to exit
 
 	for _, claim := range r.Sites {
-		if claim.Check != receipt.Clean && claim.Check != receipt.NothingCreated || len(claim.Unchecked) > 0 {
+		if (claim.Check != receipt.Clean && claim.Check != receipt.NothingCreated) || len(claim.Unchecked) > 0 {
 			continue
 		}
 

@@ -151,7 +151,7 @@ func (l *login) attach(ctx context.Context, pilot pilotCommand, s streams) int {
 	c, err := l.client.dialUnix(ctx, l.route, socket)
 	for err != nil {
 		waited := time.Since(began)
-		if errors.Is(err, syscall.ECONNREFUSED) && waited > refusedTimeout || waited > missingTimeout || !backoff.Sleep(ctx, poll) {
+		if (errors.Is(err, syscall.ECONNREFUSED) && waited > refusedTimeout) || waited > missingTimeout || !backoff.Sleep(ctx, poll) {
 			return boot.ExitNoAgent
 		}
 		c, err = l.client.dialUnix(ctx, l.route, socket)
@@ -262,7 +262,7 @@ func (m *Machine) awaitUnused(dir string, lease time.Duration) {
 	inUse := func() bool { return len(m.agentsIn(dir)) > 0 }
 
 	var seen []byte
-	for idle := time.Duration(0); idle < lease || idle < heldRetention && len(sessiondir.HeldRecords(dir)) > 0; {
+	for idle := time.Duration(0); idle < lease || (idle < heldRetention && len(sessiondir.HeldRecords(dir)) > 0); {
 		used := m.w.awaitFor(context.Background(), lease, inUse)
 		m.w.await(context.Background(), func() bool { return !inUse() })
 		idle += lease

@@ -426,7 +426,7 @@ func (planner *Planner) shrink(now time.Time, d Demand) {
 	for pass := range 3 {
 		for _, in := range slices.Backward(planner.live) {
 			workers := in.Order.Types[0].Workers
-			mayFinish := pass == 2 || pass == 1 && !d.Busy[in.ID]
+			mayFinish := pass == 2 || (pass == 1 && !d.Busy[in.ID])
 			switch {
 			case workers > spare || planner.needed(in, serving):
 			case in.state < serving && !planner.takenOver:

@@ -115,7 +115,7 @@ func (planner *Planner) grow(now time.Time, d Demand) {
 	for _, other := range planner.budget.sites {
 		if other != planner && !forHub && !d.Sole {
 			least -= other.orderable
-			cheaper = cheaper || other.orderable > 0 && other.cfg.workerPrice() < planner.cfg.workerPrice()
+			cheaper = cheaper || (other.orderable > 0 && other.cfg.workerPrice() < planner.cfg.workerPrice())
 		}
 	}
 
@@ -299,7 +299,7 @@ func (planner *Planner) refused(now time.Time, o *Order, r iaas.Refusal) {
 // Closed records that an order's fleet (the provider's group of its instances) has been removed.
 func (planner *Planner) Closed(o *Order) {
 	o.closed = true
-	planner.listingWanted = planner.listingWanted || o.unseen() > 0 && !o.settled // the next listing releases most of the money
+	planner.listingWanted = planner.listingWanted || (o.unseen() > 0 && !o.settled) // the next listing releases most of the money
 }
 
 func (planner *Planner) tickOrder(now time.Time, o *Order) {

@@ -221,7 +221,7 @@ func keptCaches(runs []record.RunInfo) (list []record.Resource) {
 	for _, r := range runs {
 		for _, m := range r.Kept {
 			i := slices.IndexFunc(list, func(k record.Resource) bool {
-				return k.SamePlace(m) || k.Site == m.Site && len(k.Details.Hosts) > 0 && len(m.Details.Hosts) > 0
+				return k.SamePlace(m) || (k.Site == m.Site && len(k.Details.Hosts) > 0 && len(m.Details.Hosts) > 0)
 			})
 			switch {
 			case i >= 0:

@@ -28,7 +28,7 @@ func (renter *Renter) diagnose(ctx context.Context, in *budget.Instance) string 
 	// An instance powers off if nobody logs in, possibly just before the launcher gives up.
 	x := renter.instances[in.ID]
 	neverLoggedIn := x != nil && !x.loggedIn.Load()
-	if in.State == iaas.Alive || neverLoggedIn && time.Since(x.listedAt) > budget.LoginTimeout-time.Minute {
+	if in.State == iaas.Alive || (neverLoggedIn && time.Since(x.listedAt) > budget.LoginTimeout-time.Minute) {
 		failure := fmt.Sprintf("no SSH login to instance %s succeeded within %s", in.ID, format.FormatDuration(budget.LoginTimeout))
 		if x == nil {
 			return hint.Add(fmt.Sprintf("instance %s got no public address", in.ID),

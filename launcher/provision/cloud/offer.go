@@ -149,7 +149,7 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 // script are more likely to exist for x86-64.
 func candidates(site *sites.Site, job sites.Needs, cat iaas.Catalogue) (list []iaas.Type, err error) {
 	c, arch := site.Cloud, "amd64"
-	if cat.Images != nil && cat.Images[arch].ID == "" || slices.Equal(job.Platforms, []string{"linux/arm64"}) {
+	if (cat.Images != nil && cat.Images[arch].ID == "") || slices.Equal(job.Platforms, []string{"linux/arm64"}) {
 		arch = "arm64"
 	}
 

@@ -37,7 +37,7 @@ func TestDenied(t *testing.T) {
 			t.Errorf("%s: the text is %q, want the other output and no JSON", tt.name, output.Text)
 		}
 		err := host.Denied("site", "node", output.Reason, tt.exit)
-		if (err != nil) != tt.denied || tt.denied && gat.ClassOf(err) != tt.class {
+		if (err != nil) != tt.denied || (tt.denied && gat.ClassOf(err) != tt.class) {
 			t.Errorf("%s: Denied returned %v; want an error: %v, of class %v", tt.name, err, tt.denied, tt.class)
 		}
 	}

@@ -124,7 +124,7 @@ func TestReceiptTextIsPlain(t *testing.T) {
 		if utf8.RuneCountInString(line) > 80 {
 			t.Errorf("a line of %d characters: %s", utf8.RuneCountInString(line), line)
 		}
-		if strings.ContainsFunc(line, func(c rune) bool { return c < ' ' || c >= 0x7f && c < 0xa0 }) {
+		if strings.ContainsFunc(line, func(c rune) bool { return c < ' ' || (c >= 0x7f && c < 0xa0) }) {
 			t.Errorf("a line with control characters: %q", line)
 		}
 	}
@@ -207,7 +207,7 @@ func FuzzReceipt(f *testing.F) {
 		if !strings.Contains(text, "abcdefgh\n") || !utf8.ValidString(text) {
 			t.Errorf("the text is invalid or does not name the run:\n%q", text)
 		}
-		if strings.ContainsFunc(text, func(c rune) bool { return c < ' ' && c != '\n' || c >= 0x7f && c < 0xa0 }) {
+		if strings.ContainsFunc(text, func(c rune) bool { return (c < ' ' && c != '\n') || (c >= 0x7f && c < 0xa0) }) {
 			t.Errorf("control characters:\n%q", text)
 		}
 		for _, s := range r.Sites {

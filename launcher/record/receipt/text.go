@@ -511,7 +511,7 @@ func (w *receiptWriter) total(r Receipt) {
 // printable replaces control characters and invalid UTF-8, so that s is safe to print on a terminal.
 func printable(s string) string {
 	return strings.Map(func(c rune) rune {
-		if c < ' ' || c >= 0x7f && c < 0xa0 {
+		if c < ' ' || (c >= 0x7f && c < 0xa0) {
 			return ' '
 		}
 		return c

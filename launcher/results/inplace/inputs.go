@@ -88,7 +88,7 @@ func (r *Run) received(dir, path string) bool {
 // itself the result of an earlier run.
 func (p *putter) mayReplace(f *result) bool {
 	was, isResult := p.earlier[f.path]
-	return isResult && !was.Type.IsDir() || p.knew(f)
+	return (isResult && !was.Type.IsDir()) || p.knew(f)
 }
 
 // knew reports whether every task that wrote a result received the existing file as an input, or an earlier run of the

@@ -163,7 +163,7 @@ func (p *putter) restoreName(dir, numbered string, s tree.Substitute) string {
 	if f == nil || isIgnored(name) || !exists(f.path) {
 		return numbered
 	}
-	if filepath.Base(f.stored) != filepath.Base(f.path) || !isDir(f.path) && !p.isWanted(f) {
+	if filepath.Base(f.stored) != filepath.Base(f.path) || (!isDir(f.path) && !p.isWanted(f)) {
 		return numbered
 	}
 	return name
@@ -199,7 +199,7 @@ func (p *putter) selectResults(dir string) (isWanted func(file string) bool, rem
 
 		name := filepath.ToSlash(file[len(top)+1:])
 		if !p.logs.Match(name) {
-			hasOthers = hasOthers || !streamName.MatchString(name) && !isIgnored(name)
+			hasOthers = hasOthers || (!streamName.MatchString(name) && !isIgnored(name))
 			return nil
 		}
 		for ; file != top; file = filepath.Dir(file) {
@@ -296,7 +296,7 @@ func (p *putter) walk(dir string) error {
 			f.info = info
 		}
 		f.copies = append(f.copies, source{dir, file})
-		if d.IsDir() && (isRenamed || removed[f.path] && !isDir(f.path)) {
+		if d.IsDir() && (isRenamed || (removed[f.path] && !isDir(f.path))) {
 			return skip // skip the directory's contents; they are listed once the local file or link in its place is removed
 		}
 		return nil

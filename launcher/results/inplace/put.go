@@ -170,7 +170,7 @@ func (p *putter) remember(list []*result, arePlaced bool) error {
 	files := make(map[string]project.PlacedFile)
 	for _, f := range list {
 		was, known := p.earlier[f.path]
-		isUsers := f.edited || f.unsent || f.isFile() && f.equal && !known
+		isUsers := f.edited || f.unsent || (f.isFile() && f.equal && !known)
 		if f.info == nil || isUsers {
 			continue
 		}
@@ -181,7 +181,7 @@ func (p *putter) remember(list []*result, arePlaced bool) error {
 		}
 		if err == nil {
 			file := project.NewPlacedFile(info)
-			file.Sandboxed = p.Sandboxed && f.code && !accepted.Match(f.name) || f.equal && was.Sandboxed
+			file.Sandboxed = (p.Sandboxed && f.code && !accepted.Match(f.name)) || (f.equal && was.Sandboxed)
 			files[f.path] = file
 		}
 	}
@@ -260,7 +260,7 @@ func (p *putter) linkAnchors(list []*result) {
 		other, isTaken := becomes[oldID]
 		anchor := p.anchors[id]
 		becomesOther := isTaken && other != id
-		if splits[oldID] || becomesOther || anchor != "" && !sameFile(anchor, f.path) {
+		if splits[oldID] || becomesOther || (anchor != "" && !sameFile(anchor, f.path)) {
 			f.equal = false
 			continue
 		}
@@ -422,7 +422,7 @@ func (p *putter) cleanUp(failed map[string]bool) error {
 	}
 
 	for _, f := range p.applied {
-		if f.info.IsDir() || f.hidden && !p.Watched {
+		if f.info.IsDir() || (f.hidden && !p.Watched) {
 			continue
 		}
 		for _, c := range f.copies {

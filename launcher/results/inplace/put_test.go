@@ -290,7 +290,7 @@ func TestKilledInTheMiddle(t *testing.T) {
 	cmd.Wait()
 	got := read(t, r.root)
 	for name := range here {
-		if got[name] != "old" && got[name] != "new" || got["000"] != "new" || got["299"] != "old" {
+		if (got[name] != "old" && got[name] != "new") || got["000"] != "new" || got["299"] != "old" {
 			t.Fatalf("after the kill %s is %q, the first file %q, the last %q", name, got[name], got["000"], got["299"])
 		}
 	}

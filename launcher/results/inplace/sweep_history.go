@@ -18,7 +18,7 @@ func (r *Run) continueHistory() error {
 	r.AllLocal = r.AllLocal && !h.Remote                                    // the tasks' directories may hold code that was withheld
 	maps.DeleteFunc(r.Placed, func(path string, _ project.SweepFile) bool { // see [TakeBack]
 		p, isPlaced := h.Placed[path]
-		return p.Edited || !isPlaced && h.Removed[path]
+		return p.Edited || (!isPlaced && h.Removed[path])
 	})
 	r.Placed = merged(h.Placed, r.Placed)
 	for path, p := range r.Placed {
@@ -96,7 +96,7 @@ func (p *putter) saveHistory(failed map[string]bool) error {
 		}
 
 		_, wasPlaced := h.Placed[f.path]
-		editsInput := f.old != nil && !wasPlaced && p.NamesFiles || h.Edits[f.path] != nil
+		editsInput := (f.old != nil && !wasPlaced && p.NamesFiles) || h.Edits[f.path] != nil
 		if editsInput && !f.conflicts() {
 			h.AddEdit(f.path)
 		}

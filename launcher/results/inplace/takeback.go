@@ -125,7 +125,7 @@ func isUsersVersion(h *project.SweepHistory, path string) bool {
 
 // isAsPlaced reports whether a file is still the result of a task. A link does not retain the time of that result.
 func isAsPlaced(placed project.SweepFile, info fs.FileInfo) bool {
-	isSame := placed.Describes(info) || isLink(info) && info.Size() == placed.Size
+	isSame := placed.Describes(info) || (isLink(info) && info.Size() == placed.Size)
 	return isSame && !placed.Edited
 }
 

@@ -65,7 +65,7 @@ func (m *Mounts) Add(site string, used wire.Mounts, exit wire.Exit) {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.failed = m.failed || exit.Reason == wire.ExitProgram && !exit.OK()
+	m.failed = m.failed || (exit.Reason == wire.ExitProgram && !exit.OK())
 	for _, k := range mountKinds {
 		if used&k.kind == 0 {
 			continue

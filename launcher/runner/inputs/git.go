@@ -121,7 +121,7 @@ func repositoriesOf(job *workload.Job) ([]string, error) {
 	for _, in := range job.Inputs { // the user may send the original
 		_, statErr := os.Lstat(filepath.Join(in.Src, ".git"))
 		tops = slices.DeleteFunc(tops, func(at string) bool {
-			return statErr == nil && path.Clean(in.Dst) == path.Clean(at) || strings.HasPrefix(in.Dst+"/", path.Join(at, ".git")+"/")
+			return (statErr == nil && path.Clean(in.Dst) == path.Clean(at)) || strings.HasPrefix(in.Dst+"/", path.Join(at, ".git")+"/")
 		})
 	}
 

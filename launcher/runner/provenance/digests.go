@@ -57,7 +57,7 @@ func listFiles(built *staging.Built, piped bool) ([]*file, error) {
 		if name == inputs.StdinName && piped {
 			f.local = ""
 		}
-		isAdded := inputs.IsInternal(name) && name != inputs.StdinName || inputs.IsGit(name)
+		isAdded := (inputs.IsInternal(name) && name != inputs.StdinName) || inputs.IsGit(name)
 		if kind != fs.ModeDir && !isAdded {
 			files = append(files, f)
 		}

@@ -188,7 +188,7 @@ func (c *comparison) judgeShared(d *difference, run, site string) verdict {
 	for _, key := range differingKeys(d.was, c.now) {
 		_, hasNow := c.now[key]
 		switch {
-		case key.setting == "" || key.site != "" && key.site != site:
+		case key.setting == "" || (key.site != "" && key.site != site):
 		case key.site != "" && !hasNow:
 			v.isPartial = true
 			c.doubts[fmt.Sprintf("the %s has changed, because this run does not use site %s", key.setting, site)] = true
@@ -322,7 +322,7 @@ func (c *comparison) findOwners(changes []*fileChange, was sharedRecord) (own, r
 			names = append(names, strings.TrimSuffix(f.at, path.Ext(f.at)))
 		}
 		for _, name := range names {
-			if f.was.version != "" || hadInputs[name] && f.now.kind != kindResult {
+			if f.was.version != "" || (hadInputs[name] && f.now.kind != kindResult) {
 				byPath[name] = append(byPath[name], f)
 			}
 		}
@@ -391,5 +391,5 @@ func (c *comparison) concernsAll(f *fileChange) bool {
 	isInput := slices.ContainsFunc(c.job.Inputs, func(in workload.Input) bool {
 		return disk.IsInside(project.Resolved(in.Src), format.PathIn(c.arguments.start, f.source()))
 	})
-	return isInput || cmp.Or(f.now.kind, f.was.kind) != kindResult && !c.isBystander(f.source())
+	return isInput || (cmp.Or(f.now.kind, f.was.kind) != kindResult && !c.isBystander(f.source()))
 }

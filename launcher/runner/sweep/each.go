@@ -71,7 +71,7 @@ func (e *eachFiles) find(command *tasks.Command, mayRun func(index int) bool) er
 
 			// The user may never have looked at a column that the command does not use.
 			isOutside := !projectDir.Allows(file)
-			if isOutside && !isUsed || e.job.Secrets.Check(file) != nil {
+			if (isOutside && !isUsed) || e.job.Secrets.Check(file) != nil {
 				refused[value] = true
 				continue
 			}

@@ -40,7 +40,7 @@ func recallable(job *workload.Job, rows taskRows) map[int]bool {
 		if _, isKnown := isLocal[row.Run]; !isKnown {
 			shared := readSharedRecord(job.Out, row.Run)
 			_, fromSite := shared[siteValuesKey]
-			isLocal[row.Run] = shared != nil && !fromSite || !namesFiles(job.Sweep)
+			isLocal[row.Run] = (shared != nil && !fromSite) || !namesFiles(job.Sweep)
 		}
 		indices[index] = row.State == tasks.Done && isLocal[row.Run]
 	}
@@ -66,8 +66,8 @@ func (r *review) judgeResults(ctx context.Context, c *comparison, recalled map[i
 			mark = row.Outdated
 		}
 
-		mayRun := !r.job.Same && (r.isNamed(index) || recalled[index] && c.values.lostInput(index, row.Run) == "")
-		isWanted := v.own != "" || mark != "" && r.job.Repeat == workload.RepeatOutdated
+		mayRun := !r.job.Same && (r.isNamed(index) || (recalled[index] && c.values.lostInput(index, row.Run) == ""))
+		isWanted := v.own != "" || (mark != "" && r.job.Repeat == workload.RepeatOutdated)
 		switch {
 		case mayRun && r.job.Repeat == workload.RepeatAll:
 			r.rows[index] = tasks.Row{State: tasks.Waiting}
@@ -162,7 +162,7 @@ func (r *review) compare(ctx context.Context, c *comparison, recalled map[int]bo
 
 	d := c.since(ctx, earlier)
 	hasOtherReason := len(r.remarks) > 0 || r.job.Repeat != ""
-	if n := len(d.files); n > 0 || d.was != nil && !hasOtherReason {
+	if n := len(d.files); n > 0 || (d.was != nil && !hasOtherReason) {
 		f.changed = &record.FilesChanged{Since: earlier, Count: n, Files: d.files[:min(maxChanged, n)]}
 	}
 	return f, nil

@@ -339,7 +339,7 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 	var notes []string
 	hasWork := p.job.Resume || p.job.Withdraws() // even if no task is to run
 	if p.review != nil {
-		hasWork = hasWork || p.job.HasSiteOut() && len(p.review.marks) > 0
+		hasWork = hasWork || (p.job.HasSiteOut() && len(p.review.marks) > 0)
 		if err := p.review.apply(t, out); err != nil {
 			return nil, err
 		}

@@ -64,7 +64,7 @@ func TestCommandOutput(t *testing.T) {
 		var stdout, stderr strings.Builder
 		status := Main(args, strings.NewReader(""), &stdout, &stderr)
 		begins, cut := strings.CutSuffix(want, "...")
-		ok := status == 0 && (stdout.String() == want || cut && strings.HasPrefix(stdout.String(), begins))
+		ok := status == 0 && (stdout.String() == want || (cut && strings.HasPrefix(stdout.String(), begins)))
 		if strings.HasPrefix(want, "error") {
 			ok = status == 1 && stdout.Len() == 0 && strings.Contains(stderr.String(), want)
 		}

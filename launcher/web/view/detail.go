@@ -232,7 +232,7 @@ func (r *Run) OpenFile(number int, name string) (io.ReadSeekCloser, error) {
 		}
 	}
 
-	if !r.isSweep() || name != string(record.Stdout) && name != string(record.Stderr) {
+	if !r.isSweep() || (name != string(record.Stdout) && name != string(record.Stderr)) {
 		return nil, missing
 	}
 	packed, err := r.packed.Output(index)

@@ -107,7 +107,7 @@ func (h *history) add(at float64, event record.EventData) {
 
 	switch d := event.(type) {
 	case record.RunStarted:
-		if d.Resumed || d.Sweep != nil && d.Sweep.Resumed {
+		if d.Resumed || (d.Sweep != nil && d.Sweep.Resumed) {
 			h.closeAll() // the new launcher reports the pilots and workers that still exist
 			h.marks = append(h.marks, Mark{At: at, Kind: TakenOver})
 		}
@@ -169,7 +169,7 @@ func (p *pilot) died() bool { return slices.Contains(deaths, p.Code) }
 
 func (h *history) addWorker(at float64, d record.WorkerChanged) {
 	w := h.running[d.Rank]
-	endsAttempt := func(attempt int) bool { return d.Attempt > attempt || d.Attempt == attempt && d.State.Ended() }
+	endsAttempt := func(attempt int) bool { return d.Attempt > attempt || (d.Attempt == attempt && d.State.Ended()) }
 	if w != nil && endsAttempt(w.attempt) {
 		w.to = at
 		delete(h.running, d.Rank)

@@ -125,7 +125,7 @@ func (r *Run) Results(name string, points int) (Results, error) {
 		}
 
 		extreme := i == lowest[0] || i == highest[0]
-		if random.Float64() < share && has(i) || extreme {
+		if (random.Float64() < share && has(i)) || extreme {
 			x := each(axes, func(a *axis) float64 { return a.x[a.of(i)] })
 			res.Points = append(res.Points, Point{Task: t.sweep.Number(i), X: x, Y: y, Outdated: outdated})
 		}

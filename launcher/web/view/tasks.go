@@ -370,7 +370,7 @@ func (t *table) top(n int, match func(index int) bool, compare func(a, b int) in
 			continue
 		}
 		matched++
-		if n == 0 || bound >= 0 && total(i, bound) > 0 {
+		if n == 0 || (bound >= 0 && total(i, bound) > 0) {
 			continue
 		}
 

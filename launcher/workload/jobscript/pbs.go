@@ -127,7 +127,7 @@ func (r *reader) pbsChunks(option, value string) {
 	r.hosts, r.text = 1, option+parts[0]
 	_, err := strconv.Atoi(parts[0])
 	isResource := strings.Contains(parts[0], "=")
-	isCount := err == nil || !isResource && placeholderWarning(parts[0]) != ""
+	isCount := err == nil || (!isResource && placeholderWarning(parts[0]) != "")
 	if isCount {
 		hosts(r, parts[0])
 		parts = parts[1:]

@@ -181,7 +181,7 @@ func FuzzRead(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, s := range jobscript.Read(text, jobscript.Flags{}) {
-			if s.Err("job") == nil && (s.Cores < 1 || s.Memory < 0 || s.GPUs < 0 || s.Walltime < 0 || s.Tasks != "" && s.Setting(jobscript.FlagArray) == nil) {
+			if s.Err("job") == nil && (s.Cores < 1 || s.Memory < 0 || s.GPUs < 0 || s.Walltime < 0 || (s.Tasks != "" && s.Setting(jobscript.FlagArray) == nil)) {
 				t.Errorf("Read accepts the invalid request %v", s)
 			}
 		}

@@ -80,7 +80,7 @@ func (r *reader) total() {
 	if r.JoinToStderr {
 		r.Stdout = r.Stderr
 	}
-	r.Join = r.Join || r.Stdout != "" && r.Stdout == r.Stderr
+	r.Join = r.Join || (r.Stdout != "" && r.Stdout == r.Stderr)
 	if r.Join {
 		r.Stderr = ""
 	}

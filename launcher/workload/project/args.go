@@ -113,7 +113,7 @@ func (a *Args) template(text string) (to string, ok bool) {
 	child, direct := a.files.route(filepath.Join(typed, Placeholder))
 	file := filepath.Dir(child)
 	inside := in(a.loc.Root, file)
-	if !a.blind || !inside && (isSystem(Real(file)) || file == filepath.Dir(file)) {
+	if !a.blind || (!inside && (isSystem(Real(file)) || file == filepath.Dir(file))) {
 		return text, true
 	}
 

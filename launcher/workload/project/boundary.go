@@ -90,7 +90,7 @@ func (b Boundary) Allows(file string) bool {
 		return true
 	}
 	file = physical(file)
-	return in(b.Dir, file) && !isShared(b.Dir) || slices.ContainsFunc(b.Granted, func(dir string) bool { return in(dir, file) })
+	return (in(b.Dir, file) && !isShared(b.Dir)) || slices.ContainsFunc(b.Granted, func(dir string) bool { return in(dir, file) })
 }
 
 // Type lets the command send a file, or the files in a directory, because the user has typed its absolute path.

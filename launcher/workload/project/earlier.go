@@ -188,7 +188,7 @@ func (w *walker) admitOutput(dir, at string, list []fs.DirEntry, r *rules) bool 
 			return err
 		}
 		total.add(info.Size())
-		isCode := sourceName.MatchString(d.Name()) || hasModes && d.Type().IsRegular() && info.Mode()&0o111 != 0
+		isCode := sourceName.MatchString(d.Name()) || (hasModes && d.Type().IsRegular() && info.Mode()&0o111 != 0)
 		if isCode || total.files > maxOutputFiles || total.bytes > maxEarlierBytes || w.examined > maxExamined {
 			return fs.ErrInvalid
 		}

@@ -82,5 +82,5 @@ func Contains(workDir, dir, file string) bool {
 	}
 	start = Real(start)
 	root := rootOf(start)
-	return inProject(start, file) || !isShared(root) && inProject(root, file)
+	return inProject(start, file) || (!isShared(root) && inProject(root, file))
 }

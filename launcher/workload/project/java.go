@@ -28,7 +28,7 @@ func (a *Args) jars(entry string) (to string, ok bool) {
 	for _, jar := range command.JarsIn(dir) {
 		ok = a.sendListed(jar, direct && portable) || ok
 	}
-	if !ok || direct && portable {
+	if !ok || (direct && portable) {
 		return entry, ok
 	}
 	return a.mark(a.files.at(child)), true

@@ -72,7 +72,7 @@ func (w *walker) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry
 		inSharedDir := w.files.namedOnly && w.found.sparse[parent(at)]
 		isRestOfBuild := w.files.withJars && w.found.sparse[parent(at)]
 		e.unlikely = !isDotenv && (inSharedDir || isRestOfBuild || generated.MatchString(name) || isPrivate(dir, d))
-		e.likely = !e.unlikely && settings.MatchString(name) || w.placed.has(at, false)
+		e.likely = (!e.unlikely && settings.MatchString(name)) || w.placed.has(at, false)
 
 		if d.IsDir() && generated.MatchString(name) {
 			e.mention = name + "/" // "build" and "target" are also common words
@@ -272,7 +272,7 @@ func (c *Contents) listOmitted(supplied []string) []omittedEntry {
 			e.mentioned = e.mentioned && c.Sources.Mentions(e.mention)
 		}
 		e.likely = e.likely || e.mentioned
-		if e.likely || !e.unlikely && !c.isDivided(e.at, companions) {
+		if e.likely || (!e.unlikely && !c.isDivided(e.at, companions)) {
 			list = append(list, e)
 			siblings[parent(e.at)]++
 		}

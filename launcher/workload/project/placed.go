@@ -85,7 +85,7 @@ func (l PlacedList) Files() map[string]PlacedFile {
 	dir := l.project()
 	files := ownFiles(list, dir)
 	for _, r := range list {
-		isRelated := in(r.dir, dir) || in(dir, r.dir) && !isShared(dir)
+		isRelated := in(r.dir, dir) || (in(dir, r.dir) && !isShared(dir))
 		if r.dir == dir || !isRelated {
 			continue
 		}

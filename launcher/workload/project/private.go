@@ -18,12 +18,12 @@ var vcsDirs = []string{".git", ".hg", ".svn", ".jj", ".bzr"}
 // isPrivate reports whether an entry of a project is sent only when it is named explicitly. That applies
 // to version control metadata, passwords, keys, and the list of the user's sites.
 func isPrivate(dir string, d fs.DirEntry) bool {
-	return hasPrivateName(d.Name()) || d.Type().IsRegular() && hasPrivateContent(dir, d.Name())
+	return hasPrivateName(d.Name()) || (d.Type().IsRegular() && hasPrivateContent(dir, d.Name()))
 }
 
 // HoldsCredentials reports whether an entry of dir is private for another reason than version control.
 func HoldsCredentials(dir, name string, isRegular bool) bool {
-	return hasPrivateName(name) && !slices.Contains(vcsDirs, strings.ToLower(name)) || isRegular && hasPrivateContent(dir, name)
+	return (hasPrivateName(name) && !slices.Contains(vcsDirs, strings.ToLower(name))) || (isRegular && hasPrivateContent(dir, name))
 }
 
 // hasPrivateContent reports whether a regular file has a password or a private key.
@@ -131,5 +131,5 @@ func IsResults(dir string) bool {
 // holds the results of a run.
 func IsWithheld(dir string, d fs.DirEntry) bool {
 	mayBeResults := !d.Type().IsRegular() || d.Name() == lastResults // that link may be a text file
-	return isPrivate(dir, d) || mayBeResults && IsResults(filepath.Join(dir, d.Name()))
+	return isPrivate(dir, d) || (mayBeResults && IsResults(filepath.Join(dir, d.Name())))
 }

@@ -67,7 +67,7 @@ func WithoutGitSecrets(src string) func(at string) staging.Part {
 	return func(at string) staging.Part {
 		name := path.Base(at)
 		isSetting := name == "config" || name == "config.worktree"
-		if !isSetting && name != "hooks" || !strings.Contains("/"+at, "/.git/") {
+		if (!isSetting && name != "hooks") || !strings.Contains("/"+at, "/.git/") {
 			return staging.Whole
 		}
 

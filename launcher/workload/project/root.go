@@ -114,7 +114,7 @@ func isShared(dir string) bool {
 			return true
 		}
 	}
-	return isSystem(dir) || filepath.VolumeName(dir) != "" && filepath.Dir(dir) == dir
+	return isSystem(dir) || (filepath.VolumeName(dir) != "" && filepath.Dir(dir) == dir)
 }
 
 // BelongsToHost reports whether a path outside the directory root is never sent for an argument of a command, because

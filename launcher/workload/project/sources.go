@@ -134,7 +134,7 @@ func (s *Sources) mentionedNames(omitted []omittedEntry) func(name string, loose
 	}
 
 	return func(name string, loosely bool) bool {
-		return found[name] || loosely && slices.ContainsFunc(forms(name), func(form string) bool { return found[form] })
+		return found[name] || (loosely && slices.ContainsFunc(forms(name), func(form string) bool { return found[form] }))
 	}
 }
 

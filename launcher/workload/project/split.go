@@ -131,7 +131,7 @@ func (a *Args) split(word string, l lookup) (parts []part) {
 		}
 
 		rest := word[start:]
-		if !isColon(p.before) && a.isRemote(rest) || strings.Contains(rest, "://") && urlStart.MatchString(rest) {
+		if (!isColon(p.before) && a.isRemote(rest)) || (strings.Contains(rest, "://") && urlStart.MatchString(rest)) {
 			p.end, p.remote = len(word), true
 			return append(parts, p)
 		}
@@ -225,7 +225,7 @@ func (a *Args) isList(word string, parts []part, start int) bool {
 			file, _ := a.absolute(text)
 			return hasSlash(text) || isRegular(file)
 		}
-		return a.searchEntries[text] || p.start > start && rooted.MatchString(text)
+		return a.searchEntries[text] || (p.start > start && rooted.MatchString(text))
 	})
 }
 
@@ -256,7 +256,7 @@ func (a *Args) part(text string, p part, l lookup, allExist bool) (to string, ok
 
 	file, portable := a.absolute(text)
 	isValue := hasSlash(text) && p.before == '='
-	isListedDir := !p.touchesColon() && !in(file, a.loc.Root) && (isValue || allExist && p.after != '=')
+	isListedDir := !p.touchesColon() && !in(file, a.loc.Root) && (isValue || (allExist && p.after != '='))
 	isOfHost := isShared(Real(file)) || filepath.Dir(file) == "/"
 	switch {
 	case a.searchEntries[text] && !in(a.loc.Root, file) && a.local.isRestricted(file) && command.JarsIn(file) != nil:

@@ -184,7 +184,7 @@ func (h *SweepHistory) AddOriginal(path, result, backup string) {
 func (h *SweepHistory) Created(path string) bool {
 	path = historyKey(path)
 	_, isPlaced := h.Placed[path]
-	return isPlaced && h.Edits[path] == nil || h.Dirs[path]
+	return (isPlaced && h.Edits[path] == nil) || h.Dirs[path]
 }
 
 // Explains reports whether the sweep, and not the user, has caused the current state of an absolute path.

@@ -158,7 +158,7 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 		}
 
 		ok, ended := isOutput(path, list)
-		if d.Name() == RunsDir || ok && in != sendResults {
+		if d.Name() == RunsDir || (ok && in != sendResults) {
 			return w.output(path, at, list, ended, in, r)
 		}
 	}
@@ -181,7 +181,7 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 			in = sendUnignored
 		}
 		isIgnored := defaultPart != staging.Whole && in == sendUnignored && r.ignored(at, d.IsDir())
-		if isIgnored || in != sendResults && slices.Contains(w.files.unfiltered, at) {
+		if isIgnored || (in != sendResults && slices.Contains(w.files.unfiltered, at)) {
 			in = sendAll
 		}
 	case defaultPart == staging.Whole:

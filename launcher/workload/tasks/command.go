@@ -88,7 +88,7 @@ var extension = lazyregexp.New(`\.[A-Za-z]`)
 
 // mayBePath is called for each task, so it avoids the regular expression where it can.
 func mayBePath(text string) bool {
-	return strings.Contains(text, "/") || strings.Contains(text, ".") && extension.MatchString(text)
+	return strings.Contains(text, "/") || (strings.Contains(text, ".") && extension.MatchString(text))
 }
 
 // Args returns the command and arguments of the task with the given index.

@@ -211,7 +211,7 @@ func (s *Sweep) placeholder(name string) placeholder {
 	if name == "" && len(s.Params) == 0 {
 		return arrayPlaceholder
 	}
-	if i := slices.IndexFunc(s.Params, func(p Param) bool { return p.Name == name || p.Array && name == "" }); i >= 0 {
+	if i := slices.IndexFunc(s.Params, func(p Param) bool { return p.Name == name || (p.Array && name == "") }); i >= 0 {
 		return placeholder(i)
 	}
 	return noPlaceholder
@@ -230,7 +230,7 @@ func (s *Sweep) CheckPlaceholders(typed []string) error {
 	for i, w := range typed {
 		mayBeProgram = mayBeProgram || usesBraces.MatchString(w)
 		isProgram := i > 0 && slices.Contains([]string{"-c", "-e", "--eval"}, typed[i-1])
-		if isProgram || mayBeProgram && !s.isMisspelledColumn(w) {
+		if isProgram || (mayBeProgram && !s.isMisspelledColumn(w)) {
 			continue
 		}
 
@@ -315,7 +315,7 @@ func (s *Sweep) checkPlaceholder(text string, isAlone bool) error {
 	columns := s.Columns()
 	isRange := strings.Contains(name, "..")                       // such as {a..z}
 	isOddName := isAlone && !strings.ContainsAny(name, `,:;=$"'`) // such as {1} or {mass (g)}
-	isName := gridName.MatchString(name) || columns != nil && (columnName.MatchString(name) || isOddName)
+	isName := gridName.MatchString(name) || (columns != nil && (columnName.MatchString(name) || isOddName))
 	if !isName || isRange {
 		return nil
 	}

@@ -142,7 +142,7 @@ func (t *Table) head() []string {
 	for _, p := range t.sweep.Params {
 		isTaken := func(name string) bool {
 			isOtherParam := name != p.Name && t.sweep.placeholder(name) != noPlaceholder
-			return slices.Contains(columns, name) || name == eachColumn && t.sweep.Each() >= 0 || isOtherParam
+			return slices.Contains(columns, name) || (name == eachColumn && t.sweep.Each() >= 0) || isOtherParam
 		}
 
 		name := cmp.Or(p.Name, eachColumn)
@@ -204,7 +204,7 @@ func (t *Table) fullHead(keys []string) []string {
 	head := t.head()
 	for _, key := range keys {
 		isTaken := func(name string) bool {
-			return slices.Contains(columns, name) || slices.Contains(head, name) || name != key && slices.Contains(keys, name)
+			return slices.Contains(columns, name) || slices.Contains(head, name) || (name != key && slices.Contains(keys, name))
 		}
 
 		name := key
@@ -395,7 +395,7 @@ type completeLines struct {
 func (c *completeLines) Read(p []byte) (int, error) {
 	for c.complete == 0 {
 		n, err := io.CopyN(&c.buf, c.r, 64<<10)
-		if n == 0 || err != nil && !errors.Is(err, io.EOF) {
+		if n == 0 || (err != nil && !errors.Is(err, io.EOF)) {
 			return 0, err
 		}
 		c.complete = bytes.LastIndexByte(c.buf.Bytes(), '\n') + 1
@@ -420,7 +420,7 @@ func LastLine(text []byte) string {
 		line = []byte(colourCode.ReplaceAllString(string(line), ""))
 	}
 
-	tooLong := len(line) > MaxObject || len(line) > maxResult && Fields(string(line)) == nil
+	tooLong := len(line) > MaxObject || (len(line) > maxResult && Fields(string(line)) == nil)
 	if tooLong {
 		line = line[:maxResult]
 	}

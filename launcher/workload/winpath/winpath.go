@@ -165,7 +165,7 @@ func (c *Converter) path(text string, mayGuess bool) (string, verdict) {
 	hasExtension := extension.MatchString(found.missing[len(found.missing)-1])
 	isEscape := !hasExtension && slices.ContainsFunc(found.missing, isEscapeSequence)
 	isName := !slices.ContainsFunc(found.missing, func(name string) bool { return !fileName.MatchString(name) })
-	isBelowDir := found.dirs > 0 || len(found.existing) > 0 && strings.Trim(found.existing[0], ".") == ""
+	isBelowDir := found.dirs > 0 || (len(found.existing) > 0 && strings.Trim(found.existing[0], ".") == "")
 
 	switch {
 	case isAbsolute && found.dirs == 0 && (isEscape || !isName):
@@ -174,7 +174,7 @@ func (c *Converter) path(text string, mayGuess bool) (string, verdict) {
 		return to, isPath
 	case isAbsolute:
 		return text, doubtful
-	case isName && !isEscape && mayGuess && (isBelowDir || hasExtension && !strings.Contains(text, " ")):
+	case isName && !isEscape && mayGuess && (isBelowDir || (hasExtension && !strings.Contains(text, " "))):
 		return to, guessed
 	case found.dirs > 0, isName && !isEscape && (mayGuess || hasExtension):
 		return text, doubtful

@@ -150,7 +150,7 @@ func TestPattern(t *testing.T) {
 		`c:\users\me\p\r\*.txt`: `./r/*.txt`,
 		`C:\Users\Me\*.txt`:     ``,
 	} {
-		if got, ok := newConverter().Pattern(text); ok != (want != "") || ok && got != want {
+		if got, ok := newConverter().Pattern(text); ok != (want != "") || (ok && got != want) {
 			t.Errorf("%s: got %s, %v, want %s", text, got, ok, want)
 		}
 	}

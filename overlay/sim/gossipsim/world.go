@@ -178,7 +178,7 @@ func (w *World) reach(n *node, c *wire.Card) gossip.Path {
 	switch {
 	case to == nil:
 		return gossip.Nowhere
-	case n.hub && to.hub || slices.Contains(n.ownHubs, to) || slices.Contains(to.ownHubs, n):
+	case (n.hub && to.hub) || slices.Contains(n.ownHubs, to) || slices.Contains(to.ownHubs, n):
 		return gossip.Linked
 	case n.hub || len(n.ownHubs) > 0:
 		return gossip.Routed
@@ -189,7 +189,7 @@ func (w *World) reach(n *node, c *wire.Card) gossip.Path {
 // scheduleTick schedules the node's next Tick.
 func (w *World) scheduleTick(n *node) {
 	at := n.Next()
-	if !n.alive || n.tickAt > w.k.Now() && n.tickAt <= at {
+	if !n.alive || (n.tickAt > w.k.Now() && n.tickAt <= at) {
 		return
 	}
 	n.tickAt = at
@@ -234,10 +234,10 @@ func (w *World) send(from *node, sends []gossip.Send) {
 // hubs needs one of the hubs in via, which the sender has learned by gossip. A reply may use any hub of
 // that node.
 func (w *World) passes(from, to *node, via []wire.NodeID) bool {
-	if !to.alive || w.side != nil && w.side(from.index) != w.side(to.index) {
+	if !to.alive || (w.side != nil && w.side(from.index) != w.side(to.index)) {
 		return false
 	}
-	if !to.hidden || from.hub && slices.Contains(to.ownHubs, from) {
+	if !to.hidden || (from.hub && slices.Contains(to.ownHubs, from)) {
 		return true
 	}
 	up := func(h *node) bool { return h.alive && slices.Contains(to.ownHubs, h) }

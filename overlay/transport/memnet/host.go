@@ -175,7 +175,7 @@ func (h *Host) receive(p packet) {
 		switch {
 		case c == nil:
 			h.network.deliverLater(packet{kind: reset, src: p.dst, dst: p.src})
-		case c.state == synSent || c.state == synReceived && c.listener == nil:
+		case c.state == synSent || (c.state == synReceived && c.listener == nil):
 			c.open(p)
 			h.send(ack, c)
 		}
@@ -191,7 +191,7 @@ func (h *Host) receive(p packet) {
 	case reset:
 		switch {
 		case c == nil:
-		case c.state == synSent || c.state == synReceived && c.listener == nil:
+		case c.state == synSent || (c.state == synReceived && c.listener == nil):
 			c.refusal = syscall.ECONNREFUSED
 			c.forget()
 			close(c.opened)

@@ -134,7 +134,7 @@ func (t *Throttle) Step() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	rate := t.net.rate
-	if rate == 0 || t.cpu.rate > 0 && t.cpu.rate < rate {
+	if rate == 0 || (t.cpu.rate > 0 && t.cpu.rate < rate) {
 		rate = t.cpu.rate
 	}
 	return int(min(max(rate*throttleStep.Seconds(), minStep), maxStep))

@@ -117,7 +117,7 @@ func (alloc *Allocation) forBash(argv []string) []string {
 		if !strings.HasPrefix(a, "-") {
 			break
 		}
-		if a == "--login" || !strings.HasPrefix(a, "--") && strings.Contains(a, "l") {
+		if a == "--login" || (!strings.HasPrefix(a, "--") && strings.Contains(a, "l")) {
 			setenv("ZORILLA_SHELL", "login")
 			return slices.Insert(argv, 1, "--noprofile")
 		}

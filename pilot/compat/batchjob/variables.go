@@ -18,7 +18,7 @@ import (
 func Base(env []string, s *wire.Script, fromTerminal bool) []string {
 	env = slices.DeleteFunc(env, func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
-		return isJobVariable(name) || fromTerminal && slices.Contains(s.Withheld, name)
+		return isJobVariable(name) || (fromTerminal && slices.Contains(s.Withheld, name))
 	})
 	return slices.Concat(s.Defaults, env) // for duplicate names the last value wins
 }

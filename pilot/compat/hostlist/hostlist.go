@@ -47,7 +47,7 @@ func Expand(pattern string, limit int) ([]string, error) {
 	head, rest, opened := strings.Cut(pattern, "[")
 	ranges, tail, closed := strings.Cut(rest, "]")
 	switch {
-	case !opened || closed && strings.Contains(ranges, ":"):
+	case !opened || (closed && strings.Contains(ranges, ":")):
 		return []string{pattern}, nil
 	case !closed:
 		return nil, hint.Errorf(fmt.Errorf(`host pattern %q has "[" without "]"`, pattern), `write a range such as "n[1-16]"`)

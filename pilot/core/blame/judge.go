@@ -137,7 +137,7 @@ func (j *Judge) Failed(now time.Duration, h *Host, a Attempt) (spoiled bool) {
 		if f.elsewhere != unknown {
 			continue
 		}
-		if f.compared || f.host != h && h.credible() {
+		if f.compared || (f.host != h && h.credible()) {
 			f.elsewhere = failed
 		}
 	}
@@ -190,7 +190,7 @@ func (j *Judge) Review(now time.Duration, finished func(*Host) bool) (list []Ver
 			list = append(list, Verdict{Kind: Recover, Host: h})
 		}
 		hasUntriedFailure := h.streak > 0 && !h.tried && !h.faulty
-		if h.isSuspect() || hasUntriedFailure && finished(h) {
+		if h.isSuspect() || (hasUntriedFailure && finished(h)) {
 			h.startTrial(now)
 		}
 		if len(h.trial) > 0 {

@@ -104,7 +104,7 @@ func (c *courier) awaitsAnswer(m *member) bool {
 	if c.state.end != nil {
 		return m.involved
 	}
-	return len(m.stops) > 0 || c.state.stopping == nil && c.ranks.unconfirmed(m)
+	return len(m.stops) > 0 || (c.state.stopping == nil && c.ranks.unconfirmed(m))
 }
 
 // sendDue repeats a pilot's unanswered messages and renews the job's lease there, if either is due.

@@ -69,7 +69,7 @@ func newTakeover(now time.Duration, g *Gang) *takeover {
 }
 
 func (t *takeover) inRollCall() bool { return t != nil && t.until != 0 && t.p.state.stopping == nil }
-func (t *takeover) acting() bool     { return t == nil || !t.inRollCall() && !t.outvoted }
+func (t *takeover) acting() bool     { return t == nil || (!t.inRollCall() && !t.outvoted) }
 
 // next returns when tick is due, or 0.
 func (t *takeover) next() time.Duration {
@@ -406,7 +406,7 @@ func (t *takeover) tick(now time.Duration, fx *Effects) {
 	t.count(now)
 
 	waits := t.outvoted && len(p.ranks.open) > 0 && !p.IsManager()
-	fx.Outvoted = fx.Outvoted || waits && !t.warned
+	fx.Outvoted = fx.Outvoted || (waits && !t.warned)
 	t.warned = waits
 
 	if !t.acting() { // another primary may need the slots, or have taken them
@@ -445,10 +445,10 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 
 		assigned := r.state != rankOpen
 		failed := r.result != nil && !r.result.Exit.OK()
-		unknown = unknown || assigned && r.node.IsZero()
+		unknown = unknown || (assigned && r.node.IsZero())
 		failure = failure || r.postponed != nil || failed
-		silent = silent || assigned && t.isSilent(r)
-		missing = missing || assigned && r.inherited && r.postponed == nil && p.view.Describe(r.node).Site == ""
+		silent = silent || (assigned && t.isSilent(r))
+		missing = missing || (assigned && r.inherited && r.postponed == nil && p.view.Describe(r.node).Site == "")
 		awaitsHub = awaitsHub || (r.postponed != nil && p.view.AwaitsHub(now, r.site))
 		unclear = unclear || !assigned || r.inherited
 	}
@@ -457,7 +457,7 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 	// Some logins take longer than others, and a silent site may have the workers that nobody has reported. It may also
 	// have the explanation of a failure: a manager stops the other workers when an MPI program ends.
 	limit := t.began + rollMax
-	if unknown || failure && silent {
+	if unknown || (failure && silent) {
 		limit = t.began + p.spec.Lease
 	}
 	mayRedial := missing && !p.IsManager() && now < t.began+rollRedial
@@ -469,7 +469,7 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 		t.until = max(t.until, now+rollMin)
 		return false
 	}
-	return now >= t.until || !unclear && now >= t.began+rollMin
+	return now >= t.until || (!unclear && now >= t.began+rollMin)
 }
 
 func (t *takeover) anySilent() bool {
@@ -571,7 +571,7 @@ func (t *takeover) count(now time.Duration) {
 		return
 	}
 
-	t.outvoted = t.isolated || total > 0 && 2*t.followers <= total
+	t.outvoted = t.isolated || (total > 0 && 2*t.followers <= total)
 	isHub := p.view.Role == wire.RoleHub
 	for site := range absent {
 		t.outvoted = t.outvoted || present[site] || !isHub
@@ -585,7 +585,7 @@ func (t *takeover) follows(now time.Duration, r *rank) bool {
 	if m == nil || r.inherited {
 		return false
 	}
-	return m.id == p.view.Self || p.view.Linked(m.id) && now < m.answeredAt+3*renewEvery(p.spec.Shortest)
+	return m.id == p.view.Self || (p.view.Linked(m.id) && now < m.answeredAt+3*renewEvery(p.spec.Shortest))
 }
 
 // isSilent reports whether r runs at a site whose managers may be leading it instead of this launcher.

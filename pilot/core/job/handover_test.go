@@ -33,7 +33,7 @@ func TestHubHoldsResultsOnlyForItsSite(t *testing.T) {
 		stopped := false
 		for _, x := range fx.Sends {
 			_, stop := x.Msg.(*wire.Stop)
-			stopped = stopped || stop && x.To == hub
+			stopped = stopped || (stop && x.To == hub)
 		}
 		if taken := len(fx.Collects) == 1 && fx.Collects[0].Node == hub; taken != tt.taken || stopped == tt.taken {
 			t.Errorf("%s: accepted %v, hub ordered to discard %v; want %v, %v", name, taken, stopped, tt.taken, !tt.taken)

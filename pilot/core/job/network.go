@@ -50,7 +50,7 @@ func (n *networkChoice) placement(m *member, size int) Placement {
 
 // needsJobNetwork reports whether a new worker must join a private network of the job.
 func (n *networkChoice) needsJobNetwork(spec *Spec, running func() bool) bool {
-	return spec.Program.Network == wire.NetworkJob || n.kind == wire.NetworkJob && running()
+	return spec.Program.Network == wire.NetworkJob || (n.kind == wire.NetworkJob && running())
 }
 
 // excludes reports whether a worker at a site could not reach the running workers.
@@ -82,7 +82,7 @@ func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, 
 	oneSite := false
 	if len(sites) == 1 {
 		expectsSameSite := sites[0] == n.onlySite || unable != nil
-		oneSite = workers == open || started && expectsSameSite
+		oneSite = workers == open || (started && expectsSameSite)
 	}
 
 	switch {

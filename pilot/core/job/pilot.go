@@ -278,7 +278,7 @@ func (p *Pilot) Needed() bool {
 		return !p.Workers.closing && len(p.Workers.all) > 0
 	}
 	// A sweep's workers can be idle, so they count only while another node stands in for the launcher.
-	return !p.Tasks.queue.Empty() || p.Leadership.Managed() && len(p.Workers.all) > 0
+	return !p.Tasks.queue.Empty() || (p.Leadership.Managed() && len(p.Workers.all) > 0)
 }
 
 // Empty reports whether the job has no workers here, including ended ones, and no tasks or task results.

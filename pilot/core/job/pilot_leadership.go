@@ -138,7 +138,7 @@ func (lead *Leadership) follow(now time.Duration, l Leader, ad *wire.Advert, fx 
 		return false
 	}
 
-	change := l.Node != lead.primary || l.Place > 0 && l.Order > lead.leader.Order
+	change := l.Node != lead.primary || (l.Place > 0 && l.Order > lead.leader.Order)
 	newSource := l.Place > 0 && l.Source != lead.leader.Source
 	lead.leader, lead.primary = l, l.Node
 	lead.NoteContact(now)

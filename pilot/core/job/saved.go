@@ -77,7 +77,7 @@ func (s *savedFiles) futile(res *wire.Result, collected bool) bool {
 	}
 
 	s.fruitless++
-	return s.fruitless > 1 || unchanged && s.timeouts > 1
+	return s.fruitless > 1 || (unchanged && s.timeouts > 1)
 }
 
 // whyFutile explains why rank i is not started again.

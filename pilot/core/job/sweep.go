@@ -265,7 +265,7 @@ func (s *Sweep) waitsForPilots() bool { return s.p.IsManager() || s.tasks.Hosts.
 // launcher has only just woken up.
 func (s *Sweep) postponeFailure(now time.Duration) bool {
 	justWoke := s.p.wokeAt != 0 && now < s.p.wokeAt+3*s.p.Beat()
-	if s.p.Beat() == 0 || !s.tasks.Gathering() && !justWoke {
+	if s.p.Beat() == 0 || (!s.tasks.Gathering() && !justWoke) {
 		return false
 	}
 	s.starved = true

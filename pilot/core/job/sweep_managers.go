@@ -94,8 +94,8 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 		a := newAppointment(spec, s.p.view.Self, sites[i], size, []wire.SiteLimit{sites[i].limit(size)})
 
 		// A site without a weight can have withheld tasks, which a new pilot must be able to run. See TestTaskStartsOnNewPilot.
-		mayStartWork := weights[i] > 0 || sites[i].Idle && len(partition) > 0
-		a.Queue = sites[i].Queue || working[i] == 0 && mayStartWork
+		mayStartWork := weights[i] > 0 || (sites[i].Idle && len(partition) > 0)
+		a.Queue = sites[i].Queue || (working[i] == 0 && mayStartWork)
 		a.Tasks = uint32(spec.Sweep.Tasks)
 		a.Partition = wire.TaskSetOf(partition)
 		a.Assigned = s.Assigned(partition)

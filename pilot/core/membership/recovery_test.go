@@ -266,7 +266,7 @@ func winnersOf(events []string) (map[string]int, error) {
 		rank, name := int(rest[0]-'0'), rest[1:]
 		_, taken := winners[name]
 		switch {
-		case dead[rank] || kind == "elected" && taken:
+		case dead[rank] || (kind == "elected" && taken):
 			return nil, fmt.Errorf("invalid event %q", e)
 		case kind == "elected":
 			winners[name] = rank

@@ -145,7 +145,7 @@ func (s *Sequencer) Receive(now time.Duration, from wire.NodeID, site string, m 
 	switch {
 	case f != nil && f.diverged && m.Life == f.incarnation:
 		return s.fence(f)
-	case !s.job.Granted(from) || f != nil && m.Life < f.incarnation:
+	case !s.job.Granted(from) || (f != nil && m.Life < f.incarnation):
 		return nil
 	case m.Term != s.term:
 		return s.message(m.Life)

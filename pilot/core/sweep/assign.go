@@ -259,7 +259,7 @@ func (d *Dispatcher) mayTake(now time.Duration, p *pilot, i uint32) bool {
 	if !d.tasks[i].again {
 		return !p.isolating()
 	}
-	if !d.Deaths.allows(p, i) || d.avoids(p, i) && !d.hasWaitedEnough(now, p, i) {
+	if !d.Deaths.allows(p, i) || (d.avoids(p, i) && !d.hasWaitedEnough(now, p, i)) {
 		return false
 	}
 
@@ -270,7 +270,7 @@ func (d *Dispatcher) mayTake(now time.Duration, p *pilot, i uint32) bool {
 	case p.load() >= p.slots: // the task would not start now
 		return false
 	}
-	return p.life.lasts(now, o.needs()) || p.life.fresh(now) && !d.lastsElsewhere(now, p, i)
+	return p.life.lasts(now, o.needs()) || (p.life.fresh(now) && !d.lastsElsewhere(now, p, i))
 }
 
 // avoids reports whether task i has failed, and another host than that of p should run it.

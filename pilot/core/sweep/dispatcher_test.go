@@ -208,7 +208,7 @@ func TestSubset(t *testing.T) {
 func TestRetries(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 100, Retries: 2})
 	w.exit = func(_ *machine, task, attempt uint32) wire.Exit {
-		if task == 7 || task == 20 && attempt < 3 {
+		if task == 7 || (task == 20 && attempt < 3) {
 			return fails
 		}
 		return wire.Exit{Reason: wire.ExitProgram}

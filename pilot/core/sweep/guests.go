@@ -67,7 +67,7 @@ func (g *Guests) WaitsForOwnSite() bool {
 
 // OnlyOwnTasksWait reports whether tasks need a worker, and guests may run none of them.
 func (g *Guests) OnlyOwnTasksWait() bool {
-	guestsMayRun := g.wait.n+g.again.n != 0 || !g.ownSites && g.reserved.n != 0
+	guestsMayRun := g.wait.n+g.again.n != 0 || (!g.ownSites && g.reserved.n != 0)
 	return !guestsMayRun && g.WaitsForOwnSite()
 }
 
@@ -86,7 +86,7 @@ func seconds(t time.Duration) uint32 { return uint32(t / time.Second) }
 // isOverdue reports whether a guest has taken too long to run task i, or to deliver its result.
 func (g *Guests) isOverdue(now time.Duration, i uint32) bool {
 	t := &g.tasks[i]
-	open := t.state == taskAssigned || t.state == taskCollecting && !t.failed()
+	open := t.state == taskAssigned || (t.state == taskCollecting && !t.failed())
 	return open && g.pilots[t.pilot].guest && seconds(now)-t.since > seconds(overdueTime+overdueFactor*g.ownTook)
 }
 

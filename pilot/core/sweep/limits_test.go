@@ -147,7 +147,7 @@ func TestSchedulerExplainsLoss(t *testing.T) {
 		}
 		w.after(10*time.Minute, func() { w.submit("a", 1, 2*time.Hour) })
 		w.run(2 * time.Hour)
-		if got := w.done[0].Exit; got.OK() != (cause == wire.ReasonKillsPilots) || !got.OK() && got.Why.Code != cause {
+		if got := w.done[0].Exit; got.OK() != (cause == wire.ReasonKillsPilots) || (!got.OK() && got.Why.Code != cause) {
 			t.Errorf("the scheduler reports %q, and the task ends with %+v", cause, got)
 		}
 	}

@@ -90,7 +90,7 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 	for site, n := range room {
 		for ; n > 0 && next >= 0; next-- {
 			t := &sh.tasks[next]
-			isFree := t.state == taskWaiting || t.state == taskAssigned && sites[t.pilot] == stopsWithLauncher
+			isFree := t.state == taskWaiting || (t.state == taskAssigned && sites[t.pilot] == stopsWithLauncher)
 			if isFree && t.partition == 0 && !sh.withheld.has(uint32(next)) {
 				t.partition = uint16(site + 1)
 				n--
@@ -110,7 +110,7 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 func (sh *Shares) Assigned(partition []wire.Range) (list []wire.Range) {
 	for _, r := range partition {
 		sh.each(r, func(i uint32) {
-			if sh.tasks[i].state == taskAssigned || sh.withheld.has(i) && sh.forPilots.has(i) {
+			if sh.tasks[i].state == taskAssigned || (sh.withheld.has(i) && sh.forPilots.has(i)) {
 				list = appendIndex(list, i)
 			}
 		})

@@ -27,7 +27,7 @@ func (s *state) Stalled() (list []uint32) {
 
 	for i := range uint32(len(s.tasks)) {
 		t := &s.tasks[i]
-		if s.withheld.has(i) || t.state == taskAssigned && hasSilentTasks(s.pilots[t.pilot]) {
+		if s.withheld.has(i) || (t.state == taskAssigned && hasSilentTasks(s.pilots[t.pilot])) {
 			list = append(list, i)
 		}
 	}

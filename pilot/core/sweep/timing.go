@@ -39,7 +39,7 @@ func (l *lifetime) set(now time.Duration, reported wire.Lifetime, began time.Dur
 	}
 	l.end, l.total = max(now+reported.Left, 1), reported.Total
 	used := reported.Total - reported.Left
-	l.young = used <= 2*l.total/freshShare || now-used >= began && used <= l.total/2
+	l.young = used <= 2*l.total/freshShare || (now-used >= began && used <= l.total/2)
 }
 
 // begin records that the pilot has workers.

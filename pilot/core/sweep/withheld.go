@@ -188,7 +188,7 @@ func (sh *Shares) withholdForPilots(now time.Duration, i uint32) {
 func (sh *Shares) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
 	until, withholds := sh.withheldUntil[noPartition]
 	starting := now <= sh.awaitNewUntil
-	if !withholds || until >= now+reportBeats*sh.spec.Beat || !starting && len(sh.awaited) == 0 {
+	if !withholds || until >= now+reportBeats*sh.spec.Beat || (!starting && len(sh.awaited) == 0) {
 		return
 	}
 

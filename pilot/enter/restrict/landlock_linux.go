@@ -56,7 +56,7 @@ const ruleNetPort = 2
 // See [Seccomp].
 func Landlock(files Files, sockets Sockets) error {
 	abi := ABI()
-	if abi == 0 || len(sockets.Ports) > 0 && abi < PortsABI {
+	if abi == 0 || (len(sockets.Ports) > 0 && abi < PortsABI) {
 		return errors.New("the kernel lacks the required version of Landlock")
 	}
 

@@ -121,7 +121,7 @@ func Environ(env, more []string) []string {
 			}
 			kept = append(kept, had)
 		}
-		unmet := ifEmpty && old != "" || ifSet && old == ""
+		unmet := (ifEmpty && old != "") || (ifSet && old == "")
 		if unmet {
 			continue
 		}

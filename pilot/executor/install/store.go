@@ -287,7 +287,7 @@ func (s *Store) Prune(except string) error {
 		p := &Place{store: s, path: k.Path}
 		total += k.Bytes
 		fits := s.MaxBytes == 0 || total <= s.MaxBytes
-		if k.Path == except || p.read() != nil && fits {
+		if k.Path == except || (p.read() != nil && fits) {
 			continue
 		}
 

@@ -97,7 +97,7 @@ func (list List) normalized() List {
 // contain with "?".
 func printable(text string) string {
 	text = strings.Map(func(r rune) rune {
-		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+		letter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
 		digit := '0' <= r && r <= '9'
 		if letter || digit || strings.ContainsRune("._-+!~@/:*", r) {
 			return r

@@ -157,7 +157,7 @@ func TestSend(t *testing.T) {
 				c.change(report)
 			}
 			got, err := report.ReceiveList(t.Context(), launcher)
-			if errors.Is(err, wire.ErrInvalid) != c.invalid || !c.invalid && !cmp.Equal(got, c.list) {
+			if errors.Is(err, wire.ErrInvalid) != c.invalid || (!c.invalid && !cmp.Equal(got, c.list)) {
 				t.Errorf("got %d packages and the error %v, want %d packages and invalid = %v", len(got), err, len(c.list), c.invalid)
 			}
 		})

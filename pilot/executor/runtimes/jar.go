@@ -94,7 +94,7 @@ func classVersion(f *zip.File) (int, error) {
 	defer rc.Close()
 	var head [classHeader]byte
 	if _, err := io.ReadFull(rc, head[:]); err != nil {
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) && f.UncompressedSize64 < classHeader {
+		if errors.Is(err, io.EOF) || (errors.Is(err, io.ErrUnexpectedEOF) && f.UncompressedSize64 < classHeader) {
 			return 0, nil
 		}
 		return 0, fmt.Errorf("%w: %s: %w", ErrBadJar, f.Name, err)

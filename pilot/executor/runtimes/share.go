@@ -56,7 +56,7 @@ func FindHeapOption(env, args []string) (option HeapOption, ok bool) {
 func (s Share) JavaVariables(env, args []string) (variables []string) {
 	add := func(name string, flags []string) {
 		old, isSet := lookupEnv(env, name)
-		if len(flags) == 0 || isSet && old == "" {
+		if len(flags) == 0 || (isSet && old == "") {
 			return
 		}
 		variables = append(variables, name+"="+strings.TrimSpace(strings.Join(flags, " ")+" "+old))

@@ -46,7 +46,7 @@ func otherProcesses() (others []procstat.Process) {
 	list, _ := procstat.List("/proc") // a guest cannot start without /proc
 	all := make(map[int]*procEntry, len(list))
 	for _, p := range list {
-		isRoot := p.PID == os.Getpid() || p.Parent == 0 && p.Name == "kthreadd" // the kernel's threads also work for the workers
+		isRoot := p.PID == os.Getpid() || (p.Parent == 0 && p.Name == "kthreadd") // the kernel's threads also work for the workers
 		all[p.PID] = &procEntry{Process: p, ours: isRoot, known: isRoot}
 	}
 	for _, p := range list {

@@ -40,7 +40,7 @@ func isCache(file string) bool {
 //
 // The tree is untrusted, so it should be a disk.FS of an [os.Root].
 func Find(tree fs.FS, prefix string, since time.Time, skip func(name string) bool) []string {
-	ignores := func(file string) bool { return isCache(file) || skip != nil && skip(file) }
+	ignores := func(file string) bool { return isCache(file) || (skip != nil && skip(file)) }
 	isNew := func(info fs.FileInfo) bool { return info.Size() > 0 && !info.ModTime().Before(since) }
 	return search(tree, prefix, ignores, isNew)
 }

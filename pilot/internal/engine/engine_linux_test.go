@@ -151,7 +151,7 @@ func TestOpen(t *testing.T) {
 	_, _, err := open(t, scripts)
 	// Root starts Podman in a mount namespace, which fails without CAP_SYS_ADMIN.
 	hasCause := func(text string) bool { return err != nil && strings.Contains(err.Error(), text) }
-	if !hasCause("first-cause") || !hasCause("second-cause") && !hasCause("podman: "+syscall.EPERM.Error()) {
+	if !hasCause("first-cause") || (!hasCause("second-cause") && !hasCause("podman: "+syscall.EPERM.Error())) {
 		t.Errorf("the error lacks the cause of an engine: %v", err)
 	}
 

@@ -202,7 +202,7 @@ func waitFor(pid int) (syscall.WaitStatus, error) {
 	for {
 		var status syscall.WaitStatus
 		reaped, err := syscall.Wait4(-1, &status, 0, nil)
-		if reaped == pid || err != nil && !errors.Is(err, unix.EINTR) {
+		if reaped == pid || (err != nil && !errors.Is(err, unix.EINTR)) {
 			return status, err
 		}
 	}

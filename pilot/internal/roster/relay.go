@@ -191,7 +191,7 @@ func (src *source) receiveRelayed(ctx context.Context, r referral) {
 		// Skip older tables, which could revive a lost worker.
 		t.signer = r.Key
 		current, _ := src.Table()
-		older := t.version < r.Version || current.signer == t.signer && t.version < current.version
+		older := t.version < r.Version || (current.signer == t.signer && t.version < current.version)
 		if !older {
 			src.install(t)
 		}

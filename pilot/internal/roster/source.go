@@ -154,7 +154,7 @@ func (src *source) granted(e core.WorkerChanged) {
 // other sites.
 func hostName(name string) string {
 	return strings.Map(func(r rune) rune {
-		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		letter := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z')
 		digit := r >= '0' && r <= '9'
 		if letter || digit || r == '.' || r == '-' {
 			return r

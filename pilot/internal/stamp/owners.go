@@ -26,7 +26,7 @@ func (l *ownerList) add(name string, info fs.FileInfo) {
 		return
 	}
 	l.text = fmt.Appendf(l.text, "%q %d\n", name, uid)
-	l.hasForeign = l.hasForeign || uid != 0 && uid != os.Getuid()
+	l.hasForeign = l.hasForeign || (uid != 0 && uid != os.Getuid())
 }
 
 func (l *ownerList) digest() wire.Digest {

@@ -55,7 +55,7 @@ func parseRequest(kind wire.MembershipKind, body []byte) (wire.MembershipEvent, 
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
 		return e, fmt.Errorf("invalid request body: %w", err)
-	case len(in.Name) > wire.MaxMembershipName || in.Name == "" && needsName:
+	case len(in.Name) > wire.MaxMembershipName || (in.Name == "" && needsName):
 		return e, fmt.Errorf(`the field "name" has %d bytes: want 1 to %d`, len(in.Name), wire.MaxMembershipName)
 	case len(in.Data) > wire.MaxMembershipData:
 		return e, fmt.Errorf(`the field "data" has %d bytes, but the limit is %d`, len(in.Data), wire.MaxMembershipData)

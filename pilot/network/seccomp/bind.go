@@ -91,7 +91,7 @@ func (w *Worker) bind(c *call) error {
 		err = s.bind(a.Addr(), 0)
 	case everywhere && s.onlyV6():
 		// No worker connects to an IPv6-only socket, so any port will do if another worker has this one.
-		if s.tcp && !w.reserve(a.Port()) || s.bind(a.Addr(), a.Port()) != nil {
+		if (s.tcp && !w.reserve(a.Port())) || s.bind(a.Addr(), a.Port()) != nil {
 			err = s.bind(a.Addr(), 0)
 		}
 	case everywhere || a.Addr() == w.addr:

@@ -245,7 +245,7 @@ func signals(thread int) (own, shared bool) {
 	open := ^field("SigBlk", 16)
 	shared = field("ShdPnd", 16)&open != 0
 	// The kernel prefers the main thread for a signal to the whole process.
-	return field("SigPnd", 16)&open != 0 || shared && field("Tgid", 10) == uint64(thread), shared
+	return field("SigPnd", 16)&open != 0 || (shared && field("Tgid", 10) == uint64(thread)), shared
 }
 
 // status reads /proc/THREAD/status and returns a function that parses its numeric fields.

@@ -13,7 +13,7 @@ import (
 
 // handle makes a connect or listen for a sandbox, or refuses it. It passes other calls to the kernel.
 func (s *Scope) handle(c *call) error {
-	isRestricted := c.number == unix.SYS_CONNECT || c.number == unix.SYS_LISTEN && len(s.Ports) > 0
+	isRestricted := c.number == unix.SYS_CONNECT || (c.number == unix.SYS_LISTEN && len(s.Ports) > 0)
 	if !isRestricted {
 		return errPass
 	}
@@ -36,7 +36,7 @@ func (s *Scope) handle(c *call) error {
 		return unix.EINVAL
 	case family == unix.AF_UNIX:
 		return s.connectToFile(c, unix.ByteSliceToString(raw[2:]))
-	case !isInternet || len(s.Ports) > 0 && !slices.Contains(s.Ports, to.Port()):
+	case !isInternet || (len(s.Ports) > 0 && !slices.Contains(s.Ports, to.Port())):
 		return unix.EACCES
 	}
 	blocks := c.socket.blocks()

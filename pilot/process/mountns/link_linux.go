@@ -50,7 +50,7 @@ func Link(b Bind) (remove func(), err error) {
 
 func trusted(path string, stat func(string, *unix.Stat_t) error) bool {
 	var s unix.Stat_t
-	if stat(path, &s) != nil || s.Uid != 0 && int(s.Uid) != os.Getuid() {
+	if stat(path, &s) != nil || (s.Uid != 0 && int(s.Uid) != os.Getuid()) {
 		return false
 	}
 	return s.Mode&unix.S_IFMT == unix.S_IFLNK || s.Mode&0o022 == 0 || s.Mode&unix.S_ISVTX != 0

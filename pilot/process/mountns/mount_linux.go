@@ -147,7 +147,7 @@ const maxEntries = 256
 func entriesOf(dir string, texts []string) []fs.DirEntry {
 	var system unix.Statfs_t
 	if unix.Statfs(dir, &system) == nil && system.Type != unix.AUTOFS_SUPER_MAGIC {
-		if all, err := os.ReadDir(dir); err == nil && len(all) <= maxEntries || dir == "/" {
+		if all, err := os.ReadDir(dir); (err == nil && len(all) <= maxEntries) || dir == "/" {
 			return all
 		}
 	}

@@ -126,7 +126,7 @@ func (a *Appliance) addDisk(e *envelope, id string, controller vm.Controller) (e
 	switch {
 	case len(a.disks) == vm.MaxDisks:
 		return invalidf("the appliance has more than %d disks", vm.MaxDisks)
-	case !ok || d.File != "" && !hasFile:
+	case !ok || (d.File != "" && !hasFile):
 		return invalidf("the descriptor does not define the disk %.64q", id)
 	case d.Parent != "" || file.ChunkSize != "":
 		return hint.Errorf(invalidf("the disk %.64q consists of several files", id), convertHint)

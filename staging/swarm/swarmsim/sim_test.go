@@ -27,7 +27,7 @@ func TestTimeIsNearLowerBound(t *testing.T) {
 			continue
 		}
 		r := run(t, c)
-		if r.Time < r.Bound || r.Time > 1.2*r.Bound || r.Copies < 0.999 || r.Copies > 1.05 || !c.AllIsolated && r.OriginCopies > 1.05*float64(1+c.Isolated) {
+		if r.Time < r.Bound || r.Time > 1.2*r.Bound || r.Copies < 0.999 || r.Copies > 1.05 || (!c.AllIsolated && r.OriginCopies > 1.05*float64(1+c.Isolated)) {
 			t.Errorf("%+v: %+v", c, r)
 		}
 	}

@@ -49,7 +49,7 @@ func (l *pilotLines) update(d record.SiteChanged, urgent bool) {
 	s.status = d
 
 	// Pilots that have left the queue may still take long to connect.
-	waits := waitsInQueue(d) || d.State == record.SiteQueued && s.printed == ""
+	waits := waitsInQueue(d) || (d.State == record.SiteQueued && s.printed == "")
 	switch {
 	case urgent, s.grown && d.Up >= d.Wanted:
 		l.print(s)
@@ -89,7 +89,7 @@ func (l *pilotLines) flush(ended bool) {
 
 	for _, site := range slices.Sorted(maps.Keys(l.sites)) {
 		s := l.sites[site]
-		if s.grown || s.timer != nil && !ended {
+		if s.grown || (s.timer != nil && !ended) {
 			l.print(s)
 		}
 		s.stopTimer()

@@ -319,7 +319,7 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 	}
 
 	if d.State == record.SiteUp || d.State == record.SiteQueued {
-		if isBlocked(d) || !live && !p.o.Quiet {
+		if isBlocked(d) || (!live && !p.o.Quiet) {
 			delete(p.lastLine, d.Site)
 			p.pilots.update(d, isBlocked(d) || p.o.Verbose)
 		}

@@ -160,7 +160,7 @@ func (s *Screen) write(w io.Writer, p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	toTerminal := w == s.stdout && s.OutTTY || w == s.stderr && s.ErrTTY
+	toTerminal := (w == s.stdout && s.OutTTY) || (w == s.stderr && s.ErrTTY)
 	if toTerminal {
 		s.clear()
 		s.dirty = true

@@ -94,7 +94,7 @@ func Run(seed uint64, o Options) (r Result) {
 		p.shutdown()
 		bill, leaked := p.bill(w.now.Add(24 * time.Hour))
 		r.Billed, r.Leaked, r.Instances = r.Billed+bill, r.Leaked+leaked, r.Instances+len(p.instances)
-		r.OverCap = r.OverCap || p.cfg.Cap > 0 && bill > p.cfg.Cap
+		r.OverCap = r.OverCap || (p.cfg.Cap > 0 && bill > p.cfg.Cap)
 		r.Understated = r.Understated || bill > p.site.Committed()
 	}
 	r.OverCap, r.Faults = r.OverCap || r.Billed > r.Cap, w.faults

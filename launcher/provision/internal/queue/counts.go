@@ -89,7 +89,7 @@ func (q *Queue) Counts() (c Counts) {
 
 // earlier returns the earlier of two times, ignoring a zero time.
 func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a
@@ -113,8 +113,8 @@ func (q *Queue) Unfinished() []gat.JobID {
 // Useful lists the unfinished jobs that have a pilot or may still start one.
 func (q *Queue) Useful() []gat.JobID {
 	return q.ids(func(j *job) bool {
-		mayStart := !j.state.Final() || j.gone && j.pending() > 0
-		return !j.revoked && (len(j.up) > 0 || !j.cancelled && mayStart)
+		mayStart := !j.state.Final() || (j.gone && j.pending() > 0)
+		return !j.revoked && (len(j.up) > 0 || (!j.cancelled && mayStart))
 	})
 }
 

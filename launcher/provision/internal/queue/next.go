@@ -113,7 +113,7 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		q.cancelNewest(&d, q.pendingPilots()-waiting, false)
 	}
 
-	q.cancel(&d, func(j *job) bool { return j.failed || j.outdated && len(j.up) == 0 })
+	q.cancel(&d, func(j *job) bool { return j.failed || (j.outdated && len(j.up) == 0) })
 	d.Oversized = q.findOversized()
 	if d.Oversized != nil {
 		by(now) // the caller may change the request first

@@ -330,7 +330,7 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 	j.state, j.reason, j.exit, j.start = st.State, st.Reason, st.Exit, st.Start
 	j.limit, j.key, j.eviction = st.Exceeded, st.Key, st.Eviction
 	j.listed = j.listed || !st.Assumed
-	j.unobserved = j.unobserved || j.inherited && st.State.Final()
+	j.unobserved = j.unobserved || (j.inherited && st.State.Final())
 	j.inherited = j.inherited && st.State == gat.Running
 	j.gone = st.State == gat.Failed && st.Exit < 0 && st.Eviction == 0
 	q.Ends.updated(j, st)
@@ -379,7 +379,7 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 func (q *Queue) likelyJob() *job {
 	var best *job
 	for _, j := range q.order {
-		better := best == nil || j.state == gat.Running && best.state != gat.Running
+		better := best == nil || (j.state == gat.Running && best.state != gat.Running)
 		if j.pending() > 0 && better {
 			best = j
 		}

@@ -78,7 +78,7 @@ func TestCountsReportWhyNoPilotConnects(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 1, Hold: time.Hour})
 	wantReason := func(want string) {
 		t.Helper()
-		if c := x.Counts(); !strings.Contains(c.Reason, want) || want == "" && c.Reason != "" {
+		if c := x.Counts(); !strings.Contains(c.Reason, want) || (want == "" && c.Reason != "") {
 			t.Errorf("the reason is %q, want %q", c.Reason, want)
 		}
 	}

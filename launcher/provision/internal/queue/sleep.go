@@ -22,7 +22,7 @@ func (q *Queue) Slept(since time.Time) {
 	q.account(since)
 	q.Meter.openPeriod(since)
 	for _, j := range q.order {
-		j.mayHaveRun = len(j.up) > 0 || !j.state.Final() && !j.cancelled
+		j.mayHaveRun = len(j.up) > 0 || (!j.state.Final() && !j.cancelled)
 	}
 }
 

@@ -25,7 +25,7 @@ type Blob struct {
 // BlobPath returns the path of a blob in the cache, or "" if the digest is not valid.
 func (c *Cache) BlobPath(digest string) string {
 	_, sum, _ := strings.Cut(digest, ":")
-	if !localfs.IsHex(sum) || len(sum) != 2*sha256.Size && len(sum) != 4*sha256.Size {
+	if !localfs.IsHex(sum) || (len(sum) != 2*sha256.Size && len(sum) != 4*sha256.Size) {
 		return ""
 	}
 	return c.Join(Files, sum)

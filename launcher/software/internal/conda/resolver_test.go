@@ -66,7 +66,7 @@ func TestResolve(t *testing.T) {
 		if string(runs) != step.wantRuns || needs != step.wantGlibc || warned != step.wantWarning {
 			t.Errorf("%s: got runs %q, glibc %d, warning %v, error %v", step.name, runs, needs, warned, err)
 		}
-		if err != nil && strings.Contains(err.Error(), "SECRET") || err == nil && strings.Contains(list[0].URL, "SECRET") {
+		if (err != nil && strings.Contains(err.Error(), "SECRET")) || (err == nil && strings.Contains(list[0].URL, "SECRET")) {
 			t.Errorf("%s: the token is in %v, %v", step.name, list, err)
 		}
 		if left, _ := os.ReadDir(r.Temp); len(left) > 0 {

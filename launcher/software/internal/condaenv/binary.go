@@ -19,7 +19,7 @@ var elfPlatforms = map[elf.Machine]string{elf.EM_X86_64: "linux-64", elf.EM_AARC
 // neither a program nor a library works everywhere.
 func RunsOn(file io.ReaderAt, subdir string, glibcMinor int) bool {
 	if f, err := macho.NewFile(file); err == nil {
-		return subdir == "osx-arm64" || subdir == "osx-64" && f.Cpu == macho.CpuAmd64
+		return subdir == "osx-arm64" || (subdir == "osx-64" && f.Cpu == macho.CpuAmd64)
 	}
 	if f, err := pe.NewFile(file); err == nil && f.OptionalHeader != nil {
 		return false

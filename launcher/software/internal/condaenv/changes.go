@@ -163,7 +163,7 @@ func (p *Package) isModified(r pathRecord, file string, info fs.FileInfo) bool {
 	if !info.Mode().IsRegular() {
 		return r.Type == "hardlink" && info.ModTime().After(p.installed)
 	}
-	relocated := r.Placeholder != "" || r.InstalledSHA256 != "" && r.InstalledSHA256 != r.SHA256
+	relocated := r.Placeholder != "" || (r.InstalledSHA256 != "" && r.InstalledSHA256 != r.SHA256)
 	switch {
 	case r.SHA256 == "" || relocated:
 		// The installer has written this file before the record, and has not always recorded its hash.

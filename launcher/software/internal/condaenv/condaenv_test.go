@@ -130,7 +130,7 @@ func TestPort(t *testing.T) {
 			}
 			return versions, err
 		})
-		if (err != nil) != (c.numpy == "") || err == nil && (last["numpy"] != c.numpy || last["zlib"] != "1.2") {
+		if (err != nil) != (c.numpy == "") || (err == nil && (last["numpy"] != c.numpy || last["zlib"] != "1.2")) {
 			t.Errorf("%s: got the versions %v and the error %v; want numpy %q", name, last, err, c.numpy)
 		}
 		if diff := cmp.Diff(c.want, got); diff != "" {

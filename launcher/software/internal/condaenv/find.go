@@ -185,7 +185,7 @@ func (f *Finder) choosesEnvironment() bool {
 // usesConda reports whether the command may use a conda environment of [Finder.condaOnPath]. If named is
 // set, the command also selects an environment of this machine.
 func (f *Finder) usesConda(prefix string, named bool) bool {
-	base := envdir.IsCondaBase(prefix) || f.isActive(prefix) && f.Getenv("CONDA_DEFAULT_ENV") == "base"
+	base := envdir.IsCondaBase(prefix) || (f.isActive(prefix) && f.Getenv("CONDA_DEFAULT_ENV") == "base")
 	activates, loadsModules := f.preparesShell()
 	switch {
 	case activates && (named || base), loadsModules && base && f.Choice != source.Conda:
@@ -243,7 +243,7 @@ func (f *Finder) bypasses(prefix string) bool {
 func (f *Finder) preparesShell() (activates, loadsModules bool) {
 	for _, call := range f.Calls.Unconditional() {
 		c, ok := command.ParseConda(call.Words)
-		activates = activates || ok && c.Activate
+		activates = activates || (ok && c.Activate)
 		loadsModules = loadsModules || isModuleCall(call.Words)
 	}
 	return activates, loadsModules

@@ -43,7 +43,7 @@ func (f *Finder) locate(c command.Conda, dir string) string {
 	// Starting conda takes about a second, so ask it only if the usual directories give no clear answer. A
 	// script often activates an environment that only its cluster has.
 	found = environments(f.candidates(c)...)
-	if len(found) > 1 || len(found) == 0 && !c.Activate {
+	if len(found) > 1 || (len(found) == 0 && !c.Activate) {
 		found = append(environments(f.askTool(c)), found...)
 	}
 	return cmp.Or(found...)

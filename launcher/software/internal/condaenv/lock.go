@@ -54,7 +54,7 @@ func (f *Finder) isLock(path string) bool {
 		return false
 	}
 	data, _ := f.ReadText(path) // the parser for another type of file reports the error
-	return condafile.IsExplicit(data) || isYAML(path) && condafile.IsCondaLock(data)
+	return condafile.IsExplicit(data) || (isYAML(path) && condafile.IsCondaLock(data))
 }
 
 // readLock returns the source for the conda-lock.yml or explicit list at path.

@@ -294,7 +294,7 @@ func (s *Source) IsUsers() bool {
 // the download that is outside the project's directory.
 func (s *Source) isNamed() bool {
 	hasPath := func(c command.Conda) bool {
-		return c.Prefix != "" || c.Root != "" && !slices.Contains(s.o.candidates(c), s.prefix)
+		return c.Prefix != "" || (c.Root != "" && !slices.Contains(s.o.candidates(c), s.prefix))
 	}
 	return len(s.calls) > 0 && !slices.ContainsFunc(s.calls, hasPath) && !s.o.Untrusted.Contains(s.prefix)
 }

@@ -66,7 +66,7 @@ func (e *Environment) add(item *yaml.Node, platform string) (err error) {
 		return e.add(value, platform)
 	}
 
-	if key != "pip" || value.Kind != yaml.SequenceNode && value.Value != "" {
+	if key != "pip" || (value.Kind != yaml.SequenceNode && value.Value != "") {
 		return fmt.Errorf(`line %d: expected a package, or "pip:" followed by a list`, item.Line)
 	}
 	for _, line := range value.Content {

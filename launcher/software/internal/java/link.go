@@ -109,7 +109,7 @@ func (j *JDK) Link(ctx context.Context, tools tool.Runner, dir string) error {
 func linkableModules(list string, hasJmods bool) (modules []string) {
 	for _, word := range strings.Fields(list) {
 		name, _, _ := strings.Cut(word, "@")
-		if hasJmods || name != "jdk.jlink" && name != "jdk.jpackage" {
+		if hasJmods || (name != "jdk.jlink" && name != "jdk.jpackage") {
 			modules = append(modules, name)
 		}
 	}

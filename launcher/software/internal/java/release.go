@@ -25,7 +25,7 @@ func IsJar(path string) bool {
 	if _, err := io.ReadFull(f, head); err != nil {
 		return false
 	}
-	return string(head) == "PK\x03\x04" || filepath.Ext(path) == ".jar" && string(head[:2]) != "#!"
+	return string(head) == "PK\x03\x04" || (filepath.Ext(path) == ".jar" && string(head[:2]) != "#!")
 }
 
 // NeededRelease returns the oldest Java release that can run a java command with the given arguments, or 1 if

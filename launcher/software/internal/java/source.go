@@ -33,7 +33,7 @@ type Source struct {
 func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	app := o.File(o.Calls[0], o.Calls[0].Words[0])
 	detects := o.Runtime == "" || o.Runtime == "auto"
-	if o.Runtime == "jvm" || detects && IsJar(app) {
+	if o.Runtime == "jvm" || (detects && IsJar(app)) {
 		return userJava(), &wire.Needs{Java: 1} // the job's program has the release that the jar needs
 	}
 

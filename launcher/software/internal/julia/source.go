@@ -68,7 +68,7 @@ func Find(o *source.Query) (source.Interpreter, error) {
 		return nil, err
 	}
 	// If the project contains all packages, the layer only provides Julia in the version of this machine.
-	noJulia := in.Command == nil || in.Version == "" && len(s.environments) == 0
+	noJulia := in.Command == nil || (in.Version == "" && len(s.environments) == 0)
 	if !slices.ContainsFunc(s.environments, s.needsDepot) && (noJulia || prefix != "") {
 		return nil, nil
 	}
@@ -167,7 +167,7 @@ func (s *Source) addUsedBy(calls []source.Invocation) error {
 		o.Warn(hint.Add("the program computes the argument of Pkg.activate, so workers at other sites may lack the packages of that environment",
 			"add --packages DIR/Project.toml"))
 	}
-	if len(calls) == 0 || usesStack && !source.Julia.HasProgram(o.Command[0]) {
+	if len(calls) == 0 || (usesStack && !source.Julia.HasProgram(o.Command[0])) {
 		guesses = append(guesses, variable, "")
 	}
 

@@ -60,7 +60,7 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 
 	named := len(programs)
 	programs = addUnnamedPrograms(o, loader, programs)
-	if len(programs) == 0 || o.Local && !slices.ContainsFunc(programs, func(p *native.File) bool { return dependsOnItsPlace(o, p) }) {
+	if len(programs) == 0 || (o.Local && !slices.ContainsFunc(programs, func(p *native.File) bool { return dependsOnItsPlace(o, p) })) {
 		return nil, nil
 	}
 
@@ -191,7 +191,7 @@ func compiledPrograms(o *source.FallbackOptions) (programs []*native.File, libra
 // compiledProgram returns the ELF program at path, or nil if the file is of another kind or is not sent.
 func compiledProgram(o *source.FallbackOptions, path string) *native.File {
 	info, err := os.Stat(path)
-	if err != nil || info.Mode()&0o111 == 0 && runtime.GOOS != "windows" {
+	if err != nil || (info.Mode()&0o111 == 0 && runtime.GOOS != "windows") {
 		return nil
 	}
 	real, err := filepath.EvalSymlinks(path)

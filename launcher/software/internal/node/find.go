@@ -97,5 +97,5 @@ func installsNodePackages(call command.Call) bool {
 		return false
 	}
 	isPlainYarn := len(words) == 1 && filepath.Base(words[0]) == "yarn"
-	return isPlainYarn || len(words) > 1 && slices.Contains([]string{"ci", "i", "install", "add", "update", "prune", "rebuild"}, words[1])
+	return isPlainYarn || (len(words) > 1 && slices.Contains([]string{"ci", "i", "install", "add", "update", "prune", "rebuild"}, words[1]))
 }

@@ -204,7 +204,7 @@ func (f *Finder) manifestIn(dir string) string {
 // isManifest reports whether a file is meant to define a pixi workspace. The file may have errors.
 func (f *Finder) isManifest(file string) bool {
 	data, err := f.ReadText(file)
-	if err != nil || filepath.Base(file) == "pyproject.toml" && !strings.Contains(string(data), "tool.pixi") {
+	if err != nil || (filepath.Base(file) == "pyproject.toml" && !strings.Contains(string(data), "tool.pixi")) {
 		return false
 	}
 	_, err = ParseWorkspace(filepath.Base(file), data)
@@ -264,7 +264,7 @@ func (ws *usedWorkspace) chooseEnvironments() (err error) {
 			c.Environment = cmp.Or(c.Environment, ws.active)
 		}
 		uses = append(uses, c)
-		unknown := c.Environment == Unknown || c.Environment == "" && c.Program == Unknown
+		unknown := c.Environment == Unknown || (c.Environment == "" && c.Program == Unknown)
 		ws.guessed = ws.guessed || unknown
 	}
 	if ws.active != "" || len(ws.calls) == 0 {
@@ -325,7 +325,7 @@ func (ws *usedWorkspace) updateLock() error {
 		return ws.readLock()
 	case ws.tool == nil && !exists:
 		return hint.Errorf(fmt.Errorf("%s has no lock file, and this machine has no pixi to create one", filepath.Base(ws.manifest)), "install pixi: %s", installer.Command(runtime.GOOS))
-	case ws.tool == nil || flags.Frozen && exists:
+	case ws.tool == nil || (flags.Frozen && exists):
 		return ws.readLock()
 	}
 
@@ -421,10 +421,10 @@ func (ws *usedWorkspace) usedInPlace(name string) bool {
 		return true
 	case !ws.o.HasLocalSite() || ws.o.Untrusted.IsSet():
 		return false
-	case ws.tool == nil || ws.locks != nil && !supported:
+	case ws.tool == nil || (ws.locks != nil && !supported):
 		return false
 	}
-	return ws.isInstalled(name) || len(ws.calls) > 0 && !ws.flags().NoInstall
+	return ws.isInstalled(name) || (len(ws.calls) > 0 && !ws.flags().NoInstall)
 }
 
 // isInstalled reports whether the workspace on this machine has an installation of the named environment.

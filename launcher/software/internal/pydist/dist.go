@@ -242,7 +242,7 @@ func parseRecord(record []byte) (files []File, err error) {
 	for _, row := range rows {
 		name := path.Clean(filepath.ToSlash(row[0]))
 		dir, base := path.Split(name)
-		if path.Base(dir) == cacheDir || strings.HasSuffix(dir, ".dist-info/") && slices.Contains(bookkeeping, base) {
+		if path.Base(dir) == cacheDir || (strings.HasSuffix(dir, ".dist-info/") && slices.Contains(bookkeeping, base)) {
 			continue
 		}
 		size, _ := strconv.ParseInt(row[2], 10, 64) // the size is optional

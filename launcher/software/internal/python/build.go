@@ -185,7 +185,7 @@ func (prep *Preparer) sourceOf(p LockedPackage, dir string) (string, error) {
 func (s *wheelSet) checkCompiled(wheel string) error {
 	parts := strings.Split(wheel, "-")
 	name := pydist.Normalize(parts[0]) + " " + parts[1]
-	if fit(wheel, withNewestLibc(s.Host), minorOf(s.version)) == 0 || isLocalBuild(wheel) && !s.Host.IsLikeThisMachine() {
+	if fit(wheel, withNewestLibc(s.Host), minorOf(s.version)) == 0 || (isLocalBuild(wheel) && !s.Host.IsLikeThisMachine()) {
 		return hint.Errorf(fmt.Errorf("%s is compiled for this machine, and no wheel of it was found for Python %s on %v", name, s.version, s.Host),
 			"use sites of this machine's platform, or list the other packages in a file and add --packages requirements.txt")
 	}

@@ -40,7 +40,7 @@ func (finder *Finder) File(path string) source.Source {
 	switch base := filepath.Base(path); {
 	case base == "uv.lock":
 		return &packageSource{o: finder, kind: uvLock, path: path}
-	case base == "pylock.toml" || strings.HasPrefix(base, "pylock.") && strings.HasSuffix(base, ".toml"):
+	case base == "pylock.toml" || (strings.HasPrefix(base, "pylock.") && strings.HasSuffix(base, ".toml")):
 		return &packageSource{o: finder, kind: standardLock, path: path}
 	case strings.HasSuffix(base, ".txt") || strings.HasSuffix(base, ".in") || base == "pyproject.toml":
 		return &packageSource{o: finder, kind: requirements, path: path}

@@ -139,7 +139,7 @@ func (finder *Finder) IdentifyLocal(w io.Writer, r Reference) {
 		compiles := slices.ContainsFunc(files, isCompilerInput)
 		files = slices.DeleteFunc(files, func(file string) bool {
 			isMetadata := slices.Contains([]string{"pyproject.toml", "setup.py", "setup.cfg"}, filepath.Base(file))
-			return pydist.IsCompiled(file) || !isMetadata && !compiles
+			return pydist.IsCompiled(file) || (!isMetadata && !compiles)
 		})
 	}
 	finder.identifyTree(w, files)

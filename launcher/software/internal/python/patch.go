@@ -75,7 +75,7 @@ func (s *wheelSet) addAdditions(env *pydist.Env) error {
 	var compiled []string
 	for _, name := range names {
 		file := filepath.Join(env.Prefix, filepath.FromSlash(name))
-		isCompiled := pydist.IsCompiled(name) || path.Dir(name) == "bin" && isBinary(file)
+		isCompiled := pydist.IsCompiled(name) || (path.Dir(name) == "bin" && isBinary(file))
 		if isCompiled && !s.Host.IsLikeThisMachine() {
 			compiled = append(compiled, name)
 			continue

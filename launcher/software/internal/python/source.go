@@ -313,7 +313,7 @@ func (s *packageSource) ownPackage() *LockedPackage {
 		return &LockedPackage{Name: pydist.Normalize(s.export.Own), Directory: &LockedDirectory{Path: dir, Editable: true}}
 	}
 	isList := s.kind == requirements || s.kind == standardLock
-	if !isList || s.o.Choice != "" && filepath.Base(s.path) != "pyproject.toml" {
+	if !isList || (s.o.Choice != "" && filepath.Base(s.path) != "pyproject.toml") {
 		return nil
 	}
 	p, err := s.o.readProject(filepath.Join(dir, "pyproject.toml"))

@@ -48,11 +48,11 @@ func compatibility(p platform.Platform, made platform.Platform) int {
 		emulated := made.Machine == "32" && p.Machine == "amd64"
 		return btoi(made.Family == "win" && (machine || emulated))
 	case p.Family == "macosx":
-		universal := made.Machine == "universal2" || made.Machine == "universal" && p.Machine == "x86_64"
+		universal := made.Machine == "universal2" || (made.Machine == "universal" && p.Machine == "x86_64")
 		machine = machine || universal
 	}
 
-	tooNew := made.Major > p.Major || made.Major == p.Major && made.Minor > p.Minor
+	tooNew := made.Major > p.Major || (made.Major == p.Major && made.Minor > p.Minor)
 	if made.Family != p.Family || !machine || tooNew {
 		return 0
 	}

@@ -186,7 +186,7 @@ func unpackUV(wheel, to string) error {
 	}
 	defer z.Close()
 	for _, f := range z.File {
-		if name := path.Base(f.Name); !strings.HasSuffix(path.Dir(f.Name), ".data/scripts") || name != "uv" && name != "uv.exe" {
+		if name := path.Base(f.Name); !strings.HasSuffix(path.Dir(f.Name), ".data/scripts") || (name != "uv" && name != "uv.exe") {
 			continue
 		}
 

@@ -188,7 +188,7 @@ func (t *Tool) Environment(ctx context.Context, dir string) (string, error) {
 
 	// Poetry and Pipenv use the same exit status for a missing environment and for their own errors.
 	message := strings.TrimSpace(string(out.Stderr))
-	isAbsent := message == "" || t.absent != "" && strings.Contains(message, t.absent)
+	isAbsent := message == "" || (t.absent != "" && strings.Contains(message, t.absent))
 	if isAbsent && failure.Exit.Exited() {
 		return "", nil
 	}

@@ -77,7 +77,7 @@ func (c *Call) Unsupported(manifest []byte) string {
 	if len(c.Args) > 0 {
 		line, isScript := scripts[c.Args[0]]
 		isHatchSyntax := t.Name == "hatch" && strings.ContainsAny(c.Args[0], ":+")
-		if isScript && line == "" || isHatchSyntax {
+		if (isScript && line == "") || isHatchSyntax {
 			return "the script or environment " + c.Args[0]
 		}
 	}

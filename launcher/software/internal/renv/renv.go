@@ -160,7 +160,7 @@ func parseLock(data []byte) (r string, packages map[string]Package, err error) {
 	for name, entry := range lock.Packages {
 		public := entry.Repository == "" || entry.Source == "Bioconductor" || publicRepository.MatchString(entry.Repository)
 		for _, repository := range lock.R.Repositories { // users choose the names of their mirrors
-			public = public || repository.Name == entry.Repository && publicRepository.MatchString(repository.URL)
+			public = public || (repository.Name == entry.Repository && publicRepository.MatchString(repository.URL))
 		}
 
 		packages[name] = Package{
@@ -260,7 +260,7 @@ func readLibrary(library string, read reader) (packages []Package) {
 			Name:         d["Package"],
 			Version:      d["Version"],
 			Bioconductor: bioconductor,
-			Unreleased:   !fromRepository || !bioconductor && !publicRepository.MatchString(d["Repository"]),
+			Unreleased:   !fromRepository || (!bioconductor && !publicRepository.MatchString(d["Repository"])),
 			Dir:          dir,
 			Compiled:     err == nil,
 		})

@@ -197,7 +197,7 @@ func isRealDir(path string) bool {
 func (q *Query) isBaseInterpreter(link string) bool {
 	target, _ := os.Readlink(link) // the target is empty if the link has been removed
 	isOutside := filepath.IsAbs(target) && filepath.Clean(target) == target && !disk.IsInside("/proc", target) && !disk.IsInside("/dev", target)
-	if filepath.Base(filepath.Dir(link)) != "bin" || !isOutside && filepath.Base(target) != target {
+	if filepath.Base(filepath.Dir(link)) != "bin" || (!isOutside && filepath.Base(target) != target) {
 		return false
 	}
 	program, err := filepath.EvalSymlinks(link)

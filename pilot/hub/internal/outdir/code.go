@@ -75,12 +75,12 @@ func (d *Dir) isRefused(file, name string, e fs.DirEntry) bool {
 	}
 
 	isExecutable := isRegular && info.Mode()&0o111 != 0
-	isOurs := name == staging.ChangesName || d.sweep && (name == "stdout" || name == "stderr")
+	isOurs := name == staging.ChangesName || (d.sweep && (name == "stdout" || name == "stderr"))
 	if isOurs && isRegular && !isExecutable {
 		return false
 	}
 	isMarker := info.Size() == 0 && !codefile.IsHidden("/"+strings.TrimSuffix(name, base))
-	isCode := codefile.IsPath(name) || codefile.IsHidden("/"+name) && !isMarker || isExecutable || codefile.HasMagic(base, head)
+	isCode := codefile.IsPath(name) || (codefile.IsHidden("/"+name) && !isMarker) || isExecutable || codefile.HasMagic(base, head)
 	return isCode && !d.accepted.Match(name)
 }
 

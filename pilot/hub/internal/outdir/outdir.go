@@ -434,7 +434,7 @@ func (d *Dir) earlierPath(name, trash string) (string, error) {
 	entries, err := fs.ReadDir(d.root.FS(), name)
 	isOther := func(e fs.DirEntry) bool { return e.Name() != "stdout" && e.Name() != "stderr" }
 	hasOnlyOutput := err == nil && !slices.ContainsFunc(entries, isOther)
-	if !d.sweep || path.Dir(name) == wire.OutFailedDir && hasOnlyOutput {
+	if !d.sweep || (path.Dir(name) == wire.OutFailedDir && hasOnlyOutput) {
 		return trash, nil
 	}
 

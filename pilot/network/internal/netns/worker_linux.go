@@ -206,7 +206,7 @@ func (w *Worker) watch(packets *os.File, loopback bool) {
 		case !ok:
 		case !p.udp:
 			w.connect(p, loopback)
-		case !loopback || p.to.Addr().IsLoopback() && p.to.Port() == sock.DNSPort:
+		case !loopback || (p.to.Addr().IsLoopback() && p.to.Port() == sock.DNSPort):
 			w.router.Send(p.from.Port(), p.to, data)
 		}
 		return !errors.Is(err, unix.EAGAIN)
@@ -224,7 +224,7 @@ func (w *Worker) watch(packets *os.File, loopback bool) {
 func (w *Worker) connect(syn packet, loopback bool) {
 	w.mu.Lock()
 	hold := w.diverted[syn.to]
-	skip := w.pending[syn] || loopback && (hold == nil || hold.FilledBy(syn.from))
+	skip := w.pending[syn] || (loopback && (hold == nil || hold.FilledBy(syn.from)))
 	if !skip {
 		w.pending[syn] = true
 	}

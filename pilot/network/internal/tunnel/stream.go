@@ -181,7 +181,7 @@ func (t *Tunnel) enqueue(number uint32, f frame) (valid bool) {
 	if number != t.received {
 		return int32(number-t.received) < 0 // a duplicate frame is valid and is ignored; a gap is invalid
 	}
-	overLimit := t.queuedCost > 2*maxWindow || t.queuedCost > 2*reserved && t.buffers.queued.Load() > maxQueued
+	overLimit := t.queuedCost > 2*maxWindow || (t.queuedCost > 2*reserved && t.buffers.queued.Load() > maxQueued)
 	if t.closed || overLimit {
 		return false
 	}

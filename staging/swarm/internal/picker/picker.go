@@ -125,7 +125,7 @@ func (p *Picker) Opened(now time.Duration, id wire.NodeID, rtt time.Duration, ha
 // modify it.
 func (p *Picker) Has(now time.Duration, id wire.NodeID, has Bits) {
 	switch s := p.source(id); {
-	case s == nil || s.state != open && s.state != late:
+	case s == nil || (s.state != open && s.state != late):
 	case len(has) != len(p.have):
 		p.Ban(now, id)
 	default:
@@ -141,7 +141,7 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 	if s == nil {
 		return
 	}
-	if len(s.asks) == 0 || s.asks[0] != piece && s.asks[0] != wire.AnyPiece {
+	if len(s.asks) == 0 || (s.asks[0] != piece && s.asks[0] != wire.AnyPiece) {
 		p.Ban(now, id)
 		return
 	}

@@ -147,7 +147,7 @@ func TestRosters(t *testing.T) {
 				}
 			}
 			if !relies {
-				if firsts[site]++; seen != wire.AllQuarters || roster.Rate > 0 && roster.Imports != seen {
+				if firsts[site]++; seen != wire.AllQuarters || (roster.Rate > 0 && roster.Imports != seen) {
 					t.Fatalf("step %d: the first member of site %s got a roster that does not cover all quarters: %+v", step, site, roster)
 				}
 			}

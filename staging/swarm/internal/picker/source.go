@@ -59,7 +59,7 @@ func (s *source) isWorking(now time.Duration) bool {
 	case late, opening:
 		return s.failures < 2 && now-s.since < stallTime
 	}
-	return s.failures < 2 || s.state == open && len(s.asks) == 0
+	return s.failures < 2 || (s.state == open && len(s.asks) == 0)
 }
 
 // window returns how many download requests may be outstanding at the peer. It is the number that the peer

@@ -211,7 +211,7 @@ func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 	}
 
 	age := t.meshOf(m.Site).index(s.vertex)
-	r.Feeds = age < feeders || age < quarterFeeders && m.Imports == 1<<(age%quarters)
+	r.Feeds = age < feeders || (age < quarterFeeders && m.Imports == 1<<(age%quarters))
 	return r
 }
 
