@@ -68,7 +68,8 @@ func printArguments(tests []test) {
 		log.Fatal("no test was skipped, not even those that need daemons")
 	}
 
-	patterns, packages := make(map[string]bool), make(map[string]bool)
+	patterns := make(map[string]bool)
+	packages := make(map[string]bool)
 	for _, t := range tests {
 		patterns["^"+strings.ReplaceAll(regexp.QuoteMeta(t.name), "/", "$/^")+"$"] = true
 		packages[t.pkg] = true

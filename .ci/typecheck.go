@@ -34,7 +34,8 @@ type listed struct {
 func main() {
 	log.SetFlags(0)
 	list := exec.Command("go", append([]string{"list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Module"}, os.Args[1:]...)...)
-	list.Env, list.Stderr = append(os.Environ(), "CGO_ENABLED=0"), os.Stderr
+	list.Env = append(os.Environ(), "CGO_ENABLED=0")
+	list.Stderr = os.Stderr
 	text, err := list.Output()
 	for d := json.NewDecoder(bytes.NewReader(text)); err == nil && d.More(); {
 		var p listed

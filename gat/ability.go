@@ -99,7 +99,8 @@ func (s *Site) Put(ctx context.Context, path string, mode fs.FileMode, r io.Read
 	var start int64
 	if canSeek {
 		pos, err := seeker.Seek(0, io.SeekCurrent)
-		start, canSeek = pos, err == nil
+		start = pos
+		canSeek = err == nil
 	}
 
 	return s.each(ctx, OpPut, s.routes, func(ctx context.Context, r *route, l Login) error {

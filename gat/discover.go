@@ -53,7 +53,8 @@ func (s *Site) FindQueue(ctx context.Context) (string, error) {
 		err = fmt.Errorf("exit status %d: %s", printed.Status, strings.TrimSpace(string(printed.Stderr)))
 	}
 
-	all, name := strings.Fields(string(printed.Stdout)), ""
+	all := strings.Fields(string(printed.Stdout))
+	name := ""
 	if i := slices.IndexFunc(names, func(n string) bool { return slices.Contains(all, n) }); i >= 0 {
 		name = names[i]
 	} else if err == nil && len(all) > 0 {
@@ -85,7 +86,8 @@ const ClusterOption = "cluster"
 
 // WithCluster returns a copy of u whose [ClusterOption] is cluster. An empty name removes the option.
 func WithCluster(u *url.URL, cluster string) *url.URL {
-	v, options := *u, u.Query()
+	v := *u
+	options := u.Query()
 	if options.Get(ClusterOption) == cluster {
 		return &v // other options keep their spelling
 	}
@@ -111,7 +113,9 @@ func (s *Site) layer(r *route, queue, cluster string) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r.url, r.text, r.backend = &u, printable(&u), b
+	r.url = &u
+	r.text = printable(&u)
+	r.backend = b
 	if r.login == nil {
 		return nil
 	}

@@ -102,7 +102,8 @@ func (s *Site) suspend(ctx context.Context, r *route, err error) {
 	hasAlternative := len(s.routes) > 1
 	maySuspend := idle && hasAlternative
 	if ctx.Err() == nil && maySuspend && ClassOf(err) == Transient {
-		r.held, r.until = err, time.Now().Add(loginHold)
+		r.until = time.Now().Add(loginHold)
+		r.held = err
 	}
 }
 

@@ -34,7 +34,8 @@ func TestAtSiteNamesASiteOnce(t *testing.T) {
 
 func TestErrorsKeepTheirParts(t *testing.T) {
 	t.Parallel()
-	x, y := errors.New("x"), errors.New("y")
+	x := errors.New("x")
+	y := errors.New("y")
 	login := &gat.Error{Site: "a", Op: gat.OpLogIn, URL: "local:", Err: hint.Errorf(x, "inner"), Hint: "outer"}
 	loginFailure := hint.Failure{Site: "a", Text: "log in local: x", Hints: []string{"inner", "outer"}}
 	for name, tt := range map[string]struct {

@@ -332,7 +332,8 @@ func (rec *record) merge(st JobStatus, grace int) bool {
 		if rec.missing < grace {
 			return first
 		}
-		rec.status.State, rec.status.Exit = Failed, -1
+		rec.status.State = Failed
+		rec.status.Exit = -1
 		rec.status.Reason = "the site no longer has a record of the job"
 		return true
 	}

@@ -117,7 +117,8 @@ func (e *heldError) Unwrap() error { return e.error }
 func (s *Site) dialLocked(r *route) {
 	ctx, cancel := context.WithCancelCause(s.life)
 	d := &dial{cancel: cancel, done: make(chan struct{})}
-	r.dial, r.held = d, nil
+	r.dial = d
+	r.held = nil
 	s.wg.Go(func() {
 		defer cancel(nil)
 		login, err := s.open(ctx, r, d)
@@ -139,20 +140,25 @@ func (s *Site) finishLogin(r *route, d *dial, login Login, err error) bool {
 	}
 
 	r.dial = nil
-	d.login, d.err = login, err
+	d.login = login
+	d.err = err
 	if err != nil {
 		// Remember that logins here need the user, even if this attempt failed before its prompt.
 		r.prompted = r.prompted || d.prompted
 		s.holdLocked(r, err)
 		if d.prompted && d.answered && r.held == nil {
 			// Do not prompt the user again when the network fails after an answer.
-			r.held, r.until = err, time.Time{}
+			r.held = err
+			r.until = time.Time{}
 			d.err = &heldError{err}
 		}
 		return false
 	}
 
-	r.login, r.held, r.lost, r.prompted = login, nil, false, d.prompted
+	r.login = login
+	r.held = nil
+	r.lost = false
+	r.prompted = d.prompted
 	s.useLocked(r)
 	s.monitorLocked(r, login)
 	return true
@@ -252,9 +258,11 @@ func (s *Site) holdLocked(r *route, err error) {
 		// Do not cache this error: a login through a jump host can succeed as soon as the jump host is
 		// reconnected.
 	case ClassOf(err) == Denied:
-		r.held, r.until = err, time.Time{}
+		r.held = err
+		r.until = time.Time{}
 	case len(s.routes) > 1 && ClassOf(err) != Transient:
-		r.held, r.until = err, time.Now().Add(loginHold)
+		r.until = time.Now().Add(loginHold)
+		r.held = err
 	}
 }
 
@@ -266,7 +274,8 @@ func (s *Site) useLocked(r *route) {
 	}
 	s.via = r
 	if s.isBroken {
-		s.isBroken, s.broken = false, make(chan struct{})
+		s.isBroken = false
+		s.broken = make(chan struct{})
 	}
 }
 
@@ -275,7 +284,8 @@ func (s *Site) dropLocked(r *route, l Login) {
 	if r.login != l {
 		return
 	}
-	r.login, r.lost = nil, true
+	r.login = nil
+	r.lost = true
 	s.log.Warn("connection lost", "url", r.text, "err", l.Err())
 	if s.via == r && !s.isBroken {
 		s.isBroken = true

@@ -109,7 +109,8 @@ func (s *Site) observe(r *route, op Op, detail string) *observation {
 func (o *observation) reportStart() {
 	if o != nil {
 		begun := o.op
-		begun.InProgress, o.op.StartReported = true, true
+		begun.InProgress = true
+		o.op.StartReported = true
 		o.report(begun)
 	}
 }
@@ -124,8 +125,10 @@ func (o *observation) end(err error) error {
 func (o *observation) finish(err error) {
 	if o != nil {
 		o.once.Do(func() {
-			o.op.Up, o.op.Down = o.op.Up+o.up.Load(), o.op.Down+o.down.Load()
-			o.op.Took, o.op.Err = time.Since(o.op.At), err
+			o.op.Up = o.op.Up + o.up.Load()
+			o.op.Down = o.op.Down + o.down.Load()
+			o.op.Took = time.Since(o.op.At)
+			o.op.Err = err
 			o.report(o.op)
 		})
 	}
@@ -298,7 +301,9 @@ func (s *Site) backendObserver(r *route) func(Operation) {
 		return nil
 	}
 	return func(op Operation) {
-		op.Site, op.URL, op.Detail = s.cfg.Name, r.text, shorten(sanitize(op.Detail), MaxDetail)
+		op.Site = s.cfg.Name
+		op.URL = r.text
+		op.Detail = shorten(sanitize(op.Detail), MaxDetail)
 		s.cfg.Observe(op)
 	}
 }

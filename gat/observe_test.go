@@ -28,7 +28,8 @@ func (n *notes) take(op gat.Operation) {
 
 func TestObserve(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		m, inner := gatmem.New(), gatmem.New()
+		m := gatmem.New()
+		inner := gatmem.New()
 		t.Cleanup(inner.Close)
 		m.Behind = map[string]*gatmem.Machine{"node1": inner}
 		var n notes

@@ -39,7 +39,8 @@ func TestPromptTimeout(t *testing.T) {
 func TestPromptsAreSerialized(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		turn := make(chan struct{}, 1)
-		asking, most := 0, 0
+		asking := 0
+		most := 0
 		ask := func(ctx context.Context, site, _ string, _ bool) (string, error) {
 			asking++
 			most = max(most, asking)
@@ -59,7 +60,9 @@ func TestPromptsAreSerialized(t *testing.T) {
 			return done
 		}
 		began := time.Now()
-		silent, patient, free := login("silent", "sesame"), login("patient", "sesame"), login("free", "")
+		silent := login("silent", "sesame")
+		patient := login("patient", "sesame")
+		free := login("free", "")
 		if err := <-free; err != nil || time.Since(began) != 0 {
 			t.Errorf("a site without a question: %v after %v", err, time.Since(began))
 		}
@@ -78,7 +81,9 @@ func TestPromptsAreSerialized(t *testing.T) {
 // over returns a site that uses one backend.
 func over(t *testing.T, b gat.Backend, cfg gat.SiteConfig) *gat.Site {
 	t.Helper()
-	cfg.Name, cfg.URLs, cfg.Backends = "das", []*url.URL{parse(t, "mem:")}, []gat.Backend{b}
+	cfg.Name = "das"
+	cfg.URLs = []*url.URL{parse(t, "mem:")}
+	cfg.Backends = []gat.Backend{b}
 	s, err := gat.NewSite(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -151,7 +156,8 @@ func TestExplicitLoginBlocksOnlyItsCaller(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		m.Password = "sesame"
-		asked, withdrawn := 0, 0
+		asked := 0
+		withdrawn := 0
 		s := site(t, gat.SiteConfig{Ask: func(ctx context.Context, site, _ string, _ bool) (string, error) {
 			if asked++; asked > 1 {
 				<-ctx.Done()
@@ -186,7 +192,8 @@ func TestExplicitLoginBlocksOnlyItsCaller(t *testing.T) {
 // An inner site works again once its detached outer site has logged in.
 func TestInnerSiteOfDetachedSite(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		head, node := gatmem.New(), gatmem.New()
+		head := gatmem.New()
+		node := gatmem.New()
 		head.Behind = map[string]*gatmem.Machine{"node1": node}
 		head.Password = "sesame"
 		t.Cleanup(node.Close)

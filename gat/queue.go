@@ -159,7 +159,9 @@ const maxNodeSizes = 10_000
 
 // AddSize records that the queue has a node of the given size.
 func (q *QueueState) AddSize(n NodeSize) {
-	q.NodeCores, q.NodeMemory, q.NodeGPUs = max(q.NodeCores, n.Cores), max(q.NodeMemory, n.Memory), max(q.NodeGPUs, n.GPUs)
+	q.NodeCores = max(q.NodeCores, n.Cores)
+	q.NodeMemory = max(q.NodeMemory, n.Memory)
+	q.NodeGPUs = max(q.NodeGPUs, n.GPUs)
 	if len(q.Sizes) < maxNodeSizes && !slices.Contains(q.Sizes, n) {
 		q.Sizes = append(q.Sizes, n)
 	}

@@ -77,7 +77,8 @@ func (s *loginSlot) acquire(ctx context.Context) error {
 		release()
 		return nil
 	}
-	s.release, s.since = release, time.Now()
+	s.release = release
+	s.since = time.Now()
 	return nil
 }
 

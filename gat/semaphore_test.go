@@ -68,7 +68,9 @@ func newSites(t *testing.T, b *slow, n int, change func(*gatmem.Machine), cfg ga
 		}
 		name := fmt.Sprintf("m%d", i)
 		b.Backend[name] = m
-		cfg.Name, cfg.URLs, cfg.Backends = name, []*url.URL{parse(t, "mem://"+name)}, []gat.Backend{b}
+		cfg.Name = name
+		cfg.URLs = []*url.URL{parse(t, "mem://"+name)}
+		cfg.Backends = []gat.Backend{b}
 		s, err := gat.NewSite(cfg)
 		if err != nil {
 			t.Fatal(err)

@@ -103,7 +103,9 @@ func (r renamed) Schemes() []string { return []string{r.scheme} }
 
 func TestFallBackInOrder(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		a, b, c := gatmem.New(), gatmem.New(), gatmem.New()
+		a := gatmem.New()
+		b := gatmem.New()
+		c := gatmem.New()
 		a.JobsOnly = true
 		b.Fault(gat.OpRun, -1, gatmem.Fail(gat.Denied, "no shell for you"))
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b, "c": c}, "mem://a", "mem://b", "mem://me:secret@c")
@@ -131,7 +133,9 @@ func TestFallBackInOrder(t *testing.T) {
 
 func TestNestedError(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		a, b, c := gatmem.New(), gatmem.New(), gatmem.New()
+		a := gatmem.New()
+		b := gatmem.New()
+		c := gatmem.New()
 		a.JobsOnly = true
 		b.Password = "x"
 		c.Fault(gat.OpRun, -1, gatmem.Fail(gat.Transient, "too many processes\n(the limit is 5)"))
@@ -152,7 +156,8 @@ func TestNestedError(t *testing.T) {
 
 func TestInvalidErrorSkipsOtherURLs(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		a, b := gatmem.New(), gatmem.New()
+		a := gatmem.New()
+		b := gatmem.New()
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
 		err := s.Get(t.Context(), "relative", io.Discard, -1)
 		golden.Check(t, "", err)
@@ -199,7 +204,8 @@ func TestRetriesWithBackoff(t *testing.T) {
 
 func TestSubmitAcrossURLs(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		a, b := gatmem.New(), gatmem.New()
+		a := gatmem.New()
+		b := gatmem.New()
 		// Machine a accepts two jobs and rejects the rest.
 		n := 0
 		a.Fault(gat.OpSubmit, -1, func(context.Context) error {
@@ -239,7 +245,8 @@ func TestSubmitAcrossURLs(t *testing.T) {
 
 func TestSubmitNotRepeatedWhenConnectionBreaks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		a, b := gatmem.New(), gatmem.New()
+		a := gatmem.New()
+		b := gatmem.New()
 		a.Fault(gat.OpSubmit, 1, func(context.Context) error {
 			a.Break(errors.New("cable cut"))
 			return errors.New("connection reset")
@@ -258,7 +265,8 @@ func TestSubmitNotRepeatedWhenConnectionBreaks(t *testing.T) {
 
 func TestPutRewinds(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		a, b := gatmem.New(), gatmem.New()
+		a := gatmem.New()
+		b := gatmem.New()
 		s := site(t, gat.SiteConfig{Retries: -1}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
 		// Machine a lacks the directory, so its Put fails after reading the whole source.
 		b.Mkdir("/data")
@@ -331,7 +339,8 @@ func TestAbandonedLogin(t *testing.T) {
 
 func TestLoginTimeout(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		a, b := gatmem.New(), gatmem.New()
+		a := gatmem.New()
+		b := gatmem.New()
 		a.Fault(gat.OpLogIn, -1, gatmem.Hang)
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
 		start := time.Now()
@@ -373,7 +382,8 @@ func TestPromptedLoginIsNotRepeated(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := gatmem.New()
 		m.Password = "sesame"
-		answer, asked := "sesame", 0
+		answer := "sesame"
+		asked := 0
 		s := site(t, gat.SiteConfig{AskTimeout: time.Hour, Ask: func(ctx context.Context, site, question string, secret bool) (string, error) {
 			asked++
 			if site != "das" || question == "" || !secret {
@@ -473,7 +483,8 @@ func bubbleCase(t *testing.T, name string, test func(t *testing.T)) {
 
 func TestInner(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		head, node := gatmem.New(), gatmem.New()
+		head := gatmem.New()
+		node := gatmem.New()
 		head.Behind = map[string]*gatmem.Machine{"node1": node}
 		node.WriteFile("/home/where", []byte("node1"), 0o600)
 		t.Cleanup(node.Close)
@@ -511,7 +522,8 @@ func TestInner(t *testing.T) {
 
 func TestInnerForbidden(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		head, node := gatmem.New(), gatmem.New()
+		head := gatmem.New()
+		node := gatmem.New()
 		head.ForbidForwards = true
 		head.Behind = map[string]*gatmem.Machine{"node1": node}
 		t.Cleanup(node.Close)

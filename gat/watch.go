@@ -143,7 +143,8 @@ func (s *Site) take(w *watcher) (updates []JobStatus, left int, err error) {
 	})
 
 	clear(w.pending)
-	err, w.err = w.err, nil
+	err = w.err
+	w.err = nil
 	return updates, len(w.open), err
 }
 
@@ -155,7 +156,8 @@ func (s *Site) PollSoon() {
 		return
 	}
 
-	s.poll.hurried, s.poll.last = time.Now(), time.Time{}
+	s.poll.hurried = time.Now()
+	s.poll.last = time.Time{}
 	select {
 	case s.poll.added <- struct{}{}:
 	default:

@@ -187,7 +187,8 @@ func TestWatchContinuesAfterErrors(t *testing.T) {
 // Status first queries the URL through which a job was submitted. An Unknown from another URL is ignored.
 func TestStatusPrefersSubmittingURL(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		a, b := gatmem.New(), gatmem.New()
+		a := gatmem.New()
+		b := gatmem.New()
 		s := site(t, gat.SiteConfig{Retries: -1}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
 		ids, err := s.Submit(t.Context(), gat.JobSpec{Argv: tool("sleep")})
 		if err != nil {
@@ -215,7 +216,8 @@ func TestStatusPrefersSubmittingURL(t *testing.T) {
 // If cancelling fails over one URL, the jobs of the other URLs are still cancelled.
 func TestCancelContinuesAfterError(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		a, b := gatmem.New(), gatmem.New()
+		a := gatmem.New()
+		b := gatmem.New()
 		b.Report("job.1.mem", gat.Unknown)
 		s := site(t, gat.SiteConfig{Retries: -1}, gatmem.Backend{"a": a, "b": b}, "mem://a", "mem://b")
 		full := gatmem.Fail(gat.Denied, "full")
@@ -245,7 +247,8 @@ func TestCancelContinuesAfterError(t *testing.T) {
 func TestShortenedInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := gatmem.New()
-		m.Queue, m.PollEvery = &gat.QueueInfo{}, time.Minute
+		m.Queue = &gat.QueueInfo{}
+		m.PollEvery = time.Minute
 		s := site(t, gat.SiteConfig{}, gatmem.Backend{"": m}, "mem:")
 		m.Report("old", gat.Running, gat.Done)
 		m.Report("new", gat.Done)

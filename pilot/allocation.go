@@ -78,7 +78,8 @@ func (a allocation) limit(b *boot.Record) time.Duration {
 // capacity c and the batch job's allocation. If a scheduler neither reports a number of cores nor binds
 // the process to a subset of the cores, the pilot assumes the number in b, or else one core.
 func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Offer {
-	cores, memory := max(c.Cores, 1), c.Memory/10*9
+	cores := max(c.Cores, 1)
+	memory := c.Memory / 10 * 9
 
 	if a.inJob() {
 		switch {
@@ -162,7 +163,8 @@ func (a allocation) devices(root string, lookup func(string) (string, bool), lim
 	named := false
 	for _, name := range []string{"GAT_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
 		if list, ok := lookup(name); ok {
-			found, named = parseGPUs(list), true
+			found = parseGPUs(list)
+			named = true
 			break
 		}
 	}

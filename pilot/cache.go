@@ -85,7 +85,8 @@ func (c *siteCache) files() *store.Cache {
 		return nil
 	}
 
-	room, packages := c.maxBytes, c.packages()
+	room := c.maxBytes
+	packages := c.packages()
 	for _, tree := range packages.List() {
 		room -= tree.Bytes
 	}

@@ -69,7 +69,9 @@ func newOfflineSite(t *testing.T) *offlineSite {
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 1, TTL: time.Hour}
 	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 	b = w.boot(wire.RolePilot)
-	b.Hubs, b.Token, b.Secret = []string{"tcp:" + at.Address}, token.Name, fmt.Sprintf("%x", token.Secret)
+	b.Hubs = []string{"tcp:" + at.Address}
+	b.Token = token.Name
+	b.Secret = fmt.Sprintf("%x", token.Secret)
 	w.start(b)
 	return w
 }

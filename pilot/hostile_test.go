@@ -150,7 +150,8 @@ func TestRogueMember(t *testing.T) {
 	var id wire.JobID
 	rand.Read(id[:])
 	w.agent.Library().Add(id, set)
-	launcher, open := w.ep.ID(), filepath.Join(dir, "open")
+	launcher := w.ep.ID()
+	open := filepath.Join(dir, "open")
 	w.submitSpec(job.Spec{ID: id, Want: 1, Program: wire.Program{Root: set.Root(), Holders: []wire.NodeID{launcher}, WorkerOptions: wire.WorkerOptions{Outputs: []string{"result"}},
 		Argv: []string{"/bin/sh", "-c", `cat secret > result; until [ -e "$0" ]; do sleep 0.05; done; cat secret`, open}}})
 	pilot := wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running }).Peer.ID
@@ -206,7 +207,9 @@ func TestRogueMember(t *testing.T) {
 	if e := wait(w, func(e core.JobEnded) bool { return e.Job == id }); e.Outcome != job.OK {
 		t.Errorf("the job ended with %+v", e)
 	}
-	if out, result := w.read("worker-0/stdout"), w.read("worker-0/result"); out != "42\n" || result != "42\n" {
+	out := w.read("worker-0/stdout")
+	result := w.read("worker-0/result")
+	if out != "42\n" || result != "42\n" {
 		t.Errorf("the worker printed %q and wrote %q", out, result)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "owned")); err == nil {
@@ -224,7 +227,8 @@ func TestOnlyWorkerZeroCommands(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)
-	b.Idle, b.Slots = boot.Duration(core.Forever), 2
+	b.Idle = boot.Duration(core.Forever)
+	b.Slots = 2
 	p := w.start(b)
 	id := wire.JobID{1}
 	w.submitSpec(job.Spec{ID: id, Want: 2, Program: wire.Program{Argv: []string{"/bin/sleep", "600"}, Once: new(wire.Once), Network: wire.NetworkHost}})

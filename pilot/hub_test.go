@@ -79,7 +79,8 @@ func TestHub(t *testing.T) {
 
 	b := w.boot(wire.RolePilot)
 	b.Hubs = []string{"tcp:127.0.0.1:1", "tcp:" + listening.Address}
-	b.Token, b.Secret = token.Name, fmt.Sprintf("%x", token.Secret)
+	b.Token = token.Name
+	b.Secret = fmt.Sprintf("%x", token.Secret)
 	pilot := w.start(b)
 	w.submit(1, "echo through the hub")
 	if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.OK {

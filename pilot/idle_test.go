@@ -57,7 +57,8 @@ func TestIdlePilot(t *testing.T) {
 	before := cpuOf(t, p.cmd.Process.Pid)
 	<-time.After(span)
 	used := cpuOf(t, p.cmd.Process.Pid) - before
-	share, resident := 100*used.Seconds()/span.Seconds(), residentOf(t, p.cmd.Process.Pid)
+	share := 100 * used.Seconds() / span.Seconds()
+	resident := residentOf(t, p.cmd.Process.Pid)
 	t.Logf("%d links: %.2f %% of a core, %.1f MiB resident", links, share, float64(resident)/(1<<20))
 	if share > 0.5 {
 		t.Errorf("%.2f %% of a core, want at most 0.5", share)
@@ -81,7 +82,9 @@ func TestIdleHub(t *testing.T) {
 	var pids []int
 	for range pilots {
 		b := w.boot(wire.RolePilot)
-		b.Hubs, b.Token, b.Secret = []string{"tcp:" + address}, token.Name, fmt.Sprintf("%x", token.Secret)
+		b.Hubs = []string{"tcp:" + address}
+		b.Token = token.Name
+		b.Secret = fmt.Sprintf("%x", token.Secret)
 		pids = append(pids, w.start(b).cmd.Process.Pid)
 		wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
 	}

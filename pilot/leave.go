@@ -121,7 +121,8 @@ func (c *wallClock) sleep(ctx context.Context, d time.Duration) bool {
 
 	n := c.node
 	for end := c.used() + d; c.used() < end; {
-		step, began := min(end-c.used(), suspensionCheck), n.system.Now()
+		step := min(end-c.used(), suspensionCheck)
+		began := n.system.Now()
 		if !backoff.Sleep(ctx, step) {
 			return false
 		}
@@ -143,7 +144,8 @@ func (c *wallClock) sleep(ctx context.Context, d time.Duration) bool {
 // limit returns how long the daemon may run, or 0 for no limit, and the reason that it reports
 // when that time is over.
 func (d *daemon) limit() (time.Duration, wire.Reason) {
-	walltime, lifetime := d.allocation.limit(d.boot), d.permit.Lifetime
+	walltime := d.allocation.limit(d.boot)
+	lifetime := d.permit.Lifetime
 	if lifetime > 0 && (walltime == 0 || lifetime < walltime) {
 		return lifetime, wire.Reason{Code: wire.ReasonLifetime}
 	}

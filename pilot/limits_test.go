@@ -135,7 +135,10 @@ func TestHubObeysLimits(t *testing.T) {
 				c.bandwidth /= 5 // low enough for a busy machine
 			}
 			w := newWorld(t)
-			w.configureHub = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = c.cpu, c.bandwidth }
+			w.configureHub = func(b *boot.Record) {
+				b.HubCPU = c.cpu
+				b.HubBandwidth = c.bandwidth
+			}
 			p, hub := w.hub()
 			got := []*atomic.Int64{new(atomic.Int64), new(atomic.Int64), new(atomic.Int64)}
 			all := w.members(hub, got)
@@ -159,13 +162,20 @@ func TestHubObeysLimits(t *testing.T) {
 			for began := time.Now(); got[to].Load() < 1<<20 || time.Since(began) < 1500*time.Millisecond; {
 				<-time.After(10 * time.Millisecond)
 			}
-			bytes, period, tries := int64(1e9), 40*time.Second, 1
+			bytes := int64(1e9)
+			period := 40 * time.Second
+			tries := 1
 			if !long.Enabled() {
-				bytes, period, tries = 30e6, 1500*time.Millisecond, 8 // this machine may be busy
+				// This machine may be busy.
+				bytes = 30e6
+				period = 1500 * time.Millisecond
+				tries = 8
 			}
 			var seen string
 			for try := range tries {
-				before, cpu, began := got[to].Load(), cpuOf(t, p.cmd.Process.Pid), time.Now()
+				before := got[to].Load()
+				cpu := cpuOf(t, p.cmd.Process.Pid)
+				began := time.Now()
 				for got[to].Load()-before < bytes && time.Since(began) < period {
 					<-time.After(5 * time.Millisecond)
 				}
@@ -195,7 +205,10 @@ func TestHubObeysLimits(t *testing.T) {
 func TestLimitsDoNotDelayControlMessages(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.configureHub = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = 10, 64<<10 }
+	w.configureHub = func(b *boot.Record) {
+		b.HubCPU = 10
+		b.HubBandwidth = 64 << 10
+	}
 	_, hub := w.hub()
 	got := []*atomic.Int64{new(atomic.Int64), new(atomic.Int64), new(atomic.Int64)}
 	all := w.members(hub, got)

@@ -88,7 +88,9 @@ const gpuTools = "nvidia-smi or rocm-smi"
 // watchGPUs starts to ask which GPUs other users occupy, and reports them to the node's state machine until ctx ends.
 // It returns their present number. Until the first answer, all count as occupied.
 func (n *node) watchGPUs(ctx context.Context) int {
-	m, x, all := n.loadMonitor, n.workers.executor, n.workers.gpus
+	m := n.loadMonitor
+	x := n.workers.executor
+	all := n.workers.gpus
 	if len(all) == 0 {
 		return 0
 	}

@@ -80,7 +80,9 @@ func mainWithPolicy(path string, args []string) int {
 	}
 
 	var err error
-	switch command, rest := args[1], args[2:]; {
+	command := args[1]
+	rest := args[2:]
+	switch {
 	case command == "guard":
 		return process.GuardMain(rest)
 	case command == enter.Subcommand:

@@ -27,7 +27,8 @@ func eachThread(do func(tid int) error) error {
 			if err != nil || done[tid] {
 				continue
 			}
-			done[tid], more = true, true
+			done[tid] = true
+			more = true
 			if err := do(tid); err != nil && !errors.Is(err, unix.ESRCH) {
 				return err
 			}

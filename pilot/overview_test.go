@@ -27,7 +27,8 @@ func TestOverview(t *testing.T) {
 		select {
 		case <-tick.C:
 			w.call(func(now time.Duration, n *core.Node) error {
-				known, o = n.Stats(now).View, n.Overview()
+				known = n.Stats(now).View
+				o = n.Overview()
 				return nil
 			})
 		case <-deadline:

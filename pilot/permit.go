@@ -138,7 +138,8 @@ func (p *permit) limitOffer(o wire.Offer) wire.Offer {
 func (p *permit) limits(b *boot.Record) throttle.Limits {
 	l := throttle.Limits{Bandwidth: lowerLimit(p.Bandwidth, int64(b.HubBandwidth))}
 	if b.Role == wire.RoleHub {
-		l.CPU, l.CPUTime = lowerLimit(p.CPU, int(b.HubCPU)), cpuTime
+		l.CPU = lowerLimit(p.CPU, int(b.HubCPU))
+		l.CPUTime = cpuTime
 	}
 	return l
 }

@@ -104,7 +104,9 @@ func TestDeniedBatchPilotReportsReason(t *testing.T) {
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 1, TTL: time.Hour}
 	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 	b := w.boot(wire.RolePilot)
-	b.Hubs, b.Token, b.Secret = []string{"tcp:" + w.listen(hub, "127.0.0.1").Address}, token.Name, fmt.Sprintf("%x", token.Secret)
+	b.Hubs = []string{"tcp:" + w.listen(hub, "127.0.0.1").Address}
+	b.Token = token.Name
+	b.Secret = fmt.Sprintf("%x", token.Secret)
 	p := w.start(b)
 
 	down := wait(w, func(core.PeersDown) bool { return true })
@@ -170,7 +172,8 @@ func TestPolicyLimitsCores(t *testing.T) {
 	w := newWorld(t)
 	w.usePolicy(`max_cpu = "199%"`)
 	b := w.boot(wire.RolePilot)
-	b.Cores, b.Slots = 8, 16
+	b.Cores = 8
+	b.Slots = 16
 	w.start(b)
 	if up := wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot }); up.Peer.Offer.Cores != 1 || up.Peer.Offer.Slots != 1 {
 		t.Errorf("a pilot offers %+v where one core is allowed", up.Peer.Offer)

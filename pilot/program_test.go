@@ -54,7 +54,8 @@ func TestHubServesBinary(t *testing.T) {
 		}
 	}
 	b := w.boot(wire.RolePilot)
-	b.Program, b.Hubs = name, []string{"tcp:" + address}
+	b.Program = name
+	b.Hubs = []string{"tcp:" + address}
 	if _, err := b.Encode(); err == nil {
 		t.Error("Encode accepted Program in the boot record of a pilot")
 	}

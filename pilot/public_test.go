@@ -48,8 +48,10 @@ func TestPublicHub(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := w.boot(wire.RolePilot)
-	b.Site, b.Hubs = "other", []string{"tcp:127.0.0.1:1", fmt.Sprintf("public:127.0.0.1:%d", port)}
-	b.Token, b.Secret = "other", fmt.Sprintf("%x", secret)
+	b.Site = "other"
+	b.Hubs = []string{"tcp:127.0.0.1:1", fmt.Sprintf("public:127.0.0.1:%d", port)}
+	b.Token = "other"
+	b.Secret = fmt.Sprintf("%x", secret)
 	pilot := w.start(b)
 	w.submit(1, "echo through another site")
 	if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.OK {

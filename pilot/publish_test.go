@@ -78,9 +78,13 @@ func TestPilotFindsHubThroughFile(t *testing.T) {
 	file := filepath.Join(privateDir(t), "boot-1.hubs")
 	b := w.boot(wire.RolePilot)
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 2, TTL: time.Hour}
-	b.Token, b.Secret = token.Name, fmt.Sprintf("%x", token.Secret)
-	b.Hubs, b.HubsFile, b.Idle = nil, file, boot.Duration(core.Forever)
-	b.Base, b.Scratch = "", t.TempDir()
+	b.Token = token.Name
+	b.Secret = fmt.Sprintf("%x", token.Secret)
+	b.Hubs = nil
+	b.HubsFile = file
+	b.Idle = boot.Duration(core.Forever)
+	b.Scratch = t.TempDir()
+	b.Base = ""
 	pilot := w.start(b) // no hub is running yet
 
 	first, hub := w.publisher(file, filepath.Join(t.TempDir(), "no", "such", "directory"))
@@ -133,7 +137,8 @@ func TestHubRemovesSharedDirectory(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	base := filepath.Join(t.TempDir(), disk.BaseName(os.Getuid()))
-	shared, other := filepath.Join(base, sessiondir.Name(session)), t.TempDir()
+	shared := filepath.Join(base, sessiondir.Name(session))
+	other := t.TempDir()
 	for _, dir := range []string{base, shared} {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)

@@ -33,7 +33,9 @@ func (w *world) batchBoot() (b boot.Record, place string) {
 	w.t.Helper()
 	b = w.boot(wire.RolePilot)
 	place = w.t.TempDir()
-	b.Base, b.Scratch, b.Slots = "", place, 0
+	b.Base = ""
+	b.Scratch = place
+	b.Slots = 0
 	return b, place
 }
 
@@ -226,7 +228,9 @@ func TestPilotsShareBootFile(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b, place := w.batchBoot()
-	b.Keep, b.Slots, b.Idle = true, 1, boot.Duration(core.Forever)
+	b.Keep = true
+	b.Slots = 1
+	b.Idle = boot.Duration(core.Forever)
 	b.Token, b.Secret = w.token(wire.RolePilot, 2)
 	data, err := b.Encode()
 	if err != nil {
@@ -364,7 +368,8 @@ func TestPreemptedWorkerIsLost(t *testing.T) {
 				if i > 0 {
 					<-time.After(executor.PreemptionTime / 5)
 				}
-				pid, signal := p.cmd.Process.Pid, syscall.SIGTERM
+				pid := p.cmd.Process.Pid
+				signal := syscall.SIGTERM
 				switch who {
 				case 'w':
 					pid = running.PID
@@ -399,7 +404,8 @@ func TestWorkersGetSeparateGPUs(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b, _ := w.batchBoot()
-	b.Slots, b.Idle = 4, boot.Duration(core.Forever)
+	b.Slots = 4
+	b.Idle = boot.Duration(core.Forever)
 	w.run(w.unpackJob(b, "GAT_JOB=1", "GAT_GPUS=GPU-a,GPU-b,GPU-c,GPU-d", "HIP_VISIBLE_DEVICES=0"))
 	// The second attempts wait for each other, which proves that they run at the same time.
 	met := t.TempDir()
@@ -433,7 +439,9 @@ func TestAttachThroughProc(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	b, place := w.batchBoot()
-	b.Hubs, b.Socket, b.Slots = nil, "pilot.sock", 1
+	b.Hubs = nil
+	b.Socket = "pilot.sock"
+	b.Slots = 1
 	var ps []*pilotProcess
 	for i := range 2 {
 		b.Token, b.Secret = w.token(wire.RolePilot, 1)

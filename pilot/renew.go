@@ -47,14 +47,16 @@ func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 		left := id.Expires().Sub(id.Now())
 		if err != nil {
 			r.log.Warn("cannot renew certificate", "left", left.Round(time.Second), "error", err)
-			wait, retry = retry, renewBackoff.Next(retry)
+			wait = retry
+			retry = renewBackoff.Next(retry)
 			if left <= 0 {
 				wait = expiredRetryInterval
 			}
 			continue
 		}
 
-		id, retry = newer, renewBackoff.First
+		id = newer
+		retry = renewBackoff.First
 		left = id.Expires().Sub(id.Now())
 		r.log.Info("certificate renewed", "left", left.Round(time.Second))
 		wait = renewIn(left)

@@ -53,13 +53,15 @@ func TestRenewal(t *testing.T) {
 		join := func(ctx context.Context, s *ca.Signer, r ca.JoinRequest) (*ca.Identity, *ca.Signer, error) {
 			ours, theirs := net.Pipe()
 			go s.ServeJoin(ctx, theirs)
-			r.Pin, r.Secret = authority.Pin(), secret
+			r.Pin = authority.Pin()
+			r.Secret = secret
 			return transport.Join(ctx, ours, transport.TCP, r)
 		}
 		token := ca.Token{Secret: secret, Site: "das5", Joins: 1}
 		newHub := func() *ca.Signer { // equivalent to a hub with a renewed certificate
 			hub := token
-			hub.Name, hub.Role = fmt.Sprint("hub", time.Now().Unix()), wire.RoleHub
+			hub.Name = fmt.Sprint("hub", time.Now().Unix())
+			hub.Role = wire.RoleHub
 			if err := root.AddToken(hub); err != nil {
 				t.Fatal(err)
 			}
@@ -68,7 +70,8 @@ func TestRenewal(t *testing.T) {
 				t.Fatal(err)
 			}
 			pilot := token
-			pilot.Name, pilot.Role = "pilot", wire.RolePilot
+			pilot.Name = "pilot"
+			pilot.Role = wire.RolePilot
 			if err := s.AddToken(pilot); err != nil {
 				t.Fatal(err)
 			}
@@ -81,7 +84,10 @@ func TestRenewal(t *testing.T) {
 		}
 
 		var mu sync.Mutex // only for the race detector: the fake clock already orders all accesses
-		current, away, renewals, tries := first, false, 0, 0
+		current := first
+		away := false
+		renewals := 0
+		tries := 0
 		var lastTry time.Time
 		r := &renewal{
 			log: slog.New(slog.DiscardHandler),

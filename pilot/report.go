@@ -57,11 +57,14 @@ func reportDenial(ctx context.Context, sys system.System, boot *boot.Record, all
 	defer d.ep.Close()
 
 	node := agent.Member(sys, identity)
-	node.Name, node.Platform = host, runtime.GOOS+"/"+runtime.GOARCH
+	node.Name = host
+	node.Platform = runtime.GOOS + "/" + runtime.GOARCH
 	if host == "" {
 		node.Name, _ = os.Hostname()
 	}
-	node.Job, node.Part, node.Start = alloc.job, alloc.part, boot.Start
+	node.Job = alloc.job
+	node.Part = alloc.part
+	node.Start = boot.Start
 	node.Lease = time.Duration(boot.Lease)
 
 	var running sync.WaitGroup

@@ -260,7 +260,8 @@ func (w *world) boot(role wire.Role) boot.Record {
 		Base: w.base, Name: "there", Lease: boot.Duration(testTimeout)}
 	b.Token, b.Secret = w.token(role, 1)
 	if role == wire.RolePilot {
-		b.Hubs, b.Slots = []string{"unix:" + w.socket}, 2
+		b.Hubs = []string{"unix:" + w.socket}
+		b.Slots = 2
 	}
 	return b
 }
@@ -281,7 +282,8 @@ func (w *world) start(b boot.Record) *pilotProcess {
 		w.t.Fatal(err)
 	}
 	p := &pilotProcess{t: w.t, ended: make(chan struct{}), cmd: exec.Command(os.Args[0], "agent", string(b.Session), "-")}
-	p.cmd.Stdin, p.cmd.Stderr = bytes.NewReader(data), &p.stderr
+	p.cmd.Stdin = bytes.NewReader(data)
+	p.cmd.Stderr = &p.stderr
 	p.cmd.Env = append(os.Environ(), noHome)
 	if w.policy != "" || b.Nice != 0 {
 		p.cmd.Env = append(append(p.cmd.Env, testPolicy+"="+w.policy), w.env...)
@@ -527,7 +529,8 @@ func TestWalltime(t *testing.T) {
 	}
 
 	b = w.boot(wire.RolePilot)
-	b.Hubs, b.Walltime = []string{"unix:" + filepath.Join(t.TempDir(), "nobody")}, boot.Duration(time.Second)
+	b.Hubs = []string{"unix:" + filepath.Join(t.TempDir(), "nobody")}
+	b.Walltime = boot.Duration(time.Second)
 	if stderr := w.start(b).waitExit(20 * time.Second); !strings.Contains(stderr, errWalltimeExpired.Error()) {
 		t.Errorf("a pilot whose wall time ended before it joined printed %q", stderr)
 	}
@@ -541,7 +544,8 @@ func TestLease(t *testing.T) {
 	w := newWorld(t)
 	b := w.boot(wire.RolePilot)
 	b.Lease = boot.Duration(time.Second)
-	b.Hubs, b.Socket = nil, "p.sock"
+	b.Hubs = nil
+	b.Socket = "p.sock"
 	called := w.start(b)
 	b = w.boot(wire.RolePilot)
 	b.Lease = boot.Duration(time.Second)

@@ -164,7 +164,8 @@ func (s *scenario) addVictims(place string) error {
 	if i < 0 {
 		return errors.New("no such site")
 	}
-	first, last := 0, s.sites[i].pilots-1
+	first := 0
+	last := s.sites[i].pilots - 1
 	if which != "*" {
 		if n, _ := fmt.Sscanf(which, "%d-%d", &first, &last); n == 1 {
 			last = first
@@ -214,14 +215,18 @@ func TestWANCalibration(t *testing.T) {
 // disagreements returns the figures in which the real run differs from the simulations.
 func disagreements(t *testing.T, simulated []outcome, real outcome) (wrong []string) {
 	agree := func(what string, of func(outcome) float64, atLeast, late float64) {
-		sum, squares, got := 0.0, 0.0, of(real)
+		sum := 0.0
+		squares := 0.0
+		got := of(real)
 		for _, o := range simulated {
-			sum, squares = sum+of(o), squares+of(o)*of(o)
+			sum = sum + of(o)
+			squares = squares + of(o)*of(o)
 		}
 		n := float64(len(simulated))
 		mean := sum / n
 		spread := deviations * math.Sqrt(max(squares-sum*mean, 0)/(n-1))
-		low, high := max(mean-spread, 0), mean+spread+late
+		low := max(mean-spread, 0)
+		high := mean + spread + late
 		if slices.Contains(latencyMessages, what) {
 			high *= latencyMessageFactor
 		}
@@ -300,7 +305,9 @@ func simulate(t *testing.T, script *scenario, at time.Duration, seed int) outcom
 		t.Errorf("in the simulation: %s", line)
 	}
 	for _, r := range result.Recoveries { // all kills happen at the same time
-		o.detected, o.replaced, o.lost = max(o.detected, r.Seen), max(o.replaced, r.Half), o.lost+r.Workers
+		o.detected = max(o.detected, r.Seen)
+		o.replaced = max(o.replaced, r.Half)
+		o.lost = o.lost + r.Workers
 	}
 	return o
 }
@@ -358,7 +365,8 @@ func runReal(t *testing.T, script *scenario) outcome {
 	if err := g.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	up, late := 0, time.Duration(0) // late is the sum of the pilots' startup times
+	up := 0
+	late := time.Duration(0) // late is the sum of the pilots' startup times
 	w.await("all pilots are up", testTimeout, func(e core.Event) bool {
 		if p, ok := e.(core.PeerUp); ok && p.Peer.Role == wire.RolePilot {
 			up++
@@ -384,7 +392,8 @@ func runReal(t *testing.T, script *scenario) outcome {
 	defer kill.Stop()
 	never := time.NewTimer(3 * time.Minute)
 	defer never.Stop()
-	lost, again := make(map[wire.Key]time.Duration), make(map[wire.Key]time.Duration)
+	lost := make(map[wire.Key]time.Duration)
+	again := make(map[wire.Key]time.Duration)
 	var killed time.Time
 	slow := 1.0
 	for over := false; !over; {
@@ -464,7 +473,8 @@ func tallyOf(line string) (map[string]int, bool) {
 	if !strings.Contains(line, `"messages sent"`) {
 		return nil, false
 	}
-	from, to := strings.IndexByte(line, '{'), strings.LastIndexByte(line, '}')
+	from := strings.IndexByte(line, '{')
+	to := strings.LastIndexByte(line, '}')
 	if from < 0 || to < from {
 		return nil, false
 	}

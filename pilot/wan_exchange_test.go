@@ -89,7 +89,8 @@ func (w *wanWorld) member(s *site, h *testbed.Host) *world {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		node := agent.Member(system.Real{}, identity)
-		node.Name, node.Idle = h.Name, core.Forever
+		node.Name = h.Name
+		node.Idle = core.Forever
 		m.agent.Run(ctx, m.ep, node)
 	})
 	m.disconnect = sync.OnceFunc(func() {
@@ -222,7 +223,8 @@ func (w *wanWorld) startSites(from int) (sites []*site, agents []*pilotProcess) 
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		sites, agents = append(sites, s), append(agents, s.hub)
+		sites = append(sites, s)
+		agents = append(agents, s.hub)
 		if i < from {
 			continue
 		}
@@ -255,7 +257,8 @@ func TestWANSimultaneousOpen(t *testing.T) {
 		t.Run(test.far.String(), func(t *testing.T) {
 			w := newWANWorld(t, nil, testbed.Place{Name: "east", Inner: 1, Outbound: testbed.Masquerade, HeadOutside: true},
 				testbed.Place{Name: "west", Inner: 1, Outbound: test.far, HeadOutside: true})
-			east, west := w.net.Sites[0], w.net.Sites[1]
+			east := w.net.Sites[0]
+			west := w.net.Sites[1]
 			w.net.SetRTT(w.net.Local, east, 30*time.Millisecond)
 			w.net.SetRTT(w.net.Local, west, 30*time.Millisecond)
 			w.net.SetRTT(east, west, 10*time.Millisecond)

@@ -23,7 +23,10 @@ const failover = 2 * time.Second
 func TestWANHubKilled(t *testing.T) {
 	t.Parallel()
 	w := newWANWorld(t, nil, testbed.Place{Name: "east", Inner: 1}, testbed.Place{Name: "west", Inner: 1}, testbed.Place{Name: "middle"})
-	home, east, west, middle := w.net.Local, w.net.Sites[0], w.net.Sites[1], w.net.Sites[2]
+	home := w.net.Local
+	east := w.net.Sites[0]
+	west := w.net.Sites[1]
+	middle := w.net.Sites[2]
 	for _, s := range w.net.Sites {
 		w.net.SetRTT(home, s, 80*time.Millisecond)
 	}

@@ -153,7 +153,9 @@ func (w *wanWorld) listenAt(ctx context.Context, hub wire.NodeID, host string) (
 // startPilot starts a pilot of a site on a host that reaches the site's hub.
 func (w *wanWorld) startPilot(s *site, h *testbed.Host, name string, slots int) (*pilotProcess, error) {
 	b := w.bootOn(h, s.Name, wire.RolePilot, s.token.Name, s.token.Secret)
-	b.Hubs, b.Name, b.Slots = []string{"tcp:" + s.address}, name, slots
+	b.Hubs = []string{"tcp:" + s.address}
+	b.Name = name
+	b.Slots = slots
 	return w.startOn(h, b)
 }
 
@@ -175,7 +177,8 @@ func (w *wanWorld) startOn(h *testbed.Host, b boot.Record) (*pilotProcess, error
 		return nil, err
 	}
 	p := &pilotProcess{t: w.t, ended: make(chan struct{}), cmd: exec.Command(hostProgram, "agent", string(b.Session), "-")}
-	p.cmd.Stdin, p.cmd.Stderr = bytes.NewReader(data), &p.stderr
+	p.cmd.Stdin = bytes.NewReader(data)
+	p.cmd.Stderr = &p.stderr
 	if err := h.Start(hostUser, p.cmd); err != nil {
 		return nil, err
 	}

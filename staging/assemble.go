@@ -50,7 +50,8 @@ func (b *Built) Entries() ([]Entry, error) {
 				if inputs := b.leaves[n].inputs; inputs != nil {
 					input = inputs[i]
 				}
-				e.SnapshotOffsets, e.Source = slices.Repeat([]int64{-1}, len(f.Chunks)), from.local(input, f.Path)
+				e.SnapshotOffsets = slices.Repeat([]int64{-1}, len(f.Chunks))
+				e.Source = from.local(input, f.Path)
 			}
 			entries = append(entries, e)
 		}
@@ -71,7 +72,8 @@ func Assemble(ctx context.Context, snapshot *InputSnapshot, entries []Entry) (*S
 	slices.SortFunc(entries, func(a, b Entry) int { return wire.ComparePaths(a.File.Path, b.File.Path) })
 	from := make(sourceFiles, len(entries))
 	m := newMaker(ctx, from, snapshot.dir)
-	m.set.snapshot, m.hashed = snapshot, true
+	m.set.snapshot = snapshot
+	m.hashed = true
 
 	for i, e := range entries {
 		from[i] = e.Source

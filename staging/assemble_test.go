@@ -25,7 +25,8 @@ func TestAssemble(t *testing.T) {
 		"edited and damaged": {edit: true, damage: true, want: staging.ErrChanged},
 	} {
 		t.Run(name, func(t *testing.T) {
-			src, data := t.TempDir(), filepath.Join(t.TempDir(), "data")
+			src := t.TempDir()
+			data := filepath.Join(t.TempDir(), "data")
 			file := filepath.Join(src, "file")
 			must(t, os.WriteFile(file, []byte("first"), 0o600))
 			snapshot, err := staging.OpenInputSnapshot(data)

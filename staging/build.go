@@ -147,7 +147,9 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	}
 	m := newMaker(ctx, b, dir)
 	m.set.snapshot = o.Snapshot
-	m.onReadError, m.local, m.groups = b.handleReadError, b.local, o.Group
+	m.onReadError = b.handleReadError
+	m.local = b.local
+	m.groups = o.Group
 	m.set.digests = o.Digests
 	if o.Progress != nil {
 		m.progress = o.Progress
@@ -449,7 +451,9 @@ func (b *builder) handleReadError(e *entry, tries int) (again bool, err error) {
 	if err != nil || !fi.Mode().IsRegular() {
 		return false, e.err
 	}
-	e.file.Size, e.mtime, e.digestList = fi.Size(), nanos(fi.ModTime()), nil
+	e.file.Size = fi.Size()
+	e.mtime = nanos(fi.ModTime())
+	e.digestList = nil
 	return true, nil
 }
 

@@ -180,7 +180,8 @@ func (b *builder) join(old, g *sourceEntry) error {
 
 // isSame reports whether two entries are the same file, or have the same content.
 func (b *builder) isSame(x, y *sourceEntry) bool {
-	one, two := b.original(x.input, x.file.Path), b.original(y.input, y.file.Path)
+	one := b.original(x.input, x.file.Path)
+	two := b.original(y.input, y.file.Path)
 
 	fx, err := os.Stat(one)
 	if err != nil {

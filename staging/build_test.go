@@ -81,7 +81,8 @@ func TestBuild(t *testing.T) {
 func TestBuildRejectsInvalidInputs(t *testing.T) {
 	dir := t.TempDir()
 	file := write(t, dir+"/f", []byte("x"), 0o644)
-	one, two := dir+"/one", dir+"/two"
+	one := dir + "/one"
+	two := dir + "/two"
 	write(t, one+"/f", []byte("one"), 0o644)
 	write(t, two+"/f", []byte("two"), 0o644)
 	tests := []struct {
@@ -246,7 +247,8 @@ func chunkOf(s interface{ All() iter.Seq[*wire.File] }) wire.Digest {
 
 // A set with a snapshot serves the original content, even after its files are changed or removed.
 func TestSnapshotPreservesInputs(t *testing.T) {
-	dir, state := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	state := t.TempDir()
 	snapshot, err := staging.NewInputSnapshot(state)
 	if err != nil {
 		t.Fatal(err)
@@ -265,7 +267,8 @@ func TestSnapshotPreservesInputs(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	store, workDir := openStore(t, 0), t.TempDir()
+	store := openStore(t, 0)
+	workDir := t.TempDir()
 	if err := store.Fetch(t.Context(), request(serving(t, s), s.Name())); err != nil {
 		t.Fatal(err)
 	}

@@ -81,7 +81,9 @@ func (p *cachedProject) runPilot(meanwhile ...func()) (sent int64) {
 	t := p.t
 	t.Helper()
 	set := p.build()
-	s, src, workDir := openStore(t, 0), &metered{Source: set}, t.TempDir()
+	s := openStore(t, 0)
+	src := &metered{Source: set}
+	workDir := t.TempDir()
 	s.Cache = p.cache
 	if err := s.Fetch(t.Context(), request(serving(t, src), set.Name())); err != nil {
 		t.Fatal(err)

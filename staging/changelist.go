@@ -163,9 +163,11 @@ func (c *changeList) addRemoval(path string) {
 
 // addMode lists the mode of an entry if that is necessary; see [Change.Mode]. The argument old is nil for a new entry.
 func (c *changeList) addMode(path string, full fs.FileMode, old *changes.File) {
-	mode, needed := full&^fs.ModeType, fs.FileMode(0o400)
+	mode := full &^ fs.ModeType
+	needed := fs.FileMode(0o400)
 	if full.IsDir() {
-		mode, needed = mode&^c.inherited, 0o700
+		mode = mode &^ c.inherited
+		needed = 0o700
 	}
 
 	var listed bool

@@ -99,7 +99,8 @@ func TestLinkedInputsOfTasks(t *testing.T) {
 
 func TestTaskRemovesItsOwnInput(t *testing.T) {
 	forEachMethod(t, func(t *testing.T, method string) {
-		s, own := newSpace(t, method, t.TempDir(), ""), t.TempDir()
+		s := newSpace(t, method, t.TempDir(), "")
+		own := t.TempDir()
 		shell(t, own, "mkdir in; touch in/1")
 		must(t, s.AddTaskInputs(t.Context(), own))
 		s.run("rm in/1")
@@ -120,7 +121,8 @@ func TestHardLinks(t *testing.T) {
 	}
 	r := resultRequest(serving(t, found.Set), found.Set.Name())
 	r.Room = 3*staging.BlockSize + 1024 // one block each for a, copy and d; hard links need none
-	arrived, materialized := t.TempDir(), t.TempDir()
+	arrived := t.TempDir()
+	materialized := t.TempDir()
 	if _, err := new(staging.Gathered).Fetch(t.Context(), r, openRoot(t, arrived)); err != nil {
 		t.Fatal(err)
 	}

@@ -170,9 +170,12 @@ func (c *collector) visit(f *changes.Entry) error {
 		if filepath.IsAbs(target) || !tree.IsInnerLink(f.Path, to) {
 			c.skipped.add(f.Path, wire.AbsentLink, target)
 		}
-		e.file.Mode, e.file.Link, e.mtime = wire.ModeLink|0o777, to, 0
+		e.file.Mode = wire.ModeLink | 0o777
+		e.file.Link = to
+		e.mtime = 0
 	case f.Info.Mode().IsRegular():
-		e.file.Size, e.file.Inode = f.Info.Size(), c.inodes.number(f.Info)
+		e.file.Size = f.Info.Size()
+		e.file.Inode = c.inodes.number(f.Info)
 		makeReadable(f, 0o400)
 	default:
 		return c.absent(f, absenceOf(f.Info.Mode()), "")
@@ -221,13 +224,16 @@ func (c *collector) handleReadError(e *entry, tries int) (again bool, err error)
 		*e = entry{} // the file no longer exists, so leave it out of the results
 		return false, nil
 	case isRegular && errors.Is(e.err, ErrChanged) && tries < changeTries:
-		e.file.Size, e.mtime = fi.Size(), nanos(fi.ModTime())
+		e.file.Size = fi.Size()
+		e.mtime = nanos(fi.ModTime())
 		return true, nil
 	}
 
-	why, detail := wire.AbsentRefused, errorText(e.err)
+	why := wire.AbsentRefused
+	detail := errorText(e.err)
 	if errors.Is(e.err, ErrChanged) {
-		why, detail = wire.AbsentChanged, ""
+		why = wire.AbsentChanged
+		detail = ""
 	}
 	c.skipped.add(name, why, detail)
 	*e = entry{file: wire.File{Path: name, Absent: why, Link: detail}}

@@ -41,7 +41,8 @@ type collected struct {
 // and collects them.
 func collect(t *testing.T, globs []string, make func(dir string)) collected {
 	t.Helper()
-	src, to := t.TempDir(), t.TempDir()
+	src := t.TempDir()
+	to := t.TempDir()
 	write(t, src+"/input.txt", []byte("input"), 0o644)
 	write(t, src+"/sub/old", []byte("old"), 0o644)
 	s := newSpace(t, byScan, src, "")

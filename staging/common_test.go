@@ -44,7 +44,8 @@ func (h *host) fetch(s *staging.Store) error {
 
 // checkWorker checks a worker's files, and how many bytes of content were sent since the last call.
 func (h *host) checkWorker(s *staging.Store, content int64) {
-	t, dir := h.t, h.t.TempDir()
+	t := h.t
+	dir := h.t.TempDir()
 	t.Helper()
 	must(t, staging.Materialize(t.Context(), h.set, s, openRoot(t, dir)))
 	for name, want := range h.files {
@@ -60,10 +61,13 @@ func (h *host) checkWorker(s *staging.Store, content int64) {
 // stored returns the sizes of the files in the session's directory, and their sum. Hard links are counted
 // once.
 func (h *host) stored() (sizes map[string]int64, all int64) {
-	sizes, seen := make(map[string]int64), make(map[uint64]bool)
+	sizes = make(map[string]int64)
+	seen := make(map[uint64]bool)
 	must(h.t, filepath.Walk(h.session, func(path string, info fs.FileInfo, err error) error {
 		if err == nil && !info.IsDir() && !seen[info.Sys().(*syscall.Stat_t).Ino] {
-			seen[info.Sys().(*syscall.Stat_t).Ino], sizes[path], all = true, info.Size(), all+info.Size()
+			seen[info.Sys().(*syscall.Stat_t).Ino] = true
+			sizes[path] = info.Size()
+			all = all + info.Size()
 		}
 		return err
 	}))
@@ -119,7 +123,8 @@ func TestOneCopyForAllPilots(t *testing.T) {
 
 func TestNextPilotVerifiesAndResumes(t *testing.T) {
 	h := newHost(t)
-	first, next := h.pilot("a"), h.pilot("b")
+	first := h.pilot("a")
+	next := h.pilot("b")
 	must(t, h.fetch(first))
 	h.checkWorker(first, projectBytes)
 	must(t, os.RemoveAll(h.session+"/a")) // as the reaper of a killed pilot does
@@ -143,8 +148,10 @@ func TestDamagedStoreIsRepaired(t *testing.T) {
 }
 
 func TestFilesOfDeadPilotsAreRemoved(t *testing.T) {
-	h, old := newHost(t), time.Now().Add(-time.Hour)
-	dead, recent := write(t, h.session+"/inputs-1/file", nil, 0o600), write(t, h.session+"/inputs-2/file", nil, 0o600)
+	h := newHost(t)
+	old := time.Now().Add(-time.Hour)
+	dead := write(t, h.session+"/inputs-1/file", nil, 0o600)
+	recent := write(t, h.session+"/inputs-2/file", nil, 0o600)
 	must(t, os.Chtimes(filepath.Dir(dead), old, old), h.fetch(h.pilot("a")))
 	_, err := os.Stat(recent)
 	if _, gone := os.Stat(dead); gone == nil || err != nil {

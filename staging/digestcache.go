@@ -147,7 +147,8 @@ func (c *DigestCache) save() {
 		} else if l.old != nil {
 			os.Chtimes(l.path, c.began, c.began) //nolint:errcheck // on failure the list only expires sooner
 		}
-		l.old, l.next = nil, nil
+		l.old = nil
+		l.next = nil
 	}
 	if written {
 		c.prune()

@@ -12,8 +12,10 @@ import (
 )
 
 func TestUnchangedFilesAreNotRead(t *testing.T) {
-	dir, lists := t.TempDir(), t.TempDir()+"/digests"
-	file, old := dir+"/data", time.Now().Add(-time.Hour)
+	dir := t.TempDir()
+	lists := t.TempDir() + "/digests"
+	file := dir + "/data"
+	old := time.Now().Add(-time.Hour)
 	replace := func() { // preserves the size and modification time
 		next := write(t, dir+"/next", random(1<<20), 0o644)
 		must(t, os.Truncate(next, 20<<20), os.Chtimes(next, old, old), os.Rename(next, file))
@@ -33,7 +35,8 @@ func TestUnchangedFilesAreNotRead(t *testing.T) {
 		}
 		return set
 	}
-	now, later := time.Now(), time.Now().Add(time.Hour)
+	now := time.Now()
+	later := time.Now().Add(time.Hour)
 	replace()
 	run("just written", now, true)
 	run("first run after the settle time", later, true)

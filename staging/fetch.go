@@ -248,7 +248,8 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 // fetchFiles downloads the chunks of the listed files that the store lacks, from the nodes in
 // [Request.Holders].
 func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int64, report func(done, total int64)) error {
-	r, total := f.r, l.bytes()
+	r := f.r
+	total := l.bytes()
 
 	var mu sync.Mutex
 	var done int64
@@ -347,7 +348,8 @@ func (s *Store) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, er
 // fetchLists returns the manifests and lists of modification times with the given digests. It first
 // downloads those that the store lacks.
 func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, digests []wire.Digest) ([][]byte, error) {
-	r, missing := f.r, slices.Clone(digests)
+	r := f.r
+	missing := slices.Clone(digests)
 	lacks := func() bool {
 		missing = slices.DeleteFunc(missing, func(d wire.Digest) bool { return s.Hold(r.Job, d) })
 		return len(missing) > 0

@@ -39,7 +39,10 @@ func TestFetchAndMaterialize(t *testing.T) {
 	p := serving(t, set)
 	r := request(p, set.Name())
 	var last, total int64
-	r.Progress = func(d, n int64) { last, total = d, n }
+	r.Progress = func(d, n int64) {
+		last = d
+		total = n
+	}
 	if err := store.Fetch(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +134,8 @@ func (l corruptSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]b
 
 func TestFetchDropsCorruptHolder(t *testing.T) {
 	set, _ := sample(t)
-	corrupted, healthy := serving(t, corruptSource{set}), serving(t, set)
+	corrupted := serving(t, corruptSource{set})
+	healthy := serving(t, set)
 	r := request(healthy, set.Name())
 	r.Holders = []wire.NodeID{{0xba}, {1}}
 	r.Open = func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
@@ -181,7 +185,8 @@ func TestFetchSkipsUnresponsiveHolder(t *testing.T) {
 	if err := openStore(t, 0).Fetch(t.Context(), r); err != nil {
 		t.Error(err)
 	}
-	r.Holders, r.Timeout = r.Holders[:1], 100*time.Millisecond
+	r.Holders = r.Holders[:1]
+	r.Timeout = 100 * time.Millisecond
 	if err := openStore(t, 0).Fetch(t.Context(), r); !errors.Is(err, staging.ErrIdle) {
 		t.Errorf("got %v, want ErrIdle", err)
 	}
@@ -203,7 +208,8 @@ func TestFetchIsShared(t *testing.T) {
 	store := openStore(t, 0)
 	p := serving(t, set)
 	r := request(p, set.Name())
-	entered, release := make(chan struct{}), make(chan struct{})
+	entered := make(chan struct{})
+	release := make(chan struct{})
 	var once sync.Once
 	r.Open = func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 		once.Do(func() { close(entered) })
@@ -268,7 +274,8 @@ func TestStore(t *testing.T) {
 		t.Errorf("the store's directory has mode %v, want 0700", fi.Mode())
 	}
 	d := wire.Digest(blake3.Sum256(data))
-	one, two := wire.JobID{1}, wire.JobID{2}
+	one := wire.JobID{1}
+	two := wire.JobID{2}
 	if err := s.Put(one, d, []byte("chunq")); !errors.Is(err, staging.ErrWrongBytes) {
 		t.Errorf("Put of corrupt data: got %v, want ErrWrongBytes", err)
 	}

@@ -39,7 +39,8 @@ func FuzzServe(f *testing.F) {
 // manifestOf parses a manifest from text with one entry per line: "d PATH", "f PATH" or "l PATH TARGET".
 // The content of each file is its own path.
 func manifestOf(text string) (*wire.Manifest, rawSource) {
-	m, src := new(wire.Manifest), rawSource{}
+	m := new(wire.Manifest)
+	src := rawSource{}
 	for line := range strings.Lines(text) {
 		kind, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
 		path, target, _ := strings.Cut(rest, " ")

@@ -33,10 +33,12 @@ func (g *grouper) add(e *entry) bool {
 	}
 
 	if size > g.room {
-		g.groups, g.room = append(g.groups, nil), wire.MaxGroup
+		g.groups = append(g.groups, nil)
+		g.room = wire.MaxGroup
 	}
 	last := &g.groups[len(g.groups)-1]
-	*last, g.room = append(*last, e), g.room-size
+	*last = append(*last, e)
+	g.room = g.room - size
 
 	// Multiplier that spreads the hashes, which are similar for names that differ only in their last
 	// letter.
@@ -51,10 +53,12 @@ func (g *grouper) add(e *entry) bool {
 // [InputSnapshot]. It returns the files that are not in that chunk, because they have changed or there is
 // no room for the copy. The caller hashes those individually.
 func (m *maker) hashGroup(group []*entry, h *hasher) (rest []*entry) {
-	data, read := h.buffer(wire.MaxGroup)[:0], make([]*entry, 0, len(group))
+	data := h.buffer(wire.MaxGroup)[:0]
+	read := make([]*entry, 0, len(group))
 	for _, e := range group {
 		if end := len(data) + int(e.file.Size); h.small.Read(m.local(e.input, e.file.Path), data[len(data):end], e.mtime) {
-			data, read = data[:end], append(read, e)
+			data = data[:end]
+			read = append(read, e)
 		} else {
 			rest = append(rest, e)
 		}
@@ -68,9 +72,12 @@ func (m *maker) hashGroup(group []*entry, h *hasher) (rest []*entry) {
 		return group
 	}
 
-	chunks, offset := []wire.Chunk{{Digest: blake3.Sum256(data), Size: uint32(len(data))}}, uint32(0)
+	chunks := []wire.Chunk{{Digest: blake3.Sum256(data), Size: uint32(len(data))}}
+	offset := uint32(0)
 	for _, e := range read {
-		e.file.Chunks, e.file.Offset, e.snapshotOffsets = chunks, offset, offsets
+		e.file.Chunks = chunks
+		e.file.Offset = offset
+		e.snapshotOffsets = offsets
 		offset += uint32(e.file.Size)
 	}
 	return rest

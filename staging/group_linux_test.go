@@ -35,7 +35,8 @@ func newGroupedProject(t *testing.T) *cachedProject {
 
 func TestGroupsFetchOnlyChanges(t *testing.T) {
 	p := newGroupedProject(t)
-	set, chunks := p.build(), make(map[wire.Digest]bool)
+	set := p.build()
+	chunks := make(map[wire.Digest]bool)
 	for f := range set.All() {
 		if f.Grouped() {
 			chunks[f.Chunks[0].Digest] = true
@@ -55,7 +56,9 @@ func TestGroupsFetchOnlyChanges(t *testing.T) {
 	})
 	for what, name := range map[string]string{"changed": "g/0/7", "added": "g/0/14a"} {
 		p.put(name, random(4000))
-		if sent, lists := p.runPilot(), set.Payload()-set.Stored(); sent > lists+3*wire.MaxGroup {
+		sent := p.runPilot()
+		lists := set.Payload() - set.Stored()
+		if sent > lists+3*wire.MaxGroup {
 			t.Errorf("one file %s: %d bytes of content and %d of manifests were sent, want at most three groups", what, sent-lists, lists)
 		}
 	}
@@ -90,7 +93,8 @@ func TestGroupedFileChanges(t *testing.T) {
 
 func TestGroupsAreShared(t *testing.T) {
 	p := newGroupedProject(t)
-	set, s := p.build(), openStore(t, 0)
+	set := p.build()
+	s := openStore(t, 0)
 	must(t, s.Fetch(t.Context(), request(serving(t, set), set.Name())))
 	dir, err := s.ReadOnlyTree(t.Context(), testJob, set.Name(), []string{"g/3"})
 	must(t, err)

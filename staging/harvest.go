@@ -60,7 +60,8 @@ func (h *harvest) run(ctx context.Context) error {
 	}
 	h.findRemovedTaskInputs()
 	h.addHardLinks()
-	h.Unmatched, h.Environments = h.outputs.unmatched(), h.envs.leftOut
+	h.Unmatched = h.outputs.unmatched()
+	h.Environments = h.envs.leftOut
 
 	if err := h.moveAll(); err != nil {
 		return err
@@ -112,7 +113,8 @@ func (h *harvest) visit(c changes.Change) error {
 
 // visitInProject handles an existing entry of the project, whose path there is name.
 func (h *harvest) visitInProject(c changes.Change, name string) error {
-	old, isDir := c.Old, c.Info.IsDir() // old is the input that the program found, whether of the job or of the task
+	old := c.Old // old is the input that the program found, whether of the job or of the task
+	isDir := c.Info.IsDir()
 	own := h.space.taskInputs.Lookup(c.Path)
 	if own != nil && own.Mode.IsDir() == isDir {
 		old = own

@@ -16,7 +16,8 @@ import (
 
 // Results on this machine are linked where that is safe, and are otherwise downloaded. The outcome is the same.
 func TestLocalResults(t *testing.T) {
-	src, outside := t.TempDir(), t.TempDir()
+	src := t.TempDir()
+	outside := t.TempDir()
 	for _, name := range []string{"plain", "d/inner", "stdout", "shared", "shared-later", "attribute", "touched", "swapped"} {
 		write(t, filepath.Join(src, name), []byte(name), 0o666)
 	}
@@ -41,13 +42,16 @@ func TestLocalResults(t *testing.T) {
 	fetch := func(local func() *os.Root) string {
 		dir := t.TempDir()
 		r := resultRequest(serving(t, store), found.Set.Name())
-		r.Umask, r.Local = disk.NewUmask(0o027), local
+		r.Umask = disk.NewUmask(0o027)
+		r.Local = local
 		_, err := staging.NewResults(openRoot(t, dir)).Fetch(t.Context(), r, 0, 1)
 		must(t, err)
 		return dir + "/worker-0"
 	}
 	local := func() *os.Root { return openRoot(t, src) }
-	downloaded, linked, repeated := fetch(nil), fetch(local), fetch(local)
+	downloaded := fetch(nil)
+	linked := fetch(local)
+	repeated := fetch(local)
 
 	for _, dir := range []string{linked, repeated} {
 		if d := cmp.Diff(tree(t, downloaded), tree(t, dir)); d != "" {

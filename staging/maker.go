@@ -118,7 +118,8 @@ func (m *maker) flush() error {
 	at := setLeaf{}
 	for i := range m.batch {
 		e := &m.batch[i]
-		list.Files[i], times.Of[i] = e.file, e.mtime
+		list.Files[i] = e.file
+		times.Of[i] = e.mtime
 		part.Bytes += e.file.Size
 		if e.input != 0 && at.inputs == nil {
 			at.inputs = make([]uint32, len(m.batch))
@@ -166,7 +167,8 @@ func (m *maker) flush() error {
 	}
 
 	clear(m.batch)
-	m.batch, m.bytes = m.batch[:0], 0
+	m.batch = m.batch[:0]
+	m.bytes = 0
 	return nil
 }
 

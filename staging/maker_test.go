@@ -60,7 +60,8 @@ func TestManyFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, leaves := 0, 0
+	n := 0
+	leaves := 0
 	for {
 		next, err := l.next(t.Context())
 		if err != nil {

@@ -119,7 +119,8 @@ func (m *materializer) writeLeaf(ctx context.Context, l *leaf) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for range min(maxWriters, runtime.GOMAXPROCS(0), len(batches)) {
 		g.Go(func() error {
-			small, buf := m.store.NewSmallReader(), make([]byte, store.SmallFile)
+			small := m.store.NewSmallReader()
+			buf := make([]byte, store.SmallFile)
 			for n := taken.Add(1); n <= int64(len(batches)); n = taken.Add(1) {
 				for _, e := range batches[n-1] {
 					if ctx.Err() != nil {

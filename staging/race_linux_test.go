@@ -47,7 +47,8 @@ func TestRunningProcessCannotRedirect(t *testing.T) {
 
 				for range 20 {
 					s := newSpace(t, byScan, t.TempDir(), "mkdir d")
-					dir, spare := s.project, filepath.Join(t.TempDir(), "decoy")
+					dir := s.project
+					spare := filepath.Join(t.TempDir(), "decoy")
 					fill(t, dir, "result")
 					if err := create(spare, private); err != nil {
 						t.Fatal(err)

@@ -152,7 +152,8 @@ func (d *resultDownload) resume(ctx context.Context, r *ResultRequest, root *os.
 		if err != nil {
 			return err
 		}
-		d.list, d.total = list, list.bytes()
+		d.total = list.bytes()
+		d.list = list
 	}
 	d.list.get = f.lists
 
@@ -386,7 +387,8 @@ func (l *pendingLeaf) missing() []wire.Chunk {
 		chunks = append(chunks, wire.Chunk{Digest: d, Size: at[0].size})
 	}
 	slices.SortFunc(chunks, func(a, b wire.Chunk) int {
-		x, y := l.targets[a.Digest][0], l.targets[b.Digest][0]
+		x := l.targets[a.Digest][0]
+		y := l.targets[b.Digest][0]
 		return cmp.Or(cmp.Compare(x.entry, y.entry), cmp.Compare(x.off, y.off))
 	})
 	return chunks
@@ -402,7 +404,8 @@ func caseTwins(entries []*tree.Entry) map[*tree.Entry]bool {
 		}
 		key := strings.ToLower(e.File.Path)
 		if other := seen[key]; other != nil {
-			twins[other], twins[e] = true, true
+			twins[other] = true
+			twins[e] = true
 		}
 		seen[key] = e
 	}
@@ -511,7 +514,8 @@ func (d *resultDownload) reportProgress() {
 
 // reportIfLimited calls [ResultRequest.Limited] if the umask removes a permission of a regular file.
 func (d *resultDownload) reportIfLimited(f *wire.File) {
-	r, mode := d.request, fs.FileMode(f.Mode).Perm()
+	r := d.request
+	mode := fs.FileMode(f.Mode).Perm()
 	if r.Limited != nil && r.Umask.Limit(mode) != mode {
 		r.Limited(f.Path, mode)
 	}

@@ -325,7 +325,9 @@ type Gathered struct {
 func (g *Gathered) Fetch(ctx context.Context, r ResultRequest, into *os.Root) (*Arrived, error) {
 	err := r.validate()
 	if err == nil {
-		g.download.set, g.download.nested, g.download.topName = r.Set, g.Nested, g.TopName
+		g.download.set = r.Set
+		g.download.nested = g.Nested
+		g.download.topName = g.TopName
 		err = g.download.fetch(ctx, &r, into)
 	}
 	if err != nil {

@@ -39,7 +39,8 @@ func tree(t *testing.T, dir string) map[string]string {
 			out[rel] = "-> " + out[rel]
 		default:
 			b, rerr := os.ReadFile(name)
-			out[rel], err = fi.Mode().Perm().String()+" "+string(b[:min(len(b), 20)]), rerr
+			out[rel] = fi.Mode().Perm().String() + " " + string(b[:min(len(b), 20)])
+			err = rerr
 		}
 		return err
 	})
@@ -257,7 +258,8 @@ func TestResultsAreBounded(t *testing.T) {
 
 // Files that are not selected need no room, and leave no empty directories.
 func TestOnlySelectedResults(t *testing.T) {
-	from, to := t.TempDir(), t.TempDir()
+	from := t.TempDir()
+	to := t.TempDir()
 	for _, name := range []string{"0/big", "0/deep/er/big", "0/deep/est/a.txt", "0/stdout", "1/big"} {
 		write(t, filepath.Join(from, name), random(100_000), 0o600)
 	}
@@ -266,7 +268,8 @@ func TestOnlySelectedResults(t *testing.T) {
 
 	listed := 0
 	r := resultRequest(serving(t, found.Set), found.Set.Name())
-	r.Only, r.Room = staging.LogsAnd(selecting(t, "*.txt").Globs, true), 250_000
+	r.Only = staging.LogsAnd(selecting(t, "*.txt").Globs, true)
+	r.Room = 250_000
 	r.Listed = func(string) { listed++ }
 	_, err = (&staging.Gathered{Nested: true}).Fetch(t.Context(), r, openRoot(t, to))
 	must(t, err)

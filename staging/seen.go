@@ -42,7 +42,8 @@ func (s *Seen) Add(c wire.Chunk, off int64, paths ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if at := s.entry(c); at != nil {
-		at.paths, at.off = paths, off
+		at.paths = paths
+		at.off = off
 		at.finish()
 	}
 }

@@ -119,7 +119,8 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				src, lookupErr = lookup(job)
 			}
 
-			blob, err := []byte(nil), lookupErr
+			blob := []byte(nil)
+			err := lookupErr
 			if lookupErr == nil {
 				blob, err = src.Blob(ctx, q.digest, buf)
 			}

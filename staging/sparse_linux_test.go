@@ -37,7 +37,8 @@ func TestHugeHoles(t *testing.T) {
 		"only a hole":    nil,
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, outDir := t.TempDir(), t.TempDir()
+			dir := t.TempDir()
+			outDir := t.TempDir()
 			writeSparse(t, dir+"/disk", size, pieces...)
 			disk, err := os.Open(dir + "/disk")
 			if err != nil {
@@ -67,7 +68,10 @@ func TestHugeHoles(t *testing.T) {
 			r := resultRequest(serving(t, out.Set), out.Set.Name())
 			r.Room = 16 << 20
 			var done, total int64
-			r.Progress = func(d, t int64) { done, total = d, t }
+			r.Progress = func(d, t int64) {
+				done = d
+				total = t
+			}
 			if _, err := staging.NewResults(openRoot(t, outDir)).Fetch(t.Context(), r, 0, 1); err != nil {
 				t.Fatal(err)
 			}

@@ -63,7 +63,8 @@ func FuzzHoles(f *testing.F) {
 			t.Fatal(err)
 		}
 		write(t, dir+"/whole", whole, 0o644)
-		one, two := build(t, staging.Input{Src: dir + "/sparse", Dst: "f"}), build(t, staging.Input{Src: dir + "/whole", Dst: "f"})
+		one := build(t, staging.Input{Src: dir + "/sparse", Dst: "f"})
+		two := build(t, staging.Input{Src: dir + "/whole", Dst: "f"})
 		if one.Root() != two.Root() {
 			t.Errorf("a file of %d bytes with %d pieces has a different digest from its dense copy", size, len(pieces))
 		}

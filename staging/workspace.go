@@ -62,7 +62,8 @@ func NewWorkspace(ctx context.Context, cfg WorkspaceConfig) (*Workspace, error) 
 	switch {
 	case err != nil:
 	case cfg.Lower != nil:
-		w.tracker.Lower, w.tracker.Baseline = cfg.Lower.tracker.Root, cfg.Lower.tracker.Baseline
+		w.tracker.Baseline = cfg.Lower.tracker.Baseline
+		w.tracker.Lower = cfg.Lower.tracker.Root
 	default:
 		w.tracker.Baseline, err = changes.Take(ctx, root, nil)
 	}
@@ -293,9 +294,11 @@ func containsProject(name string) bool { return name == ProjectDir || isBelow(Pr
 
 // outsideResult returns the name among the results for a path of a workspace that is not in the project.
 func outsideResult(name string) string {
-	level, dir := 1, parent(ProjectDir)
+	level := 1
+	dir := parent(ProjectDir)
 	for dir != "" && !isBelow(name, dir) {
-		level, dir = level+1, parent(dir)
+		level = level + 1
+		dir = parent(dir)
 	}
 	return path.Join(OutsideName(level), name[len(dir):])
 }

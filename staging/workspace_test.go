@@ -62,7 +62,8 @@ func newSpace(t testing.TB, method, src, setup string) *testSpace {
 
 	switch method {
 	case byWatch:
-		cfg.Notifier, cfg.Reused = new(changes.Notifier), true
+		cfg.Notifier = new(changes.Notifier)
+		cfg.Reused = true
 		t.Cleanup(cfg.Notifier.Close)
 	case byOverlayfs:
 		skip.UnlessLinux(t, "other systems have no overlayfs")
@@ -171,12 +172,14 @@ func listing(t *testing.T, dir string) map[string]string {
 			list[name] = "/"
 		case d.Type()&fs.ModeSymlink != 0:
 			to, e := os.Readlink(path)
-			list[name], err = "-> "+to, e
+			list[name] = "-> " + to
+			err = e
 		case d.Type()&fs.ModeNamedPipe != 0:
 			list[name] = "|"
 		default:
 			text, e := os.ReadFile(path)
-			list[name], err = string(text), e
+			list[name] = string(text)
+			err = e
 		}
 		return err
 	})
@@ -300,7 +303,8 @@ func TestRandomPrograms(t *testing.T) {
 	}
 
 	forEachMethod(t, func(t *testing.T, method string) {
-		s, random := newSpace(t, method, src, ""), rand.New(rand.NewPCG(1, 2))
+		s := newSpace(t, method, src, "")
+		random := rand.New(rand.NewPCG(1, 2))
 		original := s.view()
 		for range programs {
 			script := "exec 2>/dev/null; set +e"
@@ -335,7 +339,8 @@ func applied(t *testing.T, inputs, results string) string {
 	t.Helper()
 	found, err := staging.Collect(t.Context(), openRoot(t, results))
 	must(t, err)
-	store, dir := openStore(t, 0), scratch(t)
+	store := openStore(t, 0)
+	dir := scratch(t)
 	must(t, store.Fetch(t.Context(), request(serving(t, found.Set), found.Set.Name())))
 	shell(t, dir, inputs)
 	must(t, staging.MaterializeChanges(t.Context(), found.Set.Name(), store, openRoot(t, dir)))
@@ -354,7 +359,8 @@ func TestRestoreOutside(t *testing.T) {
 
 // A task replaces the directory of its own input by a link. The removal of that input must not follow the link.
 func TestResetRemovesNothingThroughLinks(t *testing.T) {
-	from, outside := t.TempDir(), t.TempDir()
+	from := t.TempDir()
+	outside := t.TempDir()
 	write(t, from+"/data/x", nil, 0o600)
 	write(t, outside+"/x", nil, 0o600)
 	s := newSpace(t, byWatch, t.TempDir(), "")
@@ -370,7 +376,8 @@ func TestResetRemovesNothingThroughLinks(t *testing.T) {
 // baseline. The baseline can then list a hard link whose path leads out of the workspace.
 func TestResetMovesNothingThroughLinks(t *testing.T) {
 	skip.UnlessSymlinks(t)
-	src, outside := t.TempDir(), t.TempDir()
+	src := t.TempDir()
+	outside := t.TempDir()
 	write(t, outside+"/x", nil, 0o600)
 	symlink(t, "b", src+"/a")
 	symlink(t, outside, src+"/b")
@@ -389,7 +396,8 @@ func TestResetMovesNothingThroughLinks(t *testing.T) {
 
 // A relocated file is on the disk once, has one name, and can be copied from the store during and after the relocation.
 func TestRelocate(t *testing.T) {
-	src, data := t.TempDir(), random(1<<20)
+	src := t.TempDir()
+	data := random(1 << 20)
 	write(t, src+"/large", data, 0o640)
 	set := build(t, staging.Input{Src: src, Dst: "."})
 	common := t.TempDir()

@@ -52,7 +52,9 @@ func TestSchemes(t *testing.T) {
 				queue = ""
 			}
 			want := gat.Kind{Here: strings.HasSuffix(s, "local"), Queue: queue, MakesHosts: s == "ec2"}
-			want.PublicScripts, want.ReadableSpool, want.TimeRanges = queue == "oar", queue == "sge", queue == "slurm"
+			want.PublicScripts = queue == "oar"
+			want.ReadableSpool = queue == "sge"
+			want.TimeRanges = queue == "slurm"
 			if got := gat.KindOf(b); got != want {
 				t.Errorf("KindOf(%s) = %+v, want %+v", s, got, want)
 			}

@@ -108,7 +108,8 @@ func (b backend) Over(t gat.Target, head gat.Login) (gat.Login, error) {
 	l.cluster = t.URL.Query().Get(gat.ClusterOption)
 	if t.PollEvery > 0 {
 		// Cached listings expire a little before the interval ends, so that each poll gets a new one.
-		l.minInterval, l.configuredInterval = t.PollEvery*4/5, t.PollEvery
+		l.minInterval = t.PollEvery * 4 / 5
+		l.configuredInterval = t.PollEvery
 	}
 	if l.polls == nil {
 		l.polls = &memoryPolls{}

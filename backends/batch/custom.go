@@ -330,7 +330,8 @@ func (c *custom) ids(out string, j *Job) []gat.JobID {
 // list parses the output of the Status command.
 func (c *custom) list(out string) (*Listing, error) {
 	var l Listing
-	matched, unmatched := false, ""
+	matched := false
+	unmatched := ""
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		m := c.job.FindStringSubmatch(line)

@@ -35,7 +35,8 @@ func (l *login) cachedFacts(ctx context.Context) (*Facts, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.facts, l.factsAt = &Facts{}, time.Now().Add(emptyFactsTTL-factsTTL)
+	l.factsAt = time.Now().Add(emptyFactsTTL - factsTTL)
+	l.facts = &Facts{}
 	return l.facts, nil
 }
 
@@ -84,7 +85,8 @@ func (l *login) probe(ctx context.Context) (*Facts, error) {
 	}
 	facts.Info.Scheduler = l.d.Title
 	l.mu.Lock()
-	l.facts, l.factsAt = facts, time.Now()
+	l.facts = facts
+	l.factsAt = time.Now()
 	l.mu.Unlock()
 	return facts, nil
 }

@@ -206,7 +206,8 @@ func (s *shared) Poll(ctx context.Context, key string, every time.Duration, ask 
 		if err != nil {
 			return nil, time.Time{}, err
 		}
-		s.answer, s.when = answer, time.Now()
+		s.answer = answer
+		s.when = time.Now()
 	}
 	return s.answer, s.when, nil
 }
@@ -375,7 +376,8 @@ func TestSubmitWhenProbeFails(t *testing.T) {
 func TestSubmitWhenProbeHangs(t *testing.T) {
 	t.Parallel()
 	d := slurm.Dialect()
-	d.Probe, d.ProbeTimeout = "exec sleep 1000", time.Second
+	d.Probe = "exec sleep 1000"
+	d.ProbeTimeout = time.Second
 	l := batchtest.Slurm(t, d, local.Backend{}).Open(t)
 	defer l.Close()
 	ids, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: gat.Resources{Queue: "anything"}})

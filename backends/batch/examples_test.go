@@ -93,7 +93,8 @@ func openRecorded(t *testing.T, name string) recordedSite {
 	f := batchtest.Scripted(t, exampleDialect(t, name), local.Backend{})
 	f.Command(t, "id", "echo me")
 	answer := func(program, recording string, status int) {
-		text, stream := "", 1
+		text := ""
+		stream := 1
 		if recording != "" {
 			text = batchtest.Recorded(t, "testdata/examples.txtar", recording)
 		}

@@ -60,32 +60,41 @@ func rejection(about Subject, spec gat.JobSpec, limit string) error {
 	var problem, key string
 	switch about {
 	case Queue:
-		problem, key = fmt.Sprintf("the queue %q does not exist or does not accept the job", r.Queue), "queue"
+		problem = fmt.Sprintf("the queue %q does not exist or does not accept the job", r.Queue)
+		key = "queue"
 		if r.Queue == "" {
 			problem = "no queue accepts the job"
 		}
 	case Account:
-		problem, key = fmt.Sprintf("the account %q does not exist or you may not use it", r.Account), "account"
+		problem = fmt.Sprintf("the account %q does not exist or you may not use it", r.Account)
+		key = "account"
 		if r.Account == "" {
 			problem = "the scheduler requires an account"
 		}
 	case Constraint:
-		problem, key = fmt.Sprintf("no node satisfies the constraint %q", r.Constraint), "constraint"
+		problem = fmt.Sprintf("no node satisfies the constraint %q", r.Constraint)
+		key = "constraint"
 	case Walltime:
-		problem, key = fmt.Sprintf("the wall time %s is over the queue's limit", Span(r.Walltime)), "walltime"
+		problem = fmt.Sprintf("the wall time %s is over the queue's limit", Span(r.Walltime))
+		key = "walltime"
 		if r.Walltime == 0 {
 			problem = "the queue requires a wall time, or its default wall time is over its limit"
 		}
 	case Nodes:
-		problem, key = fmt.Sprintf("the scheduler cannot provide %d nodes for one job", max(r.Nodes, 1)), "pilots"
+		problem = fmt.Sprintf("the scheduler cannot provide %d nodes for one job", max(r.Nodes, 1))
+		key = "pilots"
 	case Cores:
-		problem, key = fmt.Sprintf("no node has %d cores", max(r.Cores, 1)), "cores"
+		problem = fmt.Sprintf("no node has %d cores", max(r.Cores, 1))
+		key = "cores"
 	case Memory:
-		problem, key = fmt.Sprintf("no node has %d MiB of memory", r.Memory>>20), "memory"
+		problem = fmt.Sprintf("no node has %d MiB of memory", r.Memory>>20)
+		key = "memory"
 	case GPUs:
-		problem, key = fmt.Sprintf("no node has %d GPUs", r.GPUs), "gpus"
+		problem = fmt.Sprintf("no node has %d GPUs", r.GPUs)
+		key = "gpus"
 	case NativeFlags:
-		problem, key = "the scheduler does not recognize a flag or resource of the job", "native"
+		problem = "the scheduler does not recognize a flag or resource of the job"
+		key = "native"
 	}
 
 	if combined {

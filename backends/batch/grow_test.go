@@ -46,7 +46,9 @@ func TestGrow(t *testing.T) {
 			env := append(os.Environ(), "GAT_QUEUE="+f.Dir, "PATH="+filepath.Join(filepath.Dir(f.Dir), "bin")+":"+os.Getenv("PATH"))
 			run := func(text string, args ...string) (string, error) {
 				cmd := exec.Command("/bin/sh", append([]string{"-s", "--"}, args...)...)
-				cmd.Dir, cmd.Env, cmd.Stdin = "/", env, strings.NewReader(text)
+				cmd.Dir = "/"
+				cmd.Env = env
+				cmd.Stdin = strings.NewReader(text)
 				out, err := cmd.Output()
 				return string(out), err
 			}

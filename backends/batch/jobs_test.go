@@ -44,7 +44,8 @@ done
 tr '\0' '\n' </proc/$$/environ | sed -n 's/^odd-name=//p' | tr -d '\n'
 printf '\0%s' "$PWD"`, hostile...)
 	if got != want.String() {
-		g, w := strings.Split(got, "\x00"), strings.Split(want.String(), "\x00")
+		g := strings.Split(got, "\x00")
+		w := strings.Split(want.String(), "\x00")
 		for i := range min(len(g), len(w)) {
 			if g[i] != w[i] {
 				t.Fatalf("text %d arrives as %q, want %q", i, g[i], w[i])
@@ -158,7 +159,9 @@ func TestManyJobs(t *testing.T) {
 			t.Errorf("a cancelled job is %v", st)
 		}
 	}
-	if s, c := q.ran("sbatch"), q.ran("scancel"); s != 2 || c != 1 { // one sbatch call queries the version
+	s := q.ran("sbatch")
+	c := q.ran("scancel")
+	if s != 2 || c != 1 { // one sbatch call queries the version
 		t.Errorf("%d sbatch and %d scancel, want 2 and 1", s, c)
 	}
 }

@@ -30,7 +30,8 @@ func TestCleanupOnSignalWhileUnpacking(t *testing.T) {
 	for n := range 12 {
 		scratch := t.TempDir()
 		cmd := exec.CommandContext(t.Context(), "/bin/sh")
-		cmd.Stdin, cmd.Dir = bytes.NewReader(script), "/"
+		cmd.Stdin = bytes.NewReader(script)
+		cmd.Dir = "/"
 		cmd.Env = append(os.Environ(), "TMPDIR="+scratch)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
@@ -69,13 +70,15 @@ func TestCleanupOnSignalInEachTool(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		bin, scratch := t.TempDir(), t.TempDir()
+		bin := t.TempDir()
+		scratch := t.TempDir()
 		wrapper := "#!/bin/sh\n: >\"$0.ran\"; kill -TERM 0; exec " + path + ` "$@"`
 		if err := gattest.WriteProgram(filepath.Join(bin, tool), []byte(wrapper), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		cmd := exec.CommandContext(t.Context(), "/bin/sh")
-		cmd.Stdin, cmd.Dir = bytes.NewReader(script), "/"
+		cmd.Stdin = bytes.NewReader(script)
+		cmd.Dir = "/"
 		cmd.Env = append(os.Environ(), "TMPDIR="+scratch, "PATH="+bin+":"+os.Getenv("PATH"))
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		out, _ := cmd.CombinedOutput()
@@ -122,7 +125,8 @@ func TestNextJobCleansUpAfterKill(t *testing.T) {
 	scratch := t.TempDir()
 	start := func(env ...string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "/bin/sh")
-		cmd.Stdin, cmd.Dir = bytes.NewReader(script), "/"
+		cmd.Stdin = bytes.NewReader(script)
+		cmd.Dir = "/"
 		cmd.Env = append(append(os.Environ(), "TMPDIR="+scratch), env...)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		if err := cmd.Start(); err != nil {
@@ -208,7 +212,8 @@ func TestScriptIgnoresRecreatedDirectory(t *testing.T) {
 	l := f.Open(t)
 	defer l.Close()
 
-	scratch, thesis := t.TempDir(), filepath.Join(t.TempDir(), "thesis")
+	scratch := t.TempDir()
+	thesis := filepath.Join(t.TempDir(), "thesis")
 	if err := os.WriteFile(thesis, []byte("text"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -219,7 +224,8 @@ kill -USR1 $PPID
 while sleep 0.05; do :; done`)
 
 	cmd := exec.CommandContext(t.Context(), "/bin/sh")
-	cmd.Stdin, cmd.Dir = bytes.NewReader(script), "/"
+	cmd.Stdin = bytes.NewReader(script)
+	cmd.Dir = "/"
 	cmd.Env = append(os.Environ(), "TMPDIR="+scratch)
 	out, _ := cmd.CombinedOutput() // the status depends on the moment of the signal
 
@@ -239,13 +245,15 @@ func TestScriptRunsNothingInTemporaryDirectory(t *testing.T) {
 	l := f.Open(t)
 	defer l.Close()
 
-	scratch, ran := t.TempDir(), filepath.Join(t.TempDir(), "ran")
+	scratch := t.TempDir()
+	ran := filepath.Join(t.TempDir(), "ran")
 	if err := gattest.WriteProgram(filepath.Join(scratch, "rm"), []byte("#!/bin/sh\n: >"+ran+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 
 	cmd := exec.CommandContext(t.Context(), "/bin/sh")
-	cmd.Stdin, cmd.Dir = bytes.NewReader(scriptWithFiles(t, f, l, 1, "true")), "/"
+	cmd.Stdin = bytes.NewReader(scriptWithFiles(t, f, l, 1, "true"))
+	cmd.Dir = "/"
 	cmd.Env = append(os.Environ(), "TMPDIR="+scratch, "PATH=:"+os.Getenv("PATH"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -9,7 +9,8 @@ import (
 func TestCompressorCachesLargeFiles(t *testing.T) {
 	t.Parallel()
 	var s compressor
-	a, b := bytes.Repeat([]byte("a"), minCachedSize), bytes.Repeat([]byte("b"), minCachedSize)
+	a := bytes.Repeat([]byte("a"), minCachedSize)
+	b := bytes.Repeat([]byte("b"), minCachedSize)
 	first := s.compress(a)
 	s.compress(b)
 	if again := s.compress(bytes.Clone(a)); &again[0] != &first[0] {

@@ -52,7 +52,9 @@ func (m *memoryPolls) Poll(ctx context.Context, key string, every time.Duration,
 		if err != nil && (ctx.Err() != nil || errors.Is(err, gat.ErrClosed)) {
 			return nil, time.Time{}, err // do not cache the error, because the caller cancelled the query or closed the login
 		}
-		a.when, a.answer, a.err = when, answer, err
+		a.when = when
+		a.answer = answer
+		a.err = err
 	}
 	return a.answer, a.when, a.err
 }

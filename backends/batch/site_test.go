@@ -39,7 +39,8 @@ func TestSite(t *testing.T) {
 	if _, err := head.Describe(t.Context()); gat.ClassOf(err) != gat.Permanent {
 		t.Errorf("Describe on the head: got %v, want a permanent error", err)
 	}
-	down, done := 0, 0
+	down := 0
+	done := 0
 	for st, err := range s.Watch(t.Context(), ids...) {
 		switch {
 		case err != nil:

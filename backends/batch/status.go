@@ -31,7 +31,8 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	if l.justSubmitted(valid) {
 		for i, id := range ids {
 			if l.d.ID(id) {
-				all[i].State, all[i].Assumed = gat.Queued, true
+				all[i].State = gat.Queued
+				all[i].Assumed = true
 			}
 		}
 		return all, nil

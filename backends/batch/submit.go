@@ -43,9 +43,11 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 
 	var all []gat.JobID
 	for remaining := max(spec.Count, 1); remaining > 0; {
-		tasks, times := 1, remaining
+		tasks := 1
+		times := remaining
 		if limit := d.maxTasks(facts); spec.Resources.Shape == gat.Array && limit > 0 {
-			tasks, times = min(remaining, limit), 1
+			tasks = min(remaining, limit)
+			times = 1
 		}
 		ids, err := l.submit(ctx, d.job(spec, tasks, facts), times)
 		l.submitted(ids)
@@ -109,9 +111,11 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 		return nil, err
 	}
 
-	text, args := runOnce, argv
+	text := runOnce
+	args := argv
 	if times > 1 {
-		text, args = runRepeatedly, append([]string{fmt.Sprint(times)}, argv...)
+		text = runRepeatedly
+		args = append([]string{fmt.Sprint(times)}, argv...)
 	}
 	a, err := l.sh(ctx, fixUmask+text, script, args...)
 	ids := d.IDs(a.stdout, j)
@@ -148,7 +152,8 @@ func unsure(err error) error {
 	}
 	if e, ok := errors.AsType[*gat.Error](err); ok {
 		u := *e
-		u.Class, u.Err = gat.Transient, fmt.Errorf("%w: %w", gat.ErrUnsure, e.Err)
+		u.Class = gat.Transient
+		u.Err = fmt.Errorf("%w: %w", gat.ErrUnsure, e.Err)
 		return &u
 	}
 	return &gat.Error{Class: gat.Transient, Op: gat.OpSubmit, Err: fmt.Errorf("%w: %w", gat.ErrUnsure, err)}
@@ -202,7 +207,8 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	q, ok := f.queue(r.Queue)
 	n := f.Largest[q.Name]
 	if !ok {
-		q, n = f.combinedLimits(), f.largestOfAll()
+		q = f.combinedLimits()
+		n = f.largestOfAll()
 	}
 	if slices.ContainsFunc(r.Native, queueFlag.MatchString) {
 		return nil // the limits of that queue may differ
@@ -284,7 +290,8 @@ func (f *Facts) combinedLimits() gat.QueueState {
 		if q.MaxWalltime == 0 || q.Nodes == 0 {
 			return gat.QueueState{}
 		}
-		all.MaxWalltime, all.Nodes = max(all.MaxWalltime, q.MaxWalltime), all.Nodes+q.Nodes
+		all.MaxWalltime = max(all.MaxWalltime, q.MaxWalltime)
+		all.Nodes = all.Nodes + q.Nodes
 	}
 	return all
 }

@@ -27,7 +27,8 @@ func HMS(d time.Duration) string {
 func ParseWalltime(text string, unit time.Duration) (time.Duration, bool) {
 	days, rest, dashed := strings.Cut(text, "-")
 	if !dashed {
-		days, rest = "0", text
+		days = "0"
+		rest = text
 	}
 	d, ok := Number(days)
 	if !ok {

@@ -89,7 +89,8 @@ func TestTable(t *testing.T) {
 	for _, region := range slices.Concat(withGPUs, withoutGPUs) {
 		c, _ := ec2.Address{Region: region}.Prices()
 		parsed += len(c.Types)
-		names, kinds := make(map[string]bool), make(map[string]bool)
+		names := make(map[string]bool)
+		kinds := make(map[string]bool)
 		for _, row := range c.Types {
 			gpuFamily := row.Name[0] == 'g' || row.Name[0] == 'p'
 			if names[row.Name] || !ec2.InTable(row.Name) || row.Price <= 0 || row.Cores <= 0 || row.Memory <= 0 ||

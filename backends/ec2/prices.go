@@ -52,16 +52,20 @@ func (Backend) Prices(u *url.URL) iaas.Catalogue {
 // copy of Amazon's list that is less than a day old. It returns no types for other endpoints, where
 // Amazon's prices do not apply.
 func (a Address) Prices() (c iaas.Catalogue, fresh bool) {
-	c.Fees, c.Fleets = a.Fees(), a.Endpoint == ""
+	c.Fees = a.Fees()
+	c.Fleets = a.Endpoint == ""
 	if a.Endpoint != "" {
 		return c, false
 	}
 
-	text, source := table, "the built-in table of "
+	text := table
+	source := "the built-in table of "
 	if path, err := a.cache(); err == nil {
 		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()).Abs() < pricesTTL {
 			if data, err := os.ReadFile(path); err == nil {
-				text, source, fresh = string(data), ListSource, true
+				text = string(data)
+				source = ListSource
+				fresh = true
 			}
 		}
 	}
@@ -73,7 +77,8 @@ func (a Address) Prices() (c iaas.Catalogue, fresh bool) {
 		var region, price string
 		if _, err := fmt.Sscan(row, &region, &t.Name, &t.Arch, &t.Cores, &t.Memory, &t.GPUs, &price); err == nil && region == a.Region {
 			if t.Price, err = iaas.ParseMoney(price); err == nil {
-				t.Memory, t.Special = t.Memory<<20, Special(t.Name)
+				t.Memory = t.Memory << 20
+				t.Special = Special(t.Name)
 				c.Types = append(c.Types, t)
 			}
 		}
@@ -157,7 +162,8 @@ func ReadProduct(text string) (t iaas.Type, ok bool) {
 	var gib float64
 	_, err := fmt.Sscan(strings.ReplaceAll(a.InstanceType+" "+a.VCPU+" "+a.Memory, ",", ""), &t.Name, &t.Cores, &gib)
 	fmt.Sscan(a.GPU, &t.GPUs) //nolint:errcheck // most types have no GPU attribute
-	t.Arch, t.Memory = "amd64", int64(gib*(1<<30))
+	t.Arch = "amd64"
+	t.Memory = int64(gib * (1 << 30))
 	if strings.Contains(a.PhysicalProcessor, "Graviton") {
 		t.Arch = "arm64"
 	}

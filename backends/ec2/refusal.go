@@ -112,12 +112,15 @@ func (a Address) Refusal(f Failure) iaas.Refusal {
 
 // quotaCode returns the code in Service Quotas of the vCPU quota that applies to an instance type.
 func quotaCode(instanceType string, spot bool) string {
-	onDemand, forSpot := "L-1216C47A", "L-34B43A08"
+	onDemand := "L-1216C47A"
+	forSpot := "L-34B43A08"
 	switch {
 	case strings.HasPrefix(instanceType, "g"):
-		onDemand, forSpot = "L-DB2E81BA", "L-3819A6DF"
+		onDemand = "L-DB2E81BA"
+		forSpot = "L-3819A6DF"
 	case strings.HasPrefix(instanceType, "p"):
-		onDemand, forSpot = "L-417A185B", "L-7212CCBC"
+		onDemand = "L-417A185B"
+		forSpot = "L-7212CCBC"
 	}
 	if spot {
 		return forSpot

@@ -42,11 +42,14 @@ func (c Code) explain(detail string) error {
 	case 6, 7, 162, 164, 165, 167:
 		e.Class = gat.Denied
 	case 131:
-		e.Class, e.Hint = gat.Denied, "run grid-proxy-init; if the proxy is new, compare the output of `date -u` here and at the site"
+		e.Class = gat.Denied
+		e.Hint = "run grid-proxy-init; if the proxy is new, compare the output of `date -u` here and at the site"
 	case 93:
-		e.Class, e.Hint = gat.NotFound, "end the URL with the name of the site's job manager, such as /jobmanager-slurm, /jobmanager-sge or /jobmanager-fork"
+		e.Class = gat.NotFound
+		e.Hint = "end the URL with the name of the site's job manager, such as /jobmanager-slurm, /jobmanager-sge or /jobmanager-fork"
 	case 1, 36, 48, 134, 138, 147, 148:
-		e.Class, e.Hint = gat.Invalid, "correct the RSL attributes with --set native=NAME=VALUE"
+		e.Class = gat.Invalid
+		e.Hint = "correct the RSL attributes with --set native=NAME=VALUE"
 	case 14, 35, 37, 38, 87, 102:
 		e.Class = gat.Invalid
 	case 17, 24:

@@ -19,6 +19,8 @@ func (c Code) Known() bool { return descriptions[c] != "" }
 // NewWith returns a backend with the given environment, clock and request timeout.
 func NewWith(env map[string]string, now func() time.Time, timeout time.Duration) *Backend {
 	b := New()
-	b.getenv, b.now, b.timeout = func(name string) string { return env[name] }, now, timeout
+	b.getenv = func(name string) string { return env[name] }
+	b.now = now
+	b.timeout = timeout
 	return b
 }

@@ -101,7 +101,8 @@ func TestPassphrase(t *testing.T) {
 				if !secret || len(answers) == 0 {
 					t.Fatalf("unexpected prompt %q (secret: %v, answers left: %d)", question, secret, len(answers))
 				}
-				answer, answers = answers[0], answers[1:]
+				answer = answers[0]
+				answers = answers[1:]
 				return answer, nil
 			}
 			s.refused(gat.Denied, s.path("userkey.pem"))

@@ -143,7 +143,9 @@ func (j *job) update(ctx context.Context, query string) error {
 
 	switch {
 	case errors.Is(err, codeNoStateFile), answer.failure == codeNoJob:
-		j.status.State, j.status.Reason, j.ended = gat.Unknown, "", true
+		j.status.State = gat.Unknown
+		j.status.Reason = ""
+		j.ended = true
 	case err != nil:
 		return err
 	case answer.failure != 0:
@@ -165,9 +167,11 @@ func (j *job) recordState(ctx context.Context, answer reply) {
 	case stateActive, stateStageOut:
 		st.State = gat.Running
 	case stateSuspended:
-		st.State, st.Reason = gat.Held, "suspended"
+		st.State = gat.Held
+		st.Reason = "suspended"
 	case stateDone:
-		st.State, st.Exit = gat.Done, answer.exit
+		st.State = gat.Done
+		st.Exit = answer.exit
 		if st.Exit > 0 {
 			st.State = gat.Failed
 		}
@@ -179,10 +183,12 @@ func (j *job) recordState(ctx context.Context, answer reply) {
 			st.Reason = answer.jobFailure.Error()
 		}
 	default:
-		st.State, st.Reason = gat.Held, fmt.Sprintf("unknown GRAM state %d", answer.status)
+		st.State = gat.Held
+		st.Reason = fmt.Sprintf("unknown GRAM state %d", answer.status)
 	}
 
-	j.status, j.ended = st, st.State.Final()
+	j.ended = st.State.Final()
+	j.status = st
 	if j.ended {
 		// Confirm the job's end to the job manager. If that fails, the site removes the job after
 		// commitTimeout.
@@ -225,7 +231,8 @@ func (j *job) renew(ctx context.Context) {
 		return
 	}
 	r := j.request(queryRenew)
-	r.kind, r.proxy = renewing, proxy
+	r.kind = renewing
+	r.proxy = proxy
 	if answer, err := j.l.send(ctx, r); err == nil && answer.failure == 0 {
 		j.expires = r.delegated
 	}

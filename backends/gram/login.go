@@ -60,7 +60,8 @@ func (l *login) checkClock(ctx context.Context) error {
 		return err == nil && l.ping(ctx, proxy) == nil
 	}
 
-	low, high := gsi.Backdate, 26*time.Hour // the upper bound exceeds any clock error that a wrong time zone can cause
+	low := gsi.Backdate
+	high := 26 * time.Hour // the upper bound exceeds any clock error that a wrong time zone can cause
 	if !accepts(high) {
 		return nil
 	}

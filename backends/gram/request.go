@@ -125,12 +125,15 @@ func (r *request) classify(err error) error {
 	case ok:
 		e = *known
 	case errors.Is(err, errRejected):
-		e.Class, e.Hint = gat.Denied, "check this machine's clock with `"+usershell.Current().PrintTime()+"`, and ask the site whether it trusts your certificate authority"
+		e.Hint = "check this machine's clock with `" + usershell.Current().PrintTime() + "`, and ask the site whether it trusts your certificate authority"
+		e.Class = gat.Denied
 	case errors.Is(err, errNotGRAM):
-		e.Class, e.Hint = gat.Permanent, "check the host and the port in the URL"
+		e.Class = gat.Permanent
+		e.Hint = "check the host and the port in the URL"
 	case errors.Is(err, errTimeout) && r.sent && r.kind == submitting:
 		// A job manager that cannot write its files hangs, and each retry would start another one.
-		e.Class, e.Hint = gat.Permanent, diskFullHint
+		e.Class = gat.Permanent
+		e.Hint = diskFullHint
 		e.Err = fmt.Errorf("the job manager did not start: %w", err)
 	case !r.sent && !r.kind.toGatekeeper():
 		e.Hint = "ask the site to open the ports of its GLOBUS_TCP_PORT_RANGE in its firewalls"

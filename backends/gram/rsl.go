@@ -77,12 +77,17 @@ func (s service) describe(want gat.Resources, script string) (rsl, error) {
 			"choose a GPU queue with --set queue=NAME, or pass the site's own RSL attribute with --set native=NAME=VALUE")
 	}
 
-	cores, memory := int64(max(1, want.Cores)), want.Memory
-	command, jobType, env := unpack, "single", "("+quote("GAT_SCRIPT", oneLine(script))+")"
+	cores := int64(max(1, want.Cores))
+	memory := want.Memory
+	command := unpack
+	jobType := "single"
+	env := "(" + quote("GAT_SCRIPT", oneLine(script)) + ")"
 	if s.pe != "" && cores > 1 {
 		// Use the job type "multiple", because Grid Engine's job manager would turn a "single" job with a
 		// count into an array. Memory is requested per slot.
-		command, jobType, memory = onlyFirst+unpack, "multiple", memory/cores
+		command = onlyFirst + unpack
+		jobType = "multiple"
+		memory = memory / cores
 		env += "(" + quote("SGE_PE", s.pe) + ")"
 	}
 

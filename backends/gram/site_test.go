@@ -67,7 +67,9 @@ func realSite(t testing.TB, system testbed.System) *site {
 		host = grid.Clusters[0].Head
 	}
 	s := newSite(t, host.Name, string(system))
-	s.grid, s.host, s.Dial = grid, host, grid.Dial
+	s.grid = grid
+	s.host = host
+	s.Dial = grid.Dial
 	gatekeeper.Start(t, host, s.ca)
 	return s
 }
@@ -189,7 +191,8 @@ func (s *site) useProxy(left time.Duration) {
 	own := gsi.Credential{Chain: []*x509.Certificate{s.user.Cert}, Key: s.user.Key}
 	c, err := own.Proxy(s.user.Key, time.Now().Add(s.ahead-time.Hour), time.Now().Add(s.ahead+left))
 	s.check(err)
-	proxy, path := gatekeeper.Identity{Cert: c.Chain[0], Key: c.Key}, filepath.Join(s.Home, "proxy")
+	proxy := gatekeeper.Identity{Cert: c.Chain[0], Key: c.Key}
+	path := filepath.Join(s.Home, "proxy")
 	s.check(os.WriteFile(path, slices.Concat(proxy.CertPEM(), proxy.KeyPEM(), s.user.CertPEM()), 0o600))
 	s.env["X509_USER_PROXY"] = path
 }
@@ -209,7 +212,8 @@ func (s *site) wrapConnections(wrap func(net.Conn) net.Conn) {
 // countConnections returns a pointer to the highest number of connections that were open at the same time.
 func (s *site) countConnections() (most *int) {
 	var mu sync.Mutex
-	open, most := 0, new(int)
+	open := 0
+	most = new(int)
 	add := func(n int) {
 		mu.Lock()
 		defer mu.Unlock()

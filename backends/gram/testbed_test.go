@@ -93,7 +93,9 @@ func TestGatekeeperRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, real.host.Name, "fork")
-			s.ca, s.user, s.Dial = real.ca, real.user, real.Dial
+			s.ca = real.ca
+			s.user = real.user
+			s.Dial = real.Dial
 			s.ca.Install(t, s.Home, s.user)
 			test(s)
 		})
@@ -127,7 +129,8 @@ func (c *lossy) Read(p []byte) (int, error) {
 func TestLostRepliesRunOneJob(t *testing.T) {
 	t.Parallel()
 	s := realSite(t, fork)
-	connections, lost := 0, 0
+	connections := 0
+	lost := 0
 	s.wrapConnections(func(c net.Conn) net.Conn {
 		switch connections++; connections {
 		case 2: // after the ping: two writes for TLS, two for the proxy, the request
@@ -252,7 +255,8 @@ func TestFullDisk(t *testing.T) {
 			limits := "size=4k,nr_inodes=2"
 			if strings.HasSuffix(dir, "state") { // the job manager hangs if it can create empty files but cannot write to them
 				long.Require(t)
-				limits, s.backend = "size=4k", gram.NewWith(s.env, time.Now, 30*time.Second)
+				limits = "size=4k"
+				s.backend = gram.NewWith(s.env, time.Now, 30*time.Second)
 			}
 			l := s.open()
 			s.sh(fmt.Sprintf("mount -t tmpfs -o %s full %s && head -c 4096 /dev/zero >%[2]s/full", limits, dir))

@@ -193,7 +193,8 @@ func TestRefusedLogins(t *testing.T) {
 // A plugin's token is cached until the server rejects it.
 func TestPlugin(t *testing.T) {
 	skip.UnlessUnix(t, "the plugin is cat")
-	a, dir := newAPI(t), t.TempDir()
+	a := newAPI(t)
+	dir := t.TempDir()
 	file := write(t, dir, "credential", `{"status": {"token": "valid"}}`)
 	l := openWith(t, a.backend(t, dir, fmt.Sprintf("{exec: {command: cat, args: [%q]}}", file)))
 	write(t, dir, "credential", `{"status": {"token": "renewed"}}`)
@@ -247,7 +248,10 @@ func TestSubmitToStoppedServer(t *testing.T) {
 	if ids, err := l.Submit(t.Context(), job); len(ids) > 0 || !errors.Is(err, gat.ErrUnsure) {
 		t.Fatalf("got jobs %q and error %v, want ErrUnsure", ids, err)
 	}
-	a.change(func() { a.token, a.lose = "valid", nil })
+	a.change(func() {
+		a.token = "valid"
+		a.lose = nil
+	})
 	_, err := l.(gat.Finder).Find(t.Context(), job.Name, time.Time{})
 	a.change(func() {
 		if err != nil || len(a.objects) > 0 {
@@ -295,7 +299,10 @@ func TestStatus(t *testing.T) {
 		"failed":        {container(`{"terminated":{"exitCode":7,"reason":"Error","message":"a\nlast\n"}}`), "", gat.Failed, 7, "last"},
 	} {
 		l := a.open(t)
-		a.change(func() { a.items, a.deleted = listing(test.pod, test.event), nil })
+		a.change(func() {
+			a.items = listing(test.pod, test.event)
+			a.deleted = nil
+		})
 		all, err := l.Status(t.Context(), id)
 		if err != nil {
 			t.Fatal(err)
@@ -368,7 +375,8 @@ func TestCancel(t *testing.T) {
 
 func TestInside(t *testing.T) {
 	a := newAPI(t)
-	l, command := a.open(t).(gat.Insider), gat.Command{Argv: []string{"cat"}}
+	l := a.open(t).(gat.Insider)
+	command := gat.Command{Argv: []string{"cat"}}
 	if _, err := l.Inside(t.Context(), id, 0, command); gat.ClassOf(err) != gat.NotFound {
 		t.Errorf("a job without a pod: got %v, want class NotFound", err)
 	}

@@ -66,7 +66,9 @@ func readKubeconfig(list, home, name string) (cluster, user, error) {
 		list = filepath.Join(cmp.Or(home, userHome), ".kube", "config")
 	}
 
-	clusters, users, contexts := map[string]cluster{}, map[string]user{}, map[string]kubeconfigEntry{}
+	clusters := map[string]cluster{}
+	users := map[string]user{}
+	contexts := map[string]kubeconfigEntry{}
 	for _, path := range slices.Backward(filepath.SplitList(list)) {
 		data, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -90,7 +92,8 @@ func readKubeconfig(list, home, name string) (cluster, user, error) {
 			clusters[e.Name] = e.Cluster
 		}
 		for _, e := range file.Users {
-			e.User.name, e.User.dir = e.Name, dir
+			e.User.name = e.Name
+			e.User.dir = dir
 			users[e.Name] = e.User
 		}
 		for _, e := range file.Contexts {
@@ -99,7 +102,8 @@ func readKubeconfig(list, home, name string) (cluster, user, error) {
 	}
 
 	entry, found := contexts[name]
-	c, u := clusters[entry.Context.Cluster], users[entry.Context.User]
+	c := clusters[entry.Context.Cluster]
+	u := users[entry.Context.User]
 	switch {
 	case len(contexts) == 0:
 		return c, u, hint.Errorf(fmt.Errorf("no kubeconfig with a context at %s", list), "save the cluster's kubeconfig there, or set KUBECONFIG=FILE")

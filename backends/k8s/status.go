@@ -202,10 +202,12 @@ func podlessStatus(st *gat.JobStatus, j job, lastWarning func(metadata) event) {
 	for _, c := range j.Status.Conditions {
 		switch {
 		case c.Status == "True" && c.Type == "Complete":
-			st.State, st.Exit = gat.Done, 0
+			st.State = gat.Done
+			st.Exit = 0
 			return
 		case c.Status == "True" && c.Type == "Failed":
-			st.State, st.Reason = gat.Failed, joinReason("the pod was deleted", c.Message)
+			st.State = gat.Failed
+			st.Reason = joinReason("the pod was deleted", c.Message)
 			return
 		}
 	}
@@ -223,25 +225,29 @@ func podlessStatus(st *gat.JobStatus, j job, lastWarning func(metadata) event) {
 func podStatus(st *gat.JobStatus, p *pod, lastWarning func(metadata) event) {
 	switch state := p.container().State; {
 	case state.Terminated != nil && state.Terminated.ExitCode == 0:
-		st.State, st.Exit = gat.Done, 0
+		st.State = gat.Done
+		st.Exit = 0
 	case state.Terminated != nil:
 		end := state.Terminated
 		output := strings.TrimSpace(end.Message)
 		lastLine := output[strings.LastIndexByte(output, '\n')+1:]
-		st.State, st.Exit = gat.Failed, end.ExitCode
+		st.State = gat.Failed
+		st.Exit = end.ExitCode
 		st.Reason = joinReason(cmp.Or(p.Status.Reason, end.Reason), cmp.Or(p.Status.Message, lastLine))
 		if end.Reason == "OOMKilled" {
 			st.Exceeded = gat.MemoryLimit
 		}
 	case p.Status.Phase == "Failed":
-		st.State, st.Reason = gat.Failed, joinReason(p.Status.Reason, p.Status.Message)
+		st.State = gat.Failed
+		st.Reason = joinReason(p.Status.Reason, p.Status.Message)
 	case state.Running != nil:
 		st.State = gat.Running
 	case state.Waiting.Reason == "ContainerCreating":
 		e := lastWarning(p.Metadata)
 		st.Reason = cmp.Or(joinReason(e.Reason, e.Message), state.Waiting.Reason)
 	case state.Waiting.Message != "": // the image cannot be pulled, or the container cannot be created
-		st.State, st.Reason = gat.Held, joinReason(state.Waiting.Reason, state.Waiting.Message)
+		st.State = gat.Held
+		st.Reason = joinReason(state.Waiting.Reason, state.Waiting.Message)
 	default:
 		for _, c := range p.Status.Conditions {
 			if c.Type == "PodScheduled" && c.Status == "False" {

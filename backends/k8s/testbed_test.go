@@ -24,7 +24,8 @@ func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
 
 func TestKubernetes(t *testing.T) {
 	long.Require(t)
-	g, home := testbed.Clusters(t), t.TempDir()
+	g := testbed.Clusters(t)
+	home := t.TempDir()
 	c := kubernetes.Start(t, g)
 	c.Install(t, home)
 	target := func(text string) gat.Target {

@@ -117,7 +117,8 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 			return "", err
 		}
 		defer out.Close()
-		cmd.Stdout, cmd.Stderr = out, out
+		cmd.Stdout = out
+		cmd.Stderr = out
 	}
 
 	var input *os.File
@@ -127,7 +128,8 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 			return "", err
 		}
 		defer r.Close()
-		cmd.Stdin, input = r, w
+		cmd.Stdin = r
+		input = w
 	}
 
 	if err := cmd.Start(); err != nil {

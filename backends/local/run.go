@@ -102,14 +102,20 @@ func (p *process) start() error {
 			closeAll(slices.Concat(childEnds[:i], parentEnds[:i]))
 			return err
 		}
-		childEnds[i], parentEnds[i] = w, r
+		childEnds[i] = w
+		parentEnds[i] = r
 		if i == 0 {
-			childEnds[i], parentEnds[i] = r, w
+			childEnds[i] = r
+			parentEnds[i] = w
 		}
 	}
 
-	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = childEnds[0], childEnds[1], childEnds[2]
-	p.stdin, p.stdout, p.stderr = parentEnds[0], parentEnds[1], parentEnds[2]
+	p.cmd.Stdin = childEnds[0]
+	p.cmd.Stdout = childEnds[1]
+	p.cmd.Stderr = childEnds[2]
+	p.stdin = parentEnds[0]
+	p.stdout = parentEnds[1]
+	p.stderr = parentEnds[2]
 	var err error
 	p.job, err = jobobject.Start(p.cmd)
 	closeAll(childEnds[:])

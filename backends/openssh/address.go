@@ -82,7 +82,8 @@ func parseURL(u *url.URL) (address, error) {
 		}
 	}
 
-	a.alias, a.port = u.Hostname(), u.Port()
+	a.alias = u.Hostname()
+	a.port = u.Port()
 	if n, err := strconv.ParseUint(a.port, 10, 16); a.port != "" && (err != nil || n == 0) {
 		return a, fmt.Errorf("the port %q is not a number from 1 to 65535", a.port)
 	}

@@ -124,9 +124,13 @@ func (p *prompter) showPrompt(ctx context.Context, kind byte, prompt string) (st
 		}
 		return "", context.Canceled
 	case err != nil:
-		class, hint, cause := gat.Denied, "", err
+		class := gat.Denied
+		hint := ""
+		cause := err
 		if e, ok := errors.AsType[*gat.Error](err); ok {
-			class, hint, cause = e.Class, e.Hint, e.Err
+			class = e.Class
+			hint = e.Hint
+			cause = e.Err
 		}
 		p.fail(problem(class, hint, fmt.Errorf("cannot get an answer to ssh's prompt %q: %w", lastLine(prompt), cause)))
 		return "", err

@@ -194,7 +194,9 @@ func (c *connector) startMaster(ctx context.Context, m *master, s settings, env 
 // when the server allows no more sessions on the first connection.
 func (c *connector) connectSpare(ctx context.Context) (*line, error) {
 	more := *c
-	more.t.Ask, more.options, more.fresh = nil, nil, true
+	more.t.Ask = nil
+	more.options = nil
+	more.fresh = true
 	return more.connect(ctx)
 }
 

@@ -57,7 +57,8 @@ func explain(output string, to address, canPrompt bool) error {
 			}
 
 			line := lineWith(output, substring)
-			text, hint := line, s.hint
+			text := line
+			hint := s.hint
 			if s.text != "" {
 				text = s.text + ": " + bestLine(output, line)
 			}

@@ -298,7 +298,8 @@ func FuzzMaster(f *testing.F) {
 		}
 		return b
 	}
-	hello, alive := packet(1, 4), packet(0x80000005, 1, 99)
+	hello := packet(1, 4)
+	alive := packet(0x80000005, 1, 99)
 	f.Add([]byte("SSH-2.0-no"))
 	f.Add(append(hello, alive...))
 	f.Add(append(append(hello, alive...), packet(0x80000006, 0, 7)...))

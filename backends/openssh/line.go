@@ -229,7 +229,9 @@ func (s *session) pipes(m *mux) (theirs []*os.File, err error) {
 	if s.begun {
 		s.streams.close()
 	}
-	s.streams, s.mux, s.begun = ours, m, true
+	s.streams = ours
+	s.mux = m
+	s.begun = true
 	return theirs, nil
 }
 
@@ -261,7 +263,8 @@ func (s *session) readStatus(m *mux) {
 		if kind == muxExit {
 			body.number() // skip the session ID
 			s.mu.Lock()
-			s.status, s.exited = int(body.number()), true
+			s.status = int(body.number())
+			s.exited = true
 			s.mu.Unlock()
 		}
 	}

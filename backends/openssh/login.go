@@ -61,7 +61,8 @@ func (l *login) Forward(ctx context.Context, network, address string) (net.Conn,
 
 // forward makes the master connect to address from the remote host. It is a [gat.DialFunc].
 func (l *login) forward(ctx context.Context, network, address string) (net.Conn, error) {
-	host, port := address, uint32(muxUnix)
+	host := address
+	port := uint32(muxUnix)
 	switch network {
 	case "unix":
 		if l.c.p.version.before(socketForwardVersion) {
@@ -72,7 +73,8 @@ func (l *login) forward(ctx context.Context, network, address string) (net.Conn,
 		if err == nil {
 			var n uint64
 			n, err = strconv.ParseUint(p, 10, 16)
-			host, port = h, uint32(n)
+			host = h
+			port = uint32(n)
 		}
 		if err != nil {
 			return nil, problem(gat.Invalid, "", fmt.Errorf("connect to %s: %w", address, err))

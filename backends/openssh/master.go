@@ -48,7 +48,9 @@ func (m *master) socket() string { return filepath.Join(m.dir.path, "m") }
 func (m *master) start(program string, args, env []string) error {
 	argv := append([]string{"-c", watchdogScript, "zorilla-ssh-watchdog", m.dir.path, program}, args...)
 	m.cmd = exec.Command("/bin/sh", argv...)
-	m.cmd.Env, m.cmd.Stderr, m.cmd.WaitDelay = env, m.stderr, exitTimeout
+	m.cmd.Env = env
+	m.cmd.Stderr = m.stderr
+	m.cmd.WaitDelay = exitTimeout
 	detach(m.cmd)
 	life, err := m.cmd.StdinPipe()
 	if err == nil {

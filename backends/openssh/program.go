@@ -80,7 +80,10 @@ func (p program) run(ctx context.Context, env []string, args ...string) (out, er
 	defer cancel()
 	cmd := exec.CommandContext(ctx, p.path, args...)
 	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr, cmd.Env, cmd.WaitDelay = &stdout, &stderr, env, time.Second
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
+	cmd.Env = env
+	cmd.WaitDelay = time.Second
 	detach(cmd)
 	cmd.Cancel = func() error { killAll(cmd); return nil }
 	err = cmd.Run()

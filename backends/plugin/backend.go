@@ -107,7 +107,8 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 		return nil, err
 	}
 
-	run, move := slices.Contains(g.Can, canRun), slices.Contains(g.Can, canFiles)
+	run := slices.Contains(g.Can, canRun)
+	move := slices.Contains(g.Can, canFiles)
 	switch {
 	case !run && slices.Contains(g.Can, canHosts):
 		return cloud{l}, nil

@@ -36,7 +36,8 @@ func callCloud[Result any](ctx context.Context, c cloud, op gat.Op, with any) (r
 
 func (c cloud) Describe(ctx context.Context, q iaas.Query) (iaas.Catalogue, error) {
 	cat, err := callCloud[iaas.Catalogue](ctx, c, gat.OpDescribe, q)
-	cat.Warnings, cat.Unverified = printableLines(cat.Warnings), printableLines(cat.Unverified)
+	cat.Warnings = printableLines(cat.Warnings)
+	cat.Unverified = printableLines(cat.Unverified)
 	return cat, err
 }
 
@@ -61,7 +62,10 @@ func (c cloud) Diagnose(ctx context.Context, instance string) (iaas.Diagnosis, e
 	return iaas.Diagnosis{Console: printableLines(d.Console), Network: printableLines(d.Network), Command: printable(d.Command)}, err
 }
 
-func makePrintable(r *iaas.Refusal) { r.Text, r.Hint = printable(r.Text), printable(r.Hint) }
+func makePrintable(r *iaas.Refusal) {
+	r.Text = printable(r.Text)
+	r.Hint = printable(r.Hint)
+}
 
 // printableLines makes messages safe to display. Each may have hints.
 func printableLines(messages []string) []string {

@@ -35,7 +35,8 @@ func Problem(class gat.Class, hint string, err error) error {
 func Classified(op gat.Op, url string, err error) error {
 	e := &gat.Error{Class: gat.Permanent, Op: op, URL: url, Err: err}
 	if f, ok := errors.AsType[*fault](err); ok {
-		e.Class, e.Hint = f.class, f.hint
+		e.Class = f.class
+		e.Hint = f.hint
 	} else if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || Broken(err) {
 		e.Class = gat.Transient
 	}

@@ -79,7 +79,9 @@ func (t *transfers) drop(client *sftp.Client, idle bool) {
 	defer t.mu.Unlock()
 	if t.client == client && (!idle || t.users == 0) {
 		t.channel.Close()
-		t.client, t.channel, t.users = nil, nil, 0
+		t.client = nil
+		t.channel = nil
+		t.users = 0
 	}
 }
 
@@ -101,7 +103,8 @@ func (l *Login) startSFTP(ctx context.Context) error {
 
 		client, err := greetSFTP(ctx, s)
 		if err == nil {
-			l.files.client, l.files.channel = client, s
+			l.files.client = client
+			l.files.channel = s
 			return nil
 		}
 
@@ -397,7 +400,8 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 
 	if limit == 0 {
 		// The caller only wants to know whether the file can be read.
-		w, limit = io.Discard, 1
+		w = io.Discard
+		limit = 1
 	}
 	_, err = io.Copy(&limited{ctx, w, limit}, p.Stdout())
 	if errors.Is(err, errLimitReached) {
@@ -426,7 +430,8 @@ func (l *Login) Remove(ctx context.Context, names ...string) error {
 	}
 	const most = 64 << 10 // maximum bytes of arguments in one command
 	for len(names) > 0 {
-		n, size := 0, 0
+		n := 0
+		size := 0
 		for n < len(names) && (n == 0 || size+len(names[n]) < most) {
 			size += len(names[n]) + 8
 			n++

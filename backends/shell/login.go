@@ -214,7 +214,8 @@ func within[T any](ctx context.Context, grace time.Duration, do func() (T, error
 	}
 	var none T
 
-	got, abandoned := make(chan result), make(chan struct{})
+	got := make(chan result)
+	abandoned := make(chan struct{})
 	go func() { // ends with the login at the latest, or with the caller's own reader or writer
 		v, err := do()
 		select {
@@ -307,7 +308,8 @@ func (l *Login) open(ctx context.Context) (Session, error) {
 // retryRefused calls do, which opens a session. It retries if the server allows fewer sessions than the login does.
 // It gives up after sessionRetryTimeout, unless other callers get sessions or make a connection meanwhile.
 func (l *Login) retryRefused(ctx context.Context, do func() error) error {
-	began, admitted := time.Now(), l.admitted.Load()
+	began := time.Now()
+	admitted := l.admitted.Load()
 	end := began.Add(sessionRetryTimeout)
 	retry := backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}
 

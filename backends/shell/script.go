@@ -31,7 +31,8 @@ func newNonce() nonce { return nonce(rand.Text()) }
 // frame returns the commands that print the nonce on both streams. On standard output, word follows the
 // nonce.
 func (n nonce) frame(word string) string {
-	a, b := n[:len(n)/2], n[len(n)/2:]
+	a := n[:len(n)/2]
+	b := n[len(n)/2:]
 	return fmt.Sprintf("printf '%%s%%s %%s\\n' %s %s %s; printf '%%s%%s\\n' %s %s >&2", a, b, word, a, b)
 }
 

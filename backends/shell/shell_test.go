@@ -79,8 +79,12 @@ func (p *process) Exec(command string, _ bool) error {
 			return err
 		}
 	}
-	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = ends[0], ends[3], ends[5]
-	p.in, p.out, p.errs = ends[1], ends[2], ends[4]
+	p.cmd.Stdin = ends[0]
+	p.cmd.Stdout = ends[3]
+	p.cmd.Stderr = ends[5]
+	p.in = ends[1]
+	p.out = ends[2]
+	p.errs = ends[4]
 	err := p.cmd.Start()
 	ends[0].Close()
 	ends[3].Close()

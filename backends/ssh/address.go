@@ -135,12 +135,14 @@ func parseURL(u *url.URL) (address, error) {
 func parseEndpoint(s string) (endpoint, error) {
 	name, rest, ok := cutLast(s, "@")
 	if !ok {
-		name, rest = "", s
+		name = ""
+		rest = s
 	} else if name == "" {
 		return endpoint{}, syntaxErrorf(endpointSyntax, "the user name before the @ is missing")
 	}
 
-	host, port := rest, ""
+	host := rest
+	port := ""
 	switch {
 	case strings.HasPrefix(rest, "["):
 		end := strings.IndexByte(rest, ']')

@@ -50,14 +50,18 @@ func algorithms(config *gossh.ClientConfig, host sshconfig.Host) {
 // not offered by default.
 func algorithmHint(host string, neg *gossh.AlgorithmNegotiationError) string {
 	old := gossh.InsecureAlgorithms()
-	keyword, known := "Ciphers", old.Ciphers
+	keyword := "Ciphers"
+	known := old.Ciphers
 	switch {
 	case neg.What == "key exchange":
-		keyword, known = "KexAlgorithms", old.KeyExchanges
+		keyword = "KexAlgorithms"
+		known = old.KeyExchanges
 	case neg.What == "host key":
-		keyword, known = "HostKeyAlgorithms", old.HostKeys
+		keyword = "HostKeyAlgorithms"
+		known = old.HostKeys
 	case strings.HasSuffix(neg.What, "MAC"):
-		keyword, known = "MACs", old.MACs
+		keyword = "MACs"
+		known = old.MACs
 	}
 	for _, a := range neg.RequestedAlgorithms {
 		if slices.Contains(known, a) {

@@ -351,7 +351,8 @@ func TestAddressFamily(t *testing.T) {
 	for value, want := range map[string]string{"any": "tcp", "inet": "tcp4", "inet6": "tcp6"} {
 		_, tg := setup(t, "h")
 		configure(t, tg.Home, "AddressFamily %s\n", value)
-		dial, used := tg.Dial, ""
+		dial := tg.Dial
+		used := ""
 		tg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			used = network
 			return dial(ctx, network, addr)

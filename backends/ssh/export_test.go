@@ -27,6 +27,7 @@ func IsUnknownHost(err error) bool {
 // FailureAfterPassword returns the error of a login that failed with err after the user typed a password.
 func FailureAfterPassword(err error) error {
 	t := new(keyring).authentication(context.Background(), endpoint{user: "me", host: "h", port: "22"}, nil)
-	t.typed, t.answered = 1, true
+	t.typed = 1
+	t.answered = true
 	return classified(gat.OpLogIn, "ssh://h", t.failure(context.Background(), false, err))
 }

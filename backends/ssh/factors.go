@@ -103,7 +103,8 @@ func (a *authentication) challenge(name, instruction string, questions []string,
 	}
 
 	if len(questions) > 0 {
-		f.typed, f.answered = f.typed+1, true
+		f.typed = f.typed + 1
+		f.answered = true
 	}
 	a.clock.set(confirmTimeout)
 	return answers, nil
@@ -118,7 +119,8 @@ func (a *authentication) password() (string, error) {
 	if err != nil {
 		return "", a.stop(err)
 	}
-	f.typed, f.answered = f.typed+1, true
+	f.typed = f.typed + 1
+	f.answered = true
 	a.clock.set(confirmTimeout)
 	return answer, nil
 }

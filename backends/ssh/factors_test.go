@@ -85,7 +85,8 @@ func afterKey(more gossh.ServerAuthCallbacks) func(*gossh.ServerConfig) {
 func insteadOfKey(more gossh.ServerAuthCallbacks) func(*gossh.ServerConfig) {
 	return func(c *gossh.ServerConfig) {
 		c.PublicKeyCallback = nil
-		c.KeyboardInteractiveCallback, c.PasswordCallback = more.KeyboardInteractiveCallback, more.PasswordCallback
+		c.KeyboardInteractiveCallback = more.KeyboardInteractiveCallback
+		c.PasswordCallback = more.PasswordCallback
 	}
 }
 
@@ -180,7 +181,8 @@ func TestSecondFactorOnEachHop(t *testing.T) {
 	gate, tg, u := asking(t, afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("1")}), "1", "2", "3")
 	mid := &server{name: "mid", hostKeys: gate.hostKeys, auth: afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("2")})}
 	inner := &server{name: "inner", hostKeys: gate.hostKeys, auth: afterKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("3")})}
-	gate.routes, mid.routes = map[string]*server{"mid:22": mid}, map[string]*server{"inner:22": inner}
+	gate.routes = map[string]*server{"mid:22": mid}
+	mid.routes = map[string]*server{"inner:22": inner}
 	addKnownHosts(t, tg.Home, mid)
 	addKnownHosts(t, tg.Home, inner)
 	tg.URL, _ = url.Parse("ssh://me@mid?jump=me@h")
@@ -254,7 +256,8 @@ func TestSecondFactorRefused(t *testing.T) {
 	t.Run("no prompt function", func(t *testing.T) {
 		t.Parallel()
 		_, tg, _ := asking(t, insteadOfKey(gossh.ServerAuthCallbacks{KeyboardInteractiveCallback: code("7")}))
-		tg.Ask, tg.Prompted = nil, nil
+		tg.Ask = nil
+		tg.Prompted = nil
 		checkMessage(t, "", refused(t, ssh.Backend{}, tg, gat.Denied))
 	})
 	t.Run("no terminal and no accepted key", func(t *testing.T) {

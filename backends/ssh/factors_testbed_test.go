@@ -26,7 +26,9 @@ func TestRealSecondFactor(t *testing.T) {
 	enter := func(name string, answers ...string) (gat.Target, *user) {
 		u := &user{answers: answers}
 		tg := net.Target(t, "ssh", net.Host(name))
-		tg.Site, tg.Ask, tg.Prompted = "test", u.ask, func(context.Context) { u.prompted++ }
+		tg.Site = "test"
+		tg.Ask = u.ask
+		tg.Prompted = func(context.Context) { u.prompted++ }
 		return tg, u
 	}
 	count := func(name string, logins, codes int) {

@@ -55,7 +55,9 @@ func TestConcurrentHandshakeLimit(t *testing.T) {
 	if refused := all(); refused > 0 {
 		t.Errorf("%d logins of the second round were refused, want none", refused)
 	}
-	dropsConcurrent, most, b.Shared = false, 0, ssh.NewShared()
+	dropsConcurrent = false
+	most = 0
+	b.Shared = ssh.NewShared()
 	if refused := all(); refused > 0 || most < 2 || most > 4 {
 		t.Errorf("a server without a limit refused %d logins and saw up to %d concurrent handshakes; want 0, and 2 to 4", refused, most)
 	}

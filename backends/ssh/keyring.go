@@ -132,7 +132,9 @@ func (ke *keyring) add(k *key) {
 // files reads the configured key files that exist. The result only is true if ssh-agent keys that match
 // none of these files must not be offered.
 func (ke *keyring) files() (keys []*key, only bool) {
-	paths, usual, only := ke.config.IdentityFiles, ke.config.DefaultIdentities, ke.config.IdentitiesOnly
+	paths := ke.config.IdentityFiles
+	usual := ke.config.DefaultIdentities
+	only = ke.config.IdentitiesOnly
 	if ke.identity != "" {
 		path := ke.identity
 		if rest, ok := strings.CutPrefix(path, "~/"); ok {
@@ -141,7 +143,9 @@ func (ke *keyring) files() (keys []*key, only bool) {
 		if ke.jump {
 			paths = append([]string{path}, paths...)
 		} else {
-			paths, usual, only = []string{path}, false, true
+			paths = []string{path}
+			usual = false
+			only = true
 		}
 	}
 

@@ -85,7 +85,8 @@ func (s *Shared) readKey(path, name string) (*key, error) {
 	k := &key{name: name, path: path}
 	signer, err := gossh.ParsePrivateKey(data)
 	if err == nil {
-		k.signer, k.pub = signer, signer.PublicKey()
+		k.pub = signer.PublicKey()
+		k.signer = signer
 		return k, nil
 	}
 	if missing, ok := errors.AsType[*gossh.PassphraseMissingError](err); ok {
@@ -197,12 +198,16 @@ func (k *key) unlock(ctx context.Context, r *keyring, clock *stepTimer) (gossh.S
 		again, ok := errors.AsType[*gat.Error](err)
 		transient := ok && again.Class == gat.Transient
 		if ctx.Err() == nil && !transient {
-			k.unlockErr, k.failedAt = err, time.Now()
+			k.unlockErr = err
+			k.failedAt = time.Now()
 		} // a cancelled or transient failure is not cached, so the next login may prompt again
 		return nil, err
 	}
 
-	k.signer, k.pub, k.pem, k.unlockErr = signer, signer.PublicKey(), nil, nil
+	k.pub = signer.PublicKey()
+	k.signer = signer
+	k.pem = nil
+	k.unlockErr = nil
 	return signer, nil
 }
 

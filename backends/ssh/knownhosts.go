@@ -103,7 +103,8 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 		if err := os.WriteFile(tmp, bytes.Join(kept, []byte("\n")), 0o600); err != nil {
 			return nil, fmt.Errorf("read the known host keys: %w", err)
 		}
-		names[tmp], names[name] = name, name
+		names[tmp] = name
+		names[name] = name
 	}
 
 	callback, err := knownhosts.New(copies...)
@@ -198,7 +199,8 @@ func (k *knownHosts) lookup(h *hop, key gossh.PublicKey) error {
 		err := k.lookupName(name, key)
 		ke, ok := errors.AsType[*knownhosts.KeyError](err)
 		if _, cert := key.(*gossh.Certificate); cert && noAuthority(err) {
-			ke, ok = nil, true
+			ke = nil
+			ok = true
 		}
 		switch {
 		case err == nil:

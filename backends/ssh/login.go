@@ -41,7 +41,8 @@ func (l *login) watch() {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	answer := make(chan struct{}, 1)
-	asked, missed := false, 0
+	asked := false
+	missed := 0
 	seen := l.link.conn.received.Load()
 
 	for {
@@ -49,13 +50,15 @@ func (l *login) watch() {
 		case <-l.Done():
 			return
 		case <-answer:
-			asked, missed = false, 0
+			asked = false
+			missed = 0
 			continue
 		case <-tick.C:
 		}
 
 		if now := l.link.conn.received.Load(); now != seen {
-			seen, missed = now, 0
+			seen = now
+			missed = 0
 		} else if asked {
 			missed++
 		}
@@ -120,7 +123,8 @@ func openSession(ctx context.Context, client *gossh.Client) (shell.Session, erro
 		err error
 	}
 
-	got, abandoned := make(chan result), make(chan struct{})
+	got := make(chan result)
+	abandoned := make(chan struct{})
 	go func() { // exits when the connection is closed, at the latest
 		ch, reqs, err := client.OpenChannel("session", nil)
 		r := result{err: err}
@@ -178,7 +182,8 @@ func (s *session) readStatus(reqs <-chan *gossh.Request) {
 		case "exit-status":
 			var m struct{ Status uint32 }
 			if gossh.Unmarshal(r.Payload, &m) == nil {
-				s.status, s.exited = int(m.Status), true
+				s.status = int(m.Status)
+				s.exited = true
 			}
 		case "exit-signal":
 			var m struct {
@@ -188,7 +193,8 @@ func (s *session) readStatus(reqs <-chan *gossh.Request) {
 				Lang       string
 			}
 			if gossh.Unmarshal(r.Payload, &m) == nil {
-				s.status, s.exited = 128+signalNumber(m.Signal), true
+				s.status = 128 + signalNumber(m.Signal)
+				s.exited = true
 			}
 		}
 

@@ -95,7 +95,10 @@ func TestCheck(t *testing.T) {
 
 func TestKnownHosts(t *testing.T) {
 	t.Parallel()
-	ed, ec, rs, other := newKey(t, "ed25519"), newKey(t, "ecdsa"), newKey(t, "rsa"), newKey(t, "ed25519")
+	ed := newKey(t, "ed25519")
+	ec := newKey(t, "ecdsa")
+	rs := newKey(t, "rsa")
+	other := newKey(t, "ed25519")
 	all := []gossh.Signer{rs, ec, ed}
 	line := func(host string, k gossh.Signer) string { return knownhosts.Line([]string{host}, k.PublicKey()) }
 	for name, c := range map[string]struct {
@@ -209,7 +212,8 @@ func serveAgent(t *testing.T, handle func(net.Conn)) string {
 func TestKeyOrder(t *testing.T) {
 	t.Parallel()
 	s, tg := setup(t, "h")
-	both, held := newRawKey(t, "ed25519"), newRawKey(t, "rsa")
+	both := newRawKey(t, "ed25519")
+	held := newRawKey(t, "rsa")
 	ring := agent.NewKeyring()
 	for _, k := range []any{held, both} {
 		if err := ring.Add(agent.AddedKey{PrivateKey: k}); err != nil {

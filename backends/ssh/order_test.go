@@ -153,7 +153,10 @@ func TestHostKeyTrustMatchesOpenSSH(t *testing.T) {
 	if err != nil {
 		t.Skip("ssh is not installed")
 	}
-	ca, key, other, rs := newKey(t, "ed25519"), newKey(t, "ed25519"), newKey(t, "ed25519"), newKey(t, "rsa")
+	ca := newKey(t, "ed25519")
+	key := newKey(t, "ed25519")
+	other := newKey(t, "ed25519")
+	rs := newKey(t, "rsa")
 	line := func(marker, name string, k gossh.Signer) string {
 		return strings.TrimSpace(marker + " " + name + " " + strings.TrimSpace(string(gossh.MarshalAuthorizedKey(k.PublicKey()))))
 	}
@@ -220,7 +223,8 @@ func TestHostKeyTrustMatchesOpenSSH(t *testing.T) {
 				addLine(t, dir, l)
 			}
 			out := failWithOpenSSH(t, program, dir)
-			trusts, fails := strings.Contains(out, "denied"), strings.Contains(out, "verification failed")
+			trusts := strings.Contains(out, "denied")
+			fails := strings.Contains(out, "verification failed")
 			if trusts == fails {
 				t.Fatalf("unexpected output of ssh: %s", out)
 			}

@@ -53,7 +53,8 @@ func startProxy(command string) (*proxyConn, error) {
 	if err != nil {
 		return fail(err)
 	}
-	p.Reader, p.cmd.Stdout = r, w
+	p.Reader = r
+	p.cmd.Stdout = w
 	p.cmd.Stderr = (*proxyStderr)(p)
 	p.cmd.WaitDelay = proxyExitTimeout
 
@@ -121,9 +122,11 @@ func (p *proxyConn) failure(h *hop, timedOut bool, err error) error {
 	exit, ok := errors.AsType[*exec.ExitError](end)
 	switch {
 	case ok && exit.ExitCode() >= 0:
-		class, hint := gat.Transient, "run the command in a terminal to see the details"
+		class := gat.Transient
+		hint := "run the command in a terminal to see the details"
 		if code := exit.ExitCode(); code == 126 || code == 127 {
-			class, hint = gat.Permanent, "check that the command is installed and executable"
+			class = gat.Permanent
+			hint = "check that the command is installed and executable"
 		}
 		return problem(class, hint, fmt.Errorf("%s: the command exited with status %d%s: %w", at, exit.ExitCode(), output(), err))
 	case broken(err) || errors.Is(err, os.ErrClosed):

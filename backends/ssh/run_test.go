@@ -264,7 +264,8 @@ func TestSessionLimit(t *testing.T) {
 		if n := conns(); n != 1 {
 			t.Errorf("sequential commands used %d connections, want 1", n)
 		}
-		first, second := hold(t, l), hold(t, l)
+		first := hold(t, l)
+		second := hold(t, l)
 		for range 3 {
 			if out, _, _ := gattest.Output(t, l, "echo", "again"); out != "again\n" {
 				t.Errorf("output %q", out)

@@ -90,7 +90,8 @@ func (s *server) serve(conn net.Conn) {
 		s.auth(config)
 	}
 	if s.old {
-		config.KeyExchanges, config.Ciphers = []string{gossh.InsecureKeyExchangeDH1SHA1}, []string{gossh.InsecureCipherAES128CBC}
+		config.KeyExchanges = []string{gossh.InsecureKeyExchangeDH1SHA1}
+		config.Ciphers = []string{gossh.InsecureCipherAES128CBC}
 	}
 	for _, k := range s.hostKeys {
 		config.AddHostKey(k)
@@ -225,7 +226,8 @@ func (s *server) session(ch gossh.Channel, reqs <-chan *gossh.Request) {
 					argv = s.shell(m.Line)
 				}
 				cmd = exec.Command(argv[0], argv[1:]...)
-				cmd.Stdout, cmd.Stderr = ch, ch.Stderr()
+				cmd.Stderr = ch.Stderr()
+				cmd.Stdout = ch
 				cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 				in, _ := cmd.StdinPipe()
 				err := cmd.Start()
@@ -281,7 +283,8 @@ func (s *server) state() state {
 func (s *server) accept(allow func(user string, key gossh.PublicKey) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.allow, s.offered = allow, nil
+	s.allow = allow
+	s.offered = nil
 }
 
 func noKey(string, gossh.PublicKey) bool { return false }
@@ -451,7 +454,8 @@ func writeKey(t testing.TB, home, name string, raw any, passphrase string) strin
 // memPipe returns a buffered in-memory connection. net.Pipe would deadlock, because both sides of SSH
 // write first.
 func memPipe() (net.Conn, net.Conn) {
-	ab, ba := newQueue(), newQueue()
+	ab := newQueue()
+	ba := newQueue()
 	return &memConn{ba, ab}, &memConn{ab, ba}
 }
 

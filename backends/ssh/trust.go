@@ -88,7 +88,8 @@ func (v *verifier) checkUnknown(key gossh.PublicKey, unknown *unknownHost, refus
 			if again, ok := errors.AsType[*gat.Error](err); ok && again.Class == gat.Transient {
 				return problem(gat.Transient, again.Hint, again.Err) // the prompt was never shown
 			}
-			d.refused, d.at = err, time.Now()
+			d.refused = err
+			d.at = time.Now()
 			return fmt.Errorf("%w: %w", refusal, err)
 		}
 	default:

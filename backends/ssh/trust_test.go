@@ -211,7 +211,8 @@ func TestUnknownHostKey(t *testing.T) {
 		t.Parallel()
 		_, tg, d, _ := unknownServer(t, "", "yes")
 		var conn net.Conn
-		dial, ask := tg.Dial, tg.Ask
+		dial := tg.Dial
+		ask := tg.Ask
 		tg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := dial(ctx, network, addr)
 			conn = c
@@ -284,7 +285,9 @@ func hostCert(t *testing.T, key, ca gossh.Signer, change func(*gossh.Certificate
 
 func TestHostCertificates(t *testing.T) {
 	t.Parallel()
-	ca, other, key := newKey(t, "ed25519"), newKey(t, "ed25519"), newKey(t, "ed25519")
+	ca := newKey(t, "ed25519")
+	other := newKey(t, "ed25519")
+	key := newKey(t, "ed25519")
 	authority := "@cert-authority " + knownhosts.Line([]string{"h", "*.grid"}, ca.PublicKey())
 	now := time.Now().Unix()
 	for name, c := range map[string]struct {
@@ -338,7 +341,8 @@ func TestHostCertificates(t *testing.T) {
 // A host with an invalid certificate is treated like an unknown host, so the user decides.
 func TestInvalidHostCertificatePrompts(t *testing.T) {
 	t.Parallel()
-	ca, key := newKey(t, "ed25519"), newKey(t, "ed25519")
+	ca := newKey(t, "ed25519")
+	key := newKey(t, "ed25519")
 	for _, c := range []struct {
 		name, config string
 		change       func(*gossh.Certificate)
@@ -415,7 +419,10 @@ func TestUserCertificates(t *testing.T) {
 		s.accept(certified)
 		raw := newRawKey(t, "ed25519")
 		writeKey(t, tg.Home, "id_ed25519", raw, "")
-		cert := hostCert(t, signerOf(t, raw), ca, func(c *gossh.Certificate) { c.CertType, c.ValidBefore = gossh.UserCert, 1 })
+		cert := hostCert(t, signerOf(t, raw), ca, func(c *gossh.Certificate) {
+			c.CertType = gossh.UserCert
+			c.ValidBefore = 1
+		})
 		if err := os.WriteFile(filepath.Join(tg.Home, ".ssh", "id_ed25519-cert.pub"), gossh.MarshalAuthorizedKey(cert.PublicKey()), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -531,7 +538,8 @@ func TestPassphraseShared(t *testing.T) {
 
 	// Cancelling a login that waits for a prompt does not affect the login that shows the prompt.
 	b.Shared = ssh.NewShared()
-	asking, answer := make(chan struct{}), make(chan struct{})
+	asking := make(chan struct{})
+	answer := make(chan struct{})
 	tg.Ask = func(ctx context.Context, _, _ string, _ bool) (string, error) {
 		close(asking)
 		select {

@@ -17,7 +17,8 @@ func (g *Grid) Add(ctx context.Context, number int) (h *Host, remove func(), err
 	if number >= maxAdded {
 		return nil, nil, fmt.Errorf("at most %d hosts can be added", maxAdded)
 	}
-	name, last := fmt.Sprint("added", number), byte(firstServer+number)
+	name := fmt.Sprint("added", number)
+	last := byte(firstServer + number)
 	public := subnet(g.clientPort.addr.Addr()).on(outer, "eth1", name+"o", last)
 	private := port{device: "eth0", peer: name + "i", bridge: "added", addr: netip.PrefixFrom(netip.AddrFrom4([4]byte{192, 168, 0, last}), 24)}
 	h = &Host{Name: name, User: "alice", Addr: public.addr.Addr().String(), InnerAddr: private.addr.Addr().String(), ports: []port{public, private}, switches: g.routers[0]}

@@ -69,7 +69,8 @@ func (h *Host) Daemon(t testing.TB, user string, argv ...string) (stop func()) {
 		log.Close()
 	})
 	cmd := exec.Command("/usr/bin/env", append([]string{"--"}, argv...)...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	if err := h.Start(user, cmd); err != nil {
 		t.Fatal(err)
 	}

@@ -30,7 +30,8 @@ func (f Factor) Oddity(name string) Oddity {
 	if f.Keyless {
 		methods = "keyboard-interactive"
 	}
-	account, age := "pam_permit.so", ""
+	account := "pam_permit.so"
+	age := ""
 	if f.Expired {
 		account = "pam_unix.so"
 		age = `sed -i 's/^alice:\([^:]*\):[^:]*:/alice:\1:0:/' /etc/shadow`

@@ -185,7 +185,8 @@ func (h *Host) Exec(ctx context.Context, argv ...string) ([]byte, error) {
 func (h *Host) ExecAs(ctx context.Context, user string, argv ...string) ([]byte, error) {
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, "/usr/bin/env", append([]string{"--"}, argv...)...)
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	cmd.WaitDelay = time.Second
 	if err := h.Start(user, cmd); err != nil {
 		return nil, err

@@ -154,7 +154,9 @@ func makeRoot(lower, dir string, disks []disk) error {
 		return err
 	}
 
-	upper, work, root := filepath.Join(dir, "upper"), filepath.Join(dir, "work"), filepath.Join(dir, "root")
+	upper := filepath.Join(dir, "upper")
+	work := filepath.Join(dir, "work")
+	root := filepath.Join(dir, "root")
 	for _, d := range []string{upper, work, root} {
 		if err := os.Mkdir(d, 0o755); err != nil {
 			return err

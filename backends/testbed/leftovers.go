@@ -46,7 +46,8 @@ type fileState struct {
 func stateOf(info fs.FileInfo) fileState {
 	s := fileState{mode: info.Mode(), uid: ownerOf(info)}
 	if !info.IsDir() { // a directory's entries are compared individually
-		s.size, s.mod = info.Size(), info.ModTime()
+		s.size = info.Size()
+		s.mod = info.ModTime()
 	}
 	return s
 }

@@ -157,7 +157,8 @@ func TestTwoFarmsAndClose(t *testing.T) {
 			t.Errorf("farm %d: mark is %q, want %q", i, got, want)
 		}
 	}
-	ofA, ofB := tracesOf(t, a.Net), tracesOf(t, b.Net)
+	ofA := tracesOf(t, a.Net)
+	ofB := tracesOf(t, b.Net)
 	ofA.hold(t)
 	ofB.hold(t)
 	if len(ofA.find(t)) == 0 {

@@ -242,7 +242,8 @@ func (m *machine) populate(h *Host) error {
 			return err
 		}
 
-		authorized, rc := filepath.Join(dir, "authorized_keys"), filepath.Join(a.home, ".bashrc")
+		authorized := filepath.Join(dir, "authorized_keys")
+		rc := filepath.Join(a.home, ".bashrc")
 		if err := os.WriteFile(authorized, m.authorized, 0o600); err != nil {
 			return err
 		}

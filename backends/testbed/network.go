@@ -79,7 +79,8 @@ func (f *Farm) layOut(s subnet) {
 	f.NoForward.noForwarding = true
 	f.Inner1 = host("inner1", 21, inner)
 	f.Inner2 = host("inner2", 22, inner)
-	f.Inner1.jump, f.Inner2.jump = f.Bastion, f.Bastion
+	f.Inner1.jump = f.Bastion
+	f.Inner2.jump = f.Bastion
 	f.Inner3 = host("inner3", 23, sealed)
 	f.hosts = []*Host{f.Plain, f.Bastion, f.NoForward, f.Inner1, f.Inner2, f.Inner3}
 	f.clientPort = s.on(outer, "eth0", "client0", 1)
@@ -197,7 +198,9 @@ func bridge(ctx context.Context, ns *os.File, lines string) error {
 func runIn(ctx context.Context, ns *os.File, stdin string, argv ...string) error {
 	var out strings.Builder
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &out
+	cmd.Stdin = strings.NewReader(stdin)
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	if err := inNetwork(ns, cmd.Start); err != nil {
 		return err
 	}

@@ -67,7 +67,8 @@ func NFS(t testing.TB) *NFSHost {
 		"-append", "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check cryptomgr.notests",
 		"-drive", "format=raw,if=virtio,file="+filepath.Join(system, "disk"),
 		"-nic", "user,model=virtio,restrict=on,hostfwd=tcp:"+NFSAddr+":22-:22")
-	qemu.Stdout, qemu.Stderr = console, console
+	qemu.Stdout = console
+	qemu.Stderr = console
 	ownSession(qemu) // the kernel divides a busy processor among sessions first
 	if err := qemu.Start(); err != nil {
 		t.Fatal(err)

@@ -49,9 +49,11 @@ func (p *pbs) shares() []string { return nil }
 func (p *pbs) prepare() error { return nil }
 
 func (p *pbs) files(h *Host) []hostFile {
-	head, node := 0, 1
+	head := 0
+	node := 1
 	if h == p.Head {
-		head, node = 1, 0
+		head = 1
+		node = 0
 	}
 	conf := fmt.Sprintf(`PBS_EXEC=%s
 PBS_HOME=%s

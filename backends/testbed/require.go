@@ -136,7 +136,8 @@ func install(ctx context.Context, wanted []string) error {
 
 	cmd := exec.CommandContext(ctx, "/bin/sh", append([]string{"-c", installScript, "install"}, absent...)...)
 	cmd.Env = append(os.Environ(), "DEBIAN_FRONTEND=noninteractive", "LC_ALL=C")
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.ExtraFiles = []*os.File{lock} // the script holds the lock too
 	ownSession(cmd)
 	cmd.Cancel = func() error { return terminateGroup(cmd.Process.Pid) }

@@ -116,7 +116,8 @@ func (g *Grid) bootServer(ctx context.Context, h *Host) (err error) {
 	}
 	p := subnet(g.clientPort.addr.Addr()).on(outer, "eth0", h.Name+"s", byte(firstServer+g.servers))
 	g.servers++
-	h.Addr, h.ports = p.addr.Addr().String(), []port{p}
+	h.Addr = p.addr.Addr().String()
+	h.ports = []port{p}
 	for _, d := range h.disks {
 		if d.readOnly {
 			continue

@@ -22,7 +22,8 @@ func TestServers(t *testing.T) {
 	hosts := g.Boot(t,
 		testbed.Server{Name: "new", Root: testbed.Root{Release: "trixie"}, Disks: []string{"/home"}, Mounts: map[string]string{"/opt/tools": tools}},
 		testbed.Server{Name: "old", Root: testbed.Root{Release: "bookworm", Packages: []string{"hello"}}, Disks: []string{"/home"}})
-	first, second := hosts[0], hosts[1]
+	first := hosts[0]
+	second := hosts[1]
 
 	first.Run(t, `grep -q ^13 /etc/debian_version; test -z "$(type -p hello)"; test -e /opt/tools/tool; test ! -w /opt/tools; touch /home/shared`)
 	second.Run(t, `grep -q ^12 /etc/debian_version; hello; rm /home/shared`)

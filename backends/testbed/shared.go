@@ -109,7 +109,8 @@ func idleCluster(spec Spec) (*Cluster, error) {
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.idle == nil {
-		shared.idle, shared.failed = make(map[Spec][]*Cluster), make(map[Spec]error)
+		shared.idle = make(map[Spec][]*Cluster)
+		shared.failed = make(map[Spec]error)
 	}
 	idle := shared.idle[spec]
 	if len(idle) == 0 {
@@ -141,9 +142,14 @@ func Main(m *testing.M) int {
 func closeShared() error {
 	shared.Lock()
 	defer shared.Unlock()
-	farm, grids := shared.farm, shared.grids
-	shared.started, shared.farm, shared.err = false, nil, nil
-	shared.grids, shared.idle, shared.failed = nil, nil, nil
+	farm := shared.farm
+	grids := shared.grids
+	shared.started = false
+	shared.farm = nil
+	shared.err = nil
+	shared.grids = nil
+	shared.idle = nil
+	shared.failed = nil
 	var errs []error
 	if farm != nil {
 		errs = append(errs, farm.Close())

@@ -72,7 +72,8 @@ func (s *SystemdHost) start(g *Grid, root, setup string) error {
 	var master, console *os.File
 	err = startInRoot(s.net, root, g.machine.mountpoint, s.Name, nil, init, func() (err error) {
 		master, console, err = makeConsole()
-		init.Stdout, init.Stderr = console, console
+		init.Stdout = console
+		init.Stderr = console
 		return err
 	})
 	var run *hostRun

@@ -47,7 +47,8 @@ func eventually(t *testing.T, what string, ok func() bool) {
 func openssh(ctx context.Context, f *testbed.Farm, args ...string) (stdout, stderr string, err error) {
 	var out, errs bytes.Buffer
 	cmd := f.Command(ctx, append([]string{"ssh", "-F", f.SSHConfig}, args...)...)
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	err = cmd.Run()
 	return out.String(), errs.String(), err
 }

@@ -251,14 +251,16 @@ func (w *WAN) layOut(places []Place) error {
 
 // addCluster adds the scheduler that the site's Place specifies, if any.
 func (s *Site) addCluster() error {
-	spec, g := s.place.Cluster, s.wan.clusters
+	spec := s.place.Cluster
+	g := s.wan.clusters
 	if spec.System == "" {
 		return nil
 	}
 	if spec.Firewalled || s.Head.InnerAddr == "" {
 		return errors.New("the head node must be in the nodes' private network, and Firewalled must be false")
 	}
-	spec.Name, spec.Nodes = s.Name, len(s.Inner)
+	spec.Name = s.Name
+	spec.Nodes = len(s.Inner)
 	if err := spec.check(); err != nil {
 		return err
 	}
@@ -293,7 +295,8 @@ func (w *WAN) connect(ctx context.Context) error {
 }
 
 func (s *Site) connect(ctx context.Context, number int) error {
-	p, border := s.place, s.wan.routers[number]
+	p := s.place
+	border := s.wan.routers[number]
 	wires := wiring{staticARP: p.StaticARP}
 	wires.bridge("br0")
 	wires.bridge("br1")

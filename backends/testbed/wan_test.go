@@ -228,11 +228,13 @@ func TestWANLines(t *testing.T) {
 	t.Run("loss", func(t *testing.T) {
 		w.SetPath(east, west, testbed.Line{Loss: 0.1})
 		defer w.SetPath(east, west, testbed.Line{})
-		from, to := packetsOn(t, east.Head, 0), packetsOn(t, west.Head, 7001)
+		from := packetsOn(t, east.Head, 0)
+		to := packetsOn(t, west.Head, 7001)
 		addr := &net.UDPAddr{IP: net.ParseIP(west.Head.Addr), Port: 7001}
 		before := w.Traffic(east, west)
 		const n, window = 4000, 100
-		got, lost := 0, int64(0)
+		got := 0
+		lost := int64(0)
 		b := make([]byte, 100)
 		for sent := 0; sent < n; sent += window {
 			for range window {
@@ -301,7 +303,14 @@ func TestWANBorders(t *testing.T) {
 	}
 	var sites [8]*testbed.Site
 	copy(sites[:], w.Sites)
-	open, other, sealed, nat, nattwo, random, routed, strict := sites[0], sites[1], sites[2], sites[3], sites[4], sites[5], sites[6], sites[7]
+	open := sites[0]
+	other := sites[1]
+	sealed := sites[2]
+	nat := sites[3]
+	nattwo := sites[4]
+	random := sites[5]
+	routed := sites[6]
+	strict := sites[7]
 	const shortTimeout, longTimeout = 400 * time.Millisecond, 10 * time.Second
 	reaches := func(from *testbed.Host, addr string, limit time.Duration) error {
 		c, err := dialFrom(within(t, limit), from, 0, addr)
@@ -364,7 +373,8 @@ func TestWANBorders(t *testing.T) {
 		}
 		for _, s := range []*testbed.Site{nat, random} {
 			const port = 5000
-			a, b := seenAs(t, s.Inner[0], port, open.Head.Addr+":7000"), seenAs(t, s.Inner[0], port, other.Head.Addr+":7000")
+			a := seenAs(t, s.Inner[0], port, open.Head.Addr+":7000")
+			b := seenAs(t, s.Inner[0], port, other.Head.Addr+":7000")
 			if a.Addr().String() != s.Outer || b.Addr().String() != s.Outer {
 				t.Errorf("%s is seen as %s and %s, want %s", s.Name, a, b, s.Outer)
 			}
@@ -450,7 +460,8 @@ func TestWANBorders(t *testing.T) {
 // simultaneousOpen makes an inner host of each site dial the other site's NAT, with the same source and
 // destination port. It checks that data sent by one host arrives at the other.
 func simultaneousOpen(ctx context.Context, a, b *testbed.Site, port int) error {
-	conns, errs := make([]net.Conn, 2), make([]error, 2)
+	conns := make([]net.Conn, 2)
+	errs := make([]error, 2)
 	var wg sync.WaitGroup
 	for i, s := range []*testbed.Site{a, b} {
 		far := []*testbed.Site{b, a}[i]

@@ -54,16 +54,19 @@ func (p properties) status(id gat.JobID) gat.JobStatus {
 		}
 		switch {
 		case strings.HasPrefix(p.StatusMessage, "Job aborted"):
-			st.State, st.Exit = gat.Cancelled, -1
+			st.State = gat.Cancelled
+			st.Exit = -1
 		case st.Exit > 0:
 			st.State = gat.Failed // the message only repeats the exit status
 		case p.Status == "FAILED":
-			st.State, st.Reason = gat.Failed, reason(p.StatusMessage)
+			st.State = gat.Failed
+			st.Reason = reason(p.StatusMessage)
 		default:
 			st.State = gat.Done
 		}
 	default:
-		st.State, st.Reason = gat.Held, fmt.Sprintf("unknown UNICORE status %.40q", p.Status)
+		st.State = gat.Held
+		st.Reason = fmt.Sprintf("unknown UNICORE status %.40q", p.Status)
 	}
 	return st
 }

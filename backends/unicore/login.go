@@ -68,7 +68,8 @@ func (l *login) do(ctx context.Context, r rest.Request) (*rest.Response, error) 
 		return nil, err
 	}
 	maps.Copy(header, r.Header)
-	r.URL, r.Header = l.endpoint.base+r.URL, header
+	r.URL = l.endpoint.base + r.URL
+	r.Header = header
 	response, err := l.client.Do(ctx, r)
 	if err != nil {
 		return nil, err

@@ -157,7 +157,8 @@ func (ln *line) start(ctx context.Context) (_ *relay, err error) {
 
 	script := fmt.Sprintf("rm -f %s\nexec python3 -I - <<'END'\nCLIENT, SERVER = b%q, b%q\n%sEND\n", scriptName, r.clientSecret, r.serverSecret, relayProgram)
 	d := newDescription(r.name)
-	d.Type, d.Tags = "on_login_node", append(d.Tags, relayName)
+	d.Type = "on_login_node"
+	d.Tags = append(d.Tags, relayName)
 
 	var files string
 	r.job, files, err = l.launch(ctx, d, func(gat.JobID) string { return script })
@@ -196,7 +197,8 @@ func (ln *line) discard(ctx context.Context, r *relay) error {
 
 // awaitPort waits until a relay has written the number of its port to a file.
 func (ln *line) awaitPort(ctx context.Context, id gat.JobID, files string) (uint64, error) {
-	l, end := ln.login, time.Now().Add(relayStartTimeout)
+	l := ln.login
+	end := time.Now().Add(relayStartTimeout)
 	read := rest.Request{Method: http.MethodGet, URL: files + "port", Header: http.Header{"Accept": {"application/octet-stream"}}, Retry: true}
 	for wait := startBackoff.First; backoff.Sleep(ctx, wait); wait = startBackoff.Next(wait) {
 		var p properties

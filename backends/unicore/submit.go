@@ -64,12 +64,14 @@ func newDescription(name string) description {
 
 // describe returns the description of one job of spec.
 func describe(spec gat.JobSpec) (description, error) {
-	d, want := newDescription(spec.Name), spec.Resources
+	d := newDescription(spec.Name)
+	want := spec.Resources
 	if want.Shape == gat.Multi {
 		return d, hint.Errorf(errors.New("jobs with several nodes are not supported for UNICORE"), "remove the site's setting shape=multi")
 	}
 
-	d.Project, d.Resources = want.Account, map[string]string{"Nodes": "1"}
+	d.Project = want.Account
+	d.Resources = map[string]string{"Nodes": "1"}
 	numbers := map[string]int64{
 		"CPUsPerNode":   int64(want.Cores),
 		"GPUsPerNode":   int64(want.GPUs),
@@ -256,7 +258,8 @@ func (l *login) rejection(ctx context.Context, p properties) error {
 	if !strings.Contains(p.StatusMessage, "Invalid resource request") {
 		return e
 	}
-	e.Class, e.Hint = gat.Invalid, "run zorilla sites check to see the site's queues and their limits"
+	e.Class = gat.Invalid
+	e.Hint = "run zorilla sites check to see the site's queues and their limits"
 	if strings.Contains(p.StatusMessage, "<Queue") {
 		info, _ := l.Describe(ctx) // without the names, the hint above remains
 		var names []string
@@ -264,7 +267,8 @@ func (l *login) rejection(ctx context.Context, p properties) error {
 			names = append(names, q.Name)
 		}
 		if len(names) > 0 {
-			e.Hint, e.Key = "choose one of the queues "+rest.Text(strings.Join(names, ", ")), "queue"
+			e.Hint = "choose one of the queues " + rest.Text(strings.Join(names, ", "))
+			e.Key = "queue"
 		}
 	}
 	return e

@@ -126,7 +126,8 @@ func (s realSite) behind(t *testing.T, handle func(w http.ResponseWriter, r *htt
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw})
 	check(t, os.WriteFile(filepath.Join(s.Files, "proxy.pem"), certificate, 0o600))
 	u := s.URL()
-	u.Host, u.RawQuery = proxy.Listener.Addr().String(), "ca=~/proxy.pem&password_file=~/password"
+	u.Host = proxy.Listener.Addr().String()
+	u.RawQuery = "ca=~/proxy.pem&password_file=~/password"
 	return gat.Target{URL: u, Home: s.Files}
 }
 

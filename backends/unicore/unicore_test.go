@@ -211,7 +211,9 @@ func TestLoginFails(t *testing.T) {
 // A password is cached only after the server has accepted it.
 func TestPasswordIsAskedOnce(t *testing.T) {
 	t.Parallel()
-	r, backend, prompts := newReplay(t), unicore.New(), 0
+	r := newReplay(t)
+	backend := unicore.New()
+	prompts := 0
 	r.on(identify, respond(http.StatusForbidden, ""), r.recorded("user"))
 	r.target.Ask = func(context.Context, string, string, bool) (string, error) {
 		prompts++
@@ -302,7 +304,8 @@ func TestUploadWaitsForDirectory(t *testing.T) {
 func TestLostResponses(t *testing.T) {
 	t.Parallel()
 	r := newReplay(t)
-	l, spec := r.open(), gat.JobSpec{Argv: []string{"/bin/true"}}
+	l := r.open()
+	spec := gat.JobSpec{Argv: []string{"/bin/true"}}
 	r.on(create, lose)
 	ids, err := l.Submit(t.Context(), spec)
 	if len(ids) > 0 || gat.ClassOf(err) != gat.Transient || len(r.received(start)) > 0 {
@@ -352,7 +355,8 @@ func TestStatus(t *testing.T) {
 func TestFindReportsUndeletedJob(t *testing.T) {
 	t.Parallel()
 	r := newReplay(t)
-	l, ended := r.open().(gat.Finder), r.recorded("successful")
+	l := r.open().(gat.Finder)
+	ended := r.recorded("successful")
 	r.on(list, r.recorded("one job"))
 	r.on(query, ended)
 	if _, err := l.Find(t.Context(), "name", noTime); err == nil || gat.ClassOf(err) != gat.Transient {
@@ -433,7 +437,9 @@ func TestRelayIsRefused(t *testing.T) {
 				}
 				r.wantError(err, gat.Permanent)
 			}
-			if created, removed := len(r.received(create)), len(r.received(remove)); created != 1 || removed != 1 {
+			created := len(r.received(create))
+			removed := len(r.received(remove))
+			if created != 1 || removed != 1 {
 				t.Errorf("%d jobs were created and %d removed, want 1 each", created, removed)
 			}
 			if diff := cmp.Diff([]string{"declare 0 0", "confirm " + jobID + " 1 0", "remove 1 1"}, ledger.calls); diff != "" {

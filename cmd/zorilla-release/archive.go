@@ -15,9 +15,11 @@ import (
 // writeArchive packs c into dir: as a zip file for Windows, and otherwise as a tar.gz. Unpacking it in a directory
 // such as ~/.local installs it. The name has no version, so that a link to the newest release never changes.
 func writeArchive(dir string, c contents) (name string, err error) {
-	extension, write := ".tar.gz", writeTar
+	extension := ".tar.gz"
+	write := writeTar
 	if strings.HasPrefix(c.platform, "windows/") {
-		extension, write = ".zip", writeZip
+		extension = ".zip"
+		write = writeZip
 	}
 
 	name = "zorilla-" + strings.ReplaceAll(c.platform, "/", "-") + extension

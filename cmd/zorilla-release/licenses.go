@@ -36,7 +36,8 @@ func licenseFiles(ctx context.Context, programs []string) ([]file, error) {
 
 	list := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Path}}@{{.Version}} {{.Dir}}")
 	list.Args = append(list.Args, slices.Compact(modules)...)
-	list.Env, list.Stderr = goEnv(thisPlatform), os.Stderr
+	list.Env = goEnv(thisPlatform)
+	list.Stderr = os.Stderr
 	lines, err := list.Output()
 	if err != nil {
 		return nil, fmt.Errorf("list the dependencies: %w", err)

@@ -104,7 +104,8 @@ func TestPipInstallFromClone(t *testing.T) {
 func TestInstall(t *testing.T) {
 	long.Require(t)
 	skip.UnlessLinux(t, "the test runs the Linux program")
-	clone, bin := filepath.Join(t.TempDir(), "clone"), t.TempDir()
+	clone := filepath.Join(t.TempDir(), "clone")
+	bin := t.TempDir()
 	if out, err := exec.Command("cp", "-R", "../..", clone).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -42,7 +42,8 @@ type burstTotal struct {
 }
 
 func runBurst(c *cli.Context, stdout io.Writer) (err error) {
-	t, began := burstTotal{Runs: c.Uint64("faults")}, time.Now()
+	t := burstTotal{Runs: c.Uint64("faults")}
+	began := time.Now()
 	if c.Args().Present() || t.Runs == 0 {
 		return errors.New("burst takes no arguments, and --faults must be at least 1")
 	}
@@ -59,7 +60,9 @@ func runBurst(c *cli.Context, stdout io.Writer) (err error) {
 		count(&t.Done, r.Done)
 		count(&t.OverCap, r.OverCap)
 		count(&t.Understated, r.Understated)
-		t.Instances, t.Faults, t.Leaked = t.Instances+r.Instances, t.Faults+r.Faults, t.Leaked+r.Leaked
+		t.Instances = t.Instances + r.Instances
+		t.Faults = t.Faults + r.Faults
+		t.Leaked = t.Leaked + r.Leaked
 		t.Closest = max(t.Closest, r.Billed.Dollars()/r.Cap.Dollars())
 		violated := r.OverCap || r.Understated || r.Leaked > 0
 		if err == nil && violated {

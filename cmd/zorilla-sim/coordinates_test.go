@@ -55,7 +55,8 @@ func TestCoordinatesUnit(t *testing.T) {
 		}
 		return out.String()
 	}
-	ms, s := score("ms", "0 8 16\n8 0 32\n16 32 0\n"), score("s", "0 0.008 0.016\n0.008 0 0.032\n0.016 0.032 0\n")
+	ms := score("ms", "0 8 16\n8 0 32\n16 32 0\n")
+	s := score("s", "0 0.008 0.016\n0.008 0 0.032\n0.016 0.032 0\n")
 	if ms != s {
 		t.Errorf("the result depends on the unit: %s in ms, %s in s", ms, s)
 	}

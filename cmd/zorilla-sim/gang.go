@@ -104,7 +104,8 @@ func runGang(c *cli.Context, stdout, stderr io.Writer) error {
 		}
 		if g.Granted == g.Want {
 			complete++
-			sum, worst = sum+g.Ratio, max(worst, g.Ratio)
+			sum = sum + g.Ratio
+			worst = max(worst, g.Ratio)
 		}
 	}
 

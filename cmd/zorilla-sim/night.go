@@ -32,12 +32,17 @@ func runNights(c *cli.Context, stdout, stderr io.Writer) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // collect garbage rarely; these simulations need little memory
 
 	var sum sim.Night
-	rivals, failed := 0, 0
+	rivals := 0
+	failed := 0
 	for i := range c.Uint64("seeds") {
 		seed := c.Uint64("seed") + i
 		r := sim.RunNight(seed, logTo(c, stderr))
-		sum.Tasks, sum.Runs, sum.Faults = sum.Tasks+r.Tasks, sum.Runs+r.Runs, sum.Faults+r.Faults
-		sum.Launchers, sum.Managers, sum.Successors = sum.Launchers+r.Launchers, sum.Managers+r.Managers, sum.Successors+r.Successors
+		sum.Tasks = sum.Tasks + r.Tasks
+		sum.Runs = sum.Runs + r.Runs
+		sum.Faults = sum.Faults + r.Faults
+		sum.Launchers = sum.Launchers + r.Launchers
+		sum.Managers = sum.Managers + r.Managers
+		sum.Successors = sum.Successors + r.Successors
 		if r.Rivals {
 			rivals++
 		}

@@ -88,7 +88,8 @@ func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, 
 		if err != nil {
 			return err
 		}
-		cfg.RTT, cfg.RTTFlags = m, fmt.Sprintf("--rtt %s --unit %s", c.String("rtt"), c.String("unit"))
+		cfg.RTTFlags = fmt.Sprintf("--rtt %s --unit %s", c.String("rtt"), c.String("unit"))
+		cfg.RTT = m
 	}
 
 	var failed error

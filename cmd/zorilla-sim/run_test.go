@@ -66,7 +66,9 @@ func TestFalseExpectationFails(t *testing.T) {
 // nodes.
 func TestTrace(t *testing.T) {
 	dir := t.TempDir()
-	file, dot, svg := filepath.Join(dir, "trace"), filepath.Join(dir, "dot"), filepath.Join(dir, "svg")
+	file := filepath.Join(dir, "trace")
+	dot := filepath.Join(dir, "dot")
+	svg := filepath.Join(dir, "svg")
 	out, errs, err := command(t, "run", "--nodes", "30", "--seconds", "10", "--json", "--trace", file, "--dot", dot, "--svg", svg)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, errs)
@@ -84,7 +86,9 @@ func TestTrace(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	kinds, total, last := map[string]int{}, 0, 0.0
+	kinds := map[string]int{}
+	total := 0
+	last := 0.0
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		var m struct {
 			Time           float64

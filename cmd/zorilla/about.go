@@ -44,7 +44,8 @@ func version() string {
 		return v
 	}
 
-	revision, modified := "", ""
+	revision := ""
+	modified := ""
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":

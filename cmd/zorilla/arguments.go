@@ -77,7 +77,8 @@ func splitFlags(c *cli.Command, words []string) (line splitLine) {
 		case len(words) == 0:
 			line.lacksValue = true
 		default:
-			line.flags, words = append(line.flags, words[0]), words[1:]
+			line.flags = append(line.flags, words[0])
+			words = words[1:]
 		}
 	}
 	line.arguments = append(line.arguments, words...)

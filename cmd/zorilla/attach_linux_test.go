@@ -88,7 +88,9 @@ func TestAttachPromptsForCode(t *testing.T) {
 	defer tty.Close()
 	var stdout, stderr bytes.Buffer
 	cmd := zorilla(stateHome, "attach", "abcdefgh")
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, &stdout, &stderr
+	cmd.Stdin = tty
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -139,7 +141,8 @@ func TestAttachInterrupted(t *testing.T) {
 	defer tty.Close()
 	var stderr bytes.Buffer
 	cmd := zorilla(stateHome, "attach", "abcdefgh")
-	cmd.Stdin, cmd.Stderr = tty, &stderr
+	cmd.Stdin = tty
+	cmd.Stderr = &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -214,7 +217,9 @@ func TestTerminalCloses(t *testing.T) {
 	cmd := zorilla(filepath.Join(dir, "state"), "run", "--out", out, app)
 	cmd.Env = append(cmd.Env, "TERM=xterm", "TMPDIR="+dir)
 	cmd.Dir = dir
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, tty, tty
+	cmd.Stdin = tty
+	cmd.Stdout = tty
+	cmd.Stderr = tty
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

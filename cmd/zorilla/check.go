@@ -79,7 +79,8 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 
 	screen := terminal.NewScreen(stdout, stderr, false)
 	asker := terminal.NewAsker(screen)
-	o.Ask, o.Notify = asker.Ask, func(text string) { screen.Printf("%s", text) }
+	o.Notify = func(text string) { screen.Printf("%s", text) }
+	o.Ask = asker.Ask
 	defer asker.Close()
 
 	for _, name := range []string{"wait", "max-cost"} {

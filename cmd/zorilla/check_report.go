@@ -36,7 +36,9 @@ func newCheckTable(out io.Writer, list []*sites.Site) checkTable {
 		types: make(map[string]string),
 	}
 
-	name, kind, platform := len("SITE"), len("slurm"), len("linux/amd64")
+	name := len("SITE")
+	kind := len("slurm")
+	platform := len("linux/amd64")
 	for _, s := range list {
 		t.types[s.Name] = cmp.Or(s.Kind.Queue, s.URLs[0].Scheme)
 		name = max(name, len(s.Name))
@@ -198,7 +200,8 @@ func printQueues(out io.Writer, queues []check.QueueLimit) {
 	var b strings.Builder
 	table := terminal.NewTable(&b, "QUEUE", "LIMIT", "NODES", "FREE SLOTS", "ALL SLOTS", "USABLE")
 	for _, q := range queues {
-		name, why := terminal.CutTo(q.Name, reportWidth/3), yesNo(q.Usable)
+		name := terminal.CutTo(q.Name, reportWidth/3)
+		why := yesNo(q.Usable)
 		if q.Default {
 			name += " (default)"
 		}
@@ -233,11 +236,13 @@ func printWrapped(out io.Writer, indent, text string, hints ...string) {
 
 	for _, h := range hints {
 		h = usershell.Current().Requote(h)
-		first, rest := indent+"  hint: ", indent+"    "
+		first := indent + "  hint: "
+		rest := indent + "    "
 		// A hint often ends with a command, so break a long hint before its last clause.
 		if i := strings.LastIndex(h, ", "); i >= 0 && len(first+h) > widthFor(out) {
 			format.Wrap(&b, h[:i+1], first, rest, widthFor(out))
-			h, first = h[i+1:], rest
+			h = h[i+1:]
+			first = rest
 		}
 		format.Wrap(&b, h, first, rest, widthFor(out))
 	}

@@ -105,7 +105,8 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 		return err
 	}
 
-	now, status := time.Now(), 0
+	now := time.Now()
+	status := 0
 	outputs = slices.DeleteFunc(policy.expired(outputs, now), func(o record.Output) bool {
 		why := stillNeeded(o, runsIn(o, runs), now)
 		if why == "" && !namedAfterRun(o, runs) {
@@ -290,11 +291,14 @@ func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *termina
 	table := terminal.NewTable(stdout, "DIRECTORY", "SIZE", "AGE", "STATE", "COMMAND")
 	for _, o := range outputs {
 		sizes[o.Path] = treeSize(o.Path)
-		state, command := "unknown", "-"
+		state := "unknown"
+		command := "-"
 		if own := runsIn(o, runs); len(own) > 0 {
-			state, command = own[len(own)-1].StateText(), commandText(own[0].Header.Command)
+			state = own[len(own)-1].StateText()
+			command = commandText(own[0].Header.Command)
 		} else if o.Report != nil {
-			state, command = record.OutcomeText(o.Report.Outcome, false), commandText(o.Report.Command)
+			state = record.OutcomeText(o.Report.Outcome, false)
+			command = commandText(o.Report.Command)
 		}
 		table.Row(terminal.ShortPath(o.Path), bytesize.Format(sizes[o.Path]), terminal.Since(o.Modified, time.Now()), state, command)
 	}

@@ -64,7 +64,8 @@ func complete(commands []*cli.Command, words []string) candidates {
 	typed := words[len(words)-1]
 
 	var at *cli.Command
-	arguments, values := 0, make(map[string]string)
+	arguments := 0
+	values := make(map[string]string)
 	var pendingFlag cli.Flag // the flag whose value comes next
 	for _, w := range words[:len(words)-1] {
 		switch {
@@ -82,7 +83,8 @@ func complete(commands []*cli.Command, words []string) candidates {
 			}
 		default:
 			if next := commandOf(commands, w); next != nil && arguments == 0 {
-				at, commands = next, next.Subcommands
+				at = next
+				commands = next.Subcommands
 			} else {
 				arguments++
 			}

@@ -87,7 +87,9 @@ func TestManual(t *testing.T) {
 	}
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), groff, "-man", "-ww", "-Tascii", "-P-cbou")
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = &page, &stdout, &stderr
+	cmd.Stdin = &page
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	if err := cmd.Run(); err != nil || stderr.Len() > 0 {
 		t.Fatalf("groff: %v\n%s", err, stderr.String())
 	}

@@ -80,7 +80,8 @@ func generateArguments(random *rand.Rand, dir string, withURLs, inList bool) (li
 		var arg argument
 		var paths []any
 		for n := range strings.Count(e.format, "%s") {
-			name, kind := fmt.Sprintf("file%dx%d", i, n), []string{"f", "f", "d"}[random.IntN(3)]
+			name := fmt.Sprintf("file%dx%d", i, n)
+			kind := []string{"f", "f", "d"}[random.IntN(3)]
 			at := []string{"project/data", "project/ignored", "outside"}[random.IntN(3)] + "/" + name
 			if kind == "f" {
 				err = errors.Join(err, writeFiles(dir, at, name))
@@ -92,7 +93,8 @@ func generateArguments(random *rand.Rand, dir string, withURLs, inList bool) (li
 			if !e.isURL && random.IntN(2) == 0 {
 				path, _ = filepath.Rel(filepath.Join(dir, "project"), path) // both paths are absolute
 			}
-			paths, arg.names = append(paths, path), append(arg.names, name)
+			paths = append(paths, path)
+			arg.names = append(arg.names, name)
 			arg.mayLack = arg.mayLack || !strings.Contains(e.sends, kind) || (inList && kind == "d")
 		}
 		arg.text = fmt.Sprintf(e.format, paths...)
@@ -134,7 +136,8 @@ func (l *lab) testArguments(t *testing.T, seed uint64, dir string) error {
 		return err
 	}
 
-	wantLines, gotLines := strings.Split(want.stdout, "\n"), strings.Split(got.stdout, "\n")
+	wantLines := strings.Split(want.stdout, "\n")
+	gotLines := strings.Split(got.stdout, "\n")
 	if got.status != 0 || len(gotLines) != len(wantLines) {
 		return fmt.Errorf("%q: exit status %d\n%s%s", command, got.status, got.stdout, got.stderr)
 	}

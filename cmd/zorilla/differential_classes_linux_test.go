@@ -153,9 +153,11 @@ func (c *comparison) reported(cl class, name string) bool {
 
 // mentions reports whether a line has a whole path, alone or below the directory of a worker or task.
 func mentions(line, name string) bool {
-	shown, end := strings.Trim(format.Shown(name), `"`), `/?[ ",;:\n]`
+	shown := strings.Trim(format.Shown(name), `"`)
+	end := `/?[ ",;:\n]`
 	if i := strings.Index(shown, longName); i >= 0 { // a message may shorten it
-		shown, end = shown[:i+len(longName)/4], ""
+		shown = shown[:i+len(longName)/4]
+		end = ""
 	}
 	return regexp.MustCompile(`([ "]|(task|worker)-\w+/)` + regexp.QuoteMeta(shown) + end).MatchString(line)
 }
@@ -233,7 +235,8 @@ func (c *comparison) checkOutput(want outcome) {
 
 // checkFiles compares the project with want, and returns the paths that have the right content.
 func (c *comparison) checkFiles(want tree) (equal []string) {
-	got, beside := make(tree), make(tree)
+	got := make(tree)
+	beside := make(tree)
 	for name, e := range c.got.after {
 		if besideName.MatchString(name) {
 			beside[strings.TrimSuffix(besideName.ReplaceAllString(name, "/"), "/")] = e

@@ -53,7 +53,8 @@ func TestLaptopsDifferential(t *testing.T) {
 // compareOnLaptop runs a program with its project in the directory laptop, and directly in a copy of that project.
 func (l *lab) compareOnLaptop(p *program, laptop string) error {
 	name := fmt.Sprint("seed-", p.seed)
-	project, direct := filepath.Join(laptop, name), filepath.Join(l.home, name)
+	project := filepath.Join(laptop, name)
+	direct := filepath.Join(l.home, name)
 	omit := slices.Clone(p.ignored)
 	if os.Symlink(name, project+".link") != nil {
 		for _, f := range p.project {

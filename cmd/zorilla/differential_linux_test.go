@@ -370,9 +370,11 @@ func (s *subject) runDirectly(omit []string) (r *result, err error) {
 
 // compare runs the program in one mode and compares the result with that of a direct run.
 func (s *subject) compare(m mode) (*comparison, error) {
-	state, site := s.dir, []string{"--sites", s.sites, "--set", "overlayfs=" + overlayfsOf(s.seed)}
+	state := s.dir
+	site := []string{"--sites", s.sites, "--set", "overlayfs=" + overlayfsOf(s.seed)}
 	if m.session {
-		state, site = s.home, []string{"--session", overlayfsOf(s.seed)}
+		state = s.home
+		site = []string{"--session", overlayfsOf(s.seed)}
 	}
 	got, err := s.run(state, nil, slices.Concat([]string{"zorilla", "run", "--out", "."}, site, m.args)...)
 	if err != nil {

@@ -252,7 +252,8 @@ var mapScript = fmt.Sprintf(`open F, "+<", shift or exit 1; -s F or exit 1; $at 
 // hiddenStep adds a step that is hard to follow for inotify, an overlayfs mount or a comparison of file times.
 func (g *generator) hiddenStep() {
 	text := fmt.Sprintf("text%d", len(g.lines)+1)
-	file, dir := local(g.oldName(g.files)), local(g.oldName(g.dirs))
+	file := local(g.oldName(g.files))
+	dir := local(g.oldName(g.dirs))
 	switch g.IntN(11) {
 	case 0:
 		g.try("test -f %[1]s && ln -L %[1]s second-name && echo %s >>second-name; rm second-name", file, text)

@@ -138,7 +138,8 @@ func cmdCross(ts *testscript.TestScript, neg bool, args []string) {
 		want := w.runDirectly(ts)
 		for _, host := range hosts {
 			err := ts.Exec("zorilla", slices.Concat([]string{"run", "-v", "--site", host, "-n", "1"}, w.command)...)
-			got, stderr := ts.ReadFile("stdout"), ts.ReadFile("stderr")
+			got := ts.ReadFile("stdout")
+			stderr := ts.ReadFile("stderr")
 			restartTimeout(ts)
 
 			cell := fmt.Sprintf("%s, %s, host %s", strings.Join(args, " "), w.name, host)

@@ -31,7 +31,8 @@ const (
 // jobFlags returns the flags that define what to run, and where. Each is bound to its field of r. A
 // description must fit on one line of --help; details belong in the guide.
 func jobFlags(r *workload.Request) boundFlags {
-	s, m := &r.Spec, &r.Machines
+	s := &r.Spec
+	m := &r.Machines
 	return boundFlags{
 		bindList(&m.Sites, &cli.StringSliceFlag{Name: "site", Category: groupSites, Usage: "run on `SITE`: its name, an SSH host or a URL"}),
 		bindName(&m.SitesFile, &cli.StringFlag{Name: "sites", Category: groupSites, Usage: "read the sites from `FILE`", DefaultText: "your own"}),
@@ -63,7 +64,9 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindInt(&s.Cores, workload.CheckCores, &cli.IntFlag{Name: "cores", Category: groupResources, Usage: "request `N` cores", DefaultText: "one slot"}),
 		bindMemory(s, &cli.StringFlag{Name: "memory", Category: groupResources, Usage: "request and enforce `SIZE`: 4GB, or a range 2GB..16GB"}),
 		gpusFlag(func(g workload.GPURequest) {
-			s.GPUs, s.PerGPU, s.GPUModel = cmp.Or(g.Count, workload.None), g.PerGPU, g.Model
+			s.GPUs = cmp.Or(g.Count, workload.None)
+			s.PerGPU = g.PerGPU
+			s.GPUModel = g.Model
 		}),
 		bindParsed(&s.Disk, parseSize, &cli.StringFlag{Name: "disk", Category: groupResources, Usage: "request `SIZE` of scratch space"}),
 		bindParsed(&s.Walltime, atLeast(time.Second), &cli.StringFlag{Name: "walltime", Category: groupResources, Usage: "stop after `TIME`, such as 1h30m or 01:30:00"}),
@@ -136,7 +139,8 @@ func viewFlags(r *workload.Request) boundFlags {
 
 // machineFlags returns the flags that choose the machines of a session.
 func machineFlags(r *workload.Request) boundFlags {
-	m, size := &r.Machines, &r.Machines.Size
+	m := &r.Machines
+	size := &r.Machines.Size
 	ofJobs := jobFlags(r)
 	return slices.Concat(ofJobs.only("site", "sites", "set", "max-cost", "lease", "upload-limit", "listen", "pilot"), boundFlags{
 		bindInt(&size.Workers, workload.CheckWorkers, &cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Category: groupResources, Usage: "request slots for `N` workers"}),
@@ -144,7 +148,11 @@ func machineFlags(r *workload.Request) boundFlags {
 		bindParsed(&size.Walltime, atLeast(time.Second), &cli.StringFlag{Name: "walltime", Category: groupResources, Usage: "request batch jobs of `TIME`", DefaultText: "1h"}),
 		bindParsed(&m.Idle, atLeast(time.Second), &cli.StringFlag{Name: "idle", Category: groupSites, Usage: "stop a pilot after `TIME` without work", DefaultText: "10m"}),
 		bindInt(&size.Cores, workload.CheckCores, &cli.IntFlag{Name: "cores", Category: groupResources, Usage: "request `N` cores", DefaultText: "one slot"}),
-		gpusFlag(func(g workload.GPURequest) { size.GPUs, size.PerGPU, size.GPUModel = g.Count, g.PerGPU, g.Model }),
+		gpusFlag(func(g workload.GPURequest) {
+			size.GPUs = g.Count
+			size.PerGPU = g.PerGPU
+			size.GPUModel = g.Model
+		}),
 		bindParsed(&size.Disk, parseSize, &cli.StringFlag{Name: "disk", Category: groupResources, Usage: "request `SIZE` of scratch space"}),
 	})
 }

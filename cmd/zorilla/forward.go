@@ -45,7 +45,8 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 
 	rankText, portText, both := strings.Cut(c.Args().Get(1), ":")
 	if !both {
-		rankText, portText = "0", rankText
+		portText = rankText
+		rankText = "0"
 	}
 	rank, err := rankOf(rankText)
 	port, portErr := portOf(portText)

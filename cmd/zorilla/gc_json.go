@@ -84,7 +84,8 @@ func (r gcResult) json() gcJSON {
 		PackageCache: r.packages,
 	}
 	if r.err != nil {
-		j.Error, j.Failures = r.err.Error(), hint.Of(r.err)
+		j.Error = r.err.Error()
+		j.Failures = hint.Of(r.err)
 	}
 
 	for _, run := range r.Runs {
@@ -92,7 +93,8 @@ func (r gcResult) json() gcJSON {
 	}
 	for _, failed := range r.Failed {
 		run := gcRunOf(cleanup.RunReport{Run: failed.Run})
-		run.Error, run.Failures = failed.Err.Error(), hint.Of(failed.Err)
+		run.Error = failed.Err.Error()
+		run.Failures = hint.Of(failed.Err)
 		j.Runs = append(j.Runs, run)
 	}
 

@@ -19,7 +19,8 @@ func TestConfinedGuest(t *testing.T) {
 	file, err := native.Read(busybox)
 	isStatic := err == nil && file.Loader == ""
 	p := params(t, filepath.Join("testdata", "confined"))
-	setup, condition := p.Setup, p.Condition
+	setup := p.Setup
+	condition := p.Condition
 	p.Condition = func(name string) (bool, error) {
 		if name == "static" {
 			return isStatic, nil

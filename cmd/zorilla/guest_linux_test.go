@@ -104,7 +104,8 @@ func startGuest(ts *testscript.TestScript, name string, flags []string) {
 		g.cmd.Env = append(g.cmd.Env, name+"="+ts.Getenv(name))
 	}
 	g.cmd.Dir = ts.MkAbs(".")
-	g.cmd.Stdout, g.cmd.Stderr = log, log
+	g.cmd.Stdout = log
+	g.cmd.Stderr = log
 	g.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	g.cmd.Cancel = func() error {
 		_ = syscall.Kill(-g.cmd.Process.Pid, syscall.SIGCONT)

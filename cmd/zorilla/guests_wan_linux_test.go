@@ -29,7 +29,9 @@ func TestGuestBehindNAT(t *testing.T) {
 		testbed.Place{Name: "lab", Inbound: testbed.Anything},
 		testbed.Place{Name: "das", Inner: 1, Cluster: testbed.Spec{System: testbed.Slurm}},
 		testbed.Place{Name: "flat", Inner: 1, Outbound: testbed.RandomPorts, Inbound: testbed.Nothing})
-	lab, das, flat := w.Sites[0].Head, w.Sites[1].Cluster, w.Sites[2].Inner[0]
+	lab := w.Sites[0].Head
+	das := w.Sites[1].Cluster
+	flat := w.Sites[2].Inner[0]
 	const program = "/run/zorilla"
 
 	var guest *exec.Cmd
@@ -41,7 +43,9 @@ func TestGuestBehindNAT(t *testing.T) {
 		copyTestBinary(t, flat, program)
 		ts.Defer(func() { e2e.OnHost(t, flat, `rm "$1"`, program) })
 		guest = exec.CommandContext(t.Context(), program, "join", "--cores", "1", "-")
-		guest.Stdin, guest.Stdout, guest.Stderr = strings.NewReader(token+"\n"), &output, &output
+		guest.Stdin = strings.NewReader(token + "\n")
+		guest.Stdout = &output
+		guest.Stderr = &output
 		ts.Check(flat.Start(flat.User, guest))
 	}
 	p.Cmds["guestexit"] = func(ts *testscript.TestScript, neg bool, _ []string) {

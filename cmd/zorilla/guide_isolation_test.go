@@ -12,7 +12,8 @@ import (
 // isolationReference returns the guide's table of the features that each kind of isolation allows.
 func isolationReference() string {
 	type job = isolation.Job
-	full, restricted := isolation.HostWith(wire.SandboxFull), isolation.HostWith(wire.SandboxLandlock)
+	full := isolation.HostWith(wire.SandboxFull)
+	restricted := isolation.HostWith(wire.SandboxLandlock)
 	modes := []struct {
 		name   string
 		job    job
@@ -34,7 +35,10 @@ func isolationReference() string {
 	}{
 		{"sweep", func(j *job) { j.Sweep = true }},
 		{"several workers", func(j *job) { j.Network = wire.NetworkJob }},
-		{"MPI", func(j *job) { j.Network, j.Once = wire.NetworkJob, true }},
+		{"MPI", func(j *job) {
+			j.Network = wire.NetworkJob
+			j.Once = true
+		}},
 		{"`--network host`", func(j *job) { j.Network = wire.NetworkHost }},
 		{"`--share`", func(j *job) { j.SharedPorts = []uint16{8000} }},
 		{"`--gpus`", func(j *job) { j.GPUs = true }},
@@ -44,8 +48,14 @@ func isolationReference() string {
 		{"`#SBATCH --container-mounts`", func(j *job) { j.ScriptBinds = []string{"/data"} }},
 		{"`--allow-network`", func(j *job) { j.AllowNetwork = true }},
 		{shell, func(*job) {}},
-		{"a container in a sandbox", func(j *job) { j.Image, j.Sandbox = wire.ImageContainer, true }},
-		{"a virtual machine in a sandbox", func(j *job) { j.Image, j.Sandbox = wire.ImageMachine, true }},
+		{"a container in a sandbox", func(j *job) {
+			j.Image = wire.ImageContainer
+			j.Sandbox = true
+		}},
+		{"a virtual machine in a sandbox", func(j *job) {
+			j.Image = wire.ImageMachine
+			j.Sandbox = true
+		}},
 	}
 	// consents are the flags that a user can add if a sandbox refuses a feature by default.
 	consents := map[isolation.Feature]string{

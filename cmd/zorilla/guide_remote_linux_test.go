@@ -191,7 +191,8 @@ func readerAtOtherMiddleware(t *testing.T, page string) (r *guideReader) {
 		r.replace("python3 sim.py", "echo") // these nodes have no Python
 	case "grids":
 		r = newGuideReader(t, gatekeeper.Grid(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 1}))
-		cluster, ca := r.grid.Clusters[0], gatekeeper.NewCA(t, "testbed")
+		cluster := r.grid.Clusters[0]
+		ca := gatekeeper.NewCA(t, "testbed")
 		gatekeeper.Start(t, cluster.Head, ca)
 		ca.Install(t, r.home, ca.Issue(t, gatekeeper.User))
 		e2e.Masquerade(t, cluster)
@@ -273,7 +274,8 @@ func (r *guideReader) run(commands string) {
 	cmd.Env = append(cmd.Env, r.env...)
 
 	defer killLeftovers(r.home)
-	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	cmd.Stdout = t.Output()
+	cmd.Stderr = t.Output()
 	if err := cmd.Run(); err != nil {
 		t.Fatal(err)
 	}

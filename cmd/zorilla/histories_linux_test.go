@@ -334,13 +334,15 @@ func (h *history) check(mayBeOutdated bool) {
 	found := linesByFile(h.amongResults("grep -H . " + h.pattern()))
 	h.results = slices.Sorted(maps.Keys(found))
 
-	fresh, done := h.runDirectly(), h.doneTasks()
+	fresh := h.runDirectly()
+	done := h.doneTasks()
 	if len(found) != len(fresh) || len(done) != len(fresh) {
 		h.fatalf("%d results and %d finished tasks, want %d", len(found), len(done), len(fresh))
 	}
 	for _, row := range done {
 		name := fmt.Sprintf("res/%s-%s.n", row["id"], row["k"])
-		got, want := found[name], fresh[name]
+		got := found[name]
+		want := fresh[name]
 		if h.kind != outputInPlace {
 			got = found[path.Join("task-"+row["task"], name)]
 		}

@@ -157,7 +157,9 @@ func newVictim(t *testing.T, sample hostileSample) *victim {
 		t.Fatal(err)
 	}
 	v := &victim{home: filepath.Join(top, "home"), effect: "opened"}
-	bin, queue, tmp := filepath.Join(top, "tools", "bin"), filepath.Join(top, "queue"), filepath.Join(top, "tmp")
+	bin := filepath.Join(top, "tools", "bin")
+	queue := filepath.Join(top, "queue")
+	tmp := filepath.Join(top, "tmp")
 	pilot, err := buildPilot()
 	if err := errors.Join(err, os.Mkdir(tmp, 0o700), batchtest.Install("slurm", bin, queue)); err != nil {
 		t.Fatal(err)
@@ -278,7 +280,8 @@ func (v *victim) use(t *testing.T, start, args string) (harm []string, output []
 	defer cancel()
 
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", "exec zorilla "+args+" sh "+script)
-	cmd.Dir, cmd.Env = filepath.Join(v.home, start), v.env
+	cmd.Dir = filepath.Join(v.home, start)
+	cmd.Env = v.env
 	output, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil || !cmd.ProcessState.Exited() || bytes.Contains(output, []byte("goroutine ")) { // a refusal is no failure
 		t.Fatalf("in %s, zorilla %s: %v\n%s", start, args, err, output)

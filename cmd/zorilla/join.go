@@ -92,7 +92,8 @@ func joinCommand(stdout, stderr *os.File) *cli.Command {
 // restartWithoutToken replaces this process with one that reads the token from standard input. Other users
 // then no longer see the token in ps, and the flags that followed it are parsed.
 func restartWithoutToken(c *cli.Context) error {
-	token, rest := c.Args().First(), c.Args().Tail()
+	token := c.Args().First()
+	rest := c.Args().Tail()
 	if token != "-" {
 		invitation, err := ca.ParseInvitation(token)
 		if err != nil {
@@ -143,7 +144,8 @@ func scanInvitation(ctx context.Context, in io.Reader) (ca.Invitation, error) {
 	var invitation ca.Invitation
 	done := make(chan error, 1)
 	go func() {
-		text, err := "", ca.ErrNoInvitation
+		text := ""
+		err := ca.ErrNoInvitation
 		for lines := bufio.NewScanner(io.LimitReader(in, maxTokenText)); err != nil && lines.Scan(); {
 			text += lines.Text() + "\n"
 			invitation, err = parsePasted(text)

@@ -33,7 +33,8 @@ func measureJoin(b *testing.B) {
 	}
 	ctx, cancel := context.WithTimeout(b.Context(), waitTimeout/4)
 	defer cancel()
-	home, project := b.TempDir(), b.TempDir()
+	home := b.TempDir()
+	project := b.TempDir()
 	zorilla := func(args ...string) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, "zorilla", args...)
 		cmd.Dir = project

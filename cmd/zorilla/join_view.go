@@ -42,7 +42,8 @@ func (v *guestView) show(now time.Time, e guest.Event) {
 	case e.Joined != nil && v.joined:
 		v.printf("joined the session again, as %s", e.Joined.Site)
 	case e.Joined != nil:
-		v.joined, v.counted = true, now
+		v.joined = true
+		v.counted = now
 		v.showJoined(e.Joined)
 	case e.Activity != nil:
 		v.showActivity(now, e.Activity)

@@ -127,9 +127,11 @@ func (p logPrinter) open(number int, stream record.Stream, several bool) (w io.W
 		return events, events.Close
 	}
 
-	w, tty := io.Writer(p.stdout), p.screen.OutTTY
+	w = io.Writer(p.stdout)
+	tty := p.screen.OutTTY
 	if stream == record.Stderr {
-		w, tty = afterFlush{p.stdout, p.screen.Stderr()}, p.screen.ErrTTY
+		w = afterFlush{p.stdout, p.screen.Stderr()}
+		tty = p.screen.ErrTTY
 	}
 	if !several && !p.prefix {
 		return w, func() error { return nil } // the output is copied unchanged, as "zorilla run" does
@@ -176,12 +178,14 @@ func (p logPrinter) printWorkers(arg string) error {
 // logsTarget returns the run that the arguments name, and the number of a task or worker, which may be
 // empty. A single argument that is a number names a run only if it is that run's full name.
 func logsTarget(c *cli.Context, state *record.State) (info record.RunInfo, number string, err error) {
-	name, number := c.Args().Get(0), c.Args().Get(1)
+	name := c.Args().Get(0)
+	number = c.Args().Get(1)
 	isNumber := name != "" && strings.Trim(name, "0123456789") == ""
 	if c.NArg() == 1 && isNumber {
 		_, err := state.RunPath(name)
 		if err != nil {
-			name, number = record.LastOut, name
+			number = name
+			name = record.LastOut
 		}
 	}
 
@@ -337,7 +341,8 @@ func (e *outputEvents) Close() error {
 // emit writes an event with the first n pending bytes.
 func (e *outputEvents) emit(n int) error {
 	output := e.head
-	output.Data, e.pending = e.pending[:n], e.pending[n:]
+	output.Data = e.pending[:n]
+	e.pending = e.pending[n:]
 	line, err := record.EncodeEvent(record.Event{Time: time.Now(), Run: e.run, Data: output})
 	if err == nil {
 		_, err = e.out.Write(line)

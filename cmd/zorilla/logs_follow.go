@@ -311,7 +311,8 @@ func (c *logCursor) moveTo(offset int64, text string) {
 		unit = "task"
 	}
 	c.printer.screen.Printf("the %s of %s %d %s", c.stream, unit, c.number, text)
-	c.offset, c.last = offset, nil
+	c.offset = offset
+	c.last = nil
 }
 
 // Write shows the next bytes of the stream.

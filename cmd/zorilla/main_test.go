@@ -245,7 +245,8 @@ func cmdQueue(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: queue SYSTEM")
 	}
-	bin, queue := ts.MkAbs(".bin"), ts.MkAbs(".queue")
+	bin := ts.MkAbs(".bin")
+	queue := ts.MkAbs(".queue")
 	ts.Check(batchtest.Install(args[0], bin, queue))
 	ts.Defer(func() { os.RemoveAll(queue) }) // this also ends the jobs that are held
 	ts.Setenv("PATH", bin+string(os.PathListSeparator)+ts.Getenv("PATH"))

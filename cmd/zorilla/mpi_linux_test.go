@@ -61,9 +61,11 @@ func TestMPIOverSites(t *testing.T) {
 		wan.Sites[1].Restore()
 	}
 	p.Cmds["traffic"] = func(ts *testscript.TestScript, _ bool, _ []string) {
-		c, sum := wan.Sites[1], router.Traffic{}
+		c := wan.Sites[1]
+		sum := router.Traffic{}
 		for _, other := range []*testbed.Site{wan.Local, wan.Sites[0]} {
-			out, in := wan.Traffic(c, other), wan.Traffic(other, c)
+			out := wan.Traffic(c, other)
+			in := wan.Traffic(other, c)
 			sum.Bytes += out.Bytes + in.Bytes
 			sum.Packets += out.Packets + in.Packets
 		}

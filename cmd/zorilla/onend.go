@@ -81,7 +81,8 @@ func runMissedOnEnd(ctx context.Context, run record.RunInfo, stderr io.Writer) {
 		return
 	}
 	if !run.Ended {
-		run.Status.Outcome, run.Status.Exit = record.OutcomeInterrupted, record.ExitInterrupted
+		run.Status.Outcome = record.OutcomeInterrupted
+		run.Status.Exit = record.ExitInterrupted
 	}
 	showOnEnd(stderr, onEndText(record.RunOnEnd(ctx, run)))
 }

@@ -150,7 +150,8 @@ func printPlannedJob(out io.Writer, p *provision.Plan) {
 // printMainSteps writes the short form of the sites' plans.
 func printMainSteps(out io.Writer, p *provision.Plan) {
 	for i, s := range p.Sites {
-		c, room := p.Capacity.Sites[i], ""
+		c := p.Capacity.Sites[i]
+		room := ""
 		if c.Known {
 			room = fmt.Sprintf(" has room for %d %s", c.Workers, format.Plural(c.Workers, "worker"))
 		}

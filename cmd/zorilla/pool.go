@@ -92,7 +92,8 @@ func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.E
 		show := false
 		switch d := e.Data.(type) {
 		case record.RunStarted:
-			e.Data, show = record.Noted{Text: "pool: " + d.Inputs, Hints: d.Hints}, d.Inputs != "" && reported.First("inputs")
+			show = d.Inputs != "" && reported.First("inputs")
+			e.Data = record.Noted{Text: "pool: " + d.Inputs, Hints: d.Hints}
 		case record.SiteChanged:
 			show = !ownSession
 		case record.Noted:

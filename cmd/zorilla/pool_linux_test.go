@@ -27,9 +27,11 @@ func pythonTests(t *testing.T, file string, debs ...string) {
 	testbed.Require(t, append(debs, "python3-cloudpickle")...)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*waitTimeout)
 	defer cancel()
-	home, tmp := hermetic.TempDir(t), t.TempDir()
+	home := hermetic.TempDir(t)
+	tmp := t.TempDir()
 	cmd := exec.CommandContext(ctx, "/usr/bin/python3", pythonPath("tests", file), "-v")
-	cmd.Dir, cmd.WaitDelay = t.TempDir(), time.Second
+	cmd.Dir = t.TempDir()
+	cmd.WaitDelay = time.Second
 	cmd.Env = append(os.Environ(), "PYTHONPATH="+pythonPath(), "PYTHONDONTWRITEBYTECODE=1", "TMPDIR="+tmp, "ZORILLA_PILOT=",
 		"HOME="+home, "XDG_STATE_HOME=", "XDG_CACHE_HOME=", "XDG_CONFIG_HOME=")
 	out, err := cmd.CombinedOutput()
@@ -132,7 +134,8 @@ func inEnvironment(t *testing.T, dir string, env []string, packages, line string
 	testbed.Require(t, "python3-venv")
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec",
 		"/usr/bin/python3 -m venv .venv; PATH=$PWD/.venv/bin:$PATH; pip -q install --no-compile cloudpickle "+packages+"\n"+line)
-	cmd.Dir, cmd.WaitDelay = dir, time.Second
+	cmd.Dir = dir
+	cmd.WaitDelay = time.Second
 	cmd.Env = append(env, "HOME="+os.Getenv("HOME"), // pip's configuration is there
 		"XDG_CACHE_HOME="+hermetic.TempDir(t), "PYTHONPATH="+pythonPath(), "PYTHONDONTWRITEBYTECODE=1")
 	out, err := cmd.CombinedOutput()

@@ -81,7 +81,8 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 				return err
 			}
 
-			list, here := []psRun{}, currentProject()
+			list := []psRun{}
+			here := currentProject()
 			entries := record.Entries(runs)
 			for _, r := range entries {
 				wantsAll := c.Bool("all") || c.Bool("json")
@@ -183,7 +184,8 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 		p.EarlierRuns = append(p.EarlierRuns, earlier.Run)
 	}
 	if r.Err != nil {
-		p.Error, p.Failures = r.Err.Error(), hint.Of(r.Err)
+		p.Error = r.Err.Error()
+		p.Failures = hint.Of(r.Err)
 	}
 	if _, err := os.Stat(r.Header.Out); err == nil && !r.Status.Discarded() {
 		p.Out = r.Header.Out
@@ -193,7 +195,8 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 		if now, err := statusNow(ctx, state, p.Run); err == nil {
 			p.Status = now
 		}
-		p.State, p.Running = record.RunRunning, p.Status.Running
+		p.State = record.RunRunning
+		p.Running = p.Status.Running
 	} else {
 		p.Leftovers = len(r.Leftovers) // the resources of a running run are in use, so they do not count
 	}
@@ -236,9 +239,11 @@ func printRuns(stdout *os.File, list []psRun) error {
 		layout = "Jan _2 15:04"
 	}
 
-	anyLeft, anyNamed := false, false
+	anyLeft := false
+	anyNamed := false
 	for _, p := range list {
-		done, dir := "-", "-"
+		done := "-"
+		dir := "-"
 		if p.Progress != nil {
 			done = fmt.Sprintf("%d/%d", p.Progress.Done, p.Progress.Total)
 		}

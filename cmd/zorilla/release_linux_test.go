@@ -57,7 +57,9 @@ func tutorialOnDebian(t *testing.T, dist, install string) {
 	ctx, cancel := context.WithTimeout(t.Context(), tutorialTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/bash", "-ec", releaseScript(t, install)+tutorialScript(t))
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = t.Output(), t.Output(), time.Minute
+	cmd.Stdout = t.Output()
+	cmd.Stderr = t.Output()
+	cmd.WaitDelay = time.Minute
 	if err := laptop.Start(laptop.User, cmd); err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +119,9 @@ func tutorialScript(t *testing.T) string {
 // runLogged runs a command that must succeed, and logs its output.
 func runLogged(t *testing.T, cmd *exec.Cmd) {
 	t.Helper()
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = t.Output(), t.Output(), time.Minute
+	cmd.Stdout = t.Output()
+	cmd.Stderr = t.Output()
+	cmd.WaitDelay = time.Minute
 	if err := cmd.Run(); err != nil {
 		t.Fatal(err)
 	}

@@ -151,7 +151,8 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if r.Spec.Earlier != nil {
 		r.Spec.Earlier.Same = c.Bool("same")
 		r.Spec.Earlier.Repeat = repeatOf(c)
-		r.Spec.Earlier.Touch, r.Spec.Earlier.DryRun = c.Bool("touch"), c.Bool("dry-run")
+		r.Spec.Earlier.Touch = c.Bool("touch")
+		r.Spec.Earlier.DryRun = c.Bool("dry-run")
 		r.Spec.Earlier.Conflicts = conflicts
 	}
 	r.Machines.MaxCost = 0 // the spending limit applied only to the first run

@@ -65,7 +65,8 @@ func runsOfDir(dir string, all []record.RunInfo) (runs []record.RunInfo) {
 		mayBeCopy := isInside || filepath.Base(dir) == filepath.Base(r.Dir)
 		out := filepath.Join(dir, rel)
 		if mayBeCopy && record.HasRun(out, r.Header.Run) && !sameDir(out, r.Header.Out) {
-			r.Dir, r.Header.Out = dir, out
+			r.Dir = dir
+			r.Header.Out = out
 			runs = append(runs, r)
 		}
 	}
@@ -185,7 +186,8 @@ func isDirectory(path string) bool {
 
 // elsewhereError returns the refusal for a run that does not belong to the current directory.
 func (s *rerunScope) elsewhereError(r record.RunInfo) error {
-	run, dir := r.Header.Run, quoted.Path(r.Dir)
+	run := r.Header.Run
+	dir := quoted.Path(r.Dir)
 	err := usage("", "run %s belongs to %s, not to the current directory", run, dir)
 	switch {
 	case sameDir(s.dir, r.Dir):

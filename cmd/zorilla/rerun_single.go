@@ -51,7 +51,8 @@ func (s *rerunScope) readSingle(c *cli.Context, info record.RunInfo, stderr *os.
 
 	spec := &r.Spec
 	spec.Env = slices.DeleteFunc(spec.Env, func(name string) bool { return slices.Contains(spec.UnsavedEnv, name) })
-	spec.UnsavedEnv, spec.UnsavedStdin = nil, false
+	spec.UnsavedEnv = nil
+	spec.UnsavedStdin = false
 	spec.Repeats = append([]string{run}, spec.Repeats[:min(len(spec.Repeats), wire.MaxOutRuns/2)]...)
 
 	if !c.Bool("quiet") && !spec.View.Quiet {

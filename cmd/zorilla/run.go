@@ -129,7 +129,9 @@ func (d *terminalDisplay) ask(ctx context.Context, site, question string, secret
 func (d *terminalDisplay) refuse(err error) error { return endWith(err, d.view.JSON, d.stdout) }
 
 func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, execute executeFunc) error {
-	view, screen, asker := d.view, d.screen, d.asker
+	view := d.view
+	screen := d.screen
+	asker := d.asker
 	stop := interrupts(screen, asker)
 	defer stop.close()
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{

@@ -69,7 +69,8 @@ func redialDetachedSites(ctx context.Context, session *frontend.Session, ask gat
 func openSession(ctx context.Context, r workload.Request, placement host.Placement, stderr *os.File) (session *frontend.Session, closeSession func(), err error) {
 	screen := terminal.NewScreen(stderr, stderr, false)
 	asker := terminal.NewAsker(screen)
-	cfg, view := configOf(r), r.Spec.View
+	cfg := configOf(r)
+	view := r.Spec.View
 
 	session, err = frontend.Connect(ctx, cfg)
 	if err == nil {

@@ -61,7 +61,9 @@ func (u *sessionUser) command(line string) *exec.Cmd {
 
 func (u *sessionUser) commandContext(ctx context.Context, line string) *exec.Cmd {
 	cmd := u.Net.Command(ctx, "sh", "-c", line)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = u.Dir, u.env, time.Second
+	cmd.Dir = u.Dir
+	cmd.Env = u.env
+	cmd.WaitDelay = time.Second
 	return cmd
 }
 
@@ -81,7 +83,8 @@ func (u *sessionUser) withCode(t *testing.T, line string) {
 	keys, name := terminaltest.OpenPTY(t)
 	var out bytes.Buffer
 	cmd := u.command("setsid -wc " + line + " <>" + name)
-	cmd.Stdout, cmd.Stderr = &out, &out
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

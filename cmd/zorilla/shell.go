@@ -71,7 +71,8 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 			return err
 		}
 		defer term.Restore(in, before) //nolint:errcheck // it fails only if the terminal was closed
-		request.Terminal, request.Env = new(terminalSize(stdout)), []string{"TERM=" + cmp.Or(os.Getenv("TERM"), "xterm")}
+		request.Terminal = new(terminalSize(stdout))
+		request.Env = []string{"TERM=" + cmp.Or(os.Getenv("TERM"), "xterm")}
 		sizes := make(chan command.TerminalSize)
 		client.Sizes = sizes
 		go followSize(ctx, stdout, *request.Terminal, sizes)

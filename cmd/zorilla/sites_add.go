@@ -83,7 +83,8 @@ func entryOf(c *cli.Context) (*sites.Entry, error) {
 	case 1:
 		address = args[0]
 	case 2:
-		name, address = args[0], args[1]
+		name = args[0]
+		address = args[1]
 	default:
 		return nil, usage(c.Command.HelpName, "expected a HOST or URL, optionally after a NAME")
 	}
@@ -152,7 +153,8 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 		for _, warning := range found.Warnings {
 			screen.Printf("warning: %s", format.WithHints(warning.Text, warning.Hints))
 		}
-		entry.Detect, entry.Comments = false, factsOf(found, time.Now())
+		entry.Detect = false
+		entry.Comments = factsOf(found, time.Now())
 		printWrapped(out, "", "found "+summaryOf(found))
 		if found.Queue != nil {
 			v.networkHome = found.Queue.NetworkHome
@@ -188,7 +190,8 @@ type interview struct {
 // queue and the account unless they are set.
 func (i *interview) complete(ctx context.Context, site *sites.Site, q *check.QueueCheck) (*sites.Site, error) {
 	if i.entry.Detect {
-		i.entry.URL, i.entry.Detect = site.URLs[0].String(), false
+		i.entry.URL = site.URLs[0].String()
+		i.entry.Detect = false
 	}
 
 	if len(q.Queues) > 0 {

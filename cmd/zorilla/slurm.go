@@ -132,7 +132,9 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	// unchanged, so that sites use the real scheduler.
 	cmd := exec.Command("/usr/bin/env", c.Args().Slice()...)
 	cmd.Env = append(os.Environ(), slurm.Variable+"="+q.Dir(), "PATH="+q.Bin()+":"+os.Getenv("PATH"))
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, stdout, stderr
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = stdout
+	cmd.Stderr = stderr
 	return cmp.Or(runWithQueue(q, cmd, signals, c.Bool("quiet")), q.Close())
 }
 
@@ -156,7 +158,8 @@ func openQueue(ctx context.Context, session *frontend.Session, cfg slurm.Config)
 	if info, err := session.Info(ctx); err == nil && !info.Remote && runtime.GOOS != "linux" {
 		return nil, provision.ErrPlacementNeedsLinux
 	}
-	cfg.Run, cfg.Info = session.Run, session.Info
+	cfg.Run = session.Run
+	cfg.Info = session.Info
 	return slurm.Open(ctx, cfg)
 }
 
@@ -203,7 +206,8 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 			waiting = false
 		case <-signals:
 			q.CancelAll()
-			waiting, cancelled = !cancelled, true
+			waiting = !cancelled
+			cancelled = true
 		}
 	}
 

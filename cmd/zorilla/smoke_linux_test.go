@@ -26,7 +26,8 @@ func TestSmokeGRAM(t *testing.T) {
 	das := grid.Clusters[0]
 	e2e.Masquerade(t, das)
 
-	home, ca := t.TempDir(), gatekeeper.NewCA(t, "testbed")
+	home := t.TempDir()
+	ca := gatekeeper.NewCA(t, "testbed")
 	gatekeeper.Start(t, das.Head, ca)
 	ca.Install(t, home, ca.Issue(t, gatekeeper.User))
 

@@ -114,7 +114,8 @@ func serveSession(c *cli.Context, r workload.Request, parent *background.Parent[
 	defer cancel()
 
 	cfg := configOf(r)
-	cfg.Ask, cfg.Events = parent.Ask, parent.Event
+	cfg.Ask = parent.Ask
+	cfg.Events = parent.Event
 	return frontend.ServeBackground(ctx, cfg, c.String("name"), abort.Done(), func(info frontend.Info) {
 		signals.run.Store(info.Run)
 		parent.Detach(handover{Run: info.Run, Slots: info.Slots()})
@@ -146,7 +147,8 @@ func addToSession(c *cli.Context, r workload.Request, stdout, stderr *os.File) e
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: view.JSON, Quiet: view.Quiet, Verbose: view.Verbose})
 
 	cfg := configOf(r)
-	cfg.Ask, cfg.Events = asker.Ask, printer.Event
+	cfg.Ask = asker.Ask
+	cfg.Events = printer.Event
 	err := frontend.AddBackgroundSites(ctx, cfg, name)
 	printer.Flush()
 	switch {

@@ -43,7 +43,8 @@ func TestWindows(t *testing.T) {
 	t.Parallel()
 
 	drive := t.TempDir()
-	programs, users := filepath.Join(drive, "Program Files", "Zorilla"), filepath.Join(drive, "users")
+	programs := filepath.Join(drive, "Program Files", "Zorilla")
+	users := filepath.Join(drive, "users")
 	if err := errors.Join(os.MkdirAll(programs, 0o755), os.Mkdir(users, 0o755)); err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,8 @@ func run(texts []string, depth, threads int) error {
 		if err != nil {
 			return err
 		}
-		boards, tasks = append(boards, board), append(tasks, board.Split(depth)...)
+		boards = append(boards, board)
+		tasks = append(tasks, board.Split(depth)...)
 	}
 	valueOf := game.Position.Solve
 	if pool, err := jel.Open(); err == nil {

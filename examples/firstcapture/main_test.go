@@ -63,20 +63,25 @@ func TestMixedRunSurvivesLossOfLeader(t *testing.T) {
 	self, err := os.Executable()
 	check(t, err)
 	var boards []string
-	want, tasks := "", 0
+	want := ""
+	tasks := 0
 	for n := range 729 {
 		text := []byte(".../...")
 		for i := range 6 {
-			text[i+i/3], n = ".xo"[n%3], n/3
+			text[i+i/3] = ".xo"[n%3]
+			n = n / 3
 		}
 		if p, err := game.Parse(string(text)); err == nil {
-			boards, want, tasks = append(boards, string(text)), want+fmt.Sprintln(string(text), p.Solve()), tasks+len(p.Split(3))
+			boards = append(boards, string(text))
+			want = want + fmt.Sprintln(string(text), p.Solve())
+			tasks = tasks + len(p.Split(3))
 		}
 	}
 	for successor, order := range map[string][]int{"java": {1, 2, 0}, "go": {2, 1, 0}} {
 		t.Run(successor, func(t *testing.T) {
 			t.Parallel()
-			b, gates := e2e.NewBench(t, nil), t.TempDir()
+			b := e2e.NewBench(t, nil)
+			gates := t.TempDir()
 			x := b.Start(workload.Job{App: b.Script(mixedJob), Args: boards, Workers: 3, Retries: 1,
 				WorkerOptions: wire.WorkerOptions{Env: []string{"GATES=" + gates, "CLASSES=" + classes, "FIRSTCAPTURE=" + self}}}, "[site.here]\nurl = \"local:\"\nslots = 3\n", nil)
 			output := x.Await("the pool address from rank 0", time.Minute, func(e record.Event) bool { _, ok := e.Data.(record.OutputWritten); return ok })
@@ -100,7 +105,8 @@ func TestMixedRunSurvivesLossOfLeader(t *testing.T) {
 func lead(t *testing.T, pool *jel.Pool, tasks int, onJoin func(joined int)) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	leads, ended := make(chan struct{}, tasks), make(chan error, 1)
+	leads := make(chan struct{}, tasks)
+	ended := make(chan error, 1)
 	go func() {
 		_, err := steal.Run(ctx, pool, steal.Program{Tasks: tasks, Joined: func(jel.Event) int { return 1 },
 			Solve: func(int) (int64, time.Duration) {

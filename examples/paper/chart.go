@@ -9,7 +9,8 @@ import (
 // nodesSVG returns a chart of the number of nodes over time.
 func (f *Figures) nodesSVG() string {
 	const width, height = 600, 300 // the size of the plot area
-	seconds, nodes := max(1, f.Seconds*1.03), 1.0
+	seconds := max(1, f.Seconds*1.03)
+	nodes := 1.0
 	for _, s := range f.NodesOverTime {
 		nodes = max(nodes, float64(s.Nodes)*1.1)
 	}

@@ -60,7 +60,8 @@ type Sample struct {
 func (e *Experiment) Measure(scale int, lives map[steal.ID]*Life, results []steal.Result) *Figures {
 	f := &Figures{Experiment: e.Number, Scale: scale, Stretch: e.Stretch, Paper: e.Paper, Tasks: scale * len(e.Tasks)}
 	f.Lost = f.Tasks
-	seen, counted := make([]bool, f.Tasks), make(map[steal.ID]time.Duration)
+	seen := make([]bool, f.Tasks)
+	counted := make(map[steal.ID]time.Duration)
 	for _, r := range results {
 		if task := e.Tasks[r.Task%len(e.Tasks)]; seen[r.Task] {
 			f.Duplicated++
@@ -76,10 +77,13 @@ func (e *Experiment) Measure(scale int, lives map[steal.ID]*Life, results []stea
 		nodes := 0
 		for id, l := range lives {
 			if l.Site == s.Name {
-				nodes, used, available = nodes+1, used+counted[id], available+time.Duration(s.Cores)*(l.Ended-l.Joined)
+				nodes = nodes + 1
+				used = used + counted[id]
+				available = available + time.Duration(s.Cores)*(l.Ended-l.Joined)
 			}
 		}
-		allUsed, allAvailable = allUsed+used, allAvailable+available
+		allUsed = allUsed + used
+		allAvailable = allAvailable + available
 		if available > 0 {
 			f.Sites = append(f.Sites, SiteFigures{s.Name, nodes, nodes * s.Cores, used.Seconds() / available.Seconds()})
 		}
@@ -102,7 +106,8 @@ func (f *Figures) countNodes(lives []*Life) {
 	}
 	nodes := 0
 	for _, at := range slices.Sorted(maps.Keys(changes)) {
-		nodes, f.Seconds = nodes+changes[at], float64(at.Milliseconds())/1000
+		nodes = nodes + changes[at]
+		f.Seconds = float64(at.Milliseconds()) / 1000
 		f.NodesOverTime = append(f.NodesOverTime, Sample{f.Seconds, nodes})
 	}
 }
@@ -136,7 +141,8 @@ func (f *Figures) String() string {
 	all := SiteFigures{Name: "all", Efficiency: f.Efficiency}
 	for _, s := range f.Sites {
 		row(s)
-		all.Nodes, all.Cores = all.Nodes+s.Nodes, all.Cores+s.Cores
+		all.Nodes = all.Nodes + s.Nodes
+		all.Cores = all.Cores + s.Cores
 	}
 	row(all)
 	if before, after, recovered, seconds := f.Recovery(); f.Killed > 0 {
@@ -150,7 +156,8 @@ func (f *Figures) String() string {
 // Figure 5) and the number of nodes over time (Figure 6).
 func (f *Figures) Draw(dir string) (overlay, nodes string, err error) {
 	base := filepath.Join(dir, fmt.Sprint("experiment", f.Experiment))
-	overlay, nodes = base+"-overlay.svg", base+"-nodes.svg"
+	overlay = base + "-overlay.svg"
+	nodes = base + "-nodes.svg"
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", "", err
 	}

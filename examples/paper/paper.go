@@ -72,7 +72,10 @@ func New(number, stretch int) (*Experiment, error) {
 		{"desktop", "local", 1, 1, ms / 10},
 	}}
 	if number == 2 {
-		x.Sites[0].Nodes, x.Workers, x.Paper, x.Goal = 11, 40, 0.95, 0.97
+		x.Sites[0].Nodes = 11
+		x.Workers = 40
+		x.Paper = 0.95
+		x.Goal = 0.97
 		x.KillAt = x.Work() / 400 // when 40 nodes have done about a third of the work
 	}
 	return x, nil
@@ -91,7 +94,8 @@ func (e *Experiment) SuspendLauncher() error {
 	if e.KillAt < sleepBefore+sleepBefore/2 {
 		return errors.New("the launcher can be suspended only in experiment 2, at about the default stretch or more")
 	}
-	e.SleepAt, e.WakeAt = e.KillAt-sleepBefore, e.KillAt+sleepAfter
+	e.SleepAt = e.KillAt - sleepBefore
+	e.WakeAt = e.KillAt + sleepAfter
 	e.Sites = e.Sites[:len(e.Sites)-1]
 	return nil
 }

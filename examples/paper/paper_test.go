@@ -70,7 +70,8 @@ func TestFaults(t *testing.T) {
 	t.Parallel()
 	x, err := New(1, DefaultStretch)
 	check(t, err)
-	x.Tasks, x.Workers = x.Tasks[:2000], 6
+	x.Tasks = x.Tasks[:2000]
+	x.Workers = 6
 	x.Sites = []Site{{"a", "", 2, 2, time.Millisecond}, {"b", "", 2, 2, 10 * time.Millisecond}, {"c", "", 2, 2, 100 * time.Millisecond}}
 	for _, c := range []struct {
 		name       string
@@ -105,7 +106,8 @@ func TestMeasureCountsLostAndDuplicateResults(t *testing.T) {
 
 func TestTraceMatchesSolver(t *testing.T) {
 	t.Parallel()
-	tasks, values := trace.Tasks(1), make(map[game.Position]int64)
+	tasks := trace.Tasks(1)
+	values := make(map[game.Position]int64)
 	for i, p := range trace.Board().Split(trace.Depth) {
 		if values[p] == 0 {
 			values[p] = p.Solve().Number()

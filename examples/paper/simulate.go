@@ -94,8 +94,10 @@ func (s *simulation) start(p *sim.Process) {
 			return
 		}
 		id := steal.ID(a.Event)
-		w.Worker, p.OnEvents = steal.New(id, s.scale*len(s.Tasks), row.Cores, s.seed), w.handleEvents
-		s.workers[id], s.lives[id] = w, &w.Life
+		w.Worker = steal.New(id, s.scale*len(s.Tasks), row.Cores, s.seed)
+		p.OnEvents = w.handleEvents
+		s.workers[id] = w
+		s.lives[id] = &w.Life
 		p.Ask(wire.MembershipEvent{Kind: wire.MemberElected, Name: steal.Election}, nil)
 		if s.KillAt > 0 && len(s.workers) == s.scale*s.Workers {
 			s.session.After(s.KillAt, func() { s.kill(Nearest) })
@@ -110,7 +112,8 @@ func (s *simulation) start(p *sim.Process) {
 func (s *simulation) kill(name string) {
 	for _, w := range s.workers {
 		if w.Site == name && w.process.Alive() {
-			w.Ended, w.Killed = s.session.Now(), true
+			w.Ended = s.session.Now()
+			w.Killed = true
 		}
 	}
 	for _, site := range s.sites {
@@ -144,7 +147,8 @@ func (w *worker) handleEvents(first int, events []wire.MembershipEvent) {
 }
 
 func (w *worker) step() {
-	s, p := w.run, w.process
+	s := w.run
+	p := w.process
 	now := s.session.Now()
 	w.Ended = now // updated on each step
 	start, calls, next := w.Step(now)
@@ -173,7 +177,8 @@ func (w *worker) step() {
 }
 
 func (w *worker) call(c *steal.Call) {
-	s, open := w.run, true
+	s := w.run
+	open := true
 	end := func(reply *steal.Message) {
 		if open {
 			open = false

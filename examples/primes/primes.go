@@ -17,7 +17,8 @@ func main() {
 		log.Fatal("set ZORILLA_TASK to the number of a block, from 1")
 	}
 
-	from, to := (block-1)*blockSize, block*blockSize
+	from := (block - 1) * blockSize
+	to := block * blockSize
 	fmt.Printf("%d primes between %d and %d\n", count(from, to), from, to)
 }
 

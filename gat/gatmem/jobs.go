@@ -104,7 +104,8 @@ func (m *Machine) Start(id gat.JobID) {
 
 	if !ok {
 		m.mu.Lock()
-		j.status.State, j.status.Reason = gat.Failed, "the machine is switched off"
+		j.status.State = gat.Failed
+		j.status.Reason = "the machine is switched off"
 		m.mu.Unlock()
 	}
 }

@@ -61,9 +61,11 @@ func (l *login) end(reason error) {
 		l.mu.Unlock()
 		return
 	}
-	l.ended, l.err = true, reason
+	l.ended = true
+	l.err = reason
 	close(l.done)
-	procs, below := l.procs, l.below
+	procs := l.procs
+	below := l.below
 	l.procs = nil
 	l.mu.Unlock()
 

@@ -66,7 +66,8 @@ func (m *Machine) start(p *Proc, ended func(code int)) bool {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	m.lastPid++
-	p.pid, p.kill = m.lastPid, cancel
+	p.pid = m.lastPid
+	p.kill = cancel
 	m.procs[p.pid] = p
 	p.tree.live[p] = struct{}{}
 

@@ -14,7 +14,8 @@ import (
 func TestCloud(t *testing.T, open func() iaas.Cloud, q iaas.Query, f iaas.Firewall) {
 	ctx, cancel := context.WithTimeout(t.Context(), iaas.Lag)
 	defer cancel()
-	first, second := open(), open()
+	first := open()
+	second := open()
 	must := func(what string, err error) {
 		t.Helper()
 		if err != nil {

@@ -59,7 +59,8 @@ var fileTests = map[string]func(*site){
 
 	"atomic replacement": func(s *site) {
 		name := s.file()
-		one, two := bytes.Repeat([]byte("1"), 300_000), bytes.Repeat([]byte("2"), 200_000)
+		one := bytes.Repeat([]byte("1"), 300_000)
+		two := bytes.Repeat([]byte("2"), 200_000)
 		s.put(name, 0o600, one)
 		ctx, stop := context.WithCancel(s.ctx)
 		var wg sync.WaitGroup

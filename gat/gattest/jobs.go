@@ -216,7 +216,8 @@ var jobTests = map[string]func(*site){
 		if s.Find == nil {
 			s.Skip("the harness has no Find")
 		}
-		secret, file := "secret-"+rand.Text(), s.file()
+		secret := "secret-" + rand.Text()
+		file := s.file()
 		env, mark := s.mark()
 		ids := s.submit(gat.JobSpec{Argv: s.Tool(ToolHold, file), Env: env, Stdin: []byte(secret)})
 		s.eventually("the secret arrives", func() bool {

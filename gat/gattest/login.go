@@ -127,7 +127,8 @@ func (s *site) busy(i int, env []string) error {
 		}
 	}
 	if f, ok := s.Login.(gat.Files); ok {
-		name, data := s.file(), bytes.Repeat([]byte{byte(i)}, 100_000)
+		name := s.file()
+		data := bytes.Repeat([]byte{byte(i)}, 100_000)
 		if err := f.Put(s.ctx, name, 0o600, bytes.NewReader(data)); err != nil {
 			return fmt.Errorf("put: %w", err)
 		}

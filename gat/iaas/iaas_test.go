@@ -19,7 +19,9 @@ func TestMoney(t *testing.T) {
 			t.Errorf("ParseMoney(%q) = %v, want an error", text, m)
 		}
 	}
-	if a, b := iaas.Money(1).For(time.Millisecond), iaas.Money(1).Of(1); a != 1 || b != 1 {
+	a := iaas.Money(1).For(time.Millisecond)
+	b := iaas.Money(1).Of(1)
+	if a != 1 || b != 1 {
 		t.Errorf("the smallest duration and traffic cost %d and %d, want both rounded up to 1", a, b)
 	}
 }

@@ -201,7 +201,8 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	var foundMu sync.Mutex
 	var portMu sync.Mutex // held by the test job that uses the port of o.Listen
 	listenErr := o.tryListen()
-	semaphore, probes := make(chan struct{}, checkSites), make(chan struct{}, checkProbes)
+	semaphore := make(chan struct{}, checkSites)
+	probes := make(chan struct{}, checkProbes)
 
 	for i, site := range sites {
 		wg.Go(func() {
@@ -318,7 +319,8 @@ func (c *SiteCheck) findPilots(ctx context.Context, binaries provision.Binaries)
 // took.
 func (o *Options) siteOf(site *sites.Site, took *atomic.Int64) (*gat.Site, error) {
 	cfg := site.LoginConfig(o.config)
-	cfg.Retries, cfg.LoginTimeout = -1, loginTimeout
+	cfg.Retries = -1
+	cfg.LoginTimeout = loginTimeout
 	cfg.Observe = func(op gat.Operation) {
 		if op.Op == gat.OpLogIn && op.Site == site.Name {
 			took.Store(int64(op.Took))
@@ -332,7 +334,9 @@ func (o *Options) siteOf(site *sites.Site, took *atomic.Int64) (*gat.Site, error
 func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sites.Site {
 	traits := provision.TraitsOf(site)
 	if !traits.Remote && runtime.GOOS == "windows" { // skip the inspection scripts, because Windows has no shell to run them
-		c.URL, c.Platform, c.Cores = site.URLs[0].String(), runtime.GOOS+"/"+runtime.GOARCH, runtime.NumCPU()
+		c.URL = site.URLs[0].String()
+		c.Platform = runtime.GOOS + "/" + runtime.GOARCH
+		c.Cores = runtime.NumCPU()
 		return site
 	}
 	if traits.Paid {
@@ -352,7 +356,8 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 		c.fail("%w", gat.WithoutSite(site.Name, err))
 		return site
 	}
-	c.URL, c.AuthMethod = g.Via(), g.How()
+	c.URL = g.Via()
+	c.AuthMethod = g.How()
 	c.Login = time.Duration(took.Load()).Seconds()
 
 	if site.MayHaveScheduler {
@@ -362,7 +367,8 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 			return site
 		}
 		site = detected
-		c.URL, traits = site.URLs[0].Redacted(), provision.TraitsOf(site)
+		c.URL = site.URLs[0].Redacted()
+		traits = provision.TraitsOf(site)
 		for _, text := range site.Skipped {
 			c.warn("%s", text)
 		}
@@ -384,7 +390,8 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 		if refusal != nil {
 			c.warn("%s", provision.RefusedShellText(site, refusal))
 		}
-		site, traits = usable, provision.TraitsOf(usable)
+		site = usable
+		traits = provision.TraitsOf(usable)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
@@ -438,7 +445,9 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	if c.Forwarding == "no" {
 		c.note("the ssh server does not forward connections, so inner hosts are reached through a hub or a relay command")
 	}
-	c.Python, c.Java, c.JavaModules = seen.python, seen.javas, seen.modules
+	c.Python = seen.python
+	c.Java = seen.javas
+	c.JavaModules = seen.modules
 	if inspectErr == nil {
 		c.java(site, seen.javaErr)
 	}
@@ -506,7 +515,9 @@ const maxClockOffset = time.Minute
 // facts records the facts about the site's login host, or the error from collecting them.
 func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 	traits := provision.TraitsOf(site)
-	c.Host, c.Platform, c.Cores = f.Hostname, f.Platform, f.Cores
+	c.Host = f.Hostname
+	c.Platform = f.Platform
+	c.Cores = f.Cores
 	if f.Platform != "" {
 		if d := f.Denial(traits.Hub, traits.LoginRunsPilots); d != nil {
 			c.Policy = "denied"
@@ -529,7 +540,9 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 		return
 	}
 
-	c.Scratch, c.Free, c.Kind = f.Base, f.Free, f.FS
+	c.Scratch = f.Base
+	c.Free = f.Free
+	c.Kind = f.FS
 	if traits.Remote && !slices.Contains(host.Platforms(), f.Platform) {
 		c.fail("%s", hint.Add(fmt.Sprintf("the host's platform is %s, but pilots run only on linux/amd64 and linux/arm64", f.Platform),
 			fmt.Sprintf("name supported hosts with --set %s.hosts=HOST,HOST", site.Name)))
@@ -571,7 +584,10 @@ func checkInnerHost(ctx context.Context, g *gat.Site, site *sites.Site, name str
 	if err := h.Probe(ctx, host.InspectOnly, 0, nil); err != nil {
 		c.setError(err)
 	}
-	c.Platform, c.Cores, c.Scratch, c.Free = h.Platform, h.Cores, h.Base, h.Free
+	c.Platform = h.Platform
+	c.Cores = h.Cores
+	c.Scratch = h.Base
+	c.Free = h.Free
 	return c
 }
 

@@ -61,7 +61,8 @@ func (l queuedLogin) Describe(context.Context) (gat.QueueInfo, error) { return l
 func isolate(t *testing.T) (home string) {
 	t.Helper()
 	skip.UnlessShell(t)
-	home, tmp := t.TempDir(), t.TempDir()
+	home = t.TempDir()
+	tmp := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("TMPDIR", tmp)
 	t.Cleanup(func() {
@@ -173,7 +174,9 @@ func TestCheckSitesQueue(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel() // each check measures the host's load for a second
 			site := tt.site
-			site.Name, site.URLs, site.Kind = "big", []*url.URL{{Scheme: "q+local"}}, queued{}.Kind()
+			site.Kind = queued{}.Kind()
+			site.Name = "big"
+			site.URLs = []*url.URL{{Scheme: "q+local"}}
 			got := check.Sites(t.Context(), []*sites.Site{&site}, check.Options{
 				Access: sites.Access{Backends: []gat.Backend{queued{local.Backend{}, tt.info, tt.err}}}})[0]
 			if got.Usable != (tt.wrong == "") || !strings.Contains(got.Problems.String(), tt.wrong) {

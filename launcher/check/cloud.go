@@ -35,5 +35,6 @@ func (c *SiteCheck) cloud(ctx context.Context, site *sites.Site, o Options) {
 		c.note("%s", hint.Add("not verified, because that needs an instance: "+strings.Join(c.Unverified, ", "), "add --deep to try one instance for a few cents"))
 	}
 	c.Warnings = slices.Clone(c.Notes) // show all notes as warnings, because they are about prices and running instances
-	c.URL, c.Login = site.URLs[0].Scheme+"://"+site.URLs[0].Host, time.Since(began).Seconds()
+	c.Login = time.Since(began).Seconds()
+	c.URL = site.URLs[0].Scheme + "://" + site.URLs[0].Host
 }

@@ -113,8 +113,10 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 		cfg.Listen = o.Listen
 	}
 	if provision.TraitsOf(site).Paid {
-		p.trial, p.notify = &cloud.Trial{Concluded: p.trialConcluded}, o.Notify
-		cfg.Trial, wait = p.trial, gat.DefaultAskTimeout+cloud.TrialTime
+		p.trial = &cloud.Trial{Concluded: p.trialConcluded}
+		p.notify = o.Notify
+		cfg.Trial = p.trial
+		wait = gat.DefaultAskTimeout + cloud.TrialTime
 	}
 
 	p.timer = time.AfterFunc(wait, p.timeOut)
@@ -142,7 +144,8 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 // reduceForProbe returns a copy of site that is reduced to one pilot with a short wall time.
 func reduceForProbe(site *sites.Site) *sites.Site {
 	one := *site
-	one.Pilots, one.After = 1, 0
+	one.Pilots = 1
+	one.After = 0
 	one.Cache = sites.Cache{} // a check leaves nothing behind
 	one.Sandbox = false       // the test job inspects the host
 	if len(one.Hosts) > 1 {
@@ -152,7 +155,8 @@ func reduceForProbe(site *sites.Site) *sites.Site {
 		one.Walltime = probeWalltime
 	}
 	if provision.TraitsOf(site).Paid {
-		one.Cloud.PublicHub, one.StopBefore = false, 10*time.Second
+		one.Cloud.PublicHub = false
+		one.StopBefore = 10 * time.Second
 	}
 	if one.Shape == gat.Multi {
 		one.Shape = gat.Single
@@ -278,7 +282,8 @@ func (p *probe) pollLink(ctx context.Context, run, node string) {
 
 		link, hub := linkOf(o, node)
 		p.mu.Lock()
-		p.check.Link, p.check.Hub = link, hub
+		p.check.Link = link
+		p.check.Hub = hub
 		p.mu.Unlock()
 		if link != "" && link != wire.PathRouted.String() && link != wire.PathUnknown.String() {
 			return
@@ -300,9 +305,11 @@ func linkOf(o record.Overlay, node string) (path string, toHub bool) {
 		hubs[n.ID] = n.Role == wire.RoleHub
 	}
 	for _, l := range o.Links {
-		hub, touchesNode := hubs[l.A] || hubs[l.B], l.A == node || l.B == node
+		hub := hubs[l.A] || hubs[l.B]
+		touchesNode := l.A == node || l.B == node
 		if touchesNode && (hub || path == "") {
-			path, toHub = l.Path, hub
+			path = l.Path
+			toHub = hub
 		}
 	}
 	return path, toHub

@@ -21,7 +21,8 @@ import (
 
 // recordProperties records the host's memory, clock offset and network properties.
 func (c *SiteCheck) recordProperties(s hostProperties) {
-	c.Memory, c.Outbound = s.memory, s.outbound
+	c.Memory = s.memory
+	c.Outbound = s.outbound
 	c.ClockOffset = s.offset.Round(100 * time.Millisecond).Seconds()
 	if off := s.offset.Round(time.Second); off.Abs() > maxClockOffset {
 		c.note("the host's clock is off by %v, which does not affect runs", off)

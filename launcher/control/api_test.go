@@ -242,7 +242,8 @@ func answerSecond(t *testing.T) Follower {
 }
 
 func TestQuestions(t *testing.T) {
-	in, want := text{controltest.Awkward}, text{controltest.Awkward + "!"}
+	in := text{controltest.Awkward}
+	want := text{controltest.Awkward + "!"}
 	t.Run("connection", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			_, client := serve(t, testAPI(askTwice))

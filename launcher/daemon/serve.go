@@ -65,9 +65,12 @@ func Serve(ctx context.Context, cfg runner.Config, abort <-chan struct{}, up fun
 	s.Stop(true)
 	end := srv.wait()
 	if errors.Is(err, context.Canceled) {
-		end.Outcome, end.Exit = record.OutcomeInterrupted, record.ExitInterrupted
+		end.Outcome = record.OutcomeInterrupted
+		end.Exit = record.ExitInterrupted
 	} else {
-		end.Outcome, end.Exit, end.Err = record.OutcomeSites, record.ExitSites, err
+		end.Outcome = record.OutcomeSites
+		end.Exit = record.ExitSites
+		end.Err = err
 	}
 	return end
 }
@@ -136,7 +139,8 @@ func awaitSlot(s *runner.Runner, abort, changed <-chan struct{}, hadSlot func() 
 // ready reports whether "zorilla up" can return. No login may be in progress, because it could still
 // ask a question. Also, a slot must have arrived, unless all remaining sites start pilots only for a job.
 func ready(list []*sites.Site, info runner.Info, hadSlot bool) bool {
-	coming, standby := false, false
+	coming := false
+	standby := false
 	for _, site := range list {
 		var state record.SiteChanged
 		if i := slices.IndexFunc(info.Sites, func(c record.SiteChanged) bool { return c.Site == site.Name }); i >= 0 {

@@ -205,7 +205,8 @@ func TestStop(t *testing.T) {
 				}
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				graceful, now := make(chan struct{}), make(chan struct{})
+				graceful := make(chan struct{})
+				now := make(chan struct{})
 				done := s.submit(ctx, runner.Options{}, runner.Stopper{Graceful: graceful, Now: now})
 				<-time.After(48 * time.Hour)
 				wantStages(0)

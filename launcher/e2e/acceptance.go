@@ -59,7 +59,8 @@ func (b *Bench) WantRealRun(r RealRun) {
 	}{{"sweep", r.sweep}, {"jar", r.jar}, {"cancel", r.cancel}, {"gc", r.gc}} {
 		passed := b.T.(*testing.T).Run(step.name, func(t *testing.T) {
 			sub := *b
-			sub.T, sub.Dir = t, t.TempDir()
+			sub.Dir = t.TempDir()
+			sub.T = t
 			r.wantNothingLeft(&sub, step.run(&sub))
 		})
 		if !passed {

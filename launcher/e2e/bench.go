@@ -168,7 +168,8 @@ func useAllCores(list []*sites.Site, text string) []*sites.Site {
 func (b *Bench) Access() sites.Access {
 	a := sites.Access{Log: b.Log, Backends: all.Registry(), Home: b.Home}
 	if b.Net != nil {
-		a.Dial, a.OpenPort = b.Net.Dial, b.Net.Listen
+		a.Dial = b.Net.Dial
+		a.OpenPort = b.Net.Listen
 	}
 	return a
 }

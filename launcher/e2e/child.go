@@ -105,7 +105,8 @@ func childMain(text string) int {
 		return runner.Run(ctx, o, job, runner.Options{}, runner.Stopper{}).Exit
 	}
 
-	o.Request.Size.Workers, o.Request.Idle = c.Pilots, time.Hour
+	o.Request.Size.Workers = c.Pilots
+	o.Request.Idle = time.Hour
 	s, err := runner.Up(ctx, o)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -146,7 +147,9 @@ type Launcher struct {
 // printed something.
 func (b *Bench) StartChild(c Child) *Launcher {
 	b.T.Helper()
-	c.Home, c.Out, c.State = b.Home, filepath.Join(b.Dir, "out"), filepath.Join(b.Dir, "state")
+	c.Home = b.Home
+	c.Out = filepath.Join(b.Dir, "out")
+	c.State = filepath.Join(b.Dir, "state")
 	c.Names = b.Net.Names()
 	buildPilot(b.Sites(c.Sites))
 

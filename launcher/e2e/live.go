@@ -119,7 +119,8 @@ func (l *Live) Await(what string, within time.Duration, ok func(record.Event) bo
 	seen := 0
 	for {
 		l.mu.Lock()
-		list, more := l.events[seen:], l.changed
+		list := l.events[seen:]
+		more := l.changed
 		seen = len(l.events)
 		l.mu.Unlock()
 		for _, e := range list {

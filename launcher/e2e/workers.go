@@ -76,7 +76,8 @@ func (b *Bench) WantCounted(r runner.Result, workers int) {
 				break
 			}
 		}
-		if got, want := lines[len(lines)-1], fmt.Sprintf("end %d", len(lines)-1); got != want {
+		want := fmt.Sprintf("end %d", len(lines)-1)
+		if got := lines[len(lines)-1]; got != want {
 			b.T.Errorf("rank %d: the last line is %q, want %q", rank, got, want)
 		}
 	}

@@ -64,7 +64,8 @@ func ParseDuration(s string) (time.Duration, error) {
 func parseHMS(s string) (time.Duration, bool) {
 	days, clock, dashed := strings.Cut(s, "-")
 	if !dashed {
-		days, clock = "0", s
+		days = "0"
+		clock = s
 	}
 	parts := strings.Split(clock, ":")
 	if len(parts) > 3 || (len(parts) < 3 && !dashed) {
@@ -74,7 +75,8 @@ func parseHMS(s string) (time.Duration, bool) {
 	total, ok := digits(days, 24*time.Hour)
 	for i, p := range parts {
 		d, isNumber := digits(p, units[i])
-		total, ok = total+d, ok && isNumber
+		total = total + d
+		ok = ok && isNumber
 	}
 	return total, ok
 }

@@ -35,16 +35,19 @@ func Shortened(s string, n int) string {
 // Wrap writes text in lines of at most width columns, breaking only between words. The first line has the
 // prefix first, and all other lines have the prefix others.
 func Wrap(b *strings.Builder, text, first, others string, width int) {
-	line, empty := first, true
+	line := first
+	empty := true
 	for _, word := range strings.Fields(text) {
 		if !empty && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {
 			b.WriteString(line + "\n")
-			line, empty = others, true
+			line = others
+			empty = true
 		}
 		if !empty {
 			line += " "
 		}
-		line, empty = line+word, false
+		line = line + word
+		empty = false
 	}
 	b.WriteString(strings.TrimRight(line, " ") + "\n")
 }
@@ -58,14 +61,16 @@ const maxEdits = 2
 // Nearest returns the known word that is most similar to typed, or "" if none is near. A word that starts
 // with typed counts as near, if typed has at least three bytes.
 func Nearest(typed string, known []string) string {
-	nearest, fewest := "", maxEdits+1
+	nearest := ""
+	fewest := maxEdits + 1
 	for _, word := range known {
 		edits := smetrics.WagnerFischer(typed, word, 1, 1, 1)
 		if len(typed) > maxEdits && strings.HasPrefix(word, typed) {
 			edits = 1
 		}
 		if edits < fewest && edits < max(len(typed), len(word)) {
-			nearest, fewest = word, edits
+			nearest = word
+			fewest = edits
 		}
 	}
 	return nearest

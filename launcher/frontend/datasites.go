@@ -38,7 +38,8 @@ func (cfg Config) withSites(typed []string) Config {
 // savedMachines returns the Machines to save with a run. A rerun must not take the sites of paths for named ones.
 func (cfg Config) savedMachines() workload.Machines {
 	m := cfg.Machines
-	m.Sites, m.PathSites = slices.Clip(m.Sites[:len(m.Sites)-len(cfg.pathSites)]), cfg.pathSites
+	m.Sites = slices.Clip(m.Sites[:len(m.Sites)-len(cfg.pathSites)])
+	m.PathSites = cfg.pathSites
 	return m
 }
 
@@ -75,7 +76,8 @@ func (cfg *Config) earlyData(typed []string, list []*sites.Site, logins *provisi
 // resolveWithData calls resolve with the sites at which spec names paths. Only reading a list or a table shows the sites
 // that it names, so resolve is called again if it finds more. Lists is for [workload.Data].
 func resolveWithData(spec *workload.Spec, resolve func(typed []string, lists map[string][]byte) error) error {
-	typed, lists := spec.DataSites(), make(map[string][]byte)
+	typed := spec.DataSites()
+	lists := make(map[string][]byte)
 	for {
 		err := resolve(typed, lists)
 		more, ok := errors.AsType[*workload.DataSiteError](err)

@@ -147,7 +147,8 @@ func (s *Session) resolve(spec workload.FullSpec) (job *workload.Job, err error)
 				return err
 			}
 		}
-		target.Data.Files, target.Data.Lists = s.askFiles, lists
+		target.Data.Files = s.askFiles
+		target.Data.Lists = lists
 		job, err = workload.Resolve(spec, target)
 		return err
 	})
@@ -176,7 +177,8 @@ func (s *Session) targetForData(typed []string) (_ workload.Target, err error) {
 	t := s.target(onlySites(info, used), used)
 	cfg := s.cfg.withSites(typed)
 	t.Machines = cfg.savedMachines()
-	t.Data.Names, t.Data.Unnamed = names, cfg.unnamedSites(info.Addresses)
+	t.Data.Unnamed = cfg.unnamedSites(info.Addresses)
+	t.Data.Names = names
 	return t, nil
 }
 
@@ -223,7 +225,8 @@ func (s *Session) target(info Info, only []string) workload.Target {
 func (s *Session) AddSite(site string, settings ...string) error {
 	if s.client != nil {
 		cfg := s.cfg
-		cfg.Sites, cfg.Set = []string{site}, settings
+		cfg.Sites = []string{site}
+		cfg.Set = settings
 		return AddBackgroundSites(context.Background(), cfg, s.Name())
 	}
 

@@ -31,8 +31,11 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 	rec.Site = site.Name
 	rec.Verbose = c.Verbose
 
-	rec.Slots, rec.Cores, rec.GPUs = r.Slots, r.Cores, r.GPUs
-	rec.Memory, rec.Disk = r.Memory, site.Disk
+	rec.Slots = r.Slots
+	rec.Cores = r.Cores
+	rec.GPUs = r.GPUs
+	rec.Memory = r.Memory
+	rec.Disk = site.Disk
 	if r.OffersAllCores {
 		rec.Cores = 0 // the pilot offers all cores that the scheduler grants
 	}
@@ -46,21 +49,26 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 	rec.Alone = boot.Duration(c.leaseAt(site))
 
 	if site.Cache.On() {
-		rec.Cache, rec.CacheDir = site.Cache.Bytes, cacheDir(site)
+		rec.Cache = site.Cache.Bytes
+		rec.CacheDir = cacheDir(site)
 	}
 
 	if role == wire.RolePilot { // a hub outlives the wall time of pilots
 		rec.StopBefore = boot.Duration(r.StopBefore)
 		rec.Walltime = boot.Duration(site.Walltime)
-		rec.Setup, rec.SetupAt = site.Setup, site.SetupAt
+		rec.Setup = site.Setup
+		rec.SetupAt = site.SetupAt
 		rec.GPUModel = r.GPUModel
 		rec.Sandbox = site.Sandbox
 		rec.Overlayfs = site.Overlayfs
 		rec.WritableData = site.WritableData
 	} else {
-		rec.Programs, rec.JobNetwork = nil, false // a hub runs no workers
+		// A hub runs no workers.
+		rec.Programs = nil
+		rec.JobNetwork = false
 		rec.Nice = hubNice
-		rec.HubCPU, rec.HubBandwidth = uint32(site.HubCPU), uint64(site.HubBandwidth)
+		rec.HubCPU = uint32(site.HubCPU)
+		rec.HubBandwidth = uint64(site.HubBandwidth)
 		if r.PublicPort != 0 {
 			rec.Program = c.BinaryName
 		}

@@ -112,7 +112,8 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain drainFunc) {
 
 	s.status.set(record.SiteCleaning)
 	var drainErr error
-	drained, released := make(chan struct{}), make(chan struct{})
+	drained := make(chan struct{})
+	released := make(chan struct{})
 	go func() {
 		defer close(drained)
 		if drain != nil {
@@ -157,7 +158,8 @@ func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left [
 		}
 
 		hosts := slices.DeleteFunc(s.allHosts(), func(h *siteHost) bool { return (h.Behind != "") != behind })
-		lefts, errs := make([][]string, len(hosts)), make([]error, len(hosts))
+		lefts := make([][]string, len(hosts))
+		errs := make([]error, len(hosts))
 		waitFor := make([]atomic.Bool, len(hosts)) // the host has accepted a command of its cleanup, which is still in progress
 		watchdog.Extend(s.login.Timeout(), func() bool {
 			for i, h := range hosts {
@@ -268,7 +270,8 @@ func (c *cleaner) setUnclean(err error, failures hint.Failures, leftovers int) {
 	c.err = err
 	c.mu.Unlock()
 	c.site.status.change(func(status *record.SiteChanged) {
-		status.State, status.Leftovers = record.SiteUnclean, leftovers
+		status.State = record.SiteUnclean
+		status.Leftovers = leftovers
 		status.SetFailures(failures)
 	})
 }

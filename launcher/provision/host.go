@@ -148,7 +148,8 @@ func (h *siteHost) useHub(ctx context.Context, head *siteHost) {
 		return
 	}
 
-	h.pilotHubs, h.pilotToken = []string{"tcp:" + address}, head.pilotToken
+	h.pilotHubs = []string{"tcp:" + address}
+	h.pilotToken = head.pilotToken
 	head.addHubAddresses(address)
 	if h.Platform == head.Platform {
 		h.Hub = host.Program{Hubs: []string{address}, Name: path.Join(s.cfg.BinaryName, h.Platform)}

@@ -97,7 +97,9 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	}
 	s.mu.Lock()
 	losses := h.recentLosses()
-	joined, before, expired := s.joined, losses.files, h.filesExpired
+	joined := s.joined
+	before := losses.files
+	expired := h.filesExpired
 	if !expired {
 		losses.files++
 	}

@@ -149,7 +149,8 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	}
 	d.status.change(func(c *record.SiteChanged) { c.Submitted++ })
 	d.mu.Lock()
-	start.submitted, start.process = true, p.id
+	start.submitted = true
+	start.process = p.id
 	d.mu.Unlock()
 
 	// Cloud instances need no watcher: package cloud replaces the whole instance if its pilot does not
@@ -331,7 +332,8 @@ func (d *hostsDriver) pilotUp(p wire.Peer) {
 		if !start.joined {
 			close(start.up)
 		}
-		start.joined, start.missed = true, false
+		start.joined = true
+		start.missed = false
 	}
 
 	if h := d.hostOf(p); h != nil && !d.finishing {
@@ -347,7 +349,8 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	betweenJobs := idle && d.deps.Demand.Workload().Jobs == 0
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	h, start := d.hostOf(p), d.starts[p.Start]
+	h := d.hostOf(p)
+	start := d.starts[p.Start]
 	planned := reason.Code == wire.ReasonWalltime && d.config.Walltime > 0
 	if h != nil {
 		h.filesExpired = reason.IsGoodbye() // the last pilot to leave removes the files
@@ -553,7 +556,8 @@ func (d *hostsDriver) mayGrow() bool {
 func (d *hostsDriver) stop(error) {
 	d.update(func() {
 		d.missed = max(d.missed, d.status.get().Submitted-d.joined)
-		d.stopped, d.idleHosts = true, nil
+		d.stopped = true
+		d.idleHosts = nil
 		for _, start := range d.starts {
 			if start.submitted { // a pilot that is still being started is not counted above, so its watcher must count it
 				start.missed = !start.joined

@@ -42,7 +42,8 @@ func withHubAndWithout(t *testing.T, test func(t *testing.T, w *world, site *sit
 
 // behind adds hosts behind a site's login host.
 func (w *world) behind(site *sites.Site, head *hosttest.Host, names ...string) (list []*hosttest.Host) {
-	site.Hosts, head.Behind = names, make(map[string]*gatmem.Machine)
+	site.Hosts = names
+	head.Behind = make(map[string]*gatmem.Machine)
 	for _, name := range names {
 		h := w.newHost(name)
 		head.Behind[name] = h.Machine
@@ -97,7 +98,9 @@ func TestResourcesAreRecordedBeforeCreation(t *testing.T) {
 			}
 		}
 		h.Fault(gat.OpSubmit, -1, func(context.Context) error {
-			if started, listed := h.Calls(gat.OpSubmit), entries(record.KindHub, record.KindPilot); started > listed {
+			started := h.Calls(gat.OpSubmit)
+			listed := entries(record.KindHub, record.KindPilot)
+			if started > listed {
 				t.Errorf("agent %d starts while the ledger lists %d", started, listed)
 			}
 			return nil
@@ -249,7 +252,9 @@ func TestCleanupWaitsForSlowHost(t *testing.T) {
 
 				began := time.Now()
 				w.end()
-				if got, took := w.status("lab").State, time.Since(began); got != c.want || took > c.within {
+				got := w.status("lab").State
+				took := time.Since(began)
+				if got != c.want || took > c.within {
 					t.Errorf("the site is %s after %v, want %s within %v", got, took, c.want, c.within)
 				}
 				if n := len(eventsOf[record.Noted](w)); n != 1 && !c.cut {
@@ -308,7 +313,9 @@ func TestLostHubIsAlwaysReplaced(t *testing.T) {
 			w.last(wire.RoleHub).leave(wire.ReasonKilled)
 		}
 		pass(time.Minute)
-		if n, err := len(w.started(wire.RoleHub)), w.p.Site("lab").Failure(); n != 7 || err != nil {
+		n := len(w.started(wire.RoleHub))
+		err := w.p.Site("lab").Failure()
+		if n != 7 || err != nil {
 			t.Errorf("%d hubs were started, and the site's failure is %v; want 7 and none", n, err)
 		}
 		w.endClean()
@@ -356,7 +363,8 @@ func TestTakenDirectoryIsReplaced(t *testing.T) {
 
 		pass(time.Minute)
 		w.want("lab", record.SiteUp, 1)
-		dir, pilot := h.Sessions()[0], w.last(wire.RolePilot).boot
+		dir := h.Sessions()[0]
+		pilot := w.last(wire.RolePilot).boot
 		if pilot.Base != path.Dir(dir) || strings.Contains(strings.Join(pilot.Hubs, " "), old) {
 			t.Errorf("the pilot has the base %s and the hubs %q; want them in %s", pilot.Base, pilot.Hubs, dir)
 		}
@@ -406,7 +414,9 @@ func TestSetupExtendsTheJoinTimeout(t *testing.T) {
 		w.start(site)
 		pass(loginenv.SetupTimeout + 5*time.Minute + time.Second)
 		w.want("lab", record.SiteUp, 1)
-		if pilots, notes := len(w.started(wire.RolePilot)), len(eventsOf[record.Noted](w)); pilots != 1 || notes != 1 {
+		pilots := len(w.started(wire.RolePilot))
+		notes := len(eventsOf[record.Noted](w))
+		if pilots != 1 || notes != 1 {
 			t.Errorf("%d pilots and %d notes, want one of each", pilots, notes)
 		}
 	})

@@ -9,7 +9,8 @@ import (
 )
 
 func TestHostileHub(t *testing.T) {
-	ctx, hub := t.Context(), hostile.NewPeer(t)
+	ctx := t.Context()
+	hub := hostile.NewPeer(t)
 	client := provision.HubClient{Endpoint: hub.Victim}
 	hub.Refuses(t, func() error {
 		_, err := client.Dial(ctx, hub.ID, "node:22")

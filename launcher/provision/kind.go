@@ -158,7 +158,8 @@ func sizePilots(site *sites.Site, job sizing) sites.PilotRequest {
 	}
 	kindOf(site).size(&r, job)
 	if slices.Contains(job.HubOnly, site.Name) {
-		r.HubOnly, r.Note = true, ""
+		r.HubOnly = true
+		r.Note = ""
 	}
 	return r
 }

@@ -59,9 +59,11 @@ func (localKind) size(r *sites.PilotRequest, job sizing) {
 	if job.sharedCores == 0 {
 		return
 	}
-	r.Slots, r.Cores = job.sharedCores, job.sharedCores
+	r.Slots = job.sharedCores
+	r.Cores = job.sharedCores
 
-	workers, cores := job.Workers, r.Cores
+	workers := job.Workers
+	cores := r.Cores
 	if job.Elastic {
 		workers = 1
 	}
@@ -79,7 +81,8 @@ func (localKind) size(r *sites.PilotRequest, job sizing) {
 }
 
 func (localKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
-	rec.HangUp, rec.Packages = true, cfg.PackageDir
+	rec.HangUp = true
+	rec.Packages = cfg.PackageDir
 }
 
 func (localKind) describe(p *sitePlanner) error {
@@ -126,7 +129,8 @@ func (d localDriver) deploy(ctx context.Context) error {
 	h.SetDir(dir)
 	d.addHost(h)
 
-	h.pilotHubs, h.pilotToken = []string{"unix:" + d.cfg.Socket}, d.newPilotToken()
+	h.pilotToken = d.newPilotToken()
+	h.pilotHubs = []string{"unix:" + d.cfg.Socket}
 	if err := d.tokens.atLauncher(h.pilotToken); err != nil {
 		return err
 	}

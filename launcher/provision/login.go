@@ -196,9 +196,11 @@ func (l *login) expect(ctx context.Context, step string) (done func()) {
 // the site's timeout.
 func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() error) error {
 	var firstFailure time.Time
-	wait, tries := redialBackoff.First, 0
+	wait := redialBackoff.First
+	tries := 0
 	for {
-		redialed, began := l.nextRedial(), time.Now()
+		redialed := l.nextRedial()
+		began := time.Now()
 		done := l.expect(ctx, step)
 		err := do()
 		done()

@@ -91,7 +91,8 @@ func (e *EarlyLogins) open(site *sites.Site) (_ *gat.Site, err error) {
 	cfg := site.LoginConfig(e.template)
 	cfg.PollEvery, cfg.Grace = TraitsOf(site).polling(0)
 	l := &earlyLogin{owner: cfg}
-	cfg.Observe, cfg.Polls = l.observe, l
+	cfg.Observe = l.observe
+	cfg.Polls = l
 	if cfg.Ask != nil {
 		cfg.Ask = l.ask
 	}

@@ -184,7 +184,8 @@ func (p *sitePlanner) describeHubOnly() {
 // describe fills in the site's plan with the steps for its kind of site and the steps that all sites
 // share.
 func (p *sitePlanner) describe(all []sites.PilotRequest) error {
-	site, r := p.site, p.request
+	site := p.site
+	r := p.request
 	p.SitePlan = SitePlan{Site: site.Name, Hosts: site.Hosts, Pilots: r.Wanted(), After: r.After.Seconds()}
 	for _, u := range site.URLs {
 		p.URLs = append(p.URLs, u.Redacted())

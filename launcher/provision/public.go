@@ -68,7 +68,8 @@ func (p *Provisioner) publicPorts() (open, starting []string, pending bool) {
 		open = append(open, p.cfg.Listen)
 	}
 	for _, r := range p.Requests() {
-		s, address := p.Site(r.Site.Name), r.Site.Public
+		s := p.Site(r.Site.Name)
+		address := r.Site.Public
 		switch {
 		case r.PublicPort == 0:
 		case s != nil && (s.Failure() != nil || s.publicPort.Load() == portFailed):
@@ -77,7 +78,8 @@ func (p *Provisioner) publicPorts() (open, starting []string, pending bool) {
 		case s != nil && s.publicPort.Load() == portOpen:
 			open = append(open, address)
 		default:
-			starting, pending = append(starting, address), true
+			starting = append(starting, address)
+			pending = true
 		}
 	}
 	return append(open, p.deps.Cloud.PublicHubs("")...), starting, pending

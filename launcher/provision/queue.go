@@ -331,7 +331,8 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 	}
 
 	d.call(func(l *queueLoop) {
-		l.issued, l.growth.jobs = d.earlier.PilotTokens, ids
+		l.issued = d.earlier.PilotTokens
+		l.growth.jobs = ids
 		// Number submissions above the previous launcher's, so that their startup files get new names.
 		l.submissions = int(d.deps.Keys.Epoch) << 16
 		l.submitted(ids, each, batch{}, nil)

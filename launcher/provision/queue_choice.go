@@ -90,7 +90,9 @@ func (c *queueChoice) fit(needs sites.Needs, waitsForWork, oneWorker bool) (fitt
 // fittedResources returns the resources that each pilot of the given size requests from the scheduler.
 func (c *queueChoice) fittedResources(size *sites.PilotRequest) gat.Resources {
 	r := c.resources
-	r.Cores, r.Memory, r.Disk = size.RequestedCores(), size.Memory, size.Disk
+	r.Cores = size.RequestedCores()
+	r.Memory = size.Memory
+	r.Disk = size.Disk
 	return r
 }
 
@@ -99,14 +101,16 @@ func (c *queueChoice) fittedResources(size *sites.PilotRequest) gat.Resources {
 // user has.
 func (c *queueChoice) forWorkload(size *sites.PilotRequest, load Workload, rounds int, exact bool) gat.Resources {
 	r := c.fittedResources(size)
-	wanted, limit := load.Walltime, c.chosen.MaxWalltime
+	wanted := load.Walltime
+	limit := c.chosen.MaxWalltime
 
 	required := wanted
 	if load.SoftWalltime {
 		required = min(load.Required, cmp.Or(c.longest().MaxWalltime, load.Required))
 	}
 	if q, ok := queueFor(c.longer, limit, cmp.Or(c.request.Site.Walltime, required)); ok {
-		r.Queue, limit = q.Name, q.MaxWalltime
+		r.Queue = q.Name
+		limit = q.MaxWalltime
 		wanted = cmp.Or(wanted, required) // zero while a program of unknown duration is running
 	}
 
@@ -240,7 +244,8 @@ func (l *queueLimits) explain(site string, needed time.Duration) string {
 	}
 
 	r := l.pilot
-	r.Queue, r.Walltime = l.longest.Name, needed
+	r.Queue = l.longest.Name
+	r.Walltime = needed
 	text := fmt.Sprintf("the queue %s allows only %s", r.Queue, format.FormatDuration(l.longest.MaxWalltime))
 	advice := queueHint("--new --set", site, l.info, r)
 	if advice == "" {

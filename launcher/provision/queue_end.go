@@ -41,9 +41,12 @@ func (d *queueDriver) drain(ctx context.Context, release func()) error {
 	d.wg.Go(func() { d.superviseDrain(ctx, cancel) })
 
 	var waiting []gat.JobID
-	deployed, left := false, make(chan struct{})
+	deployed := false
+	left := make(chan struct{})
 	d.call(func(l *queueLoop) {
-		waiting, deployed, l.noPilots = l.queue.Unwanted(time.Now()), l.phase != preparing, left
+		waiting = l.queue.Unwanted(time.Now())
+		deployed = l.phase != preparing
+		l.noPilots = left
 	})
 	if !deployed && d.earlier == nil {
 		return nil
@@ -77,9 +80,15 @@ func (d *queueDriver) drain(ctx context.Context, release func()) error {
 	var estimated bool
 	d.call(func(l *queueLoop) {
 		l.estimateSleep()
-		hours, estimated = max(l.coreHours(time.Now()), hubHours), l.queue.Meter.Estimated() || d.earlier != nil
+		hours = max(l.coreHours(time.Now()), hubHours)
+		estimated = l.queue.Meter.Estimated() || d.earlier != nil
 	})
-	d.status.change(func(c *record.SiteChanged) { c.Queued, c.Held, c.CoreHours, c.Estimated = 0, 0, hours, estimated })
+	d.status.change(func(c *record.SiteChanged) {
+		c.Queued = 0
+		c.Held = 0
+		c.CoreHours = hours
+		c.Estimated = estimated
+	})
 
 	if err := <-cancelled; err != nil {
 		return err
@@ -90,7 +99,10 @@ func (d *queueDriver) drain(ctx context.Context, release func()) error {
 	}
 
 	var up, idle []gat.JobID
-	d.call(func(l *queueLoop) { up, idle = l.queue.Unfinished(), l.queue.Idle() })
+	d.call(func(l *queueLoop) {
+		up = l.queue.Unfinished()
+		idle = l.queue.Idle()
+	})
 	up = slices.DeleteFunc(up, func(id gat.JobID) bool { return slices.Contains(idle, id) })
 	if deployed && len(up) == 0 && d.head.shared == nil { // otherwise a job may still use files on the head node
 		release()

@@ -13,8 +13,12 @@ import (
 
 func TestPilotsFitTheQueue(t *testing.T) {
 	sweep := sites.Needs{Workers: 1000, Elastic: true}
-	withGPU, withMemory, short := sweep, sweep, sweep
-	withGPU.GPUs, withMemory.Memory, short.Workers = 1, 20<<30, 12
+	withGPU := sweep
+	withMemory := sweep
+	short := sweep
+	withGPU.GPUs = 1
+	withMemory.Memory = 20 << 30
+	short.Workers = 12
 	exclusive := sweep
 	exclusive.Script = &jobscript.Script{}
 	exclusive.Script.Exclusive = true
@@ -112,7 +116,9 @@ func TestLimitNotice(t *testing.T) {
 func TestHubHasNoWalltime(t *testing.T) {
 	r := (&sites.Site{Walltime: time.Hour, StopBefore: time.Minute}).Request()
 	var cfg Config
-	if hub, pilot := cfg.bootRecord(&r, wire.RoleHub), cfg.bootRecord(&r, wire.RolePilot); hub.Walltime != 0 || pilot.Walltime == 0 {
+	hub := cfg.bootRecord(&r, wire.RoleHub)
+	pilot := cfg.bootRecord(&r, wire.RolePilot)
+	if hub.Walltime != 0 || pilot.Walltime == 0 {
 		t.Errorf("the hub has the wall time %v and the pilot %v; want one only for the pilot", hub.Walltime, pilot.Walltime)
 	}
 }

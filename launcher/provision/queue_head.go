@@ -75,7 +75,8 @@ func deployHead(ctx context.Context, s *Site, info func() gat.QueueInfo, sharedR
 // prepare uploads the pilot binary to the head node, and decides how the compute nodes get it. The function
 // sharedReplaced is called whenever the shared directory has been lost and created again.
 func (h *headNode) prepare(ctx context.Context, sharedReplaced func()) error {
-	s, head := h.site, h.host
+	s := h.site
+	head := h.host
 	s.addHost(head)
 	s.status.set(record.SiteProbing)
 	head.Cache = s.config.Cache.Dir
@@ -101,9 +102,11 @@ func (h *headNode) prepare(ctx context.Context, sharedReplaced func()) error {
 	}
 
 	store := head.Host
-	shared, keep := s.config.Shared, s.config.Cache.On()
+	shared := s.config.Shared
+	keep := s.config.Cache.On()
 	if StartsFromHome(s.config) && !head.Networked() {
-		shared, keep = head.Home, false // the user has not named that directory
+		shared = head.Home // the user has not named that directory
+		keep = false
 	}
 	switch {
 	case shared == sharedNone:
@@ -167,7 +170,8 @@ func (h *headNode) listen(ctx context.Context, nodes []string) (list []string, e
 	}
 
 	nodes = nodes[:min(len(nodes), maxListen)]
-	addresses, failures := make([]string, len(nodes)), make([]error, len(nodes))
+	addresses := make([]string, len(nodes))
+	failures := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() { addresses[i], failures[i] = h.host.listen(ctx, wire.Listen{Toward: node}) })

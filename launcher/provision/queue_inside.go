@@ -47,7 +47,8 @@ type insideLink struct {
 // returns an error if the pilot cannot be reached at all. The function ended reports whether the job has ended.
 func (l *insideLink) maintain(ctx context.Context, id gat.JobID, node int, ended func() bool) error {
 	wait := redialBackoff.First
-	began, linked := time.Now(), wire.NodeID{} // linked is the pilot's node ID; it is zero until the first connection
+	began := time.Now()
+	linked := wire.NodeID{} // linked is the pilot's node ID; it is zero until the first connection
 	for ctx.Err() == nil {
 		closed := make(chan error, 4)
 		var peer transport.Peer
@@ -59,7 +60,8 @@ func (l *insideLink) maintain(ctx context.Context, id gat.JobID, node int, ended
 			peer, err = l.attach(ctx, id, node, closed)
 		}
 		if err == nil {
-			wait, linked = redialBackoff.First, peer.ID
+			wait = redialBackoff.First
+			linked = peer.ID
 			err = l.site.awaitClose(ctx, peer, closed)
 			if ctx.Err() != nil {
 				return nil
@@ -68,7 +70,8 @@ func (l *insideLink) maintain(ctx context.Context, id gat.JobID, node int, ended
 			began = time.Now()
 		}
 
-		everLinked, gone := !linked.IsZero(), l.isGone(err)
+		everLinked := !linked.IsZero()
+		gone := l.isGone(err)
 		isLate := time.Since(began) > joinTimeout(l.site.config)
 		switch {
 		case l.site.ending():

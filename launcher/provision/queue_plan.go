@@ -83,14 +83,17 @@ func (queueKind) describe(p *sitePlanner) error {
 // DescribeUpload describes how the pilot binary reaches compute nodes that share no directory with the
 // head node. The text uses the given phrase for the binary.
 func DescribeUpload(site *sites.Site, binary string) string {
-	token, from := "the job script contains a join token", "downloads "+binary+" from the hub"
+	token := "the job script contains a join token"
+	from := "downloads " + binary + " from the hub"
 	switch traits := TraitsOf(site); {
 	case traits.NeedsPublicHub && traits.Shell:
 		from = "downloads " + binary + " from a public hub"
 	case traits.NeedsPublicHub:
-		token, from = "the job description contains the job's own join token", "downloads "+binary+" from a public hub"
+		token = "the job description contains the job's own join token"
+		from = "downloads " + binary + " from a public hub"
 	case site.Kind.Containers:
-		token, from = "a Secret contains the pod's own join token", "receives "+binary+" from this machine"
+		token = "a Secret contains the pod's own join token"
+		from = "receives " + binary + " from this machine"
 	case !traits.Hub:
 		from = "receives " + binary + " from the head node through the scheduler's commands"
 	}
@@ -137,7 +140,10 @@ func describeSubmission(p *sitePlanner) error {
 		return err
 	}
 	out, err := Render(p.opts.Backends, site, spec)
-	q.Script, q.Submit, q.Status, q.Cancel = out.Script, out.Submit, out.Status, out.Cancel
+	q.Script = out.Script
+	q.Submit = out.Submit
+	q.Status = out.Status
+	q.Cancel = out.Cancel
 	return err
 }
 
@@ -180,7 +186,9 @@ func submissionText(spec gat.JobSpec, arrays bool) string {
 
 // describeCost adds an upper limit of the core hours that the site's pilots use.
 func describeCost(p *sitePlanner) {
-	r, q, limit := p.request, p.Queue, p.site.MaxCoreHours
+	r := p.request
+	q := p.Queue
+	limit := p.site.MaxCoreHours
 	note := ""
 	switch {
 	case r.Cores == 0 && r.Slots == 0:
@@ -226,8 +234,11 @@ func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
 	p.runs(startScriptName)
 	rec := p.cfg.bootRecord(p.request, wire.RolePilot)
 	rec.Version = wire.Protocol
-	rec.Pin, rec.Token, rec.Secret = strings.Repeat("0", 64), strings.Repeat("0", 12), strings.Repeat("0", 64)
-	rec.Hubs, rec.Scratch = []string{"tcp:" + address}, site.Scratch
+	rec.Pin = strings.Repeat("0", 64)
+	rec.Token = strings.Repeat("0", 12)
+	rec.Secret = strings.Repeat("0", 64)
+	rec.Hubs = []string{"tcp:" + address}
+	rec.Scratch = site.Scratch
 	data, err := json.Marshal(rec)
 	if err != nil {
 		return err
@@ -235,7 +246,8 @@ func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
 
 	program := host.Program{Digest: strings.Repeat("0", 64), Wait: p.cfg.agentLeaseAt(site)}
 	if !reachedInside(site) {
-		program.Hubs, program.Name = []string{address}, path.Join(strings.Repeat("A", 26), host.UsualPlatform)
+		program.Hubs = []string{address}
+		program.Name = path.Join(strings.Repeat("A", 26), host.UsualPlatform)
 	}
 	startFromFiles(spec, placeholderSession, program, data)
 	return nil

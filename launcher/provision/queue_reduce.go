@@ -56,9 +56,11 @@ type pilotSizes struct {
 // nextPilots returns the size and the resources of the site's next pilots, or of its next small ones.
 func (d *queueDriver) nextPilots(small bool) (*sites.PilotRequest, gat.Resources) {
 	sizes := d.sizes.Load()
-	size, level := d.sized(), sizes.time
+	size := d.sized()
+	level := sizes.time
 	if small && sizes.small != nil {
-		size, level = sizes.small, d.choice.smallTime(level)
+		size = sizes.small
+		level = d.choice.smallTime(level)
 	}
 	return size, d.resources(size, level)
 }
@@ -174,7 +176,8 @@ func refusalOf(err error) (*gat.Error, bool) {
 
 // handleRefusal handles the error of a submission of ordinary pilots.
 func (l *queueLoop) handleRefusal(now time.Time, b batch, err error) {
-	class, key := gat.ClassOf(err), gat.KeyOf(err)
+	class := gat.ClassOf(err)
+	key := gat.KeyOf(err)
 	refusal, isByScheduler := refusalOf(err)
 
 	// Without a known reason, only an earlier success suggests that a refusal is temporary. A grid's errors may also come

@@ -78,7 +78,8 @@ func TestHeldRequestStepsDown(t *testing.T) {
 				pass(time.Second)
 				q.locked(func() {
 					for _, j := range q.jobs {
-						j.State, j.Key = gat.Held, key
+						j.State = gat.Held
+						j.Key = key
 					}
 				})
 				pass(15 * time.Second)
@@ -100,8 +101,11 @@ func TestWhoGetsSmallPilots(t *testing.T) {
 	}{
 		"default": {func(*world, *sites.Site, *scheduler) {}, []string{"2 x 4 for 81", "4 x 1 for 21"}},
 		"cores":   {func(_ *world, s *sites.Site, _ *scheduler) { s.Cores = 4 }, []string{"2 x 4 for 81"}},
-		"pilots":  {func(_ *world, s *sites.Site, _ *scheduler) { s.Pilots, s.Cores = 2, 4 }, []string{"2 x 4 for 81"}},
-		"MPI":     {func(w *world, _ *sites.Site, _ *scheduler) { w.cfg.Needs = sites.Needs{Workers: 8, MPI: true} }, []string{"2 x 4 for 21"}},
+		"pilots": {func(_ *world, s *sites.Site, _ *scheduler) {
+			s.Pilots = 2
+			s.Cores = 4
+		}, []string{"2 x 4 for 81"}},
+		"MPI": {func(w *world, _ *sites.Site, _ *scheduler) { w.cfg.Needs = sites.Needs{Workers: 8, MPI: true} }, []string{"2 x 4 for 21"}},
 
 		"whole nodes": {func(_ *world, _ *sites.Site, q *scheduler) { q.info.Queues[0].WholeNodes = true }, []string{"2 x 4 for 81"}},
 	} {

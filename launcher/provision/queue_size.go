@@ -240,7 +240,8 @@ type nodeSize struct {
 // largestNode returns the most cores and the most memory of any nodes in the queues.
 func largestNode(queues ...gat.QueueState) (n nodeSize) {
 	for _, q := range queues {
-		n.cores, n.memory = max(n.cores, q.NodeCores), max(n.memory, q.NodeMemory)
+		n.cores = max(n.cores, q.NodeCores)
+		n.memory = max(n.memory, q.NodeMemory)
 	}
 	return n
 }
@@ -277,11 +278,13 @@ func bestNode(site *sites.Site, job sites.Needs, queues []gat.QueueState) nodeSi
 
 // sizeForScript gives each pilot the cores or nodes that the job script would have had as a job of its own.
 func sizeForScript(r *sites.PilotRequest, job sizing) {
-	site, script := r.Site, job.Script
+	site := r.Site
+	script := job.Script
 	scheduler := site.Kind.Queue
 	r.Names = scriptNames(site, script)
 	if site.Cores+site.Slots == 0 {
-		r.Cores, r.OffersAllCores = job.Cores, script.Exclusive || site.Exclusive
+		r.Cores = job.Cores
+		r.OffersAllCores = script.Exclusive || site.Exclusive
 	}
 	if !script.Exclusive {
 		return
@@ -299,7 +302,8 @@ func sizeForScript(r *sites.PilotRequest, job sizing) {
 		r.MinCores = job.node.cores
 	}
 
-	r.Pilots, r.WholeNodes = cmp.Or(site.Pilots, job.Workers), true
+	r.Pilots = cmp.Or(site.Pilots, job.Workers)
+	r.WholeNodes = true
 	if job.Elastic {
 		r.Pilots = cmp.Or(site.Pilots, min(job.Workers, maxWholeNodes))
 	}
@@ -387,7 +391,8 @@ func jobName(session wire.SessionID) string { return "zorilla-" + string(session
 func pilotJob(session wire.SessionID, each gat.Resources, n int) gat.JobSpec {
 	spec := gat.JobSpec{Name: jobName(session), Resources: each, Count: n}
 	if each.Shape == gat.Multi {
-		spec.Count, spec.Resources.Nodes = 1, n
+		spec.Count = 1
+		spec.Resources.Nodes = n
 	}
 	return spec
 }

@@ -39,7 +39,8 @@ type sleepState struct {
 
 // checkSleep starts to catch up if the launcher has slept since the last call. It returns the current time.
 func (l *queueLoop) checkSleep() time.Time {
-	d, s := l.d, &l.sleep
+	d := l.d
+	s := &l.sleep
 	slept := s.watcher.Slept()
 	now := time.Now()
 	if l.phase == preparing || slept == 0 {
@@ -68,7 +69,8 @@ func (l *queueLoop) checkSleep() time.Time {
 // catchUp learns what has happened during a sleep, and then resumes the queue. It starts over if the launcher
 // sleeps again.
 func (d *queueDriver) catchUp(ctx context.Context) {
-	sleeps, onlyDownloads := 0, false
+	sleeps := 0
+	onlyDownloads := false
 	for resumed := false; !resumed; {
 		d.call(func(l *queueLoop) { sleeps = l.sleep.count })
 		d.listAfterSleep(ctx, sleeps)
@@ -82,7 +84,8 @@ func (d *queueDriver) catchUp(ctx context.Context) {
 		d.call(func(l *queueLoop) {
 			resumed = l.sleep.count == sleeps
 			if resumed {
-				l.sleep.catchingUp, l.sleep.onlyDownloads = false, onlyDownloads
+				l.sleep.catchingUp = false
+				l.sleep.onlyDownloads = onlyDownloads
 				l.estimateSleep()
 				l.queue.Resume(time.Now())
 				if l.growth.order.Seq == 0 { // no hub cancels jobs
@@ -143,7 +146,8 @@ func (d *queueDriver) awaitHubReport(ctx context.Context) {
 // listAfterSleep gives the queue a listing that began after the given number of sleeps. It returns without one if
 // the launcher sleeps again, and gives up the site if the scheduler does not answer within the lease.
 func (d *queueDriver) listAfterSleep(ctx context.Context, sleeps int) {
-	began, wait := time.Now(), listBackoff.First
+	began := time.Now()
+	wait := listBackoff.First
 	for {
 		var ids []gat.JobID
 		d.call(func(l *queueLoop) { ids = l.queue.Unfinished() })

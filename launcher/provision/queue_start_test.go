@@ -15,7 +15,8 @@ func TestHeadNodeExplainsMissingPilot(t *testing.T) {
 	t.Parallel()
 	config := &sites.Site{}
 	site := &Site{config: config, request: config.Request()}
-	symptom, status := errors.New("job 7 ended"), gat.JobStatus{Exit: host.ExitNoProgram, Reason: "NonZeroExitCode"}
+	symptom := errors.New("job 7 ended")
+	status := gat.JobStatus{Exit: host.ExitNoProgram, Reason: "NonZeroExitCode"}
 
 	head := headNode{site: site, addresses: []string{"10.0.0.1:4000"}}
 	golden.Check(t, "download", head.explain(symptom, status, "curl: timeout"))

@@ -58,7 +58,8 @@ func (d *queueDriver) submit(ctx context.Context, b batch, unconfirmed unconfirm
 	}
 
 	d.call(func(l *queueLoop) {
-		l.submitting, l.unconfirmed = false, unconfirmed
+		l.submitting = false
+		l.unconfirmed = unconfirmed
 		l.submitted(ids, each, b, err)
 	})
 }
@@ -145,7 +146,10 @@ func (l *queueLoop) addToken(t wire.Token) int {
 func (d *queueDriver) addPilotCommand(ctx context.Context, size *sites.PilotRequest, spec *gat.JobSpec, t wire.Token) error {
 	var number int
 	var inside bool // pilots are reached through the scheduler; this can change during a run
-	d.call(func(l *queueLoop) { number, inside = l.addToken(t), l.inside })
+	d.call(func(l *queueLoop) {
+		number = l.addToken(t)
+		inside = l.inside
+	})
 	if err := d.admit(ctx, t, inside); err != nil {
 		return err
 	}

@@ -56,7 +56,9 @@ func TestQueueSubmitsAndCancelsSurplus(t *testing.T) {
 		w.want("das", record.SiteUp, 2)
 		w.setWanted(false)
 		pass(5 * time.Second)
-		if cancelled, running := q.count(gat.Cancelled), q.count(gat.Running); cancelled != 1 || running != 2 {
+		cancelled := q.count(gat.Cancelled)
+		running := q.count(gat.Running)
+		if cancelled != 1 || running != 2 {
 			t.Errorf("%d jobs are cancelled and %d run, want 1 and 2", cancelled, running)
 		}
 		q.wantSubmissions(3)
@@ -67,7 +69,8 @@ func TestQueueSubmitsAndCancelsSurplus(t *testing.T) {
 func TestPermanentRefusalFailsTheSite(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.queueSite("das", 1)
-		site.File, site.Keys = "/home/me/sites.toml", map[string]int{"queue": 9}
+		site.File = "/home/me/sites.toml"
+		site.Keys = map[string]int{"queue": 9}
 		refusal := errors.New("invalid partition")
 		q.fail(gat.OpSubmit, func(context.Context) error { return &gat.Error{Class: gat.Invalid, Err: refusal, Key: "queue"} })
 		w.start(site)
@@ -359,7 +362,8 @@ func TestCleanupWaitsForTheScheduler(t *testing.T) {
 				if c.hurry > 0 {
 					time.AfterFunc(c.hurry, w.p.Hurry)
 				}
-				began, notes := time.Now(), len(eventsOf[record.Noted](w))
+				began := time.Now()
+				notes := len(eventsOf[record.Noted](w))
 				w.end()
 				w.want("das", c.want, 0)
 				if took := time.Since(began); took > c.within {
@@ -460,7 +464,8 @@ func TestQueueWorkerLimit(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				site, q := w.queueSite("das", 3)
-				site.Slots, site.Cores = c.slots, c.cores
+				site.Slots = c.slots
+				site.Cores = c.cores
 				if c.slots == 0 {
 					w.workload.MinCores = 2
 				}
@@ -489,9 +494,11 @@ func TestNoShellNeedsAPublicHub(t *testing.T) {
 func TestRefusedShellFallsBackToPublicHub(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.queueSite("unicore", 1)
-		site.Kind.ShellByJob, q.refusesCommands = true, true
+		site.Kind.ShellByJob = true
+		q.refusesCommands = true
 		public, _ := w.hostSite("public")
-		public.Public, public.After = "192.0.2.1:7420", 24*time.Hour
+		public.Public = "192.0.2.1:7420"
+		public.After = 24 * time.Hour
 		w.start(site, public)
 		pass(time.Second)
 		q.wantSubmissions(1)
@@ -520,11 +527,13 @@ func TestNoShellJobsHaveOwnTokens(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.noShellSite("gram", 2)
 		public, _ := w.hostSite("public")
-		public.Public, public.After = "192.0.2.1:7420", 24*time.Hour
+		public.Public = "192.0.2.1:7420"
+		public.After = 24 * time.Hour
 		w.start(site, public)
 		pass(time.Second)
 		q.wantSubmissions(1, 1)
-		first, second := q.boot(0), q.boot(1)
+		first := q.boot(0)
+		second := q.boot(1)
 		if first.Token == second.Token || !w.admits(first) || !w.admits(second) || !slices.Equal(first.Hubs, []string{"public:" + public.Public}) {
 			t.Fatalf("got the boot records %+v and %+v, want two valid tokens for the public hub", first, second)
 		}
@@ -549,7 +558,9 @@ func TestQueueUsesPublicHub(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				w.cfg.Listen = "192.0.2.1:7420"
 				site, q := w.queueSite("osg", 2)
-				site.NoHub, site.UsesPublicHub, site.Shared = true, true, shared
+				site.NoHub = true
+				site.UsesPublicHub = true
+				site.Shared = shared
 				w.start(site)
 				pass(time.Second)
 				q.wantSubmissions(2)
@@ -557,7 +568,9 @@ func TestQueueUsesPublicHub(t *testing.T) {
 				if !w.admits(rec) || !slices.Equal(rec.Hubs, []string{"public:" + w.cfg.Listen}) || rec.HubsFile != "" || q.submitted()[0].Resources.Inside {
 					t.Errorf("got the boot record %+v, want a valid token and only the launcher as hub", rec)
 				}
-				if dirs, hubs := q.head.Sessions(), w.started(wire.RoleHub); len(hubs) > 0 || (len(dirs) > 0) != (shared != "") {
+				dirs := q.head.Sessions()
+				hubs := w.started(wire.RoleHub)
+				if len(hubs) > 0 || (len(dirs) > 0) != (shared != "") {
 					t.Errorf("the head node has %d hubs and the directories %q", len(hubs), dirs)
 				}
 				q.start(0)
@@ -572,16 +585,31 @@ func TestQueueUsesPublicHub(t *testing.T) {
 func TestPlanAgreesWithRun(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*sites.Site){
-		"sized by the job": func(s *sites.Site) { s.Pilots, s.Cores = 0, 0 },
-		"one job":          func(s *sites.Site) { s.Shape, s.Queue, s.GPUs = gat.Multi, "gpu", 2 },
-		"fixed wall time":  func(s *sites.Site) { s.Walltime, s.StopBefore, s.HubCPU = 2*time.Hour, time.Minute, 100 },
+		"sized by the job": func(s *sites.Site) {
+			s.Pilots = 0
+			s.Cores = 0
+		},
+		"one job": func(s *sites.Site) {
+			s.Shape = gat.Multi
+			s.Queue = "gpu"
+			s.GPUs = 2
+		},
+		"fixed wall time": func(s *sites.Site) {
+			s.Walltime = 2 * time.Hour
+			s.StopBefore = time.Minute
+			s.HubCPU = 100
+		},
 		"shared directory": func(s *sites.Site) { s.Shared = hosttest.Base },
 		"no hub":           func(s *sites.Site) { s.NoHub = true },
-		"public hub":       func(s *sites.Site) { s.NoHub, s.UsesPublicHub = true, true },
+		"public hub": func(s *sites.Site) {
+			s.NoHub = true
+			s.UsesPublicHub = true
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				w.cfg.Needs, w.workload.Walltime = sites.Needs{Workers: 20}, time.Hour
+				w.cfg.Needs = sites.Needs{Workers: 20}
+				w.workload.Walltime = time.Hour
 				site, q := w.queueSite("das", 3)
 				change(site)
 				if site.UsesPublicHub {
@@ -594,7 +622,8 @@ func TestPlanAgreesWithRun(t *testing.T) {
 				}
 				w.start(site)
 				pass(time.Second)
-				plan, got := plans[0], q.submitted()[0]
+				plan := plans[0]
+				got := q.submitted()[0]
 				if diff := cmp.Diff(outline(got), outline(q.rendered)); diff != "" || plan.Queue.Jobs != got.Count {
 					t.Errorf("the plan has %d jobs; submission (-run +plan):\n%s", plan.Queue.Jobs, diff)
 				}

@@ -54,8 +54,11 @@ type queuedJob struct {
 // queueSite returns a site with a scheduler. Its compute nodes share no directory with the head node.
 func (w *world) queueSite(name string, pilots int) (*sites.Site, *scheduler) {
 	site, head := w.hostSite(name)
-	site.URLs[0].Scheme, site.Kind = "queue", queueKind
-	site.Pilots, site.Cores, site.Shared = pilots, 1, "none"
+	site.URLs[0].Scheme = "queue"
+	site.Kind = queueKind
+	site.Pilots = pilots
+	site.Cores = 1
+	site.Shared = "none"
 	q := &scheduler{w: w, head: head, info: gat.QueueInfo{Nodes: []string{"node1"}}}
 	w.queues[name] = q
 	return site, q
@@ -64,7 +67,9 @@ func (w *world) queueSite(name string, pilots int) (*sites.Site, *scheduler) {
 // noShellSite returns a site with a scheduler and no head node.
 func (w *world) noShellSite(name string, pilots int) (*sites.Site, *scheduler) {
 	site, q := w.queueSite(name, pilots)
-	site.URLs[0].Scheme, site.Kind, site.Shared = "noshell", noShellKind, ""
+	site.URLs[0].Scheme = "noshell"
+	site.Kind = noShellKind
+	site.Shared = ""
 	return site, q
 }
 
@@ -105,7 +110,11 @@ func (q *scheduler) submitted() (list []gat.JobSpec) {
 
 // set changes the status of the nth job.
 func (q *scheduler) set(n int, state gat.State, reason string, exit int) {
-	q.locked(func() { q.jobs[n].State, q.jobs[n].Reason, q.jobs[n].Exit = state, reason, exit })
+	q.locked(func() {
+		q.jobs[n].State = state
+		q.jobs[n].Reason = reason
+		q.jobs[n].Exit = exit
+	})
 }
 
 // bootData returns the boot record of the nth job, from the job's files or the shared directory.
@@ -133,7 +142,8 @@ func (q *scheduler) start(n int) {
 	var j *queuedJob
 	q.locked(func() {
 		j = q.jobs[n]
-		j.State, j.kill = gat.Running, kill
+		j.State = gat.Running
+		j.kill = kill
 	})
 	go func() {
 		q.w.runAgent(ctx, q.head, data, j.ID, io.Discard)

@@ -456,7 +456,9 @@ func shortLine(err error) hint.Failures {
 // freeText describes the free part of a host that other users also use, for workers with the
 // given number of cores. It returns "" if the whole host is free.
 func freeText(site string, o wire.Offer, cores int, tasks bool) string {
-	free, all, what := o.Slots-o.Busy, o.Slots, "slots"
+	free := o.Slots - o.Busy
+	all := o.Slots
+	what := "slots"
 	if o.Slots == o.Cores {
 		what = "cores"
 	}

@@ -104,7 +104,9 @@ func TestSizePilots(t *testing.T) {
 			memory, disk        int64
 		}
 	)
-	unknown, small, large := nodeSize{}, nodeSize{2, 4 * gb}, nodeSize{64, 100 * gb}
+	unknown := nodeSize{}
+	small := nodeSize{2, 4 * gb}
+	large := nodeSize{64, 100 * gb}
 	for _, c := range []struct {
 		name  string
 		site  site

@@ -44,7 +44,8 @@ func (r *reporter) resume(run *record.Dir) {
 			r.sent.Store(s.Sent)
 			r.received.Store(s.Received)
 			r.earlierHours = s.CoreHours
-			r.status.CoreHours, r.status.MaxCost = s.CoreHours, s.MaxCost
+			r.status.CoreHours = s.CoreHours
+			r.status.MaxCost = s.MaxCost
 		}
 	}
 	// The instances ran on without a launcher, so only the upper bounds in the ledger are known.

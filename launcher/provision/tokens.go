@@ -74,6 +74,7 @@ func (a *admission) encodeBoot(rec boot.Record, t wire.Token) ([]byte, error) {
 	if err := a.keys.AddToken(a.site, t); err != nil {
 		a.log.Warn("cannot save the token", "error", err)
 	}
-	rec.Token, rec.Secret = t.Name, hex.EncodeToString(t.Secret)
+	rec.Token = t.Name
+	rec.Secret = hex.EncodeToString(t.Secret)
 	return rec.Encode()
 }

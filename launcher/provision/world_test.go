@@ -203,7 +203,9 @@ func (w *world) endClean() {
 		w.t.Errorf("the ledger still lists %v", left)
 	}
 	for _, h := range w.hosts {
-		if dirs, procs := h.Sessions(), h.Find("agent"); len(dirs)+len(procs) > 0 {
+		dirs := h.Sessions()
+		procs := h.Find("agent")
+		if len(dirs)+len(procs) > 0 {
 			w.t.Errorf("host %s still has the directories %q and the processes %q", h.Name, dirs, procs)
 		}
 	}
@@ -501,7 +503,10 @@ func (d demand) Wants(time.Time, string) (wanted bool, ending int) {
 }
 
 func (d demand) Short(string) (short bool, changed <-chan struct{}) {
-	d.locked(func() { short, changed = d.wanted, d.changed })
+	d.locked(func() {
+		short = d.wanted
+		changed = d.changed
+	})
 	return short, changed
 }
 

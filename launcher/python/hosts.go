@@ -114,7 +114,8 @@ func hostName(site, host string) string { return fmt.Sprintf("%s (site %s)", hos
 // survey records the hosts that the session has or expects, and returns their number. It ignores machines that would
 // have to be rented.
 func (r *referee) survey(info frontend.Info) int {
-	r.pilots, r.starting = make(map[string]string), nil
+	r.pilots = make(map[string]string)
+	r.starting = nil
 	for _, pilot := range info.Pilots {
 		if !wire.IsGuest(pilot.Site) {
 			r.pilots[hostName(pilot.Site, pilot.Name)] = pilot.Site
@@ -164,7 +165,8 @@ func (r *referee) record(now time.Duration, news report) []record.Event {
 }
 
 func (r *referee) ended(now time.Duration, e ending) {
-	h, c := r.judge.Host(e.Host), r.held[e.Call]
+	h := r.judge.Host(e.Host)
+	c := r.held[e.Call]
 	a := blame.Attempt{Task: e.Call, Start: now - time.Duration(e.Seconds*float64(time.Second)), End: now}
 	if e.Error == "" {
 		r.judge.Succeeded(h, a)
@@ -192,7 +194,8 @@ func (r *referee) review(now time.Duration) (events []record.Event) {
 	for _, v := range r.judge.Review(now, r.finished) {
 		for _, id := range v.Tasks {
 			if c := r.held[id]; c != nil && c.lastHost() == v.Host {
-				c.wanted, c.spoiled = true, v.Kind == blame.Convict
+				c.wanted = true
+				c.spoiled = v.Kind == blame.Convict
 			}
 		}
 
@@ -227,7 +230,8 @@ func (r *referee) rule(now time.Duration) ruling {
 
 	slices.Sort(out.Search)
 	out.Search = slices.Compact(out.Search)
-	r.searching, r.ruledAt = len(out.Search) > 0, now
+	r.searching = len(out.Search) > 0
+	r.ruledAt = now
 	return out
 }
 

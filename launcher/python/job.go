@@ -55,7 +55,8 @@ func (j *job) run(ctx context.Context, workers int, env, sites []string) error {
 	channel := out + ".sock"
 
 	spec := p.workerSpec(env)
-	spec.Workers, spec.Min = workers, 1
+	spec.Workers = workers
+	spec.Min = 1
 	spec.Out = out
 	spec.Pool.Channel = channel
 	if needs := (wire.Requirements{Sites: sites}); needs.Validate() == nil { // a job can name only a few sites

@@ -57,7 +57,9 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 	}
 	defer os.Remove(p.dir)
 
-	p.out, p.stops, p.workers = bufio.NewWriterSize(out, 64<<10), make(map[int]context.CancelFunc), make(map[int]*worker)
+	p.out = bufio.NewWriterSize(out, 64<<10)
+	p.stops = make(map[int]context.CancelFunc)
+	p.workers = make(map[int]*worker)
 	ctx, cancel := context.WithCancel(ctx)
 	defer p.wg.Wait()
 	defer cancel()
@@ -72,7 +74,8 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 
-	hosts, began := newReferee(), time.Now()
+	hosts := newReferee()
+	began := time.Now()
 	var rulingDue <-chan time.Time
 	for p.sendStatus(ctx, &others, hosts); ; {
 		select {
@@ -215,7 +218,8 @@ func (p *Pool) sendStatus(ctx context.Context, others *yielder, hosts *referee) 
 		}
 	}
 
-	slots, sites := 0, []string{}
+	slots := 0
+	sites := []string{}
 	for _, site := range info.Sites {
 		slots += site.Slots
 		if site.State != record.SiteFailed {
@@ -244,7 +248,8 @@ type yielder struct {
 func (y *yielder) due(now time.Time, jobs []frontend.JobInfo) bool {
 	own := 0
 	// Keyed by command line, so that the many jobs of another pool count as one.
-	workers, waiting := make(map[string]int), make(map[string]bool)
+	workers := make(map[string]int)
+	waiting := make(map[string]bool)
 	for _, j := range jobs {
 		if slices.Equal(j.Command, command()) {
 			own += j.Workers
@@ -255,7 +260,8 @@ func (y *yielder) due(now time.Time, jobs []frontend.JobInfo) bool {
 		waiting[key] = waiting[key] || j.Waits
 	}
 
-	wanted, served := false, 0
+	wanted := false
+	served := 0
 	for key, n := range workers {
 		hasFewer := n == 0 || n+1 < own
 		wanted = wanted || (waiting[key] && hasFewer)

@@ -58,11 +58,13 @@ func separateHints(d EventData) EventData {
 	switch d := d.(type) {
 	case Warned:
 		text, hints := hint.Split(d.Text)
-		d.Text, d.Hints = text, append(hints, d.Hints...)
+		d.Text = text
+		d.Hints = append(hints, d.Hints...)
 		return d
 	case Noted:
 		text, hints := hint.Split(d.Text)
-		d.Text, d.Hints = text, append(hints, d.Hints...)
+		d.Text = text
+		d.Hints = append(hints, d.Hints...)
 		return d
 	}
 	return d

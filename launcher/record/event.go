@@ -95,7 +95,8 @@ func (c SiteChanged) Equal(other SiteChanged) bool { return reflect.DeepEqual(c,
 
 // SetFailures records why the site failed. An empty list clears the previous error.
 func (c *SiteChanged) SetFailures(failures hint.Failures) {
-	c.Error, c.Failures = failures.String(), failures
+	c.Error = failures.String()
+	c.Failures = failures
 }
 
 // EventType implements [EventData].
@@ -222,7 +223,9 @@ func TextWarning(message string) Warned {
 // WorkerWarning returns a warning about one worker. The message may end with hints.
 func WorkerWarning(site string, rank int, message string) Warned {
 	w := TextWarning(message)
-	w.Site, w.Worker, w.Detail = site, &rank, w.Text
+	w.Site = site
+	w.Worker = &rank
+	w.Detail = w.Text
 	w.Text = fmt.Sprintf("worker %d: %s", rank, w.Detail)
 	return w
 }
@@ -319,7 +322,8 @@ type RunEnded struct {
 // SetError records why the run failed. A nil error changes nothing.
 func (e *RunEnded) SetError(err error) {
 	if err != nil {
-		e.Error, e.Failures = err.Error(), hint.Of(err)
+		e.Error = err.Error()
+		e.Failures = hint.Of(err)
 	}
 }
 

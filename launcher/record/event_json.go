@@ -50,10 +50,12 @@ func EncodeEvent(e Event) ([]byte, error) {
 		j := outputJSON{Rank: &o.Rank, Attempt: o.Attempt, Stream: o.Stream, Base64: o.Data}
 		if utf8.Valid(o.Data) {
 			text := string(o.Data)
-			j.Data, j.Base64 = &text, nil
+			j.Data = &text
+			j.Base64 = nil
 		}
 		if o.Task {
-			j.Rank, j.Task = nil, j.Rank
+			j.Task = j.Rank
+			j.Rank = nil
 		}
 		data = j
 	}

@@ -18,7 +18,8 @@ import (
 
 // The JSON form of events is part of the contract with scripts.
 func TestEventJSON(t *testing.T) {
-	three, zero := 3, 0
+	three := 3
+	zero := 0
 	at := time.Date(2026, 1, 2, 3, 4, 5, 600, time.FixedZone("CET", 3600))
 	const head = `{"v":1,"time":"2026-01-02T02:04:05.0000006Z","run":"abcdefgh","type":`
 	for _, tt := range []struct {

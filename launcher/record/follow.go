@@ -140,7 +140,9 @@ func (f *follower) wake() {
 func (f *follower) take() (lines []byte, skipped int64, ended bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	lines, f.queue = f.queue, nil
-	skipped, f.skipped = f.skipped, 0
+	lines = f.queue
+	f.queue = nil
+	skipped = f.skipped
+	f.skipped = 0
 	return lines, skipped, f.ended
 }

@@ -57,6 +57,8 @@ func readHistory(name, dir string, running bool, take func(Event)) History {
 	unread(eventsName, got, err)
 	done, got, err := readOperations(filepath.Join(dir, operationsName))
 	unread(operationsName, got, err)
-	h.Header, h.Resources, h.Operations = ledger.Header(), ledger.All(), done
+	h.Header = ledger.Header()
+	h.Resources = ledger.All()
+	h.Operations = done
 	return h
 }

@@ -265,7 +265,9 @@ func (l *Ledger) apply(e entry) {
 		}
 		m.Confirmed = m.Confirmed || e.Op == opConfirmed
 		if e.Op == opRemoved && !m.Removed {
-			m.Removed, m.RemovedAt, m.How = true, e.Time, e.Evidence
+			m.Removed = true
+			m.RemovedAt = e.Time
+			m.How = e.Evidence
 		}
 	}
 }
@@ -331,7 +333,9 @@ func (l *Ledger) Confirm(seq int, change func(*Details)) error {
 	e := entry{Op: opConfirmed, Seq: seq}
 	if change != nil {
 		w := l.resources[seq-1].Details
-		w.URLs, w.Hosts, w.Jobs = slices.Clone(w.URLs), slices.Clone(w.Hosts), slices.Clone(w.Jobs)
+		w.URLs = slices.Clone(w.URLs)
+		w.Hosts = slices.Clone(w.Hosts)
+		w.Jobs = slices.Clone(w.Jobs)
 		change(&w)
 		e.Details = &w
 	}

@@ -48,7 +48,10 @@ func TestLedger(t *testing.T) {
 	if before, err := record.ReadLedger(path); err != nil || len(before.Open()) != len(resources) {
 		t.Fatalf("read back: %v, %v", before, err)
 	}
-	if err := l.Confirm(4, func(w *record.Details) { w.PID, w.Start = 42, "t1" }); err != nil {
+	if err := l.Confirm(4, func(w *record.Details) {
+		w.PID = 42
+		w.Start = "t1"
+	}); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.Remove(2, "removed"); err != nil {

@@ -89,7 +89,8 @@ func runOnEnd(ctx context.Context, run RunInfo) ([]byte, error) {
 	}
 	var output cappedOutput
 	cmd.Env = append(cmd.Environ(), onEndVariables(run)...)
-	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	cmd.WaitDelay = time.Second // background processes of the command may keep the pipe open
 
 	switch err := cmd.Run(); {
@@ -106,9 +107,13 @@ func runOnEnd(ctx context.Context, run RunInfo) ([]byte, error) {
 // never contain text from a site.
 func onEndVariables(run RunInfo) []string {
 	st := run.Status
-	total, done, failed := st.Workers, st.Done, st.Failed
+	total := st.Workers
+	done := st.Done
+	failed := st.Failed
 	if sweep := st.Sweep; sweep != nil {
-		total, done, failed = sweep.Tasks, sweep.Done, sweep.Failed
+		total = sweep.Tasks
+		done = sweep.Done
+		failed = sweep.Failed
 	}
 	took := max(0, st.Ended.Sub(st.Started))
 	return []string{

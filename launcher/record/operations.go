@@ -86,7 +86,8 @@ func openOperations(dir string) (*operations, error) {
 	o.compact = o.file.size
 	for _, c := range old.list() {
 		c.Open = 0 // none is still in progress, because the process that started them has ended
-		o.list, o.last = append(o.list, &c), c.Number
+		o.list = append(o.list, &c)
+		o.last = c.Number
 		o.known[operationKey{c.Site, c.Host, c.URL, c.Op, c.Detail}] = &c
 	}
 	return o, nil
@@ -138,7 +139,8 @@ func (o *operations) take(key operationKey, op gat.Operation) {
 	if isNew {
 		o.last++
 		c = &OperationCount{Number: o.last, Site: key.site, Host: key.host, URL: key.url, Op: key.op, Detail: key.detail, First: op.At.UTC()}
-		o.list, o.known[key] = append(o.list, c), c
+		o.list = append(o.list, c)
+		o.known[key] = c
 	}
 
 	c.add(op)
@@ -162,7 +164,9 @@ func (c *OperationCount) add(op gat.Operation) {
 		c.Open--
 	}
 
-	c.Up, c.Down, c.Seconds = c.Up+op.Up, c.Down+op.Down, c.Seconds+op.Took.Seconds()
+	c.Seconds = c.Seconds + op.Took.Seconds()
+	c.Up = c.Up + op.Up
+	c.Down = c.Down + op.Down
 	if op.Err != nil {
 		c.Failed++
 		c.Error = format.Shortened(format.Flat(hint.Of(op.Err).Text()), operationError)

@@ -25,7 +25,8 @@ func TestOperationsAreCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	url, inner := "slurm+ssh://me@das", "ssh://node1"
+	url := "slurm+ssh://me@das"
+	inner := "ssh://node1"
 	bridge := gat.Operation{Site: "das/head", URL: url, Op: gat.OpRun, Detail: "zorilla-pilot attach", At: at, InProgress: true}
 	opLog.Observe(bridge)
 	opLog.Observe(gat.Operation{Site: "das", URL: url, Op: gat.OpSubmit, Detail: "pilot", Jobs: []gat.JobID{"7", "8"}, At: at, Took: time.Second, Up: 100})
@@ -37,7 +38,11 @@ func TestOperationsAreCounted(t *testing.T) {
 		opLog.Observe(op)
 	}
 	opLog.Listen("das", "", "10.0.0.1:4000")
-	bridge.InProgress, bridge.StartReported, bridge.Up, bridge.Down, bridge.Took = false, true, 10, 20, time.Minute
+	bridge.InProgress = false
+	bridge.StartReported = true
+	bridge.Up = 10
+	bridge.Down = 20
+	bridge.Took = time.Minute
 	opLog.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: gat.OpLogIn, Detail: "key id_ed25519", At: at})
 	opLog.Observe(gat.Operation{Site: "das/node1", URL: inner, Op: gat.OpRun, Detail: "ls", At: at, InProgress: true})
 
@@ -59,7 +64,10 @@ func TestOperationsAreCounted(t *testing.T) {
 		t.Errorf("%d entries in the file, %d damaged, %v; want %d", len(got), damaged.damaged, err, len(want))
 	}
 	opLog.Observe(bridge)
-	want[0].Open, want[0].Up, want[0].Down, want[0].Seconds = 0, 10, 20, 60
+	want[0].Open = 0
+	want[0].Up = 10
+	want[0].Down = 20
+	want[0].Seconds = 60
 	if err := opLog.close(); err != nil {
 		t.Fatal(err)
 	}

@@ -341,7 +341,8 @@ func (o *Out) Disposable() bool {
 // and it is unused or [Out.Disposable], and restores the link to the latest output directory. Afterwards, the
 // caller may only close o.
 func (o *Out) Discard() {
-	disposable, unused := o.Disposable(), o.Unused()
+	disposable := o.Disposable()
+	unused := o.Unused()
 	if runtime.GOOS == "windows" {
 		o.Close() // Windows cannot remove an open directory
 	}

@@ -113,7 +113,8 @@ func (o *Overlay) AddTraffic(launcher wire.NodeID, traffic map[wire.NodeID]trans
 			continue
 		}
 		l := &o.Links[i]
-		l.AToB, l.BToA = link.AToB, link.BToA
+		l.AToB = link.AToB
+		l.BToA = link.BToA
 		if l.Path == wire.PathRouted.String() { // bulk data may have a connection of its own
 			l.Path = link.Path
 		}

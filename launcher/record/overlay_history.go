@@ -98,7 +98,8 @@ func (h *OverlayHistory) Left(id wire.NodeID) {
 	if !ok || n.Gone {
 		return
 	}
-	n.Gone, n.Lost = true, false
+	n.Gone = true
+	n.Lost = false
 	h.nodes[n.ID] = n
 	h.gone = append(h.gone, n.ID)
 	if len(h.gone) > maxGoneNodes {
@@ -174,7 +175,8 @@ func (h *OverlayHistory) SetTraffic(hub wire.NodeID, traffic []wire.LinkTraffic)
 		}
 		ends := [2]string{reported.A, reported.B}
 		if l, known := h.links[ends]; known {
-			l.AToB, l.BToA = reported.AToB, reported.BToA
+			l.AToB = reported.AToB
+			l.BToA = reported.BToA
 			h.links[ends] = l
 		}
 	}

@@ -73,7 +73,9 @@ func TestOverlayHistory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hubID, launcherID, pilotID := hub.ID.String(), launcher.ID.String(), pilot.ID.String()
+	hubID := hub.ID.String()
+	launcherID := launcher.ID.String()
+	pilotID := pilot.ID.String()
 	want := record.Overlay{
 		Nodes: []record.OverlayNode{
 			{ID: hubID, Role: wire.RoleHub},
@@ -93,7 +95,8 @@ func TestOverlayHistory(t *testing.T) {
 	// Another launcher takes over, and finds only the hub.
 	h = record.NewOverlayHistory(got)
 	h.Joined(hub)
-	want.Nodes[1].Gone, want.Links[0].Gone = true, true
+	want.Nodes[1].Gone = true
+	want.Links[0].Gone = true
 	if diff := cmp.Diff(want, h.Overlay()); diff != "" {
 		t.Errorf("network after a take-over (-want +got):\n%s", diff)
 	}

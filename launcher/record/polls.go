@@ -81,7 +81,8 @@ func (s *PollStore) Expire() {
 func (s *PollStore) Refresh() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.since, s.hurried = time.Now(), true
+	s.since = time.Now()
+	s.hurried = true
 }
 
 // Poll implements [gat.Polls].
@@ -112,7 +113,10 @@ func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, a
 	}
 	p.Size = len(p.answer)
 	if err != nil {
-		p.Size, p.answer, p.Error, p.Class = 0, nil, err.Error(), gat.ClassOf(err)
+		p.Error = err.Error()
+		p.Size = 0
+		p.answer = nil
+		p.Class = gat.ClassOf(err)
 	}
 
 	s.store(f, key, p)
@@ -130,7 +134,8 @@ func (p poll) result() ([]byte, time.Time, error) {
 // fresh reports whether a cached answer is recent enough to use.
 func (s *PollStore) fresh(p poll, every time.Duration) bool {
 	s.mu.Lock()
-	since, hurried := s.since, s.hurried
+	since := s.since
+	hurried := s.hurried
 	s.mu.Unlock()
 	if p.Queried.Before(since) {
 		return false

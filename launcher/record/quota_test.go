@@ -25,7 +25,8 @@ func TestEventsOfASiteAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer journal.Close()
-		warnings, pilots := make(map[string][]string), 0
+		warnings := make(map[string][]string)
+		pilots := 0
 		e := record.NewEmitter("run", journal, func(e record.Event) {
 			switch d := e.Data.(type) {
 			case record.Warned:

@@ -165,7 +165,8 @@ func LeftoversOf(made []Resource, reason func(Resource) hint.Failures) []Leftove
 		l := Leftover{Site: m.Site, Host: m.Host, Kind: m.Kind, Name: m.Name()}
 		if reason != nil {
 			failures := reason(m)
-			l.Reason, l.Hints = failures.Text(), failures.Hints()
+			l.Reason = failures.Text()
+			l.Hints = failures.Hints()
 		}
 
 		key := [...]string{l.Site, l.Host, string(l.Kind), l.Name, l.Reason}

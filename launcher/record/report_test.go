@@ -118,7 +118,8 @@ func TestLeftoversOf(t *testing.T) {
 	other := job
 	other.Details.Job = "17"
 	gone := other
-	gone.Details.Job, gone.Removed = "18", true
+	gone.Details.Job = "18"
+	gone.Removed = true
 	got := record.LeftoversOf([]record.Resource{job, job, other, gone, job}, func(record.Resource) hint.Failures { return hint.Failures{{Text: "no answer"}} })
 	want := []record.Leftover{
 		{Site: "q", Kind: record.KindJob, Name: job.Name(), Reason: "no answer"},

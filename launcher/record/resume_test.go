@@ -73,7 +73,8 @@ func TestSweepsOfASession(t *testing.T) {
 func TestKeysHaveWholeJob(t *testing.T) {
 	var saved record.SavedJob
 	filltest.Fill(&saved)
-	dir, keys := t.TempDir(), new(record.Keys)
+	dir := t.TempDir()
+	keys := new(record.Keys)
 	if err := errors.Join(keys.Save(dir), keys.Add("run", saved)); err != nil {
 		t.Fatal(err)
 	}

@@ -28,7 +28,8 @@ var ErrNotOutput = errors.New("the directory was named with --out, is behind a s
 // SplitOut splits the path of a default output directory into the directory in which the run was started
 // and the name of the run. For any other path it returns the parent directory and "".
 func SplitOut(path string) (dir, run string) {
-	dir, name := filepath.Dir(path), filepath.Base(path)
+	dir = filepath.Dir(path)
+	name := filepath.Base(path)
 	if filepath.Base(dir) == RunsDir && isRunName(name) {
 		return filepath.Dir(dir), name
 	}

@@ -150,7 +150,8 @@ const heartbeatInterval = 15 * time.Second
 // startHeartbeat starts a heartbeat that lasts until d is closed. It is needed because the run's lock may be
 // visible only on this machine.
 func (d *Dir) startHeartbeat() {
-	stop, over := make(chan struct{}), make(chan struct{})
+	stop := make(chan struct{})
+	over := make(chan struct{})
 	beat := func() {
 		os.WriteFile(filepath.Join(d.Path, heartbeatName), []byte("alive\n"), 0o600) //nolint:errcheck // the next heartbeat tries again
 	}
@@ -202,7 +203,8 @@ func (s *State) Create(b Header) (*Dir, error) {
 const hiddenPrefix = ".new-"
 
 func (s *State) create(b Header) (*Dir, error) {
-	path, marker := filepath.Join(s.dir, b.Run), filepath.Join(s.dir, hiddenPrefix+b.Run)
+	path := filepath.Join(s.dir, b.Run)
+	marker := filepath.Join(s.dir, hiddenPrefix+b.Run)
 	if err := os.WriteFile(marker, nil, 0o600); err != nil {
 		return nil, err
 	}
@@ -220,7 +222,9 @@ func (s *State) create(b Header) (*Dir, error) {
 		}
 	}
 	if err != nil {
-		_, _ = disk.Remove(path), os.Remove(marker) // best effort: the error that caused the removal is the one to report
+		// Ignore errors: the one that caused the removal is the one to report.
+		_ = disk.Remove(path)
+		_ = os.Remove(marker)
 		return nil, err
 	}
 	return r, nil
@@ -453,7 +457,8 @@ func readRun(name, path string) RunInfo {
 	info.Header.Run = name
 
 	if until := presumedAliveUntil(info.Header, path); !held && !info.Ended && time.Now().Before(until) {
-		info.Running, info.Until = true, until
+		info.Running = true
+		info.Until = until
 	}
 	info.Err = errors.Join(lockErr, ledgerErr, eventsErr)
 	return info

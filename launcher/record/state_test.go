@@ -268,7 +268,8 @@ func TestRunUnderEarlierHostName(t *testing.T) {
 	if record.IsSharedFileSystem(t.TempDir()) {
 		t.Skip("the temporary directory is not on a local disk")
 	}
-	before.Name, before.Boot = "laptop.campus.example", "earlier"
+	before.Name = "laptop.campus.example"
+	before.Boot = "earlier"
 	r := createRun(t, s, record.Header{Run: "abcdefgh", Machine: before.Name, MachineID: &before, Lease: 600})
 	r.Close()
 

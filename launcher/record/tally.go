@@ -109,7 +109,10 @@ func (t *Tally) Add(e Event) {
 	case RunStarted:
 		t.Readiness = "" // a launcher that takes over makes its own statement
 		// A second RunStarted occurs when another launcher takes the run over.
-		t.Run, t.Started, t.End, t.Ended = d, cmp.Or(t.Started, e.Time), nil, time.Time{}
+		t.Run = d
+		t.Started = cmp.Or(t.Started, e.Time)
+		t.End = nil
+		t.Ended = time.Time{}
 		if d.Sweep != nil {
 			clear(t.Workers)
 			t.Tasks = &tasksTally{Sweep: *d.Sweep}
@@ -123,7 +126,8 @@ func (t *Tally) Add(e Event) {
 		t.Files = &d
 	case Transferred:
 		s := t.site(d.Site)
-		s.Sent, s.Received = d.Up, d.Down
+		s.Sent = d.Up
+		s.Received = d.Down
 	case WorkerChanged:
 		t.worker(e.Time, d)
 		if t.Tasks != nil && d.State == WorkerRunning && t.Tasks.First.IsZero() {
@@ -160,7 +164,9 @@ func (t *Tally) Add(e Event) {
 	case PackagesInstalled:
 		t.Packages = AddPackages(t.Packages, d)
 	case RunEnded:
-		t.End, t.Ended, t.Readiness = &d, e.Time, ""
+		t.End = &d
+		t.Ended = e.Time
+		t.Readiness = ""
 	}
 }
 
@@ -189,12 +195,17 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 	}
 
 	w.State = d.State
-	w.Site, w.Node, w.Host = cmp.Or(d.Site, w.Site), cmp.Or(d.Node, w.Node), cmp.Or(d.Host, w.Host)
-	w.Memory, w.CPU, w.Seconds = cmp.Or(d.Memory, w.Memory), cmp.Or(d.CPU, w.CPU), cmp.Or(d.Seconds, w.Seconds)
+	w.Site = cmp.Or(d.Site, w.Site)
+	w.Node = cmp.Or(d.Node, w.Node)
+	w.Host = cmp.Or(d.Host, w.Host)
+	w.Memory = cmp.Or(d.Memory, w.Memory)
+	w.CPU = cmp.Or(d.CPU, w.CPU)
+	w.Seconds = cmp.Or(d.Seconds, w.Seconds)
 	w.Code = cmp.Or(d.Code, w.Code)
 	w.Signal = cmp.Or(d.Signal, w.Signal)
 	if d.Reason != "" {
-		w.Reason, w.Hints = d.Reason, d.Hints
+		w.Reason = d.Reason
+		w.Hints = d.Hints
 	}
 	if d.Undelivered != nil {
 		w.Undelivered = d.Undelivered
@@ -220,8 +231,10 @@ func (w *WorkerReport) failed() bool {
 func (t *Tally) Status() Status {
 	s := Status{Run: t.Name, App: t.Run.App, Out: t.Run.Out, Started: t.Started, Ended: t.Ended, Workers: t.Run.Workers}
 	if t.End != nil {
-		s.Outcome, s.Exit = t.End.Outcome, t.End.Exit
-		s.Error, s.Failures = t.End.Error, t.End.Failures
+		s.Outcome = t.End.Outcome
+		s.Exit = t.End.Exit
+		s.Error = t.End.Error
+		s.Failures = t.End.Failures
 		s.NotStarted = t.End.NotStarted
 		if t.End.Out != "" || s.NotStarted {
 			s.Out = t.End.Out
@@ -230,7 +243,8 @@ func (t *Tally) Status() Status {
 	s.Readiness = t.Readiness
 	s.Checkpoints = t.Checkpoints.list(false)
 	if len(s.Checkpoints) > maxInStatus {
-		s.Checkpoints, s.MoreCheckpoints = s.Checkpoints[:maxInStatus], len(s.Checkpoints)-maxInStatus
+		s.MoreCheckpoints = len(s.Checkpoints) - maxInStatus
+		s.Checkpoints = s.Checkpoints[:maxInStatus]
 	}
 
 	sites := make(map[string]*SiteStatus)
@@ -289,7 +303,8 @@ func (t *Tally) Report() Report {
 	r := Report{V: 1, Run: t.Name, App: t.Run.App, Outcome: s.Outcome, Exit: s.Exit, Error: s.Error, Failures: s.Failures, Started: t.Started,
 		Workers: []WorkerReport{}, Sites: []SiteReport{}, Leftovers: []Leftover{}, Files: t.Files, Usage: s.Usage}
 	if t.End != nil {
-		r.Wall, r.Idle = t.End.Wall, t.End.Idle
+		r.Wall = t.End.Wall
+		r.Idle = t.End.Idle
 	}
 	if s.Sweep != nil {
 		r.Sweep = &SweepReport{

@@ -43,7 +43,8 @@ func fill(t testing.TB, v reflect.Value, counter *int) {
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 		fill(t, v.Index(0), counter)
 	case kind == reflect.Map:
-		key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+		key := reflect.New(v.Type().Key()).Elem()
+		value := reflect.New(v.Type().Elem()).Elem()
 		fill(t, key, counter)
 		fill(t, value, counter)
 		v.Set(reflect.MakeMap(v.Type()))

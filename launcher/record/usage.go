@@ -115,9 +115,13 @@ func (s Status) Advice() []Advice {
 // isTypical reports whether the measured tasks or workers are representative of the job. Those that failed may have
 // stopped early, and those that were not measured may need more.
 func (s Status) isTypical() bool {
-	total, done, failed := s.Workers, s.Done, s.Failed
+	total := s.Workers
+	done := s.Done
+	failed := s.Failed
 	if s.Sweep != nil {
-		total, done, failed = s.Sweep.Tasks, s.Sweep.Done, s.Sweep.Failed
+		total = s.Sweep.Tasks
+		done = s.Sweep.Done
+		failed = s.Sweep.Failed
 	}
 	u := s.Usage
 	ended := done + failed

@@ -29,7 +29,8 @@ func TestDeleted(t *testing.T) {
 		{true, "task-3", []int{2}},
 		{true, "task-3/a b.data", []int{2}},
 	} {
-		path, s := t.TempDir(), sweepOf(t, "1-3")
+		path := t.TempDir()
+		s := sweepOf(t, "1-3")
 		s.PackLogs = c.packLogs
 		d, err := results.Open(&record.Out{Path: path}, s)
 		must(t, err)

@@ -65,7 +65,8 @@ func must(t *testing.T, err error) {
 
 // After a launcher is killed, the complete results remain, and the next run continues from them.
 func TestOpenRecoversAfterKill(t *testing.T) {
-	path, s := t.TempDir(), sweepOf(t, "5-8")
+	path := t.TempDir()
+	s := sweepOf(t, "5-8")
 	d, err := results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	must(t, d.Place(1, write(t, d, "six\n")))
@@ -114,7 +115,8 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 
 // Another run may add rows between the reading of a table and the opening of its directory.
 func TestOpenAfterTableHasChanged(t *testing.T) {
-	path, s := t.TempDir(), sweepOf(t, "1-3")
+	path := t.TempDir()
+	s := sweepOf(t, "1-3")
 	other, err := results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	table, err := results.ReadTable(path, s)
@@ -131,7 +133,8 @@ func TestOpenAfterTableHasChanged(t *testing.T) {
 
 // A rerun of failed tasks must not write the whole table for each bundle of results.
 func TestRerunWritesTableAtEnd(t *testing.T) {
-	path, s := t.TempDir(), sweepOf(t, "1-2")
+	path := t.TempDir()
+	s := sweepOf(t, "1-2")
 	d, err := results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	must(t, d.Set(map[int]tasks.Row{0: {State: tasks.Failed}, 1: {State: tasks.Failed}}))
@@ -182,7 +185,8 @@ func TestPackedWithoutDirs(t *testing.T) {
 
 // The short outputs of many tasks share one file. A later record of a task replaces an earlier one.
 func TestPacked(t *testing.T) {
-	path, s := t.TempDir(), sweepOf(t, "1-3")
+	path := t.TempDir()
+	s := sweepOf(t, "1-3")
 	d, err := results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	pack := func(index uint32, out, errs string) []byte {
@@ -214,7 +218,8 @@ func TestPacked(t *testing.T) {
 // The memory for a table must not grow with the length of the tasks' results.
 func TestLongResults(t *testing.T) {
 	const count, length = 40_000, 1000
-	path, s := t.TempDir(), sweepOf(t, fmt.Sprint("1-", count))
+	path := t.TempDir()
+	s := sweepOf(t, fmt.Sprint("1-", count))
 	result := func(index int) string { return fmt.Sprintf("%-*d.", length, index) }
 	heap := func() int64 {
 		var stats runtime.MemStats
@@ -254,8 +259,10 @@ func TestLongResults(t *testing.T) {
 
 // A directory in the place of tasks.csv prevents its replacement, as a program on Windows does that has it open.
 func TestTableCannotBeReplaced(t *testing.T) {
-	path, s := t.TempDir(), sweepOf(t, "1-1")
-	table, beside := filepath.Join(path, tasks.TableName), filepath.Join(path, results.NewTableName)
+	path := t.TempDir()
+	s := sweepOf(t, "1-1")
+	table := filepath.Join(path, tasks.TableName)
+	beside := filepath.Join(path, results.NewTableName)
 	d, err := results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	must(t, errors.Join(os.Rename(table, table+".old"), os.Mkdir(table, 0o700)))

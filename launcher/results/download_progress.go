@@ -38,7 +38,8 @@ func (d *download) update(done, total int64) {
 		d.step = d.all.join(d.timers)
 	}
 	d.step.Add(done-d.done, total-d.total)
-	d.done, d.total = done, total
+	d.done = done
+	d.total = total
 }
 
 // end records that no more bytes will arrive.

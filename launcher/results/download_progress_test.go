@@ -17,7 +17,9 @@ func TestLargeDownloadsAreOneStep(t *testing.T) {
 			u.Step = ""
 			got = append(got, u)
 		}}
-		small, failed, large := download{all: all}, download{all: all}, download{all: all}
+		small := download{all: all}
+		failed := download{all: all}
+		large := download{all: all}
 		small.update(1, size-1)
 		failed.update(10, size)
 		large.update(100, size)

@@ -113,7 +113,8 @@ func (o *Outputs) replaceEntries(dir, from string, remove removeFunc) error {
 	defer to.Close()
 
 	for _, e := range entries {
-		name, as := e.Name(), staging.FreeName(to, e.Name())
+		name := e.Name()
+		as := staging.FreeName(to, e.Name())
 		move := func() error { return os.Rename(filepath.Join(from, name), filepath.Join(o.cfg.Out.Path, dir, as)) }
 		if err := disk.RetryHeld(move); err != nil {
 			return fmt.Errorf("%w: %s", ErrPartlyPlaced, DiskReason(err)) // do not wrap err, because callers retry it

@@ -34,8 +34,10 @@ func TestHeldFileAmongOlderResults(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withFixture(t, func(t *testing.T, w *fixture) {
-				older, newer := &fstest.MapFile{Data: []byte("old")}, &fstest.MapFile{Data: []byte("new")}
-				from, to := filepath.Join(w.out.Path, "from"), filepath.Join(w.out.Path, "task-1")
+				older := &fstest.MapFile{Data: []byte("old")}
+				newer := &fstest.MapFile{Data: []byte("new")}
+				from := filepath.Join(w.out.Path, "from")
+				to := filepath.Join(w.out.Path, "task-1")
 				w.must(os.CopyFS(to, fstest.MapFS{"a.csv": older, "log": older, "model": older}))
 				w.must(os.CopyFS(from, fstest.MapFS{"a.csv": newer, "model": newer}))
 				w.outputs.cfg.InPlace = tt.inPlace

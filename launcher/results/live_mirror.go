@@ -122,13 +122,15 @@ func (m *mirror) read(name string, off, size int64) []byte {
 // no limit. It writes all new files before it replaces any, because a rotated log is built from the chunks
 // of the old file.
 func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, room int64) (err error) {
-	from, part := source{m, v, here}, partPrefix+m.dir
+	from := source{m, v, here}
+	part := partPrefix + m.dir
 	defer disk.Remove(filepath.Join(m.out.Name(), part)) //nolint:errcheck // the next update fails if files remain
 	w := snapshot.NewWriter(m.out, m.umask)
 	defer w.Close()
 	w.Policy.Lenient = true
 
-	gone, left := maps.Clone(m.files), room
+	gone := maps.Clone(m.files)
+	left := room
 	var written []*snapshot.File
 	for i := range v.Files {
 		f := &v.Files[i]

@@ -40,14 +40,16 @@ func newMirrorTest(t *testing.T) *mirrorTest {
 // send updates the mirror to the given files, which it splits into chunks of four bytes. It sends only the
 // chunks that the mirror lacks, and returns their total size.
 func (b *mirrorTest) send(all files) (sent int, err error) {
-	v, here := snapshot.New(b.store), b.index()
+	v := snapshot.New(b.store)
+	here := b.index()
 	defer v.Release()
 	for name, text := range all {
 		f := snapshot.File{File: wire.File{Path: name, Mode: 0o644, Size: int64(len(text))}, Modified: 1e18}
 		for data := range slices.Chunk([]byte(text), 4) {
 			c := staging.ChunkOf(data)
 			if f.Chunks = append(f.Chunks, c); !here.has(c.Digest) {
-				sent, err = sent+len(data), errors.Join(err, v.Put(c.Digest, data))
+				sent = sent + len(data)
+				err = errors.Join(err, v.Put(c.Digest, data))
 			}
 		}
 		v.Files = append(v.Files, f)

@@ -273,7 +273,8 @@ func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Outp
 // Collect waits for a worker's stdout and stderr, fetches its files, and syncs everything to disk. If some
 // results remain on a host, the error is an [*agent.RetainError]; see [Outputs.Undelivered].
 func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
-	key, missing := c.ID().Key(), c.Bundle.Worker.Result.Missing
+	key := c.ID().Key()
+	missing := c.Bundle.Worker.Result.Missing
 	set := new(NewResultSet(c))
 	err := o.Receive(ctx, set, func(ctx context.Context, request staging.ResultRequest) error {
 		if err := o.awaitStreams(ctx, c); err != nil {
@@ -410,7 +411,8 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 	}
 
 	for _, s := range files.Substitutes {
-		s.Path, s.Name = place(s.Path), place(s.Name)
+		s.Path = place(s.Path)
+		s.Name = place(s.Name)
 		o.Substitutes.Warn(s)
 	}
 

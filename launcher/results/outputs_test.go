@@ -232,7 +232,8 @@ func TestResultArrivesTwice(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		c := w.finish(pilotA, 0, 1, "once")
 		resume := w.stall(pilotA)
-		first, second := w.collect(c), w.collect(c)
+		first := w.collect(c)
+		second := w.collect(c)
 		resume()
 		errs := []error{first(), second(), w.collect(c)()}
 		stored := false
@@ -302,7 +303,8 @@ func TestHubTakesOverFromADyingPilot(t *testing.T) {
 func TestFullDiskIsFreed(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		var d fullDisk
-		first, second := w.receive(pilotA, 0, &d), w.receive(pilotB, 1, &d)
+		first := w.receive(pilotA, 0, &d)
+		second := w.receive(pilotB, 1, &d)
 		<-time.After(time.Hour + time.Second/2)
 		w.wantWarnings(1)
 		d.mu.Lock()

@@ -53,7 +53,8 @@ func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Un
 		away, err := o.parkAt(ctx, holder, set)
 		if err == nil {
 			reason := format.Flattened(why)
-			away.Reason, away.Hints = reason.Text(), reason.Hints()
+			away.Reason = reason.Text()
+			away.Hints = reason.Hints()
 			away.Attachable = !set.Incomplete
 			o.parking.moved.Store(true)
 			if away.Attachable {
@@ -183,7 +184,8 @@ func (o *Outputs) logLedger(err error) {
 // fetchCommand returns the shell command that copies a directory from a site's host, or from
 // a host behind it, to this machine.
 func fetchCommand(where Location, from, to string) string {
-	u, behind := where.Site.URLs[0], where.Behind
+	u := where.Site.URLs[0]
+	behind := where.Behind
 	// The results are on this machine, which may also be a cluster's head node.
 	isHere := where.Local || (u.Hostname() == "" && behind == "")
 	if isHere {

@@ -207,7 +207,8 @@ const minReported = 1e6
 func (o *Outputs) reportSize(ctx context.Context, set *ResultSet, size int64) {
 	o.mu.Lock()
 	set.size = size
-	holder, total := set.Holder, int64(0)
+	holder := set.Holder
+	total := int64(0)
 	for other := range o.receiving {
 		if other.Holder == holder {
 			total += other.size

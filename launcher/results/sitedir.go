@@ -288,7 +288,8 @@ func (d *SiteDir) End(ctx context.Context, out *record.Out, unfinished bool) err
 		var records *staging.Built
 		records, readErr = staging.Build(ctx, recordFiles(out.Path), staging.BuildOptions{Adapt: protectRecords})
 		if readErr == nil && records.Len() > 0 {
-			m.Root, m.Times = records.Root(), records.Name().Times
+			m.Root = records.Root()
+			m.Times = records.Name().Times
 			d.cfg.Agent.Swarms().Export(m.Key, records.Set)
 			defer d.cfg.Agent.Swarms().Withdraw(m.Key)
 		}

@@ -45,7 +45,8 @@ func (s *Substitutes) Warn(one tree.Substitute) {
 // WarnIn calls Warn with the substitutes in a slash-separated subdirectory of the output directory.
 func (s *Substitutes) WarnIn(dir string, list []tree.Substitute) {
 	for _, one := range list {
-		one.Path, one.Name = dir+"/"+one.Path, dir+"/"+one.Name
+		one.Path = dir + "/" + one.Path
+		one.Name = dir + "/" + one.Name
 		s.Warn(one)
 	}
 }
@@ -64,5 +65,6 @@ func (s *Substitutes) Add(one tree.Substitute) {
 func (s *Substitutes) report(r *record.Report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r.Substitutes, r.MoreSubstitutes = s.listed, s.more
+	r.Substitutes = s.listed
+	r.MoreSubstitutes = s.more
 }

@@ -102,7 +102,8 @@ func TestFailedAppendIsReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.log, d.outputs = readOnly, readOnly
+	d.log = readOnly
+	d.outputs = readOnly
 
 	if d.Set(map[int]tasks.Row{0: {State: tasks.Done}}) == nil {
 		t.Error("Set has succeeded without writing the row")

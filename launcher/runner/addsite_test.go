@@ -73,7 +73,8 @@ func TestAddSite(t *testing.T) {
 		t.Errorf("AddSite of the same name: %v, want ErrDuplicate", err)
 	}
 	third := *second
-	third.Name, third.Lease = "third", 1000*time.Hour
+	third.Name = "third"
+	third.Lease = 1000 * time.Hour
 	if err := r.AddSite(&third); err == nil {
 		t.Error("AddSite accepted a lease that is longer than the one in the ledger")
 	}

@@ -71,7 +71,8 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 		}()
 		return e
 	}
-	launcher, hostile := node(wire.RoleLauncher), node(wire.RolePilot)
+	launcher := node(wire.RoleLauncher)
+	hostile := node(wire.RolePilot)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -83,7 +84,8 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 	_, err = hostile.Connect(ctx, conn, transport.TCP, transport.Options{})
 	check(err)
 
-	id, attempt := s.jobs.all()[0].jobID, uint32(hello.Attempt)
+	id := s.jobs.all()[0].jobID
+	attempt := uint32(hello.Attempt)
 	for name, first := range map[string]any{
 		"the worker's key": wire.Key{Job: id, Attempt: attempt},
 		"its next attempt": wire.Key{Job: id, Attempt: attempt + 1},

@@ -121,9 +121,11 @@ func (j *jobRun) resultOf(end core.JobEnded, err error, found kind.Conclusion) R
 	}
 
 	if _, ok := errors.AsType[*inputs.UsageError](err); ok {
-		r.Outcome, r.Exit = record.OutcomeUsage, record.ExitUsage
+		r.Outcome = record.OutcomeUsage
+		r.Exit = record.ExitUsage
 	} else if end.Outcome == "" {
-		r.Outcome, r.Exit = record.OutcomeSites, record.ExitSites
+		r.Outcome = record.OutcomeSites
+		r.Exit = record.ExitSites
 	}
 
 	hasReason := r.Outcome != record.OutcomeOK && !end.Reason.IsZero()
@@ -170,7 +172,8 @@ func (j *jobRun) neverStarted(r Result) bool {
 func (r *Result) fail(err error) {
 	r.Err = errors.Join(r.Err, err)
 	if r.Exit == 0 {
-		r.Outcome, r.Exit = record.OutcomeSites, record.ExitSites
+		r.Outcome = record.OutcomeSites
+		r.Exit = record.ExitSites
 	}
 }
 

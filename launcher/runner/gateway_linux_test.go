@@ -26,7 +26,9 @@ func TestServePilot(t *testing.T) {
 		ports = append(ports, l.Addr().(*net.TCPAddr).AddrPort().Port())
 	}
 	const closed = 1
-	id, pilot, shared := wire.JobID{1}, wire.NodeID{1}, ports[0]
+	id := wire.JobID{1}
+	pilot := wire.NodeID{1}
+	shared := ports[0]
 	g := newGateway(1, []uint16{shared, closed}, func(wire.LimitReached) {})
 	defer g.Close()
 	g.changed(core.WorkerChanged{Change: job.Granted, Peer: wire.Peer{ID: pilot}})

@@ -30,7 +30,10 @@ func (h holders) Now() time.Duration { return h.System().Now() }
 func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location, error) {
 	var peer wire.Peer
 	var silent bool
-	if err := h.Call(ctx, func(_ time.Duration, n *core.Node) { peer, silent = n.Describe(node), n.IsSilent(node) }); err != nil {
+	if err := h.Call(ctx, func(_ time.Duration, n *core.Node) {
+		peer = n.Describe(node)
+		silent = n.IsSilent(node)
+	}); err != nil {
 		return results.Location{}, err
 	}
 

@@ -77,7 +77,8 @@ func (j *jobRun) putInPlace() error {
 		return nil
 	}
 
-	j.inPlace.Local, j.inPlace.Unsuccessful = placement.Local, placement.Unsuccessful
+	j.inPlace.Local = placement.Local
+	j.inPlace.Unsuccessful = placement.Unsuccessful
 	err := j.inPlace.Put(placement.Failed, func(l inplace.Line) {
 		switch {
 		case l.Substitute != nil && j.outputs != nil:

@@ -317,7 +317,8 @@ func (j *jobRun) describeInputs() (phrase string, sized []wire.Digest) {
 
 	phrase = j.job.Project.String()
 	if phrase == "" {
-		phrase, own = own, ""
+		phrase = own
+		own = ""
 	}
 	layers, sized := packages.Describe(j.job.Packages, j.cfg.Sites)
 	for _, more := range []string{own, layers, j.leftOut} {

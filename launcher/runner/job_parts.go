@@ -54,8 +54,11 @@ type jobParts struct {
 
 // newParts creates and connects the parts of a job that enters the session. Their background work ends with ctx.
 func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
-	job, id, emit := &j.job, j.jobID, j.events.Emit
-	needs, traits := requirements(job, j.app), j.plan.Traits()
+	job := &j.job
+	id := j.jobID
+	emit := j.events.Emit
+	needs := requirements(job, j.app)
+	traits := j.plan.Traits()
 	recorder := j.origin.recorder
 	recordAndEmit := func(e record.EventData) {
 		recorder.Observe(e)

@@ -196,8 +196,10 @@ func (t *jobTable) forward(e record.Event) {
 // withoutCosts removes the core hours, the money and their caps from the event of a site. They are accounted
 // to the session, not to a job.
 func withoutCosts(d record.SiteChanged) record.SiteChanged {
-	d.CoreHours, d.MaxCoreHours = 0, 0
-	d.Cost, d.MaxCost = 0, 0
+	d.CoreHours = 0
+	d.MaxCoreHours = 0
+	d.Cost = 0
+	d.MaxCost = 0
 	return d
 }
 

@@ -13,7 +13,8 @@ import (
 
 // A job gets its explainer before its project is scanned.
 func TestExplainerSearchesScannedSources(t *testing.T) {
-	dir, cache := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	cache := t.TempDir()
 	t.Setenv("HF_HUB_CACHE", cache)
 	if err := os.Mkdir(filepath.Join(cache, "models--google--bert"), 0o700); err != nil {
 		t.Fatal(err)

@@ -123,9 +123,11 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 		}
 	}
 
-	submit, wait := j.submit, j.wait
+	submit := j.submit
+	wait := j.wait
 	if j.endedAs != "" {
-		submit, wait = j.submitEnded, j.waitForResults
+		submit = j.submitEnded
+		wait = j.waitForResults
 	} else if j.job.Resume {
 		wait = j.waitAfterTakeOver
 	}

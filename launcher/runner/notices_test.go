@@ -59,7 +59,8 @@ func TestNetworkIsReportedOnChange(t *testing.T) {
 
 func TestWorkerEventOfAKilledProgram(t *testing.T) {
 	var e core.WorkerChanged
-	e.Change, e.Peer = job.Done, wire.Peer{ID: wire.NodeID{1}, Role: wire.RoleHub, Site: "lab", Name: "head"}
+	e.Change = job.Done
+	e.Peer = wire.Peer{ID: wire.NodeID{1}, Role: wire.RoleHub, Site: "lab", Name: "head"}
 	e.Result.Exit = wire.Exit{Reason: wire.ExitProgram, Signal: 9}
 
 	w := workerEvent(e)

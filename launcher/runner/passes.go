@@ -47,15 +47,19 @@ func (r *Runner) executePasses(ctx context.Context, j *jobRun, stop Stopper) (*j
 // enterNextPass replaces the job old, whose pass has ended, with a job for the next pass. Like a launcher that takes the
 // sweep over, the new job reads none of the user's files.
 func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass kind.Passes, next *kind.NextPass) (_ *jobRun, err error) {
-	want, opts := old.job, old.opts
+	want := old.job
+	opts := old.opts
 	want.Memory = next.Memory
 	want.Workers = min(want.Workers, len(next.Tasks))
-	want.Out, want.Resume, want.Same = old.out.Path, false, false
+	want.Out = old.out.Path
+	want.Resume = false
+	want.Same = false
 	want.EarlierRun = cmp.Or(want.EarlierRun, old.name)
 	opts.Saved = &SavedJob{App: old.app, inputs: next.Inputs}
 	j := newJobRun(old.cfg, old.sessionID, old.name, want, opts)
 
-	needs, requests := j.job.Needs(), r.session.Requests()
+	needs := j.job.Needs()
+	requests := r.session.Requests()
 	needs.Remaining = len(next.Tasks)
 	if r.session.Dedicated() {
 		requests = provision.Requests(j.cfg.Sites, needs)
@@ -79,9 +83,12 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass kind.Passe
 	}
 
 	// The new job gets the state that belongs to the whole run.
-	j.began, j.largeArgs = old.began, old.largeArgs
+	j.began = old.began
+	j.largeArgs = old.largeArgs
 	j.stopwatch = old.stopwatch
-	j.jobFiles, j.requests, j.meter = old.jobFiles, old.requests, old.meter
+	j.jobFiles = old.jobFiles
+	j.requests = old.requests
+	j.meter = old.meter
 	j.laterPass = true
 	j.earlierAttempts = queryNode(context.Background(), r.agent, func(*core.Node) int { return old.workers.lastAttempt })
 

@@ -56,7 +56,8 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	corrections := adapter.Report()
 	p.Notes = slices.Concat(job.Remarks, corrections.Notes, corrections.Warnings)
 	if job.Script != nil {
-		p.Kind, p.Directives = "job script", job.Script.Directives
+		p.Kind = "job script"
+		p.Directives = job.Script.Directives
 	}
 	if job.MaxMemory > 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("tasks start with %s of memory; those that run out of it are repeated with twice as much, up to %s",
@@ -124,7 +125,8 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 
 	for i, site := range p.Sites {
 		if c := &p.Capacity.Sites[i]; site.Pilots < c.Pilots { // a cloud rents fewer instances than it may
-			c.Pilots, c.Workers = site.Pilots, c.Workers/c.Pilots*site.Pilots
+			c.Workers = c.Workers / c.Pilots * site.Pilots
+			c.Pilots = site.Pilots
 		}
 	}
 	return p, nil

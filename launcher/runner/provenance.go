@@ -31,7 +31,8 @@ type origin struct {
 
 // newOrigin begins the record of a job that has been opened. Git then runs in the background while the session starts.
 func newOrigin(ctx context.Context, j *jobRun) *origin {
-	job, o := &j.job, new(origin)
+	job := &j.job
+	o := new(origin)
 	boundary := job.PackagesFrom.Untrusted
 	if job.Untrusted && !boundary.IsSet() { // the packages are not confined, for example because of --build
 		boundary = project.BoundaryOf(job.Dir, "")
@@ -68,7 +69,8 @@ func newOrigin(ctx context.Context, j *jobRun) *origin {
 		return o
 	}
 
-	want, dir := *job, inputs.GitCopies(j.dir) // the job's fields change when it is submitted
+	want := *job // the job's fields change when it is submitted
+	dir := inputs.GitCopies(j.dir)
 	o.repositories = sync.OnceValue(func() inputs.Repositories { return inputs.CopyRepositories(copying, &want, open, dir) })
 	if !job.Submitted() { // the project of an sbatch job is scanned when the job starts
 		o.copying.Go(func() { o.repositories() })

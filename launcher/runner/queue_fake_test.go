@@ -196,7 +196,8 @@ func (q *fakeQueue) await(what string, ok func() bool) {
 	late := time.After(30 * time.Second)
 	for {
 		q.mu.Lock()
-		is, changed := ok(), q.changed
+		is := ok()
+		changed := q.changed
 		q.mu.Unlock()
 		if is {
 			return
@@ -222,7 +223,8 @@ func (q *fakeQueue) job(n int) *fakeJob { return q.jobs[q.order[n]] }
 
 // start runs the job's command on each of its nodes. The caller must hold q.mu.
 func (j *fakeJob) start() {
-	j.State, j.Reason = gat.Running, ""
+	j.State = gat.Running
+	j.Reason = ""
 	for node := range max(1, j.spec.Resources.Nodes) {
 		if err := j.run(node); err != nil {
 			j.q.t.Errorf("start job %s: %v", j.id, err)
@@ -254,7 +256,8 @@ func (j *fakeJob) run(node int) error {
 	}
 	cmd := exec.Command(argv[0], argv[1:]...)
 	if dir != "" {
-		cmd.Path, cmd.Err = filepath.Join(dir, argv[0]), nil
+		cmd.Path = filepath.Join(dir, argv[0])
+		cmd.Err = nil
 		if filepath.IsAbs(argv[0]) {
 			cmd.Path = argv[0]
 		}

@@ -74,7 +74,9 @@ func TestQueueNoShellCancelled(t *testing.T) {
 	q := newFakeQueue(t, "fake")
 	q.arrive = nil
 	public := q.site(1)
-	public.Name, public.Public, public.After = "public", "192.0.2.1:7420", time.Hour
+	public.Name = "public"
+	public.Public = "192.0.2.1:7420"
+	public.After = time.Hour
 	x := b.Start(workload.Job{App: b.Script("true\n"), Workers: 1}, e2e.BadURL("local:"), noShell(q, public))
 	x.Site("fake", record.SiteQueued, time.Minute)
 
@@ -102,8 +104,11 @@ func TestQueueNoShellCancelled(t *testing.T) {
 // noShell makes a run use q as a scheduler without a shell, together with the other sites.
 func noShell(q *fakeQueue, others ...*sites.Site) func(*runner.Config) {
 	return func(o *runner.Config) {
-		backend, site := e2e.NoShell{Backend: q}, q.site(1)
+		backend := e2e.NoShell{Backend: q}
+		site := q.site(1)
 		site.Kind = backend.Kind()
-		o.Backends, o.Sites, o.Poll = []gat.Backend{backend}, append(others, site), 50*time.Millisecond
+		o.Backends = []gat.Backend{backend}
+		o.Sites = append(others, site)
+		o.Poll = 50 * time.Millisecond
 	}
 }

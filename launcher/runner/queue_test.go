@@ -30,7 +30,10 @@ import (
 func startWith(b *e2e.Bench, queues []*fakeQueue, job workload.Job, sites ...*sites.Site) *e2e.Live {
 	b.T.Helper()
 	return b.Start(job, "[site.none]\nurl = \"local:\"\n", func(o *runner.Config) {
-		o.Dial, o.Sites, o.Backends, o.Poll = nil, sites, []gat.Backend{local.Backend{}}, 50*time.Millisecond
+		o.Dial = nil
+		o.Sites = sites
+		o.Backends = []gat.Backend{local.Backend{}}
+		o.Poll = 50 * time.Millisecond
 		for _, q := range queues {
 			o.Backends = append(o.Backends, q)
 		}
@@ -125,9 +128,11 @@ func TestQueueClaims(t *testing.T) {
 	}
 	b := localBench(t)
 	q := newFakeQueue(t, "fake")
-	q.claims, q.cores = 2, 1
+	q.claims = 2
+	q.cores = 1
 	site := q.site(1)
-	site.Slots, site.Cores = 0, 0
+	site.Slots = 0
+	site.Cores = 0
 	// A worker fails if another one runs at the same time.
 	alone := filepath.Join(b.Dir, "alone")
 	app := b.Script("mkdir " + alone + " || exit 9\nsleep 1\nrmdir " + alone + "\n")
@@ -149,7 +154,8 @@ func gateHere(b *e2e.Bench) (wait string, open func()) {
 // A rejected submission is not retried, and the job runs at another site if there is one.
 func TestQueueRejectsSubmission(t *testing.T) {
 	b := localBench(t)
-	q, other := newFakeQueue(t, "fake"), newFakeQueue(t, "other")
+	q := newFakeQueue(t, "fake")
+	other := newFakeQueue(t, "other")
 	q.refuse = func(gat.JobSpec) error {
 		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: errors.New("invalid partition specified: fast")}
 	}
@@ -206,7 +212,8 @@ func TestQueueWithoutHub(t *testing.T) {
 
 // stateNow returns a copy of the state directory as it would be if the launcher died now.
 func stateNow(b *e2e.Bench, x *e2e.Live) string {
-	t, state := b.T, filepath.Join(b.Dir, "state")
+	t := b.T
+	state := filepath.Join(b.Dir, "state")
 	t.Helper()
 	kept := filepath.Join(b.Dir, "kept", "runs")
 	if err := os.MkdirAll(filepath.Join(kept, x.Name), 0o700); err != nil {
@@ -232,7 +239,8 @@ func startUnwritable(b *e2e.Bench, q *fakeQueue) (x *e2e.Live, dir string, fix f
 	x = startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n" + wait + "seq 100000 >result\n"), Workers: 1}, q.site(1))
 	x.Running(1)
 	out := x.Await("the run's directory", time.Second, func(e record.Event) bool { return e.Data.EventType() == "run" }).Data.(record.RunStarted).Out
-	dir, aside := filepath.Join(out, "worker-0"), filepath.Join(out, "aside")
+	dir = filepath.Join(out, "worker-0")
+	aside := filepath.Join(out, "aside")
 	if err := errors.Join(os.Symlink("/nowhere", aside), e2e.Exchange(dir, aside)); err != nil {
 		b.T.Fatal(err)
 	}

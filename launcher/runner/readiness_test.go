@@ -56,7 +56,8 @@ func (r *readinessTest) hubReports(site string, cached bool) {
 
 func (r *readinessTest) workerAtLab(change job.Change) {
 	var e core.WorkerChanged
-	e.Change, e.Peer.Site = change, "lab"
+	e.Change = change
+	e.Peer.Site = "lab"
 	r.workerChanged(e)
 }
 
@@ -86,7 +87,8 @@ func (r *readinessTest) wantStatement(step string, ready ...string) {
 func TestReadinessOfCheckpoints(t *testing.T) {
 	r := newReadinessTest(t, true)
 	r.lab.state = record.SiteSkipped
-	sweep, lacks := new(workload.Job), true
+	sweep := new(workload.Job)
+	lacks := true
 	sweep.Checkpoint = []string{"state"}
 	r.exceptions = func() []string { return offlineExceptions(sweep, kind.Traits{}, lacks) }
 
@@ -109,7 +111,8 @@ func TestReadinessOfSweep(t *testing.T) {
 
 	r.workerAtLab(job.Running)
 	r.wantStatement("ready", "das", "lab")
-	r.lab.deadline, r.das.Submits = r.now.Add(90*time.Minute), false
+	r.lab.deadline = r.now.Add(90 * time.Minute)
+	r.das.Submits = false
 	r.wantStatement("limits", "das", "lab")
 
 	var down core.PeersDown
@@ -126,7 +129,8 @@ func TestReadinessOfSweep(t *testing.T) {
 	r.report(r.now)
 	r.events.want(t, "a site with a partner", 1)
 
-	r.das.state, r.lab.state = record.SiteStandby, record.SiteStandby
+	r.das.state = record.SiteStandby
+	r.lab.state = record.SiteStandby
 	r.wantSilence("the instances have just ended")
 	r.now = r.now.Add(retractionDelay)
 	r.wantStatement("no instances")
@@ -164,7 +168,8 @@ func TestReadinessDuringBurst(t *testing.T) {
 // A run promises no more time than its hubs can admit pilots for.
 func TestReadinessWithLongLease(t *testing.T) {
 	r := newReadinessTest(t, true)
-	r.das.Lease, r.lab.state = 14*24*time.Hour, record.SiteStandby
+	r.das.Lease = 14 * 24 * time.Hour
+	r.lab.state = record.SiteStandby
 	r.hubReports("das", true)
 	r.wantStatement("two weeks", "das")
 }
@@ -244,20 +249,30 @@ func (r *readinessTest) setLab(s readySite) {
 // The user closes the laptop when a site is called ready, so each condition must hold.
 func TestEachConditionOfReadiness(t *testing.T) {
 	withoutCache := func(changes ...job.Change) func(*readySite) {
-		return func(s *readySite) { s.cached, s.caches, s.workers = false, false, changes }
+		return func(s *readySite) {
+			s.cached = false
+			s.caches = false
+			s.workers = changes
+		}
 	}
 	for name, tt := range map[string]struct {
 		change          func(*readySite)
 		sweep, parallel bool // the site is ready for this kind of job
 	}{
-		"all conditions hold":             {func(*readySite) {}, true, true},
-		"the hub has no order":            {change: func(s *readySite) { s.ordered = false }},
-		"the hub has not answered":        {change: func(s *readySite) { s.answered = false }},
-		"the hub is still caching":        {change: func(s *readySite) { s.cached, s.workers = false, []job.Change{job.Running} }},
-		"the hub lacks files":             {change: func(s *readySite) { s.problem = "its disk is full" }},
-		"the hub was killed":              {change: func(s *readySite) { s.hubDown = wire.ReasonKilled }},
-		"the site has no lease":           {change: func(s *readySite) { s.Lease = 0 }},
-		"a busy site has no lease":        {change: func(s *readySite) { s.Lease, s.workers = 0, []job.Change{job.Running} }},
+		"all conditions hold":      {func(*readySite) {}, true, true},
+		"the hub has no order":     {change: func(s *readySite) { s.ordered = false }},
+		"the hub has not answered": {change: func(s *readySite) { s.answered = false }},
+		"the hub is still caching": {change: func(s *readySite) {
+			s.cached = false
+			s.workers = []job.Change{job.Running}
+		}},
+		"the hub lacks files":   {change: func(s *readySite) { s.problem = "its disk is full" }},
+		"the hub was killed":    {change: func(s *readySite) { s.hubDown = wire.ReasonKilled }},
+		"the site has no lease": {change: func(s *readySite) { s.Lease = 0 }},
+		"a busy site has no lease": {change: func(s *readySite) {
+			s.Lease = 0
+			s.workers = []job.Change{job.Running}
+		}},
 		"the site has failed":             {change: func(s *readySite) { s.state = record.SiteFailed }},
 		"the site was skipped":            {change: func(s *readySite) { s.state = record.SiteSkipped }},
 		"the site is on standby":          {change: func(s *readySite) { s.state = record.SiteStandby }},
@@ -324,7 +339,8 @@ func TestSiteIsNotReadyBeforeJobIsSaved(t *testing.T) {
 
 	awaited := false
 	j := new(jobRun)
-	j.readiness, j.follower = r.readinessTracker, follow.New(follow.Config{})
+	j.readiness = r.readinessTracker
+	j.follower = follow.New(follow.Config{})
 	j.run = slowRun{whileSaving: func() { awaited = !r.promisesLab() }}
 	if _, err := j.answerHub(t.Context(), transport.Peer{Site: "lab"}, &hub.Query{Cached: true}); err != nil {
 		t.Fatal(err)

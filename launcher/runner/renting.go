@@ -37,7 +37,8 @@ func (g *rentGuard) checkInputs(set *staging.Set) {
 			continue
 		}
 
-		size, scratch := set.Stored(), site.InstanceScratch()
+		size := set.Stored()
+		scratch := site.InstanceScratch()
 		if size > scratch {
 			why := fmt.Sprintf("its inputs have %s, but an instance has %s of scratch space", bytesize.Format(size), bytesize.Format(scratch))
 			g.stop(config.Name, why, largerDisk(config.Name))

@@ -104,7 +104,9 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 		return nil, err
 	}
 
-	r.session, r.agent, r.supply = s, s.Agent, s.Supply
+	r.session = s
+	r.agent = s.Agent
+	r.supply = s.Supply
 	r.replicas.Endpoint = s.Endpoint
 	r.startSites = sync.OnceValue(func() error {
 		err := s.AddSite(cfg.Sites...)
@@ -166,7 +168,8 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	// renew their leases at a fixed interval, which sets the lower bound. The session has already recorded
 	// its longest lease on disk, which sets the upper bound.
 	leases := r.cfg.leases()
-	lease, least := leases.At(site), min(leases.Agent, leases.Worker)
+	lease := leases.At(site)
+	least := min(leases.Agent, leases.Worker)
 	if lease < least || lease > leases.Worker {
 		return gat.SiteErrorf(site.Name, "the lease of an added site must be from %v to %v", least, leases.Worker)
 	}

@@ -42,7 +42,8 @@ func TestSessionOfJobs(t *testing.T) {
 	dir := t.TempDir()
 	var logins atomic.Int32
 	site := sites.LocalSite()
-	site.Slots, site.Cores = 2, 2
+	site.Slots = 2
+	site.Cores = 2
 	s, err := Up(t.Context(), Config{SelfPilot: true, Sites: []*sites.Site{site}, Access: sites.Access{Backends: []gat.Backend{counted{logins: &logins}}, Home: dir}, State: filepath.Join(dir, "state")})
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +52,8 @@ func TestSessionOfJobs(t *testing.T) {
 
 	begin := func(name, script string) *jobRun {
 		t.Helper()
-		app, input := filepath.Join(dir, name+".sh"), filepath.Join(dir, name+".txt")
+		app := filepath.Join(dir, name+".sh")
+		input := filepath.Join(dir, name+".txt")
 		for path, text := range map[string]string{app: "#!/bin/sh\n" + script, input: "the text of " + name} {
 			if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
 				t.Fatal(err)
@@ -90,7 +92,8 @@ func TestSessionOfJobs(t *testing.T) {
 	script := func(own, other string) string {
 		return fmt.Sprintf("cat input; : >%s/%s; while ! [ -e %s/%s ] || ! [ -e %s ]; do sleep 0.02; done", dir, own, dir, other, free)
 	}
-	a, b := begin("a", script("a", "b")), begin("b", script("b", "a"))
+	a := begin("a", script("a", "b"))
+	b := begin("b", script("b", "a"))
 	for _, name := range []string{"a", "b"} {
 		for _, err := os.Stat(filepath.Join(dir, name)); err != nil; _, err = os.Stat(filepath.Join(dir, name)) {
 			select {

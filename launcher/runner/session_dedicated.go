@@ -34,7 +34,8 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 		ctx, abandon = context.WithCancel(ctx)
 		defer abandon()
 
-		name, sessionID = job.EarlierRun, cmp.Or(cfg.Killed, job.EarlierRun)
+		name = job.EarlierRun
+		sessionID = cmp.Or(cfg.Killed, job.EarlierRun)
 		in = killedSession(cfg.Killed, abandon)
 	}
 
@@ -71,7 +72,8 @@ func (s *dedicatedSession) openRecord(j *jobRun) (err error) {
 	if err != nil {
 		return err
 	}
-	j.record, j.events = s.record.dir, s.record.events
+	j.events = s.record.events
+	j.record = s.record.dir
 	return nil
 }
 

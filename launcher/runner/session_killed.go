@@ -54,7 +54,8 @@ func (t *takeOver) reopen(j *jobRun, events func(record.Event)) error {
 	j.jobID = saved.Job
 	j.endedAs = saved.Ended
 	j.job.Env = saved.Env
-	j.job.Stdin, j.job.StdinFrom = j.job.Path(saved.Stdin), nil
+	j.job.Stdin = j.job.Path(saved.Stdin)
+	j.job.StdinFrom = nil
 	j.largeArgs, err = inputs.LargeArguments(&j.job)
 	if err != nil {
 		rec.closeRecord(nil)
@@ -166,7 +167,8 @@ func (s *killedDedicatedSession) openRecord(j *jobRun) error {
 	if err := s.reopen(j, j.opts.Events); err != nil {
 		return err
 	}
-	j.record, j.events = s.record.dir, s.record.events
+	j.events = s.record.events
+	j.record = s.record.dir
 	return nil
 }
 
@@ -211,7 +213,8 @@ func (s *killedSharedSession) openRecord(j *jobRun) error {
 		s.record.closeRecord(nil)
 		return err
 	}
-	j.record, j.events = dir, record.NewEmitter(j.name, dir.Journal, j.opts.Events)
+	j.record = dir
+	j.events = record.NewEmitter(j.name, dir.Journal, j.opts.Events)
 	return nil
 }
 

@@ -41,7 +41,8 @@ func TestCheckDoesNotWaitForSilentSite(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	site, here := silentSite, sites.Site{Name: "here", URLs: []*url.URL{{Scheme: "local"}}, Kind: gat.Kind{Here: true}, Pilots: 1, Slots: 1}
+	site := silentSite
+	here := sites.Site{Name: "here", URLs: []*url.URL{{Scheme: "local"}}, Kind: gat.Kind{Here: true}, Pilots: 1, Slots: 1}
 	var order []string
 	check.Sites(ctx, []*sites.Site{&site, &here}, check.Options{
 		Access: sites.Access{Backends: []gat.Backend{local.Backend{}, silent{}}},

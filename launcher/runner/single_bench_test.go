@@ -98,7 +98,8 @@ func measureSingleTasks(b *testing.B, packLogs bool, file int) {
 	ctx, stop := context.WithCancel(b.Context())
 	child := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestImitatedSite$")
 	child.Env = append(os.Environ(), imitatedSiteEnv+"="+string(config))
-	child.Stdout, child.Stderr = os.Stdout, os.Stderr
+	child.Stdout = os.Stdout
+	child.Stderr = os.Stderr
 	check(b, child.Start())
 	defer child.Wait()
 	defer stop()
@@ -192,7 +193,9 @@ func TestImitatedSite(t *testing.T) {
 		check(t, err)
 
 		cfg := agent.Member(system.Real{}, identity)
-		cfg.Name, cfg.Runtimes, cfg.Platform = name, runtimes.Names(), runtime.GOOS+"/"+runtime.GOARCH
+		cfg.Name = name
+		cfg.Runtimes = runtimes.Names()
+		cfg.Platform = runtime.GOOS + "/" + runtime.GOARCH
 		if role == wire.RolePilot {
 			cfg.Offer = wire.Offer{Slots: 1, Cores: 1}
 		}
@@ -205,7 +208,8 @@ func TestImitatedSite(t *testing.T) {
 		return ep
 	}
 
-	hub, socket := agent.New(system.Real{}, nil, nil), filepath.Join(site.Dir, "s")
+	hub := agent.New(system.Real{}, nil, nil)
+	socket := filepath.Join(site.Dir, "s")
 	l, err := system.ListenUnix(socket)
 	check(t, err)
 	go start(hub, wire.RoleHub, "head", site.Launcher).Serve(t.Context(), l, transport.Local)
@@ -294,7 +298,8 @@ func (p *imitatedPilot) endTask(now time.Duration, n *core.Node) {
 	}
 	e := p.waiting[0]
 	p.waiting = p.waiting[1:]
-	e.Exit.Reason, e.Took = wire.ExitProgram, p.site.TaskTime
+	e.Exit.Reason = wire.ExitProgram
+	e.Took = p.site.TaskTime
 
 	output := sweep.Output{Index: e.Index, Attempt: e.Attempt, Stdout: []byte("42\n")}
 	b := wire.Bundle{
@@ -313,7 +318,8 @@ func (p *imitatedPilot) endTask(now time.Duration, n *core.Node) {
 // addFile gives a bundle's task an output file.
 func (p *imitatedPilot) addFile(b *wire.Bundle) error {
 	name := strconv.Itoa(int(b.Ended[0].Index))
-	file, pack := filepath.Join(p.site.Dir, name), filepath.Join(p.site.Dir, name+".pack")
+	file := filepath.Join(p.site.Dir, name)
+	pack := filepath.Join(p.site.Dir, name+".pack")
 	data := make([]byte, p.site.File)
 	rand.Read(data)
 	if err := errors.Join(os.WriteFile(file, data, 0o600), os.WriteFile(pack, b.Outputs, 0o600)); err != nil {
@@ -326,7 +332,10 @@ func (p *imitatedPilot) addFile(b *wire.Bundle) error {
 		return err
 	}
 	p.agent.Library().Add(p.job, set)
-	b.Root, b.Times, b.Outputs, b.Bulky = set.Name().Root, set.Name().Times, nil, true
+	b.Root = set.Name().Root
+	b.Times = set.Name().Times
+	b.Outputs = nil
+	b.Bulky = true
 	b.Blobs = set.Blobs(p.t.Context(), inlineLimit)
 	return nil
 }

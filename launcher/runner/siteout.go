@@ -42,8 +42,10 @@ type siteOut struct {
 }
 
 func (r *Runner) newSiteOut(j *jobRun, holders results.Holders) *siteOut {
-	job, at := &j.job, j.job.SiteOut
-	runs, advice := []string{j.name}, "choose another directory with --out "+at.Site+":/PATH"
+	job := &j.job
+	at := j.job.SiteOut
+	runs := []string{j.name}
+	advice := "choose another directory with --out " + at.Site + ":/PATH"
 	runs = append(runs, job.Request.Spec.Repeats...)
 	if job.EarlierRun != "" {
 		advice = "restore the directory with its folder runs, or move it away to repeat all tasks"
@@ -160,7 +162,8 @@ func (j *jobRun) endSiteOut(ctx context.Context, end core.JobEnded, stop Stopper
 	if j.hasStarted() || j.job.Resume || j.job.EarlierRun != "" {
 		j.origin.wait()
 		j.lists.Wait()
-		out, err = j.out, j.run.Flush(ending)
+		out = j.out
+		err = j.run.Flush(ending)
 	}
 	if err = errors.Join(err, s.dir.End(ending, out, j.mayLackResults(end))); err != nil && out != nil {
 		err = fmt.Errorf("the records of the run are not in %v: %w", s.path, err)

@@ -42,7 +42,8 @@ func (s *stranger) must(err error) {
 }
 
 func newStranger(t *testing.T) *stranger {
-	s, dir := &stranger{t: t}, t.TempDir()
+	s := &stranger{t: t}
+	dir := t.TempDir()
 	r, err := Up(context.WithoutCancel(t.Context()), Config{
 		Name:      "test", // a named session saves its certificate authority
 		SelfPilot: true,
@@ -55,7 +56,8 @@ func newStranger(t *testing.T) *stranger {
 
 	authority, err := ca.ParseAuthority(r.keys.Authority)
 	s.must(err)
-	s.runner, s.endpoint = r, hostile.Connect(t, authority, r.session.Endpoint, nil)
+	s.runner = r
+	s.endpoint = hostile.Connect(t, authority, r.session.Endpoint, nil)
 	r.agent.Swarms().AddSites(t.Context(), []wire.SiteRate{{Site: "hostile"}}) // swarms refuse unknown sites anyway
 	return s
 }
@@ -65,10 +67,15 @@ func (s *stranger) during(job workload.Job, attack func(wire.JobID)) {
 	dir := s.t.TempDir()
 	pipe := filepath.Join(dir, "pipe")
 	s.must(syscall.Mkfifo(pipe, 0o600))
-	job.App, job.Args, job.Runtime = "cat", []string{pipe}, "command"
-	job.Workers, job.Checkpoint, job.Out = 1, []string{"state"}, filepath.Join(dir, "out")
+	job.App = "cat"
+	job.Args = []string{pipe}
+	job.Runtime = "command"
+	job.Workers = 1
+	job.Checkpoint = []string{"state"}
+	job.Out = filepath.Join(dir, "out")
 
-	ended, running := make(chan Result, 1), make(chan *os.File, 1)
+	ended := make(chan Result, 1)
+	running := make(chan *os.File, 1)
 	go func() { ended <- s.runner.RunJob(s.t.Context(), job, Options{}, Stopper{}) }()
 	go func() {
 		f, _ := os.OpenFile(pipe, os.O_WRONLY, 0) // blocks until the program opens the pipe
@@ -157,7 +164,8 @@ func TestStrangerCannotReportPackages(t *testing.T) {
 	s := newStranger(t)
 	r := s.runner
 	layer := &software.Layer{From: "uv.lock"}
-	layer.Name, layer.Except = wire.Digest{1}, true // all sites use the layer
+	layer.Name = wire.Digest{1}
+	layer.Except = true // all sites use the layer
 
 	want := workload.Job{App: "true", Runtime: "command", Workers: 1, Packages: software.List{layer}, Out: filepath.Join(t.TempDir(), "out")}
 	j := newJobRun(&r.cfg, r.dir.Name, "stranger", want, Options{})

@@ -206,9 +206,11 @@ func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire
 	var of wire.Attempt
 	switch m := m.(type) {
 	case *wire.CheckpointWanted:
-		id, of = m.Job, m.Of
+		id = m.Job
+		of = m.Of
 	case *wire.NewVersion:
-		id, of = m.Job, m.Of
+		id = m.Job
+		of = m.Of
 	default:
 		return wire.VersionReply{}, replica.ErrUnknownAttempt
 	}

@@ -119,7 +119,9 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 	}
 
 	if j.job.Submitted() {
-		node, id, primary := j.agent, j.jobID, j.primary
+		node := j.agent
+		id := j.jobID
+		primary := j.primary
 		offers := inputs.Offers{
 			Add:    func(set *staging.Set) { node.Offer(id, set) },
 			Remove: func(set *staging.Set) { node.Library().Remove(id, set) },
@@ -141,7 +143,8 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 
 // spec returns the specification of the job for its primary, without the parts that depend on its kind.
 func (j *jobRun) spec(set *staging.Set) job.Spec {
-	want, requests := &j.job, j.session.Requests()
+	want := &j.job
+	requests := j.session.Requests()
 	p := wire.Program{
 		Argv:          append([]string{filepath.Base(want.App)}, want.Args...),
 		WorkerOptions: want.WorkerOptions,
@@ -178,14 +181,17 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		p.Argv[0] = want.App
 	}
 	if j.largeArgs.Size() > 0 {
-		p.Argv, p.Env, p.ArgumentsFile = p.Argv[:1], nil, inputs.ArgumentsName
+		p.Argv = p.Argv[:1]
+		p.Env = nil
+		p.ArgumentsFile = inputs.ArgumentsName
 	}
 	if want.Project != nil {
 		p.Dir = want.Project.Dir
 		p.Argv[0] = cmp.Or(want.Project.App, p.Argv[0])
 	}
 	if j.siteOut != nil {
-		p.Outputs, p.SiteOut = nil, &wire.SiteOut{Site: want.SiteOut.Site, Wanted: wantedHere(want)}
+		p.Outputs = nil
+		p.SiteOut = &wire.SiteOut{Site: want.SiteOut.Site, Wanted: wantedHere(want)}
 	}
 	if want.Script != nil {
 		p.Script = &want.Script.Script

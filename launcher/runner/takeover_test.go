@@ -85,13 +85,18 @@ func TestTakeOverRestoresJob(t *testing.T) {
 
 			// The saved request and the saved inputs have these fields.
 			want := first.job
-			want.Request, want.Sweep, want.Lists = workload.Request{}, nil, nil
+			want.Request = workload.Request{}
+			want.Sweep = nil
+			want.Lists = nil
 			want.SiteValues.Files = nil
 			want.OnEnd = ""
 			want.History = nil // the output directory has it
 			// These concern only the start of a run.
-			want.Added, want.Unnamed = 0, nil
-			want.Unsent, want.Remarks, want.Warnings = nil, nil, nil
+			want.Added = 0
+			want.Unnamed = nil
+			want.Unsent = nil
+			want.Remarks = nil
+			want.Warnings = nil
 
 			all := cmp.Exporter(func(reflect.Type) bool { return true })
 			if diff := cmp.Diff(want, second.job, all) + cmp.Diff(first.app, saved.App, all); diff != "" {

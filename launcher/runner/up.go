@@ -88,7 +88,8 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 // pilotsForAnyJob describes the pilots of a session whose jobs are not known in advance.
 func pilotsForAnyJob(cfg *Config) session.Pilots {
 	size := cfg.Request.Size
-	needs, idle := sites.SessionNeeds(size), cmp.Or(cfg.Request.Idle, defaultIdle)
+	needs := sites.SessionNeeds(size)
+	idle := cmp.Or(cfg.Request.Idle, defaultIdle)
 	pilots := session.Pilots{
 		Needs:            needs,
 		Idle:             idle,

@@ -32,8 +32,10 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 	var timeout <-chan time.Time
 	late := false
 	hurried := false
-	graceful, requested := stop.Graceful, j.requests.Graceful
-	now, requestedNow := stop.Now, j.requests.Now
+	graceful := stop.Graceful
+	requested := j.requests.Graceful
+	now := stop.Now
+	requestedNow := j.requests.Now
 	end := func() {
 		if timeout == nil {
 			timeout = timing.After(ctx, stopTimeout)
@@ -128,7 +130,8 @@ type stopRequests struct {
 }
 
 func newStopRequests() stopRequests {
-	graceful, now := make(chan struct{}), make(chan struct{})
+	graceful := make(chan struct{})
+	now := make(chan struct{})
 	return stopRequests{
 		Stopper:        Stopper{Graceful: graceful, Now: now},
 		stopGracefully: sync.OnceFunc(func() { close(graceful) }),

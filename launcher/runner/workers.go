@@ -54,7 +54,8 @@ func (t *workerTracker) changed(e core.WorkerChanged) {
 	} else if known, ok := t.pilots[e.Peer.ID]; ok { // the pilot is gone, and the overlay no longer knows it
 		e.Peer = known
 	}
-	rank, site := e.Key.Rank, e.Peer.Site
+	rank := e.Key.Rank
+	site := e.Peer.Site
 
 	t.network.changed(e)
 	t.meter.Worker(time.Now(), e, t.cores)
@@ -114,7 +115,8 @@ func (t *workerTracker) prepareOutputs(e core.WorkerChanged) {
 // warn emits the warnings about a worker that has ended. It returns the place of the results that were not downloaded,
 // or nil.
 func (t *workerTracker) warn(e core.WorkerChanged) *record.Undelivered {
-	rank, site := e.Key.Rank, e.Peer.Site
+	rank := e.Key.Rank
+	site := e.Peer.Site
 	if e.Change == job.Exited {
 		for _, text := range e.Result.Warnings {
 			t.warnings.Worker(rank, site, text)
@@ -167,7 +169,8 @@ func workerEvent(e core.WorkerChanged) record.WorkerChanged {
 		w.Node = e.Peer.ID.String()
 	}
 
-	reason, exit := e.Reason, e.Result.Exit
+	reason := e.Reason
+	exit := e.Result.Exit
 	if e.Change >= job.Exited {
 		w.Memory = e.Result.Memory
 		w.CPU = attempt.Seconds(e.Result.CPU)
@@ -177,7 +180,9 @@ func workerEvent(e core.WorkerChanged) record.WorkerChanged {
 		}
 	}
 	why := format.ReasonFailure(reason)
-	w.Reason, w.Hints, w.Code = why.Text, why.Hints, reason.Code
+	w.Reason = why.Text
+	w.Hints = why.Hints
+	w.Code = reason.Code
 
 	if e.Change >= job.Exited && exit.Reason == wire.ExitProgram {
 		code := int(exit.Code)

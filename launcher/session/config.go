@@ -133,7 +133,8 @@ func (l Leases) At(site *sites.Site) time.Duration { return cmp.Or(site.Lease, l
 // Range returns the shortest and the longest lease among l.Worker and the worker leases of the sites in
 // list.
 func (l Leases) Range(list []*sites.Site) (shortest, longest time.Duration) {
-	shortest, longest = l.Worker, l.Worker
+	shortest = l.Worker
+	longest = l.Worker
 	for _, site := range list {
 		shortest = min(shortest, l.At(site))
 		longest = max(longest, l.At(site))

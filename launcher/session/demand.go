@@ -296,7 +296,8 @@ func (d *Demand) shortfall(p wire.Peer) string {
 		return ""
 	}
 
-	has, needs := p.Offer, d.needs
+	has := p.Offer
+	needs := d.needs
 	if has.Slots == 0 {
 		return "" // the pilot joined only to report an error, such as a wrong GPU model
 	}

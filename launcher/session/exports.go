@@ -130,7 +130,8 @@ func (e *export) end(ctx context.Context) {
 // second call does nothing.
 func (exp *Exports) End(ctx context.Context) {
 	exp.mu.Lock()
-	list, stop := exp.list, exp.stop
+	list := exp.list
+	stop := exp.stop
 	exp.stop = nil
 	exp.mu.Unlock()
 	if stop == nil {

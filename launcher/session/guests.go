@@ -260,10 +260,14 @@ func (g *Guests) peerUp(p wire.Peer) {
 	if site == nil || site.status.State == record.SiteRevoked {
 		return
 	}
-	site.up, site.due = p.ID, time.Time{}
+	site.up = p.ID
+	site.due = time.Time{}
 	site.status.State = record.SiteUp
-	site.status.Wanted, site.status.Submitted, site.status.Up = 1, 1, 1
-	site.status.Slots, site.status.Busy = int(p.Offer.Slots), int(p.Offer.Busy)
+	site.status.Wanted = 1
+	site.status.Submitted = 1
+	site.status.Up = 1
+	site.status.Slots = int(p.Offer.Slots)
+	site.status.Busy = int(p.Offer.Busy)
 	site.status.Platform = p.Platform
 	g.s.cfg.Events.Emit(site.status)
 }
@@ -295,10 +299,13 @@ func mayReturn(code wire.ReasonCode) bool {
 // absent reports that a guest is no longer up. Jobs wait for its return for the given time. The caller
 // holds g.mu.
 func (g *Guests) absent(site *guestSite, state record.SiteState, wait time.Duration) {
-	site.up, site.due = wire.NodeID{}, time.Now().Add(wait)
+	site.due = time.Now().Add(wait)
+	site.up = wire.NodeID{}
 	site.status.State = state
-	site.status.Wanted, site.status.Up = 0, 0
-	site.status.Slots, site.status.Busy = 0, 0
+	site.status.Wanted = 0
+	site.status.Up = 0
+	site.status.Slots = 0
+	site.status.Busy = 0
 	g.s.cfg.Events.Emit(site.status)
 }
 

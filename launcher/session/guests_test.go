@@ -34,7 +34,8 @@ func inLobby(t *testing.T, test func(t *testing.T, l *lobby)) {
 	runWorld(t, func(t *testing.T, w *world) {
 		address := netip.MustParseAddrPort("198.51.100.1:4000")
 		lan := memnet.New(time.Millisecond)
-		server, client := lan.Host(address.Addr(), memnet.Rules{}), lan.Host(address.Addr().Next(), memnet.Rules{})
+		server := lan.Host(address.Addr(), memnet.Rules{})
+		client := lan.Host(address.Addr().Next(), memnet.Rules{})
 		w.cfg.Listen = address.String()
 		w.cfg.OpenPort = func(string, string) (net.Listener, error) { return server.Listen(address.Port()) }
 		test(t, &lobby{w, func() net.Conn {
@@ -138,7 +139,8 @@ func TestRevokedGuestStaysOut(t *testing.T) {
 	inLobby(t, func(t *testing.T, l *lobby) {
 		s := l.open(t.Context())
 		invitation := l.invite(2)
-		first, _ := l.enter(invitation, 1), l.enter(invitation, 2)
+		first := l.enter(invitation, 1)
+		_ = l.enter(invitation, 2)
 		if name := s.Guests.List().Guests[0].Name; name != `eve@\x1b[2J` {
 			t.Errorf("the name %q is not escaped", name)
 		}
@@ -154,7 +156,8 @@ func TestGuestHasOneNode(t *testing.T) {
 	inLobby(t, func(t *testing.T, l *lobby) {
 		s := l.open(t.Context())
 		invitation := l.invite(1)
-		first, second := l.enter(invitation, 1), l.enter(invitation, 1)
+		first := l.enter(invitation, 1)
+		second := l.enter(invitation, 1)
 		l.wantOut(first, wire.ReasonReplaced)
 		l.wantStates(record.SiteUp)
 		if pilots := s.Supply.Pilots(); len(pilots) != 1 || pilots[0].ID != second.id.ID {
@@ -184,7 +187,8 @@ func TestNextLauncherKeepsTheGuests(t *testing.T) {
 		l.cfg.Keys = &record.Keys{Jobs: map[string]record.SavedJob{"sweep": {}}}
 		s := l.open(t.Context())
 		invitation := l.invite(2)
-		revoked, kept := l.enter(invitation, 1), l.enter(invitation, 2)
+		revoked := l.enter(invitation, 1)
+		kept := l.enter(invitation, 2)
 		_, err := s.Guests.Revoke(t.Context(), "guest-1")
 		must(t, err)
 		s.Leave()

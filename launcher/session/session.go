@@ -135,7 +135,8 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 
 // newProvisioner returns the provisioner of the session's sites.
 func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *provision.Provisioner {
-	cfg, pilots := &s.cfg, &s.cfg.Pilots
+	cfg := &s.cfg
+	pilots := &s.cfg.Pilots
 	login := cfg.Config()
 	login.Ask = s.ask
 	login.Polls = cfg.Polls

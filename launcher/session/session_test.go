@@ -317,7 +317,8 @@ func TestSeveralJobs(t *testing.T) {
 		w.cfg.Pilots.Idle = time.Minute
 		s := w.open(t.Context())
 		refuse := w.addSite("lab")
-		small, large := w.submit(2), w.submit(3)
+		small := w.submit(2)
+		large := w.submit(3)
 		w.join("lab", 2)
 		w.wantOutcome(large, "")
 
@@ -451,7 +452,8 @@ func TestDrain(t *testing.T) {
 		if supply.Over() {
 			t.Error("the supply is over although more jobs may come")
 		}
-		first, second := w.submit(1), w.submit(1)
+		first := w.submit(1)
+		second := w.submit(1)
 		supply.Drain()
 		first.End()
 		if supply.Over() {
@@ -476,7 +478,8 @@ func TestResumeWithSavedKeys(t *testing.T) {
 
 		read, err := record.ReadKeys(w.cfg.Record.Path)
 		must(t, err)
-		w.cfg.Keys, w.cfg.Resumed = read, sweep
+		w.cfg.Keys = read
+		w.cfg.Resumed = sweep
 		second := w.open(t.Context())
 		if !slices.Equal(read.Authority, keys.Authority) || second.binaryName != first.binaryName {
 			t.Error("the second launcher has other secrets than the first")

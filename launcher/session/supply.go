@@ -138,7 +138,9 @@ func (sup *Supply) Workload() provision.Workload {
 	}
 	if !sup.renews() && len(sup.demands) == 1 && sup.demands[0].tasks > 0 {
 		d := sup.demands[0]
-		load.OnlySweep, load.Unplaced, load.Left = !d.lacksOwnPilot(), d.unplaced(), d.left
+		load.OnlySweep = !d.lacksOwnPilot()
+		load.Unplaced = d.unplaced()
+		load.Left = d.left
 		load.Waiting = max(0, d.work()-d.count(job.Granted, job.Staging, job.Running))
 	}
 	return load
@@ -202,7 +204,8 @@ func (sup *Supply) Short(site string) (bool, <-chan struct{}) {
 func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 	sup.mu.Lock()
 	defer sup.mu.Unlock()
-	b.More, b.Opened = sup.undetected > 0, sup.largestNew[site]
+	b.More = sup.undetected > 0
+	b.Opened = sup.largestNew[site]
 	delete(sup.largestNew, site)
 	var (
 		unpaidWork int  // workers of the jobs that have room at sites which cost nothing

@@ -92,9 +92,11 @@ func (sup *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 		return true, 0 // no pilot has joined yet, and the user waits for the first slot
 	}
 
-	part, lacking := 0.0, false
+	part := 0.0
+	lacking := false
 	for _, d := range sup.demands {
-		work, placed := d.work(), d.count(job.Granted, job.Staging, job.Running)
+		work := d.work()
+		placed := d.count(job.Granted, job.Staging, job.Running)
 		want := min(work, d.job.Workers)
 		if !d.opened || d.over || want <= 0 {
 			continue
@@ -103,7 +105,8 @@ func (sup *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 			return true, 0
 		}
 
-		room, late := 0, 0
+		room := 0
+		late := 0
 		safe := d.job.Walltime > 0 && placed >= work // all remaining work runs on pilots with enough time left
 		for id, p := range sup.peers {
 			l, ends := sup.lifetimes[id]
@@ -120,7 +123,8 @@ func (sup *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 			d.lastSatisfied = now
 		}
 		if min(placed, room) < want && d.mayFit(site) {
-			lacking, ending = true, max(ending, late)
+			lacking = true
+			ending = max(ending, late)
 			wanted = wanted || now.Sub(d.lastSatisfied) >= longWait
 		}
 	}
@@ -151,7 +155,8 @@ func (sup *Supply) pilotTime() time.Duration {
 func (d *Demand) Tasks(left int) {
 	d.u.mu.Lock()
 	changed := left != d.left
-	d.tasks, d.left = max(d.tasks, left), left
+	d.tasks = max(d.tasks, left)
+	d.left = left
 	d.u.mu.Unlock()
 
 	if changed {

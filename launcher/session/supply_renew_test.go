@@ -34,7 +34,8 @@ func TestWants(t *testing.T) {
 		{name: "job exceeds the site's wall time", workers: 1, needs: wire.Requirements{Walltime: 5 * time.Hour}, want: "false 0"},
 	} {
 		u := newSupply(Pilots{Idle: time.Minute, Walltime: time.Hour}, func(wire.JobID) {})
-		now, p := time.Now(), wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "das", Offer: wire.Offer{Slots: 2}}
+		now := time.Now()
+		p := wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "das", Offer: wire.Offer{Slots: 2}}
 		u.peerUp(p)
 		u.Lasts(now, p, time.Hour, 4*time.Hour)
 		if c.rested {

@@ -29,7 +29,8 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 		return job.Terms{}
 	}
 
-	request, hub := site.Request(), site.Traits().Hub
+	request := site.Request()
+	hub := site.Traits().Hub
 	if !hub && request.Count() > 1 {
 		return job.Terms{} // without a hub, the site's pilots cannot reach each other
 	}

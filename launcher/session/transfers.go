@@ -87,17 +87,22 @@ func (w *Watch) Sample(now time.Time, p swarm.Progress, last bool) (e record.Fil
 	}
 
 	if w.since.IsZero() || p.Missing > w.missing {
-		w.since, w.missing = now, p.Missing
+		w.since = now
+		w.missing = p.Missing
 	}
 	passed := now.Sub(w.since)
 	if passed < reportInterval && !last {
 		return e, false
 	}
 	if !last && p.Waiting > 0 {
-		e.Waiting, e.Missing, e.Rate = p.Waiting, p.Missing, int64(float64(w.missing-p.Missing)/passed.Seconds())
+		e.Rate = int64(float64(w.missing-p.Missing) / passed.Seconds())
+		e.Waiting = p.Waiting
+		e.Missing = p.Missing
 	}
 
-	w.since, w.missing, w.links = now, p.Missing, e.Links
+	w.since = now
+	w.missing = p.Missing
+	w.links = e.Links
 	return e, true
 }
 
@@ -122,7 +127,8 @@ func (s *Sending) Sample(now time.Time, p swarm.Progress, last bool) (u progress
 	}
 	if u.Finished {
 		due = s.reported
-		s.since, s.reported = time.Time{}, false
+		s.since = time.Time{}
+		s.reported = false
 		return u, due
 	}
 

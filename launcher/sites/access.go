@@ -48,7 +48,8 @@ func (a Access) Config() gat.SiteConfig {
 // The ledger has only the name and the URLs for gc. A key that changes the login must therefore become an option of the
 // URLs, as the key "profile" of a cloud does. The timeout is an exception: gc uses the default.
 func (s *Site) LoginConfig(shared gat.SiteConfig) gat.SiteConfig {
-	shared.Name, shared.URLs = s.Name, s.URLs
+	shared.Name = s.Name
+	shared.URLs = s.URLs
 	shared.Timeout = s.StartTimeout()
 	return shared
 }

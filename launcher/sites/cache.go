@@ -32,7 +32,8 @@ func parseCache(text string) (c Cache, ok bool) {
 		if !usablePath(dir) {
 			return Cache{}, false
 		}
-		c.Dir, size = path.Clean(dir), DefaultCache
+		c.Dir = path.Clean(dir)
+		size = DefaultCache
 		if hasSize {
 			size = rest
 		}

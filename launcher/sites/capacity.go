@@ -64,21 +64,27 @@ func siteCapacity(job Needs, r PilotRequest) SiteCapacity {
 	asksForNone := r.GPUs == 0 && r.Scheduled && !r.Exclusive && len(r.Native) == 0
 	switch {
 	case r.Cores > 0 && job.Cores > r.Cores:
-		c.Known, c.Reason = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.Cores, format.Plural(job.Cores, "core"), r.Cores)
+		c.Known = true
+		c.Reason = fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.Cores, format.Plural(job.Cores, "core"), r.Cores)
 		c.hint = fmt.Sprintf("to use site %s, add --cores %d", s.Name, r.Cores)
 	case r.Memory > 0 && job.Memory > r.Memory:
-		c.Known, c.Reason = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s", bytesize.Format(job.Memory), bytesize.Format(r.Memory))
+		c.Known = true
+		c.Reason = fmt.Sprintf("a worker needs %s of memory, a pilot has %s", bytesize.Format(job.Memory), bytesize.Format(r.Memory))
 		c.hint = fmt.Sprintf("to use site %s, request less with --memory", s.Name)
 	case s.Disk > 0 && job.Disk > s.Disk:
-		c.Known, c.Reason = true, fmt.Sprintf("a worker needs %s of scratch, a pilot has %s", bytesize.Format(job.Disk), bytesize.Format(s.Disk))
+		c.Known = true
+		c.Reason = fmt.Sprintf("a worker needs %s of scratch, a pilot has %s", bytesize.Format(job.Disk), bytesize.Format(s.Disk))
 	case s.Walltime > 0 && job.Walltime > s.Walltime:
-		c.Known, c.Reason = true, fmt.Sprintf("the job may take %v, a pilot exits after %v", job.Walltime, s.Walltime)
+		c.Known = true
+		c.Reason = fmt.Sprintf("the job may take %v, a pilot exits after %v", job.Walltime, s.Walltime)
 		c.hint = fmt.Sprintf("to use site %s, request less time with --walltime", s.Name)
 	case r.GPUs > 0 && job.GPUs > r.GPUs:
-		c.Known, c.Reason = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.GPUs, format.Plural(job.GPUs, "GPU"), r.GPUs)
+		c.Known = true
+		c.Reason = fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.GPUs, format.Plural(job.GPUs, "GPU"), r.GPUs)
 		c.hint = fmt.Sprintf("to use site %s, add --gpus %d", s.Name, r.GPUs)
 	case job.GPUs > 0 && asksForNone:
-		c.Known, c.Reason = true, "no GPUs are requested from the scheduler"
+		c.Known = true
+		c.Reason = "no GPUs are requested from the scheduler"
 		c.hint = fmt.Sprintf("add --set %s.gpus=%d", s.Name, job.GPUs)
 	}
 
@@ -154,7 +160,8 @@ func (c Capacity) Table() string {
 	fmt.Fprintln(w, "SITE\tPILOTS\tSLOTS EACH\tWORKERS\t")
 
 	for _, s := range c.Sites {
-		slots, workers := fmt.Sprint(s.Slots), fmt.Sprint(s.Workers)
+		slots := fmt.Sprint(s.Slots)
+		workers := fmt.Sprint(s.Workers)
 		switch {
 		case s.Slots == 0 && s.Granted:
 			slots = "as granted"

@@ -47,7 +47,8 @@ type Entry struct {
 func NewEntry(path, name, address string) (*Entry, error) {
 	var settings []string
 	if urls := URLs.items(address); len(urls) > 1 {
-		settings, address = []string{"url=" + address}, urls[0]
+		settings = []string{"url=" + address}
+		address = urls[0]
 	}
 
 	// [Entry.Site] validates the URL later, because its scheduler may be defined in the sites file.

@@ -46,7 +46,8 @@ func TestAppendQuotesEverything(t *testing.T) {
 func TestAppendPreservesFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	target, link := filepath.Join(dir, "target"), filepath.Join(dir, "link")
+	target := filepath.Join(dir, "target")
+	link := filepath.Join(dir, "link")
 	const old = "# mine\n[defaults]\nlease = '1h' # no newline"
 	if err := errors.Join(os.WriteFile(target, []byte(old), 0o600), os.Chmod(target, 0o664)); err != nil {
 		t.Fatal(err)

@@ -33,7 +33,8 @@ func createEmpty(t *testing.T, path string) {
 }
 
 func TestFind(t *testing.T) {
-	own, project := newUserFile(t), t.TempDir()
+	own := newUserFile(t)
+	project := t.TempDir()
 	inProject := filepath.Join(project, "sites.toml")
 	createEmpty(t, inProject)
 
@@ -53,7 +54,8 @@ func TestFind(t *testing.T) {
 }
 
 func TestCheckDefault(t *testing.T) {
-	own, project := newUserFile(t), t.TempDir()
+	own := newUserFile(t)
+	project := t.TempDir()
 	createEmpty(t, own)
 	createEmpty(t, filepath.Join(project, "sites.toml"))
 

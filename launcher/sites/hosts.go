@@ -28,9 +28,12 @@ func parseHosts(pattern string, limit int) ([]string, error) {
 // parseHost reads the address of a host in any form that a site's url takes, with or
 // without "ssh://", and returns it as "[user@]host[:port]".
 func parseHost(s string) (string, error) {
-	user, host, port := "", strings.TrimSuffix(strings.TrimPrefix(s, "ssh://"), "/"), ""
+	user := ""
+	host := strings.TrimSuffix(strings.TrimPrefix(s, "ssh://"), "/")
+	port := ""
 	if i := strings.LastIndexByte(host, '@'); i >= 0 {
-		user, host = host[:i+1], host[i+1:]
+		user = host[:i+1]
+		host = host[i+1:]
 		if i == 0 {
 			return "", fmt.Errorf(`%q has no user before "@"`, s)
 		}
@@ -47,7 +50,8 @@ func parseHost(s string) (string, error) {
 		if n, err := strconv.Atoi(host[i+1:]); err != nil || n < 1 || n > 65535 {
 			return "", fmt.Errorf("%q has the port %q, but a port must be from 1 to 65535", s, host[i+1:])
 		}
-		host, port = host[:i], host[i:]
+		port = host[i:]
+		host = host[:i]
 	}
 
 	name := host

@@ -14,7 +14,8 @@ func (r *sitesReader) site(s Site, t map[string]any) *Site {
 	before := len(r.errs)
 
 	// The URLs come first, because the kind of site determines the meaning of the other keys.
-	urls, others := maps.Clone(t), maps.Clone(t)
+	urls := maps.Clone(t)
+	others := maps.Clone(t)
 	maps.DeleteFunc(urls, func(name string, _ any) bool { return name != "url" })
 	delete(others, "url")
 	r.table(path, s.Name, urls, &s, false)
@@ -105,7 +106,8 @@ func (r *sitesReader) rejectMisplaced(path []string, t map[string]any, s *Site) 
 			continue
 		}
 
-		at, scheme := append(path, key.Name), s.URLs[0].Scheme
+		at := append(path, key.Name)
+		scheme := s.URLs[0].Scheme
 		advice := "remove the key"
 		needsHead := key.For&ForCluster != 0 && key.For&ForGrid == 0
 		switch {
@@ -174,7 +176,9 @@ func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
 			r.hintf(`add hub = "auto" to this site`)
 		}
 	}
-	s.HubCPU, s.HubBandwidth, s.Public = 0, 0, ""
+	s.HubCPU = 0
+	s.HubBandwidth = 0
+	s.Public = ""
 
 	if s.Kind.ShellByJob {
 		s.dropHead() // the job on the head node is needed only for a hub

@@ -261,7 +261,10 @@ var keys = []Key{
 		Default: "none",
 		For:     forAll,
 		Doc:     "Bash commands that each pilot runs when it starts. Workers inherit the resulting environment. On a remote host the commands run in your home directory.",
-		read:    func(f *siteField, s *Site) { s.Setup, s.SetupAt = f.lines(), f.at() },
+		read: func(f *siteField, s *Site) {
+			s.Setup = f.lines()
+			s.SetupAt = f.at()
+		},
 	},
 	{
 		Name:    "with",
@@ -355,7 +358,8 @@ var keys = []Key{
 		instead: map[Kinds]string{ForCloud: "remove the key, because the hub always runs on the first instance"},
 		read: func(f *siteField, s *Site) {
 			hub := f.choice()
-			s.NoHub, s.UsesPublicHub = hub == "none" || hub == "public", hub == "public"
+			s.NoHub = hub == "none" || hub == "public"
+			s.UsesPublicHub = hub == "public"
 		},
 	},
 	{

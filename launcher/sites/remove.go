@@ -77,7 +77,8 @@ func namesIn(data []byte) ([]string, error) {
 func withoutSite(data []byte, name string) string {
 	text := string(data)
 	for _, s := range slices.Backward(spansOf(data, name)) {
-		before, after := text[:s.start], text[s.end:]
+		before := text[:s.start]
+		after := text[s.end:]
 		for _, key := range suggestedKeys {
 			after = strings.TrimLeft(strings.TrimPrefix(after, suggestion(key)), "\r\n")
 		}
@@ -146,7 +147,8 @@ func keyAndLineStart(p *unstable.Parser, e *unstable.Node) (key []string, start 
 	raw := e.Raw
 	if e.Kind != unstable.Comment {
 		for it := e.Key(); it.Next(); {
-			key, raw = append(key, string(it.Node().Data)), it.Node().Raw
+			key = append(key, string(it.Node().Data))
+			raw = it.Node().Raw
 		}
 	}
 	return key, bytes.LastIndexByte(p.Data()[:raw.Offset], '\n') + 1

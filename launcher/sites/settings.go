@@ -40,7 +40,8 @@ func splitSetting(text string) (site, key, value string) {
 	key, value, _ = strings.Cut(text, "=")
 	key = strings.TrimSpace(key)
 	if i := strings.LastIndexByte(key, '.'); i > 0 {
-		site, key = key[:i], key[i+1:]
+		site = key[:i]
+		key = key[i+1:]
 	}
 	return site, key, value
 }
@@ -160,7 +161,8 @@ func splitURLs(text string) []string {
 // splitAtCommas splits text at the commas that are not in square brackets, and trims the parts.
 func splitAtCommas(text string) []string {
 	var parts []string
-	depth, start := 0, 0
+	depth := 0
+	start := 0
 	for i, c := range text {
 		switch {
 		case c == '[':
@@ -238,7 +240,8 @@ func (d *definition) read(settings []*setting) (site *Site, skipped []*setting, 
 func merge(table map[string]any, settings []*setting) map[string]*setting {
 	effective := make(map[string]*setting)
 	for _, s := range settings {
-		name, value := s.key.Name, s.value
+		name := s.key.Name
+		value := s.value
 		previous := effective[name]
 		if previous != nil && previous.site != "" && s.site == "" {
 			continue
@@ -247,7 +250,8 @@ func merge(table map[string]any, settings []*setting) map[string]*setting {
 			before, _ := table[name].([]any)
 			value = slices.Concat(before, items)
 		}
-		table[name], effective[name] = value, s
+		table[name] = value
+		effective[name] = s
 	}
 	return effective
 }

@@ -136,7 +136,10 @@ func TestSettingsApply(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	here, lab, das, typed := list[0], list[1], list[2], list[3]
+	here := list[0]
+	lab := list[1]
+	das := list[2]
+	typed := list[3]
 	if here.Cores != 2 || here.UseAll || here.Queue != "" {
 		t.Errorf("here: %+v", here)
 	}
@@ -185,7 +188,8 @@ func TestSetFlagQuotesValue(t *testing.T) {
 // Whether a setting applies to a host that was given by name is known only after the login.
 func TestDeferredSettings(t *testing.T) {
 	t.Parallel()
-	plain, cluster := &url.URL{Scheme: "ssh", Host: "a.org"}, &url.URL{Scheme: "slurm+ssh", Host: "a.org"}
+	plain := &url.URL{Scheme: "ssh", Host: "a.org"}
+	cluster := &url.URL{Scheme: "slurm+ssh", Host: "a.org"}
 	alone, err := chooseWith(t, []string{"a.org"}, "queue=long", "cores=2")
 	if err != nil {
 		t.Fatal(err)

@@ -31,6 +31,11 @@ func (s *Site) TryShell(ctx context.Context, g *gat.Site) (site *Site, refusal, 
 // dropHead makes s a site without a shell, and clears the settings that need a head node.
 func (s *Site) dropHead() {
 	s.Kind.NoShell = true
-	s.NoHub, s.Cache, s.Shared, s.HubCPU, s.HubBandwidth, s.Public = false, Cache{}, "", 0, 0, ""
+	s.NoHub = false
+	s.Cache = Cache{}
+	s.Shared = ""
+	s.HubCPU = 0
+	s.HubBandwidth = 0
+	s.Public = ""
 	s.UsesPublicHub = false
 }

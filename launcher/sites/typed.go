@@ -37,7 +37,8 @@ func parseTyped(text string) (typedSite, error) {
 		}
 		u := &url.URL{Scheme: "ssh", Host: host}
 		if i := strings.LastIndexByte(host, '@'); i >= 0 {
-			u.User, u.Host = url.User(host[:i]), host[i+1:]
+			u.User = url.User(host[:i])
+			u.Host = host[i+1:]
 		}
 		text = u.String()
 	}

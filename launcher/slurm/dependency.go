@@ -52,10 +52,12 @@ type condition struct {
 // check evaluates the dependency for job j. The oldest argument is true if all earlier jobs with the same
 // name have ended.
 func (d *dependency) check(j *queuedJob, oldest bool) verdict {
-	least, most := satisfied, never
+	least := satisfied
+	most := never
 	for _, c := range d.conditions {
 		v := c.check(j, oldest)
-		least, most = min(least, v), max(most, v)
+		least = min(least, v)
+		most = max(most, v)
 	}
 	if d.anyOf {
 		return most
@@ -118,7 +120,8 @@ func (q *Queue) readDependency(text string) (dependency, error) {
 			continue
 		case "after", "afterany", "afterok", "afternotok", "aftercorr":
 		default: // a bare number uses the kind of the previous condition
-			kind, ids = "afterany", part
+			kind = "afterany"
+			ids = part
 			if len(d.conditions) > 0 {
 				kind = d.conditions[len(d.conditions)-1].kind
 			}

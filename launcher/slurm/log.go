@@ -104,7 +104,8 @@ func (l *Log) Add(j *LoggedJob) { l.unwritten = j.appendLine(l.unwritten) }
 func (l *Log) Flush() error {
 	_, err := l.file.WriteAt(l.unwritten, l.size)
 	if err == nil {
-		l.size, l.unwritten = l.size+int64(len(l.unwritten)), nil
+		l.size = l.size + int64(len(l.unwritten))
+		l.unwritten = nil
 	}
 	return err
 }
@@ -142,7 +143,8 @@ func queueDirs(logsDir string) (list []queueDir, err error) {
 		} else if err != nil {
 			return nil, err
 		}
-		q.alive, q.changed = alive, info.ModTime()
+		q.changed = info.ModTime()
+		q.alive = alive
 		list = append(list, q)
 	}
 	return list, err
@@ -185,9 +187,13 @@ func (q queueDir) appendJobs(jobs []*LoggedJob, text string) []*LoggedJob {
 			continue
 		}
 		if !q.alive && !j.State.Final() {
-			j.State, j.Reason, j.Exit, j.End = NodeFail, "NodeDown", 1, int(q.changed.Unix())
+			j.End = int(q.changed.Unix())
+			j.State = NodeFail
+			j.Reason = "NodeDown"
+			j.Exit = 1
 		}
-		seen[j.Number], jobs = true, append(jobs, j)
+		seen[j.Number] = true
+		jobs = append(jobs, j)
 	}
 	return jobs
 }

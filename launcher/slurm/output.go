@@ -95,7 +95,8 @@ func (o *output) open(site string, truncate bool) (err error) {
 	// Expand %N to the site's name, not the host's. A remote host chooses its own name, and must not
 	// control a path on this machine.
 	path := strings.ReplaceAll(o.path, "%N", filepath.Base(cmp.Or(site, "none")))
-	t, dir := o.template, disk.Dir(disk.Paths{})
+	t := o.template
+	dir := disk.Dir(disk.Paths{})
 	if t.untrusted && path != os.DevNull {
 		if path, err = t.allowedOutput(path); err != nil {
 			return err
@@ -138,7 +139,8 @@ func (t *template) checkOutputs() error {
 // allowedOutput returns the path of an untrusted job's output file relative to the project. It returns an error if
 // the job's other files could not be written there either.
 func (t *template) allowedOutput(path string) (string, error) {
-	root, file := t.submitted.Root, project.Real(path)
+	root := t.submitted.Root
+	file := project.Real(path)
 	at, inside := disk.RelInside(root, file)
 	why := "it is outside the project"
 	if _, err := os.Readlink(file); err == nil {

@@ -146,7 +146,8 @@ func (q *Queue) install() error {
 func (q *Queue) Drain() (left int, done <-chan struct{}) {
 	q.update(func() {
 		q.draining = make(chan struct{})
-		left, done = q.unfinished, q.draining
+		left = q.unfinished
+		done = q.draining
 	})
 	q.wakeScheduler()
 	return left, done
@@ -252,13 +253,15 @@ func (q *Queue) setState(j *queuedJob, state State, reason string) {
 	}
 	j.batch.count.add(j.State, -1)
 	j.batch.count.add(state, 1)
-	j.State, j.Reason = state, reason
+	j.State = state
+	j.Reason = reason
 	q.log.Add(&j.LoggedJob)
 }
 
 // end sets the final state of a job.
 func (q *Queue) end(j *queuedJob, state State, reason string, exit int) {
-	j.End, j.Exit = int(time.Now().Unix()), exit
+	j.End = int(time.Now().Unix())
+	j.Exit = exit
 	q.setState(j, state, reason)
 	q.unfinished--
 	b := j.batch

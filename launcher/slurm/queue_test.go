@@ -39,10 +39,12 @@ func TestCapacityAdmitsJobs(t *testing.T) {
 }
 
 func TestDependencies(t *testing.T) {
-	q, b := &Queue{jobs: make(map[int]*queuedJob)}, new(batch)
+	q := &Queue{jobs: make(map[int]*queuedJob)}
+	b := new(batch)
 	for task, state := range []State{Completed, Failed, Running} {
 		j := &queuedJob{LoggedJob: LoggedJob{Number: 1 + task, Array: 1, Task: task, State: state}, batch: b}
-		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
+		b.jobs = append(b.jobs, j)
+		q.jobs[j.Number] = j
 		b.count.add(state, 1)
 	}
 	for text, want := range map[string]verdict{

@@ -38,12 +38,14 @@ type run struct {
 
 // start submits a job to the session. The caller must hold q.mu.
 func (q *Queue) start(j *queuedJob) {
-	j.stop, q.active[j] = make(chan struct{}), true
+	q.active[j] = true
+	j.stop = make(chan struct{})
 	j.batch.active++
 	q.setState(j, Pending, forResources)
 	r := &run{template: j.batch.template, q: q, job: j}
 	q.wg.Go(func() {
-		r.stdout, r.stderr = r.newOutput(j.Stdout), r.newOutput(j.Stderr)
+		r.stdout = r.newOutput(j.Stdout)
+		r.stderr = r.newOutput(j.Stderr)
 		state, reason, exit := r.conclude(r.execute())
 		q.update(func() {
 			delete(q.active, j)
@@ -148,19 +150,24 @@ func (r *run) workerChanged(name string, w record.WorkerChanged) {
 	}
 
 	r.endReason = format.WithHints(w.Reason, w.Hints)
-	q, j := r.q, r.job
+	q := r.q
+	j := r.job
 	q.update(func() {
 		switch w.State {
 		case record.WorkerGranted:
-			j.run, j.granted, j.exited = name, true, false
+			j.run = name
+			j.granted = true
+			j.exited = false
 		case record.WorkerRunning:
-			j.Host, j.Start = hostName(cmp.Or(w.Host, w.Site)), int(time.Now().Unix())
+			j.Host = hostName(cmp.Or(w.Host, w.Site))
+			j.Start = int(time.Now().Unix())
 			q.setState(j, Running, noReason)
 		case record.WorkerExited:
 			j.exited = w.Exit != nil
 			q.wakeScheduler()
 		case record.WorkerLost:
-			j.granted, j.exited = false, false
+			j.granted = false
+			j.exited = false
 			if j.cancelledAfterExit {
 				j.stopAs(Cancelled)
 			} else if j.State == Running && r.script.NoRequeue {
@@ -195,21 +202,32 @@ func (r *run) conclude(result frontend.Result) (state State, reason string, exit
 	r.q.update(func() { stoppedAs = r.job.stoppedAs })
 	err := cmp.Or(result.Err, r.err)
 
-	state, reason, exit = Failed, badLaunch, 1
+	state = Failed
+	reason = badLaunch
+	exit = 1
 	switch {
 	case result.Outcome == record.OutcomeOK && err == nil:
-		state, reason, exit = Completed, noReason, 0
+		state = Completed
+		reason = noReason
+		exit = 0
 	case stoppedAs == NodeFail:
-		state, reason, err = stoppedAs, noReason, errors.New("the job's host was lost, and --no-requeue prevents a restart")
+		state = stoppedAs
+		reason = noReason
+		err = errors.New("the job's host was lost, and --no-requeue prevents a restart")
 	case result.Outcome == record.OutcomeInterrupted || stoppedAs != "":
-		state, reason, exit, err = Cancelled, noReason, 0, nil
+		state = Cancelled
+		reason = noReason
+		exit = 0
+		err = nil
 	case result.Outcome == record.OutcomeApp:
-		reason, exit = badExit, result.Exit
+		reason = badExit
+		exit = result.Exit
 		if r.endReason == "" {
 			err = r.err
 		}
 	case result.Outcome == record.OutcomeLimit && r.site != "":
-		state, reason = Timeout, timeLimit
+		state = Timeout
+		reason = timeLimit
 	case r.site != "":
 		reason = noReason
 	}

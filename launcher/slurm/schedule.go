@@ -79,7 +79,8 @@ func (q *Queue) schedule(now time.Time, free capacity) {
 		}
 		note(j)
 
-		b, reason := j.batch, forResources
+		b := j.batch
+		reason := forResources
 		switch verdict := b.after.check(j, oldest[j.Name] == j.Array); {
 		case verdict == never:
 			q.end(j, Cancelled, neverSatisfied, 0)
@@ -140,7 +141,8 @@ func capacityOf(info frontend.Info) capacity {
 			r.requests += max(s.Wanted-s.Up, 1)
 		}
 	}
-	r.free, r.slotCores = r.all, max(r.slotCores, 1)
+	r.free = r.all
+	r.slotCores = max(r.slotCores, 1)
 	return r
 }
 

@@ -70,7 +70,8 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 		if err != nil {
 			return nil, err
 		}
-		indexes, b.maxActive = slices.Sorted(slices.Values(sweep.Numbers)), sweep.MaxConcurrent
+		indexes = slices.Sorted(slices.Values(sweep.Numbers))
+		b.maxActive = sweep.MaxConcurrent
 		t.script.Array = jobscript.ArrayOf(indexes)
 	}
 
@@ -110,14 +111,16 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 		}}
 		j.Stdout, j.Stderr = b.outputPaths(&j.LoggedJob)
 		q.setState(j, Pending, noReason)
-		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
+		b.jobs = append(b.jobs, j)
+		q.jobs[j.Number] = j
 	}
 
 	// Wake the scheduler for srun, or if it is idle; while jobs are pending, it polls anyway.
 	if len(q.pending) == 0 || b.caller != nil {
 		q.wakeScheduler()
 	}
-	q.pending, q.unfinished = append(q.pending, b.jobs...), q.unfinished+len(b.jobs)
+	q.pending = append(q.pending, b.jobs...)
+	q.unfinished = q.unfinished + len(b.jobs)
 	q.roots[b.submitted.Root] = true
 	return nil
 }
@@ -164,7 +167,8 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 		script.Image = image.String()
 	}
 
-	script.Path, script.Dir = filepath.Join(root, scriptName), ""
+	script.Path = filepath.Join(root, scriptName)
+	script.Dir = ""
 	script.Name = strings.ToValidUTF8(format.Shortened(script.Name, wire.MaxName/2), "_")
 	script.SubmitHost, _ = os.Hostname()
 	if err := t.checkOutputs(); err != nil {
@@ -175,7 +179,8 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	t.task = nextflowTask(s, t.dir)
 	q.chooseVariables(t, s.Text, env)
 	q.warnAboutOptions(script)
-	script.Directives, script.Names = nil, nil
+	script.Directives = nil
+	script.Names = nil
 	return t, nil
 }
 
@@ -204,7 +209,9 @@ func (q *Queue) chooseVariables(t *template, text string, env map[string]string)
 		return value, ok
 	})
 
-	t.env, t.script.Defaults, t.script.Withheld = slices.Concat(q.Spec.Env, v.Set), v.Defaults, v.Withheld
+	t.env = slices.Concat(q.Spec.Env, v.Set)
+	t.script.Defaults = v.Defaults
+	t.script.Withheld = v.Withheld
 	for _, name := range v.NeedFlag {
 		text := fmt.Sprintf("the variable %s is not sent to jobs, because it may be secret or is too long", name)
 		q.warn("", hint.Add(text, "to send it, run zorilla slurm --env "+name))

@@ -19,7 +19,8 @@ func TestTouchPreservesModTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	used, unused := c.Join(cache.Files, "used"), c.Join(cache.Files, "unused")
+	used := c.Join(cache.Files, "used")
+	unused := c.Join(cache.Files, "unused")
 	old := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	for path, at := range map[string]time.Time{used: old, unused: old.Add(time.Hour)} {
 		if err := errors.Join(os.WriteFile(path, []byte("x"), 0o600), os.Chtimes(path, at, at)); err != nil {
@@ -83,7 +84,9 @@ func TestLockCoversOneEntry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if other, same := waits("java"), waits("python"); other || !same {
+	other := waits("java")
+	same := waits("python")
+	if other || !same {
 		t.Errorf("a run waits for another entry: %v, and for the same entry: %v; want false and true", other, same)
 	}
 	if err := c.Prune(0, nil); err != nil || !localfs.IsFile(file) {

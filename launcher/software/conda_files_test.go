@@ -31,7 +31,8 @@ func findIn(t *testing.T, files map[string]string, choice string, command ...str
 	if files["pixi.toml"] != "" {
 		skip.UnlessShell(t) // Find runs pixi, which is a script here
 	}
-	root, bin := t.TempDir(), t.TempDir()
+	root := t.TempDir()
+	bin := t.TempDir()
 	writeFiles(t, root, files)
 	pixi := "pixi"
 	if runtime.GOOS == "windows" {

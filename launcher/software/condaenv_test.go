@@ -47,7 +47,9 @@ func condaOptions(t *testing.T, home, active string, words ...string) Options {
 			env["CONDA_PREFIX"] = dir
 		default:
 			if env["CONDA_PREFIX"] != "" {
-				env["CONDA_SHLVL"], env["CONDA_STACKED_2"], env["CONDA_PREFIX_1"] = "2", "true", env["CONDA_PREFIX"]
+				env["CONDA_PREFIX_1"] = env["CONDA_PREFIX"]
+				env["CONDA_SHLVL"] = "2"
+				env["CONDA_STACKED_2"] = "true"
 			}
 			env["CONDA_PREFIX"] = dir
 		}
@@ -163,7 +165,8 @@ func TestCondaCommands(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			h, site := newHost(t), t.TempDir()
+			h := newHost(t)
+			site := t.TempDir()
 			if c.conda != "" {
 				writeFiles(t, site, map[string]string{"bin/conda": c.conda})
 			}

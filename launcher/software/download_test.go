@@ -26,7 +26,8 @@ func TestDownload(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	dir, sum := filepath.Join(t.TempDir(), "cache"), fmt.Sprintf("%x", sha256.Sum256([]byte("/data")))
+	dir := filepath.Join(t.TempDir(), "cache")
+	sum := fmt.Sprintf("%x", sha256.Sum256([]byte("/data")))
 	for path, want := range map[string]string{"/circle": "10 redirects", "/missing": "404", "/other": sum[:16]} {
 		if _, err := software.Download(t.Context(), dir, server.URL+path, sum, nil, func() {}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Download(%s) = %v, want an error that contains %q", path, err, want)

@@ -326,7 +326,9 @@ func TestImageArchive(t *testing.T) {
 		}
 		sets = append(sets, set)
 	}
-	if a, b := sets[0].Files, sets[1].Files; a[0] != b[0] || a[1] == b[1] {
+	a := sets[0].Files
+	b := sets[1].Files
+	if a[0] != b[0] || a[1] == b[1] {
 		t.Errorf("the sets should share only the first layer:\n%v\n%v", a, b)
 	}
 }

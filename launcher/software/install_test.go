@@ -110,7 +110,8 @@ func (h *host) install(p *Layer) (*install.Place, error) {
 		}
 		err = place.Install(h.t.Context(), recipe, files, func(ctx context.Context, argv, env []string) error {
 			cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-			cmd.Dir, cmd.Env = files, install.Environ(h.env, env)
+			cmd.Dir = files
+			cmd.Env = install.Environ(h.env, env)
 			if out, err := cmd.CombinedOutput(); err != nil {
 				return fmt.Errorf("%w: %s", err, out)
 			}

@@ -186,7 +186,8 @@ func TestExportedLock(t *testing.T) {
 	wheel, sum := writeWheel(t, served, "small", "a word")
 	writeFiles(t, served, map[string]string{"simple/small/index.html": `<a href="/` + wheel + "#sha256=" + sum + `">` + wheel + "</a>"})
 
-	bin, dir := t.TempDir(), t.TempDir()
+	bin := t.TempDir()
+	dir := t.TempDir()
 	export := "echo -i http://me:s3cret@" + host + `/simple; echo small==1.0; echo 'other==1 ; os_name == "none"'`
 	writeFiles(t, bin, map[string]string{"pipenv": "#!/bin/sh\n[ $1 = requirements ] || exit 1\n" + export})
 	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))

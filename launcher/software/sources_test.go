@@ -97,7 +97,8 @@ func TestPrivateRegistry(t *testing.T) {
 	needUV(t)
 	_, host := startPrivateRegistry(t)
 	const project = "[project]\nname = 'p'\nversion = '1'\n"
-	index, login := "http://"+host+"/simple", "http://me:s3cret@"+host+"/simple"
+	index := "http://" + host + "/simple"
+	login := "http://me:s3cret@" + host + "/simple"
 	for name, c := range map[string]struct {
 		files   map[string]string
 		env     string

@@ -56,7 +56,8 @@ func newPrivateChannel(t *testing.T) *privateChannel {
 func (c *privateChannel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	subdir, name := path.Base(path.Dir(r.URL.Path)), path.Base(r.URL.Path)
+	subdir := path.Base(path.Dir(r.URL.Path))
+	name := path.Base(r.URL.Path)
 	_, password, _ := r.BasicAuth()
 	switch {
 	case password != channelSecret || !strings.HasPrefix(r.URL.Path, "/t/"+channelSecret+"/lab/"):
@@ -110,7 +111,9 @@ func (c *privateChannel) publish(id string, files map[string]string, depends ...
 		c.t.Fatal(err)
 	}
 	data := archive.Bytes()
-	p.SHA256, p.MD5, p.Size = fmt.Sprintf("%x", sha256.Sum256(data)), fmt.Sprintf("%x", md5.Sum(data)), int64(len(data))
+	p.SHA256 = fmt.Sprintf("%x", sha256.Sum256(data))
+	p.MD5 = fmt.Sprintf("%x", md5.Sum(data))
+	p.Size = int64(len(data))
 	c.files[p.FileName()] = data
 	c.records = append(c.records, p)
 	return p
@@ -164,7 +167,11 @@ func realMicromamba(t *testing.T) string {
 
 // withLayer returns the layer for --with specs.
 func withLayer(t *testing.T, cache string, gpus bool, specs ...string) *Layer {
-	return find(t, t.TempDir(), "true", func(o *Options) { o.Cache, o.With, o.GPUs = cache, specs, gpus })
+	return find(t, t.TempDir(), "true", func(o *Options) {
+		o.Cache = cache
+		o.With = specs
+		o.GPUs = gpus
+	})
 }
 
 // archivesFor returns the sorted names of the archives that a host of the platform gets.
@@ -195,7 +202,8 @@ func TestWithPrivateChannel(t *testing.T) {
 	}, "data")
 	c.useWith(micromamba)
 	cache := filepath.Join(t.TempDir(), "cache")
-	h, home := newHost(t), t.TempDir()
+	h := newHost(t)
+	home := t.TempDir()
 	h.env = append(h.env, "HOME="+home, "CONDA_PKGS_DIRS="+home, "XDG_CACHE_HOME="+home, "MAMBA_DRY_RUN=true")
 	place, err := h.install(withLayer(t, cache, false, "hello"))
 	if err != nil {
@@ -239,7 +247,9 @@ func TestAddCondaFromLockFiles(t *testing.T) {
 	publish := func(name string) conda.Package {
 		return c.publish("noarch/"+name+"-1", map[string]string{"bin/" + name: "#!/bin/sh\necho " + name})
 	}
-	a, b, local := publish("a"), publish("b"), publish("local")
+	a := publish("a")
+	b := publish("b")
+	local := publish("local")
 	broken := c.publish("noarch/broken-1", map[string]string{"bin/.broken-post-link.sh": "echo no network >&2; exit 3"})
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{local.FileName(): string(c.files[local.FileName()])})

@@ -212,9 +212,11 @@ func (s *Server) serveFile(w http.ResponseWriter, r *http.Request) {
 
 	head := make([]byte, 512)
 	n, _ := io.ReadFull(file, head) // a shorter file is not an error
-	kind, disposition := http.DetectContentType(head[:n]), "inline"
+	kind := http.DetectContentType(head[:n])
+	disposition := "inline"
 	if !slices.Contains(rasterTypes, kind) {
-		kind, disposition = "application/octet-stream", "attachment"
+		kind = "application/octet-stream"
+		disposition = "attachment"
 	}
 
 	w.Header().Set("Content-Type", kind)

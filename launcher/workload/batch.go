@@ -39,7 +39,8 @@ type Batch struct {
 
 // resolveBatch is [Resolve] for a Spec with Batch.
 func (r *resolver) resolveBatch() (err error) {
-	j, batch := r.job, r.spec.Batch
+	j := r.job
+	batch := r.spec.Batch
 	if len(r.spec.Command) == 0 || batch.Script.Submitted == nil {
 		return errors.New("a batch job needs a command and Script.Submitted")
 	}
@@ -58,7 +59,9 @@ func (r *resolver) resolveBatch() (err error) {
 		submitted.Environment = ""
 	}
 
-	j.App, j.Args, j.Name = r.spec.Command[0], r.spec.Command[1:], script.Name
+	j.App = r.spec.Command[0]
+	j.Args = r.spec.Command[1:]
+	j.Name = script.Name
 	j.Runtime = "command"
 	j.InPlace = true
 
@@ -204,7 +207,8 @@ func (c *PackageCache) find(query software.Options, updating, waiting func(strin
 	key := fmt.Sprintf("%#v", query)
 	if c.key != key || time.Since(c.found) > packageCacheTime {
 		c.warnings = nil
-		query.Updating, query.Waiting = updating, waiting
+		query.Updating = updating
+		query.Waiting = waiting
 		query.Warn = func(text string) { c.warnings = append(c.warnings, text) }
 		c.packages, c.err = software.Find(query)
 		c.key = key

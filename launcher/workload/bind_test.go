@@ -101,7 +101,8 @@ func TestLinkedInputAndOut(t *testing.T) {
 		{out: "private", refused: true},
 		{out: "private/new", refused: true},
 	} {
-		spec.Inputs, spec.Out = tt.inputs, tt.out
+		spec.Inputs = tt.inputs
+		spec.Out = tt.out
 		_, err := workload.Resolve(workload.FullSpec{Spec: spec}, workload.Target{})
 		if (err != nil) != tt.refused {
 			t.Errorf("%+v: got %v", tt, err)

@@ -91,7 +91,9 @@ func (r *resolver) readCommand() (err error) {
 	c.MayRead = r.boundary.MayRead
 	r.calls = c.CallsIn(r.startDir())
 	r.redirected = c.Redirected()
-	j.App, j.Args, j.Name = c.App, c.Args, name
+	j.App = c.App
+	j.Args = c.Args
+	j.Name = name
 	j.ShellLine = c.IsLine()
 
 	isTyped := c.App == wire.EntryPoint || filepath.Base(c.App) == filepath.Base(r.spec.Command[0])
@@ -228,7 +230,9 @@ func (r *resolver) checkProgram() error {
 // chosen the number. It warns if the numbers of processes and workers differ. It does nothing for a job
 // script, whose directives set the number.
 func (r *resolver) adoptRanks() error {
-	j, c, spec := r.job, r.command, &r.spec
+	j := r.job
+	c := r.command
+	spec := &r.spec
 	launch := c.MPILaunch()
 	if launch.Ranks < 2 || r.script != nil || spec.Pool != nil {
 		return nil
@@ -268,7 +272,9 @@ func (r *resolver) adoptRanks() error {
 // decideOnce decides whether only worker 0 runs the command. Such a command, for example mpirun, starts
 // the processes in the other workers itself.
 func (r *resolver) decideOnce() error {
-	j, spec, script := r.job, &r.spec, r.script
+	j := r.job
+	spec := &r.spec
+	script := r.script
 	manyHosts := script != nil && script.Hosts > 1
 	switch {
 	case j.Sweep != nil && manyHosts:
@@ -300,7 +306,8 @@ func (r *resolver) decideOnce() error {
 
 // sweepOnManyHosts returns the error for a sweep whose job script asks for several hosts.
 func (r *resolver) sweepOnManyHosts() error {
-	spec, script := &r.spec, r.script
+	spec := &r.spec
+	script := r.script
 	problem := fmt.Sprintf("%s requests %d hosts, but each task of a sweep runs on one host", script.file, script.Hosts)
 	if script.Scheduler != wire.Slurm || len(spec.Each)+len(spec.Table)+len(spec.Grid) > 0 {
 		return hint.Errorf(errors.New(problem), "request one node in the script, or start a separate run for each task")
@@ -320,7 +327,8 @@ func (r *resolver) sweepOnManyHosts() error {
 // checkMPI refuses an MPI command whose processes would all be started by every worker, or would
 // not find each other.
 func (r *resolver) checkMPI() error {
-	c, workers := r.command, r.job.Workers
+	c := r.command
+	workers := r.job.Workers
 	switch starter := c.Starter(); starter {
 	case "":
 	case "srun":

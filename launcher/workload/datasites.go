@@ -179,7 +179,8 @@ func (d Data) withoutRecords(pattern sites.Path, found []string) ([]string, erro
 // chooseSites keeps the workers away from the sites that only provide inputs or store results, unless the user has named
 // those.
 func (r *resolver) chooseSites() error {
-	j, home := r.job, r.homeSites()
+	j := r.job
+	home := r.homeSites()
 	j.HubOnly = slices.DeleteFunc(slices.Clone(r.target.Data.Unnamed), func(name string) bool { return slices.Contains(home, name) })
 	if len(j.SiteValues.Sites) > 1 {
 		text := fmt.Sprintf("the tasks' files are at the sites %s; a task may run at any of them, and then gets a copy of its files", strings.Join(home, ", "))
@@ -198,7 +199,9 @@ func (r *resolver) chooseSites() error {
 			used = append(used, site.Name)
 		}
 	}
-	j.Sites, r.target.Sites, r.target.MoreSites = used, used, false
+	j.Sites = used
+	r.target.Sites = used
+	r.target.MoreSites = false
 
 	for _, in := range j.Inputs {
 		if slices.Contains(j.HubOnly, in.Site) {
@@ -211,7 +214,8 @@ func (r *resolver) chooseSites() error {
 
 // homeSites returns the sites that the job's paths choose for its workers.
 func (r *resolver) homeSites() []string {
-	j, data := r.job, r.target.Data
+	j := r.job
+	data := r.target.Data
 	if len(j.SiteValues.Sites) > 0 {
 		return j.SiteValues.Sites
 	}
@@ -256,9 +260,11 @@ func checkSiteForm(text string) error {
 // checkSiteForms applies [checkSiteForm] to the flags that take SITE:/PATH, unless their values name local files.
 // [ParseInput] does that for --input.
 func (r *resolver) checkSiteForms() error {
-	given, out := r.spec.sweepFlags(), r.spec.Out
+	given := r.spec.sweepFlags()
+	out := r.spec.Out
 	if r.spec.Earlier != nil { // the local files of the saved flags may no longer exist
-		given, out = r.spec.Earlier.Given, ""
+		given = r.spec.Earlier.Given
+		out = ""
 	}
 
 	if err := checkSiteForm(out); err != nil && !exists(r.job.Path(out)) {

@@ -62,7 +62,8 @@ func (s *FullSpec) Extend(given *Spec) error {
 			s.Grid = append(s.Grid, text)
 			continue
 		}
-		s.Grid[i], kept[i] = text, ""
+		s.Grid[i] = text
+		kept[i] = ""
 	}
 
 	s.Earlier.Given = given.sweepFlags()
@@ -71,12 +72,16 @@ func (s *FullSpec) Extend(given *Spec) error {
 
 // UseTasksOf makes s continue the tasks of a later run of the same sweep.
 func (s *FullSpec) UseTasksOf(later *FullSpec) {
-	s.Array, s.Each, s.Table, s.Grid = later.Array, later.Each, later.Table, later.Grid
+	s.Array = later.Array
+	s.Each = later.Each
+	s.Table = later.Table
+	s.Grid = later.Grid
 }
 
 // extendSweep adds the tasks that wanted names to those of the earlier run. It expands patterns and reads lists again.
 func (r *resolver) extendSweep(wanted tasks.Flags) error {
-	j, earlier := r.job, r.spec.Earlier
+	j := r.job
+	earlier := r.spec.Earlier
 	r.values.saved = maps.Clone(earlier.Lists)
 	for _, name := range earlier.Given.Lists() {
 		delete(r.values.saved, name)

@@ -108,7 +108,8 @@ func TestTrustingSandboxedWorkers(t *testing.T) {
 			t.Error("the consent for a sandbox also applies to guests")
 		}
 
-		inPlace, share := base, base
+		inPlace := base
+		share := base
 		inPlace.Out = "."
 		share.ReversePorts = []uint16{8786}
 		golden.Check(t, "in place", strings.Join(resolve(t, inPlace, target).Remarks, "\n"))

@@ -25,7 +25,8 @@ func TestLimitHeap(t *testing.T) {
 
 	defer small.LimitHeap()()
 	wantLimited("during a small sweep", false)
-	endFirst, endSecond := large.LimitHeap(), large.LimitHeap()
+	endFirst := large.LimitHeap()
+	endSecond := large.LimitHeap()
 	endFirst()
 	wantLimited("during the second large sweep", true)
 	endSecond()

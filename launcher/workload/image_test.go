@@ -99,7 +99,8 @@ func TestCommandInImage(t *testing.T) {
 }
 
 func TestRerunWithChangedImage(t *testing.T) {
-	dir, state := imageProject(t), t.TempDir()
+	dir := imageProject(t)
+	state := t.TempDir()
 	job := resolve(t, workload.Spec{Dir: dir, Image: "image.tar", Array: []string{"1-2"}, Command: []string{"true"}}, workload.Target{})
 	if err := job.SaveRequest(state, "run", t.TempDir()); err != nil {
 		t.Fatal(err)

@@ -84,7 +84,8 @@ func ParseInput(dir, text string) (Input, error) {
 	in := Input{Src: text}
 	if _, err := os.Lstat(format.PathIn(dir, text)); err != nil {
 		if i := strings.LastIndexByte(text, ':'); i > 0 && i >= len(filepath.VolumeName(text)) {
-			in.Src, in.Dst = text[:i], filepath.ToSlash(text[i+1:])
+			in.Src = text[:i]
+			in.Dst = filepath.ToSlash(text[i+1:])
 		}
 	}
 

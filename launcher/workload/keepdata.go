@@ -13,7 +13,8 @@ import (
 // checkKeptData refuses a job that could take the files or results of a site with keep_data = "here" to another site.
 // This machine may receive them. All lists the job's sites, including those that run no workers.
 func (r *resolver) checkKeptData(all []software.Site) error {
-	j, sources := r.job, r.sourceSites()
+	j := r.job
+	sources := r.sourceSites()
 	var workers []string
 	isLocal := make(map[string]bool)
 	for _, site := range all {

@@ -9,7 +9,8 @@ import (
 
 func TestKeptData(t *testing.T) {
 	all := []software.Site{{Name: "laptop", Local: true}, {Name: "lab"}, {Name: "vault", KeepsData: true}}
-	kept, atVault := []Input{{Site: "vault"}}, []string{"vault"}
+	kept := []Input{{Site: "vault"}}
+	atVault := []string{"vault"}
 	for name, c := range map[string]struct {
 		job     Job
 		allowed bool

@@ -40,9 +40,12 @@ func (s *FullSpec) pinLast() {
 		return list
 	}
 	if s.Project == "" { // otherwise the command runs in another directory
-		s.Command, s.Each, s.Grid = pinAll(s.Command), pinAll(s.Each), pinAll(s.Grid)
+		s.Command = pinAll(s.Command)
+		s.Each = pinAll(s.Each)
+		s.Grid = pinAll(s.Grid)
 	}
-	s.Stdin, s.Table = pin(s.Stdin), pin(s.Table)
+	s.Stdin = pin(s.Stdin)
+	s.Table = pin(s.Table)
 
 	s.Inputs = slices.Clone(s.Inputs)
 	for i, in := range s.Inputs {

@@ -41,7 +41,8 @@ func (r *Request) MoveTo(dir, out string) error {
 		s.Out = out
 	}
 
-	s.Dir, r.Machines.Dir = dir, dir
+	s.Dir = dir
+	r.Machines.Dir = dir
 	if s.Earlier != nil {
 		_, err := os.Stat(s.Earlier.Out)
 		s.Earlier.InCopy = err == nil && project.Resolved(s.Earlier.Out) != project.Resolved(out)

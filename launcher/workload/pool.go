@@ -25,7 +25,9 @@ type Pool struct {
 
 // resolvePool chooses the interpreter and the environment of a pool's workers.
 func (r *resolver) resolvePool() {
-	j, pool, remote := r.job, r.spec.Pool, r.target.Remote
+	j := r.job
+	pool := r.spec.Pool
+	remote := r.target.Remote
 	j.Channel = pool.Channel
 	if len(pool.Sites) > 0 {
 		j.Sites = pool.Sites

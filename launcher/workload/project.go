@@ -24,7 +24,8 @@ import (
 // findProject decides which local files the workers get. It rewrites the paths in the command for
 // the workers' directories.
 func (r *resolver) findProject() error {
-	j, c := r.job, r.command
+	j := r.job
+	c := r.command
 	if r.spec.Project == NoProject {
 		r.sendScriptAlone()
 		return nil
@@ -148,7 +149,8 @@ func (r *resolver) scriptSearchPaths() (entries []string) {
 
 // rewriteCommand sends the files that the arguments and Java's options name, and replaces their paths.
 func (r *resolver) rewriteCommand(p *project.Project, calls command.Calls) {
-	j, c := r.job, r.command
+	j := r.job
+	c := r.command
 	var argFiles []string
 	for _, call := range calls {
 		if call.Script != "" {
@@ -165,7 +167,8 @@ func (r *resolver) rewriteCommand(p *project.Project, calls command.Calls) {
 	// Register all paths first, because a word may contain a path that only a later word names. The lines of a list of
 	// commands repeat most words.
 	untyped := r.interpreterArgs()
-	first, final := make(map[string]string, len(c.Lines)), make(map[string]string, len(c.Lines))
+	first := make(map[string]string, len(c.Lines))
+	final := make(map[string]string, len(c.Lines))
 	register := func(word string) string {
 		if _, ok := first[word]; !ok {
 			first[word] = r.workerWord(p, word, untyped)
@@ -207,7 +210,8 @@ func (r *resolver) rewriteCommand(p *project.Project, calls command.Calls) {
 // workerWord sends the files that a word of the command names, and returns its form on the workers. Untyped is the
 // result of [resolver.interpreterArgs].
 func (r *resolver) workerWord(p *project.Project, word string, untyped []string) string {
-	j, c := r.job, r.command
+	j := r.job
+	c := r.command
 	isTyped := !slices.Contains(untyped, word) && (c.Lines == nil || slices.Contains(r.spec.Command, word))
 
 	if j.Sweep != nil && j.Sweep.HasPlaceholder(word) {
@@ -386,7 +390,8 @@ func (r *resolver) nameFilesOfFirstTask(p *project.Project) {
 
 // sendScriptAlone makes the script of an interpreter an input, for a job without a project.
 func (r *resolver) sendScriptAlone() {
-	j, script := r.job, r.command.Script
+	j := r.job
+	script := r.command.Script
 	i := slices.Index(j.Args, script)
 	isScript := func(in Input) bool { return in.Src == script }
 	isInArgs := script != "" && i >= 0

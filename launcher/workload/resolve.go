@@ -77,7 +77,9 @@ type Target struct {
 
 // withGuests returns the target of a job that may also run at guests, which are other machines.
 func (t Target) withGuests() Target {
-	t.Remote, t.SamePath, t.SameLogin = true, false, false
+	t.Remote = true
+	t.SamePath = false
+	t.SameLogin = false
 	t.PackageSites = append(slices.Clip(t.PackageSites), software.Site{Name: wire.AllGuests})
 	return t
 }
@@ -390,7 +392,8 @@ func (r *resolver) findPackages() (err error) {
 	}
 
 	j.PackagesFrom = query
-	query.Updating, query.Waiting = r.target.Updating, r.target.Waiting
+	query.Updating = r.target.Updating
+	query.Waiting = r.target.Waiting
 	query.Warn = func(text string) { j.Warnings = append(j.Warnings, text) }
 	query.Remark = func(text string) { j.Remarks = append(j.Remarks, text) }
 	if j.Packages, err = software.Find(query); err != nil {
@@ -409,7 +412,8 @@ func (r *resolver) findPackages() (err error) {
 
 // adoptSessionSize gives the job the cores and GPUs of the session, unless it has its own.
 func (r *resolver) adoptSessionSize() {
-	j, target := r.job, &r.target
+	j := r.job
+	target := &r.target
 	remark := "running in session " + target.Session
 	if n := len(target.Sites); n > 0 {
 		remark += fmt.Sprintf(", only at %s %s", format.Plural(n, "site"), strings.Join(target.Sites, ", "))
@@ -419,7 +423,8 @@ func (r *resolver) adoptSessionSize() {
 		remark += fmt.Sprintf(", with its --cores %d", j.Cores)
 	}
 	if j.Script == nil && r.spec.GPUs == 0 && target.Size.GPUs > 0 {
-		j.GPUs, j.PerGPU = target.Size.GPUs, target.Size.PerGPU
+		j.GPUs = target.Size.GPUs
+		j.PerGPU = target.Size.PerGPU
 		remark += fmt.Sprintf(", with its --gpus %v", gpusOf(target.Size.Resources))
 	}
 

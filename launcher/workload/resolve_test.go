@@ -123,11 +123,13 @@ func TestResolveUsesEveryField(t *testing.T) {
 		case "ScriptImage": // see TestScriptImageIsNotTheUsers
 			continue
 		case "WorkerOptions":
-			base.Image, base.Memory = samples.Image, samples.MaxMemory
+			base.Image = samples.Image
+			base.Memory = samples.MaxMemory
 		case "Array", "Each", "Table", "Grid":
 			base.Workers = 0
 		case "Jobs", "MaxFails", "PackLogs":
-			base.Workers, base.Array = 0, []string{"1-2"}
+			base.Workers = 0
+			base.Array = []string{"1-2"}
 		}
 		changed := base
 		reflect.ValueOf(&changed).Elem().FieldByIndex(field.Index).Set(reflect.ValueOf(samples).FieldByIndex(field.Index))
@@ -158,7 +160,8 @@ func TestRequestIsExact(t *testing.T) {
 // The first run, a rerun and a takeover have the same resources and worker options, including any field added later.
 // They also have the same tasks, even if the files that a glob matched have been deleted.
 func TestRerunAndTakeOverLoseNothing(t *testing.T) {
-	dir, state := newProject(t), t.TempDir()
+	dir := newProject(t)
+	state := t.TempDir()
 	spec := workload.FullSpec{Spec: workload.Spec{
 		Dir:           dir,
 		Command:       []string{"./app.sh"},
@@ -179,7 +182,9 @@ func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 	}
 	rerun := resolveFull(t, saved.Spec, workload.Target{Machines: saved.Machines})
 	takenOver := *first
-	takenOver.Sweep, takenOver.Request = nil, workload.Request{} // the first launcher does not save these fields with the job
+	// The first launcher does not save these fields with the job.
+	takenOver.Sweep = nil
+	takenOver.Request = workload.Request{}
 	if err := takenOver.Restore(saved.Spec, workload.Target{Machines: saved.Machines}); err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,8 @@ func ParseMemory(text string) (low, high int64, err error) {
 		}
 	}
 
-	low, high = sizes[0], sizes[len(sizes)-1]
+	low = sizes[0]
+	high = sizes[len(sizes)-1]
 	switch {
 	case low > high:
 		return 0, 0, hint.Errorf(fmt.Errorf("the range %s is reversed", text), "write %s..%s", parts[1], parts[0])
@@ -95,7 +96,8 @@ func ParseGPUs(text string) (GPURequest, error) {
 	case isFraction && n*wire.MaxPerGPU < 1:
 		return r, hint.Errorf(fmt.Errorf("--gpus %s is less than the smallest fraction, %v", text, 1.0/wire.MaxPerGPU), "to run without a GPU, write --gpus 0")
 	case isFraction:
-		r.Count, r.PerGPU = 1, int(1/n+1e-9)
+		r.Count = 1
+		r.PerGPU = int(1/n + 1e-9)
 	default:
 		r.Count = int(min(n, math.MaxInt32))
 	}

@@ -113,7 +113,9 @@ func (s *scriptFile) command(workDir string, words []string) *command.Command {
 
 // applyScript applies the requests of the job script, if any, to the job.
 func (r *resolver) applyScript() (err error) {
-	j, spec, s := r.job, &r.spec, r.script
+	j := r.job
+	spec := &r.spec
+	s := r.script
 	if s == nil {
 		return nil
 	}
@@ -290,7 +292,8 @@ func (s *scriptFile) sendVariables(j *Job, windows *translator) {
 		if slices.Contains(given, name) {
 			return "", false
 		}
-		value, isSet := valueOf(environ, name), slices.Contains(set, name)
+		value := valueOf(environ, name)
+		isSet := slices.Contains(set, name)
 		if isSet && j.Untrusted && !jobscript.OfHost(name) { // an untrusted script must not choose the variables that it gets
 			s.warn(hint.Add("not sending %s, which the script reads, to a sandbox", "add --env %[1]s"), name)
 			withheld = append(withheld, name)
@@ -300,7 +303,8 @@ func (s *scriptFile) sendVariables(j *Job, windows *translator) {
 	})
 
 	j.Env = append(v.Set, j.Env...)
-	s.Defaults, s.Withheld = windows.variables(v.Defaults), append(v.Withheld, withheld...)
+	s.Defaults = windows.variables(v.Defaults)
+	s.Withheld = append(v.Withheld, withheld...)
 
 	if names := variableNames(v.Defaults); len(names) > 0 {
 		j.Remarks = append(j.Remarks, fmt.Sprintf("sending the %s %s, which %s reads", format.Plural(len(names), "variable"), strings.Join(names, ", "), s.file))

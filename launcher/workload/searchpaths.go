@@ -151,7 +151,8 @@ func (f *pathFinder) locate(entry string) (dir, pattern string) {
 	entry = filepath.ToSlash(entry)
 	if i := strings.IndexAny(entry, "*%"); i >= 0 && !exists(entry) {
 		start := strings.LastIndex(entry[:i], "/") + 1
-		entry, pattern = entry[:start], entry[start:]
+		pattern = entry[start:]
+		entry = entry[:start]
 	}
 	if rest, ok := strings.CutPrefix(entry, "~/"); ok {
 		return inHome(rest), pattern

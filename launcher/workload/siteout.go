@@ -26,7 +26,8 @@ func (r *resolver) checkSiteOut() error {
 	if err != nil {
 		return fmt.Errorf("--out %v: %w", typed, err)
 	}
-	r.job.Out, r.job.SiteOut = "", at
+	r.job.Out = ""
+	r.job.SiteOut = at
 
 	isFirst := r.spec.Earlier == nil && len(r.spec.Repeats) == 0
 	state, err := r.target.Data.Files.CheckWritable(at)

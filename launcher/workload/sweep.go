@@ -19,7 +19,8 @@ const manyTasks = 10_000
 
 // readSweep lists the tasks, if the Spec or its job script asks for a sweep.
 func (r *resolver) readSweep() error {
-	spec, script := &r.spec, r.script
+	spec := &r.spec
+	script := r.script
 	wanted := spec.sweepFlags()
 	if script != nil && script.Tasks != "" {
 		if spec.Jobs != 0 {
@@ -92,7 +93,8 @@ func (r *resolver) parseSweep(wanted tasks.Flags, glob func(string) ([]string, e
 	}
 
 	r.windows.values(sweep, r.commandList(sweep))
-	r.job.Lists, r.named = lists, sweep
+	r.job.Lists = lists
+	r.named = sweep
 	return sweep, nil
 }
 
@@ -120,7 +122,8 @@ func (j *Job) continueSweep(spec *FullSpec) {
 	j.Same = earlier.Same
 	j.InCopy = earlier.InCopy
 	j.Repeat = earlier.Repeat
-	j.Touch, j.DryRun = earlier.Touch, earlier.DryRun
+	j.Touch = earlier.Touch
+	j.DryRun = earlier.DryRun
 	j.continueRun(earlier)
 }
 
@@ -136,7 +139,9 @@ func (j *Job) continueRun(earlier *Earlier) {
 
 // preparePlaceholders checks the placeholders in the command of a sweep, and prepares it for the values.
 func (r *resolver) preparePlaceholders() error {
-	j, c, words := r.job, r.command, r.spec.Command
+	j := r.job
+	c := r.command
+	words := r.spec.Command
 	if j.Sweep == nil {
 		return nil
 	}
@@ -174,7 +179,8 @@ func (r *resolver) preparePlaceholders() error {
 
 // checkWords checks the placeholders for the words of a line, such as {1}. It warns if a line of options is one argument.
 func (r *resolver) checkWords(typed *tasks.Command) error {
-	sweep, c := r.job.Sweep, r.command
+	sweep := r.job.Sweep
+	c := r.command
 	if c.Lines != nil { // the lines are the commands
 		return nil
 	}

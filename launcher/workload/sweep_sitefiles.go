@@ -81,7 +81,8 @@ var siteInValue = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.@-]*$`)
 func parseSiteValue(value string) (sites.Path, bool) {
 	p, ok := sites.ParsePath(value)
 	if site, rest, _ := strings.Cut(value, ":"); strings.HasPrefix(rest, "~/") {
-		p, ok = sites.Path{Site: site, Path: rest}, true
+		p = sites.Path{Site: site, Path: rest}
+		ok = true
 	}
 	return p, ok && siteInValue.MatchString(p.Site)
 }

@@ -27,7 +27,8 @@ func (j *Job) ValuePath(value string) string {
 // checkColumnNames returns an error if a shell command line names a column that the table lacks. It warns if the
 // command names no column.
 func (r *resolver) checkColumnNames(typed *tasks.Command) error {
-	sweep, c := r.job.Sweep, r.command
+	sweep := r.job.Sweep
+	c := r.command
 	columns := sweep.Columns()
 	if columns == nil {
 		return nil
@@ -61,7 +62,8 @@ func (r *resolver) checkTable() error {
 
 // missedFile returns a warning about the first cell that names no file, but was probably meant to.
 func (r *resolver) missedFile() string {
-	j, dir := r.job, filepath.Dir(r.spec.Table)
+	j := r.job
+	dir := filepath.Dir(r.spec.Table)
 	for _, p := range r.named.Params {
 		hasDir := func(word string) bool { return strings.Contains(word, "/{"+p.Name+"}") }
 		if !p.Column || slices.ContainsFunc(r.spec.Command, hasDir) {

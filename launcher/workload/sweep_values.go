@@ -195,7 +195,8 @@ func (v valueReader) likelySameGlob(a, b string) bool {
 
 // commonPattern returns a glob with the directory and the extension that some file names share.
 func commonPattern(first string, more []string) string {
-	prefix, suffix := first, first
+	prefix := first
+	suffix := first
 	for _, name := range more {
 		for !strings.HasPrefix(name, prefix) {
 			prefix = prefix[:len(prefix)-1]

@@ -41,7 +41,9 @@ func (r *resolver) unsupportedAt(site software.Site) *SystemError {
 		return nil
 	}
 
-	j, spec, onWindows := r.job, &r.spec, system == "Windows"
+	j := r.job
+	spec := &r.spec
+	onWindows := system == "Windows"
 	for _, f := range []struct {
 		lacks            bool
 		feature, instead string

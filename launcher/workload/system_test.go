@@ -18,8 +18,10 @@ func TestFeaturesOfLocalSystems(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", t.TempDir())
-	here, lab := software.Site{Name: "here", Local: true}, software.Site{Name: "lab"}
-	both, windows := []string{"darwin", "windows"}, []string{"windows"}
+	here := software.Site{Name: "here", Local: true}
+	lab := software.Site{Name: "lab"}
+	both := []string{"darwin", "windows"}
+	windows := []string{"windows"}
 
 	for name, c := range map[string]struct {
 		change    func(*workload.FullSpec)
@@ -32,8 +34,11 @@ func TestFeaturesOfLocalSystems(t *testing.T) {
 		"script":  {func(s *workload.FullSpec) { s.Command = []string{"job.sh"} }, windows},
 		"pool":    {func(s *workload.FullSpec) { s.Pool = new(workload.Pool) }, windows},
 		"with":    {func(s *workload.FullSpec) { s.With = []string{"r-base"} }, windows},
-		"once":    {func(s *workload.FullSpec) { s.Workers, s.Once = 2, true }, windows},
-		"line":    {func(s *workload.FullSpec) { s.Command = []string{"a | b"} }, windows},
+		"once": {func(s *workload.FullSpec) {
+			s.Workers = 2
+			s.Once = true
+		}, windows},
+		"line": {func(s *workload.FullSpec) { s.Command = []string{"a | b"} }, windows},
 	} {
 		spec := workload.FullSpec{Spec: workload.Spec{Dir: dir, Command: []string{"true"}}}
 		c.change(&spec)

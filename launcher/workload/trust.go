@@ -75,9 +75,11 @@ func nameTypedFiles(b *project.Boundary, dir string, words []string) {
 
 // hasListInProject reports whether the values of a parameter are read from a list in the untrusted project.
 func (r *resolver) hasListInProject(p *tasks.Param) bool {
-	flags, prefix := r.spec.Grid, p.Name+"=@"
+	flags := r.spec.Grid
+	prefix := p.Name + "=@"
 	if p.Name == "" {
-		flags, prefix = r.spec.Each, "@"
+		flags = r.spec.Each
+		prefix = "@"
 	}
 	return slices.ContainsFunc(flags, func(text string) bool {
 		name, isList := strings.CutPrefix(text, prefix)
@@ -116,7 +118,8 @@ func (r *resolver) trustValues() error {
 // checkTypedLinks refuses the paths of the Spec that an untrusted project redirects with a link. Package project
 // handles the arguments of the command.
 func (r *resolver) checkTypedLinks() error {
-	j, c := r.job, r.command
+	j := r.job
+	c := r.command
 	if !j.Untrusted {
 		return nil
 	}

@@ -17,7 +17,8 @@ func (j *Job) Withdraws() bool { return len(j.Withdrawn) > 0 && !j.Same && !j.Re
 
 // findWithdrawn sets the job's Withdrawn. Named has the tasks of the sheet as it is now.
 func (r *resolver) findWithdrawn(named *tasks.Sweep) error {
-	j, earlier := r.job, r.spec.Earlier
+	j := r.job
+	earlier := r.spec.Earlier
 	if r.spec.Table == "" {
 		return nil
 	}

@@ -26,7 +26,9 @@ func (id *Identity) verifyChain(chain []*x509.Certificate) (Member, error) {
 		h.Write(c.Raw) // DER includes its length, so the concatenation is unambiguous
 	}
 
-	key, cache, now := [sha256.Size]byte(h.Sum(nil)), &id.verified, id.Now()
+	key := [sha256.Size]byte(h.Sum(nil))
+	cache := &id.verified
+	now := id.Now()
 	cache.mu.Lock()
 	m, ok := cache.members[key]
 	cache.mu.Unlock()

@@ -93,11 +93,13 @@ func (l *GuestList) Revoke(name string) (revoked []Guest, known bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if i := l.invitation(name); i != nil {
-		i.Revoked, known = true, true
+		i.Revoked = true
+		known = true
 	}
 	for _, g := range l.guests {
 		if g.Site == name || g.Invitation == name {
-			g.Revoked, known = true, true
+			g.Revoked = true
+			known = true
 			revoked = append(revoked, *g)
 		}
 	}
@@ -156,7 +158,8 @@ func (l *GuestList) redeem(req *wire.Join, node wire.NodeID, matches func(secret
 	case n >= 0:
 		g := l.guests[n]
 		if g.Node != node {
-			replaced, g.Node = g.Node, node
+			replaced = g.Node
+			g.Node = node
 			g.Returns++
 		}
 		return *g, replaced, 0
@@ -190,7 +193,8 @@ func (s *Signer) redeemInvitation(req *wire.Join, node wire.NodeID, matches func
 	g, replaced, refusal := list.redeem(req, node, matches)
 	answer := &wire.GuestAnswer{Protocol: wire.Protocol, Refusal: refusal}
 	if refusal != wire.RefusedUnknown { // a stranger learns nothing about the launcher
-		answer.Version, answer.Inviter = list.Version, list.Inviter
+		answer.Version = list.Version
+		answer.Inviter = list.Inviter
 	}
 	if refusal != 0 {
 		return Token{}, nil, &GuestError{*answer}

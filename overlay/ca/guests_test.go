@@ -29,7 +29,8 @@ type inviter struct {
 func newInviter(t *testing.T) *inviter {
 	a := authority(t)
 	i := &inviter{signer: a.Signer(identity(t, a, wire.RoleLauncher, "launcher")), pin: a.Pin()}
-	i.Inviter, i.Version = "me@laptop", "v1.0.0"
+	i.Inviter = "me@laptop"
+	i.Version = "v1.0.0"
 	i.signer.AdmitGuests(&i.GuestList)
 	var err error
 	if i.secret, err = i.Invite(1, time.Now().Add(time.Hour)); err != nil {

@@ -125,7 +125,8 @@ func memberOf(leaf *x509.Certificate, session wire.SessionID) (Member, error) {
 	if len(leaf.URIs) != 2 {
 		return Member{}, fmt.Errorf("%w: the certificate has %d URIs, want 2", ErrUntrusted, len(leaf.URIs))
 	}
-	node, role := leaf.URIs[0], leaf.URIs[1]
+	node := leaf.URIs[0]
+	role := leaf.URIs[1]
 	site, rest, ok := strings.Cut(node.Host, ".")
 	if !ok || rest != string(session) || validSite(site) != nil {
 		return Member{}, fmt.Errorf("%w: host %q does not belong to session %s", ErrUntrusted, node.Host, session)
@@ -149,7 +150,8 @@ func verify(chain []*x509.Certificate, ca *x509.Certificate, session wire.Sessio
 		return Member{}, fmt.Errorf("%w: the peer presented no certificate", ErrUntrusted)
 	}
 
-	roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
+	roots := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	roots.AddCert(ca)
 	for _, c := range chain[1:] {
 		intermediates.AddCert(c)
@@ -168,7 +170,8 @@ func verify(chain []*x509.Certificate, ca *x509.Certificate, session wire.Sessio
 		return Member{}, fmt.Errorf("%w: %w", ErrUntrusted, err)
 	}
 
-	leaf, path := chain[0], paths[0]
+	leaf := chain[0]
+	path := paths[0]
 	if leaf.IsCA || len(path) > 3 {
 		return Member{}, fmt.Errorf("%w: not a node's certificate", ErrUntrusted)
 	}

@@ -72,7 +72,8 @@ func ParseInvitation(text string) (Invitation, error) {
 	n := copy(i.Pin[:], b)
 	n += copy(i.Secret[:], b[n:])
 	fields := strings.Split(string(b[n:end]), " ")
-	i.Session, i.Hubs = wire.SessionID(fields[0]), fields[1:]
+	i.Session = wire.SessionID(fields[0])
+	i.Hubs = fields[1:]
 	invalidCount := len(i.Hubs) == 0 || len(i.Hubs) > MaxInvitationHubs
 	if i.Session.Validate() != nil || invalidCount || slices.ContainsFunc(i.Hubs, isInvalidAddress) {
 		return Invitation{}, ErrDamagedInvitation

@@ -78,7 +78,9 @@ func TestJoinRefused(t *testing.T) {
 	launcher := identity(t, a, wire.RoleLauncher, "home")
 	signer := a.Signer(launcher)
 	add := func(name string, tok ca.Token) {
-		tok.Name, tok.Role, tok.Site = name, wire.RolePilot, "das5"
+		tok.Name = name
+		tok.Role = wire.RolePilot
+		tok.Site = "das5"
 		addToken(t, signer, tok)
 	}
 	add("good", ca.Token{Joins: 100})
@@ -275,7 +277,8 @@ func TestAuthorityPEMRoundTrip(t *testing.T) {
 		t.Errorf("ParsePin = %v, %v; want the original pin", pin, err)
 	}
 	// Identities from the original and from the parsed authority trust each other.
-	x, y := identity(t, a, wire.RoleLauncher, "home"), identity(t, same, wire.RolePilot, "home")
+	x := identity(t, a, wire.RoleLauncher, "home")
+	y := identity(t, same, wire.RolePilot, "home")
 	if err := errors.Join(verifyCard(x, cardOf(y)), verifyCard(y, cardOf(x))); err != nil {
 		t.Error(err)
 	}

@@ -110,7 +110,8 @@ func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error)
 	}
 
 	now := uint64(max(id.Now().Unix(), 0))
-	by, until := authority, uint64(1<<63)
+	by := authority
+	until := uint64(1 << 63)
 	switch len(c.Proof) {
 	case memberSize:
 	case memberSize + warrantSize:
@@ -124,7 +125,8 @@ func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error)
 		if !ed25519.Verify(authority, warrantBytes(id.Session, c.Site, end, key), signature) {
 			return refuse("the admitting hub is not authorized for the node's site")
 		}
-		by, until = key, end
+		by = key
+		until = end
 	default:
 		return refuse(fmt.Sprintf("invalid size of %d bytes", len(c.Proof)))
 	}
@@ -205,7 +207,8 @@ func (v *Verifier) Verify(c *wire.Card, signed []byte) bool {
 // map is started.
 func (v *Verifier) cache(name proofDigest, known cachedProof) {
 	if len(v.current) >= maxCachedProofs {
-		v.current, v.old = make(map[proofDigest]cachedProof), v.current
+		v.old = v.current
+		v.current = make(map[proofDigest]cachedProof)
 	}
 	v.current[name] = known
 }

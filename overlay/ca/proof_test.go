@@ -66,7 +66,8 @@ func TestVerifyCard(t *testing.T) {
 
 func TestRefusedCards(t *testing.T) {
 	t.Parallel()
-	a, b := authority(t), authority(t)
+	a := authority(t)
+	b := authority(t)
 	launcher := identity(t, a, wire.RoleLauncher, "home")
 	stranger := identity(t, b, wire.RoleLauncher, "home")
 	pilot, hub := pilotOfHub(t, a, launcher, "das5")
@@ -83,16 +84,19 @@ func TestRefusedCards(t *testing.T) {
 	}
 	const member = ed25519.PublicKeySize + 8 + ed25519.SignatureSize
 	for name, c := range map[string]*wire.Card{
-		"another session":               cardOf(foreign),
-		"another session's CA":          cardOf(stranger),
-		"another site":                  as(pilot, func(c *wire.Card) { c.Site = "das4" }),
-		"another site, by the CA":       as(direct, func(c *wire.Card) { c.Site = "das4" }),
-		"role appended to the site":     as(pilot, func(c *wire.Card) { c.Site = "das5\x01" }),
-		"a pilot as hub":                as(pilot, func(c *wire.Card) { c.Role = wire.RoleHub }),
-		"a pilot as launcher":           as(direct, func(c *wire.Card) { c.Role = wire.RoleLauncher }),
-		"a hub as pilot":                as(hub, func(c *wire.Card) { c.Role = wire.RolePilot }),
-		"another node's proof":          as(pilot, func(c *wire.Card) { c.Proof = direct.Proof() }),
-		"another node's name and proof": as(pilot, func(c *wire.Card) { c.ID, c.Proof = direct.ID, direct.Proof() }),
+		"another session":           cardOf(foreign),
+		"another session's CA":      cardOf(stranger),
+		"another site":              as(pilot, func(c *wire.Card) { c.Site = "das4" }),
+		"another site, by the CA":   as(direct, func(c *wire.Card) { c.Site = "das4" }),
+		"role appended to the site": as(pilot, func(c *wire.Card) { c.Site = "das5\x01" }),
+		"a pilot as hub":            as(pilot, func(c *wire.Card) { c.Role = wire.RoleHub }),
+		"a pilot as launcher":       as(direct, func(c *wire.Card) { c.Role = wire.RoleLauncher }),
+		"a hub as pilot":            as(hub, func(c *wire.Card) { c.Role = wire.RolePilot }),
+		"another node's proof":      as(pilot, func(c *wire.Card) { c.Proof = direct.Proof() }),
+		"another node's name and proof": as(pilot, func(c *wire.Card) {
+			c.Proof = direct.Proof()
+			c.ID = direct.ID
+		}),
 		"another hub's warrant": as(pilot, func(c *wire.Card) {
 			c.Proof = slices.Concat(pilot.Proof()[:member], neighbour.Proof()[member:])
 		}),
@@ -133,7 +137,8 @@ func TestProofExpires(t *testing.T) {
 		v := launcher.Verifier()
 		good := func(id *ca.Identity) bool {
 			c := cardOf(id)
-			cached, err := v.Verify(c, c.AppendSigned(nil)), verifyCard(launcher, c)
+			cached := v.Verify(c, c.AppendSigned(nil))
+			err := verifyCard(launcher, c)
 			if cached != (err == nil) {
 				t.Errorf("%s: verification without the cache returns %v, but with the cache %v", id.Role, err, cached)
 			}

@@ -97,7 +97,8 @@ func (s *Signer) ServeJoin(ctx context.Context, conn net.Conn) (Member, error) {
 
 func (s *Signer) serveJoin(ctx context.Context, raw net.Conn) (Member, error) {
 	creds := s.credentials()
-	id, protocols := creds.id, []string{JoinProtocol}
+	id := creds.id
+	protocols := []string{JoinProtocol}
 	if creds.intermediate == nil {
 		protocols = append(protocols, LauncherProtocol)
 	}

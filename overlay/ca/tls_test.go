@@ -11,14 +11,18 @@ import (
 
 func TestNodesRequireMutualTLS13(t *testing.T) {
 	a := authority(t)
-	hub, pilot := identity(t, a, wire.RoleHub, "das5"), identity(t, a, wire.RolePilot, "das5")
+	hub := identity(t, a, wire.RoleHub, "das5")
+	pilot := identity(t, a, wire.RolePilot, "das5")
 
 	for name, tt := range map[string]struct {
 		change func(*tls.Config)
 		want   bool
 	}{
-		"unchanged":      {func(*tls.Config) {}, true},
-		"TLS 1.2":        {func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }, false},
+		"unchanged": {func(*tls.Config) {}, true},
+		"TLS 1.2": {func(c *tls.Config) {
+			c.MinVersion = tls.VersionTLS12
+			c.MaxVersion = tls.VersionTLS12
+		}, false},
 		"no certificate": {func(c *tls.Config) { c.Certificates = nil }, false},
 	} {
 		config := pilot.TLSConfig("test")

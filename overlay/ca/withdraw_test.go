@@ -8,7 +8,8 @@ import (
 )
 
 func TestWithdraw(t *testing.T) {
-	member, other := wire.NodeID{1}, wire.NodeID{2}
+	member := wire.NodeID{1}
+	other := wire.NodeID{2}
 	s := &Signer{tokens: map[string]*Token{
 		"used":   {Joins: 1, admitted: map[wire.NodeID]struct{}{member: {}}},
 		"unused": {Joins: 1},

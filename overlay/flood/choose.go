@@ -108,12 +108,14 @@ func Choose(places []Place, existing []Place, want int) []int {
 		return nil
 	}
 
-	best, cost := []int(nil), 0.0
+	best := []int(nil)
+	cost := 0.0
 	for _, centre := range centres(places, existing, want) {
 		s := newPlacement(places, existing, centre, want)
 		s.improve()
 		if best == nil || s.cost() < cost {
-			best, cost = s.counts(len(places)), s.cost()
+			best = s.counts(len(places))
+			cost = s.cost()
 		}
 	}
 	return best
@@ -216,7 +218,10 @@ func newPlacement(places, existing []Place, centre, want int) *placement {
 	}
 
 	n := len(s.indexes)
-	s.assigned, s.distance, s.sums, s.fixed = make([]int, n), make([][]float64, n), make([]float64, n), make([]float64, n)
+	s.assigned = make([]int, n)
+	s.distance = make([][]float64, n)
+	s.sums = make([]float64, n)
+	s.fixed = make([]float64, n)
 	for i := range s.indexes {
 		s.distance[i] = make([]float64, n)
 		for j := range i {
@@ -250,7 +255,9 @@ func (p *placement) add(i, workers int) {
 // improve moves workers between hubs until no move reduces the total distance, at most maxSwaps times.
 func (p *placement) improve() {
 	for range maxSwaps {
-		from, to, gain := -1, -1, 1e-6
+		from := -1
+		to := -1
+		gain := 1e-6
 		for i, k := range p.assigned {
 			if k == 0 {
 				continue
@@ -258,7 +265,9 @@ func (p *placement) improve() {
 			for j := range p.indexes {
 				if p.assigned[j] < p.capacity[j] && j != i {
 					if g := p.sums[i] - p.sums[j] + p.distance[i][j] - p.distance[i][i]; g > gain {
-						from, to, gain = i, j, g
+						from = i
+						to = j
+						gain = g
 					}
 				}
 			}

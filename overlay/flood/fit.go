@@ -92,7 +92,8 @@ func Fit(t *wire.Table, needs *wire.Requirements) int {
 // RoundOffer returns a pilot's resources as a hub publishes them in its table of free slots. Memory and
 // disk are rounded down by at most an eighth, so that similar hosts share one entry (class) of the table.
 func RoundOffer(o wire.Offer) wire.Offer {
-	o.Memory, o.Disk = round(o.Memory), round(o.Disk)
+	o.Memory = round(o.Memory)
+	o.Disk = round(o.Disk)
 	return o
 }
 

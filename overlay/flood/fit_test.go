@@ -30,14 +30,16 @@ func TestRoundTimeLeft(t *testing.T) {
 	if got := flood.RoundTimeLeft(0); got != 0 {
 		t.Errorf("RoundTimeLeft(0) = %v, want 0", got)
 	}
-	changes, last := 0, time.Duration(0)
+	changes := 0
+	last := time.Duration(0)
 	for left := 24 * time.Hour; left > 0; left -= time.Second {
 		got := flood.RoundTimeLeft(left)
 		if got > left || 3*got < 2*left-3*time.Second {
 			t.Fatalf("RoundTimeLeft(%v) = %v, want between two thirds of the argument and the argument", left, got)
 		}
 		if got != last {
-			changes, last = changes+1, got
+			changes = changes + 1
+			last = got
 		}
 	}
 	if changes > 40 {

@@ -49,7 +49,8 @@ func TestBoard(t *testing.T) {
 	if o := b.NextOrder(); o != 4 {
 		t.Errorf("NextOrder() = %d, want 4", o)
 	}
-	by, other := wire.NodeID{1}, wire.NodeID{9}
+	by := wire.NodeID{1}
+	other := wire.NodeID{9}
 	if !b.Close(jobID(2), other) || b.Closed(jobID(2), by) || b.Advert(jobID(2)) == nil {
 		t.Error("a node other than the primary closed the job")
 	}
@@ -174,7 +175,9 @@ func TestOlderJobWoundsYoungerClaims(t *testing.T) {
 		s.Hold(0, c, 1, time.Hour)
 		return c
 	}
-	five, three, offered := hold(5), hold(3), s.Offer(0, advert(9, 1), 1, 1)
+	five := hold(5)
+	three := hold(3)
+	offered := s.Offer(0, advert(9, 1), 1, 1)
 	committed := s.Offer(0, advert(8, 1), 1, 1)
 	s.Commit(committed, 1)
 	for name, tt := range map[string]struct {

@@ -99,13 +99,15 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 		return Step{Until: s.deadline}
 	}
 	if v.NeedsTables && !s.found && !s.finding {
-		s.finding, s.deadline = true, now+findTimeout
+		s.finding = true
+		s.deadline = now + findTimeout
 		return Step{Find: true, Until: s.deadline}
 	}
 
 	step.Distrusted = s.endRound(now, v)
 	if v.shouldFlood(want) || s.rounds >= maxRounds || !s.ask(now, want, v, &step) {
-		s.flooded, step.Flood = true, true
+		s.flooded = true
+		step.Flood = true
 	}
 	return step
 }
@@ -114,7 +116,9 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 // search can continue.
 func (s *Search) Found() {
 	if s.finding {
-		s.found, s.finding, s.deadline = true, false, 0
+		s.found = true
+		s.finding = false
+		s.deadline = 0
 	}
 }
 
@@ -186,6 +190,7 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	}
 
 	s.deadline = now + roundTimeout + min(2*maxRTT, 2*unknownRTT)
-	step.Spare, step.Until = spare, s.deadline
+	step.Spare = spare
+	step.Until = s.deadline
 	return true
 }

@@ -254,13 +254,15 @@ func TestChoose(t *testing.T) {
 		}
 		const want = 6
 		got := flood.Choose(places, nil, want)
-		best, found := 0.0, false
+		best := 0.0
+		found := false
 		try := make([]int, len(places))
 		var all func(i, left int)
 		all = func(i, left int) {
 			if left == 0 {
 				if c := pairs(places, try); !found || c < best {
-					best, found = c, true
+					best = c
+					found = true
 				}
 				return
 			}

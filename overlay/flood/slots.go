@@ -172,7 +172,10 @@ func (s *Slots) Hold(now time.Duration, c *Claim, workers int, ttl time.Duration
 }
 
 // Prolong extends the unanswered reservation c by [OfferTimeout].
-func (s *Slots) Prolong(now time.Duration, c *Claim) { c.Overdue, c.Expires = true, now+OfferTimeout }
+func (s *Slots) Prolong(now time.Duration, c *Claim) {
+	c.Overdue = true
+	c.Expires = now + OfferTimeout
+}
 
 // Wound records that the job that has the reservation c was asked to release those slots for an older job.
 // If the job does not answer, the reservation expires within [OfferTimeout].

@@ -51,7 +51,8 @@ func (t *Tables) Update(now time.Duration, table *wire.Table, age time.Duration)
 	case found && table.Seq <= t.rows[i].table.Seq:
 		return false
 	case found:
-		t.rows[i].table, t.rows[i].written = table, now-age
+		t.rows[i].table = table
+		t.rows[i].written = now - age
 	case len(t.rows) >= MaxHubs:
 		return false
 	default:
@@ -151,6 +152,7 @@ func (t *Tables) Distrust(now time.Duration, hub wire.NodeID) bool {
 // trust records that a hub supplied all requested slots, and clears its earlier failures to do so.
 func (t *Tables) trust(hub wire.NodeID) {
 	if i, found := t.index(hub); found {
-		t.rows[i].strikes, t.rows[i].trustAt = 0, 0
+		t.rows[i].strikes = 0
+		t.rows[i].trustAt = 0
 	}
 }

@@ -86,7 +86,9 @@ func (st *stamps) expire(now, length time.Duration) {
 // records.
 func (l *limits) round(now time.Duration) {
 	l.meanServed += (float32(l.served) - l.meanServed) / 8
-	l.accepts, l.verifications, l.served = maxAccepted, Budget, 0
+	l.accepts = maxAccepted
+	l.verifications = Budget
+	l.served = 0
 	if l.meanServed > floodThreshold {
 		l.accepts = 1
 	}

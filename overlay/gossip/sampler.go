@@ -154,7 +154,9 @@ func New(cfg Config, now time.Duration) *Sampler {
 // but at most one is signed in a [Period].
 func (s *Sampler) Describe(initial wire.Card) {
 	now := s.About()
-	initial.ID, initial.Role, initial.Site = now.ID, now.Role, now.Site
+	initial.ID = now.ID
+	initial.Role = now.Role
+	initial.Site = now.Site
 	s.changed = &initial
 }
 
@@ -315,7 +317,8 @@ func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) [
 		given := s.pending[i].sent
 		s.pending = slices.Delete(s.pending, i, i+1)
 		s.stats.Answered++
-		quota, budget := maxAccepted, len(m.Entries)
+		quota := maxAccepted
+		budget := len(m.Entries)
 		if slices.Contains(s.links, from) {
 			// From a peer with an open link, accept new node descriptions only while the list of known
 			// peers has room. Many nodes have links to the same hub, and if all of them copied the hub's
@@ -386,7 +389,9 @@ func (s *Sampler) ownCard(now time.Duration) wire.Entry {
 			c.Seq = s.card.Seq + 1
 		}
 		c.Signature = s.sign(c.AppendSigned(nil))
-		s.card, s.signed, s.changed = &c, now, nil
+		s.card = &c
+		s.signed = now
+		s.changed = nil
 		s.stats.Signed++
 	}
 	return wire.Entry{Card: s.card, Age: now - s.signed}

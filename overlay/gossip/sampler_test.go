@@ -120,7 +120,8 @@ func (d *fixture) has(s *signer) bool {
 
 func TestReplyToExchange(t *testing.T) {
 	d := newFixture(t, 8)
-	a, b := newSigner(t, 2), newSigner(t, 3)
+	a := newSigner(t, 2)
+	b := newSigner(t, 3)
 	reply := d.push(a, wire.Entry{Card: a.card()}, wire.Entry{Card: b.card(), Age: time.Minute})
 	if reply == nil || reply.Seq != 99 || len(reply.Entries) != 1 || reply.Entries[0].Card.ID != d.id {
 		t.Fatalf("reply = %+v, want only the node's own card and none of the received entries", reply)
@@ -144,8 +145,10 @@ func TestReplyToExchange(t *testing.T) {
 // The view holds only the newest entry for each subject, and none for the node itself.
 func TestOneEntryPerSubject(t *testing.T) {
 	d := newFixture(t, 8)
-	a, b := newSigner(t, 2), newSigner(t, 3)
-	old, newer := b.card(), b.card()
+	a := newSigner(t, 2)
+	b := newSigner(t, 3)
+	old := b.card()
+	newer := b.card()
 	d.push(a, wire.Entry{Card: d.card()}, wire.Entry{Card: newer, Age: time.Minute})
 	d.now += gossip.Period
 	d.push(a, wire.Entry{Card: old})
@@ -167,7 +170,9 @@ func TestOneEntryPerSubject(t *testing.T) {
 
 func TestForgedCard(t *testing.T) {
 	d := newFixture(t, 8)
-	a, b, c := newSigner(t, 2), newSigner(t, 3), newSigner(t, 4)
+	a := newSigner(t, 2)
+	b := newSigner(t, 3)
+	c := newSigner(t, 4)
 	forged := *b.card()
 	forged.Site = "elsewhere"
 	d.push(a, wire.Entry{Card: a.card()}, wire.Entry{Card: &forged}, wire.Entry{Card: c.card()})
@@ -192,8 +197,10 @@ func TestForgedCard(t *testing.T) {
 
 func TestVerifiedOnce(t *testing.T) {
 	d := newFixture(t, 8)
-	a, b := newSigner(t, 2), newSigner(t, 3)
-	ca, cb := a.card(), b.card()
+	a := newSigner(t, 2)
+	b := newSigner(t, 3)
+	ca := a.card()
+	cb := b.card()
 	for range 10 {
 		d.push(a, wire.Entry{Card: ca}, wire.Entry{Card: cb})
 		d.now += gossip.Gap
@@ -231,7 +238,9 @@ func TestFloodingPeer(t *testing.T) {
 // A reply is accepted only from the partner of the exchange, and only once.
 func TestUnsolicitedReplyIsIgnored(t *testing.T) {
 	d := newFixture(t, 8)
-	a, b, c := newSigner(t, 2), newSigner(t, 3), newSigner(t, 4)
+	a := newSigner(t, 2)
+	b := newSigner(t, 3)
+	c := newSigner(t, 4)
 	d.push(a, wire.Entry{Card: a.card()})
 	send := d.tick(t)
 	seq := send.Msg.(*wire.Exchange).Seq
@@ -254,7 +263,8 @@ func TestUnsolicitedReplyIsIgnored(t *testing.T) {
 // in the view.
 func TestFallback(t *testing.T) {
 	d := newFixture(t, 8)
-	a, b := newSigner(t, 2), newSigner(t, 3)
+	a := newSigner(t, 2)
+	b := newSigner(t, 3)
 	d.push(a, wire.Entry{Card: a.card()})
 	send := d.tick(t)
 	d.Receive(d.now, a.id, &wire.ExchangeReply{Seq: send.Msg.(*wire.Exchange).Seq, Entries: []wire.Entry{{Card: a.card()}, {Card: b.card(), Age: time.Minute}}})
@@ -276,12 +286,15 @@ func TestFallback(t *testing.T) {
 func TestPartnersAreReachable(t *testing.T) {
 	d := newFixture(t, 8)
 	hub := newSigner(t, 9)
-	gone, linked := newSigner(t, 2), newSigner(t, 3)
+	gone := newSigner(t, 2)
+	linked := newSigner(t, 3)
 	s := newSigner(t, 4)
 	routed := s.about()
-	routed.Hubs, routed.Seq = []wire.NodeID{hub.id}, 1
+	routed.Hubs = []wire.NodeID{hub.id}
+	routed.Seq = 1
 	routed.Signature = s.sign(routed.AppendSigned(nil))
-	d.path[gone.id], d.path[linked.id] = gossip.Nowhere, gossip.Linked
+	d.path[gone.id] = gossip.Nowhere
+	d.path[linked.id] = gossip.Linked
 	d.push(hub, wire.Entry{Card: gone.card()}, wire.Entry{Card: linked.card()}, wire.Entry{Card: &routed})
 	seen := make(map[wire.NodeID]bool)
 	for range 20 {
@@ -317,7 +330,8 @@ func TestNewLinkIsUsedAtOnce(t *testing.T) {
 // However often ExchangeEarly is called, a lazy node starts about one exchange in each period.
 func TestExchangeEarly(t *testing.T) {
 	const periods, within = 10, 2 * time.Second
-	self, hub := newSigner(t, 1), newSigner(t, 2)
+	self := newSigner(t, 1)
+	hub := newSigner(t, 2)
 
 	for _, step := range []time.Duration{within, within / 2, within / 20} {
 		s := gossip.New(gossip.Config{Card: self.about(), Sign: self.sign, Verify: &checker{}, Lazy: true,
@@ -332,7 +346,8 @@ func TestExchangeEarly(t *testing.T) {
 			return len(sends)
 		}
 
-		early, timed := 0, 0
+		early := 0
+		timed := 0
 		for now := step; now < periods*s.LazyPeriod(); now += step {
 			for at := s.Next(); at <= now; at = s.Next() {
 				timed += answer(at, s.Tick(at))
@@ -348,7 +363,8 @@ func TestExchangeEarly(t *testing.T) {
 // Entries from other nodes do not bring a removed peer back.
 func TestRemove(t *testing.T) {
 	d := newFixture(t, 8)
-	a, b := newSigner(t, 2), newSigner(t, 3)
+	a := newSigner(t, 2)
+	b := newSigner(t, 3)
 	d.push(a, wire.Entry{Card: a.card()}, wire.Entry{Card: b.card()})
 	d.Remove(d.now, b.id)
 	for at := d.now; d.now < at+gossip.Expire; d.now += gossip.Period {
@@ -383,7 +399,8 @@ func TestOwnCardIsSignedAgain(t *testing.T) {
 	} {
 		if step.free > 0 && step.seq == 2 {
 			about := d.about()
-			about.Offer.Slots, about.Free = 4, step.free
+			about.Offer.Slots = 4
+			about.Free = step.free
 			d.Describe(about)
 		}
 		e := ask(step.after)

@@ -185,7 +185,9 @@ func TestSameSeed(t *testing.T) {
 		}
 		return r
 	}
-	a, b, c := run(5), run(5), run(6)
+	a := run(5)
+	b := run(5)
+	c := run(6)
 	if a != b {
 		t.Errorf("the same seed gave different results:\n%+v\n%+v", a, b)
 	}

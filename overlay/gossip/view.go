@@ -97,7 +97,8 @@ func (v *view) worst() (worst int, rank uint64) {
 	}
 	for i := range v.steady {
 		if r := v.rank(v.steady[i].card.ID); r >= rank {
-			worst, rank = i, r
+			worst = i
+			rank = r
 		}
 	}
 	return worst, rank
@@ -144,7 +145,8 @@ func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entr
 		fresh := viewEntry{card: c, issued: issued, tried: issued}
 		switch {
 		case h != nil:
-			h.card, h.issued = c, issued
+			h.card = c
+			h.issued = issued
 		case !steady:
 			*quota--
 			s.addMoving(fresh, given)
@@ -226,7 +228,8 @@ func (s *Sampler) stalest(now time.Duration) *viewEntry {
 		h := &s.view.steady[i]
 		age := min(h.issued.age(now), h.tried.age(now))
 		if age > oldest && s.isUsable(now, h.card) {
-			best, oldest = h, age
+			best = h
+			oldest = age
 		}
 	}
 	return best

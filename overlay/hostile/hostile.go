@@ -59,7 +59,8 @@ func Messages(t testing.TB, except ...wire.Kind) []wire.Message {
 			t.Fatalf("golden %s: %v", name, err)
 		}
 		if !slices.Contains(skip, m.Kind()) {
-			list, skip = append(list, m), append(skip, m.Kind())
+			list = append(list, m)
+			skip = append(skip, m.Kind())
 		}
 	}
 	return list

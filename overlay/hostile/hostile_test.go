@@ -35,7 +35,8 @@ func TestEveryReaderIsTested(t *testing.T) {
 	}
 	reads := regexp.MustCompile(`wire\.Read(Frame|As|Value|Answer)?\b|transport\.(Call|Exchange|Receive|ReadRequest|Handle|HandleStream)[\[(]`)
 	root := os.DirFS("../..")
-	readers, tested := make(map[string]bool), make(map[string]bool)
+	readers := make(map[string]bool)
+	tested := make(map[string]bool)
 	err := fs.WalkDir(root, ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || path.Ext(name) != ".go" {
 			return err

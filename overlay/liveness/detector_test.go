@@ -45,7 +45,8 @@ func tickUntil(d *liveness.Detector, end time.Duration) (silences, deaths int) {
 	for d.Next() < end {
 		d.Tick(d.Next())
 		fx := d.Ready()
-		silences, deaths = silences+len(fx.Silent), deaths+len(fx.Deaths)
+		silences = silences + len(fx.Silent)
+		deaths = deaths + len(fx.Deaths)
 	}
 	return silences, deaths
 }
@@ -119,7 +120,8 @@ func TestStarvingHubDecides(t *testing.T) {
 func TestClosedLinks(t *testing.T) {
 	d := liveness.New(0)
 	for i := range byte(10) {
-		id, now := wire.NodeID{i + 1}, time.Duration(i)*10*time.Millisecond
+		id := wire.NodeID{i + 1}
+		now := time.Duration(i) * 10 * time.Millisecond
 		d.Judge(now, id, liveness.Period, liveness.DefaultTimeout)
 		d.Closed(now, id, false)
 	}

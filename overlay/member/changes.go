@@ -29,7 +29,8 @@ func (ps *peers) queueChange(x change) {
 // that are primaries, are sent only the peers that have left.
 func (n *Node) sendChanges() {
 	batch := n.peers.changes[:min(len(n.peers.changes), maxChanges)]
-	n.peers.changes, n.peers.changesAt = n.peers.changes[len(batch):], 0
+	n.peers.changes = n.peers.changes[len(batch):]
+	n.peers.changesAt = 0
 	if len(n.peers.changes) == 0 {
 		n.peers.changes = nil
 	}
@@ -46,7 +47,8 @@ func (n *Node) sendChanges() {
 			switch {
 			case x.from == l.Peer.ID || x.peer.ID == l.Peer.ID:
 			case x.down:
-				m.Down, m.Why = append(m.Down, x.peer.ID), append(m.Why, x.reason.Clip(wire.MaxListedReason))
+				m.Why = append(m.Why, x.reason.Clip(wire.MaxListedReason))
+				m.Down = append(m.Down, x.peer.ID)
 			case x.silent:
 				if up && !n.peers.isOwn(x.peer.ID) {
 					m.Silent = append(m.Silent, x.peer.ID)

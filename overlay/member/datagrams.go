@@ -32,7 +32,8 @@ func (r *router) updateHubs() {
 		gateway = r.list[i].Peer.ID // a hub's default route is the launcher, which knows every node
 	}
 	if gateway != r.defaultRoute {
-		r.defaultRoute, r.fx.DefaultRoute = gateway, &gateway
+		r.defaultRoute = gateway
+		r.fx.DefaultRoute = &gateway
 	}
 
 	if r.locality == nil || !slices.Equal(hubs, r.locality.Hubs) {

@@ -146,13 +146,15 @@ func (e *explorer) nearest(places []flood.Place) int {
 		return -1
 	}
 
-	best, limit := -1, measured[exploreNear-1].RTT
+	best := -1
+	limit := measured[exploreNear-1].RTT
 	for i, p := range places {
 		if p.Coordinate == nil || p.Coordinate.Error > settledError {
 			continue
 		}
 		if d := vivaldi.Distance(self, *p.Coordinate); d < limit {
-			best, limit = i, d
+			best = i
+			limit = d
 		}
 	}
 	return best

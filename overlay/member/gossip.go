@@ -56,7 +56,9 @@ const coordinateInterval = gossip.SignInterval / 2
 func (cs *cards) update(now time.Duration, free int, own *vivaldi.Node) {
 	published := cs.sampler.About()
 	c := *published
-	c.Hubs, c.Proof, c.Free = cs.routing.locality.Hubs, cs.Config.Proof, uint32(free)
+	c.Hubs = cs.routing.locality.Hubs
+	c.Proof = cs.Config.Proof
+	c.Free = uint32(free)
 	at := published.Coordinate
 	if own != nil {
 		c := own.Coordinate()
@@ -68,7 +70,8 @@ func (cs *cards) update(now time.Duration, free int, own *vivaldi.Node) {
 		return
 	}
 	if moved {
-		c.Coordinate, cs.updateAt = at, now+coordinateInterval
+		c.Coordinate = at
+		cs.updateAt = now + coordinateInterval
 	}
 	cs.sampler.Describe(c)
 }

@@ -19,7 +19,12 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		}
 
 		p := *l.Peer
-		p.Offer, p.Platform, p.Name, p.Job, p.Part, p.Start = m.Offer, m.Platform, m.Name, m.Job, m.Part, m.Start
+		p.Offer = m.Offer
+		p.Platform = m.Platform
+		p.Name = m.Name
+		p.Job = m.Job
+		p.Part = m.Part
+		p.Start = m.Start
 		if !l.isGuest() {
 			p.Timeout = m.Timeout
 		} else {

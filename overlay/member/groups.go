@@ -61,7 +61,8 @@ func (n *Node) Groups() [][]string {
 func mostFrequent(counts map[wire.NodeID]int) (best wire.NodeID, ok bool) {
 	for _, id := range slices.SortedFunc(maps.Keys(counts), wire.NodeID.Compare) {
 		if !ok || counts[id] > counts[best] {
-			best, ok = id, true
+			best = id
+			ok = true
 		}
 	}
 	return best, ok

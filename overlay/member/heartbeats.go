@@ -62,9 +62,11 @@ func (h *Heartbeats) tick(now time.Duration) {
 		if l.pingAt > now+round/2 || !h.pings(l) {
 			continue
 		}
-		l.promised, l.pingAt = liveness.Period, now+w.limit(liveness.Period)
+		l.pingAt = now + w.limit(liveness.Period)
+		l.promised = liveness.Period
 		if l.Peer.Role == wire.RolePilot && period > liveness.Period {
-			l.promised, l.pingAt = period, nextTurn(now+round/2, l.Peer.ID, w.limit(period))
+			l.pingAt = nextTurn(now+round/2, l.Peer.ID, w.limit(period))
+			l.promised = period
 		}
 		h.ping(now, l.Peer.ID)
 	}
@@ -95,7 +97,8 @@ func (h *Heartbeats) ping(now time.Duration, id wire.NodeID) {
 		LauncherQuiet: h.launcherSilence(now),
 	}
 	if l := h.Link(id); l != nil {
-		l.pingedAt, m.Period = now, l.promised
+		l.pingedAt = now
+		m.Period = l.promised
 	}
 	h.Send(id, m)
 }

@@ -177,7 +177,8 @@ func (r *router) receive(now time.Duration, l *Link, m wire.Message) bool {
 	case *wire.Advice:
 		if r.failover != nil && len(r.locality.Hubs) > 0 && r.locality.Hubs[0] == l.Peer.ID {
 			r.failover.Advised(m.Deputies)
-			r.otherHubs, r.linkCheckAt = m.Hubs, min(r.linkCheckAt, now+time.Second)
+			r.otherHubs = m.Hubs
+			r.linkCheckAt = min(r.linkCheckAt, now+time.Second)
 		}
 	default:
 		return false
@@ -248,7 +249,9 @@ func (n *Node) applyRoutingEffects(now time.Duration) {
 		n.Send(s.To, s.Msg)
 	}
 	if fx.Routes != nil {
-		n.routing.routes, n.fx.Routes, n.routing.stale = fx.Routes, fx.Routes, true
+		n.routing.routes = fx.Routes
+		n.fx.Routes = fx.Routes
+		n.routing.stale = true
 	}
 	for _, p := range fx.Up {
 		n.routing.greet(p.ID, p.Role)
@@ -278,7 +281,9 @@ func (r *router) setServing(now time.Duration, serves bool) {
 		for _, s := range r.graph.Ready().Sends {
 			r.Send(s.To, s.Msg)
 		}
-		r.graph, r.routes, r.fx.Routes = nil, nil, map[wire.NodeID][]wire.NodeID{}
+		r.graph = nil
+		r.routes = nil
+		r.fx.Routes = map[wire.NodeID][]wire.NodeID{}
 	}
 }
 
@@ -409,7 +414,8 @@ func (r *router) advise() {
 	deputies = deputies[:min(len(deputies), wire.MaxDeputies)]
 	if r.advice == nil || r.stale || !slices.Equal(deputies, r.advised) {
 		m := r.graph.Advice(deputies)
-		r.stale, r.advised = false, deputies
+		r.stale = false
+		r.advised = deputies
 		if r.advice == nil || !sameAdvice(m, r.advice) {
 			r.advice = m
 			for _, l := range r.list {

@@ -139,7 +139,8 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 		n.helloAt = now + helloInterval
 	}
 	if p.Role == wire.RoleLauncher {
-		n.lastContact, n.lastLauncherContact = now, now
+		n.lastContact = now
+		n.lastLauncherContact = now
 	}
 
 	n.Send(p.ID, n.routing.hello())

@@ -82,7 +82,8 @@ type eventHeap struct {
 
 func (a *eventHeap) Len() int { return len(a.list) }
 func (a *eventHeap) Less(i, j int) bool {
-	x, y := &a.list[i], &a.list[j]
+	x := &a.list[i]
+	y := &a.list[j]
 	return x.at < y.at || (x.at == y.at && x.seq < y.seq)
 }
 func (a *eventHeap) Swap(i, j int) { a.list[i], a.list[j] = a.list[j], a.list[i] }
@@ -113,7 +114,8 @@ func (w *mesh) add(name string, role wire.Role, site string, change func(*member
 	if change != nil {
 		change(&cfg)
 	}
-	w.peers[name], w.names[p.ID] = p, name
+	w.peers[name] = p
+	w.names[p.ID] = name
 	w.nodes[p.ID] = &node{Node: member.New(cfg, w.now)}
 	w.do(name, func(*node) {})
 }
@@ -418,7 +420,8 @@ func TestStalledPilotKeepsItsHub(t *testing.T) {
 	w.onUnresponsive = func(_, _ string) { reports++ }
 	w.run(10 * time.Second)
 
-	id, stalled := w.peers["a0"].ID, w.node("a0")
+	id := w.peers["a0"].ID
+	stalled := w.node("a0")
 	delete(w.nodes, id)
 	w.run(6 * time.Second)
 	w.nodes[id] = stalled
@@ -524,8 +527,10 @@ func TestUndeliverableDatagramsAreDropped(t *testing.T) {
 		"nowhere":  {Dst: nodeID("nobody"), Hops: 8},
 		"a circle": {Dst: nodeID("nobody"), Hops: 8, Route: []wire.NodeID{w.peers["hub-b"].ID, w.peers["L"].ID, w.peers["hub-a"].ID}},
 	} {
-		d.Src, d.Body = w.peers["a0"].ID, body
-		lost, sent := uint64(0), w.counts[wire.KindDatagram]
+		d.Src = w.peers["a0"].ID
+		d.Body = body
+		lost := uint64(0)
+		sent := w.counts[wire.KindDatagram]
 		for _, n := range w.nodes {
 			lost -= n.Stats().Lost
 		}

@@ -105,13 +105,22 @@ func New(cfg Config, now time.Duration) *Node {
 	cfg.Name = cfg.Name[:min(len(cfg.Name), wire.MaxName)]
 
 	n := &Node{linkTable: linkTable{Config: cfg, lastContact: now, lastLauncherContact: now, lastRemoteContact: now}}
-	links, routing := &n.linkTable, &n.routing
+	links := &n.linkTable
+	routing := &n.routing
 	routing.linkTable = links
-	n.cards.linkTable, n.cards.routing = links, routing
-	n.coordinates.linkTable, n.coordinates.routing, n.coordinates.cards = links, routing, &n.cards
-	n.watch.linkTable, n.watch.routing = links, routing
+	n.cards.linkTable = links
+	n.cards.routing = routing
+	n.coordinates.linkTable = links
+	n.coordinates.routing = routing
+	n.coordinates.cards = &n.cards
+	n.watch.linkTable = links
+	n.watch.routing = routing
 	n.notices.linkTable = links
-	n.peers.linkTable, n.peers.routing, n.peers.cards, n.peers.coordinates, n.peers.watch = links, routing, &n.cards, &n.coordinates, &n.watch
+	n.peers.linkTable = links
+	n.peers.routing = routing
+	n.peers.cards = &n.cards
+	n.peers.coordinates = &n.coordinates
+	n.peers.watch = &n.watch
 	n.Heartbeats = Heartbeats{linkTable: links, routing: routing, watch: &n.watch, peers: &n.peers}
 	n.Orders = Orders{linkTable: links, routing: routing, peers: &n.peers}
 
@@ -293,7 +302,8 @@ func (n *Node) Receive(now time.Duration, l *Link, m wire.Message) bool {
 	}
 	n.watch.detector.Heard(now, l.Peer.ID)
 	if l.Peer.Role == wire.RoleLauncher {
-		n.lastContact, n.lastLauncherContact = now, now
+		n.lastContact = now
+		n.lastLauncherContact = now
 	}
 	if l.isGuest() && !acceptsFromGuest(m) {
 		return true

@@ -198,7 +198,8 @@ func (n *Node) receiveNotice(now time.Duration, l *Link, m *wire.Notice) {
 	var dead []wire.NodeID
 	isNews := false
 	for _, id := range m.Dead {
-		link, p := n.Link(id), n.peers.describe(id)
+		link := n.Link(id)
+		p := n.peers.describe(id)
 		if id == n.Config.ID || p.Role == wire.RoleLauncher {
 			continue
 		}

@@ -162,7 +162,8 @@ func (o *overviewBuilder) link(a, b wire.NodeID, path wire.Path, rtt time.Durati
 		return
 	}
 	l := &o.Links[i]
-	l.Path, l.RTT = cmp.Or(l.Path, path), cmp.Or(l.RTT, rtt)
+	l.Path = cmp.Or(l.Path, path)
+	l.RTT = cmp.Or(l.RTT, rtt)
 }
 
 // View returns the descriptions of the peers that this node knows through gossip.

@@ -242,7 +242,8 @@ func (ps *peers) remove(now time.Duration, ids []wire.NodeID, from wire.NodeID, 
 // isOwn reports whether a peer is reached over a link of this node, and no other hub
 // serves it.
 func (ps *peers) isOwn(id wire.NodeID) bool {
-	p, l := ps.known[id], ps.Link(id)
+	p := ps.known[id]
+	l := ps.Link(id)
 	if p == nil || !p.via.IsZero() || p.lostAt != 0 {
 		return false
 	}

@@ -39,7 +39,10 @@ func (od *Orders) update(site string, change func(*siteOrders)) {
 // Admit sets the secret tokens with which pilots of a site may join the session, and sends them to the
 // site's hubs.
 func (od *Orders) Admit(site string, tokens []wire.Token) {
-	od.update(site, func(o *siteOrders) { o.tokens, o.admitted = slices.Clone(tokens), true })
+	od.update(site, func(o *siteOrders) {
+		o.tokens = slices.Clone(tokens)
+		o.admitted = true
+	})
 	for _, l := range od.list {
 		if l.Peer.Role == wire.RoleHub && l.Peer.Site == site {
 			od.sendTokens(l.Peer.ID, site)
@@ -60,7 +63,10 @@ func (od *Orders) Retire(now time.Duration, site string, reason wire.Reason) {
 	if od.Config.Role != wire.RoleLauncher {
 		return
 	}
-	od.update(site, func(o *siteOrders) { o.retired, o.reason = true, reason.Clip(wire.MaxReason) })
+	od.update(site, func(o *siteOrders) {
+		o.reason = reason.Clip(wire.MaxReason)
+		o.retired = true
+	})
 	od.sendRetire(now)
 }
 

@@ -26,7 +26,8 @@ func TestRetireOverDeadLink(t *testing.T) {
 	}
 	w.run(time.Second)
 	w.kill("hub-a")
-	dead, closed := true, []string{}
+	dead := true
+	closed := []string{}
 	w.lose = func(from, to string, _ wire.Message) bool { return dead && pair(from, to) == pair("L", "a0") }
 	w.onUnresponsive = func(from, to string) {
 		if from != "L" {

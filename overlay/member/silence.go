@@ -34,7 +34,8 @@ func (n *Node) Silences(now time.Duration, site string) (list []Silence) {
 			continue
 		}
 
-		until, served := p.lostAt, p.via.IsZero() || n.Answers(p.via)
+		until := p.lostAt
+		served := p.via.IsZero() || n.Answers(p.via)
 		offline := n.Config.Alone > n.Config.Lease && now-n.lastRemoteContact >= liveness.SilentTimeout(liveness.Period) // see IsCutOff
 		switch {
 		case p.expected != 0:

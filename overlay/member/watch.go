@@ -30,7 +30,8 @@ func (w *watch) limit(interval time.Duration) time.Duration { return min(interva
 
 func (w *watch) setPeriod(period time.Duration) {
 	if period != w.period {
-		w.period, w.fx.Period = period, period
+		w.period = period
+		w.fx.Period = period
 	}
 }
 
@@ -99,7 +100,8 @@ func (n *Node) Vanished(now time.Duration, id wire.NodeID) {
 		return
 	default:
 		// Wait longer than the pilot's own hub, whose notice makes those of other neighbours unnecessary.
-		c.Within, c.Probe = liveness.SuspectTimeout(liveness.Period), true
+		c.Within = liveness.SuspectTimeout(liveness.Period)
+		c.Probe = true
 	}
 	n.watch.detector.Challenge(now, id, c)
 }

@@ -313,7 +313,8 @@ func TestLargeSite(t *testing.T) {
 
 	seconds := long.Amount(10, 300)
 	kinds := make(map[string]int)
-	received, peak := 0, 0
+	received := 0
+	peak := 0
 	w.lose = func(_, to string, m wire.Message) bool {
 		if to == "hub-a" {
 			received++
@@ -370,11 +371,13 @@ func TestRepeatedNoticesArePaced(t *testing.T) {
 	w.run(time.Second)
 
 	sentAt := make(map[time.Duration]int)
-	total, burst := 0, 0
+	total := 0
+	burst := 0
 	w.lose = func(_, to string, m wire.Message) bool {
 		if to == "c0" && m.Kind() == wire.KindNotice {
 			sentAt[w.now]++
-			total, burst = total+1, max(burst, sentAt[w.now])
+			total = total + 1
+			burst = max(burst, sentAt[w.now])
 		}
 		return false
 	}

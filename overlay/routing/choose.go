@@ -35,7 +35,8 @@ func Choose(site string, candidates []Candidate, n int) []wire.NodeID {
 			}
 			better := best == nil || shared < fewest || (shared == fewest && prefers(site, c, best))
 			if better {
-				best, fewest = c, shared
+				best = c
+				fewest = shared
 			}
 		}
 		if best == nil {
@@ -127,7 +128,9 @@ func (g *Graph) cuts() map[wire.NodeID][]wire.NodeID {
 	var walk func(u int32)
 	walk = func(u int32) { // at most MaxVertices deep
 		visited = append(visited, u)
-		seen[u], low[u], weight[u] = len(visited), len(visited), 1
+		seen[u] = len(visited)
+		low[u] = len(visited)
+		weight[u] = 1
 		for _, e := range p.edges[p.first[u]:p.first[u+1]] {
 			switch {
 			case seen[e.to] == 0:

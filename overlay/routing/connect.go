@@ -74,7 +74,8 @@ const (
 // other node's attempts then only open that other node's firewall. Two nodes behind such NATs can
 // communicate only through hubs.
 func Calls(asker, other End, sameSite bool) (asks, answers []Call) {
-	a, b := asker.view(), other.view()
+	a := asker.view()
+	b := other.view()
 	near := sameSite || a.behindSameNAT(b)
 
 	var after time.Duration
@@ -194,7 +195,8 @@ func punch(a, b view) (toB, back []netip.AddrPort, ok bool) {
 		return nil, nil, false
 	}
 
-	toB, back = b.outside(), a.outside()
+	toB = b.outside()
+	back = a.outside()
 	if len(toB) == 0 || len(back) == 0 {
 		return nil, nil, false // one of the two nodes has no address that is visible from outside its network
 	}

@@ -105,7 +105,8 @@ func TestCalls(t *testing.T) {
 
 // TestCallsBounded checks the number and timing of calls for ends with hundreds of addresses.
 func TestCallsBounded(t *testing.T) {
-	a, b := end(t, ""), end(t, "")
+	a := end(t, "")
+	b := end(t, "")
 	for i := range byte(200) {
 		for e, net := range map[*routing.End]byte{&a: 1, &b: 2} {
 			e.Local = append(e.Local, netip.PrefixFrom(netip.AddrFrom4([4]byte{198, 51, net, i}), 24), netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, i}), 8))

@@ -154,8 +154,11 @@ func (f *Failover) Wants() []wire.NodeID {
 // HubDown records that the pilot no longer has a working link to its hub.
 func (f *Failover) HubDown(now time.Duration, hub wire.NodeID) {
 	if !f.lost || f.hub != hub {
-		f.hub, f.lost, f.lostAt = hub, true, now
-		f.term, f.chosen = 0, wire.NodeID{}
+		f.hub = hub
+		f.lost = true
+		f.lostAt = now
+		f.term = 0
+		f.chosen = wire.NodeID{}
 	}
 	f.settle(now)
 }
@@ -173,7 +176,8 @@ func (f *Failover) SetUplink(now time.Duration, out bool) {
 	if out {
 		f.choose(wire.NodeID{})
 	} else {
-		f.term, f.lostAt = 0, now
+		f.term = 0
+		f.lostAt = now
 	}
 	f.settle(now)
 }
@@ -272,7 +276,8 @@ func (f *Failover) nextTerm(now time.Duration) {
 	f.choose(wire.NodeID{})
 	f.beginTerm(now, f.term+1)
 	if int(f.term-1)%len(f.deputies) == 0 {
-		f.since, f.requestAt = now+roundPause, now+roundPause
+		f.since = now + roundPause
+		f.requestAt = now + roundPause
 	}
 }
 
@@ -283,7 +288,9 @@ func (f *Failover) beginTerm(now time.Duration, term uint32) {
 			f.deputies = Deputies(f.site, f.hub, f.known, nil, nil)
 		}
 	}
-	f.term, f.since, f.requestAt = term, now, now
+	f.term = term
+	f.since = now
+	f.requestAt = now
 	if id := f.currentDeputy(); !id.IsZero() && !f.linked(id) {
 		f.fx.Dials = append(f.fx.Dials, id)
 	}
@@ -299,7 +306,8 @@ func (f *Failover) Next() time.Duration { return f.next }
 // last call of Ready.
 func (f *Failover) Ready() FailoverEffects {
 	fx := f.fx
-	fx.Hub, fx.Serves = f.chosen, len(f.followers) > 0
+	fx.Hub = f.chosen
+	fx.Serves = len(f.followers) > 0
 	f.fx = FailoverEffects{}
 	return fx
 }

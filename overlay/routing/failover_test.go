@@ -90,7 +90,8 @@ func (s *site) connect(a, b *pilot) {
 	if a.dead || b.dead || b.unreachable || a.links[b.id] {
 		return
 	}
-	a.links[b.id], b.links[a.id] = true, true
+	a.links[b.id] = true
+	b.links[a.id] = true
 	a.do(func(now time.Duration) { a.m.LinkUp(now, b.id) })
 	b.do(func(now time.Duration) { b.m.LinkUp(now, a.id) })
 }

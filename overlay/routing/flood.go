@@ -154,7 +154,9 @@ func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkSta
 
 	g.stats.Accepted++
 	v = g.vertex(Peer{s.Origin, s.Role, s.Site}, now)
-	v.Role, v.Site, v.state = s.Role, s.Site, s
+	v.Role = s.Role
+	v.Site = s.Site
+	v.state = s
 	g.acknowledged(n, v, s.Seq)
 	g.queueAck(n, wire.Held{Origin: s.Origin, Seq: s.Seq})
 	g.dirty = true
@@ -263,7 +265,8 @@ func (g *Graph) acknowledged(n *neighbour, v *vertex, seq uint64) bool {
 
 	delete(n.pending, v.ID)
 	if len(n.pending) == 0 {
-		n.pending, n.queue = nil, nil
+		n.pending = nil
+		n.queue = nil
 	}
 	if p.seq == 0 {
 		return false
@@ -367,7 +370,8 @@ func (g *Graph) sendDue(now time.Duration, n *neighbour) {
 	}
 	n.acks = nil
 
-	n.ready, n.wakeAt = false, 0
+	n.ready = false
+	n.wakeAt = 0
 	if n.relays && !n.listed {
 		if now < n.listDeadline {
 			n.wakeAt = n.listDeadline

@@ -235,7 +235,8 @@ func (g *Graph) LinkDown(now time.Duration, id wire.NodeID) {
 	g.sortedNeighbours = slices.DeleteFunc(g.sortedNeighbours, func(n *neighbour) bool { return n.ID == id })
 	if n.relays {
 		g.declare(now)
-		g.dirty, g.pathAt = true, now
+		g.dirty = true
+		g.pathAt = now
 	}
 	g.settle(now)
 }

@@ -123,7 +123,8 @@ func TestLauncherIsLastResort(t *testing.T) {
 	g.LinkUp(0, hubPeer(1))
 	g.LinkUp(0, launcher)
 	x := state(9, 1, 0, 4)
-	x.Role, x.Site = wire.RoleLauncher, ""
+	x.Role = wire.RoleLauncher
+	x.Site = ""
 	g.Receive(0, nodeID(9), &wire.LinkStates{States: []*wire.LinkState{x}})
 	deliver(g, 0, state(1, 1, 0, 2))
 	deliver(g, 0, state(2, 1, 1, 3))
@@ -381,7 +382,10 @@ func TestRepeatable(t *testing.T) {
 		}
 		return [3]uint64{uint64(w.messages), w.k.Events(), sum}
 	}
-	if a, b, c := run(1), run(1), run(2); a != b || a == c {
+	a := run(1)
+	b := run(1)
+	c := run(2)
+	if a != b || a == c {
 		t.Errorf("results of seeds 1, 1, 2 = %v, %v, %v; want only the first two equal", a, b, c)
 	}
 }
@@ -398,7 +402,8 @@ func BenchmarkCompute(b *testing.B) {
 				j = (i + 1) % n
 			}
 			if !slices.Contains(adj[i], j) && i != j {
-				adj[i], adj[j] = append(adj[i], j), append(adj[j], i)
+				adj[i] = append(adj[i], j)
+				adj[j] = append(adj[j], i)
 			}
 		}
 	}

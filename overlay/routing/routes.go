@@ -115,7 +115,8 @@ func (g *Graph) compute(now time.Duration) {
 // announced it.
 func (g *Graph) edges() {
 	p := &g.scratch
-	p.edges, p.first = p.edges[:0], p.first[:0]
+	p.edges = p.edges[:0]
+	p.first = p.first[:0]
 
 	for _, v := range g.order {
 		p.first = append(p.first, int32(len(p.edges)))
@@ -185,7 +186,9 @@ func (g *Graph) search() {
 	p.front = append(p.front[:0], self)
 
 	for h := 1; h <= wire.MaxHops && len(p.front) > 0; h++ {
-		old, cost, prev := p.cost[h-1], p.cost[h], p.prev[h]
+		old := p.cost[h-1]
+		cost := p.cost[h]
+		prev := p.prev[h]
 		copy(cost, old)
 		p.next = p.next[:0]
 		for _, u := range p.front {
@@ -205,7 +208,8 @@ func (g *Graph) search() {
 					p.best[e.to] = int8(h)
 					p.next = append(p.next, e.to)
 				}
-				cost[e.to], prev[e.to] = c, u
+				cost[e.to] = c
+				prev[e.to] = u
 			}
 		}
 		p.front, p.next = p.next, p.front

@@ -39,7 +39,8 @@ func mesh(w *world, n, degree, launchers int) {
 func churn(w *world, until time.Duration) {
 	for at := w.k.Now() + time.Second; at < until; at += w.k.Between(0, 400*time.Millisecond) {
 		w.k.At(at, func() {
-			a, b := w.nodes[w.k.Rand().IntN(len(w.nodes))], w.nodes[w.k.Rand().IntN(len(w.nodes))]
+			a := w.nodes[w.k.Rand().IntN(len(w.nodes))]
+			b := w.nodes[w.k.Rand().IntN(len(w.nodes))]
 			switch x := w.k.Rand().IntN(100); {
 			case a == b || a.dead || b.dead:
 			case x < 45:

@@ -126,7 +126,8 @@ func (w *world) send(from, to *node, m wire.Message) {
 	if l == nil || !l.up || w.k.Chance(w.loss) {
 		return
 	}
-	life, dir := l.generation, 0
+	life := l.generation
+	dir := 0
 	if from.n > to.n {
 		dir = 1
 	}
@@ -220,11 +221,14 @@ func (w *world) cost(i, j int) int64 {
 // fewest links of a route with that cost. Launchers are crossed as a last resort.
 func (w *world) floyd() (cost [][]int64, hops [][]int) {
 	n := len(w.nodes)
-	cost, hops = make([][]int64, n), make([][]int, n)
+	cost = make([][]int64, n)
+	hops = make([][]int, n)
 	for i := range n {
-		cost[i], hops[i] = make([]int64, n), make([]int, n)
+		cost[i] = make([]int64, n)
+		hops[i] = make([]int, n)
 		for j := range n {
-			cost[i][j], hops[i][j] = w.cost(i, j), 1
+			cost[i][j] = w.cost(i, j)
+			hops[i][j] = 1
 		}
 	}
 	for k := range n {
@@ -237,9 +241,12 @@ func (w *world) floyd() (cost [][]int64, hops [][]int) {
 				continue
 			}
 			for j := range n {
-				if c, h := cost[i][k]+launcherCost+cost[k][j], hops[i][k]+hops[k][j]; j != i && j != k &&
+				c := cost[i][k] + launcherCost + cost[k][j]
+				h := hops[i][k] + hops[k][j]
+				if j != i && j != k &&
 					(c < cost[i][j] || (c == cost[i][j] && h < hops[i][j])) {
-					cost[i][j], hops[i][j] = c, h
+					cost[i][j] = c
+					hops[i][j] = h
 				}
 			}
 		}

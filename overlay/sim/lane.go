@@ -38,6 +38,7 @@ func (q *Queue) Len(now time.Duration, rate int64) int64 {
 
 // Add appends a message to the queue, and returns the time until its last byte has been sent.
 func (q *Queue) Add(now time.Duration, bytes, rate int64) time.Duration {
-	q.bytes, q.at = q.Len(now, rate)+bytes, now
+	q.bytes = q.Len(now, rate) + bytes
+	q.at = now
 	return time.Duration(float64(q.bytes) / float64(rate) * float64(time.Second))
 }

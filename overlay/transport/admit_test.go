@@ -51,7 +51,8 @@ func TestHubSignerIsRenewedForDays(t *testing.T) {
 		signer := a.Signer(id)
 		quiet := transport.Config{Keepalive: time.Hour, DeadAfter: 4 * time.Hour}
 		launcher := quiet
-		launcher.Identity, launcher.Signer = id, signer
+		launcher.Identity = id
+		launcher.Signer = signer
 		l := start(t, launcher)
 		addToken(t, signer, ca.Token{Name: "hub", Role: wire.RoleHub, Site: "das5", Joins: 1})
 

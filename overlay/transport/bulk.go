@@ -191,7 +191,8 @@ func (c *carrier) negotiateLane(ctx context.Context, st *mux.Stream, o *wire.Ope
 	var t ticket
 	rand.Read(t[:])
 	request := *o
-	request.Ticket, request.Call = t[:], dial == nil
+	request.Ticket = t[:]
+	request.Call = dial == nil
 	var arrived <-chan net.Conn
 	if request.Call {
 		var forget func()

@@ -18,7 +18,8 @@ const spliceBuffer = 64 << 10
 // arrived on one and another can be made.
 func (c *carrier) forward(ctx context.Context, o *wire.Open) (pipe, error) {
 	lane := len(o.Ticket) > 0
-	o.Ticket, o.Call = nil, false
+	o.Ticket = nil
+	o.Call = false
 	if lane {
 		l, err := c.openLane(ctx, o)
 		if err == nil || !errors.Is(err, errNoLane) {

@@ -120,7 +120,8 @@ func (c *carrier) authenticate(ctx context.Context, p pipe, o *wire.Open, id *ca
 		return channel{}, err
 	}
 
-	other.Direct, other.Path = other.ID == peer.ID, wire.PathRouted
+	other.Direct = other.ID == peer.ID
+	other.Path = wire.PathRouted
 	metered := &meteredTLS{Conn: conn}
 	if other.Direct {
 		other.Path = peer.Path

@@ -18,7 +18,8 @@ import (
 func pair(t testing.TB, cx, cy transport.Config) (x, y *testNode) {
 	t.Helper()
 	a := authority(t)
-	cx.Identity, cy.Identity = identity(t, a, wire.RoleLauncher, "home"), identity(t, a, wire.RoleHub, "das5")
+	cx.Identity = identity(t, a, wire.RoleLauncher, "home")
+	cy.Identity = identity(t, a, wire.RoleHub, "das5")
 	return start(t, cx), start(t, cy)
 }
 
@@ -27,14 +28,17 @@ func TestSimultaneousConnect(t *testing.T) {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
 			x, y := pair(t, transport.Config{}, transport.Config{})
-			dx, dy := listen(t, x, kind), listen(t, y, kind)
-			cx, cy := dx(), dy()
+			dx := listen(t, x, kind)
+			dy := listen(t, y, kind)
+			cx := dx()
+			cy := dy()
 			var wg sync.WaitGroup
 			for range 2 {
 				wg.Go(func() { _, err := y.Connect(t.Context(), cx, kind, transport.Options{}); report(t, err) })
 				wg.Go(func() { _, err := x.Connect(t.Context(), cy, kind, transport.Options{}); report(t, err) })
 				wg.Wait()
-				cx, cy = dx(), dy()
+				cx = dx()
+				cy = dy()
 			}
 			cx.Close()
 			cy.Close()
@@ -170,7 +174,8 @@ func TestHangUp(t *testing.T) {
 			c = &silentConn{conn, make(chan struct{})}
 			return c
 		})
-		l, p := w.launcher, w.pilot(t, transport.Config{})
+		l := w.launcher
+		p := w.pilot(t, transport.Config{})
 		l.HangUp(p.ID()) // no link exists yet
 		if err := l.Send(p.ID(), message(1)); err != nil {
 			t.Fatal(err)

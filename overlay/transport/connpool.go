@@ -130,6 +130,7 @@ func (p *connPool) dispatch() {
 		})
 		return
 	}
-	victim.evicted, p.evicting = true, true
+	victim.evicted = true
+	p.evicting = true
 	victim.evict(fmt.Errorf("closed as the oldest of %d unauthenticated connections", p.size))
 }

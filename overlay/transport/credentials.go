@@ -38,6 +38,7 @@ func (c *credentials) set(id *ca.Identity, s *ca.Signer) error {
 	if c.identity != nil && c.identity.ID != id.ID {
 		return fmt.Errorf("this node is already admitted as %s", c.identity.ID.Short())
 	}
-	c.identity, c.signer = id, s
+	c.identity = id
+	c.signer = s
 	return nil
 }

@@ -34,7 +34,8 @@ func TestExpelledGuestIsRefused(t *testing.T) {
 			defer s.Reset()
 			return echoes(s)
 		}
-		old, valid := node(), node()
+		old := node()
+		valid := node()
 		earlier := open(t, old, pilot.ID(), wire.StreamFetch)
 		if !echoes(earlier) {
 			t.Fatal("the pilot does not serve the guest")

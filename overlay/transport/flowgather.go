@@ -120,7 +120,8 @@ func (g *gatherer) readFrame(f *flow, s *stripe, h frame) error {
 	g.mu.Unlock()
 
 	p := f.table.piece()
-	p.frame, p.read = h, 0
+	p.frame = h
+	p.read = 0
 	if err == nil {
 		_, err = io.ReadFull(s.r, p.data[:h.length])
 	}
@@ -164,7 +165,8 @@ func (g *gatherer) finishAt(end uint64) error {
 	if (g.ended && g.end != end) || end < g.nextOffset {
 		return fmt.Errorf("%w: inconsistent final offset %d", errFrame, end)
 	}
-	g.end, g.ended = end, true
+	g.end = end
+	g.ended = true
 	g.wake()
 	return nil
 }
@@ -189,7 +191,8 @@ func (g *gatherer) clearLocked(f *flow) {
 		return
 	}
 	f.table.held.Add(-int64(g.bytes))
-	g.bytes, g.held = 0, nil
+	g.bytes = 0
+	g.held = nil
 }
 
 func (g *gatherer) fail(err error) {

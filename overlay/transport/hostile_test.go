@@ -128,12 +128,16 @@ func TestHostileConnections(t *testing.T) {
 // A hub rejects certificates that have a single defect.
 func TestForgedCertificates(t *testing.T) {
 	t.Parallel()
-	a, other := authority(t), authority(t)
+	a := authority(t)
+	other := authority(t)
 	hub := start(t, transport.Config{Identity: identity(t, a, wire.RoleHub, "das5")})
 	dial := listen(t, hub, transport.TCP)
-	ca, foreign := parseAuthority(t, a), parseAuthority(t, other)
+	ca := parseAuthority(t, a)
+	foreign := parseAuthority(t, other)
 	site := ca.issue(t, func(c *x509.Certificate, _ wire.NodeID) {
-		c.IsCA, c.MaxPathLenZero, c.KeyUsage = true, true, x509.KeyUsageCertSign
+		c.IsCA = true
+		c.MaxPathLenZero = true
+		c.KeyUsage = x509.KeyUsageCertSign
 		c.PermittedURIDomains = []string{"das5.abcdefgh"}
 	})
 	uris := func(c *x509.Certificate, host, id, role string) {
@@ -311,7 +315,8 @@ func TestForgedSource(t *testing.T) {
 	tap := &tapConn{Conn: conn}
 	connect(t, forger, tap, transport.Local, transport.Options{})
 	forger.SetDefaultRoute(w.hub.ID())
-	me, hub := id.ID, w.hub.ID()
+	me := id.ID
+	hub := w.hub.ID()
 	tap.rewrite(me[:], hub[:])
 	_, err = forger.OpenStream(t.Context(), victim.ID(), wire.StreamFetch)
 	wantError(t, err, transport.ErrRefused, transport.ErrBadSource.Error())

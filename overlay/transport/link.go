@@ -271,7 +271,8 @@ func (t *linkTable) endEpochLocked(n *linkedNode, err error) (down func()) {
 
 	ep := n.epoch
 	ep.ended = true
-	n.queue, n.queued = nil, 0
+	n.queue = nil
+	n.queued = 0
 	if ep.failure != nil {
 		err = ep.failure
 	}
@@ -412,7 +413,8 @@ func (t *linkTable) send(dst wire.NodeID, m wire.Message) error {
 
 	if n.queued+len(frame) > maxQueue {
 		t.events.reportLimit(wire.LimitReached{Limit: wire.LimitLinkQueue, Max: maxQueue})
-		n.queue, n.queued = nil, 0
+		n.queue = nil
+		n.queued = 0
 		if n.epoch != nil {
 			n.epoch.failure = ErrOverflow
 		}

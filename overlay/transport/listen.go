@@ -136,7 +136,8 @@ func (a *acceptor) serveIncoming(v *incoming, kind CarrierKind, from *listenerLi
 		return err
 	}
 
-	origin, raw := conn, unwrapConn(conn)
+	origin := conn
+	raw := unwrapConn(conn)
 	conn, err := a.tickets.classifyConn(raw, TCP)
 	if conn == nil {
 		return err
@@ -304,7 +305,8 @@ func (i *incoming) move(ctx context.Context, to *connPool) error {
 		return err
 	}
 	i.leave()
-	i.ctx, i.leave = inPool, leave
+	i.ctx = inPool
+	i.leave = leave
 	return nil
 }
 

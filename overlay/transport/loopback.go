@@ -41,7 +41,10 @@ func (p *punch) useLoopback(ownTag, peerTag []byte) {
 	}
 
 	loopback := []netip.Prefix{netip.PrefixFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 8)}
-	p.own.Local, p.own.Observed = loopback, nil
-	p.other.Local, p.other.Observed = loopback, nil
-	p.ownSecret, p.peerSecret = ownTag, peerTag
+	p.own.Local = loopback
+	p.own.Observed = nil
+	p.other.Local = loopback
+	p.other.Observed = nil
+	p.ownSecret = ownTag
+	p.peerSecret = peerTag
 }

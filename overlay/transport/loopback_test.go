@@ -83,7 +83,8 @@ func TestLoopbackIsNotForged(t *testing.T) {
 		w := newTestInternet(t)
 		defer w.close()
 		const port, greeting = 5000, "SSH-2.0-OpenSSH_9"
-		key, h := []byte("k"), w.newHost()
+		key := []byte("k")
+		h := w.newHost()
 		victim, spied := w.addLoopbackNode(h, key, false)
 
 		mirror := w.hostile(func(s *transport.Stream) {

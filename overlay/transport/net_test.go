@@ -204,9 +204,11 @@ func addToken(t testing.TB, s *ca.Signer, tok ca.Token) {
 // listen serves an endpoint on a new address, and returns a function that dials it.
 func listen(t testing.TB, n *testNode, kind transport.CarrierKind) func() net.Conn {
 	t.Helper()
-	network, address := "tcp", "127.0.0.1:0"
+	network := "tcp"
+	address := "127.0.0.1:0"
 	if kind == transport.Local {
-		network, address = "unix", filepath.Join(t.TempDir(), "s")
+		network = "unix"
+		address = filepath.Join(t.TempDir(), "s")
 	}
 	l, err := net.Listen(network, address)
 	if err != nil {
@@ -294,15 +296,18 @@ func newNetworkOn(t testing.TB, listen listenFunc, launcher, hub transport.Confi
 	t.Helper()
 	w := &network{authority: authority(t)}
 	id := identity(t, w.authority, wire.RoleLauncher, "home")
-	launcher.Identity, launcher.Signer = id, w.authority.Signer(id)
+	launcher.Signer = w.authority.Signer(id)
+	launcher.Identity = id
 	w.launcher = start(t, launcher)
 	w.launcherSigner = launcher.Signer
 	addToken(t, launcher.Signer, ca.Token{Name: "hub", Role: wire.RoleHub, Site: "das5"})
 
 	hub.Join = &ca.JoinRequest{Pin: w.authority.Pin(), Token: "hub", Secret: secret, WantSigner: true}
 	w.hub = start(t, hub)
-	w.dialLocal, w.dialTCP = listen(t, w.hub, transport.Local), listen(t, w.hub, transport.TCP)
-	conn, o := w.dialLocal(), transport.Options{Admit: true}
+	w.dialLocal = listen(t, w.hub, transport.Local)
+	w.dialTCP = listen(t, w.hub, transport.TCP)
+	conn := w.dialLocal()
+	o := transport.Options{Admit: true}
 	if onConn != nil {
 		conn = onConn(conn)
 	} else {

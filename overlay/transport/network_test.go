@@ -17,7 +17,8 @@ func TestLinkThroughHub(t *testing.T) {
 		t.Run(test, func(t *testing.T) {
 			t.Parallel()
 			w := newNetwork(t, transport.Config{}, transport.Config{}, nil)
-			l, p := w.launcher, w.pilot(t, transport.Config{})
+			l := w.launcher
+			p := w.pilot(t, transport.Config{})
 			if test != "pilot first" {
 				if err := l.Send(p.ID(), message(1)); err != nil {
 					t.Fatal(err)

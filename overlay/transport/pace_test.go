@@ -190,7 +190,8 @@ func TestBulkCarrier(t *testing.T) {
 	for _, kind := range []transport.CarrierKind{transport.TCP, transport.Local} {
 		x, y := pair(t, transport.Config{Handlers: handle(wire.StreamFetch, echo)}, transport.Config{Handlers: handle(wire.StreamFetch, echo)})
 		dial := listen(t, y, kind)
-		control, bulk := &countConn{Conn: dial()}, &countConn{Conn: dial()}
+		control := &countConn{Conn: dial()}
+		bulk := &countConn{Conn: dial()}
 		connect(t, x, control, kind, transport.Options{})
 		connect(t, x, bulk, kind, transport.Options{Bulk: true})
 		y.waitUp(x.ID())

@@ -127,7 +127,8 @@ func TestCarrierTableRefuses(t *testing.T) {
 // The transit ends when the default route moves away from a launcher, but not from a hub.
 func TestRouterEndsTransit(t *testing.T) {
 	table := newTestCarriers(t)
-	launcher, hub := Peer{ID: wire.NodeID{1}, Role: wire.RoleLauncher}, Peer{ID: wire.NodeID{2}, Role: wire.RoleHub}
+	launcher := Peer{ID: wire.NodeID{1}, Role: wire.RoleLauncher}
+	hub := Peer{ID: wire.NodeID{2}, Role: wire.RoleHub}
 	mustAddCarrier(t, table, launcher, false)
 	toHub := mustAddCarrier(t, table, hub, false)
 	r := newRouter(t.Context(), table.self, table)
@@ -146,7 +147,9 @@ func TestRouterEndsTransit(t *testing.T) {
 
 // The delay between hole punches doubles after each failure, and does not apply to a neighbour.
 func TestPunchScheduleBackoff(t *testing.T) {
-	s, id, now := newPunchSchedule(), wire.NodeID{1}, time.Now()
+	s := newPunchSchedule()
+	id := wire.NodeID{1}
+	now := time.Now()
 	for failures := range 3 {
 		if !s.tryStart(id, now, false, false) {
 			t.Fatalf("no punch after %d failures", failures)

@@ -257,7 +257,8 @@ func BenchmarkPaths(b *testing.B) {
 	near := start(b, transport.Config{Identity: identity(b, a, wire.RolePilot, "das5"), Handlers: handlers})
 	one := start(b, transport.Config{Identity: identity(b, a, wire.RolePilot, "das5"), Handlers: handlers})
 	two := start(b, transport.Config{Identity: identity(b, a, wire.RolePilot, "das5"), Handlers: handlers})
-	first, second := startHub(b, x, a), startHub(b, x, a)
+	first := startHub(b, x, a)
+	second := startHub(b, x, a)
 	first.connectTo(b, second)
 	tcp := func(n *testNode, address string) {
 		conn, err := net.Dial("tcp", address)
@@ -319,7 +320,9 @@ func BenchmarkPaths(b *testing.B) {
 	for b.Loop() {
 		for range turns {
 			for _, w := range variants {
-				begin, used, ends := time.Now(), cpu(b, w.pids...), cpu(b, here...)
+				begin := time.Now()
+				used := cpu(b, w.pids...)
+				ends := cpu(b, here...)
 				send(w)
 				w.times = append(w.times, time.Since(begin))
 				w.used = append(w.used, cpu(b, w.pids...)-used)

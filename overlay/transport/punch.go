@@ -94,7 +94,8 @@ func (p *punch) listen(port uint16) error {
 		l.Close()
 		return fmt.Errorf("the listener's address %v is not a TCP address", l.Addr())
 	}
-	p.listener, p.port = l, uint16(at.Port)
+	p.listener = l
+	p.port = uint16(at.Port)
 	return nil
 }
 
@@ -121,7 +122,8 @@ func (p *punch) exchange(s io.ReadWriter) error {
 		return fmt.Errorf("%w: %s", ErrRefused, r.Error)
 	}
 
-	p.other, p.peerSecret = endOf(r), r.Secret
+	p.other = endOf(r)
+	p.peerSecret = r.Secret
 	p.useLoopback(own.Loopback, r.Loopback)
 	return nil
 }

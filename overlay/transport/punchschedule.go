@@ -91,7 +91,8 @@ func (s *punchSchedule) tryStart(id wire.NodeID, now time.Time, near, bulk bool)
 	default:
 		return false
 	}
-	p.inProgress, p.dialling = true, false
+	p.inProgress = true
+	p.dialling = false
 	return true
 }
 
@@ -103,7 +104,8 @@ func (s *punchSchedule) done(id wire.NodeID, now time.Time, ok bool) {
 	p := s.peers[id]
 	p.inProgress = false
 	if ok {
-		p.failures, p.next = 0, now.Add(punchBackoff.First)
+		p.next = now.Add(punchBackoff.First)
+		p.failures = 0
 		return
 	}
 	p.next = now.Add(punchBackoff.Delay(p.failures))
@@ -133,7 +135,9 @@ func (s *punchSchedule) mayAnswer(self, id wire.NodeID, now time.Time) (free fun
 		return nil, fmt.Errorf("%w (limit %d)", errTooManyPunches, cap(s.answered))
 	}
 
-	p.answered, p.answering, p.dialling = now, true, false
+	p.answered = now
+	p.answering = true
+	p.dialling = false
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()

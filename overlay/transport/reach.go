@@ -104,7 +104,8 @@ func (pn *puncher) improve(id wire.NodeID, o Options) {
 		return
 	}
 
-	try, near := pn.punch, pn.carriers.isNeighbour(id)
+	try := pn.punch
+	near := pn.carriers.isNeighbour(id)
 	if near {
 		if o.Bulk || !pn.links.isRelayed(id) {
 			return
@@ -198,7 +199,8 @@ func (pn *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 func (pn *puncher) connectFirst(ctx context.Context, id wire.NodeID, conns iter.Seq[punchedConn], o Options, tlsTimeout time.Duration) (routing.Method, error) {
 	lastErr := errors.New("no connection attempt succeeded")
 	for f := range conns {
-		o.Path, o.want = f.path(), id
+		o.Path = f.path()
+		o.want = id
 		o.More = func(ctx context.Context) (io.ReadWriteCloser, error) { return pn.dialAgain(ctx, id) }
 		p, err := pn.securePunched(ctx, f, o, tlsTimeout)
 		if err == nil {
@@ -237,7 +239,8 @@ const maxRTTProbes = 4
 
 // serveReach handles a peer's request for a direct connection by NAT hole punching.
 func (pn *puncher) serveReach(ctx context.Context, s *Stream) {
-	free, err := func() {}, errors.New("direct connections are disabled on this node")
+	free := func() {}
+	err := errors.New("direct connections are disabled on this node")
 	switch {
 	case pn.network == nil:
 	case s.Peer().Direct:

@@ -221,7 +221,8 @@ func TestPunchLimits(t *testing.T) {
 		sleep(time.Minute)
 
 		// Two nodes that start punches to each other at the same time get a direct path.
-		a, b := victim, late
+		a := victim
+		b := late
 		a.Improve(b.ID())
 		b.Improve(a.ID())
 		waitPath(a, b)

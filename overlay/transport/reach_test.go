@@ -53,7 +53,8 @@ func newTestInternet(t *testing.T) *testInternet {
 		h := w.inet.Host(netip.AddrFrom4([4]byte{198, 51, 100, 1 + i}), memnet.Rules{})
 		n := w.start(wire.RoleHub, "hubs", transport.Config{Network: h})
 		w.serve(n, h, hubPort)
-		w.hubs, w.hosts = append(w.hubs, n), append(w.hosts, h)
+		w.hubs = append(w.hubs, n)
+		w.hosts = append(w.hosts, h)
 	}
 	w.connect(w.hubs[0], w.hosts[0], w.hosts[1])
 	return w
@@ -62,8 +63,11 @@ func newTestInternet(t *testing.T) *testInternet {
 // start starts an endpoint that close will stop. A bubble requires all its goroutines to exit before the
 // test function returns.
 func (w *testInternet) start(role wire.Role, site string, c transport.Config) *testNode {
-	c.Identity, c.Handlers = identity(w.t, w.authority, role, site), w.handlers
-	c.Keepalive, c.DeadAfter = time.Minute, 3*time.Minute // the tests simulate hours, and each ping costs real time
+	c.Identity = identity(w.t, w.authority, role, site)
+	c.Handlers = w.handlers
+	// The tests simulate hours, and each ping costs real time.
+	c.Keepalive = time.Minute
+	c.DeadAfter = 3 * time.Minute
 	n := start(w.t, c)
 	w.ends = append(w.ends, func() { n.Close(); <-n.closed })
 	return n
@@ -237,7 +241,8 @@ func TestPaths(t *testing.T) {
 		}
 		for i, from := range hostKinds {
 			for j, to := range hostKinds {
-				a, b := asking[i], answering[j]
+				a := asking[i]
+				b := answering[j]
 				want := map[byte]wire.Path{'d': wire.PathDirect, 'r': wire.PathReverse, 's': wire.PathSimultaneous, '-': wire.PathRouted}[wantPaths[i][2*j]]
 				if got, took := tryNodes(t, a, b, from.name+" to "+to.name); got != want {
 					t.Errorf("%s to %s: path is %v after %v, want %v", from.name, to.name, got, took, want)
@@ -333,7 +338,8 @@ func TestApproachOnBusyHosts(t *testing.T) {
 			defer w.close()
 			a, hostA := w.addNode(hostKind{})
 			b, hostB := w.addNode(hostKind{})
-			hostA.delay, hostB.delay = delay, delay
+			hostA.delay = delay
+			hostB.delay = delay
 			a.Approach(t.Context(), b.ID(), time.Second)
 			if path, _ := a.Path(b.ID()); path == wire.PathRouted {
 				t.Errorf("no direct connection when each step takes %v", delay)
@@ -375,12 +381,14 @@ func TestDirectPathBehindSameNAT(t *testing.T) {
 			w := newTestInternet(t)
 			test.router.Addr = netip.MustParseAddr("192.0.2.200")
 			in := w.inet.Behind(netip.MustParsePrefix("10.0.0.0/8"), time.Millisecond, test.router)
-			one, two := in, in
+			one := in
+			two := in
 			if test.subnets {
 				one = in.Behind(netip.MustParsePrefix("10.1.0.0/16"), time.Millisecond, memnet.Router{})
 				two = in.Behind(netip.MustParsePrefix("10.2.0.0/16"), time.Millisecond, memnet.Router{})
 			}
-			a, b := w.addNodeIn(one, "10.1.0.5"), w.addNodeIn(two, "10.2.0.5")
+			a := w.addNodeIn(one, "10.1.0.5")
+			b := w.addNodeIn(two, "10.2.0.5")
 			got, took := tryNodes(t, a, b, test.name)
 			if got != test.want || took > time.Second {
 				t.Errorf("%s: path is %v after %v, want %v", test.name, got, took, test.want)

@@ -88,7 +88,8 @@ func TestJoinThroughHub(t *testing.T) {
 	addToken(t, signer, ca.Token{Name: "p", Role: wire.RolePilot, Site: "das5", Joins: 2})
 	launcher := start(t, transport.Config{Identity: id, Signer: signer})
 	hub := start(t, transport.Config{Identity: identity(t, a, wire.RoleHub, "das5")})
-	local, tcp := listen(t, hub, transport.Local), listen(t, hub, transport.TCP)
+	local := listen(t, hub, transport.Local)
+	tcp := listen(t, hub, transport.TCP)
 	req := ca.JoinRequest{Pin: a.Pin(), Token: "p", Secret: secret}
 
 	_, _, err := transport.Join(t.Context(), local(), transport.Local, req)

@@ -102,7 +102,8 @@ func (p *punchedPair) plugIn() {
 
 // activityDuring returns how often the nodes dial or listen in the next period of length d.
 func (p *punchedPair) activityDuring(d time.Duration) (a, b int) {
-	a, b = p.cableA.activity(), p.cableB.activity()
+	a = p.cableA.activity()
+	b = p.cableB.activity()
 	sleep(d)
 	return p.cableA.activity() - a, p.cableB.activity() - b
 }
@@ -127,7 +128,8 @@ func TestHubsRestoreTheirLink(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			p := newPunchedPair(t, tt.a, tt.b, wire.RoleHub)
 			defer p.close()
-			listensA, listensB := p.cableA.listens(), p.cableB.listens()
+			listensA := p.cableA.listens()
+			listensB := p.cableB.listens()
 
 			for _, outage := range []time.Duration{time.Second, time.Hour} {
 				p.unplug()
@@ -147,7 +149,8 @@ func TestHubsRestoreTheirLink(t *testing.T) {
 				}
 			}
 
-			aListens, bListens := p.cableA.listens() > listensA, p.cableB.listens() > listensB
+			aListens := p.cableA.listens() > listensA
+			bListens := p.cableB.listens() > listensB
 			if aListens != tt.aListens || bListens != tt.bListens {
 				t.Errorf("%v: the hubs have listened: %v and %v, want %v and %v", tt.path, aListens, bListens, tt.aListens, tt.bListens)
 			}

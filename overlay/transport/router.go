@@ -21,7 +21,8 @@ type hubTable struct {
 
 func (h *hubTable) put(id wire.NodeID, hubs []wire.NodeID) {
 	if len(h.current) >= hubTableSize {
-		h.old, h.current = h.current, nil
+		h.old = h.current
+		h.current = nil
 	}
 	if h.current == nil {
 		h.current = make(map[wire.NodeID][]wire.NodeID)
@@ -180,7 +181,9 @@ func (r *router) nextHopLocked(s search) (nextHop, bool) {
 	}
 
 	leg := s
-	leg.dst, leg.hubs, leg.hops = via, r.hubTable.get(via), s.hops-1
+	leg.hubs = r.hubTable.get(via)
+	leg.dst = via
+	leg.hops = s.hops - 1
 	if w, ok := r.routeLocked(leg); ok {
 		if route := slices.Concat(w.route, []wire.NodeID{via}); s.fits(route) {
 			return nextHop{carrier: w.carrier, hubs: s.hubs, route: route}, true
@@ -208,7 +211,9 @@ func (r *router) routeLocked(s search) (best nextHop, found bool) {
 			cost += wire.MaxHops
 		}
 		if !found || cost < least {
-			best, least, found = nextHop{carrier: c, hubs: s.hubs, route: route[1:]}, cost, true
+			best = nextHop{carrier: c, hubs: s.hubs, route: route[1:]}
+			least = cost
+			found = true
 		}
 	}
 
@@ -285,7 +290,8 @@ func (r *router) next(o *wire.Open, from wire.NodeID) (*carrier, *wire.Open, err
 
 	next := *o
 	next.Hops--
-	next.Hubs, next.Route = w.hubs, w.route
+	next.Hubs = w.hubs
+	next.Route = w.route
 	return w.carrier, &next, nil
 }
 
@@ -312,7 +318,10 @@ func (r *router) nextHopToSigner(previous wire.NodeID, hops uint8) (*carrier, *w
 
 	throughHub := len(w.hubs) > 0 && w.carrier.currentPeer().ID != r.fallback
 	if len(w.route) > 0 || throughHub {
-		o.Dst, o.Src, o.Hubs, o.Route = r.fallback, r.self.id(), w.hubs, w.route
+		o.Src = r.self.id()
+		o.Dst = r.fallback
+		o.Hubs = w.hubs
+		o.Route = w.route
 	}
 	return w.carrier, o
 }

@@ -31,7 +31,8 @@ func TestHostileRoute(t *testing.T) {
 		t.Cleanup(func() { e.Close() })
 		return e
 	}
-	hub, pilot := node(wire.RoleHub), node(wire.RolePilot)
+	hub := node(wire.RoleHub)
+	pilot := node(wire.RolePilot)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

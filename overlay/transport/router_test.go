@@ -34,7 +34,8 @@ func newLine(t *testing.T, n int) *line {
 	for i := range l.hubs {
 		l.routes(i)
 	}
-	l.near, l.far = start(t, c(wire.RolePilot, "site0")), start(t, c(wire.RolePilot, fmt.Sprintf("site%d", n-1)))
+	l.near = start(t, c(wire.RolePilot, "site0"))
+	l.far = start(t, c(wire.RolePilot, fmt.Sprintf("site%d", n-1)))
 	for _, end := range []struct{ pilot, hub *testNode }{{l.near, l.hubs[0]}, {l.far, l.hubs[n-1]}} {
 		connect(t, end.pilot, listen(t, end.hub, transport.TCP)(), transport.TCP, transport.Options{})
 		end.pilot.SetDefaultRoute(end.hub.ID())
@@ -158,7 +159,8 @@ func TestNoLoop(t *testing.T) {
 	wantError(t, err, transport.ErrRefused, transport.ErrNoRoute.Error())
 	wantError(t, err, transport.ErrRefused, l.hubs[3].ID().Short()) // the last hub refuses, so each hub was tried once
 	// Invalid entries in the routing table are not used either.
-	a, b := l.hubs[1].ID(), l.hubs[2].ID()
+	a := l.hubs[1].ID()
+	b := l.hubs[2].ID()
 	for name, route := range map[string][]wire.NodeID{
 		"with a loop": {a, b, a, gone}, "through the hub itself": {a, l.hubs[0].ID(), gone}, "through the zero ID": {a, {}, gone},
 		"too long": {a, b, {3}, {4}, {5}, {6}, {7}, {8}, {10}, gone}, "to another node": {a, b}, "nowhere": {}, "with only the destination": {gone},

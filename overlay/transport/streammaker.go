@@ -137,7 +137,9 @@ func (m *streamMaker) newStream(c *carrier, ch channel, o *wire.Open, id *ca.Ide
 		if err != nil {
 			return nil, err
 		}
-		s.raw, s.conn, s.limit = f, f, m.throttle
+		s.raw = f
+		s.conn = f
+		s.limit = m.throttle
 	case ch.tls != nil:
 		s.conn = tlsStream{ch.tls}
 	default:

@@ -59,7 +59,8 @@ type stripePolicy struct {
 // connections to request. Zero means no change.
 func (p *stripePolicy) update(c flowSample) int {
 	if c.lost > p.lost {
-		p.lost, p.lossAt = c.lost, c.at
+		p.lost = c.lost
+		p.lossAt = c.at
 	}
 	if c.stripes != p.last.stripes {
 		p.warmUntil = c.at.Add(max(trialPeriod, trialTrips*c.rtt))
@@ -69,7 +70,8 @@ func (p *stripePolicy) update(c flowSample) int {
 		return 0
 	}
 
-	passed, period := c.at.Sub(p.last.at), max(sampleInterval, sampleTrips*c.rtt)
+	passed := c.at.Sub(p.last.at)
+	period := max(sampleInterval, sampleTrips*c.rtt)
 	if p.rate > 0 {
 		period = max(trialPeriod, trialTrips*c.rtt)
 	}
@@ -91,17 +93,21 @@ func (p *stripePolicy) update(c flowSample) int {
 	case p.requested > c.stripes:
 		// Give up for a while, because the requested connections apparently cannot be opened.
 		if c.at.Sub(p.requestedAt) >= stripeTimeout {
-			p.requested, p.rate, p.resume = 0, 0, c.at.Add(stripeRetry)
+			p.resume = c.at.Add(stripeRetry)
+			p.requested = 0
+			p.rate = 0
 		}
 		return 0
 	case p.rate > 0 && rate < minGain*p.rate: // the connections added last did not raise the throughput
-		p.rate, p.resume = 0, c.at.Add(stripeRetry)
+		p.resume = c.at.Add(stripeRetry)
+		p.rate = 0
 		return 0
 	case (!lossy && !blind) || full:
 		return 0
 	}
 
-	p.rate, p.requestedAt = rate, c.at
+	p.rate = rate
+	p.requestedAt = c.at
 	p.requested = min(2*c.stripes, wire.MaxStripes)
 	if lossy && !blind && !c.queued {
 		p.requested = wire.MaxStripes

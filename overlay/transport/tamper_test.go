@@ -78,7 +78,8 @@ func TestTamperingHubIsDetected(t *testing.T) {
 			}
 		}},
 		"reorders": {do: func() func([]byte) [][]byte {
-			n, held := 0, []byte(nil)
+			n := 0
+			held := []byte(nil)
 			return func(f []byte) [][]byte {
 				switch n++; n {
 				case 2:

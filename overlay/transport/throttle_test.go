@@ -42,7 +42,8 @@ func fill(s *transport.Stream) {
 func checkRate(t *testing.T, read *atomic.Int64, rate float64) {
 	t.Helper()
 	var seen []float64
-	before, began := read.Load(), time.Now()
+	before := read.Load()
+	began := time.Now()
 	for range 10 {
 		<-time.After(1500 * time.Millisecond)
 		got := float64(read.Load()-before) / time.Since(began).Seconds()
@@ -65,7 +66,8 @@ func TestHubLimits(t *testing.T) {
 	var read atomic.Int64
 	sink := transport.Config{Handlers: handle(wire.StreamOutput, counter(&read))}
 	w := newNetwork(t, sink, transport.Config{Limits: throttle.Limits{Bandwidth: bandwidth}}, nil)
-	from, to := w.pilot(t, transport.Config{}), w.pilot(t, sink)
+	from := w.pilot(t, transport.Config{})
+	to := w.pilot(t, sink)
 	for _, dst := range []*testNode{to, to, w.launcher} {
 		s := open(t, from, dst.ID(), wire.StreamOutput)
 		defer s.Reset()

@@ -77,7 +77,8 @@ func (mt *meterTable) traffic() map[wire.NodeID]Traffic {
 
 	all := make(map[wire.NodeID]Traffic, len(mt.nodes))
 	for id, m := range mt.nodes {
-		sent, received := m.relayed.sent.Load(), m.relayed.received.Load()
+		sent := m.relayed.sent.Load()
+		received := m.relayed.received.Load()
 		t := Traffic{Sent: m.direct.sent.Load(), Received: m.direct.received.Load(), Path: m.path}
 		if sent+received > t.Sent+t.Received {
 			t.Path = wire.PathRouted

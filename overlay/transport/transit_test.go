@@ -23,13 +23,17 @@ func TestTransitEnds(t *testing.T) {
 		}
 		type routes = map[wire.NodeID][]wire.NodeID
 
-		launcher, hubA, hubB := node(wire.RoleLauncher, "home"), node(wire.RoleHub, "a"), node(wire.RoleHub, "b")
-		pilotA, pilotB := node(wire.RolePilot, "a"), node(wire.RolePilot, "b")
+		launcher := node(wire.RoleLauncher, "home")
+		hubA := node(wire.RoleHub, "a")
+		hubB := node(wire.RoleHub, "b")
+		pilotA := node(wire.RolePilot, "a")
+		pilotB := node(wire.RolePilot, "b")
 		join(launcher, hubA)
 		join(launcher, hubB)
 		join(pilotA, hubA)
 		join(pilotB, hubB)
-		l, b := launcher.ID(), hubB.ID()
+		l := launcher.ID()
+		b := hubB.ID()
 		pilotA.SetDefaultRoute(hubA.ID())
 		pilotA.SetHubs(pilotB.ID(), []wire.NodeID{b})
 		hubA.SetHubs(pilotB.ID(), []wire.NodeID{b})

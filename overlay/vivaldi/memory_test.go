@@ -99,7 +99,8 @@ func TestLocalities(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	found, shared := 0, make(map[*wire.Locality]string)
+	found := 0
+	shared := make(map[*wire.Locality]string)
 	for id, want := range reported {
 		p, ok := n.Find(id)
 		if !ok {

@@ -131,7 +131,9 @@ func (n *Node) oldNeighbour(now time.Time) (id wire.NodeID, ok bool) {
 	order := n.nearest()
 	for _, i := range order[:min(nearestCount, len(order))] {
 		if age := n.age(now, n.samples[i].measured); age > oldest {
-			id, ok, oldest = n.samples[i].id, true, age
+			id = n.samples[i].id
+			ok = true
+			oldest = age
 		}
 	}
 	return id, ok
@@ -149,7 +151,9 @@ func (n *Node) nearestCandidate() (id wire.NodeID, ok bool) {
 	for i := range n.candidates {
 		c := &n.candidates[i]
 		if d := c.distance(&own); d < best && !n.wasTried(c.id) {
-			id, ok, best = c.id, true, d
+			id = c.id
+			ok = true
+			best = d
 		}
 	}
 	return id, ok
@@ -185,7 +189,9 @@ func (n *Node) ReceiveHints(now time.Time, from wire.NodeID, hints []Hint) {
 		updatedAt := n.tick(now.Add(-h.Age))
 		if s := n.sample(p.ID); s != nil {
 			if updatedAt > s.updated {
-				s.packed, s.updated, s.at = packCoordinate(&p.Coordinate), updatedAt, cmp.Or(n.localityNumber(p.At), s.at)
+				s.packed = packCoordinate(&p.Coordinate)
+				s.updated = updatedAt
+				s.at = cmp.Or(n.localityNumber(p.At), s.at)
 			}
 			continue
 		}
@@ -204,7 +210,9 @@ func (n *Node) consider(c candidate, at *wire.Locality) {
 	if i := slices.IndexFunc(n.candidates, func(o candidate) bool { return o.id == c.id }); i >= 0 {
 		o := &n.candidates[i]
 		if c.updated > o.updated {
-			o.packed, o.updated, o.at = c.packed, c.updated, cmp.Or(n.localityNumber(at), o.at)
+			o.at = cmp.Or(n.localityNumber(at), o.at)
+			o.packed = c.packed
+			o.updated = c.updated
 		}
 		o.bound = min(o.bound, c.bound)
 		return
@@ -217,7 +225,8 @@ func (n *Node) consider(c candidate, at *wire.Locality) {
 	}
 
 	own := n.current()
-	victim, far := 0, -1.0
+	victim := 0
+	far := -1.0
 	for range 3 {
 		i := n.rand.IntN(len(n.candidates))
 		d := n.candidates[i].distance(&own)
@@ -225,7 +234,8 @@ func (n *Node) consider(c candidate, at *wire.Locality) {
 			d += wire.MaxRTT
 		}
 		if d > far {
-			victim, far = i, d
+			victim = i
+			far = d
 		}
 	}
 

@@ -176,7 +176,9 @@ func (n *Node) Observe(now time.Time, p Peer, rtt time.Duration) error {
 	}
 
 	s := n.sampleFor(p.ID)
-	s.packed, s.updated, s.measured = packCoordinate(&p.Coordinate), n.tick(now), n.tick(now)
+	s.packed = packCoordinate(&p.Coordinate)
+	s.updated = n.tick(now)
+	s.measured = n.tick(now)
 	s.at = cmp.Or(n.localityNumber(p.At), s.at)
 	s.sentVersion = n.version // mark the peer as up to date, because the probe carried this node's coordinate
 	s.add(packRTT(milliseconds(rtt)))
@@ -294,7 +296,9 @@ func (s *sample) add(rtt packedRTT) {
 // median returns the lower median of the last three measurements. One delayed answer has no effect, and a
 // changed path takes effect at the second measurement.
 func (s *sample) median() packedRTT {
-	a, b, c := s.window[0], s.window[1], s.window[2]
+	a := s.window[0]
+	b := s.window[1]
+	c := s.window[2]
 	switch {
 	case b == 0:
 		return a

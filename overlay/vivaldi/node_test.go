@@ -23,7 +23,8 @@ func id(i int) (id wire.NodeID) {
 
 func node(t testing.TB, o vivaldi.Options) *vivaldi.Node {
 	t.Helper()
-	o.ID, o.Rand = id(0), rand.New(rand.NewPCG(1, 2))
+	o.ID = id(0)
+	o.Rand = rand.New(rand.NewPCG(1, 2))
 	n, err := vivaldi.New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -47,9 +48,13 @@ func TestObserveRefuses(t *testing.T) {
 	n := node(t, vivaldi.Options{})
 	observe(t, n, start, 1, at(10), 10*time.Millisecond)
 	before := n.Coordinate()
-	good, nan, inf := at(10), at(float32(math.NaN())), at(float32(math.Inf(1)))
-	negative, forged := good, good
-	negative.Height, forged.Error = -5, 1e-9
+	good := at(10)
+	nan := at(float32(math.NaN()))
+	inf := at(float32(math.Inf(1)))
+	negative := good
+	forged := good
+	negative.Height = -5
+	forged.Error = 1e-9
 	for name, tt := range map[string]struct {
 		peer int
 		c    wire.Coordinate
@@ -192,7 +197,8 @@ func TestPeersOfOwnSiteAreIgnored(t *testing.T) {
 func TestLocality(t *testing.T) {
 	t.Parallel()
 	n := node(t, vivaldi.Options{Site: "here"})
-	there, here := &wire.Locality{Site: "there", Hubs: []wire.NodeID{id(9)}}, &wire.Locality{Site: "here"}
+	there := &wire.Locality{Site: "there", Hubs: []wire.NodeID{id(9)}}
+	here := &wire.Locality{Site: "here"}
 	if err := n.Observe(start, vivaldi.Peer{ID: id(1), Coordinate: at(10), At: there}, 10*time.Millisecond); err != nil {
 		t.Fatal(err)
 	}

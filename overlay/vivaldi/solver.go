@@ -41,12 +41,14 @@ func (n *Node) fit(now time.Time) {
 
 	for i := range n.samples {
 		s := &n.samples[i]
-		c, rtt := s.packed.coordinate(), s.rtt()
+		c := s.packed.coordinate()
+		rtt := s.rtt()
 		p := &constraints[i]
 		for k, x := range c.Position {
 			p.x[k] = float64(x)
 		}
-		p.height, p.rtt = float64(c.Height), rtt
+		p.height = float64(c.Height)
+		p.rtt = rtt
 		p.weight = math.Exp2(-float64(n.age(now, s.measured))/float64(halfLife)) /
 			((rtt + minRTT) * (rtt + minRTT) * (float64(c.Error) + errorFloor))
 		if n.coarse {

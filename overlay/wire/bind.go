@@ -36,7 +36,8 @@ func ParseBind(text string) (Bind, error) {
 		return Bind{}, errors.New("expected PATH, PATH:ro or SOURCE:TARGET[:ro]")
 	}
 
-	b.Source, b.Target = path.Clean(parts[0]), path.Clean(parts[len(parts)-1])
+	b.Source = path.Clean(parts[0])
+	b.Target = path.Clean(parts[len(parts)-1])
 	leavesProject := b.InProject() && !fs.ValidPath(b.Source)
 	switch {
 	case !isHostPath(b.Target):

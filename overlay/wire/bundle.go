@@ -130,7 +130,10 @@ func (b *Bundle) copies() int {
 }
 
 // DropCopies removes the results that b itself contains, so that it takes little memory. They can still be downloaded.
-func (b *Bundle) DropCopies() { b.Outputs, b.Blobs = nil, nil }
+func (b *Bundle) DropCopies() {
+	b.Outputs = nil
+	b.Blobs = nil
+}
 
 func (b *Bundle) texts() int {
 	n := len(b.Host) + b.copies()

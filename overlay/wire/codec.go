@@ -48,7 +48,8 @@ func newCodec(maxItems int, text bool) codec {
 	options := cbor.CoreDetEncOptions()
 	bytes := cbor.ByteStringToStringForbidden
 	if !text {
-		options.String, bytes = cbor.StringToByteString, cbor.ByteStringToStringAllowed
+		options.String = cbor.StringToByteString
+		bytes = cbor.ByteStringToStringAllowed
 	}
 	enc, err := options.EncMode()
 	if err != nil {

@@ -83,7 +83,8 @@ func ParseCoordinate(b []byte) (c Coordinate, err error) {
 		list[i] = math.Float32frombits(binary.BigEndian.Uint32(b[4*i:]))
 	}
 	copy(c.Position[:], list[:])
-	c.Height, c.Error = list[Dimensions], list[Dimensions+1]
+	c.Height = list[Dimensions]
+	c.Error = list[Dimensions+1]
 	if err := c.Validate(); err != nil {
 		return Coordinate{}, err
 	}

@@ -24,7 +24,8 @@ func TestCoordinateGolden(t *testing.T) {
 }
 
 func TestCoordinateRefused(t *testing.T) {
-	nan, inf := float32(math.NaN()), float32(math.Inf(1))
+	nan := float32(math.NaN())
+	inf := float32(math.Inf(1))
 	for name, change := range map[string]func(*wire.Coordinate){
 		"position NaN":       func(c *wire.Coordinate) { c.Position[2] = nan },
 		"position infinite":  func(c *wire.Coordinate) { c.Position[0] = -inf },

@@ -69,8 +69,10 @@ func TestBody(t *testing.T) {
 
 func TestLargestBody(t *testing.T) {
 	full := card
-	full.Site, full.Proof = string(bytes.Repeat([]byte("s"), wire.MaxName)), make([]byte, wire.MaxProof)
-	full.Coordinate, full.Offer = make([]byte, wire.MaxCoordinate), wire.Offer{Slots: wire.MaxSlots, Cores: wire.MaxCores, Memory: wire.MaxBytes, Disk: wire.MaxBytes, GPUs: wire.MaxCores}
+	full.Site = string(bytes.Repeat([]byte("s"), wire.MaxName))
+	full.Proof = make([]byte, wire.MaxProof)
+	full.Coordinate = make([]byte, wire.MaxCoordinate)
+	full.Offer = wire.Offer{Slots: wire.MaxSlots, Cores: wire.MaxCores, Memory: wire.MaxBytes, Disk: wire.MaxBytes, GPUs: wire.MaxCores}
 	full.Seq = math.MaxUint64
 	m := new(wire.Exchange)
 	for i := range wire.MaxEntries {

@@ -202,7 +202,8 @@ func TaskSetOf(list []Range) (s TaskSet) {
 		if len(more) > MaxTaskSet {
 			break
 		}
-		s, next = more, r.First+r.Count
+		s = more
+		next = r.First + r.Count
 	}
 	return s
 }
@@ -217,7 +218,8 @@ func (s TaskSet) Ranges() (list []Range) {
 			break
 		}
 		list = append(list, Range{uint32(next + gap), uint32(count)})
-		s, next = s[n+k:], next+gap+count
+		s = s[n+k:]
+		next = next + gap + count
 	}
 	return list
 }

@@ -364,7 +364,8 @@ type itemReader struct {
 }
 
 func (r *itemReader) fail() uint64 {
-	r.rest, r.failed = nil, true
+	r.rest = nil
+	r.failed = true
 	return 0
 }
 
@@ -374,9 +375,11 @@ func (r *itemReader) head(major byte, limit uint64) uint64 {
 	if len(r.rest) == 0 || r.rest[0]>>5 != major {
 		return r.fail()
 	}
-	n, width := uint64(r.rest[0]&31), 0
+	n := uint64(r.rest[0] & 31)
+	width := 0
 	if n >= 24 {
-		n, width = 0, 1<<(n-24)
+		width = 1 << (n - 24)
+		n = 0
 		if width > 8 || width >= len(r.rest) {
 			return r.fail()
 		}

@@ -29,7 +29,8 @@ func (a *Author) unsigned() *Author {
 func (ad *Advert) AppendSigned(b []byte) []byte {
 	c := *ad
 	c.Author = ad.Author.unsigned()
-	c.To, c.Hops = nil, 0
+	c.To = nil
+	c.Hops = 0
 	return appendSigned(b, "zorilla advert\x00", &c)
 }
 

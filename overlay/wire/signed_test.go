@@ -64,7 +64,8 @@ func TestSignedAfterDecoding(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		sent, received := signedParts(reflect.ValueOf(m), found), signedParts(reflect.ValueOf(decoded), found)
+		sent := signedParts(reflect.ValueOf(m), found)
+		received := signedParts(reflect.ValueOf(decoded), found)
 		if !slices.Equal(sent, received) {
 			t.Errorf("%T: the receiver verifies %q, but the sender signed %q", m, received, sent)
 		}

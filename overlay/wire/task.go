@@ -62,7 +62,8 @@ func (t *Tasks) Validate() error {
 		return invalidf("task assignment is out of range: generation %d, %d of %d result groups delivered, %d batches", t.Term, t.Delivered, t.Known, len(t.Batches))
 	}
 
-	last, ranges := t.After, 0
+	last := t.After
+	ranges := 0
 	for i := range t.Batches {
 		b := &t.Batches[i]
 		invalidRecall := b.Recall != (b.Attempt == 0) || (b.Recall && !b.Root.IsZero())
@@ -72,7 +73,8 @@ func (t *Tasks) Validate() error {
 		if err := CheckRanges(b.Ranges); err != nil {
 			return err
 		}
-		last, ranges = b.Seq, ranges+len(b.Ranges)
+		last = b.Seq
+		ranges = ranges + len(b.Ranges)
 	}
 
 	if ranges > MaxTaskRanges {
@@ -166,7 +168,8 @@ func (r *TaskReport) Validate() error {
 		return invalidf("task report is out of range: assignment generation %d, restart counter %d, %d result groups", r.Term, r.Life, len(r.Bundles))
 	}
 
-	ended, texts := 0, 0
+	ended := 0
+	texts := 0
 	for i := range r.Bundles {
 		b := &r.Bundles[i]
 		if err := b.Validate(); err != nil {
@@ -178,7 +181,8 @@ func (r *TaskReport) Validate() error {
 		if i > 0 && b.Seq != r.Bundles[i-1].Seq+1 {
 			return invalidf("group %d of task results cannot follow group %d", b.Seq, r.Bundles[i-1].Seq)
 		}
-		ended, texts = ended+len(b.Ended), texts+b.texts()
+		ended = ended + len(b.Ended)
+		texts = texts + b.texts()
 	}
 
 	if ended > MaxEndedAll || texts > maxEndedTexts {
@@ -189,9 +193,11 @@ func (r *TaskReport) Validate() error {
 
 // Fits returns how many groups of task results from the start of list fit in one report.
 func (*TaskReport) Fits(list []Bundle) int {
-	ended, texts := 0, 0
+	ended := 0
+	texts := 0
 	for i := range list {
-		ended, texts = ended+len(list[i].Ended), texts+list[i].texts()
+		ended = ended + len(list[i].Ended)
+		texts = texts + list[i].texts()
 		if i == MaxBundles || ended > MaxEndedAll || texts > maxEndedTexts {
 			return i
 		}

@@ -11,8 +11,12 @@ import (
 // largest returns the largest valid TaskReport.
 func largest() *wire.TaskReport {
 	end := wire.TaskEnd{Index: wire.MaxTasks - 1, Attempt: 1 << 31, Exit: wire.Exit{Reason: wire.ExitLost, Code: -1 << 31, Signal: 64}, Took: wire.MaxTime, Missing: 1 << 31}
-	end.CPU, end.Memory, end.Start = 1<<62, wire.MaxBytes, -1<<60
-	end.Saved, end.NeedsLauncher, end.Mounts = true, true, 255
+	end.CPU = 1 << 62
+	end.Memory = wire.MaxBytes
+	end.Start = -1 << 60
+	end.Saved = true
+	end.NeedsLauncher = true
+	end.Mounts = 255
 	m := &wire.TaskReport{Job: jobID, Term: 1 << 31, Life: 1 << 63, Seen: 1 << 63, Delay: wire.MaxTime, Now: 1 << 60}
 	for i := range wire.MaxBundles {
 		b := wire.Bundle{Seq: 1<<63 + uint64(i), Ended: repeat(end, wire.MaxEndedAll/wire.MaxBundles), Root: digest, Times: digest}

@@ -64,7 +64,8 @@ var table = wire.Table{Hub: id(4), Site: "das5", Seq: 9, Pilots: 40, Coordinate:
 // flooded is the sample advert without recipients, as it is flooded to all nodes.
 var flooded = func() wire.Advert {
 	ad := advert
-	ad.To, ad.Hops = nil, 0
+	ad.To = nil
+	ad.Hops = 0
 	return ad
 }()
 
@@ -204,8 +205,10 @@ func encodings() (names []string, all map[string][]byte) {
 		names = append(names, name)
 		all[name] = wire.Encode(m)
 	}
-	all["Manifest"], all["RootManifest"] = wire.EncodeManifest(&manifest), wire.EncodeManifest(&root)
-	all["Times"], all["RootTimes"] = wire.EncodeTimes(&times), wire.EncodeTimes(&wire.Times{Parts: []wire.Digest{digest}})
+	all["Manifest"] = wire.EncodeManifest(&manifest)
+	all["RootManifest"] = wire.EncodeManifest(&root)
+	all["Times"] = wire.EncodeTimes(&times)
+	all["RootTimes"] = wire.EncodeTimes(&wire.Times{Parts: []wire.Digest{digest}})
 	all["PublicListen"] = wire.Encode(&wire.Listen{Public: 7420})
 	return append(names, "Manifest", "RootManifest", "Times", "RootTimes", "PublicListen"), all
 }
@@ -324,7 +327,9 @@ func TestLargest(t *testing.T) {
 		args[0] = args[0][:wire.MaxText]
 	}
 	asking := *ad
-	asking.Hubs, asking.To, asking.Hops = repeat(id(2), 1), repeat(wire.Ask{Node: id(255), Workers: wire.MaxRanks}, wire.MaxAsks), wire.MaxHops
+	asking.Hubs = repeat(id(2), 1)
+	asking.To = repeat(wire.Ask{Node: id(255), Workers: wire.MaxRanks}, wire.MaxAsks)
+	asking.Hops = wire.MaxHops
 	rows := repeat(wire.Row{Age: wire.MaxTime, Links: hubLinks(wire.MaxRowLinks), Table: &wire.Table{Hub: id(255), Site: long, Seq: 1 << 63, Pilots: wire.MaxCounted, Coordinate: &coordinate, Author: by,
 		Classes: repeat(wire.Class{Offer: p.Offer, Platform: long, Pilots: wire.MaxCounted, Slots: wire.MaxCounted * wire.MaxSlots, Left: wire.MaxTime}, wire.MaxClasses)}}, wire.MaxRows)
 	for _, m := range []wire.Message{

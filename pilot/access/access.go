@@ -224,7 +224,8 @@ func Serve(l net.Listener, limit int, handle func(net.Conn)) {
 
 // DialLocal connects to a port of this host, by IPv4 or IPv6.
 func DialLocal(ctx context.Context, port uint16) (net.Conn, error) {
-	d, number := net.Dialer{Timeout: RequestTimeout / 2}, strconv.Itoa(int(port))
+	d := net.Dialer{Timeout: RequestTimeout / 2}
+	number := strconv.Itoa(int(port))
 	c, err := d.DialContext(ctx, "tcp", "127.0.0.1:"+number)
 	if err != nil {
 		if c, err := d.DialContext(ctx, "tcp", "[::1]:"+number); err == nil {

@@ -20,7 +20,8 @@ func ChannelPair() (ChannelConn, *os.File, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	ours, theirs := os.NewFile(uintptr(fds[0]), "channel"), os.NewFile(uintptr(fds[1]), "channel")
+	ours := os.NewFile(uintptr(fds[0]), "channel")
+	theirs := os.NewFile(uintptr(fds[1]), "channel")
 	defer ours.Close()
 	c, err := net.FileConn(ours)
 	if err != nil {

@@ -78,7 +78,10 @@ func await(t *testing.T, ok func() bool) {
 
 func TestReversePortLifeCycle(t *testing.T) {
 	h, other := newFakeLauncher(t)
-	a, b, job, second := h.pilot("a"), h.pilot("b"), wire.JobID{1}, wire.JobID{2}
+	a := h.pilot("a")
+	b := h.pilot("b")
+	job := wire.JobID{1}
+	second := wire.JobID{2}
 	if err := a.Add(t.Context(), wire.JobID{9}, &h.share); !errors.Is(err, errPortInUse) {
 		t.Fatalf("Add for a port in use returned %v, want errPortInUse", err)
 	}
@@ -146,7 +149,8 @@ func TestFromOwnUser(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		from, to := c.RemoteAddr().(*net.TCPAddr).AddrPort(), c.LocalAddr().(*net.TCPAddr).AddrPort()
+		from := c.RemoteAddr().(*net.TCPAddr).AddrPort()
+		to := c.LocalAddr().(*net.TCPAddr).AddrPort()
 		if FromOwnUser(c) != (uid == os.Getuid()) {
 			t.Errorf("FromOwnUser returned the wrong result for user %d", uid)
 		}
@@ -163,7 +167,8 @@ func TestMoveToNewLauncher(t *testing.T) {
 	h, other := newFakeLauncher(t)
 	other.Close()
 	h.listens.Store(true)
-	successor, job := wire.NodeID{7}, wire.JobID{1}
+	successor := wire.NodeID{7}
+	job := wire.JobID{1}
 	ports := &ReversePorts{Open: func(ctx context.Context, launcher wire.NodeID) (net.Conn, error) {
 		if launcher == successor {
 			return h.pilot("b").Open(ctx, launcher)

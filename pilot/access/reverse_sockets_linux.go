@@ -29,7 +29,8 @@ func Localhost() string {
 
 // FromOwnUser reports whether the loopback TCP connection c was made by this user or by root.
 func FromOwnUser(c net.Conn) bool {
-	from, to := c.RemoteAddr().(*net.TCPAddr).AddrPort(), c.LocalAddr().(*net.TCPAddr).AddrPort()
+	from := c.RemoteAddr().(*net.TCPAddr).AddrPort()
+	to := c.LocalAddr().(*net.TCPAddr).AddrPort()
 	s, ok := lookupSockDiag(from, to)
 	if !ok {
 		s, ok = findInTable(from, to)
@@ -63,7 +64,8 @@ func lookupSockDiag(from, to netip.AddrPort) (s socket, ok bool) {
 	host.PutUint16(packet[6:], unix.NLM_F_REQUEST)
 
 	request := packet[unix.NLMSG_HDRLEN:] // struct inet_diag_req_v2
-	request[0], request[1] = unix.AF_INET6, unix.IPPROTO_TCP
+	request[0] = unix.AF_INET6
+	request[1] = unix.IPPROTO_TCP
 	if from.Addr().Is4() {
 		request[0] = unix.AF_INET
 	}
@@ -99,7 +101,8 @@ const (
 
 // findInTable is like lookupSockDiag but reads /proc/net, for kernels without the sock_diag module.
 func findInTable(from, to netip.AddrPort) (s socket, ok bool) {
-	local, remote := procFormats(from), procFormats(to)
+	local := procFormats(from)
+	remote := procFormats(to)
 	for row := range table("tcp", "tcp6") {
 		if slices.Contains(local, row[columnLocal]) && slices.Contains(remote, row[columnRemote]) {
 			uid, err := strconv.Atoi(row[columnUID])

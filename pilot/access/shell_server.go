@@ -76,11 +76,13 @@ func (s *server) start(r command.Request, stdout, stderr io.Writer) (_ *command.
 	var tty *terminal
 	p := new(command.Process)
 	if r.Terminal == nil {
-		cmd.Stdout, cmd.Stderr = stdout, stderr
+		cmd.Stdout = stdout
+		cmd.Stderr = stderr
 		p.Stdin, err = cmd.StdinPipe()
 	} else {
 		tty, err = openTerminal(cmd, *r.Terminal, stdout)
-		p.Stdin, p.Resize = tty, tty.resize
+		p.Stdin = tty
+		p.Resize = tty.resize
 	}
 	if err != nil {
 		return nil, err
@@ -125,7 +127,8 @@ func wait(cmd *exec.Cmd, stopping, disconnected <-chan struct{}) (command.Exit, 
 			stopping = nil
 			signalGroup(cmd, syscall.SIGTERM)
 		case <-disconnected:
-			disconnected, kill = nil, time.After(killWait)
+			disconnected = nil
+			kill = time.After(killWait)
 			signalGroup(cmd, syscall.SIGTERM)
 		case <-kill:
 			signalGroup(cmd, syscall.SIGKILL)

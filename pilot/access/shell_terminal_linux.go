@@ -44,7 +44,10 @@ func openTerminal(cmd *exec.Cmd, size command.TerminalSize, out io.Writer) (*ter
 	}
 
 	t.resize(size)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr.Setctty = t.slave, t.slave, t.slave, true
+	cmd.Stdin = t.slave
+	cmd.Stdout = t.slave
+	cmd.Stderr = t.slave
+	cmd.SysProcAttr.Setctty = true
 	go func() {
 		defer close(t.copied)
 		io.Copy(out, t.master) //nolint:errcheck // a terminal reports the end of its output as an error

@@ -154,7 +154,8 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 	defer a.stopped() // runs before the deferred Wait calls, so that no goroutine blocks in Do
 	defer cancel()
 
-	a.ep, a.rosters.Host = ep, cfg.Name
+	a.ep = ep
+	a.rosters.Host = cfg.Name
 	a.node = core.New(cfg, a.system.Now())
 	a.limits = newLimitReports(a, wire.Peer{ID: cfg.ID, Role: cfg.Role, Site: cfg.Site, Name: cfg.Name})
 

@@ -9,7 +9,8 @@ import (
 )
 
 func TestHostileReplyToRetentionRequest(t *testing.T) {
-	peer, a := hostile.NewPeer(t), New(system.Real{}, nil, nil)
+	peer := hostile.NewPeer(t)
+	a := New(system.Real{}, nil, nil)
 	a.ep = peer.Victim
 	request := hostile.Message[*wire.Retain](t)
 	peer.Refuses(t, func() error {

@@ -42,7 +42,8 @@ func TestStreamQuota(t *testing.T) {
 		const quota = 3
 		w.maxStreams = quota
 		hub := w.startHub("das")
-		greedy, modest := w.startPilot(hub, func(*testNode) {}), w.startPilot(hub, func(*testNode) {})
+		greedy := w.startPilot(hub, func(*testNode) {})
+		modest := w.startPilot(hub, func(*testNode) {})
 		check := w.watchLimits()
 		check()
 

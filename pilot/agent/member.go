@@ -22,8 +22,12 @@ func Member(sys system.System, id *ca.Identity) core.Config {
 	var seed [8]byte
 	rand.Read(seed[:])
 	var cfg core.Config
-	cfg.ID, cfg.Role, cfg.Site = id.ID, id.Role, id.Site
-	cfg.Sign, cfg.Verify, cfg.Proof = id.Sign, id.Verifier(), id.Proof()
+	cfg.ID = id.ID
+	cfg.Role = id.Role
+	cfg.Site = id.Site
+	cfg.Sign = id.Sign
+	cfg.Verify = id.Verifier()
+	cfg.Proof = id.Proof()
 	cfg.Epoch = id.Now().Add(-sys.Now()).Unix()
 	cfg.Seed = binary.LittleEndian.Uint64(seed[:])
 	return cfg

@@ -44,7 +44,8 @@ func TestRetentionRequestWaitsForLink(t *testing.T) {
 			t.Cleanup(func() { a.ep.Close() })
 			return a
 		}
-		launcher, hub := node(wire.RoleLauncher), node(wire.RoleHub)
+		launcher := node(wire.RoleLauncher)
+		hub := node(wire.RoleHub)
 		request := &wire.Retain{Bundle: wire.BundleID{Job: wire.JobID{1}, Seq: 1}, Primary: launcher.ep.ID(), Lease: time.Hour, Tasks: []wire.TaskNumber{{Number: 7}}}
 
 		began := time.Now()
@@ -52,7 +53,8 @@ func TestRetentionRequestWaitsForLink(t *testing.T) {
 			t.Errorf("without a link: got %v after %v, want ErrNoRoute after the redial timeout", err, time.Since(began))
 		}
 
-		lan, at := memnet.New(time.Millisecond), netip.MustParseAddrPort("198.51.100.1:4000")
+		lan := memnet.New(time.Millisecond)
+		at := netip.MustParseAddrPort("198.51.100.1:4000")
 		l, err := lan.Host(at.Addr(), memnet.Rules{}).Listen(at.Port())
 		if err != nil {
 			t.Fatal(err)

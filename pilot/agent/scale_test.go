@@ -51,7 +51,9 @@ func TestScale(t *testing.T) {
 
 	// The speed of a shared machine varies, so the small session runs before and after the large one. Only the first
 	// run counts for memory, because the runtime retains some for every goroutine that it has had.
-	small, large, again := measure(t, 500), measure(t, 5000), measure(t, 500)
+	small := measure(t, 500)
+	large := measure(t, 5000)
+	again := measure(t, 500)
 	check := func(what string, ratio float64) {
 		t.Logf("%s for each pilot: %.2f times that of the small session", what, ratio)
 		if ratio > maxGrowth {
@@ -181,7 +183,8 @@ func (b *benchmark) run() cost {
 
 // phase runs f, and logs its cost and the memory that is in use afterwards.
 func (b *benchmark) phase(name string, f func()) {
-	began, cpu := time.Now(), cpuTime()
+	began := time.Now()
+	cpu := cpuTime()
 	f()
 	cpu = cpuTime() - cpu
 
@@ -224,7 +227,8 @@ func (b *benchmark) submit(spec job.Spec) {
 }
 
 func (b *benchmark) buildInput() *staging.Set {
-	path, data := filepath.Join(b.dir, "input"), make([]byte, inputSize)
+	path := filepath.Join(b.dir, "input")
+	data := make([]byte, inputSize)
 	rand.Read(data)
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		b.t.Fatal(err)

@@ -98,7 +98,10 @@ func (w *world) newNode(receiver Receiver) *testNode {
 // run runs a node until it leaves or the test ends.
 func (n *testNode) run(ctx context.Context, id *ca.Identity, offer wire.Offer) {
 	cfg := Member(n.System(), id)
-	cfg.Name, cfg.Platform, cfg.Offer, cfg.Idle = n.host.Addr().String(), "linux/amd64", offer, core.Forever
+	cfg.Name = n.host.Addr().String()
+	cfg.Platform = "linux/amd64"
+	cfg.Offer = offer
+	cfg.Idle = core.Forever
 	_ = n.Run(ctx, n.endpoint, cfg)
 	_ = n.endpoint.Close()
 }
@@ -106,7 +109,8 @@ func (n *testNode) run(ctx context.Context, id *ca.Identity, offer wire.Offer) {
 func (w *world) startLauncher() {
 	id := must(w.authority.Identity(wire.RoleLauncher, "launcher"))
 	n := w.newNode(w)
-	w.launcher, w.signer = n, w.authority.Signer(id)
+	w.signer = w.authority.Signer(id)
+	w.launcher = n
 	handlers := n.Handlers()
 	maps.Copy(handlers, map[wire.StreamKind]transport.Handler{
 		wire.StreamOutput: func(_ context.Context, s *transport.Stream) { _, _ = io.Copy(io.Discard, s) },
@@ -147,7 +151,8 @@ func (w *world) token(signer *ca.Signer, role wire.Role, site string, joins int)
 
 // startHub starts a hub. The launcher connects to it as it does over SSH, and admits it.
 func (w *world) startHub(site string) *testHub {
-	ctx, h := w.t.Context(), &testHub{testNode: w.newNode(nil), site: site}
+	ctx := w.t.Context()
+	h := &testHub{testNode: w.newNode(nil), site: site}
 	request := w.token(w.signer, wire.RoleHub, site, 1)
 	h.endpoint = must(transport.New(transport.Config{
 		Join:         &request,
@@ -159,7 +164,8 @@ func (w *world) startHub(site string) *testHub {
 	}))
 	h.Handle(func(_ context.Context, fx core.Effects) { h.confirmClean(fx) })
 
-	forLauncher, forPilots := must(h.host.Listen(hubPort+1)), must(h.host.Listen(hubPort))
+	forLauncher := must(h.host.Listen(hubPort + 1))
+	forPilots := must(h.host.Listen(hubPort))
 	as(wire.RoleHub, func() {
 		w.running.Go(func() { _ = h.endpoint.Serve(ctx, forLauncher, transport.Local) })
 		w.running.Go(func() { _ = h.endpoint.Serve(ctx, forPilots, transport.TCP) })
@@ -190,7 +196,8 @@ func (n *testNode) confirmClean(fx core.Effects) {
 
 // startPilot starts a pilot with one slot, which joins at a hub in the background. Before that it calls prepare.
 func (w *world) startPilot(h *testHub, prepare func(*testNode)) *testNode {
-	ctx, p := w.t.Context(), w.newNode(nil)
+	ctx := w.t.Context()
+	p := w.newNode(nil)
 	p.endpoint = must(transport.New(transport.Config{Handlers: p.Handlers()}))
 	p.Handle(func(_ context.Context, fx core.Effects) { p.confirmClean(fx) })
 	prepare(p)

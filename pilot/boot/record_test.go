@@ -44,16 +44,26 @@ func validRecord() *boot.Record {
 // queued returns the boot record of pilots that a batch scheduler starts.
 func queued() *boot.Record {
 	b := validRecord()
-	b.Hubs, b.Base, b.HangUp, b.Socket = nil, "", false, ""
-	b.HubsFile, b.Scratch, b.Keep, b.GPUs = "/shared/boot.hubs", "/local", true, 4
+	b.Hubs = nil
+	b.Base = ""
+	b.HangUp = false
+	b.Socket = ""
+	b.HubsFile = "/shared/boot.hubs"
+	b.Scratch = "/local"
+	b.Keep = true
+	b.GPUs = 4
 	return b
 }
 
 // hubBoot returns the boot record of a hub.
 func hubBoot() *boot.Record {
 	b := validRecord()
-	b.Role, b.Hubs, b.HangUp, b.Publish = wire.RoleHub, nil, false, []string{"/shared/boot-1.hubs", "/shared/boot-2.hubs"}
-	b.HubCPU, b.HubBandwidth = 100, 10e6
+	b.Role = wire.RoleHub
+	b.Hubs = nil
+	b.HangUp = false
+	b.Publish = []string{"/shared/boot-1.hubs", "/shared/boot-2.hubs"}
+	b.HubCPU = 100
+	b.HubBandwidth = 10e6
 	return b
 }
 

@@ -23,7 +23,8 @@ import (
 // startChild is a [command.Starter] for a child of the test.
 func startChild(r command.Request, stdout, stderr io.Writer) (*command.Process, error) {
 	cmd := exec.Command(r.Argv[0], r.Argv[1:]...)
-	cmd.Stdout, cmd.Stderr = stdout, stderr
+	cmd.Stdout = stdout
+	cmd.Stderr = stderr
 	stdin, _ := cmd.StdinPipe()
 	if err := cmd.Start(); err != nil {
 		return nil, err

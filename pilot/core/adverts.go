@@ -115,7 +115,8 @@ func (ss *slots) forwardAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 
 	for _, p := range parts {
 		on := *ad
-		on.To, on.Hops = p.to, ad.Hops-1
+		on.To = p.to
+		on.Hops = ad.Hops - 1
 		ss.overlay.Send(p.next, &on)
 	}
 }
@@ -142,7 +143,8 @@ func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert,
 			return
 		}
 		here := *ad
-		here.To, here.Hops = nil, 0
+		here.To = nil
+		here.Hops = 0
 		here.Open = 0 // store the advert as needing no workers, so that only the requested slots are claimed
 		if ss.overlay.Board.Post(now, &here) && ad.Mandate == nil {
 			ss.overlay.ExtendLease(now)
@@ -187,7 +189,8 @@ func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int 
 		c.asked += k * c.per
 		c.askedUntil = now + flood.OfferTimeout
 		one := *ad
-		one.To, one.Hops = []wire.Ask{{Node: c.id, Workers: uint32(k)}}, 0
+		one.To = []wire.Ask{{Node: c.id, Workers: uint32(k)}}
+		one.Hops = 0
 		ss.overlay.Send(c.id, &one)
 	}
 
@@ -208,7 +211,8 @@ func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
 
 	if per, ok := ss.fits(now, &ad.Needs); ok {
 		if c := ss.own.Offer(now, ad, per, workers); c != nil {
-			s.tried, s.retryAt = ad.Seq, 0
+			s.tried = ad.Seq
+			s.retryAt = 0
 			s.claim = c.Seq
 			ss.sendClaim(now, c)
 			return

@@ -71,7 +71,8 @@ func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appo
 
 // postpone delays the next appointments for a moment. The job may end soon, or reports may be in transit.
 func (a *appointer) postpone(now time.Duration) {
-	a.last, a.next = now, now+a.primary.Beat()/10
+	a.next = now + a.primary.Beat()/10
+	a.last = now
 }
 
 // reached records a new link to p. It reports whether p's site had a mandate, and so may have continued the job.
@@ -128,8 +129,10 @@ func (a *appointer) isSilent(site string) bool {
 // that work for the job. A pilot remains a manager for as long as it lives, so that no former manager is
 // left with an outdated appointment.
 func (a *appointer) choose(now time.Duration, allotted map[string]int) {
-	peers, works := a.overlay.Peers(), a.primary.Pilots.RunsOn
-	hubs, pilots := make(map[string][]wire.NodeID), make(map[string][]wire.NodeID)
+	peers := a.overlay.Peers()
+	works := a.primary.Pilots.RunsOn
+	hubs := make(map[string][]wire.NodeID)
+	pilots := make(map[string][]wire.NodeID)
 	for _, p := range peers {
 		switch {
 		case p.Role == wire.RoleHub && a.overlay.Link(p.ID) != nil: // it goes before a hub that it has replaced
@@ -151,7 +154,8 @@ func (a *appointer) choose(now time.Duration, allotted map[string]int) {
 			continue
 		}
 		if isGang || t.MayGetWorkers() || works(p.ID) {
-			a.sites, a.managers[p.Site] = append(a.sites, job.ManagedSite{Name: p.Site}), nil
+			a.sites = append(a.sites, job.ManagedSite{Name: p.Site})
+			a.managers[p.Site] = nil
 		}
 	}
 
@@ -237,7 +241,8 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 		return
 	}
 
-	a.last, a.next = now, now+p.Beat()/2
+	a.next = now + p.Beat()/2
+	a.last = now
 	a.choose(now, js.allotted)
 	var changes []SiteCovered
 	if p.Sweep() != nil {
@@ -286,7 +291,8 @@ func (a *appointer) appointForSweep() (changes []SiteCovered) {
 // appointForGang gives the managers of each group of sites the whole job. The first managers of the group's sites
 // succeed each other, and then come the other managers. It returns the changes of the sites' coverage.
 func (a *appointer) appointForGang(now time.Duration) (changes []SiteCovered) {
-	gang, groups := a.primary.Gang(), a.groups()
+	gang := a.primary.Gang()
+	groups := a.groups()
 	age := now - a.submitted
 
 	for k, appointments := range gang.Appointments(groups, age) {
@@ -333,7 +339,8 @@ func (a *appointer) groups() (groups [][]job.ManagedSite) {
 		c := slices.IndexFunc(connected, func(names []string) bool { return slices.Contains(names, site.Name) })
 		k, known := index[c]
 		if !known || c < 0 || len(groups[k]) == wire.MaxMandateSites {
-			k, index[c] = len(groups), len(groups)
+			k = len(groups)
+			index[c] = len(groups)
 			groups = append(groups, nil)
 		}
 		groups[k] = append(groups[k], site)

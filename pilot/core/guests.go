@@ -13,9 +13,11 @@ func (js *jobs) admit(now time.Duration, from wire.NodeID, site string, m wire.M
 	var epoch uint32
 	switch m := m.(type) {
 	case *wire.Claim:
-		id, epoch = m.Job, m.Epoch
+		id = m.Job
+		epoch = m.Epoch
 	case *wire.Report:
-		id, epoch = m.Job, m.Epoch
+		id = m.Job
+		epoch = m.Epoch
 	case *wire.TaskReport:
 		id = m.Job
 	case *wire.Rejoin:

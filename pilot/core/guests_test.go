@@ -199,7 +199,9 @@ func TestGuestIsNoManager(t *testing.T) {
 		l.receive(p, &wire.Report{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: []wire.Status{running}})
 	}
 	sends := l.wait(20 * time.Second)
-	if guest, own := sentTo[*wire.Appointment](sends, rogueGuest), sentTo[*wire.Appointment](sends, pilotA); len(guest) > 0 || len(own) == 0 {
+	guest := sentTo[*wire.Appointment](sends, rogueGuest)
+	own := sentTo[*wire.Appointment](sends, pilotA)
+	if len(guest) > 0 || len(own) == 0 {
 		t.Errorf("the guest got %d appointments and the user's pilot %d, want them only for the user's pilot", len(guest), len(own))
 	}
 }

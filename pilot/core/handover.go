@@ -145,7 +145,8 @@ func (n *Node) isSitePilot(id wire.NodeID) bool {
 
 // MayHold returns an error if this hub does not accept the results that a pilot wants to hand over.
 func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
-	launcher, ad := n.jobs.primaryOf(m.Job), n.overlay.Board.Advert(m.Job)
+	launcher := n.jobs.primaryOf(m.Job)
+	ad := n.overlay.Board.Advert(m.Job)
 	mayChange := len(m.Bundle.Ended) > 0 || (ad != nil && ad.Beat > 0) // the job may have a different launcher by now
 	otherPrimary := !launcher.IsZero() && launcher != m.Primary && !mayChange
 	switch {

@@ -116,7 +116,8 @@ func TestLyingHub(t *testing.T) {
 	if adverts(fx, "H") != 1 || adverts(fx, "I") != 0 {
 		t.Fatalf("H got %d adverts and I got %d, want one for H only, which reports enough slots", adverts(fx, "H"), adverts(fx, "I"))
 	}
-	blamed, open := 0, 0
+	blamed := 0
+	open := 0
 	for now < 20*time.Second {
 		now = max(l.Next(), now+1)
 		l.Tick(now)
@@ -187,7 +188,8 @@ func TestLyingPilot(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Ready()
-	blamed, granted := 0, make(map[wire.NodeID]map[uint32]bool)
+	blamed := 0
+	granted := make(map[wire.NodeID]map[uint32]bool)
 	claim := func(p wire.Peer, seq uint64, workers uint32) {
 		now += 100 * time.Millisecond
 		l.Receive(now, p.ID, &wire.Claim{Job: jobID("J"), Epoch: 1, Seq: seq, Workers: workers})
@@ -209,7 +211,9 @@ func TestLyingPilot(t *testing.T) {
 	}
 	claim(pilotB, 1, 1)
 	claim(pilotB, 2, 1)
-	if a, b := len(granted[pilotA.ID]), len(granted[pilotB.ID]); a > 4 || b != 2 {
+	a := len(granted[pilotA.ID])
+	b := len(granted[pilotB.ID])
+	if a > 4 || b != 2 {
 		t.Errorf("granted %d workers to the lying pilot and %d to the other pilot, want at most 4, and 2", a, b)
 	}
 	if blamed != 1 {

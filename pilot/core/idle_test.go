@@ -75,7 +75,8 @@ func TestHubReleasesIdlePilots(t *testing.T) {
 				appointment.Program = program
 				appointment.Gang = &wire.GangTerms{Min: 2, Wait: gangWait, MayStart: true, Leaders: []wire.NodeID{hubH.ID}}
 			} else {
-				appointment.Tasks, appointment.Partition = 9, wire.TaskSetOf([]wire.Range{{Count: 9}})
+				appointment.Tasks = 9
+				appointment.Partition = wire.TaskSetOf([]wire.Range{{Count: 9}})
 			}
 			appointment.Mandate = *mandateFor(hubH, launcher, appointment.Program, 3600)
 			h.Receive(2*time.Second, launcher.ID, appointment)
@@ -131,7 +132,8 @@ func TestIdlePilotHandsOverBeforeItLeaves(t *testing.T) {
 // Results that must outlive a billed pilot are retained by its hub.
 func TestBilledPilotRetainsResultsAtHub(t *testing.T) {
 	for b, want := range map[billing]wire.NodeID{instance: hubH.ID, batchJob: hubH.ID, freeHost: {}} {
-		a, id := billedNode(t, pilotA, b, hubH, launcher), jobID("J")
+		a := billedNode(t, pilotA, b, hubH, launcher)
+		id := jobID("J")
 		a.Receive(2*time.Second, hubH.ID, beatOf(launcher, nil))
 		a.Receive(2*time.Second, launcher.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: sweepProgram})
 
@@ -144,7 +146,8 @@ func TestBilledPilotRetainsResultsAtHub(t *testing.T) {
 // The pilot on the hub's instance keeps the job and its files, although it has no work.
 func TestPilotBesideHubStays(t *testing.T) {
 	for hubHost, stays := range map[string]bool{"i-1": true, "i-2": false} {
-		a, id := billedNode(t, pilotA, hubInstance, hubH, launcher), jobID("J")
+		a := billedNode(t, pilotA, hubInstance, hubH, launcher)
+		id := jobID("J")
 		hello := &wire.Hello{Version: wire.ProtocolVersion, Platform: "linux/amd64", Name: hubHost}
 		now := 2 * time.Second
 		a.Receive(now, hubH.ID, hello)

@@ -215,7 +215,8 @@ func (js *jobs) limitClaim(from wire.NodeID, site string, p *primary, m *wire.Cl
 
 	if limited {
 		if most < all {
-			all, why = most, "its site is limited to"
+			all = most
+			why = "its site is limited to"
 		}
 		more = min(more, max(0, most-p.Pilots.WorkersAt(site)))
 	}
@@ -377,7 +378,8 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 			e.Silent = append(e.Silent, js.overlay.Describe(id))
 		}
 		js.out.emit(e)
-		jx.Lingering, jx.Unheard = 0, nil
+		jx.Lingering = 0
+		jx.Unheard = nil
 	}
 
 	for _, d := range jx.Done {
@@ -401,7 +403,13 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	jx.Losses = nil
 
 	end := jx.Ended
-	jx.Adverts, jx.Updates, jx.Excluded, jx.Ended, jx.Dispersed, jx.Requeues, jx.Done = nil, nil, nil, nil, nil, nil, nil
+	jx.Adverts = nil
+	jx.Updates = nil
+	jx.Excluded = nil
+	jx.Ended = nil
+	jx.Dispersed = nil
+	jx.Requeues = nil
+	jx.Done = nil
 	for _, ad := range adverts {
 		js.advertise(now, p, ad)
 	}

@@ -59,8 +59,10 @@ func (ss *slots) changePrimary(ad *wire.Advert) {
 		if s.job != ad.Job {
 			continue
 		}
-		s.tried, s.settled = 0, 0 // the new primary numbers its own adverts
-		if s.byManager {          // it may have refused the pilot only because it lacked the job's files
+		// The new primary numbers its own adverts.
+		s.tried = 0
+		s.settled = 0
+		if s.byManager { // it may have refused the pilot only because it lacked the job's files
 			s.refusedUntil = 0
 		}
 	}
@@ -68,7 +70,9 @@ func (ss *slots) changePrimary(ad *wire.Advert) {
 
 // receiveManagerAdvert handles the advert of a manager. It is valid only at the sites that its mandate lists.
 func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
-	m, self, ss := ad.Mandate, &js.overlay.Config, js.slots
+	m := ad.Mandate
+	self := &js.overlay.Config
+	ss := js.slots
 	flooded := len(ad.To) == 0
 	mayRelay := len(m.Sites) > 1 && js.overlay.Relaying()
 	concerned := m.Covers(self.Site) || m.By == self.ID || mayRelay
@@ -108,7 +112,8 @@ func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire
 
 // floodManaged applies the advert of a manager, and forwards it to the sites of its mandate and to the launcher.
 func (js *jobs) floodManaged(now time.Duration, from wire.NodeID, ad *wire.Advert) {
-	m, own := ad.Mandate, from == js.overlay.Config.ID
+	m := ad.Mandate
+	own := from == js.overlay.Config.ID
 	js.slots.tables.managed.First(now, flood.QueryOf(ad))
 	if js.mandates.isValidHere(now, m) && js.applyAdvert(now, ad) {
 		js.hosting.hadJob = true

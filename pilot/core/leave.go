@@ -113,7 +113,8 @@ func (lv *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTi
 		lv.begin()
 		lv.reason = cmp.Or(reason.Clip(wire.MaxReason), wire.Reason{Code: wire.ReasonDrained})
 		lv.jobs.slots.leaving = true
-		lv.killAt, lv.until = now+grace+1, now+grace+collectTime
+		lv.killAt = now + grace + 1
+		lv.until = now + grace + collectTime
 
 		if lv.jobs.slots.own != nil {
 			for _, c := range slices.Clone(lv.jobs.slots.own.Claims()) {
@@ -353,7 +354,8 @@ func (lv *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reaso
 		}
 		lv.begin()
 		if lv.waitUntil == 0 {
-			lv.waitUntil, lv.by = now+retireTimeout, from
+			lv.waitUntil = now + retireTimeout
+			lv.by = from
 		}
 	}
 

@@ -213,7 +213,10 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 	js.resign(m.Job)
 	clear(o.workers)
 	o.delivered = nil
-	o.Appointment, o.leader, o.leaderSeenAt, o.age = a, from, now, 0
+	o.Appointment = a
+	o.leader = from
+	o.leaderSeenAt = now
+	o.age = 0
 
 	fx := js.out.effects()
 	fx.Appointments = append(fx.Appointments, Appointment{m.Job, a, first})
@@ -294,7 +297,8 @@ func (js *jobs) endManagerRole(id wire.JobID) {
 func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 	next := now + time.Hour
 	for _, o := range slices.Clone(js.managerRoles) {
-		id, end := o.Mandate.Job, js.mandates.endOf(&o.Mandate, o.Mandate.Site)
+		id := o.Mandate.Job
+		end := js.mandates.endOf(&o.Mandate, o.Mandate.Site)
 		switch {
 		case now >= end:
 			js.endManagerRole(id)
@@ -335,7 +339,8 @@ func (js *jobs) takeOver(now time.Duration, o *managerRole) bool {
 		return false
 	}
 
-	p.mandate, p.place = &o.Mandate, o.Place
+	p.mandate = &o.Mandate
+	p.place = o.Place
 	fx := js.out.effects()
 	fx.Takeovers = append(fx.Takeovers, p.id)
 
@@ -454,7 +459,8 @@ func (js *jobs) heardLeader(now time.Duration, o *managerRole, l job.Leader, ad 
 		js.sendLosses(l.Node, ad.Job)
 	}
 
-	o.leader, o.leaderSeenAt = l.Node, now
+	o.leader = l.Node
+	o.leaderSeenAt = now
 	js.resign(ad.Job)
 	js.tickSoon(now)
 	if o.age > staleBeats*o.Beat {

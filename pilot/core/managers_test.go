@@ -33,7 +33,8 @@ func beatOf(p wire.Peer, m *wire.Mandate) *wire.Advert {
 // sweepPilot returns a pilot that has one worker and one result of the launcher's sweep.
 func sweepPilot(t *testing.T) *core.Node {
 	a := session.join(t, pilotA, hubH, launcher, evilHub)
-	now, id := 2*time.Second, jobID("J")
+	now := 2 * time.Second
+	id := jobID("J")
 	a.Receive(now, hubH.ID, beatOf(launcher, nil))
 	a.Receive(now, launcher.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: sweepProgram})
 	a.Receive(now, launcher.ID, &wire.Tasks{Job: id, Term: 1, Batches: []wire.Batch{{Seq: 1, Attempt: 1, Ranges: []wire.Range{{Count: 3}}}}})
@@ -85,7 +86,9 @@ func TestPilotFollowsOnlyValidManager(t *testing.T) {
 
 // A manager cannot end the job, have results removed, or extend the lease.
 func TestPowersOfAManager(t *testing.T) {
-	a, now, id := sweepPilot(t), 5*time.Second, jobID("J")
+	a := sweepPilot(t)
+	now := 5 * time.Second
+	id := jobID("J")
 	mandate := mandateFor(hubH, launcher, sweepProgram, 60)
 	a.Receive(now, hubH.ID, beatOf(hubH, mandate))
 	r := rejoinIn(a.Ready())
@@ -144,7 +147,9 @@ func gangPilot(t *testing.T) *core.Node {
 
 // A manager of another site supplies no packages, reads no results, and cannot have good results removed.
 func TestPowersAcrossSites(t *testing.T) {
-	a, now, id := gangPilot(t), 2*time.Second, jobID("J")
+	a := gangPilot(t)
+	now := 2 * time.Second
+	id := jobID("J")
 	fx := a.Ready()
 	if want := []wire.NodeID{hubH.ID, evilHub.ID}; len(fx.Fetches) != 1 || !slices.Equal(fx.Fetches[0].From, want) {
 		t.Fatalf("the pilot fetches %v, want the inputs from its hub or else from the manager", fx.Fetches)
@@ -184,7 +189,8 @@ func TestPowersAcrossSites(t *testing.T) {
 
 // A hub counts the workers that a manager of another site has granted, and has those over the site's limit killed.
 func TestSiteEnforcesItsLimit(t *testing.T) {
-	now, id := 2*time.Second, jobID("J")
+	now := 2 * time.Second
+	id := jobID("J")
 	h := session.join(t, hubH, launcher, pilotA, pilotB)
 	h.Receive(now, launcher.ID, &wire.Appointment{Mandate: *mandateFor(hubH, launcher, program, 60), Program: program,
 		Lease: time.Minute, Beat: time.Second, Place: 2, Gang: &wire.GangTerms{Min: 2}})
@@ -265,7 +271,9 @@ func TestReplayedMandate(t *testing.T) {
 
 // A manager of another site cannot get or delete a result with the requests of a launcher or of the site's hub.
 func TestManagerPosesAsLauncher(t *testing.T) {
-	a, now, id := gangPilot(t), 2*time.Second, jobID("J")
+	a := gangPilot(t)
+	now := 2 * time.Second
+	id := jobID("J")
 	key := wire.Key{Job: id, Attempt: 1}
 	a.Fetched(now, id, program.Root, "")
 	a.Exited(now, key, wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}, Root: wire.Digest{2}})
@@ -292,7 +300,8 @@ func TestManagerPosesAsLauncher(t *testing.T) {
 
 // A manager that lacks the job's files refuses a pilot for long. The launcher can use that pilot at once.
 func TestRefusalOfManagerDoesNotBindLauncher(t *testing.T) {
-	a, now := session.join(t, pilotA, hubH, launcher), 2*time.Second
+	a := session.join(t, pilotA, hubH, launcher)
+	now := 2 * time.Second
 	a.Receive(now, hubH.ID, advertOf(hubH, "J", mandateFor(hubH, launcher, program, 60)))
 	a.Receive(now, hubH.ID, &wire.Refuse{Job: jobID("J"), Epoch: 1, Seq: 1, Backoff: time.Hour})
 	if to := claims(a.Ready()); !slices.Equal(to, []wire.NodeID{hubH.ID}) {

@@ -77,7 +77,8 @@ func (ms mandates) isSigned(m *wire.Mandate) bool {
 // mayGrant returns the reason why this pilot must reject the grant g for its claim c, or "" if it is valid. The
 // claim's mandate came with the primary's advert, and was verified with it.
 func (ms mandates) mayGrant(now time.Duration, g *wire.Grant, c *flood.Claim) string {
-	m, site := c.Mandate, ms.overlay.Config.Site
+	m := c.Mandate
+	site := ms.overlay.Config.Site
 	switch {
 	case ms.overlay.RoleOf(c.Primary) == wire.RoleLauncher:
 		return ""

@@ -171,10 +171,14 @@ func New(cfg Config, now time.Duration) *Node {
 	n := &Node{overlay: member.New(cfg.Config, now)}
 	n.jobs.init(now, n.overlay, &n.slots, cfg.TakeTurns)
 	n.jobs.hosting.rented = cfg.Rented
-	n.exit.overlay, n.exit.jobs = n.overlay, &n.jobs
+	n.exit.overlay = n.overlay
+	n.exit.jobs = &n.jobs
 
-	n.slots.overlay, n.slots.jobs = n.overlay, &n.jobs
-	n.slots.until, n.slots.runtimes, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Idle
+	n.slots.overlay = n.overlay
+	n.slots.jobs = &n.jobs
+	n.slots.until = cfg.Until
+	n.slots.runtimes = cfg.Runtimes
+	n.exit.idle = cfg.Idle
 	n.exit.canSave = cfg.CanSave
 	n.jobs.hosting.rescues = cfg.Rescues
 	n.slots.span = job.Span{Start: now, End: cmp.Or(cfg.StopAt, cfg.Until)}

@@ -103,7 +103,8 @@ func pump(now *time.Duration, until time.Duration, nodes map[wire.NodeID]*core.N
 				if n == nil {
 					continue
 				}
-				fx, sum := n.Ready(), all[id]
+				fx := n.Ready()
+				sum := all[id]
 				for _, s := range fx.Sends {
 					if to := nodes[s.To]; to != nil {
 						to.Receive(*now, id, s.Msg)
@@ -119,8 +120,10 @@ func pump(now *time.Duration, until time.Duration, nodes map[wire.NodeID]*core.N
 					n.Collected(*now, c.Node, c.ID(), "")
 					again = true
 				}
-				sum.Sends, sum.Events = append(sum.Sends, fx.Sends...), append(sum.Events, fx.Events...)
-				sum.Starts, sum.Fetches = append(sum.Starts, fx.Starts...), append(sum.Fetches, fx.Fetches...)
+				sum.Sends = append(sum.Sends, fx.Sends...)
+				sum.Events = append(sum.Events, fx.Events...)
+				sum.Starts = append(sum.Starts, fx.Starts...)
+				sum.Fetches = append(sum.Fetches, fx.Fetches...)
 				sum.Kills = append(sum.Kills, fx.Kills...)
 				if fx.Clean {
 					n.Cleaned(*now, "", "")
@@ -170,14 +173,16 @@ var launcherL = wire.Peer{ID: nodeID("L"), Role: wire.RoleLauncher}
 func TestConsecutiveJobsLeaveNoState(t *testing.T) {
 	now := time.Second
 	nodes := fullMesh(now, launcherL, hubH, pilotA)
-	l, a := nodes[launcherL.ID], nodes[pilotA.ID]
+	l := nodes[launcherL.ID]
+	a := nodes[pilotA.ID]
 	pump(&now, now+time.Second, nodes)
 	for i := range core.MaxJobs + 10 {
 		spec := job.Spec{ID: jobNumber(i), Want: 3, Program: wire.Program{Argv: []string{"app"}}, Min: 1} // the pilot has two slots, so the third worker starts later
 		if err := l.Submit(now, spec); err != nil {
 			t.Fatalf("job %d: %v", i, err)
 		}
-		end, started := false, 0
+		end := false
+		started := 0
 		for limit := now + time.Minute; !end && now < limit; {
 			all := pump(&now, now+500*time.Millisecond, nodes)
 			started += len(all[pilotA.ID].Starts)
@@ -206,7 +211,9 @@ func TestPilotCannotEndSessionOrJob(t *testing.T) {
 	nodes := fullMesh(now, launcherL, hubH, pilotA, pilotB)
 	pump(&now, now+time.Second, nodes)
 	id := jobID("J")
-	l, h, a := nodes[launcherL.ID], nodes[hubH.ID], nodes[pilotA.ID]
+	l := nodes[launcherL.ID]
+	h := nodes[hubH.ID]
+	a := nodes[pilotA.ID]
 	delete(nodes, pilotB.ID) // from now on the test sends this pilot's messages
 	program := wire.Program{Argv: []string{"app"}, Root: wire.Digest{1}}
 	if err := l.Submit(now, job.Spec{ID: id, Want: 2, Program: program}); err != nil {

@@ -35,9 +35,12 @@ func (o *outbox) take(idle bool) (fx Effects) {
 		return fx
 	}
 
-	fx, b.node = b.node, Effects{}
-	fx.Work, b.jobs.Work = b.jobs.Work, job.Work{}
-	fx.Transfers, b.jobs.Transfers = b.jobs.Transfers, sweep.Transfers{}
+	fx = b.node
+	b.node = Effects{}
+	fx.Work = b.jobs.Work
+	b.jobs.Work = job.Work{}
+	fx.Transfers = b.jobs.Transfers
+	b.jobs.Transfers = sweep.Transfers{}
 	if idle {
 		o.fx = nil
 	}

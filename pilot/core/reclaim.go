@@ -55,7 +55,8 @@ func (n *Node) Evict(now time.Duration, id wire.JobID, reason wire.Reason) {
 	}
 
 	s := js.slots.interest(id)
-	s.refusedUntil, s.byManager = now+wire.MaxTime, false
+	s.refusedUntil = now + wire.MaxTime
+	s.byManager = false
 	if c.Evict(now, reason, js.out.jobEffects()) >= evictGrace {
 		c.Close(now, wire.ExitKilled, js.out.jobEffects())
 	}

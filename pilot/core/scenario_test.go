@@ -156,7 +156,8 @@ func (s *stage) command(line string) {
 			spec.Needs.Platforms = []string{opt["platform"]}
 		}
 		if opt["tasks"] != "" {
-			spec.Program.Table, spec.Sweep = "tasks", &sweep.Spec{Tasks: number(opt["tasks"])}
+			spec.Program.Table = "tasks"
+			spec.Sweep = &sweep.Spec{Tasks: number(opt["tasks"])}
 		}
 		if opt["queues"] != "" {
 			spec.Managers = func(string) job.Terms { return job.Terms{Lease: time.Hour, Queue: true, Submits: true} }
@@ -287,10 +288,12 @@ func (s *stage) link(a, b string) {
 func (s *stage) wait(d time.Duration) {
 	end := s.now + d
 	for {
-		next, due := end, ""
+		next := end
+		due := ""
 		for _, name := range s.names {
 			if n := s.nodes[name]; n != nil && n.Next() < next {
-				next, due = n.Next(), name
+				next = n.Next()
+				due = name
 			}
 		}
 		s.now = next

@@ -23,7 +23,8 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		p.floodAt = now + ad.Lease/4
 	}
 
-	ad.Mandate, ad.Place = p.mandate, p.place
+	ad.Mandate = p.mandate
+	ad.Place = p.place
 	if p.IsManager() {
 		ad.Lease = advertBeats * ad.Beat
 	}
@@ -55,7 +56,8 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		p.Gathering.Invite(step.Spare)
 		for part := range slices.Chunk(step.To, wire.MaxAsks) {
 			one := *ad
-			one.To, one.Hops = part, wire.MaxHops
+			one.To = part
+			one.Hops = wire.MaxHops
 			js.slots.forwardAdvert(now, js.overlay.Config.ID, &one)
 		}
 	}

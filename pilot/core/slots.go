@@ -71,7 +71,8 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 
 		per, ok := ss.fits(now, &ad.Needs)
 		if !ok {
-			s.tried, s.retryAt = ad.Seq, 0
+			s.tried = ad.Seq
+			s.retryAt = 0
 			continue
 		}
 
@@ -87,7 +88,8 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 			continue
 		}
 
-		s.tried, s.retryAt = ad.Seq, 0
+		s.tried = ad.Seq
+		s.retryAt = 0
 		s.claim = c.Seq
 		ss.sendClaim(now, c)
 	}
@@ -244,7 +246,8 @@ func (ss *slots) refuse(now time.Duration, from wire.NodeID, m *wire.Refuse) {
 
 	s := ss.interest(m.Job)
 	s.backoff = claimEvery
-	s.refusedUntil, s.byManager = now+max(m.Backoff, claimEvery), c.Mandate != nil
+	s.refusedUntil = now + max(m.Backoff, claimEvery)
+	s.byManager = c.Mandate != nil
 	ss.retry(m.Job)
 }
 

@@ -52,8 +52,11 @@ func (n *Node) Stats(now time.Duration) Stats {
 	}
 
 	if n.slots.own != nil {
-		s.Free, s.Offered = n.slots.own.Count(flood.Free), n.slots.own.Count(flood.Offered)
-		s.Held, s.Committed, s.Withheld = n.slots.own.Count(flood.Held), n.slots.own.Count(flood.Committed), n.slots.own.Count(flood.Withheld)
+		s.Free = n.slots.own.Count(flood.Free)
+		s.Offered = n.slots.own.Count(flood.Offered)
+		s.Held = n.slots.own.Count(flood.Held)
+		s.Committed = n.slots.own.Count(flood.Committed)
+		s.Withheld = n.slots.own.Count(flood.Withheld)
 		for _, c := range n.slots.own.Claims() {
 			s.Overdue = max(s.Overdue, now-c.Expires)
 			if n.overlay.Board.Closed(c.Job, c.Primary) {

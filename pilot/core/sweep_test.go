@@ -13,7 +13,8 @@ import (
 func TestTasksOnlyFromPrimary(t *testing.T) {
 	primary := wire.Peer{ID: nodeID("L"), Role: wire.RoleLauncher}
 	n := linkedNode(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer}}, primary, pilotB)
-	now, id := 2*time.Second, jobNumber(1)
+	now := 2 * time.Second
+	id := jobNumber(1)
 	tasks := &wire.Tasks{Job: id, Term: 1, Batches: []wire.Batch{{Seq: 1, Attempt: 1, Ranges: []wire.Range{{Count: 5}}}}}
 	accepted := func(from wire.Peer) int {
 		n.Receive(now, from.ID, tasks)

@@ -119,7 +119,8 @@ func (ss *slots) sendFree(now time.Duration) {
 	t := &ss.tables
 	t.freeAt = 0
 	if l := ss.freeHub(); l != nil {
-		t.freeHub, t.freeSent = l, ss.freeSlots()
+		t.freeSent = ss.freeSlots()
+		t.freeHub = l
 		t.freeSeq++
 		ss.overlay.Send(l.Peer.ID, &wire.Free{Seq: t.freeSeq, Slots: uint32(t.freeSent), Left: ss.timeLeft(now, ss.until)})
 		t.freeAt = now + freeEvery
@@ -147,7 +148,9 @@ func (ss *slots) receiveFree(now time.Duration, from wire.NodeID, m *wire.Free) 
 		return
 	}
 
-	s.seq, s.asked, s.until = m.Seq, 0, 0
+	s.seq = m.Seq
+	s.asked = 0
+	s.until = 0
 	if m.Left > 0 {
 		s.until = now + m.Left
 	}
@@ -270,7 +273,8 @@ func (ss *slots) tickTables(now time.Duration) {
 		return
 	}
 
-	t.checkedAt, t.checkAt = now, now+tablePollInterval
+	t.checkedAt = now
+	t.checkAt = now + tablePollInterval
 
 	hasSlots := len(t.pilots) > 0 || ss.own != nil
 	if ss.overlay.Config.Role == wire.RoleHub || hasSlots || t.own != nil {
@@ -282,7 +286,8 @@ func (ss *slots) tickTables(now time.Duration) {
 				sum.Seq = old.Seq + 1
 			}
 			ss.overlay.Sign(sum, &sum.Author)
-			t.own, t.sentAt = sum, now
+			t.own = sum
+			t.sentAt = now
 			t.known.Update(now, sum, 0)
 			t.updates = append(t.updates, update{hub: ss.overlay.Config.ID})
 		}

@@ -76,7 +76,8 @@ func signed(ad *wire.Advert) *wire.Advert {
 func advertOf(p wire.Peer, id string, m *wire.Mandate) *wire.Advert {
 	ad := &wire.Advert{Job: jobID(id), Epoch: 1, Seq: 1, Primary: p.ID, Open: 1, Lease: time.Minute, Mandate: m}
 	if m != nil {
-		ad.Place, ad.Beat = 1, time.Second
+		ad.Place = 1
+		ad.Beat = time.Second
 	}
 	sign(p, ad, &ad.Author)
 	return ad
@@ -172,7 +173,10 @@ func TestGrantsAreBound(t *testing.T) {
 				t.Fatalf("the pilot sent claims to %v, want one claim", claims(fx))
 			}
 			g := tt.grant
-			g.Job, g.Epoch, g.Seq, g.Lease = jobID("J"), 1, 1, time.Minute
+			g.Job = jobID("J")
+			g.Epoch = 1
+			g.Seq = 1
+			g.Lease = time.Minute
 			if g.Workers == nil {
 				g.Workers = []wire.Attempt{{Rank: 0, Attempt: 1}}
 			}
@@ -380,7 +384,8 @@ func TestAccessToResultsOfAPilot(t *testing.T) {
 	for _, name := range []string{"J", "unknown"} {
 		for _, p := range session {
 			id := jobID(name)
-			isLauncher, isOwnHub := name == "J" && p == launcher, name == "J" && p == hubH
+			isLauncher := name == "J" && p == launcher
+			isOwnHub := name == "J" && p == hubH
 			check := func(method string, got, want bool) {
 				t.Helper()
 				if got != want {

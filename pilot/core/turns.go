@@ -48,18 +48,21 @@ func (h *hosting) takeTurns(now time.Duration) []*wire.Advert {
 	ads := ss.overlay.Board.All()
 	turns := make(map[wire.JobID]*interest, len(ads))
 	for _, ad := range ads {
-		s, slots := ss.interest(ad.Job), 0
+		s := ss.interest(ad.Job)
+		slots := 0
 		if c := h.job(ad.Job); c != nil {
 			slots = c.Use().Slots
 		}
 		if s.since == 0 || (slots == 0) != (s.slots == 0) {
 			s.since = max(now, 1)
 		}
-		s.slots, turns[ad.Job] = slots, s
+		turns[ad.Job] = s
+		s.slots = slots
 	}
 
 	slices.SortStableFunc(ads, func(a, b *wire.Advert) int {
-		x, y := turns[a.Job], turns[b.Job]
+		x := turns[a.Job]
+		y := turns[b.Job]
 		return cmp.Or(cmp.Compare(x.slots, y.slots), cmp.Compare(x.since, y.since))
 	})
 
@@ -124,7 +127,8 @@ func makeRoom(now time.Duration, sweeps []*hostedJob, turns map[wire.JobID]*inte
 			continue
 		}
 		each := use.Slots / use.Workers
-		least, hadTurn := (waiting.slots+per+each-1)/each, now-turns[c.id].since >= minTurn
+		least := (waiting.slots + per + each - 1) / each
+		hadTurn := now-turns[c.id].since >= minTurn
 		if hadTurn && waiting.slots == 0 {
 			least = 0
 		} else if hadTurn {

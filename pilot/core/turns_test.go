@@ -50,7 +50,8 @@ func (p *sharedPilot) want(want string) {
 	p.t.Helper()
 	var got []string
 	for more := true; more; {
-		p.fx, more = p.Ready(), false
+		p.fx = p.Ready()
+		more = false
 		for _, s := range p.fx.Quotas {
 			got = append(got, fmt.Sprintf("%s keeps %d", jobName(s.Job), s.Workers))
 		}
@@ -59,7 +60,8 @@ func (p *sharedPilot) want(want string) {
 			if !ok {
 				continue
 			}
-			got, more = append(got, fmt.Sprintf("%s gets %d", jobName(c.Job), c.Workers)), true
+			got = append(got, fmt.Sprintf("%s gets %d", jobName(c.Job), c.Workers))
+			more = true
 			g := &wire.Grant{Job: c.Job, Epoch: 1, Seq: c.Seq, Lease: time.Hour, Size: 99, Program: wire.Program{Argv: []string{"x"}}}
 			if c.Job[0] == 's' {
 				g.Program.Table = "tasks"

@@ -278,7 +278,8 @@ func (n *Node) Started(now time.Duration, key wire.Key, pid int, sandbox wire.Sa
 // Exited reports that a worker's process has ended or could not be started. r describes the results that
 // can be collected.
 func (n *Node) Exited(now time.Duration, key wire.Key, r wire.Result) {
-	r.Exit.Why, r.Warnings = r.Exit.Why.Clip(wire.MaxReason), clipAll(r.Warnings)
+	r.Exit.Why = r.Exit.Why.Clip(wire.MaxReason)
+	r.Warnings = clipAll(r.Warnings)
 	if c := n.jobs.hosting.job(key.Job); c != nil {
 		c.Exited(now, key, r, n.jobs.out.jobEffects())
 		n.jobs.hosting.reportWorkers(c)
@@ -440,13 +441,17 @@ func (h *hosting) absorb(now time.Duration) {
 	if h.overlay.Config.Role == wire.RoleHub {
 		fx.Expired = append(fx.Expired, jx.Expired...)
 	}
-	jx.Sends, jx.Starts, jx.Freed, jx.DroppedJobs = nil, nil, nil, nil
+	jx.Sends = nil
+	jx.Starts = nil
+	jx.Freed = nil
+	jx.DroppedJobs = nil
 	jx.Expired = nil
 }
 
 // reportWorkers tells the hub how many workers this pilot runs, if a manager of another site has granted them.
 func (h *hosting) reportWorkers(c *hostedJob) {
-	hub, n := h.mandates.resultsHub(), c.Workers.Running()
+	hub := h.mandates.resultsHub()
+	n := c.Workers.Running()
 	if !c.Leadership.HasForeignManager() {
 		c.reportedWorkers = 0 // the hub forgets its counts when the launcher returns
 		return

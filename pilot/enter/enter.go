@@ -176,7 +176,8 @@ func (s Spec) Command(argv []string) []string { return request{Spec: s, argv: ar
 
 // command returns the command line that carries out r.
 func (r request) command() []string {
-	s, argv := r.Spec, r.argv
+	s := r.Spec
+	argv := r.argv
 	if s.needsHelper() || r.Locate {
 		argv = append([]string{s.Program(), Subcommand}, r.args()...)
 	}

@@ -115,7 +115,8 @@ func TestImageCannotMoveMountPoints(t *testing.T) {
 	plain := enter.Spec{Image: directoryFrom(t, ":"), Overlayfs: true, Sandbox: wire.SandboxNamespaces, System: enter.SystemMounts()}
 	need(t, plain)
 
-	relative, moved := plain, plain
+	relative := plain
+	moved := plain
 	relative.Mounts = []mountns.Bind{{Path: "relative", Real: host}}
 	moved.Image = directoryFrom(t, "mkdir -p p/sub; ln -s /p/sub/.. proc")
 	for _, spec := range []enter.Spec{relative, moved} {

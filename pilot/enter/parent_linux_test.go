@@ -65,7 +65,8 @@ func forEachStarter(t *testing.T, name string, spec enter.Spec, test func(*testi
 		need(t, spec)
 		test(t, func(argv ...string) program {
 			cmd := command(t, spec, argv...)
-			cmd.Dir, cmd.Env = "/", spec.Environ(env)
+			cmd.Env = spec.Environ(env)
+			cmd.Dir = "/"
 			stdout, _ := cmd.StdoutPipe()
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
@@ -93,7 +94,8 @@ func forEachKind(t *testing.T, test func(*testing.T, starter)) {
 		"namespaces": {Sandbox: wire.SandboxNamespaces},
 		"full":       {Sandbox: wire.SandboxFull},
 	} {
-		spec.System, spec.Shielded = enter.SystemMounts(), true
+		spec.System = enter.SystemMounts()
+		spec.Shielded = true
 		forEachStarter(t, name, spec, test)
 	}
 }

@@ -33,7 +33,8 @@ func newGate(ctx context.Context) gate {
 }
 
 func (g *gate) open(w workerSettings, l *launch) {
-	g.settings, g.launch = w, l
+	g.settings = w
+	g.launch = l
 	close(g.opened)
 }
 
@@ -117,7 +118,9 @@ func (e *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) 
 
 // dial connects to a port of the running worker.
 func (a *attempt) dial(ctx context.Context, port uint16) (net.Conn, error) {
-	w, l, rank := a.gate.settings, a.gate.launch, a.start.Key.Rank
+	w := a.gate.settings
+	l := a.gate.launch
+	rank := a.start.Key.Rank
 	conn, err := l.driver.dial(ctx, &l.enclosure, port)
 	switch {
 	case err == nil:

@@ -241,7 +241,8 @@ func (k *killer) mustSave() bool {
 // pids returns the current process and its descendants, or nil if the worker has been killed.
 func (k *killer) pids() []int {
 	k.mu.Lock()
-	p, killed := k.process, k.killed
+	p := k.process
+	killed := k.killed
 	k.mu.Unlock()
 	if p == nil || killed {
 		return nil

@@ -171,7 +171,8 @@ func (b *backlog) mark() backlogMark {
 // task would not fit without the results either. Its exit therefore counts, which bounds the repetitions.
 func (b *backlog) starved(start backlogMark, failed bool, stderr *taskStream) bool {
 	b.mu.Lock()
-	shared, wasTight := b.added > start.removed, b.wasTight
+	shared := b.added > start.removed
+	wasTight := b.wasTight
 	b.mu.Unlock()
 	if !shared || !b.ranOutOfSpace(failed, wasTight, stderr) {
 		return false

@@ -83,7 +83,8 @@ func (bs *bundles) ready() error {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	if !bs.created {
-		bs.created, bs.err = true, os.Mkdir(bs.dir, 0o700)
+		bs.created = true
+		bs.err = os.Mkdir(bs.dir, 0o700)
 	}
 	return bs.err
 }
@@ -132,8 +133,10 @@ func (bs *bundles) add(end wire.TaskEnd, result taskResult) {
 		}
 	}
 
-	b.siteOut, b.numbers = cmp.Or(b.siteOut, result.siteOut), append(b.numbers, result.number)
-	b.Ended, b.times = append(b.Ended, end), append(b.times, now)
+	b.siteOut = cmp.Or(b.siteOut, result.siteOut)
+	b.numbers = append(b.numbers, result.number)
+	b.Ended = append(b.Ended, end)
+	b.times = append(b.times, now)
 	if len(b.Ended) == wire.MaxEnded || len(b.packed) >= sweep.BundleBytes {
 		bs.finishLocked(b)
 	}
@@ -207,7 +210,8 @@ func (bs *bundles) finishLocked(b *bundle) {
 // reportExited asks for further tasks while b waits for a possible preemption. Failed tasks are not replaced yet, because
 // they may show that the host is broken. It does not block, since it may be called on the agent's loop.
 func (bs *bundles) reportExited(b *bundle) {
-	seq, count := b.Seq, len(b.succeeded())
+	seq := b.Seq
+	count := len(b.succeeded())
 	if count == 0 {
 		return
 	}
@@ -300,7 +304,8 @@ func (b *bundle) collect() (err error) {
 
 	b.set.dir = b.dir
 	name := b.set.offer(found)
-	b.Root, b.Times = name.Root, name.Times
+	b.Root = name.Root
+	b.Times = name.Times
 
 	if found.Lost > 0 {
 		b.noteMissing(found)

@@ -37,7 +37,8 @@ func (l *launch) openChannel(ctx context.Context) (*os.File, error) {
 	ctx, cancel := context.WithTimeout(ctx, access.ChannelTimeout)
 	defer cancel()
 
-	t, x := l.attempt, l.x
+	t := l.attempt
+	x := l.x
 	stream, err := transport.Send(ctx, x.Agent, t.start.Primary, wire.StreamChannel, &t.start.Key)
 	if err != nil {
 		return nil, err

@@ -33,7 +33,8 @@ func checkRuntime(_ context.Context, w workerSettings, _ *launch) (func(), error
 // buildEnvironment composes the worker's environment. Later sources override earlier ones:
 // defaults, the user's login environment, the image's variables, the job's variables, and zorilla's own.
 func buildEnvironment(ctx context.Context, w workerSettings, l *launch) (func(), error) {
-	p, host := w.program, l.x.Environment
+	p := w.program
+	host := l.x.Environment
 	login, err := l.baseEnvironment(ctx)
 	if err != nil {
 		return nil, err
@@ -120,7 +121,8 @@ func mergeEnv(lists ...[]string) []string {
 
 // workerVariables returns the environment variables with a worker's job, rank and directory.
 func (l *launch) workerVariables(w workerSettings) []string {
-	start, dir := l.attempt.start, w.dir.Path()
+	start := l.attempt.start
+	dir := w.dir.Path()
 	env := []string{
 		"ZORILLA_JOB=" + start.Key.Job.String(),
 		"ZORILLA_RANK=" + strconv.FormatUint(uint64(start.Key.Rank), 10),

@@ -111,7 +111,8 @@ func (s *inputSize) readOnlyHint(start string) string {
 
 // copyInputs gives a worker its own copy of the job's inputs.
 func copyInputs(ctx context.Context, w *workerSettings, l *launch) (undo func(), err error) {
-	in, t := w.inputs, l.attempt
+	in := w.inputs
+	t := l.attempt
 	if t.peersOnPilot > 1 && in.size.isExpensive(t.peersOnPilot) && !sharesFirstWorkersDir(*w, l) {
 		w.reviews = append(w.reviews, func(wire.Exit, *taskStream) []string { return adviseReadOnly(in, w.program.Dir) })
 	}

@@ -80,7 +80,8 @@ func (d delivery) try() error {
 
 // removeDelivered removes the delivered files that the launcher will not download. The set still lists them.
 func (d delivery) removeDelivered() {
-	r, ofTasks := d.results, !d.results.id.IsWorker()
+	r := d.results
+	ofTasks := !d.results.id.IsWorker()
 	globs, err := glob.ParseList(d.out.Wanted)
 	if err != nil {
 		return

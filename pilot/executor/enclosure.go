@@ -54,7 +54,8 @@ type workerSystem struct {
 // newEnclosure returns an enclosure with the plan's sandbox, and with the native driver. [openDriver] then adds the
 // job's image.
 func newEnclosure(ctx context.Context, t *attempt, plan isolation.Plan) (enclosure, error) {
-	x, program := t.x, t.start.Program
+	x := t.x
+	program := t.start.Program
 	e := enclosure{
 		x:       x,
 		attempt: t,

@@ -90,7 +90,8 @@ func (d engineDriver) start(ctx context.Context, e *enclosure, spec process.Spec
 func (d engineDriver) wait(_ *enclosure, p *process.Process) process.Exit {
 	exit := p.Exit()
 	if d.engine.HasDaemon() { // the figures are those of the engine's client
-		exit.CPU, exit.Memory = 0, 0
+		exit.CPU = 0
+		exit.Memory = 0
 	}
 	return exit
 }

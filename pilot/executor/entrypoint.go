@@ -25,12 +25,15 @@ type entrypoint struct {
 func chooseEntrypoint(_ context.Context, w *workerSettings, l *launch) (func(), error) {
 	p := w.program
 	isProgram := p.Argv[0] != wire.EntryPoint
-	root, config := "/", image.Config{WorkingDir: p.ImageDir} // for a pilot that itself runs in the image
+	// The defaults are for a pilot that itself runs in the image.
+	root := "/"
+	config := image.Config{WorkingDir: p.ImageDir}
 	switch img := l.system.image; {
 	case l.plan.Root.HasKernel():
 		return nil, nil
 	case img != nil:
-		root, config = img.dir, img.config
+		root = img.dir
+		config = img.config
 	case isProgram && len(p.Entrypoint) == 0:
 		return nil, nil
 	case l.plan.Root.IsIsolated(): // a confined job must not choose files of the host for the pilot to read

@@ -217,7 +217,8 @@ func (e *Executor) localeFor(ctx context.Context, user string, inImage bool) (st
 		if err != nil {
 			return "", err
 		}
-		login.locales, login.hasLocales = locales, true
+		login.locales = locales
+		login.hasLocales = true
 	}
 	return login.locales.Choose(host, user), nil
 }

@@ -148,8 +148,10 @@ func TestWorkerLocale(t *testing.T) {
 	} {
 		x := newExecutor(t, 1)
 		s := x.Environment
-		s.locales, s.hasLocales = []string{"C", "C.utf8"}, true
-		s.env, s.fromSetup = append(s.env, tt.setup...), tt.setup
+		s.locales = []string{"C", "C.utf8"}
+		s.hasLocales = true
+		s.env = append(s.env, tt.setup...)
+		s.fromSetup = tt.setup
 
 		p := wire.Program{Argv: []string{"sh", "-c", "echo $LANG"}, Locale: tt.user}
 		p.Env = tt.env

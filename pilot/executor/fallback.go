@@ -87,7 +87,8 @@ func packagesVariable(layers []layer, name string) string {
 // supplyJava returns the layer that gives the workers a suitable Java: the host's own if it has one, and
 // otherwise one from the launcher.
 func (f *fallback) supplyJava(ctx context.Context) (layer, error) {
-	p, needs := f.start.Program, f.wanted.Needs
+	p := f.start.Program
+	needs := f.wanted.Needs
 	release := int(max(needs.Java, p.Java))
 	isJar := p.Runtime == runtimes.JVM.String()
 

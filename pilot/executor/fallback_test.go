@@ -81,7 +81,8 @@ func TestIllegalInstruction(t *testing.T) {
 }
 
 func TestCheckShadows(t *testing.T) {
-	sent, host := t.TempDir(), t.TempDir()
+	sent := t.TempDir()
+	host := t.TempDir()
 	for path, text := range map[string]string{sent + "/same": "a", host + "/same": "a", sent + "/other": "a", host + "/other": "b"} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -39,7 +39,8 @@ func TestRefetchAfterDrop(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	asked, answer := make(chan struct{}, 10), make(chan struct{})
+	asked := make(chan struct{}, 10)
+	answer := make(chan struct{})
 	library := new(staging.Library)
 	s := &fileSets{store: store, library: library, log: slog.New(slog.DiscardHandler),
 		open: func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) {

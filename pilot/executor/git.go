@@ -15,12 +15,14 @@ func findGit(ctx context.Context, w workerSettings, l *launch) (func(), error) {
 		return nil, nil
 	}
 
-	place, isMissing := "host", false
+	place := "host"
+	isMissing := false
 	if l.plan.Root.IsImage() {
 		spec := l.spec
 		spec.Argv = []string{"git"}
 		_, err := l.driver.lookPath(ctx, &l.enclosure, spec, l.startDir(w))
-		place, isMissing = "image", errors.Is(err, exec.ErrNotFound)
+		place = "image"
+		isMissing = errors.Is(err, exec.ErrNotFound)
 	} else {
 		_, err := runtimes.FindProgramIf("git", valueOf(l.spec.Env, "PATH"), l.canRun)
 		isMissing = err != nil

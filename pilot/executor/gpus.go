@@ -13,7 +13,8 @@ import (
 
 // reserveGPUs reserves the worker's GPUs. A job script that asks for a whole host gets all that are free.
 func reserveGPUs(_ context.Context, w *workerSettings, l *launch) (func(), error) {
-	allocator, p := l.x.gpus, w.program
+	allocator := l.x.gpus
+	p := w.program
 	want := int(p.GPUs)
 	if p.Script != nil && p.Script.Exclusive {
 		want = max(want, allocator.free())
@@ -103,7 +104,8 @@ func (e *Executor) SetBusyGPUs(inUse []bool, err error) (n int) {
 	p := e.gpus
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.busy, p.err = inUse, err
+	p.busy = inUse
+	p.err = err
 	for i, is := range inUse {
 		if is && p.used[i] == 0 {
 			n++
@@ -137,7 +139,8 @@ func (g *gpuAllocator) environ(env []string, devices []int) []string {
 	env = slices.DeleteFunc(env, selectsGPUs)
 	var cuda, rocr []string
 	for _, i := range devices {
-		cuda, rocr = append(cuda, g.all[i].CUDA), append(rocr, g.all[i].ROCR)
+		cuda = append(cuda, g.all[i].CUDA)
+		rocr = append(rocr, g.all[i].ROCR)
 	}
 	join := func(ids []string) string {
 		return strings.Join(slices.DeleteFunc(ids, func(id string) bool { return id == "" }), ",")

@@ -187,7 +187,8 @@ func reportDiscardedFiles(_ context.Context, w *workerSettings, l *launch) (undo
 		}
 	}
 
-	home, canBind := w.home, l.plan.Root.IsOwn()
+	home := w.home
+	canBind := l.plan.Root.IsOwn()
 	var named []string // the directories of earlier warnings
 	w.reviews = append(w.reviews, func(wire.Exit, *taskStream) []string {
 		files := home.files()

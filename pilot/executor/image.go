@@ -31,7 +31,8 @@ func installImage(ctx context.Context, w workerSettings, l *launch) (func(), err
 		return nil, err
 	}
 
-	t, layers := newInstaller(host), w.program.Packages
+	t := newInstaller(host)
+	layers := w.program.Packages
 	i := t.x.installs.of(t.start.Key.Job)
 	unlock, err := i.acquire(ctx)
 	if err != nil {

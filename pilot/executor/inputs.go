@@ -18,7 +18,8 @@ import (
 
 // openInputs finds the job's files on this host, and reads those that are meant for the pilot.
 func openInputs(ctx context.Context, w *workerSettings, l *launch) (_ func(), err error) {
-	t, p := l.attempt, w.program
+	t := l.attempt
+	p := w.program
 	set := staging.Name{Root: p.Root, Times: p.Times}
 	if w.submitted() != nil {
 		if set, err = t.fetchSubmittedInputs(ctx); err != nil {
@@ -67,7 +68,9 @@ func readLongArguments(_ context.Context, w *workerSettings, _ *launch) (func(),
 // makeWorkDir creates the worker's directory with the job's files: an overlayfs mount on the pilot's one copy of them, or a copy
 // of its own. The directory is removed when the attempt is discarded.
 func makeWorkDir(ctx context.Context, w *workerSettings, l *launch) (undo func(), err error) {
-	supervisor, slot, id := l.x.supervisor, l.spec.Slot, l.spec.ID
+	supervisor := l.x.supervisor
+	slot := l.spec.Slot
+	id := l.spec.ID
 	newDir := supervisor.NewOverlayfsDir
 	switch {
 	case usesOtherWorkersDir(*w, l):

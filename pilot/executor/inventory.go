@@ -59,7 +59,8 @@ func reportComplete(ctx context.Context, w workerSettings, l *launch) (func(), e
 		}
 	}
 
-	lists, done := t.reported, make(chan struct{})
+	lists := t.reported
+	done := make(chan struct{})
 	t.reported = done
 	t.x.running.Go(func() {
 		defer close(done)

@@ -63,7 +63,9 @@ func installJobScript(_ context.Context, w *workerSettings, l *launch) (func(), 
 }
 
 func (l *launch) describeJobScript(w workerSettings) *batchjob.Allocation {
-	p, x, start := w.program, l.x, l.attempt.start
+	p := w.program
+	x := l.x
+	start := l.attempt.start
 	root := w.dir.Path()
 	job := &batchjob.Allocation{
 		Script:    *p.Script,

@@ -44,7 +44,8 @@ func (k *keptInputs) place(batchDir, name string) string {
 // adopt takes the new copies from a downloaded batch, and removes old ones that exceed the limit. Free is the free disk
 // space in bytes.
 func (k *keptInputs) adopt(batchDir string, free int64) error {
-	from, to := filepath.Join(batchDir, sweep.KeptDir), filepath.Join(k.dir, sweep.KeptDir)
+	from := filepath.Join(batchDir, sweep.KeptDir)
+	to := filepath.Join(k.dir, sweep.KeptDir)
 	list, err := os.ReadDir(from)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -66,13 +67,15 @@ func (k *keptInputs) adopt(batchDir string, free int64) error {
 			return err
 		}
 		c.bytes = treeBytes(filepath.Join(to, c.name))
-		k.copies, k.bytes = append(k.copies, c), k.bytes+c.bytes
+		k.copies = append(k.copies, c)
+		k.bytes = k.bytes + c.bytes
 	}
 
 	limit := min(maxKeptBytes, (max(free, 0)+k.bytes)/4)
 	for k.bytes > limit {
 		oldest := k.copies[0]
-		k.copies, k.bytes = k.copies[1:], k.bytes-oldest.bytes
+		k.copies = k.copies[1:]
+		k.bytes = k.bytes - oldest.bytes
 		if err := disk.Remove(filepath.Join(to, oldest.name)); err != nil {
 			return err
 		}

@@ -90,7 +90,8 @@ func (l *launch) runExitHooks(o *outcome) {
 func (l *launch) start(ctx context.Context, w workerSettings) (*process.Process, error) {
 	spec := l.spec
 	if w.entrypoint != nil {
-		spec.Argv, spec.Program = w.entrypoint.command(spec.Argv), ""
+		spec.Argv = w.entrypoint.command(spec.Argv)
+		spec.Program = ""
 	}
 	if !l.entry.Empty() && !l.plan.Root.IsImage() {
 		// If the helper of package enter failed to start the program, that would look like a failure of

@@ -56,7 +56,8 @@ const maxFollowedTasks = 1000
 // newFollower sets l.follower, which sends files while a worker or task runs, if the job has checkpoints
 // or other such files. For resume, see [replica.Program].
 func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attempt uint32, resume bool) (err error) {
-	t, p := l.attempt, w.program
+	t := l.attempt
+	p := w.program
 	if len(p.Live)+len(p.Checkpoint) == 0 {
 		return nil
 	}

@@ -26,7 +26,8 @@ func TestImageGetsOnlyInstalledLocale(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(dir, "usr/lib/locale", c.installed), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		e.plan.Root, e.system.image = c.root, &jobImage{dir: dir}
+		e.plan.Root = c.root
+		e.system.image = &jobImage{dir: dir}
 
 		env, err := e.baseEnvironment(t.Context())
 		if got := valueOf(env, "LANG"); err != nil || got != c.want {

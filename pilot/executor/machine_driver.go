@@ -77,7 +77,8 @@ func isCopiedBack(e *enclosure, b mountns.Bind) bool {
 
 // wait waits for the exit of a stub, and fetches the command's files. If that fails, the exit has an error.
 func (d *machineDriver) wait(e *enclosure, stub *process.Process) process.Exit {
-	m, t := d.machine, e.attempt
+	m := d.machine
+	t := e.attempt
 	var following sync.WaitGroup
 	running, stop := context.WithCancel(t.ctx)
 	if p := t.start.Program; e.kind&(kindWorker|kindTask) != 0 && len(p.Live)+len(p.Checkpoint) > 0 {

@@ -40,7 +40,8 @@ func joinMembership(_ context.Context, w workerSettings, l *launch) (func(), err
 	l.onExit(func(o *outcome) { member.Close(o.Exit) })
 	undo := func() { member.Close(wire.Exit{}) } // has an effect only if the worker has not started
 
-	url, names := "http://zorilla/", []string{"localhost", "127.0.0.1"}
+	url := "http://zorilla/"
+	names := []string{"localhost", "127.0.0.1"}
 	if l.network == nil {
 		url, err = member.Listen(l.x.Agent.System().Listen)
 	} else {
@@ -64,6 +65,7 @@ func noProxy(env, names []string) []string {
 		}
 		return strings.TrimPrefix(list+","+strings.Join(names, ","), ",")
 	}
-	lower, upper := valueOf(env, "no_proxy"), valueOf(env, "NO_PROXY")
+	lower := valueOf(env, "no_proxy")
+	upper := valueOf(env, "NO_PROXY")
 	return []string{"no_proxy=" + extend(cmp.Or(lower, upper)), "NO_PROXY=" + extend(cmp.Or(upper, lower))}
 }

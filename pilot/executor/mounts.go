@@ -20,7 +20,8 @@ import (
 func exposeBinds(_ context.Context, w *workerSettings, l *launch) (func(), error) {
 	var sources []string
 	for _, b := range l.plan.Mounts.Binds {
-		source, target := l.x.expandHome(b.Source), l.x.expandHome(b.Target)
+		source := l.x.expandHome(b.Source)
+		target := l.x.expandHome(b.Target)
 		if b.InProject() {
 			if err := prepareSource(w.dir.Root(), b.Source); err != nil {
 				return nil, unfit(err)
@@ -162,7 +163,8 @@ func describeAccount(_ context.Context, _ workerSettings, l *launch) (func(), er
 	if user == "" || strings.ContainsAny(user, ":\n") {
 		user = "user"
 	}
-	uid, gid := os.Getuid(), os.Getgid()
+	uid := os.Getuid()
+	gid := os.Getgid()
 	// Each line comes first in its file, so that it wins over a line of the image with the same number.
 	err := errors.Join(
 		prependLine(l, dir, "passwd", fmt.Sprintf(":x:%d:", uid), fmt.Sprintf("%s:x:%d:%d::%s:/bin/sh\n", user, uid, gid, valueOf(l.spec.Env, "HOME"))),

@@ -34,7 +34,8 @@ func awaitRoster(ctx context.Context, w *workerSettings, l *launch) (func(), err
 		return nil, nil
 	}
 
-	key, rosters := l.attempt.start.Key, l.x.Agent.Rosters()
+	key := l.attempt.start.Key
+	rosters := l.x.Agent.Rosters()
 	job := rosters.Job(key.Job)
 	if job == nil {
 		return nil, errors.New("the job has already ended")
@@ -106,7 +107,8 @@ func (p *peers) variables() []string {
 
 // joinNetwork adds the worker to the network of its job, or gives it a private one, if its plan has such a network.
 func joinNetwork(_ context.Context, w workerSettings, l *launch) (func(), error) {
-	plan, key := l.plan.Network, l.attempt.start.Key
+	plan := l.plan.Network
+	key := l.attempt.start.Key
 	var joined *network.Worker
 	var err error
 
@@ -160,8 +162,10 @@ func (l *launch) torchVariables(w workerSettings, env []string) []string {
 	if w.peers == nil || w.program.Once != nil {
 		return nil
 	}
-	table, start := w.peers.table, l.attempt.start
-	rank, size := strconv.Itoa(int(start.Key.Rank)), strconv.Itoa(start.Size)
+	table := w.peers.table
+	start := l.attempt.start
+	rank := strconv.Itoa(int(start.Key.Rank))
+	size := strconv.Itoa(start.Size)
 
 	list := []string{
 		"RANK=" + rank,

@@ -42,4 +42,7 @@ func (e *Executor) ProbeSandbox() (wire.Sandbox, error) {
 
 // SetSite replaces Config.Site, for a pilot that learns its site when it joins. It must be called before the
 // agent runs.
-func (e *Executor) SetSite(site string) { e.Site, e.files.site = site, site }
+func (e *Executor) SetSite(site string) {
+	e.Site = site
+	e.files.site = site
+}

@@ -75,8 +75,10 @@ func meetWorkers(ctx context.Context, w *workerSettings, l *launch) (func(), err
 }
 
 func (o *once) meet(ctx context.Context) error {
-	w, l := o.w, o.l
-	key, peers := l.attempt.start.Key, w.peers
+	w := o.w
+	l := o.l
+	key := l.attempt.start.Key
+	peers := w.peers
 
 	// All workers restart together, so their attempts have the same number.
 	table, err := peers.roster.Wait(ctx, func(r *roster.Table) bool {
@@ -125,7 +127,8 @@ func (o *once) meet(ctx context.Context) error {
 
 // findMPI returns the MPI installation that the worker would use.
 func (o *once) findMPI(ctx context.Context) mpi.Installation {
-	w, l := o.w, o.l
+	w := o.w
+	l := o.l
 	mpirun := cmp.Or(w.program.Once.MPI, "mpirun")
 	if !l.plan.Root.IsImage() {
 		return mpi.Find(ctx, mpirun, l.spec.Env, l.runHook)
@@ -141,7 +144,8 @@ func (o *once) findMPI(ctx context.Context) mpi.Installation {
 // lead runs worker 0's side of the startup exchange with the other workers. It then creates the command's
 // host files, and the helper with which the command starts processes in other workers.
 func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
-	w, l := o.w, o.l
+	w := o.w
+	l := o.l
 	program, err := l.pilotFile()
 	if err != nil {
 		return err
@@ -203,7 +207,8 @@ func (o *once) dialMeeting(ctx context.Context, rank int) (net.Conn, error) {
 // request sends a request to the pilot of another worker.
 func (o *once) request(ctx context.Context, rank int, op access.Op) (c net.Conn, err error) {
 	l := o.l
-	x, peers := l.x, o.w.peers
+	x := l.x
+	peers := o.w.peers
 
 	switch node := peers.table.Member(rank).Node; {
 	case node == peers.roster.Self():
@@ -227,7 +232,8 @@ func (o *once) request(ctx context.Context, rank int, op access.Op) (c net.Conn,
 // relayAgent connects the helper that mpirun uses in place of ssh to the command server of a worker, until
 // that worker is lost.
 func (o *once) relayAgent(c net.Conn) {
-	t, job := o.l.attempt, o.w.peers.roster
+	t := o.l.attempt
+	job := o.w.peers.roster
 	r, err := access.Read(c)
 	rank := int(r.Worker.Rank)
 	if err != nil || rank >= t.start.Size {
@@ -278,7 +284,8 @@ func (a *attempt) serveFirstWorker(c net.Conn, op access.Op) {
 // attend waits for the startup exchange with worker 0, and makes this worker's process a server that runs
 // commands for worker 0.
 func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
-	w, l := o.w, o.l
+	w := o.w
+	l := o.l
 	if l.network != nil {
 		x := l.x
 		l.network.ServePilots(func(c net.Conn, from transport.Peer) { x.serveAccess(x.Agent.Context(), c, from) })
@@ -342,7 +349,8 @@ func (o *once) mpiMismatch(own, first string) error {
 
 // applyPlace sets the process's directory, memory and GPUs to those that worker 0 has assigned.
 func (o *once) applyPlace(place mpi.Place) {
-	w, l := o.w, o.l
+	w := o.w
+	l := o.l
 	p := w.program
 	w.root = place.Path
 	l.expose(place.Dir, readWrite) // the workers of a host share the first one's directory

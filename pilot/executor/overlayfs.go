@@ -56,7 +56,8 @@ func wantsOverlayfs(ctx context.Context, w workerSettings, l *launch) bool {
 
 // checkOverlayfs returns the reason why a job cannot run on overlayfs, or nil.
 func checkOverlayfs(w workerSettings, l *launch) error {
-	p, plan := w.program, &l.plan
+	p := w.program
+	plan := &l.plan
 	hasOwnNetwork := plan.Network.Kind == isolation.JobNetwork || plan.Network.Kind == isolation.PrivateNetwork
 	hasOwnHelper := plan.Sandbox.Level != "" && plan.Sandbox.Level != wire.SandboxFull
 	isIsolated := plan.Driver != isolation.Native || hasOwnNetwork || hasOwnHelper
@@ -126,7 +127,8 @@ func usesOtherWorkersDir(w workerSettings, l *launch) bool {
 		return false
 	}
 
-	key, self := l.attempt.start.Key, w.peers.roster.Self()
+	key := l.attempt.start.Key
+	self := w.peers.roster.Self()
 	for rank, m := range w.peers.table.All() {
 		if m.Node == self && m.Attempt == key.Attempt {
 			return rank < int(key.Rank) && w.inputs.size.isExpensive(l.attempt.peersOnPilot-1)

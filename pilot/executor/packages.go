@@ -229,7 +229,8 @@ func (a *attempt) installOnce(ctx context.Context, i *installation, doing string
 		return i.err
 	}
 
-	i.primary, i.err = a.primary().Source, nil
+	i.primary = a.primary().Source
+	i.err = nil
 	err := install()
 	if err == nil {
 		return nil

@@ -76,7 +76,8 @@ func TestLostConnectionLeavesHostFit(t *testing.T) {
 	for _, lost := range []error{errNoReply, staging.ErrStalled} {
 		for _, lenient := range []bool{false, true} {
 			p := newPackagesTest(t)
-			p.x.Environment.env, p.x.finder.Dirs = []string{"PATH=/none"}, []string{}
+			p.x.Environment.env = []string{"PATH=/none"}
+			p.x.finder.Dirs = []string{}
 			answer := p.x.installs.request
 			p.x.installs.request = func(*attempt, context.Context, *wire.PackagesWanted) (staging.Name, error) {
 				return staging.Name{}, lost
@@ -100,7 +101,8 @@ func TestJavaWithoutAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := newPackagesTest(t)
-	p.x.Environment.env, p.x.Patience = []string{"PATH=" + bin}, 50*time.Millisecond
+	p.x.Environment.env = []string{"PATH=" + bin}
+	p.x.Patience = 50 * time.Millisecond
 
 	if _, err := p.javaWorker(true); !errors.Is(err, ErrNoAnswer) || len(p.asked) > 0 {
 		t.Errorf("got %v after the requests %q, want ErrNoAnswer and no request", err, p.asked)

@@ -101,7 +101,8 @@ func (p *Preemption) classifyAt(ctx context.Context, e wire.Exit, at time.Time) 
 
 	select {
 	case <-p.occurred:
-		e.Reason, e.Why = wire.ExitDrained, p.reason
+		e.Reason = wire.ExitDrained
+		e.Why = p.reason
 	default:
 	}
 	return e

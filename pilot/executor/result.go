@@ -49,7 +49,8 @@ func (a *attempt) collect(w workerSettings, l *launch, all bool, result *wire.Re
 	}
 	if found.Set.Len() > 0 && !(all && result.Missing > 0) {
 		set := a.results.offer(found)
-		result.Root, result.Times = set.Root, set.Times
+		result.Root = set.Root
+		result.Times = set.Times
 	}
 	if rank := a.start.Key.Rank; !all && result.Exit.OK() {
 		delivery{a.results, a.resultRoot, w.program.SiteOut, []wire.OutUnit{{Index: rank, Number: rank}}}.start()

@@ -151,7 +151,10 @@ func (r *resultSet) handOver(m *wire.Handover) {
 func (r *resultSet) tryHandOver(m *wire.Handover) error {
 	var hub wire.NodeID
 	var mustSave bool
-	err := r.x.Agent.Call(r.ctx, func(_ time.Duration, n *core.Node) { hub, mustSave = n.AllowOwnHub(m.Job), n.MustSave() })
+	err := r.x.Agent.Call(r.ctx, func(_ time.Duration, n *core.Node) {
+		hub = n.AllowOwnHub(m.Job)
+		mustSave = n.MustSave()
+	})
 	switch {
 	case err != nil:
 		return err

@@ -16,7 +16,8 @@ import (
 // restoreSavedFiles downloads the files that an earlier attempt at this site has saved, and writes them
 // over the job's input files. It omits links that point outside the worker's directory.
 func (l *launch) restoreSavedFiles(ctx context.Context, w workerSettings) error {
-	t, files := l.attempt, &l.x.files
+	t := l.attempt
+	files := &l.x.files
 	set := staging.Name{Root: t.start.From.Root, Times: t.start.From.Times}
 	fetch := files.expect(t.ctx, core.Fetch{Job: t.start.Key.Job, Root: set.Root, Times: set.Times, From: w.program.Holders})
 

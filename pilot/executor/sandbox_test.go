@@ -85,7 +85,8 @@ func TestSandboxContents(t *testing.T) {
 	x.sandbox = func() (wire.Sandbox, error) { return wire.Sandbox{Level: wire.SandboxFull}, nil }
 	x.privateFiles = func() []string { return []string{"/etc/private"} }
 	x.Environment.env = append(x.Environment.env, "HOME=/nonexistent")
-	named, private := realPath(t.TempDir()), realPath(t.TempDir())
+	named := realPath(t.TempDir())
+	private := realPath(t.TempDir())
 
 	program := wire.Program{
 		Argv:        []string{private + "/program"},
@@ -155,7 +156,8 @@ func TestSharedDevices(t *testing.T) {
 // The pilot removes the task table from each worker's directory. A link among the inputs must not redirect that.
 func TestTaskTableBelowLink(t *testing.T) {
 	var table bytes.Buffer
-	outside, dir := t.TempDir(), t.TempDir()
+	outside := t.TempDir()
+	dir := t.TempDir()
 	file := filepath.Join(outside, "table")
 	w := sweep.NewTable(&table)
 	err := errors.Join(w.Add(&sweep.Task{Number: 1}), w.Close())

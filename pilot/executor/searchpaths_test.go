@@ -24,7 +24,8 @@ func searchEnv(t *testing.T, host *Environment, dir string, list inventory.List,
 		t.Fatal(err)
 	}
 	defer work.Remove()
-	host.ready, host.stop = x.Environment.ready, x.Environment.stop
+	host.ready = x.Environment.ready
+	host.stop = x.Environment.stop
 	x.Environment = host
 
 	l := &launch{enclosure: enclosure{x: x}}

@@ -39,7 +39,8 @@ func fitToShare(_ context.Context, w workerSettings, l *launch) (func(), error) 
 // option of the host is named whenever Java is known to run, and one of the job only when a task has filled the heap.
 func explainHeap(_ context.Context, w *workerSettings, l *launch) (func(), error) {
 	p := w.program
-	args, isJar := p.Argv, p.Runtime == runtimes.JVM.String()
+	args := p.Argv
+	isJar := p.Runtime == runtimes.JVM.String()
 	if isJar {
 		args = p.JVM
 	}
@@ -69,7 +70,8 @@ func explainHeap(_ context.Context, w *workerSettings, l *launch) (func(), error
 
 // shareOf returns the cores and the memory for a process of a worker.
 func shareOf(w workerSettings, l *launch) runtimes.Share {
-	p, script := w.program, w.program.Script
+	p := w.program
+	script := w.program.Script
 	share := slotShare(w, l)
 
 	alone := l.kind == kindWorker && l.attempt.start.Size == 1 && p.Cores == 0
@@ -89,7 +91,8 @@ func shareOf(w workerSettings, l *launch) runtimes.Share {
 
 // slotShare returns the cores and the memory that the job has requested, or else those of the worker's slots.
 func slotShare(w workerSettings, l *launch) runtimes.Share {
-	slots, offer := len(l.attempt.start.Slots), l.x.Offer
+	slots := len(l.attempt.start.Slots)
+	offer := l.x.Offer
 	cores := max(1, slots*int(offer.Cores)/int(max(offer.Slots, 1)))
 	return runtimes.Share{
 		Cores:  cmp.Or(int(w.program.Cores), cores),

@@ -77,7 +77,9 @@ func newShellLaunch(w workerSettings, worker *launch) (*workerSettings, *launch)
 	}
 	l.kind = kindShell
 	l.entry.Dir = ""
-	l.entry.Discarded, l.entry.Covers = "", "" // the user's own files are not results of the worker
+	// The user's own files are not results of the worker.
+	l.entry.Discarded = ""
+	l.entry.Covers = ""
 	return &workerSettings{program: w.program, root: w.root}, l
 }
 

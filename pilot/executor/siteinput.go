@@ -189,7 +189,8 @@ func (in *siteInput) trustsOwners(ours, original wire.Stamp) bool {
 
 // fetch copies the input from the hub, and returns the path of the copy.
 func (in *siteInput) fetch() (string, error) {
-	x, request := in.x, in.request
+	x := in.x
+	request := in.request
 	request.Copy = true
 	reply, err := in.ask(request)
 	if err != nil {
@@ -210,7 +211,8 @@ func (in *siteInput) fetch() (string, error) {
 
 	share := x.files.store.ReadOnlyTree
 	if in.Site != x.Site {
-		share, in.outside = x.files.store.ConfinedReadOnlyTree, reply.Outside
+		share = x.files.store.ConfinedReadOnlyTree
+		in.outside = reply.Outside
 	}
 	name := path.Base(in.Src)
 	dir, err := share(in.ctx, reply.Key, staging.Name{Root: reply.Root, Times: reply.Times}, []string{name})

@@ -134,7 +134,9 @@ func linkTaskSiteFiles(ctx context.Context, w workerSettings, l *taskLaunch) (fu
 // newTaskSiteFile returns the input for a task's own file, given the job's input that names the hub.
 func newTaskSiteFile(source *siteInput, f sweep.SiteFile) *siteInput {
 	want := source.SiteInput
-	want.Src, want.Path, want.Stamp = f.Src, f.Path, f.Listed
+	want.Src = f.Src
+	want.Path = f.Path
+	want.Stamp = f.Listed
 	in := newSiteInput(source.ctx, source.x, want)
 	in.route = source.route
 	in.request = wire.SiteFileWanted{Key: want.Key, Src: f.Src, Proof: f.Proof, Listed: f.Listed, Scope: f.Scope, Nonce: rand.Uint64()}

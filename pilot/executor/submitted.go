@@ -36,7 +36,8 @@ func (a *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error
 		return set, fmt.Errorf("request the job's input files: %w", err)
 	}
 
-	x, p := a.x, a.start.Program
+	x := a.x
+	p := a.start.Program
 	fetch := x.files.expect(x.Agent.Context(), core.Fetch{
 		Job:   a.start.Key.Job,
 		Root:  set.Root,

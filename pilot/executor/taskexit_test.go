@@ -7,7 +7,8 @@ import (
 )
 
 func TestClassifyKilled(t *testing.T) {
-	stop, drain := wire.Reason{Code: wire.ReasonJobEnded}, wire.Reason{Code: wire.ReasonWalltime}
+	stop := wire.Reason{Code: wire.ReasonJobEnded}
+	drain := wire.Reason{Code: wire.ReasonWalltime}
 	for name, c := range map[string]struct {
 		exit   wire.ExitReason
 		reason wire.Reason

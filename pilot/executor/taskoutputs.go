@@ -74,7 +74,9 @@ func (s *taskStream) Write(p []byte) (int, error) {
 // be read. The file is read through its open descriptor, because the task may have replaced its path.
 func (s *taskStream) tail() (data []byte, size int64) {
 	s.mu.Lock()
-	size, file, err := s.size, s.file, s.err
+	size = s.size
+	file := s.file
+	err := s.err
 	data = slices.Clone(s.short[max(0, len(s.short)-wire.MaxTail):])
 	s.mu.Unlock()
 	if file != nil && err == nil {
@@ -93,11 +95,14 @@ func (s *taskStream) finish() ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.size = 0
-	short, err := s.short, s.err
+	short := s.short
+	err := s.err
 	if s.file != nil {
 		err = errors.Join(err, s.file.Close())
 	}
-	s.short, s.file, s.err = short[:0], nil, nil
+	s.short = short[:0]
+	s.file = nil
+	s.err = nil
 	if err != nil {
 		return nil, fmt.Errorf("store the task's %s on its host: %w", filepath.Base(s.path), err)
 	}

@@ -10,7 +10,8 @@ import (
 )
 
 func TestOtherLauncherCannotWatchTasks(t *testing.T) {
-	peer, id := hostile.NewLauncher(t), wire.JobID{1}
+	peer := hostile.NewLauncher(t)
+	id := wire.JobID{1}
 	x := &Executor{tasks: map[wire.JobID]*tasks{id: {}}}
 	x.Agent = agent.New(system.Real{}, nil, nil)
 	go x.Agent.Run(t.Context(), peer.Victim, agent.Member(system.Real{}, peer.Identity))

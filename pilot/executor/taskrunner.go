@@ -51,16 +51,20 @@ type taskLaunch struct {
 // newTaskLaunch returns the launch of a task. It starts with the enclosure, command, input and warnings of its worker.
 func newTaskLaunch(worker *launch, slot *taskSlot, k task) taskLaunch {
 	l := taskLaunch{task: k, slot: slot}
-	l.enclosure, l.kind = worker.enclosure, kindTask
-	l.spec, l.openStdin = worker.spec, worker.openStdin
-	l.warnings, l.dataMounts = slices.Clip(worker.warnings), worker.dataMounts
+	l.enclosure = worker.enclosure
+	l.kind = kindTask
+	l.spec = worker.spec
+	l.openStdin = worker.openStdin
+	l.warnings = slices.Clip(worker.warnings)
+	l.dataMounts = worker.dataMounts
 	return l
 }
 
 // openTaskSlot does the work that all tasks of a worker have in common, so that a task only adds
 // its own arguments, variables and files.
 func openTaskSlot(w workerSettings, l *launch) (*taskSlot, error) {
-	t, p := l.attempt, w.program
+	t := l.attempt
+	p := w.program
 	globs, err := glob.ParseList(p.Outputs)
 	if err != nil {
 		return nil, err
@@ -122,15 +126,19 @@ func (a *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch
 
 		*l = newTaskLaunch(worker, slot, next)
 		end := wire.TaskEnd{Start: a.x.Agent.System().Now()}
-		began, mark := time.Now(), a.tasks.results.backlog.mark()
+		began := time.Now()
+		mark := a.tasks.results.backlog.mark()
 		exit, runErr := a.runTask(ctx, w, l)
 		end.Took = time.Since(began)
 		a.tasks.ran(end.Took)
 
 		var lost error
 		end.Exit, lost = classifyTask(ctx, w, l, exit, runErr, mark)
-		end.CPU, end.Memory, end.Saved = l.cpu, l.peakMemory, l.follower.Saved()
-		end.NeedsLauncher, end.Mounts = l.needsLauncher, l.usedMounts(w)
+		end.Saved = l.follower.Saved()
+		end.CPU = l.cpu
+		end.Memory = l.peakMemory
+		end.Mounts = l.usedMounts(w)
+		end.NeedsLauncher = l.needsLauncher
 		a.awaitInventory()
 
 		if lost != nil {
@@ -263,12 +271,14 @@ func (a *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunc
 
 	if err == nil && !drained {
 		if end.Exit.Deferred(w.program.Memory, w.program.MaxMemory) {
-			end.Exit.Code, end.Exit.Signal = 0, 0
+			end.Exit.Code = 0
+			end.Exit.Signal = 0
 		}
 		var result taskResult
 		result, err = l.slot.outputs.take(l.task, files)
 		if err == nil {
-			result.siteOut, result.number = w.program.SiteOut, l.number
+			result.siteOut = w.program.SiteOut
+			result.number = l.number
 			result.warnings = slices.Concat(result.warnings, w.script.Refusals(), l.warnings, a.x.Environment.warnings)
 			a.tasks.ended(l.task, end, result)
 			return nil
@@ -332,7 +342,9 @@ func addTaskInputs(ctx context.Context, w workerSettings, l *taskLaunch) (func()
 
 // buildTaskCommand adds a task's arguments and variables to the command of its worker.
 func buildTaskCommand(ctx context.Context, w workerSettings, l *taskLaunch) (func(), error) {
-	p, spec, table := w.program, &l.spec, l.attempt.tasks.table
+	p := w.program
+	spec := &l.spec
+	table := l.attempt.tasks.table
 	row, err := table.Task(int(l.task.index))
 	if err != nil {
 		return nil, err

@@ -174,7 +174,8 @@ func (ts *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 		if len(ts.waiting) > 0 {
 			w := &ts.waiting[0]
 			t := task{w.First, w.attempt, w.resume, w.inputs}
-			w.First, w.Count = w.First+1, w.Count-1
+			w.First = w.First + 1
+			w.Count = w.Count - 1
 			if w.Count == 0 {
 				ts.waiting = ts.waiting[1:]
 			}
@@ -211,7 +212,8 @@ func (ts *tasks) ended(t task, end wire.TaskEnd, result taskResult) {
 			ts.results.log.Warn("cannot remove per-task input files", "error", err)
 		}
 	}
-	end.Index, end.Attempt = t.index, t.attempt
+	end.Index = t.index
+	end.Attempt = t.attempt
 	ts.results.add(end, result)
 }
 

@@ -137,7 +137,9 @@ func newSweep(t testing.TB, slots int, files map[string]string, program wire.Pro
 	if err := s.x.files.expect(t.Context(), core.Fetch{Job: job, Root: name.Root, Times: name.Times, From: []wire.NodeID{{1}}})(); err != nil {
 		t.Fatal(err)
 	}
-	s.program.Root, s.program.Times, s.program.Table = name.Root, name.Times, ".tasks"
+	s.program.Root = name.Root
+	s.program.Times = name.Times
+	s.program.Table = ".tasks"
 	for slot := range slots {
 		s.x.Apply(t.Context(), core.Effects{Starts: []core.Start{{Key: s.key(slot), Slots: []int{slot}, Size: slots, Program: &s.program}}})
 	}
@@ -272,7 +274,8 @@ func taskWithArgs(list ...string) *sweep.Task {
 // Each task has its own arguments, variables, output and files, and sees no files of the previous task.
 func TestTasks(t *testing.T) {
 	vars := `echo "$ZORILLA_TASK $SLURM_ARRAY_TASK_ID $SGE_TASK_ID $PBS_ARRAY_INDEX $ZORILLA_RANK $ZORILLA_SIZE $A"`
-	one, two := taskWithArgs(vars), taskWithArgs("ls -A; ls -A $TMPDIR; echo oops >&2; touch $TMPDIR/x; mkdir new; echo data > new/file; echo mine > stdout; exit 3")
+	one := taskWithArgs(vars)
+	two := taskWithArgs("ls -A; ls -A $TMPDIR; echo oops >&2; touch $TMPDIR/x; mkdir new; echo data > new/file; echo mine > stdout; exit 3")
 	one.Env = []string{"A=b c"}
 	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, one, two, two, taskWithArgs("sleep 1000 & echo left"))
 	s.sendBatch(false, 0, 3)

@@ -30,12 +30,15 @@ func isTooLong(path string) bool { return len(path) > MaxTemporary && runtime.GO
 
 // makeTempDir gives the worker an empty directory for temporary files.
 func makeTempDir(_ context.Context, w *workerSettings, l *launch) (func(), error) {
-	temps, slot, log := l.x.temps, l.spec.Slot, l.attempt.log
+	temps := l.x.temps
+	slot := l.spec.Slot
+	log := l.attempt.log
 	path, err := temps.take(slot, l.plan.Root.IsIsolated())
 	if err != nil {
 		return nil, fmt.Errorf("create the directory for temporary files: %w", err)
 	}
-	l.temp, w.tempDir = path, path
+	l.temp = path
+	w.tempDir = path
 	l.expose(path, readWrite)
 	if isTooLong(path) {
 		shortenTempDir(w, l)

@@ -125,7 +125,8 @@ func (w *watchdog) hasJobs() bool {
 func (w *watchdog) owners() (dirs map[string]wire.JobID, pids map[int]wire.JobID) {
 	w.mu.Lock()
 	dirs = maps.Clone(w.dirs)
-	slots, guards := maps.Clone(w.slots), maps.Clone(w.guards)
+	slots := maps.Clone(w.slots)
+	guards := maps.Clone(w.guards)
 	w.mu.Unlock()
 
 	pids = map[int]wire.JobID{os.Getpid(): {}}
@@ -246,7 +247,8 @@ func (e *Executor) enforce(source measurement, usage quota.Usage, shortage *quot
 	}
 	excess, stop := w.limits.Check(usage, jobs)
 	if excess == nil && shortage != nil {
-		excess, stop = shortage, slices.Collect(maps.Keys(jobs))
+		excess = shortage
+		stop = slices.Collect(maps.Keys(jobs))
 	}
 	wasExceeded := w.exceeded[source]
 	w.exceeded[source] = excess != nil

@@ -32,7 +32,8 @@ func (a *attempt) runWorker(ctx context.Context, w workerSettings, l *launch) (w
 		ended:  time.Now(),
 		ran:    time.Since(l.began),
 	}
-	o.Warnings, o.Mounts = w.review(o.Exit, nil), l.usedMounts(w)
+	o.Warnings = w.review(o.Exit, nil)
+	o.Mounts = l.usedMounts(w)
 	if err := checkLower(ctx, w); err != nil && o.Exit.Reason == wire.ExitProgram {
 		o.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
 	}

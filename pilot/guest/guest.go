@@ -89,7 +89,8 @@ func stay(ctx context.Context, events func(Event), runPilot func(func(Event)) er
 			return *last.Left, nil
 		case last.Left != nil && joined:
 			events(Event{Rejoining: true})
-			lost, open = now, now
+			lost = now
+			open = now
 			if now.Sub(began) > lease {
 				wait = rejoinBackoff.First
 			}
@@ -115,7 +116,8 @@ func isLost(r wire.Reason) bool { return r.Code == wire.ReasonLeaseOver }
 
 // record returns the boot record of the guest's pilots, with a new key.
 func (cfg *Config) record() *boot.Record {
-	invitation, limits := cfg.Invitation, cfg.Limits
+	invitation := cfg.Invitation
+	limits := cfg.Limits
 	join := wire.GuestJoin{Protocol: wire.Protocol, Version: cfg.Version, Name: cfg.Name}
 	rand.Read(join.Key[:])
 	_, host, _ := strings.Cut(cfg.Name, "@")

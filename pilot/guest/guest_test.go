@@ -34,7 +34,8 @@ func TestStay(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				began, n := time.Now(), 0
+				began := time.Now()
+				n := 0
 				reason, err := stay(t.Context(), func(Event) {}, func(events func(Event)) error {
 					for _, e := range c.pilots[min(n, len(c.pilots)-1)] {
 						events(e)

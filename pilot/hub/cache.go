@@ -107,7 +107,8 @@ func (s *sweepCache) run(ctx context.Context) {
 		now := state{launcher: s.launcher(), cached: s.appointment.Load().Queue}
 		if err := s.fill(ctx); err != nil {
 			s.hub.log.Info("cannot cache the sweep's files", "job", s.job.Short(), "error", err)
-			now.trouble, retryAt = wire.Text(err.Error()), time.Now().Add(retryDelay)
+			now.trouble = wire.Text(err.Error())
+			retryAt = time.Now().Add(retryDelay)
 		}
 
 		if now != reported {
@@ -178,7 +179,8 @@ func (s *sweepCache) open(ctx context.Context) (err error) {
 
 	fresh := s.hub.storage.newLease(contentInputs)
 	s.mu.Lock()
-	s.lease, s.packages = fresh, nil
+	s.lease = fresh
+	s.packages = nil
 	s.mu.Unlock()
 
 	s.sets = make(map[staging.Name]bool)

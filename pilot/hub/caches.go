@@ -58,7 +58,9 @@ func (c *caches) apply(ctx context.Context, fx core.Effects) {
 	}
 	for _, p := range fx.InputRequests {
 		c.agent.Go(func() {
-			set, err, text := staging.Name{}, errMissing, ""
+			set := staging.Name{}
+			err := errMissing
+			text := ""
 			if s := c.of(p.Job); s != nil {
 				set, err = s.prepare(ctx, p.Batch.Ranges)
 			}

@@ -13,7 +13,8 @@ import (
 )
 
 func TestNoCachedPackagesWithoutGrant(t *testing.T) {
-	peer, a := hostile.NewLauncher(t), agent.New(system.Real{}, nil, nil)
+	peer := hostile.NewLauncher(t)
+	a := agent.New(system.Real{}, nil, nil)
 	go a.Run(t.Context(), peer.Victim, agent.Member(system.Real{}, peer.Identity))
 	t.Cleanup(func() { <-a.Done() })
 

@@ -47,7 +47,8 @@ func TestExportEndsWithJob(t *testing.T) {
 }
 
 func TestExportThroughLink(t *testing.T) {
-	dir, target := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	target := t.TempDir()
 	link := filepath.Join(dir, "link")
 	if err := os.Symlink(target, link); err != nil {
 		t.Skip(err)
@@ -60,7 +61,8 @@ func TestExportThroughLink(t *testing.T) {
 	m := &wire.Export{Key: wire.JobID{1}, Secret: wire.Secret{2}}
 	x := beginExport(t, m)
 	ask := func(modTime int64, confined bool) wire.SiteFile {
-		listed, scope := wire.Stamp{IsDir: true, ModTime: modTime}, wire.SiteScope{Dir: dir, Confined: confined}
+		listed := wire.Stamp{IsDir: true, ModTime: modTime}
+		scope := wire.SiteScope{Dir: dir, Confined: confined}
 		proof := wire.ProveSiteFile(m.Secret, link, listed, scope)
 		return askForCopy(t, x, wire.SiteFileWanted{Key: m.Key, Src: link, Listed: listed, Scope: scope, Proof: proof})
 	}
@@ -97,7 +99,8 @@ func TestExportOfOwnFiles(t *testing.T) {
 	if reply := askForCopy(t, x, wanted); reply.Root.IsZero() {
 		t.Errorf("with its proof: %+v", reply)
 	}
-	wanted.Nonce, wanted.Listed.Size = 1, 4
+	wanted.Nonce = 1
+	wanted.Listed.Size = 4
 	if reply := askForCopy(t, x, wanted); reply.Error == "" {
 		t.Errorf("with the proof of another listing: %+v", reply)
 	}

@@ -118,7 +118,8 @@ func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hand
 	pilot := s.Peer().ID
 	refusal := errors.New("the hub is shutting down")
 	ask := func(_ time.Duration, n *core.Node) {
-		refusal, h.Bundle.Host = n.MayHold(pilot, h), n.Describe(pilot).Name
+		refusal = n.MayHold(pilot, h)
+		h.Bundle.Host = n.Describe(pilot).Name
 		if n.OnlyStores(pilot, h) {
 			refusal = nil
 		}

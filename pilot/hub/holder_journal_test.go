@@ -67,7 +67,8 @@ func workerBundle() wire.Bundle {
 
 // Another hub finds the files of a journal, also if it knows the directory by another path.
 func TestJournalInMovedDirectory(t *testing.T) {
-	written, moved := t.TempDir(), t.TempDir()
+	written := t.TempDir()
+	moved := t.TempDir()
 	writeJournal(t, written, workerBundle())
 	if err := os.CopyFS(moved, os.DirFS(written)); err != nil {
 		t.Fatal(err)
@@ -113,7 +114,8 @@ func TestUnreadableDirectoryIsKept(t *testing.T) {
 func FuzzJournal(f *testing.F) {
 	addJournalSeeds(f)
 	parent := f.TempDir()
-	dir, outside := filepath.Join(parent, "held"), filepath.Join(parent, "outside")
+	dir := filepath.Join(parent, "held")
+	outside := filepath.Join(parent, "outside")
 	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(outside, journalBlob, 0o600)); err != nil {
 		f.Fatal(err)
 	}
@@ -255,7 +257,8 @@ func (d *syncLog) SyncTrees(paths ...string) error {
 
 // All files of a bundle are synced completely, also if the first try has failed.
 func TestJournalIsSynced(t *testing.T) {
-	dir, job := t.TempDir(), wire.JobID{1}
+	dir := t.TempDir()
+	job := wire.JobID{1}
 	files, err := staging.OpenStore(filepath.Join(dir, "files"), 0)
 	must(t, err)
 	defer files.Close()

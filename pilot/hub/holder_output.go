@@ -63,7 +63,8 @@ func readSpools(r io.Reader, job wire.JobID, w *wire.WorkerEnd, dir string, rese
 // Each try waits for a new turn, so that an output which the launcher refuses does not block the others. The turn
 // includes the pause after a failure, which limits the rate of all retries while the launcher is away.
 func (o *heldOutput) deliver(ctx context.Context, turns *semaphore.Weighted, open func(context.Context) (staging.Stream, error), log *slog.Logger) {
-	rest, pause := o.spools, deliveryBackoff.First
+	rest := o.spools
+	pause := deliveryBackoff.First
 	for len(rest) > 0 && turns.Acquire(ctx, 1) == nil {
 		err := rest[0].Deliver(ctx, open)
 		if err == nil || errors.Is(err, staging.ErrSuperseded) {

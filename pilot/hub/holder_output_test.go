@@ -27,7 +27,8 @@ func (pipeStream) CloseWrite() error { return nil }
 func TestHeldOutputsTakeTurns(t *testing.T) {
 	const workers, refused, away = 200, 2 * maxDelivering, time.Minute
 	synctest.Test(t, func(t *testing.T) {
-		st, job := newTestStorage(t, 1<<20), wire.JobID{1}
+		st := newTestStorage(t, 1<<20)
+		job := wire.JobID{1}
 		l := st.filled(contentResults, 0)
 		out, err := os.OpenRoot(t.TempDir())
 		if err != nil {
@@ -39,7 +40,8 @@ func TestHeldOutputsTakeTurns(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*away)
 		defer cancel()
 		var wg sync.WaitGroup
-		turns, returns := semaphore.NewWeighted(maxDelivering), time.Now().Add(away)
+		turns := semaphore.NewWeighted(maxDelivering)
+		returns := time.Now().Add(away)
 		earlyTries := make(chan struct{}, 100*workers)
 		for rank := range uint32(workers) {
 			// One block with one byte, and the end; see package spool.

@@ -97,7 +97,8 @@ func (s Saver) Save(ctx context.Context, h wire.Handover, outputs io.Reader, onl
 	index := newBlobIndex(dir, files, h.Job, s.Agent.System())
 	if !h.Bundle.Root.IsZero() {
 		request := s.Agent.ResultsFrom(ctx, h.Job, pilot.ID, nil)
-		request.Set, request.Only = filesOf(&h.Bundle), only
+		request.Set = filesOf(&h.Bundle)
+		request.Only = only
 		if err := files.Fetch(ctx, request); err != nil {
 			return err
 		}

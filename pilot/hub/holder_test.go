@@ -16,7 +16,8 @@ import (
 func TestHolderRemovesStoreWithLastBundle(t *testing.T) {
 	job := wire.JobID{1}
 	worker := wire.Key{Job: job, Attempt: 1}.Bundle()
-	first, second := wire.BundleID{Job: job, Seq: 1}, wire.BundleID{Job: job, Seq: 2}
+	first := wire.BundleID{Job: job, Seq: 1}
+	second := wire.BundleID{Job: job, Seq: 2}
 	for name, last := range map[string]core.Effects{
 		"discarded": {Transfers: sweep.Transfers{Discards: []wire.BundleID{second}}},
 		"dropped":   {DroppedJobs: []wire.JobID{job}},

@@ -105,7 +105,8 @@ func (p *Parker) record(ctx context.Context, pilot wire.NodeID, dir string, b pa
 // storeOutputs stores the part of a worker's stdout and stderr that the launcher lacks. Without outputs it records that
 // nothing is stored, so that a launcher reports a gap and does not wait for it.
 func (p *Parker) storeOutputs(r *bundleRecord, place string, outputs io.Reader) ([]*spool.Spool, error) {
-	job, w := r.Handover.Job, r.Handover.Bundle.Worker
+	job := r.Handover.Job
+	w := r.Handover.Bundle.Worker
 	if w == nil {
 		return nil, nil
 	}

@@ -231,7 +231,8 @@ func (l *lease) openStore(ctx context.Context, job wire.JobID) (files *staging.S
 		if files, err = staging.OpenStore(filepath.Join(l.dir, "files"), 0); err != nil {
 			return err
 		}
-		files.Quota, files.Cache = l, l.storage.cache
+		files.Quota = l
+		files.Cache = l.storage.cache
 
 		var source staging.Source = files
 		if l.content == contentResults {

@@ -126,7 +126,8 @@ func TestStorageQuotaFollowsFreeSpace(t *testing.T) {
 }
 
 func TestPromisedBytesCountOnce(t *testing.T) {
-	st, job := newTestStorage(t, 100), wire.JobID{1}
+	st := newTestStorage(t, 100)
+	job := wire.JobID{1}
 	l := st.newLease(contentResults)
 	files, err := l.openStore(t.Context(), job)
 	if err != nil {
@@ -208,7 +209,9 @@ func TestTaskBlocksCountAgainstQuota(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got, most := source.bytes.Load(), set.Payload()*3/2; got > most {
+	got := source.bytes.Load()
+	most := set.Payload() * 3 / 2
+	if got > most {
 		t.Errorf("three blocks downloaded %d bytes, want at most %d", got, most)
 	}
 }

@@ -28,10 +28,12 @@ type Entry struct {
 // entry point and default command, unless it is empty. An override of one empty string removes them.
 func (c Config) Entry(root fs.FS, override []string) Entry {
 	files := unpacked{root: root, workDir: path.Join("/", c.WorkingDir)}
-	words, cmd := c.Entrypoint, c.Cmd
+	words := c.Entrypoint
+	cmd := c.Cmd
 	switch {
 	case len(override) > 0:
-		words, cmd = override, nil
+		words = override
+		cmd = nil
 	case slices.Equal(words, []string{sifRunscript}):
 		words, cmd = parseRunscript(files.read(sifRunscript))
 	}
@@ -42,7 +44,8 @@ func (c Config) Entry(root fs.FS, override []string) Entry {
 	e := Entry{Words: files.locate(words), Default: files.locate(slices.Concat(words, cmd))}
 	e.RunsCommands = len(words) == 0 || files.runsCommands(e.Words, cmd)
 	if files.workDir != "/" && len(override) == 0 {
-		e.Default, e.Dir = slices.Concat(words, cmd), files.workDir
+		e.Default = slices.Concat(words, cmd)
+		e.Dir = files.workDir
 	}
 	return e
 }
@@ -64,9 +67,11 @@ func (u unpacked) read(file string) string {
 func (u unpacked) locate(command []string) []string {
 	located := slices.Clone(command)
 	for i, word := range command {
-		option, name := "", word
+		option := ""
+		name := word
 		if key, value, ok := strings.Cut(word, "="); ok {
-			option, name = key+"=", value
+			option = key + "="
+			name = value
 		}
 		hasSlash := strings.Contains(name, "/")
 		if path.IsAbs(name) || (i == 0 && !hasSlash) {

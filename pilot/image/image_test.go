@@ -282,7 +282,8 @@ func sample(name string) Image {
 }
 
 func TestFormats(t *testing.T) {
-	img, other := sample("one"), sample("two")
+	img := sample("one")
+	other := sample("two")
 	foreign := sample("foreign")
 	foreign.Arch = "s390x"
 

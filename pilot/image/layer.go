@@ -92,7 +92,8 @@ func applyMember(t *tree, h *tar.Header, content io.Reader) error {
 		return err
 	}
 
-	dir, base := path.Dir(name), path.Base(name)
+	dir := path.Dir(name)
+	base := path.Base(name)
 	removed, isWhiteout := strings.CutPrefix(base, whiteoutPrefix)
 	namesNoFile := removed == "" || removed == "." || removed == ".."
 	switch {

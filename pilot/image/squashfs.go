@@ -164,7 +164,8 @@ func (s *squashFS) metadataAt(block int64, offset uint16) *metadataReader {
 
 func (r *metadataReader) nextBlock() {
 	const uncompressedBit = 1 << 15
-	s, at := r.fs, r.block.next
+	s := r.fs
+	at := r.block.next
 	if block, ok := s.metadata[at]; ok {
 		r.block = block
 		return
@@ -413,7 +414,8 @@ func (f *squashFile) Read(p []byte) (n int, err error) {
 }
 
 func (f *squashFile) nextBlock() (data []byte, err error) {
-	n, blockSize := f.inode, int64(f.fs.super.BlockSize)
+	n := f.inode
+	blockSize := int64(f.fs.super.BlockSize)
 	want := min(f.left, blockSize)
 	if want < blockSize && n.fragment != noFragment {
 		if data, err = f.fs.readFragment(n.fragment); err != nil {

@@ -248,14 +248,16 @@ func (d *decision) confine() error {
 
 // chooseRoot chooses the root and the driver that can provide it.
 func (d *decision) chooseRoot() error {
-	job, plan := d.job, &d.plan
+	job := d.job
+	plan := &d.plan
 	plan.Root = rootFor(plan.Sandbox.Level)
 
 	switch {
 	case job.Image == wire.ImageMachine && job.GPUs:
 		return &Refusal{Feature: GPUs, Cause: NotInMachine}
 	case job.Image == wire.ImageMachine:
-		plan.Root, plan.Driver = MachineRoot, Machine
+		plan.Root = MachineRoot
+		plan.Driver = Machine
 	case job.Image == "" && job.Submitted && !plan.Root.IsOwn():
 		return d.permit(HostLinks)
 	case job.Image == "":
@@ -275,7 +277,9 @@ func (d *decision) chooseRoot() error {
 
 // chooseMounts fixes the host's files that the worker gets.
 func (d *decision) chooseMounts() error {
-	job, plan, mounts := d.job, &d.plan, &d.plan.Mounts
+	job := d.job
+	plan := &d.plan
+	mounts := &d.plan.Mounts
 	mounts.Software = d.policy.Denied&HostSoftware == 0
 	mounts.Anonymous = d.policy.Denied&HostDetails != 0 && d.plan.IsSandboxed()
 	if !plan.Root.IsIsolated() {
@@ -316,7 +320,9 @@ func (d *decision) chooseMounts() error {
 
 // chooseNetwork decides how the worker reaches other workers, shared ports and other hosts.
 func (d *decision) chooseNetwork() error {
-	job, plan, n := d.job, &d.plan, &d.plan.Network
+	job := d.job
+	plan := &d.plan
+	n := &d.plan.Network
 	if job.Network == wire.NetworkHost && plan.Root.HasKernel() {
 		return &Refusal{Feature: HostPeers, Cause: NotInMachine}
 	}
@@ -357,7 +363,8 @@ func (d *decision) chooseNetwork() error {
 // filterSockets chooses the network of a sandbox without namespaces, and records its gaps. Such a sandbox cannot tell
 // one address from another.
 func (d *decision) filterSockets() {
-	job, plan := d.job, &d.plan
+	job := d.job
+	plan := &d.plan
 	needsPorts := len(job.SharedPorts) > 0 && !plan.Root.HasKernel()
 
 	switch {

@@ -31,7 +31,10 @@ var variants = [][]func(*Job){
 		func(j *Job) { j.Channel = true },
 		func(j *Job) { j.Network = wire.NetworkHost },
 		func(j *Job) { j.Network = wire.NetworkJob },
-		func(j *Job) { j.Network, j.Once = wire.NetworkJob, true },
+		func(j *Job) {
+			j.Network = wire.NetworkJob
+			j.Once = true
+		},
 	},
 	{func(j *Job) { j.SharedPorts = []uint16{80} }},
 	{func(j *Job) { j.Submitted = true }},
@@ -96,7 +99,8 @@ func allInputs() iter.Seq[input] {
 
 // violation returns the first promise that a plan breaks, or "".
 func violation(in input, p Plan) string {
-	job, policy := in.Job, in.Policy
+	job := in.Job
+	policy := in.Policy
 	sandboxed := p.Sandbox.Level != ""
 	isOwners := policy.Owner != User
 	isOfHost := func(b wire.Bind) bool { return !b.InProject() }

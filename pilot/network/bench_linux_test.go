@@ -35,7 +35,8 @@ func pump(args []string) {
 // send writes the given number of bytes, and returns the seconds until the peer has received them.
 func send(c net.Conn, bytes int) float64 {
 	defer c.Close()
-	began, buf := time.Now(), make([]byte, 256<<10)
+	began := time.Now()
+	buf := make([]byte, 256<<10)
 	for range bytes / len(buf) {
 		must(c.Write(buf))
 	}
@@ -82,13 +83,16 @@ func BenchmarkNear(b *testing.B) {
 	for _, driver := range drivers() {
 		b.Run(driver.name, func(b *testing.B) {
 			w := newWorld(b, driver)
-			p, q := w.pilot(), w.pilot()
+			p := w.pilot()
+			q := w.pilot()
 			w.link(q, p)
-			server, host := w.receiver(w.worker(p, 0), "worker-0:9"), w.receiver(nil, "127.0.0.1:0")
+			server := w.receiver(w.worker(p, 0), "worker-0:9")
+			host := w.receiver(nil, "127.0.0.1:0")
 			seconds := func(in *Worker, to string) float64 {
 				return median(3, func() float64 { return w.sender(in, to, 512<<20) })
 			}
-			loopback, ours := seconds(nil, host), seconds(w.worker(q, 1), server)
+			loopback := seconds(nil, host)
+			ours := seconds(w.worker(q, 1), server)
 			b.ReportMetric(loopback/ours, "x-loopback")
 			b.ReportMetric(seconds(nil, w.relays(host))/ours, "x-TLS-relays")
 			b.ReportMetric(loopback/seconds(w.worker(p, 2), server), "x-loopback-on-one-host")
@@ -124,11 +128,13 @@ func BenchmarkStart(b *testing.B) {
 // time of 100 ms and 200 Mbit/s.
 func BenchmarkFar(b *testing.B) {
 	wan := testbed.WideArea(b, testbed.Place{Name: "far", Inbound: testbed.Anything})
-	far, line := wan.Sites[0], testbed.Line{Delay: 50 * time.Millisecond, Rate: 200e6}
+	far := wan.Sites[0]
+	line := testbed.Line{Delay: 50 * time.Millisecond, Rate: 200e6}
 	wan.SetPath(wan.Local, far, line)
 	wan.SetPath(far, wan.Local, line)
 	w := newWorld(b, drivers()[0])
-	p, q := w.pilot(), w.pilot()
+	p := w.pilot()
+	q := w.pilot()
 	must(0, far.Head.InNetwork(func() error {
 		go p.ep.Serve(b.Context(), must(net.Listen("tcp", ":4711")), transport.TCP)
 		return nil

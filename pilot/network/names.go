@@ -141,7 +141,8 @@ func parseQuestion(m []byte) (q question, ok bool) {
 		if end > min(64, len(rest)) {
 			return q, false
 		}
-		labels, rest = append(labels, string(rest[1:end])), rest[end:]
+		labels = append(labels, string(rest[1:end]))
+		rest = rest[end:]
 	}
 	if len(rest) < 5 {
 		return q, false
@@ -152,7 +153,8 @@ func parseQuestion(m []byte) (q question, ok bool) {
 // reply returns an authoritative reply to q. It has one record unless data is nil.
 func (q question) reply(code byte, data []byte) []byte {
 	m := slices.Clone(q.raw)
-	m[2], m[3] = 0x84|m[2]&1, 0x80|code
+	m[2] = 0x84 | m[2]&1
+	m[3] = 0x80 | code
 	clear(m[6:dnsHeader])
 	if data == nil {
 		return m

@@ -26,7 +26,9 @@ func TestSockets(t *testing.T) {
 		defer host.Close()
 		go func() {
 			for c, err := host.Accept(); err == nil; c, err = host.Accept() {
-				if from, to := c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr); to.IP.IsLoopback() || !from.IP.IsLoopback() {
+				from := c.RemoteAddr().(*net.TCPAddr)
+				to := c.LocalAddr().(*net.TCPAddr)
+				if to.IP.IsLoopback() || !from.IP.IsLoopback() {
 					io.WriteString(c, "host") // a connection from a loopback address could not have reached another host
 				}
 				c.Close()
@@ -38,7 +40,8 @@ func TestSockets(t *testing.T) {
 				argv = append(argv[:3], ip.String())
 			}
 		}
-		a, b := w.pilot(), w.pilot()
+		a := w.pilot()
+		b := w.pilot()
 		for rank, p := range []*member{a, a, b} {
 			worker := w.worker(p, uint32(rank))
 			open := func(context.Context) (net.Conn, error) { return net.Dial("tcp", host.Addr().String()) }
@@ -103,7 +106,8 @@ except ConnectionResetError: print("reset")`)
 // If a client closes its socket during a connect, the server sees an empty connection and not a reset.
 func TestAbandonedConnect(t *testing.T) {
 	eachDriver(t, func(t *testing.T, w *world) {
-		near, far := w.pilot(), w.pilot()
+		near := w.pilot()
+		far := w.pilot()
 		server := w.python(w.worker(near, 0), `
 l = create_server(("", 7)); print("listens")
 while True: print(l.accept()[0].recv(9))`)
@@ -120,8 +124,10 @@ while True: print(l.accept()[0].recv(9))`)
 func TestDialPilot(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, drivers()[0])
-	a, b := w.pilot(), w.pilot()
-	server, client := w.worker(a, 0), w.worker(b, 1)
+	a := w.pilot()
+	b := w.pilot()
+	server := w.worker(a, 0)
+	client := w.worker(b, 1)
 	if _, err := client.DialPilot(t.Context(), 0); !errors.Is(err, errRefused) {
 		t.Errorf("DialPilot without a handler: got %v, want errRefused", err)
 	}
@@ -142,10 +148,13 @@ func TestDialPilot(t *testing.T) {
 func TestOnlyWithGrant(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, drivers()[0])
-	a, granted, ungranted := w.pilot(), w.pilot(), w.pilot()
+	a := w.pilot()
+	granted := w.pilot()
+	ungranted := w.pilot()
 	w.python(w.worker(a, 0), echoServer).want("listens")
 	w.worker(granted, 1)
-	first, second := wire.Attempt{Rank: 0, Attempt: 1}, wire.Attempt{Rank: 1, Attempt: 1}
+	first := wire.Attempt{Rank: 0, Attempt: 1}
+	second := wire.Attempt{Rank: 1, Attempt: 1}
 	for _, c := range []struct {
 		name string
 		who  *member
@@ -162,7 +171,8 @@ func TestOnlyWithGrant(t *testing.T) {
 	} {
 		s := must(c.who.ep.OpenStream(t.Context(), a.ep.ID(), wire.StreamNetwork))
 		defer s.Reset()
-		c.r.To, c.r.ToPort = first, 7
+		c.r.To = first
+		c.r.ToPort = 7
 		got, err := transport.Exchange[bool](t.Context(), s, wire.StreamNetwork, &c.r)
 		if err != nil {
 			t.Errorf("%s: %v", c.name, err)
@@ -183,7 +193,8 @@ func TestOnlyWithGrant(t *testing.T) {
 // A worker that does not read blocks the sender. All data still arrives after the sender has exited.
 func TestSlowReaderBlocksSender(t *testing.T) {
 	eachDriver(t, func(t *testing.T, w *world) {
-		a, b := w.pilot(), w.pilot()
+		a := w.pilot()
+		b := w.pilot()
 		slow := w.python(w.worker(a, 0), `
 l = create_server(("", 9)); print("listens")
 c, _ = l.accept(); input(); print(len(c.makefile("rb").read()))`)
@@ -207,7 +218,8 @@ print(n)`).line()
 // package talk tests 10,000 connections.
 func TestManyConnections(t *testing.T) {
 	eachDriver(t, func(t *testing.T, w *world) {
-		a, b := w.pilot(), w.pilot()
+		a := w.pilot()
+		b := w.pilot()
 		b.connections = make(chan struct{}, 100)
 		w.start(w.worker(a, 0), "python3", "testdata/many.py", "0").want("listens")
 		w.start(w.worker(b, 1), "python3", "testdata/many.py", "120").want("100 answered, 20 refused")

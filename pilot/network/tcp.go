@@ -79,7 +79,8 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 		}
 		if neighbour == nil {
 			r := w.request(kindConnect, rank)
-			r.FromPort, r.ToPort = port, to.Port()
+			r.ToPort = to.Port()
+			r.FromPort = port
 			return w.connectRemote(w.ctx, r, accept)
 		}
 		targetConn, err = neighbour.dialFrom(w.ctx, attemptAddr(w.self, port), to.Port())

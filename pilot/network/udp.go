@@ -65,7 +65,8 @@ func (w *Worker) sendRemote(port uint16, rank int, toPort uint16, data []byte) {
 // drainOutbox sends the datagrams queued for one worker until the queue is idle or the stream breaks. It
 // drops any that remain.
 func (w *Worker) drainOutbox(rank int, outbox chan []byte) {
-	ctx, queued := w.job.roster.Context(), &w.job.node.queued
+	ctx := w.job.roster.Context()
+	queued := &w.job.node.queued
 	defer func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()

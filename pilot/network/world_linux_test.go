@@ -142,7 +142,8 @@ func (w *world) start(in *Worker, argv ...string) process {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Minute)
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	p := process{w.t, must(cmd.StdinPipe()), bufio.NewReader(must(cmd.StdoutPipe()))}
-	cmd.Stderr, cmd.Env = cmd.Stdout, in.Environ(os.Environ())
+	cmd.Env = in.Environ(os.Environ())
+	cmd.Stderr = cmd.Stdout
 	must(0, cmd.Start())
 	w.t.Cleanup(func() { cancel(); cmd.Wait() })
 	return p

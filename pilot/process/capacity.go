@@ -60,7 +60,8 @@ func HostGPUs(root string) []GPU {
 	if len(nvidia) == 0 || amd == 0 {
 		for i := range gpus {
 			g := &gpus[i]
-			g.CUDA, g.ROCR = g.CUDA+g.ROCR, g.CUDA+g.ROCR
+			g.CUDA += g.ROCR
+			g.ROCR = g.CUDA
 		}
 	}
 	return gpus

@@ -40,7 +40,8 @@ func measure() Capacity {
 		c.Cores = max(1, min(c.Cores, int(math.Floor(g.cores))))
 	}
 	if g.memory > 0 && (c.Memory == 0 || g.memory < c.Memory) {
-		c.Memory, c.MemoryLimited = g.memory, true
+		c.Memory = g.memory
+		c.MemoryLimited = true
 		c.MemoryFree = min(c.MemoryFree, max(0, g.memory-g.used))
 	}
 	return c

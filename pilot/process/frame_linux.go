@@ -160,7 +160,8 @@ type fields struct {
 func (f *fields) number() uint64 {
 	v, n := binary.Uvarint(f.b)
 	if n <= 0 {
-		f.b, f.err = nil, errFrame
+		f.b = nil
+		f.err = errFrame
 		return 0
 	}
 	f.b = f.b[n:]
@@ -170,7 +171,8 @@ func (f *fields) number() uint64 {
 func (f *fields) string() string {
 	n := f.number()
 	if n > uint64(len(f.b)) {
-		f.b, f.err = nil, errFrame
+		f.b = nil
+		f.err = errFrame
 		return ""
 	}
 	s := string(f.b[:n])
@@ -181,7 +183,8 @@ func (f *fields) string() string {
 func (f *fields) strings() []string {
 	n := f.number()
 	if n > uint64(len(f.b)) { // each string takes at least one byte
-		f.b, f.err = nil, errFrame
+		f.b = nil
+		f.err = errFrame
 		return nil
 	}
 	list := make([]string, n)
@@ -194,13 +197,16 @@ func (f *fields) strings() []string {
 func (f *fields) launch() launch {
 	l := launch{seq: f.number()}
 	flags := f.number()
-	l.stdin, l.keep = flags&withStdin != 0, flags&keepCommon != 0
+	l.stdin = flags&withStdin != 0
+	l.keep = flags&keepCommon != 0
 	l.unshare = uintptr(f.number())
 	l.umask = disk.Umask(f.number())
 	for n := f.number(); n > 0 && f.err == nil; n-- {
 		l.limits = append(l.limits, Limit{Resource: int(f.number()), Soft: f.number()})
 	}
-	l.program, l.dir, l.group = f.string(), f.string(), f.string()
+	l.program = f.string()
+	l.dir = f.string()
+	l.group = f.string()
 	l.overlayfs = mountns.Overlayfs{Lower: f.string(), Upper: f.string(), Work: f.string()}
 	l.argv = f.strings()
 	if !l.keep {
@@ -235,7 +241,8 @@ func (e exited) exit() Exit {
 	}
 	switch ws := syscall.WaitStatus(e.status); {
 	case ws.Signaled():
-		x.Code, x.Signal = -1, ws.Signal()
+		x.Signal = ws.Signal()
+		x.Code = -1
 		x.SignalName = unix.SignalName(x.Signal)
 		if x.SignalName == "" {
 			x.SignalName = "signal " + strconv.Itoa(int(x.Signal)) // a real-time signal

@@ -60,7 +60,8 @@ func (gr *groups) own() (dir string, v2 bool) {
 		case has(f[1], "memory"):
 			return filepath.Join(gr.mount, f[1], f[2]), false
 		case f[1] == "":
-			dir, v2 = filepath.Join(gr.mount, f[2]), true
+			dir = filepath.Join(gr.mount, f[2])
+			v2 = true
 		}
 	}
 	return dir, v2
@@ -141,7 +142,8 @@ func (gr *groups) make(limit int64) *group {
 	gr.mu.Lock()
 	defer gr.mu.Unlock()
 	if !gr.searched {
-		gr.searched, gr.parent = true, gr.find()
+		gr.parent = gr.find()
+		gr.searched = true
 	}
 	if gr.parent == "" {
 		return nil
@@ -220,9 +222,11 @@ func (g *group) end() (peak int64, over bool) {
 	if g.exceeded() {
 		return g.limit, true
 	}
-	most, files := "memory.peak", "file"
+	most := "memory.peak"
+	files := "file"
 	if !g.v2 {
-		most, files = "memory.max_usage_in_bytes", "cache"
+		most = "memory.max_usage_in_bytes"
+		files = "cache"
 	}
 	peak = number(g.dir, most) - table(g.dir, "memory.stat").number(files)
 	return min(max(0, peak), g.limit), false
@@ -259,7 +263,8 @@ func forkIn(dir, program string, argv []string, attr *syscall.ProcAttr) (int, er
 	if fd, err := unix.Open(dir, unix.O_DIRECTORY|unix.O_CLOEXEC, 0); err == nil {
 		defer unix.Close(fd)
 		into := *attr.Sys
-		into.UseCgroupFD, into.CgroupFD = true, fd
+		into.UseCgroupFD = true
+		into.CgroupFD = fd
 		with := *attr
 		with.Sys = &into
 		if pid, err := syscall.ForkExec(program, argv, &with); err == nil {

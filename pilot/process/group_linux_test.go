@@ -45,7 +45,8 @@ func TestMemoryGroup(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := sh(strings.ReplaceAll(tt.name, " ", "-"), "export HOLD=1s; cat /proc/self/cgroup; "+tt.script)
-			s.Argv, s.Memory = append(s.Argv, self()), tt.limit*mib
+			s.Argv = append(s.Argv, self())
+			s.Memory = tt.limit * mib
 			p := start(t, sup, s)
 			out, serr := drain(p)
 			e := exit(t, p)

@@ -35,7 +35,9 @@ func (g *guardState) launch(l launch) error {
 		return fmt.Errorf("%w: launch %d", errFrame, l.seq)
 	}
 
-	out, serr, in := g.fds[0], g.fds[1], g.null
+	out := g.fds[0]
+	serr := g.fds[1]
+	in := g.null
 	if l.stdin {
 		in = g.fds[2]
 	}
@@ -87,8 +89,13 @@ func (g *guardState) launch(l launch) error {
 		return g.send(numbers(g.out, frameRefused, l.seq, uint64(errno)))
 	}
 
-	g.pid, g.seq, g.ended, g.group = pid, l.seq, fd, l.group
-	g.killed, g.killAt, g.reaped = false, time.Time{}, false
+	g.pid = pid
+	g.seq = l.seq
+	g.ended = fd
+	g.group = l.group
+	g.killed = false
+	g.killAt = time.Time{}
+	g.reaped = false
 	g.exit = exited{seq: l.seq}
 	if fd < 0 {
 		g.watch()
@@ -195,7 +202,9 @@ func (g *guardState) report(more bool) error {
 		g.exit.maxRSS = 0
 	}
 
-	g.pid, g.ended, g.reaped = 0, -1, false
+	g.pid = 0
+	g.ended = -1
+	g.reaped = false
 	if g.reportAt.IsZero() {
 		g.out = g.out[:0]
 	}

@@ -312,7 +312,8 @@ func (g *guardState) receive() error {
 				return err
 			}
 		case frameKill:
-			seq, grace := f.number(), time.Duration(f.number())
+			seq := f.number()
+			grace := time.Duration(f.number())
 			if f.err != nil {
 				return f.err
 			}

@@ -30,7 +30,8 @@ func (m *guardMount) prepare(o mountns.Overlayfs) error {
 	if err := o.Mount(); err != nil {
 		return err
 	}
-	m.overlayfs, m.written = o, true
+	m.overlayfs = o
+	m.written = true
 	return nil
 }
 

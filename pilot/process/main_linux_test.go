@@ -67,7 +67,8 @@ func daemonMain(args []string) int {
 		next = []string{"sleep"}
 	}
 	cmd := exec.Command(self(), next...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return 1

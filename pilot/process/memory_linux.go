@@ -146,7 +146,8 @@ func proportional(pid int) (n int64, ok bool) {
 		f := bytes.Fields(line)
 		if len(f) == 3 && (string(f[0]) == "Pss_Anon:" || string(f[0]) == "Pss_Shmem:") {
 			kib, _ := strconv.ParseInt(string(f[1]), 10, 64)
-			n, ok = n+kib<<10, true
+			n = n + kib<<10
+			ok = true
 		}
 	}
 	return n, ok

@@ -19,14 +19,16 @@ const mib = 1 << 20
 func memoryMain(kind, file, size string) int {
 	n, _ := strconv.Atoi(size)
 	n *= mib
-	fd, flags := -1, syscall.MAP_PRIVATE|syscall.MAP_ANON
+	fd := -1
+	flags := syscall.MAP_PRIVATE | syscall.MAP_ANON
 	if kind == "file" {
 		f, err := os.OpenFile(file, os.O_RDWR, 0)
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
-		fd, flags = int(f.Fd()), syscall.MAP_SHARED
+		fd = int(f.Fd())
+		flags = syscall.MAP_SHARED
 	}
 	b, err := syscall.Mmap(fd, 0, n, syscall.PROT_READ|syscall.PROT_WRITE, flags)
 	if err != nil {
@@ -58,7 +60,8 @@ func TestMemory(t *testing.T) {
 		t.Cleanup(func() { os.Remove(name) })
 		return name
 	}
-	onDisk, shared := zeros(t.TempDir()), zeros("/dev/shm")
+	onDisk := zeros(t.TempDir())
+	shared := zeros("/dev/shm")
 	for _, tt := range []struct {
 		name, script string
 		limit        int64
@@ -80,7 +83,8 @@ func TestMemory(t *testing.T) {
 				hold = "20s" // the supervisor kills it much sooner
 			}
 			s := sh("w", "export HOLD="+hold+"; "+tt.script)
-			s.Argv, s.Memory = append(s.Argv, self()), tt.limit*mib
+			s.Argv = append(s.Argv, self())
+			s.Memory = tt.limit * mib
 			p := start(t, sup, s)
 			out, serr := drain(p)
 			e := exit(t, p)

@@ -282,7 +282,8 @@ func (p *Process) addMemoryUse(e Exit) Exit {
 
 	if m.end != nil {
 		peak, over := m.end()
-		m.peak, m.over = max(m.peak, peak), m.over || over
+		m.peak = max(m.peak, peak)
+		m.over = m.over || over
 	}
 	if last > p.spec.Memory && last > maxInheritedMemory && m.files < e.MaxRSS/8 {
 		m.over = true
@@ -292,7 +293,8 @@ func (p *Process) addMemoryUse(e Exit) Exit {
 	}
 
 	m.peak = max(m.peak, last) // include MaxRSS, because the last poll may have been a while ago
-	e.Memory, e.OverMemory = m.peak, m.over
+	e.Memory = m.peak
+	e.OverMemory = m.over
 	return e
 }
 

@@ -459,7 +459,8 @@ func TestNoLeak(t *testing.T) {
 		sup.Start(t.Context(), process.Spec{ID: id, Argv: []string{"/no/such/program"}}) // a failed start must not leak either
 	}
 	once("first")
-	fds, gfds := count(), guardFDs()
+	fds := count()
+	gfds := guardFDs()
 	for i := range 200 {
 		once("w" + strconv.Itoa(i))
 	}

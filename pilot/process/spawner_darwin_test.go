@@ -21,7 +21,8 @@ func TestMain(m *testing.M) {
 		os.Exit(process.GuardMain(nil))
 	case "worker":
 		daemon := exec.Command("/bin/sleep", "600")
-		daemon.Stdout, daemon.SysProcAttr = os.Stdout, &syscall.SysProcAttr{Setsid: true}
+		daemon.Stdout = os.Stdout
+		daemon.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 		if daemon.Start() == nil {
 			fmt.Println(daemon.Process.Pid)
 		}

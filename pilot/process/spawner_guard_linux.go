@@ -87,7 +87,8 @@ func (g *guard) launch(p *Process, l launch, rights []byte) error {
 	g.out = l.append(g.out)
 
 	p.link.mu.Lock()
-	p.link.g, p.link.seq = g, l.seq
+	p.link.g = g
+	p.link.seq = l.seq
 	p.link.mu.Unlock()
 	g.cur = p
 
@@ -112,7 +113,8 @@ func (g *guard) order(b, rights []byte) error {
 			g.kill(err)
 			return err
 		}
-		b, rights = b[n:], nil
+		b = b[n:]
+		rights = nil
 	}
 	return nil
 }
@@ -210,7 +212,8 @@ func (g *guard) handle(p *Process, kind frameKind, f *fields) error {
 			return f.err
 		}
 		g.ended()
-		l.reported, l.ended = true, true
+		l.reported = true
+		l.ended = true
 		l.refusal = &os.PathError{Op: "exec", Path: p.spec.Argv[0], Err: errno}
 		return nil
 	case frameExited:
@@ -219,7 +222,8 @@ func (g *guard) handle(p *Process, kind frameKind, f *fields) error {
 			return f.err
 		}
 		g.ended()
-		l.reported, l.ended = true, true
+		l.reported = true
+		l.ended = true
 		if l.grow != nil {
 			l.grow.Stop()
 		}

@@ -59,7 +59,9 @@ func (sp *spawner) Launch(_ context.Context, p *Process, program, dir string) er
 			return err
 		}
 		defer w.Close()
-		*ours, pipes[i], outputs[i] = r, r, w
+		*ours = r
+		pipes[i] = r
+		outputs[i] = w
 	}
 
 	cmd := &exec.Cmd{Path: program, Args: p.spec.Argv, Env: slices.Concat(p.spec.Common, p.spec.Env), Dir: dir, Stdout: outputs[0], Stderr: outputs[1]}
@@ -75,12 +77,14 @@ func (sp *spawner) Launch(_ context.Context, p *Process, program, dir string) er
 	if err != nil {
 		return err
 	}
-	l.cmd, p.pid = cmd, cmd.Process.Pid
+	l.cmd = cmd
+	p.pid = cmd.Process.Pid
 
 	for i, pipe := range []*io.ReadCloser{&p.Stdout, &p.Stderr} {
 		if w := []io.Writer{p.spec.Stdout, p.spec.Stderr}[i]; w != nil {
 			c := &outputCopy{pipe: pipes[i], done: make(chan struct{})}
-			*pipe, l.copies = nil, append(l.copies, c)
+			*pipe = nil
+			l.copies = append(l.copies, c)
 			p.copying.Go(func() { c.run(w) })
 		}
 	}
@@ -116,11 +120,13 @@ func (sp *spawner) wait(p *Process) {
 			e.SignalName = signalName(e.Signal)
 		}
 	default:
-		e.Code, e.Err = -1, fmt.Errorf("%w: %w", ErrLost, err)
+		e.Code = -1
+		e.Err = fmt.Errorf("%w: %w", ErrLost, err)
 	}
 
 	if state != nil && runtime.GOOS != "windows" { // Windows would omit the time of child processes
-		e.User, e.System = state.UserTime(), state.SystemTime()
+		e.User = state.UserTime()
+		e.System = state.SystemTime()
 	}
 	p.Finish(e)
 }

@@ -167,7 +167,8 @@ func (sup *Supervisor) release() {
 		}
 	}
 	sup.root.Close()
-	sup.use, sup.pilot = nil, nil
+	sup.use = nil
+	sup.pilot = nil
 }
 
 // NewWorkDir creates the directory of a worker that will be started with this ID in this slot. If the ID

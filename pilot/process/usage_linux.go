@@ -51,7 +51,8 @@ func (p *Process) sampleMemory(pids []int) {
 	used, files := memoryOf(pids, peak)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.peak, m.files = max(m.peak, used), max(m.files, files)
+	m.peak = max(m.peak, used)
+	m.files = max(m.files, files)
 }
 
 // cpuOf returns the CPU time of processes and of the children that they have waited for. Parents must precede

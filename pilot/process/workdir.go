@@ -58,7 +58,8 @@ func (d *WorkDir) Chdir(name string) error {
 	}
 
 	d.dir.Close()
-	d.dir, d.name = dir, name
+	d.dir = dir
+	d.name = name
 	return nil
 }
 

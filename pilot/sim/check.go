@@ -169,7 +169,8 @@ func (w *world) checkView(n *node) {
 // Without faults, a worker must be gone promptly after its job ends.
 func (w *world) checkOutlives(n *node, key wire.Key) {
 	j := w.jobOf[key.Job]
-	since, limit := j.orphaned, j.spec.Lease+margin
+	since := j.orphaned
+	limit := j.spec.Lease + margin
 	if j.ended {
 		since = j.endedAt
 		if w.cfg.Calm {

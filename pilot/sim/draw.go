@@ -47,24 +47,29 @@ func (o *Overlay) SVG() string {
 	var b strings.Builder
 	at, lo, hi := o.arrange()
 	const margin, legend, legendWidth = 60, 45, 520
-	width, height := max(hi[0]-lo[0]+2*margin, legendWidth), hi[1]-lo[1]+2*margin+legend
+	width := max(hi[0]-lo[0]+2*margin, legendWidth)
+	height := hi[1] - lo[1] + 2*margin + legend
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="%.0f %.0f %.0f %.0f" font-family="sans-serif" font-size="11">`+"\n",
 		lo[0]-margin, lo[1]-margin, width, height)
 	fmt.Fprintf(&b, `<rect x="%.0f" y="%.0f" width="%.0f" height="%.0f" fill="white"/>`+"\n", lo[0]-margin, lo[1]-margin, width, height)
 
 	for layer := range 3 { // routed links at the bottom, links between hubs on top
 		for _, l := range o.Links {
-			style, is := `stroke="#999" stroke-width="0.6"`, 1
+			style := `stroke="#999" stroke-width="0.6"`
+			is := 1
 			switch {
 			case l.Routed:
-				style, is = `stroke="#bbb" stroke-width="0.4" stroke-dasharray="2 3"`, 0
+				style = `stroke="#bbb" stroke-width="0.4" stroke-dasharray="2 3"`
+				is = 0
 			case o.backbone(l):
-				style, is = `stroke="#333" stroke-width="1.6"`, 2
+				style = `stroke="#333" stroke-width="1.6"`
+				is = 2
 			}
 			if is != layer {
 				continue
 			}
-			p, q := at[l.A], at[l.B]
+			p := at[l.A]
+			q := at[l.B]
 			fmt.Fprintf(&b, `<line x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f" %s><title>%s - %s, %s</title></line>`+"\n",
 				p[0], p[1], q[0], q[1], style, text(o.Nodes[l.A].Name), text(o.Nodes[l.B].Name), milliseconds(l.RTT))
 			if is == 2 {
@@ -140,12 +145,15 @@ func (o *Overlay) arrange() (at [][2]float64, lo, hi [2]float64) {
 			c.pilots++
 			continue
 		}
-		c.x, c.y, c.anchors = c.x+n.X, c.y+n.Y, c.anchors+1
+		c.x = c.x + n.X
+		c.y = c.y + n.Y
+		c.anchors = c.anchors + 1
 	}
 
 	widest := 1.0
 	for _, c := range order {
-		c.x, c.y = c.x/float64(max(c.anchors, 1)), c.y/float64(max(c.anchors, 1))
+		c.x = c.x / float64(max(c.anchors, 1))
+		c.y = c.y / float64(max(c.anchors, 1))
 		c.r = room + dot*math.Sqrt(float64(c.pilots))
 		widest = max(widest, math.Abs(c.x), math.Abs(c.y))
 	}
@@ -158,11 +166,15 @@ func (o *Overlay) arrange() (at [][2]float64, lo, hi [2]float64) {
 		moved := false
 		for i, a := range order {
 			for _, c := range order[:i] {
-				dx, dy := a.x-c.x, a.y-c.y
+				dx := a.x - c.x
+				dy := a.y - c.y
 				d := math.Hypot(dx, dy)
 				if over := a.r + c.r - d; over > 0.5 {
 					f := over / 2 / max(d, 1e-6)
-					a.x, a.y, c.x, c.y = a.x+dx*f, a.y+dy*f, c.x-dx*f, c.y-dy*f
+					a.x = a.x + dx*f
+					a.y = a.y + dy*f
+					c.x = c.x - dx*f
+					c.y = c.y - dy*f
 					moved = true
 				}
 			}
@@ -173,26 +185,31 @@ func (o *Overlay) arrange() (at [][2]float64, lo, hi [2]float64) {
 	}
 
 	at = make([][2]float64, len(o.Nodes))
-	lo, hi = [2]float64{math.Inf(1), math.Inf(1)}, [2]float64{math.Inf(-1), math.Inf(-1)}
+	lo = [2]float64{math.Inf(1), math.Inf(1)}
+	hi = [2]float64{math.Inf(-1), math.Inf(-1)}
 	for i, n := range o.Nodes {
 		c := sites[n.Site]
-		x, y := c.x, c.y
+		x := c.x
+		y := c.y
 		if n.Role == wire.RolePilot {
 			c.placed++
 			r := 16 + dot*math.Sqrt(float64(c.placed))
 			turn := float64(c.placed) * 2.399963 // the golden angle
-			x, y = x+r*math.Cos(turn), y+r*math.Sin(turn)
+			x = x + r*math.Cos(turn)
+			y = y + r*math.Sin(turn)
 		} else {
 			x += float64(c.hubs) * 15
 			c.hubs++
 		}
 		at[i] = [2]float64{x, y}
 		for d := range 2 {
-			lo[d], hi[d] = min(lo[d], at[i][d]), max(hi[d], at[i][d])
+			lo[d] = min(lo[d], at[i][d])
+			hi[d] = max(hi[d], at[i][d])
 		}
 	}
 	if len(at) == 0 {
-		lo, hi = [2]float64{}, [2]float64{}
+		lo = [2]float64{}
+		hi = [2]float64{}
 	}
 	return at, lo, hi
 }
@@ -200,7 +217,8 @@ func (o *Overlay) arrange() (at [][2]float64, lo, hi [2]float64) {
 // colour returns a distinct colour for a site. Consecutive hues are a golden angle apart.
 func colour(site int) string {
 	h := math.Mod(float64(site)*137.508, 360) / 60
-	s, v := 0.55, 0.85
+	s := 0.55
+	v := 0.85
 	part := func(n float64) int {
 		k := math.Mod(n+h, 6)
 		return int(255 * (v - v*s*max(0, min(k, 4-k, 1))))

@@ -103,9 +103,13 @@ func (w *world) cutSpot(s *spot, d time.Duration) {
 		return
 	}
 	w.logf("%s is cut off for %v", s.name(), d)
-	s.cut, s.trouble = true, w.k.Now()
+	s.trouble = w.k.Now()
+	s.cut = true
 	w.recheck()
-	w.k.After(d, func() { s.cut, s.trouble = false, w.k.Now() })
+	w.k.After(d, func() {
+		s.trouble = w.k.Now()
+		s.cut = false
+	})
 }
 
 // sleep suspends the launcher's machine for the duration d.
@@ -137,8 +141,12 @@ func (w *world) slow(s *spot, d time.Duration) {
 		return
 	}
 	w.logf("%s is slow for %v", s.name(), d)
-	s.slow, s.trouble = true, w.k.Now()
-	w.k.After(d, func() { s.slow, s.trouble = false, w.k.Now() })
+	s.trouble = w.k.Now()
+	s.slow = true
+	w.k.After(d, func() {
+		s.trouble = w.k.Now()
+		s.slow = false
+	})
 }
 
 // starve pauses a machine repeatedly until the given time. Each pause lasts up to most, and the machine
@@ -191,9 +199,11 @@ func (w *world) crash(n *node, machine bool) {
 		}
 	}
 
-	n.alive, n.killed = false, !machine
+	n.alive = false
+	n.killed = !machine
 	n.spot.trouble = w.k.Now()
-	n.processes, n.bundles = nil, nil
+	n.processes = nil
+	n.bundles = nil
 
 	seen := resetTime
 	if machine {
@@ -214,13 +224,15 @@ func (w *world) endFaults() {
 		if s.cut || s.group != 0 {
 			w.troubleAt(s)
 		}
-		s.cut, s.group = false, 0
+		s.cut = false
+		s.group = 0
 	}
 	for _, s := range w.spots {
 		if s.cut || s.slow {
 			s.trouble = w.k.Now()
 		}
-		s.cut, s.slow = false, false
+		s.cut = false
+		s.slow = false
 	}
 	w.restartDeadNodes()
 }

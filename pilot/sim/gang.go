@@ -207,7 +207,8 @@ func gangWorld(cfg worldConfig, nodes, sites int, rtt [][]time.Duration) *gangs 
 		l.LauncherRTT = append(l.LauncherRTT, time.Duration(4+r.IntN(120))*time.Millisecond)
 	}
 
-	cfg.Layout, cfg.Calm = l, true
+	cfg.Layout = l
+	cfg.Calm = true
 	return &gangs{newWorld(cfg)}
 }
 
@@ -227,8 +228,10 @@ func (g *gangs) withoutCoordinates(m wire.Message) wire.Message {
 	erase := func(rows []wire.Row) []wire.Row {
 		rows = slices.Clone(rows)
 		for i := range rows {
-			t, author := *rows[i].Table, *rows[i].Table.Author
-			t.Coordinate, t.Author = nil, &author
+			t := *rows[i].Table
+			author := *rows[i].Table.Author
+			t.Coordinate = nil
+			t.Author = &author
 			author.Signature = g.byID[t.Hub].sign(t.AppendSigned(nil))
 			rows[i].Table = &t
 		}
@@ -259,7 +262,8 @@ func (g *gangs) bootPilots(busy func(*spot) bool) {
 // judge compares the gang's mean round-trip time with that of the best set of free slots, using the true
 // times.
 func (g *Gang) judge(w *gangs, j *jobState, idle map[*spot]bool) {
-	room, got := make([]int, len(w.sites)), make([]int, len(w.sites))
+	room := make([]int, len(w.sites))
+	got := make([]int, len(w.sites))
 	for s := range idle {
 		room[s.site.index]++
 	}
@@ -285,7 +289,8 @@ func (g *gangs) rttMillis(i, j int) float64 {
 
 // mean returns the mean round-trip time over all pairs in a set that has at[i] nodes at site i.
 func (g *gangs) mean(at []int) float64 {
-	sum, n := 0.0, 0
+	sum := 0.0
+	n := 0
 	for i, a := range at {
 		n += a
 		sum += g.rttMillis(i, i) * float64(a*(a-1)/2)
@@ -321,7 +326,8 @@ func (g *gangs) best(room, got []int) float64 {
 		slices.SortStableFunc(order, func(a, b int) int {
 			return int(math.Copysign(1, g.near(c, a)-g.near(c, b)))
 		})
-		at, left := make([]int, len(room)), want
+		at := make([]int, len(room))
+		left := want
 		for _, i := range order {
 			at[i] = min(room[i], left)
 			left -= at[i]
@@ -386,10 +392,12 @@ func (a *anneal) run() {
 
 	const steps = 200_000
 	r := a.w.k.Rand()
-	best, at := a.w.mean(a.at), slices.Clone(a.at)
+	best := a.w.mean(a.at)
+	at := slices.Clone(a.at)
 	for heat, step := best*10, 0; step < steps; step++ {
 		heat *= 1 - 10.0/steps
-		from, to := a.used[r.IntN(len(a.used))], a.used[r.IntN(len(a.used))]
+		from := a.used[r.IntN(len(a.used))]
+		to := a.used[r.IntN(len(a.used))]
 		if from == to || a.at[from] == 0 || a.at[to] == a.room[to] {
 			continue
 		}
@@ -409,12 +417,16 @@ func (a *anneal) run() {
 	}
 
 	for {
-		from, to, most := -1, -1, 1e-9
+		from := -1
+		to := -1
+		most := 1e-9
 		for _, i := range a.used {
 			for _, j := range a.used {
 				if i != j && a.at[i] > 0 && a.at[j] < a.room[j] {
 					if g := a.gain(i, j); g > most {
-						from, to, most = i, j, g
+						from = i
+						to = j
+						most = g
 					}
 				}
 			}

@@ -27,7 +27,8 @@ func runGuests(t *testing.T, cfg sim.GuestsConfig) sim.Guests {
 // Guests that come and go finish each task exactly once, and waste little of their time.
 func TestGuestsAreEfficient(t *testing.T) {
 	t.Parallel()
-	guests, tasks := long.Amount(10, 1000), long.Amount(1500, 100_000)
+	guests := long.Amount(10, 1000)
+	tasks := long.Amount(1500, 100_000)
 	g := runGuests(t, sim.GuestsConfig{Guests: guests, Cores: 2, Tasks: tasks, Took: 30 * time.Second, Stay: 10 * time.Minute, Seed: 1})
 	if g.Efficiency < 0.9 {
 		t.Errorf("efficiency is %.1f %%, want at least 90 %%", 100*g.Efficiency)

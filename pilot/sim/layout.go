@@ -97,7 +97,8 @@ func (l *layout) complete() {
 			if i != j {
 				l.WAN[i][j] = max(at(i, j), at(j, i))
 				if l.WAN[i][j] > 0 {
-					sum, known = sum+l.WAN[i][j], known+1
+					sum = sum + l.WAN[i][j]
+					known = known + 1
 				}
 			}
 		}
@@ -115,14 +116,17 @@ func (l *layout) complete() {
 			}
 			best := time.Duration(math.MaxInt64)
 			for k := range n {
-				if a, b := max(at(i, k), at(k, i)), max(at(k, j), at(j, k)); a > 0 && b > 0 {
+				a := max(at(i, k), at(k, i))
+				b := max(at(k, j), at(j, k))
+				if a > 0 && b > 0 {
 					best = min(best, a+b)
 				}
 			}
 			if best == math.MaxInt64 {
 				best = mean
 			}
-			l.WAN[i][j], l.WAN[j][i] = best, best
+			l.WAN[i][j] = best
+			l.WAN[j][i] = best
 		}
 	}
 

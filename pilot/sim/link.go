@@ -80,7 +80,8 @@ func blocked(a, b *spot) bool {
 
 // blocked reports whether the link can no longer carry traffic.
 func (l *link) blocked() bool {
-	a, b := l.end[0], l.end[1]
+	a := l.end[0]
+	b := l.end[1]
 	if l.dead || !a.alive || !b.alive {
 		return true
 	}
@@ -226,7 +227,8 @@ func (n *node) linkUp(l *link) {
 // hold stores l as the link to the given node and closes any older link to that node.
 func (n *node) hold(l *link, to wire.NodeID) {
 	if old := n.links[to]; old != nil {
-		old.dead, old.up[old.side(n)] = true, false
+		old.up[old.side(n)] = false
+		old.dead = true
 		n.drop(old)
 		n.w.sever(old, resetTime)
 		if old.hops == nil && l.hops != nil {
@@ -291,7 +293,8 @@ func (w *world) sever(l *link, seen time.Duration) {
 // unlink notifies the node at end i that the link has ended.
 func (w *world) unlink(l *link, i int) {
 	l.dead = true
-	n, o := l.end[i], l.end[1-i]
+	n := l.end[i]
+	o := l.end[1-i]
 	if !l.up[i] {
 		return
 	}
@@ -365,7 +368,8 @@ func (w *world) send(n *node, s core.Send) {
 
 	dir := l.side(n)
 	o := l.end[1-dir]
-	msg, size := s.Msg, w.traffic.estimate(s.Msg)
+	msg := s.Msg
+	size := w.traffic.estimate(s.Msg)
 	w.net.sent++
 	if w.net.sent%w.codec == 0 {
 		msg, size = w.recode(n, msg)
@@ -457,8 +461,12 @@ func (w *world) carry(l *link, dir int, msg wire.Message, wait time.Duration) {
 
 // Happen delivers the message to its receiver.
 func (p *packet) Happen() {
-	l, dir, msg := p.link, p.dir, p.msg
-	w, from, to := l.w, l.end[dir], l.end[1-dir]
+	l := p.link
+	dir := p.dir
+	msg := p.msg
+	w := l.w
+	from := l.end[dir]
+	to := l.end[1-dir]
 	if at := to.spot.paused; at > w.k.Now() && to.alive {
 		w.k.Plan(at, p)
 		return

@@ -114,7 +114,9 @@ func TestTasksLeaveQueuedSite(t *testing.T) {
 	}
 
 	x.pass(time.Minute)
-	if n, alive := x.notRun(), len(x.pilots()); n > 0 || alive > 0 || x.needsPilots(0) {
+	n := x.notRun()
+	alive := len(x.pilots())
+	if n > 0 || alive > 0 || x.needsPilots(0) {
 		t.Errorf("%d tasks have not run, %d pilots occupy their nodes, and the queued site needs pilots: %v", n, alive, x.needsPilots(0))
 	}
 	if !x.spots[1].node.alive {

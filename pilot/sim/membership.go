@@ -34,7 +34,9 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 	// await stores in took the time until every live member has received count events of a kind, and then
 	// calls then.
 	await := func(kind wire.MembershipKind, count int, took *time.Duration, then func()) {
-		began, last, missing := s.Now(), len(s.events), 0
+		began := s.Now()
+		last := len(s.events)
+		missing := 0
 		for _, p := range all {
 			if !p.Alive() {
 				continue

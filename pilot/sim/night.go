@@ -207,7 +207,10 @@ func (nt *night) finish() Night {
 		nt.violate("the job ends with %s: %s", nt.job.end.Outcome, nt.job.end.Reason)
 	}
 	r := nt.result
-	r.Tasks, r.Runs, r.Managers, r.Violations = len(nt.job.sweep.tasks), nt.job.sweep.runs, len(nt.managers), nt.violations
+	r.Tasks = len(nt.job.sweep.tasks)
+	r.Runs = nt.job.sweep.runs
+	r.Managers = len(nt.managers)
+	r.Violations = nt.violations
 	for n := range nt.managers {
 		if n.spot.role == wire.RolePilot {
 			r.Successors++

@@ -75,7 +75,9 @@ func newGangNight(seed uint64, cfg gangNightConfig, log func(time.Duration, stri
 		follows: make(map[*node]wire.NodeID),
 		record:  make(map[uint32]job.EarlierWorker),
 	}
-	w.onEvent, w.onEffects, x.restore = x.event, x.effects, x.restoreGang
+	w.onEvent = x.event
+	w.onEffects = x.effects
+	x.restore = x.restoreGang
 
 	for _, s := range w.spots {
 		if s.role != wire.RolePilot || !cfg.queued {
@@ -85,8 +87,13 @@ func newGangNight(seed uint64, cfg gangNightConfig, log func(time.Duration, stri
 	w.k.Run(5 * time.Second)
 
 	spec := cfg.spec
-	spec.ID, spec.Lease, spec.Alone, spec.Beat, spec.Epoch = w.jobID(), cmp.Or(cfg.lease, nodeLease), nightLease, gangBeat, 1
-	spec.Program.Argv, spec.Program.Network = []string{"app"}, wire.NetworkJob
+	spec.ID = w.jobID()
+	spec.Lease = cmp.Or(cfg.lease, nodeLease)
+	spec.Alone = nightLease
+	spec.Beat = gangBeat
+	spec.Epoch = 1
+	spec.Program.Argv = []string{"app"}
+	spec.Program.Network = wire.NetworkJob
 	spec.Managers = func(string) job.Terms { return job.Terms{Lease: nightLease, Queue: true} }
 	x.job = w.submit(spec, cfg.runs)
 	w.k.After(time.Second, x.checkHalves)
@@ -313,7 +320,8 @@ func runGangNight(seed uint64, log func(time.Duration, string)) *gangNight {
 	cfg.spec.Want = []int{1, 4, 2 + 2*cfg.sites, 5 * cfg.sites}[seed/3%4]
 	switch seed / 12 % 4 {
 	case 1:
-		cfg.spec.Program.Once, cfg.spec.Retries = new(wire.Once), 100
+		cfg.spec.Program.Once = new(wire.Once)
+		cfg.spec.Retries = 100
 	case 2:
 		cfg.spec.Min = 1
 	case 3:
@@ -322,7 +330,8 @@ func runGangNight(seed uint64, log func(time.Duration, string)) *gangNight {
 
 	x := newGangNight(seed, cfg, log)
 	k := x.k
-	x.job.steady, x.noise = false, 0.01
+	x.job.steady = false
+	x.noise = 0.01
 	k.After(k.Between(0, 6*time.Second), func() { x.leave(k.Between(time.Minute, 5*time.Minute)) })
 	k.After(k.Between(0, time.Minute), x.bootPilots)
 
@@ -349,7 +358,8 @@ func TestGangNights(t *testing.T) {
 		return
 	}
 
-	seeds, parts := uint64(48), uint64(4)
+	seeds := uint64(48)
+	parts := uint64(4)
 	if os.Getenv("ZORILLA_LONG") != "" {
 		seeds = 10_000
 	}
@@ -365,8 +375,10 @@ func TestGangNights(t *testing.T) {
 				if len(x.violations) > 0 {
 					t.Errorf("ZORILLA_SEED=%d go test ./pilot/sim -v -run TestGangNights: %s", seed, x.violations[0])
 				}
-				faults, repairs = faults+x.result.Faults, repairs+x.repairs
-				managers, launchers = managers+len(x.managers), launchers+x.result.Launchers
+				faults = faults + x.result.Faults
+				repairs = repairs + x.repairs
+				managers = managers + len(x.managers)
+				launchers = launchers + x.result.Launchers
 			}
 			t.Logf("%d runs: %d faults, %d managers, %d workers replaced by managers, %d new launchers", seeds/parts, faults, managers, repairs, launchers)
 			if managers == 0 || launchers == 0 {
@@ -647,7 +659,8 @@ func TestReturningPilotResigns(t *testing.T) {
 	t.Parallel()
 	x := newGangNight(1, gangNightConfig{sites: 1, spec: job.Spec{Want: 4}, runs: 20 * time.Minute}, nil)
 	x.until(x.k.Now() + 10*time.Second)
-	pilot, hub := x.attempts[0].pilot, x.spots[1].node
+	pilot := x.attempts[0].pilot
+	hub := x.spots[1].node
 
 	x.cutSpot(pilot.spot, 90*time.Second)
 	x.until(x.k.Now() + 89*time.Second)
@@ -668,7 +681,8 @@ func TestIsolatedPilotDoesNotAct(t *testing.T) {
 	t.Parallel()
 	x := newGangNight(1, gangNightConfig{sites: 1, spec: job.Spec{Want: 3}, runs: 20 * time.Minute}, nil)
 	x.until(x.k.Now() + 10*time.Second)
-	full, isolated := x.attempts[0].pilot, x.attempts[2].pilot
+	full := x.attempts[0].pilot
+	isolated := x.attempts[2].pilot
 
 	x.crash(full, false)
 	for end := x.k.Now() + time.Minute; len(x.attempts) == 3 && x.k.Now() < end; {

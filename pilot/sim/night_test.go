@@ -18,7 +18,9 @@ func TestNights(t *testing.T) {
 		for _, v := range r.Violations {
 			t.Errorf("zorilla-sim night --log --seeds 1 --seed %d: %s", seed, v)
 		}
-		sum.Launchers, sum.Successors, sum.Rivals = sum.Launchers+r.Launchers, sum.Successors+r.Successors, sum.Rivals || r.Rivals
+		sum.Launchers = sum.Launchers + r.Launchers
+		sum.Successors = sum.Successors + r.Successors
+		sum.Rivals = sum.Rivals || r.Rivals
 	}
 	if sum.Launchers == 0 || sum.Successors == 0 || !sum.Rivals {
 		t.Errorf("some faults never happened: %+v", sum)

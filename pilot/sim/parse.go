@@ -171,7 +171,8 @@ func (p *parser) site() error {
 		"lan":    func() (err error) { s.LAN, err = p.time("lan", time.Microsecond, time.Second); return },
 		"home":   func() (err error) { launcherRTT, err = p.time("home", time.Microsecond, time.Minute); return },
 	})
-	l.Sites, l.LauncherRTT = append(l.Sites, s), append(l.LauncherRTT, launcherRTT)
+	l.Sites = append(l.Sites, s)
+	l.LauncherRTT = append(l.LauncherRTT, launcherRTT)
 	return err
 }
 
@@ -318,7 +319,8 @@ func (p *parser) expectation(text string) error {
 
 // finish completes the scenario and runs the checks that need the whole file.
 func (p *parser) finish() error {
-	s, l := p.s, &p.s.world.Layout
+	s := p.s
+	l := &p.s.world.Layout
 	s.world.Calm = s.calm
 	if s.end == 0 {
 		return errors.New(`the scenario has no "end" line`)
@@ -341,7 +343,8 @@ func (p *parser) finish() error {
 		if err = errors.Join(err, err2); err != nil || a == b {
 			return fmt.Errorf("line %d: wan needs two different sites that are defined, but got %q and %q", x.line, x.a, x.b)
 		}
-		l.WAN[a][b], l.WAN[b][a] = x.rtt, x.rtt
+		l.WAN[a][b] = x.rtt
+		l.WAN[b][a] = x.rtt
 	}
 
 	if err := l.validate(); err != nil {

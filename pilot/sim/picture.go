@@ -50,7 +50,8 @@ func (w *world) picture() *Overlay {
 	}
 
 	for i, p := range project(points) {
-		o.Nodes[known[i]].X, o.Nodes[known[i]].Y = p[0], p[1]
+		o.Nodes[known[i]].X = p[0]
+		o.Nodes[known[i]].Y = p[1]
 	}
 
 	for _, n := range live(w.spots) {

@@ -42,7 +42,8 @@ type Recovery struct {
 // Play runs a scenario. Log and trace may be nil.
 func (s *Scenario) Play(log func(now time.Duration, text string), trace func(Message)) Outcome {
 	cfg := s.world
-	cfg.Log, cfg.Trace = log, trace
+	cfg.Log = log
+	cfg.Trace = trace
 	w := newWorld(cfg)
 	r := &recoveries{w: w}
 	w.onEvent = r.event
@@ -82,8 +83,10 @@ func (s *Scenario) Play(log func(now time.Duration, text string), trace func(Mes
 	kinds := w.traffic.byKind()
 
 	w.finish()
-	out.Result, out.Deaths = w.result(), w.deaths
-	out.Overlay, out.Kinds = picture, kinds
+	out.Result = w.result()
+	out.Deaths = w.deaths
+	out.Overlay = picture
+	out.Kinds = kinds
 	return out
 }
 
@@ -214,13 +217,16 @@ func (w *world) places(name string) ([]*spot, error) {
 
 	siteName, rest, _ := strings.Cut(name, ".")
 	at := w.siteNamed(siteName)
-	lo, hi, hubs := 0, MaxNodes, false
+	lo := 0
+	hi := MaxNodes
+	hubs := false
 	var ok bool
 	switch {
 	case rest == "*":
 		ok = true
 	case rest == "hubs":
-		hubs, ok = true, true
+		hubs = true
+		ok = true
 	case strings.HasPrefix(rest, "hub"):
 		lo, hi, ok = span(rest[3:])
 		hubs = true

@@ -68,7 +68,9 @@ func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Se
 	for i, s := range sites {
 		if s.Managed {
 			cfg.Layout.Sites[i].Reach = outbound
-			cfg.Lease, cfg.Alone = job.DefaultLease, nightLease // spare pilots stay for the lease, as long as they do for users
+			// Spare pilots stay for the lease, as long as they do for users.
+			cfg.Lease = job.DefaultLease
+			cfg.Alone = nightLease
 		}
 	}
 	if err := cfg.Layout.validate(); err != nil {
@@ -93,7 +95,8 @@ func closedLayout(sites []Site) layout {
 		for _, other := range sites {
 			row = append(row, s.RTT+other.RTT)
 		}
-		l.LauncherRTT, l.WAN = append(l.LauncherRTT, s.RTT), append(l.WAN, row)
+		l.LauncherRTT = append(l.LauncherRTT, s.RTT)
+		l.WAN = append(l.WAN, row)
 	}
 	return l
 }
@@ -106,7 +109,9 @@ func (s *Session) Run(workers int, limit time.Duration, start func(*Process)) Re
 	spec := job.Spec{ID: w.jobID(), Want: workers, Lease: nodeLease,
 		Program: wire.Program{Argv: []string{"app"}, Root: wire.Digest{1}}}
 	if slices.ContainsFunc(s.sites, func(site Site) bool { return site.Managed }) {
-		spec.Lease, spec.Alone, spec.Managers = job.DefaultLease, nightLease, s.terms
+		spec.Lease = job.DefaultLease
+		spec.Alone = nightLease
+		spec.Managers = s.terms
 	}
 
 	j := w.submit(spec, 0)
@@ -216,7 +221,9 @@ func (p *Process) Ask(e wire.MembershipEvent, answered func(wire.MembershipAnswe
 // no route, arrive is never called.
 func (p *Process) Send(to *Process, arrive func()) {
 	delay := sessionLAN
-	if a, b := p.node.spot.site, to.node.spot.site; a != b {
+	a := p.node.spot.site
+	b := to.node.spot.site
+	if a != b {
 		_, between := p.s.w.findRoute(a.hubs[0].node, b.hubs[0].node)
 		if between == 0 {
 			return
@@ -224,7 +231,8 @@ func (p *Process) Send(to *Process, arrive func()) {
 		delay += between
 	}
 	if !p.connected[to] {
-		p.connected[to], to.connected[p] = true, true
+		p.connected[to] = true
+		to.connected[p] = true
 		delay += 2 * setupTrips * delay
 	}
 	to.After(delay, arrive)

@@ -113,7 +113,8 @@ func (s *search) toward(x *node, dst wire.NodeID, hubs []wire.NodeID) *link {
 			return
 		}
 		if l := s.neighbour(x, route[0]); l != nil {
-			best, rest = l, route[1:]
+			best = l
+			rest = route[1:]
 		}
 	}
 	if route := x.routes.graph[dst]; len(route) > 1 {

@@ -102,7 +102,8 @@ func Run(cfg Config) (Result, error) {
 	wc := worldConfig{Seed: cfg.Seed, Noise: 0.01, Skew: true, Calm: cfg.Calm, Log: cfg.Log, Trace: cfg.Trace}
 	bad := 0.02
 	if cfg.Calm {
-		wc.Noise, bad = 0, 0
+		wc.Noise = 0
+		bad = 0
 	}
 	wc.Layout = mixedLayout(r, cfg.Nodes, cfg.RTT, bad)
 	w := newWorld(wc)
@@ -184,10 +185,13 @@ func (w *world) result() Result {
 	for _, j := range w.jobs {
 		out := Job{ID: j.spec.ID.Short(), Want: j.spec.Want, Done: len(j.done), Lost: j.lost, Outcome: "orphaned"}
 		if j.sweep != nil {
-			out.Sweep, out.Want, out.Done = true, len(j.sweep.tasks), j.sweep.done
+			out.Sweep = true
+			out.Want = len(j.sweep.tasks)
+			out.Done = j.sweep.done
 		}
 		if j.ended {
-			out.Outcome, out.Exit = string(j.end.Outcome), j.end.Exit
+			out.Outcome = string(j.end.Outcome)
+			out.Exit = j.end.Exit
 			out.Seconds = (j.endedAt - j.submitted).Seconds()
 		}
 		r.Jobs = append(r.Jobs, out)

@@ -300,7 +300,9 @@ func (w *world) event(n *node, e core.Event) {
 		if j.ended {
 			w.violate("job %s ends twice", e.Job.Short())
 		}
-		j.ended, j.endedAt, j.end = true, w.k.Now(), e
+		j.endedAt = w.k.Now()
+		j.ended = true
+		j.end = e
 		w.logf("job %s ends: %v %d %s", e.Job.Short(), e.Outcome, e.Exit, e.Reason)
 		for _, key := range sortedKeys(n.collects) {
 			if key.Job == e.Job {

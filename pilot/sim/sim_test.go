@@ -64,7 +64,8 @@ func TestNoBootAfterTheEnd(t *testing.T) {
 func TestSameDigestTwice(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Nodes: long.Amount(30, 100), Seconds: 60, Seed: 7}
-	a, b := run(t, cfg), run(t, cfg)
+	a := run(t, cfg)
+	b := run(t, cfg)
 	if d := cmp.Diff(a, b); d != "" {
 		t.Errorf("two runs with the same seed differ (-first +second):\n%s", d)
 	}

@@ -49,7 +49,8 @@ func RunSteps(cfg StepsConfig) (Steps, error) {
 		return Steps{}, err
 	}
 
-	pilots, slots := 0, 0
+	pilots := 0
+	slots := 0
 	for _, s := range cfg.Sites {
 		pilots += s.Pilots
 		slots += s.Pilots * s.Slots

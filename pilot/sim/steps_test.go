@@ -24,7 +24,8 @@ func TestStepsGrowLinearly(t *testing.T) {
 	}
 	small := run(few)
 	for name, step := range run(factor * few) {
-		got, base := step.LauncherBytes+step.HubBytes, small[name].LauncherBytes+small[name].HubBytes
+		got := step.LauncherBytes + step.HubBytes
+		base := small[name].LauncherBytes + small[name].HubBytes
 		if base == 0 || float64(got) > tolerance*factor*float64(base) {
 			t.Errorf("%s: %d bytes, and %d with %d times as many pilots: %v", name, base, got, factor, step.Kinds)
 		}

@@ -87,7 +87,8 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 	w.k.Run(gangSettle)
 
 	r := Sweep{Tasks: cfg.Tasks, Slots: cfg.Slots, Seed: cfg.Seed, Kinds: make(map[string]int)}
-	first, began := w.k.Now(), clock()
+	first := w.k.Now()
+	began := clock()
 	spec := job.Spec{ID: w.jobID(), Want: cfg.Slots, Program: wire.Program{Argv: []string{"app"}, Table: "tasks"},
 		Sweep: &sweep.Spec{Tasks: cfg.Tasks}}
 
@@ -103,7 +104,8 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 	w.onSend = func(_, _ *node, m wire.Message) { r.count(m) }
 	w.cfg.Trace = cfg.Trace
 	j := w.submit(spec, cfg.Took)
-	j.steady, j.fails = false, cfg.Fails
+	j.steady = false
+	j.fails = cfg.Fails
 
 	ideal := time.Duration(cfg.Tasks/cfg.Slots+1) * cfg.Took
 	until := func(end time.Duration) {
@@ -121,10 +123,14 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 
 	r.Wall = (clock() - began).Seconds()
 	w.checkEnded()
-	r.Done, r.Runs, r.MaxConcurrent = j.sweep.done, j.sweep.runs, j.sweep.most
-	r.Outcome, r.Seconds = string(j.end.Outcome), (j.endedAt - first).Seconds()
+	r.Done = j.sweep.done
+	r.Runs = j.sweep.runs
+	r.MaxConcurrent = j.sweep.most
+	r.Seconds = (j.endedAt - first).Seconds()
+	r.Outcome = string(j.end.Outcome)
 	r.Busy = j.sweep.busy.Seconds() / (float64(cfg.Slots) * r.Seconds)
-	r.Each, r.Rate = float64(r.Messages)/float64(cfg.Tasks), float64(cfg.Tasks)/r.Wall
+	r.Each = float64(r.Messages) / float64(cfg.Tasks)
+	r.Rate = float64(cfg.Tasks) / r.Wall
 	r.Digest = fmt.Sprintf("%016x", w.k.Digest())
 
 	r.Violations = w.violations

@@ -110,7 +110,8 @@ func (w *world) queueTasks(n *node, h core.TaskBatch) {
 // nextTask starts the next waiting task on a worker, or marks the worker idle.
 func (w *world) nextTask(n *node, p *process) {
 	id := p.key.Job
-	t, s := n.tasksOf(id), w.jobOf[id].sweep
+	t := n.tasksOf(id)
+	s := w.jobOf[id].sweep
 	if p.ended || !n.alive {
 		return
 	}
@@ -137,7 +138,8 @@ func (w *world) nextTask(n *node, p *process) {
 	finish := func(exit wire.Exit) {
 		s.running--
 		p.task = nil
-		e.Took, e.Exit = n.spot.awake(w.k.Now())-began, exit
+		e.Took = n.spot.awake(w.k.Now()) - began
+		e.Exit = exit
 		s.busy += e.Took
 		w.taskEnded(n, id, e)
 	}
@@ -265,7 +267,8 @@ func (w *world) tasksDone(e core.TasksDone) {
 		}
 		holder := w.byID[e.Peer.ID]
 		ranThere := func(r taskRun) bool {
-			at, host := w.byID[r.at].spot, e.Bundle.Host // the host is empty if the hub has not received the pilot's Hello
+			at := w.byID[r.at].spot
+			host := e.Bundle.Host // the host is empty if the hub has not received the pilot's Hello
 			kept := holder.spot.role == wire.RoleHub && at.site == holder.spot.site && (host == "" || host == at.name())
 			return r.attempt == x.Attempt && (r.at == holder.id || kept)
 		}

@@ -183,7 +183,9 @@ func newWorld(cfg worldConfig) *world {
 		for _, g := range s.Groups {
 			for range g.Count {
 				p := w.addSpot(wire.RolePilot, w.sites[i], g.Reach)
-				p.offer, p.bad, p.parents = g.Offer, g.Bad, w.sites[i].hubs
+				p.offer = g.Offer
+				p.bad = g.Bad
+				p.parents = w.sites[i].hubs
 			}
 		}
 	}
@@ -275,7 +277,8 @@ func (w *world) submit(spec job.Spec, runs time.Duration) *jobState {
 
 // lead submits a registered job at the launcher.
 func (w *world) lead(j *jobState) {
-	j.primary, j.submitted = w.launcher(), w.k.Now()
+	j.primary = w.launcher()
+	j.submitted = w.k.Now()
 	w.logf("job %s: %d workers (at least %d), lease %v", j.spec.ID.Short(), j.spec.Want, j.spec.Min, j.spec.Lease)
 	spec := j.spec
 	w.input(j.primary, func(n *node) {

@@ -192,7 +192,9 @@ done
 
 // script returns the seed's user data.
 func (c *Config) script() string {
-	name, address, hosts := roster.Name(c.Rank), "", c.Hosts
+	name := roster.Name(c.Rank)
+	address := ""
+	hosts := c.Hosts
 	if c.Address.IsValid() {
 		address = c.Address.String()
 	} else {

@@ -71,7 +71,8 @@ func FuzzAgentRequest(f *testing.F) {
 	f.Add(frameOf(request{Op: opRun, Path: "/", Live: []string{"*"}, Run: runOptions{Stdin: stdinFile, File: []byte("/a")}}))
 
 	hostEnd, vmEnd := net.Pipe()
-	host, vm := must(mux.New(hostEnd, true, mux.SmallWindow)), must(mux.New(vmEnd, false, mux.SmallWindow))
+	host := must(mux.New(hostEnd, true, mux.SmallWindow))
+	vm := must(mux.New(vmEnd, false, mux.SmallWindow))
 	defer host.Close()
 	defer vm.Close()
 	f.Fuzz(func(t *testing.T, data []byte) {

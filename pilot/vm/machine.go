@@ -329,7 +329,8 @@ func (m *Machine) transferFiles(ctx context.Context, path string, r request, use
 		}
 		m.trees[path] = t
 	}
-	r.Path, r.Target = t.dir, t.only
+	r.Path = t.dir
+	r.Target = t.only
 	return m.exchange(ctx, r, func(s net.Conn) error { return use(t, s) })
 }
 

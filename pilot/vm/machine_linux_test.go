@@ -144,7 +144,8 @@ func TestDiskWatchCatchesUp(t *testing.T) {
 	w.begin()
 	w.report()
 
-	w.since, w.next = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	w.since = time.Now().Add(-time.Hour)
+	w.next = time.Now().Add(time.Hour)
 	check(t, os.WriteFile(w.root+"/large/a", []byte("data"), 0o600))
 	check(t, os.WriteFile(w.root+"/small/a", []byte("data"), 0o600))
 	if got := string(w.report()); got != "/small/a\x00" {

@@ -73,7 +73,8 @@ func describe(t *tree) map[string]string {
 
 func TestMirror(t *testing.T) {
 	for _, atomic := range []bool{false, true} {
-		a, b := newTestTree(t), newTestTree(t)
+		a := newTestTree(t)
+		b := newTestTree(t)
 		for _, script := range []string{
 			`mkdir -p d/e gone/below locked; echo 1 >d/e/f; echo 2 >file; echo 3 >locked/f; echo 4 >gone/below/f; : >empty
 			 echo 5 >"$(printf '\377')"; ln file hard; ln -s /etc/passwd link; chmod 751 file; chmod 555 locked; touch -t 200101010101 d/e/f d
@@ -99,7 +100,8 @@ func TestMirror(t *testing.T) {
 
 // Each end rewrites a file in the second in which it sent or received it, with the same size and time.
 func TestMirrorWithWholeSeconds(t *testing.T) {
-	a, b := newTree(testbed.WholeSecondDir(t), ""), newTree(testbed.WholeSecondDir(t), "")
+	a := newTree(testbed.WholeSecondDir(t), "")
+	b := newTree(testbed.WholeSecondDir(t), "")
 	for i, from := range []*tree{a, a, b, b, a, b} {
 		to := map[*tree]*tree{a: b, b: a}[from]
 		shell(t, from, fmt.Sprintf("echo %d >file; touch -t 200101010101 file; rm -f link; ln -s %[1]d link", i))
@@ -112,7 +114,8 @@ func TestMirrorWithWholeSeconds(t *testing.T) {
 
 func TestOnlyCompleteCheckpointsAreSent(t *testing.T) {
 	t.Parallel()
-	vm, host := newTestTree(t), newTestTree(t)
+	vm := newTestTree(t)
+	host := newTestTree(t)
 	processes := []int{os.Getpid()}
 	step := func(script string, want ...string) {
 		t.Helper()

@@ -98,9 +98,11 @@ func baseOptions(qemu string, kvm bool) []string {
 	if isARM {
 		machine = "virt,gic-version=max"
 	}
-	accelerator, cpu := "tcg", "max"
+	accelerator := "tcg"
+	cpu := "max"
 	if kvm {
-		accelerator, cpu = "kvm", "host"
+		accelerator = "kvm"
+		cpu = "host"
 	}
 	return []string{qemu, "-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-machine", machine, "-accel", accelerator, "-cpu", cpu}
 }
@@ -209,7 +211,8 @@ func (c *Config) TryKVM(ctx context.Context) error {
 // trialBoot boots a program that only makes QEMU exit.
 func (c *Config) trialBoot(ctx context.Context, kvm bool) error {
 	program := make([]byte, 512)
-	argv, want := baseOptions(c.QEMU, kvm), 0
+	argv := baseOptions(c.QEMU, kvm)
+	want := 0
 	if isARM {
 		copy(program, "\x00\x01\x80\x52\x00\x80\xb0\x72\x02\x00\x00\xd4") // mov w0, PSCI_SYSTEM_OFF; hvc 0
 		argv = append(argv, "-bios", trialName)

@@ -50,7 +50,8 @@ func Now(dir *os.Root) int64 {
 
 // touch sets the access time of dir, and returns its change time.
 func touch(dir *os.Root) (int64, error) {
-	now, modified := time.Now(), time.Time{}
+	now := time.Now()
+	modified := time.Time{}
 	if !disk.HasChangeTime {
 		modified = now
 	}

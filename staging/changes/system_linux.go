@@ -124,7 +124,8 @@ func (in *inotify) read(handle func(descriptor int32, name string)) (complete bo
 		}
 
 		for b := in.buf[:size]; len(b) >= unix.SizeofInotifyEvent; {
-			descriptor, mask := int32(binary.NativeEndian.Uint32(b)), binary.NativeEndian.Uint32(b[4:])
+			descriptor := int32(binary.NativeEndian.Uint32(b))
+			mask := binary.NativeEndian.Uint32(b[4:])
 			end := unix.SizeofInotifyEvent + int(binary.NativeEndian.Uint32(b[12:]))
 			name := unix.ByteSliceToString(b[unix.SizeofInotifyEvent:end])
 			b = b[end:]

@@ -18,7 +18,8 @@ func (ev events) add(path string, replaced bool) {
 			ev[dir] = make(map[string]bool)
 		}
 		ev[dir][base] = ev[dir][base] || replaced
-		path, replaced = dir, false
+		path = dir
+		replaced = false
 	}
 }
 
@@ -206,7 +207,8 @@ func (w *Watch) Restart(restored []string) {
 
 // add watches the file that is now at path, and reports whether it can.
 func (w *Watch) add(path string) bool {
-	n, file := w.notifier, w.baseline.Lookup(path)
+	n := w.notifier
+	file := w.baseline.Lookup(path)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	descriptor, ok := n.instance.add(filepath.Join(w.dir, path), file.isDir())

@@ -179,7 +179,8 @@ func unmount(dir int, name, _ string) error {
 	defer cancel()
 	for _, argv := range [][]string{{"fusermount3", "-uz"}, {"fusermount", "-uz"}, {"umount"}} {
 		cmd := exec.CommandContext(ctx, argv[0], append(argv[1:], "./"+name)...)
-		cmd.Dir, cmd.WaitDelay = descriptor(dir), time.Second
+		cmd.Dir = descriptor(dir)
+		cmd.WaitDelay = time.Second
 		if err = cmd.Run(); err == nil {
 			return nil
 		}

@@ -168,7 +168,8 @@ func CheckParent(dir string) error {
 	}
 	admin, _, _ := OwnersOf(root)
 
-	at, links := "/", 0
+	at := "/"
+	links := 0
 	for rest := "./" + dir; rest != ""; {
 		var name string
 		name, rest, _ = strings.Cut(rest, "/")

@@ -13,7 +13,8 @@ import (
 )
 
 func TestReadSmallFile(t *testing.T) {
-	dir, outside := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	outside := t.TempDir()
 	err := errors.Join(
 		os.WriteFile(dir+"/small", []byte("text"), 0o600),
 		os.WriteFile(outside+"/secret", []byte("text"), 0o600),
@@ -66,7 +67,8 @@ func TestRemoveBelowNamedPipe(t *testing.T) {
 
 // A job can replace any directory in its tree by a link or a named pipe.
 func TestReplacedDirectories(t *testing.T) {
-	dir, outside := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	outside := t.TempDir()
 	err := errors.Join(
 		os.WriteFile(outside+"/file", []byte("private"), 0o600),
 		os.WriteFile(dir+"/own", nil, 0o600),

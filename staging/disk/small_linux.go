@@ -39,7 +39,8 @@ func (r *SmallReader) Read(path string, buf []byte, mtime int64) bool {
 		if err != nil {
 			return false
 		}
-		r.dir, r.fd = dir, fd
+		r.dir = dir
+		r.fd = fd
 	}
 
 	fd, err := unix.Openat(r.fd, base, ReadFlags|unix.O_CLOEXEC, 0)

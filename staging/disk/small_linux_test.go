@@ -28,7 +28,8 @@ func TestSmallFiles(t *testing.T) {
 	var r disk.SmallReader
 	defer r.Close()
 	for _, perm := range []fs.FileMode{0o644, 0o640, 0o400, 0o777} {
-		path, buf := filepath.Join(dir.Name(), perm.String()), make([]byte, 4)
+		path := filepath.Join(dir.Name(), perm.String())
+		buf := make([]byte, 4)
 		if !w.WriteSmall(perm.String(), []byte("abc"), perm, mtime) || !r.Read(path, buf[:3], mtime) || string(buf[:3]) != "abc" {
 			t.Fatalf("mode %v: writing or reading failed; read %q", perm, buf)
 		}

@@ -20,8 +20,10 @@ func dataFinder(f *os.File, size int64) func(off int64) int64 {
 // Equal reports whether the first size bytes of two files can be read and are equal. It skips
 // the holes that both have, where the file system reports them.
 func Equal(a, b *os.File, size int64) bool {
-	nextA, nextB := dataFinder(a, size), dataFinder(b, size)
-	bufA, bufB := make([]byte, min(size, sparseStep)), make([]byte, min(size, sparseStep))
+	nextA := dataFinder(a, size)
+	nextB := dataFinder(b, size)
+	bufA := make([]byte, min(size, sparseStep))
+	bufB := make([]byte, min(size, sparseStep))
 	for off := int64(0); ; off += sparseStep {
 		off = min(nextA(off), nextB(off))
 		if off >= size {

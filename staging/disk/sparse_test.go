@@ -20,7 +20,8 @@ func TestSparse(t *testing.T) {
 		defer f.Close()
 		files[i] = f
 	}
-	original, copied := files[0], files[1]
+	original := files[0]
+	copied := files[1]
 	const size = 1 << 40
 	if !disk.ReportsHoles(original) || original.Truncate(size) != nil {
 		t.Skip("this file system does not support a sparse file of 1 TiB")

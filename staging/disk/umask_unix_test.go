@@ -14,7 +14,8 @@ import (
 func TestUmask(t *testing.T) {
 	t.Parallel()
 	for _, bits := range []fs.FileMode{0, 0o002, 0o027, 0o077} {
-		u, top := disk.NewUmask(bits), t.TempDir()
+		u := disk.NewUmask(bits)
+		top := t.TempDir()
 		dir := filepath.Join(top, "a", "b")
 		old := filepath.Join(top, "old")
 		for _, err := range []error{

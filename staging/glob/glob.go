@@ -84,7 +84,8 @@ func parse(pattern string) (*Glob, error) {
 // expandBraces expands "x{a,b}" to "xa" and "xb". Braces that are unmatched or contain no comma are literal, as
 // in a shell. The result ok is false if there would be more than limit patterns.
 func expandBraces(pattern string, limit int) (texts []string, ok bool) {
-	open, depth := -1, 0
+	open := -1
+	depth := 0
 	var commas []int
 	for i := 0; i < len(pattern); i++ {
 		switch pattern[i] {
@@ -92,7 +93,8 @@ func expandBraces(pattern string, limit int) (texts []string, ok bool) {
 			i++
 		case '{':
 			if depth == 0 {
-				open, commas = i, nil
+				open = i
+				commas = nil
 			}
 			depth++
 		case ',':

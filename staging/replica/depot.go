@@ -308,7 +308,8 @@ func (n *Node) evict(d *depot, from wire.NodeID, rank uint32, keep int) int {
 		}
 		keep--
 		if keep < 0 {
-			unwanted, d.deposits = append(unwanted, x), slices.Delete(d.deposits, i, i+1)
+			unwanted = append(unwanted, x)
+			d.deposits = slices.Delete(d.deposits, i, i+1)
 		}
 	}
 	n.mu.Unlock()

@@ -393,7 +393,8 @@ func (f *Follower) askManager(ctx context.Context, wanted *wire.CheckpointWanted
 	case reply.Wait:
 		return nil, ErrNeedsLauncher
 	case !reply.Version.Root.IsZero():
-		reply.From, f.deposited.hub = []wire.Address{{ID: manager}}, manager
+		reply.From = []wire.Address{{ID: manager}}
+		f.deposited.hub = manager
 	}
 	return reply, nil
 }

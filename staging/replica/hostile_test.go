@@ -9,7 +9,8 @@ import (
 )
 
 func TestHostileReplies(t *testing.T) {
-	peer, n := hostile.NewPeer(t), New(t.TempDir())
+	peer := hostile.NewPeer(t)
+	n := New(t.TempDir())
 	n.Endpoint = peer.Victim
 	peer.Refuses(t, func() error {
 		_, err := n.Request(t.Context(), peer.ID, hostile.Message[*wire.Replicate](t), time.Minute)

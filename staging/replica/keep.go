@@ -114,7 +114,8 @@ func (n *Node) inherit(job wire.JobID, d *depot) bool {
 	}
 
 	slices.SortFunc(found, func(a, b wire.Deposited) int {
-		x, y := a.Checkpoint, b.Checkpoint
+		x := a.Checkpoint
+		y := b.Checkpoint
 		return cmp.Or(cmp.Compare(x.Of.Attempt, y.Of.Attempt), cmp.Compare(x.Number, y.Number))
 	})
 	for _, x := range found {

@@ -32,11 +32,13 @@ func TestStrangers(t *testing.T) {
 }
 
 func TestDepotEvictsAndListsDeposits(t *testing.T) {
-	n, job := New(filepath.Join(t.TempDir(), "chunks")), wire.JobID{1}
+	n := New(filepath.Join(t.TempDir(), "chunks"))
+	job := wire.JobID{1}
 	var lease time.Duration
 	n.Needed = func(d time.Duration) { lease = d }
 	var pilot, other transport.Peer
-	pilot.ID, other.ID = wire.NodeID{1}, wire.NodeID{2}
+	pilot.ID = wire.NodeID{1}
+	other.ID = wire.NodeID{2}
 	addDeposits := func(from transport.Peer, count int) {
 		for range count {
 			m := &wire.Deposit{Job: job}
@@ -97,13 +99,16 @@ func TestDepotResumes(t *testing.T) {
 		c := wire.Checkpoint{Of: wire.Attempt{Rank: 7, Attempt: attempt}, Version: version}
 		return deposit{Deposited: wire.Deposited{Seq: 1, Checkpoint: c}}
 	}
-	outdated, foreign, withdrawal := stored(1), stored(1), stored(1)
+	outdated := stored(1)
+	foreign := stored(1)
+	withdrawal := stored(1)
 	outdated.Outdated = true
 	foreign.foreign = true
 	withdrawal.Checkpoint.Version = wire.FileVersion{}
 
 	saved := []wire.Range{{First: 6, Count: 2}}
-	resumes, waits := wire.VersionReply{Version: version, SameSite: true}, wire.VersionReply{Wait: true}
+	resumes := wire.VersionReply{Version: version, SameSite: true}
+	waits := wire.VersionReply{Wait: true}
 	for name, c := range map[string]struct {
 		depot  depot
 		failed wire.Ticket

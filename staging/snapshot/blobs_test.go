@@ -14,7 +14,8 @@ func TestSmallVersionIsSentInline(t *testing.T) {
 	newStore := func() *store.Store {
 		return store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), func(string) (int64, error) { return 1 << 20, nil })
 	}
-	v, text := New(newStore()), []byte("step 7")
+	v := New(newStore())
+	text := []byte("step 7")
 	c := staging.ChunkOf(text)
 	v.Files = []File{{File: wire.File{Path: "log", Mode: 0o644, Size: int64(c.Size), Chunks: []wire.Chunk{c}}}}
 	if err := errors.Join(v.Put(c.Digest, text), v.Seal()); err != nil || v.Blobs(t.Context(), 20) != nil {

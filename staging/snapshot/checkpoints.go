@@ -152,7 +152,8 @@ func (c *Checkpoints) Take(ctx context.Context, now time.Time) (*Version, error)
 	if c.pending.version == nil {
 		began := time.Now()
 		next, _, err := c.read(ctx, func(list []*entry) { c.findWriters(ctx, list) })
-		c.pending, c.due = next, now.Add(time.Since(began)+settleTime)
+		c.due = now.Add(time.Since(began) + settleTime)
+		c.pending = next
 		return nil, err
 	}
 
@@ -160,7 +161,8 @@ func (c *Checkpoints) Take(ctx context.Context, now time.Time) (*Version, error)
 		return nil, nil
 	}
 	next := c.pending
-	c.pending, c.events.pending = state{}, true // force another scan, because more files may have been closed meanwhile
+	c.pending = state{} // force another scan, because more files may have been closed meanwhile
+	c.events.pending = true
 	if len(c.Processes()) == 0 {
 		next.version.Release()
 		return nil, nil
@@ -200,7 +202,8 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	}
 
 	c.pending.version.Release()
-	c.pending, c.marker = state{}, current
+	c.pending = state{}
+	c.marker = current
 	if current.Size == 0 { // wait briefly, because an empty marker file may still be getting its step number
 		backoff.Sleep(ctx, 10*clockTick)
 	}
@@ -279,7 +282,8 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 				}
 			}
 			if e.complete {
-				next.files[e.Path], updated = e.capturedFile, updated || !e.info.IsDir()
+				updated = updated || !e.info.IsDir()
+				next.files[e.Path] = e.capturedFile
 			} else {
 				unfinished = e.Path
 			}
@@ -364,7 +368,8 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 
 	present := make(map[string]bool)
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(found))) {
-		old, isDir := c.last.files[name], found[name].Mode.IsDir()
+		old := c.last.files[name]
+		isDir := found[name].Mode.IsDir()
 		if f := v.Find(name); f != nil && old.stamp == found[name] && f.Equal(&old.File) {
 			present[name] = true
 		} else if err := root.Remove(name); err != nil && !isDir {
@@ -432,7 +437,8 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 	}
 
 	c.last.version.Release()
-	c.last, c.marker = next, c.readMarker()
+	c.marker = c.readMarker()
+	c.last = next
 	return r, nil
 }
 

@@ -9,7 +9,8 @@ import (
 // The program can replace a directory by a link just before a scan lists it. The scan must not get the names behind the
 // link, because its errors go to the launcher.
 func TestScanListsNothingThroughLinks(t *testing.T) {
-	dir, outside := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	outside := t.TempDir()
 	if err := errors.Join(os.Mkdir(dir+"/sub", 0o700), os.WriteFile(outside+"/diary", nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,8 @@ type Exported struct {
 func Export(ctx context.Context, v *Version, root *os.Root, umask disk.Umask) (Exported, error) {
 	w := NewWriter(root, umask)
 	defer w.Close()
-	w.Policy.Conflict, w.Policy.Lenient = tree.Rename, true
+	w.Policy.Conflict = tree.Rename
+	w.Policy.Lenient = true
 
 	skipped, err := writeAll(ctx, w, v, withParents(v.Files))
 	return Exported{skipped, w.Substitutes()}, err
@@ -56,7 +57,8 @@ func ReadCheckpoint(ctx context.Context, cfg Config) (*Version, error) {
 	}
 	defer root.Close()
 
-	lists, belongs := &tree.Lists{Root: root}, InCheckpoint(cfg.Globs)
+	lists := &tree.Lists{Root: root}
+	belongs := InCheckpoint(cfg.Globs)
 	t, err := newScanner(cfg, func(name string) bool {
 		original := lists.Original(name)
 		return belongs(original) || (original != name && cfg.Globs.Enters(original))

@@ -161,7 +161,8 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 				l.open[e.Path] = now
 			}
 
-			grown, timeout := e.extends(&old), openTimeout
+			grown := e.extends(&old)
+			timeout := openTimeout
 			if old.complete && old.Size > 0 && !grown {
 				timeout = rewriteTimeout
 			}

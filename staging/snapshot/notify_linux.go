@@ -36,8 +36,11 @@ const (
 
 func (n *notifier) open() {
 	if fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC); err == nil {
-		n.fd, n.file = fd, os.NewFile(uintptr(fd), "inotify")
-		n.dirs, n.last, n.buf = make(map[int32]string), make(map[string]event), make([]byte, 16<<10)
+		n.fd = fd
+		n.file = os.NewFile(uintptr(fd), "inotify")
+		n.dirs = make(map[int32]string)
+		n.last = make(map[string]event)
+		n.buf = make([]byte, 16<<10)
 	}
 }
 
@@ -89,7 +92,8 @@ func (n *notifier) drain() {
 
 func (n *notifier) take(b []byte) {
 	for len(b) >= unix.SizeofInotifyEvent {
-		wd, mask := int32(binary.NativeEndian.Uint32(b)), binary.NativeEndian.Uint32(b[4:])
+		wd := int32(binary.NativeEndian.Uint32(b))
+		mask := binary.NativeEndian.Uint32(b[4:])
 		end := unix.SizeofInotifyEvent + int(binary.NativeEndian.Uint32(b[12:]))
 		name := path.Join(n.dirs[wd], unix.ByteSliceToString(b[unix.SizeofInotifyEvent:end]))
 		cookie := binary.NativeEndian.Uint32(b[8:])
@@ -118,7 +122,8 @@ func (n *notifier) take(b []byte) {
 func (n *notifier) close() {
 	if n.file != nil {
 		n.file.Close()
-		n.file, n.last = nil, nil
+		n.file = nil
+		n.last = nil
 	}
 }
 

@@ -25,7 +25,9 @@ func (p *program) forge(entries map[string]string) *snapshot.Version {
 			f.Link = target
 		} else {
 			c := staging.ChunkOf([]byte(text))
-			f.Mode, f.Size, f.Chunks = 0o600, int64(len(text)), []wire.Chunk{c}
+			f.Mode = 0o600
+			f.Size = int64(len(text))
+			f.Chunks = []wire.Chunk{c}
 			p.must(v.Put(c.Digest, []byte(text)))
 		}
 		v.Files = append(v.Files, snapshot.File{File: f})

@@ -259,7 +259,9 @@ func (sc *scanner) openEntry(root *os.Root, name string) (e *entry, err error) {
 		return nil, err
 	}
 
-	e.Path, e.Mode, e.complete = name, uint32(e.info.Mode().Perm()), true
+	e.Mode = uint32(e.info.Mode().Perm())
+	e.Path = name
+	e.complete = true
 	switch {
 	case e.info.IsDir():
 		e.Mode |= wire.ModeDir
@@ -275,7 +277,8 @@ func (sc *scanner) openEntry(root *os.Root, name string) (e *entry, err error) {
 			e.file.Close()
 			return nil, err
 		}
-		e.Size, e.Modified = e.info.Size(), e.info.ModTime().UnixNano()
+		e.Size = e.info.Size()
+		e.Modified = e.info.ModTime().UnixNano()
 	}
 
 	e.stamp = changes.StampOf(e.info)

@@ -34,7 +34,8 @@ func inDirs(t *testing.T, newDir func(testing.TB) string, test func(*program)) {
 	for name, poll := range map[string]bool{"inotify": false, "polling": true} {
 		t.Run(name, func(t *testing.T) {
 			p := &program{T: t, now: time.Now()}
-			p.Dir, p.Poll = newDir(t), poll
+			p.Dir = newDir(t)
+			p.Poll = poll
 			p.Globs, _ = glob.ParseList([]string{"d/**"})
 			p.Store = store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), disk.Free)
 			p.Processes = func() []int {

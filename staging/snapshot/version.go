@@ -84,12 +84,14 @@ func (v *Version) Seal() error {
 	var m wire.Manifest
 	var t wire.Times
 	for _, f := range v.Files {
-		m.Files, t.Of = append(m.Files, f.File), append(t.Of, f.Modified)
+		m.Files = append(m.Files, f.File)
+		t.Of = append(t.Of, f.Modified)
 	}
 	if err := cmp.Or(m.Validate(), v.check()); err != nil {
 		return err
 	}
-	v.manifest, v.times = wire.EncodeManifest(&m), wire.EncodeTimes(&t)
+	v.manifest = wire.EncodeManifest(&m)
+	v.times = wire.EncodeTimes(&t)
 	if len(v.manifest) > wire.MaxManifest {
 		return hint.Errorf(fmt.Errorf("the list of %d matching files is too long", len(v.Files)), fewerFilesHint)
 	}
@@ -166,7 +168,9 @@ func Fetch(ctx context.Context, s *store.Store, r staging.Request, filter Filter
 	}
 
 	v := New(s)
-	v.Name, v.manifest, v.times = r.Set, lists[0], lists[len(lists)-1]
+	v.Name = r.Set
+	v.manifest = lists[0]
+	v.times = lists[len(lists)-1]
 	if err := v.decode(filter); err != nil {
 		return nil, err
 	}
@@ -208,7 +212,9 @@ func FromBlobs(s *store.Store, blobs [][]byte, filter Filter) (*Version, error) 
 	}
 
 	v := New(s)
-	v.manifest, v.times, v.inMemory = blobs[0], blobs[1], make(map[wire.Digest][]byte)
+	v.manifest = blobs[0]
+	v.times = blobs[1]
+	v.inMemory = make(map[wire.Digest][]byte)
 	v.Name = staging.Name{Root: blake3.Sum256(v.manifest), Times: blake3.Sum256(v.times)}
 	if err := v.decode(filter); err != nil {
 		return nil, err

@@ -116,7 +116,8 @@ func (stored Stored) Open(log *slog.Logger) *Spool {
 	s.acked = stored.Size
 	if f, err := os.Open(stored.Path); err == nil {
 		f.Close()
-		s.spill, s.acked = f, stored.From
+		s.spill = f
+		s.acked = stored.From
 	}
 	return s
 }
@@ -131,7 +132,8 @@ func takeBlocks(r io.Reader, f *os.File, size int64, reserve func(int64) error) 
 			return 0, err
 		}
 
-		off, n := int64(binary.BigEndian.Uint64(head[:])), int64(binary.BigEndian.Uint32(head[8:]))
+		off := int64(binary.BigEndian.Uint64(head[:]))
+		n := int64(binary.BigEndian.Uint32(head[8:]))
 		sum += n
 		tooLarge := n > maxBlock || sum > maxHandover
 		endsEarly := n == 0 && off != size

@@ -67,7 +67,8 @@ func (l *Lines) redrawn(p []byte) []byte {
 	text = bytes.TrimRight(text, "\r")
 	cr := bytes.LastIndexByte(text, '\r')
 	if cr >= 0 || (len(text) > 0 && bytes.HasSuffix(l.part, []byte("\r"))) {
-		l.part, l.shown = l.part[:0], 0
+		l.part = l.part[:0]
+		l.shown = 0
 	}
 	return p[cr+1:]
 }
@@ -131,7 +132,8 @@ func (l *Lines) line(more []byte, end string) {
 	l.out = append(l.out, l.part...)
 	l.out = append(l.out, more...)
 	l.out = append(l.out, end...)
-	l.part, l.shown = l.part[:0], 0
+	l.part = l.part[:0]
+	l.shown = 0
 	if len(l.out) >= MaxLine {
 		l.flush()
 	}
@@ -148,7 +150,8 @@ func (l *Lines) flush() {
 // does not close the underlying writer, and the Lines may be used again afterwards.
 func (l *Lines) Close() error {
 	if l.o.States && !l.Unfinished() {
-		l.part, l.shown = l.part[:0], 0
+		l.part = l.part[:0]
+		l.shown = 0
 	}
 	if len(l.part) > 0 {
 		end := ""

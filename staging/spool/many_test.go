@@ -31,7 +31,8 @@ func TestManyWorkers(t *testing.T) {
 
 func testManyWorkers(t *testing.T) {
 	const workers = 10_000
-	ended, free := make(chan struct{}), make(chan struct{})
+	ended := make(chan struct{})
+	free := make(chan struct{})
 	var streams, taken atomic.Int64
 	h := newTestSink(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { taken.Add(1); <-free }})
 	open := func(context.Context) (staging.Stream, error) {
@@ -47,7 +48,8 @@ func testManyWorkers(t *testing.T) {
 	}
 	var collecting sync.WaitGroup
 	for rank := range uint32(workers) {
-		key, line := wire.Output{Job: testJob, Rank: rank, Attempt: 1, FD: 1}, fmt.Appendln(nil, "rank", rank)
+		key := wire.Output{Job: testJob, Rank: rank, Attempt: 1, FD: 1}
+		line := fmt.Appendln(nil, "rank", rank)
 		w, _, done := start(t, key, spool.Options{Pause: spool.PauseFor(workers)}, open)
 		w.Write(line)
 		w.Close()

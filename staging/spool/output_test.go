@@ -390,7 +390,8 @@ func TestOutputCannotBeWritten(t *testing.T) {
 
 // A display that blocks makes the worker block, and does not increase memory use.
 func TestOutputBackPressure(t *testing.T) {
-	gate, open := make(chan struct{}), make(chan struct{})
+	gate := make(chan struct{})
+	open := make(chan struct{})
 	opened := sync.OnceFunc(func() { close(open) })
 	h := newTestSink(t, spool.SinkOptions{Tee: func(wire.Output, []byte) { opened(); <-gate }})
 	w, s, done := start(t, stdout, spool.Options{Memory: 512 << 10, Dir: t.TempDir()}, h.open)

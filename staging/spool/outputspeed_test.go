@@ -17,10 +17,12 @@ import (
 // the output.
 func TestOutputMemory(t *testing.T) {
 	var n atomic.Int64
-	total, stats := int64(96<<20), runtime.MemStats{}
+	total := int64(96 << 20)
+	stats := runtime.MemStats{}
 	runtime.GC()
 	runtime.ReadMemStats(&stats)
-	before, high := stats.HeapAlloc, uint64(0)
+	before := stats.HeapAlloc
+	high := uint64(0)
 	stream(t, total, func(p []byte) {
 		if n.Add(int64(len(p)))%(24<<20) < int64(len(p)) {
 			runtime.ReadMemStats(&stats)

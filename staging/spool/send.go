@@ -40,7 +40,8 @@ func (s *Spool) deliver(ctx context.Context, open func(context.Context) (staging
 			close(s.done)
 			return nil
 		case errors.Is(err, errBatchSent):
-			pause, s.nextBatch = redialBackoff.First, time.Now().Add(s.o.Pause)
+			pause = redialBackoff.First
+			s.nextBatch = time.Now().Add(s.o.Pause)
 			continue
 		case errors.Is(err, staging.ErrSuperseded):
 			s.supersede()

@@ -155,7 +155,8 @@ func (sink *Sink) enter(s staging.Stream, out wire.Output) (*sinkOutput, <-chan 
 
 	o := sink.ranks[out.Rank].outputs[out.FD]
 	o.closeStream()
-	o.stream, o.replaced = s, make(chan struct{})
+	o.stream = s
+	o.replaced = make(chan struct{})
 	sink.active.Add(1)
 	return o, o.replaced, nil
 }
@@ -283,7 +284,9 @@ func (sink *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file
 		}
 
 		sink.mu.Lock()
-		off, ended, stale := o.offset, o.ended, o.stale
+		off := o.offset
+		ended := o.ended
+		stale := o.stale
 		sink.mu.Unlock()
 		if stale {
 			return staging.ErrSuperseded
@@ -319,18 +322,21 @@ func (sink *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutp
 	waiting := false
 
 	for {
-		due, last := false, false
+		due := false
+		last := false
 		select {
 		case _, ok := <-progress:
 			last = !ok
 		case <-t.C:
-			due, waiting = true, false
+			due = true
+			waiting = false
 		case <-ctx.Done():
 			return nil // the reading goroutine reports the cause
 		}
 
 		sink.mu.Lock()
-		off, ended := o.offset, o.ended
+		off := o.offset
+		ended := o.ended
 		sink.mu.Unlock()
 		if last && !ended {
 			return nil
@@ -399,7 +405,8 @@ func (sink *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 
 	sink.mu.Lock()
 	defer sink.mu.Unlock()
-	o.created, o.offset = true, offset
+	o.created = true
+	o.offset = offset
 	o.wakeWaiters()
 	return f, nil
 }
@@ -411,7 +418,8 @@ func (sink *Sink) prepare(f *os.File, out wire.Output) (offset int64, err error)
 	if err != nil {
 		return 0, err
 	}
-	size, continues := info.Size(), sink.o.Missing != nil && out.Acked > 0
+	size := info.Size()
+	continues := sink.o.Missing != nil && out.Acked > 0
 
 	switch {
 	case continues && size < out.Acked:
@@ -451,7 +459,8 @@ func (sink *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 
 	for {
 		sink.mu.Lock()
-		r, closed := sink.ranks[out.Rank], sink.closed
+		r := sink.ranks[out.Rank]
+		closed := sink.closed
 		var err error
 		var have int64
 		var token chan struct{} // the file's write lock if the file must still be created; otherwise nil, which blocks forever

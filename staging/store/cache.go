@@ -218,7 +218,9 @@ func (c *Cache) list() (within []cached, over []string) {
 			over = append(over, s.Name())
 			continue
 		}
-		within, bytes, indexed = append(within, s), bytes+s.Size()+s.indexed, indexed+s.indexed
+		within = append(within, s)
+		bytes = bytes + s.Size() + s.indexed
+		indexed = indexed + s.indexed
 		if isPack(s.Name()) {
 			packs++
 		}

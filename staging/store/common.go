@@ -200,7 +200,8 @@ func (s *Store) importBlobs(ctx context.Context, h *jobState, pack *segment, nex
 		}
 		s.mu.Lock()
 		at := extent{segment: pack, off: pack.size, size: int64(c.Size)}
-		pack.chunks, pack.size = append(pack.chunks, c), pack.size+at.size
+		pack.chunks = append(pack.chunks, c)
+		pack.size = pack.size + at.size
 		_, held := h.blobs[c.Digest]
 		s.mu.Unlock()
 		if !held && at.has(c.Digest, &buf) {

@@ -49,7 +49,8 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 
 	name := cacheName(filePrefix, f.Chunks)
 	s.mu.Lock()
-	h, fileSegment := s.jobStateOf(job), s.findFile(name)
+	h := s.jobStateOf(job)
+	fileSegment := s.findFile(name)
 	if fileSegment != nil {
 		h.addFile(name, fileSegment)
 	}
@@ -110,8 +111,11 @@ func (s *Store) reserveFile(h *jobState, name string, f *wire.File, private bool
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := h.files[name]; old == nil || (old.damaged && old.missing == 0) {
-		seg, stored := s.newSegment(), int64(0)
-		seg.chunks, seg.size, seg.cacheable = f.Chunks, f.Size, !private
+		seg := s.newSegment()
+		stored := int64(0)
+		seg.chunks = f.Chunks
+		seg.size = f.Size
+		seg.cacheable = !private
 		for _, at := range seg.extents() {
 			stored += at.size
 		}

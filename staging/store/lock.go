@@ -45,7 +45,8 @@ func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 		case !errors.Is(err, filelock.ErrLocked):
 			return f
 		case info != nil && !info.ModTime().Equal(renewed):
-			renewed, lastActive = info.ModTime(), time.Now()
+			renewed = info.ModTime()
+			lastActive = time.Now()
 		}
 		if !backoff.Sleep(ctx, pause) {
 			return nil

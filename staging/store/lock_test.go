@@ -19,7 +19,8 @@ func TestWaitForLiveHolderOnly(t *testing.T) {
 				t.Errorf("waited %v for %s, want %v", got, path, want)
 			}
 		}
-		slow, stopped := t.TempDir()+"/slow", t.TempDir()+"/stopped"
+		slow := t.TempDir() + "/slow"
+		stopped := t.TempDir() + "/stopped"
 		go runFirstExclusively(t.Context(), slow, func() error { time.Sleep(3 * lockTimeout); return nil }) //nolint:forbidigo // it advances the fake clock
 		synctest.Wait()
 		waits(slow, 3*lockTimeout)

@@ -52,7 +52,9 @@ func TestPutResumesAfterDiskError(t *testing.T) {
 		"NFS quota": {unix.SYS_CLOSE, unix.EDQUOT},
 		"read-only": {unix.SYS_OPENAT, unix.EROFS},
 	} {
-		dir, job, file := t.TempDir(), wire.JobID{1}, &wire.File{Size: 5 * store.SmallFile}
+		dir := t.TempDir()
+		job := wire.JobID{1}
+		file := &wire.File{Size: 5 * store.SmallFile}
 		s, err := store.Open(dir, 0)
 		if err != nil {
 			t.Fatal(err)

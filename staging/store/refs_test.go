@@ -27,7 +27,8 @@ func TestRefs(t *testing.T) {
 			t.Errorf("%s: %d bytes used, want %d", when, got, want)
 		}
 	}
-	first, second := s.NewRefs(), s.NewRefs()
+	first := s.NewRefs()
+	second := s.NewRefs()
 	if err := errors.Join(put(first, "both"), put(first, "old"), put(second, "both")); err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +40,8 @@ func TestRefs(t *testing.T) {
 	wantUsed("one set released", 4)
 
 	// A job's reference counts like any other.
-	job, both := wire.JobID{1}, wire.Digest(blake3.Sum256([]byte("both")))
+	job := wire.JobID{1}
+	both := wire.Digest(blake3.Sum256([]byte("both")))
 	clone := second.Clone()
 	second.Release()
 	if !s.Hold(job, both) {

@@ -57,7 +57,8 @@ func (s *Store) seal(job wire.JobID) (map[string]*segment, error) {
 	}
 	for name, seg := range h.files {
 		if seg.cacheable && seg.missing == 0 {
-			fresh[name], seg.cacheable = seg, false
+			fresh[name] = seg
+			seg.cacheable = false
 		}
 	}
 	return fresh, nil
@@ -132,7 +133,8 @@ type cachedBlob struct {
 }
 
 func (v *cacheView) load(c *Cache) {
-	v.blobs, v.linked = make(map[wire.Digest]cachedBlob), make(map[string]*segment)
+	v.blobs = make(map[wire.Digest]cachedBlob)
+	v.linked = make(map[string]*segment)
 	within, _ := c.list()
 	for _, s := range within {
 		if s.indexed == 0 {

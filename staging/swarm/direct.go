@@ -77,7 +77,8 @@ func (c *countedSource) Sends(d wire.Digest, size int) {
 	defer c.job.mu.Unlock()
 	f := c.job.direct[c.to.ID]
 	if set := c.job.sets[d]; set != nil {
-		f.root, f.missing = d, set.Payload()
+		f.missing = set.Payload()
+		f.root = d
 	}
 	f.missing -= int64(size)
 }

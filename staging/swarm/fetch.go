@@ -147,7 +147,10 @@ func (f *fetch) got(now time.Duration, id wire.NodeID, n int) {
 	f.picker.Got(now, id, n)
 	if have := f.picker.Have(); have.Has(n) && !f.have.Has(n) {
 		f.lastPiece = now
-		f.update(func() { f.have, f.missing = have, f.missing-f.pieces[n].size })
+		f.update(func() {
+			f.have = have
+			f.missing = f.missing - f.pieces[n].size
+		})
 	}
 }
 
@@ -194,7 +197,8 @@ func (f *fetch) download(ctx context.Context, d *download) error {
 const maxRTT = 150 * time.Millisecond
 
 func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *staging.Watchdog) error {
-	id, asked := d.from.ID, time.Now()
+	id := d.from.ID
+	asked := time.Now()
 	first, err := read[*wire.Have](r)
 	if err != nil {
 		return err

@@ -42,7 +42,8 @@ func (m *Member) senior() (best wire.Neighbour, ok bool) {
 	for _, n := range m.currentRoster().Neighbours {
 		isBetter := !ok || n.Site == m.Site
 		if n.Senior && !slices.Contains(m.failed, n.ID) && isBetter {
-			best, ok = n, true
+			best = n
+			ok = true
 		}
 	}
 	return best, ok

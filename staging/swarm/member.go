@@ -71,7 +71,8 @@ func (n *Node) Join(ctx context.Context, c Config) *Member {
 // this pilot is still exchanging the same file set, m stops instead.
 func (m *Member) Enter() {
 	m.entered.Do(func() {
-		n, k := m.node, key{m.Job, m.Root}
+		n := m.node
+		k := key{m.Job, m.Root}
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if old := n.members[k]; old != nil && old.ctx.Err() == nil {
@@ -110,7 +111,8 @@ func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size in
 		return
 	}
 
-	have, missing := picker.None(len(pieces)), int64(0)
+	have := picker.None(len(pieces))
+	missing := int64(0)
 	for i, p := range pieces {
 		if slices.ContainsFunc(p.chunks, func(c wire.Chunk) bool { return !m.Store.Holds(m.Job, c.Digest) }) {
 			missing += p.size
@@ -119,7 +121,11 @@ func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size in
 		}
 	}
 
-	m.update(func() { m.pieces, m.have, m.missing = pieces, have, missing })
+	m.update(func() {
+		m.pieces = pieces
+		m.have = have
+		m.missing = missing
+	})
 	m.Enter()
 	if err := m.fetch(m.ctx); err != nil {
 		m.leave(err)
@@ -136,7 +142,8 @@ func (m *Member) await(ctx context.Context, timeout time.Duration, holds func() 
 	defer cancel()
 	for {
 		m.mu.Lock()
-		ok, changed := holds(), m.changed
+		ok := holds()
+		changed := m.changed
 		m.mu.Unlock()
 		if ok {
 			return true
@@ -255,7 +262,8 @@ func (m *Member) setRoster(r *wire.Roster) {
 	m.update(func() {
 		if m.roster == nil { // create the bandwidth limits with the first list of neighbours; no data is transferred before it
 			limits := throttle.Limits{Bandwidth: r.Rate}
-			m.in, m.out = throttle.New(limits, m.ctx.Done()), throttle.New(limits, m.ctx.Done())
+			m.in = throttle.New(limits, m.ctx.Done())
+			m.out = throttle.New(limits, m.ctx.Done())
 		}
 		m.roster = r
 	})

@@ -65,7 +65,8 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 	}
 
 	n.mu.Lock()
-	m, job := n.members[key{join.Job, join.Root}], n.jobs[join.Job]
+	m := n.members[key{join.Job, join.Root}]
+	job := n.jobs[join.Job]
 	n.mu.Unlock()
 	if m != nil && !join.Tracker {
 		return m.serve(ctx, s, from, join)

@@ -179,7 +179,8 @@ func (n *Node) Progress(job wire.JobID) (p Progress) {
 
 	slices.SortFunc(p.Links, func(a, b Link) int { return cmp.Or(cmp.Compare(a.To, b.To), cmp.Compare(a.From, b.From)) })
 	for _, n := range missing {
-		p.Waiting, p.Missing = p.Waiting+1, max(p.Missing, n)
+		p.Waiting = p.Waiting + 1
+		p.Missing = max(p.Missing, n)
 	}
 	return p
 }

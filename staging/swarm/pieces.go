@@ -36,7 +36,8 @@ func splitPieces(files iter.Seq[*wire.File], total int64) (pieces []piece) {
 				pieces = append(pieces, piece{})
 			}
 			last := &pieces[len(pieces)-1]
-			last.chunks, last.size = append(last.chunks, c), last.size+int64(c.Size)
+			last.chunks = append(last.chunks, c)
+			last.size = last.size + int64(c.Size)
 		}
 	}
 	return pieces

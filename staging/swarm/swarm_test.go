@@ -57,10 +57,12 @@ func TestLongManifestsComeFromSeniors(t *testing.T) {
 func TestSeniorSendsCorruptManifest(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.large = 1
-		bad, tampered := w.node("a"), false
+		bad := w.node("a")
+		tampered := false
 		bad.tamper = func(_ int, p []byte) ([]byte, error) {
 			if i := bytes.Index(p, []byte("text7")); i >= 0 {
-				p[i], tampered = 'n', true
+				p[i] = 'n'
+				tampered = true
 			}
 			return p, nil
 		}
@@ -73,7 +75,8 @@ func TestSeniorSendsCorruptManifest(t *testing.T) {
 
 func TestWarmStoreSeeds(t *testing.T) {
 	inWorld(t, func(w *world) {
-		warm, began := w.node("a"), time.Now()
+		warm := w.node("a")
+		began := time.Now()
 		for _, p := range splitPieces(w.set.All(), w.set.Size()) {
 			w.give(warm, p)
 		}
@@ -94,7 +97,9 @@ func TestProgress(t *testing.T) {
 			time.AfterFunc(2100*time.Millisecond, func() { half <- w.launcher.Progress(job) })
 			w.must(w.fetch(w.node("a")))
 			synctest.Wait()
-			if p, end := <-half, w.launcher.Progress(job); p.Waiting != 1 || p.Missing < p.Size/5 || p.Missing > p.Size*4/5 || end.Waiting != 0 {
+			p := <-half
+			end := w.launcher.Progress(job)
+			if p.Waiting != 1 || p.Missing < p.Size/5 || p.Missing > p.Size*4/5 || end.Waiting != 0 {
 				w.Errorf("%s: progress is %+v halfway and %+v at the end", name, p, end)
 			}
 		})
@@ -142,7 +147,9 @@ func TestBadNeighbour(t *testing.T) {
 				}
 				began := time.Now()
 				w.swarm(w.node("a"))
-				if took, n := time.Since(began), w.copies(fromOrigin); took > 25*time.Second || n < 1.02 {
+				took := time.Since(began)
+				n := w.copies(fromOrigin)
+				if took > 25*time.Second || n < 1.02 {
 					w.Errorf("took %v and the origin sent %.2f copies; want at most 25 s and more than one copy", took, n)
 				}
 			})
@@ -249,12 +256,14 @@ func TestDiskFillsUp(t *testing.T) {
 
 func TestPiecesOnlyWithGrant(t *testing.T) {
 	inWorld(t, func(w *world) {
-		member, stranger := w.node("a"), w.node("a")
+		member := w.node("a")
+		stranger := w.node("a")
 		stranger.ungranted = true
 		w.swarm(member)
 		for _, to := range []*node{w.launcher, member} {
 			for _, join := range []wire.SwarmJoin{{}, {Tracker: true}, {Fetch: true}} {
-				join.Job, join.Root = job, w.set.Root()
+				join.Root = w.set.Root()
+				join.Job = job
 				s, err := w.open(stranger, to.ID)
 				w.must(errors.Join(err, wire.WriteFrame(s, &join)))
 				if join.Fetch {
@@ -271,7 +280,8 @@ func TestPiecesOnlyWithGrant(t *testing.T) {
 
 func TestRefusedPilotFetchesDirectly(t *testing.T) {
 	inWorld(t, func(w *world) {
-		began, local := time.Now(), w.node("here")
+		began := time.Now()
+		local := w.node("here")
 		if err := w.fetch(local); err != nil || local.plain.Load() < dataSize || time.Since(began) > 0 {
 			w.Errorf("error %v; fetched %d bytes directly in %v, want all of them without delay", err, local.plain.Load(), time.Since(began))
 		}

@@ -73,7 +73,8 @@ func inWorld(t *testing.T, test func(*world)) {
 		}
 		built, err := staging.Build(t.Context(), []staging.Input{{Src: w.dir, Dst: "."}}, staging.BuildOptions{})
 		w.must(err)
-		w.set, w.launcher = built.Set, w.node("home")
+		w.launcher = w.node("home")
+		w.set = built.Set
 		w.launcher.SetSites(t.Context(), []wire.SiteRate{{Site: "a"}, {Site: "b"}, {Site: "c"}, {Site: "slow", Rate: 100e3}}, 1e6, "")
 		w.launcher.Offer(job, w.set)
 		defer t.Cleanup(w.wg.Wait)

@@ -223,7 +223,8 @@ func (lk *linker) plan(target place, depth int) ([]part, error) {
 
 // copy stores the parts of a link's target under the name of the link. After an error, nothing of the copy remains.
 func (lk *linker) copy(l *link, parts []part) error {
-	w, top := lk.w, ""
+	w := lk.w
+	top := ""
 	for _, p := range parts {
 		file := wire.File{Path: l.File.Path + p.below, Mode: uint32(p.info.Mode().Perm())}
 		e := &Entry{File: &file, dir: l.dir, base: l.base, modified: p.info.ModTime().UnixNano()}

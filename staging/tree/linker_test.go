@@ -117,7 +117,8 @@ func TestWithoutLinks(t *testing.T) {
 func TestCopiesAreBounded(t *testing.T) {
 	entries := []string{"d00/", "d00/f"}
 	for i := 1; i <= 30; i++ {
-		dir, link := fmt.Sprintf("d%02d/", i), fmt.Sprintf(" -> ../d%02d", i-1)
+		dir := fmt.Sprintf("d%02d/", i)
+		link := fmt.Sprintf(" -> ../d%02d", i-1)
 		entries = append(entries, dir, dir+"a"+link, dir+"b"+link)
 	}
 	w := addAll(t, nil, entries...)

@@ -57,7 +57,8 @@ func TestEscapeName(t *testing.T) {
 
 func TestShortenedName(t *testing.T) {
 	long := strings.Repeat("é:", 80)
-	a, b := escapeName(long+"a.csv"), escapeName(long+"b.csv")
+	a := escapeName(long + "a.csv")
+	b := escapeName(long + "b.csv")
 	if a == b || len(a) > maxEscaped || !utf8.ValidString(a) || !strings.HasSuffix(a, ".csv") {
 		t.Errorf("got %q and %q; want two short, valid names with the extension", a, b)
 	}

@@ -136,7 +136,8 @@ func (w *Writer) locate(f *wire.File) (*Entry, error) {
 	}
 
 	parent, base := split(f.Path)
-	e.dir, e.base = listed.name, base
+	e.dir = listed.name
+	e.base = base
 	if parent != listed.path {
 		e.dir += parent[len(listed.path):]
 		if err := w.makeParents(e.dir); err != nil {

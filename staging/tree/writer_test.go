@@ -185,8 +185,12 @@ func TestWriteAgainAfterFullDisk(t *testing.T) {
 
 func TestHardLinks(t *testing.T) {
 	root := newRoot(t)
-	a, b, smaller := file("a"), file("b"), file("c")
-	a.Inode, b.Inode, smaller.Inode = 1, 1, 1
+	a := file("a")
+	b := file("b")
+	smaller := file("c")
+	a.Inode = 1
+	b.Inode = 1
+	smaller.Inode = 1
 	smaller.Size = 2
 	if err := write(root, tree.Policy{HardLinks: true}, a, b, smaller); err != nil {
 		t.Fatal(err)

@@ -111,18 +111,23 @@ func (ad jobAd) status() (gat.JobStatus, error) {
 
 	switch stateTable.Phase(fmt.Sprint(ad.JobStatus, ad.NumJobStarts, ad.HoldReasonCode)) {
 	case batch.Queued:
-		st.State, st.Reason = gat.Queued, cmp.Or(ad.HoldReason, ad.LastRejMatchReason)
+		st.State = gat.Queued
+		st.Reason = cmp.Or(ad.HoldReason, ad.LastRejMatchReason)
 	case batch.Held:
-		st.State, st.Reason = gat.Held, ad.HoldReason
+		st.State = gat.Held
+		st.Reason = ad.HoldReason
 	case batch.Running:
 		st.State = gat.Running
 	case batch.Suspended:
-		st.State, st.Suspended, st.Reason = gat.Running, true, "suspended"
+		st.State = gat.Running
+		st.Suspended = true
+		st.Reason = "suspended"
 	case batch.Ended:
 		ad.end(&st)
 	default:
 		unknown := batch.UnknownState(fmt.Sprint(ad.JobStatus))
-		st.State, st.Reason = unknown.State, unknown.Reason
+		st.State = unknown.State
+		st.Reason = unknown.Reason
 	}
 
 	if st.State == gat.Failed && cmp.Or(ad.HoldReasonCode, ad.LastHoldReasonCode) == holdMemory {
@@ -158,9 +163,11 @@ func (ad jobAd) end(st *gat.JobStatus) {
 	case ad.JobStatus == removed:
 		st.State, st.Reason = ad.removal()
 	case ad.JobStatus == held && ad.HoldReasonCode != holdSpooling:
-		st.State, st.Reason = gat.Failed, heldPrefix+ad.HoldReason
+		st.State = gat.Failed
+		st.Reason = heldPrefix + ad.HoldReason
 	default:
-		st.State, st.Reason = gat.Failed, evicted
+		st.State = gat.Failed
+		st.Reason = evicted
 	}
 }
 

@@ -62,27 +62,32 @@ func facts(out string) (*batch.Facts, error) {
 	for _, a := range parseObjects(s["queues"]) {
 		q := gat.QueueState{Name: a["name"], Default: a["name"] == def, Nodes: nodes, Slots: slots, FreeSlots: free, NodeCores: largest.Cores, NodeMemory: largest.Memory}
 		if !strings.Contains(a["route_destinations"], "@") { // another server may have larger nodes
-			f.Largest[q.Name], q.Sizes = largest, all.Sizes
+			f.Largest[q.Name] = largest
+			q.Sizes = all.Sizes
 		}
 		if d, ok := batch.ParseWalltime(a["resources_max.walltime"], time.Second); ok {
 			q.MaxWalltime = d
 		}
 
-		enabled, started := a["enabled"] == "True", a["started"] == "True"
+		enabled := a["enabled"] == "True"
+		started := a["started"] == "True"
 		q.Usable = enabled && started
 		q.General = isGeneral(a)
 		switch {
 		case !enabled:
-			q.State, q.Why = "disabled", "does not accept jobs"
+			q.State = "disabled"
+			q.Why = "does not accept jobs"
 		case !started:
-			q.State, q.Why = "stopped", "does not start jobs"
+			q.State = "stopped"
+			q.Why = "does not start jobs"
 		default:
 			q.State = "started"
 		}
 
 		inGroup := func(g string) bool { return slices.Contains(groups, strings.TrimSpace(g)) }
 		if a["acl_group_enable"] == "True" && !slices.ContainsFunc(strings.Split(a["acl_groups"], ","), inGroup) {
-			q.Usable, q.Why = false, "only for the groups "+a["acl_groups"]
+			q.Usable = false
+			q.Why = "only for the groups " + a["acl_groups"]
 		}
 		f.Info.Queues = append(f.Info.Queues, q)
 	}
@@ -111,14 +116,16 @@ func parseObjects(lines []string) []map[string]string {
 	last := ""
 	for _, line := range lines {
 		if m := heading.FindStringSubmatch(strings.TrimSpace(line)); m != nil {
-			all, last = append(all, map[string]string{"name": m[1]}), ""
+			all = append(all, map[string]string{"name": m[1]})
+			last = ""
 			continue
 		}
 		if len(all) == 0 {
 			continue
 		}
 		if m := attribute.FindStringSubmatch(line); m != nil {
-			all[len(all)-1][m[1]], last = m[2], m[1]
+			all[len(all)-1][m[1]] = m[2]
+			last = m[1]
 		} else if rest, ok := strings.CutPrefix(line, "\t"); ok && last != "" {
 			all[len(all)-1][last] += rest
 		}

@@ -97,7 +97,8 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 			if err := flush(); err != nil {
 				return nil, nil, err
 			}
-			id, last = strings.TrimSpace(rest), ""
+			id = strings.TrimSpace(rest)
+			last = ""
 			clear(attrs)
 			m := idForm.FindStringSubmatch(id)
 			if m == nil {
@@ -105,7 +106,8 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 			}
 			seen[m[1]] = true
 		} else if m := attribute.FindStringSubmatch(line); m != nil {
-			attrs[m[1]], last = m[2], m[1]
+			attrs[m[1]] = m[2]
+			last = m[1]
 		} else if rest, ok := strings.CutPrefix(line, "\t"); ok && last != "" {
 			attrs[last] += rest
 		}
@@ -129,16 +131,20 @@ func state(a map[string]string) gat.JobStatus {
 	comment := a["comment"]
 	switch stateTable.Phase(a["job_state"] + " " + comment) {
 	case batch.Queued:
-		st.State, st.Reason = gat.Queued, comment
+		st.State = gat.Queued
+		st.Reason = comment
 	case batch.Held:
-		st.State, st.Reason = gat.Held, cmp.Or(comment, "held (Hold_Types = "+a["Hold_Types"]+")")
+		st.State = gat.Held
+		st.Reason = cmp.Or(comment, "held (Hold_Types = "+a["Hold_Types"]+")")
 		if a["job_state"] != "H" && strings.Contains(comment, "Can Never Run") {
 			st.Key = "cores" // or another resource of the nodes
 		}
 	case batch.Running:
 		st.State = gat.Running
 	case batch.Suspended:
-		st.State, st.Suspended, st.Reason = gat.Running, true, strings.TrimSuffix("suspended: "+comment, ": ")
+		st.State = gat.Running
+		st.Suspended = true
+		st.Reason = strings.TrimSuffix("suspended: "+comment, ": ")
 	case batch.Ended:
 		return ended(a)
 	default:
@@ -163,7 +169,9 @@ func ended(a map[string]string) gat.JobStatus {
 	case !ok || negative:
 		st.Exceeded = limits[text]
 	case code == 0:
-		st.State, st.Exit, st.Reason = gat.Done, 0, ""
+		st.State = gat.Done
+		st.Exit = 0
+		st.Reason = ""
 	case code > 256:
 		st.Exit = 128 + code - 256
 	default:

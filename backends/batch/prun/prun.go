@@ -100,7 +100,8 @@ func cancel(ids []gat.JobID) []string {
 // states parses the output of list.sh.
 func states(out string) (*batch.Listing, error) {
 	var l batch.Listing
-	started, ended := false, false
+	started := false
+	ended := false
 	for line := range strings.Lines(out) {
 		line = strings.TrimRight(line, "\r\n")
 		switch line {

@@ -46,7 +46,8 @@ func siteFactsOf(f *batch.Facts) siteFacts {
 // slots. A single-core job on one host needs no environment, unless commands are to be run inside it.
 func (f siteFacts) environment(r gat.Resources) (name string, slots int, err error) {
 	multi := r.Shape == gat.Multi && r.Nodes > 1
-	cores, nodes := max(r.Cores, 1), max(r.Nodes, 1)
+	cores := max(r.Cores, 1)
+	nodes := max(r.Nodes, 1)
 	if cores == 1 && !multi && !r.Inside {
 		return "", 1, nil
 	}
@@ -106,7 +107,8 @@ func (f siteFacts) memory() resource {
 		}
 
 		if i > rank {
-			best, rank = r, i
+			best = r
+			rank = i
 		}
 	}
 	return best
@@ -253,7 +255,8 @@ func load(line string) (gat.QueueState, bool) {
 	}
 	q := gat.QueueState{Name: p[0], FreeSlots: free, Slots: total, State: "up", Usable: total > bad}
 	if !q.Usable {
-		q.State, q.Why = "down", fmt.Sprintf("%d of %d slots are disabled, unreachable or in error", bad, total)
+		q.State = "down"
+		q.Why = fmt.Sprintf("%d of %d slots are disabled, unreachable or in error", bad, total)
 	}
 	return q, true
 }

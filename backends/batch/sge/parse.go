@@ -138,11 +138,14 @@ func state(letters string) (gat.JobStatus, error) {
 	case batch.Queued:
 		st.State = gat.Queued
 	case batch.Held:
-		st.State, st.Reason = gat.Held, letters
+		st.State = gat.Held
+		st.Reason = letters
 	case batch.Running:
 		st.State = gat.Running
 	case batch.Suspended:
-		st.State, st.Suspended, st.Reason = gat.Running, true, letters+": suspended"
+		st.State = gat.Running
+		st.Suspended = true
+		st.Reason = letters + ": suspended"
 	default:
 		return batch.UnknownState(letters), nil
 	}
@@ -177,7 +180,8 @@ var reasonLine = lazyregexp.New(`^error reason\s+([0-9]+):\s*(.*)$`)
 // accounts parses the output of the code that account returns.
 func accounts(out string) (*batch.Listing, error) {
 	var l batch.Listing
-	job, array := "", false
+	job := ""
+	array := false
 	record := make(map[string]string)
 	found := make(map[gat.JobID][]accountRecord)
 
@@ -192,7 +196,8 @@ func accounts(out string) (*batch.Listing, error) {
 		line = strings.TrimRight(line, " \r\n")
 		if name, ok := strings.CutPrefix(line, "== job "); ok {
 			flush()
-			job, array = name, false
+			job = name
+			array = false
 			continue
 		}
 		if strings.HasPrefix(line, "=====") {
@@ -256,7 +261,8 @@ func recordStatus(r map[string]string) (gat.JobStatus, bool) {
 	st := gat.JobStatus{ID: gat.JobID(id), State: gat.Done, Exit: exit}
 	failed, _, _ := strings.Cut(r["failed"], " ")
 	if failed != "0" && failed != "" {
-		st.State, st.Reason = gat.Failed, "failed "+r["failed"]
+		st.State = gat.Failed
+		st.Reason = "failed " + r["failed"]
 		if exit == 0 {
 			st.Exit = -1
 		}

@@ -81,7 +81,8 @@ func TestMulti(t *testing.T) {
 	f := fake(t)
 	l := f.Open(t)
 	defer l.Close()
-	out, large := filepath.Join(f.Dir, "out"), make([]byte, 3<<20)
+	out := filepath.Join(f.Dir, "out")
+	large := make([]byte, 3<<20)
 	rand.Read(large)
 	ids, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/sh", "./f"}, Stderr: out, Files: []gat.JobFile{{Name: "f", Mode: 0o600, Data: []byte("echo $GAT_JOB $GAT_NODE $GAT_CORES $GAT_LEFT; exit 4\n")}, {Name: "large", Mode: 0o700, Data: large}},
 		Resources: gat.Resources{Shape: gat.Multi, Nodes: 3}})

@@ -114,11 +114,15 @@ func partition(f *batch.Facts, line string) error {
 	for i, text := range strings.SplitN(p[4], "/", 4) {
 		cores[i], _ = batch.Number(text)
 	}
-	q.Nodes, q.FreeSlots, q.Slots = nodes[3], cores[1], cores[3]
+	q.Nodes = nodes[3]
+	q.FreeSlots = cores[1]
+	q.Slots = cores[3]
 
 	if i := slices.IndexFunc(f.Info.Queues, func(o gat.QueueState) bool { return o.Name == name }); i >= 0 {
 		o := &f.Info.Queues[i] // sinfo prints a line for each kind of node
-		o.Nodes, o.FreeSlots, o.Slots = o.Nodes+q.Nodes, o.FreeSlots+q.FreeSlots, o.Slots+q.Slots
+		o.Nodes = o.Nodes + q.Nodes
+		o.FreeSlots = o.FreeSlots + q.FreeSlots
+		o.Slots = o.Slots + q.Slots
 		return nil
 	}
 	f.Info.Queues = append(f.Info.Queues, q)
@@ -217,9 +221,11 @@ func markForbidden(f *batch.Facts, limits []string, groups []string) {
 		q := &f.Info.Queues[i]
 		switch {
 		case !allows(p["AllowGroups"], groups):
-			q.Usable, q.Why = false, "only for the groups "+p["AllowGroups"]
+			q.Usable = false
+			q.Why = "only for the groups " + p["AllowGroups"]
 		case len(f.Info.Accounts) > 0 && !allows(p["AllowAccounts"], f.Info.Accounts):
-			q.Usable, q.Why = false, "only for the accounts "+p["AllowAccounts"]
+			q.Usable = false
+			q.Why = "only for the accounts " + p["AllowAccounts"]
 		}
 	}
 }

@@ -82,7 +82,8 @@ func newer(t *testing.T, name string) string {
 
 func TestLimitsAndNewStates(t *testing.T) {
 	t.Parallel()
-	d, listing := slurm.Dialect(), newer(t, "squeue limits")+"70|FUTURE|None|N/A|other\n71|PENDING|QOSMinCpuNotSatisfied|N/A|other\n"
+	d := slurm.Dialect()
+	listing := newer(t, "squeue limits") + "70|FUTURE|None|N/A|other\n71|PENDING|QOSMinCpuNotSatisfied|N/A|other\n"
 	l, err := d.States(listing)
 	if err != nil {
 		t.Fatal(err)

@@ -35,8 +35,10 @@ func TestDescribe(t *testing.T) {
 		{Name: "debug", Default: true, MaxWalltime: time.Hour, Nodes: 4, FreeSlots: 6, Slots: 8, NodeCores: 4, NodeMemory: 2000 << 20, State: "up", Usable: true, General: true},
 		{Name: "short", MaxWalltime: time.Minute, Nodes: 2, FreeSlots: 4, Slots: 4, NodeCores: 2, NodeMemory: 1000 << 20, State: "up", Usable: true},
 	}}
-	small, large := gat.NodeSize{Cores: 2, Memory: 1000 << 20}, gat.NodeSize{Cores: 4, Memory: 2000 << 20}
-	want.Queues[0].Sizes, want.Queues[1].Sizes = []gat.NodeSize{small, large}, []gat.NodeSize{small}
+	small := gat.NodeSize{Cores: 2, Memory: 1000 << 20}
+	large := gat.NodeSize{Cores: 4, Memory: 2000 << 20}
+	want.Queues[0].Sizes = []gat.NodeSize{small, large}
+	want.Queues[1].Sizes = []gat.NodeSize{small}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil {
 		t.Error(err, diff)
 	}

@@ -51,7 +51,8 @@ func TestRealQueue(t *testing.T) {
 		"account": ask(gat.Resources{Queue: "members", Account: "bio"}, "account"),
 		"held":    ask(gat.Resources{Native: []string{"--hold"}}, "JobHeldUser"),
 	}
-	h.Warned, h.Warn = &gat.Resources{}, "scancel --batch --signal=USR1"
+	h.Warned = &gat.Resources{}
+	h.Warn = "scancel --batch --signal=USR1"
 	h.Dead = []gat.State{gat.Queued, gat.Held, gat.Failed}
 	h.MoreClusters = 2
 	queuetest.Test(t, h)

@@ -87,7 +87,8 @@ func convert(dir fs.FS, extra string) (rows string, err error) {
 	for line := range strings.Lines(extra) {
 		if f := strings.Fields(line); len(f) == 3 && f[0] != "#" {
 			l := listing{Region: f[0], PricePerUnit: f[2]}
-			l.Attributes.InstanceType, l.Attributes.OperatingSystem = f[1], "Linux"
+			l.Attributes.InstanceType = f[1]
+			l.Attributes.OperatingSystem = "Linux"
 			listings = append(listings, l)
 		}
 	}
@@ -95,13 +96,15 @@ func convert(dir fs.FS, extra string) (rows string, err error) {
 	codes := make(map[string]string) // by listing.Region
 	for name, l := range locations {
 		if l.Type == "AWS Region" && !strings.Contains(l.Code, "-gov-") {
-			codes[l.Code], codes[strings.ReplaceAll(strings.ToLower(name), " ", "-")] = l.Code, l.Code
+			codes[l.Code] = l.Code
+			codes[strings.ReplaceAll(strings.ToLower(name), " ", "-")] = l.Code
 		}
 	}
 
 	regions := make(map[string][]iaas.Type)
 	for _, l := range listings {
-		region, name := codes[l.Region], l.Attributes.InstanceType
+		region := codes[l.Region]
+		name := l.Attributes.InstanceType
 		price, err := iaas.ParseMoney(l.PricePerUnit)
 		usable := err == nil && region != ""
 		if !usable || l.Attributes.OperatingSystem != "Linux" || !ec2.InTable(name) {

@@ -96,7 +96,10 @@ func (c *Client) account(ctx context.Context) (id string, err error) {
 }
 
 // once is an option that disables retries for a call.
-func once(o *api.Options) { o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0 }
+func once(o *api.Options) {
+	o.Retryer = aws.NopRetryer{}
+	o.RetryMaxAttempts = 0
+}
 
 // has reports whether the provider's code for an error contains one of the given strings.
 func has(err error, codes ...string) bool {
@@ -132,7 +135,8 @@ func failureOf(err error) (f ec2.Failure, ok bool) {
 	}
 	e, ok := errors.AsType[smithy.APIError](err)
 	if ok {
-		f.Code, f.Message = e.ErrorCode(), e.ErrorMessage()
+		f.Code = e.ErrorCode()
+		f.Message = e.ErrorMessage()
 	}
 	return f, ok
 }
@@ -148,7 +152,8 @@ func (c *Client) classify(err error) error {
 	var r iaas.Refusal
 	if f, ok := failureOf(err); ok {
 		r = c.at.Refusal(f)
-		e.Err, e.Hint = fmt.Errorf("%s: %s", op.OperationName, r.Text), r.Hint
+		e.Err = fmt.Errorf("%s: %s", op.OperationName, r.Text)
+		e.Hint = r.Hint
 	}
 	if r.Cause == iaas.Permission && has(err, "Expired", "AuthFailure", "InvalidClientTokenId") {
 		c.cache.remove()
@@ -157,7 +162,8 @@ func (c *Client) classify(err error) error {
 	dns, _ := errors.AsType[*net.DNSError](err)
 	switch {
 	case strings.Contains(err.Error(), "get credentials"):
-		e.Class, e.Hint = gat.Denied, "if the credentials have expired, run aws sso login"
+		e.Class = gat.Denied
+		e.Hint = "if the credentials have expired, run aws sso login"
 	case r.Cause == iaas.Permission, r.Cause == iaas.Policy:
 		e.Class = gat.Denied
 	case has(err, "NotFound", "Malformed"):

@@ -67,7 +67,9 @@ func (c *Client) subnets(ctx context.Context, q iaas.Query, cat *iaas.Catalogue)
 
 	zones := make(map[string]bool)
 	for _, s := range out.Subnets {
-		id, zone, network := aws.ToString(s.SubnetId), aws.ToString(s.AvailabilityZone), aws.ToString(s.VpcId)
+		id := aws.ToString(s.SubnetId)
+		zone := aws.ToString(s.AvailabilityZone)
+		network := aws.ToString(s.VpcId)
 		block, err := netip.ParsePrefix(aws.ToString(s.CidrBlock))
 		otherNetwork := network != cmp.Or(cat.Network, network)
 		localZone := c.at.Endpoint == "" && len(zone) != len(c.at.Region)+1
@@ -79,8 +81,10 @@ func (c *Client) subnets(ctx context.Context, q iaas.Query, cat *iaas.Catalogue)
 			continue
 		}
 
-		zones[zone], cat.Network = true, network
-		cat.Subnets, cat.Inner = append(cat.Subnets, id), append(cat.Inner, block)
+		zones[zone] = true
+		cat.Network = network
+		cat.Subnets = append(cat.Subnets, id)
+		cat.Inner = append(cat.Inner, block)
 	}
 
 	if len(cat.Subnets) == 0 {
@@ -105,7 +109,8 @@ func (c *Client) groups(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 		return err
 	}
 
-	ssh, members := false, false
+	ssh := false
+	members := false
 	for _, g := range out.SecurityGroups {
 		if network := aws.ToString(g.VpcId); network != cat.Network {
 			err := fmt.Errorf("the security group %s is in the network %s, but the subnets are in %s", aws.ToString(g.GroupId), network, cat.Network)
@@ -161,7 +166,8 @@ func (c *Client) routes(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 // Amazon's Deep Learning Base image for GPUs.
 func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
 	in := &api.DescribeImagesInput{ImageIds: []string{q.Image}}
-	name, available := q.Image, filter("state", "available")
+	name := q.Image
+	available := filter("state", "available")
 	switch {
 	case q.Image != "":
 	case q.GPU:
@@ -213,7 +219,8 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 	known, fresh := c.at.Prices()
 	if !fresh && !q.Priced && c.at.Endpoint == "" {
 		if list, err := c.Prices(ctx); err == nil { // on failure the built-in table is used, and cat.Source reports that
-			known.Types, known.Source = list, ec2.ListSource+time.Now().Format(time.DateOnly)
+			known.Source = ec2.ListSource + time.Now().Format(time.DateOnly)
+			known.Types = list
 			c.at.Cache(list) //nolint:errcheck // without the cache, the next run downloads the list again
 		}
 	}
@@ -301,7 +308,9 @@ func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 	}
 
 	const none = "-00000000000000000"
-	t, dry, group := cat.Types[at], aws.Bool(true), aws.String("sg"+none)
+	t := cat.Types[at]
+	dry := aws.Bool(true)
+	group := aws.String("sg" + none)
 	o := iaas.Order{
 		Tags:    iaas.Tags{Run: "check", Expires: time.Now().Add(time.Minute)},
 		Count:   1,
@@ -332,8 +341,12 @@ func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 		try(c.api.DeleteSecurityGroup(ctx, &api.DeleteSecurityGroupInput{DryRun: dry, GroupId: group}, once))
 	}
 
-	template, fleet, run := templateInput(o), fleetInput(o), runInput(o)
-	template.DryRun, fleet.DryRun, run.DryRun = dry, dry, dry
+	template := templateInput(o)
+	fleet := fleetInput(o)
+	run := runInput(o)
+	template.DryRun = dry
+	fleet.DryRun = dry
+	run.DryRun = dry
 	try(c.api.CreateLaunchTemplate(ctx, template, once))
 	try(c.api.CreateFleet(ctx, fleet, once))
 	try(c.api.RunInstances(ctx, run, once))

@@ -31,7 +31,8 @@ func (c *Client) Explain(ctx context.Context, fleet string) (p iaas.Progress, er
 
 	instanceType := ""
 	for _, f := range fleets.Fleets {
-		p.Started, p.Failed = int(aws.ToFloat64(f.FulfilledCapacity)), f.ActivityStatus == types.FleetActivityStatusError
+		p.Started = int(aws.ToFloat64(f.FulfilledCapacity))
+		p.Failed = f.ActivityStatus == types.FleetActivityStatusError
 		if len(f.LaunchTemplateConfigs) > 0 && len(f.LaunchTemplateConfigs[0].Overrides) > 0 {
 			instanceType = string(f.LaunchTemplateConfigs[0].Overrides[0].InstanceType)
 		}

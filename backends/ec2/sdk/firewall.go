@@ -47,7 +47,8 @@ func (c *Client) admit(ctx context.Context, f *iaas.Firewall) error {
 	var rules []types.IpPermission
 	if at := slices.IndexFunc(found.SecurityGroups, func(g types.SecurityGroup) bool { return aws.ToString(g.GroupName) == f.Name() }); at >= 0 {
 		group := found.SecurityGroups[at]
-		f.ID, rules = aws.ToString(group.GroupId), group.IpPermissions
+		f.ID = aws.ToString(group.GroupId)
+		rules = group.IpPermissions
 	} else {
 		made, err := c.api.CreateSecurityGroup(ctx, groupInput(*f))
 		if err != nil {

@@ -48,7 +48,8 @@ func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err e
 	}
 
 	if rejected(err) {
-		a.Refusal, err = c.refusal(err, o), nil
+		a.Refusal = c.refusal(err, o)
+		err = nil
 	}
 	return a, c.classify(err)
 }

@@ -86,7 +86,8 @@ func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err e
 		for _, r := range p.Reservations {
 			for _, i := range r.Instances {
 				t := resourceOf(iaas.KindInstance, i.InstanceId, string(cmp.Or(i.State, new(types.InstanceState)).Name), i.Tags)
-				t.Type, t.Firewalls = string(i.InstanceType), groupsOf(i)
+				t.Type = string(i.InstanceType)
+				t.Firewalls = groupsOf(i)
 				if why := i.StateReason; t.State != iaas.Alive && why != nil && aws.ToString(why.Message) != "" {
 					t.Ended = c.at.Refusal(ec2.Failure{Code: aws.ToString(why.Code), Message: aws.ToString(why.Message), Type: t.Type})
 				}

@@ -163,7 +163,8 @@ func stripProxies(chain []*x509.Certificate, now time.Time) ([]*x509.Certificate
 			break
 		}
 
-		issuer, name := chain[i+1], nameParts(c)
+		issuer := chain[i+1]
+		name := nameParts(c)
 		sameBytes := func(a, b asn1.RawValue) bool { return bytes.Equal(a.FullBytes, b.FullBytes) }
 		switch language := info.Policy.Language; {
 		case !language.Equal(oidFull) && !language.Equal(oidLimited), info.MaxBelow >= 0 && i > info.MaxBelow, c.IsCA, issuer.IsCA:

@@ -42,7 +42,8 @@ func ReadTrust(dir string) (*Trust, error) {
 		if err != nil {
 			continue
 		}
-		ca, pool := chain[0], t.others
+		ca := chain[0]
+		pool := t.others
 		if bytes.Equal(ca.RawSubject, ca.RawIssuer) {
 			pool = t.roots
 		}

@@ -14,7 +14,8 @@ import (
 type chain = []*x509.Certificate
 
 func trusted(t *testing.T) (ca *gatekeeper.CA, trust *gsi.Trust, dir string) {
-	ca, home := gatekeeper.NewCA(t, "testbed"), t.TempDir()
+	ca = gatekeeper.NewCA(t, "testbed")
+	home := t.TempDir()
 	ca.Install(t, home, ca.Issue(t, "Alice"))
 	dir = filepath.Join(home, ".globus", "certificates")
 	trust, err := gsi.ReadTrust(dir)
@@ -47,7 +48,9 @@ func TestVerifyHost(t *testing.T) {
 
 func TestVerifySame(t *testing.T) {
 	ca, trust, _ := trusted(t)
-	now, alice, bob := time.Now(), ca.Issue(t, "Alice"), ca.Issue(t, "Bob")
+	now := time.Now()
+	alice := ca.Issue(t, "Alice")
+	bob := ca.Issue(t, "Bob")
 	proxy := func(of gatekeeper.Identity, left time.Duration) *x509.Certificate {
 		c, err := (&gsi.Credential{Chain: chain{of.Cert}, Key: of.Key}).Proxy(of.Key, now.Add(-time.Hour), now.Add(left))
 		if err != nil {

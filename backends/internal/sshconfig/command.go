@@ -52,8 +52,10 @@ func (q query) runSSH(ctx context.Context, program string, limit time.Duration) 
 	cmd := exec.CommandContext(limited, program, args...)
 	detach(cmd)
 	cmd.WaitDelay = time.Second
-	out, stderr := capped{limit: maxOutput}, capped{limit: maxStderr}
-	cmd.Stdout, cmd.Stderr = &out, &stderr
+	out := capped{limit: maxOutput}
+	stderr := capped{limit: maxStderr}
+	cmd.Stdout = &out
+	cmd.Stderr = &stderr
 	err := jobobject.Run(cmd)
 	if errors.Is(err, exec.ErrWaitDelay) && limited.Err() == nil {
 		err = nil // ssh succeeded; a process left by Match exec holds its output open

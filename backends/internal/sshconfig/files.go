@@ -131,7 +131,8 @@ func decode(name string) (c *ssh_config.Config, err error) {
 	}
 	defer func() { // the library's parser panics on some unexpected input
 		if r := recover(); r != nil {
-			c, err = nil, fmt.Errorf("cannot parse the file: %v", r)
+			c = nil
+			err = fmt.Errorf("cannot parse the file: %v", r)
 		}
 	}()
 	return ssh_config.DecodeBytes(data)

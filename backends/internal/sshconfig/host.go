@@ -217,14 +217,17 @@ func seconds(s string) (time.Duration, error) {
 	digits := false
 	for _, r := range strings.ToLower(s) {
 		if r >= '0' && r <= '9' && n < 1<<24 {
-			n, digits = n*10+time.Duration(r-'0'), true
+			n = n*10 + time.Duration(r-'0')
+			digits = true
 			continue
 		}
 		unit, ok := map[rune]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}[r]
 		if !ok || !digits || n > 1<<16 {
 			return 0, errors.New("not a duration such as 10 or 1m30s")
 		}
-		sum, n, digits = sum+n*unit, 0, false
+		sum = sum + n*unit
+		n = 0
+		digits = false
 	}
 	if digits {
 		return 0, errors.New("not a duration such as 10 or 1m30s")

@@ -133,7 +133,8 @@ func TestResolve(t *testing.T) {
 				t.Errorf("%+v: %v", c, err)
 				continue
 			}
-			c.want.Alias, c.want.Source = c.host, "ssh -G "+c.host
+			c.want.Alias = c.host
+			c.want.Source = "ssh -G " + c.host
 			if r.Program == "none" {
 				c.want.Source = path(".ssh/config")
 			}

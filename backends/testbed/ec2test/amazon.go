@@ -83,9 +83,13 @@ func (c *Cloud) fill(q url.Values) fleet {
 	}
 	switch fit := max(0, free) / coresOf(f.instanceType); {
 	case c.faults.Refuse != "":
-		f.started, f.code, f.text = 0, codeOf(c.faults.Refuse), Message(c.faults.Refuse)
+		f.started = 0
+		f.code = codeOf(c.faults.Refuse)
+		f.text = Message(c.faults.Refuse)
 	case c.faults.Quota > 0 && fit < f.started && !q.Has("SpotOptions.AllocationStrategy"):
-		f.started, f.code, f.text = fit, "VcpuLimitExceeded", fmt.Sprintf(quotaMessage, c.faults.Quota)
+		f.started = fit
+		f.code = "VcpuLimitExceeded"
+		f.text = fmt.Sprintf(quotaMessage, c.faults.Quota)
 	}
 	q.Set(target, strconv.Itoa(f.started))
 	return f

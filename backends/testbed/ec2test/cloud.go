@@ -153,7 +153,8 @@ func (c *Cloud) Calls(action string) []url.Values {
 
 func (in *Instance) end(by string) {
 	if in.Ended == "" {
-		in.Ended, in.console = by, in.readConsole()
+		in.console = in.readConsole()
+		in.Ended = by
 		if in.remove != nil {
 			in.remove()
 		}
@@ -219,7 +220,8 @@ func (c *Cloud) boot(in *Instance, q url.Values) error {
 			in.expires, _ = time.Parse(time.RFC3339, q.Get("ValidUntil"))
 		}
 		name := q.Get("LaunchTemplateConfigs.1.LaunchTemplateSpecification.LaunchTemplateName")
-		q, prefix = c.calls[slices.IndexFunc(c.calls, func(q url.Values) bool { return q.Get("LaunchTemplateName") == name })], "LaunchTemplateData."
+		q = c.calls[slices.IndexFunc(c.calls, func(q url.Values) bool { return q.Get("LaunchTemplateName") == name })]
+		prefix = "LaunchTemplateData."
 	}
 	for key, want := range map[string]string{
 		"InstanceInitiatedShutdownBehavior": "terminate", "BlockDeviceMapping.1.Ebs.DeleteOnTermination": "true",

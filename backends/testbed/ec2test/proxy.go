@@ -188,9 +188,12 @@ func (c *Cloud) rewrite(body string) string {
 		if c.hides(in) {
 			return "<DescribeInstancesResponse/>"
 		}
-		id, public, private := "<instanceId>"+in.ID+"</instanceId>", "192.0.2.1", "192.0.2.1"
+		id := "<instanceId>" + in.ID + "</instanceId>"
+		public := "192.0.2.1"
+		private := "192.0.2.1"
 		if in.Host != nil {
-			public, private = in.Host.Addr, in.Host.InnerAddr
+			public = in.Host.Addr
+			private = in.Host.InnerAddr
 		}
 		more := "<privateIpAddress>" + private + "</privateIpAddress><groupSet><item><groupId>" + in.group + "</groupId></item></groupSet>"
 		if !in.private {

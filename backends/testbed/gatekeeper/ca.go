@@ -29,7 +29,10 @@ type Identity struct {
 
 // All authorities share one key, and all users and hosts share another, because Globus requires RSA keys
 // and they are slow to generate.
-var caKey, leafKey = sync.OnceValues(newKey), sync.OnceValues(newKey)
+var (
+	caKey   = sync.OnceValues(newKey)
+	leafKey = sync.OnceValues(newKey)
+)
 
 func newKey() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) }
 
@@ -46,7 +49,8 @@ func NewCA(t testing.TB, name string) *CA {
 	key, err := caKey()
 	check(t, err)
 	c := template(pkix.Name{CommonName: name})
-	c.IsCA, c.KeyUsage = true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
+	c.IsCA = true
+	c.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	return &CA{Identity{c, key}.sign(t, c, key)}
 }
 
@@ -109,7 +113,8 @@ func (ca *CA) Install(t testing.TB, home string, user Identity) {
 	t.Helper()
 	check(t, os.MkdirAll(filepath.Join(home, ".globus", "certificates"), 0o700))
 	files := ca.files()
-	files["usercert.pem"], files["userkey.pem"] = user.CertPEM(), user.KeyPEM()
+	files["usercert.pem"] = user.CertPEM()
+	files["userkey.pem"] = user.KeyPEM()
 	for name, data := range files {
 		check(t, os.WriteFile(filepath.Join(home, ".globus", name), data, 0o600))
 	}

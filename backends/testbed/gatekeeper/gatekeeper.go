@@ -61,7 +61,8 @@ func (ca *CA) InstallHost(t testing.TB, h *testbed.Host, host Identity) {
 	_, err := h.Exec(t.Context(), "mkdir", "-p", securityDir+"certificates")
 	check(t, err)
 	files := ca.files()
-	files["hostcert.pem"], files["hostkey.pem"] = host.CertPEM(), host.KeyPEM()
+	files["hostcert.pem"] = host.CertPEM()
+	files["hostkey.pem"] = host.KeyPEM()
 	for name, data := range files {
 		mode := fs.FileMode(0o644)
 		if name == "hostkey.pem" {

@@ -36,7 +36,8 @@ func WithOwnCache(run func() int) int {
 	env := map[string]string{"GOCACHE": goEnv("GOCACHE")}
 	switch runtime.GOOS {
 	case "darwin":
-		env["HOME"], env["GOMODCACHE"] = dir, goEnv("GOMODCACHE")
+		env["HOME"] = dir
+		env["GOMODCACHE"] = goEnv("GOMODCACHE")
 	case "windows":
 		env["LocalAppData"] = dir
 	default:

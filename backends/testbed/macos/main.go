@@ -73,7 +73,9 @@ func goTest(ctx context.Context, dir string, output io.Writer, args ...string) e
 	}
 
 	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "-vet=off"}, args...)...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, output, output
+	cmd.Dir = dir
+	cmd.Stdout = output
+	cmd.Stderr = output
 	cmd.Env = append(os.Environ(), "GOFLAGS=-overlay="+overlay, "ZORILLA_TESTBED=", "ZORILLA_LONG=",
 		"XDG_CACHE_HOME="+temp, // keeps these pilots out of the user's cache
 		"GOCACHE="+buildCache)
@@ -142,7 +144,8 @@ func sourceFiles(ctx context.Context, goos string) (map[string]bool, error) {
 func goOutput(ctx context.Context, env []string, args ...string) (string, error) {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), env...), &stderr
+	cmd.Env = append(os.Environ(), env...)
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("go %s: %w: %s", args[0], err, &stderr)

@@ -140,7 +140,8 @@ func testStartupFiles(s *site) {
 			spec.Argv = []string{"./program"}
 		}
 		if name == "umask 777" {
-			spec.Stderr, out = "", "" // with this umask, the user cannot read the output file
+			spec.Stderr = ""
+			out = "" // with this umask, the user cannot read the output file
 		}
 		ids := s.submit(spec)
 		if out != "" {

@@ -69,21 +69,24 @@ func (r *Router) SetPath(from, to int, l Line) {
 func (r *Router) SetRTT(a, b int, rtt time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.path[a][b].Delay, r.path[b][a].Delay = rtt/2, rtt/2
+	r.path[a][b].Delay = rtt / 2
+	r.path[b][a].Delay = rtt / 2
 }
 
 // SetLines sets a site's uplink and downlink.
 func (r *Router) SetLines(site int, up, down Line) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.up[site].Line, r.down[site].Line = up, down
+	r.up[site].Line = up
+	r.down[site].Line = down
 }
 
 // SetCut sets whether a site's uplink and downlink drop all packets.
 func (r *Router) SetCut(site int, cut bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.up[site].cut, r.down[site].cut = cut, cut
+	r.up[site].cut = cut
+	r.down[site].cut = cut
 }
 
 // Traffic returns the counters for one direction of a path.
@@ -119,10 +122,12 @@ func (r *Router) recycle(p *packet) { r.free = append(r.free, p) }
 func (r *Router) send(now time.Duration, from int, p *packet) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p.from, p.down = from, false
+	p.from = from
+	p.down = false
 	var known bool
 	p.to, known = r.addressed(p)
-	at, ok := now, known && len(r.heap) < maxInFlight
+	at := now
+	ok := known && len(r.heap) < maxInFlight
 	if !ok {
 		r.dropped++
 	}
@@ -160,7 +165,8 @@ func siteOf(a netip.Addr) int {
 }
 
 func (r *Router) push(at time.Duration, p *packet) {
-	p.at, p.seq = at, r.seq
+	p.at = at
+	p.seq = r.seq
 	r.seq++
 	heap.Push(&r.heap, p)
 }

@@ -49,7 +49,9 @@ func TestLineLoss(t *testing.T) {
 		if at < last {
 			t.Fatalf("packet %d overtook another", i)
 		}
-		last, least, most = at, min(least, at-now), max(most, at-now)
+		last = at
+		least = min(least, at-now)
+		most = max(most, at-now)
 	}
 	if l.lost < 0.095*n || l.lost > 0.105*n || l.passed+l.lost != n {
 		t.Errorf("%d of %d lost, want 10%%", l.lost, n)
@@ -66,8 +68,10 @@ func TestLineLoss(t *testing.T) {
 // packetOf returns an IPv4 packet of n bytes.
 func packetOf(r *Router, from, to int, n int) *packet {
 	p := r.get()
-	p.data[0], p.size = 4<<4|5, n
-	src, dst := [4]byte{198, 18, byte(from), 2}, [4]byte{198, 18, byte(to), 2}
+	p.data[0] = 4<<4 | 5
+	p.size = n
+	src := [4]byte{198, 18, byte(from), 2}
+	dst := [4]byte{198, 18, byte(to), 2}
 	copy(p.data[sourceAt:], src[:])
 	copy(p.data[destinationAt:], dst[:])
 	return p
@@ -77,7 +81,8 @@ func packetOf(r *Router, from, to int, n int) *packet {
 func TestRouterSharesLine(t *testing.T) {
 	r := New(3, 1)
 	r.down[2].Line = Line{Rate: 8e6, Queue: 1 << 20}
-	r.path[0][2].Delay, r.path[1][2].Delay = 50*time.Millisecond, 20*time.Millisecond
+	r.path[0][2].Delay = 50 * time.Millisecond
+	r.path[1][2].Delay = 20 * time.Millisecond
 	for i := range 10 {
 		r.send(time.Second, i%2, packetOf(r, i%2, 2, 1000))
 	}
@@ -92,7 +97,8 @@ func TestRouterSharesLine(t *testing.T) {
 			now = next
 			continue
 		}
-		from, last = append(from, p.from), now
+		from = append(from, p.from)
+		last = now
 		r.put(p)
 	}
 	for i, f := range from {

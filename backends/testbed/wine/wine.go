@@ -90,7 +90,8 @@ func (m *Machine) Command(ctx context.Context, argv ...string) *exec.Cmd {
 func (m *Machine) Path(path string) string {
 	drive := "Z:"
 	if rest, ok := strings.CutPrefix(path, m.drive+"/"); ok {
-		drive, path = "C:", "/"+rest
+		drive = "C:"
+		path = "/" + rest
 	}
 	return drive + strings.ReplaceAll(path, "/", `\`)
 }

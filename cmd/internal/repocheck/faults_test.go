@@ -71,7 +71,8 @@ func TestPlantedFaults(t *testing.T) {
 	for _, f := range faults {
 		t.Run(f.harm, func(t *testing.T) {
 			dir := t.TempDir()
-			faulty, overlay := filepath.Join(dir, "faulty.go"), filepath.Join(dir, "overlay.json")
+			faulty := filepath.Join(dir, "faulty.go")
+			overlay := filepath.Join(dir, "overlay.json")
 			text, err := json.Marshal(map[string]any{"Replace": map[string]string{f.file: faulty}})
 			if err := errors.Join(err, os.WriteFile(faulty, []byte(f.planted(t)), 0o600), os.WriteFile(overlay, text, 0o600)); err != nil {
 				t.Fatal(err)

@@ -106,7 +106,8 @@ func (p Position) Fold(depth int, valueOf func(Position) Value) Value {
 	if depth == 0 {
 		return valueOf(p)
 	}
-	v, empty := Value{Positions: 1}, p.empty()
+	v := Value{Positions: 1}
+	empty := p.empty()
 	for moves := empty; moves != 0; moves &= moves - 1 {
 		switch move := moves & -moves; {
 		case !hasLiberties(p.theirs, empty^move):

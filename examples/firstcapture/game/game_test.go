@@ -34,10 +34,12 @@ func referenceSolve(board []byte, me, other byte) game.Value {
 			continue
 		}
 		if board[at] = me; captured(board, other) {
-			v.Win, v.Positions = true, v.Positions+1
+			v.Win = true
+			v.Positions = v.Positions + 1
 		} else if !captured(board, me) {
 			next := referenceSolve(board, other, me)
-			v.Win, v.Positions = v.Win || !next.Win, v.Positions+next.Positions
+			v.Win = v.Win || !next.Win
+			v.Positions = v.Positions + next.Positions
 		}
 		board[at] = '.'
 	}
@@ -48,7 +50,8 @@ func TestSolveMatchesReferenceOnSmallBoards(t *testing.T) {
 	for n := range 19683 { // 3 to the 9th
 		board := []byte(".../.../...")
 		for i := range 9 {
-			board[i+i/3], n = ".xo"[n%3], n/3
+			board[i+i/3] = ".xo"[n%3]
+			n = n / 3
 		}
 		p, err := game.Parse(string(board))
 		if (err != nil) != (captured(board, 'x') || captured(board, 'o')) {

@@ -71,7 +71,8 @@ func parseMessage(line string, tasks int) (m Message, err error) {
 	if len(n) < 3 || n[2] < 0 || n[2] > int64(len(n)-3)/2 || (len(n)-3-2*int(n[2]))%4 != 0 {
 		return m, errMessage
 	}
-	m.Kind, m.From = Kind(n[0]), ID(n[1])
+	m.Kind = Kind(n[0])
+	m.From = ID(n[1])
 	for r := n[3 : 3+2*n[2]]; len(r) > 0; r = r[2:] {
 		if r[0] < 0 || r[0] >= r[1] || r[1] > int64(tasks) {
 			return m, errMessage

@@ -143,7 +143,8 @@ func (m *member) follow(ctx context.Context) error {
 			case jel.Joined:
 				id = ID(e.Seq)
 				port, secret, _ := strings.Cut(e.Data, " ")
-				ids[e.Member], m.peers[id] = id, peer{id, e.Site == m.me.Site, net.JoinHostPort(e.Host, port), secret}
+				ids[e.Member] = id
+				m.peers[id] = peer{id, e.Site == m.me.Site, net.JoinHostPort(e.Host, port), secret}
 				fallthrough
 			case jel.Alive:
 				m.worker.Add(id, m.peers[id].near)

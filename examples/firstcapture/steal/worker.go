@@ -143,7 +143,9 @@ func (w *Worker) Finished(r Result) {
 	r.By = w.me
 	w.record(r)
 	if len(w.queue) == 0 {
-		w.reportAt, w.near.at = 0, 0 // report now, in case this was the job's last task
+		// Report now, in case this was the job's last task.
+		w.reportAt = 0
+		w.near.at = 0
 	}
 }
 
@@ -160,7 +162,8 @@ func (w *Worker) Answer(now time.Duration, m Message) Message {
 	for _, r := range m.Results {
 		w.record(r)
 	}
-	waiting, reply := count(w.queue), Message{From: w.me}
+	waiting := count(w.queue)
+	reply := Message{From: w.me}
 	switch m.Kind {
 	case StealAhead:
 		reply.Ranges = w.give(now, waiting/2)
@@ -189,7 +192,8 @@ func (w *Worker) give(now time.Duration, n int) (given []Range) {
 			w.queue = w.queue[:len(w.queue)-1]
 		}
 		n -= r.End - r.First
-		given, w.loans = append(given, r), append(w.loans, loan{r, now + loanTime})
+		given = append(given, r)
+		w.loans = append(w.loans, loan{r, now + loanTime})
 	}
 	return given
 }
@@ -207,7 +211,8 @@ func (w *Worker) Returned(now time.Duration, c *Call, reply *Message) {
 		if len(w.queue) > 0 {
 			t.pause = 0
 		}
-		t.call, t.at = nil, now+t.pause
+		t.call = nil
+		t.at = now + t.pause
 	}
 	if w.report != c {
 		return
@@ -233,7 +238,8 @@ func (w *Worker) Step(now time.Duration) (start []int, calls []*Call, next time.
 			w.queue = w.queue[1:]
 		}
 		if !w.done.has(task) && !slices.Contains(w.running, task) {
-			start, w.running = append(start, task), append(w.running, task)
+			start = append(start, task)
+			w.running = append(w.running, task)
 		}
 	}
 	if c := w.beginReport(now); c != nil {
@@ -273,7 +279,10 @@ func (w *Worker) beginReport(now time.Duration) *Call {
 		to = 0
 	}
 	if to != w.reportTo {
-		w.reportTo, w.reported, w.report, w.reportAt = to, 0, nil, now
+		w.reportTo = to
+		w.reported = 0
+		w.report = nil
+		w.reportAt = now
 	}
 	if to == 0 || w.report != nil || now < w.reportAt {
 		return nil
@@ -282,7 +291,8 @@ func (w *Worker) beginReport(now time.Duration) *Call {
 	if len(m.Results) > maxResults {
 		m = Message{ReportPart, w.me, nil, m.Results[:maxResults]}
 	}
-	w.report, w.reportAt = &Call{to, m}, now+reportEvery
+	w.report = &Call{to, m}
+	w.reportAt = now + reportEvery
 	return w.report
 }
 
@@ -319,7 +329,8 @@ func (w *Worker) audit(now time.Duration) {
 	missing := w.missing(held)
 	w.failedAudits++
 	if len(missing) == 0 || w.failedAudits >= maxFailedAudits || count(held) <= fewTasks*(others+1) {
-		w.queue, w.failedAudits = append(w.queue, missing...), 0
+		w.queue = append(w.queue, missing...)
+		w.failedAudits = 0
 	}
 }
 

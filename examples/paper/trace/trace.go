@@ -36,7 +36,8 @@ type Task struct {
 
 // Tasks returns the tasks of the search, with their durations multiplied by stretch.
 func Tasks(stretch int) (tasks []Task) {
-	lines, known := strings.NewReader(recorded), make(map[game.Position]Task)
+	lines := strings.NewReader(recorded)
+	known := make(map[game.Position]Task)
 	for _, p := range Board().Split(Depth) {
 		t, ok := known[p]
 		if !ok {

@@ -23,7 +23,8 @@ var units = map[string]float64{
 func Parse(s string) (int64, error) {
 	t := strings.TrimSpace(s)
 	cut := strings.LastIndexAny(t, "0123456789.") + 1
-	number, unit := t[:cut], strings.TrimSpace(t[cut:])
+	number := t[:cut]
+	unit := strings.TrimSpace(t[cut:])
 	n, err := strconv.ParseFloat(number, 64)
 	if err != nil || strings.ContainsAny(number, "+-eExX_") || math.IsInf(n, 0) {
 		return 0, hint.Errorf(fmt.Errorf("%q is not a size", s), "write a number and a unit, such as 512MiB or 4GB")

@@ -35,7 +35,9 @@ func wantLock(t *testing.T, f *os.File, mode Mode, want error) {
 
 func TestEmulatedModes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lock")
-	a, b, c := openLock(t, path), openLock(t, path), openLock(t, path)
+	a := openLock(t, path)
+	b := openLock(t, path)
+	c := openLock(t, path)
 	wantLock(t, a, Shared, nil)
 	wantLock(t, b, Shared, nil)
 	wantLock(t, c, Exclusive, ErrLocked)

@@ -81,7 +81,8 @@ func (fs Failures) After(context string) Failures {
 		return fs
 	}
 	fs = slices.Clone(fs)
-	fs[0].Site, fs[0].Text = "", context+fs[0].Heading()
+	fs[0].Text = context + fs[0].Heading()
+	fs[0].Site = ""
 	return fs
 }
 
@@ -91,11 +92,14 @@ func (fs Failures) At(site string) Failures {
 	if site == "" || len(fs) == 0 {
 		return fs
 	}
-	first, rest := fs[0], fs[1:]
-	first.Site, first.Text = site, first.Heading()
+	first := fs[0]
+	rest := fs[1:]
+	first.Text = first.Heading()
+	first.Site = site
 	for len(rest) > 0 && len(first.Hints) == 0 && rest[0].Site == "" {
 		first.Text += "\n" + rest[0].Text
-		first.Hints, rest = rest[0].Hints, rest[1:]
+		first.Hints = rest[0].Hints
+		rest = rest[1:]
 	}
 	return append(Failures{first}, rest...)
 }

@@ -16,7 +16,8 @@ func TestHintsSurviveWrapping(t *testing.T) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("%q does not wrap its cause", err)
 	}
-	failure, hints := hint.Of(err).Text(), hint.Of(err).Hints()
+	failure := hint.Of(err).Text()
+	hints := hint.Of(err).Hints()
 	if failure != "context: "+fs.ErrNotExist.Error() || !slices.Equal(hints, []string{"try 1", "try 2"}) {
 		t.Errorf("Of(%q) = %q, %q", err, failure, hints)
 	}

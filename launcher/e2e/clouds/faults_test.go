@@ -111,7 +111,8 @@ func TestSurvivesThrottlingAndLostReplies(t *testing.T) {
 	}
 	u := newUser(t, ec2test.Faults{Lag: 15 * time.Second, Fail: func(q url.Values) (code string) {
 		if list := codes[q.Get("Action")]; len(list) > 0 {
-			code, codes[q.Get("Action")] = list[0], list[1:]
+			code = list[0]
+			codes[q.Get("Action")] = list[1:]
 		}
 		return code
 	}})
@@ -135,7 +136,8 @@ func TestGCSparesInstancesOfColleagues(t *testing.T) {
 		return always("Fleet", "InvalidAction")(q) + always("RunInstances", ec2test.Lost)(q)
 	}}
 	u := newUser(t, faults)
-	other, stranger := u.colleague(), u.colleague()
+	other := u.colleague()
+	stranger := u.colleague()
 	stranger.sites(u.endpoint())
 	for i, u := range []*user{u, other} {
 		u.sites(u.endpoint())

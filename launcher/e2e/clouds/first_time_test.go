@@ -78,7 +78,8 @@ func TestREADME(t *testing.T) {
 // attach collects the results of the workstations and the instance.
 func TestREADMEOvernight(t *testing.T) {
 	u := readmeUser(t)
-	lab, das := u.grid.Clusters[0], u.grid.Clusters[1]
+	lab := u.grid.Clusters[0]
+	das := u.grid.Clusters[1]
 	free := das.Fill(t, time.Hour)
 
 	run := u.start("run --sites sites.toml " + forTestbed + " --array 1-12 app.jar {}")

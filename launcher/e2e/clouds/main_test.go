@@ -141,7 +141,10 @@ func (c *command) output() string {
 func (u *user) start(flags string, line ...string) *command {
 	argv := slices.Concat(u.wrap, strings.Fields("setsid "+filepath.Join(bin, "zorilla")+" "+flags), line)
 	c := &command{Cmd: u.grid.Command(u.Context(), argv...), u: u, ended: make(chan struct{})}
-	c.Dir, c.Env, c.Stdout, c.Stderr = u.dir, u.env, c, c
+	c.Dir = u.dir
+	c.Env = u.env
+	c.Stdout = c
+	c.Stderr = c
 	if err := c.Start(); err != nil {
 		u.Fatal(err)
 	}

@@ -17,7 +17,9 @@ func TestPublicHub(t *testing.T) {
 	long.Require(t)
 	t.Parallel()
 	grid := gatekeeper.Grid(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 1})
-	u, head, ca := userIn(t, grid, ec2test.Faults{}), grid.Clusters[0].Head, gatekeeper.NewCA(t, "testbed")
+	u := userIn(t, grid, ec2test.Faults{})
+	head := grid.Clusters[0].Head
+	ca := gatekeeper.NewCA(t, "testbed")
 	gatekeeper.Start(t, head, ca)
 	ca.Install(t, u.home(), ca.Issue(t, gatekeeper.User))
 	// The node can reach only hubs, so its pilot gets no direct link.

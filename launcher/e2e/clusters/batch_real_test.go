@@ -23,7 +23,8 @@ func TestOneJobOnAllKindsOfSite(t *testing.T) {
 	g := testbed.Clusters(t,
 		testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 2},
 		testbed.Spec{Name: "poppy", System: testbed.SGE, Nodes: 2})
-	tulip, poppy := g.Clusters[0], g.Clusters[1]
+	tulip := g.Clusters[0]
+	poppy := g.Clusters[1]
 	free := tulip.Fill(t, 5*time.Minute)
 	b := e2e.NewBenchIn(t, g.Net)
 	x := b.Start(workload.Job{

@@ -30,7 +30,8 @@ type gramGrid struct {
 
 func newGramGrid(t testing.TB, system testbed.System, others ...testbed.Spec) gramGrid {
 	c := gatekeeper.Grid(t, append([]testbed.Spec{{Name: "aster", System: system, Nodes: 1}}, others...)...).Clusters[0]
-	b, ca := e2e.NewBenchIn(t, c.Net), gatekeeper.NewCA(t, "testbed")
+	b := e2e.NewBenchIn(t, c.Net)
+	ca := gatekeeper.NewCA(t, "testbed")
 	gatekeeper.Start(t, c.Head, ca)
 	ca.Install(t, b.Home, ca.Issue(t, gatekeeper.User))
 	e2e.Masquerade(t, c)
@@ -101,7 +102,10 @@ func TestGRAMStolenToken(t *testing.T) {
 	head := g.cluster.Head
 	free := g.cluster.Fill(t, time.Hour)
 	x := g.Start(workload.Job{App: g.Script("echo started; exec sleep 1000"), Workers: 2}, g.sites("slurm")+"pilots = 2\ncores = 2\n",
-		func(o *runner.Config) { o.Poll, o.Verbose = time.Second, true })
+		func(o *runner.Config) {
+			o.Poll = time.Second
+			o.Verbose = true
+		})
 	x.Site("grid", record.SiteQueued, time.Minute)
 	e2e.OnHost(t, head, `for f in /home/alice/.globus/job/*/*/scheduler_slurm_job_script; do n=$((n+1)); cat "$f" >/tmp/stolen$n; done`)
 	free()
@@ -112,7 +116,8 @@ func TestGRAMStolenToken(t *testing.T) {
 	})
 	e2e.OnHostAs(t, head, "bob", `for f in /tmp/stolen*; do sh "$f" >/dev/null 2>&1 & done`)
 	e2e.Eventually(t, "both copies are refused", 20*time.Second, func() bool {
-		usedUp, revoked := ca.ErrUsedUpToken.Error(), ca.ErrUnknownToken.Error()
+		usedUp := ca.ErrUsedUpToken.Error()
+		revoked := ca.ErrUnknownToken.Error()
 		logs := e2e.OnHost(t, head, `grep -rIhsF -e "$1" -e "$2" /tmp /var/tmp /dev/shm; true`, usedUp, revoked)
 		return strings.Contains(logs, usedUp) && strings.Contains(logs, revoked)
 	})

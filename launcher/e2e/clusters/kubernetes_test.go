@@ -39,7 +39,8 @@ func TestKubernetes(t *testing.T) {
 	run := func(name string, test func(*testing.T, *e2e.Bench)) {
 		t.Run(name, func(t *testing.T) {
 			sub := *b
-			sub.T, sub.Dir = t, t.TempDir()
+			sub.Dir = t.TempDir()
+			sub.T = t
 			test(t, &sub)
 			e2e.Eventually(t, "the cluster has no objects", 2*timeout, func() bool { return len(c.Objects(t)) == 0 })
 		})

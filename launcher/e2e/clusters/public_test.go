@@ -19,7 +19,8 @@ func TestPublicHub(t *testing.T) {
 	t.Parallel()
 	c := testbed.Clusters(t, testbed.Spec{Name: "lily", System: testbed.Slurm, Nodes: 1}).Clusters[0]
 	b := e2e.NewBenchIn(t, c.Net)
-	node, other := c.Nodes[0], c.Grid().Plain
+	node := c.Nodes[0]
+	other := c.Grid().Plain
 	e2e.OnHost(t, c.Head, `echo 1 >/proc/sys/net/ipv4/ip_forward &&
 nft add table ip door && nft 'add chain ip door in { type filter hook input priority 0; }' &&
 nft 'add chain ip door out { type nat hook postrouting priority 100; }' &&
@@ -45,7 +46,8 @@ nft add rule ip door in ip daddr "$1" tcp dport 10000-65535 ct state new counter
 	run(func(o *runner.Config) {
 		e2e.PollOften(o)
 		jobs := e2e.NoShell{Backend: gat.Serving(o.Backends, "slurm+ssh")}
-		o.Backends, o.Sites[0].Kind = []gat.Backend{jobs, gat.Serving(o.Backends, "ssh")}, jobs.Kind()
+		o.Backends = []gat.Backend{jobs, gat.Serving(o.Backends, "ssh")}
+		o.Sites[0].Kind = jobs.Kind()
 	})
 	other.NoLeftovers(t)
 	c.NoLeftovers(t)

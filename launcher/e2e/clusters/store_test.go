@@ -46,10 +46,12 @@ func readers(b *e2e.Bench, workers int) workload.Job {
 // ran.
 func wantOneFile(b *e2e.Bench, r runner.Result, workers int) int {
 	e2e.WantOK(b.T, r)
-	files, hosts := make(map[string]bool), make(map[string]bool)
+	files := make(map[string]bool)
+	hosts := make(map[string]bool)
 	for rank := range workers {
 		file, host, _ := strings.Cut(b.Stdout(r, rank), " on ")
-		files[file], hosts[host] = true, true
+		files[file] = true
+		hosts[host] = true
 	}
 	if len(files) != 1 || !strings.Contains(b.Stdout(r, 0), strconv.Itoa(storedBytes)) {
 		b.T.Errorf("the workers have read %v, want one file", files)

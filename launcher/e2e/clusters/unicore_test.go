@@ -72,7 +72,8 @@ func TestUNICOREWithPublicHub(t *testing.T) {
 // TestUNICORECommands uses the zorilla command as a new user would.
 func TestUNICORECommands(t *testing.T) {
 	t.Parallel()
-	g, programs := newUnicoreGrid(t), e2e.BuildPrograms(t)
+	g := newUnicoreGrid(t)
+	programs := e2e.BuildPrograms(t)
 	zorilla := func(status int, args ...string) string {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

@@ -24,7 +24,8 @@ import (
 func TestWANTwoClusters(t *testing.T) {
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 2}, testbed.Place{Name: "west", Inner: 2})
-	east, west := w.Sites[0], w.Sites[1]
+	east := w.Sites[0]
+	west := w.Sites[1]
 	w.SetRTT(w.Local, east, 20*time.Millisecond)
 	w.SetRTT(w.Local, west, 60*time.Millisecond)
 	w.SetRTT(east, west, 50*time.Millisecond)

@@ -28,11 +28,14 @@ import (
 func TestWANSwarm(t *testing.T) {
 	long.Require(t)
 	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 2}, testbed.Place{Name: "west", Inner: 2}, testbed.Place{Name: "apart", Inner: 2})
-	east, west, apart := w.Sites[0], w.Sites[1], w.Sites[2]
+	east := w.Sites[0]
+	west := w.Sites[1]
+	apart := w.Sites[2]
 	w.SetPath(apart, east, testbed.Line{Loss: 1})
 	w.SetPath(apart, west, testbed.Line{Loss: 1})
 	b := e2e.NewBenchIn(t, w.Net)
-	noise, text := b.File("noise", 6e6), bytes.Repeat([]byte("0.25,17,setosa\n"), 200_000)
+	noise := b.File("noise", 6e6)
+	text := bytes.Repeat([]byte("0.25,17,setosa\n"), 200_000)
 	data, err := os.ReadFile(noise)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(b.Dir, "csv"), text, 0o600)
@@ -109,7 +112,8 @@ func TestWANInputAtSite(t *testing.T) {
 	long.Require(t)
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 2})
-	east, west := w.Sites[0], w.Sites[1]
+	east := w.Sites[0]
+	west := w.Sites[1]
 	b := e2e.NewBenchIn(t, w.Net)
 	sites := fmt.Sprintf("[site.east]\nurl = %q\nslots = 1\n", b.URL(east.Head))
 	sum := e2e.OnHost(t, east.Head, "mkdir /var/tmp/data && head -c 6000000 /dev/urandom | tee /var/tmp/data/x | cksum")
@@ -147,7 +151,8 @@ func TestWANInputWithoutRoute(t *testing.T) {
 	long.Require(t)
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west"})
-	east, west := w.Sites[0], w.Sites[1]
+	east := w.Sites[0]
+	west := w.Sites[1]
 	w.SetPath(east, west, testbed.Line{Loss: 1})
 	b := e2e.NewBenchIn(t, w.Net)
 	sites := fmt.Sprintf("[site.east]\nurl = %q\nslots = 1\n[site.west]\nurl = %q\nslots = 1\n", b.URL(east.Head), b.URL(west.Head))

@@ -352,7 +352,8 @@ func TestPromptDoesNotBlockOtherSites(t *testing.T) {
 // TestInterruptDuringPrompt interrupts a run during a prompt, like Ctrl-C.
 func TestInterruptDuringPrompt(t *testing.T) {
 	b, h := hostWithCode(t, testbed.Factor{})
-	asked, cancelled := make(chan struct{}), make(chan struct{})
+	asked := make(chan struct{})
+	cancelled := make(chan struct{})
 	x := b.Start(workload.Job{App: b.Script("echo never\n"), Workers: 1}, fmt.Sprintf("[site.head]\nurl = %q\n", b.URL(h)),
 		func(o *runner.Config) {
 			o.Ask = func(ctx context.Context, _, _ string, _ bool) (string, error) {

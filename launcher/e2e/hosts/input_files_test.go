@@ -79,7 +79,8 @@ func TestInputRefused(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.job.App, c.job.Workers = app, 1
+			c.job.App = app
+			c.job.Workers = 1
 			r, _ := b.Run(c.job, e2e.LocalSite+e2e.BadURL(b.URL(farm.Plain)), nil)
 			if r.Outcome != record.OutcomeUsage || r.Exit != record.ExitUsage {
 				t.Errorf("outcome %q, exit %d; want usage, 2", r.Outcome, r.Exit)

@@ -153,7 +153,8 @@ func TestEndlessLine(t *testing.T) {
 	testbed.Require(t)
 	farm := testbed.Shared(t)
 	b := e2e.NewBench(t, farm)
-	size, bound := int64(256<<20), int64(90<<20)
+	size := int64(256 << 20)
+	bound := int64(90 << 20)
 	if long.Enabled() {
 		size = 2 << 30
 	}

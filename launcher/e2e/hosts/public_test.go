@@ -21,7 +21,9 @@ func TestPublicHub(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
-	head, node, other := farm.Bastion, farm.Inner1, farm.Plain
+	head := farm.Bastion
+	node := farm.Inner1
+	other := farm.Plain
 	e2e.OnHost(t, head, `echo 1 >/proc/sys/net/ipv4/ip_forward &&
 nft add table ip door && nft 'add chain ip door in { type filter hook input priority 0; }' &&
 nft 'add chain ip door out { type nat hook postrouting priority 100; }' &&

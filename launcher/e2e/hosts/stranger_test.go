@@ -102,9 +102,11 @@ func TestStrangers(t *testing.T) {
 	login := unrelatedLogin(b, farm.Bastion)
 	dial := func(t *testing.T, kind transport.CarrierKind) net.Conn {
 		t.Helper()
-		network, address := "tcp", address
+		network := "tcp"
+		address := address
 		if kind == transport.Local {
-			network, address = "unix", socket
+			network = "unix"
+			address = socket
 		}
 		c, err := login.Dial(network, address)
 		if err != nil {

@@ -18,8 +18,10 @@ func TestEngines(t *testing.T) {
 	long.Require(t)
 	testbed.Require(t, "mmdebstrap", "libopenmpi-dev", "python3-cloudpickle", "podman", "runc", "uidmap", "docker.io")
 	apptainer := testbed.Conda(t, "apptainer", "apptainer")
-	bin, image := e2e.BuildPrograms(t), e2e.DebianImage(t)
-	own, all := []string{"engines/*"}, []string{"engines/*", allFeatures}
+	bin := e2e.BuildPrograms(t)
+	image := e2e.DebianImage(t)
+	own := []string{"engines/*"}
+	all := []string{"engines/*", allFeatures}
 	for _, c := range []struct {
 		engine  string
 		host    testbed.Oddity // its name selects a setup in testdata/install-engine.sh

@@ -24,7 +24,8 @@ func TestFeatures(t *testing.T) {
 	long.Require(t)
 	testbed.Require(t, "mmdebstrap", "libopenmpi-dev", "python3-cloudpickle", "python3-joblib")
 	b := sandboxHosts(t)
-	bin, debian := e2e.BuildPrograms(t), e2e.DebianImage(t)
+	bin := e2e.BuildPrograms(t)
+	debian := e2e.DebianImage(t)
 	for _, c := range []struct {
 		name, host string
 		level      wire.SandboxLevel
@@ -94,7 +95,8 @@ func useAsLab(t *testing.T, b *e2e.Bench, name string, others ...string) *testbe
 // runScript runs a shell script in a new directory. The user's sites file has the site "lab".
 func (r scriptRunner) runScript(t *testing.T, script string) {
 	const sites = "[site.lab]\nurl = 'ssh://lab'\nslots = 3\nuse = 'all'\n"
-	dir, config := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	config := t.TempDir()
 	file := filepath.Join(config, "zorilla", "sites.toml")
 	if err := errors.Join(os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(sites), 0o600)); err != nil {
 		t.Fatal(err)

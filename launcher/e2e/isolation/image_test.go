@@ -149,7 +149,8 @@ func TestImageTrees(t *testing.T) {
 		find umoci/rootfs apptainer -type d -exec chmod u+rwx,ug-s {} + -o -type f -exec chmod u+r,ug-s {} +`)
 	const details = `find . -type f -printf '%p %n %Ts\n' | sort`
 	for source, reference := range map[string]string{"layout": "umoci/rootfs", "docker.tar": "umoci/rootfs", "zstd.tar": "umoci/rootfs", "image.sif": "apptainer"} {
-		tree, began := t.TempDir(), time.Now()
+		tree := t.TempDir()
+		began := time.Now()
 		if err := image.Install(filepath.Join(dir, source), tree, t.TempDir(), 0); err != nil {
 			t.Fatalf("%s: %v", source, err)
 		}

@@ -133,7 +133,8 @@ func TestAttackMatrix(t *testing.T) {
 // buildAttackers builds the programs in testdata.
 func buildAttackers(t *testing.T, dir string) (native, jar string) {
 	t.Helper()
-	native, jar = filepath.Join(dir, "attack"), filepath.Join(dir, "attack.jar")
+	native = filepath.Join(dir, "attack")
+	jar = filepath.Join(dir, "attack.jar")
 	for _, argv := range [][]string{
 		{"go", "build", "-ldflags=-s -w", "-o", native, "./testdata/attack"},
 		{"javac", "-J-XX:TieredStopAtLevel=1", "-d", dir + "/classes", "testdata/Attack.java"},

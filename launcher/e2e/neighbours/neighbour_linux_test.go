@@ -269,7 +269,8 @@ func (n *neighbour) forge(dir, top string, paths map[string]fs.FileMode) error {
 
 	var dirs []string
 	for _, name := range slices.Sorted(maps.Keys(paths)) { // a directory precedes its entries
-		path, kind := filepath.Join(dir, name), paths[name]
+		path := filepath.Join(dir, name)
+		kind := paths[name]
 		var err error
 		switch {
 		case name == ".":

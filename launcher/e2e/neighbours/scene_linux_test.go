@@ -191,7 +191,8 @@ func (s *scene) asRoot(h *host, script string, args ...string) string {
 	s.t.Helper()
 	var out strings.Builder
 	cmd := exec.Command("/bin/sh", append([]string{"-c", script, "sh"}, args...)...)
-	cmd.Stdout, cmd.Stderr = &out, &out
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	s.check(h.Start("root", cmd))
 	if err := cmd.Wait(); err != nil {
 		s.t.Fatalf("%s on %s: %v\n%s", script, h.Name, err, &out)
@@ -213,7 +214,8 @@ func (s *scene) start(args ...string) *command {
 	c := &command{scene: s, line: "zorilla " + strings.Join(args, " "), exited: make(chan struct{})}
 	asAlice := []string{"--reuid=alice", "--regid=alice", "--init-groups", "--reset-env", "env", "-C", project, "zorilla"}
 	c.cmd = exec.Command("/usr/bin/setpriv", append(asAlice, args...)...)
-	c.cmd.Stdout, c.cmd.Stderr = &c.output, &c.output
+	c.cmd.Stdout = &c.output
+	c.cmd.Stderr = &c.output
 	c.cmd.WaitDelay = time.Second
 	s.check(s.laptop.Start("root", c.cmd))
 

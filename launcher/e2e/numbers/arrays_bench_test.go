@@ -19,7 +19,8 @@ func BenchmarkArrayLink(b *testing.B) {
 		total = "300000000"
 	}
 	testbed.Require(b, "python3-cloudpickle", "python3-numpy")
-	p, farm := buildPrograms(b), testbed.SSH(b)
+	p := buildPrograms(b)
+	farm := testbed.SSH(b)
 	h := e2e.NewBench(b, farm)
 	limit := fmt.Sprintf(`ip -o -4 address show scope global | while read -r _ device _; do
 		tc qdisc replace dev "$device" root tbf latency 50ms burst 1m rate %s || exit
@@ -37,7 +38,8 @@ func BenchmarkArrayLink(b *testing.B) {
 	for b.Loop() {
 		cmd := p.command(h, "/usr/bin/python3", "-B", script, sites, rate, total)
 		cmd.Env = append(cmd.Env, "PYTHONPATH="+source, "PATH="+p.dir+":"+os.Getenv("PATH"))
-		cmd.Dir, cmd.Stderr = b.TempDir(), os.Stderr
+		cmd.Dir = b.TempDir()
+		cmd.Stderr = os.Stderr
 		reportSeconds(b, cmd)
 		b.ReportMetric(0, "ns/op")
 	}

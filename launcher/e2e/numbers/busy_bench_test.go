@@ -56,7 +56,8 @@ func (s clusterShape) charge(t *tableRun) func(*testing.B) []timing {
 // measure runs both contenders at once, each on a cluster of its own. Their tasks only sleep.
 func (s clusterShape) measure(b *testing.B, t *tableRun) (times, charges []timing) {
 	t.debian(b, "Slurm", "slurm-wlm")
-	ours, theirs := s.start(b), s.start(b)
+	ours := s.start(b)
+	theirs := s.start(b)
 	s.occupy(b, ours)
 	s.occupy(b, theirs)
 	task := func(index string) string {

@@ -46,11 +46,14 @@ text { fill: #f0f6fc }
 
 // chart draws a table as SVG. Each ratio is a bar that starts at 1, on a logarithmic axis.
 func chart(t table) string {
-	least, most, height := 0.25, 4.0, chartTop
+	least := 0.25
+	most := 4.0
+	height := chartTop
 	for _, r := range t.rows {
 		height += max(len(r.ratios), 1)*lineHeight + rowGap
 		for _, x := range r.ratios {
-			least, most = min(least, x.value), max(most, x.value)
+			least = min(least, x.value)
+			most = max(most, x.value)
 		}
 	}
 	position := func(value float64) int {
@@ -83,7 +86,8 @@ func chart(t table) string {
 		baseline := lineHeight - 4
 		text("work", chartMargin, y+baseline, strings.ReplaceAll(r.work, "`", ""))
 		for i, x := range r.ratios {
-			top, end := y+i*lineHeight, position(x.value)
+			top := y + i*lineHeight
+			end := position(x.value)
 			text("end", namesRight, top+baseline, x.peer)
 			class := "win"
 			if x.value < 1 {

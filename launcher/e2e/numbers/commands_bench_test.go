@@ -22,7 +22,8 @@ func BenchmarkCommandList(b *testing.B) {
 		{"inputs", "wc -c in/{n}.txt"},
 	} {
 		b.Run(shape.name, func(b *testing.B) {
-			h, dir := e2e.NewBench(b, nil), commandProject(b, shape.line)
+			h := e2e.NewBench(b, nil)
+			dir := commandProject(b, shape.line)
 			firstTask := func(args ...string) time.Duration {
 				cmd := p.run(b, h, args...)
 				var took time.Duration

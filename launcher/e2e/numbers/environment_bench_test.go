@@ -155,19 +155,22 @@ type labRun struct {
 // Python, so that the later ones measure Zorilla and not Python.
 func (lab *condaLab) run(settings string, withPackages bool) (m labRun) {
 	traffic := func() int64 { return lab.wan.Traffic(lab.wan.Local, lab.site).Bytes }
-	before, began := traffic(), time.Now()
+	before := traffic()
+	began := time.Now()
 	job := workload.Job{App: "true", Runtime: "command", Workers: len(lab.site.Inner), JobOptions: workload.JobOptions{Network: wire.NetworkHost}}
 	if withPackages {
 		var err error
 		job.Packages, err = software.Find(software.Options{Command: []string{"python"}, Dir: lab.Dir, Prefix: lab.prefix})
 		must(lab.b, err)
 		if !lab.started {
-			job.App, job.Args = "python", []string{"-c", importPackages}
+			job.App = "python"
+			job.Args = []string{"-c", importPackages}
 			lab.started = true
 		}
 	}
 	r, events := lab.Run(job, lab.Cluster(lab.site, fmt.Sprintf("scratch = %q\n%s", labScratch, settings)), nil)
-	m.took, m.sent = time.Since(began), traffic()-before
+	m.took = time.Since(began)
+	m.sent = traffic() - before
 	e2e.WantOK(lab.b, r)
 	for _, e := range events {
 		switch d := e.Data.(type) {

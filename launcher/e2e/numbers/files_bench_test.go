@@ -57,7 +57,8 @@ func must(b *testing.B, err error) {
 // time, and 1.05 copies into each site.
 func swarmSimulated(b *testing.B) {
 	for _, c := range []swarmsim.Config{{Nodes: 1000, Sites: 5, WAN: 0.25}, {Nodes: 1000, Sites: 5, WAN: 1}, {Nodes: 1000, Sites: 50, WAN: 1}, {Nodes: 10_000, Sites: 50, WAN: 0.25}} {
-		c.Size, c.Seed = 512e6, 1
+		c.Size = 512e6
+		c.Seed = 1
 		b.Run(fmt.Sprintf("%d-nodes-%d-sites-wan-%v", c.Nodes, c.Sites, c.WAN), func(b *testing.B) {
 			for b.Loop() {
 				r, err := swarmsim.Run(c)
@@ -100,7 +101,9 @@ func idleStore(b *testing.B) {
 func onePair(b *testing.B) {
 	const size = 200e6
 	farm := testbed.SSH(b)
-	from, to, file := farm.Inner1, farm.Inner2, e2e.NewBench(b, farm).File("data", size)
+	from := farm.Inner1
+	to := farm.Inner2
+	file := e2e.NewBench(b, farm).File("data", size)
 	set, err := staging.Build(b.Context(), []staging.Input{{Src: file}}, staging.BuildOptions{})
 	must(b, err)
 	client, server := linked(b, to, from, func(ctx context.Context, s *transport.Stream) {
@@ -124,7 +127,8 @@ func onePair(b *testing.B) {
 			}
 			var ours, plain []time.Duration
 			for range 3 {
-				ours, plain = append(ours, fetch()), append(plain, copyOverTLS(b, from, to, file))
+				ours = append(ours, fetch())
+				plain = append(plain, copyOverTLS(b, from, to, file))
 			}
 			b.ReportMetric(size/1e6/median(ours).Seconds(), "MB/s-"+rate)
 			b.ReportMetric(median(plain).Seconds()/median(ours).Seconds(), "x-TLS-"+rate)
@@ -175,11 +179,13 @@ func (p *programs) oneGigabyte(b *testing.B) {
 	farm := testbed.SSH(b)
 	farm.Bastion.Scratch(b, "/tmp", 3e9, false)
 	h := e2e.NewBench(b, farm)
-	file, sites := h.File("data", 1e9), p.siteFile(b, h, "scratch = \"/tmp\"\n")
+	file := h.File("data", 1e9)
+	sites := p.siteFile(b, h, "scratch = \"/tmp\"\n")
 	run := func(input string) (cpu float64, peaks map[string]int64) {
 		before, _ := usage()
 		cmd := p.run(b, h, "--sites", sites, "--dir", "none", "--input", input, "echo here; sleep 1")
-		cmd.Stdout, cmd.Stderr = onWrite(func() { cpu, peaks = usage() }), os.Stderr
+		cmd.Stdout = onWrite(func() { cpu, peaks = usage() })
+		cmd.Stderr = os.Stderr
 		must(b, cmd.Run())
 		return cpu - before, peaks
 	}

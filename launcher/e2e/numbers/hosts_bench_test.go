@@ -167,9 +167,11 @@ func (s *hostsSession) predict() map[string]sim.Step {
 // measure runs a step, and adds its row.
 func (s *hostsSession) measure(step string, simulated sim.Step, run func()) {
 	launcherBefore, hubsBefore := s.read()
-	began, machineBefore := time.Now(), machineCPU(s.b)
+	began := time.Now()
+	machineBefore := machineCPU(s.b)
 	run()
-	took, machine := time.Since(began), machineCPU(s.b)-machineBefore
+	took := time.Since(began)
+	machine := machineCPU(s.b) - machineBefore
 	launcher, hubs := s.read()
 	s.rows = append(s.rows, hostsRow{
 		step:      step,
@@ -205,7 +207,9 @@ func (s *hostsSession) read() (launcher, hubs reading) {
 func (s *hostsSession) zorilla(args ...string) string {
 	cmd := s.programs.command(s.Bench, append([]string{s.programs.zorilla}, args...)...)
 	var stdout, stderr strings.Builder
-	cmd.Dir, cmd.Stdout, cmd.Stderr = s.b.TempDir(), &stdout, &stderr
+	cmd.Dir = s.b.TempDir()
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	must(s.b, cmd.Start())
 	timeout := time.AfterFunc(hostsTimeout, func() { cmd.Process.Kill() })
 	defer timeout.Stop()
@@ -237,7 +241,8 @@ func (s *hostsSession) join() {
 	must(s.b, err)
 	s.record, err = state.RunPath(names[0])
 	must(s.b, err)
-	tail, joined := record.NewTail(s.record), 0
+	tail := record.NewTail(s.record)
+	joined := 0
 	e2e.Eventually(s.b, "all pilots have joined", hostsTimeout, func() bool {
 		_, err := tail.Read(func(e record.Event) {
 			favourHub(s.b, heads, e)

@@ -45,7 +45,8 @@ func BenchmarkMillion(b *testing.B) {
 	for b.Loop() {
 		s := &longSweep{b: b, programs: p, bench: e2e.NewBench(b, farm), tasks: *millionTasks, out: filepath.Join(b.TempDir(), "out")}
 		if *millionJSON {
-			s.prefix, s.suffix = `{"n": `, `, "loss": 0.125, "note": "`+strings.Repeat("x", 160)+`"}`
+			s.prefix = `{"n": `
+			s.suffix = `, "loss": 0.125, "note": "` + strings.Repeat("x", 160) + `"}`
 		}
 		s.run()
 		s.checkEvents()
@@ -104,7 +105,8 @@ func (s *longSweep) run() {
 	}
 	defer stdout.Close()
 	cmd := s.command("run", "--quiet", "--sites", sites, "--out", s.out, "--pack-logs", "--array", fmt.Sprintf("1-%d", s.tasks), "/bin/echo", s.prefix+"{}"+s.suffix)
-	cmd.Stdout, cmd.Stderr = stdout, os.Stderr
+	cmd.Stdout = stdout
+	cmd.Stderr = os.Stderr
 	start := time.Now()
 	if err := cmd.Start(); err != nil {
 		b.Fatal(err)
@@ -263,7 +265,8 @@ func (s *longSweep) checkTable() (table []byte, echo [10]float64) {
 	if err != nil {
 		s.b.Fatal(err)
 	}
-	state, result := slices.Index(rows[0], "state"), slices.Index(rows[0], "result")
+	state := slices.Index(rows[0], "state")
+	result := slices.Index(rows[0], "result")
 	var results []byte
 	cpu := slices.Index(rows[0], "cpu_seconds")
 	for i, row := range rows[1:] {

@@ -78,7 +78,8 @@ func firstByte(b *testing.B, cmd *exec.Cmd) time.Duration {
 	var first time.Time
 	var stderr strings.Builder
 	stopwatch := onWrite(sync.OnceFunc(func() { first = time.Now() }))
-	cmd.Stdout, cmd.Stderr = io.MultiWriter(stopwatch, cmp.Or(cmd.Stdout, io.Discard)), &stderr
+	cmd.Stdout = io.MultiWriter(stopwatch, cmp.Or(cmd.Stdout, io.Discard))
+	cmd.Stderr = &stderr
 	start := time.Now()
 	if err := cmd.Run(); err != nil || first.IsZero() {
 		b.Fatalf("%v: no output, or error %v: %s", cmd.Args, err, stderr.String())
@@ -112,11 +113,13 @@ func (p *programs) localFirstOutput(b *testing.B) {
 // jobScript compares a job script with the same program without directives.
 func (p *programs) jobScript(b *testing.B) {
 	h := e2e.NewBench(b, nil)
-	plain, script := h.Script("echo here\n"), h.Script("#SBATCH -J first -t 5\necho here\n")
+	plain := h.Script("echo here\n")
+	script := h.Script("#SBATCH -J first -t 5\necho here\n")
 	for b.Loop() {
 		var without, with []time.Duration
 		for range 3 * rounds {
-			without, with = append(without, firstByte(b, p.run(b, h, plain))), append(with, firstByte(b, p.run(b, h, script)))
+			without = append(without, firstByte(b, p.run(b, h, plain)))
+			with = append(with, firstByte(b, p.run(b, h, script)))
 		}
 		b.ReportMetric(ms(median(with)), "ms")
 		b.ReportMetric(ms(median(without)), "ms-without-directives")
@@ -234,7 +237,8 @@ func (p *programs) flat(b *testing.B) {
 // peaks polls a launcher and its pilot until ctx ends. It returns how many KiB the peak memory of each has
 // grown after the first two seconds.
 func peaks(ctx context.Context, launcher int) []int64 {
-	first, last := make([]int64, 2), make([]int64, 2)
+	first := make([]int64, 2)
+	last := make([]int64, 2)
 	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()
 	for n := 0; ; n++ {

@@ -132,7 +132,9 @@ func placeOf(s paper.Site) testbed.Place {
 	case "prun":
 		p.Cluster = testbed.Spec{System: testbed.Slurm, Shared: "/home", Prun: true}
 	case "gram":
-		p.Cluster, p.Outbound, p.Inbound = testbed.Spec{System: testbed.Slurm}, testbed.Masquerade, testbed.Anything
+		p.Cluster = testbed.Spec{System: testbed.Slurm}
+		p.Outbound = testbed.Masquerade
+		p.Inbound = testbed.Anything
 	}
 	if s.Name == publicSite {
 		p.Inbound = testbed.Anything
@@ -141,9 +143,11 @@ func placeOf(s paper.Site) testbed.Place {
 }
 
 func newPaperWorld(b *testing.B, x *paper.Experiment) *paperWorld {
-	remote, sites := x.Sites, ""
+	remote := x.Sites
+	sites := ""
 	if last := x.Sites[len(x.Sites)-1]; last.Middleware == "local" {
-		remote, sites = x.Sites[:len(x.Sites)-1], fmt.Sprintf("[site.%s]\nurl = \"local:\"\nslots = 1\n", last.Name)
+		remote = x.Sites[:len(x.Sites)-1]
+		sites = fmt.Sprintf("[site.%s]\nurl = \"local:\"\nslots = 1\n", last.Name)
 	}
 	if x.KillAt > 0 { // nodes that lose power are only silent, and Grid Engine does not report their end
 		sites = "[defaults]\nnode_timeout = '10s'\n" + sites
@@ -166,7 +170,8 @@ func newPaperWorld(b *testing.B, x *paper.Experiment) *paperWorld {
 }
 
 func (w *paperWorld) addSite(s paper.Site, at *testbed.Site) {
-	url, more := w.URL(at.Head), fmt.Sprintf("pilots = %d\ncores = 2\n", s.Nodes) // all cores of a compute node
+	url := w.URL(at.Head)
+	more := fmt.Sprintf("pilots = %d\ncores = 2\n", s.Nodes) // all cores of a compute node
 	how := middlewareOf(s)
 	switch how {
 	case "ssh":
@@ -177,7 +182,8 @@ func (w *paperWorld) addSite(s paper.Site, at *testbed.Site) {
 		ca.Install(w.T, w.Home, ca.Issue(w.T, gatekeeper.User))
 		url = "gram://" + at.Name + "/jobmanager-slurm"
 	case "prun":
-		url, more = "prun+"+url, fmt.Sprintf("pilots = %d\n", s.Nodes)
+		url = "prun+" + url
+		more = fmt.Sprintf("pilots = %d\n", s.Nodes)
 	default:
 		url = how + "+" + url
 	}
@@ -200,8 +206,10 @@ func (w *paperWorld) nodes() (n int) {
 
 // up starts a pilot on every node, as the paper did before it submitted the job.
 func (w *paperWorld) up(opts runner.Config) *runner.Runner {
-	nodes, began := w.nodes(), time.Now()
-	opts.Poll, opts.Request.Idle = paperPoll, time.Hour
+	nodes := w.nodes()
+	began := time.Now()
+	opts.Poll = paperPoll
+	opts.Request.Idle = time.Hour
 	opts.Events = w.handleEvent
 	opts.Request.Size.Workers = nodes
 	s, err := runner.Up(w.T.Context(), opts)
@@ -250,7 +258,8 @@ func (w *paperWorld) handleEvent(e record.Event) {
 }
 
 func (w *paperWorld) run(replay string) *paper.Figures {
-	x, ctx := w.x, w.T.Context()
+	x := w.x
+	ctx := w.T.Context()
 	s := w.up(w.Options(w.sites))
 	if x.KillAt > 0 {
 		<-time.After(paperSettle)
@@ -286,7 +295,8 @@ func (w *paperWorld) run(replay string) *paper.Figures {
 // runAsleep runs the second experiment with a launcher that is suspended during the failure. That launcher
 // is a separate process, because this one routes the testbed's packets.
 func (w *paperWorld) runAsleep(replay string) *paper.Figures {
-	x, log := w.x, newLifeLog(w.x.Workers)
+	x := w.x
+	log := newLifeLog(w.x.Workers)
 	launcher := w.StartChild(e2e.Child{
 		App:          replay,
 		Args:         w.replayArgs(),
@@ -410,9 +420,11 @@ func (l *lifeLog) lives(killed time.Time) map[steal.ID]*paper.Life {
 		case n < 3: // the worker started after the work was done
 			continue
 		case n == 6:
-			l.overslept, l.worked = l.overslept+overslept, l.worked+worked
+			l.overslept = l.overslept + overslept
+			l.worked = l.worked + worked
 		case life.Site == paper.Nearest && !killed.IsZero() && l.lost[key].After(killed):
-			life.Ended, life.Killed = time.Duration(killed.UnixNano()), true
+			life.Ended = time.Duration(killed.UnixNano())
+			life.Killed = true
 		default:
 			life.Ended = time.Duration(l.lost[key].UnixNano())
 		}
@@ -423,16 +435,19 @@ func (l *lifeLog) lives(killed time.Time) map[steal.ID]*paper.Life {
 
 // picture converts the launcher's view of the overlay for drawing.
 func (w *paperWorld) picture(o record.Overlay) *sim.Overlay {
-	p, index := new(sim.Overlay), make(map[string]int)
+	p := new(sim.Overlay)
+	index := make(map[string]int)
 	for i, n := range o.Nodes {
 		node := sim.OverlayNode{Name: n.Site, Role: n.Role, Site: 1 + slices.IndexFunc(w.x.Sites, func(s paper.Site) bool { return s.Name == n.Site })}
 		if node.Role == wire.RoleLauncher {
 			node.Name = "launcher"
 		}
 		if c := n.Coordinate; c != nil {
-			node.X, node.Y = c.PositionMS[0], c.PositionMS[1]
+			node.X = c.PositionMS[0]
+			node.Y = c.PositionMS[1]
 		}
-		index[n.ID], p.Nodes = i, append(p.Nodes, node)
+		index[n.ID] = i
+		p.Nodes = append(p.Nodes, node)
 	}
 	for _, l := range o.Links {
 		p.Links = append(p.Links, sim.OverlayLink{A: index[l.A], B: index[l.B], RTT: time.Duration(l.RTTMS * 1e6), Routed: l.Path == "routed"})

@@ -40,7 +40,8 @@ func BenchmarkPool(b *testing.B) {
 // of each.
 func poolJoins(b *testing.B) {
 	const members = 1000
-	h, lines := e2e.NewBench(b, nil), make(chan string, members)
+	h := e2e.NewBench(b, nil)
+	lines := make(chan string, members)
 	x := h.Start(workload.Job{App: h.Script(`echo "$ZORILLA_POOL $ZORILLA_POOL_TOKEN_FILE"; exec sleep 1000`), Workers: members},
 		"[site.here]\nurl = \"local:\"\npilots = 20\nslots = 50\n", func(o *runner.Config) {
 			e2e.AddListener(o, func(e record.Event) {
@@ -102,7 +103,8 @@ for e in p.events():
 // site.
 func poolFaults(b *testing.B) {
 	w := testbed.WideArea(b, testbed.Place{Name: "near", Inner: 1}, testbed.Place{Name: "far", Inner: 3})
-	h, far := e2e.NewBenchIn(b, w.Net), w.Sites[1]
+	h := e2e.NewBenchIn(b, w.Net)
+	far := w.Sites[1]
 	w.SetRTT(w.Local, far, 100*time.Millisecond)
 	client, err := filepath.Abs("../../../examples/pool/pool.py")
 	fatalIf(b, err)

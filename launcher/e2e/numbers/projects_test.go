@@ -111,7 +111,8 @@ func (p *programs) packages(b *testing.B) {
 	for b.Loop() {
 		var took, none []time.Duration
 		for range rounds {
-			took, none = append(took, run(with...)), append(none, run(without...))
+			took = append(took, run(with...))
+			none = append(none, run(without...))
 		}
 		b.ReportMetric(ms(median(took)), "ms")
 		b.ReportMetric(ms(median(none)), "ms-without")
@@ -128,7 +129,8 @@ func (p *programs) packages(b *testing.B) {
 // nothing on either side.
 func (p *programs) smallFiles(b *testing.B, h *e2e.Bench, host *testbed.Host, files, rounds int) {
 	host.Scratch(b, "/tmp", 3e9, false)
-	project, sites := b.TempDir(), filepath.Join(b.TempDir(), "sites.toml")
+	project := b.TempDir()
+	sites := filepath.Join(b.TempDir(), "sites.toml")
 	write := func(path string, data []byte) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644)); err != nil {
 			b.Fatal(err)
@@ -143,7 +145,8 @@ func (p *programs) smallFiles(b *testing.B, h *e2e.Bench, host *testbed.Host, fi
 		change(i)
 	}
 	write(sites, fmt.Appendf(nil, "[site.a]\nurl = %q\nslots = 1\nuse = \"all\"\ncache = '20GB'\nscratch = \"/tmp\"\n", h.URL(host)))
-	took, sent := make(map[string][]time.Duration), make(map[string]int64)
+	took := make(map[string][]time.Duration)
+	sent := make(map[string]int64)
 	run := func(name, dir string) {
 		cmd := p.run(b, h, "--sites", sites, "--dir", dir, "echo", "here")
 		if dir != "none" && files > 20_000 { // too many for a project

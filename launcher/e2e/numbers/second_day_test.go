@@ -139,7 +139,8 @@ func compareWithScripts(t *testing.T, net *testbed.Net, head *testbed.Host, befo
 	programs := e2e.BuildPrograms(t)
 	e2e.OnHostAs(t, head, "alice", clusterFiles, modules)
 
-	script, zorilla := newClusterUser(t, net, head, "script", programs), newClusterUser(t, net, head, "zorilla", programs)
+	script := newClusterUser(t, net, head, "script", programs)
+	zorilla := newClusterUser(t, net, head, "zorilla", programs)
 	zorilla.shell(t, "zorilla sites add das --cache /shared/cache", "")
 
 	var table bytes.Buffer
@@ -148,7 +149,8 @@ func compareWithScripts(t *testing.T, net *testbed.Net, head *testbed.Host, befo
 	for _, s := range situations {
 		t.Run(s.name, func(t *testing.T) {
 			s.before += "\n" + before
-			theirs, ours := script.try(t, s, s.script), zorilla.try(t, s, s.zorilla)
+			theirs := script.try(t, s, s.script)
+			ours := zorilla.try(t, s, s.zorilla)
 			if ours.answer != theirs.answer || strings.Count(ours.answer, "\n") != s.lines {
 				t.Fatalf("want the same %d lines; the script gives\n%s\nand Zorilla gives\n%s", s.lines, theirs.answer, ours.answer)
 			}
@@ -208,7 +210,9 @@ func (u *clusterUser) shell(t *testing.T, commands, input string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-ec", commands)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = u.project, u.env, 10*time.Second
+	cmd.Dir = u.project
+	cmd.Env = u.env
+	cmd.WaitDelay = 10 * time.Second
 	if input != "" {
 		cmd.Stdin = strings.NewReader(input)
 	}
@@ -238,7 +242,8 @@ func (u *clusterUser) try(t *testing.T, s situation, commands string) effort {
 	u.shell(t, s.before, "")
 	e := effort{typed: strings.Count(commands, "\n") + 1, written: u.linesOf(strings.Fields(commands)[0])}
 
-	before, began := u.traffic(t), time.Now()
+	before := u.traffic(t)
+	began := time.Now()
 	out := u.shell(t, commands, "")
 	e.took = time.Since(began)
 	e.bytes = u.traffic(t) - before

@@ -31,7 +31,8 @@ func reportSeconds(b *testing.B, cmd *exec.Cmd) {
 		b.Fatal(err)
 	}
 	for line := range strings.Lines(string(out)) {
-		seconds, unit := 0.0, ""
+		seconds := 0.0
+		unit := ""
 		if _, err := fmt.Sscan(line, &seconds, &unit); err != nil {
 			b.Fatalf("%q: %v", line, err)
 		}
@@ -51,7 +52,8 @@ func (p *programs) slurmCommands(b *testing.B) {
 	h := e2e.NewBench(b, nil)
 	for b.Loop() {
 		cmd := p.command(h, p.zorilla, "slurm", "-q", "bash", "-ec", script)
-		cmd.Dir, cmd.Stderr = b.TempDir(), os.Stderr
+		cmd.Dir = b.TempDir()
+		cmd.Stderr = os.Stderr
 		reportSeconds(b, cmd)
 	}
 }

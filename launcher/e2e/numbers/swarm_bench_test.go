@@ -99,7 +99,8 @@ type fanOut struct {
 func newFanOut(b *testing.B, like testbed.Place, size int) *fanOut {
 	places := []testbed.Place{{Name: "meter", Inbound: testbed.Anything}}
 	for _, name := range []string{"alder", "birch", "cedar", "elm", "fir"} {
-		like.Name, like.Inner = name, 4
+		like.Name = name
+		like.Inner = 4
 		places = append(places, like)
 	}
 	w := testbed.WideArea(b, places...)
@@ -186,7 +187,8 @@ func (f *fanOut) zorilla() time.Duration {
 		})
 	})
 	e2e.WantOK(f.b, r)
-	into, most := make(map[string]float64), 0.0
+	into := make(map[string]float64)
+	most := 0.0
 	for _, l := range r.Report.Files.Links {
 		if l.From != l.To {
 			into[l.To] += l.Copies

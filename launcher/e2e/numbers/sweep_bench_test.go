@@ -180,7 +180,8 @@ func (s *echoSweep) bareLoop() time.Duration {
 				err := os.Mkdir(cmd.Dir, 0o700)
 				stdout, err1 := os.Create(filepath.Join(cmd.Dir, "stdout"))
 				stderr, err2 := os.Create(filepath.Join(cmd.Dir, "stderr"))
-				cmd.Stdout, cmd.Stderr = stdout, stderr
+				cmd.Stdout = stdout
+				cmd.Stderr = stderr
 				if err := errors.Join(err, err1, err2, cmd.Run(), stdout.Close(), stderr.Close()); err != nil {
 					return err
 				}

@@ -131,7 +131,8 @@ func compete(b *testing.B, rounds int, list []contender, allRounds ...string) []
 	if testing.Short() {
 		rounds = 1
 	}
-	times, spent := make([][]time.Duration, len(list)), make([]time.Duration, len(list))
+	times := make([][]time.Duration, len(list))
+	spent := make([]time.Duration, len(list))
 	for range rounds {
 		for i, c := range list {
 			if spent[i] > contenderBudget && !slices.Contains(allRounds, c.name) {
@@ -158,7 +159,9 @@ func compete(b *testing.B, rounds int, list []contender, allRounds ...string) []
 func output(b *testing.B, cmd *exec.Cmd) string {
 	b.Helper()
 	var stdout, stderr strings.Builder
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &stdout, &stderr, 5*time.Second
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
+	cmd.WaitDelay = 5 * time.Second
 	must(b, cmd.Start())
 	timeout := time.AfterFunc(commandTimeout, func() { cmd.Process.Kill() })
 	defer timeout.Stop()

@@ -108,7 +108,8 @@ func streamRate(b *testing.B, from, to *testbed.Host) float64 {
 			}
 		}
 	}()
-	warm, over := time.NewTimer(wanWarmUp), time.NewTimer(wanWarmUp+wanMeasure)
+	warm := time.NewTimer(wanWarmUp)
+	over := time.NewTimer(wanWarmUp + wanMeasure)
 	defer warm.Stop()
 	defer over.Stop()
 	var before int64
@@ -116,7 +117,8 @@ func streamRate(b *testing.B, from, to *testbed.Host) float64 {
 	for {
 		select {
 		case <-warm.C:
-			before, since = received.Load(), time.Now()
+			before = received.Load()
+			since = time.Now()
 		case <-over.C:
 			rate := float64(received.Load()-before) * 8 / time.Since(since).Seconds()
 			s.Reset()
@@ -152,7 +154,8 @@ func linked(b *testing.B, from, to *testbed.Host, serve transport.Handler) (x, y
 		b.Cleanup(func() { e.Close() })
 		return e
 	}
-	x, y = node("east"), node("west")
+	x = node("east")
+	y = node("west")
 	var l net.Listener
 	if err := to.InNetwork(func() (err error) {
 		l, err = net.Listen("tcp4", to.Addr+":0")

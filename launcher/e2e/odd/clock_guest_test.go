@@ -35,8 +35,10 @@ func TestGuestWithWrongClock(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	programs, pilot := e2e.BuildPrograms(t), skewedPilot(t)
-	home, project := t.TempDir(), t.TempDir()
+	programs := e2e.BuildPrograms(t)
+	pilot := skewedPilot(t)
+	home := t.TempDir()
+	project := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	zorilla := func(args ...string) *exec.Cmd {

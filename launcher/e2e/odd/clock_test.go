@@ -133,7 +133,10 @@ func TestWrongClocks(t *testing.T) {
 		Inputs:        []workload.Input{{Src: b.File("data.bin", 8<<20)}},
 		WorkerOptions: wire.WorkerOptions{Outputs: []string{"sum"}},
 	}, fmt.Sprintf("[defaults]\nslots = 1\n[site.%s]\nurl = %q\npilots = 3\nexclusive = true\n[site.plain]\nurl = %q\n",
-		c.Spec.Name, e2e.QueueURL(c), b.URL(plain)), func(o *runner.Config) { o.Pilot, o.Lease = pilot, lease })
+		c.Spec.Name, e2e.QueueURL(c), b.URL(plain)), func(o *runner.Config) {
+		o.Pilot = pilot
+		o.Lease = lease
+	})
 	x.Running(4)
 	up := time.Now()
 	for h, by := range wrong {

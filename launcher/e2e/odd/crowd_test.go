@@ -234,14 +234,20 @@ func BenchmarkCheckSites(b *testing.B) {
 		return time.Since(began)
 	}
 	for b.Loop() {
-		all, one, baseline := time.Hour, time.Hour, time.Hour
+		all := time.Hour
+		one := time.Hour
+		baseline := time.Hour
 		for range 5 {
-			all, one, baseline = min(all, timeCheck(list)), min(one, timeCheck(list[:1])), min(baseline, ssh())
+			all = min(all, timeCheck(list))
+			one = min(one, timeCheck(list[:1]))
+			baseline = min(baseline, ssh())
 		}
 		w.SetRTT(w.Local, w.Sites[0], rtt+200*time.Millisecond)
-		far, farBaseline := time.Hour, time.Hour
+		far := time.Hour
+		farBaseline := time.Hour
 		for range 3 {
-			far, farBaseline = min(far, timeCheck(list[:1])), min(farBaseline, ssh())
+			far = min(far, timeCheck(list[:1]))
+			farBaseline = min(farBaseline, ssh())
 		}
 		w.SetRTT(w.Local, w.Sites[0], rtt)
 		b.ReportMetric(all.Seconds(), "s/20-sites")

@@ -149,7 +149,8 @@ func TestOneSessionOnly(t *testing.T) {
 	odd := testbed.Factor{Code: "123456"}.Oddity("head")
 	odd.SSHD += "MaxSessions 1\n"
 	net := testbed.OddHosts(t, odd)
-	b, u := e2e.NewBenchIn(t, net.Net), &e2e.Typist{Code: "123456"}
+	b := e2e.NewBenchIn(t, net.Net)
+	u := &e2e.Typist{Code: "123456"}
 	r, _ := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 3},
 		fmt.Sprintf("[site.head]\nurl = %q\nslots = 1\npilots = 3\n", b.URL(net.Host("head"))),
 		func(o *runner.Config) { o.Ask = u.Ask })

@@ -101,7 +101,8 @@ func TestPolicies(t *testing.T) {
 			t.Errorf("the worker printed %q", got)
 		}
 
-		job.Sandbox, job.Binds = true, []string{"~"} // no flag opens the administrator's sandbox
+		job.Sandbox = true
+		job.Binds = []string{"~"} // no flag opens the administrator's sandbox
 		r, _ = b.Run(job, fmt.Sprintf("[site.confined]\nurl = %q\nslots = 1\n", b.URL(net.Host("confined"))), nil)
 		if r.Exit != 3 {
 			t.Errorf("with --bind: exit status %d, want 3; error: %v", r.Exit, r.Err)
@@ -160,9 +161,11 @@ func TestHubRespectsBandwidthLimit(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
-	size, most := int64(8e6), int64(4e6)
+	size := int64(8e6)
+	most := int64(4e6)
 	if long.Enabled() {
-		size, most = 500e6, 25e6
+		size = 500e6
+		most = 25e6
 	}
 	began := time.Now()
 	r, events := b.Run(workload.Job{App: b.Script("wc -c <data\n"), Workers: 2, Inputs: []workload.Input{{Src: b.File("data", size)}}},

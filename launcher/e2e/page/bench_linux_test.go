@@ -81,7 +81,9 @@ func writeMillion(b *testing.B, state *record.State) string {
 				Result:  fmt.Sprintf(`{"loss": %.5f, "accuracy": %.4f}`, random.ExpFloat64(), random.Float64()),
 			}
 			if random.IntN(100) == 0 {
-				task.Exit, task.Result, task.Reason = 1, "", fmt.Sprint("ValueError: no solution for seed ", task.Task)
+				task.Exit = 1
+				task.Result = ""
+				task.Reason = fmt.Sprint("ValueError: no solution for seed ", task.Task)
 			}
 			ended.Tasks = append(ended.Tasks, task)
 		}

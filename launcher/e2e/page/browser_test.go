@@ -246,9 +246,11 @@ func (b *browser) press(keys ...string) {
 		event := object{"type": "keyDown", "key": key, "text": key}
 		switch key {
 		case "Enter":
-			event["text"], event["windowsVirtualKeyCode"] = "\r", 13
+			event["text"] = "\r"
+			event["windowsVirtualKeyCode"] = 13
 		case "Escape":
-			event["text"], event["windowsVirtualKeyCode"] = "", 27
+			event["text"] = ""
+			event["windowsVirtualKeyCode"] = 27
 		}
 		b.call("Input.dispatchKeyEvent", event, nil)
 		event["type"] = "keyUp"

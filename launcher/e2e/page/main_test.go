@@ -124,7 +124,8 @@ func (u *user) start(args ...string) *run {
 		match = pageAddress.FindStringSubmatch(string(text))
 		return match != nil
 	})
-	r.server, r.name = match[1], match[2]
+	r.server = match[1]
+	r.name = match[2]
 	u.open(match[0])
 	return r
 }

@@ -29,7 +29,8 @@ func TestScreenshots(t *testing.T) {
 	grid := testbed.Clusters(t,
 		testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 6, Shared: "/shared"},
 		testbed.Spec{Name: "lisa", System: testbed.Slurm, Nodes: 6, Shared: "/shared"})
-	das, lisa := grid.Clusters[0], grid.Clusters[1]
+	das := grid.Clusters[0]
+	lisa := grid.Clusters[1]
 	u := newUser(t, grid.Net, fmt.Sprintf(`
 		[site.lab]
 		url = "ssh://%s@%s"

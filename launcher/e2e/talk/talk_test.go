@@ -124,7 +124,8 @@ func TestLinkBreaks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
 	w.sites = strings.Replace(w.sites, "[defaults]\n", "[defaults]\nnode_timeout = '1m'\n", 1)
-	x, west := w.start(w.python(2, "", "testdata/count.py"), 0), w.wan.Sites[1]
+	x := w.start(w.python(2, "", "testdata/count.py"), 0)
+	west := w.wan.Sites[1]
 	x.Running(2)
 	for _, outage := range []time.Duration{20 * time.Second, 35 * time.Second} { // the second outage is certain to end the login
 		west.Cut()
@@ -164,7 +165,8 @@ func BenchmarkAllreduce(b *testing.B) {
 	var ip, payload float64
 	for _, s := range w.wan.Sites {
 		sent := w.wan.Traffic(s, w.wan.Local)
-		ip, payload = ip+float64(sent.Bytes), payload+float64(sent.Bytes-headers*sent.Packets)
+		ip = ip + float64(sent.Bytes)
+		payload = payload + float64(sent.Bytes-headers*sent.Packets)
 	}
 	b.ReportMetric(payload/across, "x-payload")
 	b.ReportMetric(ip/across, "x-with-TCP/IP-headers")

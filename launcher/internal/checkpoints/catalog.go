@@ -121,7 +121,8 @@ func (c *catalog) unit(rank uint32) *unit {
 
 func (c *catalog) add(rank uint32, p *point) {
 	u := c.unit(rank)
-	u.points, u.order = append(u.points, p), max(u.order, p.order)
+	u.points = append(u.points, p)
+	u.order = max(u.order, p.order)
 	// Sort, because a hub may report an older checkpoint late.
 	slices.SortStableFunc(u.points, func(a, b *point) int { return cmp.Compare(a.order, b.order) })
 	c.added++
@@ -165,7 +166,8 @@ func (u *unit) ofStep(step int64, ok func(*point) bool) *point {
 // common returns the newest step for which every rank that reports steps has a checkpoint that satisfies
 // ok.
 func (c *catalog) common(ok func(*point) bool) int64 {
-	gang, have := 0, make(map[int64]int)
+	gang := 0
+	have := make(map[int64]int)
 	for _, u := range c.units {
 		if !u.inGang {
 			continue
@@ -214,12 +216,15 @@ func (c *catalog) decide(u *unit) *point {
 		}
 		for _, other := range c.units {
 			if u.inGang && other.inGang {
-				other.bound, other.boundStep = 2, step
+				other.bound = 2
+				other.boundStep = step
 			}
 		}
 	}
 
-	u.bound, u.start.decided, u.start.point = 0, true, p
+	u.bound = 0
+	u.start.decided = true
+	u.start.point = p
 	c.drop(u, func(q *point) bool { return p == nil || q.order > p.order })
 
 	// Keep old checkpoints sorted before the new attempt's, because a launcher that takes over restarts
@@ -261,7 +266,8 @@ func (c *catalog) next() func(*unit) *point {
 
 // prune drops the checkpoints that no attempt will start from.
 func (c *catalog) prune(now time.Time) {
-	gang, slowest := 0, int64(math.MaxInt64)
+	gang := 0
+	slowest := int64(math.MaxInt64)
 	for _, u := range c.units {
 		c.drop(u, func(p *point) bool { return !p.exists() })
 		if u.inGang {
@@ -270,7 +276,9 @@ func (c *catalog) prune(now time.Time) {
 		}
 	}
 
-	known, safe, atLauncher := c.best((*point).exists), c.best((*point).safe), c.best((*point).atLauncher)
+	known := c.best((*point).exists)
+	safe := c.best((*point).safe)
+	atLauncher := c.best((*point).atLauncher)
 	durable := c.best((*point).durable)
 	for _, u := range c.units {
 		keep := []*point{known(u), safe(u), atLauncher(u), durable(u), u.newest((*point).exists)}

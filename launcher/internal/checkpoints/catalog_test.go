@@ -54,17 +54,22 @@ func TestRanksStartFromOneStep(t *testing.T) {
 func TestSlowLinksAgreeOnSteps(t *testing.T) {
 	takes := []int64{3, 7, 11} // duration of one copy, in steps
 	b := newCatalog(len(takes))
-	copying, done := make([]*point, len(takes)), make([]int64, len(takes))
+	copying := make([]*point, len(takes))
+	done := make([]int64, len(takes))
 	for step := int64(1); step < 300; step++ {
 		for rank, p := range copying {
 			if b.save(uint32(rank), false, step); p != nil && done[rank] == step {
-				p.copied, p.copying, copying[rank] = true, nil, nil
+				p.copied = true
+				p.copying = nil
+				copying[rank] = nil
 			}
 		}
 		next := b.next()
 		for rank, u := range b.units {
 			if p := next(u); p != nil && copying[rank] == nil {
-				copying[rank], done[rank], p.copying = p, step+takes[rank], func() {}
+				copying[rank] = p
+				done[rank] = step + takes[rank]
+				p.copying = func() {}
 			}
 			if safe := b.common((*point).safe); safe < step-44 || len(u.points) > 5 {
 				t.Fatalf("at step %d, the newest safe step is %d, and rank %d retains %d checkpoints", step, safe, rank, len(u.points))

@@ -81,15 +81,18 @@ func (tr *Tracker) findHubs(ctx context.Context) {
 func (tr *Tracker) startCopies(ctx context.Context) {
 	next := tr.next()
 	for rank, u := range tr.units {
-		s, p := &u.slot, next(u)
+		s := &u.slot
+		p := next(u)
 		blocked := s.busy || time.Now().Before(s.notBefore) || tr.copying == maxCopying
 		if p == nil || blocked {
 			continue
 		}
 
-		name, from := p.name, append(tr.addresses(p.origin), tr.addresses(p.hubs...)...)
+		name := p.name
+		from := append(tr.addresses(p.origin), tr.addresses(p.hubs...)...)
 		ctx, cancel := context.WithCancel(ctx)
-		s.busy, p.copying = true, cancel
+		s.busy = true
+		p.copying = cancel
 		tr.copying++
 
 		tr.running.Go(func() {
@@ -106,7 +109,8 @@ func (tr *Tracker) startCopies(ctx context.Context) {
 
 // copyEnded records the result of copying a checkpoint to the launcher.
 func (tr *Tracker) copyEnded(rank uint32, s *slot, p *point, err error) {
-	s.busy, p.copying = false, nil
+	s.busy = false
+	p.copying = nil
 	tr.copying--
 
 	switch {
@@ -121,7 +125,8 @@ func (tr *Tracker) copyEnded(rank uint32, s *slot, p *point, err error) {
 			tr.Warn(rank, "cannot copy checkpoints to this machine: "+format.OneLine(err))
 		}
 	default:
-		p.copied, p.volatile = true, true
+		p.copied = true
+		p.volatile = true
 		s.failures = 0
 	}
 }
@@ -217,7 +222,9 @@ func (tr *Tracker) emitChanges() {
 func (tr *Tracker) status(rank uint32, p *point) record.Checkpoint {
 	c := record.Checkpoint{Owner: tr.Name(rank)}
 	if p != nil {
-		c.Time, c.AtLauncher, c.Site = p.announced, p.atLauncher() && !p.volatile, p.hubSite()
+		c.Time = p.announced
+		c.AtLauncher = p.atLauncher() && !p.volatile
+		c.Site = p.hubSite()
 		if p.step != wire.NoStep {
 			c.Step = new(p.step)
 		}

@@ -250,7 +250,8 @@ func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 			d.order = order
 			tr.takeListing(d, reply)
 			if !more {
-				d.known, d.awaited = asked, time.Time{}
+				d.known = asked
+				d.awaited = time.Time{}
 				tr.noteLack(d)
 			}
 		}
@@ -270,7 +271,8 @@ func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 // takeListing handles a hub's answer to a [wire.DepotOrder].
 func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply) {
 	if d.down {
-		d.down, d.mayHaveLost = false, false
+		d.down = false
+		d.mayHaveLost = false
 	}
 	if reply.Opened && tr.takenOver() {
 		d.mayHaveLost = true // the previous launcher's depot is gone

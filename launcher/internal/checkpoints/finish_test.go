@@ -24,7 +24,8 @@ func TestKeepsUnfetchedDepots(t *testing.T) {
 	} {
 		tr := newSweepTracker(t)
 		tr.finished = make(map[wire.NodeID]bool)
-		p, d := tr.saveAt(0, "das"), tr.open("das")
+		p := tr.saveAt(0, "das")
+		d := tr.open("das")
 		p.addHub(d.hub)
 		ended := d.known
 		c.change(d, p)

@@ -24,7 +24,9 @@ var LayoutChanged = hint.Add("the workers are distributed over hosts differently
 // later ranks of the start.
 func (l *Layout) Granted(rank uint32, site, name string) (changed bool) {
 	if rank == 0 || l.lowest == nil {
-		l.lowest, l.now, l.unknown = make(map[string]uint32), nil, false
+		l.lowest = make(map[string]uint32)
+		l.now = nil
+		l.unknown = false
 	}
 	l.unknown = l.unknown || name == ""
 	if l.unknown {

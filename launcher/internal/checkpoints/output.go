@@ -183,7 +183,8 @@ func (tr *Tracker) exportAll(ctx context.Context, running bool) {
 			case p == nil:
 				delete(tr.exported, rank)
 			case err == nil:
-				tr.exported[rank], p.volatile = p, false
+				tr.exported[rank] = p
+				p.volatile = false
 				delete(tr.earlier, rank)
 			case running:
 				p.unwritten = true
@@ -201,7 +202,8 @@ func (tr *Tracker) exportAll(ctx context.Context, running bool) {
 			finish(cmp.Or(tr.retire(dir), tr.remove(dir+oldSuffix), tr.remove(dir+partSuffix)), rank)
 			continue
 		}
-		size, err := snapshot.Stored(c.version.Files...), staging.ErrFull
+		size := snapshot.Stored(c.version.Files...)
+		err := staging.ErrFull
 		if tr.hasRoom(size, running) {
 			err = tr.writePart(ctx, c.version, c.point.site, rank)
 		}
@@ -210,10 +212,12 @@ func (tr *Tracker) exportAll(ctx context.Context, running bool) {
 			finish(err, rank)
 			continue
 		}
-		written, bytes = append(written, rank), bytes+size
+		written = append(written, rank)
+		bytes = bytes + size
 		if bytes >= installBytes {
 			finish(tr.install(written), written...)
-			written, bytes = nil, 0
+			written = nil
+			bytes = 0
 		}
 	}
 
@@ -362,14 +366,17 @@ func (tr *Tracker) readEarlier(ctx context.Context) {
 			site := originOf(dir).Site
 			v, err := snapshot.ReadCheckpoint(ctx, snapshot.Config{Dir: dir, Globs: tr.Globs, Store: tr.Node.Store})
 			defer tr.change()()
-			e.read, tr.reading = true, tr.reading-1
+			e.read = true
+			tr.reading = tr.reading - 1
 			if tr.isDone(rank) {
 				v.Release()
 			} else if err != nil {
 				e.err = hint.Errorf(err, "remove %s to start the task from the beginning", dir)
 			} else if v != nil {
 				p := &point{name: tr.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: earlierSite(site), announced: time.Now()}
-				p.copied, tr.tickets[p.name.Ticket], tr.exported[rank] = true, p, p
+				tr.tickets[p.name.Ticket] = p
+				tr.exported[rank] = p
+				p.copied = true
 				tr.add(rank, p)
 			} else {
 				tr.Warn(rank, "starting from the beginning, because no file of the earlier checkpoint matches --checkpoint")

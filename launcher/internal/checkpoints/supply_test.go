@@ -60,7 +60,8 @@ func TestDeliverable(t *testing.T) {
 		{wire.GuestSite(1), "lab", false},
 	} {
 		tr := newSweepTracker(t)
-		p, d := tr.saveAt(0, c.from), tr.open(c.to)
+		p := tr.saveAt(0, c.from)
+		d := tr.open(c.to)
 		if got := tr.deliverable(d, tr.unit(0)) != nil; got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}

@@ -152,7 +152,8 @@ func (tr *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 		}
 	}
 
-	u, order := tr.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
+	u := tr.unit(m.Of.Rank)
+	order := orderOf(m.Of.Attempt, m.Checkpoint)
 	p := tr.tickets[m.Version.Ticket]
 	tr.recordRunner(from, m.Of)
 	if m.Last {
@@ -206,7 +207,8 @@ func (tr *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *
 	if tr == nil {
 		return nil
 	}
-	v, wanted := snapshot.New(tr.Node.Store), snapshot.InCheckpoint(tr.Globs)
+	v := snapshot.New(tr.Node.Store)
+	wanted := snapshot.InCheckpoint(tr.Globs)
 	defer v.Release()
 
 	err := store.Walk(ctx, set, func(f *wire.File, mtime int64) {
@@ -231,7 +233,8 @@ func (tr *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *
 	p := &point{order: orderOf(key.Attempt, math.MaxUint32), step: snapshot.StepOf(ctx, v), site: site, announced: time.Now(), atStop: true, volatile: true}
 	defer tr.change()()
 	if u := tr.unit(key.Rank); p.order > u.order && u.start.attempt <= key.Attempt {
-		p.name, p.copied = tr.Node.Hold(v.Clone()), true
+		p.name = tr.Node.Hold(v.Clone())
+		p.copied = true
 		tr.tickets[p.name.Ticket] = p
 		tr.add(key.Rank, p)
 	}
@@ -255,7 +258,8 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 	}
 
 	defer tr.change()()
-	rank, u := m.Of.Rank, tr.units[m.Of.Rank]
+	rank := m.Of.Rank
+	u := tr.units[m.Of.Rank]
 	if tr.awaitsSilentDepot(rank) {
 		return wire.VersionReply{Wait: true}, nil
 	}
@@ -280,7 +284,8 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 	if p := u.start.point; p != nil && (p.name.Ticket == m.Failed || !p.safe()) {
 		tr.WarnLost(rank, describe(p)+" is damaged or lost, so the previous checkpoint is used")
 		tr.drop(u, func(q *point) bool { return q == p })
-		u.start.decided, u.start.point = false, nil
+		u.start.decided = false
+		u.start.point = nil
 	}
 
 	if !u.start.decided {
@@ -332,7 +337,8 @@ func (tr *Tracker) shouldAwaitNewer(u *unit) bool {
 	}
 
 	coming := func(p *point) bool { return p.safe() || (p.exists() && p.failures == 0) }
-	best, own := tr.best((*point).safe)(u), u.newest((*point).exists)
+	best := tr.best((*point).safe)(u)
+	own := u.newest((*point).exists)
 	if best != tr.best(coming)(u) && (waited < saveTimeout || tr.copying > 0) {
 		return true
 	}
@@ -366,14 +372,17 @@ func (tr *Tracker) choose(rank uint32, u *unit, site string) error {
 		tr.drop(u, func(*point) bool { return true })
 	}
 
-	warn, text := tr.WarnLost, "starting from the beginning, because "+why
+	warn := tr.WarnLost
+	text := "starting from the beginning, because " + why
 	lostNewest := u.newest(func(p *point) bool { return p.safe() && p.order == u.order }) == nil
 	if p := tr.decide(u); p != nil {
-		warn, text = tr.Warn, "resuming from "+describe(p)
+		warn = tr.Warn
+		text = "resuming from " + describe(p)
 		if p.order < orderOf(1, 0) && !tr.takenOver() {
 			text = hint.Add(text+" of an earlier run", "to start from the beginning, first remove "+filepath.Join(tr.Out.Name(), DirName))
 		} else if lostNewest {
-			warn, text = tr.WarnLost, text+"; a newer one was lost with its host"
+			warn = tr.WarnLost
+			text = text + "; a newer one was lost with its host"
 		}
 	}
 	warn(rank, fmt.Sprintf("attempt %d: %s", u.start.attempt, text))
@@ -475,8 +484,10 @@ func (tr *Tracker) Close(ctx context.Context) {
 	for rank, u := range tr.units {
 		last := tr.status(rank, nil)
 		if p := tr.exported[rank]; p != nil {
-			last, written = tr.status(rank, p), true
-			last.Site, last.Path = "", tr.dirOf(rank)
+			last = tr.status(rank, p)
+			written = true
+			last.Path = tr.dirOf(rank)
+			last.Site = ""
 		}
 		tr.Emit(last)
 		tr.drop(u, func(*point) bool { return true })

@@ -193,7 +193,8 @@ func (p *Provider) execute(o iaas.Order) (created []iaas.Resource) {
 
 	instance := iaas.Resource{Kind: iaas.KindInstance, Tags: o.Tags, Type: o.Types[0], Firewalls: o.Firewalls()}
 	if !p.behavior.NoAddresses {
-		instance.Public, instance.Private = netip.MustParseAddr(Address), netip.MustParseAddr(Address)
+		instance.Public = netip.MustParseAddr(Address)
+		instance.Private = netip.MustParseAddr(Address)
 	}
 	for range o.Count {
 		if p.behavior.Boot != nil {

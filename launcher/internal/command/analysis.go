@@ -108,7 +108,8 @@ func (a *analysis) add(s *scope, words []string) {
 
 		PathSettings: a.settings,
 	}
-	a.assigned, a.settings = nil, nil
+	a.assigned = nil
+	a.settings = nil
 	for _, word := range words {
 		if value, ok := strings.CutPrefix(word, "LD_LIBRARY_PATH="); ok && !strings.Contains(value, " ") { // an argument of env or mpirun
 			call.LibraryPath = value
@@ -409,7 +410,8 @@ func (a *analysis) assign(s *scope, list []*syntax.Assign) {
 			s.set(assignment.Name.Value, unknown)
 			continue
 		}
-		name, value := assignment.Name.Value, s.expand(assignment.Value.Parts)
+		name := assignment.Name.Value
+		value := s.expand(assignment.Value.Parts)
 		if searchPathSetting.MatchString(name + "=") {
 			a.settings = append(a.settings, name+"="+value)
 		}
@@ -466,7 +468,8 @@ func (s *scope) expand(parts []syntax.WordPart) (text string) {
 		value, ok := textOf(parts[i : i+1])
 		switch p := part.(type) {
 		case *syntax.DblQuoted:
-			value, ok = s.expand(p.Parts), true
+			value = s.expand(p.Parts)
+			ok = true
 		case *syntax.ParamExp:
 			if name := variableOf(p); name != "" {
 				value, ok = s.values[name]

@@ -94,7 +94,8 @@ func (c *Command) IsData() bool {
 
 // UseSiteJava makes the command run the jar c.App with the java on the workers' PATH.
 func (c *Command) UseSiteJava() {
-	c.Args, c.JVMOpts = slices.Concat(c.JVMOpts, []string{"-jar", c.App}, c.Args), nil
+	c.Args = slices.Concat(c.JVMOpts, []string{"-jar", c.App}, c.Args)
+	c.JVMOpts = nil
 	c.App = "java"
 	c.Site = true
 }
@@ -108,7 +109,8 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 	c.inImage = inImage
 	info, err := os.Stat(c.path(c.App))
 	if format.IsSitePath(c.App) {
-		info, err = nil, os.ErrNotExist
+		info = nil
+		err = os.ErrNotExist
 	}
 	bare := !strings.ContainsAny(c.App, `/`+string(filepath.Separator))
 	isFile := err == nil && info.Mode().IsRegular()
@@ -162,7 +164,8 @@ var assignment = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*=`)
 
 // useSiteProgram makes the command run the program that each site finds under name on its own PATH.
 func (c *Command) useSiteProgram(name string) {
-	c.App, c.Site = name, true
+	c.App = name
+	c.Site = true
 	switch {
 	case name == "java" && !c.inImage:
 		c.findJar()
@@ -178,8 +181,12 @@ func (c *Command) setLine(line string) error {
 	if err != nil {
 		return fmt.Errorf("%s is neither a local file nor a valid shell command: %w", line, err)
 	}
-	c.App, c.Site, c.Args = parsed.shell, true, []string{"-c", line}
-	c.line, c.shell, c.lineOnly = 1, parsed.shell, true
+	c.App = parsed.shell
+	c.Site = true
+	c.Args = []string{"-c", line}
+	c.line = 1
+	c.shell = parsed.shell
+	c.lineOnly = true
 	_, c.lineReads = programsOf(parsed.File)
 	return nil
 }
@@ -212,5 +219,6 @@ func (c *Command) findJar() {
 	}
 	c.App = c.Args[i+1]
 	c.Site = false
-	c.JVMOpts, c.Args = c.Args[:i:i], c.Args[i+2:]
+	c.JVMOpts = c.Args[:i:i]
+	c.Args = c.Args[i+2:]
 }

@@ -105,14 +105,17 @@ func ParseConda(words []string) (Conda, bool) {
 		word := words[0]
 		flag, value, joined := strings.Cut(word, "=")
 		if !joined && len(words) > 1 && slices.Contains(condaValuedFlags, flag) {
-			value, words = words[1], words[1:]
+			value = words[1]
+			words = words[1:]
 		}
 
 		switch {
 		case flag == "-n" || flag == "--name":
-			c.Name, c.Unknown = value, value == ""
+			c.Name = value
+			c.Unknown = value == ""
 		case flag == "-p" || flag == "--prefix":
-			c.Prefix, c.Unknown = value, value == ""
+			c.Prefix = value
+			c.Unknown = value == ""
 		case flag == "-r" || flag == "--root-prefix":
 			c.Root = value
 		case strings.HasPrefix(word, "-"):
@@ -146,7 +149,8 @@ func parseActivation(script string, args []string) (Conda, bool) {
 	case len(args) > 0:
 		c.choose(args[0])
 	case c.Root != "":
-		c.Prefix, c.Root = c.Root, ""
+		c.Prefix = c.Root
+		c.Root = ""
 	default:
 		c.Name = "base"
 	}

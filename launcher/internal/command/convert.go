@@ -66,7 +66,8 @@ func convertLine(line string, convert func([]string) []string) string {
 
 		if dropped := len(texts) - len(converted); dropped > 0 {
 			edits = append(edits, edit{int(words[0].End().Offset()), int(words[dropped].End().Offset()), ""})
-			words, texts = slices.Concat(words[:1], words[dropped+1:]), slices.Concat(texts[:1], texts[dropped+1:])
+			words = slices.Concat(words[:1], words[dropped+1:])
+			texts = slices.Concat(texts[:1], texts[dropped+1:])
 		}
 		for i, w := range words {
 			if converted[i] != texts[i] {

@@ -101,7 +101,9 @@ func (c *Command) isData(info fs.FileInfo) bool {
 // useInterpreter makes the command run c.Script with the given interpreter and interpreter arguments.
 func (c *Command) useInterpreter(words []string) {
 	c.Args = append(append(append([]string{}, words[1:]...), c.Script), c.Args...)
-	c.App, c.Site, c.hasInterpreter = words[0], true, true
+	c.App = words[0]
+	c.Site = true
+	c.hasInterpreter = true
 }
 
 // interpreterOf parses the text after the "#!" of a script. It returns the interpreter's base name

@@ -25,14 +25,16 @@ func (c *Command) findLine() {
 	call := Call{Words: append([]string{c.App}, c.Args...)}
 	words := call.Command(func(name string) bool { return slices.Contains(shells, name) })
 	if i := lineIndex(words); i > 0 {
-		c.line, c.shell = len(c.Args)-len(words)+i, filepath.Base(words[0])
+		c.line = len(c.Args) - len(words) + i
+		c.shell = filepath.Base(words[0])
 	}
 }
 
 // lineIndex returns the index of LINE in words such as sh -c LINE, or 0 if the shell gets no command line.
 // LINE is the first word after all options, which may also follow -c.
 func lineIndex(words []string) int {
-	hasLine, inOptions := false, true
+	hasLine := false
+	inOptions := true
 	values := 0 // the number of words that belong to the previous option
 	for i := 1; i < len(words); i++ {
 		w := words[i]
@@ -260,7 +262,8 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 			}
 			i := slices.Index(names, text)
 			if i < 0 {
-				i, names = len(names), append(names, text)
+				i = len(names)
+				names = append(names, text)
 			}
 			return string(firstMark + rune(i))
 		})

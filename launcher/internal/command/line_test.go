@@ -195,7 +195,8 @@ func TestSeparateText(t *testing.T) {
 		argv := append([]string{c.App}, c.Args...)
 		for i, a := range argv {
 			if (a == "{}" || a == "{n}") && len(tt.values) > 0 {
-				argv[i], tt.values = tt.values[0], tt.values[1:]
+				argv[i] = tt.values[0]
+				tt.values = tt.values[1:]
 			} else if a == "{}.txt" { // the whole path becomes one argument
 				argv[i] = argv[i-1] + ".txt"
 			}

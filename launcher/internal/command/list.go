@@ -64,7 +64,8 @@ func (c *Command) UseLines(placeholder string, lines []string, fromSite bool) {
 		if one.shell == "" {
 			continue // the task's shell will report the syntax error
 		}
-		line, programs := one.typed, one.programs
+		line := one.typed
+		programs := one.programs
 		if fromSite {
 			names := slices.DeleteFunc(strings.Split(programs, "\n"), func(name string) bool { return name != filepath.Base(name) || !IsCommon(name) })
 			line = strings.Join(append(names, `"$program"`), "\n")
@@ -77,7 +78,8 @@ func (c *Command) UseLines(placeholder string, lines []string, fromSite bool) {
 		}
 		c.lineReads = c.lineReads || one.reads
 		if c.lineOnly && one.shell == "bash" {
-			c.App, c.shell = one.shell, one.shell
+			c.App = one.shell
+			c.shell = one.shell
 		}
 	}
 }

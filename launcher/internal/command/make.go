@@ -12,7 +12,8 @@ import (
 // followMake adds the calls that make may run if it gets the given arguments. The result is incomplete, because
 // make has built-in rules and can compute its commands.
 func (a *analysis) followMake(s *scope, args []string) {
-	dir, names := s.dirs[0], []string{"GNUmakefile", "makefile", "Makefile"}
+	dir := s.dirs[0]
+	names := []string{"GNUmakefile", "makefile", "Makefile"}
 	var goals []string
 	for i := 0; i < len(args); i++ {
 		switch arg := args[i]; {

@@ -114,7 +114,8 @@ func changeLeadingDir(text string, change func(dir string) string) string {
 		return text
 	}
 
-	quote, dir := m[1], homeVariable.Replace(m[2]+m[3])
+	quote := m[1]
+	dir := homeVariable.Replace(m[2] + m[3])
 	to := change(dir)
 	if to == dir {
 		return text
@@ -204,7 +205,8 @@ func pathOf(w *syntax.Word) (text string, ok bool) {
 		if p, isVariable := part.(*syntax.ParamExp); isVariable && isPlainHome(p) {
 			rest, _ := textOf(parts[i+1 : min(i+2, len(parts))])
 			startsPath := text == "" || strings.ContainsAny(text[len(text)-1:], "=,:@")
-			next, ok = "~", startsPath && strings.HasPrefix(rest, "/")
+			next = "~"
+			ok = startsPath && strings.HasPrefix(rest, "/")
 		}
 		if !ok {
 			return "", false

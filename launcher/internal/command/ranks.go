@@ -79,11 +79,13 @@ func parseMPIOptions(args []string) (ranks int, hosts bool) {
 	for len(args) > 0 && strings.HasPrefix(args[0], "-") && args[0] != "--" {
 		name, value, hasValue := strings.Cut(strings.TrimLeft(args[0], "-"), "=")
 		args = args[1:]
-		isCount, isHost := slices.Contains(mpiCountOptions, name), slices.Contains(mpiHostOptions, name)
+		isCount := slices.Contains(mpiCountOptions, name)
+		isHost := slices.Contains(mpiHostOptions, name)
 		isPair := slices.Contains(mpiPairOptions, name)
 		takesValue := isCount || isHost || isPair || slices.Contains(mpiValueOptions, name)
 		if takesValue && !hasValue && len(args) > 0 {
-			value, args = args[0], args[1:]
+			value = args[0]
+			args = args[1:]
 		}
 		if isPair && !strings.Contains(value, "=") && len(args) > 0 { // MPICH also accepts -env NAME=VALUE
 			args = args[1:]

@@ -174,7 +174,8 @@ func (r *Repo) newVersion(f File, old version) (version, error) {
 // The new ones are ordered by their importance.
 func (r *Repo) differing(ctx context.Context, tree map[string]entry, c Comparison) (tracked, untracked []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(c.Files)) { // neighbours are read fastest
-		f, was := c.Files[name], tree[name]
+		f := c.Files[name]
+		was := tree[name]
 		if !was.isBlob() {
 			untracked = append(untracked, name)
 			continue

@@ -152,7 +152,10 @@ func (r *Repo) history(ctx context.Context) (h history, err error) {
 		if len(fields) < 3 { // the header of a commit
 			continue
 		}
-		id, tree, short, parents := fields[0], fields[1], fields[2], fields[3:]
+		id := fields[0]
+		tree := fields[1]
+		short := fields[2]
+		parents := fields[3:]
 
 		commits[id] = true
 		h.objects = append(h.objects, id)

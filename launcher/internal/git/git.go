@@ -99,7 +99,10 @@ func open(ctx context.Context, tools tool.Runner, top string) (*Repo, error) {
 	if len(lines) < 5 {
 		return nil, fmt.Errorf("git rev-parse printed %.100q", out)
 	}
-	r.isShallow, r.index, r.objects, r.Commit = lines[0] == "true", r.absolute(lines[1]), r.absolute(lines[2]), lines[3]
+	r.isShallow = lines[0] == "true"
+	r.index = r.absolute(lines[1])
+	r.objects = r.absolute(lines[2])
+	r.Commit = lines[3]
 
 	ref := lines[4]
 	if r.Commit == "" || ref == "" {
@@ -198,7 +201,8 @@ func (r *Repo) blobs(ctx context.Context, ids []string, room int) (map[string][]
 		if !ok || size >= len(body) {
 			return nil, fmt.Errorf("git cat-file printed %.100q", header)
 		}
-		found[id], rest = body[:size], body[size+1:]
+		found[id] = body[:size]
+		rest = body[size+1:]
 	}
 	return found, nil
 }

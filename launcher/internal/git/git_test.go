@@ -51,7 +51,8 @@ func TestCopy(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			top := t.TempDir()
-			here, worker := filepath.Join(top, "here"), filepath.Join(top, "worker")
+			here := filepath.Join(top, "here")
+			worker := filepath.Join(top, "worker")
 			if _, err := shell(top, "mkdir here worker; (cd here;"+tt.setup+"); cp -p here/sent worker"); err != nil {
 				t.Fatal(err)
 			}

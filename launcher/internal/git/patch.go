@@ -25,16 +25,20 @@ func (r *Repo) appendPatch(b []byte, name string, from, to version) []byte {
 		return r.appendPatch(r.appendPatch(b, name, from, version{}), name, version{}, to)
 	}
 
-	oldName, newName := quote("a/"+name), quote("b/"+name)
-	oldID, newID := r.idOf(from.content), r.idOf(to.content)
+	oldName := quote("a/" + name)
+	newName := quote("b/" + name)
+	oldID := r.idOf(from.content)
+	newID := r.idOf(to.content)
 	b = fmt.Appendf(b, "diff --git %s %s\n", oldName, newName)
 	switch {
 	case from.mode == "":
 		b = fmt.Appendf(b, "new file mode %s\n", to.mode)
-		oldName, oldID = "/dev/null", strings.Repeat("0", len(oldID))
+		oldName = "/dev/null"
+		oldID = strings.Repeat("0", len(oldID))
 	case to.mode == "":
 		b = fmt.Appendf(b, "deleted file mode %s\n", from.mode)
-		newName, newID = "/dev/null", strings.Repeat("0", len(newID))
+		newName = "/dev/null"
+		newID = strings.Repeat("0", len(newID))
 	case from.mode != to.mode:
 		b = fmt.Appendf(b, "old mode %s\nnew mode %s\n", from.mode, to.mode)
 	}

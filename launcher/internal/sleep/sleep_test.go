@@ -32,7 +32,8 @@ func TestSuspensionIsSeenBeforeAnyTimerFires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &machine{booted: time.Now()}
 		d := sleep.NewDetector(t.Context(), m.now)
-		first, second := d.Watch(), d.Watch()
+		first := d.Watch()
+		second := d.Watch()
 
 		m.suspend(time.Hour)
 		wantSlept(t, first, time.Hour)

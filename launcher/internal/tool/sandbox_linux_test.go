@@ -52,7 +52,8 @@ func TestConfinedTool(t *testing.T) {
 	dir := filepath.Join(home, "project")
 
 	for _, p := range []Project{{Dir: dir}, {Dir: home, Shared: true}} {
-		p.Self, p.Variables = true, []string{"GRANTED"}
+		p.Self = true
+		p.Variables = []string{"GRANTED"}
 		output := t.TempDir()
 		out, err := Runner{Project: &p, Scratch: t.TempDir()}.Run(t.Context(), Command{
 			Program:  "shell",

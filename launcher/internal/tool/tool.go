@@ -129,9 +129,12 @@ func (r Runner) run(ctx context.Context, c Command, name string, timeout time.Du
 			return Output{}, fmt.Errorf("%s: %w", name, err)
 		}
 		defer box.remove()
-		argv, env, dir = box.spec.Command(argv), box.environ(env, c.Env), box.dir
+		argv = box.spec.Command(argv)
+		env = box.environ(env, c.Env)
+		dir = box.dir
 	case r.Project != nil:
-		env, dir = append(env, c.Env...), string(filepath.Separator)
+		env = append(env, c.Env...)
+		dir = string(filepath.Separator)
 	default:
 		env = append(env, c.Env...)
 	}
@@ -141,7 +144,8 @@ func (r Runner) run(ctx context.Context, c Command, name string, timeout time.Du
 	cmd.Dir = dir
 	cmd.Env = append([]string{}, env...) // nil would mean the variables of this process
 	cmd.Stdin = strings.NewReader(c.Stdin)
-	cmd.Stdout, cmd.Stderr = &limitedWriter{&stdout}, &limitedWriter{&stderr}
+	cmd.Stdout = &limitedWriter{&stdout}
+	cmd.Stderr = &limitedWriter{&stderr}
 	cmd.WaitDelay = time.Second // for children that still hold the output open
 	err = runChild(cmd, c.KillGroup)
 

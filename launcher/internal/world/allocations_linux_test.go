@@ -29,7 +29,8 @@ func TestOtherSiteReplacesAllWorkers(t *testing.T) {
 // A job needs a workstation behind a gateway and a busy cluster. One public port lets them start it together.
 func TestHubsMeetAtPublicPort(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		lab, das := w.Hosts("lab", 1, fmt.Sprintf("public = 'lab:%d'", world.PublicPort)), w.Cluster("das", 2)
+		lab := w.Hosts("lab", 1, fmt.Sprintf("public = 'lab:%d'", world.PublicPort))
+		das := w.Cluster("das", 2)
 		go das.Occupy(2 * minute)
 		job := w.Start(world.Job{Workers: 3, Takes: minute})
 		job.AwaitReady(lab, das)
@@ -58,7 +59,8 @@ func TestHubReleasesUnusablePilots(t *testing.T) {
 // A job needs two clusters, of which one stays busy. The other one's hub replaces its idle pilot ever more slowly.
 func TestHubDelaysUnusedPilots(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		free, busy := w.Cluster("free", 1, "pilots = 1", fmt.Sprintf("public = 'free:%d'", world.PublicPort)), w.Cluster("busy", 1, "pilots = 1")
+		free := w.Cluster("free", 1, "pilots = 1", fmt.Sprintf("public = 'free:%d'", world.PublicPort))
+		busy := w.Cluster("busy", 1, "pilots = 1")
 		go busy.Occupy(25 * minute)
 		job := w.Start(world.Job{Workers: 2, Takes: minute, Edit: func(s *workload.Spec) { s.GangWait = 2 * minute }})
 		job.AwaitReady(free, busy)

@@ -24,7 +24,8 @@ func warnsOf(l *world.Launch, data ...string) bool {
 // The user leaves as soon as the statement allows it. A full cluster does not keep the sweep from finishing.
 func TestStatementAwaitsRenting(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		das, sky := w.Cluster("das", 1), w.Cloud("sky", 200*iaas.Dollar)
+		das := w.Cluster("das", 1)
+		sky := w.Cloud("sky", 200*iaas.Dollar)
 		go das.Occupy(time.Hour)
 		sweep := w.Start(world.Job{Tasks: 2, Takes: minute})
 		sweep.AwaitReady(das)

@@ -54,7 +54,8 @@ func TestRetryGetsNewPilotAtNight(t *testing.T) {
 // Other jobs leave one core of each node. The sweep runs on those, and rents nothing for what they supply.
 func TestSweepRunsOnFragments(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		das, sky := w.WideCluster("das", 4), w.Cloud("sky", 200*iaas.Dollar)
+		das := w.WideCluster("das", 4)
+		sky := w.Cloud("sky", 200*iaas.Dollar)
 		go das.Fragment(4, time.Hour)
 		sweep := w.Start(world.Job{Tasks: 4, Takes: 3 * minute})
 

@@ -19,7 +19,8 @@ func TestJobOutlivesItsCluster(t *testing.T) {
 	for name, key := range keepData {
 		t.Run(name, func(t *testing.T) {
 			runCostly(t, func(w *world.World) {
-				east, west := w.Cluster("east", 1, key), w.Cluster("west", 1)
+				east := w.Cluster("east", 1, key)
+				west := w.Cluster("west", 1)
 				go west.Occupy(10 * second)
 				job := w.Start(world.Job{Takes: 200 * second, Checkpoint: true})
 				w.Require(job.Pilot(1).Site() == east, "the worker has started at the busy cluster")
@@ -41,7 +42,8 @@ func TestJobOutlivesItsCluster(t *testing.T) {
 // site had.
 func TestCheckpointFromLaptop(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		east, west := w.Cluster("east", 1), w.Cluster("west", 1)
+		east := w.Cluster("east", 1)
+		west := w.Cluster("west", 1)
 		w.JoinNetworks()
 		go west.Occupy(10 * second)
 		job := w.Start(world.Job{Takes: 200 * second, Checkpoint: true})
@@ -65,7 +67,8 @@ func TestCheckpointWhileLaptopSleeps(t *testing.T) {
 	}{"sites apart": {}, "sites connected": {connected: true}, "keep_data": {key: world.KeepData}} {
 		t.Run(name, func(t *testing.T) {
 			runLong(t, func(w *world.World) {
-				east, west := w.Cluster("east", 1, c.key), w.Cluster("west", 1)
+				east := w.Cluster("east", 1, c.key)
+				west := w.Cluster("west", 1)
 				if c.connected {
 					w.JoinNetworks()
 				}
@@ -187,7 +190,8 @@ func TestWaitingCheckpointReachesOtherHub(t *testing.T) {
 	for name, key := range keepData {
 		t.Run(name, func(t *testing.T) {
 			runLong(t, func(w *world.World) {
-				east, west := w.Cluster("east", 1, key), w.Cluster("west", 1)
+				east := w.Cluster("east", 1, key)
+				west := w.Cluster("west", 1)
 				go west.Occupy(5 * minute)
 				sweep := stopInTheEvening(w, east, 2*minute)
 				moved := west.Head.StoresCheckpoint()
@@ -253,7 +257,8 @@ func TestOnlyCheckpointedTaskWaitsWithoutHub(t *testing.T) {
 // The hub with the newest checkpoint is paused when the laptop wakes. The worker waits for it, although another site is free.
 func TestCheckpointAtPausedHub(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		east, west := w.Cluster("east", 1), w.Cluster("west", 1)
+		east := w.Cluster("east", 1)
+		west := w.Cluster("west", 1)
 		go west.Occupy(10 * second)
 		job := w.Start(world.Job{Takes: 200 * second, Checkpoint: true})
 		job.AwaitReady(east)
@@ -271,7 +276,8 @@ func TestCheckpointAtPausedHub(t *testing.T) {
 // The same holds for a task, and for a launcher that takes over and has never reached that hub.
 func TestAttachWaitsForCheckpoint(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		east, west := w.Cluster("east", 1), w.Cluster("west", 1)
+		east := w.Cluster("east", 1)
+		west := w.Cluster("west", 1)
 		go west.Occupy(10 * second)
 		sweep := w.Start(world.Job{Tasks: 1, Takes: 200 * second, Checkpoint: true})
 		sweep.AwaitReady(east)

@@ -86,7 +86,8 @@ func (c *cloud) boot(id string, o iaas.Order) netip.Addr {
 
 // runTimers imitates the boot script's timers for the lifetime and for idleness.
 func (c *cloud) runTimers(in *instance, t timers) {
-	w, seconds := c.site.w, func(n int64) time.Duration { return time.Duration(n) * time.Second }
+	w := c.site.w
+	seconds := func(n int64) time.Duration { return time.Duration(n) * time.Second }
 	ctx, cancel := context.WithDeadline(context.Background(), in.expires)
 	defer cancel()
 

@@ -14,7 +14,8 @@ import (
 // Four instances start while a cluster is full. When its two nodes become free, two instances end, and no task is lost.
 func TestBurst(t *testing.T) {
 	world.Run(t, func(w *world.World) {
-		das, sky := w.Cluster("das", 2), w.Cloud("sky", 200*iaas.Dollar, "after = '20s'")
+		das := w.Cluster("das", 2)
+		sky := w.Cloud("sky", 200*iaas.Dollar, "after = '20s'")
 		go das.Occupy(90 * second)
 		sweep := w.Start(world.Job{Tasks: 24, AtOnce: 4, Takes: 30 * second})
 		w.Sleep(19 * second)
@@ -98,7 +99,8 @@ func TestInstancesFinishAlone(t *testing.T) {
 			t.Run(kind+"-"+name, func(t *testing.T) {
 				runLong(t, func(w *world.World) {
 					sky := w.Cloud("sky", 200*iaas.Dollar, "pilots = 3")
-					l, want := w.Start(job), job.Tasks+job.Workers
+					l := w.Start(job)
+					want := job.Tasks + job.Workers
 					l.AwaitReady(sky)
 					w.Sleep(20 * second)
 
@@ -120,7 +122,8 @@ func TestInstancesLeaveWorkToCluster(t *testing.T) {
 		for name, leave := range absences {
 			t.Run(lifetime+"-"+name, func(t *testing.T) {
 				runCostly(t, func(w *world.World) {
-					das, sky := w.Cluster("das", 2), w.Cloud("sky", 200*iaas.Dollar, "after = '5s'", "lifetime = '"+lifetime+"'")
+					das := w.Cluster("das", 2)
+					sky := w.Cloud("sky", 200*iaas.Dollar, "after = '5s'", "lifetime = '"+lifetime+"'")
 					go das.Occupy(5 * minute)
 					sweep := w.Start(world.Job{Tasks: 10, AtOnce: 2, Takes: 2 * minute})
 					sweep.AwaitReady(das, sky)

@@ -105,7 +105,8 @@ func (w *World) machinesFor(lease time.Duration) workload.Machines {
 	m := workload.Machines{Dir: w.projectDir(), SitesFile: filepath.Join(w.dir, "sites.toml")}
 	check(os.WriteFile(m.SitesFile, w.sitesFile(), 0o600))
 
-	m.Pilot, m.Lease = w.pilotFile(), lease
+	m.Pilot = w.pilotFile()
+	m.Lease = lease
 	if c := w.cloud(); c != nil {
 		m.MaxCost = c.maxCost
 	}
@@ -117,7 +118,8 @@ func (l *Launch) spec() workload.FullSpec {
 	spec := workload.Spec{Dir: l.w.projectDir(), Command: []string{"./" + programName, fmt.Sprint(l.index)}, Workers: job.Workers, Out: l.outDir()}
 	if job.Tasks > 0 {
 		spec.Command = append(spec.Command, "{}")
-		spec.Array, spec.Jobs = []string{fmt.Sprint("1-", job.Tasks)}, job.AtOnce
+		spec.Array = []string{fmt.Sprint("1-", job.Tasks)}
+		spec.Jobs = job.AtOnce
 	} else {
 		spec.Network = wire.NetworkHost
 	}
@@ -186,8 +188,12 @@ func (l *Launch) start(r workload.Request) {
 // begin records that a launcher has the job.
 func (l *Launch) begin(p *Process) {
 	l.w.update(func() {
-		l.launcher, l.result, l.interrupt, l.abort = p, nil, make(chan struct{}), make(chan struct{})
-		l.ready, l.lends = nil, false
+		l.launcher = p
+		l.result = nil
+		l.interrupt = make(chan struct{})
+		l.abort = make(chan struct{})
+		l.ready = nil
+		l.lends = false
 		l.renting = false
 		l.startedDuringFault = l.w.hasFault()
 	})
@@ -235,7 +241,8 @@ func (l *Launch) observe(p *Process, e record.Event) {
 	case record.Noted:
 		if d.Code.IsReadiness() {
 			l.w.update(func() {
-				l.ready, l.statedAt = d.Sites, time.Now()
+				l.ready = d.Sites
+				l.statedAt = time.Now()
 				l.renting = len(d.Renting) > 0
 			})
 		}
@@ -254,7 +261,10 @@ func (w *World) logEvent(e record.Event) {
 		w.Logf("zorilla: %s", strings.TrimPrefix(d.Site+": "+d.Text, ": "))
 	case record.SiteChanged:
 		var before record.SiteState
-		w.locked(func() { before, w.shown[d.Site] = w.shown[d.Site], d.State })
+		w.locked(func() {
+			before = w.shown[d.Site]
+			w.shown[d.Site] = d.State
+		})
 		if d.State != before {
 			w.Logf("zorilla: site %s is %s %s", d.Site, d.State, d.Error)
 		}
@@ -477,7 +487,8 @@ func (l *Launch) Fetch() {
 
 // cleanupOptions completes o for a command that runs as p.
 func (p *Process) cleanupOptions(o cleanup.Options) cleanup.Options {
-	o.Access, o.State = sites.Access{Backends: p.backends(), System: p, Log: p.logger()}, p.w.stateDir()
+	o.Access = sites.Access{Backends: p.backends(), System: p, Log: p.logger()}
+	o.State = p.w.stateDir()
 	return o
 }
 
@@ -550,11 +561,13 @@ type Session struct {
 func (w *World) Up(workers int) *Session {
 	w.Logf("$ zorilla up -n %d", workers)
 	s := &Session{launcher: w.newLauncher(), down: make(chan struct{})}
-	p, m := s.launcher, w.machinesFor(0)
+	p := s.launcher
+	m := w.machinesFor(0)
 	m.Size.Workers = workers
 
 	w.spawn(p, func() int {
-		cfg, id := frontend.Named(p.config(m), "default"), ""
+		cfg := frontend.Named(p.config(m), "default")
+		id := ""
 		cfg.Events = func(e record.Event) {
 			p.checkAwake("reports %+v", e.Data)
 			id = cmp.Or(id, e.Run)

@@ -328,7 +328,8 @@ func TestSessionKeepsInstanceWithResults(t *testing.T) {
 // no longer needs the instance.
 func TestRunKeepsInstanceWithRetainedResult(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		lab, sky := w.Host("lab", 1), w.Cloud("sky", 20*iaas.Dollar, "after = '15s'")
+		lab := w.Host("lab", 1)
+		sky := w.Cloud("sky", 20*iaas.Dollar, "after = '15s'")
 		sweep := w.Start(world.Job{Tasks: 2, Takes: minute, FirstTakes: 15 * minute})
 		sweep.AwaitRented()
 		sweep.AwaitReady(lab, sky)

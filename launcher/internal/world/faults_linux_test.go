@@ -64,7 +64,8 @@ func requireClean(w *world.World, job *world.Launch, sites ...*world.Site) {
 // The connections to a host and to a gateway survive an outage of three seconds.
 func TestShortOutage(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		solo, lab := w.Host("solo", 1), w.Hosts("lab", 1)
+		solo := w.Host("solo", 1)
+		lab := w.Hosts("lab", 1)
 		job := w.Start(world.Job{Workers: 2, Takes: minute})
 		job.AwaitStarts(2)
 		w.Sleep(10 * second)
@@ -119,7 +120,8 @@ func TestOutageOfOnlySite(t *testing.T) {
 // A run that is aborted while a site is offline ends soon. It cleans the other site, and the first cleans itself.
 func TestAbortedWhileUnreachable(t *testing.T) {
 	world.Run(t, func(w *world.World) {
-		solo, lab := w.Host("solo", 1), w.Hosts("lab", 1)
+		solo := w.Host("solo", 1)
+		lab := w.Hosts("lab", 1)
 		job := w.Start(world.Job{Workers: 2, Takes: time.Hour, Lease: 2 * minute})
 		job.AwaitStarts(2)
 		w.Sleep(10 * second)
@@ -195,7 +197,8 @@ func TestPilotKilled(t *testing.T) {
 // Killed hubs are replaced within ten seconds, and the workers continue.
 func TestHubsKilled(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		solo, lab := w.Host("solo", 1), w.Hosts("lab", 2)
+		solo := w.Host("solo", 1)
+		lab := w.Hosts("lab", 2)
 		job := w.Start(world.Job{Workers: 3, Takes: minute})
 		job.AwaitStarts(3)
 		w.Sleep(10 * second)

@@ -64,7 +64,10 @@ func (m *Machine) Logins() (n int) {
 
 // Jobs returns the number of batch jobs that a cluster has accepted so far, and how many of them have not ended.
 func (s *Site) Jobs() (submitted, active int) {
-	s.w.locked(func() { submitted, active = len(s.queue.jobs), s.queue.active() })
+	s.w.locked(func() {
+		submitted = len(s.queue.jobs)
+		active = s.queue.active()
+	})
 	return submitted, active
 }
 

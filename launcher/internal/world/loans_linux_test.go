@@ -11,7 +11,8 @@ import (
 // startLoan starts a sweep of three tasks on a host and a full cluster, and closes the laptop. It returns when the host
 // has run the last task for 20 s. That task is borrowed from the cluster, whose node becomes free three minutes later.
 func startLoan(w *world.World, takes time.Duration, labKeys ...string) (lab, das *world.Site, sweep *world.Launch) {
-	lab, das = w.Host("lab", 1, labKeys...), w.Cluster("das", 1)
+	lab = w.Host("lab", 1, labKeys...)
+	das = w.Cluster("das", 1)
 	w.JoinNetworks()
 	busy := 2*takes + 20*second + 3*minute
 	go das.Occupy(busy)
@@ -47,7 +48,8 @@ func TestRunningLoanSurvivesOutage(t *testing.T) {
 // After the same outage, an idle host still borrows the tasks that wait for a full cluster.
 func TestLoansContinueAfterOutage(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		lab, das := w.Host("lab", 1), w.Cluster("das", 1)
+		lab := w.Host("lab", 1)
+		das := w.Cluster("das", 1)
 		w.JoinNetworks()
 		go das.Occupy(10 * minute)
 		sweep := w.Start(world.Job{Tasks: 6, Takes: minute})
@@ -158,7 +160,8 @@ func TestLauncherReturnsToSuccessor(t *testing.T) {
 // hub that serves no pilot leaves after ten minutes without the launcher.
 func TestHubStaysAfterPause(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		east, west := w.Host("east", 1), w.Host("west", 1)
+		east := w.Host("east", 1)
+		west := w.Host("west", 1)
 		w.JoinNetworks()
 		sweep := w.Start(world.Job{Tasks: 2, Takes: 13 * minute})
 		sweep.AwaitReady(east, west)

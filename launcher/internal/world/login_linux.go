@@ -52,7 +52,8 @@ type login struct {
 // logIn opens a login from the end of a route. The login ends at the latest with parent.
 func logIn(ctx, parent context.Context, client *Process, from route, name string) (gat.Login, error) {
 	client.checkAwake("logs in to %s", name)
-	w, m := client.w, client.w.machineAt(name)
+	w := client.w
+	m := client.w.machineAt(name)
 	if m == nil {
 		return nil, &gat.Error{Class: gat.NotFound, Op: gat.OpLogIn, Err: fmt.Errorf("no host %s", name)}
 	}
@@ -151,10 +152,12 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) (list []gat.JobSta
 	}
 
 	for _, id := range ids {
-		p, status := l.process(id), gat.JobStatus{ID: id, State: gat.Running, Exit: -1}
+		p := l.process(id)
+		status := gat.JobStatus{ID: id, State: gat.Running, Exit: -1}
 		p.w.locked(func() {
 			if p.exited {
-				status.State, status.Exit = finalState(p.status), p.status
+				status.State = finalState(p.status)
+				status.Exit = p.status
 			}
 		})
 		list = append(list, status)

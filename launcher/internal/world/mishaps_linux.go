@@ -13,7 +13,10 @@ type traps struct{ upload, start bool }
 
 // springs reports whether a trap is set, and removes it.
 func (m *Machine) springs(trap *bool) (set bool) {
-	m.w.locked(func() { set, *trap = *trap, false })
+	m.w.locked(func() {
+		set = *trap
+		*trap = false
+	})
 	return set
 }
 
@@ -65,7 +68,8 @@ func (m *Machine) FailSync(n int) {
 // HideOutput makes all writes below the job's output directory fail, as when its file system is unavailable.
 // It does nothing unless that directory exists.
 func (l *Launch) HideOutput(d time.Duration) {
-	dir, hidden := l.outDir(), l.outDir()+".hidden"
+	dir := l.outDir()
+	hidden := l.outDir() + ".hidden"
 	l.w.settle()
 	if _, err := os.Stat(hidden); err == nil || os.Rename(dir, hidden) != nil {
 		return
@@ -73,7 +77,8 @@ func (l *Launch) HideOutput(d time.Duration) {
 
 	check(os.Symlink(dir, dir)) // any path through this link fails with ELOOP
 	l.w.during(d, "the output directory is unavailable", func(n int) {
-		l.isHidden, l.w.history.diskFailed = n > 0, time.Now()
+		l.isHidden = n > 0
+		l.w.history.diskFailed = time.Now()
 		if !l.isHidden {
 			check(errors.Join(os.Remove(dir), os.Rename(hidden, dir)))
 		}

@@ -216,7 +216,8 @@ func (n directNetwork) Addresses() ([]netip.Prefix, error) {
 }
 
 func (n directNetwork) Dial(ctx context.Context, port uint16, to netip.AddrPort) (net.Conn, error) {
-	from, target := n.p.machine, n.p.w.machineAt(to.Addr().String())
+	from := n.p.machine
+	target := n.p.w.machineAt(to.Addr().String())
 	if target == nil || (target.site != from.site && !from.w.oneNetwork && to.Port() != PublicPort) {
 		<-ctx.Done()
 		return nil, ctx.Err()

@@ -192,7 +192,8 @@ func choose[T any](list []T, which int, f func(T)) {
 
 // act performs an action, and returns when the user is back at a run that has a launcher, or is done.
 func (u *user) act(e Event) {
-	w, run := u.w, u.run
+	w := u.w
+	run := u.run
 	switch e.Kind {
 	case PlainGC:
 		w.GC()
@@ -230,7 +231,8 @@ func (u *user) act(e Event) {
 
 // resume continues a job whose launcher is gone, or whose run has ended without success.
 func (u *user) resume(afterGC bool) {
-	w, run := u.w, u.run
+	w := u.w
+	run := u.run
 	u.endSession()
 	w.expect("the output directory", maxDuration, func() bool { return !run.isHidden }) // attach would refuse to start
 	if afterGC {

@@ -63,7 +63,9 @@ var _ system.System = (*Process)(nil)
 // spawn starts a process, whose main function returns its exit status.
 func (w *World) spawn(p *Process, main func() int) {
 	w.update(func() {
-		p.w, p.started, p.done = w, time.Now(), make(chan struct{})
+		p.w = w
+		p.started = time.Now()
+		p.done = make(chan struct{})
 		p.ctx, p.cancel = context.WithCancel(timing.Background(p.Timers()))
 		p.pid = len(w.processes)
 		p.name = fmt.Sprintf("%s %d on %s", p.role, p.pid, p.machine.Name)
@@ -87,7 +89,9 @@ func (p *Process) end(status int) {
 	p.w.notePilotEnd(p)
 	p.w.update(func() {
 		p.noteDesertion()
-		p.exited, p.status, p.ended = true, status, time.Now()
+		p.exited = true
+		p.status = status
+		p.ended = time.Now()
 	})
 }
 
@@ -108,13 +112,18 @@ func (p *Process) closeConns() {
 // startAgent starts a hub or pilot. The batch job may be nil.
 func (m *Machine) startAgent(rec *boot.Record, job *batchJob, env map[string]string) *Process {
 	// Turn off what would need a real process or would change this one.
-	rec.Nice, rec.Free, rec.JobNetwork, rec.Overlayfs = 0, false, false, boot.OverlayfsNever
+	rec.Nice = 0
+	rec.Free = false
+	rec.JobNetwork = false
+	rec.Overlayfs = boot.OverlayfsNever
 	rec.Container = true // there is no login shell
-	rec.Base, rec.Scratch = m.base(), ""
+	rec.Base = m.base()
+	rec.Scratch = ""
 	if job != nil {
 		rec.Cores = cmp.Or(rec.Cores, job.spec.Resources.Cores)
 	}
-	rec.Name, rec.Cores = cmp.Or(rec.Name, m.Name), cmp.Or(rec.Cores, 1)
+	rec.Name = cmp.Or(rec.Name, m.Name)
+	rec.Cores = cmp.Or(rec.Cores, 1)
 	for _, path := range []*string{&rec.HubsFile, &rec.StopFile, &rec.FinishFile} {
 		*path = m.localPaths(*path)
 	}

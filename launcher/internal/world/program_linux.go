@@ -95,7 +95,8 @@ func (s *spawner) Kill(proc *process.Process, _ time.Duration) {
 }
 
 func (s *spawner) Launch(_ context.Context, proc *process.Process, _, dir string) error {
-	w, spec := s.p.w, proc.Spec()
+	w := s.p.w
+	spec := proc.Spec()
 	u, err := w.unitOf(spec)
 	if err != nil {
 		return err
@@ -109,10 +110,13 @@ func (s *spawner) Launch(_ context.Context, proc *process.Process, _, dir string
 
 	w.checkInputs(u, slices.Concat(spec.Common, spec.Env), dir)
 
-	stdout, closeOutput := spec.Stdout, func() {}
+	stdout := spec.Stdout
+	closeOutput := func() {}
 	if stdout == nil {
 		r, pipe := io.Pipe()
-		proc.Stdout, stdout, closeOutput = r, pipe, func() { pipe.Close() }
+		stdout = pipe
+		closeOutput = func() { pipe.Close() }
+		proc.Stdout = r
 	}
 	if spec.Stderr == nil {
 		proc.Stderr = io.NopCloser(strings.NewReader(""))
@@ -175,15 +179,18 @@ func number(text string) int {
 
 // work is the user's program. It continues from its checkpoint, if it has one. It reports false if it was stopped.
 func (p *Process) work(ctx context.Context, u unit, dir string, stdout io.Writer) (finished bool) {
-	w, job := p.w, u.run.job
+	w := p.w
+	job := u.run.job
 	if job.FirstTakes > 0 && u.name == tasks.Name(1) {
 		job.Takes = job.FirstTakes
 	}
 
-	step, steps := 0, 1
+	step := 0
+	steps := 1
 	if job.Checkpoint {
 		state, _ := os.ReadFile(filepath.Join(dir, checkpointName)) // a missing file means step 0
-		step, steps = stepsIn(state)[u.String()], checkpointSteps
+		step = stepsIn(state)[u.String()]
+		steps = checkpointSteps
 	}
 
 	a := w.noteStart(u, p, step)

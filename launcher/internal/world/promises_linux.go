@@ -159,7 +159,8 @@ func (s *Site) isSilent() bool {
 // isCutOff reports whether a pilot is silent for a reason that nobody can learn from its scheduler. While the launcher
 // is away, only the contact with the site's login host counts. The caller holds w.mu.
 func (p *Process) isCutOff(launcherPresent bool) bool {
-	m, head := p.machine, p.machine.site.Head
+	m := p.machine
+	head := p.machine.site.Head
 	if p.job != nil && p.job.suspended > 0 {
 		return false
 	}
@@ -263,7 +264,10 @@ func (w *World) lostHubSince(s *Site, t time.Time) bool {
 }
 
 func (w *World) noteEnd(a *attempt, finished bool) {
-	w.update(func() { a.ended, a.finished = time.Now(), finished })
+	w.update(func() {
+		a.ended = time.Now()
+		a.finished = finished
+	})
 	if finished {
 		w.Logf("%s finishes", a)
 	} else {
@@ -379,7 +383,8 @@ func (w *World) noteSynced(paths []string) {
 	for _, a := range w.resultsIn(contents(paths...)) {
 		var first, mayBeLost bool
 		w.locked(func() {
-			first, a.synced = !a.synced, true
+			first = !a.synced
+			a.synced = true
 			if first && time.Since(a.ended) > handOverTime {
 				w.report.Protected[Kept] = true
 			}
@@ -402,7 +407,8 @@ func (w *World) noteSynced(paths []string) {
 
 // checkResults checks the output directory of a job that has ended with status 0.
 func (l *Launch) checkResults() {
-	w, expected := l.w, make(map[string]bool)
+	w := l.w
+	expected := make(map[string]bool)
 	w.noteProtected(Results)
 	w.await(context.Background(), func() bool { return !l.isHidden })
 	for _, u := range l.units() {

@@ -155,7 +155,8 @@ func (q *queue) run(j *batchJob) {
 	env := map[string]string{"GAT_JOB": string(j.status.ID), "GAT_CORES": fmt.Sprint(max(1, j.spec.Resources.Cores)), "GAT_LEFT": fmt.Sprint(int(walltime.Seconds()))}
 	p := j.start(env)
 	w.update(func() {
-		j.pilot, j.status.State = p, gat.Running
+		j.pilot = p
+		j.status.State = gat.Running
 		p.deadline = p.started.Add(walltime)
 	})
 	go q.enforce(j, walltime)
@@ -247,7 +248,9 @@ func (j *batchJob) start(env map[string]string) *Process {
 
 // enforce warns and ends a job at its wall time.
 func (q *queue) enforce(j *batchJob, walltime time.Duration) {
-	w, p, warning := q.site.w, j.pilot, j.spec.Resources.Warning
+	w := q.site.w
+	p := j.pilot
+	warning := j.spec.Resources.Warning
 	running := func() bool { return j.suspended == 0 }
 
 	if !w.sleepWhile(p.ctx, walltime-warning, running) {

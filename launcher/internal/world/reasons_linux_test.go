@@ -14,7 +14,8 @@ func TestCancelledJobIsNotReplaced(t *testing.T) {
 	for name, night := range map[string]time.Duration{"day": 0, "night": 6 * minute} {
 		t.Run(name, func(t *testing.T) {
 			runLong(t, func(w *world.World) {
-				das, sky := w.Cluster("das", 1), w.Cloud("sky", 200*iaas.Dollar)
+				das := w.Cluster("das", 1)
+				sky := w.Cloud("sky", 200*iaas.Dollar)
 				sweep := w.Start(world.Job{Tasks: 1, Takes: 10 * minute})
 				sweep.AwaitStarts(1)
 				sweep.AwaitReady(das)

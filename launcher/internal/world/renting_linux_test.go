@@ -18,7 +18,8 @@ import (
 // to change.
 func TestRentingStops(t *testing.T) {
 	largeInput := func(spec *workload.Spec) {
-		path, data := filepath.Join(spec.Dir, "data"), make([]byte, 2e6)
+		path := filepath.Join(spec.Dir, "data")
+		data := make([]byte, 2e6)
 		rand.Read(data)
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Error(err)
@@ -37,7 +38,8 @@ func TestRentingStops(t *testing.T) {
 		"results":     {"traffic", "1MiB", world.Job{Tasks: 4, AtOnce: 1, Takes: minute, Bulk: 2e6}, 1},
 		"inputs":      {"disk", "1MiB", world.Job{Takes: minute, Edit: largeInput}, 0},
 	} {
-		setting, flag := fmt.Sprintf("%s = '%s'", c.key, c.value), "sky."+c.key+"="
+		setting := fmt.Sprintf("%s = '%s'", c.key, c.value)
+		flag := "sky." + c.key + "="
 
 		t.Run(name+"-alone", func(t *testing.T) {
 			runCostly(t, func(w *world.World) {
@@ -51,7 +53,8 @@ func TestRentingStops(t *testing.T) {
 
 		t.Run(name+"-beside-cluster", func(t *testing.T) {
 			runCostly(t, func(w *world.World) {
-				das, sky := w.Cluster("das", 1), w.Cloud("sky", 20*iaas.Dollar, setting)
+				das := w.Cluster("das", 1)
+				sky := w.Cloud("sky", 20*iaas.Dollar, setting)
 				go das.Occupy(20 * minute)
 				w.Sleep(second)
 				job := w.Start(c.job)
@@ -91,7 +94,8 @@ func TestSessionRentsOnlyForShortage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runLong(t, func(w *world.World) {
-				das, sky := w.Cluster("das", 6), w.Cloud("sky", 200*iaas.Dollar, "after = '15s'", "pilots = 6")
+				das := w.Cluster("das", 6)
+				sky := w.Cloud("sky", 200*iaas.Dollar, "after = '15s'", "pilots = 6")
 				if c.busy {
 					go das.Occupy(10 * minute)
 					w.Sleep(second)

@@ -60,7 +60,8 @@ func Try(t *testing.T, scenario func(*World)) Report {
 	dir := t.TempDir()
 	var output bytes.Buffer
 	cmd := scenarioCommand(t, dir)
-	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("the scenario's process failed: %v\n%s", err, &output)
 	}
@@ -154,7 +155,9 @@ func exitWhenStuck() {
 	idle := 0
 	for range time.Tick(2 * time.Second) {
 		if now := ticks.Load(); now != seen {
-			seen, usedThen, idle = now, processorTime(), 0
+			seen = now
+			usedThen = processorTime()
+			idle = 0
 			continue
 		}
 

@@ -84,7 +84,8 @@ func (l *login) Run(ctx context.Context, spec gat.Command) (gat.Process, error) 
 		defer c.stop()
 		c.status = l.execute(ctx, spec.Argv, streams{in, out, errOut})
 		if err := l.begin(ctx, gat.OpRun); err != nil {
-			c.status, c.err = -1, err
+			c.status = -1
+			c.err = err
 		}
 		finish()
 	}()
@@ -197,8 +198,11 @@ func (m *Machine) runShell(text string, args []string, s streams) int {
 	}
 
 	cmd := exec.Command("/bin/sh", argv...)
-	cmd.Dir, cmd.Env = m.dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + m.dir, "TMPDIR=" + m.dir}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = s.in, s.out, s.err
+	cmd.Dir = m.dir
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + m.dir, "TMPDIR=" + m.dir}
+	cmd.Stdin = s.in
+	cmd.Stdout = s.out
+	cmd.Stderr = s.err
 	if err := cmd.Run(); cmd.ProcessState == nil {
 		check(err)
 	}
@@ -238,9 +242,13 @@ func (m *Machine) upload(args []string, out io.Writer) int {
 // makeSessionDir creates a session's directory, and a guard that removes it when no agent has used it for the lease.
 func (m *Machine) makeSessionDir(dir, leaseSeconds string) {
 	check(os.MkdirAll(dir, 0o700))
-	w, lease := m.w, time.Duration(number(leaseSeconds))*time.Second
+	w := m.w
+	lease := time.Duration(number(leaseSeconds)) * time.Second
 	exists := false
-	w.locked(func() { exists, m.guarded[dir] = m.guarded[dir], true })
+	w.locked(func() {
+		exists = m.guarded[dir]
+		m.guarded[dir] = true
+	})
 	if exists {
 		return
 	}
@@ -249,7 +257,10 @@ func (m *Machine) makeSessionDir(dir, leaseSeconds string) {
 		m.awaitUnused(dir, lease)
 
 		var down bool
-		w.locked(func() { down, m.guarded[dir] = m.down, false })
+		w.locked(func() {
+			down = m.down
+			m.guarded[dir] = false
+		})
 		if !down {
 			m.removeSessionDir(dir)
 		}
@@ -269,7 +280,8 @@ func (m *Machine) awaitUnused(dir string, lease time.Duration) {
 
 		heartbeat, _ := os.ReadFile(filepath.Join(dir, hub.HeartbeatName)) // most directories have none
 		if used || !bytes.Equal(heartbeat, seen) {
-			idle, seen = 0, heartbeat
+			idle = 0
+			seen = heartbeat
 		}
 	}
 }
@@ -288,7 +300,8 @@ func (m *Machine) removeSessionDir(dir string) {
 
 // clean imitates [host.CleanScript].
 func (m *Machine) clean(args []string, out io.Writer) {
-	w, dir := m.w, filepath.Join(args[0], args[1])
+	w := m.w
+	dir := filepath.Join(args[0], args[1])
 	var agents []*Process
 	w.awaitFor(context.Background(), time.Duration(number(args[2]))*time.Second/10, func() bool {
 		agents = m.agentsIn(dir)

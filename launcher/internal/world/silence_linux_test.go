@@ -147,7 +147,8 @@ func TestFailedNodeIsReplaced(t *testing.T) {
 // A site that the launcher cannot reach runs its part of a sweep, so the other site must not.
 func TestSilentSiteKeepsItsTasks(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		lab, das := w.Host("lab", 2), w.Cluster("das", 2)
+		lab := w.Host("lab", 2)
+		das := w.Cluster("das", 2)
 		sweep := w.Start(world.Job{Tasks: 12, Takes: minute})
 		sweep.AwaitReady(lab, das)
 		w.Sleep(30 * second)

@@ -102,7 +102,8 @@ func (w *World) checkFilesRest(d time.Duration) {
 
 	w.Sleep(margin)
 	began := time.Now()
-	launchers, before := w.find(isLauncher), w.outputSizes()
+	launchers := w.find(isLauncher)
+	before := w.outputSizes()
 	w.Sleep(d - 2*margin)
 	after := w.outputSizes()
 

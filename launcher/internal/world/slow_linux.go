@@ -49,7 +49,8 @@ func (l *login) beginAfter(ctx context.Context, op gat.Op, delay time.Duration) 
 
 // runProlog lists a job as running for the duration of the prolog. It reports false if the job was ended meanwhile.
 func (q *queue) runProlog(j *batchJob) bool {
-	w, prolog := q.site.w, q.site.currentSlowness().Prolog
+	w := q.site.w
+	prolog := q.site.currentSlowness().Prolog
 	if prolog == 0 {
 		return true
 	}

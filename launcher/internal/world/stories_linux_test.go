@@ -17,7 +17,8 @@ const (
 // Two sites work through a sweep while the laptop sleeps for five minutes.
 func TestLaptopSleeps(t *testing.T) {
 	world.Run(t, func(w *world.World) {
-		lab, das := w.Host("lab", 2), w.Cluster("das", 2)
+		lab := w.Host("lab", 2)
+		das := w.Cluster("das", 2)
 		sweep := w.Start(world.Job{Tasks: 40, Takes: 20 * second})
 		sweep.AwaitReady(lab, das)
 		w.Sleep(30 * second)
@@ -31,7 +32,8 @@ func TestLaptopSleeps(t *testing.T) {
 // The same for a whole night, during which the cluster's pilots reach their wall time.
 func TestNight(t *testing.T) {
 	runCostly(t, func(w *world.World) {
-		lab, das := w.Host("lab", 2), w.Cluster("das", 2, "walltime = '3h'")
+		lab := w.Host("lab", 2)
+		das := w.Cluster("das", 2, "walltime = '3h'")
 		sweep := w.Start(world.Job{Tasks: 80, Takes: 20 * minute})
 		sweep.AwaitReady(lab, das)
 		w.Sleep(30 * second)

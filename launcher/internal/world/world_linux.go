@@ -137,7 +137,8 @@ func (w *World) locked(f func()) {
 func (w *World) await(ctx context.Context, condition func() bool) bool {
 	for {
 		w.mu.Lock()
-		holds, changed := condition(), w.changed
+		holds := condition()
+		changed := w.changed
 		w.mu.Unlock()
 		if holds {
 			return true

@@ -246,7 +246,8 @@ func TestCompilerFlags(t *testing.T) {
 	}
 
 	release := binary.New(binary.Options{Reproducible: true})
-	native, cross := release.CompilerFlags(here), release.CompilerFlags("plan9/arm")
+	native := release.CompilerFlags(here)
+	cross := release.CompilerFlags("plan9/arm")
 	if !slices.Contains(native, "-trimpath") || !slices.Equal(native, cross) {
 		t.Errorf("a release has the flags %q here and %q elsewhere; want the same, with -trimpath", native, cross)
 	}

@@ -232,7 +232,8 @@ func Env(platform string) []string {
 func run(ctx context.Context, dir string, env []string, name string, args ...string) ([]byte, error) {
 	cmd := goCmd(ctx, dir, env, name, args...)
 	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	if err := jobobject.Run(cmd); err != nil {
 		return nil, goError(ctx, cmd, err, stderr.String())
 	}

@@ -82,7 +82,8 @@ func readCompressed(path string) []byte {
 	if err != nil || len(data) < sha256.Size {
 		return nil
 	}
-	sum, packed := [sha256.Size]byte(data), data[sha256.Size:]
+	sum := [sha256.Size]byte(data)
+	packed := data[sha256.Size:]
 	if sum != sha256.Sum256(packed) {
 		return nil
 	}

@@ -72,7 +72,9 @@ func checkCompatible(path string) error {
 		return fmt.Errorf("the file is a different program, %s", info.Path)
 	}
 	own, _ := debug.ReadBuildInfo()
-	if ours, theirs := moduleVersion(own), moduleVersion(info); ours != "" && theirs != "" && ours != theirs {
+	ours := moduleVersion(own)
+	theirs := moduleVersion(info)
+	if ours != "" && theirs != "" && ours != theirs {
 		return fmt.Errorf("the file has version %s of Zorilla, but this program uses %s", theirs, ours)
 	}
 	return nil

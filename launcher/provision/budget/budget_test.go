@@ -125,7 +125,8 @@ func TestQuoteFitsCap(t *testing.T) {
 
 func TestRentsOnlyWhatClustersWereAskedFor(t *testing.T) {
 	b := newBench(five(), config(), 80)
-	b.demand.Asked, b.demand.Others = 64, 64
+	b.demand.Asked = 64
+	b.demand.Others = 64
 	b.pass(time.Minute)
 	b.want(t, "", 0)
 
@@ -279,7 +280,8 @@ func TestSmallQuota(t *testing.T) {
 
 func TestQuotaTooSmallForJob(t *testing.T) {
 	b := newBench(five(), config(), 8)
-	b.demand.Min, b.limit = 8, new(5)
+	b.demand.Min = 8
+	b.limit = new(5)
 	b.refuse = func(*budget.Order) iaas.Cause { return iaas.Quota }
 	b.pass(time.Minute)
 	if b.want(t, "4 cheap", 0); b.MayGrow() || !strings.HasSuffix(b.Err().Error(), string(iaas.Quota)) {
@@ -331,10 +333,12 @@ func TestEarlyDeathIsReplacedIfAnotherInstanceWorks(t *testing.T) {
 
 func TestSessionRetainsInstances(t *testing.T) {
 	cfg := config()
-	cfg.Linger, cfg.Idle = true, 10*time.Minute
+	cfg.Linger = true
+	cfg.Idle = 10 * time.Minute
 	b := newBench(five(), cfg, 4)
 	b.pass(10 * time.Second)
-	b.demand.Want, b.demand.Min = 0, 0
+	b.demand.Want = 0
+	b.demand.Min = 0
 	clear(b.demand.Busy)
 	if b.pass(9 * time.Minute); len(b.finished) > 0 {
 		t.Fatalf("instances %q were released before the idle time", b.finished)
@@ -375,7 +379,8 @@ func TestNoOrderForPartOfParallelJob(t *testing.T) {
 	cfg := config()
 	cfg.Instances = 2
 	b := newBench(five(), cfg, 8)
-	b.demand.Min, b.demand.More = 8, true
+	b.demand.Min = 8
+	b.demand.More = true
 	b.pass(time.Minute)
 	if b.want(t, "", 0); !b.MayGrow() {
 		t.Fatal(b.Err())
@@ -386,9 +391,13 @@ func TestNoOrderForPartOfParallelJob(t *testing.T) {
 }
 
 func TestCheapestSiteFirst(t *testing.T) {
-	spending, small, other := five(), config(), config()
-	small.Instances, other.Types = 3, other.Types[:1]
-	expensive, cheap := newBench(spending, other, 8), newBench(spending, small, 8)
+	spending := five()
+	small := config()
+	other := config()
+	small.Instances = 3
+	other.Types = other.Types[:1]
+	expensive := newBench(spending, other, 8)
+	cheap := newBench(spending, small, 8)
 	for range 20 {
 		expensive.pass(time.Second)
 		cheap.pass(time.Second)
@@ -416,13 +425,17 @@ func TestUselessInstances(t *testing.T) {
 
 func TestPublicHub(t *testing.T) {
 	cfg := config()
-	cfg.PublicHub, cfg.Spot, cfg.After = true, true, 2*time.Minute
+	cfg.PublicHub = true
+	cfg.Spot = true
+	cfg.After = 2 * time.Minute
 	b := newBench(five(), cfg, 8)
-	b.demand.Min, b.demand.More = 8, true
+	b.demand.Min = 8
+	b.demand.More = true
 	b.pass(10 * time.Second)
 	b.want(t, "1 cheap", 1) // one on-demand instance starts immediately, for the hub only
 
-	b.demand.Min, b.demand.Others = 1, 8
+	b.demand.Min = 1
+	b.demand.Others = 8
 	b.leave("0")
 	b.pass(time.Hour)
 	b.want(t, "1 cheap", 1) // the hub's instance continues to run without work
@@ -455,9 +468,11 @@ func TestSizeOfInstances(t *testing.T) {
 
 // A job that is restricted to one site cannot use the instances of a cheaper site.
 func TestRestrictedToExpensiveSite(t *testing.T) {
-	spending, other := five(), config()
+	spending := five()
+	other := config()
 	other.Types = other.Types[:1]
-	expensive, cheap := newBench(spending, other, 2), newBench(spending, config(), 2)
+	expensive := newBench(spending, other, 2)
+	cheap := newBench(spending, config(), 2)
 	expensive.demand.Sole = true
 	for range 20 {
 		cheap.pass(time.Second)

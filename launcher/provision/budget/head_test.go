@@ -73,10 +73,13 @@ func TestOnlyOneInstanceIsExtended(t *testing.T) {
 func TestExtensionLeavesMoneyForLaterOrders(t *testing.T) {
 	usual := nightConfig().Lifetime
 	t.Run("another site", func(t *testing.T) {
-		spending, small, other := &budget.Budget{Cap: 150 * iaas.Cent}, nightConfig(), nightConfig()
+		spending := &budget.Budget{Cap: 150 * iaas.Cent}
+		small := nightConfig()
+		other := nightConfig()
 		small.Instances = 1
 		other.Types = other.Types[:1]
-		expensive, cheap := newBench(spending, other, 4), newBench(spending, small, 4)
+		expensive := newBench(spending, other, 4)
+		cheap := newBench(spending, small, 4)
 		for range 20 {
 			expensive.pass(time.Second)
 			cheap.pass(time.Second)
@@ -117,7 +120,8 @@ func TestHubWaitsForExtendedInstance(t *testing.T) {
 
 func TestExtendedInstanceIsReleasedLast(t *testing.T) {
 	b := newBench(five(), nightConfig(), 4)
-	b.noBoot, b.hidden = true, true
+	b.noBoot = true
+	b.hidden = true
 	b.pass(2 * time.Second)
 	slices.Reverse(b.resources)
 	b.hidden = false

@@ -80,7 +80,8 @@ func (planner *Planner) Listed(l iaas.Listing) {
 		o.listingGap = o.listingGap || l.Now.Sub(planner.listed) > listingRetention
 		o.settle(l.Now, planner.cfg.Fleets)
 	}
-	planner.listed, planner.listingWanted = l.Now, false
+	planner.listed = l.Now
+	planner.listingWanted = false
 }
 
 // Slept records that the launcher has slept. It must precede the next listing.
@@ -111,7 +112,9 @@ func (planner *Planner) observe(now time.Time, t iaas.Resource) {
 		if o.unseen() == 0 || o.closing || overLimit {
 			in.state = ending
 		}
-		planner.byID[t.ID], planner.live, o.instances = in, append(planner.live, in), append(o.instances, in)
+		planner.byID[t.ID] = in
+		planner.live = append(planner.live, in)
+		o.instances = append(o.instances, in)
 	}
 	if in.state == gone {
 		return
@@ -181,8 +184,10 @@ func (in *Instance) hourly() iaas.Money {
 // markGone marks an instance as terminated, and releases the unused part of the money that was reserved
 // for it.
 func (planner *Planner) markGone(now time.Time, in *Instance) {
-	o, hourly := in.Order, in.hourly()
-	in.state, in.Cost = gone, o.rent(hourly, now)+in.traffic
+	o := in.Order
+	hourly := in.hourly()
+	in.Cost = o.rent(hourly, now) + in.traffic
+	in.state = gone
 	if in.lastListed.After(o.Expires.Add(Slack)) {
 		in.Cost = hourly.For(now.Sub(o.at)) + in.traffic
 		planner.Stop(fmt.Errorf("instance %s ran past its lifetime, so the spending cap cannot be enforced at this provider", in.ID))
@@ -191,7 +196,8 @@ func (planner *Planner) markGone(now time.Time, in *Instance) {
 }
 
 func (planner *Planner) end(in *Instance) {
-	in.state, planner.blocked = max(in.state, ending), nil
+	in.state = max(in.state, ending)
+	planner.blocked = nil
 	if planner.head == in {
 		planner.head = nil
 	}
@@ -204,7 +210,9 @@ func (planner *Planner) Ready(now time.Time, id string) bool {
 	if in == nil || in.state != booting {
 		return false
 	}
-	in.state, in.since, in.traffic = ready, now, planner.cfg.trafficCost(in.Order.Traffic)
+	in.traffic = planner.cfg.trafficCost(in.Order.Traffic)
+	in.state = ready
+	in.since = now
 	planner.chooseHead()
 	return true
 }
@@ -212,11 +220,14 @@ func (planner *Planner) Ready(now time.Time, id string) bool {
 // Joined records that the pilot of an instance is up.
 func (planner *Planner) Joined(now time.Time, id string) {
 	if in := planner.byID[id]; in != nil && in.state == ready {
-		in.state, in.since, in.joined = serving, now, now
+		in.state = serving
+		in.since = now
+		in.joined = now
 		if planner.firstFailure != nil {
 			planner.warn("%v", planner.firstFailure)
 		}
-		planner.proven, planner.firstFailure = true, nil
+		planner.proven = true
+		planner.firstFailure = nil
 	}
 }
 
@@ -231,9 +242,11 @@ func (planner *Planner) Left(now time.Time, id string, reclaimed bool) {
 	if in.worked {
 		planner.failures = 0
 	}
-	in.state, planner.blocked = relaying, nil
+	in.state = relaying
+	planner.blocked = nil
 	if reclaimed {
-		planner.noCapacityUntil[market{in.Type, true}], in.due = now.Add(NoCapacityPause), now.Add(spotNotice)
+		planner.noCapacityUntil[market{in.Type, true}] = now.Add(NoCapacityPause)
+		in.due = now.Add(spotNotice)
 		planner.end(in)
 	}
 }
@@ -249,7 +262,9 @@ func (planner *Planner) PilotFailed(id, reason string) {
 		planner.Failed(id, reason)
 	case in.state != booting:
 		planner.failEarly(in.Order, fmt.Sprintf("gave up on instance %s: %s", id, reason))
-		in.state, in.pilotFailed, planner.blocked = relaying, true, nil
+		in.state = relaying
+		in.pilotFailed = true
+		planner.blocked = nil
 	}
 }
 
@@ -365,7 +380,8 @@ func (planner *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 		text := fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes())
 		planner.Failed(in.ID, hint.Add(text, "if the site's setup takes that long, choose an image that has the software with --set image=ami-ID"))
 	case in.state >= serving && (d.Busy[in.ID] || d.Unknown):
-		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute || planner.cfg.Linger
+		in.worked = now.Sub(in.joined) >= time.Minute || planner.cfg.Linger
+		in.since = now
 	case in.state == serving && d.Opened > 0 && planner.cfg.Linger:
 		// A short job may have come and gone between two ticks. If it did not need the instance, shrink releases it.
 		in.since = now
@@ -393,7 +409,8 @@ func (planner *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 }
 
 func (planner *Planner) finish(now time.Time, in *Instance) {
-	in.state, in.since = finishing, now
+	in.state = finishing
+	in.since = now
 	planner.fx.Finish = append(planner.fx.Finish, in)
 }
 
@@ -414,7 +431,8 @@ func (planner *Planner) peakDemand(now time.Time, d Demand) int {
 func (planner *Planner) shrink(now time.Time, d Demand) {
 	// Surplus capacity in workers, with and without the pilots that have not joined yet.
 	want := planner.peakDemand(now, d)
-	spare, spareNow := planner.room(d)-want, d.Others-want
+	spare := planner.room(d) - want
+	spareNow := d.Others - want
 	for _, site := range planner.budget.sites {
 		for _, in := range site.live {
 			if in.state == serving {
@@ -434,7 +452,8 @@ func (planner *Planner) shrink(now time.Time, d Demand) {
 				spare -= workers
 			case in.state == serving && workers <= spareNow && mayFinish:
 				planner.finish(now, in)
-				spare, spareNow = spare-workers, spareNow-workers
+				spare = spare - workers
+				spareNow = spareNow - workers
 			}
 		}
 	}
@@ -443,7 +462,8 @@ func (planner *Planner) shrink(now time.Time, d Demand) {
 // Shutdown records that the run has ended and that the caller is removing all resources.
 func (planner *Planner) Shutdown() {
 	for _, o := range planner.orders {
-		o.waiting, o.closing = false, true
+		o.waiting = false
+		o.closing = true
 	}
 	for _, in := range planner.live {
 		planner.end(in)

@@ -37,7 +37,8 @@ func (b *bench) wantCommitted(t *testing.T, least, most iaas.Money) {
 func TestReservationCoversTheWorstCase(t *testing.T) {
 	cfg := config()
 	cfg.Types[0].Hourly = 12 * iaas.Cent // similar enough to be in the same order
-	cfg.Lifetime, cfg.Traffic = time.Hour-budget.Slack, 1e9
+	cfg.Lifetime = time.Hour - budget.Slack
+	cfg.Traffic = 1e9
 	traffic := cfg.Fees.Out + budget.InnerTraffic*cfg.Fees.Inner
 
 	for limit, want := range map[iaas.Money]iaas.Money{
@@ -55,7 +56,8 @@ func TestAlternativeTypeMustBeAffordableForAllInstances(t *testing.T) {
 	const instances = 3
 	cfg := config()
 	cfg.Types[0].Hourly = 12 * iaas.Cent // similar enough to be in the same order
-	cfg.Lifetime, cfg.Fees = time.Hour-budget.Slack, iaas.Fees{}
+	cfg.Lifetime = time.Hour - budget.Slack
+	cfg.Fees = iaas.Fees{}
 
 	for limit, want := range map[iaas.Money]iaas.Money{
 		instances * 12 * iaas.Cent: instances * 12 * iaas.Cent,
@@ -200,7 +202,8 @@ func TestInstancesThatMustBeTerminated(t *testing.T) {
 	t.Run("site abandoned", func(t *testing.T) {
 		b := newBench(five(), config(), 2)
 		b.pass(time.Minute)
-		b.noBoot, b.demand.Want = true, 4
+		b.noBoot = true
+		b.demand.Want = 4
 		b.pass(time.Minute)
 		b.Abandon(errors.New("no such program"))
 		b.pass(time.Minute)
@@ -298,7 +301,8 @@ func TestShortLacksOfCapacityDoNotAddUp(t *testing.T) {
 func TestIdleInstanceIsReleasedFirst(t *testing.T) {
 	b := newBench(five(), config(), 6)
 	b.pass(time.Minute)
-	b.demand.Want, b.demand.Busy["1"] = 4, false
+	b.demand.Want = 4
+	b.demand.Busy["1"] = false
 	b.pass(time.Second)
 	if len(b.finished) != 1 || b.finished[0] != "1" {
 		t.Errorf("finishing instances = %q, want 1", b.finished)

@@ -91,9 +91,13 @@ func (planner *Planner) grow(now time.Time, d Demand) {
 	}
 
 	room := planner.room(d)
-	want, least, after := d.Want-room, d.Min-room, planner.cfg.After
+	want := d.Want - room
+	least := d.Min - room
+	after := planner.cfg.After
 	if forHub {
-		want, least, after = 1, 1, 0
+		want = 1
+		least = 1
+		after = 0
 	}
 	if want <= 0 || planner.err != nil {
 		return
@@ -249,7 +253,9 @@ func (planner *Planner) Launched(now time.Time, o *Order, r iaas.Refusal) {
 	case r.Cause == "":
 		o.unanswered = false
 	case !o.unanswered: // ignore a refusal after a call without a reply, because that call may have succeeded
-		o.waiting, o.settled, o.unseenCost = false, true, 0
+		o.waiting = false
+		o.settled = true
+		o.unseenCost = 0
 		planner.refused(now, o, r)
 	}
 }
@@ -266,7 +272,8 @@ func (planner *Planner) Explained(now time.Time, o *Order, p iaas.Progress) {
 		return
 	}
 	// The remaining instances may still start, so their money remains reserved.
-	o.waiting, o.explained = false, true
+	o.waiting = false
+	o.explained = true
 	planner.refused(now, o, p.Refusal)
 }
 
@@ -308,7 +315,8 @@ func (planner *Planner) tickOrder(now time.Time, o *Order) {
 	case o.closed:
 	case o.awaited() && planner.listed.Sub(o.at) >= fillTimeout, o.awaited() && now.Sub(o.at) > iaas.Lag:
 		// The remaining instances may still start, so their money remains reserved.
-		o.waiting, planner.pausedUntil = false, now.Add(time.Second)
+		planner.pausedUntil = now.Add(time.Second)
+		o.waiting = false
 		if o.unanswered {
 			planner.fail(o, "the provider did not answer a request for instances")
 		} else {
@@ -330,7 +338,8 @@ func (planner *Planner) tickOrder(now time.Time, o *Order) {
 	case due && !slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state != gone }):
 		// Close the order only when all its instances are gone. Removing its fleet (the provider's group
 		// of instances) earlier would either terminate the instances or cancel their expiry time.
-		o.lastCall, o.closing = now, true
+		o.lastCall = now
+		o.closing = true
 		planner.fx.Close = append(planner.fx.Close, o)
 	}
 }

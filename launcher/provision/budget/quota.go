@@ -62,7 +62,8 @@ func (planner *Planner) quotaAllows(t Type) int {
 // The limit that the provider states is for the whole account. If it does not explain the refusal, others
 // use a part of it, and the planner finds the free part by halving its request.
 func (planner *Planner) lowerQuota(now time.Time, o *Order, r iaas.Refusal) {
-	used, refused := planner.usedCores(), o.unseen()*o.Types[0].Cores
+	used := planner.usedCores()
+	refused := o.unseen() * o.Types[0].Cores
 	if len(o.instances) > 0 { // the provider has started as many as it could
 		refused = o.Types[0].Cores
 	}
@@ -70,7 +71,9 @@ func (planner *Planner) lowerQuota(now time.Time, o *Order, r iaas.Refusal) {
 	if r.Limit != nil && *r.Limit < used+refused {
 		cores = *r.Limit
 	}
-	planner.quota.cores, planner.quota.until, planner.quota.refusal = cores, now.Add(NoCapacityPause), r
+	planner.quota.until = now.Add(NoCapacityPause)
+	planner.quota.cores = cores
+	planner.quota.refusal = r
 	if !planner.quota.warned && (used > 0 || planner.quotaRoom() > 0) { // otherwise the site's error says it all
 		planner.quota.warned = true
 		planner.warn("the account's quota is too small for all instances, so fewer or smaller ones are requested: %s", r.Message())

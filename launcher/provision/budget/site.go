@@ -194,13 +194,15 @@ func (planner *Planner) Tick(now time.Time, d Demand) Effects {
 	planner.orderDue = time.Time{}
 	delivers := planner.head != nil && planner.head.state == relaying && d.Busy[planner.head.ID]
 	if d.Unknown || delivers { // the missing workers may have done their work already
-		planner.blocked, planner.orderable = nil, 0
+		planner.blocked = nil
+		planner.orderable = 0
 	} else {
 		planner.grow(now, d)
 	}
 
 	if every := planner.listEvery(); every > 0 && now.Sub(planner.listRequested) >= every {
-		planner.listRequested, planner.fx.List = now, true
+		planner.listRequested = now
+		planner.fx.List = true
 	}
 	return planner.Flush()
 }
@@ -233,7 +235,8 @@ func (planner *Planner) RequestListing() { planner.listingWanted = true }
 // Stop prevents further orders, with err as the reason. Existing instances continue to run.
 func (planner *Planner) Stop(err error) {
 	if planner.err == nil {
-		planner.err, planner.orderable = err, 0
+		planner.err = err
+		planner.orderable = 0
 	}
 }
 

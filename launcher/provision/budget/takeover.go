@@ -30,7 +30,9 @@ type SavedOrder struct {
 // Save returns the state for [Budget.TakeOver]. The caller must store it before it sends an order.
 func (planner *Planner) Save() Saved {
 	saved := Saved{Config: planner.cfg}
-	saved.Config.Types, saved.Config.Linger = nil, false // the next launcher orders nothing, and accepts no jobs
+	// The next launcher orders nothing, and accepts no jobs.
+	saved.Config.Types = nil
+	saved.Config.Linger = false
 
 	for _, o := range planner.orders {
 		s := SavedOrder{
@@ -84,11 +86,13 @@ func (saved Saved) Exposure(now time.Time) (e Exposure) {
 // planner uses and releases the instances in the listing, but orders no others. The instance with the ID head has the hub.
 func (b *Budget) TakeOver(saved Saved, l iaas.Listing, head string) (*Planner, []*Order) {
 	planner := b.Add(saved.Config)
-	planner.takenOver, planner.proven = true, true
+	planner.takenOver = true
+	planner.proven = true
 
 	for _, s := range saved.Orders {
 		o := &s.Order
-		o.at, o.unseenCost = s.At, s.UnseenCost
+		o.at = s.At
+		o.unseenCost = s.UnseenCost
 		o.settled = true // an instance that is no longer listed may have used all its money
 		o.waiting = l.Now.Sub(o.at) < fillTimeout && o.unseenCost > 0
 

@@ -189,7 +189,8 @@ func (s *cachingSite) removeFromNodes(ctx context.Context, site *gat.Site, polls
 			errs = append(errs, fmt.Errorf("%s: %w", node, err))
 			continue
 		}
-		s.cleared[cache], nodes[id] = true, node
+		s.cleared[cache] = true
+		nodes[id] = node
 		jobs = append(jobs, id)
 	}
 	if len(jobs) == 0 {

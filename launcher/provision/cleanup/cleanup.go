@@ -128,7 +128,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 
 	var names []string
 	var damage error
-	discarded, declined := make(map[string]bool), make(map[string]bool)
+	discarded := make(map[string]bool)
+	declined := make(map[string]bool)
 	attach := make(map[string]string) // for each run, its first job that waits for a launcher
 	for _, r := range all {
 		name := r.Header.Run
@@ -166,7 +167,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	}
 
 	// Clean the runs concurrently, so that an unresponsive host delays only its own run.
-	reports, errs := make([]RunReport, len(names)), make([]error, len(names))
+	reports := make([]RunReport, len(names))
+	errs := make([]error, len(names))
 	var wg sync.WaitGroup
 	semaphore := make(chan struct{}, maxConcurrentRuns)
 	for i, name := range names {
@@ -287,7 +289,8 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string, 
 	succeeded := info.Ended && info.Status.Exit == 0 && info.Name == ""
 
 	v := inventoryOf(run.Ledger)
-	logins, made := v.logins, v.made
+	logins := v.logins
+	made := v.made
 
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -419,7 +422,8 @@ func logIn(ctx context.Context, o Options, run *record.Dir, name string, login r
 	}
 
 	cfg := recorded.LoginConfig(o.config)
-	cfg.Polls, cfg.Observe = o.polls, run.Operations.Observe
+	cfg.Polls = o.polls
+	cfg.Observe = run.Operations.Observe
 	cfg.Shells = run.Ledger.Shells(name)
 
 	site, err := gat.NewSite(cfg)
@@ -482,7 +486,8 @@ func reach(ctx context.Context, run *record.Dir, site *gat.Site, h *host.Host) (
 		cancel()
 		return nil, err
 	}
-	h.Name, h.Gat = inner.Name(), inner
+	h.Name = inner.Name()
+	h.Gat = inner
 	return func() {
 		inner.Close()
 		cancel()

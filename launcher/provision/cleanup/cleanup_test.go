@@ -70,7 +70,8 @@ func (r *deadRun) newHost(name string) *hosttest.Host {
 func (r *deadRun) site(scheme, name string) *hosttest.Host {
 	h := r.newHost(name)
 	if scheme != "mem" {
-		h.Queue, h.HoldJobs = new(gat.QueueInfo), true
+		h.Queue = new(gat.QueueInfo)
+		h.HoldJobs = true
 	}
 	r.machines[name] = h.Machine
 	r.made(record.Resource{Site: name, Kind: record.KindLogin, Details: record.Details{URLs: []string{scheme + "://" + name}}})
@@ -139,7 +140,9 @@ func wantEmpty(t *testing.T, hosts ...*hosttest.Host) {
 	t.Helper()
 	synctest.Wait()
 	for _, h := range hosts {
-		if dirs, procs := h.Sessions(), h.Find("/bin/agent"); len(dirs)+len(procs) > 0 {
+		dirs := h.Sessions()
+		procs := h.Find("/bin/agent")
+		if len(dirs)+len(procs) > 0 {
 			t.Errorf("host %s still has the directories %q and the processes %q", h.Name, dirs, procs)
 		}
 	}
@@ -147,7 +150,8 @@ func wantEmpty(t *testing.T, hosts ...*hosttest.Host) {
 
 func TestAgentsAndDirectories(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
-		head, node := r.site("mem", "lab"), r.newHost("node")
+		head := r.site("mem", "lab")
+		node := r.newHost("node")
 		head.Behind = map[string]*gatmem.Machine{"node": node.Machine}
 		r.dir("lab", "", head)
 		r.dir("lab", "node", node)
@@ -180,7 +184,9 @@ func TestQueuedJobs(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		h := r.site("queue", "das")
 		r.dir("das", "", h)
-		known, unknown, foreign := r.submit(h, "ours"), r.submit(h, "ours"), r.submit(h, "theirs")
+		known := r.submit(h, "ours")
+		unknown := r.submit(h, "ours")
+		foreign := r.submit(h, "theirs")
 		h.Start(known)
 		r.made(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(known)}}})
 		r.planned(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Name: "ours"}}) // the reply to the submission was lost
@@ -200,7 +206,8 @@ func TestQueuedJobs(t *testing.T) {
 func TestReusedJobIDIsNotCancelled(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		h := r.site("queue", "das")
-		ours, theirs := r.submit(h, "ours"), r.submit(h, "thesis")
+		ours := r.submit(h, "ours")
+		theirs := r.submit(h, "thesis")
 		r.made(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Name: "ours", Jobs: []string{string(ours), string(theirs)}}})
 		var notes []string
 		r.opts.Notify = func(text string) { notes = append(notes, text) }
@@ -218,7 +225,9 @@ func TestSiteWithoutShell(t *testing.T) {
 		id := r.submit(h, "ours")
 		r.made(record.Resource{Site: "gram", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(id)}}})
 		r.wantGC(1, 0)
-		if state, commands := r.state(h, id), h.Calls(gat.OpRun); state != gat.Cancelled || commands > 0 {
+		state := r.state(h, id)
+		commands := h.Calls(gat.OpRun)
+		if state != gat.Cancelled || commands > 0 {
 			t.Errorf("the job is %v after %d shell commands, want it cancelled with no commands", state, commands)
 		}
 	})
@@ -247,7 +256,8 @@ func TestUnreachableSite(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, r *deadRun) {
-				up, down := r.site("mem", "up"), r.site("mem", "down")
+				up := r.site("mem", "up")
+				down := r.site("mem", "down")
 				r.dir("up", "", up)
 				r.dir("down", "", down)
 				down.Fault(fault.op, -1, fault.do)

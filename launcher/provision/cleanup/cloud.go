@@ -119,7 +119,8 @@ func (r CloudRun) String() string {
 // Clouds lists the resources of all runs at the given sites, which must be clouds, and removes those that
 // are past their lifetime. It finds them by their tags, so it needs no local record of the runs.
 func Clouds(ctx context.Context, o Options, list []*sites.Site) ([]CloudRun, error) {
-	found, errs := make([][]CloudRun, len(list)), make([]error, len(list))
+	found := make([][]CloudRun, len(list))
+	errs := make([]error, len(list))
 	seen := make(map[string]bool)
 	var wg sync.WaitGroup
 	for i, site := range list {

@@ -50,7 +50,8 @@ func TestInstanceWithResults(t *testing.T) {
 			r.gc()
 		}, true},
 		"gc with consent": {func(r *deadRun) {
-			r.opts.Runs, r.opts.Discard = []string{string(session)}, agree
+			r.opts.Runs = []string{string(session)}
+			r.opts.Discard = agree
 			r.gc()
 		}, false},
 	} {

@@ -64,7 +64,8 @@ func TestResumableSweepIsCleanedOnlyByName(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		h := r.site("mem", "lab")
 		r.dir("lab", "", h)
-		dir, keys := r.run.Path, new(record.Keys)
+		dir := r.run.Path
+		keys := new(record.Keys)
 		must(t, keys.Save(dir))
 		must(t, keys.Add(r.run.Name, record.SavedJob{}))
 		must(t, keys.Begin(r.run.Name))
@@ -116,7 +117,8 @@ func TestRunningSessionIsNotCleanedByName(t *testing.T) {
 
 func TestCacheRemainsWhileRunUsesIt(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
-		head, node := r.site("mem", "lab"), r.newHost("node")
+		head := r.site("mem", "lab")
+		node := r.newHost("node")
 		head.Behind = map[string]*gatmem.Machine{"node": node.Machine}
 		cache := record.Resource{Site: "lab", Host: "node", Kind: record.KindCache, Details: record.Details{Path: "/scratch/zorilla-1", Keep: true}}
 		r.made(cache)
@@ -162,7 +164,8 @@ func TestEndedRunStaysAttachable(t *testing.T) {
 					return 0
 				})
 				r.made(record.Resource{Site: "lab", Kind: record.KindDir, Details: record.Details{Path: "/scratch/" + sessiondir.Name(session)}})
-				keys, dir := new(record.Keys), r.run.Path
+				keys := new(record.Keys)
+				dir := r.run.Path
 				must(t, keys.Save(dir))
 				must(t, keys.Add(string(session), record.SavedJob{Begun: true, Ended: record.OutcomeInterrupted}))
 
@@ -274,7 +277,8 @@ func TestUnconfirmedDirectoryOnThisMachine(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		scratch := t.TempDir()
 		must(t, os.Chmod(scratch, 0o700))
-		own, other := filepath.Join(scratch, sessiondir.Name(session)), filepath.Join(scratch, "other")
+		own := filepath.Join(scratch, sessiondir.Name(session))
+		other := filepath.Join(scratch, "other")
 		must(t, os.Mkdir(own, 0o700))
 		must(t, os.Mkdir(other, 0o700))
 		r.site("mem", "here")

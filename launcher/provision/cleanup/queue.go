@@ -160,7 +160,8 @@ func inQueue(ctx context.Context, site *gat.Site, ids []gat.JobID, names []strin
 		if err != nil {
 			return nil, nil, err
 		}
-		live, searched = append(live, found...), true
+		live = append(live, found...)
+		searched = true
 	}
 
 	if len(ids) == 0 {

@@ -51,7 +51,9 @@ type guard struct {
 
 // decide records the action for results that exist on a host. It returns [errKept] if they must not be removed.
 func (g *guard) decide(ctx context.Context, hostName string, r Results) error {
-	r.Run, r.Host, r.Action = g.run.Name, hostName, Keep
+	r.Run = g.run.Name
+	r.Host = hostName
+	r.Action = Keep
 	if g.discarded || g.discards(ctx, r.Run, r.Host) {
 		r.Action = Discard
 	}

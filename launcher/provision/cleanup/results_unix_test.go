@@ -32,7 +32,8 @@ func TestResults(t *testing.T) {
 				case cleanup.Keep:
 					results = r.wantGC(0, 0).Results
 				case cleanup.Discard:
-					r.opts.Runs, r.opts.Discard = []string{string(session)}, agree
+					r.opts.Runs = []string{string(session)}
+					r.opts.Discard = agree
 					results = r.wantGC(1, 0).Results
 				}
 
@@ -73,7 +74,8 @@ func TestResultsOfEndedRun(t *testing.T) {
 // Results in a directory that another user could have made are neither reported nor removed.
 func TestForgedResults(t *testing.T) {
 	eachPlace(t, func(t *testing.T, kind record.Kind, isLocal bool) {
-		scratch, elsewhere := t.TempDir(), filepath.Join(t.TempDir(), "base")
+		scratch := t.TempDir()
+		elsewhere := filepath.Join(t.TempDir(), "base")
 		r, _, result := runWithResult(t, scratch, kind, isLocal)
 		must(t, os.Rename(filepath.Join(scratch, "base"), elsewhere))
 		must(t, os.Symlink(elsewhere, filepath.Join(scratch, "base")))

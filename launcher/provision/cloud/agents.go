@@ -24,7 +24,9 @@ func Configure(rec *boot.Record, site *sites.Site) {
 		rec.Idle = boot.Duration(core.Forever)
 	}
 	if rec.Role == wire.RolePilot {
-		rec.HubsFile, rec.StopFile, rec.FinishFile = bootstrap.HubsFile, bootstrap.StopFile, bootstrap.FinishFile
+		rec.HubsFile = bootstrap.HubsFile
+		rec.StopFile = bootstrap.StopFile
+		rec.FinishFile = bootstrap.FinishFile
 		rec.StopBefore = cmp.Or(rec.StopBefore, boot.Duration(defaultStopBefore))
 	}
 }

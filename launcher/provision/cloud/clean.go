@@ -44,7 +44,8 @@ type recentResource struct {
 func (c *Client) removeAll(ctx context.Context, w *removal) error {
 	ctx, cancel := timing.WithTimeout(ctx, removalTimeout)
 	defer cancel()
-	w.filter.All, w.removed = true, make(map[string]iaas.Resource)
+	w.filter.All = true
+	w.removed = make(map[string]iaas.Resource)
 	poll := backoff.Policy{First: 250 * time.Millisecond, Max: 10 * time.Second}
 
 	for wait, failures := poll.First, 0; ; wait = poll.Next(wait) {

@@ -127,7 +127,8 @@ func TestReapRemovesOnlyExpiredResources(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const ahead = -24 * time.Hour
 		w.provider.Set(cloudtest.Behavior{ClockAhead: ahead})
-		past, future := time.Now().Add(ahead-time.Minute), time.Now().Add(ahead+time.Minute)
+		past := time.Now().Add(ahead - time.Minute)
+		future := time.Now().Add(ahead + time.Minute)
 
 		w.provider.Add(iaas.KindInstance, iaas.Tags{Run: "ended", Expires: past})
 		w.provider.Add(iaas.KindFirewall, iaas.Tags{Run: "ended", Expires: past})

@@ -77,7 +77,8 @@ func (renter *Renter) explainUnreachable(ctx context.Context, id, failure string
 	console, scriptRan := describeConsole(d)
 	text := strings.Join(slices.Concat(findings, d.Network, []string{console}), "; ")
 
-	site, rules := renter.config.Name, renter.config.Cloud.Rules
+	site := renter.config.Name
+	rules := renter.config.Cloud.Rules
 	switch {
 	case !scriptRan && len(d.Console) > 0:
 		text = hint.Add(text, fmt.Sprintf("the boot script has not finished; the image must have cloud-init: --set %s.image=ami-ID", site))

@@ -82,9 +82,12 @@ func (renter *Renter) connect(ctx context.Context, in *budget.Instance) {
 
 func (renter *Renter) newLogin(t iaas.Resource, boot bootstrap.Boot) (*bootstrap.Login, error) {
 	cfg := renter.Gat
-	cfg.Name, cfg.Home = renter.config.Name+"/"+t.ID, filepath.Join(keysDir(renter.Run, renter.config.Name), t.ID)
+	cfg.Home = filepath.Join(keysDir(renter.Run, renter.config.Name), t.ID)
+	cfg.Name = renter.config.Name + "/" + t.ID
 	// Each instance has its own SSH server, and one that is still booting must not delay other logins.
-	cfg.Logins, cfg.PollEvery, cfg.Grace = nil, 30*time.Second, 1
+	cfg.Logins = nil
+	cfg.PollEvery = 30 * time.Second
+	cfg.Grace = 1
 	cfg.Dial = renter.dial
 	return bootstrap.NewLogin(cfg, renter.addressOf(t), boot)
 }
@@ -176,7 +179,8 @@ func (i *instance) serve(ctx context.Context) error {
 		var reached time.Time
 		down := i.broken()
 		s.locked(func(time.Time) {
-			head, reached = s.plan.Head(), s.reached
+			head = s.plan.Head()
+			reached = s.reached
 			if head == s.hub.instance {
 				hub = s.hub.address
 			}
@@ -250,14 +254,16 @@ func (i *instance) startPilot(ctx context.Context, hub string) error {
 
 // announce makes the instance's hub the site's hub.
 func (i *instance) announce(address string) {
-	s, h := i.s, hub{instance: i.ID, platform: "linux/" + i.order.Types[0].Arch, address: address}
+	s := i.s
+	h := hub{instance: i.ID, platform: "linux/" + i.order.Types[0].Arch, address: address}
 	if port := s.Request.PublicPort; port != 0 {
 		h.public = netip.AddrPortFrom(i.Public, port).String()
 		s.note("instance %s runs the public hub at %s, until %s at the latest", i.ID, h.public, format.Deadline(time.Now().Add(s.remainingLifetime(i.order))))
 	}
 	s.update(func(time.Time) {
 		if s.plan.Head() == i.ID {
-			s.hub, s.account.hubMissed = h, time.Time{}
+			s.hub = h
+			s.account.hubMissed = time.Time{}
 		}
 	})
 }

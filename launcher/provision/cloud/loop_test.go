@@ -35,11 +35,15 @@ func TestNothingIsRentedUnlessStartSucceeds(t *testing.T) {
 		"type without GPU":      func(w *world) { w.account.Job.GPUs = 1 },
 		"unknown type":          func(w *world) { w.site.Cloud.Types = []string{"other"} },
 		"wrong platform":        func(w *world) { w.account.Job.Platforms = []string{"darwin/amd64"} },
-		"lifetime too short":    func(w *world) { w.account.Job.Walltime, w.site.Cloud.Lifetime = time.Hour, time.Hour },
+		"lifetime too short": func(w *world) {
+			w.account.Job.Walltime = time.Hour
+			w.site.Cloud.Lifetime = time.Hour
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				w.account.Cap, w.site.Cloud.MaxCost = 0, 50*iaas.Dollar
+				w.account.Cap = 0
+				w.site.Cloud.MaxCost = 50 * iaas.Dollar
 				w.config.Ask = answering("yes")
 				change(w)
 
@@ -58,7 +62,8 @@ func TestOrdersFitTheCap(t *testing.T) {
 	for _, c := range []struct{ run, site iaas.Money }{{low, 0}, {0, low}, {low, high}, {high, low}} {
 		t.Run(fmt.Sprintf("run %v site %v", c.run, c.site), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				w.account.Cap, w.site.Cloud.MaxCost = c.run, c.site
+				w.account.Cap = c.run
+				w.site.Cloud.MaxCost = c.site
 				w.config.Ask = answering("yes")
 				began := time.Now()
 				must(t, w.start(3))
@@ -96,7 +101,9 @@ func TestOrderCarriesItsLimits(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const ahead = -24 * time.Hour
 		w.provider.Set(cloudtest.Behavior{ClockAhead: ahead})
-		w.site.Cloud.Lifetime, w.site.Cloud.Traffic, w.site.Cloud.Spot = time.Hour, 1e9, true
+		w.site.Cloud.Lifetime = time.Hour
+		w.site.Cloud.Traffic = 1e9
+		w.site.Cloud.Spot = true
 		w.site.Cloud.Allow = []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24")}
 		expires := time.Now().Add(ahead + time.Hour)
 		must(t, w.start(10))

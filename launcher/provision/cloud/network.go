@@ -45,7 +45,8 @@ func logInToJump(ctx context.Context, cfg gat.SiteConfig, site *sites.Site) (*ga
 	if site.Cloud.Jump == nil {
 		return nil, nil
 	}
-	cfg.Name, cfg.URLs = site.Name+"/"+site.Cloud.Jump.Hostname(), []*url.URL{site.Cloud.Jump}
+	cfg.Name = site.Name + "/" + site.Cloud.Jump.Hostname()
+	cfg.URLs = []*url.URL{site.Cloud.Jump}
 	jump, err := gat.NewSite(cfg)
 	if err != nil {
 		return nil, err

@@ -52,7 +52,8 @@ type offer struct {
 // offerOf chooses the instance types that suit a job. If the catalogue lists no images, it does not check
 // that an image exists for each type's architecture.
 func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, error) {
-	site, job := r.Site, a.Job
+	site := r.Site
+	job := a.Job
 	c := site.Cloud
 	if c.Rules.Private {
 		cat.Fees.Address = 0
@@ -77,7 +78,8 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 	cfg := &o.config
 	cfg.MinLifetime = min(cfg.Lifetime, lifetimeMargin)
 	if job.Walltime > 0 {
-		cfg.Lifetime, cfg.MinLifetime = cmp.Or(c.Lifetime, job.Walltime+lifetimeMargin), job.Walltime+bootTime
+		cfg.Lifetime = cmp.Or(c.Lifetime, job.Walltime+lifetimeMargin)
+		cfg.MinLifetime = job.Walltime + bootTime
 	}
 	if c.Lifetime == 0 {
 		cfg.HeadLifetime = min(cmp.Or(site.Lease, a.Lease), ca.MaxAbsence)
@@ -148,7 +150,8 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 // architecture. That is x86-64 unless the program or the image is for arm64, because the dependencies of a
 // script are more likely to exist for x86-64.
 func candidates(site *sites.Site, job sites.Needs, cat iaas.Catalogue) (list []iaas.Type, err error) {
-	c, arch := site.Cloud, "amd64"
+	c := site.Cloud
+	arch := "amd64"
 	if (cat.Images != nil && cat.Images[arch].ID == "") || slices.Equal(job.Platforms, []string{"linux/arm64"}) {
 		arch = "arm64"
 	}
@@ -255,7 +258,9 @@ type Plan struct {
 
 // Plan describes what a site would rent, using the price list on this machine.
 func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
-	site, job, all := r.Site, a.Job, a.Cap
+	site := r.Site
+	job := a.Job
+	all := a.Cap
 	limit := limitOf(site, all)
 	p := &Plan{Cap: limit.Dollars()}
 	step := func(format string, args ...any) { p.Steps = append(p.Steps, fmt.Sprintf(format, args...)) }
@@ -285,14 +290,19 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 	}
 	o, err := a.offerOf(r, cat)
 	if limit == 0 { // the user has set no spending cap, so choose the instances as if the cap were unlimited
-		limit, o.config.Traffic = iaas.MaxMoney, cmp.Or(o.config.Traffic, 1e9)
+		limit = iaas.MaxMoney
+		o.config.Traffic = cmp.Or(o.config.Traffic, 1e9)
 	}
 	if err != nil {
 		mainStep(`cannot choose an instance type offline ("zorilla sites check" asks the provider): %v`, err)
 	} else if q, err := o.quote(limit, job); err != nil {
 		mainStep("%v", err)
 	} else {
-		p.Count, p.Types, p.Hourly, p.Lifetime, p.Ceiling = q.Count, q.Names(), q.Hourly().Dollars(), q.Lifetime.Seconds(), q.total().Dollars()
+		p.Count = q.Count
+		p.Types = q.Names()
+		p.Hourly = q.Hourly().Dollars()
+		p.Lifetime = q.Lifetime.Seconds()
+		p.Ceiling = q.total().Dollars()
 		if q.extension > 0 {
 			p.HubLifetime = (q.Lifetime + q.extension).Seconds()
 		}

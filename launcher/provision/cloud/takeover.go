@@ -56,7 +56,10 @@ func (renter *Renter) save() error {
 	if jump := renter.config.Cloud.Jump; jump != nil {
 		saved.Jump = jump.String()
 	}
-	renter.locked(func(time.Time) { saved.Plan, saved.Limit = renter.plan.Save(), renter.limit })
+	renter.locked(func(time.Time) {
+		saved.Plan = renter.plan.Save()
+		saved.Limit = renter.limit
+	})
 	for o, state := range renter.orders {
 		saved.Orders[o.Number] = savedOrder{state.entry, state.boot.Host}
 	}
@@ -114,7 +117,9 @@ func (renter *Renter) TakeOver(ctx context.Context, head string) error {
 	}
 
 	renter.takenOver = true
-	renter.user, renter.firewall, renter.offer.Network = saved.User, saved.Firewall, saved.Network
+	renter.user = saved.User
+	renter.firewall = saved.Firewall
+	renter.offer.Network = saved.Network
 	for _, m := range renter.Run.Ledger.All() {
 		if m.Site == renter.config.Name && m.Kind == record.KindRented {
 			renter.entries[m.Details.ID] = m.Seq

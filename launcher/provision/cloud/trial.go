@@ -66,9 +66,13 @@ type finding struct {
 // configure restricts a site to one on-demand instance. A short lifetime in the site's settings shortens the trial.
 func (*Trial) configure(cfg *budget.Config) {
 	cfg.Lifetime = min(cfg.Lifetime, trialExpiry) + trialWindow
-	cfg.MinLifetime, cfg.Idle = cfg.Lifetime, cfg.Lifetime
+	cfg.MinLifetime = cfg.Lifetime
+	cfg.Idle = cfg.Lifetime
 	cfg.HeadLifetime = 0
-	cfg.Instances, cfg.Traffic, cfg.Spot, cfg.PublicHub = 1, trialTraffic, false, false
+	cfg.Instances = 1
+	cfg.Traffic = trialTraffic
+	cfg.Spot = false
+	cfg.PublicHub = false
 }
 
 // observe examines the trial's instance in a listing.
@@ -128,7 +132,8 @@ func (t *Trial) awaitsEnd() bool {
 // conclude records the result for the expiry, unless there is one already. The caller must hold t.mu.
 func (t *Trial) conclude(f finding) {
 	if !t.concluded {
-		t.concluded, t.expiry = true, f
+		t.concluded = true
+		t.expiry = f
 		t.Concluded()
 	}
 }
@@ -148,7 +153,8 @@ func (t *Trial) probeFirewall(ctx context.Context, dial gat.DialFunc, address ne
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.unguarded, t.blocked = errno.Is(err, syscall.ECONNREFUSED), errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+	t.unguarded = errno.Is(err, syscall.ECONNREFUSED)
+	t.blocked = errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 }
 
 // Result returns one sentence for each property that the trial has proved, and an error for the others.

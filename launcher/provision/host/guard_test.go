@@ -170,7 +170,8 @@ func TestCleanKillsOrphans(t *testing.T) {
 		t.Fatal(err)
 	}
 	daemon := exec.Command("setsid", "sleep", "600")
-	daemon.Dir, daemon.Env = inner, []string{}
+	daemon.Dir = inner
+	daemon.Env = []string{}
 	if err := daemon.Start(); err != nil {
 		t.Fatal(err)
 	}

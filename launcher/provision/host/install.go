@@ -202,9 +202,11 @@ func (in *Installer) readyBinary(ctx context.Context, platform string) *binary.B
 // permitted returns an error if a host's policy forbids the hub or pilots that would run
 // there.
 func (in *Installer) permitted(h *Host) error {
-	hub, pilots := in.cfg.LoginHub, in.cfg.LoginPilots
+	hub := in.cfg.LoginHub
+	pilots := in.cfg.LoginPilots
 	if h.Behind != "" {
-		hub, pilots = false, true
+		hub = false
+		pilots = true
 	}
 	d := h.Denial(hub, pilots)
 	if d == nil {

@@ -24,7 +24,8 @@ func TestInterruptedProbeLeavesNoFiles(t *testing.T) {
 }
 
 func interruptProbe(t *testing.T, sig syscall.Signal) {
-	scratch, tools := t.TempDir(), t.TempDir()
+	scratch := t.TempDir()
+	tools := t.TempDir()
 	began := filepath.Join(tools, "began")
 	if err := syscall.Mkfifo(began, 0o600); err != nil {
 		t.Fatal(err)
@@ -37,7 +38,8 @@ func interruptProbe(t *testing.T, sig syscall.Signal) {
 	unread, stderr := pipe(t)
 	unread.Close() // simulate a closed connection
 	ended, alive := pipe(t)
-	probe.Stderr, probe.ExtraFiles = stderr, []*os.File{alive}
+	probe.Stderr = stderr
+	probe.ExtraFiles = []*os.File{alive}
 	probe.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := probe.Start(); err != nil {
 		t.Fatal(err)
@@ -143,7 +145,8 @@ func TestProbeWithoutDigest(t *testing.T) {
 // The probe checks the directory of the cache, and leaves no file there.
 func TestProbeChecksCache(t *testing.T) {
 	t.Parallel()
-	scratch, cache := t.TempDir(), t.TempDir()
+	scratch := t.TempDir()
+	cache := t.TempDir()
 	for dir, usable := range map[string]bool{cache: true, scratch: true, filepath.Join(cache, "missing"): false} {
 		out, err := exec.Command("/bin/sh", "-c", ProbeScript, "sh", "abcdefgh", scratch, "0", "", "cache="+dir).Output()
 		if err != nil {
@@ -169,7 +172,8 @@ func TestProbeChecksCache(t *testing.T) {
 // The probe runs no program from the scratch directory, to which other users can write.
 func TestProbeRunsNothingInScratch(t *testing.T) {
 	t.Parallel()
-	scratch, ran := t.TempDir(), filepath.Join(t.TempDir(), "ran")
+	scratch := t.TempDir()
+	ran := filepath.Join(t.TempDir(), "ran")
 	if err := gattest.WriteProgram(filepath.Join(scratch, "df"), []byte("#!/bin/sh\n: >"+ran+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}

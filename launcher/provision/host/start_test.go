@@ -71,7 +71,8 @@ func runIn(t *testing.T, dir string, p host.Program, commands ...string) (out, e
 	// The script must ignore proxies and the user's settings.
 	cmd.Env = []string{"PATH=" + bin, "http_proxy=http://192.0.2.1:1", "HOME=" + dir}
 	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	err = cmd.Run()
 	return stdout.String(), stderr.String(), err
 }
@@ -126,7 +127,9 @@ func TestStartRejectsWrongDigest(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Close()
-	unreachable, other, right := l.Addr().String(), hub(t, "#!/bin/sh\necho another\n"), hub(t, program)
+	unreachable := l.Addr().String()
+	other := hub(t, "#!/bin/sh\necho another\n")
+	right := hub(t, program)
 	tools := []string{"bash", "sha256sum"}
 	out, errOut, err := run(t, host.Program{Hubs: []string{unreachable, other, right}, Name: name, Digest: digest(program), Wait: 5 * time.Second}, tools...)
 	if want := "agent,a b,pilot,"; err != nil || out != want {

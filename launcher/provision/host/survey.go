@@ -107,7 +107,9 @@ func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 	late := timing.After(ctx, SurveyTimeout)
 	for {
 		s.mu.Lock()
-		err, all, changed := s.lacks(digits), len(s.awaited) == 0, s.changed
+		err := s.lacks(digits)
+		all := len(s.awaited) == 0
+		changed := s.changed
 		s.mu.Unlock()
 		if err != nil || all {
 			return err
@@ -126,7 +128,8 @@ func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 // argument digits is that host's output of [SurveyScript]. The error names a missing path.
 func (s *Survey) lacks(digits string) error {
 	for _, other := range s.answers {
-		more, less := -1, false
+		more := -1
+		less := false
 		for i := range len(digits) {
 			if other.digits[i] > digits[i] && more < 0 {
 				more = i

@@ -26,7 +26,8 @@ func TestSurveyExcludesHosts(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := host.NewSurvey([]string{"/a/x", "/b/y"}, map[string]int{"a": 1, "b": 1})
-			began, out := time.Now(), ""
+			began := time.Now()
+			out := ""
 			var wg sync.WaitGroup
 			for site, digits := range map[string]string{"a": c.a, "b": c.b} {
 				wg.Go(func() {

@@ -38,13 +38,17 @@ func (i installation) upload(ctx context.Context, compress bool, sent func(int))
 	}
 	defer file.Close()
 
-	data, size, mode := io.Reader(file), i.binary.Size, "raw"
+	data := io.Reader(file)
+	size := i.binary.Size
+	mode := "raw"
 	if compress {
 		packed, err := i.binary.Gzip()
 		if err != nil {
 			return err
 		}
-		data, size, mode = bytes.NewReader(packed), int64(len(packed)), "gzip"
+		data = bytes.NewReader(packed)
+		size = int64(len(packed))
+		mode = "gzip"
 	}
 
 	ctx, cancel := timing.WithTimeout(ctx, max(uploadTimeout, i.host.Gat.Timeout()))

@@ -41,7 +41,8 @@ func WithWatchdog(ctx context.Context, silence, scriptSilence time.Duration) (co
 func (w *Watchdog) Extend(limit time.Duration, connected func() bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.limit, w.connected = limit, connected
+	w.limit = limit
+	w.connected = connected
 }
 
 func (w *Watchdog) expire() {

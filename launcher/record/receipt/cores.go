@@ -38,7 +38,9 @@ type workerSpan struct {
 
 func (c *cores) add(e record.Event) {
 	if c.pilots == nil {
-		c.pilots, c.workers, c.ends = make(map[string]*pilotSpan), make(map[attemptID]*workerSpan), make(map[string]time.Time)
+		c.pilots = make(map[string]*pilotSpan)
+		c.workers = make(map[attemptID]*workerSpan)
+		c.ends = make(map[string]time.Time)
 		c.jobs = make(map[string]float64)
 	}
 	c.tally.Add(e)
@@ -96,7 +98,8 @@ func (c *cores) seconds(now time.Time) map[string]Usage {
 	used := make(map[string]Usage)
 	add := func(site string, taken, busy float64) {
 		u := used[site]
-		u.Allocated, u.Used = u.Allocated+max(0, taken), u.Used+max(0, busy)
+		u.Allocated = u.Allocated + max(0, taken)
+		u.Used = u.Used + max(0, busy)
 		used[site] = u
 	}
 

@@ -172,15 +172,26 @@ func Write(out *record.Out, run *record.Dir, last record.Event) error {
 func newReceipt(h record.History, use *cores) Receipt {
 	r := Receipt{V: 1, Run: h.Run, ReadErrors: h.ReadErrors, Written: time.Now().UTC(), Sites: []Site{}}
 
-	begun, st := h.Header, use.tally.Status()
-	r.User, r.Machine, r.Command, r.Dir, r.Version = begun.User, begun.Machine, record.PublicCommand(begun.Command), begun.Dir, begun.Version
-	r.App, r.Workers, r.Ended, r.Exit = st.App, st.Workers, st.Ended.UTC(), st.Exit
-	r.Error, r.Failures = st.Error, st.Failures
+	begun := h.Header
+	st := use.tally.Status()
+	r.User = begun.User
+	r.Machine = begun.Machine
+	r.Command = record.PublicCommand(begun.Command)
+	r.Dir = begun.Dir
+	r.Version = begun.Version
+	r.Ended = st.Ended.UTC()
+	r.App = st.App
+	r.Workers = st.Workers
+	r.Exit = st.Exit
+	r.Error = st.Error
+	r.Failures = st.Failures
 	if st.Sweep != nil {
 		r.Tasks = st.Sweep.Tasks
 	}
 	report := use.tally.Report()
-	r.Started, r.HeldIdle, r.Files = begun.Time.UTC(), report.Idle, report.Files
+	r.Started = begun.Time.UTC()
+	r.HeldIdle = report.Idle
+	r.Files = report.Files
 
 	switch {
 	case st.Outcome != "":
@@ -220,16 +231,20 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 		s := byName[name]
 		if s == nil {
 			s = &Site{Site: name}
-			byName[name], order = s, append(order, name)
+			byName[name] = s
+			order = append(order, name)
 		}
 		return s
 	}
 
 	for _, site := range st.Sites {
 		s := at(site.Site)
-		s.State, s.CoreHours = site.State, site.CoreHours
-		s.Error, s.Failures = site.Error, site.Failures
-		s.Estimated, s.Guest = site.Estimated, site.Guest
+		s.State = site.State
+		s.CoreHours = site.CoreHours
+		s.Error = site.Error
+		s.Failures = site.Failures
+		s.Estimated = site.Estimated
+		s.Guest = site.Guest
 	}
 
 	unknown := 0
@@ -268,7 +283,9 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 	for _, name := range order {
 		s := byName[name]
 		u := used[name]
-		s.Allocated, s.Used, s.Idle = u.Allocated, u.Used, u.Idle
+		s.Allocated = u.Allocated
+		s.Used = u.Used
+		s.Idle = u.Idle
 		if r.State != record.RunRunning {
 			s.Unconfirmed = record.UnconfirmedNodes(made, name)
 		}
@@ -308,14 +325,22 @@ func (u *Usage) count(op record.OperationCount) {
 		u.Commands += op.Count
 	}
 	if op.Op != gat.OpCommand { // a command's bytes are counted with the operation that ran it
-		u.Up, u.Down = u.Up+op.Up, u.Down+op.Down
+		u.Up = u.Up + op.Up
+		u.Down = u.Down + op.Down
 	}
 }
 
 func (u *Usage) add(v Usage) {
-	u.Logins, u.Refused, u.Commands, u.Jobs = u.Logins+v.Logins, u.Refused+v.Refused, u.Commands+v.Commands, u.Jobs+v.Jobs
-	u.Up, u.Down, u.Cost = u.Up+v.Up, u.Down+v.Down, u.Cost+v.Cost
-	u.Allocated, u.Used, u.Idle = u.Allocated+v.Allocated, u.Used+v.Used, u.Idle+v.Idle
+	u.Logins = u.Logins + v.Logins
+	u.Refused = u.Refused + v.Refused
+	u.Commands = u.Commands + v.Commands
+	u.Jobs = u.Jobs + v.Jobs
+	u.Up = u.Up + v.Up
+	u.Down = u.Down + v.Down
+	u.Cost = u.Cost + v.Cost
+	u.Allocated = u.Allocated + v.Allocated
+	u.Used = u.Used + v.Used
+	u.Idle = u.Idle + v.Idle
 }
 
 // setVerdict sets the site's verdict on whether anything was left behind.

@@ -95,7 +95,9 @@ func TestReceiptCountsCores(t *testing.T) {
 	if r.State != "ok" || r.User != "alice" || r.HeldIdle != 3 || len(r.ReadErrors) > 0 {
 		t.Errorf("receipt: %+v", r)
 	}
-	if das, lisa := r.Sites[0], r.Sites[1]; das.Check != receipt.Clean || das.Checked.IsZero() || lisa.Check != receipt.NothingCreated {
+	das := r.Sites[0]
+	lisa := r.Sites[1]
+	if das.Check != receipt.Clean || das.Checked.IsZero() || lisa.Check != receipt.NothingCreated {
 		t.Errorf("verdicts: das %q, lisa %q", das.Check, lisa.Check)
 	}
 	text := r.Text()

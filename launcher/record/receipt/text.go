@@ -73,9 +73,11 @@ func (w *receiptWriter) head(r Receipt) {
 		w.row(0, "What", "%s", printable(shellquote.JoinReadable(r.Command)))
 	}
 	if r.App != "" && r.Workers > 0 { // skip the row for a long-lived session, which has no application of its own
-		n, what := r.Workers, "worker"
+		n := r.Workers
+		what := "worker"
 		if r.Tasks > 0 {
-			n, what = r.Tasks, "task"
+			n = r.Tasks
+			what = "task"
 		}
 		w.row(0, "", "program %s, %d %s", printable(path.Base(strings.ReplaceAll(r.App, `\`, "/"))), n, format.Plural(n, what))
 	}
@@ -247,14 +249,16 @@ func (w *receiptWriter) list(title string, items []string) {
 
 // logins describes the logins to a site: their number and their authentication.
 func (w *receiptWriter) logins(s Site) (texts []string) {
-	behind, by := 0, ""
+	behind := 0
+	by := ""
 	for _, op := range s.Operations {
 		good := op.Count - op.Failed
 		if op.Op != gat.OpLogIn || good <= 0 {
 			continue
 		}
 		if op.Host != "" {
-			behind, by = behind+good, op.Detail
+			behind = behind + good
+			by = op.Detail
 			continue
 		}
 		text := fmt.Sprintf("%d to %s", good, printable(op.URL))
@@ -304,7 +308,8 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 		return "not checked; the guest's own zorilla removes the run's files when it leaves"
 	}
 
-	who, how := "the final cleanup", "searched for the run's directory and processes"
+	who := "the final cleanup"
+	how := "searched for the run's directory and processes"
 	for _, t := range s.Resources {
 		if t.Evidence == record.RemovedByGC {
 			who = "zorilla gc"

@@ -221,10 +221,12 @@ func TestHardLinks(t *testing.T) {
 
 func TestLinkAsTextRemovesTheOldFile(t *testing.T) {
 	here := files{"m/best": "old", "m/edited": "old", "m/ignored": "old", "m/.env": "old"}
-	results, want := files{}, files{"m/edited": "own", "m/ignored": "old", "m/.env": "old"}
+	results := files{}
+	want := files{"m/edited": "own", "m/ignored": "old", "m/.env": "old"}
 	for _, link := range []string{"best", "edited", "ignored", ".env", "new"} {
 		text := link + tree.TextSuffix
-		results["task-1/m/"+text], want["m/"+text] = "3\n", "3\n"
+		results["task-1/m/"+text] = "3\n"
+		want["m/"+text] = "3\n"
 		results["task-1/m/"+tree.ListName] += fmt.Sprintf("%s %q %q %q\n", tree.LinkAsText, text, link, "3")
 	}
 	r := begin(t, here, results)

@@ -44,7 +44,8 @@ func holdsCode(dir string) bool {
 // isCode reports whether a result file or link, or the file that it replaces, might later be executed on
 // this machine.
 func (r *Run) isCode(f *result) bool {
-	root, from := r.Layout.Root, f.copies[0].path
+	root := r.Layout.Root
+	from := f.copies[0].path
 	isMarker := f.info.Size() == 0 && f.old == nil && !isHidden(filepath.Dir(f.path), root)
 
 	for _, name := range slices.Compact([]string{f.path, f.named, f.stored}) {

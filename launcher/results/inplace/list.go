@@ -100,7 +100,9 @@ func (p *putter) list() ([]*result, error) {
 		return nil, err
 	}
 
-	p.found, p.walked, p.changeLists = make(map[string]*result), nil, make(map[string][]listedChange)
+	p.found = make(map[string]*result)
+	p.walked = nil
+	p.changeLists = make(map[string][]listedChange)
 	p.guard.speller = speller{} // makeRoom may have removed names
 	for _, d := range dirs {
 		if !d.IsDir() || !sourceName.MatchString(d.Name()) {
@@ -191,7 +193,9 @@ func (p *putter) selectResults(dir string) (isWanted func(file string) bool, rem
 		return func(string) bool { return true }, removed, err
 	}
 
-	top, wanted, hasOthers := filepath.Join(p.Out, dir), make(map[string]bool), false
+	top := filepath.Join(p.Out, dir)
+	wanted := make(map[string]bool)
+	hasOthers := false
 	filepath.WalkDir(top, func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // an unreadable file is no log
 		if err != nil || d.IsDir() {
 			return nil

@@ -134,7 +134,8 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	var files []string
 	for _, f := range list {
 		if f.removes() && f.info != nil { // makeRoom could not remove the existing file
-			f.removers, f.edited = nil, true
+			f.removers = nil
+			f.edited = true
 			p.chooseMode(f)
 		}
 		if f.isFile() && !f.equal {
@@ -175,7 +176,8 @@ func (p *putter) remember(list []*result, arePlaced bool) error {
 			continue
 		}
 
-		info, err := f.info, error(nil)
+		info := f.info
+		err := error(nil)
 		if arePlaced {
 			info, err = os.Lstat(f.path)
 		}
@@ -484,7 +486,8 @@ func isRelinked(path string) bool {
 	dir := filepath.Dir(path)
 	now, err := filepath.EvalSymlinks(dir)
 	if runtime.GOOS == "windows" { // EvalSymlinks returns the names as they are stored
-		now, dir = codefile.Fold(now), codefile.Fold(dir)
+		now = codefile.Fold(now)
+		dir = codefile.Fold(dir)
 	}
 	return err == nil && now != dir
 }

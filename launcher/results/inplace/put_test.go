@@ -105,7 +105,8 @@ func beginAs(t *testing.T, as inplace.Run, here, results files) *run {
 	must(t, usualUmask.MkdirAll(disk.Paths{}, out, 0o755))
 	must(t, os.Mkdir(r.state, 0o700))
 	var err error
-	as.Out, as.Layout = out, project.Layout{Root: r.root}
+	as.Out = out
+	as.Layout = project.Layout{Root: r.root}
 	r.Run, err = inplace.Begin(as, r.state, "")
 	must(t, err)
 	sent := make(map[string]fs.FileMode)
@@ -174,7 +175,8 @@ func TestLocalEditsArePreserved(t *testing.T) {
 	}))
 	want := files{"a.sh": "run"}
 	for _, name := range []string{"edited", "backdated", "new", "late", "latenew"} {
-		want[name], want[name+"."+outName] = "own", "run"
+		want[name] = "own"
+		want[name+"."+outName] = "run"
 	}
 	r.checkMessages(t)
 	wantFiles(t, r.root, want)
@@ -196,7 +198,8 @@ func TestHostileResults(t *testing.T) {
 	r := begin(t, here, results)
 	t.Setenv("HOME", r.root)
 	t.Setenv("PATH", filepath.Join(r.root, "tools"))
-	before, left := read(t, filepath.Dir(r.root)), read(t, r.Out)
+	before := read(t, filepath.Dir(r.root))
+	left := read(t, r.Out)
 	must(t, r.Put(nil, r.report))
 	wantFiles(t, filepath.Dir(r.root), before)
 	wantFiles(t, r.Out, left)
@@ -208,7 +211,8 @@ func TestHostileResults(t *testing.T) {
 func TestNamedPaths(t *testing.T) {
 	r := begin(t, files{"../.ssh/config": "c", "../data/x.bam": "x"}, files{"task-1/outside/config": "evil", "task-1/outside/x.bai": "i", "task-1/outside/y": "evil"})
 	top := filepath.Dir(r.root)
-	r.Layout.Outside, r.Layout.Places = "outside", map[string]string{"outside/config": top + "/.ssh/config", "outside/x.bam": top + "/data/x.bam"}
+	r.Layout.Outside = "outside"
+	r.Layout.Places = map[string]string{"outside/config": top + "/.ssh/config", "outside/x.bam": top + "/data/x.bam"}
 	must(t, r.Put(nil, r.report))
 	wantFiles(t, top, files{".ssh/config": "c", "data/x.bam": "x", "data/x.bai": "i"})
 }
@@ -268,15 +272,21 @@ func TestKilledInTheMiddle(t *testing.T) {
 		}))
 		return
 	}
-	here, results, want := files{}, files{}, files{}
+	here := files{}
+	results := files{}
+	want := files{}
 	for i := range 300 {
 		name := fmt.Sprintf("%03d", i)
-		here[name], results["task-1/"+name], results["task-2/"+name], want[name] = "old", "new", "new", "new"
+		here[name] = "old"
+		results["task-1/"+name] = "new"
+		results["task-2/"+name] = "new"
+		want[name] = "new"
 	}
 	r := begin(t, here, results)
 	for _, name := range []string{"100", "250"} {
 		files{name: "old"}.write(t, r.root)
-		want[name], want[name+"."+outName] = "old", "new"
+		want[name] = "old"
+		want[name+"."+outName] = "new"
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), "INPLACE_STATE="+r.state)
@@ -315,7 +325,8 @@ func TestWatchedFilesAppearInWriteOrder(t *testing.T) {
 func TestLargeDirectoryIsNotListedForEachTask(t *testing.T) {
 	const tasks, siblings = 50, 1000
 	allocations := func(existing int) int {
-		here, results := files{}, files{}
+		here := files{}
+		results := files{}
 		for i := range existing {
 			here[fmt.Sprint("out/", i)] = ""
 		}
@@ -331,7 +342,9 @@ func TestLargeDirectoryIsNotListedForEachTask(t *testing.T) {
 		return int(after.Mallocs - before.Mallocs)
 	}
 
-	if large, small := allocations(siblings), allocations(1); large-small > tasks*siblings/2 {
+	large := allocations(siblings)
+	small := allocations(1)
+	if large-small > tasks*siblings/2 {
 		t.Errorf("%d allocations beside %d files, and %d beside one", large, siblings, small)
 	}
 }

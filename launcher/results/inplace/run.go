@@ -91,7 +91,9 @@ const recordName = "inplace.gob"
 // Begin records the start of a run in its state directory. It must be called before the run's inputs are
 // read. If the run continues an earlier one, earlier is that run's state directory.
 func Begin(r Run, state, earlier string) (*Run, error) {
-	r.Out, r.state, r.mu = project.Real(r.Out), state, new(sync.Mutex)
+	r.Out = project.Real(r.Out)
+	r.state = state
+	r.mu = new(sync.Mutex)
 	if err := r.StartsNow(); err != nil {
 		return nil, err
 	}
@@ -104,10 +106,16 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 		case err == nil && old.Out != r.Out:
 			r.continueMoved(old)
 		case err == nil:
-			r.Since, r.SinceHere, r.Placed = old.Since, old.SinceHere, old.Placed
-			r.Sent, r.Loaded, r.AllLocal = old.Sent, old.Loaded, r.AllLocal && old.AllLocal
-			r.Corrected, r.Repeated = old.Corrected, merged(old.Repeated, r.Repeated)
-			r.Each, r.Own = merged(old.Each, r.Each), merged(old.Own, r.Own)
+			r.Since = old.Since
+			r.SinceHere = old.SinceHere
+			r.Placed = old.Placed
+			r.Sent = old.Sent
+			r.Loaded = old.Loaded
+			r.AllLocal = r.AllLocal && old.AllLocal
+			r.Corrected = old.Corrected
+			r.Repeated = merged(old.Repeated, r.Repeated)
+			r.Each = merged(old.Each, r.Each)
+			r.Own = merged(old.Own, r.Own)
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err
 		}
@@ -125,7 +133,8 @@ func (r *Run) continueMoved(old *Run) {
 	// All files of a copy seem edited since the earlier run. That matters only if its results still wait.
 	_, err := os.Stat(old.Out)
 	if isCopy := err == nil; !isCopy || len(old.Placed) == 0 {
-		r.Since, r.SinceHere = old.Since, old.SinceHere
+		r.Since = old.Since
+		r.SinceHere = old.SinceHere
 	}
 }
 
@@ -152,7 +161,8 @@ func (r *Run) StartsNow() error {
 		time.Sleep(tickPollInterval) //nolint:forbidigo // the clock may be a server's, so it can only be polled
 		now, err = r.fileSystemTime()
 	}
-	r.Since, r.SinceHere = now, time.Now()
+	r.Since = now
+	r.SinceHere = time.Now()
 	return err
 }
 
@@ -217,7 +227,9 @@ func (r *Run) notePlaced(list []*result, failed map[string]bool, earlier map[str
 			_, wasResult := earlier[f.path]
 			p.WasUsers = f.old != nil && !wasResult
 		}
-		p.Size, p.Modified, p.Edited = f.info.Size(), f.info.ModTime(), false
+		p.Size = f.info.Size()
+		p.Modified = f.info.ModTime()
+		p.Edited = false
 		for _, c := range f.copies {
 			if p.Done == "" && !failed[c.dir] {
 				p.Done = c.dir
@@ -232,7 +244,8 @@ func (r *Run) edited(path string, info fs.FileInfo) bool {
 	if p, ok := r.Placed[path]; ok && p.Describes(info) {
 		return p.Edited
 	}
-	since, changed := r.Since, changeTime(info)
+	since := r.Since
+	changed := changeTime(info)
 	if !disk.IsInside(r.Layout.Root, path) && r.SinceHere.Before(since) {
 		since = r.SinceHere
 	}

@@ -191,7 +191,8 @@ func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Ea
 		WarnLost:    func(rank uint32, text string) { f.warnWithCode(record.WarnCheckpointLost, rank, text) },
 	}
 	if f.cfg.Units.Tasks {
-		cfg.Tasks, cfg.Run = f.cfg.Units.Count, f.cfg.Units.Run
+		cfg.Tasks = f.cfg.Units.Count
+		cfg.Run = f.cfg.Units.Run
 	} else {
 		cfg.Ranks = f.cfg.Units.Count
 	}

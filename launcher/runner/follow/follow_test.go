@@ -33,7 +33,8 @@ func newFollower(t *testing.T, job *workload.Job) (f *Follower, events *[]record
 // Of an earlier attempt, only the logs and the output files are kept.
 func TestEarlierStartKeepsLogsAndOutputs(t *testing.T) {
 	f, events := newFollower(t, &workload.Job{WorkerOptions: wire.WorkerOptions{Checkpoint: []string{"state.csv"}, Outputs: []string{"*.csv"}}})
-	root, dir := f.cfg.Out.Root, f.earlierStartDir(0, 1)
+	root := f.cfg.Out.Root
+	dir := f.earlierStartDir(0, 1)
 	if err := root.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +63,8 @@ func TestEarlierStartKeepsLogsAndOutputs(t *testing.T) {
 func TestLateRestartMovesNoResult(t *testing.T) {
 	for _, running := range []bool{true, false} {
 		f, _ := newFollower(t, new(workload.Job))
-		root, result := f.cfg.Out.Root, "worker-0/result"
+		root := f.cfg.Out.Root
+		result := "worker-0/result"
 		f.Live = results.NewMirrors(results.MirrorConfig{Out: root, Name: f.cfg.Units.Name})
 		if err := errors.Join(root.Mkdir(path.Dir(result), 0o700), root.WriteFile(result, nil, 0o600)); err != nil {
 			t.Fatal(err)

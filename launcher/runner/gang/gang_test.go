@@ -21,7 +21,8 @@ import (
 
 // The next launcher counts a worker as done only if its results were collected.
 func TestOnlyCollectedWorkersAreDone(t *testing.T) {
-	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
+	dir := t.TempDir()
+	log := slog.New(slog.DiscardHandler)
 	first := newCollections(dir, log)
 	for rank, err := range []error{nil, io.ErrUnexpectedEOF} {
 		var c core.Collect
@@ -102,7 +103,8 @@ func TestSaverDelay(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.runs)
 			defer cancel()
-			s, saved := newSaver(), false
+			s := newSaver()
+			saved := false
 			s.start(ctx, func() { saved = true })
 			if c.hurry {
 				s.hurry(ctx)

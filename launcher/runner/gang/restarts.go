@@ -29,7 +29,8 @@ type restarts struct {
 // restarted handles the grant of a further attempt. If the previous attempt was asked to stop, or was lost, it emits a
 // warning that says whether the new attempt continues from saved files or starts from the beginning.
 func (r *restarts) restarted(e core.WorkerChanged) {
-	rank, hasFiles := e.Key.Rank, !e.From.Root.IsZero()
+	rank := e.Key.Rank
+	hasFiles := !e.From.Root.IsZero()
 	continues := fmt.Sprintf("attempt %d continues with the files that the previous attempt saved", e.Key.Attempt)
 	if e.Adopted && hasFiles {
 		delete(r.lost, rank)

@@ -138,7 +138,9 @@ func (r *run) Start() ([]core.WorkerChanged, error) {
 func (r *run) lastChange(w job.EarlierWorker) core.WorkerChanged {
 	var e core.WorkerChanged
 	e.Key = wire.Key{Job: r.env.ID, Rank: w.Attempt.Rank, Attempt: w.Attempt.Attempt}
-	e.Change, e.Peer.Site, e.Result.Exit = job.Done, w.Site, w.Exit
+	e.Change = job.Done
+	e.Peer.Site = w.Site
+	e.Result.Exit = w.Exit
 	if w.Exit.Reason == wire.ExitLimit {
 		e.Change = job.Stopped
 	}

@@ -82,7 +82,9 @@ func (all earlierWorkers) markCollected(list []collection) {
 			continue
 		}
 
-		w.Attempt, w.Change, w.Exit = c.Attempt, job.Done, *c.Exit
+		w.Attempt = c.Attempt
+		w.Change = job.Done
+		w.Exit = *c.Exit
 		w.Missing = wire.ErrorReason(wire.Text(c.Missing))
 		all[c.Attempt.Rank] = w
 	}
@@ -184,7 +186,9 @@ func (c *collections) collected(download core.Collect, undelivered *record.Undel
 	if entry.isAttachable() { // this download replaces the one that failed
 		entry.Missing = ""
 	}
-	entry.Attempt, entry.Exit, entry.Undelivered = worker.Attempt, &exit, undelivered
+	entry.Attempt = worker.Attempt
+	entry.Exit = &exit
+	entry.Undelivered = undelivered
 	if retained != nil {
 		entry.Missing = retained.Reason
 	}

@@ -27,7 +27,8 @@ func must(t *testing.T, err error) {
 
 // newReader returns a reader for a job whose one input is the directory that it also returns.
 func newReader(t *testing.T) (*Reader, string) {
-	data, state := t.TempDir(), t.TempDir()
+	data := t.TempDir()
+	state := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(data, "a"), []byte("first"), 0o600))
 	job := &workload.Job{Inputs: []workload.Input{{Src: data, Dst: "data"}}}
 	return &Reader{
@@ -97,7 +98,8 @@ func TestLateInputs(t *testing.T) {
 	r.InPlace, err = inplace.Begin(inplace.Run{Out: t.TempDir(), Watched: true}, r.Dir, "")
 	must(t, err)
 
-	offered, stops := 0, 0
+	offered := 0
+	stops := 0
 	offers := Offers{Add: func(*staging.Set) { offered++ }, Remove: func(*staging.Set) { offered-- }}
 	late := NewLate(r, offers, func() { stops++ })
 	defer late.Close()

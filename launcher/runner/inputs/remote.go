@@ -72,7 +72,8 @@ func (r *Remote) Download(ctx context.Context, list []workload.Input) ([]workloa
 		if err != nil {
 			return nil, &UsageError{fmt.Errorf("input %s: %w", in.Src, err)}
 		}
-		list[i].Src, list[i].SHA256 = file, ""
+		list[i].Src = file
+		list[i].SHA256 = ""
 	}
 	return list, nil
 }
@@ -104,7 +105,8 @@ func (r *Remote) Export(ctx context.Context, job *workload.Job) error {
 // ReportTransfer emits the progress of all inputs if an event is due, given the progress of the local ones. Calls must
 // not overlap.
 func (r *Remote) ReportTransfer(local swarm.Progress, last bool) {
-	now, state := time.Now(), r.Exports.With(local)
+	now := time.Now()
+	state := r.Exports.With(local)
 	if e, due := r.sent.Sample(now, state, last); due {
 		r.emit(e)
 	}

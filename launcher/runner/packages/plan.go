@@ -90,7 +90,9 @@ func Plan(ctx context.Context, layers software.List, list []*sites.Site) (plans 
 func planLayer(layer *software.Layer, e software.Estimate, site *sites.Site, platform string) provision.PackagesPlan {
 	plan := provision.PackagesPlan{From: layer.From, Count: e.Count, Bytes: e.Bytes, Estimated: !e.Exact}
 	if layer.Image != "" {
-		plan.Image, plan.Digest, plan.Estimated = true, e.Digest, false
+		plan.Image = true
+		plan.Digest = e.Digest
+		plan.Estimated = false
 	}
 	if layer.AtSite() {
 		plan.Condition = fmt.Sprintf("install the %s once on each host; the image does not pass through this machine", layer)

@@ -197,7 +197,8 @@ func (s *Server) ForHub(ctx context.Context, site string, q *hub.Query) ([]hub.P
 	// The setup commands may provide these items, but that is not known until a pilot runs.
 	guesses = append(guesses, q.Fallbacks...)
 	if q.Platform == "" {
-		list, guesses = nil, s.likelyFallbacks(site, q.Fallbacks)
+		list = nil
+		guesses = s.likelyFallbacks(site, q.Fallbacks)
 	}
 
 	for _, want := range guesses {

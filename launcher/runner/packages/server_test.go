@@ -17,9 +17,11 @@ import (
 // A site gets only the layers that the job uses there, and a hub gets the sets that the site's pilots have received.
 func TestServerKeepsSitesApart(t *testing.T) {
 	layer := new(software.Layer)
-	layer.Name, layer.Sites = wire.Digest{1}, []string{"lab"}
+	layer.Name = wire.Digest{1}
+	layer.Sites = []string{"lab"}
 	s := NewServer(Config{Job: &workload.Job{Packages: software.List{layer}}})
-	want, built := &wire.PackagesWanted{Layer: layer.Name, Platform: "old"}, staging.Name{Root: wire.Digest{2}}
+	want := &wire.PackagesWanted{Layer: layer.Name, Platform: "old"}
+	built := staging.Name{Root: wire.Digest{2}}
 	if _, err := s.sets.get(t.Context(), "lab", want, func() (staging.Name, error) { return built, nil }); err != nil {
 		t.Fatal(err)
 	}
@@ -51,9 +53,14 @@ site.lab = {url = "ssh://gateway", hosts = ["a", "b"]}
 	if err != nil {
 		t.Fatal(err)
 	}
-	needed, doubtful := new(software.Layer), new(software.Layer)
-	needed.Name, needed.Except, needed.Needs = wire.Digest{1}, true, &wire.Needs{Java: 17}
-	doubtful.Name, doubtful.Except, doubtful.Needs = wire.Digest{2}, true, &wire.Needs{Java: 17, Lenient: true}
+	needed := new(software.Layer)
+	doubtful := new(software.Layer)
+	needed.Name = wire.Digest{1}
+	needed.Except = true
+	needed.Needs = &wire.Needs{Java: 17}
+	doubtful.Name = wire.Digest{2}
+	doubtful.Except = true
+	doubtful.Needs = &wire.Needs{Java: 17, Lenient: true}
 	s := NewServer(Config{Job: &workload.Job{Packages: software.List{needed, doubtful}}, Sites: file.List})
 
 	guesses := []wire.PackagesWanted{{Layer: needed.Name}, {Layer: doubtful.Name}, {Layer: wire.Digest{3}}}

@@ -42,7 +42,8 @@ func (r *Recorder) changes(ctx context.Context, files []*file, nested []string, 
 	if state.Top != "" && byTop[base] == nil {
 		byTop[base] = make(map[string]git.File)
 	}
-	state.Nested, state.Omitted = make(map[string]string), make(map[string]string)
+	state.Nested = make(map[string]string)
+	state.Omitted = make(map[string]string)
 
 	for i, top := range slices.Sorted(maps.Keys(byTop)) {
 		if i == maxRepositories {

@@ -63,7 +63,8 @@ func listFiles(built *staging.Built, piped bool) ([]*file, error) {
 		}
 	}
 
-	content, room := &reader{set: built.Set}, int64(maxRead)
+	content := &reader{set: built.Set}
+	room := int64(maxRead)
 	for _, f := range slices.SortedStableFunc(slices.Values(files), func(a, b *file) int { return cmp.Compare(a.File.Size, b.File.Size) }) {
 		room -= f.File.Size
 		if room >= 0 {
@@ -85,7 +86,8 @@ func (f *file) writeTo(w io.Writer) (err error) {
 	r := f.content
 	for _, c := range f.File.Chunks {
 		if c.IsHole() {
-			r.digest, r.chunk = c.Digest, make([]byte, c.Size)
+			r.digest = c.Digest
+			r.chunk = make([]byte, c.Size)
 		} else if c.Digest != r.digest {
 			r.digest = wire.Digest{}
 			if r.chunk, err = r.set.Blob(context.Background(), c.Digest, r.chunk); err != nil {

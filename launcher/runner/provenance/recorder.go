@@ -113,12 +113,15 @@ func (r *Recorder) takeOver() {
 
 // rerun copies the parts of the earlier run's record that also apply to this run.
 func (r *Recorder) rerun() error {
-	out, run := r.cfg.Out, r.cfg.Job.EarlierRun
+	out := r.cfg.Out
+	run := r.cfg.Job.EarlierRun
 	earlier, err := record.ReadProvenance(out.Root, run)
 	if err != nil { // the earlier run never started, or an older version has run it
 		earlier.Command, earlier.Reruns = commandsOf(r.cfg.State, run)
 	}
-	r.all.EarlierRun, r.all.Command, r.all.Reruns = run, earlier.Command, append(earlier.Reruns, r.cfg.Command)
+	r.all.EarlierRun = run
+	r.all.Reruns = append(earlier.Reruns, r.cfg.Command)
+	r.all.Command = earlier.Command
 
 	report, reportErr := record.ReadReport(filepath.Join(out.Path, "report.json"))
 	if _, err := out.Root.Lstat(record.RecordPath(report.Run, "")); reportErr == nil && errors.Is(err, fs.ErrNotExist) {
@@ -182,8 +185,10 @@ func (r *Recorder) Inputs(built *staging.Built) {
 		return
 	}
 	job := r.cfg.Job
-	stdin, covers := job.Request.Spec.Stdin, job.Project.Coverage()
-	remote, nested := remoteInputs(job), job.Project.NestedWorkTrees()
+	stdin := job.Request.Spec.Stdin
+	covers := job.Project.Coverage()
+	remote := remoteInputs(job)
+	nested := job.Project.NestedWorkTrees()
 
 	r.working.Go(func() {
 		isLarge := built.Len() > manyFiles || built.Size() > manyBytes

@@ -57,7 +57,8 @@ func (a *acceptedChanges) accepts(run, name, version string) bool {
 		return isAccepted
 	}
 	a.byRun[run][key] = time.Now().UTC().Format(time.RFC3339)
-	a.added[run], a.names[name] = true, true
+	a.added[run] = true
+	a.names[name] = true
 	return true
 }
 

@@ -114,10 +114,13 @@ func (b *bundle) readOutputs() error {
 
 		one.hasDir = true
 		if end := attempt.OutputEnd(filepath.Join(b.taskDir(index), "stdout")); len(end) > 0 {
-			one.result, one.printed = tasks.LastLine(end), true
+			one.result = tasks.LastLine(end)
+			one.printed = true
 		}
 		if end := attempt.OutputEnd(filepath.Join(b.taskDir(index), "stderr")); len(end) > 0 {
-			one.lastError, one.errorEnd, one.printed = tasks.LastLine(end), end, true
+			one.lastError = tasks.LastLine(end)
+			one.errorEnd = end
+			one.printed = true
 		}
 		b.outputs[index] = one
 	}

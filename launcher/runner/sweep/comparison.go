@@ -80,7 +80,8 @@ func (f *fileChange) source() string { return cmp.Or(f.now.source, f.was.source)
 
 // newComparison reads the present files. Described is the result of [describeJob]. The caller must close the comparison.
 func newComparison(ctx context.Context, each *eachFiles, app runtimes.App, described sharedRecord, state *record.State) (_ *comparison, err error) {
-	job, runsDir := each.job, state.RunsDir()
+	job := each.job
+	runsDir := state.RunsDir()
 	c := &comparison{
 		job:       job,
 		history:   job.History,
@@ -127,9 +128,14 @@ func (c *comparison) withoutTouch() *comparison {
 		return c
 	}
 
-	strict, values := *c, *c.values
-	strict.accepted, strict.runs, strict.values = newAcceptedChanges(c.job.Out, false), make(map[string]*difference), &values
-	values.accepted, values.verdicts, values.touched = strict.accepted, make(map[ownUse]string), &touchedCache{used: make(map[string]bool)}
+	strict := *c
+	values := *c.values
+	strict.accepted = newAcceptedChanges(c.job.Out, false)
+	strict.runs = make(map[string]*difference)
+	strict.values = &values
+	values.accepted = strict.accepted
+	values.verdicts = make(map[ownUse]string)
+	values.touched = &touchedCache{used: make(map[string]bool)}
 	return &strict
 }
 
@@ -150,7 +156,8 @@ func (c *comparison) judge(ctx context.Context, index int, run, site string) (ve
 		}
 		var before verdict
 		before, err = c.judgeRun(ctx, index, from.Run, from.Site)
-		v.own, v.shared = cmp.Or(v.own, before.own), cmp.Or(v.shared, before.mark())
+		v.own = cmp.Or(v.own, before.own)
+		v.shared = cmp.Or(v.shared, before.mark())
 		v.isPartial = v.isPartial || before.isPartial
 	}
 	return v, err
@@ -184,7 +191,8 @@ func (c *comparison) judgeShared(d *difference, run, site string) verdict {
 		return verdict{shared: unknownInputs}
 	}
 
-	v, names := verdict{isPartial: d.isPartial}, slices.Clone(d.shared)
+	v := verdict{isPartial: d.isPartial}
+	names := slices.Clone(d.shared)
 	for _, key := range differingKeys(d.was, c.now) {
 		_, hasNow := c.now[key]
 		switch {
@@ -328,7 +336,8 @@ func (c *comparison) findOwners(changes []*fileChange, was sharedRecord) (own, r
 		}
 	}
 
-	own, removed = make(map[int]string), make(map[int]string)
+	own = make(map[int]string)
+	removed = make(map[int]string)
 	for index := 0; len(byPath) > 0 && index < c.job.Sweep.Count(); index++ {
 		for _, name := range c.arguments.of(index) {
 			for _, f := range namedBy(name, byPath) {

@@ -36,7 +36,8 @@ func newOutcome(p *Plan, name string, t *table, pass *pass, s *series) *outcome 
 }
 
 func (o *outcome) Announce(e *record.RunStarted) {
-	job, t := o.plan.job, o.table
+	job := o.plan.job
+	t := o.table
 	e.Sweep = &record.SweepStarted{
 		Tasks:      t.tasks.Count() - t.dir.Count(tasks.Skipped),
 		Done:       t.before,
@@ -144,7 +145,8 @@ func sameLocation(a, b record.Undelivered) bool {
 // report returns the locations for the report, and a warning for each.
 func (all *parkedTasks) report() (locations []record.Undelivered, warnings []record.Warned) {
 	for _, g := range *all {
-		location, n := g.location, len(g.numbers)
+		location := g.location
+		n := len(g.numbers)
 		location.Tasks = tasks.Ranges(g.numbers)
 		text := fmt.Sprintf("the results of %d %s were not completely downloaded: %v", n, format.Plural(n, "task"), &location)
 

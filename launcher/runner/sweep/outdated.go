@@ -34,7 +34,8 @@ func recallable(job *workload.Job, rows taskRows) map[int]bool {
 		return nil
 	}
 
-	indices, isLocal := make(map[int]bool), make(map[string]bool)
+	indices := make(map[int]bool)
+	isLocal := make(map[string]bool)
 	for _, index := range job.Unnamed {
 		row := rows.Row(index)
 		if _, isKnown := isLocal[row.Run]; !isKnown {
@@ -50,7 +51,8 @@ func recallable(job *workload.Job, rows taskRows) map[int]bool {
 // judgeResults repeats the finished tasks whose own inputs have changed, and those that the flags ask for. It marks the
 // other outdated results.
 func (r *review) judgeResults(ctx context.Context, c *comparison, recalled map[int]bool) error {
-	changed, unrecorded := make(map[int]string), make(map[int]string)
+	changed := make(map[int]string)
+	unrecorded := make(map[int]string)
 	r.marks = make(map[int]string)
 	for index := range r.job.Sweep.Count() {
 		if r.stateOf(index) != tasks.Done {
@@ -99,7 +101,8 @@ func (r *review) repeatDeleted(moved map[string]string) error {
 // judgeCheckpoints discards the checkpoints of the tasks that would be repeated if they had finished. It adds the others
 // to f, because a result is outdated if the checkpoint from which it continues is.
 func (r *review) judgeCheckpoints(ctx context.Context, c *comparison, f *findings) error {
-	changed, unrecorded := make(map[int]string), make(map[int]string)
+	changed := make(map[int]string)
+	unrecorded := make(map[int]string)
 	for index, from := range r.checkpointed {
 		v, err := c.judge(ctx, index, from.Run, from.Site)
 		switch {
@@ -138,7 +141,8 @@ func (r *review) compare(ctx context.Context, c *comparison, recalled map[int]bo
 	}
 
 	earlier := r.job.EarlierRun
-	f.marks, f.resumed = make(map[int]string), make(sharedRecord)
+	f.marks = make(map[int]string)
+	f.resumed = make(sharedRecord)
 	if r.job.Same {
 		f.changed = &record.FilesChanged{Since: earlier}
 		if err := r.judgeCheckpoints(ctx, c, &f); err != nil {
@@ -202,7 +206,8 @@ func (f findings) warnings(job *workload.Job, rows taskRows) (list []record.Warn
 		list = append(list, record.TextWarning(hint.Add("cannot tell whether "+doubt, "to repeat all tasks, run zorilla rerun --all")))
 	}
 
-	counts, outdated := make(map[string]int), 0
+	counts := make(map[string]int)
+	outdated := 0
 	for index := 0; job.EarlierRun != "" && index < job.Sweep.Count(); index++ {
 		if mark := rows.Row(index).Outdated; mark != "" {
 			counts[mark]++
@@ -215,7 +220,8 @@ func (f findings) warnings(job *workload.Job, rows taskRows) (list []record.Warn
 		advice = "the sweep no longer names those tasks; to repeat them, run zorilla rerun --outdated with the flags that named them"
 	}
 	warn := func(n int, problem, advice string) {
-		done, verb := rows.Count(tasks.Done), "were"
+		done := rows.Count(tasks.Done)
+		verb := "were"
 		if n == 1 {
 			verb = "was"
 		}

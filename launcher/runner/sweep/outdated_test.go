@@ -41,7 +41,8 @@ func finishSweep(t *testing.T, job *workload.Job) {
 	opened, err := reviewed(t, job).Open(someRun, out)
 	must(t, err)
 
-	o, state := opened.(*outcome), t.TempDir()
+	o := opened.(*outcome)
+	state := t.TempDir()
 	events := record.NewEmitter(someRun, nil, nil)
 	defer events.Close()
 	r := &Run{job: job, outcome: o, table: o.table, pass: o.pass, env: kind.Env{Record: &record.Dir{Path: state}, Out: out, Events: events}}
@@ -114,12 +115,14 @@ func TestOutdatedResults(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, out := t.TempDir(), t.TempDir()
+			dir := t.TempDir()
+			out := t.TempDir()
 			disktest.Write(t, dir, map[string]string{"a": "a", "b": "b", "shared": "shared"})
 			finishSweep(t, sweepOverFiles(dir, out))
 
 			job := sweepOverFiles(dir, out)
-			job.EarlierRun, job.Repeat = someRun, tt.repeat
+			job.EarlierRun = someRun
+			job.Repeat = tt.repeat
 			tt.change(t, job)
 			beginRerun(t, job)
 

@@ -57,7 +57,8 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 		return nil, nil
 	}
 
-	copies, sizes := make(map[string]*inputs.OwnCopy), make(map[string]ownSize)
+	copies := make(map[string]*inputs.OwnCopy)
+	sizes := make(map[string]ownSize)
 	leaveOut := o.reader.Excluded()
 	for _, r := range run {
 		for index := r.First; index < r.First+r.Count && ctx.Err() == nil; index++ {
@@ -78,10 +79,12 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 
 	var files []*inputs.OwnCopy
 	var groups [][]*inputs.OwnCopy
-	room, entries := o.snapshot.Room(), 0
+	room := o.snapshot.Room()
+	entries := 0
 	for i, value := range values {
 		size := sizes[value]
-		room, entries = room-size.bytes, entries+size.entries
+		room = room - size.bytes
+		entries = entries + size.entries
 		if room < 0 || entries > maxOwnEntries {
 			n := len(values) - i
 			o.reader.Emit(record.Noted{Text: fmt.Sprintf("%d %s of single tasks, such as %s, did not fit into the input snapshot, so a task fails if its file changes before it is sent",

@@ -141,7 +141,8 @@ func (r *ownRecord) flush() error {
 		err = r.out.SyncFile(name)
 	}
 	if err == nil {
-		r.pending, r.exists = bytes.Buffer{}, true
+		r.pending = bytes.Buffer{}
+		r.exists = true
 	}
 	return err
 }
@@ -177,7 +178,8 @@ func readOwnRecord(out, run string) (map[string]*ownVersion, error) {
 
 	var versions map[string]*ownVersion
 	rows := csv.NewReader(f)
-	rows.ReuseRecord, rows.FieldsPerRecord = true, len(ownColumns)
+	rows.ReuseRecord = true
+	rows.FieldsPerRecord = len(ownColumns)
 	for {
 		row, err := rows.Read()
 		if _, isDamaged := errors.AsType[*csv.ParseError](err); isDamaged {
@@ -190,7 +192,10 @@ func readOwnRecord(out, run string) (map[string]*ownVersion, error) {
 			return nil, err
 		}
 
-		value, name, digest, stamp := row[0], row[1], row[4], row[5]
+		value := row[0]
+		name := row[1]
+		digest := row[4]
+		stamp := row[5]
 		if versions == nil { // the header
 			versions = make(map[string]*ownVersion)
 			continue

@@ -26,7 +26,8 @@ func TestUncopiedOwnFiles(t *testing.T) {
 		"removed":   os.RemoveAll,
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, state := t.TempDir(), t.TempDir()
+			dir := t.TempDir()
+			state := t.TempDir()
 			if err := os.WriteFile(filepath.Join(dir, "a"), []byte("first"), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -65,7 +66,8 @@ func TestUncopiedOwnFiles(t *testing.T) {
 
 // Only the first rerun reads a file whose metadata has changed, until it changes again.
 func TestTouchedFileIsReadOnce(t *testing.T) {
-	file, cache := filepath.Join(t.TempDir(), "data"), t.TempDir()
+	file := filepath.Join(t.TempDir(), "data")
+	cache := t.TempDir()
 	must(t, os.WriteFile(file, []byte("first"), 0o600))
 	each := &eachFiles{job: new(workload.Job), own: map[string]ownFile{file: {src: file, at: "data"}}}
 	own := &inputs.OwnCopy{Inputs: each.inputsOf(each.own[file])}

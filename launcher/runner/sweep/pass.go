@@ -156,7 +156,8 @@ func (r *Run) OpenNext(next *kind.NextPass, plan kind.Plan) (kind.Results, error
 		return nil, err
 	}
 
-	t.run, t.before = r.table.run, r.table.before
+	t.run = r.table.run
+	t.before = r.table.before
 	return newOutcome(p, r.outcome.name, t, r.pass.next(next.Tasks), r.outcome.series), nil
 }
 
@@ -190,7 +191,8 @@ func endOfPasses(last core.JobEnded, failed map[uint32]wire.Exit, total int) cor
 		return last
 	}
 
-	status, limit := 0, false
+	status := 0
+	limit := false
 	for _, exit := range failed {
 		limit = limit || exit.Reason == wire.ExitLimit
 		switch {
@@ -202,14 +204,19 @@ func endOfPasses(last core.JobEnded, failed map[uint32]wire.Exit, total int) cor
 		}
 	}
 
-	last.Reason.Code, last.Reason.Number, last.Reason.Total = wire.ReasonTasksFailed, int64(len(failed)), int64(total)
+	last.Reason.Code = wire.ReasonTasksFailed
+	last.Reason.Number = int64(len(failed))
+	last.Reason.Total = int64(total)
 	switch {
 	case limit:
-		last.Outcome, last.Exit = job.Limit, job.ExitLimit
+		last.Outcome = job.Limit
+		last.Exit = job.ExitLimit
 	case status == 0:
-		last.Outcome, last.Exit = job.Sites, job.ExitSites
+		last.Outcome = job.Sites
+		last.Exit = job.ExitSites
 	default:
-		last.Outcome, last.Exit = job.App, status
+		last.Outcome = job.App
+		last.Exit = status
 	}
 	return last
 }

@@ -12,7 +12,8 @@ import (
 
 func jobWithMemory(low, high int64) *workload.Job {
 	j := new(workload.Job)
-	j.Memory, j.MaxMemory = low, high
+	j.Memory = low
+	j.MaxMemory = high
 	return j
 }
 

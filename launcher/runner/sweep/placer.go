@@ -87,7 +87,8 @@ func (p *placer) place(ctx context.Context, b *bundle, accepted []wire.TaskEnd, 
 		var packed []byte
 		for _, t := range accepted { // write empty outputs too, because they replace those of an earlier run
 			one := b.outputs[t.Index].Output
-			one.Index, one.Attempt = t.Index, t.Attempt
+			one.Index = t.Index
+			one.Attempt = t.Attempt
 			packed = one.Append(packed)
 		}
 		b.placed = append(b.placed, coresweep.PackName)

@@ -79,7 +79,8 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 		command: list.Command(append([]string{job.App}, job.Args...)),
 		each:    &eachFiles{job: job},
 	}
-	p.command.Own, p.command.Lines = p.each.place, job.Lines
+	p.command.Own = p.each.place
+	p.command.Lines = job.Lines
 	p.command.AtSite = siteFiles{job}.place
 
 	// Each of these two steps takes about half a second for a million tasks.
@@ -113,7 +114,8 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 // job's remarks.
 func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, list []*sites.Site) error {
 	p.each.dropShared()
-	job, r := p.job, p.review
+	job := p.job
+	r := p.review
 	if p.saved == nil && !job.Unlisted {
 		p.shared = describeJob(job, list)
 	}
@@ -209,7 +211,8 @@ func (p *Plan) findInputs() error {
 
 	// Expand every task's command before the project is scanned, so that the files named in the tasks'
 	// arguments are sent too.
-	p.command.Path, p.command.Existing = p.job.Project.Args.AddExpanded, p.job.Project.Args.Existing
+	p.command.Path = p.job.Project.Args.AddExpanded
+	p.command.Existing = p.job.Project.Args.Existing
 	if !p.command.Varies() {
 		return nil
 	}
@@ -233,7 +236,8 @@ func (p *Plan) mayRun(index int) bool {
 func (p *Plan) task(index int) *coresweep.Task {
 	if !p.mayRun(index) {
 		plain := *p.command
-		plain.Path, plain.Existing = nil, nil
+		plain.Path = nil
+		plain.Existing = nil
 		return plain.Task(index)
 	}
 	return p.command.Task(index)
@@ -259,7 +263,8 @@ func (p *Plan) Describe(plan *provision.Plan) {
 
 // typedCommand returns the command of a task as the user would have typed it, with the quotes that its values get.
 func typedCommand(job *workload.Job, index int) string {
-	typed, sweep := job.TypedCommand(), job.Sweep
+	typed := job.TypedCommand()
+	sweep := job.Sweep
 	if job.Lines != nil { // the value is a shell command line
 		args := sweep.Command(typed).Args(index)
 		if len(args) == 1 {
@@ -348,7 +353,8 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 	}
 	p.review = nil
 
-	t.before, t.run = t.dir.Count(tasks.Done), t.dir.Missing()
+	t.before = t.dir.Count(tasks.Done)
+	t.run = t.dir.Missing()
 	if len(t.run) == 0 {
 		if p.job.EarlierRun != "" && t.dir.Count(tasks.Skipped) == 0 {
 			follow.TidyFinished(out)

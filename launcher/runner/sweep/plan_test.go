@@ -78,7 +78,8 @@ func TestAddedTaskWithResult(t *testing.T) {
 	must(t, first.table.dir.Set(map[int]tasks.Row{2: {State: tasks.Failed}}))
 	first.Close(ignore)
 
-	job.EarlierRun, job.Added = "first", 1
+	job.EarlierRun = "first"
+	job.Added = 1
 	p, err := NewPlan(job, nil)
 	must(t, err)
 	if p.Review(t.Context(), filepath.Join(t.TempDir(), "state"), runtimes.App{Kind: runtimes.Command}, nil) == nil {

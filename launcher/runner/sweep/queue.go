@@ -72,7 +72,8 @@ func (q *queue) run(ctx context.Context, apply func([]core.Event), tick func()) 
 
 		q.mu.Lock()
 		batch := q.waiting
-		q.waiting, q.applying = nil, batch
+		q.waiting = nil
+		q.applying = batch
 		q.mu.Unlock()
 
 		if len(batch) > 0 {

@@ -67,8 +67,11 @@ func TestCommitOrder(t *testing.T) {
 		sync:     func(...string) error { steps = append(steps, "sync"); return nil },
 		setRows:  func(rows map[int]tasks.Row) error { steps = append(steps, "rows"); return o.table.dir.Set(rows) },
 		release:  func([]core.TasksDone) { steps = append(steps, "release") },
-		emit:     func(e record.EventData) { steps, events = append(steps, "event"), append(events, e) },
-		failed:   make(map[int]bool),
+		emit: func(e record.EventData) {
+			steps = append(steps, "event")
+			events = append(events, e)
+		},
+		failed: make(map[int]bool),
 	}
 
 	exited := wire.Exit{Reason: wire.ExitProgram}

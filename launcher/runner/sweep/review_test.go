@@ -57,8 +57,11 @@ func TestTasksOfRerun(t *testing.T) {
 		},
 		"a take-over repeats nothing": {
 			before: []tasks.State{done, done, waiting},
-			change: func(_ *testing.T, job *workload.Job) { job.Repeat, job.Resume = workload.RepeatAll, true },
-			want:   []tasks.State{done, done, waiting},
+			change: func(_ *testing.T, job *workload.Job) {
+				job.Repeat = workload.RepeatAll
+				job.Resume = true
+			},
+			want: []tasks.State{done, done, waiting},
 		},
 		"deleted result": {
 			before: []tasks.State{done, done, done},
@@ -117,7 +120,8 @@ func TestRerunNeedsItsRows(t *testing.T) {
 // The results of a row that its sheet no longer has are moved away, and never deleted.
 func TestWithdraw(t *testing.T) {
 	job := sweepWithRows(t, tasks.Done, tasks.Done, tasks.Waiting)
-	job.Unnamed, job.Withdrawn = []int{1}, []int{1}
+	job.Unnamed = []int{1}
+	job.Withdrawn = []int{1}
 	o := open(t, job)
 	defer o.Close(ignore)
 

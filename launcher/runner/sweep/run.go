@@ -194,7 +194,8 @@ func rowWriter(ctx context.Context, dir *results.Dir, outputs *results.Outputs, 
 
 // Freeze implements [kind.Submission].
 func (r *Run) Freeze(ctx context.Context, reader *inputs.Reader) (_ *staging.Set, err error) {
-	plan, dir := r.outcome.plan, r.env.Record.Path
+	plan := r.outcome.plan
+	dir := r.env.Record.Path
 	r.snapshot, err = openSnapshot(r.job, dir, plan.saved, r.env.Events.Emit)
 	if err != nil {
 		return nil, err
@@ -264,13 +265,16 @@ func (r *Run) Specify(spec *job.Spec) {
 	}
 	if r.pass.isLater() {
 		_, failed := r.pass.counts()
-		s.Run, s.MaxFails = r.pass.repeats, max(0, s.MaxFails-failed)
+		s.Run = r.pass.repeats
+		s.MaxFails = max(0, s.MaxFails-failed)
 		s.Proven = true
 	} else if r.env.Resumable {
 		s.Earlier = r.env.Session.EarlierSites()
 	}
 
-	spec.Sweep, spec.Program.Table, spec.Retries = s, inputs.TableName, 0
+	spec.Sweep = s
+	spec.Program.Table = inputs.TableName
+	spec.Retries = 0
 	spec.Want += spareWorkers(r.job)
 
 	if r.job.EarlierRun != "" {
@@ -311,7 +315,8 @@ func (r *Run) Start() ([]core.WorkerChanged, error) {
 	if r.job.EarlierRun != "" {
 		earlier = &checkpoints.Earlier{TakenOver: r.job.Resume, Index: r.table.tasks.Index, Done: r.table.isDone}
 		if r.job.Resume && len(r.job.Checkpoint) > 0 {
-			earlier.Hubs, earlier.Expected = r.env.Session.EarlierHubs(), r.env.Session.IsActive
+			earlier.Hubs = r.env.Session.EarlierHubs()
+			earlier.Expected = r.env.Session.IsActive
 			earlier.IsLater = r.env.Record.Precedes
 		}
 	}

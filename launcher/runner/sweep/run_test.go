@@ -175,7 +175,8 @@ func (s *liveSweep) offer(result string, ended ...wire.TaskEnd) core.Collect {
 	must(s.t, err)
 
 	s.pilot.files = found.Set
-	c.Bundle.Root, c.Bundle.Times = found.Set.Root(), found.Set.Name().Times
+	c.Bundle.Root = found.Set.Root()
+	c.Bundle.Times = found.Set.Name().Times
 	return c
 }
 
@@ -282,7 +283,8 @@ func TestResultsAreSyncedBeforeRelease(t *testing.T) {
 					s.disk.FailAt(n)
 					s.deliver(tt.result, succeeded(tt.tasks)...)
 
-					done, retained := s.table.dir.Count(tasks.Done), len(s.pilot.retained)
+					done := s.table.dir.Count(tasks.Done)
+					retained := len(s.pilot.retained)
 					if done+retained != tt.tasks || len(s.released) != tt.tasks {
 						t.Errorf("of %d tasks, %d are done, %d retained and %d released", tt.tasks, done, retained, len(s.released))
 					}
@@ -511,7 +513,8 @@ func TestRequeuedTaskWaitsAgain(t *testing.T) {
 func TestPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		spec := newSweep(t)
-		spec.Memory, spec.MaxMemory = 2<<30, 3<<30
+		spec.Memory = 2 << 30
+		spec.MaxMemory = 3 << 30
 		s := startSweep(t, spec)
 		s.deliver("",
 			wire.TaskEnd{Index: 0, Exit: exitOK},
@@ -541,7 +544,8 @@ func TestPasses(t *testing.T) {
 func TestSpecForPrimary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rerun := sweepWithRows(t, tasks.Done, tasks.Failed, tasks.Waiting)
-		rerun.Retries, rerun.Sweep.MaxFails = 2, 5
+		rerun.Retries = 2
+		rerun.Sweep.MaxFails = 5
 
 		var spec job.Spec
 		startSweep(t, rerun).Specify(&spec)

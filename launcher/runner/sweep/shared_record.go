@@ -87,7 +87,8 @@ func (r sharedRecord) origins(number int) (origins []checkpoints.Origin) {
 
 // describeJob returns the record of a job that runs at the given sites, without its local files.
 func describeJob(job *workload.Job, list []*sites.Site) sharedRecord {
-	r, spec := make(sharedRecord), &job.Request.Spec
+	r := make(sharedRecord)
+	spec := &job.Request.Spec
 	r.addSetting("command", "", spec.Command...)
 	r.addSetting("--jvm-opt", "", spec.JVM...)
 	r.addSetting("--bind", "", spec.Binds...)
@@ -168,8 +169,11 @@ func (r sharedRecord) withFiles(job *workload.Job, built *staging.Built, history
 	if err != nil {
 		return nil, err
 	}
-	start, placed, isControl := startDir(job), job.PlacedList.Files(), controlFiles(job)
-	all, outputs := make(sharedRecord), make(outputDirs)
+	start := startDir(job)
+	placed := job.PlacedList.Files()
+	isControl := controlFiles(job)
+	all := make(sharedRecord)
+	outputs := make(outputDirs)
 	for local, mode := range built.Sources() {
 		f := entries[0].File
 		entries = entries[1:]

@@ -28,7 +28,8 @@ type stallNotices struct {
 func (s *stallNotices) update(now time.Duration, stalled []uint32, until time.Duration) {
 	switch {
 	case len(stalled) == 0:
-		s.since, s.told = 0, false
+		s.since = 0
+		s.told = false
 		return
 	case s.since == 0:
 		s.since = max(now, 1)

@@ -133,7 +133,9 @@ func (w *watcher) askPilots(n *core.Node, active []wire.NodeID) <-chan struct{} 
 		return nil
 	}
 
-	w.askedAt, w.awaited, w.answered = time.Now(), make(map[wire.NodeID]bool), make(chan struct{})
+	w.askedAt = time.Now()
+	w.awaited = make(map[wire.NodeID]bool)
+	w.answered = make(chan struct{})
 	for _, id := range active {
 		w.watch(n.Describe(id))
 		w.awaited[id] = true
@@ -152,7 +154,8 @@ func (w *watcher) watch(peer wire.Peer) {
 		p = &watchedPilot{tasks: make(map[taskAttempt]watchedTask)}
 		w.pilots[peer.ID] = p
 	}
-	p.site, p.host = cmp.Or(p.site, peer.Site), cmp.Or(p.host, peer.Name)
+	p.site = cmp.Or(p.site, peer.Site)
+	p.host = cmp.Or(p.host, peer.Name)
 }
 
 // update stores a pilot's list, which arrived at the time now. It accepts one list for each question.

@@ -18,7 +18,8 @@ import (
 
 // A task is listed from its start until its results are recorded, and only for the pilot that was given it.
 func TestListRunning(t *testing.T) {
-	a, b := wire.NodeID{1}, wire.NodeID{2}
+	a := wire.NodeID{1}
+	b := wire.NodeID{2}
 	d, err := coresweep.New(wire.JobID{1}, coresweep.Spec{Tasks: 3, AwaitRecord: true}, time.Minute)
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +37,8 @@ func TestListRunning(t *testing.T) {
 	}
 	start := time.Unix(1000, 0)
 	report := func(pilot wire.NodeID, after time.Duration, list ...wire.RunningTask) {
-		w.awaited, w.answered = map[wire.NodeID]bool{pilot: true}, make(chan struct{})
+		w.awaited = map[wire.NodeID]bool{pilot: true}
+		w.answered = make(chan struct{})
 		w.update(pilot, &wire.RunningTasks{Tasks: list}, start.Add(after))
 		w.update(pilot, new(wire.RunningTasks), start.Add(after)) // nobody asked for this one
 	}

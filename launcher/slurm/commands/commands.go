@@ -95,10 +95,12 @@ type options map[string][]string
 
 // readOptions splits args into options and operands, which may appear in any order.
 func readOptions(table string, args []string) (o options, positional []string, err error) {
-	t, o := getopt.New(table), make(options)
+	t := getopt.New(table)
+	o = make(options)
 	for len(args) > 0 && err == nil {
 		if !getopt.IsOption(args[0]) {
-			positional, args = append(positional, args[0]), args[1:]
+			positional = append(positional, args[0])
+			args = args[1:]
 			continue
 		}
 		var one getopt.Option

@@ -63,7 +63,8 @@ func sbatchOptions(args []string) (list []getopt.Option, script []string, err er
 				rest = rest[1:]
 			}
 		}
-		list, args = append(list, o), rest
+		list = append(list, o)
+		args = rest
 	}
 	return list, operands(args), nil
 }
@@ -124,14 +125,16 @@ func readScript(list []getopt.Option, args []string, stdin io.Reader) (name, tex
 		}
 	}
 
-	name, from := "sbatch", stdin
+	name = "sbatch"
+	from := stdin
 	if len(args) > 0 && args[0] != "/dev/stdin" {
 		f, err := os.Open(args[0])
 		if err != nil {
 			return "", "", err
 		}
 		defer f.Close()
-		name, from = filepath.Base(args[0]), f
+		name = filepath.Base(args[0])
+		from = f
 	}
 
 	data, err := io.ReadAll(io.LimitReader(from, maxScript+1))
@@ -176,7 +179,8 @@ const stepOptions = "label|l unbuffered|u mpi= cpu-bind|cpu_bind= kill-on-bad-ex
 // srunOptions splits the arguments of srun into the options of the job, those of the step, and the program with
 // its arguments.
 func srunOptions(args []string) (list []getopt.Option, step, program []string, err error) {
-	stepTable, jobTable := getopt.New(stepOptions), jobscript.SbatchOptions()
+	stepTable := getopt.New(stepOptions)
+	jobTable := jobscript.SbatchOptions()
 	for len(args) > 0 && getopt.IsOption(args[0]) {
 		o, rest, err := stepTable.Next(args)
 		if o.Name != "" {

@@ -95,9 +95,11 @@ func (i *invocation) scontrol(args []string) error {
 var shownLines = []string{"UserId", "JobState Reason", "ExitCode", "RunTime TimeLimit", "SubmitTime", "StartTime EndTime", "Partition", "BatchHost", "NumNodes NumCPUs", "WorkDir", "StdErr", "StdOut"}
 
 func (i *invocation) showJobs(jobs []job, oneLine bool) {
-	between, end := "\n  ", "\n\n"
+	between := "\n  "
+	end := "\n\n"
 	if oneLine {
-		between, end = "", "\n"
+		between = ""
+		end = "\n"
 	}
 	if len(jobs) == 0 {
 		fmt.Fprintln(i.stdout, "No jobs in the system")

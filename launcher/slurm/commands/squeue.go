@@ -22,9 +22,11 @@ type job = *slurm.LoggedJob
 // jobFields returns the fields of squeue. If long is set, it returns those of sacct and scontrol, which
 // format times differently.
 func (i *invocation) jobFields(long bool) fields[job] {
-	unknown, noHost := "N/A", ""
+	unknown := "N/A"
+	noHost := ""
 	if long {
-		unknown, noHost = "Unknown", "None assigned"
+		unknown = "Unknown"
+		noHost = "None assigned"
 	}
 
 	date := func(t int) string {
@@ -186,7 +188,10 @@ func (i *invocation) sacctColumns(o options) (columns []column[job]) {
 		col.title = name
 		if !o.has("parsable") && !o.has("parsable2") {
 			width := cmp.Or(number(size), sacctWidths[name], 10)
-			col.width, col.right, col.mark, col.suffix = min(max(width, -width, 1), maxWidth), width > 0, "+", " "
+			col.width = min(max(width, -width, 1), maxWidth)
+			col.right = width > 0
+			col.mark = "+"
+			col.suffix = " "
 		}
 		columns = append(columns, col)
 	}

@@ -77,7 +77,8 @@ func (fs fields[Row]) columns(o options, defaultFormat string) (list []column[Ro
 		c := column[Row]{field: field[Row]{value: always[Row]("")}, suffix: part}
 		if i > 0 && c.readWidth(part) != "" {
 			rest := c.readWidth(part)
-			c.value, c.suffix = always[Row]("N/A"), rest[1:]
+			c.value = always[Row]("N/A")
+			c.suffix = rest[1:]
 			if at := slices.IndexFunc(fs, func(f field[Row]) bool { return strings.Contains(f.letters, rest[:1]) }); at >= 0 {
 				c.field = fs[at]
 			}

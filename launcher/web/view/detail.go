@@ -117,7 +117,8 @@ func (r *Run) readRunning(ctx context.Context, d *Detail, limit int) error {
 			return fmt.Errorf("cannot get the output from %s: %w", d.Host, err)
 		}
 		if !tail.Running && r.lastLive.Task.Task == d.Task.Task { // it has just ended, and its results are in transit
-			d.Stdout, d.Stderr = r.lastLive.Stdout, r.lastLive.Stderr
+			d.Stdout = r.lastLive.Stdout
+			d.Stderr = r.lastLive.Stderr
 			return nil
 		}
 		*output = outputOf(tail.Data, tail.Size, limit)

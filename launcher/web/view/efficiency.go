@@ -34,7 +34,8 @@ type Histogram struct {
 
 // Efficiency returns the run's resource usage. It lists at most limit sites.
 func (r *Run) Efficiency(limit int) Efficiency {
-	status, t := r.info.Status, r.table
+	status := r.info.Status
+	t := r.table
 	e := Efficiency{
 		Advice: append([]record.Advice{}, status.Advice()...),
 		Cores:  r.started.Cores,

@@ -158,7 +158,9 @@ func (h *history) addPilot(at float64, d record.PilotChanged) {
 		h.byNode[d.Node] = p
 	case d.State == record.PilotGone && p != nil:
 		p.to = min(p.to, at)
-		p.State, p.Code, p.Reason = d.State, d.Code, reasonText(d.Reason, d.Hints)
+		p.State = d.State
+		p.Code = d.Code
+		p.Reason = reasonText(d.Reason, d.Hints)
 		if p.died() {
 			h.marks = append(h.marks, Mark{At: at, Kind: PilotDied, Site: d.Site, Host: d.Name, Text: p.Reason})
 		}

@@ -75,7 +75,8 @@ func (s *source) read(name string) error {
 	if err != nil {
 		return err
 	}
-	s.info, s.stamp = info, stamp
+	s.info = info
+	s.stamp = stamp
 	return nil
 }
 
@@ -119,7 +120,9 @@ func summaryOf(info record.RunInfo) Summary {
 
 	if sweep := status.Sweep; sweep != nil {
 		line.Sweep = true
-		line.Total, line.Done, line.Failed = sweep.Tasks, sweep.Done, sweep.Failed
+		line.Total = sweep.Tasks
+		line.Done = sweep.Done
+		line.Failed = sweep.Failed
 		line.Stopped = sweep.Stopped
 	}
 

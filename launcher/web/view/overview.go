@@ -99,7 +99,8 @@ func (r *Run) Overview(limit int) Overview {
 		o.EarlierRun = sweep.EarlierRun
 	}
 	if r.complete && r.repaired != (record.Stamp{}) { // the table has tasks that the events lack
-		o.Done, o.Failed = r.table.count[done], r.table.count[failed]
+		o.Done = r.table.count[done]
+		o.Failed = r.table.count[failed]
 	}
 
 	if r.complete && r.info.Running && r.table.knowsRunning {

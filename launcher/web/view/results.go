@@ -99,14 +99,16 @@ func (r *Run) Results(name string, points int) (Results, error) {
 	if m == nil {
 		return res, fmt.Errorf("%w: no task has printed %q", ErrQuery, name)
 	}
-	res.Metric, res.Goal = name, goalOf(name)
+	res.Metric = name
+	res.Goal = goalOf(name)
 
 	has := func(i int) bool { return !math.IsNaN(m.values[i]) }
 	lowest, count := t.top(maxBest, has, func(a, b int) int { return cmp.Compare(m.values[a], m.values[b]) })
 	highest, _ := t.top(maxBest, has, func(a, b int) int { return cmp.Compare(m.values[b], m.values[a]) })
 	res.Count = count
 	res.Missing = t.count[done] - count
-	res.Lowest, res.Highest = r.rowsAt(lowest), r.rowsAt(highest)
+	res.Lowest = r.rowsAt(lowest)
+	res.Highest = r.rowsAt(highest)
 	if count == 0 {
 		return res, nil
 	}
@@ -188,7 +190,9 @@ func (a *axis) divide() {
 	for position, value := range order {
 		a.bin[value] = uint8(position * min(maxBins, len(order)) / len(order))
 	}
-	low, median, high := a.x[order[0]], a.x[order[(len(order)-1)/2]], a.x[order[len(order)-1]]
+	low := a.x[order[0]]
+	median := a.x[order[(len(order)-1)/2]]
+	high := a.x[order[len(order)-1]]
 	spansOrders := low > 0 && high >= 100*low
 	isSkewed := median < 0.35*high
 	if a.scale == "linear" && spansOrders && isSkewed {
@@ -205,16 +209,20 @@ func (a *axis) plot(m *metric) Plot {
 			continue
 		}
 		value := a.of(i)
-		x, at := a.x[value], a.bin[value]
+		x := a.x[value]
+		at := a.bin[value]
 		b := &bins[at]
 		if b.Count == 0 {
 			*b = Bin{From: x, To: x, Min: y, Max: y}
 		}
 		if x <= b.From {
-			b.From, firstValue[at] = x, value
+			b.From = x
+			firstValue[at] = value
 		}
 		b.Count++
-		b.To, b.Min, b.Max = max(b.To, x), min(b.Min, y), max(b.Max, y)
+		b.To = max(b.To, x)
+		b.Min = min(b.Min, y)
+		b.Max = max(b.Max, y)
 		b.Mean += y
 	}
 

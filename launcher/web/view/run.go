@@ -278,18 +278,22 @@ func (r *Run) addWorker(at float64, d record.WorkerChanged) {
 	if d.Exit != nil {
 		one.exit = int16(*d.Exit)
 	}
-	one.cpu, one.memory = max(one.cpu, float32(d.CPU)), max(one.memory, d.Memory)
+	one.cpu = max(one.cpu, float32(d.CPU))
+	one.memory = max(one.memory, d.Memory)
 
 	reason := ""
 	switch {
 	case d.State == record.WorkerRunning:
-		one.state, one.start = running, at
+		one.state = running
+		one.start = at
 	case d.State == record.WorkerLost || d.State == record.WorkerStopped:
-		one.state, reason = stopped, format.WithHints(d.Reason, d.Hints)
+		one.state = stopped
+		reason = format.WithHints(d.Reason, d.Hints)
 	case d.State == record.WorkerDone && one.exit == 0 && d.Signal == "":
 		one.state = done
 	case d.State == record.WorkerDone:
-		one.state, reason = failed, r.workerError(d)
+		reason = r.workerError(d)
+		one.state = failed
 	}
 	r.table.set(index, one, reason)
 }

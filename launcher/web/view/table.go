@@ -274,7 +274,8 @@ func (t *table) param(name string) *param {
 func (t *table) stopRunning(at float64) {
 	for i := 0; t.count[running] > len(t.running) && i < len(t.rows); i++ {
 		if one := t.rows[i]; one.state == running && one.attempt > 0 {
-			one.state, one.seconds = stopped, float32(at-one.start)
+			one.state = stopped
+			one.seconds = float32(at - one.start)
 			t.set(i, one, "the launcher was killed")
 		}
 	}

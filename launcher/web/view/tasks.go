@@ -296,13 +296,15 @@ func (r *Run) order(column string, descending bool) (func(a, b int) int, error) 
 
 	byNumber := func(key func(index int) float64) func(a, b int) int {
 		return func(a, b int) int {
-			x, y := key(a), key(b)
+			x := key(a)
+			y := key(b)
 			return cmp.Or(trueFirst(!math.IsNaN(x), !math.IsNaN(y)), sign*cmp.Compare(x, y))
 		}
 	}
 	byText := func(key func(index int) string) func(a, b int) int {
 		return func(a, b int) int {
-			x, y := key(a), key(b)
+			x := key(a)
+			y := key(b)
 			return cmp.Or(trueFirst(x != "", y != ""), sign*strings.Compare(x, y))
 		}
 	}

@@ -125,7 +125,8 @@ func (b bySite) of(site string, w Window) []float64 {
 
 // busyWorkers returns the mean number of busy workers.
 func (r *Run) busyWorkers(w Window) bySite {
-	h, t := &r.history, r.table
+	h := &r.history
+	t := r.table
 	workers := make(bySite)
 	for _, s := range h.workers {
 		w.spread(workers.of(s.site, w), s.from, s.to, 1)
@@ -240,7 +241,8 @@ func (r *Run) bars(indices []int) (lanes []Place, bars []Bar) {
 		order[i] = int32(i)
 	}
 	slices.SortFunc(order, func(a, b int32) int {
-		x, y := t.places.values[a], t.places.values[b]
+		x := t.places.values[a]
+		y := t.places.values[b]
 		return cmp.Or(cmp.Compare(slices.Index(sites, x.Site), slices.Index(sites, y.Site)), compareHosts(x.Host, y.Host))
 	})
 
@@ -249,7 +251,8 @@ func (r *Run) bars(indices []int) (lanes []Place, bars []Bar) {
 		byPlace[t.rows[i].place] = append(byPlace[t.rows[i].place], i)
 	}
 
-	lanes, bars = []Place{}, make([]Bar, 0, len(indices))
+	lanes = []Place{}
+	bars = make([]Bar, 0, len(indices))
 	for _, place := range order {
 		slices.SortStableFunc(byPlace[place], func(a, b int) int { return cmp.Compare(t.rows[a].start, t.rows[b].start) })
 		base := len(lanes)

@@ -193,7 +193,8 @@ func TestEfficiency(t *testing.T) {
 	e := gridRun(t).Efficiency(10)
 	check(t, "largest", numbers(e.Largest), []int{2, 1})
 	want := make([]int, 40)
-	want[3], want[11] = 1, 1
+	want[3] = 1
+	want[11] = 1
 	check(t, "memory", e.Memory, view.Histogram{Max: 1050, Counts: want})
 }
 

@@ -55,7 +55,8 @@ func parallelEnvironment(r *reader, _ string) {
 		return
 	}
 	slots := r.rest[0]
-	r.text, r.rest = r.text+" "+slots, r.rest[1:]
+	r.text = r.text + " " + slots
+	r.rest = r.rest[1:]
 	cores(r, lowerBound(slots, "-"))
 }
 
@@ -89,7 +90,8 @@ func (r *reader) gridEngineResource(name, value, text string) {
 		}
 		var n int64
 		set(r, &n, gridEngineSize, value, "memory per core ("+name+")", FlagMemory)
-		r.memories[name], r.MemoryPerCore = n, 0
+		r.memories[name] = n
+		r.MemoryPerCore = 0
 		for _, n := range r.memories {
 			r.MemoryPerCore = max(r.MemoryPerCore, n)
 		}

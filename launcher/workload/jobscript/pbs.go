@@ -46,7 +46,9 @@ func pbs() *dialect {
 func finishPBS(r *reader) {
 	if r.chunks > 1 && r.packed {
 		r.hosts = 1
-		r.Cores, r.Processes, r.GPUs = max(r.Cores, 1)*r.chunks, max(r.Processes, 1)*r.chunks, r.GPUs*r.chunks
+		r.Cores = max(r.Cores, 1) * r.chunks
+		r.Processes = max(r.Processes, 1) * r.chunks
+		r.GPUs = r.GPUs * r.chunks
 		r.Memory = times(r.Memory, r.chunks)
 	}
 	if r.Cores > 0 && r.ProcessCores*max(r.Processes, 1) > r.Cores { // requesting more threads than cores does not add cores
@@ -124,7 +126,8 @@ func (r *reader) pbsChunks(option, value string) {
 	}
 
 	parts := strings.Split(value, ":")
-	r.hosts, r.text = 1, option+parts[0]
+	r.hosts = 1
+	r.text = option + parts[0]
 	_, err := strconv.Atoi(parts[0])
 	isResource := strings.Contains(parts[0], "=")
 	isCount := err == nil || (!isResource && placeholderWarning(parts[0]) != "")

@@ -74,7 +74,8 @@ func containerMounts(r *reader, list string) {
 // containerEntrypoint returns the handler of --container-entrypoint or --no-container-entrypoint.
 func containerEntrypoint(runs bool) handler {
 	return func(r *reader, _ string) {
-		r.RunEntrypoint, r.SkipEntrypoint = runs, !runs
+		r.RunEntrypoint = runs
+		r.SkipEntrypoint = !runs
 		if runs {
 			r.record(Applied, "the image's entry point runs the script")
 		} else {

@@ -64,7 +64,8 @@ func Read(text string, flags Flags) []*Script {
 // readLines passes each directive in text to the reader for its scheduler. It returns the given readers,
 // plus a new one for each further scheduler that has directives in text.
 func readLines(text string, flags Flags, readers ...*reader) []*reader {
-	number, commands := 0, false
+	number := 0
+	commands := false
 	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
 		number++
 		trimmed := strings.TrimSpace(line)
@@ -80,10 +81,12 @@ func readLines(text string, flags Flags, readers ...*reader) []*reader {
 
 		i := slices.IndexFunc(readers, func(r *reader) bool { return r.prefix == prefix })
 		if i < 0 {
-			i, readers = len(readers), append(readers, &reader{dialect: dialects[prefix](), flags: flags})
+			i = len(readers)
+			readers = append(readers, &reader{dialect: dialects[prefix](), flags: flags})
 		}
 		r := readers[i]
-		r.line, r.text = number, rest
+		r.line = number
+		r.text = rest
 
 		switch {
 		case len(r.Directives) >= maxDirectives:
@@ -101,7 +104,8 @@ func readLines(text string, flags Flags, readers ...*reader) []*reader {
 
 // script returns the combined request of all options that were read.
 func (r *reader) script() *Script {
-	r.Scheduler, r.Prefix = r.scheduler, r.prefix
+	r.Scheduler = r.scheduler
+	r.Prefix = r.prefix
 	if len(r.Directives) >= maxDirectives {
 		r.refuse("the script has more than %d directives", maxDirectives)
 	}

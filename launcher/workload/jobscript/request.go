@@ -45,7 +45,8 @@ const uniformWorkers = "all workers of a job have the same resources"
 func (r *reader) total() {
 	r.divide()
 	if r.perHost > 0 {
-		r.Processes, r.PerHost = cmp.Or(r.Processes, r.perHost), true
+		r.Processes = cmp.Or(r.Processes, r.perHost)
+		r.PerHost = true
 	}
 
 	r.GPUs = max(r.GPUs, r.ProcessGPUs*max(r.Processes, 1))
@@ -104,7 +105,8 @@ func (r *reader) divide() {
 	r.Hosts = hosts
 	each := func(all int) int { return (all + hosts - 1) / hosts }
 	if r.scheduler != wire.PBS { // the counts of PBS are already per chunk
-		r.AllProcesses, r.Processes = r.Processes, each(r.Processes)
+		r.AllProcesses = r.Processes
+		r.Processes = each(r.Processes)
 	} else if slices.Contains(r.resources, "mem") {
 		r.Memory /= int64(hosts)
 	}
@@ -208,7 +210,8 @@ func exportOnly(r *reader, value string) {
 // requeue handles an option that says whether a job may be restarted.
 func requeue(r *reader, value string) {
 	const key = "requeue"
-	r.Requeue, r.NoRequeue = isYes(value), !isYes(value)
+	r.Requeue = isYes(value)
+	r.NoRequeue = !isYes(value)
 	switch {
 	case r.NoRequeue:
 		r.apply(key, "a worker whose host is lost is not restarted (--on-failure cancel), but the tasks of a sweep always are")
@@ -278,7 +281,8 @@ func (s *Script) UseDefaultOutput() {
 	case s.Join:
 		s.Stdout = cmp.Or(s.Stdout, StdoutName)
 	default:
-		s.Stdout, s.Stderr = cmp.Or(s.Stdout, StdoutName), cmp.Or(s.Stderr, StderrName)
+		s.Stdout = cmp.Or(s.Stdout, StdoutName)
+		s.Stderr = cmp.Or(s.Stderr, StderrName)
 	}
 }
 

@@ -16,13 +16,15 @@ func SbatchOptions() *getopt.Table { return slurm().options }
 // directives get line number 0. It also returns the values of the options that concern the queue, keyed by
 // their long names and not validated.
 func Sbatch(text string, options []getopt.Option) (s *Script, queue map[string]string) {
-	r, queue := &reader{dialect: slurm()}, make(map[string]string)
+	r := &reader{dialect: slurm()}
+	queue = make(map[string]string)
 	for name := range strings.FieldsSeq(queueOptions) {
 		r.handlers[name] = func(_ *reader, value string) { queue[name] = value }
 	}
 
 	readLines(text, Flags{}, r)
-	r.line, r.rest = 0, nil
+	r.line = 0
+	r.rest = nil
 	for _, o := range options {
 		r.text = o.Text
 		if o.Name == "" {

@@ -113,7 +113,9 @@ var slurmTime = form[time.Duration]{
 
 // slurmMemory handles one of the three options that request memory, and clears the other two.
 func slurmMemory(r *reader, to *int64, value, each string) {
-	r.Memory, r.MemoryPerCore, r.memoryPerGPU = 0, 0, 0
+	r.Memory = 0
+	r.MemoryPerCore = 0
+	r.memoryPerGPU = 0
 	if set(r, to, size(mb), value, keyMemory, FlagMemory) {
 		r.last().Meaning += each
 	}
@@ -137,7 +139,8 @@ func slurmGPUs(r *reader, to *int, value, what string) {
 	model, number, both := strings.Cut(value, ":")
 	switch {
 	case placeholderWarning(value) != "", !both && strings.Trim(value, "0123456789-") == "":
-		model, number = "", value
+		model = ""
+		number = value
 	case !both:
 		number = "1"
 	}
@@ -153,7 +156,8 @@ func slurmGPUs(r *reader, to *int, value, what string) {
 func slurmSignal(r *reader, value string) {
 	to, rest, ok := strings.Cut(value, ":")
 	if !ok {
-		to, rest = "", value
+		to = ""
+		rest = value
 	}
 
 	name, before, _ := strings.Cut(rest, "@")
@@ -164,7 +168,8 @@ func slurmSignal(r *reader, value string) {
 	}
 
 	if set(r, &r.Warning.Signal, signal, name, keyWarning, "") {
-		r.Warning.Before, r.Warning.Shell = time.Duration(n)*time.Second, strings.ContainsAny(to, "Bb")
+		r.Warning.Before = time.Duration(n) * time.Second
+		r.Warning.Shell = strings.ContainsAny(to, "Bb")
 		r.last().Meaning += ", " + strconv.Itoa(int(n)) + " s before the wall time of the job or of its pilot ends (stop_before)"
 	}
 }

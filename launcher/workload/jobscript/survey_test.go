@@ -29,7 +29,8 @@ func TestFormsInUse(t *testing.T) {
 		"signal=NAME", "signal=SIGUSR1", "NAME", "word", "9", "1")
 	const unknown = "unknown option"
 	worst := []jobscript.Effect{jobscript.Applied, jobscript.SiteSpecific, jobscript.NotApplicable, unknown, jobscript.Ignored, jobscript.Refused}
-	counts, all := make([]float64, len(worst)), 0.0
+	counts := make([]float64, len(worst))
+	all := 0.0
 	for line := range strings.Lines(string(table)) {
 		f := strings.Split(strings.TrimSpace(line), "\t")
 		if len(f) != 3 || prefixes[f[0]] == "" {
@@ -47,7 +48,8 @@ func TestFormsInUse(t *testing.T) {
 			t.Logf("%s: %s", worst[effect], strings.Join(f, " "))
 		}
 		n, _ := strconv.ParseFloat(f[1], 64)
-		counts[effect], all = counts[effect]+n, all+n
+		counts[effect] = counts[effect] + n
+		all = all + n
 	}
 	for i, effect := range worst {
 		t.Logf("%5.2f %% %s", 100*counts[i]/all, effect)

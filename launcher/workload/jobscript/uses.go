@@ -183,7 +183,8 @@ func (u *usage) add(file string) {
 func (u *usage) resolve(word string) (string, bool) {
 	dir := u.dir
 	if rest, ok := strings.CutPrefix(word, submitDir); ok {
-		dir, word = ".", "./"+rest
+		dir = "."
+		word = "./" + rest
 	}
 
 	first, rest, _ := strings.Cut(path.Clean(word), "/")

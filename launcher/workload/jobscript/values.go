@@ -53,7 +53,8 @@ func parseSize(s string, unit int64, kilo float64) (int64, bool) {
 	if suffix == "" {
 		n *= float64(unit)
 	} else if i := strings.IndexByte("kmgtp", suffix[0]); i >= 0 {
-		n, suffix = n*math.Pow(kilo, float64(i+1)), suffix[1:]
+		n = n * math.Pow(kilo, float64(i+1))
+		suffix = suffix[1:]
 	}
 	if suffix == "w" { // the PBS unit "word" is 8 bytes
 		n *= 8

@@ -39,11 +39,13 @@ func (s *Script) Choose(read []string, lookup func(string) (string, bool)) (v Va
 		case s.OnlyExport && !slices.Contains(exported, name):
 			v.Withheld = append(v.Withheld, name)
 		case IsSecret(name, value) || len(kv) > room || !utf8.ValidString(value):
-			v.NeedFlag, v.Withheld = append(v.NeedFlag, name), append(v.Withheld, name)
+			v.NeedFlag = append(v.NeedFlag, name)
+			v.Withheld = append(v.Withheld, name)
 		case slices.Contains(exported, name):
 			v.Set = append(v.Set, kv)
 		default:
-			v.Defaults, room = append(v.Defaults, kv), room-len(kv)
+			v.Defaults = append(v.Defaults, kv)
+			room = room - len(kv)
 		}
 	}
 	return v

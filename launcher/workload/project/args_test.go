@@ -24,7 +24,8 @@ func TestArgsLeavePathsOfBindsAndImages(t *testing.T) {
 		files := emptySelection(loc)
 		got := newArgs(loc, files, files.local, tt.options).Add(far)
 
-		rewritten, sent := got != far, files.placed(far) != ""
+		rewritten := got != far
+		sent := files.placed(far) != ""
 		if rewritten != tt.sent || sent != tt.sent {
 			t.Errorf("%s: rewritten %v and sent %v, want %v", tt.name, rewritten, sent, tt.sent)
 		}

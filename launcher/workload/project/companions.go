@@ -38,7 +38,8 @@ func (i *inspector) companions(file string) (list []string) {
 		return nil
 	}
 
-	dir, base := filepath.Dir(file), filepath.Base(file)
+	dir := filepath.Dir(file)
+	base := filepath.Base(file)
 	stem := base // how the names of all companions begin
 	if dot := strings.LastIndexByte(base, '.'); !isPrefix && dot > 0 {
 		stem = base[:dot+1]

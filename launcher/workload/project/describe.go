@@ -64,9 +64,11 @@ func DescribeFiles(cwd string, files []string) string {
 // directories that contain them, starting with the deepest ones.
 func describeFiles(cwd string, files []string) (names []string) {
 	depth := func(file string) int { return strings.Count(file, string(filepath.Separator)) }
-	groups, deepest := make(map[string][]string), 0
+	groups := make(map[string][]string)
+	deepest := 0
 	for _, file := range files {
-		groups[file], deepest = []string{file}, max(deepest, depth(file))
+		deepest = max(deepest, depth(file))
+		groups[file] = []string{file}
 	}
 
 	for ; len(groups) > maxNamed && deepest > 1; deepest-- {

@@ -129,7 +129,8 @@ func (w *walker) output(dir, at string, list []fs.DirEntry, ended bool, in rule,
 		return w.walk(dir, at, list, sendResults, r)
 
 	case isCandidate && ended && w.admitOutput(dir, at, list, r):
-		w.found.placed[at], w.found.outputs[at] = true, true
+		w.found.placed[at] = true
+		w.found.outputs[at] = true
 		for _, d := range list {
 			inner := sendNamed
 			if resultName.MatchString(d.Name()) {

@@ -15,7 +15,8 @@ import (
 
 // Without an answer from git, the scan would leave out the committed files that match .gitignore.
 func TestScanNeedsAnswerOfGit(t *testing.T) {
-	bin, dir := t.TempDir(), t.TempDir()
+	bin := t.TempDir()
+	dir := t.TempDir()
 	err := errors.Join(
 		gattest.WriteProgram(filepath.Join(bin, "git"), []byte("#!/bin/sh\nexec sleep 1000\n"), 0o700),
 		os.Mkdir(filepath.Join(dir, ".git"), 0o700))

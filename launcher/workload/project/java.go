@@ -167,7 +167,8 @@ func (s *Selection) sendManifestEntry(jar, entry string) {
 	}
 
 	// Java starts at the target of a link. Outside the project, workers get that target in place of the link.
-	local, sent := jar, jar
+	local := jar
+	sent := jar
 	if _, err := os.Readlink(jar); err == nil {
 		local = Real(jar)
 	}

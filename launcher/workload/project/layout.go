@@ -41,7 +41,8 @@ func (s *Selection) Layout() Layout {
 		to := Real(s.loc.localPath(at))
 		isLinkOut := !in(s.loc.Root, to) && !s.onlyPassed(at) // the command names a link that leads out of Root
 		if isLinkOut && !isShared(to) && s.local.mayFollow(to) {
-			l.Places[at], l.Places[s.at(to)] = to, to
+			l.Places[at] = to
+			l.Places[s.at(to)] = to
 		}
 	}
 	return l
@@ -54,7 +55,8 @@ func (l Layout) LocalPath(name string, own []Place) (base, file string) {
 	for at := name; at != ""; at = parent(at) {
 		to, ok := l.Places[at]
 		if i := slices.IndexFunc(own, func(o Place) bool { return o.At == at }); i >= 0 {
-			to, ok = own[i].Path, true
+			to = own[i].Path
+			ok = true
 		}
 		switch {
 		case ok && at == name:

@@ -34,7 +34,8 @@ func (s *scanner) followLinks(found *Contents, tried map[string]bool) (again boo
 		isPerTask := s.files.perTask[at] != "" && !l.partial
 		if isSent || isPerTask {
 			if len(s.files.perTask) > 0 && !s.files.common[at] && !l.partial {
-				s.files.common[at], again = true, true // the target may contain per-task files
+				s.files.common[at] = true // the target may contain per-task files
+				again = true
 			}
 			continue
 		}

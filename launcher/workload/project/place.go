@@ -131,7 +131,8 @@ func (s *Selection) placeInputs() (list []staging.Input) {
 				return staging.None
 			}
 		case created:
-			input.Src, input.Dst = filepath.Dir(o.src), path.Dir(o.at)
+			input.Src = filepath.Dir(o.src)
+			input.Dst = path.Dir(o.at)
 			fallthrough
 		case passed, receiving:
 			if empty[input.Dst] {
@@ -174,7 +175,8 @@ func (s *Selection) Unify(src, dst string, others []string) string {
 		return dst
 	}
 	at := s.at(file)
-	s.aliases[dst], s.common[at] = file, true
+	s.aliases[dst] = file
+	s.common[at] = true
 	return at
 }
 
@@ -191,7 +193,8 @@ func (s *Selection) spellingOf(src string) string {
 		}
 	}
 
-	real, seen := Real(src), make(map[string]bool)
+	real := Real(src)
+	seen := make(map[string]bool)
 	for _, file := range files {
 		for ; !seen[file] && !in(s.loc.Root, file); file = filepath.Dir(file) {
 			seen[file] = true

@@ -164,7 +164,9 @@ func newProject(o Options, loc *Location) *Project {
 func (p *Project) Program(file string) error {
 	if file == "" {
 		if !p.Files.readsDir && !p.Files.needsRoot() {
-			p.Root, p.Dir, p.note = p.start, "", ""
+			p.Root = p.start
+			p.Dir = ""
+			p.note = ""
 		}
 		if p.options.InPlace && !p.Files.needsRoot() { // the program may append to its earlier results
 			p.Files.withPlaced = len(p.scanner.placedFiles().files) > 0

@@ -90,7 +90,8 @@ func (p *Project) Coverage() func(file string) bool {
 		return func(string) bool { return false }
 	}
 
-	root, c := p.Root, p.Contents
+	root := p.Root
+	c := p.Contents
 	return func(file string) bool {
 		covered := in(root, file) && !c.wouldExclude(slashed(root, file))
 		for at := slashed(root, file); covered && at != ""; at = parent(at) {

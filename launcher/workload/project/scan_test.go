@@ -16,7 +16,9 @@ func TestScannerSharesPerTaskFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	for at, want := range map[string]bool{"named/a": true, "own/b": false} {
-		if shared, sent := found.Shared(at), found.sent(loc.localPath(at)); shared != want || sent != want {
+		shared := found.Shared(at)
+		sent := found.sent(loc.localPath(at))
+		if shared != want || sent != want {
 			t.Errorf("%s: shared %v and sent %v, want %v", at, shared, sent, want)
 		}
 	}

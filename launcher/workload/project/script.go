@@ -95,7 +95,8 @@ func (p *Project) moveRootUp(root string) {
 
 	wider := newProject(p.options, locate(p.workDir, root, p.start))
 	files := wider.Files
-	files.namedOnly, files.withheld = true, p.Files.withheld
+	files.namedOnly = true
+	files.withheld = p.Files.withheld
 	files.requireDir(wider.Dir)
 	if !p.Files.namedOnly {
 		old := slashed(root, p.Root)

@@ -303,7 +303,8 @@ func (s *Selection) requires(at string) bool { return s.forced[at] || s.required
 //
 // Links outside the project are not resolved, so that the path keeps the names that the user typed.
 func (s *Selection) route(typed string) (file string, direct bool) {
-	file, direct = typed, in(s.loc.Root, typed)
+	file = typed
+	direct = in(s.loc.Root, typed)
 	if !direct {
 		if real, _ := located(typed); in(s.loc.Root, real) {
 			file = real

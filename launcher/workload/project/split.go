@@ -48,11 +48,13 @@ func (a *Args) translate(word string, l lookup) string {
 	parts := a.split(word, l)
 
 	for _, start := range wholeStarts(word) {
-		text, key := word[start:], word[:start]
+		text := word[start:]
+		key := word[:start]
 		followsOption := key != "" && !strings.HasSuffix(key, "=")
 		isLookedUp := l != lookupNone && mayBePath(text)
 
-		to, ok := "", false
+		to := ""
+		ok := false
 		switch {
 		case !isLookedUp, a.searchEntries[text] && strings.HasSuffix(text, "*"):
 		case strings.Contains(text, Placeholder):
@@ -81,7 +83,8 @@ func (a *Args) translate(word string, l lookup) string {
 	allExist := !slices.ContainsFunc(parts, func(p part) bool { return !p.exists && p.after != '=' })
 	for _, p := range slices.Backward(parts) {
 		text := word[p.start:p.end]
-		to, ok := "", false
+		to := ""
+		ok := false
 		if l != lookupNone && mayBePath(text) {
 			to, ok = a.part(text, p, l, allExist)
 		}
@@ -132,7 +135,8 @@ func (a *Args) split(word string, l lookup) (parts []part) {
 
 		rest := word[start:]
 		if (!isColon(p.before) && a.isRemote(rest)) || (strings.Contains(rest, "://") && urlStart.MatchString(rest)) {
-			p.end, p.remote = len(word), true
+			p.end = len(word)
+			p.remote = true
 			return append(parts, p)
 		}
 
@@ -199,7 +203,8 @@ func (a *Args) isRemote(text string) bool {
 		return false
 	}
 
-	name, rest := m[1], text[len(m[0]):]
+	name := m[1]
+	rest := text[len(m[0]):]
 	if slices.Contains(a.sites, name) || strings.Contains(name, "@") {
 		return true
 	}

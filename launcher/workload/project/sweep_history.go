@@ -102,8 +102,10 @@ func (h *SweepHistory) moveTo(out string) {
 		return filepath.Join(out, rel)
 	}
 
-	h.Placed, h.Edits = mapKeys(h.Placed, move), mapKeys(h.Edits, move)
-	h.Dirs, h.Removed = mapKeys(h.Dirs, move), mapKeys(h.Removed, move)
+	h.Placed = mapKeys(h.Placed, move)
+	h.Edits = mapKeys(h.Edits, move)
+	h.Dirs = mapKeys(h.Dirs, move)
+	h.Removed = mapKeys(h.Removed, move)
 	h.Originals = mapKeys(h.Originals, move)
 	for name, path := range h.Moved {
 		h.Moved[name] = move(path)
@@ -164,7 +166,8 @@ func (h *SweepHistory) OriginalOf(path string) (backup string, isReplaced bool) 
 		return "", false
 	}
 
-	o, digest := h.Originals[path], editDigest(path)
+	o := h.Originals[path]
+	digest := editDigest(path)
 	isReplaced = slices.ContainsFunc(o.Results, func(result []byte) bool { return bytes.Equal(result, digest) })
 	return filepath.Join(h.Out, filepath.FromSlash(o.Backup)), isReplaced
 }

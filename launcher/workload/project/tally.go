@@ -35,7 +35,10 @@ type amount struct {
 	bytes int64
 }
 
-func (a *amount) add(size int64) { a.files, a.bytes = a.files+1, a.bytes+size }
+func (a *amount) add(size int64) {
+	a.files = a.files + 1
+	a.bytes = a.bytes + size
+}
 
 func (a amount) String() string {
 	return fmt.Sprintf("%d %s, %s", a.files, format.Plural(a.files, "file"), bytesize.FormatCoarse(a.bytes))

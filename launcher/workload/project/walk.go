@@ -105,7 +105,8 @@ func (w *walker) readRules(dir, at string, list []fs.DirEntry, in rule, r *rules
 			w.files.forceAll(at, w.git.trackedIgnored(dir))
 		}
 	case (sendsAll || w.files.SendsAll()) && r.isUnversioned(dir, at, w.loc.start):
-		r, in = r.restart(at, nil), sendUnignored
+		r = r.restart(at, nil)
+		in = sendUnignored
 		if at == "" {
 			r.enter(dir, at)
 		}

@@ -58,7 +58,8 @@ func (s *Sweep) MapText(word, mark string, change func(text string, used []*Para
 		}
 
 		end := strings.IndexByte(word, '}') + 1
-		names, word = append(names, word[:end]), word[end:]
+		names = append(names, word[:end])
+		word = word[end:]
 		text.WriteString(mark)
 		if p.placeholder >= 0 {
 			used = append(used, &s.Params[p.placeholder])
@@ -132,7 +133,9 @@ func (c *Command) Task(index int) *sweep.Task {
 		}
 		if c.AtSite != nil {
 			if word, ok := c.AtSite(p, v.typed[i]); ok {
-				v.typed[i], v.sent[i], v.atSite = word, word, append(v.atSite, placeholder(i))
+				v.typed[i] = word
+				v.sent[i] = word
+				v.atSite = append(v.atSite, placeholder(i))
 				continue
 			}
 		}
@@ -147,7 +150,8 @@ func (c *Command) Task(index int) *sweep.Task {
 		if v.files == nil {
 			v.sent = slices.Clone(v.typed)
 		}
-		v.sent[i], v.files = word, append(v.files, placeholder(i))
+		v.sent[i] = word
+		v.files = append(v.files, placeholder(i))
 	}
 
 	for i, w := range c.words {

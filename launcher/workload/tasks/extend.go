@@ -22,11 +22,15 @@ func (s *Sweep) Extend(wanted *Sweep) (all *Sweep, unnamed []int, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	s, wanted = s.listedAsIn(wanted), wanted.listedAsIn(s)
+	old := s
+	s = old.listedAsIn(wanted)
+	wanted = wanted.listedAsIn(old)
 
 	all = &Sweep{MaxConcurrent: s.MaxConcurrent, MaxFails: s.MaxFails, PackLogs: s.PackLogs}
 	if slices.EqualFunc(s.Params, wanted.Params, Param.equal) && slices.Equal(s.Numbers, wanted.Numbers) && slices.Equal(s.Widths, wanted.Widths) {
-		all.Numbers, all.Widths, all.Params = s.Numbers, s.Widths, s.Params
+		all.Numbers = s.Numbers
+		all.Widths = s.Widths
+		all.Params = s.Params
 		return all, nil, nil
 	}
 
@@ -65,13 +69,18 @@ func (s *Sweep) Extend(wanted *Sweep) (all *Sweep, unnamed []int, err error) {
 
 	switch {
 	case len(added) == 0:
-		all.Numbers, all.Widths, all.Params = s.Numbers, s.Widths, s.Params
+		all.Numbers = s.Numbers
+		all.Widths = s.Widths
+		all.Params = s.Params
 	case inOrder: // a grid is much smaller than the list of its tasks
-		all.Numbers, all.Widths, all.Params = wanted.Numbers, wanted.Widths, wanted.Params
+		all.Numbers = wanted.Numbers
+		all.Widths = wanted.Widths
+		all.Params = wanted.Params
 	case len(s.Params) > 0:
 		all.Params = s.appendValues(wanted, order, added)
 	default:
-		all.Numbers, all.Widths = slices.Clone(s.Numbers), slices.Clone(s.Widths)
+		all.Numbers = slices.Clone(s.Numbers)
+		all.Widths = slices.Clone(s.Widths)
 		for _, i := range added {
 			all.Numbers = append(all.Numbers, wanted.Numbers[i])
 			all.pad(wanted.digits(i))
@@ -203,7 +212,8 @@ func (s *Sweep) matchValues(wanted *Sweep, order []int) []int {
 	next := make([]int, s.Count())
 	for index := s.Count() - 1; index >= 0; index-- {
 		key := strings.Join(s.Values(index), "\x00") // no value contains this byte
-		next[index], first[key] = first[key], 1+index
+		next[index] = first[key]
+		first[key] = 1 + index
 	}
 
 	matches := make([]int, wanted.Count())
@@ -254,7 +264,8 @@ func (s *Sweep) InSheet(other *Sweep, normalize func(string) string) []bool {
 	found := make([]bool, s.Count())
 
 	// The columns are the first parameters of a sweep.
-	ours, sheet := &Sweep{Params: s.Params[:len(s.Columns())]}, &Sweep{}
+	ours := &Sweep{Params: s.Params[:len(s.Columns())]}
+	sheet := &Sweep{}
 	order, err := ours.positionsIn(&Sweep{Params: other.Params[:len(other.Columns())]})
 	if err != nil {
 		return found

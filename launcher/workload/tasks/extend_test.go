@@ -114,7 +114,8 @@ func BenchmarkExtend(b *testing.B) {
 		"grid":      {"grid:a=1-1000 grid:b=1-999", "grid:a=1-1000 grid:b=1-1000"},
 	} {
 		b.Run(name, func(b *testing.B) {
-			s, wanted := sweepFrom(b, steps[0]), sweepFrom(b, steps[1])
+			s := sweepFrom(b, steps[0])
+			wanted := sweepFrom(b, steps[1])
 			for b.Loop() {
 				if _, _, err := s.Extend(wanted); err != nil {
 					b.Fatal(err)

@@ -17,7 +17,8 @@ func TestSameAsParallel(t *testing.T) {
 	}
 	parallel := func(input string, args ...string) ([]byte, error) {
 		cmd := exec.CommandContext(t.Context(), "parallel", append([]string{"--plain", "--will-cite"}, args...)...)
-		cmd.Env, cmd.Stdin = append(os.Environ(), "HOME="+t.TempDir(), "PARALLEL_SHELL=/bin/sh"), strings.NewReader(input)
+		cmd.Env = append(os.Environ(), "HOME="+t.TempDir(), "PARALLEL_SHELL=/bin/sh")
+		cmd.Stdin = strings.NewReader(input)
 		return cmd.Output()
 	}
 	if version, err := parallel("", "--version"); err != nil || !strings.HasPrefix(string(version), "GNU") {

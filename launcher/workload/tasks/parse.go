@@ -91,7 +91,8 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 			}
 			all = append(all, l...)
 		}
-		names, lists = append(names, ""), append(lists, all)
+		names = append(names, "")
+		lists = append(lists, all)
 	}
 
 	for _, text := range w.Grid {
@@ -111,7 +112,8 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 		if slices.Contains(names, name) {
 			return nil, hint.Errorf(fmt.Errorf("--grid %s is given twice", name), "list all values in one flag: --grid %s=1,2,3", name)
 		}
-		names, lists = append(names, name), append(lists, l)
+		names = append(names, name)
+		lists = append(lists, l)
 	}
 
 	n := big.NewInt(int64(max(1, s.Count())))
@@ -210,7 +212,8 @@ func (s *Sweep) numbersToParam() {
 		values[i] = s.paddedNumber(i)
 	}
 	s.Params = []Param{{Name: arrayColumn, Values: values, Array: true}}
-	s.Numbers, s.Widths = nil, nil
+	s.Numbers = nil
+	s.Widths = nil
 }
 
 // pad records how many digits the newest number was written with; 0 means no leading zeros.
@@ -318,7 +321,8 @@ func Ranges(numbers []int) string {
 		if n > 1 {
 			part += "-" + strconv.Itoa(numbers[n-1])
 		}
-		parts, numbers = append(parts, part), numbers[n:]
+		parts = append(parts, part)
+		numbers = numbers[n:]
 	}
 	return strings.Join(parts, ",")
 }

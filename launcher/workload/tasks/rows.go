@@ -39,7 +39,8 @@ func (rs *rows) set(index int, r Row) {
 		return
 	}
 
-	length, spilledAt := int64(len(r.Result)), int64(-1)
+	length := int64(len(r.Result))
+	spilledAt := int64(-1)
 	if length > maxUnspilled && len(rs.blocks) > spillAfter/blockSize {
 		spilledAt = rs.spill.add(r.Result)
 	}
@@ -95,7 +96,9 @@ func (rs *rows) get(index int) Row {
 	for i := range n {
 		n[i] = next()
 	}
-	text, length, spilledAt := rs.labels[next()], next(), next()
+	text := rs.labels[next()]
+	length := next()
+	spilledAt := next()
 
 	var result string
 	if spilledAt >= 0 {

@@ -90,7 +90,9 @@ func newSheet(name string, data []byte) (*sheet, error) {
 	s := &sheet{text: append(slices.Clip(data), '\n')}
 	text := string(s.text)
 	if m := delimiterLine.FindStringSubmatch(text); m != nil {
-		s.text, s.firstLine, s.delimiters = s.text[len(m[0]):], 1, []rune(m[1])
+		s.text = s.text[len(m[0]):]
+		s.firstLine = 1
+		s.delimiters = []rune(m[1])
 		return s, nil
 	}
 
@@ -114,7 +116,10 @@ func newSheet(name string, data []byte) (*sheet, error) {
 // columns parses the sheet. It skips empty rows. Bare allows quotes inside a cell that is not quoted.
 func (s *sheet) columns(delimiter rune, bare bool) (params []Param, err error) {
 	r := csv.NewReader(bytes.NewReader(s.text))
-	r.Comma, r.LazyQuotes, r.FieldsPerRecord, r.ReuseRecord = delimiter, bare, -1, true
+	r.Comma = delimiter
+	r.LazyQuotes = bare
+	r.FieldsPerRecord = -1
+	r.ReuseRecord = true
 
 	named := 0 // the number of columns up to the last one that has a name
 	for {
@@ -178,7 +183,8 @@ func nameColumns(params []Param) ([]Param, error) {
 			err := fmt.Errorf("columns %d and %d both have the name %q", first+1, i+1, name)
 			return nil, hint.Errorf(err, "give each column its own name in the first line")
 		}
-		params[i].Name, position[name] = name, i
+		params[i].Name = name
+		position[name] = i
 	}
 	return params, nil
 }

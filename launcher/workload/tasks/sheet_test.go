@@ -88,7 +88,8 @@ func TestSheetInTable(t *testing.T) {
 	}
 
 	var b bytes.Buffer
-	written, read := tasks.NewTable(s), tasks.NewTable(s)
+	written := tasks.NewTable(s)
+	read := tasks.NewTable(s)
 	written.Set(1, tasks.Row{State: tasks.Done, Site: "das"})
 	if err := written.Write(&b); err != nil {
 		t.Fatal(err)

@@ -73,12 +73,14 @@ func (s *spill) get(offset, length int64) string {
 	}
 
 	page := &s.cache[offset/cachePageSize%cachePages]
-	start, end := offset-offset%cachePageSize, offset+length
+	start := offset - offset%cachePageSize
+	end := offset + length
 	if page.offset != start || start+int64(len(page.data)) < end {
 		size := int(max(min(start+cachePageSize, s.size), end) - start)
 		data := slices.Grow(page.data[:0], size)[:size]
 		if n, err := s.file.ReadAt(data, start); n < size {
-			*page, s.readErr = cachePage{}, err
+			*page = cachePage{}
+			s.readErr = err
 			return ""
 		}
 		*page = cachePage{start, data}

@@ -39,7 +39,8 @@ func (d *smallDisk) ReadAt(p []byte, offset int64) (int, error) {
 
 func TestFailingSpillFile(t *testing.T) {
 	const count = 16_000
-	table, disk := tasks.NewTable(&tasks.Sweep{Numbers: make([]int, count)}), new(smallDisk)
+	table := tasks.NewTable(&tasks.Sweep{Numbers: make([]int, count)})
+	disk := new(smallDisk)
 	table.SpillTo(disk)
 	result := func(index int) string { return fmt.Sprintf("%-999d.", index) }
 	for i := range count {
@@ -60,7 +61,8 @@ func TestFailingSpillFile(t *testing.T) {
 
 func TestSpillCache(t *testing.T) {
 	const count = 50_000
-	table, disk := tasks.NewTable(&tasks.Sweep{Numbers: make([]int, count)}), new(smallDisk)
+	table := tasks.NewTable(&tasks.Sweep{Numbers: make([]int, count)})
+	disk := new(smallDisk)
 	table.SpillTo(disk)
 	result := func(index int) string { return fmt.Sprintf("%-*d.", index%500, index) }
 	check := func(index int) {
@@ -86,7 +88,8 @@ func TestSpillCache(t *testing.T) {
 // A key must not be lost for good because its row was unreadable once.
 func TestKeysAfterReadError(t *testing.T) {
 	const count = 12_000
-	table, disk := tasks.NewTable(&tasks.Sweep{Numbers: make([]int, count)}), &smallDisk{unreadable: true}
+	table := tasks.NewTable(&tasks.Sweep{Numbers: make([]int, count)})
+	disk := &smallDisk{unreadable: true}
 	table.SpillTo(disk)
 	for i := range count {
 		key := "common"

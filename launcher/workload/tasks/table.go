@@ -162,7 +162,8 @@ func (t *Table) Keys() (keys []string, omitted bool) {
 		return nil, false
 	}
 
-	keys, omitted = t.scanned.keys, t.scanned.omitted
+	keys = t.scanned.keys
+	omitted = t.scanned.omitted
 	seen := make(map[string]bool)
 	for _, key := range keys {
 		seen[key] = true
@@ -334,7 +335,8 @@ func (t *Table) Read(in io.Reader) error {
 			if !t.matches(f) {
 				return fmt.Errorf("the columns of %s do not match this sweep: %s", TableName, strings.Join(f, ","))
 			}
-			t.header, layouts[len(f)] = slices.Clone(f), layoutOf(f)
+			t.header = slices.Clone(f)
+			layouts[len(f)] = layoutOf(f)
 			continue
 		}
 

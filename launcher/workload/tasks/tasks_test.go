@@ -167,7 +167,10 @@ func TestTable(t *testing.T) {
 	if got, want := again.Row(2), (tasks.Row{State: tasks.Done, Seconds: 2, Site: "lab", Host: "pc2", Result: "0.7"}); got != want {
 		t.Errorf("got row %+v, want %+v", got, want)
 	}
-	if d, f, w := again.Count(tasks.Done), again.Count(tasks.Failed), again.Count(tasks.Waiting); d != 2 || f != 0 || w != 2 {
+	d := again.Count(tasks.Done)
+	f := again.Count(tasks.Failed)
+	w := again.Count(tasks.Waiting)
+	if d != 2 || f != 0 || w != 2 {
 		t.Errorf("got %d done, %d failed, %d waiting, want 2, 0 and 2", d, f, w)
 	}
 	for _, bad := range []string{"x,0.1,plain,done,0,1,a,b,c,,\n", "1,0.1,plain,lost,0,1,a,b,c,,\n", "1,done\n", "1,0.1,plain,done,0,1,a,b,c,1\n", "1,0.1,plain,done,0,1,a,b,c,1,x\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c,,\n"} {
@@ -205,7 +208,9 @@ func TestLargeTable(t *testing.T) {
 	row := func(i int) tasks.Row {
 		r := tasks.Row{State: tasks.Done, Seconds: float64(i) / 8, Site: "lab", Host: strconv.Itoa(i % 7), Result: strings.Repeat("x\n", i%50), Memory: int64(i) << 24}
 		if i%1000 == 0 {
-			r.State, r.Exit, r.Result = tasks.Failed, -i, strings.Repeat("y", 70*i)
+			r.State = tasks.Failed
+			r.Exit = -i
+			r.Result = strings.Repeat("y", 70*i)
 		}
 		return r
 	}

@@ -84,7 +84,8 @@ func (s span) text(n int64) string {
 	}
 	sign := ""
 	if n < 0 {
-		sign, n = "-", -n
+		sign = "-"
+		n = -n
 	}
 	digits := fmt.Sprintf("%0*d", s.decimals+1, n)
 	at := len(digits) - s.decimals

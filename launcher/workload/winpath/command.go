@@ -30,7 +30,8 @@ func (c *Converter) Command(words []string) []string {
 	if converted[0] == "py" {
 		converted[0] = "python3"
 		if len(args) > 0 && pythonVersion.MatchString(args[0]) {
-			converted[0], args = "python"+args[0][1:], args[1:]
+			converted[0] = "python" + args[0][1:]
+			args = args[1:]
 		}
 	}
 
@@ -64,7 +65,8 @@ func (c *Converter) noteCaseVariants(args []string) {
 		if other, ok := first[folded]; !ok {
 			first[folded] = arg
 		} else if other != arg {
-			c.caseVariants[other], c.caseVariants[arg] = true, true
+			c.caseVariants[other] = true
+			c.caseVariants[arg] = true
 		}
 	}
 }

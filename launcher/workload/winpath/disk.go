@@ -79,10 +79,12 @@ func (d *disk) find(text string) (l location, ok bool) {
 	switch root := absoluteRoot.FindString(name); {
 	case root != "":
 		l.root = strings.ToUpper(root[:1]) + strings.TrimSuffix(root[1:], "/") + "/"
-		l.last, name = l.root, name[len(root):]
+		l.last = l.root
+		name = name[len(root):]
 	case strings.HasPrefix(name, "/"): // the path starts at the top of the current drive
 		l.root = strings.TrimSuffix(absoluteRoot.FindString(d.dir), "/") + "/"
-		l.last, name = l.root, name[1:]
+		l.last = l.root
+		name = name[1:]
 		if first, _, _ := strings.Cut(name, "/"); d.listing(l.root)[strings.ToLower(first)] == "" {
 			return l, false
 		}
@@ -125,7 +127,8 @@ func (d *disk) step(l *location) bool {
 		}
 		l.dirs++
 	}
-	l.existing, l.last = append(l.existing, name), file
+	l.existing = append(l.existing, name)
+	l.last = file
 	return true
 }
 

@@ -124,7 +124,8 @@ func (c *Converter) list(text, separator string, convert func(string) (string, v
 			hasEscape = hasEscape || strings.Contains(element, `\`)
 			continue
 		}
-		elements[i], all = converted, max(all, v)
+		elements[i] = converted
+		all = max(all, v)
 	}
 
 	if hasEscape && all != notPath {
@@ -198,7 +199,8 @@ func (c *Converter) relative(name string, v verdict) (string, verdict) {
 		return name, v
 	}
 
-	dir, file := path.Clean(c.disk.dir)+"/", path.Clean(name)+"/"
+	dir := path.Clean(c.disk.dir) + "/"
+	file := path.Clean(name) + "/"
 	if len(file) < len(dir) || !strings.EqualFold(file[:len(dir)], dir) {
 		return name, doubtful
 	}

@@ -35,7 +35,8 @@ func (w *World) Degrees() Degrees {
 		n++
 		sum += float64(k)
 		squares += float64(k) * float64(k)
-		d.Min, d.Max = min(d.Min, k), max(d.Max, k)
+		d.Min = min(d.Min, k)
+		d.Max = max(d.Max, k)
 	}
 	if n == 0 {
 		return Degrees{}
@@ -94,11 +95,14 @@ func (w *World) Captured() (c Capture) {
 			}
 		}
 
-		bad, all = bad+mine, all+float64(len(list))
-		steadyBad, steadyAll = steadyBad+steady, steadyAll+float64(min(len(list), w.steady()))
+		bad = bad + mine
+		all = all + float64(len(list))
+		steadyBad = steadyBad + steady
+		steadyAll = steadyAll + float64(min(len(list), w.steady()))
 		c.Worst = max(c.Worst, mine/max(1, float64(len(list))))
 	}
-	c.Mean, c.Steady = bad/max(1, all), steadyBad/max(1, steadyAll)
+	c.Mean = bad / max(1, all)
+	c.Steady = steadyBad / max(1, steadyAll)
 	return c
 }
 

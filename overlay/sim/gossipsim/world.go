@@ -102,7 +102,9 @@ func (w *World) add(hub bool) *node {
 		Offer: wire.Offer{Slots: 16, Cores: 16, Memory: 64 << 30}, Free: uint32(r.IntN(17)),
 		Coordinate: make([]byte, 24), Proof: make([]byte, 96)}
 	if hub {
-		n.card.Role, n.card.Offer, n.card.Free = wire.RoleHub, wire.Offer{}, 0
+		n.card.Role = wire.RoleHub
+		n.card.Offer = wire.Offer{}
+		n.card.Free = 0
 		w.hubs = append(w.hubs, n)
 	}
 	w.nodes = append(w.nodes, n)

@@ -60,7 +60,8 @@ func Read(r io.Reader, unit time.Duration) (Matrix, error) {
 			return nil, fmt.Errorf("read matrix: row %d has %d columns, but the matrix has %d rows and must be square", i+1, len(rows[i]), len(rows))
 		}
 		for j := range i {
-			a, b := rows[i][j], rows[j][i]
+			a := rows[i][j]
+			b := rows[j][i]
 			mean := (a + b) / 2 * float64(unit)
 			measured := a > 0 && b > 0
 			if measured && mean >= 1 && mean < math.MaxInt64 {
@@ -106,7 +107,8 @@ func Synthetic(nodes int, seed uint64) Matrix {
 	detour := make(map[[2]int]float64) // for each pair of sites, the factor by which their path is longer than a straight line
 	for i := range m {
 		for j := range i {
-			a, b := sites[at[i]], sites[at[j]]
+			a := sites[at[i]]
+			b := sites[at[j]]
 			ms := 0.1 + 0.2*r.Float64()
 			if at[i] != at[j] {
 				pair := [2]int{min(at[i], at[j]), max(at[i], at[j])}

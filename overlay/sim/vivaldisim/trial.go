@@ -161,14 +161,17 @@ func (t *Trial) Round() {
 // probe simulates node i measuring the round-trip time to node j, with a ping, a reply and an
 // acknowledgement.
 func (t *Trial) probe(i, j int) {
-	asker, asked := t.nodes[i], t.nodes[j]
+	asker := t.nodes[i]
+	asked := t.nodes[j]
 	rtt := t.matrix[i][j]
 	if rtt == 0 {
 		asker.Failed(t.ids[j])
 		return
 	}
-	a, b := t.Peer(i), t.Peer(j)
-	toAsked, toAsker := t.hints(i, b), t.hints(j, a)
+	a := t.Peer(i)
+	b := t.Peer(j)
+	toAsked := t.hints(i, b)
+	toAsker := t.hints(j, a)
 	// Errors for invalid measurements are ignored: the simulation scores only the resulting coordinates.
 	_ = asker.Observe(t.now, b, rtt)
 	if !t.opt.AskerOnly {
@@ -183,7 +186,8 @@ func (t *Trial) probe(i, j int) {
 func (t *Trial) Score() Score {
 	s := Score{Round: t.round}
 	var errs []float64
-	near, judged := 0, 0
+	near := 0
+	judged := 0
 
 	for i := range t.nodes {
 		if !t.isScored(i) {
@@ -218,7 +222,8 @@ func (t *Trial) Score() Score {
 
 	if len(errs) > 0 {
 		slices.Sort(errs)
-		s.Median, s.P90 = errs[len(errs)/2], errs[len(errs)*9/10]
+		s.Median = errs[len(errs)/2]
+		s.P90 = errs[len(errs)*9/10]
 	}
 	if judged > 0 {
 		s.Near = float64(near) / float64(judged)

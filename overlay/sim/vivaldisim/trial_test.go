@@ -190,7 +190,8 @@ func TestSites(t *testing.T) {
 	}
 	for i := range nodes {
 		for j := range i {
-			a, b := tr.Peer(i), tr.Peer(j)
+			a := tr.Peer(i)
+			b := tr.Peer(j)
 			if a.Site != "" && a.Site == b.Site {
 				continue // nodes of one site do not measure each other
 			}
@@ -211,7 +212,9 @@ func TestRepeatable(t *testing.T) {
 		}
 		return tr.Score()
 	}
-	if a, b := score(), score(); a != b {
+	a := score()
+	b := score()
+	if a != b {
 		t.Errorf("the same seed gives\n%+v and\n%+v", a, b)
 	}
 }

@@ -61,7 +61,8 @@ func newConn(h *Host, ends flow) *Conn {
 
 // open completes the handshake.
 func (c *Conn) open(p packet) {
-	c.state, c.peer = established, p.from
+	c.state = established
+	c.peer = p.from
 	c.mu.Lock()
 	c.delay = p.delay
 	c.mu.Unlock()

@@ -205,7 +205,8 @@ func (h *Host) receiveSYN(c *Conn, p packet) {
 	switch {
 	case c != nil && (c.state == synSent || c.state == synReceived):
 		// Simultaneous open, or a SYN that is repeated, perhaps by a new dial.
-		c.state, c.peer = synReceived, p.from
+		c.state = synReceived
+		c.peer = p.from
 		h.send(synAck, c)
 	case c != nil:
 	default:
@@ -215,7 +216,9 @@ func (h *Host) receiveSYN(c *Conn, p packet) {
 			return
 		}
 		c = newConn(h, flow{p.dst, p.src})
-		c.state, c.peer, c.listener = synReceived, p.from, l
+		c.state = synReceived
+		c.peer = p.from
+		c.listener = l
 		h.sockets[c.ends] = c
 		h.send(synAck, c)
 	}

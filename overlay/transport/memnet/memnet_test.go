@@ -64,7 +64,8 @@ func remote(c net.Conn) netip.AddrPort { return c.RemoteAddr().(*net.TCPAddr).Ad
 func TestConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inet := memnet.New(wan)
-		a, b := inet.Host(addr("192.0.2.1"), memnet.Rules{}), inet.Host(addr("192.0.2.2"), memnet.Rules{})
+		a := inet.Host(addr("192.0.2.1"), memnet.Rules{})
+		b := inet.Host(addr("192.0.2.2"), memnet.Rules{})
 		conns := accepting(t, b, 80)
 		start := time.Now()
 		c, err := dial(a, 0, at(b, 80))
@@ -129,7 +130,8 @@ func TestConnection(t *testing.T) {
 func TestDialFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inet := memnet.New(wan)
-		a, b := inet.Host(addr("192.0.2.1"), memnet.Rules{}), inet.Host(addr("192.0.2.2"), memnet.Rules{})
+		a := inet.Host(addr("192.0.2.1"), memnet.Rules{})
+		b := inet.Host(addr("192.0.2.2"), memnet.Rules{})
 		if _, err := dial(a, 0, at(b, 80)); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("dial of a closed port: got error %v, want ECONNREFUSED", err)
 		}
@@ -174,7 +176,8 @@ func TestRepeatedSYN(t *testing.T) {
 		inet := memnet.New(wan)
 		inner := inet.Behind(netip.MustParsePrefix("10.0.0.0/24"), lan,
 			memnet.Router{Addr: addr("192.0.2.9"), Mapping: memnet.EndpointIndependent, Filtering: memnet.AddressDependent, PreservePort: true})
-		a, b := inet.Host(addr("192.0.2.1"), memnet.Rules{}), inner.Host(addr("10.0.0.2"), memnet.Rules{})
+		a := inet.Host(addr("192.0.2.1"), memnet.Rules{})
+		b := inner.Host(addr("10.0.0.2"), memnet.Rules{})
 		conns := accepting(t, b, 5000)
 		start := time.Now()
 		go func() {
@@ -213,7 +216,8 @@ func TestMapping(t *testing.T) {
 				inner := inet.Behind(netip.MustParsePrefix("10.0.0.0/24"), lan, memnet.Router{
 					Addr: addr("192.0.2.9"), Mapping: test.mapping, Filtering: memnet.AddressAndPortDependent, PreservePort: test.preserve})
 				h := inner.Host(addr("10.0.0.2"), memnet.Rules{})
-				a, b := inet.Host(addr("192.0.2.1"), memnet.Rules{}), inet.Host(addr("192.0.2.2"), memnet.Rules{})
+				a := inet.Host(addr("192.0.2.1"), memnet.Rules{})
+				b := inet.Host(addr("192.0.2.2"), memnet.Rules{})
 				var seen []netip.AddrPort
 				for _, to := range []struct {
 					h    *memnet.Host
@@ -258,14 +262,19 @@ func TestFiltering(t *testing.T) {
 				t.Run(fmt.Sprint(test.filtering, " ", mapping, " ", reject), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						inet := memnet.New(wan)
-						prefix, inside, outside := "10.0.0.0/24", "10.0.0.2", "192.0.2.9"
+						prefix := "10.0.0.0/24"
+						inside := "10.0.0.2"
+						outside := "192.0.2.9"
 						if mapping == memnet.None {
-							prefix, inside, outside = "198.51.100.0/24", "198.51.100.2", "198.51.100.2"
+							prefix = "198.51.100.0/24"
+							inside = "198.51.100.2"
+							outside = "198.51.100.2"
 						}
 						inner := inet.Behind(netip.MustParsePrefix(prefix), lan, memnet.Router{
 							Addr: addr("192.0.2.9"), Mapping: mapping, Filtering: test.filtering, PreservePort: true, Reject: reject})
 						h := inner.Host(addr(inside), memnet.Rules{})
-						a, b := inet.Host(addr("192.0.2.1"), memnet.Rules{}), inet.Host(addr("192.0.2.2"), memnet.Rules{})
+						a := inet.Host(addr("192.0.2.1"), memnet.Rules{})
+						b := inet.Host(addr("192.0.2.2"), memnet.Rules{})
 						accepting(t, h, 6000)
 						to := netip.AddrPortFrom(addr(outside), 6000)
 						checkDial := func(who string, from *memnet.Host, port uint16, want bool) {
@@ -351,7 +360,8 @@ func TestSimultaneousOpen(t *testing.T) {
 						conns <- c
 					}()
 				}
-				a, b := <-conns, <-conns
+				a := <-conns
+				b := <-conns
 				if t.Failed() {
 					return
 				}
@@ -376,7 +386,8 @@ func TestHairpin(t *testing.T) {
 				inet := memnet.New(wan)
 				inner := inet.Behind(netip.MustParsePrefix("10.0.0.0/24"), lan, memnet.Router{Addr: addr("192.0.2.9"),
 					Mapping: memnet.EndpointIndependent, Filtering: memnet.EndpointIndependent, PreservePort: true, Hairpin: hairpin})
-				a, b := inner.Host(addr("10.0.0.2"), memnet.Rules{}), inner.Host(addr("10.0.0.3"), memnet.Rules{})
+				a := inner.Host(addr("10.0.0.2"), memnet.Rules{})
+				b := inner.Host(addr("10.0.0.3"), memnet.Rules{})
 				accepting(t, b, 7000)
 				_, _ = dial(b, 7000, netip.MustParseAddrPort("192.0.2.99:1")) // creates the NAT mapping
 				c, err := dial(a, 0, netip.MustParseAddrPort("192.0.2.9:7000"))

@@ -77,7 +77,9 @@ func (f *frames) mayReset(stream uint32) bool {
 		return false
 	}
 	if f.reset == nil || time.Since(f.since) > resetMemory {
-		f.older, f.reset, f.since = f.reset, make(map[uint32]bool), time.Now()
+		f.older = f.reset
+		f.reset = make(map[uint32]bool)
+		f.since = time.Now()
 	}
 	f.reset[stream] = true
 	return true

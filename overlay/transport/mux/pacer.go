@@ -62,7 +62,9 @@ type windowedMin struct {
 
 func (m *windowedMin) add(at time.Time, d time.Duration) time.Duration {
 	if m.since.IsZero() || at.Sub(m.since) > baseAge {
-		m.old, m.now, m.since = m.now, d, at
+		m.old = m.now
+		m.now = d
+		m.since = at
 		if m.old == 0 {
 			m.old = d
 		}
@@ -79,7 +81,9 @@ type windowedMax struct {
 
 func (m *windowedMax) add(at time.Time, v float64) float64 {
 	if m.since.IsZero() || at.Sub(m.since) > ratePeriod {
-		m.old, m.now, m.since = m.now, 0, at
+		m.old = m.now
+		m.now = 0
+		m.since = at
 	}
 	m.now = max(m.now, v)
 	return max(m.now, m.old)
@@ -215,12 +219,14 @@ func (p *pacer) adjust(at time.Time, mark int64, rtt time.Duration) {
 func (p *pacer) measure(at time.Time) float64 {
 	s := &p.sampled
 	if s.at.IsZero() || at.Sub(s.at) > ratePeriod {
-		s.at, s.arrived = at, p.arrived
+		s.at = at
+		s.arrived = p.arrived
 	}
 	var rate float64
 	if d := at.Sub(s.at); d >= rateSample {
 		rate = float64(p.arrived-s.arrived) / d.Seconds()
-		s.at, s.arrived = at, p.arrived
+		s.at = at
+		s.arrived = p.arrived
 	}
 	return p.rate.add(at, rate)
 }

@@ -196,8 +196,11 @@ func (g *governor) adjust(now time.Time, rate float64) float64 {
 	}
 
 	used := g.time()
-	took, moved := (used - g.used).Seconds(), g.moved
-	g.at, g.used, g.moved = now, used, 0
+	took := (used - g.used).Seconds()
+	moved := g.moved
+	g.at = now
+	g.used = used
+	g.moved = 0
 	g.credit = min(max(g.credit+g.fraction*passed.Seconds()-took, -g.fraction*cpuDebtWindow.Seconds()), g.fraction*throttleBurst.Seconds())
 	if moved < cpuSample && took <= g.fraction*passed.Seconds() {
 		// Too few bytes were transferred to estimate their cost.

@@ -147,7 +147,8 @@ func TestCPU(t *testing.T) {
 						}
 					})
 				}
-				last, bytes := used(), int64(0)
+				last := used()
+				bytes := int64(0)
 				for second := range 20 {
 					if second == 10 {
 						later.Store(true)

@@ -53,7 +53,9 @@ func (alloc *Allocation) scontrol(args []string) (int, error) {
 	}
 
 	positional = append(positional, "", "", "")
-	switch verb, object := strings.ToLower(positional[0]), strings.ToLower(positional[1]); {
+	verb := strings.ToLower(positional[0])
+	object := strings.ToLower(positional[1])
+	switch {
 	case verb == "show" && strings.HasPrefix(object, "hostn"):
 		hosts, err := hostlist.ExpandList(cmp.Or(positional[2], os.Getenv("SLURM_JOB_NODELIST"), host()), maxHosts)
 		for _, h := range hosts {
@@ -76,7 +78,8 @@ func (alloc *Allocation) showJob(id string) error {
 		return err
 	}
 
-	nodes, limit := alloc.nodes(), "UNLIMITED"
+	nodes := alloc.nodes()
+	limit := "UNLIMITED"
 	if s := int(alloc.Walltime.Seconds()); s > 0 {
 		limit = fmt.Sprintf("%02d:%02d:%02d", s/3600, s/60%60, s%60)
 	}
@@ -161,7 +164,8 @@ func readOptions(table *getopt.Table, args []string) (options map[string]string,
 	options = make(map[string]string)
 	for len(args) > 0 && err == nil {
 		if !getopt.IsOption(args[0]) {
-			others, args = append(others, strings.Split(args[0], ",")...), args[1:]
+			others = append(others, strings.Split(args[0], ",")...)
+			args = args[1:]
 			continue
 		}
 		var o getopt.Option
@@ -174,7 +178,9 @@ func readOptions(table *getopt.Table, args []string) (options map[string]string,
 // checkOwn returns an error unless one of ids names this job. It accepts the job's number, or the number
 // of its array with or without the task index. Each may have the site as a suffix.
 func (alloc *Allocation) checkOwn(ids ...string) error {
-	own, array, index := strconv.Itoa(alloc.number()), strconv.Itoa(alloc.arrayNumber()), strconv.Itoa(task())
+	own := strconv.Itoa(alloc.number())
+	array := strconv.Itoa(alloc.arrayNumber())
+	index := strconv.Itoa(task())
 	for _, id := range ids {
 		id = strings.TrimSuffix(id, "."+alloc.Site)
 		for _, n := range []string{own, array} {

@@ -59,7 +59,8 @@ func countsText(counts []int) string {
 		if same > 1 {
 			part += fmt.Sprintf("(x%d)", same)
 		}
-		parts, counts = append(parts, part), counts[same:]
+		parts = append(parts, part)
+		counts = counts[same:]
 	}
 	return strings.Join(parts, ",")
 }

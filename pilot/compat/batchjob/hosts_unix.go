@@ -86,7 +86,8 @@ func (s *step) enterNode(process int) (local int) {
 	var names []string
 	var counts []int
 	for _, n := range s.Nodes {
-		names, counts = append(names, n.Name), append(counts, n.Processes)
+		names = append(names, n.Name)
+		counts = append(counts, n.Processes)
 	}
 
 	setenv("SLURM_NODEID", node)

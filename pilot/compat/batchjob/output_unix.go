@@ -29,7 +29,8 @@ func (alloc *Allocation) redirect(cmd *exec.Cmd) (flush func() error, err error)
 		return t.in
 	}
 
-	cmd.Stdout, cmd.Stderr = through(alloc.Stdout, os.Stdout), through(alloc.Stderr, os.Stderr)
+	cmd.Stdout = through(alloc.Stdout, os.Stdout)
+	cmd.Stderr = through(alloc.Stderr, os.Stderr)
 	if alloc.Join {
 		cmd.Stderr = cmd.Stdout
 	}

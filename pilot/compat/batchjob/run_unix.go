@@ -149,7 +149,8 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 		warn = time.After(left)
 	}
 
-	status, endedBy := 0, ""
+	status := 0
+	endedBy := ""
 	slow := time.After(slowProfile)
 	for done := false; !done; {
 		select {
@@ -171,13 +172,15 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 			if o.kind != orderCancel && o.kind != orderRequeue {
 				r.signal(o)
 			} else if endedBy == "" {
-				endedBy, kill = o.kind, time.After(killWait)
+				endedBy = o.kind
+				kill = time.After(killWait)
 				r.terminateAll()
 			}
 		case status = <-ended:
 			// When stopping, also wait for the process group. A shell exits immediately on SIGTERM, while
 			// its children may still be saving their state.
-			done, poll = !r.stopping || !ownGroup, time.Tick(20*time.Millisecond)
+			done = !r.stopping || !ownGroup
+			poll = time.Tick(20 * time.Millisecond)
 		case <-poll:
 			done = r.groupExited()
 		case <-kill:

@@ -58,13 +58,15 @@ const stepVariable = "ZORILLA_STEP"
 
 // srun starts a program once, or once for each process that the script has asked for.
 func (alloc *Allocation) srun(args []string) (int, error) {
-	table, options := getopt.New(srunOptions), make(map[string]string)
+	table := getopt.New(srunOptions)
+	options := make(map[string]string)
 	for len(args) > 0 && getopt.IsOption(args[0]) {
 		o, rest, err := table.Next(args)
 		if err != nil {
 			return 1, err
 		}
-		options[o.Name], args = cmp.Or(o.Value, "yes"), rest
+		options[o.Name] = cmp.Or(o.Value, "yes")
+		args = rest
 	}
 	if len(args) > 0 && args[0] == "--" {
 		args = args[1:]
@@ -166,20 +168,25 @@ func (alloc *Allocation) newStep(options map[string]string) (s *step, err error)
 		fileName:  alloc.fileName,
 	}
 
-	nodeProcesses, stepGPUs := s.Processes, number("gpus") // processes and GPUs on one node
+	// These are the processes and GPUs on one node.
+	nodeProcesses := s.Processes
+	stepGPUs := number("gpus")
 	if alloc.plan != nil {
 		maxPerNode, bad := s.distribute(options, number("nodes"), number("ntasks"), number("ntasks-per-node"), alloc.hostSlots())
 		if bad != nil {
 			return nil, bad
 		}
-		nodeProcesses, stepGPUs, s.Devices = maxPerNode, (stepGPUs+len(s.Nodes)-1)/len(s.Nodes), s.Nodes[0].Devices
+		nodeProcesses = maxPerNode
+		stepGPUs = (stepGPUs + len(s.Nodes) - 1) / len(s.Nodes)
+		s.Devices = s.Nodes[0].Devices
 	}
 
 	if s.Cores == 0 && nodeProcesses*alloc.ProcessCores <= alloc.Cores {
 		s.Cores = alloc.ProcessCores
 	}
 
-	cores, gpus := nodeProcesses*max(s.Cores, 1), max(nodeProcesses*s.GPUs, stepGPUs, number("gpus-per-node"))
+	cores := nodeProcesses * max(s.Cores, 1)
+	gpus := max(nodeProcesses*s.GPUs, stepGPUs, number("gpus-per-node"))
 	if gres := options["gres"]; strings.HasPrefix(gres, "gpu:") && !strings.Contains(gres, ",") {
 		gpus = max(gpus, number("gres"))
 	}
@@ -269,7 +276,9 @@ func (s *step) startTasks(argv []string, killOnFailure bool) (int, error) {
 		argv := s.onNode(process, argv)
 		cmd := exec.Command(argv[0], argv[1:]...)
 		cmd.Env = append(os.Environ(), "SLURM_PROCID="+strconv.Itoa(process))
-		if cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr; process == 0 {
+		cmd.Stdout = os.Stdout
+		cmd.Stderr = os.Stderr
+		if process == 0 {
 			cmd.Stdin = os.Stdin
 		}
 		cmds = append(cmds, cmd)

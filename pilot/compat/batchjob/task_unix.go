@@ -97,7 +97,8 @@ func (s *step) execTask(process int, argv []string) (int, error) {
 	}
 
 	label := fmt.Sprintf("%*d: ", len(strconv.Itoa(s.Processes-1)), process)
-	stdout, stderr := &labelled{to: os.Stdout, label: label}, &labelled{to: os.Stderr, label: label}
+	stdout := &labelled{to: os.Stdout, label: label}
+	stderr := &labelled{to: os.Stderr, label: label}
 	defer stdout.flush()
 	defer stderr.flush()
 	return supervise([]*exec.Cmd{{Path: program, Args: argv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, WaitDelay: killWait}}, false)

@@ -55,7 +55,8 @@ func IsOption(arg string) bool { return len(arg) > 1 && arg[0] == '-' && arg != 
 // Next parses the first of args, which must be an option, and returns the remaining arguments. It returns an
 // error if the option's value is missing.
 func (t *Table) Next(args []string) (o Option, rest []string, err error) {
-	arg, rest := args[0], args[1:]
+	arg := args[0]
+	rest = args[1:]
 	o.Text = arg
 	s, exact := t.specs[arg[1:]]
 	attached := false
@@ -71,11 +72,13 @@ func (t *Table) Next(args []string) (o Option, rest []string, err error) {
 		switch more := arg[2:]; {
 		case more == "" || s.name == "":
 		case s.needsValue:
-			o.Value, attached = more, true
+			o.Value = more
+			attached = true
 		case t.SingleDash:
 			s = spec{}
 		default:
-			o.Text, rest = arg[:2], append([]string{"-" + more}, rest...)
+			o.Text = arg[:2]
+			rest = append([]string{"-" + more}, rest...)
 		}
 	}
 
@@ -84,7 +87,9 @@ func (t *Table) Next(args []string) (o Option, rest []string, err error) {
 		if len(rest) == 0 {
 			return o, nil, fmt.Errorf("%s needs a value", arg)
 		}
-		o.Value, o.Text, rest = rest[0], arg+" "+rest[0], rest[1:]
+		o.Value = rest[0]
+		o.Text = arg + " " + rest[0]
+		rest = rest[1:]
 	}
 	return o, rest, nil
 }

@@ -98,7 +98,8 @@ func readArguments(args []string) (host string, argv []string, direct bool) {
 
 // runIn runs a program in another worker.
 func runIn(rank int, argv []string) (int, error) {
-	ctx, dir := context.Background(), os.Getenv(dirVariable)
+	ctx := context.Background()
+	dir := os.Getenv(dirVariable)
 	before, err := os.ReadFile(filepath.Join(dir, envName))
 	if err != nil {
 		return 0, err

@@ -45,7 +45,8 @@ func Hosts(t *roster.Table) (hosts [][]int) {
 	for rank, m := range t.All() {
 		key := [3]string{m.Site, m.Host, m.Address}
 		if _, ok := index[key]; !ok {
-			index[key], hosts = len(hosts), append(hosts, nil)
+			index[key] = len(hosts)
+			hosts = append(hosts, nil)
 		}
 		hosts[index[key]] = append(hosts[index[key]], rank)
 	}
@@ -143,7 +144,8 @@ func (m meeting) place(host []int, rank int) Place {
 	p := Place{Path: m.offers[0].Dir, Dir: m.offers[host[0]].Dir, MPI: m.offers[0].MPI.Version, Beside: !m.private && m.daemon(host, rank) != host[0]}
 	for _, other := range host {
 		if rank == m.daemon(host, other) || rank == other {
-			p.Workers, p.GPUs = p.Workers+1, append(p.GPUs, m.offers[other].GPUs...)
+			p.Workers = p.Workers + 1
+			p.GPUs = append(p.GPUs, m.offers[other].GPUs...)
 		}
 	}
 	return p

@@ -105,7 +105,8 @@ func Begin(dir string, env []string) error {
 // WriteHosts writes host files for each MPI implementation, and returns the environment variables that
 // point to them. ranks has the number of MPI ranks in each worker of the plan.
 func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
-	byDaemon, byName := make(map[int]int), make(map[string]int)
+	byDaemon := make(map[int]int)
+	byName := make(map[string]int)
 	for i, n := range ranks {
 		byDaemon[p.Workers[i].Daemon] += n
 	}

@@ -104,7 +104,8 @@ func (h *Host) succeeded() {
 	h.proven = true
 	h.recovered = h.recovered || h.faulty
 	h.faulty = false
-	h.streak, h.timeouts = 0, 0
+	h.streak = 0
+	h.timeouts = 0
 	h.threshold = max(minStreak, h.threshold-1)
 	h.probe = prober{}
 	h.recount()
@@ -118,7 +119,8 @@ func (h *Host) add(f *failure, timedOut bool) (dropped []*failure) {
 	}
 	*list = append(*list, f)
 	extra := max(0, len(*list)-maxUndecided)
-	dropped, *list = (*list)[:extra], (*list)[extra:]
+	dropped = (*list)[:extra]
+	*list = (*list)[extra:]
 
 	if f.first {
 		h.tried = false
@@ -165,11 +167,13 @@ func (h *Host) acquit() (decided []*failure) {
 	h.threshold = max(h.threshold, 2*len(h.trial))
 	h.probe = prober{}
 	if h.failsOnTrial() {
-		h.open, h.tried = h.trial, true
+		h.open = h.trial
+		h.tried = true
 	} else {
 		decided = h.trial
 	}
-	h.trial, h.chosen = nil, nil
+	h.trial = nil
+	h.chosen = nil
 	return decided
 }
 
@@ -178,7 +182,8 @@ func (h *Host) acquit() (decided []*failure) {
 func (h *Host) convict() (spoiled []*failure) {
 	spoiled = h.trial
 	h.faulty = h.failsOnTrial()
-	h.trial, h.chosen = nil, nil
+	h.trial = nil
+	h.chosen = nil
 	h.threshold = minStreak
 	h.recount()
 	return spoiled

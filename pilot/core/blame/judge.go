@@ -84,7 +84,8 @@ func (j *Judge) Host(name string) *Host {
 	h := j.byName[name]
 	if h == nil {
 		if j.byName == nil {
-			j.byName, j.tasks = make(map[string]*Host), make(map[uint32]*task)
+			j.byName = make(map[string]*Host)
+			j.tasks = make(map[uint32]*task)
 		}
 		h = &Host{Name: name, judge: j, threshold: minStreak}
 		j.byName[name] = h
@@ -119,7 +120,8 @@ func (f *failure) setOutcome(proves bool) {
 		return
 	}
 	if f.elsewhere == failed { // the host that had confirmed the failure was broken too
-		f.host.threshold, f.host.tried = minStreak, false
+		f.host.threshold = minStreak
+		f.host.tried = false
 	}
 	f.elsewhere = succeeded
 }
@@ -230,7 +232,8 @@ func (j *Judge) try(h *Host, list []Verdict) []Verdict {
 	case len(wanted) > 0 && j.HasReference(h):
 		v := Verdict{Kind: Compare, Host: h}
 		for _, f := range wanted {
-			f.compared, f.task.final = true, false
+			f.compared = true
+			f.task.final = false
 			v.Tasks = append(v.Tasks, f.task.id)
 		}
 		h.keepEvidence()

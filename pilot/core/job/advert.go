@@ -62,7 +62,8 @@ func (p *Primary) advertiseIfDue(now time.Duration, fx *Effects) {
 	}
 
 	a.seq++
-	a.open, a.running = wanted, p.takeover.running()
+	a.running = p.takeover.running()
+	a.open = wanted
 	a.sentAt = now
 	a.due = now + every
 	if wanted == 0 && now < p.Gathering.pausedUntil {

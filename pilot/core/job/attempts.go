@@ -16,7 +16,8 @@ func (p *Primary) Report(now time.Duration, from wire.NodeID, rep *wire.Report, 
 		return
 	}
 
-	m.involved, m.answeredAt = true, now
+	m.involved = true
+	m.answeredAt = now
 	if len(rep.Hubs) > 0 {
 		m.hub = rep.Hubs[0]
 	}
@@ -69,7 +70,8 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 		r.state = rankStaging
 		p.ranks.update(fx, a.Rank, Staging, wire.Reason{})
 	case wire.WorkerRunning:
-		m.failedStarts, m.ranWorker = 0, true
+		m.failedStarts = 0
+		m.ranWorker = true
 		r.state = rankRunning
 		r.began = now
 		r.saved.superseded = true

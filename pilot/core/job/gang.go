@@ -97,7 +97,8 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 		return
 	}
 
-	p, h := g.p, &g.history[i]
+	p := g.p
+	h := &g.history[i]
 	r := &p.ranks.all[i]
 	res := r.result
 	reason := res.Exit.Reason
@@ -170,7 +171,8 @@ func (g *Gang) collected(now time.Duration, _ wire.NodeID, id wire.BundleID, err
 		return
 	}
 
-	p, h := g.p, &g.history[key.Rank]
+	p := g.p
+	h := &g.history[key.Rank]
 	hasMoved := h.source != r.node
 	switch {
 	case err != "" && (hasMoved || p.useSpare(now, key.Rank, wire.ErrorReason(err), fx)):
@@ -250,7 +252,8 @@ func (g *Gang) giveUp(now time.Duration, i uint32, fx *Effects) {
 }
 
 func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
-	p, h := g.p, &g.history[i]
+	p := g.p
+	h := &g.history[i]
 	onFailure := p.spec.OnFailure
 	keepsFailingToStage := exit.Reason == wire.ExitStagingFailed && h.losses >= MaxFails
 

@@ -33,7 +33,8 @@ type SiteAppointment struct {
 // Appointments returns an appointment for each site of each group. The sites of a group reach each other without
 // the launcher. The job was submitted age ago. The caller sets the order of succession, and signs the mandates.
 func (g *Gang) Appointments(groups [][]ManagedSite, age time.Duration) [][]SiteAppointment {
-	p, t := g.p, g.p.takeover
+	p := g.p
+	t := g.p.takeover
 	for _, site := range slices.Concat(groups...) {
 		if !t.mandated[site.Name] && !site.Queue {
 			t.usedAt[site.Name] = age // its pilots have just started, and may be about to get workers
@@ -46,7 +47,8 @@ func (g *Gang) Appointments(groups [][]ManagedSite, age time.Duration) [][]SiteA
 	all := make([][]SiteAppointment, len(groups))
 	for k, group := range groups {
 		var limits []wire.SiteLimit
-		workers, idle := 0, false
+		workers := 0
+		idle := false
 		for _, site := range group {
 			limits = append(limits, site.limit(p.spec.Want))
 			workers += use[site.Name].workers
@@ -88,7 +90,8 @@ type siteUse struct {
 }
 
 func (g *Gang) useOfSites(age time.Duration) map[string]siteUse {
-	use, usedAt := make(map[string]siteUse), g.p.takeover.usedAt
+	use := make(map[string]siteUse)
+	usedAt := g.p.takeover.usedAt
 	for _, m := range g.p.Pilots.sorted {
 		u := use[m.site]
 		u.held += m.claimed()
@@ -114,8 +117,10 @@ func (g *Gang) useOfSites(age time.Duration) map[string]siteUse {
 // for a short job. Files should also cross the link to a site only once, so the hub waits for pilots that are fetching
 // them or are about to, and then copies them from there.
 func (use siteUse) cachesNow(spec *Spec, site Terms, started bool, age time.Duration) bool {
-	program, patience := &spec.Program, 2*spec.Beat
-	small, hasPackages := program.Size <= smallJob, len(program.Packages) > 0
+	program := &spec.Program
+	patience := 2 * spec.Beat
+	small := program.Size <= smallJob
+	hasPackages := len(program.Packages) > 0
 	neverUsedQueue := site.Queue && use.usedAt == 0
 
 	switch {
@@ -141,7 +146,10 @@ func (t *takeover) chooseHome(groups [][]ManagedSite, use map[string]siteUse) {
 	bestScore := -1
 	for _, group := range groups {
 		var names []string
-		room, score, wasHome, reached := 0, 0, false, true
+		room := 0
+		score := 0
+		wasHome := false
+		reached := true
 		for _, site := range group {
 			names = append(names, site.Name)
 			used := use[site.Name].held + use[site.Name].workers
@@ -158,7 +166,8 @@ func (t *takeover) chooseHome(groups [][]ManagedSite, use map[string]siteUse) {
 			score++
 		}
 		if room >= min(spec.Min, t.p.ranks.unfinished) && score > bestScore {
-			best, bestScore = names, score
+			best = names
+			bestScore = score
 		}
 	}
 	t.home = best
@@ -178,7 +187,8 @@ func (g *Gang) Ranks(m *wire.Mandate) *wire.Ranks {
 	index := make(map[wire.NodeID]uint16)
 
 	for i := range p.ranks.all {
-		r, h := &p.ranks.all[i], &g.history[i]
+		r := &p.ranks.all[i]
+		h := &g.history[i]
 		row := wire.Rank{Attempt: uint16(min(r.attempt, wire.MaxAttempt)), Retries: uint16(h.retries)}
 		resumes := h.resumes || !r.saved.from.Root.IsZero()
 		switch {
@@ -219,7 +229,8 @@ func SiteOf(n wire.RankNode, m *wire.Mandate) string {
 
 // Inherit gives a new manager the state that the previous primary has sent. The table must have a row for each rank.
 func (g *Gang) Inherit(now time.Duration, table *wire.Ranks) {
-	p, t := g.p, g.p.takeover
+	p := g.p
+	t := g.p.takeover
 	t.generation = table.Generation
 	p.network = networkChoice{kind: table.Generation.Network, onlySite: table.Generation.OnlySite}
 
@@ -273,7 +284,8 @@ func (t *takeover) restore(now time.Duration, earlier *Earlier) {
 			continue
 		}
 		h := &t.gang.history[w.Rank]
-		h.retries, h.missing = w.Retries, w.Missing
+		h.retries = w.Retries
+		h.missing = w.Missing
 
 		switch {
 		case w.Change == Done && w.Exit.Reason == wire.ExitLimit:

@@ -62,7 +62,8 @@ func (o *once) stopOthers(now time.Duration, fx *Effects) {
 
 // lost restarts all workers or ends the job. A loss before the program has started costs no retry.
 func (o *once) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
-	p, h := o.p, &o.gang.history[i]
+	p := o.p
+	h := &o.gang.history[i]
 	r := &p.ranks.all[i]
 	free := p.ranks.all[0].state < rankRunning || r.result.Requeued
 	r.state = rankOpen // so that mayRestart ignores this rank

@@ -88,7 +88,8 @@ func (t *takeover) resume(now time.Duration) {
 	if !othersMayHaveActed {
 		return
 	}
-	t.began, t.until = now, now+rollQuiet
+	t.began = now
+	t.until = now + rollQuiet
 }
 
 func (t *takeover) extendRollCall(now time.Duration) {
@@ -120,16 +121,19 @@ func (t *takeover) granting() {
 		return
 	}
 
-	p, g := t.p, &t.generation
+	p := t.p
+	g := &t.generation
 	t.hadWorkers = true
 	if p.ranks.live == 0 {
-		g.Start, g.By = min(g.Start+1, wire.MaxAttempt), p.view.Self
+		g.Start = min(g.Start+1, wire.MaxAttempt)
+		g.By = p.view.Self
 	}
 	if !p.IsManager() {
 		g.Round = min(g.Round+1, wire.MaxRound)
 		t.ownRound = g.Round
 	}
-	g.Network, g.OnlySite = p.network.kind, p.network.onlySite
+	g.Network = p.network.kind
+	g.OnlySite = p.network.onlySite
 }
 
 // mayGrant reports whether the primary may give workers to the open ranks.
@@ -199,7 +203,9 @@ func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool
 		return false
 	}
 	if r.postponed == nil {
-		r.state, r.result, r.postponed = min(r.state, rankRunning), nil, &exit
+		r.state = min(r.state, rankRunning)
+		r.result = nil
+		r.postponed = &exit
 	}
 	return true
 }
@@ -243,7 +249,9 @@ func (t *takeover) report(now time.Duration, m *member, s *wire.Status, fx *Effe
 	if t == nil || s.State == wire.WorkerGone {
 		return
 	}
-	p, i, origin := t.p, s.Attempt.Rank, &s.Origin
+	p := t.p
+	i := s.Attempt.Rank
+	origin := &s.Origin
 
 	// Without this, a launcher would order a hub to discard the results that its killed predecessor had just found
 	// there. See TestAttachKeepsRecordedWorkers.
@@ -271,10 +279,12 @@ func (t *takeover) report(now time.Duration, m *member, s *wire.Status, fx *Effe
 		t.generation = origin.Generation
 	}
 
-	g, h := &t.generation, &t.gang.history[i]
+	g := &t.generation
+	h := &t.gang.history[i]
 	g.Round = max(g.Round, origin.Generation.Round)
 	if s.State < wire.WorkerExited {
-		g.Network, g.OnlySite = origin.Generation.Network, origin.Generation.OnlySite
+		g.Network = origin.Generation.Network
+		g.OnlySite = origin.Generation.OnlySite
 		p.network = networkChoice{kind: g.Network, onlySite: g.OnlySite}
 	}
 
@@ -283,19 +293,26 @@ func (t *takeover) report(now time.Duration, m *member, s *wire.Status, fx *Effe
 	if r.saved.from.Root != origin.From.Root || r.saved.site != m.site {
 		r.saved.from = wire.From{}
 	}
-	r.saved.from.Used, r.saved.site = origin.From.Used, m.site
-	r.inherited, r.began, r.claim = false, now, origin.Claim
+	r.saved.from.Used = origin.From.Used
+	r.saved.site = m.site
+	r.inherited = false
+	r.began = now
+	r.claim = origin.Claim
 	if !s.Of.IsZero() {
 		r.claim = 0 // as in HeldByHub
 	}
 
 	u := p.ranks.update(fx, i, Granted, wire.Reason{})
-	u.From, u.Placement, u.Adopted = origin.From, p.network.placement(m, p.spec.Want), true
+	u.Placement = p.network.placement(m, p.spec.Want)
+	u.From = origin.From
+	u.Adopted = true
 }
 
 // mayAdopt reports whether an attempt that this primary does not know replaces the one that it knows.
 func (t *takeover) mayAdopt(m *member, s *wire.Status) bool {
-	p, own, other := t.p, t.generation, s.Origin.Generation
+	p := t.p
+	own := t.generation
+	other := s.Origin.Generation
 	r := p.ranks.get(s.Attempt.Rank)
 
 	// A guest has no mandate. It could otherwise take any rank, and with it the job's inputs.
@@ -340,7 +357,8 @@ func (t *takeover) changeGeneration(now time.Duration, newer wire.Generation, fx
 		return
 	}
 	isFirst := t.generation.Start == 0
-	t.generation.Start, t.generation.By = newer.Start, newer.By
+	t.generation.Start = newer.Start
+	t.generation.By = newer.By
 	t.outdated = t.p.IsManager()
 
 	for i := range t.p.ranks.all {
@@ -382,10 +400,14 @@ func (t *takeover) vacate(now time.Duration, i uint32, why wire.Reason, fx *Effe
 // place records that attempt a of a vacated rank is on pilot m.
 func (t *takeover) place(a wire.Attempt, m *member) *rank {
 	r := &t.p.ranks.all[a.Rank]
-	r.attempt, r.node, r.site, r.inherited = a.Attempt, m.id, m.site, true
+	r.attempt = a.Attempt
+	r.node = m.id
+	r.site = m.site
+	r.inherited = true
 	m.live = insert(m.live, a.Rank)
 	m.involved = true
-	t.p.Gathering.started, t.hadWorkers = true, true
+	t.p.Gathering.started = true
+	t.hadWorkers = true
 	return r
 }
 
@@ -519,7 +541,8 @@ func (t *takeover) catchUp(now time.Duration, fx *Effects) {
 func (t *takeover) resumeSaved(now time.Duration, fx *Effects) {
 	p := t.p
 	for i := range uint32(len(p.ranks.all)) {
-		r, h := &p.ranks.all[i], &t.gang.history[i]
+		r := &p.ranks.all[i]
+		h := &t.gang.history[i]
 		arrived := r.state == rankExited && r.node == p.view.Self
 		if h.saving && arrived && p.state.stopping == nil {
 			h.saving = false
@@ -535,8 +558,11 @@ func (t *takeover) resumeSaved(now time.Duration, fx *Effects) {
 // silent sites. It also waits for a lease before it starts a job that a silent site may have started.
 func (t *takeover) count(now time.Duration) {
 	p := t.p
-	total, silent := 0, 0
-	present, absent := make(map[string]bool), make(map[string]bool) // by site
+	total := 0
+	silent := 0
+	// Both maps are indexed by site.
+	present := make(map[string]bool)
+	absent := make(map[string]bool)
 	t.followers = 0
 
 	for i := range p.ranks.all {

@@ -24,7 +24,8 @@ func gather(t *testing.T, s job.Spec) (*job.Primary, *job.Effects) {
 
 func gatherWith(t *testing.T, s job.Spec, view job.View) (*job.Primary, *job.Effects) {
 	t.Helper()
-	view.Self, view.Order = self, 1
+	view.Self = self
+	view.Order = 1
 	p, err := job.NewPrimary(0, s, view)
 	if err != nil {
 		t.Fatal(err)

@@ -91,7 +91,8 @@ func (g *Gathering) reset() {
 // complete reports whether enough slots are reserved to assign workers to them. A job that needs all its
 // workers waits briefly for the spare slots that it has requested.
 func (g *Gathering) complete(now time.Duration) bool {
-	spec, open := g.spec, len(g.ranks.open)
+	spec := g.spec
+	open := len(g.ranks.open)
 	switch {
 	case g.started:
 		return true

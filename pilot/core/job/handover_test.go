@@ -12,7 +12,8 @@ import (
 // A primary accepts results that a hub holds only if the hub is at the pilot's site and the attempt is the
 // newest. In all other cases it orders the hub to discard them.
 func TestHubHoldsResultsOnlyForItsSite(t *testing.T) {
-	hub, other := wire.NodeID{8}, wire.NodeID{9}
+	hub := wire.NodeID{8}
+	other := wire.NodeID{9}
 	for name, tt := range map[string]struct {
 		site    string
 		of      wire.NodeID
@@ -66,7 +67,8 @@ func TestHubHoldsTasksOnlyForItsSite(t *testing.T) {
 		"no pilot named":      {"site", wire.NodeID{}, false},
 	} {
 		s := spec(1)
-		s.Sweep, s.Program.Table = &sweep.Spec{Tasks: 2}, "tasks"
+		s.Sweep = &sweep.Spec{Tasks: 2}
+		s.Program.Table = "tasks"
 		p, fx := start(t, s)
 		p.PilotsDown(time.Second, []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
 		p.Sweep().Report(time.Hour, hub, tt.hubSite, &wire.TaskReport{Job: id, Term: 1, Life: 1, Bundles: []wire.Bundle{
@@ -80,7 +82,8 @@ func TestHubHoldsTasksOnlyForItsSite(t *testing.T) {
 // A pilot gets no more tasks after its hub has reported the end of its last worker.
 func TestNoTasksForWorkerHeldByHub(t *testing.T) {
 	s := spec(1)
-	s.Sweep, s.Program.Table = &sweep.Spec{Tasks: 2}, "tasks"
+	s.Sweep = &sweep.Spec{Tasks: 2}
+	s.Program.Table = "tasks"
 	p, fx := start(t, s)
 	held := status(0, 1, wire.Exit{Reason: wire.ExitDrained})
 	held.Of = pilot
@@ -118,15 +121,18 @@ func TestSpareCopyOfWorker(t *testing.T) {
 			down := func(nodes ...wire.NodeID) {
 				p.PilotsDown(2*time.Second, nodes, wire.Reason{Code: wire.ReasonKilled}, fx)
 			}
-			source, alive := order[0], order[:]
+			source := order[0]
+			alive := order[:]
 			switch fault {
 			case "node dies":
 				down(source)
 				p.Collected(2*time.Second, source, key.Bundle(), "gone", fx)
-				source, alive = order[1], order[1:]
+				source = order[1]
+				alive = order[1:]
 			case "download fails":
 				p.Collected(2*time.Second, source, key.Bundle(), "damaged", fx)
-				source, alive = order[1], order[1:]
+				source = order[1]
+				alive = order[1:]
 			case "spare dies":
 				down(order[1])
 				alive = order[:1]

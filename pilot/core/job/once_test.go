@@ -40,7 +40,8 @@ func TestProgramRunsOnlyInWorkerZero(t *testing.T) {
 		{0, "a1 b1 2:unfit a1 b1 b2 c1 0:ok", "ok 0 2 c1"},
 	} {
 		s := spec(4)
-		s.Program.Once, s.Retries = new(wire.Once), c.retries
+		s.Program.Once = new(wire.Once)
+		s.Retries = c.retries
 		p, err := job.NewPrimary(0, s, job.View{Self: self, Order: 1})
 		if err != nil {
 			t.Fatal(err)

@@ -30,7 +30,8 @@ func TestCourierRepeatsStop(t *testing.T) {
 // Excluding a pilot refuses its held claims, and only those.
 func TestGatheringExclude(t *testing.T) {
 	g := &Gathering{spec: &Spec{Lease: time.Minute}}
-	bad, good := &member{id: wire.NodeID{1}, claim: 1}, &member{id: wire.NodeID{2}, claim: 1}
+	bad := &member{id: wire.NodeID{1}, claim: 1}
+	good := &member{id: wire.NodeID{2}, claim: 1}
 	g.hold(0, bad, heldClaim{seq: 1, workers: 2})
 	g.hold(0, good, heldClaim{seq: 1, workers: 3})
 
@@ -44,7 +45,8 @@ func TestGatheringExclude(t *testing.T) {
 // A pilot follows a manager only after the launcher has been silent, and returns to the launcher at once.
 func TestLeadershipFollow(t *testing.T) {
 	const beat = 10 * time.Second
-	launcher, manager := Leader{Node: wire.NodeID{1}}, Leader{Node: wire.NodeID{2}, Place: 1}
+	launcher := Leader{Node: wire.NodeID{1}}
+	manager := Leader{Node: wire.NodeID{2}, Place: 1}
 	f := &Leadership{primary: launcher.Node, leader: launcher}
 
 	for i, step := range []struct {

@@ -159,7 +159,9 @@ func (p *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 // Grant handles a new assignment of workers to this pilot. slots has the slot indices for each worker in
 // g.
 func (p *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
-	p.size, p.first, p.last = int(g.Size), min(p.first, g.Seq), max(p.last, g.Seq)
+	p.size = int(g.Size)
+	p.first = min(p.first, g.Seq)
+	p.last = max(p.last, g.Seq)
 	p.Reports.touchRunning()
 
 	// After a change of the primary, keep using the files that were already fetched.
@@ -240,7 +242,9 @@ func (p *Pilot) Fetched(now time.Duration, root wire.Digest, err string, fx *Eff
 // Started records that a worker's process is running.
 func (p *Pilot) Started(now time.Duration, key wire.Key, pid int, sandbox wire.Sandbox, fx *Effects) {
 	if w := p.Workers.worker(key); w != nil && w.started && w.state < wire.WorkerRunning {
-		w.state, w.pid, w.sandbox = wire.WorkerRunning, pid, sandbox
+		w.state = wire.WorkerRunning
+		w.pid = pid
+		w.sandbox = sandbox
 		if limit := p.program.Walltime; limit > 0 && p.program.Table == "" {
 			w.ends = now + max(limit-w.origin.From.Used, 1)
 		}
@@ -361,7 +365,8 @@ func (p *Pilot) Use() (u Use) {
 		}
 	}
 	if p.Tasks.queue != nil && !p.Workers.closing {
-		u.Sweep, u.Tasks = true, p.Tasks.queue.Len()
+		u.Tasks = p.Tasks.queue.Len()
+		u.Sweep = true
 	}
 	return u
 }

@@ -18,7 +18,9 @@ func (p *Pilot) Obeys(to wire.NodeID) bool {
 
 // SetManager records that a new Pilot got its first workers from the manager l.
 func (p *Pilot) SetManager(l Leader, fx *Effects) {
-	p.Leadership.leader, p.Leadership.launcher, p.Leadership.lastContact = l, l.By, l.Until-p.Leadership.lease
+	p.Leadership.leader = l
+	p.Leadership.launcher = l.By
+	p.Leadership.lastContact = l.Until - p.Leadership.lease
 	if p.Tasks.queue != nil {
 		p.Tasks.queue.UnderManager()
 	}
@@ -31,7 +33,9 @@ func (p *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects
 		return
 	}
 
-	p.Reports.inFlight, p.Leadership.renewed, p.Reports.backoff = 0, now, repeatBackoff.First
+	p.Reports.inFlight = 0
+	p.Leadership.renewed = now
+	p.Reports.backoff = repeatBackoff.First
 	if p.Tasks.queue != nil {
 		p.offerWorkers(now, fx)
 	} else {
@@ -70,7 +74,8 @@ func (p *Pilot) offerWorkers(now time.Duration, fx *Effects) {
 
 func (p *Pilot) rejoin(now time.Duration, fx *Effects) {
 	m := p.Tasks.queue.Rejoin()
-	m.Claim, m.Workers = p.first, uint32(len(p.offered))
+	m.Claim = p.first
+	m.Workers = uint32(len(p.offered))
 	m.Lifetime = p.span.At(now)
 	p.Reports.due = now + p.Reports.backoff
 	fx.send(p.Leadership.primary, m)
@@ -93,7 +98,8 @@ func (p *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, rented bool, fx *E
 		case i < len(m.Workers):
 			fx.send(p.Leadership.primary, p.Workers.gone(m.Workers[i]))
 		case here && rented && w.started && w.running():
-			w.surplus, w.discard = true, true
+			w.surplus = true
+			w.discard = true
 			fx.Kills = append(fx.Kills, Kill{Key: p.Workers.key(w), Reason: wire.Reason{Code: wire.ReasonEnoughWorkers}, AfterTask: true})
 		case here:
 			p.Workers.end(now, w, true, wire.ExitKilled, wire.GracePeriod, wire.Reason{Code: wire.ReasonEnoughWorkers}, fx)

@@ -93,7 +93,8 @@ func (lead *Leadership) Primary() wire.NodeID { return lead.primary }
 func (lead *Leadership) NoteContact(now time.Duration) {
 	lead.primarySeenAt = now
 	if !lead.Managed() {
-		lead.lastContact, lead.ended = now, false
+		lead.lastContact = now
+		lead.ended = false
 	}
 }
 
@@ -140,7 +141,8 @@ func (lead *Leadership) follow(now time.Duration, l Leader, ad *wire.Advert, fx 
 
 	change := l.Node != lead.primary || (l.Place > 0 && l.Order > lead.leader.Order)
 	newSource := l.Place > 0 && l.Source != lead.leader.Source
-	lead.leader, lead.primary = l, l.Node
+	lead.leader = l
+	lead.primary = l.Node
 	lead.NoteContact(now)
 	if l.Place == 0 {
 		lead.launcher = l.Node

@@ -43,7 +43,8 @@ func (r *Reporter) send(now time.Duration, fx *Effects) {
 	}
 
 	if len(unacked) == 0 { // the changed workers were removed, which was reported separately
-		r.acked, r.inFlight = r.workers.seq, 0
+		r.acked = r.workers.seq
+		r.inFlight = 0
 		return
 	}
 
@@ -63,7 +64,8 @@ func (r *Reporter) send(now time.Duration, fx *Effects) {
 		}
 	}
 
-	r.inFlight, r.due = m.Seq, now+r.backoff
+	r.inFlight = m.Seq
+	r.due = now + r.backoff
 	fx.send(r.leadership.primary, m)
 }
 

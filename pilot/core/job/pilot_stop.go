@@ -19,7 +19,8 @@ func (p *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 		w := p.Workers.all[i]
 		isSpare := m.Reason.Code == wire.ReasonHeldByHub
 		if isSpare || (!m.Keep && p.Workers.protects(w)) {
-			w.kept, p.releaseAt = true, 0
+			w.kept = true
+			p.releaseAt = 0
 			fx.send(p.Leadership.primary, p.Workers.gone(a))
 			continue
 		}
@@ -62,7 +63,8 @@ func (p *Pilot) Close(now time.Duration, why wire.ExitReason, fx *Effects) {
 	if p.Workers.closing {
 		return
 	}
-	p.Workers.closing, p.Tasks.queue = true, nil
+	p.Workers.closing = true
+	p.Tasks.queue = nil
 	if len(p.Workers.all) == 0 {
 		p.Workers.drop(fx)
 		return

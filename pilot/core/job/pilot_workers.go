@@ -106,7 +106,9 @@ func (s *WorkerSet) exited(w *worker, r wire.Result, fx *Effects) {
 	if s.evictedAt != 0 && r.Exit.Reason == wire.ExitKilled {
 		r.Unfit = wire.UnfitPilot
 	}
-	w.state, w.result, w.ends = wire.WorkerExited, &r, 0
+	w.state = wire.WorkerExited
+	w.result = &r
+	w.ends = 0
 	fx.Freed = append(fx.Freed, w.slots...)
 	w.slots = nil
 	if w.discard || s.closing {
@@ -181,7 +183,8 @@ func (s *WorkerSet) end(now time.Duration, w *worker, discard bool, why wire.Exi
 		s.exited(w, wire.Result{Exit: wire.Exit{Reason: why, Why: reason}}, fx)
 	case w.killed == 0 || grace < w.grace:
 		if w.killed == 0 {
-			w.killed, w.why = why, reason
+			w.killed = why
+			w.why = reason
 		}
 		w.grace = grace
 		fx.Kills = append(fx.Kills, Kill{Key: s.key(w), Grace: grace, Reason: cmp.Or(reason, why.Why()), Save: why == wire.ExitDrained && !w.discard})

@@ -110,10 +110,12 @@ func (t *rankTable) assign(n int, m *member, claim uint64) []uint32 {
 		r := &t.all[i]
 		r.attempt++
 		r.state = rankGranted
-		r.confirmed, r.withdrawn = false, false
+		r.confirmed = false
+		r.withdrawn = false
 		r.inherited = false
 		r.postponed = nil
-		r.node, r.site = m.id, m.site
+		r.node = m.id
+		r.site = m.site
 		r.claim = claim
 		r.result = nil
 		r.finished = false

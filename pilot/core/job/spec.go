@@ -112,7 +112,9 @@ func (s Spec) Complete() (Spec, error) {
 		if s.Needs.Guests {
 			useful++ // for a backup while guests have all tasks
 		}
-		s.Want, s.Min, s.OnFailure = min(s.Want, useful), 1, Replace
+		s.Want = min(s.Want, useful)
+		s.Min = 1
+		s.OnFailure = Replace
 	}
 
 	if s.Min == 0 {

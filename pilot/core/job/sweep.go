@@ -115,12 +115,16 @@ func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)
 
 	do(&fx.Effects)
 	if s.p.IsManager() { // only the launcher records results
-		fx.Requeues, fx.Done, fx.Notices = nil, nil, nil
+		fx.Requeues = nil
+		fx.Done = nil
+		fx.Notices = nil
 	}
 
 	// Dismissing a pilot calls dispatch again.
-	broken, released := fx.Broken, fx.Released
-	fx.Broken, fx.Released = nil, nil
+	broken := fx.Broken
+	released := fx.Released
+	fx.Broken = nil
+	fx.Released = nil
 	for _, b := range broken {
 		if m := p.Pilots.byID[b.Node]; m != nil {
 			p.Gathering.exclude(now, m, b.Reason, fx)
@@ -147,7 +151,9 @@ func (s *Sweep) meet(now time.Duration, id wire.NodeID, site string, life wire.L
 	about := sweep.Pilot{ID: id, Site: site, Host: id.String(), Lifetime: life}
 	if describe := s.p.view.Describe; describe != nil {
 		if peer := describe(id); peer.Name != "" {
-			about.Host, about.InBatchJob, about.Memory = site+" "+peer.Name, peer.Job != "", peer.Offer.Memory
+			about.Host = site + " " + peer.Name
+			about.InBatchJob = peer.Job != ""
+			about.Memory = peer.Offer.Memory
 		}
 	}
 	if terms := s.p.spec.Managers; terms != nil {

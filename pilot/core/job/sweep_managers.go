@@ -136,7 +136,8 @@ func yieldPaid(sites []ManagedSite, workers []int) bool {
 // weigh returns the weight of each site for dividing the tasks, which is its number of workers. A site
 // whose pilots are all queued or busy gets the average weight.
 func weigh(sites []ManagedSite, workers []int) []int {
-	sum, working := 0, 0
+	sum := 0
+	working := 0
 	for i, n := range workers {
 		if sites[i].Reached && n > 0 {
 			sum += n

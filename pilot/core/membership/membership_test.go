@@ -87,7 +87,8 @@ func newWorld(seed uint64) *world {
 	}
 	w.run(time.Second)
 	for i := range ranks {
-		w.pilots[i].events, w.pilots[i].answers = nil, nil
+		w.pilots[i].events = nil
+		w.pilots[i].answers = nil
 	}
 	return w
 }

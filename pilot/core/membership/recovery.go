@@ -64,7 +64,8 @@ func (rec *recovery) receive(from wire.NodeID, site string, m *wire.MembershipRe
 	r := rec.byNode[from]
 	if r == nil {
 		r = &report{node: from, site: site, msg: m, checked: wire.IsGuest(site)}
-		rec.byNode[from], rec.reports = r, append(rec.reports, r)
+		rec.byNode[from] = r
+		rec.reports = append(rec.reports, r)
 		rec.advanced = rec.download == nil
 	}
 	r.heard = rec.rounds
@@ -81,7 +82,9 @@ func (rec *recovery) receive(from wire.NodeID, site string, m *wire.MembershipRe
 		return true
 	}
 
-	rec.download, rec.advanced, r.checked = nil, true, true
+	rec.download = nil
+	rec.advanced = true
+	r.checked = true
 	if valid && d.reg.extends(d.want) {
 		rec.consider(d.reg)
 	}
@@ -142,7 +145,8 @@ func (rec *recovery) countRound() {
 // needed.
 func (rec *recovery) choose(job Job) *registry {
 	rec.advanced = false
-	reported, pilots := len(rec.reports), job.Pilots()
+	reported := len(rec.reports)
+	pilots := job.Pilots()
 	hasMajority := 2*reported > pilots && rec.rounds >= majorityRounds
 	waited := reported >= pilots || hasMajority || rec.rounds >= minorityRounds
 	if !waited || rec.download != nil {

@@ -104,7 +104,10 @@ func TestTakeover(t *testing.T) {
 			w.ask(1, wire.MemberJoined, "")
 		}},
 		{"a pilot withholds the log that it reports", "died 1", []int{1}, func(w *world) {
-			w.pilots[1].forge = func(m *wire.MembershipRequests) { m.Have, m.First = 1<<60, 0 }
+			w.pilots[1].forge = func(m *wire.MembershipRequests) {
+				m.Have = 1 << 60
+				m.First = 0
+			}
 			w.takeOver(w.newPrimary())
 		}},
 		{"a pilot sends a log with two winners", "died 1", []int{1}, func(w *world) {
@@ -260,10 +263,12 @@ func TestRandomTakeovers(t *testing.T) {
 // winnersOf returns the ranks that hold the elections after the events of a world from newWorld. It returns
 // an error if an election had two winners at once, or a member died twice or won after its death.
 func winnersOf(events []string) (map[string]int, error) {
-	winners, dead := map[string]int{"a": 0}, make(map[int]bool)
+	winners := map[string]int{"a": 0}
+	dead := make(map[int]bool)
 	for _, e := range events {
 		kind, rest, _ := strings.Cut(e, " ")
-		rank, name := int(rest[0]-'0'), rest[1:]
+		rank := int(rest[0] - '0')
+		name := rest[1:]
 		_, taken := winners[name]
 		switch {
 		case dead[rank] || (kind == "elected" && taken):

@@ -99,7 +99,11 @@ func (r *Replica) beginTerm(term uint64) {
 	}
 	queue = append(queue, slices.DeleteFunc(r.queue, isRepeatedCandidacy)...)
 
-	r.term, r.queue, r.sent, r.early, r.beatAt = term, queue, 0, nil, 0
+	r.term = term
+	r.queue = queue
+	r.sent = 0
+	r.early = nil
+	r.beatAt = 0
 }
 
 func isRepeatedCandidacy(q Request) bool { return q.Event.Serial == 0 }
@@ -124,7 +128,8 @@ func (r *Replica) send(now time.Duration) *wire.MembershipRequests {
 	}
 	m := r.acknowledgement()
 	for _, q := range r.queue[:r.sent] {
-		m.Batch, m.Requests = r.batch, append(m.Requests, q.Event)
+		m.Batch = r.batch
+		m.Requests = append(m.Requests, q.Event)
 	}
 	return m
 }
@@ -137,7 +142,8 @@ func (r *Replica) acknowledgement() *wire.MembershipRequests {
 func (r *Replica) upload(first uint64) *wire.MembershipRequests {
 	m := r.acknowledgement()
 	m.First = first
-	skip, size := first-1, 0
+	skip := first - 1
+	size := 0
 	for _, part := range r.log {
 		n := min(skip, uint64(len(part)))
 		skip -= n
@@ -179,7 +185,8 @@ func (r *Replica) Receive(now time.Duration, m *wire.MembershipEvents) (News, *w
 				r.early = append(r.early, earlyAnswer{r.queue[i], a, cmp.Or(a.Event, m.Last)})
 			}
 		}
-		r.queue, r.sent = slices.Delete(r.queue, 0, r.sent), 0
+		r.queue = slices.Delete(r.queue, 0, r.sent)
+		r.sent = 0
 	}
 	news.Answers = r.takeAnswers()
 

@@ -112,7 +112,8 @@ func (s *Sequencer) acting(now time.Duration) bool {
 		s.interrupted = false
 		s.term = max(s.term, uint64(now)) + 1 // greater than the terms of this node's earlier Sequencers
 		s.recovery = newRecovery(s.reg)
-		s.queue, s.awaitingEvents = nil, nil
+		s.queue = nil
+		s.awaitingEvents = nil
 		clear(s.pilots)
 		clear(s.inFlight)
 	}
@@ -129,7 +130,8 @@ func (s *Sequencer) follower(node wire.NodeID) *follower {
 	f := s.pilots[node]
 	if f == nil {
 		f = &follower{node: node}
-		s.pilots[node], s.queue = f, append(s.queue, f)
+		s.pilots[node] = f
+		s.queue = append(s.queue, f)
 	}
 	return f
 }
@@ -162,8 +164,13 @@ func (s *Sequencer) serve(from wire.NodeID, site string, m *wire.MembershipReque
 	f := s.follower(from)
 	if !f.heard || m.Life > f.incarnation {
 		s.resume(f)
-		f.heard, f.site, f.diverged = true, site, false
-		f.incarnation, f.have, f.batch, f.answers = m.Life, 0, 0, nil
+		f.heard = true
+		f.site = site
+		f.diverged = false
+		f.incarnation = m.Life
+		f.have = 0
+		f.batch = 0
+		f.answers = nil
 	}
 	reused := func(q wire.MembershipEvent) bool { return s.isReused(from, q.Member) }
 	if !s.reg.extends(tip{m.Have, m.Hash}) || slices.ContainsFunc(m.Requests, reused) {
@@ -176,7 +183,8 @@ func (s *Sequencer) serve(from wire.NodeID, site string, m *wire.MembershipReque
 	}
 	f.silence = 0
 	if m.Batch > f.batch {
-		f.batch, f.answers = m.Batch, nil
+		f.batch = m.Batch
+		f.answers = nil
 		for _, q := range m.Requests {
 			f.answers = append(f.answers, s.answer(f, q))
 		}
@@ -189,7 +197,9 @@ func (s *Sequencer) serve(from wire.NodeID, site string, m *wire.MembershipReque
 	}
 
 	reply := s.message(f.incarnation)
-	reply.Batch, reply.Answers, reply.Last = f.batch, f.answers, s.reg.last()
+	reply.Last = s.reg.last()
+	reply.Batch = f.batch
+	reply.Answers = f.answers
 	return reply
 }
 
@@ -249,7 +259,9 @@ func (s *Sequencer) resume(f *follower) {
 // release stops waiting for an acknowledgement from f.
 func (s *Sequencer) release(f *follower) {
 	s.inFlight[f.site] -= f.inFlight
-	f.inFlight, f.age, s.ready = 0, 0, true
+	f.inFlight = 0
+	f.age = 0
+	s.ready = true
 }
 
 // End removes workers that the job saw end at the same time. The events come from [Exit]. The caller must
@@ -337,7 +349,9 @@ func (s *Sequencer) fetch() Send {
 // answers the requests that have waited.
 func (s *Sequencer) adopt(reg *registry) (sends []Send) {
 	reports := s.recovery.reports
-	s.reg, s.recovery, s.ready = reg, nil, true
+	s.reg = reg
+	s.recovery = nil
+	s.ready = true
 	reg.closeIfDue()
 
 	var exits []wire.MembershipEvent
@@ -391,7 +405,8 @@ func (s *Sequencer) countRound() {
 // flush sends the missing events to each pilot, as far as its site's limit on bytes in flight allows.
 // Pilots whose workers wait for an answer go first.
 func (s *Sequencer) flush() (sends []Send) {
-	s.flushed, s.ready = s.reg.last(), false
+	s.flushed = s.reg.last()
+	s.ready = false
 	s.awaitingEvents = slices.DeleteFunc(s.awaitingEvents, func(f *follower) bool {
 		if f.have >= f.awaits {
 			f.awaits = 0
@@ -409,7 +424,8 @@ func (s *Sequencer) flush() (sends []Send) {
 	waiting := s.queue[:0]
 	for _, f := range s.queue {
 		if s.canSend(f) {
-			sends, served = append(sends, s.nextBatch(f)), append(served, f)
+			sends = append(sends, s.nextBatch(f))
+			served = append(served, f)
 		} else {
 			waiting = append(waiting, f)
 		}
@@ -433,7 +449,9 @@ func (s *Sequencer) nextBatch(f *follower) Send {
 	s.inFlight[f.site] += f.inFlight
 
 	m := s.message(f.incarnation)
-	m.After, m.Events = f.have, s.reg.log[f.have:end:end]
-	m.Base, m.Hash = s.reg.hashes[f.have], s.reg.hashes[end]
+	m.After = f.have
+	m.Events = s.reg.log[f.have:end:end]
+	m.Base = s.reg.hashes[f.have]
+	m.Hash = s.reg.hashes[end]
 	return Send{f.node, m}
 }

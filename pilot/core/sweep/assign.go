@@ -46,7 +46,8 @@ func (p *pilot) waits() int { return max(0, p.load()-p.recalled-p.slots) }
 
 // estimate estimates the time until no task waits, and counts the idle workers.
 func (d *Dispatcher) estimate(now time.Duration) {
-	d.idle, d.ahead = 0, d.wait.n
+	d.idle = 0
+	d.ahead = d.wait.n
 	rate := 0.0 // tasks per second
 	for _, p := range d.active {
 		if !d.canRun(p) || p.isolating() {
@@ -199,7 +200,8 @@ func (d *Dispatcher) assignFrom(now time.Duration, p *pilot, from *pending, n in
 		}
 
 		d.seq++
-		b.Seq, b.First = d.seq, from == &d.again
+		b.Seq = d.seq
+		b.First = from == &d.again
 		b.Resume = d.spec.Checkpoints && d.Takeover.hadOtherPrimary(now)
 		assigned += count(b.Ranges)
 		p.batches = append(p.batches, batch{Batch: b, preparing: d.spec.Inputs})
@@ -220,7 +222,8 @@ func count(list []wire.Range) (n int) {
 // next assigns up to n tasks of a set to p and returns them as a batch. All tasks of a batch have the same
 // attempt number.
 func (d *Dispatcher) next(now time.Duration, p *pilot, from *pending, n int, sample bool) (b wire.Batch) {
-	first, gap := 0, 0
+	first := 0
+	gap := 0
 	if sample {
 		// Steps of the golden ratio spread consecutive samples evenly, whatever the period of a grid.
 		_, d.spread = math.Modf(d.spread + math.Phi)
@@ -325,11 +328,16 @@ func (d *Dispatcher) give(now time.Duration, p *pilot, i uint32) {
 
 	t.earlier = 0
 	if t.lost {
-		t.earlier, t.owner = t.attempt, t.pilot
+		t.earlier = t.attempt
+		t.owner = t.pilot
 	}
 	t.newest++
-	t.state, t.pilot, t.attempt, t.since = taskAssigned, p.index, t.newest, seconds(now)
-	t.recalled, t.lost = false, false
+	t.state = taskAssigned
+	t.pilot = p.index
+	t.attempt = t.newest
+	t.since = seconds(now)
+	t.recalled = false
+	t.lost = false
 	if p.guest {
 		t.reserved = t.reserved || t.attempt >= maxGuestAttempts
 		t.race = noRace

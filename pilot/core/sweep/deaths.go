@@ -106,7 +106,8 @@ func (ds *Deaths) Explain(now time.Duration, id wire.NodeID, cause wire.Reason, 
 	if p == nil || p.loss == nil {
 		return
 	}
-	p.loss.cause, p.loss.scheduled = cause, false
+	p.loss.cause = cause
+	p.loss.scheduled = false
 	if cause.Code != wire.ReasonKillsPilots {
 		ds.count(now, p, fx)
 	}
@@ -255,7 +256,8 @@ func (s *suspect) verdict() (exit wire.Exit, provisional bool) {
 			why = l.cause
 		}
 	}
-	why.Number, why.Total = int64(len(s.losses)), s.losses[len(s.losses)-1].memory
+	why.Number = int64(len(s.losses))
+	why.Total = s.losses[len(s.losses)-1].memory
 
 	const sigkill = 9
 	if why.Code == wire.ReasonOutlastsPilots {
@@ -279,7 +281,8 @@ func (ds *Deaths) convict(now time.Duration, giveUp func(uint32, wire.Exit)) (ne
 		}
 
 		if exit.Why.Code == wire.ReasonPilotMemory && ds.spec.NextMemory {
-			exit.Signal, exit.Why = 0, wire.Reason{Code: wire.ReasonOverMemory, Total: exit.Why.Total}
+			exit.Signal = 0
+			exit.Why = wire.Reason{Code: wire.ReasonOverMemory, Total: exit.Why.Total}
 		}
 
 		delete(ds.suspects, i)

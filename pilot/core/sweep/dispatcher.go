@@ -91,7 +91,9 @@ func (d *Dispatcher) Meet(now time.Duration, about Pilot) {
 	}
 
 	p.host.SetUntrusted(d.Guests.distrusts(p))
-	p.inBatchJob, p.paid, p.memory = about.InBatchJob, about.Paid, about.Memory
+	p.inBatchJob = about.InBatchJob
+	p.paid = about.Paid
+	p.memory = about.Memory
 	if !p.guest {
 		d.timing.began = cmp.Or(d.timing.began, max(now, 1))
 		p.life.set(now, about.Lifetime, d.timing.began)
@@ -132,7 +134,8 @@ func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, slots int, fx *Eff
 	d.activate(p)
 	more := slots > p.slots
 	d.slots += slots - p.slots
-	p.slots, p.mostSlots = slots, max(p.mostSlots, slots)
+	p.slots = slots
+	p.mostSlots = max(p.mostSlots, slots)
 	p.recount()
 	if !more {
 		return
@@ -291,7 +294,8 @@ func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
 func (d *Dispatcher) Next() (next time.Duration, some bool) {
 	at := func(t time.Duration) {
 		if !some || t < next {
-			next, some = t, true
+			next = t
+			some = true
 		}
 	}
 
@@ -339,7 +343,8 @@ func (d *Dispatcher) Spared(id wire.NodeID) bool { return d.index[id] != nil && 
 // Up records that a pilot has become reachable.
 func (d *Dispatcher) Up(now time.Duration, id wire.NodeID) {
 	if p := d.index[id]; p != nil {
-		p.due, p.backoff = now, 0
+		p.due = now
+		p.backoff = 0
 	}
 }
 

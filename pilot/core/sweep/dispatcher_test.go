@@ -33,7 +33,8 @@ func TestWorkersStayBusy(t *testing.T) {
 			w := newWorld(t, sweep.Spec{Tasks: c.tasks})
 			w.rtt = c.rtt
 			w.took = func(*machine, uint32) time.Duration { return c.took }
-			a, b := w.add("a", 16), w.add("b", 4)
+			a := w.add("a", 16)
+			b := w.add("b", 4)
 			w.run(24 * time.Hour)
 			w.complete(c.tasks)
 			if got := w.busy(a, b); got < c.busy {
@@ -50,7 +51,8 @@ func TestWorkersStayBusy(t *testing.T) {
 // A pilot may delete results with files as soon as they are stored, because its next tasks may need the space.
 func TestBulkyBundleIsAcknowledgedAtOnce(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 2})
-	w.bulky, w.rtt = true, time.Millisecond
+	w.bulky = true
+	w.rtt = time.Millisecond
 	w.took = func(*machine, uint32) time.Duration { return time.Minute }
 	m := w.add("a", 1)
 	var stored time.Duration
@@ -316,7 +318,8 @@ func TestStatus(t *testing.T) {
 func TestClaimedResults(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 100})
 	w.took = func(*machine, uint32) time.Duration { return 10 * time.Second }
-	honest, liar := w.add("a", 2), w.add("b", 2)
+	honest := w.add("a", 2)
+	liar := w.add("b", 2)
 	w.after(5*time.Second, func() {
 		var forged []wire.TaskEnd
 		for i := range uint32(2000) { // more than the sweep has
@@ -355,7 +358,9 @@ func TestFaults(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		const tasks = 400
 		w := newWorld(t, sweep.Spec{Tasks: tasks, Inputs: seed%3 == 0})
-		w.rand, w.noise, w.rtt = r, seed%4 != 0, time.Duration(1+r.IntN(300))*time.Millisecond
+		w.rtt = time.Duration(1+r.IntN(300)) * time.Millisecond
+		w.rand = r
+		w.noise = seed%4 != 0
 		w.took = func(*machine, uint32) time.Duration { return time.Duration(r.ExpFloat64() * float64(time.Second)) }
 		w.fetch = func(*machine) string {
 			if r.IntN(30) == 0 {

@@ -105,7 +105,8 @@ func (d *Dispatcher) replaceSource(p *pilot, fx *Effects) {
 
 	withdrawn := make(map[uint64]bool)
 	for i := range len(p.gathers) {
-		tr, seq := p.gathers[i].transfer, p.gathers[i].bundle.Seq
+		tr := p.gathers[i].transfer
+		seq := p.gathers[i].bundle.Seq
 		if tr.source == p && d.useSpare(tr, fx) && queued[seq] {
 			withdrawn[seq] = true
 			p.gathers[i].ended = true

@@ -119,16 +119,19 @@ func TestSpareCopy(t *testing.T) {
 	for _, hubIsFirst := range []bool{false, true} {
 		for _, fails := range []bool{false, true} {
 			c := newTwoCopies(t, 1)
-			first, second := c.pilot, c.hub
+			first := c.pilot
+			second := c.hub
 			if hubIsFirst {
 				first, second = second, first
 			}
 			c.report(first, second)
 
-			source, downloads := first, 1
+			source := first
+			downloads := 1
 			if fails {
 				c.Collected(time.Second, first, 1, "gone", &c.fx)
-				source, downloads = second, 2
+				source = second
+				downloads = 2
 			}
 			if got := c.fx.Collects; len(got) != downloads || got[downloads-1].Node != source {
 				t.Fatalf("hub first %v, failure %v: got the downloads %+v", hubIsFirst, fails, got)
@@ -156,7 +159,8 @@ func TestSparesReplaceDeadPilot(t *testing.T) {
 	c.Lost(time.Second, c.pilot, wire.Reason{Code: wire.ReasonKilled}, &c.fx)
 
 	for i := 0; i < len(c.fx.Collects); i++ {
-		request, err := c.fx.Collects[i], ""
+		request := c.fx.Collects[i]
+		err := ""
 		if request.Node == c.pilot {
 			err = "gone"
 		}

@@ -173,7 +173,8 @@ func (hs *Hosts) checkFailures(now time.Duration, fx *Effects) {
 	hopeless := hs.spec.MaxFails == 0 && hs.opening.hopeless(hs.state)
 	wait, stalled := hs.waitForHosts(hopeless)
 	if !stalled {
-		hs.stalledAt, hs.waitUntil = 0, 0
+		hs.stalledAt = 0
+		hs.waitUntil = 0
 		return
 	}
 	hs.stalledAt = cmp.Or(hs.stalledAt, max(now, 1))

@@ -221,7 +221,8 @@ func TestUnhealthyCluster(t *testing.T) {
 	var sum, worst float64
 	for seed := range seeds {
 		waste := runUnhealthy(t, seed)
-		sum, worst = sum+waste, max(worst, waste)
+		sum = sum + waste
+		worst = max(worst, waste)
 		if waste >= 0.05 {
 			t.Errorf("seed %d: %.1f %% of the core time was thrown away, want under 5 %%", seed, 100*waste)
 		}
@@ -233,7 +234,8 @@ func TestUnhealthyCluster(t *testing.T) {
 // to attempts without a result.
 func runUnhealthy(t *testing.T, seed uint64) (waste float64) {
 	r := rand.New(rand.NewPCG(seed, 53))
-	hosts, slots := 10*(1+r.IntN(2)), 1<<r.IntN(4)
+	hosts := 10 * (1 + r.IntN(2))
+	slots := 1 << r.IntN(4)
 	tasks := hosts * slots * (15 + r.IntN(15))
 	median := time.Duration(1+r.IntN(5)) * time.Minute
 	walltime := median * time.Duration(8+r.IntN(12))
@@ -243,7 +245,8 @@ func runUnhealthy(t *testing.T, seed uint64) (waste float64) {
 		took[i] = min(time.Duration(float64(median)*math.Exp(0.4*r.NormFloat64())), 4*median)
 	}
 	order := r.Perm(tasks)
-	killer, bad := uint32(order[0]), make(map[uint32]bool)
+	killer := uint32(order[0])
+	bad := make(map[uint32]bool)
 	for _, i := range order[1 : 1+tasks/50] {
 		bad[uint32(i)] = true
 		took[i] /= time.Duration(1 + 99*r.IntN(2)) // some fail at once
@@ -287,7 +290,8 @@ func runUnhealthy(t *testing.T, seed uint64) (waste float64) {
 			t.Errorf("seed %d: task %d (good: %v) ended: %v, with %+v", seed, i, good, ended, e)
 		}
 		if good {
-			spent, useful = spent+w.spent[i], useful+took[i]
+			spent = spent + w.spent[i]
+			useful = useful + took[i]
 		}
 	}
 	for _, host := range w.bad {

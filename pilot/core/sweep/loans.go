@@ -218,7 +218,9 @@ func (l *Loans) ask(now time.Duration, load wire.Load, want int, fx *Effects) {
 
 	previous := l.askedAt
 	l.askedAt = max(now, 1)
-	l.want, l.served, l.returned = want, false, false
+	l.want = want
+	l.served = false
+	l.returned = false
 	report := wire.Borrow{
 		Job:      l.dispatcher.job,
 		Seq:      uint64(l.askedAt),
@@ -279,7 +281,9 @@ func (l *Loans) Lend(now time.Duration, from wire.NodeID, site string, m *wire.L
 	if p == nil || l.askedAt == 0 || m.Seq != uint64(l.askedAt) {
 		return
 	}
-	p.manager, p.heardAt, p.more = from, now, m.More
+	p.manager = from
+	p.heardAt = now
+	p.more = m.More
 	if p != l.partners[l.asked] {
 		return
 	}
@@ -317,7 +321,9 @@ func (l *Loans) Borrow(now time.Duration, from wire.NodeID, site string, m *wire
 	if outdated || tooSoon {
 		return
 	}
-	p.borrower, p.seq, p.renewedAt = from, m.Seq, now
+	p.borrower = from
+	p.seq = m.Seq
+	p.renewedAt = now
 	l.reconcile(p, m.Borrowed.Ranges())
 
 	share := l.shareOf(m.Load)
@@ -325,7 +331,8 @@ func (l *Loans) Borrow(now time.Duration, from wire.NodeID, site string, m *wire
 	lent := l.lend(p, n)
 	moved := count(lent) + l.giveBack(now, n-count(lent))
 	if moved < n {
-		l.owed, l.owedUntil = n-moved, now+l.beats(freshBeats)
+		l.owedUntil = now + l.beats(freshBeats)
+		l.owed = n - moved
 	}
 
 	p.open = append(m.Open.Ranges(), lent...)

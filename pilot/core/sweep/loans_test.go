@@ -60,7 +60,8 @@ func (s *lendingSite) ask() (m *wire.Borrow, asked string) {
 	s.Tick(s.now, &fx)
 	for _, send := range fx.Sends {
 		if b, ok := send.Msg.(*wire.Borrow); ok && (m == nil || b.Want > 0) {
-			m, asked = b, string(send.To[:1])
+			m = b
+			asked = string(send.To[:1])
 		}
 	}
 	return m, asked
@@ -122,7 +123,8 @@ func TestLenderTakesTasksBack(t *testing.T) {
 	check("after a takeover", 30)
 
 	more := has
-	more.Load.Workers, more.Want = 1, 5
+	more.Load.Workers = 1
+	more.Want = 5
 	a.borrow("b", more)
 	check("after a loan", 25)
 	a.borrow("b", has)
@@ -183,7 +185,8 @@ func TestSuccessorListsLoans(t *testing.T) {
 	rejoinAndReport(b.Dispatcher, 2, []wire.HeldTasks{{Tasks: wire.Range{First: 5, Count: 2}, Attempt: 1}}, exited(4, 1, 0))
 
 	m, _ := b.ask()
-	all, open := m.Borrowed.Ranges(), m.Open.Ranges()
+	all := m.Borrowed.Ranges()
+	open := m.Open.Ranges()
 	if !slices.Equal(all, []wire.Range{{First: 4, Count: 3}}) || !slices.Equal(open, []wire.Range{{First: 5, Count: 2}}) {
 		t.Errorf("the successor lists %v, of which %v are open; want tasks 4 to 6, and 5 and 6", all, open)
 	}

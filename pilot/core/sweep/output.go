@@ -72,7 +72,8 @@ func Outputs(r io.Reader) iter.Seq2[*Output, error] {
 				yield(nil, fmt.Errorf("%w: %w", ErrOutputs, err))
 				return
 			}
-			o.Stdout, o.Stderr = buf[:out:out], buf[out:all:all]
+			o.Stdout = buf[:out:out]
+			o.Stderr = buf[out:all:all]
 			if !yield(o, nil) {
 				return
 			}
@@ -87,7 +88,9 @@ const outputHead = 16
 // and stderr together.
 func parseOutput(head [outputHead]byte) (o *Output, out, all uint32, err error) {
 	at := func(i int) uint32 { return binary.LittleEndian.Uint32(head[4*i:]) }
-	o, out, all = &Output{Index: at(0), Attempt: at(1)}, at(2), at(2)+at(3)
+	o = &Output{Index: at(0), Attempt: at(1)}
+	out = at(2)
+	all = at(2) + at(3)
 	tooLarge := at(2) > MaxPacked || at(3) > MaxPacked
 	if o.Index >= wire.MaxTasks || o.Attempt == 0 || tooLarge {
 		err = fmt.Errorf("%w: invalid record with %d bytes of stdout and %d of stderr for task index %d", ErrOutputs, at(2), at(3), o.Index)
@@ -106,7 +109,8 @@ func OutputAt(r io.ReaderAt, at int64) (*Output, error) {
 		return nil, err
 	}
 	buf := make([]byte, all)
-	o.Stdout, o.Stderr = buf[:out:out], buf[out:]
+	o.Stdout = buf[:out:out]
+	o.Stderr = buf[out:]
 	return o, readFull(r, buf, at+outputHead)
 }
 

@@ -17,7 +17,9 @@ type pending struct {
 func newPending(tasks int) pending { return pending{words: make([]uint64, (tasks+63)/64)} }
 
 func (p *pending) add(i uint32) {
-	if w, b := int(i/64), uint64(1)<<(i%64); p.words[w]&b == 0 {
+	w := int(i / 64)
+	b := uint64(1) << (i % 64)
+	if p.words[w]&b == 0 {
 		p.words[w] |= b
 		p.n++
 		p.low = min(p.low, w)
@@ -25,7 +27,9 @@ func (p *pending) add(i uint32) {
 }
 
 func (p *pending) remove(i uint32) {
-	if w, b := int(i/64), uint64(1)<<(i%64); p.words[w]&b != 0 {
+	w := int(i / 64)
+	b := uint64(1) << (i % 64)
+	if p.words[w]&b != 0 {
 		p.words[w] &^= b
 		p.n--
 	}
@@ -41,7 +45,8 @@ func (p *pending) next(i uint32) (uint32, bool) {
 			p.low++
 		}
 		if at < p.low {
-			at, i = p.low, 0
+			at = p.low
+			i = 0
 		}
 	}
 

@@ -78,10 +78,12 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 
 	q.greeted = q.greeted || m.Life == q.incarnation
 	first := m.Term > q.term
-	q.term, q.seen = m.Term, seen
+	q.term = m.Term
+	q.seen = seen
 	for _, b := range m.Batches {
 		if b.Seq > q.seen {
-			q.seen, q.seenAt = b.Seq, now
+			q.seen = b.Seq
+			q.seenAt = now
 			q.take(b, fx)
 			if !q.leaving.IsZero() {
 				q.Recall(fx)
@@ -107,7 +109,8 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 		for ; q.delivered < m.Delivered; q.delivered++ {
 			q.noteDelivered(&q.bundles[0])
 			q.handover.forget(q.delivered + 1)
-			q.bundles[0], q.bundles = wire.Bundle{}, q.bundles[1:]
+			q.bundles[0] = wire.Bundle{}
+			q.bundles = q.bundles[1:]
 			fx.Discards = append(fx.Discards, wire.BundleID{Job: q.job, Seq: q.delivered + 1})
 		}
 	}
@@ -166,7 +169,8 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 // Hold adds a pilot's bundle of task results to a hub's queue, and returns the bundle's number in this
 // queue.
 func (q *Queue) Hold(now time.Duration, pilot wire.NodeID, b wire.Bundle, fx *Effects) (seq uint64) {
-	b.Seq, b.Of = q.last+1, pilot
+	b.Seq = q.last + 1
+	b.Of = pilot
 	b.DropCopies()          // a hub may hold too many bundles to have their results in memory
 	q.term = max(q.term, 1) // Tick sends no reports while the term is 0, and a hub receives no Tasks message that would set it
 	q.running += len(b.Ended)
@@ -237,7 +241,8 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 		rep.Bundles = slices.Clone(unreported[:rep.Fits(unreported)])
 	}
 	if n := len(rep.Bundles); n > 0 {
-		q.inFlight, q.due = rep.Bundles[n-1].Seq, now+q.backoff
+		q.inFlight = rep.Bundles[n-1].Seq
+		q.due = now + q.backoff
 	}
 
 	q.ackAt = 0

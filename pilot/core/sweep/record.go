@@ -56,8 +56,13 @@ func (r *record) noteDelivered(b *wire.Bundle) {
 // continue. The queue reports no results until [Queue.Rejoined] is called.
 func (q *Queue) Follow(now time.Duration, manager bool) {
 	q.incarnation = max(q.incarnation+1, uint64(now))
-	q.joining, q.followed, q.managed = true, true, manager
-	q.seen, q.ackAt, q.inFlight, q.known = 0, 0, 0, q.delivered
+	q.joining = true
+	q.followed = true
+	q.managed = manager
+	q.seen = 0
+	q.ackAt = 0
+	q.inFlight = 0
+	q.known = q.delivered
 }
 
 // UnderManager records that a new queue gets its tasks from a node that stands in for the launcher.
@@ -78,7 +83,9 @@ func (q *Queue) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) bool 
 	if !q.joining || m.Life != q.incarnation {
 		return false
 	}
-	q.joining, q.greeted, q.term = false, true, m.Term
+	q.joining = false
+	q.greeted = true
+	q.term = m.Term
 	q.Tick(now, fx)
 	return true
 }

@@ -49,7 +49,8 @@ func (sh *Shares) assigned(p *pilot, b wire.Batch) {
 // free.
 func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]wire.Range {
 	sh.divided = true
-	sh.moved, sh.long = 0, false
+	sh.moved = 0
+	sh.long = false
 	shares := make([][]wire.Range, len(weights))
 	if !sh.stopped.IsZero() {
 		return shares
@@ -60,7 +61,8 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 	}
 
 	const stopsWithLauncher = -2
-	sites, free := make([]int, len(sh.pilots)), sh.waiting()
+	sites := make([]int, len(sh.pilots))
+	free := sh.waiting()
 	for i, p := range sh.pilots {
 		sites[i] = slices.Index(names, sh.sites[p.id])
 		if slices.Contains(near, sh.sites[p.id]) {
@@ -156,7 +158,8 @@ func Divide(n int, weights []int) []int {
 	for i, w := range weights {
 		if w > 0 {
 			parts[i] = (n*w + sum/2) / sum
-			n, sum = n-parts[i], sum-w
+			n = n - parts[i]
+			sum = sum - w
 		}
 	}
 	return parts

@@ -172,7 +172,9 @@ type gather struct {
 
 // queue marks task i as waiting for a pilot.
 func (s *state) queue(i uint32) {
-	s.tasks[i].state, s.tasks[i].recalled, s.tasks[i].lost = taskWaiting, false, false
+	s.tasks[i].state = taskWaiting
+	s.tasks[i].recalled = false
+	s.tasks[i].lost = false
 	s.queueOf(i).add(i)
 }
 
@@ -216,7 +218,9 @@ func (s *state) markAgain(i uint32) {
 func (s *state) giveUp(i uint32, exit wire.Exit) wire.TaskEnd {
 	s.release(i, nil)
 	t := &s.tasks[i]
-	t.state, t.reason, t.status = taskGivenUp, exit.Reason, statusOf(exit)
+	t.state = taskGivenUp
+	t.reason = exit.Reason
+	t.status = statusOf(exit)
 	s.left--
 	s.judge.Drop(i)
 
@@ -255,7 +259,12 @@ func (s *state) lose(p *pilot) {
 		}
 	}
 	p.term++
-	p.seen, p.batches, p.order, p.assigned, p.recalled, p.exited = 0, nil, nil, 0, 0, 0
+	p.seen = 0
+	p.batches = nil
+	p.order = nil
+	p.assigned = 0
+	p.recalled = 0
+	p.exited = 0
 }
 
 // has reports whether task i is assigned to p and unanswered.
@@ -293,7 +302,10 @@ func (s *state) release(i uint32, newOwner *pilot) {
 	}
 
 	s.queueOf(i).remove(i)
-	t.state, t.earlier, t.recalled, t.lost = taskWaiting, 0, false, false
+	t.state = taskWaiting
+	t.earlier = 0
+	t.recalled = false
+	t.lost = false
 }
 
 // loseResults requeues the tasks whose results were stored only on the lost node p. It applies only on a
@@ -315,7 +327,10 @@ func (s *state) loseResults(p *pilot) (n int) {
 }
 
 // setHolder records, on a node that stands in for the launcher, that p stores the result of t.
-func (t *task) setHolder(p *pilot) { t.holder, p.holds = p.index+1, true }
+func (t *task) setHolder(p *pilot) {
+	t.holder = p.index + 1
+	p.holds = true
+}
 
 // uncountFailure removes task i from the count of failures, if the task has failed.
 func (s *state) uncountFailure(i uint32) {

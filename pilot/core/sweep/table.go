@@ -235,7 +235,8 @@ func (t *Table) Task(index int) (*Task, error) {
 		return nil, err
 	}
 
-	from, to := int64(binary.LittleEndian.Uint32(at[:])), int64(binary.LittleEndian.Uint32(at[4:]))
+	from := int64(binary.LittleEndian.Uint32(at[:]))
+	to := int64(binary.LittleEndian.Uint32(at[4:]))
 	outside := from < int64(len(tableHead)) || to <= from || to > t.from
 	if outside || to-from > maxTask {
 		return nil, fmt.Errorf("%w: task index %d has the invalid offsets %d to %d", ErrTable, index, from, to)
@@ -281,7 +282,8 @@ type parser struct {
 func (p *parser) number() uint64 {
 	v, n := binary.Uvarint(p.rest)
 	if n <= 0 {
-		p.ok, p.rest = false, nil
+		p.ok = false
+		p.rest = nil
 		return 0
 	}
 	p.rest = p.rest[n:]
@@ -293,7 +295,8 @@ func (p *parser) number() uint64 {
 func (p *parser) count() int {
 	n := p.number()
 	if n > uint64(len(p.rest)) {
-		p.ok, p.rest = false, nil
+		p.ok = false
+		p.rest = nil
 		return 0
 	}
 	return int(n)
@@ -315,6 +318,7 @@ func (p *parser) siteFile() SiteFile {
 	for bit, isSet := range f.flags() {
 		*isSet = flags&(1<<bit) != 0
 	}
-	f.Listed.Size, f.Listed.ModTime = int64(p.number()), int64(p.number())
+	f.Listed.Size = int64(p.number())
+	f.Listed.ModTime = int64(p.number())
 	return f
 }

@@ -108,7 +108,8 @@ func FuzzTable(f *testing.F) {
 }
 
 func TestOutputs(t *testing.T) {
-	first, last := sweep.Output{Index: 7, Attempt: 1, Stdout: []byte("0.4\n")}, sweep.Output{Index: 8, Attempt: 2, Stdout: []byte{}, Stderr: bytes.Repeat([]byte("e"), sweep.MaxPacked)}
+	first := sweep.Output{Index: 7, Attempt: 1, Stdout: []byte("0.4\n")}
+	last := sweep.Output{Index: 8, Attempt: 2, Stdout: []byte{}, Stderr: bytes.Repeat([]byte("e"), sweep.MaxPacked)}
 	b := last.Append(first.Append(nil))
 	if head := hex.EncodeToString(b[:20]); head != "07000000010000000400000000000000"+"302e340a" {
 		t.Errorf("the encoding has changed: %s", head)

@@ -65,7 +65,8 @@ func (tk *Takeover) Begin(now time.Duration) {
 	tk.hadOther = true
 	tk.shares.WithholdGiven(now, tk.spec.Assigned)
 	tk.extendRollCall(now)
-	tk.roll.absent, tk.unheard = slices.Clone(tk.spec.Earlier), slices.Clone(tk.spec.Earlier)
+	tk.roll.absent = slices.Clone(tk.spec.Earlier)
+	tk.unheard = slices.Clone(tk.spec.Earlier)
 }
 
 // Woke begins the roll call of a new launcher again, if that launcher has slept before it divided the tasks. It cannot
@@ -164,8 +165,13 @@ func (tk *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (t
 	tk.lose(p)
 	tk.shares.withholdBriefly(had, now+rollQuiet)
 	tk.loseResults(p)
-	p.incarnation, p.known, p.delivered, p.announced, p.replay = m.Life, m.Delivered, m.Delivered, m.Delivered, m.Last
-	p.rejoined, p.obsolete = !p.guest, nil
+	p.incarnation = m.Life
+	p.known = m.Delivered
+	p.delivered = m.Delivered
+	p.announced = m.Delivered
+	p.replay = m.Last
+	p.rejoined = !p.guest
+	p.obsolete = nil
 	p.spares = nil // the node reports them again
 
 	if tk.spec.Manager {
@@ -184,7 +190,10 @@ func (tk *Takeover) MarkDelivered(tasks []wire.Range) {
 		tk.each(r, func(i uint32) {
 			if t := &tk.tasks[i]; t.state == taskWaiting || t.state == taskAssigned {
 				tk.release(i, nil)
-				t.state, t.reason, t.status, t.holder = taskDone, wire.ExitProgram, 0, 0
+				t.state = taskDone
+				t.reason = wire.ExitProgram
+				t.status = 0
+				t.holder = 0
 				tk.left--
 			}
 		})
@@ -206,7 +215,10 @@ func (tk *Takeover) hold(p *pilot, i, attempt uint32) {
 	}
 
 	tk.release(i, p)
-	t.state, t.pilot, t.attempt, t.newest = taskAssigned, p.index, attempt, max(t.newest, min(attempt, maxAttempt))
+	t.state = taskAssigned
+	t.pilot = p.index
+	t.attempt = attempt
+	t.newest = max(t.newest, min(attempt, maxAttempt))
 	p.order = append(p.order, i)
 	p.assigned++
 }
@@ -229,7 +241,8 @@ func (tk *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
 	}
 
 	tk.release(e.Index, nil)
-	t.pilot, t.attempt = p.index, e.Attempt
+	t.pilot = p.index
+	t.attempt = e.Attempt
 	return true
 }
 
@@ -238,7 +251,8 @@ func attemptBit(attempt uint32) uint16 { return 1 << (attempt % 16) }
 // tick ends the roll call when its time is over, and then withholds the tasks of the sites that are still to come.
 func (tk *Takeover) tick(now time.Duration) {
 	if tk.roll.until != 0 && now >= tk.roll.end() {
-		tk.roll.until, tk.roll.absent = 0, nil
+		tk.roll.until = 0
+		tk.roll.absent = nil
 	}
 
 	if tk.reconnecting {

@@ -45,9 +45,12 @@ func TestResultsOfBorrowedTasks(t *testing.T) {
 
 // Neither a pilot nor a hub can replace a delivered result, or make its task run again.
 func TestDeliveredResultIsFinal(t *testing.T) {
-	d, fx := partitioned(t, 1), new(sweep.Effects)
+	d := partitioned(t, 1)
+	fx := new(sweep.Effects)
 	rejoinAndReport(d, 1, nil, exited(0, 1, 0))
-	ran, other, hub := wire.NodeID{1}, wire.NodeID{2}, wire.NodeID{3}
+	ran := wire.NodeID{1}
+	other := wire.NodeID{2}
+	hub := wire.NodeID{3}
 
 	d.Lost(time.Second, ran, wire.Reason{Code: wire.ReasonPilotSilent}, fx)
 	for _, id := range []wire.NodeID{ran, other, hub} {
@@ -139,10 +142,13 @@ func TestWithheldTasksSurviveNewPartitions(t *testing.T) {
 
 // A failure uses one retry, although both the pilot and its hub report it.
 func TestFailureReportedByHubToo(t *testing.T) {
-	d, fx := partitioned(t, 1), new(sweep.Effects)
-	pilot, hub := wire.NodeID{1}, wire.NodeID{2}
+	d := partitioned(t, 1)
+	fx := new(sweep.Effects)
+	pilot := wire.NodeID{1}
+	hub := wire.NodeID{2}
 	for _, id := range []wire.NodeID{pilot, hub} {
-		rejoin, b := &wire.Rejoin{Life: 1}, wire.Bundle{Seq: 1, Of: pilot, Ended: []wire.TaskEnd{exited(0, 1, 3)}}
+		rejoin := &wire.Rejoin{Life: 1}
+		b := wire.Bundle{Seq: 1, Of: pilot, Ended: []wire.TaskEnd{exited(0, 1, 3)}}
 		if id == pilot {
 			rejoin.Held = []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 1}}
 		}

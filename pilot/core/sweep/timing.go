@@ -37,7 +37,8 @@ func (l *lifetime) set(now time.Duration, reported wire.Lifetime, began time.Dur
 	if reported.Total == 0 || l.limited() {
 		return
 	}
-	l.end, l.total = max(now+reported.Left, 1), reported.Total
+	l.end = max(now+reported.Left, 1)
+	l.total = reported.Total
 	used := reported.Total - reported.Left
 	l.young = used <= 2*l.total/freshShare || (now-used >= began && used <= l.total/2)
 }

@@ -144,7 +144,12 @@ func (w *world) start(m *machine) *machine {
 // begin gives a pilot its workers.
 func (w *world) begin(m *machine) {
 	m.life++
-	m.q, m.seq, m.waiting, m.bundle, m.running, m.kept = sweep.NewQueue(job, uint64(m.life)), 0, nil, nil, nil, make(map[uint64]wire.Bundle)
+	m.q = sweep.NewQueue(job, uint64(m.life))
+	m.seq = 0
+	m.waiting = nil
+	m.bundle = nil
+	m.running = nil
+	m.kept = make(map[uint64]wire.Bundle)
 	w.claim(m)
 }
 
@@ -192,7 +197,9 @@ func (w *world) stop(m *machine, why wire.ReasonCode) {
 	w.pilot(m, func(fx *sweep.Effects) { m.q.Drain(wire.Reason{Code: why}, fx) })
 	for _, r := range m.running {
 		e := r.TaskEnd
-		e.Took, e.Exit, e.Saved = w.now-r.began, wire.Exit{Reason: wire.ExitDrained}, w.saves
+		e.Took = w.now - r.began
+		e.Exit = wire.Exit{Reason: wire.ExitDrained}
+		e.Saved = w.saves
 		w.spent[e.Index] += e.Took
 		m.bundle = append(m.bundle, e)
 	}
@@ -214,7 +221,8 @@ func (w *world) vanish(m *machine, why wire.ReasonCode, until time.Duration) {
 		w.spent[r.Index] += w.now - r.began
 	}
 	m.life++
-	m.q, m.running = nil, nil
+	m.q = nil
+	m.running = nil
 	w.after(until, func() {
 		w.dismiss(m)
 		m.dismissed = false
@@ -227,7 +235,8 @@ func (w *world) vanish(m *machine, why wire.ReasonCode, until time.Duration) {
 
 // carry delivers a message by calling do. With noise, the message may be lost, duplicated or delayed.
 func (w *world) carry(m *machine, do func()) {
-	times, late := 1, time.Duration(0)
+	times := 1
+	late := time.Duration(0)
 	if w.noise {
 		times = []int{0, 1, 1, 1, 2}[w.rand.IntN(5)]
 		late = time.Duration(w.rand.IntN(3)) * w.rtt
@@ -464,7 +473,8 @@ func (w *world) ended(m *machine, e wire.TaskEnd) {
 	if len(m.waiting) == 0 || len(m.bundle) == wire.MaxEnded {
 		w.flush(m)
 	} else if len(m.bundle) == 1 {
-		life, seq := m.life, m.seq
+		life := m.life
+		seq := m.seq
 		w.after(sweep.BundleWait(w.now-m.first), func() {
 			if m.life == life && m.seq == seq {
 				w.flush(m)

@@ -246,7 +246,9 @@ func marker(dir, name string) string { return dir + "/" + name + ".old" }
 // are the effects of a run with the host's values and of a run with the markers in dir.
 func assignments(plain, marked effect, dir string) (env []string) {
 	for _, name := range plain.changed() {
-		old, value, placeholder := plain.before[name], plain.after[name], "{"+name+"}"
+		old := plain.before[name]
+		value := plain.after[name]
+		placeholder := "{" + name + "}"
 		pattern := strings.ReplaceAll(marked.after[name], marker(dir, name), placeholder)
 		switch {
 		case name == "PATH":
@@ -276,7 +278,8 @@ func pathPattern(old, value string) string {
 	var first, pending []string
 	for _, dir := range filepath.SplitList(value) {
 		if slices.Contains(known, dir) {
-			first, pending = append(first, pending...), nil
+			first = append(first, pending...)
+			pending = nil
 		} else {
 			pending = append(pending, dir)
 		}

@@ -113,7 +113,8 @@ func Environ(env, more []string) []string {
 		name, value, _ := strings.Cut(kv, "=")
 		name, ifEmpty := strings.CutSuffix(name, "?")
 		name, ifSet := strings.CutSuffix(name, "+")
-		old, kept := "", make([]string, 0, len(env)+1)
+		old := ""
+		kept := make([]string, 0, len(env)+1)
 		for _, had := range env {
 			if v, ok := strings.CutPrefix(had, name+"="); ok {
 				old = v

@@ -25,7 +25,8 @@ import (
 func run(dir string) install.Run {
 	return func(ctx context.Context, argv, env []string) error {
 		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), env...)
 		return cmd.Run()
 	}
 }
@@ -193,7 +194,8 @@ func TestPruneEvictsLeastRecentlyUsed(t *testing.T) {
 // An expired tree is installed again, but nobody waits for the end of a job that still uses it.
 func TestExpiredTree(t *testing.T) {
 	t.Parallel()
-	s, files := newStore(t), t.TempDir()
+	s := newStore(t)
+	files := t.TempDir()
 	first := open(t, s, "name")
 	if err := first.Install(t.Context(), script("true"), files, run(files)); err != nil {
 		t.Fatal(err)

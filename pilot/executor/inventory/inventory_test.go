@@ -165,7 +165,8 @@ func TestSend(t *testing.T) {
 }
 
 func TestReadWithin(t *testing.T) {
-	tree, outside := t.TempDir(), t.TempDir()
+	tree := t.TempDir()
+	outside := t.TempDir()
 	if err := os.WriteFile(filepath.Join(outside, "private-1.0-0.json"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +178,9 @@ func TestReadWithin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	if all, within := inventory.Read(tree), inventory.ReadWithin(root, "."); len(all) != 1 || len(within) != 0 {
+	all := inventory.Read(tree)
+	within := inventory.ReadWithin(root, ".")
+	if len(all) != 1 || len(within) != 0 {
 		t.Errorf("got %v, and %v within the tree; want one package and none", all, within)
 	}
 }

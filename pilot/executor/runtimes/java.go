@@ -103,7 +103,8 @@ func (f *Finder) Java(ctx context.Context, needed int, preferred string) (Java, 
 		if err != nil {
 			return Java{}, err // do not cache an incomplete search
 		}
-		f.found, f.searched = found, true
+		f.found = found
+		f.searched = true
 	}
 
 	if j, ok := choose(f.found, needed); ok {
@@ -292,7 +293,8 @@ func PrintedVersion(out []byte) int {
 // wait for child processes that hold the pipe open.
 func output(cmd *exec.Cmd) ([]byte, error) {
 	var buf capped
-	cmd.Stdout, cmd.Stderr = &buf, &buf
+	cmd.Stdout = &buf
+	cmd.Stderr = &buf
 	cmd.WaitDelay = 100 * time.Millisecond
 	killGroup(cmd)
 	err := cmd.Run()

@@ -216,7 +216,8 @@ func TestRealJava(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(l.Argv[0], l.Argv[1:]...)
-	cmd.Dir, cmd.Env = dir, l.Env
+	cmd.Dir = dir
+	cmd.Env = l.Env
 	out, err := cmd.CombinedOutput()
 	if f := strings.Fields(string(out)); err != nil || len(f) != 3 || f[0] != "hello" || f[1] != dir || len(f[2]) != 3 {
 		t.Errorf("%q: %v\n%s", l.Argv, err, out)

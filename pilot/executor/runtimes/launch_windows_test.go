@@ -11,7 +11,8 @@ import (
 func TestScriptInterpreter(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	system, git := filepath.Join(dir, "System32"), filepath.Join(dir, "Git")
+	system := filepath.Join(dir, "System32")
+	git := filepath.Join(dir, "Git")
 	for _, program := range []string{system + `\bash.exe`, git + `\bash.exe`, git + `\python.exe`} {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(program), 0o700), os.WriteFile(program, nil, 0o600)); err != nil {
 			t.Fatal(err)

@@ -33,7 +33,8 @@ func NewDemand() func() float64 {
 			}
 		}
 		cores := float64(used) / float64(max(now-last, 1))
-		last, previous = now, cpu
+		last = now
+		previous = cpu
 		return max(cores, float64(runnable))
 	}
 

@@ -37,7 +37,9 @@ type Meter struct {
 // measurements.
 func (m *Meter) Start(first, second Sample, load float64) int {
 	load = min(load, used(first, second))
-	m.last, m.loads, m.cores = second, []float64{load}, int(load+0.5)
+	m.last = second
+	m.loads = []float64{load}
+	m.cores = int(load + 0.5)
 	return m.cores
 }
 

@@ -17,7 +17,8 @@ func GPUsOfModel(ctx context.Context, all []process.GPU, model string) (found []
 	nvidia := make(map[string]string) // device names by index and by UUID
 	for _, line := range toolOutput(ctx, "nvidia-smi", "--query-gpu=index,uuid,name", "--format=csv,noheader") {
 		if f := strings.SplitN(line, ", ", 3); len(f) == 3 {
-			nvidia[f[0]], nvidia[f[1]] = f[2], f[2]
+			nvidia[f[0]] = f[2]
+			nvidia[f[1]] = f[2]
 		}
 	}
 

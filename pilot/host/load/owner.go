@@ -31,9 +31,11 @@ func (o *Owner) Add(now time.Duration, cores float64) (busy bool) {
 	passed := min(now-o.last, 2*OwnerInterval) // the host may have slept
 	o.last = now
 	load := cores - float64(o.Spare)
-	delay, contradicts := busyDelay, load > busyLoad
+	delay := busyDelay
+	contradicts := load > busyLoad
 	if o.busy {
-		delay, contradicts = quietDelay, load < quietLoad
+		delay = quietDelay
+		contradicts = load < quietLoad
 	}
 	if contradicts {
 		o.against += passed
@@ -42,7 +44,8 @@ func (o *Owner) Add(now time.Duration, cores float64) (busy bool) {
 		o.against = max(0, o.against-passed*(delay/busyDelay))
 	}
 	if o.against >= delay {
-		o.busy, o.against = !o.busy, 0
+		o.busy = !o.busy
+		o.against = 0
 	}
 	return o.busy
 }

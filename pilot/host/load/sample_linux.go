@@ -108,7 +108,8 @@ func processes(proc string, uid int) map[int]*procEntry {
 		name := strconv.Itoa(stat.PID)
 		if info, err := os.Stat(filepath.Join(proc, name)); err == nil {
 			if st, ok := info.Sys().(*syscall.Stat_t); ok && int(st.Uid) == uid && isPilot(filepath.Join(proc, name, "cmdline")) {
-				p.ours, p.known = true, true
+				p.ours = true
+				p.known = true
 			}
 		}
 	}
@@ -125,7 +126,8 @@ func descendsFromPilot(all map[int]*procEntry, pid, depth int) bool {
 		return false
 	}
 	if !p.known {
-		p.known, p.ours = true, descendsFromPilot(all, p.Parent, depth+1)
+		p.known = true
+		p.ours = descendsFromPilot(all, p.Parent, depth+1)
 	}
 	return p.ours
 }

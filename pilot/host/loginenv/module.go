@@ -32,7 +32,8 @@ func (s *Shells) ModuleWith(ctx context.Context, env []string, program string) s
 	defer cancel()
 	a := newCapture()
 	cmd := exec.Command("bash", "-c", moduleScript, "bash", program, a.start, a.end)
-	cmd.Env, cmd.Stdout = env, a
+	cmd.Env = env
+	cmd.Stdout = a
 	s.run(ctx, cmd, a) //nolint:errcheck // on failure the captured output is empty
 	return strings.TrimSpace(lookup(a.environment(), "MODULE"))
 }

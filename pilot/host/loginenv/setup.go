@@ -88,15 +88,18 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 	ctx, cancel := context.WithTimeout(ctx, SetupTimeout)
 	defer cancel()
 
-	shell, onError := "/bin/sh", "set -e"
+	shell := "/bin/sh"
+	onError := "set -e"
 	for _, dir := range append(strings.Split(lookup(env, "PATH"), ":"), "/bin", "/usr/bin", "/usr/local/bin") {
 		if bash, err := exec.LookPath(strings.TrimSuffix(dir, "/") + "/bash"); err == nil && strings.HasPrefix(dir, "/") {
-			shell, onError = bash, stopAtError+"; "+markLines
+			shell = bash
+			onError = stopAtError + "; " + markLines
 			break
 		}
 	}
 
-	a, stderr := newCapture(), newCapture()
+	a := newCapture()
+	stderr := newCapture()
 	const before = 1 // number of script lines before the user's lines
 	all := strings.Join(lines, "\n")
 	text := "/usr/bin/env cat " + limitsFile + " 2>/dev/null; exec 9>&1 >&2; gat_mark=" + a.start + "; "
@@ -114,12 +117,14 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 	if !FromTerminal() {
 		cmd.Dir = homeOrRoot(env)
 	}
-	cmd.Stdout, cmd.Stderr = a, stderr
+	cmd.Stdout = a
+	cmd.Stderr = stderr
 	err := s.run(ctx, cmd, a)
 
 	if list := a.environment(); list != nil {
 		head, _, _ := strings.Cut(a.output(), a.start)
-		initial, changed := parseLimits(head), a.limits()
+		initial := parseLimits(head)
+		changed := a.limits()
 		maps.DeleteFunc(changed, func(resource int, l Limit) bool { return l == initial[resource] })
 		return State{Env: withoutTransient(list, env), Limits: changed}, nil
 	}
@@ -144,7 +149,8 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 		number = 1
 	}
 	if number >= 1 && number <= len(lines) {
-		failed.Number, failed.Line = number, lines[number-1]
+		failed.Number = number
+		failed.Line = lines[number-1]
 	}
 	return State{}, failed
 }

@@ -80,10 +80,12 @@ func ParseRate(s string) (int64, error) {
 
 // FormatRate formats n bytes per second for display.
 func FormatRate(n int64) string {
-	v, unit := float64(n)/1e3, "kB/s"
+	v := float64(n) / 1e3
+	unit := "kB/s"
 	for _, next := range []string{"MB/s", "GB/s"} {
 		if v >= 1000 {
-			v, unit = v/1e3, next
+			v = v / 1e3
+			unit = next
 		}
 	}
 	return strconv.FormatFloat(math.Round(v*10)/10, 'f', -1, 64) + " " + unit
@@ -100,7 +102,8 @@ func parseTime(s string) (time.Duration, error) {
 		if err != nil || n > 1e5 {
 			return 0, errInvalid
 		}
-		d, t = time.Duration(n*24*float64(time.Hour)), tail
+		d = time.Duration(n * 24 * float64(time.Hour))
+		t = tail
 	}
 
 	if t != "" || d == 0 {

@@ -65,7 +65,8 @@ func (p *Policy) set(key string, value any) (err error) {
 		if !ok || n < 0 || n > maxPilots {
 			err = fmt.Errorf("the value %s must be an integer from 0 to %d", describe(value), maxPilots)
 		}
-		p.Pilots, p.NoPilots = int(n), n == 0
+		p.Pilots = int(n)
+		p.NoPilots = n == 0
 	case "message":
 		p.Message, err = parseString(value, func(s string) (string, error) { return oneLine(s), nil })
 	case "max_cpu":

@@ -59,7 +59,8 @@ func makeFile(t *testing.T, path string) {
 func TestLastAgentRemovesDirectory(t *testing.T) {
 	t.Parallel()
 	base := filepath.Join(t.TempDir(), "base")
-	first, second := enter(t, base), enter(t, base)
+	first := enter(t, base)
+	second := enter(t, base)
 	if first.Path != second.Path {
 		t.Fatalf("two agents of one session use different directories: %s and %s", first.Path, second.Path)
 	}

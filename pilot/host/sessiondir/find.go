@@ -165,7 +165,8 @@ func tryProgram(ctx context.Context, base string) error {
 
 	for range 20 { // a concurrent fork may still hold the file open for writing
 		cmd := exec.CommandContext(ctx, f.Name())
-		cmd.Dir, cmd.Env = "/", []string{"PATH=/usr/bin:/bin"}
+		cmd.Dir = "/"
+		cmd.Env = []string{"PATH=/usr/bin:/bin"}
 		if err = cmd.Run(); !errors.Is(err, syscall.ETXTBSY) {
 			break
 		}

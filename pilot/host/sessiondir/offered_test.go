@@ -19,7 +19,8 @@ func TestOpenOffered(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dir.Leave()
-	results, link := dir.Own("results"), dir.Own("link")
+	results := dir.Own("results")
+	link := dir.Own("link")
 	if err := errors.Join(os.Mkdir(results, 0o700), os.Symlink(filepath.Base(results), link)); err != nil {
 		t.Fatal(err)
 	}

@@ -88,7 +88,8 @@ func (r *Results) place(m *wire.Retain) (string, error) {
 	if place, ok := r.places[m.Bundle.Job]; ok {
 		return place, disk.CheckDir(place)
 	}
-	outer, inner := r.own(jobPrefix+m.Bundle.Job.Short()), placePrefix+r.session
+	outer := r.own(jobPrefix + m.Bundle.Job.Short())
+	inner := placePrefix + r.session
 	if err := os.MkdirAll(filepath.Join(outer, inner), 0o700); err != nil {
 		return "", err
 	}

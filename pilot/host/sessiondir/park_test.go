@@ -24,7 +24,8 @@ func TestPark(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	results, place := sessiondir.NewResults(dir, "true", "true"), ""
+	results := sessiondir.NewResults(dir, "true", "true")
+	place := ""
 	for index := range uint32(2) {
 		bundle := t.TempDir()
 		packed := (&sweep.Output{Index: index, Attempt: 1, Stdout: []byte("said")}).Append(nil)

@@ -26,8 +26,10 @@ func wantNames(t *testing.T, dir string, want ...string) {
 func TestReaperRemovesOnlyFilesOfDeadAgents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		base := filepath.Join(t.TempDir(), "base")
-		first, second := enter(t, base), enter(t, base)
-		first.suffix, second.suffix = "aaaaaaaa-1", "bbbbbbbb-1"
+		first := enter(t, base)
+		second := enter(t, base)
+		first.suffix = "aaaaaaaa-1"
+		second.suffix = "bbbbbbbb-1"
 		for _, d := range []*Dir{first, second} {
 			makeFile(t, d.Own("log"))
 			makeFile(t, d.Temporary())
@@ -60,7 +62,8 @@ func TestInternalCommandsRefuseOtherDirectories(t *testing.T) {
 	t.Parallel()
 	top := t.TempDir()
 	data := filepath.Join(top, "data")
-	sessionLink, resultsLink := filepath.Join(top, sessionPrefix+"abcdefgh"), filepath.Join(top, resultsPrefix+"abcdefgh")
+	sessionLink := filepath.Join(top, sessionPrefix+"abcdefgh")
+	resultsLink := filepath.Join(top, resultsPrefix+"abcdefgh")
 	if err := errors.Join(os.Mkdir(data, 0o700), os.Symlink(data, sessionLink), os.Symlink(data, resultsLink)); err != nil {
 		t.Fatal(err)
 	}

@@ -71,7 +71,9 @@ func (r *Results) store(from, name string, lease time.Duration) (string, error) 
 
 	// Start the process that removes the results before moving them into place.
 	cmd := exec.Command(r.program, "results", path, min(lease, maxRetention).String())
-	cmd.Args[0], cmd.Dir, cmd.Env = r.name, "/", []string{"GOMAXPROCS=1"}
+	cmd.Args[0] = r.name
+	cmd.Dir = "/"
+	cmd.Env = []string{"GOMAXPROCS=1"}
 	setNewProcessGroup(cmd)
 	if err := cmd.Start(); err != nil {
 		return "", err
@@ -97,7 +99,8 @@ func (r *Results) store(from, name string, lease time.Duration) (string, error) 
 // reserve creates the results directory and puts a marker file with a short lease into it, until release
 // is called. Other sessions on this host remove the directory whenever they find it empty.
 func (r *Results) reserve(name string) (release func(), err error) {
-	own, end := r.own("for-"+name), time.Now().Add(reserveLease)
+	own := r.own("for-" + name)
+	end := time.Now().Add(reserveLease)
 	mark := filepath.Join(r.dir, filepath.Base(own))
 	if err := errors.Join(os.WriteFile(own, nil, 0o600), os.Chtimes(own, end, end)); err != nil {
 		return nil, err

@@ -61,7 +61,8 @@ func Tar(members ...Member) []byte {
 	for _, m := range members {
 		h := &tar.Header{Typeflag: m.Type, Name: m.Name, Mode: m.Mode, ModTime: Time}
 		if m.Type != tar.TypeReg {
-			h.Linkname, m.Content = m.Content, ""
+			h.Linkname = m.Content
+			m.Content = ""
 		}
 		h.Size = int64(len(m.Content))
 		must(w.WriteHeader(h))

@@ -128,7 +128,8 @@ func (s *settings) usePodman(cmd *exec.Cmd, state string, mounts, argv []string)
 	cmd.Args = slices.Concat(cmd.Args, args, []string{"--rootfs", s.Root + ":O"}, argv)
 
 	dir := filepath.Join(state, ".config", "containers")
-	config, storage := filepath.Join(dir, "containers.conf"), filepath.Join(dir, "storage.conf")
+	config := filepath.Join(dir, "containers.conf")
+	storage := filepath.Join(dir, "storage.conf")
 	cmd.Env = append(cmd.Env, "CONTAINERS_STORAGE_CONF="+storage, "XDG_CONFIG_HOME="+filepath.Dir(dir), "DBUS_SESSION_BUS_ADDRESS=")
 	for _, name := range []string{"HOME", "TMPDIR", "XDG_RUNTIME_DIR", "XDG_DATA_HOME", "XDG_CACHE_HOME"} {
 		cmd.Env = append(cmd.Env, name+"="+state)

@@ -109,7 +109,8 @@ func (f Filter) spans() []span {
 	var spans []span
 	var next uint32 // the first call that is in no span yet
 	for len(rules) > 0 {
-		call, n := rules[0].Call, 1
+		call := rules[0].Call
+		n := 1
 		for n < len(rules) && rules[n].Call == call {
 			n++
 		}
@@ -119,7 +120,8 @@ func (f Filter) spans() []span {
 		if call > next || call == 0 || !haveSameResult(spans[len(spans)-1].rules[0], rules[0]) {
 			spans = append(spans, span{call, rules[:n]})
 		}
-		next, rules = call+1, rules[n:]
+		next = call + 1
+		rules = rules[n:]
 	}
 	return append(spans, span{first: next})
 }
@@ -133,7 +135,8 @@ func (f Filter) search(spans []span) block {
 	if len(spans) == 1 {
 		return f.decide(spans[0].rules)
 	}
-	low, high := spans[:len(spans)/2], spans[len(spans)/2:]
+	low := spans[:len(spans)/2]
+	high := spans[len(spans)/2:]
 	return append(onlyIf(bpf.JumpLessThan, high[0].first, f.search(low)), f.search(high)...)
 }
 

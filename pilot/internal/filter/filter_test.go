@@ -50,7 +50,9 @@ func randomFilter(r *rand.Rand) Filter {
 	for range r.IntN(1 << r.IntN(9)) {
 		rule := Rule{Call: r.Uint32N(8), Action: actions[r.IntN(len(actions))]}
 		for range r.IntN(4) {
-			arg, a, b := r.Uint32N(6), r.Uint32N(8), r.Uint32N(8)
+			arg := r.Uint32N(6)
+			a := r.Uint32N(8)
+			b := r.Uint32N(8)
 			rule.When = append(rule.When, []Condition{Is(arg, a), Between(arg, a, b), Has(arg, a), Masked(arg, a, a&b)}[r.IntN(4)])
 		}
 		f.Rules = append(f.Rules, rule)

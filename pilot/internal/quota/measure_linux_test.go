@@ -89,7 +89,10 @@ func TestUnreadableProcess(t *testing.T) {
 	if err := errors.Join(inErr, outErr, os.WriteFile(cmd.Path, cat, 0o100), cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _, _ = stdin.Close(), cmd.Wait() }()
+	defer func() {
+		_ = stdin.Close()
+		_ = cmd.Wait()
+	}()
 
 	_, inErr = stdin.Write([]byte{0})
 	_, outErr = stdout.Read([]byte{0}) // the exec is complete

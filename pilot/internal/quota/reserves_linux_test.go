@@ -9,7 +9,8 @@ import (
 
 func TestShortage(t *testing.T) {
 	const mib, gib = 1 << 20, 1 << 30
-	noDisk, noMemory := &Excess{Resource: Disk, Host: true}, &Excess{Resource: Memory, Host: true}
+	noDisk := &Excess{Resource: Disk, Host: true}
+	noMemory := &Excess{Resource: Memory, Host: true}
 	for _, test := range []struct {
 		name             string
 		disk             unix.Statfs_t // in blocks of 1 MiB

@@ -103,11 +103,13 @@ func (p *page) all(yield func(Member) bool) { p.decode(yield) }
 
 // decode calls yield for each member. It returns false if yield does, or if the encoding is invalid.
 func (p *page) decode(yield func(Member) bool) bool {
-	attempts, pilots := decoder{rest: p.attempts}, decoder{rest: p.pilots}
+	attempts := decoder{rest: p.attempts}
+	pilots := decoder{rest: p.pilots}
 	var m Member
 	for len(attempts.rest) > 0 {
 		n := attempts.number(1<<(32+stateBits) - 1)
-		m.Attempt, m.State = uint32(n>>stateBits), State(n%(1<<stateBits))
+		m.Attempt = uint32(n >> stateBits)
+		m.State = State(n % (1 << stateBits))
 		pilots.nextPilot(&m.Pilot)
 		if attempts.failed || pilots.failed {
 			return false

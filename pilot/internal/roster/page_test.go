@@ -47,7 +47,8 @@ func cluster(size int) (members []Member) {
 
 func TestLargeTableIsCompact(t *testing.T) {
 	const size = 5000
-	members, received := cluster(size), new(Table)
+	members := cluster(size)
+	received := new(Table)
 	transfer := func(what string, maxBytes int) {
 		var stream bytes.Buffer
 		if err := writeTable(recipient{Writer: &stream}, received, unsigned(wire.NetworkHost, members)); err != nil {
@@ -63,7 +64,8 @@ func TestLargeTableIsCompact(t *testing.T) {
 	}
 
 	transfer("the first table", 40*size)
-	members[100], members[101] = Member{math.MaxUint32, Lost, members[99].Pilot}, Member{}
+	members[100] = Member{math.MaxUint32, Lost, members[99].Pilot}
+	members[101] = Member{}
 	transfer("a change of one page", 40*pageSize)
 	for rank := range members {
 		members[rank].State = Ended
@@ -78,7 +80,8 @@ func TestLargeTableIsCompact(t *testing.T) {
 }
 
 func TestInvalidPages(t *testing.T) {
-	full, long := newPage(cluster(pageSize)), newPage(cluster(pageSize+1))
+	full := newPage(cluster(pageSize))
+	long := newPage(cluster(pageSize + 1))
 	first := pageUpdate{Attempts: full.attempts, Pilots: full.pilots}
 	one := func(pilot ...byte) []pageUpdate { return []pageUpdate{{Attempts: []byte{0}, Pilots: pilot}} }
 	for name, u := range map[string]update{
@@ -119,7 +122,8 @@ func FuzzPage(f *testing.F) {
 func TestCompletionAcrossPages(t *testing.T) {
 	want := cluster(3*pageSize + 1)
 	partial := slices.Clone(want[:2*pageSize+1])
-	partial[1].Address, partial[pageSize] = "", Member{}
+	partial[1].Address = ""
+	partial[pageSize] = Member{}
 	got := NewTable(wire.NetworkHost, partial).completedFrom(NewTable(wire.NetworkHost, want))
 	if !slices.Equal(membersOf(got), want) {
 		t.Error("the completed table differs from the older one")

@@ -75,7 +75,8 @@ func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer s.Reset()
-	j, peer := n.Job(h.Job), s.Peer()
+	j := n.Job(h.Job)
+	peer := s.Peer()
 	if j == nil {
 		return
 	}
@@ -139,7 +140,9 @@ func (src *source) recordHello(node wire.NodeID, h hello) (known bool) {
 			return false
 		}
 		p := *old
-		p.Address, p.Port, p.Host = h.Address, h.Port, cmp.Or(p.Host, hostName(wire.Clip(h.Host, wire.MaxName)))
+		p.Address = h.Address
+		p.Port = h.Port
+		p.Host = cmp.Or(p.Host, hostName(wire.Clip(h.Host, wire.MaxName)))
 		src.pilots[node] = &p
 		for i := range src.members {
 			if m := &src.members[i]; m.Node == node {
@@ -178,7 +181,8 @@ func writeTable(to recipient, old, t *Table) error {
 	if to.isGuest {
 		u.More = len(list) > 0 // without a version, an empty update has no information
 	} else {
-		u.Version, u.Signature = t.version, t.signature()
+		u.Signature = t.signature()
+		u.Version = t.version
 	}
 
 	for u.More {
@@ -186,7 +190,8 @@ func writeTable(to recipient, old, t *Table) error {
 		for size := 0; n < len(list) && size < updateBytes; n++ {
 			size += len(list[n].Attempts) + len(list[n].Pilots)
 		}
-		u.Pages, list = list[:n], list[n:]
+		u.Pages = list[:n]
+		list = list[n:]
 		u.More = len(list) > 0
 		if err := wire.WriteValue(to, u); err != nil {
 			return err
@@ -258,7 +263,8 @@ func (n *Node) hello(j *Roster) hello {
 // follow reports this pilot's address to the primary, and keeps the table equal to the primary's until the
 // source is closed.
 func (src *source) follow(h hello) {
-	ctx, primary := src.ctx, src.primary
+	ctx := src.ctx
+	primary := src.primary
 	if primary == src.ep.ID() {
 		if _, err := src.Wait(ctx, func(t *Table) bool { return t.pilot(primary) != nil }); err == nil {
 			src.recordHello(primary, h)
@@ -342,7 +348,8 @@ func readTable(r io.Reader, acks io.Writer, old *Table, maxSize uint32) (*Table,
 
 // assemble returns the table that ends with the update last, or nil if a page is missing or has the wrong size.
 func assemble(old *Table, changed map[int]*page, last update) *Table {
-	size, signature := int(last.Size), last.Signature
+	size := int(last.Size)
+	signature := last.Signature
 	pages := make([]*page, pagesFor(size))
 	for i := range pages {
 		pages[i] = cmp.Or(changed[i], old.page(i))

@@ -108,7 +108,8 @@ func (src *source) refer(f *follower, w io.Writer) {
 			return
 		}
 		if t.required > r.Version {
-			r.Version, r.Size = t.required, uint32(t.Size())
+			r.Size = uint32(t.Size())
+			r.Version = t.required
 			if wire.WriteValue(w, update{Referral: r}) != nil {
 				return
 			}

@@ -96,7 +96,8 @@ func (w *world) newNode(role wire.Role, site string) *testNode {
 }
 
 func (w *world) newPilot(site string) *testNode {
-	ctx, n := w.t.Context(), w.newNode(wire.RolePilot, site)
+	ctx := w.t.Context()
+	n := w.newNode(wire.RolePilot, site)
 	must(n.ep.Connect(ctx, must(n.host.Dial(ctx, 0, w.listener)), transport.TCP, transport.Options{}))
 	n.ep.SetDefaultRoute(w.primary.ep.ID())
 	return n
@@ -153,7 +154,8 @@ func TestPrimaryTrafficIsLinear(t *testing.T) {
 		})
 		return sent / int64(pilots)
 	}
-	small, large := perPilot(20), perPilot(80) // 80 pilots need two levels of relays
+	small := perPilot(20)
+	large := perPilot(80) // 80 pilots need two levels of relays
 	if small == 0 || large > small*3/2 {
 		t.Errorf("the primary sent %d bytes for each of 20 pilots, and %d for each of 80", small, large)
 	}
@@ -172,7 +174,8 @@ func TestFaultyRelay(t *testing.T) {
 			members := membersOf(genuine)
 			members[1].Pilot = members[0].Pilot
 			forged := NewTable(genuine.Network, members)
-			forged.version, forged.signature = genuine.version, genuine.signature
+			forged.version = genuine.version
+			forged.signature = genuine.signature
 			writeTable(recipient{Writer: s}, new(Table), forged)
 			<-ctx.Done()
 		},

@@ -97,7 +97,8 @@ func (r *Roster) require(t terms) {
 func (r *Roster) update() (changed <-chan struct{}) {
 	t, changed := r.source.Table()
 	if t != r.merged && r.terms.allow(t) {
-		r.merged, r.table = t, t.completedFrom(r.table)
+		r.table = t.completedFrom(r.table)
+		r.merged = t
 	}
 	return changed
 }
@@ -152,7 +153,8 @@ func (r *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKin
 	wait := directWait - time.Since(r.firstOpenedAt[node])
 	r.mu.Unlock()
 
-	from, to := table.pilot(self), table.pilot(node)
+	from := table.pilot(self)
+	to := table.pilot(node)
 	if from != nil && to != nil {
 		if !to.Hub.IsZero() {
 			r.ep.SetHubs(node, []wire.NodeID{to.Hub})

@@ -78,7 +78,8 @@ func (src *source) Table() (*Table, <-chan struct{}) {
 		t = &Table{Network: src.network, pages: src.encode(), version: src.version, required: src.required}
 		t.signature = sync.OnceValue(func() []byte { return ed25519.Sign(src.key(), t.digest()) })
 	}
-	src.table, src.changed = t, make(chan struct{})
+	src.table = t
+	src.changed = make(chan struct{})
 	return src.table, src.changed
 }
 
@@ -169,7 +170,8 @@ func (src *source) ended(e core.WorkerChanged) {
 		src.members = grow(src.members, int(e.Key.Rank)+1)
 		m := src.members[e.Key.Rank]
 		if m.State == Waiting { // an earlier primary granted the attempt
-			m.Attempt, m.State = e.Key.Attempt, Live
+			m.Attempt = e.Key.Attempt
+			m.State = Live
 		}
 
 		switch {

@@ -129,7 +129,8 @@ func (t *Table) pilot(node wire.NodeID) *Pilot {
 func (t *Table) completedFrom(older *Table) *Table {
 	result := &Table{Network: t.Network, pages: make([]*page, max(len(t.pages), len(older.pages)))}
 	for i := range result.pages {
-		p, old := t.page(i), older.page(i)
+		p := t.page(i)
+		old := older.page(i)
 		mayLack := p.hasGaps || p.size < old.size
 		mayHave := old.size > 0 && old.digest != p.digest
 		if mayLack && mayHave {
@@ -150,7 +151,8 @@ func (m Member) completedFrom(old Member) Member {
 	case m.State == Waiting:
 		m = old
 	case m.Node.IsZero(): // the attempt ended before the primary learned its pilot
-		m.Attempt, m.Pilot = max(m.Attempt, old.Attempt), old.Pilot
+		m.Attempt = max(m.Attempt, old.Attempt)
+		m.Pilot = old.Pilot
 	case m.Node == old.Node && m.Address == "" && old.Address != "":
 		m.Pilot = old.Pilot
 	}

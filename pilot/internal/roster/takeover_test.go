@@ -52,7 +52,8 @@ func TestPrimaryChanges(t *testing.T) {
 	for name, grantsFirst := range map[string]bool{"grants first": true, "watches first": false} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, fanout+4, func(t *testing.T, w *world) {
-				launcher, hub := w.primary, w.newNode(wire.RoleHub, "das")
+				launcher := w.primary
+				hub := w.newNode(wire.RoleHub, "das")
 				must(hub.ep.Connect(t.Context(), must(hub.host.Dial(t.Context(), 0, w.listener)), transport.TCP, transport.Options{}))
 				hub.ep.SetDefaultRoute(launcher.ep.ID())
 				for _, p := range w.pilots {
@@ -65,7 +66,8 @@ func TestPrimaryChanges(t *testing.T) {
 				w.wantTable(time.Second, w.pilots)
 
 				for rank, primary := range []*testNode{hub, w.pilots[1], w.pilots[2], w.pilots[1], launcher} {
-					old, stop := w.primary, w.keepTable()
+					old := w.primary
+					stop := w.keepTable()
 					w.takeOver(primary, grantsFirst)
 					if old == hub || old == launcher {
 						old.Apply(t.Context(), old.ep, &core.Effects{DroppedJobs: []wire.JobID{testJob}})

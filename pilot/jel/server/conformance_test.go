@@ -67,7 +67,8 @@ func command(t *testing.T, name string, args ...string) *exec.Cmd {
 	if cmd.Err != nil {
 		t.Skip(cmd.Err)
 	}
-	cmd.Stderr, cmd.Env = t.Output(), append(os.Environ(), "no_proxy=*", "PYTHONPATH=../../../examples/pool", "PYTHONIOENCODING=utf-8")
+	cmd.Stderr = t.Output()
+	cmd.Env = append(os.Environ(), "no_proxy=*", "PYTHONPATH=../../../examples/pool", "PYTHONIOENCODING=utf-8")
 	return cmd
 }
 

@@ -42,7 +42,8 @@ func newResponse(status int, contentType string) http.Response {
 
 func (r *response) write(w io.Writer) error {
 	full := newResponse(r.status, "application/json")
-	full.Body, full.ContentLength = io.NopCloser(bytes.NewReader(r.body)), int64(len(r.body))
+	full.Body = io.NopCloser(bytes.NewReader(r.body))
+	full.ContentLength = int64(len(r.body))
 	out := bufio.NewWriter(w)
 	full.Write(out) //nolint:errcheck // Flush returns it
 	return out.Flush()

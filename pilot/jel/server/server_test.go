@@ -42,7 +42,8 @@ func (*job) Locate(wire.Attempt) (wire.NodeID, bool) { return wire.NodeID{1}, fa
 
 func newJob(t *testing.T) *job {
 	j := &job{t: t, workers: make(map[string]worker)}
-	sequencer, replica := membership.NewSequencer(0, wire.JobID{}, 3, j), membership.NewReplica(wire.JobID{}, 1, wire.NodeID{})
+	sequencer := membership.NewSequencer(0, wire.JobID{}, 3, j)
+	replica := membership.NewReplica(wire.JobID{}, 1, wire.NodeID{})
 	var mu sync.Mutex
 	var now time.Duration
 	var up func(*wire.MembershipRequests)
@@ -181,7 +182,8 @@ func TestTokens(t *testing.T) {
 func TestMemberThatDoesNotRead(t *testing.T) {
 	const signals = 100
 	j := newJob(t)
-	deaf, other := j.worker("0.1"), j.worker("1.1").join(t)
+	deaf := j.worker("0.1")
+	other := j.worker("1.1").join(t)
 	_, joined := deaf.send(t, "POST /join HTTP/1.1\r\nTOKEN\r\n")
 	io.Copy(io.Discard, joined)          // the request counts as open until its response is read
 	_, unread := deaf.send(t, getEvents) // the pipe has no buffer, so the server's write blocks

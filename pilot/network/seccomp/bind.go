@@ -57,7 +57,8 @@ func (w *Worker) recordBinding(s socket, wanted netip.AddrPort) {
 		b.requested = netip.AddrPortFrom(wanted.Addr(), b.actual.Port())
 	}
 
-	n, at := w.net, endpoint{s.udp, b.actual}
+	n := w.net
+	at := endpoint{s.udp, b.actual}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if old, ok := n.byActual[at]; ok {
@@ -84,7 +85,8 @@ func (w *Worker) bind(c *call) error {
 		return errPass
 	}
 
-	s, everywhere := c.socket, a.Addr().IsUnspecified()
+	s := c.socket
+	everywhere := a.Addr().IsUnspecified()
 	var err error
 	switch {
 	case everywhere && a.Port() == 0: // keep the wildcard address, because the socket may be about to connect to any host
@@ -183,7 +185,8 @@ func (w *Worker) getsockname(c *call) error {
 		return c.writeAddr(c.args[1], c.args[2], netlinkAddr(id))
 	}
 
-	actual, peer := s.local(), s.peer()
+	actual := s.local()
+	peer := s.peer()
 	a := w.net.visibleAddr(s.udp, actual)
 	if b, ok := w.net.bindingAt(s.udp, w.reachableAddr(s)); ok && b.cookie == s.cookie && !peer.IsValid() {
 		a = b.requested

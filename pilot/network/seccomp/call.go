@@ -50,7 +50,8 @@ func (c *call) ioctl(request uintptr, arg unsafe.Pointer) (n int, err error) {
 	_ = c.listener.Control(func(fd uintptr) {
 		for err = unix.EINTR; errors.Is(err, unix.EINTR); {
 			r, _, errno := unix.Syscall(unix.SYS_IOCTL, fd, request, uintptr(arg))
-			n, err = int(r), errorOf(errno)
+			n = int(r)
+			err = errorOf(errno)
 		}
 	})
 	return n, err

@@ -45,8 +45,13 @@ const stepSize = 6
 // run makes the system call that step describes.
 func (a arena) run(sockets []int, step []byte) {
 	fd := uintptr(sockets[int(step[1])%len(sockets)])
-	name, nameSize, data, dataSize := addressOf(a.data[step[2]:]), size(step[3]), addressOf(a.data[step[4]:]), size(step[5])
-	header, vector, capacity := addressOf(a.headers), addressOf(a.headers[64:]), addressOf(a.headers[96:])
+	name := addressOf(a.data[step[2]:])
+	nameSize := size(step[3])
+	data := addressOf(a.data[step[4]:])
+	dataSize := size(step[5])
+	header := addressOf(a.headers)
+	vector := addressOf(a.headers[64:])
+	capacity := addressOf(a.headers[96:])
 	for i, word := range []uintptr{name, nameSize, vector, 2, data, dataSize, 0, 0, data, dataSize, name, nameSize, nameSize} {
 		binary.NativeEndian.PutUint64(a.headers[8*i:], uint64(word))
 	}
@@ -88,7 +93,8 @@ func FuzzCalls(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, steps, memory []byte) {
-		w, a := newWorker(t), newArena(t)
+		w := newWorker(t)
+		a := newArena(t)
 		copy(a.data, memory)
 		onThread(t, func() error { return Install(w.Socket(), &Scope{}) }, func() {
 			var sockets []int

@@ -22,7 +22,10 @@ import (
 func (w *Worker) links() (lo, own sock.Link) {
 	const up = unix.IFF_UP | unix.IFF_RUNNING | unix.IFF_LOWER_UP
 	own = w.net.link
-	own.Type, own.Flags, own.Hardware, own.Prefix = unix.ARPHRD_ETHER, up, sock.HardwareAddr(w.addr), netip.PrefixFrom(w.addr, sock.PrefixBits)
+	own.Type = unix.ARPHRD_ETHER
+	own.Flags = up
+	own.Hardware = sock.HardwareAddr(w.addr)
+	own.Prefix = netip.PrefixFrom(w.addr, sock.PrefixBits)
 	return sock.Link{Name: "lo", Index: 1, Type: unix.ARPHRD_LOOPBACK, Flags: up | unix.IFF_LOOPBACK, Hardware: make([]byte, 6), Prefix: netip.PrefixFrom(sock.Localhost(0).Addr(), 8)}, own
 }
 
@@ -92,7 +95,9 @@ func (w *Worker) serveNetlink(conn *os.File, cookie uint64) {
 			return
 		}
 
-		kind, flags, seq := binary.NativeEndian.Uint16(buf[4:]), binary.NativeEndian.Uint16(buf[6:]), binary.NativeEndian.Uint32(buf[8:])
+		kind := binary.NativeEndian.Uint16(buf[4:])
+		flags := binary.NativeEndian.Uint16(buf[6:])
+		seq := binary.NativeEndian.Uint32(buf[8:])
 		id, _ := w.netlinkID(socket{cookie: cookie})
 		reply := func(kind, flags int, body []byte) { _, _ = conn.Write(sock.Message(kind, flags, int(seq), id, body)) }
 		end := func(errno syscall.Errno) {
@@ -145,7 +150,8 @@ const sizeofIfreq = 40
 func inet(a netip.Addr) []byte { return socket{}.encode(netip.AddrPortFrom(a, 0)) }
 
 func (w *Worker) interfaceIoctl(c *call) error {
-	request, at := uint32(c.args[1]), c.args[2]
+	request := uint32(c.args[1])
+	at := c.args[2]
 	if request == unix.SIOCGIFCONF {
 		return w.listInterfaces(c)
 	}
@@ -198,7 +204,9 @@ func (w *Worker) listInterfaces(c *call) error {
 		copy(list[i*sizeofIfreq:], l.Name)
 		copy(list[i*sizeofIfreq+unix.IFNAMSIZ:], inet(l.Prefix.Addr()))
 	}
-	if capacity, at := int(binary.NativeEndian.Uint32(conf)), binary.NativeEndian.Uint64(conf[8:]); at != 0 {
+	capacity := int(binary.NativeEndian.Uint32(conf))
+	at := binary.NativeEndian.Uint64(conf[8:])
+	if at != 0 {
 		list = list[:min(len(list), capacity-capacity%sizeofIfreq)]
 		if err := c.write(at, list); err != nil {
 			return err

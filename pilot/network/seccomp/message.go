@@ -127,7 +127,8 @@ func (w *Worker) receive(c *call) error {
 }
 
 func (w *Worker) tryReceive(c *call, m message, data []byte) error {
-	s, control := c.socket, make([]byte, min(m.controlSize, maxControl))
+	s := c.socket
+	control := make([]byte, min(m.controlSize, maxControl))
 	n, controlSize, flags, from, err := unix.Recvmsg(s.fd, data, control, m.flags|unix.MSG_DONTWAIT)
 	if err != nil {
 		return err

@@ -76,7 +76,8 @@ func (n *Network) lock(count uint32) bool {
 			}
 		}
 		if len(n.locks) == int(count) {
-			n.base, n.size = loopbackBase+first*blockSize, count*blockSize
+			n.base = loopbackBase + first*blockSize
+			n.size = count * blockSize
 			return true
 		}
 		n.unlock()

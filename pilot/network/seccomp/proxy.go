@@ -78,7 +78,8 @@ func (w *Worker) proxy(remote netip.AddrPort) (*proxy, error) {
 			w.dropOldestProxy()
 		}
 		p = &proxy{conn: conn, at: w.net.pilot(uint16(conn.LocalAddr().(*net.UDPAddr).Port)), remote: remote}
-		w.proxies[remote], w.proxyAt[p.at] = p, p
+		w.proxies[remote] = p
+		w.proxyAt[p.at] = p
 		w.running.Go(func() { w.forward(p) })
 	}
 

@@ -248,7 +248,8 @@ func TestConnectWaitsForFullQueue(t *testing.T) {
 
 // Landlock's rules for ports do not apply to the pilot, which makes the connects.
 func TestPorts(t *testing.T) {
-	h, s := newHost(t), newSupervisor(t)
+	h := newHost(t)
+	s := newSupervisor(t)
 	other := sock.Local(listenAt(t, unix.AF_INET, sock.Sockaddr(sock.Localhost(0)), 8))
 	sockets := restrict.Sockets{OwnUnix: true, Ports: []uint16{h.tcp.Port()}}
 	confine := func() error {

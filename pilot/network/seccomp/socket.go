@@ -48,7 +48,9 @@ func socketOf(thread, number int) socket {
 	}
 	if domain := s.option(unix.SOL_SOCKET, unix.SO_DOMAIN); domain == unix.AF_INET || domain == unix.AF_INET6 {
 		protocol := s.option(unix.SOL_SOCKET, unix.SO_PROTOCOL)
-		s.v6, s.tcp, s.udp = domain == unix.AF_INET6, protocol == unix.IPPROTO_TCP || protocol == unix.IPPROTO_MPTCP, protocol == unix.IPPROTO_UDP
+		s.v6 = domain == unix.AF_INET6
+		s.tcp = protocol == unix.IPPROTO_TCP || protocol == unix.IPPROTO_MPTCP
+		s.udp = protocol == unix.IPPROTO_UDP
 	}
 	return s
 }
@@ -89,10 +91,16 @@ func (s socket) peer() netip.AddrPort {
 
 // encode returns a struct sockaddr of the socket's family.
 func (s socket) encode(a netip.AddrPort) []byte {
-	family, size, at, ip := unix.AF_INET, unix.SizeofSockaddrInet4, 4, a.Addr().AsSlice()
+	family := unix.AF_INET
+	size := unix.SizeofSockaddrInet4
+	at := 4
+	ip := a.Addr().AsSlice()
 	if s.v6 {
 		all := a.Addr().As16()
-		family, size, at, ip = unix.AF_INET6, unix.SizeofSockaddrInet6, 8, all[:]
+		family = unix.AF_INET6
+		size = unix.SizeofSockaddrInet6
+		at = 8
+		ip = all[:]
 	}
 	raw := make([]byte, size)
 	raw[0] = byte(family)

@@ -129,9 +129,13 @@ func awaitConnect(err error, blocks bool, connect func() error) error {
 // route passes a connect that is in progress to the router. The pilot keeps no copy of the socket in the
 // meantime, because the program may close the socket and must then get no more events for it.
 func (w *Worker) route(c *call, to netip.AddrPort) {
-	from, cookie, thread, number := c.socket.local(), c.socket.cookie, int(c.thread), int(int32(c.args[0]))
+	from := c.socket.local()
+	cookie := c.socket.cookie
+	thread := int(c.thread)
+	number := int(int32(c.args[0]))
 	w.mu.Lock()
-	w.peers[cookie], w.waiting[from] = &to, &to
+	w.peers[cookie] = &to
+	w.waiting[from] = &to
 	w.mu.Unlock()
 
 	accept := func() (net.Conn, error) { return sock.Maker(sock.Host).Dial(w.ctx, w.net.hold.Addr, from) }
@@ -209,7 +213,8 @@ func (w *Worker) accept(c *call) error {
 }
 
 func (w *Worker) tryAccept(c *call) (err error) {
-	s, flags := c.socket, c.args[3]
+	s := c.socket
+	flags := c.args[3]
 	if c.number == unix.SYS_ACCEPT {
 		flags = 0
 	}

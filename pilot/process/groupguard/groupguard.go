@@ -73,7 +73,8 @@ func (g *Guard) start() error {
 		return fmt.Errorf("start the guard process: %w", err)
 	}
 
-	g.cmd, g.pipe = cmd, w
+	g.cmd = cmd
+	g.pipe = w
 	for id := range g.groups {
 		if err := g.send(id); err != nil {
 			return err

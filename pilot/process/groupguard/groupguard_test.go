@@ -37,7 +37,8 @@ func startGroup(t *testing.T, g *Guard) (*exec.Cmd, *os.File) {
 	defer w.Close()
 
 	cmd := exec.Command("/bin/sh", "-c", "sleep 600 & echo; wait")
-	cmd.Stdout, cmd.SysProcAttr = w, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Stdout = w
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	must(t, cmd.Start())
 	t.Cleanup(func() {
 		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
@@ -93,7 +94,9 @@ func TestMarkedProcessesEnd(t *testing.T) {
 	daemons := map[syscall.Signal]*exec.Cmd{}
 	for want, mark := range map[syscall.Signal]string{syscall.SIGKILL: g.Mark(), syscall.SIGTERM: g.Mark() + "2"} {
 		cmd := exec.CommandContext(t.Context(), self)
-		cmd.Args[0], cmd.Env, cmd.SysProcAttr = "daemon", []string{mark}, &syscall.SysProcAttr{Setsid: true}
+		cmd.Args[0] = "daemon"
+		cmd.Env = []string{mark}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 		_, err := cmd.StdinPipe()
 		must(t, err)
 		must(t, cmd.Start())

@@ -87,7 +87,8 @@ func gzipped(f file) file {
 
 // unpack writes files into a directory, and unpacks the first.
 func unpack(t *testing.T, files ...file) (a *appliance.Appliance, dir string, err error) {
-	from, dir := t.TempDir(), t.TempDir()
+	from := t.TempDir()
+	dir = t.TempDir()
 	for _, f := range files {
 		if err := os.WriteFile(filepath.Join(from, f.name), []byte(f.content), 0o600); err != nil {
 			t.Fatal(err)
@@ -107,7 +108,8 @@ func unpack(t *testing.T, files ...file) (a *appliance.Appliance, dir string, er
 var compressed = []string{`ovf:id="file1"`, `ovf:id="file1" ovf:compression="gzip"`}
 
 func TestUnpack(t *testing.T) {
-	ovf, disk := descriptor(), vmdk(2048, "")
+	ovf := descriptor()
+	disk := vmdk(2048, "")
 	want := &vm.Hardware{
 		Disks: []vm.Disk{
 			{File: "disk-0", Format: "vmdk", Size: 1 << 20, Controller: vm.SATA},
@@ -140,7 +142,8 @@ func TestUnpack(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	ovf, disk := descriptor(), vmdk(2048, "")
+	ovf := descriptor()
+	disk := vmdk(2048, "")
 	whole := ova(ovf, disk)
 	for name, c := range map[string]struct {
 		image file
@@ -187,7 +190,8 @@ func TestDisksShareOneLimit(t *testing.T) {
 
 // A descriptor's other files must not be links, which could lead to the user's own disks.
 func TestLinksAreRefused(t *testing.T) {
-	ovf, disk := descriptor(), vmdk(2048, "")
+	ovf := descriptor()
+	disk := vmdk(2048, "")
 	files := []file{ovf, disk, manifest(ovf, disk)}
 	for _, linked := range files {
 		dir := t.TempDir()
@@ -216,7 +220,8 @@ func TestLinksAreRefused(t *testing.T) {
 }
 
 func FuzzOVA(f *testing.F) {
-	ovf, disk := descriptor(), vmdk(2048, "")
+	ovf := descriptor()
+	disk := vmdk(2048, "")
 	f.Add(ova(ovf, disk).content)
 	f.Add(ova(ovf, disk, manifest(ovf, disk)).content)
 	f.Fuzz(func(t *testing.T, content string) { unpack(t, file{"box.ova", content}) })

@@ -72,7 +72,8 @@ func NewWriter(w io.Writer) *Writer {
 func (w *Writer) Write(p []byte) (n int, err error) {
 	for n < len(p) && err == nil {
 		part := min(len(p)-n, headerSize+BlockSize-len(w.raw))
-		w.raw, n = append(w.raw, p[n:n+part]...), n+part
+		w.raw = append(w.raw, p[n:n+part]...)
+		n = n + part
 		if len(w.raw) == headerSize+BlockSize {
 			err = w.Flush()
 		}
@@ -82,12 +83,14 @@ func (w *Writer) Write(p []byte) (n int, err error) {
 
 // Flush writes the buffered bytes as one block.
 func (w *Writer) Flush() error {
-	block, flag := w.raw, uint32(0)
+	block := w.raw
+	flag := uint32(0)
 	if len(block) == headerSize {
 		return nil
 	}
 	if w.encode(block[headerSize:]) {
-		block, flag = w.buf, compressed
+		block = w.buf
+		flag = compressed
 	}
 	binary.BigEndian.PutUint32(block, flag|uint32(len(block)-headerSize))
 	_, err := w.w.Write(block)
@@ -123,7 +126,8 @@ func (w *Writer) encode(block []byte) bool {
 
 	w.buf = encoder().EncodeAll(block, append(w.buf[:0], w.raw[:headerSize]...))
 	after := w.now()
-	w.skip, w.sampled = 0, after
+	w.skip = 0
+	w.sampled = after
 
 	// Cap the measured time, because a longer one means that the process was not running.
 	w.spent += min(after.Sub(before), period/10)

@@ -33,7 +33,9 @@ func advanceFlows(step int, flows []*flow) {
 	for _, f := range flows {
 		for _, l := range f.path {
 			if l.step != step {
-				l.step, l.free, l.flows = step, l.capacity, 0
+				l.step = step
+				l.free = l.capacity
+				l.flows = 0
 			}
 			l.flows++
 		}

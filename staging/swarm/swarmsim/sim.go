@@ -87,7 +87,8 @@ func Run(c Config) (Result, error) {
 	r := Result{Seed: c.Seed, Nodes: c.Nodes, Sites: c.Sites, Pieces: w.pieces, Time: w.now().Seconds(), Bound: c.bound(),
 		OriginCopies: w.origin.site.up.carried / size, Duplicates: float64(w.duplicates) / float64(w.pieces*c.Nodes), Digest: fmt.Sprintf("%016x", w.digest)}
 	for _, s := range w.sites {
-		r.Copies, r.OutCopies = max(r.Copies, s.down.carried/size), max(r.OutCopies, s.up.carried/size)
+		r.Copies = max(r.Copies, s.down.carried/size)
+		r.OutCopies = max(r.OutCopies, s.up.carried/size)
 	}
 	return r, nil
 }

@@ -37,7 +37,8 @@ func TestFaults(t *testing.T) {
 	for seed := range uint64(10) {
 		c := Config{Nodes: 40, Sites: 4, Size: 16e6, WAN: 0.05, Faults: true, Seed: seed}
 		if seed == 0 { // a file large enough for several importers per site
-			c.Size, c.WAN = 270e6, 0.5
+			c.Size = 270e6
+			c.WAN = 0.5
 		}
 		r := run(t, c)
 		if r.Duplicates > 0.02 {
@@ -50,8 +51,10 @@ func TestFaults(t *testing.T) {
 }
 
 func TestFlowsShareLinksFairly(t *testing.T) {
-	wide, narrow := &link{capacity: 10}, &link{capacity: 2}
-	slow, fast := &flow{path: []*link{wide, narrow}, left: 100}, &flow{path: []*link{wide}, left: 100}
+	wide := &link{capacity: 10}
+	narrow := &link{capacity: 2}
+	slow := &flow{path: []*link{wide, narrow}, left: 100}
+	fast := &flow{path: []*link{wide}, left: 100}
 	advanceFlows(1, []*flow{slow, fast})
 	if math.Abs(slow.left-98)+math.Abs(fast.left-92) > 1e-9 {
 		t.Errorf("%v and %v bytes are left, want 98 and 92", slow.left, fast.left)

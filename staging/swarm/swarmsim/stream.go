@@ -35,7 +35,8 @@ func (w *world) open(source, client *node) {
 	s := &stream{source: source, client: client, delay: nearSteps, flow: flow{path: []*link{&source.up, &client.down}}}
 	far := source.site != client.site
 	if far {
-		s.delay, s.path = farSteps, append(s.path, &source.site.up, &client.site.down)
+		s.delay = farSteps
+		s.path = append(s.path, &source.site.up, &client.site.down)
 	}
 	client.sources = append(client.sources, s)
 	w.after(openTrips*2*s.delay, func() {
@@ -59,7 +60,9 @@ func (w *world) fail(s *stream) {
 
 func (s *stream) close() {
 	is := func(x *stream) bool { return x == s }
-	s.closed, s.client.sources, s.source.clients = true, slices.DeleteFunc(s.client.sources, is), slices.DeleteFunc(s.source.clients, is)
+	s.closed = true
+	s.client.sources = slices.DeleteFunc(s.client.sources, is)
+	s.source.clients = slices.DeleteFunc(s.source.clients, is)
 }
 
 func (n *node) closeSources() {
@@ -124,7 +127,8 @@ func (w *world) serve(s *stream) {
 		}
 
 		chunk := wire.ChunkSize(w.Size)
-		s.busy, s.left = true, float64(min(chunk, w.Size-int64(s.piece)*chunk))
+		s.busy = true
+		s.left = float64(min(chunk, w.Size-int64(s.piece)*chunk))
 		w.sending = append(w.sending, s)
 	}
 }

@@ -54,7 +54,9 @@ type node struct {
 func newWorld(c Config) *world {
 	chunk := wire.ChunkSize(c.Size)
 	w := &world{Config: c, rand: rand.New(rand.NewPCG(c.Seed, 0)), pieces: int((c.Size + chunk - 1) / chunk), plans: make(map[int][]func()), waiting: c.Nodes}
-	w.tracker, w.seeder, w.out = picker.NewTracker(w.rand, w.pieces), picker.NewSeeder(w.pieces), picker.None(w.pieces)
+	w.tracker = picker.NewTracker(w.rand, w.pieces)
+	w.seeder = picker.NewSeeder(w.pieces)
+	w.out = picker.None(w.pieces)
 
 	line := link{capacity: c.WAN * cardRate * stepTime.Seconds()}
 	w.origin = w.addNode(&site{"home", line, line, false})
@@ -129,7 +131,8 @@ func (w *world) advance() {
 	}
 
 	for _, id := range w.tracker.Changed() {
-		n, roster := w.node(id), w.tracker.Roster(id)
+		n := w.node(id)
+		roster := w.tracker.Roster(id)
 		w.after(farSteps, func() {
 			if n.fetches() && !w.origin.dead {
 				n.picker.SetRoster(w.now(), roster)

@@ -85,7 +85,8 @@ func TestStart(t *testing.T) {
 		})
 		cancel()
 
-		failed, noReply := control.HasCode(err, control.CodeFailed), errors.Is(err, background.ErrNoReply)
+		failed := control.HasCode(err, control.CodeFailed)
+		noReply := errors.Is(err, background.ErrNoReply)
 		if reply != test.reply || failed != test.failed || noReply != test.noReply {
 			t.Errorf("%s: Start = %q, %v; want %+v", test.behaviour, reply, err, test)
 		}

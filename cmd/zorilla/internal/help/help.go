@@ -176,7 +176,8 @@ func flagUsage(d cli.DocGenerationFlag) (value, text string) {
 	text = d.GetUsage()
 	if before, rest, ok := strings.Cut(text, "`"); ok {
 		if word, after, ok := strings.Cut(rest, "`"); ok {
-			value, text = word, before+word+after
+			value = word
+			text = before + word + after
 		}
 	}
 	if value == "" && d.TakesValue() {

@@ -65,7 +65,8 @@ func inline(text string) string {
 func ReplaceLinks(text string) string {
 	return link.ReplaceAllStringFunc(text, func(s string) string {
 		m := link.FindStringSubmatch(s)
-		label, target := m[1], m[2]
+		label := m[1]
+		target := m[2]
 		topic, isPage := strings.CutSuffix(target, ".md")
 		switch {
 		case target == "":

@@ -85,9 +85,11 @@ func (a *Asker) Close() {
 
 // openTerminal opens the controlling terminal, even if standard input and output are redirected.
 func openTerminal() (in, out *os.File, err error) {
-	inName, outName := "/dev/tty", "/dev/tty"
+	inName := "/dev/tty"
+	outName := "/dev/tty"
 	if runtime.GOOS == "windows" {
-		inName, outName = "CONIN$", "CONOUT$"
+		inName = "CONIN$"
+		outName = "CONOUT$"
 	}
 	if in, err = os.OpenFile(inName, os.O_RDWR, 0); err != nil {
 		return nil, nil, err

@@ -79,7 +79,8 @@ func (f *taskFailures) counts() (lines []string) {
 		var sites []string
 		for number, t := range f.failed {
 			if t.like == i && number != example.Task {
-				numbers, sites = append(numbers, number), append(sites, t.site)
+				numbers = append(numbers, number)
+				sites = append(sites, t.site)
 			}
 		}
 		if len(numbers) == 0 {

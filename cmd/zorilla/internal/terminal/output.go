@@ -60,7 +60,9 @@ func newOutput(s *Screen, workers int, prefix bool, failed func(error)) *output 
 
 // Write shows a piece of a worker's output. It drops output from an attempt that has been replaced.
 func (o *output) Write(e record.OutputWritten) {
-	rank, name, p := e.Rank, e.Stream, e.Data
+	rank := e.Rank
+	name := e.Stream
+	p := e.Data
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if e.Attempt > 0 && e.Attempt < o.newest[rank] {
@@ -90,9 +92,13 @@ func (o *output) Write(e record.OutputWritten) {
 
 // open returns a new stream for one output of a worker.
 func (o *output) open(rank int, name record.Stream) *stream {
-	w, tty, interactive := o.screen.Stdout(), o.screen.OutTTY, o.screen.OutTTY || o.screen.joined
+	w := o.screen.Stdout()
+	tty := o.screen.OutTTY
+	interactive := o.screen.OutTTY || o.screen.joined
 	if name == record.Stderr {
-		w, tty, interactive = o.screen.Stderr(), o.screen.ErrTTY, true
+		w = o.screen.Stderr()
+		tty = o.screen.ErrTTY
+		interactive = true
 	}
 	if !o.wholeLines {
 		return &stream{Writer: w}
@@ -133,10 +139,12 @@ func (s *stream) showPartialLine(now time.Time) {
 	switch {
 	case !s.showsPartial || !s.lines.Unfinished():
 	case s.next.IsZero():
-		s.next, s.wait = now.Add(partialLineBackoff.First/2), partialLineBackoff.First
+		s.next = now.Add(partialLineBackoff.First / 2)
+		s.wait = partialLineBackoff.First
 	case !now.Before(s.next):
 		_ = s.lines.Show()
-		s.next, s.wait = now.Add(s.wait), partialLineBackoff.Next(s.wait)
+		s.next = now.Add(s.wait)
+		s.wait = partialLineBackoff.Next(s.wait)
 	}
 }
 

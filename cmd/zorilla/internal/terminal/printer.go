@@ -339,7 +339,8 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 		if p.lastLine[d.Site] == key {
 			return ""
 		}
-		p.lastLine[d.Site], p.lastReason[d.Site] = key, format.Flat(reason)
+		p.lastLine[d.Site] = key
+		p.lastReason[d.Site] = format.Flat(reason)
 		if p.repeats.remember(d.Site, reason) {
 			return fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)
 		}
@@ -424,7 +425,8 @@ func endLine(st record.Status, d record.RunEnded) string {
 		}
 		text += fmt.Sprintf(" (%s, exit %d)", outcome, d.Exit)
 	}
-	hours, about := 0.0, ""
+	hours := 0.0
+	about := ""
 	for _, site := range st.Sites {
 		hours += site.CoreHours
 		if site.Estimated {

@@ -44,7 +44,8 @@ func (list *steps) update(now time.Time, u progress.Update) string {
 		*list = append(*list, &step{began: now, beganWith: u.Done})
 	}
 	s := (*list)[i]
-	s.Update, s.updated = u, now
+	s.Update = u
+	s.updated = now
 	if now.Sub(s.printed) < plainEvery {
 		return ""
 	}

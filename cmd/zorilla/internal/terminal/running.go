@@ -72,7 +72,8 @@ func (r *runningTasks) stop() {
 func (r *runningTasks) complete(st *record.Status) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	answer, sweep := r.latest, st.Sweep
+	answer := r.latest
+	sweep := st.Sweep
 	left := sweep.Tasks - sweep.Done - sweep.Failed - sweep.Stopped
 
 	st.Running = min(answer.Running, left)

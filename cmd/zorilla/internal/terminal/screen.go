@@ -99,7 +99,8 @@ func (s *Screen) Start() {
 func (s *Screen) setView(view func() []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.view, s.dirty = view, true
+	s.view = view
+	s.dirty = true
 }
 
 // changed marks the live view as out of date.
@@ -209,7 +210,9 @@ func (s *Screen) draw() {
 
 	b.WriteString("\x1b[J")
 	_, _ = io.WriteString(s.stderr, b.String())
-	s.drawn, s.dirty, s.last = len(lines), false, time.Now()
+	s.drawn = len(lines)
+	s.dirty = false
+	s.last = time.Now()
 }
 
 // pause hides the live view until each call has been matched by a call of resume.

@@ -27,9 +27,12 @@ func (t *emulator) Write(p []byte) (int, error) {
 		}
 		switch {
 		case s[0] == '\r':
-			t.col, s = 0, s[1:]
+			t.col = 0
+			s = s[1:]
 		case s[0] == '\n':
-			t.row, t.col, s = t.row+1, 0, s[1:]
+			t.row = t.row + 1
+			t.col = 0
+			s = s[1:]
 		case bytes.HasPrefix(s, []byte("\x1b[")):
 			end := 2 + bytes.IndexAny(s[2:], "AJKm")
 			n := 0
@@ -47,7 +50,8 @@ func (t *emulator) Write(p []byte) (int, error) {
 		default:
 			l := t.lines[t.row]
 			t.lines[t.row] = l[:t.col] + string(s[0]) + l[min(t.col+1, len(l)):]
-			t.col, s = t.col+1, s[1:]
+			t.col = t.col + 1
+			s = s[1:]
 		}
 	}
 	return len(p), nil
@@ -164,7 +168,8 @@ func TestView(t *testing.T) {
 		st.Sites = append(st.Sites, record.SiteStatus{SiteChanged: record.SiteChanged{Site: fmt.Sprintf("site%d", i), State: record.SiteUp, Wanted: 4, Submitted: 3, Up: 2},
 			Running: 5, Done: 1, Sent: 12e6, Received: 3400})
 	}
-	st.Sites[1].State, st.Sites[1].Error = record.SiteFailed, "connection refused\nand more"
+	st.Sites[1].State = record.SiteFailed
+	st.Sites[1].Error = "connection refused\nand more"
 	st.Sites[2].Site = "a\x1b[31mevil" // control characters must be replaced
 	now := time.Unix(3725, 0)
 
@@ -216,7 +221,8 @@ func TestQueuedPilotsShowReason(t *testing.T) {
 		return strings.TrimSpace(strings.TrimPrefix(out.String(), "zorilla:"))
 	}
 	for i, s := range steps {
-		s.site.Site, s.site.Wanted = "big", 40
+		s.site.Site = "big"
+		s.site.Wanted = 40
 		golden.Check(t, fmt.Sprint(i, " live view"), siteLine(record.SiteStatus{SiteChanged: s.site}, 4))
 		want := printed(plain, s.site)
 		if (want != "") != s.line {

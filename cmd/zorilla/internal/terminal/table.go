@@ -38,7 +38,8 @@ func NewTable(out io.Writer, headings ...string) *Table {
 func WidthOf(out io.Writer) int {
 	f, ok := out.(*os.File)
 	if p, plain := out.(PlainFile); plain {
-		f, ok = p.File, true
+		f = p.File
+		ok = true
 	}
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return 0
@@ -112,14 +113,16 @@ func (t *Table) Flush(minWidths ...int) error {
 		end = t.width - before
 	}
 	if minEnd := min(minLastWidth, widths[last]); end < minEnd {
-		t.block, end = t.widths == nil, minEnd
+		t.block = t.widths == nil
+		end = minEnd
 	}
 
 	if t.block {
 		return t.blocks()
 	}
 
-	t.widths, t.rows = widths, nil
+	t.widths = widths
+	t.rows = nil
 	var b strings.Builder
 	for _, r := range rows {
 		var line strings.Builder

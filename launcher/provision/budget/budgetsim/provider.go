@@ -141,7 +141,8 @@ func (p *provider) launch(o *budget.Order) iaas.Refusal {
 
 		start := p.now.Add(p.upTo(10 * time.Second))
 		if p.cfg.Fleets && p.fault(1) { // capacity comes late, or never
-			start, p.refusals[o] = start.Add(p.upTo(2*o.Lifetime)), p.refusal()
+			start = start.Add(p.upTo(2 * o.Lifetime))
+			p.refusals[o] = p.refusal()
 		}
 		if start.Before(o.Expires) {
 			p.start(o, start)
@@ -152,7 +153,8 @@ func (p *provider) launch(o *budget.Order) iaas.Refusal {
 
 // start creates an instance and decides what happens to it if nobody terminates it.
 func (p *provider) start(o *budget.Order, at time.Time) {
-	never, address := at.Add(1000*time.Hour), netip.IPv6Loopback()
+	never := at.Add(1000 * time.Hour)
+	address := netip.IPv6Loopback()
 	in := &instance{
 		order: o, kind: o.Types[p.rand.IntN(len(o.Types))], start: at, shown: at, end: never, cut: never,
 		boots: at.Add(p.upTo(90 * time.Second)), leaves: o.Expires.Add(-2 * time.Minute), hasTimers: !p.cfg.Fleets || !p.fault(0.5),
@@ -188,7 +190,8 @@ func (p *provider) start(o *budget.Order, at time.Time) {
 		in.endBy(then.Add(2 * time.Minute))
 	}
 
-	p.instances, p.byID[in.ID] = append(p.instances, in), in
+	p.instances = append(p.instances, in)
+	p.byID[in.ID] = in
 }
 
 func (p *provider) terminate(in *instance) {
@@ -229,7 +232,8 @@ func (p *provider) bill(until time.Time) (sum iaas.Money, leaked int) {
 		if !in.start.Before(in.end) {
 			continue
 		}
-		hours, gigabytes := max(time.Minute, in.end.Sub(in.start)).Hours(), float64(in.sent)/1e9
+		hours := max(time.Minute, in.end.Sub(in.start)).Hours()
+		gigabytes := float64(in.sent) / 1e9
 		sum += iaas.Money(hours*float64(in.kind.Hourly) + gigabytes*float64(p.cfg.Fees.Out+budget.InnerTraffic*p.cfg.Fees.Inner))
 		if in.end.After(in.order.Expires.Add(budget.Slack)) {
 			leaked++

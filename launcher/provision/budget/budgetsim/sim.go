@@ -71,7 +71,8 @@ func Run(seed uint64, o Options) (r Result) {
 
 	for end := w.now.Add(8 * time.Hour); !w.dead && work > 0 && w.now.Before(end); {
 		step := time.Second + w.upTo(40*time.Second)
-		w.lastAwake, w.now = w.now, w.now.Add(step)
+		w.lastAwake = w.now
+		w.now = w.now.Add(step)
 		if w.fault(0.03) { // the launcher's machine is suspended
 			w.now = w.now.Add(w.upTo(3 * time.Hour))
 		}
@@ -84,20 +85,25 @@ func Run(seed uint64, o Options) (r Result) {
 		}
 
 		if room >= d.Min {
-			d.Min, work = 1, work-step*time.Duration(min(room, d.Want))
+			d.Min = 1
+			work = work - step*time.Duration(min(room, d.Want))
 		}
 		w.dead = w.dead || w.fault(0.01)
 	}
 
-	r.Done, r.Cap = work <= 0, ledger.Cap
+	r.Done = work <= 0
+	r.Cap = ledger.Cap
 	for _, p := range w.clouds {
 		p.shutdown()
 		bill, leaked := p.bill(w.now.Add(24 * time.Hour))
-		r.Billed, r.Leaked, r.Instances = r.Billed+bill, r.Leaked+leaked, r.Instances+len(p.instances)
+		r.Billed = r.Billed + bill
+		r.Leaked = r.Leaked + leaked
+		r.Instances = r.Instances + len(p.instances)
 		r.OverCap = r.OverCap || (p.cfg.Cap > 0 && bill > p.cfg.Cap)
 		r.Understated = r.Understated || bill > p.site.Committed()
 	}
-	r.OverCap, r.Faults = r.OverCap || r.Billed > r.Cap, w.faults
+	r.OverCap = r.OverCap || r.Billed > r.Cap
+	r.Faults = w.faults
 	return r
 }
 
@@ -185,7 +191,8 @@ func (p *provider) stepInstance(now time.Time, in *instance) {
 	case in.connecting && up && in.hasTimers && p.now.After(in.boots):
 		in.connecting = false
 		if p.site.Ready(now, in.ID) {
-			in.ready, in.sent = true, min(in.order.Traffic, p.rand.Int64N(2*in.order.Traffic))
+			in.sent = min(in.order.Traffic, p.rand.Int64N(2*in.order.Traffic))
+			in.ready = true
 			if p.NoQuota {
 				in.sent *= 100
 			}

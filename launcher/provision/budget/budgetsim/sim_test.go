@@ -20,7 +20,9 @@ func TestCapHolds(t *testing.T) {
 	if tight < 30 {
 		t.Errorf("only %d runs spent more than three quarters of their cap, want at least 30", tight)
 	}
-	if a, b := budgetsim.Run(7, budgetsim.Options{}), budgetsim.Run(7, budgetsim.Options{}); a != b {
+	a := budgetsim.Run(7, budgetsim.Options{})
+	b := budgetsim.Run(7, budgetsim.Options{})
+	if a != b {
 		t.Errorf("the same seed gave different results: %+v and %+v", a, b)
 	}
 }

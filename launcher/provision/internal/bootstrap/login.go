@@ -89,7 +89,8 @@ func NewLogin(cfg gat.SiteConfig, address netip.Addr, b Boot) (l *Login, err err
 		return nil, err
 	}
 
-	cfg.Ask, cfg.Retries = nil, -1
+	cfg.Ask = nil
+	cfg.Retries = -1
 	cfg.URLs = []*url.URL{{Scheme: "ssh", User: url.User("zorilla"), Host: netip.AddrPortFrom(address, 22).String()}}
 	l.Gat, err = gat.NewSite(cfg)
 	return l, err

@@ -105,7 +105,8 @@ func (h *Host) currentBase() string {
 
 // shell handles "/bin/sh -c TEXT NAME ARGS...". An unknown script succeeds without output.
 func (h *Host) shell(ctx context.Context, p *gatmem.Proc) int {
-	text, args := p.Args[2], p.Args[min(4, len(p.Args)):]
+	text := p.Args[2]
+	args := p.Args[min(4, len(p.Args)):]
 	if h.BeforeScript != nil {
 		h.BeforeScript(text)
 	}

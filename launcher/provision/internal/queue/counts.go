@@ -58,7 +58,8 @@ func (q *Queue) Counts() (c Counts) {
 			continue
 		}
 		if waits := j.state == gat.Held || j.state == gat.Queued; waits {
-			c.Since, c.Start = earlier(c.Since, j.since), earlier(c.Start, j.start)
+			c.Since = earlier(c.Since, j.since)
+			c.Start = earlier(c.Start, j.start)
 		}
 
 		switch j.state {
@@ -82,7 +83,8 @@ func (q *Queue) Counts() (c Counts) {
 		c.Reason = held
 	}
 	if c.Reason == "" && q.lastErr != nil {
-		c.Reason, c.Err = q.lastErr.Error(), q.lastErr
+		c.Reason = q.lastErr.Error()
+		c.Err = q.lastErr
 	}
 	return c
 }

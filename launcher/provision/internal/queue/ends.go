@@ -76,7 +76,8 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 	case why == Restarted && len(j.up) == j.pilots: // the new pilot has connected already
 	case why == Restarted:
 		j.joined--
-		j.since, j.late = now, false
+		j.since = now
+		j.late = false
 	case why == Lost:
 		j.lost = append(j.lost, node)
 		j.loss = loss{unexplained: j.confirmed, lived: lived}
@@ -134,7 +135,8 @@ func (e *Ends) updated(j *job, st gat.JobStatus) {
 	switch {
 	case st.State != gat.Cancelled, j.cancelled, j.revoked, hasServed:
 	case j.unwatched:
-		j.cancelled, j.doubted = true, true
+		j.cancelled = true
+		j.doubted = true
 	default:
 		e.revoke(j)
 	}
@@ -148,18 +150,22 @@ func (e *Ends) rerun(j *job) {
 		e.requeued = append(e.requeued, JobLoss{status, j.lost})
 		j.lost = nil
 	}
-	j.loss.unexplained, j.eviction = false, 0
+	j.loss.unexplained = false
+	j.eviction = 0
 }
 
 // explain acts on the scheduler's reasons for lost pilots. The function due is that of [Queue.Next].
 func (e *Ends) explain(now time.Time, d *Actions, due func(time.Time) bool) {
 	q := e.q
-	d.Revoked, e.unreported = e.unreported, nil
-	d.Losses, e.requeued = e.requeued, nil
+	d.Revoked = e.unreported
+	e.unreported = nil
+	d.Losses = e.requeued
+	e.requeued = nil
 
 	for _, j := range q.order {
 		if j.unwatched && !j.watchAt.IsZero() && due(j.watchAt) {
-			j.unwatched, j.watchAt = j.state.Final(), time.Time{}
+			j.unwatched = j.state.Final()
+			j.watchAt = time.Time{}
 		}
 
 		hasEnded := j.state.Final() || j.eviction != 0
@@ -225,7 +231,8 @@ func (e *Ends) revoke(j *job) {
 		return
 	}
 
-	j.revoked, j.loss.unexplained = true, false
+	j.revoked = true
+	j.loss.unexplained = false
 	e.unreported = append(e.unreported, j.id)
 	if j.small {
 		e.revokedCores += q.Small.terms.Cores
@@ -248,7 +255,8 @@ func (e *Ends) revoke(j *job) {
 // counts as a person's only if the caller passes the job to [Ends.Revoke].
 func (e *Ends) Unwatch() {
 	for _, j := range e.q.order {
-		j.unwatched, j.watchAt = true, time.Time{}
+		j.unwatched = true
+		j.watchAt = time.Time{}
 	}
 }
 

@@ -35,7 +35,8 @@ func (m *Meter) openPeriod(since time.Time) { m.uncounted = since.Round(0) }
 func (m *Meter) closePeriod(now time.Time, used time.Duration) {
 	if !m.uncounted.IsZero() {
 		m.spent = min(m.spent+used, maxCoreTime)
-		m.spentAt, m.uncounted = now.Round(0), time.Time{}
+		m.spentAt = now.Round(0)
+		m.uncounted = time.Time{}
 	}
 }
 

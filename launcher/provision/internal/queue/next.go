@@ -126,7 +126,9 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		if q.maxBatch > 0 {
 			n = min(n, q.maxBatch)
 		}
-		q.submitting, q.lastBatch, d.Submit = n, n, n
+		q.submitting = n
+		q.lastBatch = n
+		d.Submit = n
 	}
 
 	q.Small.add(&d, due)
@@ -210,7 +212,8 @@ func (q *Queue) checkCoreTime(now time.Time, d *Actions, by func(time.Time)) {
 	left := q.lim.CoreTime - q.Meter.spent
 	if left <= 0 {
 		q.close(ErrCoreTime)
-		d.Drain, q.drained = !q.drained, true
+		d.Drain = !q.drained
+		q.drained = true
 		return
 	}
 	if rate := q.rate(); rate > 0 {

@@ -12,7 +12,9 @@ import (
 )
 
 func TestOutdatedJobsAreReplacedUnlessTheyWork(t *testing.T) {
-	q, now, pilot := queue.New(queue.Limits{Pilots: 2, Deaths: 3, Hold: time.Hour, Join: time.Minute}), time.Unix(1e9, 0), wire.NodeID{1}
+	q := queue.New(queue.Limits{Pilots: 2, Deaths: 3, Hold: time.Hour, Join: time.Minute})
+	now := time.Unix(1e9, 0)
+	pilot := wire.NodeID{1}
 	replaced := func(id gat.JobID) {
 		t.Helper()
 		if d := q.Next(now); !slices.Equal(d.Cancel, []gat.JobID{id}) || d.Submit != 1 {

@@ -141,7 +141,9 @@ type pilot struct {
 // New returns an empty queue.
 func New(l Limits) *Queue {
 	q := &Queue{lim: l, jobs: make(map[gat.JobID]*job), maxWaiting: math.MaxInt}
-	q.Small.q, q.Ends.q, q.Ends.maxPilots = q, q, math.MaxInt
+	q.Small.q = q
+	q.Ends.q = q
+	q.Ends.maxPilots = math.MaxInt
 	return q
 }
 
@@ -165,7 +167,9 @@ func (j *job) mayReconnect() bool { return j.inherited && j.joined == 0 }
 func (q *Queue) Inherit(ids []gat.JobID) {
 	for _, id := range ids {
 		if j := q.jobs[id]; j != nil {
-			j.inherited, j.unknownSize, j.unwatched = true, true, true
+			j.inherited = true
+			j.unknownSize = true
+			j.unwatched = true
 		}
 	}
 }
@@ -175,7 +179,8 @@ func (q *Queue) Inherit(ids []gat.JobID) {
 func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 	q.account(now)
 	wasSmall := q.Small.submitting
-	q.submitting, q.Small.submitting = 0, false
+	q.submitting = 0
+	q.Small.submitting = false
 	if len(ids) == 0 {
 		return
 	}
@@ -198,7 +203,8 @@ func (q *Queue) add(now time.Time, id gat.JobID, pilots int) {
 	if j == nil {
 		j = q.newJob(now, id)
 	}
-	j.confirmed, j.pilots = true, pilots
+	j.confirmed = true
+	j.pilots = pilots
 	for _, o := range q.order {
 		for node, p := range o.up {
 			if o != j && p.reportedJob == id {
@@ -212,7 +218,8 @@ func (q *Queue) add(now time.Time, id gat.JobID, pilots int) {
 func (j *job) movePilot(to *job, node wire.NodeID) {
 	to.up[node] = j.up[node]
 	delete(j.up, node)
-	j.joined, to.joined = max(0, j.joined-1), min(to.joined+1, to.pilots)
+	j.joined = max(0, j.joined-1)
+	to.joined = min(to.joined+1, to.pilots)
 	to.failed = false
 }
 
@@ -243,7 +250,8 @@ func (q *Queue) newJob(now time.Time, id gat.JobID) *job {
 // job limit may have been reached. Such refusals do not cause the site to be given up while it has
 // connected or pending pilots.
 func (q *Queue) Refused(now time.Time, err error, final bool) {
-	q.submitting, q.lastErr = 0, err
+	q.submitting = 0
+	q.lastErr = err
 	if q.refused == 0 {
 		q.refusedAt = now
 	}
@@ -263,7 +271,10 @@ func (q *Queue) Refused(now time.Time, err error, final bool) {
 }
 
 // RetryOne makes the queue submit a single pilot at once, after a call of [Queue.Refused].
-func (q *Queue) RetryOne() { q.maxBatch, q.pausedUntil = 1, time.Time{} }
+func (q *Queue) RetryOne() {
+	q.maxBatch = 1
+	q.pausedUntil = time.Time{}
+}
 
 // Replace drops the jobs that wait in the queue, so that new ones are submitted at once. The caller must cancel the
 // returned jobs at the scheduler.
@@ -327,8 +338,13 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 		j.since = now // time spent suspended does not count towards the join timeout
 	}
 
-	j.state, j.reason, j.exit, j.start = st.State, st.Reason, st.Exit, st.Start
-	j.limit, j.key, j.eviction = st.Exceeded, st.Key, st.Eviction
+	j.state = st.State
+	j.reason = st.Reason
+	j.exit = st.Exit
+	j.start = st.Start
+	j.limit = st.Exceeded
+	j.key = st.Key
+	j.eviction = st.Eviction
 	j.listed = j.listed || !st.Assumed
 	j.unobserved = j.unobserved || (j.inherited && st.State.Final())
 	j.inherited = j.inherited && st.State == gat.Running
@@ -369,9 +385,11 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 	again = j.joined >= j.pilots
 	j.up[node] = pilot{reportedJob: id, cores: cores, offered: offered, since: now}
 	j.joined = min(j.joined+1, j.pilots)
-	j.failed, j.unwatched = false, false
+	j.failed = false
+	j.unwatched = false
 	q.Ends.rerun(j)
-	q.connected, q.lastErr = true, nil
+	q.connected = true
+	q.lastErr = nil
 	return again
 }
 
@@ -403,7 +421,8 @@ func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 	}
 
 	q.account(now)
-	j.failed, q.lastErr = true, err
+	j.failed = true
+	q.lastErr = err
 	q.failed++
 	if q.failed >= maxFailed && !q.connected {
 		q.close(fmt.Errorf("%d jobs started, but no pilot connected: %w", q.failed, err))
@@ -466,7 +485,10 @@ func (q *Queue) Adopt(now time.Time, ids []gat.JobID, small bool) {
 }
 
 // Resize sets the number of pilots wanted and the cores that each new one is charged for.
-func (q *Queue) Resize(pilots, cores int) { q.lim.Pilots, q.lim.Cores = pilots, cores }
+func (q *Queue) Resize(pilots, cores int) {
+	q.lim.Pilots = pilots
+	q.lim.Cores = cores
+}
 
 // SetJoin sets the timeout from the start of a job until its pilot connects.
 func (q *Queue) SetJoin(d time.Duration) { q.lim.Join = d }

@@ -104,7 +104,9 @@ func TestCountsReportWhyNoPilotConnects(t *testing.T) {
 // allows and retries the rest indefinitely.
 func TestJobLimitReducesSubmissions(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 5, Hold: time.Minute})
-	allowed, submitted, tries := 3, 0, 0
+	allowed := 3
+	submitted := 0
+	tries := 0
 	for range 200 {
 		if submitted == 5 {
 			break

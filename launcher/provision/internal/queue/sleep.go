@@ -46,7 +46,9 @@ func (q *Queue) Listed(now time.Time, listing []gat.JobStatus) {
 // connect to the launcher while it slept. Only a job that is still held keeps its timeout.
 func (q *Queue) Resume(now time.Time) {
 	q.stale = false
-	q.refusedAt, q.fullAt, q.maxWaitingAt = now, now, now
+	q.refusedAt = now
+	q.fullAt = now
+	q.maxWaitingAt = now
 	for _, j := range q.order {
 		j.unobserved = j.unobserved || j.state.Final()
 		if j.state > gat.Held {

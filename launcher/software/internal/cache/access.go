@@ -46,7 +46,8 @@ type login struct {
 // logins for u's host it chooses the one whose path has the longest common prefix with u's path, because
 // files are seldom below the path of their index. If there is none, it tries .netrc and then l.Ask.
 func (l *Logins) header(ctx context.Context, u *url.URL) string {
-	best, longest := "", -1
+	best := ""
+	longest := -1
 	for _, one := range l.list {
 		n := 0
 		for n < min(len(one.path), len(u.Path)) && one.path[n] == u.Path[n] {
@@ -54,7 +55,8 @@ func (l *Logins) header(ctx context.Context, u *url.URL) string {
 		}
 		isSafe := u.Scheme == "https" || !one.secure
 		if strings.EqualFold(one.host, u.Host) && isSafe && n > longest {
-			best, longest = one.header, n
+			best = one.header
+			longest = n
 		}
 	}
 	if best != "" {

@@ -171,7 +171,8 @@ func (c *Cache) touch(path string) {
 	if filepath.Dir(path) != c.Join(Files) {
 		return
 	}
-	mark, now := c.Join(usedName, filepath.Base(path)), time.Now()
+	mark := c.Join(usedName, filepath.Base(path))
+	now := time.Now()
 	if os.Chtimes(mark, now, now) != nil {
 		os.WriteFile(mark, nil, 0o600) //nolint:errcheck // at worst, the file is evicted earlier
 	}
@@ -222,7 +223,8 @@ func (c *Cache) pruneFiles(limit int64) error {
 	used := make(map[string]time.Time)
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil {
-			infos, used[e.Name()] = append(infos, info), c.lastUse(info)
+			infos = append(infos, info)
+			used[e.Name()] = c.lastUse(info)
 		}
 	}
 	slices.SortFunc(infos, func(a, b fs.FileInfo) int { return used[b.Name()].Compare(used[a.Name()]) })

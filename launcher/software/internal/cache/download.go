@@ -193,7 +193,8 @@ func (r *resuming) Read(p []byte) (int, error) {
 	if err == nil || err == io.EOF || cannotResume {
 		return n, err
 	}
-	r.from, r.resumes = r.read, r.resumes+1
+	r.from = r.read
+	r.resumes = r.resumes + 1
 	rest, resumeErr := r.get(r.read)
 	if resumeErr != nil {
 		return n, fmt.Errorf("%w; resuming the download: %w", err, resumeErr)
@@ -317,7 +318,9 @@ func Download(ctx context.Context, dir, url, sha256 string, dial Dial, begin fun
 	defer d.client.HTTPClient.CloseIdleConnections()
 	d.client.RetryWaitMin /= 10 // give up quickly, because another machine may reach the server
 	if t, ok := d.client.HTTPClient.Transport.(*http.Transport); ok && dial != nil {
-		t.DialContext, t.Proxy, d.relayed = dial, nil, true
+		t.DialContext = dial
+		t.Proxy = nil
+		d.relayed = true
 	}
 
 	d.step = progress.Start(ctx, "downloading "+a.FileName(), 0)

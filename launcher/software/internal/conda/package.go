@@ -80,7 +80,8 @@ func GlibcNeeded(list []Package) (minor int, name string) {
 				continue
 			}
 			if n, _ := strconv.Atoi(m[1]); n > minor {
-				minor, name = n, p.Name
+				minor = n
+				name = p.Name
 			}
 		}
 	}

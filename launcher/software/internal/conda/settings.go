@@ -156,7 +156,9 @@ func (s *Settings) AddLogins(text string) {
 		}
 		if before, after, ok := strings.Cut(u.Path, "/t/"); ok {
 			token, rest, _ := strings.Cut(after, "/")
-			l.path, l.token, l.tokenAt = before+"/"+rest, token, before
+			l.path = before + "/" + rest
+			l.token = token
+			l.tokenAt = before
 		}
 		s.logins = append(s.logins, l)
 	}
@@ -232,7 +234,8 @@ func (s *Settings) loginFor(u *url.URL) (best login, found bool) {
 		case !strings.EqualFold(host, domain) && (!wildcard || !strings.HasSuffix(host, "."+domain)):
 		case u.Path != l.path && !strings.HasPrefix(u.Path, strings.TrimSuffix(l.path, "/")+"/"):
 		case !found || len(l.path) >= len(best.path):
-			best, found = l, true
+			best = l
+			found = true
 		}
 	}
 	return best, found

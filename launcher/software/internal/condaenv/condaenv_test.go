@@ -70,7 +70,9 @@ func TestLocate(t *testing.T) {
 // record returns a package from a text such as "numpy 2.1 python libblas", which ends with the dependencies.
 func record(text string) (p Package) {
 	words := strings.Fields(text)
-	p.Name, p.Version, p.Depends = words[0], words[1], words[2:]
+	p.Name = words[0]
+	p.Version = words[1]
+	p.Depends = words[2:]
 	p.Build = "0"
 	return p
 }
@@ -165,7 +167,8 @@ func TestFits(t *testing.T) {
 		{"noarch", "__osx >=11", false},
 	} {
 		var p Package
-		p.Subdir, p.Depends = c.subdir, []string{c.depends}
+		p.Subdir = c.subdir
+		p.Depends = []string{c.depends}
 		if got := (&Env{Packages: []Package{p}}).Fits("linux-64", 28); got != c.want {
 			t.Errorf("a package for %s that needs %s: Fits = %v", c.subdir, c.depends, got)
 		}

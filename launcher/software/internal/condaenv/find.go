@@ -279,7 +279,8 @@ func (f *Finder) namedConda() (list []*Source) {
 
 		i := slices.IndexFunc(list, func(s *Source) bool { return s.prefix == prefix })
 		if i < 0 {
-			i, list = len(list), append(list, f.Environment(prefix))
+			i = len(list)
+			list = append(list, f.Environment(prefix))
 		}
 		list[i].calls = append(list[i].calls, c)
 		list[i].inactive = c.Name+c.Prefix != "" || c.Unknown // otherwise the tool uses the active environment

@@ -136,7 +136,8 @@ func (s *Source) addChanges(w *conda.Preparer, l layout, list []conda.Package, c
 
 // add copies one file or symbolic link of the environment.
 func (c *localChanges) add(name string) error {
-	file, at := filepath.Join(c.prefix, name), c.layout.onHost(name)
+	file := filepath.Join(c.prefix, name)
+	at := c.layout.onHost(name)
 	info, err := os.Lstat(file)
 	switch {
 	case err != nil:

@@ -250,7 +250,8 @@ func (s *LockSource) pythonPackage(p condafile.Package) python.LockedPackage {
 
 	file := cache.File{URL: p.Location, Hashes: map[string]string{"sha256": p.SHA256}}
 	if local := s.localFile(p); local != "" {
-		file.URL, file.Path = "", local
+		file.URL = ""
+		file.Path = local
 		if p.SHA256 == "" { // pixi records no hash for a local wheel
 			file.Hashes = nil
 		}

@@ -134,7 +134,8 @@ func (s *search) try(list []Package, spec func(Package) string) (bool, error) {
 		return false, err
 	}
 
-	s.specs, s.versions = specs, versions
+	s.specs = specs
+	s.versions = versions
 	return true, nil
 }
 

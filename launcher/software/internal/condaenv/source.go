@@ -181,7 +181,8 @@ func (s *Source) Plan(p *source.Plan) error {
 	inactive := w.Recipe
 	w.Activate(conda.Prefix)
 	if s.inactive {
-		w.Recipe.Env, w.Recipe.Activate = inactive.Env, inactive.Activate
+		w.Recipe.Env = inactive.Env
+		w.Recipe.Activate = inactive.Activate
 	}
 	return s.addCondaCommands(w)
 }

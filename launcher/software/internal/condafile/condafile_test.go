@@ -110,7 +110,10 @@ package:
 - {name: six, version: 1.10, manager: pip, platform: linux-64, category: dev, url: ` + wheelURL + `, hash: {sha256: cd}}
 `))
 	checkLock(t, got, err, condafile.Lock{"osx-64": nil, "linux-64": {
-		tool(func(p *condafile.Package) { p.SHA256, p.Depends = "ab", []string{"__glibc >=2.28", "zlib"} }),
+		tool(func(p *condafile.Package) {
+			p.SHA256 = "ab"
+			p.Depends = []string{"__glibc >=2.28", "zlib"}
+		}),
 		{Kind: condafile.PyPI, Name: "six", Version: "1.10", Location: wheelURL, SHA256: "cd"},
 	}})
 	if _, err := condafile.ParseCondaLock([]byte("version: 27")); err == nil || !strings.Contains(err.Error(), "27") {
@@ -119,7 +122,10 @@ package:
 }
 
 func TestParsePixiLock(t *testing.T) {
-	locked := tool(func(p *condafile.Package) { p.SHA256, p.Size = "ab", 7 })
+	locked := tool(func(p *condafile.Package) {
+		p.SHA256 = "ab"
+		p.Size = 7
+	})
 	for name, c := range map[string]struct {
 		text, variant string
 		want          []condafile.Package

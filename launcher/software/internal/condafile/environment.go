@@ -54,7 +54,8 @@ func (e *Environment) add(item *yaml.Node, platform string) (err error) {
 		return err
 	}
 
-	key, value := item.Content[0].Value, item.Content[1]
+	key := item.Content[0].Value
+	value := item.Content[1]
 	if selector, ok := strings.CutPrefix(key, "sel("); ok {
 		matches, err := selects(strings.TrimSuffix(selector, ")"), platform)
 		if err != nil {

@@ -65,7 +65,9 @@ func TestReleaseToSend(t *testing.T) {
 
 // The runtime gets the JDK's configuration from behind symbolic links, but no password file.
 func TestLink(t *testing.T) {
-	home, etc, out := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "runtime")
+	home := t.TempDir()
+	etc := t.TempDir()
+	out := filepath.Join(t.TempDir(), "runtime")
 	write(t, home+"/bin/java", "#!/bin/sh\necho java.base@25 java.sql@25 jdk.jlink@25 jdk.jpackage@25\n")
 	write(t, home+"/bin/jlink", `#!/bin/sh
 mkdir -p "$6/conf" "$6/lib/security" && echo "$2" >"$6/modules" && echo default >"$6/conf/java.security"`)

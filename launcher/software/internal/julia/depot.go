@@ -77,8 +77,10 @@ func maxPrecompiled(n int) string { return fmt.Sprint("JULIA_MAX_NUM_PRECOMPILE_
 // following in order: the host's Julia in the user's version, conda's Julia in that version or another patch
 // release, and the host's Julia in another patch release.
 func (s *Source) addJulia(w *conda.Preparer) (program string, err error) {
-	version, minor := s.julia.Version, Minor(s.julia.Version)
-	lacksExact, lacksMinor := "Julia "+version, "Julia "+minor
+	version := s.julia.Version
+	minor := Minor(s.julia.Version)
+	lacksExact := "Julia " + version
+	lacksMinor := "Julia " + minor
 
 	requireOfHost := func(pattern, lacks string) {
 		check := `case $(julia --version) in "julia version "$0) ;; *) exit 1 ;; esac`

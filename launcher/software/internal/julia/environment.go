@@ -286,7 +286,8 @@ func (e *Environment) Without(omit func(Package) bool) *Environment {
 		}
 	}
 
-	direct, entries := make(table), make(table)
+	direct := make(table)
+	entries := make(table)
 	for _, p := range packages {
 		if omitted[p.Name] {
 			continue

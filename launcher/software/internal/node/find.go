@@ -68,7 +68,8 @@ func installCommand(lock string) string {
 // nodeDirs returns the directories of the project from which the command may start Node.js or load a script.
 func nodeDirs(o *source.Query) (dirs []string) {
 	for _, call := range o.Calls {
-		dir, words := call.Dirs[0], call.Words
+		dir := call.Dirs[0]
+		words := call.Words
 		for i, word := range words {
 			switch {
 			case source.JavaScript.HasWord(word):

@@ -168,7 +168,8 @@ func (l *lockFile) download(w *source.Plan, places []string) (archives map[strin
 
 	registry := ""
 	for _, at := range places {
-		p, name := l.packages[at], l.nameOf(at)
+		p := l.packages[at]
+		name := l.nameOf(at)
 		resolved, _ := p["resolved"].(string)
 		if resolved == "" { // npm may omit the URL
 			if registry == "" {
@@ -186,7 +187,8 @@ func (l *lockFile) download(w *source.Plan, places []string) (archives map[strin
 		integrity, _ := p["integrity"].(string)
 		a := cache.File{URL: resolved, Hashes: integrityOf(integrity)}
 		if file, ok := strings.CutPrefix(resolved, "file:"); ok {
-			a.URL, a.Path = "", filepath.Join(dir, filepath.FromSlash(file))
+			a.URL = ""
+			a.Path = filepath.Join(dir, filepath.FromSlash(file))
 		}
 
 		archives[at] = fmt.Sprintf("npm/%.32s.tgz", filepath.Base(w.Cache.PathOf(a)))

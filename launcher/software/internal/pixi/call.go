@@ -71,7 +71,8 @@ func ParseCall(command []string) (c Call, ok bool) {
 		switch {
 		case joined:
 		case len(word) > 2 && slices.Contains(valuedFlags, word[:2]):
-			flag, value = word[:2], word[2:]
+			flag = word[:2]
+			value = word[2:]
 		case len(words) > 1 && slices.Contains(valuedFlags, word):
 			words = words[1:]
 			value = words[0]

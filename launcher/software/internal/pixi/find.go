@@ -116,7 +116,8 @@ func (f *Finder) checkPixiExec() error {
 // Active is the rule for a pixi environment that is active, as after "pixi shell". If its workspace is not
 // in the project, the rule for conda environments applies instead.
 func (f *Finder) Active() (source.Source, error) {
-	manifest, prefix := f.Getenv("PIXI_PROJECT_MANIFEST"), f.Getenv("CONDA_PREFIX")
+	manifest := f.Getenv("PIXI_PROJECT_MANIFEST")
+	prefix := f.Getenv("CONDA_PREFIX")
 	if f.activePixiEnvironment(manifest) == "" || !f.isInProject(manifest) {
 		return nil, nil
 	}

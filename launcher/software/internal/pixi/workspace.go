@@ -237,10 +237,12 @@ func (s *search) environmentsOf(task, chosen string) (names []string) {
 
 // follow adds the environments of the commands that a task starts. The call c runs the task in environment.
 func (s *search) follow(definition any, c Call, environment string) {
-	command, dependencies := definition, any(nil)
+	command := definition
+	dependencies := any(nil)
 	switch d := definition.(type) {
 	case []any:
-		command, dependencies = nil, d
+		command = nil
+		dependencies = d
 	case map[string]any:
 		command = d["cmd"]
 		dependencies = slices.Concat(listOf(d["depends-on"]), listOf(d["depends_on"]))

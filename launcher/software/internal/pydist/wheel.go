@@ -125,7 +125,8 @@ func (d *Dist) Pack(w io.Writer, o PackOptions) error {
 	a := NewArchive(w)
 	added := make(map[string]bool)
 	for _, f := range files {
-		name, base := f.Name, path.Base(f.Name)
+		name := f.Name
+		base := path.Base(f.Name)
 		inPrefix, _ := filepath.Rel(d.prefix, d.Path(f)) // the file is in the environment
 		script := filepath.Dir(inPrefix) == "bin" || filepath.Dir(inPrefix) == "Scripts"
 		generated := strings.Contains(entryPoints, "\n"+strings.TrimSuffix(base, ".exe")+"=") || d.Name == "pip"

@@ -51,7 +51,9 @@ func supportedPython(preferred, versions string) string {
 	minor := minorOf(preferred)
 	last := strings.TrimSpace(versions[strings.LastIndex(versions, "|")+1:])
 	for _, m := range pythonBound.FindAllStringSubmatch(last, -1) {
-		operator, bound, hasPatch := m[1], minorOf(m[2]), m[3] != ""
+		operator := m[1]
+		bound := minorOf(m[2])
+		hasPatch := m[3] != ""
 		switch {
 		case operator == "", operator == "==", operator == "~", operator == "~=" && hasPatch:
 			minor = bound

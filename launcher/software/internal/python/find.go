@@ -51,7 +51,8 @@ func (finder *Finder) File(path string) source.Source {
 // Unlisted is the rule for a project without a list of packages: a script's inline metadata, or else the project's
 // .venv, or else the flags of uv.
 func (finder *Finder) Unlisted() (source.Source, error) {
-	script, env := finder.Script(), finder.ProjectEnvironment()
+	script := finder.Script()
+	env := finder.ProjectEnvironment()
 	switch {
 	case !finder.Calls.NeedPackages():
 		return nil, nil

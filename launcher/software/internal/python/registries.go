@@ -47,9 +47,11 @@ func (prep *Preparer) useRegistries(lists []string) {
 			Tool  struct{ UV struct{ Index []index } }
 		}
 		isTrusted := !prep.Query.Untrusted.IsSet() || slices.Contains(userFiles, file)
-		read, getenv := localfs.ReadText, os.Getenv
+		read := localfs.ReadText
+		getenv := os.Getenv
 		if !isTrusted {
-			read, getenv = prep.Query.ReadText, prep.Getenv
+			read = prep.Query.ReadText
+			getenv = prep.Getenv
 		}
 
 		data, _ := read(file) // most of the files are optional
@@ -88,7 +90,9 @@ func (prep *Preparer) useRegistries(lists []string) {
 	prep.access.Logins.Ask = prep.uv.storedLogin
 	for _, x := range indexes {
 		name := indexVariable(x.Name)
-		if user, password := os.Getenv(name+"_USERNAME"), os.Getenv(name+"_PASSWORD"); user+password != "" {
+		user := os.Getenv(name + "_USERNAME")
+		password := os.Getenv(name + "_PASSWORD")
+		if user+password != "" {
 			prep.access.Logins.Add(x.URL, cache.Basic(user, password))
 		}
 	}

@@ -332,10 +332,12 @@ var offline = []string{"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DI
 func (prep *Preparer) installSteps(venv, version string, flags ...string) {
 	prep.addUV()
 
-	interpreter, lacks := version, "Python "+version
+	interpreter := version
+	lacks := "Python " + version
 	if slices.Contains(prep.Lacks, lacks) {
 		const home = install.Tree + "/python"
-		interpreter, lacks = home+"/bin/python"+version, ""
+		interpreter = home + "/bin/python" + version
+		lacks = ""
 		prep.Later(source.Size{Unsized: 1}, func() error {
 			if err := prep.addInterpreter(version, home); err != nil {
 				return hint.Errorf(fmt.Errorf("a host has no Python %s, and downloading one for it failed: %w", version, err),

@@ -121,7 +121,8 @@ func readUVCall(call command.Call) (u uvRun) {
 		isPackageFlag := strings.HasPrefix(flag, "--") && strings.HasSuffix(flag, "-package")
 		takesValue := slices.Contains(uvValued, flag) || isPackageFlag
 		if !joined && len(words) > 1 && takesValue {
-			value, words = words[1], words[1:]
+			value = words[1]
+			words = words[1:]
 		}
 
 		if slices.Contains(uvResolve, flag) && value != "" {
@@ -185,7 +186,8 @@ func (finder *Finder) merge(u *uvRun, next uvRun) error {
 		return nil
 	}
 
-	first, second := finder.uvWorkspaceOf(u.Dir), finder.uvWorkspaceOf(next.Dir)
+	first := finder.uvWorkspaceOf(u.Dir)
+	second := finder.uvWorkspaceOf(next.Dir)
 	if first != second && second != "" && !next.NoProject {
 		err := fmt.Errorf("the command runs uv in %s and in %s, but workers get the packages of only the first", cmp.Or(first, u.Dir), second)
 		return hint.Errorf(err, oneProjectHint)

@@ -155,7 +155,8 @@ func (f *Finder) Called() (source.Source, error) {
 
 // environmentOf returns the directory of the environment that a tool would use, or "" if there is none.
 func (f *Finder) environmentOf(run *toolRun) (string, error) {
-	prefix, err := "", exec.ErrNotFound
+	prefix := ""
+	err := exec.ErrNotFound
 	if !f.Untrusted.IsSet() { // in a sandbox, the tool would not find the user's environments
 		prefix, err = run.Environment(context.Background(), run.dir)
 	}

@@ -160,7 +160,8 @@ func splitFlag(word string) (flag, value string) {
 	case strings.HasPrefix(word, "--"):
 		flag, value, _ = strings.Cut(word, "=")
 	case strings.HasPrefix(word, "-") && len(word) >= 2:
-		flag, value = word[:2], word[2:]
+		flag = word[:2]
+		value = word[2:]
 	}
 	return flag, value
 }

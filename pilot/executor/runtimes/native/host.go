@@ -219,14 +219,18 @@ func (c *check) checkUnsent(from importer, im wire.Import, suitable bool) error 
 	if suitable || c.needs.Lenient {
 		return nil
 	}
-	why, advice := "it was not found on your machine either", "add its directory to LD_LIBRARY_PATH, or add its conda package with --with NAME"
+	why := "it was not found on your machine either"
+	advice := "add its directory to LD_LIBRARY_PATH, or add its conda package with --with NAME"
 	switch {
 	case driverLibrary.MatchString(im.Name):
-		why, advice = "GPU drivers are never sent", "add --gpus 1 to get a host with a GPU"
+		why = "GPU drivers are never sent"
+		advice = "add --gpus 1 to get a host with a GPU"
 	case clusterLibrary.MatchString(im.Name):
-		why, advice = "MPI and network libraries are never sent", "add --set 'setup=module load NAME' for the site's MPI, or --with openmpi or --with mpich"
+		why = "MPI and network libraries are never sent"
+		advice = "add --set 'setup=module load NAME' for the site's MPI, or --with openmpi or --with mpich"
 	case strings.Contains(im.Name, "/"):
-		why, advice = "a library that is imported by its path cannot be sent", "link the program with -L DIR -l NAME instead of the library's path"
+		why = "a library that is imported by its path cannot be sent"
+		advice = "link the program with -L DIR -l NAME instead of the library's path"
 	}
 	return hint.Errorf(fmt.Errorf("%w: %s needs %s, which this host lacks; %s", ErrLibrary, c.describe(from.Binary), im.Name, why), "%s", advice)
 }

@@ -113,7 +113,8 @@ func TestCheckJobFiles(t *testing.T) {
 	}
 	path := filepath.Join(h.WorkDir, "lib", "liba.so")
 	h.files[path] = &File{Binary: describe(""), Path: path}
-	sim, a := describe("sim", "liba.so"), describe("liba.so", "libb.so")
+	sim := describe("sim", "liba.so")
+	a := describe("liba.so", "libb.so")
 	sim.RunPath = []string{"${ORIGIN}/lib"}
 	a.Own = true
 	got, err := h.Check(&wire.Needs{

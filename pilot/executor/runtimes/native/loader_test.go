@@ -37,7 +37,8 @@ func TestResolve(t *testing.T) {
 				}
 			}
 			sim := &File{Binary: describe("sim", "liba.so", "libc.so.6", "libcuda.so.1", "libmpi.so.40", "libabsent.so"), Path: "/project/sim"}
-			sim.RPath, sim.RunPath = strings.Fields(c.rpath), strings.Fields(c.runPath)
+			sim.RPath = strings.Fields(c.rpath)
+			sim.RunPath = strings.Fields(c.runPath)
 			var got []string
 			for _, f := range l.Resolve([]*File{sim}).Libraries {
 				got = append(got, f.Path+map[bool]string{true: "*"}[f.Own])
@@ -77,7 +78,9 @@ func TestReadSystemProgram(t *testing.T) {
 	if libc == nil {
 		t.Fatal("libc.so.6 was not found")
 	}
-	if needs, has := Glibc(&sh.Binary), newestGlibc(libc.Defines); needs == 0 || needs > has {
+	needs := Glibc(&sh.Binary)
+	has := newestGlibc(libc.Defines)
+	if needs == 0 || needs > has {
 		t.Errorf("the shell needs glibc 2.%d, and this machine has 2.%d", needs, has)
 	}
 }

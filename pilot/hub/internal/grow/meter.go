@@ -44,7 +44,8 @@ func (m *Meter) Down(now time.Duration, id wire.NodeID) {
 	delete(m.connected, id)
 
 	if len(m.ended) == maxStays {
-		m.since, m.ended = m.ended[0].to, m.ended[1:]
+		m.since = m.ended[0].to
+		m.ended = m.ended[1:]
 	}
 	s.to = now
 	m.ended = append(m.ended, s)

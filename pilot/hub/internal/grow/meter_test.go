@@ -30,14 +30,17 @@ func TestMeter(t *testing.T) {
 }
 
 func TestMeterReportsForgottenPilots(t *testing.T) {
-	m, now := NewMeter(0), time.Duration(0)
+	m := NewMeter(0)
+	now := time.Duration(0)
 	for range maxStays + 1 {
 		m.Up(now, wire.NodeID{1}, 1)
 		now += time.Second
 		m.Down(now, wire.NodeID{1})
 	}
 
-	if all, recent := m.Usage(now, now), m.Usage(now, now-time.Second); all.Complete || !recent.Complete || recent.PilotSeconds != maxStays {
+	all := m.Usage(now, now)
+	recent := m.Usage(now, now-time.Second)
+	if all.Complete || !recent.Complete || recent.PilotSeconds != maxStays {
 		t.Errorf("usage with the first pilot %+v, and without it %+v; want only the second complete", all, recent)
 	}
 }

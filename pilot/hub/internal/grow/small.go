@@ -19,7 +19,8 @@ type smallState struct {
 
 // submittedSmall records that the scheduler has accepted n small pilots.
 func (g *Growth) submittedSmall(now time.Duration, n int) {
-	s, interval := &g.small, g.Order.Interval
+	s := &g.small
+	interval := g.Order.Interval
 	switch {
 	case n > 0:
 		s.delay = 0
@@ -35,7 +36,8 @@ func (g *Growth) submittedSmall(now time.Duration, n int) {
 // mayYield reports whether the newest ordinary pilot should give its place to a small one, because the site may limit the
 // submitted jobs. The oldest always keeps its own. Each small pilot must start before another gets a place.
 func (g *Growth) mayYield() bool {
-	ordinary, small := g.count(false), g.count(true)
+	ordinary := g.count(false)
+	small := g.count(true)
 	allHaveStarted := small.pending == 0 && g.small.yielded <= small.connected
 	return allHaveStarted && ordinary.connected == 0 && ordinary.pending > 1
 }

@@ -30,8 +30,11 @@ func beginBusyNight(t *testing.T) *busyNight {
 
 func (n *busyNight) view() View {
 	v := view(n.minute, n.joined...)
-	v.Manages, v.Mandated, v.Open = true, true, n.open
-	v.Cores, v.Working = make(map[string]int), v.Joined
+	v.Manages = true
+	v.Mandated = true
+	v.Open = n.open
+	v.Cores = make(map[string]int)
+	v.Working = v.Joined
 	for _, id := range n.joined {
 		v.Cores[id] = 1
 		if strings.HasPrefix(id, "large") {

@@ -174,7 +174,8 @@ func (d *Dir) removeOtherParts() error {
 		return err
 	}
 	for _, e := range parts {
-		part, tmp := path.Join(partName, e.Name()), d.tempName()
+		part := path.Join(partName, e.Name())
+		tmp := d.tempName()
 		if part == d.part {
 			continue
 		}
@@ -463,7 +464,8 @@ func (d *Dir) place(from, name string, replace bool) error {
 		return staging.DestinationError(readErr)
 	}
 
-	origin, occupied := string(text), d.exists(name)
+	origin := string(text)
+	occupied := d.exists(name)
 	wasPlaced := origin != "" && !d.exists(origin)
 	isPlaced := wasPlaced && occupied
 	mayBePlaced := hasRecord && origin == "" && occupied // a power cut can empty the record

@@ -140,7 +140,8 @@ func TestKilledWhileReplacing(t *testing.T) {
 			path := t.TempDir()
 			task := filepath.Join(path, "task-7")
 			d := open(t, path)
-			sets, dirs := make(map[string]*wire.OutSet), make(map[string]string)
+			sets := make(map[string]*wire.OutSet)
+			dirs := make(map[string]string)
 			for _, name := range []string{"old", "new"} {
 				sets[name], _ = store(t, d, true, "echo >"+name)
 				found, _ := filepath.Glob(path + "/.zorilla-part/*/sets/*/files/0/" + name)

@@ -30,7 +30,8 @@ func Helper(rank int, device string) error {
 	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2)
 	runtime.LockOSThread()
 
-	addr, thread := roster.Addr(rank), unix.Gettid()
+	addr := roster.Addr(rank)
+	thread := unix.Gettid()
 	// Without ARP a device sends to its own hardware address, so both ends of the veth pair get the same
 	// address.
 	link := sock.Link{Name: device, Index: innerIndex, Flags: unix.IFF_NOARP, Hardware: sock.HardwareAddr(addr), Prefix: netip.PrefixFrom(addr, sock.PrefixBits)}
@@ -75,7 +76,8 @@ const (
 
 // serveSockets answers each request that it reads from conn by sending new sockets of this thread's namespace.
 func serveSockets(conn uintptr) {
-	f, request := os.NewFile(conn, "pilot"), make([]byte, 1)
+	f := os.NewFile(conn, "pilot")
+	request := make([]byte, 1)
 	for {
 		if _, err := f.Read(request); err != nil {
 			return
@@ -114,7 +116,8 @@ func makeOuter(inner sock.Link, innerThread int) (packets int, err error) {
 
 	const peer = 1 // VETH_INFO_PEER
 	outer := inner
-	outer.Name, outer.Index = outerName, outerIndex
+	outer.Name = outerName
+	outer.Index = outerIndex
 	err = netlinkRequest(unix.RTM_NEWLINK, outer.Describe(sock.Attr(unix.IFLA_LINKINFO, sock.Attr(unix.IFLA_INFO_KIND, []byte("veth")),
 		sock.Attr(unix.IFLA_INFO_DATA, sock.Attr(peer, inner.Describe(sock.Attr(unix.IFLA_NET_NS_PID, sock.Uint32(innerThread))))))))
 	if err != nil {

@@ -83,7 +83,8 @@ func datagram(from, to netip.AddrPort, data []byte) []byte {
 func resetPacket(syn packet) []byte {
 	buf, body := build(unix.IPPROTO_TCP, syn.to, syn.from, tcpHeader)
 	binary.BigEndian.PutUint32(body[8:], syn.seq+1)
-	body[12], body[tcpFlagsAt] = tcpHeader/4<<4, flagRST|flagACK
+	body[12] = tcpHeader / 4 << 4
+	body[tcpFlagsAt] = flagRST | flagACK
 	sum := uint32(unix.IPPROTO_TCP + tcpHeader)
 	for pair := range slices.Chunk(buf[12:], 2) { // the checksum covers the addresses and the TCP header
 		sum += uint32(binary.BigEndian.Uint16(pair))

@@ -8,7 +8,8 @@ import (
 
 // FuzzPacket checks that any packet of a worker can be parsed and answered.
 func FuzzPacket(f *testing.F) {
-	from, to := netip.MustParseAddrPort("198.18.0.1:40000"), netip.MustParseAddrPort("198.18.0.2:53")
+	from := netip.MustParseAddrPort("198.18.0.1:40000")
+	to := netip.MustParseAddrPort("198.18.0.2:53")
 	f.Add(datagram(from, to, []byte("data")))
 	f.Add(resetPacket(packet{from: from, to: to}))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -74,7 +74,8 @@ func Start(ctx context.Context, command []string, rank int, router sock.Router) 
 		return nil, errors.New(cmp.Or(strings.TrimSpace(stderr.String()), err.Error()))
 	}
 
-	w.proc, w.raw = "/proc/"+strconv.Itoa(int(thread)), os.NewFile(uintptr(fds[2]), "raw")
+	w.proc = "/proc/" + strconv.Itoa(int(thread))
+	w.raw = os.NewFile(uintptr(fds[2]), "raw")
 	for i, fd := range fds[:2] {
 		f := os.NewFile(uintptr(fd), "packets")
 		w.packets = append(w.packets, f)
@@ -300,7 +301,8 @@ func (c *channel) ask(request byte, want int) ([]int, error) {
 // receive reads a message with a number and exactly want descriptors.
 func (c *channel) receive(want int) (number uint32, fds []int, err error) {
 	_ = c.conn.SetReadDeadline(time.Now().Add(helperTimeout))
-	data, control := make([]byte, 4), make([]byte, unix.CmsgSpace(4*want))
+	data := make([]byte, 4)
+	control := make([]byte, unix.CmsgSpace(4*want))
 	_, n, _, _, err := c.conn.ReadMsgUnix(data, control)
 	if err != nil {
 		return 0, nil, fmt.Errorf("read the reply of the namespace helper: %w", err)

@@ -43,7 +43,8 @@ func (l Link) Describe(more ...[]byte) []byte {
 
 // Address returns the body of an RTM_NEWADDR.
 func (l Link) Address() []byte {
-	a, scope := l.Prefix.Addr(), byte(unix.RT_SCOPE_UNIVERSE)
+	a := l.Prefix.Addr()
+	scope := byte(unix.RT_SCOPE_UNIVERSE)
 	if a.IsLoopback() {
 		scope = unix.RT_SCOPE_HOST
 	}

@@ -79,7 +79,9 @@ func (w *window) size() int { return min(minWindow+max(w.now, w.before), maxWind
 
 func (w *window) acknowledged(now time.Time, n int) {
 	if now.Sub(w.began) > w.period {
-		w.began, w.now, w.before = now, 0, max(w.now, w.before/2)
+		w.began = now
+		w.before = max(w.now, w.before/2)
+		w.now = 0
 	}
 	w.now += n
 }

@@ -96,11 +96,13 @@ func (t *Tunnel) send(s Stream) {
 		switch {
 		case f != nil:
 		case t.pendingAck >= ackAfter:
-			f, t.pendingAck = header(kindAck, t.delivered), 0
+			f = header(kindAck, t.delivered)
+			t.pendingAck = 0
 		case t.finished():
 			return
 		case ahead < 0: // an earlier stream has already delivered these frames
-			f, next = header(kindStart, t.acked), t.acked
+			f = header(kindStart, t.acked)
+			next = t.acked
 		case ahead < len(t.unacked):
 			f = t.unacked[ahead]
 			sent = append(sent, f)
@@ -160,7 +162,8 @@ func (t *Tunnel) acknowledged(upTo uint32) (valid bool) {
 		cost += f.cost()
 	}
 	clear(t.unacked[:n])
-	t.unacked, t.acked = t.unacked[n:], upTo
+	t.unacked = t.unacked[n:]
+	t.acked = upTo
 	t.unackedCost -= cost
 	t.buffers.unacked.Add(-int64(cost))
 	t.window.acknowledged(time.Now(), cost)

@@ -42,7 +42,9 @@ type Tunnel struct {
 // caller supplies a stream with [Tunnel.Carry]. A tunnel that has no stream for the time patience resets the connection.
 func New(local net.Conn, b *Buffers, patience time.Duration) *Tunnel {
 	t := &Tunnel{local: local, buffers: b, patience: patience, done: make(chan struct{}), flushed: make(chan struct{})}
-	t.mayRead.L, t.maySend.L, t.mayWrite.L = &t.mu, &t.mu, &t.mu
+	t.mayRead.L = &t.mu
+	t.maySend.L = &t.mu
+	t.mayWrite.L = &t.mu
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.resumeTimer = time.AfterFunc(patience, t.Abort)
@@ -157,7 +159,8 @@ func (t *Tunnel) retain(f frame) {
 	if t.closed {
 		return
 	}
-	t.unacked, t.lastRead = append(t.unacked, f), f.kind()
+	t.lastRead = f.kind()
+	t.unacked = append(t.unacked, f)
 	t.unackedCost += f.cost()
 	t.buffers.unacked.Add(int64(f.cost()))
 	t.maySend.Signal()
@@ -174,7 +177,8 @@ func (t *Tunnel) writeLocal() {
 		}
 
 		f := t.queue[0]
-		t.queue[0], t.queue = nil, t.queue[1:]
+		t.queue[0] = nil
+		t.queue = t.queue[1:]
 		t.mu.Unlock()
 
 		var err error

@@ -41,7 +41,8 @@ func newPair(t *testing.T) *pair {
 	p := new(pair)
 	for i := range 2 {
 		worker, local := net.Pipe()
-		p.workers[i], p.ends[i] = worker, New(local, &p.buffers, patience)
+		p.workers[i] = worker
+		p.ends[i] = New(local, &p.buffers, patience)
 		t.Cleanup(p.ends[i].Abort)
 	}
 	return p
@@ -86,7 +87,8 @@ func TestDataSurvivesBrokenStreams(t *testing.T) {
 
 func TestResetAfterResumeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, began := newPair(t), time.Now()
+		p := newPair(t)
+		began := time.Now()
 		p.carry(3)
 		for _, w := range p.workers {
 			if _, err := w.Read(make([]byte, 1)); err == nil || time.Since(began) != patience {

@@ -64,7 +64,9 @@ type counts [7]uint64
 // [wire.MaxNeighbours] times.
 func (c *counts) add(word uint64) {
 	for n := 0; word != 0; n++ {
-		c[n], word = c[n]^word, c[n]&word
+		carry := c[n] & word
+		c[n] ^= word
+		word = carry
 	}
 }
 

@@ -110,8 +110,12 @@ const maxCompared = 64
 // the index of one that the fewest peers have, or -1, and the number of those peers. A piece that a peer
 // at this site has is never taken from another site.
 func (p *Picker) rarest(s *source) (piece, fewest int) {
-	piece, fewest = -1, math.MaxInt
-	i, compared, ties, mask := p.rand.IntN(len(p.wanted)), 0, 0, maskOf(s.use)
+	piece = -1
+	fewest = math.MaxInt
+	i := p.rand.IntN(len(p.wanted))
+	compared := 0
+	ties := 0
+	mask := maskOf(s.use)
 	for n := 0; n < len(p.wanted) && compared < maxCompared; n++ {
 		i++
 		if i == len(p.wanted) {
@@ -141,7 +145,8 @@ func (p *Picker) rarest(s *source) (piece, fewest int) {
 		}
 
 		if count < fewest {
-			fewest, ties = count, 0
+			fewest = count
+			ties = 0
 		}
 		ties += bits.OnesCount64(word)
 		if skip := p.rand.IntN(ties); skip < bits.OnesCount64(word) {

@@ -84,7 +84,8 @@ func (m *mesh[T]) connect(v *vertex[T]) {
 }
 
 func (m *mesh[T]) link(v, other *vertex[T]) {
-	v.edges, other.edges = append(v.edges, other), append(other.edges, v)
+	v.edges = append(v.edges, other)
+	other.edges = append(other.edges, v)
 	m.changed(other.of)
 }
 

@@ -90,7 +90,9 @@ func (p *Picker) Ready() Effects {
 
 // SetRoster replaces the list of peers that this pilot may download from.
 func (p *Picker) SetRoster(now time.Duration, r *wire.Roster) {
-	p.listed, p.feeds, p.imports = true, r.Feeds, r.Imports
+	p.listed = true
+	p.feeds = r.Feeds
+	p.imports = r.Imports
 	for _, s := range slices.Clone(p.peers) {
 		if !slices.ContainsFunc(r.Neighbours, func(n wire.Neighbour) bool { return n.ID == s.id }) {
 			p.close(s)
@@ -106,7 +108,8 @@ func (p *Picker) SetRoster(now time.Duration, r *wire.Roster) {
 			}
 			p.peers = append(p.peers, s)
 		}
-		s.senior, s.imports = n.Senior, n.Imports
+		s.senior = n.Senior
+		s.imports = n.Imports
 	}
 	p.Tick(now)
 }
@@ -115,7 +118,8 @@ func (p *Picker) SetRoster(now time.Duration, r *wire.Roster) {
 // set that the peer has.
 func (p *Picker) Opened(now time.Duration, id wire.NodeID, rtt time.Duration, has Bits) {
 	if s := p.source(id); s != nil && s.state == opening {
-		s.state, s.rtt = open, rtt
+		s.state = open
+		s.rtt = rtt
 		p.Has(now, id, has)
 		p.Tick(now)
 	}
@@ -150,14 +154,17 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 	if !isNew && s.asks[0] == wire.AnyPiece && p.fresh {
 		// The node that offers the files has sent every part of them once. Delay asking it for repeats,
 		// because the last parts are still spreading between the sites.
-		p.fresh, p.repeatAt = false, now+(now-p.began)/8
+		p.fresh = false
+		p.repeatAt = now + (now-p.began)/8
 	}
 	if piece != wire.AnyPiece {
 		p.paceOf(s).add(now - s.since)
 		s.recent = append(s.recent, now)
 	}
 
-	s.asks, s.since, s.failures = slices.Delete(s.asks, 0, 1), now, 0
+	s.asks = slices.Delete(s.asks, 0, 1)
+	s.since = now
+	s.failures = 0
 	if s.state == late {
 		s.state = open
 		p.expect(s)
@@ -187,7 +194,8 @@ func (p *Picker) Failed(now time.Duration, id wire.NodeID) {
 func (p *Picker) Ban(now time.Duration, id wire.NodeID) {
 	if s := p.source(id); s != nil && s.state != banned {
 		p.close(s)
-		s.state, p.bannedIDs = banned, append(p.bannedIDs, id)
+		s.state = banned
+		p.bannedIDs = append(p.bannedIDs, id)
 		p.Tick(now)
 	}
 }
@@ -209,7 +217,8 @@ func (p *Picker) Tick(now time.Duration) {
 	for s := range p.sources {
 		mayOpen := s.state == closed && now >= s.retry && s.use != 0
 		if mayOpen && !p.opensLater(now, s) {
-			s.state, s.since = opening, now
+			s.state = opening
+			s.since = now
 			p.fx.Opens = append(p.fx.Opens, s.id)
 		}
 		p.fill(now, s)
@@ -260,7 +269,8 @@ func (p *Picker) close(s *source) {
 	p.fx.Closes = append(p.fx.Closes, s.id)
 	s.state = closed
 	p.release(s)
-	s.asks, s.has = nil, nil
+	s.asks = nil
+	s.has = nil
 }
 
 // release allows the pieces of the file set that were requested from the peer s to be requested from other

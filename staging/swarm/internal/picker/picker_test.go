@@ -110,7 +110,8 @@ func TestOriginIsAskedWhileOtherStreamsOpen(t *testing.T) {
 
 func TestSeederSendsEachOnce(t *testing.T) {
 	s := picker.NewSeeder(4)
-	next, last := wire.PieceWanted{Piece: wire.AnyPiece, Among: wire.AllQuarters}, wire.PieceWanted{Piece: wire.AnyPiece, Among: 0b1000}
+	next := wire.PieceWanted{Piece: wire.AnyPiece, Among: wire.AllQuarters}
+	last := wire.PieceWanted{Piece: wire.AnyPiece, Among: 0b1000}
 	var got []int
 	for _, m := range []wire.PieceWanted{{Piece: 1}, last, last, next, next, next, {Piece: 0}} {
 		got = append(got, s.Answer(m))
@@ -123,7 +124,8 @@ func TestSeederSendsEachOnce(t *testing.T) {
 // TestRosters checks the invariants of the rosters while members join and leave at random.
 func TestRosters(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	tracker, rosters := picker.NewTracker(r, 2000, wire.SiteRate{Site: "0", Rate: 1e6}), make(map[wire.NodeID]*wire.Roster)
+	tracker := picker.NewTracker(r, 2000, wire.SiteRate{Site: "0", Rate: 1e6})
+	rosters := make(map[wire.NodeID]*wire.Roster)
 	siteOf := func(id wire.NodeID) string { return fmt.Sprint(id[0] % 12) }
 	for step := range 1000 {
 		if id := (wire.NodeID{byte(r.IntN(200))}); r.IntN(3) == 0 {
@@ -135,12 +137,16 @@ func TestRosters(t *testing.T) {
 		for _, id := range tracker.Changed() {
 			rosters[id] = tracker.Roster(id)
 		}
-		imported, firsts := make(map[string]wire.Quarters), make(map[string]int)
+		imported := make(map[string]wire.Quarters)
+		firsts := make(map[string]int)
 		for id, roster := range rosters {
-			site, relies, seen := siteOf(id), false, roster.Imports
+			site := siteOf(id)
+			relies := false
+			seen := roster.Imports
 			for _, n := range roster.Neighbours {
 				if n.Site == site {
-					relies, seen = relies || n.Senior, seen|n.Imports
+					relies = relies || n.Senior
+					seen = seen | n.Imports
 				}
 				if other := rosters[n.ID]; other == nil || !slices.Contains(other.Neighbours, wire.Neighbour{ID: id, Site: site, Senior: !n.Senior, Imports: roster.Imports}) {
 					t.Fatalf("step %d: member %d is missing from the roster of its neighbour %d", step, id[0], n.ID[0])
@@ -161,7 +167,8 @@ func TestRosters(t *testing.T) {
 
 // The ticks that IdleTime allows the caller to skip must have no effect.
 func TestIdleTime(t *testing.T) {
-	ticks, skipped := 0, 0
+	ticks := 0
+	skipped := 0
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		p := pickerSince(0, 64)

@@ -133,7 +133,8 @@ func (t *Tracker) appoint(s *site) {
 		return
 	}
 
-	first, left := oldest[0].of, wire.AllQuarters
+	first := oldest[0].of
+	left := wire.AllQuarters
 	for _, v := range oldest[1:] {
 		left &^= v.of.Imports
 	}
