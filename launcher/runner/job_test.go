@@ -22,7 +22,7 @@ func TestExplainerSearchesScannedSources(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "train.py"), []byte(`load("bert")`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p, err := project.New(project.Options{WorkDir: dir, Script: true})
+	p, err := project.New(project.Options{WorkDir: dir, ReadsDir: true})
 	if err != nil {
 		t.Fatal(err)
 	}
