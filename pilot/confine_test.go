@@ -19,6 +19,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -214,7 +215,7 @@ func (v *victim) run(j *hostileJob) (output, refusal string) {
 }
 
 func (v *victim) cancel(j *hostileJob) {
-	v.call(func(now time.Duration, n *core.Node) error {
+	v.call(func(now mono.Instant, n *core.Node) error {
 		n.Cancel(now, j.ID, job.Interrupted, false)
 		return nil
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -130,5 +131,5 @@ func isClosed(err error) bool {
 
 // leaveAsGuest stops the workers at once, because the owner wants the machine back.
 func (d *daemon) leaveAsGuest(reason wire.Reason) {
-	d.agent.Do(func(now time.Duration, n *core.Node) { n.DrainBy(now, reason, guestGrace, guestDelivery) })
+	d.agent.Do(func(now mono.Instant, n *core.Node) { n.DrainBy(now, reason, guestGrace, guestDelivery) })
 }

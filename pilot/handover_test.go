@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -43,7 +44,7 @@ func TestKeepsForItsSite(t *testing.T) {
 			t.Errorf("the hub answers %+v", m)
 		}
 	}
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
@@ -67,7 +68,7 @@ func newOfflineSite(t *testing.T) *offlineSite {
 	w.head = w.start(b)
 	at := w.listen(w.connect(), "127.0.0.1")
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 1, TTL: time.Hour}
-	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
+	w.call(func(now mono.Instant, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 	b = w.boot(wire.RolePilot)
 	b.Hubs = []string{"tcp:" + at.Address}
 	b.Token = token.Name

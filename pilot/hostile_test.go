@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -215,7 +216,7 @@ func TestRogueMember(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "owned")); err == nil {
 		t.Error("the rogue's program ran")
 	}
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
@@ -238,7 +239,7 @@ func TestOnlyWorkerZeroCommands(t *testing.T) {
 		err = access.Ask(t.Context(), s, access.Request{Op: access.Command, Worker: wire.Key{Job: id, Rank: 1, Attempt: 1}})
 	}
 	golden.Check(t, "", err)
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Cancel(now, id, job.Interrupted, false)
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
@@ -282,7 +283,7 @@ func TestOnlyLaunchersAsk(t *testing.T) {
 			s.Close()
 		}
 	}
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})

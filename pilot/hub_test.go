@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -75,7 +76,7 @@ func TestHub(t *testing.T) {
 		t.Fatalf("reply to Listen = %+v", listening)
 	}
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 2, TTL: time.Hour}
-	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
+	w.call(func(now mono.Instant, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 
 	b := w.boot(wire.RolePilot)
 	b.Hubs = []string{"tcp:127.0.0.1:1", "tcp:" + listening.Address}
@@ -131,7 +132,7 @@ func TestHub(t *testing.T) {
 			t.Errorf("a pilot was answered %+v on a stream of kind %d", answer, kind)
 		}
 	}
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -77,7 +78,7 @@ func TestIdleHub(t *testing.T) {
 	p, hub := w.hub()
 	address := w.listen(hub, "127.0.0.1").Address
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: pilots, TTL: time.Hour}
-	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
+	w.call(func(now mono.Instant, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 
 	var pids []int
 	for range pilots {
@@ -105,7 +106,7 @@ func TestIdleHub(t *testing.T) {
 		t.Errorf("the hub has used %v of CPU time, want at most a quarter of its pilots' %v", hubCPU, pilotsCPU)
 	}
 
-	w.call(func(_ time.Duration, n *core.Node) error {
+	w.call(func(_ mono.Instant, n *core.Node) error {
 		if got := len(n.Peers()); got != pilots+1 {
 			t.Errorf("the session has %d other nodes, want %d", got, pilots+1)
 		}

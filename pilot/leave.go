@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -46,7 +47,7 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 			// signal without changing its deadline.
 			n.abandon(wire.Reason{Code: wire.ReasonSecondSignal, Name: signal})
 		}
-		n.agent.Do(func(now time.Duration, c *core.Node) { c.Terminate(now) })
+		n.agent.Do(func(now mono.Instant, c *core.Node) { c.Terminate(now) })
 	}
 
 	warned := func(signal string) {
@@ -127,14 +128,14 @@ func (c *wallClock) sleep(ctx context.Context, d time.Duration) bool {
 			return false
 		}
 
-		late := n.system.Now() - began - step
+		late := n.system.Now().Sub(began) - step
 		if late < time.Second {
 			continue
 		}
 		select {
 		case <-c.continued:
 			c.suspended.Add(int64(late))
-			n.agent.Do(func(_ time.Duration, node *core.Node) { node.ExtendWalltime(late) })
+			n.agent.Do(func(_ mono.Instant, node *core.Node) { node.ExtendWalltime(late) })
 		case <-time.After(time.Second):
 		}
 	}
@@ -163,18 +164,18 @@ func stopTime(walltime, margin time.Duration) (after, left time.Duration) {
 
 // drain makes the node refuse new work, stop its workers and leave.
 func (d *daemon) drain(reason wire.Reason) {
-	d.agent.Do(func(now time.Duration, n *core.Node) { n.Drain(now, reason, drainGrace) })
+	d.agent.Do(func(now mono.Instant, n *core.Node) { n.Drain(now, reason, drainGrace) })
 }
 
 // drainWithin makes the node leave before it is killed. Its workers get half of the remaining time to
 // save their state. Most of the other half is for delivering that state.
 func (d *daemon) drainWithin(reason wire.Reason, left time.Duration) {
-	d.agent.Do(func(now time.Duration, n *core.Node) {
+	d.agent.Do(func(now mono.Instant, n *core.Node) {
 		n.DrainBy(now, reason, max(left/2, time.Second), left-min(left/6, 10*time.Second))
 	})
 }
 
 // abandon makes the node kill its workers and leave without delivering their results.
 func (d *daemon) abandon(reason wire.Reason) {
-	d.agent.Do(func(now time.Duration, n *core.Node) { n.Abandon(now, reason) })
+	d.agent.Do(func(now mono.Instant, n *core.Node) { n.Abandon(now, reason) })
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -83,7 +84,7 @@ func (w *world) join(address string, token wire.Token) *ca.Identity {
 func (w *world) members(hub wire.NodeID, got []*atomic.Int64) (all []*transport.Endpoint) {
 	w.t.Helper()
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: uint32(len(got)), TTL: time.Hour}
-	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
+	w.call(func(now mono.Instant, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 	address := "tcp:" + w.listen(hub, "127.0.0.1").Address
 	for i, n := range got {
 		if i == len(got)-1 {

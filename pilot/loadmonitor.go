@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
@@ -49,7 +50,7 @@ const minFirstSample = 200 * time.Millisecond
 
 // busyAtStart returns how many of the pilot's slots other users occupy when it starts.
 func (m *loadMonitor) busyAtStart(ctx context.Context) uint32 {
-	if wait := m.first.At + minFirstSample - clock.Now(); wait > 0 {
+	if wait := m.first.At.Add(minFirstSample).Sub(clock.Now()); wait > 0 {
 		backoff.Sleep(ctx, wait)
 	}
 	sample, ok := load.ReadSample()
@@ -78,7 +79,7 @@ func (m *loadMonitor) follow(ctx context.Context, a *agent.Agent) {
 	}
 }
 
-func (m *loadMonitor) occupy(now time.Duration, n *core.Node) {
+func (m *loadMonitor) occupy(now mono.Instant, n *core.Node) {
 	n.Occupy(now, int(m.slots.Load()), int(m.gpus.Load()))
 }
 
@@ -129,10 +130,10 @@ func (n *node) giveWay(ctx context.Context, demand func() float64) {
 		}
 		paused = !paused
 		if paused {
-			n.agent.Do(func(now time.Duration, c *core.Node) { c.Pause(now, wire.ReasonOf(errOwnerBusy)) })
+			n.agent.Do(func(now mono.Instant, c *core.Node) { c.Pause(now, wire.ReasonOf(errOwnerBusy)) })
 			n.agent.ReportLimit(wire.LimitReached{Limit: wire.LimitOwnerBusy})
 		} else {
-			n.agent.Do(func(now time.Duration, c *core.Node) { c.Resume(now) })
+			n.agent.Do(func(now mono.Instant, c *core.Node) { c.Resume(now) })
 		}
 		n.owner.send(guest.Event{Paused: new(paused)})
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -28,7 +29,7 @@ func (d *daemon) watchNotices(ctx context.Context) {
 		}
 		if reason := readNotice(d.boot.FinishFile); !reason.IsZero() && !finishing {
 			finishing = true
-			d.agent.Do(func(now time.Duration, n *core.Node) { n.Drain(now, reason, finishGrace) })
+			d.agent.Do(func(now mono.Instant, n *core.Node) { n.Drain(now, reason, finishGrace) })
 		}
 	}
 }

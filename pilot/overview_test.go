@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -26,7 +27,7 @@ func TestOverview(t *testing.T) {
 	for known := 0; known < 2; {
 		select {
 		case <-tick.C:
-			w.call(func(now time.Duration, n *core.Node) error {
+			w.call(func(now mono.Instant, n *core.Node) error {
 				known = n.Stats(now).View
 				o = n.Overview()
 				return nil

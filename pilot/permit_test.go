@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -83,7 +84,7 @@ func TestPolicyDeniesAgents(t *testing.T) {
 			}
 			if c.hubRuns {
 				p, _ := w.hub()
-				w.call(func(now time.Duration, n *core.Node) error {
+				w.call(func(now mono.Instant, n *core.Node) error {
 					n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 					return nil
 				})
@@ -102,7 +103,7 @@ func TestDeniedBatchPilotReportsReason(t *testing.T) {
 	w.usePolicy("deny = true\nmessage = \"nodes are for MPI\"\n")
 	w.env = []string{"GAT_JOB=17"}
 	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 1, TTL: time.Hour}
-	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
+	w.call(func(now mono.Instant, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 	b := w.boot(wire.RolePilot)
 	b.Hubs = []string{"tcp:" + w.listen(hub, "127.0.0.1").Address}
 	b.Token = token.Name
@@ -156,7 +157,7 @@ func TestPolicyLimitsPilots(t *testing.T) {
 	}
 	p := w.start(w.boot(wire.RolePilot))
 	wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -36,7 +37,7 @@ func (w *world) publisher(files ...string) (*pilotProcess, wire.NodeID) {
 func (w *world) endLease(hub wire.NodeID) {
 	w.t.Helper()
 	wait(w, func(e core.PeerUp) bool { return e.Peer.ID == hub })
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonLeaseOver})
 		return nil
 	})
@@ -88,7 +89,7 @@ func TestPilotFindsHubThroughFile(t *testing.T) {
 	pilot := w.start(b) // no hub is running yet
 
 	first, hub := w.publisher(file, filepath.Join(t.TempDir(), "no", "such", "directory"))
-	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
+	w.call(func(now mono.Instant, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
 	at := w.listen(hub, "127.0.0.1").Address
 	want := "tcp:" + at + "\n"
 	text, err := os.ReadFile(file)
@@ -103,7 +104,7 @@ func TestPilotFindsHubThroughFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	second, again := w.publisher(file)
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Gone(now, hub, wire.Reason{Code: wire.ReasonKilled})
 		return nil
 	})
@@ -118,7 +119,7 @@ func TestPilotFindsHubThroughFile(t *testing.T) {
 	if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.OK {
 		t.Errorf("the job ended with %+v", e)
 	}
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})

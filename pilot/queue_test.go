@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -262,7 +263,7 @@ func TestPilotsShareBootFile(t *testing.T) {
 	if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.OK {
 		t.Errorf("the job ended with %+v", e)
 	}
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -207,10 +208,10 @@ func wait[E core.Event](w *world, ok func(E) bool) E {
 	}
 }
 
-func (w *world) call(f func(now time.Duration, n *core.Node) error) {
+func (w *world) call(f func(now mono.Instant, n *core.Node) error) {
 	w.t.Helper()
 	var err error
-	if e := w.agent.Call(w.t.Context(), func(now time.Duration, n *core.Node) { err = f(now, n) }); e != nil || err != nil {
+	if e := w.agent.Call(w.t.Context(), func(now mono.Instant, n *core.Node) { err = f(now, n) }); e != nil || err != nil {
 		w.t.Fatal(errors.Join(e, err))
 	}
 }
@@ -228,7 +229,7 @@ func (w *world) submitSpec(spec job.Spec) wire.JobID {
 	if spec.ID == (wire.JobID{}) {
 		rand.Read(spec.ID[:])
 	}
-	w.call(func(now time.Duration, n *core.Node) error { return n.Submit(now, spec) })
+	w.call(func(now mono.Instant, n *core.Node) error { return n.Submit(now, spec) })
 	return spec.ID
 }
 
@@ -389,7 +390,7 @@ func TestExitStatus(t *testing.T) {
 			t.Errorf("%q ended the job with %+v, want exit %d", script, e, want)
 		}
 	}
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})
@@ -441,9 +442,9 @@ func TestCancelKillsWorker(t *testing.T) {
 		if got := w.workDirs(id); len(got) != 1 {
 			t.Errorf("a worker has the working directories %q", got)
 		}
-		w.call(func(now time.Duration, n *core.Node) error { n.Cancel(now, id, job.Interrupted, true); return nil })
+		w.call(func(now mono.Instant, n *core.Node) error { n.Cancel(now, id, job.Interrupted, true); return nil })
 		if strings.HasPrefix(script, "trap") {
-			w.call(func(now time.Duration, n *core.Node) error { n.Hurry(now, id); return nil })
+			w.call(func(now mono.Instant, n *core.Node) error { n.Hurry(now, id); return nil })
 		}
 		if e := wait(w, func(core.JobEnded) bool { return true }); e.Outcome != job.Interrupted {
 			t.Errorf("the job ended with %+v", e)

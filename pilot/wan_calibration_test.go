@@ -19,14 +19,16 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
-	"golang.org/x/sync/errgroup"
 )
 
 // agreement is the allowed difference between a simulated and a real figure, as a fraction of the larger
@@ -384,7 +386,7 @@ func runReal(t *testing.T, script *scenario) outcome {
 		Argv: []string{"/bin/sh", "-c", fmt.Sprintf("exec sleep %d", int(script.job.runs.Seconds()))}}}
 	rand.Read(spec.ID[:])
 	submitted := time.Now()
-	w.call(func(now time.Duration, n *core.Node) error { return n.Submit(now, spec) })
+	w.call(func(now mono.Instant, n *core.Node) error { return n.Submit(now, spec) })
 
 	// From here on, record where each worker runs, and when it is lost and replaced.
 	on := make(map[wire.Key]wire.Peer)

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -144,7 +145,7 @@ func (m *world) exchange(size int) (time.Duration, error) {
 	spec := job.Spec{ID: id, Want: 1, Program: wire.Program{
 		Argv: []string{"/bin/sh", "-c", "cat data; mv data back"}, Root: set.Root(), Holders: []wire.NodeID{m.ep.ID()},
 		WorkerOptions: wire.WorkerOptions{Outputs: []string{"back"}}}}
-	if e := m.agent.Call(m.t.Context(), func(now time.Duration, n *core.Node) { err = n.Submit(now, spec) }); e != nil || err != nil {
+	if e := m.agent.Call(m.t.Context(), func(now mono.Instant, n *core.Node) { err = n.Submit(now, spec) }); e != nil || err != nil {
 		return 0, errors.Join(e, err)
 	}
 	late := time.NewTimer(2 * testTimeout)
@@ -182,7 +183,7 @@ func (m *world) awaitForgotten(id wire.JobID) error {
 
 	for tick := time.Tick(10 * time.Millisecond); ; <-tick {
 		var isKnown bool
-		if err := m.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, isKnown = n.Job(id) }); err != nil {
+		if err := m.agent.Call(ctx, func(_ mono.Instant, n *core.Node) { _, isKnown = n.Job(id) }); err != nil {
 			return fmt.Errorf("wait for the pilots to learn that the job has ended: %w", err)
 		}
 		if !isKnown {

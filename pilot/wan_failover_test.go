@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -116,7 +117,7 @@ func (m *world) reach(ctx context.Context, id wire.NodeID) (time.Duration, error
 // nodeAt returns the ID of the running pilot with the given name.
 func (w *wanWorld) nodeAt(name string) (id wire.NodeID) {
 	w.t.Helper()
-	w.call(func(_ time.Duration, n *core.Node) error {
+	w.call(func(_ mono.Instant, n *core.Node) error {
 		for _, p := range n.Peers() {
 			if p.Name == name && p.Role == wire.RolePilot {
 				id = p.ID

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -119,7 +120,7 @@ func (w *wanWorld) startHub(ctx context.Context, at *testbed.Site) (*site, error
 		return nil, fmt.Errorf("connect to the hub of %s: %w", at.Name, err)
 	}
 	s.id = peer.ID
-	w.agent.Do(func(now time.Duration, n *core.Node) { n.Admit(now, at.Name, []wire.Token{s.token}) })
+	w.agent.Do(func(now mono.Instant, n *core.Node) { n.Admit(now, at.Name, []wire.Token{s.token}) })
 	host := at.Head.InnerAddr
 	if host == "" {
 		host = at.Head.Addr
@@ -213,7 +214,7 @@ func (w *wanWorld) await(what string, within time.Duration, ok func(core.Event) 
 // retire asks all agents to leave, waits until they have, and ends the primary.
 func (w *wanWorld) retire(agents ...*pilotProcess) {
 	w.t.Helper()
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})

@@ -131,8 +131,8 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 	if limit, _ := n.limit(); limit > 0 {
 		left := limit - time.Since(n.started)
 		runTime, _ := stopTime(left, time.Duration(n.boot.StopBefore))
-		cfg.Until = n.system.Now() + left
-		cfg.StopAt = n.system.Now() + runTime
+		cfg.Until = n.system.Now().Add(left)
+		cfg.StopAt = n.system.Now().Add(runTime)
 	}
 
 	if c := n.loadMonitor; c != nil {

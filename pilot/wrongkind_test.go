@@ -5,8 +5,8 @@ package pilot
 import (
 	"slices"
 	"testing"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/hostile"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
@@ -47,7 +47,7 @@ func TestWrongKinds(t *testing.T) {
 	if end := wait(w, func(core.JobEnded) bool { return true }); end.Exit != 0 {
 		t.Errorf("afterwards a job ends with %+v", end)
 	}
-	w.call(func(now time.Duration, n *core.Node) error {
+	w.call(func(now mono.Instant, n *core.Node) error {
 		n.Retire(now, "", wire.Reason{Code: wire.ReasonRunOver})
 		return nil
 	})

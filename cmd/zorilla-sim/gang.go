@@ -14,6 +14,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/sim/vivaldisim"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
@@ -189,9 +190,9 @@ func realMatrix(c *cli.Context) ([][]time.Duration, error) {
 }
 
 // logTo returns the log function for a simulation, or nil without --log.
-func logTo(c *cli.Context, stderr io.Writer) func(time.Duration, string) {
+func logTo(c *cli.Context, stderr io.Writer) func(mono.Instant, string) {
 	if !c.Bool("log") {
 		return nil
 	}
-	return func(now time.Duration, text string) { fmt.Fprintf(stderr, "%9.3f %s\n", now.Seconds(), text) }
+	return func(now mono.Instant, text string) { fmt.Fprintf(stderr, "%9.3f %s\n", now.Elapsed().Seconds(), text) }
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
@@ -65,9 +66,9 @@ func run(c *cli.Context, stdout, stderr io.Writer) error {
 	}
 	defer trace.abandon()
 
-	var log func(time.Duration, string)
+	var log func(mono.Instant, string)
 	if c.Bool("log") {
-		log = func(now time.Duration, text string) { fmt.Fprintf(stderr, "%9.3f %s\n", now.Seconds(), text) }
+		log = func(now mono.Instant, text string) { fmt.Fprintf(stderr, "%9.3f %s\n", now.Elapsed().Seconds(), text) }
 	}
 
 	if c.String("scenario") != "" {
@@ -81,7 +82,7 @@ func run(c *cli.Context, stdout, stderr io.Writer) error {
 // idleBytes returns the memory use of an idle node. The first call takes a second or two.
 var idleBytes = sync.OnceValue(func() int64 { return sim.IdleBytes(100) })
 
-func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, string), trace *trace) error {
+func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(mono.Instant, string), trace *trace) error {
 	cfg := sim.Config{Nodes: c.Int("nodes"), Seconds: c.Int("seconds"), Calm: c.Bool("calm"), Log: log, Trace: trace.message()}
 	if c.String("rtt") != "" {
 		m, err := matrix(c)
@@ -123,7 +124,7 @@ func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, 
 }
 
 // play runs a scenario from a file, or one that is built in.
-func play(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, string), trace *trace) error {
+func play(c *cli.Context, stdout, stderr io.Writer, log func(mono.Instant, string), trace *trace) error {
 	for _, name := range []string{"nodes", "seconds", "calm", "rtt", "seeds"} {
 		if c.IsSet(name) {
 			return fmt.Errorf("--%s cannot be combined with --scenario", name)

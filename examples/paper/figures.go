@@ -12,13 +12,14 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/examples/firstcapture/steal"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
 // Life is the lifetime of one worker, from its request to join the pool until it exits or is killed.
 type Life struct {
 	Site          string
-	Joined, Ended time.Duration
+	Joined, Ended mono.Instant
 	Killed        bool
 }
 
@@ -79,7 +80,7 @@ func (e *Experiment) Measure(scale int, lives map[steal.ID]*Life, results []stea
 			if l.Site == s.Name {
 				nodes = nodes + 1
 				used = used + counted[id]
-				available = available + time.Duration(s.Cores)*(l.Ended-l.Joined)
+				available = available + time.Duration(s.Cores)*l.Ended.Sub(l.Joined)
 			}
 		}
 		allUsed = allUsed + used
@@ -98,8 +99,8 @@ func (f *Figures) countNodes(lives []*Life) {
 	began := slices.MinFunc(lives, func(a, b *Life) int { return cmp.Compare(a.Joined, b.Joined) }).Joined
 	changes := make(map[time.Duration]int)
 	for _, l := range lives {
-		changes[(l.Joined-began).Round(grain)]++
-		changes[(l.Ended-began).Round(grain)]--
+		changes[l.Joined.Sub(began).Round(grain)]++
+		changes[l.Ended.Sub(began).Round(grain)]--
 		if l.Killed {
 			f.Killed++
 		}

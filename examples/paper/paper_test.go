@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/examples/firstcapture/game"
 	"github.com/zorilla-grid/zorilla/examples/firstcapture/steal"
 	"github.com/zorilla-grid/zorilla/examples/paper/trace"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 )
 
 func check(t *testing.T, err error) {
@@ -97,7 +98,7 @@ func TestFaults(t *testing.T) {
 func TestMeasureCountsLostAndDuplicateResults(t *testing.T) {
 	task := trace.Task{Value: 7, Took: time.Second}
 	x := Experiment{Sites: []Site{{Name: "a", Cores: 2}}, Tasks: []trace.Task{task, task, task}}
-	f := x.Measure(1, map[steal.ID]*Life{1: {Site: "a", Joined: time.Second, Ended: 3 * time.Second}},
+	f := x.Measure(1, map[steal.ID]*Life{1: {Site: "a", Joined: mono.At(time.Second), Ended: mono.At(3 * time.Second)}},
 		[]steal.Result{{Value: 7, By: 1}, {Value: 7, By: 1}, {Task: 1, Value: -7, By: 1}})
 	if f.Lost != 2 || f.Duplicated != 1 || f.Efficiency != 0.25 {
 		t.Errorf("want 2 lost results, 1 duplicate and 25 %% efficiency, got:\n%v", f)

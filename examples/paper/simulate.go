@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/examples/firstcapture/steal"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
@@ -37,13 +38,13 @@ type worker struct {
 	Life
 	run     *simulation
 	process *sim.Process
-	stepAt  time.Duration
+	stepAt  mono.Instant
 }
 
 // Simulate runs the experiment with the numbers of nodes and tasks multiplied by scale, which must be
 // between 1 and 100. The function log may be nil. Simulate returns an error if the job does not finish or
 // violates an invariant of the simulation.
-func (e *Experiment) Simulate(scale int, seed uint64, log func(time.Duration, string)) (*Figures, error) {
+func (e *Experiment) Simulate(scale int, seed uint64, log func(mono.Instant, string)) (*Figures, error) {
 	s, err := e.newSimulation(scale, seed, log)
 	if err != nil {
 		return nil, err
@@ -51,7 +52,7 @@ func (e *Experiment) Simulate(scale int, seed uint64, log func(time.Duration, st
 	return s.execute()
 }
 
-func (e *Experiment) newSimulation(scale int, seed uint64, log func(time.Duration, string)) (s *simulation, err error) {
+func (e *Experiment) newSimulation(scale int, seed uint64, log func(mono.Instant, string)) (s *simulation, err error) {
 	if scale < 1 || scale > maxScale {
 		return nil, fmt.Errorf("invalid scale %d: must be between 1 and %d", scale, maxScale)
 	}
@@ -168,7 +169,7 @@ func (w *worker) step() {
 	}
 	if w.stepAt <= now || next < w.stepAt {
 		w.stepAt = next
-		p.After(next-now, func() {
+		p.After(next.Sub(now), func() {
 			if w.stepAt == next {
 				w.step()
 			}

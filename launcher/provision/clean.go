@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
@@ -81,7 +82,7 @@ func (s *Site) finish(ctx context.Context, failed bool) {
 
 // retire asks the site's hubs and pilots to exit.
 func (s *Site) retire(ctx context.Context) {
-	err := s.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) {
+	err := s.deps.Node.Call(ctx, func(now mono.Instant, n *core.Node) {
 		n.Retire(now, s.Name(), wire.Reason{Code: wire.ReasonRunOver})
 	})
 	if err != nil { // only log the error: the cleanup script kills the hubs and pilots in any case

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
@@ -70,7 +71,7 @@ type Deps struct {
 	Binaries Binaries
 
 	// Uptime is a clock that also runs while this machine sleeps.
-	Uptime func() time.Duration
+	Uptime func() mono.Instant
 
 	// Rerouted is called when the launcher has established a faster connection to a pilot.
 	Rerouted func(wire.NodeID)
@@ -157,10 +158,10 @@ type Observer interface {
 // Node runs functions on the goroutine that owns the launcher's node in the overlay network.
 type Node interface {
 	// Do schedules f and returns.
-	Do(f func(now time.Duration, n *core.Node))
+	Do(f func(now mono.Instant, n *core.Node))
 
 	// Call returns when f has run. It returns an error if ctx or the loop ends first.
-	Call(ctx context.Context, f func(now time.Duration, n *core.Node)) error
+	Call(ctx context.Context, f func(now mono.Instant, n *core.Node)) error
 }
 
 // Signer stores the tokens that hubs and pilots present to the launcher in order to join. See [ca.Signer].

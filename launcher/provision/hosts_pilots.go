@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/pace"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -464,9 +465,9 @@ func (d *hostsDriver) paceOf(h *siteHost, start *pilotStart, mayBeKilled bool) t
 		return 0
 	}
 
-	now := time.Since(d.began)
-	h.pace.Setback(now, start.began.Sub(d.began))
-	return max(0, h.pace.ResumeAt()-now)
+	now := mono.At(time.Since(d.began))
+	h.pace.Setback(now, mono.At(start.began.Sub(d.began)))
+	return max(0, h.pace.ResumeAt().Sub(now))
 }
 
 // restartPilot starts a pilot in the background after a delay, on a host that has had one. The caller holds the

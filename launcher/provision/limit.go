@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -44,7 +45,7 @@ func (s *Site) UpdateLimit() {
 
 	if known {
 		s.maxWorkers.Store(int64(workers))
-		s.deps.Node.Do(func(_ time.Duration, n *core.Node) { n.Allot(s.Name(), workers) })
+		s.deps.Node.Do(func(_ mono.Instant, n *core.Node) { n.Allot(s.Name(), workers) })
 	}
 }
 

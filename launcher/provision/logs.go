@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -61,7 +62,7 @@ func (f *logFetcher) source(ctx context.Context) (wire.Peer, bool) {
 	}
 
 	var peers []wire.Peer
-	if err := s.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) { peers = n.Peers() }); err != nil {
+	if err := s.deps.Node.Call(ctx, func(_ mono.Instant, n *core.Node) { peers = n.Peers() }); err != nil {
 		return wire.Peer{}, false
 	}
 	for _, p := range peers {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -208,7 +209,7 @@ func (l *queueLoop) releaseIdle() {
 	surplus := l.queue.Release(false)
 	leaving := l.queue.Release(load.OnlySweep && load.Waiting == 0)
 	if len(leaving) > 0 {
-		d.deps.Node.Do(func(now time.Duration, n *core.Node) {
+		d.deps.Node.Do(func(now mono.Instant, n *core.Node) {
 			n.Spare(now, surplus)
 			n.Release(now, leaving)
 		})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -270,6 +271,6 @@ func (d *queueDriver) countLastHours(ctx context.Context) (hubHours float64) {
 // onlyDownloads reports whether the launcher has jobs, and none of them has work left for a pilot.
 func (d *queueDriver) onlyDownloads(ctx context.Context) bool {
 	var only bool
-	err := d.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) { only = n.OnlyCollects() })
+	err := d.deps.Node.Call(ctx, func(_ mono.Instant, n *core.Node) { only = n.OnlyCollects() })
 	return err == nil && only
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
@@ -366,12 +367,12 @@ func (s *Site) giveUp(err error) {
 // expireLease gives up the site and its unreachable pilots, whose workers have ended with the lease.
 func (s *Site) expireLease(cause error) {
 	s.giveUp(gat.SiteErrorf(s.Name(), "the connection was lost for longer than the lease of %v: %w", s.login.lease, cause))
-	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Expect(now, s.Name(), 0) })
+	s.deps.Node.Do(func(now mono.Instant, n *core.Node) { n.Expect(now, s.Name(), 0) })
 }
 
 // reportGone notifies the launcher's node that a hub or pilot is certainly dead.
 func (s *Site) reportGone(id wire.NodeID, reason wire.Reason) {
-	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, id, reason) })
+	s.deps.Node.Do(func(now mono.Instant, n *core.Node) { n.Gone(now, id, reason) })
 }
 
 // ending reports whether the cleanup has begun.

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 )
 
@@ -24,7 +25,7 @@ func TestDeferredSiteIgnoresShortageFromBeforeSleep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		demand := new(sleepyDemand)
 		began := time.Now()
-		uptime := func() time.Duration { return time.Since(began) + time.Duration(demand.suspended.Load()) }
+		uptime := func() mono.Instant { return mono.At(time.Since(began) + time.Duration(demand.suspended.Load())) }
 		sleeps := sleep.NewDetector(t.Context(), uptime).Watch()
 
 		if err := awaitShortage(t.Context(), demand, sleeps, "cloud", 0); err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -65,7 +66,7 @@ func (a *admission) atLauncherOnce(t wire.Token) error {
 // atHub lets pilots join at the site's hub with exactly the tokens that list returns. It calls
 // list on the node's loop, so that an older result never replaces a newer one.
 func (a *admission) atHub(ctx context.Context, list func() []wire.Token) error {
-	return a.node.Call(ctx, func(now time.Duration, n *core.Node) { n.Admit(now, a.site, list()) })
+	return a.node.Call(ctx, func(now mono.Instant, n *core.Node) { n.Admit(now, a.site, list()) })
 }
 
 // encodeBoot encodes the startup settings of a hub or pilot together with its join token. It also saves

@@ -25,6 +25,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
@@ -169,7 +170,7 @@ func (w *world) start(list ...*sites.Site) {
 		Hubs:     hubs{w},
 		Binaries: binaries{w.binary},
 		Rerouted: func(wire.NodeID) {},
-		Uptime:   func() time.Duration { w.awaitWake(); return time.Since(started) },
+		Uptime:   func() mono.Instant { w.awaitWake(); return mono.At(time.Since(started)) },
 		Login:    login,
 		Cloud:    &cloud.Account{Job: sites.Needs{Workers: 1, Min: 1}},
 		Log:      slog.New(slog.DiscardHandler),
@@ -452,8 +453,8 @@ func (hubs) Log(context.Context, wire.NodeID) ([]byte, error) { return []byte("l
 // node is a fake launcher node that has no peers and ignores all calls.
 type node struct{}
 
-func (node) Do(func(time.Duration, *core.Node))                          {}
-func (node) Call(context.Context, func(time.Duration, *core.Node)) error { return nil }
+func (node) Do(func(mono.Instant, *core.Node))                          {}
+func (node) Call(context.Context, func(mono.Instant, *core.Node)) error { return nil }
 
 type signer struct{ *world }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -68,7 +69,7 @@ type ruling struct {
 // A heldCall has failed, but its future does not have the exception yet.
 type heldCall struct {
 	hosts   []*blame.Host // where the call has failed, in order
-	since   time.Duration // the time of the latest failure
+	since   mono.Instant  // the time of the latest failure
 	timeout time.Duration
 	system  bool
 	wanted  bool // the judge has asked for another run
@@ -101,7 +102,7 @@ type referee struct {
 
 	searched  time.Duration // the time spent in vain on the search for another host
 	searching bool
-	ruledAt   time.Duration
+	ruledAt   mono.Instant
 }
 
 func newReferee() *referee {
@@ -136,7 +137,7 @@ func (r *referee) survey(info frontend.Info) int {
 }
 
 // record passes a report to the judge. It returns the events for the user.
-func (r *referee) record(now time.Duration, news report) []record.Event {
+func (r *referee) record(now mono.Instant, news report) []record.Event {
 	r.latest = news
 	for name := range news.Workers {
 		h := r.judge.Host(name)
@@ -164,10 +165,10 @@ func (r *referee) record(now time.Duration, news report) []record.Event {
 	return r.review(now)
 }
 
-func (r *referee) ended(now time.Duration, e ending) {
+func (r *referee) ended(now mono.Instant, e ending) {
 	h := r.judge.Host(e.Host)
 	c := r.held[e.Call]
-	a := blame.Attempt{Task: e.Call, Start: now - time.Duration(e.Seconds*float64(time.Second)), End: now}
+	a := blame.Attempt{Task: e.Call, Start: now.Add(-time.Duration(e.Seconds * float64(time.Second))), End: now}
 	if e.Error == "" {
 		r.judge.Succeeded(h, a)
 		if c != nil {
@@ -190,7 +191,7 @@ func (r *referee) finished(h *blame.Host) bool {
 	return !r.latest.Waiting && !slices.Contains(r.latest.Busy, h.Name)
 }
 
-func (r *referee) review(now time.Duration) (events []record.Event) {
+func (r *referee) review(now mono.Instant) (events []record.Event) {
 	for _, v := range r.judge.Review(now, r.finished) {
 		for _, id := range v.Tasks {
 			if c := r.held[id]; c != nil && c.lastHost() == v.Host {
@@ -211,9 +212,9 @@ func (r *referee) review(now time.Duration) (events []record.Event) {
 }
 
 // rule decides about the held calls and the hosts. Call it after reports, and as time passes.
-func (r *referee) rule(now time.Duration) ruling {
+func (r *referee) rule(now mono.Instant) ruling {
 	if r.searching {
-		r.searched += now - r.ruledAt
+		r.searched += now.Sub(r.ruledAt)
 	}
 	out := ruling{Paused: make(map[string]int), Streaks: make(map[string]int)}
 
@@ -236,7 +237,7 @@ func (r *referee) rule(now time.Duration) ruling {
 }
 
 // ruleOnCall adds the decision about a held call to out. Weight is the number of held calls of its host.
-func (r *referee) ruleOnCall(now time.Duration, id uint32, weight int, out *ruling) {
+func (r *referee) ruleOnCall(now mono.Instant, id uint32, weight int, out *ruling) {
 	c := r.held[id]
 	last := c.lastHost()
 	if c.system {
@@ -248,7 +249,7 @@ func (r *referee) ruleOnCall(now time.Duration, id uint32, weight int, out *ruli
 	c.timeout = max(c.timeout, holdTimeout(weight))
 
 	guilty := !c.spoiled && !r.judge.Undecided(id)
-	if guilty || c.runs() >= maxRuns || now-c.since > c.timeout {
+	if guilty || c.runs() >= maxRuns || now.Sub(c.since) > c.timeout {
 		out.Release = append(out.Release, id)
 		return
 	}
@@ -265,7 +266,7 @@ func (r *referee) ruleOnCall(now time.Duration, id uint32, weight int, out *ruli
 		sites = r.untriedSites(c.hosts)
 	}
 
-	due := c.wanted || c.spoiled || r.finished(last) || now-c.since >= repeatDelay
+	due := c.wanted || c.spoiled || r.finished(last) || now.Sub(c.since) >= repeatDelay
 	switch {
 	case !possible && len(sites) == 0:
 		out.Release = append(out.Release, id)
@@ -278,7 +279,7 @@ func (r *referee) ruleOnCall(now time.Duration, id uint32, weight int, out *ruli
 }
 
 // ruleOnHost adds the decision about a host to out. A host is paused only if another can do its work.
-func (r *referee) ruleOnHost(now time.Duration, h *blame.Host, held int, out *ruling) {
+func (r *referee) ruleOnHost(now mono.Instant, h *blame.Host, held int, out *ruling) {
 	if !h.Faulty() {
 		out.Streaks[h.Name] = h.Streak()
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -19,8 +20,8 @@ func failures(n uint32, system bool, workers map[string]int) report {
 }
 
 // untilRelease returns the time at which call 1 is released, and the rulings up to then.
-func untilRelease(r *referee) (now time.Duration, rulings []ruling) {
-	for ; now < 2*time.Hour; now += time.Second {
+func untilRelease(r *referee) (now mono.Instant, rulings []ruling) {
+	for ; now < mono.At(2*time.Hour); now = now.Add(time.Second) {
 		rulings = append(rulings, r.rule(now))
 		if slices.Contains(rulings[len(rulings)-1].Release, 1) {
 			break
@@ -34,17 +35,17 @@ func TestHoldTimeouts(t *testing.T) {
 	for _, c := range []struct {
 		calls  uint32
 		system bool
-		want   time.Duration
+		want   mono.Instant
 	}{
-		{1, false, 5 * time.Second},
-		{1, true, 30 * time.Second},
-		{2, true, time.Hour},
-		{3, false, time.Hour},
+		{1, false, mono.At(5 * time.Second)},
+		{1, true, mono.At(30 * time.Second)},
+		{2, true, mono.At(time.Hour)},
+		{3, false, mono.At(time.Hour)},
 	} {
 		r := newReferee()
 		r.record(0, failures(c.calls, c.system, map[string]int{"a": 1, "b": 1}))
 		got, rulings := untilRelease(r)
-		if got != c.want+time.Second || len(rulings[0].Repeat) != int(c.calls) || len(rulings[1].Repeat) != 0 {
+		if got != c.want.Add(time.Second) || len(rulings[0].Repeat) != int(c.calls) || len(rulings[1].Repeat) != 0 {
 			t.Errorf("%+v: released after %v; the first rulings are %+v", c, got, rulings[:2])
 		}
 	}
@@ -52,7 +53,7 @@ func TestHoldTimeouts(t *testing.T) {
 
 // A pool waits a bounded time for a site that is starting, and does not rent a machine for a comparison.
 func TestSearchForAnotherHost(t *testing.T) {
-	for state, want := range map[record.SiteState]time.Duration{record.SiteQueued: maxSearch, record.SiteStandby: 0, record.SiteFailed: 0} {
+	for state, want := range map[record.SiteState]mono.Instant{record.SiteQueued: mono.At(maxSearch), record.SiteStandby: 0, record.SiteFailed: 0} {
 		r := newReferee()
 		r.survey(frontend.Info{Sites: []record.SiteChanged{{Site: "other", State: state}}})
 		r.record(0, failures(5, false, map[string]int{"a": 1}))
@@ -76,12 +77,12 @@ func TestTwoBrokenHosts(t *testing.T) {
 		news.Ended[i].Host = "c"
 	}
 	r.record(0, news)
-	if got := r.rule(time.Second); len(got.Repeat)+len(got.Release) > 0 || len(got.Paused) != 2 {
+	if got := r.rule(mono.At(time.Second)); len(got.Repeat)+len(got.Release) > 0 || len(got.Paused) != 2 {
 		t.Fatalf("before a third host has a worker: %+v", got)
 	}
 
-	r.record(time.Second, report{Workers: map[string]int{"a": 1, "b": 1, "c": 1}})
-	if got := r.rule(time.Second); len(got.Repeat) != 6 || len(got.Paused) != 2 || len(got.Search) > 0 {
+	r.record(mono.At(time.Second), report{Workers: map[string]int{"a": 1, "b": 1, "c": 1}})
+	if got := r.rule(mono.At(time.Second)); len(got.Repeat) != 6 || len(got.Paused) != 2 || len(got.Search) > 0 {
 		t.Errorf("with a third host: %+v", got)
 	}
 }

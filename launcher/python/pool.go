@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -84,7 +85,7 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 				p.handle(ctx, q)
 				continue
 			}
-			for _, e := range hosts.record(time.Since(began), q.Report) {
+			for _, e := range hosts.record(mono.At(time.Since(began)), q.Report) {
 				p.Events(e)
 			}
 			if rulingDue == nil {
@@ -92,10 +93,10 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 			}
 		case <-rulingDue:
 			rulingDue = nil
-			p.notify("ruling", hosts.rule(time.Since(began)))
+			p.notify("ruling", hosts.rule(mono.At(time.Since(began))))
 		case <-tick.C:
 			p.sendStatus(ctx, &others, hosts)
-			p.notify("ruling", hosts.rule(time.Since(began)))
+			p.notify("ruling", hosts.rule(mono.At(time.Since(began))))
 		case <-ctx.Done():
 			return nil
 		}

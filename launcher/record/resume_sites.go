@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -94,7 +95,7 @@ func (s *SavedSite) Wanted(ctx context.Context) bool {
 		}
 
 		open := 0
-		err := s.agent.Call(ctx, func(_ time.Duration, n *core.Node) {
+		err := s.agent.Call(ctx, func(_ mono.Instant, n *core.Node) {
 			if s.Sweep {
 				tasks, _ := n.Sweep(s.job)
 				open = tasks.Waiting + tasks.Assigned
@@ -113,7 +114,7 @@ func (s *SavedSite) Wanted(ctx context.Context) bool {
 // Alive returns the number of the site's pilots on the named host.
 func (s *SavedSite) Alive(ctx context.Context, host string) int {
 	var peers []wire.Peer
-	if s.agent.Call(ctx, func(_ time.Duration, n *core.Node) { peers = n.Peers() }) != nil {
+	if s.agent.Call(ctx, func(_ mono.Instant, n *core.Node) { peers = n.Peers() }) != nil {
 		return 0
 	}
 	return len(slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role != wire.RolePilot || p.Site != s.name || p.Name != host }))

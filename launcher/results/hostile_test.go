@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 	"testing"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/hostile"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -21,7 +21,7 @@ func TestHostileHubOfSiteDir(t *testing.T) {
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() { a.Run(ctx, peer.Victim, agent.Member(system.Real{}, peer.Identity)) })
-	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // the agent runs
+	if err := a.Call(ctx, func(mono.Instant, *core.Node) {}); err != nil { // the agent runs
 		t.Fatal(err)
 	}
 

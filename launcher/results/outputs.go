@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
@@ -78,7 +79,7 @@ type Holders interface {
 	Locate(ctx context.Context, node wire.NodeID) (Location, error)
 
 	// Now returns the time on the clock of the launcher's node. The times in a bundle are on that clock.
-	Now() time.Duration
+	Now() mono.Instant
 
 	// RequestRetention asks a node to store undelivered results on its host, and returns their location.
 	RequestRetention(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error)

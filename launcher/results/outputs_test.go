@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -141,7 +142,7 @@ func (w *fixture) Locate(_ context.Context, node wire.NodeID) (Location, error) 
 	return Location{Role: wire.RolePilot, Site: site, Behind: "node1", Lease: time.Hour}, nil
 }
 
-func (*fixture) Now() time.Duration { return time.Hour }
+func (*fixture) Now() mono.Instant { return mono.At(time.Hour) }
 
 func (w *fixture) RequestRetention(_ context.Context, node wire.NodeID, _ *wire.Retain) (wire.Retained, error) {
 	if len(w.ledger.Open()) == 0 {

@@ -93,7 +93,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		Tasks:   set.Tasks,
 	}
 	if !set.Incomplete {
-		m.Offer = &wire.Handover{Job: cfg.Job, Primary: cfg.Self, Lease: where.Lease, Bundle: set.bundle, Now: cfg.Holders.Now()}
+		m.Offer = &wire.Handover{Job: cfg.Job, Primary: cfg.Self, Lease: where.Lease, Bundle: set.bundle, Now: cfg.Holders.Now().Elapsed()}
 		m.Offer.Bundle.DropCopies()
 	}
 	until := time.Now().Add(m.Lease).Truncate(time.Second)

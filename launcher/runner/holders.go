@@ -3,8 +3,8 @@ package runner
 import (
 	"context"
 	"errors"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -25,12 +25,12 @@ func (h holders) OpenFetch(ctx context.Context, node wire.NodeID) (staging.Strea
 	return h.OpenStream(ctx, node, wire.StreamFetch)
 }
 
-func (h holders) Now() time.Duration { return h.System().Now() }
+func (h holders) Now() mono.Instant { return h.System().Now() }
 
 func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location, error) {
 	var peer wire.Peer
 	var silent bool
-	if err := h.Call(ctx, func(_ time.Duration, n *core.Node) {
+	if err := h.Call(ctx, func(_ mono.Instant, n *core.Node) {
 		peer = n.Describe(node)
 		silent = n.IsSilent(node)
 	}); err != nil {

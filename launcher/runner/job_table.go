@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -290,7 +290,7 @@ func (t *jobTable) Effects(ctx context.Context, a *agent.Agent, fx core.Effects)
 			if err != nil {
 				text = err.Error()
 			}
-			a.Do(func(now time.Duration, n *core.Node) {
+			a.Do(func(now mono.Instant, n *core.Node) {
 				n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, wire.Text(text))
 			})
 		})

@@ -3,8 +3,8 @@ package runner
 import (
 	"context"
 	"sync/atomic"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -48,12 +48,12 @@ func (p *primary) ending() bool { return p.stopped.Load() || p.over() }
 // stop ends the job with an outcome. It does not wait.
 func (p *primary) stop(outcome job.Outcome, graceful bool) {
 	p.stopped.Store(true)
-	p.agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, p.id, outcome, graceful) })
+	p.agent.Do(func(now mono.Instant, n *core.Node) { n.Cancel(now, p.id, outcome, graceful) })
 }
 
 // hurry ends the grace period of a job that is being stopped. It does not wait.
 func (p *primary) hurry() {
-	p.agent.Do(func(now time.Duration, n *core.Node) { n.Hurry(now, p.id) })
+	p.agent.Do(func(now mono.Instant, n *core.Node) { n.Hurry(now, p.id) })
 }
 
 // interrupt cancels the job if it is still running, and waits briefly for its end.
@@ -82,7 +82,7 @@ func (p *primary) hasJob() bool {
 // value if the node has stopped or ctx is done.
 func queryNode[T any](ctx context.Context, a *agent.Agent, question func(*core.Node) T) (none T) {
 	var answer T
-	if a.Call(ctx, func(_ time.Duration, n *core.Node) { answer = question(n) }) != nil {
+	if a.Call(ctx, func(_ mono.Instant, n *core.Node) { answer = question(n) }) != nil {
 		return none
 	}
 	return answer

@@ -22,6 +22,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -239,10 +240,10 @@ type imitatedPilot struct {
 // apply imitates an executor.
 func (p *imitatedPilot) apply(_ context.Context, fx core.Effects) {
 	for _, f := range fx.Fetches {
-		go p.agent.Do(func(now time.Duration, n *core.Node) { n.Fetched(now, f.Job, f.Root, "") })
+		go p.agent.Do(func(now mono.Instant, n *core.Node) { n.Fetched(now, f.Job, f.Root, "") })
 	}
 	for _, s := range fx.Starts {
-		go p.agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, s.Key, 1, wire.Sandbox{}) })
+		go p.agent.Do(func(now mono.Instant, n *core.Node) { n.Started(now, s.Key, 1, wire.Sandbox{}) })
 	}
 
 	for _, h := range fx.TaskBatches {
@@ -269,7 +270,7 @@ func (p *imitatedPilot) recall(r wire.Range) {
 		return true
 	})
 
-	go p.agent.Do(func(now time.Duration, n *core.Node) {
+	go p.agent.Do(func(now mono.Instant, n *core.Node) {
 		for ended := range slices.Chunk(p.recalled, wire.MaxEnded) {
 			p.report(now, n, wire.Bundle{Ended: ended})
 		}
@@ -277,7 +278,7 @@ func (p *imitatedPilot) recall(r wire.Range) {
 	})
 }
 
-func (p *imitatedPilot) report(now time.Duration, n *core.Node, b wire.Bundle) {
+func (p *imitatedPilot) report(now mono.Instant, n *core.Node, b wire.Bundle) {
 	p.seq++
 	b.Seq = p.seq
 	n.TasksEnded(now, p.job, b)
@@ -292,7 +293,7 @@ func (p *imitatedPilot) work(offset time.Duration) {
 	}
 }
 
-func (p *imitatedPilot) endTask(now time.Duration, n *core.Node) {
+func (p *imitatedPilot) endTask(now mono.Instant, n *core.Node) {
 	if len(p.waiting) == 0 {
 		return
 	}

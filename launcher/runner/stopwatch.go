@@ -3,6 +3,7 @@ package runner
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
@@ -10,7 +11,7 @@ import (
 // machine was suspended.
 type stopwatch struct {
 	system  system.System
-	started time.Duration
+	started mono.Instant
 }
 
 // startStopwatch starts a stopwatch on the clock of sys. Nil means [system.Real].
@@ -19,4 +20,4 @@ func startStopwatch(sys system.System) stopwatch {
 	return stopwatch{system: sys, started: sys.Now()}
 }
 
-func (s stopwatch) elapsed() time.Duration { return s.system.Now() - s.started }
+func (s stopwatch) elapsed() time.Duration { return s.system.Now().Sub(s.started) }

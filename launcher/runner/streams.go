@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -82,7 +83,7 @@ func (r *Runner) serveInputs(ctx context.Context, st *transport.Stream, key *wir
 // platform.
 func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *wire.PackagesWanted) {
 	shared := false
-	if err := r.agent.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(want.Job, st.Peer().ID) }); err != nil {
+	if err := r.agent.Call(ctx, func(_ mono.Instant, n *core.Node) { shared = n.MayRead(want.Job, st.Peer().ID) }); err != nil {
 		return
 	}
 	j := r.jobs.get(want.Job)

@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
@@ -82,7 +82,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 // startPrimary makes the launcher's node the job's primary.
 func (j *jobRun) startPrimary(ctx context.Context, spec job.Spec) error {
 	answer := make(chan error, 1)
-	err := j.agent.Call(ctx, func(now time.Duration, n *core.Node) {
+	err := j.agent.Call(ctx, func(now mono.Instant, n *core.Node) {
 		collected, startErr := j.run.Start()
 		for _, e := range collected {
 			j.workers.changed(e)

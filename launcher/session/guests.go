@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -87,7 +88,7 @@ func (g *Guests) expel(ctx context.Context, guests ...ca.Guest) error {
 	if len(list) == 0 {
 		return nil
 	}
-	return g.s.Agent.Call(ctx, func(now time.Duration, n *core.Node) { n.Expel(now, list) })
+	return g.s.Agent.Call(ctx, func(now mono.Instant, n *core.Node) { n.Expel(now, list) })
 }
 
 // save stores the list for a launcher that takes the session over.
@@ -103,7 +104,7 @@ func (g *Guests) save() error {
 func (g *Guests) dismiss(ctx context.Context) {
 	ctx, cancel := timing.WithTimeout(ctx, farewellTimeout)
 	defer cancel()
-	g.s.Agent.Do(func(now time.Duration, n *core.Node) {
+	g.s.Agent.Do(func(now mono.Instant, n *core.Node) {
 		n.Retire(now, wire.AllGuests, wire.Reason{Code: wire.ReasonRunOver})
 	})
 

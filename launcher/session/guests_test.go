@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
@@ -219,7 +220,7 @@ func (l *lobby) submitForGuests() *Demand {
 	spec.Program.Argv = []string{"true"}
 	d := l.session.Supply.Demand(spec.ID, sites.Needs{Workers: 3, Min: 3}, spec.Needs)
 	var err error
-	must(l.t, l.session.Agent.Call(l.t.Context(), func(now time.Duration, n *core.Node) { err = n.Submit(now, spec) }))
+	must(l.t, l.session.Agent.Call(l.t.Context(), func(now mono.Instant, n *core.Node) { err = n.Submit(now, spec) }))
 	must(l.t, err)
 	d.Open()
 	return d
@@ -238,7 +239,7 @@ func TestJobWaitsWhileGuestsMayCome(t *testing.T) {
 		}, arrivalTimeout},
 		"lost guest": {func(l *lobby) {
 			id := l.enter(l.invite(1), 1).id.ID
-			l.session.Agent.Do(func(now time.Duration, n *core.Node) { n.Gone(now, id, wire.Reason{Code: wire.ReasonSilent}) })
+			l.session.Agent.Do(func(now mono.Instant, n *core.Node) { n.Gone(now, id, wire.Reason{Code: wire.ReasonSilent}) })
 			synctest.Wait()
 		}, 3 * time.Minute},
 	} {

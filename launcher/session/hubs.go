@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -35,7 +36,7 @@ type Hubs struct {
 func (h Hubs) Await(ctx context.Context, site string) (hub wire.NodeID, err error) {
 	for range hubTimeout / retryEvery { // count the polls, because this machine may sleep
 		var known []wire.Peer
-		if err := errors.Join(h.failure(site), h.agent.Call(ctx, func(_ time.Duration, n *core.Node) { known = n.Peers() })); err != nil {
+		if err := errors.Join(h.failure(site), h.agent.Call(ctx, func(_ mono.Instant, n *core.Node) { known = n.Peers() })); err != nil {
 			return hub, err
 		}
 		for _, p := range known {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -42,7 +43,7 @@ func (s *Session) Overlay(ctx context.Context) (record.Overlay, error) {
 // overview returns the present nodes and links, without their traffic.
 func (s *Session) overview(ctx context.Context) (core.Overview, error) {
 	var o core.Overview
-	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { o = n.Overview() }); err != nil {
+	if err := s.Agent.Call(ctx, func(_ mono.Instant, n *core.Node) { o = n.Overview() }); err != nil {
 		return core.Overview{}, err
 	}
 	return o, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
@@ -182,7 +183,7 @@ func (s *Session) giveUp(id wire.JobID) {
 	if s.closing.Load() {
 		return // the sites failed because their logins were cancelled, and Close ends the jobs itself
 	}
-	s.Agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, id, job.Sites, false) })
+	s.Agent.Do(func(now mono.Instant, n *core.Node) { n.Cancel(now, id, job.Sites, false) })
 }
 
 // tick does the periodic work until the session ends.
@@ -232,7 +233,7 @@ func (s *Session) Close() {
 	ctx, cancel := timing.WithTimeout(context.WithoutCancel(s.life), cleanTimeout)
 	defer cancel()
 	for _, id := range s.Supply.jobs() {
-		err := s.Agent.Call(ctx, func(now time.Duration, n *core.Node) { n.Cancel(now, id, job.Interrupted, false) })
+		err := s.Agent.Call(ctx, func(now mono.Instant, n *core.Node) { n.Cancel(now, id, job.Interrupted, false) })
 		if err != nil {
 			s.log.Warn("cannot cancel the job", "job", id.Short(), "error", err)
 		}

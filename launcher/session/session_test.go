@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -140,7 +141,7 @@ func (w *world) submit(workers int) *Demand {
 	s := w.session
 	d := s.Supply.Demand(spec.ID, sites.Needs{Workers: workers, Min: workers}, spec.Needs)
 	var err error
-	must(w.t, s.Agent.Call(w.t.Context(), func(now time.Duration, n *core.Node) { err = n.Submit(now, spec) }))
+	must(w.t, s.Agent.Call(w.t.Context(), func(now mono.Instant, n *core.Node) { err = n.Submit(now, spec) }))
 	must(w.t, err)
 	d.Open()
 	synctest.Wait()

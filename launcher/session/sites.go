@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -53,7 +53,7 @@ func (s *Session) AddSite(list ...*sites.Site) error {
 		if err := s.listen(); err != nil {
 			return err
 		}
-		if err := s.Agent.Call(s.life, func(_ time.Duration, n *core.Node) { n.AddNear(site.Name) }); err != nil {
+		if err := s.Agent.Call(s.life, func(_ mono.Instant, n *core.Node) { n.AddNear(site.Name) }); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -148,7 +149,7 @@ func (s *Session) EarlierFailure() error {
 // bundles that the launcher has not released yet. It reports false unless each site has answered or has failed.
 func (s *Session) OfferStored(ctx context.Context, id wire.JobID) (bundles int, complete bool) {
 	var peers []wire.Peer
-	if s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { peers = n.Peers() }) != nil {
+	if s.Agent.Call(ctx, func(_ mono.Instant, n *core.Node) { peers = n.Peers() }) != nil {
 		return 0, false
 	}
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -26,7 +27,7 @@ type Board struct {
 
 type boardEntry struct {
 	ad      *wire.Advert
-	expires time.Duration
+	expires mono.Instant
 }
 
 // A tombstone records that a job's primary has announced the job's end. It includes the primary, so that a node
@@ -38,13 +39,13 @@ type tombstone struct {
 
 // Post stores a job's advert, and reports whether it is new and should be forwarded. An advert that is not renewed
 // within its job's lease expires.
-func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
+func (b *Board) Post(now mono.Instant, ad *wire.Advert) bool {
 	b.order = max(b.order, ad.Order)
 	if !b.IsNew(ad) {
 		return false
 	}
 
-	p := boardEntry{ad, now + ad.Lease}
+	p := boardEntry{ad, now.Add(ad.Lease)}
 	if i := b.index(ad.Job); i >= 0 {
 		b.entries = slices.Delete(b.entries, i, i+1)
 	} else if len(b.entries) >= MaxOpen || b.countByPrimary(ad.Primary) >= MaxOwn {
@@ -140,9 +141,9 @@ func (b *Board) Open(limit int) []*wire.Advert {
 }
 
 // Age returns the time since a job's advert was stored. The job must have one.
-func (b *Board) Age(now time.Duration, job wire.JobID) time.Duration {
+func (b *Board) Age(now mono.Instant, job wire.JobID) time.Duration {
 	p := b.entries[b.index(job)]
-	return now - (p.expires - p.ad.Lease)
+	return now.Sub(p.expires.Add(-p.ad.Lease))
 }
 
 // Len returns the number of jobs whose advert is stored.
@@ -156,7 +157,7 @@ func (b *Board) NextOrder() uint64 {
 }
 
 // Expire removes the jobs' adverts that were not renewed in time, and returns them.
-func (b *Board) Expire(now time.Duration) []*wire.Advert {
+func (b *Board) Expire(now mono.Instant) []*wire.Advert {
 	var expired []*wire.Advert
 	b.entries = slices.DeleteFunc(b.entries, func(p boardEntry) bool {
 		if p.expires > now {
@@ -169,7 +170,7 @@ func (b *Board) Expire(now time.Duration) []*wire.Advert {
 }
 
 // Next returns when [Board.Expire] should be called next, or false if the board is empty.
-func (b *Board) Next() (time.Duration, bool) {
+func (b *Board) Next() (mono.Instant, bool) {
 	if len(b.entries) == 0 {
 		return 0, false
 	}

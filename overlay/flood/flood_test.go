@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -59,11 +60,11 @@ func TestBoard(t *testing.T) {
 	}
 	post(advert(2, 99), false)
 
-	if next, ok := b.Next(); !ok || next != time.Minute {
+	if next, ok := b.Next(); !ok || next != mono.At(time.Minute) {
 		t.Errorf("Next() = %v, want the end of the lease", next)
 	}
-	b.Post(30*time.Second, advert(1, 2))
-	if gone := b.Expire(time.Minute); len(gone) != 1 || gone[0] != satisfied || b.Advert(jobID(1)) == nil {
+	b.Post(mono.At(30*time.Second), advert(1, 2))
+	if gone := b.Expire(mono.At(time.Minute)); len(gone) != 1 || gone[0] != satisfied || b.Advert(jobID(1)) == nil {
 		t.Errorf("Expire returned %v, want only the advert that was not renewed", gone)
 	}
 }
@@ -140,14 +141,14 @@ func TestClaimLifeCycle(t *testing.T) {
 	if c.Workers() != 3 || s.Offer(0, advert(2, 1), 2, 1) != nil {
 		t.Errorf("claim for %d workers, want 3 and no other", c.Workers())
 	}
-	s.Hold(time.Second, c, 2, time.Minute)
+	s.Hold(mono.At(time.Second), c, 2, time.Minute)
 	counts("after Hold for two workers", 3, 0, 4, 0)
-	if len(s.Expired(time.Minute)) != 0 || len(s.Expired(61*time.Second)) != 1 {
+	if len(s.Expired(mono.At(time.Minute))) != 0 || len(s.Expired(mono.At(61*time.Second))) != 1 {
 		t.Error("a held claim did not expire at the end of its lease")
 	}
-	s.Renew(time.Minute, jobID(1), wire.NodeID{9}, time.Hour) // not the claim's primary
-	s.Renew(time.Minute, jobID(1), wire.NodeID{1}, time.Minute)
-	if next, _ := s.Next(); next != 2*time.Minute {
+	s.Renew(mono.At(time.Minute), jobID(1), wire.NodeID{9}, time.Hour) // not the claim's primary
+	s.Renew(mono.At(time.Minute), jobID(1), wire.NodeID{1}, time.Minute)
+	if next, _ := s.Next(); next != mono.At(2*time.Minute) {
 		t.Errorf("renewed until %v, want 2m", next)
 	}
 	slots := s.Commit(c, 1)
@@ -158,10 +159,10 @@ func TestClaimLifeCycle(t *testing.T) {
 	s.Free(slots[0])
 	counts("after Free", 7, 0, 0, 0)
 	c = s.Offer(0, advert(1, 1), 1, 1)
-	if got := s.Expired(flood.OfferTimeout - 1); len(got) != 0 {
+	if got := s.Expired(mono.At(flood.OfferTimeout - 1)); len(got) != 0 {
 		t.Error("the offer expired before OfferTimeout")
 	}
-	if got := s.Expired(flood.OfferTimeout); len(got) != 1 || got[0] != c {
+	if got := s.Expired(mono.At(flood.OfferTimeout)); len(got) != 1 || got[0] != c {
 		t.Error("the offer did not expire at OfferTimeout")
 	}
 	s.Drop(c)
@@ -206,7 +207,7 @@ func TestSlotsAddUp(t *testing.T) {
 	var running [][]int
 	owner := make(map[int]bool)
 	for step := range 20000 {
-		now := time.Duration(step) * 100 * time.Millisecond
+		now := mono.At(time.Duration(step) * 100 * time.Millisecond)
 		var c *flood.Claim
 		if n := len(s.Claims()); n > 0 {
 			c = s.Claims()[r.IntN(n)]

@@ -3,6 +3,7 @@ package flood
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -26,7 +27,7 @@ const (
 type Search struct {
 	rounds   int
 	requests []hubRequest
-	deadline time.Duration // when the search stops waiting for the hubs asked last to supply slots, or for this node's hub to send the reports of free slots
+	deadline mono.Instant // when the search stops waiting for the hubs asked last to supply slots, or for this node's hub to send the reports of free slots
 
 	found   bool // whether this node's hub has answered the request for its tables of free slots
 	finding bool
@@ -64,7 +65,7 @@ type Step struct {
 	Flood      bool          // send the job's advert to all nodes, and ignore the To field
 	Find       bool          // ask this node's hub for the tables of free slots, and call Search.Found when they arrive
 	Spare      int           // number of extra workers, beyond those the job needs, for which slots may be accepted
-	Until      time.Duration // when to call Search.Next again with a new version of the job's advert; 0 means when the job changes
+	Until      mono.Instant  // when to call Search.Next again with a new version of the job's advert; 0 means when the job changes
 	Distrusted []wire.NodeID // hubs newly found to supply fewer slots than they report
 }
 
@@ -74,7 +75,7 @@ func (s *Search) Open() bool { return s.flooded }
 
 // Next returns the next step in the search for slots for a job that needs want more workers. Call it for
 // every new version of the job's advert.
-func (s *Search) Next(now time.Duration, want int, v View) Step {
+func (s *Search) Next(now mono.Instant, want int, v View) Step {
 	var step Step
 	if want == 0 {
 		for _, a := range s.requests {
@@ -100,7 +101,7 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 	}
 	if v.NeedsTables && !s.found && !s.finding {
 		s.finding = true
-		s.deadline = now + findTimeout
+		s.deadline = now.Add(findTimeout)
 		return Step{Find: true, Until: s.deadline}
 	}
 
@@ -134,7 +135,7 @@ func (s *Search) Claimed(hub wire.NodeID, workers int) {
 // endRound ends a round of asking hubs for slots. It distrusts, for a while, each hub that supplied less
 // than half of the requested workers but still reports room for the rest. It returns the hubs that are
 // distrusted for the first time.
-func (s *Search) endRound(now time.Duration, v View) []wire.NodeID {
+func (s *Search) endRound(now mono.Instant, v View) []wire.NodeID {
 	var distrusted []wire.NodeID
 	for _, a := range s.requests {
 		t := v.Tables.Get(a.hub)
@@ -153,7 +154,7 @@ func (s *Search) endRound(now time.Duration, v View) []wire.NodeID {
 
 // ask fills in step with requests to hubs that are close together and report enough free slots for want
 // workers. It returns false if the hubs report too few.
-func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
+func (s *Search) ask(now mono.Instant, want int, v View, step *Step) bool {
 	places := v.Tables.Places(now, v.Needs)
 	freeWorkers := 0
 	for i := range places {
@@ -189,7 +190,7 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 		}
 	}
 
-	s.deadline = now + roundTimeout + min(2*maxRTT, 2*unknownRTT)
+	s.deadline = now.Add(roundTimeout).Add(min(2*maxRTT, 2*unknownRTT))
 	step.Spare = spare
 	step.Until = s.deadline
 	return true

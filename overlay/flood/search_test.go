@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -53,13 +54,13 @@ func TestSearchAsksNearbyHubs(t *testing.T) {
 	if (!slices.Equal(hubs, []int{6, 7}) && !slices.Equal(hubs, []int{7, 8})) || workers != 34 || step.Spare != 2 || step.Flood {
 		t.Errorf("asked hubs %v for %d workers, %d to spare; want two neighbours, for 34, 2 to spare", hubs, workers, step.Spare)
 	}
-	if again := s.Next(time.Second, 32, view(line())); len(again.To) > 0 || again.Flood || again.Until != step.Until {
+	if again := s.Next(mono.At(time.Second), 32, view(line())); len(again.To) > 0 || again.Flood || again.Until != step.Until {
 		t.Errorf("Next before the end of the round = %+v, want no new requests", again)
 	}
 	for _, h := range hubs {
 		s.Claimed(hubID(h), 16)
 	}
-	if step = s.Next(time.Second, 0, view(line())); len(step.To) > 0 || step.Flood || s.Open() {
+	if step = s.Next(mono.At(time.Second), 0, view(line())); len(step.To) > 0 || step.Flood || s.Open() {
 		t.Errorf("Next for a satisfied job = %+v, want no messages, because the advert was never open", step)
 	}
 }
@@ -71,10 +72,10 @@ func TestSearchFloodsWithoutEnoughSlots(t *testing.T) {
 	if step := s.Next(0, 32, view(line(10, 10))); !step.Flood || !s.Open() {
 		t.Errorf("first step = %+v, want a flood", step)
 	}
-	if step := s.Next(time.Second, 12, view(line(10, 10))); !step.Flood {
+	if step := s.Next(mono.At(time.Second), 12, view(line(10, 10))); !step.Flood {
 		t.Errorf("second step = %+v, want a flood", step)
 	}
-	if step := s.Next(2*time.Second, 0, view(line())); !step.Flood || s.Open() {
+	if step := s.Next(mono.At(2*time.Second), 0, view(line())); !step.Flood || s.Open() {
 		t.Errorf("last step = %+v, want a flood that closes the search", step)
 	}
 }
@@ -102,7 +103,7 @@ func TestSearchDistrustsFalseTable(t *testing.T) {
 			t.Error("Distrust returned true for a hub that is already distrusted")
 		}
 	}
-	if p := tables.Places(24*time.Hour, &wire.Requirements{}); p[1].Workers == 0 {
+	if p := tables.Places(mono.At(24*time.Hour), &wire.Requirements{}); p[1].Workers == 0 {
 		t.Error("the hub is still distrusted after 24 hours")
 	}
 }
@@ -114,7 +115,7 @@ func TestSearchTrustsUpdatedTable(t *testing.T) {
 	var s flood.Search
 	step := s.Next(0, 32, view(tables))
 	hubs, _ := asked(step.To)
-	tables.Update(time.Second, table(hubs[0], 2, float32(10*hubs[0]), 0), 0)
+	tables.Update(mono.At(time.Second), table(hubs[0], 2, float32(10*hubs[0]), 0), 0)
 	step = s.Next(step.Until, 32, view(tables))
 	if more, _ := asked(step.To); len(step.Distrusted) > 0 || slices.Equal(more, hubs) {
 		t.Errorf("distrusted %v, asked %v; want the other hub, and no distrust", step.Distrusted, more)
@@ -128,7 +129,7 @@ func TestSearchRoundsAreBounded(t *testing.T) {
 		tables.Update(0, table(i, 1, float32(i), 90), 0)
 	}
 	var s flood.Search
-	now := time.Duration(0)
+	now := mono.Instant(0)
 	for round := 1; ; round++ {
 		step := s.Next(now, 64, view(tables))
 		if step.Flood {
@@ -139,7 +140,7 @@ func TestSearchRoundsAreBounded(t *testing.T) {
 		}
 		now = step.Until
 	}
-	if now > 10*time.Second {
+	if now > mono.At(10*time.Second) {
 		t.Errorf("the advert was flooded after %v, want at most 10s", now)
 	}
 }
@@ -182,13 +183,13 @@ func TestTables(t *testing.T) {
 	if tables.Update(0, table(1, 1, 0, 9), 0) || !tables.Update(0, table(1, 2, 0, 9), time.Second) || tables.Update(0, table(5, 1, 0, 1), flood.TableTTL) {
 		t.Error("Update must accept exactly the tables that are newer and younger than TableTTL")
 	}
-	if rows := tables.Rows(time.Second, []wire.NodeID{hubID(1)}); len(rows) != 1 || rows[0].Age != 2*time.Second {
+	if rows := tables.Rows(mono.At(time.Second), []wire.NodeID{hubID(1)}); len(rows) != 1 || rows[0].Age != 2*time.Second {
 		t.Errorf("rows %+v, want one, 2 s old", rows)
 	}
 	if rows := tables.Rows(0, []wire.NodeID{}); len(rows) != 0 {
 		t.Errorf("Rows for an empty list of hubs returned %d rows, want 0", len(rows))
 	}
-	tables.Expire(flood.TableTTL - time.Second)
+	tables.Expire(mono.At(flood.TableTTL - time.Second))
 	if tables.Len() != 1 || tables.Get(hubID(1)) != nil {
 		t.Error("Expire must remove exactly the tables that were not refreshed")
 	}
@@ -224,7 +225,7 @@ func TestFit(t *testing.T) {
 func TestSeen(t *testing.T) {
 	var s flood.Seen
 	q := flood.QueryOf(advert(1, 1))
-	if !s.First(0, q) || s.First(time.Second, q) || s.First(time.Second, flood.QueryOf(advert(1, 1))) {
+	if !s.First(0, q) || s.First(mono.At(time.Second), q) || s.First(mono.At(time.Second), flood.QueryOf(advert(1, 1))) {
 		t.Error("First must return true only once for an advert")
 	}
 	newer := advert(1, 1)
@@ -233,11 +234,11 @@ func TestSeen(t *testing.T) {
 		t.Error("First returned false for a different job, epoch or sequence number")
 	}
 	for i := range 2 * flood.MaxSeen {
-		if !s.First(time.Second, flood.QueryOf(advert(3, uint64(i)))) {
+		if !s.First(mono.At(time.Second), flood.QueryOf(advert(3, uint64(i)))) {
 			t.Fatalf("First returned false for the new sequence number %d", i)
 		}
 	}
-	if s.Len() > flood.MaxSeen || !s.First(time.Second, q) {
+	if s.Len() > flood.MaxSeen || !s.First(mono.At(time.Second), q) {
 		t.Errorf("%d queries are stored, want at most %d and the oldest evicted", s.Len(), flood.MaxSeen)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -32,17 +33,17 @@ func QueryOf(ad *wire.Advert) Query {
 // Seen is a duplicate filter. It remembers the identifiers of the latest adverts, so that a node handles each
 // advert once. (The original Zorilla forwarded every copy that it received.) The zero Seen is empty.
 type Seen struct {
-	at   map[Query]time.Duration
+	at   map[Query]mono.Instant
 	ring []Query // identifiers of the remembered adverts, in order of arrival
 	next int     // index of the next entry to evict, once the ring is full
 }
 
 // First reports whether the advert that q identifies is seen for the first time, and remembers it.
-func (s *Seen) First(now time.Duration, q Query) bool {
+func (s *Seen) First(now mono.Instant, q Query) bool {
 	if s.at == nil {
-		s.at = make(map[Query]time.Duration)
+		s.at = make(map[Query]mono.Instant)
 	}
-	if t, ok := s.at[q]; ok && now < t+seenTTL {
+	if t, ok := s.at[q]; ok && now < t.Add(seenTTL) {
 		return false
 	} else if ok {
 		s.at[q] = now // q keeps its old position in the ring buffer, so it is evicted earlier than a new entry would be
@@ -62,9 +63,9 @@ func (s *Seen) First(now time.Duration, q Query) bool {
 }
 
 // Has reports whether the advert that q identifies has been seen.
-func (s *Seen) Has(now time.Duration, q Query) bool {
+func (s *Seen) Has(now mono.Instant, q Query) bool {
 	t, ok := s.at[q]
-	return ok && now < t+seenTTL
+	return ok && now < t.Add(seenTTL)
 }
 
 // Len returns how many adverts the duplicate filter remembers.

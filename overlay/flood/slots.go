@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -40,11 +41,11 @@ type Claim struct {
 	Place    uint8         // see [wire.Advert]
 	Seq      uint64
 	State    State // Offered or Held
-	Expires  time.Duration
-	SentAt   time.Duration // when the caller last sent the claim to Primary
-	Wounded  bool          // the job has been asked to release these slots for an older job
-	Overdue  bool          // the job has not answered within [OfferTimeout]; see [Slots.Prolong]
-	Borrowed bool          // the reservation includes slots that were set aside for the machine's owner; see [Slots.Borrow]
+	Expires  mono.Instant
+	SentAt   mono.Instant // when the caller last sent the claim to Primary
+	Wounded  bool         // the job has been asked to release these slots for an older job
+	Overdue  bool         // the job has not answered within [OfferTimeout]; see [Slots.Prolong]
+	Borrowed bool         // the reservation includes slots that were set aside for the machine's owner; see [Slots.Borrow]
 	slots    []int
 	per      int
 }
@@ -83,7 +84,7 @@ func (s *Slots) Count(state State) int {
 
 // Offer reserves free slots for the job of ad, and returns the reservation. It covers at most the given number of
 // workers, with per slots for each. Offer returns nil if there are not enough slots for one worker.
-func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Claim {
+func (s *Slots) Offer(now mono.Instant, ad *wire.Advert, per, workers int) *Claim {
 	workers = min(workers, s.Count(Free)/per)
 	if workers <= 0 {
 		return nil
@@ -91,7 +92,7 @@ func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Cla
 
 	s.last++
 	c := &Claim{Job: ad.Job, Epoch: ad.Epoch, Order: ad.Order, Primary: ad.Primary, Mandate: ad.Mandate, Place: ad.Place,
-		Seq: s.last, State: Offered, Expires: now + OfferTimeout, per: per}
+		Seq: s.last, State: Offered, Expires: now.Add(OfferTimeout), per: per}
 	for i, st := range s.states {
 		if st == Free && len(c.slots) < workers*per {
 			s.states[i] = Offered
@@ -119,7 +120,7 @@ func (s *Slots) Borrowable(ad *wire.Advert, per int) int {
 
 // Borrow is like [Slots.Offer], but also uses slots that are withheld for the machine's owner. Those are
 // withheld again when they are released. It returns nil if [Slots.Borrowable] returns 0.
-func (s *Slots) Borrow(now time.Duration, ad *wire.Advert, per int) *Claim {
+func (s *Slots) Borrow(now mono.Instant, ad *wire.Advert, per int) *Claim {
 	workers := s.Borrowable(ad, per)
 	if workers == 0 {
 		return nil
@@ -160,37 +161,37 @@ func (s *Slots) Last() uint64 { return s.last }
 
 // Hold extends the reservation c until now+ttl, keeps only the slots that the given number of workers
 // need, and frees the others. It does not extend a reservation that the job was asked to release.
-func (s *Slots) Hold(now time.Duration, c *Claim, workers int, ttl time.Duration) {
+func (s *Slots) Hold(now mono.Instant, c *Claim, workers int, ttl time.Duration) {
 	c.slots = s.shrink(c, workers)
 	for _, i := range c.slots {
 		s.states[i] = Held
 	}
 	c.State = Held
 	if !c.Wounded {
-		c.Expires = now + ttl
+		c.Expires = now.Add(ttl)
 	}
 }
 
 // Prolong extends the unanswered reservation c by [OfferTimeout].
-func (s *Slots) Prolong(now time.Duration, c *Claim) {
+func (s *Slots) Prolong(now mono.Instant, c *Claim) {
 	c.Overdue = true
-	c.Expires = now + OfferTimeout
+	c.Expires = now.Add(OfferTimeout)
 }
 
 // Wound records that the job that has the reservation c was asked to release those slots for an older job.
 // If the job does not answer, the reservation expires within [OfferTimeout].
-func (s *Slots) Wound(now time.Duration, c *Claim) {
+func (s *Slots) Wound(now mono.Instant, c *Claim) {
 	c.Wounded = true
-	c.Expires = min(c.Expires, now+OfferTimeout)
+	c.Expires = min(c.Expires, now.Add(OfferTimeout))
 }
 
 // Renew extends a job's accepted reservations of slots until now+ttl, except those that the job was asked
 // to release.
-func (s *Slots) Renew(now time.Duration, job wire.JobID, primary wire.NodeID, ttl time.Duration) {
+func (s *Slots) Renew(now mono.Instant, job wire.JobID, primary wire.NodeID, ttl time.Duration) {
 	for _, c := range s.claims {
 		ofJob := c.Job == job && c.Primary == primary
 		if ofJob && c.State == Held && !c.Wounded {
-			c.Expires = max(c.Expires, now+ttl)
+			c.Expires = max(c.Expires, now.Add(ttl))
 		}
 	}
 }
@@ -265,7 +266,7 @@ func (s *Slots) Withhold(slots int) {
 func (s *Slots) LendGPUs(n int) { s.offer.GPUs = uint32(max(n, 0)) }
 
 // Expired returns the reservations of slots that have expired.
-func (s *Slots) Expired(now time.Duration) []*Claim {
+func (s *Slots) Expired(now mono.Instant) []*Claim {
 	var list []*Claim
 	for _, c := range s.claims {
 		if c.Expires <= now {
@@ -310,7 +311,7 @@ func olderThan(ad *wire.Advert, c *Claim) bool {
 }
 
 // Next returns when the earliest reservation of slots expires, or false if there is none.
-func (s *Slots) Next() (time.Duration, bool) {
+func (s *Slots) Next() (mono.Instant, bool) {
 	if len(s.claims) == 0 {
 		return 0, false
 	}

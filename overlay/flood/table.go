@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -30,10 +31,10 @@ type Tables struct {
 
 type row struct {
 	table   *wire.Table
-	written time.Duration  // when the hub wrote this table of free slots, by this node's clock
+	written mono.Instant   // when the hub wrote this table of free slots, by this node's clock
 	links   []wire.HubLink // see [Tables.SetLinks]
 	strikes int
-	trustAt time.Duration // the hub is not asked for slots before this time
+	trustAt mono.Instant // the hub is not asked for slots before this time
 }
 
 func (t *Tables) index(hub wire.NodeID) (int, bool) {
@@ -42,7 +43,7 @@ func (t *Tables) index(hub wire.NodeID) (int, bool) {
 
 // Update stores a hub's table of free slots, which has the given age. It reports whether the table is new
 // and should be forwarded.
-func (t *Tables) Update(now time.Duration, table *wire.Table, age time.Duration) bool {
+func (t *Tables) Update(now mono.Instant, table *wire.Table, age time.Duration) bool {
 	if age >= TableTTL {
 		return false
 	}
@@ -52,11 +53,11 @@ func (t *Tables) Update(now time.Duration, table *wire.Table, age time.Duration)
 		return false
 	case found:
 		t.rows[i].table = table
-		t.rows[i].written = now - age
+		t.rows[i].written = now.Add(-age)
 	case len(t.rows) >= MaxHubs:
 		return false
 	default:
-		t.rows = slices.Insert(t.rows, i, &row{table: table, written: now - age})
+		t.rows = slices.Insert(t.rows, i, &row{table: table, written: now.Add(-age)})
 	}
 	return true
 }
@@ -78,8 +79,8 @@ func (t *Tables) Links(hub wire.NodeID) []wire.HubLink {
 }
 
 // Expire removes the hubs' reports of free slots that were not refreshed within [TableTTL].
-func (t *Tables) Expire(now time.Duration) {
-	t.rows = slices.DeleteFunc(t.rows, func(r *row) bool { return now-r.written >= TableTTL })
+func (t *Tables) Expire(now mono.Instant) {
+	t.rows = slices.DeleteFunc(t.rows, func(r *row) bool { return now.Sub(r.written) >= TableTTL })
 }
 
 // Get returns a hub's table of free slots, or nil.
@@ -103,11 +104,11 @@ func (t *Tables) pilots() (n int) {
 
 // Rows returns the given hubs' tables of free slots in wire format, sorted by hub. A nil list selects all
 // hubs.
-func (t *Tables) Rows(now time.Duration, hubs []wire.NodeID) []wire.Row {
+func (t *Tables) Rows(now mono.Instant, hubs []wire.NodeID) []wire.Row {
 	var list []wire.Row
 	for _, r := range t.rows {
 		if hubs == nil || slices.Contains(hubs, r.table.Hub) {
-			list = append(list, wire.Row{Table: r.table, Age: max(0, now-r.written)})
+			list = append(list, wire.Row{Table: r.table, Age: max(0, now.Sub(r.written))})
 		}
 	}
 	return list
@@ -115,7 +116,7 @@ func (t *Tables) Rows(now time.Duration, hubs []wire.NodeID) []wire.Row {
 
 // Places returns every known hub, sorted by ID, with the number of workers that fit in its reported free
 // slots. That number is 0 for a hub that recently supplied fewer slots than it reported.
-func (t *Tables) Places(now time.Duration, needs *wire.Requirements) []Place {
+func (t *Tables) Places(now mono.Instant, needs *wire.Requirements) []Place {
 	list := make([]Place, len(t.rows))
 	for i, r := range t.rows {
 		list[i] = Place{Hub: r.table.Hub, Site: r.table.Site, Coordinate: r.table.Coordinate}
@@ -138,13 +139,13 @@ func (t *Tables) Place(hub wire.NodeID, site string) Place {
 // Distrust records that a hub supplied fewer slots than it reported as free, so that it is not asked for a
 // while. It reports whether this is the hub's first such failure since it last supplied all requested
 // slots.
-func (t *Tables) Distrust(now time.Duration, hub wire.NodeID) bool {
+func (t *Tables) Distrust(now mono.Instant, hub wire.NodeID) bool {
 	i, found := t.index(hub)
 	if !found {
 		return false
 	}
 	r := t.rows[i]
-	r.trustAt = now + distrustBackoff.Delay(r.strikes)
+	r.trustAt = now.Add(distrustBackoff.Delay(r.strikes))
 	r.strikes++
 	return r.strikes == 1
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -54,7 +55,7 @@ type stamp struct {
 }
 
 // put stamps a peer with the current time. If the list already has limit entries, the oldest is evicted.
-func (st *stamps) put(now time.Duration, id wire.NodeID, limit int) {
+func (st *stamps) put(now mono.Instant, id wire.NodeID, limit int) {
 	if i := slices.IndexFunc(*st, func(x stamp) bool { return x.id == id }); i >= 0 {
 		*st = slices.Delete(*st, i, i+1)
 	} else if len(*st) >= limit {
@@ -64,7 +65,7 @@ func (st *stamps) put(now time.Duration, id wire.NodeID, limit int) {
 }
 
 // has reports whether the list has the peer id with a timestamp that is less than the duration length ago.
-func (st stamps) has(now time.Duration, id wire.NodeID, length time.Duration) bool {
+func (st stamps) has(now mono.Instant, id wire.NodeID, length time.Duration) bool {
 	for i := range st {
 		if st[i].id == id {
 			return st[i].at.age(now) < length
@@ -75,7 +76,7 @@ func (st stamps) has(now time.Duration, id wire.NodeID, length time.Duration) bo
 
 // expire removes the peers whose timestamp is at least the duration length ago. It frees an empty list,
 // which is the usual case on most nodes.
-func (st *stamps) expire(now, length time.Duration) {
+func (st *stamps) expire(now mono.Instant, length time.Duration) {
 	*st = slices.DeleteFunc(*st, func(s stamp) bool { return s.at.age(now) >= length })
 	if len(*st) == 0 {
 		*st = nil
@@ -84,7 +85,7 @@ func (st *stamps) expire(now, length time.Duration) {
 
 // round resets the rate limits at the start of a gossip round, and removes expired bans and other per-peer
 // records.
-func (l *limits) round(now time.Duration) {
+func (l *limits) round(now mono.Instant) {
 	l.meanServed += (float32(l.served) - l.meanServed) / 8
 	l.accepts = maxAccepted
 	l.verifications = Budget
@@ -99,7 +100,7 @@ func (l *limits) round(now time.Duration) {
 
 // admit reports whether the rate limits allow answering a gossip request from the peer id, and counts the
 // request if so.
-func (l *limits) admit(now time.Duration, id wire.NodeID) bool {
+func (l *limits) admit(now mono.Instant, id wire.NodeID) bool {
 	if l.callers.has(now, id, Gap) || len(l.callers) >= maxAnswers {
 		return false
 	}
@@ -108,23 +109,23 @@ func (l *limits) admit(now time.Duration, id wire.NodeID) bool {
 	return true
 }
 
-func (l *limits) isBanned(now time.Duration, id wire.NodeID) bool {
+func (l *limits) isBanned(now mono.Instant, id wire.NodeID) bool {
 	return l.banned.has(now, id, BanTime)
 }
 
-func (l *limits) ban(now time.Duration, id wire.NodeID) { l.banned.put(now, id, maxBanned) }
+func (l *limits) ban(now mono.Instant, id wire.NodeID) { l.banned.put(now, id, maxBanned) }
 
-func (l *limits) addTombstone(now time.Duration, id wire.NodeID) {
+func (l *limits) addTombstone(now mono.Instant, id wire.NodeID) {
 	l.tombstones.put(now, id, maxTombstones)
 }
 
-func (l *limits) hasTombstone(now time.Duration, id wire.NodeID) bool {
+func (l *limits) hasTombstone(now mono.Instant, id wire.NodeID) bool {
 	return l.tombstones.has(now, id, Expire)
 }
 
 // verify checks the signature of the node description in e, and returns when it was signed and whether it
 // is authentic. If it is forged, the peer that forwarded it is banned.
-func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budget *int) (moment, bool) {
+func (s *Sampler) verify(now mono.Instant, from wire.NodeID, e wire.Entry, budget *int) (moment, bool) {
 	b := make([]byte, 0, 512)
 	for _, x := range s.view.salt {
 		b = binary.BigEndian.AppendUint64(b, x)
@@ -150,7 +151,7 @@ func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budg
 		return 0, false
 	}
 
-	issued := momentOf(now - e.Age)
+	issued := momentOf(now.Add(-e.Age))
 	s.limits.verified.put(digest, issued)
 	return issued, true
 }

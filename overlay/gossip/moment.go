@@ -1,6 +1,10 @@
 package gossip
 
-import "time"
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
+)
 
 // A moment is a time on this node's clock in hundredths of a second. It is half the size of a
 // [time.Duration]. Moments wrap around every 497 days, but ages shorter than that are always correct, and
@@ -10,22 +14,22 @@ type moment uint32
 const momentLength = 10 * time.Millisecond
 
 // split rounds t down to hundredths of a second (a [moment]), and also returns the remainder.
-func split(t time.Duration) (moment, time.Duration) {
-	rest := t % momentLength
+func split(t mono.Instant) (moment, time.Duration) {
+	rest := t.Elapsed() % momentLength
 	if rest < 0 {
 		rest += momentLength
 	}
-	return moment((t - rest) / momentLength), rest
+	return moment(t.Add(-rest).Elapsed() / momentLength), rest
 }
 
-func momentOf(t time.Duration) moment {
+func momentOf(t mono.Instant) moment {
 	m, _ := split(t)
 	return m
 }
 
 // age returns the time elapsed since m. Because of rounding, it may be up to a hundredth of a second too
 // high.
-func (m moment) age(now time.Duration) time.Duration {
+func (m moment) age(now mono.Instant) time.Duration {
 	at, rest := split(now)
 	return time.Duration(at-m)*momentLength + rest
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -106,10 +107,10 @@ type Sampler struct {
 	limits   limits
 	stats    Stats
 	card     *wire.Card // this node's latest signed description of itself, or nil
-	signed   time.Duration
+	signed   mono.Instant
 	changed  *wire.Card // this node's next description of itself, not signed yet; nil means unchanged
 
-	round    time.Duration // when this node starts its next periodic gossip exchange
+	round    mono.Instant // when this node starts its next periodic gossip exchange
 	rounds   uint64
 	pending  []exchange
 	fallback []*wire.Card
@@ -121,7 +122,7 @@ type Sampler struct {
 type exchange struct {
 	to      wire.NodeID
 	seq     uint64
-	started time.Duration
+	started mono.Instant
 	retry   bool          // this gossip request is a retry, sent because another peer did not answer
 	late    bool          // the peer has not answered within ReplyTimeout
 	sent    []wire.NodeID // the nodes whose descriptions were sent in this exchange
@@ -138,13 +139,13 @@ const (
 const linkRound = 8
 
 // New returns a Sampler that knows no peers yet.
-func New(cfg Config, now time.Duration) *Sampler {
+func New(cfg Config, now mono.Instant) *Sampler {
 	initial := cfg.Card
 	s := &Sampler{self: initial.ID, sign: cfg.Sign, verifier: cfg.Verify, reach: cfg.Reach, changed: &initial, lazy: cfg.Lazy,
 		exchange: min(max(2, cmp.Or(cfg.Exchange, DefaultExchange)), wire.MaxEntries),
 		rand:     *rand.New(rand.NewPCG(cfg.Seed, binary.BigEndian.Uint64(initial.ID[:])))}
 	s.view = view{salt: [2]uint64{s.rand.Uint64(), s.rand.Uint64()}, half: max(4, cmp.Or(cfg.View, DefaultView)) / 2}
-	s.round = now + time.Duration(s.rand.Int64N(int64(Period)))
+	s.round = now.Add(time.Duration(s.rand.Int64N(int64(Period))))
 	s.limits.round(now)
 	return s
 }
@@ -166,7 +167,7 @@ func (s *Sampler) About() *wire.Card { return cmp.Or(s.changed, s.card) }
 
 // LinkUp records a newly opened link. New links are used first for gossip, because that is how a node
 // enters the session and how separated parts of a session merge.
-func (s *Sampler) LinkUp(now time.Duration, id wire.NodeID) {
+func (s *Sampler) LinkUp(now mono.Instant, id wire.NodeID) {
 	if id == s.self || slices.Contains(s.links, id) {
 		return
 	}
@@ -175,7 +176,7 @@ func (s *Sampler) LinkUp(now time.Duration, id wire.NodeID) {
 		s.newLinks = append(s.newLinks, id)
 	}
 	if s.view.len() < s.view.half {
-		s.round = min(s.round, now+time.Duration(s.rand.Int64N(int64(Period/10))))
+		s.round = min(s.round, now.Add(time.Duration(s.rand.Int64N(int64(Period/10)))))
 	}
 }
 
@@ -188,7 +189,7 @@ func (s *Sampler) LinkDown(id wire.NodeID) {
 
 // Remove deletes a peer that has left permanently. Gossip about that peer is refused for [Expire], which
 // is as long as it can circulate.
-func (s *Sampler) Remove(now time.Duration, id wire.NodeID) {
+func (s *Sampler) Remove(now mono.Instant, id wire.NodeID) {
 	s.view.remove(id)
 	s.fallback = slices.DeleteFunc(s.fallback, func(c *wire.Card) bool { return c.ID == id })
 	s.pending = slices.DeleteFunc(s.pending, func(x exchange) bool { return x.to == id })
@@ -196,11 +197,11 @@ func (s *Sampler) Remove(now time.Duration, id wire.NodeID) {
 }
 
 // Next returns the time at which Tick should be called.
-func (s *Sampler) Next() time.Duration {
+func (s *Sampler) Next() mono.Instant {
 	next := s.round
 	for i := range s.pending {
 		if x := &s.pending[i]; !x.late {
-			next = min(next, x.started+ReplyTimeout)
+			next = min(next, x.started.Add(ReplyTimeout))
 		}
 	}
 	return next
@@ -208,20 +209,20 @@ func (s *Sampler) Next() time.Duration {
 
 // Tick handles timeouts, starts the gossip exchanges that are due, and returns the messages to send. Call
 // it at the time that [Sampler.Next] returns. Extra calls are harmless.
-func (s *Sampler) Tick(now time.Duration) []Send {
+func (s *Sampler) Tick(now mono.Instant) []Send {
 	var sends []Send
 	s.view.expire(now)
 
 	retry := wire.NodeID{}
 	for i := range s.pending {
-		if x := &s.pending[i]; !x.late && now >= x.started+ReplyTimeout {
+		if x := &s.pending[i]; !x.late && now >= x.started.Add(ReplyTimeout) {
 			x.late = true
 			if !x.retry {
 				retry = x.to
 			}
 		}
 	}
-	s.pending = slices.DeleteFunc(s.pending, func(x exchange) bool { return now >= x.started+2*Period })
+	s.pending = slices.DeleteFunc(s.pending, func(x exchange) bool { return now >= x.started.Add(2*Period) })
 	if len(s.pending) == 0 {
 		s.pending = nil
 	}
@@ -234,7 +235,7 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 	}
 
 	if now >= s.round {
-		s.round = now + Period*9/10 + time.Duration(s.rand.Int64N(int64(Period/5)))
+		s.round = now.Add(Period * 9 / 10).Add(time.Duration(s.rand.Int64N(int64(Period / 5))))
 		s.limits.round(now)
 		s.skipped++
 		if s.IsLazy() && len(s.newLinks) == 0 && time.Duration(s.skipped)*Period < s.LazyPeriod() {
@@ -251,9 +252,9 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 
 // ExchangeEarly starts the next exchange of a lazy node now, if it is due within the given time. It returns the
 // messages to send. It never delays an exchange, and repeated calls start no further ones.
-func (s *Sampler) ExchangeEarly(now, within time.Duration) []Send {
+func (s *Sampler) ExchangeEarly(now mono.Instant, within time.Duration) []Send {
 	skipsNextRound := time.Duration(s.skipped+1)*Period < s.LazyPeriod()
-	if !s.IsLazy() || skipsNextRound || s.round > now+within {
+	if !s.IsLazy() || skipsNextRound || s.round > now.Add(within) {
 		return nil
 	}
 
@@ -273,7 +274,7 @@ func (s *Sampler) SlowDown(factor int) { s.slowdown = uint8(factor) }
 func (s *Sampler) LazyPeriod() time.Duration { return time.Duration(max(s.slowdown, 1)) * LazyPeriod }
 
 // begin starts a gossip exchange with a peer, and returns the request to send.
-func (s *Sampler) begin(now time.Duration, to wire.NodeID, via []wire.NodeID, retry bool) Send {
+func (s *Sampler) begin(now mono.Instant, to wire.NodeID, via []wire.NodeID, retry bool) Send {
 	entries := s.subset(now, to)
 	x := exchange{to: to, seq: s.rand.Uint64(), started: now, retry: retry}
 	for _, e := range entries[1:] {
@@ -289,7 +290,7 @@ func (s *Sampler) begin(now time.Duration, to wire.NodeID, via []wire.NodeID, re
 
 // Receive handles a gossip message from a peer, received over a link or through hubs. It ignores other
 // kinds of message.
-func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) []Send {
+func (s *Sampler) Receive(now mono.Instant, from wire.NodeID, m wire.Message) []Send {
 	if from == s.self || s.limits.isBanned(now, from) {
 		return nil
 	}
@@ -353,7 +354,7 @@ func (s *Sampler) addFallback(id wire.NodeID) {
 // subset returns the descriptions of this node and of some random known peers, to gossip to peer. Three
 // quarters come from s.view.moving, and the rest from the attack-resistant s.view.steady. Over an open
 // link, half come from each, so that a peer that knows only attackers can recover through its links.
-func (s *Sampler) subset(now time.Duration, peer wire.NodeID) []wire.Entry {
+func (s *Sampler) subset(now mono.Instant, peer wire.NodeID) []wire.Entry {
 	list := make([]wire.Entry, 1, s.exchange)
 	list[0] = s.ownCard(now)
 	parts := 4
@@ -369,7 +370,7 @@ func (s *Sampler) subset(now time.Duration, peer wire.NodeID) []wire.Entry {
 
 // pick appends the descriptions of n random peers from the slice half to list. It omits the description of
 // the recipient, peer.
-func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []viewEntry, n int, peer wire.NodeID) []wire.Entry {
+func (s *Sampler) pick(list []wire.Entry, now mono.Instant, half []viewEntry, n int, peer wire.NodeID) []wire.Entry {
 	for _, i := range s.rand.Perm(len(half))[:n] {
 		if h := &half[i]; h.card.ID != peer {
 			list = append(list, wire.Entry{Card: h.card, Age: h.issued.age(now)})
@@ -379,8 +380,8 @@ func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []viewEntry, n
 }
 
 // ownCard returns this node's signed description of itself, and signs a new one if that is due.
-func (s *Sampler) ownCard(now time.Duration) wire.Entry {
-	age := now - s.signed
+func (s *Sampler) ownCard(now mono.Instant) wire.Entry {
+	age := now.Sub(s.signed)
 	changed := s.changed != nil && age >= Period
 	if s.card == nil || age >= SignInterval || changed {
 		c := *s.About()
@@ -394,7 +395,7 @@ func (s *Sampler) ownCard(now time.Duration) wire.Entry {
 		s.changed = nil
 		s.stats.Signed++
 	}
-	return wire.Entry{Card: s.card, Age: now - s.signed}
+	return wire.Entry{Card: s.card, Age: now.Sub(s.signed)}
 }
 
 // Len returns how many peers this node knows through gossip.
@@ -402,7 +403,7 @@ func (s *Sampler) Len() int { return s.view.len() }
 
 // Peers returns the peers that this node knows through gossip. Those from the attack-resistant half of its
 // list come first.
-func (s *Sampler) Peers(now time.Duration) []wire.Entry {
+func (s *Sampler) Peers(now mono.Instant) []wire.Entry {
 	s.view.expire(now)
 	list := make([]wire.Entry, 0, s.view.len())
 	for i := range s.view.len() {

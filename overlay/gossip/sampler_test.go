@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -67,14 +68,14 @@ type fixture struct {
 	*gossip.Sampler
 	*signer
 	checker
-	now  time.Duration
+	now  mono.Instant
 	path map[wire.NodeID]gossip.Path // the default is gossip.Routed
 	view int
 }
 
 func newFixture(t *testing.T, view int) *fixture {
 	t.Helper()
-	d := &fixture{signer: newSigner(t, 1), path: make(map[wire.NodeID]gossip.Path), now: time.Hour, view: view}
+	d := &fixture{signer: newSigner(t, 1), path: make(map[wire.NodeID]gossip.Path), now: mono.At(time.Hour), view: view}
 	d.Sampler = gossip.New(gossip.Config{Card: d.about(), Sign: d.sign, Verify: &d.checker, View: view, Seed: 7,
 		Reach: func(c *wire.Card) gossip.Path {
 			if p, ok := d.path[c.ID]; ok {
@@ -97,7 +98,7 @@ func (d *fixture) push(from *signer, entries ...wire.Entry) *wire.ExchangeReply 
 // tick advances the clock until the Sampler sends a message. It fails the test after a minute.
 func (d *fixture) tick(t *testing.T) gossip.Send {
 	t.Helper()
-	for end := d.now + time.Minute; d.now < end; {
+	for end := d.now.Add(time.Minute); d.now < end; {
 		d.now = max(d.now+1, d.Next())
 		if sends := d.Tick(d.now); len(sends) > 0 {
 			return sends[0]
@@ -132,7 +133,7 @@ func TestReplyToExchange(t *testing.T) {
 	if !d.has(a) || !d.has(b) || d.Len() != 2 {
 		t.Errorf("view = %v, want a and b", d.Peers(d.now))
 	}
-	d.now += 30 * time.Second
+	d.now = d.now.Add(30 * time.Second)
 	reply = d.push(a, wire.Entry{Card: a.card()})
 	if len(reply.Entries) != 2 || reply.Entries[1].Card.ID != b.id || reply.Entries[1].Age != 90*time.Second {
 		t.Errorf("reply = %+v, want the node's own card, and b's with an age of 90s", reply.Entries)
@@ -150,15 +151,15 @@ func TestOneEntryPerSubject(t *testing.T) {
 	old := b.card()
 	newer := b.card()
 	d.push(a, wire.Entry{Card: d.card()}, wire.Entry{Card: newer, Age: time.Minute})
-	d.now += gossip.Period
+	d.now = d.now.Add(gossip.Period)
 	d.push(a, wire.Entry{Card: old})
-	d.now += gossip.Period
+	d.now = d.now.Add(gossip.Period)
 	d.push(a, wire.Entry{Card: newer}) // the same card with an age of 0
 	list := d.Peers(d.now)
 	if len(list) != 1 || list[0].Card.Seq != newer.Seq || list[0].Age != time.Minute+2*gossip.Period {
 		t.Errorf("view %+v, want one entry with number %d, 70 s old", list, newer.Seq)
 	}
-	d.now += gossip.Expire - list[0].Age
+	d.now = d.now.Add(gossip.Expire - list[0].Age)
 	if len(d.Peers(d.now)) != 0 {
 		t.Errorf("view = %+v after the entry has expired, want it empty", d.Peers(d.now))
 	}
@@ -179,14 +180,14 @@ func TestForgedCard(t *testing.T) {
 	if d.has(b) || d.has(c) {
 		t.Errorf("view = %+v, want neither the forged card nor later ones", d.Peers(d.now))
 	}
-	for at := d.now; d.now < at+gossip.BanTime-gossip.Gap; {
-		d.now += gossip.Gap
+	for at := d.now; d.now < at.Add(gossip.BanTime).Add(-gossip.Gap); {
+		d.now = d.now.Add(gossip.Gap)
 		d.Tick(d.now)
 		if d.push(a, wire.Entry{Card: a.card()}) != nil {
-			t.Fatalf("the sender of a forged card was answered %v later, within BanTime", d.now-at)
+			t.Fatalf("the sender of a forged card was answered %v later, within BanTime", d.now.Sub(at))
 		}
 	}
-	d.now += gossip.Gap
+	d.now = d.now.Add(gossip.Gap)
 	if d.push(a, wire.Entry{Card: a.card()}) == nil {
 		t.Error("the sender of a forged card is still ignored after BanTime")
 	}
@@ -203,7 +204,7 @@ func TestVerifiedOnce(t *testing.T) {
 	cb := b.card()
 	for range 10 {
 		d.push(a, wire.Entry{Card: ca}, wire.Entry{Card: cb})
-		d.now += gossip.Gap
+		d.now = d.now.Add(gossip.Gap)
 	}
 	if d.calls != 2 {
 		t.Errorf("%d verifications for 2 cards, want 2", d.calls)
@@ -218,7 +219,7 @@ func TestFloodingPeer(t *testing.T) {
 	a := newSigner(t, 2)
 	for range 40 {
 		d.push(a, entries(newSigners(t, 10, 30))...)
-		d.now += gossip.Gap / 50
+		d.now = d.now.Add(gossip.Gap / 50)
 	}
 	if s := d.Stats(); s.Served != 1 || s.Limited != 39 {
 		t.Errorf("%d exchanges of 40 are answered and %d refused, want 1 and 39", s.Served, s.Limited)
@@ -274,8 +275,8 @@ func TestFallback(t *testing.T) {
 	}
 	began := d.now
 	send = d.tick(t)
-	if send.To != a.id || d.now != began+gossip.ReplyTimeout {
-		t.Errorf("after %v the partner is %s, want a after %v", d.now-began, send.To.Short(), gossip.ReplyTimeout)
+	if send.To != a.id || d.now != began.Add(gossip.ReplyTimeout) {
+		t.Errorf("after %v the partner is %s, want a after %v", d.now.Sub(began), send.To.Short(), gossip.ReplyTimeout)
 	}
 	if s := d.Stats(); s.Retried != 1 || !d.has(b) {
 		t.Errorf("%+v, b in view: %v; want one retry, and b", s, d.has(b))
@@ -315,11 +316,11 @@ func TestNewLinkIsUsedAtOnce(t *testing.T) {
 	hub := newSigner(t, 2)
 	began := d.now
 	d.LinkUp(d.now, hub.id)
-	if send := d.tick(t); send.To != hub.id || send.Via != nil || d.now-began > time.Second {
-		t.Errorf("to %s through %v after %v, want the link within a second", send.To.Short(), send.Via, d.now-began)
+	if send := d.tick(t); send.To != hub.id || send.Via != nil || d.now.Sub(began) > time.Second {
+		t.Errorf("to %s through %v after %v, want the link within a second", send.To.Short(), send.Via, d.now.Sub(began))
 	}
 	d.LinkDown(hub.id)
-	for d.now < began+time.Minute {
+	for d.now < began.Add(time.Minute) {
 		d.now = d.Next()
 		if sends := d.Tick(d.now); len(sends) > 0 {
 			t.Fatalf("the Sampler sent a message to %s, although it has no peers and no links", sends[0].To.Short())
@@ -333,13 +334,13 @@ func TestExchangeEarly(t *testing.T) {
 	self := newSigner(t, 1)
 	hub := newSigner(t, 2)
 
-	for _, step := range []time.Duration{within, within / 2, within / 20} {
+	for _, step := range []mono.Instant{mono.At(within), mono.At(within / 2), mono.At(within / 20)} {
 		s := gossip.New(gossip.Config{Card: self.about(), Sign: self.sign, Verify: &checker{}, Lazy: true,
 			Reach: func(*wire.Card) gossip.Path { return gossip.Linked }}, 0)
 		s.SlowDown(2) // makes it lazy although it knows only the hub
 		s.LinkUp(0, hub.id)
 
-		answer := func(now time.Duration, sends []gossip.Send) int {
+		answer := func(now mono.Instant, sends []gossip.Send) int {
 			for _, send := range sends {
 				s.Receive(now, hub.id, &wire.ExchangeReply{Seq: send.Msg.(*wire.Exchange).Seq})
 			}
@@ -348,7 +349,7 @@ func TestExchangeEarly(t *testing.T) {
 
 		early := 0
 		timed := 0
-		for now := step; now < periods*s.LazyPeriod(); now += step {
+		for now := step; now < mono.At(periods*s.LazyPeriod()); now = now.Add(step.Elapsed()) {
 			for at := s.Next(); at <= now; at = s.Next() {
 				timed += answer(at, s.Tick(at))
 			}
@@ -367,9 +368,9 @@ func TestRemove(t *testing.T) {
 	b := newSigner(t, 3)
 	d.push(a, wire.Entry{Card: a.card()}, wire.Entry{Card: b.card()})
 	d.Remove(d.now, b.id)
-	for at := d.now; d.now < at+gossip.Expire; d.now += gossip.Period {
+	for at := d.now; d.now < at.Add(gossip.Expire); d.now = d.now.Add(gossip.Period) {
 		if d.has(b) {
-			t.Fatalf("b is in the view again %v after its removal", d.now-at)
+			t.Fatalf("b is in the view again %v after its removal", d.now.Sub(at))
 		}
 		d.Tick(d.now)
 		d.push(a, wire.Entry{Card: b.card()})
@@ -381,7 +382,7 @@ func TestOwnCardIsSignedAgain(t *testing.T) {
 	d := newFixture(t, 8)
 	a := newSigner(t, 2)
 	ask := func(after time.Duration) wire.Entry {
-		d.now += after
+		d.now = d.now.Add(after)
 		return d.push(a, wire.Entry{Card: a.card()}).Entries[0]
 	}
 	for i, step := range []struct {
@@ -431,7 +432,7 @@ func TestViewInvariants(t *testing.T) {
 			if reply := d.push(from, list...); reply != nil && reply.Validate() != nil {
 				t.Fatalf("answer %d: %v", i, reply.Validate())
 			}
-			d.now += time.Second
+			d.now = d.now.Add(time.Second)
 			for _, s := range d.Tick(d.now) {
 				if err := s.Msg.Validate(); err != nil {
 					t.Fatalf("message %d: %v", i, err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -53,7 +54,7 @@ func (v *view) remove(id wire.NodeID) {
 }
 
 // expire removes the peers whose description has reached the age [Expire].
-func (v *view) expire(now time.Duration) {
+func (v *view) expire(now mono.Instant) {
 	old := func(h viewEntry) bool { return h.issued.age(now) >= Expire }
 	v.steady = slices.DeleteFunc(v.steady, old)
 	v.moving = slices.DeleteFunc(v.moving, old)
@@ -115,7 +116,7 @@ func swapDelete(list []viewEntry, i int) []viewEntry {
 // number of nodes that may still enter s.view.moving, and budget the number of signatures that may still
 // be verified. The given argument lists the nodes whose descriptions were sent to the peer; they are
 // evicted first.
-func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entry, given []wire.NodeID, quota, budget *int) {
+func (s *Sampler) merge(now mono.Instant, from wire.NodeID, entries []wire.Entry, given []wire.NodeID, quota, budget *int) {
 	v := &s.view
 	for _, e := range entries {
 		c := e.Card
@@ -187,7 +188,7 @@ func (s *Sampler) addMoving(h viewEntry, given []wire.NodeID) {
 // rounds it picks any linked peer. Otherwise it picks the least recently refreshed peer of s.view.steady,
 // before its description expires. If no such peer is reachable, it tries a random peer of s.view.moving,
 // then a peer that answered earlier, then any linked peer.
-func (s *Sampler) partner(now time.Duration) (wire.NodeID, []wire.NodeID, bool) {
+func (s *Sampler) partner(now mono.Instant) (wire.NodeID, []wire.NodeID, bool) {
 	if len(s.newLinks) > 0 {
 		id := s.newLinks[0]
 		s.newLinks = slices.Delete(s.newLinks, 0, 1)
@@ -221,7 +222,7 @@ func (s *Sampler) partner(now time.Duration) (wire.NodeID, []wire.NodeID, bool) 
 
 // stalest returns the reachable peer of s.view.steady that has gone longest without a new description or a
 // gossip request from this node, or nil.
-func (s *Sampler) stalest(now time.Duration) *viewEntry {
+func (s *Sampler) stalest(now mono.Instant) *viewEntry {
 	var best *viewEntry
 	oldest := time.Duration(-1)
 	for i := range s.view.steady {
@@ -236,7 +237,7 @@ func (s *Sampler) stalest(now time.Duration) *viewEntry {
 }
 
 // random returns a random reachable peer of s.view.moving, or nil.
-func (s *Sampler) random(now time.Duration) *viewEntry {
+func (s *Sampler) random(now mono.Instant) *viewEntry {
 	list := s.view.moving
 	for _, i := range s.rand.Perm(len(list)) {
 		if s.isUsable(now, list[i].card) {
@@ -247,13 +248,13 @@ func (s *Sampler) random(now time.Duration) *viewEntry {
 }
 
 // isUsable reports whether the node that c describes is reachable and not banned.
-func (s *Sampler) isUsable(now time.Duration, c *wire.Card) bool {
+func (s *Sampler) isUsable(now mono.Instant, c *wire.Card) bool {
 	return s.reach(c) != Nowhere && !s.limits.isBanned(now, c.ID)
 }
 
 // fallbackPartner returns a random reachable peer, other than exclude, that has recently answered gossip,
 // and the hubs through which to reach it. It returns false if there is none.
-func (s *Sampler) fallbackPartner(now time.Duration, exclude wire.NodeID) (wire.NodeID, []wire.NodeID, bool) {
+func (s *Sampler) fallbackPartner(now mono.Instant, exclude wire.NodeID) (wire.NodeID, []wire.NodeID, bool) {
 	var best *wire.Card
 	n := 0
 	for _, c := range s.fallback {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -11,8 +12,8 @@ import (
 var pilot = wire.NodeID{1}
 
 // firstDeaths ticks d, each time as late as given, and returns the first deaths within an hour and their time.
-func firstDeaths(d *liveness.Detector, late time.Duration) (time.Duration, []liveness.Death) {
-	for now := d.Next() + late; now < time.Hour; now = d.Next() + late {
+func firstDeaths(d *liveness.Detector, late time.Duration) (mono.Instant, []liveness.Death) {
+	for now := d.Next().Add(late); now < mono.At(time.Hour); now = d.Next().Add(late) {
 		d.Tick(now)
 		if deaths := d.Ready().Deaths; len(deaths) > 0 {
 			return now, deaths
@@ -31,7 +32,7 @@ func TestSilentGuestIsDead(t *testing.T) {
 		d.Judge(0, pilot, period, 0)
 
 		at, deaths := firstDeaths(d, 0)
-		if len(deaths) != 1 || deaths[0].Reason.Code != wire.ReasonSilent || at < period+7*time.Second || at > tt.within {
+		if len(deaths) != 1 || deaths[0].Reason.Code != wire.ReasonSilent || at.Elapsed() < period+7*time.Second || at.Elapsed() > tt.within {
 			t.Errorf("%d pilots: got %v after %v, want one silent death 7s after a missed heartbeat, and within %v", tt.pilots, deaths, at, tt.within)
 		}
 		if got := liveness.KeepaliveTimeout(period); got <= period {
@@ -41,7 +42,7 @@ func TestSilentGuestIsDead(t *testing.T) {
 }
 
 // tickUntil ticks d until a time, and returns how often it reported a silence and a death.
-func tickUntil(d *liveness.Detector, end time.Duration) (silences, deaths int) {
+func tickUntil(d *liveness.Detector, end mono.Instant) (silences, deaths int) {
 	for d.Next() < end {
 		d.Tick(d.Next())
 		fx := d.Ready()
@@ -53,13 +54,13 @@ func tickUntil(d *liveness.Detector, end time.Duration) (silences, deaths int) {
 
 func TestSilentPilotIsDeadAfterItsTimeout(t *testing.T) {
 	tests := map[string]struct {
-		then func(d *liveness.Detector, now time.Duration) // what happens after 30s of silence
+		then func(d *liveness.Detector, now mono.Instant) // what happens after 30s of silence
 		want time.Duration
 	}{
-		"nothing":                {func(*liveness.Detector, time.Duration) {}, 10 * time.Minute},
-		"the silent link closes": {func(d *liveness.Detector, now time.Duration) { d.Closed(now, pilot, false) }, 10 * time.Minute},
-		"it is excused":          {func(d *liveness.Detector, now time.Duration) { d.Excuse(now, pilot) }, 10*time.Minute + 20*time.Second},
-		"it wakes, and closes the link that has timed out": {func(d *liveness.Detector, now time.Duration) {
+		"nothing":                {func(*liveness.Detector, mono.Instant) {}, 10 * time.Minute},
+		"the silent link closes": {func(d *liveness.Detector, now mono.Instant) { d.Closed(now, pilot, false) }, 10 * time.Minute},
+		"it is excused":          {func(d *liveness.Detector, now mono.Instant) { d.Excuse(now, pilot) }, 10*time.Minute + 20*time.Second},
+		"it wakes, and closes the link that has timed out": {func(d *liveness.Detector, now mono.Instant) {
 			d.Heard(now, pilot)
 			d.Closed(now, pilot, false)
 		}, 10*time.Minute + 30*time.Second},
@@ -68,12 +69,12 @@ func TestSilentPilotIsDeadAfterItsTimeout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := liveness.New(0)
 			d.Judge(0, pilot, liveness.Period, liveness.DefaultTimeout)
-			if silences, deaths := tickUntil(d, 30*time.Second); silences != 1 || deaths != 0 {
+			if silences, deaths := tickUntil(d, mono.At(30*time.Second)); silences != 1 || deaths != 0 {
 				t.Fatalf("got %d silences and %d deaths within 30s, want one silence", silences, deaths)
 			}
 
-			tt.then(d, 30*time.Second)
-			if at, deaths := firstDeaths(d, 0); len(deaths) != 1 || (at-tt.want).Abs() > 2*time.Second {
+			tt.then(d, mono.At(30*time.Second))
+			if at, deaths := firstDeaths(d, 0); len(deaths) != 1 || at.Add(-tt.want).Elapsed().Abs() > 2*time.Second {
 				t.Errorf("got %v after %v, want one death after %v", deaths, at, tt.want)
 			}
 		})
@@ -85,7 +86,7 @@ func TestSilentHubIsOnlySuspected(t *testing.T) {
 	d.Watch(0, pilot, liveness.Period)
 
 	suspicions := 0
-	for d.Next() < time.Minute {
+	for d.Next() < mono.At(time.Minute) {
 		d.Tick(d.Next())
 		fx := d.Ready()
 		suspicions += len(fx.Suspected)
@@ -93,7 +94,7 @@ func TestSilentHubIsOnlySuspected(t *testing.T) {
 			t.Fatalf("got the deaths %v", fx.Deaths)
 		}
 	}
-	d.Heard(time.Minute, pilot)
+	d.Heard(mono.At(time.Minute), pilot)
 	if refuted := d.Ready().Refuted; suspicions != 1 || len(refuted) != 1 {
 		t.Errorf("got %d suspicions and %d refutations, want one of each", suspicions, len(refuted))
 	}
@@ -102,7 +103,7 @@ func TestSilentHubIsOnlySuspected(t *testing.T) {
 func TestStallIsNotSilence(t *testing.T) {
 	d := liveness.New(0)
 	d.Judge(0, pilot, liveness.Period, liveness.DefaultTimeout)
-	d.Tick(time.Hour)
+	d.Tick(mono.At(time.Hour))
 	if fx := d.Ready(); len(fx.Suspected)+len(fx.Deaths) > 0 {
 		t.Errorf("a node that slept for an hour decided %+v", fx)
 	}
@@ -112,7 +113,7 @@ func TestStarvingHubDecides(t *testing.T) {
 	d := liveness.New(0)
 	d.Judge(0, pilot, liveness.Period, liveness.DefaultTimeout)
 	d.Closed(0, pilot, false)
-	if at, deaths := firstDeaths(d, time.Second); len(deaths) != 1 || at > 30*time.Second {
+	if at, deaths := firstDeaths(d, time.Second); len(deaths) != 1 || at > mono.At(30*time.Second) {
 		t.Errorf("with late timers, got %v after %v, want one death within 30s", deaths, at)
 	}
 }
@@ -121,13 +122,13 @@ func TestClosedLinks(t *testing.T) {
 	d := liveness.New(0)
 	for i := range byte(10) {
 		id := wire.NodeID{i + 1}
-		now := time.Duration(i) * 10 * time.Millisecond
+		now := mono.At(time.Duration(i) * 10 * time.Millisecond)
 		d.Judge(now, id, liveness.Period, liveness.DefaultTimeout)
 		d.Closed(now, id, false)
 	}
-	d.Heard(200*time.Millisecond, pilot)
+	d.Heard(mono.At(200*time.Millisecond), pilot)
 
-	if at, deaths := firstDeaths(d, 0); len(deaths) != 9 || at < 4*time.Second || at > 5*time.Second {
+	if at, deaths := firstDeaths(d, 0); len(deaths) != 9 || at < mono.At(4*time.Second) || at > mono.At(5*time.Second) {
 		t.Errorf("got %d deaths after %v, want the 9 pilots that did not return, together after 4 to 5s", len(deaths), at)
 	}
 }

@@ -2,8 +2,8 @@ package member
 
 import (
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -87,7 +87,7 @@ func (n *Node) mayManage(l *Link) bool {
 
 // receive handles a hub's or launcher's report of nodes that have joined (up) or left (down) the session.
 // Only launchers store the nodes that have joined.
-func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, down []wire.NodeID, why []wire.Reason) {
+func (ps *peers) receive(now mono.Instant, from wire.NodeID, up []wire.Peer, down []wire.NodeID, why []wire.Reason) {
 	for _, p := range up {
 		if ps.wasRequeued(p.ID) || ps.IsExpelled(&p) {
 			continue

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/vivaldi"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -20,7 +21,7 @@ type coordinates struct {
 
 	own        *vivaldi.Node // computes this node's network coordinate; nil until the first coordinate is set
 	rand       *rand.Rand
-	measureAt  time.Duration
+	measureAt  mono.Instant
 	turns      int           // number of times that measureAt has passed
 	pending    []measurement // round-trip measurements that wait for the peer's answer
 	probeLimit Bucket
@@ -32,7 +33,7 @@ type coordinates struct {
 type measurement struct {
 	to        wire.NodeID
 	seq       uint64
-	sent      time.Duration
+	sent      mono.Instant
 	initiated bool // this node sent the probe; if false, it is timing its reply to the peer's probe
 }
 
@@ -45,9 +46,9 @@ const (
 	updatesPerProbe    = 2 // number of peers that are sent this node's new network coordinate each time that it sends a probe
 )
 
-func (co *coordinates) init(now time.Duration) {
+func (co *coordinates) init(now mono.Instant) {
 	co.rand = rand.New(rand.NewPCG(co.Config.Seed, ^binary.BigEndian.Uint64(co.Config.ID[:])))
-	co.measureAt = now + vivaldi.DefaultInterval + time.Duration(co.rand.Int64N(int64(vivaldi.DefaultInterval)))
+	co.measureAt = now.Add(vivaldi.DefaultInterval).Add(time.Duration(co.rand.Int64N(int64(vivaldi.DefaultInterval))))
 	co.probeLimit = NewBucket(probeBurst, now)
 	if co.Config.Role != wire.RolePilot {
 		co.start(now, nil) // hubs and launchers start with the zero network coordinate; a pilot waits to copy a neighbour's
@@ -59,7 +60,7 @@ func (co *coordinates) init(now time.Duration) {
 
 // start sets the node's first network coordinate: a copy of a neighbour's, or the zero position if from is
 // nil.
-func (co *coordinates) start(_ time.Duration, from *wire.Coordinate) {
+func (co *coordinates) start(_ mono.Instant, from *wire.Coordinate) {
 	if co.own != nil {
 		return
 	}
@@ -109,11 +110,11 @@ func (co *coordinates) lookup(id wire.NodeID) (vivaldi.Peer, bool) {
 }
 
 // wallTime converts a time on this node's clock to the time.Time that package vivaldi expects.
-func wallTime(now time.Duration) time.Time { return time.Unix(0, 0).Add(now) }
+func wallTime(now mono.Instant) time.Time { return time.Unix(0, 0).Add(now.Elapsed()) }
 
 // linkUp measures a new direct link to a hub at once, if this node is a hub or a launcher. Jobs are placed
 // by these round-trip times.
-func (co *coordinates) linkUp(now time.Duration, l *Link) {
+func (co *coordinates) linkUp(now mono.Instant, l *Link) {
 	if co.explorer != nil {
 		co.explorer.linkChanged(l.Peer.ID)
 	}
@@ -128,7 +129,7 @@ func (co *coordinates) linkDown(id wire.NodeID) {
 	}
 }
 
-func (co *coordinates) tick(now time.Duration) {
+func (co *coordinates) tick(now mono.Instant) {
 	if co.explorer != nil {
 		co.explorer.tick(now)
 	}
@@ -137,14 +138,14 @@ func (co *coordinates) tick(now time.Duration) {
 	}
 
 	co.start(now, nil)
-	co.measureAt = now + vivaldi.DefaultInterval
+	co.measureAt = now.Add(vivaldi.DefaultInterval)
 	if co.cards.sampler.IsLazy() {
 		// Hubs relay these probes too, and jobs are placed by the coordinates of hubs, not of pilots.
-		co.measureAt = now + co.cards.sampler.LazyPeriod()
+		co.measureAt = now.Add(co.cards.sampler.LazyPeriod())
 	}
 
 	co.pending = slices.DeleteFunc(co.pending, func(p measurement) bool {
-		if now-p.sent < measurementTimeout {
+		if now.Sub(p.sent) < measurementTimeout {
 			return false
 		}
 		if p.initiated {
@@ -174,7 +175,7 @@ func (co *coordinates) probesRarely() bool {
 }
 
 // nextTarget returns the node to probe next, or false if there is none.
-func (co *coordinates) nextTarget(now time.Duration) (wire.NodeID, bool) {
+func (co *coordinates) nextTarget(now mono.Instant) (wire.NodeID, bool) {
 	if co.explorer != nil && co.explorer.hasEnoughLinks() {
 		return co.explorer.nextNeighbour(), true
 	}
@@ -197,7 +198,7 @@ func (co *coordinates) sendCoordinate(limit int) {
 	}
 }
 
-func (co *coordinates) next(now time.Duration) time.Duration {
+func (co *coordinates) next(now mono.Instant) mono.Instant {
 	if co.explorer != nil && co.explorer.roundAt != 0 {
 		return min(co.measureAt, co.explorer.roundAt)
 	}
@@ -216,7 +217,7 @@ func (co *coordinates) address(id wire.NodeID) (wire.Address, bool) {
 }
 
 // measure sends a probe to a node, to measure the round-trip time to it.
-func (co *coordinates) measure(now time.Duration, id wire.NodeID) {
+func (co *coordinates) measure(now mono.Instant, id wire.NodeID) {
 	to, ok := co.address(id)
 	if !ok {
 		co.own.Failed(id)
@@ -229,7 +230,7 @@ func (co *coordinates) measure(now time.Duration, id wire.NodeID) {
 
 // expect starts timing a round trip to a node, and returns the sequence number that the node's answer must
 // carry.
-func (co *coordinates) expect(now time.Duration, id wire.NodeID, initiated bool) uint64 {
+func (co *coordinates) expect(now mono.Instant, id wire.NodeID, initiated bool) uint64 {
 	if len(co.pending) >= maxMeasurements {
 		co.pending = slices.Delete(co.pending, 0, 1)
 	}
@@ -239,19 +240,19 @@ func (co *coordinates) expect(now time.Duration, id wire.NodeID, initiated bool)
 }
 
 // rtt ends the measurement that an answer belongs to, and returns its round-trip time.
-func (co *coordinates) rtt(now time.Duration, from wire.NodeID, seq uint64) (rtt time.Duration, ok bool) {
+func (co *coordinates) rtt(now mono.Instant, from wire.NodeID, seq uint64) (rtt time.Duration, ok bool) {
 	i := slices.IndexFunc(co.pending, func(p measurement) bool { return p.to == from && p.seq == seq })
 	if i < 0 {
 		return 0, false
 	}
-	rtt = now - co.pending[i].sent
+	rtt = now.Sub(co.pending[i].sent)
 	co.pending = slices.Delete(co.pending, i, i+1)
 	return rtt, true
 }
 
 // hints returns network coordinates of other nodes, to send to the given peer so that it can find near
 // nodes.
-func (co *coordinates) hints(now time.Duration, to vivaldi.Peer) []wire.Hint {
+func (co *coordinates) hints(now mono.Instant, to vivaldi.Peer) []wire.Hint {
 	list := co.own.Hints(wallTime(now), to)
 	hints := make([]wire.Hint, 0, len(list))
 	for _, h := range list {
@@ -262,7 +263,7 @@ func (co *coordinates) hints(now time.Duration, to vivaldi.Peer) []wire.Hint {
 }
 
 // learn stores the coordinates that a node has sent: its own and those of other nodes.
-func (co *coordinates) learn(now time.Duration, p vivaldi.Peer, hints []wire.Hint) {
+func (co *coordinates) learn(now mono.Instant, p vivaldi.Peer, hints []wire.Hint) {
 	list := make([]vivaldi.Hint, 1, 1+len(hints))
 	list[0].Peer = p
 	for _, h := range hints[:min(len(hints), vivaldi.MaxHints-1)] {
@@ -276,7 +277,7 @@ func (co *coordinates) learn(now time.Duration, p vivaldi.Peer, hints []wire.Hin
 
 // observe updates this node's coordinate with the round-trip time to p. If that was measured on a link
 // between relays, the link state announces it.
-func (co *coordinates) observe(now time.Duration, p vivaldi.Peer, rtt time.Duration) {
+func (co *coordinates) observe(now mono.Instant, p vivaldi.Peer, rtt time.Duration) {
 	if l := co.Link(p.ID); l != nil {
 		co.routing.measured(now, l, rtt)
 	}
@@ -287,7 +288,7 @@ func (co *coordinates) observe(now time.Duration, p vivaldi.Peer, rtt time.Durat
 
 // receiveProbe answers another node's probe for measuring the round-trip time, and stores the network
 // coordinates in it.
-func (co *coordinates) receiveProbe(now time.Duration, l *Link, from wire.Address, m *wire.Probe) {
+func (co *coordinates) receiveProbe(now mono.Instant, l *Link, from wire.Address, m *wire.Probe) {
 	if !co.probeLimit.Take(now, probeRate, probeBurst) {
 		co.ReportViolation(l, reasonProbes, "the node sends or forwards too many probes")
 		return
@@ -301,7 +302,7 @@ func (co *coordinates) receiveProbe(now time.Duration, l *Link, from wire.Addres
 
 // receiveReply handles the answer to this node's probe, and updates this node's network coordinate with
 // the measured round-trip time.
-func (co *coordinates) receiveReply(now time.Duration, from wire.Address, m *wire.ProbeReply) {
+func (co *coordinates) receiveReply(now mono.Instant, from wire.Address, m *wire.ProbeReply) {
 	rtt, ok := co.rtt(now, from.ID, m.Seq)
 	if !ok || co.own == nil {
 		return // unsolicited reply
@@ -316,7 +317,7 @@ func (co *coordinates) receiveReply(now time.Duration, from wire.Address, m *wir
 
 // receivePlaced handles a message with another node's network coordinate. If the message acknowledges this
 // node's reply to a probe, it also completes a round-trip measurement.
-func (co *coordinates) receivePlaced(now time.Duration, from wire.Address, m *wire.Placed) {
+func (co *coordinates) receivePlaced(now mono.Instant, from wire.Address, m *wire.Placed) {
 	if co.own == nil {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -166,7 +167,7 @@ func (r *router) nextHop(d *wire.Datagram, from wire.NodeID) (next wire.NodeID, 
 
 // receiveDatagram handles a datagram, or a directly sent message of a kind that datagrams may carry. It
 // returns false for all other messages.
-func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool {
+func (n *Node) receiveDatagram(now mono.Instant, l *Link, m wire.Message) bool {
 	d, wrapped := m.(*wire.Datagram)
 	if !wrapped && !wire.AllowedInDatagram(m.Kind()) {
 		return false
@@ -197,7 +198,7 @@ func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool 
 
 // deliver handles a gossip or probe message that arrived over l, directly or in a datagram.
 // Replies are sent to the address in the from argument.
-func (n *Node) deliver(now time.Duration, l *Link, from wire.Address, m wire.Message) {
+func (n *Node) deliver(now mono.Instant, l *Link, from wire.Address, m wire.Message) {
 	switch m := m.(type) {
 	case *wire.Exchange, *wire.ExchangeReply:
 		n.cards.receive(now, l, from, m)

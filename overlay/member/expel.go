@@ -3,8 +3,8 @@ package member
 import (
 	"maps"
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -20,7 +20,7 @@ func (ls *linkTable) IsExpelled(p *wire.Peer) bool {
 
 // Expel removes nodes of guests from the session for good. A launcher tells those nodes why. Launchers and
 // hubs pass the list on to their neighbours, now and whenever one connects.
-func (n *Node) Expel(now time.Duration, list []wire.Expulsion) {
+func (n *Node) Expel(now mono.Instant, list []wire.Expulsion) {
 	var fresh []wire.Expulsion
 	for _, x := range list {
 		old, known := n.expulsions[x.Site]
@@ -54,7 +54,7 @@ func (n *Node) Expel(now time.Duration, list []wire.Expulsion) {
 }
 
 // removeExpelled treats a node as gone. It also forgets the link to it, so that its messages are ignored.
-func (n *Node) removeExpelled(now time.Duration, p *wire.Peer) {
+func (n *Node) removeExpelled(now mono.Instant, p *wire.Peer) {
 	reason := n.expulsions[p.Site].Reason()
 	if n.Config.Role == wire.RoleLauncher {
 		n.Send(p.ID, &wire.Retire{Reason: reason})
@@ -67,7 +67,7 @@ func (n *Node) removeExpelled(now time.Duration, p *wire.Peer) {
 
 // receiveExpel handles a list of expulsions. A node accepts it from a launcher, and a pilot also from its
 // own hubs. A guest ignores it, because it meets other guests only through hubs.
-func (n *Node) receiveExpel(now time.Duration, l *Link, m *wire.Expel) {
+func (n *Node) receiveExpel(now mono.Instant, l *Link, m *wire.Expel) {
 	hubToPilot := n.Config.Role == wire.RolePilot && l.Peer.Role == wire.RoleHub
 	fromOwnHub := hubToPilot && (l.Peer.Site == n.Config.Site || slices.Contains(n.Hubs(), l.Peer.ID))
 	fromAuthority := l.Peer.Role == wire.RoleLauncher || fromOwnHub

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/vivaldi"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -48,10 +49,10 @@ type explorer struct {
 	dials      Bucket
 	rounds     Bucket
 	roundsRun  int
-	roundAt    time.Duration // when the next round is due; 0 if none is
+	roundAt    mono.Instant // when the next round is due; 0 if none is
 }
 
-func newExplorer(now time.Duration, co *coordinates) *explorer {
+func newExplorer(now mono.Instant, co *coordinates) *explorer {
 	return &explorer{co: co, dials: NewBucket(dialBurst, now), rounds: NewBucket(roundBurst, now)}
 }
 
@@ -79,15 +80,15 @@ func (e *explorer) nextNeighbour() wire.NodeID {
 }
 
 // heard schedules a round if the node that has sent its coordinate is a neighbour.
-func (e *explorer) heard(now time.Duration, from wire.NodeID) {
+func (e *explorer) heard(now mono.Instant, from wire.NodeID) {
 	if e.roundAt == 0 && slices.Contains(e.neighbours, from) && e.rounds.Take(now, roundRate, roundBurst) {
-		e.roundAt = now + roundDelay
+		e.roundAt = now.Add(roundDelay)
 	}
 }
 
 // tick runs a round if one is due. It fits the hub's coordinate to the latest coordinates of its
 // neighbours, and sends it to them if it has moved.
-func (e *explorer) tick(now time.Duration) {
+func (e *explorer) tick(now mono.Instant) {
 	if e.roundAt == 0 || now < e.roundAt {
 		return
 	}
@@ -107,7 +108,7 @@ func (e *explorer) tick(now time.Duration) {
 
 // requestLinks requests direct links to some of the known hubs: first to random ones, and then to those
 // that the coordinates show to be near.
-func (e *explorer) requestLinks(now time.Duration, known *flood.Tables) {
+func (e *explorer) requestLinks(now mono.Instant, known *flood.Tables) {
 	pending := e.co.routing.pendingDials(now)
 	links := len(e.neighbours) + pending
 	if known.Len() > exploreHubs || links >= nearLinks {

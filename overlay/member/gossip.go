@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/vivaldi"
@@ -16,10 +17,10 @@ type cards struct {
 	routing *router
 
 	sampler  *gossip.Sampler
-	updateAt time.Duration // earliest time at which this node signs a new description of itself only because its coordinate changed
+	updateAt mono.Instant // earliest time at which this node signs a new description of itself only because its coordinate changed
 }
 
-func (cs *cards) init(now time.Duration) {
+func (cs *cards) init(now mono.Instant) {
 	initial := wire.Card{ID: cs.Config.ID, Role: cs.Config.Role, Site: cs.Config.Site, Offer: cs.Config.Offer, Proof: cs.Config.Proof}
 	cs.sampler = gossip.New(gossip.Config{
 		Card:   initial,
@@ -53,7 +54,7 @@ func (cs *cards) reach(c *wire.Card) gossip.Path {
 const coordinateInterval = gossip.SignInterval / 2
 
 // update refreshes the description that this node gossips about itself, if its content has changed.
-func (cs *cards) update(now time.Duration, free int, own *vivaldi.Node) {
+func (cs *cards) update(now mono.Instant, free int, own *vivaldi.Node) {
 	published := cs.sampler.About()
 	c := *published
 	c.Hubs = cs.routing.locality.Hubs
@@ -71,12 +72,12 @@ func (cs *cards) update(now time.Duration, free int, own *vivaldi.Node) {
 	}
 	if moved {
 		c.Coordinate = at
-		cs.updateAt = now + coordinateInterval
+		cs.updateAt = now.Add(coordinateInterval)
 	}
 	cs.sampler.Describe(c)
 }
 
-func (cs *cards) receive(now time.Duration, l *Link, from wire.Address, m wire.Message) {
+func (cs *cards) receive(now mono.Instant, l *Link, from wire.Address, m wire.Message) {
 	forged := cs.sampler.Stats().Forged
 	cs.send(from, cs.sampler.Receive(now, from.ID, m))
 	if cs.sampler.Stats().Forged > forged {
@@ -90,20 +91,20 @@ func (cs *cards) setPeriod(period time.Duration) { cs.sampler.SlowDown(int(perio
 
 // pinged sends a pilot's gossip together with its answer to its hub's heartbeat. The hub is awake then, and
 // waking up costs an idle hub more than relaying a message.
-func (cs *cards) pinged(now time.Duration, from wire.NodeID) {
+func (cs *cards) pinged(now mono.Instant, from wire.NodeID) {
 	if from == cs.routing.defaultRoute {
 		cs.send(wire.Address{}, cs.sampler.ExchangeEarly(now, liveness.Period))
 	}
 }
 
-func (cs *cards) tick(now time.Duration, free int, own *vivaldi.Node) {
+func (cs *cards) tick(now mono.Instant, free int, own *vivaldi.Node) {
 	if now >= cs.sampler.Next() {
 		cs.update(now, free, own)
 		cs.send(wire.Address{}, cs.sampler.Tick(now))
 	}
 }
 
-func (cs *cards) next(now time.Duration) time.Duration {
+func (cs *cards) next(now mono.Instant) mono.Instant {
 	return cs.sampler.Next()
 }
 
@@ -118,7 +119,7 @@ func (cs *cards) send(requester wire.Address, list []gossip.Send) {
 	}
 }
 
-func (cs *cards) linkUp(now time.Duration, id wire.NodeID) {
+func (cs *cards) linkUp(now mono.Instant, id wire.NodeID) {
 	cs.sampler.LinkUp(now, id)
 }
 

@@ -4,12 +4,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // receiveGreeting handles the messages in which neighbours describe themselves and other nodes. It returns
 // false for all other messages.
-func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool {
+func (n *Node) receiveGreeting(now mono.Instant, l *Link, m wire.Message) bool {
 	id := l.Peer.ID
 	fromRelay := l.Peer.Role != wire.RolePilot
 	switch m := m.(type) {
@@ -93,7 +94,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 
 // welcome answers a neighbour's Hello message with this node's network coordinate and the jobs' adverts. A hub
 // also sends a launcher the peers that it serves.
-func (n *Node) welcome(now time.Duration, l *Link) {
+func (n *Node) welcome(now mono.Instant, l *Link) {
 	m := &wire.Welcome{Adverts: n.Board.Open(wire.MaxAdverts), Quiet: n.Quiet(now), Coordinate: n.coordinates.current()}
 	list := n.peers.reachableFor(l)
 	if list != nil {
@@ -118,7 +119,7 @@ func (n *Node) welcome(now time.Duration, l *Link) {
 
 // tickGreetings does the periodic membership work that is due: it reports peers that joined or left,
 // repeats unanswered Hello messages and requests to leave, and removes peers that did not reconnect.
-func (n *Node) tickGreetings(now time.Duration) {
+func (n *Node) tickGreetings(now mono.Instant) {
 	if n.peers.changesAt != 0 && now >= n.peers.changesAt {
 		n.sendChanges()
 	}
@@ -128,13 +129,13 @@ func (n *Node) tickGreetings(now time.Duration) {
 		for _, l := range n.list {
 			if !l.Welcomed {
 				n.Send(l.Peer.ID, n.routing.hello())
-				n.helloAt = now + helloInterval
+				n.helloAt = now.Add(helloInterval)
 			}
 		}
 	}
 
 	if n.refreshAt != 0 && now >= n.refreshAt { // messages may have been lost
-		n.refreshAt = now + refreshInterval
+		n.refreshAt = now.Add(refreshInterval)
 		for _, l := range n.list {
 			n.peers.sendPeers(l, n.peers.reachableFor(l))
 		}
@@ -152,12 +153,12 @@ func (n *Node) tickGreetings(now time.Duration) {
 }
 
 // nextGreeting returns when tickGreetings should be called.
-func (n *Node) nextGreeting(now time.Duration) time.Duration {
+func (n *Node) nextGreeting(now mono.Instant) mono.Instant {
 	if len(n.peers.changes) > 0 && n.peers.changesAt == 0 {
-		n.peers.changesAt = now + changeDelay
+		n.peers.changesAt = now.Add(changeDelay)
 	}
-	next := now + time.Hour
-	for _, t := range []time.Duration{n.peers.changesAt, n.refreshAt, n.notices.repeatAt, n.helloAt, n.peers.lostAt, n.peers.leaveAt, n.Orders.retireAt} {
+	next := now.Add(time.Hour)
+	for _, t := range []mono.Instant{n.peers.changesAt, n.refreshAt, n.notices.repeatAt, n.helloAt, n.peers.lostAt, n.peers.leaveAt, n.Orders.retireAt} {
 		if t != 0 {
 			next = min(next, t)
 		}

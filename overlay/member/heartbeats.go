@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -19,14 +20,14 @@ type Heartbeats struct {
 	watch   *watch
 	peers   *peers
 
-	roundAt time.Duration // when the next round of pings is due
+	roundAt mono.Instant // when the next round of pings is due
 }
 
-func (h *Heartbeats) init(now time.Duration) {
-	h.roundAt = now + time.Duration(h.Config.Seed%uint64(h.watch.limit(liveness.Period)))
+func (h *Heartbeats) init(now mono.Instant) {
+	h.roundAt = now.Add(time.Duration(h.Config.Seed % uint64(h.watch.limit(liveness.Period))))
 }
 
-func (h *Heartbeats) next() time.Duration {
+func (h *Heartbeats) next() mono.Instant {
 	if !h.routing.relaying() {
 		return h.watch.detector.Next()
 	}
@@ -34,7 +35,7 @@ func (h *Heartbeats) next() time.Duration {
 }
 
 // tick checks the neighbours, and pings those whose turn has come.
-func (h *Heartbeats) tick(now time.Duration) {
+func (h *Heartbeats) tick(now mono.Instant) {
 	w := h.watch
 	w.detector.Tick(now)
 	if !h.routing.relaying() || now < h.roundAt {
@@ -56,16 +57,16 @@ func (h *Heartbeats) tick(now time.Duration) {
 	if period > liveness.Period {
 		round = w.limit(spreadRound)
 	}
-	h.roundAt = now + round
+	h.roundAt = now.Add(round)
 
 	for _, l := range h.list {
-		if l.pingAt > now+round/2 || !h.pings(l) {
+		if l.pingAt > now.Add(round/2) || !h.pings(l) {
 			continue
 		}
-		l.pingAt = now + w.limit(liveness.Period)
+		l.pingAt = now.Add(w.limit(liveness.Period))
 		l.promised = liveness.Period
 		if l.Peer.Role == wire.RolePilot && period > liveness.Period {
-			l.pingAt = nextTurn(now+round/2, l.Peer.ID, w.limit(period))
+			l.pingAt = nextTurn(now.Add(round/2), l.Peer.ID, w.limit(period))
 			l.promised = period
 		}
 		h.ping(now, l.Peer.ID)
@@ -74,11 +75,11 @@ func (h *Heartbeats) tick(now time.Duration) {
 
 // nextTurn returns the first time after the given one at which a node is pinged. The turns of different nodes
 // are spread over the period.
-func nextTurn(after time.Duration, id wire.NodeID, period time.Duration) time.Duration {
+func nextTurn(after mono.Instant, id wire.NodeID, period time.Duration) mono.Instant {
 	const spread = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio
 	hash := (binary.LittleEndian.Uint64(id[:8]) ^ binary.LittleEndian.Uint64(id[8:])) * spread
 	phase := time.Duration(hash>>48) * period >> 16
-	return after + period - (after+phase)%period
+	return after.Add(period).Add(-after.Add(phase).Elapsed() % period)
 }
 
 // pings reports whether this relay sends heartbeats over a link.
@@ -90,7 +91,7 @@ func (h *Heartbeats) pings(l *Link) bool {
 }
 
 // ping sends a heartbeat or a probe. If there is no link to the node, the transport tries to open one.
-func (h *Heartbeats) ping(now time.Duration, id wire.NodeID) {
+func (h *Heartbeats) ping(now mono.Instant, id wire.NodeID) {
 	m := &wire.Ping{
 		Seq:           uint64(now),
 		Quiet:         h.Quiet(now),
@@ -104,11 +105,11 @@ func (h *Heartbeats) ping(now time.Duration, id wire.NodeID) {
 }
 
 // receivePing answers a ping. A pilot learns from it when its hub will be heard next.
-func (h *Heartbeats) receivePing(now time.Duration, l *Link, m *wire.Ping) {
+func (h *Heartbeats) receivePing(now mono.Instant, l *Link, m *wire.Ping) {
 	h.Send(l.Peer.ID, &wire.Pong{Seq: m.Seq})
 	h.hubAlive(now, l, m.Quiet)
 	if h.routing.isRelay(l) {
-		h.launcherHeard = max(h.launcherHeard, now-m.LauncherQuiet)
+		h.launcherHeard = max(h.launcherHeard, now.Add(-m.LauncherQuiet))
 	}
 	if h.Config.Role != wire.RolePilot || l.Peer.Role == wire.RolePilot || m.Period == 0 {
 		return
@@ -126,7 +127,7 @@ func (h *Heartbeats) receivePing(now time.Duration, l *Link, m *wire.Ping) {
 
 // receivePong handles the answer to the latest ping. The period of that ping applies only from now on,
 // because the peer's silence until now is that of the previous period.
-func (h *Heartbeats) receivePong(now time.Duration, l *Link, m *wire.Pong) {
+func (h *Heartbeats) receivePong(now mono.Instant, l *Link, m *wire.Pong) {
 	if l.promised == 0 || m.Seq != uint64(l.pingedAt) {
 		return
 	}
@@ -138,8 +139,8 @@ func (h *Heartbeats) receivePong(now time.Duration, l *Link, m *wire.Pong) {
 }
 
 // pong updates the round-trip time of the link l when the answer to the latest ping arrives.
-func (h *Heartbeats) pong(now time.Duration, l *Link) {
-	rtt := min(now-l.pingedAt, wire.MaxRTT*time.Millisecond)
+func (h *Heartbeats) pong(now mono.Instant, l *Link) {
+	rtt := min(now.Sub(l.pingedAt), wire.MaxRTT*time.Millisecond)
 	micros := max(1, uint32(rtt.Microseconds()))
 	if l.rttMicros == 0 {
 		l.rttMicros = micros
@@ -150,10 +151,10 @@ func (h *Heartbeats) pong(now time.Duration, l *Link) {
 
 // hubAlive postpones the time at which this node exits for lack of contact (see Config.Lease). The quiet
 // argument is how long ago the neighbouring hub or launcher last heard from a launcher or from a primary.
-func (h *Heartbeats) hubAlive(now time.Duration, l *Link, quiet time.Duration) {
-	contact := now - quiet
+func (h *Heartbeats) hubAlive(now mono.Instant, l *Link, quiet time.Duration) {
+	contact := now.Add(-quiet)
 	betweenHubs := l.Peer.Role == wire.RoleHub && h.Config.Role == wire.RoleHub
-	mayBeEcho := betweenHubs && contact < h.lastContact+echoTime
+	mayBeEcho := betweenHubs && contact < h.lastContact.Add(echoTime)
 	if l.Peer.Role != wire.RolePilot && !mayBeEcho {
 		h.lastContact = max(h.lastContact, contact)
 	}
@@ -164,15 +165,15 @@ func (h *Heartbeats) hubAlive(now time.Duration, l *Link, quiet time.Duration) {
 const echoTime = time.Second
 
 // launcherSilence returns the time since a launcher was last heard, by this node or by its relays.
-func (h *Heartbeats) launcherSilence(now time.Duration) time.Duration {
+func (h *Heartbeats) launcherSilence(now mono.Instant) time.Duration {
 	if h.Config.Role == wire.RoleLauncher {
 		return 0
 	}
-	return min(now-max(h.launcherHeard, h.lastLauncherContact), wire.MaxTime)
+	return min(now.Sub(max(h.launcherHeard, h.lastLauncherContact)), wire.MaxTime)
 }
 
 // IsLauncherSilent reports whether no launcher has been heard, directly or through hubs, for
 // [liveness.SilentTimeout].
-func (h *Heartbeats) IsLauncherSilent(now time.Duration) bool {
+func (h *Heartbeats) IsLauncherSilent(now mono.Instant) bool {
 	return h.launcherSilence(now) >= liveness.SilentTimeout(h.watch.period)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -35,7 +36,7 @@ type router struct {
 	dropped      uint64               // number of datagrams dropped for lack of a route
 
 	otherHubs   []wire.HubHint // fallback hubs that this pilot's own hub has recommended
-	linkCheckAt time.Duration
+	linkCheckAt mono.Instant
 	dialled     dialled
 	*relayState // state for relaying other nodes' traffic; nil for a pilot that has never relayed
 }
@@ -45,13 +46,13 @@ type relayState struct {
 	advised  []wire.NodeID // the pilots last named as replacements for this hub if it fails
 	advice   *wire.Advice  // the latest message that tells this hub's pilots which nodes to use if it fails
 	stale    bool          // the routes between hubs have changed since this hub built its pilots' list of fallback nodes (the advice field)
-	adviseAt time.Duration
+	adviseAt mono.Instant
 	paths    map[[2]wire.NodeID]wire.Path // on a launcher: how each pair of hubs is connected, as reported by the first hub of the pair
 	requeued recentSet                    // pilots that were replaced by a new pilot because the scheduler restarted their job
 }
 
-func (r *router) init(now time.Duration) {
-	r.linkCheckAt = now + linkCheckInterval + time.Duration(r.Config.Seed%uint64(linkCheckInterval))
+func (r *router) init(now mono.Instant) {
+	r.linkCheckAt = now.Add(linkCheckInterval).Add(time.Duration(r.Config.Seed % uint64(linkCheckInterval)))
 	if r.Config.Role != wire.RolePilot {
 		r.relayFrom(now)
 		return
@@ -60,7 +61,7 @@ func (r *router) init(now time.Duration) {
 }
 
 // relayFrom makes this node start relaying traffic for other nodes.
-func (r *router) relayFrom(now time.Duration) {
+func (r *router) relayFrom(now mono.Instant) {
 	r.graph = routing.New(r.graphConfig(), now)
 	if r.relayState == nil {
 		r.relayState = new(relayState)
@@ -104,7 +105,7 @@ func (r *router) serves(l *Link) bool {
 }
 
 // linkUp handles a new link.
-func (r *router) linkUp(now time.Duration, l *Link) {
+func (r *router) linkUp(now mono.Instant, l *Link) {
 	if l.Routed {
 		return
 	}
@@ -118,7 +119,7 @@ func (r *router) linkUp(now time.Duration, l *Link) {
 }
 
 // linkDown handles the end of a link.
-func (r *router) linkDown(now time.Duration, l *Link) {
+func (r *router) linkDown(now mono.Instant, l *Link) {
 	if l.Routed {
 		return
 	}
@@ -137,7 +138,7 @@ func (r *router) linkDown(now time.Duration, l *Link) {
 }
 
 // measured records a round-trip time of the link l, if that is a link of the graph.
-func (r *router) measured(now time.Duration, l *Link, rtt time.Duration) {
+func (r *router) measured(now mono.Instant, l *Link, rtt time.Duration) {
 	if r.graph != nil && !l.Routed && l.Peer.Role != wire.RolePilot {
 		r.graph.Measured(now, l.Peer.ID, rtt)
 	}
@@ -152,7 +153,7 @@ func (r *router) hasHub() bool {
 
 // hubsChanged informs a pilot's [routing.Failover], which replaces a failed hub, whether the site has a
 // hub, and whether the pilot has a link that leaves the site.
-func (r *router) hubsChanged(now time.Duration) {
+func (r *router) hubsChanged(now mono.Instant) {
 	if r.failover == nil {
 		return
 	}
@@ -164,7 +165,7 @@ func (r *router) hubsChanged(now time.Duration) {
 
 // receive handles the messages about links between hubs and about replacing a failed hub. It returns false
 // for all other messages.
-func (r *router) receive(now time.Duration, l *Link, m wire.Message) bool {
+func (r *router) receive(now mono.Instant, l *Link, m wire.Message) bool {
 	switch m := m.(type) {
 	case *wire.LinkStates, *wire.LinksHeld:
 		if r.graph != nil && !l.Routed {
@@ -178,7 +179,7 @@ func (r *router) receive(now time.Duration, l *Link, m wire.Message) bool {
 		if r.failover != nil && len(r.locality.Hubs) > 0 && r.locality.Hubs[0] == l.Peer.ID {
 			r.failover.Advised(m.Deputies)
 			r.otherHubs = m.Hubs
-			r.linkCheckAt = min(r.linkCheckAt, now+time.Second)
+			r.linkCheckAt = min(r.linkCheckAt, now.Add(time.Second))
 		}
 	default:
 		return false
@@ -187,7 +188,7 @@ func (r *router) receive(now time.Duration, l *Link, m wire.Message) bool {
 }
 
 // tick performs the router's periodic work.
-func (r *router) tick(now time.Duration, cards *gossip.Sampler) {
+func (r *router) tick(now mono.Instant, cards *gossip.Sampler) {
 	if r.graph != nil && now >= r.graph.Next() {
 		r.graph.Tick(now)
 	}
@@ -195,19 +196,19 @@ func (r *router) tick(now time.Duration, cards *gossip.Sampler) {
 		r.failover.Tick(now)
 	}
 	if now >= r.linkCheckAt {
-		r.linkCheckAt = now + linkCheckInterval
+		r.linkCheckAt = now.Add(linkCheckInterval)
 		r.requestLinks(now, cards)
 	}
 	if r.graph != nil && now >= r.adviseAt {
-		r.adviseAt = now + adviceInterval
+		r.adviseAt = now.Add(adviceInterval)
 		if r.Config.Role == wire.RoleLauncher {
-			r.adviseAt = now + launcherAdviceInterval
+			r.adviseAt = now.Add(launcherAdviceInterval)
 		}
 		r.advise()
 	}
 }
 
-func (r *router) next(now time.Duration) time.Duration {
+func (r *router) next(now mono.Instant) mono.Instant {
 	next := r.linkCheckAt
 	if r.graph != nil {
 		next = min(next, r.graph.Next(), r.adviseAt)
@@ -220,7 +221,7 @@ func (r *router) next(now time.Duration) time.Duration {
 
 // applyRoutingEffects sends the messages, requests the connections and stores the routes that the
 // [routing.Graph] and the [routing.Failover] have produced since the last call.
-func (n *Node) applyRoutingEffects(now time.Duration) {
+func (n *Node) applyRoutingEffects(now mono.Instant) {
 	if n.routing.failover != nil {
 		fx := n.routing.failover.Ready()
 		for _, s := range fx.Sends {
@@ -267,7 +268,7 @@ func (r *router) greet(id wire.NodeID, role wire.Role) {
 }
 
 // setServing makes this pilot start or stop relaying for other pilots in place of the site's failed hub.
-func (r *router) setServing(now time.Duration, serves bool) {
+func (r *router) setServing(now mono.Instant, serves bool) {
 	switch {
 	case serves && r.graph == nil:
 		r.relayFrom(now)
@@ -293,25 +294,25 @@ type dialled []dial
 // A dial records when a direct link to a node was requested.
 type dial struct {
 	id wire.NodeID
-	at time.Duration
+	at mono.Instant
 }
 
 // forget removes the nodes that were dialled at least dialInterval ago, so that they may be dialled again.
-func (d *dialled) forget(now time.Duration) {
-	*d = slices.DeleteFunc(*d, func(x dial) bool { return now-x.at >= dialInterval })
+func (d *dialled) forget(now mono.Instant) {
+	*d = slices.DeleteFunc(*d, func(x dial) bool { return now.Sub(x.at) >= dialInterval })
 	if len(*d) == 0 {
 		*d = nil
 	}
 }
 
 // has reports whether a node was dialled less than dialInterval ago.
-func (d *dialled) has(now time.Duration, id wire.NodeID) bool {
+func (d *dialled) has(now mono.Instant, id wire.NodeID) bool {
 	d.forget(now)
 	return slices.ContainsFunc(*d, func(x dial) bool { return x.id == id })
 }
 
 // mayDial reports whether a direct link to a node neither exists nor was requested within dialInterval.
-func (r *router) mayDial(now time.Duration, id wire.NodeID) bool {
+func (r *router) mayDial(now mono.Instant, id wire.NodeID) bool {
 	return id != r.Config.ID && !r.hasDirectLink(id) && !r.dialled.has(now, id)
 }
 
@@ -321,10 +322,10 @@ func (r *router) hasDirectLink(id wire.NodeID) bool {
 }
 
 // pendingDials returns the number of requested links that the transport may still be trying to open.
-func (r *router) pendingDials(now time.Duration) int {
+func (r *router) pendingDials(now mono.Instant) int {
 	n := 0
 	for _, d := range r.dialled {
-		if now-d.at < dialTimeout && !r.hasDirectLink(d.id) {
+		if now.Sub(d.at) < dialTimeout && !r.hasDirectLink(d.id) {
 			n++
 		}
 	}
@@ -332,7 +333,7 @@ func (r *router) pendingDials(now time.Duration) int {
 }
 
 // dial requests a direct link to a node, if mayDial allows it.
-func (r *router) dial(now time.Duration, to wire.Address) {
+func (r *router) dial(now mono.Instant, to wire.Address) {
 	if !r.mayDial(now, to.ID) {
 		return
 	}
@@ -343,7 +344,7 @@ func (r *router) dial(now time.Duration, to wire.Address) {
 // requestLinks requests direct links that keep the session connected if a node fails. A hub requests links
 // to some other hubs. A pilot requests a link to a second hub, and to the pilots that could replace its
 // hub.
-func (r *router) requestLinks(now time.Duration, cards *gossip.Sampler) {
+func (r *router) requestLinks(now mono.Instant, cards *gossip.Sampler) {
 	r.dialled.forget(now)
 	switch r.Config.Role {
 	case wire.RoleHub:

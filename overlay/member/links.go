@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -19,20 +20,20 @@ type linkTable struct {
 
 	expulsions map[string]wire.Expulsion // the newest expulsion of each guest, by site; see [Node.Expel]
 
-	lastContact         time.Duration // time of the latest sign of life from a launcher or from a primary; see Config.Lease
-	lastLauncherContact time.Duration // time of the latest message from a launcher over a link
-	launcherHeard       time.Duration // the same for any node, as far as this node's relays report it
-	lastRemoteContact   time.Duration // on a launcher: time of the latest message from another machine
+	lastContact         mono.Instant // time of the latest sign of life from a launcher or from a primary; see Config.Lease
+	lastLauncherContact mono.Instant // time of the latest message from a launcher over a link
+	launcherHeard       mono.Instant // the same for any node, as far as this node's relays report it
+	lastRemoteContact   mono.Instant // on a launcher: time of the latest message from another machine
 }
 
 // A Link is an open link to another node. Callers must not modify it.
 type Link struct {
 	Peer      *wire.Peer    // description of the node at the other end; replaced, never modified
 	hubs      []wire.NodeID // hubs that relay to the peer, as the peer reports them
-	lastSeen  time.Duration // when the latest message came, or the link was opened
-	probedAt  time.Duration // when probeRoutedLink last checked that this link through hubs still works
-	pingedAt  time.Duration // when this node last pinged the peer
-	pingAt    time.Duration // when the next heartbeat to the peer is due
+	lastSeen  mono.Instant  // when the latest message came, or the link was opened
+	probedAt  mono.Instant  // when probeRoutedLink last checked that this link through hubs still works
+	pingedAt  mono.Instant  // when this node last pinged the peer
+	pingAt    mono.Instant  // when the next heartbeat to the peer is due
 	promised  time.Duration // the period that this node's heartbeats announce; 0 before the first
 	period    time.Duration // the period in which the peer is heard; 0 if unknown
 	rateLimit Bucket
@@ -53,7 +54,7 @@ func (l *Link) rtt() time.Duration { return time.Duration(l.rttMicros) * time.Mi
 func (l *Link) isDirectToHub() bool { return !l.Routed && l.Peer.Role == wire.RoleHub }
 
 // LastSeen returns when the latest message arrived on the link, or when the link was opened.
-func (l *Link) LastSeen() time.Duration { return l.lastSeen }
+func (l *Link) LastSeen() mono.Instant { return l.lastSeen }
 
 // Link returns the link to a node; nil when there is none.
 func (ls *linkTable) Link(id wire.NodeID) *Link {
@@ -111,7 +112,7 @@ func (ls *linkTable) Send(to wire.NodeID, m wire.Message) {
 
 // LinkUp adds a link to a peer, replacing any older link to it. The routed argument means that the link
 // goes through hubs. The peer's ID, Role and Site fields must be set and authenticated.
-func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
+func (n *Node) LinkUp(now mono.Instant, p wire.Peer, routed bool) {
 	timeout := n.peers.describe(p.ID).Timeout
 	l := &Link{Peer: &p, lastSeen: now, Routed: routed, rateLimit: NewBucket(pilotBurst, now)}
 	if i, found := slices.BinarySearchFunc(n.list, p.ID, byID); !found {
@@ -136,7 +137,7 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 	}
 
 	if n.helloAt == 0 {
-		n.helloAt = now + helloInterval
+		n.helloAt = now.Add(helloInterval)
 	}
 	if p.Role == wire.RoleLauncher {
 		n.lastContact = now
@@ -148,7 +149,7 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 }
 
 // LinkDown removes the link to a node. It does not imply that the node is dead.
-func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
+func (n *Node) LinkDown(now mono.Instant, id wire.NodeID) {
 	l := n.Link(id)
 	i, _ := slices.BinarySearchFunc(n.list, id, byID)
 	n.list = slices.Delete(n.list, i, i+1)
@@ -164,20 +165,20 @@ func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
 // A Bucket is a token bucket that limits the rate of an event.
 type Bucket struct {
 	tokens float32
-	at     time.Duration
+	at     mono.Instant
 }
 
 // NewBucket returns a bucket with a number of tokens.
-func NewBucket(tokens float32, now time.Duration) Bucket { return Bucket{tokens, now} }
+func NewBucket(tokens float32, now mono.Instant) Bucket { return Bucket{tokens, now} }
 
 // Tokens returns the number of tokens at time now. The bucket gains rate tokens per second and holds at most
 // burst.
-func (b *Bucket) Tokens(now time.Duration, rate, burst float32) float32 {
-	return min(burst, b.tokens+rate*float32((now-b.at).Seconds()))
+func (b *Bucket) Tokens(now mono.Instant, rate, burst float32) float32 {
+	return min(burst, b.tokens+rate*float32(now.Sub(b.at).Seconds()))
 }
 
 // Take removes a token and reports whether there was one. For rate and burst, see [Bucket.Tokens].
-func (b *Bucket) Take(now time.Duration, rate, burst float32) bool {
+func (b *Bucket) Take(now mono.Instant, rate, burst float32) bool {
 	b.tokens = b.Tokens(now, rate, burst)
 	b.at = now
 	if b.tokens < 1 {

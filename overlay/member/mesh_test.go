@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/vivaldi"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -37,11 +38,11 @@ func pair(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
 // relay that message.
 type node struct {
 	*member.Node
-	next    time.Duration
+	next    mono.Instant
 	leaving bool
 }
 
-func (n *node) receive(now time.Duration, from wire.NodeID, m wire.Message) {
+func (n *node) receive(now mono.Instant, from wire.NodeID, m wire.Message) {
 	l := n.Link(from)
 	if l == nil {
 		return
@@ -55,7 +56,7 @@ func (n *node) receive(now time.Duration, from wire.NodeID, m wire.Message) {
 // A mesh is a simulated network with delays.
 type mesh struct {
 	t              *testing.T
-	now            time.Duration
+	now            mono.Instant
 	nodes          map[wire.NodeID]*node
 	names          map[wire.NodeID]string
 	peers          map[string]wire.Peer
@@ -70,7 +71,7 @@ type mesh struct {
 }
 
 type entry struct {
-	at  time.Duration
+	at  mono.Instant
 	seq int
 	do  func()
 }
@@ -95,13 +96,13 @@ func (a *eventHeap) Pop() any {
 }
 
 func newMesh(t *testing.T) *mesh {
-	return &mesh{t: t, now: time.Minute, nodes: map[wire.NodeID]*node{}, names: map[wire.NodeID]string{}, peers: map[string]wire.Peer{},
+	return &mesh{t: t, now: mono.At(time.Minute), nodes: map[wire.NodeID]*node{}, names: map[wire.NodeID]string{}, peers: map[string]wire.Peer{},
 		delays: map[[2]string]time.Duration{}, events: map[string][]member.Event{}, counts: map[wire.Kind]int{}, routed: map[[2]string]bool{}}
 }
 
 func (w *mesh) after(d time.Duration, do func()) {
 	w.queue.seq++
-	heap.Push(&w.queue, entry{w.now + d, w.queue.seq, do})
+	heap.Push(&w.queue, entry{w.now.Add(d), w.queue.seq, do})
 }
 
 func (w *mesh) add(name string, role wire.Role, site string, change func(*member.Config)) {
@@ -155,7 +156,7 @@ func (w *mesh) do(name string, f func(*node)) {
 		return
 	}
 	at := n.next
-	w.after(at-w.now, func() {
+	w.after(at.Sub(w.now), func() {
 		if w.nodes[w.peers[name].ID] == n && n.next == at {
 			w.do(name, func(n *node) { n.Tick(w.now, 0) })
 		}
@@ -259,7 +260,7 @@ func (w *mesh) linkThroughHubs(a, b string) {
 
 // run advances the simulation by d.
 func (w *mesh) run(d time.Duration) {
-	end := w.now + d
+	end := w.now.Add(d)
 	for w.queue.Len() > 0 && w.queue.list[0].at <= end {
 		e := heap.Pop(&w.queue).(entry)
 		w.now = e.at
@@ -374,14 +375,14 @@ func TestIdlePilotsRarelyWakeTheirHub(t *testing.T) {
 	}
 	w.run(2 * time.Minute)
 
-	var awakeUntil time.Duration
+	var awakeUntil mono.Instant
 	wakeups := 0
 	w.lose = func(from, to string, _ wire.Message) bool {
 		if to == "hub" && from != "L" && w.now > awakeUntil {
 			wakeups++
 		}
 		if to == "hub" || from == "hub" {
-			awakeUntil = w.now + time.Millisecond
+			awakeUntil = w.now.Add(time.Millisecond)
 		}
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -95,12 +96,12 @@ type Node struct {
 	Orders      Orders
 	Board       flood.Board // the adverts of the open jobs
 
-	refreshAt time.Duration // on a hub: when to send launchers the list of peers again
-	helloAt   time.Duration // when to resend unanswered Hello messages to neighbours; 0 if all were answered
+	refreshAt mono.Instant // on a hub: when to send launchers the list of peers again
+	helloAt   mono.Instant // when to resend unanswered Hello messages to neighbours; 0 if all were answered
 }
 
 // New returns a node that has just started.
-func New(cfg Config, now time.Duration) *Node {
+func New(cfg Config, now mono.Instant) *Node {
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	cfg.Name = cfg.Name[:min(len(cfg.Name), wire.MaxName)]
 
@@ -128,7 +129,7 @@ func New(cfg Config, now time.Duration) *Node {
 		n.peers.known = make(map[wire.NodeID]*peer)
 	}
 	if cfg.Role == wire.RoleHub {
-		n.refreshAt = now + refreshInterval
+		n.refreshAt = now.Add(refreshInterval)
 	}
 
 	n.watch.init(now)
@@ -141,24 +142,24 @@ func New(cfg Config, now time.Duration) *Node {
 }
 
 // Quiet returns the time since the last sign of life from a launcher or from a primary (see Config.Lease).
-func (ls *linkTable) Quiet(now time.Duration) time.Duration {
+func (ls *linkTable) Quiet(now mono.Instant) time.Duration {
 	if ls.Config.Role == wire.RoleLauncher {
 		ls.lastContact = now
 	}
-	return min(now-ls.lastContact, wire.MaxTime)
+	return min(now.Sub(ls.lastContact), wire.MaxTime)
 }
 
 // ExtendLease records a sign of life from a launcher or from a primary, so that this node keeps running.
-func (ls *linkTable) ExtendLease(now time.Duration) { ls.lastContact = now }
+func (ls *linkTable) ExtendLease(now mono.Instant) { ls.lastContact = now }
 
 // LauncherQuiet returns the time since this node last heard directly from a launcher, or since it started.
-func (ls *linkTable) LauncherQuiet(now time.Duration) time.Duration {
-	return now - ls.lastLauncherContact
+func (ls *linkTable) LauncherQuiet(now mono.Instant) time.Duration {
+	return now.Sub(ls.lastLauncherContact)
 }
 
 // LeaseEnds returns when this node must exit if there is no further sign of life from a launcher or from a
 // primary.
-func (ls *linkTable) LeaseEnds() time.Duration { return ls.lastContact + ls.Config.Lease }
+func (ls *linkTable) LeaseEnds() mono.Instant { return ls.lastContact.Add(ls.Config.Lease) }
 
 // Hubs returns the hubs that relay to this node, the best one first.
 func (n *Node) Hubs() []wire.NodeID { return n.routing.locality.Hubs }
@@ -201,7 +202,7 @@ func (n *Node) WasRequeued(id wire.NodeID) bool { return n.peers.wasRequeued(id)
 
 // Explore requests direct links to some of the hubs in known, to measure the round-trip times to them. Call
 // it when known has changed, and every few seconds. It does nothing unless this node is a hub.
-func (n *Node) Explore(now time.Duration, known *flood.Tables) {
+func (n *Node) Explore(now mono.Instant, known *flood.Tables) {
 	if x := n.coordinates.explorer; x != nil {
 		x.requestLinks(now, known)
 	}
@@ -267,7 +268,7 @@ func (n *Node) Ready() Effects {
 
 // Tick performs the work that is due. Call it at the time that [Node.Next] returns. The free argument is
 // the number of free slots, which the node publishes by gossip.
-func (n *Node) Tick(now time.Duration, free int) {
+func (n *Node) Tick(now mono.Instant, free int) {
 	n.tickGreetings(now)
 	n.Heartbeats.tick(now)
 	n.notices.tick(now)
@@ -279,20 +280,20 @@ func (n *Node) Tick(now time.Duration, free int) {
 
 // Settle collects the messages, routes and events that the node's components have produced, so that
 // [Node.Ready] and [Node.Events] return them. Call it after each input.
-func (n *Node) Settle(now time.Duration) {
+func (n *Node) Settle(now mono.Instant) {
 	n.applyRoutingEffects(now)
 	n.applyDetectorEffects(now)
 	n.applyRoutingEffects(now) // again, because applyDetectorEffects may have changed the graph of links between hubs
 }
 
 // Next returns when Tick should be called.
-func (n *Node) Next(now time.Duration) time.Duration {
+func (n *Node) Next(now mono.Instant) mono.Instant {
 	return min(n.nextGreeting(now), n.routing.next(now), n.Heartbeats.next(), n.cards.next(now), n.coordinates.next(now))
 }
 
 // Receive handles a message that arrived over a link. It returns false if the caller must process the
 // message further: for messages about jobs, and for a Welcome message, which carries adverts.
-func (n *Node) Receive(now time.Duration, l *Link, m wire.Message) bool {
+func (n *Node) Receive(now mono.Instant, l *Link, m wire.Message) bool {
 	l.lastSeen = now
 	if n.Config.Role == wire.RoleLauncher && !slices.Contains(n.Config.Near, l.Peer.Site) {
 		n.peers.recordRemoteContact(now)

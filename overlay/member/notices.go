@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -42,13 +43,13 @@ type notices struct {
 	seq      uint64
 	log      []loggedNotice // the notices that this node has sent or forwarded, oldest first
 	origins  map[wire.NodeID]*origin
-	repeatAt time.Duration // 0 if no notice is to be repeated
+	repeatAt mono.Instant // 0 if no notice is to be repeated
 }
 
 type loggedNotice struct {
 	*wire.Notice
-	at       time.Duration
-	repeatAt time.Duration // 0 after the last repetition
+	at       mono.Instant
+	repeatAt mono.Instant // 0 after the last repetition
 }
 
 // An origin records the notices that have arrived from one node.
@@ -75,7 +76,7 @@ func (o *origin) add(seq uint64) {
 }
 
 // announce floods this node's own decision that nodes are dead.
-func (ns *notices) announce(now time.Duration, dead []wire.NodeID, reason wire.Reason) {
+func (ns *notices) announce(now mono.Instant, dead []wire.NodeID, reason wire.Reason) {
 	for part := range slices.Chunk(dead, wire.MaxDead) {
 		ns.seq++
 		m := &wire.Notice{Origin: ns.Config.ID, Seq: ns.seq, Dead: part, Reason: reason}
@@ -85,7 +86,7 @@ func (ns *notices) announce(now time.Duration, dead []wire.NodeID, reason wire.R
 }
 
 // accept reports whether a notice that has arrived over l is new, authentic and within its origin's rate.
-func (ns *notices) accept(now time.Duration, l *Link, m *wire.Notice) bool {
+func (ns *notices) accept(now mono.Instant, l *Link, m *wire.Notice) bool {
 	o := ns.origins[m.Origin]
 	if m.Origin == ns.Config.ID || o.has(m.Seq) || !ns.SignedBy(now, l, m.Origin, m.Author, m) {
 		return false
@@ -106,10 +107,10 @@ func (ns *notices) accept(now time.Duration, l *Link, m *wire.Notice) bool {
 }
 
 // forward sends a notice to the neighbours except the one that it came from, and logs it.
-func (ns *notices) forward(now time.Duration, m *wire.Notice, from wire.NodeID) {
+func (ns *notices) forward(now mono.Instant, m *wire.Notice, from wire.NodeID) {
 	ns.flood(m, from)
-	ns.log = append(ns.log, loggedNotice{m, now, now + firstRepeat})
-	ns.repeatAt = earlier(ns.repeatAt, now+firstRepeat)
+	ns.log = append(ns.log, loggedNotice{m, now, now.Add(firstRepeat)})
+	ns.repeatAt = earlier(ns.repeatAt, now.Add(firstRepeat))
 
 	dead := 0
 	for i, x := range slices.Backward(ns.log) {
@@ -130,7 +131,7 @@ func (ns *notices) flood(m *wire.Notice, except wire.NodeID) {
 }
 
 // tick repeats one batch of the notices that are due.
-func (ns *notices) tick(now time.Duration) {
+func (ns *notices) tick(now mono.Instant) {
 	if ns.repeatAt == 0 || now < ns.repeatAt {
 		return
 	}
@@ -141,13 +142,13 @@ func (ns *notices) tick(now time.Duration) {
 		x := &ns.log[i]
 		if x.repeatAt != 0 && now >= x.repeatAt {
 			if repeated == repeatBatch {
-				ns.repeatAt = now + repeatPause
+				ns.repeatAt = now.Add(repeatPause)
 				return
 			}
 			repeated++
 
 			ns.flood(x.Notice, x.Origin)
-			x.repeatAt = x.at + lastRepeat
+			x.repeatAt = x.at.Add(lastRepeat)
 			if now >= x.repeatAt {
 				x.repeatAt = 0
 			}
@@ -159,7 +160,7 @@ func (ns *notices) tick(now time.Duration) {
 // replayNotices sends a new neighbour the notices that it may have missed, unless all their subjects have
 // returned. It is called for the neighbour's Hello message. A hub has by then reported the results that it holds,
 // so a returning launcher does not lose them with their pilots.
-func (n *Node) replayNotices(now time.Duration, l *Link) {
+func (n *Node) replayNotices(now mono.Instant, l *Link) {
 	if l.Routed || l.replayed {
 		return
 	}
@@ -170,7 +171,7 @@ func (n *Node) replayNotices(now time.Duration, l *Link) {
 		age = logTTL
 	}
 	for _, x := range n.notices.log {
-		if now-x.at < age && slices.ContainsFunc(x.Dead, n.peers.departed.has) {
+		if now.Sub(x.at) < age && slices.ContainsFunc(x.Dead, n.peers.departed.has) {
 			n.Send(l.Peer.ID, x.Notice)
 		}
 	}
@@ -186,7 +187,7 @@ func (n *Node) replayNotices(now time.Duration, l *Link) {
 //
 // A death is reported again when a hub or launcher confirms it. The first report may have come from a witness, and a
 // manager replaces workers only on the decision of their own site.
-func (n *Node) receiveNotice(now time.Duration, l *Link, m *wire.Notice) {
+func (n *Node) receiveNotice(now mono.Instant, l *Link, m *wire.Notice) {
 	if l.Routed || !n.notices.accept(now, l, m) {
 		return
 	}
@@ -262,7 +263,7 @@ func judgeAt(role wire.Role, site string) string {
 }
 
 // died removes nodes that were declared dead, and reports them in one event.
-func (ps *peers) died(now time.Duration, ids []wire.NodeID, reason wire.Reason, judge string) {
+func (ps *peers) died(now mono.Instant, ids []wire.NodeID, reason wire.Reason, judge string) {
 	for _, id := range ids {
 		if l := ps.Link(id); l != nil {
 			l.dead = true

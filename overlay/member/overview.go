@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -167,7 +168,7 @@ func (o *overviewBuilder) link(a, b wire.NodeID, path wire.Path, rtt time.Durati
 }
 
 // View returns the descriptions of the peers that this node knows through gossip.
-func (n *Node) View(now time.Duration) []wire.Entry {
+func (n *Node) View(now mono.Instant) []wire.Entry {
 	return n.cards.sampler.Peers(now)
 }
 

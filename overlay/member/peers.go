@@ -6,6 +6,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -21,24 +22,24 @@ type peers struct {
 	departed  recentSet             // nodes that are gone
 	goodbyes  goodbyes              // empty except on hubs
 	changes   []change
-	changesAt time.Duration // when to report the queued arrivals and departures of peers; 0 if there are none
-	lostAt    time.Duration // when to check for unreachable peers whose time to reconnect has run out; 0 if there are none
-	leaveAt   time.Duration // when to check for replaced pilots whose time to leave has run out; 0 if there are none
+	changesAt mono.Instant // when to report the queued arrivals and departures of peers; 0 if there are none
+	lostAt    mono.Instant // when to check for unreachable peers whose time to reconnect has run out; 0 if there are none
+	leaveAt   mono.Instant // when to check for replaced pilots whose time to leave has run out; 0 if there are none
 }
 
 type peer struct {
 	*wire.Peer                    // description of the peer; replaced, never modified
 	via             wire.NodeID   // the hub that reported the peer; zero if it is known by a link
 	hubLink         hubLink       // the peer's link to the hub that reported it last
-	lostAt          time.Duration // when the unreachable peer counts as gone; 0 if it is reachable
+	lostAt          mono.Instant  // when the unreachable peer counts as gone; 0 if it is reachable
 	expected        time.Duration // the time to reconnect that [Node.Expect] has set in place of Config.Lease; 0 if none
 	reportedRemains bool          // the peer has reported the files that it leaves behind
-	leaveBy         time.Duration // deadline by which a pilot whose scheduler job was restarted must leave; 0 if it was not restarted
+	leaveBy         mono.Instant  // deadline by which a pilot whose scheduler job was restarted must leave; 0 if it was not restarted
 }
 
 // markLost marks the nodes that were reached over the closed link l as unreachable. They are removed after
 // [peers.patience], unless they return or are declared dead.
-func (ps *peers) markLost(now time.Duration, l *Link) {
+func (ps *peers) markLost(now mono.Instant, l *Link) {
 	if p := ps.known[l.Peer.ID]; p != nil && p.via.IsZero() {
 		ps.lose(now, p)
 	}
@@ -48,7 +49,7 @@ func (ps *peers) markLost(now time.Duration, l *Link) {
 }
 
 // loseBehind marks the peers that a relay has reported as unreachable.
-func (ps *peers) loseBehind(now time.Duration, relay wire.NodeID) {
+func (ps *peers) loseBehind(now mono.Instant, relay wire.NodeID) {
 	for _, p := range ps.known {
 		if p.via != relay {
 			continue
@@ -61,9 +62,9 @@ func (ps *peers) loseBehind(now time.Duration, relay wire.NodeID) {
 	}
 }
 
-func (ps *peers) lose(now time.Duration, p *peer) {
+func (ps *peers) lose(now mono.Instant, p *peer) {
 	if p.lostAt == 0 {
-		p.lostAt = now + ps.patience(p)
+		p.lostAt = now.Add(ps.patience(p))
 		ps.lostAt = earlier(ps.lostAt, p.lostAt)
 	}
 	if p.leaveBy != 0 {
@@ -97,7 +98,7 @@ func (ps *peers) patience(p *peer) time.Duration {
 
 // linked adds the node at the other end of a link to the peers. A hub does not add a pilot that it reaches
 // only through other hubs.
-func (ps *peers) linked(now time.Duration, l *Link) {
+func (ps *peers) linked(now mono.Instant, l *Link) {
 	switch {
 	case !l.Routed:
 		ps.up(now, l.Peer, wire.NodeID{}, l.Peer.ID)
@@ -109,7 +110,7 @@ func (ps *peers) linked(now time.Duration, l *Link) {
 }
 
 // Gone records that the process of a node is known to have exited.
-func (n *Node) Gone(now time.Duration, id wire.NodeID, reason wire.Reason) {
+func (n *Node) Gone(now mono.Instant, id wire.NodeID, reason wire.Reason) {
 	n.peers.down(now, []wire.NodeID{id}, id, reason, true)
 }
 
@@ -125,13 +126,13 @@ func (n *Node) SitesBehind(hub wire.NodeID) (sites []string) {
 }
 
 // Expect shortens the time within which the unreachable pilots of a site must reconnect.
-func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
+func (n *Node) Expect(now mono.Instant, site string, within time.Duration) {
 	for _, p := range n.peers.known {
 		if p.Site != site || p.Role != wire.RolePilot || p.lostAt == 0 {
 			continue
 		}
 		p.expected = min(max(within, 1), n.peers.patience(p))
-		p.lostAt = min(p.lostAt, now+p.expected)
+		p.lostAt = min(p.lostAt, now.Add(p.expected))
 		n.peers.lostAt = earlier(n.peers.lostAt, p.lostAt)
 	}
 }
@@ -164,7 +165,7 @@ func (ps *peers) describe(id wire.NodeID) wire.Peer {
 
 // up adds or updates a reachable peer. The via argument is the hub through which the peer is reached, or
 // zero if this node has a link to it.
-func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
+func (ps *peers) up(now mono.Instant, p *wire.Peer, via, from wire.NodeID) {
 	if ps.known == nil || p.ID == ps.Config.ID || ps.IsExpelled(p) {
 		return
 	}
@@ -197,12 +198,12 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 
 // down removes nodes that have left permanently, and reports them in one event. If spread is set, this
 // node also reports them to other hubs.
-func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, reason wire.Reason, spread bool) {
+func (ps *peers) down(now mono.Instant, ids []wire.NodeID, from wire.NodeID, reason wire.Reason, spread bool) {
 	ps.remove(now, ids, from, PeersDown{Reason: reason}, spread)
 }
 
 // remove implements down. It adds the nodes to the event.
-func (ps *peers) remove(now time.Duration, ids []wire.NodeID, from wire.NodeID, event PeersDown, spread bool) {
+func (ps *peers) remove(now mono.Instant, ids []wire.NodeID, from wire.NodeID, event PeersDown, spread bool) {
 	reason := event.Reason
 	for _, id := range ids {
 		if id == ps.Config.ID {
@@ -264,21 +265,21 @@ func (c *Config) offlineAfter() time.Duration { return min(maxOfflineDelay, c.Le
 
 // IsCutOff reports whether this node is a launcher that has heard from no other machine for so long that
 // its own network is probably down. No peer is removed during that time, except after [Node.Expect].
-func (ls *linkTable) IsCutOff(now time.Duration) bool {
-	silence := now - ls.lastRemoteContact
+func (ls *linkTable) IsCutOff(now mono.Instant) bool {
+	silence := now.Sub(ls.lastRemoteContact)
 	return ls.Config.Role == wire.RoleLauncher && ls.Config.Alone > ls.Config.Lease && silence >= ls.Config.offlineAfter() && silence < ls.Config.Alone
 }
 
 // Online records that a launcher has reached another machine outside the session, so that it is not cut off.
-func (n *Node) Online(now time.Duration) { n.peers.recordRemoteContact(now) }
+func (n *Node) Online(now mono.Instant) { n.peers.recordRemoteContact(now) }
 
 // recordRemoteContact records that a launcher has heard from another machine. If the launcher had been
 // offline, each unreachable peer gets its whole time to reconnect again.
-func (ps *peers) recordRemoteContact(now time.Duration) {
+func (ps *peers) recordRemoteContact(now mono.Instant) {
 	if ps.IsCutOff(now) {
 		for _, p := range ps.known {
 			if p.lostAt != 0 {
-				p.lostAt = max(p.lostAt, now+cmp.Or(p.expected, ps.patience(p)))
+				p.lostAt = max(p.lostAt, now.Add(cmp.Or(p.expected, ps.patience(p))))
 			}
 		}
 	}
@@ -288,14 +289,14 @@ func (ps *peers) recordRemoteContact(now time.Duration) {
 // expireLost removes the unreachable peers that did not reconnect in time. A launcher declares them gone,
 // and reports to other nodes the pilots that were linked directly to it. A hub only forgets them, because
 // its own network may have been down.
-func (ps *peers) expireLost(now time.Duration) {
+func (ps *peers) expireLost(now mono.Instant) {
 	ps.lostAt = 0
 	var direct, orphans, others []wire.NodeID
 	for id, p := range ps.known {
 		switch {
 		case p.lostAt == 0:
 		case p.expected == 0 && ps.IsCutOff(now):
-			ps.lostAt = earlier(ps.lostAt, now+ps.Config.offlineAfter())
+			ps.lostAt = earlier(ps.lostAt, now.Add(ps.Config.offlineAfter()))
 		case now < p.lostAt:
 			ps.lostAt = earlier(ps.lostAt, p.lostAt)
 		case p.Role == wire.RolePilot && p.via.IsZero() && ps.Config.Role == wire.RoleLauncher:
@@ -368,7 +369,7 @@ func (ps *peers) hasOwnHub(l *Link) bool {
 
 // forget removes a departed node from the failure detector, the peers known through gossip and the round-trip
 // measurements.
-func (ps *peers) forget(now time.Duration, id wire.NodeID) {
+func (ps *peers) forget(now mono.Instant, id wire.NodeID) {
 	ps.watch.detector.Forget(id)
 	ps.cards.sampler.Remove(now, id)
 	if ps.coordinates.own != nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -15,7 +16,7 @@ const saveTimeout = 30 * time.Second
 // restarts a job has released the job's previous host. The older pilot is removed at once if it is
 // unreachable, and after [saveTimeout] otherwise. Only a pilot of the same site can replace another,
 // because job names are assigned by the site's scheduler.
-func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
+func (ps *peers) replaceRequeued(now mono.Instant, p *wire.Peer) {
 	if p.Job == "" || p.Role != wire.RolePilot {
 		return
 	}
@@ -25,7 +26,7 @@ func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 		if samePlace && id != p.ID && q.leaveBy == 0 {
 			q.leaveBy = max(now, 1)
 			if q.lostAt == 0 {
-				q.leaveBy += saveTimeout
+				q.leaveBy = q.leaveBy.Add(saveTimeout)
 			}
 			ps.leaveAt = earlier(ps.leaveAt, q.leaveBy)
 		}
@@ -34,14 +35,14 @@ func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 	ps.tickRequeued(now)
 	for _, l := range ps.list {
 		if q := ps.known[l.Peer.ID]; q != nil && q.leaveBy != 0 {
-			ps.Send(l.Peer.ID, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRequeued}, Save: q.leaveBy - now})
+			ps.Send(l.Peer.ID, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRequeued}, Save: q.leaveBy.Sub(now)})
 		}
 	}
 }
 
 // tickRequeued removes the pilots whose scheduler job was restarted elsewhere and whose time to leave has
 // run out.
-func (ps *peers) tickRequeued(now time.Duration) {
+func (ps *peers) tickRequeued(now mono.Instant) {
 	if ps.leaveAt == 0 || now < ps.leaveAt {
 		return
 	}

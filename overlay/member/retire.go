@@ -2,8 +2,8 @@ package member
 
 import (
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -14,7 +14,7 @@ type Orders struct {
 	peers   *peers
 
 	bySite   map[string]siteOrders // the key "" stands for all sites, and wire.AllGuests for all guests
-	retireAt time.Duration         // when to repeat the request to leave the session; 0 if no node is being asked to leave
+	retireAt mono.Instant          // when to repeat the request to leave the session; 0 if no node is being asked to leave
 }
 
 // siteOrders holds what a launcher sends to a site's nodes whenever they connect: the tokens with which
@@ -59,7 +59,7 @@ func (od *Orders) sendTokens(hub wire.NodeID, site string) {
 // Retire asks all nodes of a site to leave, now and whenever one connects. An empty site means all sites,
 // and [wire.AllGuests] means all guests.
 // Retire does nothing unless this node is a launcher.
-func (od *Orders) Retire(now time.Duration, site string, reason wire.Reason) {
+func (od *Orders) Retire(now mono.Instant, site string, reason wire.Reason) {
 	if od.Config.Role != wire.RoleLauncher {
 		return
 	}
@@ -84,7 +84,7 @@ func (od *Orders) retirement(site string) (wire.Reason, bool) {
 
 // sendRetire asks the nodes of the sites given to [Orders.Retire] to leave the session. It sends the request
 // to their hubs, which forward it, and to the pilots that no hub of their own site serves.
-func (od *Orders) sendRetire(now time.Duration) {
+func (od *Orders) sendRetire(now mono.Instant) {
 	od.retireAt = 0
 	for _, p := range od.peers.peers() {
 		reason, retired := od.retirement(p.Site)
@@ -98,16 +98,16 @@ func (od *Orders) sendRetire(now time.Duration) {
 			od.probeRoutedLink(now, l)
 		}
 		od.Send(p.ID, &wire.Retire{Reason: reason})
-		od.retireAt = now + retireInterval
+		od.retireAt = now.Add(retireInterval)
 	}
 }
 
 // probeRoutedLink checks that a link through hubs still works, because a hub on the route may fail long
 // before the transport notices. If the peer does not answer, the link is dropped, so that a new one uses
 // the current route.
-func (od *Orders) probeRoutedLink(now time.Duration, l *Link) {
+func (od *Orders) probeRoutedLink(now mono.Instant, l *Link) {
 	switch {
-	case now-l.probedAt < retireInterval:
+	case now.Sub(l.probedAt) < retireInterval:
 		return
 	case l.probedAt == 0 || l.lastSeen > l.probedAt:
 		od.Send(l.Peer.ID, od.routing.hello())

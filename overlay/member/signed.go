@@ -3,6 +3,7 @@ package member
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -23,8 +24,8 @@ func (ls *linkTable) Sign(w Signable, by **wire.Author) {
 // SignedBy reports whether node id has signed a message that arrived over l. After a forgery, all signed
 // messages from that link are rejected for the rest of the current second. A peer that forges signatures
 // therefore costs one failed verification each second. Honest peers never forward forgeries.
-func (ls *linkTable) SignedBy(now time.Duration, l *Link, id wire.NodeID, by *wire.Author, w Signable) bool {
-	second := uint32(now/time.Second) + 1 // add 1, because 0 in l.forgedAt means that no forged signature was seen
+func (ls *linkTable) SignedBy(now mono.Instant, l *Link, id wire.NodeID, by *wire.Author, w Signable) bool {
+	second := uint32(now.Elapsed()/time.Second) + 1 // add 1, because 0 in l.forgedAt means that no forged signature was seen
 	if l.forgedAt == second {
 		return false
 	}
@@ -37,7 +38,9 @@ func (ls *linkTable) SignedBy(now time.Duration, l *Link, id wire.NodeID, by *wi
 }
 
 // Date returns the current Unix time by the clock of the session's certificate authority.
-func (ls *linkTable) Date(now time.Duration) int64 { return ls.Config.Epoch + int64(now/time.Second) }
+func (ls *linkTable) Date(now mono.Instant) int64 {
+	return ls.Config.Epoch + int64(now.Elapsed()/time.Second)
+}
 
 // RoleOf returns the certified role of a linked node, or of this node. It returns 0 for any other node.
 func (ls *linkTable) RoleOf(id wire.NodeID) wire.Role {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -11,7 +12,7 @@ import (
 // A Silence describes a pilot that a hub or launcher has lost contact with, and has not given up.
 type Silence struct {
 	Peer  wire.Peer
-	Until time.Duration // about when the pilot is given up
+	Until mono.Instant // about when the pilot is given up
 
 	// Unrelayed is set if the pilot is reached through a hub, and none answers. Its silence then says nothing about it.
 	Unrelayed bool
@@ -21,7 +22,7 @@ type Silence struct {
 }
 
 // Silences returns the silent and the unreachable pilots of a site, sorted by ID. On a pilot it returns nil.
-func (n *Node) Silences(now time.Duration, site string) (list []Silence) {
+func (n *Node) Silences(now mono.Instant, site string) (list []Silence) {
 	if n.peers.lostAt == 0 {
 		return nil
 	}
@@ -36,13 +37,13 @@ func (n *Node) Silences(now time.Duration, site string) (list []Silence) {
 
 		until := p.lostAt
 		served := p.via.IsZero() || n.Answers(p.via)
-		offline := n.Config.Alone > n.Config.Lease && now-n.lastRemoteContact >= liveness.SilentTimeout(liveness.Period) // see IsCutOff
+		offline := n.Config.Alone > n.Config.Lease && now.Sub(n.lastRemoteContact) >= liveness.SilentTimeout(liveness.Period) // see IsCutOff
 		switch {
 		case p.expected != 0:
 		case offline:
-			until = n.lastRemoteContact + n.Config.Alone
+			until = n.lastRemoteContact.Add(n.Config.Alone)
 		case served:
-			until -= n.peers.patience(p) - p.Timeout // the node that serves the pilot applies the pilot's own timeout
+			until = until.Add(-(n.peers.patience(p) - p.Timeout)) // the node that serves the pilot applies the pilot's own timeout
 		}
 		list = append(list, Silence{*p.Peer, until, !served && !hasHub, offline})
 	}
@@ -71,7 +72,7 @@ func (n *Node) IsSilent(id wire.NodeID) bool {
 }
 
 // silenced records that a pilot has become silent. A hub reports that to launchers.
-func (ps *peers) silenced(now time.Duration, id wire.NodeID) {
+func (ps *peers) silenced(now mono.Instant, id wire.NodeID) {
 	p := ps.known[id]
 	if p == nil {
 		return
@@ -112,12 +113,12 @@ func (ps *peers) arrivals(m *wire.PeersChanged) []wire.Peer {
 
 // Excuse restarts the timeouts of silent pilots, because the cause of their silence is known and harmless. A launcher
 // also tells their hubs.
-func (n *Node) Excuse(now time.Duration, ids []wire.NodeID) {
+func (n *Node) Excuse(now mono.Instant, ids []wire.NodeID) {
 	byHub := make(map[wire.NodeID][]wire.NodeID)
 	for _, id := range ids {
 		n.watch.detector.Excuse(now, id)
 		if p := n.peers.known[id]; p != nil && p.lostAt != 0 && p.expected == 0 {
-			p.lostAt = now + n.peers.patience(p)
+			p.lostAt = now.Add(n.peers.patience(p))
 			byHub[p.via] = append(byHub[p.via], id)
 		}
 	}
@@ -131,7 +132,7 @@ func (n *Node) Excuse(now time.Duration, ids []wire.NodeID) {
 }
 
 // receiveSilences handles a hub's list of silent pilots, and a launcher's list of excused ones.
-func (n *Node) receiveSilences(now time.Duration, l *Link, m *wire.PeersChanged) {
+func (n *Node) receiveSilences(now mono.Instant, l *Link, m *wire.PeersChanged) {
 	if l.Peer.Role == wire.RoleLauncher && len(m.Excused) > 0 {
 		n.Excuse(now, m.Excused)
 	}
@@ -147,7 +148,7 @@ func (n *Node) receiveSilences(now time.Duration, l *Link, m *wire.PeersChanged)
 }
 
 // WokeWithin reports whether this node was stalled or asleep for several seconds, less than d ago.
-func (n *Node) WokeWithin(now, d time.Duration) bool {
+func (n *Node) WokeWithin(now mono.Instant, d time.Duration) bool {
 	since, stalled := n.watch.detector.SinceStall(now)
 	return stalled && since < d
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -20,7 +21,7 @@ type watch struct {
 	period   time.Duration // interval of heartbeats: on a relay to its pilots, and on a pilot from its hubs
 }
 
-func (w *watch) init(now time.Duration) {
+func (w *watch) init(now mono.Instant) {
 	w.detector = liveness.New(now)
 	w.period = liveness.Period
 }
@@ -47,7 +48,7 @@ func (w *watch) judges(l *Link) bool {
 }
 
 // update tells the detector how to watch the peer of a link. A pilot watches a hub from its first ping on.
-func (w *watch) update(now time.Duration, l *Link) {
+func (w *watch) update(now mono.Instant, l *Link) {
 	isHub := !l.Routed && l.Peer.Role != wire.RolePilot
 	switch {
 	case w.judges(l):
@@ -60,7 +61,7 @@ func (w *watch) update(now time.Duration, l *Link) {
 }
 
 // linkUp handles a new link. The timeout is that which the peer has announced earlier, if any.
-func (w *watch) linkUp(now time.Duration, l *Link, timeout time.Duration) {
+func (w *watch) linkUp(now mono.Instant, l *Link, timeout time.Duration) {
 	id := l.Peer.ID
 	returned := w.detector.Judges(id) && !l.Routed
 	w.detector.Forget(id)
@@ -74,7 +75,7 @@ func (w *watch) linkUp(now time.Duration, l *Link, timeout time.Duration) {
 }
 
 // linkDown handles the end of a link. A pilot with a second hub may answer there.
-func (w *watch) linkDown(now time.Duration, l *Link) {
+func (w *watch) linkDown(now mono.Instant, l *Link) {
 	w.detector.Closed(now, l.Peer.ID, len(l.hubs) > 1)
 }
 
@@ -83,7 +84,7 @@ func (w *watch) linkDown(now time.Duration, l *Link) {
 // route, because a firewall can end a connection in the same way.
 //
 // A launcher uses this evidence only for the pilots that it judges. It learns about other nodes from its logins.
-func (n *Node) Vanished(now time.Duration, id wire.NodeID) {
+func (n *Node) Vanished(now mono.Instant, id wire.NodeID) {
 	l := n.Link(id)
 	direct := l != nil && !l.Routed
 	if !direct || l.Peer.Role == wire.RoleLauncher || n.peers.departed.has(id) {
@@ -107,7 +108,7 @@ func (n *Node) Vanished(now time.Duration, id wire.NodeID) {
 }
 
 // applyDetectorEffects carries out the decisions of the failure detector.
-func (n *Node) applyDetectorEffects(now time.Duration) {
+func (n *Node) applyDetectorEffects(now mono.Instant) {
 	fx := n.watch.detector.Ready()
 	for _, id := range fx.Probes {
 		n.Heartbeats.ping(now, id)
@@ -152,7 +153,7 @@ func (n *Node) applyDetectorEffects(now time.Duration) {
 
 // setSuspected records whether a neighbouring hub or launcher is suspected of being dead. While it is,
 // routes over the link to it are not used.
-func (r *router) setSuspected(now time.Duration, id wire.NodeID, suspect bool) {
+func (r *router) setSuspected(now mono.Instant, id wire.NodeID, suspect bool) {
 	l := r.Link(id)
 	direct := l != nil && !l.Routed
 	if !direct || l.Peer.Role == wire.RolePilot || r.suspected[id] == suspect {
@@ -179,7 +180,7 @@ func (r *router) setSuspected(now time.Duration, id wire.NodeID, suspect bool) {
 
 // revive restores a node that was declared dead, but is heard again over its old link. A message over a routed
 // link may be older than the death, so the node's own hub must report its return.
-func (n *Node) revive(now time.Duration, l *Link) {
+func (n *Node) revive(now mono.Instant, l *Link) {
 	l.dead = false
 	n.peers.departed.drop(l.Peer.ID)
 	if l.Routed {
@@ -191,7 +192,7 @@ func (n *Node) revive(now time.Duration, l *Link) {
 }
 
 // earlier returns the earlier of two times. A time of 0 means unset and is ignored.
-func earlier(a, b time.Duration) time.Duration {
+func earlier(a, b mono.Instant) mono.Instant {
 	if a == 0 || (b != 0 && b < a) {
 		return b
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -267,11 +268,11 @@ func TestPausedPilotSurvives(t *testing.T) {
 	w := twoSites(t, 1)
 	w.run(10 * time.Second)
 	for range 20 {
-		end := w.now + 7*time.Second
+		end := w.now.Add(7 * time.Second)
 		w.lose = func(from, to string, m wire.Message) bool {
 			paused := from == "a0" && w.now < end
 			if paused {
-				w.after(end-w.now, func() { w.send(from, to, m) })
+				w.after(end.Sub(w.now), func() { w.send(from, to, m) })
 			}
 			return paused
 		}
@@ -341,14 +342,14 @@ func TestLargeSite(t *testing.T) {
 func TestHubsDoNotProlongLease(t *testing.T) {
 	t.Parallel()
 	w := withoutLauncher(t)
-	leaseEnd := func() (end time.Duration) {
+	leaseEnd := func() (end mono.Instant) {
 		w.do("hub-a", func(n *node) { end = n.LeaseEnds() })
 		return end
 	}
 
 	before := leaseEnd()
 	w.run(5 * time.Minute)
-	if moved := leaseEnd() - before; moved != 0 {
+	if moved := leaseEnd().Sub(before); moved != 0 {
 		t.Errorf("the end of the hub's lease has moved by %v", moved)
 	}
 }
@@ -375,9 +376,9 @@ func TestRepeatedNoticesArePaced(t *testing.T) {
 	burst := 0
 	w.lose = func(_, to string, m wire.Message) bool {
 		if to == "c0" && m.Kind() == wire.KindNotice {
-			sentAt[w.now]++
+			sentAt[w.now.Elapsed()]++
 			total = total + 1
-			burst = max(burst, sentAt[w.now])
+			burst = max(burst, sentAt[w.now.Elapsed()])
 		}
 		return false
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -95,10 +96,10 @@ type Failover struct {
 	self wire.NodeID
 	site string
 	fx   FailoverEffects
-	next time.Duration
+	next mono.Instant
 
 	hub       wire.NodeID // the most recently lost hub
-	lostAt    time.Duration
+	lostAt    mono.Instant
 	lost      bool
 	hasUplink bool
 	term      uint32
@@ -106,10 +107,10 @@ type Failover struct {
 	known     []wire.NodeID // pilots of the site that are known from gossip, in case the hub has named no replacement
 	deputies  []wire.NodeID // pilots that could replace the hub, in the order in which they are asked, excluding this pilot
 	links     []wire.NodeID // pilots with an open link
-	since     time.Duration // when this pilot began asking the current pilot to relay in place of the hub, or last got its answer
-	requestAt time.Duration
+	since     mono.Instant  // when this pilot began asking the current pilot to relay in place of the hub, or last got its answer
+	requestAt mono.Instant
 	chosen    wire.NodeID // the pilot that relays for this one; zero until one has agreed
-	followers map[wire.NodeID]time.Duration
+	followers map[wire.NodeID]mono.Instant
 }
 
 // NewFailover returns a pilot's state for choosing another pilot to relay if its hub fails. The hub is
@@ -152,7 +153,7 @@ func (f *Failover) Wants() []wire.NodeID {
 }
 
 // HubDown records that the pilot no longer has a working link to its hub.
-func (f *Failover) HubDown(now time.Duration, hub wire.NodeID) {
+func (f *Failover) HubDown(now mono.Instant, hub wire.NodeID) {
 	if !f.lost || f.hub != hub {
 		f.hub = hub
 		f.lost = true
@@ -164,14 +165,14 @@ func (f *Failover) HubDown(now time.Duration, hub wire.NodeID) {
 }
 
 // HubUp records that the pilot again has a working link to a hub of its site.
-func (f *Failover) HubUp(now time.Duration) {
+func (f *Failover) HubUp(now mono.Instant) {
 	f.lost = false
 	f.choose(wire.NodeID{})
 	f.settle(now)
 }
 
 // SetUplink records whether the pilot has a link to any hub or launcher.
-func (f *Failover) SetUplink(now time.Duration, out bool) {
+func (f *Failover) SetUplink(now mono.Instant, out bool) {
 	f.hasUplink = out
 	if out {
 		f.choose(wire.NodeID{})
@@ -183,7 +184,7 @@ func (f *Failover) SetUplink(now time.Duration, out bool) {
 }
 
 // LinkUp records a new link to another pilot.
-func (f *Failover) LinkUp(now time.Duration, id wire.NodeID) {
+func (f *Failover) LinkUp(now mono.Instant, id wire.NodeID) {
 	if !f.linked(id) {
 		f.links = append(f.links, id)
 	}
@@ -194,7 +195,7 @@ func (f *Failover) LinkUp(now time.Duration, id wire.NodeID) {
 }
 
 // LinkDown records that the link to another pilot has closed.
-func (f *Failover) LinkDown(now time.Duration, id wire.NodeID) {
+func (f *Failover) LinkDown(now mono.Instant, id wire.NodeID) {
 	f.links = slices.DeleteFunc(f.links, func(x wire.NodeID) bool { return x == id })
 	if f.followers[id] != 0 {
 		f.unfollow(id)
@@ -218,7 +219,7 @@ func (f *Failover) currentDeputy() wire.NodeID {
 
 // Receive handles another pilot's request to relay for it, or its answer to such a request. It returns
 // false for any other kind of message.
-func (f *Failover) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
+func (f *Failover) Receive(now mono.Instant, from wire.NodeID, m wire.Message) bool {
 	x, ok := m.(*wire.Serve)
 	if !ok {
 		return false
@@ -238,7 +239,7 @@ func (f *Failover) Receive(now time.Duration, from wire.NodeID, m wire.Message) 
 }
 
 // serve answers another pilot's request to relay for it.
-func (f *Failover) serve(now time.Duration, from wire.NodeID, x *wire.Serve) {
+func (f *Failover) serve(now mono.Instant, from wire.NodeID, x *wire.Serve) {
 	_, old := f.followers[from]
 	accept := f.hasUplink && (old || len(f.followers) < maxFollowers)
 	f.fx.Sends = append(f.fx.Sends, Send{from, &wire.Serve{Hub: x.Hub, Term: x.Term, Answer: true, Serves: accept}})
@@ -250,7 +251,7 @@ func (f *Failover) serve(now time.Duration, from wire.NodeID, x *wire.Serve) {
 		return
 	}
 	if len(f.followers) == 0 {
-		f.followers = make(map[wire.NodeID]time.Duration)
+		f.followers = make(map[wire.NodeID]mono.Instant)
 		f.fx.Changed = true
 	}
 	f.followers[from] = max(now, 1)
@@ -272,16 +273,16 @@ func (f *Failover) choose(id wire.NodeID) {
 
 // nextTerm gives up on the pilot that was asked to relay in place of the hub, and asks the next one. After
 // the last pilot, it pauses before starting again.
-func (f *Failover) nextTerm(now time.Duration) {
+func (f *Failover) nextTerm(now mono.Instant) {
 	f.choose(wire.NodeID{})
 	f.beginTerm(now, f.term+1)
 	if int(f.term-1)%len(f.deputies) == 0 {
-		f.since = now + roundPause
-		f.requestAt = now + roundPause
+		f.since = now.Add(roundPause)
+		f.requestAt = now.Add(roundPause)
 	}
 }
 
-func (f *Failover) beginTerm(now time.Duration, term uint32) {
+func (f *Failover) beginTerm(now mono.Instant, term uint32) {
 	if term == 1 {
 		f.deputies = slices.DeleteFunc(slices.Clone(f.named), func(id wire.NodeID) bool { return id == f.self })
 		if len(f.deputies) == 0 {
@@ -297,10 +298,10 @@ func (f *Failover) beginTerm(now time.Duration, term uint32) {
 }
 
 // Tick performs the work that is due. Call it at [Failover.Next]. Extra calls are harmless.
-func (f *Failover) Tick(now time.Duration) { f.settle(now) }
+func (f *Failover) Tick(now mono.Instant) { f.settle(now) }
 
 // Next returns the time at which Tick should be called.
-func (f *Failover) Next() time.Duration { return f.next }
+func (f *Failover) Next() mono.Instant { return f.next }
 
 // Ready returns the messages to send, the links to open and the changes that have accumulated since the
 // last call of Ready.
@@ -312,15 +313,15 @@ func (f *Failover) Ready() FailoverEffects {
 	return fx
 }
 
-func (f *Failover) settle(now time.Duration) {
-	f.next = now + wire.MaxTime
+func (f *Failover) settle(now mono.Instant) {
+	f.next = now.Add(wire.MaxTime)
 	if len(f.followers) > 0 {
 		var gone []wire.NodeID
 		for id, lastRequest := range f.followers {
-			if now-lastRequest >= followerTimeout {
+			if now.Sub(lastRequest) >= followerTimeout {
 				gone = append(gone, id)
 			} else {
-				f.next = min(f.next, lastRequest+followerTimeout)
+				f.next = min(f.next, lastRequest.Add(followerTimeout))
 			}
 		}
 		for _, id := range gone {
@@ -334,8 +335,8 @@ func (f *Failover) settle(now time.Duration) {
 	}
 
 	if f.term == 0 {
-		if now < f.lostAt+FailoverDelay {
-			f.next = min(f.next, f.lostAt+FailoverDelay)
+		if now < f.lostAt.Add(FailoverDelay) {
+			f.next = min(f.next, f.lostAt.Add(FailoverDelay))
 			return
 		}
 		f.beginTerm(now, 1)
@@ -344,20 +345,20 @@ func (f *Failover) settle(now time.Duration) {
 	if len(f.deputies) == 0 {
 		f.term = 0
 		f.lostAt = now // try again later, when some pilots that could replace the hub may be known
-		f.next = min(f.next, now+FailoverDelay)
+		f.next = min(f.next, now.Add(FailoverDelay))
 		return
 	}
 
-	if now-f.since >= deputyTimeout {
+	if now.Sub(f.since) >= deputyTimeout {
 		f.nextTerm(now)
 	}
 	id := f.currentDeputy()
 	if f.linked(id) && now >= f.requestAt {
 		f.fx.Sends = append(f.fx.Sends, Send{id, &wire.Serve{Hub: f.hub, Term: f.term}})
-		f.requestAt = now + requestInterval
+		f.requestAt = now.Add(requestInterval)
 	}
 
-	f.next = min(f.next, f.since+deputyTimeout)
+	f.next = min(f.next, f.since.Add(deputyTimeout))
 	if f.linked(id) {
 		f.next = min(f.next, f.requestAt)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/sim"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -28,7 +29,7 @@ type pilot struct {
 	dead        bool
 	unreachable bool // other pilots cannot connect to this one
 	links       map[wire.NodeID]bool
-	timer       time.Duration
+	timer       mono.Instant
 	effects     routing.FailoverEffects // the latest effects
 	changes     int                     // number of effects with Changed set
 }
@@ -50,7 +51,7 @@ func (s *site) ids() (list []wire.NodeID) {
 	return list
 }
 
-func (p *pilot) do(f func(now time.Duration)) {
+func (p *pilot) do(f func(now mono.Instant)) {
 	if p.dead {
 		return
 	}
@@ -68,7 +69,7 @@ func (p *pilot) do(f func(now time.Duration)) {
 		}
 		k.After(k.Between(0, 5*time.Millisecond), func() {
 			if to.links[p.id] {
-				to.do(func(now time.Duration) { to.m.Receive(now, p.id, x.Msg) })
+				to.do(func(now mono.Instant) { to.m.Receive(now, p.id, x.Msg) })
 			}
 		})
 	}
@@ -92,8 +93,8 @@ func (s *site) connect(a, b *pilot) {
 	}
 	a.links[b.id] = true
 	b.links[a.id] = true
-	a.do(func(now time.Duration) { a.m.LinkUp(now, b.id) })
-	b.do(func(now time.Duration) { b.m.LinkUp(now, a.id) })
+	a.do(func(now mono.Instant) { a.m.LinkUp(now, b.id) })
+	b.do(func(now mono.Instant) { b.m.LinkUp(now, a.id) })
 }
 
 func (s *site) kill(p *pilot) {
@@ -104,20 +105,20 @@ func (s *site) kill(p *pilot) {
 	}
 	for _, o := range s.pilots { // iterate the slice, for a deterministic order
 		if p.links[o.id] {
-			o.do(func(now time.Duration) { o.m.LinkDown(now, p.id) })
+			o.do(func(now mono.Instant) { o.m.LinkDown(now, p.id) })
 		}
 	}
 }
 
 func (s *site) setOut(p *pilot, out bool) {
 	p.out = out
-	p.do(func(now time.Duration) { p.m.SetUplink(now, out) })
+	p.do(func(now mono.Instant) { p.m.SetUplink(now, out) })
 }
 
 // loseHub reports the loss of the hub to all pilots.
 func (s *site) loseHub() {
 	for _, p := range s.pilots {
-		p.do(func(now time.Duration) { p.m.HubDown(now, s.hub) })
+		p.do(func(now mono.Instant) { p.m.HubDown(now, s.hub) })
 	}
 }
 
@@ -157,7 +158,7 @@ func TestDeputyFailover(t *testing.T) {
 			t.Fatalf("deputies: %v", deputies)
 		}
 		s.loseHub()
-		s.k.Run(s.k.Now() + routing.FailoverDelay + 3*time.Second)
+		s.k.Run(s.k.Now().Add(routing.FailoverDelay).Add(3 * time.Second))
 		relays, lost := s.served()
 		if lost > 0 || len(relays) != 1 || relays[0] != deputies[0] {
 			t.Errorf("seed %d: %d pilots have no deputy, and the others use %v", seed, lost, relays)
@@ -168,7 +169,7 @@ func TestDeputyFailover(t *testing.T) {
 		} else {
 			s.kill(first)
 		}
-		s.k.Run(s.k.Now() + 5*time.Second)
+		s.k.Run(s.k.Now().Add(5 * time.Second))
 		relays, lost = s.served()
 		if lost > 0 || len(relays) != 1 || relays[0] != deputies[1] {
 			t.Errorf("seed %d: after the first deputy died, %d pilots have none, and the others use %v", seed, lost, relays)
@@ -177,7 +178,7 @@ func TestDeputyFailover(t *testing.T) {
 		// The second deputy loses its uplink.
 		second := s.byID[relays[0]]
 		s.setOut(second, false)
-		s.k.Run(s.k.Now() + 8*time.Second)
+		s.k.Run(s.k.Now().Add(8 * time.Second))
 		relays, lost = s.served()
 		if lost > 0 || len(relays) != 1 || !s.byID[relays[0]].out {
 			t.Errorf("seed %d: after the second deputy lost its uplink, %d pilots have none, and the others use %v", seed, lost, relays)
@@ -186,7 +187,7 @@ func TestDeputyFailover(t *testing.T) {
 		for _, p := range s.pilots {
 			turns += p.changes
 		}
-		s.k.Run(s.k.Now() + 5*time.Minute)
+		s.k.Run(s.k.Now().Add(5 * time.Minute))
 		for _, p := range s.pilots {
 			turns -= p.changes
 		}
@@ -196,7 +197,7 @@ func TestDeputyFailover(t *testing.T) {
 		for _, p := range s.pilots {
 			p.do(p.m.HubUp)
 		}
-		s.k.Run(s.k.Now() + 20*time.Second)
+		s.k.Run(s.k.Now().Add(20 * time.Second))
 		for _, p := range s.pilots {
 			if !p.dead && (!p.effects.Hub.IsZero() || p.effects.Serves) {
 				t.Errorf("seed %d: a pilot with a hub still uses a deputy or is one", seed)
@@ -226,7 +227,7 @@ func TestFailoverUnreachable(t *testing.T) {
 		s.setOut(s.byID[deputies[0]], true)
 		s.setOut(s.byID[deputies[2]], true)
 		s.loseHub()
-		s.k.Run(s.k.Now() + 20*time.Second)
+		s.k.Run(s.k.Now().Add(20 * time.Second))
 		if relays, lost := s.served(); lost > 0 || len(relays) != 1 || relays[0] != deputies[2] {
 			t.Errorf("named %t: %d pilots have no deputy, and the others use %v", named, lost, relays)
 		}
@@ -242,7 +243,7 @@ func TestFailoverWithoutUplink(t *testing.T) {
 		p.m.Advised(s.ids())
 	}
 	s.loseHub()
-	s.k.Run(s.k.Now() + time.Minute)
+	s.k.Run(s.k.Now().Add(time.Minute))
 	if relays, lost := s.served(); lost != 8 {
 		t.Errorf("pilots use the deputies %v, which have no uplink", relays)
 	}
@@ -250,7 +251,7 @@ func TestFailoverWithoutUplink(t *testing.T) {
 		t.Errorf("%d events in a minute", events)
 	}
 	s.setOut(s.pilots[5], true)
-	s.k.Run(s.k.Now() + 20*time.Second)
+	s.k.Run(s.k.Now().Add(20 * time.Second))
 	if relays, lost := s.served(); lost > 0 || len(relays) != 1 || relays[0] != s.pilots[5].id {
 		t.Errorf("%d pilots have no deputy, and the others use %v", lost, relays)
 	}
@@ -295,7 +296,7 @@ func TestAdvice(t *testing.T) {
 	for _, l := range [][3]int{{0, 1, 5}, {1, 2, 5}, {0, 2, 5}, {0, 3, 1}, {0, 4, 1}, {1, 5, 5}, {2, 6, 5}, {2, 7, 5}, {6, 8, 5}, {7, 8, 5}} {
 		w.connect(w.nodes[l[0]], w.nodes[l[1]], time.Duration(l[2])*time.Millisecond)
 	}
-	w.k.Run(5 * time.Second)
+	w.k.Run(mono.At(5 * time.Second))
 	pilots := ids(100, 101, 102, 103, 104, 105, 106, 107, 108, 109)
 	m := w.nodes[0].g.Advice(pilots)
 	if err := m.Validate(); err != nil {
@@ -333,10 +334,10 @@ func FuzzReceive(f *testing.F) {
 			return
 		}
 		g := line(4)
-		now := 10 * time.Second
+		now := mono.At(10 * time.Second)
 		for range 3 {
 			g.Receive(now, nodeID(1), m)
-			now += time.Duration(seconds) * time.Second
+			now = now.Add(time.Duration(seconds) * time.Second)
 			g.Tick(now)
 		}
 		for _, s := range g.Ready().Sends {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -36,28 +37,28 @@ type neighbour struct {
 // exchange is the state of the exchange of link-state announcements with a neighbour.
 type exchange struct {
 	listed       bool // the neighbour has listed the link states that it has, or this node has stopped waiting for that list
-	listDeadline time.Duration
+	listDeadline mono.Instant
 	has          map[wire.NodeID]uint64 // for each announcing node, the sequence number of the link-state announcement that the neighbour has; used until the listed field is set
 	pending      map[wire.NodeID]sent   // link states that the neighbour may lack, by announcing node
 	queue        []wire.NodeID          // keys of the pending map in sending order; may include removed keys
 	inFlight     int                    // number of link states sent to the neighbour but not acknowledged
 	acks         []wire.Held
-	ready        bool          // there may be link states to send to the neighbour
-	wakeAt       time.Duration // when the next message to the neighbour is due; 0 means never
-	scheduled    bool          // the neighbour is in Graph.scheduled
-	nextSendAt   time.Duration // earliest time for the next message
+	ready        bool         // there may be link states to send to the neighbour
+	wakeAt       mono.Instant // when the next message to the neighbour is due; 0 means never
+	scheduled    bool         // the neighbour is in Graph.scheduled
+	nextSendAt   mono.Instant // earliest time for the next message
 	forged       int
-	bannedUntil  time.Duration
+	bannedUntil  mono.Instant
 }
 
 type sent struct {
 	seq   uint64 // sequence number of the link state that was sent; 0 if not sent yet
-	at    time.Duration
+	at    mono.Instant
 	tries int
 }
 
 // due returns when an unacknowledged link-state announcement should be sent again.
-func (s sent) due() time.Duration { return s.at + resendBackoff.Delay(s.tries-1) }
+func (s sent) due() mono.Instant { return s.at.Add(resendBackoff.Delay(s.tries - 1)) }
 
 // sample records a round-trip time in microseconds, and reports whether it has changed enough to announce
 // the link again.
@@ -84,7 +85,7 @@ func (n *neighbour) cost() uint32 {
 
 // Receive handles link-state announcements, or acknowledgements of them, from a neighbour. It returns
 // false for any other kind of message.
-func (g *Graph) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
+func (g *Graph) Receive(now mono.Instant, from wire.NodeID, m wire.Message) bool {
 	n := g.neighbours[from]
 	switch m := m.(type) {
 	case *wire.LinkStates:
@@ -115,7 +116,7 @@ func (g *Graph) Receive(now time.Duration, from wire.NodeID, m wire.Message) boo
 }
 
 // handleStatement handles a link-state announcement that a neighbour has sent or forwarded.
-func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkState) {
+func (g *Graph) handleStatement(now mono.Instant, n *neighbour, s *wire.LinkState) {
 	if s.Origin == g.cfg.ID {
 		g.handleOwnStatement(now, n, s)
 		return
@@ -174,7 +175,7 @@ func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkSta
 
 // mayAccept reports whether a link-state announcement may be accepted: its author is within its rate
 // limit, and the graph has room for it.
-func (g *Graph) mayAccept(now time.Duration, n *neighbour, v *vertex, s *wire.LinkState) bool {
+func (g *Graph) mayAccept(now mono.Instant, n *neighbour, v *vertex, s *wire.LinkState) bool {
 	if v != nil {
 		ok, _ := v.acceptLimit.take(now, acceptBurst, acceptInterval)
 		if !ok {
@@ -198,16 +199,16 @@ func (g *Graph) mayAccept(now time.Duration, n *neighbour, v *vertex, s *wire.Li
 	return serving < maxServing
 }
 
-func (g *Graph) recordForgery(now time.Duration, n *neighbour) {
+func (g *Graph) recordForgery(now mono.Instant, n *neighbour) {
 	g.stats.Forged++
 	n.forged++
 	if n.forged%maxForgeries == 0 {
-		n.bannedUntil = now + banTime
+		n.bannedUntil = now.Add(banTime)
 	}
 }
 
 // handleOwnStatement handles a received link-state announcement that names this node as its author.
-func (g *Graph) handleOwnStatement(now time.Duration, n *neighbour, s *wire.LinkState) {
+func (g *Graph) handleOwnStatement(now mono.Instant, n *neighbour, s *wire.LinkState) {
 	own := g.self.state
 	switch {
 	case own != nil && s.Seq < own.Seq:
@@ -348,7 +349,7 @@ func (g *Graph) finishListing(n *neighbour) {
 
 // flush sends a neighbour the messages that are due, and records when more will be. The first message goes
 // out at once, and later ones are batched.
-func (g *Graph) flush(now time.Duration, n *neighbour) {
+func (g *Graph) flush(now mono.Instant, n *neighbour) {
 	timerDue := n.wakeAt != 0 && now >= n.wakeAt
 	if due := n.ready || len(n.acks) > 0 || timerDue; !due {
 		return
@@ -360,11 +361,11 @@ func (g *Graph) flush(now time.Duration, n *neighbour) {
 	before := len(g.fx.Sends)
 	g.sendDue(now, n)
 	if len(g.fx.Sends) > before {
-		n.nextSendAt = now + sendPause
+		n.nextSendAt = now.Add(sendPause)
 	}
 }
 
-func (g *Graph) sendDue(now time.Duration, n *neighbour) {
+func (g *Graph) sendDue(now mono.Instant, n *neighbour) {
 	for part := range slices.Chunk(n.acks, wire.MaxHeld) {
 		g.send(n, &wire.LinksHeld{Held: part, More: true})
 	}
@@ -429,7 +430,7 @@ func (g *Graph) sendDue(now time.Duration, n *neighbour) {
 	}
 }
 
-func (n *neighbour) wake(at time.Duration) {
+func (n *neighbour) wake(at mono.Instant) {
 	if n.wakeAt == 0 || at < n.wakeAt {
 		n.wakeAt = at
 	}

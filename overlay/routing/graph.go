@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -90,22 +91,22 @@ type Graph struct {
 	cfg   Config
 	fx    Effects
 	stats Stats
-	next  time.Duration
+	next  mono.Instant
 
 	vertices   map[wire.NodeID]*vertex
 	order      []*vertex // sorted by ID
 	self       *vertex
 	closed     bool
 	issueLimit bucket
-	issueAt    time.Duration // when this node's next link-state announcement is due; 0 if none is
-	expireAt   time.Duration
+	issueAt    mono.Instant // when this node's next link-state announcement is due; 0 if none is
+	expireAt   mono.Instant
 
 	neighbours       map[wire.NodeID]*neighbour
 	sortedNeighbours []*neighbour // sorted by ID
 	scheduled        []*neighbour // neighbours with messages to send, now or later
 
 	dirty   bool // routes must be recomputed
-	pathAt  time.Duration
+	pathAt  mono.Instant
 	pause   time.Duration
 	routes  map[wire.NodeID][]wire.NodeID
 	scratch paths
@@ -119,18 +120,18 @@ type vertex struct {
 	index       int // position in Graph.order
 	route       []wire.NodeID
 	rtt         time.Duration
-	reached     time.Duration // when the node was last reachable, or first became known
+	reached     mono.Instant // when the node was last reachable, or first became known
 }
 
 // New returns a routing graph that contains only this node.
-func New(cfg Config, now time.Duration) *Graph {
+func New(cfg Config, now mono.Instant) *Graph {
 	g := &Graph{
 		cfg:        cfg,
 		vertices:   make(map[wire.NodeID]*vertex),
 		neighbours: make(map[wire.NodeID]*neighbour),
 		routes:     make(map[wire.NodeID][]wire.NodeID),
 		issueLimit: newBucket(now, issueBurst),
-		expireAt:   now + expiryInterval,
+		expireAt:   now.Add(expiryInterval),
 	}
 	g.self = g.vertex(cfg.Peer, now)
 	g.settle(now)
@@ -138,7 +139,7 @@ func New(cfg Config, now time.Duration) *Graph {
 }
 
 // vertex returns a node's vertex, a new one when it is not known.
-func (g *Graph) vertex(p Peer, now time.Duration) *vertex {
+func (g *Graph) vertex(p Peer, now mono.Instant) *vertex {
 	v := g.vertices[p.ID]
 	if v == nil {
 		v = &vertex{Peer: p, acceptLimit: newBucket(now, acceptBurst), reached: now}
@@ -153,10 +154,10 @@ func (g *Graph) vertex(p Peer, now time.Duration) *vertex {
 }
 
 // expire removes the nodes that have been unreachable for [UnreachableTTL].
-func (g *Graph) expire(now time.Duration) {
+func (g *Graph) expire(now mono.Instant) {
 	g.order = slices.DeleteFunc(g.order, func(v *vertex) bool {
 		inUse := v == g.self || v.route != nil || g.neighbours[v.ID] != nil
-		if inUse || now-v.reached < UnreachableTTL {
+		if inUse || now.Sub(v.reached) < UnreachableTTL {
 			return false
 		}
 		delete(g.vertices, v.ID)
@@ -169,7 +170,7 @@ func (g *Graph) expire(now time.Duration) {
 
 // LinkUp records a link to a hub, a launcher or a pilot. The caller must have authenticated the peer's
 // details. A second LinkUp without a LinkDown means that an older link was replaced.
-func (g *Graph) LinkUp(now time.Duration, p Peer) {
+func (g *Graph) LinkUp(now mono.Instant, p Peer) {
 	if p.ID == g.cfg.ID || p.ID.IsZero() {
 		return
 	}
@@ -197,8 +198,8 @@ func (g *Graph) LinkUp(now time.Duration, p Peer) {
 }
 
 // startExchange starts the exchange of link-state announcements with a neighbour that relays.
-func (g *Graph) startExchange(now time.Duration, n *neighbour) {
-	n.listDeadline = now + listTimeout
+func (g *Graph) startExchange(now mono.Instant, n *neighbour) {
+	n.listDeadline = now.Add(listTimeout)
 	if g.cfg.Role == wire.RolePilot {
 		// Do not wait for the neighbour to list its link-state announcements: it does so only after this
 		// pilot has announced its own links.
@@ -208,9 +209,9 @@ func (g *Graph) startExchange(now time.Duration, n *neighbour) {
 		g.vertex(n.Peer, now)
 	}
 	g.sendHeld(n)
-	at := now + gatherDelay
+	at := now.Add(gatherDelay)
 	if v := g.vertices[n.ID]; v != nil && v.route != nil && !g.needsLauncher(v.route) {
-		at = now + redundantLinkDelay
+		at = now.Add(redundantLinkDelay)
 	}
 	g.declare(at)
 	g.dirty = true
@@ -226,7 +227,7 @@ func (g *Graph) needsLauncher(route []wire.NodeID) bool {
 }
 
 // LinkDown records that the link to a neighbour has closed. Routes over it are replaced at once.
-func (g *Graph) LinkDown(now time.Duration, id wire.NodeID) {
+func (g *Graph) LinkDown(now mono.Instant, id wire.NodeID) {
 	n := g.neighbours[id]
 	if n == nil {
 		return
@@ -243,7 +244,7 @@ func (g *Graph) LinkDown(now time.Duration, id wire.NodeID) {
 
 // Close announces that this node no longer relays, because it is about to leave or is a pilot that no
 // longer relays in place of its hub.
-func (g *Graph) Close(now time.Duration) {
+func (g *Graph) Close(now mono.Instant) {
 	g.closed = true
 	g.declare(now)
 	g.issueLimit.tokens = max(g.issueLimit.tokens, 1)
@@ -251,15 +252,15 @@ func (g *Graph) Close(now time.Duration) {
 }
 
 // Measured records a sample of the round-trip time to a neighbour.
-func (g *Graph) Measured(now time.Duration, id wire.NodeID, rtt time.Duration) {
+func (g *Graph) Measured(now mono.Instant, id wire.NodeID, rtt time.Duration) {
 	n := g.neighbours[id]
 	if n == nil || rtt < 0 {
 		return
 	}
 	if n.sample(uint32(min(max(rtt/time.Microsecond, 1), wire.MaxRTT*1000))) && n.relays {
-		at := now + rttUpdateDelay
+		at := now.Add(rttUpdateDelay)
 		if n.declared == 0 {
-			at = now + firstRTTDelay
+			at = now.Add(firstRTTDelay)
 		}
 		g.declare(at)
 	}
@@ -267,17 +268,17 @@ func (g *Graph) Measured(now time.Duration, id wire.NodeID, rtt time.Duration) {
 }
 
 // declare schedules this node's next link-state announcement for no later than at.
-func (g *Graph) declare(at time.Duration) {
+func (g *Graph) declare(at mono.Instant) {
 	if g.issueAt == 0 || at < g.issueAt {
 		g.issueAt = max(at, 1)
 	}
 }
 
 // Tick performs the work that is due. Call it at [Graph.Next]. Extra calls are harmless.
-func (g *Graph) Tick(now time.Duration) { g.settle(now) }
+func (g *Graph) Tick(now mono.Instant) { g.settle(now) }
 
 // Next returns the time at which Tick should be called.
-func (g *Graph) Next() time.Duration { return g.next }
+func (g *Graph) Next() mono.Instant { return g.next }
 
 // Ready returns the messages to send and the changes of routes that have accumulated since the last call
 // of Ready.
@@ -289,7 +290,7 @@ func (g *Graph) Ready() Effects {
 
 // settle runs after every input. It issues a link-state announcement if one is due, recomputes routes,
 // sends messages, and schedules the next Tick.
-func (g *Graph) settle(now time.Duration) {
+func (g *Graph) settle(now mono.Instant) {
 	if g.issueAt != 0 && now >= g.issueAt {
 		g.issueStatement(now)
 	}
@@ -298,7 +299,7 @@ func (g *Graph) settle(now time.Duration) {
 	}
 	if now >= g.expireAt {
 		g.expire(now)
-		g.expireAt = now + expiryInterval
+		g.expireAt = now.Add(expiryInterval)
 	}
 
 	g.next = g.expireAt
@@ -325,7 +326,7 @@ func (g *Graph) settle(now time.Duration) {
 }
 
 // issueStatement creates this node's link-state announcement and queues it for the neighbours.
-func (g *Graph) issueStatement(now time.Duration) {
+func (g *Graph) issueStatement(now mono.Instant) {
 	if ok, at := g.issueLimit.take(now, issueBurst, issueInterval); !ok {
 		g.issueAt = at
 		return
@@ -389,19 +390,19 @@ func (g *Graph) Links(id wire.NodeID) ([]wire.HubLink, bool) {
 // bucket is a token bucket.
 type bucket struct {
 	tokens int
-	at     time.Duration // when the last token was added
+	at     mono.Instant // when the last token was added
 }
 
-func newBucket(now time.Duration, burst int) bucket { return bucket{burst, now} }
+func newBucket(now mono.Instant, burst int) bucket { return bucket{burst, now} }
 
 // take takes a token. If there is none, it returns false and the time at which there will be one.
-func (b *bucket) take(now time.Duration, burst int, every time.Duration) (bool, time.Duration) {
-	if n := int((now - b.at) / every); n > 0 {
+func (b *bucket) take(now mono.Instant, burst int, every time.Duration) (bool, mono.Instant) {
+	if n := int(now.Sub(b.at) / every); n > 0 {
 		b.tokens = min(b.tokens+n, burst)
-		b.at += time.Duration(n) * every
+		b.at = b.at.Add(time.Duration(n) * every)
 	}
 	if b.tokens == 0 {
-		return false, b.at + every
+		return false, b.at.Add(every)
 	}
 	b.tokens--
 	return true, 0

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/sim"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -35,13 +36,13 @@ func line(n int) *routing.Graph {
 		deliver(g, 0, state(i, 1, i-1, i+1))
 	}
 	deliver(g, 0, state(n, 1, n-1))
-	g.Tick(time.Second)
+	g.Tick(mono.At(time.Second))
 	g.Ready()
 	return g
 }
 
 // deliver delivers a statement to g from neighbour 1.
-func deliver(g *routing.Graph, now time.Duration, s *wire.LinkState) {
+func deliver(g *routing.Graph, now mono.Instant, s *wire.LinkState) {
 	g.Receive(now, nodeID(1), &wire.LinkStates{States: []*wire.LinkState{s}})
 }
 
@@ -66,12 +67,12 @@ func TestLinkNeedsBothEnds(t *testing.T) {
 			t.Errorf("route to %d: %v", n, got)
 		}
 	}
-	now := 10 * time.Second
+	now := mono.At(10 * time.Second)
 	deliver(g, now, state(5, 2, 4))        // 5 has withdrawn its link to 6, but 6 still declares it
 	deliver(g, now, state(12, 1, 3))       // 12 declares a link to 3, but 3 declares none to 12
 	deliver(g, now, state(13, 1, 12))      // 13 declares a link to 12, but none to 2
 	deliver(g, now, state(2, 2, 1, 3, 13)) // 2 declares a link to 13
-	g.Tick(now + time.Second)
+	g.Tick(now.Add(time.Second))
 	fx := g.Ready()
 	if fx.Routes == nil || fx.Routes[nodeID(6)] != nil || fx.Routes[nodeID(7)] != nil || fx.Routes[nodeID(8)] != nil {
 		t.Errorf("routes = %v, want none to 6, 7 and 8", fx.Routes)
@@ -83,8 +84,8 @@ func TestLinkNeedsBothEnds(t *testing.T) {
 	for i := range s.Links {
 		s.Links[i].RTT = 30_000
 	}
-	deliver(g, now+time.Second, s)
-	g.Tick(now + 2*time.Second)
+	deliver(g, now.Add(time.Second), s)
+	g.Tick(now.Add(2 * time.Second))
 	if g.Routes()[nodeID(12)] == nil {
 		t.Error("no route uses a link that both ends declare")
 	}
@@ -97,19 +98,19 @@ func TestLinkNeedsBothEnds(t *testing.T) {
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	g := line(4)
-	now := 5 * time.Second
+	now := mono.At(5 * time.Second)
 	g.LinkUp(now, hubPeer(20))
 	g.Receive(now, nodeID(20), &wire.LinkStates{States: []*wire.LinkState{state(20, 1, 0, 3)}})
 	deliver(g, now, state(3, 2, 2, 4, 20))
-	g.Tick(now + time.Second)
-	g.Measured(now+time.Second, nodeID(20), 100*time.Millisecond)
-	g.Measured(now+time.Second, nodeID(1), time.Millisecond)
-	g.Tick(now + 5*time.Second)
+	g.Tick(now.Add(time.Second))
+	g.Measured(now.Add(time.Second), nodeID(20), 100*time.Millisecond)
+	g.Measured(now.Add(time.Second), nodeID(1), time.Millisecond)
+	g.Tick(now.Add(5 * time.Second))
 	if got := g.Routes()[nodeID(4)]; !slices.Equal(got, ids(1, 2, 3, 4)) {
 		t.Fatalf("route to 4: %v", got)
 	}
 	g.Ready()
-	g.LinkDown(now+5*time.Second, nodeID(1))
+	g.LinkDown(now.Add(5*time.Second), nodeID(1))
 	if fx := g.Ready(); !slices.Equal(fx.Routes[nodeID(4)], ids(20, 3, 4)) || !slices.Equal(fx.Routes[nodeID(1)], ids(20, 3, 2, 1)) {
 		t.Errorf("routes after the link has ended: %v", fx.Routes)
 	}
@@ -130,14 +131,14 @@ func TestLauncherIsLastResort(t *testing.T) {
 	deliver(g, 0, state(2, 1, 1, 3))
 	deliver(g, 0, state(3, 1, 2, 4))
 	deliver(g, 0, state(4, 1, 3, 9))
-	g.Tick(time.Second)
+	g.Tick(mono.At(time.Second))
 	if got := g.Routes()[nodeID(4)]; !slices.Equal(got, ids(1, 2, 3, 4)) {
 		t.Errorf("route to 4: %v", got)
 	}
 	if got := g.Routes()[nodeID(9)]; !slices.Equal(got, ids(9)) {
 		t.Errorf("route to the launcher: %v", got)
 	}
-	g.LinkDown(2*time.Second, nodeID(1))
+	g.LinkDown(mono.At(2*time.Second), nodeID(1))
 	if got := g.Routes()[nodeID(4)]; !slices.Equal(got, ids(9, 4)) {
 		t.Errorf("route to 4 across the launcher: %v", got)
 	}
@@ -149,7 +150,7 @@ func TestHostileNeighbour(t *testing.T) {
 	t.Run("forged statement of the receiver", func(t *testing.T) {
 		t.Parallel()
 		g := line(3)
-		deliver(g, 2*time.Second, state(0, 1000)) // the forged statement declares no links
+		deliver(g, mono.At(2*time.Second), state(0, 1000)) // the forged statement declares no links
 		if links, _ := g.Links(nodeID(0)); len(links) != 1 || g.Stats().Forged != 1 {
 			t.Errorf("links %v, %d forged; want one link and one forgery", links, g.Stats().Forged)
 		}
@@ -160,7 +161,7 @@ func TestHostileNeighbour(t *testing.T) {
 		g.LinkUp(0, hubPeer(7))
 		x := state(7, 1, 0)
 		x.Role = wire.RoleLauncher // differs from the role in its certificate
-		deliver(g, 2*time.Second, x)
+		deliver(g, mono.At(2*time.Second), x)
 		if links, _ := g.Links(nodeID(7)); links != nil || g.Stats().Forged != 1 {
 			t.Errorf("links %v, %d forged", links, g.Stats().Forged)
 		}
@@ -171,7 +172,7 @@ func TestHostileNeighbour(t *testing.T) {
 		g.LinkUp(0, routing.Peer{ID: nodeID(7), Role: wire.RolePilot, Site: "site0"})
 		g.Receive(0, nodeID(7), &wire.LinkStates{States: []*wire.LinkState{state(3, 9)}})
 		g.Receive(0, nodeID(8), &wire.LinkStates{States: []*wire.LinkState{state(3, 9)}}) // there is no link
-		g.Tick(time.Second)
+		g.Tick(mono.At(time.Second))
 		if links, _ := g.Links(nodeID(3)); len(links) != 1 {
 			t.Error("a statement forwarded by a pilot or without a link was accepted")
 		}
@@ -180,13 +181,13 @@ func TestHostileNeighbour(t *testing.T) {
 		t.Parallel()
 		g := line(3)
 		for i := range 1000 {
-			deliver(g, 2*time.Second, state(2, uint64(2+i), 1, 3))
+			deliver(g, mono.At(2*time.Second), state(2, uint64(2+i), 1, 3))
 		}
 		if st := g.Stats(); st.Accepted > 30 || st.Limited < 900 {
 			t.Errorf("%d of a burst of 1000 statements of one node were accepted, want at most 30", st.Accepted)
 		}
 		for i := range 5000 {
-			deliver(g, 2*time.Second, state(100+i, 1, 2))
+			deliver(g, mono.At(2*time.Second), state(100+i, 1, 2))
 		}
 		if n := g.Stats().Accepted; n > routing.MaxVertices+30 {
 			t.Errorf("%d statements were accepted, want at most MaxVertices+30", n)
@@ -215,7 +216,7 @@ func TestHostileNeighbour(t *testing.T) {
 		if len(g.Hubs()) != 1 {
 			t.Errorf("Hubs() = %v, want only hub 1", g.Hubs())
 		}
-		g.Tick(time.Second)
+		g.Tick(mono.At(time.Second))
 		signed := false
 		for _, s := range g.Ready().Sends {
 			if m, ok := s.Msg.(*wire.LinkStates); ok {
@@ -243,7 +244,7 @@ func TestNoRouteCrossesPilot(t *testing.T) {
 	w.connect(w.nodes[2], around, 200*time.Millisecond)
 	w.connect(p, w.nodes[1], time.Millisecond)
 	w.connect(p, w.nodes[2], time.Millisecond)
-	w.k.Run(5 * time.Second)
+	w.k.Run(mono.At(5 * time.Second))
 	if got := w.nodes[0].g.Routes()[p.peer.ID]; !slices.Equal(got, ids(1, 3)) {
 		t.Errorf("route to the pilot: %v", got)
 	}
@@ -255,7 +256,7 @@ func TestNoRouteCrossesPilot(t *testing.T) {
 	}
 	p.g.Close(w.k.Now())
 	p.act()
-	w.k.Run(w.k.Now() + 5*time.Second)
+	w.k.Run(w.k.Now().Add(5 * time.Second))
 	if got := w.nodes[0].g.Routes()[p.peer.ID]; got != nil {
 		t.Errorf("route to a pilot that has closed: %v", got)
 	}
@@ -280,14 +281,14 @@ func partsMeet(t *testing.T, seed uint64) {
 			w.connect(w.nodes[i], w.nodes[i/20*20], 10*time.Millisecond)
 		}
 	}
-	w.k.Run(5 * time.Second)
+	w.k.Run(mono.At(5 * time.Second))
 	before := w.states
 	w.connect(w.nodes[0], w.nodes[20], 10*time.Millisecond)
-	w.k.Run(w.k.Now() + 500*time.Millisecond)
+	w.k.Run(w.k.Now().Add(500 * time.Millisecond))
 	if wrong, pairs, _ := w.compareRoutes(); wrong > 0 {
 		t.Errorf("%d of %d routes are wrong half a second after the two parts connected", wrong, pairs)
 	}
-	w.k.Run(w.k.Now() + 10*time.Second)
+	w.k.Run(w.k.Now().Add(10 * time.Second))
 	// Each part's 20 statements go to the 20 nodes of the other part. The two new statements go to all
 	// nodes.
 	if n := w.states - before; n > 2*20*20+2*40+40 {
@@ -295,9 +296,9 @@ func partsMeet(t *testing.T, seed uint64) {
 	}
 	before = w.states
 	w.cut(w.nodes[0], w.nodes[1])
-	w.k.Run(w.k.Now() + 10*time.Second)
+	w.k.Run(w.k.Now().Add(10 * time.Second))
 	w.connect(w.nodes[0], w.nodes[1], 10*time.Millisecond)
-	w.k.Run(w.k.Now() + 10*time.Second)
+	w.k.Run(w.k.Now().Add(10 * time.Second))
 	// Four statements go to all nodes. All statements may go to one end, if its first message arrived
 	// before the other end knew of the link.
 	if n := w.states - before; n > 4*40+40 {
@@ -309,13 +310,13 @@ func partsMeet(t *testing.T, seed uint64) {
 func TestUnreachableNodesExpire(t *testing.T) {
 	t.Parallel()
 	g := line(6)
-	deliver(g, 2*time.Second, state(3, 2, 2)) // 4, 5 and 6 are cut off
-	g.Tick(3 * time.Second)
-	g.Tick(routing.UnreachableTTL)
+	deliver(g, mono.At(2*time.Second), state(3, 2, 2)) // 4, 5 and 6 are cut off
+	g.Tick(mono.At(3 * time.Second))
+	g.Tick(mono.At(routing.UnreachableTTL))
 	if _, known := g.Links(nodeID(5)); !known {
 		t.Error("an unreachable node was removed too early")
 	}
-	g.Tick(routing.UnreachableTTL + 2*time.Minute)
+	g.Tick(mono.At(routing.UnreachableTTL + 2*time.Minute))
 	if _, known := g.Links(nodeID(5)); known {
 		t.Error("an unreachable node was not removed")
 	}
@@ -330,8 +331,8 @@ func TestDamping(t *testing.T) {
 	t.Parallel()
 	g := line(2)
 	k := sim.New(1)
-	now := time.Second
-	run := func(until time.Duration) {
+	now := mono.At(time.Second)
+	run := func(until mono.Instant) {
 		for g.Next() <= until {
 			now = g.Next()
 			g.Tick(now)
@@ -340,11 +341,11 @@ func TestDamping(t *testing.T) {
 		now = until
 	}
 	g.Measured(now, nodeID(1), 20*time.Millisecond)
-	run(15 * time.Second)
+	run(mono.At(15 * time.Second))
 	before := g.Stats().Issued
 	for range 1000 {
 		g.Measured(now, nodeID(1), k.Between(19*time.Millisecond, 23*time.Millisecond))
-		run(now + 100*time.Millisecond)
+		run(now.Add(100 * time.Millisecond))
 	}
 	if n := g.Stats().Issued - before; n > 0 {
 		t.Errorf("jitter caused %d statements, want 0", n)
@@ -352,16 +353,16 @@ func TestDamping(t *testing.T) {
 	for range 5 {
 		g.Measured(now, nodeID(1), 80*time.Millisecond)
 	}
-	run(now + 25*time.Second)
+	run(now.Add(25 * time.Second))
 	if n := g.Stats().Issued - before; n != 1 {
 		t.Errorf("an increased round-trip time caused %d statements, want 1", n)
 	}
 	before = g.Stats().Issued
 	for range 600 {
 		g.LinkDown(now, nodeID(1))
-		run(now + 50*time.Millisecond)
+		run(now.Add(50 * time.Millisecond))
 		g.LinkUp(now, hubPeer(1))
-		run(now + 50*time.Millisecond)
+		run(now.Add(50 * time.Millisecond))
 	}
 	if n := g.Stats().Issued - before; n > 45 {
 		t.Errorf("a flapping link caused %d statements in a minute, want at most 45", n)
@@ -375,7 +376,7 @@ func TestRepeatable(t *testing.T) {
 		w := newWorld(t, seed)
 		mesh(w, 20, 4, 2)
 		w.loss = 0.05
-		churn(w, 15*time.Second)
+		churn(w, mono.At(15*time.Second))
 		sum := uint64(0)
 		for _, n := range w.nodes {
 			sum = sum*31 + n.g.Stats().Accepted
@@ -415,7 +416,7 @@ func BenchmarkCompute(b *testing.B) {
 	for i := 1; i < n; i++ {
 		g.Receive(0, first, &wire.LinkStates{States: []*wire.LinkState{state(i, 1, adj[i]...)}})
 	}
-	now := time.Second
+	now := mono.At(time.Second)
 	g.Tick(now)
 	g.Ready()
 	if len(g.Routes()) != n-1 {
@@ -424,7 +425,7 @@ func BenchmarkCompute(b *testing.B) {
 	seq := uint64(1)
 	for b.Loop() {
 		seq++
-		now += 10 * time.Second
+		now = now.Add(10 * time.Second)
 		x := state(77, seq, adj[77]...)
 		x.Links[0].RTT = uint32(1000 + seq%2*500)
 		g.Receive(now, first, &wire.LinkStates{States: []*wire.LinkState{x}})

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -67,13 +68,13 @@ func (g *Graph) Islands() map[wire.NodeID]wire.NodeID {
 }
 
 // compute recomputes all routes, and records the changes for [Graph.Ready] to return.
-func (g *Graph) compute(now time.Duration) {
+func (g *Graph) compute(now mono.Instant) {
 	g.dirty = false
-	if now-g.pathAt > 2*routeBackoff.Max {
+	if now.Sub(g.pathAt) > 2*routeBackoff.Max {
 		g.pause = 0
 	}
 	g.pause = routeBackoff.Next(g.pause)
-	g.pathAt = now + g.pause
+	g.pathAt = now.Add(g.pause)
 	g.stats.Computed++
 
 	g.edges()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -36,8 +37,8 @@ func mesh(w *world, n, degree, launchers int) {
 
 // churn injects faults until the given time. Links close and reopen, hubs die and are replaced, and the
 // network partitions and heals.
-func churn(w *world, until time.Duration) {
-	for at := w.k.Now() + time.Second; at < until; at += w.k.Between(0, 400*time.Millisecond) {
+func churn(w *world, until mono.Instant) {
+	for at := w.k.Now().Add(time.Second); at < until; at = at.Add(w.k.Between(0, 400*time.Millisecond)) {
 		w.k.At(at, func() {
 			a := w.nodes[w.k.Rand().IntN(len(w.nodes))]
 			b := w.nodes[w.k.Rand().IntN(len(w.nodes))]
@@ -73,10 +74,10 @@ func churn(w *world, until time.Duration) {
 func settled(t *testing.T, w *world, limit time.Duration) time.Duration {
 	t.Helper()
 	from := w.k.Now()
-	for w.k.Now() < from+limit {
-		w.k.Run(w.k.Now() + 250*time.Millisecond)
+	for w.k.Now() < from.Add(limit) {
+		w.k.Run(w.k.Now().Add(250 * time.Millisecond))
 		if wrong, _, _ := w.compareRoutes(); wrong == 0 {
-			return w.k.Now() - from
+			return w.k.Now().Sub(from)
 		}
 	}
 	wrong, pairs, _ := w.compareRoutes()
@@ -107,14 +108,14 @@ func TestChurn(t *testing.T) {
 		settled(t, w, 10*time.Second)
 		before := w.messages
 		w.loss = 0.05
-		churn(w, w.k.Now()+tt.time)
+		churn(w, w.k.Now().Add(tt.time))
 		w.loss = 0
 		took := settled(t, w, 10*time.Second)
 		during := w.messages - before
 
-		w.k.Run(w.k.Now() + 15*time.Second)
+		w.k.Run(w.k.Now().Add(15 * time.Second))
 		quiet := w.messages
-		w.k.Run(w.k.Now() + time.Minute)
+		w.k.Run(w.k.Now().Add(time.Minute))
 		issued := uint64(0)
 		for _, n := range w.nodes {
 			issued += n.g.Stats().Issued

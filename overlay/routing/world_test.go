@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/sim"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -40,7 +41,7 @@ type node struct {
 	peer  routing.Peer
 	g     *routing.Graph
 	dead  bool
-	timer time.Duration
+	timer mono.Instant
 }
 
 type trueLink struct {

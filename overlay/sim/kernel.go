@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 )
 
 // An Event is an action that runs once each time it is scheduled. A frequently scheduled event should be a
@@ -19,7 +21,7 @@ func (c call) Happen() { c() }
 
 // A Kernel is a virtual clock with a queue of scheduled events.
 type Kernel struct {
-	now    time.Duration
+	now    mono.Instant
 	heap   []scheduledEvent // a 4-ary heap, which is half as deep as a binary one
 	seq    uint64
 	ran    uint64
@@ -28,7 +30,7 @@ type Kernel struct {
 }
 
 type scheduledEvent struct {
-	at    time.Duration
+	at    mono.Instant
 	seq   uint64 // events with the same time run in the order in which they were scheduled
 	event Event
 }
@@ -43,7 +45,7 @@ func New(seed uint64) *Kernel {
 }
 
 // Now returns the virtual time.
-func (k *Kernel) Now() time.Duration { return k.now }
+func (k *Kernel) Now() mono.Instant { return k.now }
 
 // Rand returns the simulation's only source of randomness.
 func (k *Kernel) Rand() *rand.Rand { return k.rand }
@@ -60,20 +62,20 @@ func (k *Kernel) Between(lo, hi time.Duration) time.Duration {
 }
 
 // At schedules the function do to run at the virtual time t, or now if t is in the past.
-func (k *Kernel) At(t time.Duration, do func()) { k.Plan(t, call(do)) }
+func (k *Kernel) At(t mono.Instant, do func()) { k.Plan(t, call(do)) }
 
 // After schedules the function do to run after the virtual delay d.
-func (k *Kernel) After(d time.Duration, do func()) { k.Plan(k.now+d, call(do)) }
+func (k *Kernel) After(d time.Duration, do func()) { k.Plan(k.now.Add(d), call(do)) }
 
 // Plan schedules an event for time t, or for now if t is in the past.
-func (k *Kernel) Plan(t time.Duration, e Event) {
+func (k *Kernel) Plan(t mono.Instant, e Event) {
 	k.seq++
 	k.push(scheduledEvent{max(t, k.now), k.seq, e})
 }
 
 // Run runs all events up to the given virtual time, including those that they schedule. It then advances
 // the clock to that time.
-func (k *Kernel) Run(until time.Duration) {
+func (k *Kernel) Run(until mono.Instant) {
 	for len(k.heap) > 0 && k.heap[0].at <= until {
 		e := k.pop()
 		k.now = e.at

@@ -5,13 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/sim"
 )
 
 func TestOrder(t *testing.T) {
 	k := sim.New(1)
 	var got []int
-	for i, at := range []time.Duration{30, 10, 20, 10} {
+	for i, at := range []mono.Instant{30, 10, 20, 10} {
 		k.At(at, func() { got = append(got, i) })
 	}
 	k.At(20, func() { k.At(5, func() { got = append(got, 9) }) }) // an event in the past runs now
@@ -28,14 +29,14 @@ func TestOrder(t *testing.T) {
 // TestHeap compares the order of many events with a sorted list.
 func TestHeap(t *testing.T) {
 	k := sim.New(2)
-	var want, got []time.Duration
+	var want, got []mono.Instant
 	for range 5000 {
-		at := k.Between(0, time.Second)
+		at := mono.At(k.Between(0, time.Second))
 		want = append(want, at)
 		k.At(at, func() { got = append(got, k.Now()) })
 	}
 	slices.Sort(want)
-	k.Run(time.Second)
+	k.Run(mono.At(time.Second))
 	if !slices.Equal(got, want) {
 		t.Error("events happen out of order")
 	}
@@ -46,11 +47,11 @@ func deliver(seed uint64, n int, p sim.Path) (got []int, net *sim.Network, k *si
 	k = sim.New(seed)
 	net = sim.NewNetwork(k, func(from, to int) sim.Path { return p })
 	for i := range n {
-		k.At(time.Duration(i)*time.Millisecond, func() {
+		k.At(mono.At(time.Duration(i)*time.Millisecond), func() {
 			net.Send(0, 1, func() { got = append(got, i); k.Trace(uint64(i)) })
 		})
 	}
-	k.Run(time.Hour)
+	k.Run(mono.At(time.Hour))
 	return got, net, k
 }
 
@@ -77,16 +78,16 @@ func TestQueue(t *testing.T) {
 	const rate = 1000
 	var q sim.Queue
 	for i, want := range []time.Duration{100 * time.Millisecond, 200 * time.Millisecond} {
-		if d := q.Add(time.Second, 100, rate); d != want {
+		if d := q.Add(mono.At(time.Second), 100, rate).Elapsed(); d != want {
 			t.Errorf("message %d is sent after %v, want %v", i, d, want)
 		}
 	}
 	for at, want := range map[time.Duration]int64{time.Second: 200, 1150 * time.Millisecond: 50, 2 * time.Second: 0} {
-		if n := q.Len(at, rate); n != want {
+		if n := q.Len(mono.At(at), rate); n != want {
 			t.Errorf("%d bytes are queued at %v, want %d", n, at, want)
 		}
 	}
-	if d := q.Add(1150*time.Millisecond, 50, rate); d != 100*time.Millisecond {
+	if d := q.Add(mono.At(1150*time.Millisecond), 50, rate).Elapsed(); d != 100*time.Millisecond {
 		t.Errorf("with a backlog of 50 bytes, 50 more are sent after %v, want 100ms", d)
 	}
 }

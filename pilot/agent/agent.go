@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -69,10 +70,10 @@ type Agent struct {
 
 	ep            *transport.Endpoint
 	node          *core.Node // used only by the loop
-	calls         chan func(now time.Duration, n *core.Node)
+	calls         chan func(now mono.Instant, n *core.Node)
 	leaveReason   wire.Reason               // why the node left; read only after the loop has ended
 	paths         map[wire.NodeID]wire.Path // current path of each link; used only by the loop
-	followAt      time.Duration
+	followAt      mono.Instant
 	limits        *limitReports
 	reachedLimits chan wire.LimitReached // see [Agent.ReportLimit]
 	early         []transport.Event      // events received before Run
@@ -93,7 +94,7 @@ func New(sys system.System, receiver Receiver, log *slog.Logger) *Agent {
 		system:   sys,
 		receiver: receiver,
 		swarms:   swarm.New(),
-		calls:    make(chan func(time.Duration, *core.Node), 64),
+		calls:    make(chan func(mono.Instant, *core.Node), 64),
 		ctx:      ctx,
 		stopped:  stopped,
 		paths:    make(map[wire.NodeID]wire.Path),
@@ -138,7 +139,7 @@ func (a *Agent) OpenStream(ctx context.Context, id wire.NodeID, kind wire.Stream
 // Traffic returns the node's traffic with each other node; see [transport.Endpoint.Traffic]. It waits until Run
 // has started.
 func (a *Agent) Traffic(ctx context.Context) (map[wire.NodeID]transport.Traffic, error) {
-	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil {
+	if err := a.Call(ctx, func(mono.Instant, *core.Node) {}); err != nil {
 		return nil, err
 	}
 	return a.ep.Traffic(), nil
@@ -190,13 +191,13 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 		if a.apply(ctx, a.node.Ready()) {
 			return nil
 		}
-		timer.Reset(min(max(a.node.Next()-a.system.Now(), 0), maxSleep))
+		timer.Reset(min(max(a.node.Next().Sub(a.system.Now()), 0), maxSleep))
 	}
 }
 
 // Do queues f to be called on the agent's loop. It may block while the loop is busy. It does nothing once
 // the agent has stopped.
-func (a *Agent) Do(f func(now time.Duration, n *core.Node)) {
+func (a *Agent) Do(f func(now mono.Instant, n *core.Node)) {
 	select {
 	case a.calls <- f:
 	case <-a.ctx.Done():
@@ -205,9 +206,9 @@ func (a *Agent) Do(f func(now time.Duration, n *core.Node)) {
 
 // Call is like Do but waits until f has returned. It returns [ErrStopped] if the agent stops first, or the
 // context's error.
-func (a *Agent) Call(ctx context.Context, f func(now time.Duration, n *core.Node)) error {
+func (a *Agent) Call(ctx context.Context, f func(now mono.Instant, n *core.Node)) error {
 	ran := make(chan struct{})
-	a.Do(func(now time.Duration, n *core.Node) { f(now, n); close(ran) })
+	a.Do(func(now mono.Instant, n *core.Node) { f(now, n); close(ran) })
 	select {
 	case <-ran:
 		return nil
@@ -230,7 +231,7 @@ func (a *Agent) Context() context.Context { return a.ctx }
 func (a *Agent) Left() wire.Reason { return a.leaveReason }
 
 // event passes a transport event to the core.
-func (a *Agent) event(now time.Duration, e transport.Event) {
+func (a *Agent) event(now mono.Instant, e transport.Event) {
 	switch e := e.(type) {
 	case transport.LinkUp:
 		a.linkUp(now, e.Peer)
@@ -251,7 +252,7 @@ func (a *Agent) event(now time.Duration, e transport.Event) {
 }
 
 // receive handles the messages that need no decision, and passes the others to the core.
-func (a *Agent) receive(now time.Duration, from wire.NodeID, m wire.Message) {
+func (a *Agent) receive(now mono.Instant, from wire.NodeID, m wire.Message) {
 	switch m := m.(type) {
 	case *wire.LimitReached:
 		a.limits.received(now, a.node.Describe(from), *m)
@@ -289,7 +290,7 @@ func (a *Agent) reportRTT(id wire.NodeID) {
 }
 
 // linkUp reports a new link and its path to the core.
-func (a *Agent) linkUp(now time.Duration, p transport.Peer) {
+func (a *Agent) linkUp(now mono.Instant, p transport.Peer) {
 	a.log.Debug("link up", "peer", p.ID.Short(), "role", p.Role, "path", p.Path)
 	a.paths[p.ID] = p.Path
 	peer := wire.Peer{ID: p.ID, Role: p.Role, Site: p.Site, Path: p.Path}
@@ -302,11 +303,11 @@ func (a *Agent) linkUp(now time.Duration, p transport.Peer) {
 
 // followPaths reports to the core the links that have switched between a route through hubs and a direct
 // connection.
-func (a *Agent) followPaths(now time.Duration) {
+func (a *Agent) followPaths(now mono.Instant) {
 	if now < a.followAt {
 		return
 	}
-	a.followAt = now + followEvery
+	a.followAt = now.Add(followEvery)
 	for _, p := range a.ep.Peers() {
 		if old, ok := a.paths[p.ID]; ok && old != p.Path {
 			a.linkUp(now, p)
@@ -388,11 +389,11 @@ func (a *Agent) collect(ctx context.Context, c core.Collect) {
 	} else if err := a.receiver.Collect(ctx, c); err != nil {
 		text = err.Error()
 		if retained, ok := errors.AsType[*RetainError](err); ok {
-			a.Do(func(now time.Duration, n *core.Node) { n.Retained(now, c.ID().Key(), wire.Text(retained.Reason)) })
+			a.Do(func(now mono.Instant, n *core.Node) { n.Retained(now, c.ID().Key(), wire.Text(retained.Reason)) })
 			return
 		}
 	}
-	a.Do(func(now time.Duration, n *core.Node) { n.Collected(now, c.Node, c.ID(), wire.Text(text)) })
+	a.Do(func(now mono.Instant, n *core.Node) { n.Collected(now, c.Node, c.ID(), wire.Text(text)) })
 }
 
 // serveFetch serves the files of a job to the nodes that the core authorizes.
@@ -400,7 +401,7 @@ func (a *Agent) serveFetch(ctx context.Context, s *transport.Stream) {
 	peer := s.Peer().ID
 	lookup := func(id wire.JobID) (staging.Source, error) {
 		shared := false
-		if err := a.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(id, peer) }); err != nil || !shared {
+		if err := a.Call(ctx, func(_ mono.Instant, n *core.Node) { shared = n.MayRead(id, peer) }); err != nil || !shared {
 			return nil, staging.ErrNotHeld
 		}
 		return a.library.Lookup(id)

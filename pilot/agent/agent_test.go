@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -34,7 +35,7 @@ func TestAgentStops(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(ctx, ep, Member(system.Real{}, id)) }()
-	nothing := func(time.Duration, *core.Node) {}
+	nothing := func(mono.Instant, *core.Node) {}
 	if err := a.Call(t.Context(), nothing); err != nil {
 		t.Fatal(err)
 	}

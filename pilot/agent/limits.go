@@ -3,6 +3,7 @@ package agent
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -30,7 +31,7 @@ type limitReports struct {
 	self  wire.Peer
 
 	own        map[wire.Limit]wire.LimitReached // the reports of this node that no launcher has acknowledged
-	reportedAt map[siteLimit]time.Duration
+	reportedAt map[siteLimit]mono.Instant
 }
 
 type siteLimit struct {
@@ -43,12 +44,12 @@ func newLimitReports(a *Agent, self wire.Peer) *limitReports {
 		agent:      a,
 		self:       self,
 		own:        make(map[wire.Limit]wire.LimitReached),
-		reportedAt: make(map[siteLimit]time.Duration),
+		reportedAt: make(map[siteLimit]mono.Instant),
 	}
 }
 
 // reached reports a limit of this node.
-func (r *limitReports) reached(now time.Duration, m wire.LimitReached) {
+func (r *limitReports) reached(now mono.Instant, m wire.LimitReached) {
 	if !r.isDue(now, r.self.Site, m.Limit) {
 		return
 	}
@@ -79,7 +80,7 @@ func (r *limitReports) sendTo(peer wire.NodeID, role wire.Role) {
 }
 
 // received handles another node's report on a launcher, and a launcher's acknowledgement on other nodes.
-func (r *limitReports) received(now time.Duration, from wire.Peer, m wire.LimitReached) {
+func (r *limitReports) received(now mono.Instant, from wire.Peer, m wire.LimitReached) {
 	if from.Role == wire.RoleLauncher {
 		delete(r.own, m.Limit)
 		return
@@ -105,9 +106,9 @@ func (r *limitReports) show(at wire.Peer, m wire.LimitReached) {
 }
 
 // isDue reports whether there was no recent report of a site's limit, and if so records this one.
-func (r *limitReports) isDue(now time.Duration, site string, limit wire.Limit) bool {
+func (r *limitReports) isDue(now mono.Instant, site string, limit wire.Limit) bool {
 	key := siteLimit{site, limit}
-	if at, ok := r.reportedAt[key]; ok && now < at+limitInterval {
+	if at, ok := r.reportedAt[key]; ok && now < at.Add(limitInterval) {
 		return false
 	}
 	r.reportedAt[key] = now

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -17,7 +18,7 @@ import (
 // call.
 func (w *world) watchLimits() (check func(want ...wire.Limit)) {
 	var got []wire.Limit
-	w.onLauncher(func(time.Duration, *core.Node) {
+	w.onLauncher(func(mono.Instant, *core.Node) {
 		w.onEvent = func(e core.Event) {
 			if e, ok := e.(LimitReached); ok {
 				got = append(got, e.Limit)
@@ -27,7 +28,7 @@ func (w *world) watchLimits() (check func(want ...wire.Limit)) {
 	return func(want ...wire.Limit) {
 		w.t.Helper()
 		<-time.After(time.Minute)
-		w.onLauncher(func(time.Duration, *core.Node) {
+		w.onLauncher(func(mono.Instant, *core.Node) {
 			if !slices.Equal(got, want) {
 				w.t.Errorf("the launcher has shown the limits %v, want %v", got, want)
 			}
@@ -79,7 +80,7 @@ func TestFullLinkQueueIsReported(t *testing.T) {
 		// The pilot reads no messages while its loop is blocked.
 		large := &wire.RunningTasks{Tasks: slices.Repeat([]wire.RunningTask{{Attempt: 1, Elapsed: time.Hour}}, wire.MaxSlots)}
 		blocked := make(chan struct{})
-		pilot.Do(func(time.Duration, *core.Node) { <-blocked })
+		pilot.Do(func(mono.Instant, *core.Node) { <-blocked })
 		for !errors.Is(hub.endpoint.Send(pilot.endpoint.ID(), large), transport.ErrOverflow) {
 		}
 		close(blocked)

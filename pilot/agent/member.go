@@ -7,8 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -28,7 +28,7 @@ func Member(sys system.System, id *ca.Identity) core.Config {
 	cfg.Sign = id.Sign
 	cfg.Verify = id.Verifier()
 	cfg.Proof = id.Proof()
-	cfg.Epoch = id.Now().Add(-sys.Now()).Unix()
+	cfg.Epoch = id.Now().Add(-sys.Now().Elapsed()).Unix()
 	cfg.Seed = binary.LittleEndian.Uint64(seed[:])
 	return cfg
 }
@@ -59,7 +59,7 @@ func (a *Agent) Renew(ep *transport.Endpoint, id *ca.Identity) error {
 	if err := ep.Admit(id, nil); err != nil {
 		return err
 	}
-	a.Do(func(now time.Duration, n *core.Node) { n.Prove(now, id.Proof()) })
+	a.Do(func(now mono.Instant, n *core.Node) { n.Prove(now, id.Proof()) })
 	return nil
 }
 

@@ -2,8 +2,8 @@ package agent
 
 import (
 	"context"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -13,7 +13,7 @@ import (
 // serveReader lets the hub that writes a job's output directory fetch the results that this node has.
 func (a *Agent) serveReader(ctx context.Context, from transport.Peer, m *wire.AllowReader) *wire.Accepted {
 	allowed := false
-	if a.Call(ctx, func(_ time.Duration, n *core.Node) { allowed = n.AllowReader(from.ID, m) }) != nil || !allowed {
+	if a.Call(ctx, func(_ mono.Instant, n *core.Node) { allowed = n.AllowReader(from.ID, m) }) != nil || !allowed {
 		return nil
 	}
 	return new(wire.Accepted)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -91,7 +92,7 @@ type benchmark struct {
 
 func newBenchmark(w *world, pilots int) *benchmark {
 	b := &benchmark{world: w, pilots: pilots, dir: w.t.TempDir(), allRunning: make(chan struct{})}
-	w.onLauncher(func(time.Duration, *core.Node) { w.onEvent = b.count })
+	w.onLauncher(func(mono.Instant, *core.Node) { w.onEvent = b.count })
 	return b
 }
 
@@ -171,7 +172,7 @@ func (b *benchmark) run() cost {
 	})
 
 	b.phase("exit", func() {
-		b.onLauncher(func(now time.Duration, n *core.Node) { n.Retire(now, "", wire.ErrorReason("the benchmark is over")) })
+		b.onLauncher(func(now mono.Instant, n *core.Node) { n.Retire(now, "", wire.ErrorReason("the benchmark is over")) })
 		b.await("nodes that have left", &b.left, nodes)
 		b.world.running.Wait()
 	})
@@ -208,7 +209,7 @@ func (b *benchmark) await(what string, counter *int, want int) {
 	b.t.Helper()
 	for began := time.Now(); ; <-time.After(50 * time.Millisecond) {
 		var got int
-		b.onLauncher(func(time.Duration, *core.Node) { got = *counter })
+		b.onLauncher(func(mono.Instant, *core.Node) { got = *counter })
 		if got == want {
 			return
 		}
@@ -219,7 +220,7 @@ func (b *benchmark) await(what string, counter *int, want int) {
 }
 
 func (b *benchmark) submit(spec job.Spec) {
-	b.onLauncher(func(now time.Duration, n *core.Node) {
+	b.onLauncher(func(now mono.Instant, n *core.Node) {
 		if err := n.Submit(now, spec); err != nil {
 			b.t.Error(err)
 		}
@@ -293,12 +294,12 @@ func (x *fakeExecutor) fetch(ctx context.Context, f core.Fetch) {
 	if err := store.FetchWith(ctx, request, staging.FetchOptions{Swarm: member, Large: f.Swarm, Size: f.Size}); err != nil {
 		failure = err.Error()
 	}
-	x.Do(func(now time.Duration, n *core.Node) { n.Fetched(now, f.Job, f.Root, failure) })
+	x.Do(func(now mono.Instant, n *core.Node) { n.Fetched(now, f.Job, f.Root, failure) })
 	<-ctx.Done()
 }
 
 func (x *fakeExecutor) runWorker(ctx context.Context, s core.Start) {
-	started := func(now time.Duration, n *core.Node) { n.Started(now, s.Key, 1, wire.Sandbox{}) }
+	started := func(now mono.Instant, n *core.Node) { n.Started(now, s.Key, 1, wire.Sandbox{}) }
 	if s.Program.Table != "" {
 		x.Do(started)
 		return // the worker of a sweep runs until it is killed
@@ -333,7 +334,7 @@ func (x *fakeExecutor) print(ctx context.Context, s core.Start) error {
 }
 
 func (x *fakeExecutor) exited(key wire.Key, exit wire.Exit) {
-	x.Do(func(now time.Duration, n *core.Node) { n.Exited(now, key, wire.Result{Exit: exit}) })
+	x.Do(func(now mono.Instant, n *core.Node) { n.Exited(now, key, wire.Result{Exit: exit}) })
 }
 
 // queueTasks reports a batch of tasks as one bundle, after the time that they take.
@@ -351,7 +352,7 @@ func (x *fakeExecutor) queueTasks(ctx context.Context, batch core.TaskBatch) {
 
 	x.Go(func() {
 		if backoff.Sleep(ctx, wait) {
-			x.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, batch.Job, bundle) })
+			x.Do(func(now mono.Instant, n *core.Node) { n.TasksEnded(now, batch.Job, bundle) })
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -32,7 +33,7 @@ func (a *Agent) JoinSwarm(ctx context.Context, c swarm.Config) *swarm.Member {
 
 	c.Hub = func(ctx context.Context) wire.NodeID {
 		var hub wire.NodeID
-		if a.Call(ctx, func(_ time.Duration, n *core.Node) { hub = n.Hub() }) != nil {
+		if a.Call(ctx, func(_ mono.Instant, n *core.Node) { hub = n.Hub() }) != nil {
 			return wire.NodeID{}
 		}
 		return hub
@@ -60,7 +61,7 @@ func (a *Agent) ServeSwarm(ctx context.Context, s *transport.Stream) {
 	from := s.Peer()
 	granted := func(job wire.JobID) bool {
 		shared := false
-		return a.Call(ctx, func(_ time.Duration, n *core.Node) { shared = n.MayRead(job, from.ID) }) == nil && shared
+		return a.Call(ctx, func(_ mono.Instant, n *core.Node) { shared = n.MayRead(job, from.ID) }) == nil && shared
 	}
 	if err := a.swarms.Serve(ctx, s, swarm.Peer{ID: from.ID, Site: from.Site}, granted); err != nil && ctx.Err() == nil {
 		a.log.Debug("cannot serve a swarm", "peer", from.ID.Short(), "error", err)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/transport/memnet"
@@ -134,7 +135,7 @@ func (w *world) Collect(context.Context, core.Collect) error { return nil }
 func (w *world) Event(e core.Event) { w.onEvent(e) }
 
 // onLauncher runs f on the launcher's loop.
-func (w *world) onLauncher(f func(time.Duration, *core.Node)) {
+func (w *world) onLauncher(f func(mono.Instant, *core.Node)) {
 	if err := w.launcher.Call(w.t.Context(), f); err != nil {
 		w.t.Fatal(err)
 	}
@@ -190,7 +191,7 @@ func (w *world) connectLauncher(h *testHub) {
 
 func (n *testNode) confirmClean(fx core.Effects) {
 	if fx.Clean {
-		n.Go(func() { n.Do(func(now time.Duration, c *core.Node) { c.Cleaned(now, "", "") }) })
+		n.Go(func() { n.Do(func(now mono.Instant, c *core.Node) { c.Cleaned(now, "", "") }) })
 	}
 }
 
@@ -247,4 +248,4 @@ type bubbleSystem struct {
 	began time.Time
 }
 
-func (s bubbleSystem) Now() time.Duration { return time.Since(s.began) + time.Hour }
+func (s bubbleSystem) Now() mono.Instant { return mono.At(time.Since(s.began) + time.Hour) }

@@ -3,8 +3,8 @@ package core
 import (
 	"slices"
 	"sort"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -18,7 +18,7 @@ const (
 )
 
 // receiveAdvert handles another node's advert.
-func (ss *slots) receiveAdvert(now time.Duration, from wire.NodeID, ad *wire.Advert) {
+func (ss *slots) receiveAdvert(now mono.Instant, from wire.NodeID, ad *wire.Advert) {
 	l := ss.overlay.Link(from)
 	switch {
 	case l == nil:
@@ -31,7 +31,7 @@ func (ss *slots) receiveAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 
 // handleAdvert handles a job's advert, which other nodes may have forwarded. Only new adverts with a valid
 // signature count against the author's rate limit, so other nodes cannot exhaust that limit.
-func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
+func (ss *slots) handleAdvert(now mono.Instant, l *member.Link, ad *wire.Advert) {
 	flooded := len(ad.To) == 0
 	switch {
 	case ad.Mandate != nil:
@@ -52,14 +52,14 @@ func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert
 }
 
 // underLimit reports whether the rate limit allows another advert from node id.
-func (ss *slots) underLimit(now time.Duration, id wire.NodeID) bool {
+func (ss *slots) underLimit(now mono.Instant, id wire.NodeID) bool {
 	b := ss.tables.authors[id]
 	return b == nil || b.Tokens(now, advertRate, advertBurst) >= 1
 }
 
 // countAdvert counts an advert against the rate limit of its author id, and reports whether the advert may be
 // handled.
-func (ss *slots) countAdvert(now time.Duration, id wire.NodeID) bool {
+func (ss *slots) countAdvert(now mono.Instant, id wire.NodeID) bool {
 	t := &ss.tables
 	b := t.authors[id]
 	if b == nil {
@@ -86,7 +86,7 @@ func (ss *slots) countAdvert(now time.Duration, id wire.NodeID) bool {
 
 // forwardAdvert handles an advert that lists its recipients. It handles the entry for this node, and sends
 // each neighbour the entries for the nodes behind that neighbour.
-func (ss *slots) forwardAdvert(now time.Duration, from wire.NodeID, ad *wire.Advert) {
+func (ss *slots) forwardAdvert(now mono.Instant, from wire.NodeID, ad *wire.Advert) {
 	type part struct {
 		next wire.NodeID
 		to   []wire.Ask
@@ -137,7 +137,7 @@ func (ss *slots) nextHop(hub wire.NodeID) (wire.NodeID, bool) {
 
 // handleAsk handles an advert that requests workers from this node. A pilot claims slots. A hub passes the
 // advert to its free pilots.
-func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert, workers uint32) {
+func (ss *slots) handleAsk(now mono.Instant, from wire.NodeID, ad *wire.Advert, workers uint32) {
 	if from != ss.overlay.Config.ID {
 		if !ss.tables.seen.First(now, flood.QueryOf(ad)) {
 			return
@@ -161,7 +161,7 @@ func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert,
 
 // askPilots requests workers from the pilots with the most free slots first, so that few have to be asked.
 // It returns the number of workers requested.
-func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int {
+func (ss *slots) askPilots(now mono.Instant, ad *wire.Advert, workers int) int {
 	all := workers
 	type candidate struct {
 		*pilotSlots
@@ -187,7 +187,7 @@ func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int 
 			c.asked = 0
 		}
 		c.asked += k * c.per
-		c.askedUntil = now + flood.OfferTimeout
+		c.askedUntil = now.Add(flood.OfferTimeout)
 		one := *ad
 		one.To = []wire.Ask{{Node: c.id, Workers: uint32(k)}}
 		one.Hops = 0
@@ -199,7 +199,7 @@ func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int 
 }
 
 // claimAsked claims slots for a job whose advert is addressed to this pilot.
-func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
+func (ss *slots) claimAsked(now mono.Instant, ad *wire.Advert, workers int) {
 	if ss.own == nil || ss.closed() {
 		return
 	}
@@ -222,7 +222,7 @@ func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
 }
 
 // postAdvert stores an advert that is broadcast to all nodes, and forwards it if it is new.
-func (ss *slots) postAdvert(now time.Duration, from wire.NodeID, ad *wire.Advert) {
+func (ss *slots) postAdvert(now mono.Instant, from wire.NodeID, ad *wire.Advert) {
 	if ss.overlay.Board.Post(now, ad) {
 		ss.overlay.ExtendLease(now) // the advert shows that its job's primary is alive
 		ss.overlay.Flood(from, ad)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -22,20 +23,20 @@ type appointer struct {
 	managers map[string][]wire.NodeID // the managers of each site, in the order in which they take over
 	hubs     map[string]wire.NodeID   // the first manager, normally the hub, of each site that has a mandate; zero if an earlier launcher gave it
 	hubDied  map[string]bool          // the sites whose first manager has died, and has not been replaced
-	hubDueBy map[string]time.Duration // by site, the deadline for the successor of a dead hub
+	hubDueBy map[string]mono.Instant  // by site, the deadline for the successor of a dead hub
 	coverage map[string]SiteCovered   // as last reported for each site
 
 	earlier []string // the sites of a sweep's previous launcher that may still have [job.Terms].Reconnecting
 
 	delivered []uint32 // the delivered tasks or ranks that have not been announced to the managers
 
-	submitted  time.Duration
-	last, next time.Duration // when appointments were last sent, and when they are due
+	submitted  mono.Instant
+	last, next mono.Instant // when appointments were last sent, and when they are due
 }
 
 // newAppointer returns the appointer for a job, or nil if the job does not continue without its launcher. The
 // caller must set its primary.
-func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appointer {
+func newAppointer(now mono.Instant, overlay *member.Node, spec *job.Spec) *appointer {
 	if spec.Managers == nil {
 		return nil
 	}
@@ -47,7 +48,7 @@ func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appo
 		managers:  make(map[string][]wire.NodeID),
 		hubs:      make(map[string]wire.NodeID),
 		hubDied:   make(map[string]bool),
-		hubDueBy:  make(map[string]time.Duration),
+		hubDueBy:  make(map[string]mono.Instant),
 		coverage:  make(map[string]SiteCovered),
 		submitted: now,
 	}
@@ -70,8 +71,8 @@ func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appo
 }
 
 // postpone delays the next appointments for a moment. The job may end soon, or reports may be in transit.
-func (a *appointer) postpone(now time.Duration) {
-	a.next = now + a.primary.Beat()/10
+func (a *appointer) postpone(now mono.Instant) {
+	a.next = now.Add(a.primary.Beat() / 10)
 	a.last = now
 }
 
@@ -96,13 +97,13 @@ func (a *appointer) reached(p wire.Peer) bool {
 
 // down forgets the hubs that are known to be dead. A hub that is only unreachable may be managing the job. A
 // pilot in the place of a hub is forgotten too once it is given up, because the launcher then ends it.
-func (a *appointer) down(now time.Duration, e PeersDown) {
+func (a *appointer) down(now mono.Instant, e PeersDown) {
 	for _, p := range e.Peers {
 		if a.hubs[p.Site] == p.ID && (p.Role == wire.RolePilot || !job.IsTimeout(e.Reason)) {
 			delete(a.hubs, p.Site)
 			a.hubDied[p.Site] = true
 			if p.Role == wire.RoleHub {
-				a.hubDueBy[p.Site] = now + nextHubWait
+				a.hubDueBy[p.Site] = now.Add(nextHubWait)
 			}
 		}
 	}
@@ -112,7 +113,7 @@ func (a *appointer) down(now time.Duration, e PeersDown) {
 const nextHubWait = time.Minute
 
 // awaitsHub implements [job.View].AwaitsHub.
-func (a *appointer) awaitsHub(now time.Duration, site string) bool {
+func (a *appointer) awaitsHub(now mono.Instant, site string) bool {
 	return a != nil && a.hubDied[site] && now < a.hubDueBy[site]
 }
 
@@ -128,7 +129,7 @@ func (a *appointer) isSilent(site string) bool {
 // choose updates the nodes that would manage the job at each site: the site's hub first, then pilots
 // that work for the job. A pilot remains a manager for as long as it lives, so that no former manager is
 // left with an outdated appointment.
-func (a *appointer) choose(now time.Duration, allotted map[string]int) {
+func (a *appointer) choose(now mono.Instant, allotted map[string]int) {
 	peers := a.overlay.Peers()
 	works := a.primary.Pilots.RunsOn
 	hubs := make(map[string][]wire.NodeID)
@@ -169,7 +170,7 @@ func (a *appointer) choose(now time.Duration, allotted map[string]int) {
 		s.Reached = slices.ContainsFunc(list, func(id wire.NodeID) bool { return a.overlay.Link(id) != nil })
 		s.Idle = slices.ContainsFunc(pilots[s.Name], func(id wire.NodeID) bool { return !a.primary.Pilots.Granted(id) })
 		s.MaxWorkers = allotted[s.Name]
-		s.Until = a.overlay.Date(now + s.Lease)
+		s.Until = a.overlay.Date(now.Add(s.Lease))
 		if s.Reached {
 			a.hubs[s.Name] = list[0]
 		}
@@ -193,12 +194,12 @@ func choosePilots(before, pilots []wire.NodeID, works func(wire.NodeID) bool) (l
 }
 
 // due reports whether appointments should be sent now.
-func (a *appointer) due(now time.Duration) bool {
+func (a *appointer) due(now mono.Instant) bool {
 	if now >= a.next {
 		return true
 	}
 	s := a.primary.Sweep()
-	return s != nil && s.PartitionsStale() && now >= a.last+a.primary.Beat()/10
+	return s != nil && s.PartitionsStale() && now >= a.last.Add(a.primary.Beat()/10)
 }
 
 // changed schedules new appointments for a gang whose ranks have changed. The managers learn of grants as soon as
@@ -208,7 +209,7 @@ func (a *appointer) changed(granted bool) {
 	if granted && len(a.sites) > 0 {
 		pause = min(pause, time.Duration(a.primary.Size())*pausePerRank)
 	}
-	a.next = min(a.next, a.last+pause)
+	a.next = min(a.next, a.last.Add(pause))
 }
 
 // reappointGangs schedules new appointments after a change of the sites or of the links between them. The launcher may
@@ -226,7 +227,7 @@ func (js *jobs) reappointGangs() {
 const pausePerRank = 100 * time.Microsecond
 
 // appoint sends the standby managers of a job their appointments, if that is due.
-func (js *jobs) appoint(now time.Duration, p *primary) {
+func (js *jobs) appoint(now mono.Instant, p *primary) {
 	a := p.appointer
 	if a == nil {
 		return
@@ -241,7 +242,7 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 		return
 	}
 
-	a.next = now + p.Beat()/2
+	a.next = now.Add(p.Beat() / 2)
 	a.last = now
 	a.choose(now, js.allotted)
 	var changes []SiteCovered
@@ -290,10 +291,10 @@ func (a *appointer) appointForSweep() (changes []SiteCovered) {
 
 // appointForGang gives the managers of each group of sites the whole job. The first managers of the group's sites
 // succeed each other, and then come the other managers. It returns the changes of the sites' coverage.
-func (a *appointer) appointForGang(now time.Duration) (changes []SiteCovered) {
+func (a *appointer) appointForGang(now mono.Instant) (changes []SiteCovered) {
 	gang := a.primary.Gang()
 	groups := a.groups()
-	age := now - a.submitted
+	age := now.Sub(a.submitted)
 
 	for k, appointments := range gang.Appointments(groups, age) {
 		var leaders []wire.NodeID

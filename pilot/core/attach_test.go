@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -16,7 +17,7 @@ import (
 func attach(t *testing.T, spec job.Spec, recorded ...job.EarlierWorker) *inviter {
 	t.Helper()
 	cfg := core.Config{Config: member.Config{ID: launcher.ID, Role: wire.RoleLauncher}}
-	l := &inviter{Node: linkedNode(t, cfg, hubH, evilHub), now: 2 * time.Second}
+	l := &inviter{Node: linkedNode(t, cfg, hubH, evilHub), now: mono.At(2 * time.Second)}
 
 	spec.ID = jobID("J")
 	spec.Epoch = 2

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -36,10 +37,10 @@ func TestBusyHost(t *testing.T) {
 			own := member.Config{ID: nodeID("p"), Role: wire.RolePilot, Site: "a", Offer: wire.Offer{Slots: 4, Busy: tt.busy}}
 			n := linkedNode(t, core.Config{Borrow: true, Idle: time.Hour, Config: own}, launcher)
 			job := jobID("j")
-			n.Receive(time.Second, launcher.ID, signed(&wire.Advert{Job: job, Epoch: 1, Seq: 1, Primary: launcher.ID, Open: 8, Needs: tt.needs, Lease: time.Hour}))
+			n.Receive(mono.At(time.Second), launcher.ID, signed(&wire.Advert{Job: job, Epoch: 1, Seq: 1, Primary: launcher.ID, Open: 8, Needs: tt.needs, Lease: time.Hour}))
 			var rank uint32
 			var normal, low int
-			for now := time.Second; now <= time.Second+tt.wait; now += time.Second {
+			for now := mono.At(time.Second); now <= mono.At(time.Second+tt.wait); now = now.Add(time.Second) {
 				n.Occupy(now, int(tt.busy), 0)
 				fx := n.Ready()
 				for _, start := range fx.Starts {

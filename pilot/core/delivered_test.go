@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -80,7 +81,7 @@ func TestManagerSkipsDeliveredWork(t *testing.T) {
 			"from another site":        {evilHub, false, 2},
 			"before a new appointment": {launcher, true, 2},
 		} {
-			h := &inviter{Node: session.join(t, hubH, launcher, evilHub), now: 2 * time.Second}
+			h := &inviter{Node: session.join(t, hubH, launcher, evilHub), now: mono.At(2 * time.Second)}
 			appoint(h)
 			h.receive(tt.from, &wire.Delivered{Job: id, Done: wire.TaskSetOf(second)})
 			if tt.reappointed {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -18,7 +19,7 @@ func (acceptAllVerifier) Verify(*wire.Card, []byte) bool { return true }
 func TestHubDialsOtherHubs(t *testing.T) {
 	for hubs, some := range map[int]bool{60: true, 300: false} {
 		h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s", Seed: 7, Verify: acceptAllVerifier{}}}, hubI)
-		now := 2 * time.Second
+		now := mono.At(2 * time.Second)
 		tables := new(wire.Tables)
 		for i := range hubs {
 			tables.Rows = append(tables.Rows, wire.Row{Table: &wire.Table{Hub: wire.NodeID{5, byte(i >> 8), byte(i)}, Seq: 1, Author: new(wire.Author)}})
@@ -30,7 +31,7 @@ func TestHubDialsOtherHubs(t *testing.T) {
 		}
 
 		later := 0
-		for now < 62*time.Second {
+		for now < mono.At(62*time.Second) {
 			now = max(h.Next(), now+1)
 			h.Tick(now)
 			later += len(h.Ready().Dials)

@@ -1,14 +1,13 @@
 package core
 
 import (
-	"time"
-
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // admit reports whether a message may reach the job that it names. A guest or other site at which the job
 // may not run gets the same answer as for a job that does not exist.
-func (js *jobs) admit(now time.Duration, from wire.NodeID, site string, m wire.Message) bool {
+func (js *jobs) admit(now mono.Instant, from wire.NodeID, site string, m wire.Message) bool {
 	var id wire.JobID
 	var epoch uint32
 	switch m := m.(type) {
@@ -43,7 +42,7 @@ func (js *jobs) admit(now time.Duration, from wire.NodeID, site string, m wire.M
 
 // SetOwnSites records whether the user's own sites can run the tasks of a sweep that this node manages, now
 // or later. Guests can then neither fail its tasks nor keep them forever.
-func (n *Node) SetOwnSites(now time.Duration, id wire.JobID, available bool) {
+func (n *Node) SetOwnSites(now mono.Instant, id wire.JobID, available bool) {
 	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
 		p.Sweep().SetOwnSites(available)
 		n.jobs.tickSoon(now)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -19,7 +20,7 @@ var rogueGuest = wire.Peer{ID: nodeID("G"), Role: wire.RolePilot, Site: wire.Gue
 // An inviter is a launcher with one job, and with links to a hostile guest and to a pilot of the user.
 type inviter struct {
 	*core.Node
-	now   time.Duration
+	now   mono.Instant
 	seq   uint64
 	ended bool
 }
@@ -27,7 +28,7 @@ type inviter struct {
 func newInviter(t *testing.T, spec job.Spec) *inviter {
 	t.Helper()
 	cfg := core.Config{Config: member.Config{ID: launcher.ID, Role: wire.RoleLauncher}}
-	l := &inviter{Node: linkedNode(t, cfg, rogueGuest, pilotA), now: 2 * time.Second}
+	l := &inviter{Node: linkedNode(t, cfg, rogueGuest, pilotA), now: mono.At(2 * time.Second)}
 	spec.ID = jobID("J")
 	spec.Program.Argv = []string{"app"}
 	if spec.Sweep != nil {
@@ -56,7 +57,7 @@ func (l *inviter) receive(from wire.Peer, m wire.Message) core.Effects {
 
 // wait advances the time, and returns the messages that the launcher has sent.
 func (l *inviter) wait(d time.Duration) (sends []core.Send) {
-	for end := l.now + d; l.now < end; {
+	for end := l.now.Add(d); l.now < end; {
 		l.now = min(end, max(l.Next(), l.now+1))
 		l.Tick(l.now)
 		sends = append(sends, l.effects().Sends...)
@@ -125,7 +126,7 @@ func TestJobWithoutGuestsIgnoresGuest(t *testing.T) {
 func TestHubIsolatesGuest(t *testing.T) {
 	all := append(slices.Clone(session), rogueGuest)
 	h := all.join(t, hubH, launcher, hubI, pilotA, rogueGuest)
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	open := &wire.Advert{Job: jobID("K"), Epoch: 1, Seq: 1, Primary: launcher.ID, Open: 1, Lease: time.Hour, Needs: forGuests}
 	sign(launcher, open, &open.Author)
 	h.Receive(now, launcher.ID, open)
@@ -145,7 +146,7 @@ func TestHubIsolatesGuest(t *testing.T) {
 		h.Receive(now, rogueGuest.ID, m)
 	}
 	var sends []core.Send
-	for ; now < 30*time.Second; now = max(h.Next(), now+1) {
+	for ; now < mono.At(30*time.Second); now = max(h.Next(), now+1) {
 		for _, p := range []wire.Peer{launcher, hubI, pilotA, rogueGuest} {
 			h.Receive(now, p.ID, &wire.Pong{})
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -15,7 +16,7 @@ var ErrNotSitePilot = errors.New("the hub accepts results only from pilots of th
 
 // handOver copies the results that the launcher has not collected in time to the site's hub. A leaving pilot without a hub
 // saves them in the site's shared directory. It returns the time of the next call, or 0.
-func (lv *leaving) handOver(now time.Duration) (next time.Duration) {
+func (lv *leaving) handOver(now mono.Instant) (next mono.Instant) {
 	hub := lv.jobs.mandates.resultsHub()
 	isLeaving := !lv.reason.IsZero()
 	maySave := isLeaving && lv.canSave
@@ -64,7 +65,7 @@ func (n *Node) Self() wire.Peer {
 }
 
 // Handed reports that a bundle is at the hub or in the shared directory after a [Handover].
-func (n *Node) Handed(now time.Duration, id wire.BundleID) {
+func (n *Node) Handed(now mono.Instant, id wire.BundleID) {
 	if c := n.jobs.hosting.job(id.Job); c != nil {
 		c.Handovers.Stored(id)
 		n.jobs.hosting.releaseIfIdle(now, c)
@@ -79,20 +80,20 @@ const releaseTimeout = time.Second
 // A jobEnd is a pilot's decision to give up a job.
 type jobEnd struct {
 	why wire.ExitReason
-	by  time.Duration // when the wait for releases ends
+	by  mono.Instant // when the wait for releases ends
 }
 
 // giveUp closes a job before the retention of its results has ended.
 //
 // A hub's Closed or Retire message may overtake the launcher's last releases. The pilot therefore waits for those, or
 // for the launcher's own Closed message. It would otherwise rescue delivered results. See TestReleaseMayFollowEnd.
-func (h *hosting) giveUp(now time.Duration, c *hostedJob, why wire.ExitReason) {
+func (h *hosting) giveUp(now mono.Instant, c *hostedJob, why wire.ExitReason) {
 	if !h.rescues {
 		c.Close(now, why, h.out.jobEffects())
 		return
 	}
 	if c.end == nil {
-		c.end = &jobEnd{why: why, by: now + releaseTimeout}
+		c.end = &jobEnd{why: why, by: now.Add(releaseTimeout)}
 	}
 
 	mayBeReleased := c.HasResults() && h.overlay.Link(c.Leadership.Launcher()) != nil
@@ -102,7 +103,7 @@ func (h *hosting) giveUp(now time.Duration, c *hostedJob, why wire.ExitReason) {
 }
 
 // continueGiveUps closes the jobs whose wait for releases is over.
-func (h *hosting) continueGiveUps(now time.Duration) {
+func (h *hosting) continueGiveUps(now mono.Instant) {
 	if !slices.ContainsFunc(h.jobs, (*hostedJob).isEnding) {
 		return
 	}
@@ -122,7 +123,7 @@ func (h *hosting) rescuesToOwnHost() bool {
 }
 
 // Rescued answers a [Handover] that is a rescue, whether or not the bundle was stored.
-func (n *Node) Rescued(now time.Duration, id wire.BundleID) {
+func (n *Node) Rescued(now mono.Instant, id wire.BundleID) {
 	if c := n.jobs.hosting.job(id.Job); c != nil {
 		c.Workers.Rescued(id, n.jobs.out.jobEffects())
 		n.jobs.hosting.absorb(now)
@@ -205,7 +206,7 @@ func (n *Node) AllowOwnHub(id wire.JobID) wire.NodeID {
 // Hold records that this hub has stored a bundle that it received from a pilot. The hub reports the
 // results to the job's primary, and the launcher collects them from the hub. Hold returns the bundle's identity on
 // this hub. The bundle is released when [Effects].Discards has that identity, or when the job is dropped.
-func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) (wire.BundleID, error) {
+func (n *Node) Hold(now mono.Instant, pilot wire.NodeID, m *wire.Handover) (wire.BundleID, error) {
 	if err := n.MayHold(pilot, m); err != nil {
 		return wire.BundleID{}, err
 	}
@@ -222,7 +223,7 @@ func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) (wir
 }
 
 // holderFor returns the job in which this hub tracks the bundle of m. If the job is new, it follows primary.
-func (n *Node) holderFor(now time.Duration, m *wire.Handover, primary wire.NodeID) *hostedJob {
+func (n *Node) holderFor(now mono.Instant, m *wire.Handover, primary wire.NodeID) *hostedJob {
 	c := n.jobs.hosting.job(m.Job)
 	if c == nil {
 		m.Primary = primary
@@ -240,7 +241,7 @@ func (n *Node) MayInherit(id wire.JobID) bool {
 
 // Inherit is like [Node.Hold], for a bundle that a pilot gave to an earlier hub. Call [Node.ReportInherited] after the
 // last one.
-func (n *Node) Inherit(now time.Duration, pilot wire.NodeID, m *wire.Handover) (wire.BundleID, error) {
+func (n *Node) Inherit(now mono.Instant, pilot wire.NodeID, m *wire.Handover) (wire.BundleID, error) {
 	if !n.MayInherit(m.Job) {
 		return wire.BundleID{}, job.ErrNotPrimary
 	}
@@ -249,7 +250,7 @@ func (n *Node) Inherit(now time.Duration, pilot wire.NodeID, m *wire.Handover) (
 }
 
 // ReportInherited reports the inherited bundles of a job to its primary, as work that was done for another primary.
-func (n *Node) ReportInherited(now time.Duration, id wire.JobID) {
+func (n *Node) ReportInherited(now mono.Instant, id wire.JobID) {
 	if ad := n.overlay.Board.Advert(id); ad != nil {
 		n.jobs.applyAdvert(now, ad)
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -15,14 +16,14 @@ var taskResult = wire.BundleID{Job: jobID("J"), Seq: 1}
 type resultPilot struct {
 	*core.Node
 	t   *testing.T
-	now time.Duration
+	now mono.Instant
 
 	handovers int
 	dropped   bool
 }
 
 func grantedPilot(t *testing.T, b billing, program wire.Program) *resultPilot {
-	a := &resultPilot{Node: billedNode(t, pilotA, b, hubH, launcher), t: t, now: 2 * time.Second}
+	a := &resultPilot{Node: billedNode(t, pilotA, b, hubH, launcher), t: t, now: mono.At(2 * time.Second)}
 	a.Receive(a.now, hubH.ID, beatOf(launcher, nil))
 	a.Receive(a.now, launcher.ID, &wire.Grant{Job: jobID("J"), Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: program})
 	return a
@@ -63,7 +64,7 @@ func (a *resultPilot) ready() core.Effects {
 
 // wait runs the timers that the node asks for.
 func (a *resultPilot) wait(d time.Duration) {
-	a.now += d
+	a.now = a.now.Add(d)
 	for a.Next() <= a.now {
 		a.Tick(a.Next())
 	}
@@ -71,14 +72,14 @@ func (a *resultPilot) wait(d time.Duration) {
 
 // followHub makes the hub the manager of the sweep.
 func (a *resultPilot) followHub() {
-	a.now += 3 * time.Second // the launcher is silent
+	a.now = a.now.Add(3 * time.Second) // the launcher is silent
 	a.Receive(a.now, hubH.ID, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)))
 	a.Receive(a.now, hubH.ID, &wire.Rejoined{Job: jobID("J"), Life: rejoinIn(a.ready()).Life, Term: 1})
 }
 
 func (a *resultPilot) loseWorker() {
 	a.Exited(a.now, wire.Key{Job: jobID("J"), Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}})
-	a.now += time.Second
+	a.now = a.now.Add(time.Second)
 	a.Tick(a.now)
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -14,11 +15,11 @@ import (
 // linkedNode returns a node that has links to peers and has completed the handshake with each.
 func linkedNode(t *testing.T, cfg core.Config, peers ...wire.Peer) *core.Node {
 	t.Helper()
-	n := newNode(cfg, time.Second)
+	n := newNode(cfg, mono.At(time.Second))
 	for _, p := range peers {
-		n.LinkUp(time.Second, p)
-		n.Receive(time.Second, p.ID, &wire.Hello{Version: wire.ProtocolVersion, Offer: p.Offer, Platform: "linux/amd64"})
-		n.Receive(time.Second, p.ID, &wire.Welcome{})
+		n.LinkUp(mono.At(time.Second), p)
+		n.Receive(mono.At(time.Second), p.ID, &wire.Hello{Version: wire.ProtocolVersion, Offer: p.Offer, Platform: "linux/amd64"})
+		n.Receive(mono.At(time.Second), p.ID, &wire.Welcome{})
 	}
 	n.Ready()
 	return n
@@ -59,7 +60,7 @@ var (
 func TestAdvertFlood(t *testing.T) {
 	flooder := wire.Peer{ID: nodeID("M"), Role: wire.RoleLauncher}
 	h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA, flooder, launcherL)
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	for i := range 20_000 {
 		h.Receive(now, flooder.ID, signed(&wire.Advert{Job: jobNumber(i), Epoch: 1, Seq: 1, Primary: flooder.ID, Open: 1, Lease: time.Minute}))
 	}
@@ -88,11 +89,11 @@ func TestAdvertFlood(t *testing.T) {
 func TestForgedAdvert(t *testing.T) {
 	h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA, pilotB)
 	for i := range 10 {
-		h.Receive(2*time.Second, pilotA.ID, &wire.Advert{Job: jobNumber(i), Epoch: 9, Seq: 9, Primary: pilotB.ID, Open: 1, Lease: time.Minute})
+		h.Receive(mono.At(2*time.Second), pilotA.ID, &wire.Advert{Job: jobNumber(i), Epoch: 9, Seq: 9, Primary: pilotB.ID, Open: 1, Lease: time.Minute})
 	}
 	fx := h.Ready()
-	if adverts(fx, "I") != 0 || blames(fx) != 1 || h.Stats(2*time.Second).Jobs != 0 {
-		t.Errorf("%d adverts forwarded, %d violations reported, %d jobs stored; want 0, 1, 0", adverts(fx, "I"), blames(fx), h.Stats(2*time.Second).Jobs)
+	if adverts(fx, "I") != 0 || blames(fx) != 1 || h.Stats(mono.At(2*time.Second)).Jobs != 0 {
+		t.Errorf("%d adverts forwarded, %d violations reported, %d jobs stored; want 0, 1, 0", adverts(fx, "I"), blames(fx), h.Stats(mono.At(2*time.Second)).Jobs)
 	}
 }
 
@@ -100,13 +101,13 @@ func TestForgedAdvert(t *testing.T) {
 // The job then searches at other hubs.
 func TestLyingHub(t *testing.T) {
 	l := linkedNode(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, hubH, hubI)
-	sendTable := func(now time.Duration, hub wire.Peer, seq uint64, free uint32) {
+	sendTable := func(now mono.Instant, hub wire.Peer, seq uint64, free uint32) {
 		class := wire.Class{Offer: wire.Offer{Slots: 1, Cores: 1}, Platform: "linux/amd64", Pilots: free, Slots: free}
 		table := &wire.Table{Hub: hub.ID, Site: hub.Site, Seq: seq, Pilots: free, Classes: []wire.Class{class}}
 		sign(hub, table, &table.Author)
 		l.Receive(now, hub.ID, &wire.Tables{Rows: []wire.Row{{Table: table}}})
 	}
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	sendTable(now, hubH, 1, 60_000)
 	sendTable(now, hubI, 1, 2)
 	if err := l.Submit(now, job.Spec{ID: jobID("J"), Want: 4, Program: wire.Program{Argv: []string{"app"}}}); err != nil {
@@ -118,7 +119,7 @@ func TestLyingHub(t *testing.T) {
 	}
 	blamed := 0
 	open := 0
-	for now < 20*time.Second {
+	for now < mono.At(20*time.Second) {
 		now = max(l.Next(), now+1)
 		l.Tick(now)
 		fx := l.Ready()
@@ -143,10 +144,10 @@ func TestLyingHub(t *testing.T) {
 // The free slots that a pilot reports count only up to its offer.
 func TestFreeSlotsAreLimitedByOffer(t *testing.T) {
 	h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA)
-	h.Receive(2*time.Second, pilotA.ID, &wire.Free{Seq: 1, Slots: wire.MaxSlots})
-	h.Receive(2*time.Second, pilotA.ID, &wire.Tables{Rows: []wire.Row{{Table: &wire.Table{Hub: hubI.ID, Seq: 99, Pilots: 9}}}})
+	h.Receive(mono.At(2*time.Second), pilotA.ID, &wire.Free{Seq: 1, Slots: wire.MaxSlots})
+	h.Receive(mono.At(2*time.Second), pilotA.ID, &wire.Tables{Rows: []wire.Row{{Table: &wire.Table{Hub: hubI.ID, Seq: 99, Pilots: 9}}}})
 	var reported uint32
-	for now := 2 * time.Second; now < 6*time.Second; now = max(h.Next(), now+1) {
+	for now := mono.At(2 * time.Second); now < mono.At(6*time.Second); now = max(h.Next(), now+1) {
 		h.Tick(now)
 		for _, s := range h.Ready().Sends {
 			if m, ok := s.Msg.(*wire.Tables); ok {
@@ -171,9 +172,9 @@ func TestStrayAdvert(t *testing.T) {
 	h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA)
 	ad := &wire.Advert{Job: jobNumber(1), Epoch: 1, Seq: 1, Primary: nodeID("X"), Open: 1, Lease: time.Minute,
 		To: []wire.Ask{{Node: nodeID("Z"), Workers: 1}, {Node: hubI.ID, Workers: 1}}, Hops: 3}
-	h.Receive(2*time.Second, hubI.ID, signed(ad)) // the advert must not be returned to its sender either
+	h.Receive(mono.At(2*time.Second), hubI.ID, signed(ad)) // the advert must not be returned to its sender either
 	ad = &wire.Advert{Job: jobNumber(2), Epoch: 1, Seq: 1, Primary: nodeID("X"), Open: 1, Lease: time.Minute, To: []wire.Ask{{Node: hubI.ID, Workers: 1}}}
-	h.Receive(2*time.Second, pilotA.ID, signed(ad))
+	h.Receive(mono.At(2*time.Second), pilotA.ID, signed(ad))
 	if n := len(h.Ready().Sends); n != 0 {
 		t.Errorf("the hub sent %d messages, want none", n)
 	}
@@ -183,7 +184,7 @@ func TestStrayAdvert(t *testing.T) {
 // is reported once. Other pilots get the remaining workers.
 func TestLyingPilot(t *testing.T) {
 	l := linkedNode(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, pilotA, pilotB)
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	if err := l.Submit(now, job.Spec{ID: jobID("J"), Want: 8, Min: 1, Program: wire.Program{Argv: []string{"app"}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +192,7 @@ func TestLyingPilot(t *testing.T) {
 	blamed := 0
 	granted := make(map[wire.NodeID]map[uint32]bool)
 	claim := func(p wire.Peer, seq uint64, workers uint32) {
-		now += 100 * time.Millisecond
+		now = now.Add(100 * time.Millisecond)
 		l.Receive(now, p.ID, &wire.Claim{Job: jobID("J"), Epoch: 1, Seq: seq, Workers: workers})
 		fx := l.Ready()
 		blamed += blames(fx)
@@ -231,7 +232,7 @@ func TestSiteAllotmentLimitsWorkers(t *testing.T) {
 	greedy := []wire.Peer{{ID: nodeID("E"), Role: wire.RolePilot, Site: "bad", Offer: offer}, {ID: nodeID("F"), Role: wire.RolePilot, Site: "bad", Offer: offer}}
 	l := linkedNode(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, append(greedy, pilotA)...)
 	l.Allot("bad", 1)
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	if err := l.Submit(now, job.Spec{ID: jobID("J"), Want: 8, Min: 1, Program: wire.Program{Argv: []string{"app"}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -240,7 +241,7 @@ func TestSiteAllotmentLimitsWorkers(t *testing.T) {
 	seq := uint64(0)
 	claim := func(p wire.Peer, workers uint32) (n int) {
 		seq++
-		now += 100 * time.Millisecond
+		now = now.Add(100 * time.Millisecond)
 		l.Receive(now, p.ID, &wire.Claim{Job: jobID("J"), Epoch: 1, Seq: seq, Workers: workers})
 		for _, s := range l.Ready().Sends {
 			if g, ok := s.Msg.(*wire.Grant); ok && s.To == p.ID {
@@ -271,7 +272,7 @@ func TestPilotReportsOnlyItsOwnLeftovers(t *testing.T) {
 		of   wire.NodeID
 		want int
 	}{{pilotA.ID, 0}, {other.ID, 1}, {other.ID, 0}} {
-		l.Receive(2*time.Second, other.ID, &wire.Remains{Node: m.of, Dir: "/tmp/s", Detail: "archive"})
+		l.Receive(mono.At(2*time.Second), other.ID, &wire.Remains{Node: m.of, Dir: "/tmp/s", Detail: "archive"})
 		if got := len(l.Ready().Events); got != m.want {
 			t.Errorf("message %d: %d events, want %d", i, got, m.want)
 		}

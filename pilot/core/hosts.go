@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -55,7 +56,7 @@ func (h Hosts) InContact() bool {
 }
 
 // Spare stops assigning tasks to the pilots of a host, and recalls their tasks that have not started.
-func (h Hosts) Spare(now time.Duration, host string) {
+func (h Hosts) Spare(now mono.Instant, host string) {
 	var pilots []wire.NodeID
 	for _, peer := range h.peers {
 		if peer.Name == host {
@@ -67,7 +68,7 @@ func (h Hosts) Spare(now time.Duration, host string) {
 
 // Gone calls [Node.Gone] for all nodes of a host. If pilots of other sites were connected to a hub on that
 // host, the parameter within is the time that they get to reach another hub.
-func (h Hosts) Gone(now time.Duration, host string, reason wire.Reason, within time.Duration) {
+func (h Hosts) Gone(now mono.Instant, host string, reason wire.Reason, within time.Duration) {
 	for _, peer := range h.peers {
 		if peer.Name == host {
 			callers := h.n.overlay.SitesBehind(peer.ID)

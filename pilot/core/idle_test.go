@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -50,16 +51,16 @@ func TestHubReleasesIdlePilots(t *testing.T) {
 		busy          bool
 		launcherStays bool
 		atOtherSite   bool
-		want          time.Duration
+		want          mono.Instant
 	}{
-		"instance":                {billing: instance, want: job.DefaultGangWait},
-		"batch job":               {billing: batchJob, want: job.DefaultGangWait},
-		"instance of a gang":      {billing: instance, gang: true, want: gangWait},
-		"free host":               {billing: freeHost, want: never},
-		"the hub's own instance":  {billing: hubInstance, want: never},
-		"busy instance":           {billing: instance, busy: true, want: never},
-		"the launcher is present": {billing: instance, launcherStays: true, want: never},
-		"pilot of another site":   {billing: instance, atOtherSite: true, want: never},
+		"instance":                {billing: instance, want: mono.At(job.DefaultGangWait)},
+		"batch job":               {billing: batchJob, want: mono.At(job.DefaultGangWait)},
+		"instance of a gang":      {billing: instance, gang: true, want: mono.At(gangWait)},
+		"free host":               {billing: freeHost, want: mono.At(never)},
+		"the hub's own instance":  {billing: hubInstance, want: mono.At(never)},
+		"busy instance":           {billing: instance, busy: true, want: mono.At(never)},
+		"the launcher is present": {billing: instance, launcherStays: true, want: mono.At(never)},
+		"pilot of another site":   {billing: instance, atOtherSite: true, want: mono.At(never)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			pilot := pilotA
@@ -68,7 +69,7 @@ func TestHubReleasesIdlePilots(t *testing.T) {
 			}
 			hello := &wire.Hello{Version: wire.ProtocolVersion, Offer: pilot.Offer, Platform: "linux/amd64", Hubs: []wire.NodeID{hubH.ID}, Job: tt.batchJob, Name: tt.host}
 			h := billedNode(t, hubH, tt.billing, launcher)
-			h.LinkUp(time.Second, pilot)
+			h.LinkUp(mono.At(time.Second), pilot)
 
 			appointment := &wire.Appointment{Program: sweepProgram, Lease: time.Hour, Beat: time.Second, Place: 1}
 			if tt.gang {
@@ -79,21 +80,21 @@ func TestHubReleasesIdlePilots(t *testing.T) {
 				appointment.Partition = wire.TaskSetOf([]wire.Range{{Count: 9}})
 			}
 			appointment.Mandate = *mandateFor(hubH, launcher, appointment.Program, 3600)
-			h.Receive(2*time.Second, launcher.ID, appointment)
+			h.Receive(mono.At(2*time.Second), launcher.ID, appointment)
 			if tt.gang {
-				h.Receive(2*time.Second, launcher.ID, &wire.Ranks{Job: jobID("J"), Ranks: make([]wire.Rank, 2)})
+				h.Receive(mono.At(2*time.Second), launcher.ID, &wire.Ranks{Job: jobID("J"), Ranks: make([]wire.Rank, 2)})
 			}
 
-			released := never
-			for now := 2 * time.Second; now < 2*job.DefaultGangWait && released == never; now += time.Second {
+			released := mono.At(never)
+			for now := mono.At(2 * time.Second); now < mono.At(2*job.DefaultGangWait) && released == mono.At(never); now = now.Add(time.Second) {
 				h.Receive(now, pilot.ID, hello) // the pilot is alive
 				if tt.launcherStays {
 					ad := beatOf(launcher, nil)
-					ad.Seq = uint64(now / time.Second)
+					ad.Seq = uint64(now.Elapsed() / time.Second)
 					sign(launcher, ad, &ad.Author)
 					h.Receive(now, launcher.ID, ad)
 				}
-				if tt.busy && now == delay {
+				if tt.busy && now == mono.At(delay) {
 					h.Receive(now, pilot.ID, &wire.Claim{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: 1, TTL: time.Second})
 					running := wire.Status{Attempt: wire.Attempt{Attempt: 1}, State: wire.WorkerRunning}
 					h.Receive(now, pilot.ID, &wire.Report{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: []wire.Status{running}})
@@ -105,8 +106,8 @@ func TestHubReleasesIdlePilots(t *testing.T) {
 				}
 			}
 
-			isOnTime := tt.want <= released && released <= tt.want+delay
-			if !isOnTime || (tt.want == never && released != never) {
+			isOnTime := tt.want <= released && released <= tt.want.Add(delay)
+			if !isOnTime || (tt.want == mono.At(never) && released != mono.At(never)) {
 				t.Errorf("the pilot is released after %v, want %v (0s means never)", released, tt.want)
 			}
 		})
@@ -134,8 +135,8 @@ func TestBilledPilotRetainsResultsAtHub(t *testing.T) {
 	for b, want := range map[billing]wire.NodeID{instance: hubH.ID, batchJob: hubH.ID, freeHost: {}} {
 		a := billedNode(t, pilotA, b, hubH, launcher)
 		id := jobID("J")
-		a.Receive(2*time.Second, hubH.ID, beatOf(launcher, nil))
-		a.Receive(2*time.Second, launcher.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: sweepProgram})
+		a.Receive(mono.At(2*time.Second), hubH.ID, beatOf(launcher, nil))
+		a.Receive(mono.At(2*time.Second), launcher.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: sweepProgram})
 
 		if hub, err := a.MayRetain(launcher.ID, &wire.Retain{Bundle: wire.BundleID{Job: id}, Primary: launcher.ID}); hub != want || err != nil {
 			t.Errorf("%+v: got the hub %v and the error %v, want %v", b, hub, err, want)
@@ -149,17 +150,17 @@ func TestPilotBesideHubStays(t *testing.T) {
 		a := billedNode(t, pilotA, hubInstance, hubH, launcher)
 		id := jobID("J")
 		hello := &wire.Hello{Version: wire.ProtocolVersion, Platform: "linux/amd64", Name: hubHost}
-		now := 2 * time.Second
+		now := mono.At(2 * time.Second)
 		a.Receive(now, hubH.ID, hello)
 		a.Receive(now, hubH.ID, beatOf(launcher, nil))
 		a.Receive(now, launcher.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: sweepProgram})
 
 		// The hub becomes the manager, and needs no worker.
-		now = 5 * time.Second
+		now = mono.At(5 * time.Second)
 		a.Receive(now, hubH.ID, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)))
 		a.Receive(now, hubH.ID, &wire.Rejoined{Job: id, Life: rejoinIn(a.Ready()).Life, Term: 1})
 		a.Exited(now, wire.Key{Job: id, Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}})
-		a.Tick(now + time.Second)
+		a.Tick(now.Add(time.Second))
 
 		if dropped := slices.Contains(a.Ready().DroppedJobs, id); dropped == stays {
 			t.Errorf("with the hub on %s, the pilot on i-1 drops the job: %t, want %t", hubHost, dropped, !stays)

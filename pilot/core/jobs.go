@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -31,13 +32,13 @@ type jobs struct {
 
 	primaries    []*primary // in order of submission
 	managerRoles []*managerRole
-	next         time.Duration  // when tickJobs is due
+	next         mono.Instant   // when tickJobs is due
 	allotted     map[string]int // maximum workers of one job, by site; see [Node.Allot]
 	idle         *idlePilots    // nil except on a hub whose launcher is away
 }
 
-func (js *jobs) init(now time.Duration, overlay *member.Node, ss *slots, takeTurns bool) {
-	*js = jobs{overlay: overlay, slots: ss, mandates: mandates{overlay}, next: now + time.Hour}
+func (js *jobs) init(now mono.Instant, overlay *member.Node, ss *slots, takeTurns bool) {
+	*js = jobs{overlay: overlay, slots: ss, mandates: mandates{overlay}, next: now.Add(time.Hour)}
 	js.hosting = hosting{
 		overlay:     overlay,
 		slots:       ss,
@@ -52,8 +53,8 @@ type primary struct {
 	*job.Primary
 	id       wire.JobID
 	search   flood.Search
-	searchAt time.Duration      // when the search for slots continues; 0 means when the job changes
-	floodAt  time.Duration      // when to broadcast the next advert, to show that the job still exists
+	searchAt mono.Instant       // when the search for slots continues; 0 means when the job changes
+	floodAt  mono.Instant       // when to broadcast the next advert, to show that the job still exists
 	findSeq  uint64             // Seq of the unanswered Find message, which asks the hub for free slots
 	mandate  *wire.Mandate      // nil on a launcher
 	place    uint8              // see [wire.Advert]
@@ -77,7 +78,7 @@ func (js *jobs) primary(id wire.JobID) *primary {
 }
 
 // receiveJob handles the messages about jobs.
-func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m wire.Message) {
+func (js *jobs) receiveJob(now mono.Instant, from wire.NodeID, site string, m wire.Message) {
 	if js.hosting.receive(now, from, m) {
 		return
 	}
@@ -181,7 +182,7 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 	}
 }
 
-func (js *jobs) takeClaim(now time.Duration, from wire.NodeID, site string, p *primary, m *wire.Claim) {
+func (js *jobs) takeClaim(now mono.Instant, from wire.NodeID, site string, p *primary, m *wire.Claim) {
 	wanted := p.Wanted(now) > 0
 	if k := p.Claim(now, from, site, m, js.out.jobEffects()); k > 0 {
 		p.search.Claimed(hubOf(m, js.overlay.Config.ID), k)
@@ -266,7 +267,7 @@ func (js *jobs) openPrimary(from wire.NodeID, id wire.JobID, epoch uint32) *prim
 }
 
 // receiveClosed handles the end of another node's job.
-func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Closed) {
+func (js *jobs) receiveClosed(now mono.Instant, from wire.NodeID, m *wire.Closed) {
 	if p := js.primary(m.Job); p != nil && p.Ended() == nil && !p.IsManager() {
 		return // only this node can end its own job
 	}
@@ -296,7 +297,7 @@ func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Close
 // mayClose reports whether a Closed message really comes from the job's primary. It accepts an unsigned message
 // only directly from that node. A node sends an unsigned Closed in reply to a message about a job that it does not
 // know, and such a reply is not forwarded.
-func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool {
+func (js *jobs) mayClose(now mono.Instant, l *member.Link, m *wire.Closed) bool {
 	known := js.primaryOf(m.Job)
 	switch {
 	case m.Author == nil && l.Peer.ID == m.Primary:
@@ -340,11 +341,11 @@ func (js *jobs) signedEnd(p *primary) *wire.Closed {
 	return p.closed
 }
 
-func (js *jobs) tickSoon(now time.Duration) { js.next = min(js.next, now+tickDelay) }
+func (js *jobs) tickSoon(now mono.Instant) { js.next = min(js.next, now.Add(tickDelay)) }
 
 // absorbJob converts the pending effects of a job that this node manages into the node's effects and
 // events.
-func (js *jobs) absorbJob(now time.Duration, p *primary) {
+func (js *jobs) absorbJob(now mono.Instant, p *primary) {
 	js.tickSoon(now)
 	jx := js.out.jobEffects()
 	adverts := jx.Adverts
@@ -426,7 +427,7 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 }
 
 // scheduleRanks makes the primary of a gang tell its successors soon if attempts have begun or ended.
-func (js *jobs) scheduleRanks(now time.Duration, p *primary, updates []job.Update) {
+func (js *jobs) scheduleRanks(now mono.Instant, p *primary, updates []job.Update) {
 	granted := slices.ContainsFunc(updates, func(u job.Update) bool { return u.Change == job.Granted })
 	ended := slices.ContainsFunc(updates, func(u job.Update) bool { return u.Change >= job.HeldByHub })
 	changed := granted || ended
@@ -435,7 +436,7 @@ func (js *jobs) scheduleRanks(now time.Duration, p *primary, updates []job.Updat
 	}
 
 	if o := js.managerRole(p.id); o != nil {
-		o.informAt = min(o.informAt, now+o.Beat/10)
+		o.informAt = min(o.informAt, now.Add(o.Beat/10))
 	} else if p.appointer != nil {
 		p.appointer.changed(granted)
 	}
@@ -444,7 +445,7 @@ func (js *jobs) scheduleRanks(now time.Duration, p *primary, updates []job.Updat
 // Cancel ends a job that this node manages, with the given outcome. If graceful is true, the workers get
 // their grace period and their output files are collected. Otherwise the job ends immediately. Cancel does
 // nothing for other jobs.
-func (n *Node) Cancel(now time.Duration, id wire.JobID, outcome job.Outcome, graceful bool) {
+func (n *Node) Cancel(now mono.Instant, id wire.JobID, outcome job.Outcome, graceful bool) {
 	if p := n.jobs.primary(id); p != nil {
 		p.Cancel(now, outcome, graceful, n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
@@ -453,7 +454,7 @@ func (n *Node) Cancel(now time.Duration, id wire.JobID, outcome job.Outcome, gra
 }
 
 // Hurry calls [job.Primary.Hurry], if this node manages the job.
-func (n *Node) Hurry(now time.Duration, id wire.JobID) {
+func (n *Node) Hurry(now mono.Instant, id wire.JobID) {
 	if p := n.jobs.primary(id); p != nil {
 		p.Hurry(now, n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
@@ -463,7 +464,7 @@ func (n *Node) Hurry(now time.Duration, id wire.JobID) {
 
 // Collected answers a [Collect]. An empty err means that all results are stored. Otherwise err describes
 // the failure, and the worker or the tasks count as lost.
-func (n *Node) Collected(now time.Duration, node wire.NodeID, id wire.BundleID, err string) {
+func (n *Node) Collected(now mono.Instant, node wire.NodeID, id wire.BundleID, err string) {
 	if p := n.jobs.primary(id.Job); p != nil {
 		p.Collected(now, node, id, clip(err), n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
@@ -473,7 +474,7 @@ func (n *Node) Collected(now time.Duration, node wire.NodeID, id wire.BundleID, 
 
 // Retained answers a [Collect] after the launcher failed to store all results of a worker, and asked the node
 // that has them to store them at its site. The worker does not run again.
-func (n *Node) Retained(now time.Duration, key wire.Key, why string) {
+func (n *Node) Retained(now mono.Instant, key wire.Key, why string) {
 	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
 		p.Gang().Retained(now, key, wire.ErrorReason(why), n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
@@ -490,7 +491,7 @@ func (n *Node) Job(id wire.JobID) (job.Counts, bool) {
 }
 
 // tickJobs runs the timers of the jobs that this node manages.
-func (js *jobs) tickJobs(now time.Duration) {
+func (js *jobs) tickJobs(now mono.Instant) {
 	if now < js.next {
 		return
 	}
@@ -524,7 +525,7 @@ func (js *jobs) tickJobs(now time.Duration) {
 }
 
 // closeJob ends the workers of a job that is over, and releases the slots offered to it.
-func (js *jobs) closeJob(now time.Duration, id wire.JobID, primary wire.NodeID) {
+func (js *jobs) closeJob(now mono.Instant, id wire.JobID, primary wire.NodeID) {
 	js.endManagerRole(id)
 	if ad := js.overlay.Board.Advert(id); ad != nil && ad.Mandate != nil {
 		js.overlay.Board.Withdraw(id, ad.Primary)

@@ -2,8 +2,8 @@ package core
 
 import (
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -11,7 +11,7 @@ import (
 
 // applyAdvert applies a verified advert to this node's jobs. In a job that can have managers, the advert is also the
 // primary's heartbeat. applyAdvert reports whether this node regards the sender as the job's primary.
-func (js *jobs) applyAdvert(now time.Duration, ad *wire.Advert) bool {
+func (js *jobs) applyAdvert(now mono.Instant, ad *wire.Advert) bool {
 	for _, c := range slices.Clone(js.hosting.jobs) {
 		c.Remind(now, ad, js.out.jobEffects())
 		js.hosting.absorb(now)
@@ -69,7 +69,7 @@ func (ss *slots) changePrimary(ad *wire.Advert) {
 }
 
 // receiveManagerAdvert handles the advert of a manager. It is valid only at the sites that its mandate lists.
-func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
+func (js *jobs) receiveManagerAdvert(now mono.Instant, l *member.Link, ad *wire.Advert) {
 	m := ad.Mandate
 	self := &js.overlay.Config
 	ss := js.slots
@@ -111,7 +111,7 @@ func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire
 }
 
 // floodManaged applies the advert of a manager, and forwards it to the sites of its mandate and to the launcher.
-func (js *jobs) floodManaged(now time.Duration, from wire.NodeID, ad *wire.Advert) {
+func (js *jobs) floodManaged(now mono.Instant, from wire.NodeID, ad *wire.Advert) {
 	m := ad.Mandate
 	own := from == js.overlay.Config.ID
 	js.slots.tables.managed.First(now, flood.QueryOf(ad))

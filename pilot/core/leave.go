@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -29,36 +30,36 @@ type leaving struct {
 	reason wire.Reason // why the node leaves; zero until it starts to leave
 	done   bool
 	idle   time.Duration // see Config.Idle
-	idleAt time.Duration // when an idle pilot leaves; 0 while it has work
+	idleAt mono.Instant  // when an idle pilot leaves; 0 while it has work
 
-	neededUntil time.Duration // see [Node.NeededUntil]
-	canSave     bool          // see Config.CanSave
+	neededUntil mono.Instant // see [Node.NeededUntil]
+	canSave     bool         // see Config.CanSave
 
 	*departure // nil until the node starts to leave
 }
 
 // departure is the state that only a leaving node needs.
 type departure struct {
-	killAt    time.Duration // when to stop the workers; 0 once they have been stopped
-	until     time.Duration // when uncollected results are abandoned
+	killAt    mono.Instant  // when to stop the workers; 0 once they have been stopped
+	until     mono.Instant  // when uncollected results are abandoned
 	grace     time.Duration // time from the stop signal to the kill; 0 means [wire.GracePeriod]
-	waitUntil time.Duration // until when a hub waits for the nodes of its site to leave first
+	waitUntil mono.Instant  // until when a hub waits for the nodes of its site to leave first
 	by        wire.NodeID   // the node that requested the departure, which is not waited for
 
-	cleanBy time.Duration // deadline for removing the jobs' files; 0 until the removal is requested
+	cleanBy mono.Instant // deadline for removing the jobs' files; 0 until the removal is requested
 	cleaned bool
 	remains *wire.Remains // files that could not be removed; nil if none
 
 	pause time.Duration // the longest wait of a result for the launcher that the deadline allows; 0 means no limit
 
-	terminated bool          // see [Node.Terminate]
-	giveUpAt   time.Duration // when a terminated pilot closes its stranded jobs; 0 if it has none
+	terminated bool         // see [Node.Terminate]
+	giveUpAt   mono.Instant // when a terminated pilot closes its stranded jobs; 0 if it has none
 }
 
 // Drain makes this node refuse new work and leave. Its workers have the duration grace to finish before
 // they are stopped, and then [wire.GracePeriod] to exit. Their results can be collected for a while after that.
 // Jobs that this node manages are interrupted.
-func (n *Node) Drain(now time.Duration, reason wire.Reason, grace time.Duration) {
+func (n *Node) Drain(now mono.Instant, reason wire.Reason, grace time.Duration) {
 	n.exit.drain(now, reason, max(grace, 0), wire.GracePeriod+collectTimeout)
 	n.settle(now)
 }
@@ -66,7 +67,7 @@ func (n *Node) Drain(now time.Duration, reason wire.Reason, grace time.Duration)
 // DrainBy is like Drain for a node with a known deadline. Its workers are asked to stop immediately, have
 // the duration grace to save their state, and are then killed. Their results can be collected until
 // now+until. Results that are not collected soon are handed to the site's hub, if there is one.
-func (n *Node) DrainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
+func (n *Node) DrainBy(now mono.Instant, reason wire.Reason, grace, until time.Duration) {
 	n.exit.drainBy(now, reason, grace, until)
 	n.settle(now)
 }
@@ -75,7 +76,7 @@ func (n *Node) DrainBy(now time.Duration, reason wire.Reason, grace, until time.
 // departure. A pilot that has lost its link to a job's launcher then does not wait for the launcher to
 // return. It hands the job's results to the site's hub, if there is one, and removes its files.
 // Terminate must follow [Node.Drain] or [Node.DrainBy].
-func (n *Node) Terminate(now time.Duration) {
+func (n *Node) Terminate(now mono.Instant) {
 	n.exit.begin()
 	n.exit.terminated = n.overlay.Config.Role == wire.RolePilot
 	n.settle(now)
@@ -88,10 +89,10 @@ func (lv *leaving) begin() {
 	}
 }
 
-func (lv *leaving) drainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
+func (lv *leaving) drainBy(now mono.Instant, reason wire.Reason, grace, until time.Duration) {
 	lv.begin()
 	// The node is not leaving yet, or its earlier plan would wait for the workers beyond the new deadline.
-	if lv.reason.IsZero() || lv.killAt > now+until {
+	if lv.reason.IsZero() || lv.killAt > now.Add(until) {
 		lv.grace = grace
 		lv.pause = max((until-grace)/4, 1)
 	}
@@ -100,12 +101,12 @@ func (lv *leaving) drainBy(now time.Duration, reason wire.Reason, grace, until t
 
 // Abandon stops this node's workers and makes it leave without waiting for their results to be collected.
 // It is for a node whose launcher is known to be gone.
-func (n *Node) Abandon(now time.Duration, reason wire.Reason) {
+func (n *Node) Abandon(now mono.Instant, reason wire.Reason) {
 	n.exit.drain(now, reason, 0, 0)
 	n.settle(now)
 }
 
-func (lv *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTime time.Duration) {
+func (lv *leaving) drain(now mono.Instant, reason wire.Reason, grace, collectTime time.Duration) {
 	if lv.done {
 		return
 	}
@@ -113,8 +114,8 @@ func (lv *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTi
 		lv.begin()
 		lv.reason = cmp.Or(reason.Clip(wire.MaxReason), wire.Reason{Code: wire.ReasonDrained})
 		lv.jobs.slots.leaving = true
-		lv.killAt = now + grace + 1
-		lv.until = now + grace + collectTime
+		lv.killAt = now.Add(grace) + 1
+		lv.until = now.Add(grace).Add(collectTime)
 
 		if lv.jobs.slots.own != nil {
 			for _, c := range slices.Clone(lv.jobs.slots.own.Claims()) {
@@ -130,9 +131,9 @@ func (lv *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTi
 		}
 	} else {
 		if lv.killAt != 0 {
-			lv.killAt = min(lv.killAt, now+grace+1)
+			lv.killAt = min(lv.killAt, now.Add(grace)+1)
 		}
-		lv.until = min(lv.until, now+grace+collectTime)
+		lv.until = min(lv.until, now.Add(grace).Add(collectTime))
 	}
 }
 
@@ -142,9 +143,9 @@ func (lv *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTi
 //   - it is a hub that manages a sweep with unfinished tasks, or has lent tasks to other sites;
 //   - a manager wants workers;
 //   - a manager may want replacement workers. A pilot in a batch job waits for that only briefly.
-func (lv *leaving) needed(now time.Duration) bool {
+func (lv *leaving) needed(now mono.Instant) bool {
 	open := lv.jobs.countOpenJobs()
-	spare := !lv.jobs.hosting.billed() || now < lv.jobs.hosting.workedAt+spareTime
+	spare := !lv.jobs.hosting.billed() || now < lv.jobs.hosting.workedAt.Add(spareTime)
 	managed := open.wanting > 0 || (open.running > 0 && spare)
 	if managed || slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Needed() }) {
 		return true
@@ -158,10 +159,10 @@ func (lv *leaving) needed(now time.Duration) bool {
 
 // NeededUntil prevents the node from leaving because of an expired lease before time t. It is used while
 // the node holds checkpoints of other nodes.
-func (n *Node) NeededUntil(t time.Duration) { n.exit.neededUntil = t }
+func (n *Node) NeededUntil(t mono.Instant) { n.exit.neededUntil = t }
 
 // checkLease makes the node leave if its lease has expired, or if it is a pilot without work.
-func (lv *leaving) checkLease(now time.Duration) {
+func (lv *leaving) checkLease(now mono.Instant) {
 	if lv.jobs.leads() {
 		lv.overlay.ExtendLease(now)
 	}
@@ -186,7 +187,7 @@ func (lv *leaving) checkLease(now time.Duration) {
 	case !idle:
 		lv.idleAt = 0
 	case lv.idleAt == 0:
-		lv.idleAt = max(now+lv.idle, 1)
+		lv.idleAt = max(now.Add(lv.idle), 1)
 	}
 	if lv.idleAt != 0 && now >= lv.idleAt && lv.reason.IsZero() {
 		lv.drain(now, wire.Reason{Code: wire.ReasonNoWork}, 0, 0)
@@ -201,7 +202,7 @@ func (lv *leaving) checkLease(now time.Duration) {
 }
 
 // tick advances the departure, and emits Leave once all its steps are complete.
-func (lv *leaving) tick(now time.Duration) {
+func (lv *leaving) tick(now mono.Instant) {
 	if lv.reason.IsZero() || lv.done {
 		return
 	}
@@ -211,7 +212,7 @@ func (lv *leaving) tick(now time.Duration) {
 	case !slices.ContainsFunc(lv.jobs.hosting.jobs, lv.stranded):
 		lv.giveUpAt = 0
 	case lv.giveUpAt == 0:
-		lv.giveUpAt = now + reconnectTime
+		lv.giveUpAt = now.Add(reconnectTime)
 	}
 
 	for _, c := range slices.Clone(lv.jobs.hosting.jobs) {
@@ -240,14 +241,14 @@ func (lv *leaving) tick(now time.Duration) {
 	// Without a deadline, the time for collecting results begins when the last worker has exited.
 	hasWorkers := slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return !c.Workers.Stopped() })
 	if lv.grace == 0 && lv.killAt == 0 && !hasWorkers {
-		lv.until = min(lv.until, now+collectTimeout)
+		lv.until = min(lv.until, now.Add(collectTimeout))
 	}
 
-	if len(lv.jobs.hosting.jobs) > 0 && now < lv.until+killTimeout {
+	if len(lv.jobs.hosting.jobs) > 0 && now < lv.until.Add(killTimeout) {
 		return
 	}
 	isRescuing := slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Workers.Rescuing() })
-	if isRescuing && now < lv.until+rescueTimeout {
+	if isRescuing && now < lv.until.Add(rescueTimeout) {
 		return
 	}
 	if now < lv.waitUntil && slices.ContainsFunc(lv.overlay.Links(), lv.waitsFor) {
@@ -290,9 +291,9 @@ func (lv *leaving) stranded(c *hostedJob) bool {
 
 // clean asks the agent, once, to remove the jobs' files. It reports whether that has finished or timed
 // out.
-func (lv *leaving) clean(now time.Duration) bool {
+func (lv *leaving) clean(now mono.Instant) bool {
 	if lv.cleanBy == 0 {
-		lv.cleanBy = now + cleanTimeout
+		lv.cleanBy = now.Add(cleanTimeout)
 		lv.jobs.out.effects().Clean = true
 	}
 	return lv.cleaned || now >= lv.cleanBy
@@ -300,7 +301,7 @@ func (lv *leaving) clean(now time.Duration) bool {
 
 // Cleaned answers [Effects.Clean]. If some files could not be removed, dir is their directory and remains
 // has their names and errors. Otherwise remains is empty.
-func (n *Node) Cleaned(now time.Duration, dir, remains string) {
+func (n *Node) Cleaned(now mono.Instant, dir, remains string) {
 	n.exit.begin()
 	n.exit.cleaned = true
 	if remains != "" {
@@ -310,19 +311,19 @@ func (n *Node) Cleaned(now time.Duration, dir, remains string) {
 }
 
 // next returns when tick must be called next.
-func (lv *leaving) next(now time.Duration) time.Duration {
+func (lv *leaving) next(now mono.Instant) mono.Instant {
 	if lv.reason.IsZero() {
 		if lv.overlay.Config.Role == wire.RoleLauncher {
-			return now + time.Hour
+			return now.Add(time.Hour)
 		}
 		if ends := lv.overlay.LeaseEnds(); ends > now {
 			return ends
 		}
-		return now + lv.overlay.Config.Lease // the node is still needed; only an input can change that
+		return now.Add(lv.overlay.Config.Lease) // the node is still needed; only an input can change that
 	}
 
-	next := now + time.Hour
-	for _, t := range []time.Duration{lv.killAt, lv.until, lv.waitUntil, lv.until + killTimeout, lv.until + rescueTimeout, lv.giveUpAt, lv.cleanBy} {
+	next := now.Add(time.Hour)
+	for _, t := range []mono.Instant{lv.killAt, lv.until, lv.waitUntil, lv.until.Add(killTimeout), lv.until.Add(rescueTimeout), lv.giveUpAt, lv.cleanBy} {
 		if t > now {
 			next = min(next, t)
 		}
@@ -331,7 +332,7 @@ func (lv *leaving) next(now time.Duration) time.Duration {
 }
 
 // retire handles a Retire message. A hub forwards it and waits for the nodes of its site to leave first.
-func (lv *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reason, save time.Duration) {
+func (lv *leaving) retire(now mono.Instant, from wire.NodeID, reason wire.Reason, save time.Duration) {
 	l := lv.overlay.Link(from)
 	if lv.overlay.Config.Role == wire.RoleLauncher || l == nil {
 		return
@@ -354,7 +355,7 @@ func (lv *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reaso
 		}
 		lv.begin()
 		if lv.waitUntil == 0 {
-			lv.waitUntil = now + retireTimeout
+			lv.waitUntil = now.Add(retireTimeout)
 			lv.by = from
 		}
 	}

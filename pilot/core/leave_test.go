@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -13,9 +14,9 @@ func TestLeavingHubReportsItsLastPilots(t *testing.T) {
 	const now = 2 * time.Second
 	over := wire.Reason{Code: wire.ReasonRunOver}
 	hub := session.join(t, hubH, launcher, pilotA)
-	hub.Receive(now, launcher.ID, &wire.Retire{Reason: over})
-	hub.Receive(now, pilotA.ID, &wire.Leave{Reason: over})
-	hub.LinkDown(now, pilotA.ID)
+	hub.Receive(mono.At(now), launcher.ID, &wire.Retire{Reason: over})
+	hub.Receive(mono.At(now), pilotA.ID, &wire.Leave{Reason: over})
+	hub.LinkDown(mono.At(now), pilotA.ID)
 
 	fx := hub.Ready()
 	if fx.Leave == nil {

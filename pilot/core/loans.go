@@ -2,8 +2,8 @@ package core
 
 import (
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -45,7 +45,7 @@ func (a *appointer) watchSites() {
 
 // withholdFromSilent tells a sweep which sites may be running their partitions by themselves. That ends when the
 // launcher gives up the site's hub.
-func (a *appointer) withholdFromSilent(now time.Duration) {
+func (a *appointer) withholdFromSilent(now mono.Instant) {
 	sweep := a.primary.Sweep()
 	if sweep == nil {
 		return
@@ -67,7 +67,7 @@ func (a *appointer) withholdFromSilent(now time.Duration) {
 }
 
 // receiveLoan handles a Borrow or a Lend. A node that does not manage the sweep ignores it.
-func (js *jobs) receiveLoan(now time.Duration, from wire.NodeID, site string, id wire.JobID, m wire.Message) {
+func (js *jobs) receiveLoan(now mono.Instant, from wire.NodeID, site string, id wire.JobID, m wire.Message) {
 	if p := js.primary(id); p != nil && p.Sweep() != nil {
 		p.Sweep().Loan(now, from, site, m, js.out.jobEffects())
 		js.absorbJob(now, p)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -31,12 +32,12 @@ type managerRole struct {
 	*wire.Appointment
 	latest       job.Latest
 	leader       wire.NodeID   // the launcher, or the manager earlier in the order of succession, that was heard last
-	leaderSeenAt time.Duration // time of its last heartbeat
+	leaderSeenAt mono.Instant  // time of its last heartbeat
 	age          time.Duration // for how long the launcher's heartbeats have arrived since it last renewed the appointment
 	delivered    []wire.Range  // the tasks or ranks whose results have reached the launcher since the appointment
 
 	successors []wire.NodeID // the pilots that this node has appointed while it manages the job
-	informAt   time.Duration // when it next updates the other managers
+	informAt   mono.Instant  // when it next updates the other managers
 
 	// The following fields are used only for a gang.
 	ranks   *wire.Ranks           // the state that the leader has sent; nil until it has arrived
@@ -47,7 +48,7 @@ type managerRole struct {
 // A death records why and when a node was declared dead. The node may return.
 type death struct {
 	why wire.Reason
-	at  time.Duration
+	at  mono.Instant
 }
 
 // updateAssigned records in the appointment which tasks the pilots have now.
@@ -62,10 +63,10 @@ func (r *managerRole) updateAssigned(sweep *job.Sweep) {
 //
 // A pilot that has lost its hub cannot tell which tasks of a sweep the other pilots have. It therefore waits for its
 // site's timeout as well, and meanwhile runs the tasks that it has.
-func (r *managerRole) takeOverAt(overlay *member.Node) time.Duration {
-	at := r.leaderSeenAt + time.Duration(1+2*(int(r.Place)-r.deadPredecessors()))*r.Beat
+func (r *managerRole) takeOverAt(overlay *member.Node) mono.Instant {
+	at := r.leaderSeenAt.Add(time.Duration(1+2*(int(r.Place)-r.deadPredecessors())) * r.Beat)
 	if r.succeedsHub() {
-		at += overlay.Config.Timeout
+		at = at.Add(overlay.Config.Timeout)
 	}
 	return at
 }
@@ -108,7 +109,7 @@ func (r *managerRole) isIsolated(overlay *member.Node) bool {
 }
 
 // down records the deaths that matter if this node takes over a gang.
-func (r *managerRole) down(now time.Duration, overlay *member.Node, e PeersDown) {
+func (r *managerRole) down(now mono.Instant, overlay *member.Node, e PeersDown) {
 	if r.Gang == nil {
 		return
 	}
@@ -162,7 +163,7 @@ func (r *managerRole) setRanks(ranks *wire.Ranks) {
 //
 // A pilot that connects to a hub that precedes it waits for heartbeats again. It may have been cut off, and its
 // workers may have been replaced meanwhile.
-func (js *jobs) managerConnected(now time.Duration, p wire.Peer, routed bool) {
+func (js *jobs) managerConnected(now mono.Instant, p wire.Peer, routed bool) {
 	pilotToHub := js.overlay.Config.Role == wire.RolePilot && p.Role == wire.RoleHub
 	for _, o := range js.managerRoles {
 		if o.Gang == nil {
@@ -189,7 +190,7 @@ func (js *jobs) managerRole(id wire.JobID) *managerRole {
 
 // receiveAppointment makes this node a standby manager. The appointment comes from the launcher, or
 // from the hub of this pilot's site.
-func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.Appointment) {
+func (js *jobs) receiveAppointment(now mono.Instant, from wire.NodeID, a *wire.Appointment) {
 	m := &a.Mandate
 	byLauncher := js.overlay.RoleOf(from) == wire.RoleLauncher && m.By == from
 	byHub := from == js.mandates.resultsHub() && js.mandates.isSigned(m) && a.Program.Sum() == m.Program
@@ -224,7 +225,7 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 }
 
 // receiveRanks stores the state of a gang, if it comes from the primary that this standby manager would succeed.
-func (js *jobs) receiveRanks(now time.Duration, from wire.NodeID, m *wire.Ranks) {
+func (js *jobs) receiveRanks(now mono.Instant, from wire.NodeID, m *wire.Ranks) {
 	o := js.managerRole(m.Job)
 	standsBy := o != nil && o.Gang != nil
 	if !standsBy || from != o.leader || len(m.Ranks) != int(o.Mandate.Size) {
@@ -234,7 +235,7 @@ func (js *jobs) receiveRanks(now time.Duration, from wire.NodeID, m *wire.Ranks)
 
 	// A node has returned if it has workers long after the leader must have heard of its death.
 	for _, n := range m.Nodes {
-		if d, dead := o.dead[n.ID]; dead && now > d.at+o.Beat {
+		if d, dead := o.dead[n.ID]; dead && now > d.at.Add(o.Beat) {
 			delete(o.dead, n.ID)
 		}
 	}
@@ -294,8 +295,8 @@ func (js *jobs) endManagerRole(id wire.JobID) {
 
 // tickManagerRoles takes over the jobs whose primaries have stopped sending heartbeats, and returns
 // the time of the next check.
-func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
-	next := now + time.Hour
+func (js *jobs) tickManagerRoles(now mono.Instant) mono.Instant {
+	next := now.Add(time.Hour)
 	for _, o := range slices.Clone(js.managerRoles) {
 		id := o.Mandate.Job
 		end := js.mandates.endOf(&o.Mandate, o.Mandate.Site)
@@ -307,7 +308,7 @@ func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 		case now < o.takeOverAt(js.overlay):
 			next = min(next, o.takeOverAt(js.overlay))
 		case js.overlay.WokeWithin(now, wakeTime): // the leader's heartbeats could not arrive during this node's own pause
-			next = min(next, now+time.Second)
+			next = min(next, now.Add(time.Second))
 		case !js.takeOver(now, o):
 			js.endManagerRole(id)
 		}
@@ -329,7 +330,7 @@ func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 }
 
 // takeOver makes this node the primary of a job, and reports whether that was possible.
-func (js *jobs) takeOver(now time.Duration, o *managerRole) bool {
+func (js *jobs) takeOver(now mono.Instant, o *managerRole) bool {
 	if o.Gang != nil && (o.ranks == nil || len(o.ranks.Ranks) != int(o.Mandate.Size)) {
 		return false
 	}
@@ -362,12 +363,12 @@ func (js *jobs) takeOver(now time.Duration, o *managerRole) bool {
 
 // informSuccessors updates the other managers of a job that this node manages, if that is due. Those of a gang get
 // its ranks.
-func (js *jobs) informSuccessors(now time.Duration, o *managerRole, p *primary) {
+func (js *jobs) informSuccessors(now mono.Instant, o *managerRole, p *primary) {
 	if now < o.informAt {
 		return
 	}
 
-	o.informAt = now + o.Beat/2
+	o.informAt = now.Add(o.Beat / 2)
 	if p.InRollCall() {
 		return
 	}
@@ -443,7 +444,7 @@ func (r *managerRole) partitionFor(pilot wire.NodeID, sweep *job.Sweep) wire.Tas
 
 // heardLeader handles an advert from the primary l on a standby manager. The advert is a heartbeat if l precedes
 // this node.
-func (js *jobs) heardLeader(now time.Duration, o *managerRole, l job.Leader, ad *wire.Advert) {
+func (js *jobs) heardLeader(now mono.Instant, o *managerRole, l job.Leader, ad *wire.Advert) {
 	self := job.Leader{Node: js.overlay.Config.ID, Place: o.Place}
 	if !l.Before(self) {
 		return
@@ -454,7 +455,7 @@ func (js *jobs) heardLeader(now time.Duration, o *managerRole, l job.Leader, ad 
 	}
 
 	if l.Place == 0 {
-		o.age += min(now-o.leaderSeenAt, o.Beat)
+		o.age += min(now.Sub(o.leaderSeenAt), o.Beat)
 		js.sendSiteTasks(l.Node, o, attached)
 		js.sendLosses(l.Node, ad.Job)
 	}
@@ -469,7 +470,7 @@ func (js *jobs) heardLeader(now time.Duration, o *managerRole, l job.Leader, ad 
 }
 
 // receiveRejoin takes over a node that has worked for the sweep's previous primary.
-func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, m *wire.Rejoin) {
+func (js *jobs) receiveRejoin(now mono.Instant, from wire.NodeID, site string, m *wire.Rejoin) {
 	if p := js.openPrimary(from, m.Job, 0); p != nil && p.Sweep() != nil {
 		room := func() int { return int(js.limitClaim(from, site, p, &wire.Claim{Workers: m.Workers}).Workers) }
 		p.Sweep().Rejoin(now, from, site, m, room, js.out.jobEffects())
@@ -478,7 +479,7 @@ func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, 
 }
 
 // receiveSiteTasks withholds the tasks that the silent pilots of a hub may have.
-func (js *jobs) receiveSiteTasks(now time.Duration, from wire.NodeID, site string, m *wire.SiteTasks) {
+func (js *jobs) receiveSiteTasks(now mono.Instant, from wire.NodeID, site string, m *wire.SiteTasks) {
 	p := js.primary(m.Job)
 	if p == nil || p.Sweep() == nil || p.IsManager() {
 		return
@@ -491,7 +492,7 @@ func (js *jobs) receiveSiteTasks(now time.Duration, from wire.NodeID, site strin
 }
 
 // receiveSiteWorkers enforces the site's limit on workers. A hub counts them, and a pilot obeys its hub.
-func (js *jobs) receiveSiteWorkers(now time.Duration, from wire.NodeID, site string, m *wire.SiteWorkers) {
+func (js *jobs) receiveSiteWorkers(now mono.Instant, from wire.NodeID, site string, m *wire.SiteWorkers) {
 	if c := js.hosting.job(m.Job); c != nil && c.Leadership.Managed() && from == js.mandates.resultsHub() {
 		c.Limit(now, int(m.Workers), js.out.jobEffects())
 		js.hosting.absorb(now)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -33,7 +34,7 @@ func beatOf(p wire.Peer, m *wire.Mandate) *wire.Advert {
 // sweepPilot returns a pilot that has one worker and one result of the launcher's sweep.
 func sweepPilot(t *testing.T) *core.Node {
 	a := session.join(t, pilotA, hubH, launcher, evilHub)
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	id := jobID("J")
 	a.Receive(now, hubH.ID, beatOf(launcher, nil))
 	a.Receive(now, launcher.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: sweepProgram})
@@ -63,18 +64,18 @@ func TestPilotFollowsOnlyValidManager(t *testing.T) {
 	hasty.Beat = wire.MinBeat
 	sign(hubH, hasty, &hasty.Author)
 	for name, tt := range map[string]struct {
-		at   time.Duration
+		at   mono.Instant
 		ad   *wire.Advert
 		want bool
 	}{
-		"manager of the same site":  {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)), true},
-		"launcher is not silent":    {3 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)), false},
-		"manager with its own beat": {3 * time.Second, hasty, false},
-		"expired mandate":           {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 4)), false},
-		"no mandate":                {5 * time.Second, beatOf(hubH, nil), false},
-		"self-signed mandate":       {5 * time.Second, beatOf(hubH, mandateFor(hubH, hubH, sweepProgram, 60)), false},
-		"manager of another site":   {5 * time.Second, beatOf(evilHub, mandateFor(evilHub, launcher, sweepProgram, 60)), false},
-		"mandate with forged site":  {5 * time.Second, beatOf(evilHub, moved), false},
+		"manager of the same site":  {mono.At(5 * time.Second), beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)), true},
+		"launcher is not silent":    {mono.At(3 * time.Second), beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)), false},
+		"manager with its own beat": {mono.At(3 * time.Second), hasty, false},
+		"expired mandate":           {mono.At(5 * time.Second), beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 4)), false},
+		"no mandate":                {mono.At(5 * time.Second), beatOf(hubH, nil), false},
+		"self-signed mandate":       {mono.At(5 * time.Second), beatOf(hubH, mandateFor(hubH, hubH, sweepProgram, 60)), false},
+		"manager of another site":   {mono.At(5 * time.Second), beatOf(evilHub, mandateFor(evilHub, launcher, sweepProgram, 60)), false},
+		"mandate with forged site":  {mono.At(5 * time.Second), beatOf(evilHub, moved), false},
 	} {
 		a := sweepPilot(t)
 		a.Receive(tt.at, tt.ad.Primary, tt.ad)
@@ -87,7 +88,7 @@ func TestPilotFollowsOnlyValidManager(t *testing.T) {
 // A manager cannot end the job, have results removed, or extend the lease.
 func TestPowersOfAManager(t *testing.T) {
 	a := sweepPilot(t)
-	now := 5 * time.Second
+	now := mono.At(5 * time.Second)
 	id := jobID("J")
 	mandate := mandateFor(hubH, launcher, sweepProgram, 60)
 	a.Receive(now, hubH.ID, beatOf(hubH, mandate))
@@ -107,8 +108,8 @@ func TestPowersOfAManager(t *testing.T) {
 	if fx := a.Ready(); len(fx.TaskBatches) != 1 || len(fx.Kills)+len(fx.Discards)+len(fx.DroppedJobs) > 0 {
 		t.Errorf("batches %v, kills %v, discards %v, dropped jobs %v; want one batch and nothing else", fx.TaskBatches, fx.Kills, fx.Discards, fx.DroppedJobs)
 	}
-	a.Receive(time.Minute, hubH.ID, &wire.Renew{Job: id, Epoch: 1, Seq: 1, Lease: time.Hour})
-	if a.Tick(63 * time.Second); len(a.Ready().Kills) != 1 {
+	a.Receive(mono.At(time.Minute), hubH.ID, &wire.Renew{Job: id, Epoch: 1, Seq: 1, Lease: time.Hour})
+	if a.Tick(mono.At(63 * time.Second)); len(a.Ready().Kills) != 1 {
 		t.Error("the worker was not killed when the mandate expired")
 	}
 }
@@ -117,12 +118,12 @@ func TestPowersOfAManager(t *testing.T) {
 func TestOnlyLaunchersAppoint(t *testing.T) {
 	for _, from := range []wire.Peer{launcher, evilHub, pilotA} {
 		h := session.join(t, hubH, launcher, evilHub, pilotA, evil)
-		h.Receive(2*time.Second, from.ID, &wire.Appointment{Mandate: *mandateFor(hubH, from, sweepProgram, 60), Program: sweepProgram,
+		h.Receive(mono.At(2*time.Second), from.ID, &wire.Appointment{Mandate: *mandateFor(hubH, from, sweepProgram, 60), Program: sweepProgram,
 			Lease: time.Minute, Beat: wire.MinBeat, Place: 1, Tasks: 9, Partition: wire.TaskSetOf([]wire.Range{{Count: 9}})})
-		h.Tick(3 * time.Second)
-		h.Tick(5 * time.Second)
+		h.Tick(mono.At(3 * time.Second))
+		h.Tick(mono.At(5 * time.Second))
 		for _, pilot := range []wire.Peer{evil, pilotA} {
-			h.Receive(5*time.Second, pilot.ID, &wire.Claim{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: 1, TTL: time.Second})
+			h.Receive(mono.At(5*time.Second), pilot.ID, &wire.Claim{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: 1, TTL: time.Second})
 			if got, want := h.MayRead(jobID("J"), pilot.ID), from == launcher && pilot == pilotA; got != want {
 				t.Errorf("a hub appointed by a %v grants work to a pilot of site %s: %v, want %v", from.Role, pilot.Site, got, want)
 			}
@@ -136,11 +137,11 @@ func gangPilot(t *testing.T) *core.Node {
 	ad := beatOf(evilHub, mandateFor(evilHub, launcher, program, 60, pilotA.Site))
 	ad.Open = 2
 	sign(evilHub, ad, &ad.Author)
-	a.Receive(2*time.Second, hubH.ID, ad)
+	a.Receive(mono.At(2*time.Second), hubH.ID, ad)
 
 	elsewhere := program
 	elsewhere.Holders = []wire.NodeID{evil.ID}
-	a.Receive(2*time.Second, evilHub.ID, &wire.Grant{Job: jobID("J"), Epoch: 1, Seq: 1, Lease: time.Minute, Size: 2,
+	a.Receive(mono.At(2*time.Second), evilHub.ID, &wire.Grant{Job: jobID("J"), Epoch: 1, Seq: 1, Lease: time.Minute, Size: 2,
 		Workers: []wire.Attempt{{Rank: 0, Attempt: 1}, {Rank: 1, Attempt: 1}}, Program: elsewhere})
 	return a
 }
@@ -148,7 +149,7 @@ func gangPilot(t *testing.T) *core.Node {
 // A manager of another site supplies no packages, reads no results, and cannot have good results removed.
 func TestPowersAcrossSites(t *testing.T) {
 	a := gangPilot(t)
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	id := jobID("J")
 	fx := a.Ready()
 	if want := []wire.NodeID{hubH.ID, evilHub.ID}; len(fx.Fetches) != 1 || !slices.Equal(fx.Fetches[0].From, want) {
@@ -189,7 +190,7 @@ func TestPowersAcrossSites(t *testing.T) {
 
 // A hub counts the workers that a manager of another site has granted, and has those over the site's limit killed.
 func TestSiteEnforcesItsLimit(t *testing.T) {
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	id := jobID("J")
 	h := session.join(t, hubH, launcher, pilotA, pilotB)
 	h.Receive(now, launcher.ID, &wire.Appointment{Mandate: *mandateFor(hubH, launcher, program, 60), Program: program,
@@ -221,7 +222,7 @@ func TestPartitionsFollowAssignments(t *testing.T) {
 
 	awaitPartition := func(want ...wire.Range) {
 		t.Helper()
-		for end := l.now + maxDelay; l.now < end; {
+		for end := l.now.Add(maxDelay); l.now < end; {
 			for _, a := range sentTo[*wire.Appointment](l.wait(100*time.Millisecond), pilotA) {
 				if slices.Equal(a.Partition.Ranges(), want) {
 					return
@@ -247,16 +248,16 @@ func TestReplayedMandate(t *testing.T) {
 	sign(launcher, end, &end.Author)
 
 	for name, tt := range map[string]struct {
-		at    time.Duration
+		at    mono.Instant
 		ad    *wire.Advert
 		ended bool
 		want  int
 	}{
-		"valid":        {2 * time.Second, advertOf(evilHub, "J", mandate), false, 1},
-		"another job":  {2 * time.Second, advertOf(evilHub, "K", mandate), false, 0},
-		"another site": {2 * time.Second, advertOf(hubH, "J", mandate), false, 0},
-		"expired":      {5 * time.Second, advertOf(evilHub, "J", mandate), false, 0},
-		"ended job":    {2 * time.Second, advertOf(evilHub, "J", mandate), true, 0},
+		"valid":        {mono.At(2 * time.Second), advertOf(evilHub, "J", mandate), false, 1},
+		"another job":  {mono.At(2 * time.Second), advertOf(evilHub, "K", mandate), false, 0},
+		"another site": {mono.At(2 * time.Second), advertOf(hubH, "J", mandate), false, 0},
+		"expired":      {mono.At(5 * time.Second), advertOf(evilHub, "J", mandate), false, 0},
+		"ended job":    {mono.At(2 * time.Second), advertOf(evilHub, "J", mandate), true, 0},
 	} {
 		a := session.join(t, pilotA, hubH, evilHub)
 		if tt.ended {
@@ -272,7 +273,7 @@ func TestReplayedMandate(t *testing.T) {
 // A manager of another site cannot get or delete a result with the requests of a launcher or of the site's hub.
 func TestManagerPosesAsLauncher(t *testing.T) {
 	a := gangPilot(t)
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	id := jobID("J")
 	key := wire.Key{Job: id, Attempt: 1}
 	a.Fetched(now, id, program.Root, "")
@@ -288,7 +289,7 @@ func TestManagerPosesAsLauncher(t *testing.T) {
 		a.Receive(now, evilHub.ID, &wire.Closed{Job: id, Epoch: 1, Primary: primary})
 	}
 	a.Receive(now, evilHub.ID, beatOf(evilHub, nil))
-	a.Tick(now + time.Second)
+	a.Tick(now.Add(time.Second))
 
 	if fx := a.Ready(); len(fx.Kills)+len(fx.Discards)+len(fx.DroppedJobs) > 0 {
 		t.Errorf("kills %v, discards %v, dropped jobs %v; want none", fx.Kills, fx.Discards, fx.DroppedJobs)
@@ -301,14 +302,14 @@ func TestManagerPosesAsLauncher(t *testing.T) {
 // A manager that lacks the job's files refuses a pilot for long. The launcher can use that pilot at once.
 func TestRefusalOfManagerDoesNotBindLauncher(t *testing.T) {
 	a := session.join(t, pilotA, hubH, launcher)
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	a.Receive(now, hubH.ID, advertOf(hubH, "J", mandateFor(hubH, launcher, program, 60)))
 	a.Receive(now, hubH.ID, &wire.Refuse{Job: jobID("J"), Epoch: 1, Seq: 1, Backoff: time.Hour})
 	if to := claims(a.Ready()); !slices.Equal(to, []wire.NodeID{hubH.ID}) {
 		t.Fatalf("the pilot sent claims to %v, want the manager", to)
 	}
 
-	a.Receive(now+time.Second, hubH.ID, beatOf(launcher, nil))
+	a.Receive(now.Add(time.Second), hubH.ID, beatOf(launcher, nil))
 	if to := claims(a.Ready()); !slices.Equal(to, []wire.NodeID{launcher.ID}) {
 		t.Errorf("the pilot sent claims to %v, want the launcher", to)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -36,12 +37,12 @@ func (ms mandates) leaderOf(ad *wire.Advert) job.Leader {
 }
 
 // endOf returns when a mandate expires at a site, on this node's clock.
-func (ms mandates) endOf(m *wire.Mandate, site string) time.Duration {
-	return time.Duration(m.At(site).Until-ms.overlay.Date(0)) * time.Second
+func (ms mandates) endOf(m *wire.Mandate, site string) mono.Instant {
+	return mono.At(time.Duration(m.At(site).Until-ms.overlay.Date(0)) * time.Second)
 }
 
 // isValidHere reports whether a mandate lists this node's site, and has not expired there.
-func (ms mandates) isValidHere(now time.Duration, m *wire.Mandate) bool {
+func (ms mandates) isValidHere(now mono.Instant, m *wire.Mandate) bool {
 	site := ms.overlay.Config.Site
 	return m.Covers(site) && now < ms.endOf(m, site)
 }
@@ -58,7 +59,7 @@ func (ms mandates) siteOf(id wire.NodeID) string {
 }
 
 // isMandated reports whether a manager's advert was signed by a node of the site that its mandate names.
-func (ms mandates) isMandated(now time.Duration, l *member.Link, ad *wire.Advert) bool {
+func (ms mandates) isMandated(now mono.Instant, l *member.Link, ad *wire.Advert) bool {
 	if !ms.overlay.SignedBy(now, l, ad.Primary, ad.Author, ad) {
 		return false
 	}
@@ -76,7 +77,7 @@ func (ms mandates) isSigned(m *wire.Mandate) bool {
 
 // mayGrant returns the reason why this pilot must reject the grant g for its claim c, or "" if it is valid. The
 // claim's mandate came with the primary's advert, and was verified with it.
-func (ms mandates) mayGrant(now time.Duration, g *wire.Grant, c *flood.Claim) string {
+func (ms mandates) mayGrant(now mono.Instant, g *wire.Grant, c *flood.Claim) string {
 	m := c.Mandate
 	site := ms.overlay.Config.Site
 	switch {

@@ -1,8 +1,7 @@
 package core
 
 import (
-	"time"
-
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
@@ -10,7 +9,7 @@ import (
 
 // AskMembership passes a local worker's request (such as join or elect) to its job's membership service.
 // The answer arrives in [Effects].Membership, unless the job ends first.
-func (n *Node) AskMembership(now time.Duration, id wire.JobID, q membership.Request) {
+func (n *Node) AskMembership(now mono.Instant, id wire.JobID, q membership.Request) {
 	if c := n.jobs.hosting.job(id); c != nil && !c.Workers.Closing() {
 		if c.membership == nil {
 			c.membership = membership.NewReplica(id, c.First(), c.Leadership.Primary())
@@ -23,7 +22,7 @@ func (n *Node) AskMembership(now time.Duration, id wire.JobID, q membership.Requ
 	n.settle(now)
 }
 
-func (js *jobs) receiveMembershipRequests(now time.Duration, from wire.NodeID, site string, m *wire.MembershipRequests) {
+func (js *jobs) receiveMembershipRequests(now mono.Instant, from wire.NodeID, site string, m *wire.MembershipRequests) {
 	p := js.primary(m.Job)
 	if p == nil {
 		return
@@ -52,14 +51,14 @@ func (j membershipJob) Granted(pilot wire.NodeID) bool { return j.Primary.Pilots
 func (j membershipJob) Pilots() int                    { return j.Primary.Pilots.Working() }
 
 // dropDiverged counts the workers of the pilots that the job's membership service has fenced as lost.
-func (js *jobs) dropDiverged(now time.Duration, p *primary) {
+func (js *jobs) dropDiverged(now mono.Instant, p *primary) {
 	if pilots := p.membership.Diverged(); len(pilots) > 0 {
 		p.PilotsDown(now, pilots, wire.Reason{Code: wire.ReasonHistoryDiverged}, js.out.jobEffects())
 		js.absorbJob(now, p)
 	}
 }
 
-func (h *hosting) receiveMembershipEvents(now time.Duration, from wire.NodeID, m *wire.MembershipEvents) {
+func (h *hosting) receiveMembershipEvents(now mono.Instant, from wire.NodeID, m *wire.MembershipEvents) {
 	c := h.job(m.Job)
 	if c == nil || c.membership == nil || c.Leadership.Primary() != from {
 		return
@@ -80,7 +79,7 @@ func (h *hosting) receiveMembershipEvents(now time.Duration, from wire.NodeID, m
 }
 
 // updateMembership reports the workers that have ended to the job's membership service.
-func (p *primary) updateMembership(now time.Duration, updates []job.Update) {
+func (p *primary) updateMembership(now mono.Instant, updates []job.Update) {
 	if p.membership == nil {
 		p.interrupted = p.interrupted || !p.Acting()
 		return
@@ -99,7 +98,7 @@ func (j *hostedJob) hasMembership() bool {
 	return j.membership != nil && !j.Workers.Closing() && !j.Empty()
 }
 
-func (js *jobs) tickMembership(now time.Duration) {
+func (js *jobs) tickMembership(now mono.Instant) {
 	for _, p := range js.primaries {
 		if p.membership != nil {
 			for _, s := range p.membership.Tick(now) {
@@ -120,8 +119,8 @@ func (js *jobs) tickMembership(now time.Duration) {
 }
 
 // nextMembership returns when tickMembership must be called next.
-func (js *jobs) nextMembership(now time.Duration) time.Duration {
-	next := now + wire.MaxTime
+func (js *jobs) nextMembership(now mono.Instant) mono.Instant {
+	next := now.Add(wire.MaxTime)
 	for _, p := range js.primaries {
 		if p.membership != nil {
 			next = min(next, p.membership.Next())

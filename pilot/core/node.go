@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -28,10 +29,10 @@ type Config struct {
 	// Until is the time by which the node must have left, on the clock that its methods use. 0 means no
 	// limit. The node offers no slots to a job whose workers may run longer. The caller is responsible for
 	// leaving in time, with [Node.Drain].
-	Until time.Duration
+	Until mono.Instant
 	// StopAt is the time at which the caller will stop the workers, so that they can save their state before Until.
 	// 0 means Until.
-	StopAt time.Duration
+	StopAt mono.Instant
 
 	// Idle is how long a pilot waits for a new job after it has had one. 0 means that it leaves when its
 	// last job ends, and [Forever] that it never leaves for lack of work.
@@ -152,14 +153,14 @@ type Node struct {
 	slots   slots
 	jobs    jobs
 	exit    leaving
-	next    time.Duration
+	next    mono.Instant
 }
 
 // ExtendWalltime postpones Config.Until and Config.StopAt.
 func (n *Node) ExtendWalltime(d time.Duration) {
 	if n.slots.until != 0 {
-		n.slots.until += d
-		n.slots.span.End += d
+		n.slots.until = n.slots.until.Add(d)
+		n.slots.span.End = n.slots.span.End.Add(d)
 	}
 	for _, c := range n.jobs.hosting.jobs {
 		c.SetSpan(n.slots.span)
@@ -167,7 +168,7 @@ func (n *Node) ExtendWalltime(d time.Duration) {
 }
 
 // New returns a node that has just started.
-func New(cfg Config, now time.Duration) *Node {
+func New(cfg Config, now mono.Instant) *Node {
 	n := &Node{overlay: member.New(cfg.Config, now)}
 	n.jobs.init(now, n.overlay, &n.slots, cfg.TakeTurns)
 	n.jobs.hosting.rented = cfg.Rented
@@ -203,10 +204,10 @@ func (n *Node) Ready() Effects {
 }
 
 // Next returns the time at which Tick must be called next.
-func (n *Node) Next() time.Duration { return n.next }
+func (n *Node) Next() mono.Instant { return n.next }
 
 // Tick runs the node's timers. It must be called at [Node.Next], and may be called at any time.
-func (n *Node) Tick(now time.Duration) {
+func (n *Node) Tick(now mono.Instant) {
 	if n.exit.done {
 		return
 	}
@@ -230,7 +231,7 @@ func (n *Node) Tick(now time.Duration) {
 
 // settle runs at the end of every input. It delivers the messages that the node has sent to itself, claims
 // slots for open jobs, and schedules the next Tick.
-func (n *Node) settle(now time.Duration) {
+func (n *Node) settle(now mono.Instant) {
 	n.jobs.absorbEvents(now)
 
 	for range 1000 { // a safety bound that is never reached, because each message advances monotonic state
@@ -259,7 +260,7 @@ func (n *Node) settle(now time.Duration) {
 	handOverAt := n.exit.handOver(now)
 	n.exit.checkLease(now)
 	if n.exit.done {
-		n.next = now + wire.MaxTime
+		n.next = now.Add(wire.MaxTime)
 		return
 	}
 
@@ -273,7 +274,7 @@ func (n *Node) settle(now time.Duration) {
 	if n.exit.idleAt != 0 {
 		next = min(next, n.exit.idleAt)
 	}
-	n.next = (max(next, now+1) + timerResolution - 1) / timerResolution * timerResolution
+	n.next = mono.At((max(next, now+1).Add(timerResolution) - 1).Elapsed() / timerResolution * timerResolution)
 }
 
 // timerResolution is the resolution of the node's timers. Timers that expire within the same interval
@@ -281,7 +282,7 @@ func (n *Node) settle(now time.Duration) {
 const timerResolution = 10 * time.Millisecond
 
 // Receive handles a message that arrived on the link to from.
-func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
+func (n *Node) Receive(now mono.Instant, from wire.NodeID, m wire.Message) {
 	l := n.overlay.Link(from)
 	if l == nil || n.exit.done {
 		return
@@ -315,7 +316,7 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 }
 
 // Submit starts a new job. Only a launcher may call it.
-func (n *Node) Submit(now time.Duration, spec job.Spec) error {
+func (n *Node) Submit(now mono.Instant, spec job.Spec) error {
 	if !n.exit.reason.IsZero() {
 		return fmt.Errorf("submit job %s: the node is leaving: %s", spec.ID.Short(), n.exit.reason)
 	}
@@ -345,7 +346,7 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 }
 
 // lead makes this node the primary of a job.
-func (js *jobs) lead(now time.Duration, spec job.Spec) (*primary, error) {
+func (js *jobs) lead(now mono.Instant, spec job.Spec) (*primary, error) {
 	a := newAppointer(now, js.overlay, &spec)
 	jp, err := job.NewPrimary(now, spec, job.View{
 		Self:      js.overlay.Config.ID,

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -92,7 +93,7 @@ func TestOriginal(t *testing.T) {
 
 // pump advances time up to until and delivers the nodes' messages. Workers exit successfully as soon as
 // they start. It returns the accumulated effects of each node.
-func pump(now *time.Duration, until time.Duration, nodes map[wire.NodeID]*core.Node) (all map[wire.NodeID]core.Effects) {
+func pump(now *mono.Instant, until mono.Instant, nodes map[wire.NodeID]*core.Node) (all map[wire.NodeID]core.Effects) {
 	all = make(map[wire.NodeID]core.Effects)
 	for {
 		for again := true; again; {
@@ -152,7 +153,7 @@ func pump(now *time.Duration, until time.Duration, nodes map[wire.NodeID]*core.N
 }
 
 // fullMesh returns nodes that all have links to each other.
-func fullMesh(now time.Duration, peers ...wire.Peer) map[wire.NodeID]*core.Node {
+func fullMesh(now mono.Instant, peers ...wire.Peer) map[wire.NodeID]*core.Node {
 	nodes := make(map[wire.NodeID]*core.Node)
 	for _, p := range peers {
 		nodes[p.ID] = newNode(core.Config{Config: member.Config{ID: p.ID, Role: p.Role, Site: p.Site, Offer: p.Offer, Platform: "linux/amd64"}, Idle: core.Forever}, now)
@@ -171,11 +172,11 @@ var launcherL = wire.Peer{ID: nodeID("L"), Role: wire.RoleLauncher}
 
 // More than MaxJobs jobs run one after another on the same pilot, and leave no state behind.
 func TestConsecutiveJobsLeaveNoState(t *testing.T) {
-	now := time.Second
+	now := mono.At(time.Second)
 	nodes := fullMesh(now, launcherL, hubH, pilotA)
 	l := nodes[launcherL.ID]
 	a := nodes[pilotA.ID]
-	pump(&now, now+time.Second, nodes)
+	pump(&now, now.Add(time.Second), nodes)
 	for i := range core.MaxJobs + 10 {
 		spec := job.Spec{ID: jobNumber(i), Want: 3, Program: wire.Program{Argv: []string{"app"}}, Min: 1} // the pilot has two slots, so the third worker starts later
 		if err := l.Submit(now, spec); err != nil {
@@ -183,8 +184,8 @@ func TestConsecutiveJobsLeaveNoState(t *testing.T) {
 		}
 		end := false
 		started := 0
-		for limit := now + time.Minute; !end && now < limit; {
-			all := pump(&now, now+500*time.Millisecond, nodes)
+		for limit := now.Add(time.Minute).Elapsed(); !end && now < mono.At(limit); {
+			all := pump(&now, now.Add(500*time.Millisecond), nodes)
 			started += len(all[pilotA.ID].Starts)
 			for _, e := range all[launcherL.ID].Events {
 				if x, ok := e.(core.JobEnded); ok && x.Outcome == job.OK {
@@ -196,7 +197,7 @@ func TestConsecutiveJobsLeaveNoState(t *testing.T) {
 			t.Fatalf("job %d: ended %t, %d workers started on the pilot", i, end, started)
 		}
 	}
-	pump(&now, now+time.Minute, nodes)
+	pump(&now, now.Add(time.Minute), nodes)
 	for name, n := range map[string]*core.Node{"launcher": l, "hub": nodes[hubH.ID], "pilot": a} {
 		if st := n.Stats(now); st.Jobs != 0 || st.Workers != 0 || st.Leads != 0 || st.Committed != 0 || st.Held != 0 {
 			t.Errorf("%s: %+v; want nothing left of any job", name, st)
@@ -207,9 +208,9 @@ func TestConsecutiveJobsLeaveNoState(t *testing.T) {
 // A hostile pilot orders nodes to leave, declares them dead and closes their jobs. The hub and the other
 // pilot each report it once, and no node or worker ends.
 func TestPilotCannotEndSessionOrJob(t *testing.T) {
-	now := time.Second
+	now := mono.At(time.Second)
 	nodes := fullMesh(now, launcherL, hubH, pilotA, pilotB)
-	pump(&now, now+time.Second, nodes)
+	pump(&now, now.Add(time.Second), nodes)
 	id := jobID("J")
 	l := nodes[launcherL.ID]
 	h := nodes[hubH.ID]
@@ -219,7 +220,7 @@ func TestPilotCannotEndSessionOrJob(t *testing.T) {
 	if err := l.Submit(now, job.Spec{ID: id, Want: 2, Program: program}); err != nil {
 		t.Fatal(err)
 	}
-	if all := pump(&now, now+2*time.Second, nodes); len(all[pilotA.ID].Fetches) == 0 {
+	if all := pump(&now, now.Add(2*time.Second), nodes); len(all[pilotA.ID].Fetches) == 0 {
 		t.Fatal("the job did not start")
 	}
 	notice := &wire.Notice{Origin: pilotB.ID, Seq: 1, Dead: []wire.NodeID{pilotA.ID, hubH.ID, launcherL.ID}}
@@ -239,7 +240,7 @@ func TestPilotCannotEndSessionOrJob(t *testing.T) {
 				n.Receive(now, pilotB.ID, m)
 			}
 		}
-		all := pump(&now, now+5*time.Second, nodes)
+		all := pump(&now, now.Add(5*time.Second), nodes)
 		for p, n := range map[wire.NodeID]*core.Node{launcherL.ID: l, hubH.ID: h, pilotA.ID: a} {
 			blamed[n] += blames(all[p])
 			if all[p].Leave != nil || len(all[p].Kills) > 0 {
@@ -253,7 +254,7 @@ func TestPilotCannotEndSessionOrJob(t *testing.T) {
 	a.Fetched(now, id, wire.Digest{1}, "")
 	ended := false
 	for range 20 {
-		for _, e := range pump(&now, now+time.Second, nodes)[launcherL.ID].Events {
+		for _, e := range pump(&now, now.Add(time.Second), nodes)[launcherL.ID].Events {
 			if x, ok := e.(core.JobEnded); ok {
 				ended = x.Outcome == job.OK
 			}
@@ -268,7 +269,7 @@ func TestPilotCannotEndSessionOrJob(t *testing.T) {
 // A pilot fetches no files before it is granted a worker.
 func TestFetchesWhenGranted(t *testing.T) {
 	a := linkedNode(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer, Platform: "linux/amd64"}, Idle: core.Forever}, hubH, launcherL)
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	id := jobID("J")
 	a.Receive(now, hubH.ID, signed(&wire.Advert{Job: id, Epoch: 1, Seq: 1, Primary: launcherL.ID, Open: 1, Lease: time.Minute}))
 	fx := a.Ready()
@@ -294,8 +295,8 @@ func TestFetchesWhenGranted(t *testing.T) {
 
 // A node with another protocol version is not welcomed, and does not affect the other nodes.
 func TestOtherVersion(t *testing.T) {
-	l := newNode(core.Config{Config: member.Config{ID: launcherL.ID, Role: wire.RoleLauncher}}, time.Second)
-	now := time.Second
+	l := newNode(core.Config{Config: member.Config{ID: launcherL.ID, Role: wire.RoleLauncher}}, mono.At(time.Second))
+	now := mono.At(time.Second)
 	for _, p := range []wire.Peer{pilotA, pilotB} {
 		l.LinkUp(now, p)
 		version := uint16(wire.ProtocolVersion)

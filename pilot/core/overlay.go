@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -12,15 +13,15 @@ import (
 // LinkUp reports a direct link to a peer, opened by either side. The peer's ID, Role and Site must be set
 // and authenticated; its Hello supplies the other fields. A second LinkUp without a LinkDown means that a
 // new link has replaced the old one.
-func (n *Node) LinkUp(now time.Duration, p wire.Peer) { n.connect(now, p, false) }
+func (n *Node) LinkUp(now mono.Instant, p wire.Peer) { n.connect(now, p, false) }
 
 // LinkRouted is like [Node.LinkUp] for a link through hubs. The peer does not become a neighbour.
-func (n *Node) LinkRouted(now time.Duration, p wire.Peer) { n.connect(now, p, true) }
+func (n *Node) LinkRouted(now mono.Instant, p wire.Peer) { n.connect(now, p, true) }
 
 // Measured records the round-trip time of a new connection to a neighbour, for [Node.Overview].
 func (n *Node) Measured(id wire.NodeID, rtt time.Duration) { n.overlay.Measured(id, rtt) }
 
-func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
+func (n *Node) connect(now mono.Instant, p wire.Peer, routed bool) {
 	if n.exit.done || p.ID == n.overlay.Config.ID || n.overlay.IsExpelled(&p) {
 		return
 	}
@@ -55,7 +56,7 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 }
 
 // LinkDown reports that the link to a peer has closed. The peer may still be alive.
-func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
+func (n *Node) LinkDown(now mono.Instant, id wire.NodeID) {
 	if n.overlay.Link(id) != nil {
 		n.overlay.LinkDown(now, id)
 		if len(n.jobs.primaries) > 0 {
@@ -67,13 +68,13 @@ func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
 
 // Vanished is like [Node.LinkDown] for a direct link that the peer's host has ended, as it does for a killed
 // process. See [member.Node.Vanished].
-func (n *Node) Vanished(now time.Duration, id wire.NodeID) {
+func (n *Node) Vanished(now mono.Instant, id wire.NodeID) {
 	n.overlay.Vanished(now, id)
 	n.LinkDown(now, id)
 }
 
 // absorbEvents passes the overlay's events to the jobs and to the user of this node.
-func (js *jobs) absorbEvents(now time.Duration) {
+func (js *jobs) absorbEvents(now mono.Instant) {
 	for list := js.overlay.Events(); len(list) > 0; list = js.overlay.Events() {
 		for _, e := range list {
 			if excused, ok := e.(member.PeersExcused); ok {
@@ -137,26 +138,26 @@ func (js *jobs) certainlyDead(p *primary, e PeersDown) []wire.NodeID {
 
 // Gone reports that a peer's process is known to have ended, for example because this shell started it and
 // saw it exit. The peer's attempts count as lost immediately.
-func (n *Node) Gone(now time.Duration, id wire.NodeID, reason wire.Reason) {
+func (n *Node) Gone(now mono.Instant, id wire.NodeID, reason wire.Reason) {
 	n.overlay.Gone(now, id, reason)
 	n.settle(now)
 }
 
 // Online records that a launcher has reached a machine outside the session. It then stops assuming that it is offline itself.
-func (n *Node) Online(now time.Duration) {
+func (n *Node) Online(now mono.Instant) {
 	n.overlay.Online(now)
 	n.settle(now)
 }
 
 // Expect gives the unreachable pilots of a site until now+within to reconnect. That deadline replaces
 // their lease. The caller uses it when their hub is gone, and none will replace it.
-func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
+func (n *Node) Expect(now mono.Instant, site string, within time.Duration) {
 	n.overlay.Expect(now, site, within)
 	n.settle(now)
 }
 
 // Silences returns the pilots of a site that this hub or launcher has lost contact with, and has not given up.
-func (n *Node) Silences(now time.Duration, site string) []Silence {
+func (n *Node) Silences(now mono.Instant, site string) []Silence {
 	return n.overlay.Silences(now, site)
 }
 
@@ -164,20 +165,20 @@ func (n *Node) Silences(now time.Duration, site string) []Silence {
 func (n *Node) IsSilent(id wire.NodeID) bool { return n.overlay.IsSilent(id) }
 
 // Excuse restarts the timeouts of silent pilots, for example because their batch jobs are suspended.
-func (n *Node) Excuse(now time.Duration, ids []wire.NodeID) {
+func (n *Node) Excuse(now mono.Instant, ids []wire.NodeID) {
 	n.overlay.Excuse(now, ids)
 	n.settle(now)
 }
 
 // Prove replaces the node's proof of membership with a renewed one.
-func (n *Node) Prove(now time.Duration, proof []byte) {
+func (n *Node) Prove(now mono.Instant, proof []byte) {
 	n.overlay.Config.Proof = proof
 	n.settle(now)
 }
 
 // Admit sets the join tokens of a site. This node, which must be a launcher, sends them to the site's hubs
 // now and whenever one connects.
-func (n *Node) Admit(now time.Duration, site string, tokens []wire.Token) {
+func (n *Node) Admit(now mono.Instant, site string, tokens []wire.Token) {
 	n.overlay.Orders.Admit(site, tokens)
 	n.settle(now)
 }
@@ -191,14 +192,14 @@ func (n *Node) AddNear(site string) {
 
 // Retire asks all hubs and pilots of a site to leave, including those that connect later. An empty site
 // means all sites. Only a launcher may call it.
-func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {
+func (n *Node) Retire(now mono.Instant, site string, reason wire.Reason) {
 	n.overlay.Orders.Retire(now, site, reason)
 	n.settle(now)
 }
 
 // Expel removes nodes of guests from the session for good. Their attempts count as lost immediately. Only a
 // launcher may call it.
-func (n *Node) Expel(now time.Duration, list []wire.Expulsion) {
+func (n *Node) Expel(now mono.Instant, list []wire.Expulsion) {
 	n.overlay.Expel(now, list)
 	n.settle(now)
 }
@@ -219,7 +220,7 @@ func (n *Node) Hub() (id wire.NodeID) {
 func (n *Node) Place() (wire.Coordinate, bool) { return n.overlay.Place() }
 
 // View returns the nodes that this node currently knows through gossip.
-func (n *Node) View(now time.Duration) []wire.Entry { return n.overlay.View(now) }
+func (n *Node) View(now mono.Instant) []wire.Entry { return n.overlay.View(now) }
 
 // Overview returns this node's view of the overlay, including the node itself. A launcher sees the whole
 // overlay, except that for pilots it sees only the links to their hubs.
@@ -227,9 +228,9 @@ func (n *Node) Overview() member.Overview { return n.overlay.Overview() }
 
 // LauncherQuiet returns the time since this node last heard directly from a launcher or, if it never has,
 // since it started.
-func (n *Node) LauncherQuiet(now time.Duration) time.Duration { return n.overlay.LauncherQuiet(now) }
+func (n *Node) LauncherQuiet(now mono.Instant) time.Duration { return n.overlay.LauncherQuiet(now) }
 
 // IsLauncherSilent reports whether the heartbeats show that no launcher is reachable.
-func (n *Node) IsLauncherSilent(now time.Duration) bool {
+func (n *Node) IsLauncherSilent(now mono.Instant) bool {
 	return n.overlay.Heartbeats.IsLauncherSilent(now)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -14,7 +15,7 @@ const (
 
 // Pause stops all workers for the host's owner, and offers no slots until [Node.Resume]. The workers and tasks
 // run again elsewhere or later, and that does not count as a retry.
-func (n *Node) Pause(now time.Duration, reason wire.Reason) {
+func (n *Node) Pause(now mono.Instant, reason wire.Reason) {
 	js := &n.jobs
 	js.slots.paused = true
 	if js.slots.own != nil {
@@ -30,7 +31,7 @@ func (n *Node) Pause(now time.Duration, reason wire.Reason) {
 }
 
 // Resume ends a [Node.Pause].
-func (n *Node) Resume(now time.Duration) {
+func (n *Node) Resume(now mono.Instant) {
 	n.slots.paused = false
 	n.slots.retry(wire.JobID{})
 	n.settle(now)
@@ -41,7 +42,7 @@ func (n *Node) Resume(now time.Duration) {
 //
 // The job's primary decides when the job's files are removed, and it may be hostile. So the caller repeats Evict
 // while the limit is exceeded, and the files are then removed after a short time.
-func (n *Node) Evict(now time.Duration, id wire.JobID, reason wire.Reason) {
+func (n *Node) Evict(now mono.Instant, id wire.JobID, reason wire.Reason) {
 	js := &n.jobs
 	c := js.hosting.job(id)
 	if c == nil {
@@ -55,7 +56,7 @@ func (n *Node) Evict(now time.Duration, id wire.JobID, reason wire.Reason) {
 	}
 
 	s := js.slots.interest(id)
-	s.refusedUntil = now + wire.MaxTime
+	s.refusedUntil = now.Add(wire.MaxTime)
 	s.byManager = false
 	if c.Evict(now, reason, js.out.jobEffects()) >= evictGrace {
 		c.Close(now, wire.ExitKilled, js.out.jobEffects())

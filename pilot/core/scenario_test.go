@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -47,7 +48,7 @@ func TestScenarios(t *testing.T) {
 
 type stage struct {
 	t     *testing.T
-	now   time.Duration
+	now   mono.Instant
 	names []string
 	nodes map[string]*core.Node
 	peers map[string]wire.Peer
@@ -66,7 +67,7 @@ type queuedMessage struct {
 }
 
 func play(t *testing.T, text string) string {
-	s := &stage{t: t, now: time.Minute, nodes: map[string]*core.Node{}, peers: map[string]wire.Peer{},
+	s := &stage{t: t, now: mono.At(time.Minute), nodes: map[string]*core.Node{}, peers: map[string]wire.Peer{},
 		links: map[[2]string]bool{}, cut: map[[2]string]bool{}, lose: map[string]bool{}, remains: map[string]string{}}
 	for line := range strings.Lines(text) {
 		line = strings.TrimSuffix(line, "\n")
@@ -118,9 +119,9 @@ func (s *stage) command(line string) {
 		slots := uint32(number(opt["slots"]))
 		s.names = append(s.names, arg(0))
 		s.peers[arg(0)] = p
-		until := time.Duration(0)
+		until := mono.Instant(0)
 		if opt["left"] != "" {
-			until = s.now + span(opt["left"])
+			until = s.now.Add(span(opt["left"]))
 		}
 		s.nodes[arg(0)] = newNode(core.Config{Config: member.Config{Job: opt["job"], Part: uint32(number(opt["part"])), Near: strings.Fields(opt["near"]), PublicHub: opt["public"] != "", ID: p.ID, Role: role, Site: p.Site, Name: p.Name, Platform: cmp.Or(opt["platform"], "linux/amd64"), Offer: wire.Offer{Slots: slots, Cores: slots, Memory: int64(slots) << 30}, Lease: span(opt["lease"]), Alone: span(opt["alone"])}, Until: until, Idle: cmp.Or(span(opt["idle"]), core.Forever)}, s.now)
 	case "link": // NAME NAME
@@ -286,7 +287,7 @@ func (s *stage) link(a, b string) {
 
 // wait advances time by d, and ticks each node when it is due.
 func (s *stage) wait(d time.Duration) {
-	end := s.now + d
+	end := s.now.Add(d)
 	for {
 		next := end
 		due := ""

@@ -3,8 +3,8 @@ package core
 import (
 	"cmp"
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -17,10 +17,10 @@ const (
 )
 
 // advertise sends the advert of one of this node's jobs to the nodes that the job's search selects.
-func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
+func (js *jobs) advertise(now mono.Instant, p *primary, ad *wire.Advert) {
 	ad.Hubs = js.overlay.Hubs()
 	if p.floodAt == 0 {
-		p.floodAt = now + ad.Lease/4
+		p.floodAt = now.Add(ad.Lease / 4)
 	}
 
 	ad.Mandate = p.mandate
@@ -66,7 +66,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	// job then keep waiting for more of its work.
 	refreshDue := ad.Open == 0 && (now >= p.floodAt || ad.Beat > 0)
 	if step.Flood || refreshDue {
-		p.floodAt = now + ad.Lease/4
+		p.floodAt = now.Add(ad.Lease / 4)
 		p.Gathering.Open()
 		if p.IsManager() {
 			js.floodManaged(now, js.overlay.Config.ID, ad)
@@ -96,7 +96,7 @@ func (js *jobs) searchView(p *primary, needs *wire.Requirements) flood.View {
 }
 
 // receiveFound handles the tables of free slots that the hub sends in answer to a Find message.
-func (js *jobs) receiveFound(now time.Duration, from wire.NodeID, m *wire.Found) {
+func (js *jobs) receiveFound(now mono.Instant, from wire.NodeID, m *wire.Found) {
 	l := js.slots.freeHub()
 	if l == nil || l.Peer.ID != from {
 		return
@@ -169,7 +169,7 @@ func (ss *slots) reaches(hub wire.NodeID) bool {
 
 // receiveFind answers a pilot that searches for slots. It sends the tables and links of the reachable hubs,
 // nearest first. Hubs without suitable free slots come last; the job may already have workers there.
-func (ss *slots) receiveFind(now time.Duration, from wire.NodeID, m *wire.Find) {
+func (ss *slots) receiveFind(now mono.Instant, from wire.NodeID, m *wire.Find) {
 	if !ss.overlay.Relaying() || ss.overlay.Link(from) == nil || !ss.tables.finds.Take(now, findRate, findBurst) {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -16,11 +17,11 @@ type slots struct {
 	overlay *member.Node
 	jobs    *jobs
 
-	own       *flood.Slots  // nil if the node offers no slots
-	borrows   bool          // see Config.Borrow
-	leaving   bool          // the node is leaving and offers no slots
-	paused    bool          // see [Node.Pause]
-	until     time.Duration // see Config.Until
+	own       *flood.Slots // nil if the node offers no slots
+	borrows   bool         // see Config.Borrow
+	leaving   bool         // the node is leaving and offers no slots
+	paused    bool         // see [Node.Pause]
+	until     mono.Instant // see Config.Until
 	span      job.Span
 	runtimes  []string    // see Config.Runtimes
 	noNetwork string      // see Config.NoNetwork
@@ -32,15 +33,15 @@ type slots struct {
 type interest struct {
 	turn
 	job          wire.JobID
-	tried        uint64        // Seq of the job's last advert that the pilot has handled
-	retryAt      time.Duration // when to claim slots again for the same advert; 0 means never
-	refusedUntil time.Duration
+	tried        uint64       // Seq of the job's last advert that the pilot has handled
+	retryAt      mono.Instant // when to claim slots again for the same advert; 0 means never
+	refusedUntil mono.Instant
 	byManager    bool        // a manager has set refusedUntil
 	final        wire.Reason // why the job will never use this pilot again; see [wire.Refuse]
 	backoff      time.Duration
-	borrowAt     time.Duration // when the job may use slots that other users of the host occupy; 0 unless it waits for them
-	claim        uint64        // Seq of the unanswered claim; 0 if there is none
-	linked       bool          // a link to the job's primary existed when the claim was sent; otherwise the claim is queued until the link is up
+	borrowAt     mono.Instant // when the job may use slots that other users of the host occupy; 0 unless it waits for them
+	claim        uint64       // Seq of the unanswered claim; 0 if there is none
+	linked       bool         // a link to the job's primary existed when the claim was sent; otherwise the claim is queued until the link is up
 }
 
 func (ss *slots) interest(id wire.JobID) *interest {
@@ -55,7 +56,7 @@ func (ss *slots) interest(id wire.JobID) *interest {
 }
 
 // claimForJobs offers free slots to the jobs that need workers, in the given order.
-func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
+func (ss *slots) claimForJobs(now mono.Instant, ads []*wire.Advert) {
 	defer ss.noteFree(now)
 	for _, ad := range ads {
 		if ad.Open == 0 {
@@ -105,16 +106,16 @@ const (
 
 // borrow claims slots that other users occupy, for a job that has waited in vain for free ones. It returns
 // nil if the job must wait longer or may not borrow.
-func (ss *slots) borrow(now time.Duration, ad *wire.Advert, per int, s *interest) *flood.Claim {
+func (ss *slots) borrow(now mono.Instant, ad *wire.Advert, per int, s *interest) *flood.Claim {
 	if !ss.borrows || ss.own.Borrowable(ad, per) == 0 {
 		s.borrowAt = 0
 		return nil
 	}
 
 	if s.borrowAt == 0 {
-		s.borrowAt = now + borrowDelay
+		s.borrowAt = now.Add(borrowDelay)
 		if ad.Needs.Gang > 1 {
-			s.borrowAt = now + gangBorrowDelay
+			s.borrowAt = now.Add(gangBorrowDelay)
 		}
 	}
 	if now < s.borrowAt {
@@ -132,7 +133,7 @@ func (ss *slots) stopWaiting(id wire.JobID) {
 	}
 }
 
-func (ss *slots) fits(now time.Duration, needs *wire.Requirements) (per int, ok bool) {
+func (ss *slots) fits(now mono.Instant, needs *wire.Requirements) (per int, ok bool) {
 	if !flood.AcceptsPlatform(needs, ss.overlay.Config.Platform) || !flood.HasTimeFor(needs, ss.timeLeft(now, ss.until)) {
 		return 0, false
 	}
@@ -145,7 +146,7 @@ func (ss *slots) fits(now time.Duration, needs *wire.Requirements) (per int, ok 
 	return ss.own.PerWorker(needs)
 }
 
-func (ss *slots) sendClaim(now time.Duration, c *flood.Claim) {
+func (ss *slots) sendClaim(now mono.Instant, c *flood.Claim) {
 	c.SentAt = now
 	if c.State == flood.Offered {
 		ss.interest(c.Job).linked = ss.overlay.Link(c.Primary) != nil
@@ -156,7 +157,7 @@ func (ss *slots) sendClaim(now time.Duration, c *flood.Claim) {
 		Epoch:       c.Epoch,
 		Seq:         c.Seq,
 		Workers:     uint32(c.Workers()),
-		TTL:         max(0, c.Expires-now),
+		TTL:         max(0, c.Expires.Sub(now)),
 		Hubs:        ss.overlay.Hubs(),
 		NoNetwork:   ss.noNetwork,
 		LowPriority: c.Borrowed,
@@ -168,15 +169,15 @@ func (ss *slots) sendClaim(now time.Duration, c *flood.Claim) {
 //
 // A held claim is repeated too, because the primary may have dropped it: its Refuse message may be lost, or it may
 // have taken this pilot for dead. The slots would otherwise be unavailable to every job until the claim expires.
-func repeatAt(c *flood.Claim) time.Duration {
+func repeatAt(c *flood.Claim) mono.Instant {
 	if c.State == flood.Held || c.Overdue {
-		return c.SentAt + heldClaimEvery
+		return c.SentAt.Add(heldClaimEvery)
 	}
-	return c.SentAt + claimEvery
+	return c.SentAt.Add(claimEvery)
 }
 
 // claimAgain repeats the unanswered claims to a node that is reachable again.
-func (ss *slots) claimAgain(now time.Duration, id wire.NodeID) {
+func (ss *slots) claimAgain(now mono.Instant, id wire.NodeID) {
 	for _, s := range ss.interests {
 		if s.claim == 0 || !s.linked {
 			continue // no claim, or one that was queued for the link and is being sent
@@ -230,7 +231,7 @@ func (ss *slots) claimOf(from wire.NodeID, id wire.JobID, seq uint64) *flood.Cla
 	return nil
 }
 
-func (ss *slots) refuse(now time.Duration, from wire.NodeID, m *wire.Refuse) {
+func (ss *slots) refuse(now mono.Instant, from wire.NodeID, m *wire.Refuse) {
 	if ad := ss.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == from && !m.Final.IsZero() {
 		ss.interest(m.Job).final = m.Final
 	}
@@ -246,7 +247,7 @@ func (ss *slots) refuse(now time.Duration, from wire.NodeID, m *wire.Refuse) {
 
 	s := ss.interest(m.Job)
 	s.backoff = claimEvery
-	s.refusedUntil = now + max(m.Backoff, claimEvery)
+	s.refusedUntil = now.Add(max(m.Backoff, claimEvery))
 	s.byManager = c.Mandate != nil
 	ss.retry(m.Job)
 }
@@ -268,7 +269,7 @@ func (ss *slots) released() (why wire.Reason) {
 // Occupy reserves the given numbers of slots and GPUs for other users of the host. Free slots are withheld
 // immediately, and others as they become free. Slots that are already claimed or granted are not taken
 // back. New workers get only the GPUs that other users do not use.
-func (n *Node) Occupy(now time.Duration, slots, gpus int) {
+func (n *Node) Occupy(now mono.Instant, slots, gpus int) {
 	if n.slots.own != nil {
 		n.slots.own.Withhold(slots)
 		n.slots.own.LendGPUs(int(n.overlay.Config.Offer.GPUs) - gpus)

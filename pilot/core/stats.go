@@ -3,6 +3,7 @@ package core
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 )
@@ -28,7 +29,7 @@ type Stats struct {
 }
 
 // Stats returns a summary of the node's state.
-func (n *Node) Stats(now time.Duration) Stats {
+func (n *Node) Stats(now mono.Instant) Stats {
 	s := Stats{Leads: len(n.jobs.primaries), Leaving: !n.exit.reason.IsZero(), Stats: n.overlay.Stats()}
 	s.Jobs = n.jobs.countOpenJobs().all
 
@@ -58,7 +59,7 @@ func (n *Node) Stats(now time.Duration) Stats {
 		s.Committed = n.slots.own.Count(flood.Committed)
 		s.Withheld = n.slots.own.Count(flood.Withheld)
 		for _, c := range n.slots.own.Claims() {
-			s.Overdue = max(s.Overdue, now-c.Expires)
+			s.Overdue = max(s.Overdue, now.Sub(c.Expires))
 			if n.overlay.Board.Closed(c.Job, c.Primary) {
 				s.Stray++
 			}

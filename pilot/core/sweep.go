@@ -3,6 +3,7 @@ package core
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -15,7 +16,7 @@ type (
 )
 
 // TasksExited reports that count tasks have exited with status 0, and that their bundle seq is delayed.
-func (n *Node) TasksExited(now time.Duration, id wire.JobID, seq uint64, count int) {
+func (n *Node) TasksExited(now mono.Instant, id wire.JobID, seq uint64, count int) {
 	if c := n.jobs.hosting.job(id); c != nil {
 		c.TasksExited(now, seq, count, n.jobs.out.jobEffects())
 		n.jobs.hosting.absorb(now)
@@ -24,7 +25,7 @@ func (n *Node) TasksExited(now time.Duration, id wire.JobID, seq uint64, count i
 }
 
 // TasksEnded reports that tasks of a [TaskBatch] have ended. Bundle b describes their results.
-func (n *Node) TasksEnded(now time.Duration, id wire.JobID, b wire.Bundle) {
+func (n *Node) TasksEnded(now mono.Instant, id wire.JobID, b wire.Bundle) {
 	if c := n.jobs.hosting.job(id); c != nil {
 		c.TasksEnded(now, b, n.jobs.out.jobEffects())
 		n.jobs.hosting.absorb(now)
@@ -34,7 +35,7 @@ func (n *Node) TasksEnded(now time.Duration, id wire.JobID, b wire.Bundle) {
 
 // Prepared answers an [InputRequest]. If err is empty, the file set can be fetched from this node.
 // Otherwise err describes the failure.
-func (n *Node) Prepared(now time.Duration, id wire.JobID, batch uint64, root, times wire.Digest, err string) {
+func (n *Node) Prepared(now mono.Instant, id wire.JobID, batch uint64, root, times wire.Digest, err string) {
 	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
 		p.Sweep().Prepared(now, batch, root, times, clip(err), n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
@@ -43,7 +44,7 @@ func (n *Node) Prepared(now time.Duration, id wire.JobID, batch uint64, root, ti
 }
 
 // Recorded reports that the results in a [TasksDone] event are on the launcher's disk.
-func (n *Node) Recorded(now time.Duration, e TasksDone) {
+func (n *Node) Recorded(now mono.Instant, e TasksDone) {
 	if p := n.jobs.primary(e.Job); p != nil && p.Sweep() != nil {
 		p.Sweep().Recorded(now, e.Peer.ID, e.Bundle.Seq, n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
@@ -70,7 +71,7 @@ func (n *Node) Dispatcher(id wire.JobID) *sweep.Dispatcher {
 
 // StalledTasks returns the tasks of a sweep that a silent node may be running, once no other task waits. It also returns
 // about when the last silent pilot is given up, or 0 if this node knows of none.
-func (n *Node) StalledTasks(now time.Duration, id wire.JobID) (tasks []uint32, until time.Duration) {
+func (n *Node) StalledTasks(now mono.Instant, id wire.JobID) (tasks []uint32, until mono.Instant) {
 	if d := n.Dispatcher(id); d != nil {
 		tasks = d.Stalled()
 	}
@@ -95,7 +96,7 @@ func (n *Node) Describe(id wire.NodeID) wire.Peer { return n.overlay.Describe(id
 
 // ExpectHosts sets how long a sweep that this node manages waits for hosts that have not been tried, if its tasks
 // fail on all others.
-func (n *Node) ExpectHosts(now time.Duration, id wire.JobID, wait time.Duration) {
+func (n *Node) ExpectHosts(now mono.Instant, id wire.JobID, wait time.Duration) {
 	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
 		p.Sweep().ExpectHosts(wait)
 		n.jobs.tickSoon(now)
@@ -105,7 +106,7 @@ func (n *Node) ExpectHosts(now time.Duration, id wire.JobID, wait time.Duration)
 
 // ExplainLoss passes the scheduler's reason for the end of a pilot to the sweeps that this node manages. See
 // [sweep.Deaths.Explain].
-func (n *Node) ExplainLoss(now time.Duration, pilot wire.NodeID, cause wire.Reason) {
+func (n *Node) ExplainLoss(now mono.Instant, pilot wire.NodeID, cause wire.Reason) {
 	for _, p := range n.jobs.primaries {
 		if p.Sweep() != nil {
 			p.Sweep().ExplainLoss(now, pilot, cause.Clip(wire.MaxReason), n.jobs.out.jobEffects())

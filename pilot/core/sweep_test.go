@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -13,7 +14,7 @@ import (
 func TestTasksOnlyFromPrimary(t *testing.T) {
 	primary := wire.Peer{ID: nodeID("L"), Role: wire.RoleLauncher}
 	n := linkedNode(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer}}, primary, pilotB)
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	id := jobNumber(1)
 	tasks := &wire.Tasks{Job: id, Term: 1, Batches: []wire.Batch{{Seq: 1, Attempt: 1, Ranges: []wire.Range{{Count: 5}}}}}
 	accepted := func(from wire.Peer) int {

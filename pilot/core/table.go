@@ -5,6 +5,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -39,7 +40,7 @@ type tables struct {
 	freeHub  *member.Link
 	freeSeq  uint64
 	freeSent int
-	freeAt   time.Duration // when to report the free slots to the hub; 0 if no report is pending
+	freeAt   mono.Instant // when to report the free slots to the hub; 0 if no report is pending
 	findSeq  uint64
 }
 
@@ -47,16 +48,16 @@ type tables struct {
 type slotTable struct {
 	pilots     []*pilotSlots // pilots whose slots this node counts, sorted by identity
 	own        *wire.Table
-	sentAt     time.Duration
+	sentAt     mono.Instant
 	moves      member.Bucket // limits the tables in which only the hub's coordinate has changed
 	finds      member.Bucket // limits the answers to Find messages
-	checkAt    time.Duration
-	checkedAt  time.Duration
+	checkAt    mono.Instant
+	checkedAt  mono.Instant
 	updates    []update
 	neighbours map[wire.NodeID]*neighbour
 }
 
-func newSlotTable(now time.Duration) *slotTable {
+func newSlotTable(now mono.Instant) *slotTable {
 	return &slotTable{moves: member.NewBucket(moveBurst, now), finds: member.NewBucket(findBurst, now)}
 }
 
@@ -65,9 +66,9 @@ type pilotSlots struct {
 	id         wire.NodeID
 	seq        uint64
 	free       int
-	until      time.Duration // when the pilot leaves; 0 means unknown
-	asked      int           // free slots that jobs have recently requested
-	askedUntil time.Duration // when the count in the field asked expires
+	until      mono.Instant // when the pilot leaves; 0 means unknown
+	asked      int          // free slots that jobs have recently requested
+	askedUntil mono.Instant // when the count in the field asked expires
 }
 
 // update identifies a hub's changed table of free slots, which is to be sent to all neighbours except the
@@ -81,9 +82,9 @@ type neighbour struct {
 }
 
 // noteFree schedules a Free message if the number of free slots or the hub has changed.
-func (ss *slots) noteFree(now time.Duration) {
+func (ss *slots) noteFree(now mono.Instant) {
 	t := &ss.tables
-	alreadyDue := t.freeAt != 0 && t.freeAt <= now+freePause
+	alreadyDue := t.freeAt != 0 && t.freeAt <= now.Add(freePause)
 	if ss.own == nil || ss.overlay.Relaying() || alreadyDue {
 		return
 	}
@@ -91,7 +92,7 @@ func (ss *slots) noteFree(now time.Duration) {
 	if l == nil {
 		t.freeAt = 0
 	} else if l != t.freeHub || ss.freeSlots() != t.freeSent {
-		t.freeAt = now + freePause
+		t.freeAt = now.Add(freePause)
 	}
 }
 
@@ -115,7 +116,7 @@ func (ss *slots) freeSlots() int {
 }
 
 // sendFree reports the number of free slots to the hub.
-func (ss *slots) sendFree(now time.Duration) {
+func (ss *slots) sendFree(now mono.Instant) {
 	t := &ss.tables
 	t.freeAt = 0
 	if l := ss.freeHub(); l != nil {
@@ -123,12 +124,12 @@ func (ss *slots) sendFree(now time.Duration) {
 		t.freeHub = l
 		t.freeSeq++
 		ss.overlay.Send(l.Peer.ID, &wire.Free{Seq: t.freeSeq, Slots: uint32(t.freeSent), Left: ss.timeLeft(now, ss.until)})
-		t.freeAt = now + freeEvery
+		t.freeAt = now.Add(freeEvery)
 	}
 }
 
 // receiveFree handles a pilot's number of free slots.
-func (ss *slots) receiveFree(now time.Duration, from wire.NodeID, m *wire.Free) {
+func (ss *slots) receiveFree(now mono.Instant, from wire.NodeID, m *wire.Free) {
 	l := ss.overlay.Link(from)
 	if l == nil || l.Peer.Role != wire.RolePilot || !ss.overlay.Relaying() {
 		return
@@ -152,7 +153,7 @@ func (ss *slots) receiveFree(now time.Duration, from wire.NodeID, m *wire.Free) 
 	s.asked = 0
 	s.until = 0
 	if m.Left > 0 {
-		s.until = now + m.Left
+		s.until = now.Add(m.Left)
 	}
 	if free := int(m.Slots); free != s.free || !found {
 		s.free = free
@@ -162,7 +163,7 @@ func (ss *slots) receiveFree(now time.Duration, from wire.NodeID, m *wire.Free) 
 
 // fit returns how many more workers a pilot has slots for, and how many slots each
 // takes.
-func (ss *slots) fit(now time.Duration, s *pilotSlots, needs *wire.Requirements) (workers, per int) {
+func (ss *slots) fit(now mono.Instant, s *pilotSlots, needs *wire.Requirements) (workers, per int) {
 	l := ss.overlay.Link(s.id)
 	if l == nil || !flood.AcceptsPlatform(needs, l.Peer.Platform) || !flood.HasTimeFor(needs, ss.timeLeft(now, s.until)) {
 		return 0, 1
@@ -176,16 +177,16 @@ func (ss *slots) fit(now time.Duration, s *pilotSlots, needs *wire.Requirements)
 
 // timeLeft returns the time from now to until. It returns 0 if until is 0, which means no limit, and
 // otherwise at least one nanosecond.
-func (ss *slots) timeLeft(now, until time.Duration) time.Duration {
+func (ss *slots) timeLeft(now, until mono.Instant) time.Duration {
 	if until == 0 {
 		return 0
 	}
-	return min(max(until-now, 1), wire.MaxTime)
+	return min(max(until.Sub(now), 1), wire.MaxTime)
 }
 
 // available returns the number of a pilot's free slots that no recent advert has requested. It never
 // exceeds the pilot's offer.
-func (ss *slots) available(now time.Duration, s *pilotSlots, l *member.Link) int {
+func (ss *slots) available(now mono.Instant, s *pilotSlots, l *member.Link) int {
 	free := min(s.free, int(l.Peer.Offer.Slots))
 	if now < s.askedUntil {
 		free -= s.asked
@@ -194,18 +195,18 @@ func (ss *slots) available(now time.Duration, s *pilotSlots, l *member.Link) int
 }
 
 // checkSoon schedules a recomputation of this hub's table of free slots.
-func (ss *slots) checkSoon(now time.Duration) {
+func (ss *slots) checkSoon(now mono.Instant) {
 	t := &ss.tables
-	t.checkAt = min(t.checkAt, max(now+freePause/2, t.checkedAt+tablePause))
+	t.checkAt = min(t.checkAt, max(now.Add(freePause/2), t.checkedAt.Add(tablePause)))
 }
 
 // summarize computes this hub's table of free slots.
-func (ss *slots) summarize(now time.Duration) *wire.Table {
+func (ss *slots) summarize(now mono.Instant) *wire.Table {
 	t := &ss.tables
 	t.pilots = slices.DeleteFunc(t.pilots, func(s *pilotSlots) bool { return ss.overlay.Link(s.id) == nil })
 	sum := &wire.Table{Hub: ss.overlay.Config.ID, Site: ss.overlay.Config.Site, Pilots: uint32(len(t.pilots))}
 
-	add := func(o wire.Offer, platform string, free int, until time.Duration) {
+	add := func(o wire.Offer, platform string, free int, until mono.Instant) {
 		o = flood.RoundOffer(o)
 		left := flood.RoundTimeLeft(ss.timeLeft(now, until))
 		i := slices.IndexFunc(sum.Classes, func(c wire.Class) bool { return c.Offer == o && c.Platform == platform && c.Left == left })
@@ -246,7 +247,7 @@ func sameSlots(a, b *wire.Table) bool {
 
 // hasMoved reports whether this hub should send its table of free slots again because its coordinate has
 // changed.
-func (ss *slots) hasMoved(now time.Duration) bool {
+func (ss *slots) hasMoved(now mono.Instant) bool {
 	if !ss.overlay.Relaying() {
 		return false
 	}
@@ -260,7 +261,7 @@ func (ss *slots) hasMoved(now time.Duration) bool {
 }
 
 // tickTables sends a pilot's count of free slots, or a hub's tables of free slots, if that is due.
-func (ss *slots) tickTables(now time.Duration) {
+func (ss *slots) tickTables(now mono.Instant) {
 	t := &ss.tables
 	if !ss.overlay.Relaying() {
 		if t.freeAt != 0 && now >= t.freeAt {
@@ -274,12 +275,12 @@ func (ss *slots) tickTables(now time.Duration) {
 	}
 
 	t.checkedAt = now
-	t.checkAt = now + tablePollInterval
+	t.checkAt = now.Add(tablePollInterval)
 
 	hasSlots := len(t.pilots) > 0 || ss.own != nil
 	if ss.overlay.Config.Role == wire.RoleHub || hasSlots || t.own != nil {
 		sum := ss.summarize(now)
-		due := !sameSlots(t.own, sum) || now >= t.sentAt+flood.TableInterval
+		due := !sameSlots(t.own, sum) || now >= t.sentAt.Add(flood.TableInterval)
 		if due || (ss.hasMoved(now) && t.moves.Take(now, moveRate, moveBurst)) {
 			sum.Seq = 1
 			if old := t.known.Get(ss.overlay.Config.ID); old != nil {
@@ -300,7 +301,7 @@ func (ss *slots) tickTables(now time.Duration) {
 
 // sendTables sends updated tables of free slots to the hubs and launchers next to this node. A new
 // neighbour gets all tables.
-func (ss *slots) sendTables(now time.Duration) {
+func (ss *slots) sendTables(now mono.Instant) {
 	t := &ss.tables
 	if t.neighbours == nil {
 		t.neighbours = make(map[wire.NodeID]*neighbour)
@@ -345,7 +346,7 @@ func (ss *slots) linked(a, b wire.NodeID) bool {
 	return slices.ContainsFunc(ss.overlay.HubLinks(a), func(h wire.HubLink) bool { return h.ID == b })
 }
 
-func (t *tables) neighbour(now time.Duration, l *member.Link) *neighbour {
+func (t *tables) neighbour(now mono.Instant, l *member.Link) *neighbour {
 	s := t.neighbours[l.Peer.ID]
 	if s == nil {
 		s = &neighbour{spent: member.NewBucket(tableBurst, now)}
@@ -358,7 +359,7 @@ func (t *tables) neighbour(now time.Duration, l *member.Link) *neighbour {
 }
 
 // receiveTables handles other hubs' tables of free slots.
-func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tables) {
+func (ss *slots) receiveTables(now mono.Instant, from wire.NodeID, m *wire.Tables) {
 	l := ss.overlay.Link(from)
 	if l == nil || !ss.overlay.IsRelay(l) || !ss.overlay.Relaying() {
 		return
@@ -390,7 +391,7 @@ func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tabl
 }
 
 // isNewTable reports whether a table of free slots is newer than the known one, and signed by its hub.
-func (ss *slots) isNewTable(now time.Duration, l *member.Link, t *wire.Table) bool {
+func (ss *slots) isNewTable(now mono.Instant, l *member.Link, t *wire.Table) bool {
 	if old := ss.tables.known.Get(t.Hub); old != nil && t.Seq <= old.Seq {
 		return false
 	}
@@ -398,12 +399,12 @@ func (ss *slots) isNewTable(now time.Duration, l *member.Link, t *wire.Table) bo
 }
 
 // nextTables returns when tickTables must be called next.
-func (ss *slots) nextTables(now time.Duration) time.Duration {
+func (ss *slots) nextTables(now mono.Instant) mono.Instant {
 	switch {
 	case ss.overlay.Relaying():
 		return ss.tables.checkAt
 	case ss.tables.freeAt == 0:
-		return now + time.Hour
+		return now.Add(time.Hour)
 	}
 	return ss.tables.freeAt
 }

@@ -1,14 +1,13 @@
 package core
 
 import (
-	"time"
-
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // isLaunchers reports whether the node id has signed a message, and is a launcher.
-func (ss *slots) isLaunchers(now time.Duration, l *member.Link, id wire.NodeID, by *wire.Author, w member.Signable) bool {
+func (ss *slots) isLaunchers(now mono.Instant, l *member.Link, id wire.NodeID, by *wire.Author, w member.Signable) bool {
 	if !ss.overlay.SignedBy(now, l, id, by, w) {
 		return false
 	}

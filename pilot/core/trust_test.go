@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -30,7 +31,7 @@ func (s fakeSigner) Verify(c *wire.Card, signed []byte) bool {
 
 // newNode returns a node that signs with a fakeSigner. Unless cfg has a verifier, the node believes the role and
 // site that an author states.
-func newNode(cfg core.Config, now time.Duration) *core.Node {
+func newNode(cfg core.Config, now mono.Instant) *core.Node {
 	cfg.Sign = func(b []byte) []byte { return fakeSigner{}.of(cfg.ID, b) }
 	if cfg.Verify == nil {
 		cfg.Verify = fakeSigner{}
@@ -96,7 +97,7 @@ func claims(fx core.Effects) (to []wire.NodeID) {
 // A pilot works only for a launcher, or for a node that has a launcher's mandate for that job. What any
 // other node claims about itself has no effect.
 func TestOnlyLaunchersLead(t *testing.T) {
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	good := mandateFor(evil, launcher, program, 60, pilotA.Site)
 	altered := func(f func(m *wire.Mandate)) *wire.Mandate {
 		m := *good
@@ -143,7 +144,7 @@ func TestOnlyLaunchersLead(t *testing.T) {
 
 // The holder of a mandate can grant only the program, the inputs and the number of workers that the mandate names.
 func TestGrantsAreBound(t *testing.T) {
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	mandate := mandateFor(evil, launcher, program, 60, pilotA.Site)
 	otherFiles := program
 	otherFiles.Root = wire.Digest{2}
@@ -191,7 +192,7 @@ func TestGrantsAreBound(t *testing.T) {
 // Only a job's primary can end its workers, whether immediately or later. The primary's signed message is
 // valid on any route.
 func TestOnlyThePrimaryEnds(t *testing.T) {
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	end := func(by, primary wire.Peer) *wire.Closed {
 		m := &wire.Closed{Job: jobID("J"), Epoch: 1, Primary: primary.ID}
 		sign(by, m, &m.Author)
@@ -244,7 +245,7 @@ func TestOnlyThePrimaryEnds(t *testing.T) {
 // A Closed message that arrives before a job's advert prevents claims only if the job's own primary signed
 // it.
 func TestEndBeforeTheJob(t *testing.T) {
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	for _, by := range []wire.Peer{evil, evilHub, launcher} {
 		a := session.join(t, pilotA, hubH, evil, evilHub, launcher)
 		m := &wire.Closed{Job: jobID("J"), Epoch: 1, Primary: by.ID}
@@ -274,16 +275,16 @@ func TestForgeriesCostLittle(t *testing.T) {
 	verified := 0
 	a := linkedNode(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer, Platform: "linux/amd64", Verify: countingVerifier{session, &verified}}, Idle: core.Forever}, hubH, evilHub)
 	verified = 0
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	for i := range 10_000 {
 		ad := advertOf(launcher, fmt.Sprint(i), nil)
 		ad.Open = 99
-		a.Receive(now+time.Duration(i)*100*time.Microsecond, evilHub.ID, ad)
+		a.Receive(now.Add(time.Duration(i)*100*time.Microsecond), evilHub.ID, ad)
 	}
 	if fx := a.Ready(); verified > 3 || blames(fx) != 1 || len(claims(fx)) > 0 {
 		t.Errorf("%d of 10,000 forgeries were verified, with %d reports and %d claims; want at most 3, 1 and 0", verified, blames(fx), len(claims(fx)))
 	}
-	a.Receive(now+time.Second, hubH.ID, advertOf(launcher, "J", nil))
+	a.Receive(now.Add(time.Second), hubH.ID, advertOf(launcher, "J", nil))
 	if fx := a.Ready(); len(claims(fx)) != 1 {
 		t.Error("the launcher's genuine advert was ignored after the forgeries")
 	}
@@ -304,7 +305,7 @@ func down(fx core.Effects) (gone []string) {
 // Only the pilot itself, its hub, a node of its site or a launcher can declare a pilot dead. No other hub
 // can, either in its own name or in another node's.
 func TestDeathReportsNeedAuthority(t *testing.T) {
-	now := 2 * time.Second
+	now := mono.At(2 * time.Second)
 	notice := func(by, origin wire.Peer, dead wire.Peer) *wire.Notice {
 		m := &wire.Notice{Origin: origin.ID, Seq: 1, Dead: []wire.NodeID{dead.ID}, Reason: wire.Reason{Code: wire.ReasonKilled}}
 		sign(by, m, &m.Author)
@@ -364,8 +365,8 @@ func TestForgedTables(t *testing.T) {
 		"forged":       {evilHub, table(evilHub, hubI), false},
 	} {
 		l := session.join(t, launcher, hubI, evilHub)
-		l.Receive(2*time.Second, tt.from.ID, tt.m)
-		if err := l.Submit(2*time.Second, job.Spec{ID: jobID("J"), Want: 500, Program: program}); err != nil {
+		l.Receive(mono.At(2*time.Second), tt.from.ID, tt.m)
+		if err := l.Submit(mono.At(2*time.Second), job.Spec{ID: jobID("J"), Want: 500, Program: program}); err != nil {
 			t.Fatal(err)
 		}
 		asked := slices.ContainsFunc(l.Ready().Sends, func(s core.Send) bool {
@@ -405,7 +406,7 @@ func TestAccessToResultsOfAPilot(t *testing.T) {
 
 func TestHubHoldsResultsOnlyOfItsPilots(t *testing.T) {
 	h := session.join(t, hubH, launcher, evilHub, pilotA, evil)
-	h.Receive(2*time.Second, launcher.ID, advertOf(launcher, "J", nil))
+	h.Receive(mono.At(2*time.Second), launcher.ID, advertOf(launcher, "J", nil))
 
 	for _, p := range session {
 		err := h.MayHold(p.ID, &wire.Handover{Job: jobID("J"), Primary: launcher.ID})

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -26,13 +27,13 @@ type Quota struct {
 
 // turn is a pilot's per-job state for taking turns.
 type turn struct {
-	slots   int           // slots that the job's workers have on this pilot
-	since   time.Duration // when the field slots last changed to or from zero; 0 for a new job
-	settled uint64        // Seq of the job's advert that needs nothing more from this pilot
+	slots   int          // slots that the job's workers have on this pilot
+	since   mono.Instant // when the field slots last changed to or from zero; 0 for a new job
+	settled uint64       // Seq of the job's advert that needs nothing more from this pilot
 }
 
 // claimants returns the adverts of the jobs that may get slots now, in order of priority.
-func (h *hosting) claimants(now time.Duration) []*wire.Advert {
+func (h *hosting) claimants(now mono.Instant) []*wire.Advert {
 	switch ss := h.slots; {
 	case ss.own == nil || ss.closed() || ss.overlay.Board.Len() == 0:
 		return nil
@@ -43,7 +44,7 @@ func (h *hosting) claimants(now time.Duration) []*wire.Advert {
 }
 
 // takeTurns sets the sweeps' limits on workers, and returns the adverts of the jobs whose turn it is.
-func (h *hosting) takeTurns(now time.Duration) []*wire.Advert {
+func (h *hosting) takeTurns(now mono.Instant) []*wire.Advert {
 	ss := h.slots
 	ads := ss.overlay.Board.All()
 	turns := make(map[wire.JobID]*interest, len(ads))
@@ -72,7 +73,7 @@ func (h *hosting) takeTurns(now time.Duration) []*wire.Advert {
 		return ads
 	}
 
-	h.turnAt = now + time.Second // no message signals the end of a turn, so poll
+	h.turnAt = now.Add(time.Second) // no message signals the end of a turn, so poll
 	slices.SortStableFunc(sweeps, func(a, b *hostedJob) int { return cmp.Compare(turns[b.id].slots, turns[a.id].slots) })
 
 	var keep map[wire.JobID]int
@@ -119,7 +120,7 @@ func (j *hostedJob) setQuota(workers int) bool {
 
 // makeRoom returns how many workers each sweep may keep, so that a waiting job gets the missing slots for
 // one worker. It returns nil if the sweeps are not required to give up that many slots.
-func makeRoom(now time.Duration, sweeps []*hostedJob, turns map[wire.JobID]*interest, waiting *interest, per, missing int) map[wire.JobID]int {
+func makeRoom(now mono.Instant, sweeps []*hostedJob, turns map[wire.JobID]*interest, waiting *interest, per, missing int) map[wire.JobID]int {
 	keep := make(map[wire.JobID]int)
 	for _, c := range sweeps {
 		use := c.Use()
@@ -128,7 +129,7 @@ func makeRoom(now time.Duration, sweeps []*hostedJob, turns map[wire.JobID]*inte
 		}
 		each := use.Slots / use.Workers
 		least := (waiting.slots + per + each - 1) / each
-		hadTurn := now-turns[c.id].since >= minTurn
+		hadTurn := now.Sub(turns[c.id].since) >= minTurn
 		if hadTurn && waiting.slots == 0 {
 			least = 0
 		} else if hadTurn {

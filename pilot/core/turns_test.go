@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -15,16 +16,16 @@ import (
 type sharedPilot struct {
 	*core.Node
 	t        *testing.T
-	now      time.Duration
+	now      mono.Instant
 	launcher wire.Peer
 	order    uint64
 	ranks    map[wire.JobID]uint32
 	fx       core.Effects
 }
 
-func newSharedPilot(t *testing.T, slots uint32, until time.Duration) *sharedPilot {
+func newSharedPilot(t *testing.T, slots uint32, until mono.Instant) *sharedPilot {
 	t.Parallel()
-	p := &sharedPilot{t: t, now: time.Second, launcher: wire.Peer{ID: nodeID("l"), Role: wire.RoleLauncher, Site: "home"}, ranks: map[wire.JobID]uint32{}}
+	p := &sharedPilot{t: t, now: mono.At(time.Second), launcher: wire.Peer{ID: nodeID("l"), Role: wire.RoleLauncher, Site: "home"}, ranks: map[wire.JobID]uint32{}}
 	p.Node = linkedNode(t, core.Config{TakeTurns: true, Idle: time.Minute, Until: until,
 		Config: member.Config{ID: nodeID("p"), Role: wire.RolePilot, Site: "a", Offer: wire.Offer{Slots: slots}}}, p.launcher)
 	return p
@@ -40,7 +41,7 @@ func (p *sharedPilot) exit(name string, rank uint32) {
 }
 
 func (p *sharedPilot) pass(d time.Duration) {
-	p.now += d
+	p.now = p.now.Add(d)
 	p.Tick(p.now)
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -31,13 +32,13 @@ type hosting struct {
 	mandates    mandates
 	signedEndOf func(wire.JobID) *wire.Closed // returns the Closed message for a job of which this node is the primary
 
-	jobs       []*hostedJob  // in order of arrival
-	takesTurns bool          // see Config.TakeTurns
-	rented     bool          // see Config.Rented
-	rescues    bool          // see Config.Rescues
-	turnAt     time.Duration // when takeTurns is due; 0 means never
+	jobs       []*hostedJob // in order of arrival
+	takesTurns bool         // see Config.TakeTurns
+	rented     bool         // see Config.Rented
+	rescues    bool         // see Config.Rescues
+	turnAt     mono.Instant // when takeTurns is due; 0 means never
 	hadJob     bool
-	workedAt   time.Duration // when this node last dropped a job, or had a worker removed by a manager
+	workedAt   mono.Instant // when this node last dropped a job, or had a worker removed by a manager
 }
 
 // hostedJob is a job for which this pilot runs workers.
@@ -63,7 +64,7 @@ func (h *hosting) job(id wire.JobID) *hostedJob {
 }
 
 // receive handles the messages from a job's primary to a pilot. It returns false for any other message.
-func (h *hosting) receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
+func (h *hosting) receive(now mono.Instant, from wire.NodeID, m wire.Message) bool {
 	switch m := m.(type) {
 	case *wire.Hold:
 		h.hold(now, from, m)
@@ -132,7 +133,7 @@ func (h *hosting) ignores(id wire.JobID, node wire.NodeID) bool {
 	return c != nil && !c.Workers.Closing() && !c.Obeys(node)
 }
 
-func (h *hosting) hold(now time.Duration, from wire.NodeID, m *wire.Hold) {
+func (h *hosting) hold(now mono.Instant, from wire.NodeID, m *wire.Hold) {
 	c := h.slots.claimOf(from, m.Job, m.Seq)
 	if c == nil {
 		if w := h.job(m.Job); w == nil || w.Workers.Closing() {
@@ -152,7 +153,7 @@ func (h *hosting) hold(now time.Duration, from wire.NodeID, m *wire.Hold) {
 	}
 }
 
-func (h *hosting) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
+func (h *hosting) grant(now mono.Instant, from wire.NodeID, m *wire.Grant) {
 	w := h.job(m.Job)
 	if w != nil && w.Obeys(from) && w.Granted(now, m, h.out.jobEffects()) {
 		h.absorb(now)
@@ -214,7 +215,7 @@ func (h *hosting) workerLease(lease time.Duration) time.Duration {
 
 // renew handles a heartbeat from a job's primary. The reply shows which of its claims to the job this pilot no
 // longer has.
-func (h *hosting) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
+func (h *hosting) renew(now mono.Instant, from wire.NodeID, m *wire.Renew) {
 	if h.ignores(m.Job, from) {
 		return
 	}
@@ -258,7 +259,7 @@ func (h *hosting) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 
 // Fetched answers a [Fetch]. An empty err means that the files have arrived. Otherwise err describes the
 // failure.
-func (n *Node) Fetched(now time.Duration, id wire.JobID, root wire.Digest, err string) {
+func (n *Node) Fetched(now mono.Instant, id wire.JobID, root wire.Digest, err string) {
 	if c := n.jobs.hosting.job(id); c != nil {
 		c.Fetched(now, root, clip(err), n.jobs.out.jobEffects())
 		n.jobs.hosting.absorb(now)
@@ -267,7 +268,7 @@ func (n *Node) Fetched(now time.Duration, id wire.JobID, root wire.Digest, err s
 }
 
 // Started reports that a worker's process is running.
-func (n *Node) Started(now time.Duration, key wire.Key, pid int, sandbox wire.Sandbox) {
+func (n *Node) Started(now mono.Instant, key wire.Key, pid int, sandbox wire.Sandbox) {
 	if c := n.jobs.hosting.job(key.Job); c != nil {
 		c.Started(now, key, pid, sandbox, n.jobs.out.jobEffects())
 		n.jobs.hosting.absorb(now)
@@ -277,7 +278,7 @@ func (n *Node) Started(now time.Duration, key wire.Key, pid int, sandbox wire.Sa
 
 // Exited reports that a worker's process has ended or could not be started. r describes the results that
 // can be collected.
-func (n *Node) Exited(now time.Duration, key wire.Key, r wire.Result) {
+func (n *Node) Exited(now mono.Instant, key wire.Key, r wire.Result) {
 	r.Exit.Why = r.Exit.Why.Clip(wire.MaxReason)
 	r.Warnings = clipAll(r.Warnings)
 	if c := n.jobs.hosting.job(key.Job); c != nil {
@@ -309,7 +310,7 @@ func clipAll(list []string) []string {
 
 // tick runs the timers of the tables of free slots, the claims, and the jobs for which this node runs
 // workers.
-func (h *hosting) tick(now time.Duration) {
+func (h *hosting) tick(now mono.Instant) {
 	h.slots.tickTables(now)
 	for _, ad := range h.overlay.Board.Expire(now) {
 		h.slots.interests = slices.DeleteFunc(h.slots.interests, func(s *interest) bool { return s.job == ad.Job })
@@ -324,7 +325,7 @@ func (h *hosting) tick(now time.Duration) {
 
 			s := h.slots.interest(c.Job)
 			if c.State == flood.Offered {
-				s.retryAt = now + s.backoff + time.Duration(h.overlay.Config.Seed%uint64(s.backoff/4))
+				s.retryAt = now.Add(s.backoff).Add(time.Duration(h.overlay.Config.Seed % uint64(s.backoff/4)))
 				s.backoff = claimBackoff.Next(s.backoff)
 			}
 			h.slots.release(c, wire.Reason{Code: wire.ReasonClaimExpired})
@@ -360,14 +361,14 @@ func (h *hosting) sharesInstance(peer wire.NodeID) bool {
 }
 
 // releaseIfIdle lets a pilot in a batch job or on a rented host give up a job for which a manager has no more work.
-func (h *hosting) releaseIfIdle(now time.Duration, c *hostedJob) {
+func (h *hosting) releaseIfIdle(now mono.Instant, c *hostedJob) {
 	if h.billed() {
 		c.ReleaseIfIdle(now, h.mandates.resultsHub(), h.out.jobEffects())
 	}
 }
 
 // next returns when tick must be called next, or when the adverts must be reconsidered.
-func (h *hosting) next(now time.Duration) time.Duration {
+func (h *hosting) next(now mono.Instant) mono.Instant {
 	next := h.slots.nextTables(now)
 	if t, ok := h.overlay.Board.Next(); ok {
 		next = min(next, t)
@@ -406,7 +407,7 @@ func (h *hosting) next(now time.Duration) time.Duration {
 
 // absorb acts on the pending effects that any job can have. They include all effects of the jobs for which
 // this node runs workers.
-func (h *hosting) absorb(now time.Duration) {
+func (h *hosting) absorb(now mono.Instant) {
 	jx := h.out.jobEffects()
 	for _, s := range jx.Sends {
 		if c, ok := s.Msg.(*wire.Closed); ok {

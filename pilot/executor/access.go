@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
@@ -93,7 +94,7 @@ func (e *Executor) isAuthorized(ctx context.Context, from transport.Peer, r acce
 // for a limited time until the worker has started.
 func (e *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) (*attempt, error) {
 	var t *attempt
-	if err := e.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { t = e.attempts[n.LocalKey(key)] }); err != nil {
+	if err := e.Agent.Call(ctx, func(_ mono.Instant, n *core.Node) { t = e.attempts[n.LocalKey(key)] }); err != nil {
 		return nil, err
 	}
 	if t == nil {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -90,7 +91,7 @@ func (a *attempt) run(ctx context.Context) {
 	a.awaitInventory()
 	a.collected.Store(true)
 
-	a.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, a.start.Key, result) })
+	a.x.Agent.Do(func(now mono.Instant, n *core.Node) { n.Exited(now, a.start.Key, result) })
 }
 
 // execute prepares the worker's process, runs it, and undoes the preparation. An error means that the
@@ -139,7 +140,7 @@ func (a *attempt) startFailure(err error) wire.Result {
 func (a *attempt) started(w workerSettings, l *launch, pid int) {
 	a.gate.open(w, l)
 	sandbox := l.plan.Sandbox
-	a.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, a.start.Key, pid, sandbox) })
+	a.x.Agent.Do(func(now mono.Instant, n *core.Node) { n.Started(now, a.start.Key, pid, sandbox) })
 }
 
 // kill stops the worker, or cancels its start, and does not wait. The zero order kills it at once.

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -216,7 +217,7 @@ func (bs *bundles) reportExited(b *bundle) {
 		return
 	}
 	bs.x.running.Go(func() {
-		bs.x.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksExited(now, bs.job, seq, count) })
+		bs.x.Agent.Do(func(now mono.Instant, n *core.Node) { n.TasksExited(now, bs.job, seq, count) })
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -61,7 +62,7 @@ func (d delivery) start() {
 func (d delivery) try() error {
 	r := d.results
 	hubs := make(chan wire.NodeID, 1)
-	if err := r.x.Agent.Call(r.ctx, func(_ time.Duration, n *core.Node) { hubs <- n.AllowOwnHub(r.id.Job) }); err != nil {
+	if err := r.x.Agent.Call(r.ctx, func(_ mono.Instant, n *core.Node) { hubs <- n.AllowOwnHub(r.id.Job) }); err != nil {
 		return err
 	}
 	hub := <-hubs

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -215,7 +216,7 @@ func New(cfg Config) (*Executor, error) {
 		watchdog:     watchdog,
 		diskFree:     diskFree,
 		tasksEnded: func(job wire.JobID, b wire.Bundle) {
-			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
+			cfg.Agent.Do(func(now mono.Instant, n *core.Node) { n.TasksEnded(now, job, b) })
 		},
 	}
 
@@ -263,7 +264,7 @@ func (e *Executor) Apply(ctx context.Context, fx core.Effects) {
 			if err := e.Close(); err != nil {
 				remains = strings.ReplaceAll(err.Error(), "\n", "; ")
 			}
-			e.Agent.Do(func(now time.Duration, n *core.Node) { n.Cleaned(now, e.Dir.Path, remains) })
+			e.Agent.Do(func(now mono.Instant, n *core.Node) { n.Cleaned(now, e.Dir.Path, remains) })
 		})
 	}
 }
@@ -367,7 +368,7 @@ func (e *Executor) fetch(f core.Fetch, fetch func() error) {
 		text = wire.Text(err.Error())
 		e.Log.Warn("cannot download input files", "job", f.Job.Short(), "error", err)
 	}
-	e.Agent.Do(func(now time.Duration, n *core.Node) { n.Fetched(now, f.Job, f.Root, text) })
+	e.Agent.Do(func(now mono.Instant, n *core.Node) { n.Fetched(now, f.Job, f.Root, text) })
 }
 
 // startCleanup kills all workers, and starts to remove everything that the executor has created.

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/hostile"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -23,7 +23,7 @@ func TestHostileReplies(t *testing.T) {
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() { x.Agent.Run(ctx, peer.Victim, agent.Member(system.Real{}, peer.Identity)) })
-	if err := x.Agent.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // wait until the agent's loop runs
+	if err := x.Agent.Call(ctx, func(mono.Instant, *core.Node) {}); err != nil { // wait until the agent's loop runs
 		t.Fatal(err)
 	}
 

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"strings"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -20,7 +20,7 @@ const maxProxyNames = 1024
 
 func newMembershipServer(a *agent.Agent) *server.Server {
 	return server.New(func(job wire.JobID, q membership.Request) {
-		a.Do(func(now time.Duration, n *core.Node) { n.AskMembership(now, job, q) })
+		a.Do(func(now mono.Instant, n *core.Node) { n.AskMembership(now, job, q) })
 	})
 }
 

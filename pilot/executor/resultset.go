@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -140,7 +141,7 @@ func (r *resultSet) handOver(m *wire.Handover) {
 		}
 	}
 
-	r.x.Agent.Do(func(now time.Duration, n *core.Node) {
+	r.x.Agent.Do(func(now mono.Instant, n *core.Node) {
 		if r.ctx.Err() == nil { // otherwise the hub may lack the set, or a new set may have the same identity
 			n.Handed(now, r.id)
 		}
@@ -151,7 +152,7 @@ func (r *resultSet) handOver(m *wire.Handover) {
 func (r *resultSet) tryHandOver(m *wire.Handover) error {
 	var hub wire.NodeID
 	var mustSave bool
-	err := r.x.Agent.Call(r.ctx, func(_ time.Duration, n *core.Node) {
+	err := r.x.Agent.Call(r.ctx, func(_ mono.Instant, n *core.Node) {
 		hub = n.AllowOwnHub(m.Job)
 		mustSave = n.MustSave()
 	})
@@ -171,7 +172,7 @@ const hubPoll = time.Second / 4
 
 // rescue makes the last attempt to store a set, which is nil if it is gone, and reports the end of that to the core.
 func (e *Executor) rescue(r *resultSet, m *wire.Handover) {
-	defer e.Agent.Do(func(now time.Duration, n *core.Node) { n.Rescued(now, m.Bundle.ID(m.Job)) })
+	defer e.Agent.Do(func(now mono.Instant, n *core.Node) { n.Rescued(now, m.Bundle.ID(m.Job)) })
 	if r == nil || r.isParked.Load() || e.rescues.Acquire(r.ctx, 1) != nil {
 		return
 	}
@@ -223,7 +224,7 @@ func (r *resultSet) writeOutputs(w io.Writer) error {
 }
 
 func (r *resultSet) sendTo(hub wire.NodeID, m *wire.Handover) error {
-	m.Now = r.x.Agent.System().Now()
+	m.Now = r.x.Agent.System().Now().Elapsed()
 	s, err := transport.Send(r.ctx, r.x.Agent, hub, wire.StreamHandover, m)
 	if err != nil {
 		return err
@@ -255,7 +256,7 @@ func (e *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 		hub     wire.NodeID
 		refused error
 	)
-	err := e.Agent.Call(ctx, func(_ time.Duration, n *core.Node) {
+	err := e.Agent.Call(ctx, func(_ mono.Instant, n *core.Node) {
 		hub, refused = n.MayRetain(from, m)
 		set = e.findResultSet(m.Bundle)
 	})

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -84,7 +85,7 @@ func (r *runningTasks) tail(want *wire.TailWanted) *wire.Tail {
 // tasksFor returns the tasks of a sweep if node is the sweep's launcher, and nil otherwise.
 func (e *Executor) tasksFor(ctx context.Context, job wire.JobID, node wire.NodeID) *tasks {
 	var s *tasks
-	err := e.Agent.Call(ctx, func(_ time.Duration, n *core.Node) {
+	err := e.Agent.Call(ctx, func(_ mono.Instant, n *core.Node) {
 		if n.IsLauncherOf(job, node) {
 			s = e.tasks[job]
 		}

@@ -125,7 +125,7 @@ func (a *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch
 		}
 
 		*l = newTaskLaunch(worker, slot, next)
-		end := wire.TaskEnd{Start: a.x.Agent.System().Now()}
+		end := wire.TaskEnd{Start: a.x.Agent.System().Now().Elapsed()}
 		began := time.Now()
 		mark := a.tasks.results.backlog.mark()
 		exit, runErr := a.runTask(ctx, w, l)

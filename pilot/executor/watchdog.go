@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -262,7 +263,7 @@ func (e *Executor) enforce(source measurement, usage quota.Usage, shortage *quot
 	}
 
 	stop = slices.DeleteFunc(stop, func(job wire.JobID) bool { return !jobs[job] })
-	e.Agent.Do(func(now time.Duration, n *core.Node) {
+	e.Agent.Do(func(now mono.Instant, n *core.Node) {
 		n.Occupy(now, w.withheld(e.Offer), 0)
 		for _, job := range stop {
 			n.Evict(now, job, wire.ReasonOf(excess))

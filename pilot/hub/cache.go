@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
@@ -263,7 +264,7 @@ func guessFallbacks(ctx context.Context, p *wire.Program) (wanted []wire.Package
 // nearPilots returns up to nearHolders pilots of the hub's site.
 func (s *sweepCache) nearPilots(ctx context.Context) ([]wire.NodeID, error) {
 	var near []wire.NodeID
-	err := s.hub.agent.Call(ctx, func(_ time.Duration, n *core.Node) {
+	err := s.hub.agent.Call(ctx, func(_ mono.Instant, n *core.Node) {
 		for _, p := range n.Peers() {
 			if p.Role == wire.RolePilot && p.Site == s.appointment.Load().Mandate.Site && len(near) < nearHolders {
 				near = append(near, p.ID)

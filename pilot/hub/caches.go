@@ -5,8 +5,8 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -67,7 +67,7 @@ func (c *caches) apply(ctx context.Context, fx core.Effects) {
 			if err != nil {
 				text = err.Error()
 			}
-			c.agent.Do(func(now time.Duration, n *core.Node) { n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, text) })
+			c.agent.Do(func(now mono.Instant, n *core.Node) { n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, text) })
 		})
 	}
 }
@@ -104,7 +104,7 @@ func (c *caches) servePackages(ctx context.Context, st *transport.Stream, want *
 // packagesFor returns the set that a node requests, if the node may read it.
 func (c *caches) packagesFor(ctx context.Context, from transport.Peer, want *wire.PackagesWanted) (staging.Name, error) {
 	granted := false
-	if err := c.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.MayRead(want.Job, from.ID) }); err != nil {
+	if err := c.agent.Call(ctx, func(_ mono.Instant, n *core.Node) { granted = n.MayRead(want.Job, from.ID) }); err != nil {
 		return staging.Name{}, err
 	}
 	s := c.of(want.Job)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/hub/internal/grow"
@@ -16,21 +17,21 @@ func TestQueuedPilotAfterLease(t *testing.T) {
 	const night = 8 * time.Hour
 	for _, c := range []struct {
 		name         string
-		managesUntil time.Duration
-		wantCancel   time.Duration // 0 means never
+		managesUntil mono.Instant
+		wantCancel   mono.Instant // 0 means never
 	}{
-		{"manages all night", night, 0},
-		{"manages for less than the lease", core.DefaultLease / 2, core.DefaultLease},
-		{"manages for an hour", time.Hour, time.Hour},
+		{"manages all night", mono.At(night), 0},
+		{"manages for less than the lease", mono.At(core.DefaultLease / 2), mono.At(core.DefaultLease)},
+		{"manages for an hour", mono.At(time.Hour), mono.At(time.Hour)},
 		{"never manages", 0, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			order := wire.GrowOrder{Seq: 1, Pilots: 1, Away: time.Minute, Interval: time.Minute, TTL: night, Jobs: []string{"7"}}
 			g := &grower{lease: core.DefaultLease, growth: grow.New(0, order)}
 
-			var cancelled time.Duration
-			for now := time.Duration(0); now < night && cancelled == 0; now += maxGrowPoll {
-				v := grow.View{Now: now, Quiet: now, Work: true, Manages: now < c.managesUntil}
+			var cancelled mono.Instant
+			for now := mono.Instant(0); now < mono.At(night) && cancelled == 0; now = now.Add(maxGrowPoll) {
+				v := grow.View{Now: now, Quiet: now.Elapsed(), Work: true, Manages: now < c.managesUntil}
 				if !g.applyLease(&v) {
 					continue
 				}

@@ -8,11 +8,11 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -114,10 +114,10 @@ func (ho *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wir
 // receive reads a bundle's stdout and stderr from the stream, fetches its files, and passes it to the core.
 func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
 	now := ho.agent.System().Now()
-	h.Bundle = *h.Bundle.Shifted(now-h.Now, now) // convert the times before any wait
+	h.Bundle = *h.Bundle.Shifted(now.Add(-h.Now).Elapsed(), now.Elapsed()) // convert the times before any wait
 	pilot := s.Peer().ID
 	refusal := errors.New("the hub is shutting down")
-	ask := func(_ time.Duration, n *core.Node) {
+	ask := func(_ mono.Instant, n *core.Node) {
 		refusal = n.MayHold(pilot, h)
 		h.Bundle.Host = n.Describe(pilot).Name
 		if n.OnlyStores(pilot, h) {
@@ -204,7 +204,7 @@ func (ho *holder) checkTraffic() error {
 func (ho *holder) hold(j *heldJob, output *heldOutput, pilot wire.NodeID, h *wire.Handover) error {
 	var refusal error
 	var added, onlyStores bool
-	err := ho.agent.Call(ho.agent.Context(), func(now time.Duration, n *core.Node) {
+	err := ho.agent.Call(ho.agent.Context(), func(now mono.Instant, n *core.Node) {
 		onlyStores = n.OnlyStores(pilot, h)
 		if onlyStores {
 			return
@@ -243,7 +243,7 @@ func (ho *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.
 
 	launcher := func() wire.NodeID { // another launcher may have taken over
 		answer := make(chan wire.NodeID, 1)
-		if ho.agent.Call(ctx, func(_ time.Duration, n *core.Node) { answer <- n.LauncherOf(h.Job) }) != nil {
+		if ho.agent.Call(ctx, func(_ mono.Instant, n *core.Node) { answer <- n.LauncherOf(h.Job) }) != nil {
 			return wire.NodeID{}
 		}
 		return <-answer

@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -22,7 +22,7 @@ import (
 func (ho *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var none wire.Retained
 	var refused error
-	if err := ho.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, refused = n.MayRetain(from, m) }); err != nil {
+	if err := ho.agent.Call(ctx, func(_ mono.Instant, n *core.Node) { _, refused = n.MayRetain(from, m) }); err != nil {
 		return none, err
 	}
 	if refused != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -45,7 +46,7 @@ func (s Saver) KeepDir() {
 	ctx := s.Agent.Context()
 	for backoff.Sleep(ctx, time.Minute) {
 		var hub wire.NodeID
-		err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { hub = n.SiteHub() })
+		err := s.Agent.Call(ctx, func(_ mono.Instant, n *core.Node) { hub = n.SiteHub() })
 		if err != nil || !hub.IsZero() {
 			continue
 		}
@@ -59,7 +60,7 @@ func (s Saver) KeepDir() {
 // outputs; see [spool.Spool.HandOver]. If only is not nil, it selects the files.
 func (s Saver) Save(ctx context.Context, h wire.Handover, outputs io.Reader, only func(string) bool) (err error) {
 	var pilot wire.Peer
-	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { pilot = n.Self() }); err != nil {
+	if err := s.Agent.Call(ctx, func(_ mono.Instant, n *core.Node) { pilot = n.Self() }); err != nil {
 		return err
 	}
 	h.Bundle.Host = pilot.Name

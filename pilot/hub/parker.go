@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -69,12 +69,12 @@ func (p *Parker) park(ctx context.Context, pilot wire.NodeID, dir string, m *wir
 func (p *Parker) record(ctx context.Context, pilot wire.NodeID, dir string, b parkedBundle, outputs io.Reader) error {
 	r := bundleRecord{Pilot: pilot, Handover: *b.Offer, Origin: clockOrigin(p.agent), Dirs: b.dirs()}
 	r.path = filepath.Join(b.place, retainedPrefix+rand.Text())
-	err := p.agent.Call(ctx, func(now time.Duration, n *core.Node) {
+	err := p.agent.Call(ctx, func(now mono.Instant, n *core.Node) {
 		if pilot.IsZero() {
 			r.Pilot = n.Self().ID
 		}
 		r.Site = n.Self().Site
-		r.Handover.Bundle = *r.Handover.Bundle.Shifted(now-b.Offer.Now, now)
+		r.Handover.Bundle = *r.Handover.Bundle.Shifted(now.Add(-b.Offer.Now).Elapsed(), now.Elapsed())
 		r.Handover.Bundle.Host = n.Describe(r.Pilot).Name
 	})
 	if err != nil {

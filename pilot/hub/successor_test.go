@@ -14,6 +14,7 @@ import (
 
 	"github.com/zeebo/blake3"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -94,7 +95,7 @@ func startHubWith(t *testing.T, base string, rec *boot.Record) *runningHub {
 }
 
 // announceSweep connects the launcher and the pilot to a node, and lets the launcher advertise its sweep.
-func announceSweep(now time.Duration, n *core.Node) {
+func announceSweep(now mono.Instant, n *core.Node) {
 	for _, p := range []wire.Peer{testLauncher, testPilot} {
 		n.LinkUp(now, p)
 		n.Receive(now, p.ID, &wire.Hello{Version: wire.ProtocolVersion, Platform: "linux/amd64"})

@@ -25,7 +25,7 @@ const (
 
 // violate records the violation of an invariant.
 func (w *world) violate(format string, args ...any) {
-	text := fmt.Sprintf("%8.3fs ", w.k.Now().Seconds()) + fmt.Sprintf(format, args...)
+	text := fmt.Sprintf("%8.3fs ", w.k.Now().Elapsed().Seconds()) + fmt.Sprintf(format, args...)
 	w.logf("VIOLATION: %s", text)
 	if len(w.violations) < maxViolations {
 		w.violations = append(w.violations, text)
@@ -106,7 +106,7 @@ func (w *world) checkEverySecond() {
 		}
 
 		st := n.core.Stats(w.local(n))
-		if st.Overdue > time.Second && !s.slow && s.paused+time.Second < w.k.Now() {
+		if st.Overdue > time.Second && !s.slow && s.paused.Add(time.Second) < w.k.Now() {
 			w.violate("a claim of %s is still open %v after its expiry", n.id.Short(), st.Overdue)
 		}
 		if st.Stray > 0 {
@@ -177,8 +177,8 @@ func (w *world) checkOutlives(n *node, key wire.Key) {
 			limit = promptly
 		}
 	}
-	if since != 0 && w.k.Now() > since+limit {
-		w.violate("worker %d.%d on %s outlives job %s by %v", key.Rank, key.Attempt, n.id.Short(), key.Job.Short(), w.k.Now()-since)
+	if since != 0 && w.k.Now() > since.Add(limit) {
+		w.violate("worker %d.%d on %s outlives job %s by %v", key.Rank, key.Attempt, n.id.Short(), key.Job.Short(), w.k.Now().Sub(since))
 	}
 }
 

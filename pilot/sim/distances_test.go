@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -14,7 +15,7 @@ func TestProbesBecomeRare(t *testing.T) {
 	const sites, from, until = 16, 10 * time.Second, 40 * time.Second
 	w := gangWorld(worldConfig{Seed: 1}, sites, sites, nil)
 	w.bootHubs()
-	w.k.Run(from)
+	w.k.Run(mono.At(from))
 
 	received := 0
 	w.onSend = func(_, to *node, m wire.Message) {
@@ -25,7 +26,7 @@ func TestProbesBecomeRare(t *testing.T) {
 			}
 		}
 	}
-	w.k.Run(until)
+	w.k.Run(mono.At(until))
 
 	if rate := float64(received) / sites / (until - from).Seconds(); rate == 0 || rate > 2 {
 		t.Errorf("a hub receives %.1f probes and coordinates a second, want some, and at most 2", rate)
@@ -39,9 +40,9 @@ func TestPilotLearnsDistances(t *testing.T) {
 	const sites = 8
 	w := gangWorld(worldConfig{Seed: 1}, sites, sites, nil)
 	w.bootHubs()
-	w.k.Run(hubsStart)
+	w.k.Run(mono.At(hubsStart))
 	w.bootPilots(func(s *spot) bool { return s.site.index%2 == 0 })
-	w.k.Run(MinGangAge)
+	w.k.Run(mono.At(MinGangAge))
 
 	measured := 0
 	w.onSend = func(_, _ *node, m wire.Message) {
@@ -59,7 +60,7 @@ func TestPilotLearnsDistances(t *testing.T) {
 	}
 	pilot := w.pilots()[0]
 	w.send(pilot, core.Send{To: pilot.spot.site.hubs[0].node.id, Msg: &wire.Find{Seq: 1}})
-	w.k.Run(MinGangAge + time.Second)
+	w.k.Run(mono.At(MinGangAge + time.Second))
 
 	if want := sites * (sites - 1); measured != want {
 		t.Errorf("the answer has %d measured links between hubs, want %d", measured, want)

@@ -3,12 +3,13 @@ package sim
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // planFaults schedules random faults between the two times.
-func (w *world) planFaults(from, until time.Duration) {
-	for at := from; at < until; at += w.k.Between(time.Second, 8*time.Second) {
+func (w *world) planFaults(from time.Duration, until mono.Instant) {
+	for at := mono.At(from); at < until; at = at.Add(w.k.Between(time.Second, 8*time.Second)) {
 		w.k.At(at, w.fault)
 	}
 }
@@ -56,7 +57,7 @@ func (w *world) fault() {
 		}
 	case 7: // a machine pauses repeatedly
 		if s := w.anyPilot(); s != nil {
-			w.starve(s, 2*time.Second, w.k.Now()+k.Between(5*time.Second, 60*time.Second))
+			w.starve(s, 2*time.Second, w.k.Now().Add(k.Between(5*time.Second, 60*time.Second)))
 		}
 	case 8: // a connection breaks and loses its messages in flight
 		if s := w.anyPilot(); s != nil && len(s.node.order) > 0 {
@@ -115,7 +116,7 @@ func (w *world) cutSpot(s *spot, d time.Duration) {
 // sleep suspends the launcher's machine for the duration d.
 func (w *world) sleep(d time.Duration) {
 	w.cutSpot(w.spots[0], d)
-	w.spots[0].paused = w.k.Now() + d
+	w.spots[0].paused = w.k.Now().Add(d)
 }
 
 // partition splits the network for the duration d, so that a site reaches only the sites in the same
@@ -152,12 +153,12 @@ func (w *world) slow(s *spot, d time.Duration) {
 // starve pauses a machine repeatedly until the given time. Each pause lasts up to most, and the machine
 // runs briefly between pauses. The pauses are no valid reason for a peer to declare the machine's node
 // dead.
-func (w *world) starve(s *spot, most, until time.Duration) {
+func (w *world) starve(s *spot, most time.Duration, until mono.Instant) {
 	if s.paused > w.k.Now() || w.k.Now() >= until {
 		return
 	}
-	s.paused = w.k.Now() + w.k.Between(most/20, most)
-	w.k.At(s.paused+w.k.Between(10*time.Millisecond, time.Second), func() { w.starve(s, most, until) })
+	s.paused = w.k.Now().Add(w.k.Between(most/20, most))
+	w.k.At(s.paused.Add(w.k.Between(10*time.Millisecond, time.Second)), func() { w.starve(s, most, until) })
 }
 
 // breakLink ends a link and drops its messages in flight.
@@ -257,7 +258,7 @@ func (w *world) troubled(n *node) bool {
 	bad := func(s *spot) bool {
 		down := s.node == nil || !s.node.alive
 		cut := s.cut || s.site.cut || s.site.group != 0
-		recovering := s.trouble != 0 && w.k.Now() < s.trouble+nodeLease+deadAfter
+		recovering := s.trouble != 0 && w.k.Now() < s.trouble.Add(nodeLease).Add(deadAfter)
 		return down || cut || s.slow || recovering
 	}
 	for {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -35,7 +36,7 @@ type GangConfig struct {
 	// Trace, if not nil, receives every message from the submission on.
 	Trace func(Message)
 	// Log, if not nil, receives a human-readable log of the simulation.
-	Log func(now time.Duration, text string)
+	Log func(now mono.Instant, text string)
 }
 
 // MinGangAge is the age of the youngest session in which a gang experiment submits its job.
@@ -118,7 +119,7 @@ func RunGang(cfg GangConfig) (Gang, error) {
 	}
 
 	w.bootHubs()
-	w.k.Run(max(hubsStart, cfg.Age-gangSettle))
+	w.k.Run(mono.At(max(hubsStart, cfg.Age-gangSettle)))
 	idle := make(map[*spot]bool)
 	for _, i := range w.k.Rand().Perm(cfg.Nodes)[:cfg.Free] {
 		idle[w.spots[1+w.hubs+i]] = true
@@ -127,7 +128,7 @@ func RunGang(cfg GangConfig) (Gang, error) {
 	if !cfg.Away {
 		bootPilots()
 	}
-	w.k.Run(cfg.Age)
+	w.k.Run(mono.At(cfg.Age))
 
 	g := Gang{Nodes: cfg.Nodes, Sites: cfg.Sites, Free: cfg.Free, Want: cfg.Want, Seed: cfg.Seed, Age: cfg.Age.Seconds(), Kinds: make(map[string]int)}
 	spec := gangSpec(w.world, cfg.Want)
@@ -138,18 +139,18 @@ func RunGang(cfg GangConfig) (Gang, error) {
 	}
 	j := w.submit(spec, time.Hour)
 	if cfg.Away {
-		w.k.Run(w.k.Now() + gangAppointed)
+		w.k.Run(w.k.Now().Add(gangAppointed))
 		w.sleep(time.Hour)
 		bootPilots()
 	}
 
-	for end := w.k.Now() + gangLimit; w.k.Now() < end && len(j.granted) < cfg.Want; {
-		w.k.Run(w.k.Now() + time.Second)
+	for end := w.k.Now().Add(gangLimit); w.k.Now() < end && len(j.granted) < cfg.Want; {
+		w.k.Run(w.k.Now().Add(time.Second))
 	}
-	w.k.Run(w.k.Now() + gangAfter)
+	w.k.Run(w.k.Now().Add(gangAfter))
 	g.Granted = len(j.granted)
 	if len(j.grants) > 0 {
-		g.Seconds = (j.grants[len(j.grants)-1] - j.submitted).Seconds()
+		g.Seconds = j.grants[len(j.grants)-1].Sub(j.submitted).Seconds()
 	}
 	if g.Granted == cfg.Want {
 		g.judge(w, j, idle)

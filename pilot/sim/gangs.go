@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -18,7 +19,7 @@ type GangsConfig struct {
 	Seed  uint64        // seed of all randomness
 
 	Trace func(Message) // if not nil, receives every message from the first submission on
-	Log   func(now time.Duration, text string)
+	Log   func(now mono.Instant, text string)
 }
 
 // Gangs is the result of [RunGangs].
@@ -58,10 +59,10 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 
 	w := gangWorld(worldConfig{Seed: cfg.Seed, Log: cfg.Log}, cfg.Nodes, one.Sites, nil)
 	w.bootHubs()
-	w.k.Run(gangsWarm)
+	w.k.Run(mono.At(gangsWarm))
 	w.bootPilots(func(*spot) bool { return false })
 	w.watch()
-	w.k.Run(gangsWarm + gangSettle)
+	w.k.Run(mono.At(gangsWarm + gangSettle))
 
 	first := w.k.Now()
 	w.cfg.Trace = cfg.Trace
@@ -77,8 +78,8 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 			idle += e.Idle
 		}
 	}
-	for w.k.Run(first + time.Second); w.k.Now() < first+4*ideal+time.Minute && w.openJobs() > 0; {
-		w.k.Run(w.k.Now() + time.Second)
+	for w.k.Run(first.Add(time.Second)); w.k.Now() < first.Add(4*ideal).Add(time.Minute) && w.openJobs() > 0; {
+		w.k.Run(w.k.Now().Add(time.Second))
 	}
 
 	r := Gangs{Nodes: cfg.Nodes, Jobs: cfg.Jobs, Want: cfg.Want, Seed: cfg.Seed, Ideal: ideal.Seconds(), Digest: fmt.Sprintf("%016x", w.k.Digest())}
@@ -89,7 +90,7 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 			r.Stuck++
 			continue
 		}
-		last = max(last, j.endedAt-first)
+		last = max(last, j.endedAt.Sub(first))
 	}
 
 	r.Makespan = last.Seconds()

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -26,7 +27,7 @@ type GuestsConfig struct {
 	Stay   time.Duration // median time until a guest leaves or sleeps
 	Seed   uint64        // seed of all randomness
 
-	Log func(now time.Duration, text string)
+	Log func(now mono.Instant, text string)
 }
 
 // Guests is the result of [RunGuests].
@@ -80,8 +81,8 @@ type crowd struct {
 	cfg    GuestsConfig
 	result Guests
 
-	present  int           // guests that are running and awake
-	counted  time.Duration // slotTime covers the time up to here
+	present  int          // guests that are running and awake
+	counted  mono.Instant // slotTime covers the time up to here
 	slotTime time.Duration
 	useful   time.Duration
 }
@@ -98,10 +99,10 @@ func RunGuests(cfg GuestsConfig) (Guests, error) {
 	w.onEvent = c.event
 	w.build(time.Second)
 	for range cfg.Guests {
-		w.k.At(w.k.Between(2*time.Second, gangSettle/2), c.invite)
+		w.k.At(mono.At(w.k.Between(2*time.Second, gangSettle/2)), c.invite)
 	}
 	w.watch()
-	w.k.Run(gangSettle)
+	w.k.Run(mono.At(gangSettle))
 
 	first := w.k.Now()
 	c.count(0)
@@ -115,8 +116,8 @@ func RunGuests(cfg GuestsConfig) (Guests, error) {
 	}, cfg.Took)
 	j.steady = false
 	ideal := time.Duration(cfg.Tasks/(cfg.Guests*cfg.Cores)+1) * cfg.Took
-	for w.k.Now() < first+4*ideal+endBound && !j.ended && len(w.violations) == 0 {
-		w.k.Run(w.k.Now() + time.Second)
+	for w.k.Now() < first.Add(4*ideal).Add(endBound) && !j.ended && len(w.violations) == 0 {
+		w.k.Run(w.k.Now().Add(time.Second))
 	}
 	c.count(0)
 	w.checkEnded()
@@ -125,7 +126,7 @@ func RunGuests(cfg GuestsConfig) (Guests, error) {
 	r.Done = j.sweep.done
 	r.Runs = j.sweep.runs
 	r.Outcome = string(j.end.Outcome)
-	r.Seconds = (cmp.Or(j.endedAt, w.k.Now()) - first).Seconds()
+	r.Seconds = cmp.Or(j.endedAt, w.k.Now()).Sub(first).Seconds()
 	r.Efficiency = float64(c.useful) / float64(c.slotTime)
 	r.Violations = append([]string{}, w.violations...)
 	r.Digest = fmt.Sprintf("%016x", w.k.Digest())
@@ -135,7 +136,7 @@ func RunGuests(cfg GuestsConfig) (Guests, error) {
 // count adds the slot time up to now, and then changes the number of present guests.
 func (c *crowd) count(change int) {
 	now := c.w.k.Now()
-	c.slotTime += time.Duration(c.present*c.cfg.Cores) * (now - c.counted)
+	c.slotTime += time.Duration(c.present*c.cfg.Cores) * now.Sub(c.counted)
 	c.counted = now
 	c.present += change
 }
@@ -208,7 +209,7 @@ func (c *crowd) sleep(s *spot) {
 	c.count(-1)
 	length := time.Duration(float64(minSleep) * math.Pow(float64(maxSleep/minSleep), w.k.Rand().Float64()))
 	w.cutSpot(s, length)
-	s.paused = w.k.Now() + length
+	s.paused = w.k.Now().Add(length)
 	s.wakesAt = s.paused
 	s.slept += length
 	w.k.After(length, func() {

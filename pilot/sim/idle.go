@@ -3,6 +3,8 @@ package sim
 import (
 	"runtime"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 )
 
 // idleTime is the time after which the state of a node has stopped growing. Its sample of peers is full
@@ -16,7 +18,7 @@ func IdleBytes(n int) int64 {
 	w := newWorld(worldConfig{Seed: 1, Layout: gridLayout(newRand(1), n, nil), Calm: true})
 	w.codec = 1 << 60 // never re-encode messages: decoding would copy the peer descriptions that nodes share
 	w.build(5 * time.Second)
-	w.k.Run(idleTime)
+	w.k.Run(mono.At(idleTime))
 	var nodes []*node
 	for _, s := range w.spots {
 		nodes = append(nodes, s.node)

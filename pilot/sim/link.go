@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/sim"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -423,7 +424,7 @@ func (w *world) enqueue(l *link, dir int, kind wire.Kind, size int) (wait time.D
 	return wait, true
 }
 
-func (w *world) push(c *link, dir int, now time.Duration, kind wire.Kind, size int) (wait time.Duration, ok bool) {
+func (w *world) push(c *link, dir int, now mono.Instant, kind wire.Kind, size int) (wait time.Duration, ok bool) {
 	q := &c.queue[dir]
 	if waiting := q.Len(now, c.rate) + int64(size); waiting > maxQueue {
 		if !gossips(kind) {
@@ -436,7 +437,7 @@ func (w *world) push(c *link, dir int, now time.Duration, kind wire.Kind, size i
 	} else if waiting > w.net.bytes {
 		w.net.bytes = waiting
 	}
-	return q.Add(now, int64(size), c.rate), true
+	return q.Add(now, int64(size), c.rate).Elapsed(), true
 }
 
 // carry schedules the arrival of one copy of a message.

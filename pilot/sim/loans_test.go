@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -18,7 +19,7 @@ import (
 // The launcher has divided the tasks, and no pilot has prefetched any.
 func startQueuedNight(t *testing.T, seed uint64, sites, tasks int) *night {
 	const openSites = 7 // see newNight
-	x := newNight(8*seed+openSites, sites, 2, tasks, nightLease, func(now time.Duration, text string) { t.Logf("%v %s", now, text) })
+	x := newNight(8*seed+openSites, sites, 2, tasks, nightLease, func(now mono.Instant, text string) { t.Logf("%v %s", now, text) })
 	for _, n := range x.pilotsAt(x.sites[0]) {
 		x.crash(n, false)
 	}
@@ -62,7 +63,7 @@ func TestPartners(t *testing.T) {
 	l.Sites[2].Reach = closed
 	w := newWorld(worldConfig{Layout: l, Alone: nightLease})
 	w.build(time.Second)
-	w.k.Run(15 * time.Second)
+	w.k.Run(mono.At(15 * time.Second))
 
 	timeouts := map[string]time.Duration{"site0": time.Minute, "site1": time.Hour}
 	got := make(map[string][]string)
@@ -93,7 +94,7 @@ func TestPartners(t *testing.T) {
 	spec := job.Spec{ID: w.jobID(), Want: 8, Beat: nightBeat, Sweep: &sweep.Spec{Tasks: 100}, Managers: terms}
 	spec.Program = wire.Program{Argv: []string{"app"}, Table: "tasks"}
 	w.submit(spec, nightTask)
-	w.k.Run(w.k.Now() + nightBeat)
+	w.k.Run(w.k.Now().Add(nightBeat))
 
 	want := map[string][]string{"site0": {"site1"}, "site1": {"site0"}, "site2": nil}
 	if !maps.EqualFunc(got, want, slices.Equal) {
@@ -239,7 +240,7 @@ func TestLoansUnderFaults(t *testing.T) {
 			stranded := x.lastTaskIsStranded()
 
 			// The hub replaces its pilots while it has tasks.
-			for end := k.Now() + night - 2*time.Minute; k.Now() < end && x.notRun() > 0 && len(x.violations) == 0; {
+			for end := k.Now().Add(night).Add(-2 * time.Minute); k.Now() < end && x.notRun() > 0 && len(x.violations) == 0; {
 				for _, s := range x.spots {
 					if s.site != x.sites[0] {
 						x.boot(s)
@@ -256,7 +257,7 @@ func TestLoansUnderFaults(t *testing.T) {
 			if n := x.notRun(); n > 0 {
 				t.Errorf("%d tasks have not run", n)
 			}
-			x.pass(x.spots[0].paused - k.Now())
+			x.pass(x.spots[0].paused.Sub(k.Now()))
 			x.restartDeadNodes()
 			x.finishNight(t, tasks)
 		})

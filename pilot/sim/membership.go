@@ -54,7 +54,7 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 				p.OnEvents = nil
 				missing--
 				if missing == 0 {
-					*took = s.Now() - began
+					*took = s.Now().Sub(began)
 					s.After(time.Second, then)
 				}
 			}

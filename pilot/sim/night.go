@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -45,13 +46,13 @@ type night struct {
 
 // RunNight runs a sweep while launchers sleep and are killed, managers and pilots come and go, and sites
 // split and heal. Then the faults end, and the result of every task must reach the launcher exactly once.
-func RunNight(seed uint64, log func(now time.Duration, text string)) Night {
+func RunNight(seed uint64, log func(now mono.Instant, text string)) Night {
 	sites := 1 + int(seed%2)
 	x := newNight(seed, sites, 4-sites, 100, nightLease, log)
 	x.noise = 0.01
-	end := x.k.Now() + time.Minute
-	at := x.k.Now() + x.k.Between(time.Second, 8*time.Second)
-	for x.k.At(at, x.interruptLauncher); at < end; at += x.k.Between(time.Second, 10*time.Second) {
+	end := x.k.Now().Add(time.Minute)
+	at := x.k.Now().Add(x.k.Between(time.Second, 8*time.Second))
+	for x.k.At(at, x.interruptLauncher); at < end; at = at.Add(x.k.Between(time.Second, 10*time.Second)) {
 		x.k.At(at, x.fault)
 	}
 	x.until(end)
@@ -60,7 +61,7 @@ func RunNight(seed uint64, log func(now time.Duration, text string)) Night {
 	return x.finish()
 }
 
-func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, log func(time.Duration, string)) *night {
+func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, log func(mono.Instant, string)) *night {
 	cfg := SweepConfig{Sites: sites, Slots: 2 * sites * pilotsEach, Cores: 2, RTT: 100 * time.Millisecond}
 	l := cfg.layout()
 	for i := range l.Sites {
@@ -70,7 +71,7 @@ func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, lo
 	}
 	x := &night{world: newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Alone: lease, Log: log}), managers: make(map[*node]bool)}
 	x.build(time.Second)
-	x.k.Run(5 * time.Second)
+	x.k.Run(mono.At(5 * time.Second))
 	spec := job.Spec{ID: x.jobID(), Want: tasks, Lease: nodeLease, Alone: lease, Beat: nightBeat, Epoch: 1, Sweep: &sweep.Spec{Tasks: tasks, AwaitRecord: true},
 		Program:  wire.Program{Argv: []string{"app"}, Table: "tasks"},
 		Managers: func(string) job.Terms { return job.Terms{Lease: lease, Queue: true} }}
@@ -81,9 +82,9 @@ func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, lo
 }
 
 // until runs the simulation until end, or until the job ends, and records which nodes are managers.
-func (nt *night) until(end time.Duration) {
+func (nt *night) until(end mono.Instant) {
 	for nt.k.Now() < end && !nt.job.ended && len(nt.violations) == 0 {
-		nt.k.Run(min(end, nt.k.Now()+time.Second))
+		nt.k.Run(min(end, nt.k.Now().Add(time.Second)))
 		var managed []*siteState
 		for _, n := range nt.managing() {
 			if !nt.managers[n] {
@@ -201,7 +202,7 @@ func (nt *night) siteNames() (names []string) {
 
 // finish waits for the end of the job, and checks it.
 func (nt *night) finish() Night {
-	nt.until(nt.k.Now() + endBound)
+	nt.until(nt.k.Now().Add(endBound))
 	nt.checkEnded()
 	if nt.job.ended && nt.job.end.Outcome != job.OK {
 		nt.violate("the job ends with %s: %s", nt.job.end.Outcome, nt.job.end.Reason)

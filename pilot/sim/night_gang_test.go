@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -29,7 +30,7 @@ type gangNight struct {
 	follows  map[*node]wire.NodeID             // the primary of each pilot
 	record   map[uint32]job.EarlierWorker      // the launchers' record
 	counted  []*gangAttempt                    // the attempts whose results the launchers have collected
-	rivalsAt time.Duration                     // since when two primaries have acted for one run; 0 if they do not
+	rivalsAt mono.Instant                      // since when two primaries have acted for one run; 0 if they do not
 	repairs  int                               // replacements that managers have granted
 }
 
@@ -57,7 +58,7 @@ type gangNightConfig struct {
 	runs   time.Duration
 }
 
-func newGangNight(seed uint64, cfg gangNightConfig, log func(time.Duration, string)) *gangNight {
+func newGangNight(seed uint64, cfg gangNightConfig, log func(mono.Instant, string)) *gangNight {
 	sweep := SweepConfig{Sites: cfg.sites, Slots: 6 * cfg.sites, Cores: 2, RTT: 100 * time.Millisecond}
 	l := sweep.layout()
 	for i := range l.Sites {
@@ -84,7 +85,7 @@ func newGangNight(seed uint64, cfg gangNightConfig, log func(time.Duration, stri
 			w.boot(s)
 		}
 	}
-	w.k.Run(5 * time.Second)
+	w.k.Run(mono.At(5 * time.Second))
 
 	spec := cfg.spec
 	spec.ID = w.jobID()
@@ -241,7 +242,7 @@ func (x *gangNight) checkHalves() {
 		x.rivalsAt = 0
 	case x.rivalsAt == 0:
 		x.rivalsAt = x.k.Now()
-	case x.k.Now() > x.rivalsAt+3*gangBeat:
+	case x.k.Now() > x.rivalsAt.Add(3*gangBeat):
 		x.violate("two primaries have acted for the workers of one run since %v", x.rivalsAt)
 	}
 }
@@ -265,7 +266,7 @@ func (x *gangNight) acts(id wire.NodeID, a *gangAttempt) bool {
 
 // end waits for the end of the job, and checks its results.
 func (x *gangNight) end() {
-	x.until(x.k.Now() + endBound + 10*time.Minute)
+	x.until(x.k.Now().Add(endBound).Add(10 * time.Minute))
 	x.checkEnded()
 	if x.job.ended && x.job.end.Outcome != job.OK && len(x.violations) == 0 && !x.mayFail() {
 		x.violate("the job ends with %s: %s", x.job.end.Outcome, x.job.end.Reason)
@@ -315,7 +316,7 @@ func (x *gangNight) leave(d time.Duration) {
 	}
 }
 
-func runGangNight(seed uint64, log func(time.Duration, string)) *gangNight {
+func runGangNight(seed uint64, log func(mono.Instant, string)) *gangNight {
 	cfg := gangNightConfig{sites: 1 + int(seed%3), apart: seed%7 == 0, queued: seed%2 == 0, runs: 2 * time.Minute}
 	cfg.spec.Want = []int{1, 4, 2 + 2*cfg.sites, 5 * cfg.sites}[seed/3%4]
 	switch seed / 12 % 4 {
@@ -335,11 +336,11 @@ func runGangNight(seed uint64, log func(time.Duration, string)) *gangNight {
 	k.After(k.Between(0, 6*time.Second), func() { x.leave(k.Between(time.Minute, 5*time.Minute)) })
 	k.After(k.Between(0, time.Minute), x.bootPilots)
 
-	end := k.Now() + 4*time.Minute
-	for at := k.Now() + k.Between(0, time.Minute); at < end; at += k.Between(2*time.Second, time.Minute) {
+	end := k.Now().Add(4 * time.Minute)
+	for at := k.Now().Add(k.Between(0, time.Minute)); at < end; at = at.Add(k.Between(2*time.Second, time.Minute)) {
 		k.At(at, x.fault)
 	}
-	x.until(end + 3*time.Minute)
+	x.until(end.Add(3 * time.Minute))
 	x.resume()
 	x.endFaults()
 	x.end()
@@ -351,7 +352,7 @@ func runGangNight(seed uint64, log func(time.Duration, string)) *gangNight {
 func TestGangNights(t *testing.T) {
 	t.Parallel()
 	if seed, err := strconv.ParseUint(os.Getenv("ZORILLA_SEED"), 10, 64); err == nil {
-		x := runGangNight(seed, func(now time.Duration, text string) { t.Log(now.Round(time.Millisecond), text) })
+		x := runGangNight(seed, func(now mono.Instant, text string) { t.Log(now.Elapsed().Round(time.Millisecond), text) })
 		if len(x.violations) > 0 {
 			t.Error(x.violations)
 		}
@@ -401,7 +402,7 @@ func (x *gangNight) count() (n int) {
 func TestGangWithoutLauncher(t *testing.T) {
 	t.Parallel()
 	const night = 20 * time.Minute
-	pass := func(x *gangNight, d time.Duration) { x.until(x.k.Now() + d) }
+	pass := func(x *gangNight, d time.Duration) { x.until(x.k.Now().Add(d)) }
 	expect := func(t *testing.T, what string, got, want int) {
 		t.Helper()
 		if got != want {
@@ -452,7 +453,7 @@ func TestGangWithoutLauncher(t *testing.T) {
 				manager := x.managing()[0].spot.site
 				pilot := x.attempts[slices.IndexFunc(x.attempts, func(a *gangAttempt) bool { return a.pilot.spot.site != manager })].pilot
 				x.crash(pilot, false)
-				x.starve(x.spots[1+pilot.spot.site.index], 3*time.Second, x.k.Now()+8*time.Second)
+				x.starve(x.spots[1+pilot.spot.site.index], 3*time.Second, x.k.Now().Add(8*time.Second))
 				pass(x, 30*time.Second)
 				expect(t, "running workers", x.count(), 10)
 			}, 11,
@@ -514,13 +515,13 @@ func TestGangWithoutLauncher(t *testing.T) {
 			if tt.cfg.runs == 0 {
 				tt.cfg.runs = 3 * time.Minute
 			}
-			x := newGangNight(1, tt.cfg, func(now time.Duration, text string) { t.Log(now.Round(time.Millisecond), text) })
+			x := newGangNight(1, tt.cfg, func(now mono.Instant, text string) { t.Log(now.Elapsed().Round(time.Millisecond), text) })
 			pass(x, 3*time.Second)
 			x.sleep(night)
-			wakes := x.k.Now() + night
+			wakes := x.k.Now().Add(night)
 			tt.asleep(t, x)
 
-			x.until(wakes + time.Minute)
+			x.until(wakes.Add(time.Minute))
 			if !x.job.ended {
 				t.Error("the job has not ended a minute after the launcher woke")
 			}
@@ -538,13 +539,13 @@ func TestSlowSiteAfterTheNight(t *testing.T) {
 	t.Parallel()
 	spec := job.Spec{Want: 8, Program: wire.Program{Once: new(wire.Once)}}
 	x := newGangNight(1, gangNightConfig{sites: 2, lease: job.DefaultLease, spec: spec, runs: time.Hour}, nil)
-	x.until(x.k.Now() + 3*time.Second)
+	x.until(x.k.Now().Add(3 * time.Second))
 	x.sleep(5 * time.Minute)
-	x.until(x.k.Now() + time.Minute)
+	x.until(x.k.Now().Add(time.Minute))
 
 	first := x.attempts[slices.IndexFunc(x.attempts, func(a *gangAttempt) bool { return a.key.Rank == 0 })]
 	x.world.end(first.pilot, first.pilot.processes[first.key], wire.Exit{Reason: wire.ExitProgram})
-	x.until(x.k.Now() + 3*time.Minute)
+	x.until(x.k.Now().Add(3 * time.Minute))
 	x.cutSite(first.pilot.spot.site, 4*time.Minute)
 
 	x.end()
@@ -557,15 +558,15 @@ func TestSlowSiteAfterTheNight(t *testing.T) {
 func TestOneSiteStartsAgain(t *testing.T) {
 	t.Parallel()
 	x := newGangNight(1, gangNightConfig{sites: 2, apart: true, spec: job.Spec{Want: 4}, runs: 5 * time.Minute}, nil)
-	x.until(x.k.Now() + 3*time.Second)
+	x.until(x.k.Now().Add(3 * time.Second))
 	for _, n := range x.pilots() {
 		x.crash(n, false)
 	}
-	x.until(x.k.Now() + 30*time.Second)
+	x.until(x.k.Now().Add(30 * time.Second))
 	x.sleep(10 * time.Minute)
 	x.bootPilots()
 
-	x.until(x.k.Now() + 2*time.Minute)
+	x.until(x.k.Now().Add(2 * time.Minute))
 	if x.count() != 4 {
 		t.Errorf("%d workers run, want 4", x.count())
 	}
@@ -575,11 +576,11 @@ func TestOneSiteStartsAgain(t *testing.T) {
 func TestLauncherInTheMinority(t *testing.T) {
 	t.Parallel()
 	x := newGangNight(1, gangNightConfig{sites: 2, spec: job.Spec{Want: 8}, runs: 20 * time.Minute}, nil)
-	x.until(x.k.Now() + 10*time.Second)
+	x.until(x.k.Now().Add(10 * time.Second))
 
 	larger, want := x.largerSite(t)
 	x.cutSite(larger, 10*time.Minute)
-	x.until(x.k.Now() + 9*time.Minute)
+	x.until(x.k.Now().Add(9 * time.Minute))
 	if x.count() != want {
 		t.Errorf("%d workers run during the partition, want only the %d of the majority", x.count(), want)
 	}
@@ -608,12 +609,12 @@ func (x *gangNight) largerSite(t *testing.T) (site *siteState, workers int) {
 // awaitLink runs the simulation until just after a node has connected to another.
 func (x *gangNight) awaitLink(t *testing.T, from, to *node) {
 	const step = 100 * time.Millisecond
-	for end := x.k.Now() + time.Minute; from.links[to.id] == nil; x.until(x.k.Now() + step) {
+	for end := x.k.Now().Add(time.Minute); from.links[to.id] == nil; x.until(x.k.Now().Add(step)) {
 		if x.k.Now() > end {
 			t.Fatalf("%s has not connected to %s", from.spot.name(), to.spot.name())
 		}
 	}
-	x.until(x.k.Now() + step)
+	x.until(x.k.Now().Add(step))
 }
 
 // A site's pilots have moved to the hub of another site when the network splits. That hub declares them dead, but
@@ -624,7 +625,7 @@ func TestPartitionAfterPilotsChangedHubs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			x := newGangNight(1, gangNightConfig{sites: 2, spec: job.Spec{Want: 8}, runs: 20 * time.Minute}, nil)
-			x.until(x.k.Now() + 10*time.Second)
+			x.until(x.k.Now().Add(10 * time.Second))
 			larger, _ := x.largerSite(t)
 			if asleep {
 				x.sleep(15 * time.Minute)
@@ -632,18 +633,18 @@ func TestPartitionAfterPilotsChangedHubs(t *testing.T) {
 
 			hub := x.spots[1+larger.index].node
 			x.cutSpot(hub.spot, 40*time.Second)
-			x.until(x.k.Now() + 39*time.Second)
+			x.until(x.k.Now().Add(39 * time.Second))
 			if !asleep {
 				x.awaitLink(t, x.launcher(), hub)
 			}
 
 			x.cutSite(larger, 10*time.Minute)
-			x.until(x.k.Now() + 40*time.Second)
+			x.until(x.k.Now().Add(40 * time.Second))
 			if len(x.attempts) != 8 {
 				t.Errorf("the minority has replaced %d workers", len(x.attempts)-8)
 			}
 
-			x.until(x.k.Now() + 15*time.Minute)
+			x.until(x.k.Now().Add(15 * time.Minute))
 			x.endFaults()
 			x.end()
 			for _, v := range x.violations {
@@ -658,12 +659,12 @@ func TestPartitionAfterPilotsChangedHubs(t *testing.T) {
 func TestReturningPilotResigns(t *testing.T) {
 	t.Parallel()
 	x := newGangNight(1, gangNightConfig{sites: 1, spec: job.Spec{Want: 4}, runs: 20 * time.Minute}, nil)
-	x.until(x.k.Now() + 10*time.Second)
+	x.until(x.k.Now().Add(10 * time.Second))
 	pilot := x.attempts[0].pilot
 	hub := x.spots[1].node
 
 	x.cutSpot(pilot.spot, 90*time.Second)
-	x.until(x.k.Now() + 89*time.Second)
+	x.until(x.k.Now().Add(89 * time.Second))
 	if !slices.Contains(x.managing(), pilot) {
 		t.Fatal("the pilot has not taken over")
 	}
@@ -680,16 +681,16 @@ func TestReturningPilotResigns(t *testing.T) {
 func TestIsolatedPilotDoesNotAct(t *testing.T) {
 	t.Parallel()
 	x := newGangNight(1, gangNightConfig{sites: 1, spec: job.Spec{Want: 3}, runs: 20 * time.Minute}, nil)
-	x.until(x.k.Now() + 10*time.Second)
+	x.until(x.k.Now().Add(10 * time.Second))
 	full := x.attempts[0].pilot
 	isolated := x.attempts[2].pilot
 
 	x.crash(full, false)
-	for end := x.k.Now() + time.Minute; len(x.attempts) == 3 && x.k.Now() < end; {
-		x.until(x.k.Now() + time.Millisecond)
+	for end := x.k.Now().Add(time.Minute); len(x.attempts) == 3 && x.k.Now() < end; {
+		x.until(x.k.Now().Add(time.Millisecond))
 	}
 	x.cutSpot(isolated.spot, 5*time.Minute)
-	x.until(x.k.Now() + 2*time.Minute)
+	x.until(x.k.Now().Add(2 * time.Minute))
 
 	if !slices.Contains(x.managing(), isolated) {
 		t.Fatal("the pilot has not taken over")

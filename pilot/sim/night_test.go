@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -33,12 +34,12 @@ const nightTestTasks = 300
 // not prefetched any.
 func startNight(t *testing.T, lease time.Duration) *night {
 	t.Parallel()
-	x := newNight(1, 2, 3, nightTestTasks, lease, func(now time.Duration, text string) { t.Logf("%v %s", now, text) })
+	x := newNight(1, 2, 3, nightTestTasks, lease, func(now mono.Instant, text string) { t.Logf("%v %s", now, text) })
 	x.pass(1500 * time.Millisecond)
 	return x
 }
 
-func (nt *night) pass(d time.Duration) { nt.until(nt.k.Now() + d) }
+func (nt *night) pass(d time.Duration) { nt.until(nt.k.Now().Add(d)) }
 
 // notRun counts the tasks that have not started anywhere.
 func (nt *night) notRun() (n int) {
@@ -62,7 +63,7 @@ func (nt *night) finishNight(t *testing.T, twice int) Night {
 	if r.Runs > r.Tasks+twice {
 		t.Errorf("%d runs of %d tasks, want at most %d extra runs", r.Runs, r.Tasks, twice)
 	}
-	nt.k.Run(nt.k.Now() + 10*nightBeat)
+	nt.k.Run(nt.k.Now().Add(10 * nightBeat))
 	if n := len(nt.managing()); n > 0 {
 		t.Errorf("%d nodes are still managers after the job's end", n)
 	}
@@ -196,7 +197,7 @@ func TestJobEndsWhileSiteIsCutOff(t *testing.T) {
 	x.cutSite(x.sites[0], 2*time.Minute)
 	x.pass(20 * time.Second)
 	x.input(x.launcher(), func(n *node) { n.core.Cancel(x.local(n), x.job.spec.ID, job.Interrupted, false) })
-	x.k.Run(x.k.Now() + 2*time.Minute)
+	x.k.Run(x.k.Now().Add(2 * time.Minute))
 	if len(x.managers) != 1 || len(x.managing()) > 0 || x.job.sweep.running > 0 {
 		t.Errorf("%d nodes were managers, %d still are, and %d tasks are running; want 1, 0, 0", len(x.managers), len(x.managing()), x.job.sweep.running)
 	}

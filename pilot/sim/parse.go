@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -57,7 +58,7 @@ func (p *parser) statement(text string) error {
 	case "at":
 		err = p.event()
 	case "end":
-		p.s.end, err = p.time("end", time.Second, maxDuration)
+		p.s.end, err = p.instant("end", time.Second)
 	case "expect":
 		err = p.expectation(text)
 	default:
@@ -226,7 +227,7 @@ func (p *parser) job() error {
 func (p *parser) event() error {
 	e := plannedEvent{line: p.line}
 	var err error
-	if e.at, err = p.time("at", 0, maxDuration); err != nil {
+	if e.at, err = p.instant("at", 0); err != nil {
 		return err
 	}
 
@@ -361,4 +362,10 @@ func (p *parser) finish() error {
 		}
 	}
 	return nil
+}
+
+// instant is like time for a value that counts from the start of the scenario.
+func (p *parser) instant(what string, earliest time.Duration) (mono.Instant, error) {
+	d, err := p.time(what, earliest, maxDuration)
+	return mono.At(d), err
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -33,14 +34,14 @@ type Recovery struct {
 	Replaced  float64 `json:"replaced"`   // time until all of the workers run elsewhere
 	Adverts   int     `json:"adverts"`    // adverts that the jobs' primaries sent until all workers were replaced
 
-	at    time.Duration
+	at    mono.Instant
 	nodes []wire.NodeID
 	lost  map[wire.Key]time.Duration
 	again map[wire.Key]time.Duration // time until the replacement ran, by key of the lost worker
 }
 
 // Play runs a scenario. Log and trace may be nil.
-func (s *Scenario) Play(log func(now time.Duration, text string), trace func(Message)) Outcome {
+func (s *Scenario) Play(log func(now mono.Instant, text string), trace func(Message)) Outcome {
 	cfg := s.world
 	cfg.Log = log
 	cfg.Trace = trace
@@ -56,7 +57,7 @@ func (s *Scenario) Play(log func(now time.Duration, text string), trace func(Mes
 		j := newJobState(p.spec, p.runs)
 		j.steady = true
 		jobs = append(jobs, j)
-		w.k.At(p.at, func() {
+		w.k.At(mono.At(p.at), func() {
 			if l := w.launcher(); l != nil && l.alive {
 				w.jobs = append(w.jobs, j)
 				w.jobOf[p.spec.ID] = j
@@ -72,8 +73,8 @@ func (s *Scenario) Play(log func(now time.Duration, text string), trace func(Mes
 	w.watch()
 	w.k.Run(s.end)
 	w.noise = 0
-	for end := s.end + endBound; w.k.Now() < end && w.openJobs() > 0 && len(w.violations) == 0; {
-		w.k.Run(w.k.Now() + time.Second)
+	for end := s.end.Add(endBound); w.k.Now() < end && w.openJobs() > 0 && len(w.violations) == 0; {
+		w.k.Run(w.k.Now().Add(time.Second))
 	}
 	w.checkEnded()
 
@@ -138,7 +139,7 @@ func (s *Scenario) happen(w *world, e plannedEvent, r *recoveries, jobs []*jobSt
 		case "slow":
 			w.slow(p, e.duration)
 		case "starve":
-			w.starve(p, e.most, w.k.Now()+e.duration)
+			w.starve(p, e.most, w.k.Now().Add(e.duration))
 		case "break":
 			if len(p.node.order) > 0 {
 				w.breakLink(p.node.order[0])
@@ -163,7 +164,7 @@ func (s *Scenario) judge(w *world, out *Outcome, jobs []*jobState) {
 			if j.ended {
 				got = string(j.end.Outcome)
 			}
-			if took := j.endedAt - j.submitted; got != e.word || (e.within != 0 && took > e.within) {
+			if took := j.endedAt.Sub(j.submitted); got != e.word || (e.within != 0 && took > e.within) {
 				wrong = fmt.Sprintf("%s after %v", got, took.Round(time.Millisecond))
 			}
 		case "lost":

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
@@ -63,7 +64,7 @@ const (
 )
 
 // NewSession starts a launcher, and a hub and pilots at each site. Log may be nil.
-func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Session, error) {
+func NewSession(seed uint64, sites []Site, log func(mono.Instant, string)) (*Session, error) {
 	cfg := worldConfig{Seed: seed, Layout: closedLayout(sites), Skew: true, Lease: nodeLease, Log: log}
 	for i, s := range sites {
 		if s.Managed {
@@ -81,7 +82,7 @@ func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Se
 	w.session = &Session{w: w, sites: sites, pilots: make(map[*node]*membershipPilot)}
 	w.build(5 * time.Second)
 	w.watch()
-	w.k.Run(sessionStart)
+	w.k.Run(mono.At(sessionStart))
 	return w.session, nil
 }
 
@@ -115,8 +116,8 @@ func (s *Session) Run(workers int, limit time.Duration, start func(*Process)) Re
 	}
 
 	j := w.submit(spec, 0)
-	for end := w.k.Now() + limit; w.k.Now() < end && !j.ended && len(w.violations) == 0; {
-		w.k.Run(w.k.Now() + time.Second)
+	for end := w.k.Now().Add(limit); w.k.Now() < end && !j.ended && len(w.violations) == 0; {
+		w.k.Run(w.k.Now().Add(time.Second))
 	}
 	w.checkEnded()
 	picture := w.picture()
@@ -137,7 +138,7 @@ func (s *Session) terms(name string) job.Terms {
 func (s *Session) Sleep(d time.Duration) { s.w.sleep(d) }
 
 // Now returns the virtual time.
-func (s *Session) Now() time.Duration { return s.w.k.Now() }
+func (s *Session) Now() mono.Instant { return s.w.k.Now() }
 
 // After calls do after d of virtual time.
 func (s *Session) After(d time.Duration, do func()) { s.w.k.After(d, do) }

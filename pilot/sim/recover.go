@@ -18,7 +18,7 @@ type recoveries struct {
 
 // killed records that the nodes are being killed now.
 func (r *recoveries) killed(nodes []*node) {
-	k := &Recovery{At: r.w.k.Now().Seconds(), Nodes: len(nodes), at: r.w.k.Now(),
+	k := &Recovery{At: r.w.k.Now().Elapsed().Seconds(), Nodes: len(nodes), at: r.w.k.Now(),
 		lost: make(map[wire.Key]time.Duration), again: make(map[wire.Key]time.Duration)}
 	for _, n := range nodes {
 		k.nodes = append(k.nodes, n.id)
@@ -43,14 +43,14 @@ func (r *recoveries) event(_ *node, e core.Event) {
 		switch c.Change {
 		case job.Lost:
 			if at, ok := k.lost[c.Key]; ok && at < 0 {
-				k.lost[c.Key] = now - k.at
+				k.lost[c.Key] = now.Sub(k.at)
 			}
 		case job.Running:
 			for a := uint32(1); a < c.Key.Attempt; a++ { // any earlier attempt of the rank may be the lost one
 				old := c.Key
 				old.Attempt = a
 				if _, ok := k.lost[old]; ok && k.again[old] == 0 {
-					k.again[old] = now - k.at
+					k.again[old] = now.Sub(k.at)
 				}
 			}
 		}

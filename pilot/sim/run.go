@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -40,7 +41,7 @@ type Config struct {
 	// Trace, if not nil, receives every message that a node passes to its transport.
 	Trace func(Message)
 	// Log, if not nil, receives a human-readable log of the simulation.
-	Log func(now time.Duration, text string)
+	Log func(now mono.Instant, text string)
 }
 
 // Job is the result of one job of a simulation.
@@ -111,15 +112,15 @@ func Run(cfg Config) (Result, error) {
 	calm := time.Duration(cfg.Seconds) * time.Second
 	w.planJobs(calm)
 	if !cfg.Calm {
-		w.planFaults(5*time.Second, calm)
+		w.planFaults(5*time.Second, mono.At(calm))
 	}
 	w.watch()
 
-	w.k.Run(calm)
+	w.k.Run(mono.At(calm))
 	w.endFaults()
-	w.k.Run(calm + bootTime)
-	for end := calm + endBound; w.k.Now() < end && w.openJobs() > 0 && len(w.violations) == 0; {
-		w.k.Run(w.k.Now() + time.Second)
+	w.k.Run(mono.At(calm + bootTime))
+	for end := calm + endBound; w.k.Now() < mono.At(end) && w.openJobs() > 0 && len(w.violations) == 0; {
+		w.k.Run(w.k.Now().Add(time.Second))
 	}
 	w.checkEnded()
 	picture := w.picture()
@@ -170,15 +171,15 @@ func (w *world) finish() {
 // await waits up to d for the nodes to end, and records a violation for each one that does not.
 func (w *world) await(nodes []*node, d time.Duration) {
 	alive := func(n *node) bool { return n != nil && n.alive }
-	for end := w.k.Now() + d; w.k.Now() < end && slices.ContainsFunc(nodes, alive); {
-		w.k.Run(min(end, w.k.Now()+time.Second))
+	for end := w.k.Now().Add(d); w.k.Now() < end && slices.ContainsFunc(nodes, alive); {
+		w.k.Run(min(end, w.k.Now().Add(time.Second)))
 	}
 	w.checkGone(nodes)
 }
 
 func (w *world) result() Result {
 	r := Result{Nodes: len(w.spots), Seed: w.cfg.Seed, Digest: fmt.Sprintf("%016x", w.k.Digest()),
-		Violations: w.violations, Events: w.k.Events(), Messages: w.net.sent, Virtual: w.k.Now().Seconds(), Faults: w.faults, Kinds: w.traffic.byKind()}
+		Violations: w.violations, Events: w.k.Events(), Messages: w.net.sent, Virtual: w.k.Now().Elapsed().Seconds(), Faults: w.faults, Kinds: w.traffic.byKind()}
 	if r.Violations == nil {
 		r.Violations = []string{}
 	}
@@ -192,7 +193,7 @@ func (w *world) result() Result {
 		if j.ended {
 			out.Outcome = string(j.end.Outcome)
 			out.Exit = j.end.Exit
-			out.Seconds = (j.endedAt - j.submitted).Seconds()
+			out.Seconds = j.endedAt.Sub(j.submitted).Seconds()
 		}
 		r.Jobs = append(r.Jobs, out)
 	}
@@ -247,19 +248,19 @@ func (w *world) planJobs(calm time.Duration) {
 		w.jobs = append(w.jobs, j)
 		w.jobOf[spec.ID] = j
 
-		at := k.Between(0, calm/3)
+		at := mono.At(k.Between(0, calm/3))
 		j.primary = w.launcher()
 		k.At(at, func() { w.lead(j) })
 
 		switch {
 		case i == 1 && k.Chance(0.3): // the job reaches a limit while the workers run
 			j.runTime = time.Hour
-			k.At(at+k.Between(20*time.Second, 60*time.Second), func() {
+			k.At(at.Add(k.Between(20*time.Second, 60*time.Second)), func() {
 				w.input(j.primary, func(n *node) { n.core.Cancel(w.local(n), spec.ID, job.Limit, false) })
 			})
 		case i == n-1 && k.Chance(0.5): // the job is cancelled
 			j.runTime = 10 * time.Minute
-			k.At(at+k.Between(10*time.Second, 60*time.Second), func() {
+			k.At(at.Add(k.Between(10*time.Second, 60*time.Second)), func() {
 				w.input(j.primary, func(n *node) { n.core.Cancel(w.local(n), spec.ID, job.Interrupted, k.Chance(0.5)) })
 			})
 		}

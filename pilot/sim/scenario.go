@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
@@ -47,7 +48,7 @@ type Scenario struct {
 	grid   int
 	jobs   []plannedJob
 	events []plannedEvent
-	end    time.Duration
+	end    mono.Instant
 	expect []expectation
 	calm   bool
 }
@@ -63,7 +64,7 @@ type plannedJob struct {
 // plannedEvent is a scripted event that affects some places or the whole simulation.
 type plannedEvent struct {
 	line     int
-	at       time.Duration
+	at       mono.Instant
 	what     string
 	place    string // name of a place, site or job
 	machine  bool

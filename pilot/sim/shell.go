@@ -81,7 +81,7 @@ func (w *world) apply(n *node, fx core.Effects) {
 			n.collects[c.ID().Key()] = c.Node
 			w.collect(n, c)
 		} else {
-			w.gather(n, c, w.k.Now()+time.Minute)
+			w.gather(n, c, w.k.Now().Add(time.Minute))
 		}
 	}
 	for _, id := range fx.Discards {

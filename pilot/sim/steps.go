@@ -72,7 +72,7 @@ func RunSteps(cfg StepsConfig) (Steps, error) {
 		}
 	}
 	steps.Join = w.measure(bootAll, func() bool { return joined == pilots })
-	idleEnd := w.k.Now() + cfg.Idle
+	idleEnd := w.k.Now().Add(cfg.Idle)
 	steps.Idle = w.measure(func() {}, func() bool { return w.k.Now() >= idleEnd })
 
 	program := wire.Program{Argv: []string{"app"}}
@@ -128,11 +128,11 @@ func (w *world) measure(start func(), done func() bool) Step {
 	began := w.k.Now()
 	start()
 	for !done() && len(w.violations) == 0 {
-		if w.k.Now() > began+stepTimeout {
+		if w.k.Now() > began.Add(stepTimeout) {
 			w.violate("a step has not ended after %v", stepTimeout)
 		}
-		w.k.Run(w.k.Now() + time.Millisecond)
+		w.k.Run(w.k.Now().Add(time.Millisecond))
 	}
-	s.Took = w.k.Now() - began
+	s.Took = w.k.Now().Sub(began)
 	return s
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -24,7 +25,7 @@ type SweepConfig struct {
 	// Faults makes pilots die and restart, links break, and messages get lost, duplicated and delayed.
 	Faults bool
 	Trace  func(Message) // if not nil, receives every message from the submission on
-	Log    func(now time.Duration, text string)
+	Log    func(now mono.Instant, text string)
 }
 
 // Sweep is the result of [RunSweep].
@@ -84,11 +85,11 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 	w := newWorld(worldConfig{Seed: cfg.Seed, Layout: cfg.layout(), Calm: !cfg.Faults && cfg.Away == 0, Lease: 2 * cfg.Away, Log: cfg.Log})
 	w.build(5 * time.Second)
 	w.watch()
-	w.k.Run(gangSettle)
+	w.k.Run(mono.At(gangSettle))
 
 	r := Sweep{Tasks: cfg.Tasks, Slots: cfg.Slots, Seed: cfg.Seed, Kinds: make(map[string]int)}
 	first := w.k.Now()
-	began := clock()
+	began := mono.At(clock())
 	spec := job.Spec{ID: w.jobID(), Want: cfg.Slots, Program: wire.Program{Argv: []string{"app"}, Table: "tasks"},
 		Sweep: &sweep.Spec{Tasks: cfg.Tasks}}
 
@@ -97,7 +98,7 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 		w.k.After(10*time.Second, func() {
 			launcher := w.spots[0]
 			w.cutSpot(launcher, cfg.Away)
-			launcher.paused = w.k.Now() + cfg.Away
+			launcher.paused = w.k.Now().Add(cfg.Away)
 		})
 	}
 
@@ -108,25 +109,25 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 	j.fails = cfg.Fails
 
 	ideal := time.Duration(cfg.Tasks/cfg.Slots+1) * cfg.Took
-	until := func(end time.Duration) {
+	until := func(end mono.Instant) {
 		for w.k.Now() < end && !j.ended && len(w.violations) == 0 {
-			w.k.Run(w.k.Now() + time.Second)
+			w.k.Run(w.k.Now().Add(time.Second))
 		}
 	}
 	if cfg.Faults {
 		w.noise = 0.01
-		w.planFaults(first, first+ideal)
-		until(first + ideal)
+		w.planFaults(first.Elapsed(), first.Add(ideal))
+		until(first.Add(ideal))
 		w.endFaults()
 	}
-	until(first + 4*ideal + endBound)
+	until(first.Add(4 * ideal).Add(endBound))
 
-	r.Wall = (clock() - began).Seconds()
+	r.Wall = (clock() - began.Elapsed()).Seconds()
 	w.checkEnded()
 	r.Done = j.sweep.done
 	r.Runs = j.sweep.runs
 	r.MaxConcurrent = j.sweep.most
-	r.Seconds = (j.endedAt - first).Seconds()
+	r.Seconds = j.endedAt.Sub(first).Seconds()
 	r.Outcome = string(j.end.Outcome)
 	r.Busy = j.sweep.busy.Seconds() / (float64(cfg.Slots) * r.Seconds)
 	r.Each = float64(r.Messages) / float64(cfg.Tasks)

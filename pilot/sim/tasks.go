@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -15,7 +16,7 @@ type pilotTasks struct {
 	idle    []*process     // workers without a task
 	ended   []wire.TaskEnd // ended tasks for the next bundle, a group of task results that is reported together
 	seq     uint64         // sequence number of the latest bundle
-	first   time.Duration  // when the first task ended here
+	first   mono.Instant   // when the first task ended here
 	closing bool           // a timer is pending that will report the ended tasks as a bundle
 }
 
@@ -138,7 +139,7 @@ func (w *world) nextTask(n *node, p *process) {
 	finish := func(exit wire.Exit) {
 		s.running--
 		p.task = nil
-		e.Took = n.spot.awake(w.k.Now()) - began
+		e.Took = n.spot.awake(w.k.Now()).Sub(began)
 		e.Exit = exit
 		s.busy += e.Took
 		w.taskEnded(n, id, e)
@@ -154,8 +155,8 @@ func (w *world) nextTask(n *node, p *process) {
 			s.running--
 			return
 		}
-		if rest := began + took - n.spot.awake(w.k.Now()); rest > 0 {
-			w.k.After(max(0, n.spot.wakesAt-w.k.Now())+rest, end)
+		if rest := began.Add(took).Sub(n.spot.awake(w.k.Now())); rest > 0 {
+			w.k.After(max(0, n.spot.wakesAt.Sub(w.k.Now()))+rest, end)
 			return
 		}
 		exit := wire.Exit{Reason: wire.ExitProgram}
@@ -181,7 +182,7 @@ func (w *world) taskEnded(n *node, id wire.JobID, e wire.TaskEnd) {
 		w.closeBundle(n, id, t)
 	} else if !t.closing {
 		t.closing = true
-		w.k.After(sweep.BundleWait(w.k.Now()-t.first), func() {
+		w.k.After(sweep.BundleWait(w.k.Now().Sub(t.first)), func() {
 			t.closing = false
 			w.closeBundle(n, id, t)
 		})
@@ -200,7 +201,7 @@ func (w *world) closeBundle(n *node, id wire.JobID, t *pilotTasks) {
 
 // gather fetches a bundle of task results for n, which is the job's primary. While there is no route, it retries
 // up to the time until.
-func (w *world) gather(n *node, g core.Collect, until time.Duration) {
+func (w *world) gather(n *node, g core.Collect, until mono.Instant) {
 	o := w.byID[g.Node]
 	_, far := w.findRoute(n, o)
 	w.k.After(far+w.opDelay(n, 5*time.Millisecond, 50*time.Millisecond), func() {

@@ -109,7 +109,7 @@ func (w *world) count(n, o *node, m wire.Message) {
 	}
 	if w.cfg.Trace != nil {
 		a, ok := author(m)
-		w.cfg.Trace(Message{w.k.Now().Seconds(), n.spot.name(), o.spot.name(), w.traffic.names[k], len(wire.Encode(m)), ok && a != n.id})
+		w.cfg.Trace(Message{w.k.Now().Elapsed().Seconds(), n.spot.name(), o.spot.name(), w.traffic.names[k], len(wire.Encode(m)), ok && a != n.id})
 	}
 }
 

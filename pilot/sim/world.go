@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/sim"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -24,7 +25,7 @@ type worldConfig struct {
 	Calm   bool          // no faults are injected, so the checks are stricter
 	Lease  time.Duration // lease of every node; 0 means nodeLease
 	Alone  time.Duration // how long workers run without their launcher; set only by [RunNight]
-	Log    func(now time.Duration, text string)
+	Log    func(now mono.Instant, text string)
 	Trace  func(Message)
 
 	// ReliableTransfers limits the noise to messages. Otherwise it also makes some file transfers fail, which
@@ -86,10 +87,10 @@ type spot struct {
 	offer   wire.Offer
 	origin  time.Duration // clock reading at virtual time 0
 	drift   time.Duration // clock drift in nanoseconds per millisecond
-	paused  time.Duration // the machine is paused until this time
+	paused  mono.Instant  // the machine is paused until this time
 	slept   time.Duration // total time of sleep, in which the machine's tasks do not advance
-	wakesAt time.Duration // end of the latest sleep
-	trouble time.Duration // last time at which a fault made the machine hard to reach
+	wakesAt mono.Instant  // end of the latest sleep
+	trouble mono.Instant  // last time at which a fault made the machine hard to reach
 	node    *node
 }
 
@@ -106,7 +107,7 @@ type node struct {
 	links  map[wire.NodeID]*link
 	order  []*link                     // the values of links, oldest first
 	calls  map[wire.NodeID][]core.Send // messages queued for links that are being set up
-	tickAt time.Duration               // time of the next scheduled Tick; 0 means none
+	tickAt mono.Instant                // time of the next scheduled Tick; 0 means none
 	dials  int                         // direct connections that the node is trying to make
 	routes routes
 	shell
@@ -128,20 +129,20 @@ type jobState struct {
 	runTime   time.Duration // how long a worker runs
 	steady    bool          // all workers run for exactly runTime
 	fails     float64       // probability that the program fails
-	submitted time.Duration
+	submitted mono.Instant
 	started   map[wire.Attempt]wire.NodeID
 	newest    map[uint32]uint32
 	granted   map[uint32]wire.NodeID // the node that currently holds each rank
-	grants    []time.Duration
+	grants    []mono.Instant
 	done      map[uint32]bool
 	saved     map[uint32]wire.Digest // by rank, the files saved by attempts that were asked to stop
 	sites     map[uint32]string      // site of each rank's newest attempt
 	lost      int
 	ended     bool
-	endedAt   time.Duration
+	endedAt   mono.Instant
 	end       core.JobEnded
-	orphaned  time.Duration // when the job's primary died; 0 if it is alive
-	sweep     *sweepState   // nil unless the job is a sweep
+	orphaned  mono.Instant // when the job's primary died; 0 if it is alive
+	sweep     *sweepState  // nil unless the job is a sweep
 }
 
 func newJobState(spec job.Spec, runs time.Duration) *jobState {
@@ -217,7 +218,7 @@ func (w *world) addSpot(role wire.Role, at *siteState, r reach) *spot {
 func (w *world) build(within time.Duration) {
 	w.boot(w.spots[0])
 	for _, s := range w.spots[1:] {
-		w.k.At(w.k.Between(0, within), func() { w.boot(s) })
+		w.k.At(mono.At(w.k.Between(0, within)), func() { w.boot(s) })
 	}
 }
 
@@ -333,14 +334,14 @@ func (w *world) settle(n *node) {
 	}
 	at := w.global(n, next)
 	if n.spot.slow {
-		at += w.k.Between(0, time.Second)
+		at = at.Add(w.k.Between(0, time.Second))
 	}
 	w.tickAt(n, at)
 }
 
 // tickAt ensures that a node ticks no later than at. If a Tick is scheduled too early, Happen reschedules
 // it.
-func (w *world) tickAt(n *node, at time.Duration) {
+func (w *world) tickAt(n *node, at mono.Instant) {
 	if n.tickAt != 0 && n.tickAt <= at {
 		return
 	}
@@ -370,27 +371,27 @@ func (n *node) Happen() {
 }
 
 // local returns the current reading of a node's clock.
-func (w *world) local(n *node) time.Duration { return n.spot.local(w.k.Now()) }
+func (w *world) local(n *node) mono.Instant { return n.spot.local(w.k.Now().Elapsed()) }
 
-func (s *spot) local(t time.Duration) time.Duration {
-	return s.origin + t + t/time.Millisecond*s.drift
+func (s *spot) local(t time.Duration) mono.Instant {
+	return mono.At(s.origin + t + t/time.Millisecond*s.drift)
 }
 
 // awake returns how long the machine has not slept up to the time now.
-func (s *spot) awake(now time.Duration) time.Duration { return max(now, s.wakesAt) - s.slept }
+func (s *spot) awake(now mono.Instant) mono.Instant { return max(now, s.wakesAt).Add(-s.slept) }
 
 // global returns the earliest virtual time at which a node's clock reads at least local.
-func (w *world) global(n *node, local time.Duration) time.Duration {
+func (w *world) global(n *node, local mono.Instant) mono.Instant {
 	s := n.spot
 	if s.drift == 0 {
-		return max(local-s.origin, w.k.Now())
+		return max(local.Add(-s.origin), w.k.Now())
 	}
-	t := local - s.origin
-	t = max(t-t/(time.Millisecond+s.drift)*s.drift, w.k.Now())
+	t := local.Add(-s.origin).Elapsed()
+	t = max(mono.At(t-t/(time.Millisecond+s.drift)*s.drift), w.k.Now()).Elapsed()
 	for {
-		short := local - s.local(t)
+		short := local.Sub(s.local(t))
 		if short <= 0 {
-			return t
+			return mono.At(t)
 		}
 		t += short
 	}

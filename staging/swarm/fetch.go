@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/internal/compress"
@@ -24,7 +25,7 @@ type fetch struct {
 	picker    *picker.Picker
 	known     *wire.Roster // the list of peers that was last passed to [picker.Picker.SetRoster]
 	began     time.Time
-	lastPiece time.Duration
+	lastPiece mono.Instant
 	downloads map[wire.NodeID]*download
 	events    chan event
 	running   sync.WaitGroup
@@ -34,7 +35,7 @@ type fetch struct {
 // if the stream has ended meanwhile.
 type event struct {
 	of *download
-	do func(now time.Duration)
+	do func(now mono.Instant)
 }
 
 // A download is the receiving end of a stream that carries pieces of a file set from one peer.
@@ -72,7 +73,7 @@ func (m *Member) fetch(ctx context.Context) error {
 				e.do(f.now())
 			}
 		case <-tick.C:
-			if f.now()-f.lastPiece > pieceTimeout {
+			if f.now().Sub(f.lastPiece) > pieceTimeout {
 				return fmt.Errorf("received no piece for %v", pieceTimeout)
 			}
 			now := f.now()
@@ -94,7 +95,7 @@ func (m *Member) fetch(ctx context.Context) error {
 	return nil
 }
 
-func (f *fetch) now() time.Duration { return time.Since(f.began) }
+func (f *fetch) now() mono.Instant { return mono.At(time.Since(f.began)) }
 
 func (f *fetch) apply(ctx context.Context, fx picker.Effects) {
 	for _, id := range fx.Closes {
@@ -111,7 +112,7 @@ func (f *fetch) apply(ctx context.Context, fx picker.Effects) {
 		f.downloads[id] = d
 		f.running.Go(func() {
 			err := f.download(ctx, d)
-			f.post(ctx, d, func(now time.Duration) { f.ended(now, id, err) })
+			f.post(ctx, d, func(now mono.Instant) { f.ended(now, id, err) })
 		})
 	}
 
@@ -123,14 +124,14 @@ func (f *fetch) apply(ctx context.Context, fx picker.Effects) {
 	}
 }
 
-func (f *fetch) post(ctx context.Context, d *download, do func(now time.Duration)) {
+func (f *fetch) post(ctx context.Context, d *download, do func(now mono.Instant)) {
 	select {
 	case f.events <- event{d, do}:
 	case <-ctx.Done():
 	}
 }
 
-func (f *fetch) ended(now time.Duration, id wire.NodeID, err error) {
+func (f *fetch) ended(now mono.Instant, id wire.NodeID, err error) {
 	switch invalid := errors.Is(err, staging.ErrWrongBytes) || errors.Is(err, wire.ErrInvalid) || errors.Is(err, errRefused); {
 	case !invalid:
 		f.Log.Debug("download from peer failed", "peer", id.Short(), "error", err)
@@ -143,7 +144,7 @@ func (f *fetch) ended(now time.Duration, id wire.NodeID, err error) {
 	}
 }
 
-func (f *fetch) got(now time.Duration, id wire.NodeID, n int) {
+func (f *fetch) got(now mono.Instant, id wire.NodeID, n int) {
 	f.picker.Got(now, id, n)
 	if have := f.picker.Have(); have.Has(n) && !f.have.Has(n) {
 		f.lastPiece = now
@@ -206,7 +207,7 @@ func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *stagin
 	defer f.claimed.Delete(id)
 
 	rtt := min(time.Since(asked), maxRTT)
-	f.post(ctx, d, func(now time.Duration) { f.picker.Opened(now, id, rtt, first.Pieces) })
+	f.post(ctx, d, func(now mono.Instant) { f.picker.Opened(now, id, rtt, first.Pieces) })
 
 	for {
 		frame, err := wire.ReadFrame(r, maxFrame)
@@ -216,12 +217,12 @@ func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *stagin
 		switch m := frame.(type) {
 		case *wire.Have:
 			f.claimed.Store(id, picker.Bits(m.Pieces))
-			f.post(ctx, d, func(now time.Duration) { f.picker.Has(now, id, m.Pieces) })
+			f.post(ctx, d, func(now mono.Instant) { f.picker.Has(now, id, m.Pieces) })
 		case *wire.Piece:
 			if err := f.take(ctx, d, m, r, w); err != nil {
 				return err
 			}
-			f.post(ctx, d, func(now time.Duration) { f.got(now, id, m.Piece) })
+			f.post(ctx, d, func(now mono.Instant) { f.got(now, id, m.Piece) })
 		default:
 			return fmt.Errorf("%w: unexpected %T from a peer", wire.ErrInvalid, m)
 		}

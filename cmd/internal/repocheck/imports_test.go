@@ -65,7 +65,7 @@ var rules = []rule{
 
 // anywhere lists the small packages that every rule's list of allowed imports includes implicitly.
 // They need only the standard library.
-const anywhere = "gat/x/backoff gat/x/bom gat/x/bytesize gat/x/errno gat/x/filelock gat/x/hint gat/x/jobobject gat/x/lazyregexp gat/x/pace gat/x/procstat gat/x/quoted gat/x/shellquote gat/x/shortlist gat/x/timing gat/x/usershell"
+const anywhere = "gat/x/backoff gat/x/bom gat/x/bytesize gat/x/errno gat/x/filelock gat/x/hint gat/x/jobobject gat/x/lazyregexp gat/x/mono gat/x/pace gat/x/procstat gat/x/quoted gat/x/shellquote gat/x/shortlist gat/x/timing gat/x/usershell"
 
 // pure lists the packages that only make decisions. The simulator can run them.
 const pure = `

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/pilot/jel"
 )
 
@@ -79,10 +80,10 @@ func Run(ctx context.Context, pool *jel.Pool, p Program) ([]Result, error) {
 }
 
 // update calls change with the lock held, and schedules the next step.
-func (m *member) update(change func(now time.Duration)) {
+func (m *member) update(change func(now mono.Instant)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	change(time.Since(m.began))
+	change(mono.At(time.Since(m.began)))
 	select {
 	case m.changed <- struct{}{}:
 	default:
@@ -92,28 +93,28 @@ func (m *member) update(change func(now time.Duration)) {
 func (m *member) step(ctx context.Context) (results []Result, complete bool, pause time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := time.Since(m.began)
+	now := mono.At(time.Since(m.began))
 	start, calls, next := m.worker.Step(now)
 	for _, task := range start {
 		go func() {
 			value, took := m.Solve(task)
-			m.update(func(time.Duration) { m.worker.Finished(Result{Task: task, Value: value, Took: took}) })
+			m.update(func(mono.Instant) { m.worker.Finished(Result{Task: task, Value: value, Took: took}) })
 		}()
 	}
 	for _, c := range calls {
 		to := m.peers[c.To]
 		m.running.Go(func() {
 			reply := m.caller.call(ctx, to, c.Message)
-			m.update(func(now time.Duration) { m.worker.Returned(now, c, reply) })
+			m.update(func(now mono.Instant) { m.worker.Returned(now, c, reply) })
 		})
 	}
 	results, complete = m.worker.Results()
-	return results, complete, next - now
+	return results, complete, next.Sub(now)
 }
 
 func (m *member) accept(ctx context.Context, l net.Listener, secret string) error {
 	answer := func(request Message) (reply Message) {
-		m.update(func(now time.Duration) { reply = m.worker.Answer(now, request) })
+		m.update(func(now mono.Instant) { reply = m.worker.Answer(now, request) })
 		return reply
 	}
 	for {
@@ -138,7 +139,7 @@ func (m *member) follow(ctx context.Context) error {
 		if e.Kind == jel.Terminated {
 			return jel.ErrTerminated
 		}
-		m.update(func(time.Duration) {
+		m.update(func(mono.Instant) {
 			switch id := ids[e.Member]; e.Kind {
 			case jel.Joined:
 				id = ID(e.Seq)

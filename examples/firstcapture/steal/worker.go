@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 )
 
 // Timeout limits the duration of a call to another member.
@@ -53,7 +55,7 @@ type Worker struct {
 	reportTo ID
 	reported int // the number of results that reportTo has acknowledged
 	report   *Call
-	reportAt time.Duration
+	reportAt mono.Instant
 
 	held         map[ID][]Range // the tasks of each member, from the reports since the last audit
 	failedAudits int            // consecutive audits that found missing tasks
@@ -64,14 +66,16 @@ type Worker struct {
 
 // thief steals from a group of members, with one request in flight at a time.
 type thief struct {
-	victims             []ID // in ascending order
-	call                *Call
-	at, pause, maxPause time.Duration
+	victims  []ID // in ascending order
+	call     *Call
+	at       mono.Instant
+	pause    time.Duration
+	maxPause time.Duration
 }
 
 type loan struct {
 	Range
-	until time.Duration
+	until mono.Instant
 }
 
 // taskSet is a set of task numbers. It is a sparse bitmap, because most workers know only a few of the
@@ -157,7 +161,7 @@ func (w *Worker) record(r Result) {
 }
 
 // Answer returns the reply to another member's request.
-func (w *Worker) Answer(now time.Duration, m Message) Message {
+func (w *Worker) Answer(now mono.Instant, m Message) Message {
 	w.newestCaller = max(w.newestCaller, m.From)
 	for _, r := range m.Results {
 		w.record(r)
@@ -183,7 +187,7 @@ func count(ranges []Range) (tasks int) {
 }
 
 // give removes n tasks from the end of the queue, records them as loans, and returns them.
-func (w *Worker) give(now time.Duration, n int) (given []Range) {
+func (w *Worker) give(now mono.Instant, n int) (given []Range) {
 	for n > 0 {
 		last := &w.queue[len(w.queue)-1]
 		r := Range{max(last.First, last.End-n), last.End}
@@ -193,13 +197,13 @@ func (w *Worker) give(now time.Duration, n int) (given []Range) {
 		}
 		n -= r.End - r.First
 		given = append(given, r)
-		w.loans = append(w.loans, loan{r, now + loanTime})
+		w.loans = append(w.loans, loan{r, now.Add(loanTime)})
 	}
 	return given
 }
 
 // Returned records the reply to a call. The reply is nil if the call failed.
-func (w *Worker) Returned(now time.Duration, c *Call, reply *Message) {
+func (w *Worker) Returned(now mono.Instant, c *Call, reply *Message) {
 	if reply != nil {
 		w.queue = append(w.queue, reply.Ranges...)
 	}
@@ -212,7 +216,7 @@ func (w *Worker) Returned(now time.Duration, c *Call, reply *Message) {
 			t.pause = 0
 		}
 		t.call = nil
-		t.at = now + t.pause
+		t.at = now.Add(t.pause)
 	}
 	if w.report != c {
 		return
@@ -227,7 +231,7 @@ func (w *Worker) Returned(now time.Duration, c *Call, reply *Message) {
 }
 
 // Step returns the tasks to start, the calls to make, and the time at which to call Step again.
-func (w *Worker) Step(now time.Duration) (start []int, calls []*Call, next time.Duration) {
+func (w *Worker) Step(now mono.Instant) (start []int, calls []*Call, next mono.Instant) {
 	if w.leader == w.me {
 		w.audit(now)
 	}
@@ -245,7 +249,7 @@ func (w *Worker) Step(now time.Duration) (start []int, calls []*Call, next time.
 	if c := w.beginReport(now); c != nil {
 		calls = append(calls, c)
 	}
-	next = now + reportEvery
+	next = now.Add(reportEvery)
 	if w.reportAt > now {
 		next = w.reportAt
 	}
@@ -267,7 +271,7 @@ func (w *Worker) Step(now time.Duration) (start []int, calls []*Call, next time.
 }
 
 // beginReport returns the report that is due, or nil.
-func (w *Worker) beginReport(now time.Duration) *Call {
+func (w *Worker) beginReport(now mono.Instant) *Call {
 	to := w.leader
 	switch {
 	case to != w.me:
@@ -292,13 +296,13 @@ func (w *Worker) beginReport(now time.Duration) *Call {
 		m = Message{ReportPart, w.me, nil, m.Results[:maxResults]}
 	}
 	w.report = &Call{to, m}
-	w.reportAt = now + reportEvery
+	w.reportAt = now.Add(reportEvery)
 	return w.report
 }
 
 // holds returns the tasks that this worker is responsible for: those that are queued, running or recently
 // stolen from it.
-func (w *Worker) holds(now time.Duration) []Range {
+func (w *Worker) holds(now mono.Instant) []Range {
 	held := slices.Clone(w.queue)
 	for _, task := range w.running {
 		held = append(held, Range{task, task + 1})
@@ -312,7 +316,7 @@ func (w *Worker) holds(now time.Duration) []Range {
 
 // audit queues the tasks that are neither done nor held. It does nothing unless this worker knows all
 // members and each has reported since the last audit.
-func (w *Worker) audit(now time.Duration) {
+func (w *Worker) audit(now mono.Instant) {
 	others := len(w.near.victims) + len(w.far.victims)
 	if w.newestCaller > w.newestMember || len(w.held) < others || (others == 0 && len(w.queue) > 0) {
 		return

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 )
 
 // How long a pilot must have run.
@@ -22,12 +23,12 @@ type Pace struct {
 	Delays backoff.Policy // applies from the second setback on; by default from 2 s to 10 min
 
 	setbacks int
-	last     time.Duration // the time of the last setback
+	last     mono.Instant // the time of the last setback
 }
 
 // Setback records that a pilot which was started at the given time has ended without progress. Pilots that were started
 // before the previous setback belong to it, so that one accident counts once.
-func (p *Pace) Setback(now, started time.Duration) {
+func (p *Pace) Setback(now, started mono.Instant) {
 	if p.setbacks == 0 || started >= p.last {
 		p.setbacks++
 		p.last = now
@@ -41,9 +42,9 @@ func (p *Pace) Progress() { p.setbacks = 0 }
 func (p *Pace) Setbacks() int { return p.setbacks }
 
 // ResumeAt returns the earliest time for the next pilot, or 0 if that need not wait.
-func (p *Pace) ResumeAt() time.Duration {
+func (p *Pace) ResumeAt() mono.Instant {
 	if p.setbacks < 2 {
 		return 0
 	}
-	return p.last + cmp.Or(p.Delays, usualDelays).Delay(p.setbacks-2)
+	return p.last.Add(cmp.Or(p.Delays, usualDelays).Delay(p.setbacks - 2))
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
 	"github.com/zorilla-grid/zorilla/examples/firstcapture/steal"
 	"github.com/zorilla-grid/zorilla/examples/paper"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -423,10 +424,10 @@ func (l *lifeLog) lives(killed time.Time) map[steal.ID]*paper.Life {
 			l.overslept = l.overslept + overslept
 			l.worked = l.worked + worked
 		case life.Site == paper.Nearest && !killed.IsZero() && l.lost[key].After(killed):
-			life.Ended = time.Duration(killed.UnixNano())
+			life.Ended = mono.At(time.Duration(killed.UnixNano()))
 			life.Killed = true
 		default:
-			life.Ended = time.Duration(l.lost[key].UnixNano())
+			life.Ended = mono.At(time.Duration(l.lost[key].UnixNano()))
 		}
 		lives[id] = &life
 	}

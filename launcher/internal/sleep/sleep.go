@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 )
 
 const (
@@ -30,16 +31,16 @@ const (
 
 // A Detector measures how long its process has slept. It is safe for concurrent use.
 type Detector struct {
-	clock func() time.Duration
+	clock func() mono.Instant
 
 	mu     sync.Mutex
-	readAt time.Duration // the latest reading of the clock
+	readAt mono.Instant  // the latest reading of the clock
 	wallAt time.Time     // the latest reading of the wall clock
 	total  time.Duration // the length of all sleeps so far
 }
 
 // NewDetector returns a Detector that works until ctx ends. The clock must advance while the machine is suspended.
-func NewDetector(ctx context.Context, clock func() time.Duration) *Detector {
+func NewDetector(ctx context.Context, clock func() mono.Instant) *Detector {
 	d := &Detector{clock: clock, readAt: clock(), wallAt: time.Now().Round(0)}
 	go func() {
 		for backoff.Sleep(ctx, readInterval) {
@@ -56,7 +57,7 @@ func (d *Detector) read() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	wall := time.Now().Round(0)
-	if gap := max(now-d.readAt, wall.Sub(d.wallAt)); gap >= minSleep {
+	if gap := max(now.Sub(d.readAt), wall.Sub(d.wallAt)); gap >= minSleep {
 		d.total += gap
 	}
 	d.wallAt = wall

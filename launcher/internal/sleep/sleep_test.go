@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 )
 
@@ -16,8 +17,8 @@ type machine struct {
 	suspended atomic.Int64
 }
 
-func (m *machine) now() time.Duration {
-	return time.Since(m.booted) + time.Duration(m.suspended.Load())
+func (m *machine) now() mono.Instant {
+	return mono.At(time.Since(m.booted) + time.Duration(m.suspended.Load()))
 }
 func (m *machine) suspend(d time.Duration) { m.suspended.Add(int64(d)) }
 
@@ -63,7 +64,7 @@ func TestBlockedLoopAndBriefStopAreNoSleep(t *testing.T) {
 func TestPausedVirtualMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, pause := context.WithCancel(t.Context())
-		w := sleep.NewDetector(ctx, func() time.Duration { return 0 }).Watch()
+		w := sleep.NewDetector(ctx, func() mono.Instant { return 0 }).Watch()
 
 		pause()
 		<-time.After(time.Hour)

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot"
@@ -341,13 +342,13 @@ func linkMissing(from, to string, wanted func(name string) bool) {
 }
 
 // Now implements [system.System]. It blocks while the process is paused, which stops the loop of its node.
-func (p *Process) Now() time.Duration {
+func (p *Process) Now() mono.Instant {
 	p.awaitAwake()
-	var skipped time.Duration
+	var skipped mono.Instant
 	p.w.locked(func() { skipped = p.sleep.skipped })
 
 	// Each machine has booted at another time.
-	return time.Since(p.w.began) + skipped + time.Duration(p.machine.host.Addr().As4()[3])*time.Hour
+	return skipped.Add(time.Since(p.w.began)).Add(time.Duration(p.machine.host.Addr().As4()[3]) * time.Hour)
 }
 
 // Getenv implements [system.Processes].

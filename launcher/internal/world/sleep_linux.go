@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -36,13 +37,13 @@ func (w *World) CloseLaptop(d time.Duration) {
 // suspension in which Go's monotonic clock has stood still.
 func (p *Process) SkipTime(d time.Duration) {
 	p.w.logFault("the clock of %s skips %v", p, d)
-	p.w.update(func() { p.sleep.skipped += d })
+	p.w.update(func() { p.sleep.skipped = p.sleep.skipped.Add(d) })
 }
 
 // A sleepRecord has the pauses and suspensions of a process. The world's mutex guards it.
 type sleepRecord struct {
-	pausedAt time.Time     // the start of the current or last pause, which may be a suspension
-	skipped  time.Duration // see [Process.SkipTime]
+	pausedAt time.Time    // the start of the current or last pause, which may be a suspension
+	skipped  mono.Instant // see [Process.SkipTime]
 
 	suspensions int       // the number of faults that suspend the process
 	countedAt   time.Time // when suspensions last changed

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 )
 
@@ -35,7 +36,7 @@ func TestRentingHasStableEstimate(t *testing.T) {
 
 func TestRentingIsPendingBeforeStart(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		renter := w.account.NewRenter(Options{Request: new(w.site.Request()), Uptime: func() time.Duration { return 0 }})
+		renter := w.account.NewRenter(Options{Request: new(w.site.Request()), Uptime: func() mono.Instant { return 0 }})
 		before := renter.Renting()
 		renter.Start(t.Context()) // fails, because it has no backend
 		if after := renter.Renting(); !before.Pending || after.Pending {

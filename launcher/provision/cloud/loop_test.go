@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -84,7 +85,7 @@ func TestFurtherSitesDoNotRaiseTheCap(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const limit = 10 * iaas.Dollar
 		w.account.Cap = limit
-		other := w.account.NewRenter(Options{Request: new(w.site.Request()), Uptime: func() time.Duration { return 0 }})
+		other := w.account.NewRenter(Options{Request: new(w.site.Request()), Uptime: func() mono.Instant { return 0 }})
 		other.Start(t.Context()) // fails, because it has no backend
 
 		began := time.Now()
@@ -181,7 +182,7 @@ func TestUnpaidSitesAreTriedFirst(t *testing.T) {
 
 func TestNoOrderWhileACheaperSiteMayStart(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		other := w.account.NewRenter(Options{Request: new(w.site.Request()), Uptime: func() time.Duration { return 0 }})
+		other := w.account.NewRenter(Options{Request: new(w.site.Request()), Uptime: func() mono.Instant { return 0 }})
 		must(t, w.start(1))
 		w.wantExisting()
 

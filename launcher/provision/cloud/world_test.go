@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
@@ -155,7 +156,7 @@ func (w *world) start(workers int) error {
 		Hosts:   w,
 	})
 	boot := time.Now().Add(-time.Hour)
-	w.renter.Uptime = func() time.Duration { return time.Since(boot) + time.Duration(w.suspended.Load()) }
+	w.renter.Uptime = func() mono.Instant { return mono.At(time.Since(boot) + time.Duration(w.suspended.Load())) }
 
 	var ctx context.Context
 	ctx, w.cancel = context.WithCancel(w.t.Context())

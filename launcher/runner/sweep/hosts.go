@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -20,7 +21,7 @@ type hosts struct {
 	id       wire.JobID
 	demand   demand
 	requests func() []sites.PilotRequest
-	do       func(func(time.Duration, *core.Node))
+	do       func(func(mono.Instant, *core.Node))
 	emit     func(record.EventData)
 
 	tried  map[string][]string // the first two hosts of each site that have ended a task
@@ -58,7 +59,7 @@ func (h *hosts) ended(p wire.Peer, list []wire.TaskEnd) {
 // update tells the dispatcher which hosts are yet to come, and tells the sites whether it waits for one.
 func (h *hosts) update() {
 	wait := h.demand.Untried(h.tried, h.proven)
-	h.do(func(now time.Duration, n *core.Node) {
+	h.do(func(now mono.Instant, n *core.Node) {
 		n.ExpectHosts(now, h.id, wait)
 		if d := n.Dispatcher(h.id); d != nil {
 			h.demand.NeedAnotherHost(d.Hosts.Awaiting() && wait > 0)
@@ -95,7 +96,7 @@ func (h *hosts) watchOwnSites() {
 	}
 
 	available := h.hasOwnSites()
-	h.do(func(now time.Duration, n *core.Node) {
+	h.do(func(now mono.Instant, n *core.Node) {
 		n.SetOwnSites(now, h.id, available)
 		if d := n.Dispatcher(h.id); d != nil {
 			h.demand.NeedOwnSite(d.Guests.WaitsForOwnSite())

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
@@ -152,7 +153,7 @@ func (r *Run) apply(events []core.Event) {
 
 // release reports recorded bundles to the primary.
 func (r *Run) release(list []core.TasksDone) {
-	r.env.Agent.Do(func(now time.Duration, n *core.Node) {
+	r.env.Agent.Do(func(now mono.Instant, n *core.Node) {
 		for _, e := range list {
 			n.Recorded(now, e)
 		}
@@ -164,7 +165,7 @@ func (r *Run) tick() {
 	r.saver.save()
 	r.hosts.watchOwnSites()
 	r.hosts.update()
-	r.hosts.do(func(now time.Duration, n *core.Node) {
+	r.hosts.do(func(now mono.Instant, n *core.Node) {
 		stalled, until := n.StalledTasks(now, r.env.ID)
 		r.stalls.update(now, stalled, until)
 	})

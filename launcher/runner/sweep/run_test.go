@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/internal/disktest"
 	"github.com/zorilla-grid/zorilla/launcher/internal/failure"
@@ -66,7 +67,7 @@ func (*fakePilot) Locate(context.Context, wire.NodeID) (results.Location, error)
 	return results.Location{Role: wire.RolePilot, Site: site, Lease: time.Hour}, nil
 }
 
-func (*fakePilot) Now() time.Duration { return time.Hour }
+func (*fakePilot) Now() mono.Instant { return mono.At(time.Hour) }
 
 func (p *fakePilot) RequestRetention(_ context.Context, _ wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	for _, t := range m.Tasks {
@@ -120,7 +121,7 @@ func startSweep(t *testing.T, job *workload.Job) *liveSweep {
 		Log:       log,
 	})
 	s.hosts.demand = idleDemand{}
-	s.hosts.do = func(func(time.Duration, *core.Node)) {}
+	s.hosts.do = func(func(mono.Instant, *core.Node)) {}
 	s.recorder.release = s.checkRelease
 
 	s.close = sync.OnceFunc(s.Close)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -20,12 +21,12 @@ type stallNotices struct {
 	tasks *tasks.Sweep
 	emit  func(record.EventData)
 
-	since time.Duration // when the stall began, on the node's clock; 0 if there is none
+	since mono.Instant // when the stall began, on the node's clock; 0 if there is none
 	told  bool
 }
 
 // update takes the results of [core.Node.StalledTasks]. It reports each stall once.
-func (s *stallNotices) update(now time.Duration, stalled []uint32, until time.Duration) {
+func (s *stallNotices) update(now mono.Instant, stalled []uint32, until mono.Instant) {
 	switch {
 	case len(stalled) == 0:
 		s.since = 0
@@ -34,7 +35,7 @@ func (s *stallNotices) update(now time.Duration, stalled []uint32, until time.Du
 	case s.since == 0:
 		s.since = max(now, 1)
 	}
-	if s.told || now-s.since < stallNoticeAfter {
+	if s.told || now.Sub(s.since) < stallNoticeAfter {
 		return
 	}
 	s.told = true
@@ -47,7 +48,7 @@ func (s *stallNotices) update(now time.Duration, stalled []uint32, until time.Du
 
 	text := fmt.Sprintf("waiting for %s, which may be running at a site that has not answered yet", names)
 	if until > now {
-		text = fmt.Sprintf("waiting until %s for %s, which may be running on a machine that does not answer", format.Deadline(time.Now().Add(until-now)), names)
+		text = fmt.Sprintf("waiting until %s for %s, which may be running on a machine that does not answer", format.Deadline(time.Now().Add(until.Sub(now))), names)
 	}
 	s.emit(record.Noted{Text: text})
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -109,7 +110,7 @@ func (w *watcher) follow(ctx context.Context, show func(map[int]tasks.Place)) {
 // false and no error if the sweep has not been submitted or has ended.
 func (w *watcher) withDispatcher(ctx context.Context, f func(*core.Node, *coresweep.Dispatcher)) (bool, error) {
 	called := false
-	err := w.agent.Call(ctx, func(_ time.Duration, n *core.Node) {
+	err := w.agent.Call(ctx, func(_ mono.Instant, n *core.Node) {
 		if d := n.Dispatcher(w.id); d != nil && !w.ended() {
 			f(n, d)
 			called = true

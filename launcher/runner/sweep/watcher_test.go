@@ -9,6 +9,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -25,10 +26,10 @@ func TestListRunning(t *testing.T) {
 		t.Fatal(err)
 	}
 	var fx coresweep.Effects
-	d.Meet(time.Second, coresweep.Pilot{ID: a, Host: "a"})
-	d.Slots(time.Second, a, 2, &fx) // gets the indices 0 and 1
-	d.Meet(time.Second, coresweep.Pilot{ID: b, Host: "b"})
-	d.Slots(time.Second, b, 1, &fx) // gets index 2
+	d.Meet(mono.At(time.Second), coresweep.Pilot{ID: a, Host: "a"})
+	d.Slots(mono.At(time.Second), a, 2, &fx) // gets the indices 0 and 1
+	d.Meet(mono.At(time.Second), coresweep.Pilot{ID: b, Host: "b"})
+	d.Slots(mono.At(time.Second), b, 1, &fx) // gets index 2
 	var q queue
 	w := newWatcher(wire.JobID{1}, &tasks.Sweep{Numbers: []int{10, 20, 30}}, nil, nil, q.unrecorded)
 	w.pilots = map[wire.NodeID]*watchedPilot{
@@ -65,7 +66,7 @@ func TestListRunning(t *testing.T) {
 	report(a, time.Hour, wire.RunningTask{Index: 0, Attempt: 1, Elapsed: 2 * time.Second})
 	check("a list was delayed", first, third)
 
-	d.Lost(time.Second, b, wire.Reason{}, &fx)
+	d.Lost(mono.At(time.Second), b, wire.Reason{}, &fx)
 	check("b is lost", first)
 
 	report(a, time.Hour)
@@ -73,10 +74,10 @@ func TestListRunning(t *testing.T) {
 	check("exited", first)
 
 	results := wire.Bundle{Seq: 1, Root: wire.Digest{1}, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}}
-	d.Report(time.Second, a, &wire.TaskReport{Term: 1, Life: 1, Bundles: []wire.Bundle{results}}, &fx)
+	d.Report(mono.At(time.Second), a, &wire.TaskReport{Term: 1, Life: 1, Bundles: []wire.Bundle{results}}, &fx)
 	check("collecting", first)
 
-	d.Collected(time.Second, a, 1, "", &fx)
+	d.Collected(mono.At(time.Second), a, 1, "", &fx)
 	q.add(core.TasksDone{Peer: wire.Peer{ID: a}, Bundle: fx.Done[0].Bundle})
 	check("collected", first)
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
 	"github.com/zorilla-grid/zorilla/overlay/sim"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -70,7 +71,7 @@ type node struct {
 	hidden   bool
 	alive    bool
 	ownHubs  []*node // the node's hubs
-	tickAt   time.Duration
+	tickAt   mono.Instant
 	attacker *attacker // nil unless the node is an attacker
 }
 
@@ -86,7 +87,7 @@ func New(cfg Config) (*World, error) {
 	}
 	w.chooseAttackers()
 	for _, n := range w.nodes {
-		w.k.At(w.k.Between(0, startup), func() { w.start(n) })
+		w.k.At(mono.At(w.k.Between(0, startup)), func() { w.start(n) })
 	}
 	return w, nil
 }
@@ -267,7 +268,7 @@ func (w *World) count(m wire.Message) wire.Message {
 }
 
 // Run simulates the given number of gossip rounds.
-func (w *World) Run(rounds int) { w.k.Run(w.k.Now() + time.Duration(rounds)*gossip.Period) }
+func (w *World) Run(rounds int) { w.k.Run(w.k.Now().Add(time.Duration(rounds) * gossip.Period)) }
 
 // Kill stops a fraction of the nodes at once and without notice, including hubs. Nodes that lose a hub
 // have links to another one 10 s later.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 )
 
 const (
@@ -135,7 +136,7 @@ func (h *Host) add(f *failure, timedOut bool) (dropped []*failure) {
 }
 
 // startTrial begins a trial of the open failures, or adds them to the current one.
-func (h *Host) startTrial(now time.Duration) {
+func (h *Host) startTrial(now mono.Instant) {
 	h.trial = append(h.trial, h.open...)
 	h.open = nil
 	if h.probe.size == 0 {
@@ -195,31 +196,31 @@ var probeBackoff = backoff.Policy{First: 2 * time.Second, Max: 5 * time.Minute}
 // A prober schedules the probes of a paused host. A task that succeeds may take hours, so the probes double in size as
 // long as they run for longer than the failed tasks did.
 type prober struct {
-	at    time.Duration // when the next probe is due
-	size  int           // the number of tasks in the next probe; 0 if the host was not suspected
+	at    mono.Instant // when the next probe is due
+	size  int          // the number of tasks in the next probe; 0 if the host was not suspected
 	delay time.Duration
 	took  time.Duration // the run time of the latest failure
 	sent  bool          // a probe was started, and none has failed since
 }
 
-func newProber(now time.Duration) prober {
-	return prober{at: now + probeBackoff.First, size: 1, delay: probeBackoff.First}
+func newProber(now mono.Instant) prober {
+	return prober{at: now.Add(probeBackoff.First), size: 1, delay: probeBackoff.First}
 }
 
 const maxProbe = 1 << 16 // limit on the tasks of one probe
 
-func (p *prober) started(now time.Duration) {
-	p.at = now + max(p.delay, 2*p.took)
+func (p *prober) started(now mono.Instant) {
+	p.at = now.Add(max(p.delay, 2*p.took))
 	p.size = min(2*p.size, maxProbe)
 	p.sent = true
 }
 
-func (p *prober) failed(now time.Duration, a Attempt) {
+func (p *prober) failed(now mono.Instant, a Attempt) {
 	if p.size == 0 {
 		return
 	}
 	if p.sent {
 		p.delay = probeBackoff.Next(p.delay)
 	}
-	*p = prober{at: now + p.delay, size: 1, delay: p.delay, took: a.End - a.Start}
+	*p = prober{at: now.Add(p.delay), size: 1, delay: p.delay, took: a.End.Sub(a.Start)}
 }

@@ -2,7 +2,8 @@ package blame
 
 import (
 	"slices"
-	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 )
 
 // A Judge holds the evidence about the hosts of one job. The zero value is ready to use. It is not safe for
@@ -20,7 +21,7 @@ type Judge struct {
 // An Attempt is one run of a task. Its times are on the clock of the Judge's caller.
 type Attempt struct {
 	Task       uint32
-	Start, End time.Duration
+	Start, End mono.Instant
 
 	// The remaining fields describe a failure.
 	Final    bool // the task has no retries left
@@ -38,7 +39,7 @@ type task struct {
 type failure struct {
 	task *task
 	host *Host
-	end  time.Duration
+	end  mono.Instant
 
 	first     bool // the task had not failed before
 	decided   bool
@@ -128,7 +129,7 @@ func (f *failure) setOutcome(proves bool) {
 
 // Failed records that an attempt has failed on h. It reports whether h is known to be at fault. The caller then runs
 // the task again, and does not count the attempt as a retry.
-func (j *Judge) Failed(now time.Duration, h *Host, a Attempt) (spoiled bool) {
+func (j *Judge) Failed(now mono.Instant, h *Host, a Attempt) (spoiled bool) {
 	t := j.tasks[a.Task]
 	if t == nil {
 		t = &task{id: a.Task}
@@ -185,7 +186,7 @@ func (j *Judge) decide(list []*failure) {
 //
 // finished reports whether a host has ended its tasks while none waits. No later success can clear such a host, so
 // a single failure is enough to suspect it.
-func (j *Judge) Review(now time.Duration, finished func(*Host) bool) (list []Verdict) {
+func (j *Judge) Review(now mono.Instant, finished func(*Host) bool) (list []Verdict) {
 	for _, h := range j.doubtful {
 		if h.recovered {
 			h.recovered = false
@@ -272,7 +273,7 @@ func (j *Judge) Paused(h *Host) bool {
 
 // Probes returns how many tasks a paused host may start now. The caller must report them with [Judge.Probed].
 // If it returns 0, next is the time of the next probe.
-func (j *Judge) Probes(now time.Duration, h *Host) (n int, next time.Duration) {
+func (j *Judge) Probes(now mono.Instant, h *Host) (n int, next mono.Instant) {
 	if now < h.probe.at {
 		return 0, h.probe.at
 	}
@@ -280,7 +281,7 @@ func (j *Judge) Probes(now time.Duration, h *Host) (n int, next time.Duration) {
 }
 
 // Probed records that a paused host has got tasks.
-func (j *Judge) Probed(now time.Duration, h *Host) { h.probe.started(now) }
+func (j *Judge) Probed(now mono.Instant, h *Host) { h.probe.started(now) }
 
 // Avoids reports whether a task must wait for another host than h. A task that has failed runs again on a
 // host where it has not failed, if there is one that seems healthy.

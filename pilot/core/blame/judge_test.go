@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/pilot/core/blame"
 )
 
@@ -14,7 +15,7 @@ import (
 type court struct {
 	blame.Judge
 	t        *testing.T
-	now      time.Duration
+	now      mono.Instant
 	finished bool
 	verdicts []string
 }
@@ -28,8 +29,8 @@ func newCourt(t *testing.T, hosts ...string) *court {
 }
 
 func (c *court) next(task uint32) blame.Attempt {
-	c.now += time.Second
-	return blame.Attempt{Task: task, Start: c.now - time.Second, End: c.now, Final: true}
+	c.now = c.now.Add(time.Second)
+	return blame.Attempt{Task: task, Start: c.now.Add(-time.Second), End: c.now, Final: true}
 }
 
 func (c *court) succeed(host string, tasks ...uint32) {
@@ -201,7 +202,7 @@ func TestProbes(t *testing.T) {
 	var sizes []int
 	for i := range uint32(6) {
 		_, next := c.Probes(c.now, a)
-		waits = append(waits, (next-c.now)/time.Second)
+		waits = append(waits, next.Sub(c.now)/time.Second)
 		c.now = next
 		n, _ := c.Probes(c.now, a)
 		sizes = append(sizes, n)

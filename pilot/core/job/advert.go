@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -18,33 +19,33 @@ type advertiser struct {
 	seq     uint64
 	open    int  // workers wanted in the latest advert
 	running bool // the Running field of the latest advert
-	sentAt  time.Duration
-	due     time.Duration
+	sentAt  mono.Instant
+	due     mono.Instant
 	repeats int // adverts since the number of wanted workers last grew
 }
 
 // replan schedules the next advert earlier if the job wants more workers than it last advertised, or no
 // longer wants any.
-func (p *Primary) replan(now time.Duration) {
+func (p *Primary) replan(now mono.Instant) {
 	a := &p.advert
 	wanted := p.Wanted(now)
 	demandChanged := wanted > a.open || (wanted == 0) != (a.open == 0)
 	if demandChanged || a.running != p.takeover.running() {
 		a.repeats = 0
-		a.due = min(a.due, max(now, a.sentAt+advertGap, p.Gathering.woundedUntil))
+		a.due = min(a.due, max(now, a.sentAt.Add(advertGap), p.Gathering.woundedUntil))
 	}
 }
 
 // Advertise sends a new advert as soon as possible. It is for a job whose last advert has not reached enough free
 // slots.
-func (p *Primary) Advertise(now time.Duration, fx *Effects) {
+func (p *Primary) Advertise(now mono.Instant, fx *Effects) {
 	p.advert.due = min(p.advert.due, max(now, p.Gathering.woundedUntil))
 	p.advertiseIfDue(now, fx)
 }
 
 // advertiseIfDue repeats the job's advert. That happens often while workers are wanted, because a message may be
 // lost. Otherwise it happens just often enough that nodes do not forget the job.
-func (p *Primary) advertiseIfDue(now time.Duration, fx *Effects) {
+func (p *Primary) advertiseIfDue(now mono.Instant, fx *Effects) {
 	a := &p.advert
 	if now < a.due || p.state.end != nil {
 		return
@@ -65,7 +66,7 @@ func (p *Primary) advertiseIfDue(now time.Duration, fx *Effects) {
 	a.running = p.takeover.running()
 	a.open = wanted
 	a.sentAt = now
-	a.due = now + every
+	a.due = now.Add(every)
 	if wanted == 0 && now < p.Gathering.pausedUntil {
 		a.due = min(a.due, p.Gathering.pausedUntil)
 	}

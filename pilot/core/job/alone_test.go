@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -15,12 +16,12 @@ func TestPilotWithoutPrimary(t *testing.T) {
 	for _, c := range []struct {
 		lease    time.Duration
 		finished bool // one of the two workers has already finished
-		want     time.Duration
+		want     mono.Instant
 	}{
-		{16 * time.Hour, true, 72 * time.Hour},
-		{16 * time.Hour, false, 16 * time.Hour},
-		{100 * time.Hour, true, 100 * time.Hour},
-		{time.Minute, true, time.Minute},
+		{16 * time.Hour, true, mono.At(72 * time.Hour)},
+		{16 * time.Hour, false, mono.At(16 * time.Hour)},
+		{100 * time.Hour, true, mono.At(100 * time.Hour)},
+		{time.Minute, true, mono.At(time.Minute)},
 	} {
 		var fx job.Effects
 		id := wire.JobID{1}
@@ -32,8 +33,8 @@ func TestPilotWithoutPrimary(t *testing.T) {
 		if c.finished {
 			p.Exited(0, wire.Key{Job: id, Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}}, &fx)
 		}
-		var killed, closed time.Duration
-		for now := time.Duration(0); closed == 0 && now < 200*time.Hour; now += time.Minute / 2 {
+		var killed, closed mono.Instant
+		for now := mono.Instant(0); closed == 0 && now < mono.At(200*time.Hour); now = now.Add(time.Minute / 2) {
 			fx = job.Effects{}
 			p.Tick(now, &fx)
 			if len(fx.Kills) > 0 && killed == 0 {
@@ -46,7 +47,7 @@ func TestPilotWithoutPrimary(t *testing.T) {
 				t.Errorf("%+v: Needed() = false after %v, want true", c, now)
 			}
 		}
-		if killed != c.lease || closed != c.want {
+		if killed.Elapsed() != c.lease || closed != c.want {
 			t.Errorf("%+v: the worker was killed after %v, and the job was closed after %v", c, killed, closed)
 		}
 	}

@@ -3,14 +3,14 @@ package job
 import (
 	"cmp"
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // Report handles a pilot's report about its workers, and acknowledges it.
-func (p *Primary) Report(now time.Duration, from wire.NodeID, rep *wire.Report, fx *Effects) {
+func (p *Primary) Report(now mono.Instant, from wire.NodeID, rep *wire.Report, fx *Effects) {
 	m := p.Pilots.add(now, from)
 	if m == nil {
 		return
@@ -36,7 +36,7 @@ func (p *Primary) Report(now time.Duration, from wire.NodeID, rep *wire.Report, 
 }
 
 // status handles the status of one worker in a pilot's report.
-func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effects) {
+func (p *Primary) status(now mono.Instant, m *member, s *wire.Status, fx *Effects) {
 	a := s.Attempt
 	if p.ranks.get(a.Rank) == nil {
 		return
@@ -97,12 +97,12 @@ func (p *Primary) leavesForAttach(s *wire.Status) bool {
 }
 
 // Collected answers a [Collect] for a bundle at node. If err is not empty, the bundle could not be fetched.
-func (p *Primary) Collected(now time.Duration, node wire.NodeID, id wire.BundleID, err string, fx *Effects) {
+func (p *Primary) Collected(now mono.Instant, node wire.NodeID, id wire.BundleID, err string, fx *Effects) {
 	p.policy.collected(now, node, id, err, fx)
 }
 
 // unassign takes the attempt of rank i from its pilot, which kills it and removes its files.
-func (p *Primary) unassign(now time.Duration, i uint32, fx *Effects) {
+func (p *Primary) unassign(now mono.Instant, i uint32, fx *Effects) {
 	p.ranks.live--
 	if spare := p.Pilots.byID[p.ranks.all[i].spare.node]; spare != nil {
 		p.courier.stop(now, spare, stop{Attempt: p.ranks.newest(i), now: true}, fx)
@@ -119,14 +119,14 @@ func (p *Primary) unassign(now time.Duration, i uint32, fx *Effects) {
 }
 
 // restart ends the attempt of rank i with a final change, and reopens the rank.
-func (p *Primary) restart(now time.Duration, i uint32, c Change, reason wire.Reason, fx *Effects) {
+func (p *Primary) restart(now mono.Instant, i uint32, c Change, reason wire.Reason, fx *Effects) {
 	p.ranks.update(fx, i, c, reason)
 	p.unassign(now, i, fx)
 	p.ranks.reopen(i)
 }
 
 // lose handles an attempt that has ended for a reason other than its program.
-func (p *Primary) lose(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
+func (p *Primary) lose(now mono.Instant, i uint32, exit wire.Exit, fx *Effects) {
 	r := &p.ranks.all[i]
 	if r.state == rankOpen { // the loss of another worker has already restarted all workers
 		return
@@ -156,7 +156,7 @@ func (p *Primary) lose(now time.Duration, i uint32, exit wire.Exit, fx *Effects)
 func whyEnded(exit wire.Exit) wire.Reason { return cmp.Or(exit.Why, exit.Reason.Why()) }
 
 // loseWhere marks as lost those attempts of a pilot for which match returns true.
-func (p *Primary) loseWhere(now time.Duration, m *member, why wire.Reason, fx *Effects, match func(*rank) bool) {
+func (p *Primary) loseWhere(now mono.Instant, m *member, why wire.Reason, fx *Effects, match func(*rank) bool) {
 	for _, i := range slices.Clone(m.live) {
 		if match(&p.ranks.all[i]) {
 			p.loseCopy(now, i, why, fx)

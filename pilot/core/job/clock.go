@@ -5,26 +5,27 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // NoteCutOff records that this node is disconnected. The silence of pilots before now does not count
 // towards their timeouts.
-func (p *Primary) NoteCutOff(now time.Duration) { p.cutOffUntil = now }
+func (p *Primary) NoteCutOff(now mono.Instant) { p.cutOffUntil = now }
 
 // lostAt returns when a pilot is considered dead if nothing more arrives from it.
-func (p *Primary) lostAt(m *member) time.Duration {
+func (p *Primary) lostAt(m *member) mono.Instant {
 	if p.takeover != nil && p.IsManager() {
-		return p.lastInput + wire.MaxTime // the pilot may be working behind a partition; only its site can declare it dead
+		return p.lastInput.Add(wire.MaxTime) // the pilot may be working behind a partition; only its site can declare it dead
 	}
-	return max(m.lastContact, m.excusedAt, p.cutOffUntil) + p.patience(m)
+	return max(m.lastContact, m.excusedAt, p.cutOffUntil).Add(p.patience(m))
 }
 
 // patience returns how long a pilot may be silent.
 func (p *Primary) patience(m *member) time.Duration { return max(p.spec.Lease, m.timeout) }
 
 // Excuse restarts the timeouts of silent pilots.
-func (p *Primary) Excuse(now time.Duration, ids []wire.NodeID) {
+func (p *Primary) Excuse(now mono.Instant, ids []wire.NodeID) {
 	for _, id := range ids {
 		if m := p.Pilots.byID[id]; m != nil {
 			m.excusedAt = now
@@ -33,8 +34,8 @@ func (p *Primary) Excuse(now time.Duration, ids []wire.NodeID) {
 }
 
 // noteTime detects that this machine has slept. It must precede the handling of anything that happened meanwhile.
-func (p *Primary) noteTime(now time.Duration) {
-	if p.spec.Beat > 0 && p.lastInput != 0 && now > p.lastInput+2*p.spec.Beat {
+func (p *Primary) noteTime(now mono.Instant) {
+	if p.spec.Beat > 0 && p.lastInput != 0 && now > p.lastInput.Add(2*p.spec.Beat) {
 		p.wokeAt = now
 		p.policy.woke(now)
 	}
@@ -42,10 +43,10 @@ func (p *Primary) noteTime(now time.Duration) {
 }
 
 // Resume records that this launcher has reached a site again whose managers may have continued the job.
-func (p *Primary) Resume(now time.Duration) { p.takeover.resume(now) }
+func (p *Primary) Resume(now mono.Instant) { p.takeover.resume(now) }
 
 // Tick handles timeouts and repeats unanswered messages. Call it at [Primary.Next].
-func (p *Primary) Tick(now time.Duration, fx *Effects) {
+func (p *Primary) Tick(now mono.Instant, fx *Effects) {
 	p.noteTime(now)
 	p.takeover.tick(now, fx)
 	for _, m := range slices.Clone(p.Pilots.sorted) {
@@ -63,7 +64,7 @@ func (p *Primary) Tick(now time.Duration, fx *Effects) {
 		p.replan(now)
 	}
 
-	if g.since != 0 && now >= g.since+p.spec.GangWait {
+	if g.since != 0 && now >= g.since.Add(p.spec.GangWait) {
 		g.disperse(now, fx)
 		p.replan(now)
 	}
@@ -89,14 +90,14 @@ func (p *Primary) awaitsStop() bool {
 	return p.state.stopping != nil && p.state.end == nil && !p.IsManager()
 }
 
-func (p *Primary) tickPilot(now time.Duration, m *member, fx *Effects) {
+func (p *Primary) tickPilot(now mono.Instant, m *member, fx *Effects) {
 	if now >= p.lostAt(m) && p.view.Describe != nil {
 		m.timeout = max(m.timeout, p.view.Describe(m.id).Timeout) // a claim can arrive before the hub has described its pilot
 	}
 
-	grantOverdue := now >= m.grantedAt+grantTimeout && m.lastContact >= m.grantedAt+grantTimeout/2
+	grantOverdue := now >= m.grantedAt.Add(grantTimeout) && m.lastContact >= m.grantedAt.Add(grantTimeout/2)
 	switch {
-	case p.state.end != nil && now >= p.state.endedAt+p.spec.Lease:
+	case p.state.end != nil && now >= p.state.endedAt.Add(p.spec.Lease):
 		m.involved = false
 	case p.courier.busy(m) && now >= p.lostAt(m):
 		p.PilotsDown(now, []wire.NodeID{m.id}, wire.Reason{Code: wire.ReasonPilotSilent, Time: p.patience(m)}, fx)
@@ -114,22 +115,22 @@ func (p *Primary) tickPilot(now time.Duration, m *member, fx *Effects) {
 
 // haltIfStuck ends a job whose pilots have all been excluded from it (see [Gathering.exclude]) for
 // stuckTimeout.
-func (p *Primary) haltIfStuck(now time.Duration, fx *Effects) {
+func (p *Primary) haltIfStuck(now mono.Instant, fx *Effects) {
 	idle := p.state.active() && p.ranks.live == 0 && p.Gathering.workers == 0
 	switch {
 	case !idle || !p.Pilots.allExcluded() || p.policy.waitsForPilots():
 		p.stuckAt = 0
 	case p.stuckAt == 0:
-		p.stuckAt = now + stuckTimeout
+		p.stuckAt = now.Add(stuckTimeout)
 	case now >= p.stuckAt:
 		p.halt(now, p.state.sitesFailed(), fx)
 	}
 }
 
 // Next returns when [Primary.Tick] is due.
-func (p *Primary) Next() time.Duration {
+func (p *Primary) Next() mono.Instant {
 	if p.state.end != nil {
-		next := p.state.endedAt + p.spec.Lease
+		next := p.state.endedAt.Add(p.spec.Lease)
 		for _, m := range p.Pilots.sorted {
 			if m.involved {
 				next = min(next, m.repeatAt)
@@ -144,14 +145,14 @@ func (p *Primary) Next() time.Duration {
 	}
 
 	g := p.Gathering
-	for _, t := range []time.Duration{g.holdAt, g.settleAt, p.stuckAt, p.takeover.next()} {
+	for _, t := range []mono.Instant{g.holdAt, g.settleAt, p.stuckAt, p.takeover.next()} {
 		if t != 0 {
 			next = min(next, t)
 		}
 	}
 
 	if g.since != 0 {
-		next = min(next, g.since+p.spec.GangWait)
+		next = min(next, g.since.Add(p.spec.GangWait))
 	}
 	if t, ok := p.policy.next(); ok {
 		next = min(next, t)

@@ -2,8 +2,8 @@ package job
 
 import (
 	"cmp"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -19,7 +19,7 @@ type holder struct {
 
 // HeldByHub handles the report of a site's hub, which holds copies of results. It cannot take attempts from another
 // site.
-func (p *Primary) HeldByHub(now time.Duration, hub wire.NodeID, site string, rep *wire.Report, fx *Effects) {
+func (p *Primary) HeldByHub(now mono.Instant, hub wire.NodeID, site string, rep *wire.Report, fx *Effects) {
 	m := p.Pilots.add(now, hub)
 	if m == nil {
 		return
@@ -60,7 +60,7 @@ func (p *Primary) isCopy(m *member, s *wire.Status) bool {
 
 // noteCopy handles a status that describes a second copy of a worker's results. It reports whether that copy is a
 // spare. Otherwise the caller must handle the status.
-func (p *Primary) noteCopy(now time.Duration, m *member, s *wire.Status, fx *Effects) (isSpare bool) {
+func (p *Primary) noteCopy(now mono.Instant, m *member, s *wire.Status, fx *Effects) (isSpare bool) {
 	if !p.isCopy(m, s) {
 		return false
 	}
@@ -95,7 +95,7 @@ func (p *Primary) noteCopy(now time.Duration, m *member, s *wire.Status, fx *Eff
 }
 
 // moveRank makes another node the source of the results of rank i. If the previous one has failed, why is the reason.
-func (p *Primary) moveRank(now time.Duration, i uint32, to holder, why wire.Reason, fx *Effects) {
+func (p *Primary) moveRank(now mono.Instant, i uint32, to holder, why wire.Reason, fx *Effects) {
 	r := &p.ranks.all[i]
 	if previous := p.Pilots.byID[r.node]; previous != nil {
 		previous.remove(i)
@@ -115,7 +115,7 @@ func (p *Primary) moveRank(now time.Duration, i uint32, to holder, why wire.Reas
 }
 
 // useSpare moves rank i to its spare, and reports whether it has one.
-func (p *Primary) useSpare(now time.Duration, i uint32, why wire.Reason, fx *Effects) bool {
+func (p *Primary) useSpare(now mono.Instant, i uint32, why wire.Reason, fx *Effects) bool {
 	r := &p.ranks.all[i]
 	if p.Pilots.byID[r.spare.node] == nil {
 		return false
@@ -126,7 +126,7 @@ func (p *Primary) useSpare(now time.Duration, i uint32, why wire.Reason, fx *Eff
 }
 
 // loseCopy handles the loss of rank i at its node. The attempt is lost too, unless it has a spare.
-func (p *Primary) loseCopy(now time.Duration, i uint32, why wire.Reason, fx *Effects) {
+func (p *Primary) loseCopy(now mono.Instant, i uint32, why wire.Reason, fx *Effects) {
 	if !p.useSpare(now, i, why, fx) {
 		p.lose(now, i, wire.Exit{Reason: wire.ExitLost, Why: why}, fx)
 	}

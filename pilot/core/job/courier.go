@@ -2,8 +2,8 @@ package job
 
 import (
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -69,7 +69,7 @@ func (c *courier) grant(m *member, seq uint64) *wire.Grant {
 }
 
 // stop sends a pilot a Stop message for a worker, and stores the message for retransmission.
-func (c *courier) stop(now time.Duration, m *member, s stop, fx *Effects) {
+func (c *courier) stop(now mono.Instant, m *member, s stop, fx *Effects) {
 	if m.gone {
 		return
 	}
@@ -108,16 +108,16 @@ func (c *courier) awaitsAnswer(m *member) bool {
 }
 
 // sendDue repeats a pilot's unanswered messages and renews the job's lease there, if either is due.
-func (c *courier) sendDue(now time.Duration, m *member, fx *Effects) {
+func (c *courier) sendDue(now mono.Instant, m *member, fx *Effects) {
 	if c.awaitsAnswer(m) && now >= m.repeatAt {
-		m.repeatAt = now + m.backoff
+		m.repeatAt = now.Add(m.backoff)
 		m.backoff = repeatWithin(c.spec.Lease).Next(m.backoff)
 		c.resend(m, fx)
 	}
 	if c.state.end == nil && c.busy(m) && now >= m.renewAt {
 		m.renewals++
 		m.unanswered++
-		m.renewAt = now + renewEvery(c.spec.Shortest)
+		m.renewAt = now.Add(renewEvery(c.spec.Shortest))
 		fx.send(m.id, &wire.Renew{Job: c.spec.ID, Epoch: c.spec.Epoch, Seq: m.renewals, Lease: c.spec.Alone})
 	}
 }

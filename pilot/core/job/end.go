@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -17,11 +18,11 @@ const lingerTime = 5 * time.Second
 // A runState records whether a job is active, is being stopped, or has ended.
 type runState struct {
 	stopping     *End // the outcome, while the workers are being stopped
-	stopDeadline time.Duration
-	lingerAt     time.Duration // when to report the workers that have not exited since the stop; 0 if no report is due
-	hurried      bool          // see [Primary.Hurry]
+	stopDeadline mono.Instant
+	lingerAt     mono.Instant // when to report the workers that have not exited since the stop; 0 if no report is due
+	hurried      bool         // see [Primary.Hurry]
 	end          *End
-	endedAt      time.Duration
+	endedAt      mono.Instant
 	lastFailure  wire.Reason
 }
 
@@ -41,7 +42,7 @@ func (s *runState) sitesFailed() End {
 
 // Cancel ends the job with an outcome. If graceful is true, the workers get their grace period and
 // their outputs are collected. Otherwise the job ends at once.
-func (p *Primary) Cancel(now time.Duration, outcome Outcome, graceful bool, fx *Effects) {
+func (p *Primary) Cancel(now mono.Instant, outcome Outcome, graceful bool, fx *Effects) {
 	if p.state.end != nil {
 		return
 	}
@@ -64,7 +65,7 @@ func (p *Primary) Cancel(now time.Duration, outcome Outcome, graceful bool, fx *
 
 // Hurry ends the grace period of a job that is being stopped. Its running workers and tasks are killed, and their files
 // are not collected. The job still waits for the results of those that had finished.
-func (p *Primary) Hurry(now time.Duration, fx *Effects) {
+func (p *Primary) Hurry(now mono.Instant, fx *Effects) {
 	if !p.awaitsStop() {
 		return
 	}
@@ -94,27 +95,27 @@ func exitOf(o Outcome) int {
 
 // advance runs after the job's state has changed. It reschedules the next advert, and ends the job if it is
 // complete.
-func (p *Primary) advance(now time.Duration, fx *Effects) {
+func (p *Primary) advance(now mono.Instant, fx *Effects) {
 	p.replan(now)
 	p.finish(now, fx)
 }
 
 // finish ends the job if it is complete.
-func (p *Primary) finish(now time.Duration, fx *Effects) {
+func (p *Primary) finish(now mono.Instant, fx *Effects) {
 	if p.state.end == nil {
 		p.policy.finish(now, fx)
 	}
 }
 
 // halt begins to stop the job. Running workers get their grace period, and no others are started.
-func (p *Primary) halt(now time.Duration, end End, fx *Effects) {
+func (p *Primary) halt(now mono.Instant, end End, fx *Effects) {
 	if !p.state.active() {
 		return
 	}
 
 	p.state.stopping = &end
-	p.state.stopDeadline = now + StopTimeout
-	p.state.lingerAt = now + lingerTime
+	p.state.stopDeadline = now.Add(StopTimeout)
+	p.state.lingerAt = now.Add(lingerTime)
 	if len(p.unheardPilots()) > 0 {
 		p.state.lingerAt = max(now, 1)
 	}
@@ -135,7 +136,7 @@ func (p *Primary) halt(now time.Duration, end End, fx *Effects) {
 
 // stopWorkers orders a pilot to stop its running workers, and to keep their files. The order keeps them even in a
 // hurry, because a worker may have finished while the order was on its way. See TestHurryCollectsFinishedWorker.
-func (p *Primary) stopWorkers(now time.Duration, m *member, fx *Effects) {
+func (p *Primary) stopWorkers(now mono.Instant, m *member, fx *Effects) {
 	for _, i := range m.live {
 		if p.ranks.all[i].state < rankExited {
 			p.courier.stop(now, m, stop{Attempt: p.ranks.newest(i), keep: true, now: p.state.hurried, reason: p.state.stopReason()}, fx)
@@ -144,7 +145,7 @@ func (p *Primary) stopWorkers(now time.Duration, m *member, fx *Effects) {
 }
 
 // finishStopped ends rank i of a job that is being stopped, without collecting its files.
-func (p *Primary) finishStopped(now time.Duration, i uint32, fx *Effects) {
+func (p *Primary) finishStopped(now mono.Instant, i uint32, fx *Effects) {
 	p.unassign(now, i, fx)
 	p.ranks.finish(i, rankStopped)
 	p.ranks.update(fx, i, Stopped, wire.Reason{})
@@ -152,7 +153,7 @@ func (p *Primary) finishStopped(now time.Duration, i uint32, fx *Effects) {
 
 // reportLingering reports, once, the workers that have not exited some time after the job began to stop. If a
 // pilot is silent, it does so at once.
-func (p *Primary) reportLingering(now time.Duration, fx *Effects) {
+func (p *Primary) reportLingering(now mono.Instant, fx *Effects) {
 	if p.state.lingerAt == 0 || now < p.state.lingerAt {
 		return
 	}
@@ -178,7 +179,7 @@ func (p *Primary) unheardPilots() (list []wire.NodeID) {
 
 // close ends the job now and notifies its pilots. If [Primary.halt] was called earlier, its outcome
 // overrides the parameter end.
-func (p *Primary) close(now time.Duration, end End, fx *Effects) {
+func (p *Primary) close(now mono.Instant, end End, fx *Effects) {
 	if s := p.Sweep(); s != nil {
 		s.tasks.Acknowledge(now, &fx.Effects)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -28,7 +29,7 @@ type history struct {
 	limit   wire.Reason // the limit that prevents another attempt
 }
 
-func newGang(now time.Duration, p *Primary) *Gang {
+func newGang(now mono.Instant, p *Primary) *Gang {
 	g := &Gang{p: p, history: make([]history, p.spec.Want)}
 	if p.spec.Program.Once != nil {
 		g.once = &once{gang: g, p: p}
@@ -46,15 +47,15 @@ func (g *Gang) wanted() int {
 	return len(g.p.ranks.open)
 }
 
-func (g *Gang) acceptsClaims() bool                    { return g.p.takeover.mayGrant() }
-func (g *Gang) acting() bool                           { return g.p.takeover.acting() }
-func (g *Gang) woke(now time.Duration)                 { g.p.takeover.resume(now) }
-func (g *Gang) inRollCall() bool                       { return g.p.takeover.inRollCall() }
-func (g *Gang) waitsForPilots() bool                   { return g.p.IsManager() || !g.acting() }
-func (g *Gang) postponeFailure(now time.Duration) bool { return g.p.takeover.postponeFailure(now) }
-func (g *Gang) needsOwnSite() bool                     { return false }
-func (g *Gang) remaining() int                         { return g.p.ranks.count(rankOpen, rankRunning) }
-func (g *Gang) uses(node wire.NodeID) bool             { return g.p.Pilots.Granted(node) }
+func (g *Gang) acceptsClaims() bool                   { return g.p.takeover.mayGrant() }
+func (g *Gang) acting() bool                          { return g.p.takeover.acting() }
+func (g *Gang) woke(now mono.Instant)                 { g.p.takeover.resume(now) }
+func (g *Gang) inRollCall() bool                      { return g.p.takeover.inRollCall() }
+func (g *Gang) waitsForPilots() bool                  { return g.p.IsManager() || !g.acting() }
+func (g *Gang) postponeFailure(now mono.Instant) bool { return g.p.takeover.postponeFailure(now) }
+func (g *Gang) needsOwnSite() bool                    { return false }
+func (g *Gang) remaining() int                        { return g.p.ranks.count(rankOpen, rankRunning) }
+func (g *Gang) uses(node wire.NodeID) bool            { return g.p.Pilots.Granted(node) }
 
 func (g *Gang) runs(node wire.NodeID, a wire.Attempt) bool {
 	r := g.p.ranks.current(node, a)
@@ -63,13 +64,13 @@ func (g *Gang) runs(node wire.NodeID, a wire.Attempt) bool {
 
 // The following policy methods have nothing to do for a Gang, whose only state on pilots is its workers.
 // The Primary tracks those.
-func (g *Gang) workersChanged(time.Duration, *member, *Effects)         {}
-func (g *Gang) pilotUp(time.Duration, *member)                          {}
-func (g *Gang) pilotLost(time.Duration, *member, wire.Reason, *Effects) {}
-func (g *Gang) stop(wire.Reason)                                        {}
+func (g *Gang) workersChanged(mono.Instant, *member, *Effects)         {}
+func (g *Gang) pilotUp(mono.Instant, *member)                          {}
+func (g *Gang) pilotLost(mono.Instant, *member, wire.Reason, *Effects) {}
+func (g *Gang) stop(wire.Reason)                                       {}
 
 // refusal keeps the replacements of workers with saved files at the manager's site, which has those files.
-func (g *Gang) refusal(_ time.Duration, m *member, _ *wire.Claim, _ *Effects) time.Duration {
+func (g *Gang) refusal(_ mono.Instant, m *member, _ *wire.Claim, _ *Effects) time.Duration {
 	p := g.p
 	hasFiles := func(i uint32) bool { return !p.ranks.all[i].saved.from.Root.IsZero() }
 	if p.IsManager() && m.site != p.spec.appointment.Mandate.Site && slices.ContainsFunc(p.ranks.open, hasFiles) {
@@ -78,21 +79,21 @@ func (g *Gang) refusal(_ time.Duration, m *member, _ *wire.Claim, _ *Effects) ti
 	return 0
 }
 
-func (g *Gang) tick(now time.Duration, fx *Effects) {
+func (g *Gang) tick(now mono.Instant, fx *Effects) {
 	if at, ok := g.next(); ok && now >= at {
 		g.once.haltAt = 0
 		g.p.halt(now, g.p.state.sitesFailed(), fx)
 	}
 }
 
-func (g *Gang) next() (time.Duration, bool) {
+func (g *Gang) next() (mono.Instant, bool) {
 	if g.once == nil || g.once.haltAt == 0 {
 		return 0, false
 	}
 	return g.once.haltAt, true
 }
 
-func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
+func (g *Gang) exited(now mono.Instant, m *member, i uint32, fx *Effects) {
 	if g.once != nil && g.once.exited(now, i, fx) {
 		return
 	}
@@ -128,7 +129,7 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 	}
 }
 
-func (g *Gang) discardStopped(now time.Duration, fx *Effects) {
+func (g *Gang) discardStopped(now mono.Instant, fx *Effects) {
 	for i, r := range g.p.ranks.all {
 		if r.state == rankExited && r.result.Exit.Stopped() {
 			g.p.finishStopped(now, uint32(i), fx)
@@ -164,7 +165,7 @@ func (g *Gang) collecting(key wire.Key) *rank {
 }
 
 // collected counts the attempt as lost if its outputs could not be fetched from any node.
-func (g *Gang) collected(now time.Duration, _ wire.NodeID, id wire.BundleID, err string, fx *Effects) {
+func (g *Gang) collected(now mono.Instant, _ wire.NodeID, id wire.BundleID, err string, fx *Effects) {
 	key := id.Key()
 	r := g.collecting(key)
 	if r == nil {
@@ -195,7 +196,7 @@ func (g *Gang) collected(now time.Duration, _ wire.NodeID, id wire.BundleID, err
 // Retained answers a [Collect] whose results the launcher could not store completely. The agent has
 // already asked the node that has the results to store them at its site; see [wire.Retain]. The program
 // does not run again.
-func (g *Gang) Retained(now time.Duration, key wire.Key, why wire.Reason, fx *Effects) {
+func (g *Gang) Retained(now mono.Instant, key wire.Key, why wire.Reason, fx *Effects) {
 	if g.collecting(key) == nil {
 		return
 	}
@@ -206,7 +207,7 @@ func (g *Gang) Retained(now time.Duration, key wire.Key, why wire.Reason, fx *Ef
 
 // settle gives rank i its final state after its outputs were collected. The rank is done only if its
 // program ended by itself and its result counts.
-func (g *Gang) settle(now time.Duration, i uint32, counts bool, reason wire.Reason, fx *Effects) {
+func (g *Gang) settle(now mono.Instant, i uint32, counts bool, reason wire.Reason, fx *Effects) {
 	p := g.p
 	exit := p.ranks.all[i].result.Exit
 	p.unassign(now, i, fx)
@@ -226,10 +227,10 @@ func (g *Gang) settle(now time.Duration, i uint32, counts bool, reason wire.Reas
 
 // saved decides whether rank i restarts, after the files that its stopped worker changed have been
 // downloaded. A non-empty err means that the files were lost.
-func (g *Gang) saved(now time.Duration, i uint32, err string, fx *Effects) {
+func (g *Gang) saved(now mono.Instant, i uint32, err string, fx *Effects) {
 	r := &g.p.ranks.all[i]
 	futile := r.saved.futile(r.result, err == "")
-	r.saved.record(r.result, now-r.began, err == "")
+	r.saved.record(r.result, now.Sub(r.began), err == "")
 	if futile {
 		g.giveUp(now, i, fx)
 		return
@@ -242,7 +243,7 @@ func (g *Gang) saved(now time.Duration, i uint32, err string, fx *Effects) {
 }
 
 // giveUp ends a rank that would be restarted for ever. The other ranks continue.
-func (g *Gang) giveUp(now time.Duration, i uint32, fx *Effects) {
+func (g *Gang) giveUp(now mono.Instant, i uint32, fx *Effects) {
 	p := g.p
 	why := p.ranks.all[i].saved.whyFutile(i)
 	g.history[i].limit = why
@@ -251,7 +252,7 @@ func (g *Gang) giveUp(now time.Duration, i uint32, fx *Effects) {
 	p.ranks.update(fx, i, Stopped, why)
 }
 
-func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
+func (g *Gang) lost(now mono.Instant, i uint32, exit wire.Exit, fx *Effects) {
 	p := g.p
 	h := &g.history[i]
 	onFailure := p.spec.OnFailure
@@ -279,7 +280,7 @@ func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 	}
 }
 
-func (g *Gang) finish(now time.Duration, fx *Effects) {
+func (g *Gang) finish(now mono.Instant, fx *Effects) {
 	if g.p.ranks.unfinished == 0 && !g.p.IsManager() {
 		g.p.close(now, g.verdict(), fx)
 	}

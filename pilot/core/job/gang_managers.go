@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -228,7 +229,7 @@ func SiteOf(n wire.RankNode, m *wire.Mandate) string {
 }
 
 // Inherit gives a new manager the state that the previous primary has sent. The table must have a row for each rank.
-func (g *Gang) Inherit(now time.Duration, table *wire.Ranks) {
+func (g *Gang) Inherit(now mono.Instant, table *wire.Ranks) {
 	p := g.p
 	t := g.p.takeover
 	t.generation = table.Generation
@@ -272,7 +273,7 @@ type EarlierWorker struct {
 }
 
 // restore gives a new launcher the state that its predecessor has recorded.
-func (t *takeover) restore(now time.Duration, earlier *Earlier) {
+func (t *takeover) restore(now mono.Instant, earlier *Earlier) {
 	p := t.p
 	for _, site := range earlier.Sites {
 		t.mandated[site] = true
@@ -313,7 +314,7 @@ func (t *takeover) restore(now time.Duration, earlier *Earlier) {
 	t.endInheritance()
 }
 
-func (t *takeover) inheritLive(now time.Duration, a wire.Attempt, node wire.NodeID, site string) {
+func (t *takeover) inheritLive(now mono.Instant, a wire.Attempt, node wire.NodeID, site string) {
 	p := t.p
 	p.ranks.live++
 	p.ranks.all[a.Rank] = rank{attempt: a.Attempt, state: rankGranted, confirmed: true, claim: unknownClaim}

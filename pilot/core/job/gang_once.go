@@ -3,6 +3,7 @@ package job
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -15,12 +16,12 @@ const noticeTimeout = 10 * time.Second
 type once struct {
 	gang   *Gang
 	p      *Primary
-	haltAt time.Duration // when the job is stopped because a worker is lost; 0 if none is
+	haltAt mono.Instant // when the job is stopped because a worker is lost; 0 if none is
 }
 
 // exited handles the end of the worker with rank i. It returns false if the caller must apply the ordinary
 // rules of a [Gang] instead.
-func (o *once) exited(now time.Duration, i uint32, fx *Effects) bool {
+func (o *once) exited(now mono.Instant, i uint32, fx *Effects) bool {
 	p := o.p
 	r := &p.ranks.all[i]
 	exit := r.result.Exit
@@ -50,7 +51,7 @@ func (o *once) exited(now time.Duration, i uint32, fx *Effects) bool {
 }
 
 // stopOthers stops all workers except worker 0, and keeps their outputs.
-func (o *once) stopOthers(now time.Duration, fx *Effects) {
+func (o *once) stopOthers(now mono.Instant, fx *Effects) {
 	p := o.p
 	for i, r := range p.ranks.all {
 		m := p.Pilots.byID[r.node]
@@ -61,7 +62,7 @@ func (o *once) stopOthers(now time.Duration, fx *Effects) {
 }
 
 // lost restarts all workers or ends the job. A loss before the program has started costs no retry.
-func (o *once) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
+func (o *once) lost(now mono.Instant, i uint32, exit wire.Exit, fx *Effects) {
 	p := o.p
 	h := &o.gang.history[i]
 	r := &p.ranks.all[i]
@@ -85,7 +86,7 @@ func (o *once) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 	case i == 0 || first < rankRunning:
 		p.halt(now, p.state.sitesFailed(), fx)
 	case first == rankRunning && o.haltAt == 0:
-		o.haltAt = now + noticeTimeout
+		o.haltAt = now.Add(noticeTimeout)
 	}
 }
 
@@ -107,7 +108,7 @@ func (o *once) takeRetry() bool {
 }
 
 // restartAll ends all workers, and makes the job wait again until it has slots for all of them.
-func (o *once) restartAll(now time.Duration, fx *Effects) {
+func (o *once) restartAll(now mono.Instant, fx *Effects) {
 	p := o.p
 	p.Gathering.started = false
 	for i := range p.ranks.all {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -37,9 +38,9 @@ type takeover struct {
 	generation wire.Generation
 	ownRound   uint32 // the Round of this launcher's latest grants
 
-	began, until time.Duration // the start and the end of the roll call; until is 0 if there is none
-	catchingUp   bool          // the postponed losses are being handled
-	starved      bool          // no site can supply pilots; see [takeover.postponeFailure]
+	began, until mono.Instant // the start and the end of the roll call; until is 0 if there is none
+	catchingUp   bool         // the postponed losses are being handled
+	starved      bool         // no site can supply pilots; see [takeover.postponeFailure]
 
 	outvoted   bool // another primary may have most workers
 	warned     bool // the user knows that the launcher is outvoted
@@ -51,12 +52,12 @@ type takeover struct {
 
 	mandated    map[string]bool // on a launcher: the sites that were given a mandate
 	home        []string        // on a launcher: the sites that may start the job
-	homeHeardAt time.Duration   // when all of those were last reachable
+	homeHeardAt mono.Instant    // when all of those were last reachable
 
 	usedAt map[string]time.Duration // on a launcher: the job's age when each site last had workers
 }
 
-func newTakeover(now time.Duration, g *Gang) *takeover {
+func newTakeover(now mono.Instant, g *Gang) *takeover {
 	t := &takeover{gang: g, p: g.p, mandated: make(map[string]bool), homeHeardAt: now}
 	t.usedAt = make(map[string]time.Duration)
 	if g.p.IsManager() || g.p.spec.Earlier != nil {
@@ -72,15 +73,15 @@ func (t *takeover) inRollCall() bool { return t != nil && t.until != 0 && t.p.st
 func (t *takeover) acting() bool     { return t == nil || (!t.inRollCall() && !t.outvoted) }
 
 // next returns when tick is due, or 0.
-func (t *takeover) next() time.Duration {
+func (t *takeover) next() mono.Instant {
 	if t == nil || t.until == 0 {
 		return 0
 	}
-	return min(t.until, t.p.lastInput+rollMin)
+	return min(t.until, t.p.lastInput.Add(rollMin))
 }
 
 // resume begins a roll call, because managers may have continued the job.
-func (t *takeover) resume(now time.Duration) {
+func (t *takeover) resume(now mono.Instant) {
 	if t == nil {
 		return
 	}
@@ -89,14 +90,14 @@ func (t *takeover) resume(now time.Duration) {
 		return
 	}
 	t.began = now
-	t.until = now + rollQuiet
+	t.until = now.Add(rollQuiet)
 }
 
-func (t *takeover) extendRollCall(now time.Duration) {
+func (t *takeover) extendRollCall(now mono.Instant) {
 	if t.until == 0 {
 		t.began = now
 	}
-	t.until = max(t.until, min(now+rollQuiet, t.began+rollMax))
+	t.until = max(t.until, min(now.Add(rollQuiet), t.began.Add(rollMax)))
 }
 
 // current returns the generation of the workers that are granted now.
@@ -189,7 +190,7 @@ func (t *takeover) postponeExit(r *rank) bool {
 
 // postponeLoss reports whether the loss of r must wait for the end of the roll call. Until then, a hub may report
 // that it has the results, or a pilot that it runs a replacement.
-func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool {
+func (t *takeover) postponeLoss(now mono.Instant, r *rank, exit wire.Exit) bool {
 	if t == nil || t.catchingUp {
 		return false
 	}
@@ -211,7 +212,7 @@ func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool
 }
 
 // lacksHub reports whether a site may have results that no hub can report at present.
-func (t *takeover) lacksHub(now time.Duration, site string) bool {
+func (t *takeover) lacksHub(now mono.Instant, site string) bool {
 	return t.p.view.Silent(site) || t.p.view.AwaitsHub(now, site)
 }
 
@@ -235,7 +236,7 @@ func IsTimeout(why wire.Reason) bool {
 
 // postponeFailure reports whether the job must not fail for lack of pilots yet, because it may have run without
 // this launcher. The failure is then repeated in tick.
-func (t *takeover) postponeFailure(now time.Duration) bool {
+func (t *takeover) postponeFailure(now mono.Instant) bool {
 	if t == nil {
 		return false
 	}
@@ -245,7 +246,7 @@ func (t *takeover) postponeFailure(now time.Duration) bool {
 }
 
 // report adopts the attempt in a pilot's status s, if it is news to this primary and belongs to the job.
-func (t *takeover) report(now time.Duration, m *member, s *wire.Status, fx *Effects) {
+func (t *takeover) report(now mono.Instant, m *member, s *wire.Status, fx *Effects) {
 	if t == nil || s.State == wire.WorkerGone {
 		return
 	}
@@ -352,7 +353,7 @@ func (t *takeover) survivesRestart(succeeded bool) bool { return succeeded && t.
 //
 // A launcher's record has no generation, so the attempts in it are judged when their pilots report them. Otherwise the
 // replacement of one worker would end all others if it reported first. See TestAttachKeepsRecordedWorkers.
-func (t *takeover) changeGeneration(now time.Duration, newer wire.Generation, fx *Effects) {
+func (t *takeover) changeGeneration(now mono.Instant, newer wire.Generation, fx *Effects) {
 	if newer.Start <= t.generation.Start {
 		return
 	}
@@ -374,7 +375,7 @@ func (t *takeover) changeGeneration(now time.Duration, newer wire.Generation, fx
 }
 
 // vacate ends the attempt that rank i has, if any. The rank then counts as live on an unknown pilot.
-func (t *takeover) vacate(now time.Duration, i uint32, why wire.Reason, fx *Effects) {
+func (t *takeover) vacate(now mono.Instant, i uint32, why wire.Reason, fx *Effects) {
 	p := t.p
 	r := &p.ranks.all[i]
 
@@ -412,7 +413,7 @@ func (t *takeover) place(a wire.Attempt, m *member) *rank {
 }
 
 // tick ends the roll call when that is due, and decides whether the primary acts.
-func (t *takeover) tick(now time.Duration, fx *Effects) {
+func (t *takeover) tick(now mono.Instant, fx *Effects) {
 	if t == nil || t.p.state.end != nil {
 		return
 	}
@@ -448,13 +449,13 @@ func (t *takeover) tick(now time.Duration, fx *Effects) {
 }
 
 // rollCallOver reports whether the roll call has nothing more to wait for.
-func (t *takeover) rollCallOver(now time.Duration) bool {
+func (t *takeover) rollCallOver(now mono.Instant) bool {
 	p := t.p
 	if p.state.stopping != nil {
 		return true
 	}
 	if p.spec.OnlyCollects {
-		t.until = max(t.until, now+rollMin)
+		t.until = max(t.until, now.Add(rollMin))
 		return false
 	}
 
@@ -478,20 +479,20 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 
 	// Some logins take longer than others, and a silent site may have the workers that nobody has reported. It may also
 	// have the explanation of a failure: a manager stops the other workers when an MPI program ends.
-	limit := t.began + rollMax
+	limit := t.began.Add(rollMax)
 	if unknown || (failure && silent) {
-		limit = t.began + p.spec.Lease
+		limit = t.began.Add(p.spec.Lease)
 	}
-	mayRedial := missing && !p.IsManager() && now < t.began+rollRedial
+	mayRedial := missing && !p.IsManager() && now < t.began.Add(rollRedial)
 	awaitsSite := now < limit && t.anySilent()
 
 	// Without the wait for a dead hub's successor, a worker whose result is on that hub's disk would run again.
 	// See TestGangAwaitsNextHub.
 	if mayRedial || awaitsSite || awaitsHub {
-		t.until = max(t.until, now+rollMin)
+		t.until = max(t.until, now.Add(rollMin))
 		return false
 	}
-	return now >= t.until || (!unclear && now >= t.began+rollMin)
+	return now >= t.until || (!unclear && now >= t.began.Add(rollMin))
 }
 
 func (t *takeover) anySilent() bool {
@@ -505,7 +506,7 @@ func (t *takeover) anySilent() bool {
 
 // catchUp handles the losses and exits that have waited for the end of the roll call. Losses come first, because
 // they may have caused the exits.
-func (t *takeover) catchUp(now time.Duration, fx *Effects) {
+func (t *takeover) catchUp(now mono.Instant, fx *Effects) {
 	p := t.p
 	vanished := wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonUnknownAttempt}}
 
@@ -538,7 +539,7 @@ func (t *takeover) catchUp(now time.Duration, fx *Effects) {
 }
 
 // resumeSaved lets a manager restart the workers whose saved files have reached it.
-func (t *takeover) resumeSaved(now time.Duration, fx *Effects) {
+func (t *takeover) resumeSaved(now mono.Instant, fx *Effects) {
 	p := t.p
 	for i := range uint32(len(p.ranks.all)) {
 		r := &p.ranks.all[i]
@@ -556,7 +557,7 @@ func (t *takeover) resumeSaved(now time.Duration, fx *Effects) {
 // A manager needs most votes. A site must vote as a whole, because its hub may have replaced the workers that it
 // cannot reach. For the same reason, a pilot needs all votes. The launcher is outvoted only if most workers are at
 // silent sites. It also waits for a lease before it starts a job that a silent site may have started.
-func (t *takeover) count(now time.Duration) {
+func (t *takeover) count(now mono.Instant) {
 	p := t.p
 	total := 0
 	silent := 0
@@ -592,7 +593,7 @@ func (t *takeover) count(now time.Duration) {
 			t.homeHeardAt = now
 		}
 		t.homeHeardAt = max(t.homeHeardAt, min(p.wokeAt, now))
-		mayHaveStarted := p.ranks.live == 0 && now < t.homeHeardAt+p.spec.Lease && slices.ContainsFunc(t.home, p.view.Silent)
+		mayHaveStarted := p.ranks.live == 0 && now < t.homeHeardAt.Add(p.spec.Lease) && slices.ContainsFunc(t.home, p.view.Silent)
 		t.outvoted = 2*silent > total || mayHaveStarted
 		return
 	}
@@ -605,13 +606,13 @@ func (t *takeover) count(now time.Duration) {
 }
 
 // follows reports whether the pilot of r can be reached, and takes its orders from this manager.
-func (t *takeover) follows(now time.Duration, r *rank) bool {
+func (t *takeover) follows(now mono.Instant, r *rank) bool {
 	p := t.p
 	m := p.Pilots.byID[r.node]
 	if m == nil || r.inherited {
 		return false
 	}
-	return m.id == p.view.Self || (p.view.Linked(m.id) && now < m.answeredAt+3*renewEvery(p.spec.Shortest))
+	return m.id == p.view.Self || (p.view.Linked(m.id) && now < m.answeredAt.Add(3*renewEvery(p.spec.Shortest)))
 }
 
 // isSilent reports whether r runs at a site whose managers may be leading it instead of this launcher.
@@ -624,7 +625,7 @@ func (t *takeover) losesMajority(r *rank) bool {
 
 // restartRunning restarts all running workers. The workers that the launcher can reach must not continue, because
 // the others may be continuing without them.
-func (t *takeover) restartRunning(now time.Duration, fx *Effects) {
+func (t *takeover) restartRunning(now mono.Instant, fx *Effects) {
 	p := t.p
 	for i := range uint32(len(p.ranks.all)) {
 		if p.ranks.all[i].state.between(rankGranted, rankRunning) {

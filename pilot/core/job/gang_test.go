@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -35,7 +36,7 @@ func gatherWith(t *testing.T, s job.Spec, view job.View) (*job.Primary, *job.Eff
 	return p, fx
 }
 
-func claim(p *job.Primary, now time.Duration, from int, workers uint32, fx *job.Effects) {
+func claim(p *job.Primary, now mono.Instant, from int, workers uint32, fx *job.Effects) {
 	p.Claim(now, node(from), "site", &wire.Claim{Job: id, Epoch: 1, Seq: 1, Workers: workers, Hubs: []wire.NodeID{hub(from)}}, fx)
 }
 
@@ -57,13 +58,13 @@ func TestGangWait(t *testing.T) {
 	s.GangWait = time.Minute
 	p, fx := gather(t, s)
 	for i := range 5 {
-		claim(p, time.Duration(i)*time.Second, i, 1, fx)
+		claim(p, mono.At(time.Duration(i)*time.Second), i, 1, fx)
 	}
 	if n := sent(fx); n[wire.KindHold] != 5 || p.Counts().Held != 5 {
 		t.Fatalf("%d held, messages %v", p.Counts().Held, n)
 	}
 	*fx = job.Effects{}
-	for now := 5 * time.Second; now < 61*time.Second; now = max(now+1, p.Next()) {
+	for now := mono.At(5 * time.Second); now < mono.At(61*time.Second); now = max(now+1, p.Next()) {
 		p.Tick(now, fx)
 	}
 	if n := sent(fx); n[wire.KindRefuse] != 5 || p.Counts().Held != 0 {
@@ -72,7 +73,7 @@ func TestGangWait(t *testing.T) {
 	if d := fx.Dispersed; d == nil || *d != (job.Dispersed{Held: 5, Missing: 3, Waited: time.Minute, Pause: 15 * time.Second}) {
 		t.Errorf("Dispersed = %+v, want 5 held and 3 missing after a minute, and a pause of 15s", d)
 	}
-	if w := p.Wanted(61 * time.Second); w != 0 {
+	if w := p.Wanted(mono.At(61 * time.Second)); w != 0 {
 		t.Errorf("Wanted = %d during the pause, want 0 so that other jobs can use the slots", w)
 	}
 	if idle := p.Counts().Idle.Round(time.Second); idle != (60+59+58+57+56)*time.Second {
@@ -89,10 +90,10 @@ func TestIdleCores(t *testing.T) {
 		return 2
 	}})
 	claim(p, 0, 1, 2, fx)
-	claim(p, 10*time.Second, 2, 1, fx)
-	p.PilotsDown(20*time.Second, []wire.NodeID{node(1)}, wire.Reason{Code: wire.ReasonKilled}, fx)
-	p.Release(25*time.Second, node(2), &wire.Release{Job: id, Epoch: 1, Seq: 1}, fx)
-	p.PilotsDown(99*time.Second, []wire.NodeID{node(2)}, wire.Reason{Code: wire.ReasonKilled}, fx)
+	claim(p, mono.At(10*time.Second), 2, 1, fx)
+	p.PilotsDown(mono.At(20*time.Second), []wire.NodeID{node(1)}, wire.Reason{Code: wire.ReasonKilled}, fx)
+	p.Release(mono.At(25*time.Second), node(2), &wire.Release{Job: id, Epoch: 1, Seq: 1}, fx)
+	p.PilotsDown(mono.At(99*time.Second), []wire.NodeID{node(2)}, wire.Reason{Code: wire.ReasonKilled}, fx)
 	if got, want := p.Counts().Idle, (20*32+15*2)*time.Second; got != want {
 		t.Errorf("total idle core time = %v, want %v", got, want)
 	}
@@ -108,7 +109,7 @@ func TestSurplusClaimsAreRefused(t *testing.T) {
 	claim(p, 0, 90, 1, fx) // a distant pilot
 	claim(p, 0, 91, 1, fx)
 	for i := range 20 {
-		claim(p, time.Millisecond, i, 1, fx)
+		claim(p, mono.At(time.Millisecond), i, 1, fx)
 	}
 	n := sent(fx)
 	if n[wire.KindGrant] != 20 || n[wire.KindRefuse] != 2 || n[wire.KindHold] != 0 {
@@ -120,7 +121,7 @@ func TestSurplusClaimsAreRefused(t *testing.T) {
 		}
 	}
 	*fx = job.Effects{}
-	claim(p, time.Second, 50, 1, fx)
+	claim(p, mono.At(time.Second), 50, 1, fx)
 	if n := sent(fx); n[wire.KindRefuse] != 1 {
 		t.Errorf("a claim after the start was answered with %v, want a refusal", n)
 	}
@@ -142,12 +143,12 @@ func TestInvitedWait(t *testing.T) {
 		t.Errorf("after the hold delay the primary sent %v, want a hold for each claim", n)
 	}
 	*fx = job.Effects{}
-	now := 600 * time.Millisecond
+	now := mono.At(600 * time.Millisecond)
 	claim(p, now, 9, 1, fx)
 	if n := sent(fx); n[wire.KindGrant] != 0 {
 		t.Errorf("after the last needed claim the primary sent %v, want it to wait briefly for a nearer one", n)
 	}
-	p.Tick(now+time.Second, fx)
+	p.Tick(now.Add(time.Second), fx)
 	if n := sent(fx); n[wire.KindGrant] != 10 {
 		t.Errorf("without further claims the primary sent %v, want 10 grants", n)
 	}
@@ -161,23 +162,23 @@ func TestOlderJobTakesHeldSlots(t *testing.T) {
 	claim(p, 0, 2, 1, fx)
 	*fx = job.Effects{}
 	ask := &wire.Release{Job: id, Epoch: 1, Seq: 1, Ask: true}
-	p.Release(time.Second, node(1), ask, fx)
+	p.Release(mono.At(time.Second), node(1), ask, fx)
 	if n := sent(fx); n[wire.KindRefuse] != 1 || p.Counts().Held != 1 {
 		t.Errorf("after a request to release a claim: messages %v, %d held; want a refusal and 1 held", n, p.Counts().Held)
 	}
-	if p.Next() < time.Second+900*time.Millisecond && p.Wanted(time.Second) > 0 {
+	if p.Next() < mono.At(time.Second+900*time.Millisecond) && p.Wanted(mono.At(time.Second)) > 0 {
 		p.Tick(p.Next(), fx)
 		if len(fx.Adverts) > 0 {
 			t.Error("the gang advertised immediately after it gave up a claim, want a delay")
 		}
 	}
-	claim(p, 2*time.Second, 3, 2, fx)
+	claim(p, mono.At(2*time.Second), 3, 2, fx)
 	*fx = job.Effects{}
-	p.Release(2*time.Second, node(2), ask, fx)
+	p.Release(mono.At(2*time.Second), node(2), ask, fx)
 	if n := sent(fx); len(n) != 0 || p.Counts().Live != 3 {
 		t.Errorf("after a request to release a granted claim: messages %v, %d live; want no message and 3 live", n, p.Counts().Live)
 	}
-	p.Release(3*time.Second, node(9), ask, fx) // from an unknown pilot
+	p.Release(mono.At(3*time.Second), node(9), ask, fx) // from an unknown pilot
 }
 
 // The deaths of many pilots are handled as one change. A single advert requests all replacements
@@ -185,22 +186,22 @@ func TestOlderJobTakesHeldSlots(t *testing.T) {
 func TestManyDeaths(t *testing.T) {
 	p, fx := gather(t, spec(40))
 	for i := range 40 {
-		claim(p, time.Second, i, 1, fx)
+		claim(p, mono.At(time.Second), i, 1, fx)
 	}
-	p.Tick(2*time.Second, fx)
+	p.Tick(mono.At(2*time.Second), fx)
 	*fx = job.Effects{}
 	var dead []wire.NodeID
 	for i := range 11 {
 		dead = append(dead, node(3*i))
 	}
-	p.PilotsDown(time.Minute, append(dead, node(1000)), wire.Reason{Code: wire.ReasonKilled}, fx)
+	p.PilotsDown(mono.At(time.Minute), append(dead, node(1000)), wire.Reason{Code: wire.ReasonKilled}, fx)
 	if c := p.Counts(); c.Live != 29 || c.Open != 11 || len(fx.Updates) != 11 {
 		t.Errorf("%+v, %d updates", c, len(fx.Updates))
 	}
-	if p.Next() > time.Minute+time.Second {
+	if p.Next() > mono.At(time.Minute+time.Second) {
 		t.Errorf("the next advert is due at %v, want it within a second", p.Next())
 	}
-	p.Tick(time.Minute+time.Second, fx)
+	p.Tick(mono.At(time.Minute+time.Second), fx)
 	if len(fx.Adverts) != 1 || fx.Adverts[0].Open != 11 {
 		t.Errorf("adverts %+v, want one for 11 workers", fx.Adverts)
 	}
@@ -210,16 +211,16 @@ func TestManyDeaths(t *testing.T) {
 func TestPilotDeclaredDeadReturns(t *testing.T) {
 	p, fx := gather(t, spec(2))
 	claim(p, 0, 1, 2, fx)
-	p.PilotsDown(time.Second, []wire.NodeID{node(1)}, wire.Reason{Code: wire.ReasonPilotSilent}, fx)
-	p.PilotsDown(time.Second, []wire.NodeID{node(1)}, wire.Reason{Code: wire.ReasonPilotSilent}, fx)
+	p.PilotsDown(mono.At(time.Second), []wire.NodeID{node(1)}, wire.Reason{Code: wire.ReasonPilotSilent}, fx)
+	p.PilotsDown(mono.At(time.Second), []wire.NodeID{node(1)}, wire.Reason{Code: wire.ReasonPilotSilent}, fx)
 	*fx = job.Effects{}
-	p.Ack(2*time.Second, node(1), &wire.Ack{Job: id, Of: wire.KindRenew, Before: 9}, fx)
-	p.Release(2*time.Second, node(1), &wire.Release{Job: id, Seq: 9, All: true}, fx)
-	p.Report(2*time.Second, node(1), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status(0, 1, wire.Exit{})}}, fx)
+	p.Ack(mono.At(2*time.Second), node(1), &wire.Ack{Job: id, Of: wire.KindRenew, Before: 9}, fx)
+	p.Release(mono.At(2*time.Second), node(1), &wire.Release{Job: id, Seq: 9, All: true}, fx)
+	p.Report(mono.At(2*time.Second), node(1), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status(0, 1, wire.Exit{})}}, fx)
 	if n := sent(fx); n[wire.KindStop] != 1 {
 		t.Errorf("the report of the old worker was answered with %v, want a stop", n)
 	}
-	p.Claim(3*time.Second, node(1), "site", &wire.Claim{Job: id, Epoch: 1, Seq: 2, Workers: 2}, fx)
+	p.Claim(mono.At(3*time.Second), node(1), "site", &wire.Claim{Job: id, Epoch: 1, Seq: 2, Workers: 2}, fx)
 	if n := sent(fx); n[wire.KindGrant] != 1 || p.Counts().Live != 2 {
 		t.Errorf("the new claim was answered with %v, want a grant", n)
 	}
@@ -233,8 +234,8 @@ func TestPilotThatIgnoresGrantsIsExcluded(t *testing.T) {
 	if c := p.Counts(); c.Live != 3 {
 		t.Fatalf("%+v", c)
 	}
-	now := time.Second
-	for ; now < 3*time.Minute && len(fx.Excluded) == 0; now += time.Second {
+	now := mono.At(time.Second)
+	for ; now < mono.At(3*time.Minute) && len(fx.Excluded) == 0; now = now.Add(time.Second) {
 		p.NoteContact(now, node(1))
 		p.Tick(now, fx)
 	}
@@ -262,7 +263,7 @@ func TestMalleable(t *testing.T) {
 	if c := p.Counts(); c.Live != 5 || c.Held != 0 {
 		t.Errorf("at the minimum: %+v, want 5 live workers", c)
 	}
-	claim(p, time.Second, 3, 9, fx)
+	claim(p, mono.At(time.Second), 3, 9, fx)
 	if c := p.Counts(); c.Live != 10 || c.Open != 0 {
 		t.Errorf("after more claims: %+v, want 10 live workers", c)
 	}

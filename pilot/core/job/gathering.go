@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -32,23 +33,23 @@ type Gathering struct {
 
 	workers   int           // number of workers for which slots are reserved
 	cores     int           // total cores of the reserved slots
-	changedAt time.Duration // when the field workers last changed
+	changedAt mono.Instant  // when the field workers last changed
 	idle      time.Duration // core time for which slots have been held
 
-	since       time.Duration // when the first slots were reserved; 0 if none are
-	holdAt      time.Duration // when to send Hold messages for the unanswered claims; 0 if all are answered
-	settleAt    time.Duration // when the job stops waiting for spare claims; 0 if it does not wait
-	pausedUntil time.Duration // the job accepts no claims before this time
+	since       mono.Instant // when the first slots were reserved; 0 if none are
+	holdAt      mono.Instant // when to send Hold messages for the unanswered claims; 0 if all are answered
+	settleAt    mono.Instant // when the job stops waiting for spare claims; 0 if it does not wait
+	pausedUntil mono.Instant // the job accepts no claims before this time
 
 	invited bool // only selected pilots were asked for slots; see [Gathering.Invite]
 	spare   int  // number of workers requested beyond those that the job needs
 
-	wounds       int           // number of times that reserved slots were given up to older jobs
-	woundedUntil time.Duration // no advert is sent before this time
+	wounds       int          // number of times that reserved slots were given up to older jobs
+	woundedUntil mono.Instant // no advert is sent before this time
 }
 
 // hold records a pilot's claim as reserved.
-func (g *Gathering) hold(now time.Duration, m *member, h heldClaim) {
+func (g *Gathering) hold(now mono.Instant, m *member, h heldClaim) {
 	m.claims = append(m.claims, h)
 	g.count(now, h.workers, h.cores)
 	if g.since == 0 {
@@ -57,7 +58,7 @@ func (g *Gathering) hold(now time.Duration, m *member, h heldClaim) {
 }
 
 // drop removes a pilot's claims with numbers from first to last, and reports whether there was one.
-func (g *Gathering) drop(now time.Duration, m *member, first, last uint64) bool {
+func (g *Gathering) drop(now mono.Instant, m *member, first, last uint64) bool {
 	before := len(m.claims)
 	m.claims = slices.DeleteFunc(m.claims, func(h heldClaim) bool {
 		if h.seq < first || h.seq > last {
@@ -70,11 +71,11 @@ func (g *Gathering) drop(now time.Duration, m *member, first, last uint64) bool 
 }
 
 // dropAll removes all pending claims of a pilot.
-func (g *Gathering) dropAll(now time.Duration, m *member) { g.drop(now, m, 0, m.claim) }
+func (g *Gathering) dropAll(now mono.Instant, m *member) { g.drop(now, m, 0, m.claim) }
 
 // count changes the held workers and cores by the given amounts.
-func (g *Gathering) count(now time.Duration, workers, cores int) {
-	g.idle += time.Duration(g.cores) * (now - g.changedAt)
+func (g *Gathering) count(now mono.Instant, workers, cores int) {
+	g.idle += time.Duration(g.cores) * now.Sub(g.changedAt)
 	g.workers += workers
 	g.cores += cores
 	g.changedAt = now
@@ -90,7 +91,7 @@ func (g *Gathering) reset() {
 
 // complete reports whether enough slots are reserved to assign workers to them. A job that needs all its
 // workers waits briefly for the spare slots that it has requested.
-func (g *Gathering) complete(now time.Duration) bool {
+func (g *Gathering) complete(now mono.Instant) bool {
 	spec := g.spec
 	open := len(g.ranks.open)
 	switch {
@@ -102,7 +103,7 @@ func (g *Gathering) complete(now time.Duration) bool {
 	case spec.Min < spec.Want || g.workers >= open+g.spare:
 		return true
 	case g.settleAt == 0:
-		g.settleAt = now + settleTime
+		g.settleAt = now.Add(settleTime)
 	}
 
 	return now >= g.settleAt
@@ -110,9 +111,9 @@ func (g *Gathering) complete(now time.Duration) bool {
 
 // wound delays the job's next advert after an older job has taken some of its reserved slots. Without the delay
 // the job would reserve other slots at once, and lose those too.
-func (g *Gathering) wound(now time.Duration) {
+func (g *Gathering) wound(now mono.Instant) {
 	if !g.started {
-		g.woundedUntil = now + woundBackoff.Delay(g.wounds)
+		g.woundedUntil = now.Add(woundBackoff.Delay(g.wounds))
 		g.wounds++
 	}
 }
@@ -131,18 +132,18 @@ func (g *Gathering) Open() {
 }
 
 // disperse releases the job's reserved slots and pauses its search, so that other jobs can use the slots.
-func (g *Gathering) disperse(now time.Duration, fx *Effects) {
+func (g *Gathering) disperse(now mono.Instant, fx *Effects) {
 	fx.Dispersed = &Dispersed{
 		Held:    g.workers,
 		Missing: g.spec.Min - g.workers,
-		Waited:  now - g.since,
+		Waited:  now.Sub(g.since),
 		Pause:   min(max(g.spec.GangWait/4, 2*time.Second), time.Minute),
 	}
 	for _, m := range g.pilots.sorted {
 		g.refuseHeld(now, m, 0, fx)
 	}
 	g.reset()
-	g.pausedUntil = now + fx.Dispersed.Pause
+	g.pausedUntil = now.Add(fx.Dispersed.Pause)
 }
 
 // An allotment is the number of workers that a pilot's claim will get.
@@ -210,7 +211,7 @@ func (g *Gathering) refuse(m *member, seq uint64, pause time.Duration, fx *Effec
 }
 
 // refuseHeld refuses and drops all pending claims of a pilot.
-func (g *Gathering) refuseHeld(now time.Duration, m *member, pause time.Duration, fx *Effects) {
+func (g *Gathering) refuseHeld(now mono.Instant, m *member, pause time.Duration, fx *Effects) {
 	for _, h := range m.claims {
 		g.refuse(m, h.seq, pause, fx)
 	}
@@ -218,7 +219,7 @@ func (g *Gathering) refuseHeld(now time.Duration, m *member, pause time.Duration
 }
 
 // exclude excludes a pilot from the job. It refuses the pilot's pending and future claims.
-func (g *Gathering) exclude(now time.Duration, m *member, why wire.Reason, fx *Effects) {
+func (g *Gathering) exclude(now mono.Instant, m *member, why wire.Reason, fx *Effects) {
 	if m.excluded {
 		return
 	}
@@ -232,7 +233,7 @@ func (g *Gathering) exclude(now time.Duration, m *member, why wire.Reason, fx *E
 
 // checkStart excludes a pilot from the job if its workers repeatedly fail to start. A failure that would
 // certainly recur excludes the pilot, or its whole site, at once.
-func (g *Gathering) checkStart(now time.Duration, m *member, res *wire.Result, fx *Effects) {
+func (g *Gathering) checkStart(now mono.Instant, m *member, res *wire.Result, fx *Effects) {
 	why := res.Exit.Why
 	switch {
 	case res.Unfit == wire.UnfitSite:

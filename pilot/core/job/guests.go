@@ -3,6 +3,7 @@ package job
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -21,8 +22,8 @@ const (
 
 // A guest is the state of a guest that outlives its nodes. A guest can join again as a new node.
 type guest struct {
-	startsFull time.Duration // when the guest may again start guestStartBurst workers
-	losses     int           // attempts of a gang that were lost at the guest
+	startsFull mono.Instant // when the guest may again start guestStartBurst workers
+	losses     int          // attempts of a gang that were lost at the guest
 }
 
 func (m *member) isGuest() bool { return wire.IsGuest(m.site) }
@@ -39,8 +40,8 @@ func (s *PilotSet) guestOf(m *member) *guest {
 }
 
 // guestRoom returns the number of additional workers that the guest m may have.
-func (p *Primary) guestRoom(now time.Duration, m *member) int {
-	recent := max(0, p.Pilots.guestOf(m).startsFull-now) / guestStartInterval
+func (p *Primary) guestRoom(now mono.Instant, m *member) int {
+	recent := max(0, p.Pilots.guestOf(m).startsFull.Sub(now)) / guestStartInterval
 	room := min(MaxGuestWorkers-p.Pilots.WorkersAt(m.site), guestStartBurst-int(recent))
 	if s := p.Sweep(); s != nil && s.tasks.Guests.HasOwnSites() { // leave one rank, in which the user's sites can run backups
 		room = min(room, p.spec.Want-1-p.Pilots.guestWorkers())
@@ -59,13 +60,13 @@ func (s *PilotSet) guestWorkers() (n int) {
 }
 
 // countStarts counts n new workers of the guest.
-func (g *guest) countStarts(now time.Duration, n int) {
-	g.startsFull = max(g.startsFull, now) + time.Duration(n)*guestStartInterval
+func (g *guest) countStarts(now mono.Instant, n int) {
+	g.startsFull = max(g.startsFull, now).Add(time.Duration(n) * guestStartInterval)
 }
 
 // countLoss counts a lost attempt of a gang's rank i on the node m. The loss counts against a guest instead
 // of the rank, so that a guest cannot end the job with [MaxFails] losses.
-func (g *Gang) countLoss(now time.Duration, m *member, i uint32, why wire.Reason, fx *Effects) {
+func (g *Gang) countLoss(now mono.Instant, m *member, i uint32, why wire.Reason, fx *Effects) {
 	if m == nil || !m.isGuest() {
 		g.history[i].losses++
 		return

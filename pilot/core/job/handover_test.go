@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -30,7 +31,7 @@ func TestHubHoldsResultsOnlyForItsSite(t *testing.T) {
 		*fx = job.Effects{}
 		s := status(0, tt.attempt, wire.Exit{Reason: wire.ExitProgram})
 		s.Of = tt.of
-		p.HeldByHub(time.Second, hub, tt.site, &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{s}}, fx)
+		p.HeldByHub(mono.At(time.Second), hub, tt.site, &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{s}}, fx)
 		stopped := false
 		for _, x := range fx.Sends {
 			_, stop := x.Msg.(*wire.Stop)
@@ -40,11 +41,11 @@ func TestHubHoldsResultsOnlyForItsSite(t *testing.T) {
 			t.Errorf("%s: accepted %v, hub ordered to discard %v; want %v, %v", name, taken, stopped, tt.taken, !tt.taken)
 		}
 		// Results that the hub holds survive the pilot's death.
-		p.PilotsDown(2*time.Second, []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
+		p.PilotsDown(mono.At(2*time.Second), []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
 		if c := p.Counts(); (c.Live == 1) != tt.taken {
 			t.Errorf("%s: wrong counts after the pilot died: %+v", name, c)
 		}
-		p.PilotsDown(3*time.Second, []wire.NodeID{hub}, wire.Reason{Code: wire.ReasonKilled}, fx)
+		p.PilotsDown(mono.At(3*time.Second), []wire.NodeID{hub}, wire.Reason{Code: wire.ReasonKilled}, fx)
 		if c := p.Counts(); c.Live != 0 || c.Open != 1 {
 			t.Errorf("%s: %+v after the hub died, want the rank to be open again", name, c)
 		}
@@ -70,8 +71,8 @@ func TestHubHoldsTasksOnlyForItsSite(t *testing.T) {
 		s.Sweep = &sweep.Spec{Tasks: 2}
 		s.Program.Table = "tasks"
 		p, fx := start(t, s)
-		p.PilotsDown(time.Second, []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
-		p.Sweep().Report(time.Hour, hub, tt.hubSite, &wire.TaskReport{Job: id, Term: 1, Life: 1, Bundles: []wire.Bundle{
+		p.PilotsDown(mono.At(time.Second), []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
+		p.Sweep().Report(mono.At(time.Hour), hub, tt.hubSite, &wire.TaskReport{Job: id, Term: 1, Life: 1, Bundles: []wire.Bundle{
 			{Seq: 1, Of: tt.of, Root: wire.Digest{1}, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}}}}, fx)
 		if taken := len(fx.Collects) == 1 && fx.Collects[0].Node == hub; taken != tt.taken {
 			t.Errorf("%s: accepted %v, want %v", name, taken, tt.taken)
@@ -87,10 +88,10 @@ func TestNoTasksForWorkerHeldByHub(t *testing.T) {
 	p, fx := start(t, s)
 	held := status(0, 1, wire.Exit{Reason: wire.ExitDrained})
 	held.Of = pilot
-	p.HeldByHub(time.Second, wire.NodeID{8}, "site", &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{held}}, fx)
-	p.PilotsDown(time.Second, []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
+	p.HeldByHub(mono.At(time.Second), wire.NodeID{8}, "site", &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{held}}, fx)
+	p.PilotsDown(mono.At(time.Second), []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
 
-	p.Tick(2*time.Second, fx)
+	p.Tick(mono.At(2*time.Second), fx)
 	if p.Sweep().Dispatcher().Busy(pilot) {
 		t.Error("tasks are assigned to the dead pilot")
 	}
@@ -109,9 +110,9 @@ func TestSpareCopyOfWorker(t *testing.T) {
 				rep := &wire.Report{Job: id, Seq: 9, Workers: []wire.Status{status(0, 1, wire.Exit{Reason: wire.ExitProgram})}}
 				if from == hub {
 					rep.Workers[0].Of = pilot
-					p.HeldByHub(time.Second, hub, "site", rep, fx)
+					p.HeldByHub(mono.At(time.Second), hub, "site", rep, fx)
 				} else {
-					p.Report(time.Second, pilot, rep, fx)
+					p.Report(mono.At(time.Second), pilot, rep, fx)
 				}
 			}
 			if len(fx.Collects) != 1 || fx.Collects[0].Node != order[0] || len(stopped(fx)) > 0 {
@@ -119,18 +120,18 @@ func TestSpareCopyOfWorker(t *testing.T) {
 			}
 
 			down := func(nodes ...wire.NodeID) {
-				p.PilotsDown(2*time.Second, nodes, wire.Reason{Code: wire.ReasonKilled}, fx)
+				p.PilotsDown(mono.At(2*time.Second), nodes, wire.Reason{Code: wire.ReasonKilled}, fx)
 			}
 			source := order[0]
 			alive := order[:]
 			switch fault {
 			case "node dies":
 				down(source)
-				p.Collected(2*time.Second, source, key.Bundle(), "gone", fx)
+				p.Collected(mono.At(2*time.Second), source, key.Bundle(), "gone", fx)
 				source = order[1]
 				alive = order[1:]
 			case "download fails":
-				p.Collected(2*time.Second, source, key.Bundle(), "damaged", fx)
+				p.Collected(mono.At(2*time.Second), source, key.Bundle(), "damaged", fx)
 				source = order[1]
 				alive = order[1:]
 			case "spare dies":
@@ -145,7 +146,7 @@ func TestSpareCopyOfWorker(t *testing.T) {
 			}
 
 			newest := fx.Collects[len(fx.Collects)-1].Node
-			p.Collected(3*time.Second, source, key.Bundle(), "", fx)
+			p.Collected(mono.At(3*time.Second), source, key.Bundle(), "", fx)
 			if newest != source || p.Counts().Done != 1 || len(fx.Losses) > 0 {
 				t.Errorf("%s, %s: got the downloads %+v, the losses %+v and %+v", name, fault, fx.Collects, fx.Losses, p.Counts())
 			}

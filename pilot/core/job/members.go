@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -23,7 +24,7 @@ type member struct {
 	adopted []wire.Attempt // the ranks given to the pilot's running workers when this node took over their sweep
 
 	early      *wire.Claim // a claim that arrived before the slots were reported free; see [Primary.Postpone]
-	earlyUntil time.Duration
+	earlyUntil mono.Instant
 
 	ranWorker    bool // a worker has started on the pilot
 	involved     bool // the pilot must be notified of the job's end
@@ -33,13 +34,13 @@ type member struct {
 	gone         bool // the pilot is dead or has dropped its workers, so it gets no Stop messages
 
 	timeout     time.Duration // see [wire.Peer]
-	lastContact time.Duration
-	excusedAt   time.Duration // see [Primary.Excuse]
-	answeredAt  time.Duration // time of the latest report or acknowledged renewal, which show that the pilot follows this primary
-	grantedAt   time.Duration // when the pilot's oldest unconfirmed worker was assigned, or when it last reported
-	repeatAt    time.Duration // when unanswered messages are repeated
+	lastContact mono.Instant
+	excusedAt   mono.Instant // see [Primary.Excuse]
+	answeredAt  mono.Instant // time of the latest report or acknowledged renewal, which show that the pilot follows this primary
+	grantedAt   mono.Instant // when the pilot's oldest unconfirmed worker was assigned, or when it last reported
+	repeatAt    mono.Instant // when unanswered messages are repeated
 	backoff     time.Duration
-	renewAt     time.Duration
+	renewAt     mono.Instant
 	renewals    uint64
 	unanswered  int // lease renewals sent since the pilot's last message
 }
@@ -68,20 +69,20 @@ func (m *member) remove(rank uint32) {
 }
 
 // expectAnswer restarts the timer after which messages to the pilot are repeated.
-func (m *member) expectAnswer(now time.Duration) {
+func (m *member) expectAnswer(now mono.Instant) {
 	m.backoff = repeatBackoff.First
-	m.repeatAt = now + m.backoff
+	m.repeatAt = now.Add(m.backoff)
 }
 
 // NoteContact records that a message has arrived from a node.
-func (p *Primary) NoteContact(now time.Duration, from wire.NodeID) {
+func (p *Primary) NoteContact(now mono.Instant, from wire.NodeID) {
 	p.noteTime(now)
 	m := p.Pilots.byID[from]
 	if m == nil {
 		return
 	}
 
-	if now-m.lastContact >= grantTimeout/2 && !m.isGuest() { // the pilot could not confirm its workers during the outage
+	if now.Sub(m.lastContact) >= grantTimeout/2 && !m.isGuest() { // the pilot could not confirm its workers during the outage
 		m.grantedAt = now
 	}
 	m.lastContact = now
@@ -89,7 +90,7 @@ func (p *Primary) NoteContact(now time.Duration, from wire.NodeID) {
 }
 
 // PilotUp records that a pilot can be reached again, and repeats its unanswered messages at once.
-func (p *Primary) PilotUp(now time.Duration, id wire.NodeID, fx *Effects) {
+func (p *Primary) PilotUp(now mono.Instant, id wire.NodeID, fx *Effects) {
 	m := p.Pilots.byID[id]
 	if m == nil {
 		return
@@ -105,7 +106,7 @@ func (p *Primary) PilotUp(now time.Duration, id wire.NodeID, fx *Effects) {
 
 // PilotsDown records that pilots have died, and marks their workers as lost. A single advert then requests
 // slots for all replacements.
-func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason wire.Reason, fx *Effects) {
+func (p *Primary) PilotsDown(now mono.Instant, ids []wire.NodeID, reason wire.Reason, fx *Effects) {
 	p.noteTime(now)
 	known := false
 	for _, id := range ids {
@@ -134,7 +135,7 @@ func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason wire.R
 }
 
 // Ack handles a pilot's acknowledgement of a Renew or Closed message.
-func (p *Primary) Ack(now time.Duration, from wire.NodeID, a *wire.Ack, fx *Effects) {
+func (p *Primary) Ack(now mono.Instant, from wire.NodeID, a *wire.Ack, fx *Effects) {
 	m := p.Pilots.byID[from]
 	switch {
 	case m == nil:

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -98,7 +99,7 @@ func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, 
 	return nil
 }
 
-func (p *Primary) excludeForNetwork(now time.Duration, m *member, fx *Effects) {
+func (p *Primary) excludeForNetwork(now mono.Instant, m *member, fx *Effects) {
 	p.state.lastFailure = wire.Reason{Code: wire.ReasonNoNetwork, Detail: m.noNetwork}
 	p.Gathering.exclude(now, m, p.state.lastFailure, fx)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -60,7 +61,7 @@ func TestProgramRunsOnlyInWorkerZero(t *testing.T) {
 		for i, step := range strings.Fields(c.steps) {
 			switch fx = (job.Effects{}); {
 			case step == "wait":
-				p.Tick(11*time.Second, &fx)
+				p.Tick(mono.At(11*time.Second), &fx)
 			case step[0] == '-':
 				p.PilotsDown(1, []wire.NodeID{{step[1], step[2]}}, wire.Reason{Code: wire.ReasonKilled}, &fx)
 			case step[1:] == ":run":

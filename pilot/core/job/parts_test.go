@@ -5,19 +5,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // A courier repeats an unanswered Stop at growing intervals.
 func TestCourierRepeatsStop(t *testing.T) {
 	c := &courier{spec: &Spec{Lease: time.Minute}, state: new(runState), ranks: newRankTable(wire.JobID{}, 1)}
-	m := &member{renewAt: time.Hour}
+	m := &member{renewAt: mono.At(time.Hour)}
 	c.stop(0, m, stop{Attempt: wire.Attempt{Attempt: 1}}, new(Effects))
 
 	var got []int
 	for second := range 10 {
 		var fx Effects
-		c.sendDue(time.Duration(second)*time.Second, m, &fx)
+		c.sendDue(mono.At(time.Duration(second)*time.Second), m, &fx)
 		if len(fx.Sends) > 0 {
 			got = append(got, second)
 		}
@@ -50,16 +51,16 @@ func TestLeadershipFollow(t *testing.T) {
 	f := &Leadership{primary: launcher.Node, leader: launcher}
 
 	for i, step := range []struct {
-		now     time.Duration
+		now     mono.Instant
 		from    Leader
 		seq     uint64
 		primary Leader
 	}{
 		{0, launcher, 1, launcher},
-		{beat, manager, 1, launcher},
-		{silentBeats * beat, manager, 2, manager},
-		{silentBeats * beat, launcher, 1, manager}, // a replayed advert
-		{silentBeats * beat, launcher, 2, launcher},
+		{mono.At(beat), manager, 1, launcher},
+		{mono.At(silentBeats * beat), manager, 2, manager},
+		{mono.At(silentBeats * beat), launcher, 1, manager}, // a replayed advert
+		{mono.At(silentBeats * beat), launcher, 2, launcher},
 	} {
 		f.follow(step.now, step.from, &wire.Advert{Seq: step.seq, Beat: beat}, new(Effects))
 		if f.Primary() != step.primary.Node {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -27,8 +28,8 @@ type Pilot struct {
 	files   fileState
 	givenUp bool // see [Pilot.GiveUp]
 
-	releaseAt time.Duration // when the pilot drops a gang for which it has nothing more to do; 0 if it has
-	offered   []*worker     // running workers that the unanswered Rejoin message offers to the new primary
+	releaseAt mono.Instant // when the pilot drops a gang for which it has nothing more to do; 0 if it has
+	offered   []*worker    // running workers that the unanswered Rejoin message offers to the new primary
 }
 
 type fileState uint8
@@ -40,7 +41,7 @@ const (
 )
 
 // NewPilot returns a job's state on a pilot that has received its first workers in g.
-func NewPilot(now time.Duration, primary wire.NodeID, g *wire.Grant) *Pilot {
+func NewPilot(now mono.Instant, primary wire.NodeID, g *wire.Grant) *Pilot {
 	leadership := &Leadership{
 		job:           g.Job,
 		primary:       primary,
@@ -71,15 +72,15 @@ func NewPilot(now time.Duration, primary wire.NodeID, g *wire.Grant) *Pilot {
 }
 
 // A Span is the time in which a pilot can run workers, on its own clock. End is 0 if there is no limit.
-type Span struct{ Start, End time.Duration }
+type Span struct{ Start, End mono.Instant }
 
 // At returns the span as other nodes learn it.
-func (s Span) At(now time.Duration) wire.Lifetime {
+func (s Span) At(now mono.Instant) wire.Lifetime {
 	if s.End == 0 {
 		return wire.Lifetime{}
 	}
 	bounded := func(d time.Duration) time.Duration { return min(max(d, 1), wire.MaxTime) }
-	return wire.Lifetime{Left: bounded(s.End - now), Total: bounded(s.End - s.Start)}
+	return wire.Lifetime{Left: bounded(s.End.Sub(now)), Total: bounded(s.End.Sub(s.Start))}
 }
 
 // SetSpan records the time in which the pilot can run workers.
@@ -110,7 +111,7 @@ func (p *Pilot) HasResults() bool {
 
 // leaseExpired stops the workers after the job's lease has expired. The results of finished workers and tasks are
 // stored for longer; see [Retention].
-func (p *Pilot) leaseExpired(now time.Duration, fx *Effects) {
+func (p *Pilot) leaseExpired(now mono.Instant, fx *Effects) {
 	if p.Leadership.ended || !p.HasResults() || Retention(p.Leadership.lease) <= p.Leadership.lease {
 		p.Close(now, wire.ExitLease, fx)
 		fx.Expired = append(fx.Expired, p.job)
@@ -128,7 +129,7 @@ func (p *Pilot) leaseExpired(now time.Duration, fx *Effects) {
 
 // Renew handles a lease renewal from the job's primary. It sets the length of the lease, unless that node only
 // stands in for the launcher.
-func (p *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
+func (p *Pilot) Renew(now mono.Instant, lease time.Duration, fx *Effects) {
 	if !p.Leadership.Managed() {
 		p.Leadership.lease = lease
 	}
@@ -139,7 +140,7 @@ func (p *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
 
 // Granted reports whether g repeats an earlier assignment of workers. If so, it reports those workers to
 // the job's primary again.
-func (p *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
+func (p *Pilot) Granted(now mono.Instant, g *wire.Grant, fx *Effects) bool {
 	again := false
 	for _, w := range p.Workers.all {
 		if w.origin.Claim == g.Seq {
@@ -158,7 +159,7 @@ func (p *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 
 // Grant handles a new assignment of workers to this pilot. slots has the slot indices for each worker in
 // g.
-func (p *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
+func (p *Pilot) Grant(now mono.Instant, g *wire.Grant, slots [][]int, fx *Effects) {
 	p.size = int(g.Size)
 	p.first = min(p.first, g.Seq)
 	p.last = max(p.last, g.Seq)
@@ -218,7 +219,7 @@ func (p *Pilot) startAll(fx *Effects) {
 }
 
 // Fetched records that the job's files have arrived or, if err is not empty, that the download failed.
-func (p *Pilot) Fetched(now time.Duration, root wire.Digest, err string, fx *Effects) {
+func (p *Pilot) Fetched(now mono.Instant, root wire.Digest, err string, fx *Effects) {
 	if p.files != filesFetching || root != p.program.Root {
 		return
 	}
@@ -240,13 +241,13 @@ func (p *Pilot) Fetched(now time.Duration, root wire.Digest, err string, fx *Eff
 }
 
 // Started records that a worker's process is running.
-func (p *Pilot) Started(now time.Duration, key wire.Key, pid int, sandbox wire.Sandbox, fx *Effects) {
+func (p *Pilot) Started(now mono.Instant, key wire.Key, pid int, sandbox wire.Sandbox, fx *Effects) {
 	if w := p.Workers.worker(key); w != nil && w.started && w.state < wire.WorkerRunning {
 		w.state = wire.WorkerRunning
 		w.pid = pid
 		w.sandbox = sandbox
 		if limit := p.program.Walltime; limit > 0 && p.program.Table == "" {
-			w.ends = now + max(limit-w.origin.From.Used, 1)
+			w.ends = now.Add(max(limit-w.origin.From.Used, 1))
 		}
 		p.Workers.touch(w)
 		p.Reports.report(now, fx)
@@ -254,7 +255,7 @@ func (p *Pilot) Started(now time.Duration, key wire.Key, pid int, sandbox wire.S
 }
 
 // Exited records that a worker's process has ended or could not be started.
-func (p *Pilot) Exited(now time.Duration, key wire.Key, r wire.Result, fx *Effects) {
+func (p *Pilot) Exited(now mono.Instant, key wire.Key, r wire.Result, fx *Effects) {
 	w := p.Workers.worker(key)
 	if w == nil || !w.started || w.state >= wire.WorkerExited {
 		return
@@ -291,7 +292,7 @@ func (p *Pilot) Empty() bool {
 }
 
 // Tick handles timeouts and repeats unanswered messages. Call it at [Pilot.Next].
-func (p *Pilot) Tick(now time.Duration, fx *Effects) {
+func (p *Pilot) Tick(now mono.Instant, fx *Effects) {
 	if p.Workers.closing {
 		return
 	}
@@ -322,7 +323,7 @@ func (p *Pilot) Tick(now time.Duration, fx *Effects) {
 }
 
 // Next returns when Tick is due, or false if no timer is pending.
-func (p *Pilot) Next() (time.Duration, bool) {
+func (p *Pilot) Next() (mono.Instant, bool) {
 	if p.Workers.closing {
 		return 0, false
 	}

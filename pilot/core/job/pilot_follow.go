@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -20,7 +21,7 @@ func (p *Pilot) Obeys(to wire.NodeID) bool {
 func (p *Pilot) SetManager(l Leader, fx *Effects) {
 	p.Leadership.leader = l
 	p.Leadership.launcher = l.By
-	p.Leadership.lastContact = l.Until - p.Leadership.lease
+	p.Leadership.lastContact = l.Until.Add(-p.Leadership.lease)
 	if p.Tasks.queue != nil {
 		p.Tasks.queue.UnderManager()
 	}
@@ -28,7 +29,7 @@ func (p *Pilot) SetManager(l Leader, fx *Effects) {
 }
 
 // Follow handles the advert of a leader l, and switches to l if that takes precedence.
-func (p *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects) {
+func (p *Pilot) Follow(now mono.Instant, l Leader, ad *wire.Advert, fx *Effects) {
 	if p.Workers.closing || !p.Leadership.follow(now, l, ad, fx) {
 		return
 	}
@@ -44,7 +45,7 @@ func (p *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects
 }
 
 // reportAgain reports all workers of a gang to its new primary. They keep their ranks.
-func (p *Pilot) reportAgain(now time.Duration, fx *Effects) {
+func (p *Pilot) reportAgain(now mono.Instant, fx *Effects) {
 	p.watchRoster(fx)
 	for _, w := range p.Workers.all {
 		w.kept = false
@@ -56,7 +57,7 @@ func (p *Pilot) reportAgain(now time.Duration, fx *Effects) {
 }
 
 // offerWorkers offers the running workers of a sweep to its new primary, which gives them new ranks.
-func (p *Pilot) offerWorkers(now time.Duration, fx *Effects) {
+func (p *Pilot) offerWorkers(now mono.Instant, fx *Effects) {
 	p.offered = nil
 	p.Tasks.queue.Follow(now, p.Leadership.Managed())
 	for _, w := range slices.Clone(p.Workers.all) {
@@ -72,18 +73,18 @@ func (p *Pilot) offerWorkers(now time.Duration, fx *Effects) {
 	p.rejoin(now, fx)
 }
 
-func (p *Pilot) rejoin(now time.Duration, fx *Effects) {
+func (p *Pilot) rejoin(now mono.Instant, fx *Effects) {
 	m := p.Tasks.queue.Rejoin()
 	m.Claim = p.first
 	m.Workers = uint32(len(p.offered))
 	m.Lifetime = p.span.At(now)
-	p.Reports.due = now + p.Reports.backoff
+	p.Reports.due = now.Add(p.Reports.backoff)
 	fx.send(p.Leadership.primary, m)
 }
 
 // Rejoined handles the answer of the sweep's new primary to a Rejoin message. The workers continue with the ranks
 // that the answer assigns. The others are killed, but on a rented host they first finish their tasks, which are paid for.
-func (p *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, rented bool, fx *Effects) {
+func (p *Pilot) Rejoined(now mono.Instant, m *wire.Rejoined, rented bool, fx *Effects) {
 	awaited := false
 	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { awaited = p.Tasks.queue.Rejoined(now, m, sx) })
 	if !awaited {
@@ -113,7 +114,7 @@ func (p *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, rented bool, fx *E
 
 // ReleaseIfIdle releases a pilot in a batch job or on a rented host when a manager has no more work for it. The pilot
 // drops the job once the hub has its results. Otherwise it would occupy its host until the launcher returns.
-func (p *Pilot) ReleaseIfIdle(now time.Duration, hub wire.NodeID, fx *Effects) {
+func (p *Pilot) ReleaseIfIdle(now mono.Instant, hub wire.NodeID, fx *Effects) {
 	switch {
 	case p.Workers.closing || !p.Leadership.Managed():
 	case p.Tasks.queue == nil:
@@ -133,7 +134,7 @@ const (
 )
 
 // releaseWorkers drops a gang once the hub has the results of its workers.
-func (p *Pilot) releaseWorkers(now time.Duration, hub wire.NodeID, fx *Effects) {
+func (p *Pilot) releaseWorkers(now mono.Instant, hub wire.NodeID, fx *Effects) {
 	if p.Workers.Stopped() {
 		p.Handovers.Finish()
 	}
@@ -143,9 +144,9 @@ func (p *Pilot) releaseWorkers(now time.Duration, hub wire.NodeID, fx *Effects) 
 		return
 	}
 	if p.releaseAt == 0 {
-		p.releaseAt = now + releaseTimeout
+		p.releaseAt = now.Add(releaseTimeout)
 		if !slices.ContainsFunc(p.Workers.all, func(w *worker) bool { return !w.kept }) {
-			p.releaseAt = now + restartTime
+			p.releaseAt = now.Add(restartTime)
 		}
 	}
 

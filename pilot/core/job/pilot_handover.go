@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -47,20 +48,20 @@ type Handovers struct {
 
 // Start transfers the results that have waited for delay. They go to hub, or to the site's shared directory if that is
 // zero. Start returns the time at which it must be called again, or 0 if that is not needed.
-func (h *Handovers) Start(now, delay time.Duration, hub wire.NodeID, fx *Effects) (next time.Duration) {
+func (h *Handovers) Start(now mono.Instant, delay time.Duration, hub wire.NodeID, fx *Effects) (next mono.Instant) {
 	if hub != h.destination {
 		h.redirect(hub)
 	}
-	due := func(ended time.Duration) {
-		if next == 0 || ended+delay < next {
-			next = ended + delay
+	due := func(ended mono.Instant) {
+		if next == 0 || ended.Add(delay) < next {
+			next = ended.Add(delay)
 		}
 	}
 
 	for _, w := range h.workers.all {
 		switch {
 		case w.handed || !h.mayCopy(w): // nothing to transfer
-		case now < w.ended+delay:
+		case now < w.ended.Add(delay):
 			due(w.ended)
 		default:
 			w.handed = true
@@ -69,7 +70,7 @@ func (h *Handovers) Start(now, delay time.Duration, hub wire.NodeID, fx *Effects
 	}
 
 	if queue := h.tasks.queue; queue != nil {
-		for _, b := range queue.HandOver(now-delay, h.final) {
+		for _, b := range queue.HandOver(now.Add(-delay), h.final) {
 			h.start(b, wire.Origin{}, hub, fx)
 		}
 		if ended, ok := queue.WaitingSince(); ok {
@@ -159,15 +160,15 @@ func (h *Handovers) AllowWriter(hub wire.NodeID) { h.writer = hub }
 
 // NewHolder returns the Pilot in which a hub tracks the results that pilots have transferred to it
 // for one job.
-func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
+func NewHolder(now mono.Instant, m *wire.Handover) *Pilot {
 	c := NewPilot(now, m.Primary, &wire.Grant{Job: m.Job, Epoch: m.Epoch, Lease: m.Lease})
-	c.Leadership.primarySeenAt -= wire.MaxTime // the hub has not heard from the launcher yet
+	c.Leadership.primarySeenAt = c.Leadership.primarySeenAt.Add(-wire.MaxTime) // the hub has not heard from the launcher yet
 	return c
 }
 
 // Hold records on a hub that a pilot has transferred a bundle to it. It returns the bundle's identity on
 // the hub, which numbers the bundles of tasks anew.
-func (p *Pilot) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (wire.BundleID, error) {
+func (p *Pilot) Hold(now mono.Instant, pilot wire.NodeID, m *wire.Handover, fx *Effects) (wire.BundleID, error) {
 	id := m.Bundle.ID(p.job)
 	switch {
 	case p.Workers.closing:
@@ -181,7 +182,7 @@ func (p *Pilot) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx 
 	return id, nil
 }
 
-func (p *Pilot) holdWorker(now time.Duration, pilot wire.NodeID, end *wire.WorkerEnd, origin wire.Origin, fx *Effects) error {
+func (p *Pilot) holdWorker(now mono.Instant, pilot wire.NodeID, end *wire.WorkerEnd, origin wire.Origin, fx *Effects) error {
 	i, found := p.Workers.find(end.Attempt)
 	switch {
 	case found && p.Workers.all[i].of != pilot:

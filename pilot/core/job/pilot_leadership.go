@@ -5,16 +5,17 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // A Leader is a node that announces that it is the primary of a job: the launcher, or a manager.
 type Leader struct {
 	Node  wire.NodeID
-	Order uint64        // the Order field of the leader's adverts; increases when the same node takes over again
-	Place uint8         // position in the order of succession; 0 for a launcher
-	By    wire.NodeID   // the launcher: Node itself, or the launcher that authorized Node
-	Until time.Duration // when the mandate for this node's site ends, on this node's clock
+	Order uint64       // the Order field of the leader's adverts; increases when the same node takes over again
+	Place uint8        // position in the order of succession; 0 for a launcher
+	By    wire.NodeID  // the launcher: Node itself, or the launcher that authorized Node
+	Until mono.Instant // when the mandate for this node's site ends, on this node's clock
 
 	Foreign bool // Node is a manager of another site
 
@@ -76,13 +77,13 @@ type Leadership struct {
 	leader        Leader
 	launcher      wire.NodeID
 	latest        Latest
-	primarySeenAt time.Duration // when the last message from the primary arrived
-	changes       uint32        // number of times that the primary has changed
+	primarySeenAt mono.Instant // when the last message from the primary arrived
+	changes       uint32       // number of times that the primary has changed
 
 	lease       time.Duration
-	lastContact time.Duration // time of the last message from the job's primary, from which the lease counts
-	renewed     time.Duration // when the job's primary last renewed the lease on this pilot
-	ended       bool          // the lease has expired and the workers were stopped
+	lastContact mono.Instant // time of the last message from the job's primary, from which the lease counts
+	renewed     mono.Instant // when the job's primary last renewed the lease on this pilot
+	ended       bool         // the lease has expired and the workers were stopped
 }
 
 // Primary returns the job's primary.
@@ -90,7 +91,7 @@ func (lead *Leadership) Primary() wire.NodeID { return lead.primary }
 
 // NoteContact records that a message has arrived from the job's primary. The message extends the lease, unless
 // that node only stands in for the launcher.
-func (lead *Leadership) NoteContact(now time.Duration) {
+func (lead *Leadership) NoteContact(now mono.Instant) {
 	lead.primarySeenAt = now
 	if !lead.Managed() {
 		lead.lastContact = now
@@ -101,11 +102,11 @@ func (lead *Leadership) NoteContact(now time.Duration) {
 // expires returns when the job expires on this pilot if its primary remains silent. That is the end of the lease
 // while workers run. Once they were stopped, it is the end of the longer period for which undelivered results are
 // stored.
-func (lead *Leadership) expires() time.Duration {
+func (lead *Leadership) expires() mono.Instant {
 	if lead.ended {
-		return lead.lastContact + Retention(lead.lease)
+		return lead.lastContact.Add(Retention(lead.lease))
 	}
-	return lead.lastContact + lead.lease
+	return lead.lastContact.Add(lead.lease)
 }
 
 // SetLease sets how long workers continue without a heartbeat from the job's primary.
@@ -133,9 +134,9 @@ func (lead *Leadership) holders(named []wire.NodeID) []wire.NodeID {
 }
 
 // follow handles the advert of a leader l, and reports whether the job has a new primary.
-func (lead *Leadership) follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects) bool {
+func (lead *Leadership) follow(now mono.Instant, l Leader, ad *wire.Advert, fx *Effects) bool {
 	replayed := l.Place == 0 && !lead.latest.Advance(ad)
-	if replayed || !l.Precedes(lead.leader, now-lead.primarySeenAt, ad.Beat) {
+	if replayed || !l.Precedes(lead.leader, now.Sub(lead.primarySeenAt), ad.Beat) {
 		return false
 	}
 
@@ -147,7 +148,7 @@ func (lead *Leadership) follow(now time.Duration, l Leader, ad *wire.Advert, fx 
 	if l.Place == 0 {
 		lead.launcher = l.Node
 	} else {
-		lead.lastContact = max(lead.lastContact, l.Until-lead.lease)
+		lead.lastContact = max(lead.lastContact, l.Until.Add(-lead.lease))
 	}
 
 	if change || newSource {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -18,15 +19,15 @@ type Reporter struct {
 	tasks      *TaskQueue
 	workers    *WorkerSet
 
-	acked    uint64        // the job's primary has acknowledged the workers' state changes up to this number
-	inFlight uint64        // Seq of the unacknowledged report; 0 means none
-	due      time.Duration // when the unacknowledged report or Rejoin message is repeated
+	acked    uint64       // the job's primary has acknowledged the workers' state changes up to this number
+	inFlight uint64       // Seq of the unacknowledged report; 0 means none
+	due      mono.Instant // when the unacknowledged report or Rejoin message is repeated
 	backoff  time.Duration
 }
 
 // report sends the workers' unacknowledged state changes to the job's primary. Only one report is in flight at a
 // time.
-func (r *Reporter) report(now time.Duration, fx *Effects) {
+func (r *Reporter) report(now mono.Instant, fx *Effects) {
 	maySend := r.inFlight == 0 && !r.workers.closing && !r.tasks.joining()
 	if maySend && r.Pending() {
 		r.backoff = repeatBackoff.First
@@ -34,7 +35,7 @@ func (r *Reporter) report(now time.Duration, fx *Effects) {
 	}
 }
 
-func (r *Reporter) send(now time.Duration, fx *Effects) {
+func (r *Reporter) send(now mono.Instant, fx *Effects) {
 	var unacked []*worker
 	for _, w := range r.workers.all {
 		if w.changed > r.acked && w.Rank != noRank && !w.kept {
@@ -65,7 +66,7 @@ func (r *Reporter) send(now time.Duration, fx *Effects) {
 	}
 
 	r.inFlight = m.Seq
-	r.due = now + r.backoff
+	r.due = now.Add(r.backoff)
 	fx.send(r.leadership.primary, m)
 }
 
@@ -100,7 +101,7 @@ func (r *Reporter) touchRunning() {
 }
 
 // RepeatRunning reports the running workers of a gang again, so that the primary stops those that it has given up.
-func (r *Reporter) RepeatRunning(now time.Duration, fx *Effects) {
+func (r *Reporter) RepeatRunning(now mono.Instant, fx *Effects) {
 	r.touchRunning()
 	r.report(now, fx)
 }
@@ -109,7 +110,7 @@ func (r *Reporter) RepeatRunning(now time.Duration, fx *Effects) {
 func (r *Reporter) Pending() bool { return r.acked < r.workers.seq }
 
 // Ack handles the acknowledgement of a report.
-func (r *Reporter) Ack(now time.Duration, seq uint64, fx *Effects) {
+func (r *Reporter) Ack(now mono.Instant, seq uint64, fx *Effects) {
 	if seq > r.workers.seq || seq <= r.acked {
 		return
 	}
@@ -121,7 +122,7 @@ func (r *Reporter) Ack(now time.Duration, seq uint64, fx *Effects) {
 }
 
 // Up records that the job's primary is reachable, and repeats the unacknowledged messages.
-func (p *Pilot) Up(now time.Duration, fx *Effects) {
+func (p *Pilot) Up(now mono.Instant, fx *Effects) {
 	if p.Tasks.joining() {
 		p.rejoin(now, fx)
 	}
@@ -137,8 +138,8 @@ const remindAfter = 70 * time.Second
 // Remind handles an advert of any job. If this job's primary sends adverts but no longer renews this pilot's lease,
 // it considers the pilot dead or has ended the job. The workers would then occupy their slots for the whole lease.
 // So Remind reports the workers again, the primary stops them, and the slots become free.
-func (p *Pilot) Remind(now time.Duration, ad *wire.Advert, fx *Effects) {
-	if !p.Obeys(ad.Primary) || now < p.Leadership.renewed+remindAfter {
+func (p *Pilot) Remind(now mono.Instant, ad *wire.Advert, fx *Effects) {
+	if !p.Obeys(ad.Primary) || now < p.Leadership.renewed.Add(remindAfter) {
 		return
 	}
 	p.Leadership.renewed = now

@@ -2,8 +2,8 @@ package job
 
 import (
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -14,7 +14,7 @@ import (
 
 // GiveUp is like [Pilot.Close], but the job is dropped only after its finished results are rescued. That includes the
 // results which the executor has yet to report.
-func (p *Pilot) GiveUp(now time.Duration, why wire.ExitReason, fx *Effects) {
+func (p *Pilot) GiveUp(now mono.Instant, why wire.ExitReason, fx *Effects) {
 	if p.Workers.closing {
 		return
 	}

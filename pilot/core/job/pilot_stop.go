@@ -5,11 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Stop handles a Stop message from the job's primary.
-func (p *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
+func (p *Pilot) Stop(now mono.Instant, m *wire.Stop, fx *Effects) {
 	for _, a := range m.Workers {
 		i, ok := p.Workers.find(a)
 		if !ok {
@@ -39,7 +40,7 @@ func (p *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 
 // Fence kills the workers because their membership events contradict the primary's. The pilot drops the job, unless a
 // manager would thereby have results discarded.
-func (p *Pilot) Fence(now time.Duration, fx *Effects) {
+func (p *Pilot) Fence(now mono.Instant, fx *Effects) {
 	if slices.ContainsFunc(p.Workers.all, p.Workers.protects) {
 		p.Evict(now, wire.Reason{Code: wire.ReasonHistoryDiverged}, fx)
 	} else {
@@ -48,7 +49,7 @@ func (p *Pilot) Fence(now time.Duration, fx *Effects) {
 }
 
 // Limit kills the newest workers until at most n run, because the site has more than its mandate allows.
-func (p *Pilot) Limit(now time.Duration, n int, fx *Effects) {
+func (p *Pilot) Limit(now mono.Instant, n int, fx *Effects) {
 	running := slices.DeleteFunc(slices.Clone(p.Workers.all), func(w *worker) bool { return !w.running() })
 	slices.SortStableFunc(running, func(a, b *worker) int { return cmp.Compare(a.origin.Claim, b.origin.Claim) })
 	for _, w := range running[min(n, len(running)):] {
@@ -59,7 +60,7 @@ func (p *Pilot) Limit(now time.Duration, n int, fx *Effects) {
 
 // Close kills all workers immediately. It is called when the job has ended, its lease has expired, or the
 // pilot leaves.
-func (p *Pilot) Close(now time.Duration, why wire.ExitReason, fx *Effects) {
+func (p *Pilot) Close(now mono.Instant, why wire.ExitReason, fx *Effects) {
 	if p.Workers.closing {
 		return
 	}
@@ -76,13 +77,13 @@ func (p *Pilot) Close(now time.Duration, why wire.ExitReason, fx *Effects) {
 
 // Drain stops the running workers because the pilot is leaving. They have the duration grace to save their
 // state; 0 means [wire.GracePeriod].
-func (p *Pilot) Drain(now time.Duration, reason wire.Reason, grace time.Duration, fx *Effects) {
+func (p *Pilot) Drain(now mono.Instant, reason wire.Reason, grace time.Duration, fx *Effects) {
 	p.Tasks.Recall(reason, fx)
 	p.Pause(now, reason, grace, fx)
 }
 
 // Pause is like [Pilot.Drain], but the pilot may get workers and tasks again.
-func (p *Pilot) Pause(now time.Duration, reason wire.Reason, grace time.Duration, fx *Effects) {
+func (p *Pilot) Pause(now mono.Instant, reason wire.Reason, grace time.Duration, fx *Effects) {
 	p.Tasks.Return(fx)
 	for _, w := range slices.Clone(p.Workers.all) {
 		if w.state < wire.WorkerExited {
@@ -94,7 +95,7 @@ func (p *Pilot) Pause(now time.Duration, reason wire.Reason, grace time.Duration
 
 // Evict kills all workers, and reports that the job cannot run on this pilot. It returns the time since its first
 // call.
-func (p *Pilot) Evict(now time.Duration, reason wire.Reason, fx *Effects) time.Duration {
+func (p *Pilot) Evict(now mono.Instant, reason wire.Reason, fx *Effects) time.Duration {
 	if p.Workers.evictedAt == 0 {
 		p.Workers.evictedAt = max(now, 1)
 	}
@@ -105,5 +106,5 @@ func (p *Pilot) Evict(now time.Duration, reason wire.Reason, fx *Effects) time.D
 		}
 	}
 	p.Reports.report(now, fx)
-	return now - p.Workers.evictedAt
+	return now.Sub(p.Workers.evictedAt)
 }

@@ -1,8 +1,7 @@
 package job
 
 import (
-	"time"
-
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -15,7 +14,7 @@ type TaskQueue struct {
 }
 
 // Receive handles a message in which a sweep's primary assigns or recalls tasks, or acknowledges results.
-func (q *TaskQueue) Receive(now time.Duration, m *wire.Tasks, fx *Effects) {
+func (q *TaskQueue) Receive(now mono.Instant, m *wire.Tasks, fx *Effects) {
 	q.withQueue(fx, func(sx *sweep.Effects) { q.queue.Tasks(now, m, sx) })
 }
 
@@ -51,12 +50,12 @@ func (q *TaskQueue) IsSweep() bool { return q.queue != nil }
 func (q *TaskQueue) joining() bool { return q.queue != nil && q.queue.Joining() }
 
 // TasksExited records the tasks of a delayed bundle; see [sweep.Queue.Exited].
-func (p *Pilot) TasksExited(now time.Duration, seq uint64, count int, fx *Effects) {
+func (p *Pilot) TasksExited(now mono.Instant, seq uint64, count int, fx *Effects) {
 	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { p.Tasks.queue.Exited(now, seq, count, sx) })
 }
 
 // TasksEnded records the executor's next bundle of task results.
-func (p *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
+func (p *Pilot) TasksEnded(now mono.Instant, b wire.Bundle, fx *Effects) {
 	if p.givenUp {
 		p.Handovers.rescueTasks(b, fx)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -12,7 +13,7 @@ type worker struct {
 	wire.Attempt
 	local   wire.Attempt // the executor's key for the worker; unchanged when a new primary assigns another rank
 	origin  wire.Origin
-	ends    time.Duration // when the worker's wall time ends; 0 if it has no limit or is not running
+	ends    mono.Instant // when the worker's wall time ends; 0 if it has no limit or is not running
 	slots   []int
 	state   wire.WorkerState
 	started bool // the agent was asked to start the worker's process
@@ -27,11 +28,11 @@ type worker struct {
 	discard bool // remove the worker as soon as it exits
 	surplus bool // the worker has no rank, and exits after its current task
 
-	ended  time.Duration // when the worker exited
-	kept   bool          // a manager has asked to discard the results, so only the next primary is told of them
-	handed bool          // the worker's results are being transferred to the hub
-	stored bool          // the hub has stored the worker's results
-	of     wire.NodeID   // on a hub: the pilot that transferred the worker's results to the hub
+	ended  mono.Instant // when the worker exited
+	kept   bool         // a manager has asked to discard the results, so only the next primary is told of them
+	handed bool         // the worker's results are being transferred to the hub
+	stored bool         // the hub has stored the worker's results
+	of     wire.NodeID  // on a hub: the pilot that transferred the worker's results to the hub
 }
 
 func (w *worker) running() bool { return w.state < wire.WorkerExited && w.killed == 0 }
@@ -44,11 +45,11 @@ type WorkerSet struct {
 	leadership *Leadership
 	tasks      *TaskQueue
 
-	all       []*worker     // sorted by rank and attempt
-	seq       uint64        // sequence number of the latest state change of a worker
-	evictedAt time.Duration // see [Pilot.Evict]; 0 if the job was not evicted
-	closing   bool          // nothing more is reported; the job is dropped when its processes have exited
-	rescues   rescues       // a pending rescue delays the removal of a closing job's files
+	all       []*worker    // sorted by rank and attempt
+	seq       uint64       // sequence number of the latest state change of a worker
+	evictedAt mono.Instant // see [Pilot.Evict]; 0 if the job was not evicted
+	closing   bool         // nothing more is reported; the job is dropped when its processes have exited
+	rescues   rescues      // a pending rescue delays the removal of a closing job's files
 }
 
 // add adds a worker, to be reported. It returns false if the set already has that attempt.
@@ -66,7 +67,7 @@ func (s *WorkerSet) add(w *worker) bool {
 func (s *WorkerSet) Closing() bool { return s.closing }
 
 // supersede ends older attempts of a rank.
-func (s *WorkerSet) supersede(now time.Duration, a wire.Attempt, fx *Effects) {
+func (s *WorkerSet) supersede(now mono.Instant, a wire.Attempt, fx *Effects) {
 	for _, w := range slices.Clone(s.all) {
 		switch {
 		case w.Rank != a.Rank || w.Attempt.Attempt >= a.Attempt:
@@ -172,7 +173,7 @@ func (s *WorkerSet) Running() (n int) {
 }
 
 // end ends a worker in whatever state it is.
-func (s *WorkerSet) end(now time.Duration, w *worker, discard bool, why wire.ExitReason, grace time.Duration, reason wire.Reason, fx *Effects) {
+func (s *WorkerSet) end(now mono.Instant, w *worker, discard bool, why wire.ExitReason, grace time.Duration, reason wire.Reason, fx *Effects) {
 	w.discard = w.discard || discard
 	switch {
 	case w.state >= wire.WorkerExited:

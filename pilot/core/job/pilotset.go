@@ -2,8 +2,8 @@ package job
 
 import (
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -29,7 +29,7 @@ func (s *PilotSet) markUnfit(site string, why wire.Reason) {
 }
 
 // add returns the pilot with an ID, and adds it if it is new. It returns nil if the set is full.
-func (s *PilotSet) add(now time.Duration, id wire.NodeID) *member {
+func (s *PilotSet) add(now mono.Instant, id wire.NodeID) *member {
 	if m := s.byID[id]; m != nil {
 		return m
 	}
@@ -60,7 +60,7 @@ func (s *PilotSet) allExcluded() bool {
 }
 
 // Introduce records the site of a node. It must precede the node's first report.
-func (s *PilotSet) Introduce(now time.Duration, id wire.NodeID, site string) {
+func (s *PilotSet) Introduce(now mono.Instant, id wire.NodeID, site string) {
 	if m := s.add(now, id); m != nil {
 		m.site = site
 	}
@@ -96,7 +96,7 @@ func (s *PilotSet) WorkersAt(site string) int {
 }
 
 // Postponed returns the pilot's claim that [Primary.Postpone] has stored, or nil.
-func (s *PilotSet) Postponed(now time.Duration, pilot wire.NodeID) *wire.Claim {
+func (s *PilotSet) Postponed(now mono.Instant, pilot wire.NodeID) *wire.Claim {
 	if m := s.byID[pilot]; m != nil && now < m.earlyUntil && m.early.Seq > m.claim {
 		return m.early
 	}

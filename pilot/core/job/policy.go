@@ -3,6 +3,7 @@ package job
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -22,7 +23,7 @@ type demand interface {
 	// acceptsClaims reports whether the job accepts pilots' claims now.
 	acceptsClaims() bool
 	// refusal returns for how long the pilot that has sent c gets no workers, or 0 if it may have some.
-	refusal(now time.Duration, m *member, c *wire.Claim, fx *Effects) time.Duration
+	refusal(now mono.Instant, m *member, c *wire.Claim, fx *Effects) time.Duration
 	// needsOwnSite reports whether guests may not run any of the work that waits for workers.
 	needsOwnSite() bool
 	// remaining, uses and runs implement the methods of [Primary] with these names.
@@ -34,42 +35,42 @@ type demand interface {
 // recovery decides what follows the end of an attempt.
 type recovery interface {
 	// exited is called when pilot m has reported the result of rank i, which is stored in the rank.
-	exited(now time.Duration, m *member, i uint32, fx *Effects)
+	exited(now mono.Instant, m *member, i uint32, fx *Effects)
 	// collected implements [Primary.Collected].
-	collected(now time.Duration, node wire.NodeID, id wire.BundleID, err string, fx *Effects)
+	collected(now mono.Instant, node wire.NodeID, id wire.BundleID, err string, fx *Effects)
 	// lost is called when the attempt of rank i has been taken from its pilot, unless the job is
 	// being stopped. It must reopen or finish the rank.
-	lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects)
+	lost(now mono.Instant, i uint32, exit wire.Exit, fx *Effects)
 }
 
 // A pilotObserver is notified of changes at the job's pilots.
 type pilotObserver interface {
 	// workersChanged is called when a pilot has gained or lost workers.
-	workersChanged(now time.Duration, m *member, fx *Effects)
+	workersChanged(now mono.Instant, m *member, fx *Effects)
 	// pilotUp is called when a pilot can be reached again.
-	pilotUp(now time.Duration, m *member)
+	pilotUp(now mono.Instant, m *member)
 	// pilotLost is called when a pilot is gone for the given reason. The reason is zero if it has forgotten the job.
-	pilotLost(now time.Duration, m *member, why wire.Reason, fx *Effects)
+	pilotLost(now mono.Instant, m *member, why wire.Reason, fx *Effects)
 }
 
 // lifetime decides when and how a job ends.
 type lifetime interface {
 	// tick is called by [Primary.Tick].
-	tick(now time.Duration, fx *Effects)
+	tick(now mono.Instant, fx *Effects)
 	// next returns when tick is due, and false if it is not.
-	next() (time.Duration, bool)
+	next() (mono.Instant, bool)
 	// finish calls [Primary.halt] or [Primary.close] if the job has nothing more to do.
-	finish(now time.Duration, fx *Effects)
+	finish(now mono.Instant, fx *Effects)
 	// waitsForPilots reports whether the job waits for new pilots, instead of failing, when all its pilots
 	// are excluded.
 	waitsForPilots() bool
 	// postponeFailure is called when no site can supply pilots any more. If it returns true, the
 	// policy ends the job later.
-	postponeFailure(now time.Duration) bool
+	postponeFailure(now mono.Instant) bool
 	// stop is called when the job begins to stop its workers.
 	stop(why wire.Reason)
 	// discardStopped is called by [Primary.Hurry]. The job no longer waits for the files of stopped workers or tasks.
-	discardStopped(now time.Duration, fx *Effects)
+	discardStopped(now mono.Instant, fx *Effects)
 }
 
 // succession handles the change of a job's primary.
@@ -78,11 +79,11 @@ type succession interface {
 	acting() bool
 	inRollCall() bool
 	// woke is called when this machine has slept, so that managers may have continued the job.
-	woke(now time.Duration)
+	woke(now mono.Instant)
 }
 
 // newPolicy returns the policy for p's job.
-func newPolicy(now time.Duration, p *Primary) (policy, error) {
+func newPolicy(now mono.Instant, p *Primary) (policy, error) {
 	if p.spec.Sweep != nil {
 		return newSweep(now, p)
 	}

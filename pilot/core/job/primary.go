@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -53,10 +54,10 @@ type Primary struct {
 	policy   policy
 	takeover *takeover // nil unless the job is a gang that can have managers
 
-	cutOffUntil time.Duration // the last time at which this node was disconnected; see [Primary.NoteCutOff]
-	lastInput   time.Duration
-	wokeAt      time.Duration // the first input after this machine slept; 0 if it never did
-	stuckAt     time.Duration // when the job ends for lack of usable pilots; 0 if it has some
+	cutOffUntil mono.Instant // the last time at which this node was disconnected; see [Primary.NoteCutOff]
+	lastInput   mono.Instant
+	wokeAt      mono.Instant // the first input after this machine slept; 0 if it never did
+	stuckAt     mono.Instant // when the job ends for lack of usable pilots; 0 if it has some
 }
 
 // A View gives the manager of a job, a [Primary], information about its node and the other nodes. The functions are
@@ -81,18 +82,18 @@ type View struct {
 	Silent func(site string) bool
 	// AwaitsHub reports whether the hub of a site has just died, and this launcher has not reached the next one, which
 	// delivers the results on its disk. Nil means that it is always false.
-	AwaitsHub func(now time.Duration, site string) bool
+	AwaitsHub func(now mono.Instant, site string) bool
 }
 
 // NewPrimary returns the primary of a new job, or an error if spec is invalid.
-func NewPrimary(now time.Duration, spec Spec, view View) (*Primary, error) {
+func NewPrimary(now mono.Instant, spec Spec, view View) (*Primary, error) {
 	spec, err := spec.Complete()
 	if err != nil {
 		return nil, err
 	}
 	spec.Epoch = max(1, spec.Epoch)
 	if view.AwaitsHub == nil {
-		view.AwaitsHub = func(time.Duration, string) bool { return false }
+		view.AwaitsHub = func(mono.Instant, string) bool { return false }
 	}
 
 	ranks := newRankTable(spec.ID, spec.Want)
@@ -134,7 +135,7 @@ func (p *Primary) Epoch() uint32 { return p.spec.Epoch }
 func (p *Primary) Size() int { return p.spec.Want }
 
 // Wanted returns the number of additional workers for which the job accepts claims now.
-func (p *Primary) Wanted(now time.Duration) int {
+func (p *Primary) Wanted(now mono.Instant) int {
 	if !p.state.active() || now < p.Gathering.pausedUntil {
 		return 0
 	}

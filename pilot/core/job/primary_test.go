@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -59,10 +60,10 @@ func TestExitStatus(t *testing.T) {
 		s.OnFailure = job.Ignore
 		p, fx := start(t, s)
 		for rank, exit := range tt.exits {
-			p.Report(time.Second, pilot, &wire.Report{Job: id, Epoch: 1, Seq: uint64(rank + 1), Workers: []wire.Status{status(uint32(rank), 1, exit)}}, fx)
+			p.Report(mono.At(time.Second), pilot, &wire.Report{Job: id, Epoch: 1, Seq: uint64(rank + 1), Workers: []wire.Status{status(uint32(rank), 1, exit)}}, fx)
 		}
 		for _, c := range fx.Collects {
-			p.Collected(2*time.Second, c.Node, c.ID(), "", fx)
+			p.Collected(mono.At(2*time.Second), c.Node, c.ID(), "", fx)
 		}
 		if end := p.Ended(); end == nil || end.Outcome != tt.outcome || end.Exit != tt.status {
 			t.Errorf("%s: %+v, want %v with exit status %d", name, end, tt.outcome, tt.status)
@@ -73,14 +74,14 @@ func TestExitStatus(t *testing.T) {
 func TestCancel(t *testing.T) {
 	for outcome, want := range map[job.Outcome]int{job.Limit: 4, job.Interrupted: 130, job.Sites: 3} {
 		p, fx := start(t, spec(2))
-		p.Cancel(time.Second, outcome, false, fx)
+		p.Cancel(mono.At(time.Second), outcome, false, fx)
 		if end := p.Ended(); end == nil || end.Exit != want || end.Outcome != outcome {
 			t.Errorf("%v: ended %+v, want exit status %d", outcome, end, want)
 		}
 		if p.Finished() {
 			t.Errorf("%v: Finished() = true before the pilot acknowledged the end", outcome)
 		}
-		p.Ack(time.Second, pilot, &wire.Ack{Job: id, Of: wire.KindClosed}, fx)
+		p.Ack(mono.At(time.Second), pilot, &wire.Ack{Job: id, Of: wire.KindClosed}, fx)
 		if !p.Finished() {
 			t.Errorf("%v: Finished() = false after the pilot acknowledged the end", outcome)
 		}
@@ -90,9 +91,9 @@ func TestCancel(t *testing.T) {
 // A job that is stopped gracefully ends even if no pilot answers.
 func TestGracefulCancelTimesOut(t *testing.T) {
 	p, fx := start(t, spec(2))
-	p.Cancel(time.Second, job.Interrupted, true, fx)
-	for now := time.Second; p.Ended() == nil; now = max(now+1, p.Next()) {
-		if now > 2*time.Minute {
+	p.Cancel(mono.At(time.Second), job.Interrupted, true, fx)
+	for now := mono.At(time.Second); p.Ended() == nil; now = max(now+1, p.Next()) {
+		if now > mono.At(2*time.Minute) {
 			t.Fatal("the job has not ended after two minutes")
 		}
 		p.Tick(now, fx)
@@ -106,7 +107,7 @@ func TestLingeringWorkers(t *testing.T) {
 	p.Report(0, pilot, &wire.Report{Job: id, Epoch: 1, Seq: 1, Workers: []wire.Status{running}}, fx)
 	p.Cancel(0, job.Interrupted, true, fx)
 
-	for now := time.Duration(0); now < wire.GracePeriod+10*time.Second; now = max(now+1, p.Next()) {
+	for now := mono.Instant(0); now < mono.At(wire.GracePeriod+10*time.Second); now = max(now+1, p.Next()) {
 		p.Tick(now, fx)
 	}
 	if fx.Lingering != 1 || p.Ended() != nil {
@@ -166,11 +167,11 @@ func TestRepeatedClaim(t *testing.T) {
 // A report about a superseded attempt is answered with a Stop and has no other effect.
 func TestOldAttempt(t *testing.T) {
 	p, fx := start(t, spec(1))
-	p.PilotsDown(time.Second, []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
+	p.PilotsDown(mono.At(time.Second), []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
 	other := wire.NodeID{9}
-	p.Claim(2*time.Second, other, "site", &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
+	p.Claim(mono.At(2*time.Second), other, "site", &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
 	*fx = job.Effects{}
-	p.Report(3*time.Second, pilot, &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status(0, 1, wire.Exit{Reason: wire.ExitProgram})}}, fx)
+	p.Report(mono.At(3*time.Second), pilot, &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status(0, 1, wire.Exit{Reason: wire.ExitProgram})}}, fx)
 	if len(fx.Collects) != 0 || len(fx.Updates) != 0 {
 		t.Errorf("the report of the old attempt had effects: %+v", fx)
 	}
@@ -188,14 +189,14 @@ func TestOldAttempt(t *testing.T) {
 // A rank whose attempts are repeatedly lost ends the job.
 func TestRepeatedLossesEndJob(t *testing.T) {
 	p, fx := start(t, spec(1))
-	now := time.Second
+	now := mono.At(time.Second)
 	for attempt := uint32(1); p.Ended() == nil; attempt++ {
 		if attempt > job.MaxFails {
 			t.Fatalf("attempt %d was started, want at most MaxFails", attempt)
 		}
 		n := wire.NodeID{2, byte(attempt)}
 		p.Report(now, lastGranted(t, fx), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status(0, attempt, wire.Exit{Reason: wire.ExitKilled, Why: wire.Reason{Code: wire.ReasonOverMemory}})}}, fx)
-		now += time.Second
+		now = now.Add(time.Second)
 		p.Claim(now, n, "site", &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
 	}
 	if end := p.Ended(); end.Outcome != job.Sites || end.Exit != job.ExitSites || end.Reason.Code != wire.ReasonAttemptLost {

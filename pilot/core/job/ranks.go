@@ -3,8 +3,8 @@ package job
 import (
 	"math"
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -29,13 +29,13 @@ func (s rankState) between(first, last rankState) bool { return first <= s && s 
 type rank struct {
 	attempt   uint32
 	state     rankState
-	withdrawn bool          // the pilot has released the attempt's slots before it got the grant, so the program never ran
-	confirmed bool          // the pilot has reported the attempt
-	node      wire.NodeID   // zero while the pilot of a live attempt is unknown
-	site      string        // the site of node
-	claim     uint64        // number of the pilot's claim in which the attempt runs
-	began     time.Duration // when the worker's process started
-	result    *wire.Result  // the attempt's exit status and outputs; nil until it has ended
+	withdrawn bool         // the pilot has released the attempt's slots before it got the grant, so the program never ran
+	confirmed bool         // the pilot has reported the attempt
+	node      wire.NodeID  // zero while the pilot of a live attempt is unknown
+	site      string       // the site of node
+	claim     uint64       // number of the pilot's claim in which the attempt runs
+	began     mono.Instant // when the worker's process started
+	result    *wire.Result // the attempt's exit status and outputs; nil until it has ended
 	saved     savedFiles
 
 	finished bool        // the program has ended by itself, and only its results are missing

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -34,7 +35,7 @@ func TestRestartsWhileWorkerMakesProgress(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, fx := start(t, spec(1))
-			now := time.Second
+			now := mono.At(time.Second)
 			attempt := uint32(1)
 			for ; attempt <= most; attempt++ {
 				r := tt.result(attempt)
@@ -53,7 +54,7 @@ func TestRestartsWhileWorkerMakesProgress(t *testing.T) {
 				if p.Ended() != nil {
 					break
 				}
-				now += time.Second
+				now = now.Add(time.Second)
 				p.Claim(now, wire.NodeID{2, byte(attempt)}, "site", &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
 			}
 			end := p.Ended()
@@ -88,7 +89,7 @@ func TestSavedFilesStayAtTheirSite(t *testing.T) {
 			s.Program.Checkpoint = tt.checkpoint
 			p, fx := start(t, s)
 			stop := func(attempt uint32) {
-				now := time.Duration(attempt) * time.Second
+				now := mono.At(time.Duration(attempt) * time.Second)
 				r := wire.Result{Root: wire.Digest{byte(attempt)}, FullWalltime: true, Exit: wire.Exit{Reason: wire.ExitDrained}}
 				status := wire.Status{Attempt: wire.Attempt{Attempt: attempt}, State: wire.WorkerExited, Result: &r}
 				p.Report(now, lastGranted(t, fx), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status}}, fx)
@@ -98,7 +99,7 @@ func TestSavedFilesStayAtTheirSite(t *testing.T) {
 			before := "site"
 			for i, site := range tt.sites {
 				attempt := uint32(i + 2)
-				p.Claim(time.Duration(attempt)*time.Second, wire.NodeID{2, byte(attempt)}, site, &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
+				p.Claim(mono.At(time.Duration(attempt)*time.Second), wire.NodeID{2, byte(attempt)}, site, &wire.Claim{Job: id, Seq: 1, Workers: 1}, fx)
 				var want wire.Digest
 				if site == before {
 					want = wire.Digest{byte(attempt - 1)}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -18,7 +19,7 @@ type Sweep struct {
 	starved bool
 }
 
-func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
+func newSweep(now mono.Instant, p *Primary) (*Sweep, error) {
 	spec := *p.spec.Sweep
 	program := &p.spec.Program
 	spec.Beat = p.spec.Beat
@@ -46,7 +47,7 @@ func (s *Sweep) Summary() sweep.Summary { return s.tasks.Summary() }
 func (s *Sweep) Dispatcher() *sweep.Dispatcher { return s.tasks }
 
 // Spare stops assigning tasks to a pilot.
-func (s *Sweep) Spare(now time.Duration, id wire.NodeID) {
+func (s *Sweep) Spare(now mono.Instant, id wire.NodeID) {
 	s.tasks.Spare(id)
 	s.p.replan(now)
 }
@@ -56,7 +57,7 @@ func (s *Sweep) SetOwnSites(available bool) { s.tasks.Guests.SetOwnSites(availab
 
 // Report handles a report about tasks. If a hub reports for pilots that had to leave, hubSite is
 // the hub's site. If a pilot reports for itself, hubSite is empty.
-func (s *Sweep) Report(now time.Duration, from wire.NodeID, hubSite string, rep *wire.TaskReport, fx *Effects) {
+func (s *Sweep) Report(now mono.Instant, from wire.NodeID, hubSite string, rep *wire.TaskReport, fx *Effects) {
 	s.dispatch(now, fx, func(sx *sweep.Effects) {
 		managed := s.p.Beat() > 0
 		if managed && hubSite != "" {
@@ -84,30 +85,30 @@ func (s *Sweep) Report(now time.Duration, from wire.NodeID, hubSite string, rep 
 
 // Prepared reports that the input files of a batch of tasks are ready or, if err is not empty,
 // unavailable. It answers a [sweep.InputRequest].
-func (s *Sweep) Prepared(now time.Duration, batch uint64, root, times wire.Digest, err string, fx *Effects) {
+func (s *Sweep) Prepared(now mono.Instant, batch uint64, root, times wire.Digest, err string, fx *Effects) {
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Prepared(now, batch, root, times, err, sx) })
 	s.p.finish(now, fx)
 }
 
 // collected runs the bundle's tasks again if their results could not be fetched.
-func (s *Sweep) collected(now time.Duration, node wire.NodeID, id wire.BundleID, err string, fx *Effects) {
+func (s *Sweep) collected(now mono.Instant, node wire.NodeID, id wire.BundleID, err string, fx *Effects) {
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Collected(now, node, id.Seq, err, sx) })
 	if s.p.state.stopping != nil && err == "" {
 		// Extend the deadline while downloads succeed: thousands of result bundles may have accumulated
 		// while the launcher was offline.
-		s.p.state.stopDeadline = max(s.p.state.stopDeadline, now+collectTimeout)
+		s.p.state.stopDeadline = max(s.p.state.stopDeadline, now.Add(collectTimeout))
 	}
 	s.p.advance(now, fx)
 }
 
 // Recorded reports that a bundle of task results is on the launcher's disk. It answers a [sweep.Done].
-func (s *Sweep) Recorded(now time.Duration, node wire.NodeID, bundle uint64, fx *Effects) {
+func (s *Sweep) Recorded(now mono.Instant, node wire.NodeID, bundle uint64, fx *Effects) {
 	s.dispatch(now, fx, func(*sweep.Effects) { s.tasks.Recorded(now, node, bundle) })
 	s.p.finish(now, fx)
 }
 
 // dispatch calls the dispatcher through do, unless the job has ended, and applies its effects.
-func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)) {
+func (s *Sweep) dispatch(now mono.Instant, fx *Effects, do func(*sweep.Effects)) {
 	p := s.p
 	if p.state.end != nil {
 		return
@@ -140,14 +141,14 @@ func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)
 }
 
 // dismiss ends all workers of a pilot.
-func (s *Sweep) dismiss(now time.Duration, m *member, why wire.Reason, fx *Effects) {
+func (s *Sweep) dismiss(now mono.Instant, m *member, why wire.Reason, fx *Effects) {
 	for _, i := range slices.Clone(m.live) {
 		s.p.restart(now, i, Stopped, why, fx)
 	}
 }
 
 // meet introduces a pilot to the dispatcher.
-func (s *Sweep) meet(now time.Duration, id wire.NodeID, site string, life wire.Lifetime) {
+func (s *Sweep) meet(now mono.Instant, id wire.NodeID, site string, life wire.Lifetime) {
 	about := sweep.Pilot{ID: id, Site: site, Host: id.String(), Lifetime: life}
 	if describe := s.p.view.Describe; describe != nil {
 		if peer := describe(id); peer.Name != "" {
@@ -162,7 +163,7 @@ func (s *Sweep) meet(now time.Duration, id wire.NodeID, site string, life wire.L
 	s.tasks.Meet(now, about)
 }
 
-func (s *Sweep) refusal(now time.Duration, m *member, c *wire.Claim, fx *Effects) (pause time.Duration) {
+func (s *Sweep) refusal(now mono.Instant, m *member, c *wire.Claim, fx *Effects) (pause time.Duration) {
 	s.meet(now, m.id, m.site, c.Lifetime)
 	s.dispatch(now, fx, func(sx *sweep.Effects) { pause = s.tasks.Refusal(now, m.id, sx) })
 	return pause
@@ -175,7 +176,7 @@ func (s *Sweep) acceptsClaims() bool { return s.acting() }
 func (s *Sweep) acting() bool        { return !s.inRollCall() }
 func (s *Sweep) inRollCall() bool    { return s.tasks.Takeover.InRollCall() }
 
-func (s *Sweep) woke(now time.Duration) { s.tasks.Takeover.Woke(now) }
+func (s *Sweep) woke(now mono.Instant) { s.tasks.Takeover.Woke(now) }
 
 func (s *Sweep) needsOwnSite() bool { return s.tasks.Guests.OnlyOwnTasksWait() }
 
@@ -192,7 +193,7 @@ func (s *Sweep) runs(node wire.NodeID, a wire.Attempt) bool {
 	return s.tasks.Runs(node, a.Rank, a.Attempt)
 }
 
-func (s *Sweep) exited(now time.Duration, m *member, i uint32, fx *Effects) {
+func (s *Sweep) exited(now mono.Instant, m *member, i uint32, fx *Effects) {
 	p := s.p
 	if p.state.stopping != nil {
 		p.finishStopped(now, i, fx)
@@ -210,9 +211,9 @@ func (s *Sweep) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 	p.lose(now, i, res.Exit, fx)
 }
 
-func (s *Sweep) lost(_ time.Duration, i uint32, _ wire.Exit, _ *Effects) { s.p.ranks.reopen(i) }
+func (s *Sweep) lost(_ mono.Instant, i uint32, _ wire.Exit, _ *Effects) { s.p.ranks.reopen(i) }
 
-func (s *Sweep) workersChanged(now time.Duration, m *member, fx *Effects) {
+func (s *Sweep) workersChanged(now mono.Instant, m *member, fx *Effects) {
 	if s.p.state.stopping != nil {
 		return
 	}
@@ -220,13 +221,13 @@ func (s *Sweep) workersChanged(now time.Duration, m *member, fx *Effects) {
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Slots(now, m.id, workers, sx) })
 }
 
-func (s *Sweep) pilotUp(now time.Duration, m *member) { s.tasks.Up(now, m.id) }
-func (s *Sweep) stop(why wire.Reason)                 { s.tasks.Stop(why) }
-func (s *Sweep) next() (time.Duration, bool)          { return s.tasks.Next() }
+func (s *Sweep) pilotUp(now mono.Instant, m *member) { s.tasks.Up(now, m.id) }
+func (s *Sweep) stop(why wire.Reason)                { s.tasks.Stop(why) }
+func (s *Sweep) next() (mono.Instant, bool)          { return s.tasks.Next() }
 
-func (s *Sweep) discardStopped(time.Duration, *Effects) { s.tasks.DiscardStopped() }
+func (s *Sweep) discardStopped(mono.Instant, *Effects) { s.tasks.DiscardStopped() }
 
-func (s *Sweep) pilotLost(now time.Duration, m *member, why wire.Reason, fx *Effects) {
+func (s *Sweep) pilotLost(now mono.Instant, m *member, why wire.Reason, fx *Effects) {
 	if !m.ranWorker && !sweep.HasMovedOn(why) {
 		why = wire.Reason{Code: wire.ReasonUnknownAttempt} // no task has started, so none can be the cause
 	}
@@ -234,7 +235,7 @@ func (s *Sweep) pilotLost(now time.Duration, m *member, why wire.Reason, fx *Eff
 }
 
 // ExplainLoss calls [sweep.Deaths.Explain].
-func (s *Sweep) ExplainLoss(now time.Duration, pilot wire.NodeID, cause wire.Reason, fx *Effects) {
+func (s *Sweep) ExplainLoss(now mono.Instant, pilot wire.NodeID, cause wire.Reason, fx *Effects) {
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Deaths.Explain(now, pilot, cause, sx) })
 }
 
@@ -243,7 +244,7 @@ func (s *Sweep) ExpectHosts(wait time.Duration) { s.tasks.Hosts.Expect(wait) }
 
 // tick runs the task dispatcher's timers, detects silent pilots, and ends the workers for which no tasks
 // are left.
-func (s *Sweep) tick(now time.Duration, fx *Effects) {
+func (s *Sweep) tick(now mono.Instant, fx *Effects) {
 	p := s.p
 	for _, m := range p.Pilots.sorted {
 		// Silence is measured in unanswered renewals and not in time, because this machine may have slept.
@@ -269,8 +270,8 @@ func (s *Sweep) waitsForPilots() bool { return s.p.IsManager() || s.tasks.Hosts.
 
 // postponeFailure returns true while hubs may still deliver results: some are in transit, or the
 // launcher has only just woken up.
-func (s *Sweep) postponeFailure(now time.Duration) bool {
-	justWoke := s.p.wokeAt != 0 && now < s.p.wokeAt+3*s.p.Beat()
+func (s *Sweep) postponeFailure(now mono.Instant) bool {
+	justWoke := s.p.wokeAt != 0 && now < s.p.wokeAt.Add(3*s.p.Beat())
 	if s.p.Beat() == 0 || (!s.tasks.Gathering() && !justWoke) {
 		return false
 	}
@@ -279,7 +280,7 @@ func (s *Sweep) postponeFailure(now time.Duration) bool {
 	return true
 }
 
-func (s *Sweep) finish(now time.Duration, fx *Effects) {
+func (s *Sweep) finish(now mono.Instant, fx *Effects) {
 	p := s.p
 	switch {
 	case s.p.IsManager(): // only the launcher ends the job

@@ -1,14 +1,13 @@
 package job
 
 import (
-	"time"
-
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // Loan handles a [wire.Borrow] or a [wire.Lend] from a node of the given site; see [sweep.Loans].
-func (s *Sweep) Loan(now time.Duration, from wire.NodeID, site string, m wire.Message, fx *Effects) {
+func (s *Sweep) Loan(now mono.Instant, from wire.NodeID, site string, m wire.Message, fx *Effects) {
 	s.dispatch(now, fx, func(sx *sweep.Effects) {
 		switch m := m.(type) {
 		case *wire.Borrow:

@@ -3,8 +3,8 @@ package job
 import (
 	"cmp"
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -14,29 +14,29 @@ import (
 func (s *Sweep) PartitionsStale() bool { return s.tasks.Shares.Stale() }
 
 // SiteSilent calls [sweep.Shares.SiteSilent].
-func (s *Sweep) SiteSilent(now time.Duration, index int) { s.tasks.Shares.SiteSilent(now, index) }
+func (s *Sweep) SiteSilent(now mono.Instant, index int) { s.tasks.Shares.SiteSilent(now, index) }
 
 // SiteAwaitsHub calls [sweep.Shares.SiteAwaitsHub].
-func (s *Sweep) SiteAwaitsHub(now time.Duration, index int) { s.tasks.Shares.SiteAwaitsHub(now, index) }
+func (s *Sweep) SiteAwaitsHub(now mono.Instant, index int) { s.tasks.Shares.SiteAwaitsHub(now, index) }
 
 // CheckPilots calls [sweep.Shares.CheckPilots].
-func (s *Sweep) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
+func (s *Sweep) CheckPilots(now mono.Instant, silent func() []wire.NodeID) {
 	s.tasks.Shares.CheckPilots(now, silent)
 }
 
 // WithholdAt calls [sweep.Shares.WithholdAt].
-func (s *Sweep) WithholdAt(now time.Duration, site string, tasks []wire.Range) {
+func (s *Sweep) WithholdAt(now mono.Instant, site string, tasks []wire.Range) {
 	s.tasks.Shares.WithholdAt(now, site, tasks)
 }
 
 // Place calls [sweep.Shares.Place].
-func (s *Sweep) Place(now time.Duration, share []wire.Range) { s.tasks.Shares.Place(now, share) }
+func (s *Sweep) Place(now mono.Instant, share []wire.Range) { s.tasks.Shares.Place(now, share) }
 
 // SetReconnecting calls [sweep.Takeover.SetReconnecting].
 func (s *Sweep) SetReconnecting(some bool) { s.tasks.Takeover.SetReconnecting(some) }
 
 // Heard calls [sweep.Takeover.Heard].
-func (s *Sweep) Heard(site string, at time.Duration) { s.tasks.Takeover.Heard(site, at) }
+func (s *Sweep) Heard(site string, at mono.Instant) { s.tasks.Takeover.Heard(site, at) }
 
 // maxAssignedRanges keeps an appointment within one frame.
 const maxAssignedRanges = 2000
@@ -156,7 +156,7 @@ func weigh(sites []ManagedSite, workers []int) []int {
 
 // Rejoin takes over a node that has worked for the sweep's previous primary. At most room() of its workers
 // continue.
-func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire.Rejoin, room func() int, fx *Effects) {
+func (s *Sweep) Rejoin(now mono.Instant, from wire.NodeID, site string, r *wire.Rejoin, room func() int, fx *Effects) {
 	p := s.p
 	if p.Beat() == 0 {
 		return
@@ -208,7 +208,7 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 // dismissSilent takes the ranks from pilots that a silent manager may have replaced, for as long as needsRanks returns
 // true. It begins with those of the given site. Without this, the workers that a launcher remembers from before its
 // sleep would displace the running ones. See TestWakeKeepsTaskOfNewPilot.
-func (s *Sweep) dismissSilent(now time.Duration, site string, needsRanks func() bool, fx *Effects) {
+func (s *Sweep) dismissSilent(now mono.Instant, site string, needsRanks func() bool, fx *Effects) {
 	view := s.p.view
 	for _, sameSite := range []bool{true, false} {
 		if !needsRanks() {

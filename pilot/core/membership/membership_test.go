@@ -8,13 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
 // world simulates a pool. It has a pilot for each rank of a job, and one more pilot without a grant.
 type world struct {
-	now       time.Duration
+	now       mono.Instant
 	rand      *rand.Rand
 	noise     float64 // probability that a message is lost, and also that it is duplicated or delayed
 	primary   *primary
@@ -162,7 +163,7 @@ func (w *world) down(from *primary, i int, m *wire.MembershipEvents) {
 const step = 50 * time.Millisecond
 
 func (w *world) run(d time.Duration) {
-	for end := w.now + d; w.now < end; w.now += step {
+	for end := w.now.Add(d); w.now < end; w.now = w.now.Add(step) {
 		list := w.inFlight
 		w.inFlight = nil
 		for _, arrive := range list {
@@ -243,7 +244,7 @@ func TestFaults(t *testing.T) {
 			w.kill(0)
 			w.pilots[1].cut = false
 		}},
-		{"the primary has slept", "", func(w *world) { w.now += time.Hour }},
+		{"the primary has slept", "", func(w *world) { w.now = w.now.Add(time.Hour) }},
 		{"a pilot forges requests of other members", "", func(w *world) {
 			w.request(1, wire.MembershipEvent{Kind: wire.MemberDied, Member: member(0)})
 			w.request(1, wire.MembershipEvent{Kind: wire.MemberJoined, Member: member(9)})

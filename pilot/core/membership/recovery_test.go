@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
@@ -298,7 +299,7 @@ func TestRecoveryClosesCompleteWorld(t *testing.T) {
 
 func TestReplicaIgnoresEventsOfAnotherHistory(t *testing.T) {
 	w := newWorld(1)
-	have := w.pilots[0].Tick(time.Hour).Have
+	have := w.pilots[0].Tick(mono.At(time.Hour)).Have
 	events := []wire.MembershipEvent{{Kind: wire.MemberDied, Member: member(1)}}
 	news, _ := w.pilots[0].Receive(w.now, &wire.MembershipEvents{Life: 1, After: have, Base: wire.MembershipHash{1}, Events: events})
 	if len(news.Events) > 0 {

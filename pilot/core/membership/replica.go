@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -57,7 +58,7 @@ type Replica struct {
 	batch       uint64
 	early       []earlyAnswer
 	candidacies map[candidacy]uint64 // the serial numbers of the local members' accepted candidacies
-	beatAt      time.Duration
+	beatAt      mono.Instant
 }
 
 // An earlyAnswer waits for the events on which it depends. They may be lost with the primary.
@@ -109,7 +110,7 @@ func (r *Replica) beginTerm(term uint64) {
 func isRepeatedCandidacy(q Request) bool { return q.Event.Serial == 0 }
 
 // Ask queues a valid request. The caller must limit the number of unanswered requests.
-func (r *Replica) Ask(now time.Duration, q Request) *wire.MembershipRequests {
+func (r *Replica) Ask(now mono.Instant, q Request) *wire.MembershipRequests {
 	r.serial++
 	q.Event.Serial = r.serial
 	r.queue = append(r.queue, q)
@@ -120,8 +121,8 @@ func (r *Replica) Ask(now time.Duration, q Request) *wire.MembershipRequests {
 }
 
 // send returns a message with the current batch. If there is no current batch, it starts the next one.
-func (r *Replica) send(now time.Duration) *wire.MembershipRequests {
-	r.beatAt = now + beatEvery
+func (r *Replica) send(now mono.Instant) *wire.MembershipRequests {
+	r.beatAt = now.Add(beatEvery)
 	if r.sent == 0 && len(r.queue) > 0 {
 		r.sent = min(len(r.queue), wire.MaxMembershipRequests)
 		r.batch++
@@ -159,7 +160,7 @@ func (r *Replica) upload(first uint64) *wire.MembershipRequests {
 }
 
 // Receive handles a message from the job's primary.
-func (r *Replica) Receive(now time.Duration, m *wire.MembershipEvents) (News, *wire.MembershipRequests) {
+func (r *Replica) Receive(now mono.Instant, m *wire.MembershipEvents) (News, *wire.MembershipRequests) {
 	news := News{Job: r.id}
 	switch {
 	case m.Life != r.incarnation || m.Term < r.term:
@@ -221,10 +222,10 @@ func (r *Replica) takeAnswers() (answers []Answer) {
 }
 
 // Next returns the time at which Tick should be called.
-func (r *Replica) Next() time.Duration { return r.beatAt }
+func (r *Replica) Next() mono.Instant { return r.beatAt }
 
 // Tick returns the next heartbeat, with the current batch of requests, if it is due.
-func (r *Replica) Tick(now time.Duration) *wire.MembershipRequests {
+func (r *Replica) Tick(now mono.Instant) *wire.MembershipRequests {
 	if now < r.beatAt {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -62,8 +63,8 @@ type Sequencer struct {
 
 	flushed uint64 // the newest event at the last flush
 	ready   bool   // a pilot has become ready for more events since the last flush
-	flushAt time.Duration
-	roundAt time.Duration
+	flushAt mono.Instant
+	roundAt mono.Instant
 }
 
 // follower is the state of a pilot that receives the events.
@@ -87,14 +88,14 @@ type follower struct {
 
 // NewSequencer returns a Sequencer without members for a job with size ranks. If the job has had another
 // primary, the caller must call [Sequencer.Interrupt] first.
-func NewSequencer(now time.Duration, id wire.JobID, size int, job Job) *Sequencer {
+func NewSequencer(now mono.Instant, id wire.JobID, size int, job Job) *Sequencer {
 	return &Sequencer{
 		id:       id,
 		job:      job,
 		reg:      newRegistry(size),
 		pilots:   make(map[wire.NodeID]*follower),
 		inFlight: make(map[string]int),
-		roundAt:  now + round,
+		roundAt:  now.Add(round),
 	}
 }
 
@@ -103,7 +104,7 @@ func NewSequencer(now time.Duration, id wire.JobID, size int, job Job) *Sequence
 func (s *Sequencer) Interrupt() { s.interrupted = true }
 
 // acting reports whether the job is acting. After an interruption, it starts a new term and its recovery.
-func (s *Sequencer) acting(now time.Duration) bool {
+func (s *Sequencer) acting(now mono.Instant) bool {
 	if !s.job.Acting() {
 		s.Interrupt()
 		return false
@@ -138,7 +139,7 @@ func (s *Sequencer) follower(node wire.NodeID) *follower {
 
 // Receive handles a message from a pilot at site, and returns the reply or nil. It ignores pilots that
 // have no workers of the job.
-func (s *Sequencer) Receive(now time.Duration, from wire.NodeID, site string, m *wire.MembershipRequests) *wire.MembershipEvents {
+func (s *Sequencer) Receive(now mono.Instant, from wire.NodeID, site string, m *wire.MembershipRequests) *wire.MembershipEvents {
 	if !s.acting(now) {
 		return nil
 	}
@@ -266,7 +267,7 @@ func (s *Sequencer) release(f *follower) {
 
 // End removes workers that the job saw end at the same time. The events come from [Exit]. The caller must
 // call End, if need be without events, whenever [Job.Acting] may have changed.
-func (s *Sequencer) End(now time.Duration, exits []wire.MembershipEvent) {
+func (s *Sequencer) End(now mono.Instant, exits []wire.MembershipEvent) {
 	if s.acting(now) && s.recovery == nil { // otherwise adopt finds these workers
 		s.reg.end(exits)
 	}
@@ -285,7 +286,7 @@ func Exit(key wire.Key, exit wire.Exit) wire.MembershipEvent {
 func (s *Sequencer) wantsFlush() bool { return s.ready || s.flushed < s.reg.last() }
 
 // Next returns the time at which Tick should be called, which may be in the past.
-func (s *Sequencer) Next() time.Duration {
+func (s *Sequencer) Next() mono.Instant {
 	switch {
 	case s.interrupted:
 	case s.recovery != nil && s.recovery.advanced:
@@ -297,10 +298,10 @@ func (s *Sequencer) Next() time.Duration {
 }
 
 // Tick handles timeouts and returns the messages to send.
-func (s *Sequencer) Tick(now time.Duration) (sends []Send) {
+func (s *Sequencer) Tick(now mono.Instant) (sends []Send) {
 	newRound := now >= s.roundAt
 	if newRound {
-		s.roundAt = now + round
+		s.roundAt = now.Add(round)
 	}
 	if !s.acting(now) {
 		return nil
@@ -314,7 +315,7 @@ func (s *Sequencer) Tick(now time.Duration) (sends []Send) {
 	}
 	if now >= s.flushAt && s.wantsFlush() {
 		sends = s.flush()
-		s.flushAt = now + time.Duration(len(sends))*sendPause
+		s.flushAt = now.Add(time.Duration(len(sends)) * sendPause)
 	}
 	return sends
 }

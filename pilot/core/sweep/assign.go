@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -45,7 +46,7 @@ func (p *pilot) load() int { return max(0, p.assigned-p.exited) }
 func (p *pilot) waits() int { return max(0, p.load()-p.recalled-p.slots) }
 
 // estimate estimates the time until no task waits, and counts the idle workers.
-func (d *Dispatcher) estimate(now time.Duration) {
+func (d *Dispatcher) estimate(now mono.Instant) {
 	d.idle = 0
 	d.ahead = d.wait.n
 	rate := 0.0 // tasks per second
@@ -58,14 +59,14 @@ func (d *Dispatcher) estimate(now time.Duration) {
 			p.since = max(now, 1)
 		}
 		p.pace = cmp.Or(p.took, d.took)
-		if p.pace == 0 && now-p.since >= trialTime {
-			p.pace = now - p.since // no task has ended yet, so the elapsed time is a lower bound on a task's duration
+		if p.pace == 0 && now.Sub(p.since) >= trialTime {
+			p.pace = now.Sub(p.since) // no task has ended yet, so the elapsed time is a lower bound on a task's duration
 		}
 		if p.pace > 0 && p.waits() > 0 {
 			// The running tasks may hang, or be much longer than the earlier ones.
-			overdue := p.activeAt + BundleWait(now-p.since) + p.refillTime()
-			p.pace = max(p.pace, now-overdue)
-			d.wakeAt(now, max(overdue, now)+max(p.pace, p.refillTime()))
+			overdue := p.activeAt.Add(BundleWait(now.Sub(p.since))).Add(p.refillTime())
+			p.pace = max(p.pace, now.Sub(overdue))
+			d.wakeAt(now, max(overdue, now).Add(max(p.pace, p.refillTime())))
 		}
 
 		if p.pace > 0 {
@@ -86,9 +87,9 @@ func (d *Dispatcher) estimate(now time.Duration) {
 
 // prefetch returns how many tasks p should have in addition to one per worker. most is the target. With
 // fewer than least, p would run out of tasks before more arrive.
-func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
+func (d *Dispatcher) prefetch(now mono.Instant, p *pilot) (most, least int) {
 	long := p.pace > 50*p.refillTime()
-	onTrial := !p.host.Proven() && (p.host.Streak() > 0 || now-p.since < trialTime)
+	onTrial := !p.host.Proven() && (p.host.Streak() > 0 || now.Sub(p.since) < trialTime)
 	hasEnough := long && d.ahead < d.slots
 	if p.pace == 0 || onTrial || hasEnough {
 		return 0, 0
@@ -97,7 +98,7 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	n := func(t time.Duration) int { return int(float64(p.slots) * float64(t) / float64(p.pace)) }
 	most = n(d.horizon)
 	if p.life.limited() {
-		most = min(most, max(0, n(d.timing.lastStart(p)-now)))
+		most = min(most, max(0, n(d.timing.lastStart(p).Sub(now))))
 	}
 	if p.paid { // the other tasks remain available for the shares of sites that cost nothing
 		most = min(most, n(paidPrefetch))
@@ -132,7 +133,7 @@ func (d *Dispatcher) hasTasksFor(p *pilot) bool {
 }
 
 // feed assigns tasks to p until it has its target number.
-func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
+func (d *Dispatcher) feed(now mono.Instant, p *pilot, fx *Effects) {
 	hasWork := d.hasTasksFor(p) || len(d.Guests.overdue) > 0
 	if !hasWork || d.Takeover.InRollCall() || !d.stopped.IsZero() {
 		return
@@ -164,7 +165,7 @@ func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 }
 
 // probesDue returns how many tasks p should get now to test its paused host.
-func (d *Dispatcher) probesDue(now time.Duration, p *pilot) int {
+func (d *Dispatcher) probesDue(now mono.Instant, p *pilot) int {
 	if !p.available() || !d.Hosts.paused(p) {
 		return 0
 	}
@@ -175,7 +176,7 @@ func (d *Dispatcher) probesDue(now time.Duration, p *pilot) int {
 
 // assign assigns up to n waiting tasks to p, and returns their number. If sample is set, new tasks are taken from all
 // over the sweep instead of in order.
-func (d *Dispatcher) assign(now time.Duration, p *pilot, n int, sample bool, fx *Effects) (assigned int) {
+func (d *Dispatcher) assign(now mono.Instant, p *pilot, n int, sample bool, fx *Effects) (assigned int) {
 	for _, from := range d.queuesFor(p) {
 		if from != nil {
 			assigned += d.assignFrom(now, p, from, n-assigned, sample && from == &d.wait, fx)
@@ -185,7 +186,7 @@ func (d *Dispatcher) assign(now time.Duration, p *pilot, n int, sample bool, fx 
 }
 
 // assignFrom is like assign, for one set of tasks.
-func (d *Dispatcher) assignFrom(now time.Duration, p *pilot, from *pending, n int, sample bool, fx *Effects) (assigned int) {
+func (d *Dispatcher) assignFrom(now mono.Instant, p *pilot, from *pending, n int, sample bool, fx *Effects) (assigned int) {
 	hasRoom := func() bool {
 		return len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2
 	}
@@ -221,7 +222,7 @@ func count(list []wire.Range) (n int) {
 
 // next assigns up to n tasks of a set to p and returns them as a batch. All tasks of a batch have the same
 // attempt number.
-func (d *Dispatcher) next(now time.Duration, p *pilot, from *pending, n int, sample bool) (b wire.Batch) {
+func (d *Dispatcher) next(now mono.Instant, p *pilot, from *pending, n int, sample bool) (b wire.Batch) {
 	first := 0
 	gap := 0
 	if sample {
@@ -258,7 +259,7 @@ func (d *Dispatcher) next(now time.Duration, p *pilot, from *pending, n int, sam
 }
 
 // mayTake reports whether p may get the waiting task i.
-func (d *Dispatcher) mayTake(now time.Duration, p *pilot, i uint32) bool {
+func (d *Dispatcher) mayTake(now mono.Instant, p *pilot, i uint32) bool {
 	if !d.tasks[i].again {
 		return !p.isolating()
 	}
@@ -297,20 +298,20 @@ func (d *Dispatcher) avoids(p *pilot, i uint32) bool {
 }
 
 // hasWaitedEnough reports whether an idle slot of p should take task i, although the task would prefer another host.
-func (d *Dispatcher) hasWaitedEnough(now time.Duration, p *pilot, i uint32) bool {
+func (d *Dispatcher) hasWaitedEnough(now mono.Instant, p *pilot, i uint32) bool {
 	isIdle := p.load() < p.slots && d.wait.n == 0
 	needsOtherHost := d.Hosts.paused(p) || p.host.Untrusted() || d.judge.Compares(i)
 	if !isIdle || needsOtherHost {
 		return false
 	}
 
-	due := time.Duration(d.tasks[i].since)*time.Second + maxRetryWait
+	due := mono.At(time.Duration(d.tasks[i].since)*time.Second + maxRetryWait)
 	d.wakeAt(now, due)
 	return now >= due
 }
 
 // lastsElsewhere reports whether another site than that of p has a pilot with more time than task i has had.
-func (d *Dispatcher) lastsElsewhere(now time.Duration, p *pilot, i uint32) bool {
+func (d *Dispatcher) lastsElsewhere(now mono.Instant, p *pilot, i uint32) bool {
 	needs := d.timing.overruns[i].needs()
 	return slices.ContainsFunc(d.pilots, func(other *pilot) bool {
 		present := other.life.start != 0 && !other.gone && !other.silent
@@ -320,7 +321,7 @@ func (d *Dispatcher) lastsElsewhere(now time.Duration, p *pilot, i uint32) bool 
 }
 
 // give starts the next attempt of task i, on p.
-func (d *Dispatcher) give(now time.Duration, p *pilot, i uint32) {
+func (d *Dispatcher) give(now mono.Instant, p *pilot, i uint32) {
 	t := &d.tasks[i]
 	d.Hosts.opening.assigned(p, t)
 	d.Deaths.assigned(p, i)
@@ -335,7 +336,7 @@ func (d *Dispatcher) give(now time.Duration, p *pilot, i uint32) {
 	t.state = taskAssigned
 	t.pilot = p.index
 	t.attempt = t.newest
-	t.since = seconds(now)
+	t.since = seconds(now.Elapsed())
 	t.recalled = false
 	t.lost = false
 	if p.guest {
@@ -352,7 +353,7 @@ func (d *Dispatcher) give(now time.Duration, p *pilot, i uint32) {
 
 // recall withdraws all tasks from pilots that must not start any. It also withdraws surplus tasks when
 // other pilots or sites are running out of tasks, or pilots need some as probes.
-func (d *Dispatcher) recall(now time.Duration) {
+func (d *Dispatcher) recall(now mono.Instant) {
 	need := d.Loans.owes(now) - d.wait.n
 
 	type victim struct {
@@ -427,7 +428,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 }
 
 // recallNewest recalls up to n of the tasks that would start last on p, and returns how many it recalled.
-func (d *Dispatcher) recallNewest(now time.Duration, p *pilot, n int) int {
+func (d *Dispatcher) recallNewest(now mono.Instant, p *pilot, n int) int {
 	list := d.newest(p, n, false)
 	list = append(list, d.newest(p, n-len(list), true)...) // tasks that run again are at the front of the pilot's queue
 	return d.recallTasks(now, p, list)
@@ -451,14 +452,14 @@ func (d *Dispatcher) newest(p *pilot, n int, again bool) (list []uint32) {
 }
 
 // recallTasks recalls the listed tasks from p, and returns how many it recalled.
-func (d *Dispatcher) recallTasks(now time.Duration, p *pilot, list []uint32) int {
+func (d *Dispatcher) recallTasks(now mono.Instant, p *pilot, list []uint32) int {
 	taken := d.queueRecall(p, list)
 	for _, i := range taken {
 		d.tasks[i].recalled = true
 	}
 	if len(taken) > 0 {
 		p.recalled += len(taken)
-		p.recallDeadline = now + 2*p.refillTime() + maxBundleWait
+		p.recallDeadline = now.Add(2 * p.refillTime()).Add(maxBundleWait)
 	}
 	return len(taken)
 }

@@ -1,6 +1,10 @@
 package sweep
 
-import "time"
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
+)
 
 // A clockOffset estimates how far this node's clock is ahead of a pilot's, from the times in the pilot's
 // reports. Each report gives an upper bound, and each round trip also gives a lower bound. The estimate
@@ -15,21 +19,21 @@ type clockOffset struct {
 }
 
 // received handles a report that was sent at the time sent of the pilot's clock.
-func (c *clockOffset) received(now, sent time.Duration) {
-	if sent != 0 && (!c.bounded || c.offset > now-sent) {
-		c.offset = now - sent
+func (c *clockOffset) received(now mono.Instant, sent time.Duration) {
+	if sent != 0 && (!c.bounded || c.offset > now.Add(-sent).Elapsed()) {
+		c.offset = now.Add(-sent).Elapsed()
 		c.bounded = true
 	}
 }
 
 // roundTrip handles a report that also completes a round trip, after [clockOffset.received].
-func (c *clockOffset) roundTrip(now, sent, rtt time.Duration) {
+func (c *clockOffset) roundTrip(now mono.Instant, sent time.Duration, rtt time.Duration) {
 	switch {
 	case sent == 0:
 	case c.centered:
-		c.offset = max(c.offset, now-sent-rtt)
+		c.offset = max(c.offset, now.Add(-sent).Add(-rtt).Elapsed())
 	default:
-		c.offset = now - sent - rtt/2
+		c.offset = now.Add(-sent).Add(-rtt / 2).Elapsed()
 		c.centered = true
 	}
 }

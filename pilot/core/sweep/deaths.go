@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/blame"
 )
@@ -36,8 +37,8 @@ type Deaths struct {
 }
 
 type suspect struct {
-	losses []*loss       // the deaths at which the task was present
-	since  time.Duration // when the task was found guilty; 0 if it was not
+	losses []*loss      // the deaths at which the task was present
+	since  mono.Instant // when the task was found guilty; 0 if it was not
 }
 
 // A loss is the end of a pilot that was running tasks.
@@ -74,7 +75,7 @@ func (ds *Deaths) interrupted(p *pilot, i uint32) {
 
 // lost records that p is gone. It must be called while p still has its tasks. pace is the usual duration of a
 // task, or 0.
-func (ds *Deaths) lost(now time.Duration, p *pilot, why wire.Reason, pace time.Duration, fx *Effects) {
+func (ds *Deaths) lost(now mono.Instant, p *pilot, why wire.Reason, pace time.Duration, fx *Effects) {
 	if !isDeath(why) {
 		return
 	}
@@ -101,7 +102,7 @@ func (ds *Deaths) lost(now time.Duration, p *pilot, why wire.Reason, pace time.D
 
 // Explain records the scheduler's reason for the end of a pilot. Its code is [wire.ReasonPilotMemory] or
 // [wire.ReasonOutlastsPilots] if the pilot has exceeded such a limit, and otherwise [wire.ReasonKillsPilots].
-func (ds *Deaths) Explain(now time.Duration, id wire.NodeID, cause wire.Reason, fx *Effects) {
+func (ds *Deaths) Explain(now mono.Instant, id wire.NodeID, cause wire.Reason, fx *Effects) {
 	p := ds.index[id]
 	if p == nil || p.loss == nil {
 		return
@@ -114,7 +115,7 @@ func (ds *Deaths) Explain(now time.Duration, id wire.NodeID, cause wire.Reason, 
 }
 
 // count counts the loss of p against its tasks.
-func (ds *Deaths) count(now time.Duration, p *pilot, fx *Effects) {
+func (ds *Deaths) count(now mono.Instant, p *pilot, fx *Effects) {
 	l := p.loss
 	if l == nil || l.counted {
 		return
@@ -157,9 +158,9 @@ func (ds *Deaths) count(now time.Duration, p *pilot, fx *Effects) {
 
 // maySuspect reports whether loss l counts against task i. A task with checkpoints that has run for long has probably
 // made progress, and would meet many deaths in its life.
-func (ds *Deaths) maySuspect(now time.Duration, l *loss, i uint32) bool {
+func (ds *Deaths) maySuspect(now mono.Instant, l *loss, i uint32) bool {
 	t := &ds.tasks[i]
-	progressed := ds.spec.Checkpoints && seconds(now)-t.since > seconds(progressTime)
+	progressed := ds.spec.Checkpoints && seconds(now.Elapsed())-t.since > seconds(progressTime)
 	return t.state <= taskAssigned && (!progressed || !l.cause.IsZero())
 }
 
@@ -267,7 +268,7 @@ func (s *suspect) verdict() (exit wire.Exit, provisional bool) {
 }
 
 // convict calls giveUp for each guilty task whose cause is known or overdue. It returns when it is due again, or 0.
-func (ds *Deaths) convict(now time.Duration, giveUp func(uint32, wire.Exit)) (next time.Duration) {
+func (ds *Deaths) convict(now mono.Instant, giveUp func(uint32, wire.Exit)) (next mono.Instant) {
 	ds.guilty = slices.DeleteFunc(ds.guilty, func(i uint32) bool {
 		s := ds.suspects[i]
 		if !s.isGuilty() || ds.tasks[i].state > taskAssigned {
@@ -275,7 +276,7 @@ func (ds *Deaths) convict(now time.Duration, giveUp func(uint32, wire.Exit)) (ne
 		}
 
 		exit, provisional := s.verdict()
-		if due := s.since + causeTimeout; provisional && now < due && ds.stopped.IsZero() {
+		if due := s.since.Add(causeTimeout); provisional && now < due && ds.stopped.IsZero() {
 			next = cmp.Or(next, due)
 			return false
 		}

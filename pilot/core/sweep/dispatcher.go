@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -30,8 +31,8 @@ type Dispatcher struct {
 	seq   uint64        // sequence number of the newest batch
 
 	timing timing
-	spread float64       // position of the next sample within its stride, from 0 to 1
-	wake   time.Duration // when a policy needs the next Tick; 0 if none does
+	spread float64      // position of the next sample within its stride, from 0 to 1
+	wake   mono.Instant // when a policy needs the next Tick; 0 if none does
 
 	// Estimates from the latest Tick.
 	idle    int           // slots without a task
@@ -67,7 +68,7 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 
 		transfers: make(map[bundleKey]*transfer),
 	}
-	d.Takeover = &Takeover{state: s, shares: d.Shares, heard: make(map[string]time.Duration)}
+	d.Takeover = &Takeover{state: s, shares: d.Shares, heard: make(map[string]mono.Instant)}
 	d.Loans = newLoans(d)
 	return d, nil
 }
@@ -83,7 +84,7 @@ type Pilot struct {
 }
 
 // Meet records a pilot that offers workers. It must be called before the pilot gets any.
-func (d *Dispatcher) Meet(now time.Duration, about Pilot) {
+func (d *Dispatcher) Meet(now mono.Instant, about Pilot) {
 	d.Locate(about.ID, about.Site)
 	p := d.index[about.ID]
 	if p == nil {
@@ -106,7 +107,7 @@ func (d *Dispatcher) Meet(now time.Duration, about Pilot) {
 
 // Refusal returns for how long a pilot should get no workers, or 0 if it may have some now. If the pilot will never be
 // of use again, Refusal also adds it to fx.
-func (d *Dispatcher) Refusal(now time.Duration, id wire.NodeID, fx *Effects) time.Duration {
+func (d *Dispatcher) Refusal(now mono.Instant, id wire.NodeID, fx *Effects) time.Duration {
 	p := d.index[id]
 	if !p.released.IsZero() { // the pilot may have missed the first message
 		fx.Released = append(fx.Released, Released{id, p.released})
@@ -120,13 +121,13 @@ func (d *Dispatcher) Refusal(now time.Duration, id wire.NodeID, fx *Effects) tim
 		return standbyWait
 	case d.Hosts.paused(p):
 		_, next := d.judge.Probes(now, p.host.Host)
-		return next - now
+		return next.Sub(now)
 	}
 	return 0
 }
 
 // Slots sets the number of the job's workers on a pilot, and assigns tasks to new workers.
-func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, slots int, fx *Effects) {
+func (d *Dispatcher) Slots(now mono.Instant, id wire.NodeID, slots int, fx *Effects) {
 	p := d.index[id]
 	if p == nil {
 		return
@@ -150,7 +151,7 @@ func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, slots int, fx *Eff
 
 // Lost records that a pilot is gone for the given reason, or has forgotten the job, and requeues its tasks. A result
 // that the pilot reports later still counts if the task has not started elsewhere.
-func (d *Dispatcher) Lost(now time.Duration, id wire.NodeID, why wire.Reason, fx *Effects) {
+func (d *Dispatcher) Lost(now mono.Instant, id wire.NodeID, why wire.Reason, fx *Effects) {
 	p := d.index[id]
 	if p == nil {
 		return
@@ -182,21 +183,21 @@ func HasMovedOn(why wire.Reason) bool {
 }
 
 // review applies the policies for failed tasks, unless the sweep's state is incomplete or no longer matters.
-func (d *Dispatcher) review(now time.Duration, fx *Effects) {
+func (d *Dispatcher) review(now mono.Instant, fx *Effects) {
 	if d.stopped.IsZero() && !d.Takeover.InRollCall() {
 		d.Hosts.review(now, fx)
 	}
 }
 
 // checkFailures stops the sweep if too many tasks have failed.
-func (d *Dispatcher) checkFailures(now time.Duration, fx *Effects) {
+func (d *Dispatcher) checkFailures(now mono.Instant, fx *Effects) {
 	if d.stopped.IsZero() && !d.Takeover.InRollCall() {
 		d.Hosts.checkFailures(now, fx)
 	}
 }
 
 // checkPilot releases p if it is idle and can take no more tasks, because of its wall time or its host.
-func (d *Dispatcher) checkPilot(now time.Duration, p *pilot, fx *Effects) {
+func (d *Dispatcher) checkPilot(now mono.Instant, p *pilot, fx *Effects) {
 	p.late = d.timing.isLate(now, p)
 	if p.life.limited() {
 		d.wakeAt(now, p.life.freshUntil)
@@ -231,7 +232,7 @@ func (d *Dispatcher) checkPilot(now time.Duration, p *pilot, fx *Effects) {
 }
 
 // onlyLongerTasksWait reports whether tasks wait, and all have already run for longer than p can.
-func (d *Dispatcher) onlyLongerTasksWait(now time.Duration, p *pilot) bool {
+func (d *Dispatcher) onlyLongerTasksWait(now mono.Instant, p *pilot) bool {
 	if d.again.n == 0 || d.again.n < d.waiting() || p.life.fresh(now) {
 		return false
 	}
@@ -244,7 +245,7 @@ func (d *Dispatcher) onlyLongerTasksWait(now time.Duration, p *pilot) bool {
 }
 
 // wakeAt requests a Tick at the time t, if that is in the future.
-func (d *Dispatcher) wakeAt(now, t time.Duration) {
+func (d *Dispatcher) wakeAt(now, t mono.Instant) {
 	if t > now && (d.wake == 0 || t < d.wake) {
 		d.wake = t
 	}
@@ -252,7 +253,7 @@ func (d *Dispatcher) wakeAt(now, t time.Duration) {
 
 // Tick assigns tasks to pilots that have room and retransmits unacknowledged batches. It should be called
 // at the time that [Dispatcher.Next] returns, and soon after every change.
-func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
+func (d *Dispatcher) Tick(now mono.Instant, fx *Effects) {
 	d.Takeover.tick(now)
 	d.wake = 0
 	d.wakeAt(now, d.Shares.restore(now))
@@ -291,8 +292,8 @@ func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
 }
 
 // Next returns the time at which Tick should be called, or false if no call is needed.
-func (d *Dispatcher) Next() (next time.Duration, some bool) {
-	at := func(t time.Duration) {
+func (d *Dispatcher) Next() (next mono.Instant, some bool) {
+	at := func(t mono.Instant) {
 		if !some || t < next {
 			next = t
 			some = true
@@ -341,7 +342,7 @@ func (d *Dispatcher) Spare(id wire.NodeID) {
 func (d *Dispatcher) Spared(id wire.NodeID) bool { return d.index[id] != nil && d.index[id].spared }
 
 // Up records that a pilot has become reachable.
-func (d *Dispatcher) Up(now time.Duration, id wire.NodeID) {
+func (d *Dispatcher) Up(now mono.Instant, id wire.NodeID) {
 	if p := d.index[id]; p != nil {
 		p.due = now
 		p.backoff = 0
@@ -369,7 +370,7 @@ func (d *Dispatcher) Wanted(most int) int {
 // Unused returns the pilots whose workers have been idle for unusedPause while no task waits for them. These
 // workers could do other work or exit. If scarce is set, the job can have no more workers, so those of failing hosts
 // must make room for other hosts.
-func (d *Dispatcher) Unused(now time.Duration, scarce bool) (list []wire.NodeID) {
+func (d *Dispatcher) Unused(now mono.Instant, scarce bool) (list []wire.NodeID) {
 	for _, p := range d.active {
 		needed := d.hasTasksFor(p) || d.Guests.isRacing(p)
 		if d.Hosts.paused(p) {
@@ -384,7 +385,7 @@ func (d *Dispatcher) Unused(now time.Duration, scarce bool) (list []wire.NodeID)
 		case needed && d.stopped.IsZero():
 			p.idleAt = 0
 		case p.idleAt == 0:
-			p.idleAt = now + unusedPause
+			p.idleAt = now.Add(unusedPause)
 		case now >= p.idleAt:
 			list = append(list, p.id)
 		}

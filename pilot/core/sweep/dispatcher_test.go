@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -55,13 +56,13 @@ func TestBulkyBundleIsAcknowledgedAtOnce(t *testing.T) {
 	w.rtt = time.Millisecond
 	w.took = func(*machine, uint32) time.Duration { return time.Minute }
 	m := w.add("a", 1)
-	var stored time.Duration
+	var stored mono.Instant
 	w.fetch = func(*machine) string {
 		if stored == 0 {
 			stored = w.now
 			w.after(100*time.Millisecond, func() {
 				if len(m.kept) > 0 {
-					t.Errorf("the pilot still has the bundle %v after its download", w.now-stored)
+					t.Errorf("the pilot still has the bundle %v after its download", w.now.Sub(stored))
 				}
 			})
 		}
@@ -110,7 +111,7 @@ func TestLastTasksMoveToIdlePilot(t *testing.T) {
 	w.run(time.Hour)
 	w.complete(400)
 	// The slow pilot does not start another task if the fast pilot would finish it sooner.
-	if w.now > 85*time.Second || w.runs != 400 {
+	if w.now > mono.At(85*time.Second) || w.runs != 400 {
 		t.Errorf("%d tasks ran in %v, want 400 within 85s", w.runs, w.now)
 	}
 }
@@ -124,7 +125,7 @@ func TestLatePilot(t *testing.T) {
 	w.after(time.Second, func() { w.add("b", 32) })
 	w.run(time.Hour)
 	w.complete(64)
-	if w.now > 62*time.Second || w.runs != 64 {
+	if w.now > mono.At(62*time.Second) || w.runs != 64 {
 		t.Errorf("%d tasks ran in %v, want 64 within 62s", w.runs, w.now)
 	}
 }
@@ -140,7 +141,7 @@ func TestSmallLatePilot(t *testing.T) {
 	w.after(30*time.Second, func() { late = w.add("late", 4) })
 	w.run(time.Hour)
 	w.complete(4000)
-	if share := late.busy.Seconds() / 4 / (w.now - 30*time.Second).Seconds(); share < 0.95 {
+	if share := late.busy.Seconds() / 4 / w.now.Add(-30*time.Second).Elapsed().Seconds(); share < 0.95 {
 		t.Errorf("the late pilot was busy for %.0f%% of its time, want 95%%", 100*share)
 	}
 }
@@ -187,7 +188,7 @@ func TestPilotsContinueWithoutLauncher(t *testing.T) {
 	w.after(48*time.Minute, away(false))
 	w.run(2 * time.Hour)
 	w.complete(1600)
-	if w.now > 52*time.Minute || w.runs != 1600 {
+	if w.now > mono.At(52*time.Minute) || w.runs != 1600 {
 		t.Errorf("%d tasks ran in %v, want 1600 within 52m", w.runs, w.now)
 	}
 }

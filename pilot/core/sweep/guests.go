@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -30,7 +31,7 @@ type Guests struct {
 	ownTook  time.Duration // average duration of a successful task at the user's sites; 0 until there is one
 
 	overdue   []uint32 // the overdue tasks that the latest search has found
-	overdueAt time.Duration
+	overdueAt mono.Instant
 }
 
 // A race is the state of a guest's attempt when the backup of its task was started.
@@ -84,19 +85,19 @@ func (g *Guests) reserve(i uint32) {
 func seconds(t time.Duration) uint32 { return uint32(t / time.Second) }
 
 // isOverdue reports whether a guest has taken too long to run task i, or to deliver its result.
-func (g *Guests) isOverdue(now time.Duration, i uint32) bool {
+func (g *Guests) isOverdue(now mono.Instant, i uint32) bool {
 	t := &g.tasks[i]
 	open := t.state == taskAssigned || (t.state == taskCollecting && !t.failed())
-	return open && g.pilots[t.pilot].guest && seconds(now)-t.since > seconds(overdueTime+overdueFactor*g.ownTook)
+	return open && g.pilots[t.pilot].guest && seconds(now.Elapsed())-t.since > seconds(overdueTime+overdueFactor*g.ownTook)
 }
 
 // findOverdue lists the overdue tasks. Until the duration of a task is known, waiting tasks have priority.
-func (g *Guests) findOverdue(now time.Duration) {
+func (g *Guests) findOverdue(now mono.Instant) {
 	if now < g.overdueAt {
 		return
 	}
 
-	g.overdueAt = now + overdueCheck
+	g.overdueAt = now.Add(overdueCheck)
 	g.overdue = g.overdue[:0]
 	waitingGoFirst := g.ownTook == 0 && g.wait.n > 0
 	if !g.ownSites || waitingGoFirst {
@@ -128,7 +129,7 @@ func (g *Guests) findOverdue(now time.Duration) {
 
 // queueBackups requeues up to n overdue tasks, which p is about to get. A host that may be broken gets none,
 // because its failures would replace the results of honest guests.
-func (g *Guests) queueBackups(now time.Duration, p *pilot, n int) {
+func (g *Guests) queueBackups(now mono.Instant, p *pilot, n int) {
 	if p.guest || p.host.Streak() > 0 {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -117,7 +118,7 @@ func TestGuestFailsWithoutOwnSites(t *testing.T) {
 func TestGuestCannotClaimTasksByRejoining(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 10})
 	w.d.Takeover.Begin(0)
-	now := 10 * time.Minute
+	now := mono.At(10 * time.Minute)
 	w.d.Tick(now, new(sweep.Effects))
 	guest := wire.NodeID{1}
 	w.d.Meet(now, sweep.Pilot{ID: guest, Site: "guest-1", Host: "pc"})

@@ -2,8 +2,8 @@ package sweep
 
 import (
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -118,7 +118,7 @@ func (d *Dispatcher) replaceSource(p *pilot, fx *Effects) {
 }
 
 // endStep records that a download has failed, or needs no further action. The last one releases the spares.
-func (d *Dispatcher) endStep(now time.Duration, tr *transfer) {
+func (d *Dispatcher) endStep(now mono.Instant, tr *transfer) {
 	tr.steps--
 	if tr.steps > 0 {
 		return

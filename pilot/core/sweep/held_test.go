@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -104,12 +105,12 @@ func (c *twoCopies) report(nodes ...wire.NodeID) {
 				bundles[i].Of = c.pilot
 			}
 		}
-		c.Report(time.Second, node, &wire.TaskReport{Job: job, Term: 1, Life: 1, Bundles: bundles}, &c.fx)
+		c.Report(mono.At(time.Second), node, &wire.TaskReport{Job: job, Term: 1, Life: 1, Bundles: bundles}, &c.fx)
 	}
 }
 
 // released reports whether a node has been told by now to delete a bundle.
-func (c *twoCopies) released(now time.Duration, node wire.NodeID) bool {
+func (c *twoCopies) released(now mono.Instant, node wire.NodeID) bool {
 	c.Tick(now, &c.fx)
 	return slices.ContainsFunc(c.fx.Sends, func(s sweep.Send) bool { return s.To == node && s.Msg.(*wire.Tasks).Delivered > 0 })
 }
@@ -129,7 +130,7 @@ func TestSpareCopy(t *testing.T) {
 			source := first
 			downloads := 1
 			if fails {
-				c.Collected(time.Second, first, 1, "gone", &c.fx)
+				c.Collected(mono.At(time.Second), first, 1, "gone", &c.fx)
 				source = second
 				downloads = 2
 			}
@@ -137,12 +138,12 @@ func TestSpareCopy(t *testing.T) {
 				t.Fatalf("hub first %v, failure %v: got the downloads %+v", hubIsFirst, fails, got)
 			}
 
-			c.Collected(time.Second, source, 1, "", &c.fx)
-			if len(c.fx.Done) != 1 || len(c.fx.Requeues) > 0 || c.released(time.Minute, second) {
+			c.Collected(mono.At(time.Second), source, 1, "", &c.fx)
+			if len(c.fx.Done) != 1 || len(c.fx.Requeues) > 0 || c.released(mono.At(time.Minute), second) {
 				t.Fatalf("hub first %v, failure %v: got %+v before the record; want one result, and no release", hubIsFirst, fails, c.fx)
 			}
-			c.Recorded(time.Minute, source, 1)
-			if !c.released(2*time.Minute, first) || !c.released(2*time.Minute, second) {
+			c.Recorded(mono.At(time.Minute), source, 1)
+			if !c.released(mono.At(2*time.Minute), first) || !c.released(mono.At(2*time.Minute), second) {
 				t.Errorf("hub first %v, failure %v: a node keeps its copy", hubIsFirst, fails)
 			}
 		}
@@ -156,7 +157,7 @@ func TestSparesReplaceDeadPilot(t *testing.T) {
 	c := newTwoCopies(t, tasks)
 	c.report(c.pilot, c.hub)
 	begun := len(c.fx.Collects)
-	c.Lost(time.Second, c.pilot, wire.Reason{Code: wire.ReasonKilled}, &c.fx)
+	c.Lost(mono.At(time.Second), c.pilot, wire.Reason{Code: wire.ReasonKilled}, &c.fx)
 
 	for i := 0; i < len(c.fx.Collects); i++ {
 		request := c.fx.Collects[i]
@@ -164,7 +165,7 @@ func TestSparesReplaceDeadPilot(t *testing.T) {
 		if request.Node == c.pilot {
 			err = "gone"
 		}
-		c.Collected(time.Second, request.Node, request.Bundle.Seq, err, &c.fx)
+		c.Collected(mono.At(time.Second), request.Node, request.Bundle.Seq, err, &c.fx)
 	}
 	if len(c.fx.Collects) != begun+tasks || len(c.fx.Done) != tasks || len(c.fx.Losses) > 0 {
 		t.Errorf("%d downloads, %d results and the losses %v; want %d, %d and none", len(c.fx.Collects), len(c.fx.Done), c.fx.Losses, begun+tasks, tasks)
@@ -174,8 +175,8 @@ func TestSparesReplaceDeadPilot(t *testing.T) {
 func TestLossOfBothCopiesIsReported(t *testing.T) {
 	c := newTwoCopies(t, 1)
 	c.report(c.pilot, c.hub)
-	c.Collected(time.Second, c.pilot, 1, "gone", &c.fx)
-	c.Collected(time.Second, c.hub, 1, "gone", &c.fx)
+	c.Collected(mono.At(time.Second), c.pilot, 1, "gone", &c.fx)
+	c.Collected(mono.At(time.Second), c.hub, 1, "gone", &c.fx)
 	if got := c.fx.Losses; len(got) != 1 || got[0].Count != 1 || got[0].Site != "a" || c.Summary().Waiting != 1 {
 		t.Errorf("got the losses %+v and %+v; want one task of site a, which waits", got, c.Summary())
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/blame"
 )
@@ -26,8 +27,8 @@ type Hosts struct {
 	opening opening
 
 	expected  time.Duration // see [Hosts.Expect]
-	stalledAt time.Duration // since when the sweep needs a host that has not been tried; 0 if it does not
-	waitUntil time.Duration // until when it waits for that host; 0 if it does not wait
+	stalledAt mono.Instant  // since when the sweep needs a host that has not been tried; 0 if it does not
+	waitUntil mono.Instant  // until when it waits for that host; 0 if it does not wait
 	announced bool          // the user knows about the wait
 }
 
@@ -42,19 +43,19 @@ func (hs *Hosts) Awaiting() bool { return hs.waitUntil != 0 }
 func (hs *Hosts) AnySucceeded() bool { return hs.opening.over }
 
 // attemptOf describes the end e of an attempt to the judge.
-func attemptOf(now time.Duration, e *wire.TaskEnd) blame.Attempt {
-	start := cmp.Or(e.Start, now-e.Took)
-	return blame.Attempt{Task: e.Index, Start: start, End: start + e.Took, TimedOut: e.Exit.Reason == wire.ExitLimit}
+func attemptOf(now mono.Instant, e *wire.TaskEnd) blame.Attempt {
+	start := mono.At(cmp.Or(e.Start, now.Add(-e.Took).Elapsed()))
+	return blame.Attempt{Task: e.Index, Start: start, End: start.Add(e.Took), TimedOut: e.Exit.Reason == wire.ExitLimit}
 }
 
 // succeeded records that the attempt e has succeeded on p.
-func (hs *Hosts) succeeded(now time.Duration, p *pilot, e *wire.TaskEnd) {
+func (hs *Hosts) succeeded(now mono.Instant, p *pilot, e *wire.TaskEnd) {
 	hs.opening.over = true
 	hs.judge.Succeeded(p.host.Host, attemptOf(now, e))
 }
 
 // failed records that the attempt e has failed on p. final is set if the task has no retries left.
-func (hs *Hosts) failed(now time.Duration, p *pilot, e *wire.TaskEnd, final bool) {
+func (hs *Hosts) failed(now mono.Instant, p *pilot, e *wire.TaskEnd, final bool) {
 	hs.opening.failed(&hs.tasks[e.Index], final)
 	if e.Exit.Why.Code == wire.ReasonOverMemory { // the limit is the same on every host
 		hs.judge.Drop(e.Index)
@@ -73,7 +74,7 @@ func (hs *Hosts) paused(p *pilot) bool { return hs.judge.Paused(p.host.Host) }
 func (hs *Hosts) withholds(p *pilot) bool { return hs.Awaiting() && p.host.Streak() > 0 }
 
 // review carries out the judge's verdicts.
-func (hs *Hosts) review(now time.Duration, fx *Effects) {
+func (hs *Hosts) review(now mono.Instant, fx *Effects) {
 	for _, v := range hs.judge.Review(now, hs.finishedHosts()) {
 		h := hs.hosts[v.Host.Name]
 		switch v.Kind {
@@ -104,7 +105,7 @@ func (hs *Hosts) finishedHosts() func(*blame.Host) bool {
 }
 
 // convict repeats the tasks that h has spoiled, and gives them their retries back.
-func (hs *Hosts) convict(now time.Duration, h *host, spoiled []uint32, fx *Effects) {
+func (hs *Hosts) convict(now mono.Instant, h *host, spoiled []uint32, fx *Effects) {
 	for _, i := range spoiled {
 		t := &hs.tasks[i]
 		t.retries -= min(t.retries, 1)
@@ -141,7 +142,7 @@ func (hs *Hosts) repeat(h *host, list []uint32, why wire.ReasonCode, fx *Effects
 }
 
 // givesUpAt returns when p is excluded because its host is at fault, or false if it is not.
-func (hs *Hosts) givesUpAt(now time.Duration, p *pilot) (time.Duration, bool) {
+func (hs *Hosts) givesUpAt(now mono.Instant, p *pilot) (mono.Instant, bool) {
 	h := p.host
 	switch {
 	case !h.Faulty() || p.excluded:
@@ -151,18 +152,18 @@ func (hs *Hosts) givesUpAt(now time.Duration, p *pilot) (time.Duration, bool) {
 	case p.life.start == 0: // a new pilot is probed first
 		return 0, false
 	case p.life.limited():
-		return max(h.faultySince, p.life.start) + brokenTimeout<<min(h.exclusions, maxDoublings), true
+		return max(h.faultySince, p.life.start).Add(brokenTimeout << min(h.exclusions, maxDoublings)), true
 	}
 
 	if hs.judge.HasReference(h.Host) {
 		h.accompaniedAt = now
 		return 0, false
 	}
-	return max(h.faultySince, h.accompaniedAt) + max(brokenTimeout, hs.expected), true
+	return max(h.faultySince, h.accompaniedAt).Add(max(brokenTimeout, hs.expected)), true
 }
 
 // checkFailures stops the sweep if too many tasks have failed. First it waits for hosts that have not been tried.
-func (hs *Hosts) checkFailures(now time.Duration, fx *Effects) {
+func (hs *Hosts) checkFailures(now mono.Instant, fx *Effects) {
 	if limit := hs.spec.MaxFails; limit > 0 && hs.fails >= limit {
 		if n := hs.fails - hs.judge.Disputed(); n >= limit {
 			hs.stopped = wire.Reason{Code: wire.ReasonMaxFails, Number: int64(n)}
@@ -178,7 +179,7 @@ func (hs *Hosts) checkFailures(now time.Duration, fx *Effects) {
 		return
 	}
 	hs.stalledAt = cmp.Or(hs.stalledAt, max(now, 1))
-	hs.waitUntil = hs.stalledAt + wait
+	hs.waitUntil = hs.stalledAt.Add(wait)
 
 	switch {
 	case now >= hs.waitUntil || wait == 0:
@@ -186,7 +187,7 @@ func (hs *Hosts) checkFailures(now time.Duration, fx *Effects) {
 		if hopeless {
 			hs.stopped = wire.Reason{Code: wire.ReasonAllHostsFailed}
 		}
-	case !hs.announced && wait > standbyWait && now >= hs.stalledAt+announceDelay:
+	case !hs.announced && wait > standbyWait && now >= hs.stalledAt.Add(announceDelay):
 		hs.announced = true
 		fx.Notices = append(fx.Notices, Notice{Reason: wire.Reason{Code: wire.ReasonAwaitingHosts, Time: wait}})
 	}
@@ -217,8 +218,8 @@ func (hs *Hosts) waitForHosts(hopeless bool) (wait time.Duration, stalled bool) 
 }
 
 // next returns when [Hosts.checkFailures] is due, or 0.
-func (hs *Hosts) next(now time.Duration) time.Duration {
-	if at := hs.stalledAt + announceDelay; hs.Awaiting() && now < at {
+func (hs *Hosts) next(now mono.Instant) mono.Instant {
+	if at := hs.stalledAt.Add(announceDelay); hs.Awaiting() && now < at {
 		return min(at, hs.waitUntil)
 	}
 	return hs.waitUntil

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -37,14 +38,14 @@ func (w *world) want(failed, runs int) {
 func TestBrokenHost(t *testing.T) {
 	for name, c := range map[string]struct {
 		spec        sweep.Spec
-		from, until time.Duration
+		from, until mono.Instant
 	}{
-		"from the start":    {until: never},
-		"later":             {from: time.Minute, until: never},
-		"with retries":      {spec: sweep.Spec{Retries: 3}, from: time.Minute, until: never},
-		"with MaxFails":     {spec: sweep.Spec{MaxFails: 3}, until: never},
-		"for a while":       {from: time.Minute, until: 2 * time.Minute},
-		"for its last task": {from: 295 * time.Second, until: never},
+		"from the start":    {until: mono.At(never)},
+		"later":             {from: mono.At(time.Minute), until: mono.At(never)},
+		"with retries":      {spec: sweep.Spec{Retries: 3}, from: mono.At(time.Minute), until: mono.At(never)},
+		"with MaxFails":     {spec: sweep.Spec{MaxFails: 3}, until: mono.At(never)},
+		"for a while":       {from: mono.At(time.Minute), until: mono.At(2 * time.Minute)},
+		"for its last task": {from: mono.At(295 * time.Second), until: mono.At(never)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.spec.Tasks = 300
@@ -54,7 +55,7 @@ func TestBrokenHost(t *testing.T) {
 			w.add("good", 8)
 			w.run(time.Hour)
 			w.want(0, 380)
-			if recovered := slices.Contains(w.notices, wire.ReasonHostRecovered); recovered != (c.until < never) || len(w.bad) > 0 {
+			if recovered := slices.Contains(w.notices, wire.ReasonHostRecovered); recovered != (c.until < mono.At(never)) || len(w.bad) > 0 {
 				t.Errorf("notices %q, excluded hosts %q", w.notices, w.bad)
 			}
 		})
@@ -64,7 +65,7 @@ func TestBrokenHost(t *testing.T) {
 // The hosts of a cluster that loses its file server must not vouch for each other.
 func TestWholeSiteBreaks(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 600, Retries: 1})
-	w.failWhen(func(m *machine, _ uint32) bool { return m.host != "lab" && w.now > 25*time.Second })
+	w.failWhen(func(m *machine, _ uint32) bool { return m.host != "lab" && w.now > mono.At(25*time.Second) })
 	for _, host := range []string{"a", "b", "c", "d", "e", "lab"} {
 		w.add(host, 4)
 	}
@@ -105,7 +106,7 @@ func TestRetryTakesIdleSlot(t *testing.T) {
 	w.add("b", 1)
 	w.run(24 * time.Hour)
 	w.want(0, 7)
-	if w.now > 11*time.Hour {
+	if w.now > mono.At(11*time.Hour) {
 		t.Errorf("the sweep took %v, want 10h", w.now)
 	}
 }
@@ -132,7 +133,7 @@ func TestVanishedTaskTakesIdleSlot(t *testing.T) {
 	w.add("b", 1)
 	w.run(time.Hour)
 	w.want(0, 3)
-	if w.now > 22*time.Minute {
+	if w.now > mono.At(22*time.Minute) {
 		t.Errorf("the sweep took %v, want about 21m", w.now)
 	}
 }
@@ -160,7 +161,7 @@ func TestTasksAtFault(t *testing.T) {
 					w.want(c.failed, 900)
 				}
 				w.want(c.failed, c.runs)
-				if ideal := time.Duration(900-c.failed) * 10 * time.Second / time.Duration(4*len(hosts)); w.now > ideal*11/10+30*time.Second {
+				if ideal := time.Duration(900-c.failed) * 10 * time.Second / time.Duration(4*len(hosts)); w.now > mono.At(ideal*11/10+30*time.Second) {
 					t.Errorf("the sweep took %v, want about %v", w.now, ideal)
 				}
 			})
@@ -241,7 +242,7 @@ func TestHostBreaksBetweenPilots(t *testing.T) {
 
 	w = newWorld(t, sweep.Spec{Tasks: 1000, Expected: 30 * time.Minute})
 	w.usual = time.Minute
-	w.failWhen(func(m *machine, _ uint32) bool { return m.host == "lab" && w.now > 62*time.Minute })
+	w.failWhen(func(m *machine, _ uint32) bool { return m.host == "lab" && w.now > mono.At(62*time.Minute) })
 	w.resubmit(func() time.Duration { return 10 * time.Minute })
 	w.submit("a", 4, time.Hour)
 	w.add("lab", 4)
@@ -255,7 +256,7 @@ func TestHealedHostIsUsedAgain(t *testing.T) {
 		w := newWorld(t, sweep.Spec{Tasks: 3000})
 		w.usual = time.Minute
 		w.failWhen(func(m *machine, _ uint32) bool {
-			return m.host == "large" && w.now > 45*time.Minute && w.now < 62*time.Minute
+			return m.host == "large" && w.now > mono.At(45*time.Minute) && w.now < mono.At(62*time.Minute)
 		})
 		w.resubmit(func() time.Duration { return 5 * time.Minute })
 		w.submit("small", 2, time.Hour)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	corejob "github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -16,13 +17,13 @@ import (
 
 // submit starts a pilot of a cluster, which stops its workers after the given time.
 func (w *world) submit(host string, slots int, walltime time.Duration) *machine {
-	return w.start(&machine{site: "cluster", host: host, slots: slots, span: corejob.Span{Start: w.now, End: w.now + walltime}})
+	return w.start(&machine{site: "cluster", host: host, slots: slots, span: corejob.Span{Start: w.now, End: w.now.Add(walltime)}})
 }
 
 // resubmit replaces each pilot that ends, on the same host and after a wait in the queue.
 func (w *world) resubmit(wait func() time.Duration) {
 	w.gone = func(m *machine) {
-		w.after(wait(), func() { w.submit(m.host, m.slots, m.span.End-m.span.Start) })
+		w.after(wait(), func() { w.submit(m.host, m.slots, m.span.End.Sub(m.span.Start)) })
 	}
 }
 
@@ -124,7 +125,7 @@ func TestSlowPilotMayTry(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 4, Walltime: 50 * time.Minute})
 	w.gone = func(*machine) {
 		w.after(14*time.Minute, func() {
-			w.start(&machine{host: "a", slots: 4, span: corejob.Span{Start: w.now - 13*time.Minute, End: w.now + 47*time.Minute}})
+			w.start(&machine{host: "a", slots: 4, span: corejob.Span{Start: w.now.Add(-13 * time.Minute), End: w.now.Add(47 * time.Minute)}})
 		})
 	}
 	w.gone(nil)
@@ -251,9 +252,9 @@ func runUnhealthy(t *testing.T, seed uint64) (waste float64) {
 		bad[uint32(i)] = true
 		took[i] /= time.Duration(1 + 99*r.IntN(2)) // some fail at once
 	}
-	breaksAt := make(map[string]time.Duration)
+	breaksAt := make(map[string]mono.Instant)
 	for _, h := range r.Perm(hosts)[:hosts/10] {
-		breaksAt[fmt.Sprint(h)] = time.Duration(r.Float64() * 1.5 * float64(median) * float64(tasks) / float64(hosts*slots))
+		breaksAt[fmt.Sprint(h)] = mono.At(time.Duration(r.Float64() * 1.5 * float64(median) * float64(tasks) / float64(hosts*slots)))
 	}
 
 	w := newWorld(t, sweep.Spec{Tasks: tasks, Retries: int(seed % 2)})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -43,30 +44,30 @@ type Loans struct {
 	partners   []*partner
 	own        pending // the tasks of this site's partition
 
-	askedAt  time.Duration // when the latest Borrow was sent, which is also its Seq; 0 before the first
-	asked    int           // index of the partner that was last asked for tasks
-	want     int           // the number of tasks that its answer may lend; 0 once the answer has arrived
-	served   bool          // its answer has lent some
-	returned bool          // tasks were returned since the latest Borrow
+	askedAt  mono.Instant // when the latest Borrow was sent, which is also its Seq; 0 before the first
+	asked    int          // index of the partner that was last asked for tasks
+	want     int          // the number of tasks that its answer may lend; 0 once the answer has arrived
+	served   bool         // its answer has lent some
+	returned bool         // tasks were returned since the latest Borrow
 
-	owed      int           // tasks that a partner has asked for and should get, but that pilots have prefetched
-	owedUntil time.Duration // when that request expires
+	owed      int          // tasks that a partner has asked for and should get, but that pilots have prefetched
+	owedUntil mono.Instant // when that request expires
 }
 
 // A partner is the state of the loans between this manager and one other site.
 type partner struct {
 	wire.Partner
-	manager wire.NodeID   // the node that has last answered a Borrow
-	heardAt time.Duration // when it did so; 0 if none has
-	more    bool          // see [wire.Lend]
+	manager wire.NodeID  // the node that has last answered a Borrow
+	heardAt mono.Instant // when it did so; 0 if none has
+	more    bool         // see [wire.Lend]
 
 	borrowed pending // the tasks that this manager has from the partner
 	lent     pending // the tasks that the partner has from this manager
 
-	borrower  wire.NodeID   // the sender of the partner's latest Borrow
-	seq       uint64        // its Seq
-	renewedAt time.Duration // when it arrived
-	open      []wire.Range  // includes the unfinished tasks in lent
+	borrower  wire.NodeID  // the sender of the partner's latest Borrow
+	seq       uint64       // its Seq
+	renewedAt mono.Instant // when it arrived
+	open      []wire.Range // includes the unfinished tasks in lent
 }
 
 func newLoans(d *Dispatcher) *Loans {
@@ -116,7 +117,7 @@ func (l *Loans) askInterval() time.Duration { return max(l.spec.Beat/4, minAskIn
 
 // tick takes tasks back from silent borrowers, and sends a Borrow to each partner if that is due. It returns the time
 // of the next call, or 0.
-func (l *Loans) tick(now time.Duration, fx *Effects) time.Duration {
+func (l *Loans) tick(now mono.Instant, fx *Effects) mono.Instant {
 	unknownLoans := l.askedAt == 0 && l.dispatcher.Takeover.InRollCall() // pilots may yet report borrowed tasks
 	if len(l.partners) == 0 || unknownLoans {
 		return 0
@@ -125,7 +126,7 @@ func (l *Loans) tick(now time.Duration, fx *Effects) time.Duration {
 	for _, p := range l.partners {
 		// Without the site's timeout, running tasks would start again after a short outage, or before a pilot has
 		// succeeded the borrower's dead hub. See TestLenderTakesTasksBack.
-		if now < p.renewedAt+p.Timeout+l.beats(loanBeats) {
+		if now < p.renewedAt.Add(p.Timeout).Add(l.beats(loanBeats)) {
 			continue
 		}
 		for _, r := range p.open {
@@ -141,10 +142,10 @@ func (l *Loans) tick(now time.Duration, fx *Effects) time.Duration {
 	if starving || l.returned {
 		interval = l.askInterval()
 	}
-	if l.askedAt == 0 || now >= l.askedAt+interval {
+	if l.askedAt == 0 || now >= l.askedAt.Add(interval) {
 		l.ask(now, load, want, fx)
 	}
-	return l.askedAt + interval
+	return l.askedAt.Add(interval)
 }
 
 // load returns the load of this site. The function workers counts the workers of a pilot.
@@ -207,7 +208,7 @@ func (l *Loans) shortage(load wire.Load) int {
 }
 
 // ask sends each partner the list of borrowed tasks, and asks one of them for up to want more.
-func (l *Loans) ask(now time.Duration, load wire.Load, want int, fx *Effects) {
+func (l *Loans) ask(now mono.Instant, load wire.Load, want int, fx *Effects) {
 	all, open := l.borrowedTasks()
 	if len(all) > maxLentRanges {
 		want = 0 // a lender would take back the tasks that do not fit in the list
@@ -276,7 +277,7 @@ func (l *Loans) nextLender() int {
 
 // Lend handles the answer to a Borrow, from a node of the given site. It ignores the tasks of a late or repeated
 // answer, which would run twice if the lender has taken them back.
-func (l *Loans) Lend(now time.Duration, from wire.NodeID, site string, m *wire.Lend) {
+func (l *Loans) Lend(now mono.Instant, from wire.NodeID, site string, m *wire.Lend) {
 	p := l.partnerAt(site)
 	if p == nil || l.askedAt == 0 || m.Seq != uint64(l.askedAt) {
 		return
@@ -311,13 +312,13 @@ func (l *Loans) accept(p *partner, i uint32) {
 }
 
 // Borrow handles a Borrow from a node of the given site, and answers it.
-func (l *Loans) Borrow(now time.Duration, from wire.NodeID, site string, m *wire.Borrow, fx *Effects) {
+func (l *Loans) Borrow(now mono.Instant, from wire.NodeID, site string, m *wire.Borrow, fx *Effects) {
 	p := l.partnerAt(site)
 	if p == nil {
 		return
 	}
 	outdated := from == p.borrower && m.Seq <= p.seq
-	tooSoon := p.seq != 0 && now < p.renewedAt+l.askInterval()/2 // a Borrow may list a million tasks
+	tooSoon := p.seq != 0 && now < p.renewedAt.Add(l.askInterval()/2) // a Borrow may list a million tasks
 	if outdated || tooSoon {
 		return
 	}
@@ -331,7 +332,7 @@ func (l *Loans) Borrow(now time.Duration, from wire.NodeID, site string, m *wire
 	lent := l.lend(p, n)
 	moved := count(lent) + l.giveBack(now, n-count(lent))
 	if moved < n {
-		l.owedUntil = now + l.beats(freshBeats)
+		l.owedUntil = now.Add(l.beats(freshBeats))
 		l.owed = n - moved
 	}
 
@@ -424,9 +425,9 @@ func (l *Loans) lend(p *partner, n int) (lent []wire.Range) {
 
 // giveBack returns up to n borrowed tasks to their lenders, which can run them or lend them again. A silent lender
 // gets none, because it might never run them. giveBack returns the number of tasks.
-func (l *Loans) giveBack(now time.Duration, n int) (returned int) {
+func (l *Loans) giveBack(now mono.Instant, n int) (returned int) {
 	for _, p := range l.partners {
-		if returned == n || now >= p.heardAt+l.beats(freshBeats) {
+		if returned == n || now >= p.heardAt.Add(l.beats(freshBeats)) {
 			continue
 		}
 		for i := range p.borrowed.all {
@@ -442,7 +443,7 @@ func (l *Loans) giveBack(now time.Duration, n int) (returned int) {
 }
 
 // owes returns the number of prefetched tasks that should be recalled for a partner.
-func (l *Loans) owes(now time.Duration) int {
+func (l *Loans) owes(now mono.Instant) int {
 	if now >= l.owedUntil {
 		return 0
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -17,7 +18,7 @@ const (
 // A lendingSite is the manager of one of the sites a, b and c in a sweep of 100 tasks.
 type lendingSite struct {
 	*sweep.Dispatcher
-	now time.Duration
+	now mono.Instant
 }
 
 func managerOf(site string) wire.NodeID { return wire.NodeID{site[0]} }
@@ -35,7 +36,7 @@ func newLendingSite(t *testing.T, name string, partition wire.Range, workers int
 		t.Fatal(err)
 	}
 
-	s := &lendingSite{Dispatcher: d, now: time.Minute}
+	s := &lendingSite{Dispatcher: d, now: mono.At(time.Minute)}
 	d.Meet(s.now, sweep.Pilot{ID: wire.NodeID{1}, Site: name, Host: name, InBatchJob: true})
 	d.Slots(s.now, wire.NodeID{1}, workers, new(sweep.Effects))
 	return s
@@ -43,7 +44,7 @@ func newLendingSite(t *testing.T, name string, partition wire.Range, workers int
 
 // borrow delivers m one heartbeat later, and returns the tasks that the answer lends.
 func (s *lendingSite) borrow(from string, m wire.Borrow) (lent []wire.Range) {
-	s.now += loanBeat
+	s.now = s.now.Add(loanBeat)
 	m.Seq = uint64(s.now)
 	var fx sweep.Effects
 	s.Loans.Borrow(s.now, managerOf(from), from, &m, &fx)
@@ -55,7 +56,7 @@ func (s *lendingSite) borrow(from string, m wire.Borrow) (lent []wire.Range) {
 
 // ask returns the request that is due one heartbeat later, and the site that is asked for tasks.
 func (s *lendingSite) ask() (m *wire.Borrow, asked string) {
-	s.now += loanBeat
+	s.now = s.now.Add(loanBeat)
 	var fx sweep.Effects
 	s.Tick(s.now, &fx)
 	for _, send := range fx.Sends {
@@ -130,9 +131,9 @@ func TestLenderTakesTasksBack(t *testing.T) {
 	a.borrow("b", has)
 	check("after a lost answer", 30)
 
-	a.Tick(a.now+loanTimeout+time.Minute, new(sweep.Effects))
+	a.Tick(a.now.Add(loanTimeout).Add(time.Minute), new(sweep.Effects))
 	check("while a pilot may still succeed the borrower's hub", 30)
-	a.Tick(a.now+loanTimeout+2*time.Minute, new(sweep.Effects))
+	a.Tick(a.now.Add(loanTimeout).Add(2*time.Minute), new(sweep.Effects))
 	check("after a long silence", 34)
 }
 
@@ -157,7 +158,7 @@ func TestLenderRecallsTasks(t *testing.T) {
 	first := exited(0, 1, 0)
 	first.Took = time.Minute
 	rejoinAndReport(a.Dispatcher, 2, []wire.HeldTasks{{Tasks: wire.Range{First: 1, Count: 39}, Attempt: 1}}, first)
-	a.Slots(time.Second, wire.NodeID{2}, 1, new(sweep.Effects))
+	a.Slots(mono.At(time.Second), wire.NodeID{2}, 1, new(sweep.Effects))
 
 	recalled := func() (list []wire.Range) {
 		var fx sweep.Effects

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -27,11 +28,11 @@ type Queue struct {
 	incarnation uint64
 	greeted     bool // the sweep's primary knows the current value of incarnation
 	term        uint32
-	seen        uint64        // sequence number of the newest batch
-	seenAt      time.Duration // when the newest batch arrived
-	ackAt       time.Duration // when to acknowledge the newest batch; 0 if no acknowledgement is pending
-	running     int           // number of tasks whose end the executor has not reported
-	leaving     wire.Reason   // why the pilot is leaving; zero if it is not
+	seen        uint64       // sequence number of the newest batch
+	seenAt      mono.Instant // when the newest batch arrived
+	ackAt       mono.Instant // when to acknowledge the newest batch; 0 if no acknowledgement is pending
+	running     int          // number of tasks whose end the executor has not reported
+	leaving     wire.Reason  // why the pilot is leaving; zero if it is not
 
 	record
 	handover handover
@@ -45,7 +46,7 @@ type Queue struct {
 	last      uint64         // number of the newest result bundle
 	delivered uint64
 	inFlight  uint64 // newest bundle in the unacknowledged report; 0 means none
-	due       time.Duration
+	due       mono.Instant
 	backoff   time.Duration
 }
 
@@ -56,7 +57,7 @@ func NewQueue(job wire.JobID, incarnation uint64) *Queue {
 }
 
 // Tasks handles a message in which the sweep's primary assigns or recalls tasks, or acknowledges results.
-func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
+func (q *Queue) Tasks(now mono.Instant, m *wire.Tasks, fx *Effects) {
 	seen := q.seen
 	if m.Term > q.term {
 		seen = 0
@@ -98,7 +99,7 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 		// acknowledgement.
 		q.ackAt = max(now, 1)
 	case q.ackAt == 0:
-		q.ackAt = now + quietPause
+		q.ackAt = now.Add(quietPause)
 	}
 
 	q.known = max(q.known, m.Known)
@@ -130,7 +131,7 @@ func (q *Queue) take(b wire.Batch, fx *Effects) {
 
 // Exited records that count tasks have exited with status 0, and that the executor delays their bundle seq to see whether
 // a scheduler's signal has ended them. It reports that at once, so that their workers get further tasks.
-func (q *Queue) Exited(now time.Duration, seq uint64, count int, fx *Effects) {
+func (q *Queue) Exited(now mono.Instant, seq uint64, count int, fx *Effects) {
 	if seq <= q.last {
 		return
 	}
@@ -142,7 +143,7 @@ func (q *Queue) Exited(now time.Duration, seq uint64, count int, fx *Effects) {
 }
 
 // Ended adds the executor's next bundle of task results.
-func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
+func (q *Queue) Ended(now mono.Instant, b wire.Bundle, fx *Effects) {
 	if b.Seq != q.last+1 {
 		return
 	}
@@ -168,7 +169,7 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 
 // Hold adds a pilot's bundle of task results to a hub's queue, and returns the bundle's number in this
 // queue.
-func (q *Queue) Hold(now time.Duration, pilot wire.NodeID, b wire.Bundle, fx *Effects) (seq uint64) {
+func (q *Queue) Hold(now mono.Instant, pilot wire.NodeID, b wire.Bundle, fx *Effects) (seq uint64) {
 	b.Seq = q.last + 1
 	b.Of = pilot
 	b.DropCopies()          // a hub may hold too many bundles to have their results in memory
@@ -204,20 +205,20 @@ func (q *Queue) Empty() bool { return q.Idle() && !q.HasUndelivered() }
 
 // Renewed handles a heartbeat from the sweep's primary. If that node does not know this queue yet, Renewed sends
 // it a report.
-func (q *Queue) Renewed(now time.Duration, fx *Effects) {
+func (q *Queue) Renewed(now mono.Instant, fx *Effects) {
 	if !q.greeted {
 		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: max(q.term, 1), Life: q.incarnation})
 	}
 }
 
 // Up records that the sweep's primary has become reachable, and reports the unacknowledged results again.
-func (q *Queue) Up(now time.Duration, fx *Effects) {
+func (q *Queue) Up(now mono.Instant, fx *Effects) {
 	q.inFlight = 0
 	q.Tick(now, fx)
 }
 
 // Tick sends a report if one is due. It should be called at the time that [Queue.Next] returns.
-func (q *Queue) Tick(now time.Duration, fx *Effects) {
+func (q *Queue) Tick(now mono.Instant, fx *Effects) {
 	switch {
 	case q.term == 0, q.joining:
 		return
@@ -229,12 +230,12 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 		return
 	}
 
-	rep := &wire.TaskReport{Job: q.job, Term: q.term, Life: q.incarnation, Seen: q.seen, Now: now}
+	rep := &wire.TaskReport{Job: q.job, Term: q.term, Life: q.incarnation, Seen: q.seen, Now: now.Elapsed()}
 	for _, count := range q.exited {
 		rep.Exited += uint32(count)
 	}
 	if q.seen > 0 {
-		rep.Delay = min(now-q.seenAt, wire.MaxTime)
+		rep.Delay = min(now.Sub(q.seenAt), wire.MaxTime)
 	}
 	if q.inFlight == 0 || now >= q.due {
 		unreported := q.bundles[q.known-q.delivered:]
@@ -242,7 +243,7 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 	}
 	if n := len(rep.Bundles); n > 0 {
 		q.inFlight = rep.Bundles[n-1].Seq
-		q.due = now + q.backoff
+		q.due = now.Add(q.backoff)
 	}
 
 	q.ackAt = 0
@@ -250,7 +251,7 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 }
 
 // Next returns the time at which Tick should be called, or false if no call is needed.
-func (q *Queue) Next() (time.Duration, bool) {
+func (q *Queue) Next() (mono.Instant, bool) {
 	switch {
 	case q.inFlight != 0 && q.ackAt != 0:
 		return min(q.due, q.ackAt), true

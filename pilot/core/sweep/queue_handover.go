@@ -4,8 +4,8 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -19,7 +19,7 @@ type handover struct {
 
 type waitingBundle struct {
 	seq   uint64
-	since time.Duration
+	since mono.Instant
 }
 
 // forget removes the oldest undelivered bundle, which has the number seq.
@@ -35,7 +35,7 @@ func (h *handover) forget(seq uint64) {
 
 // HandOver returns the undelivered bundles that were complete at the time endedBy, and whose transfer to the hub has not
 // started. Unless final is set, it omits the bundles with files that cannot be sent.
-func (q *Queue) HandOver(endedBy time.Duration, final bool) (list []wire.Bundle) {
+func (q *Queue) HandOver(endedBy mono.Instant, final bool) (list []wire.Bundle) {
 	h := &q.handover
 	for len(h.waiting) > 0 && h.waiting[0].since <= endedBy {
 		h.overdue = append(h.overdue, h.waiting[0].seq)
@@ -57,7 +57,7 @@ func (q *Queue) HandOver(endedBy time.Duration, final bool) (list []wire.Bundle)
 
 // WaitingSince returns the completion time of the oldest bundle that [Queue.HandOver] has skipped as too recent. It
 // returns false if there is none.
-func (q *Queue) WaitingSince() (time.Duration, bool) {
+func (q *Queue) WaitingSince() (mono.Instant, bool) {
 	if len(q.handover.waiting) == 0 {
 		return 0, false
 	}

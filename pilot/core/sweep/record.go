@@ -2,8 +2,8 @@ package sweep
 
 import (
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -54,7 +54,7 @@ func (r *record) noteDelivered(b *wire.Bundle) {
 
 // Follow starts a new incarnation of the queue, because another node now manages the sweep. The tasks
 // continue. The queue reports no results until [Queue.Rejoined] is called.
-func (q *Queue) Follow(now time.Duration, manager bool) {
+func (q *Queue) Follow(now mono.Instant, manager bool) {
 	q.incarnation = max(q.incarnation+1, uint64(now))
 	q.joining = true
 	q.followed = true
@@ -79,7 +79,7 @@ func (q *Queue) Rejoin() *wire.Rejoin {
 }
 
 // Rejoined handles the answer of the sweep's new primary, and reports whether the queue was waiting for it.
-func (q *Queue) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) bool {
+func (q *Queue) Rejoined(now mono.Instant, m *wire.Rejoined, fx *Effects) bool {
 	if !q.joining || m.Life != q.incarnation {
 		return false
 	}

@@ -2,8 +2,8 @@ package sweep
 
 import (
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -15,19 +15,19 @@ type Shares struct {
 	moved   int  // tasks assigned since the last call of Partitions
 	long    bool // some of those tasks may take longer than a heartbeat interval
 
-	withheldUntil map[uint16]time.Duration // by the result of groupOf
-	forPilots     pending                  // among the withheld tasks, those that a silent pilot may have
-	placed        pending                  // the tasks that were in the share of a site that has answered this launcher
-	unplaced      pending                  // among the withheld tasks, those of the group anySite
-	givenAt       map[string][]wire.Range  // by site, the tasks that its manager has last listed
-	awaited       map[wire.NodeID]bool     // the silent pilots for which tasks are withheld
-	awaitNewUntil time.Duration            // until then, a pilot that becomes silent is added to awaited
+	withheldUntil map[uint16]mono.Instant // by the result of groupOf
+	forPilots     pending                 // among the withheld tasks, those that a silent pilot may have
+	placed        pending                 // the tasks that were in the share of a site that has answered this launcher
+	unplaced      pending                 // among the withheld tasks, those of the group anySite
+	givenAt       map[string][]wire.Range // by site, the tasks that its manager has last listed
+	awaited       map[wire.NodeID]bool    // the silent pilots for which tasks are withheld
+	awaitNewUntil mono.Instant            // until then, a pilot that becomes silent is added to awaited
 }
 
 func newShares(s *state) *Shares {
 	return &Shares{
 		state:         s,
-		withheldUntil: make(map[uint16]time.Duration),
+		withheldUntil: make(map[uint16]mono.Instant),
 		forPilots:     newPending(len(s.tasks)),
 		placed:        newPending(len(s.tasks)),
 		unplaced:      newPending(len(s.tasks)),

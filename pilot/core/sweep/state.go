@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/blame"
 )
@@ -131,7 +132,7 @@ type pilot struct {
 	batches        []batch
 	assigned       int // number of assigned tasks that are unanswered
 	recalled       int // number of assigned tasks that are recalled and expected back
-	recallDeadline time.Duration
+	recallDeadline mono.Instant
 	obsolete       []uint32 // tasks that another pilot has finished in the meantime
 	order          []uint32 // tasks in order of assignment, including some that have ended
 
@@ -148,18 +149,18 @@ type pilot struct {
 	rtt      time.Duration
 	took     time.Duration // average duration of a task on this pilot; 0 until one has ended
 	pace     time.Duration // assumed duration of a task on this pilot; 0 means unknown
-	since    time.Duration // when the pilot was first able to run tasks
-	activeAt time.Duration // when a task last ended, or the idle pilot got one
-	due      time.Duration // when unacknowledged batches are retransmitted
+	since    mono.Instant  // when the pilot was first able to run tasks
+	activeAt mono.Instant  // when a task last ended, or the idle pilot got one
+	due      mono.Instant  // when unacknowledged batches are retransmitted
 	backoff  time.Duration
-	ackAt    time.Duration // when to acknowledge delivered bundles; 0 if the pilot is up to date
-	idleAt   time.Duration // when the idle workers are released; 0 if they are needed
+	ackAt    mono.Instant // when to acknowledge delivered bundles; 0 if the pilot is up to date
+	idleAt   mono.Instant // when the idle workers are released; 0 if they are needed
 }
 
 type batch struct {
 	wire.Batch
-	sent      time.Duration // time of sending; 0 if not yet sent
-	again     bool          // the batch was sent more than once
+	sent      mono.Instant // time of sending; 0 if not yet sent
+	again     bool         // the batch was sent more than once
 	preparing bool
 }
 
@@ -349,9 +350,9 @@ type host struct {
 	*blame.Host
 	guest         bool
 	latest        *pilot // the pilot on which a task has last failed
-	faultySince   time.Duration
-	exclusions    int           // the pilots that were excluded because of the host
-	accompaniedAt time.Duration // when the faulty host was last seen not to be the only one
+	faultySince   mono.Instant
+	exclusions    int          // the pilots that were excluded because of the host
+	accompaniedAt mono.Instant // when the faulty host was last seen not to be the only one
 }
 
 func (s *state) hostOf(name string) *host {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -38,21 +39,21 @@ type Takeover struct {
 	roll    rollCall
 	unheard []string // the sites of [Spec.Earlier] from which no node has reported
 
-	reconnecting bool          // see [Takeover.SetReconnecting]
-	lateUntil    time.Duration // until when a site that the launcher was reconnecting to may report
+	reconnecting bool         // see [Takeover.SetReconnecting]
+	lateUntil    mono.Instant // until when a site that the launcher was reconnecting to may report
 
-	heard    map[string]time.Duration // when the launcher has last heard from each site that has managers
-	hadOther bool                     // see [Takeover.hadOtherPrimary]
+	heard    map[string]mono.Instant // when the launcher has last heard from each site that has managers
+	hadOther bool                    // see [Takeover.hadOtherPrimary]
 }
 
 type rollCall struct {
-	until  time.Duration // when the roll call ends unless more reports arrive; 0 if none is in progress
-	limit  time.Duration
-	late   time.Duration // until when a late site may extend it beyond the limit
-	absent []string      // sites that have not answered; some logins take longer than others
+	until  mono.Instant // when the roll call ends unless more reports arrive; 0 if none is in progress
+	limit  mono.Instant
+	late   mono.Instant // until when a late site may extend it beyond the limit
+	absent []string     // sites that have not answered; some logins take longer than others
 }
 
-func (r *rollCall) end() time.Duration {
+func (r *rollCall) end() mono.Instant {
 	if len(r.absent) > 0 {
 		return max(r.limit, r.until)
 	}
@@ -61,7 +62,7 @@ func (r *rollCall) end() time.Duration {
 
 // Begin records that another node has managed the sweep until now, and starts a roll call, in which
 // nodes report their tasks and results. It is called on a new dispatcher.
-func (tk *Takeover) Begin(now time.Duration) {
+func (tk *Takeover) Begin(now mono.Instant) {
 	tk.hadOther = true
 	tk.shares.WithholdGiven(now, tk.spec.Assigned)
 	tk.extendRollCall(now)
@@ -72,7 +73,7 @@ func (tk *Takeover) Begin(now time.Duration) {
 // Woke begins the roll call of a new launcher again, if that launcher has slept before it divided the tasks. It cannot
 // tell yet which tasks belong to a silent site. Without this, the first site to answer after the sleep would get the
 // tasks that the others have finished. See TestRollCallAfterSleep.
-func (tk *Takeover) Woke(now time.Duration) {
+func (tk *Takeover) Woke(now mono.Instant) {
 	isNewLauncher := tk.hadOther && len(tk.spec.Earlier) > 0
 	if !isNewLauncher || tk.shares.divided || !tk.stopped.IsZero() {
 		return
@@ -87,17 +88,17 @@ func (tk *Takeover) Woke(now time.Duration) {
 func (tk *Takeover) SetReconnecting(some bool) { tk.reconnecting = some }
 
 // Heard records the time of the latest message from the first manager of a site.
-func (tk *Takeover) Heard(site string, at time.Duration) {
-	if last, ok := tk.heard[site]; ok && at-last > aloneBeats*tk.spec.Beat {
+func (tk *Takeover) Heard(site string, at mono.Instant) {
+	if last, ok := tk.heard[site]; ok && at.Sub(last) > aloneBeats*tk.spec.Beat {
 		tk.hadOther = true
 	}
 	tk.heard[site] = at
 }
 
 // hadOtherPrimary reports whether another node may have started attempts that this dispatcher does not know.
-func (tk *Takeover) hadOtherPrimary(now time.Duration) bool {
+func (tk *Takeover) hadOtherPrimary(now mono.Instant) bool {
 	for _, last := range tk.heard {
-		if now-last > aloneBeats*tk.spec.Beat {
+		if now.Sub(last) > aloneBeats*tk.spec.Beat {
 			tk.hadOther = true
 		}
 	}
@@ -114,35 +115,35 @@ func (tk *Takeover) InRollCall() bool { return tk.roll.until != 0 || tk.spec.Onl
 
 // extendRollCall extends or begins the period in which nodes report their tasks and results and no tasks
 // are assigned.
-func (tk *Takeover) extendRollCall(now time.Duration) {
+func (tk *Takeover) extendRollCall(now mono.Instant) {
 	quiet := rollQuiet
 	if !tk.spec.Manager {
 		quiet *= 2 // the sites reconnect to a launcher several seconds apart
 	}
 
 	if now < tk.roll.limit {
-		tk.roll.until = min(now+quiet, tk.roll.limit)
-	} else if tk.roll.limit == 0 || now >= tk.roll.limit+rollPause {
-		tk.roll = rollCall{until: now + quiet, limit: now + rollMax}
+		tk.roll.until = min(now.Add(quiet), tk.roll.limit)
+	} else if tk.roll.limit == 0 || now >= tk.roll.limit.Add(rollPause) {
+		tk.roll = rollCall{until: now.Add(quiet), limit: now.Add(rollMax)}
 	}
 	if now < tk.roll.late {
-		tk.roll.until = max(tk.roll.until, min(now+quiet, tk.roll.late))
+		tk.roll.until = max(tk.roll.until, min(now.Add(quiet), tk.roll.late))
 	}
 }
 
 // admitLateSite allows one more roll call when the first node of a site reports. Otherwise that node would get the
 // tasks that the site's other nodes are about to report.
-func (tk *Takeover) admitLateSite(now time.Duration, site string) {
+func (tk *Takeover) admitLateSite(now mono.Instant, site string) {
 	if i := slices.Index(tk.unheard, site); i >= 0 {
 		tk.unheard = slices.Delete(tk.unheard, i, i+1)
-		tk.roll.late = now + rollLate
+		tk.roll.late = now.Add(rollLate)
 	}
 }
 
 // Rejoin takes over the tasks of a node that has worked for the sweep's previous primary. It returns the node's
 // term, a counter that grows each time the node's tasks are requeued, and whether the message was new. A term of 0
 // means that the node gets no answer now. [Dispatcher.Meet] must be called first.
-func (tk *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (term uint32, isNew bool) {
+func (tk *Takeover) Rejoin(now mono.Instant, id wire.NodeID, m *wire.Rejoin) (term uint32, isNew bool) {
 	p := tk.index[id]
 	tk.activate(p)
 	if m.Life == p.incarnation {
@@ -163,7 +164,7 @@ func (tk *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (t
 	}
 	had := slices.DeleteFunc(slices.Clone(p.order), func(i uint32) bool { return p.guest || !tk.has(p, i) })
 	tk.lose(p)
-	tk.shares.withholdBriefly(had, now+rollQuiet)
+	tk.shares.withholdBriefly(had, now.Add(rollQuiet))
 	tk.loseResults(p)
 	p.incarnation = m.Life
 	p.known = m.Delivered
@@ -249,14 +250,14 @@ func (tk *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
 func attemptBit(attempt uint32) uint16 { return 1 << (attempt % 16) }
 
 // tick ends the roll call when its time is over, and then withholds the tasks of the sites that are still to come.
-func (tk *Takeover) tick(now time.Duration) {
+func (tk *Takeover) tick(now mono.Instant) {
 	if tk.roll.until != 0 && now >= tk.roll.end() {
 		tk.roll.until = 0
 		tk.roll.absent = nil
 	}
 
 	if tk.reconnecting {
-		tk.lateUntil = now + reportBeats*tk.spec.Beat
+		tk.lateUntil = now.Add(reportBeats * tk.spec.Beat)
 	}
 	awaitsSite := tk.reconnecting || (now < tk.lateUntil && len(tk.unheard) > 0)
 	if awaitsSite && !tk.InRollCall() {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -25,9 +26,9 @@ func partitioned(t *testing.T, retries int) *sweep.Dispatcher {
 // rejoinAndReport makes a new pilot of site b rejoin with the held tasks, and report the ended ones.
 func rejoinAndReport(d *sweep.Dispatcher, pilot byte, held []wire.HeldTasks, ended ...wire.TaskEnd) {
 	id := wire.NodeID{pilot}
-	d.Meet(time.Second, sweep.Pilot{ID: id, Site: "b", Host: "host"})
-	term, _ := d.Takeover.Rejoin(time.Second, id, &wire.Rejoin{Life: 1, Last: 1, Held: held})
-	d.Report(time.Second, id, &wire.TaskReport{Term: term, Life: 1, Bundles: []wire.Bundle{{Seq: 1, Ended: ended}}}, new(sweep.Effects))
+	d.Meet(mono.At(time.Second), sweep.Pilot{ID: id, Site: "b", Host: "host"})
+	term, _ := d.Takeover.Rejoin(mono.At(time.Second), id, &wire.Rejoin{Life: 1, Last: 1, Held: held})
+	d.Report(mono.At(time.Second), id, &wire.TaskReport{Term: term, Life: 1, Bundles: []wire.Bundle{{Seq: 1, Ended: ended}}}, new(sweep.Effects))
 }
 
 func exited(task, attempt uint32, code int32) wire.TaskEnd {
@@ -52,20 +53,20 @@ func TestDeliveredResultIsFinal(t *testing.T) {
 	other := wire.NodeID{2}
 	hub := wire.NodeID{3}
 
-	d.Lost(time.Second, ran, wire.Reason{Code: wire.ReasonPilotSilent}, fx)
+	d.Lost(mono.At(time.Second), ran, wire.Reason{Code: wire.ReasonPilotSilent}, fx)
 	for _, id := range []wire.NodeID{ran, other, hub} {
-		d.Meet(time.Second, sweep.Pilot{ID: id, Site: "b", Host: "host"})
+		d.Meet(mono.At(time.Second), sweep.Pilot{ID: id, Site: "b", Host: "host"})
 		held := []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 99}}
-		term, _ := d.Takeover.Rejoin(time.Second, id, &wire.Rejoin{Life: 2, Held: held})
+		term, _ := d.Takeover.Rejoin(mono.At(time.Second), id, &wire.Rejoin{Life: 2, Held: held})
 
 		b := wire.Bundle{Seq: 1, Root: wire.Digest{1}, Ended: []wire.TaskEnd{exited(0, 1, 0), exited(0, 99, 1), exited(0, 99, 0)}}
 		if id == hub {
 			b.Of = ran
 		}
-		d.Report(time.Second, id, &wire.TaskReport{Term: term, Life: 2, Bundles: []wire.Bundle{b}}, fx)
+		d.Report(mono.At(time.Second), id, &wire.TaskReport{Term: term, Life: 2, Bundles: []wire.Bundle{b}}, fx)
 	}
-	d.Shares.WithholdGiven(time.Second, []wire.Range{{Count: 1}})
-	d.Tick(time.Hour, fx)
+	d.Shares.WithholdGiven(mono.At(time.Second), []wire.Range{{Count: 1}})
+	d.Tick(mono.At(time.Hour), fx)
 
 	if len(fx.Collects)+len(fx.Done)+len(fx.Requeues) > 0 {
 		t.Errorf("got the effects %+v, want none on results", fx)
@@ -90,8 +91,8 @@ func TestFailuresUnderAManager(t *testing.T) {
 func TestPartitionsOfHeldTasks(t *testing.T) {
 	d := partitioned(t, 0)
 	for i, site := range []string{"a", "here", "cloud"} {
-		d.Meet(time.Second, sweep.Pilot{ID: wire.NodeID{byte(i + 1)}, Site: site, Host: site})
-		d.Slots(time.Second, wire.NodeID{byte(i + 1)}, 2, new(sweep.Effects))
+		d.Meet(mono.At(time.Second), sweep.Pilot{ID: wire.NodeID{byte(i + 1)}, Site: site, Host: site})
+		d.Slots(mono.At(time.Second), wire.NodeID{byte(i + 1)}, 2, new(sweep.Effects))
 	}
 	got := d.Shares.Partitions([]string{"a", "b"}, []int{0, 1}, []string{"here"})
 	if !slices.Equal(got[0], []wire.Range{{Count: 2}}) || !slices.Equal(got[1], []wire.Range{{First: 2, Count: 2}, {First: 6, Count: 4}}) {
@@ -104,14 +105,14 @@ func TestStartTimes(t *testing.T) {
 	const now, pilotNow = time.Hour, 500 * 24 * time.Hour
 	d := partitioned(t, 0)
 	id := wire.NodeID{1}
-	d.Meet(now, sweep.Pilot{ID: id, Site: "b", Host: "host"})
-	term, _ := d.Takeover.Rejoin(now, id, &wire.Rejoin{Life: 1, Last: 1})
+	d.Meet(mono.At(now), sweep.Pilot{ID: id, Site: "b", Host: "host"})
+	term, _ := d.Takeover.Rejoin(mono.At(now), id, &wire.Rejoin{Life: 1, Last: 1})
 	ended := []wire.TaskEnd{exited(0, 1, 0), exited(1, 1, 0), exited(2, 1, 0)}
 	ended[0].Start = pilotNow - 3*time.Hour
 	ended[1].Start = pilotNow + time.Hour // in the future
 	ended[2].Start = time.Hour            // impossibly old
 	var fx sweep.Effects
-	d.Report(now, id, &wire.TaskReport{Term: term, Life: 1, Now: pilotNow, Bundles: []wire.Bundle{{Seq: 1, Ended: ended}}}, &fx)
+	d.Report(mono.At(now), id, &wire.TaskReport{Term: term, Life: 1, Now: pilotNow, Bundles: []wire.Bundle{{Seq: 1, Ended: ended}}}, &fx)
 	var got []time.Duration
 	for _, done := range fx.Done {
 		for _, e := range done.Bundle.Ended {
@@ -127,14 +128,14 @@ func TestStartTimes(t *testing.T) {
 func TestWithheldTasksSurviveNewPartitions(t *testing.T) {
 	d := partitioned(t, 0)
 	given := []wire.Range{{First: 8, Count: 2}}
-	d.Shares.WithholdGiven(time.Second, given)
+	d.Shares.WithholdGiven(mono.At(time.Second), given)
 
 	got := d.Shares.Partitions([]string{"a", "b"}, []int{0, 1}, nil)
 	if !slices.Equal(got[0], given) || !slices.Equal(d.Shares.Assigned(got[0]), given) {
 		t.Errorf("partitions %v, want only the assigned tasks %v for the first site", got, given)
 	}
 
-	d.Tick(time.Hour, new(sweep.Effects))
+	d.Tick(mono.At(time.Hour), new(sweep.Effects))
 	if got := d.Shares.Given(); len(got) > 0 {
 		t.Errorf("tasks %v are still withheld", got)
 	}
@@ -152,9 +153,9 @@ func TestFailureReportedByHubToo(t *testing.T) {
 		if id == pilot {
 			rejoin.Held = []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 1}}
 		}
-		d.Meet(time.Second, sweep.Pilot{ID: id, Site: "b", Host: "host"})
-		term, _ := d.Takeover.Rejoin(time.Second, id, rejoin)
-		d.Report(time.Second, id, &wire.TaskReport{Term: term, Life: 1, Bundles: []wire.Bundle{b}}, fx)
+		d.Meet(mono.At(time.Second), sweep.Pilot{ID: id, Site: "b", Host: "host"})
+		term, _ := d.Takeover.Rejoin(mono.At(time.Second), id, rejoin)
+		d.Report(mono.At(time.Second), id, &wire.TaskReport{Term: term, Life: 1, Bundles: []wire.Bundle{b}}, fx)
 	}
 
 	if got, want := d.Summary(), (sweep.Summary{Tasks: 10, Waiting: 10}); got != want {
@@ -169,7 +170,7 @@ func TestWithheldTasksStayInShare(t *testing.T) {
 		t.Fatal(err)
 	}
 	given := []wire.Range{{First: 1, Count: 2}}
-	d.Shares.WithholdAt(time.Second, "b", given)
+	d.Shares.WithholdAt(mono.At(time.Second), "b", given)
 
 	shares := d.Shares.Partitions([]string{"a", "b"}, []int{1, 0}, nil)
 	if !slices.Equal(shares[1], given) {
@@ -186,21 +187,21 @@ func TestRollCallAfterSleep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.Takeover.Begin(time.Second)
+	d.Takeover.Begin(mono.At(time.Second))
 	rejoinAndReport(d, 1, nil, exited(0, 1, 0))
 
 	const wake = time.Hour
-	d.Takeover.Woke(wake)
-	d.Meet(wake, sweep.Pilot{ID: wire.NodeID{2}, Site: "a", Host: "other"})
-	d.Takeover.Rejoin(wake, wire.NodeID{2}, &wire.Rejoin{Life: 1})
-	d.Tick(wake+30*time.Second, new(sweep.Effects))
+	d.Takeover.Woke(mono.At(wake))
+	d.Meet(mono.At(wake), sweep.Pilot{ID: wire.NodeID{2}, Site: "a", Host: "other"})
+	d.Takeover.Rejoin(mono.At(wake), wire.NodeID{2}, &wire.Rejoin{Life: 1})
+	d.Tick(mono.At(wake+30*time.Second), new(sweep.Effects))
 	if !d.Takeover.InRollCall() {
 		t.Error("the roll call has ended, although site b has not answered since the sleep")
 	}
 
-	d.Tick(2*wake, new(sweep.Effects))
+	d.Tick(mono.At(2*wake), new(sweep.Effects))
 	d.Shares.Partitions([]string{"a", "b"}, []int{1, 1}, nil)
-	d.Takeover.Woke(3 * wake)
+	d.Takeover.Woke(mono.At(3 * wake))
 	if d.Takeover.InRollCall() {
 		t.Error("a sleep has begun a roll call after the tasks were divided")
 	}
@@ -212,7 +213,7 @@ func TestTasksOfUnreachedSite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	check := func(now time.Duration, want ...wire.Range) {
+	check := func(now mono.Instant, want ...wire.Range) {
 		t.Helper()
 		d.Tick(now, new(sweep.Effects))
 		if got := d.Shares.Given(); !slices.Equal(got, want) {
@@ -220,18 +221,18 @@ func TestTasksOfUnreachedSite(t *testing.T) {
 		}
 	}
 
-	d.Takeover.Begin(time.Second)
+	d.Takeover.Begin(mono.At(time.Second))
 	d.Takeover.SetReconnecting(true)
-	d.Shares.Place(time.Second, []wire.Range{{Count: 2}})
-	check(2*time.Minute, wire.Range{First: 2, Count: 4})
+	d.Shares.Place(mono.At(time.Second), []wire.Range{{Count: 2}})
+	check(mono.At(2*time.Minute), wire.Range{First: 2, Count: 4})
 
-	d.Shares.Place(2*time.Minute, []wire.Range{{First: 2, Count: 2}})
-	check(2*time.Minute+time.Second, wire.Range{First: 2, Count: 4})
-	check(3*time.Minute, wire.Range{First: 4, Count: 2})
+	d.Shares.Place(mono.At(2*time.Minute), []wire.Range{{First: 2, Count: 2}})
+	check(mono.At(2*time.Minute+time.Second), wire.Range{First: 2, Count: 4})
+	check(mono.At(3*time.Minute), wire.Range{First: 4, Count: 2})
 
 	d.Takeover.SetReconnecting(false)
-	check(3*time.Minute+time.Second, wire.Range{First: 4, Count: 2})
-	check(4 * time.Minute)
+	check(mono.At(3*time.Minute+time.Second), wire.Range{First: 4, Count: 2})
+	check(mono.At(4 * time.Minute))
 }
 
 // A manager repeats the finished tasks of a pilot that has died, but not of one that has moved on to the launcher.
@@ -244,7 +245,7 @@ func TestManagerRepeatsOnlyLostResults(t *testing.T) {
 		rejoinAndReport(d, 1, nil, exited(0, 1, 0))
 
 		fx := new(sweep.Effects)
-		d.Lost(2*time.Second, wire.NodeID{1}, wire.Reason{Code: why}, fx)
+		d.Lost(mono.At(2*time.Second), wire.NodeID{1}, wire.Reason{Code: why}, fx)
 		if got := d.Summary(); got.Waiting != wantWaiting || len(fx.Losses) != wantWaiting {
 			t.Errorf("after %q: got %+v and the losses %v, want %d waiting", why, got, fx.Losses, wantWaiting)
 		}

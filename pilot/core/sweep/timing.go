@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -23,52 +24,54 @@ const (
 
 // A lifetime is the time in which a pilot can run tasks, on the dispatcher's clock.
 type lifetime struct {
-	start      time.Duration // when the pilot got its first worker; 0 until then
-	end        time.Duration // 0 if no limit is known
+	start      mono.Instant  // when the pilot got its first worker; 0 until then
+	end        mono.Instant  // 0 if no limit is known
 	total      time.Duration // the time that the pilot had at its own start
 	young      bool          // the pilot has joined the sweep as early as it could
-	freshUntil time.Duration
+	freshUntil mono.Instant
 }
 
 func (l *lifetime) limited() bool { return l.end != 0 }
 
 // set records the time that the pilot has reported. The sweep has had pilots since began.
-func (l *lifetime) set(now time.Duration, reported wire.Lifetime, began time.Duration) {
+func (l *lifetime) set(now mono.Instant, reported wire.Lifetime, began mono.Instant) {
 	if reported.Total == 0 || l.limited() {
 		return
 	}
-	l.end = max(now+reported.Left, 1)
+	l.end = max(now.Add(reported.Left), 1)
 	l.total = reported.Total
 	used := reported.Total - reported.Left
-	l.young = used <= 2*l.total/freshShare || (now-used >= began && used <= l.total/2)
+	l.young = used <= 2*l.total/freshShare || (now.Add(-used) >= began && used <= l.total/2)
 }
 
 // begin records that the pilot has workers.
-func (l *lifetime) begin(now time.Duration) {
+func (l *lifetime) begin(now mono.Instant) {
 	if l.start != 0 {
 		return
 	}
 	l.start = max(now, 1)
 	if l.young {
-		l.freshUntil = l.start + l.total/freshShare
+		l.freshUntil = l.start.Add(l.total / freshShare)
 	}
 }
 
 // fresh reports whether the pilot has, or would have, only just begun.
-func (l *lifetime) fresh(now time.Duration) bool {
+func (l *lifetime) fresh(now mono.Instant) bool {
 	begun := *l
 	begun.begin(now)
 	return now < begun.freshUntil
 }
 
 // lasts reports whether the pilot can run a task for the duration d.
-func (l *lifetime) lasts(now, d time.Duration) bool { return !l.limited() || now+d <= l.end }
+func (l *lifetime) lasts(now mono.Instant, d time.Duration) bool {
+	return !l.limited() || now.Add(d) <= l.end
+}
 
 // timing estimates how long tasks take, and counts how often their pilots ended first.
 type timing struct {
 	limit       time.Duration // see Spec.Walltime
 	checkpoints bool
-	began       time.Duration // when the first pilot offered workers
+	began       mono.Instant // when the first pilot offered workers
 
 	recent   []time.Duration // durations of the latest successful tasks
 	observed time.Duration   // their percentile; 0 if it must be computed again
@@ -108,21 +111,21 @@ func (t *timing) needs() time.Duration {
 }
 
 // lastStart returns the time after which p must not start tasks. The pilot's life must be limited.
-func (t *timing) lastStart(p *pilot) time.Duration {
+func (t *timing) lastStart(p *pilot) mono.Instant {
 	needs := t.needs()
 	if needs == 0 && !t.checkpoints && p.life.start != 0 {
-		needs = (p.life.end - p.life.start) / 2 // if no task has ended by then, the next one would not end either
+		needs = p.life.end.Sub(p.life.start) / 2 // if no task has ended by then, the next one would not end either
 	}
-	return max(p.life.freshUntil, p.life.end-needs-p.refillTime())
+	return max(p.life.freshUntil, p.life.end.Add(-needs).Add(-p.refillTime()))
 }
 
 // isLate reports whether p will end before a task that starts now.
-func (t *timing) isLate(now time.Duration, p *pilot) bool {
+func (t *timing) isLate(now mono.Instant, p *pilot) bool {
 	return p.life.limited() && !p.life.fresh(now) && now >= t.lastStart(p)
 }
 
 // assigned records that p has got task i.
-func (t *timing) assigned(now time.Duration, p *pilot, i uint32) {
+func (t *timing) assigned(now mono.Instant, p *pilot, i uint32) {
 	if o, ok := t.overruns[i]; ok {
 		o.isFresh = p.life.fresh(now)
 		t.overruns[i] = o
@@ -130,7 +133,7 @@ func (t *timing) assigned(now time.Duration, p *pilot, i uint32) {
 }
 
 // cutOff records that the wall time of p has stopped the attempt e.
-func (t *timing) cutOff(now time.Duration, p *pilot, e *wire.TaskEnd) overrun {
+func (t *timing) cutOff(now mono.Instant, p *pilot, e *wire.TaskEnd) overrun {
 	if e.Saved {
 		delete(t.overruns, e.Index)
 		return overrun{}
@@ -143,7 +146,7 @@ func (t *timing) cutOff(now time.Duration, p *pilot, e *wire.TaskEnd) overrun {
 
 	o.lastBy = p
 	o.took = max(o.took, e.Took)
-	if total := cmp.Or(p.life.total, now-p.life.start); o.isFresh || e.Took >= total/5*4 {
+	if total := cmp.Or(p.life.total, now.Sub(p.life.start)); o.isFresh || e.Took >= total/5*4 {
 		o.fullRuns++
 	}
 	t.overruns[e.Index] = o

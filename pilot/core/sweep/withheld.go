@@ -3,8 +3,8 @@ package sweep
 import (
 	"math"
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -40,14 +40,14 @@ const reportBeats = 2
 
 // SiteSilent records that the launcher cannot reach the site with the given index in [Shares.Partitions]. The caller
 // repeats the call at least once per heartbeat interval.
-func (sh *Shares) SiteSilent(now time.Duration, index int) {
+func (sh *Shares) SiteSilent(now mono.Instant, index int) {
 	partition := uint16(index + 1)
-	until := now + reportBeats*sh.spec.Beat
+	until := now.Add(reportBeats * sh.spec.Beat)
 	if sh.withheldUntil[partition] >= until {
 		return
 	}
 
-	sh.withheldUntil[partition] = until + sh.spec.Beat // so that the tasks are examined only once per heartbeat
+	sh.withheldUntil[partition] = until.Add(sh.spec.Beat) // so that the tasks are examined only once per heartbeat
 	for i := range sh.tasks {
 		if sh.tasks[i].partition == partition {
 			sh.withhold(uint32(i))
@@ -57,7 +57,7 @@ func (sh *Shares) SiteSilent(now time.Duration, index int) {
 
 // SiteAwaitsHub is like [Shares.SiteSilent] for a site whose hub has died, but only prolongs a silence. Without it, other
 // sites would repeat the tasks whose results the next hub delivers. See TestSweepAwaitsNextHub.
-func (sh *Shares) SiteAwaitsHub(now time.Duration, index int) {
+func (sh *Shares) SiteAwaitsHub(now mono.Instant, index int) {
 	if _, wasSilent := sh.withheldUntil[uint16(index+1)]; wasSilent {
 		sh.SiteSilent(now, index)
 	}
@@ -65,7 +65,7 @@ func (sh *Shares) SiteAwaitsHub(now time.Duration, index int) {
 
 // Place records the partition that a site had from the previous launcher. No other site has run those tasks, unless it
 // has borrowed them.
-func (sh *Shares) Place(now time.Duration, share []wire.Range) {
+func (sh *Shares) Place(now mono.Instant, share []wire.Range) {
 	for _, r := range share {
 		sh.each(r, func(i uint32) {
 			sh.placed.add(i)
@@ -94,12 +94,12 @@ func (sh *Shares) Unshared(index int) (unshared bool) {
 }
 
 // withholdUnplaced withholds the tasks that are in no known partition, at least until the given time.
-func (sh *Shares) withholdUnplaced(until time.Duration) {
+func (sh *Shares) withholdUnplaced(until mono.Instant) {
 	if sh.withheldUntil[anySite] >= until {
 		return
 	}
 
-	sh.withheldUntil[anySite] = until + sh.spec.Beat // as in SiteSilent
+	sh.withheldUntil[anySite] = until.Add(sh.spec.Beat) // as in SiteSilent
 	for i := range uint32(len(sh.tasks)) {
 		if sh.tasks[i].partition == noPartition && !sh.placed.has(i) {
 			sh.withhold(i)
@@ -119,7 +119,7 @@ func (sh *Shares) withholdRequeued() {
 }
 
 // withholdBriefly withholds the listed tasks until a time, if they wait.
-func (sh *Shares) withholdBriefly(list []uint32, until time.Duration) {
+func (sh *Shares) withholdBriefly(list []uint32, until mono.Instant) {
 	for _, i := range list {
 		sh.withhold(i)
 		group := sh.groupOf(i)
@@ -138,7 +138,7 @@ func (sh *Shares) Given() (list []wire.Range) {
 }
 
 // WithholdGiven withholds the tasks that the manager of a site has listed with [Shares.Given].
-func (sh *Shares) WithholdGiven(now time.Duration, tasks []wire.Range) {
+func (sh *Shares) WithholdGiven(now mono.Instant, tasks []wire.Range) {
 	for _, r := range tasks {
 		sh.each(r, func(i uint32) { sh.withholdForPilots(now, i) })
 	}
@@ -146,14 +146,14 @@ func (sh *Shares) WithholdGiven(now time.Duration, tasks []wire.Range) {
 
 // WithholdAt is like [Shares.WithholdGiven] for a launcher. The tasks remain in the share of that site, so that its
 // manager runs them if the silent pilots never return.
-func (sh *Shares) WithholdAt(now time.Duration, site string, tasks []wire.Range) {
+func (sh *Shares) WithholdAt(now mono.Instant, site string, tasks []wire.Range) {
 	sh.WithholdGiven(now, tasks)
 	sh.givenAt[site] = tasks
 }
 
 // withholdIfGiven withholds those of the listed tasks that the manager of a site has given to its pilots. They did not wait
 // when its list arrived, because the launcher had assigned them as it woke. See TestSilentPilotKeepsTaskAfterWake.
-func (sh *Shares) withholdIfGiven(now time.Duration, site string, list []uint32) {
+func (sh *Shares) withholdIfGiven(now mono.Instant, site string, list []uint32) {
 	for _, i := range list {
 		has := func(r wire.Range) bool { return i >= r.First && i-r.First < r.Count }
 		if slices.ContainsFunc(sh.givenAt[site], has) {
@@ -173,11 +173,11 @@ func (sh *Shares) keepGiven(site string, partition uint16) {
 	}
 }
 
-func (sh *Shares) withholdForPilots(now time.Duration, i uint32) {
+func (sh *Shares) withholdForPilots(now mono.Instant, i uint32) {
 	if sh.tasks[i].state == taskWaiting {
 		sh.withhold(i)
 		sh.forPilots.add(i)
-		sh.awaitNewUntil = now + (reportBeats+1)*sh.spec.Beat
+		sh.awaitNewUntil = now.Add((reportBeats + 1) * sh.spec.Beat)
 		sh.withheldUntil[noPartition] = sh.awaitNewUntil
 	}
 }
@@ -185,10 +185,10 @@ func (sh *Shares) withholdForPilots(now time.Duration, i uint32) {
 // CheckPilots keeps tasks withheld for as long as any pilot remains silent that was so at the start. Since a silence
 // takes time to notice, the start lasts several heartbeat intervals. The function returns the silent pilots. The caller
 // repeats the call at least once per heartbeat interval.
-func (sh *Shares) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
+func (sh *Shares) CheckPilots(now mono.Instant, silent func() []wire.NodeID) {
 	until, withholds := sh.withheldUntil[noPartition]
 	starting := now <= sh.awaitNewUntil
-	if !withholds || until >= now+reportBeats*sh.spec.Beat || (!starting && len(sh.awaited) == 0) {
+	if !withholds || until >= now.Add(reportBeats*sh.spec.Beat) || (!starting && len(sh.awaited) == 0) {
 		return
 	}
 
@@ -200,7 +200,7 @@ func (sh *Shares) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
 	}
 	sh.awaited = still
 	if len(still) > 0 {
-		sh.withheldUntil[noPartition] = now + (reportBeats+1)*sh.spec.Beat
+		sh.withheldUntil[noPartition] = now.Add((reportBeats + 1) * sh.spec.Beat)
 	}
 }
 
@@ -214,7 +214,7 @@ func (sh *Shares) withhold(i uint32) {
 }
 
 // restore queues the withheld tasks that no node has claimed in time. It returns the time of the next call, or 0.
-func (sh *Shares) restore(now time.Duration) (next time.Duration) {
+func (sh *Shares) restore(now mono.Instant) (next mono.Instant) {
 	for group, until := range sh.withheldUntil {
 		if now < until {
 			if next == 0 || until < next {

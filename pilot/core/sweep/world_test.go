@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	corejob "github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -23,7 +24,7 @@ type world struct {
 
 	t    *testing.T
 	d    *sweep.Dispatcher
-	now  time.Duration
+	now  mono.Instant
 	todo events
 	n    int
 	rand *rand.Rand
@@ -53,7 +54,7 @@ type world struct {
 	gone     func(*machine)         // called when a pilot has ended; may be nil
 	arrived  func(sweep.Done)       // called when results have reached the launcher; may be nil
 	usual    time.Duration          // see [world.failWhen]
-	nextTick time.Duration
+	nextTick mono.Instant
 
 	coming int // bundles that are being fetched
 }
@@ -71,10 +72,10 @@ type machine struct {
 	waiting    []wire.TaskEnd
 	running    []*run
 	bundle     []wire.TaskEnd
-	first      time.Duration
+	first      mono.Instant
 	seq        uint64
 	kept       map[uint64]wire.Bundle // bundles that are not acknowledged yet
-	ticking    time.Duration
+	ticking    mono.Instant
 	busy       time.Duration // total time that the workers spent on tasks
 	cut        bool
 }
@@ -82,11 +83,11 @@ type machine struct {
 // A run is a task that has started.
 type run struct {
 	wire.TaskEnd
-	began time.Duration
+	began mono.Instant
 }
 
 type event struct {
-	at time.Duration
+	at mono.Instant
 	n  int
 	do func()
 }
@@ -123,7 +124,7 @@ func (w *world) addAt(site string, slots int) *machine {
 
 func (w *world) after(d time.Duration, do func()) {
 	w.n++
-	heap.Push(&w.todo, event{w.now + d, w.n, do})
+	heap.Push(&w.todo, event{w.now.Add(d), w.n, do})
 }
 
 // add starts a pilot.
@@ -135,7 +136,7 @@ func (w *world) start(m *machine) *machine {
 	m.id = wire.NodeID{byte(len(w.nodes) + 1), byte((len(w.nodes) + 1) >> 8)}
 	w.nodes = append(w.nodes, m)
 	if m.span.End != 0 {
-		w.after(m.span.End-w.now, func() { w.stop(m, wire.ReasonWalltime) })
+		w.after(m.span.End.Sub(w.now), func() { w.stop(m, wire.ReasonWalltime) })
 	}
 	w.begin(m)
 	return m
@@ -197,7 +198,7 @@ func (w *world) stop(m *machine, why wire.ReasonCode) {
 	w.pilot(m, func(fx *sweep.Effects) { m.q.Drain(wire.Reason{Code: why}, fx) })
 	for _, r := range m.running {
 		e := r.TaskEnd
-		e.Took = w.now - r.began
+		e.Took = w.now.Sub(r.began)
 		e.Exit = wire.Exit{Reason: wire.ExitDrained}
 		e.Saved = w.saves
 		w.spent[e.Index] += e.Took
@@ -218,7 +219,7 @@ func (w *world) end(m *machine, until time.Duration) { w.vanish(m, wire.ReasonDi
 
 func (w *world) vanish(m *machine, why wire.ReasonCode, until time.Duration) {
 	for _, r := range m.running {
-		w.spent[r.Index] += w.now - r.began
+		w.spent[r.Index] += w.now.Sub(r.began)
 	}
 	m.life++
 	m.q = nil
@@ -253,17 +254,17 @@ func (w *world) carry(m *machine, do func()) {
 func (w *world) primary(f func(fx *sweep.Effects)) {
 	var fx sweep.Effects
 	f(&fx)
-	w.tickAt(w.now + 50*time.Millisecond)
+	w.tickAt(w.now.Add(50 * time.Millisecond))
 	w.apply(&fx)
 }
 
 // tickAt makes the dispatcher's next Tick come no later than t.
-func (w *world) tickAt(t time.Duration) {
+func (w *world) tickAt(t mono.Instant) {
 	if w.nextTick != 0 && w.nextTick <= t {
 		return
 	}
 	w.nextTick = t
-	w.after(t-w.now, func() {
+	w.after(t.Sub(w.now), func() {
 		if w.nextTick == t {
 			w.nextTick = 0
 			w.tick()
@@ -280,7 +281,7 @@ func (w *world) tick() {
 		w.dismiss(w.machine(id))
 	}
 	if next, ok := w.d.Next(); ok {
-		w.tickAt(max(next, w.now+time.Millisecond))
+		w.tickAt(max(next, w.now.Add(time.Millisecond)))
 	}
 	for _, m := range w.nodes {
 		if m.dismissed && !m.claiming && w.d.Wanted(1) > 0 {
@@ -423,7 +424,7 @@ func (w *world) pilot(m *machine, f func(fx *sweep.Effects)) {
 	if next, ok := m.q.Next(); ok && next != m.ticking {
 		m.ticking = next
 		life := m.life
-		w.after(max(next-w.now, 0), func() {
+		w.after(max(next.Sub(w.now), 0), func() {
 			if m.life == life && m.ticking == next {
 				m.ticking = 0
 				w.pilot(m, func(fx *sweep.Effects) { m.q.Tick(w.now, fx) })
@@ -475,7 +476,7 @@ func (w *world) ended(m *machine, e wire.TaskEnd) {
 	} else if len(m.bundle) == 1 {
 		life := m.life
 		seq := m.seq
-		w.after(sweep.BundleWait(w.now-m.first), func() {
+		w.after(sweep.BundleWait(w.now.Sub(m.first)), func() {
 			if m.life == life && m.seq == seq {
 				w.flush(m)
 			}
@@ -522,7 +523,7 @@ func (w *world) run(most time.Duration) {
 	w.after(0, renew)
 	for !w.d.Ended() {
 		e := heap.Pop(&w.todo).(event)
-		if w.now = e.at; w.now > most {
+		if w.now = e.at; w.now > mono.At(most) {
 			w.t.Fatalf("the sweep has not ended after %v: %+v", most, w.d.Summary())
 		}
 		e.do()
@@ -541,7 +542,7 @@ func (w *world) complete(tasks int) {
 func (w *world) busy(m ...*machine) float64 {
 	var all, busy time.Duration
 	for _, x := range m {
-		all += time.Duration(x.slots) * w.now
+		all += time.Duration(x.slots) * w.now.Elapsed()
 		busy += x.busy
 	}
 	return float64(busy) / float64(all)

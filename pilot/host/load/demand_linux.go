@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 )
@@ -17,7 +18,7 @@ import (
 // Workers that compete with a program reduce its CPU time. So a program that has run in the interval needs at
 // least one core for each of its threads that is runnable.
 func NewDemand() func() float64 {
-	var last time.Duration
+	var last mono.Instant
 	var previous map[int]time.Duration
 
 	measure := func() float64 {
@@ -32,7 +33,7 @@ func NewDemand() func() float64 {
 				runnable += runnableThreads(p.PID)
 			}
 		}
-		cores := float64(used) / float64(max(now-last, 1))
+		cores := float64(used) / float64(max(now.Sub(last), 1))
 		last = now
 		previous = cpu
 		return max(cores, float64(runnable))

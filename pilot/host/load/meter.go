@@ -3,6 +3,8 @@ package load
 import (
 	"slices"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 )
 
 // SampleInterval is the interval between samples.
@@ -15,7 +17,7 @@ const (
 
 // A Sample is the cumulative CPU time used on a host at one moment.
 type Sample struct {
-	At   time.Duration // time of the sample, from a clock that runs during suspend
+	At   mono.Instant  // time of the sample, from a clock that runs during suspend
 	All  time.Duration // CPU time of all processes
 	Ours time.Duration // the part of All used by the user's pilots and their descendants
 
@@ -62,5 +64,5 @@ func used(a, b Sample) float64 {
 	}
 	low := max(0, b.Low-a.Low) // Low decreases when a process exits
 	ignored := max(b.Ours-a.Ours+low, b.Niced-a.Niced)
-	return max(0, float64(b.All-a.All-ignored)/float64(b.At-a.At))
+	return max(0, float64(b.All-a.All-ignored)/float64(b.At.Sub(a.At)))
 }

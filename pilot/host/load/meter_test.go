@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 )
 
@@ -11,9 +12,9 @@ import (
 func TestMeter(t *testing.T) {
 	t.Parallel()
 	var m load.Meter
-	now := load.Sample{At: time.Hour}
+	now := load.Sample{At: mono.At(time.Hour)}
 	pass := func(d time.Duration, cores float64) load.Sample {
-		now.At += d
+		now.At = now.At.Add(d)
 		now.Ours += 8 * d
 		now.All += 8*d + time.Duration(cores*float64(d))
 		return now
@@ -55,7 +56,7 @@ func TestLowPriorityLoad(t *testing.T) {
 		"our own niced worker": {load.Sample{All: 8 * s, Ours: s, Niced: s}, 7},
 	}
 	for name, tt := range tests {
-		tt.sample.At = s
+		tt.sample.At = mono.At(s)
 		if got := new(load.Meter).Start(load.Sample{}, tt.sample, 100); got != tt.want {
 			t.Errorf("%s: others use %d cores, want %d", name, got, tt.want)
 		}
@@ -65,7 +66,7 @@ func TestLowPriorityLoad(t *testing.T) {
 func TestExitOfLowPriorityProcess(t *testing.T) {
 	t.Parallel()
 	before := load.Sample{Low: time.Hour}
-	after := load.Sample{At: time.Second, All: 4 * time.Second, Ours: 4 * time.Second}
+	after := load.Sample{At: mono.At(time.Second), All: 4 * time.Second, Ours: 4 * time.Second}
 	if got := new(load.Meter).Start(before, after, 100); got != 0 {
 		t.Errorf("%d cores of our own workers count as load, want 0", got)
 	}

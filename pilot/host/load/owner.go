@@ -1,6 +1,10 @@
 package load
 
-import "time"
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
+)
 
 // Timing of a guest that gives way to its owner.
 const (
@@ -21,14 +25,14 @@ type Owner struct {
 	Spare int // the number of cores that workers do not use
 
 	busy    bool
-	last    time.Duration // time of the previous sample
+	last    mono.Instant  // time of the previous sample
 	against time.Duration // the time for which the load has contradicted busy, less the time for which it has not
 }
 
 // Add records how many cores the owner's programs have needed since the previous call, and reports whether
 // the workers must give way.
-func (o *Owner) Add(now time.Duration, cores float64) (busy bool) {
-	passed := min(now-o.last, 2*OwnerInterval) // the host may have slept
+func (o *Owner) Add(now mono.Instant, cores float64) (busy bool) {
+	passed := min(now.Sub(o.last), 2*OwnerInterval) // the host may have slept
 	o.last = now
 	load := cores - float64(o.Spare)
 	delay := busyDelay

@@ -3,8 +3,8 @@ package load_test
 import (
 	"slices"
 	"testing"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 )
 
@@ -29,15 +29,15 @@ func TestOwner(t *testing.T) {
 		{"the owner takes a short break", 0, []phase{{1, 10}, {0, 20}, {1, 2}, {0, 60}}, []float64{2, 62}},
 	} {
 		owner := load.Owner{Spare: test.spare}
-		var now time.Duration
+		var now mono.Instant
 		var got []float64
 		busy := false
 		for _, p := range test.phases {
 			for range int(p.seconds / load.OwnerInterval.Seconds()) {
-				now += load.OwnerInterval
+				now = now.Add(load.OwnerInterval)
 				if owner.Add(now, p.cores) != busy {
 					busy = !busy
-					got = append(got, now.Seconds())
+					got = append(got, now.Elapsed().Seconds())
 				}
 			}
 		}

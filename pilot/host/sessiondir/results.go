@@ -163,8 +163,8 @@ func ResultsMain(path, lease string) error {
 	// These signals are meant for the pilot or hub that started this process.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
 	// Use the clock that keeps running while the machine is suspended.
-	for end := clock.Now() + d; clock.Now() < end; {
-		time.Sleep(min(max(end-clock.Now(), 0), time.Minute)) //nolint:forbidigo // this process only waits for the lease to end
+	for end := clock.Now().Add(d); clock.Now() < end; {
+		time.Sleep(min(max(end.Sub(clock.Now()), 0), time.Minute)) //nolint:forbidigo // this process only waits for the lease to end
 		if err := disk.CheckDir(dir); errors.Is(err, os.ErrNotExist) || disk.IsTaken(err) {
 			return nil // another process has removed the results
 		}

@@ -18,8 +18,8 @@ import (
 	"os/signal"
 	"slices"
 	"syscall"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
@@ -30,7 +30,7 @@ import (
 // A System is the operating system as one process sees it. Its methods are safe for concurrent use.
 type System interface {
 	// Now returns the time since an arbitrary origin, including the time during which the machine was suspended.
-	Now() time.Duration
+	Now() mono.Instant
 	// Timers returns the clock for the root contexts of the process. It may stand still while the machine is suspended.
 	Timers() timing.Clock
 
@@ -85,7 +85,7 @@ func OrReal(s System) System {
 }
 
 // Now implements [System].
-func (Real) Now() time.Duration { return clock.Now() }
+func (Real) Now() mono.Instant { return clock.Now() }
 
 // Timers implements [System].
 func (Real) Timers() timing.Clock { return timing.Real{} }

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 	"github.com/zorilla-grid/zorilla/pilot/jel"
@@ -45,7 +46,7 @@ func newJob(t *testing.T) *job {
 	sequencer := membership.NewSequencer(0, wire.JobID{}, 3, j)
 	replica := membership.NewReplica(wire.JobID{}, 1, wire.NodeID{})
 	var mu sync.Mutex
-	var now time.Duration
+	var now mono.Instant
 	var up func(*wire.MembershipRequests)
 	down := func(m *wire.MembershipEvents) {
 		wire.Encode(m) // panics if the message exceeds a limit
@@ -60,7 +61,7 @@ func newJob(t *testing.T) *job {
 		if reply := sequencer.Receive(now, wire.NodeID{1}, "das", m); reply != nil {
 			down(reply)
 		}
-		now += time.Millisecond
+		now = now.Add(time.Millisecond)
 		for _, s := range sequencer.Tick(now) {
 			down(s.Msg)
 		}

@@ -78,13 +78,13 @@ func Run(c Config) (Result, error) {
 	w := newWorld(c)
 	for w.waiting > 0 {
 		w.advance()
-		if w.now().Seconds() > 120+20*c.bound() {
+		if w.now().Elapsed().Seconds() > 120+20*c.bound() {
 			return Result{}, fmt.Errorf("seed %d: %d nodes still lack pieces after %v", c.Seed, w.waiting, w.now())
 		}
 	}
 
 	size := float64(c.Size)
-	r := Result{Seed: c.Seed, Nodes: c.Nodes, Sites: c.Sites, Pieces: w.pieces, Time: w.now().Seconds(), Bound: c.bound(),
+	r := Result{Seed: c.Seed, Nodes: c.Nodes, Sites: c.Sites, Pieces: w.pieces, Time: w.now().Elapsed().Seconds(), Bound: c.bound(),
 		OriginCopies: w.origin.site.up.carried / size, Duplicates: float64(w.duplicates) / float64(w.pieces*c.Nodes), Digest: fmt.Sprintf("%016x", w.digest)}
 	for _, s := range w.sites {
 		r.Copies = max(r.Copies, s.down.carried/size)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/swarm/internal/picker"
 )
@@ -97,7 +98,7 @@ func (w *world) addNode(at *site) *node {
 
 func (w *world) node(id wire.NodeID) *node { return w.nodes[binary.LittleEndian.Uint32(id[:])] }
 
-func (w *world) now() time.Duration { return time.Duration(w.step) * stepTime }
+func (w *world) now() mono.Instant { return mono.At(time.Duration(w.step) * stepTime) }
 
 func (w *world) after(steps int, do func()) {
 	w.plans[w.step+steps] = append(w.plans[w.step+steps], do)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/pace"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -97,7 +98,7 @@ func (e *Ends) setback(now time.Time, j *job, cause error) {
 	if e.origin.IsZero() {
 		e.origin = now
 	}
-	e.pace.Setback(now.Sub(e.origin), j.submitted.Sub(e.origin))
+	e.pace.Setback(mono.At(now.Sub(e.origin)), mono.At(j.submitted.Sub(e.origin)))
 
 	q := e.q
 	hasNeverWorked := !e.worked && q.connected && q.live() == 0
@@ -108,7 +109,7 @@ func (e *Ends) setback(now time.Time, j *job, cause error) {
 
 // resumeAt returns the earliest time of the next submission. It is zero if there is no delay.
 func (e *Ends) resumeAt() time.Time {
-	if at := e.pace.ResumeAt(); at > 0 {
+	if at := e.pace.ResumeAt().Elapsed(); at > 0 {
 		return e.origin.Add(at)
 	}
 	return time.Time{}

@@ -3,6 +3,7 @@ package grow
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -12,31 +13,31 @@ const maxStays = 16 << 10
 // A Meter records when a site's pilots were connected to its hub. A launcher that wakes reads from it the
 // core hours that it has slept through.
 type Meter struct {
-	since     time.Duration // the records are complete from this time on
+	since     mono.Instant // the records are complete from this time on
 	connected map[wire.NodeID]stay
 	ended     []stay // in order of departure
 }
 
 // A stay is the period for which one pilot was connected.
 type stay struct {
-	from, to time.Duration
+	from, to mono.Instant
 	cores    uint32
 }
 
 // NewMeter returns the meter of a hub that has started at now.
-func NewMeter(now time.Duration) *Meter {
+func NewMeter(now mono.Instant) *Meter {
 	return &Meter{since: now, connected: make(map[wire.NodeID]stay)}
 }
 
 // Up records that a pilot has connected.
-func (m *Meter) Up(now time.Duration, id wire.NodeID, cores uint32) {
+func (m *Meter) Up(now mono.Instant, id wire.NodeID, cores uint32) {
 	if _, ok := m.connected[id]; !ok {
 		m.connected[id] = stay{from: now, cores: cores}
 	}
 }
 
 // Down records that a node is gone. It ignores nodes that were not passed to Up.
-func (m *Meter) Down(now time.Duration, id wire.NodeID) {
+func (m *Meter) Down(now mono.Instant, id wire.NodeID) {
 	s, ok := m.connected[id]
 	if !ok {
 		return
@@ -52,11 +53,11 @@ func (m *Meter) Down(now time.Duration, id wire.NodeID) {
 }
 
 // Usage returns the usage during the period that ends at now.
-func (m *Meter) Usage(now, period time.Duration) wire.PilotUsage {
-	start := now - period
+func (m *Meter) Usage(now mono.Instant, period time.Duration) wire.PilotUsage {
+	start := now.Add(-period)
 	var pilotSeconds, coreSeconds float64
 	add := func(s stay) {
-		seconds := max(0, s.to-max(s.from, start)).Seconds()
+		seconds := max(0, s.to.Sub(max(s.from, start))).Seconds()
 		pilotSeconds += seconds
 		coreSeconds += seconds * float64(s.cores)
 	}

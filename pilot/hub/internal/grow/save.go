@@ -7,13 +7,14 @@ import (
 	"io"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Write saves the launcher's instructions and the state of the batch jobs to w. now and wall are the
 // current time on the node's monotonic clock and on the wall clock.
-func (g *Growth) Write(w io.Writer, now time.Duration, wall time.Time) error {
-	if err := binary.Write(w, binary.BigEndian, wall.Add(g.receivedAt-now).UnixNano()); err != nil {
+func (g *Growth) Write(w io.Writer, now mono.Instant, wall time.Time) error {
+	if err := binary.Write(w, binary.BigEndian, wall.Add(g.receivedAt.Sub(now)).UnixNano()); err != nil {
 		return err
 	}
 	if err := wire.WriteFrame(w, &g.Order); err != nil {
@@ -24,7 +25,7 @@ func (g *Growth) Write(w io.Writer, now time.Duration, wall time.Time) error {
 
 // Read restores a Growth that [Growth.Write] has saved, possibly before a reboot. The state of jobs that
 // are not done is reset to unknown.
-func Read(r io.Reader, now time.Duration, wall time.Time) (*Growth, error) {
+func Read(r io.Reader, now mono.Instant, wall time.Time) (*Growth, error) {
 	var receivedNanos int64
 	if err := binary.Read(r, binary.BigEndian, &receivedNanos); err != nil {
 		return nil, fmt.Errorf("read the time of the grow order: %w", err)
@@ -42,7 +43,7 @@ func Read(r io.Reader, now time.Duration, wall time.Time) (*Growth, error) {
 		return nil, errors.New("the saved grow order does not match its progress record")
 	}
 
-	g := New(now-max(0, wall.Sub(time.Unix(0, receivedNanos))), *order)
+	g := New(now.Add(-max(0, wall.Sub(time.Unix(0, receivedNanos)))), *order)
 	g.jobs = nil
 	for _, j := range done.Jobs {
 		if j.State != wire.GrowDone {

@@ -3,6 +3,8 @@ package grow
 import (
 	"slices"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 )
 
 // maxSmallDelay is the longest delay between submissions of small pilots that the scheduler refuses, in intervals.
@@ -10,7 +12,7 @@ const maxSmallDelay = 16
 
 // smallState is the pace at which a hub adds small pilots; see [wire.GrowSmall].
 type smallState struct {
-	submitAt time.Duration // the earliest time of the next submission
+	submitAt mono.Instant  // the earliest time of the next submission
 	delay    time.Duration // the delay after the last submission, if that was refused
 
 	yielded     int // number of ordinary pilots that have given up their place in the queue
@@ -18,7 +20,7 @@ type smallState struct {
 }
 
 // submittedSmall records that the scheduler has accepted n small pilots.
-func (g *Growth) submittedSmall(now time.Duration, n int) {
+func (g *Growth) submittedSmall(now mono.Instant, n int) {
 	s := &g.small
 	interval := g.Order.Interval
 	switch {
@@ -30,7 +32,7 @@ func (g *Growth) submittedSmall(now time.Duration, n int) {
 	default:
 		s.delay = min(max(2*s.delay, interval), maxSmallDelay*interval)
 	}
-	s.submitAt = now + max(s.delay, interval)
+	s.submitAt = now.Add(max(s.delay, interval))
 }
 
 // mayYield reports whether the newest ordinary pilot should give its place to a small one, because the site may limit the

@@ -4,14 +4,14 @@ import (
 	"math"
 	"math/bits"
 	"slices"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // assign decides which quarters of the file set may be requested from each peer, so that the same data
 // enters a site only once. The package comment has the rules.
-func (p *Picker) assign(now time.Duration) {
+func (p *Picker) assign(now mono.Instant) {
 	// Quarters of the file set that responsive neighbours will provide, at this site and at sites that
 	// joined earlier.
 	var atSite, atSeniorSites wire.Quarters
@@ -43,22 +43,22 @@ func (p *Picker) assign(now time.Duration) {
 
 // awaitsSenior reports whether it is too early to begin downloading from another site. That is so while a
 // stream is opening to a peer at this site that began its download earlier, and may have all the files.
-func (p *Picker) awaitsSenior(now time.Duration) bool {
+func (p *Picker) awaitsSenior(now mono.Instant) bool {
 	return p.far == 0 && slices.ContainsFunc(p.peers, func(s *source) bool { return s.near && s.senior && s.state == opening && s.isWorking(now) })
 }
 
 // opensLater reports whether opening the stream to the peer s can wait until the first data has arrived.
 // That is so for a peer at this site that began its download later, and gets its own data from pilots such
 // as this one. The streams that bring the first data then open sooner.
-func (p *Picker) opensLater(now time.Duration, s *source) bool {
+func (p *Picker) opensLater(now mono.Instant, s *source) bool {
 	isJunior := s.near && !s.senior && s.imports == 0
 	unmeasured := p.near == 0 && p.far == 0
-	return isJunior && unmeasured && now-p.began < minLateTime
+	return isJunior && unmeasured && now.Sub(p.began) < minLateTime
 }
 
 // fill requests pieces of the file set from the peer s, until its limit of outstanding requests is
 // reached.
-func (p *Picker) fill(now time.Duration, s *source) {
+func (p *Picker) fill(now mono.Instant, s *source) {
 	if s.state != open || s.use == 0 {
 		return
 	}
@@ -88,7 +88,7 @@ func (p *Picker) fill(now time.Duration, s *source) {
 
 // choose returns the index of the next piece of the file set to request from the peer s, and whether to
 // request one at all.
-func (p *Picker) choose(now time.Duration, s *source) (piece int, ok bool) {
+func (p *Picker) choose(now mono.Instant, s *source) (piece int, ok bool) {
 	piece, holders := p.rarest(s)
 	switch {
 	case piece < 0:

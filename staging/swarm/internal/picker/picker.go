@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -55,16 +56,16 @@ type Picker struct {
 	feeds     bool
 	imports   wire.Quarters
 
-	began     time.Duration
-	fresh     bool          // the node that offers the files may have parts of them that it has not sent to anyone
-	repeatAt  time.Duration // earliest time to ask the node that offers the files for parts that it has already sent to other sites
+	began     mono.Instant
+	fresh     bool         // the node that offers the files may have parts of them that it has not sent to anyone
+	repeatAt  mono.Instant // earliest time to ask the node that offers the files for parts that it has already sent to other sites
 	near, far pace
 
 	fx Effects
 }
 
 // NewPicker returns a Picker for a pilot that begins to download a file set at the time now.
-func NewPicker(now time.Duration, c Config) *Picker {
+func NewPicker(now mono.Instant, c Config) *Picker {
 	p := &Picker{site: c.Site, rand: c.Rand, have: None(c.Pieces), wanted: All(c.Pieces), origin: &source{id: c.Origin}, began: now, fresh: true}
 	copy(p.have, c.Have)
 	for i, w := range p.have {
@@ -89,7 +90,7 @@ func (p *Picker) Ready() Effects {
 }
 
 // SetRoster replaces the list of peers that this pilot may download from.
-func (p *Picker) SetRoster(now time.Duration, r *wire.Roster) {
+func (p *Picker) SetRoster(now mono.Instant, r *wire.Roster) {
 	p.listed = true
 	p.feeds = r.Feeds
 	p.imports = r.Imports
@@ -116,7 +117,7 @@ func (p *Picker) SetRoster(now time.Duration, r *wire.Roster) {
 
 // Opened records that the stream to a peer is open, with its round-trip time and the pieces of the file
 // set that the peer has.
-func (p *Picker) Opened(now time.Duration, id wire.NodeID, rtt time.Duration, has Bits) {
+func (p *Picker) Opened(now mono.Instant, id wire.NodeID, rtt time.Duration, has Bits) {
 	if s := p.source(id); s != nil && s.state == opening {
 		s.state = open
 		s.rtt = rtt
@@ -127,7 +128,7 @@ func (p *Picker) Opened(now time.Duration, id wire.NodeID, rtt time.Duration, ha
 
 // Has records which pieces of the file set a peer has now. The Picker retains the bitmap, but does not
 // modify it.
-func (p *Picker) Has(now time.Duration, id wire.NodeID, has Bits) {
+func (p *Picker) Has(now mono.Instant, id wire.NodeID, has Bits) {
 	switch s := p.source(id); {
 	case s == nil || (s.state != open && s.state != late):
 	case len(has) != len(p.have):
@@ -140,7 +141,7 @@ func (p *Picker) Has(now time.Duration, id wire.NodeID, has Bits) {
 
 // Got records that a peer has sent a piece of the file set, which the caller has verified and stored. The
 // value [wire.AnyPiece] means that the peer had no new piece to send.
-func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
+func (p *Picker) Got(now mono.Instant, id wire.NodeID, piece int) {
 	s := p.source(id)
 	if s == nil {
 		return
@@ -155,10 +156,10 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 		// The node that offers the files has sent every part of them once. Delay asking it for repeats,
 		// because the last parts are still spreading between the sites.
 		p.fresh = false
-		p.repeatAt = now + (now-p.began)/8
+		p.repeatAt = now.Add(now.Sub(p.began) / 8)
 	}
 	if piece != wire.AnyPiece {
-		p.paceOf(s).add(now - s.since)
+		p.paceOf(s).add(now.Sub(s.since))
 		s.recent = append(s.recent, now)
 	}
 
@@ -180,10 +181,10 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 
 // Failed records that the stream to a peer has ended or could not be opened. The Picker asks to reopen it
 // later.
-func (p *Picker) Failed(now time.Duration, id wire.NodeID) {
+func (p *Picker) Failed(now mono.Instant, id wire.NodeID) {
 	if s := p.source(id); s != nil && s.state != banned {
 		p.close(s)
-		s.retry = now + sourceBackoff.Delay(s.failures)
+		s.retry = now.Add(sourceBackoff.Delay(s.failures))
 		s.failures++
 		p.Tick(now)
 	}
@@ -191,7 +192,7 @@ func (p *Picker) Failed(now time.Duration, id wire.NodeID) {
 
 // Ban records that a peer has sent corrupt data, or lacks data that it claimed to have. The peer is never
 // used again.
-func (p *Picker) Ban(now time.Duration, id wire.NodeID) {
+func (p *Picker) Ban(now mono.Instant, id wire.NodeID) {
 	if s := p.source(id); s != nil && s.state != banned {
 		p.close(s)
 		s.state = banned
@@ -201,13 +202,13 @@ func (p *Picker) Ban(now time.Duration, id wire.NodeID) {
 }
 
 // Tick asks for the streams that should now be opened, and repeats overdue requests to other peers.
-func (p *Picker) Tick(now time.Duration) {
+func (p *Picker) Tick(now mono.Instant) {
 	if p.Done() || !p.listed {
 		return
 	}
 
 	for s := range p.sources {
-		if s.state == open && len(s.asks) > 0 && now-s.since > p.paceOf(s).limit() {
+		if s.state == open && len(s.asks) > 0 && now.Sub(s.since) > p.paceOf(s).limit() {
 			s.state = late
 			p.release(s)
 		}
@@ -227,12 +228,12 @@ func (p *Picker) Tick(now time.Duration) {
 
 // IdleTime returns how long the caller may wait after a Tick until the next one, provided that it reports no
 // event in between. The result is at least [TickEvery].
-func (p *Picker) IdleTime(now time.Duration) time.Duration {
+func (p *Picker) IdleTime(now mono.Instant) time.Duration {
 	idle := maxIdleTime
 	for s := range p.sources {
-		for _, deadline := range [...]time.Duration{s.since + p.paceOf(s).limit(), s.since + stallTime, s.retry, p.began + minLateTime, p.repeatAt} {
+		for _, deadline := range [...]mono.Instant{s.since.Add(p.paceOf(s).limit()), s.since.Add(stallTime), s.retry, p.began.Add(minLateTime), p.repeatAt} {
 			if deadline >= now {
-				idle = min(idle, deadline-now)
+				idle = min(idle, deadline.Sub(now))
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/swarm/internal/picker"
 )
@@ -14,9 +15,9 @@ import (
 var origin, senior, junior = wire.NodeID{1}, wire.NodeID{2}, wire.NodeID{3}
 
 // newPicker returns a picker that has a senior and a junior at its site, and opens streams to both.
-func newPicker(pieces int) *picker.Picker { return pickerSince(-2*time.Second, pieces) }
+func newPicker(pieces int) *picker.Picker { return pickerSince(mono.At(-2*time.Second), pieces) }
 
-func pickerSince(joined time.Duration, pieces int) *picker.Picker {
+func pickerSince(joined mono.Instant, pieces int) *picker.Picker {
 	p := picker.NewPicker(joined, picker.Config{Site: "a", Origin: origin, Pieces: pieces, Rand: rand.New(rand.NewPCG(1, 1))})
 	p.SetRoster(0, &wire.Roster{Neighbours: []wire.Neighbour{{ID: senior, Site: "a", Senior: true}, {ID: junior, Site: "a"}}})
 	return p
@@ -32,8 +33,8 @@ func TestSeniorsAreOpenedFirst(t *testing.T) {
 		t.Errorf("streams opened at the start: %v, want only the senior", got)
 	}
 	p.Opened(0, senior, 0, picker.All(8))
-	p.Got(time.Millisecond, senior, p.Ready().Asks[0].Piece)
-	p.Tick(picker.TickEvery)
+	p.Got(mono.At(time.Millisecond), senior, p.Ready().Asks[0].Piece)
+	p.Tick(mono.At(picker.TickEvery))
 	if got := p.Ready().Opens; !slices.Equal(got, []wire.NodeID{junior}) {
 		t.Errorf("streams opened after the first piece: %v, want only the junior", got)
 	}
@@ -54,11 +55,11 @@ func TestLatePieceIsRequestedAgain(t *testing.T) {
 	p.Opened(0, senior, 0, picker.All(2))
 	p.Opened(0, junior, 0, picker.All(2))
 	asks := slices.Clone(p.Ready().Asks)
-	p.Got(time.Millisecond, senior, asks[0].Piece)
+	p.Got(mono.At(time.Millisecond), senior, asks[0].Piece)
 	for _, step := range []struct {
-		at   time.Duration
+		at   mono.Instant
 		want []picker.Ask
-	}{{time.Second, nil}, {3 * time.Second, []picker.Ask{ask(junior, asks[1].Piece)}}, {4 * time.Second, nil}} {
+	}{{mono.At(time.Second), nil}, {mono.At(3 * time.Second), []picker.Ask{ask(junior, asks[1].Piece)}}, {mono.At(4 * time.Second), nil}} {
 		p.Tick(step.at)
 		if got := p.Ready().Asks; !slices.Equal(got, step.want) {
 			t.Errorf("after %v: asked for %v, want %v", step.at, got, step.want)
@@ -71,9 +72,13 @@ func TestOriginWithoutSenior(t *testing.T) {
 		"is banned":                  func(p *picker.Picker) { p.Ban(0, senior) },
 		"sends an unrequested piece": func(p *picker.Picker) { p.Got(0, senior, 3) },
 		"announces a different set":  func(p *picker.Picker) { p.Opened(0, senior, 0, picker.All(1000)) },
-		"times out":                  func(p *picker.Picker) { p.Tick(time.Minute) },
+		"times out":                  func(p *picker.Picker) { p.Tick(mono.At(time.Minute)) },
 		"leaves":                     func(p *picker.Picker) { p.SetRoster(0, new(wire.Roster)) },
-		"fails repeatedly":           func(p *picker.Picker) { p.Failed(0, senior); p.Tick(time.Second); p.Failed(time.Second, senior) },
+		"fails repeatedly": func(p *picker.Picker) {
+			p.Failed(0, senior)
+			p.Tick(mono.At(time.Second))
+			p.Failed(mono.At(time.Second), senior)
+		},
 	} {
 		p := newPicker(8)
 		if slices.Contains(p.Ready().Opens, origin) {
@@ -173,8 +178,8 @@ func TestIdleTime(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		p := pickerSince(0, 64)
 		asked := make(map[wire.NodeID][]int)
-		var next time.Duration
-		for now := time.Duration(0); now < 2*time.Minute; now += picker.TickEvery {
+		var next mono.Instant
+		for now := mono.Instant(0); now < mono.At(2*time.Minute); now = now.Add(picker.TickEvery) {
 			if r.IntN(40) == 0 {
 				next = now
 				switch id := []wire.NodeID{origin, senior, junior}[r.IntN(3)]; {
@@ -195,7 +200,7 @@ func TestIdleTime(t *testing.T) {
 			}
 			ticks++
 			if now >= next {
-				next = now + p.IdleTime(now)
+				next = now.Add(p.IdleTime(now))
 				continue
 			}
 			skipped++

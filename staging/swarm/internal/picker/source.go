@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -42,22 +43,22 @@ type source struct {
 	imports  wire.Quarters // the quarters of the file set that the peer downloads from outside its site
 	use      wire.Quarters // the quarters of the file set that may currently be requested from the peer
 	has      Bits
-	asks     []int           // outstanding requests, oldest first
-	since    time.Duration   // when the wait for the next answer began
-	recent   []time.Duration // times at which the peer's latest answers with file content arrived
+	asks     []int          // outstanding requests, oldest first
+	since    mono.Instant   // when the wait for the next answer began
+	recent   []mono.Instant // times at which the peer's latest answers with file content arrived
 	rtt      time.Duration
 	failures int // number of times the stream has failed since the peer last answered a request
-	retry    time.Duration
+	retry    mono.Instant
 }
 
 // isWorking reports whether the peer can be expected to deliver data. A single failure of its stream is
 // tolerated.
-func (s *source) isWorking(now time.Duration) bool {
+func (s *source) isWorking(now mono.Instant) bool {
 	switch s.state {
 	case banned:
 		return false
 	case late, opening:
-		return s.failures < 2 && now-s.since < stallTime
+		return s.failures < 2 && now.Sub(s.since) < stallTime
 	}
 	return s.failures < 2 || (s.state == open && len(s.asks) == 0)
 }
@@ -65,8 +66,8 @@ func (s *source) isWorking(now time.Duration) bool {
 // window returns how many download requests may be outstanding at the peer. It is the number that the peer
 // answered in the last two round trips, plus one. The window therefore grows until the path is saturated.
 // A larger window would tie requests to this peer that another could answer sooner.
-func (s *source) window(now time.Duration) int {
-	old, _ := slices.BinarySearch(s.recent, now-2*max(s.rtt, minRTT))
+func (s *source) window(now mono.Instant) int {
+	old, _ := slices.BinarySearch(s.recent, now.Add(-2*max(s.rtt, minRTT)))
 	s.recent = slices.Delete(s.recent, 0, old)
 	return min(max(len(s.recent), 1)+1, MaxAsks)
 }
