@@ -34,7 +34,7 @@ var sameNamed = strings.Fields(`python pip ipython julia ruby perl lua php octav
 // javaCommands maps the build tools of the JVM to a hint that runs their projects without them. On a host such a tool
 // would have to download its plugins and the project's libraries.
 var javaCommands = map[string]string{
-	"mvn":    `build on your machine with mvn package dependency:copy-dependencies, then use the command java -cp 'target/classes:target/dependency/*' MAIN_CLASS`,
+	"mvn":    `build on your machine with mvn package dependency:copy-dependencies, then in the directory of the module use the command java -cp 'target/classes:target/dependency/*' MAIN_CLASS`,
 	"gradle": `build on your machine with gradle installDist, then use the command java -cp 'build/install/NAME/lib/*' MAIN_CLASS`,
 	"sbt":    `use the command java -cp "$(sbt --error 'export Runtime/fullClasspath')" MAIN_CLASS, which builds on your machine`,
 	"lein":   `use the command java -cp "$(lein classpath)" clojure.main -m NAMESPACE, which needs lein only on your machine`,

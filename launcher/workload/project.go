@@ -79,9 +79,7 @@ func (r *resolver) findProject() error {
 	}
 
 	r.rewriteCommand(p, calls)
-	if r.scriptStartsJava(p.Root) {
-		p.Files.SendBuiltJars()
-	}
+	r.sendJavaFilesOfScripts(p)
 
 	if r.mayHaveEntrypoint() {
 		if c.Site && filepath.IsLocal(c.App) { // to an entry point, the name may be that of a file or directory
@@ -110,22 +108,33 @@ func (r *resolver) findProject() error {
 	return nil
 }
 
-// scriptStartsJava reports whether a script or makefile of the project may start Java. The start script of an
-// application does not count, because that brings its own jars.
-func (r *resolver) scriptStartsJava(root string) bool {
-	isOwn := func(script string) bool {
-		return disk.IsInside(root, project.Real(script)) && command.ApplicationJars(script) == nil
+// sendJavaFilesOfScripts sends the files that the project's scripts and makefiles need in order to start Java. A start
+// script gets its application, and any other script gets the jars and classes of the project's build.
+func (r *resolver) sendJavaFilesOfScripts(p *project.Project) {
+	isJava := func(name string) bool { return name == "java" }
+	var scripts []string
+	for _, call := range r.calls {
+		if call.Script != "" && call.Command(isJava) != nil {
+			scripts = append(scripts, project.Real(call.Script))
+		}
 	}
+	scripts = slices.Compact(scripts)
 	for _, script := range r.job.Scripts.Run {
-		if isOwn(script) && command.MentionsJava(script) {
-			return true
+		if command.MentionsJava(script) {
+			scripts = append(scripts, script)
 		}
 	}
 
-	isJava := func(name string) bool { return name == "java" }
-	return slices.ContainsFunc(r.calls, func(call command.Call) bool {
-		return call.Script != "" && call.Command(isJava) != nil && isOwn(call.Script)
-	})
+	for _, script := range scripts {
+		isOfProjectItself := filepath.Dir(filepath.Dir(script)) == p.Root
+		switch {
+		case !disk.IsInside(p.Root, script): // a typed script has brought its files, and any other is the host's own
+		case command.ApplicationJars(script) != nil && !isOfProjectItself:
+			p.Files.SendApplication(script)
+		default:
+			p.Files.SendBuiltJars()
+		}
+	}
 }
 
 // siteNames returns the names that mean a site before a colon.

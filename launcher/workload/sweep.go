@@ -185,16 +185,16 @@ func (r *resolver) checkWords(typed *tasks.Command) error {
 		return nil
 	}
 
-	if typed.PassesOptionsAsOne() && !c.IsLine() {
+	text := strings.Join(r.spec.Command, " ")
+	isWholeArgument := wholeValue.MatchString(text) || !strings.Contains(text, "{") // a value without a placeholder is appended
+	if sweep.ListsOptions() && isWholeArgument && !strings.Contains(text, "eval ") {
 		c.Notes = append(c.Notes, hint.Add("each line of --each is passed as a single argument", "to pass its words separately, write the command as "+tasks.AllWordsForm))
 	}
-
-	texts := r.spec.Command
-	if c.HasLine() {
-		texts = c.PlainText()
-	}
-	return cmp.Or(sweep.CheckNumbered(texts), typed.CheckWords())
+	return cmp.Or(sweep.CheckNumbered(r.spec.Command), typed.CheckWords())
 }
+
+// wholeValue matches {} as an argument of its own.
+var wholeValue = lazyregexp.New(`\s\{\}(\s|$)`)
 
 // arrayIndex matches the variables in which schedulers pass the index of an array.
 var arrayIndex = lazyregexp.New(`\b(SLURM_ARRAY_TASK_ID|SGE_TASK_ID|PBS_ARRAY_INDEX|PBS_ARRAYID|LSB_JOBINDEX)\b`)

@@ -52,6 +52,7 @@ func TestRead(t *testing.T) {
 		{[]string{"/bin/echo", "a"}, "echo a", ""},
 		{[]string{"hostname; nvidia-smi -L"}, "sh -c 'hostname; nvidia-smi -L'", ""},
 		{[]string{"hostname; solver"}, "sh -c 'hostname; solver'", "r"},
+		{[]string{"[[ -e x ]] && echo y"}, "bash -c '[[ -e x ]] && echo y'", "r"},
 		{[]string{"echo $(solver)"}, "sh -c 'echo $(solver)'", "r"},
 		{[]string{"$PROGRAM -x"}, "sh -c '$PROGRAM -x'", "r"},
 		{[]string{"uv", "run", "sim.py"}, "uv run sim.py", "r"},

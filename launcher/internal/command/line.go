@@ -195,9 +195,6 @@ func leaves(f *syntax.File) (list []leaf) {
 	return list
 }
 
-// HasLine reports whether the command runs a shell command line.
-func (c *Command) HasLine() bool { return c.line > 0 }
-
 // pathWithBraces matches a path that contains a possible placeholder.
 var pathWithBraces = lazyregexp.New(`^[\w./-]*\{[^{}]*\}[\w./-]*$`)
 

@@ -129,6 +129,11 @@ func (l *listLine) examine() {
 func programsOf(f *syntax.File) (_ string, reads bool) {
 	var programs []string
 	syntax.Walk(f, func(node syntax.Node) bool {
+		switch node.(type) {
+		case *syntax.TestClause, *syntax.WordIter: // [[ -e FILE ]] and a loop over files run no program
+			reads = true
+		}
+
 		expr, ok := node.(*syntax.CallExpr)
 		if !ok || len(expr.Args) == 0 {
 			return true

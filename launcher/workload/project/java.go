@@ -109,11 +109,14 @@ func (s *Selection) sendApplication(script string) {
 	}
 }
 
+// SendApplication sends a start script in the project that another script runs, with its application.
+func (s *Selection) SendApplication(script string) { s.send(script, named) }
+
 // SendBuiltJars makes the project send the jars and classes that its build has made, although git ignores them.
 func (s *Selection) SendBuiltJars() { s.withJars = true }
 
-// buildDirs are the names of the directories in which Java's build tools put jars.
-var buildDirs = []string{"target", "build", "dist", "out", "lib", "libs"}
+// buildDirs are the names of the directories in which Java's build tools put jars and classes.
+var buildDirs = []string{"target", "build", "dist", "out", "bin", "classes", "lib", "libs"}
 
 // forceBuilt selects the jars and the class directories at or below an entry that git ignores. The rules of
 // .zorillaignore still apply.
@@ -134,7 +137,7 @@ func (w *walker) forceBuilt(top string, d fs.DirEntry, r *rules) {
 		}
 
 		holdsClasses := d.IsDir() && (d.Name() == "classes" || d.Name() == "resources")
-		if holdsClasses || isBuiltJar(d) {
+		if holdsClasses || isLoadable(d) {
 			w.files.force(at)
 			return skipEntry(d)
 		}
@@ -142,10 +145,11 @@ func (w *walker) forceBuilt(top string, d fs.DirEntry, r *rules) {
 	})
 }
 
-// isBuiltJar reports whether an entry is a jar that a program may load.
-func isBuiltJar(d fs.DirEntry) bool {
+// isLoadable reports whether an entry is a jar or a class that a program may load.
+func isLoadable(d fs.DirEntry) bool {
+	isCode := command.IsJarName(d.Name()) || filepath.Ext(d.Name()) == ".class"
 	isForReaders := strings.HasSuffix(d.Name(), "-sources.jar") || strings.HasSuffix(d.Name(), "-javadoc.jar")
-	return d.Type().IsRegular() && command.IsJarName(d.Name()) && !isForReaders
+	return d.Type().IsRegular() && isCode && !isForReaders
 }
 
 // sendJar sends a jar that a file names, unless it is a link to another kind of file.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -221,7 +222,9 @@ func (p *Project) ToolDir(program string) string {
 
 	isOfTool := func(dir string) bool { return !in(dir, p.Root) && (!isShared(dir) || in("/opt", filepath.Dir(dir))) }
 	dir := filepath.Dir(file)
-	if up := filepath.Dir(dir); filepath.Base(dir) == "bin" && isOfTool(up) && !p.local.isRestricted(up) {
+	up := filepath.Dir(dir)
+	isApplication := command.ApplicationJars(file) != nil && !strings.HasPrefix(filepath.Base(up), ".") // even below a hidden directory
+	if filepath.Base(dir) == "bin" && isOfTool(up) && (isApplication || !p.local.isRestricted(up)) {
 		dir = up
 	}
 	if !isOfTool(dir) || p.Files.isInput(dir) || p.Files.placed(dir) != "" {

@@ -42,7 +42,7 @@ func hasPrivateName(name string) bool {
 	if kind, ok := strings.CutPrefix(name, ".env."); ok { // .env.example has no secrets, but .env.local does
 		return !slices.Contains([]string{"example", "sample", "template", "dist"}, kind)
 	}
-	return slices.Contains(vcsDirs, name) || slices.Contains([]string{".ssh", ".netrc", "_netrc", "sites.toml", ".env"}, name)
+	return slices.Contains(vcsDirs, name) || slices.Contains([]string{".ssh", ".aws", "jmxremote.password", ".netrc", "_netrc", "sites.toml", ".env"}, name)
 }
 
 // hasLogin reports whether a file of settings has a password. It calls read only if the file may have one.
@@ -72,7 +72,8 @@ const privateKey = "PRIVATE KEY-----"
 
 // hasKeyName reports whether a file has the name of a private key in a format without that line.
 func hasKeyName(name string) bool {
-	return slices.Contains([]string{".ppk", ".p12", ".pfx"}, filepath.Ext(name))
+	isKeyStore := strings.HasSuffix(name, "keystore.jks") || filepath.Ext(name) == ".keystore" // a trust store has no private key
+	return isKeyStore || slices.Contains([]string{".ppk", ".p12", ".pfx"}, filepath.Ext(name))
 }
 
 // isKey reports whether a file is a private key.

@@ -383,7 +383,7 @@ func TestApplicationDirectory(t *testing.T) {
 	} {
 		t.Run(app, func(t *testing.T) {
 			files := []string{"p/.git/HEAD", "p/.gitignore=build\n*.jar\n*.conf", "p/build/other"}
-			for _, name := range []string{"bin/sim=#!/bin/sh\njava Main", "lib/sim.jar=PK\x03\x04", "conf/sim.conf", "conf/.env", "conf/store.p12"} {
+			for _, name := range []string{"bin/sim=#!/bin/sh\njava Main", "lib/sim.jar=PK\x03\x04", "conf/sim.conf", "conf/.env", "conf/store.p12", "conf/keystore.jks", ".aws/credentials"} {
 				files = append(files, app+"/"+name)
 			}
 			top := tree(t, "p", files...)
@@ -405,12 +405,38 @@ func TestApplicationDirectory(t *testing.T) {
 // Of the files that git ignores, a script that starts Java gets the jars and classes of the build.
 func TestBuiltJars(t *testing.T) {
 	tree(t, "p", "p/.git/HEAD", "p/.gitignore=target\ndata\n*.jar", "p/.zorillaignore=old.jar", "p/run.sh", "p/tool.jar", "p/data/x.jar",
-		"p/m/target/m.jar", "p/m/target/m-sources.jar", "p/m/target/old.jar", "p/m/target/classes/A.class", "p/m/target/site/index.html")
+		"p/m/target/m.jar", "p/m/target/m-sources.jar", "p/m/target/old.jar", "p/m/target/classes/A.class", "p/m/target/core/B.class", "p/m/target/site/index.html")
 	p, _ := begin(t, project.Options{}, "run.sh")
 	p.Files.SendBuiltJars()
 
-	const want = ".gitignore .zorillaignore data/ m/target/classes/A.class m/target/m.jar run.sh tool.jar"
+	const want = ".gitignore .zorillaignore data/ m/target/classes/A.class m/target/core/B.class m/target/m.jar run.sh tool.jar"
 	if got := strings.Join(workerFiles(t, p), " "); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+// A failed program gets one input to try. The first line of a script mentions no file of the project.
+func TestMentionedInput(t *testing.T) {
+	for script, want := range map[string]string{
+		"exit 1":                  "",
+		"cat data/in.csv":         "data",
+		"cat conf/a.db conf/b.db": "conf",
+	} {
+		tree(t, "p", "p/.git/HEAD", "p/.gitignore=bin\ndata\n*.db", "p/bin/x", "p/data/in.csv", "p/conf/a.db", "p/conf/b.db", "p/run.sh=#!/bin/sh\n"+script)
+		p, _ := begin(t, project.Options{}, "run.sh")
+		workerFiles(t, p)
+		if got := p.Contents.MentionedInput(); got != want {
+			t.Errorf("the input for %q is %q, want %q", script, got, want)
+		}
+	}
+}
+
+// Typing the path of a start script does not open its directory to a sandbox.
+func TestSandboxGetsNoApplication(t *testing.T) {
+	skip.UnlessUnix(t, "start scripts are for Unix")
+	top := tree(t, "p", "p/x", "home/tools/sim/bin/sim=#!/bin/sh\njava Main", "home/tools/sim/lib/sim.jar=PK\x03\x04")
+	p, _ := begin(t, project.Options{Untrusted: project.BoundaryOf(".", "")}, "", filepath.Join(top, "home/tools/sim/bin/sim"))
+	if got := short(top, strings.Join(workerFiles(t, p), " ")); got != "OUT/home/tools/sim/bin/sim" {
+		t.Errorf("a sandbox gets %s, want only the typed script", got)
 	}
 }

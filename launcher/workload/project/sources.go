@@ -62,11 +62,20 @@ func (s *Sources) texts() iter.Seq[[]byte] {
 			text, _ := io.ReadAll(io.LimitReader(f, room)) // a partial read is good enough
 			f.Close()
 			room -= int64(len(text))
-			if !yield(text) || room == 0 {
+			if !yield(withoutSystemPath(text)) || room == 0 {
 				return
 			}
 		}
 	}
+}
+
+// interpreterDir matches the directory of the interpreter in the first line of a script.
+var interpreterDir = lazyregexp.New(`\A#! ?/\S*/`)
+
+// withoutSystemPath returns a script without that directory, which is no mention of the project's own bin.
+func withoutSystemPath(text []byte) []byte {
+	head := string(text[:min(len(text), 256)])
+	return text[len(interpreterDir.FindString(head)):]
 }
 
 // Mentions reports whether the command or a source file that is sent contains text.
@@ -186,7 +195,7 @@ func (s *Sources) programs() iter.Seq2[string, []byte] {
 				continue
 			}
 			text, _ := os.ReadFile(source) // an unreadable program is reported when it is sent
-			if !yield(source, text) {
+			if !yield(source, withoutSystemPath(text)) {
 				return
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -140,63 +139,6 @@ func (s *Sweep) lookup(text string) part {
 	return part{placeholder: noPlaceholder}
 }
 
-// wordNumber returns the value of a name such as "2", and 0 for a name that is not a positive number.
-func wordNumber(name string) int {
-	n, err := strconv.Atoi(name)
-	if err != nil || n < 1 || strconv.Itoa(n) != name {
-		return 0
-	}
-	return n
-}
-
-// hasWords reports whether {1}, {2} and so on are placeholders. They are if --each reads a list whose first line has
-// several words. With a list of file names, the braces in a regular expression such as A{3} therefore remain text.
-func (s *Sweep) hasWords() bool {
-	i := s.Each()
-	return i >= 0 && s.Params[i].Listed && len(strings.Fields(s.Params[i].Values[0])) > 1
-}
-
-// CheckWords returns an error if the command has a placeholder such as {2}, and some line of --each lacks that word or
-// has quotes.
-func (c *Command) CheckWords() error {
-	needed := 0
-	for _, w := range c.words {
-		for _, p := range w {
-			needed = max(needed, p.word)
-		}
-	}
-	if needed == 0 {
-		return nil
-	}
-
-	for _, line := range c.sweep.Params[c.sweep.Each()].Values {
-		shown := format.Shortened(line, 100)
-		if strings.ContainsAny(line, `"'`) {
-			err := fmt.Errorf("{%d} splits each line of --each at its spaces, but the line %q has quotes", needed, shown)
-			return hint.Errorf(err, "for values with spaces, use a sample sheet with --table")
-		}
-		if len(strings.Fields(line)) < needed {
-			err := fmt.Errorf("the command contains {%d}, but the line %q of --each has no word %[1]d", needed, shown)
-			return hint.Errorf(err, "for lines of different lengths, write the command as %s", AllWordsForm)
-		}
-	}
-	return nil
-}
-
-// AllWordsForm is the form of a command that passes each word of a line as an argument.
-const AllWordsForm = `'args={}; PROGRAM $args'`
-
-// PassesOptionsAsOne reports whether an argument of the command is a whole line of --each, and the first line looks like
-// several options.
-func (c *Command) PassesOptionsAsOne() bool {
-	each := c.sweep.Each()
-	if !c.sweep.hasWords() || !strings.HasPrefix(c.sweep.Params[each].Values[0], "-") {
-		return false
-	}
-	wholeLine := []part{{placeholder: placeholder(each)}}
-	return slices.ContainsFunc(c.words, func(w []part) bool { return slices.Equal(w, wholeLine) })
-}
-
 func cutModifier(text string) (name string, m modifier) {
 	for _, m := range modifiers {
 		if name, ok := strings.CutSuffix(text, string(m)); ok {
@@ -249,39 +191,6 @@ func (s *Sweep) CheckPlaceholders(typed []string) error {
 	}
 	return nil
 }
-
-// usesPatterns matches programs whose arguments may have a count such as {3} in a regular expression, or their own {1}.
-var usesPatterns = lazyregexp.New(`(^|[\s/;|&(])([ez]?grep|rg|seqkit|parallel)(\s|$)`)
-
-// numbered matches a placeholder such as {2} or {2/.} and captures its number, unless it follows a variable's sigil, or a
-// class, group or escape of a regular expression.
-var numbered = lazyregexp.New(`(?:^|[^$@{\])\\])\{([1-9][0-9]*)(?:\.|/|//|/\.)?\}`)
-
-// CheckNumbered returns an error if one of the texts contains {1} or the like, and that is no placeholder of the sweep.
-// The texts are the arguments of a command, or the unquoted pieces of a shell command line.
-func (s *Sweep) CheckNumbered(texts []string) error {
-	for i, text := range texts {
-		isProgram := i > 0 && slices.Contains([]string{"-c", "-e", "--eval"}, texts[i-1])
-		if usesBraces.MatchString(text) || usesPatterns.MatchString(text) {
-			return nil
-		}
-		m := numbered.FindStringSubmatch(escapedClass.ReplaceAllString(text, "]"))
-		if isProgram || m == nil || s.IsPlaceholder(m[1]) {
-			continue
-		}
-
-		advice := "write {} for the task's value"
-		if len(s.Params) > 0 && s.Params[0].Name != "" && !s.Params[0].Array {
-			advice = "name the value, as in {" + s.Params[0].Name + "}"
-		}
-		err := fmt.Errorf("the command contains {%s}, which needs --each @FILE with several words on each line", m[1])
-		return hint.Errorf(err, "%s; to pass the text unchanged, write {n} and add --grid 'n={%s}'", advice, m[1])
-	}
-	return nil
-}
-
-// escapedClass matches a class of a regular expression such as \d.
-var escapedClass = lazyregexp.New(`\\[a-zA-Z]`)
 
 // isMisspelledColumn reports whether a whole argument is nearly the placeholder of a column.
 func (s *Sweep) isMisspelledColumn(word string) bool {

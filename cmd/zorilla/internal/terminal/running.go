@@ -37,14 +37,14 @@ func (r *runningTasks) start(ask StatusFunc, run string, changed func()) {
 	r.cancel = cancel
 	r.polling.Go(func() {
 		for {
+			if status, err := ask(ctx, run); err == nil {
+				r.set(status)
+				changed()
+			}
 			select {
 			case <-time.After(pollInterval):
 			case <-ctx.Done():
 				return
-			}
-			if status, err := ask(ctx, run); err == nil {
-				r.set(status)
-				changed()
 			}
 		}
 	})
