@@ -32,7 +32,7 @@ func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 		s.submitted(r, ids)
 
 		switch {
-		case err == nil:
+		case err == nil: // the check below decides whether more jobs are needed
 		case errors.Is(err, ErrUnsure):
 			return &finalError{err}
 		case ended(l):

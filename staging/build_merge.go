@@ -166,7 +166,7 @@ func (b *builder) join(old, g *sourceEntry) error {
 			*old = *g
 		}
 		return nil
-	case old.isDir() || g.isDir():
+	case old.isDir() || g.isDir(): // a file and a directory conflict
 	case old.file.Link != "" && old.file.Link == g.file.Link:
 		return nil
 	case b.isSame(old, g):

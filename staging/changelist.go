@@ -172,7 +172,7 @@ func (c *changeList) addMode(path string, full fs.FileMode, old *changes.File) {
 
 	var listed bool
 	switch {
-	case (!full.IsDir() && !full.IsRegular()) || len(path) > wire.MaxPath:
+	case (!full.IsDir() && !full.IsRegular()) || len(path) > wire.MaxPath: // the entry has no mode, or cannot be sent
 	case !HasModes: // the 0666 that Windows shows is not the program's choice
 	case old != nil && old.Mode.Type() == full.Type():
 		listed = mode != old.Mode.Perm()

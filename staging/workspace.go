@@ -60,7 +60,7 @@ func NewWorkspace(ctx context.Context, cfg WorkspaceConfig) (*Workspace, error) 
 
 	w.top, err = root.Stat(".")
 	switch {
-	case err != nil:
+	case err != nil: // the error is handled below
 	case cfg.Lower != nil:
 		w.tracker.Baseline = cfg.Lower.tracker.Baseline
 		w.tracker.Lower = cfg.Lower.tracker.Root

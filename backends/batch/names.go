@@ -35,8 +35,8 @@ func (l *login) AddNames(ctx context.Context, r gat.Resources, names []gat.Name)
 	var queues, others []gat.Name
 	for _, n := range names[:min(len(names), maxNames)] {
 		switch {
-		case strings.ContainsFunc(n.Value, func(c rune) bool { return c < ' ' }):
-		case strings.HasPrefix(n.Value, "-") != (n.Kind == gat.OptionName):
+		case strings.ContainsFunc(n.Value, func(c rune) bool { return c < ' ' }): // ignore a name with control characters
+		case strings.HasPrefix(n.Value, "-") != (n.Kind == gat.OptionName): // only an option may begin with a hyphen, and it must
 		case n.Kind == gat.QueueName:
 			queues = append(queues, n)
 		default:

@@ -219,7 +219,7 @@ func (l *login) resolveStatus(id gat.JobID, listing *Listing, when time.Time) ga
 		st = m.accounted
 	case agree && l.d.needsLookup(st) && m.accounted.Reason != "":
 		st.Reason = m.accounted.Reason
-	case listed:
+	case listed: // the listing has the status
 	case m.submitted.After(when):
 		st = gat.JobStatus{State: gat.Queued, Exit: -1, Assumed: true} // the listing predates the submission
 	case m.accounted.State != gat.Unknown && !m.lookedUpAt.Before(when):

@@ -90,7 +90,7 @@ func (l *login) propose(ctx context.Context, body string) (contact gat.JobID, ex
 	post := &request{kind: submitting, address: l.service.address(), path: "/" + l.service.name, body: body}
 	answer, err := l.send(ctx, post)
 	switch code := Code(answer.status); {
-	case err != nil:
+	case err != nil: // the error is returned below
 	case code != 0 && code != codeAwaitsCommit:
 		err = code.explain(answer.detail)
 	case !contactForm.MatchString(answer.contact):

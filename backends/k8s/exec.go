@@ -147,7 +147,7 @@ func receive(ctx context.Context, conn *websocket.Conn, stdout, stderr io.Writer
 		switch {
 		case err != nil:
 			return -1, &gat.Error{Class: gat.Transient, Err: fmt.Errorf("the connection to the pod broke: %w", err)}
-		case len(m) < 2:
+		case len(m) < 2: // the message has no data
 		case m[0] == streamStdout:
 			_, _ = stdout.Write(m[1:]) // fails only after Close, and then the next Read fails too
 		case m[0] == streamStderr:

@@ -106,7 +106,7 @@ func (l *login) remember(id gat.JobID, listed gat.JobStatus) gat.JobStatus {
 	}
 	earlier, seen := l.seen[id]
 	switch {
-	case earlier.State.Final():
+	case earlier.State.Final(): // a final state never changes
 	case listed.State != gat.Unknown:
 		l.seen[id] = listed
 	case seen:

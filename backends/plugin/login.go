@@ -184,7 +184,7 @@ func readLine(in *bufio.Reader) ([]byte, error) {
 		switch {
 		case len(line) > maxLine:
 			return nil, fmt.Errorf("the plugin wrote a line of more than %d bytes: %q", maxLine, truncate(string(line)))
-		case errors.Is(err, bufio.ErrBufferFull):
+		case errors.Is(err, bufio.ErrBufferFull): // read the rest of the line
 		case err != nil:
 			return nil, io.EOF
 		default:

@@ -222,7 +222,7 @@ func (a *authentication) offered() string {
 func (a *authentication) describe(h *hop, k *verifier) string {
 	var parts []string
 	switch {
-	case a.signed == nil:
+	case a.signed == nil: // no key was used
 	case a.signed.path == "": // a certificate or an agent's key; its name shows which
 		parts = append(parts, a.signed.name)
 	default:

@@ -189,7 +189,7 @@ func (h *Host) newFiles() ([]string, error) {
 	for name, now := range files {
 		then, known := h.baseline[name]
 		switch {
-		case !h.mayOwn(userName(now.uid)):
+		case !h.mayOwn(userName(now.uid)): // the file belongs to a user whom the test does not examine
 		case !known:
 			left = append(left, fmt.Sprintf("%s %s of %s, %d bytes", kind(now.mode), name, userName(now.uid), now.size))
 		case then != now:

@@ -90,7 +90,7 @@ func (p Place) rules() string {
 		line("ip daddr %s tcp dport %d accept", publicAddr(p.number, headNumber), sshdPort)
 	case Anything:
 		line("iifname %s oifname br0 accept", router.Device)
-	case Nothing:
+	case Nothing: // no rule accepts a new connection
 	}
 	line("}\n}")
 	if p.Outbound == Masquerade || p.Outbound == RandomPorts {

@@ -50,7 +50,7 @@ func require(t testing.TB, more ...string) {
 	switch mode {
 	case "":
 		t.Skipf("needs real daemons: set %s=install (installs Debian packages, as root) or %s=use", Env, Env)
-	case "install", "use":
+	case "install", "use": // the test may run
 	default:
 		t.Fatalf("%s=%q: want install, use or an empty value", Env, mode)
 	}

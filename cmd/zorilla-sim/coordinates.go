@@ -70,7 +70,7 @@ func coordinates(c *cli.Context, stdout io.Writer) error {
 func matrix(c *cli.Context) (vivaldisim.Matrix, error) {
 	unit := time.Millisecond
 	switch c.String("unit") {
-	case "ms":
+	case "ms": // the default unit
 	case "s":
 		unit = time.Second
 	default:

@@ -170,7 +170,7 @@ func realMatrix(c *cli.Context) ([][]time.Duration, error) {
 
 	unit := time.Millisecond
 	switch c.String("unit") {
-	case "ms":
+	case "ms": // the default unit
 	case "s":
 		unit = time.Second
 	default:

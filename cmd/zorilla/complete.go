@@ -75,7 +75,7 @@ func complete(commands []*cli.Command, words []string) candidates {
 		case takesFlag(at, arguments) && strings.HasPrefix(w, "-") && w != "-":
 			name, value, has := strings.Cut(strings.TrimLeft(w, "-"), "=")
 			switch f := flagOf(at, name); {
-			case f == nil || !takesValue(f):
+			case f == nil || !takesValue(f): // no value follows this flag
 			case has:
 				values[f.Names()[0]] = value
 			default:

@@ -151,7 +151,7 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 		return exitStatus(record.ExitSites)
 	case kept && len(opts.Runs) > 0:
 		return exitStatus(record.ExitUsage)
-	case c.Bool("json"), len(result.Runs)+len(result.Alone)+len(result.Elsewhere)+len(result.clouds) > 0:
+	case c.Bool("json"), len(result.Runs)+len(result.Alone)+len(result.Elsewhere)+len(result.clouds) > 0: // the output above has said what remains
 	case len(result.Kept) > 0:
 		screen.Printf("nothing else is left behind at the sites")
 	default:

@@ -43,7 +43,7 @@ func hideOnEnd(args []string) {
 	for i := 1; i < len(args); i++ {
 		name, value, joined := strings.Cut(args[i], "=")
 		switch {
-		case name != "-"+onEndFlag && name != "--"+onEndFlag:
+		case name != "-"+onEndFlag && name != "--"+onEndFlag: // another argument
 		case joined:
 			args[i] = name + "=" + onEndHidden
 			wipe(value)

@@ -206,7 +206,7 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 		p.Session = psSessionOf(info)
 		p.Progress = &psProgress{Done: info.Ended, Total: info.Ended + len(info.Jobs)}
 		p.Running = len(info.Jobs)
-	case r.Name != "":
+	case r.Name != "": // a session that does not answer has no known progress
 	case p.Status.Sweep != nil:
 		p.Progress = &psProgress{Done: p.Status.Sweep.Done, Total: p.Status.Sweep.Tasks}
 	default:

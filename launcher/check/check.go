@@ -454,7 +454,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	c.reportInnerHosts()
 
 	switch {
-	case site.Public == "":
+	case site.Public == "": // the site has no public address
 	case errno.Is(public, syscall.ECONNREFUSED):
 		c.note("the public address %s is reachable, and a hub will listen there", site.Public)
 	case public == nil:

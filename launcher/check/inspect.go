@@ -238,7 +238,7 @@ func (c *SiteCheck) java(site *sites.Site, err error) {
 		c.warn("on the login host, which may differ from the compute nodes: %w", err)
 	case err != nil:
 		c.warn("search for java: %w", err)
-	case len(c.Java) > 0:
+	case len(c.Java) > 0: // the site has Java
 	default:
 		text := "java was not found in JAVA_HOME, PATH or /usr/lib/jvm, so jobs that need Java get a runtime from this machine"
 		if len(c.JavaModules) > 0 {

@@ -56,7 +56,7 @@ func Find(stateDir, name string) (*Client, error) {
 	up, dead := state.SessionNames()
 	all := slices.Concat(up, dead)
 	switch {
-	case name != "":
+	case name != "": // the user has chosen the session
 	case len(up) > 1 && !slices.Contains(up, DefaultName):
 		return nil, fmt.Errorf("several sessions are running: %s", strings.Join(up, ", "))
 	case len(up) > 1:

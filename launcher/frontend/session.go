@@ -88,7 +88,7 @@ func (s *Session) AwaitSite(ctx context.Context) error {
 		var loggingIn, deferred bool
 		for _, site := range s.runner.Sites() {
 			switch state := states[site.Name]; {
-			case state == record.SiteFailed:
+			case state == record.SiteFailed: // another site may still succeed
 			case site.After > 0: // its login begins only when jobs are waiting
 				deferred = true
 			case state.LoggingIn():

@@ -358,7 +358,7 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	}
 
 	switch {
-	case h == nil, start != nil && start.replaced:
+	case h == nil, start != nil && start.replaced: // the host is unknown, or this pilot has been replaced already
 	case idle && !d.status.is(record.SiteFailed):
 		d.idleHosts = append(d.idleHosts, h)
 		d.dormant = betweenJobs

@@ -71,8 +71,8 @@ func (p *Provisioner) publicPorts() (open, starting []string, pending bool) {
 		s := p.Site(r.Site.Name)
 		address := r.Site.Public
 		switch {
-		case r.PublicPort == 0:
-		case s != nil && (s.Failure() != nil || s.publicPort.Load() == portFailed):
+		case r.PublicPort == 0: // the site has no public hub
+		case s != nil && (s.Failure() != nil || s.publicPort.Load() == portFailed): // the hub will never listen
 		case address == "":
 			pending = true
 		case s != nil && s.publicPort.Load() == portOpen:

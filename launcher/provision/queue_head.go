@@ -109,7 +109,7 @@ func (h *headNode) prepare(ctx context.Context, sharedReplaced func()) error {
 		keep = false
 	}
 	switch {
-	case shared == sharedNone:
+	case shared == sharedNone: // the compute nodes download the pilot
 	case shared != "":
 		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: path.Dir(head.Dir().Base)}
 		if err := s.installer.Probe(ctx, store, shared); err != nil {

@@ -164,7 +164,7 @@ func (d *queueDriver) listAfterSleep(ctx context.Context, sleeps int) {
 		done := true
 		d.call(func(l *queueLoop) {
 			switch {
-			case l.sleep.count != sleeps:
+			case l.sleep.count != sleeps: // the listing predates a newer sleep, which gets its own
 			case err == nil:
 				l.queue.Listed(time.Now(), listing)
 			case time.Since(began) > d.login.lease:

@@ -175,7 +175,7 @@ func readLine(br *bufio.Reader, maxLine int) ([]byte, error) {
 		switch {
 		case len(line) > maxLine+1:
 			return line, errLongLine
-		case errors.Is(err, bufio.ErrBufferFull):
+		case errors.Is(err, bufio.ErrBufferFull): // read the rest of the line
 		case err != nil:
 			return nil, err
 		default:

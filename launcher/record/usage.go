@@ -152,7 +152,7 @@ func (u Usage) memoryAdvice(subject, noun string, typical bool) Advice {
 	switch {
 	case u.Killed > 0:
 		text += fmt.Sprintf("; %d %s got SIGKILL, perhaps for lack of memory", u.Killed, format.Plural(u.Killed, noun))
-	case !typical:
+	case !typical: // these measurements support no advice
 	case u.Memory == 0:
 		text += fmt.Sprintf("; %s would reserve enough for each", flag)
 	case factor >= 2:
@@ -179,7 +179,7 @@ func (u Usage) cpuAdvice(subject string, typical bool) Advice {
 	text := fmt.Sprintf("%s used %.2f of %d %s on average", subject, mean, cores, format.Plural(cores, "core"))
 	busiest := coresFor(u.PeakCores)
 	switch factor := cores / busiest; {
-	case !typical:
+	case !typical: // these measurements support no advice
 	case mean >= overloadFactor*float64(cores):
 		text = fmt.Sprintf("%s used %.2f cores on average, but requested %d; --cores %d would reserve them", subject, mean, cores, coresFor(mean))
 	case factor >= 2:

@@ -71,8 +71,8 @@ func (d *Dir) appendFiles(b []byte, number int, run string, atSite []string) []b
 			return fs.SkipAll
 		case e.IsDir() && e.Name() == "__pycache__":
 			return fs.SkipDir
-		case e.IsDir(), name == "stderr", name == staging.ChangesName:
-		case name == "stdout" && isEmpty(e):
+		case e.IsDir(), name == "stderr", name == staging.ChangesName: // these are not result files
+		case name == "stdout" && isEmpty(e): // an empty output is no result
 		default:
 			names = strconv.AppendQuote(names, name)
 		}

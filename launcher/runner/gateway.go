@@ -99,7 +99,7 @@ func (g *gateway) listen(sys system.Network, dir string, open func(context.Conte
 	go access.Serve(l, maxClients, func(c net.Conn) {
 		defer context.AfterFunc(g.life, func() { c.Close() })()
 		switch r, err := access.Read(c); {
-		case err != nil:
+		case err != nil: // drop a client that sends no valid request
 		case int64(r.Worker.Rank) >= int64(g.size):
 			access.Answer(c, fmt.Errorf("there is no worker %d: the highest rank is %d", r.Worker.Rank, g.size-1))
 		case r.Op == access.Watch:

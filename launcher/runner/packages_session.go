@@ -34,7 +34,7 @@ func DescribeInstalled(session Info, job *workload.Job) (sentences []string) {
 		var have, lack []string
 		for _, site := range session.PackageSites {
 			switch {
-			case !layer.UsedAt(site.Name) || !job.AllowsSite(site.Name):
+			case !layer.UsedAt(site.Name) || !job.AllowsSite(site.Name): // the job does not need this layer at the site
 			case slices.Contains(session.Installed[site.Name], layer.Name):
 				have = append(have, site.Name)
 			default:

@@ -84,7 +84,7 @@ func reopenRecord(cfg *Config, id, name string, events func(record.Event)) (rec 
 	rec.keys, err = record.ReadKeys(rec.dir.Path)
 	names := sites.Names(cfg.Sites)
 	switch {
-	case err != nil:
+	case err != nil: // the error is handled below
 	case rec.keys.Jobs[name].Job == wire.JobID{}:
 		err = fmt.Errorf("another launcher has finished run %s", name)
 	case !slices.Equal(rec.keys.Sites, names):

@@ -278,7 +278,7 @@ func (g *Guests) peerDown(p wire.Peer, reason wire.Reason) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch site := g.sites[p.Site]; {
-	case site == nil || site.up != p.ID:
+	case site == nil || site.up != p.ID: // the node is not the current pilot of a guest
 	case reason.Code == wire.ReasonReplaced:
 		g.absent(site, record.SiteDisconnected, arrivalTimeout)
 	case mayReturn(reason.Code):

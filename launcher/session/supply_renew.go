@@ -139,7 +139,7 @@ func (sup *Supply) pilotTime() time.Duration {
 	longest := sup.walltime
 	for _, d := range sup.demands {
 		switch {
-		case d.over:
+		case d.over: // the job needs no more pilots
 		case d.job.Walltime == 0 && d.began && d.work() == cmp.Or(d.tasks, d.job.Workers):
 			return 0
 		case d.tasks > 0:

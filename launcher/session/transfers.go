@@ -33,7 +33,7 @@ func SwarmFrom(requests []sites.PilotRequest, workers int, guests bool) int64 {
 	for _, r := range requests {
 		traits := provision.TraitsOf(r.Site)
 		switch {
-		case !traits.Remote:
+		case !traits.Remote: // local pilots need no swarm
 		case r.Pilots == 0 && traits.MayQueue: // a scheduler may provide as many pilots as are needed
 			pilots += workers
 		default:

@@ -295,7 +295,7 @@ func (f *siteField) name(example string) string {
 func (f *siteField) expression(example string) string {
 	s, ok := f.text(example)
 	switch {
-	case !ok:
+	case !ok: // text has reported the error
 	case strings.TrimSpace(s) == "":
 		f.errorf("the value is empty")
 		f.hintf("write, for example, %s = %q, or remove the key", f.key, example)

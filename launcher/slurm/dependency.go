@@ -25,7 +25,7 @@ type stateCounts struct{ pending, unfinished, failed int }
 
 func (c *stateCounts) add(s State, n int) {
 	switch s {
-	case "", Completed:
+	case "", Completed: // only unfinished and failed jobs are counted
 	case Pending:
 		c.pending += n
 		c.unfinished += n
@@ -118,7 +118,7 @@ func (q *Queue) readDependency(text string) (dependency, error) {
 		case "singleton":
 			d.conditions = append(d.conditions, condition{kind: kind})
 			continue
-		case "after", "afterany", "afterok", "afternotok", "aftercorr":
+		case "after", "afterany", "afterok", "afternotok", "aftercorr": // the part begins with its kind
 		default: // a bare number uses the kind of the previous condition
 			kind = "afterany"
 			ids = part
@@ -150,7 +150,7 @@ func (q *Queue) conditionOn(id string) (c condition, err error) {
 	}
 	j := q.jobs[number]
 	switch index, err := strconv.Atoi(task); {
-	case j == nil:
+	case j == nil: // the job is unknown
 	case !isTask && j.Number == j.Array:
 		return condition{batch: j.batch}, nil
 	case !isTask:

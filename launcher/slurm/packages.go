@@ -38,7 +38,7 @@ func (q *Queue) environmentOf(script, path, root string) string {
 	for _, bin := range append(filepath.SplitList(path), filepath.Join(root, ".venv", "bin")) {
 		dir := filepath.Dir(filepath.Clean(bin))
 		switch {
-		case !filepath.IsAbs(dir) || !isEnvironment(dir):
+		case !filepath.IsAbs(dir) || !isEnvironment(dir): // the entry is not in an environment
 		case !envdir.IsCondaBase(dir):
 			return dir
 		case filepath.Base(bin) == "bin" && runsPython.MatchString(script) && !preparesShell.MatchString(script):

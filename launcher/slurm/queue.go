@@ -229,7 +229,7 @@ func (q *Queue) warn(id, text string) {
 // cancel ends a job. A job whose script has exited keeps its result and still returns its files.
 func (q *Queue) cancel(j *queuedJob) {
 	switch {
-	case j.State.Final():
+	case j.State.Final(): // the job has ended already
 	case j.exited:
 		j.cancelledAfterExit = true
 	case j.stop == nil:

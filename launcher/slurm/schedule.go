@@ -168,7 +168,7 @@ func (c *capacity) use(s *jobscript.Script) {
 func (c *capacity) admit(s *jobscript.Script) bool {
 	a := c.need(s)
 	switch fits := a.within(c.all); {
-	case a.within(c.free) && !c.reserved:
+	case a.within(c.free) && !c.reserved: // there is room for the job
 	case c.requests > 0, !fits && c.requests == 0:
 		// Submit the job anyway: the session starts more pilots, or reports why it cannot.
 		c.requests--

@@ -28,7 +28,7 @@ func (r *resolver) readImage() (err error) {
 	}
 
 	switch {
-	case r.image.Kind == wire.ImageContainer:
+	case r.image.Kind == wire.ImageContainer: // --entrypoint is allowed
 	case spec.Batch != nil: // the flag applies to those jobs that have an image
 		r.job.Entrypoint = nil
 	case len(spec.Entrypoint) > 0:
@@ -103,7 +103,7 @@ func (r *resolver) useImage(query *software.Options) (err error) {
 		return err
 	}
 	switch {
-	case r.image.Reference == "":
+	case r.image.Reference == "": // only a reference to a registry is pinned
 	case r.imageOfScript:
 		j.Request.Spec.ScriptImage = query.Image.String()
 	default:

@@ -34,7 +34,7 @@ func (r *Request) MoveTo(dir, out string) error {
 	}
 
 	switch _, isAtSite := sites.ParsePath(s.Out); {
-	case s.Out == "" || isAtSite:
+	case s.Out == "" || isAtSite: // the path does not depend on the project's location
 	case project.Resolved(format.PathIn(s.Dir, s.Out)) == project.Real(s.Dir):
 		s.Out = "."
 	default:

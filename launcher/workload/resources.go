@@ -52,7 +52,7 @@ func ParseMemory(text string) (low, high int64, err error) {
 // checkMemoryRange returns an error if the job has a range of memory, but cannot repeat tasks.
 func checkMemoryRange(j *Job) error {
 	switch {
-	case j.MaxMemory == 0, j.MaxMemory == j.Memory:
+	case j.MaxMemory == 0, j.MaxMemory == j.Memory: // the job has no range
 	case j.Memory <= 0 || j.MaxMemory < j.Memory:
 		return fmt.Errorf("the range of memory from %d to %d bytes is invalid", j.Memory, j.MaxMemory)
 	case j.Sweep == nil:
@@ -128,7 +128,7 @@ func (r GPURequest) String() string {
 // their devices when they start.
 func checkGPUModel(model string, spec *FullSpec, target *Target) error {
 	switch {
-	case model == "":
+	case model == "": // any model will do
 	case spec.WantsGuests():
 		return hint.Errorf(fmt.Errorf("guests cannot be limited to GPUs of model %s", model), "use --gpus without a model, or omit --guests")
 	case target.Running && !strings.EqualFold(model, target.Size.GPUModel):

@@ -107,10 +107,10 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 			entries = append(entries, wire.SearchDir{Variable: name, Dir: filepath.Join(dir, pattern), Local: true})
 		}
 		switch {
-		case isInstalled:
+		case isInstalled: // the packages supply this directory
 		case isSent:
 			sent = append(sent, dir)
-		case isOfSite:
+		case isOfSite: // the site has its own directory at this path
 		case entry != "" && searchpath.HasContent(dir):
 			unsent = append(unsent, dir)
 		}

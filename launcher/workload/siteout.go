@@ -32,7 +32,7 @@ func (r *resolver) checkSiteOut() error {
 	isFirst := r.spec.Earlier == nil && len(r.spec.Repeats) == 0
 	state, err := r.target.Data.Files.CheckWritable(at)
 	switch earlier := r.spec.Earlier; {
-	case err != nil:
+	case err != nil: // the error is explained below
 	case isFirst && state == sitefiles.DirUsed:
 		err = hint.Errorf(errors.New("the directory is not empty"), "remove it, or choose another directory with --out %s:/PATH", typed.Site)
 	case earlier != nil && !earlier.Resume && !earlier.Same:

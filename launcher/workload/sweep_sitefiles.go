@@ -184,7 +184,7 @@ func (r *resolver) checkSiteText() error {
 		for _, value := range p.Values {
 			_, isFile := j.SiteValues.Files[value]
 			switch {
-			case isFile || !outwardPath.MatchString(value):
+			case isFile || !outwardPath.MatchString(value): // the value is an input, or cannot lead out of the worker's directory
 			case slices.ContainsFunc(r.target.PackageSites, isOther):
 				return hint.Errorf(fmt.Errorf("%s: %q in %s names no input at that site, and could name a file at another", flag, value, origin),
 					"correct the value, or run only at site %s", origin.Site)

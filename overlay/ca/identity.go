@@ -103,7 +103,7 @@ func validSite(site string) error {
 	}
 	for _, c := range site {
 		switch {
-		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '-', c == '_':
+		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '-', c == '_': // a valid character
 		default:
 			return fmt.Errorf("invalid site name %q: want letters, digits, '-' and '_'", site)
 		}

@@ -113,7 +113,7 @@ func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error)
 	by := authority
 	until := uint64(1 << 63)
 	switch len(c.Proof) {
-	case memberSize:
+	case memberSize: // the authority itself has signed the proof
 	case memberSize + warrantSize:
 		if c.Role != wire.RolePilot {
 			return refuse("a hub cannot admit a " + c.Role.String())

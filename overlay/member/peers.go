@@ -294,7 +294,7 @@ func (ps *peers) expireLost(now mono.Instant) {
 	var direct, orphans, others []wire.NodeID
 	for id, p := range ps.known {
 		switch {
-		case p.lostAt == 0:
+		case p.lostAt == 0: // the peer is reachable
 		case p.expected == 0 && ps.IsCutOff(now):
 			ps.lostAt = earlier(ps.lostAt, now.Add(ps.Config.offlineAfter()))
 		case now < p.lostAt:

@@ -51,7 +51,7 @@ func (ps *peers) tickRequeued(now mono.Instant) {
 	var old []wire.NodeID
 	for id, q := range ps.known {
 		switch {
-		case q.leaveBy == 0:
+		case q.leaveBy == 0: // the pilot's job was not restarted
 		case now < q.leaveBy:
 			ps.leaveAt = earlier(ps.leaveAt, q.leaveBy)
 		default:

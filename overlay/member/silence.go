@@ -39,7 +39,7 @@ func (n *Node) Silences(now mono.Instant, site string) (list []Silence) {
 		served := p.via.IsZero() || n.Answers(p.via)
 		offline := n.Config.Alone > n.Config.Lease && now.Sub(n.lastRemoteContact) >= liveness.SilentTimeout(liveness.Period) // see IsCutOff
 		switch {
-		case p.expected != 0:
+		case p.expected != 0: // the pilot has a deadline of its own
 		case offline:
 			until = n.lastRemoteContact.Add(n.Config.Alone)
 		case served:

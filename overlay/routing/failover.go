@@ -227,7 +227,7 @@ func (f *Failover) Receive(now mono.Instant, from wire.NodeID, m wire.Message) b
 	switch {
 	case !x.Answer:
 		f.serve(now, from, x)
-	case from != f.currentDeputy() || x.Hub != f.hub:
+	case from != f.currentDeputy() || x.Hub != f.hub: // the answer is to an earlier request
 	case x.Serves:
 		f.since = now
 		f.choose(from)

@@ -242,7 +242,7 @@ func (pn *puncher) serveReach(ctx context.Context, s *Stream) {
 	free := func() {}
 	err := errors.New("direct connections are disabled on this node")
 	switch {
-	case pn.network == nil:
+	case pn.network == nil: // refuse with the error above
 	case s.Peer().Direct:
 		free, err = pn.schedule.answerNeighbour()
 	default:

@@ -75,7 +75,7 @@ func (r *relay) refuseDetour(o *wire.Open, from, via Peer) error {
 	switch {
 	case self.Role == wire.RoleLauncher && from.Path == wire.PathLocal: // a pilot on the user's machine has no other route
 		return nil
-	case self.Role == wire.RoleLauncher:
+	case self.Role == wire.RoleLauncher: // the launcher carries no such stream, so refuse it below
 	case via.ID == o.Dst || slices.Contains(o.Hubs, via.ID):
 		return nil
 	case len(o.Hubs) > 0:

@@ -94,7 +94,7 @@ func (p *Process) receive(conn io.Reader, client *sender) {
 			p.Signal(syscall.Signal(f.Signal))
 		case f.Resize != nil && p.Resize != nil:
 			p.Resize(*f.Resize)
-		case f.Resize != nil || p.Stdin == nil:
+		case f.Resize != nil || p.Stdin == nil: // the process has no terminal or input for this frame
 		case len(input) == window: // the client sent more unacknowledged frames than allowed
 			return
 		default:

@@ -21,7 +21,7 @@ const (
 func (ss *slots) receiveAdvert(now mono.Instant, from wire.NodeID, ad *wire.Advert) {
 	l := ss.overlay.Link(from)
 	switch {
-	case l == nil:
+	case l == nil: // the link has ended
 	case !ss.overlay.IsRelay(l) && ad.Primary != from:
 		ss.overlay.ReportViolation(l, member.ReasonForged, "the peer sent an advert in another node's name")
 	default:
@@ -36,10 +36,10 @@ func (ss *slots) handleAdvert(now mono.Instant, l *member.Link, ad *wire.Advert)
 	switch {
 	case ad.Mandate != nil:
 		ss.jobs.receiveManagerAdvert(now, l, ad)
-	case flooded && !ss.overlay.Board.IsNew(ad):
+	case flooded && !ss.overlay.Board.IsNew(ad): // the advert has been seen before
 	case !ss.underLimit(now, ad.Primary):
 		ss.overlay.ReportViolation(l, member.ReasonAdverts, "the peer forwarded too many adverts of node "+ad.Primary.Short())
-	case !ss.isLaunchers(now, l, ad.Primary, ad.Author, ad) || !ss.countAdvert(now, ad.Primary):
+	case !ss.isLaunchers(now, l, ad.Primary, ad.Author, ad) || !ss.countAdvert(now, ad.Primary): // drop an advert that is forged or over its author's limit
 	case flooded:
 		ss.jobs.applyAdvert(now, ad)
 		ss.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})

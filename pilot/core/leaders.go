@@ -95,7 +95,7 @@ func (js *jobs) receiveManagerAdvert(now mono.Instant, l *member.Link, ad *wire.
 			js.overlay.Sign(end, &end.Author)
 			js.overlay.Send(l.Peer.ID, end)
 		}
-	case js.overlay.Board.Closed(ad.Job, m.By) || self.Role == wire.RoleLauncher:
+	case js.overlay.Board.Closed(ad.Job, m.By) || self.Role == wire.RoleLauncher: // the job is over, or this launcher takes no part in another's job
 	case flooded:
 		js.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})
 		js.floodManaged(now, l.Peer.ID, ad)

@@ -374,7 +374,7 @@ func (ss *slots) receiveTables(now mono.Instant, from wire.NodeID, m *wire.Table
 		}
 
 		switch {
-		case !ss.isNewTable(now, l, r.Table):
+		case !ss.isNewTable(now, l, r.Table): // drop a table that is old or invalid
 		case r.Table.Hub == ss.overlay.Config.ID:
 			if t.own == nil || r.Table.Seq > t.own.Seq { // the table dates from before a restart, or is forged
 				t.known.Update(now, r.Table, r.Age)

@@ -103,7 +103,7 @@ func newEnclosure(ctx context.Context, t *attempt, plan isolation.Plan) (enclosu
 	software.Add(filepath.Join(valueOf(env, "PYTHONUSERBASE"), "lib"))
 	for _, entry := range dirs {
 		switch {
-		case entry.Local && !x.Environment.fromTerminal:
+		case entry.Local && !x.Environment.fromTerminal: // the directory is on the user's machine, and not on this host
 		case entry.Variable == "PATH":
 			software.AddPathEntry(entry.Dir)
 		default:

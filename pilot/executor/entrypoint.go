@@ -52,7 +52,7 @@ func chooseEntrypoint(_ context.Context, w *workerSettings, l *launch) (func(), 
 		return nil, nil
 	case !isProgram && len(p.Argv) == 1 && len(e.Default) == 0:
 		return nil, unfit(hint.Errorf(errors.New("the image has no entry point"), "add a command after the flags"))
-	case !isProgram && len(p.Argv) == 1, e.RunsCommands:
+	case !isProgram && len(p.Argv) == 1, e.RunsCommands: // the entry point gets the command as it is
 	case p.Script != nil || p.Channel:
 		l.warn(e.explain("may not run the job's command, because it gets that as its arguments"))
 	case int(p.Implied) < len(p.Argv):
@@ -76,7 +76,7 @@ func (e *entrypoint) chooseDir(w workerSettings, l *launch, isDefault bool) {
 	getsArguments := !e.RunsCommands && w.program.Runtime == runtimes.Command.String()
 
 	switch {
-	case e.Dir == "":
+	case e.Dir == "": // the image has no WORKDIR
 	case isDefault || (isBound && getsArguments):
 		l.entry.Dir = e.Dir
 		l.spec.Env = mergeEnv(l.spec.Env, []string{"PWD=" + e.Dir})

@@ -306,7 +306,7 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 
 	for _, k := range fx.Kills {
 		switch t := e.attempts[k.Key]; {
-		case t == nil:
+		case t == nil: // the attempt has ended already
 		case k.AfterTask && t.tasks != nil:
 			t.tasks.dismiss(k.Key)
 		default:

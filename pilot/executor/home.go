@@ -71,7 +71,7 @@ func makeHome(_ context.Context, w *workerSettings, l *launch) (func(), error) {
 	switch cache := filepath.Join(h.path, ".cache"); {
 	case h.path == scratch:
 		l.expose(scratch, readWrite)
-	case len(binds) > 0 || h.path != imageHome(l.system) || !filepath.IsAbs(cache):
+	case len(binds) > 0 || h.path != imageHome(l.system) || !filepath.IsAbs(cache): // the home directory needs no separate cache
 	case l.system.image.lacks(cache) && !isMounted(cache): // caches can be larger than the image's writable layer
 		l.mount(mountns.Bind{Path: cache, Real: realPath(scratch)})
 	}

@@ -55,7 +55,7 @@ func (d *machineDriver) push(ctx context.Context, e *enclosure) (err error) {
 			if err = m.Bind(ctx, b.Real, b.Path); err == nil && b.ReadOnly {
 				err = m.Protect(ctx, b.Path)
 			}
-		case !isNew:
+		case !isNew: // a read-only mount has not changed since it was pushed
 		default:
 			if err = m.Push(ctx, b.Real); err == nil {
 				err = m.Protect(ctx, b.Real)

@@ -255,7 +255,7 @@ func (inst installer) installLayers(ctx context.Context, i *installation) ([]lay
 	layers := []layer{}
 	for _, wanted := range inst.start.Program.Packages {
 		switch {
-		case !wanted.UsedAt(inst.x.Site), wanted.Image != "", suppliesQEMU(wanted):
+		case !wanted.UsedAt(inst.x.Site), wanted.Image != "", suppliesQEMU(wanted): // the site does not use the layer, or the driver installs it
 		case wanted.Needs != nil:
 			supplied, err := inst.installFallback(ctx, i, &wanted, layers)
 			if err != nil {

@@ -186,7 +186,7 @@ func (w workerSettings) submitBinds(s *wire.Submitted) (binds []mountns.Bind, er
 		prefix := environmentPrefix(w.layers)
 		relative, inProject := strings.CutPrefix(s.Environment, s.Root+"/")
 		switch {
-		case prefix == "":
+		case prefix == "": // no layer has an environment to show
 		case inProject:
 			err = createLink(w.dir.Root(), wire.Link{Path: relative, Target: prefix})
 		default:

@@ -78,13 +78,13 @@ func (img *Image) readSIF(file *io.SectionReader, arch string) error {
 			return corruptf("the SIF file is incomplete")
 		}
 		switch {
-		case !d.Used:
+		case !d.Used: // an empty descriptor
 		case d.Type == sifOCIIndex:
 			return hint.Errorf(fmt.Errorf("%w: the file is an OCI-SIF image", ErrFormat), "use --image docker://NAME, or pull the image without --oci")
-		case d.Type != sifPartition:
+		case d.Type != sifPartition: // the entry is not a file system
 		case d.Role == sifOverlay:
 			return unsupportedSIF("has a writable overlay")
-		case d.Role != sifPrimary:
+		case d.Role != sifPrimary: // only the primary partition is the root
 		case d.FileSystem == sifEncrypted:
 			return unsupportedSIF("is encrypted")
 		case d.FileSystem != sifSquashFS:

@@ -54,7 +54,7 @@ func JobOf(p *wire.Program, site string) Job {
 
 	for i, layer := range p.Packages {
 		switch {
-		case !layer.UsedAt(site):
+		case !layer.UsedAt(site): // the layer is for other sites
 		case layer.Image != "" && i == 0:
 			job.Image = layer.Image
 		case layer.Name.IsZero() && layer.Needs == nil:

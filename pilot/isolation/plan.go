@@ -227,7 +227,7 @@ func (d *decision) confine() error {
 	}
 
 	switch best := d.host.Sandbox; {
-	case wanted == SandboxOptional:
+	case wanted == SandboxOptional: // nobody has asked for a sandbox
 	case wanted == SandboxFull && best != wire.Sandbox{Level: wire.SandboxFull}:
 		return &Refusal{Feature: WeakSandbox, Cause: DeniedByOwner, Owner: d.policy.Owner}
 	case wanted == SandboxRequired && best.Level == "":
@@ -260,7 +260,7 @@ func (d *decision) chooseRoot() error {
 		plan.Driver = Machine
 	case job.Image == "" && job.Submitted && !plan.Root.IsOwn():
 		return d.permit(HostLinks)
-	case job.Image == "":
+	case job.Image == "": // the worker keeps its root
 	case plan.Root == FilteredRoot: // a container of the host's engine is no sandbox
 		return &Refusal{Feature: SandboxedImages, Cause: NoNamespaces}
 	case plan.Root == PrivateRoot:
@@ -337,7 +337,7 @@ func (d *decision) chooseNetwork() error {
 	}
 
 	switch {
-	case n.Namespaces:
+	case n.Namespaces: // the namespaces decide what the worker reaches
 	case isShared && !hasNamespaces && avoidsHost:
 		return d.permit(HostPeers)
 	case !d.plan.IsSandboxed():

@@ -236,7 +236,7 @@ func (j *job) serve(s *transport.Stream, r request) bool {
 		return j.resume(s, r)
 	}
 	switch w := j.worker(int(r.To.Rank)); {
-	case w == nil || w.self != r.To:
+	case w == nil || w.self != r.To: // the worker is not here, so refuse the request
 	case r.Kind == kindConnect:
 		return w.accept(s, r)
 	case r.Kind == kindDatagrams:

@@ -205,7 +205,7 @@ func (w *Worker) SocketPair() (*net.UnixConn, *os.File, error) {
 func (w *Worker) Serve(host string, port uint16, s Service) error {
 	at := netip.AddrPortFrom(pilotAddr(), port)
 	switch host {
-	case pilotName:
+	case pilotName: // the address above
 	case "localhost":
 		at = sock.Localhost(port)
 		if err := w.driver.Divert(port); err != nil {

@@ -112,7 +112,7 @@ func (sp *spawner) wait(p *Process) {
 
 	var ee *exec.ExitError
 	switch {
-	case err == nil:
+	case err == nil: // the process exited with status 0
 	case errors.As(err, &ee):
 		e.Code = ee.ExitCode()
 		if ws, ok := ee.Sys().(syscall.WaitStatus); ok && ws.Signaled() {

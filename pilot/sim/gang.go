@@ -176,7 +176,7 @@ func (g *Gang) count(from wire.NodeID, m wire.Message, id wire.JobID) {
 			g.Fanout++
 			return
 		}
-	case *wire.Claim, *wire.Hold, *wire.Grant, *wire.Refuse, *wire.Release, *wire.Find, *wire.Found:
+	case *wire.Claim, *wire.Hold, *wire.Grant, *wire.Refuse, *wire.Release, *wire.Find, *wire.Found: // these messages are counted below
 	default:
 		return
 	}

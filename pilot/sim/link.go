@@ -217,7 +217,7 @@ func (w *world) sendWaiting(a, b *node) {
 // linkUp notifies the core of a new link, unless the link ended while the machine was paused.
 func (n *node) linkUp(l *link) {
 	switch i := l.side(n); {
-	case !l.up[i]:
+	case !l.up[i]: // the link has ended
 	case l.hops == nil:
 		n.core.LinkUp(n.w.local(n), l.end[1-i].peer())
 	default:
@@ -309,7 +309,7 @@ func (w *world) unlink(l *link, i int) {
 	vanished := o.killed && l.hops == nil && !blocked(n.spot, o.spot)
 	w.input(n, func(n *node) {
 		switch {
-		case n.links[o.id] != nil:
+		case n.links[o.id] != nil: // a newer link to that node exists
 		case vanished:
 			n.core.Vanished(w.local(n), o.id)
 		default:

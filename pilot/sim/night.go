@@ -158,7 +158,7 @@ func (nt *night) endPilot(s *spot, why wire.ReasonCode) {
 // interruptLauncher suspends or kills the launcher for a random time.
 func (nt *night) interruptLauncher() {
 	switch d := nt.k.Between(3*time.Second, 45*time.Second); {
-	case !nt.launcher().alive || nt.spots[0].cut:
+	case !nt.launcher().alive || nt.spots[0].cut: // the launcher is away already
 	case nt.k.Chance(0.5):
 		nt.sleep(d)
 	default:

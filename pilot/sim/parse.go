@@ -255,7 +255,7 @@ func (p *parser) event() error {
 			err = fmt.Errorf(`unexpected %q: want "machine" or the end of the line`, p.tokens[0])
 		}
 		p.token()
-	case "boot", "break":
+	case "boot", "break": // these events have no further words
 	case "cancel":
 		if p.s.job(e.place) < 0 {
 			err = fmt.Errorf("job %q is not defined above", e.place)

@@ -132,7 +132,7 @@ func (n *Notifier) receive() {
 			t.watch.opened[t.path] = true
 		}
 		switch {
-		case !ok || t.watch.pending == nil:
+		case !ok || t.watch.pending == nil: // the watch has ended, or needs a full scan anyway
 		case t.linked:
 			t.watch.pending = nil
 		case name == "":

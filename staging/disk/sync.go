@@ -171,7 +171,7 @@ func areFew(paths []string) bool {
 func (fl flusher) syncTree(path string) error {
 	info, err := os.Lstat(path)
 	switch {
-	case err != nil:
+	case err != nil: // the error is returned below
 	case info.IsDir():
 		err = fl.syncDir(OpenRoot(path))
 	case info.Mode().IsRegular():

@@ -388,7 +388,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 	var missing []File
 	for _, f := range v.Files {
 		switch {
-		case present[f.Path]:
+		case present[f.Path]: // the file is already in place
 		case tree.IsBelowLink(root, f.Path), c.Overlayfs != nil && usesInputLink(root, lower, v, &f):
 			r.Links = append(r.Links, f.Path)
 		case !replaceInputs && (c.replacesInput(root, &f) || c.replacesInput(lower, &f)):

@@ -197,7 +197,7 @@ func (c *Cache) list() (within []cached, over []string) {
 		info, err := e.Info()
 		name, isIndex := strings.CutSuffix(e.Name(), indexSuffix)
 		switch last := len(all) - 1; {
-		case err != nil:
+		case err != nil: // the file has just been removed
 		case !isIndex:
 			all = append(all, cached{FileInfo: info})
 		case last >= 0 && all[last].Name() == name: // ReadDir sorts by name, so an index directly follows its file

@@ -87,7 +87,7 @@ func (lk *linker) create(l *link, depth int) (created bool, err error) {
 		err = lk.symlink(l.Entry, text)
 	}
 	switch {
-	case errors.Is(disk.Error(err), disk.ErrFull):
+	case errors.Is(disk.Error(err), disk.ErrFull): // a substitute would not fit either
 	case err != nil: // systems report their lack of links with many different errors
 		err = lk.substitute(l, depth)
 	case text != l.File.Link:

@@ -21,7 +21,7 @@ func IsInnerLink(name, target string) bool {
 
 	for elem := range strings.SplitSeq(target, "/") {
 		switch elem {
-		case "", ".":
+		case "", ".": // the element leads nowhere
 		case "..":
 			depth--
 			if down || depth < 0 {

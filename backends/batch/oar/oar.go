@@ -92,7 +92,7 @@ func submit(j *batch.Job) ([]string, error) {
 func resources(r gat.Resources) string {
 	text := "nodes=1"
 	switch {
-	case r.Exclusive:
+	case r.Exclusive: // the job gets the whole node
 	case r.GPUs > 0:
 		text += fmt.Sprintf("/gpu=%d", r.GPUs) // a GPU comes with all the cores that belong to it
 	default:

@@ -140,7 +140,7 @@ func parseNodes(f *batch.Facts, lines []string) (nodes, slots, free int) {
 	for _, line := range lines {
 		key, value, has := strings.Cut(strings.TrimSpace(line), " ")
 		switch {
-		case key == "":
+		case key == "": // a blank line
 		case !has:
 			nodes++
 			if len(f.Info.Nodes) < batch.MaxNodeNames {

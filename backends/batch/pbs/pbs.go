@@ -195,7 +195,7 @@ func ids(out string, j *batch.Job) []gat.JobID {
 	for line := range strings.Lines(out) {
 		m := submitted.FindStringSubmatch(strings.TrimSpace(line))
 		switch {
-		case m == nil:
+		case m == nil: // the line has no job ID
 		case m[2] == "" && j.Count <= 1:
 			found = append(found, gat.JobID(m[0]))
 		case m[2] != "" && j.Count > 1:

@@ -54,7 +54,7 @@ func (r accountRecord) encloses(ends []accountRecord) bool {
 		switch {
 		case r.started.IsZero() || o.started.IsZero():
 			return false
-		case o == r:
+		case o == r: // r is not compared with itself
 		case !r.submitted.Before(o.submitted) || r.started.After(o.started) || r.finished.Before(o.finished):
 			return false
 		default:

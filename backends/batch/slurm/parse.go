@@ -30,7 +30,7 @@ func states(out string) (*batch.Listing, error) {
 		line = strings.TrimSpace(line)
 		f := strings.SplitN(line, "|", max(columns, 4))
 		switch {
-		case line == "":
+		case line == "": // a blank line
 		case line == "JOBID|STATE|REASON|NAME", line == "JOBID|STATE|REASON|START_TIME|NAME":
 			columns = strings.Count(line, "|") + 1
 		case columns == 0: // before the heading: the time, the cluster, or output of a startup file or wrapper

@@ -182,7 +182,7 @@ func ids(out string, j *batch.Job) (found []gat.JobID) {
 		}
 
 		switch {
-		case m == nil:
+		case m == nil: // the line has no job ID
 		case j.Count <= 1:
 			found = append(found, gat.JobID(m[1]))
 		default:

@@ -169,7 +169,7 @@ func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 	name := q.Image
 	available := filter("state", "available")
 	switch {
-	case q.Image != "":
+	case q.Image != "": // the request above asks for the user's image
 	case q.GPU:
 		name = "with GPU drivers"
 		in = &api.DescribeImagesInput{Owners: []string{"amazon"}, Filters: []types.Filter{filter("name", "Deep Learning "+gpuImage, "Deep Learning ARM64 "+gpuImage), available}}
@@ -188,7 +188,7 @@ func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 		image := iaas.Image{ID: aws.ToString(i.ImageId), Name: aws.ToString(i.Name), Root: aws.ToString(i.RootDeviceName)}
 		for _, m := range i.BlockDeviceMappings {
 			switch device := aws.ToString(m.DeviceName); {
-			case m.Ebs == nil:
+			case m.Ebs == nil: // the device is not an EBS volume
 			case device == image.Root:
 				image.GiB = int(aws.ToInt32(m.Ebs.VolumeSize))
 			default:
@@ -325,7 +325,7 @@ func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 	try := func(_ any, err error) {
 		f, answered := failureOf(err)
 		switch cause := c.at.Refusal(f).Cause; {
-		case err == nil, has(err, "DryRunOperation"):
+		case err == nil, has(err, "DryRunOperation"): // the account has the permission
 		case answered && cause.Permanent() && cause != iaas.Unknown:
 			first = cmp.Or(first, err)
 		default:

@@ -132,7 +132,7 @@ func readProxy(path string, now time.Time) (*Credential, error) {
 	}
 
 	switch err = checkTime(c.Chain[0], now); {
-	case err != nil:
+	case err != nil: // the error is explained below
 	case !c.keyMatches():
 		err = errors.New("contains a key that does not match its certificate")
 	case Limited(c.Chain):

@@ -186,7 +186,7 @@ func (v values) expand(h *Host, q query) error {
 	switch a := v.one("identityagent"); {
 	case slices.Contains(v["identityagent"], "none"):
 		h.IdentityAgent = "none"
-	case a == "" || a == "SSH_AUTH_SOCK":
+	case a == "" || a == "SSH_AUTH_SOCK": // use the agent of the environment
 	default:
 		h.IdentityAgent = files("IdentityAgent", []string{a})[0]
 	}

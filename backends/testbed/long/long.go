@@ -68,7 +68,7 @@ func suiteOf(table, pkg, test string) string {
 	var suite string
 	for line := range strings.Lines(table) {
 		switch words := strings.Fields(line); {
-		case len(words) < 3:
+		case len(words) < 3: // the line defines neither a suite nor a test
 		case words[0] == "suite":
 			suite = words[1]
 		case words[0] == "test" && slices.Contains(words[2:], pkg):

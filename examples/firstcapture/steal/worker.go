@@ -259,7 +259,7 @@ func (w *Worker) Step(now mono.Instant) (start []int, calls []*Call, next mono.I
 	}
 	for _, t := range []*thief{&w.near, &w.far} {
 		switch {
-		case len(w.queue) > 0 || w.leader == 0 || t.call != nil || len(t.victims) == 0:
+		case len(w.queue) > 0 || w.leader == 0 || t.call != nil || len(t.victims) == 0: // there is no need to steal, nobody to ask, or a call in progress
 		case now < t.at:
 			next = min(next, t.at)
 		default:
@@ -274,7 +274,7 @@ func (w *Worker) Step(now mono.Instant) (start []int, calls []*Call, next mono.I
 func (w *Worker) beginReport(now mono.Instant) *Call {
 	to := w.leader
 	switch {
-	case to != w.me:
+	case to != w.me: // report to the leader
 	case len(w.far.victims) > 0:
 		to = w.far.victims[0]
 	case len(w.near.victims) > 0:

@@ -116,7 +116,7 @@ func (tr *Tracker) copyEnded(rank uint32, s *slot, p *point, err error) {
 	switch {
 	case tr.tickets[p.name.Ticket] != p: // the checkpoint was dropped in the meantime
 		tr.Node.Drop(p.name.Ticket)
-	case errors.Is(err, context.Canceled):
+	case errors.Is(err, context.Canceled): // the copy was cancelled on purpose, which is no failure
 	case err != nil:
 		p.failures++
 		s.notBefore = time.Now().Add(copyBackoff.Delay(s.failures))

@@ -130,7 +130,7 @@ func (tr *Tracker) awaitsEarlierHub(task uint32) bool {
 
 	for _, site := range tr.Earlier.Hubs {
 		switch {
-		case tr.Lease(site) == 0 || tr.hasDepot(site, (*depot).hasListed):
+		case tr.Lease(site) == 0 || tr.hasDepot(site, (*depot).hasListed): // the site keeps no checkpoints, or its hub has listed them
 		case time.Since(tr.began) < copyTimeout && tr.Earlier.Expected(site):
 			tr.Warn(task, "waiting for the hub of site "+site+", which may have a checkpoint")
 			return true

@@ -257,7 +257,7 @@ func (p *Provider) remove(id string) error {
 
 	for j, r := range p.resources {
 		switch {
-		case r.Kind != iaas.KindInstance || r.State == iaas.Gone:
+		case r.Kind != iaas.KindInstance || r.State == iaas.Gone: // only a live instance can depend on the resource
 		case slices.Contains(r.Firewalls, id):
 			return errors.New("an instance uses the firewall")
 		case target.Kind == iaas.KindFleet && r.Name() == target.Name():

@@ -118,7 +118,7 @@ func ParseConda(words []string) (Conda, bool) {
 			c.Unknown = value == ""
 		case flag == "-r" || flag == "--root-prefix":
 			c.Root = value
-		case strings.HasPrefix(word, "-"):
+		case strings.HasPrefix(word, "-"): // another option, which does not select an environment
 		case verb == "":
 			verb = word
 			c.Activate = verb == "activate"

@@ -75,7 +75,7 @@ func dirWith(root, name string) (dir string) {
 	filepath.WalkDir(root, func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // unreadable directories are skipped
 		examined++
 		switch {
-		case err != nil:
+		case err != nil: // skip an unreadable entry
 		case examined > maxExamined:
 			return fs.SkipAll
 		case d.IsDir() && file != root && (d.Name()[0] == '.' || project.IsResults(file)):

@@ -300,7 +300,7 @@ func (c *copier) adaptIndex(ctx context.Context, archives func() bool) (map[stri
 	var rest []string // the other versions that git archive needs
 	for name, e := range tree {
 		switch {
-		case !e.isBlob() || !c.cfg.Sent(name):
+		case !e.isBlob() || !c.cfg.Sent(name): // workers do not get this entry
 		case !unchanged[name]:
 			nameOf[e.id] = name
 		case archives():

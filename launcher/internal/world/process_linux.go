@@ -329,7 +329,7 @@ func linkMissing(from, to string, wanted func(name string) bool) {
 	_ = filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		target := to + strings.TrimPrefix(path, from)
 		switch {
-		case err != nil:
+		case err != nil: // skip an entry that has just been removed
 		case !e.IsDir():
 			_ = os.Link(path, target)
 		case !wanted(e.Name()):

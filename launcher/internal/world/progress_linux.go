@@ -122,7 +122,7 @@ func (l *Launch) waitingWork() (waiting []*Site, running int) {
 			waiting = append(waiting, nil)
 		case a.ended.IsZero():
 			running++
-		case a.finished:
+		case a.finished: // the program need not start again
 		case l.job.Tasks == 0 && l.job.Checkpoint: // the user was told that a lost worker waits for its checkpoint
 		case l.job.Checkpoint && len(a.site().alive(wire.RoleHub)) == 0: // the task must not start without its checkpoint
 		case a.started.Before(l.stoppedAt): // a rerun divides the work again

@@ -185,7 +185,7 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 			wasUnreachable := e.stayedUnreachable() || e.stayedUnreachableFrom(a.site())
 			e.released = e.released || !e.finished || wasUnreachable
 			switch {
-			case wasUnreachable, w.mayRepeat(e), e.wasStranded():
+			case wasUnreachable, w.mayRepeat(e), e.wasStranded(): // the promise allows this repeat
 			case e.finished:
 				finished = append(finished, e)
 			default:

@@ -270,7 +270,7 @@ func (q *queue) end(j *batchJob, by cause, state gat.JobStatus) {
 	grace := killWait
 	q.site.w.update(func() {
 		switch {
-		case j.status.State.Final() || j.ending.State.Final():
+		case j.status.State.Final() || j.ending.State.Final(): // the job is ending already
 		case j.node == nil:
 			j.status.State = state.State
 		default:

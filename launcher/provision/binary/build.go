@@ -273,7 +273,7 @@ func (f *Finder) goCommand() (string, error) {
 	switch f.opts.Go {
 	case "none":
 		return "", errors.New("builds are turned off")
-	case "":
+	case "": // search for it below
 	default:
 		return f.opts.Go, nil
 	}

@@ -177,7 +177,7 @@ func prune(dir string) {
 	for _, d := range list {
 		info, err := d.Info()
 		switch {
-		case err != nil || !info.Mode().IsRegular():
+		case err != nil || !info.Mode().IsRegular(): // only regular files are pruned
 		case d.Name()[0] != '.':
 			files = append(files, info)
 		case strings.HasPrefix(d.Name(), ".lock"): // never remove a lock file, because another process may hold the lock

@@ -312,7 +312,7 @@ func (planner *Planner) Closed(o *Order) {
 func (planner *Planner) tickOrder(now time.Time, o *Order) {
 	due := now.Sub(o.lastCall) >= retryPause
 	switch {
-	case o.closed:
+	case o.closed: // a closed order makes no further calls
 	case o.awaited() && planner.listed.Sub(o.at) >= fillTimeout, o.awaited() && now.Sub(o.at) > iaas.Lag:
 		// The remaining instances may still start, so their money remains reserved.
 		planner.pausedUntil = now.Add(time.Second)
@@ -348,7 +348,7 @@ func (planner *Planner) tickOrder(now time.Time, o *Order) {
 // the provider would have listed them.
 func (o *Order) settle(listed time.Time, fleets bool) {
 	switch {
-	case o.settled || !o.closed:
+	case o.settled || !o.closed: // nothing is reserved any more, or the order may still start instances
 	case o.closedAt.IsZero():
 		o.closedAt = listed
 		if fleets && !o.unanswered { // removing the fleet has terminated any instance that is not listed yet

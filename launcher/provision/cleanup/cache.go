@@ -122,7 +122,7 @@ func (s *cachingSite) remove(ctx context.Context, o Options) error {
 
 			var err error
 			switch {
-			case slices.ContainsFunc(s.removed, e.SamePlace):
+			case slices.ContainsFunc(s.removed, e.SamePlace): // the cache at that place is already removed
 			case onNodes:
 				err = s.removeFromNodes(ctx, site, o.polls, e)
 			default:

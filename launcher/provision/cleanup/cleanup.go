@@ -156,7 +156,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		}
 
 		switch {
-		case !hasWork:
+		case !hasWork: // there is nothing to clean up
 		case spared:
 			report.Alone = append(report.Alone, r)
 		case named || !r.Running:

@@ -175,8 +175,8 @@ func inQueue(ctx context.Context, site *gat.Site, ids []gat.JobID, names []strin
 
 	for _, st := range list {
 		switch {
-		case st.State == gat.Unknown || st.State.Final():
-		case slices.ContainsFunc(live, func(l gat.JobStatus) bool { return l.ID == st.ID }):
+		case st.State == gat.Unknown || st.State.Final(): // the job has left the queue
+		case slices.ContainsFunc(live, func(l gat.JobStatus) bool { return l.ID == st.ID }): // the search by name has found it
 		case searched:
 			renamed = append(renamed, st)
 		default:

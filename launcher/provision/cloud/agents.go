@@ -35,7 +35,7 @@ func Configure(rec *boot.Record, site *sites.Site) {
 func UpdateStatus(c *record.SiteChanged, instances int, err error) {
 	c.Wanted = max(instances, c.Up)
 	switch {
-	case c.Up > 0:
+	case c.Up > 0: // the site's pilots decide its state
 	case instances > 0:
 		c.State = record.SiteStarting
 		c.SetFailures(nil)

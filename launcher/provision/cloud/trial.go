@@ -88,7 +88,7 @@ func (t *Trial) observe(now time.Time, in iaas.Resource, o iaas.Order) {
 	t.expired = late >= 0
 	inTime := late <= trialWindow-time.Minute // after that, the instance's own timer may have ended it
 	switch {
-	case in.State == iaas.Alive && inTime:
+	case in.State == iaas.Alive && inTime: // the provider still has time to terminate it
 	case in.State == iaas.Alive:
 		t.conclude(finding{err: notEnforced(fmt.Sprintf("instance %s still ran %s after its fleet had expired", in.ID, format.FormatDuration(late)))})
 	case !inTime:

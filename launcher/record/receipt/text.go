@@ -428,7 +428,7 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 			fmt.Fprintf(&b, "%d times ", op.Count)
 		}
 		switch op.Op {
-		case gat.OpRun, gat.OpCommand:
+		case gat.OpRun, gat.OpCommand: // the detail is the command itself
 		case gat.OpRunInside:
 			b.WriteString("inside a job: ")
 		default:

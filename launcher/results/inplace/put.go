@@ -334,7 +334,7 @@ func (p *putter) putAll(list []*result) {
 		switch {
 		case f.removes():
 			removals = append(removals, f)
-		case f.info == nil:
+		case f.info == nil: // there is no file to write
 		case isLink(f.info):
 			links = append(links, f)
 		default:

@@ -49,7 +49,7 @@ func (p *putter) saveOriginals(list []*result) error {
 		_, isKnown := h.Originals[f.path]
 		_, isPlaced := p.earlier[f.path]
 		switch {
-		case !writesInput(f) || h.IsResult(f.path):
+		case !writesInput(f) || h.IsResult(f.path): // the result replaces no input of the user's
 		case !f.equal:
 			backup, _, err := pathBelow(f.path, p.Out, replacedName+"/"+f.name)
 			if err != nil {

@@ -67,7 +67,7 @@ func takeBack(out, prefix string, selects func(name string) bool) (moved, left [
 		switch {
 		case !isPlaced:
 			continue
-		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR): // the file is gone, so there is nothing to move
 		case err != nil:
 			return nil, nil, err
 		case isUsersVersion(h, path):

@@ -265,7 +265,7 @@ func (f *Follower) receive(ctx context.Context, pilot wire.Peer, m *wire.NewVers
 	}
 
 	switch {
-	case m.Version.Root.IsZero():
+	case m.Version.Root.IsZero(): // the message had only a warning
 	case m.Checkpoint > 0 && f.Checkpoints != nil:
 		wait = f.Checkpoints.Announced(pilot, m)
 	case m.Checkpoint == 0 && f.Live != nil:

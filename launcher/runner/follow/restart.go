@@ -83,7 +83,7 @@ func (f *Follower) dropState(dir string) (left bool) {
 	fs.WalkDir(root.FS(), dir, func(at string, d fs.DirEntry, err error) error { //nolint:errcheck // files that cannot be listed are kept
 		name := strings.TrimPrefix(at, dir+"/")
 		switch {
-		case err != nil:
+		case err != nil: // an entry that cannot be listed stays
 		case d.IsDir():
 			dirs = append(dirs, at)
 		case isLog(name):

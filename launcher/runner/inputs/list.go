@@ -187,7 +187,7 @@ func Warnings(job *workload.Job, set *staging.Built, remote bool) (list []string
 	}
 
 	switch {
-	case len(set.Outside) == 0:
+	case len(set.Outside) == 0: // all links have their targets
 	case job.Untrusted:
 		list = append(list, hint.Add("a sandbox does not get the targets of these symbolic links: "+shortlist.Of(set.Outside, 3),
 			"if you trust the project with a target, add --input TARGET or --bind TARGET:ro"))

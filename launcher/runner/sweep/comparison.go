@@ -196,11 +196,11 @@ func (c *comparison) judgeShared(d *difference, run, site string) verdict {
 	for _, key := range differingKeys(d.was, c.now) {
 		_, hasNow := c.now[key]
 		switch {
-		case key.setting == "" || (key.site != "" && key.site != site):
+		case key.setting == "" || (key.site != "" && key.site != site): // the key is a file, or a setting of another site
 		case key.site != "" && !hasNow:
 			v.isPartial = true
 			c.doubts[fmt.Sprintf("the %s has changed, because this run does not use site %s", key.setting, site)] = true
-		case c.accepted.accepts(run, cmp.Or(c.now[key].source, key.setting), c.now[key].version):
+		case c.accepted.accepts(run, cmp.Or(c.now[key].source, key.setting), c.now[key].version): // the user has accepted this change with --touch
 		case !slices.Contains(names, c.now[key].source):
 			names = append(names, cmp.Or(c.now[key].source, key.setting))
 		}

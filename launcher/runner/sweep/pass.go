@@ -196,7 +196,7 @@ func endOfPasses(last core.JobEnded, failed map[uint32]wire.Exit, total int) cor
 	for _, exit := range failed {
 		limit = limit || exit.Reason == wire.ExitLimit
 		switch {
-		case exit.Reason != wire.ExitProgram:
+		case exit.Reason != wire.ExitProgram: // only a program's own status counts
 		case status == 0 || status == exitOf(exit):
 			status = exitOf(exit)
 		default:

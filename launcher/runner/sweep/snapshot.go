@@ -39,7 +39,7 @@ func openSnapshot(job *workload.Job, dir string, saved *inputs.Index, emit func(
 	}
 
 	switch {
-	case saved != nil:
+	case saved != nil: // the takeover uses the saved inputs
 	case job.Resume: // the launcher was killed before it saved a snapshot, or its disk was full
 		emit(record.Warned{Text: "the run has no copy of its inputs, so the remaining tasks get the current files"})
 		os.Remove(s.files.Data)

@@ -140,7 +140,7 @@ func readScript(list []getopt.Option, args []string, stdin io.Reader) (name, tex
 	data, err := io.ReadAll(io.LimitReader(from, maxScript+1))
 	text = string(command.FixEncoding(data))
 	switch {
-	case err != nil:
+	case err != nil: // the error is returned below
 	case len(data) > maxScript || strings.Contains(text, "\x00"):
 		err = hint.Errorf(errors.New("the job script is a binary file or is larger than 4 MiB"), "to run a program, use sbatch --wrap PROGRAM")
 	case strings.TrimSpace(text) == "":

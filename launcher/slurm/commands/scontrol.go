@@ -72,7 +72,7 @@ func (i *invocation) scontrol(args []string) error {
 
 	positional = strings.Fields(strings.ToLower(strings.ReplaceAll(strings.Join(positional, " "), "=", " "))) // accept "show jobid=17" too
 	switch {
-	case len(positional) < 2:
+	case len(positional) < 2: // an incomplete command is refused below
 	case positional[0] == "show" && strings.HasPrefix(positional[1], "conf"):
 		fmt.Fprint(i.stdout, batchjob.Config)
 		return nil

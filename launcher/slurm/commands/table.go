@@ -95,7 +95,7 @@ func line[Row any](columns []column[Row], cell func(*column[Row]) string) string
 		c := &columns[i]
 		text := printable(cell(c))
 		switch spare := c.width - utf8.RuneCountInString(text); {
-		case c.width == 0:
+		case c.width == 0: // the column has no fixed width
 		case spare < 0:
 			text = string([]rune(text)[:c.width-len(c.mark)]) + c.mark
 		case c.right:

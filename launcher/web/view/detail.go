@@ -204,7 +204,7 @@ func (d *Detail) listFiles(root *os.Root) {
 			name := path.Join(dirs[0], entry.Name())
 			info, err := root.Lstat(name)
 			switch {
-			case err != nil || name == string(record.Stdout) || name == string(record.Stderr):
+			case err != nil || name == string(record.Stdout) || name == string(record.Stderr): // the output streams are shown separately
 			case info.IsDir():
 				dirs = append(dirs, name)
 			case info.Mode().IsRegular():

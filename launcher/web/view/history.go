@@ -219,7 +219,7 @@ func (h *history) addLastAttempt(w *span, d record.WorkerChanged) {
 		h.taskEnds[place] = slices.Delete(ends, latest, latest+1)
 	}
 	switch {
-	case d.Code == wire.ReasonNoMoreTasks:
+	case d.Code == wire.ReasonNoMoreTasks: // the worker was idle
 	case d.State != record.WorkerLost && (d.Code == wire.ReasonJobEnded || d.Code == ""):
 		h.cutShort = append(h.cutShort, attempt)
 	default:

@@ -113,7 +113,7 @@ func (r *Run) fold(overlay record.Overlay, open []string, limit int) Network {
 
 		room := maxHubs
 		switch {
-		case n.Role != wire.RolePilot:
+		case n.Role != wire.RolePilot: // hubs and the launcher have the limit above
 		case slices.Contains(open, n.Site):
 			room = maxOpened
 		case allPilots <= maxUnfolded, pilots[n.Site] <= max(1, maxUnfolded/len(pilots)):

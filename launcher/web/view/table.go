@@ -289,7 +289,7 @@ func failurePattern(line string) string {
 	for i := range len(line) {
 		c := line[i]
 		switch {
-		case inNumber && strings.IndexByte("0123456789abcdefx.", c) >= 0:
+		case inNumber && strings.IndexByte("0123456789abcdefx.", c) >= 0: // the number continues
 		case c >= '0' && c <= '9':
 			pattern = append(pattern, '#')
 			inNumber = true

@@ -89,7 +89,7 @@ func readLines(text string, flags Flags, readers ...*reader) []*reader {
 		r.text = rest
 
 		switch {
-		case len(r.Directives) >= maxDirectives:
+		case len(r.Directives) >= maxDirectives: // ignore the directives beyond the limit
 		case commands && !r.anywhere:
 			r.ignore(fmt.Sprintf(hint.Add("%s lines after the first command are ignored, as in %s",
 				"move them above the first command"), prefix, r.title))

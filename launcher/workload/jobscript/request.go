@@ -185,7 +185,7 @@ func export(r *reader, value string) {
 	for one := range strings.SplitSeq(value, ",") {
 		one = strings.TrimSpace(one)
 		switch strings.ToUpper(one) {
-		case "", "ALL", "NONE", "NIL":
+		case "", "ALL", "NONE", "NIL": // these words name no variable
 		default:
 			r.Export = append(r.Export, one)
 		}
@@ -199,7 +199,7 @@ func exportOnly(r *reader, value string) {
 	export(r, value)
 	r.OnlyExport = !slices.Contains(strings.Split(strings.ToUpper(value), ","), "ALL")
 	switch {
-	case len(r.Export) > 0:
+	case len(r.Export) > 0: // export has described the directive
 	case r.OnlyExport:
 		r.last().Meaning = "none of your environment variables are sent to the workers"
 	default:
@@ -272,7 +272,7 @@ const (
 // writes none, because it sends the output by mail. The field Array must be set.
 func (s *Script) UseDefaultOutput() {
 	switch {
-	case s.Scheduler == wire.LSF:
+	case s.Scheduler == wire.LSF: // LSF has no default file
 	case s.Scheduler == wire.Slurm:
 		s.Stdout = cmp.Or(s.Stdout, SlurmOutputName(s.Array.Count > 0))
 		s.Join = s.Stderr == ""

@@ -134,7 +134,7 @@ func (u *usage) call(args []*syntax.Word) {
 		}
 	case name == "mkdir", name == "touch", name == "tee":
 		u.recordWrites(args[1:]...)
-	case slices.Contains(readNoFiles, name):
+	case slices.Contains(readNoFiles, name): // its arguments are not files
 	case strings.ContainsAny(name, "/ "): // a path, or a variable that holds a command with its arguments
 		u.recordReads(args...)
 	default:

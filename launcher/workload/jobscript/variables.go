@@ -34,8 +34,8 @@ func (s *Script) Choose(read []string, lookup func(string) (string, bool)) (v Va
 		value, ok := lookup(name)
 		kv := name + "=" + value
 		switch {
-		case !ok || ofHost.MatchString(name):
-		case slices.ContainsFunc(v.Set, func(kv string) bool { return strings.HasPrefix(kv, name+"=") }):
+		case !ok || ofHost.MatchString(name): // the variable is not set, or each host has its own value
+		case slices.ContainsFunc(v.Set, func(kv string) bool { return strings.HasPrefix(kv, name+"=") }): // a directive has set the variable
 		case s.OnlyExport && !slices.Contains(exported, name):
 			v.Withheld = append(v.Withheld, name)
 		case IsSecret(name, value) || len(kv) > room || !utf8.ValidString(value):

@@ -59,10 +59,10 @@ func (i *inspector) companions(file string) (list []string) {
 		switch {
 		case name == base:
 			continue
-		case isPrefix && strings.ContainsAny(name[len(base)-1:len(base)+1], "._-"):
+		case isPrefix && strings.ContainsAny(name[len(base)-1:len(base)+1], "._-"): // the name continues the prefix at a separator, so send it
 		case isPrefix:
 			continue
-		case extends && slices.Contains(databaseSuffixes, suffix):
+		case extends && slices.Contains(databaseSuffixes, suffix): // send the files that complete a database
 		case extends && suffix[0] == '.':
 			limited = !isIndex
 		case !isIndex || name != stem+ext[1:]:

@@ -16,7 +16,7 @@ import (
 func (p *Project) String() string {
 	var what []string
 	switch {
-	case !p.Files.sendsRoot():
+	case !p.Files.sendsRoot(): // no file of the project is sent
 	case !p.Files.needsRoot():
 		what = append(what, "the results of earlier runs")
 	case p.Files.namedOnly:

@@ -124,7 +124,7 @@ func (i *inspector) linksOutOf(dir string) (files, others []string) {
 		target := Real(file)
 		info, err := os.Stat(target)
 		switch {
-		case err != nil || in(dir, target):
+		case err != nil || in(dir, target): // the link is broken, or works in a copy of dir
 		case info.Mode().IsRegular() && i.maySend(target):
 			files = append(files, slashed(dir, file))
 		default:

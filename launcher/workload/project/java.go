@@ -183,7 +183,7 @@ func (s *Selection) sendManifestEntry(jar, entry string) {
 	file := filepath.Clean(relativeTo(filepath.Dir(local), filepath.FromSlash(name)))
 	isReachable := !path.IsAbs(name) && path.Join(".", s.at(file)) == path.Join(parent(s.at(sent)), name)
 	switch {
-	case !exists(file), path.IsAbs(name) && isSystem(file):
+	case !exists(file), path.IsAbs(name) && isSystem(file): // Java ignores a missing entry, and each host has its own system files
 	case !isReachable && (command.IsJarName(file) || s.local.isClassDir(file)):
 		text := fmt.Sprintf("the manifest of %s names %q, which is not at that path on a worker", Shown(s.loc.workDir, jar), entry)
 		s.warn(hint.Add(text, "write the class path in the command: java -cp JAR:JAR CLASS"))

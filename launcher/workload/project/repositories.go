@@ -29,7 +29,7 @@ func (p *Project) Repositories() ([]string, error) {
 
 	list := slices.Clone(p.Contents.nested)
 	switch {
-	case top == "":
+	case top == "": // the project is not in a repository
 	case p.Files.namedOnly:
 		return nil, errors.New("the directory holds more than one project, so only the files that the command names are sent")
 	case !p.Files.needsRoot():

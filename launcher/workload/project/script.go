@@ -57,13 +57,13 @@ func (p *Project) Script(reads, writes []string) {
 
 	for _, file := range files {
 		switch {
-		case isShared(file), !exact[file] && p.local.linksToUnusable(file):
+		case isShared(file), !exact[file] && p.local.linksToUnusable(file): // such a file is never sent for a script
 		case file == p.Root:
 			p.Files.namedOnly = false
 		default:
 			to, _ := p.Files.route(file)
 			switch {
-			case !in(p.Root, to) && (isSystem(to) || isShared(to)):
+			case !in(p.Root, to) && (isSystem(to) || isShared(to)): // each host has its own version of the link's target
 			case exact[file] || !in(p.Root, to):
 				p.Files.send(to, named)
 			default:

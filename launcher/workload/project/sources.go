@@ -38,7 +38,7 @@ func (s *Sources) add(file, at string) {
 	switch {
 	case at == s.loc.App:
 		s.paths = slices.Insert(s.paths, 0, file)
-	case len(s.paths) >= maxSources && !isNamed, !sourceName.MatchString(path.Base(at)):
+	case len(s.paths) >= maxSources && !isNamed, !sourceName.MatchString(path.Base(at)): // the list is full, or the file is no source file
 	case isNamed && len(s.paths) < 2*maxSources:
 		s.paths = slices.Insert(s.paths, 0, file)
 	default:

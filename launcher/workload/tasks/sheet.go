@@ -144,7 +144,7 @@ func (s *sheet) columns(delimiter rune, bare bool) (params []Param, err error) {
 		}
 
 		switch {
-		case filled == 0:
+		case filled == 0: // an empty row
 		case params == nil:
 			named = filled
 			for i, name := range cells {

@@ -172,7 +172,7 @@ func (t *Table) Keys() (keys []string, omitted bool) {
 	for i := t.scanned.rows; i < t.sweep.Count(); i++ {
 		for _, f := range Fields(t.Row(i).Result) {
 			switch {
-			case seen[f.Key]:
+			case seen[f.Key]: // the key has its column
 			case len(keys) == MaxKeys || len(f.Key) > MaxKeyLength:
 				omitted = true
 			default:

@@ -101,7 +101,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 			return 0, c.error("read", os.ErrDeadlineExceeded)
 		case len(b) == 0:
 			return 0, nil
-		case c.held > 0:
+		case c.held > 0: // delivery is suspended, so wait below
 		case len(c.queue) > 0 && !c.queue[0].at.After(now):
 			first := &c.queue[0]
 			if first.bytes == nil {

@@ -190,7 +190,7 @@ func (h *Host) receive(p packet) {
 		}
 	case reset:
 		switch {
-		case c == nil:
+		case c == nil: // the connection is already gone
 		case c.state == synSent || (c.state == synReceived && c.listener == nil):
 			c.refusal = syscall.ECONNREFUSED
 			c.forget()
@@ -208,7 +208,7 @@ func (h *Host) receiveSYN(c *Conn, p packet) {
 		c.state = synReceived
 		c.peer = p.from
 		h.send(synAck, c)
-	case c != nil:
+	case c != nil: // ignore a late SYN for an open connection
 	default:
 		l := h.listeners[p.dst.Port()]
 		if l == nil {

@@ -62,7 +62,7 @@ func (t *Table) Next(args []string) (o Option, rest []string, err error) {
 	attached := false
 
 	switch {
-	case t.SingleDash && exact:
+	case t.SingleDash && exact: // the whole word is the option's name
 	case arg[1] == '-':
 		var name string
 		name, o.Value, attached = strings.Cut(arg[2:], "=")
@@ -70,7 +70,7 @@ func (t *Table) Next(args []string) (o Option, rest []string, err error) {
 	default:
 		s = t.specs[arg[1:2]]
 		switch more := arg[2:]; {
-		case more == "" || s.name == "":
+		case more == "" || s.name == "": // nothing follows the letter, or the option is unknown
 		case s.needsValue:
 			o.Value = more
 			attached = true

@@ -86,7 +86,7 @@ func readArguments(args []string) (host string, argv []string, direct bool) {
 			direct = true
 		case len(args) > 1 && slices.Contains([]string{"-l", "-o", "-p", "-i"}, a):
 			args = args[1:]
-		case strings.HasPrefix(a, "-"):
+		case strings.HasPrefix(a, "-"): // an option without a value
 		case host == "":
 			host = a
 		default:

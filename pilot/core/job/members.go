@@ -138,7 +138,7 @@ func (p *Primary) PilotsDown(now mono.Instant, ids []wire.NodeID, reason wire.Re
 func (p *Primary) Ack(now mono.Instant, from wire.NodeID, a *wire.Ack, fx *Effects) {
 	m := p.Pilots.byID[from]
 	switch {
-	case m == nil:
+	case m == nil: // the pilot is not a member of the job
 	case a.Of == wire.KindClosed && p.state.end != nil:
 		m.involved = false
 	case a.Of == wire.KindRenew && p.state.end == nil:

@@ -63,7 +63,7 @@ func (p *Pilot) offerWorkers(now mono.Instant, fx *Effects) {
 	for _, w := range slices.Clone(p.Workers.all) {
 		w.Rank = noRank
 		switch {
-		case w.surplus:
+		case w.surplus: // the worker exits after its current task, so it needs no rank
 		case w.running():
 			p.offered = append(p.offered, w)
 		default:
@@ -116,10 +116,10 @@ func (p *Pilot) Rejoined(now mono.Instant, m *wire.Rejoined, rented bool, fx *Ef
 // drops the job once the hub has its results. Otherwise it would occupy its host until the launcher returns.
 func (p *Pilot) ReleaseIfIdle(now mono.Instant, hub wire.NodeID, fx *Effects) {
 	switch {
-	case p.Workers.closing || !p.Leadership.Managed():
+	case p.Workers.closing || !p.Leadership.Managed(): // the pilot is closing already, or the launcher decides about it
 	case p.Tasks.queue == nil:
 		p.releaseWorkers(now, hub, fx)
-	case len(p.Workers.all) > 0 || !p.Tasks.queue.Idle():
+	case len(p.Workers.all) > 0 || !p.Tasks.queue.Idle(): // the pilot still has work
 	case p.Handovers.AllStored(hub):
 		p.Close(now, wire.ExitDrained, fx)
 	default:

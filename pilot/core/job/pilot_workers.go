@@ -70,7 +70,7 @@ func (s *WorkerSet) Closing() bool { return s.closing }
 func (s *WorkerSet) supersede(now mono.Instant, a wire.Attempt, fx *Effects) {
 	for _, w := range slices.Clone(s.all) {
 		switch {
-		case w.Rank != a.Rank || w.Attempt.Attempt >= a.Attempt:
+		case w.Rank != a.Rank || w.Attempt.Attempt >= a.Attempt: // the worker is not an older attempt of this rank
 		case s.protects(w):
 			w.kept = true
 		default:

@@ -30,7 +30,7 @@ type savedFiles struct {
 // those, and so keeps its used wall time.
 func (s *savedFiles) moveTo(site string, checkpoints bool) {
 	switch {
-	case s.site == site:
+	case s.site == site: // the files stay valid at the same site
 	case checkpoints:
 		s.from = wire.From{Used: s.from.Used}
 	case !s.from.Root.IsZero():

@@ -288,7 +288,7 @@ func (s *Sequencer) wantsFlush() bool { return s.ready || s.flushed < s.reg.last
 // Next returns the time at which Tick should be called, which may be in the past.
 func (s *Sequencer) Next() mono.Instant {
 	switch {
-	case s.interrupted:
+	case s.interrupted: // only the next round is due
 	case s.recovery != nil && s.recovery.advanced:
 		return 0
 	case s.recovery == nil && s.wantsFlush():

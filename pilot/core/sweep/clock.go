@@ -29,7 +29,7 @@ func (c *clockOffset) received(now mono.Instant, sent time.Duration) {
 // roundTrip handles a report that also completes a round trip, after [clockOffset.received].
 func (c *clockOffset) roundTrip(now mono.Instant, sent time.Duration, rtt time.Duration) {
 	switch {
-	case sent == 0:
+	case sent == 0: // the report has no time
 	case c.centered:
 		c.offset = max(c.offset, now.Add(-sent).Add(-rtt).Elapsed())
 	default:

@@ -31,7 +31,7 @@ func (o *opening) samples() bool {
 // assigned records that p has got t.
 func (o *opening) assigned(p *pilot, t *task) {
 	switch {
-	case o.over, t.again, p.host.Untrusted():
+	case o.over, t.again, p.host.Untrusted(): // the task is no part of the opening sample
 	case o.samples():
 		t.sample = sampled
 	case o.sampled < sampleSize, !p.host.Suspicious():

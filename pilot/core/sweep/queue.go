@@ -93,7 +93,7 @@ func (q *Queue) Tasks(now mono.Instant, m *wire.Tasks, fx *Effects) {
 	}
 
 	switch {
-	case len(m.Batches) == 0:
+	case len(m.Batches) == 0: // no new task needs an acknowledgement
 	case first || q.seen == seen:
 		// Acknowledge at once: the sender is measuring the round trip, or has missed the last
 		// acknowledgement.

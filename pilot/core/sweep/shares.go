@@ -76,7 +76,7 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 	room := Divide(free, weights)
 	for i := len(sh.tasks) - 1; i >= 0; i-- {
 		switch t := &sh.tasks[i]; {
-		case sh.withheld.has(uint32(i)):
+		case sh.withheld.has(uint32(i)): // a withheld task stays in its partition
 		case t.state == taskAssigned && sites[t.pilot] != stopsWithLauncher:
 			t.partition = uint16(sites[t.pilot] + 1)
 		case t.state != taskAssigned && t.state != taskWaiting:

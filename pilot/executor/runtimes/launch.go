@@ -60,7 +60,7 @@ func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error
 			return withInterpreter(o)
 		}
 		return Launch{Argv: append([]string{o.path()}, o.Args...)}, nil
-	case JVM:
+	case JVM: // the command is built below
 	default:
 		return Launch{}, fmt.Errorf("prepare %s: cannot run an application of kind %v", o.App, app.Kind)
 	}

@@ -64,7 +64,7 @@ func (s *settings) useApptainer(cmd *exec.Cmd, state string, gpus bool, mounts, 
 
 	// A mount of /dev would disable its devices. These options add the GPUs if the host's settings hide them.
 	switch {
-	case !gpus:
+	case !gpus: // the job has no GPUs
 	case unix.Access("/dev/kfd", unix.F_OK) == nil && unix.Access("/dev/nvidiactl", unix.F_OK) != nil:
 		args = append(args, "--rocm")
 	default:

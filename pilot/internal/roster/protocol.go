@@ -239,7 +239,7 @@ func difference(from, to *Table, hideAddresses bool) (list []pageUpdate) {
 
 		u := pageUpdate{Index: uint32(i), Attempts: p.attempts}
 		switch {
-		case bytes.Equal(p.pilots, old.pilots):
+		case bytes.Equal(p.pilots, old.pilots): // only the attempts have changed
 		case hideAddresses:
 			u.Pilots = withoutAddresses(p).pilots
 		default:

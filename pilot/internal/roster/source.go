@@ -175,7 +175,7 @@ func (src *source) ended(e core.WorkerChanged) {
 		}
 
 		switch {
-		case m.State != Live || m.Attempt != e.Key.Attempt:
+		case m.State != Live || m.Attempt != e.Key.Attempt: // the event is about an earlier attempt, or repeats an end
 		case e.Change == job.Lost:
 			m.State = Lost
 			src.dismissRelay(&m.Pilot)

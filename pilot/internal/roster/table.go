@@ -147,7 +147,7 @@ func (t *Table) completedFrom(older *Table) *Table {
 
 func (m Member) completedFrom(old Member) Member {
 	switch {
-	case old.State == Waiting:
+	case old.State == Waiting: // the old entry has nothing to add
 	case m.State == Waiting:
 		m = old
 	case m.Node.IsZero(): // the attempt ended before the primary learned its pilot

@@ -134,7 +134,7 @@ func (w *Worker) lookup(kind uint16, dump bool, request []byte) (found [][]byte)
 				found = append(found, l.Describe(sock.Attr(unix.IFLA_TXQLEN, sock.Uint32(1000)), sock.Attr(unix.IFLA_OPERSTATE, []byte{operational})))
 			}
 		}
-	case family != unix.AF_UNSPEC && family != unix.AF_INET && family != unix.AF_PACKET:
+	case family != unix.AF_UNSPEC && family != unix.AF_INET && family != unix.AF_PACKET: // the worker has no addresses of other families
 	case kind == unix.RTM_GETADDR:
 		found = append(found, lo.Address(), own.Address())
 	case kind == unix.RTM_GETROUTE:

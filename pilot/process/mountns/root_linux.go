@@ -249,7 +249,7 @@ func (b *builder) addImage(image, at string, needed []string) error {
 		}
 
 		switch {
-		case slices.Contains(needed, path):
+		case slices.Contains(needed, path): // another mount provides this path
 		case e.Type() == fs.ModeSymlink:
 			var target string
 			target, err = os.Readlink(real)

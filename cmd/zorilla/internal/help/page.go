@@ -32,7 +32,7 @@ func Page(markdown string, width int) string {
 			inCode = !inCode
 		case inCode:
 			b.WriteString(strings.TrimRight("   "+line, " ") + "\n")
-		case strings.HasPrefix(line, "<!--"), strings.HasPrefix(line, "|--"):
+		case strings.HasPrefix(line, "<!--"), strings.HasPrefix(line, "|--"): // a comment, or the line below a table's header
 		case strings.HasPrefix(line, "|"):
 			table = append(table, cells(line))
 		case strings.HasPrefix(line, "#"):
@@ -97,7 +97,7 @@ func writeTable(b *strings.Builder, rows [][]string, width int) {
 		format.Wrap(b, row[0], "   ", "   ", width)
 		for i := 1; i < min(len(row), len(columns)); i++ {
 			switch {
-			case row[i] == "":
+			case row[i] == "": // omit an empty cell
 			case len(columns) == 2:
 				format.Wrap(b, row[i], "      ", "      ", width)
 			default:

@@ -137,7 +137,7 @@ func (o *output) showPartialLines() {
 
 func (s *stream) showPartialLine(now time.Time) {
 	switch {
-	case !s.showsPartial || !s.lines.Unfinished():
+	case !s.showsPartial || !s.lines.Unfinished(): // there is no partial line to show
 	case s.next.IsZero():
 		s.next = now.Add(partialLineBackoff.First / 2)
 		s.wait = partialLineBackoff.First

@@ -109,7 +109,7 @@ func (p *Printer) Event(e record.Event) {
 			p.mu.Unlock()
 		}
 		switch {
-		case p.o.JSON:
+		case p.o.JSON: // the event has been printed as JSON
 		case o.Task:
 			if o.Stream == record.Stderr && !p.o.Prefix {
 				o.Data = p.sweep.failures.shownStderr(o.Rank, o.Data)

@@ -97,7 +97,7 @@ func (o *taskOutput) flush() {
 // end terminates the last line of a task's output.
 func (s *taskStream) end() {
 	switch {
-	case s == nil:
+	case s == nil: // no task has printed anything yet
 	case s.lines != nil:
 		s.lines.Close()
 	case s.midLine:
@@ -234,7 +234,7 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 	}
 
 	switch {
-	case d.Outcome == record.OutcomeUsage && d.Out == "":
+	case d.Outcome == record.OutcomeUsage && d.Out == "": // the run was refused, so there is nothing to rerun
 	case d.Attachable: // the command's last line recommends attach
 	case st.Failed > 0:
 		text = hint.Add(text, "run the failed tasks again with zorilla rerun "+run)

@@ -101,7 +101,7 @@ func siteLine(s record.SiteStatus, name int) string {
 	}
 
 	switch {
-	case s.Wanted == 0, s.Guest != "":
+	case s.Wanted == 0, s.Guest != "": // the state is the whole description
 	case s.Up == s.Wanted:
 		fmt.Fprintf(&b, "%d %s up", s.Up, format.Plural(s.Up, "pilot"))
 	case s.Queued > 0:

@@ -261,7 +261,7 @@ func (q *Queue) Refused(now time.Time, err error, final bool) {
 	switch {
 	case final:
 		q.close(err)
-	case q.live() > 0 || q.awaitsPilots():
+	case q.live() > 0 || q.awaitsPilots(): // other jobs may still run the work, so keep trying
 	case q.refused >= MaxRefused:
 		q.close(fmt.Errorf("the scheduler rejected %d submissions in a row: %w", q.refused, err))
 	case now.Sub(q.refusedAt) >= q.lim.Hold:

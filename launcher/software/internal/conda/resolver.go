@@ -103,7 +103,7 @@ func related(all []solution, specs []string, minor int) (same []solution, base s
 		switch {
 		case slices.Equal(s.Specs, specs):
 			same = append(same, s)
-		case slices.ContainsFunc(s.Specs, func(spec string) bool { return !slices.Contains(specs, spec) }):
+		case slices.ContainsFunc(s.Specs, func(spec string) bool { return !slices.Contains(specs, spec) }): // the solution has a package that is not wanted
 		case len(s.Specs) > len(base.Specs) && (s.glibc() <= minor || minor <= s.TooOld):
 			base = s
 		}

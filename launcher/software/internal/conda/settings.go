@@ -230,9 +230,9 @@ func (s *Settings) loginFor(u *url.URL) (best login, found bool) {
 			host = u.Hostname()
 		}
 		switch {
-		case l.scheme == "https" && u.Scheme != "https":
-		case !strings.EqualFold(host, domain) && (!wildcard || !strings.HasSuffix(host, "."+domain)):
-		case u.Path != l.path && !strings.HasPrefix(u.Path, strings.TrimSuffix(l.path, "/")+"/"):
+		case l.scheme == "https" && u.Scheme != "https": // a login for https is never sent without TLS
+		case !strings.EqualFold(host, domain) && (!wildcard || !strings.HasSuffix(host, "."+domain)): // the login is for another host
+		case u.Path != l.path && !strings.HasPrefix(u.Path, strings.TrimSuffix(l.path, "/")+"/"): // the login is for another path
 		case !found || len(l.path) >= len(best.path):
 			best = l
 			found = true

@@ -46,14 +46,14 @@ func scan(prefix string) (map[string]fs.FileInfo, error) {
 		for _, entry := range entries {
 			name := path.Join(dir, entry.Name())
 			switch {
-			case dir == "" && (!entry.IsDir() || name[0] == '.'), entry.Name() == "__pycache__":
+			case dir == "" && (!entry.IsDir() || name[0] == '.'), entry.Name() == "__pycache__": // skip the top-level files, hidden directories and bytecode
 			case !entry.IsDir():
 				if info, err := entry.Info(); err == nil { // ignore a file that has just been removed
 					mu.Lock()
 					files[name] = info
 					mu.Unlock()
 				}
-			case slices.Contains(ignoredDirs, name):
+			case slices.Contains(ignoredDirs, name): // the directory is not part of the environment
 			case !g.TryGo(func() error { return read(name) }):
 				err = cmp.Or(err, read(name))
 			}

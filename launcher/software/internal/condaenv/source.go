@@ -113,7 +113,7 @@ func (s *Source) localVariables() (env []string, err error) {
 			value = getenv(name) // the user may have changed the variable since
 		}
 		switch {
-		case slices.Contains(s.o.Variables, name):
+		case slices.Contains(s.o.Variables, name): // --env has priority
 		case !jobscript.IsSecret(name, value):
 			env = append(env, name+"="+value)
 		case !active || s.o.MoreSites: // all pilots and the run's record get a layer's variables

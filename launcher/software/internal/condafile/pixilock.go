@@ -74,7 +74,7 @@ func ParsePixiLock(data []byte) (locks map[string]Lock, variants map[string]stri
 			references, locked := environment.Packages[p.Name]
 			subdir := cmp.Or(p.Subdir, p.Name)
 			switch {
-			case !locked:
+			case !locked: // the environment is not locked for this platform
 			case chosen[subdir] != "":
 				variants[name] = chosen[subdir]
 			default:

@@ -101,7 +101,7 @@ func (s *Source) addJulia(w *conda.Preparer) (program string, err error) {
 	}
 
 	switch {
-	case err == nil:
+	case err == nil: // conda has this release
 	case len(s.added) > 0 || w.Ctx.Err() != nil:
 		return "", err
 	case slices.Contains(w.Lacks, lacksMinor):

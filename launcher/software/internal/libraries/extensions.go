@@ -65,9 +65,9 @@ func Warning(o *source.Query, name string, extensions []*native.File, dir string
 	var unsent []string
 	for _, f := range loader.Resolve(extensions).Libraries {
 		switch {
-		case searchesNearby && native.Contains(dir, f.Path):
-		case o.HasCondaProject() && localfs.IsDir(filepath.Join(f.Path, "..", "..", "conda-meta")):
-		case !f.Own && slices.Contains(native.CommonLibraries, f.Name):
+		case searchesNearby && native.Contains(dir, f.Path): // the library is sent with the modules
+		case o.HasCondaProject() && localfs.IsDir(filepath.Join(f.Path, "..", "..", "conda-meta")): // the conda environment supplies the library
+		case !f.Own && slices.Contains(native.CommonLibraries, f.Name): // every host has this library
 		default:
 			unsent = append(unsent, f.Name)
 		}

@@ -82,7 +82,7 @@ func (s *modulesSource) addEntries(dir string, entries []fs.DirEntry) {
 			target, _ = filepath.EvalSymlinks(s.local(at)) // a broken link is sent as it is
 		}
 		switch {
-		case slices.Contains(toolCaches, e.Name()):
+		case slices.Contains(toolCaches, e.Name()): // a cache of a tool is not sent
 		case e.IsDir() && (e.Name()[0] == '@' || e.Name() == ".bin"):
 			inner, _ := os.ReadDir(s.local(at))
 			s.addEntries(at, inner)

@@ -69,7 +69,7 @@ func ParseCall(command []string) (c Call, ok bool) {
 
 		flag, value, joined := strings.Cut(word, "=")
 		switch {
-		case joined:
+		case joined: // the value followed the equals sign
 		case len(word) > 2 && slices.Contains(valuedFlags, word[:2]):
 			flag = word[:2]
 			value = word[2:]

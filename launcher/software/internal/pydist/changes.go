@@ -141,7 +141,7 @@ func (e *Env) WalkPrefix(visit func(name string, info fs.FileInfo)) error {
 		for _, entry := range entries {
 			name := path.Join(dir, entry.Name())
 			switch {
-			case ofTools.MatchString(name):
+			case ofTools.MatchString(name): // the tools that made the environment own this entry
 			case name == "bin" || name == "lib" || name == "include":
 				err = walkDir(name)
 			default:

@@ -124,7 +124,7 @@ func modulesAt(path string, top bool) (modules []string) {
 		switch {
 		case !entry.IsDir() && (filepath.Ext(file) == ".py" || IsCompiled(file)):
 			modules = append(modules, file)
-		case !entry.IsDir(), !identifier.MatchString(entry.Name()), entry.Name() == cacheDir:
+		case !entry.IsDir(), !identifier.MatchString(entry.Name()), entry.Name() == cacheDir: // the entry is neither a module nor a package
 		case !top || exists(filepath.Join(file, "__init__.py")):
 			modules = append(modules, modulesAt(file, false)...)
 		}

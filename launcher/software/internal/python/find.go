@@ -177,7 +177,7 @@ func (finder *Finder) pythonInterpreter() (path string, typed bool) {
 	var names []string
 	for _, program := range finder.TypedPrograms() {
 		switch base := filepath.Base(program); {
-		case !interpreterName.MatchString(base):
+		case !interpreterName.MatchString(base): // another program
 		case base == program:
 			names = append(names, program)
 		case path == "" && localfs.IsFile(finder.ProgramPath(program)):

@@ -125,7 +125,7 @@ func (finder *Finder) referencesOf(lines []string, dir string) (lists []string, 
 	for _, r := range referencesIn("", strings.Join(lines, "\n")) {
 		r.Path = localfs.Absolute(dir, r.Path)
 		switch {
-		case !finder.Untrusted.Allows(r.Path):
+		case !finder.Untrusted.Allows(r.Path): // an untrusted project must not choose files outside it
 		case localfs.IsFile(r.Path) && !slices.Contains(archiveExtensions, filepath.Ext(r.Path)):
 			lists = append(lists, r.Path)
 		default:

@@ -80,7 +80,7 @@ func (finder *Finder) uvProject(dir string) (source.Source, error) {
 
 	synced := false
 	switch {
-	case finder.uv.has("--no-sync"):
+	case finder.uv.has("--no-sync"): // the user wants the environment as it is
 	case finder.Untrusted.IsSet(): // uv would change the project, and run its build backend
 		if finder.lockFileOf(dir) != "" && !finder.uv.has("--frozen") {
 			finder.Warn(hint.Add("in a sandbox, uv.lock is used as it is, even if it is out of date", "add --frozen after uv run to hide this warning"))

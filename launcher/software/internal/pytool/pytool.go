@@ -131,7 +131,7 @@ func ReadCall(dir string, words []string) *Call {
 			c.Dir = localfs.Absolute(dir, value)
 		case isDirFlag:
 			project = value
-		case slices.Contains(neutralFlags, words[0]):
+		case slices.Contains(neutralFlags, words[0]): // the flag does not affect the environment
 		case c.Subcommand == "" && flag == "":
 			c.Subcommand = words[0]
 		case c.Subcommand != "" && (c.Subcommand != "run" || flag == ""):

@@ -98,7 +98,7 @@ func SelectR(r string, available []Build) (version string) {
 	}
 	for _, b := range available {
 		switch {
-		case b.Name != Base:
+		case b.Name != Base: // another package
 		case b.Version == r:
 			return r
 		case Minor(b.Version) >= Minor(r) && (version == "" || Minor(b.Version) < version): // R's minor versions have one digit
@@ -124,7 +124,7 @@ func (p *Project) Compare(solution []Build) (copies []Package, differences []Dif
 	for _, pkg := range p.Packages {
 		version := versions[pkg.CondaName()]
 		switch {
-		case version != "" && sameVersion(version, pkg.Version) && !pkg.Unreleased:
+		case version != "" && sameVersion(version, pkg.Version) && !pkg.Unreleased: // conda has the same version
 		case pkg.portable():
 			copies = append(copies, pkg)
 		default:

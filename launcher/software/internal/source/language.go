@@ -132,7 +132,7 @@ func (l language) IsUsedBy(calls command.Calls) bool {
 func StartedPrograms(calls command.Calls) (words []string) {
 	for _, call := range calls {
 		switch {
-		case call.Plain:
+		case call.Plain: // the call needs no packages
 		case call.Starts(1): // the options of a wrapper cannot be told from its program
 			words = append(words, call.Words...)
 		default:

@@ -204,7 +204,7 @@ func (w *Worker) watch(packets *os.File, loopback bool) {
 	next := func(fd uintptr) bool {
 		n, err := unix.Read(int(fd), buf)
 		switch p, data, ok := parse(buf[:max(n, 0)]); {
-		case !ok:
+		case !ok: // ignore any other packet
 		case !p.udp:
 			w.connect(p, loopback)
 		case !loopback || (p.to.Addr().IsLoopback() && p.to.Port() == sock.DNSPort):

@@ -94,7 +94,7 @@ func (t *Tunnel) send(s Stream) {
 		}
 
 		switch {
-		case f != nil:
+		case f != nil: // send the frame that was chosen above
 		case t.pendingAck >= ackAfter:
 			f = header(kindAck, t.delivered)
 			t.pendingAck = 0

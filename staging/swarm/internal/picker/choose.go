@@ -17,7 +17,7 @@ func (p *Picker) assign(now mono.Instant) {
 	var atSite, atSeniorSites wire.Quarters
 	for _, s := range p.peers {
 		switch {
-		case !s.isWorking(now):
+		case !s.isWorking(now): // an unresponsive peer provides nothing
 		case s.near && s.senior:
 			atSite = wire.AllQuarters
 		case s.near:

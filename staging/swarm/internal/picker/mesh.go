@@ -63,7 +63,7 @@ func (m *mesh[T]) connect(v *vertex[T]) {
 	older := m.vertices[:m.index(v)]
 	for try := 0; try < draws && len(older) > 0 && len(v.edges) < m.degree; try++ {
 		switch a := older[m.rand.IntN(len(older))]; {
-		case slices.Contains(v.edges, a):
+		case slices.Contains(v.edges, a): // they are neighbours already
 		case len(a.edges) < m.degree:
 			m.link(v, a)
 		case len(v.edges)+2 <= m.degree:

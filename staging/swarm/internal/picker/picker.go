@@ -130,7 +130,7 @@ func (p *Picker) Opened(now mono.Instant, id wire.NodeID, rtt time.Duration, has
 // modify it.
 func (p *Picker) Has(now mono.Instant, id wire.NodeID, has Bits) {
 	switch s := p.source(id); {
-	case s == nil || (s.state != open && s.state != late):
+	case s == nil || (s.state != open && s.state != late): // the peer is not a source now
 	case len(has) != len(p.have):
 		p.Ban(now, id)
 	default:
