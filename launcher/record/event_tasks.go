@@ -118,6 +118,12 @@ type RunningTask struct {
 // SetRunning makes the status of a sweep count the running tasks in list instead of its workers. It withdraws an estimate
 // that they contradict.
 func (s *Status) SetRunning(list []RunningTask, now time.Time) {
+	if !s.Sweep.HasUsualPace(list, now) {
+		s.Sweep.Remaining = 0
+	}
+
+	// The next task already has the slot of one that has exited.
+	list = slices.DeleteFunc(slices.Clone(list), func(task RunningTask) bool { return task.Ended })
 	atSite := make(map[string]int)
 	for _, task := range list {
 		atSite[task.Site]++
@@ -129,10 +135,6 @@ func (s *Status) SetRunning(list []RunningTask, now time.Time) {
 
 	byAge := func(a, b RunningTask) int { return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.Task, b.Task)) }
 	s.Sweep.Oldest = slices.SortedFunc(slices.Values(list), byAge)[:min(len(list), MaxOldest)]
-
-	if !s.Sweep.HasUsualPace(list, now) {
-		s.Sweep.Remaining = 0
-	}
 }
 
 // HasUsualPace reports whether the running tasks support an estimate from the rate so far. That rate says nothing about a
@@ -142,7 +144,9 @@ func (t *TasksStatus) HasUsualPace(running []RunningTask, now time.Time) bool {
 	if len(running) == 0 {
 		return t.Longest <= listAge
 	}
-	isOutlier := func(task RunningTask) bool { return now.Sub(task.Started).Seconds() > 2*t.Longest+listAge }
+	isOutlier := func(task RunningTask) bool {
+		return !task.Ended && now.Sub(task.Started).Seconds() > 2*t.Longest+listAge
+	}
 	return !slices.ContainsFunc(running, isOutlier)
 }
 

@@ -233,7 +233,8 @@ func TestEstimateNeedsSupport(t *testing.T) {
 		}
 
 		status := tally.Status()
-		status.SetRunning(running, now)
+		exited := []record.RunningTask{{Task: 99, Site: "a", Started: start, Ended: true}}
+		status.SetRunning(append(exited[:min(1, len(running))], running...), now)
 		if got := status.Sweep.Remaining > 0; got != tt.want {
 			t.Errorf("%s: the estimate is %v s, want one: %v", tt.name, status.Sweep.Remaining, tt.want)
 		}

@@ -100,7 +100,9 @@ func (w *watcher) follow(ctx context.Context, show func(map[int]tasks.Place)) {
 		list, _ := w.runningTasks(ctx) // this fails only when ctx has ended
 		running := make(map[int]tasks.Place, len(list))
 		for _, task := range list {
-			running[indexOf(task.Task)] = tasks.Place{Site: task.Site, Host: task.Host}
+			if !task.Ended {
+				running[indexOf(task.Task)] = tasks.Place{Site: task.Site, Host: task.Host}
+			}
 		}
 		show(running)
 	}
