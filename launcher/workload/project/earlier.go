@@ -84,25 +84,36 @@ func (c *Contents) LargeResults() string {
 		fmt.Sprintf("if the program does not read them, list them in %s, such as /%s", c.loc.shown(ownRules), format.Shown(largest)))
 }
 
-// isOutput reports whether dir, which has the given entries, is the output directory of a run. A run that has not
-// ended has written no report yet.
+// isOutput reports whether dir, which has the given entries, is the output directory of a run.
 //
-// Git's rules do not apply in such a directory. It must therefore have zorilla's ignore file, because a site can put
-// the other names in any directory of the project.
-func isOutput(dir string, list []fs.DirEntry) (ok, ended bool) {
-	ended = has(list, "report.json") && has(list, "receipt.json")
-	hasResults := ended || has(list, "tasks.csv") || has(list, "worker-0")
-	return hasResults && has(list, gitRules) && string(readIn(dir, gitRules)) == "*\n", ended
+// Git's rules do not apply in such a directory. It must therefore have zorilla's ignore file. Otherwise a site could
+// return a report.json and a receipt.json in any directory of the project, and the next run would send the ignored
+// files there. See TestOutputDirectories.
+func isOutput(dir string, list []fs.DirEntry) bool {
+	hasResults := hasEnded(list) || has(list, "tasks.csv") || has(list, "worker-0")
+	if !hasResults || !has(list, gitRules) {
+		return false
+	}
+	return string(readIn(dir, gitRules)) == "*\n"
+}
+
+// hasEnded reports whether the entries of an output directory show that its run has ended.
+func hasEnded(list []fs.DirEntry) bool {
+	return has(list, "report.json") && has(list, "receipt.json")
 }
 
 // isResult reports whether a run has placed an entry, or whether it is in an output directory.
 func (w *walker) isResult(at string) bool {
-	found := w.placed.has(at, false) || w.placed.has(at, true)
-	for !found && at != "" {
-		at = parent(at)
-		found = IsResults(filepath.Join(w.loc.Root, filepath.FromSlash(at)))
+	if w.placed.has(at, false) || w.placed.has(at, true) {
+		return true
 	}
-	return found
+	for at != "" {
+		at = parent(at)
+		if IsResults(w.loc.localPath(at)) {
+			return true
+		}
+	}
+	return false
 }
 
 // resultName matches the entries of an output directory that hold results. The others describe the user's sites and
@@ -112,37 +123,36 @@ var resultName = lazyregexp.New(`^((task|worker)-\d+|tasks\.csv)$`)
 // recordDirs lists the other directories that zorilla creates in an output directory.
 var recordDirs = []string{"runs", "replaced", "checkpoints"}
 
-// output scans the directory zorilla-runs, or the output directory of an earlier run.
-func (w *walker) output(dir, at string, list []fs.DirEntry, ended bool, in rule, r *rules) error {
-	staysHome := path.Base(at) == RunsDir || path.Base(parent(at)) == RunsDir || dir == w.out
-	excluded := r.excluded(at, true)
-	isCandidate := !staysHome && !excluded && (in != sendNamed || w.placed.dirs[at])
-	isInNamedDir := !staysHome && w.files.commonAbove(at) != "" && (in == sendAll || !excluded)
-	isNamed := dir != w.out && (w.files.forced[at] || at == w.loc.Dir)
+// output scans the directory zorilla-runs, or the output directory of a run. It sends all of the directory, only its
+// results, only the files that the command names, or nothing. TestOutputDirectories has examples.
+func (w *walker) output(dir, at string, list []fs.DirEntry, mode sendMode, r *rules) error {
+	isOfThisRun := dir == w.out
+	isDefault := path.Base(at) == RunsDir || path.Base(parent(at)) == RunsDir
+	isChosen := !isDefault && !isOfThisRun // an earlier run had this directory as its --out
+	isExcluded := r.excluded(at, true)
 
-	switch {
-	case isNamed, isInNamedDir, isCandidate && w.files.all:
-		if excluded {
+	// A candidate may be sent although the command does not name it.
+	isInScope := mode != sendNamed || w.placed.dirs[at]
+	isCandidate := isChosen && isInScope && !isExcluded
+
+	isNamed := !isOfThisRun && (w.files.forced[at] || at == w.loc.Dir)
+	isInNamedDir := isChosen && w.files.commonAbove(at) != ""
+	comesWithNamedDir := isInNamedDir && (mode == sendAll || !isExcluded)
+	comesWithWholeProject := isCandidate && w.files.all
+
+	if isNamed || comesWithNamedDir || comesWithWholeProject {
+		if isExcluded { // the rule that excludes the directory would also exclude its files
 			r = noRules(r.untrusted)
 		}
 		w.found.placed[at] = true
 		return w.walk(dir, at, list, sendResults, r)
+	}
 
-	case isCandidate && ended && w.admitOutput(dir, at, list, r):
-		w.found.placed[at] = true
-		w.found.outputs[at] = true
-		for _, d := range list {
-			inner := sendNamed
-			if resultName.MatchString(d.Name()) {
-				inner = sendResults
-			}
-			if err := w.entry(dir, join(at, d.Name()), d, inner, r); err != nil {
-				return err
-			}
-		}
-		return nil
+	if isCandidate && hasEnded(list) && w.admitOutput(dir, at, list, r) {
+		return w.walkResults(dir, at, list, r)
+	}
 
-	case dir != w.out && w.files.requiredDirs[at]:
+	if !isOfThisRun && w.files.requiredDirs[at] {
 		// The command has chosen some files. List the others as one entry.
 		listed := len(w.found.omitted)
 		err := w.walk(dir, at, list, sendNamed, r)
@@ -154,8 +164,32 @@ func (w *walker) output(dir, at string, list []fs.DirEntry, ended bool, in rule,
 	}
 
 	w.found.excluded[at] = staging.None
-	if !staysHome && !w.files.hasPerTaskIn(at) && w.files.needsRoot() {
-		w.found.omitted = append(w.found.omitted, omittedEntry{at: at, likely: isCandidate, unlikely: !isCandidate, excluded: excluded})
+	mayBeMissed := isChosen && !w.files.hasPerTaskIn(at) && w.files.needsRoot()
+	if mayBeMissed {
+		w.found.omitted = append(w.found.omitted, omittedEntry{
+			at:         at,
+			excluded:   isExcluded,
+			likely:     isCandidate,
+			rarelyRead: !isCandidate,
+		})
+	}
+	return nil
+}
+
+// walkResults scans an output directory that [walker.admitOutput] has admitted. Entries that do not match [resultName]
+// are sent only if the command names them.
+func (w *walker) walkResults(dir, at string, list []fs.DirEntry, r *rules) error {
+	w.found.placed[at] = true
+	w.found.outputs[at] = true
+
+	for _, d := range list {
+		mode := sendNamed
+		if resultName.MatchString(d.Name()) {
+			mode = sendResults
+		}
+		if err := w.entry(dir, join(at, d.Name()), d, mode, r); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -167,6 +201,7 @@ func (w *walker) admitOutput(dir, at string, list []fs.DirEntry, r *rules) bool 
 	own, err := os.Stat(filepath.Join(dir, "report.json"))
 	hasModes := err == nil && own.Mode()&0o111 == 0 // on some file systems every file is executable
 
+	// Any error of visit refuses the directory.
 	total := w.outputs
 	visit := func(file string, d fs.DirEntry, err error) error {
 		w.examined++
@@ -188,9 +223,14 @@ func (w *walker) admitOutput(dir, at string, list []fs.DirEntry, r *rules) bool 
 		if err != nil {
 			return err
 		}
+		isExecutable := hasModes && d.Type().IsRegular() && info.Mode()&0o111 != 0
+		if isExecutable || sourceName.MatchString(d.Name()) {
+			return fs.ErrInvalid
+		}
+
 		total.add(info.Size())
-		isCode := sourceName.MatchString(d.Name()) || (hasModes && d.Type().IsRegular() && info.Mode()&0o111 != 0)
-		if isCode || total.files > maxOutputFiles || total.bytes > maxEarlierBytes || w.examined > maxExamined {
+		isTooLarge := total.files > maxOutputFiles || total.bytes > maxEarlierBytes
+		if isTooLarge || w.examined > maxExamined {
 			return fs.ErrInvalid
 		}
 		return nil
@@ -213,26 +253,41 @@ var relativePath = lazyregexp.New(`(?:^|['"])([\w.+-][\w./+-]*)( ?)`)
 // glob('sweep/*'). It sends the part of the path that exists, if that is in an output directory.
 func (a *Args) AddResults(text string) {
 	for _, m := range relativePath.FindAllStringSubmatch(text, maxPathsInText) {
-		first, _, _ := strings.Cut(m[1], "/")
-		file, portable := a.absolute(m[1])
+		name := m[1]
+		startsMessage := m[2] != ""
+		first, _, _ := strings.Cut(name, "/")
+		file, portable := a.absolute(name)
 		mayExist := first == "." || first == ".." || a.existsLocally(first)
-		if !portable || !mayExist || m[2] != "" {
+		if !portable || !mayExist || startsMessage {
 			continue
 		}
 
 		for !exists(file) && file != a.loc.Root {
 			file = filepath.Dir(file)
 		}
-		if Real(file) != file || a.local.isRestricted(file) {
+		passesLink := Real(file) != file
+		if passesLink || a.local.isRestricted(file) {
 			continue
 		}
-		for dir := file; dir != a.loc.Root; dir = filepath.Dir(dir) {
-			if IsResults(dir) && (dir == file || !IsRuns(dir)) {
-				a.files.send(file, named)
-				break
-			}
+
+		if a.isInResults(file) {
+			a.files.send(file, named)
 		}
 	}
+}
+
+// isInResults reports whether a file below Root is a directory of results, or is in the output directory of a run. A
+// file that is merely in zorilla-runs does not count.
+func (a *Args) isInResults(file string) bool {
+	for dir := file; dir != a.loc.Root; dir = filepath.Dir(dir) {
+		if dir != file && IsRuns(dir) {
+			continue
+		}
+		if IsResults(dir) {
+			return true
+		}
+	}
+	return false
 }
 
 // maxPathsInText limits the work of [Args.AddResults].

@@ -22,15 +22,28 @@ import (
 // OmittedPrefix starts the message that lists the files which are not sent to the workers.
 const OmittedPrefix = "files left out: "
 
-// omittedEntry is a file or directory below Root that is not sent.
+// An omittedEntry is a file or directory below Root that is not sent. The walk records it before the program's text has
+// been searched. [Contents.listOmitted] then decides whether the user hears of it:
+//
+//   - An excluded entry is never listed.
+//   - An entry that is likely, or that the program mentions, is listed with a warning.
+//   - Any other entry is listed without a warning, unless it is rarelyRead.
 type omittedEntry struct {
+	at       string
+	excluded bool // .zorillaignore excludes the entry
+	likely   bool // the program probably reads the entry; this takes precedence over rarelyRead
+
+	// These fields restrict what counts as a mention.
+	rarelyRead   bool   // programs rarely read such an entry, so its stem or its extension alone is no mention
+	inProgram    bool   // only a mention in the program itself counts, and not one in the command or in another script
+	requiredText string // the command or a source file must also contain this text; may be empty
+}
+
+// A listedEntry is an omitted entry that the message names.
+type listedEntry struct {
 	at        string
-	mention   string // a text that a program which uses the entry contains besides its name; may be empty
-	likely    bool   // the program probably reads the entry
-	mentioned bool   // the command or a source file contains the name of the entry
-	unlikely  bool   // list the entry only if the program mentions it
-	inProgram bool   // only a mention in the program itself counts, and not one in the command or in another script
-	excluded  bool   // .zorillaignore excludes the entry, so it is not listed
+	mentioned bool // the command or a source file contains the name of the entry
+	likely    bool // the entry is mentioned, or [omittedEntry.likely] is set
 	amount
 }
 
@@ -52,37 +65,75 @@ var (
 	generated = lazyregexp.New(`^(\.(cache|snakemake|nextflow.*)|build|dist|target|slurm-.*\.out)$|\.(class|bak|s?mod)$`)
 )
 
-// recordOmitted records an entry that is not sent, for [Contents.Omitted]. List is its content if it is a directory.
+// recordOmitted records an entry of the directory dir that is not sent, for [Contents.Omitted]. List is its content if
+// it is a directory.
 func (w *walker) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry, r *rules) {
+	if !w.files.needsRoot() || w.isNeverListed(at, d, list) {
+		return
+	}
+
+	var e omittedEntry
+	switch {
+	case d.Name() == lastResults:
+		if parent(at) != w.loc.Dir {
+			return // the link belongs to runs that were started in another directory
+		}
+		e = omittedEntry{at: at, rarelyRead: true, inProgram: true}
+	case w.found.outputs[parent(at)]: // such as the report.json of an earlier run
+		e = omittedEntry{at: at, rarelyRead: true}
+	default:
+		e = w.classifyOmitted(dir, at, d, r)
+	}
+	w.found.omitted = append(w.found.omitted, e)
+}
+
+// isNeverListed reports whether an entry is left out in silence, even if the program mentions it.
+func (w *walker) isNeverListed(at string, d fs.DirEntry, list []fs.DirEntry) bool {
 	name := d.Name()
 	switch {
-	case slices.Contains(vcsDirs, name), name == "__pycache__", name == "node_modules", name == "sites.toml", isTemporaryResult(at):
-	case byproducts.MatchString(name), !w.files.needsRoot(), name == RunsDir:
-	case d.IsDir() && len(list) == 0, w.isEnvironment(at, list), w.found.outputs[parent(at)] && slices.Contains(recordDirs, name):
-	case name == lastResults:
-		if parent(at) == w.loc.Dir {
-			w.found.omitted = append(w.found.omitted, omittedEntry{at: at, unlikely: true, inProgram: true})
-		}
-	case w.found.outputs[parent(at)]:
-		w.found.omitted = append(w.found.omitted, omittedEntry{at: at, unlikely: true})
-	default:
-		e := omittedEntry{at: at, excluded: r.excluded(at, d.IsDir())}
-		isDotenv := strings.HasPrefix(name, ".env")
-		// In a directory with many projects, such as the home directory, nearly everything is left out.
-		inSharedDir := w.files.namedOnly && w.found.sparse[parent(at)]
-		isRestOfBuild := w.files.withJars && w.found.sparse[parent(at)]
-		e.unlikely = !isDotenv && (inSharedDir || isRestOfBuild || generated.MatchString(name) || isPrivate(dir, d))
-		e.likely = (!e.unlikely && settings.MatchString(name)) || w.placed.has(at, false)
-
-		if d.IsDir() && generated.MatchString(name) {
-			e.mention = name + "/" // "build" and "target" are also common words
-		}
-		if isDotenv && !w.files.searchesUpwardIn(parent(at)) {
-			e.likely = false
-			e.mention = path.Base(parent(at)) + "/"
-		}
-		w.found.omitted = append(w.found.omitted, e)
+	case name == "sites.toml", name == RunsDir, isTemporaryResult(at): // zorilla's own files
+		return true
+	case w.found.outputs[parent(at)] && slices.Contains(recordDirs, name): // zorilla's records of an earlier run
+		return true
+	case slices.Contains(vcsDirs, name), name == "__pycache__", byproducts.MatchString(name): // left by tools
+		return true
+	case name == "node_modules", w.isEnvironment(at, list): // workers get their packages in another way
+		return true
 	}
+	return d.IsDir() && len(list) == 0
+}
+
+// classifyOmitted estimates from the name and the place of an entry whether the program reads it.
+// TestLeftReportsOmittedFiles has examples.
+func (w *walker) classifyOmitted(dir, at string, d fs.DirEntry, r *rules) omittedEntry {
+	e := omittedEntry{at: at, excluded: r.excluded(at, d.IsDir())}
+	name := d.Name()
+	isDotenv := strings.HasPrefix(name, ".env")
+	isGenerated := generated.MatchString(name)
+
+	// Nearly everything is left out of a directory with many projects, such as the home directory, and of a build
+	// directory whose jars are sent.
+	sendsFewFiles := w.files.namedOnly || w.files.withJars
+	isOneOfMany := sendsFewFiles && w.found.sparse[parent(at)]
+	if !isDotenv {
+		e.rarelyRead = isOneOfMany || isGenerated || isPrivate(dir, d)
+	}
+
+	isSettings := !e.rarelyRead && settings.MatchString(name)
+	isEarlierResult := w.placed.has(at, false)
+	e.likely = isSettings || isEarlierResult
+
+	if d.IsDir() && isGenerated {
+		e.requiredText = name + "/" // "build" and "target" are also common words
+	}
+
+	// Libraries search upward for .env. A file that they cannot reach, such as docker/.env, belongs to another program,
+	// unless this one names its directory.
+	if isDotenv && !w.files.searchesUpwardIn(parent(at)) {
+		e.likely = false
+		e.requiredText = path.Base(parent(at)) + "/"
+	}
+	return e
 }
 
 // Omitted returns a message that names the files which are not sent although the program may read them. Its
@@ -90,29 +141,16 @@ func (w *walker) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry
 // whether the program probably does read one: the file holds settings, or the command or a source file
 // mentions its name. Supplied lists local files that workers get in another way.
 func (c *Contents) Omitted(supplied ...string) (line string, likely bool) {
-	list := c.listOmitted(supplied)
 	var parts, hints []string
-	if len(list) > 0 {
-		likely = list[0].likely
-		var names, flags []string
-		for _, e := range list[:min(maxListed, len(list))] {
-			name := c.loc.shown(e.at)
-			flags = append(flags, "--input "+ShellArgument(name))
-			if e.bytes >= largeOmitted {
-				name += " (" + bytesize.FormatCoarse(e.bytes) + ")"
-			}
-			names = append(names, name)
-		}
+	if list := c.listOmitted(supplied); len(list) > 0 {
+		text, advice := c.describeListed(list)
+		parts = append(parts, text)
+		hints = append(hints, advice)
 
-		condition := "it is an input"
-		if len(flags) > 1 {
-			condition = "they are inputs"
-		}
-		parts = append(parts, OmittedPrefix+shortlist.Join(names, len(list)))
+		likely = list[0].likely // the likely entries come first
 		if likely {
 			parts = append(parts, describeLikely(list))
 		}
-		hints = append(hints, fmt.Sprintf("if %s, add %s", condition, strings.Join(flags, " ")))
 	}
 
 	if n := len(c.unreadable); n > 0 {
@@ -135,41 +173,86 @@ func (c *Contents) Omitted(supplied ...string) (line string, likely bool) {
 	return line, likely || len(warnings) > 0
 }
 
+// describeListed returns a text that names the first entries of a result of listOmitted, and a hint with the flags that
+// send them. The list must not be empty.
+func (c *Contents) describeListed(list []listedEntry) (text, advice string) {
+	var names, flags []string
+	for _, e := range list[:min(maxListed, len(list))] {
+		name := c.loc.shown(e.at)
+		flags = append(flags, "--input "+ShellArgument(name))
+		if e.bytes >= largeOmitted {
+			name += " (" + bytesize.FormatCoarse(e.bytes) + ")"
+		}
+		names = append(names, name)
+	}
+
+	condition := "it is an input"
+	if len(flags) > 1 {
+		condition = "they are inputs"
+	}
+	text = OmittedPrefix + shortlist.Join(names, len(list))
+	advice = fmt.Sprintf("if %s, add %s", condition, strings.Join(flags, " "))
+	return text, advice
+}
+
 // MentionedInput returns the one input that a failed program most probably lacks, or "" if the program mentions no
 // file that was left out. The result is a path as the user would type it. Supplied is as for [Contents.Omitted].
 func (c *Contents) MentionedInput(supplied ...string) string {
-	list := slices.DeleteFunc(c.listOmitted(supplied), func(e omittedEntry) bool { return !e.mentioned })
+	list := slices.DeleteFunc(c.listOmitted(supplied), func(e listedEntry) bool { return !e.mentioned })
 	if len(list) == 0 {
 		return ""
 	}
 
 	// A directory that has all of the files sends them at once, unless the command runs in it.
-	dir := list[0].at
-	for slices.ContainsFunc(list, func(e omittedEntry) bool { return !in(c.loc.localPath(dir), c.loc.localPath(e.at)) }) {
-		dir = parent(dir)
-	}
-	if !in(c.loc.localPath(dir), c.loc.start) {
-		return c.loc.shown(dir)
+	common := c.commonAncestor(list)
+	if !c.containsStart(common) {
+		return c.loc.shown(common)
 	}
 
-	isInProgram := func(e omittedEntry) bool { return c.Sources.programMentions(path.Base(e.at)) }
-	return c.loc.shown(list[max(0, slices.IndexFunc(list, isInProgram))].at)
+	// Prefer a file that the program itself mentions to one that only another source file does.
+	for _, e := range list {
+		if c.Sources.programMentions(path.Base(e.at)) {
+			return c.loc.shown(e.at)
+		}
+	}
+	return c.loc.shown(list[0].at)
 }
 
-// describeLikely says why a result of listOmitted causes a warning. A file that is mentioned may also be an output.
-func describeLikely(list []omittedEntry) string {
-	if slices.ContainsFunc(list, func(e omittedEntry) bool { return e.likely && !e.mentioned }) {
+// commonAncestor returns the longest path that is or contains each entry of a list. The list must not be empty.
+func (c *Contents) commonAncestor(list []listedEntry) string {
+	common := list[0].at
+	for _, e := range list {
+		for !in(c.loc.localPath(common), c.loc.localPath(e.at)) {
+			common = parent(common)
+		}
+	}
+	return common
+}
+
+// containsStart reports whether the command runs in or below the directory at.
+func (c *Contents) containsStart(at string) bool { return in(c.loc.localPath(at), c.loc.start) }
+
+// describeLikely says why a result of listOmitted causes a warning. It does not claim that the program needs a file
+// that it mentions, because that file may be an output.
+func describeLikely(list []listedEntry) string {
+	isLikelyWithoutMention := func(e listedEntry) bool { return e.likely && !e.mentioned }
+	if slices.ContainsFunc(list, isLikelyWithoutMention) {
 		return "the program may need " + likelyPart(list)
 	}
 	return "the program mentions " + likelyPart(list)
 }
 
 // likelyPart says which entries of a result of listOmitted the program probably reads. There must be at least one.
-func likelyPart(list []omittedEntry) string {
-	switch n := slices.IndexFunc(list, func(e omittedEntry) bool { return !e.likely }); {
+func likelyPart(list []listedEntry) string {
+	n := 0
+	for n < len(list) && list[n].likely {
+		n++
+	}
+
+	switch {
 	case len(list) == 1:
 		return "it"
-	case n < 0:
+	case n == len(list):
 		return "them"
 	case n == 1:
 		return "the first"
@@ -201,7 +284,8 @@ func (c *Contents) Warnings() []string {
 	list := slices.Clip(c.files.warnings)
 
 	parts := slices.DeleteFunc(slices.Sorted(maps.Keys(c.files.leftOut)), func(file string) bool {
-		return c.files.leftOut[file] && (c.sent(file) || c.files.isInput(file))
+		isPortable := c.files.leftOut[file] // the unchanged argument leads to the file, if that is sent for another reason
+		return isPortable && (c.sent(file) || c.files.isInput(file))
 	})
 	if names, flags := c.inputsFor(parts); names != "" {
 		text := "these paths are only a part of an argument or of a Java class path, and are not sent: " + names
@@ -239,8 +323,23 @@ func ShellArgument(name string) string {
 }
 
 // listOmitted returns the entries that [Contents.Omitted] lists, the most important first.
-func (c *Contents) listOmitted(supplied []string) []omittedEntry {
-	mentioned := c.Sources.mentionedNames(c.omitted)
+func (c *Contents) listOmitted(supplied []string) []listedEntry {
+	list := c.selectOmitted(supplied)
+
+	examined := 0
+	for i := range list {
+		c.computeSize(&list[i], &examined)
+	}
+
+	list = c.mergeSiblings(list)
+	slices.SortStableFunc(list, compareImportance)
+	return list
+}
+
+// selectOmitted returns the omitted entries that the program may read, without their sizes. See [omittedEntry] for the
+// rules.
+func (c *Contents) selectOmitted(supplied []string) []listedEntry {
+	mentionsName := c.Sources.mentionedNames(c.omitted)
 	companions := make(map[string]bool)
 	for at, names := range c.companionFiles {
 		for _, name := range names {
@@ -253,9 +352,7 @@ func (c *Contents) listOmitted(supplied []string) []omittedEntry {
 		isSupplied[Real(file)] = true
 	}
 
-	// Keep the entries that the program may read.
-	var list []omittedEntry
-	siblings := make(map[string]int)
+	var list []listedEntry
 	for _, e := range c.omitted {
 		if e.excluded || companions[e.at] {
 			continue
@@ -264,32 +361,53 @@ func (c *Contents) listOmitted(supplied []string) []omittedEntry {
 			continue
 		}
 
-		e.mentioned = mentioned(path.Base(e.at), !e.unlikely)
-		if e.inProgram {
-			e.mentioned = c.Sources.programMentions(path.Base(e.at))
+		mentioned := c.isMentioned(e, mentionsName)
+		likely := e.likely || mentioned
+		if !likely {
+			// The hint for a divided directory would send every file to every task.
+			// See cmd/zorilla/testdata/omitted_sheet.txt.
+			if e.rarelyRead || c.isDivided(e.at, companions) {
+				continue
+			}
 		}
-		if e.mention != "" {
-			e.mentioned = e.mentioned && c.Sources.Mentions(e.mention)
-		}
-		e.likely = e.likely || e.mentioned
-		if e.likely || (!e.unlikely && !c.isDivided(e.at, companions)) {
-			list = append(list, e)
-			siblings[parent(e.at)]++
-		}
+		list = append(list, listedEntry{at: e.at, mentioned: mentioned, likely: likely})
+	}
+	return list
+}
+
+// isMentioned reports whether the program mentions an entry. MentionsName is the result of [Sources.mentionedNames].
+func (c *Contents) isMentioned(e omittedEntry, mentionsName func(name string, loosely bool) bool) bool {
+	name := path.Base(e.at)
+	var hasName bool
+	if e.inProgram {
+		hasName = c.Sources.programMentions(name)
+	} else {
+		hasName = mentionsName(name, !e.rarelyRead)
 	}
 
-	// Replace many entries of one directory by that directory.
-	var merged []omittedEntry
-	index := make(map[string]int)
-	examined := 0
-	for _, e := range list {
-		c.computeSize(&e, &examined)
+	if !hasName {
+		return false
+	}
+	return e.requiredText == "" || c.Sources.Mentions(e.requiredText)
+}
 
+// mergeSiblings replaces many entries of one directory by that directory, with the sum of their sizes. Likely entries
+// remain separate, and so do the entries of the directory in which the command runs and of those above it.
+func (c *Contents) mergeSiblings(list []listedEntry) []listedEntry {
+	siblings := make(map[string]int)
+	for _, e := range list {
+		siblings[parent(e.at)]++
+	}
+
+	var merged []listedEntry
+	index := make(map[string]int) // the position of each path in merged
+	for _, e := range list {
 		dir := parent(e.at)
 		isOneOfMany := siblings[dir] > maxSibling && !e.likely
-		if isOneOfMany && !in(c.loc.localPath(dir), c.loc.start) {
+		if isOneOfMany && !c.containsStart(dir) {
 			e.at = dir
 		}
+
 		if i, ok := index[e.at]; ok {
 			merged[i].bytes += e.bytes
 			continue
@@ -297,52 +415,62 @@ func (c *Contents) listOmitted(supplied []string) []omittedEntry {
 		index[e.at] = len(merged)
 		merged = append(merged, e)
 	}
-
-	// Sort the files that the program probably reads first, smallest first, because a missing
-	// configuration file changes a result without an error. The other files follow, largest first.
-	slices.SortStableFunc(merged, func(a, b omittedEntry) int {
-		switch {
-		case a.likely && b.likely:
-			return cmp.Compare(a.bytes, b.bytes)
-		case a.likely:
-			return -1
-		case b.likely:
-			return 1
-		}
-		return cmp.Compare(b.bytes, a.bytes)
-	})
 	return merged
 }
 
+// compareImportance sorts the files that the program probably reads first, smallest first, because a missing
+// configuration file changes a result without an error. The other files follow, largest first.
+func compareImportance(a, b listedEntry) int {
+	switch {
+	case a.likely && b.likely:
+		return cmp.Compare(a.bytes, b.bytes)
+	case a.likely:
+		return -1
+	case b.likely:
+		return 1
+	}
+	return cmp.Compare(b.bytes, a.bytes)
+}
+
 // isDivided reports whether each entry of a directory is sent to some task of a sweep, as its own file or as one of
-// the companions.
+// the companions. It returns false for an empty directory and for a file.
 func (c *Contents) isDivided(dir string, companions map[string]bool) bool {
 	if len(c.files.perTask) == 0 {
 		return false
 	}
-
 	list, err := os.ReadDir(c.loc.localPath(dir))
-	isLeftOut := func(d fs.DirEntry) bool {
-		at := join(dir, d.Name())
-		isSent := c.files.perTask[at] != "" || companions[at]
-		return !isSent && (!d.IsDir() || !c.isDivided(at, companions))
+	if err != nil || len(list) == 0 {
+		return false
 	}
-	return err == nil && len(list) > 0 && !slices.ContainsFunc(list, isLeftOut)
+
+	for _, d := range list {
+		at := join(dir, d.Name())
+		goesToTask := c.files.perTask[at] != "" || companions[at]
+		if goesToTask {
+			continue
+		}
+		if !d.IsDir() || !c.isDivided(at, companions) {
+			return false
+		}
+	}
+	return true
 }
 
 // computeSize computes the size of an entry. The counter examined is shared by all calls, which stop when it
 // reaches maxExamined.
-func (c *Contents) computeSize(e *omittedEntry, examined *int) {
+func (c *Contents) computeSize(e *listedEntry, examined *int) {
 	file := Real(c.loc.localPath(e.at))
 	filepath.WalkDir(file, func(_ string, d fs.DirEntry, err error) error { //nolint:errcheck // unreadable files are not counted
 		*examined++
 		if *examined > maxExamined {
 			return fs.SkipAll
 		}
-		if err == nil && !d.IsDir() {
-			if info, err := d.Info(); err == nil {
-				e.add(info.Size())
-			}
+		if err != nil || d.IsDir() {
+			return nil
+		}
+
+		if info, err := d.Info(); err == nil {
+			e.add(info.Size())
 		}
 		return nil
 	})

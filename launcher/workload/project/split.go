@@ -37,58 +37,87 @@ type part struct {
 
 func (p part) touchesColon() bool { return isColon(p.before) || isColon(p.after) }
 
+// isKey reports whether the part is the key of KEY=VALUE.
+func (p part) isKey() bool { return p.after == '=' }
+
 func isColon(c byte) bool { return strings.IndexByte(colons, c) >= 0 }
 
 // translate finds the paths in an argument, selects their files, and returns the argument for the workers. All text of
 // a command passes through it. It tries the whole argument and the value of KEY=VALUE as one path, and then the parts.
+// There are examples in cmd/zorilla/testdata/one_place.txt.
 func (a *Args) translate(word string, l lookup) string {
-	if strings.HasPrefix(word, "s") && substitution.MatchString(word) && !a.existsLocally(word) {
+	if isSubstitution(word) && !a.existsLocally(word) {
 		l = lookupNone
 	}
 	parts := a.split(word, l)
 
 	for _, start := range wholeStarts(word) {
-		text := word[start:]
-		key := word[:start]
-		followsOption := key != "" && !strings.HasSuffix(key, "=")
-		isLookedUp := l != lookupNone && mayBePath(text)
+		to, ok := a.wholePath(word, parts, start, l)
+		if !ok {
+			continue
+		}
+		if to != word[start:] {
+			return word[:start] + to
+		}
+		l = lookupNone // the text is one path and needs no change, so its parts must not select further files
+	}
+	return a.translateParts(word, parts, l)
+}
 
-		to := ""
-		ok := false
-		switch {
-		case !isLookedUp, a.searchEntries[text] && strings.HasSuffix(text, "*"):
-		case strings.Contains(text, Placeholder):
-			if !a.isList(word, parts, start) {
-				to, ok = a.template(text)
-			}
-		case a.existsLocally(text):
-			to, ok = a.path(text, named)
-		case l == lookupExisting, followsOption:
-		case !a.isList(word, parts, start):
-			to, ok = a.path(text, named)
-		case strings.Contains(text, "{") && !a.inImage(text): // the commas may belong to a pattern such as {a,b}.txt
-			file, portable := a.absolute(text)
-			to, ok = a.pattern(text, file, portable)
-			ok = ok && (portable || to != text)
-		}
-
-		if ok && to != text {
-			return key + to
-		}
-		if ok {
-			l = lookupNone
-		}
+// wholePath is like [Args.path] for the text of an argument from the offset start to its end.
+func (a *Args) wholePath(word string, parts []part, start int, l lookup) (to string, ok bool) {
+	text := word[start:]
+	if l == lookupNone || !mayBePath(text) {
+		return "", false
+	}
+	if a.searchEntries[text] && strings.HasSuffix(text, "*") {
+		return "", false // DIR/* in a class path is no pattern; Args.part selects its jars
 	}
 
-	allExist := !slices.ContainsFunc(parts, func(p part) bool { return !p.exists && p.after != '=' })
+	if strings.Contains(text, Placeholder) {
+		if a.isList(word, parts, start) {
+			return "", false
+		}
+		return a.template(text)
+	}
+	if a.existsLocally(text) {
+		return a.path(text, named)
+	}
+
+	// The text may still be a new file, a pattern, or a path at a site.
+	followsOption := start > 0 && word[start-1] != '=' // as in -Idir and @file
+	if l == lookupExisting || followsOption {
+		return "", false
+	}
+	if !a.isList(word, parts, start) {
+		return a.path(text, named)
+	}
+
+	// The text looks like a list, but its commas may belong to a pattern such as {a,b}.txt.
+	if !strings.Contains(text, "{") || a.inImage(text) {
+		return "", false
+	}
+	file, portable := a.absolute(text)
+	to, ok = a.pattern(text, file, portable)
+	worksAtWorker := portable || to != text
+	return to, ok && worksAtWorker
+}
+
+// translateParts translates each part of an argument separately, and returns the argument.
+func (a *Args) translateParts(word string, parts []part, l lookup) string {
+	isMissing := func(p part) bool { return !p.exists && !p.isKey() }
+	allExist := !slices.ContainsFunc(parts, isMissing)
+
+	// Go backward, so that a replacement does not move the parts that remain.
 	for _, p := range slices.Backward(parts) {
 		text := word[p.start:p.end]
-		to := ""
-		ok := false
+		to := text
 		if l != lookupNone && mayBePath(text) {
-			to, ok = a.part(text, p, l, allExist)
+			if translated, ok := a.part(text, p, l, allExist); ok {
+				to = translated
+			}
 		}
-		if !ok || to == text {
+		if to == text {
 			to = a.replaceKnown(text)
 		}
 		if to != text {
@@ -100,6 +129,10 @@ func (a *Args) translate(word string, l lookup) string {
 
 // substitution matches a command of sed or Perl whose delimiter is a separator, such as s,../,,g. Its paths are text.
 var substitution = lazyregexp.New(`^s(,.*,.*,|:.*:.*:)\w*(;|$)`)
+
+func isSubstitution(word string) bool {
+	return strings.HasPrefix(word, "s") && substitution.MatchString(word) // the first test is faster
+}
 
 // optionPrefix matches "@" or a short option such as -I, directly before a path.
 var optionPrefix = lazyregexp.New(`^(?:(@)|(-[A-Za-z])[^/.=]*[/.])`)
@@ -134,14 +167,15 @@ func (a *Args) split(word string, l lookup) (parts []part) {
 		}
 
 		rest := word[start:]
-		if (!isColon(p.before) && a.isRemote(rest)) || (strings.Contains(rest, "://") && urlStart.MatchString(rest)) {
+		isOnOtherMachine := !isColon(p.before) && a.isRemote(rest)
+		if isOnOtherMachine || startsWithURL(rest) {
 			p.end = len(word)
 			p.remote = true
 			return append(parts, p)
 		}
 
 		length := a.existingLength(rest, l)
-		if n := prefixLength(rest); n > 0 && length == 0 {
+		if n := prefixLength(rest); n > 0 && length == 0 { // try again without the @ or the short option
 			p.start += n
 			length = a.existingLength(rest[n:], l)
 		}
@@ -176,10 +210,17 @@ func (a *Args) existingLength(text string, l lookup) int {
 		return 0
 	}
 
-	lengths := []int{lengthBefore(text, colons), lengthBefore(text, ","), lengthBefore(text, ","+colons), lengthBefore(text, separators)}
+	lengths := []int{
+		lengthBefore(text, colons),
+		lengthBefore(text, ","),
+		lengthBefore(text, ","+colons),
+		lengthBefore(text, separators),
+	}
 	slices.Sort(lengths)
 	for _, n := range slices.Backward(slices.Compact(lengths)) {
-		if mayBePath(text[:n]) && !strings.Contains(text[:n], Placeholder) && a.existsLocally(text[:n]) {
+		name := text[:n]
+		isLiteralPath := mayBePath(name) && !strings.Contains(name, Placeholder)
+		if isLiteralPath && a.existsLocally(name) {
 			return n
 		}
 	}
@@ -191,6 +232,10 @@ var (
 	urlStart  = lazyregexp.New(`^[^=,:]*\w://`)
 	hostStart = lazyregexp.New(`^(?:[^=,:]*[\s'"(])?(\w[\w.@-]*):`)
 )
+
+func startsWithURL(text string) bool {
+	return strings.Contains(text, "://") && urlStart.MatchString(text) // the first test is faster
+}
 
 // isRemote reports whether text starts with a path on another machine, as in SITE:PATH, USER@HOST:PATH and HOST:/PATH.
 // An unknown name before further colons is a keyword, as in CLIP:/data/adapters.fa:2:30.
@@ -208,7 +253,8 @@ func (a *Args) isRemote(text string) bool {
 	if slices.Contains(a.sites, name) || strings.Contains(name, "@") {
 		return true
 	}
-	return strings.HasPrefix(rest, "/") && !strings.Contains(rest, ":") && !a.existsLocally(name)
+	isOneAbsolutePath := strings.HasPrefix(rest, "/") && !strings.Contains(rest, ":")
+	return isOneAbsolutePath && !a.existsLocally(name) // a local file is no host, as in -v data:/data
 }
 
 // rooted matches the start of a path that is not below the current directory.
@@ -222,54 +268,96 @@ func (a *Args) isList(word string, parts []part, start int) bool {
 		return false
 	}
 
-	head := word[parts[first].start:parts[first].end]
-	isNewFile := !parts[first].exists && !isColon(parts[first].after) && hasSlash(head) && !hasSlash(word[parts[first].end:])
-	return !isNewFile && slices.ContainsFunc(parts[first:], func(p part) bool {
+	head := parts[first]
+	hasOnlyFirstSlash := hasSlash(word[head.start:head.end]) && !hasSlash(word[head.end:])
+	isNewFile := hasOnlyFirstSlash && !head.exists && !isColon(head.after)
+	if isNewFile {
+		return false
+	}
+
+	isPath := func(p part) bool {
 		text := word[p.start:p.end]
-		if p.exists {
+		if p.exists { // a plain word may only happen to be the name of a directory
 			file, _ := a.absolute(text)
 			return hasSlash(text) || isRegular(file)
 		}
-		return a.searchEntries[text] || (p.start > start && rooted.MatchString(text))
-	})
+		startsAnotherPath := p.start > start && rooted.MatchString(text)
+		return startsAnotherPath || a.searchEntries[text]
+	}
+	return slices.ContainsFunc(parts[first:], isPath)
 }
 
-// part is like [Args.path] for a part of an argument. A part may be a path only by chance, so it selects less. Next to a
-// colon it selects no directory, unless it is an entry of a search path. Elsewhere it selects a directory only as
-// the value of KEY=PATH, or if allExist, which means that the argument is a list of existing files.
+// part is like [Args.path] for a part of an argument. A part may be a path only by chance, so it selects less. AllExist
+// means that the argument is a list of existing files.
 func (a *Args) part(text string, p part, l lookup, allExist bool) (to string, ok bool) {
+	isSearchEntry := a.searchEntries[text]
 	switch {
 	case p.remote:
 		a.noteRemote(text)
 		return "", false
 	case strings.Contains(text, Placeholder):
 		return a.template(text)
-	case a.searchEntries[text] && a.inImage(text):
+	case isSearchEntry && a.inImage(text):
 		return "", false
-	case a.searchEntries[text] && filepath.Base(text) == "*":
+	case isSearchEntry && filepath.Base(text) == "*":
 		return a.jars(text)
+	case isSearchEntry || p.exists:
+		return a.existingPart(text, p, allExist)
+	case l == lookupAll:
+		return a.missingPart(text, p)
 	}
+	return "", false
+}
 
-	if !p.exists && !a.searchEntries[text] {
-		mayBeNew := l == lookupAll && rooted.MatchString(text) && !isColon(p.before) && p.after != '='
-		mayBePattern := l == lookupAll && hasSlash(text) && !p.touchesColon() && strings.ContainsAny(text, "*?[")
-		if mayBeNew || mayBePattern {
+// missingPart is [Args.part] for a part that names no local file. It may be a new file or a pattern.
+func (a *Args) missingPart(text string, p part) (to string, ok bool) {
+	mayBeNew := rooted.MatchString(text) && !isColon(p.before) && !p.isKey()
+	mayBePattern := hasSlash(text) && !p.touchesColon() && strings.ContainsAny(text, "*?[")
+	if mayBeNew || mayBePattern {
+		return a.path(text, listed)
+	}
+	return "", false
+}
+
+// existingPart is [Args.part] for a part that names a local file or directory, or is an entry of a search path.
+//
+// Next to a colon it selects no directory, unless that is an entry of a search path or an input. Otherwise an option
+// such as -v ../data:/data would send all of the directory. Elsewhere it also selects a directory as the value of
+// KEY=PATH, or if allExist.
+func (a *Args) existingPart(text string, p part, allExist bool) (to string, ok bool) {
+	file, portable := a.absolute(text)
+
+	if a.searchEntries[text] {
+		isRestricted := !in(a.loc.Root, file) && a.local.isRestricted(file)
+		if isRestricted && command.JarsIn(file) != nil { // a directory of modules, for example in ~/.m2
+			to, ok = a.jars(text + "/*")
+			return strings.TrimSuffix(to, "/*"), ok
+		}
+		if exists(file) {
 			return a.path(text, listed)
 		}
-		return "", false
 	}
 
-	file, portable := a.absolute(text)
 	isValue := hasSlash(text) && p.before == '='
-	isListedDir := !p.touchesColon() && !in(file, a.loc.Root) && (isValue || (allExist && p.after != '='))
-	isOfHost := isShared(Real(file)) || filepath.Dir(file) == "/"
-	switch {
-	case a.searchEntries[text] && !in(a.loc.Root, file) && a.local.isRestricted(file) && command.JarsIn(file) != nil:
-		to, ok = a.jars(text + "/*") // a directory of modules, for example in ~/.m2
-		return strings.TrimSuffix(to, "/*"), ok
-	case isRegular(file), isListedDir, a.searchEntries[text] && exists(file), hasSlash(text) && a.files.isInput(file):
+	isListElement := allExist && !p.isKey()
+	containsProject := in(file, a.loc.Root)
+	maySelectDir := (isValue || isListElement) && !p.touchesColon() && !containsProject
+	if maySelectDir || isRegular(file) {
 		return a.path(text, listed)
-	case p.exists && hasSlash(text) && !a.inImage(text) && !isOfHost && a.knownPrefix(text) == "":
+	}
+	if !hasSlash(text) {
+		return "", false
+	}
+	if a.files.isInput(file) {
+		return a.path(text, listed)
+	}
+
+	// Warn that the path is not sent, unless a worker has it from its image, its host or another argument.
+	if !p.exists || a.inImage(text) {
+		return "", false
+	}
+	isOfHost := isShared(Real(file)) || filepath.Dir(file) == "/"
+	if !isOfHost && a.knownPrefix(text) == "" {
 		a.files.leaveOut(file, portable)
 	}
 	return "", false
@@ -281,11 +369,18 @@ var localInRemote = lazyregexp.New(`^(\w+):(?://)?(/[^?,]*)`)
 // noteRemote adds a warning if a part that is left unchanged, as a URL or a path on another machine, names a local file.
 func (a *Args) noteRemote(text string) {
 	m := localInRemote.FindStringSubmatch(text)
-	isUnchanged := !a.remote && !a.local.untrusted.IsSet() // a worker on this machine finds the file
-	if m == nil || isUnchanged || slices.Contains(a.sites, m[1]) || a.inImage(m[2]) {
+	workersSeeLocalFiles := !a.remote && !a.local.untrusted.IsSet()
+	if m == nil || workersSeeLocalFiles {
 		return
 	}
-	if file := filepath.Clean(m[2]); exists(file) && !isShared(file) {
+
+	prefix := m[1]
+	name := m[2]
+	if slices.Contains(a.sites, prefix) || a.inImage(name) {
+		return
+	}
+
+	if file := filepath.Clean(name); exists(file) && !isShared(file) {
 		problem := fmt.Sprintf("%s is a URL or a path on another machine, so it does not lead to your %s on a worker", text, Shown(a.loc.workDir, file))
 		a.files.warn(hint.Add(problem, "to use your file, write its path relative to the current directory"))
 	}

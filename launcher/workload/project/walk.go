@@ -11,14 +11,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 
-// A rule selects which entries of a directory are sent.
-type rule int
+// A sendMode selects which entries of a directory are sent.
+type sendMode int
 
 const (
-	sendUnignored rule = iota // send everything that is not ignored
-	sendAll                   // the directory is ignored but named: send everything that is not private
-	sendNamed                 // send only named and placed entries
-	sendResults               // the directory holds results: git's rules do not apply, and its own files have no effect on the scan
+	sendUnignored sendMode = iota // send everything that is not ignored
+	sendAll                       // the directory is ignored but named: send everything that is not private
+	sendNamed                     // send only named and placed entries
+	sendResults                   // the directory holds results: git's rules do not apply, and its own files have no effect on the scan
 )
 
 // A walker makes one pass over the selected directories, and decides for each entry whether it is sent.
@@ -41,24 +41,7 @@ type walker struct {
 // run walks Root, and then the paths outside it.
 func (w *walker) run() error {
 	if w.files.sendsRoot() {
-		in := sendUnignored
-		if !w.files.SendsAll() {
-			in = sendNamed
-		} else if !w.files.all {
-			w.files.forceAll("", w.git.trackedIgnored(w.loc.Root))
-			w.files.requireDir(w.loc.Dir)
-		}
-		w.excludeOwnDirs()
-
-		list, err := os.ReadDir(w.loc.Root)
-		if err != nil {
-			return err
-		}
-		if ok, _ := isOutput(w.loc.Root, list); ok && in != sendNamed {
-			in = sendResults
-		}
-		w.found.rules = w.git.rootRules(w.loc.Root, w.files.all)
-		if err := w.walk(w.loc.Root, "", list, in, w.found.rules); err != nil {
+		if err := w.walkRoot(); err != nil {
 			return err
 		}
 	}
@@ -71,62 +54,96 @@ func (w *walker) run() error {
 	return nil
 }
 
-// walk scans the entries of dir, whose path below Root is at.
-func (w *walker) walk(dir, at string, list []fs.DirEntry, in rule, r *rules) error {
-	if in != sendResults {
-		in, r = w.readRules(dir, at, list, in, r)
+// walkRoot scans the project directory.
+func (w *walker) walkRoot() error {
+	mode := sendNamed
+	if w.files.SendsAll() {
+		mode = sendUnignored
+	}
+	if mode == sendUnignored && !w.files.all {
+		// Git's rules must hide neither a tracked file nor the directory in which workers start.
+		w.files.forceAll("", w.git.trackedIgnored(w.loc.Root))
+		w.files.requireDir(w.loc.Dir)
+	}
+	w.excludeOwnDirs()
+
+	list, err := os.ReadDir(w.loc.Root)
+	if err != nil {
+		return err
+	}
+	if mode == sendUnignored && isOutput(w.loc.Root, list) {
+		mode = sendResults // its .gitignore would leave out every file
 	}
 
-	w.found.sparse[at] = in == sendNamed
+	w.found.rules = w.git.rootRules(w.loc.Root, w.files.all)
+	return w.walk(w.loc.Root, "", list, mode, w.found.rules)
+}
+
+// walk scans the entries of dir, whose path below Root is at.
+func (w *walker) walk(dir, at string, list []fs.DirEntry, mode sendMode, r *rules) error {
+	// Ignore files among results do not apply. The .gitignore of an output directory would leave out every file, and
+	// a site has written the others. See TestOutputDirectories.
+	if mode != sendResults {
+		mode, r = w.readRules(dir, at, list, mode, r)
+	}
+
+	w.found.sparse[at] = mode == sendNamed
 	for _, d := range list {
-		if err := w.entry(dir, join(at, d.Name()), d, in, r); err != nil {
+		if err := w.entry(dir, join(at, d.Name()), d, mode, r); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// readRules reads the ignore files of a directory, and returns the rule and the rules for its entries.
-func (w *walker) readRules(dir, at string, list []fs.DirEntry, in rule, r *rules) (rule, *rules) {
-	// Even if only some entries of this directory are sent, one of its subdirectories may be sent
-	// completely.
-	sendsAll := in != sendNamed
+// readRules reads the ignore files of a directory, and returns the mode and the rules for its entries. It does so even
+// if only some entries are sent, because one of them may be a directory that is sent completely. TestRepositories has
+// examples.
+func (w *walker) readRules(dir, at string, list []fs.DirEntry, mode sendMode, r *rules) (sendMode, *rules) {
+	// A site could return a .git that leads to another repository of the user, whose changes the run would then record.
+	// See cmd/zorilla/testdata/provenance.txt.
 	isNested := at != "" && has(list, ".git")
 	if isNested && !w.isResult(join(at, ".git")) {
 		w.found.nested = append(w.found.nested, at)
 	}
 
+	// Git's rules from above end at a nested repository, and at a project that the enclosing repository ignores.
+	sendsUnnamed := mode != sendNamed
+	isInSentTree := sendsUnnamed || w.files.SendsAll()
 	switch {
 	case w.files.all:
+		// Git's rules apply nowhere, so there are none to end.
 	case isNested:
 		r = r.restart(at, w.git.excludes(dir))
-		if sendsAll {
-			in = sendUnignored
+		if sendsUnnamed {
+			mode = sendUnignored
 			w.files.forceAll(at, w.git.trackedIgnored(dir))
 		}
-	case (sendsAll || w.files.SendsAll()) && r.isUnversioned(dir, at, w.loc.start):
+	case isInSentTree && r.isUnversioned(dir, at, w.loc.start):
 		r = r.restart(at, nil)
-		in = sendUnignored
+		mode = sendUnignored
 		if at == "" {
-			r.enter(dir, at)
+			r.enter(dir, at) // restart has dropped the .gitignore of Root, which the step below does not read
 		}
 	}
 
-	followsRules := at != "" && in != sendAll
-	if followsRules && (has(list, gitRules) || has(list, ownRules)) {
+	followsRules := at != "" && mode != sendAll
+	hasRules := has(list, gitRules) || has(list, ownRules)
+	if followsRules && hasRules {
 		r.enter(dir, at)
 	}
+
 	if has(list, ownRules) {
 		for _, name := range r.reincluded(dir, at) {
 			w.files.forceUnlessSecret(name)
 		}
 	}
-	return in, r
+	return mode, r
 }
 
 // entry decides how much of a directory entry is sent, and scans its content.
-func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
-	if _, own := w.found.excluded[at]; own {
+func (w *walker) entry(dir, at string, d fs.DirEntry, mode sendMode, r *rules) error {
+	if _, own := w.found.excluded[at]; own { // see excludeOwnDirs
 		return nil
 	}
 	isPerTask := w.files.perTask[at] != "" && !w.found.shared[at]
@@ -140,6 +157,8 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 		return nil
 	}
 
+	// A repeated task must not get its own old output, or a program that appends would give a wrong result.
+	// See cmd/zorilla/testdata/rerun_own_results.txt.
 	path := filepath.Join(dir, d.Name())
 	if w.results.IsResult(path) {
 		w.found.excluded[at] = staging.None
@@ -151,45 +170,37 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 		var err error
 		list, err = os.ReadDir(path)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil
+			return nil // the directory was removed meanwhile
 		}
 		if err != nil {
 			w.recordUnreadable(at, staging.Empty)
 			return nil
 		}
 
-		ok, ended := isOutput(path, list)
-		if d.Name() == RunsDir || (ok && in != sendResults) {
-			return w.output(path, at, list, ended, in, r)
+		startsResults := mode != sendResults && isOutput(path, list)
+		if startsResults || d.Name() == RunsDir {
+			return w.output(path, at, list, mode, r)
 		}
 	}
 
-	// A link among the results does not cause its target to be sent, because a site has chosen that target.
-	defaultPart := w.defaultPart(dir, at, d, list, in, r)
-	isPlaced := w.placed.has(at, d.IsDir())
-	isUsers := defaultPart == staging.Whole && in != sendResults && !isPlaced
-	if d.Type()&fs.ModeSymlink != 0 && (isUsers || w.files.forced[at]) {
-		w.found.links = append(w.found.links, link{path: path, at: at, partial: defaultPart != staging.Whole && w.files.onlyPassed(at)})
+	defaultPart := w.defaultPart(dir, at, d, list, mode, r)
+	if d.Type()&fs.ModeSymlink != 0 {
+		w.recordLink(path, at, mode, defaultPart)
 	}
-
-	if w.files.withJars && in == sendUnignored && defaultPart == staging.Empty {
+	isIgnored := mode == sendUnignored && defaultPart == staging.Empty
+	if isIgnored && w.files.withJars {
 		w.forceBuilt(path, d, r)
 	}
 
 	switch {
 	case w.files.forced[at]:
-		if in == sendNamed {
-			in = sendUnignored
-		}
-		isIgnored := defaultPart != staging.Whole && in == sendUnignored && r.ignored(at, d.IsDir())
-		if isIgnored || (in != sendResults && slices.Contains(w.files.unfiltered, at)) {
-			in = sendAll
-		}
+		mode = w.forcedMode(at, d, defaultPart, mode, r)
 	case defaultPart == staging.Whole:
+		// The entry is sent in the mode of its directory.
 	case d.IsDir() && w.files.requiredDirs[at]: // the directory contains an entry that is sent
-		in = sendNamed
-	case isPlaced && w.sendsPlaced(dir, at, d, list, r):
-		in = sendNamed
+		mode = sendNamed
+	case w.placed.has(at, d.IsDir()) && w.sendsPlaced(dir, at, d, list, r):
+		mode = sendNamed
 		w.found.placed[at] = true
 	default:
 		w.found.excluded[at] = defaultPart
@@ -198,15 +209,50 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 	}
 
 	if d.IsDir() {
-		return w.walk(path, at, list, in, r)
+		return w.walk(path, at, list, mode, r)
 	}
-	return w.file(path, at, d, in)
+	return w.file(path, at, d, mode)
 }
 
-// sendsPlaced reports whether a placed entry is sent, although it is ignored or its directory is not sent.
+// recordLink records a symbolic link whose target may have to be sent too.
+//
+// A link among the results counts only if it is forced. Otherwise a site could return a link to an ignored file, and
+// get that file with the next run. See TestPlacedFilesRevealNoSecret.
+func (w *walker) recordLink(path, at string, mode sendMode, defaultPart staging.Part) {
+	isSentByDefault := defaultPart == staging.Whole
+	isResult := mode == sendResults || w.placed.has(at, false)
+	isUsers := isSentByDefault && !isResult
+	if !isUsers && !w.files.forced[at] {
+		return
+	}
+
+	partial := !isSentByDefault && w.files.onlyPassed(at)
+	w.found.links = append(w.found.links, link{path: path, at: at, partial: partial})
+}
+
+// forcedMode returns the mode for the content of an entry that is sent regardless of the ignore rules. Mode is that of
+// the entry's directory.
+func (w *walker) forcedMode(at string, d fs.DirEntry, defaultPart staging.Part, mode sendMode, r *rules) sendMode {
+	if mode == sendResults || mode == sendAll {
+		return mode
+	}
+
+	// The rule that ignores a directory would also leave out all of its files. See TestIgnoredFilesAreNotSent.
+	isIgnored := defaultPart != staging.Whole && r.ignored(at, d.IsDir())
+	if isIgnored || slices.Contains(w.files.unfiltered, at) {
+		return sendAll
+	}
+	return sendUnignored
+}
+
+// sendsPlaced reports whether a placed entry is sent, although it is ignored or its directory is not sent. Code that a
+// sandboxed run has written is sent only to another sandbox. See TestPlacedFilesRevealNoSecret.
 func (w *walker) sendsPlaced(dir, at string, d fs.DirEntry, list []fs.DirEntry, r *rules) bool {
 	leavesSandbox := w.placed.files[at].Sandboxed && !r.untrusted.IsSet()
-	return !leavesSandbox && !w.isWithheld(dir, at, d, list) && !r.excluded(at, d.IsDir())
+	if leavesSandbox || w.isWithheld(dir, at, d, list) {
+		return false
+	}
+	return !r.excluded(at, d.IsDir())
 }
 
 // isWithheld reports whether an entry is sent only if the command names it, whatever the ignore rules say.
@@ -215,13 +261,17 @@ func (w *walker) isWithheld(dir, at string, d fs.DirEntry, list []fs.DirEntry) b
 }
 
 // defaultPart returns how much of an entry is sent if the command does not name it.
-func (w *walker) defaultPart(dir, at string, d fs.DirEntry, list []fs.DirEntry, in rule, r *rules) staging.Part {
+func (w *walker) defaultPart(dir, at string, d fs.DirEntry, list []fs.DirEntry, mode sendMode, r *rules) staging.Part {
 	switch {
-	case in == sendNamed, at == w.files.thin, w.files.all && isTemporaryResult(at):
+	case mode == sendNamed, at == w.files.thin:
+		return staging.None
+	case w.files.all && isTemporaryResult(at): // another job is putting its results in place
 		return staging.None
 	case w.isWithheld(dir, at, d, list):
 		return staging.None
-	case in == sendUnignored && r.ignored(at, d.IsDir()), in == sendResults && r.excluded(at, d.IsDir()):
+	case mode == sendUnignored && r.ignored(at, d.IsDir()):
+		return staging.Empty
+	case mode == sendResults && r.excluded(at, d.IsDir()):
 		return staging.Empty
 	}
 	return staging.Whole
@@ -234,7 +284,7 @@ func (w *walker) recordUnreadable(at string, part staging.Part) {
 }
 
 // file counts a file that is to be sent. It excludes special and unreadable files.
-func (w *walker) file(path, at string, d fs.DirEntry, in rule) error {
+func (w *walker) file(path, at string, d fs.DirEntry, mode sendMode) error {
 	info, err := d.Info()
 	if err != nil {
 		return nil // the file was removed meanwhile
@@ -247,7 +297,7 @@ func (w *walker) file(path, at string, d fs.DirEntry, in rule) error {
 	case info.Mode()&(fs.ModeSocket|fs.ModeNamedPipe|fs.ModeDevice) != 0:
 		w.found.excluded[at] = staging.None // special files have no content to send
 		return nil
-	case info.Mode().IsRegular() && info.Mode().Perm()&0o444 != 0o444:
+	case info.Mode().IsRegular() && info.Mode().Perm()&0o444 != 0o444: // some users cannot read the file; try this one
 		f, err := os.Open(path)
 		if err != nil {
 			w.recordUnreadable(at, staging.None)
@@ -261,12 +311,17 @@ func (w *walker) file(path, at string, d fs.DirEntry, in rule) error {
 		w.found.recordExecutable(path, info)
 	}
 
-	// The size limits do not apply to results, so that one run cannot make the next one fail.
 	isPlaced := w.placed.has(at, false)
-	if isPlaced && !w.files.named[at] && w.files.commonAbove(at) == "" {
+	isNamed := w.files.named[at]
+	if isPlaced && !isNamed && w.files.commonAbove(at) == "" {
 		w.found.countPlaced(at, info.Size())
 	}
-	return w.found.tally.file(at, info, w.files.named[at] || w.files.all || isPlaced || in == sendResults)
+
+	// The size limits do not apply to results, so that one run cannot make the next one fail.
+	// See TestPlacedFilesAreSent.
+	isResult := isPlaced || mode == sendResults
+	isExempt := isResult || isNamed || w.files.all
+	return w.found.tally.file(at, info, isExempt)
 }
 
 // excludeOwnDirs excludes zorilla's own directories, which describe all of the user's runs and sites. It also
@@ -280,8 +335,11 @@ func (w *walker) excludeOwnDirs() {
 				break
 			}
 			w.found.excluded[at] = staging.None
+
+			// A parent that cannot be listed is excluded too, because it may be created with the directory.
 			list, err := os.ReadDir(filepath.Dir(dir))
-			if err == nil && (len(list) != 1 || list[0].Name() != filepath.Base(dir)) {
+			isOnlyEntry := len(list) == 1 && list[0].Name() == filepath.Base(dir)
+			if err == nil && !isOnlyEntry {
 				break
 			}
 		}
@@ -311,7 +369,8 @@ func (w *walker) scanPlace(o place) error {
 
 	name := Shown(w.loc.start, o.src)
 	return filepath.WalkDir(src, func(file string, d fs.DirEntry, err error) error {
-		if o.kind.isFiltered() && file != src && !isSendable(file) {
+		isFiltered := o.kind.isFiltered() && file != src
+		if isFiltered && !isSendable(file) {
 			return skipEntry(d)
 		}
 		if err != nil || d.IsDir() {
