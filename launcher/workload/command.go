@@ -37,7 +37,7 @@ func (e *RewriteError) Error() string {
 }
 
 // readCommand sets the job's program and arguments from the command.
-func (r *resolver) readCommand() (err error) {
+func (r *resolver) readCommand() error {
 	list := r.commandList(r.job.Sweep)
 	r.spec.Command = r.spec.sweepCommand()
 	if _, hasShell, _ := command.LinePlaceholder(r.spec.Command); list != nil && !hasShell {
@@ -51,39 +51,22 @@ func (r *resolver) readCommand() (err error) {
 		return err
 	}
 
-	j := r.job
-	words := r.locateProgram(r.spec.Command)
-	name := words[0]
-	switch {
-	case r.script != nil:
-		r.command = r.script.command(j.Dir, words)
-		name = r.script.file
-	case r.hasImage() && (r.spec.detectsRuntime() || name == wire.EntryPoint):
-		if r.command, err = r.readCommandInImage(words); err != nil {
-			return err
-		}
-	case !r.spec.detectsRuntime():
-		r.command = command.Literal(j.Dir, words, j.Runtime == "command")
-		name = ""
-	default:
-		if r.command, err = command.Read(j.Dir, words); err != nil {
-			return err
-		}
+	name, err := r.parseCommand(r.locateProgram(r.spec.Command))
+	if err != nil {
+		return err
 	}
 
+	j := r.job
 	c := r.command
 	if list != nil {
 		c.UseLines("{"+list.Name+"}", list.Values, j.SiteValues.FromSite(list))
 		j.Lines = c.Lines // findProject rewrites their paths
 	}
 
-	// A pilot starts a jar with the same options for all tasks.
-	needsJava := j.Runtime == "jvm" || len(c.JVMOpts) > 0 || (r.spec.detectsRuntime() && filepath.Ext(c.App) == ".jar")
-	optionsVary := j.Sweep != nil && slices.ContainsFunc(slices.Concat(c.JVMOpts, j.JVM), j.Sweep.HasPlaceholder)
-	if (r.hasImage() || optionsVary) && !c.Site && needsJava {
+	if r.needsSiteJava() {
 		c.UseSiteJava()
 	}
-	if filepath.Base(c.App) == "java" {
+	if filepath.Base(c.App) == "java" { // no pilot starts the JVM, so its options become arguments
 		c.Args = slices.Concat(j.JVM, c.Args)
 		j.JVM = nil
 	}
@@ -96,10 +79,14 @@ func (r *resolver) readCommand() (err error) {
 	j.Name = name
 	j.ShellLine = c.IsLine()
 
+	// An image's entry point may need the command without the words that were put before it, such as an interpreter.
+	// See TestCommandInImage.
 	isTyped := c.App == wire.EntryPoint || filepath.Base(c.App) == filepath.Base(r.spec.Command[0])
-	if r.mayHaveEntrypoint() && r.script == nil && !isTyped {
+	hasImpliedWords := r.script == nil && !isTyped
+	if hasImpliedWords && r.mayHaveEntrypoint() {
 		j.Implied = 1 + len(c.Args) - len(r.spec.Command)
 	}
+
 	j.JVM = slices.Concat(c.JVMOpts, j.JVM)
 	if c.Site {
 		j.Runtime = "command"
@@ -109,12 +96,58 @@ func (r *resolver) readCommand() (err error) {
 	return nil
 }
 
+// parseCommand sets r.command from the words of the command, and returns the value for [Job.Name].
+func (r *resolver) parseCommand(words []string) (name string, err error) {
+	j := r.job
+	if r.script != nil {
+		r.command = r.script.command(j.Dir, words)
+		return r.script.file, nil
+	}
+
+	program := words[0]
+	detectsRuntime := r.spec.detectsRuntime()
+	if r.hasImage() && (detectsRuntime || program == wire.EntryPoint) {
+		r.command, err = r.readCommandInImage(words)
+		return program, err
+	}
+	if !detectsRuntime {
+		r.command = command.Literal(j.Dir, words, j.Runtime == "command")
+		return "", nil
+	}
+	r.command, err = command.Read(j.Dir, words)
+	return program, err
+}
+
+// needsSiteJava reports whether the program is a jar that must be run as "java -jar", instead of being started by a
+// pilot. That is so in an image, which has its own java. It is also so if the JVM's options have placeholders, because a
+// pilot starts a jar with the same options for all tasks.
+func (r *resolver) needsSiteJava() bool {
+	j := r.job
+	c := r.command
+	if c.Site {
+		return false
+	}
+
+	isDetectedJar := r.spec.detectsRuntime() && filepath.Ext(c.App) == ".jar"
+	needsJava := isDetectedJar || j.Runtime == "jvm" || len(c.JVMOpts) > 0
+	if !needsJava {
+		return false
+	}
+
+	optionsVary := j.Sweep != nil && slices.ContainsFunc(slices.Concat(c.JVMOpts, j.JVM), j.Sweep.HasPlaceholder)
+	return optionsVary || r.hasImage()
+}
+
 // eachHasScripts reports whether the first task runs one of its own files, or a file in such a directory.
 func (r *resolver) eachHasScripts() bool {
 	j := r.job
-	if j.Sweep == nil || len(j.Sweep.FileValues(0)) == 0 || j.SiteValues.ListAtSite || j.SiteValues.TableAtSite {
+	if j.Sweep == nil || len(j.Sweep.FileValues(0)) == 0 {
 		return false
 	}
+	if j.SiteValues.ListAtSite || j.SiteValues.TableAtSite {
+		return false // the values name files at a site
+	}
+
 	first, err := command.Read(j.Dir, j.Sweep.Command(r.spec.Command).Args(0))
 	if err != nil {
 		return false // the task will fail and report the error
@@ -154,7 +187,8 @@ func hasScriptBlock(words []string) bool {
 		name := strings.TrimSuffix(strings.ToLower(filepath.Base(word)), ".exe")
 		return name == "pwsh" || name == "powershell"
 	}
-	return slices.Contains(words, "-encodedCommand") && slices.Contains(words, "-inputFormat") && !slices.ContainsFunc(words, isPowerShell)
+	hasEncodedBlock := slices.Contains(words, "-encodedCommand") && slices.Contains(words, "-inputFormat")
+	return hasEncodedBlock && !slices.ContainsFunc(words, isPowerShell)
 }
 
 // checkForeignSyntax refuses the syntax of PowerShell, GNU parallel and sbatch, which means something else here.
@@ -184,8 +218,10 @@ func checkForeignSyntax(words, outputs []string) error {
 // from task to task, or be in the directory that Spec.Project names.
 func (r *resolver) locateProgram(words []string) []string {
 	j := r.job
-	if j.Sweep != nil && j.Sweep.HasPlaceholder(words[0]) && !strings.ContainsAny(words[0], " \t\n|;&<>=") {
-		return append([]string{"env"}, words...)
+	variesByTask := j.Sweep != nil && j.Sweep.HasPlaceholder(words[0])
+	hasShellSyntax := strings.ContainsAny(words[0], " \t\n|;&<>=")
+	if variesByTask && !hasShellSyntax {
+		return append([]string{"env"}, words...) // all tasks start env, which finds each task's program
 	}
 	if r.spec.Project == "" || r.spec.Project == NoProject {
 		return words
@@ -203,9 +239,11 @@ func (r *resolver) locateProgram(words []string) []string {
 // checkProgram refuses a program that is not on the PATH, if the workers have the same PATH.
 func (r *resolver) checkProgram() error {
 	j := r.job
-	if !r.target.SamePath || j.Runtime != "command" || j.MayProvide(j.App) {
+	usesLocalPath := r.target.SamePath && j.Runtime == "command"
+	if !usesLocalPath || j.MayProvide(j.App) {
 		return nil
 	}
+
 	program := j.App
 	if filepath.Base(program) != program {
 		program = j.Path(program)
@@ -248,13 +286,13 @@ func (r *resolver) adoptRanks() error {
 		if spec.Cores == 0 && r.target.Size.Cores == 0 {
 			warn(", but each task has only one slot", "add --cores %d to reserve a core for each process")
 		}
-	case spec.Workers != 0:
+	case spec.Workers != 0: // the user has chosen the number
 		if spec.Workers > 1 && spec.Workers != launch.Ranks {
 			warn(fmt.Sprintf(", but -n asks for %d workers", spec.Workers), "use -n %d to get one worker for each process")
 		}
 	case launch.Hosts:
 		warn(" on the hosts that its options name, so the job has only one worker", "remove the host options to get %d workers")
-	case !c.IsMPIRun() && !spec.Once:
+	case !c.IsMPIRun() && !spec.Once: // the call is inside a script or shell line, which every worker would run
 		if spec.Cores < launch.Ranks {
 			warn(", but the job has only one worker", "add -n %d --once to get one worker for each process")
 		}
@@ -276,27 +314,48 @@ func (r *resolver) decideOnce() error {
 	spec := &r.spec
 	script := r.script
 	manyHosts := script != nil && script.Hosts > 1
-	switch {
-	case j.Sweep != nil && manyHosts:
-		return r.sweepOnManyHosts()
-	case j.Sweep != nil && spec.Once:
-		return errors.New("--once cannot be used in a sweep: it applies only to a parallel job (-n N)")
-	case manyHosts && spec.Workers != 0 && j.Workers != script.Hosts:
-		return hint.Errorf(fmt.Errorf("-n conflicts with %s, which requests %d hosts with one worker each", script.file, script.Hosts),
-			"remove -n, or change the number of nodes in the script")
-	case manyHosts:
-		j.Workers = script.Hosts
-	case j.Sweep != nil || j.Workers < 2:
+
+	if j.Sweep != nil {
+		if manyHosts {
+			return r.sweepOnManyHosts()
+		}
+		if spec.Once {
+			return errors.New("--once cannot be used in a sweep: it applies only to a parallel job (-n N)")
+		}
 		return nil
-	case script != nil && (spec.Once || r.command.Starter() != ""):
-		return hint.Errorf(fmt.Errorf("-n conflicts with %s, which requests one host", script.file),
-			"remove -n, and request %d nodes in the script's directives", j.Workers)
-	case !spec.Once && !r.command.IsMPIRun():
-		return r.checkMPI()
 	}
 
-	lacksWorkers := j.Min != 0 && j.Min < j.Workers
-	if lacksWorkers || j.OnFailure == job.Ignore {
+	// A scheduler runs a job script only on the first of its hosts.
+	if manyHosts {
+		if spec.Workers != 0 && j.Workers != script.Hosts {
+			return hint.Errorf(fmt.Errorf("-n conflicts with %s, which requests %d hosts with one worker each", script.file, script.Hosts),
+				"remove -n, or change the number of nodes in the script")
+		}
+		j.Workers = script.Hosts
+		return r.runOnce()
+	}
+
+	if j.Workers < 2 {
+		return nil
+	}
+	if script != nil {
+		startsOtherProcesses := spec.Once || r.command.Starter() != ""
+		if startsOtherProcesses {
+			return hint.Errorf(fmt.Errorf("-n conflicts with %s, which requests one host", script.file),
+				"remove -n, and request %d nodes in the script's directives", j.Workers)
+		}
+	}
+	if spec.Once || r.command.IsMPIRun() {
+		return r.runOnce()
+	}
+	return r.checkMPI()
+}
+
+// runOnce makes only worker 0 run the command. It returns an error if the job may run without some of its workers.
+func (r *resolver) runOnce() error {
+	j := r.job
+	mayStartWithFewer := j.Min != 0 && j.Min < j.Workers
+	if mayStartWithFewer || j.OnFailure == job.Ignore {
 		return hint.Errorf(errors.New("a command that runs only in worker 0 needs all of its workers"), "remove --min and --on-failure ignore")
 	}
 
@@ -309,7 +368,9 @@ func (r *resolver) sweepOnManyHosts() error {
 	spec := &r.spec
 	script := r.script
 	problem := fmt.Sprintf("%s requests %d hosts, but each task of a sweep runs on one host", script.file, script.Hosts)
-	if script.Scheduler != wire.Slurm || len(spec.Each)+len(spec.Table)+len(spec.Grid) > 0 {
+	isOnlyArray := len(spec.Each)+len(spec.Table)+len(spec.Grid) == 0
+	suitsSbatch := script.Scheduler == wire.Slurm && isOnlyArray
+	if !suitsSbatch {
 		return hint.Errorf(errors.New(problem), "request one node in the script, or start a separate run for each task")
 	}
 
@@ -331,6 +392,7 @@ func (r *resolver) checkMPI() error {
 	workers := r.job.Workers
 	switch starter := c.Starter(); starter {
 	case "":
+		// The command has no starter, but its program may need one.
 	case "srun":
 		return hint.Errorf(fmt.Errorf("each of the %d workers would run srun and start all of its processes", workers),
 			"remove srun, because -n %d already starts %[1]d processes; for MPI, use -n %[1]d mpirun PROGRAM", workers)

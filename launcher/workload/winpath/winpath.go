@@ -45,11 +45,14 @@ func Slashed(name string) string { return strings.ReplaceAll(name, `\`, "/") }
 type verdict int
 
 const (
-	notPath verdict = iota
-	isPath
-	guessed
-	doubtful
+	notPath  verdict = iota // the text is unchanged
+	isPath                  // the text is converted
+	guessed                 // the text is converted, and listed in [Converter.Guesses]
+	doubtful                // the text is unchanged, and listed in [Converter.Doubts]
 )
+
+// converts reports whether a text with this verdict is replaced by its converted form.
+func (v verdict) converts() bool { return v == isPath || v == guessed }
 
 // Exists reports whether a text is the path of an existing file or directory.
 func (c *Converter) Exists(text string) bool {
@@ -82,6 +85,7 @@ func (c *Converter) argument(text string, mayGuess bool) string {
 	to, v := c.path(value, mayGuess)
 	switch {
 	case c.Exists(value):
+		// Any commas and semicolons belong to the file's name.
 	case strings.Contains(value, ";"):
 		to, v = c.list(value, ";", func(entry string) (string, verdict) { return c.relative(c.path(entry, mayGuess)) })
 	case strings.Contains(value, ","):
@@ -99,7 +103,8 @@ var absoluteInText = lazyregexp.New(`(^|[\s"'(=])[A-Z]:\\+(\w\w+\\|\w+\.\w)`)
 
 // settle returns the text to send for a verdict, and records a guess or a doubt.
 func (c *Converter) settle(typed, converted string, v verdict) string {
-	if v >= guessed && !c.reported[typed] {
+	needsCheck := v == guessed || v == doubtful
+	if needsCheck && !c.reported[typed] {
 		c.reported[typed] = true
 		if v == guessed {
 			c.Guesses = append(c.Guesses, Guess{typed, converted})
@@ -108,13 +113,14 @@ func (c *Converter) settle(typed, converted string, v verdict) string {
 		}
 	}
 
-	if v == notPath || v == doubtful {
+	if !v.converts() {
 		return typed
 	}
 	return converted
 }
 
-// list converts each element of a list.
+// list converts each element of a list. A list that has both paths and other uses of a backslash, such as
+// data\a.fq,\d+, is doubtful.
 func (c *Converter) list(text, separator string, convert func(string) (string, verdict)) (to string, all verdict) {
 	elements := strings.Split(text, separator)
 	hasEscape := false
@@ -143,47 +149,106 @@ var (
 	escape = lazyregexp.New(`^[abfnrtvdDsSwWB0-9*?{]($|[^\pL\pN_}#-])`)
 )
 
-// path converts a text that may be one path.
+// path converts a text that may be one path. TestArgument has examples of each verdict.
 func (c *Converter) path(text string, mayGuess bool) (string, verdict) {
 	found, ok := c.disk.find(text)
-	to := found.String()
+	if !ok {
+		return text, notPath
+	}
 	exists := len(found.missing) == 0
 	isAbsolute := found.root != ""
 
+	var v verdict
 	switch {
-	case !ok:
-		return text, notPath
-	case !strings.Contains(text, `\`) && !isAbsolute:
-		// Windows ignores the case of names. A plain word may only happen to be the name of a file.
-		if exists && to != text && (strings.Contains(text, "/") || extension.MatchString(text)) {
-			return to, guessed
-		}
-		return text, notPath
-	case exists, found.dirs > 0 && c.disk.matchesFile(found):
-		return to, isPath
-	}
-
-	hasExtension := extension.MatchString(found.missing[len(found.missing)-1])
-	isEscape := !hasExtension && slices.ContainsFunc(found.missing, isEscapeSequence)
-	isName := !slices.ContainsFunc(found.missing, func(name string) bool { return !fileName.MatchString(name) })
-	isBelowDir := found.dirs > 0 || (len(found.existing) > 0 && strings.Trim(found.existing[0], ".") == "")
-
-	switch {
-	case isAbsolute && found.dirs == 0 && (isEscape || !isName):
-		return text, notPath
-	case isAbsolute && found.reachable && !strings.ContainsAny(strings.Join(found.missing, ""), `<>:"|`+"\n"):
-		return to, isPath
+	case !isAbsolute && !strings.Contains(text, `\`):
+		v = caseVerdict(text, found)
+	case exists:
+		v = isPath
+	case found.dirs > 0 && c.disk.matchesFile(found): // such as data\*.fq
+		v = isPath
 	case isAbsolute:
-		return text, doubtful
-	case isName && !isEscape && mayGuess && (isBelowDir || (hasExtension && !strings.Contains(text, " "))):
-		return to, guessed
-	case found.dirs > 0, isName && !isEscape && (mayGuess || hasExtension):
-		return text, doubtful
-	case isName && mayGuess && len(found.existing) == 0 && len(found.missing[0]) > 1: // such as run\1
-		return text, doubtful
+		v = absoluteVerdict(found)
+	default:
+		v = relativeVerdict(text, found, mayGuess)
 	}
-	return text, notPath
+
+	if !v.converts() {
+		return text, v
+	}
+	return found.String(), v
 }
+
+// caseVerdict returns the verdict for a relative path without backslashes. Only the case of its names may need a change,
+// because Windows ignores it.
+func caseVerdict(text string, found location) verdict {
+	hasOtherCase := len(found.missing) == 0 && found.String() != text
+	if !hasOtherCase {
+		return notPath
+	}
+
+	// A plain word may only happen to be the name of a file.
+	if strings.Contains(text, "/") || extension.MatchString(text) {
+		return guessed
+	}
+	return notPath
+}
+
+// absoluteVerdict returns the verdict for an absolute path that does not exist.
+func absoluteVerdict(found location) verdict {
+	if found.dirs == 0 && !looksLikePath(found.missing) { // such as C:\n
+		return notPath
+	}
+
+	isValid := !strings.ContainsAny(strings.Join(found.missing, ""), `<>:"|`+"\n") // Windows forbids these in names
+	if found.reachable && isValid {
+		return isPath
+	}
+	return doubtful
+}
+
+// relativeVerdict returns the verdict for a relative path with backslashes that does not exist.
+func relativeVerdict(text string, found location, mayGuess bool) verdict {
+	isPlausible := looksLikePath(found.missing)
+	hasExtension := endsInExtension(found.missing)
+
+	startsWithDots := len(found.existing) > 0 && strings.Trim(found.existing[0], ".") == ""
+	isBelowDir := found.dirs > 0 || startsWithDots                // such as data\new or .\out
+	isOneFileName := hasExtension && !strings.Contains(text, " ") // such as out\model.pt
+	if mayGuess && isPlausible {
+		if isBelowDir || isOneFileName {
+			return guessed
+		}
+		return doubtful // such as out\run1
+	}
+
+	if found.dirs > 0 { // such as data\t
+		return doubtful
+	}
+	if isPlausible && hasExtension {
+		return doubtful
+	}
+
+	// A word before an escape sequence may be a new directory, as in run\1. A single letter, as in a\n, is not.
+	startsWithNewWord := len(found.existing) == 0 && len(found.missing[0]) > 1
+	if mayGuess && startsWithNewWord && areFileNames(found.missing) {
+		return doubtful
+	}
+	return notPath
+}
+
+// looksLikePath reports whether the names between the backslashes of a text are file names, and not escape sequences.
+// With an extension at the end, as in out\t.csv, no name counts as an escape sequence.
+func looksLikePath(names []string) bool {
+	hasEscape := !endsInExtension(names) && slices.ContainsFunc(names, isEscapeSequence)
+	return areFileNames(names) && !hasEscape
+}
+
+func areFileNames(names []string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool { return !fileName.MatchString(name) })
+}
+
+// endsInExtension reports whether the last of the names has an extension. There must be at least one.
+func endsInExtension(names []string) bool { return extension.MatchString(names[len(names)-1]) }
 
 // placeholder matches the start of a name that is a placeholder of a sweep.
 var placeholder = lazyregexp.New(`^\{(#|[A-Za-z_][\w.-]*)?\}`)
@@ -195,13 +260,14 @@ func isEscapeSequence(name string) bool {
 // relative makes the result of [Converter.path] relative to the command's directory. It is for texts in which no
 // later step replaces absolute paths. A path outside that directory becomes doubtful.
 func (c *Converter) relative(name string, v verdict) (string, verdict) {
-	if v == notPath || v == doubtful || !absoluteRoot.MatchString(name) {
+	if !v.converts() || !absoluteRoot.MatchString(name) {
 		return name, v
 	}
 
 	dir := path.Clean(c.disk.dir) + "/"
 	file := path.Clean(name) + "/"
-	if len(file) < len(dir) || !strings.EqualFold(file[:len(dir)], dir) {
+	isInside := len(file) >= len(dir) && strings.EqualFold(file[:len(dir)], dir)
+	if !isInside {
 		return name, doubtful
 	}
 	return path.Clean("./" + file[len(dir):]), v
