@@ -27,32 +27,37 @@ type Finder struct {
 
 // NewFinder returns a finder that knows the environments of this machine that the command would use.
 func NewFinder(py *python.Finder) *Finder {
-	o := &Finder{Query: py.Query, python: py}
-	if o.Choice != "" && o.Choice != source.Conda {
-		return o
+	f := &Finder{Query: py.Query, python: py}
+	if f.Choice != "" && f.Choice != source.Conda {
+		return f
 	}
 
-	o.warnAboutCondaPaths()
-	named := o.namedConda()
-	for _, prefix := range slices.Backward(o.condaOnPath()) {
-		i := slices.IndexFunc(named, func(s *Source) bool { return s.prefix == prefix })
-		switch used := o.usesConda(prefix, len(named) > 0); {
-		case used && i >= 0:
-			named[i].inactive = false
-		case used:
-			o.active = append(o.active, o.Environment(prefix))
+	f.warnAboutCondaPaths()
+	named := f.namedConda()
+	for _, prefix := range slices.Backward(f.condaOnPath()) {
+		if !f.usesConda(prefix, len(named) > 0) {
+			continue
 		}
-	}
-
-	for _, s := range named {
-		s.inactive = s.inactive && s.prefix != o.Prefix
-		if s.inactive && !slices.ContainsFunc(s.calls, func(c command.Conda) bool { return !c.Activate }) {
-			o.named = append(o.named, &activatedSource{s})
+		if i := slices.IndexFunc(named, func(s *Source) bool { return s.prefix == prefix }); i >= 0 {
+			named[i].inactive = false // the command also uses it outside the calls that select it
 		} else {
-			o.named = append(o.named, s)
+			f.active = append(f.active, f.Environment(prefix))
 		}
 	}
-	return o
+
+	isRun := func(c command.Conda) bool { return !c.Activate }
+	for _, s := range named {
+		if s.prefix == f.Prefix {
+			s.inactive = false
+		}
+		isOnlyActivated := s.inactive && !slices.ContainsFunc(s.calls, isRun)
+		if isOnlyActivated {
+			f.named = append(f.named, &activatedSource{s})
+		} else {
+			f.named = append(f.named, s)
+		}
+	}
+	return f
 }
 
 // Called is the rule for a command that selects an environment, as "conda run" does.
@@ -73,19 +78,27 @@ func (f *Finder) Active() (source.Source, error) {
 		return nil, nil
 	}
 
-	top := f.active[len(f.active)-1]
+	if f.hasOtherPythonPackages() {
+		return nil, nil
+	}
+	return f.active[len(f.active)-1], nil
+}
+
+// hasOtherPythonPackages reports whether Python's packages come from a virtual environment or the project's files, and
+// not from an active conda environment. TestFindConda has examples.
+func (f *Finder) hasOtherPythonPackages() bool {
 	pythonPrefix := condaPrefixOf(f.pythonProgram())
 	switch {
 	case f.python.ActiveEnvironment() != "":
-		return nil, nil
-	case f.Uses(pythonPrefix):
+		return true
+	case f.Uses(pythonPrefix): // the command's Python is that of a conda environment
+		return false
 	case f.Getenv("VIRTUAL_ENV") != "":
-		return nil, nil
+		return true
 	case !f.python.IsUsed():
-	case f.python.ProjectEnvironment() != "" || f.python.Script() != "" || f.python.NearestFile() != "":
-		return nil, nil
+		return false
 	}
-	return top, nil
+	return f.python.ProjectEnvironment() != "" || f.python.Script() != "" || f.python.NearestFile() != ""
 }
 
 // Submitted returns the source for [source.Query.Prefix], which must be a conda environment.
@@ -164,7 +177,11 @@ func (f *Finder) isActive(prefix string) bool {
 		return true
 	}
 	level, _ := strconv.Atoi(f.Getenv("CONDA_SHLVL")) // unset means that none is active
-	for ; level > 1 && f.Getenv("CONDA_STACKED_"+strconv.Itoa(level)) != ""; level-- {
+	for ; level > 1; level-- {
+		isStacked := f.Getenv("CONDA_STACKED_"+strconv.Itoa(level)) != ""
+		if !isStacked {
+			break // this level has replaced the ones below it
+		}
 		if filepath.Clean(f.Getenv("CONDA_PREFIX_"+strconv.Itoa(level-1))) == prefix {
 			return true
 		}
@@ -182,42 +199,72 @@ func (f *Finder) choosesEnvironment() bool {
 	})
 }
 
-// usesConda reports whether the command may use a conda environment of [Finder.condaOnPath]. If named is
-// set, the command also selects an environment of this machine.
-func (f *Finder) usesConda(prefix string, named bool) bool {
-	base := envdir.IsCondaBase(prefix) || (f.isActive(prefix) && f.Getenv("CONDA_DEFAULT_ENV") == "base")
+// usesConda reports whether the command may use a conda environment of [Finder.condaOnPath]. If selectsLocal is
+// set, the command also selects an environment of this machine. TestFindConda has examples.
+func (f *Finder) usesConda(prefix string, selectsLocal bool) bool {
+	isActive := f.isActive(prefix)
+	isCalledBase := isActive && f.Getenv("CONDA_DEFAULT_ENV") == "base"
+	isBase := envdir.IsCondaBase(prefix) || isCalledBase
+	isRequested := f.Choice == source.Conda
+
+	// A script may replace the environment, by activating another one or by loading modules.
 	activates, loadsModules := f.preparesShell()
-	switch {
-	case activates && (named || base), loadsModules && base && f.Choice != source.Conda:
-		return false // the script replaces the environment
-	case f.Choice == source.Conda && f.isActive(prefix):
-		return true
-	}
-
-	// The program of a tool such as "conda run" or "uv run" comes from the environment that the tool selects.
-	isCondaRun := func(call command.Call) bool { return call.Command(command.IsCondaTool) != nil }
-	isToolRun := func(call command.Call) bool { return call.Command(command.IsEnvironmentTool) != nil }
-	provides := func(program string) bool { return condaPrefixOf(f.ProgramPath(program)) == prefix }
-	direct := slices.DeleteFunc(slices.Clone(f.Calls), isToolRun)
-	if slices.ContainsFunc(slices.Concat(source.StartedPrograms(direct), direct.Programs()), provides) && !f.bypasses(prefix) {
-		return true
-	}
-	if !command.IsEnvironmentTool(f.Typed) && filepath.Base(f.Typed) != f.Typed && provides(f.Typed) {
-		return true
-	}
-	if filepath.Ext(f.Command[0]) == ".jar" && provides("java") {
-		return true
-	}
-
-	isOnPath := f.isActive(prefix) && slices.Contains(filepath.SplitList(f.Getenv("PATH")), filepath.Join(prefix, "bin"))
-	if !isOnPath || f.bypasses(prefix) || !slices.DeleteFunc(slices.Clone(f.Calls), isCondaRun).NeedPackages() {
+	if activates && (selectsLocal || isBase) {
 		return false
 	}
+	if loadsModules && isBase && !isRequested {
+		return false
+	}
+
+	if isRequested && isActive {
+		return true
+	}
+	if f.startsProgramOf(prefix) {
+		return true
+	}
+
+	// The command names no program of the environment, but one of its programs may start one.
+	isOnPath := isActive && slices.Contains(filepath.SplitList(f.Getenv("PATH")), filepath.Join(prefix, "bin"))
+	if !isOnPath || f.bypasses(prefix) {
+		return false
+	}
+	if !f.callsWithout(command.IsCondaTool).NeedPackages() {
+		return false
+	}
+	if !isBase {
+		return true
+	}
+
 	// The base environment is active in every shell and can be very large, so it is not sent on a suspicion.
-	if base && f.HasOtherMachines() {
+	if f.HasOtherMachines() {
 		f.Remark("conda's base environment is not sent, because the command names none of its programs; --packages conda sends it")
 	}
-	return !base
+	return false
+}
+
+// startsProgramOf reports whether the command or one of its scripts names a program of a conda environment.
+func (f *Finder) startsProgramOf(prefix string) bool {
+	provides := func(program string) bool { return condaPrefixOf(f.ProgramPath(program)) == prefix }
+
+	// The program of a tool such as "conda run" or "uv run" comes from the environment that the tool selects.
+	direct := f.callsWithout(command.IsEnvironmentTool)
+	programs := slices.Concat(source.StartedPrograms(direct), direct.Programs())
+	if slices.ContainsFunc(programs, provides) && !f.bypasses(prefix) {
+		return true
+	}
+
+	isTypedByPath := filepath.Base(f.Typed) != f.Typed && !command.IsEnvironmentTool(f.Typed)
+	if isTypedByPath && provides(f.Typed) {
+		return true
+	}
+
+	isJar := filepath.Ext(f.Command[0]) == ".jar"
+	return isJar && provides("java")
+}
+
+// callsWithout returns the command's calls, except for those of the tools that isTool recognizes.
+func (f *Finder) callsWithout(isTool func(name string) bool) command.Calls {
+	return slices.DeleteFunc(slices.Clone(f.Calls), func(call command.Call) bool { return call.Command(isTool) != nil })
 }
 
 // pythonProgram returns the path of the Python, or the program written in Python, that the command would run.
@@ -234,8 +281,11 @@ func (f *Finder) pythonProgram() string {
 // that name. Workers look for the name, so the environment's program would replace it.
 func (f *Finder) bypasses(prefix string) bool {
 	return slices.ContainsFunc(f.TypedPrograms(), func(program string) bool {
-		return slices.Contains([]string{"/bin", "/usr/bin"}, filepath.Dir(program)) &&
-			filepath.Base(program) == f.Command[0] && localfs.IsFile(filepath.Join(prefix, "bin", f.Command[0]))
+		isSystemProgram := slices.Contains([]string{"/bin", "/usr/bin"}, filepath.Dir(program))
+		if !isSystemProgram || filepath.Base(program) != f.Command[0] {
+			return false
+		}
+		return localfs.IsFile(filepath.Join(prefix, "bin", f.Command[0]))
 	})
 }
 
@@ -243,8 +293,12 @@ func (f *Finder) bypasses(prefix string) bool {
 func (f *Finder) preparesShell() (activates, loadsModules bool) {
 	for _, call := range f.Calls.Unconditional() {
 		c, ok := command.ParseConda(call.Words)
-		activates = activates || (ok && c.Activate)
-		loadsModules = loadsModules || isModuleCall(call.Words)
+		if ok && c.Activate {
+			activates = true
+		}
+		if isModuleCall(call.Words) {
+			loadsModules = true
+		}
 	}
 	return activates, loadsModules
 }
@@ -263,8 +317,11 @@ func (f *Finder) namedConda() (list []*Source) {
 		}
 		located[c] = true
 
+		// Only "conda run" causes a warning. A script that activates an environment is often written for a cluster that
+		// has it; see [activatedSource].
 		prefix := f.locate(c, call.Dirs[0])
-		if c.Unknown && (prefix == "" || envdir.IsCondaBase(prefix)) {
+		isUnresolved := c.Unknown && (prefix == "" || envdir.IsCondaBase(prefix))
+		if isUnresolved {
 			if !c.Activate {
 				f.Warn(hint.Add("the environment of "+c.Tool+" run is not sent, because the shell computes its name", "write the name in the command"))
 			}
@@ -283,7 +340,8 @@ func (f *Finder) namedConda() (list []*Source) {
 			list = append(list, f.Environment(prefix))
 		}
 		list[i].calls = append(list[i].calls, c)
-		list[i].inactive = c.Name+c.Prefix != "" || c.Unknown // otherwise the tool uses the active environment
+		usesActive := c.Name == "" && c.Prefix == "" && !c.Unknown
+		list[i].inactive = !usesActive
 	}
 	return list
 }
@@ -293,7 +351,8 @@ func (f *Finder) namedConda() (list []*Source) {
 func (f *Finder) warnAboutCondaPaths() {
 	inScripts := slices.DeleteFunc(slices.Clone(f.Calls), func(call command.Call) bool { return call.Script == "" })
 	for _, program := range inScripts.Programs() {
-		if filepath.Base(program) == program || command.IsCondaTool(program) || !f.HasOtherMachines() {
+		isGivenByPath := filepath.Base(program) != program && !command.IsCondaTool(program)
+		if !isGivenByPath || !f.HasOtherMachines() {
 			continue
 		}
 		if prefix := condaPrefixOf(f.ProgramPath(program)); prefix != "" {

@@ -82,7 +82,8 @@ func (p *Plan) LocalFile(path string) (cache.File, error) {
 // the variables of --env.
 func (p *Plan) Getenv(name string) string {
 	value := p.Query.Getenv(name)
-	if value == "" || !p.Query.Untrusted.IsSet() || slices.Contains(p.Query.GrantedVariables, name) {
+	isAllowed := !p.Query.Untrusted.IsSet() || slices.Contains(p.Query.GrantedVariables, name)
+	if value == "" || isAllowed {
 		return value
 	}
 	if !slices.Contains(p.withheld, name) {
@@ -125,7 +126,7 @@ func (q *Query) IsUsersEnvironment(prefix string) bool {
 //
 // The environment must pass [Query.CheckRead], unless it is a conda environment or [Options.Prefix]. Its links must
 // stay in the project, or else in the environment. Hosts would get their targets, and a sandbox on this machine would
-// contain them.
+// contain them. See cmd/zorilla/testdata/untrusted.txt.
 func (q *Query) CheckEnvironment(dir string) error {
 	if dir == "" || q.IsUsersEnvironment(dir) {
 		return nil
@@ -134,7 +135,9 @@ func (q *Query) CheckEnvironment(dir string) error {
 		return nil
 	}
 
-	mayBeOutside := (envdir.IsConda(dir) || dir == q.Prefix) && !q.Untrusted.Leaves(dir)
+	// Such an environment is normally outside the project, but no link of the project may lead to it.
+	isCondaOrPrefix := envdir.IsConda(dir) || dir == q.Prefix
+	mayBeOutside := isCondaOrPrefix && !q.Untrusted.Leaves(dir)
 	if err := q.CheckRead(dir); err != nil && !mayBeOutside {
 		return err
 	}
@@ -142,13 +145,15 @@ func (q *Query) CheckEnvironment(dir string) error {
 }
 
 // checkLinks returns an error if a link at or below dir leads out of the project. It follows the links to other
-// directories of the project.
+// directories of the project. If dir is not in the project, or the project's directory holds many projects, the links
+// must stay in dir instead.
 func (q *Query) checkLinks(dir string) error {
 	top := q.Untrusted.Dir
-	queue := []string{filepath.Join(project.Real(filepath.Dir(dir)), filepath.Base(dir))}
-	if !q.Untrusted.Allows(top) || !disk.IsInside(top, queue[0]) { // top holds many projects, or dir is elsewhere
+	start := filepath.Join(project.Real(filepath.Dir(dir)), filepath.Base(dir)) // dir itself may be a link to check
+	isOneProject := q.Untrusted.Allows(top)
+	if !isOneProject || !disk.IsInside(top, start) {
 		top = project.Real(dir)
-		queue[0] = top
+		start = top
 	}
 
 	root, err := os.OpenRoot(top)
@@ -157,23 +162,37 @@ func (q *Query) checkLinks(dir string) error {
 	}
 	defer root.Close()
 
+	queue := []string{start}
+	isQueued := func(target string) bool {
+		// WalkDir does not follow a link, so a link in the queue covers no directory.
+		return slices.ContainsFunc(queue, func(dir string) bool { return disk.IsInside(dir, target) && isRealDir(dir) })
+	}
 	visit := func(file string, d fs.DirEntry, err error) error {
-		if err != nil || d.Type()&fs.ModeSymlink == 0 {
+		if err != nil {
 			return err // a directory that cannot be listed may hide a link
 		}
+		if d.Type()&fs.ModeSymlink == 0 {
+			return nil
+		}
+
 		info, err := root.Stat(localfs.SlashRel(top, file)) // unlike EvalSymlinks, this refuses a detour through /proc/self
-		target := project.Real(file)
-		switch {
-		case errors.Is(err, fs.ErrNotExist), err != nil && q.isBaseInterpreter(file):
-		case err != nil:
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil // the link stays inside top, and leads to no file
+		}
+		if err != nil {
+			if q.isBaseInterpreter(file) {
+				return nil // a virtual environment needs this link to the outside
+			}
 			return errLinkLeaves(file)
-		case info.IsDir() && !slices.ContainsFunc(queue, func(dir string) bool { return disk.IsInside(dir, target) && isRealDir(dir) }):
+		}
+
+		if target := project.Real(file); info.IsDir() && !isQueued(target) {
 			queue = append(queue, target)
 		}
 		return nil
 	}
 
-	for i := 0; i < len(queue); i++ {
+	for i := 0; i < len(queue); i++ { // visit extends the queue
 		if err := filepath.WalkDir(queue[i], visit); err != nil && localfs.IsDir(queue[i]) {
 			return err
 		}
@@ -194,16 +213,33 @@ func isRealDir(path string) bool {
 
 // isBaseInterpreter reports whether a link in a virtual environment leads to a Python installation outside the
 // project, either directly or through another link in its own directory.
+//
+// The link's name proves nothing, because the project could make bin/python3 a link to any file of the user.
+// See cmd/zorilla/testdata/untrusted.txt.
 func (q *Query) isBaseInterpreter(link string) bool {
+	if filepath.Base(filepath.Dir(link)) != "bin" {
+		return false
+	}
+
 	target, _ := os.Readlink(link) // the target is empty if the link has been removed
-	isOutside := filepath.IsAbs(target) && filepath.Clean(target) == target && !disk.IsInside("/proc", target) && !disk.IsInside("/dev", target)
-	if filepath.Base(filepath.Dir(link)) != "bin" || (!isOutside && filepath.Base(target) != target) {
+	isSibling := filepath.Base(target) == target
+	if !isSibling && !isDirectPath(target) {
 		return false
 	}
+
 	program, err := filepath.EvalSymlinks(link)
-	if err != nil {
+	if err != nil || q.Untrusted.Contains(program) {
 		return false
 	}
-	library, _ := fs.Glob(os.DirFS(filepath.Join(program, "..", "..")), "lib*/py*/os.py") // the pattern is valid
-	return len(library) > 0 && !q.Untrusted.Contains(program) && strings.HasPrefix(filepath.Base(program), "py")
+	standardLibrary, _ := fs.Glob(os.DirFS(filepath.Join(program, "..", "..")), "lib*/py*/os.py") // the pattern is valid
+	return len(standardLibrary) > 0 && strings.HasPrefix(filepath.Base(program), "py")
+}
+
+// isDirectPath reports whether a path is absolute and clean, and is not in /proc or /dev. The links there, such as
+// /proc/self/cwd, lead to different files in different processes.
+func isDirectPath(path string) bool {
+	if !filepath.IsAbs(path) || filepath.Clean(path) != path {
+		return false
+	}
+	return !disk.IsInside("/proc", path) && !disk.IsInside("/dev", path)
 }
