@@ -3,6 +3,7 @@ package pilot
 import (
 	"context"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -68,33 +69,31 @@ func (a allocation) inJob() bool { return a.job != "" }
 // the time left in its batch job. It returns 0 if neither has a limit.
 func (a allocation) limit(b *boot.Record) time.Duration {
 	limit := time.Duration(b.Walltime)
-	if a.left > 0 && (limit == 0 || a.left < limit) {
-		limit = a.left
+	if a.left <= 0 {
+		return limit
 	}
-	return limit
+	if limit == 0 {
+		return a.left
+	}
+	return min(limit, a.left)
 }
 
 // offer returns the resources that the pilot offers. It combines the startup configuration b, the host's
-// capacity c and the batch job's allocation. If a scheduler neither reports a number of cores nor binds
-// the process to a subset of the cores, the pilot assumes the number in b, or else one core.
+// capacity c and the batch job's allocation. TestOffer has examples.
 func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Offer {
-	cores := max(c.Cores, 1)
-	memory := c.Memory / 10 * 9
+	cores := a.usableCores(b, c)
+	memory := a.usableMemory(c, cores)
 
-	if a.inJob() {
-		switch {
-		case a.cores > 0:
-			cores = min(cores, a.cores)
-		case c.Machine <= c.Cores:
-			cores = max(1, min(cores, b.Cores))
-		}
-		switch {
-		case a.memory > 0 && (memory == 0 || a.memory <= c.Memory):
-			// Offer all allocated memory, even if that equals the cgroup's limit.
-			memory = a.memory
-		case a.memory == 0 && c.Machine > cores && !c.MemoryLimited:
-			memory = memory / int64(c.Machine) * int64(cores)
-		}
+	// In a batch job, the startup configuration b can only lower the allocated amounts. On other hosts its
+	// values are used as given.
+	exceedsCores := a.inJob() && b.Cores > cores
+	if b.Cores > 0 && !exceedsCores {
+		cores = b.Cores
+	}
+	isMemoryKnown := memory != 0
+	exceedsMemory := a.inJob() && isMemoryKnown && b.Memory > memory
+	if b.Memory > 0 && !exceedsMemory {
+		memory = b.Memory
 	}
 
 	o := wire.Offer{
@@ -104,24 +103,58 @@ func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Off
 		Disk:   c.Disk,
 		GPUs:   uint32(gpus),
 	}
-
-	// In a batch job, the startup configuration b can only lower the allocated amounts. On other hosts its
-	// values are used as given.
-	if b.Cores > 0 && (!a.inJob() || b.Cores < cores) {
-		o.Cores = uint32(b.Cores)
-	}
-	lowers := !a.inJob() || memory == 0 || b.Memory < memory
-	if b.Memory > 0 && lowers {
-		o.Memory = b.Memory
-	}
 	if b.Disk > 0 {
 		o.Disk = b.Disk
 	}
-
 	if o.Slots == 0 {
 		o.Slots = o.Cores
 	}
 	return o
+}
+
+// usableCores returns the number of cores that the host or the batch job lets the pilot use.
+func (a allocation) usableCores(b *boot.Record, c process.Capacity) int {
+	cores := max(c.Cores, 1)
+	if !a.inJob() {
+		return cores
+	}
+	if a.cores > 0 {
+		return min(cores, a.cores)
+	}
+
+	isBoundToSubset := c.Cores < c.Machine
+	if isBoundToSubset {
+		return cores
+	}
+
+	// The scheduler neither reports the cores nor binds the process, and other jobs may share the host. Assume the number
+	// that was requested, or else one core.
+	return max(1, min(cores, b.Cores))
+}
+
+// usableMemory returns the bytes of memory that the host or the batch job lets a pilot with the given cores use. It
+// returns 0 if that is unknown.
+func (a allocation) usableMemory(c process.Capacity, cores int) int64 {
+	memory := c.Memory / 10 * 9
+	if !a.inJob() {
+		return memory
+	}
+
+	if a.memory > 0 {
+		// Offer all allocated memory, even if that equals the cgroup's limit.
+		exceedsHost := memory != 0 && a.memory > c.Memory
+		if exceedsHost {
+			return memory
+		}
+		return a.memory
+	}
+
+	// Without an allocation or a limit, take the same share of the host's memory as of its cores.
+	sharesHost := cores < c.Machine
+	if sharesHost && !c.MemoryLimited {
+		return memory / int64(c.Machine) * int64(cores)
+	}
+	return memory
 }
 
 // check verifies that the host has the GPUs and programs that workers need.
@@ -159,23 +192,27 @@ func (a allocation) gpus(ctx context.Context, b *boot.Record) ([]process.GPU, er
 // Otherwise it returns all GPUs of the host, except in a batch job for which the site requested none. It
 // returns at most limit devices; 0 means no limit.
 func (a allocation) devices(root string, lookup func(string) (string, bool), limit int) []process.GPU {
-	var found []process.GPU
-	named := false
-	for _, name := range []string{"GAT_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
-		if list, ok := lookup(name); ok {
-			found = parseGPUs(list)
-			named = true
-			break
-		}
-	}
-
-	if !named && (!a.inJob() || limit > 0) {
+	found, isListed := listedGPUs(lookup)
+	isJobWithoutGPUs := a.inJob() && limit <= 0
+	if !isListed && !isJobWithoutGPUs {
 		found = process.HostGPUs(root)
 	}
+
 	if limit > 0 && len(found) > limit {
 		found = found[:limit]
 	}
 	return found[:min(len(found), boot.MaxGPUs)]
+}
+
+// listedGPUs returns the devices in the first variable for GPUs that is set, and reports whether there is one. An empty
+// variable means that the pilot may use no device.
+func listedGPUs(lookup func(string) (string, bool)) ([]process.GPU, bool) {
+	for _, name := range []string{"GAT_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
+		if list, ok := lookup(name); ok {
+			return parseGPUs(list), true
+		}
+	}
+	return nil, false
 }
 
 // parseGPUs parses a device list in the format of CUDA_VISIBLE_DEVICES. The first invalid entry ends the
@@ -188,11 +225,7 @@ func parseGPUs(list string) []process.GPU {
 			break
 		}
 		gpu := process.GPU{CUDA: id, ROCR: id}
-		duplicate := false
-		for _, f := range found {
-			duplicate = duplicate || f == gpu
-		}
-		if !duplicate && len(found) < boot.MaxGPUs {
+		if !slices.Contains(found, gpu) && len(found) < boot.MaxGPUs {
 			found = append(found, gpu)
 		}
 	}

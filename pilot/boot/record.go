@@ -2,6 +2,7 @@ package boot
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -24,13 +25,20 @@ const MaxSize = 64 << 10
 const (
 	maxCores   = 1 << 20 // more than any host has
 	MaxGPUs    = 256
+	maxHubs    = 64
 	maxPublish = 16
 )
 
 // isProgramName reports whether s is a valid value of Record.Program. The name has at least 128 bits in
 // base 32, so that it cannot be guessed.
 func isProgramName(s string) bool {
-	return len(s) >= 26 && len(s) <= 64 && strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
+	isBase32 := strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
+	return isBase32 && inRange(len(s), 26, 64)
+}
+
+// inRange reports whether low <= n <= high.
+func inRange[T cmp.Ordered](n, low, high T) bool {
+	return low <= n && n <= high
 }
 
 // Record is the complete configuration that an agent (a pilot or hub process) gets at startup. It contains
@@ -230,48 +238,114 @@ func (r *Record) Encode() ([]byte, error) {
 	return json.Marshal(r)
 }
 
+// validate returns the first problem of a record. TestReadRejectsInvalidRecord has examples.
 func (r *Record) validate() error {
+	checks := []func() error{
+		r.validateCredentials,
+		r.validateRole,
+		r.validateHubSettings,
+		r.validateSessionDir,
+		r.validateDurations,
+		r.validateHost,
+		r.validatePaths,
+		r.validateAddresses,
+		r.Session.Validate,
+	}
+	for _, check := range checks {
+		if err := check(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Record) validateCredentials() error {
 	pin, err := hex.DecodeString(r.Pin)
 	if err != nil || len(pin) != 32 {
 		return errors.New("pin is not 64 hexadecimal digits")
 	}
 	secret, err := hex.DecodeString(r.Secret)
-	if err != nil || len(secret) < 16 || len(secret) > 64 {
+	if err != nil || !inRange(len(secret), 16, 64) {
 		return errors.New("secret is not 32 to 128 hexadecimal digits")
 	}
+	return nil
+}
 
+// validateRole checks that the agent has a way to join the session that suits its role.
+func (r *Record) validateRole() error {
 	namesHubs := len(r.Hubs) > 0 || r.HubsFile != ""
-	dialsLauncher := r.HangUp && len(r.Hubs) > 0 && r.Socket == "" // a hub does that only on the launcher's machine
-	onlyListens := r.Socket != "" && !namesHubs
-	switch {
-	case r.Role == wire.RoleLauncher:
+	listens := r.Socket != ""
+
+	switch r.Role {
+	case wire.RolePilot:
+		if !namesHubs && !listens {
+			return errors.New("a pilot needs hub addresses, a hubs file or a socket")
+		}
+		if len(r.Publish) > 0 {
+			return errors.New("a pilot cannot publish hub addresses")
+		}
+		return nil
+
+	case wire.RoleHub:
+		onlyListens := listens && !namesHubs
+		dialsLauncher := r.HangUp && len(r.Hubs) > 0 && !listens // a hub does that only on the launcher's machine
+		if !onlyListens && !dialsLauncher {
+			return errors.New("a hub needs a socket, and must not have hub addresses or a hubs file")
+		}
+		return nil
+
+	case wire.RoleLauncher:
 		return errors.New("a launcher needs no boot record")
-	case r.Role != wire.RolePilot && r.Role != wire.RoleHub:
+	default:
 		return errors.New("invalid role")
-	case r.Role == wire.RolePilot && !namesHubs && r.Socket == "":
-		return errors.New("a pilot needs hub addresses, a hubs file or a socket")
-	case r.Role == wire.RolePilot && len(r.Publish) > 0:
-		return errors.New("a pilot cannot publish hub addresses")
-	case r.Role == wire.RoleHub && !dialsLauncher && !onlyListens:
-		return errors.New("a hub needs a socket, and must not have hub addresses or a hubs file")
-	case len(r.Hubs) > 64:
+	}
+}
+
+// validateHubSettings checks the number of hubs, and the fields that only a hub may have.
+func (r *Record) validateHubSettings() error {
+	if len(r.Hubs) > maxHubs {
 		return fmt.Errorf("too many hub addresses (%d)", len(r.Hubs))
-	case len(r.Publish) > maxPublish:
+	}
+	if len(r.Publish) > maxPublish {
 		return fmt.Errorf("too many files to publish (%d)", len(r.Publish))
-	case r.Program != "" && (r.Role != wire.RoleHub || !isProgramName(r.Program)):
+	}
+
+	mayServeProgram := r.Role == wire.RoleHub && isProgramName(r.Program)
+	if r.Program != "" && !mayServeProgram {
 		return fmt.Errorf("a %v cannot serve the pilot binary under the name %.64q", r.Role, r.Program)
-	case r.Role == wire.RolePilot && (r.HubCPU != 0 || r.HubBandwidth != 0):
+	}
+
+	limitsCPU := r.HubCPU != 0
+	limitsBandwidth := r.HubBandwidth != 0
+	switch {
+	case r.Role == wire.RolePilot && (limitsCPU || limitsBandwidth):
 		return errors.New("hub_cpu and hub_bandwidth do not apply to a pilot")
-	case r.HubCPU != 0 && (r.HubCPU < policy.MinCPU || r.HubCPU > policy.MaxCPU):
+	case limitsCPU && !inRange(r.HubCPU, policy.MinCPU, policy.MaxCPU):
 		return fmt.Errorf("hub_cpu is out of range: %d thousandths of a core", r.HubCPU)
-	case r.HubBandwidth != 0 && (r.HubBandwidth < policy.MinRate || r.HubBandwidth > policy.MaxRate):
+	case limitsBandwidth && !inRange(r.HubBandwidth, policy.MinRate, policy.MaxRate):
 		return fmt.Errorf("hub_bandwidth is out of range: %d bytes per second", r.HubBandwidth)
-	case r.Base == "" && r.Role == wire.RoleHub:
+	}
+	return nil
+}
+
+// validateSessionDir checks the fields that locate the session directory and the socket in it.
+func (r *Record) validateSessionDir() error {
+	if r.Base == "" && r.Role == wire.RoleHub {
 		return errors.New("a hub needs a base directory")
-	case r.Base != "" && r.Scratch != "":
+	}
+	if r.Base != "" && r.Scratch != "" {
 		return errors.New("base and scratch must not both be set")
-	case strings.ContainsAny(r.Socket, "/\x00") || r.Socket == "." || r.Socket == "..":
+	}
+
+	namesDirectory := r.Socket == "." || r.Socket == ".."
+	if namesDirectory || strings.ContainsAny(r.Socket, "/\x00") {
 		return fmt.Errorf("socket %q is not a file name", r.Socket)
+	}
+	return nil
+}
+
+func (r *Record) validateDurations() error {
+	switch {
 	case r.NodeTimeout < 0:
 		return errors.New("the timeout is negative")
 	case r.Alone < 0:
@@ -282,16 +356,29 @@ func (r *Record) validate() error {
 		return errors.New("stop_before is negative")
 	case r.Walltime < 0:
 		return errors.New("walltime is negative")
-	case r.Slots < 0, r.Slots > process.MaxSlots,
-		r.Cores < 0, r.Cores > maxCores,
-		r.Memory < 0, r.Disk < 0,
-		r.GPUs < 0, r.GPUs > MaxGPUs:
+	}
+	return nil
+}
+
+// validateHost checks the host's resources and its name.
+func (r *Record) validateHost() error {
+	switch {
+	case !inRange(r.Slots, 0, process.MaxSlots),
+		!inRange(r.Cores, 0, maxCores),
+		!inRange(r.GPUs, 0, MaxGPUs),
+		r.Memory < 0,
+		r.Disk < 0:
 		return errors.New("slots, cores, memory, disk or gpus is out of range")
 	case len(r.Name) > wire.MaxName:
 		return fmt.Errorf("host name is too long (%d bytes)", len(r.Name))
 	}
+	return nil
+}
 
-	for _, path := range append([]string{r.Base, r.Scratch, r.HubsFile, r.StopFile, r.FinishFile, r.Packages, r.CacheDir}, r.Publish...) {
+// validatePaths checks that each path is absolute. Only those in Publish must not be empty.
+func (r *Record) validatePaths() error {
+	optional := []string{r.Base, r.Scratch, r.HubsFile, r.StopFile, r.FinishFile, r.Packages, r.CacheDir}
+	for _, path := range slices.Concat(optional, r.Publish) {
 		isRelative := path != "" && !isAbs(path)
 		if isRelative || strings.ContainsRune(path, 0) {
 			return fmt.Errorf("%q is not an absolute path", path)
@@ -301,12 +388,16 @@ func (r *Record) validate() error {
 	if slices.Contains(r.Publish, "") {
 		return errors.New("publish contains an empty path")
 	}
+	return nil
+}
+
+func (r *Record) validateAddresses() error {
 	for _, h := range slices.Concat(r.Hubs, r.PublicHubs) {
 		if _, _, err := SplitAddress(h); err != nil {
 			return err
 		}
 	}
-	return r.Session.Validate()
+	return nil
 }
 
 // isAbs reports whether name is absolute at a site or on this machine. A launcher writes
