@@ -151,7 +151,7 @@ type JobSpec struct {
 	// cannot send files reject them with class Invalid.
 	Files []JobFile
 
-	// Resources is the request to a scheduler. Other middleware ignores it.
+	// Resources is the request to a scheduler. A [Site] refuses the fields that its backend does not accept.
 	Resources Resources
 }
 

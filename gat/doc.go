@@ -9,6 +9,7 @@
 //   - Each operation falls back through the site's URLs, in order.
 //   - Transient errors are retried.
 //   - One poll covers all jobs of the site.
+//   - A job is refused if it requests a resource that the backend does not list in its [Support].
 //   - Job states only move forward.
 //   - Errors name the site, the URL and the operation, and carry a hint.
 //

@@ -30,6 +30,10 @@ func (s *Site) Grow(ctx context.Context, spec JobSpec, script string) (SubmitScr
 		if err != nil {
 			return err
 		}
+		if err := SupportOf(r.backend).Check(spec.Resources); err != nil {
+			return err
+		}
+
 		o := s.observe(r, OpRender, script)
 		g, err = a.Grow(ctx, spec, script)
 		return o.end(err)

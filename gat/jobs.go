@@ -9,7 +9,8 @@ import (
 )
 
 // Submit starts spec.Count jobs, over several URLs if necessary, and returns their identifiers in order.
-// If only some jobs could be started, it returns their identifiers together with an error.
+// If only some jobs could be started, it returns their identifiers together with an error. It refuses
+// resources that the backend does not accept; see [Support].
 //
 // If the connection broke or the reply was lost, jobs may or may not have started. Submit then does not
 // retry, and returns an error that matches [ErrUnsure].
@@ -21,6 +22,10 @@ func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 	count := max(spec.Count, 1)
 	var got []JobID
 	err := s.each(ctx, OpSubmit, s.routes, func(ctx context.Context, r *route, l Login) error {
+		if err := SupportOf(r.backend).Check(spec.Resources); err != nil {
+			return err
+		}
+
 		rest := spec
 		rest.Count = count - len(got)
 

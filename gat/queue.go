@@ -64,7 +64,7 @@ func ParseShape(text string) (Shape, bool) {
 }
 
 // Resources is the request to a scheduler for each job. A zero field selects the queue's default.
-// Other middleware ignores Resources.
+// Each backend lists the fields that it accepts in its [Support].
 type Resources struct {
 	Shape    Shape
 	Nodes    int           // nodes of a Multi job; 0 means 1
@@ -223,7 +223,7 @@ type Finder interface {
 // Renderer is the ability of a [Backend] to show what it would submit.
 type Renderer interface {
 	// Render returns the script and commands for spec, without any I/O. It assumes a current version of
-	// the scheduler.
+	// the scheduler. Callers use the function [Render], which first checks the job's resources.
 	Render(u *url.URL, spec JobSpec) (Rendering, error)
 }
 

@@ -297,7 +297,7 @@ func TestRender(t *testing.T) {
 		"nodes":      {Shape: gat.Multi},
 		"overridden": {Native: []string{"Input_Files=x"}},
 	} {
-		rendering, err := arc.New().Render(u, gat.JobSpec{Argv: job.Argv, Resources: r})
+		rendering, err := gat.Render(arc.New(), u, gat.JobSpec{Argv: job.Argv, Resources: r})
 		text := strings.Join(rendering.Submit, " ")
 		if err != nil {
 			text = err.Error()

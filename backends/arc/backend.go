@@ -33,6 +33,21 @@ func (*Backend) Schemes() []string { return []string{"arc"} }
 // Kind implements [gat.Kinded].
 func (*Backend) Kind() gat.Kind { return gat.Kind{Queue: "arc", NoShell: true} }
 
+// Support implements [gat.Supporter].
+func (*Backend) Support() gat.Support {
+	return gat.Support{
+		Title: "ARC",
+		Fields: []gat.Field{
+			gat.FieldCores, gat.FieldMemory, gat.FieldDisk, gat.FieldWalltime,
+			gat.FieldQueue, gat.FieldExclusive, gat.FieldNative,
+		},
+		Ignored:       []gat.Field{gat.FieldMinWalltime, gat.FieldWarning},
+		ViaQueue:      []gat.Field{gat.FieldGPUs},
+		ViaNative:     []gat.Field{gat.FieldGPUs},
+		NativeExample: "runtimeenvironment=NAME",
+	}
+}
+
 // Check implements [gat.Backend].
 func (*Backend) Check(u *url.URL) error {
 	_, err := apiURL(u)

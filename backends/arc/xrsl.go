@@ -1,7 +1,6 @@
 package arc
 
 import (
-	"errors"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -10,7 +9,6 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
@@ -29,17 +27,6 @@ var attributeName = lazyregexp.New(`^[A-Za-z]\w*$`)
 // are in the script.
 func describe(spec gat.JobSpec) (string, error) {
 	want := spec.Resources
-	switch {
-	case want.Shape == gat.Multi:
-		return "", hint.Errorf(errors.New("ARC does not support jobs with several nodes"), "remove the site's setting shape=multi")
-	case want.Constraint != "" || want.Account != "":
-		return "", hint.Errorf(errors.New("ARC cannot request a node constraint or an account"),
-			"remove that setting, and use --set queue=NAME or --set native=runtimeenvironment=NAME")
-	case want.GPUs > 0 && want.Queue == "" && len(want.Native) == 0:
-		return "", hint.Errorf(errors.New("ARC cannot request GPUs"),
-			"choose a GPU queue with --set queue=NAME, or the site's runtime environment for GPUs with --set native=runtimeenvironment=NAME")
-	}
-
 	text := fixedAttributes
 	add := func(name, value string) {
 		text += fmt.Sprintf(`(%s="%s")`, name, strings.ReplaceAll(value, `"`, `""`))

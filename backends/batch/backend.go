@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -69,6 +70,30 @@ func (b backend) Kind() gat.Kind {
 		ReadableSpool: b.d.ReadableSpool,
 		TimeRanges:    b.d.TimeRanges,
 	}
+}
+
+// Support returns the resources that the dialect accepts.
+func (b backend) Support() gat.Support { return b.d.support() }
+
+// support completes d.Support with the parts that follow from the dialect's other fields.
+func (d *Dialect) support() gat.Support {
+	s := d.Support
+	s.Title = d.Title
+	s.Fields = slices.Clone(s.Fields)
+	s.Ignored = slices.Clone(s.Ignored)
+
+	if d.Spread != nil || d.RunsOnEachNode {
+		s.Fields = append(s.Fields, gat.FieldNodes)
+	}
+	if d.Inside != nil {
+		s.Fields = append(s.Fields, gat.FieldInside)
+	}
+	if d.TimeRanges {
+		s.Fields = append(s.Fields, gat.FieldMinWalltime)
+	} else {
+		s.Ignored = append(s.Ignored, gat.FieldMinWalltime)
+	}
+	return s
 }
 
 // Open logs in to the scheduler's login host. It does not contact the scheduler, so that the host can be
@@ -163,11 +188,10 @@ func (d *Dialect) valid(spec gat.JobSpec) error {
 		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the job script would contain a secret, and %s may show it to other users", d.Title),
 			Hint: "name a directory that this host and the nodes share", Key: "shared"}
 	}
-	if spec.Resources.Shape == gat.Multi && d.Spread == nil && !d.RunsOnEachNode {
-		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("multi-node jobs are not supported for %s", d.Title), Hint: "use --set shape=array"}
-	}
-	if spec.Resources.Inside && d.Inside == nil {
-		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("pilots need a hub here, because %s cannot run a command inside a job: %w", d.Title, gat.ErrCannot), Hint: "use --set hub=auto, or --set hub=public with --listen HOST:PORT"}
+
+	// A caller may use the login without a gat.Site, and a dialect without Spread cannot render a multi-node job.
+	if err := d.support().Check(spec.Resources); err != nil {
+		return err
 	}
 
 	if _, err := Native(spec.Resources.Native); err != nil {
@@ -200,8 +224,9 @@ func (d *Dialect) job(spec gat.JobSpec, n int, facts *Facts) *Job {
 }
 
 var (
-	_ gat.Backend  = backend{}
-	_ gat.Kinded   = backend{}
-	_ gat.Renderer = backend{}
-	_ gat.Detector = backend{}
+	_ gat.Backend   = backend{}
+	_ gat.Kinded    = backend{}
+	_ gat.Supporter = backend{}
+	_ gat.Renderer  = backend{}
+	_ gat.Detector  = backend{}
 )

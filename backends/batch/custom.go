@@ -76,6 +76,16 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 		},
 		Gone:       lazyregexp.New(`(?i)finished|completed|not found|couldn't find|unknown job|no such job|does not exist|not exist|already|is being terminated|invalid job|invalid state for job|invalid for state|no matching job|nonexistent job`),
 		NoJobNames: c.job.SubexpIndex("name") < 0,
+
+		// The fields are those with a placeholder. The dialect's author decides which of them the scheduler needs.
+		Support: gat.Support{
+			Fields: []gat.Field{
+				gat.FieldCores, gat.FieldGPUs, gat.FieldMemory, gat.FieldWalltime,
+				gat.FieldQueue, gat.FieldAccount, gat.FieldConstraint, gat.FieldNative,
+			},
+			Ignored:   []gat.Field{gat.FieldDisk, gat.FieldWarning},
+			ViaNative: []gat.Field{gat.FieldExclusive},
+		},
 	}
 	if cfg.Array {
 		d.MaxTasks = 1000
@@ -257,9 +267,6 @@ func (c *custom) refuse(spec gat.JobSpec) error {
 			return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("invalid %s %q: the dialect %s accepts only letters, digits and _.,:/@=+*-", t.key, t.value, c.Name),
 				Key: t.key}
 		}
-	}
-	if r.Exclusive && len(r.Native) == 0 {
-		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the dialect %s cannot request whole nodes", c.Name), Hint: "pass the scheduler's own flag with --set native=FLAG"}
 	}
 	return nil
 }

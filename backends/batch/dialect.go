@@ -35,6 +35,10 @@ type Dialect struct {
 
 	TimeRanges bool // see [gat.Kind]
 
+	// Support lists the resources that Submit accepts. The engine adds the title, and the fields Nodes, Inside and
+	// MinWalltime, which follow from Spread or RunsOnEachNode, Inside and TimeRanges.
+	Support gat.Support
+
 	// ID reports whether id has the form of this scheduler's job IDs. Other IDs are never put on a command
 	// line.
 	ID func(id gat.JobID) bool
@@ -45,7 +49,7 @@ type Dialect struct {
 	MaxTasks  int // maximum number of jobs in an array
 
 	JobName func(name string) string       // converts a name to one that the scheduler accepts
-	Refuse  func(spec gat.JobSpec) error   // rejects unsupported jobs; nil accepts all
+	Refuse  func(spec gat.JobSpec) error   // rejects invalid values of supported fields; nil accepts all
 	Submit  func(j *Job) ([]string, error) // returns the command line, which reads the script from stdin
 
 	// PrivateScript declares that Submit and the scheduler's commands show the script to no other user.

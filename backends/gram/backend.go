@@ -37,6 +37,21 @@ func (*Backend) Schemes() []string { return []string{"gram"} }
 // Kind implements [gat.Kinded].
 func (*Backend) Kind() gat.Kind { return gat.Kind{Queue: "gram", NoShell: true} }
 
+// Support implements [gat.Supporter].
+func (*Backend) Support() gat.Support {
+	return gat.Support{
+		Title: "GRAM",
+		Fields: []gat.Field{
+			gat.FieldCores, gat.FieldMemory, gat.FieldWalltime,
+			gat.FieldQueue, gat.FieldAccount, gat.FieldNative,
+		},
+		Ignored:       []gat.Field{gat.FieldDisk, gat.FieldMinWalltime, gat.FieldWarning},
+		ViaQueue:      []gat.Field{gat.FieldGPUs},
+		ViaNative:     []gat.Field{gat.FieldGPUs},
+		NativeExample: "NAME=VALUE",
+	}
+}
+
 // Check implements [gat.Backend].
 func (*Backend) Check(u *url.URL) error {
 	_, err := parseURL(u)

@@ -138,7 +138,7 @@ func TestRender(t *testing.T) {
 		{"gram://h?queue=a", gat.Resources{}, ""},
 	} {
 		u, _ := url.Parse(c.url)
-		r, err := gram.New().Render(u, gat.JobSpec{Argv: []string{"/bin/true"}, Resources: c.want})
+		r, err := gat.Render(gram.New(), u, gat.JobSpec{Argv: []string{"/bin/true"}, Resources: c.want})
 		if c.substring == "" {
 			checkMessage(t, fmt.Sprintf("%02d %s", i, c.url), err)
 			continue

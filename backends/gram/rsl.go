@@ -1,7 +1,6 @@
 package gram
 
 import (
-	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/sge"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // commitTimeout is how long a site waits for the client to confirm (commit) a submitted job, and how long
@@ -66,17 +64,6 @@ func quote(values ...string) string {
 
 // describe returns the RSL for one job that runs a script.
 func (s service) describe(want gat.Resources, script string) (rsl, error) {
-	switch {
-	case want.Shape == gat.Multi:
-		return nil, hint.Errorf(errors.New("GRAM does not support jobs with several nodes"), "remove the site's setting shape=multi")
-	case want.Constraint != "" || want.Exclusive:
-		return nil, hint.Errorf(errors.New("GRAM cannot request a node constraint or exclusive nodes"),
-			"remove that setting, and use --set queue=NAME or pass the site's own RSL attribute with --set native=NAME=VALUE")
-	case want.GPUs > 0 && want.Queue == "" && len(want.Native) == 0:
-		return nil, hint.Errorf(errors.New("GRAM cannot request GPUs"),
-			"choose a GPU queue with --set queue=NAME, or pass the site's own RSL attribute with --set native=NAME=VALUE")
-	}
-
 	cores := int64(max(1, want.Cores))
 	memory := want.Memory
 	command := unpack

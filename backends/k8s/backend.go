@@ -37,6 +37,18 @@ func (Backend) Schemes() []string { return []string{"k8s"} }
 // Kind implements [gat.Kinded].
 func (Backend) Kind() gat.Kind { return gat.Kind{Queue: "k8s", NoShell: true, Containers: true} }
 
+// Support implements [gat.Supporter].
+func (Backend) Support() gat.Support {
+	return gat.Support{
+		Title: "Kubernetes",
+		Fields: []gat.Field{
+			gat.FieldCores, gat.FieldGPUs, gat.FieldMemory, gat.FieldDisk, gat.FieldWalltime,
+			gat.FieldQueue, gat.FieldConstraint, gat.FieldImage, gat.FieldInside,
+		},
+		Ignored: []gat.Field{gat.FieldMinWalltime, gat.FieldWarning},
+	}
+}
+
 // Check implements [gat.Backend].
 func (Backend) Check(u *url.URL) error {
 	_, err := parseURL(u)

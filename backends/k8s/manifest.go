@@ -39,22 +39,13 @@ func dialect() *batch.Dialect {
 	return &batch.Dialect{Env: func(*batch.Job) string { return "" }}
 }
 
-// complete fills in the defaults of a job. It rejects settings that Kubernetes has no equivalent for.
+// complete validates a job and fills in its defaults.
 func complete(spec gat.JobSpec) (gat.JobSpec, error) {
 	if err := spec.Validate(); err != nil {
 		return spec, &gat.Error{Class: gat.Invalid, Err: err}
 	}
 
 	r := &spec.Resources
-	for _, setting := range []struct {
-		key string
-		set bool
-	}{{"account", r.Account != ""}, {"exclusive", r.Exclusive}, {"native", len(r.Native) > 0}, {"shape", r.Shape == gat.Multi}} {
-		if setting.set {
-			return spec, &gat.Error{Class: gat.Invalid, Err: fmt.Errorf("the setting %s does not apply to Kubernetes", setting.key), Hint: "remove it from the site"}
-		}
-	}
-
 	r.Walltime = cmp.Or(r.Walltime, defaultWalltime)
 	r.Image = cmp.Or(r.Image, DefaultImage)
 	spec.Stderr = cmp.Or(spec.Stderr, "/dev/termination-log") // the pod's status then has the output

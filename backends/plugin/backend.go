@@ -85,6 +85,18 @@ func (b Backend) probeKind() gat.Kind {
 // Kind returns the kind of site that [Find] determined.
 func (b Backend) Kind() gat.Kind { return b.kind }
 
+// Support lists the resources that the protocol carries. The program refuses those that it cannot provide.
+func (b Backend) Support() gat.Support {
+	return gat.Support{
+		Title: b.Scheme,
+		Fields: []gat.Field{
+			gat.FieldNodes, gat.FieldCores, gat.FieldGPUs, gat.FieldMemory, gat.FieldWalltime, gat.FieldQueue,
+			gat.FieldAccount, gat.FieldConstraint, gat.FieldExclusive, gat.FieldNative, gat.FieldWarning,
+		},
+		Ignored: []gat.Field{gat.FieldDisk, gat.FieldMinWalltime},
+	}
+}
+
 // Schemes returns the one scheme.
 func (b Backend) Schemes() []string { return []string{b.Scheme} }
 

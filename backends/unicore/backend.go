@@ -37,6 +37,19 @@ func (*Backend) Schemes() []string { return []string{"unicore"} }
 // Kind implements [gat.Kinded].
 func (*Backend) Kind() gat.Kind { return gat.Kind{Queue: "unicore", ShellByJob: true} }
 
+// Support implements [gat.Supporter].
+func (*Backend) Support() gat.Support {
+	return gat.Support{
+		Title: "UNICORE",
+		Fields: []gat.Field{
+			gat.FieldCores, gat.FieldGPUs, gat.FieldMemory, gat.FieldWalltime, gat.FieldQueue,
+			gat.FieldAccount, gat.FieldConstraint, gat.FieldExclusive, gat.FieldNative,
+		},
+		Ignored:       []gat.Field{gat.FieldDisk, gat.FieldMinWalltime, gat.FieldWarning},
+		NativeExample: "NAME=VALUE",
+	}
+}
+
 // Check implements [gat.Backend].
 func (*Backend) Check(u *url.URL) error {
 	_, err := parseURL(u)

@@ -66,10 +66,6 @@ func newDescription(name string) description {
 func describe(spec gat.JobSpec) (description, error) {
 	d := newDescription(spec.Name)
 	want := spec.Resources
-	if want.Shape == gat.Multi {
-		return d, hint.Errorf(errors.New("jobs with several nodes are not supported for UNICORE"), "remove the site's setting shape=multi")
-	}
-
 	d.Project = want.Account
 	d.Resources = map[string]string{"Nodes": "1"}
 	numbers := map[string]int64{

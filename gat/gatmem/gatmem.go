@@ -29,6 +29,17 @@ type Backend map[string]*Machine
 // Schemes returns "mem".
 func (Backend) Schemes() []string { return []string{"mem"} }
 
+// Support lets a machine stand in for any scheduler. Its jobs have no limits, so resources have no effect.
+func (Backend) Support() gat.Support {
+	return gat.Support{
+		Ignored: []gat.Field{
+			gat.FieldNodes, gat.FieldCores, gat.FieldGPUs, gat.FieldMemory, gat.FieldDisk,
+			gat.FieldWalltime, gat.FieldMinWalltime, gat.FieldQueue, gat.FieldAccount, gat.FieldConstraint,
+			gat.FieldImage, gat.FieldExclusive, gat.FieldInside, gat.FieldNative, gat.FieldWarning,
+		},
+	}
+}
+
 // Check accepts the names of machines that exist.
 func (b Backend) Check(u *url.URL) error {
 	if b[u.Hostname()] == nil {

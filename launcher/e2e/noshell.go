@@ -12,6 +12,9 @@ type NoShell struct{ gat.Backend }
 // Kind implements [gat.Kinded].
 func (s NoShell) Kind() gat.Kind { return gat.Kind{Queue: gat.KindOf(s.Backend).Queue, NoShell: true} }
 
+// Support implements [gat.Supporter].
+func (s NoShell) Support() gat.Support { return gat.SupportOf(s.Backend) }
+
 // Open returns a login without any optional ability.
 func (s NoShell) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	l, err := s.Backend.Open(ctx, t)

@@ -261,9 +261,5 @@ func Render(backends []gat.Backend, site *sites.Site, spec gat.JobSpec) (gat.Ren
 	if b == nil {
 		return gat.Rendering{}, fmt.Errorf("unknown URL scheme %q", u.Scheme)
 	}
-	r, ok := b.(gat.Renderer)
-	if !ok {
-		return gat.Rendering{}, nil
-	}
-	return r.Render(u, spec)
+	return gat.Render(b, u, spec)
 }

@@ -36,11 +36,7 @@ func RulesOf(catalog Catalog) sites.Rules {
 // checkQueue returns an error if the site's settings cannot be expressed as a job for its scheduler.
 func checkQueue(backends []gat.Backend, s *sites.Site) error {
 	for _, u := range s.URLs {
-		renderer, ok := gat.Serving(backends, u.Scheme).(gat.Renderer)
-		if !ok {
-			continue
-		}
-		_, err := renderer.Render(u, SampleJob(s))
+		_, err := gat.Render(gat.Serving(backends, u.Scheme), u, SampleJob(s))
 		if e, ok := errors.AsType[*gat.Error](err); ok {
 			if e.Advice() != "" {
 				return hint.Errorf(e.Err, "%s", e.Advice())

@@ -173,6 +173,8 @@ func (b queueBackend) Schemes() []string  { return []string{b.scheme} }
 func (b queueBackend) Kind() gat.Kind     { return b.kind }
 func (queueBackend) Check(*url.URL) error { return nil }
 
+func (b queueBackend) Support() gat.Support { return b.w.machines.Support() }
+
 func (b queueBackend) Render(u *url.URL, spec gat.JobSpec) (gat.Rendering, error) {
 	b.w.queues[u.Host].rendered = spec
 	return gat.Rendering{}, nil

@@ -18,6 +18,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -67,6 +68,8 @@ func newFakeQueue(t testing.TB, name string) *fakeQueue {
 func (q *fakeQueue) Schemes() []string { return []string{q.name + "+local"} }
 
 func (q *fakeQueue) Kind() gat.Kind { return gat.Kind{Here: true, Queue: q.name} }
+
+func (q *fakeQueue) Support() gat.Support { return gatmem.Backend{}.Support() }
 
 func (q *fakeQueue) Check(*url.URL) error { return nil }
 

@@ -90,6 +90,14 @@ func Dialect() *batch.Dialect {
 		Probe:  probeText,
 		Facts:  facts,
 		Faults: faults,
+
+		Support: gat.Support{
+			Fields: []gat.Field{
+				gat.FieldCores, gat.FieldGPUs, gat.FieldMemory, gat.FieldDisk, gat.FieldWalltime,
+				gat.FieldAccount, gat.FieldConstraint, gat.FieldExclusive, gat.FieldNative,
+			},
+			Ignored: []gat.Field{gat.FieldQueue, gat.FieldWarning}, // refuse accepts only the pool as a queue
+		},
 	}
 }
 

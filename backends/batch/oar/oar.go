@@ -57,6 +57,14 @@ func Dialect() *batch.Dialect {
 		Probe:  "echo '== version'\noarsub -V || exit\necho '== nodes'\noarnodes -l\n",
 		Facts:  facts,
 		Faults: faults,
+
+		Support: gat.Support{
+			Fields: []gat.Field{
+				gat.FieldCores, gat.FieldGPUs, gat.FieldWalltime, gat.FieldQueue, gat.FieldAccount,
+				gat.FieldConstraint, gat.FieldExclusive, gat.FieldNative, gat.FieldWarning,
+			},
+			Ignored: []gat.Field{gat.FieldMemory, gat.FieldDisk},
+		},
 	}
 }
 

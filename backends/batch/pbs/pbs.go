@@ -77,6 +77,14 @@ func Dialect() *batch.Dialect {
 		Faults:   faults,
 
 		PrivateScript: true,
+
+		Support: gat.Support{
+			Fields: []gat.Field{
+				gat.FieldCores, gat.FieldGPUs, gat.FieldMemory, gat.FieldWalltime, gat.FieldQueue,
+				gat.FieldAccount, gat.FieldConstraint, gat.FieldExclusive, gat.FieldNative,
+			},
+			Ignored: []gat.Field{gat.FieldDisk, gat.FieldWarning},
+		},
 	}
 }
 

@@ -36,7 +36,6 @@ func Dialect() *batch.Dialect {
 		Paths:     []string{"/usr/local/prun/bin", "/opt/prun/bin", "/cm/shared/package/prun/bin"},
 		Variables: batch.SGEVariables.With(batch.SlurmVariables),
 		ID:        func(id gat.JobID) bool { return idForm.MatchString(string(id)) },
-		Refuse:    refuse,
 		Submit:    submit,
 		IDs:       ids,
 		Env:       func(*batch.Job) string { return envText },
@@ -51,18 +50,13 @@ func Dialect() *batch.Dialect {
 		RunsOnEachNode: true,
 
 		PrivateScript: true,
-	}
-}
 
-// refuse returns an error if spec requests an account, a constraint or GPUs, for which prun has no flags.
-func refuse(spec gat.JobSpec) error {
-	r := spec.Resources
-	for key, given := range map[string]bool{"account": r.Account != "", "constraint": r.Constraint != "", "gpus": r.GPUs > 0 && len(r.Native) == 0} {
-		if given {
-			return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("prun does not support the setting %s", key), Hint: "pass prun's own flag with --set native=FLAG"}
-		}
+		Support: gat.Support{
+			Fields:    []gat.Field{gat.FieldWalltime, gat.FieldQueue, gat.FieldNative},
+			Ignored:   []gat.Field{gat.FieldCores, gat.FieldMemory, gat.FieldDisk, gat.FieldExclusive, gat.FieldWarning}, // prun reserves whole nodes
+			ViaNative: []gat.Field{gat.FieldGPUs},
+		},
 	}
-	return nil
 }
 
 func submit(j *batch.Job) ([]string, error) {

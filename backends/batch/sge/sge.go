@@ -73,6 +73,14 @@ func Dialect() *batch.Dialect {
 
 		PrivateScript: true,
 		ReadableSpool: true, // sge_execd writes each script with mode 0755
+
+		Support: gat.Support{
+			Fields: []gat.Field{
+				gat.FieldCores, gat.FieldGPUs, gat.FieldMemory, gat.FieldWalltime, gat.FieldQueue,
+				gat.FieldAccount, gat.FieldConstraint, gat.FieldExclusive, gat.FieldNative, gat.FieldWarning,
+			},
+			Ignored: []gat.Field{gat.FieldDisk},
+		},
 	}
 }
 

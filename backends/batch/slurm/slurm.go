@@ -76,6 +76,14 @@ func Dialect() *batch.Dialect {
 		TimeRanges:      true,
 		RefusalHint:     refusalHint,
 		PrivateScript:   true,
+
+		Support: gat.Support{
+			Fields: []gat.Field{
+				gat.FieldCores, gat.FieldGPUs, gat.FieldMemory, gat.FieldWalltime, gat.FieldQueue,
+				gat.FieldAccount, gat.FieldConstraint, gat.FieldExclusive, gat.FieldNative, gat.FieldWarning,
+			},
+			Ignored: []gat.Field{gat.FieldDisk},
+		},
 	}
 }
 

@@ -352,6 +352,16 @@ type queueBackend struct{ sshBackend }
 func (queueBackend) Schemes() []string { return []string{"batch+ssh"} }
 func (queueBackend) Kind() gat.Kind    { return gat.Kind{Queue: "batch"} }
 
+func (queueBackend) Support() gat.Support {
+	return gat.Support{
+		Fields: []gat.Field{gat.FieldCores, gat.FieldWalltime, gat.FieldWarning},
+		Ignored: []gat.Field{
+			gat.FieldGPUs, gat.FieldMemory, gat.FieldDisk, gat.FieldMinWalltime, gat.FieldQueue,
+			gat.FieldAccount, gat.FieldConstraint, gat.FieldExclusive, gat.FieldNative,
+		},
+	}
+}
+
 func (b queueBackend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	head, err := b.sshBackend.Open(ctx, t)
 	if err != nil {
@@ -379,9 +389,6 @@ func (l queueLogin) Describe(ctx context.Context) (gat.QueueInfo, error) {
 func (l queueLogin) Submit(ctx context.Context, spec gat.JobSpec) (ids []gat.JobID, err error) {
 	if err := l.beginQuery(ctx, gat.OpSubmit); err != nil {
 		return nil, err
-	}
-	if spec.Resources.Nodes > 1 || spec.Resources.Inside {
-		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: gat.ErrCannot}
 	}
 	if l.queue.refuses(wire.RoleLauncher) {
 		return nil, &gat.Error{Class: gat.Transient, Op: gat.OpSubmit, Err: errRefused}
