@@ -5,6 +5,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -93,6 +94,8 @@ type (
 	SweepStarted = record.SweepStarted
 	// TaskEnded is one task in [TasksEnded].
 	TaskEnded = record.TaskEnded
+	// TaskUsage is the CPU time and memory in a [TaskEnded].
+	TaskUsage = tasks.Usage
 	// Undelivered describes result files that have not reached this machine.
 	Undelivered = record.Undelivered
 

@@ -97,11 +97,12 @@ type eventPage struct {
 	types map[string]*doc.Type
 }
 
-func eventReference(t *testing.T) string {
+// packageDoc returns the declarations and comments of the package in a directory.
+func packageDoc(t *testing.T, dir string) *doc.Package {
 	t.Helper()
 	fset := token.NewFileSet()
 	var files []*ast.File
-	paths, _ := filepath.Glob("../../launcher/record/*.go")
+	paths, _ := filepath.Glob(dir + "/*.go")
 	for _, path := range paths {
 		f, err := parser.ParseFile(fset, path, nil, parser.ParseComments)
 		if err != nil {
@@ -109,13 +110,22 @@ func eventReference(t *testing.T) string {
 		}
 		files = append(files, f)
 	}
-	pkg, err := doc.NewFromFiles(fset, files, "record", doc.AllDecls|doc.PreserveAST)
+	pkg, err := doc.NewFromFiles(fset, files, filepath.Base(dir), doc.AllDecls|doc.PreserveAST)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return pkg
+}
+
+func eventReference(t *testing.T) string {
+	t.Helper()
+	pkg := packageDoc(t, "../../launcher/record")
 	p := eventPage{types: make(map[string]*doc.Type)}
 	for _, typ := range pkg.Types {
 		p.types[typ.Name] = typ
+	}
+	for _, typ := range packageDoc(t, "../../launcher/workload/tasks").Types { // an event embeds tasks.Usage
+		p.types["tasks."+typ.Name] = typ
 	}
 	events := slices.DeleteFunc(pkg.Types, func(typ *doc.Type) bool { return eventName(typ) == "" })
 	slices.SortFunc(events, func(a, b *doc.Type) int { return strings.Compare(eventName(a), eventName(b)) })

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -36,10 +37,11 @@ type TaskEnded struct {
 	Exit    int     `json:"exit"`              // exit status; 0 means success
 	Seconds float64 `json:"seconds"`           // running time in seconds
 	Started float64 `json:"started,omitempty"` // when the task started, in seconds since 1970 on this machine's clock
-	CPU     float64 `json:"cpu_s,omitempty"`   // user and system time of the task's processes in seconds; omitted if unknown
-	Memory  int64   `json:"memory,omitempty"`  // peak memory use of all the task's processes in bytes; omitted if unknown
-	Result  string  `json:"result,omitempty"`  // the last line that the task printed; shortened unless it is a JSON object
-	Reason  string  `json:"reason,omitempty"`  // why the task failed: the last line of its stderr, or the cause of its termination
+
+	tasks.Usage
+
+	Result string `json:"result,omitempty"` // the last line that the task printed; shortened unless it is a JSON object
+	Reason string `json:"reason,omitempty"` // why the task failed: the last line of its stderr, or the cause of its termination
 
 	Hints []string `json:"hints,omitempty"` // advice for the user about Reason
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
 // Status summarizes the progress of a run.
@@ -267,7 +268,8 @@ func (t *Tally) Status() Status {
 			site.Done++
 			// With Once, the first worker of a host may run the processes of the others.
 			if t.Tasks == nil && !t.Run.Once && w.Exit != nil {
-				site.Usage.add(t.Run.usage(TaskEnded{Exit: *w.Exit, Seconds: w.Seconds, CPU: w.CPU, Memory: w.Memory, Code: w.Code}))
+				used := tasks.Usage{CPU: w.CPU, Memory: w.Memory}
+				site.Usage.add(t.Run.usage(TaskEnded{Exit: *w.Exit, Seconds: w.Seconds, Usage: used, Code: w.Code}))
 			}
 			if w.failed() {
 				s.Failed++

@@ -14,6 +14,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/mailru/easyjson/jlexer"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
 var allFields = cmp.Exporter(func(reflect.Type) bool { return true })
@@ -86,7 +88,7 @@ func overwrite(t *testing.T, path string, data []byte) {
 
 // writeSweep records a sweep whose launcher is killed, with the given number of tasks in each event. It
 // returns the path of the events file.
-func writeSweep(t testing.TB, tasks, perEvent int, result string) string {
+func writeSweep(t testing.TB, total, perEvent int, result string) string {
 	state, err := OpenState(filepath.Join(t.TempDir(), "state"))
 	if err != nil {
 		t.Fatal(err)
@@ -103,12 +105,12 @@ func writeSweep(t testing.TB, tasks, perEvent int, result string) string {
 			t.Fatal(err)
 		}
 	}
-	write(RunStarted{Workers: 2, Sites: []string{"lab"}, Sweep: &SweepStarted{Tasks: tasks + 1}})
+	write(RunStarted{Workers: 2, Sites: []string{"lab"}, Sweep: &SweepStarted{Tasks: total + 1}})
 	write(WorkerChanged{Rank: 0, Attempt: 1, Site: "lab", State: WorkerRunning})
 	write(WorkerChanged{Rank: 1, Attempt: 1, Site: "lab", State: WorkerDone, Exit: new(0)})
 	write(Transferred{Site: "lab", Up: 1})
 	write(Transferred{Site: "lab", Up: 2}) // not written to the file
-	for first := 0; first < tasks; first += perEvent {
+	for first := 0; first < total; first += perEvent {
 		ended := TasksEnded{Site: "lab", Host: "node17"}
 		for i := first; i < first+perEvent; i++ {
 			ended.Tasks = append(ended.Tasks, TaskEnded{
@@ -116,8 +118,7 @@ func writeSweep(t testing.TB, tasks, perEvent int, result string) string {
 				Exit:       i % 2,
 				Seconds:    float64(i%9999) / 1000,
 				Started:    float64(at.UnixMilli()) / 1000,
-				CPU:        float64(i%777) / 1000,
-				Memory:     300<<20 + int64(i),
+				Usage:      tasks.Usage{CPU: float64(i%777) / 1000, Memory: 300<<20 + int64(i)},
 				Result:     result,
 				Reason:     "ValueError: no root",
 				FromStderr: true,

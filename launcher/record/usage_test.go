@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
 func statusAfter(events ...record.EventData) record.Status {
@@ -20,8 +21,8 @@ func statusAfter(events ...record.EventData) record.Status {
 }
 
 func TestAdvice(t *testing.T) {
-	good := record.TaskEnded{Seconds: 10, CPU: 9.5, Memory: 310e6}
-	crashed := record.TaskEnded{Exit: 1, Seconds: 2, CPU: 0.1, Memory: 20e6}
+	good := record.TaskEnded{Seconds: 10, Usage: tasks.Usage{CPU: 9.5, Memory: 310e6}}
+	crashed := record.TaskEnded{Exit: 1, Seconds: 2, Usage: tasks.Usage{CPU: 0.1, Memory: 20e6}}
 	times := func(n int, task record.TaskEnded, more ...record.TaskEnded) []record.TaskEnded {
 		return append(slices.Repeat([]record.TaskEnded{task}, n), more...)
 	}
@@ -38,13 +39,13 @@ func TestAdvice(t *testing.T) {
 		{"some waste", 1e9, 2, times(20, good), false, []bool{false, false}},
 		{"good request", 6e8, 1, times(20, good), false, []bool{false, false}},
 		{"no request", 0, 0, times(20, good), false, []bool{false, false}},
-		{"one large task", 4e9, 8, times(19, good, record.TaskEnded{Seconds: 10, CPU: 70, Memory: 3e9}), false, []bool{false, false}},
-		{"too few cores", 0, 0, times(20, record.TaskEnded{Seconds: 10, CPU: 38}), false, []bool{false}},
+		{"one large task", 4e9, 8, times(19, good, record.TaskEnded{Seconds: 10, Usage: tasks.Usage{CPU: 70, Memory: 3e9}}), false, []bool{false, false}},
+		{"too few cores", 0, 0, times(20, record.TaskEnded{Seconds: 10, Usage: tasks.Usage{CPU: 38}}), false, []bool{false}},
 		{"crashes", 4e9, 8, times(20, crashed), false, []bool{false, false}},
 		{"many crashes", 4e9, 8, append(times(15, good), times(5, crashed)...), false, []bool{false, false}},
-		{"killed", 4e9, 8, times(19, good, record.TaskEnded{Exit: 137, Seconds: 1, CPU: 1}), false, []bool{false, false}},
+		{"killed", 4e9, 8, times(19, good, record.TaskEnded{Exit: 137, Seconds: 1, Usage: tasks.Usage{CPU: 1}}), false, []bool{false, false}},
 		{"unfinished", 4e9, 8, times(19, good), false, []bool{false, false}},
-		{"brief run", 4e9, 8, times(20, record.TaskEnded{Seconds: 2, CPU: 2, Memory: 1e6}), false, []bool{false, false}},
+		{"brief run", 4e9, 8, times(20, record.TaskEnded{Seconds: 2, Usage: tasks.Usage{CPU: 2, Memory: 1e6}}), false, []bool{false, false}},
 		{"half measured", 4e9, 8, append(times(10, good), times(10, record.TaskEnded{Seconds: 10})...), false, []bool{false, false}},
 		{"not measured", 4e9, 8, times(20, record.TaskEnded{Seconds: 10}), false, nil},
 	} {

@@ -70,7 +70,7 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 	d, err := results.Open(&record.Out{Path: path}, s)
 	must(t, err)
 	must(t, d.Place(1, write(t, d, "six\n")))
-	must(t, d.Set(map[int]tasks.Row{1: {State: tasks.Done, Result: "six", CPU: 0.5, Memory: 1000, Run: "first"}}))
+	must(t, d.Set(map[int]tasks.Row{1: {State: tasks.Done, Result: "six", Usage: tasks.Usage{CPU: 0.5, Memory: 1000}, Run: "first"}}))
 	must(t, d.Place(2, write(t, d, "seven\n")))
 	must(t, d.Set(map[int]tasks.Row{2: {State: tasks.Failed, Exit: 1}}))
 	write(t, d, "half")

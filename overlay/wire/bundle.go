@@ -85,7 +85,7 @@ func (b *Bundle) Validate() error {
 		if e.Index >= MaxTasks || e.Attempt == 0 {
 			return invalidf("attempt %d of task %d is out of range", e.Attempt, e.Index)
 		}
-		if err := firstError(checkTime("run time of a task", e.Took), checkUsage(e.CPU, e.Memory), checkClock(e.Start), e.Exit.Validate()); err != nil {
+		if err := firstError(checkTime("run time of a task", e.Took), e.Usage.validate(), checkClock(e.Start), e.Exit.Validate()); err != nil {
 			return err
 		}
 		for _, text := range e.Warnings {

@@ -144,7 +144,8 @@ const (
 
 // Validate reports the first field that is out of its limits.
 func (r *Result) Validate() error {
-	if err := firstError(checkUsage(r.CPU, r.Memory), checkTime("run time", r.Took)); err != nil {
+	usage := Usage{CPU: r.CPU, Memory: r.Memory}
+	if err := firstError(usage.validate(), checkTime("run time", r.Took)); err != nil {
 		return err
 	}
 	if r.Stdout < 0 || r.Stderr < 0 {
@@ -158,14 +159,6 @@ func (r *Result) Validate() error {
 		return invalidf("warnings are too large: %d bytes", warningBytes)
 	}
 	return firstError(checkList("warnings", r.Warnings, MaxWarnings, MaxReason), r.Exit.Validate())
-}
-
-// checkUsage checks the measurements of a worker or task. The time of many cores can exceed [MaxTime].
-func checkUsage(cpu time.Duration, memory int64) error {
-	if cpu < 0 || memory < 0 || memory > MaxBytes {
-		return invalidf("CPU time (%v) or peak memory (%d bytes) is out of range", cpu, memory)
-	}
-	return nil
 }
 
 // Status is the state of one attempt.

@@ -113,9 +113,7 @@ type TaskEnd struct {
 	Missing  uint32   `cbor:"5,keyasint,omitempty"`
 	Warnings []string `cbor:"6,keyasint,omitempty"`
 
-	// CPU and Memory have the same meaning as in a worker's [Result].
-	CPU    time.Duration `cbor:"7,keyasint,omitempty"`
-	Memory int64         `cbor:"8,keyasint,omitempty"`
+	Usage // has the keys 7 and 8
 
 	// Start is when the task started; 0 if unknown. It is a time on the monotonic clock of the node that has
 	// this value. A node that receives it converts it with [Bundle.Shifted], which can make it negative.
@@ -127,6 +125,20 @@ type TaskEnd struct {
 	NeedsLauncher bool `cbor:"11,keyasint,omitempty"`
 
 	Mounts Mounts `cbor:"12,keyasint,omitempty"`
+}
+
+// Usage holds the measurements of a task's processes. Each is 0 if unknown. Its fields are encoded as those of the
+// [TaskEnd] that embeds it, so a new field needs a key that TaskEnd does not use.
+type Usage struct {
+	CPU    time.Duration `cbor:"7,keyasint,omitempty"` // total processor time; that of many cores can exceed [MaxTime]
+	Memory int64         `cbor:"8,keyasint,omitempty"` // peak total memory in bytes
+}
+
+func (u Usage) validate() error {
+	if u.CPU < 0 || u.Memory < 0 || u.Memory > MaxBytes {
+		return invalidf("CPU time (%v) or peak memory (%d bytes) is out of range", u.CPU, u.Memory)
+	}
+	return nil
 }
 
 // maxClock limits the readings of a node's monotonic clock, so that sums of a few cannot overflow. It is

@@ -102,7 +102,7 @@ var samples = []wire.Message{
 		{Seq: 7, Attempt: 1, Ranges: []wire.Range{{Count: 16}, {First: 40, Count: 1}}, Root: digest, Times: wire.Digest{4, 5}},
 		{Seq: 9, Ranges: []wire.Range{{First: 8, Count: 8}}, Recall: true}}, Known: 5, Delivered: 4, Life: 3},
 	&wire.TaskReport{Job: jobID, Term: 2, Life: 3, Seen: 9, Delay: time.Second, Now: time.Hour, Bundles: []wire.Bundle{
-		{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit, Took: time.Minute, CPU: time.Second, Memory: 1 << 20, Start: -time.Hour, Missing: 1, Warnings: []string{"unreadable"}}}, Root: digest, Times: wire.Digest{4, 5}},
+		{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit, Took: time.Minute, Usage: wire.Usage{CPU: time.Second, Memory: 1 << 20}, Start: -time.Hour, Missing: 1, Warnings: []string{"unreadable"}}}, Root: digest, Times: wire.Digest{4, 5}},
 		{Seq: 7, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitDrained}}}}}},
 	&wire.Appointment{Mandate: mandate, Place: 2, Program: wire.Program{Argv: []string{"app"}},
 		Lease: time.Minute, WorkerLease: time.Hour, Beat: time.Second, Tasks: 50, Partition: wire.TaskSet{8, 40}, Inputs: true, Retries: 1, MaxFails: 2, Queue: true,

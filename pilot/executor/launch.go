@@ -60,9 +60,8 @@ type launch struct {
 	dataMounts wire.Mounts                                // the mounts that protect data at the site
 
 	// The following fields are measurements; see startClock and addUsage.
-	began      time.Time
-	cpu        time.Duration
-	peakMemory int64 // bytes
+	began time.Time
+	usage wire.Usage
 }
 
 // An outcome is the result of a worker whose process has exited.
@@ -146,8 +145,8 @@ func (l *launch) usedMounts(w workerSettings) wire.Mounts {
 
 // addUsage adds the CPU time and memory of an exited process to those of the launch.
 func (l *launch) addUsage(e process.Exit) {
-	l.cpu += e.CPU
-	l.peakMemory = max(l.peakMemory, e.Memory)
+	l.usage.CPU += e.CPU
+	l.usage.Memory = max(l.usage.Memory, e.Memory)
 }
 
 // warn adds a warning for the user to the launch's results.

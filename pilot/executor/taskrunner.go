@@ -135,8 +135,7 @@ func (a *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch
 		var lost error
 		end.Exit, lost = classifyTask(ctx, w, l, exit, runErr, mark)
 		end.Saved = l.follower.Saved()
-		end.CPU = l.cpu
-		end.Memory = l.peakMemory
+		end.Usage = l.usage
 		end.Mounts = l.usedMounts(w)
 		end.NeedsLauncher = l.needsLauncher
 		a.awaitInventory()

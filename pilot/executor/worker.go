@@ -28,7 +28,7 @@ func (a *attempt) runWorker(ctx context.Context, w workerSettings, l *launch) (w
 	l.addUsage(exit)
 	a.gate.close()
 	o := outcome{
-		Result: wire.Result{Exit: exitWithin(w.program, exit), Memory: l.peakMemory, CPU: l.cpu, Took: min(took, wire.MaxTime)},
+		Result: wire.Result{Exit: exitWithin(w.program, exit), Memory: l.usage.Memory, CPU: l.usage.CPU, Took: min(took, wire.MaxTime)},
 		ended:  time.Now(),
 		ran:    time.Since(l.began),
 	}

@@ -76,8 +76,7 @@ func writeMillion(b *testing.B, state *record.State) string {
 				Task:    event*perEvent + i + 1,
 				Started: float64(r.Started.Unix()) + began + float64(i/slots) + 0.001,
 				Seconds: float64(500+random.IntN(499)) / 1000,
-				CPU:     float64(400+random.IntN(99)) / 1000,
-				Memory:  random.Int64N(300 << 20),
+				Usage:   tasks.Usage{CPU: float64(400+random.IntN(99)) / 1000, Memory: random.Int64N(300 << 20)},
 				Result:  fmt.Sprintf(`{"loss": %.5f, "accuracy": %.4f}`, random.ExpFloat64(), random.Float64()),
 			}
 			if random.IntN(100) == 0 {

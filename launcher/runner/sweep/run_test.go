@@ -415,7 +415,7 @@ func TestRowOfEachExit(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				end := wire.TaskEnd{Index: 1, Exit: tt.exit, Took: 2 * time.Second, CPU: time.Second, Memory: 1 << 20}
+				end := wire.TaskEnd{Index: 1, Exit: tt.exit, Took: 2 * time.Second, Usage: wire.Usage{CPU: time.Second, Memory: 1 << 20}}
 				want := tasks.Row{
 					State:   tasks.Failed,
 					Exit:    tt.status,
@@ -423,8 +423,7 @@ func TestRowOfEachExit(t *testing.T) {
 					Site:    testPilot.Site,
 					Host:    testPilot.Name,
 					Result:  tasks.LastLine([]byte(printed(1))),
-					CPU:     1,
-					Memory:  1 << 20,
+					Usage:   tasks.Usage{CPU: 1, Memory: 1 << 20},
 					Run:     "run",
 				}
 				if tt.status == 0 {

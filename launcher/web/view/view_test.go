@@ -95,11 +95,11 @@ func gridRun(t *testing.T) *view.Run {
 	r := viewtest.NewRun(t, state, record.RunStarted{Sites: []string{"lab", "das"}, Memory: 1000}, sweep)
 	r.At(5,
 		ended("lab",
-			record.TaskEnded{Task: 1, Seconds: 3, CPU: 3, Memory: 100, Result: `{"lr": 0.1, "loss": 9, "val_acc": 0.2}`},
+			record.TaskEnded{Task: 1, Seconds: 3, Usage: tasks.Usage{CPU: 3, Memory: 100}, Result: `{"lr": 0.1, "loss": 9, "val_acc": 0.2}`},
 			record.TaskEnded{Task: 4, Seconds: 1, Exit: 1, Reason: "no solution for seed 17", Result: `{"loss": 0}`},
 			record.TaskEnded{Task: 7, Seconds: 1, Result: `{"loss": -1}`}),
 		ended("das",
-			record.TaskEnded{Task: 2, Seconds: 2, CPU: 1, Memory: 300, Result: `{"loss": 10, "val_acc": 0.7}`},
+			record.TaskEnded{Task: 2, Seconds: 2, Usage: tasks.Usage{CPU: 1, Memory: 300}, Result: `{"loss": 10, "val_acc": 0.7}`},
 			record.TaskEnded{Task: 3, Seconds: 4, Result: `{"loss": NaN}`},
 			record.TaskEnded{Task: 5, Seconds: 1, Exit: 1, Reason: "no solution for seed 2048"},
 			record.TaskEnded{Task: 6, Seconds: 1, Exit: 2, Reason: "disk full"}),

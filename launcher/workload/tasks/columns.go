@@ -41,18 +41,25 @@ func (s State) Ended() bool { return s == Done || s == Failed || s == Stopped }
 // Unfinished reports whether a rerun runs a task in state s.
 func (s State) Unfinished() bool { return s != Done && s != Skipped }
 
-// A Row is the outcome of one task. Each field is a column, and the functions in this file are the only ones
-// that list them.
+// Usage holds the measurements of a task's processes. Each is 0 if unknown. A [Row] embeds it, and so does the event
+// for the end of a task, whose JSON has these fields.
+type Usage struct {
+	CPU    float64 `json:"cpu_s,omitempty"`  // user and system time of the task's processes in seconds; omitted if unknown
+	Memory int64   `json:"memory,omitempty"` // peak memory use of all the task's processes in bytes; omitted if unknown
+}
+
+// A Row is the outcome of one task. Each field is a column, as is each field of its Usage. The functions in this file
+// are the only ones that list them.
 type Row struct {
 	State   State
 	Exit    int     // exit status as a shell reports it: 128+n for signal n
 	Seconds float64 // run time of the task's program
 	Site    string
 	Host    string
-	Result  string  // the last line that the task printed
-	CPU     float64 // CPU time of the task's processes in seconds; 0 if unknown
-	Memory  int64   // peak memory use of the task's processes in bytes; 0 if unknown
-	Run     string  // the ID of the run in which the task ended; empty if unknown
+	Result  string // the last line that the task printed
+	Run     string // the ID of the run in which the task ended; empty if unknown
+
+	Usage
 
 	Outdated string // the inputs that have changed since the task was done; empty for a current result
 }
@@ -142,8 +149,7 @@ func unpackRow(state State, n numbers, text labels, result string) Row {
 		Site:    text.site,
 		Host:    text.host,
 		Result:  result,
-		CPU:     float64(n[2]) / 1e6,
-		Memory:  n[3],
+		Usage:   Usage{CPU: float64(n[2]) / 1e6, Memory: n[3]},
 		Run:     text.run,
 
 		Outdated: text.outdated,

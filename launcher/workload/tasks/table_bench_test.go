@@ -40,7 +40,7 @@ func BenchmarkJSONTable(b *testing.B) {
 				}
 			}
 			result := fmt.Sprintf(`{"n": %d, "loss": 0.125, "note": "%s"}`, i, note)
-			table.Set(i, tasks.Row{State: tasks.Done, Seconds: 0.002, Site: "a", Host: "b", Result: result, CPU: 0.001, Memory: 1 << 20})
+			table.Set(i, tasks.Row{State: tasks.Done, Seconds: 0.002, Site: "a", Host: "b", Result: result, Usage: tasks.Usage{CPU: 0.001, Memory: 1 << 20}})
 		}
 		if err := table.Write(last); err != nil {
 			b.Fatal(err)

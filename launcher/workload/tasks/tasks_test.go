@@ -136,7 +136,7 @@ func TestTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	table := tasks.NewTable(s)
-	table.Set(1, tasks.Row{State: tasks.Done, Seconds: 1.25, Site: "lab", Host: "pc1", Result: "loss, 0.5", CPU: 1.125, Memory: 3_000_000, Run: "ab12cd34"})
+	table.Set(1, tasks.Row{State: tasks.Done, Seconds: 1.25, Site: "lab", Host: "pc1", Result: "loss, 0.5", Usage: tasks.Usage{CPU: 1.125, Memory: 3_000_000}, Run: "ab12cd34"})
 	table.Set(2, tasks.Row{State: tasks.Failed, Exit: 137, Seconds: 0.5, Site: "lab", Host: "pc2"})
 	var b strings.Builder
 	if err := table.Write(&b); err != nil {
@@ -206,7 +206,7 @@ func TestLargeTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	row := func(i int) tasks.Row {
-		r := tasks.Row{State: tasks.Done, Seconds: float64(i) / 8, Site: "lab", Host: strconv.Itoa(i % 7), Result: strings.Repeat("x\n", i%50), Memory: int64(i) << 24}
+		r := tasks.Row{State: tasks.Done, Seconds: float64(i) / 8, Site: "lab", Host: strconv.Itoa(i % 7), Result: strings.Repeat("x\n", i%50), Usage: tasks.Usage{Memory: int64(i) << 24}}
 		if i%1000 == 0 {
 			r.State = tasks.Failed
 			r.Exit = -i

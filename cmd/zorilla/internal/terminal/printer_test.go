@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -47,7 +48,7 @@ func TestOnlyWasteIsPrinted(t *testing.T) {
 		var out strings.Builder
 		p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Quiet: quiet})
 		p.Event(record.Event{Data: record.RunStarted{Workers: 1, Memory: 4e9, Cores: 2, Sweep: &record.SweepStarted{Tasks: 1}}})
-		p.Event(record.Event{Data: record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Seconds: 100, CPU: 100, Memory: 310e6}}}})
+		p.Event(record.Event{Data: record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Seconds: 100, Usage: tasks.Usage{CPU: 100, Memory: 310e6}}}}})
 		p.Event(record.Event{Data: record.RunEnded{Outcome: record.OutcomeOK}})
 		if got := out.String(); strings.Contains(got, "--memory 500MB") == quiet || strings.Contains(got, "--cores") {
 			t.Errorf("quiet %v: printed %q", quiet, got)
