@@ -369,9 +369,9 @@ func (js *jobs) absorbJob(now mono.Instant, p *primary) {
 	if d := jx.Dispersed; d != nil {
 		js.out.emit(GangDispersed{Job: p.id, Held: d.Held, Missing: d.Missing, Waited: d.Waited, Pause: d.Pause, Idle: p.Counts().Idle})
 	}
-	if jx.Outvoted {
+	if jx.NoQuorum {
 		js.out.emit(GangWaits{p.id})
-		jx.Outvoted = false
+		jx.NoQuorum = false
 	}
 	if jx.Lingering > 0 || len(jx.Unheard) > 0 {
 		e := WorkersLinger{Job: p.id, Count: jx.Lingering}

@@ -132,7 +132,7 @@ type Effects struct {
 	Excluded    []Excluded
 	Sandboxed   []Sandboxed
 	Dispersed   *Dispersed
-	Outvoted    bool          // the launcher has begun to hold back grants, because silent sites may be running the gang
+	NoQuorum    bool          // the launcher has begun to hold back grants, because silent sites may be running the gang
 	Lingering   int           // number of workers that still run some seconds after the job began to stop
 	Unheard     []wire.NodeID // the silent pilots that such a job waits for
 	Ended       *End
