@@ -55,20 +55,7 @@ func (d *Dispatcher) estimate(now mono.Instant) {
 			continue
 		}
 
-		if p.since == 0 {
-			p.since = max(now, 1)
-		}
-		p.pace = cmp.Or(p.took, d.took)
-		if p.pace == 0 && now.Sub(p.since) >= trialTime {
-			p.pace = now.Sub(p.since) // no task has ended yet, so the elapsed time is a lower bound on a task's duration
-		}
-		if p.pace > 0 && p.waits() > 0 {
-			// The running tasks may hang, or be much longer than the earlier ones.
-			overdue := p.activeAt.Add(BundleWait(now.Sub(p.since))).Add(p.refillTime())
-			p.pace = max(p.pace, now.Sub(overdue))
-			d.wakeAt(now, max(overdue, now).Add(max(p.pace, p.refillTime())))
-		}
-
+		d.estimatePace(now, p)
 		if p.pace > 0 {
 			rate += float64(p.slots) / p.pace.Seconds()
 		}
@@ -80,34 +67,63 @@ func (d *Dispatcher) estimate(now mono.Instant) {
 	if rate > 0 {
 		d.horizon = min(d.lease, time.Duration(float64(max(0, d.ahead-d.idle))/rate*float64(time.Second)))
 	}
+
+	// A shorter horizon turns prefetched tasks into a surplus, which is recalled and lent. See TestLenderRecallsTasks.
 	if d.Loans.owes(now) > 0 {
-		d.horizon = min(d.horizon, d.Loans.beats(stockBeats))
+		d.horizon = min(d.horizon, d.Loans.beats(borrowBeats))
+	}
+}
+
+// estimatePace updates the assumed duration of a task on p.
+func (d *Dispatcher) estimatePace(now mono.Instant, p *pilot) {
+	if p.since == 0 {
+		p.since = max(now, 1)
+	}
+	elapsed := now.Sub(p.since)
+
+	p.pace = cmp.Or(p.took, d.took)
+	if p.pace == 0 && elapsed >= trialTime {
+		p.pace = elapsed // no task has ended yet, so the elapsed time is a lower bound on a task's duration
+	}
+
+	// The running tasks may hang, or be much longer than the earlier ones. The pace therefore grows while a report is
+	// overdue. Without this, the prefetched tasks would wait behind them. See TestTasksLeaveHangingHost.
+	if p.pace > 0 && p.waits() > 0 {
+		reportDue := p.activeAt.Add(BundleWait(elapsed)).Add(p.refillTime())
+		p.pace = max(p.pace, now.Sub(reportDue))
+		d.wakeAt(now, max(reportDue, now).Add(max(p.pace, p.refillTime())))
 	}
 }
 
 // prefetch returns how many tasks p should have in addition to one per worker. most is the target. With
 // fewer than least, p would run out of tasks before more arrive.
 func (d *Dispatcher) prefetch(now mono.Instant, p *pilot) (most, least int) {
-	long := p.pace > 50*p.refillTime()
-	onTrial := !p.host.Proven() && (p.host.Streak() > 0 || now.Sub(p.since) < trialTime)
-	hasEnough := long && d.ahead < d.slots
-	if p.pace == 0 || onTrial || hasEnough {
+	if p.pace == 0 || p.onTrial(now) {
 		return 0, 0
 	}
 
-	n := func(t time.Duration) int { return int(float64(p.slots) * float64(t) / float64(p.pace)) }
-	most = n(d.horizon)
-	if p.life.limited() {
-		most = min(most, max(0, n(d.timing.lastStart(p).Sub(now))))
-	}
-	if p.paid { // the other tasks remain available for the shares of sites that cost nothing
-		most = min(most, n(paidPrefetch))
-	}
-	if d.spec.Inputs {
-		most = min(most, 4*p.slots+n(p.refillTime()+maxBundleWait)) // prefetch less, as input files must be transferred
+	// The last long tasks stay with the dispatcher, and go to the first worker that becomes free.
+	long := p.pace > 50*p.refillTime()
+	fewTasksLeft := d.ahead < d.slots
+	if long && fewTasksLeft {
+		return 0, 0
 	}
 
-	least = n(p.refillTime() + maxBundleWait)
+	tasksIn := func(t time.Duration) int { return int(float64(p.slots) * float64(t) / float64(p.pace)) }
+	untilRefill := tasksIn(p.refillTime() + maxBundleWait)
+
+	most = tasksIn(d.horizon)
+	if p.life.limited() {
+		most = min(most, max(0, tasksIn(d.timing.lastStart(p).Sub(now))))
+	}
+	if p.paid { // the other tasks remain available for the shares of sites that cost nothing
+		most = min(most, tasksIn(paidPrefetch))
+	}
+	if d.spec.Inputs {
+		most = min(most, 4*p.slots+untilRefill) // prefetch less, as input files must be transferred
+	}
+
+	least = untilRefill
 	if !long {
 		least = max(least+1, p.slots)
 	}
@@ -115,6 +131,15 @@ func (d *Dispatcher) prefetch(now mono.Instant, p *pilot) (most, least int) {
 		most = min(most, 2*least)
 	}
 	return most, min(least, most)
+}
+
+// onTrial reports whether the host of p may be broken: no task has succeeded there, and either one has failed or the
+// pilot is new.
+func (p *pilot) onTrial(now mono.Instant) bool {
+	if p.host.Proven() {
+		return false
+	}
+	return p.host.Streak() > 0 || now.Sub(p.since) < trialTime
 }
 
 // queuesFor returns the sets from which p gets tasks, in order of priority. The first is nil if p may not use it.
@@ -135,7 +160,8 @@ func (d *Dispatcher) hasTasksFor(p *pilot) bool {
 // feed assigns tasks to p until it has its target number.
 func (d *Dispatcher) feed(now mono.Instant, p *pilot, fx *Effects) {
 	hasWork := d.hasTasksFor(p) || len(d.Guests.overdue) > 0
-	if !hasWork || d.Takeover.InRollCall() || !d.stopped.IsZero() {
+	dispatching := !d.Takeover.InRollCall() && d.stopped.IsZero()
+	if !hasWork || !dispatching {
 		return
 	}
 	if len(p.gathers) >= maxGathers || !p.available() {
@@ -153,14 +179,18 @@ func (d *Dispatcher) feed(now mono.Instant, p *pilot, fx *Effects) {
 	}
 
 	most, least := d.prefetch(now, p)
-	n := p.slots + most - p.load()
-	runsLow := p.load() < p.slots+least || n >= most/2
-	if n > 0 && runsLow {
-		d.Guests.queueBackups(now, p, min(n, p.slots))
-		d.assign(now, p, n, d.Hosts.opening.samples(), fx)
-	} else if most > 0 && now >= p.recallDeadline {
-		// Tasks that run again do not wait until the pilot needs more, which may take hours.
-		d.assignFrom(now, p, &d.again, min(p.slots, n+p.slots), false, fx)
+	lacking := p.slots + most - p.load() // negative if p has a surplus
+	runsLow := p.load() < p.slots+least || lacking >= most/2
+	if lacking > 0 && runsLow {
+		d.Guests.queueBackups(now, p, min(lacking, p.slots))
+		d.assign(now, p, lacking, d.Hosts.opening.samples(), fx)
+		return
+	}
+
+	// Tasks that run again do not wait until the pilot needs more, which may take hours.
+	awaitsRecall := now < p.recallDeadline
+	if most > 0 && !awaitsRecall {
+		d.assignFrom(now, p, &d.again, min(p.slots, lacking+p.slots), false, fx)
 	}
 }
 
@@ -187,10 +217,7 @@ func (d *Dispatcher) assign(now mono.Instant, p *pilot, n int, sample bool, fx *
 
 // assignFrom is like assign, for one set of tasks.
 func (d *Dispatcher) assignFrom(now mono.Instant, p *pilot, from *pending, n int, sample bool, fx *Effects) (assigned int) {
-	hasRoom := func() bool {
-		return len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2
-	}
-	for assigned < n && from.n > 0 && hasRoom() {
+	for assigned < n && from.n > 0 && p.hasRoomForBatch() {
 		most := n - assigned
 		if d.spec.Inputs {
 			most = min(most, p.slots) // small batches let the first tasks start soon
@@ -213,6 +240,13 @@ func (d *Dispatcher) assignFrom(now mono.Instant, p *pilot, from *pending, n int
 	return assigned
 }
 
+// hasRoomForBatch reports whether another batch of tasks fits into the message with the pilot's unacknowledged batches.
+// Tasks may fill only half of that message, whereas recalls may fill all of it.
+func (p *pilot) hasRoomForBatch() bool {
+	return len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2
+}
+
+// count returns the number of tasks in a list of ranges.
 func count(list []wire.Range) (n int) {
 	for _, r := range list {
 		n += int(r.Count)
@@ -233,9 +267,14 @@ func (d *Dispatcher) next(now mono.Instant, p *pilot, from *pending, n int, samp
 	}
 
 	passedOver := 0
-	for i, ok := from.skip(0, first); ok && n > 0 && passedOver < maxPassedOver; i, ok = from.skip(i+1, gap) {
+	for i, ok := from.skip(0, first); ok; i, ok = from.skip(i+1, gap) {
+		if n <= 0 || passedOver >= maxPassedOver {
+			break
+		}
+
 		t := &d.tasks[i]
-		if b.Attempt != 0 && t.newest+1 != b.Attempt {
+		needsOtherBatch := b.Attempt != 0 && t.newest+1 != b.Attempt
+		if needsOtherBatch {
 			continue
 		}
 		if !d.mayTake(now, p, i) {
@@ -263,32 +302,56 @@ func (d *Dispatcher) mayTake(now mono.Instant, p *pilot, i uint32) bool {
 	if !d.tasks[i].again {
 		return !p.isolating()
 	}
-	if !d.Deaths.allows(p, i) || (d.avoids(p, i) && !d.hasWaitedEnough(now, p, i)) {
+
+	if !d.Deaths.allows(p, i) {
 		return false
+	}
+	if d.avoids(p, i) && !d.hasWaitedEnough(now, p, i) {
+		return false
+	}
+	return d.hasTimeFor(now, p, i)
+}
+
+// hasTimeFor reports whether the wall time of p lets it take task i. It matters only if the end of a pilot has already
+// interrupted that task.
+func (d *Dispatcher) hasTimeFor(now mono.Instant, p *pilot, i uint32) bool {
+	overrun, wasCutOff := d.timing.overruns[i]
+	if !wasCutOff || !p.life.limited() {
+		return true
+	}
+	if p.load() >= p.slots { // the task would not start now
+		return false
+	}
+	if p.life.lasts(now, overrun.needs()) {
+		return true
 	}
 
-	o, wasCutOff := d.timing.overruns[i]
-	switch {
-	case !wasCutOff || !p.life.limited():
-		return true
-	case p.load() >= p.slots: // the task would not start now
-		return false
-	}
-	return p.life.lasts(now, o.needs()) || (p.life.fresh(now) && !d.lastsElsewhere(now, p, i))
+	// No pilot of this site will have more time than a fresh one. It tries the task, unless another site has enough time.
+	// Without this, a task that is too long for every pilot would wait for ever. See TestTaskOutlastsPilots.
+	return p.life.fresh(now) && !d.lastsElsewhere(now, p, i)
 }
 
 // avoids reports whether task i has failed, and another host than that of p should run it.
+// See TestRetryMovesToAnotherHost.
 func (d *Dispatcher) avoids(p *pilot, i uint32) bool {
 	h := p.host.Host
+	if !d.judge.Avoids(h, i) {
+		return false
+	}
+
+	// A task that was killed has not failed by itself. Without this, it would wait for a busy host although its own has an
+	// idle slot. See TestVanishedTaskTakesIdleSlot, and [Deaths.needsOtherHost] for repeated deaths.
 	wasKilled := d.Deaths.suspects[i] != nil || d.tasks[i].vanished
-	switch {
-	case !d.judge.Avoids(h, i):
+	if wasKilled && !d.Hosts.paused(p) {
 		return false
-	case wasKilled && !d.Hosts.paused(p): // see [Deaths.needsOtherHost] for repeated deaths
-		return false
-	case !h.Proven() || h.Suspicious() || h.Untrusted():
+	}
+
+	healthy := h.Proven() && !h.Suspicious() && !h.Untrusted()
+	if !healthy {
 		return true
-	case d.wait.n > 0 || d.judge.Compares(i):
+	}
+	hasOtherWork := d.wait.n > 0
+	if hasOtherWork || d.judge.Compares(i) {
 		return true
 	}
 
@@ -298,6 +361,7 @@ func (d *Dispatcher) avoids(p *pilot, i uint32) bool {
 }
 
 // hasWaitedEnough reports whether an idle slot of p should take task i, although the task would prefer another host.
+// Without this, a retry could wait for hours until a slot of that host is free. See TestRetryTakesIdleSlot.
 func (d *Dispatcher) hasWaitedEnough(now mono.Instant, p *pilot, i uint32) bool {
 	isIdle := p.load() < p.slots && d.wait.n == 0
 	needsOtherHost := d.Hosts.paused(p) || p.host.Untrusted() || d.judge.Compares(i)
@@ -316,7 +380,10 @@ func (d *Dispatcher) lastsElsewhere(now mono.Instant, p *pilot, i uint32) bool {
 	return slices.ContainsFunc(d.pilots, func(other *pilot) bool {
 		present := other.life.start != 0 && !other.gone && !other.silent
 		usable := present && !other.guest && !other.spared && !other.host.Suspicious()
-		return usable && d.sites[other.id] != d.sites[p.id] && other.life.lasts(now, needs) && !d.avoids(other, i)
+		if !usable || d.sites[other.id] == d.sites[p.id] {
+			return false
+		}
+		return other.life.lasts(now, needs) && !d.avoids(other, i)
 	})
 }
 
@@ -328,7 +395,7 @@ func (d *Dispatcher) give(now mono.Instant, p *pilot, i uint32) {
 	d.timing.assigned(now, p, i)
 
 	t.earlier = 0
-	if t.lost {
+	if t.lost { // the lost attempt still counts if its pilot returns with the result first
 		t.earlier = t.attempt
 		t.owner = t.pilot
 	}
@@ -340,7 +407,9 @@ func (d *Dispatcher) give(now mono.Instant, p *pilot, i uint32) {
 	t.recalled = false
 	t.lost = false
 	if p.guest {
-		t.reserved = t.reserved || t.attempt >= maxGuestAttempts
+		if t.attempt >= maxGuestAttempts {
+			t.reserved = true
+		}
 		t.race = noRace
 	}
 
@@ -351,18 +420,19 @@ func (d *Dispatcher) give(now mono.Instant, p *pilot, i uint32) {
 	p.assigned++
 }
 
+// A surplus is a number of tasks that a pilot has prefetched beyond its target.
+type surplus struct {
+	pilot *pilot
+	tasks int
+}
+
 // recall withdraws all tasks from pilots that must not start any. It also withdraws surplus tasks when
 // other pilots or sites are running out of tasks, or pilots need some as probes.
 func (d *Dispatcher) recall(now mono.Instant) {
-	need := d.Loans.owes(now) - d.wait.n
-
-	type victim struct {
-		p    *pilot
-		over int
-	}
-	var list []victim
-	var richest *pilot // the pilot with the most waiting tasks
-	probes := 0
+	need := d.Loans.owes(now) - d.wait.n // tasks that pilots and partners lack, less those that wait or are being recalled
+	probes := 0                          // tasks that paused hosts need as probes
+	var surpluses []surplus
+	var fullest *pilot // the pilot with the most waiting tasks
 
 	for _, p := range d.active {
 		if now >= p.recallDeadline {
@@ -372,12 +442,7 @@ func (d *Dispatcher) recall(now mono.Instant) {
 		if p.silent {
 			continue
 		}
-
-		if len(p.obsolete) > 0 {
-			slices.Sort(p.obsolete)
-			p.obsolete = slices.DeleteFunc(slices.Compact(p.obsolete), func(i uint32) bool { return d.has(p, i) })
-			p.obsolete = p.obsolete[:len(p.obsolete)-len(d.queueRecall(p, p.obsolete))]
-		}
+		d.recallObsolete(p)
 
 		unavailable := p.slots == 0 || p.spared || p.gone
 		if !d.stopped.IsZero() || unavailable {
@@ -393,38 +458,66 @@ func (d *Dispatcher) recall(now mono.Instant) {
 		if d.Takeover.InRollCall() || p.isolating() {
 			continue
 		}
-		if richest == nil || p.waits() > richest.waits() {
-			richest = p
+		if fullest == nil || p.waits() > fullest.waits() {
+			fullest = p
 		}
 
 		most, least := d.prefetch(now, p)
-		if has := p.load() - p.slots; has < least || has < 0 {
-			need += most - has
+		prefetched := p.load() - p.slots // negative if workers are idle
+		if prefetched < least || prefetched < 0 {
+			need += most - prefetched
 		}
-		// A small surplus is tolerated, unless a worker is idle.
-		tolerated := most / 4
-		if d.idle > 0 {
-			tolerated = 0
-		}
-		// Waiting tasks are not worth recalling if they would start before the recall completes.
-		over := p.waits() - most
-		waitsLong := time.Duration(p.waits())*cmp.Or(p.pace, time.Hour)/time.Duration(p.slots) > 2*p.refillTime()
-		if over > tolerated && waitsLong {
-			list = append(list, victim{p, over})
+		if d.isWorthRecalling(p, most) {
+			surpluses = append(surpluses, surplus{p, p.waits() - most})
 		}
 	}
 
-	if richest != nil && richest.recalled == 0 && d.wait.n == 0 {
-		d.recallTasks(now, richest, d.newest(richest, min(probes, richest.waits()), false))
+	// If no task waits here, the probes come from the pilot that has the most.
+	canSupplyProbes := fullest != nil && fullest.recalled == 0
+	if canSupplyProbes && d.wait.n == 0 {
+		d.recallTasks(now, fullest, d.newest(fullest, min(probes, fullest.waits()), false))
 	}
 
-	slices.SortStableFunc(list, func(a, b victim) int { return cmp.Compare(b.over, a.over) })
-	for _, v := range list {
+	// Without this, a pilot that arrives late would stay idle while tasks wait at the others. See TestSmallLatePilot.
+	slices.SortStableFunc(surpluses, func(a, b surplus) int { return cmp.Compare(b.tasks, a.tasks) })
+	for _, s := range surpluses {
 		if need <= 0 {
 			break
 		}
-		need -= d.recallNewest(now, v.p, min(need, v.over))
+		need -= d.recallNewest(now, s.pilot, min(need, s.tasks))
 	}
+}
+
+// recallObsolete recalls the tasks that p no longer needs to run. Those that do not fit in the message remain for the
+// next call.
+func (d *Dispatcher) recallObsolete(p *pilot) {
+	if len(p.obsolete) == 0 {
+		return
+	}
+
+	slices.Sort(p.obsolete)
+	assignedAgain := func(i uint32) bool { return d.has(p, i) }
+	p.obsolete = slices.DeleteFunc(slices.Compact(p.obsolete), assignedAgain)
+
+	recalled := d.queueRecall(p, p.obsolete)
+	p.obsolete = p.obsolete[:len(p.obsolete)-len(recalled)]
+}
+
+// isWorthRecalling reports whether p has so many more waiting tasks than its target that some should move.
+func (d *Dispatcher) isWorthRecalling(p *pilot, target int) bool {
+	// A small surplus is tolerated, unless a worker is idle. Without that exception, a small pilot that arrives late would
+	// get no tasks. See TestSmallLatePilot.
+	tolerated := target / 4
+	if d.idle > 0 {
+		tolerated = 0
+	}
+	if p.waits()-target <= tolerated {
+		return false
+	}
+
+	// Waiting tasks are not worth recalling if they would start before the recall completes.
+	lastStartsIn := time.Duration(p.waits()) * cmp.Or(p.pace, time.Hour) / time.Duration(p.slots)
+	return lastStartsIn > 2*p.refillTime()
 }
 
 // recallNewest recalls up to n of the tasks that would start last on p, and returns how many it recalled.
@@ -438,13 +531,16 @@ func (d *Dispatcher) recallNewest(now mono.Instant, p *pilot, n int) int {
 // run again, or the others.
 func (d *Dispatcher) newest(p *pilot, n int, again bool) (list []uint32) {
 	// A surplus reserved task is not recalled, because the pilots that lack tasks may all be guests.
-	keepOwn := d.stopped.IsZero() && d.canRun(p)
+	keepReserved := d.stopped.IsZero() && d.canRun(p)
 	for at := len(p.order) - 1; at >= 0 && len(list) < n; at-- {
 		i := p.order[at]
 		t := &d.tasks[i]
-		kept := keepOwn && t.reserved
-		recallable := !t.recalled && !kept
-		if t.again == again && d.has(p, i) && recallable {
+		if !d.has(p, i) || t.again != again {
+			continue
+		}
+
+		kept := keepReserved && t.reserved
+		if !t.recalled && !kept {
 			list = append(list, i)
 		}
 	}
@@ -467,7 +563,11 @@ func (d *Dispatcher) recallTasks(now mono.Instant, p *pilot, list []uint32) int 
 // queueRecall queues a recall of the tasks in list, which it sorts. If they do not fit in one message, it
 // recalls only the last ones. It returns the recalled tasks.
 func (d *Dispatcher) queueRecall(p *pilot, list []uint32) []uint32 {
-	if len(list) == 0 || len(p.batches) == wire.MaxBatches || p.ranges()+recallRanges > wire.MaxTaskRanges {
+	if len(list) == 0 {
+		return nil
+	}
+	messageIsFull := len(p.batches) == wire.MaxBatches || p.ranges()+recallRanges > wire.MaxTaskRanges
+	if messageIsFull {
 		return nil
 	}
 

@@ -15,6 +15,8 @@ import (
 //   - A task that a guest has had for too long is overdue. A pilot of the user starts a backup of it, and
 //     the guest's attempt continues. The first result counts.
 //   - If a backup wins, the guest gets no more tasks.
+//
+// See TestHostileGuestCannotSpoilSweep and TestGuestRacesBackup.
 const (
 	maxGuestAttempts = 5 // a task that has had this many attempts is reserved
 
@@ -30,8 +32,8 @@ type Guests struct {
 	ownSites bool          // see [Guests.SetOwnSites]
 	ownTook  time.Duration // average duration of a successful task at the user's sites; 0 until there is one
 
-	overdue   []uint32 // the overdue tasks that the latest search has found
-	overdueAt mono.Instant
+	overdue   []uint32     // the overdue tasks that the latest search has found
+	overdueAt mono.Instant // when the next search is due
 }
 
 // A race is the state of a guest's attempt when the backup of its task was started.
@@ -68,8 +70,8 @@ func (g *Guests) WaitsForOwnSite() bool {
 
 // OnlyOwnTasksWait reports whether tasks need a worker, and guests may run none of them.
 func (g *Guests) OnlyOwnTasksWait() bool {
-	guestsMayRun := g.wait.n+g.again.n != 0 || (!g.ownSites && g.reserved.n != 0)
-	return !guestsMayRun && g.WaitsForOwnSite()
+	unreservedTasksWait := g.wait.n+g.again.n != 0
+	return !unreservedTasksWait && g.WaitsForOwnSite()
 }
 
 // reserve requeues task i, whose attempt at a guest has no usable result, for the user's own sites.
@@ -87,8 +89,14 @@ func seconds(t time.Duration) uint32 { return uint32(t / time.Second) }
 // isOverdue reports whether a guest has taken too long to run task i, or to deliver its result.
 func (g *Guests) isOverdue(now mono.Instant, i uint32) bool {
 	t := &g.tasks[i]
-	open := t.state == taskAssigned || (t.state == taskCollecting && !t.failed())
-	return open && g.pilots[t.pilot].guest && seconds(now.Elapsed())-t.since > seconds(overdueTime+overdueFactor*g.ownTook)
+	awaitsDownload := t.state == taskCollecting && !t.failed()
+	awaitsPilot := t.state == taskAssigned || awaitsDownload
+	if !awaitsPilot || !g.pilots[t.pilot].guest {
+		return false
+	}
+
+	waited := seconds(now.Elapsed()) - t.since
+	return waited > seconds(overdueTime+overdueFactor*g.ownTook)
 }
 
 // findOverdue lists the overdue tasks. Until the duration of a task is known, waiting tasks have priority.
@@ -157,7 +165,8 @@ func (g *Guests) queueBackups(now mono.Instant, p *pilot, n int) {
 
 // rival returns the guest whose attempt competes with the running backup of t, or nil.
 func (g *Guests) rival(t *task) *pilot {
-	if t.race == noRace || t.earlier == 0 || !g.pilots[t.owner].guest {
+	earlierMayWin := t.race != noRace && t.earlier != 0
+	if !earlierMayWin || !g.pilots[t.owner].guest {
 		return nil
 	}
 	return g.pilots[t.owner]
@@ -178,21 +187,36 @@ func (g *Guests) ignores(p *pilot, t *task, e *wire.TaskEnd) bool {
 	if !p.guest {
 		return false
 	}
-	current := t.pilot == p.index && t.attempt == e.Attempt
-	cannotDisplace := g.ownSites && !current && !e.Exit.OK()
-	return t.race == raceCollecting || cannotDisplace
+
+	// The guest has already reported a result, and has not delivered it in time. Without this, it could cancel each backup
+	// with another report.
+	if t.race == raceCollecting {
+		return true
+	}
+	if !g.ownSites {
+		return false
+	}
+
+	isCurrent := t.pilot == p.index && t.attempt == e.Attempt
+	return !isCurrent && !e.Exit.OK()
 }
 
 // cancelBackup makes the attempt e of the guest p count again, if its result has arrived before that of the
 // backup.
 func (g *Guests) cancelBackup(p *pilot, e *wire.TaskEnd) {
 	t := &g.tasks[e.Index]
-	if t.state == taskAssigned && g.rival(t) == p && t.earlier == e.Attempt {
-		g.release(e.Index, nil)
-		t.state = taskCollecting
-		t.pilot = p.index
-		t.attempt = e.Attempt
+	if t.state != taskAssigned {
+		return
 	}
+	racesBackup := g.rival(t) == p && t.earlier == e.Attempt
+	if !racesBackup {
+		return
+	}
+
+	g.release(e.Index, nil)
+	t.state = taskCollecting
+	t.pilot = p.index
+	t.attempt = e.Attempt
 }
 
 // succeeded records that an attempt of t has succeeded on p.
@@ -217,17 +241,22 @@ func (g *Guests) dismiss(p *pilot, fx *Effects) {
 	fx.Broken = append(fx.Broken, Broken{p.id, wire.Reason{Code: wire.ReasonGuestOverdue}})
 }
 
-// excuses reports whether the loss of task i on p does not count against the task, and records the loss.
-// Guests come and go, so any number of them may lose a task. A second loss at the same guest counts,
-// because the task may be its cause.
-func (p *pilot) excuses(i uint32, why wire.ExitReason) bool {
-	excusable := why == wire.ExitLost || why == wire.ExitLease
-	if !p.guest || !excusable || p.excused[i] {
+// takeFreeLoss reports whether the loss of task i on p does not count against the task, and records the loss.
+//
+// Guests come and go, so any number of them may lose a task. A second loss at the same guest counts, because the task
+// may be its cause, and would otherwise start for ever. See TestLossesAtGuests.
+func (p *pilot) takeFreeLoss(i uint32, why wire.ExitReason) bool {
+	isLoss := why == wire.ExitLost || why == wire.ExitLease
+	if !p.guest || !isLoss {
 		return false
 	}
-	if p.excused == nil {
-		p.excused = make(map[uint32]bool)
+	if p.lostOnce[i] {
+		return false
 	}
-	p.excused[i] = true
+
+	if p.lostOnce == nil {
+		p.lostOnce = make(map[uint32]bool)
+	}
+	p.lostOnce[i] = true
 	return true
 }

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// stockBeats is the work that a borrower asks for, in heartbeat intervals. It is small, so that a lender keeps
+	// borrowBeats is the work that a borrower asks for, in heartbeat intervals. It is small, so that a lender keeps
 	// its place in its batch queue until its last tasks are about to start.
-	stockBeats = 6
+	borrowBeats = 6
 	// loanBeats is how long a lender waits for a silent borrower after the timeout of the borrower's site. It allows for
 	// the borrower's last successor.
 	loanBeats = 12
@@ -44,12 +44,14 @@ type Loans struct {
 	partners   []*partner
 	own        pending // the tasks of this site's partition
 
+	// The state of this site as a borrower.
 	askedAt  mono.Instant // when the latest Borrow was sent, which is also its Seq; 0 before the first
 	asked    int          // index of the partner that was last asked for tasks
-	want     int          // the number of tasks that its answer may lend; 0 once the answer has arrived
-	served   bool         // its answer has lent some
+	want     int          // the number of tasks that the partner's answer may lend; 0 once the answer has arrived
+	gotTasks bool         // the answer has lent some tasks
 	returned bool         // tasks were returned since the latest Borrow
 
+	// The state of this site as a lender.
 	owed      int          // tasks that a partner has asked for and should get, but that pilots have prefetched
 	owedUntil mono.Instant // when that request expires
 }
@@ -57,13 +59,15 @@ type Loans struct {
 // A partner is the state of the loans between this manager and one other site.
 type partner struct {
 	wire.Partner
-	manager wire.NodeID  // the node that has last answered a Borrow
-	heardAt mono.Instant // when it did so; 0 if none has
-	more    bool         // see [wire.Lend]
 
-	borrowed pending // the tasks that this manager has from the partner
-	lent     pending // the tasks that the partner has from this manager
+	// The state of the partner as a lender.
+	borrowed pending      // the tasks that this manager has from the partner
+	manager  wire.NodeID  // the node that has last answered a Borrow
+	heardAt  mono.Instant // when it did so; 0 if none has
+	more     bool         // its answer to the latest Borrow has offered further tasks
 
+	// The state of the partner as a borrower.
+	lent      pending      // the tasks that the partner has from this manager
 	borrower  wire.NodeID  // the sender of the partner's latest Borrow
 	seq       uint64       // its Seq
 	renewedAt mono.Instant // when it arrived
@@ -118,34 +122,48 @@ func (l *Loans) askInterval() time.Duration { return max(l.spec.Beat/4, minAskIn
 // tick takes tasks back from silent borrowers, and sends a Borrow to each partner if that is due. It returns the time
 // of the next call, or 0.
 func (l *Loans) tick(now mono.Instant, fx *Effects) mono.Instant {
-	unknownLoans := l.askedAt == 0 && l.dispatcher.Takeover.InRollCall() // pilots may yet report borrowed tasks
-	if len(l.partners) == 0 || unknownLoans {
+	if len(l.partners) == 0 {
 		return 0
 	}
 
+	// A new manager learns in its roll call which tasks its predecessor has borrowed. Without this, its first Borrow
+	// would omit them, and their lenders would take back tasks that are running here.
+	neverAsked := l.askedAt == 0
+	if neverAsked && l.dispatcher.Takeover.InRollCall() {
+		return 0
+	}
+
+	l.expireLoans(now)
+
+	load := l.load(l.offeredWorkers)
+	want := l.shortage(load)
+	interval := l.beats(1)
+	workersRunLow := want > 0 && l.slots > 0
+	if workersRunLow || l.returned { // a lender learns of returned tasks only from the next Borrow
+		interval = l.askInterval()
+	}
+
+	if neverAsked || now >= l.askedAt.Add(interval) {
+		l.ask(now, load, want, fx)
+	}
+	return l.askedAt.Add(interval)
+}
+
+// expireLoans takes the unfinished tasks back from the partners that have not renewed their loans in time.
+func (l *Loans) expireLoans(now mono.Instant) {
 	for _, p := range l.partners {
 		// Without the site's timeout, running tasks would start again after a short outage, or before a pilot has
 		// succeeded the borrower's dead hub. See TestLenderTakesTasksBack.
-		if now < p.renewedAt.Add(p.Timeout).Add(l.beats(loanBeats)) {
+		expiresAt := p.renewedAt.Add(p.Timeout).Add(l.beats(loanBeats))
+		if now < expiresAt {
 			continue
 		}
+
 		for _, r := range p.open {
 			l.each(r, func(i uint32) { l.takeBack(p, i) })
 		}
 		p.open = nil
 	}
-
-	load := l.load(l.offers)
-	want := l.shortage(load)
-	interval := l.beats(1)
-	starving := want > 0 && l.slots > 0
-	if starving || l.returned {
-		interval = l.askInterval()
-	}
-	if l.askedAt == 0 || now >= l.askedAt.Add(interval) {
-		l.ask(now, load, want, fx)
-	}
-	return l.askedAt.Add(interval)
 }
 
 // load returns the load of this site. The function workers counts the workers of a pilot.
@@ -161,50 +179,57 @@ func (l *Loans) load(workers func(*pilot) int) wire.Load {
 	}
 }
 
-// works returns the number of workers of p that can start tasks now.
-func (l *Loans) works(p *pilot) int {
+// activeWorkers returns the number of workers of p that can start tasks now.
+func (l *Loans) activeWorkers(p *pilot) int {
 	if !l.dispatcher.canRun(p) {
 		return 0
 	}
 	return p.slots
 }
 
-// offers returns the number of workers of p for which this site borrows tasks. A host whose latest task has failed
-// gets none, because a broken host would fail the tasks of all sites. A pilot outside a batch job stays when its
-// workers are released, and can start them again.
-func (l *Loans) offers(p *pilot) int {
-	unavailable := p.gone || p.silent || p.spared
-	switch {
-	case p.host.Streak() > 0:
+// offeredWorkers returns the number of workers of p for which this site borrows tasks.
+func (l *Loans) offeredWorkers(p *pilot) int {
+	// The latest task on the host has failed. Without this, a broken host would fail the tasks of all sites.
+	if p.host.Streak() > 0 {
 		return 0
-	case p.slots == 0 && !p.inBatchJob && !unavailable:
+	}
+
+	// A pilot outside a batch job stays when its workers are released, and can start them again.
+	staysIdle := p.slots == 0 && !p.inBatchJob
+	unavailable := p.gone || p.silent || p.spared
+	if staysIdle && !unavailable {
 		return p.mostSlots
 	}
-	return l.works(p)
+	return l.activeWorkers(p)
 }
 
-// shortage returns how many tasks this site wants to borrow. It is 0 until half of the stock is used up.
+// shortage returns how many tasks this site wants to borrow. Its target is that the waiting tasks last for borrowBeats.
+// It wants none until fewer than half of those wait.
 func (l *Loans) shortage(load wire.Load) int {
-	isEmpty := load.Workers == 0 && load.Tasks == 0 && l.slots == 0
-	switch {
-	case !l.stopped.IsZero():
-		return 0
-	case isEmpty && l.dispatcher.Hosts.AnySucceeded():
-		return 1 // the site has released its pilots, and needs a task to submit new ones
-	case load.Workers == 0:
+	if !l.stopped.IsZero() {
 		return 0
 	}
 
-	stock := float64(load.Workers)
+	if load.Workers == 0 {
+		// A site that has finished its tasks has released its pilots, and needs a task to submit new ones. Without this,
+		// it could never help a site that it reaches later. See TestUnansweredBorrowerLeaves.
+		hasReleasedPilots := load.Tasks == 0 && l.slots == 0
+		if hasReleasedPilots && l.dispatcher.Hosts.AnySucceeded() {
+			return 1
+		}
+		return 0
+	}
+
+	target := float64(load.Workers) // one task for each worker, until the duration of a task is known
 	if load.Took > 0 {
-		stock *= float64(l.beats(stockBeats)) / float64(load.Took)
+		target *= float64(l.beats(borrowBeats)) / float64(load.Took)
 	}
 
-	waiting := float64(load.Tasks) - float64(load.Workers)
-	if waiting >= stock/2 {
+	waiting := float64(load.Tasks) - float64(load.Workers) // negative if workers are idle
+	if waiting >= target/2 {
 		return 0
 	}
-	return int(min(math.Ceil(stock-waiting), wire.MaxTasks))
+	return int(min(math.Ceil(target-waiting), wire.MaxTasks))
 }
 
 // ask sends each partner the list of borrowed tasks, and asks one of them for up to want more.
@@ -213,14 +238,14 @@ func (l *Loans) ask(now mono.Instant, load wire.Load, want int, fx *Effects) {
 	if len(all) > maxLentRanges {
 		want = 0 // a lender would take back the tasks that do not fit in the list
 	}
-	if !l.served {
+	if !l.gotTasks { // a partner that has lent tasks is asked again
 		l.asked = l.nextLender()
 	}
 
-	previous := l.askedAt
+	previousAskedAt := l.askedAt
 	l.askedAt = max(now, 1)
 	l.want = want
-	l.served = false
+	l.gotTasks = false
 	l.returned = false
 	report := wire.Borrow{
 		Job:      l.dispatcher.job,
@@ -238,7 +263,8 @@ func (l *Loans) ask(now mono.Instant, load wire.Load, want int, fx *Effects) {
 		p.more = false
 
 		recipients := []wire.NodeID{p.manager}
-		if p.heardAt < previous { // a successor may have taken over
+		missedAnswer := p.heardAt < previousAskedAt
+		if missedAnswer { // a successor may have taken over
 			recipients = p.Managers
 		}
 		for _, to := range recipients {
@@ -250,12 +276,12 @@ func (l *Loans) ask(now mono.Instant, load wire.Load, want int, fx *Effects) {
 // borrowedTasks returns the tasks from outside this site's partition, and the unfinished ones among them.
 func (l *Loans) borrowedTasks() (all, open []wire.Range) {
 	for i := range uint32(len(l.tasks)) {
-		state := l.tasks[i].state
-		if state == taskExcluded || l.own.has(i) {
+		t := &l.tasks[i]
+		if t.state == taskExcluded || l.own.has(i) {
 			continue
 		}
 		all = appendIndex(all, i)
-		if state <= taskAssigned {
+		if t.unfinished() {
 			open = appendIndex(open, i)
 		}
 	}
@@ -263,7 +289,8 @@ func (l *Loans) borrowedTasks() (all, open []wire.Range) {
 }
 
 // nextLender returns the index of the next partner that has tasks to lend. The partners take turns, so that this site
-// does not stay idle while one of them waits for a silent pilot to return the tasks that it has promised.
+// does not stay idle while one of them waits for a silent pilot to return the tasks that it has promised. If no partner has
+// offered tasks, nextLender returns the one that was asked last.
 func (l *Loans) nextLender() int {
 	next := l.asked
 	for range l.partners {
@@ -275,13 +302,21 @@ func (l *Loans) nextLender() int {
 	return next
 }
 
-// Lend handles the answer to a Borrow, from a node of the given site. It ignores the tasks of a late or repeated
-// answer, which would run twice if the lender has taken them back.
+// Lend handles the answer to a Borrow, from a node of the given site. It accepts tasks only from the partner that was
+// asked for some, only once, and no more than were wanted. See TestHostileLender.
 func (l *Loans) Lend(now mono.Instant, from wire.NodeID, site string, m *wire.Lend) {
 	p := l.partnerAt(site)
-	if p == nil || l.askedAt == 0 || m.Seq != uint64(l.askedAt) {
+	if p == nil {
 		return
 	}
+
+	// The latest Borrow did not list the tasks of a late answer, so the lender takes them back. Without this, they would
+	// run at both sites. See TestHostileLender.
+	answersLatest := l.askedAt != 0 && m.Seq == uint64(l.askedAt)
+	if !answersLatest {
+		return
+	}
+
 	p.manager = from
 	p.heardAt = now
 	p.more = m.More
@@ -308,36 +343,52 @@ func (l *Loans) accept(p *partner, i uint32) {
 	}
 	l.own.remove(i)
 	p.borrowed.add(i)
-	l.served = true
+	l.gotTasks = true
 }
 
-// Borrow handles a Borrow from a node of the given site, and answers it.
+// Borrow handles a Borrow from a node of the given site. It renews that site's loans, and answers with further tasks if
+// they would start sooner there.
 func (l *Loans) Borrow(now mono.Instant, from wire.NodeID, site string, m *wire.Borrow, fx *Effects) {
 	p := l.partnerAt(site)
 	if p == nil {
 		return
 	}
+
+	// An older message lacks the latest loans. Without this, the lender would take back tasks that the borrower has.
 	outdated := from == p.borrower && m.Seq <= p.seq
-	tooSoon := p.seq != 0 && now < p.renewedAt.Add(l.askInterval()/2) // a Borrow may list a million tasks
-	if outdated || tooSoon {
+	if outdated {
 		return
 	}
+
+	// The rate is limited, because a Borrow may list a million tasks.
+	tooSoon := p.seq != 0 && now < p.renewedAt.Add(l.askInterval()/2)
+	if tooSoon {
+		return
+	}
+
 	p.borrower = from
 	p.seq = m.Seq
 	p.renewedAt = now
 	l.reconcile(p, m.Borrowed.Ranges())
 
+	// This site lends its own tasks first. Borrowed tasks are never lent on, so it returns those to their lenders, from
+	// which the partner can get them. See TestBorrowerReturnsTasks.
 	share := l.shareOf(m.Load)
-	n := min(share, int(m.Want))
-	lent := l.lend(p, n)
-	moved := count(lent) + l.giveBack(now, n-count(lent))
-	if moved < n {
+	due := min(share, int(m.Want))
+	lent := l.lend(p, due)
+	returned := l.giveBack(now, due-count(lent))
+	moved := count(lent) + returned
+
+	// The pilots may have prefetched the other tasks. They are recalled for the next Borrow. Without this, a slow site
+	// would keep them while the partner is idle. See TestLenderRecallsTasks.
+	if moved < due {
 		l.owedUntil = now.Add(l.beats(freshBeats))
-		l.owed = n - moved
+		l.owed = due - moved
 	}
 
 	p.open = append(m.Open.Ranges(), lent...)
-	fx.Sends = append(fx.Sends, Send{from, &wire.Lend{Job: m.Job, Seq: m.Seq, Tasks: wire.TaskSetOf(lent), More: share > moved}})
+	answer := &wire.Lend{Job: m.Job, Seq: m.Seq, Tasks: wire.TaskSetOf(lent), More: share > moved}
+	fx.Sends = append(fx.Sends, Send{from, answer})
 }
 
 // reconcile makes the loans to p agree with the list of tasks that p has borrowed.
@@ -347,13 +398,18 @@ func (l *Loans) reconcile(p *partner, borrowed []wire.Range) {
 		l.each(r, listed.add)
 	}
 
+	// The borrower has returned these tasks, or has never got the answer that lent them. Without this, no site would run
+	// them. See TestLenderTakesTasksBack.
 	for i := range p.lent.all {
 		if !listed.has(i) {
 			l.takeBack(p, i)
 		}
 	}
+
+	// An earlier manager of this site has lent these tasks, or their loan has expired. Without this, both sites would run
+	// them. See TestLenderTakesTasksBack.
 	for i := range listed.all {
-		if state := l.tasks[i].state; l.own.has(i) && (state == taskWaiting || state == taskAssigned) {
+		if l.own.has(i) && l.tasks[i].unfinished() {
 			l.exclude(i)
 			p.lent.add(i)
 		}
@@ -369,14 +425,21 @@ func (l *Loans) takeBack(p *partner, i uint32) {
 }
 
 // shareOf returns how many tasks should move to a site with the given load, so that both sites finish together.
+// Tasks that have started do not move. See TestLenderKeepsWhatItStartsSooner.
 func (l *Loans) shareOf(other wire.Load) int {
-	here := l.load(l.works)
-	switch {
-	case !l.stopped.IsZero() || l.dispatcher.Takeover.InRollCall():
+	if !l.stopped.IsZero() || l.dispatcher.Takeover.InRollCall() {
 		return 0
-	case here.Workers+other.Workers == 0 && here.Tasks > 1 && other.Tasks == 0:
-		return 1 // both sites then wait in their queues, and the first to get workers borrows the rest
-	case other.Workers == 0:
+	}
+
+	here := l.load(l.activeWorkers)
+	if other.Workers == 0 {
+		// If neither site has workers, the other site gets one task, so that it submits pilots too. The first site to get
+		// workers borrows the rest. This site keeps its last task, because it would otherwise lose its place in its queue.
+		// See TestQueuedLenderKeepsLastTask.
+		queuedWithSurplus := here.Workers == 0 && here.Tasks > 1
+		if queuedWithSurplus && other.Tasks == 0 {
+			return 1
+		}
 		return 0
 	}
 
@@ -385,19 +448,30 @@ func (l *Loans) shareOf(other wire.Load) int {
 		notStarted += p.waits()
 	}
 
-	// A site at which no task has ended is assumed to be as fast as the other.
+	// The tasks of both sites are divided in proportion to the sites' rates. A site at which no task has ended is assumed
+	// to be as fast as the other.
 	rate := float64(here.Workers) / float64(cmp.Or(here.Took, other.Took, 1))
 	otherRate := float64(other.Workers) / float64(cmp.Or(other.Took, here.Took, 1))
-	share := int(otherRate/(rate+otherRate)*float64(here.Tasks+other.Tasks)) - int(other.Tasks)
-	return max(0, min(share, notStarted))
+	otherShare := int(otherRate / (rate + otherRate) * float64(here.Tasks+other.Tasks))
+	lacking := otherShare - int(other.Tasks)
+	return max(0, min(lacking, notStarted))
 }
 
 // mayMove reports whether task i waits, and has no history that another site would need: used retries, a
 // checkpoint, or pilots that it may have killed.
 func (l *Loans) mayMove(i uint32) bool {
 	t := &l.tasks[i]
-	resumes := l.spec.Checkpoints && (t.again || t.lost || t.saved)
-	return t.state == taskWaiting && t.retries == 0 && !resumes && l.dispatcher.Deaths.groupSize(i) == 0
+	if t.state != taskWaiting || t.retries != 0 {
+		return false
+	}
+
+	mayHaveRun := t.again || t.lost || t.saved
+	if l.spec.Checkpoints && mayHaveRun {
+		return false
+	}
+
+	mayKillPilots := l.dispatcher.Deaths.groupSize(i) != 0
+	return !mayKillPilots
 }
 
 // lend lends up to n tasks to p, and returns them. It chooses the tasks that would start last here.
@@ -405,6 +479,7 @@ func (l *Loans) lend(p *partner, n int) (lent []wire.Range) {
 	if n == 0 {
 		return nil
 	}
+
 	var candidates []uint32
 	for i := range l.own.all {
 		if l.mayMove(i) {
@@ -412,7 +487,8 @@ func (l *Loans) lend(p *partner, n int) (lent []wire.Range) {
 		}
 	}
 
-	for _, i := range candidates[max(0, len(candidates)-n):] {
+	last := candidates[max(0, len(candidates)-n):]
+	for _, i := range last {
 		if len(lent) == maxLentRanges {
 			break
 		}
@@ -427,9 +503,11 @@ func (l *Loans) lend(p *partner, n int) (lent []wire.Range) {
 // gets none, because it might never run them. giveBack returns the number of tasks.
 func (l *Loans) giveBack(now mono.Instant, n int) (returned int) {
 	for _, p := range l.partners {
-		if returned == n || now >= p.heardAt.Add(l.beats(freshBeats)) {
+		lenderIsSilent := now >= p.heardAt.Add(l.beats(freshBeats))
+		if returned == n || lenderIsSilent {
 			continue
 		}
+
 		for i := range p.borrowed.all {
 			if returned < n && l.mayMove(i) {
 				l.exclude(i)
@@ -438,7 +516,10 @@ func (l *Loans) giveBack(now mono.Instant, n int) (returned int) {
 			}
 		}
 	}
-	l.returned = l.returned || returned > 0
+
+	if returned > 0 {
+		l.returned = true
+	}
 	return returned
 }
 

@@ -136,8 +136,8 @@ type pilot struct {
 	obsolete       []uint32 // tasks that another pilot has finished in the meantime
 	order          []uint32 // tasks in order of assignment, including some that have ended
 
-	races   []uint32        // on a guest: the tasks that have a backup; see [Guests.isRacing]
-	excused map[uint32]bool // on a guest: the tasks that it has lost once; see [pilot.excuses]
+	races    []uint32        // on a guest: the tasks that have a backup; see [Guests.isRacing]
+	lostOnce map[uint32]bool // on a guest: the tasks that it has lost once; see [pilot.takeFreeLoss]
 
 	known, delivered, announced uint64 // numbers of the newest result bundle that was reported, delivered, and announced to the pilot as delivered
 	bulky                       uint64 // number of the newest bundle that is [wire.Bundle.Bulky]

@@ -31,8 +31,9 @@ const aloneBeats = 2
 const maxAttempt = 1 << 30
 
 // Takeover is the part of a [Dispatcher] that accepts the tasks and results of pilots that have worked for another
-// primary. It believes them about any unfinished task, because a manager may have borrowed that task from another site.
-// It never believes a guest, which could otherwise take any task.
+// primary. It trusts them about any unfinished task, because a manager may have borrowed that task from another site.
+// See TestResultsOfBorrowedTasks. It never trusts a guest, which could otherwise take any task, or keep the other pilots
+// idle with roll calls. See TestGuestCannotClaimTasksByRejoining.
 type Takeover struct {
 	*state
 	shares  *Shares
@@ -40,19 +41,23 @@ type Takeover struct {
 	unheard []string // the sites of [Spec.Earlier] from which no node has reported
 
 	reconnecting bool         // see [Takeover.SetReconnecting]
-	lateUntil    mono.Instant // until when a site that the launcher was reconnecting to may report
+	reportsUntil mono.Instant // until when a site that the launcher was reconnecting to may report
 
 	heard    map[string]mono.Instant // when the launcher has last heard from each site that has managers
 	hadOther bool                    // see [Takeover.hadOtherPrimary]
 }
 
+// A rollCall is the state of the current roll call, or of the latest one.
 type rollCall struct {
 	until  mono.Instant // when the roll call ends unless more reports arrive; 0 if none is in progress
-	limit  mono.Instant
+	limit  mono.Instant // rollMax after its start; 0 before the first roll call
 	late   mono.Instant // until when a late site may extend it beyond the limit
 	absent []string     // sites that have not answered; some logins take longer than others
 }
 
+// end returns when the roll call ends unless more reports arrive. It waits until its limit for a site that has not
+// answered. Without this, the first site to answer a new launcher would get the tasks that the others have finished.
+// See TestRollCallAfterSleep.
 func (r *rollCall) end() mono.Instant {
 	if len(r.absent) > 0 {
 		return max(r.limit, r.until)
@@ -75,9 +80,13 @@ func (tk *Takeover) Begin(now mono.Instant) {
 // tasks that the others have finished. See TestRollCallAfterSleep.
 func (tk *Takeover) Woke(now mono.Instant) {
 	isNewLauncher := tk.hadOther && len(tk.spec.Earlier) > 0
-	if !isNewLauncher || tk.shares.divided || !tk.stopped.IsZero() {
+	if !isNewLauncher {
 		return
 	}
+	if tk.shares.divided || !tk.stopped.IsZero() {
+		return
+	}
+
 	tk.roll = rollCall{}
 	tk.Begin(now)
 }
@@ -89,16 +98,25 @@ func (tk *Takeover) SetReconnecting(some bool) { tk.reconnecting = some }
 
 // Heard records the time of the latest message from the first manager of a site.
 func (tk *Takeover) Heard(site string, at mono.Instant) {
-	if last, ok := tk.heard[site]; ok && at.Sub(last) > aloneBeats*tk.spec.Beat {
+	if last, ok := tk.heard[site]; ok && tk.allowsTakeover(at.Sub(last)) {
 		tk.hadOther = true
 	}
 	tk.heard[site] = at
 }
 
-// hadOtherPrimary reports whether another node may have started attempts that this dispatcher does not know.
+// allowsTakeover reports whether a site's manager may have started tasks during a silence of the given length.
+func (tk *Takeover) allowsTakeover(silence time.Duration) bool {
+	return silence > aloneBeats*tk.spec.Beat
+}
+
+// hadOtherPrimary reports whether another node may have started attempts that this dispatcher does not know. Once true,
+// it remains so.
+//
+// Even the first attempt of a task must then ask for a checkpoint. Without this, a task that has started and lost its
+// pilot while the launcher slept would start from the beginning. See TestCheckpointOfUnknownAttempt.
 func (tk *Takeover) hadOtherPrimary(now mono.Instant) bool {
 	for _, last := range tk.heard {
-		if now.Sub(last) > aloneBeats*tk.spec.Beat {
+		if tk.allowsTakeover(now.Sub(last)) {
 			tk.hadOther = true
 		}
 	}
@@ -110,29 +128,34 @@ func (tk *Takeover) hadOtherPrimary(now mono.Instant) bool {
 func (tk *Takeover) AwaitNoSites() { tk.roll.absent = nil }
 
 // InRollCall reports whether the dispatcher has taken over the sweep and still waits for nodes to report
-// their tasks and results.
+// their tasks and results. A launcher that only collects results stays in its roll call, so that it starts no task.
 func (tk *Takeover) InRollCall() bool { return tk.roll.until != 0 || tk.spec.OnlyCollects }
 
-// extendRollCall extends or begins the period in which nodes report their tasks and results and no tasks
-// are assigned.
+// extendRollCall waits for further reports, because one has just arrived. Up to the limit of the latest roll call, it
+// extends or reopens that one. For rollPause after the limit it does nothing, and later it begins a new roll call.
+// The reports of a late site extend the roll call in any case; see [Takeover.admitLateSite].
 func (tk *Takeover) extendRollCall(now mono.Instant) {
 	quiet := rollQuiet
 	if !tk.spec.Manager {
 		quiet *= 2 // the sites reconnect to a launcher several seconds apart
 	}
+	quietUntil := now.Add(quiet)
 
-	if now < tk.roll.limit {
-		tk.roll.until = min(now.Add(quiet), tk.roll.limit)
-	} else if tk.roll.limit == 0 || now >= tk.roll.limit.Add(rollPause) {
-		tk.roll = rollCall{until: now.Add(quiet), limit: now.Add(rollMax)}
+	roll := &tk.roll
+	mayBegin := roll.limit == 0 || now >= roll.limit.Add(rollPause)
+	if now < roll.limit {
+		roll.until = min(quietUntil, roll.limit)
+	} else if mayBegin {
+		*roll = rollCall{until: quietUntil, limit: now.Add(rollMax)}
 	}
-	if now < tk.roll.late {
-		tk.roll.until = max(tk.roll.until, min(now.Add(quiet), tk.roll.late))
+
+	if now < roll.late {
+		roll.until = max(roll.until, min(quietUntil, roll.late))
 	}
 }
 
-// admitLateSite allows one more roll call when the first node of a site reports. Otherwise that node would get the
-// tasks that the site's other nodes are about to report.
+// admitLateSite allows one more roll call when the first node of a site reports. Without this, that node would get the
+// tasks that the site's other nodes are about to report. See TestAttachReachesSiteLate.
 func (tk *Takeover) admitLateSite(now mono.Instant, site string) {
 	if i := slices.Index(tk.unheard, site); i >= 0 {
 		tk.unheard = slices.Delete(tk.unheard, i, i+1)
@@ -146,34 +169,32 @@ func (tk *Takeover) admitLateSite(now mono.Instant, site string) {
 func (tk *Takeover) Rejoin(now mono.Instant, id wire.NodeID, m *wire.Rejoin) (term uint32, isNew bool) {
 	p := tk.index[id]
 	tk.activate(p)
-	if m.Life == p.incarnation {
+	if m.Life == p.incarnation { // the node repeats its message until it has the answer
 		return p.term, false
 	}
-	if m.Life < p.incarnation {
+	if m.Life < p.incarnation { // a newer message has overtaken this one
 		return 0, false
 	}
 
+	site := tk.sites[id]
 	if !p.guest {
-		tk.admitLateSite(now, tk.sites[id])
+		tk.admitLateSite(now, site)
 		tk.extendRollCall(now)
 	}
-	tk.roll.absent = slices.DeleteFunc(tk.roll.absent, func(site string) bool { return site == tk.sites[id] })
+	tk.roll.absent = slices.DeleteFunc(tk.roll.absent, func(absent string) bool { return absent == site })
 
 	if len(p.gathers) > 0 { // wait until the pending downloads from this node have finished or failed
 		return 0, false
 	}
-	had := slices.DeleteFunc(slices.Clone(p.order), func(i uint32) bool { return p.guest || !tk.has(p, i) })
+
+	// The message replaces what this dispatcher knew about the node. The node may have finished its earlier tasks under
+	// the other primary, and reports the results only after the answer. Those tasks are therefore withheld. Without this,
+	// they would start again if no roll call may begin now.
+	earlierTasks := slices.DeleteFunc(slices.Clone(p.order), func(i uint32) bool { return p.guest || !tk.has(p, i) })
 	tk.lose(p)
-	tk.shares.withholdBriefly(had, now.Add(rollQuiet))
+	tk.shares.withholdBriefly(earlierTasks, now.Add(rollQuiet))
 	tk.loseResults(p)
-	p.incarnation = m.Life
-	p.known = m.Delivered
-	p.delivered = m.Delivered
-	p.announced = m.Delivered
-	p.replay = m.Last
-	p.rejoined = !p.guest
-	p.obsolete = nil
-	p.spares = nil // the node reports them again
+	p.beginIncarnation(m)
 
 	if tk.spec.Manager {
 		tk.MarkDelivered(m.Done.Ranges())
@@ -181,36 +202,64 @@ func (tk *Takeover) Rejoin(now mono.Instant, id wire.NodeID, m *wire.Rejoin) (te
 	for _, h := range m.Held {
 		tk.each(h.Tasks, func(i uint32) { tk.hold(p, i, h.Attempt) })
 	}
-	tk.shares.withholdIfGiven(now, tk.sites[id], had)
+	tk.shares.withholdIfGiven(now, site, earlierTasks)
 	return p.term, true
 }
 
-// MarkDelivered records, on a node that stands in for the launcher, that the launcher has the results of tasks.
+// beginIncarnation prepares for the reports that follow m. The node reports all its undelivered bundles again.
+func (p *pilot) beginIncarnation(m *wire.Rejoin) {
+	p.incarnation = m.Life
+	p.rejoined = !p.guest
+
+	p.known = m.Delivered
+	p.delivered = m.Delivered
+	p.announced = m.Delivered
+	p.replay = m.Last
+
+	p.obsolete = nil
+	p.spares = nil
+}
+
+// MarkDelivered records on a manager that the launcher has the results of tasks.
+//
+// A pilot deletes a result once it is delivered. Without this, a manager would run the tasks again that were delivered
+// after its appointment. See TestManagerSkipsDeliveredWork.
 func (tk *Takeover) MarkDelivered(tasks []wire.Range) {
 	for _, r := range tasks {
-		tk.each(r, func(i uint32) {
-			if t := &tk.tasks[i]; t.state == taskWaiting || t.state == taskAssigned {
-				tk.release(i, nil)
-				t.state = taskDone
-				t.reason = wire.ExitProgram
-				t.status = 0
-				t.holder = 0
-				tk.left--
-			}
-		})
+		tk.each(r, tk.markDelivered)
 	}
 }
+
+func (tk *Takeover) markDelivered(i uint32) {
+	t := &tk.tasks[i]
+	if !t.unfinished() {
+		return
+	}
+
+	tk.release(i, nil)
+	t.state = taskDone
+	t.reason = wire.ExitProgram
+	t.status = 0
+	t.holder = 0
+	tk.left--
+}
+
+// unfinished reports whether t waits for a pilot, or is assigned to one.
+func (t *task) unfinished() bool { return t.state == taskWaiting || t.state == taskAssigned }
 
 // hold assigns task i to p, which reports that it already has the task. If the task is done or p is
 // a guest, it is recalled instead.
 func (tk *Takeover) hold(p *pilot, i, attempt uint32) {
 	t := &tk.tasks[i]
-	if t.state == taskExcluded && tk.spec.Manager { // the task is borrowed, or was assigned after the partition was computed
+
+	// The task is borrowed, or was assigned after the partition was computed. Without this, a manager would recall it,
+	// and would not renew its loan. See TestSuccessorListsLoans.
+	if t.state == taskExcluded && tk.spec.Manager {
 		tk.include(i)
 	}
 
-	unfinished := t.state == taskWaiting || t.state == taskAssigned
-	if !unfinished || p.guest {
+	// Without this, a pilot could make a task run again whose result is delivered. See TestDeliveredResultIsFinal.
+	if !t.unfinished() || p.guest {
 		p.obsolete = append(p.obsolete, i)
 		return
 	}
@@ -229,15 +278,9 @@ func (tk *Takeover) hold(p *pilot, i, attempt uint32) {
 func (tk *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
 	t := &tk.tasks[e.Index]
 	t.newest = max(t.newest, min(e.Attempt, maxAttempt))
-	switch {
-	case e.Exit.OK(), e.Exit.Reason == wire.ExitLimit:
-	case e.Exit.Reason != wire.ExitProgram:
-		return false
-	case t.retried&attemptBit(e.Attempt) != 0: // a duplicate report, from the pilot or the hub
-		return false
-	case int(t.retries) < tk.spec.Retries:
-		t.retries++
-		t.retried |= attemptBit(e.Attempt)
+
+	endsTask := e.Exit.OK() || e.Exit.Reason == wire.ExitLimit
+	if !endsTask && !tk.countFailure(t, e) {
 		return false
 	}
 
@@ -247,6 +290,29 @@ func (tk *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
 	return true
 }
 
+// countFailure uses one of the retries of t for the unsuccessful attempt e, if the program itself has failed. It reports
+// whether the failure is final, because no retry was left.
+func (tk *Takeover) countFailure(t *task, e wire.TaskEnd) (final bool) {
+	if e.Exit.Reason != wire.ExitProgram {
+		return false
+	}
+
+	// Both the pilot and its hub may report the attempt. Without this, one failure would use two retries.
+	// See TestFailuresUnderAManager.
+	alreadyCounted := t.retried&attemptBit(e.Attempt) != 0
+	if alreadyCounted {
+		return false
+	}
+
+	if int(t.retries) >= tk.spec.Retries {
+		return true
+	}
+	t.retries++
+	t.retried |= attemptBit(e.Attempt)
+	return false
+}
+
+// attemptBit returns the bit of an attempt in task.retried. Attempts that are 16 apart share a bit.
 func attemptBit(attempt uint32) uint16 { return 1 << (attempt % 16) }
 
 // tick ends the roll call when its time is over, and then withholds the tasks of the sites that are still to come.
@@ -256,11 +322,14 @@ func (tk *Takeover) tick(now mono.Instant) {
 		tk.roll.absent = nil
 	}
 
+	// The nodes of a site that has just been reached report only when they hear the next heartbeat.
 	if tk.reconnecting {
-		tk.lateUntil = now.Add(reportBeats * tk.spec.Beat)
+		tk.reportsUntil = now.Add(reportBeats * tk.spec.Beat)
 	}
-	awaitsSite := tk.reconnecting || (now < tk.lateUntil && len(tk.unheard) > 0)
+	awaitsFirstReport := len(tk.unheard) > 0 && now < tk.reportsUntil
+
+	awaitsSite := tk.reconnecting || awaitsFirstReport
 	if awaitsSite && !tk.InRollCall() {
-		tk.shares.withholdUnplaced(tk.lateUntil)
+		tk.shares.withholdUnplaced(tk.reportsUntil)
 	}
 }
