@@ -27,8 +27,8 @@ type leaving struct {
 	overlay *member.Node
 	jobs    *jobs
 
-	reason wire.Reason // why the node leaves; zero until it starts to leave
-	done   bool
+	reason wire.Reason   // why the node leaves; zero until it starts to leave
+	done   bool          // the node has left
 	idle   time.Duration // see Config.Idle
 	idleAt mono.Instant  // when an idle pilot leaves; 0 while it has work
 
@@ -40,14 +40,14 @@ type leaving struct {
 
 // departure is the state that only a leaving node needs.
 type departure struct {
-	killAt    mono.Instant  // when to stop the workers; 0 once they have been stopped
+	killAt    mono.Instant  // when to stop the workers, plus 1 ns so that it is not 0; 0 once they have been stopped
 	until     mono.Instant  // when uncollected results are abandoned
 	grace     time.Duration // time from the stop signal to the kill; 0 means [wire.GracePeriod]
 	waitUntil mono.Instant  // until when a hub waits for the nodes of its site to leave first
 	by        wire.NodeID   // the node that requested the departure, which is not waited for
 
-	cleanBy mono.Instant // deadline for removing the jobs' files; 0 until the removal is requested
-	cleaned bool
+	cleanBy mono.Instant  // deadline for removing the jobs' files; 0 until the removal is requested
+	cleaned bool          // the removal has finished
 	remains *wire.Remains // files that could not be removed; nil if none
 
 	pause time.Duration // the longest wait of a result for the launcher that the deadline allows; 0 means no limit
@@ -82,6 +82,12 @@ func (n *Node) Terminate(now mono.Instant) {
 	n.settle(now)
 }
 
+// started reports whether the node has started to leave.
+func (lv *leaving) started() bool { return !lv.reason.IsZero() }
+
+// killDue reports whether the time has come to stop the workers, and they have not been stopped yet.
+func (d *departure) killDue(now mono.Instant) bool { return d.killAt != 0 && now >= d.killAt-1 }
+
 // begin allocates the departure state if necessary.
 func (lv *leaving) begin() {
 	if lv.departure == nil {
@@ -89,10 +95,11 @@ func (lv *leaving) begin() {
 	}
 }
 
+// drainBy implements [Node.DrainBy].
 func (lv *leaving) drainBy(now mono.Instant, reason wire.Reason, grace, until time.Duration) {
 	lv.begin()
-	// The node is not leaving yet, or its earlier plan would wait for the workers beyond the new deadline.
-	if lv.reason.IsZero() || lv.killAt > now.Add(until) {
+	planMissesDeadline := lv.killAt > now.Add(until) // an earlier call would wait for the workers beyond the new deadline
+	if !lv.started() || planMissesDeadline {
 		lv.grace = grace
 		lv.pause = max((until-grace)/4, 1)
 	}
@@ -106,55 +113,72 @@ func (n *Node) Abandon(now mono.Instant, reason wire.Reason) {
 	n.settle(now)
 }
 
+// drain starts the departure. The workers are stopped after the duration grace, and their results are abandoned
+// collectTime later. If the node is already leaving, drain can only make those times earlier.
 func (lv *leaving) drain(now mono.Instant, reason wire.Reason, grace, collectTime time.Duration) {
 	if lv.done {
 		return
 	}
-	if lv.reason.IsZero() {
-		lv.begin()
-		lv.reason = cmp.Or(reason.Clip(wire.MaxReason), wire.Reason{Code: wire.ReasonDrained})
-		lv.jobs.slots.leaving = true
-		lv.killAt = now.Add(grace) + 1
-		lv.until = now.Add(grace).Add(collectTime)
+	killAt := now.Add(grace) + 1
+	until := now.Add(grace).Add(collectTime)
 
-		if lv.jobs.slots.own != nil {
-			for _, c := range slices.Clone(lv.jobs.slots.own.Claims()) {
-				lv.jobs.slots.release(c, lv.reason)
-			}
-		}
-		for _, o := range slices.Clone(lv.jobs.managerRoles) {
-			lv.jobs.endManagerRole(o.Mandate.Job)
-		}
-		for _, p := range slices.Clone(lv.jobs.primaries) {
-			p.Cancel(now, job.Interrupted, false, lv.jobs.out.jobEffects())
-			lv.jobs.absorbJob(now, p)
-		}
-	} else {
+	if lv.started() {
 		if lv.killAt != 0 {
-			lv.killAt = min(lv.killAt, now.Add(grace)+1)
+			lv.killAt = min(lv.killAt, killAt)
 		}
-		lv.until = min(lv.until, now.Add(grace).Add(collectTime))
+		lv.until = min(lv.until, until)
+		return
+	}
+
+	lv.begin()
+	lv.reason = cmp.Or(reason.Clip(wire.MaxReason), wire.Reason{Code: wire.ReasonDrained})
+	lv.jobs.slots.leaving = true
+	lv.killAt = killAt
+	lv.until = until
+
+	if lv.jobs.slots.own != nil {
+		for _, c := range slices.Clone(lv.jobs.slots.own.Claims()) {
+			lv.jobs.slots.release(c, lv.reason)
+		}
+	}
+	for _, role := range slices.Clone(lv.jobs.managerRoles) {
+		lv.jobs.endManagerRole(role.Mandate.Job)
+	}
+	for _, p := range slices.Clone(lv.jobs.primaries) {
+		p.Cancel(now, job.Interrupted, false, lv.jobs.out.jobEffects())
+		lv.jobs.absorbJob(now, p)
 	}
 }
 
-// needed reports whether the node must keep running although its lease has expired. That is the case if:
-//   - it runs workers or holds undelivered results, both of which end with the job's own lease;
-//   - it is a hub that still serves pilots, or waits for silent ones (pilots without workers or results have already left);
-//   - it is a hub that manages a sweep with unfinished tasks, or has lent tasks to other sites;
-//   - a manager wants workers;
-//   - a manager may want replacement workers. A pilot in a batch job waits for that only briefly.
+// needed reports whether the node must keep running although its lease has expired.
 func (lv *leaving) needed(now mono.Instant) bool {
 	open := lv.jobs.countOpenJobs()
-	spare := !lv.jobs.hosting.billed() || now < lv.jobs.hosting.workedAt.Add(spareTime)
-	managed := open.wanting > 0 || (open.running > 0 && spare)
-	if managed || slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Needed() }) {
+	if open.wanting > 0 { // a manager wants workers
+		return true
+	}
+
+	// A manager may want replacement workers. A pilot that costs something waits for that only briefly.
+	mayWait := !lv.jobs.hosting.billed() || now < lv.jobs.hosting.workedAt.Add(spareTime)
+	if open.running > 0 && mayWait {
+		return true
+	}
+
+	// Workers and undelivered results end with the job's own lease. See testdata/lease.txt.
+	if slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Needed() }) {
 		return true
 	}
 	if lv.overlay.Config.Role != wire.RoleHub {
 		return false
 	}
-	hasPilots := slices.ContainsFunc(lv.overlay.Links(), lv.overlay.Serves) || len(lv.overlay.SilentPilots()) > 0
-	return hasPilots || slices.ContainsFunc(lv.jobs.primaries, (*primary).hasOpenTasks)
+
+	// A hub stays for its pilots, also for silent ones. Pilots without workers or results have already left.
+	if slices.ContainsFunc(lv.overlay.Links(), lv.overlay.Serves) || len(lv.overlay.SilentPilots()) > 0 {
+		return true
+	}
+
+	// A hub also stays while it manages a sweep with unfinished or lent tasks. Without this, it would leave when its only
+	// pilot dies, instead of replacing it. See TestHubOutlivesItsOnlyPilot.
+	return slices.ContainsFunc(lv.jobs.primaries, (*primary).hasOpenTasks)
 }
 
 // NeededUntil prevents the node from leaving because of an expired lease before time t. It is used while
@@ -166,89 +190,72 @@ func (lv *leaving) checkLease(now mono.Instant) {
 	if lv.jobs.leads() {
 		lv.overlay.ExtendLease(now)
 	}
-	expired := lv.overlay.Config.Role != wire.RoleLauncher && lv.overlay.Quiet(now) >= lv.overlay.Config.Lease
-	wasSuspended := lv.overlay.Config.Job != "" && lv.overlay.WokeWithin(now, wakeTime)
-	mayLeave := lv.reason.IsZero() && now >= lv.neededUntil && !wasSuspended
-	if expired && mayLeave && !lv.needed(now) {
+	if !lv.started() && lv.leaseOver(now) {
 		lv.drain(now, wire.Reason{Code: wire.ReasonLeaseOver}, 0, 0)
 	}
 
-	mayIdle := lv.overlay.Config.Role == wire.RolePilot && lv.idle >= 0
-	hasJobs := len(lv.jobs.hosting.jobs) > 0 || len(lv.jobs.primaries) > 0
-	idle := mayIdle && lv.jobs.hosting.hadJob && !hasJobs
-	if idle {
-		idle = lv.jobs.countOpenJobs().all == 0
-	}
-	if lv.jobs.hosting.takesTurns {
-		idle = lv.idle >= 0 && lv.jobs.unused()
-	}
-
-	switch {
-	case !idle:
+	if !lv.isIdle() {
 		lv.idleAt = 0
-	case lv.idleAt == 0:
+	} else if lv.idleAt == 0 {
 		lv.idleAt = max(now.Add(lv.idle), 1)
 	}
-	if lv.idleAt != 0 && now >= lv.idleAt && lv.reason.IsZero() {
+	idleTooLong := lv.idleAt != 0 && now >= lv.idleAt
+	if !lv.started() && idleTooLong {
 		lv.drain(now, wire.Reason{Code: wire.ReasonNoWork}, 0, 0)
 	}
 
-	if why := lv.jobs.slots.released(); !why.IsZero() && lv.reason.IsZero() && lv.jobs.unused() {
-		lv.drain(now, why, 0, 0)
+	whyReleased := lv.jobs.slots.released()
+	mayLeave := !lv.started() && !whyReleased.IsZero()
+	if mayLeave && lv.jobs.unused() {
+		lv.drain(now, whyReleased, 0, 0)
 	}
-	if !lv.reason.IsZero() {
-		lv.tick(now)
-	}
+
+	lv.tick(now)
 }
 
-// tick advances the departure, and emits Leave once all its steps are complete.
+// leaseOver reports whether the node has had no contact with a launcher for its whole lease, and has no reason to stay.
+func (lv *leaving) leaseOver(now mono.Instant) bool {
+	config := &lv.overlay.Config
+	if config.Role == wire.RoleLauncher || lv.overlay.Quiet(now) < config.Lease {
+		return false
+	}
+
+	// No heartbeat can arrive while the scheduler suspends a batch job. Without this, a pilot would leave as soon as it
+	// continues after a long suspension.
+	wasSuspended := config.Job != "" && lv.overlay.WokeWithin(now, wakeTime)
+	if wasSuspended {
+		return false
+	}
+	return now >= lv.neededUntil && !lv.needed(now)
+}
+
+// isIdle reports whether the node has no work, and should leave if that continues for the duration lv.idle.
+func (lv *leaving) isIdle() bool {
+	staysWhenIdle := lv.idle < 0
+	if staysWhenIdle {
+		return false
+	}
+
+	// Where jobs take turns, the open jobs keep no idle pilot. See TestIdlePilotLeavesWhileOtherJobsAreOpen.
+	if lv.jobs.hosting.takesTurns {
+		return lv.jobs.unused()
+	}
+
+	if lv.overlay.Config.Role != wire.RolePilot || !lv.jobs.hosting.hadJob {
+		return false
+	}
+	hasJobs := len(lv.jobs.hosting.jobs) > 0 || len(lv.jobs.primaries) > 0
+	return !hasJobs && lv.jobs.countOpenJobs().all == 0
+}
+
+// tick advances the departure, if there is one, and emits Leave once all its steps are complete.
 func (lv *leaving) tick(now mono.Instant) {
-	if lv.reason.IsZero() || lv.done {
+	if !lv.started() || lv.done {
 		return
 	}
-	over := now >= lv.until
+	lv.endJobs(now)
 
-	switch {
-	case !slices.ContainsFunc(lv.jobs.hosting.jobs, lv.stranded):
-		lv.giveUpAt = 0
-	case lv.giveUpAt == 0:
-		lv.giveUpAt = now.Add(reconnectTime)
-	}
-
-	for _, c := range slices.Clone(lv.jobs.hosting.jobs) {
-		// The cleanup of an SSH host kills a pilot two seconds after its signal, unless it sees a rescue.
-		launcherIsAway := lv.orphaned(c) || lv.overlay.Heartbeats.IsLauncherSilent(now)
-		if lv.terminated && launcherIsAway && lv.jobs.hosting.rescuesToOwnHost() {
-			c.Handovers.Rescue(lv.jobs.out.jobEffects())
-		}
-
-		idle := !c.Workers.Closing() && c.Tasks.Recall(lv.reason, lv.jobs.out.jobEffects())
-		switch {
-		case c.Workers.Closing():
-		case over, lv.stranded(c) && now >= lv.giveUpAt:
-			lv.jobs.hosting.giveUp(now, c, wire.ExitDrained)
-		case c.Empty():
-			c.Close(now, wire.ExitDrained, lv.jobs.out.jobEffects())
-		case idle || (lv.killAt != 0 && now >= lv.killAt-1):
-			c.Drain(now, lv.reason, lv.grace, lv.jobs.out.jobEffects())
-		}
-		lv.jobs.hosting.absorb(now)
-	}
-	if lv.killAt != 0 && now >= lv.killAt-1 {
-		lv.killAt = 0
-	}
-
-	// Without a deadline, the time for collecting results begins when the last worker has exited.
-	hasWorkers := slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return !c.Workers.Stopped() })
-	if lv.grace == 0 && lv.killAt == 0 && !hasWorkers {
-		lv.until = min(lv.until, now.Add(collectTimeout))
-	}
-
-	if len(lv.jobs.hosting.jobs) > 0 && now < lv.until.Add(killTimeout) {
-		return
-	}
-	isRescuing := slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Workers.Rescuing() })
-	if isRescuing && now < lv.until.Add(rescueTimeout) {
+	if lv.waitsForJobs(now) {
 		return
 	}
 	if now < lv.waitUntil && slices.ContainsFunc(lv.overlay.Links(), lv.waitsFor) {
@@ -257,8 +264,87 @@ func (lv *leaving) tick(now mono.Instant) {
 	if lv.jobs.slots.own != nil && !lv.clean(now) {
 		return
 	}
+	lv.leave()
+}
 
+// endJobs brings the jobs for which this node runs workers one step closer to their end.
+func (lv *leaving) endJobs(now mono.Instant) {
+	// A stranded job gets a moment for its link to return. It does not wait longer, because the scheduler could kill the
+	// pilot before it has removed its files. See testdata/terminate.txt.
+	if !slices.ContainsFunc(lv.jobs.hosting.jobs, lv.stranded) {
+		lv.giveUpAt = 0
+	} else if lv.giveUpAt == 0 {
+		lv.giveUpAt = now.Add(reconnectTime)
+	}
+
+	for _, c := range slices.Clone(lv.jobs.hosting.jobs) {
+		lv.rescueIfTerminated(now, c)
+		lv.endJob(now, c)
+		lv.jobs.hosting.absorb(now)
+	}
+	if lv.killDue(now) {
+		lv.killAt = 0
+	}
+
+	// Without a deadline, the time for collecting results begins when the last worker has exited.
+	hasDeadline := lv.grace != 0 // only drainBy sets it
+	hasWorkers := slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return !c.Workers.Stopped() })
+	workersEnded := lv.killAt == 0 && !hasWorkers
+	if !hasDeadline && workersEnded {
+		lv.until = min(lv.until, now.Add(collectTimeout))
+	}
+}
+
+// rescueIfTerminated starts to store the results of c on this host, if the pilot was terminated while the launcher is away.
+//
+// The cleanup of an SSH host kills a pilot two seconds after its signal, unless it sees a rescue. Without this, the results
+// that no hub has would be lost. See TestTerminatedPilotRescuesAtOnce.
+func (lv *leaving) rescueIfTerminated(now mono.Instant, c *hostedJob) {
+	if !lv.terminated {
+		return
+	}
+	launcherIsAway := lv.orphaned(c) || lv.overlay.Heartbeats.IsLauncherSilent(now)
+	if launcherIsAway && lv.jobs.hosting.rescuesToOwnHost() {
+		c.Handovers.Rescue(lv.jobs.out.jobEffects())
+	}
+}
+
+// endJob returns the waiting tasks of c, and then stops its workers, closes it or gives it up, if that is due.
+func (lv *leaving) endJob(now mono.Instant, c *hostedJob) {
+	if c.Workers.Closing() {
+		return
+	}
+	workersAreIdle := c.Tasks.Recall(lv.reason, lv.jobs.out.jobEffects())
+
+	outOfTime := now >= lv.until
+	strandedTooLong := lv.stranded(c) && now >= lv.giveUpAt
+	switch {
+	case outOfTime || strandedTooLong:
+		lv.jobs.hosting.giveUp(now, c, wire.ExitDrained)
+	case c.Empty():
+		c.Close(now, wire.ExitDrained, lv.jobs.out.jobEffects())
+	case workersAreIdle || lv.killDue(now):
+		c.Drain(now, lv.reason, lv.grace, lv.jobs.out.jobEffects())
+	}
+}
+
+// waitsForJobs reports whether the departure waits for the processes of a job to exit, or for a rescue of its results.
+func (lv *leaving) waitsForJobs(now mono.Instant) bool {
+	if len(lv.jobs.hosting.jobs) > 0 && now < lv.until.Add(killTimeout) {
+		return true
+	}
+
+	// A rescue stores the only copy of results, so it gets more time.
+	isRescuing := slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Workers.Rescuing() })
+	return isRescuing && now < lv.until.Add(rescueTimeout)
+}
+
+// leave tells the neighbours that this node leaves, and emits Leave.
+func (lv *leaving) leave() {
+	// A hub delays its reports of departures. Without this, the launcher would never learn that the hub's last pilots
+	// have left. See TestLeavingHubReportsItsLastPilots.
 	lv.overlay.FlushChanges()
+
 	for _, l := range lv.overlay.Links() {
 		if lv.remains != nil && l.Peer.Role != wire.RolePilot {
 			lv.overlay.Send(l.Peer.ID, lv.remains)
@@ -271,21 +357,29 @@ func (lv *leaving) tick(now mono.Instant) {
 
 // orphaned reports whether this pilot was terminated and has no link to the launcher of a job.
 func (lv *leaving) orphaned(c *hostedJob) bool {
-	return lv.terminated && c.Leadership.Launcher() != lv.overlay.Config.ID && lv.overlay.Link(c.Leadership.Launcher()) == nil
-}
-
-// stranded reports whether an orphaned job has nothing left that a reachable node would accept. Only the
-// site's hub and shared directory accept results, but any hub may accept the checkpoints of running workers.
-func (lv *leaving) stranded(c *hostedJob) bool {
-	hub := lv.jobs.mandates.resultsHub()
-	switch {
-	case !lv.orphaned(c):
-		return false
-	case !hub.IsZero():
-		return c.Workers.Stopped() && c.Handovers.AllStored(hub)
-	case lv.canSave && !c.Handovers.AllStored(hub):
+	if !lv.terminated {
 		return false
 	}
+	launcher := c.Leadership.Launcher()
+	return launcher != lv.overlay.Config.ID && lv.overlay.Link(launcher) == nil
+}
+
+// stranded reports whether an orphaned job has nothing left that a reachable node would accept.
+func (lv *leaving) stranded(c *hostedJob) bool {
+	if !lv.orphaned(c) {
+		return false
+	}
+
+	// Only the site's hub accepts results, or else the site's shared directory.
+	hub := lv.jobs.mandates.resultsHub()
+	if !hub.IsZero() {
+		return c.Workers.Stopped() && c.Handovers.AllStored(hub)
+	}
+	if lv.canSave && !c.Handovers.AllStored(hub) {
+		return false
+	}
+
+	// Any hub may accept the checkpoints of running workers.
 	return c.Workers.Stopped() || len(lv.overlay.Hubs()) == 0
 }
 
@@ -312,7 +406,7 @@ func (n *Node) Cleaned(now mono.Instant, dir, remains string) {
 
 // next returns when tick must be called next.
 func (lv *leaving) next(now mono.Instant) mono.Instant {
-	if lv.reason.IsZero() {
+	if !lv.started() {
 		if lv.overlay.Config.Role == wire.RoleLauncher {
 			return now.Add(time.Hour)
 		}
@@ -322,8 +416,17 @@ func (lv *leaving) next(now mono.Instant) mono.Instant {
 		return now.Add(lv.overlay.Config.Lease) // the node is still needed; only an input can change that
 	}
 
+	deadlines := []mono.Instant{
+		lv.killAt,
+		lv.until,
+		lv.waitUntil,
+		lv.until.Add(killTimeout),
+		lv.until.Add(rescueTimeout),
+		lv.giveUpAt,
+		lv.cleanBy,
+	}
 	next := now.Add(time.Hour)
-	for _, t := range []mono.Instant{lv.killAt, lv.until, lv.waitUntil, lv.until.Add(killTimeout), lv.until.Add(rescueTimeout), lv.giveUpAt, lv.cleanBy} {
+	for _, t := range deadlines {
 		if t > now {
 			next = min(next, t)
 		}
@@ -332,17 +435,20 @@ func (lv *leaving) next(now mono.Instant) mono.Instant {
 }
 
 // retire handles a Retire message. A hub forwards it and waits for the nodes of its site to leave first.
+// The duration save is the time that the node has to save the state of its workers; 0 means that it leaves at once.
 func (lv *leaving) retire(now mono.Instant, from wire.NodeID, reason wire.Reason, save time.Duration) {
 	l := lv.overlay.Link(from)
 	if lv.overlay.Config.Role == wire.RoleLauncher || l == nil {
 		return
 	}
+
+	// Without this, any pilot could end the session. See TestPilotCannotEndSessionOrJob.
 	fromOwnHub := l.Peer.Role == wire.RoleHub && l.Peer.Site == lv.overlay.Config.Site
 	if l.Peer.Role != wire.RoleLauncher && !fromOwnHub {
 		return
 	}
 
-	inUse := lv.jobs.hasWork() || now < lv.neededUntil || !lv.reason.IsZero()
+	inUse := lv.jobs.hasWork() || now < lv.neededUntil || lv.started()
 	if reason.Code == wire.ReasonNoWork && inUse {
 		return // see [jobs.releaseIdlePilots]
 	}
@@ -361,7 +467,7 @@ func (lv *leaving) retire(now mono.Instant, from wire.NodeID, reason wire.Reason
 	}
 
 	reason = cmp.Or(reason, wire.Reason{Code: wire.ReasonRetired})
-	if save > 0 {
+	if save > 0 { // the workers get half of that time, and the collection of their files a third
 		lv.drainBy(now, reason, save/2, save-save/6)
 		return
 	}
@@ -375,14 +481,23 @@ func (lv *leaving) isSameSite(l *member.Link) bool {
 }
 
 // waitsFor reports whether a retiring hub waits for the peer of l to leave first. It waits for the nodes
-// of its site, and for the pilots and hubs that may have no other route to the launcher. It does not wait
-// for guests, which could otherwise delay the session's end.
+// of its site, and for the pilots and hubs that may have no other route to the launcher.
 func (lv *leaving) waitsFor(l *member.Link) bool {
-	switch {
-	case l.Peer.ID == lv.by || wire.IsGuest(l.Peer.Site):
+	if l.Peer.ID == lv.by {
 		return false
-	case l.Peer.Role == wire.RoleHub && !lv.isSameSite(l):
-		return !slices.ContainsFunc(lv.overlay.HubLinks(l.Peer.ID), func(to wire.HubLink) bool { return to.ID == lv.by })
 	}
-	return lv.isSameSite(l) || lv.overlay.Serves(l)
+	if wire.IsGuest(l.Peer.Site) { // a guest could otherwise delay the session's end
+		return false
+	}
+	if lv.isSameSite(l) {
+		return true
+	}
+
+	// Without the check for a link of its own, hubs that are connected to each other would all wait, and none would leave.
+	// See testdata/retire_hubs.txt.
+	if l.Peer.Role == wire.RoleHub {
+		hasOwnLink := slices.ContainsFunc(lv.overlay.HubLinks(l.Peer.ID), func(to wire.HubLink) bool { return to.ID == lv.by })
+		return !hasOwnLink
+	}
+	return lv.overlay.Serves(l)
 }

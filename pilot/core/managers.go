@@ -30,7 +30,7 @@ const (
 // managerRole is this node's state as a standby manager of one job.
 type managerRole struct {
 	*wire.Appointment
-	latest       job.Latest
+	latest       job.Latest    // the newest advert of a launcher
 	leader       wire.NodeID   // the launcher, or the manager earlier in the order of succession, that was heard last
 	leaderSeenAt mono.Instant  // time of its last heartbeat
 	age          time.Duration // for how long the launcher's heartbeats have arrived since it last renewed the appointment
@@ -58,13 +58,14 @@ func (r *managerRole) updateAssigned(sweep *job.Sweep) {
 	r.Appointment = &a
 }
 
-// takeOverAt returns when this node takes over the job. Each standby manager waits two heartbeat
-// intervals longer than its living predecessor.
-//
-// A pilot that has lost its hub cannot tell which tasks of a sweep the other pilots have. It therefore waits for its
-// site's timeout as well, and meanwhile runs the tasks that it has.
+// takeOverAt returns when this node takes over the job. The first standby manager waits three heartbeat intervals. Each
+// other one waits two more than its living predecessor, so that it hears that one's heartbeats in time.
 func (r *managerRole) takeOverAt(overlay *member.Node) mono.Instant {
-	at := r.leaderSeenAt.Add(time.Duration(1+2*(int(r.Place)-r.deadPredecessors())) * r.Beat)
+	place := int(r.Place) - r.deadPredecessors()
+	at := r.leaderSeenAt.Add(time.Duration(1+2*place) * r.Beat)
+
+	// A pilot that has lost its hub cannot tell which tasks of a sweep the other pilots have, and would repeat them. It
+	// therefore waits for its site's timeout as well, and meanwhile runs the tasks that it has.
 	if r.succeedsHub() {
 		at = at.Add(overlay.Config.Timeout)
 	}
@@ -88,27 +89,36 @@ func (r *managerRole) deadPredecessors() (n int) {
 	if r.Gang == nil {
 		return 0
 	}
-	for _, id := range r.Gang.Leaders[:min(len(r.Gang.Leaders), int(r.Place)-1)] {
-		if _, dead := r.dead[id]; dead {
+
+	predecessors := r.Gang.Leaders[:min(len(r.Gang.Leaders), int(r.Place)-1)]
+	for _, id := range predecessors {
+		if r.isDead(id) {
 			n++
 		}
 	}
 	return n
 }
 
+func (r *managerRole) isDead(id wire.NodeID) bool {
+	_, dead := r.dead[id]
+	return dead
+}
+
 // mayStart reports whether this node may start a gang that has no workers. A predecessor that is only
 // silent could start it too.
 func (r *managerRole) mayStart() bool {
-	return r.Gang.MayStart && r.deadPredecessors() == int(r.Place)-1
+	allPredecessorsDead := r.deadPredecessors() == int(r.Place)-1
+	return r.Gang.MayStart && allPredecessorsDead
 }
 
 // isIsolated reports whether this node has no links, and is not the first manager of its site. The site's hub
-// may then have declared this node dead and replaced its workers.
+// may then have declared this node dead and replaced its workers. See TestIsolatedPilotDoesNotAct.
 func (r *managerRole) isIsolated(overlay *member.Node) bool {
 	return len(overlay.Links()) == 0 && !slices.Contains(r.Gang.Leaders, overlay.Config.ID)
 }
 
-// down records the deaths that matter if this node takes over a gang.
+// down records the deaths that matter if this node takes over a gang. Deaths are announced only once. Without this,
+// a manager would never replace the workers of a pilot that has died before it took over. See TestGangWithoutLauncher.
 func (r *managerRole) down(now mono.Instant, overlay *member.Node, e PeersDown) {
 	if r.Gang == nil {
 		return
@@ -124,26 +134,36 @@ func (r *managerRole) down(now mono.Instant, overlay *member.Node, e PeersDown) 
 	}
 
 	for _, n := range r.ranks.Nodes {
-		if slices.Contains(e.IDs, n.ID) && r.believes(overlay, job.SiteOf(n, &r.Mandate), e.Judge) {
+		if slices.Contains(e.IDs, n.ID) && r.acceptsDeath(overlay, job.SiteOf(n, &r.Mandate), e.Judge) {
 			r.dead[n.ID] = death{e.Reason, now}
 		}
 	}
 }
 
-// believes reports whether this manager accepts the death of a pilot at a site; see [job.Gang.CertainlyDead] and
-// [member.PeersDown].Judge. It does not if the pilot may be following the hub of its own site.
-func (r *managerRole) believes(overlay *member.Node, site, judge string) bool {
-	if judge == "" || site == judge || site == r.Mandate.Site {
+// acceptsDeath reports whether this manager accepts the death of a pilot at a site. A node at the site declaredAt has
+// declared it. That is empty if the decision was a launcher's, or did not come from a failure detector.
+//
+// A third site cannot tell a death from a partition, behind which the pilot follows its own hub. Its decision counts
+// only if the pilot's site has no living hub. See [job.Gang.CertainlyDead] and TestPartitionAfterPilotsChangedHubs.
+func (r *managerRole) acceptsDeath(overlay *member.Node, site, declaredAt string) bool {
+	declaredByOtherSite := declaredAt != "" && declaredAt != site
+	if !declaredByOtherSite || site == r.Mandate.Site {
 		return true
 	}
 
+	// Without this, no worker would be replaced at a site whose hub has died. See TestGangWithoutLauncher.
+	return !r.mayHaveHub(overlay, site)
+}
+
+// mayHaveHub reports whether a site of the gang has a first manager that is not known to be dead, or to be a pilot.
+func (r *managerRole) mayHaveHub(overlay *member.Node, site string) bool {
 	i := slices.IndexFunc(r.Mandate.Sites, func(s wire.SiteLimit) bool { return s.Site == site })
 	if i < 0 || i >= len(r.Gang.Leaders) {
-		return true
+		return false
 	}
-	leader := r.Gang.Leaders[i]
-	_, dead := r.dead[leader]
-	return dead || overlay.Describe(leader).Role == wire.RolePilot
+
+	first := r.Gang.Leaders[i]
+	return !r.isDead(first) && overlay.Describe(first).Role != wire.RolePilot
 }
 
 // lists reports whether a node is one of a gang's first managers, or has one of its workers.
@@ -154,70 +174,90 @@ func (r *managerRole) lists(id wire.NodeID) bool {
 	return r.ranks != nil && slices.ContainsFunc(r.ranks.Nodes, func(n wire.RankNode) bool { return n.ID == id })
 }
 
+// setRanks stores the state of a gang, and forgets the deaths of the nodes that no longer have a part in it.
 func (r *managerRole) setRanks(ranks *wire.Ranks) {
 	r.ranks = ranks
 	maps.DeleteFunc(r.dead, func(id wire.NodeID, _ death) bool { return !r.lists(id) })
 }
 
 // managerConnected handles a new link to p on a standby manager of gangs.
-//
-// A pilot that connects to a hub that precedes it waits for heartbeats again. It may have been cut off, and its
-// workers may have been replaced meanwhile.
 func (js *jobs) managerConnected(now mono.Instant, p wire.Peer, routed bool) {
 	pilotToHub := js.overlay.Config.Role == wire.RolePilot && p.Role == wire.RoleHub
-	for _, o := range js.managerRoles {
-		if o.Gang == nil {
+	for _, role := range js.managerRoles {
+		if role.Gang == nil {
 			continue
 		}
-		delete(o.dead, p.ID)
+		delete(role.dead, p.ID)
 
-		precedes := p.Site == o.Mandate.Site || (!routed && slices.Contains(o.Gang.Leaders, p.ID))
+		// A pilot that connects to a hub that precedes it waits for heartbeats again. It may have been cut off, and its
+		// workers may have been replaced meanwhile. Without this, it would continue as a manager with outdated ranks.
+		// See TestReturningPilotResigns.
+		isOwnSite := p.Site == role.Mandate.Site
+		isDirectLeader := !routed && slices.Contains(role.Gang.Leaders, p.ID)
+		precedes := isOwnSite || isDirectLeader
 		if pilotToHub && precedes {
-			o.leaderSeenAt = now
-			js.resign(o.Mandate.Job)
+			role.leaderSeenAt = now
+			js.resign(role.Mandate.Job)
 		}
 	}
 }
 
+// managerRole returns this node's role in a job, or nil if it is not one of the job's standby managers.
 func (js *jobs) managerRole(id wire.JobID) *managerRole {
-	for _, o := range js.managerRoles {
-		if o.Mandate.Job == id {
-			return o
+	for _, role := range js.managerRoles {
+		if role.Mandate.Job == id {
+			return role
 		}
 	}
 	return nil
 }
 
-// receiveAppointment makes this node a standby manager. The appointment comes from the launcher, or
-// from the hub of this pilot's site.
-func (js *jobs) receiveAppointment(now mono.Instant, from wire.NodeID, a *wire.Appointment) {
+// isAuthorized reports whether the node from may give this node the appointment a. A launcher may give its own mandate.
+// The hub of this pilot's site may pass on a signed mandate, with the program that it names. Without this, any node
+// could have a manager start programs at its site. See TestOnlyLaunchersAppoint.
+func (js *jobs) isAuthorized(from wire.NodeID, a *wire.Appointment) bool {
 	m := &a.Mandate
 	byLauncher := js.overlay.RoleOf(from) == wire.RoleLauncher && m.By == from
 	byHub := from == js.mandates.resultsHub() && js.mandates.isSigned(m) && a.Program.Sum() == m.Program
-	authorized := (byLauncher || byHub) && m.Site == js.overlay.Config.Site
-	if !authorized || js.slots.leaving || js.overlay.Board.Closed(m.Job, m.By) {
+	if !byLauncher && !byHub {
+		return false
+	}
+	return m.Site == js.overlay.Config.Site
+}
+
+// receiveAppointment makes this node a standby manager, or renews its appointment. If this node is managing the job, it
+// resigns, because the sender precedes it.
+func (js *jobs) receiveAppointment(now mono.Instant, from wire.NodeID, a *wire.Appointment) {
+	m := &a.Mandate
+	if !js.isAuthorized(from, a) {
+		return
+	}
+	if js.slots.leaving || js.overlay.Board.Closed(m.Job, m.By) {
 		return
 	}
 
-	o := js.managerRole(m.Job)
-	first := o == nil
+	role := js.managerRole(m.Job)
+	first := role == nil
 	if first {
 		if len(js.managerRoles) >= MaxJobs {
 			return
 		}
-		o = &managerRole{dead: make(map[wire.NodeID]death), workers: make(map[wire.NodeID]int)}
-		js.managerRoles = append(js.managerRoles, o)
+		role = &managerRole{dead: make(map[wire.NodeID]death), workers: make(map[wire.NodeID]int)}
+		js.managerRoles = append(js.managerRoles, role)
 	} else {
-		js.sendSiteTasks(from, o, false)
+		// These messages must precede the resignation, which discards the state of the job. A launcher that has attached
+		// is recognized by its advert; see [jobs.heardLeader].
+		js.sendSiteTasks(from, role, sameLauncher)
 		js.sendLosses(m.By, m.Job)
 	}
 	js.resign(m.Job)
-	clear(o.workers)
-	o.delivered = nil
-	o.Appointment = a
-	o.leader = from
-	o.leaderSeenAt = now
-	o.age = 0
+
+	clear(role.workers)
+	role.delivered = nil
+	role.Appointment = a
+	role.leader = from
+	role.leaderSeenAt = now
+	role.age = 0
 
 	fx := js.out.effects()
 	fx.Appointments = append(fx.Appointments, Appointment{m.Job, a, first})
@@ -226,39 +266,61 @@ func (js *jobs) receiveAppointment(now mono.Instant, from wire.NodeID, a *wire.A
 
 // receiveRanks stores the state of a gang, if it comes from the primary that this standby manager would succeed.
 func (js *jobs) receiveRanks(now mono.Instant, from wire.NodeID, m *wire.Ranks) {
-	o := js.managerRole(m.Job)
-	standsBy := o != nil && o.Gang != nil
-	if !standsBy || from != o.leader || len(m.Ranks) != int(o.Mandate.Size) {
+	role := js.managerRole(m.Job)
+	standsBy := role != nil && role.Gang != nil
+	if !standsBy {
 		return
 	}
-	o.setRanks(m)
+	if from != role.leader || !role.isComplete(m) {
+		return
+	}
+	role.setRanks(m)
 
-	// A node has returned if it has workers long after the leader must have heard of its death.
+	// A node has returned if it has workers long after the leader must have heard of its death. Without this, a
+	// takeover would give up the workers of a pilot that was once declared dead.
 	for _, n := range m.Nodes {
-		if d, dead := o.dead[n.ID]; dead && now > d.at.Add(o.Beat) {
-			delete(o.dead, n.ID)
+		if d, dead := role.dead[n.ID]; dead && now > d.at.Add(role.Beat) {
+			delete(role.dead, n.ID)
 		}
 	}
 }
 
+// isComplete reports whether a table has one row for each rank of the gang.
+func (r *managerRole) isComplete(table *wire.Ranks) bool {
+	return len(table.Ranks) == int(r.Mandate.Size)
+}
+
+// A launcherKind says whether a standby manager hears from a launcher that it knows.
+type launcherKind uint8
+
+const (
+	sameLauncher launcherKind = iota // it knows its own assignments, but not those of a manager
+	newLauncher                      // it has attached in place of another, and knows no assignments or partitions
+)
+
 // sendSiteTasks tells a launcher that has returned or attached which tasks of a sweep this hub's pilots have. Any of
 // them may be silent, also without the hub having noticed yet.
-func (js *jobs) sendSiteTasks(launcher wire.NodeID, o *managerRole, attached bool) {
-	if o.Gang != nil || js.overlay.Config.Role != wire.RoleHub {
+//
+// Without this, the launcher would give the tasks of a suspended pilot to others. See TestAttachToPausedPilot.
+func (js *jobs) sendSiteTasks(launcher wire.NodeID, role *managerRole, kind launcherKind) {
+	isHubOfSweep := role.Gang == nil && js.overlay.Config.Role == wire.RoleHub
+	if !isHubOfSweep {
 		return
 	}
 
-	p := js.primary(o.Mandate.Job)
-	if p == nil && !attached {
-		return
+	p := js.primary(role.Mandate.Job)
+	if p == nil && kind == sameLauncher {
+		return // this hub has not taken over, so the launcher has made all assignments itself
 	}
 
-	m := &wire.SiteTasks{Job: o.Mandate.Job, Tasks: o.Assigned} // without a manager, the previous launcher's assignments hold
-	if p != nil {
+	m := &wire.SiteTasks{Job: role.Mandate.Job}
+	if p == nil {
+		m.Tasks = role.Assigned // the previous launcher's assignments hold
+	} else {
 		m.Tasks = wire.TaskSetOf(p.Sweep().Dispatcher().Shares.Given())
 	}
-	if attached {
-		m.Share = o.Partition
+	if kind == newLauncher {
+		m.Share = role.Partition
 	}
 	js.overlay.Send(launcher, m)
 }
@@ -271,24 +333,27 @@ func (js *jobs) resign(id wire.JobID) {
 		return
 	}
 
+	// The role keeps the current state, because the launcher may leave again before it renews the appointment. Without
+	// this, the next takeover would start the tasks of silent pilots a second time. See TestSuspendedDuringBriefWake.
 	if gang := p.Gang(); gang != nil {
 		js.managerRole(id).setRanks(gang.Ranks(p.mandate))
 		fx := js.out.effects()
 		fx.Resignations = append(fx.Resignations, id)
 	} else {
-		// The launcher may leave again before it renews the appointment. See TestSuspendedDuringBriefWake.
 		js.managerRole(id).updateAssigned(p.Sweep())
 	}
+
 	js.primaries = slices.DeleteFunc(js.primaries, func(other *primary) bool { return other == p })
 	js.overlay.Board.Withdraw(id, js.overlay.Config.ID)
 }
 
+// endManagerRole stops being a manager or a standby manager of a job.
 func (js *jobs) endManagerRole(id wire.JobID) {
 	if js.managerRole(id) == nil {
 		return
 	}
 	js.resign(id)
-	js.managerRoles = slices.DeleteFunc(js.managerRoles, func(o *managerRole) bool { return o.Mandate.Job == id })
+	js.managerRoles = slices.DeleteFunc(js.managerRoles, func(role *managerRole) bool { return role.Mandate.Job == id })
 	fx := js.out.effects()
 	fx.Appointments = append(fx.Appointments, Appointment{Job: id})
 }
@@ -297,101 +362,126 @@ func (js *jobs) endManagerRole(id wire.JobID) {
 // the time of the next check.
 func (js *jobs) tickManagerRoles(now mono.Instant) mono.Instant {
 	next := now.Add(time.Hour)
-	for _, o := range slices.Clone(js.managerRoles) {
-		id := o.Mandate.Job
-		end := js.mandates.endOf(&o.Mandate, o.Mandate.Site)
-		switch {
-		case now >= end:
+	for _, role := range slices.Clone(js.managerRoles) {
+		id := role.Mandate.Job
+		mandateEnds := js.mandates.endOf(&role.Mandate, role.Mandate.Site)
+		if now >= mandateEnds { // see TestMandateExpires
 			js.endManagerRole(id)
 			continue
-		case js.primary(id) != nil:
-		case now < o.takeOverAt(js.overlay):
-			next = min(next, o.takeOverAt(js.overlay))
-		case js.overlay.WokeWithin(now, wakeTime): // the leader's heartbeats could not arrive during this node's own pause
-			next = min(next, now.Add(time.Second))
-		case !js.takeOver(now, o):
-			js.endManagerRole(id)
 		}
+		next = min(next, mandateEnds)
 
-		if p := js.primary(id); p != nil {
-			if gang := p.Gang(); gang != nil {
-				gang.AllowStart(o.mayStart())
-				gang.SetIsolated(o.isIsolated(js.overlay))
+		if js.primary(id) == nil {
+			if at := js.tickStandby(now, role); at != 0 {
+				next = min(next, at)
 			}
-			if sweep := p.Sweep(); sweep != nil {
-				sweep.CheckPilots(now, func() []wire.NodeID { return o.silentNodes(js.overlay) })
-			}
-			js.informSuccessors(now, o, p)
-			next = min(next, o.informAt)
 		}
-		next = min(next, end)
+		if p := js.primary(id); p != nil { // tickStandby may just have taken over
+			js.tickManager(now, role, p)
+			next = min(next, role.informAt)
+		}
 	}
 	return next
 }
 
+// tickStandby takes over a job if its leader has been silent for long enough. It ends the role if that fails. It returns
+// the time of the next check, or 0 if this node no longer stands by.
+func (js *jobs) tickStandby(now mono.Instant, role *managerRole) mono.Instant {
+	if at := role.takeOverAt(js.overlay); now < at {
+		return at
+	}
+
+	// The leader's heartbeats could not arrive during this node's own pause. Without this, a node that wakes would take
+	// over from a leader that has never been silent.
+	if js.overlay.WokeWithin(now, wakeTime) {
+		return now.Add(time.Second)
+	}
+
+	if !js.takeOver(now, role) {
+		js.endManagerRole(role.Mandate.Job)
+	}
+	return 0
+}
+
+// tickManager passes the state of the overlay to the job p, which this node manages, and updates the other managers.
+func (js *jobs) tickManager(now mono.Instant, role *managerRole, p *primary) {
+	if gang := p.Gang(); gang != nil {
+		gang.AllowStart(role.mayStart())
+		gang.SetIsolated(role.isIsolated(js.overlay))
+	}
+	if sweep := p.Sweep(); sweep != nil {
+		sweep.CheckPilots(now, func() []wire.NodeID { return role.silentNodes(js.overlay) })
+	}
+	js.informSuccessors(now, role, p)
+}
+
 // takeOver makes this node the primary of a job, and reports whether that was possible.
-func (js *jobs) takeOver(now mono.Instant, o *managerRole) bool {
-	if o.Gang != nil && (o.ranks == nil || len(o.ranks.Ranks) != int(o.Mandate.Size)) {
+func (js *jobs) takeOver(now mono.Instant, role *managerRole) bool {
+	hasRanks := role.ranks != nil && role.isComplete(role.ranks)
+	if role.Gang != nil && !hasRanks {
 		return false
 	}
 
-	p, err := js.lead(now, job.ManagerSpec(o.Appointment, js.overlay.Config.ID))
+	p, err := js.lead(now, job.ManagerSpec(role.Appointment, js.overlay.Config.ID))
 	if err != nil {
 		return false
 	}
 
-	p.mandate = &o.Mandate
-	p.place = o.Place
+	p.mandate = &role.Mandate
+	p.place = role.Place
 	fx := js.out.effects()
 	fx.Takeovers = append(fx.Takeovers, p.id)
 
+	// The appointment may be some seconds old. Without role.delivered, this manager would repeat the work whose results
+	// have reached the launcher since then. See TestManagerSkipsDeliveredWork.
 	if sweep := p.Sweep(); sweep != nil {
-		sweep.Dispatcher().Takeover.MarkDelivered(o.delivered)
+		sweep.Dispatcher().Takeover.MarkDelivered(role.delivered)
 	}
 	if gang := p.Gang(); gang != nil {
-		gang.Inherit(now, withDone(o.ranks, o.delivered))
-		for _, n := range o.ranks.Nodes {
-			if d, dead := o.dead[n.ID]; dead {
+		gang.Inherit(now, withDone(role.ranks, role.delivered))
+		for _, n := range role.ranks.Nodes {
+			if d, dead := role.dead[n.ID]; dead {
 				p.PilotsDown(now, []wire.NodeID{n.ID}, d.why, js.out.jobEffects())
 			}
 		}
 		js.absorbJob(now, p)
 	}
-	o.informAt = now
+
+	role.informAt = now
 	return true
 }
 
 // informSuccessors updates the other managers of a job that this node manages, if that is due. Those of a gang get
 // its ranks.
-func (js *jobs) informSuccessors(now mono.Instant, o *managerRole, p *primary) {
-	if now < o.informAt {
+func (js *jobs) informSuccessors(now mono.Instant, role *managerRole, p *primary) {
+	if now < role.informAt {
 		return
 	}
 
-	o.informAt = now.Add(o.Beat / 2)
+	role.informAt = now.Add(role.Beat / 2)
 	if p.InRollCall() {
-		return
+		return // this manager does not know the state of the job yet
 	}
 
-	if js.overlay.Config.Role == wire.RoleHub && !o.Inputs { // only hubs cache the tasks' own input files
-		o.appointPilots(js.overlay, p.Primary)
+	if js.overlay.Config.Role == wire.RoleHub && !role.Inputs { // only hubs cache the tasks' own input files
+		role.appointPilots(js.overlay, p.Primary)
 	}
-	if o.Gang == nil {
+	if role.Gang == nil {
 		return
 	}
 
 	ranks := p.Gang().Ranks(p.mandate)
 	inform := func(managers []wire.NodeID, ranks *wire.Ranks) {
 		for _, id := range managers {
-			if _, dead := o.dead[id]; !dead && id != js.overlay.Config.ID {
+			if !role.isDead(id) && id != js.overlay.Config.ID {
 				js.overlay.Send(id, ranks)
 			}
 		}
 	}
-	inform(o.Gang.Leaders, ranks)
+	inform(role.Gang.Leaders, ranks)
 
 	// Results on a hub's disk outlive the hub, so its pilots must not repeat them. See TestSuccessorSkipsFinishedWorker.
-	inform(o.successors, withDone(ranks, ranksAt(ranks, js.overlay.Config.ID)))
+	inform(role.successors, withDone(ranks, ranksAt(ranks, js.overlay.Config.ID)))
 }
 
 // ranksAt returns the live ranks that belong to a node.
@@ -406,6 +496,7 @@ func ranksAt(table *wire.Ranks, node wire.NodeID) (list []wire.Range) {
 }
 
 // appointPilots makes some of a hub's pilots its successors. They may have started after the launcher left.
+// Without this, such a job would stop when the hub dies. See TestHubAppointsNewPilots.
 func (r *managerRole) appointPilots(overlay *member.Node, p *job.Primary) {
 	var pilots []wire.NodeID
 	for _, l := range overlay.Links() {
@@ -416,13 +507,15 @@ func (r *managerRole) appointPilots(overlay *member.Node, p *job.Primary) {
 	r.successors = choosePilots(r.successors, pilots, p.Pilots.RunsOn)
 	r.successors = r.successors[:min(len(r.successors), wire.MaxManagers-1)]
 
-	before := int(r.Place)
+	// The pilots follow this hub in the order of succession. In a gang they follow the first managers of all sites.
+	predecessors := int(r.Place)
 	if r.Gang != nil {
-		before = len(r.Gang.Leaders)
+		predecessors = len(r.Gang.Leaders)
 	}
+
 	for i, id := range r.successors {
 		a := *r.Appointment
-		a.Place = uint8(before + i + 1)
+		a.Place = uint8(predecessors + i + 1)
 		if sweep := p.Sweep(); sweep != nil {
 			a.Partition = r.partitionFor(id, sweep)
 			a.Assigned = sweep.Assigned(a.Partition.Ranges())
@@ -443,76 +536,100 @@ func (r *managerRole) partitionFor(pilot wire.NodeID, sweep *job.Sweep) wire.Tas
 }
 
 // heardLeader handles an advert from the primary l on a standby manager. The advert is a heartbeat if l precedes
-// this node.
-func (js *jobs) heardLeader(now mono.Instant, o *managerRole, l job.Leader, ad *wire.Advert) {
-	self := job.Leader{Node: js.overlay.Config.ID, Place: o.Place}
+// this node. This node then resigns if it is managing the job, and its wait for a takeover begins again.
+func (js *jobs) heardLeader(now mono.Instant, role *managerRole, l job.Leader, ad *wire.Advert) {
+	self := job.Leader{Node: js.overlay.Config.ID, Place: role.Place}
 	if !l.Before(self) {
 		return
 	}
-	attached := l.Place == 0 && o.latest.ReplacedBy(ad)
-	if l.Place == 0 && !o.latest.Advance(ad) {
-		return
-	}
 
-	if l.Place == 0 {
-		o.age += min(now.Sub(o.leaderSeenAt), o.Beat)
-		js.sendSiteTasks(l.Node, o, attached)
+	isLauncher := l.Place == 0
+	if isLauncher {
+		kind := sameLauncher
+		if role.latest.ReplacedBy(ad) {
+			kind = newLauncher
+		}
+		if !role.latest.Advance(ad) {
+			return // an old or repeated advert does not show that the launcher is present
+		}
+
+		role.age += min(now.Sub(role.leaderSeenAt), role.Beat) // an absence of the launcher counts as one heartbeat
+		js.sendSiteTasks(l.Node, role, kind)
 		js.sendLosses(l.Node, ad.Job)
 	}
 
-	o.leader = l.Node
-	o.leaderSeenAt = now
+	role.leader = l.Node
+	role.leaderSeenAt = now
 	js.resign(ad.Job)
 	js.tickSoon(now)
-	if o.age > staleBeats*o.Beat {
+
+	// The launcher is present, but no longer renews the appointment, whose state of the job is therefore outdated.
+	if role.age > staleBeats*role.Beat {
 		js.endManagerRole(ad.Job)
 	}
 }
 
 // receiveRejoin takes over a node that has worked for the sweep's previous primary.
 func (js *jobs) receiveRejoin(now mono.Instant, from wire.NodeID, site string, m *wire.Rejoin) {
-	if p := js.openPrimary(from, m.Job, 0); p != nil && p.Sweep() != nil {
-		room := func() int { return int(js.limitClaim(from, site, p, &wire.Claim{Workers: m.Workers}).Workers) }
-		p.Sweep().Rejoin(now, from, site, m, room, js.out.jobEffects())
-		js.absorbJob(now, p)
-	}
-}
-
-// receiveSiteTasks withholds the tasks that the silent pilots of a hub may have.
-func (js *jobs) receiveSiteTasks(now mono.Instant, from wire.NodeID, site string, m *wire.SiteTasks) {
-	p := js.primary(m.Job)
-	if p == nil || p.Sweep() == nil || p.IsManager() {
+	p := js.openPrimary(from, m.Job, 0)
+	if p == nil || p.Sweep() == nil {
 		return
 	}
 
-	if js.overlay.RoleOf(from) == wire.RoleHub && p.AllowsSite(site) {
-		p.Sweep().WithholdAt(now, site, m.Tasks.Ranges())
-		p.Sweep().Place(now, m.Share.Ranges())
+	// The node's workers have the same limits as those of a claim.
+	room := func() int {
+		allowed := js.limitClaim(from, site, p, &wire.Claim{Workers: m.Workers})
+		return int(allowed.Workers)
 	}
+	p.Sweep().Rejoin(now, from, site, m, room, js.out.jobEffects())
+	js.absorbJob(now, p)
 }
 
-// receiveSiteWorkers enforces the site's limit on workers. A hub counts them, and a pilot obeys its hub.
+// receiveSiteTasks withholds the tasks that the silent pilots of a hub may have; see [jobs.sendSiteTasks].
+func (js *jobs) receiveSiteTasks(now mono.Instant, from wire.NodeID, site string, m *wire.SiteTasks) {
+	p := js.primary(m.Job)
+	isLauncherOfSweep := p != nil && p.Sweep() != nil && !p.IsManager()
+	if !isLauncherOfSweep {
+		return
+	}
+	if js.overlay.RoleOf(from) != wire.RoleHub || !p.AllowsSite(site) {
+		return
+	}
+
+	p.Sweep().WithholdAt(now, site, m.Tasks.Ranges())
+	p.Sweep().Place(now, m.Share.Ranges())
+}
+
+// receiveSiteWorkers enforces the site's limit on workers. A hub counts them, and a pilot obeys its hub. Without this, a
+// manager of another site could start more workers here than the mandate allows. See TestSiteEnforcesItsLimit.
 func (js *jobs) receiveSiteWorkers(now mono.Instant, from wire.NodeID, site string, m *wire.SiteWorkers) {
-	if c := js.hosting.job(m.Job); c != nil && c.Leadership.Managed() && from == js.mandates.resultsHub() {
+	c := js.hosting.job(m.Job)
+	worksForManager := c != nil && c.Leadership.Managed()
+	if worksForManager && from == js.mandates.resultsHub() {
 		c.Limit(now, int(m.Workers), js.out.jobEffects())
 		js.hosting.absorb(now)
 		return
 	}
 
-	o := js.managerRole(m.Job)
-	if o == nil || site != o.Mandate.Site || js.overlay.Config.Role != wire.RoleHub {
+	role := js.managerRole(m.Job)
+	if role == nil {
+		return
+	}
+	isHubOfSender := js.overlay.Config.Role == wire.RoleHub && site == role.Mandate.Site
+	if !isHubOfSender {
 		return
 	}
 
-	delete(o.workers, from)
-	room := int(o.Mandate.At(site).Workers)
-	for _, n := range o.workers {
+	delete(role.workers, from)
+	room := int(role.Mandate.At(site).Workers)
+	for _, n := range role.workers {
 		room -= n
 	}
 
-	o.workers[from] = max(0, min(room, int(m.Workers)))
-	if o.workers[from] < int(m.Workers) {
-		js.overlay.Send(from, &wire.SiteWorkers{Job: m.Job, Workers: uint32(o.workers[from])})
+	allowed := max(0, min(room, int(m.Workers)))
+	role.workers[from] = allowed
+	if allowed < int(m.Workers) {
+		js.overlay.Send(from, &wire.SiteWorkers{Job: m.Job, Workers: uint32(allowed)})
 	}
 }
 
@@ -526,16 +643,20 @@ type openJobs struct {
 func (js *jobs) countOpenJobs() (c openJobs) {
 	for _, ad := range js.overlay.Board.All() {
 		switch {
-		case ad.Mandate == nil:
-		case ad.Open > 0, js.overlay.Config.Role == wire.RolePilot && js.hosting.sharesInstance(ad.Primary):
+		case ad.Mandate == nil: // the launcher manages the job
+			c.all++
+		case ad.Open > 0 || js.isPilotBeside(ad.Primary):
+			c.all++
 			c.wanting++
 		case ad.Running:
+			c.all++
 			c.running++
-		default:
-			continue
 		}
-		c.all++
 	}
-
 	return c
+}
+
+// isPilotBeside reports whether this node is a pilot on the instance of a manager; see [hosting.sharesInstance].
+func (js *jobs) isPilotBeside(manager wire.NodeID) bool {
+	return js.overlay.Config.Role == wire.RolePilot && js.hosting.sharesInstance(manager)
 }

@@ -130,7 +130,7 @@ func (js *jobs) certainlyDead(p *primary, e PeersDown) []wire.NodeID {
 	}
 	return gang.CertainlyDead(ids, func(site string) bool {
 		if p.IsManager() {
-			return js.managerRole(p.id).believes(js.overlay, site, e.Judge)
+			return js.managerRole(p.id).acceptsDeath(js.overlay, site, e.Judge)
 		}
 		return site == e.Judge || !p.appointer.isSilent(site)
 	})
