@@ -79,7 +79,9 @@ func (l *Launch) HideOutput(d time.Duration) {
 	l.w.during(d, "the output directory is unavailable", func(n int) {
 		l.isHidden = n > 0
 		l.w.history.diskFailed = time.Now()
-		if !l.isHidden {
+
+		// A kill of the launcher restores the disk as it was at that moment, which may be without the link.
+		if _, err := os.Readlink(dir); err == nil && !l.isHidden {
 			check(errors.Join(os.Remove(dir), os.Rename(hidden, dir)))
 		}
 	})
