@@ -2,22 +2,35 @@
 // jobs, or as a hub, which relays for the pilots of its site. [Main] is its entry point. The same
 // binary also provides the helpers that a pilot starts, and the commands of job scripts.
 //
-// The daemon reads its boot record (package boot) and the host's policy (package host/policy), and
-// creates a session directory (package host/sessiondir). It then creates the service for its role,
-// an [executor.Executor] or a [hub.Hub], and joins the session. Package agent runs the node until
-// it has no more work, is told to leave, or its lease expires. node.go has the order of startup
-// and shutdown.
+// These packages make up a node. The launcher's node also uses agent and core.
 //
-// A pilot that a scheduler has started configures itself. It reads its allocation from the
-// environment (GAT_JOB, GAT_CORES and others), finds scratch space, and removes the binary and the
-// boot file that came with the batch job. If it is killed, a second process, the reaper, removes
-// its files.
+//	daemon     the process: it starts the parts below, joins the session and shuts down
+//	agent      connects the core to the network and the clock
+//	core       all decisions, without I/O
+//	executor   the service of a pilot: it runs workers and tasks
+//	hub        the service of a hub: it holds results, caches inputs and submits pilots
 //
-// The pilot of a guest is started by its host's owner, through package guest. It learns its site when
-// it joins, and reports what it runs on its standard output.
+// These describe where and how a node runs:
 //
-// If the policy denies the daemon, it exits with [policy.ExitDenied]. In a batch job it first
-// reports the reason to the session.
+//	boot       the record with which the launcher starts a pilot or hub
+//	host       the host's policy, load, clock and session directory
+//	guest      starts a pilot for the owner of a machine, who has joined by invitation
 //
-// The package knows nothing of sites, middleware or the launcher's command line.
+// These start and confine a worker:
+//
+//	isolation  decides how a worker is isolated
+//	process    starts, limits and ends its processes
+//	enter      sets up its sandbox or container
+//	image      unpacks container images
+//	vm         runs virtual machines
+//
+// These serve a running worker:
+//
+//	network    the private network of a job
+//	access     shells, forwarded ports and channels to the user's machine
+//	command    connects the commands that a worker starts to its pilot
+//	compat     the commands and variables that job scripts and MPI expect
+//	jel        membership, elections and signals for the job's program
+//
+// Package sim runs the cores of many nodes in a simulation.
 package pilot

@@ -28,7 +28,7 @@ func TestMessagesHasEveryKind(t *testing.T) {
 // Every package that reads from the wire has a test with a hostile peer.
 func TestEveryReaderIsTested(t *testing.T) {
 	elsewhere := map[string]string{
-		"pilot/network":           "TestWrongKinds in package pilot covers its handler",
+		"pilot/network":           "TestWrongKinds in package pilot/daemon covers its handler",
 		"pilot/hub/internal/grow": "the package reads only its own file",
 		"pilot/internal/engine":   "the package reads only the attributes from its own stub; package command reads the rest",
 		"launcher/python":         "the package reads only data that the launcher wrote to its socket",

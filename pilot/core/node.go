@@ -86,7 +86,7 @@ type Leave struct {
 // Discards, Handovers, Membership, DroppedJobs and Clean, in this order. Leave is last.
 //
 // Each comment ends with the roles whose shell must handle the field. "all" means that package agent
-// handles it for every role. A test in package pilot checks these lines against the code.
+// handles it for every role. A test in package pilot/daemon checks these lines against the code.
 type Effects struct {
 	// The effects of the overlay come first: routes, links and messages.
 	member.Effects

@@ -5,7 +5,7 @@
 // can end it in time. Run starts a new pilot if the previous one has lost the session, for example during
 // sleep. All its pilots present the same [wire.GuestKey], so they count as one guest.
 //
-// The package does not enforce the owner's limits. Package pilot does, from the boot record.
+// The package does not enforce the owner's limits. Package pilot/daemon does, from the boot record.
 package guest
 
 import (

@@ -17,8 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/daemon"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -144,7 +144,7 @@ func (m *Machine) startAgent(rec *boot.Record, job *batchJob, env map[string]str
 		// The only helper that a pilot still starts is the process that removes undelivered results after days.
 		program, err := exec.LookPath("true")
 		check(err)
-		err = pilot.Process{System: p, Name: "zorilla-pilot", Program: program}.Run(p.ctx, rec)
+		err = daemon.Process{System: p, Name: "zorilla-pilot", Program: program}.Run(p.ctx, rec)
 		if err != nil && p.ctx.Err() == nil {
 			m.w.Logf("%s fails: %v", p, err)
 			return 1

@@ -13,5 +13,5 @@
 // All keys are optional. A policy can only restrict, so the owner of the file does not matter.
 // An unreadable or invalid file denies all runs, and the error quotes the bad line.
 //
-// Package pilot enforces the policy, and the launcher reports a [Denial] to the user.
+// Package pilot/daemon enforces the policy, and the launcher reports a [Denial] to the user.
 package policy

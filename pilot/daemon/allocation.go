@@ -1,0 +1,249 @@
+package daemon
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/executor"
+	"github.com/zorilla-grid/zorilla/pilot/host/load"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+)
+
+// An allocation describes the resources that a scheduler gave to the batch job in which this agent runs.
+// The job's script passes them in environment variables. A missing or invalid variable means that the
+// value is unknown.
+type allocation struct {
+	job       string        // GAT_JOB, the scheduler's name for the job; empty outside a job
+	part      uint32        // GAT_NODE, index of this host in the job
+	cores     int           // GAT_CORES, cores on this host; 0 means unknown
+	memory    int64         // GAT_MEMORY, bytes on this host; 0 means unknown
+	left      time.Duration // GAT_LEFT (seconds), wall time left at startup; 0 means unknown
+	realClock bool          // GAT_CLOCK, the wall time also advances while the job is suspended
+	notify    bool          // GAT_NOTIFY, the scheduler's warnings go to every process of the job
+	announces bool          // GAT_NOTIFY, the scheduler sends SIGCONT before it ends the job
+
+	queue, account string // GAT_JOB_QUEUE, GAT_JOB_ACCOUNT
+}
+
+// allocationOf reads the allocation from the environment.
+func allocationOf(getenv func(string) string) allocation {
+	number := func(name string, limit int64) int64 {
+		n, err := strconv.ParseInt(strings.TrimSpace(getenv(name)), 10, 64)
+		if err != nil || n < 0 || n > limit {
+			return 0
+		}
+		return n
+	}
+	g := allocation{
+		job:       strings.TrimSpace(getenv("GAT_JOB")),
+		part:      uint32(number("GAT_NODE", wire.MaxPart)),
+		cores:     int(number("GAT_CORES", wire.MaxCores)),
+		memory:    number("GAT_MEMORY", wire.MaxBytes),
+		left:      time.Duration(number("GAT_LEFT", int64(wire.MaxTime/time.Second))) * time.Second,
+		realClock: getenv("GAT_CLOCK") == "real",
+		notify:    getenv("GAT_NOTIFY") == "all",
+		announces: getenv("GAT_NOTIFY") == "continue",
+
+		queue:   getenv("GAT_JOB_QUEUE"),
+		account: getenv("GAT_JOB_ACCOUNT"),
+	}
+	invalid := func(r rune) bool { return r <= ' ' || r == 0x7f || r == utf8.RuneError }
+	if len(g.job) > wire.MaxName || strings.ContainsFunc(g.job, invalid) {
+		g.job = ""
+	}
+	return g
+}
+
+// inJob reports whether a scheduler started this agent. If so, the agent may use only the allocated
+// resources.
+func (a allocation) inJob() bool { return a.job != "" }
+
+// limit returns the agent's wall time limit: the shorter of the limit in its startup configuration b and
+// the time left in its batch job. It returns 0 if neither has a limit.
+func (a allocation) limit(b *boot.Record) time.Duration {
+	limit := time.Duration(b.Walltime)
+	if a.left <= 0 {
+		return limit
+	}
+	if limit == 0 {
+		return a.left
+	}
+	return min(limit, a.left)
+}
+
+// offer returns the resources that the pilot offers. It combines the startup configuration b, the host's
+// capacity c and the batch job's allocation. TestOffer has examples.
+func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Offer {
+	cores := a.usableCores(b, c)
+	memory := a.usableMemory(c, cores)
+
+	// In a batch job, the startup configuration b can only lower the allocated amounts. On other hosts its
+	// values are used as given.
+	exceedsCores := a.inJob() && b.Cores > cores
+	if b.Cores > 0 && !exceedsCores {
+		cores = b.Cores
+	}
+	isMemoryKnown := memory != 0
+	exceedsMemory := a.inJob() && isMemoryKnown && b.Memory > memory
+	if b.Memory > 0 && !exceedsMemory {
+		memory = b.Memory
+	}
+
+	o := wire.Offer{
+		Slots:  uint32(b.Slots),
+		Cores:  uint32(cores),
+		Memory: memory,
+		Disk:   c.Disk,
+		GPUs:   uint32(gpus),
+	}
+	if b.Disk > 0 {
+		o.Disk = b.Disk
+	}
+	if o.Slots == 0 {
+		o.Slots = o.Cores
+	}
+	return o
+}
+
+// usableCores returns the number of cores that the host or the batch job lets the pilot use.
+func (a allocation) usableCores(b *boot.Record, c process.Capacity) int {
+	cores := max(c.Cores, 1)
+	if !a.inJob() {
+		return cores
+	}
+	if a.cores > 0 {
+		return min(cores, a.cores)
+	}
+
+	isBoundToSubset := c.Cores < c.Machine
+	if isBoundToSubset {
+		return cores
+	}
+
+	// The scheduler neither reports the cores nor binds the process, and other jobs may share the host. Assume the number
+	// that was requested, or else one core.
+	return max(1, min(cores, b.Cores))
+}
+
+// usableMemory returns the bytes of memory that the host or the batch job lets a pilot with the given cores use. It
+// returns 0 if that is unknown.
+func (a allocation) usableMemory(c process.Capacity, cores int) int64 {
+	memory := c.Memory / 10 * 9
+	if !a.inJob() {
+		return memory
+	}
+
+	if a.memory > 0 {
+		// Offer all allocated memory, even if that equals the cgroup's limit.
+		exceedsHost := memory != 0 && a.memory > c.Memory
+		if exceedsHost {
+			return memory
+		}
+		return a.memory
+	}
+
+	// Without an allocation or a limit, take the same share of the host's memory as of its cores.
+	sharesHost := cores < c.Machine
+	if sharesHost && !c.MemoryLimited {
+		return memory / int64(c.Machine) * int64(cores)
+	}
+	return memory
+}
+
+// check verifies that the host has the GPUs and programs that workers need.
+func (a allocation) check(ctx context.Context, b *boot.Record, env *executor.Environment) error {
+	if _, err := a.gpus(ctx, b); err != nil {
+		return err
+	}
+	return env.Check(ctx, b.Programs)
+}
+
+// gpus returns the devices that the pilot offers. It returns an error if the startup configuration b
+// requests a GPU model that the host does not have.
+func (a allocation) gpus(ctx context.Context, b *boot.Record) ([]process.GPU, error) {
+	if b.Guest != nil && b.GPUs == 0 {
+		return nil, nil // a guest lends only the GPUs that its owner has asked for
+	}
+	all := a.devices("/", os.LookupEnv, b.GPUs)
+	if b.GPUModel == "" {
+		return all, nil
+	}
+
+	ctx, cancel := executor.WithPatience(ctx, executor.Patience(b), gpuTools)
+	defer cancel()
+	found, rest, err := load.GPUsOfModel(ctx, all, b.GPUModel)
+	if err != nil {
+		return nil, err
+	}
+	if len(found) == 0 {
+		return nil, boot.MissingGPU(b.GPUModel, rest)
+	}
+	return found, nil
+}
+
+// devices returns the GPUs that the pilot may use. If the environment lists GPUs, it returns those.
+// Otherwise it returns all GPUs of the host, except in a batch job for which the site requested none. It
+// returns at most limit devices; 0 means no limit.
+func (a allocation) devices(root string, lookup func(string) (string, bool), limit int) []process.GPU {
+	found, isListed := listedGPUs(lookup)
+	isJobWithoutGPUs := a.inJob() && limit <= 0
+	if !isListed && !isJobWithoutGPUs {
+		found = process.HostGPUs(root)
+	}
+
+	if limit > 0 && len(found) > limit {
+		found = found[:limit]
+	}
+	return found[:min(len(found), boot.MaxGPUs)]
+}
+
+// listedGPUs returns the devices in the first variable for GPUs that is set, and reports whether there is one. An empty
+// variable means that the pilot may use no device.
+func listedGPUs(lookup func(string) (string, bool)) ([]process.GPU, bool) {
+	for _, name := range []string{"GAT_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
+		if list, ok := lookup(name); ok {
+			return parseGPUs(list), true
+		}
+	}
+	return nil, false
+}
+
+// parseGPUs parses a device list in the format of CUDA_VISIBLE_DEVICES. The first invalid entry ends the
+// list.
+func parseGPUs(list string) []process.GPU {
+	var found []process.GPU
+	for id := range strings.SplitSeq(list, ",") {
+		id = strings.TrimSpace(id)
+		if !isGPU(id) {
+			break
+		}
+		gpu := process.GPU{CUDA: id, ROCR: id}
+		if !slices.Contains(found, gpu) && len(found) < boot.MaxGPUs {
+			found = append(found, gpu)
+		}
+	}
+	return found
+}
+
+// isGPU reports whether id names a device: a number, or a name such as GPU-1a2b or MIG-GPU-1a2b/1/0.
+func isGPU(id string) bool {
+	invalid := func(r rune) bool {
+		letter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
+		digit := '0' <= r && r <= '9'
+		return !letter && !digit && !strings.ContainsRune("-_/.:", r)
+	}
+	if len(id) > 128 || strings.ContainsFunc(id, invalid) {
+		return false
+	}
+	if _, err := strconv.ParseUint(id, 10, 32); err == nil {
+		return true
+	}
+	return strings.HasPrefix(id, "GPU-") || strings.HasPrefix(id, "MIG-")
+}
