@@ -5,7 +5,7 @@
 // multiplied by a constant that is called the stretch. Scheduling, the pool and work stealing use the real
 // code.
 //
-// [Experiment.Simulate] runs an experiment in simulation. BenchmarkPaper in launcher/e2e/numbers runs it
+// [Experiment.Simulate] runs an experiment in simulation. BenchmarkPaper in launcher/e2e/benchmarks runs it
 // on the testbed.
 package paper
 

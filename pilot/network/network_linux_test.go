@@ -215,7 +215,7 @@ print(n)`).line()
 
 // Simultaneous connections succeed up to the limit, and further ones are refused. They are released when
 // their worker exits. The limit is low here because both pilots share this process's file descriptors;
-// package talk tests 10,000 connections.
+// package launcher/e2e/distributed tests 10,000 connections.
 func TestManyConnections(t *testing.T) {
 	eachDriver(t, func(t *testing.T, w *world) {
 		a := w.pilot()
