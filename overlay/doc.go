@@ -64,6 +64,9 @@
 //	piece           the chunks that travel together in a swarm
 //	importer        a member of a swarm that fetches pieces from outside its site
 //	ledger          the record of every remote resource, written before the resource is created
+//	saved state     what a launcher writes to disk, so that a later launcher can take over; only its types are called Saved
+//	restart files   the files that a worker had changed when it was stopped; its next attempt starts with them
+//	stash           the bundles that a pilot leaves on a site's disk for the next hub
 //	lease           how long a remote resource lives without contact
 //	carrier         one connection between two processes, with many streams on it
 //	link            the control channel between two nodes
@@ -153,7 +156,7 @@
 // removed. A hub receives the job's inputs before its site has workers.
 //
 // A manager gives the pilots of another site only the inputs whose digests the launcher has signed.
-// Packages and saved files come from the pilot's own site. The manager learns the exit status of those
+// Packages and restart files come from the pilot's own site. The manager learns the exit status of those
 // workers, but neither the names nor the digests of their files. Each hub counts the workers of its
 // site, and has those over its limit killed.
 //

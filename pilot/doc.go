@@ -28,7 +28,7 @@
 //
 //	network    the private network of a job
 //	access     shells, forwarded ports and channels to the user's machine
-//	command    connects the commands that a worker starts to its pilot
+//	command    runs a command in a worker, a container or a virtual machine
 //	compat     the commands and variables that job scripts and MPI expect
 //	jel        membership, elections and signals for the job's program
 //

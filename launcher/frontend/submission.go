@@ -66,7 +66,7 @@ func Prepare(cfg Config, spec workload.FullSpec) (s *Submission, err error) {
 	if err == nil {
 		job.session.Early = logins
 		s, err = newSubmission(&cfg, spec, job.Job, func(ctx context.Context, j workload.Job, opts runner.Options, stop Stopper) Result {
-			opts.Saved = job.saved
+			opts.Resolved = job.resolved
 			return runner.Run(ctx, job.session, j, opts, stop)
 		})
 	}
@@ -164,8 +164,8 @@ func skippedRemarks(err error) []string {
 // A soleJob is a job with the configuration of its own session.
 type soleJob struct {
 	*workload.Job
-	session runner.Config
-	saved   *runner.SavedJob // the saved job when a killed launcher's job is taken over; otherwise nil
+	session  runner.Config
+	resolved *runner.ResolvedJob // the saved job when a killed launcher's job is taken over; otherwise nil
 }
 
 // resolveAlone resolves a job that gets a session of its own.
@@ -251,12 +251,12 @@ func resolveTakeOver(cfg Config, spec workload.FullSpec, logins *provision.Early
 	target := cfg.target(job.session.Sites)
 	target.SamePath = false
 	target.Size = job.session.Request.Size
-	job.saved = runner.ReadSavedJob(run)
-	if job.saved == nil && spec.Earlier.Sweep == nil {
+	job.resolved = runner.ReadResolvedJob(run)
+	if job.resolved == nil && spec.Earlier.Sweep == nil {
 		return job, fmt.Errorf("run %s: %w", run.Header.Run, ErrNoSavedJob)
 	}
 
-	if job.saved == nil {
+	if job.resolved == nil {
 		if run.Session != "" && len(cfg.Sites) > 0 {
 			target.Sites, _ = matchSites(cfg.typedSites(), Info{Addresses: sites.Addresses(job.session.Sites)})
 		}
@@ -267,7 +267,7 @@ func resolveTakeOver(cfg Config, spec workload.FullSpec, logins *provision.Early
 		})
 		return job, err
 	}
-	job.Job = &job.saved.Job
+	job.Job = &job.resolved.Job
 	return job, job.Restore(spec, target)
 }
 

@@ -48,7 +48,7 @@ func TestCloudCost(t *testing.T) {
 
 		w.cancel()
 		w.p.Close()
-		w.earlier = map[string]*record.SavedSite{}
+		w.earlier = map[string]*record.EarlierSite{}
 		w.start(site)
 		if got := w.status("sky"); got.State != record.SiteFailed || got.Cost != final.Cost || got.MaxCost != 50 {
 			t.Errorf("after a take-over: %+v, want a failed site with the earlier cost and cap", got)

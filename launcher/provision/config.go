@@ -89,7 +89,7 @@ type Deps struct {
 
 	// Earlier describes, by site name, the resources of a previous launcher of the session. It is nil
 	// unless this launcher has taken over.
-	Earlier map[string]*record.SavedSite
+	Earlier map[string]*record.EarlierSite
 
 	// OnlyCollects is set if the job that is taken over has ended. Only the sites in Earlier are then used.
 	OnlyCollects bool

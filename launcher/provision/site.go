@@ -44,8 +44,8 @@ type Site struct {
 	request sites.PilotRequest
 	config  *sites.Site // the site's configuration; the same as request.Site
 	traits  Traits
-	number  int               // the site's position in the session, from 0
-	earlier *record.SavedSite // the resources that a previous launcher of the session created at this site; nil if there are none
+	number  int                 // the site's position in the session, from 0
+	earlier *record.EarlierSite // the resources that a previous launcher of the session created at this site; nil if there are none
 
 	log       *slog.Logger
 	status    *reporter

@@ -48,7 +48,7 @@ type world struct {
 	t        *testing.T
 	cfg      provision.Config
 	state    *record.State
-	earlier  map[string]*record.SavedSite // see [provision.Deps].Earlier
+	earlier  map[string]*record.EarlierSite // see [provision.Deps].Earlier
 	run      *record.Dir
 	polls    *record.PollStore
 	emitter  *record.Emitter

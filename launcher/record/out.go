@@ -265,7 +265,7 @@ func (o *Out) WriteFile(name string, data []byte) error {
 	part := dir + "." + base + ".part"
 	err := o.Umask.WriteFile(o.Root, part, data)
 	if err == nil {
-		err = disk.RetryHeld(func() error { return o.Root.Rename(part, name) })
+		err = disk.RetryInUse(func() error { return o.Root.Rename(part, name) })
 	}
 	if err != nil {
 		o.Root.Remove(part)
@@ -278,7 +278,7 @@ func DiskAdvice(err error) string {
 	switch {
 	case errors.Is(disk.Error(err), disk.ErrFull):
 		return "make room on the disk"
-	case disk.IsHeld(err):
+	case disk.IsInUse(err):
 		return "close the program that has the file open"
 	}
 	return "check the directory's permissions and the file system's limits"

@@ -16,8 +16,8 @@ const (
 	pollInterval  = 100 * time.Millisecond
 )
 
-// A SavedSite describes the resources that earlier launchers created at a site.
-type SavedSite struct {
+// An EarlierSite describes the resources that earlier launchers created at a site.
+type EarlierSite struct {
 	HubTokens, PilotTokens []wire.Token
 	HasHub                 bool           // a hub may still be running
 	HubHost                string         // the host of the site's hub; the login host has the empty name
@@ -35,16 +35,16 @@ type SavedSite struct {
 
 // Earlier returns the sites at which earlier launchers created resources that may still exist. The
 // parameter name is the run that is taken over, and ended reports whether that run has ended.
-func (k *Keys) Earlier(run *Dir, name string, a *agent.Agent, ended func() bool) map[string]*SavedSite {
+func (k *Keys) Earlier(run *Dir, name string, a *agent.Agent, ended func() bool) map[string]*EarlierSite {
 	saved := k.Jobs[name]
-	sites := make(map[string]*SavedSite)
+	sites := make(map[string]*EarlierSite)
 	for _, m := range run.Ledger.Open() {
 		if !m.Leftover() {
 			continue
 		}
 		s := sites[m.Site]
 		if s == nil {
-			s = &SavedSite{
+			s = &EarlierSite{
 				HubTokens:   slices.Clone(k.Tokens[tokensKey(m.Site, wire.RoleHub)]),
 				PilotTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RolePilot)]),
 				Pilots:      make(map[string]int),
@@ -76,7 +76,7 @@ func (k *Keys) Earlier(run *Dir, name string, a *agent.Agent, ended func() bool)
 
 // Wanted waits until the site's pilots have had time to reconnect and there are tasks or workers left to start. It
 // returns false if the job or ctx ends first, so that the caller starts no unnecessary pilot.
-func (s *SavedSite) Wanted(ctx context.Context) bool {
+func (s *EarlierSite) Wanted(ctx context.Context) bool {
 	if s.Ended {
 		return false
 	}
@@ -112,7 +112,7 @@ func (s *SavedSite) Wanted(ctx context.Context) bool {
 }
 
 // Alive returns the number of the site's pilots on the named host.
-func (s *SavedSite) Alive(ctx context.Context, host string) int {
+func (s *EarlierSite) Alive(ctx context.Context, host string) int {
 	var peers []wire.Peer
 	if s.agent.Call(ctx, func(_ mono.Instant, n *core.Node) { peers = n.Peers() }) != nil {
 		return 0

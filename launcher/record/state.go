@@ -35,7 +35,7 @@ const (
 	ControlSocket = "control.sock" // socket on which the launcher serves the API of package control
 	NodeSocket    = "node.sock"    // socket of the launcher's node, to which pilots on this machine connect
 	AccessSocket  = "access.sock"  // socket through which zorilla forward and zorilla shell reach workers
-	SavedPrefix   = "saved-"       // prefix of directories with the saved files of stopped workers
+	SavedPrefix   = "saved-"       // prefix of saved state and restart files, which the cleanup removes
 	heartbeatName = "heartbeat"
 	lockName      = "lock"
 )

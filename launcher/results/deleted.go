@@ -26,7 +26,7 @@ const filesName = ".tasks.files"
 // maxFilesLine limits the bytes in a line of the file [filesName]. Further files of a task are not listed.
 const maxFilesLine = 16 << 20
 
-// ListFiles records which files the given tasks have in their directories, for [SavedTable.Deleted]. The keys of rows
+// ListFiles records which files the given tasks have in their directories, for [LoadedTable.Deleted]. The keys of rows
 // are the tasks' indices. AtSite has the files of each in an output directory at a site. Call it before [Dir.Set],
 // so that the record is on disk before the rows are.
 func (d *Dir) ListFiles(rows map[int]tasks.Row, atSite map[int][]string) error {
@@ -108,7 +108,7 @@ func (s SiteFiles) missing(name string) string {
 // Deleted returns the tasks that are done, but whose results in the directory dir are no longer complete. It maps the
 // index of each to the path of a missing file or directory. Moved has the current paths of the files that
 // "--out ." has moved, by their slash-separated names in dir.
-func (t *SavedTable) Deleted(dir string, moved map[string]string, site SiteFiles) (map[int]string, error) {
+func (t *LoadedTable) Deleted(dir string, moved map[string]string, site SiteFiles) (map[int]string, error) {
 	deleted := t.withoutOutput(dir)
 	files, err := t.readFiles(dir)
 	if err != nil {
@@ -157,7 +157,7 @@ func isMissing(file string) bool {
 
 // withoutOutput is like Deleted, but checks only the place of each task's stdout. That is its directory or, with
 // --pack-logs, the shared file.
-func (t *SavedTable) withoutOutput(dir string) map[int]string {
+func (t *LoadedTable) withoutOutput(dir string) map[int]string {
 	deleted := make(map[int]string)
 	packed := filepath.Join(dir, outputsName)
 	var isPacked []bool
@@ -206,7 +206,7 @@ func packedTasks(path string, count int) []bool {
 }
 
 // readFiles returns the quoted names of the files of each task that is done, by index.
-func (t *SavedTable) readFiles(dir string) (map[int]string, error) {
+func (t *LoadedTable) readFiles(dir string) (map[int]string, error) {
 	f, err := os.Open(filepath.Join(dir, filesName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

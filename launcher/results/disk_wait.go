@@ -62,7 +62,7 @@ func (w *diskWaiter) Retry(ctx context.Context, write func() (need int64, err er
 	var deadline time.Time
 	for pause := writeBackoff.First; ; pause = writeBackoff.Next(pause) {
 		var need int64
-		err := disk.RetryHeld(func() (err error) {
+		err := disk.RetryInUse(func() (err error) {
 			need, err = write()
 			return err
 		})

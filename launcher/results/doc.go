@@ -19,7 +19,7 @@
 // A file that this machine cannot represent gets a substitute (see package staging/tree), which [Substitutes] reports.
 //
 // The stdout and stderr of a worker arrive while it runs. [Outputs] accepts them only from the pilot that
-// has the rank's newest attempt. [Saves] stores the files of a stopped worker for its next attempt.
+// has the rank's newest attempt. [RestartFiles] stores the files of a stopped worker for its next attempt.
 //
 // # An output directory at a site
 //

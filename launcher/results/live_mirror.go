@@ -278,7 +278,7 @@ func (m *mirror) remove(name string) error {
 }
 
 // clear removes all mirrored files. If a local program, such as a log viewer, has added files to a
-// directory, clear renames that directory, because the result needs its name. The error may be a [*heldError].
+// directory, clear renames that directory, because the result needs its name. The error may be an [*inUseError].
 func (m *mirror) clear() error {
 	if err := removeEach(slices.Sorted(maps.Keys(m.files)), m.remove); err != nil {
 		return err

@@ -64,7 +64,7 @@ type Config struct {
 	Timers timing.Clock
 
 	Holders Holders
-	Library *staging.Library // serves saved files to the next attempt of a worker
+	Library *staging.Library // serves restart files to the next attempt of a worker
 	Ledger  *record.Ledger   // records where undelivered results are stored on hosts
 	Events  *record.Emitter
 	Log     *slog.Logger
@@ -105,9 +105,9 @@ type Location struct {
 type Outputs struct {
 	*diskWaiter
 
-	Saves       *Saves
-	Seen        staging.Seen
-	Substitutes Substitutes
+	RestartFiles *RestartFiles
+	Seen         staging.Seen
+	Substitutes  Substitutes
 
 	cfg         Config
 	live        *Mirrors             // copies of the files that workers are still writing; nil without --live
@@ -159,7 +159,7 @@ func NewOutputs(cfg Config) *Outputs {
 	o.diskWaiter = newDiskWaiter(cfg.Out, cfg.Events)
 	o.Substitutes.events = cfg.Events
 	o.downloads.report = cfg.Events.Progress
-	o.Saves = &Saves{cfg: &o.cfg, outputs: o, sets: make(map[uint32][]savedSet)}
+	o.RestartFiles = &RestartFiles{cfg: &o.cfg, outputs: o, sets: make(map[uint32][]restartSet)}
 
 	o.sets = staging.NewResults(cfg.Out.Root)
 	var missing func(wire.Output, int64)
@@ -363,7 +363,7 @@ func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request stagin
 		return filepath.Join(o.cfg.Out.Path, record.WorkerName(int(key.Rank)), name)
 	}
 	if c.Save {
-		return o.Saves.fetch(ctx, key, request)
+		return o.RestartFiles.fetch(ctx, key, request)
 	}
 
 	files, err := o.sets.Fetch(ctx, request, key.Rank, key.Attempt)
@@ -384,11 +384,11 @@ func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request stagin
 func (o *Outputs) makeRoom(rank uint32) error {
 	dir := record.WorkerName(int(rank))
 	err := o.live.Clear(rank)
-	if o.cfg.Missing == nil || (err != nil && !disk.IsHeld(err)) {
-		return o.skipHeld(dir, err)
+	if o.cfg.Missing == nil || (err != nil && !disk.IsInUse(err)) {
+		return o.skipInUse(dir, err)
 	}
 
-	return o.skipHeld(dir, removeEntries(o.cfg.Out.Root, dir, func(root *os.Root, file string) error {
+	return o.skipInUse(dir, removeEntries(o.cfg.Out.Root, dir, func(root *os.Root, file string) error {
 		name, _, _ := strings.Cut(path.Base(file), ".start-")
 		if stream := record.Stream(name); stream == record.Stdout || stream == record.Stderr {
 			return nil

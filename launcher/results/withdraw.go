@@ -85,8 +85,8 @@ func (d *Dir) moveToReplaced(from, name string) error {
 		return err
 	}
 
-	err = disk.RetryHeld(func() error { return os.Rename(from, to) })
-	if !disk.IsHeld(err) {
+	err = disk.RetryInUse(func() error { return os.Rename(from, to) })
+	if !disk.IsInUse(err) {
 		return err
 	}
 
@@ -96,7 +96,7 @@ func (d *Dir) moveToReplaced(from, name string) error {
 		err = d.umask.Mkdir(disk.Paths{}, to, 0o777)
 	}
 	for _, e := range entries {
-		if moveErr := os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); !disk.IsHeld(moveErr) {
+		if moveErr := os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); !disk.IsInUse(moveErr) {
 			err = errors.Join(err, moveErr)
 		}
 	}

@@ -96,7 +96,7 @@ func TestRefusedAttach(t *testing.T) {
 	for _, ended := range []bool{false, true} {
 		j := new(jobRun)
 		j.job.Resume = true
-		j.opts.Saved = &SavedJob{ended: ended}
+		j.opts.Resolved = &ResolvedJob{ended: ended}
 		if r := j.refuse(job.Sites, job.ExitSites, nil); r.Continues == ended {
 			t.Errorf("the job has ended: %t; Continues is %t", ended, r.Continues)
 		}

@@ -202,6 +202,6 @@ func (j *jobRun) report(last record.Event, undelivered []record.Undelivered, lef
 
 // refuse returns the result of a job that ends before it has started.
 func (j *jobRun) refuse(outcome record.Outcome, exit int, err error) Result {
-	hasEnded := j.opts.Saved != nil && j.opts.Saved.ended // j.endedAs may not be set yet
+	hasEnded := j.opts.Resolved != nil && j.opts.Resolved.ended // j.endedAs may not be set yet
 	return Result{Run: j.name, Session: j.sessionID, Outcome: outcome, Exit: exit, Err: err, Continues: j.job.Resume && !hasEnded}
 }

@@ -38,7 +38,7 @@ func (j *jobRun) prepareEnd() (err error) {
 		return err
 	}
 
-	if j.opts.Saved != nil {
+	if j.opts.Resolved != nil {
 		j.inPlace, err = inplace.Open(j.dir)
 		return err
 	}

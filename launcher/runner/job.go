@@ -117,7 +117,7 @@ func newExplainer(job *workload.Job) *failure.Explainer {
 }
 
 // newPlan chooses the kind of a job. Saved is [Options.Saved].
-func newPlan(job *workload.Job, saved *SavedJob) (kind.Plan, error) {
+func newPlan(job *workload.Job, saved *ResolvedJob) (kind.Plan, error) {
 	var original *inputs.Index
 	if saved != nil {
 		original = saved.inputs
@@ -132,7 +132,7 @@ func newPlan(job *workload.Job, saved *SavedJob) (kind.Plan, error) {
 // check validates the job before anything is created.
 func (j *jobRun) check() (err error) {
 	want := &j.job
-	if j.plan, err = newPlan(want, j.opts.Saved); err != nil {
+	if j.plan, err = newPlan(want, j.opts.Resolved); err != nil {
 		return err
 	}
 
@@ -157,8 +157,8 @@ func (j *jobRun) check() (err error) {
 		return err
 	}
 
-	if j.opts.Saved != nil { // the job was checked at its start, and its files may be gone
-		j.app = j.opts.Saved.App
+	if j.opts.Resolved != nil { // the job was checked at its start, and its files may be gone
+		j.app = j.opts.Resolved.App
 		return nil
 	}
 
@@ -303,7 +303,7 @@ func (j *jobRun) announce(notes []record.Noted) {
 // describeInputs returns a phrase that describes the files and packages sent with the program, or "" if there are
 // none. It also returns the layers whose size is known; see [packages.Describe].
 func (j *jobRun) describeInputs() (phrase string, sized []wire.Digest) {
-	if j.job.Submitted() || j.opts.Saved != nil { // the project has not been scanned
+	if j.job.Submitted() || j.opts.Resolved != nil { // the project has not been scanned
 		return "", nil
 	}
 

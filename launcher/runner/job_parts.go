@@ -226,7 +226,7 @@ func (j *jobRun) close() {
 		j.log.Warn("cannot remove the input snapshot", "error", err)
 	}
 
-	j.outputs.Saves.Close()
+	j.outputs.RestartFiles.Close()
 	j.gateway.Close()
 	j.follower.Close(j.session.Closing)
 	j.outputs.Close()

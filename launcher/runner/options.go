@@ -4,9 +4,9 @@ import "github.com/zorilla-grid/zorilla/launcher/record"
 
 // Options connect a job to its caller. Everything that describes the job is in [workload.Job].
 type Options struct {
-	// Saved is the result of [ReadSavedJob] if this launcher takes the job over from a killed launcher,
+	// Resolved is the result of [ReadResolvedJob] if this launcher takes the job over from a killed launcher,
 	// and nil otherwise.
-	Saved *SavedJob
+	Resolved *ResolvedJob
 
 	// Version is the version of the submitting program. A background session rejects a version other than
 	// its own.

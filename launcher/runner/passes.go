@@ -55,7 +55,7 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass kind.Passe
 	want.Resume = false
 	want.Same = false
 	want.EarlierRun = cmp.Or(want.EarlierRun, old.name)
-	opts.Saved = &SavedJob{App: old.app, inputs: next.Inputs}
+	opts.Resolved = &ResolvedJob{App: old.app, inputs: next.Inputs}
 	j := newJobRun(old.cfg, old.sessionID, old.name, want, opts)
 
 	needs := j.job.Needs()

@@ -65,7 +65,7 @@ func newOrigin(ctx context.Context, j *jobRun) *origin {
 			Emit:    j.events.Emit,
 		})
 	}
-	if j.opts.Saved != nil || job.Same {
+	if j.opts.Resolved != nil || job.Same {
 		return o
 	}
 

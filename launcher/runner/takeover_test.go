@@ -68,7 +68,7 @@ func TestTakeOverRestoresJob(t *testing.T) {
 			first.job.Stdin = filepath.Join(t.TempDir(), "stdin")
 
 			info := saveForTakeOver(t, first)
-			saved := ReadSavedJob(info)
+			saved := ReadResolvedJob(info)
 			if saved == nil {
 				t.Fatal("the saved job cannot be read")
 			}

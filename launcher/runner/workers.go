@@ -97,7 +97,7 @@ func (t *workerTracker) changed(e core.WorkerChanged) {
 	t.emit(w)
 }
 
-// prepareOutputs makes room for the output of a new attempt, and drops the saved files of a worker that is done.
+// prepareOutputs makes room for the output of a new attempt, and drops the restart files of a worker that is done.
 func (t *workerTracker) prepareOutputs(e core.WorkerChanged) {
 	switch e.Change {
 	case job.Granted:
@@ -108,7 +108,7 @@ func (t *workerTracker) prepareOutputs(e core.WorkerChanged) {
 		}
 		t.outputs.Grant(e.Key, e.Peer)
 	case job.Done:
-		t.outputs.Saves.Keep(e.Key.Rank, wire.Digest{})
+		t.outputs.RestartFiles.Keep(e.Key.Rank, wire.Digest{})
 	}
 }
 

@@ -43,7 +43,7 @@ type Session struct {
 	binaries    *binary.Finder
 	binaryName  string // the secret name under which hubs serve the pilot binary
 	provisioner *provision.Provisioner
-	earlier     map[string]*record.SavedSite // the previous launcher's saved state of each site, by site name; nil unless this launcher has taken over
+	earlier     map[string]*record.EarlierSite // the previous launcher's saved state of each site, by site name; nil unless this launcher has taken over
 
 	history    *record.OverlayHistory
 	saveWanted chan struct{} // see [Session.requestSave]; has a buffer of one

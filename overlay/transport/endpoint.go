@@ -204,7 +204,7 @@ func New(c Config) (*Endpoint, error) {
 		nodes:   make(map[wire.NodeID]*linkedNode),
 	}
 
-	restorer := &restorer{tasks: e.tasks, log: c.Logger, linked: e.links.isDirect, punches: make(map[punchKey]*savedPunch)}
+	restorer := &restorer{tasks: e.tasks, log: c.Logger, linked: e.links.isDirect, punches: make(map[punchKey]*knownPunch)}
 	e.links.broke = restorer.linkBroke
 
 	e.admission = &admission{

@@ -187,7 +187,7 @@ func (pn *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 		return err
 	}
 
-	pn.restorer.save(a, true, by, asks, func(ctx context.Context, conns iter.Seq[punchedConn]) error {
+	pn.restorer.remember(a, true, by, asks, func(ctx context.Context, conns iter.Seq[punchedConn]) error {
 		_, err := pn.connectFirst(ctx, id, conns, Options{}, tlsTimeout)
 		return err
 	})
@@ -304,7 +304,7 @@ func (pn *puncher) answer(ctx context.Context, s *Stream) error {
 		return nil
 	}
 	pn.serveAll(a.peer, a.run(ctx, answers, routing.Direct), func(by routing.Method) {
-		pn.restorer.save(a, false, by, answers, again)
+		pn.restorer.remember(a, false, by, answers, again)
 	})
 	return nil
 }

@@ -36,7 +36,7 @@ type restorer struct {
 
 	// The map is bounded, because only the launcher admits hubs.
 	mu      sync.Mutex
-	punches map[punchKey]*savedPunch
+	punches map[punchKey]*knownPunch
 }
 
 // A punchKey identifies the latest hole punch in one direction. Two hubs can complete punches in both directions at the
@@ -46,15 +46,15 @@ type punchKey struct {
 	requested bool // this node has requested the punch
 }
 
-// A savedPunch is a hole punch that has succeeded.
-type savedPunch struct {
+// A knownPunch is a hole punch that has succeeded.
+type knownPunch struct {
 	repeat    func(ctx context.Context, round time.Duration) error // runs one round, until ctx ends or it has connected
 	repeating bool
 }
 
-// save records a hole punch that has connected by the given method. It ignores a punch that is not between two hubs.
+// remember records a hole punch that has connected by the given method. It ignores a punch that is not between two hubs.
 // The calls are this node's. The function use makes a carrier of the connections that a round yields.
-func (r *restorer) save(p *punch, requested bool, by routing.Method, calls []routing.Call, use func(context.Context, iter.Seq[punchedConn]) error) {
+func (r *restorer) remember(p *punch, requested bool, by routing.Method, calls []routing.Call, use func(context.Context, iter.Seq[punchedConn]) error) {
 	if !p.joinsHubs {
 		return
 	}
@@ -79,32 +79,32 @@ func (r *restorer) save(p *punch, requested bool, by routing.Method, calls []rou
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.punches[punchKey{p.peer, requested}] = &savedPunch{repeat: repeat}
+	r.punches[punchKey{p.peer, requested}] = &knownPunch{repeat: repeat}
 }
 
-// linkBroke starts to repeat the saved hole punches with a peer. It is not called for a peer that leaves in order.
+// linkBroke starts to repeat the known hole punches with a peer. It is not called for a peer that leaves in order.
 func (r *restorer) linkBroke(peer wire.NodeID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
 	for _, key := range []punchKey{{peer, true}, {peer, false}} {
-		if saved := r.punches[key]; saved != nil && !saved.repeating {
-			saved.repeating = r.tasks.spawn(func() { r.restore(key, saved) })
+		if known := r.punches[key]; known != nil && !known.repeating {
+			known.repeating = r.tasks.spawn(func() { r.restore(key, known) })
 		}
 	}
 }
 
 // restore repeats a hole punch until it is no longer needed, or for restoreTimeout.
-func (r *restorer) restore(key punchKey, saved *savedPunch) {
+func (r *restorer) restore(key punchKey, known *knownPunch) {
 	ctx, cancel := timing.WithTimeout(r.tasks.ctx, restoreTimeout)
 	defer cancel()
 
-	for n := 0; r.continues(ctx, key, saved); n++ {
+	for n := 0; r.continues(ctx, key, known); n++ {
 		length := restoreRounds.Delay(n)
 		length -= rand.N(length / 8) // so that a hub does not always dial while the other reopens its port
 
 		round, endRound := timing.WithTimeout(ctx, length)
-		if err := saved.repeat(round, length); err != nil {
+		if err := known.repeat(round, length); err != nil {
 			r.log.Debug("direct connection not restored", "peer", key.peer, "err", err)
 		}
 		<-round.Done()
@@ -113,11 +113,11 @@ func (r *restorer) restore(key punchKey, saved *savedPunch) {
 }
 
 // continues reports whether another round is needed. If not, the next broken link starts the rounds again.
-func (r *restorer) continues(ctx context.Context, key punchKey, saved *savedPunch) bool {
+func (r *restorer) continues(ctx context.Context, key punchKey, known *knownPunch) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	isLatest := r.punches[key] == saved
-	saved.repeating = ctx.Err() == nil && isLatest && !r.linked(key.peer)
-	return saved.repeating
+	isLatest := r.punches[key] == known
+	known.repeating = ctx.Err() == nil && isLatest && !r.linked(key.peer)
+	return known.repeating
 }

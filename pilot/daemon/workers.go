@@ -75,11 +75,11 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	}
 
 	if dir := hub.SharedDir(n.boot.Session, n.boot.HubsFile); dir != "" {
-		saver := hub.Saver{Agent: n.agent, Dir: dir, Log: n.log}
-		cfg.SaveResults = saver.Save
-		n.agent.Go(saver.KeepDir)
+		stasher := hub.Stasher{Agent: n.agent, Dir: dir, Log: n.log}
+		cfg.SaveResults = stasher.Save
+		n.agent.Go(stasher.KeepDir)
 	} else if n.rescues() && !n.allocation.inJob() && !n.boot.Rented {
-		cfg.SaveResults = hub.Saver{Agent: n.agent, Dir: n.dir.Path, Log: n.log}.Save
+		cfg.SaveResults = hub.Stasher{Agent: n.agent, Dir: n.dir.Path, Log: n.log}.Save
 	}
 	if n.boot.Rented {
 		cfg.HubWait = rentedHubWait

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-// restoreAndFollowFiles restores the saved files and the checkpoint of a worker's previous attempt. It
+// restoreAndFollowFiles restores the restart files and the checkpoint of a worker's previous attempt. It
 // then starts to send the worker's checkpoints and live files, which are output files that are copied
 // while the worker runs.
 func restoreAndFollowFiles(ctx context.Context, w workerSettings, l *launch) (func(), error) {
@@ -20,7 +20,7 @@ func restoreAndFollowFiles(ctx context.Context, w workerSettings, l *launch) (fu
 		return nil, err
 	}
 	if !start.From.Root.IsZero() {
-		if err := l.restoreSavedFiles(ctx, w); err != nil {
+		if err := l.restoreRestartFiles(ctx, w); err != nil {
 			return l.follower.Close, err
 		}
 	}

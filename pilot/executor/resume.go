@@ -13,9 +13,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// restoreSavedFiles downloads the files that an earlier attempt at this site has saved, and writes them
+// restoreRestartFiles downloads the files that an earlier attempt at this site has saved, and writes them
 // over the job's input files. It omits links that point outside the worker's directory.
-func (l *launch) restoreSavedFiles(ctx context.Context, w workerSettings) error {
+func (l *launch) restoreRestartFiles(ctx context.Context, w workerSettings) error {
 	t := l.attempt
 	files := &l.x.files
 	set := staging.Name{Root: t.start.From.Root, Times: t.start.From.Times}

@@ -53,7 +53,7 @@ func writeJournal(t testing.TB, dir string, b wire.Bundle) *bundleRecord {
 		Site:     "a",
 		Pilot:    wire.NodeID{2},
 		Handover: wire.Handover{Job: job, Primary: wire.NodeID{3}, Lease: time.Hour, Bundle: b},
-		path:     filepath.Join(dir, savedRecord),
+		path:     filepath.Join(dir, stashRecord),
 	}
 	if err := r.write(index, spools); err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func TestJournalInMovedDirectory(t *testing.T) {
 		t.Errorf("got the blob %q and the error %v, want %q", got, err, journalBlob)
 	}
 
-	r, err := readRecord(filepath.Join(moved, savedRecord))
+	r, err := readRecord(filepath.Join(moved, stashRecord))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +121,7 @@ func FuzzJournal(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, record, index []byte) {
-		for name, data := range map[string][]byte{savedRecord: record, indexName: index, "output": journalBlob} {
+		for name, data := range map[string][]byte{stashRecord: record, indexName: index, "output": journalBlob} {
 			if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -129,7 +129,7 @@ func FuzzJournal(f *testing.F) {
 
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		r, recordErr := readRecord(filepath.Join(dir, savedRecord))
+		r, recordErr := readRecord(filepath.Join(dir, stashRecord))
 		blobs, err := readIndex(dir)
 		runtime.ReadMemStats(&after)
 		if err != nil {
@@ -266,7 +266,7 @@ func TestJournalIsSynced(t *testing.T) {
 	index := newBlobIndex(dir, files, job, d)
 	must(t, files.Put(job, blake3.Sum256(journalBlob), journalBlob))
 
-	r := &bundleRecord{path: filepath.Join(dir, savedRecord)}
+	r := &bundleRecord{path: filepath.Join(dir, stashRecord)}
 	if err := r.write(index, nil); !errors.Is(err, d.err) {
 		t.Errorf("got %v from a disk that cannot sync", err)
 	}

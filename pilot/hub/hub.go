@@ -249,7 +249,7 @@ func (h *Hub) Start(identity *ca.Identity, signer *ca.Signer) {
 		h.holder.resume(h.resultsDir)
 	}
 	for _, dir := range h.listeners.sharedDirs() {
-		h.holder.watchSaved(dir)
+		h.holder.watchStash(dir)
 	}
 	close(h.started)
 }

@@ -10,7 +10,7 @@
 //   - Protection from the cleaners of such places: [Shield] and [Freshen].
 //   - Files that are created on behalf of another process: [Umask].
 //   - Durable writes: [WriteFile] and [SyncTrees].
-//   - Files that another program has open, which Windows does not replace: [IsHeld] and [RetryHeld].
+//   - Files that another program has open, which Windows does not replace: [IsInUse] and [RetryInUse].
 //   - Sparse files and shared blocks: [CopySparse], [WriteSparse] and [ShareBlocks].
 //   - Many small files with few system calls: [DirCache] and [SmallReader].
 //   - Free space, and errors of a full disk: [Free] and [ErrFull].

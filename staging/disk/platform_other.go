@@ -22,9 +22,9 @@ func IsBadName(err error) bool {
 	return errors.Is(err, invalidName) || errors.Is(err, pathTooLong) || errors.Is(err, syscall.ENAMETOOLONG)
 }
 
-// IsHeld reports whether err can mean that another program has a file open. Windows denies access to
+// IsInUse reports whether err can mean that another program has a file open. Windows denies access to
 // a rename that would replace such a file, or move its directory.
-func IsHeld(err error) bool {
+func IsInUse(err error) bool {
 	const accessDenied, sharingViolation, lockViolation, userMappedFile = 5, 32, 33, 1224
 	errno, _ := errors.AsType[syscall.Errno](err)
 	return errno == accessDenied || errno == sharingViolation || errno == lockViolation || errno == userMappedFile

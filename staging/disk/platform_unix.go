@@ -24,9 +24,9 @@ func IsBadName(err error) bool {
 	return errors.Is(err, syscall.EILSEQ) || errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENAMETOOLONG)
 }
 
-// IsHeld reports whether err can mean that another program has a file open. On this system only a share of
+// IsInUse reports whether err can mean that another program has a file open. On this system only a share of
 // a Windows server has that rule.
-func IsHeld(err error) bool { return errors.Is(err, syscall.EBUSY) }
+func IsInUse(err error) bool { return errors.Is(err, syscall.EBUSY) }
 
 // HardLinks returns the device and inode of a file, and its number of hard links.
 func HardLinks(fi fs.FileInfo) (id FileID, names uint64) {

@@ -26,7 +26,7 @@ func WriteFile(path string, data []byte, perm fs.FileMode) error {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
-	if err := RetryHeld(func() error { return os.Rename(part, path) }); err != nil {
+	if err := RetryInUse(func() error { return os.Rename(part, path) }); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
 	return Sync(filepath.Dir(path))
@@ -43,7 +43,7 @@ func Replace(path string, data []byte) error {
 	_, err = f.Write(data)
 	err = errors.Join(err, f.Close())
 	if err == nil {
-		err = RetryHeld(func() error { return os.Rename(f.Name(), path) })
+		err = RetryInUse(func() error { return os.Rename(f.Name(), path) })
 	}
 	if err != nil {
 		os.Remove(f.Name())
@@ -94,7 +94,7 @@ func (fl flusher) apply(flush func(*os.File) error, dir Dir, name string) error 
 		flags = os.O_WRONLY
 	}
 
-	return RetryHeld(func() error {
+	return RetryInUse(func() error {
 		f, err := dir.OpenFile(name, flags, 0)
 		if err != nil {
 			return err
@@ -225,7 +225,7 @@ func (fl flusher) onEachDevice(flush func(*os.File) error, dirs map[string]bool)
 // ignoreUnreadable returns nil if err means that a file is gone or may not be opened, for example because
 // another program has it open.
 func ignoreUnreadable(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || IsHeld(err) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || IsInUse(err) {
 		return nil
 	}
 	return err

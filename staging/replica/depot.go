@@ -123,13 +123,13 @@ func (n *Node) findDeposit(from transport.Peer, m *wire.CheckpointWanted) (reply
 	}
 
 	if m.List {
-		return wire.VersionReply{Saved: d.savedTasks()}, nil
+		return wire.VersionReply{Saved: d.checkpointedTasks()}, nil
 	}
 	return d.resume(from.ID, m), nil
 }
 
-// savedTasks returns the value of [wire.VersionReply.Saved].
-func (d *depot) savedTasks() wire.TaskSet {
+// checkpointedTasks returns the value of [wire.VersionReply.Saved].
+func (d *depot) checkpointedTasks() wire.TaskSet {
 	tasks := slices.Collect(maps.Keys(d.missed))
 	for _, x := range d.deposits {
 		tasks = append(tasks, x.Checkpoint.Of.Rank)

@@ -151,7 +151,7 @@ func (f *Follower) Start(ctx context.Context) error {
 		f.running.Go(func() { f.depositCheckpoints(ctx) })
 	}
 	if f.checkpoints != nil && f.Task {
-		f.running.Go(func() { f.watchSavedTasks(ctx) })
+		f.running.Go(func() { f.watchCheckpointList(ctx) })
 	}
 	return nil
 }

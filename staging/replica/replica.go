@@ -47,7 +47,7 @@ type Node struct {
 	depots map[wire.JobID]*depot
 	held   map[wire.Ticket]*snapshot.Version
 	pinned map[wire.Ticket]bool // true if the snapshot has been dropped; see [Node.pin]
-	saved  map[wire.JobID]*savedList
+	lists  map[wire.JobID]*checkpointList
 
 	kept      map[wire.Ticket]keptCheckpoint // the checkpoints that outlive this hub, including those of earlier hubs
 	keptIn    map[string]int                 // the number of their records, by directory
@@ -66,7 +66,7 @@ func New(dir string) *Node {
 		depots:      make(map[wire.JobID]*depot),
 		held:        make(map[wire.Ticket]*snapshot.Version),
 		pinned:      make(map[wire.Ticket]bool),
-		saved:       make(map[wire.JobID]*savedList),
+		lists:       make(map[wire.JobID]*checkpointList),
 	}
 }
 

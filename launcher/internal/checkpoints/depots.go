@@ -170,8 +170,8 @@ func (tr *Tracker) warnOfUnheardSites() {
 	}
 }
 
-// savedTasks returns the value of [wire.DepotOrder.Saved].
-func (tr *Tracker) savedTasks() wire.TaskSet {
+// checkpointedTasks returns the value of [wire.DepotOrder.Saved].
+func (tr *Tracker) checkpointedTasks() wire.TaskSet {
 	return replica.Cover(slices.AppendSeq(slices.Collect(maps.Keys(tr.units)), maps.Keys(tr.earlier)))
 }
 
@@ -209,14 +209,14 @@ func (tr *Tracker) nextOrder(d *depot) *wire.DepotOrder {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	order.After = d.after
-	order.Saved = tr.savedTasks()
+	order.Saved = tr.checkpointedTasks()
 	order.Newer = tr.newerTasks(d)
 	return order
 }
 
 // reviewDepots queries the hubs whose last order is out of date, and chooses the checkpoints that the hubs should get.
 func (tr *Tracker) reviewDepots() {
-	tr.saved = tr.savedTasks()
+	tr.saved = tr.checkpointedTasks()
 	tr.chooseSpares()
 	for _, d := range tr.depots {
 		if !d.isOpen() {

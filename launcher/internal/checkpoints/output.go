@@ -41,7 +41,7 @@ func (tr *Tracker) dirOf(rank uint32) string { return path.Join(DirName, tr.Name
 func (tr *Tracker) remove(name string) error { return disk.Remove(filepath.Join(tr.Out.Name(), name)) }
 
 func (tr *Tracker) rename(from, to string) error {
-	return disk.RetryHeld(func() error { return tr.Out.Rename(from, to) })
+	return disk.RetryInUse(func() error { return tr.Out.Rename(from, to) })
 }
 
 // writePart writes a checkpoint into a temporary directory next to its final one. It skips links that lead

@@ -101,7 +101,7 @@ type Tracker struct {
 	dropping map[wire.NodeID]bool
 	depots   map[wire.NodeID]*depot
 	finished map[wire.NodeID]bool // the hubs whose depots are closed, or stay open for a later launcher
-	saved    wire.TaskSet         // the result of savedTasks, about a second ago
+	saved    wire.TaskSet         // the result of checkpointedTasks, about a second ago
 	spares   []uint32             // see chooseSpares
 	runners  map[uint32]runner
 	earlier  map[uint32]*earlierCheckpoint
@@ -119,7 +119,7 @@ func New(ctx context.Context, cfg Config) *Tracker {
 	k.began = time.Now()
 	k.syncDir = disk.Sync
 	k.findEarlier()
-	k.saved = k.savedTasks()
+	k.saved = k.checkpointedTasks()
 	ctx, k.stop = context.WithCancel(context.WithoutCancel(ctx))
 	k.running.Go(func() { k.run(ctx) })
 	k.running.Go(func() { k.exportLoop(ctx) })

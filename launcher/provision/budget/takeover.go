@@ -13,8 +13,8 @@ import (
 var ErrTakenOver = hint.Errorf(errors.New("no more instances are rented, because the spending cap applied only to the previous launcher"),
 	"if work remains when the run has ended, use zorilla run or zorilla rerun with --max-cost DOLLARS")
 
-// Saved is the state of a [Planner] that the next launcher needs. It can be encoded as JSON.
-type Saved struct {
+// SavedPlanner is the state of a [Planner] that the next launcher needs. It can be encoded as JSON.
+type SavedPlanner struct {
 	Config Config
 	Orders []SavedOrder
 }
@@ -28,8 +28,8 @@ type SavedOrder struct {
 }
 
 // Save returns the state for [Budget.TakeOver]. The caller must store it before it sends an order.
-func (planner *Planner) Save() Saved {
-	saved := Saved{Config: planner.cfg}
+func (planner *Planner) Save() SavedPlanner {
+	saved := SavedPlanner{Config: planner.cfg}
 	// The next launcher orders nothing, and accepts no jobs.
 	saved.Config.Types = nil
 	saved.Config.Linger = false
@@ -60,7 +60,7 @@ type Exposure struct {
 }
 
 // Exposure returns the exposure of the saved orders from now on.
-func (saved Saved) Exposure(now time.Time) (e Exposure) {
+func (saved SavedPlanner) Exposure(now time.Time) (e Exposure) {
 	for _, s := range saved.Orders {
 		o := s.Order
 		remaining := max(0, o.Count-len(s.Gone))
@@ -84,7 +84,7 @@ func (saved Saved) Exposure(now time.Time) (e Exposure) {
 
 // TakeOver adds a site whose instances an earlier launcher has ordered, and returns its planner and its orders. The
 // planner uses and releases the instances in the listing, but orders no others. The instance with the ID head has the hub.
-func (b *Budget) TakeOver(saved Saved, l iaas.Listing, head string) (*Planner, []*Order) {
+func (b *Budget) TakeOver(saved SavedPlanner, l iaas.Listing, head string) (*Planner, []*Order) {
 	planner := b.Add(saved.Config)
 	planner.takenOver = true
 	planner.proven = true

@@ -394,7 +394,7 @@ func usedNodes(site *gat.Site, made []record.Resource) bool {
 	return kind.Queue != "" && !kind.Containers && slices.ContainsFunc(made, func(m record.Resource) bool { return m.Kind == record.KindJob })
 }
 
-// removeSaved removes the keys of a run, and the checkpoints that workers saved for their next start.
+// removeSaved removes the saved state of a run, which includes its keys, and the restart files of its workers.
 func removeSaved(run *record.Dir) error {
 	dirs, err := filepath.Glob(filepath.Join(run.Path, record.SavedPrefix+"*"))
 	for _, dir := range dirs {

@@ -23,7 +23,7 @@ import (
 
 // A savedRenter is the state with which the next launcher takes over a site's instances. It contains their SSH keys.
 type savedRenter struct {
-	Plan     budget.Saved
+	Plan     budget.SavedPlanner
 	Limit    iaas.Money
 	Account  string
 	Network  string
@@ -31,10 +31,10 @@ type savedRenter struct {
 	Allow    []netip.Prefix // see [allowOf]
 	Jump     string         // the URL of the jump host, if there is one
 	User     bootstrap.Key
-	Orders   map[int]savedOrder // by number
+	Orders   map[int]savedInstance // by number
 }
 
-type savedOrder struct {
+type savedInstance struct {
 	Entry int // see order.entry
 	Host  bootstrap.Key
 }
@@ -51,7 +51,7 @@ func (renter *Renter) save() error {
 		Firewall: renter.firewall,
 		Allow:    allowOf(renter.config),
 		User:     renter.user,
-		Orders:   make(map[int]savedOrder),
+		Orders:   make(map[int]savedInstance),
 	}
 	if jump := renter.config.Cloud.Jump; jump != nil {
 		saved.Jump = jump.String()
@@ -61,7 +61,7 @@ func (renter *Renter) save() error {
 		saved.Limit = renter.limit
 	})
 	for o, state := range renter.orders {
-		saved.Orders[o.Number] = savedOrder{state.entry, state.boot.Host}
+		saved.Orders[o.Number] = savedInstance{state.entry, state.boot.Host}
 	}
 
 	data, err := json.Marshal(saved)

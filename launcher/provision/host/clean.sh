@@ -72,7 +72,7 @@ strays() {
 	done
 }
 
-# is_saving succeeds if a pilot is writing results that may not be removed; see hub.Saver.
+# is_saving succeeds if a pilot is writing results that may not be removed; see hub.Stasher.
 is_saving() {
 	[ "$discard" != true ] || return 1
 	for d in "$dir"/kept-saved-*; do

@@ -228,8 +228,8 @@ func (p *putter) retryHeld(apply func(*result) error, f *result) error {
 	if p.skipRetries {
 		return apply(f)
 	}
-	err := disk.RetryHeld(func() error { return apply(f) })
-	p.skipRetries = disk.IsHeld(err)
+	err := disk.RetryInUse(func() error { return apply(f) })
+	p.skipRetries = disk.IsInUse(err)
 	return err
 }
 
@@ -428,7 +428,7 @@ func (p *putter) cleanUp(failed map[string]bool) error {
 			continue
 		}
 		for _, c := range f.copies {
-			if err := disk.RetryHeld(func() error { return os.Remove(c.path) }); err != nil {
+			if err := disk.RetryInUse(func() error { return os.Remove(c.path) }); err != nil {
 				return err
 			}
 		}

@@ -82,7 +82,7 @@ func takeBack(out, prefix string, selects func(name string) bool) (moved, left [
 			left = append(left, path)
 			continue
 		default:
-			if err := disk.RetryHeld(func() error { return moveBelow(path, out, prefix+names[path]) }); err != nil {
+			if err := disk.RetryInUse(func() error { return moveBelow(path, out, prefix+names[path]) }); err != nil {
 				return nil, nil, err
 			}
 			moved = append(moved, path)

@@ -281,7 +281,7 @@ func (f *Follower) receive(ctx context.Context, pilot wire.Peer, m *wire.NewVers
 // in the output directory. If the session continues, Close asks its hubs and pilots to delete their copies of the
 // checkpoints.
 func (f *Follower) Close(sessionClosing func() bool) {
-	ctx, cancel := timing.WithTimeout(timing.Background(f.cfg.Timers), results.SaveTimeout)
+	ctx, cancel := timing.WithTimeout(timing.Background(f.cfg.Timers), results.ExportTimeout)
 	defer cancel()
 	f.Checkpoints.Close(ctx)
 	if !sessionClosing() {

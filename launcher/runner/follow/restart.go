@@ -46,9 +46,9 @@ func isLog(name string) bool { return name == "stdout" || name == "stderr" }
 // KeepSavedFiles copies the files that a worker saved when it was stopped to the directory for its earlier
 // attempts. It is called when the worker continues from a checkpoint at another site.
 func (f *Follower) KeepSavedFiles(rank uint32) {
-	saves := f.cfg.Outputs.Saves
-	dir := f.earlierStartDir(rank, saves.Attempt(rank))
-	saves.Export(rank, dir, func(err error) { f.reportEarlierStart(rank, dir, err) })
+	restartFiles := f.cfg.Outputs.RestartFiles
+	dir := f.earlierStartDir(rank, restartFiles.Attempt(rank))
+	restartFiles.Export(rank, dir, func(err error) { f.reportEarlierStart(rank, dir, err) })
 }
 
 // earlierStartDir returns an unused path in the output directory for the files of an attempt. Each run of

@@ -79,7 +79,7 @@ func (d workerDirs) Enter(ctx context.Context, env kind.Env) kind.Run {
 		sites: make(map[string]bool),
 		restarts: &restarts{
 			trustGuests: d.job.TrustGuests,
-			saves:       env.Outputs.Saves,
+			saves:       env.Outputs.RestartFiles,
 			follower:    env.Follower,
 			sites:       env.Session.Sites,
 			warnings:    env.Warnings,

@@ -18,7 +18,7 @@ import (
 // launcher's node uses it.
 type restarts struct {
 	trustGuests bool
-	saves       *results.Saves
+	saves       *results.RestartFiles
 	follower    *follow.Follower
 	sites       func() []*sites.Site
 	warnings    *attempt.Warnings

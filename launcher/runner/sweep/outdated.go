@@ -88,7 +88,7 @@ func (r *review) judgeResults(ctx context.Context, c *comparison, recalled map[i
 	return nil
 }
 
-// repeatDeleted repeats the named tasks whose results were deleted. Moved is as for [results.SavedTable.Deleted].
+// repeatDeleted repeats the named tasks whose results were deleted. Moved is as for [results.LoadedTable.Deleted].
 func (r *review) repeatDeleted(moved map[string]string) error {
 	deleted, err := r.saved.Deleted(r.job.Out, moved, results.SiteFiles{Dir: r.job.SiteOut, Names: r.job.SiteOutFiles})
 	r.job.SiteOutFiles = nil // the job is saved for a take-over, which does not need them

@@ -42,11 +42,11 @@ type Plan struct {
 	shared  sharedRecord // the result of [describeJob]; set by Review
 
 	// These fields are set only if the job continues an earlier run.
-	rows      *results.SavedTable // the rows of that run, until the table is opened
-	review    *review             // the changes to those rows
-	findings  findings            // of the review
-	recalled  map[int]bool        // see [recallable]
-	remaining int                 // see [kind.Traits]
+	rows      *results.LoadedTable // the rows of that run, until the table is opened
+	review    *review              // the changes to those rows
+	findings  findings             // of the review
+	recalled  map[int]bool         // see [recallable]
+	remaining int                  // see [kind.Traits]
 }
 
 // NewPlan validates a sweep, sets the job's numbers of workers, and adds the files that the tasks name to the job's

@@ -20,7 +20,7 @@ import (
 // A review decides which tasks of an earlier run change their state in a rerun.
 type review struct {
 	job   *workload.Job
-	saved *results.SavedTable
+	saved *results.LoadedTable
 
 	rows     map[int]tasks.Row // the new rows, by index
 	outdated []int             // the indices of the tasks whose checkpoints are for other inputs

@@ -110,7 +110,7 @@ func (s siteFiles) record(r *ownRecord, run []wire.Range) {
 }
 
 // checkSame returns an error if the file of an unfinished task is not as it was in the earlier run.
-func (s siteFiles) checkSame(rows *results.SavedTable) error {
+func (s siteFiles) checkSame(rows *results.LoadedTable) error {
 	job := s.job
 	if len(job.SiteValues.Files) == 0 {
 		return nil

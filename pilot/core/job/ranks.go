@@ -36,7 +36,7 @@ type rank struct {
 	claim     uint64       // number of the pilot's claim in which the attempt runs
 	began     mono.Instant // when the worker's process started
 	result    *wire.Result // the attempt's exit status and outputs; nil until it has ended
-	saved     savedFiles
+	saved     restartFiles
 
 	finished bool        // the program has ended by itself, and only its results are missing
 	ran      wire.NodeID // the pilot that has run the attempt; zero until a node has reported it

@@ -48,7 +48,7 @@ func TestStartWithoutHub(t *testing.T) {
 		f.Of = c.of
 		f.Manager = f.node.Hub
 		f.Launcher = func() (wire.NodeID, bool) { return wire.NodeID{1}, true }
-		f.node.withSavedList(f.Job, func(l *savedList) {
+		f.node.withCheckpointList(f.Job, func(l *checkpointList) {
 			if c.received != never {
 				l.record(time.Now().Add(-c.received), &wire.VersionReply{Saved: Cover([]uint32{7})})
 			}

@@ -6,18 +6,18 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// maxMoves is how often a rank may lose its saved files by moving to another site. After that, the rank is
+// maxMoves is how often a rank may lose its restart files by moving to another site. After that, the rank is
 // not restarted when a pilot's wall time ends.
 const maxMoves = 3
 
-// savedFiles are the files that a rank's next attempt starts with. When a pilot has to leave, it stops
+// restartFiles are the files that a rank's next attempt starts with. When a pilot has to leave, it stops
 // its workers, and the launcher collects the files that each has changed. Such an attempt is never done,
 // whatever its exit status. The files of an attempt whose pilot died are never used.
-type savedFiles struct {
+type restartFiles struct {
 	from wire.From
 	site string // site of the newest attempt
 
-	// superseded is set when the program has run again since the files were saved. It may have a newer checkpoint.
+	// superseded is set when the program has run again since the files were collected. It may have a newer checkpoint.
 	superseded bool
 
 	moves     int // attempts that started from scratch because the files were from another site
@@ -25,30 +25,30 @@ type savedFiles struct {
 	fruitless int // number of consecutive attempts, up to the latest, that ran out of wall time without saving new files
 }
 
-// moveTo records the site of the rank's next attempt. Saved files are restored only at the site that
+// moveTo records the site of the rank's next attempt. The files are restored only at the site that
 // wrote them, because any of them could be run as a program. A job with checkpoints continues from
 // those, and so keeps its used wall time.
-func (s *savedFiles) moveTo(site string, checkpoints bool) {
+func (f *restartFiles) moveTo(site string, checkpoints bool) {
 	switch {
-	case s.site == site: // the files stay valid at the same site
+	case f.site == site: // the files stay valid at the same site
 	case checkpoints:
-		s.from = wire.From{Used: s.from.Used}
-	case !s.from.Root.IsZero():
-		s.from = wire.From{}
-		s.moves++
+		f.from = wire.From{Used: f.from.Used}
+	case !f.from.Root.IsZero():
+		f.from = wire.From{}
+		f.moves++
 	}
-	s.site = site
+	f.site = site
 }
 
 // record stores the result of a stopped attempt that ran for the duration ran. collected reports whether
 // its changed files have reached the launcher.
-func (s *savedFiles) record(res *wire.Result, ran time.Duration, collected bool) {
+func (f *restartFiles) record(res *wire.Result, ran time.Duration, collected bool) {
 	if collected {
-		s.from = wire.From{Root: res.Root, Times: res.Times, Used: s.from.Used + ran}
-		s.superseded = false
+		f.from = wire.From{Root: res.Root, Times: res.Times, Used: f.from.Used + ran}
+		f.superseded = false
 	}
 	if res.Requeued {
-		s.from.Used = 0
+		f.from.Used = 0
 	}
 }
 
@@ -59,31 +59,31 @@ func (s *savedFiles) record(res *wire.Result, ran time.Duration, collected bool)
 //   - the rank has already moved to another site maxMoves times.
 //
 // Call futile before record.
-func (s *savedFiles) futile(res *wire.Result, collected bool) bool {
+func (f *restartFiles) futile(res *wire.Result, collected bool) bool {
 	if !res.FullWalltime {
 		return false
 	}
 
-	s.timeouts++
-	if s.moves >= maxMoves {
+	f.timeouts++
+	if f.moves >= maxMoves {
 		return true
 	}
 
 	complete := collected && res.Missing == 0
-	unchanged := complete && (res.Root == s.from.Root || res.Root.IsZero())
+	unchanged := complete && (res.Root == f.from.Root || res.Root.IsZero())
 	if complete && !unchanged {
-		s.fruitless = 0
+		f.fruitless = 0
 		return false
 	}
 
-	s.fruitless++
-	return s.fruitless > 1 || (unchanged && s.timeouts > 1)
+	f.fruitless++
+	return f.fruitless > 1 || (unchanged && f.timeouts > 1)
 }
 
 // whyFutile explains why rank i is not started again.
-func (s *savedFiles) whyFutile(i uint32) wire.Reason {
-	if s.moves >= maxMoves {
-		return wire.Reason{Code: wire.ReasonTooManyMoves, Number: int64(i), Total: int64(s.moves)}
+func (f *restartFiles) whyFutile(i uint32) wire.Reason {
+	if f.moves >= maxMoves {
+		return wire.Reason{Code: wire.ReasonTooManyMoves, Number: int64(i), Total: int64(f.moves)}
 	}
-	return wire.Reason{Code: wire.ReasonNoProgress, Number: int64(i), Total: int64(s.timeouts)}
+	return wire.Reason{Code: wire.ReasonNoProgress, Number: int64(i), Total: int64(f.timeouts)}
 }

@@ -10,20 +10,20 @@ import (
 	"time"
 )
 
-func TestRetryHeld(t *testing.T) {
+func TestRetryInUse(t *testing.T) {
 	for _, tt := range []struct {
 		err      error
 		lasts    time.Duration
 		want     error
 		min, max time.Duration
 	}{
-		{syscall.EBUSY, time.Second, nil, time.Second, heldTimeout},
-		{syscall.EBUSY, time.Hour, syscall.EBUSY, heldTimeout, 2 * heldTimeout},
+		{syscall.EBUSY, time.Second, nil, time.Second, inUseTimeout},
+		{syscall.EBUSY, time.Hour, syscall.EBUSY, inUseTimeout, 2 * inUseTimeout},
 		{syscall.EIO, time.Hour, syscall.EIO, 0, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			err := RetryHeld(func() error {
+			err := RetryInUse(func() error {
 				if time.Since(began) < tt.lasts {
 					return tt.err
 				}

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-func TestHeldFileAmongOlderResults(t *testing.T) {
+func TestFileInUseAmongOlderResults(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		heldFor     time.Duration

@@ -47,9 +47,9 @@ func includes(ranges []wire.Range, task uint32) bool {
 	return i < len(ranges) && ranges[i].First <= task
 }
 
-// A savedList is a pilot's copy of the list of a sweep's tasks that may have a checkpoint. It lets the other tasks start
+// A checkpointList is a pilot's copy of the list of a sweep's tasks that may have a checkpoint. It lets the other tasks start
 // when neither the launcher nor a hub answers. The node's mutex guards it.
-type savedList struct {
+type checkpointList struct {
 	tasks    []wire.Range
 	asked    time.Time
 	received time.Time // zero if no list has arrived
@@ -57,39 +57,39 @@ type savedList struct {
 }
 
 // record stores the outcome of a request for the list. The reply is nil if the request has failed.
-func (l *savedList) record(now time.Time, reply *wire.VersionReply) {
+func (l *checkpointList) record(now time.Time, reply *wire.VersionReply) {
 	if reply == nil {
 		l.lost = cmp.Or(l.lost, now)
 		return
 	}
-	*l = savedList{tasks: reply.Saved.Ranges(), asked: l.asked, received: now}
+	*l = checkpointList{tasks: reply.Saved.Ranges(), asked: l.asked, received: now}
 }
 
 // excludes reports whether a task is known to have had no checkpoint when the list's source last answered.
 //
 // A pilot asks only while it runs tasks. Without the limit on the age, a pilot that has been idle would start a task from
 // the beginning that another pilot has run in the meantime. See TestStartWithoutHub.
-func (l *savedList) excludes(task uint32) bool {
+func (l *checkpointList) excludes(task uint32) bool {
 	isCurrent := !l.received.IsZero() && l.lost.Sub(l.received) < maxListAge
 	return isCurrent && !includes(l.tasks, task)
 }
 
-// withSavedList calls use with the list of a job, while it holds n.mu.
-func (n *Node) withSavedList(job wire.JobID, use func(*savedList)) {
+// withCheckpointList calls use with the list of a job, while it holds n.mu.
+func (n *Node) withCheckpointList(job wire.JobID, use func(*checkpointList)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.saved[job] == nil {
-		maps.DeleteFunc(n.saved, func(_ wire.JobID, l *savedList) bool { return time.Since(l.asked) > listLifetime })
-		n.saved[job] = &savedList{}
+	if n.lists[job] == nil {
+		maps.DeleteFunc(n.lists, func(_ wire.JobID, l *checkpointList) bool { return time.Since(l.asked) > listLifetime })
+		n.lists[job] = &checkpointList{}
 	}
-	use(n.saved[job])
+	use(n.lists[job])
 }
 
-// watchSavedTasks keeps the node's [savedList] current until ctx ends. The followers of a job share that work.
-func (f *Follower) watchSavedTasks(ctx context.Context) {
+// watchCheckpointList keeps the node's [checkpointList] current until ctx ends. The followers of a job share that work.
+func (f *Follower) watchCheckpointList(ctx context.Context) {
 	for ctx.Err() == nil {
 		due := false
-		f.node.withSavedList(f.Job, func(l *savedList) {
+		f.node.withCheckpointList(f.Job, func(l *checkpointList) {
 			due = time.Since(l.asked) >= listInterval
 			if due {
 				l.asked = time.Now()
@@ -97,7 +97,7 @@ func (f *Follower) watchSavedTasks(ctx context.Context) {
 		})
 
 		if due {
-			f.updateSavedList(ctx)
+			f.updateCheckpointList(ctx)
 		}
 		backoff.Sleep(ctx, listInterval)
 	}
@@ -105,12 +105,12 @@ func (f *Follower) watchSavedTasks(ctx context.Context) {
 	// The hub may have ended since the last request. The next one is made only when a pilot has become the manager,
 	// and the list would then count as too old. See TestCheckpointSweepLosesHub.
 	if f.node.Hub().IsZero() && f.isLauncherAway() {
-		f.node.withSavedList(f.Job, func(l *savedList) { l.record(time.Now(), nil) })
+		f.node.withCheckpointList(f.Job, func(l *checkpointList) { l.record(time.Now(), nil) })
 	}
 }
 
-// updateSavedList asks for the tasks that may have a checkpoint.
-func (f *Follower) updateSavedList(ctx context.Context) {
+// updateCheckpointList asks for the tasks that may have a checkpoint.
+func (f *Follower) updateCheckpointList(ctx context.Context) {
 	var reply *wire.VersionReply
 	source := f.node.Hub()
 	if source.IsZero() && !f.isLauncherAway() {
@@ -124,17 +124,17 @@ func (f *Follower) updateSavedList(ctx context.Context) {
 	}
 
 	if ctx.Err() == nil {
-		f.node.withSavedList(f.Job, func(l *savedList) { l.record(time.Now(), reply) })
+		f.node.withCheckpointList(f.Job, func(l *checkpointList) { l.record(time.Now(), reply) })
 	}
 }
 
 // startWithoutHub returns an empty reply if a task has no checkpoint, and otherwise [ErrNeedsLauncher]. The list covers
 // the attempts that the launcher and the hub have started. The manager has counted those that have run since.
 func (f *Follower) startWithoutHub(ctx context.Context) (*wire.VersionReply, error) {
-	f.updateSavedList(ctx)
-	isUnsaved := false
-	f.node.withSavedList(f.Job, func(l *savedList) { isUnsaved = l.excludes(f.Of.Rank) })
-	if !isUnsaved || f.Of.Attempt > 1 {
+	f.updateCheckpointList(ctx)
+	hasNoCheckpoint := false
+	f.node.withCheckpointList(f.Job, func(l *checkpointList) { hasNoCheckpoint = l.excludes(f.Of.Rank) })
+	if !hasNoCheckpoint || f.Of.Attempt > 1 {
 		return nil, ErrNeedsLauncher
 	}
 	return &wire.VersionReply{}, nil

@@ -18,32 +18,32 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// A heldError lists the files that were not removed, because another program has them open.
-type heldError struct {
+// An inUseError lists the files that were not removed, because another program has them open.
+type inUseError struct {
 	error
 	names []string
 }
 
-func (e *heldError) Unwrap() error { return e.error }
+func (e *inUseError) Unwrap() error { return e.error }
 
 // removeEach calls remove with each name. It continues after a file that another program has open, and retries such
-// files briefly. If some remain, the error is a [*heldError].
+// files briefly. If some remain, the error is an [*inUseError].
 func removeEach(names []string, remove func(name string) error) error {
-	return disk.RetryHeld(func() error {
-		var held heldError
+	return disk.RetryInUse(func() error {
+		var inUse inUseError
 		for _, name := range names {
-			if err := remove(name); disk.IsHeld(err) {
-				held = heldError{err, append(held.names, name)}
+			if err := remove(name); disk.IsInUse(err) {
+				inUse = inUseError{err, append(inUse.names, name)}
 			} else if err != nil {
 				return err
 			}
 		}
 
-		names = held.names
+		names = inUse.names
 		if len(names) == 0 {
 			return nil
 		}
-		return &held
+		return &inUse
 	})
 }
 
@@ -63,21 +63,21 @@ func removeEntries(root *os.Root, dir string, remove removeFunc) error {
 	return removeEach(names, func(name string) error { return remove(root, path.Join(dir, name)) })
 }
 
-// skipHeld turns a [*heldError] about outdated files in a subdirectory of the output directory into a warning. Results
+// skipInUse turns an [*inUseError] about outdated files in a subdirectory of the output directory into a warning. Results
 // with the same names then become substitutes. With --out . it returns the error, because the outdated files would be
 // put in place.
-func (o *Outputs) skipHeld(dir string, err error) error {
-	held, ok := errors.AsType[*heldError](err)
+func (o *Outputs) skipInUse(dir string, err error) error {
+	inUse, ok := errors.AsType[*inUseError](err)
 	if !ok || o.cfg.InPlace {
 		return err
 	}
 
 	const maxNames = 20
 	var shown []string
-	for _, name := range held.names[:min(maxNames, len(held.names))] {
+	for _, name := range inUse.names[:min(maxNames, len(inUse.names))] {
 		shown = append(shown, format.Shown(format.Shortened(path.Join(dir, name), 200)))
 	}
-	text := "these files are outdated, and cannot be removed while another program has them open: " + shortlist.Join(shown, len(held.names))
+	text := "these files are outdated, and cannot be removed while another program has them open: " + shortlist.Join(shown, len(inUse.names))
 	o.cfg.Events.Emit(record.Warned{Text: hint.Add(text, "close that program, and remove the files")})
 	return nil
 }
@@ -90,7 +90,7 @@ var ErrPartlyPlaced = errors.New("only some files of a task are in place")
 // that directory. PlaceTask then replaces its entries one by one.
 func (o *Outputs) PlaceTask(d *Dir, index int, from string) error {
 	err := d.Place(index, from)
-	if _, occupied := errors.AsType[*occupiedError](err); !occupied || !disk.IsHeld(err) {
+	if _, occupied := errors.AsType[*occupiedError](err); !occupied || !disk.IsInUse(err) {
 		return err
 	}
 	return o.replaceEntries(tasks.Name(d.sweep.Number(index)), from, disk.RemoveBelow)
@@ -103,7 +103,7 @@ func (o *Outputs) replaceEntries(dir, from string, remove removeFunc) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := o.skipHeld(dir, removeEntries(o.cfg.Out.Root, dir, remove)); err != nil {
+	if err := o.skipInUse(dir, removeEntries(o.cfg.Out.Root, dir, remove)); err != nil {
 		return err
 	}
 	to, err := o.cfg.Out.Root.OpenRoot(dir)
@@ -116,7 +116,7 @@ func (o *Outputs) replaceEntries(dir, from string, remove removeFunc) error {
 		name := e.Name()
 		as := staging.FreeName(to, e.Name())
 		move := func() error { return os.Rename(filepath.Join(from, name), filepath.Join(o.cfg.Out.Path, dir, as)) }
-		if err := disk.RetryHeld(move); err != nil {
+		if err := disk.RetryInUse(move); err != nil {
 			return fmt.Errorf("%w: %s", ErrPartlyPlaced, DiskReason(err)) // do not wrap err, because callers retry it
 		}
 		if as != name {
