@@ -20,6 +20,19 @@
 //	remove     leave the session, and write the last results
 //	conclude   emit the last event, and write the report
 //
+// A jobRun holds the state of one job. All its methods are in these files:
+//
+//	job.go           check, open and describe the job
+//	job_outdir.go    create the output directory
+//	job_parts.go     connect and close its parts
+//	job_submit.go    give it to the launcher's node
+//	job_hubs.go      serve the hubs that may manage it
+//	job_wait.go      wait for its end, or cancel it
+//	job_collect.go   collect the results that sites still have after its end
+//	job_siteout.go   results that go to a site (--out SITE:/PATH)
+//	job_inplace.go   results that go into the project (--out .)
+//	job_conclude.go  its exit status and report
+//
 // A job consists of parts, which Runner.newParts connects. The larger ones are the packages below this one: inputs,
 // packages, follow (live files and checkpoints), and the two kinds of job, gang and sweep. The runner uses those two
 // through the interfaces of package kind.

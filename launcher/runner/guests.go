@@ -1,27 +1,9 @@
 package runner
 
 import (
-	"slices"
-
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
-
-// mayGetGuests reports whether guests can join a session with the given sites, and run the job.
-func (j *jobRun) mayGetGuests(requests []sites.PilotRequest) bool {
-	return j.job.Guests && provision.HasPublicHub(j.cfg.Listen, requests)
-}
-
-// checkCapacity returns an error if it is certain that the job cannot start in a session with the given sites.
-func (j *jobRun) checkCapacity(requests []sites.PilotRequest) error {
-	if j.mayGetGuests(requests) {
-		return nil
-	}
-	allowed := slices.DeleteFunc(slices.Clone(requests), func(r sites.PilotRequest) bool { return !j.job.AllowsSite(r.Site.Name) })
-	return sites.CapacityOf(j.job.Needs(), allowed).Err()
-}
 
 // guestNotices tells the user when a job needs guests, and how to get them.
 type guestNotices struct {

@@ -2,10 +2,12 @@ package runner
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -60,7 +62,7 @@ type jobRun struct {
 	requests  stopRequests
 	cutShort  bool           // the launcher has stopped waiting for the results of a stopped job
 	resumable bool           // another launcher can take the job over
-	endedAs   record.Outcome // set by [takeOver.reopen] if the job has ended under an earlier launcher; see collect.go
+	endedAs   record.Outcome // set by [takeOver.reopen] if the job has ended under an earlier launcher; see job_collect.go
 
 	// The fields in this group are for a sweep that runs in passes.
 	laterPass       bool // the job repeats the tasks of an earlier pass
@@ -194,6 +196,35 @@ func (j *jobRun) mayRunElsewhere() bool { return j.job.Guests || hasRemoteSite(j
 // hasRemoteSite reports whether some site is another machine.
 func hasRemoteSite(list []*sites.Site) bool {
 	return slices.ContainsFunc(list, provision.IsRemote)
+}
+
+// mayGetGuests reports whether guests can join a session with the given sites, and run the job.
+func (j *jobRun) mayGetGuests(requests []sites.PilotRequest) bool {
+	return j.job.Guests && provision.HasPublicHub(j.cfg.Listen, requests)
+}
+
+// checkCapacity returns an error if it is certain that the job cannot start in a session with the given sites.
+func (j *jobRun) checkCapacity(requests []sites.PilotRequest) error {
+	if j.mayGetGuests(requests) {
+		return nil
+	}
+	allowed := slices.DeleteFunc(slices.Clone(requests), func(r sites.PilotRequest) bool { return !j.job.AllowsSite(r.Site.Name) })
+	return sites.CapacityOf(j.job.Needs(), allowed).Err()
+}
+
+// readStdinEarly reads the standard input of a rerun, which compares it with the earlier one before it has a state
+// directory. It returns the path of a temporary file, or "". The caller removes that file when the job has ended.
+func (j *jobRun) readStdinEarly(ctx context.Context, stop Stopper) (string, error) {
+	if j.job.EarlierRun == "" || j.job.StdinFrom == nil {
+		return "", nil
+	}
+	state, err := record.OpenState(j.cfg.State)
+	if err != nil {
+		return "", err
+	}
+
+	copied := inputs.StdinCopy(filepath.Join(state.RunsDir(), j.job.EarlierRun)) + "-" + j.name
+	return copied, stop.During(ctx, func(ctx context.Context) error { return j.job.ReadStdin(ctx, copied) })
 }
 
 // open creates the job's output directory, or opens that of the run which the job continues. Then it calls writeRecord,
@@ -345,4 +376,20 @@ func (j *jobRun) tick() {
 	if j.endedAs == "" {
 		j.readiness.report(time.Now())
 	}
+}
+
+// info returns the state of the job.
+func (j *jobRun) info() JobInfo {
+	workers, used := j.meter.Read(time.Now())
+	info := JobInfo{
+		Run:     j.name,
+		Command: j.job.CommandLine,
+		Began:   j.began,
+		Workers: workers,
+		Waits:   j.demand.Waits(),
+	}
+	for _, seconds := range used {
+		info.CoreSeconds += seconds
+	}
+	return info
 }

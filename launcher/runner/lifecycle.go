@@ -162,21 +162,6 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 	return end, err
 }
 
-// readStdinEarly reads the standard input of a rerun, which compares it with the earlier one before it has a state
-// directory. It returns the path of a temporary file, or "". The caller removes that file when the job has ended.
-func (j *jobRun) readStdinEarly(ctx context.Context, stop Stopper) (string, error) {
-	if j.job.EarlierRun == "" || j.job.StdinFrom == nil {
-		return "", nil
-	}
-	state, err := record.OpenState(j.cfg.State)
-	if err != nil {
-		return "", err
-	}
-
-	copied := inputs.StdinCopy(filepath.Join(state.RunsDir(), j.job.EarlierRun)) + "-" + j.name
-	return copied, stop.During(ctx, func(ctx context.Context) error { return j.job.ReadStdin(ctx, copied) })
-}
-
 // moveStdin takes over the copy of the standard input that a client has left in the directory of a
 // named session. The job may outlive that client.
 func (r *Runner) moveStdin(j *jobRun) error {

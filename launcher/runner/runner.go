@@ -315,19 +315,3 @@ func (r *Runner) Info() Info {
 	slices.SortFunc(info.Jobs, func(a, b JobInfo) int { return a.Began.Compare(b.Began) })
 	return info
 }
-
-// info returns the state of the job.
-func (j *jobRun) info() JobInfo {
-	workers, used := j.meter.Read(time.Now())
-	info := JobInfo{
-		Run:     j.name,
-		Command: j.job.CommandLine,
-		Began:   j.began,
-		Workers: workers,
-		Waits:   j.demand.Waits(),
-	}
-	for _, seconds := range used {
-		info.CoreSeconds += seconds
-	}
-	return info
-}

@@ -180,27 +180,6 @@ func (r *Runner) awaitHubOrder(ctx context.Context, id wire.JobID, name string) 
 	})
 }
 
-func (j *jobRun) answerHub(ctx context.Context, from transport.Peer, q *hub.Query) (a hub.Answer, err error) {
-	site := from.Site
-	switch {
-	case q.IsReport():
-		j.run.AwaitSaved(ctx) // the user may switch the machine off as soon as the site is reported as ready
-		j.follower.Checkpoints.AwaitDepot(ctx, site)
-		j.readiness.answered(site, from.ID, q.Cached, wire.Text(q.Trouble))
-
-	case len(q.Tasks) > 0:
-		ranges := make([]wire.Range, len(q.Tasks))
-		for i, index := range q.Tasks {
-			ranges[i] = wire.Range{First: index, Count: 1}
-		}
-		a.Inputs, err = j.run.TaskInputs(ctx, ranges)
-
-	default:
-		a.Packages, err = j.packages.ForHub(ctx, site, q)
-	}
-	return a, err
-}
-
 // answerVersions handles a pilot's message about the live files or checkpoints of an attempt that it runs.
 func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error) {
 	var id wire.JobID

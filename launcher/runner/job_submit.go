@@ -79,6 +79,30 @@ func (j *jobRun) submit(ctx context.Context) error {
 	return nil
 }
 
+// prepareTakeOver saves the state that this launcher's successor could not derive from the command. In a successor,
+// it adds the state of the earlier launchers to spec.
+func (j *jobRun) prepareTakeOver(spec *job.Spec) error {
+	h := j.handover
+	if !h.possible {
+		return nil
+	}
+	spec.Epoch = h.keys.Epoch
+
+	if j.job.Resume {
+		if h.keys.Jobs[j.name].Packages != j.job.Packages.Digest() {
+			j.events.Emit(record.Warned{Text: "the packages have changed since the run began, and new pilots will get the new versions"})
+		}
+		j.run.Restore(spec)
+		return nil
+	}
+
+	saved, err := newSavedJob(j)
+	if err != nil {
+		return err
+	}
+	return j.run.Save(spec, func() error { return h.register(saved) })
+}
+
 // startPrimary makes the launcher's node the job's primary.
 func (j *jobRun) startPrimary(ctx context.Context, spec job.Spec) error {
 	answer := make(chan error, 1)

@@ -50,7 +50,7 @@ func (r *Runner) recordEnd(j *jobRun, end core.JobEnded) {
 	var err error
 	saved, isSaved := r.keys.Job(j.name)
 	if !isSaved || saved.Job != j.jobID {
-		saved, err = j.savedJob()
+		saved, err = newSavedJob(j)
 	}
 	saved.Begun = true
 	saved.Ended = cmp.Or(end.Outcome, job.Sites)
