@@ -397,8 +397,7 @@ func (s *Site) leftIdle(reason wire.Reason) bool {
 	return reason.Code == wire.ReasonNoWork || reason.Code == wire.ReasonLeaseOver || s.deps.Demand.Workload().Jobs == 0
 }
 
-// runsTasks reports whether the workers run the tasks of a sweep. That is always so for a session taken
-// over from a previous launcher, because only sweeps can be taken over.
+// runsTasks reports whether the workers run the tasks of a sweep. After a takeover, the saved job says so.
 func (s *Site) runsTasks() bool { return s.cfg.Needs.Elastic || (s.earlier != nil && s.earlier.Sweep) }
 
 // addHost registers a host for the cleanup.

@@ -11,6 +11,7 @@
 // starts nothing and writes nothing. Relative paths are resolved against Spec.Dir, not against the current
 // directory.
 //
-// The packages below this one each do one part of that work: command, jobscript, tasks, project and
-// packages. On Windows, package winpath first converts the paths of the Spec.
+// The packages below this one each do one part of that work: jobscript, tasks and project. Package
+// launcher/internal/command interprets the command, and launcher/software finds the packages.
+// On Windows, package winpath first converts the paths of the Spec.
 package workload

@@ -26,8 +26,8 @@ const (
 	nearHolders = 2           // number of pilots that are asked for files before the launcher
 )
 
-// A sweepCache caches the files of one sweep on a hub.
-type sweepCache struct {
+// A jobCache caches the files of one gang or sweep on a hub.
+type jobCache struct {
 	hub         *caches
 	job         wire.JobID
 	cancel      context.CancelFunc
@@ -51,7 +51,7 @@ type sweepCache struct {
 	served   []staging.Source
 }
 
-// A download is the transfer of one fallback by [sweepCache.prefetch].
+// A download is the transfer of one fallback by [jobCache.prefetch].
 type download struct {
 	want wire.PackagesWanted
 	done chan struct{}
@@ -61,27 +61,27 @@ type download struct {
 // only as many inputs as necessary.
 type taskBlock struct {
 	lease *lease // its directory has a subdirectory for each task that has input files
-	tasks int    // number of entries in sweepCache.tasks that refer to the block
+	tasks int    // number of entries in jobCache.tasks that refer to the block
 }
 
-func (s *sweepCache) launcher() wire.NodeID { return s.appointment.Load().Mandate.By }
+func (c *jobCache) launcher() wire.NodeID { return c.appointment.Load().Mandate.By }
 
-func (s *sweepCache) wakeUp() {
+func (c *jobCache) wakeUp() {
 	select {
-	case s.wake <- struct{}{}:
+	case c.wake <- struct{}{}:
 	default:
 	}
 }
 
 // run keeps the cache up to date until ctx ends, and then removes it.
-func (s *sweepCache) run(ctx context.Context) {
-	defer s.remove()
+func (c *jobCache) run(ctx context.Context) {
+	defer c.remove()
 
-	s.fallbacks = guessFallbacks(ctx, &s.appointment.Load().Program)
+	c.fallbacks = guessFallbacks(ctx, &c.appointment.Load().Program)
 	prefetchOnce := sync.OnceFunc(func() {
-		for _, want := range s.fallbacks {
-			if err := s.prefetch(ctx, want); err != nil {
-				s.hub.log.Info("cannot fetch a fallback for queued pilots", "job", s.job.Short(), "error", err)
+		for _, want := range c.fallbacks {
+			if err := c.prefetch(ctx, want); err != nil {
+				c.hub.log.Info("cannot fetch a fallback for queued pilots", "job", c.job.Short(), "error", err)
 			}
 		}
 	})
@@ -94,26 +94,26 @@ func (s *sweepCache) run(ctx context.Context) {
 	var reported state
 	for retryAt := time.Now(); ; {
 		select {
-		case <-s.wake:
+		case <-c.wake:
 		case <-ctx.Done():
 			return
 		}
 
-		if a := s.appointment.Load(); a.Queue || a.Later { // the site may get workers
+		if a := c.appointment.Load(); a.Queue || a.Later { // the site may get workers
 			prefetchOnce()
 		}
-		if time.Now().Before(retryAt) || s.appointment.Load().Later {
+		if time.Now().Before(retryAt) || c.appointment.Load().Later {
 			continue
 		}
-		now := state{launcher: s.launcher(), cached: s.appointment.Load().Queue}
-		if err := s.fill(ctx); err != nil {
-			s.hub.log.Info("cannot cache the sweep's files", "job", s.job.Short(), "error", err)
+		now := state{launcher: c.launcher(), cached: c.appointment.Load().Queue}
+		if err := c.fill(ctx); err != nil {
+			c.hub.log.Info("cannot cache the sweep's files", "job", c.job.Short(), "error", err)
 			now.trouble = wire.Text(err.Error())
 			retryAt = time.Now().Add(retryDelay)
 		}
 
 		if now != reported {
-			if _, err := s.ask(ctx, Query{Trouble: now.trouble, Cached: now.cached}); err == nil {
+			if _, err := c.ask(ctx, Query{Trouble: now.trouble, Cached: now.cached}); err == nil {
 				reported = now
 			}
 		}
@@ -121,49 +121,49 @@ func (s *sweepCache) run(ctx context.Context) {
 }
 
 // prefetch fetches a fallback, such as a Java runtime, if the site's first pilot is still queued.
-func (s *sweepCache) prefetch(ctx context.Context, want wire.PackagesWanted) error {
-	if near, err := s.nearPilots(ctx); err != nil || len(near) > 0 {
+func (c *jobCache) prefetch(ctx context.Context, want wire.PackagesWanted) error {
+	if near, err := c.nearPilots(ctx); err != nil || len(near) > 0 {
 		return err
 	}
 
-	if err := s.open(ctx); err != nil {
+	if err := c.open(ctx); err != nil {
 		return err
 	}
 
 	done := make(chan struct{})
 	defer close(done)
-	s.download.Store(&download{want, done})
+	c.download.Store(&download{want, done})
 	q := Query{Fallbacks: []wire.PackagesWanted{want}}
-	return s.lease.use(ctx, func(ctx context.Context) error { return s.fetchPackages(ctx, q) })
+	return c.lease.use(ctx, func(ctx context.Context) error { return c.fetchPackages(ctx, q) })
 }
 
-// fill fetches the missing files that the hub needs to run its current share of the sweep without the
+// fill fetches the missing files that the hub needs to run its current share of the job without the
 // launcher.
-func (s *sweepCache) fill(ctx context.Context) error {
-	a := s.appointment.Load()
+func (c *jobCache) fill(ctx context.Context) error {
+	a := c.appointment.Load()
 	if !a.Queue && !a.Inputs {
 		return nil // the pilots already have all files
 	}
 	if a.Queue {
-		if err := s.open(ctx); err != nil {
+		if err := c.open(ctx); err != nil {
 			return err
 		}
-		if err := s.lease.use(ctx, func(ctx context.Context) error { return s.fetchProgram(ctx, &a.Program) }); err != nil {
+		if err := c.lease.use(ctx, func(ctx context.Context) error { return c.fetchProgram(ctx, &a.Program) }); err != nil {
 			return err
 		}
-		s.complete.Store(s.lease)
+		c.complete.Store(c.lease)
 	}
 
 	for a.Inputs {
-		missing := s.missing(a.Partition.Ranges())
+		missing := c.missing(a.Partition.Ranges())
 		if len(missing) == 0 {
 			return nil
 		}
 		for block := range slices.Chunk(missing, maxTasks) {
-			if err := s.fetchTasks(ctx, block); err != nil {
+			if err := c.fetchTasks(ctx, block); err != nil {
 				return err
 			}
-			if newer := s.appointment.Load(); newer != a {
+			if newer := c.appointment.Load(); newer != a {
 				a = newer
 				break
 			}
@@ -173,62 +173,62 @@ func (s *sweepCache) fill(ctx context.Context) error {
 }
 
 // open opens a store for the job's files and packages, unless there is one that has not been evicted.
-func (s *sweepCache) open(ctx context.Context) (err error) {
-	if s.lease != nil && !s.lease.ended() {
+func (c *jobCache) open(ctx context.Context) (err error) {
+	if c.lease != nil && !c.lease.ended() {
 		return nil
 	}
 
-	fresh := s.hub.storage.newLease(contentInputs)
-	s.mu.Lock()
-	s.lease = fresh
-	s.packages = nil
-	s.mu.Unlock()
+	fresh := c.hub.storage.newLease(contentInputs)
+	c.mu.Lock()
+	c.lease = fresh
+	c.packages = nil
+	c.mu.Unlock()
 
-	s.sets = make(map[staging.Name]bool)
-	if s.store, err = s.lease.openStore(ctx, s.job); err != nil {
-		s.lease.end()
+	c.sets = make(map[staging.Name]bool)
+	if c.store, err = c.lease.openStore(ctx, c.job); err != nil {
+		c.lease.end()
 	}
 	return err
 }
 
-func (s *sweepCache) serve(src staging.Source) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.served = append(s.served, src)
-	s.hub.agent.Library().Add(s.job, src)
+func (c *jobCache) serve(src staging.Source) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.served = append(c.served, src)
+	c.hub.agent.Library().Add(c.job, src)
 }
 
-func (s *sweepCache) request(set staging.Name, holders ...wire.NodeID) staging.Request {
-	return staging.Request{Job: s.job, Set: set, Holders: append(holders, s.launcher()), Log: s.hub.log,
+func (c *jobCache) request(set staging.Name, holders ...wire.NodeID) staging.Request {
+	return staging.Request{Job: c.job, Set: set, Holders: append(holders, c.launcher()), Log: c.hub.log,
 		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
-			return s.hub.agent.OpenStream(ctx, holder, wire.StreamFetch)
+			return c.hub.agent.OpenStream(ctx, holder, wire.StreamFetch)
 		}}
 }
 
 // fetchProgram fetches the job's files and packages.
-func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
-	if err := s.fetch(ctx, staging.Name{Root: p.Root, Times: p.Times}); err != nil || len(p.Packages) == 0 {
+func (c *jobCache) fetchProgram(ctx context.Context, p *wire.Program) error {
+	if err := c.fetch(ctx, staging.Name{Root: p.Root, Times: p.Times}); err != nil || len(p.Packages) == 0 {
 		return err
 	}
-	return s.fetchPackages(ctx, Query{Platform: install.Platform(), Fallbacks: s.fallbacks})
+	return c.fetchPackages(ctx, Query{Platform: install.Platform(), Fallbacks: c.fallbacks})
 }
 
 // fetchPackages fetches the packages with which the launcher answers q.
-func (s *sweepCache) fetchPackages(ctx context.Context, q Query) error {
-	answer, err := s.ask(ctx, q)
+func (c *jobCache) fetchPackages(ctx context.Context, q Query) error {
+	answer, err := c.ask(ctx, q)
 	if err != nil {
 		return err
 	}
 
 	for _, p := range answer.Packages {
-		if err := s.fetch(ctx, p.Set); err != nil {
+		if err := c.fetch(ctx, p.Set); err != nil {
 			return err
 		}
 
-		s.mu.Lock()
-		s.packages = slices.DeleteFunc(s.packages, func(old Packages) bool { return old.Wanted.Same(&p.Wanted) })
-		s.packages = append(s.packages, p)
-		s.mu.Unlock()
+		c.mu.Lock()
+		c.packages = slices.DeleteFunc(c.packages, func(old Packages) bool { return old.Wanted.Same(&p.Wanted) })
+		c.packages = append(c.packages, p)
+		c.mu.Unlock()
 	}
 	return nil
 }
@@ -262,11 +262,11 @@ func guessFallbacks(ctx context.Context, p *wire.Program) (wanted []wire.Package
 }
 
 // nearPilots returns up to nearHolders pilots of the hub's site.
-func (s *sweepCache) nearPilots(ctx context.Context) ([]wire.NodeID, error) {
+func (c *jobCache) nearPilots(ctx context.Context) ([]wire.NodeID, error) {
 	var near []wire.NodeID
-	err := s.hub.agent.Call(ctx, func(_ mono.Instant, n *core.Node) {
+	err := c.hub.agent.Call(ctx, func(_ mono.Instant, n *core.Node) {
 		for _, p := range n.Peers() {
-			if p.Role == wire.RolePilot && p.Site == s.appointment.Load().Mandate.Site && len(near) < nearHolders {
+			if p.Role == wire.RolePilot && p.Site == c.appointment.Load().Mandate.Site && len(near) < nearHolders {
 				near = append(near, p.ID)
 			}
 		}
@@ -278,38 +278,38 @@ func (s *sweepCache) nearPilots(ctx context.Context) ([]wire.NodeID, error) {
 }
 
 // fetch downloads a file set into the store, preferably from pilots of the hub's site.
-func (s *sweepCache) fetch(ctx context.Context, set staging.Name) error {
-	if s.sets[set] {
+func (c *jobCache) fetch(ctx context.Context, set staging.Name) error {
+	if c.sets[set] {
 		return nil
 	}
-	near, err := s.nearPilots(ctx)
+	near, err := c.nearPilots(ctx)
 	if err == nil {
-		err = s.store.Fetch(ctx, s.request(set, near...))
+		err = c.store.Fetch(ctx, c.request(set, near...))
 	}
 	if err != nil {
 		return err
 	}
 
-	s.sets[set] = true
-	if !s.hub.storage.fillsCache {
+	c.sets[set] = true
+	if !c.hub.storage.fillsCache {
 		return nil
 	}
-	if err := s.store.AddToCache(s.job); err != nil {
-		s.hub.log.Warn("cannot add files to the site's cache", "error", err)
+	if err := c.store.AddToCache(c.job); err != nil {
+		c.hub.log.Warn("cannot add files to the site's cache", "error", err)
 	}
 	return nil
 }
 
 // packagesFor returns the cached set that answers want. It waits if that set is being prefetched.
-func (s *sweepCache) packagesFor(want *wire.PackagesWanted) (staging.Name, error) {
-	if d := s.download.Load(); d != nil && d.want.Same(want) {
+func (c *jobCache) packagesFor(want *wire.PackagesWanted) (staging.Name, error) {
+	if d := c.download.Load(); d != nil && d.want.Same(want) {
 		<-d.done
 	}
 
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, p := range s.packages {
-		if p.Wanted.Same(want) && !s.lease.ended() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.packages {
+		if p.Wanted.Same(want) && !c.lease.ended() {
 			return p.Set, nil
 		}
 	}
@@ -321,16 +321,16 @@ func taskName(index uint32) string { return strconv.FormatUint(uint64(index), 10
 // missing removes the inputs of tasks that are no longer in share, the tasks that this site would run
 // without the launcher. It returns the tasks whose inputs are not cached. The list is in descending order,
 // because the launcher dispatches from the lowest index.
-func (s *sweepCache) missing(share []wire.Range) (list []uint32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i, block := range s.tasks {
+func (c *jobCache) missing(share []wire.Range) (list []uint32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, block := range c.tasks {
 		at := sort.Search(len(share), func(k int) bool { return i < share[k].First+share[k].Count })
 		inShare := at < len(share) && i >= share[at].First
 		if inShare && !block.lease.ended() {
 			continue
 		}
-		delete(s.tasks, i)
+		delete(c.tasks, i)
 		block.tasks--
 		if block.tasks == 0 {
 			block.lease.end()
@@ -339,7 +339,7 @@ func (s *sweepCache) missing(share []wire.Range) (list []uint32) {
 
 	for _, r := range share {
 		for i := r.First; i < r.First+r.Count; i++ {
-			if s.tasks[i] == nil {
+			if c.tasks[i] == nil {
 				list = append(list, i)
 			}
 		}
@@ -349,25 +349,25 @@ func (s *sweepCache) missing(share []wire.Range) (list []uint32) {
 }
 
 // fetchTasks fetches the per-task inputs of tasks that are not cached.
-func (s *sweepCache) fetchTasks(ctx context.Context, tasks []uint32) error {
-	answer, err := s.ask(ctx, Query{Tasks: tasks})
+func (c *jobCache) fetchTasks(ctx context.Context, tasks []uint32) error {
+	answer, err := c.ask(ctx, Query{Tasks: tasks})
 	if err != nil {
 		return err
 	}
 
-	block := &taskBlock{lease: s.hub.storage.newLease(contentInputs), tasks: len(tasks)}
+	block := &taskBlock{lease: c.hub.storage.newLease(contentInputs), tasks: len(tasks)}
 	if !answer.Inputs.Root.IsZero() {
-		err := block.lease.use(ctx, func(ctx context.Context) error { return block.fetch(ctx, s.request(answer.Inputs), &s.seen) })
+		err := block.lease.use(ctx, func(ctx context.Context) error { return block.fetch(ctx, c.request(answer.Inputs), &c.seen) })
 		if err != nil {
 			block.lease.end()
 			return err
 		}
 	}
 
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, i := range tasks {
-		s.tasks[i] = block
+		c.tasks[i] = block
 	}
 	return nil
 }
@@ -392,14 +392,14 @@ func (b *taskBlock) fetch(ctx context.Context, r staging.Request, seen *staging.
 }
 
 // prepare builds and serves the file set with the per-task inputs of a batch.
-func (s *sweepCache) prepare(ctx context.Context, batch []wire.Range) (staging.Name, error) {
+func (c *jobCache) prepare(ctx context.Context, batch []wire.Range) (staging.Name, error) {
 	var inputs []staging.Input
 	var leases []*lease
 	for _, r := range batch {
 		for i := r.First; i < r.First+r.Count; i++ {
-			s.mu.Lock()
-			block := s.tasks[i]
-			s.mu.Unlock()
+			c.mu.Lock()
+			block := c.tasks[i]
+			c.mu.Unlock()
 			if block == nil {
 				return staging.Name{}, errMissing
 			}
@@ -424,22 +424,22 @@ func (s *sweepCache) prepare(ctx context.Context, batch []wire.Range) (staging.N
 	if len(inputs) == 0 || err != nil {
 		return staging.Name{}, err
 	}
-	s.serve(built.Set)
+	c.serve(built.Set)
 	return built.Name(), nil
 }
 
-func (s *sweepCache) remove() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, src := range s.served {
-		s.hub.agent.Library().Remove(s.job, src)
+func (c *jobCache) remove() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, src := range c.served {
+		c.hub.agent.Library().Remove(c.job, src)
 	}
-	for _, block := range s.tasks {
+	for _, block := range c.tasks {
 		block.lease.end()
 	}
-	clear(s.tasks)
-	if s.lease != nil {
-		s.lease.end()
+	clear(c.tasks)
+	if c.lease != nil {
+		c.lease.end()
 	}
 }
 

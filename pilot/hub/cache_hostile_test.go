@@ -24,7 +24,7 @@ func TestHostileLauncher(t *testing.T) {
 	if err := a.Call(ctx, func(mono.Instant, *core.Node) {}); err != nil { // waits until the agent runs
 		t.Fatal(err)
 	}
-	s := &sweepCache{hub: &caches{agent: a}}
+	s := &jobCache{hub: &caches{agent: a}}
 	s.appointment.Store(&wire.Appointment{Mandate: wire.Mandate{By: peer.ID}})
 	peer.Refuses(t, func() error {
 		_, err := s.ask(ctx, Query{})

@@ -19,7 +19,7 @@ type Query struct {
 	Job      wire.JobID
 	Platform string   // the hub's platform; requests the packages that its site needs
 	Tasks    []uint32 // requests the inputs of these tasks
-	Trouble  string   // why the hub could not fetch all of the sweep's files; empty if it could
+	Trouble  string   // why the hub could not fetch all of the job's files; empty if it could
 	Cached   bool     // the appointment that the report answers has asked for the job's files
 
 	// Fallbacks lists the items of fallback layers that the hub's own host lacks. The hosts of the site
@@ -61,9 +61,9 @@ type Packages struct {
 }
 
 // ask sends a query about the job to its launcher.
-func (s *sweepCache) ask(ctx context.Context, q Query) (Answer, error) {
-	q.Job = s.job
-	a, err := transport.Call[Answer](ctx, s.hub.agent, s.launcher(), wire.StreamManagerFiles, &q)
+func (c *jobCache) ask(ctx context.Context, q Query) (Answer, error) {
+	q.Job = c.job
+	a, err := transport.Call[Answer](ctx, c.hub.agent, c.launcher(), wire.StreamManagerFiles, &q)
 	if err != nil {
 		return Answer{}, err
 	}

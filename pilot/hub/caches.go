@@ -14,32 +14,32 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// caches holds the files that a hub needs to manage sweeps in place of their launcher: each job's files
-// and packages, for pilots that start later, and the inputs of the site's share of the tasks. Package core
-// decides when the hub manages a sweep.
+// caches holds the files that a hub needs to manage jobs in place of their launcher: each job's files
+// and packages, for pilots that start later, and the inputs of the site's share of a sweep's tasks. Package core
+// decides when the hub manages a job.
 //
 // The hub downloads while the launcher is online, from the pilots of its site if they have the files. The files
-// of a sweep are removed when the hub is no longer its standby manager. The [storage] may evict them earlier.
+// of a job are removed when the hub is no longer its standby manager. The [storage] may evict them earlier.
 type caches struct {
 	agent   *agent.Agent
 	storage *storage
 	log     *slog.Logger
 
 	mu   sync.Mutex
-	jobs map[wire.JobID]*sweepCache
+	jobs map[wire.JobID]*jobCache
 }
 
 func newCaches(a *agent.Agent, st *storage, log *slog.Logger) *caches {
-	return &caches{agent: a, storage: st, log: log, jobs: make(map[wire.JobID]*sweepCache)}
+	return &caches{agent: a, storage: st, log: log, jobs: make(map[wire.JobID]*jobCache)}
 }
 
-func (c *caches) of(job wire.JobID) *sweepCache {
+func (c *caches) of(job wire.JobID) *jobCache {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.jobs[job]
 }
 
-// anyComplete reports whether a new pilot would find all files of at least one sweep here.
+// anyComplete reports whether a new pilot would find all files of at least one job here.
 func (c *caches) anyComplete() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,7 +51,7 @@ func (c *caches) anyComplete() bool {
 	return false
 }
 
-// apply handles the effects for a hub that may manage a sweep in place of the launcher.
+// apply handles the effects for a hub that may manage a job in place of the launcher.
 func (c *caches) apply(ctx context.Context, fx core.Effects) {
 	for _, o := range fx.Appointments {
 		c.appoint(ctx, o)
@@ -86,7 +86,7 @@ func (c *caches) appoint(ctx context.Context, o core.Appointment) {
 		return
 	}
 	if s == nil {
-		s = &sweepCache{hub: c, job: o.Job, wake: make(chan struct{}, 1), tasks: make(map[uint32]*taskBlock)}
+		s = &jobCache{hub: c, job: o.Job, wake: make(chan struct{}, 1), tasks: make(map[uint32]*taskBlock)}
 		ctx, s.cancel = context.WithCancel(ctx)
 		c.jobs[o.Job] = s
 		s.appointment.Store(o.Appointment) // run reads it at once

@@ -20,7 +20,7 @@ func TestNoCachedPackagesWithoutGrant(t *testing.T) {
 
 	want := wire.PackagesWanted{Job: wire.JobID{1}}
 	m := newCaches(a, nil, nil)
-	m.jobs[want.Job] = &sweepCache{lease: &lease{ctx: t.Context()}, packages: []Packages{{Wanted: want, Set: staging.Name{Root: wire.Digest{1}}}}}
+	m.jobs[want.Job] = &jobCache{lease: &lease{ctx: t.Context()}, packages: []Packages{{Wanted: want, Set: staging.Name{Root: wire.Digest{1}}}}}
 
 	for _, role := range []wire.Role{wire.RolePilot, wire.RoleHub, wire.RoleLauncher} {
 		got, err := m.packagesFor(t.Context(), transport.Peer{ID: peer.ID, Role: role}, &want)
@@ -34,7 +34,7 @@ func TestNoCachedPackagesWithoutGrant(t *testing.T) {
 func TestCachedPackagesUntilEviction(t *testing.T) {
 	ctx, evict := context.WithCancel(t.Context())
 	want := wire.PackagesWanted{Layer: wire.Digest{1}}
-	s := &sweepCache{lease: &lease{ctx: ctx}, packages: []Packages{{Wanted: want}}}
+	s := &jobCache{lease: &lease{ctx: ctx}, packages: []Packages{{Wanted: want}}}
 	s.download.Store(&download{want: wire.PackagesWanted{Layer: wire.Digest{2}}})
 	if _, err := s.packagesFor(&want); err != nil {
 		t.Error(err)

@@ -231,7 +231,7 @@ func (s *countedSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]
 // A task must not start without its files, which would look like a task that has none.
 func TestEvictedInputsAreNotPrepared(t *testing.T) {
 	st := newTestStorage(t, 100)
-	s := &sweepCache{tasks: map[uint32]*taskBlock{7: {lease: st.filled(contentInputs, 100), tasks: 1}}}
+	s := &jobCache{tasks: map[uint32]*taskBlock{7: {lease: st.filled(contentInputs, 100), tasks: 1}}}
 	share := []wire.Range{{First: 7, Count: 1}}
 	if _, err := s.prepare(t.Context(), share); err != nil || len(s.missing(share)) > 0 {
 		t.Fatalf("a cached task is missing, error %v", err)
