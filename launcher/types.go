@@ -10,13 +10,70 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// Types that describe a job and the machines on which it runs.
+// A Config describes a session. The zero value uses all sites of the user's sites file, or this machine if
+// there is no such file.
+//
+// These are its main fields. The first group, from [Machines] and [Settings], is promoted from the embedded
+// field Machines.
+//
+//	Sites      []string       site names, SSH hosts, or URLs such as "local:" and "slurm+ssh://me@host"
+//	SitesFile  string         the sites file; empty means the user's own
+//	Set        []string       overrides keys of that file, such as "das.account=physics"
+//	Size       Size           the workers and resources to request from queues and clouds
+//	Idle       time.Duration  how long a pilot waits for work; zero means 10 minutes
+//	Lease      time.Duration  how long workers run without contact with this machine; zero means 16 hours
+//	MaxCost    iaas.Money     the consent to spend this much at cloud sites
+//
+//	Ask        gat.Asker      prompts for passwords and codes; if it is nil, a site that needs one fails
+//	Events     func(Event)    receives the events of the session itself, and must not block for long
+//	Backends   []gat.Backend  the kinds of middleware that sites may use; nil means all built-in ones
+//	StateDir   string         holds the records of runs; empty means that of the zorilla command
+//	Log        *slog.Logger   receives messages for developers; it may be nil
+//	Self       bool           lets the session execute this program as a pilot; see RunRole
+//
+// See [frontend.Config] and [workload.Machines] for all fields.
+type Config = frontend.Config
+
+// A Spec describes a job. Only Command or Image is required. Most fields correspond to a flag of "zorilla run".
+//
+// These are its main fields:
+//
+//	Command     []string  the program or job script and its arguments, or a single line for the shell
+//	Dir         string    the directory in which the command would run locally; empty means the current one
+//	Workers     int       the number of processes of a parallel job; zero means 1
+//	Array       []string  makes a sweep with a task for each number, such as "1-100"
+//	Each        []string  makes a sweep with a task for each file, such as "data/*.csv"
+//	Table       string    makes a sweep with a task for each row of a file, such as "samples.csv"
+//	Grid        []string  makes a sweep with a task for each combination of values, such as "lr=0.1,0.01"
+//	Retries     int       how often a program that failed is started again
+//	Project     string    the directory that workers get, or "none"; empty means the project of Dir
+//	Inputs      []Input   further files and directories for each worker
+//	Packages    string    a file that lists packages, "conda" or "none"; empty means those of the project
+//	Image       string    the container image or virtual machine in which workers run
+//	Out         string    the output directory; empty means zorilla-runs/RUN in Dir
+//	Name        string    a name for the run
+//
+// These are promoted from the embedded [Resources], and apply to each worker:
+//
+//	Cores       int            zero means the value of the job script or the session
+//	GPUs        int            likewise; None requests no GPU
+//	Memory      int64          in bytes
+//	Walltime    time.Duration  how long a worker may run
+//
+// These are promoted from the embedded [WorkerOptions] and [JobOptions]:
+//
+//	Env         []string       variables as NAME=VALUE, or as NAME for the value in this process
+//	Outputs     []string       globs of the result files; empty means all new and changed files
+//	Checkpoint  []string       globs of the files that are restored when a worker starts again
+//	Sandbox     bool           confines each worker to its own files, and to the network of its job
+//	OnFailure   FailurePolicy  what to do when a worker is lost with its machine
+//	Network     Network        the network between the workers
+//
+// See [workload.Spec] for all fields.
+type Spec = workload.Spec
+
+// Parts of a [Spec] or a [Config].
 type (
-	// A Config describes a session. The zero value uses all sites of the user's sites file, or this machine if
-	// there is no such file.
-	Config = frontend.Config
-	// A Spec describes a job. Only its Command is required.
-	Spec = workload.Spec
 	// Resources is the part of a Spec or a Size that says what each worker needs: cores, GPUs, memory, disk and time.
 	Resources = sites.Resources
 	// WorkerOptions is the part of a Spec that concerns each worker: environment, sandbox and result files.
