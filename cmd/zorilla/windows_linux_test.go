@@ -60,8 +60,11 @@ func TestWindows(t *testing.T) {
 		addToPath(ts, dir)
 		ts.Setenv("PYTHONDONTWRITEBYTECODE", "1")
 
+		source, err := filepath.Abs("../../launcher/python")
+		ts.Check(err)
+
 		// On Linux, micromamba puts the packages without compiled code into Linux's directory.
-		ts.Setenv("PYTHONPATH", "Z:"+pythonPath()+";Z:"+filepath.Join(dir, "lib", "python3.11", "site-packages"))
+		ts.Setenv("PYTHONPATH", "Z:"+source+";Z:"+filepath.Join(dir, "lib", "python3.11", "site-packages"))
 	}
 
 	var one sync.Mutex

@@ -1,4 +1,4 @@
-"""Tests the pool on this machine. The Go tests of cmd/zorilla run this file in an empty directory."""
+"""Tests the pool on this machine. The Go tests of cmd/zorilla/e2e run this file in an empty directory."""
 
 import contextlib
 import importlib

@@ -1,4 +1,4 @@
-package main
+package e2e_test
 
 import (
 	"bufio"
@@ -33,6 +33,7 @@ func longTest(t *testing.T) {
 	long.Require(t)
 	testbed.Require(t)
 	t.Parallel()
+	requireZorilla(t)
 }
 
 func newSessionUser(t *testing.T, net *testbed.Net, sites string) *sessionUser {

@@ -1,4 +1,4 @@
-package main_test
+package e2e_test
 
 import (
 	"bytes"
@@ -126,6 +126,7 @@ type lab struct {
 
 // newBareLab returns a lab without sessions.
 func newBareLab(t *testing.T, setup labSetup) *lab {
+	requireZorilla(t)
 	home, err := filepath.EvalSymlinks(setup.home)
 	if err != nil {
 		t.Fatal(err)
@@ -291,7 +292,7 @@ func (l *lab) record(t *testing.T, p *program, m mode, c *comparison) {
 		}
 		return
 	}
-	replay := fmt.Sprintf("%s=%d go test ./cmd/zorilla -run '^%s$'", long.SeedsVariable, p.seed, t.Name())
+	replay := fmt.Sprintf("%s=%d go test ./cmd/zorilla/e2e -run '^%s$'", long.SeedsVariable, p.seed, t.Name())
 	if os.Getenv(testbed.Env) != "" {
 		replay = "ZORILLA_LONG=1 " + testbed.Env + "=install " + replay
 	}

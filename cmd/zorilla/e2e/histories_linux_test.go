@@ -1,4 +1,4 @@
-package main_test
+package e2e_test
 
 import (
 	"encoding/csv"
@@ -492,5 +492,5 @@ func (h *history) execute(argv ...string) outcome {
 
 func (h *history) fatalf(format string, args ...any) {
 	h.t.Helper()
-	h.t.Fatalf("%s\n%sreplay: %s=%d go test ./cmd/zorilla -run TestHistories", fmt.Sprintf(format, args...), &h.log, long.SeedsVariable, h.seed)
+	h.t.Fatalf("%s\n%sreplay: %s=%d go test ./cmd/zorilla/e2e -run TestHistories", fmt.Sprintf(format, args...), &h.log, long.SeedsVariable, h.seed)
 }

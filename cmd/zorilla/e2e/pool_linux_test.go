@@ -1,4 +1,4 @@
-package main
+package e2e_test
 
 import (
 	"context"
@@ -17,7 +17,7 @@ import (
 
 // pythonPath returns a path below the directory of the Python package.
 func pythonPath(names ...string) string {
-	dir, _ := filepath.Abs("../../launcher/python")
+	dir, _ := filepath.Abs("../../../launcher/python")
 	return filepath.Join(dir, filepath.Join(names...))
 }
 
@@ -25,6 +25,7 @@ func pythonPath(names ...string) string {
 // files.
 func pythonTests(t *testing.T, file string, debs ...string) {
 	testbed.Require(t, append(debs, "python3-cloudpickle")...)
+	requireZorilla(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*waitTimeout)
 	defer cancel()
 	home := hermetic.TempDir(t)
@@ -38,7 +39,10 @@ func pythonTests(t *testing.T, file string, debs ...string) {
 	if t.Logf("%s", out); err != nil {
 		t.Fatal(err)
 	}
-	e2e.Eventually(t, "no temporary file is left", waitTimeout, func() bool { return len(leftoverFiles(tmp)) == 0 })
+	e2e.Eventually(t, "no temporary file is left", waitTimeout, func() bool {
+		left, err := os.ReadDir(tmp)
+		return err == nil && len(left) == 0
+	})
 }
 
 func TestPythonPool(t *testing.T) {

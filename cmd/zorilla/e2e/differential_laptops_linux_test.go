@@ -1,4 +1,4 @@
-package main_test
+package e2e_test
 
 import (
 	"errors"
@@ -22,7 +22,7 @@ import (
 // be the same as after a direct run, or else be reported, and no content may be lost. Modes are not compared.
 func TestLaptopsDifferential(t *testing.T) {
 	long.Require(t)
-	source, err := filepath.Abs("testdata/filesystems/foldfs.c")
+	source, err := filepath.Abs("testdata/foldfs.c")
 	if err != nil {
 		t.Fatal(err)
 	}

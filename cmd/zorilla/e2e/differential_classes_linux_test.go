@@ -1,4 +1,4 @@
-package main_test
+package e2e_test
 
 import (
 	"fmt"
@@ -21,7 +21,7 @@ import (
 )
 
 // A class is a kind of difference from a local run that Zorilla may cause if it reports it.
-// Each class is a row of the table in docs/differences.md.
+// Each class is a row of the table in cmd/zorilla/docs/differences.md.
 type class struct {
 	name    string // the first column of that table
 	message string // a part of the line that must name the file
