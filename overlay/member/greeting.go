@@ -47,7 +47,7 @@ func (n *Node) receiveGreeting(now mono.Instant, l *Link, m wire.Message) bool {
 		n.watch.update(now, l)
 		n.peers.linked(now, l)
 		if n.routing.serves(l) && !wasServed {
-			n.peers.queueChange(change{peer: *l.Peer, from: id})
+			n.peers.queueChange(change{kind: changeUp, peer: *l.Peer, from: id})
 		}
 		n.replayNotices(now, l)
 		n.welcome(now, l)

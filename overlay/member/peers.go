@@ -179,7 +179,7 @@ func (ps *peers) up(now mono.Instant, p *wire.Peer, via, from wire.NodeID) {
 		ps.replaceRequeued(now, p)
 		ps.known[p.ID] = &peer{Peer: p, via: via}
 		ps.departed.drop(p.ID)
-		ps.queueChange(change{peer: *p, from: from})
+		ps.queueChange(change{kind: changeUp, peer: *p, from: from})
 		ps.events = append(ps.events, PeerUp{*p})
 		return
 	}
@@ -192,7 +192,7 @@ func (ps *peers) up(now mono.Instant, p *wire.Peer, via, from wire.NodeID) {
 	changed := *old.Peer != *p
 	*old = peer{Peer: p, via: via, hubLink: old.hubLink, leaveBy: old.leaveBy}
 	if changed || wasLost {
-		ps.queueChange(change{peer: *p, from: from})
+		ps.queueChange(change{kind: changeUp, peer: *p, from: from})
 	}
 }
 
@@ -231,7 +231,7 @@ func (ps *peers) remove(now mono.Instant, ids []wire.NodeID, from wire.NodeID, e
 			ps.loseBehind(now, id)
 		}
 		if fresh := ps.departed.add(id); spread && (known != nil || fresh) {
-			ps.queueChange(change{peer: wire.Peer{ID: id}, down: true, reason: reason, from: from})
+			ps.queueChange(change{kind: changeDown, peer: wire.Peer{ID: id}, reason: reason, from: from})
 		}
 	}
 

@@ -78,7 +78,7 @@ func (ps *peers) silenced(now mono.Instant, id wire.NodeID) {
 		return
 	}
 	ps.lose(now, p)
-	ps.queueChange(change{peer: *p.Peer, silent: true})
+	ps.queueChange(change{kind: changeSilent, peer: *p.Peer})
 
 	// A primary has last heard the pilot earlier than its hub has, and must not give it up first.
 	ps.events = append(ps.events, PeersExcused{[]wire.NodeID{id}})

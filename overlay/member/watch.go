@@ -147,7 +147,7 @@ func (n *Node) applyDetectorEffects(now mono.Instant) {
 		if !first.Hearsay {
 			n.notices.announce(now, ids, first.Reason)
 		}
-		n.peers.died(now, ids, first.Reason, judgeAt(n.Config.Role, n.Config.Site))
+		n.peers.died(now, ids, first.Reason, decidingSite(n.Config.Role, n.Config.Site))
 	}
 }
 
