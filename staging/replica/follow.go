@@ -29,7 +29,7 @@ const (
 	liveRate               = 1250                  // updates of --live files per second from all workers together: with 10,000 workers, each sends every 8 s
 	takePause              = 20 * time.Millisecond // shortest interval between checks for a new checkpoint
 	callTimeout            = 30 * time.Second      // timeout of a call that transfers no files
-	finalCallTimeout       = 5 * time.Second       // timeout of a call that transfers no files, once the program has ended
+	finalCallTimeout       = 5 * time.Second       // the same for a call that delays the program's start or its results
 	finalCheckpointTimeout = 5 * time.Minute       // timeout for the last checkpoint to be stored safely
 	rejoinTime             = 15 * time.Second      // how long to allow a launcher that has taken over a sweep to learn which tasks run on this node
 	maxWaiting             = 2                     // maximum number of checkpoints that wait to be announced to the launcher
@@ -80,30 +80,72 @@ type Follower struct {
 	waiting     chan *wire.NewVersion // checkpoints and warnings to announce to the launcher
 	newest      *wire.NewVersion      // the newest checkpoint
 	unconfirmed wire.Ticket           // ID of a checkpoint whose announcement the launcher did not answer
-	count       uint32
-	resumed     bool // the program started from a checkpoint
-	killed      bool // the program did not stop cleanly on request, so its directory may contain a partly written checkpoint
-	succeeded   bool // the program exited by itself with status 0
+	count       uint32                // number of checkpoints that this attempt has taken
+	resumed     bool                  // the program started from a checkpoint
+	ending      ending                // set by End
 
 	latest    atomic.Pointer[wire.NewVersion] // the newest checkpoint, copied for use by other goroutines
 	changed   chan struct{}                   // signals that a checkpoint may need to be sent to the hub; capacity 1
 	deposited depotUse
 }
 
+// An ending says how a program has ended.
+type ending int
+
+const (
+	endStopped   ending = iota // the program has stopped cleanly on request
+	endSucceeded               // it has exited by itself with status 0
+	endFailed                  // it has failed, or was killed or lost
+)
+
+func endingOf(stopRequested bool, exit wire.Exit) ending {
+	if !stopRequested {
+		if exit.OK() {
+			return endSucceeded
+		}
+		return endFailed
+	}
+
+	bySignal := exit.Signal != 0 || exit.Code == 128+int32(syscall.SIGKILL) // a shell reports a killed child with this code
+	if bySignal || exit.Reason == wire.ExitLost {
+		return endFailed
+	}
+	return endStopped
+}
+
+// hasSavedState reports whether the program's files are known to be a complete checkpoint. After any other ending, they
+// may include a partly written one.
+func (e ending) hasSavedState() bool { return e == endStopped }
+
 // Follow returns a Follower for a program. Call it when the program's directory contains the job's inputs
 // and nothing else.
 func (n *Node) Follow(ctx context.Context, p Program) (f *Follower, err error) {
-	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting), changed: make(chan struct{}, 1)}
-	cfg := snapshot.Config{Umask: p.Umask, Dir: p.Dir, Overlayfs: p.Overlayfs, Store: n.Store, Processes: p.Processes, Poll: p.Poll}
+	f = &Follower{
+		Program: p,
+		node:    n,
+		stop:    func() {},
+		waiting: make(chan *wire.NewVersion, maxWaiting),
+		changed: make(chan struct{}, 1),
+	}
+	cfg := snapshot.Config{
+		Umask:     p.Umask,
+		Dir:       p.Dir,
+		Overlayfs: p.Overlayfs,
+		Store:     n.Store,
+		Processes: p.Processes,
+		Poll:      p.Poll,
+	}
 
-	if cfg.Globs, err = glob.ParseList(p.Live); len(cfg.Globs) > 0 {
+	cfg.Globs, err = glob.ParseList(p.Live)
+	if len(cfg.Globs) > 0 {
 		f.live, err = snapshot.NewLive(ctx, cfg)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--live: %w", err)
 	}
 
-	if cfg.Globs, err = glob.ParseList(p.Checkpoint); len(cfg.Globs) > 0 {
+	cfg.Globs, err = glob.ParseList(p.Checkpoint)
+	if len(cfg.Globs) > 0 {
 		f.checkpoints, err = snapshot.NewCheckpoints(ctx, cfg)
 	}
 	if err == nil && f.checkpoints != nil {
@@ -136,11 +178,15 @@ func (f *Follower) Start(ctx context.Context) error {
 	if f == nil {
 		return nil
 	}
-	if f.checkpoints != nil && (f.Of.Attempt > 1 || f.Resume) {
+
+	mayHaveCheckpoint := f.Of.Attempt > 1 || f.Resume
+	if f.checkpoints != nil && mayHaveCheckpoint {
 		if err := f.restore(ctx); err != nil {
 			return fmt.Errorf("restore the checkpoint: %w", err)
 		}
 	}
+
+	// The goroutines run until End or Close, even if ctx ends earlier.
 	ctx, f.stop = context.WithCancel(context.WithoutCancel(ctx))
 	if f.live != nil {
 		f.running.Go(func() { f.sendLive(ctx) })
@@ -164,17 +210,20 @@ func (f *Follower) End(stopRequested bool, exit wire.Exit) {
 	}
 	f.stop()
 	f.running.Wait()
-	f.succeeded = !stopRequested && exit.OK()
-	bySignal := exit.Signal != 0 || exit.Code == 128+int32(syscall.SIGKILL)
-	f.killed = !stopRequested || exit.Reason == wire.ExitLost || bySignal
+	f.ending = endingOf(stopRequested, exit)
 }
 
 // Complete ensures that the directory contains a complete checkpoint, for a directory that is passed
 // unchanged to the next attempt. It reports whether it had to remove files.
 func (f *Follower) Complete(ctx context.Context) (removed bool, err error) {
-	if f == nil || f.checkpoints == nil || !f.killed {
+	if f == nil || f.checkpoints == nil {
 		return false, nil
 	}
+	if f.ending.hasSavedState() {
+		return false, nil
+	}
+
+	// The program may have completed a checkpoint just before its end. Take that one, so that RollBack keeps it.
 	v, _ := f.checkpoints.TakeAfterFailure(ctx) // ignore an error, because the previous checkpoint is then restored
 	v.Release()
 	return f.checkpoints.RollBack(ctx)
@@ -189,7 +238,7 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 		return
 	}
 	defer os.Remove(filepath.Join(f.Dir, snapshot.MarkerName))
-	if f.succeeded {
+	if f.ending == endSucceeded {
 		f.withdraw(ctx)
 	}
 	if !again {
@@ -198,9 +247,9 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 
 	ctx, cancel := timing.WithTimeout(ctx, finalCheckpointTimeout)
 	defer cancel()
-	take := f.checkpoints.TakeAll
-	if f.killed {
-		take = f.checkpoints.TakeAfterFailure
+	take := f.checkpoints.TakeAfterFailure
+	if f.ending.hasSavedState() {
+		take = f.checkpoints.TakeAll
 	}
 	v, err := take(ctx)
 	f.queue(ctx, v, err)
@@ -211,24 +260,40 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 	f.deposited.notBefore = time.Time{} // there will be no later chance
 	depositing.Go(func() { f.deposit(ctx) })
 
-	for len(f.waiting) > 0 {
-		if m := <-f.waiting; m != f.newest {
-			f.announce(ctx, m, finalCallTimeout)
-		}
-	}
-
+	f.announceOlder(ctx)
 	if f.newest != nil {
-		if f.unconfirmed == f.newest.Version.Ticket {
-			f.unconfirmed = wire.Ticket{}
-		}
-		f.newest.Last = true
-		if !f.announce(ctx, f.newest, finalCallTimeout) {
+		if answered := f.announceLast(ctx); !answered {
 			return
 		}
 	}
-	if f.newest != nil || f.resumed {
+
+	restartsFromCheckpoint := f.newest != nil || f.resumed
+	if restartsFromCheckpoint {
 		f.sendOtherFiles(ctx)
 	}
+}
+
+// announceOlder empties the queue of an ended program. It announces all entries except the newest checkpoint.
+func (f *Follower) announceOlder(ctx context.Context) {
+	for len(f.waiting) > 0 {
+		m := <-f.waiting
+		if m != f.newest {
+			f.announce(ctx, m, finalCallTimeout, bestEffort)
+		}
+	}
+}
+
+// announceLast announces the newest checkpoint as the attempt's last, even if the launcher knows it already. The launcher
+// then asks the pilot to wait until the checkpoint is on its disk; see TestLastCheckpointWaitsForDisk. The result reports
+// whether the launcher answered.
+func (f *Follower) announceLast(ctx context.Context) (answered bool) {
+	// Close drops an unconfirmed checkpoint, but the launcher may now accept this one.
+	if f.unconfirmed == f.newest.Version.Ticket {
+		f.unconfirmed = wire.Ticket{}
+	}
+
+	f.newest.Last = true
+	return f.announce(ctx, f.newest, finalCallTimeout, bestEffort)
 }
 
 // Saved reports whether the program has written a checkpoint. Call it after Finish.
@@ -245,11 +310,11 @@ func (f *Follower) sendOtherFiles(ctx context.Context) {
 	if v != nil {
 		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(ctx, maxInline)}
 		defer f.node.Drop(m.Version.Ticket)
-		_, err = f.callWithRetry(ctx, m, finalCheckpointTimeout)
+		_, err = f.callWithRetry(ctx, m, finalCheckpointTimeout, bestEffort)
 	}
 	if err != nil {
 		err = fmt.Errorf("cannot save the files of attempt %d that are outside the checkpoint: %w", f.Of.Attempt, err)
-		f.announce(context.WithoutCancel(ctx), f.warning("--checkpoint", err), finalCallTimeout)
+		f.announce(context.WithoutCancel(ctx), f.warning("--checkpoint", err), finalCallTimeout, bestEffort)
 	}
 }
 
@@ -284,30 +349,55 @@ var ErrNeedsLauncher = errors.New("only the launcher can find the newest checkpo
 // A later attempt can start from it.
 var ErrAttemptReused = errors.New("the number of the attempt has been used before")
 
-// callWithRetry repeats a message until the launcher answers or ctx ends, which happens at the latest when the job's
-// lease expires. It does not wait for an absent launcher after the program has ended, or when a program
-// requests its checkpoint.
-func (f *Follower) callWithRetry(ctx context.Context, m wire.Message, timeout time.Duration) (*wire.VersionReply, error) {
-	_, wanted := m.(*wire.CheckpointWanted)
-	last := timeout == finalCallTimeout || timeout == finalCheckpointTimeout
-	var refused time.Time // when the launcher first replied that the attempt is unknown
+// A retryMode says how long [Follower.callWithRetry] waits for a launcher that does not answer.
+type retryMode int
+
+const (
+	// untilAnswered repeats a call until the launcher answers. It is for calls in the background of a running program.
+	untilAnswered retryMode = iota
+
+	// untilReplaced is like untilAnswered, but fails with [errLauncherOffline] when another node manages the job. It is for
+	// the request of a checkpoint, which that node may be able to answer.
+	untilReplaced
+
+	// bestEffort gives up when a call fails. It is for calls that delay the start of a program or the report of its end,
+	// which must not wait for a launcher that is asleep.
+	bestEffort
+)
+
+// callWithRetry sends a message to the launcher, and repeats it while the launcher asks it to wait. The timeout applies
+// to each call, and mode decides whether a failed call is repeated. It also returns when ctx ends, which happens at the
+// latest when the job's lease expires. If the launcher refuses the message, it returns both the reply and an error.
+func (f *Follower) callWithRetry(ctx context.Context, m wire.Message, timeout time.Duration, mode retryMode) (*wire.VersionReply, error) {
+	// A launcher that has just taken over refuses an attempt until it has learned that this node runs it. If that
+	// refusal were final, a start would fail, or a task would drop the checkpoint that it has announced.
+	awaitsRejoin := mode == untilReplaced || (mode == untilAnswered && f.Task)
+	var unknownSince time.Time // when the launcher first replied that the attempt is unknown
+
 	for pause := callBackoff.First; ; pause = callBackoff.Next(pause) {
-		if _, offline := f.Launcher(); offline && wanted {
+		_, offline := f.Launcher()
+		if offline && mode == untilReplaced {
 			return nil, errLauncherOffline
 		}
 
 		reply, err := f.call(ctx, m, timeout)
-		unknown := err == nil && reply.Unknown
-		if unknown && refused.IsZero() {
-			refused = time.Now()
+		isUnknown := err == nil && reply.Unknown
+		if isUnknown && unknownSince.IsZero() {
+			unknownSince = time.Now()
 		}
+		mayBecomeKnown := isUnknown && awaitsRejoin && time.Since(unknownSince) < rejoinTime
 
 		switch {
-		case unknown && (f.Task || wanted) && !last && time.Since(refused) < rejoinTime:
-		case err == nil && reply.Error != "":
+		case err != nil:
+			if mode == bestEffort {
+				return reply, err
+			}
+		case mayBecomeKnown:
+			// Ask again after the pause.
+		case reply.Error != "":
 			return reply, errors.New(reply.Error)
-		case err == nil && !reply.Wait, err != nil && last:
-			return reply, err
+		case !reply.Wait:
+			return reply, nil
 		}
 
 		if !backoff.Sleep(ctx, pause+f.pollDelay()) {
@@ -316,20 +406,28 @@ func (f *Follower) callWithRetry(ctx context.Context, m wire.Message, timeout ti
 	}
 }
 
-// call sends a message to the current launcher. It gives up if another node takes the launcher's place.
+// call sends a message to the current launcher. It gives up if another node takes the launcher's place. Otherwise a call
+// to a launcher that is gone could last for its whole timeout, which is hours for a transfer.
 func (f *Follower) call(ctx context.Context, m wire.Message, timeout time.Duration) (*wire.VersionReply, error) {
 	to, wasOffline := f.Launcher()
+	isReplaced := func() bool {
+		current, offline := f.Launcher()
+		wentOffline := offline && !wasOffline
+		return current != to || wentOffline
+	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer cancel()
 	watcher.Go(func() {
 		for backoff.Sleep(ctx, time.Second) {
-			if now, offline := f.Launcher(); now != to || (offline && !wasOffline) {
+			if isReplaced() {
 				cancel()
 			}
 		}
 	})
+
 	return f.node.call(ctx, to, m, timeout)
 }
 
@@ -337,21 +435,30 @@ func (f *Follower) call(ctx context.Context, m wire.Message, timeout time.Durati
 // hundred per second.
 func (f *Follower) pollDelay() time.Duration { return time.Duration(f.Workers) * 3 * time.Millisecond }
 
-// findCheckpoint asks the launcher which checkpoint the attempt starts from. While the launcher is away, a task asks
-// its manager. A worker then waits, or gets [errLauncherOffline] if it needs nothing from the launcher.
+// findCheckpoint asks the launcher which checkpoint the attempt starts from.
+//
+// While the launcher is away, a task asks its manager. A worker gets [errLauncherOffline] if its directory already has the
+// newest state, and otherwise waits for the launcher. Neither starts on a guess: it would begin with an older state, and
+// its next checkpoint would replace the newest one. See TestLostWorkerKeepsNewestCheckpoint.
 func (f *Follower) findCheckpoint(ctx context.Context, wanted *wire.CheckpointWanted) (*wire.VersionReply, error) {
 	for {
-		reply, err := f.callWithRetry(ctx, wanted, callTimeout)
+		reply, err := f.callWithRetry(ctx, wanted, callTimeout, untilReplaced)
 		if !errors.Is(err, errLauncherOffline) {
 			return reply, err
 		}
 
-		if f.Task {
+		switch {
+		case f.Task:
+			// A task that cannot start returns its error, so that it does not occupy a slot all night.
+			// See TestOnlyCheckpointedTaskWaitsWithoutHub.
 			reply, err = f.askManager(ctx, wanted)
-			if err == nil || errors.Is(err, ErrNeedsLauncher) || errors.Is(err, ErrAttemptReused) {
+			cannotStart := errors.Is(err, ErrNeedsLauncher) || errors.Is(err, ErrAttemptReused)
+			if err == nil || cannotStart {
 				return reply, err
 			}
-		} else if f.Carried || f.isFirstStart(ctx, wanted) {
+		case f.Carried || f.isFirstStart(ctx, wanted):
+			// Without this, a worker that outlasts its pilot would stand still until the launcher returns.
+			// See TestCheckpointsOutlastWalltimeAtNight.
 			return nil, errLauncherOffline
 		}
 
@@ -361,24 +468,32 @@ func (f *Follower) findCheckpoint(ctx context.Context, wanted *wire.CheckpointWa
 	}
 }
 
-// isFirstStart reports whether neither the manager nor this site's hub knows of an earlier attempt of a worker.
+// isFirstStart reports whether neither the manager nor this site's hub knows of an earlier attempt of a worker. It
+// reports false if the hub does not answer.
 func (f *Follower) isFirstStart(ctx context.Context, wanted *wire.CheckpointWanted) bool {
+	if f.Of.Attempt > 1 {
+		return false
+	}
 	hub := f.node.Hub()
-	if f.Of.Attempt > 1 || hub.IsZero() {
+	if hub.IsZero() {
 		return f.Of.Attempt == 1
 	}
+
 	reply, err := f.node.call(ctx, hub, wanted, callTimeout)
 	return err == nil && !reply.Wait
 }
 
 // askManager asks the manager of a sweep for a task's checkpoint. Only a hub can know it. If the manager is a pilot,
-// a task starts only if it has no checkpoint.
+// a task starts only if it has no checkpoint. After an error other than [ErrNeedsLauncher] or [ErrAttemptReused], the caller
+// should try again.
 func (f *Follower) askManager(ctx context.Context, wanted *wire.CheckpointWanted) (*wire.VersionReply, error) {
 	manager := f.Manager()
-	if launcher, _ := f.Launcher(); manager == launcher {
+	launcher, _ := f.Launcher()
+	if manager == launcher {
 		return nil, errors.New("the launcher has returned")
 	}
-	if manager.IsZero() || manager == f.node.Endpoint.ID() {
+	hasNobodyToAsk := manager.IsZero() || manager == f.node.Endpoint.ID()
+	if hasNobodyToAsk {
 		return f.startWithoutHub(ctx)
 	}
 
@@ -386,97 +501,121 @@ func (f *Follower) askManager(ctx context.Context, wanted *wire.CheckpointWanted
 	switch {
 	case err != nil:
 		return nil, err
-	case reply.Error != "":
+	case reply.Error != "": // the manager has no depot for this job and site
 		return f.startWithoutHub(ctx)
 	case reply.Reused:
 		return nil, ErrAttemptReused
-	case reply.Wait:
+	case reply.Wait: // a newer checkpoint may exist elsewhere; see TestDepotResumes
 		return nil, ErrNeedsLauncher
-	case !reply.Version.Root.IsZero():
+	}
+
+	hasCheckpoint := !reply.Version.Root.IsZero()
+	if hasCheckpoint {
 		reply.From = []wire.Address{{ID: manager}}
-		f.deposited.hub = manager
+		f.deposited.hub = manager // for withdraw, even if this attempt takes no checkpoint
 	}
 	return reply, nil
 }
 
-func (f *Follower) restore(ctx context.Context) (err error) {
+// restore puts the checkpoint that the attempt starts from into its directory. If a checkpoint cannot be downloaded, it
+// reports that with its next request, so that it can get another one. It gives up after maxRestores such failures.
+func (f *Follower) restore(ctx context.Context) error {
 	// Put the files that an earlier attempt left here into the store, so that they are not downloaded.
 	saved, _ := f.checkpoints.TakeAll(ctx)
 	defer saved.Release()
 
 	filter := snapshot.Filter{Allows: snapshot.InCheckpoint(f.checkpoints.Globs)}
 	wanted := &wire.CheckpointWanted{Job: f.Job, Of: f.Of}
+	var fetchErr error
 	for failures := 0; failures < maxRestores; {
-		reply, refused := f.findCheckpoint(ctx, wanted)
-		if errors.Is(refused, errLauncherOffline) { // the directory already has the newest checkpoint, if there is one
-			return nil
+		reply, err := f.findCheckpoint(ctx, wanted)
+		if errors.Is(err, errLauncherOffline) {
+			return nil // the directory already has the newest checkpoint, if there is one
 		}
-		if refused != nil {
-			return errors.Join(refused, err)
+		if err != nil {
+			return errors.Join(err, fetchErr)
 		}
 
-		v := snapshot.New(f.node.Store)
-		if err = nil; !reply.Version.Root.IsZero() {
-			v, err = f.node.Fetch(ctx, reply.Version, reply.From, filter)
-		}
-		if err == nil {
-			r, err := f.checkpoints.Restore(ctx, v, reply.SameSite)
-			f.resumed = len(v.Files) > 0
-			v.Release()
-			f.warnOfSkipped(ctx, r.Inputs, "a checkpoint from another site does not replace the job's inputs, so the program starts with the original")
-			f.warnOfSkipped(ctx, r.Links, "links that point outside the worker's directory, and files below links, are not restored, so the program starts without")
-			return err
-		}
-		if errors.Is(err, snapshot.ErrStore) {
-			break
-		}
-		if !errors.Is(err, staging.ErrStalled) { // a silent holder may still have the checkpoint
+		var v *snapshot.Version
+		v, fetchErr = f.fetchCheckpoint(ctx, reply, filter)
+		switch {
+		case fetchErr == nil:
+			return f.startFrom(ctx, v, reply.SameSite)
+		case errors.Is(fetchErr, snapshot.ErrStore):
+			return fetchErr // the fault is on this node, so another checkpoint would not help
+		case errors.Is(fetchErr, staging.ErrStalled):
+			// Ask again, and report no failure. A holder that is only paused still has the checkpoint. If that counted as
+			// lost, the program would start from an older one.
+		default:
 			wanted.Failed = reply.Version.Ticket
 			failures++
 		}
 	}
+	return fetchErr
+}
+
+// fetchCheckpoint downloads the checkpoint that a reply names. If the reply names none, it returns an empty version.
+func (f *Follower) fetchCheckpoint(ctx context.Context, reply *wire.VersionReply, filter snapshot.Filter) (*snapshot.Version, error) {
+	if reply.Version.Root.IsZero() {
+		return snapshot.New(f.node.Store), nil
+	}
+	return f.node.Fetch(ctx, reply.Version, reply.From, filter)
+}
+
+// startFrom writes the checkpoint v into the program's directory, and releases it. Only a checkpoint that was written at
+// the same site may replace inputs. Otherwise one site could change the program that runs at another.
+// See TestRestoreHostileCheckpoint.
+func (f *Follower) startFrom(ctx context.Context, v *snapshot.Version, sameSite bool) error {
+	skipped, err := f.checkpoints.Restore(ctx, v, sameSite)
+	f.resumed = len(v.Files) > 0
+	v.Release()
+
+	f.warnOfSkipped(ctx, skipped.Inputs, "a checkpoint from another site does not replace the job's inputs, so the program starts with the original")
+	f.warnOfSkipped(ctx, skipped.Links, "links that point outside the worker's directory, and files below links, are not restored, so the program starts without")
 	return err
 }
 
 // warnOfSkipped warns the user about entries of a checkpoint that were not restored, if there are any.
 func (f *Follower) warnOfSkipped(ctx context.Context, names []string, why string) {
-	if len(names) > 0 {
-		f.announce(ctx, f.warning("--checkpoint", fmt.Errorf("%s %s", why, strings.Join(names, ", "))), finalCallTimeout)
+	if len(names) == 0 {
+		return
 	}
+	err := fmt.Errorf("%s %s", why, strings.Join(names, ", "))
+	f.announce(ctx, f.warning("--checkpoint", err), finalCallTimeout, bestEffort)
 }
 
-// sendLive sends updates of the files that match --live to the launcher, one at a time. A slow link
+// sendLive sends updates of the files that match --live to the launcher, one at a time, until ctx ends. A slow link
 // results in fewer updates and does not block the program.
 func (f *Follower) sendLive(ctx context.Context) {
-	send := func(v *snapshot.Version) error {
-		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(ctx, maxInline)}
-		defer f.node.Drop(m.Version.Ticket)
-		_, err := f.callWithRetry(ctx, m, TransferTimeout)
-		return err
+	// An empty version makes the launcher remove the files of the previous attempt.
+	if f.Of.Attempt > 1 {
+		empty := snapshot.New(f.node.Store)
+		if err := empty.Seal(); err == nil {
+			f.sendUpdate(ctx, empty) //nolint:errcheck // any later version removes those files, too
+		}
 	}
 
-	if none := snapshot.New(f.node.Store); f.Of.Attempt > 1 && none.Seal() == nil {
-		send(none) //nolint:errcheck // any later version removes the files of the last attempt, too
-	}
-
-	turn := time.Duration(f.Workers) * time.Second / liveRate
+	turn := time.Duration(f.Workers) * time.Second / liveRate // the interval at which all workers together reach liveRate
 	launcher, _ := f.Launcher()
-	// Add jitter, so that workers that start together do not all call at once.
-	for pause, failures := minLiveInterval+rand.N(turn+1), 0; backoff.Sleep(ctx, pause); {
-		// Another launcher has taken over the job and has none of the --live files, so send them all
-		// again.
-		if now, _ := f.Launcher(); now != launcher {
-			launcher = now
+	pause := minLiveInterval + rand.N(turn+1) // add jitter, so that workers that start together do not all call at once
+	failures := 0
+	for backoff.Sleep(ctx, pause) {
+		// A launcher that has taken over the job has none of the --live files.
+		if current, _ := f.Launcher(); current != launcher {
+			launcher = current
 			f.live.ResendAll()
 		}
 
 		began := time.Now()
 		v, err := f.live.Take(ctx, began)
-		pause = max(minLiveInterval, 2*time.Since(began))
-		if err != nil {
-			f.announce(ctx, f.warning("--live", err), callTimeout)
-		} else if v != nil {
-			if err = send(v); err != nil {
+		pause = max(minLiveInterval, 2*time.Since(began)) // spend at most a third of the time on reading files
+
+		switch {
+		case err != nil:
+			f.announce(ctx, f.warning("--live", err), callTimeout, untilAnswered)
+		case v != nil:
+			err = f.sendUpdate(ctx, v)
+			if err != nil {
 				f.live.ResendAll()
 			}
 			pause = max(pause, turn)
@@ -492,15 +631,32 @@ func (f *Follower) sendLive(ctx context.Context) {
 	}
 }
 
+// sendUpdate offers the launcher a version of the --live files, and holds it until the launcher has answered.
+func (f *Follower) sendUpdate(ctx context.Context, v *snapshot.Version) error {
+	m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(ctx, maxInline)}
+	defer f.node.Drop(m.Version.Ticket)
+
+	_, err := f.callWithRetry(ctx, m, TransferTimeout, untilAnswered)
+	return err
+}
+
+// warning returns the message that shows the user an error about a flag.
 func (f *Follower) warning(flag string, err error) *wire.NewVersion {
 	return &wire.NewVersion{Job: f.Job, Of: f.Of, Warning: wire.Text(flag + ": " + err.Error())}
 }
 
+// takeCheckpoints queues each checkpoint that the program completes, until ctx ends.
 func (f *Follower) takeCheckpoints(ctx context.Context) {
-	for f.checkpoints.Wait(ctx); ctx.Err() == nil; f.checkpoints.Wait(ctx) {
+	for {
+		f.checkpoints.Wait(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+
 		began := time.Now()
 		v, err := f.checkpoints.Take(ctx, began)
 		f.queue(ctx, v, err)
+
 		pause := takePause
 		if v == nil { // no new checkpoint: pause longer, so that checking uses only a small share of a core
 			pause = min(max(pause, 10*time.Since(began)), callBackoff.Max)
@@ -509,29 +665,38 @@ func (f *Follower) takeCheckpoints(ctx context.Context) {
 	}
 }
 
-// queue queues the checkpoint v for announcement to the launcher. If v is nil, it queues a warning about
-// err instead, if any. If the queue is full, its oldest entry is dropped.
+// queue handles the result of taking a checkpoint. It queues v for announcement to the launcher, and offers it to the
+// hub. If the queue is full, its oldest entry is dropped. If v is nil, it queues a warning about err instead, if any.
 func (f *Follower) queue(ctx context.Context, v *snapshot.Version, err error) {
 	if v == nil {
-		if err != nil && ctx.Err() == nil && len(f.waiting) == 0 {
+		hasFailed := err != nil && ctx.Err() == nil
+		if hasFailed && len(f.waiting) == 0 { // a warning never displaces a checkpoint
 			f.waiting <- f.warning("--checkpoint", err)
 		}
 		return
 	}
 
 	f.count++
-	f.newest = &wire.NewVersion{Job: f.Job, Of: f.Of, Checkpoint: f.count, Step: snapshot.StepOf(context.WithoutCancel(ctx), v), Version: f.node.Hold(v)}
+	f.newest = &wire.NewVersion{
+		Job:        f.Job,
+		Of:         f.Of,
+		Checkpoint: f.count,
+		Step:       snapshot.StepOf(context.WithoutCancel(ctx), v),
+		Version:    f.node.Hold(v),
+	}
 	if f.newest.Step == wire.NoStep && v.Find(snapshot.MarkerName) != nil {
 		f.newest.Warning = "--checkpoint: the marker file does not contain an integer, so the checkpoint has no step number"
 	}
 
 	f.latest.Store(new(*f.newest))
 	f.wakeDepositor()
+
 	if len(f.waiting) == maxWaiting {
 		select {
 		case old := <-f.waiting:
 			f.node.Drop(old.Version.Ticket)
 		default:
+			// announceCheckpoints has emptied the queue meanwhile.
 		}
 	}
 	f.waiting <- f.newest // cannot block: there is no other sender
@@ -546,26 +711,31 @@ func (f *Follower) announceCheckpoints(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case m := <-f.waiting:
-			if !f.announce(ctx, m, callTimeout) {
+			if !f.announce(ctx, m, callTimeout, untilAnswered) {
 				f.unconfirmed = m.Version.Ticket
 			}
 		case <-tick.C:
-			now, _ := f.Launcher()
-			if m := f.latest.Load(); m != nil && now != launcher {
-				f.announce(ctx, m, callTimeout)
+			current, _ := f.Launcher()
+			if m := f.latest.Load(); m != nil && current != launcher {
+				f.announce(ctx, m, callTimeout, untilAnswered)
 			}
-			launcher = now
+			launcher = current
 		case <-ctx.Done():
+			// The loop ends.
 		}
 	}
 }
 
-// announce announces a checkpoint or a warning to the launcher, and reports whether the launcher answered.
-// Once the launcher has accepted a checkpoint, it decides when the checkpoint is dropped.
-func (f *Follower) announce(ctx context.Context, m *wire.NewVersion, timeout time.Duration) (answered bool) {
-	reply, err := f.callWithRetry(ctx, m, timeout)
-	if reply != nil && err != nil {
+// announce announces a checkpoint or a warning to the launcher, and reports whether the launcher answered. It drops a
+// checkpoint that the launcher refuses. Once the launcher has accepted a checkpoint, it decides when that is dropped.
+func (f *Follower) announce(ctx context.Context, m *wire.NewVersion, timeout time.Duration, mode retryMode) (answered bool) {
+	reply, err := f.callWithRetry(ctx, m, timeout, mode)
+	if reply == nil {
+		return false
+	}
+
+	if err != nil {
 		f.node.Drop(m.Version.Ticket)
 	}
-	return reply != nil
+	return true
 }
