@@ -13,10 +13,11 @@ import (
 )
 
 // A pilot sends its own checkpoints to its hub. The launcher supplies a hub with the others that the site's tasks may
-// need while it is away: those of another site, of an earlier run or of a hub that has ended.
+// need while it is away: those of another site, of an earlier run or of a hub that has ended. Without them, a task whose
+// hub is replaced in the evening would wait for the launcher all night. See TestCheckpointReachesNewHub.
 //
 // A task that starts gets its checkpoint through its hub. A task that waits may start at any site, so every hub gets a
-// spare copy.
+// spare copy. See TestWaitingCheckpointReachesOtherHub.
 
 const (
 	// Spare copies use this machine's uplink, and take room on a hub that results may need.
@@ -35,8 +36,8 @@ var supplyBackoff = backoff.Policy{First: time.Second, Max: 30 * time.Minute}
 type supply struct {
 	sending   map[uint32]bool // the tasks whose checkpoints are being sent
 	failures  int             // consecutive failures
-	notBefore time.Time
-	lacking   time.Time // since when the hub lacks the checkpoint of a waiting task; zero if it has all
+	notBefore time.Time       // earliest time of the next transfer after a failure
+	lacking   time.Time       // since when the hub lacks the checkpoint of a waiting task; zero if it has all
 }
 
 // hasLackedLong reports whether the hub has lacked the checkpoint of a waiting task for lackDelay.
@@ -45,9 +46,14 @@ func (s *supply) hasLackedLong() bool {
 }
 
 // isSettled reports whether the hub has listed its checkpoints, and either has all that it needs or has lacked one for
-// lackDelay.
+// lackDelay. Before that, the run cannot tell the user whether all tasks can start without this machine.
+// See TestHubLacksCheckpoints.
 func (d *depot) isSettled() bool {
-	return d.hasListed() && (d.supply.lacking.IsZero() || d.supply.hasLackedLong())
+	if !d.hasListed() {
+		return false
+	}
+	hasAll := d.supply.lacking.IsZero()
+	return hasAll || d.supply.hasLackedLong()
 }
 
 // HubLacksCheckpoints reports whether a waiting task may be unable to start while this machine is away, because a hub
@@ -63,11 +69,12 @@ func (tr *Tracker) HubLacksCheckpoints() bool {
 	return false
 }
 
-// noteLack updates d.supply.lacking.
+// noteLack records in d.supply.lacking since when the hub lacks the checkpoint of a waiting task.
 func (tr *Tracker) noteLack(d *depot) {
 	isLacking := func(rank uint32) bool {
 		u := tr.units[rank]
-		return u == nil || d.lacks(u)
+		isUnread := u == nil // see waitingTasks
+		return isUnread || d.lacks(u)
 	}
 
 	if !slices.ContainsFunc(tr.waitingTasks(), isLacking) {
@@ -90,7 +97,8 @@ func (tr *Tracker) waitingTasks() (tasks []uint32) {
 		}
 	}
 	for rank, e := range tr.earlier {
-		if !e.read && tr.units[rank] == nil && !tr.isDone(rank) {
+		isUnread := !e.read && tr.units[rank] == nil
+		if isUnread && !tr.isDone(rank) {
 			tasks = append(tasks, rank)
 		}
 	}
@@ -98,7 +106,7 @@ func (tr *Tracker) waitingTasks() (tasks []uint32) {
 }
 
 // chooseSpares sets tr.spares to the waiting tasks whose checkpoints every hub should get, which are those that start
-// first. It requests the next checkpoints of an earlier run, while there is room for them.
+// first. It requests the next checkpoints of an earlier run, while there is room for them. See TestChooseSpares.
 func (tr *Tracker) chooseSpares() {
 	tr.spares = nil
 	if !tr.maySendSpares() {
@@ -118,7 +126,11 @@ func (tr *Tracker) chooseSpares() {
 		if u == nil {
 			tr.earlier[rank].wanted = true
 			unread++
-		} else if p := u.newest((*point).safe); p != nil && p.atLauncher() {
+			continue
+		}
+
+		p := u.newest((*point).safe)
+		if p != nil && p.atLauncher() {
 			tr.spares = append(tr.spares, rank)
 			bytes += snapshot.Stored(tr.Node.Held(p.name.Ticket).Files...)
 		}
@@ -128,13 +140,21 @@ func (tr *Tracker) chooseSpares() {
 // maySendSpares reports whether a hub is open, and all hubs of an earlier launcher have listed their checkpoints. One
 // that has not may have newer checkpoints than this machine. See TestNoSparesBeforeEarlierHubsAnswer.
 func (tr *Tracker) maySendSpares() bool {
-	return len(tr.unheardSites()) == 0 && slices.ContainsFunc(slices.Collect(maps.Values(tr.depots)), (*depot).isOpen)
+	if len(tr.unheardSites()) > 0 {
+		return false
+	}
+	return slices.ContainsFunc(slices.Collect(maps.Values(tr.depots)), (*depot).isOpen)
 }
 
 // supplyDepots starts to send the hubs the checkpoints that they lack, first those of tasks that have started.
 func (tr *Tracker) supplyDepots(ctx context.Context) {
+	if tr.Tasks == 0 {
+		return // no worker starts from a checkpoint that a hub has chosen
+	}
+
 	for _, d := range tr.depots {
-		if tr.Tasks == 0 || !d.isOpen() || time.Now().Before(d.supply.notBefore) {
+		isBackingOff := time.Now().Before(d.supply.notBefore)
+		if !d.isOpen() || isBackingOff {
 			continue
 		}
 
@@ -156,10 +176,14 @@ func (tr *Tracker) supplyDepots(ctx context.Context) {
 // hasResumedAt reports whether a task runs at a hub's site, and its newest checkpoint is the one that it started from.
 func (tr *Tracker) hasResumedAt(d *depot, rank uint32, u *unit) bool {
 	runsHere := u.isRunning() && tr.runners[rank].site == d.hub.Site
-	return runsHere && u.start.point != nil && u.start.point == u.newest((*point).safe)
+	if !runsHere || u.start.point == nil {
+		return false
+	}
+	return u.start.point == u.newest((*point).safe)
 }
 
-// deliverable returns the newest checkpoint of a task, if a hub lacks it and the launcher can and may send it.
+// deliverable returns the newest checkpoint of a task, if a hub lacks it and the launcher can and may send it. The
+// checkpoint of a guest, or of a site whose data must stay there, goes to no other site. See TestDeliverable.
 func (tr *Tracker) deliverable(d *depot, u *unit) *point {
 	if !d.lacks(u) {
 		return nil
@@ -188,8 +212,9 @@ func (tr *Tracker) send(ctx context.Context, d *depot, rank uint32, u *unit) {
 		defer tr.change()()
 		delete(d.supply.sending, rank)
 
+		wasDropped := tr.tickets[p.name.Ticket] != p
 		switch {
-		case tr.tickets[p.name.Ticket] != p || d.down:
+		case wasDropped || d.down:
 			// Nothing to record. If the hub has the checkpoint, it lists it, and is then ordered to drop it.
 		case err != nil:
 			d.supply.notBefore = time.Now().Add(supplyBackoff.Delay(d.supply.failures))
@@ -213,15 +238,21 @@ func (tr *Tracker) depositOf(d *depot, rank uint32, p *point) *wire.Deposit {
 }
 
 // awaitsSupply reports whether a task that starts at a site should wait until the site's hub has its checkpoint. The
-// checkpoint then crosses this machine's link only once.
+// checkpoint then crosses this machine's link only once. The task does not wait for a hub that is silent or full, or for
+// longer than copyTimeout, because the launcher can serve it directly. See TestAwaitsSupply.
 func (tr *Tracker) awaitsSupply(u *unit, site string) bool {
 	if tr.Tasks == 0 || time.Since(u.start.asked) > copyTimeout {
 		return false
 	}
 
 	for _, d := range tr.depots {
-		isReceiving := d.isOpen() && !d.isOutdated() && d.supply.failures == 0
-		if d.hub.Site == site && isReceiving && tr.deliverable(d, u) == u.start.point {
+		if d.hub.Site != site {
+			continue
+		}
+
+		answers := d.isOpen() && !d.isOutdated()
+		isReceiving := answers && d.supply.failures == 0
+		if isReceiving && tr.deliverable(d, u) == u.start.point {
 			return true
 		}
 	}
