@@ -66,24 +66,53 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 	lived := now.Round(0).Sub(j.up[node].since)
 	delete(j.up, node)
 	j.leftAt = now
-	q.Ends.worked = q.Ends.worked || lived >= pace.ProvenLife
-	mayBeKilled := q.lim.Strict && why == Lost
-	if lived >= pace.HealthyLife && !mayBeKilled {
-		q.Ends.pace.Progress()
+	q.Ends.creditLife(lived, why)
+
+	wasToldToEnd := j.cancelled || j.revoked || q.drained
+	if wasToldToEnd {
+		return
 	}
 
-	switch {
-	case j.cancelled, j.revoked, q.drained, why == Unneeded:
-	case why == Restarted && len(j.up) == j.pilots: // the new pilot has connected already
-	case why == Restarted:
-		j.joined--
-		j.since = now
-		j.late = false
-	case why == Lost:
+	switch why {
+	case Unneeded:
+		// The pilot was expected to leave.
+	case Restarted:
+		hasNewPilot := len(j.up) == j.pilots
+		if !hasNewPilot { // expect it, with a new timeout
+			j.joined--
+			j.since = now
+			j.late = false
+		}
+	case Lost:
 		j.lost = append(j.lost, node)
-		j.loss = loss{unexplained: j.confirmed, lived: lived}
-	case why == Expired && lived < pace.ProvenLife, why == Deserted && lived < pace.HealthyLife:
-		q.Ends.setback(now, j, fmt.Errorf("the pilot of job %s left after %v", j.id, lived.Round(time.Second)))
+		j.loss = loss{unexplained: j.confirmed, lived: lived} // the scheduler is asked only about confirmed jobs
+	case Expired, Deserted:
+		if leftTooSoon(lived, why) {
+			q.Ends.setback(now, j, fmt.Errorf("the pilot of job %s left after %v", j.id, lived.Round(time.Second)))
+		}
+	}
+}
+
+// leftTooSoon reports whether the end of an [Expired] or [Deserted] pilot is a setback. Without that, pilots that reach
+// their wall time as soon as they start would be replaced without a pause. See TestWalltime.
+func leftTooSoon(lived time.Duration, why Loss) bool {
+	if why == Expired {
+		return lived < pace.ProvenLife
+	}
+	return lived < pace.HealthyLife
+}
+
+// creditLife counts a pilot's long life as evidence that the site works.
+func (e *Ends) creditLife(lived time.Duration, why Loss) {
+	if lived >= pace.ProvenLife {
+		e.worked = true
+	}
+
+	// If a long life always cleared the setbacks, a program that kills each of its pilots after an hour would be
+	// restarted forever. See TestJobThatKillsItsPilotsFails.
+	mayBeKilled := e.q.lim.Strict && why == Lost
+	if lived >= pace.HealthyLife && !mayBeKilled {
+		e.pace.Progress()
 	}
 }
 
@@ -93,7 +122,9 @@ func (e *Ends) Progress() {
 	e.pace.Progress()
 }
 
-// setback records that a job has ended soon and without progress, for the given cause.
+// setback records that a job has ended soon and without progress, for the given cause. Setbacks delay the next
+// submission. They end the submissions only at a site that has never worked, so that a series of accidents does not cost
+// a run its site. See TestOnlySiteThatNeverWorkedIsGivenUp.
 func (e *Ends) setback(now time.Time, j *job, cause error) {
 	if e.origin.IsZero() {
 		e.origin = now
@@ -101,8 +132,11 @@ func (e *Ends) setback(now time.Time, j *job, cause error) {
 	e.pace.Setback(mono.At(now.Sub(e.origin)), mono.At(j.submitted.Sub(e.origin)))
 
 	q := e.q
-	hasNeverWorked := !e.worked && q.connected && q.live() == 0
-	if hasNeverWorked && e.pace.Setbacks() > q.lim.Deaths {
+	if e.worked {
+		return
+	}
+	allPilotsHaveEnded := q.connected && q.live() == 0 // if none has ever connected, [Queue.Fail] decides
+	if allPilotsHaveEnded && e.pace.Setbacks() > q.lim.Deaths {
 		q.close(fmt.Errorf("%d pilots in a row ended before they had done any work: %w", e.pace.Setbacks(), cause))
 	}
 }
@@ -125,25 +159,40 @@ func (e *Ends) unexplained(small bool) (n int) {
 	return n
 }
 
-// updated handles a new status of a job.
+// updated handles a new status of a job. It detects requeues, and cancellations by a person.
 func (e *Ends) updated(j *job, st gat.JobStatus) {
+	// A job that has lost its pilot and is waiting has been requeued, even if no poll has seen it run.
+	// See TestEvictedPilotsAreReplacedAtOnce.
 	isWaiting := st.State < gat.Running && !st.Assumed
-	if isWaiting && j.loss.unexplained { // the job may have started and been requeued between two polls
+	if isWaiting && j.loss.unexplained {
 		j.eviction = gat.Requeued
 	}
 
-	hasServed := j.joined > 0 && len(j.up)+len(j.lost) == 0 // Kubernetes reports a job that it has forgotten as cancelled
-	switch {
-	case st.State != gat.Cancelled, j.cancelled, j.revoked, hasServed:
-	case j.unwatched:
+	if st.State != gat.Cancelled {
+		return
+	}
+	if j.cancelled || j.revoked {
+		return // it is known who has cancelled the job
+	}
+
+	// Kubernetes reports a job that it has forgotten as cancelled, although its pilots have left normally.
+	hasServed := j.joined > 0 && len(j.up)+len(j.lost) == 0
+	if hasServed {
+		return
+	}
+
+	// The hub may have cancelled the job while the launcher was away. If that counted as a person's cancellation, the site
+	// would never get the pilot back. See TestOwnCancellationsDoNotCount.
+	if j.unwatched {
 		j.cancelled = true
 		j.doubted = true
-	default:
-		e.revoke(j)
+		return
 	}
+	e.revoke(j)
 }
 
 // rerun handles a new pilot of a job. If the job has lost one, the scheduler has requeued it, perhaps between two polls.
+// The next [Actions].Losses reports that. In a job with several pilots, the new one may just be late. See TestRequeue.
 func (e *Ends) rerun(j *job) {
 	if len(j.lost) > 0 && j.pilots == 1 {
 		status := e.q.Status(j.id)
@@ -155,50 +204,88 @@ func (e *Ends) rerun(j *job) {
 	j.eviction = 0
 }
 
-// explain acts on the scheduler's reasons for lost pilots. The function due is that of [Queue.Next].
-func (e *Ends) explain(now time.Time, d *Actions, due func(time.Time) bool) {
-	q := e.q
+// explain acts on the scheduler's reasons for lost pilots, and sets d.Revoked and d.Losses.
+func (e *Ends) explain(d *Actions, a *alarm) {
 	d.Revoked = e.unreported
 	e.unreported = nil
 	d.Losses = e.requeued
 	e.requeued = nil
 
-	for _, j := range q.order {
-		if j.unwatched && !j.watchAt.IsZero() && due(j.watchAt) {
-			j.unwatched = j.state.Final()
-			j.watchAt = time.Time{}
+	for _, j := range e.q.order {
+		j.resumeWatch(a)
+		if j.loss.unexplained && e.isWaitOver(j, a) {
+			e.settleLoss(a.now, j)
 		}
-
-		hasEnded := j.state.Final() || j.eviction != 0
-		if j.loss.unexplained {
-			isMoot := j.cancelled || j.outdated
-			if hasEnded || isMoot || due(j.leftAt.Add(q.lim.Reason)) {
-				e.judge(now, j)
-			}
-		}
-
-		if len(j.lost) > 0 && hasEnded {
-			if !j.cancelled && !j.revoked {
-				d.Losses = append(d.Losses, JobLoss{q.Status(j.id), j.lost})
-			}
-			j.lost = nil
-		}
-
-		// A new job starts sooner, because schedulers delay the jobs that they have requeued.
-		wasRequeued := j.eviction == gat.Requeued && j.joined > 0 && len(j.up) == 0
-		isSuccessor := func(o *job) bool { return o.confirmed && o.submitted.After(j.leftAt) }
-		if wasRequeued && !j.outdated {
-			j.outdated = slices.ContainsFunc(q.order, isSuccessor)
-		}
+		e.reportLoss(d, j)
+		e.outdateRequeued(j)
 	}
 }
 
-// judge ends the wait for the reason why a job has lost its pilot.
-func (e *Ends) judge(now time.Time, j *job) {
+// resumeWatch carries out [Ends.Watch] for a job whose time has come. A job that is still unfinished then has not been
+// cancelled by the hub, so a later cancellation is a person's. See TestCancellationCountsAfterTakeover.
+func (j *job) resumeWatch(a *alarm) {
+	isPlanned := j.unwatched && !j.watchAt.IsZero()
+	if isPlanned && a.due(j.watchAt) {
+		j.unwatched = j.state.Final()
+		j.watchAt = time.Time{}
+	}
+}
+
+// hasEndReason reports whether the scheduler has said that the job has ended or was evicted.
+func (j *job) hasEndReason() bool { return j.state.Final() || j.eviction != 0 }
+
+// isWaitOver reports whether the queue can stop waiting for the reason why a job has lost its pilot. The wait is limited,
+// because the scheduler may never give one. See TestLostPilotIsReplacedWithoutReason.
+func (e *Ends) isWaitOver(j *job, a *alarm) bool {
+	isGivenUp := j.cancelled || j.outdated
+	if j.hasEndReason() || isGivenUp {
+		return true
+	}
+	return a.due(j.leftAt.Add(e.q.lim.Reason))
+}
+
+// reportLoss adds a job that has lost pilots to d.Losses, once the scheduler has given its reason. It omits a job that was
+// cancelled. See TestReasonOfLostPilot.
+func (e *Ends) reportLoss(d *Actions, j *job) {
+	if len(j.lost) == 0 || !j.hasEndReason() {
+		return
+	}
+
+	if !j.cancelled && !j.revoked {
+		d.Losses = append(d.Losses, JobLoss{e.q.Status(j.id), j.lost})
+	}
+	j.lost = nil
+}
+
+// outdateRequeued gives up a requeued job in favour of a new one. That starts sooner, because schedulers delay the jobs
+// that they have requeued. The old job stays until the scheduler has accepted the new one. Otherwise a refused submission
+// would leave the site with neither. See TestEvictedPilotsAreReplacedAtOnce.
+func (e *Ends) outdateRequeued(j *job) {
+	if j.outdated || j.eviction != gat.Requeued {
+		return
+	}
+
+	hasLostAllPilots := j.joined > 0 && len(j.up) == 0
+	if hasLostAllPilots {
+		isSuccessor := func(o *job) bool { return o.confirmed && o.submitted.After(j.leftAt) }
+		j.outdated = slices.ContainsFunc(e.q.order, isSuccessor)
+	}
+}
+
+// settleLoss ends the wait for the reason why a job has lost its pilot, and decides whether the loss is a setback.
+func (e *Ends) settleLoss(now time.Time, j *job) {
 	j.loss.unexplained = false
-	isBlameless := j.cancelled || j.revoked || j.eviction != 0
-	mayBeKilled := e.q.lim.Strict && !j.outdated // a silent pilot has more likely lost its node
-	if isBlameless || (j.loss.lived >= pace.HealthyLife && !mayBeKilled) {
+
+	// A cancellation or an eviction says nothing about the next pilot. See TestEvictedPilotsAreReplacedAtOnce.
+	hasOutsideCause := j.cancelled || j.revoked || j.eviction != 0
+	if hasOutsideCause {
+		return
+	}
+
+	// A death after a long life counts only if the program may have caused it; see [Ends.creditLife]. The job of a silent
+	// pilot is outdated, and has more likely lost its node.
+	mayBeKilled := e.q.lim.Strict && !j.outdated
+	if j.loss.lived >= pace.HealthyLife && !mayBeKilled {
 		return
 	}
 
@@ -219,13 +306,20 @@ func (e *Ends) judge(now time.Time, j *job) {
 // Revoke records that a person has cancelled jobs. It ignores those that the launcher or the hub has cancelled.
 func (e *Ends) Revoke(ids []gat.JobID) {
 	for _, id := range ids {
-		if j := e.q.jobs[id]; j != nil {
-			j.cancelled = j.cancelled && !j.doubted
-			e.revoke(j)
+		j := e.q.jobs[id]
+		if j == nil {
+			continue
 		}
+
+		if j.doubted { // it was only assumed that the hub had cancelled the job
+			j.cancelled = false
+		}
+		e.revoke(j)
 	}
 }
 
+// revoke records that a person has cancelled a job, and lowers the site's limits so that the job is not replaced. It
+// gives up the site if no other job remains. See TestCancelledJobIsNotReplaced.
 func (e *Ends) revoke(j *job) {
 	q := e.q
 	if j.cancelled || j.revoked {
@@ -235,9 +329,12 @@ func (e *Ends) revoke(j *job) {
 	j.revoked = true
 	j.loss.unexplained = false
 	e.unreported = append(e.unreported, j.id)
+
 	if j.small {
 		e.revokedCores += q.Small.terms.Cores
 	} else {
+		// The site may have fewer jobs than its target, because of a limit on jobs. If only the target were lowered, the
+		// next submission would take the cancelled job's place. See TestCancellationFreesNoPlace.
 		remaining := q.staying() + q.pendingPilots() + e.unexplained(false) + q.submitting
 		e.maxPilots = max(0, min(q.target()-j.pilots, remaining))
 		e.revokedCores += j.pilots * max(1, q.lim.Cores)
@@ -265,8 +362,9 @@ func (e *Ends) Unwatch() {
 // follow if the next polls find them unfinished. The caller must have dropped the jobs that the hub has cancelled.
 func (e *Ends) Watch(now time.Time, all bool) {
 	for _, j := range e.q.order {
+		isKnownAlive := len(j.up) > 0 || (all && !j.state.Final())
 		switch {
-		case len(j.up) > 0, all && !j.state.Final():
+		case isKnownAlive:
 			j.unwatched = false
 		case j.unwatched && j.watchAt.IsZero():
 			j.watchAt = now.Add(e.q.lim.Reason)

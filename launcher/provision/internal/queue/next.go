@@ -51,88 +51,189 @@ type JobLoss struct {
 	Pilots []wire.NodeID
 }
 
+// An alarm collects the deadlines that one call of [Queue.Next] waits for.
+type alarm struct {
+	now  time.Time
+	next time.Time // the earliest of those deadlines; zero if there is none
+}
+
+// set schedules the next call of [Queue.Next] for t at the latest.
+func (a *alarm) set(t time.Time) {
+	if a.next.IsZero() || t.Before(a.next) {
+		a.next = t
+	}
+}
+
+// due reports whether t has been reached. If not, it sets the alarm for t. Call it after all other terms of a condition,
+// so that the queue wakes only for deadlines that matter.
+func (a *alarm) due(t time.Time) bool {
+	if a.now.Before(t) {
+		a.set(t)
+		return false
+	}
+	return true
+}
+
 // Next returns the actions to perform now.
 func (q *Queue) Next(now time.Time) (d Actions) {
 	q.account(now)
+
+	// After a sleep, the hub may have replaced the pilots that have ended. A decision from the old states would submit
+	// them again. See TestHubsReplacementIsNotSubmittedAgain.
 	if q.stale && q.closed == nil {
 		return d
 	}
 
-	by := func(t time.Time) {
-		if d.Next.IsZero() || t.Before(d.Next) {
-			d.Next = t
-		}
+	a := &alarm{now: now}
+	q.Ends.explain(&d, a)
+	for _, j := range q.order {
+		q.checkJoin(&d, a, j)
 	}
-	// due reports whether t has been reached. If not, it schedules the next call for t at the latest.
-	due := func(t time.Time) bool {
-		if now.Before(t) {
-			by(t)
-			return false
-		}
-		return true
+	q.checkCoreTime(&d, a)
+
+	q.cancelSurplus(&d, a)
+	q.cancel(&d, (*job).isUseless)
+
+	d.Oversized = q.findOversized()
+	if d.Oversized != nil {
+		a.set(now) // submit nothing in this call, because the caller may change the request first
+	} else {
+		q.addOrdinary(&d, a)
+		q.Small.add(&d, a)
 	}
 
-	q.Ends.explain(now, &d, due)
-	for _, j := range q.order {
-		running := j.state == gat.Running && j.reason == ""
-		switch {
-		case j.pending() == 0 || j.late || len(j.up) > 0:
-		case j.state.Final() && j.unobserved:
-			j.cancelled = true // not a failure
-		case j.state == gat.Held && due(j.since.Add(q.lim.Hold)):
-			q.close(j.holdError(q.lim.Hold))
-		case running && due(j.since.Add(q.lim.Join)):
-			j.late = true
-			d.Late = append(d.Late, j.id)
-		case running && q.lim.Slow > 0 && due(j.since.Add(q.lim.Slow)) && due(j.slow.Add(q.lim.Slow)):
-			j.slow = now
-			d.Slow = append(d.Slow, j.id)
-			due(now.Add(q.lim.Slow))
-		case j.state.Final() && due(j.since.Add(q.grace(j))):
+	d.Next = a.next
+	return d
+}
+
+// checkJoin applies the timeouts of a job that has no connected pilot, and still expects one. There is none while the job
+// is queued or suspended. See TestQueuedJobIsNeverLate and TestJoin.
+func (q *Queue) checkJoin(d *Actions, a *alarm, j *job) {
+	awaitsPilot := j.pending() > 0 && len(j.up) == 0
+	if !awaitsPilot || j.late {
+		return
+	}
+
+	isSuspended := j.reason != "" // in the state Running
+	switch {
+	case j.state.Final() && j.unobserved:
+		// The job may have done its work while no launcher was there. If such jobs counted as failures, the site could
+		// be given up after a good night. See TestJobsThatEndDuringSleep.
+		j.cancelled = true
+	case j.state.Final():
+		if a.due(j.since.Add(q.grace(j))) {
 			j.late = true
 			d.Ended = append(d.Ended, j.id)
 		}
+	case j.state == gat.Held:
+		if a.due(j.since.Add(q.lim.Hold)) {
+			q.close(j.holdError(q.lim.Hold))
+		}
+	case j.state == gat.Running && !isSuspended:
+		q.checkRunning(d, a, j)
+	}
+}
+
+// checkRunning reports a running job without a pilot as slow at intervals, and finally as late. See TestSlowJoin.
+func (q *Queue) checkRunning(d *Actions, a *alarm, j *job) {
+	if a.due(j.since.Add(q.lim.Join)) {
+		j.late = true
+		d.Late = append(d.Late, j.id)
+		return
 	}
 
-	q.checkCoreTime(now, &d, by)
+	if q.lim.Slow <= 0 {
+		return
+	}
+	if a.due(j.since.Add(q.lim.Slow)) && a.due(j.slow.Add(q.lim.Slow)) {
+		j.slow = a.now
+		d.Slow = append(d.Slow, j.id)
+		a.set(a.now.Add(q.lim.Slow))
+	}
+}
+
+// cancelSurplus cancels the jobs whose pilots are not needed.
+//
+// It never cancels a job whose pilot may reconnect. Otherwise a launcher that has taken over, and has no work to give,
+// would cancel a working pilot before that has found it. See TestInheritedJobsWaitForTheirPilots.
+func (q *Queue) cancelSurplus(d *Actions, a *alarm) {
 	switch {
 	case q.closed != nil:
-		q.cancel(&d, func(j *job) bool { return j.pending() > 0 && !j.mayReconnect() })
-	case q.full && due(q.fullAt.Add(max(settle, q.lim.Settle))):
-		// Cancel all jobs without a connected pilot. That includes jobs that lost their pilot, because the
-		// scheduler may rerun them.
-		q.cancel(&d, func(j *job) bool {
-			isIdle := len(j.up) == 0 && !j.mayReconnect()
-			return isIdle && !j.loss.unexplained && due(j.leftAt.Add(exitGrace))
-		})
-	case !q.full:
-		waiting := min(q.target()+q.ending-q.staying(), q.Small.placesLeft())
-		if q.maxWaiting < min(waiting, q.pendingPilots()) && due(q.maxWaitingAt.Add(surplusGrace)) {
-			waiting = q.maxWaiting
+		q.cancel(d, func(j *job) bool { return j.pending() > 0 && !j.mayReconnect() })
+	case q.full:
+		q.cancelIdle(d, a)
+	default:
+		q.cancelExcess(d, a)
+	}
+}
+
+// cancelIdle cancels all jobs without a connected pilot, when the application has had all its workers for a while. That
+// includes jobs that have lost their pilot, because the scheduler may rerun them.
+func (q *Queue) cancelIdle(d *Actions, a *alarm) {
+	// Without the delay, a short pause between two jobs of a session would cost the pilots their place in the queue.
+	// See TestPilotsOfASession.
+	if !a.due(q.fullAt.Add(max(settle, q.lim.Settle))) {
+		return
+	}
+
+	q.cancel(d, func(j *job) bool {
+		isIdle := len(j.up) == 0 && !j.mayReconnect()
+		if !isIdle {
+			return false
 		}
-		q.cancelNewest(&d, q.pendingPilots()-waiting, false)
-	}
-
-	q.cancel(&d, func(j *job) bool { return j.failed || (j.outdated && len(j.up) == 0) })
-	d.Oversized = q.findOversized()
-	if d.Oversized != nil {
-		by(now) // the caller may change the request first
-		return d
-	}
-
-	n := min(q.shortfall(), min(q.maxWaiting, q.Small.placesLeft())-q.pendingPilots()) - q.Ends.unexplained(false)
-	maySubmit := q.submitting == 0 && !q.full && !q.Small.suffice()
-	if n > 0 && maySubmit && due(q.pausedUntil) && due(q.Ends.resumeAt()) {
-		if q.maxBatch > 0 {
-			n = min(n, q.maxBatch)
+		if j.loss.unexplained {
+			return false // a cancellation would replace the scheduler's reason
 		}
-		q.submitting = n
-		q.lastBatch = n
-		d.Submit = n
+		return a.due(j.leftAt.Add(exitGrace)) // the job may be ending by itself; see TestExitingJobIsNotCancelled
+	})
+}
+
+// cancelExcess cancels the waiting ordinary pilots that exceed the number which the site should have.
+func (q *Queue) cancelExcess(d *Actions, a *alarm) {
+	pending := q.pendingPilots()
+	missing := q.target() + q.ending - q.staying()
+	allowed := min(missing, q.Small.placesLeft())
+
+	// This limit applies only after a delay; see [Queue.LimitWaiting] and TestLimitWaiting.
+	exceedsWork := q.maxWaiting < min(allowed, pending)
+	if exceedsWork && a.due(q.maxWaitingAt.Add(surplusGrace)) {
+		allowed = q.maxWaiting
+	}
+	q.cancelNewest(d, pending-allowed, false)
+}
+
+// isUseless reports whether a job has failed, or has no pilot and can get none.
+func (j *job) isUseless() bool {
+	if j.failed {
+		return true
+	}
+	return j.outdated && len(j.up) == 0
+}
+
+// addOrdinary decides how many ordinary pilots to submit.
+func (q *Queue) addOrdinary(d *Actions, a *alarm) {
+	freePlaces := min(q.maxWaiting, q.Small.placesLeft()) - q.pendingPilots()
+	n := min(q.shortfall(), freePlaces)
+
+	// A lost pilot is not replaced before the scheduler has given its reason, because a person may have cancelled its
+	// job. See TestCancelledJobIsNotReplaced.
+	n -= q.Ends.unexplained(false)
+	if n <= 0 || q.submitting != 0 {
+		return
+	}
+	if q.full || q.Small.suffice() {
+		return
+	}
+	if !a.due(q.pausedUntil) || !a.due(q.Ends.resumeAt()) {
+		return
 	}
 
-	q.Small.add(&d, due)
-	return d
+	if q.maxBatch > 0 {
+		n = min(n, q.maxBatch)
+	}
+	q.submitting = n
+	q.lastBatch = n
+	d.Submit = n
 }
 
 // findOversized returns the value of [Actions].Oversized.
@@ -142,8 +243,9 @@ func (q *Queue) findOversized() *gat.JobStatus {
 	}
 
 	for _, j := range q.order {
-		isOversized := j.state == gat.Held && j.key != "" && j.pending() > 0
-		if isOversized && !j.oversized {
+		isHeldForSize := j.state == gat.Held && j.key != ""
+		isNew := j.pending() > 0 && !j.oversized
+		if isHeldForSize && isNew {
 			j.oversized = true
 			return new(q.Status(j.id))
 		}
@@ -179,7 +281,8 @@ func (q *Queue) grace(j *job) time.Duration {
 // cancel adds the unfinished jobs that match which to d.Cancel. It adds each job only once.
 func (q *Queue) cancel(d *Actions, which func(*job) bool) {
 	d.Cancel = append(d.Cancel, q.ids(func(j *job) bool {
-		if j.cancelled || j.state.Final() || !which(j) {
+		isOver := j.cancelled || j.state.Final()
+		if isOver || !which(j) {
 			return false
 		}
 		j.cancelled = true
@@ -188,14 +291,17 @@ func (q *Queue) cancel(d *Actions, which func(*job) bool) {
 }
 
 // cancelNewest cancels the newest waiting jobs of one size, for up to surplus pilots. A surplus arises, for
-// example, when the scheduler reruns a job whose pilot has already been replaced.
+// example, when the scheduler reruns a job whose pilot has already been replaced. See TestRequeue.
 func (q *Queue) cancelNewest(d *Actions, surplus int, small bool) {
 	for i := len(q.order) - 1; i >= 0 && surplus > 0; i-- {
 		j := q.order[i]
+		mayHaveStarted := len(j.up) > 0 || j.state >= gat.Running || j.mayReconnect()
+		if mayHaveStarted || j.small != small {
+			continue
+		}
+
 		n := j.pending()
-		notRunning := len(j.up) == 0 && j.state < gat.Running && !j.mayReconnect()
-		fits := n > 0 && n <= surplus
-		if fits && notRunning && j.small == small {
+		if n > 0 && n <= surplus {
 			j.cancelled = true
 			surplus -= n
 			d.Cancel = append(d.Cancel, j.id)
@@ -204,8 +310,8 @@ func (q *Queue) cancelNewest(d *Actions, surplus int, small bool) {
 }
 
 // checkCoreTime stops all submissions and asks the connected pilots to exit when the core time limit is
-// reached.
-func (q *Queue) checkCoreTime(now time.Time, d *Actions, by func(time.Time)) {
+// reached. Until then, it sets the alarm for the time at which the running pilots will reach it. See TestCoreTime.
+func (q *Queue) checkCoreTime(d *Actions, a *alarm) {
 	if q.lim.CoreTime == 0 {
 		return
 	}
@@ -217,6 +323,6 @@ func (q *Queue) checkCoreTime(now time.Time, d *Actions, by func(time.Time)) {
 		return
 	}
 	if rate := q.rate(); rate > 0 {
-		by(now.Add(max(left/time.Duration(rate), 100*time.Millisecond)))
+		a.set(a.now.Add(max(left/time.Duration(rate), 100*time.Millisecond)))
 	}
 }
