@@ -9,16 +9,17 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
+// A state is a stage in the life of an instance. The states follow in this order, and are compared by it.
 type state int
 
 const (
-	booting   state = iota
-	ready           // the launcher has logged in to the instance
-	serving         // the instance's pilot has joined
-	finishing       // the instance's pilot takes no new work
-	relaying        // the instance's pilot has exited, but a hub on it may still be needed
-	ending
-	gone
+	booting   state = iota // the provider has listed the instance
+	ready                  // the launcher has logged in to the instance
+	serving                // the instance's pilot has joined
+	finishing              // the instance's pilot takes no new work
+	relaying               // the instance's pilot has exited, but a hub on it may still be needed
+	ending                 // the instance is to be terminated
+	gone                   // the instance has ended, and its cost is final
 )
 
 // An Instance is a cloud instance that has appeared in a listing.
@@ -47,12 +48,18 @@ type Loss struct {
 	Expired       bool // the instance's lifetime is over
 }
 
-// noteWork records whether results may reach the head without the launcher's knowledge.
+// noteWork records whether results may reach the head without the launcher's knowledge. While the site has not reported,
+// its last report still counts. Otherwise the loss of a head that was first silent would go unreported.
+// See TestLossOfHeadIsReported.
 func (planner *Planner) noteWork(d Demand) {
-	if head := planner.head; head != nil {
-		hasWork := planner.has(func(in *Instance) bool { return d.Busy[in.ID] })
-		head.mayHoldResults = hasWork || (d.Unknown && head.mayHoldResults)
+	head := planner.head
+	if head == nil {
+		return
 	}
+
+	hasWork := planner.has(func(in *Instance) bool { return d.Busy[in.ID] })
+	mayStillHaveWork := d.Unknown && head.mayHoldResults
+	head.mayHoldResults = hasWork || mayStillHaveWork
 }
 
 // lose is like [Planner.end] for an instance that ends whether or not it has results.
@@ -66,20 +73,28 @@ func (planner *Planner) lose(in *Instance, expired bool) {
 // Listed updates the planner with a listing of the site's instances.
 func (planner *Planner) Listed(l iaas.Listing) {
 	for _, t := range l.Resources {
-		if t.Kind == iaas.KindInstance && t.Order >= 1 && t.Order <= len(planner.orders) {
+		hasKnownOrder := t.Order >= 1 && t.Order <= len(planner.orders)
+		if t.Kind == iaas.KindInstance && hasKnownOrder {
 			planner.observe(l.Now, t)
 		}
 	}
+
+	// A listing may omit an instance that runs. If that alone made it gone, its money would be spent twice.
+	// See TestUnlistedInstanceIsGoneOnlyAfterTermination.
 	for _, in := range planner.live {
-		if in.state == ending && in.terminateAccepted && l.Now.Sub(in.lastListed) >= iaas.Lag {
+		isTerminated := in.state == ending && in.terminateAccepted
+		if isTerminated && l.Now.Sub(in.lastListed) >= iaas.Lag {
 			planner.markGone(l.Now, in)
 		}
 	}
 	planner.live = slices.DeleteFunc(planner.live, func(in *Instance) bool { return in.state == gone })
+
+	mayHaveMissedInstances := l.Now.Sub(planner.listed) > listingRetention
 	for _, o := range planner.orders {
-		o.listingGap = o.listingGap || l.Now.Sub(planner.listed) > listingRetention
+		o.listingGap = o.listingGap || mayHaveMissedInstances
 		o.settle(l.Now, planner.cfg.Fleets)
 	}
+
 	planner.listed = l.Now
 	planner.listingWanted = false
 }
@@ -100,56 +115,100 @@ func (planner *Planner) Woke(now time.Time) {
 	}
 }
 
+// observe handles the entry of one instance in a listing.
 func (planner *Planner) observe(now time.Time, t iaas.Resource) {
 	in := planner.byID[t.ID]
 	if in == nil {
-		o := planner.orders[t.Order-1]
-		in = &Instance{Order: o, Cost: o.Each, since: now}
-		if planner.takenOver {
-			in.traffic = planner.cfg.trafficCost(o.Traffic)
-		}
-		overLimit := !o.waiting && !planner.takenOver && planner.Count() >= planner.cfg.Instances
-		if o.unseen() == 0 || o.closing || overLimit {
-			in.state = ending
-		}
-		planner.byID[t.ID] = in
-		planner.live = append(planner.live, in)
-		o.instances = append(o.instances, in)
+		in = planner.addInstance(now, t)
 	}
 	if in.state == gone {
 		return
 	}
-
 	in.Resource = t
 
-	if t.State != iaas.Alive && in.state < ending {
-		switch {
-		case now.Sub(planner.listed) >= LoginTimeout: // the instance's timers terminated it while the launcher was disconnected
-		case in.state == serving && now.Sub(planner.listed) > max(planner.cfg.Idle, 2*slowListInterval): // it has finished its work meanwhile
-		case in.state < serving && planner.takenOver: // it was already idle at the take-over
-		case in.state < serving && in.neglected: // its timers did not wait for the launcher to wake
-		case in.state < serving:
-			planner.diagnose(in)
-		case in.state == serving:
-			why := fmt.Sprintf("it crashed, was terminated by someone else, or used up its traffic quota of %d MB", in.Order.Traffic/1e6)
-			if t.Ended.Text != "" {
-				why += "; the provider says: " + t.Ended.Message()
-			}
-			planner.fail(in.Order, fmt.Sprintf("instance %s stopped unexpectedly: %s", in.ID, why))
-		}
-		planner.lose(in, !now.Before(in.Order.Expires))
+	endsUnasked := t.State != iaas.Alive && in.state < ending
+	if endsUnasked {
+		planner.countUnaskedEnd(now, in)
+		planner.lose(in, in.hasExpired(now))
 	}
-
-	hasAddresses := (t.Public.IsValid() || planner.cfg.Private) && t.Private.IsValid()
-	switch {
-	case t.State == iaas.Gone:
+	if t.State == iaas.Gone {
 		planner.markGone(now, in)
 		return
-	case in.state == booting && !in.connectEmitted && hasAddresses:
+	}
+
+	needsLogin := in.state == booting && !in.connectEmitted
+	if needsLogin && planner.hasAddresses(t) {
 		in.connectEmitted = true
 		planner.fx.Connect = append(planner.fx.Connect, in)
 	}
 	in.lastListed = now
+}
+
+// hasExpired reports whether the instance's lifetime is over.
+func (in *Instance) hasExpired(now time.Time) bool { return !now.Before(in.Order.Expires) }
+
+// hasAddresses reports whether an instance has the addresses that the launcher needs.
+func (planner *Planner) hasAddresses(t iaas.Resource) bool {
+	if !t.Private.IsValid() {
+		return false
+	}
+	return t.Public.IsValid() || planner.cfg.Private
+}
+
+// addInstance records an instance that is listed for the first time. It ends one that the provider has started beyond
+// its order, because no money is reserved for that; see TestInstancesThatMustBeTerminated. It also ends one whose order is
+// being closed, and a late one that would exceed the site's limit.
+func (planner *Planner) addInstance(now time.Time, t iaas.Resource) *Instance {
+	o := planner.orders[t.Order-1]
+	in := &Instance{Order: o, Cost: o.Each, since: now}
+	if planner.takenOver { // the previous launcher may have run programs there
+		in.traffic = planner.cfg.trafficCost(o.Traffic)
+	}
+
+	exceedsOrder := o.unseen() == 0
+	isLate := !o.waiting && !planner.takenOver
+	exceedsLimit := isLate && planner.Count() >= planner.cfg.Instances
+	if exceedsOrder || o.closing || exceedsLimit {
+		in.state = ending
+	}
+
+	planner.byID[t.ID] = in
+	planner.live = append(planner.live, in)
+	o.instances = append(o.instances, in)
+	return in
+}
+
+// countUnaskedEnd decides whether it is a failure that an instance has ended without the launcher's request.
+//
+// An instance ends itself if nobody logs in, or if it has no work. If that counted as a failure while the launcher is
+// away, a closed laptop would stop the site. See TestInstanceThatEndsDuringSleepIsReplaced and
+// TestInstanceWaitsInVainForSleepingLauncher.
+func (planner *Planner) countUnaskedEnd(now time.Time, in *Instance) {
+	unobserved := now.Sub(planner.listed)
+	if unobserved >= LoginTimeout {
+		return
+	}
+
+	switch in.state {
+	case booting, ready:
+		waitedInVain := planner.takenOver || in.neglected
+		if !waitedInVain {
+			planner.diagnose(in)
+		}
+	case serving:
+		mayHaveFinished := unobserved > max(planner.cfg.Idle, 2*slowListInterval)
+		if mayHaveFinished {
+			return
+		}
+
+		why := fmt.Sprintf("it crashed, was terminated by someone else, or used up its traffic quota of %d MB", in.Order.Traffic/1e6)
+		if in.Ended.Text != "" {
+			why += "; the provider says: " + in.Ended.Message()
+		}
+		planner.fail(in.Order, fmt.Sprintf("instance %s stopped unexpectedly: %s", in.ID, why))
+	default:
+		// The instance's pilot has left, or was asked to leave.
+	}
 }
 
 // diagnose asks the caller why an instance has failed before its pilot joined. One instance of each order is
@@ -188,6 +247,8 @@ func (planner *Planner) markGone(now time.Time, in *Instance) {
 	hourly := in.hourly()
 	in.Cost = o.rent(hourly, now) + in.traffic
 	in.state = gone
+
+	// The cap relies on the provider to end each instance at its expiry. See TestProviderThatIgnoresExpiryGetsNoMoreOrders.
 	if in.lastListed.After(o.Expires.Add(Slack)) {
 		in.Cost = hourly.For(now.Sub(o.at)) + in.traffic
 		planner.Stop(fmt.Errorf("instance %s ran past its lifetime, so the spending cap cannot be enforced at this provider", in.ID))
@@ -195,6 +256,7 @@ func (planner *Planner) markGone(now time.Time, in *Instance) {
 	planner.fx.Gone = append(planner.fx.Gone, in)
 }
 
+// end schedules the termination of an instance.
 func (planner *Planner) end(in *Instance) {
 	in.state = max(in.state, ending)
 	planner.blocked = nil
@@ -236,9 +298,10 @@ func (planner *Planner) Joined(now time.Time, id string) {
 // not charge for it in that case.
 func (planner *Planner) Left(now time.Time, id string, reclaimed bool) {
 	in := planner.byID[id]
-	if in == nil || in.state == booting || in.state >= relaying {
+	if in == nil || !in.mayRunPilot() {
 		return
 	}
+
 	if in.worked {
 		planner.failures = 0
 	}
@@ -251,21 +314,28 @@ func (planner *Planner) Left(now time.Time, id string, reclaimed bool) {
 	}
 }
 
+// mayRunPilot reports whether the launcher has logged in to the instance, and its pilot has not ended.
+func (in *Instance) mayRunPilot() bool { return in.state >= ready && in.state <= finishing }
+
 // Failed records that an instance is unusable, and schedules its termination.
 func (planner *Planner) Failed(id, reason string) { planner.giveUp(id, reason, planner.failEarly) }
 
 // PilotFailed is like [Planner.Failed] for an instance whose hub may still work. The head is terminated only when it
 // has no undelivered results.
 func (planner *Planner) PilotFailed(id, reason string) {
-	switch in := planner.byID[id]; {
-	case in == nil || in != planner.head:
+	in := planner.byID[id]
+	if in == nil || in != planner.head {
 		planner.Failed(id, reason)
-	case in.state != booting:
-		planner.failEarly(in.Order, fmt.Sprintf("gave up on instance %s: %s", id, reason))
-		in.state = relaying
-		in.pilotFailed = true
-		planner.blocked = nil
+		return
 	}
+	if in.state == booting {
+		return
+	}
+
+	planner.failEarly(in.Order, fmt.Sprintf("gave up on instance %s: %s", id, reason))
+	in.state = relaying
+	in.pilotFailed = true
+	planner.blocked = nil
 }
 
 // Interrupted is like [Planner.Failed] for a temporary cause, such as a lost connection. The instance is
@@ -284,18 +354,30 @@ func (planner *Planner) giveUp(id, reason string, fail func(*Order, string)) {
 // its head until the end of that lifetime. See TestUnlistedAndUnreachableInstanceIsLost.
 func (planner *Planner) Unreachable(now time.Time, id string) {
 	in := planner.byID[id]
-	if in != nil && in.state < ending && planner.listed.Sub(in.lastListed) >= listingRetention {
-		planner.lose(in, !now.Before(in.Order.Expires))
+	if in == nil || in.state >= ending {
+		return
+	}
+
+	unlisted := planner.listed.Sub(in.lastListed)
+	if unlisted >= listingRetention {
+		planner.lose(in, in.hasExpired(now))
 	}
 }
 
 // Sealed records the final number of bytes that an instance has sent to the internet (out) and to other
 // subnets (inner). The instance must be unable to send more.
 func (planner *Planner) Sealed(id string, out, inner int64) {
-	if in := planner.byID[id]; in != nil && out >= 0 && inner >= 0 {
-		quota := in.Order.Traffic
-		in.traffic = min(in.traffic, planner.cfg.Fees.Out.Of(min(out, quota))+planner.cfg.Fees.Inner.Of(min(inner, InnerTraffic*quota)))
+	in := planner.byID[id]
+	areValid := out >= 0 && inner >= 0
+	if in == nil || !areValid {
+		return
 	}
+
+	// The counters come from the instance, so they can only lower the cost. See TestCostOfTraffic.
+	quota := in.Order.Traffic
+	outCost := planner.cfg.Fees.Out.Of(min(out, quota))
+	innerCost := planner.cfg.Fees.Inner.Of(min(inner, InnerTraffic*quota))
+	in.traffic = min(in.traffic, outCost+innerCost)
 }
 
 // Terminated records that the provider has accepted a call to terminate the instances, or does not know
@@ -323,7 +405,8 @@ func betterHead(a, b *Order) bool {
 }
 
 // chooseHead picks the instance for the hub. It prefers an on-demand instance, and then the longest
-// lifetime. It waits for a better instance only while no pilot needs a hub.
+// lifetime. It waits for a better instance only while no pilot needs a hub. Without the wait, the hub would run on
+// whichever instance boots first, and its results might not last the night. See TestHubWaitsForExtendedInstance.
 func (planner *Planner) chooseHead() {
 	if planner.head != nil {
 		return
@@ -331,7 +414,7 @@ func (planner *Planner) chooseHead() {
 
 	var best *Instance
 	for _, in := range planner.live {
-		if in.state < ready || in.state > finishing {
+		if !in.mayRunPilot() {
 			continue
 		}
 		if best == nil || betterHead(in.Order, best.Order) {
@@ -345,69 +428,138 @@ func (planner *Planner) chooseHead() {
 
 	bringsBetter := func(o *Order) bool { return !o.Spot && o.expectsPilots() && betterHead(o, best.Order) }
 	hasPilot := func(in *Instance) bool { return in.state == serving || in.state == finishing }
-	if !slices.ContainsFunc(planner.orders, bringsBetter) || planner.has(hasPilot) {
+	awaitsBetter := slices.ContainsFunc(planner.orders, bringsBetter) && !planner.has(hasPilot)
+	if !awaitsBetter {
 		planner.head = best
 	}
 }
 
-// needed reports whether other sites, or other instances in states up to upTo, depend on the hub of in.
+// needed reports whether other sites, or other instances in states up to upTo, depend on the hub of in. Without this, an
+// idle head would end while other instances work through it. See TestIdleAndHead and TestPublicHub.
+//
+// Before a head is chosen, an instance is needed if it suits the hub better than another one.
+// See TestExtendedInstanceIsReleasedLast.
 func (planner *Planner) needed(in *Instance, upTo state) bool {
-	mayBeHead := in == planner.head || (planner.head == nil && in.state < serving)
-	if planner.public && mayBeHead {
+	isHead := in == planner.head
+	mayBecomeHead := planner.head == nil && in.state < serving
+	if !isHead && !mayBecomeHead {
+		return false
+	}
+	if planner.public {
 		return true
 	}
 
-	dependsOnIt := func(other *Instance) bool {
-		isItsHub := in == planner.head || betterHead(in.Order, other.Order)
-		return other != in && other.state <= upTo && isItsHub
-	}
-	return mayBeHead && planner.has(dependsOnIt)
+	return planner.has(func(other *Instance) bool {
+		if other == in || other.state > upTo {
+			return false
+		}
+		return isHead || betterHead(in.Order, other.Order)
+	})
 }
 
+// tickInstance applies the timeouts of an instance's state. It then requests the termination of an instance that is to
+// end, and repeats that until the provider has accepted the call and lists the instance as ending.
 func (planner *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
-	noAddress := !in.connectEmitted && !in.Public.IsValid() && in.lastListed.Sub(in.since) >= addressTimeout
-	switch waited := now.Sub(in.since); {
+	switch {
 	case in.state == ending:
-	case !now.Before(in.Order.Expires):
+		// Only the termination remains.
+	case in.hasExpired(now):
 		planner.lose(in, true)
-	case in.state == booting && planner.takenOver:
-		planner.tickAdopted(now, in)
-	case in.state == booting && (waited >= LoginTimeout || noAddress):
-		planner.diagnose(in)
-		planner.end(in)
-	case in.state == ready && planner.takenOver && in == planner.head: // its hub may hold results
-	case in.state == ready && waited >= JoinTimeout && !d.Busy[in.ID]:
-		text := fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes())
-		planner.Failed(in.ID, hint.Add(text, "if the site's setup takes that long, choose an image that has the software with --set image=ami-ID"))
-	case in.state >= serving && (d.Busy[in.ID] || d.Unknown):
+	case in.state == booting:
+		planner.tickBooting(now, in)
+	case in.state == ready:
+		planner.tickReady(now, in, d)
+	case d.Busy[in.ID] || d.Unknown:
+		// The instance may have the only copy of work, so no timeout runs. See TestInstanceWithWorkRemains.
 		in.worked = now.Sub(in.joined) >= time.Minute || planner.cfg.Linger
 		in.since = now
-	case in.state == serving && d.Opened > 0 && planner.cfg.Linger:
-		// A short job may have come and gone between two ticks. If it did not need the instance, shrink releases it.
-		in.since = now
-	case in.state == serving && d.Min > 1 && planner.expectsPilots():
-		// Not idle: the job cannot start until other instances have booted.
-		in.since = now
-	case in.state == serving && waited >= planner.cfg.Idle && !planner.needed(in, serving):
-		if !in.worked {
-			planner.fail(in.Order, fmt.Sprintf("instance %s was rented, but the job did not use it", in.ID))
+	case in.state == serving:
+		planner.tickIdle(now, in, d)
+	case in.state == finishing:
+		ignoresRequest := now.Sub(in.since) >= max(planner.cfg.Idle, time.Minute) // the pilot was asked to exit
+		if ignoresRequest {
+			in.state = relaying
 		}
-		planner.finish(now, in)
-	case in.state == finishing && waited >= max(planner.cfg.Idle, time.Minute):
-		// The pilot was asked to exit, but has not done so in time.
-		in.state = relaying
-	case d.Retained[in.ID]:
-	case in.state == relaying && (in.pilotFailed || !planner.needed(in, finishing)):
-		planner.end(in)
+	case in.state == relaying:
+		planner.tickRelaying(in, d)
 	}
 
-	terminating := in.terminateAccepted && in.State == iaas.Ending
-	if in.state == ending && !now.Before(in.due) && !terminating {
+	if in.state != ending || now.Before(in.due) {
+		return
+	}
+	isTerminating := in.terminateAccepted && in.State == iaas.Ending
+	if !isTerminating {
 		in.due = now.Add(retryPause + fastListInterval)
 		planner.fx.Terminate = append(planner.fx.Terminate, in)
 	}
 }
 
+// tickBooting gives up an instance that gets no address or accepts no login. See TestFirstInstancesFail.
+func (planner *Planner) tickBooting(now time.Time, in *Instance) {
+	if planner.takenOver {
+		planner.tickAdopted(now, in)
+		return
+	}
+
+	lacksAddress := !in.connectEmitted && !in.Public.IsValid()
+	addressIsLate := lacksAddress && in.lastListed.Sub(in.since) >= addressTimeout
+	loginIsLate := now.Sub(in.since) >= LoginTimeout
+	if addressIsLate || loginIsLate {
+		planner.diagnose(in)
+		planner.end(in)
+	}
+}
+
+// tickReady gives up an instance whose pilot does not join. See TestInstancesThatMustBeTerminated.
+func (planner *Planner) tickReady(now time.Time, in *Instance, d Demand) {
+	isInheritedHead := planner.takenOver && in == planner.head
+	if isInheritedHead || d.Busy[in.ID] {
+		return // the instance may hold results, even without a pilot
+	}
+
+	if now.Sub(in.since) >= JoinTimeout {
+		text := fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes())
+		planner.Failed(in.ID, hint.Add(text, "if the site's setup takes that long, choose an image that has the software with --set image=ami-ID"))
+	}
+}
+
+// tickIdle releases a serving instance that has had no work for [Config.Idle].
+func (planner *Planner) tickIdle(now time.Time, in *Instance, d Demand) {
+	// A short job may have come and gone between two ticks. If it did not need the instance, shrink releases it.
+	// See TestSessionRetainsInstances.
+	mayHaveWorked := d.Opened > 0 && planner.cfg.Linger
+
+	// A parallel job cannot start until other instances have booted.
+	awaitsOthers := d.Min > 1 && planner.expectsPilots()
+
+	if mayHaveWorked || awaitsOthers {
+		in.since = now
+		return
+	}
+	if now.Sub(in.since) < planner.cfg.Idle || planner.needed(in, serving) {
+		return
+	}
+
+	// Without the failure, a job whose workers cannot start would get new instances until the cap is used up.
+	// See TestUselessInstances.
+	if !in.worked {
+		planner.fail(in.Order, fmt.Sprintf("instance %s was rented, but the job did not use it", in.ID))
+	}
+	planner.finish(now, in)
+}
+
+// tickRelaying ends an instance whose pilot has exited, unless it retains results or its hub is needed.
+// See TestInstanceWithWorkRemains.
+func (planner *Planner) tickRelaying(in *Instance, d Demand) {
+	if d.Retained[in.ID] {
+		return
+	}
+	if in.pilotFailed || !planner.needed(in, finishing) {
+		planner.end(in)
+	}
+}
+
+// finish asks the pilot of an instance to take no new work, and to exit when it has none.
 func (planner *Planner) finish(now time.Time, in *Instance) {
 	in.state = finishing
 	in.since = now
@@ -420,16 +572,22 @@ func (planner *Planner) peakDemand(now time.Time, d Demand) int {
 	if !planner.cfg.Linger {
 		return d.Want
 	}
+
+	// The list has only entries that exceed all later ones, so its first entry is the maximum.
 	want := max(d.Want, d.Opened)
-	planner.wanted = slices.DeleteFunc(planner.wanted, func(w wantedAt) bool { return w.workers <= want || now.Sub(w.time) >= planner.cfg.Idle })
+	planner.wanted = slices.DeleteFunc(planner.wanted, func(w wantedAt) bool {
+		isTooOld := now.Sub(w.time) >= planner.cfg.Idle
+		return isTooOld || w.workers <= want
+	})
 	planner.wanted = append(planner.wanted, wantedAt{now, want})
 	return planner.wanted[0].workers
 }
 
 // shrink releases instances whose workers fit elsewhere: first those without a pilot, then those without
-// work, and last the one that runs the hub. It never interrupts a running worker.
+// work, and last the one that runs the hub. It never interrupts a running worker. See TestIdleInstanceIsReleasedFirst.
 func (planner *Planner) shrink(now time.Time, d Demand) {
-	// Surplus capacity in workers, with and without the pilots that have not joined yet.
+	// Surplus capacity in workers, with and without the pilots that have not joined yet. An instance that works is
+	// released only if the pilots that have joined can replace it.
 	want := planner.peakDemand(now, d)
 	spare := planner.room(d) - want
 	spareNow := d.Others - want
@@ -441,19 +599,34 @@ func (planner *Planner) shrink(now time.Time, d Demand) {
 		}
 	}
 
-	for pass := range 3 {
+	// Each pass may also release what the earlier ones could.
+	const (
+		withoutPilot = iota
+		withoutWork
+		withWork
+	)
+	for pass := withoutPilot; pass <= withWork; pass++ {
 		for _, in := range slices.Backward(planner.live) {
 			workers := in.Order.Types[0].Workers
-			mayFinish := pass == 2 || (pass == 1 && !d.Busy[in.ID])
+			if workers > spare || planner.needed(in, serving) {
+				continue
+			}
+
+			firstPass := withoutWork
+			if d.Busy[in.ID] {
+				firstPass = withWork
+			}
+			mayFinish := pass >= firstPass && workers <= spareNow
+			isUnused := in.state < serving && !planner.takenOver // after a takeover, it may have work that is not known yet
+
 			switch {
-			case workers > spare || planner.needed(in, serving):
-			case in.state < serving && !planner.takenOver:
+			case isUnused:
 				planner.end(in)
 				spare -= workers
-			case in.state == serving && workers <= spareNow && mayFinish:
+			case in.state == serving && mayFinish:
 				planner.finish(now, in)
-				spare = spare - workers
-				spareNow = spareNow - workers
+				spare -= workers
+				spareNow -= workers
 			}
 		}
 	}
