@@ -53,7 +53,7 @@ func (l *queueLoop) checkSleep() time.Time {
 	l.queue.Slept(now.Round(0).Add(-slept))
 	l.queue.Ends.Unwatch()
 	s.count++
-	if l.phase != active || d.owner.work.Err() != nil {
+	if !l.isActive() {
 		return now
 	}
 
@@ -226,7 +226,7 @@ func (d *queueDriver) countSleep(ctx context.Context) (*wire.Grown, error) {
 	}
 
 	d.call(func(l *queueLoop) {
-		seesAllPilots := !l.inside && len(l.hubs) == 0
+		seesAllPilots := l.route != routeInside && len(l.hubs) == 0
 		if report.Usage.Complete && seesAllPilots && l.sleep.count == sleeps {
 			l.queue.Count(time.Now(), report.Usage)
 		}

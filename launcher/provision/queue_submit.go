@@ -148,7 +148,7 @@ func (d *queueDriver) addPilotCommand(ctx context.Context, size *sites.PilotRequ
 	var inside bool // pilots are reached through the scheduler; this can change during a run
 	d.call(func(l *queueLoop) {
 		number = l.addToken(t)
-		inside = l.inside
+		inside = l.route == routeInside
 	})
 	if err := d.admit(ctx, t, inside); err != nil {
 		return err

@@ -104,7 +104,7 @@ func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID) {
 	}
 
 	reached := false
-	d.call(func(l *queueLoop) { reached = l.reached })
+	d.call(func(l *queueLoop) { reached = l.route == routeNetwork })
 	if !reached && isReady() { // the setup commands may have begun meanwhile
 		d.call((*queueLoop).switchToInside)
 	}
@@ -113,12 +113,12 @@ func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID) {
 // switchToInside makes the launcher connect to pilots by running commands inside their batch jobs, unless a pilot has
 // reached the hub. The existing jobs cannot be reached that way, so they are cancelled and do not count as failures.
 func (l *queueLoop) switchToInside() {
-	if l.reached || l.inside {
+	if l.route != routeUntested {
 		return
 	}
 
 	l.d.status.warnWithCode(record.WarnHubUnreachable, "the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler; "+noHubWarning)
-	l.inside = true
+	l.route = routeInside
 	l.queue.Outdate()
 	l.queue.SetJoin(insideConnectDelay)
 }
