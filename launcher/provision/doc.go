@@ -13,7 +13,7 @@
 //
 //   - local.go: pilots are processes on this machine that dial the launcher's socket.
 //   - hosts.go: the launcher starts pilots over a login, on that host or on hosts behind it.
-//   - queue.go: a scheduler starts pilots, which join at a hub on the head node.
+//   - queue_kind.go: a scheduler starts pilots, which join at a hub on the head node.
 //   - containers.go: a scheduler starts pilots in containers, which the launcher reaches through its API.
 //   - hubless.go: a scheduler starts pilots, which join at a public hub. Nothing runs on a head node.
 //   - cloud.go: package cloud rents hosts, which are then used like other hosts.

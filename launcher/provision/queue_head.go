@@ -37,6 +37,8 @@ const maxListen = 3
 // A headNode is the place from which a queue's compute nodes get the pilot binary, their startup settings and their
 // hub. At a site where the launcher only submits jobs, it has no host, and public hubs take its place. It does not
 // change after [deployHead] or [inspectHead] has returned it.
+//
+// The methods that give a submission its command and files, and explain a failed start, are in queue_head_start.go.
 type headNode struct {
 	site *Site
 

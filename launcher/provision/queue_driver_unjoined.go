@@ -10,27 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
-	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
-
-// follow counts the pilots of new jobs, and starts to watch the jobs.
-func (l *queueLoop) follow(ids []gat.JobID, each int) {
-	if len(ids) == 0 {
-		return
-	}
-	d := l.d
-	d.login.mayHaveWork.Store(true)
-	d.status.change(func(c *record.SiteChanged) { c.Submitted += each * len(ids) })
-	d.wg.Go(func() {
-		d.scheduler.watch(d.owner.life, ids, func(st gat.JobStatus) {
-			if err := d.nodeFiles.update(st); err != nil {
-				d.log.Warn("cannot record the cleanup of a node", "error", err)
-			}
-			d.call(func(l *queueLoop) { l.queue.UpdateStatus(time.Now(), st) })
-		})
-	})
-}
 
 // handleFailed handles jobs that produced no pilot. The function symptom returns the error for each job.
 func (d *queueDriver) handleFailed(ctx context.Context, ids []gat.JobID, symptom func(gat.JobID) error) {
@@ -108,19 +89,6 @@ func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID) {
 	if !reached && isReady() { // the setup commands may have begun meanwhile
 		d.call((*queueLoop).switchToInside)
 	}
-}
-
-// switchToInside makes the launcher connect to pilots by running commands inside their batch jobs, unless a pilot has
-// reached the hub. The existing jobs cannot be reached that way, so they are cancelled and do not count as failures.
-func (l *queueLoop) switchToInside() {
-	if l.route != routeUntested {
-		return
-	}
-
-	l.d.status.warnWithCode(record.WarnHubUnreachable, "the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler; "+noHubWarning)
-	l.route = routeInside
-	l.queue.Outdate()
-	l.queue.SetJoin(insideConnectDelay)
 }
 
 // connectInside maintains a connection through the scheduler to the pilot on a node of a job. If it never connects, it

@@ -1,11 +1,14 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
@@ -64,32 +67,6 @@ func (d *queueDriver) submit(ctx context.Context, b batch, unconfirmed unconfirm
 	})
 }
 
-// submitted handles the result of a submission, which may have succeeded in part.
-func (l *queueLoop) submitted(ids []gat.JobID, each int, b batch, err error) {
-	d := l.d
-	now := time.Now()
-	l.queue.Submitted(now, ids, each)
-	if b.small {
-		l.queue.Small.Mark(ids)
-	}
-	l.accepted = l.accepted || len(ids) > 0
-	l.follow(ids, each)
-	if err == nil || d.owner.work.Err() != nil {
-		return
-	}
-
-	d.log.Info("the submission failed", "error", err)
-	switch {
-	case errors.Is(err, gat.ErrDetached) || errors.Is(err, gat.ErrClosed):
-		l.queue.Postpone(now)
-	case b.small:
-		_, isByScheduler := refusalOf(err)
-		l.queue.Small.Refuse(now, isByScheduler && gat.ClassOf(err) != gat.Transient)
-	default:
-		l.handleRefusal(now, b, err)
-	}
-}
-
 // trySubmit submits a batch with the join token t. It returns the jobs and the number of pilots in each.
 func (d *queueDriver) trySubmit(ctx, sctx context.Context, b batch, t wire.Token) (ids []gat.JobID, each int, err error) {
 	size, spec := d.job(b)
@@ -123,23 +100,6 @@ func (d *queueDriver) admit(ctx context.Context, t wire.Token, inside bool) erro
 		d.call(func(l *queueLoop) { list = slices.Clone(l.issued) })
 		return list
 	})
-}
-
-// addToken stores the join token of a new submission and returns the submission's number. If there are too many,
-// it drops the oldest that no waiting job needs. Many small submissions would otherwise invalidate that of the large pilots.
-func (l *queueLoop) addToken(t wire.Token) int {
-	isSpent := func(old wire.Token) bool {
-		return !slices.ContainsFunc(l.tokenJobs[old.Name], l.queue.Unseen) && !l.growth.usesToken(old.Name)
-	}
-	for len(l.issued) >= maxBatchToken {
-		i := max(0, slices.IndexFunc(l.issued, isSpent))
-		delete(l.tokenJobs, l.issued[i].Name)
-		l.issued = slices.Delete(slices.Clone(l.issued), i, i+1)
-	}
-
-	l.issued = append(l.issued, t)
-	l.submissions++
-	return l.submissions
 }
 
 // addPilotCommand makes the join token t valid, and gives a submission the command that starts its pilots.
@@ -242,4 +202,57 @@ func (d *queueDriver) explainRefusal(err error, b batch) error {
 		}
 	}
 	return d.sized().Located(err)
+}
+
+// parallelSubmits limits the concurrent submissions to a site without a shell.
+const parallelSubmits = 4
+
+// submitSeparately submits n pilots to a site without a shell. There the join token is part of the job's
+// description, which the middleware may store anywhere. Each job therefore gets its own token, which
+// admits one node for each of its pilots. The [queueLoop] withdraws the token when it stops waiting for them.
+func (d *queueDriver) submitSeparately(ctx, sctx context.Context, n int) (ids []gat.JobID, each int, err error) {
+	_, spec := d.job(batch{pilots: n})
+	jobs := make([][]gat.JobID, spec.Count)
+	each = n / len(jobs)
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(parallelSubmits)
+
+	for i := range jobs {
+		group.Go(func() (err error) {
+			if err := groupCtx.Err(); err != nil {
+				return err
+			}
+			t := newToken(wire.RolePilot, each)
+			if jobs[i], _, err = d.trySubmit(ctx, sctx, batch{pilots: each}, t); len(jobs[i]) == 0 {
+				d.tokens.Withdraw(t.Name)
+			} else {
+				d.call(func(l *queueLoop) { l.ownTokens[jobs[i][0]] = t.Name })
+			}
+			return err
+		})
+	}
+
+	err = group.Wait()
+	return slices.Concat(jobs...), each, err
+}
+
+// nextPilots returns the size and the resources of the site's next pilots, or of its next small ones.
+func (d *queueDriver) nextPilots(small bool) (*sites.PilotRequest, gat.Resources) {
+	sizes := d.sizes.Load()
+	size := d.sized()
+	level := sizes.time
+	if small && sizes.small != nil {
+		size = sizes.small
+		level = d.choice.smallTime(level)
+	}
+	return size, d.resources(size, level)
+}
+
+func (d *queueDriver) resources(size *sites.PilotRequest, level timeLevel) gat.Resources {
+	load := d.deps.Demand.Workload()
+	rounds := 1
+	if d.runsTasks() && level == severalTasks {
+		rounds = roundsOf(cmp.Or(load.Left, d.cfg.Needs.Tasks), d.sized())
+	}
+	return d.choice.forWorkload(size, load, rounds, level == ownTime)
 }

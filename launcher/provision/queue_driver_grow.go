@@ -2,7 +2,6 @@ package provision
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
-	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -37,63 +35,6 @@ const (
 	growName      = "grow"
 	growSmallName = "grow-small"
 )
-
-// growth is the launcher's record of the [wire.GrowOrder] at the site's hub. The order instructs the hub
-// to replace lost pilots and to cancel surplus ones while the launcher is disconnected.
-type growth struct {
-	scripts     map[bool]*growScript // the commands with which the hub submits a pilot, by whether that is small
-	unsupported bool                 // the backend cannot generate a job script for the hub to submit
-	jobs        []gat.JobID          // the jobs that the hub has submitted
-	revoked     []gat.JobID          // the jobs that a person has cancelled, according to the hub
-
-	order   wire.GrowOrder // the last instructions that a hub accepted
-	hub     wire.NodeID    // the hub that accepted the last order
-	ordered wire.NodeID    // the same, but not reset when the connection breaks
-	hubLoss time.Time      // when the connection to the hub last broke, as of the previous check
-
-	first     time.Time   // no order is sent before this time
-	sending   bool        // an order is being sent to the hub
-	to        wire.NodeID // the hub that the last order was sent to
-	notBefore time.Time   // earliest time of the next order to the same hub
-
-	settled chan struct{} // closed when the hub needs no further order; nil unless [Site.AwaitHubOrder] waits for that
-}
-
-// A growScript holds the commands with which a hub submits a pilot. It does not change.
-type growScript struct {
-	spec  gat.JobSpec
-	texts gat.SubmitScripts
-	token string // the name of the join token of the pilots that the script starts
-	small bool   // those pilots are small
-	hub   wire.NodeID
-	made  time.Time
-}
-
-// usableScript returns the job script with which the hub submits pilots, or nil if those pilots may no
-// longer be able to join. That happens when the script's hub has exited and removed the files, or when
-// newer join tokens have displaced the script's token.
-func (l *queueLoop) usableScript(hub wire.NodeID, small bool) *growScript {
-	s := l.growth.scripts[small]
-	if s == nil || s.hub != hub {
-		return nil
-	}
-
-	tokenIsValid := slices.ContainsFunc(l.issued, func(t wire.Token) bool { return t.Name == s.token })
-	if time.Since(s.made) > growRenew || !tokenIsValid {
-		return nil
-	}
-	return s
-}
-
-// usesToken reports whether one of the hub's job scripts has the named join token.
-func (g *growth) usesToken(name string) bool {
-	for _, s := range g.scripts {
-		if s.token == name {
-			return true
-		}
-	}
-	return false
-}
 
 // current reports whether the script requests the wall time that the jobs need now.
 func (d *queueDriver) current(s *growScript) bool {
@@ -172,164 +113,10 @@ func (d *queueDriver) orderSettled() (settled <-chan struct{}) {
 	return settled
 }
 
-// settle ends the waits for the hub's order.
-func (g *growth) settle() {
-	if g.settled != nil {
-		close(g.settled)
-		g.settled = nil
-	}
-}
-
 // hubSubmits reports whether the hub may submit pilots. It cannot enforce a limit on core hours, or track jobs with several
 // pilots.
 func (d *queueDriver) hubSubmits() bool {
 	return !d.hubGetsNoOrder.Load() && d.config.MaxCoreHours == 0 && d.config.Shape != gat.Multi
-}
-
-// checkHubLoss notices that the connection to the hub has broken. The launcher must then contact the hub again, because
-// that may have submitted or cancelled jobs.
-func (l *queueLoop) checkHubLoss() {
-	g := &l.growth
-	loss := l.d.login.lastHubLoss()
-	if loss.Equal(g.hubLoss) {
-		return
-	}
-
-	g.hubLoss = loss
-	g.hub = wire.NodeID{}
-	if g.order.Seq > 0 {
-		l.queue.Ends.Unwatch()
-	}
-}
-
-// updateOrder sends the hub new instructions for submitting and cancelling pilots (a [wire.GrowOrder]) if
-// it needs them. If it is too early for that, it returns when to try again.
-func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
-	d := l.d
-	g := &l.growth
-	if g.unsupported || l.route == routeInside {
-		d.hubGetsNoOrder.Store(true)
-		g.settle()
-		return time.Time{}
-	}
-
-	hub := d.head.linkedHub()
-	hasWork := l.submissions > 0 && !d.deps.Demand.Over()
-	if hub.IsZero() || !hasWork {
-		return time.Time{}
-	}
-	if g.sending || l.sleep.catchingUp {
-		return time.Time{}
-	}
-	if l.submitting {
-		// Wait for the submission: otherwise the hub would not know the new jobs, and would submit them
-		// again.
-		return time.Time{}
-	}
-
-	if g.first.IsZero() {
-		g.first = now
-		if d.cfg.Poll == 0 {
-			g.first = now.Add(growFirst)
-		}
-	}
-	if now.Before(g.first) {
-		return g.first
-	}
-
-	o := l.orderNow()
-	d.hubGetsNoOrder.Store(o == nil)
-	l.checkHubLoss()
-	if o == nil || l.hubHas(hub, o) {
-		g.settle()
-		return now.Add(growRenew / 4)
-	}
-	if g.to == hub && now.Before(g.notBefore) {
-		return g.notBefore
-	}
-
-	o.Seq = g.order.Seq + 1
-	g.notBefore = now.Add(growPause)
-	g.sending = true
-	g.to = hub
-	d.owner.spawn(func(ctx context.Context) {
-		accepted, err := d.sendOrder(ctx, hub, o)
-		d.call(func(l *queueLoop) { l.orderSent(o, accepted, err) })
-	})
-	return time.Time{}
-}
-
-// orderNow returns the instructions that the hub should follow if the launcher disconnected now. It
-// returns nil if a [wire.GrowOrder] cannot express the current state.
-func (l *queueLoop) orderNow() *wire.GrowOrder {
-	d := l.d
-	o := &wire.GrowOrder{Interval: growEvery, Away: growOfflineAfter, TTL: growTTL}
-	if d.cfg.Poll > 0 {
-		o.Interval = d.cfg.Poll
-		o.Away = growOfflineAfter / 2
-	}
-
-	jobs := l.queue.Useful()
-	if len(jobs) > wire.MaxGrowJobs {
-		return nil
-	}
-	for _, id := range jobs {
-		switch {
-		case !wire.IsGrowJob(string(id)):
-			return nil
-		case l.queue.Small.Has(id):
-			o.Small.Jobs = append(o.Small.Jobs, string(id))
-		default:
-			o.Jobs = append(o.Jobs, string(id))
-		}
-	}
-
-	terms := l.queue.Small.Terms()
-	o.Small.Cores = uint32(terms.Cores)
-	o.Small.Workers = uint32(min(terms.Workers, wire.MaxCounted))
-	if l.queue.Small.Useful() {
-		o.Small.First = queue.FirstSmall
-		o.Small.After = queue.SmallAfter
-	}
-
-	o.Pilots = uint32(l.queue.Wanted())
-	o.Submits = l.queue.Err() == nil && d.config.MaxCoreHours == 0 && d.config.Shape != gat.Multi
-	return o
-}
-
-// hubHas reports whether a hub already follows the order o, with job scripts that are up to date.
-func (l *queueLoop) hubHas(hub wire.NodeID, o *wire.GrowOrder) bool {
-	g := &l.growth
-	hasSmallScript := o.Small.First == 0 || l.d.current(l.usableScript(hub, true))
-	hasScripts := hasSmallScript && l.d.current(l.usableScript(hub, false))
-	return g.hub == hub && sameOrder(o, &g.order) && hasScripts
-}
-
-// sameOrder reports whether two sets of instructions for a hub have the same jobs and pilot counts.
-func sameOrder(a, b *wire.GrowOrder) bool {
-	sameJobs := slices.Equal(a.Jobs, b.Jobs) && slices.Equal(a.Small.Jobs, b.Small.Jobs)
-	sameSmall := a.Small.First == b.Small.First && a.Small.Workers == b.Small.Workers
-	sameCounts := a.Pilots == b.Pilots && a.Submits == b.Submits
-	return sameJobs && sameSmall && sameCounts
-}
-
-// orderSent records the result of sending instructions to the hub with [queueDriver.sendOrder].
-func (l *queueLoop) orderSent(o *wire.GrowOrder, accepted bool, err error) {
-	d := l.d
-	g := &l.growth
-	g.sending = false
-	g.unsupported = errors.Is(err, gat.ErrCannot)
-	g.hub = wire.NodeID{}
-	if accepted {
-		l.queue.Ends.Watch(time.Now(), g.ordered == g.to) // only the same hub knows which jobs it has cancelled
-		g.order = *o
-		g.hub = g.to
-		g.ordered = g.to
-	}
-	if err != nil && d.owner.work.Err() == nil {
-		g.notBefore = time.Now().Add(growRetry)
-		d.log.Info("cannot send the grow order to the hub", "error", err)
-	}
 }
 
 // sendOrder sends the hub its instructions for submitting and cancelling pilots, and reports whether the

@@ -10,7 +10,6 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
-	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -27,45 +26,6 @@ const (
 
 // listBackoff paces the attempts to list the jobs after a sleep.
 var listBackoff = backoff.Policy{First: 2 * time.Second, Max: time.Minute}
-
-// sleepState is the part of a [queueLoop] that follows the launcher's sleeps.
-type sleepState struct {
-	watcher       *sleep.Watcher
-	count         int  // number of sleeps so far
-	catchingUp    bool // the queue is suspended until [queueDriver.catchUp] has finished
-	onlyDownloads bool // all work was done during the sleep, and its results are being downloaded
-
-	hubAsked chan struct{} // closed when the hub has reported on the last sleep, or was given up; nil after that
-}
-
-// checkSleep starts to catch up if the launcher has slept since the last call. It returns the current time.
-func (l *queueLoop) checkSleep() time.Time {
-	d := l.d
-	s := &l.sleep
-	slept := s.watcher.Slept()
-	now := time.Now()
-	if l.phase == preparing || slept == 0 {
-		return now
-	}
-
-	d.log.Info("the launcher has slept", "for", slept)
-	d.login.noteHubLost()
-	l.queue.Slept(now.Round(0).Add(-slept))
-	l.queue.Ends.Unwatch()
-	s.count++
-	if !l.isActive() {
-		return now
-	}
-
-	if s.hubAsked == nil {
-		s.hubAsked = make(chan struct{})
-	}
-	if !s.catchingUp {
-		s.catchingUp = true
-		d.owner.spawn(d.catchUp)
-	}
-	return now
-}
 
 // catchUp learns what has happened during a sleep, and then resumes the queue. It starts over if the launcher
 // sleeps again.
@@ -105,15 +65,6 @@ func (d *queueDriver) catchUp(ctx context.Context) {
 				onlyDownloads = false // a later call of catchUp has taken over
 			}
 		})
-	}
-}
-
-// noteHubAsked ends the waits of [Provisioner.AwaitHubReports], unless the launcher has slept again since it
-// counted the given number of sleeps.
-func (s *sleepState) noteHubAsked(sleeps int) {
-	if s.hubAsked != nil && s.count == sleeps {
-		close(s.hubAsked)
-		s.hubAsked = nil
 	}
 }
 
@@ -232,13 +183,6 @@ func (d *queueDriver) countSleep(ctx context.Context) (*wire.Grown, error) {
 		}
 	})
 	return report, nil
-}
-
-// estimateSleep estimates the core hours of a sleep that the hub has not measured, if there is one.
-func (l *queueLoop) estimateSleep() {
-	if _, uncounted := l.queue.Meter.Uncounted(); uncounted {
-		l.queue.Estimate(time.Now(), l.walltime())
-	}
 }
 
 // countLastHours gets from the hub the core hours that the launcher has not observed, before the cleanup ends the

@@ -1,17 +1,14 @@
 package provision
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // Zorilla asks for more cores and time than one worker needs, but that is only a preference. If the scheduler rejects or
@@ -52,27 +49,6 @@ func (r reduction) next(key string) []reduction {
 type pilotSizes struct {
 	reduction
 	small *sites.PilotRequest // the size of small pilots; nil if they would be no easier to start
-}
-
-// nextPilots returns the size and the resources of the site's next pilots, or of its next small ones.
-func (d *queueDriver) nextPilots(small bool) (*sites.PilotRequest, gat.Resources) {
-	sizes := d.sizes.Load()
-	size := d.sized()
-	level := sizes.time
-	if small && sizes.small != nil {
-		size = sizes.small
-		level = d.choice.smallTime(level)
-	}
-	return size, d.resources(size, level)
-}
-
-func (d *queueDriver) resources(size *sites.PilotRequest, level timeLevel) gat.Resources {
-	load := d.deps.Demand.Workload()
-	rounds := 1
-	if d.runsTasks() && level == severalTasks {
-		rounds = roundsOf(cmp.Or(load.Left, d.cfg.Needs.Tasks), d.sized())
-	}
-	return d.choice.forWorkload(size, load, rounds, level == ownTime)
 }
 
 // sameSize reports whether two requests ask for the same amounts.
@@ -194,24 +170,5 @@ func (l *queueLoop) handleRefusal(now time.Time, b batch, err error) {
 	l.queue.Refused(now, l.d.explainRefusal(err, b), isFinal || (isUnexplained && b.pilots == 1))
 	if isUnexplained {
 		l.queue.RetryOne() // the site may limit the jobs of each submission
-	}
-}
-
-// releaseIdle asks the pilots of a sweep to leave if they have no work, and no task waits for them. A later retry gets a
-// new pilot if it must. Surplus small pilots get no further tasks, and leave in the same way.
-func (l *queueLoop) releaseIdle() {
-	d := l.d
-	if l.sleep.catchingUp || d.owner.work.Err() != nil {
-		return
-	}
-
-	load := d.deps.Demand.Workload()
-	surplus := l.queue.Release(false)
-	leaving := l.queue.Release(load.OnlySweep && load.Waiting == 0)
-	if len(leaving) > 0 {
-		d.deps.Node.Do(func(now mono.Instant, n *core.Node) {
-			n.Spare(now, surplus)
-			n.Release(now, leaving)
-		})
 	}
 }

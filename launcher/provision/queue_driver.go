@@ -1,80 +1,32 @@
 package provision
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"iter"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
-
-// queueKind is the kind of site that has a batch scheduler and a head node that the launcher logs in to.
-type queueKind struct{}
-
-func (queueKind) traits(site *sites.Site) Traits {
-	return Traits{
-		Remote:       true,
-		Shell:        true,
-		Scheduler:    site.Kind.Queue,
-		MayQueue:     true,
-		Hub:          !site.NoHub,
-		HubFromStart: !site.NoHub && site.After == 0,
-		Managed:      true,
-		Deferred:     site.After > 0,
-	}
-}
-
-// configure lets the hub serve the pilot binary.
-func (queueKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
-	if rec.Role == wire.RoleHub {
-		rec.Program = cfg.BinaryName
-	}
-}
-
-func (queueKind) newDriver(s *Site) driver { return newQueueDriver(s) }
-
-// sharedNone is the value of the site setting "shared" that means the compute nodes share no directory
-// with the head node.
-const sharedNone = "none"
-
-// sharedDir returns the shared directory that the sites file names, or "".
-func sharedDir(site *sites.Site) string {
-	if site.Shared == sharedNone {
-		return ""
-	}
-	return site.Shared
-}
-
-// StartsFromHome reports whether a site's pilots start from the home directory, unless the scratch
-// directory is on a network file system. They do if other users may see the job script and the site names
-// no shared directory, because the join token must then be in a private file.
-func StartsFromHome(site *sites.Site) bool { return site.Kind.PublicScripts && site.Shared == "" }
-
-// readableSpoolWarning returns the warning for a site whose nodes show the pilots' join token to other users.
-func readableSpoolWarning(site string) string {
-	return hint.Add("other users of a compute node can read the token in a pilot's job script, and join the run with it",
-		"if the nodes share a directory with the head node, such as your home directory, add "+sites.SetFlag(site, "shared", "DIR"))
-}
-
-// holdTimeout returns how long the scheduler may hold or reject pilots before the site fails.
-func holdTimeout(site *sites.Site) time.Duration {
-	return cmp.Or(site.QueueTimeout, sites.DefaultQueueTimeout)
-}
 
 // A queueDriver gets pilots from a scheduler. The state that changes during a session belongs to its
 // [queueLoop]. The driver's own methods run on other goroutines and may block. They carry out the loop's decisions
 // with these parts, which know nothing of the loop: [scheduler], [headNode], [insideLink] and [queueChoice].
+//
+// The driver's methods are in these files:
+//   - queue_driver.go starts the site, and passes calls to the loop.
+//   - queue_driver_submit.go submits pilots, and finds the jobs of a submission whose answer was lost.
+//   - queue_driver_pilots.go receives the news of pilots that join and leave.
+//   - queue_driver_unjoined.go examines jobs whose pilots have not joined.
+//   - queue_driver_grow.go sends the hub its grow order, and adopts the jobs that the hub has submitted.
+//   - queue_driver_sleep.go catches up after the launcher has slept.
+//   - queue_driver_drain.go ends the site's jobs in the cleanup.
+//
+// The parts are in queue_scheduler.go, queue_head*.go, queue_inside.go and queue_choice.go.
 type queueDriver struct {
 	*Site
 	scheduler    *scheduler
@@ -213,9 +165,6 @@ func (d *queueDriver) describeInBackground(ctx context.Context) func() gat.Queue
 	}
 }
 
-// hostName returns the name of a compute node. The launcher has no login there.
-func (d *queueDriver) hostName(p wire.Peer) (name string, cleaned bool) { return p.Name, false }
-
 // An Outlook says whether a site's scheduler can be expected to run its pilots.
 type Outlook = queue.Outlook
 
@@ -242,72 +191,6 @@ func (d *queueDriver) capacity(fit func(cores int) int) (workers int, known bool
 		return 0, false
 	}
 	return d.request.Count() * fit(cores), true
-}
-
-func (d *queueDriver) pilotUp(p wire.Peer) {
-	d.mu.Lock()
-	d.joined++
-	d.mu.Unlock()
-	if err := d.caches.add(p.Name); err != nil {
-		d.log.Warn("cannot record the cache of a node", "node", p.Name, "error", err)
-	}
-	if !d.config.Kind.Containers { // the files of a container are removed with it
-		if err := d.nodeFiles.add(p); err != nil {
-			d.log.Warn("cannot record the files of a node", "node", p.Name, "error", err)
-		}
-	}
-	d.call(func(l *queueLoop) { l.pilotUp(p) })
-}
-
-func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
-	cancelled := false
-	d.call(func(l *queueLoop) { cancelled = l.resized != nil && l.queue.Dropped(gat.JobID(p.Job)) })
-	hasUsedItsTime := reason.Code == wire.ReasonWalltime
-	expected := cancelled || reason.Code == wire.ReasonNoWork || d.leftIdle(reason)
-	expected = expected || hasUsedItsTime
-	if d.needed() && !expected {
-		text := goneText(p, reason)
-		if timedOut(reason) {
-			text += "; its program may still be running until the scheduler has ended its job"
-		}
-		d.status.warn(text)
-	}
-	d.call(func(l *queueLoop) { l.pilotDown(p, reason) })
-}
-
-func (d *queueDriver) watchPilot(ctx context.Context, p wire.Peer) iter.Seq2[gat.JobStatus, error] {
-	id := gat.JobID(p.Job)
-	if id == "" {
-		return noStatuses
-	}
-
-	// A launcher that has taken over adopts its predecessor's jobs only when it needs more pilots.
-	isOurs := func() (known bool) {
-		d.call(func(l *queueLoop) { known = l.queue.Knows(id) })
-		return known || d.earlier != nil
-	}
-
-	return func(yield func(gat.JobStatus, error) bool) {
-		for !isOurs() { // the hub may have submitted the job; see TestHubsPilotIsSuspended
-			if !backoff.Sleep(ctx, tickInterval) {
-				return
-			}
-		}
-		d.login.PollSoon()
-		d.login.Watch(ctx, id)(yield)
-	}
-}
-
-func (d *queueDriver) pilotDenied(_ wire.Peer, err error) { d.handleDenied(err) }
-
-// handleDenied makes the site fail after a compute node could not run a pilot, because the next batch job
-// would fail the same way. It does nothing while other nodes run pilots.
-func (d *queueDriver) handleDenied(err error) {
-	alone := false
-	d.call(func(l *queueLoop) { alone = l.queue.Counts().Up == 0 })
-	if alone {
-		d.giveUp(err)
-	}
 }
 
 func (d *queueDriver) stop(err error) {
@@ -342,4 +225,39 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 		}
 	})
 	return true
+}
+
+// A loopCall is a function that another goroutine wants the loop to run.
+type loopCall struct {
+	f    func(*queueLoop)
+	done chan struct{}
+}
+
+// call runs f on the goroutine of the [queueLoop], and returns when the loop has acted on the change, so
+// that mayGrow is up to date. It does nothing once the loop has ended. The caller holds no lock.
+func (d *queueDriver) call(f func(*queueLoop)) {
+	c := loopCall{f, make(chan struct{})}
+	select {
+	case d.calls <- c:
+		<-c.done
+	case <-d.owner.life.Done():
+		// The loop has ended.
+	}
+}
+
+// nudge makes the loop take a step soon. It does not block, so the loop itself may call it.
+func (d *queueDriver) nudge() {
+	select {
+	case d.wake <- struct{}{}:
+	default:
+		// A step has been requested already.
+	}
+}
+
+// rerunAdvice says how to start the site's work again.
+func (d *queueDriver) rerunAdvice() string {
+	if d.runsTasks() {
+		return "continue with zorilla rerun"
+	}
+	return "run the command again"
 }

@@ -1,0 +1,95 @@
+package provision
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// startSubmission submits a batch in the background. [queueLoop.submitted] gets the result.
+func (l *queueLoop) startSubmission(b batch) {
+	d := l.d
+	unconfirmed := l.unconfirmed
+	l.submitting = true
+	d.owner.spawn(func(ctx context.Context) { d.submit(ctx, b, unconfirmed) })
+}
+
+// submitted handles the result of a submission, which may have succeeded in part.
+func (l *queueLoop) submitted(ids []gat.JobID, each int, b batch, err error) {
+	d := l.d
+	now := time.Now()
+	l.queue.Submitted(now, ids, each)
+	if b.small {
+		l.queue.Small.Mark(ids)
+	}
+	l.accepted = l.accepted || len(ids) > 0
+	l.follow(ids, each)
+	if err == nil || d.owner.work.Err() != nil {
+		return
+	}
+
+	d.log.Info("the submission failed", "error", err)
+	switch {
+	case errors.Is(err, gat.ErrDetached) || errors.Is(err, gat.ErrClosed):
+		l.queue.Postpone(now)
+	case b.small:
+		_, isByScheduler := refusalOf(err)
+		l.queue.Small.Refuse(now, isByScheduler && gat.ClassOf(err) != gat.Transient)
+	default:
+		l.handleRefusal(now, b, err)
+	}
+}
+
+// follow counts the pilots of new jobs, and starts to watch the jobs.
+func (l *queueLoop) follow(ids []gat.JobID, each int) {
+	if len(ids) == 0 {
+		return
+	}
+	d := l.d
+	d.login.mayHaveWork.Store(true)
+	d.status.change(func(c *record.SiteChanged) { c.Submitted += each * len(ids) })
+	d.wg.Go(func() {
+		d.scheduler.watch(d.owner.life, ids, func(st gat.JobStatus) {
+			if err := d.nodeFiles.update(st); err != nil {
+				d.log.Warn("cannot record the cleanup of a node", "error", err)
+			}
+			d.call(func(l *queueLoop) { l.queue.UpdateStatus(time.Now(), st) })
+		})
+	})
+}
+
+// addToken stores the join token of a new submission and returns the submission's number. If there are too many,
+// it drops the oldest that no waiting job needs. Many small submissions would otherwise invalidate that of the large pilots.
+func (l *queueLoop) addToken(t wire.Token) int {
+	isSpent := func(old wire.Token) bool {
+		return !slices.ContainsFunc(l.tokenJobs[old.Name], l.queue.Unseen) && !l.growth.usesToken(old.Name)
+	}
+	for len(l.issued) >= maxBatchToken {
+		i := max(0, slices.IndexFunc(l.issued, isSpent))
+		delete(l.tokenJobs, l.issued[i].Name)
+		l.issued = slices.Delete(slices.Clone(l.issued), i, i+1)
+	}
+
+	l.issued = append(l.issued, t)
+	l.submissions++
+	return l.submissions
+}
+
+// withdraw invalidates the join tokens of the given jobs, so that no new pilot can use them.
+func (l *queueLoop) withdraw(ids []gat.JobID) {
+	for _, id := range ids {
+		if name, ok := l.ownTokens[id]; ok {
+			l.d.tokens.Withdraw(name)
+			delete(l.ownTokens, id)
+		}
+	}
+}
+
+// revokeToken invalidates the join token of a pilot's job, if the job has one of its own. Only a limited number of tokens
+// can be valid, so this makes room for the successor's.
+func (l *queueLoop) revokeToken(p wire.Peer) { l.d.tokens.Revoke(l.ownTokens[gat.JobID(p.Job)]) }
