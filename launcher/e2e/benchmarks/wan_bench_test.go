@@ -2,10 +2,12 @@ package benchmarks_test
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"net"
-	"sync/atomic"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -13,30 +15,40 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // The benchmarks' network path has a round-trip time of 100 ms, a rate of 100 Mbit/s, and a queue of one
-// round trip. Rates are measured for ten seconds, after a warm-up of three.
+// round trip. A download is timed from its start to its end. Iperf3 is measured for ten seconds, after a
+// warm-up of three.
 const (
 	wanRTT     = 100 * time.Millisecond
 	wanRate    = 100e6
 	wanWarmUp  = 3 * time.Second
 	wanMeasure = 10 * time.Second
 	wanTurns   = 3
+	wanFile    = 100e6 // bytes in a download
 )
 
-// BenchmarkWAN measures a direct stream between two distant nodes, and compares it with iperf3 on the same
-// path. Iperf3 uses one connection on a path without loss, and eight on a path that loses 0.1 % of the
+// BenchmarkWAN measures a download between two distant nodes, and compares it with iperf3 on the same
+// path. Iperf3 uses one connection on a path without loss, and 16 on a path that loses 0.1 % of the
 // packets.
 func BenchmarkWAN(b *testing.B) {
 	w := testbed.WideArea(b, testbed.Place{Name: "east", Inbound: testbed.Anything}, testbed.Place{Name: "west", Inbound: testbed.Anything})
+	data := make([]byte, wanFile)
+	rand.Read(data)
+	file := filepath.Join(b.TempDir(), "data")
+	must(b, os.WriteFile(file, data, 0o600))
+	set, err := staging.Build(b.Context(), []staging.Input{{Src: file}}, staging.BuildOptions{})
+	must(b, err)
+
 	for _, c := range []struct {
 		name  string
 		loss  float64
 		iperf []string
 	}{
 		{"no-loss", 0, nil},
-		{"loss-of-0.1-percent", 0.001, []string{"-P", "8"}},
+		{"loss-of-0.1-percent", 0.001, []string{"-P", "16"}},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			line := testbed.Line{Delay: wanRTT / 2, Rate: wanRate, Loss: c.loss}
@@ -45,7 +57,7 @@ func BenchmarkWAN(b *testing.B) {
 			for b.Loop() {
 				var ours, theirs []float64
 				for range wanTurns {
-					ours = append(ours, streamRate(b, w.Sites[0].Head, w.Sites[1].Head))
+					ours = append(ours, downloadRate(b, w.Sites[0].Head, w.Sites[1].Head, set))
 					theirs = append(theirs, iperfRate(b, w.Sites[0].Head, w.Sites[1].Head, c.iperf...))
 				}
 				b.ReportMetric(mean(ours)/1e6, "Mbit/s")
@@ -76,58 +88,30 @@ func iperfRate(b *testing.B, from, to *testbed.Host, args ...string) float64 {
 	return rate
 }
 
-// streamRate returns the rate in bits per second of a stream between nodes on two hosts. The nodes run in
-// this process, but their sockets belong to the hosts.
-func streamRate(b *testing.B, from, to *testbed.Host) float64 {
+// downloadRate returns the rate in bits per second at which a node on the host to downloads set from a node on
+// the host from. The nodes run in this process, but their sockets belong to the hosts.
+func downloadRate(b *testing.B, from, to *testbed.Host, set *staging.Built) float64 {
 	b.Helper()
-	var received atomic.Int64
-	sink := func(_ context.Context, s *transport.Stream) {
-		buf := make([]byte, 256<<10)
-		for {
-			n, err := s.Read(buf)
-			received.Add(int64(n))
-			if err != nil {
-				return
-			}
-		}
-	}
-	x, y := linked(b, from, to, sink)
-	defer x.Close()
-	defer y.Close()
-	s, err := x.OpenStream(b.Context(), y.ID(), wire.StreamFetch)
-	if err != nil {
-		b.Fatal(err)
-	}
-	written := make(chan error, 1)
-	go func() {
-		block := make([]byte, 1<<20)
-		for {
-			if _, err := s.Write(block); err != nil {
-				written <- err
-				return
-			}
-		}
-	}()
-	warm := time.NewTimer(wanWarmUp)
-	over := time.NewTimer(wanWarmUp + wanMeasure)
-	defer warm.Stop()
-	defer over.Stop()
-	var before int64
-	var since time.Time
-	for {
-		select {
-		case <-warm.C:
-			before = received.Load()
-			since = time.Now()
-		case <-over.C:
-			rate := float64(received.Load()-before) * 8 / time.Since(since).Seconds()
-			s.Reset()
-			<-written
-			return rate
-		case err := <-written:
-			b.Fatalf("the stream failed: %v", err)
-		}
-	}
+	client, server := linked(b, to, from, func(ctx context.Context, s *transport.Stream) {
+		staging.Serve(ctx, s, func(wire.JobID) (staging.Source, error) { return set, nil })
+	})
+	defer client.Close()
+	defer server.Close()
+
+	store, err := staging.OpenStore(filepath.Join(b.TempDir(), "store"), 0)
+	must(b, err)
+	defer store.Close()
+
+	began := time.Now()
+	must(b, store.Fetch(b.Context(), staging.Request{
+		Job:     wire.JobID{1},
+		Set:     set.Name(),
+		Holders: []wire.NodeID{server.ID()},
+		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
+			return client.OpenStream(ctx, id, wire.StreamFetch)
+		},
+	}))
+	return float64(set.Size()) * 8 / time.Since(began).Seconds()
 }
 
 // linked returns two connected nodes, one on each host, that serve fetch streams. The first has dialed the
