@@ -23,6 +23,11 @@ const (
 	laneRetry       = time.Minute      // how long no separate data connection to a peer is requested after a failure
 )
 
+// maxNegotiating is how many lanes one end of a carrier negotiates at a time. Each counts towards the peer's
+// maxSetups until it is connected. Without this limit, several large downloads that start together would keep the
+// peer from accepting any other stream, including those that are needed to dial the lanes.
+const maxNegotiating = maxSetups / 4
+
 // laneMagic is the first bytes of a separate data connection (a [lane]), and is followed by the one-time
 // secret that authorises it. Its first byte differs from that of TLS and of the multiplexer.
 const laneMagic = "Zlane/1\n"
@@ -160,6 +165,13 @@ func (c *carrier) laneFailed() {
 // the answer to o from the lane. An error that matches [errNoLane] means that the stream must use the
 // multiplexed connection c instead.
 func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
+	select {
+	case c.negotiating <- struct{}{}:
+		defer func() { <-c.negotiating }()
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%w: %w", errNoLane, context.Cause(ctx))
+	}
+
 	dial, ok := c.canOpenLane()
 	if !ok {
 		return nil, errNoLane

@@ -22,6 +22,7 @@ type carrier struct {
 	meters        *meterTable
 	tickets       *ticketTable
 	setups        chan struct{} // holds a token for each incoming stream that is being set up
+	negotiating   chan struct{} // holds a token for each lane that this end is negotiating
 	authenticated chan struct{} // closed when the peer has authenticated
 	gone          chan struct{} // closed when the connection has ended
 	onClose       func()        // called just before gone is closed
@@ -114,7 +115,6 @@ func (c *carrier) authenticate(ctx context.Context, p pipe, o *wire.Open, id *ca
 		return channel{pipe: p, peer: peer}, nil
 	}
 
-	begin := time.Now()
 	conn, other, err := secure(ctx, id, p, o.Stream, client)
 	if err != nil {
 		return channel{}, err
@@ -128,7 +128,7 @@ func (c *carrier) authenticate(ctx context.Context, p pipe, o *wire.Open, id *ca
 	} else if !peer.ID.IsZero() { // a stream that authenticates c itself is not relayed
 		metered.meter = c.meters.relayed(other.ID)
 	}
-	return channel{pipe: p, tls: metered, peer: other, rtt: time.Since(begin)}, nil
+	return channel{pipe: p, tls: metered, peer: other}, nil
 }
 
 // recordRTT records the round-trip time of a ping, which includes queueing at both ends. The estimate falls

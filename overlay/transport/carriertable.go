@@ -59,6 +59,7 @@ func (t *carrierTable) add(conn net.Conn, kind CarrierKind, client bool, window 
 		meters:        t.meters,
 		tickets:       t.tickets,
 		setups:        make(chan struct{}, maxSetups),
+		negotiating:   make(chan struct{}, maxNegotiating),
 		authenticated: make(chan struct{}),
 		gone:          make(chan struct{}),
 	}

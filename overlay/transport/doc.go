@@ -68,9 +68,10 @@
 // carries nothing but that TLS, so a hub can splice it in the kernel. A hop that cannot open a lane
 // stays on its carrier.
 //
-// The data of a bulk stream is cut into frames with offsets, called a flow. The offsets let a flow
-// move from one connection to another. On a long path that loses packets, they also let it use up
-// to eight more connections, its stripes.
+// The data of a bulk stream is cut into frames with offsets, called a flow. The frames let a flow
+// move from the carrier to its lane. A stream has at most one lane on each hop, so on a long path
+// that loses packets it is as slow as one TCP connection. A caller that needs more opens several
+// streams and calls [Stream.RequestLane], as package staging does for large downloads.
 //
 // A node may share a login node with other users, so [throttle.Limits] can bound its bulk data in bytes per
 // second and in processor time. Bulk streams then take turns within the common rate. Links, joins

@@ -27,7 +27,7 @@ func classOf(kind wire.StreamKind) streamClass {
 		return linkStreams
 	case wire.StreamFetch, wire.StreamOutput, wire.StreamHandover, wire.StreamRetain, wire.StreamVersions, wire.StreamReplica:
 		return resultStreams
-	case wire.StreamNetwork, wire.StreamStripe:
+	case wire.StreamNetwork, wire.StreamLane:
 		return programStreams
 	}
 	return otherStreams

@@ -29,7 +29,7 @@ const (
 )
 
 // A rawStream is the layer below a [Stream]: one connection or multiplexed stream (a [pipe]), or a bulk
-// transfer over several of them (a [flow]).
+// transfer that can move from one to another (a [flow]).
 type rawStream interface {
 	Close() error
 	Reset()
@@ -91,6 +91,15 @@ func (s *Stream) Peer() Peer { return s.peer }
 
 // Far reports whether the peer is at another site and is not connected by a local socket.
 func (s *Stream) Far() bool { return s.peer.Site != s.site && s.peer.Path != wire.PathLocal }
+
+// RequestLane starts moving a bulk stream to a connection of its own, and does not wait for that. Otherwise a
+// stream moves only after it has carried much data, which takes long if many streams share a slow carrier.
+// RequestLane does nothing on other kinds of stream, or if the peer has opened the stream.
+func (s *Stream) RequestLane() {
+	if f, ok := s.conn.(*flow); ok && f.opener {
+		f.startLane()
+	}
+}
 
 // Kind returns the kind of the stream.
 func (s *Stream) Kind() wire.StreamKind { return s.kind }

@@ -240,5 +240,5 @@ func (p *Peer) mayOpen(kind wire.StreamKind) bool {
 
 // isBulk reports whether a kind of stream carries much data.
 func isBulk(kind wire.StreamKind) bool {
-	return kind == wire.StreamStripe || streamRules[kind].bulk
+	return kind == wire.StreamLane || streamRules[kind].bulk
 }

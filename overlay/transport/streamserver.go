@@ -140,8 +140,8 @@ func (ss *streamServer) serve(c *carrier, st *mux.Stream) (err error) {
 			refuse(p, err)
 		}
 		return nil // an unreachable destination is routine and is not logged
-	case o.Stream == wire.StreamStripe:
-		if err := ss.serveStripe(c, p, o, id, release); err != nil {
+	case o.Stream == wire.StreamLane:
+		if err := ss.serveLane(c, p, o, id, release); err != nil {
 			p.Reset()
 			return fmt.Errorf("accept an additional data connection for a stream: %w", err)
 		}
@@ -219,33 +219,32 @@ func (ss *streamServer) serveLink(c *carrier, st *mux.Stream, o *wire.Open, id *
 	return err
 }
 
-// serveStripe adds an incoming data connection to the bulk stream that it names, and waits for that stream
-// to end.
-func (ss *streamServer) serveStripe(c *carrier, p pipe, o *wire.Open, id *ca.Identity, release func()) error {
+// serveLane attaches an incoming data connection to the bulk stream that it names, and waits for that
+// stream to end.
+func (ss *streamServer) serveLane(c *carrier, p pipe, o *wire.Open, id *ca.Identity, release func()) error {
 	ch, err := ss.streams.acceptPipe(c, p, o, id)
 	if err != nil {
 		return err
 	}
 
-	s := newStripe(ch, 0)
-	hello, err := wire.ReadAs[*wire.Stripe](s.r, maxAccepted)
+	conn := newFlowConn(ch)
+	hello, err := wire.ReadAs[*wire.AttachLane](conn.r, maxAccepted)
 	if err != nil {
 		return fmt.Errorf("read the first frame of an additional data connection: %w", err)
 	}
 
 	f := ss.flows.find(flowKey{ch.peer.ID, flowName(hello.Flow)})
 	if f == nil {
-		_ = wire.WriteFrame(s, &wire.Accepted{Error: "the stream that the data connection belongs to does not exist"})
+		_ = wire.WriteFrame(conn, &wire.Accepted{Error: "the stream that the data connection belongs to does not exist"})
 		_ = p.Close()
 		return nil // not an error, because the stream may just have ended
 	}
-	if err := accept(s); err != nil {
+	if err := accept(conn); err != nil {
 		return err
 	}
 
 	_ = p.SetDeadline(time.Time{})
-	s.number = hello.Number
-	if err := f.join(s); err != nil {
+	if err := f.attach(conn); err != nil {
 		return err
 	}
 

@@ -56,7 +56,7 @@ var messageTypes = typesByKind(
 	new(Open),
 	new(Accepted),
 	new(Lane),
-	new(Stripe),
+	new(AttachLane),
 	new(Reach),
 	new(Punch),
 	new(Observed),

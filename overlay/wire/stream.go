@@ -22,7 +22,7 @@ const (
 	StreamAdmit  StreamKind = 7  // admission of a node to the session, opened by the admitting node
 	StreamBulk   StreamKind = 8  // reserves an additional connection to a peer for bulk transfers; carries no data
 	StreamListen StreamKind = 9  // asks a hub to listen for its site
-	StreamStripe StreamKind = 10 // an additional connection for the bytes of an open stream
+	StreamLane   StreamKind = 10 // a dedicated connection to which an open bulk stream moves; see [AttachLane]
 	StreamReach  StreamKind = 11 // negotiates a direct connection between two nodes
 	StreamGrow   StreamKind = 12 // instructs a hub to submit pilots to its site's scheduler; see [GrowOrder]
 
@@ -82,8 +82,8 @@ type Open struct {
 	Hubs   []NodeID   `cbor:"5,keyasint,omitempty"` // hubs of the destination, as far as the opener knows
 	Route  []NodeID   `cbor:"6,keyasint,omitempty"` // hubs to cross after the receiver, next first
 
-	// Flow identifies the stream, so that parallel connections (stripes) can be added to it. It is set
-	// only if that is allowed.
+	// Flow identifies the stream, so that a [StreamLane] can be attached to it. It is set only for bulk
+	// streams.
 	Flow []byte `cbor:"10,keyasint,omitempty"`
 	// Ticket is a random secret. If set, it requests a dedicated connection for the stream's bytes between
 	// the sender and the next hop. The node that dials presents the secret. It is valid once, for 10
@@ -145,8 +145,8 @@ func (a *Accepted) Validate() error { return checkText("error", a.Error, 1024) }
 
 // Kinds of the messages that set up dedicated connections for a stream.
 const (
-	KindLane   Kind = 0x28
-	KindStripe Kind = 0x29
+	KindLane       Kind = 0x28
+	KindAttachLane Kind = 0x29
 )
 
 // Sizes of the identifiers of dedicated connections and bulk streams, in bytes.
@@ -154,10 +154,6 @@ const (
 	TicketSize = 32 // the one-time secret presented on a new dedicated connection
 	FlowSize   = 16 // the ID of a bulk stream
 )
-
-// MaxStripes is the maximum number of parallel connections (stripes) of a bulk stream, in addition to the
-// original stream.
-const MaxStripes = 8
 
 // Lane answers an [Open] message that requests a dedicated connection for the stream, and precedes
 // [Accepted]. It reports that the acceptor is ready for the connection or, if Open.Call was set, has
@@ -170,23 +166,19 @@ func (*Lane) Kind() Kind { return KindLane }
 // Validate implements [Message].
 func (*Lane) Validate() error { return nil }
 
-// Stripe is the first frame on an additional connection (a stripe) for an open bulk stream. It identifies
-// that stream and the connection's number in it. The acceptor answers with [Accepted].
-type Stripe struct {
-	Flow   []byte `cbor:"1,keyasint"`
-	Number uint8  `cbor:"2,keyasint"` // number of the connection within its stream, from 1 to MaxStripes
+// AttachLane is the first frame of a [StreamLane]. It identifies the open bulk stream that moves to the new
+// connection. The acceptor answers with [Accepted].
+type AttachLane struct {
+	Flow []byte `cbor:"1,keyasint"`
 }
 
 // Kind implements [Message].
-func (*Stripe) Kind() Kind { return KindStripe }
+func (*AttachLane) Kind() Kind { return KindAttachLane }
 
 // Validate implements [Message].
-func (s *Stripe) Validate() error {
-	if len(s.Flow) != FlowSize {
-		return invalidf("ID of a bulk stream has the wrong size: %d bytes", len(s.Flow))
-	}
-	if s.Number == 0 || s.Number > MaxStripes {
-		return invalidf("number %d of a stream's data connection is out of range", s.Number)
+func (a *AttachLane) Validate() error {
+	if len(a.Flow) != FlowSize {
+		return invalidf("ID of a bulk stream has the wrong size: %d bytes", len(a.Flow))
 	}
 	return nil
 }

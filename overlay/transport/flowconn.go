@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -15,18 +14,16 @@ import (
 // The kinds of frame in a bulk stream (a [flow]). A header has one byte for the kind, three for the length
 // and eight for the offset, all big-endian. In a data frame the payload follows.
 const (
-	frameData   = 1 // a data frame; its header gives the number of bytes and their offset in the stream
-	frameEnd    = 2 // the stream's data ends at the header's offset
-	frameSwitch = 3 // from the header's offset on, all frames use the data connection whose number is in the length field
-	frameSpread = 4 // from the header's offset on, frames use all data connections and may arrive in any order
-	frameMore   = 5 // asks the node that opened the stream for more data connections; the length field holds the desired total
+	frameData     = 1 // a data frame; its header gives the number of bytes and their offset in the stream
+	frameEnd      = 2 // the stream's data ends at the header's offset
+	frameSwitch   = 3 // from the header's offset on, the sender's frames use the lane
+	frameWantLane = 4 // asks the node that opened the stream to open its lane
 
-	flowHeader  = 12
-	maxPiece    = 256 << 10 // maximum bytes in a data frame
-	spreadPiece = 32 << 10  // maximum bytes in a data frame when frames are spread over several connections
-	laneBuffer  = 64 << 10  // read buffer size for a separate data connection without TLS
-	tlsRecord   = 16 << 10
-	sshPacket   = 32 << 10
+	flowHeader = 12
+	maxPiece   = 256 << 10 // maximum bytes in a data frame
+	laneBuffer = 64 << 10  // read buffer size for a separate data connection without TLS
+	tlsRecord  = 16 << 10
+	sshPacket  = 32 << 10
 )
 
 // A frame is the header of one frame of a bulk stream.
@@ -51,7 +48,6 @@ type channel struct {
 	pipe pipe
 	tls  *meteredTLS // TLS on the stream; nil if the protection of the underlying connection is enough
 	peer Peer
-	rtt  time.Duration // approximate round-trip time to the peer; zero if unknown
 }
 
 // name returns the secret ID of the bulk stream that starts on c. Only the two ends know it, and no hub
@@ -71,12 +67,11 @@ func (c *channel) name(o *wire.Open) (flowName, error) {
 	return flowName(b), nil
 }
 
-// A stripe is one of the authenticated connections that carry a bulk stream (a [flow]). One goroutine at a
-// time reads, one writes.
-type stripe struct {
+// A flowConn is an authenticated connection that carries the frames of a [flow]: the stream that was opened,
+// or its lane. One goroutine at a time reads, one writes.
+type flowConn struct {
 	channel
-	number uint8
-	piece  int // maximum bytes in an outgoing data frame
+	piece int // maximum bytes in an outgoing data frame
 
 	r    io.Reader
 	head [flowHeader]byte
@@ -88,8 +83,8 @@ type stripe struct {
 	buf    []byte      // buffer for a frame that is written in one call
 }
 
-func newStripe(c channel, number uint8) *stripe {
-	s := &stripe{channel: c, number: number}
+func newFlowConn(c channel) *flowConn {
+	s := &flowConn{channel: c}
 	_, isLane := c.pipe.(*lane)
 	switch {
 	case c.tls != nil && isLane:
@@ -114,16 +109,18 @@ func newStripe(c channel, number uint8) *stripe {
 	return s
 }
 
-// local reports whether the first hop of s is a multiplexed stream, a Unix socket or an SSH channel, and
-// not a TCP connection of its own.
-func (s *stripe) local() bool {
-	l, ok := s.pipe.(*lane)
-	return !ok || l.c.kind == Local
+// Write writes bytes to the connection without a frame header.
+func (s *flowConn) Write(p []byte) (int, error) {
+	n, err := s.w.Write(p)
+	if err == nil && s.record != nil {
+		err = s.record.flush()
+	}
+	return n, err
 }
 
 // next reads the header of a frame. After a deadline has passed it can be
 // called again.
-func (s *stripe) next() (frame, error) {
+func (s *flowConn) next() (frame, error) {
 	for s.have < flowHeader {
 		n, err := s.r.Read(s.head[s.have:])
 		s.have += n
@@ -136,7 +133,7 @@ func (s *stripe) next() (frame, error) {
 }
 
 // send writes a frame.
-func (s *stripe) send(h frame, data []byte) error {
+func (s *flowConn) send(h frame, data []byte) error {
 	l, isLane := s.pipe.(*lane)
 	if !isLane {
 		if s.buf == nil {
