@@ -38,6 +38,12 @@
 //   - The inputs that a program removed are listed in a result file: see [ChangesName].
 //   - A result that cannot be sent, such as a socket, is listed with a [wire.Absence].
 //
+// # Parallel streams
+//
+// Chunks need no order, so a download divides them among several streams. A large download from
+// another site uses up to 16, because one TCP connection cannot fill a long path that loses packets.
+// A swarm uses one stream for each pair of nodes.
+//
 // # Packages below
 //
 //	store      chunks on a host, with reference counts and a cache between runs

@@ -30,7 +30,7 @@ type Request struct {
 	// that were present before. For results, holes are not counted. Calls are not concurrent and
 	// must not block.
 	Progress func(done, total int64)
-	Streams  int           // maximum number of concurrent streams; 0 means 2
+	Streams  int           // concurrent streams, divided among the nearest holders; 0 means 2. A large download from another site adds more.
 	Stall    time.Duration // idle time after which a stream is closed; 0 means 30 s
 	Timeout  time.Duration // the download fails if no chunk or manifest arrives for this long; 0 means 2 min
 	Log      *slog.Logger  // nil disables logging

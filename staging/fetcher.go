@@ -26,17 +26,35 @@ const (
 	minParallelBytes = 2 << 20 // a download of fewer bytes than this uses only one stream
 )
 
-// A fetcher downloads chunks and manifests from the nodes in [Request.Holders] over a few streams.
+// Parameters of a large download from another site.
+//
+// A TCP connection that occasionally loses a segment stays far below the capacity of a long path: it sends 1.2
+// segments per round trip, divided by the square root of the loss rate (Mathis et al., "The macroscopic
+// behavior of the TCP congestion avoidance algorithm", 1997). The transport gives each busy stream its own
+// connection, so more streams are faster.
+const (
+	maxFarStreams    = 16
+	bytesPerStream   = 1 << 20     // bytes that must remain to be requested for each stream that is added
+	farPieceSize     = 16 << 10    // replaces pieceSize for reading, because each stream gets only a part of a slow link
+	minInFlightBytes = 512 << 10   // lower bound of [fetcher.window]
+	addStreamsDelay  = time.Minute // how long no stream is added after one was given up
+)
+
+// A fetcher downloads chunks and manifests from the nodes in [Request.Holders] over several streams. Each
+// stream has a goroutine, called a worker.
 type fetcher struct {
 	r              *Request
 	inline         map[wire.Digest][]byte // see [Request.Inline]
 	maxBlobSize    uint32                 // if not 0, downloads skip any chunk or manifest that has more bytes than this, or that the asked node lacks
 	largeManifests bool                   // the file set's manifests are large enough to be downloaded from other pilots
 
-	mu      sync.Mutex
-	holders []*holder
-	pending []*item
-	last    time.Time // when the last chunk or manifest arrived
+	mu           sync.Mutex
+	holders      []*holder
+	pending      []*item
+	pendingBytes int64     // sum of the sizes in pending
+	last         time.Time // when the last chunk or manifest arrived, or a worker retired
+	workers      int       // number of workers that will still look at pending
+	addAfter     time.Time // no worker is added before this time; see [fetcher.retire]
 }
 
 // A holder is a peer that should have the requested files, with the state of the downloads from it.
@@ -45,7 +63,24 @@ type holder struct {
 	failures int // consecutive failures
 	err      error
 	dropped  bool
+	distance distance
 	idle     []*fetchStream
+}
+
+// A distance states where a [holder] is, according to the last stream that was opened to it.
+type distance uint8
+
+const (
+	distanceUnknown distance = iota // no stream has been opened
+	distanceNear
+	distanceFar // at another site; see [Stream]
+)
+
+// A batch is the state that the workers of one call to [fetcher.get] share.
+type batch struct {
+	group *errgroup.Group
+	take  func(wire.Chunk, []byte) error
+	large bool // the batch has at least minParallelBytes
 }
 
 // An item is a chunk or manifest that has to be downloaded.
@@ -68,10 +103,15 @@ func newFetcher(r *Request) *fetcher {
 // close closes idle streams.
 func (f *fetcher) close() {
 	for _, h := range f.holders {
-		for _, s := range h.idle {
-			s.Stop()
-		}
+		h.closeIdle()
 	}
+}
+
+func (h *holder) closeIdle() {
+	for _, s := range h.idle {
+		s.Stop()
+	}
+	h.idle = nil
 }
 
 // unsized returns a chunk of unknown size for each digest.
@@ -125,16 +165,63 @@ func (f *fetcher) get(ctx context.Context, blobs []wire.Chunk, take func(wire.Ch
 	}
 
 	f.last = time.Now()
+	f.pendingBytes = total
+	g, ctx := errgroup.WithContext(ctx)
+	b := &batch{group: g, take: take, large: total >= minParallelBytes}
 	n := 1
-	if total >= minParallelBytes {
+	if b.large {
 		n = min(f.r.Streams, len(f.pending))
 	}
 
-	g, ctx := errgroup.WithContext(ctx)
+	f.workers = n
 	for i := range n {
-		g.Go(func() error { return f.work(ctx, i, take) })
+		g.Go(func() error { return f.work(ctx, b, i) })
 	}
 	return g.Wait()
+}
+
+// addWorkers starts more workers for the nearest holder h, if it is at another site and much data remains.
+func (f *fetcher) addWorkers(ctx context.Context, b *batch, h *holder) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	healthy := h.failures == 0 && !time.Now().Before(f.addAfter)
+	if !b.large || h.distance != distanceFar || !healthy {
+		return
+	}
+
+	wanted := min(maxFarStreams, len(f.pending), int(f.pendingBytes/bytesPerStream))
+	for ; f.workers < wanted; f.workers++ {
+		b.group.Go(func() error { return f.work(ctx, b, 0) })
+	}
+}
+
+// retire reports whether a worker whose stream has failed should end, because more than [Request.Streams]
+// are running. The added streams may be the cause of the failure: a node may refuse them, and on a very slow
+// link each gets so little data that it seems to have stalled. If they were all reopened, such a download
+// would never finish a chunk. See TestFarDownloadGivesUpStreams and TestFarDownloadOverSlowLink.
+func (f *fetcher) retire() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.workers <= f.r.Streams {
+		return false
+	}
+	f.workers--
+	f.last = time.Now() // the remaining streams get the whole [Request.Timeout]
+	f.addAfter = f.last.Add(addStreamsDelay)
+	return true
+}
+
+// window returns how many bytes one stream to the node h may have requested and not yet received. For a large
+// download from another site, that is a share of the remaining bytes. Otherwise the first streams would take
+// all the chunks of a few megabytes, and one stream would still be busy long after the others have finished.
+func (f *fetcher) window(b *batch, h *holder) int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !b.large || h.distance == distanceNear {
+		return maxInFlightBytes
+	}
+	share := f.pendingBytes / maxFarStreams
+	return min(max(share, minInFlightBytes), maxInFlightBytes)
 }
 
 // errFatal marks errors for which downloading from another node does not help.
@@ -145,8 +232,9 @@ func (e errFatal) Unwrap() error { return e.error }
 // Fatal wraps an error of [Request.Open], so that the download fails without a retry.
 func Fatal(err error) error { return errFatal{err} }
 
-// work downloads chunks and manifests over one stream until none is left to request.
-func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte) error) error {
+// work downloads chunks and manifests over one stream until none is left to request. It prefers the i-th
+// nearest holder.
+func (f *fetcher) work(ctx context.Context, b *batch, i int) error {
 	for {
 		h, wait, err := f.pick(i)
 		if h == nil || err != nil {
@@ -156,7 +244,7 @@ func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte)
 			return context.Cause(ctx)
 		}
 
-		err = f.drain(ctx, h, take)
+		err = f.drain(ctx, b, h, i == 0)
 		if err == nil {
 			continue
 		}
@@ -167,10 +255,17 @@ func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte)
 			return context.Cause(ctx)
 		}
 
+		corrupt := errors.Is(err, ErrWrongBytes) || errors.Is(err, wire.ErrInvalid)
+		if !corrupt && f.retire() {
+			f.r.Log.Debug("download continues with fewer streams", "holder", h.id, "error", err)
+			return nil
+		}
+
 		f.mu.Lock()
+		h.closeIdle() // they have probably failed too, and trying each would prolong the backoff
 		h.failures++
 		h.err = fmt.Errorf("node %s: %w", h.id, err)
-		if errors.Is(err, ErrWrongBytes) || errors.Is(err, wire.ErrInvalid) {
+		if corrupt {
 			h.dropped = true
 			f.r.Log.Warn("holder sent corrupt data and will not be used again", "holder", h.id, "error", err)
 		} else {
@@ -182,11 +277,12 @@ func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte)
 
 // pick returns the node from which stream i downloads next, and the delay before asking it. It prefers the
 // nodes with the fewest failures. Among those, stream i takes the i-th nearest. It returns nil if nothing
-// is pending, and an error if no node is left or the timeout has passed.
+// is pending, and the worker must then end. It returns an error if no node is left or the timeout has passed.
 func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.pending) == 0 {
+		f.workers--
 		return nil, 0, nil
 	}
 
@@ -266,6 +362,7 @@ func (f *fetcher) take(h *holder, blobs int, bytes int64) []*item {
 		}
 		got = append(got, it)
 		bytes -= int64(it.Size)
+		f.pendingBytes -= int64(it.Size)
 	}
 
 	clear(f.pending[len(rest):])
@@ -274,14 +371,15 @@ func (f *fetcher) take(h *holder, blobs int, bytes int64) []*item {
 }
 
 // drain downloads the queued chunks and manifests from the node h. It returns nil when none is left that h
-// may have.
-func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []byte) error) (err error) {
+// may have. If h is the nearest of the usable holders, drain may add workers.
+func (f *fetcher) drain(ctx context.Context, b *batch, h *holder, nearest bool) (err error) {
 	var asked []*item
 	var askedBytes int64
 	defer func() { // put unanswered requests back into the download queue
 		if len(asked) > 0 {
 			f.mu.Lock()
 			f.pending = append(asked, f.pending...)
+			f.pendingBytes += askedBytes
 			f.mu.Unlock()
 		}
 	}()
@@ -289,8 +387,9 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 	var s *fetchStream
 	for {
 		// Request more when half of the outstanding requests have been answered.
-		if len(asked) <= maxInFlightBlobs/2 && askedBytes <= maxInFlightBytes/2 {
-			more := f.take(h, maxInFlightBlobs-len(asked), maxInFlightBytes-askedBytes)
+		window := f.window(b, h)
+		if len(asked) <= maxInFlightBlobs/2 && askedBytes <= window/2 {
+			more := f.take(h, maxInFlightBlobs-len(asked), window-askedBytes)
 			if len(asked)+len(more) == 0 {
 				f.release(h, s)
 				return nil
@@ -304,11 +403,17 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 					if s, err = f.stream(ctx, h); err != nil {
 						return err
 					}
+					if b.large {
+						s.requestLane()
+					}
 				}
 				s.Touch()
 				if err := s.want(f.r.Job, more, f.maxBlobSize); err != nil {
 					s.Stop()
 					return s.cause(err)
+				}
+				if nearest {
+					f.addWorkers(ctx, b, h)
 				}
 			}
 		}
@@ -334,10 +439,11 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 			it.lacking[h] = missing.Reason
 			if f.maxBlobSize == 0 {
 				f.pending = append(f.pending, it)
+				f.pendingBytes += int64(it.Size)
 			}
 			f.mu.Unlock()
 		} else {
-			if err := take(it.Chunk, data); err != nil {
+			if err := b.take(it.Chunk, data); err != nil {
 				s.Stop()
 				if errors.Is(err, ErrWrongBytes) {
 					return err
@@ -375,9 +481,15 @@ func (f *fetcher) stream(ctx context.Context, h *holder) (*fetchStream, error) {
 	}
 
 	s := &fetchStream{Watchdog: Watch(ctx, raw, f.r.Stall), r: bufio.NewReaderSize(raw, 16<<10)}
-	if far, ok := raw.(interface{ Far() bool }); ok && far.Far() {
+	distance := distanceNear
+	if s.isFar() {
+		distance = distanceFar
 		s.r = compress.NewReader(s.r)
 	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	h.distance = distance
 	return s, nil
 }
 
@@ -401,6 +513,19 @@ type fetchStream struct {
 	*Watchdog
 	r   io.Reader
 	buf []byte
+}
+
+// isFar reports whether the stream leads to another site.
+func (s *fetchStream) isFar() bool {
+	far, ok := s.s.(interface{ Far() bool })
+	return ok && far.Far()
+}
+
+// requestLane asks for a separate connection for a stream to another site.
+func (s *fetchStream) requestLane() {
+	if stream, ok := s.s.(interface{ RequestLane() }); ok && s.isFar() {
+		stream.RequestLane()
+	}
 }
 
 // want sends the peer requests for the given chunks or manifests.
@@ -437,7 +562,11 @@ func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err er
 	}
 	data = s.buf[:size]
 
-	for part := range slices.Chunk(data, pieceSize) {
+	piece := pieceSize
+	if s.isFar() {
+		piece = farPieceSize
+	}
+	for part := range slices.Chunk(data, piece) {
 		if _, err := io.ReadFull(s.r, part); err != nil {
 			return nil, nil, s.cause(err)
 		}

@@ -1,0 +1,201 @@
+package staging_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// A slowHolder serves a file set in virtual time, over streams that each deliver about 1 MB/s.
+type slowHolder struct {
+	source staging.Source
+	far    bool          // the holder is at another site
+	limit  int           // if not 0, the holder refuses streams after this many
+	link   chan struct{} // if not nil, all streams share 8 kB/s, and take turns by sending to this channel
+
+	mu      sync.Mutex
+	streams []*slowStream
+	refused int
+}
+
+type slowStream struct {
+	staging.Stream
+	far      bool
+	link     chan struct{}
+	hasLane  bool
+	received int
+}
+
+// A farStream has the optional methods of a [staging.Stream].
+type farStream interface {
+	Far() bool
+	RequestLane()
+}
+
+var (
+	_ farStream = (*transport.Stream)(nil)
+	_ farStream = (*slowStream)(nil)
+)
+
+func (s *slowStream) Far() bool    { return s.far }
+func (s *slowStream) RequestLane() { s.hasLane = true }
+
+func (s *slowStream) Read(p []byte) (int, error) {
+	n, err := s.Stream.Read(p)
+	s.received += n
+	perByte := time.Microsecond
+	if s.link != nil {
+		s.link <- struct{}{}
+		defer func() { <-s.link }()
+		perByte = time.Second / 8000
+	}
+	<-time.After(time.Duration(n) * perByte)
+	return n, err
+}
+
+func (h *slowHolder) open(ctx context.Context) (staging.Stream, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.limit > 0 && len(h.streams) == h.limit {
+		h.refused++
+		return nil, errors.New("too many open streams")
+	}
+
+	here, there := staging.NewPipe()
+	lookup := func(wire.JobID) (staging.Source, error) { return h.source, nil }
+	go staging.Serve(context.WithoutCancel(ctx), there, lookup) //nolint:errcheck // the reader gets the error
+	s := &slowStream{Stream: here, far: h.far, link: h.link}
+	h.streams = append(h.streams, s)
+	return s, nil
+}
+
+// busyStreams returns the number of streams that have requested a lane and carried at least 1 MiB.
+func (h *slowHolder) busyStreams() (n int) {
+	for _, s := range h.streams {
+		if s.hasLane && s.received >= 1<<20 {
+			n++
+		}
+	}
+	return n
+}
+
+// slowRequest returns a request to download set from holders, of which the first is the nearest.
+func slowRequest(set *staging.Built, holders ...*slowHolder) staging.Request {
+	r := staging.Request{Job: testJob, Set: set.Name()}
+	for i, h := range holders {
+		h.source = set
+		r.Holders = append(r.Holders, wire.NodeID{byte(i)})
+	}
+	r.Open = func(ctx context.Context, id wire.NodeID) (staging.Stream, error) { return holders[id[0]].open(ctx) }
+	return r
+}
+
+func buildRandom(t *testing.T, size int) *staging.Built {
+	return build(t, staging.Input{Src: write(t, t.TempDir()+"/data", random(size), 0o644)})
+}
+
+// A large download from another site divides its data among 16 streams, whichever way it is requested.
+func TestFarDownloadUsesManyStreams(t *testing.T) {
+	set := buildRandom(t, 32<<20)
+	for name, fetch := range map[string]func(*testing.T, staging.Request) error{
+		"inputs": func(t *testing.T, r staging.Request) error {
+			return openStore(t, 0).Fetch(t.Context(), r)
+		},
+		"results": func(t *testing.T, r staging.Request) error {
+			_, err := staging.NewResults(openRoot(t, t.TempDir())).Fetch(t.Context(), staging.ResultRequest{Request: r}, 0, 1)
+			return err
+		},
+		// Checkpoints are requested like this. No manifest is downloaded first, so the distance is not known yet.
+		"chunks from one holder": func(t *testing.T, r staging.Request) error {
+			r.Streams = 1
+			blobs, err := staging.OpenBlobs(r)
+			if err != nil {
+				return err
+			}
+			defer blobs.Close()
+			var chunks []wire.Chunk
+			for f := range set.All() {
+				chunks = append(chunks, f.Chunks...)
+			}
+			return blobs.Chunks(t.Context(), chunks, func(wire.Digest, []byte) error { return nil })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				holder := &slowHolder{far: true}
+				if err := fetch(t, slowRequest(set, holder)); err != nil {
+					t.Fatal(err)
+				}
+				opened := len(holder.streams)
+				busy := holder.busyStreams()
+				if opened != 16 || busy != 16 {
+					t.Errorf("opened %d streams, of which %d had a lane and carried at least 1 MiB; want 16 and 16", opened, busy)
+				}
+			})
+		})
+	}
+}
+
+// No streams are added for a small download, or if the nearest holder is at the same site.
+func TestOtherDownloadsUseFewStreams(t *testing.T) {
+	small := buildRandom(t, 1<<20)
+	large := buildRandom(t, 32<<20)
+	for _, test := range []struct {
+		name    string
+		set     *staging.Built
+		holders []*slowHolder
+		want    int // streams to each holder
+	}{
+		{"small and far", small, []*slowHolder{{far: true}}, 1},
+		{"large and near", large, []*slowHolder{{}}, 2},
+		{"near before far", large, []*slowHolder{{}, {far: true}}, 1},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				if err := openStore(t, 0).Fetch(t.Context(), slowRequest(test.set, test.holders...)); err != nil {
+					t.Fatal(err)
+				}
+				for i, h := range test.holders {
+					if len(h.streams) != test.want {
+						t.Errorf("opened %d streams to holder %d, want %d", len(h.streams), i, test.want)
+					}
+				}
+			})
+		})
+	}
+}
+
+// If the added streams fail, the download finishes on the others, and does not keep reopening them.
+func TestFarDownloadGivesUpStreams(t *testing.T) {
+	set := buildRandom(t, 32<<20)
+	synctest.Test(t, func(t *testing.T) {
+		holder := &slowHolder{far: true, limit: 3}
+		if err := openStore(t, 0).Fetch(t.Context(), slowRequest(set, holder)); err != nil {
+			t.Fatal(err)
+		}
+		if holder.refused != 13 {
+			t.Errorf("%d streams were refused, want 13: each added stream is tried once", holder.refused)
+		}
+	})
+}
+
+// A link may be fast enough for one stream, but so slow that 16 streams all seem to have stalled.
+func TestFarDownloadOverSlowLink(t *testing.T) {
+	set := buildRandom(t, 20<<20)
+	synctest.Test(t, func(t *testing.T) {
+		r := slowRequest(set, &slowHolder{far: true, link: make(chan struct{}, 1)})
+		r.Streams = 1
+		r.Stall = 10 * time.Second
+		r.Timeout = r.Stall
+		if err := openStore(t, 0).Fetch(t.Context(), r); err != nil {
+			t.Error(err)
+		}
+	})
+}
