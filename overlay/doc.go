@@ -147,7 +147,7 @@
 //	pilot/core TestGrantsAreBound
 //	pilot/core TestReplayedMandate
 //	pilot/internal/roster TestForgedRoster
-//	pilot TestRogueMember
+//	pilot/daemon TestRogueMember
 //
 // A manager has none of the user's keys, SSH agents, proxies or cloud credentials. Until the lease
 // ends, it can start and stop the job's workers: those of a sweep at its own site, and those of a gang
@@ -221,7 +221,7 @@
 // that rank. It accepts files only if --return matches them and the disk has room. It writes
 // nothing outside the worker's directory or through a link.
 //
-//	pilot TestRogueMember
+//	pilot/daemon TestRogueMember
 //	staging/swarm TestPiecesOnlyWithGrant
 //	staging TestResultsAreBounded
 //	staging TestResults
@@ -258,7 +258,7 @@
 // A pilot can hand its workers' results only to the hub of its own site. A primary
 // accepts such results only from a hub of that pilot's site.
 //
-//	pilot TestKeepsForItsSite
+//	pilot/daemon TestKeepsForItsSite
 //	pilot/core/job TestHubHoldsResultsOnlyForItsSite
 //
 // Each kind of stream has a list of the roles that may open it, in package transport. Only a
@@ -269,20 +269,20 @@
 // on a launcher's request, or from the pilots of the hub's own site.
 //
 //	overlay/transport TestRolesThatMayOpenStreams
-//	pilot TestOnlyLaunchersAsk
+//	pilot/daemon TestOnlyLaunchersAsk
 //
 // Only a launcher can open a shell beside a worker, or connect to its ports. In a job whose command
 // runs once, the pilot of worker 0 can run commands in the other workers. A pilot can reach only
 // the reverse ports of jobs that have granted it workers.
 //
-//	pilot TestRogueMember
-//	pilot TestOnlyWorkerZeroCommands
+//	pilot/daemon TestRogueMember
+//	pilot/daemon TestOnlyWorkerZeroCommands
 //	launcher/runner TestServePilot
 //	pilot/access TestFromOwnUser
 //
 // A valid message of the wrong kind ends its stream, and has no other effect.
 //
-//	pilot TestWrongKinds
+//	pilot/daemon TestWrongKinds
 //	launcher/runner TestWrongKinds
 //	overlay/hostile TestEveryReaderIsTested
 //
@@ -302,7 +302,7 @@
 // MPI, a virtual machine, or packages that are used in place. Each field that a launcher sends for a job
 // has a recorded rule. With --trust the sandbox may be weaker or absent, but the refusals remain.
 //
-//	pilot TestGuestRefusesJobs
+//	pilot/daemon TestGuestRefusesJobs
 //	pilot/executor TestGuestFields
 //	pilot/isolation TestAllCombinations
 //	pilot/executor TestSandboxContents
@@ -313,9 +313,9 @@
 // searches for them once, when it starts. A job can still learn whether a path of the owner exists.
 // Its /proc hides the owner's processes, keys and input devices, but has the host's counters, such as /proc/stat.
 //
-//	pilot TestGuestHidesOwnersFiles
-//	pilot TestGuestMountsNothingOfOtherJobs
-//	pilot TestGuestHidesHostsProc
+//	pilot/daemon TestGuestHidesOwnersFiles
+//	pilot/daemon TestGuestMountsNothingOfOtherJobs
+//	pilot/daemon TestGuestHidesHostsProc
 //	pilot/enter TestSandboxStartsInNoDirectoryOfHost
 //	pilot/enter TestSandboxCannotExecuteHelper
 //	pilot/executor TestPrivateFiles
@@ -324,7 +324,7 @@
 // Every step that installs packages or unpacks an image runs in the sandbox. The pilot runs no program of
 // the job itself. It reads and removes no file through a link that leads out of the job's directories.
 //
-//	pilot TestGuestConfinesInstallers
+//	pilot/daemon TestGuestConfinesInstallers
 //	pilot/executor TestTaskTableBelowLink
 //	pilot/executor/inventory TestReadWithin
 //	staging TestResetRemovesNothingThroughLinks
@@ -337,8 +337,8 @@
 // The pilot waits for no named pipe of a job, and limits the size of the job's files that it holds in memory. It
 // leaves if its own memory exceeds the guest's limit nevertheless.
 //
-//	pilot TestGuestReadsOnlySmallFiles
-//	pilot TestGuestLeavesAboveItsMemory
+//	pilot/daemon TestGuestReadsOnlySmallFiles
+//	pilot/daemon TestGuestLeavesAboveItsMemory
 //	pilot/executor/install TestInstallerForgesReady
 //	staging/disk TestOpenRegular
 //	staging/disk TestRemoveBelowNamedPipe
@@ -349,15 +349,15 @@
 // opens no shell, sends no log, and holds no results or checkpoints for later. A sandbox gets no socket of the
 // host's network namespace.
 //
-//	pilot TestGuestServesOnlyItsWorkers
-//	pilot TestGuestHidesHostsNetwork
-//	pilot TestGuestDialsNoPeer
+//	pilot/daemon TestGuestServesOnlyItsWorkers
+//	pilot/daemon TestGuestHidesHostsNetwork
+//	pilot/daemon TestGuestDialsNoPeer
 //	overlay/transport TestNoRelay
 //
 // Within these rules a guest runs images and packages, and reaches a job's network and swarm through hubs.
 //
 //	cmd/zorilla TestConfinedGuest
-//	pilot TestGuestInSwarm
+//	pilot/daemon TestGuestInSwarm
 //
 // A guest uses its token only if its host has the strongest sandbox, or if its owner has said --trust.
 //
@@ -383,8 +383,8 @@
 // connections count against its bandwidth.
 //
 //	cmd/zorilla TestScripts
-//	pilot TestGuestKeepsLimits
-//	pilot TestGuestLimitsJobNetwork
+//	pilot/daemon TestGuestKeepsLimits
+//	pilot/daemon TestGuestLimitsJobNetwork
 //	pilot/core TestScenarios
 //	pilot/enter TestLimits
 //	pilot/internal/quota TestCheck
