@@ -42,7 +42,7 @@
 //
 // Chunks need no order, so a download divides them among several streams. A large download from
 // another site uses up to 16, because one TCP connection cannot fill a long path that loses packets.
-// A swarm uses one stream for each pair of nodes.
+// No streams are added through an SSH login or a hub. A swarm uses one stream for each pair of nodes.
 //
 // # Packages below
 //

@@ -17,6 +17,7 @@ import (
 type slowHolder struct {
 	source staging.Source
 	far    bool          // the holder is at another site
+	ssh    bool          // the streams are channels of an SSH login
 	limit  int           // if not 0, the holder refuses streams after this many
 	link   chan struct{} // if not nil, all streams share 8 kB/s, and take turns by sending to this channel
 
@@ -28,6 +29,7 @@ type slowHolder struct {
 type slowStream struct {
 	staging.Stream
 	far      bool
+	ssh      bool
 	link     chan struct{}
 	hasLane  bool
 	received int
@@ -36,6 +38,7 @@ type slowStream struct {
 // A farStream has the optional methods of a [staging.Stream].
 type farStream interface {
 	Far() bool
+	DirectTCP() bool
 	RequestLane()
 }
 
@@ -44,8 +47,9 @@ var (
 	_ farStream = (*slowStream)(nil)
 )
 
-func (s *slowStream) Far() bool    { return s.far }
-func (s *slowStream) RequestLane() { s.hasLane = true }
+func (s *slowStream) Far() bool       { return s.far }
+func (s *slowStream) DirectTCP() bool { return !s.ssh }
+func (s *slowStream) RequestLane()    { s.hasLane = true }
 
 func (s *slowStream) Read(p []byte) (int, error) {
 	n, err := s.Stream.Read(p)
@@ -71,7 +75,7 @@ func (h *slowHolder) open(ctx context.Context) (staging.Stream, error) {
 	here, there := staging.NewPipe()
 	lookup := func(wire.JobID) (staging.Source, error) { return h.source, nil }
 	go staging.Serve(context.WithoutCancel(ctx), there, lookup) //nolint:errcheck // the reader gets the error
-	s := &slowStream{Stream: here, far: h.far, link: h.link}
+	s := &slowStream{Stream: here, far: h.far, ssh: h.ssh, link: h.link}
 	h.streams = append(h.streams, s)
 	return s, nil
 }
@@ -112,7 +116,7 @@ func TestFarDownloadUsesManyStreams(t *testing.T) {
 			_, err := staging.NewResults(openRoot(t, t.TempDir())).Fetch(t.Context(), staging.ResultRequest{Request: r}, 0, 1)
 			return err
 		},
-		// Checkpoints are requested like this. No manifest is downloaded first, so the distance is not known yet.
+		// Checkpoints are requested like this. No manifest is downloaded first, so the route is not known yet.
 		"chunks from one holder": func(t *testing.T, r staging.Request) error {
 			r.Streams = 1
 			blobs, err := staging.OpenBlobs(r)
@@ -143,7 +147,7 @@ func TestFarDownloadUsesManyStreams(t *testing.T) {
 	}
 }
 
-// No streams are added for a small download, or if the nearest holder is at the same site.
+// No streams are added for a small download, through an SSH login, or if the nearest holder is at the same site.
 func TestOtherDownloadsUseFewStreams(t *testing.T) {
 	small := buildRandom(t, 1<<20)
 	large := buildRandom(t, 32<<20)
@@ -155,6 +159,7 @@ func TestOtherDownloadsUseFewStreams(t *testing.T) {
 	}{
 		{"small and far", small, []*slowHolder{{far: true}}, 1},
 		{"large and near", large, []*slowHolder{{}}, 2},
+		{"large through SSH", large, []*slowHolder{{far: true, ssh: true}}, 2},
 		{"near before far", large, []*slowHolder{{}, {far: true}}, 1},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -170,6 +175,43 @@ func TestOtherDownloadsUseFewStreams(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Many downloads at once, such as the results of a sweep, share a limit of 64 added streams.
+func TestFarDownloadsShareAddedStreams(t *testing.T) {
+	set := buildRandom(t, 20<<20)
+	var chunks []wire.Chunk
+	for f := range set.All() {
+		chunks = append(chunks, f.Chunks...)
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		const downloads = 8
+		holder := &slowHolder{far: true}
+		request := slowRequest(set, holder)
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		for range downloads {
+			blobs, err := staging.OpenBlobs(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			running.Go(func() {
+				defer blobs.Close()
+				_ = blobs.Chunks(ctx, chunks, func(wire.Digest, []byte) error { return nil }) // cancelled below
+			})
+		}
+
+		synctest.Wait()
+		holder.mu.Lock()
+		opened := len(holder.streams)
+		holder.mu.Unlock()
+		cancel()
+		running.Wait()
+		if want := 2*downloads + 64; opened != want {
+			t.Errorf("opened %d streams, want %d", opened, want)
+		}
+	})
 }
 
 // If the added streams fail, the download finishes on the others, and does not keep reopening them.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zeebo/blake3"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
@@ -32,13 +33,20 @@ const (
 // segments per round trip, divided by the square root of the loss rate (Mathis et al., "The macroscopic
 // behavior of the TCP congestion avoidance algorithm", 1997). The transport gives each busy stream its own
 // connection, so more streams are faster.
+//
+// That holds only for a direct TCP path. The channels of an SSH login share one connection, and each costs the
+// SSH client several file descriptors. A path through a hub may include such a login.
 const (
 	maxFarStreams    = 16
+	maxAddedStreams  = 64          // in all downloads of this process; each holds a chunk and a connection at both ends
 	bytesPerStream   = 1 << 20     // bytes that must remain to be requested for each stream that is added
 	farPieceSize     = 16 << 10    // replaces pieceSize for reading, because each stream gets only a part of a slow link
 	minInFlightBytes = 512 << 10   // lower bound of [fetcher.window]
 	addStreamsDelay  = time.Minute // how long no stream is added after one was given up
 )
+
+// addedStreams limits the workers that [fetcher.addWorkers] has started.
+var addedStreams = semaphore.NewWeighted(maxAddedStreams)
 
 // A fetcher downloads chunks and manifests from the nodes in [Request.Holders] over several streams. Each
 // stream has a goroutine, called a worker.
@@ -63,17 +71,17 @@ type holder struct {
 	failures int // consecutive failures
 	err      error
 	dropped  bool
-	distance distance
+	route    route
 	idle     []*fetchStream
 }
 
-// A distance states where a [holder] is, according to the last stream that was opened to it.
-type distance uint8
+// A route is the kind of path to a [holder], according to the last stream that was opened to it.
+type route uint8
 
 const (
-	distanceUnknown distance = iota // no stream has been opened
-	distanceNear
-	distanceFar // at another site; see [Stream]
+	routeUnknown   route = iota // no stream has been opened
+	routeFarDirect              // direct TCP to another site, on which more streams are faster
+	routeOther
 )
 
 // A batch is the state that the workers of one call to [fetcher.get] share.
@@ -180,18 +188,22 @@ func (f *fetcher) get(ctx context.Context, blobs []wire.Chunk, take func(wire.Ch
 	return g.Wait()
 }
 
-// addWorkers starts more workers for the nearest holder h, if it is at another site and much data remains.
+// addWorkers starts more workers for the nearest holder h, if its route is [routeFarDirect] and much data remains.
 func (f *fetcher) addWorkers(ctx context.Context, b *batch, h *holder) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	healthy := h.failures == 0 && !time.Now().Before(f.addAfter)
-	if !b.large || h.distance != distanceFar || !healthy {
+	if !b.large || h.route != routeFarDirect || !healthy {
 		return
 	}
 
 	wanted := min(maxFarStreams, len(f.pending), int(f.pendingBytes/bytesPerStream))
-	for ; f.workers < wanted; f.workers++ {
-		b.group.Go(func() error { return f.work(ctx, b, 0) })
+	for f.workers < wanted && addedStreams.TryAcquire(1) {
+		f.workers++
+		b.group.Go(func() error {
+			defer addedStreams.Release(1)
+			return f.work(ctx, b, 0)
+		})
 	}
 }
 
@@ -217,7 +229,7 @@ func (f *fetcher) retire() bool {
 func (f *fetcher) window(b *batch, h *holder) int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !b.large || h.distance == distanceNear {
+	if !b.large || h.route == routeOther {
 		return maxInFlightBytes
 	}
 	share := f.pendingBytes / maxFarStreams
@@ -481,15 +493,13 @@ func (f *fetcher) stream(ctx context.Context, h *holder) (*fetchStream, error) {
 	}
 
 	s := &fetchStream{Watchdog: Watch(ctx, raw, f.r.Stall), r: bufio.NewReaderSize(raw, 16<<10)}
-	distance := distanceNear
 	if s.isFar() {
-		distance = distanceFar
 		s.r = compress.NewReader(s.r)
 	}
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	h.distance = distance
+	h.route = s.route()
 	return s, nil
 }
 
@@ -521,10 +531,23 @@ func (s *fetchStream) isFar() bool {
 	return ok && far.Far()
 }
 
-// requestLane asks for a separate connection for a stream to another site.
+// A laneStream is a [Stream] that can move to a connection of its own.
+type laneStream interface {
+	DirectTCP() bool
+	RequestLane()
+}
+
+func (s *fetchStream) route() route {
+	if stream, ok := s.s.(laneStream); ok && stream.DirectTCP() && s.isFar() {
+		return routeFarDirect
+	}
+	return routeOther
+}
+
+// requestLane asks for a separate connection at once, if the download may use many streams.
 func (s *fetchStream) requestLane() {
-	if stream, ok := s.s.(interface{ RequestLane() }); ok && s.isFar() {
-		stream.RequestLane()
+	if s.route() == routeFarDirect {
+		s.s.(laneStream).RequestLane()
 	}
 }
 

@@ -33,8 +33,9 @@ var (
 
 // Stream is a byte stream to one peer. Read, Write and Close may be called concurrently, and Close
 // unblocks the other two. CloseWrite closes only the sending direction. If the stream has a method Far
-// that returns true, blobs are compressed when that makes the transfer faster, and a large download opens
-// more streams. It also calls their method RequestLane, if they have one, so that each gets its own connection.
+// that returns true, blobs are compressed when that makes the transfer faster. If its method DirectTCP
+// returns true as well, a large download opens more streams, and calls their method RequestLane so that each gets
+// its own connection.
 type Stream interface {
 	io.ReadWriteCloser
 	CloseWrite() error

@@ -92,6 +92,12 @@ func (s *Stream) Peer() Peer { return s.peer }
 // Far reports whether the peer is at another site and is not connected by a local socket.
 func (s *Stream) Far() bool { return s.peer.Site != s.site && s.peer.Path != wire.PathLocal }
 
+// DirectTCP reports whether the stream leads to the peer over TCP, without a hub or an SSH login in between. Only
+// then is each lane certain to be a TCP connection of its own.
+func (s *Stream) DirectTCP() bool {
+	return s.peer.Direct && s.peer.Path != wire.PathLocal && s.peer.Path != wire.PathSSH
+}
+
 // RequestLane starts moving a bulk stream to a connection of its own, and does not wait for that. Otherwise a
 // stream moves only after it has carried much data, which takes long if many streams share a slow carrier.
 // RequestLane does nothing on other kinds of stream, or if the peer has opened the stream.
