@@ -118,7 +118,7 @@ func newExplainer(job *workload.Job) *failure.Explainer {
 	return failure.NewExplainer(about)
 }
 
-// newPlan chooses the kind of a job. Saved is [Options.Saved].
+// newPlan chooses the kind of a job. The argument saved is [Options.Resolved].
 func newPlan(job *workload.Job, saved *ResolvedJob) (kind.Plan, error) {
 	var original *inputs.Index
 	if saved != nil {
