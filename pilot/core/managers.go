@@ -140,13 +140,14 @@ func (r *managerRole) down(now mono.Instant, overlay *member.Node, e PeersDown) 
 	}
 }
 
-// acceptsDeath reports whether this manager accepts the death of a pilot at a site. A node at the site declaredAt has
-// declared it. That is empty if the decision was a launcher's, or did not come from a failure detector.
+// acceptsDeath reports whether this manager accepts the death of a pilot at a site. A node at decidingSite has declared
+// it. That is empty if the decision was a launcher's, or did not come from a failure detector.
 //
-// A third site cannot tell a death from a partition, behind which the pilot follows its own hub. Its decision counts
-// only if the pilot's site has no living hub. See [job.Gang.CertainlyDead] and TestPartitionAfterPilotsChangedHubs.
-func (r *managerRole) acceptsDeath(overlay *member.Node, site, declaredAt string) bool {
-	declaredByOtherSite := declaredAt != "" && declaredAt != site
+// Another site cannot tell a death from a partition, behind which the pilot follows its own hub. Its decision counts
+// only if the pilot's site is that of this manager, or has no living hub. See [job.Gang.CertainlyDead] and
+// TestPartitionAfterPilotsChangedHubs.
+func (r *managerRole) acceptsDeath(overlay *member.Node, site, decidingSite string) bool {
+	declaredByOtherSite := decidingSite != "" && decidingSite != site
 	if !declaredByOtherSite || site == r.Mandate.Site {
 		return true
 	}
@@ -155,7 +156,8 @@ func (r *managerRole) acceptsDeath(overlay *member.Node, site, declaredAt string
 	return !r.mayHaveHub(overlay, site)
 }
 
-// mayHaveHub reports whether a site of the gang has a first manager that is not known to be dead, or to be a pilot.
+// mayHaveHub reports whether a site of the gang may have a living hub. It has none if it has no first manager, or if
+// that is known to be dead or to be a pilot.
 func (r *managerRole) mayHaveHub(overlay *member.Node, site string) bool {
 	i := slices.IndexFunc(r.Mandate.Sites, func(s wire.SiteLimit) bool { return s.Site == site })
 	if i < 0 || i >= len(r.Gang.Leaders) {

@@ -8,7 +8,8 @@ import (
 )
 
 // checkQuorum decides whether the primary has a quorum. Each worker that is starting or running has one vote. A manager
-// needs more than half of the votes, and the launcher at least half, so the launcher wins a tie.
+// needs more than half of the votes, and the launcher at least half, so the launcher wins a tie. The number is
+// not always enough; see [takeover.managerHasQuorum] and [takeover.homeMayHaveStarted].
 func (t *takeover) checkQuorum(now mono.Instant) {
 	if t.p.IsManager() {
 		votes := t.countManagerVotes(now)

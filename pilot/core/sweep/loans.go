@@ -138,8 +138,8 @@ func (l *Loans) tick(now mono.Instant, fx *Effects) mono.Instant {
 	load := l.load(l.offeredWorkers)
 	want := l.shortage(load)
 	interval := l.beats(1)
-	workersRunLow := want > 0 && l.slots > 0
-	if workersRunLow || l.returned { // a lender learns of returned tasks only from the next Borrow
+	tasksRunLow := want > 0 && l.slots > 0
+	if tasksRunLow || l.returned { // a lender learns of returned tasks only from the next Borrow
 		interval = l.askInterval()
 	}
 
