@@ -43,10 +43,10 @@ func (r *restarts) restarted(e core.WorkerChanged) {
 		return
 	}
 
-	savedAt := r.saves.Site(rank) // selectFiles may discard this record
-	files, firstNames := r.selectFiles(e, savedAt)
+	savedSite := r.saves.Site(rank) // selectFiles may discard this record
+	files, firstNames := r.selectFiles(e, savedSite)
 
-	why := r.whyNoFiles(rank, savedAt, e.Peer.Site)
+	why := r.whyNoFiles(rank, savedSite, e.Peer.Site)
 	isOrdinaryRetry := why == ""
 	if isOrdinaryRetry {
 		return
@@ -67,8 +67,8 @@ func (r *restarts) restarted(e core.WorkerChanged) {
 func getsSavedFiles(e core.WorkerChanged) bool { return !e.From.Root.IsZero() }
 
 // selectFiles keeps the saved files that a new attempt gets, and releases the worker's other saved files. It returns the
-// number of the former, and their first names. SavedAt is the site at which the worker has saved files, if any.
-func (r *restarts) selectFiles(e core.WorkerChanged, savedAt string) (files int, firstNames []string) {
+// number of the former, and their first names. SavedSite is the site at which the worker has saved files, if any.
+func (r *restarts) selectFiles(e core.WorkerChanged, savedSite string) (files int, firstNames []string) {
 	rank := e.Key.Rank
 
 	// The saved files include the previous attempt's --live files, so the follower need not move its copies aside.
@@ -80,7 +80,7 @@ func (r *restarts) selectFiles(e core.WorkerChanged, savedAt string) (files int,
 	// A worker that continues from its checkpoint does not repeat the steps before it. If its saved files stay behind,
 	// they have the only copy of the output of those steps. They are written to the output directory before Keep
 	// discards them.
-	leavesFilesBehind := savedAt != "" && !getsSavedFiles(e)
+	leavesFilesBehind := savedSite != "" && !getsSavedFiles(e)
 	if leavesFilesBehind && r.follower.Checkpoints.Has(rank) {
 		r.follower.KeepSavedFiles(rank)
 	}
@@ -88,13 +88,13 @@ func (r *restarts) selectFiles(e core.WorkerChanged, savedAt string) (files int,
 	return r.saves.Keep(rank, e.From.Root)
 }
 
-// whyNoFiles returns the reason to give if a worker's new attempt at a site gets no files. SavedAt is the site at which
+// whyNoFiles returns the reason to give if a worker's new attempt at a site gets no files. SavedSite is the site at which
 // the worker has saved files, if any. The result is empty for an ordinary retry, which needs no warning.
 // See TestWhyARestartGetsNoFiles.
-func (r *restarts) whyNoFiles(rank uint32, savedAt, site string) string {
-	changesSite := savedAt != "" && savedAt != site
+func (r *restarts) whyNoFiles(rank uint32, savedSite, site string) string {
+	changesSite := savedSite != "" && savedSite != site
 	if changesSite {
-		return r.whyFilesStay(savedAt, site)
+		return r.whyFilesStay(savedSite, site)
 	}
 
 	switch r.lost[rank] {
@@ -109,16 +109,16 @@ func (r *restarts) whyNoFiles(rank uint32, savedAt, site string) string {
 
 // whyFilesStay explains why the files that were saved at one site are not restored at another. It recommends
 // --checkpoint only if a checkpoint would be allowed to move.
-func (r *restarts) whyFilesStay(savedAt, site string) string {
-	if wire.IsGuest(savedAt) && !r.trustGuests {
+func (r *restarts) whyFilesStay(savedSite, site string) string {
+	if wire.IsGuest(savedSite) && !r.trustGuests {
 		return "the files that a guest has saved are not restored elsewhere"
 	}
 
-	keepsData := func(s *sites.Site) bool { return s.Name == savedAt && s.DataStaysAtSite }
+	keepsData := func(s *sites.Site) bool { return s.Name == savedSite && s.DataStaysAtSite }
 	if slices.ContainsFunc(r.sites(), keepsData) {
-		return fmt.Sprintf(`the saved files must not move from site %s to site %s (keep_data = "here")`, savedAt, site)
+		return fmt.Sprintf(`the saved files must not move from site %s to site %s (keep_data = "here")`, savedSite, site)
 	}
 
-	return hint.Add(fmt.Sprintf("the files saved at site %s are not restored at site %s", savedAt, site),
+	return hint.Add(fmt.Sprintf("the files saved at site %s are not restored at site %s", savedSite, site),
 		"to let the state files move between sites, name them with --checkpoint")
 }
