@@ -291,7 +291,7 @@ const (
 func (n *Node) respondTo(m *wire.Notice, subject wire.Peer) noticeResponse {
 	// The node that serves a pilot decides for itself. If it believed an earlier notice of another node, it would send
 	// none of its own. The launcher ignores that other node, and would wait for the pilot's jobs forever.
-	// See TestWitnessBeforeJudge.
+	// See TestSecondHubNoticesDeathFirst.
 	if n.watch.detector.Judges(subject.ID) {
 		return ignoreNotice
 	}

@@ -226,7 +226,7 @@ func TestDeathAfterLateReportOfSecondHub(t *testing.T) {
 }
 
 // A second hub notices a death before the pilot's own hub does. The launcher believes only the latter.
-func TestWitnessBeforeJudge(t *testing.T) {
+func TestSecondHubNoticesDeathFirst(t *testing.T) {
 	t.Parallel()
 	for _, closes := range []bool{true, false} {
 		w := twoSites(t, 1)
