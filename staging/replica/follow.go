@@ -93,9 +93,9 @@ type Follower struct {
 type ending int
 
 const (
-	endStopped   ending = iota // the program has stopped cleanly on request
+	endStopped   ending = iota // the program has exited on request, with any status except that of a kill
 	endSucceeded               // it has exited by itself with status 0
-	endFailed                  // it has failed, or was killed or lost
+	endFailed                  // it has failed by itself, or was killed or lost
 )
 
 func endingOf(stopRequested bool, exit wire.Exit) ending {
