@@ -87,7 +87,7 @@ func (l *queueLoop) checkHubLoss() {
 
 	g.hubLoss = loss
 	g.hub = wire.NodeID{}
-	if g.order.Seq > 0 {
+	if g.order.Seq > 0 { // a hub with an order may cancel jobs, and that must not count as a person's cancellation
 		l.queue.Ends.Unwatch()
 	}
 }
@@ -183,6 +183,8 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 	}
 
 	o.Pilots = uint32(l.queue.Wanted())
+
+	// A hub cannot enforce a limit on core hours, or track jobs with several pilots.
 	o.Submits = l.queue.Err() == nil && d.config.MaxCoreHours == 0 && d.config.Shape != gat.Multi
 	return o
 }

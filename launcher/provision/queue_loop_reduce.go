@@ -159,8 +159,9 @@ func (l *queueLoop) handleRefusal(now time.Time, b batch, err error) {
 
 	// Without a known reason, only an earlier success suggests that a refusal is temporary. A grid's errors may also come
 	// from its middleware.
-	isUnexplained := isByScheduler && class == gat.Permanent
-	isUnexplained = isUnexplained && !l.accepted && l.d.traits.Shell
+	hasNoKnownReason := isByScheduler && class == gat.Permanent
+	mayBeTemporary := l.accepted || !l.d.traits.Shell
+	isUnexplained := hasNoKnownReason && !mayBeTemporary
 	isOversized := isByScheduler && class == gat.Invalid && key != ""
 	if (isUnexplained || isOversized) && l.stepDown(key, format.OneLine(refusal.Err)) {
 		return

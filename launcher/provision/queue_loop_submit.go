@@ -65,6 +65,7 @@ func (l *queueLoop) follow(ids []gat.JobID, each int) {
 
 // addToken stores the join token of a new submission and returns the submission's number. If there are too many,
 // it drops the oldest that no waiting job needs. Many small submissions would otherwise invalidate that of the large pilots.
+// If all tokens are needed, it drops the oldest one nevertheless.
 func (l *queueLoop) addToken(t wire.Token) int {
 	isSpent := func(old wire.Token) bool {
 		return !slices.ContainsFunc(l.tokenJobs[old.Name], l.queue.Unseen) && !l.growth.usesToken(old.Name)

@@ -9,7 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// handleUnjoined handles running jobs whose pilots have not connected. The arguments are those of [queue.Actions].
+// handleUnjoined handles running jobs whose pilots have not connected. The arguments are the fields Late and Slow
+// of [queue.Actions]. If some jobs are late, the slow ones wait until they are reported again.
 func (l *queueLoop) handleUnjoined(late, slow []gat.JobID) {
 	d := l.d
 	switch {
