@@ -84,70 +84,70 @@ type flowConn struct {
 }
 
 func newFlowConn(c channel) *flowConn {
-	s := &flowConn{channel: c}
+	fc := &flowConn{channel: c}
 	_, isLane := c.pipe.(*lane)
 	switch {
 	case c.tls != nil && isLane:
-		s.r = c.tls
-		s.w = c.tls
-		s.piece = maxPiece
-		s.record = c.tls.NetConn().(*recordConn)
-		s.record.corked = true
+		fc.r = c.tls
+		fc.w = c.tls
+		fc.piece = maxPiece
+		fc.record = c.tls.NetConn().(*recordConn)
+		fc.record.corked = true
 	case c.tls != nil:
-		s.r = c.tls
-		s.w = c.tls
-		s.piece = tlsPiece - flowHeader
+		fc.r = c.tls
+		fc.w = c.tls
+		fc.piece = tlsPiece - flowHeader
 	case isLane:
-		s.r = bufio.NewReaderSize(strictConn{c.pipe}, laneBuffer)
-		s.w = c.pipe
-		s.piece = maxPiece
+		fc.r = bufio.NewReaderSize(strictConn{c.pipe}, laneBuffer)
+		fc.w = c.pipe
+		fc.piece = maxPiece
 	default:
-		s.r = bufio.NewReaderSize(strictConn{c.pipe}, 4<<10)
-		s.w = c.pipe
-		s.piece = 4*mux.SmallFrame - flowHeader
+		fc.r = bufio.NewReaderSize(strictConn{c.pipe}, 4<<10)
+		fc.w = c.pipe
+		fc.piece = 4*mux.SmallFrame - flowHeader
 	}
-	return s
+	return fc
 }
 
 // Write writes bytes to the connection without a frame header.
-func (s *flowConn) Write(p []byte) (int, error) {
-	n, err := s.w.Write(p)
-	if err == nil && s.record != nil {
-		err = s.record.flush()
+func (fc *flowConn) Write(p []byte) (int, error) {
+	n, err := fc.w.Write(p)
+	if err == nil && fc.record != nil {
+		err = fc.record.flush()
 	}
 	return n, err
 }
 
 // next reads the header of a frame. After a deadline has passed it can be
 // called again.
-func (s *flowConn) next() (frame, error) {
-	for s.have < flowHeader {
-		n, err := s.r.Read(s.head[s.have:])
-		s.have += n
+func (fc *flowConn) next() (frame, error) {
+	for fc.have < flowHeader {
+		n, err := fc.r.Read(fc.head[fc.have:])
+		fc.have += n
 		if err != nil {
 			return frame{}, err
 		}
 	}
-	s.have = 0
-	return parseFrame(s.head[:]), nil
+	fc.have = 0
+	return parseFrame(fc.head[:]), nil
 }
 
 // send writes a frame.
-func (s *flowConn) send(h frame, data []byte) error {
-	l, isLane := s.pipe.(*lane)
+func (fc *flowConn) send(h frame, data []byte) error {
+	l, isLane := fc.pipe.(*lane)
 	if !isLane {
-		if s.buf == nil {
-			s.buf = make([]byte, 0, flowHeader+min(s.piece, max(len(data), 1<<10)))
+		if fc.buf == nil {
+			fc.buf = make([]byte, 0, flowHeader+min(fc.piece, max(len(data), 1<<10)))
 		}
-		s.buf = append(s.buf[:flowHeader], data...)
-		h.put(s.buf)
-		_, err := s.w.Write(s.buf)
+		fc.buf = append(fc.buf[:flowHeader], data...)
+		h.put(fc.buf)
+		_, err := fc.w.Write(fc.buf)
 		return err
 	}
 
-	h.put(s.whead[:])
-	if s.record == nil && !l.noDeadlines {
-		frame := net.Buffers{s.whead[:], data}
+	h.put(fc.whead[:])
+	if fc.record == nil && !l.noDeadlines {
+		frame := net.Buffers{fc.whead[:], data}
 		if len(data) == 0 {
 			frame = frame[:1]
 		}
@@ -158,23 +158,23 @@ func (s *flowConn) send(h frame, data []byte) error {
 
 	// Send the header together with data. Alone, it would take a whole TLS record or SSH packet.
 	first := tlsRecord
-	if s.record == nil {
+	if fc.record == nil {
 		first = sshPacket
 	}
 	first = min(first-flowHeader, len(data))
-	s.buf = append(append(s.buf[:0], s.whead[:]...), data[:first]...)
+	fc.buf = append(append(fc.buf[:0], fc.whead[:]...), data[:first]...)
 	data = data[first:]
-	if _, err := s.w.Write(s.buf); err != nil {
+	if _, err := fc.w.Write(fc.buf); err != nil {
 		return err
 	}
 	if len(data) > 0 {
-		if _, err := s.w.Write(data); err != nil {
+		if _, err := fc.w.Write(data); err != nil {
 			return err
 		}
 	}
 
-	if s.record == nil {
+	if fc.record == nil {
 		return nil
 	}
-	return s.record.flush()
+	return fc.record.flush()
 }
