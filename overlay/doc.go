@@ -200,7 +200,7 @@
 //	pilot/core TestOnlyThePrimaryEnds
 //	pilot/core TestEndBeforeTheJob
 //	pilot/core TestDeathReportsNeedAuthority
-//	overlay/member TestFalseWitness
+//	overlay/member TestFalseDeathReport
 //
 // The number of workers at a site is limited, whatever its pilots offer. The limit is the number of
 // slots that the launcher requested there. Without a request it is the number of cores found by the

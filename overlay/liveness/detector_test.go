@@ -29,7 +29,7 @@ func TestSilentGuestIsDead(t *testing.T) {
 	}{{1, 10 * time.Second}, {400, 10 * time.Second}, {2000, 30 * time.Second}, {100000, 30 * time.Second}} {
 		period := liveness.PeriodFor(tt.pilots)
 		d := liveness.New(0)
-		d.Judge(0, pilot, period, 0)
+		d.Supervise(0, pilot, period, 0)
 
 		at, deaths := firstDeaths(d, 0)
 		if len(deaths) != 1 || deaths[0].Reason.Code != wire.ReasonSilent || at.Elapsed() < period+7*time.Second || at.Elapsed() > tt.within {
@@ -68,7 +68,7 @@ func TestSilentPilotIsDeadAfterItsTimeout(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			d := liveness.New(0)
-			d.Judge(0, pilot, liveness.Period, liveness.DefaultTimeout)
+			d.Supervise(0, pilot, liveness.Period, liveness.DefaultTimeout)
 			if silences, deaths := tickUntil(d, mono.At(30*time.Second)); silences != 1 || deaths != 0 {
 				t.Fatalf("got %d silences and %d deaths within 30s, want one silence", silences, deaths)
 			}
@@ -102,7 +102,7 @@ func TestSilentHubIsOnlySuspected(t *testing.T) {
 
 func TestStallIsNotSilence(t *testing.T) {
 	d := liveness.New(0)
-	d.Judge(0, pilot, liveness.Period, liveness.DefaultTimeout)
+	d.Supervise(0, pilot, liveness.Period, liveness.DefaultTimeout)
 	d.Tick(mono.At(time.Hour))
 	if fx := d.Ready(); len(fx.Suspected)+len(fx.Deaths) > 0 {
 		t.Errorf("a node that slept for an hour decided %+v", fx)
@@ -111,7 +111,7 @@ func TestStallIsNotSilence(t *testing.T) {
 
 func TestStarvingHubDecides(t *testing.T) {
 	d := liveness.New(0)
-	d.Judge(0, pilot, liveness.Period, liveness.DefaultTimeout)
+	d.Supervise(0, pilot, liveness.Period, liveness.DefaultTimeout)
 	d.Closed(0, pilot, false)
 	if at, deaths := firstDeaths(d, time.Second); len(deaths) != 1 || at > mono.At(30*time.Second) {
 		t.Errorf("with late timers, got %v after %v, want one death within 30s", deaths, at)
@@ -123,7 +123,7 @@ func TestClosedLinks(t *testing.T) {
 	for i := range byte(10) {
 		id := wire.NodeID{i + 1}
 		now := mono.At(time.Duration(i) * 10 * time.Millisecond)
-		d.Judge(now, id, liveness.Period, liveness.DefaultTimeout)
+		d.Supervise(now, id, liveness.Period, liveness.DefaultTimeout)
 		d.Closed(now, id, false)
 	}
 	d.Heard(mono.At(200*time.Millisecond), pilot)

@@ -178,7 +178,7 @@ func (ps *peers) receiveArrival(now mono.Instant, hub wire.NodeID, p wire.Peer) 
 func (ps *peers) acceptsDeparture(from, id wire.NodeID, reason wire.Reason) bool {
 	// This node knows better if it has a link to that hub or launcher, or serves that pilot.
 	if l := ps.Link(id); l != nil {
-		if l.Peer.Role != wire.RolePilot || ps.watch.judges(l) {
+		if l.Peer.Role != wire.RolePilot || ps.watch.supervises(l) {
 			return false
 		}
 	}

@@ -41,7 +41,7 @@ func (r *router) updateHubs() {
 		previous := r.locality
 		r.locality = &wire.Locality{Site: r.Config.Site, Hubs: hubs}
 		for _, l := range r.list {
-			wasHub := previous != nil && slices.Contains(previous.Hubs, l.Peer.ID) // it must stop judging this pilot
+			wasHub := previous != nil && slices.Contains(previous.Hubs, l.Peer.ID) // it must stop supervising this pilot
 			if l.Peer.Role != wire.RolePilot || l.Peer.ID == r.deputy || wasHub {
 				r.Send(l.Peer.ID, r.hello())
 			}

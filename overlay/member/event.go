@@ -17,9 +17,9 @@ type PeersDown struct {
 	Peers  []wire.Peer // descriptions of the departed nodes, omitting those that this node did not know
 	Reason wire.Reason
 
-	// Judge is the site of the hub or pilot whose failure detector has declared the nodes dead. It is empty if
+	// DecidingSite is the site of the hub or pilot whose failure detector has declared the nodes dead. It is empty if
 	// that was a launcher's, or if the event does not come from a failure detector or its notice.
-	Judge string
+	DecidingSite string
 }
 
 // PeersExcused reports that the timeouts of silent pilots start again.

@@ -53,10 +53,10 @@ type Config struct {
 	// own network is down, and so removes no peers. If Alone is 0, a pilot uses the settings of its jobs,
 	// and a launcher never assumes that.
 	Alone time.Duration
-	// Near lists the sites whose pilots run on this launcher's own machine. The launcher judges those
-	// pilots, as a hub judges its own.
+	// Near lists the sites whose pilots run on this launcher's own machine. The launcher supervises those
+	// pilots, as a hub supervises its own.
 	Near []string
-	// PublicHub is set on a launcher that accepts pilots on a TCP port. It judges those pilots too.
+	// PublicHub is set on a launcher that accepts pilots on a TCP port. It supervises those pilots too.
 	PublicHub bool
 
 	// Sign signs bytes with the node's key, and Verify checks the signatures of other nodes. Proof is the

@@ -292,7 +292,7 @@ func (n *Node) respondTo(m *wire.Notice, subject wire.Peer) noticeResponse {
 	// The node that serves a pilot decides for itself. If it believed an earlier notice of another node, it would send
 	// none of its own. The launcher ignores that other node, and would wait for the pilot's jobs forever.
 	// See TestSecondHubNoticesDeathFirst.
-	if n.watch.detector.Judges(subject.ID) {
+	if n.watch.detector.Supervises(subject.ID) {
 		return ignoreNotice
 	}
 
@@ -312,7 +312,7 @@ func (n *Node) respondTo(m *wire.Notice, subject wire.Peer) noticeResponse {
 	}
 
 	// Any other origin may be mistaken or hostile. If every node believed it, one site could remove the pilots of
-	// another. A launcher therefore ignores it, and a node with a link to the subject checks. See TestFalseWitness.
+	// another. A launcher therefore ignores it, and a node with a link to the subject checks. See TestFalseDeathReport.
 	if n.Config.Role == wire.RoleLauncher {
 		return ignoreNotice
 	}
@@ -359,7 +359,7 @@ func (ps *peers) isResponsible(origin wire.NodeID, author *wire.Author, p wire.P
 	return l.hubs[0] == origin
 }
 
-// decidingSite returns [PeersDown].Judge for the decision of a node with the given role and site.
+// decidingSite returns [PeersDown].DecidingSite for the decision of a node with the given role and site.
 func decidingSite(role wire.Role, site string) string {
 	if role == wire.RoleLauncher {
 		return ""
@@ -375,5 +375,5 @@ func (ps *peers) died(now mono.Instant, ids []wire.NodeID, reason wire.Reason, s
 			l.dead = true
 		}
 	}
-	ps.remove(now, ids, ps.Config.ID, PeersDown{Reason: reason, Judge: site}, false)
+	ps.remove(now, ids, ps.Config.ID, PeersDown{Reason: reason, DecidingSite: site}, false)
 }

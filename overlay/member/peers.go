@@ -310,7 +310,7 @@ func (ps *peers) expireLost(now mono.Instant) {
 
 	if ps.Config.Role != wire.RoleLauncher {
 		for _, id := range others {
-			if !ps.watch.detector.Judges(id) { // otherwise the detector is about to report the death
+			if !ps.watch.detector.Supervises(id) { // otherwise the detector is about to report the death
 				delete(ps.known, id)
 			}
 		}

@@ -92,7 +92,7 @@ func (ps *peers) sendSilent(l *Link) {
 	}
 
 	silent := slices.DeleteFunc(ps.peers(), func(p wire.Peer) bool {
-		return ps.known[p.ID].lostAt == 0 || !ps.watch.detector.Judges(p.ID)
+		return ps.known[p.ID].lostAt == 0 || !ps.watch.detector.Supervises(p.ID)
 	})
 	for part := range slices.Chunk(silent, wire.MaxPeers) {
 		m := &wire.PeersChanged{Up: part}

@@ -12,7 +12,7 @@ import (
 )
 
 // watch tells the failure detector which neighbours to watch. Every node watches the hubs and launchers next to
-// it. A relay also judges the pilots that it serves.
+// it. A relay also supervises the pilots that it serves.
 type watch struct {
 	*linkTable
 	routing *router
@@ -36,10 +36,10 @@ func (w *watch) setPeriod(period time.Duration) {
 	}
 }
 
-// judges reports whether this node decides that the pilot at the other end of a link is dead. A launcher
-// judges only pilots on its own machine or at its public port, because the link to any other pilot also
+// supervises reports whether this node decides that the pilot at the other end of a link is dead. A launcher
+// supervises only pilots on its own machine or at its public port, because the link to any other pilot also
 // closes when the launcher's login to that site ends.
-func (w *watch) judges(l *Link) bool {
+func (w *watch) supervises(l *Link) bool {
 	if !w.routing.serves(l) {
 		return false
 	}
@@ -51,8 +51,8 @@ func (w *watch) judges(l *Link) bool {
 func (w *watch) update(now mono.Instant, l *Link) {
 	isHub := !l.Routed && l.Peer.Role != wire.RolePilot
 	switch {
-	case w.judges(l):
-		w.detector.Judge(now, l.Peer.ID, cmp.Or(l.period, w.period), l.Peer.Timeout)
+	case w.supervises(l):
+		w.detector.Supervise(now, l.Peer.ID, cmp.Or(l.period, w.period), l.Peer.Timeout)
 	case isHub && (w.Config.Role != wire.RolePilot || l.period != 0):
 		w.detector.Watch(now, l.Peer.ID, cmp.Or(l.period, liveness.Period))
 	default:
@@ -63,12 +63,12 @@ func (w *watch) update(now mono.Instant, l *Link) {
 // linkUp handles a new link. The timeout is that which the peer has announced earlier, if any.
 func (w *watch) linkUp(now mono.Instant, l *Link, timeout time.Duration) {
 	id := l.Peer.ID
-	returned := w.detector.Judges(id) && !l.Routed
+	returned := w.detector.Supervises(id) && !l.Routed
 	w.detector.Forget(id)
 	delete(w.routing.suspected, id)
 
 	if returned {
-		w.detector.Judge(now, id, w.period, timeout) // until its Hello names its hubs
+		w.detector.Supervise(now, id, w.period, timeout) // until its Hello names its hubs
 	} else {
 		w.update(now, l)
 	}
@@ -83,7 +83,7 @@ func (w *watch) linkDown(now mono.Instant, l *Link) {
 // process. The caller then calls [Node.LinkDown]. The neighbour is declared dead unless it answers over another
 // route, because a firewall can end a connection in the same way.
 //
-// A launcher uses this evidence only for the pilots that it judges. It learns about other nodes from its logins.
+// A launcher uses this evidence only for the pilots that it supervises. It learns about other nodes from its logins.
 func (n *Node) Vanished(now mono.Instant, id wire.NodeID) {
 	l := n.Link(id)
 	direct := l != nil && !l.Routed
@@ -93,9 +93,9 @@ func (n *Node) Vanished(now mono.Instant, id wire.NodeID) {
 
 	c := liveness.Challenge{Reason: wire.Reason{Code: wire.ReasonDisconnected}}
 	switch {
-	case n.watch.detector.Judges(id) && !n.watch.detector.IsWorking(now, id):
+	case n.watch.detector.Supervises(id) && !n.watch.detector.IsWorking(now, id):
 		return
-	case n.watch.detector.Judges(id):
+	case n.watch.detector.Supervises(id):
 		c.Within = liveness.Period
 	case n.Config.Role == wire.RoleLauncher || wire.IsGuest(n.Config.Site):
 		return

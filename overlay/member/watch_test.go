@@ -161,7 +161,7 @@ func TestResetIsNoDeath(t *testing.T) {
 }
 
 // Nodes that have a link to the subject of a false notice do not believe it, and a launcher never does.
-func TestFalseWitness(t *testing.T) {
+func TestFalseDeathReport(t *testing.T) {
 	t.Parallel()
 	w := twoSites(t, 2)
 	w.run(10 * time.Second)
@@ -178,8 +178,8 @@ func TestFalseWitness(t *testing.T) {
 	w.wantDeaths("L hub-a a0 b0", "")
 }
 
-// A pilot that relays in place of a hub judges the pilots that have come to it, and no others.
-func TestDeputyJudgesItsFollowers(t *testing.T) {
+// A pilot that relays in place of a hub supervises the pilots that have come to it, and no others.
+func TestDeputySupervisesItsFollowers(t *testing.T) {
 	t.Parallel()
 	w := clusters(t, 4, map[string]string{"a": "L", "b": "L"})
 	w.direct = func(a, b string) (time.Duration, bool) {

@@ -134,7 +134,7 @@ func (r *managerRole) down(now mono.Instant, overlay *member.Node, e PeersDown) 
 	}
 
 	for _, n := range r.ranks.Nodes {
-		if slices.Contains(e.IDs, n.ID) && r.acceptsDeath(overlay, job.SiteOf(n, &r.Mandate), e.Judge) {
+		if slices.Contains(e.IDs, n.ID) && r.acceptsDeath(overlay, job.SiteOf(n, &r.Mandate), e.DecidingSite) {
 			r.dead[n.ID] = death{e.Reason, now}
 		}
 	}

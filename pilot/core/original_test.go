@@ -36,7 +36,7 @@ var original = []struct {
 	{"slot reservations never expire", []string{"overlay/flood TestClaimLifeCycle", "pilot/core/job TestGangWait"}},
 	{"unused slot reservations are not released", []string{"overlay/flood TestSlotsAddUp", "pilot/core/job TestGangWait"}},
 	{"gangs that want the same slots block each other", []string{"pilot/sim TestGangs", "pilot/core/job TestOlderJobTakesHeldSlots"}},
-	{"any node can shut down the whole network", []string{"pilot/core TestPilotCannotEndSessionOrJob", "overlay/member TestFalseWitness"}},
+	{"any node can shut down the whole network", []string{"pilot/core TestPilotCannotEndSessionOrJob", "overlay/member TestFalseDeathReport"}},
 	{"any node can cancel a job", []string{"pilot/core TestPilotCannotEndSessionOrJob"}},
 	{"a dead peer stops the gossip for half a minute", []string{"overlay/gossip TestFallback", "overlay/gossip TestHalfOfNodesDie"}},
 

@@ -125,14 +125,14 @@ func (js *jobs) certainlyDead(p *primary, e PeersDown) []wire.NodeID {
 	}
 
 	gang := p.Gang()
-	if gang == nil || e.Judge == "" {
+	if gang == nil || e.DecidingSite == "" {
 		return ids
 	}
 	return gang.CertainlyDead(ids, func(site string) bool {
 		if p.IsManager() {
-			return js.managerRole(p.id).acceptsDeath(js.overlay, site, e.Judge)
+			return js.managerRole(p.id).acceptsDeath(js.overlay, site, e.DecidingSite)
 		}
-		return site == e.Judge || !p.appointer.isSilent(site)
+		return site == e.DecidingSite || !p.appointer.isSilent(site)
 	})
 }
 
