@@ -74,7 +74,7 @@ func (h *slowHolder) open(ctx context.Context) (staging.Stream, error) {
 
 	here, there := staging.NewPipe()
 	lookup := func(wire.JobID) (staging.Source, error) { return h.source, nil }
-	go staging.Serve(context.WithoutCancel(ctx), there, lookup) //nolint:errcheck // the reader gets the error
+	go staging.Serve(context.WithoutCancel(ctx), there, lookup) // the reader gets any error
 	s := &slowStream{Stream: here, far: h.far, ssh: h.ssh, link: h.link}
 	h.streams = append(h.streams, s)
 	return s, nil
