@@ -67,7 +67,8 @@ type View struct {
 	Role  wire.Role
 	Order uint64 // the job's age, see [wire.Advert]
 
-	// Describe returns the known information about a pilot. By default each pilot has its own host.
+	// Describe returns the known information about a pilot. It is required if the job can have managers.
+	// By default each pilot has its own host.
 	Describe func(pilot wire.NodeID) wire.Peer
 	// Cores returns the cores that one worker occupies on a pilot. The default is the job's request.
 	Cores func(pilot wire.NodeID) int
