@@ -88,6 +88,26 @@ func TestAttachKeepsRecordedWorkers(t *testing.T) {
 	}
 }
 
+// Two primaries may each have started the gang with the same number. A launcher keeps the workers of only one of them.
+func TestStartsOfTwoPrimariesAreNotMixed(t *testing.T) {
+	for name, tt := range map[string]struct {
+		by   wire.Peer
+		kept bool
+	}{
+		"the same primary": {hubH, true},
+		"another primary":  {evilHub, false},
+	} {
+		l := attach(t, job.Spec{Want: 2, Program: program})
+		l.report(pilotA, runningWorker(0, 1, 1))
+
+		second := runningWorker(1, 1, 1)
+		second.Origin.Generation.By = tt.by.ID
+		if stopped := len(sentTo[*wire.Stop](l.report(pilotA, second).Sends, pilotA)) > 0; stopped == tt.kept {
+			t.Errorf("%s: the launcher discards the second worker: %t, want %t", name, stopped, !tt.kept)
+		}
+	}
+}
+
 // A launcher that only collects for an ended job accepts no other result for a worker that has been delivered.
 func TestCollectionKeepsDeliveredWorker(t *testing.T) {
 	for recorded, want := range map[job.Change]bool{job.Running: true, job.Done: false} {

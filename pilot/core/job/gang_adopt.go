@@ -150,6 +150,7 @@ func (t *takeover) acceptsGeneration(r *rank, other wire.Generation) bool {
 	}
 
 	// Two primaries may each have started the gang, with the same number. Their workers must not be mixed.
+	// See TestStartsOfTwoPrimariesAreNotMixed.
 	sameStart := other.Start > 0 && other.Start == own.Start && other.By == own.By
 	return restarted || sameStart
 }

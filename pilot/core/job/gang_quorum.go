@@ -78,7 +78,7 @@ func (t *takeover) managerHasQuorum(votes managerVotes) bool {
 	}
 
 	// Without this, both sides of a partition would replace the other side's workers.
-	// See TestPartitionAfterPilotsChangedHubs.
+	// See TestManagerNeedsMoreThanHalf and TestPartitionAfterPilotsChangedHubs.
 	if 2*votes.following <= votes.total {
 		return false
 	}
@@ -134,6 +134,7 @@ func (t *takeover) isHomeSilent() bool { return slices.ContainsFunc(t.home, t.p.
 
 // homeMayHaveStarted reports whether a silent site may have started a gang that has no workers under this launcher.
 // The launcher waits one lease for that site. Without this, it would start the gang a second time at another site.
+// See TestLauncherAwaitsSilentHome.
 func (t *takeover) homeMayHaveStarted(now mono.Instant) bool {
 	if t.p.ranks.live != 0 {
 		return false
