@@ -127,7 +127,7 @@ func (l *Loans) tick(now mono.Instant, fx *Effects) mono.Instant {
 	}
 
 	// A new manager learns in its roll call which tasks its predecessor has borrowed. Without this, its first Borrow
-	// would omit them, and their lenders would take back tasks that are running here.
+	// would omit them, and their lenders would take back tasks that are running here. See TestSuccessorAsksAfterRollCall.
 	neverAsked := l.askedAt == 0
 	if neverAsked && l.dispatcher.Takeover.InRollCall() {
 		return 0
@@ -355,6 +355,7 @@ func (l *Loans) Borrow(now mono.Instant, from wire.NodeID, site string, m *wire.
 	}
 
 	// An older message lacks the latest loans. Without this, the lender would take back tasks that the borrower has.
+	// See TestLenderIgnoresOutdatedBorrow.
 	outdated := from == p.borrower && m.Seq <= p.seq
 	if outdated {
 		return

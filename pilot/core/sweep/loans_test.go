@@ -193,6 +193,47 @@ func TestSuccessorListsLoans(t *testing.T) {
 	}
 }
 
+// A borrower's successor sends no list of its loans while further pilots may report borrowed tasks.
+func TestSuccessorAsksAfterRollCall(t *testing.T) {
+	b := newLendingSite(t, "b", wire.Range{First: 99, Count: 1}, 0)
+	b.Takeover.Begin(b.now)
+
+	var fx sweep.Effects
+	b.Tick(b.now, &fx)
+	if !b.Takeover.InRollCall() {
+		t.Fatal("the roll call has ended at once")
+	}
+	for _, send := range fx.Sends {
+		if _, ok := send.Msg.(*wire.Borrow); ok {
+			t.Errorf("the successor has sent a Borrow to site %s during its roll call", send.To[:1])
+		}
+	}
+	if m, _ := b.ask(); m == nil {
+		t.Error("the successor has sent no Borrow after its roll call")
+	}
+}
+
+// A lender ignores a request that a later one has overtaken, because it does not list the latest loans.
+func TestLenderIgnoresOutdatedBorrow(t *testing.T) {
+	a := newLendingSite(t, "a", wire.Range{Count: 40}, 0)
+	a.borrow("b", wire.Borrow{Load: wire.Load{Workers: 1}, Want: 5})
+
+	latest := uint64(a.now)
+	for _, seq := range []uint64{latest - 1, latest} {
+		a.now = a.now.Add(loanBeat)
+		a.Loans.Borrow(a.now, managerOf("b"), "b", &wire.Borrow{Seq: seq}, new(sweep.Effects))
+		if got := a.Summary().Waiting; got != 35 {
+			t.Errorf("after request %d, which follows request %d, %d tasks wait, want 35", seq, latest, got)
+		}
+	}
+
+	// The numbers of a successor are unrelated to those of its predecessor.
+	a.Loans.Borrow(a.now.Add(loanBeat), wire.NodeID{'b', 2}, "b", &wire.Borrow{Seq: 1}, new(sweep.Effects))
+	if got := a.Summary().Waiting; got != 40 {
+		t.Errorf("after the request of a successor that has no loans, %d tasks wait, want 40", got)
+	}
+}
+
 // A hostile site can lend only tasks of the table, only when it is asked, and no more than were wanted.
 func TestHostileLender(t *testing.T) {
 	b := newLendingSite(t, "b", wire.Range{First: 50, Count: 1}, 2)
