@@ -394,7 +394,7 @@ func (js *jobs) tickStandby(now mono.Instant, role *managerRole) mono.Instant {
 	}
 
 	// The leader's heartbeats could not arrive during this node's own pause. Without this, a node that wakes would take
-	// over from a leader that has never been silent.
+	// over from a leader that has never been silent. See TestWokenHubDelaysTakeOver.
 	if js.overlay.WokeWithin(now, wakeTime) {
 		return now.Add(time.Second)
 	}

@@ -131,6 +131,27 @@ func TestOnlyLaunchersAppoint(t *testing.T) {
 	}
 }
 
+// A hub that was paused has missed the launcher's heartbeats. It waits for new ones before it takes over.
+func TestWokenHubDelaysTakeOver(t *testing.T) {
+	const wakesAt = time.Minute
+	h := session.join(t, hubH, launcher)
+	h.Receive(mono.At(2*time.Second), launcher.ID, &wire.Appointment{Mandate: *mandateFor(hubH, launcher, sweepProgram, 600), Program: sweepProgram,
+		Lease: time.Hour, Beat: time.Second, Place: 1, Tasks: 9, Partition: wire.TaskSetOf([]wire.Range{{Count: 9}})})
+	h.Tick(mono.At(2 * time.Second))
+
+	for awake := time.Duration(0); awake < time.Minute; awake += time.Second {
+		h.Tick(mono.At(wakesAt + awake))
+		if len(sentTo[*wire.Advert](h.Ready().Sends, launcher)) == 0 {
+			continue
+		}
+		if awake < 30*time.Second {
+			t.Errorf("the hub has taken over %v after its pause, want at least 30s", awake)
+		}
+		return
+	}
+	t.Error("the hub has not taken over from a launcher that stays silent")
+}
+
 // gangPilot returns a pilot that runs both workers of a gang for a manager of another site.
 func gangPilot(t *testing.T) *core.Node {
 	a := session.join(t, pilotA, hubH, evilHub)
