@@ -371,6 +371,7 @@ const (
 func (f *Follower) callWithRetry(ctx context.Context, m wire.Message, timeout time.Duration, mode retryMode) (*wire.VersionReply, error) {
 	// A launcher that has just taken over refuses an attempt until it has learned that this node runs it. If that
 	// refusal were final, a start would fail, or a task would drop the checkpoint that it has announced.
+	// See TestTaskRepeatsAnnouncementToNewLauncher.
 	awaitsRejoin := mode == untilReplaced || (mode == untilAnswered && f.Task)
 	var unknownSince time.Time // when the launcher first replied that the attempt is unknown
 
