@@ -3,7 +3,9 @@ package staging_test
 import (
 	"context"
 	"errors"
+	"io"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,6 +21,7 @@ type slowHolder struct {
 	far    bool          // the holder is at another site
 	ssh    bool          // the streams are channels of an SSH login
 	limit  int           // if not 0, the holder refuses streams after this many
+	mute   int           // if not 0, the stream with this number, counted from 1, gets no answers
 	link   chan struct{} // if not nil, all streams share 8 kB/s, and take turns by sending to this channel
 
 	mu      sync.Mutex
@@ -74,7 +77,11 @@ func (h *slowHolder) open(ctx context.Context) (staging.Stream, error) {
 
 	here, there := staging.NewPipe()
 	lookup := func(wire.JobID) (staging.Source, error) { return h.source, nil }
-	go staging.Serve(context.WithoutCancel(ctx), there, lookup) // the reader gets any error
+	if len(h.streams)+1 == h.mute {
+		go io.Copy(io.Discard, there) // ends when the reader gives up
+	} else {
+		go staging.Serve(context.WithoutCancel(ctx), there, lookup) // the reader gets any error
+	}
 	s := &slowStream{Stream: here, far: h.far, ssh: h.ssh, link: h.link}
 	h.streams = append(h.streams, s)
 	return s, nil
@@ -226,6 +233,42 @@ func TestFarDownloadGivesUpStreams(t *testing.T) {
 			t.Errorf("%d streams were refused, want 13: each added stream is tried once", holder.refused)
 		}
 	})
+}
+
+// The last stream of a download is reopened if it fails, because no other is left to request its chunks.
+func TestLastStreamIsReopened(t *testing.T) {
+	const size = 8 << 20
+	set := buildRandom(t, size)
+	var chunks []wire.Chunk
+	for f := range set.All() {
+		chunks = append(chunks, f.Chunks...)
+	}
+
+	for name, holder := range map[string]*slowHolder{
+		"the only stream":                {mute: 1},
+		"after the others have finished": {mute: 2, far: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := slowRequest(set, holder)
+				r.Streams = 1
+				blobs, err := staging.OpenBlobs(r)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer blobs.Close()
+
+				var received atomic.Int64
+				err = blobs.Chunks(t.Context(), chunks, func(_ wire.Digest, data []byte) error {
+					received.Add(int64(len(data)))
+					return nil
+				})
+				if got := received.Load(); err != nil || got != size {
+					t.Errorf("received %d bytes and the error %v, want %d bytes", got, err, size)
+				}
+			})
+		})
+	}
 }
 
 // A link may be fast enough for one stream, but so slow that 16 streams all seem to have stalled.

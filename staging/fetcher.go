@@ -214,6 +214,8 @@ func (f *fetcher) addWorkers(ctx context.Context, b *batch, h *holder) {
 func (f *fetcher) retire() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
+	// If the last worker ended, the download would succeed without its chunks. See TestLastStreamIsReopened.
 	if f.workers <= f.r.Streams {
 		return false
 	}
@@ -294,7 +296,7 @@ func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.pending) == 0 {
-		f.workers--
+		f.workers-- // retire must not count on this worker; see TestLastStreamIsReopened
 		return nil, 0, nil
 	}
 
