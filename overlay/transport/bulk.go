@@ -26,6 +26,7 @@ const (
 // maxNegotiating is how many lanes one end of a carrier negotiates at a time. Each counts towards the peer's
 // maxSetups until it is connected. Without this limit, several large downloads that start together would keep the
 // peer from accepting any other stream, including those that are needed to dial the lanes.
+// See TestLaneNegotiationFreesItsPlace.
 const maxNegotiating = maxSetups / 4
 
 // laneMagic is the first bytes of a separate data connection (a [lane]), and is followed by the one-time

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -167,4 +168,20 @@ func TestPunchScheduleBackoff(t *testing.T) {
 	if !s.tryStart(id, now.Add(-time.Second), true, false) {
 		t.Error("the delay applies to a neighbour")
 	}
+}
+
+// A lane counts towards maxNegotiating only until openLane returns, so a carrier can request any number in succession.
+func TestLaneNegotiationFreesItsPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &carrier{negotiating: make(chan struct{}, maxNegotiating)}
+		c.laneFailed() // each request then ends before it needs a connection
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+
+		for i := range maxNegotiating + 1 {
+			if _, err := c.openLane(ctx, new(wire.Open)); !errors.Is(err, errNoLane) || ctx.Err() != nil {
+				t.Fatalf("request %d: got %v, want errNoLane at once", i+1, err)
+			}
+		}
+	})
 }
