@@ -79,7 +79,7 @@ func (r *restarts) selectFiles(e core.WorkerChanged, savedSite string) (files in
 
 	// A worker that continues from its checkpoint does not repeat the steps before it. If its saved files stay behind,
 	// they have the only copy of the output of those steps. They are written to the output directory before Keep
-	// discards them.
+	// discards them. See TestFilesThatStayBehindAreKept.
 	leavesFilesBehind := savedSite != "" && !getsSavedFiles(e)
 	if leavesFilesBehind && r.follower.Checkpoints.Has(rank) {
 		r.follower.KeepSavedFiles(rank)
