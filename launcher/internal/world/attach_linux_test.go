@@ -266,3 +266,18 @@ func TestAttachReplacesHubBeforeSleep(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// The launcher is killed just after it has started the worker. The run is already saved, so attach gets the result.
+func TestLauncherIsKilledAtFirstStart(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		w.Host("solo", 1)
+		job := w.Start(world.Job{Takes: minute})
+		job.AwaitStarts(1)
+		w.Sleep(second / 10)
+		job.Launcher().Kill()
+		w.Sleep(2 * minute)
+
+		w.Require(job.Attach(), "the run cannot be taken over")
+		job.Succeeds()
+	})
+}

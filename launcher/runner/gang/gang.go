@@ -91,7 +91,7 @@ func (d workerDirs) Enter(ctx context.Context, env kind.Env) kind.Run {
 		return r
 	}
 
-	r.saver = newSaver()
+	r.saver = newSaver(saveDelay(env))
 	if d.job.Resume {
 		r.earlier = make(earlierWorkers)
 		env.Record.History(r.earlier.replay)

@@ -103,7 +103,7 @@ func TestSaverDelay(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.runs)
 			defer cancel()
-			s := newSaver()
+			s := newSaver(inputs.SaveAfter)
 			saved := false
 			s.start(ctx, func() { saved = true })
 			if c.hurry {

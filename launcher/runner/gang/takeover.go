@@ -14,10 +14,12 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -235,15 +237,27 @@ func (c *collections) append(line []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// A saver delays the saving of a job by [inputs.SaveAfter]. It is safe for concurrent use.
+// saveDelay returns how long a job runs before it is saved.
+//
+// A job with its own session is saved while its pilots start, which costs no time. With a delay, a launcher that is killed
+// early would leave a worker whose result nobody can collect. See TestLauncherIsKilledAtFirstStart.
+func saveDelay(env kind.Env) time.Duration {
+	if env.Session.Dedicated() {
+		return 0
+	}
+	return inputs.SaveAfter
+}
+
+// A saver saves a job in the background, after a delay. It is safe for concurrent use.
 type saver struct {
+	delay   time.Duration
 	now     chan struct{} // ends the delay; capacity 1
 	done    chan struct{} // closed when there is nothing more to save
 	running sync.WaitGroup
 }
 
-func newSaver() *saver {
-	return &saver{now: make(chan struct{}, 1), done: make(chan struct{})}
+func newSaver(delay time.Duration) *saver {
+	return &saver{delay: delay, now: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
 // skip records that the job is already saved. It replaces the call of start.
@@ -254,7 +268,7 @@ func (s *saver) start(ctx context.Context, save func()) {
 	s.running.Go(func() {
 		defer close(s.done)
 		select {
-		case <-timing.After(ctx, inputs.SaveAfter):
+		case <-timing.After(ctx, s.delay):
 		case <-s.now:
 		case <-ctx.Done():
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// SaveAfter is how long a job runs before its state is written to disk, unless it is a sweep that can be taken over.
-// The delay spares short, successful jobs the wait for the disk.
+// SaveAfter is how long a job runs before its state is written to disk. The delay spares short, successful jobs the wait
+// for the disk. A job that can be taken over is saved at once if it is a sweep, or has a session of its own.
 const SaveAfter = time.Second
 
 // An Index lists the inputs of a job as they were when the job began.
