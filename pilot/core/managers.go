@@ -147,6 +147,12 @@ func (r *managerRole) down(now mono.Instant, overlay *member.Node, e PeersDown) 
 // only if the pilot's site is that of this manager, or has no living hub. See [job.Gang.CertainlyDead] and
 // TestPartitionAfterPilotsChangedHubs.
 func (r *managerRole) acceptsDeath(overlay *member.Node, site, decidingSite string) bool {
+	// The hub of a site outside the mandate does not tell this manager which results it holds. Without this, a worker
+	// that has finished there would run again when its pilot leaves. See TestHubLeavesOtherSitesWorkerAlone.
+	if !r.Mandate.Covers(site) {
+		return false
+	}
+
 	declaredByOtherSite := decidingSite != "" && decidingSite != site
 	if !declaredByOtherSite || site == r.Mandate.Site {
 		return true

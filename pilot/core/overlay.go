@@ -125,14 +125,15 @@ func (js *jobs) certainlyDead(p *primary, e PeersDown) []wire.NodeID {
 	}
 
 	gang := p.Gang()
-	if gang == nil || e.DecidingSite == "" {
+	if gang == nil {
 		return ids
 	}
 	return gang.CertainlyDead(ids, func(site string) bool {
 		if p.IsManager() {
 			return js.managerRole(p.id).acceptsDeath(js.overlay, site, e.DecidingSite)
 		}
-		return site == e.DecidingSite || !p.appointer.isSilent(site)
+		declaredByOtherSite := e.DecidingSite != "" && e.DecidingSite != site
+		return !declaredByOtherSite || !p.appointer.isSilent(site)
 	})
 }
 

@@ -281,3 +281,23 @@ func TestLauncherIsKilledAtFirstStart(t *testing.T) {
 		job.Succeeds()
 	})
 }
+
+// A job runs at two clusters whose hubs do not reach each other, although each hears of the other's pilots. The workers
+// finish without a launcher, and their pilots leave. Neither hub repeats the worker whose result is at the other hub.
+func TestHubLeavesOtherSitesWorkerAlone(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		east := w.Cluster("east", 2)
+		west := w.Cluster("west", 2)
+		w.JoinNetworks()
+		job := w.Start(world.Job{Workers: 3, Takes: 3 * minute})
+		job.AwaitStarts(3)
+		w.Require(job.StartsAt(east) > 0 && job.StartsAt(west) > 0, "the job runs at one site")
+		w.Sleep(45 * second)
+		job.Launcher().Kill()
+		w.Sleep(5 * minute)
+
+		w.Require(job.Attach(), "the run cannot be taken over")
+		job.Succeeds()
+		w.Require(job.Starts() == 3, "%d workers have started, want 3", job.Starts())
+	})
+}
