@@ -239,6 +239,8 @@ func (t *jobTable) Event(e core.Event) {
 		pass(e.Job, func(j *jobRun) { j.pilots.released(e) })
 	case core.GangWaits:
 		pass(e.Job, func(j *jobRun) { j.pilots.awaited() })
+	case core.JobStopping:
+		pass(e.Job, func(j *jobRun) { j.demand.Stop() })
 	case core.WorkersLinger:
 		pass(e.Job, func(j *jobRun) { j.pilots.lingering(e) })
 	case core.SiteCovered:

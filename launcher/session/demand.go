@@ -33,6 +33,7 @@ type Demand struct {
 	exceeded []error               // the reasons that were passed to [Demand.StopRenting]
 	opened   bool                  // the job was submitted
 	began    bool                  // the job was granted its first workers
+	stopping bool                  // see [Demand.Stop]
 	over     bool                  // the job has ended
 	ranks    map[uint32]job.Change // state of the newest attempt of each rank
 	failed   error                 // why the job was ended for lack of pilots
@@ -78,6 +79,17 @@ func (d *Demand) Open() {
 
 // Granted records that the job has been granted workers.
 func (d *Demand) Granted() { d.u.update(func() { d.began = true }) }
+
+// Stop records that the job is being stopped, which may take a minute. It gets no further pilots, although its workers
+// end. The sites stay in use, because they still have its results.
+func (d *Demand) Stop() {
+	d.u.mu.Lock()
+	defer d.u.mu.Unlock()
+	d.stopping = true
+}
+
+// mayStartWorkers reports whether the job can use further pilots. The caller must hold the supply's mutex.
+func (d *Demand) mayStartWorkers() bool { return !d.stopping && !d.over }
 
 // End records that the job has ended.
 func (d *Demand) End() {

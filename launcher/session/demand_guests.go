@@ -40,4 +40,4 @@ func (d *Demand) hasOwnPilot() bool {
 
 // lacksOwnPilot reports whether the job needs a pilot that is not a guest, and has none. The caller must
 // hold the supply's mutex.
-func (d *Demand) lacksOwnPilot() bool { return d.needsOwn && !d.over && !d.hasOwnPilot() }
+func (d *Demand) lacksOwnPilot() bool { return d.needsOwn && d.mayStartWorkers() && !d.hasOwnPilot() }

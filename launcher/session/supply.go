@@ -165,7 +165,7 @@ func (sup *Supply) full() bool {
 	sup.mu.Lock()
 	defer sup.mu.Unlock()
 	for _, d := range sup.demands {
-		lacksWorkers := !d.over && d.count(job.Running, job.Exited, job.Done) < d.job.Workers
+		lacksWorkers := d.mayStartWorkers() && d.count(job.Running, job.Exited, job.Done) < d.job.Workers
 		if lacksWorkers || d.lacksOwnPilot() {
 			return false
 		}
@@ -191,7 +191,7 @@ func (sup *Supply) Short(site string) (bool, <-chan struct{}) {
 		if d.lacksOwnPilot() && d.needs.AllowsSite(site) {
 			return true, sup.changed
 		}
-		if !d.over && d.needs.AllowsSite(site) {
+		if d.mayStartWorkers() && d.needs.AllowsSite(site) {
 			part += float64(d.job.Workers) / float64(d.room())
 		}
 	}

@@ -176,8 +176,11 @@ func (d *Demand) unplaced() int {
 	return max(0, min(d.work(), d.job.Workers)-d.count(job.Granted, job.Staging, job.Running))
 }
 
-// work returns the number of workers, or tasks in a sweep, that have not ended.
+// work returns the number of workers, or tasks in a sweep, that have not ended. It is 0 for a job that is being stopped.
 func (d *Demand) work() int {
+	if d.stopping {
+		return 0
+	}
 	if d.needsHost {
 		return max(d.left, 1+d.count(job.Granted, job.Staging, job.Running))
 	}

@@ -10,7 +10,7 @@ import (
 
 // An Event is a notification for the user of a node. It is one of [PeerUp], [PeersDown], [Remains],
 // [Misbehaved], [WorkerChanged], [PilotExcluded], [PilotSandboxed], [GangDispersed], [GangWaits],
-// [SlotsBorrowed], [TasksDone], [WorkersLinger],
+// [SlotsBorrowed], [TasksDone], [JobStopping], [WorkersLinger],
 // [TasksRequeued], [ResultsLost], [SweepNotice], [SiteCovered] and [JobEnded].
 type Event any
 
@@ -101,6 +101,10 @@ type SweepNotice struct {
 	Peer   wire.Peer // the pilot that the decision concerns, if any
 	Reason wire.Reason
 }
+
+// JobStopping reports that a job starts no further workers, and waits for the running ones to exit. It precedes the
+// changes of those workers. A job that ends at once has no such event.
+type JobStopping struct{ Job wire.JobID }
 
 // WorkersLinger reports that a job which is being stopped waits for workers that are using their grace period, or for
 // pilots that do not answer.

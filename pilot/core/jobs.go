@@ -352,8 +352,12 @@ func (js *jobs) absorbJob(now mono.Instant, p *primary) {
 	for _, s := range jx.Sandboxed {
 		js.out.emit(PilotSandboxed{p.id, js.overlay.Describe(s.Node), s.Sandbox})
 	}
-
 	jx.Sandboxed = nil
+
+	if jx.Halted {
+		js.out.emit(JobStopping{p.id})
+		jx.Halted = false
+	}
 	for _, u := range jx.Updates {
 		js.out.emit(WorkerChanged{Key: u.Key, Change: u.Change,
 			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Placement: u.Placement, Adopted: u.Adopted})

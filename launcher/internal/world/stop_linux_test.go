@@ -58,3 +58,20 @@ func TestShutdownLeavesRun(t *testing.T) {
 		w.Require(job.Starts() == 3, "%d starts for three tasks", job.Starts())
 	})
 }
+
+// A paused pilot makes a stop last longer. The workers that have stopped meanwhile get no new pilots.
+func TestStopSubmitsNothing(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 3)
+		job := w.Start(world.Job{Tasks: 4, Takes: minute, FirstTakes: time.Hour})
+		job.AwaitStarts(3)
+		w.Sleep(100 * second)
+		go das.Pilots()[0].Pause(50 * second)
+		w.Sleep(second)
+		before := das.Submitted()
+
+		job.Interrupt()
+		job.Wait()
+		w.Require(das.Submitted() == before, "%d jobs were submitted after Ctrl-C", das.Submitted()-before)
+	})
+}

@@ -133,6 +133,7 @@ type Effects struct {
 	Sandboxed   []Sandboxed
 	Dispersed   *Dispersed
 	NoQuorum    bool          // the launcher has begun to hold back grants, because silent sites may be running the gang
+	Halted      bool          // the job has begun to stop, and starts no further workers
 	Lingering   int           // number of workers that still run some seconds after the job began to stop
 	Unheard     []wire.NodeID // the silent pilots that such a job waits for
 	Ended       *End

@@ -113,6 +113,7 @@ func (p *Primary) halt(now mono.Instant, end End, fx *Effects) {
 		return
 	}
 
+	fx.Halted = true
 	p.state.stopping = &end
 	p.state.stopDeadline = now.Add(StopTimeout)
 	p.state.lingerAt = now.Add(lingerTime)
