@@ -21,6 +21,7 @@ import (
 // The documented limits for results that wait at a site.
 const (
 	handOverTime = 10 * time.Second
+	signalTime   = time.Second / 2 // a program that exits this shortly before its scheduler's signal counts as stopped by it
 	retention    = 3 * 24 * time.Hour
 	shortLease   = 10 * time.Minute // a shorter lease is also the retention
 )
@@ -150,9 +151,17 @@ func (w *World) notePilotEnd(p *Process) {
 	atHub := w.resultsIn(contents(hubDirs...))
 	w.locked(func() {
 		for _, a := range untaken {
-			a.released = a.released || (!a.synced && !slices.Contains(atHub, a))
+			isTaken := slices.Contains(atHub, a) && !a.endedAtSignal()
+			a.released = a.released || (!a.synced && !isTaken)
 		}
 	})
+}
+
+// endedAtSignal reports whether the attempt ended just before the scheduler signalled its pilot. The pilot cannot tell that
+// from a program that saves its state on the signal, so the files at the hub are no result. The caller holds w.mu.
+func (a *attempt) endedAtSignal() bool {
+	p := a.pilot
+	return p.job != nil && !p.doomed.IsZero() && p.doomed.Sub(a.ended) <= signalTime
 }
 
 // wasStranded applies the exception of [World.notePilotEnd] to a pilot that still runs, although its wall time has ended.
