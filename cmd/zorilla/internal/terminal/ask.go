@@ -36,10 +36,6 @@ func NewAsker(s *Screen) *Asker {
 // Ask prompts the user and returns the answer. It implements [gat.Asker]. Cancelling ctx cancels the
 // prompt.
 func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (string, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(a.lifetime, cancel)()
-
 	select {
 	case a.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -50,6 +46,11 @@ func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (st
 	if a.lifetime.Err() != nil {
 		return "", ErrNoTerminal
 	}
+
+	// Close cancels only the current prompt. Those that wait for their turn then fail above.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(a.lifetime, cancel)()
 
 	in, out, err := a.open()
 	if err != nil {
