@@ -301,3 +301,28 @@ func TestHubLeavesOtherSitesWorkerAlone(t *testing.T) {
 		w.Require(job.Starts() == 3, "%d workers have started, want 3", job.Starts())
 	})
 }
+
+// The user interrupts an attach that cannot log in. It has stopped nothing, so the next attach gets the finished result.
+func TestAttachIsInterruptedWhileOffline(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		solo := w.Host("solo", 1)
+		job := w.Start(world.Job{Takes: minute})
+		job.AwaitReady(solo)
+		job.AwaitStarts(1)
+		w.Sleep(10 * second)
+		job.Launcher().Kill()
+		w.Sleep(2 * minute)
+
+		go w.Laptop.Disconnect(minute)
+		w.Sleep(second)
+		w.Require(job.Attach(), "the run cannot be taken over")
+		w.Sleep(15 * second)
+		job.Interrupt()
+		job.Wait()
+
+		w.AwaitLaptop()
+		w.Require(job.Attach(), "the run cannot be taken over")
+		job.Succeeds()
+		w.Require(job.Starts() == 1, "the worker has started %d times", job.Starts())
+	})
+}

@@ -61,10 +61,14 @@ func (all earlierWorkers) replay(e record.Event) {
 			copy(w.Node[:], id)
 		}
 
-		switch d.State {
-		case record.WorkerLost:
+		// A launcher that gives up the job reports its live attempts as stopped, without an exit or a reason. Their pilots
+		// may never have heard of that, and may have their results. See TestAttachIsInterruptedWhileOffline.
+		wasGivenUp := d.Exit == nil && d.Code == ""
+
+		switch {
+		case d.State == record.WorkerLost:
 			w.Change = job.Lost
-		case record.WorkerStopped:
+		case d.State == record.WorkerStopped && !wasGivenUp:
 			w.Change = job.Stopped
 			if d.Exit != nil && *d.Exit != 0 {
 				w.Retries++
