@@ -94,7 +94,11 @@ func (j *jobRun) finishCheckpoints(end core.JobEnded) {
 // reach the sites. Their hubs continue the job, and so may the next launcher.
 func (r *Runner) continueAtSites(j *jobRun, end core.JobEnded) {
 	saved, isSaved := r.keys.Job(j.name)
-	lostSites := end.Outcome == job.Sites && r.session.AgentsLeft()
+
+	// A job whose workers are all done has ended, also if an instance keeps running for a result that could not be stored.
+	// A launcher that continued the job would never download that result. See TestAttachRetainsResultOnInstance.
+	allWorkersDone := end.Reason.Code == wire.ReasonOutputIncomplete
+	lostSites := end.Outcome == job.Sites && !allWorkersDone && r.session.AgentsLeft()
 	sitesWorkAlone := saved.Sweep || j.job.Resume
 	canContinue := j.handover.possible && j.endedAs == "" && sitesWorkAlone
 	if !isSaved || !lostSites || !canContinue {

@@ -326,3 +326,24 @@ func TestAttachIsInterruptedWhileOffline(t *testing.T) {
 		w.Require(job.Starts() == 1, "the worker has started %d times", job.Starts())
 	})
 }
+
+// Attach cannot store a worker's result, so the instance keeps running. The next attach downloads the result.
+func TestAttachRetainsResultOnInstance(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky := w.Cloud("sky", 20*iaas.Dollar)
+		job := w.Start(world.Job{Takes: minute})
+		job.AwaitReady(sky)
+		job.AwaitStarts(1)
+		w.Sleep(10 * second)
+		job.Launcher().Kill()
+		w.Sleep(2 * minute)
+
+		w.Laptop.FailSync(1)
+		w.Require(job.Attach(), "the run cannot be taken over")
+		r := job.Wait()
+		w.Require(r.Exit == record.ExitSites && !r.Continues, "got status %d; the run continues: %v", r.Exit, r.Continues)
+
+		job.Fetch()
+		job.Succeeds()
+	})
+}
