@@ -92,7 +92,7 @@ type task struct {
 	status    int32  // exit status of the program
 	retried   uint16 // bit set of the attempts counted in retries; see attemptBit
 	partition uint16 // 1 + index of the site that runs the task if the launcher goes offline; 0 means none
-	holder    int32  // when standing in for the launcher: 1 + index of the node that stores the result; 0 means the launcher
+	holder    int32  // when standing in for the launcher: 1 + index of the node whose loss repeats the finished task; 0 means none
 }
 
 // pilot is the dispatcher's state of one node.

@@ -251,3 +251,17 @@ func TestManagerRepeatsOnlyLostResults(t *testing.T) {
 		}
 	}
 }
+
+// A manager does not repeat a finished task that it was not given. The hub that it succeeds may have the result on its disk.
+func TestManagerRepeatsOnlyItsOwnTasks(t *testing.T) {
+	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 2, Run: []wire.Range{{First: 1, Count: 1}}, Manager: true}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rejoinAndReport(d, 1, nil, exited(0, 1, 0), exited(1, 1, 0))
+
+	d.Lost(mono.At(2*time.Second), wire.NodeID{1}, wire.Reason{Code: wire.ReasonKilled}, new(sweep.Effects))
+	if got, want := d.Summary(), (sweep.Summary{Tasks: 2, Done: 1, Waiting: 1}); got != want {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+}
