@@ -63,7 +63,7 @@ type pilotStart struct {
 	submitted bool      // the pilot is counted in the site's status
 	joined    bool
 	missed    bool // the pilot did not join, and is counted in hostsDriver.missed
-	replaced  bool // another pilot was started to replace this one
+	replaced  bool // another pilot was started to replace this one, or is about to be
 }
 
 // startPilots starts count pilots on a host, minus those that a previous launcher has started.
@@ -368,6 +368,12 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	case reason.Code == wire.ReasonNoWork:
 		d.replacePilot(h, start, reason, "")
 	case timedOut(reason):
+		// The pilot may return before it is ended. Without this, its exit would start a second replacement.
+		// See TestReturningPilotIsReplacedOnce.
+		if start != nil {
+			start.replaced = true
+		}
+
 		d.deploying++
 		d.owner.spawn(func(ctx context.Context) {
 			d.endSilent(ctx, h, start)

@@ -222,6 +222,22 @@ func TestOneSilentHostWithoutHub(t *testing.T) {
 	})
 }
 
+// A pilot returns just after node_timeout, while the launcher is about to end it. Its exit is no second loss.
+func TestReturningPilotIsReplacedOnce(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 2, "node_timeout = '1m'")
+		sweep := w.Start(world.Job{Tasks: 1, Takes: 4 * minute})
+		sweep.AwaitStarts(1)
+		sweep.AwaitReady(lab)
+
+		lab.SlowDown(world.Slowness{Login: 20 * second})
+		sweep.Pilot(1).Pause(70 * second)
+		w.Sleep(2 * minute)
+		w.Require(len(lab.Pilots()) <= 2, "two hosts have %d pilots", len(lab.Pilots()))
+		sweep.Succeeds()
+	})
+}
+
 // A launcher that has taken over asks the scheduler about a silent pilot, although it has submitted nothing itself.
 func TestSuspendedAfterAttach(t *testing.T) {
 	runCostly(t, func(w *world.World) {
