@@ -224,6 +224,16 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 			l.queue.GiveUp(errors.New("no more pilots are submitted, because it is unknown how much of max_core_hours the previous launcher used"))
 		}
 	})
+
+	// Only the hub knows which jobs a person has cancelled since the previous launcher ended. Without its report, the first
+	// submission would replace them. See TestAttachLearnsOfCancellation.
+	report, err := d.head.askUsage(ctx, 0)
+	if err == nil {
+		_, err = d.takeOver(report)
+	}
+	if err != nil {
+		d.log.Info("cannot get the hub's report after a takeover", "error", err)
+	}
 	return true
 }
 

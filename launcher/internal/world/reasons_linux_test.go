@@ -46,6 +46,26 @@ func TestRunContinuesAfterCancellation(t *testing.T) {
 	})
 }
 
+// One of two jobs is cancelled after the launcher was killed. The next launcher does not replace it.
+func TestAttachLearnsOfCancellation(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		sweep := w.Start(world.Job{Tasks: 8, Takes: minute})
+		sweep.AwaitStarts(2)
+		sweep.AwaitReady(das)
+		cancelled := sweep.Pilot(1)
+		sweep.Launcher().Kill()
+
+		w.Sleep(45 * second)
+		cancelled.Cancel()
+		w.Sleep(2 * minute)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+
+		w.Require(sweep.Wait().Exit == 0, "the sweep has failed")
+		w.Require(das.Submitted() == 2, "%d jobs were submitted", das.Submitted())
+	})
+}
+
 // A job with a checkpoint is preempted ten times, five of them at night.
 func TestPreemptionsByDayAndNight(t *testing.T) {
 	runLong(t, func(w *world.World) {
