@@ -188,3 +188,23 @@ func TestAttachAfterFailedSync(t *testing.T) {
 		})
 	}
 }
+
+// The launcher gives up writing a result while its hub is paused, so it cannot ask the site to retain that result. It waits for
+// the site, and does not run the task again elsewhere.
+func TestUnwritableResultWaitsForSilentSite(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		w.Host("lab", 1)
+		sweep := w.Start(world.Job{Tasks: 2, Takes: minute})
+		sweep.AwaitStarts(2)
+
+		w.Sleep(50 * second)
+		go sweep.HideOutput(2 * minute)
+		w.Sleep(15 * second)
+		das.AwaitHub().Pause(2 * minute)
+
+		sweep.Wait()
+		sweep.Fetch()
+		w.Require(sweep.Starts() == 2, "%d starts for 2 tasks", sweep.Starts())
+	})
+}
