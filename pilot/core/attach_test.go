@@ -139,3 +139,34 @@ func TestReportsOfLossesAreLimited(t *testing.T) {
 		t.Errorf("the launcher has passed on %d of %d reports", reported, sent)
 	}
 }
+
+// A new launcher gives up the recorded workers of a program that runs once, and then learns that a manager has restarted
+// it. The one result of that run must not count beside the workers of a further run.
+func TestRestartedOnceIsNotMixed(t *testing.T) {
+	var recorded []job.EarlierWorker
+	for rank := range uint32(2) {
+		attempt := wire.Attempt{Rank: rank, Attempt: 1}
+		recorded = append(recorded, job.EarlierWorker{Attempt: attempt, Change: job.Running, Site: pilotB.Site, Node: pilotB.ID})
+	}
+	once := program
+	once.Once = new(wire.Once)
+	l := attach(t, job.Spec{Want: 2, Program: once, Retries: 3}, recorded...)
+	wait := func() (collects int) {
+		for range 45 {
+			l.now = l.now.Add(time.Second)
+			l.Tick(l.now)
+			collects += len(l.effects().Collects)
+			for _, peer := range []wire.Peer{hubH, evilHub, pilotA} {
+				collects += len(l.receive(peer, &wire.Pong{}).Collects)
+			}
+		}
+		return collects
+	}
+	wait()
+
+	held := finishedWorker(1, 2, 2)
+	held.Of = pilotB.ID
+	if collects := len(l.report(hubH, held).Collects) + wait(); collects > 0 {
+		t.Error("the launcher downloads a result of a run whose other worker is missing")
+	}
+}

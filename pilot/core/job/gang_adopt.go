@@ -189,7 +189,11 @@ func (t *takeover) changeGeneration(now mono.Instant, newer wire.Generation, fx 
 
 		// A launcher's record has no generation, so the attempts in it are checked when their pilots report them. Without
 		// this, the replacement of one worker would end all others if it reported first. See TestAttachKeepsRecordedWorkers.
-		if hadNoGeneration && r.inherited {
+		//
+		// A rank whose recorded attempt has been given up is vacated. Without this, it would start again beside the workers
+		// of the newer generation. See TestRestartedOnceIsNotMixed.
+		awaitsReport := r.inherited && r.state != rankOpen
+		if hadNoGeneration && awaitsReport {
 			continue
 		}
 		t.vacate(now, uint32(i), wire.Reason{Code: wire.ReasonGangRestart}, fx)
