@@ -42,6 +42,8 @@ type gangAttempt struct {
 	run     int
 	exited  map[*node]bool // the primaries that know of its exit
 	reused  bool           // it had no process when another primary granted the same key at the same pilot
+
+	recordedFor *node // a new launcher that knows the attempt only from its record, and has not adopted it
 }
 
 func (a *gangAttempt) running() bool {
@@ -192,9 +194,13 @@ func (x *gangNight) adopted(n *node, e core.WorkerChanged) {
 			continue
 		}
 		for _, other := range x.views[n] {
-			if other.run != a.run && other.running() && a.running() {
+			isAdopted := other.recordedFor != n
+			if other.run != a.run && isAdopted && other.running() && a.running() {
 				x.violate("%s mixes worker %d of run %d with worker %d of run %d", n.spot.name(), a.key.Rank, a.run, other.key.Rank, other.run)
 			}
+		}
+		if a.recordedFor == n {
+			a.recordedFor = nil
 		}
 		x.views[n][e.Key.Rank] = a
 		return
@@ -208,6 +214,9 @@ func (x *gangNight) restoreGang() {
 		earlier.Workers = append(earlier.Workers, x.record[rank])
 	}
 	x.views[x.launcher()] = maps.Clone(x.views[x.job.primary])
+	for _, a := range x.views[x.launcher()] {
+		a.recordedFor = x.launcher()
+	}
 	x.job.spec.Earlier = earlier
 }
 
