@@ -40,7 +40,7 @@ func TestSweepKeepsSlotsBusy(t *testing.T) {
 // Every task of a sweep is done exactly once, despite faults.
 func TestSweepUnderFaults(t *testing.T) {
 	t.Parallel()
-	for seed := range long.Amount[uint64](2, 6) {
+	for seed := range long.Amount[uint64](5, 60) {
 		s := runSweep(t, sim.SweepConfig{Tasks: 2000, Slots: 100, Cores: 8, Took: 3 * time.Second, Fails: 0.01 * float64(seed%2), Seed: seed, Faults: true})
 		if want := []string{"ok", "app"}[seed%2]; s.Outcome != want {
 			t.Errorf("seed %d: %s, want %s", seed, s.Outcome, want)

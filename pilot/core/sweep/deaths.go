@@ -22,7 +22,8 @@ const (
 
 	progressTime = time.Hour // see [Deaths.maySuspect]
 
-	// causeTimeout is how long a guilty task waits for the scheduler's reason. Schedulers are polled once a minute.
+	// causeTimeout is how long a guilty task waits for the scheduler's reason, and for the other suspects to run. Schedulers
+	// are polled once a minute.
 	causeTimeout = 75 * time.Second
 )
 
@@ -269,14 +270,23 @@ func (s *suspect) verdict() (exit wire.Exit, provisional bool) {
 
 // convict calls giveUp for each guilty task whose cause is known or overdue. It returns when it is due again, or 0.
 func (ds *Deaths) convict(now mono.Instant, giveUp func(uint32, wire.Exit)) (next mono.Instant) {
+	hasOpenSuspects := len(ds.suspects) > len(ds.guilty)
 	ds.guilty = slices.DeleteFunc(ds.guilty, func(i uint32) bool {
 		s := ds.suspects[i]
 		if !s.isGuilty() || ds.tasks[i].state > taskAssigned {
 			return true
 		}
 
+		// The other suspects may have shown that many pilots die by chance. Without this, a series of accidents would fail
+		// a harmless task. See TestSweepUnderFaults.
+		if len(s.losses) < ds.deathsNeeded() {
+			s.since = 0
+			return true
+		}
+
 		exit, provisional := s.verdict()
-		if due := s.since.Add(causeTimeout); provisional && now < due && ds.stopped.IsZero() {
+		mayChange := provisional || hasOpenSuspects
+		if due := s.since.Add(causeTimeout); mayChange && now < due && ds.stopped.IsZero() {
 			next = cmp.Or(next, due)
 			return false
 		}
