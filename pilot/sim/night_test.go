@@ -132,17 +132,26 @@ func TestPilotsDeclaredDeadRejoin(t *testing.T) {
 	x.finishNight(t, nightTestTasks)
 }
 
-// When the managing hub's host dies, a pilot takes over. It also reruns the tasks of a pilot that dies
-// later.
+// When the managing hub's host dies, a pilot takes over. It also reruns the tasks of a pilot that dies later. Only those
+// that had run before the hub died are left to the launcher, because the hub's disk may have their results.
 func TestManagersHostKilled(t *testing.T) {
 	x := startNight(t, nightLease)
 	x.crash(x.launcher(), true)
 	x.pass(20 * time.Second)
 	hub := x.spots[1]
 	x.crash(hub.node, true)
+	ranUnderHub := make(map[wire.NodeID]int)
+	for _, task := range x.job.sweep.tasks {
+		for _, run := range task.ran {
+			ranUnderHub[run.at]++
+		}
+	}
+
 	x.pass(30 * time.Second)
+	left := 0
 	for _, n := range x.pilots() {
 		if n.spot.site == hub.site && !x.managers[n] {
+			left = ranUnderHub[n.id]
 			x.crash(n, false)
 			break
 		}
@@ -150,8 +159,8 @@ func TestManagersHostKilled(t *testing.T) {
 	x.pass(4 * time.Minute)
 	runs := x.job.sweep.runs
 	x.boot(hub)
-	if r := x.finishNight(t, nightTestTasks/6); r.Successors == 0 || r.Runs > runs {
-		t.Errorf("%d pilots were managers, and %d tasks ran after the launcher returned; want at least 1, and 0", r.Successors, r.Runs-runs)
+	if r := x.finishNight(t, nightTestTasks/6); r.Successors == 0 || r.Runs > runs+left {
+		t.Errorf("%d pilots were managers, and %d tasks ran after the launcher returned; want at least 1, and at most %d", r.Successors, r.Runs-runs, left)
 	}
 }
 
