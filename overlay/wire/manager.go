@@ -22,6 +22,8 @@ const (
 	MaxManagers = 3        // nodes of one site that may take over a job
 	MaxTaskSet  = 48 << 10 // bytes in an encoded [TaskSet]
 	MinBeat     = 100 * time.Millisecond
+
+	MaxAssignees = 64 // pilots in [Appointment].Assignees
 )
 
 // An Appointment makes a node a standby manager of a job. It has the mandate, and everything else that the node
@@ -47,6 +49,9 @@ type Appointment struct {
 
 	Assigned TaskSet   `cbor:"41,keyasint,omitempty"` // the tasks in Partition that pilots have; it may be incomplete
 	Partners []Partner `cbor:"40,keyasint,omitempty"` // the other sites with which the manager may exchange tasks
+
+	// Assignees lists all pilots that have tasks in Assigned. It is empty if they are unknown, or too many.
+	Assignees []NodeID `cbor:"42,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -58,6 +63,9 @@ func (a *Appointment) Validate() error {
 	inRange := a.Place != 0 && a.Beat >= MinBeat && a.Tasks <= MaxTasks
 	if !inRange || !validKind {
 		return invalidf("appointment for %d tasks with heartbeat interval %v at place %d is out of range", a.Tasks, a.Beat, a.Place)
+	}
+	if len(a.Assignees) > MaxAssignees {
+		return invalidf("appointment lists %d pilots with tasks", len(a.Assignees))
 	}
 	if a.Gang != nil {
 		if err := a.Gang.validate(); err != nil {

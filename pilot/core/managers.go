@@ -55,6 +55,7 @@ type death struct {
 func (r *managerRole) updateAssigned(sweep *job.Sweep) {
 	a := *r.Appointment // the sender of the message may still use the original
 	a.Assigned = sweep.Assigned(a.Partition.Ranges())
+	a.Assignees = sweep.Dispatcher().Shares.Assignees()
 	r.Appointment = &a
 }
 
@@ -75,13 +76,21 @@ func (r *managerRole) takeOverAt(overlay *member.Node) mono.Instant {
 // succeedsHub reports whether this node is a pilot that would manage a sweep in place of its hub.
 func (r *managerRole) succeedsHub() bool { return r.Gang == nil && r.Place > 1 }
 
-// silentNodes returns the nodes for which this manager withholds the tasks that were assigned before it took over. A
-// pilot may never hear from the other pilots, so its silent leader stands for them. See TestPilotsWithoutHubRepeatNothing.
-func (r *managerRole) silentNodes(overlay *member.Node) []wire.NodeID {
-	if r.succeedsHub() {
+// silentNodes returns the nodes for which this manager withholds the tasks that were assigned before it took over.
+func (r *managerRole) silentNodes(overlay *member.Node, sweep *job.Sweep) []wire.NodeID {
+	if !r.succeedsHub() {
+		return overlay.SilentPilots()
+	}
+
+	// A pilot may never hear from the other pilots, so its silent leader stands for those that it does not know.
+	// See TestPilotsWithoutHubRepeatNothing.
+	if len(r.Assignees) == 0 {
 		return []wire.NodeID{r.leader}
 	}
-	return overlay.SilentPilots()
+
+	// The wait ends when all have reported. Without this, a task that the hub had just recalled, or had failed to send,
+	// would wait for the launcher. See TestLoansUnderFaults.
+	return slices.DeleteFunc(slices.Clone(r.Assignees), sweep.Dispatcher().Takeover.HasReported)
 }
 
 // deadPredecessors counts the sites' first managers that precede this node and are known to be dead.
@@ -418,7 +427,7 @@ func (js *jobs) tickManager(now mono.Instant, role *managerRole, p *primary) {
 		gang.SetIsolated(role.isIsolated(js.overlay))
 	}
 	if sweep := p.Sweep(); sweep != nil {
-		sweep.CheckPilots(now, func() []wire.NodeID { return role.silentNodes(js.overlay) })
+		sweep.CheckPilots(now, func() []wire.NodeID { return role.silentNodes(js.overlay, sweep) })
 	}
 	js.informSuccessors(now, role, p)
 }
@@ -527,6 +536,7 @@ func (r *managerRole) appointPilots(overlay *member.Node, p *job.Primary) {
 		if sweep := p.Sweep(); sweep != nil {
 			a.Partition = r.partitionFor(id, sweep)
 			a.Assigned = sweep.Assigned(a.Partition.Ranges())
+			a.Assignees = sweep.Dispatcher().Shares.Assignees()
 		}
 		overlay.Send(id, &a)
 	}

@@ -120,6 +120,23 @@ func (sh *Shares) Assigned(partition []wire.Range) (list []wire.Range) {
 	return list
 }
 
+// Assignees returns the value of [wire.Appointment.Assignees].
+func (sh *Shares) Assignees() (ids []wire.NodeID) {
+	if sh.withheld.n > 0 {
+		return nil // any node may have those tasks
+	}
+
+	for _, p := range sh.active {
+		if p.assigned > 0 {
+			ids = append(ids, p.id)
+		}
+	}
+	if len(ids) > wire.MaxAssignees {
+		return nil
+	}
+	return ids
+}
+
 // LeftFor returns those tasks of a manager's partition that its successor must know of. It omits the finished tasks whose
 // results another node stores, because the successor may never hear from that node.
 func (sh *Shares) LeftFor(successor wire.NodeID, partition []wire.Range) (list []wire.Range) {

@@ -206,6 +206,12 @@ func (tk *Takeover) Rejoin(now mono.Instant, id wire.NodeID, m *wire.Rejoin) (te
 	return p.term, true
 }
 
+// HasReported reports whether a node has rejoined, and has reported all its tasks and results.
+func (tk *Takeover) HasReported(id wire.NodeID) bool {
+	p := tk.index[id]
+	return p != nil && p.rejoined && p.known >= p.replay
+}
+
 // beginIncarnation prepares for the reports that follow m. The node reports all its undelivered bundles again.
 func (p *pilot) beginIncarnation(m *wire.Rejoin) {
 	p.incarnation = m.Life

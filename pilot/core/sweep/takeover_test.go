@@ -265,3 +265,27 @@ func TestManagerRepeatsOnlyItsOwnTasks(t *testing.T) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
+
+// A hub names the pilots with tasks only if no other node may have any. Its successor waits for their complete reports.
+func TestAssignees(t *testing.T) {
+	d := partitioned(t, 0)
+	busy := wire.NodeID{1}
+	rejoinAndReport(d, 1, []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 1}}, exited(1, 1, 0))
+	if got := d.Shares.Assignees(); !slices.Equal(got, []wire.NodeID{busy}) {
+		t.Errorf("got the assignees %v, want %v", got, busy)
+	}
+
+	d.Shares.WithholdGiven(mono.At(time.Second), []wire.Range{{First: 5, Count: 1}})
+	if got := d.Shares.Assignees(); got != nil {
+		t.Errorf("got the assignees %v while a task is withheld, want none", got)
+	}
+
+	slow := wire.NodeID{2}
+	d.Meet(mono.At(time.Second), sweep.Pilot{ID: slow, Site: "b", Host: "host"})
+	d.Takeover.Rejoin(mono.At(time.Second), slow, &wire.Rejoin{Life: 1, Last: 1})
+	for id, want := range map[wire.NodeID]bool{busy: true, slow: false, {3}: false} {
+		if got := d.Takeover.HasReported(id); got != want {
+			t.Errorf("node %v has reported: %t, want %t", id, got, want)
+		}
+	}
+}
