@@ -238,6 +238,11 @@ func (u *user) resume(afterGC bool) {
 	if afterGC {
 		w.GC()
 	}
+	if run.ID() == "" { // the session's launcher was killed before it had accepted the job
+		u.isDone = true
+		return
+	}
+
 	if !record.AwaitsDownload(run.record()) && run.Attach() {
 		return
 	}
