@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -47,7 +46,7 @@ func (o *Outputs) HasParked() bool { return o.parking.waiting.Load() }
 
 // Park asks the pilot or hub that has a result set to retain it on a host until a lease expires, and returns the
 // location. The path is empty if the set could not be retained. Park records the location in the run's ledger, unless
-// the cleanup finds the set without that. It waits for a silent holder, unless the run is being stopped.
+// the cleanup finds the set without that.
 func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Undelivered {
 	for {
 		holder := o.holder(set)
@@ -63,43 +62,10 @@ func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Un
 			}
 			return away
 		}
-
-		// Without the wait, a pause of the site would make finished work run again. See TestUnwritableResultWaitsForSilentSite.
-		hasReturned := o.awaitSilenceEnd(ctx, holder)
-		hasMovedToHub := holder != o.holder(set)
-		if !hasReturned && !hasMovedToHub {
+		if holder == o.holder(set) { // give up, unless the pilot has just handed the results over to a hub, which is then asked
 			reason := format.Flattened(fmt.Errorf("%w, and the results could not be retained on their host: %w", why, err))
 			return record.Undelivered{Reason: reason.Text(), Hints: reason.Hints()}
 		}
-	}
-}
-
-// awaitSilenceEnd waits until a silent node has returned or is given up. It returns false at once if the node is not silent,
-// and as soon as the run is being stopped.
-func (o *Outputs) awaitSilenceEnd(ctx context.Context, node wire.NodeID) (wasSilent bool) {
-	for !o.isStopping() {
-		where, err := o.cfg.Holders.Locate(ctx, node)
-		if err != nil || !where.Silent {
-			return err == nil && wasSilent
-		}
-
-		wasSilent = true
-		if !backoff.Sleep(ctx, time.Second) {
-			break
-		}
-	}
-	return false
-}
-
-// isStopping reports whether StopWaiting or [Outputs.StopReceiving] has been called.
-func (o *Outputs) isStopping() bool {
-	select {
-	case <-o.abort:
-		return true
-	default:
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		return o.stopped
 	}
 }
 

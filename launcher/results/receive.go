@@ -143,6 +143,13 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 
 	download.end()
 	_, failedAtSite := errors.AsType[*SiteError](err)
+	staysAtSite := errors.Is(err, staging.ErrDestination) || errors.Is(err, staging.ErrTooLarge) || failedAtSite
+	if staysAtSite {
+		// The request to retain the set moves files, so it is sent only once. Without this wait it would fail while the
+		// site is paused, and finished work would run again. See TestUnwritableResultWaitsForSilentSite.
+		o.awaitHolder(receiving, o.holder(set), false)
+	}
+
 	switch {
 	case err == nil:
 		return nil
@@ -152,7 +159,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		return errors.Join(err, context.Cause(receiving))
 	case errors.Is(err, staging.ErrDestination):
 		return &ParkedError{o.Park(ctx, set, NotWritten(err))}
-	case errors.Is(err, staging.ErrTooLarge), failedAtSite:
+	case staysAtSite:
 		return &ParkedError{o.Park(ctx, set, err)}
 	}
 	return err
