@@ -117,6 +117,8 @@ func ManagerSpec(a *wire.Appointment, self wire.NodeID) Spec {
 		MaxFails: int(a.MaxFails),
 		Manager:  true,
 		Partners: a.Partners,
+
+		SucceedsHub: a.Place > 1,
 	}
 	return spec
 }

@@ -56,6 +56,8 @@ type Spec struct {
 	// Manager is set if the primary stands in for a launcher. Such a node runs only the tasks in Run and those that it
 	// borrows or its pilots already have, and does not collect results.
 	Manager bool
+	// SucceedsHub is set on a manager that is not the first of its site.
+	SucceedsHub bool
 	// Partners are the sites with which a manager exchanges tasks; see [Loans].
 	Partners []wire.Partner
 	// Beat is the heartbeat interval of a sweep that has managers.

@@ -252,17 +252,24 @@ func TestManagerRepeatsOnlyLostResults(t *testing.T) {
 	}
 }
 
-// A manager does not repeat a finished task that it was not given. The hub that it succeeds may have the result on its disk.
-func TestManagerRepeatsOnlyItsOwnTasks(t *testing.T) {
-	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 2, Run: []wire.Range{{First: 1, Count: 1}}, Manager: true}, time.Hour)
-	if err != nil {
-		t.Fatal(err)
-	}
-	rejoinAndReport(d, 1, nil, exited(0, 1, 0), exited(1, 1, 0))
+// A hub's successor does not repeat a finished task that it was not given, because the hub may have the result on its disk.
+// The hub itself does repeat it.
+func TestSuccessorRepeatsOnlyItsOwnTasks(t *testing.T) {
+	for succeedsHub, want := range map[bool]sweep.Summary{
+		true:  {Tasks: 2, Done: 1, Waiting: 1},
+		false: {Tasks: 2, Waiting: 2},
+	} {
+		spec := sweep.Spec{Tasks: 2, Run: []wire.Range{{First: 1, Count: 1}}, Manager: true, SucceedsHub: succeedsHub}
+		d, err := sweep.New(wire.JobID{1}, spec, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		rejoinAndReport(d, 1, nil, exited(0, 1, 0), exited(1, 1, 0))
 
-	d.Lost(mono.At(2*time.Second), wire.NodeID{1}, wire.Reason{Code: wire.ReasonKilled}, new(sweep.Effects))
-	if got, want := d.Summary(), (sweep.Summary{Tasks: 2, Done: 1, Waiting: 1}); got != want {
-		t.Errorf("%+v, want %+v", got, want)
+		d.Lost(mono.At(2*time.Second), wire.NodeID{1}, wire.Reason{Code: wire.ReasonKilled}, new(sweep.Effects))
+		if got := d.Summary(); got != want {
+			t.Errorf("succeeds a hub: %t: got %+v, want %+v", succeedsHub, got, want)
+		}
 	}
 }
 
