@@ -225,8 +225,15 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 		}
 	})
 
-	// Only the hub knows which jobs a person has cancelled since the previous launcher ended. Without its report, the first
-	// submission would replace them. See TestAttachLearnsOfCancellation.
+	if err == nil { // a cancellation limits the site to the jobs that remain, so those must be known
+		d.askHubAfterTakeover(ctx)
+	}
+	return true
+}
+
+// askHubAfterTakeover learns which jobs a person has cancelled since the previous launcher ended. Without it, the first
+// submission would replace them. See TestAttachLearnsOfCancellation.
+func (d *queueDriver) askHubAfterTakeover(ctx context.Context) {
 	report, err := d.head.askUsage(ctx, 0)
 	if err == nil {
 		_, err = d.takeOver(report)
@@ -234,7 +241,6 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 	if err != nil {
 		d.log.Info("cannot get the hub's report after a takeover", "error", err)
 	}
-	return true
 }
 
 // A loopCall is a function that another goroutine wants the loop to run.
