@@ -119,11 +119,11 @@ func TestDaskOutlivesASite(t *testing.T) {
 }
 
 // A connection survives outages of its link of 20 s and 35 s, and is reset if the link remains down for
-// the sites' node_timeout.
+// the node_timeout of either site. The western site keeps the default, because the launcher would otherwise give it up.
 func TestLinkBreaks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
-	w.sites = strings.Replace(w.sites, "[defaults]\n", "[defaults]\nnode_timeout = '1m'\n", 1)
+	w.sites = strings.Replace(w.sites, "[site.east]\n", "[site.east]\nnode_timeout = '1m'\n", 1)
 	x := w.start(w.python(2, "", "testdata/count.py"), 0)
 	west := w.wan.Sites[1]
 	x.Running(2)
