@@ -347,3 +347,21 @@ func TestAttachRetainsResultOnInstance(t *testing.T) {
 		job.Succeeds()
 	})
 }
+
+// The laptop sleeps while attach is connecting to a dead hub. The attempts that fail as it wakes do not fail the site.
+func TestAttachSleepsWhileConnecting(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1, "walltime = '8m'")
+		job := w.Start(world.Job{Takes: minute})
+		job.AwaitStarts(1)
+		job.AwaitReady(das)
+		job.Launcher().Kill()
+		das.AwaitHub().Kill()
+
+		w.Sleep(10 * minute) // the last agent to leave removes the hub's socket, for which attach then waits
+		w.Require(job.Attach(), "the run cannot be taken over")
+		w.Sleep(4 * second)
+		w.CloseLaptop(5 * minute)
+		job.Succeeds()
+	})
+}
