@@ -170,3 +170,13 @@ func TestRestartedOnceIsNotMixed(t *testing.T) {
 		t.Error("the launcher downloads a result of a run whose other worker is missing")
 	}
 }
+
+// Only a manager that follows the first of its site leaves the results of foreign tasks to the launcher.
+func TestManagerSpecMarksSuccessors(t *testing.T) {
+	for place, want := range map[uint8]bool{1: false, 2: true} {
+		spec := job.ManagerSpec(&wire.Appointment{Tasks: 1, Place: place}, pilotA.ID)
+		if got := spec.Sweep.SucceedsHub; got != want {
+			t.Errorf("the manager at place %d succeeds a hub: %t, want %t", place, got, want)
+		}
+	}
+}

@@ -213,7 +213,15 @@ func (nt *night) lastTaskIsStranded() bool {
 // Messages are lost, sites are cut off, and pilots and a borrower's manager die. Every task must run before the
 // launcher returns, although the queued site gets a pilot only if it asks for one to run a stranded last task.
 func TestLoansUnderFaults(t *testing.T) {
+	const recallSeed = 271 // a hub dies just after it has recalled a task
+	seeds := []uint64{recallSeed}
 	for seed := range long.Amount[uint64](6, 300) {
+		if seed != recallSeed {
+			seeds = append(seeds, seed)
+		}
+	}
+
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			const tasks, night = 150, 6 * time.Minute
