@@ -40,6 +40,15 @@ func (h Hosts) Load(except []wire.JobID) (workers int, busy map[string]bool) {
 	return workers, busy
 }
 
+// Names returns the sorted names of the hosts that have a node.
+func (h Hosts) Names() (names []string) {
+	for _, peer := range h.peers {
+		names = append(names, peer.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // HasHub reports whether the site has a hub that has not been given up.
 func (h Hosts) HasHub() bool {
 	return slices.ContainsFunc(h.peers, func(p wire.Peer) bool { return p.Role == wire.RoleHub })

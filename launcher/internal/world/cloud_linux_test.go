@@ -157,6 +157,40 @@ func TestInstancesAreTakenOverTwice(t *testing.T) {
 	})
 }
 
+// An instance ends just before attach, so the hub still reports its pilot. The provider's listing shows that the pilot is
+// gone. Its work must move to the hub's instance before that is released as idle.
+func TestAttachAfterInstanceEnded(t *testing.T) {
+	jobs := map[string]world.Job{
+		"sweep": {Tasks: 2, Takes: 3 * minute},
+		"gang":  {Workers: 2, Takes: 3 * minute},
+	}
+	for name, job := range jobs {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				sky := w.Cloud("sky", 200*iaas.Dollar, "pilots = 2")
+				l := w.Start(job)
+				l.AwaitReady(sky)
+				l.AwaitStarts(2)
+				w.Sleep(20 * second)
+
+				l.Launcher().Kill()
+				w.Sleep(2 * minute)
+				for _, m := range sky.Machines() {
+					if m != sky.AwaitHub().Machine() {
+						m.Crash()
+					}
+				}
+				w.Sleep(minute)
+				w.Require(l.Attach(), "the run cannot be taken over")
+
+				l.Succeeds()
+				w.Require(l.Starts() == 3 && w.Elapsed() < 10*minute, "%d starts, want 3 within ten minutes", l.Starts())
+				requireClean(w, l, sky)
+			})
+		})
+	}
+}
+
 // After the lifetime of its only instance, attach ends with an error and rents nothing.
 func TestAttachAfterLifetime(t *testing.T) {
 	for name, job := range map[string]world.Job{"sweep": {Tasks: 2, AtOnce: 1, Takes: minute}, "gang": {Takes: minute}} {

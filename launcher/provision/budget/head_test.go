@@ -199,6 +199,33 @@ func TestTakeOverReportsLostHead(t *testing.T) {
 	}
 }
 
+// A listing may omit an instance that runs, so an unlisted instance has ended only if no other remains.
+func TestHasEndedAfterTakeOver(t *testing.T) {
+	b := newBench(five(), nightConfig(), 4)
+	b.pass(time.Minute)
+
+	isSecond := func(r iaas.Resource) bool { return r.ID == "1" }
+	terminated := slices.Clone(b.resources)
+	terminated[slices.IndexFunc(terminated, isSecond)].State = iaas.Gone
+
+	tests := []struct {
+		name   string
+		listed []iaas.Resource
+		want   bool
+	}{
+		{"running", b.resources, false},
+		{"terminated", terminated, true},
+		{"unlisted, while the head runs", slices.DeleteFunc(slices.Clone(b.resources), isSecond), false},
+		{"unlisted, like all others", nil, true},
+	}
+	for _, tt := range tests {
+		next, _ := new(budget.Budget).TakeOver(b.Save(), iaas.Listing{Now: b.now, Resources: tt.listed}, "0")
+		if got := next.HasEnded("1"); got != tt.want {
+			t.Errorf("%s: HasEnded = %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
+
 func TestExposure(t *testing.T) {
 	b := newBench(five(), nightConfig(), 6)
 	b.refuse = func(o *budget.Order) iaas.Cause { return map[bool]iaas.Cause{true: iaas.Busy}[o.Number == 2] }

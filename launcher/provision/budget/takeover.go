@@ -138,3 +138,14 @@ func (planner *Planner) tickAdopted(now time.Time, in *Instance) {
 		planner.Failed(in.ID, "it accepts no login, although other instances do")
 	}
 }
+
+// HasEnded reports whether the instance with the given ID is known to have ended.
+//
+// An earlier launcher's instance may have left the listings already. It counts as ended once no other instance remains,
+// because no hub can then connect it to the run.
+func (planner *Planner) HasEnded(id string) bool {
+	if in := planner.byID[id]; in != nil {
+		return in.state == gone
+	}
+	return planner.takenOver && len(planner.live) == 0
+}
