@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 	"github.com/zorilla-grid/zorilla/staging/store"
@@ -91,7 +92,12 @@ func (p *Parker) record(ctx context.Context, pilot wire.NodeID, dir string, b pa
 		}
 	}
 
-	index := &blobIndex{dir: b.place, disk: p.agent.System(), flushStore: func() error { return nil }, unsynced: make(map[string]bool)}
+	index := &blobIndex{
+		dir:        b.place,
+		disk:       bestEffortDisk{p.agent.System(), p.log},
+		flushStore: func() error { return nil },
+		unsynced:   make(map[string]bool),
+	}
 	if err := b.addBlobs(ctx, p.agent.Library(), index); err != nil {
 		return err
 	}
@@ -100,6 +106,22 @@ func (p *Parker) record(ctx context.Context, pilot wire.NodeID, dir string, b pa
 		return err
 	}
 	return r.write(index, spools)
+}
+
+// A bestEffortDisk logs the errors of syncs, and does not return them.
+//
+// Parked files are the only copy of their results, so a record that is not synced is better than none. Without a record,
+// the launcher would terminate the instance that has the files. See TestSyncFailsWhileResultIsRetained.
+type bestEffortDisk struct {
+	system.Disk
+	log *slog.Logger
+}
+
+func (d bestEffortDisk) SyncTrees(paths ...string) error {
+	if err := d.Disk.SyncTrees(paths...); err != nil {
+		d.log.Warn("cannot sync retained results, so a power failure may lose them", "error", err)
+	}
+	return nil
 }
 
 // storeOutputs stores the part of a worker's stdout and stderr that the launcher lacks. Without outputs it records that

@@ -1,6 +1,7 @@
 package world_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -262,6 +263,30 @@ func TestInstancesRetainUndeliveredResults(t *testing.T) {
 
 				c.then(w, l)
 				requireClean(w, l, sky)
+			})
+		})
+	}
+}
+
+// The laptop cannot write a result, and a sync fails while the instance retains it. Attach must still find the result,
+// because it terminates an instance that offers none.
+func TestSyncFailsWhileResultIsRetained(t *testing.T) {
+	for n := 1; n <= 4; n++ {
+		t.Run(fmt.Sprint("sync-", n), func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				sky := w.Cloud("sky", 20*iaas.Dollar)
+				sweep := w.Start(world.Job{Tasks: 1, Takes: minute})
+				sweep.AwaitStarts(1)
+				w.Sleep(20 * second)
+
+				sky.AwaitHub().Machine().FailSync(n)
+				sweep.HideOutput(2 * minute)
+				sweep.Wait()
+				w.Sleep(2 * minute)
+
+				sweep.Fetch()
+				sweep.Succeeds()
+				w.Require(sweep.Starts() == 1, "the task has started %d times", sweep.Starts())
 			})
 		})
 	}
