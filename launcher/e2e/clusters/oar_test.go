@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -86,9 +87,15 @@ func testOARSecret(t *testing.T, c *testbed.Cluster, b *e2e.Bench) {
 	boot := strings.TrimSpace(e2e.OnHost(t, c.Head, "ls /home/alice/zorilla-*/s-*/boot-*"))
 	secret := strings.TrimSpace(e2e.OnHost(t, c.Head, `jq -er .secret "$1"`, boot))
 	listing := e2e.OnHostAs(t, c.Head, "bob", `test ! -r "$1" && oarstat -f`, boot)
-	if !gattest.Reveals(listing, boot) || gattest.Reveals(listing, secret) {
-		t.Errorf("want the path %s in another user's listing, and not the secret in that file:\n%s", boot, listing)
+
+	// The script names the file relative to its directory. Finding that name shows that the script was decoded.
+	if !gattest.Reveals(listing, path.Base(boot)) {
+		t.Errorf("another user's listing does not name the file %s:\n%s", boot, listing)
 	}
+	if gattest.Reveals(listing, secret) {
+		t.Errorf("another user's listing has the secret from %s:\n%s", boot, listing)
+	}
+
 	close(x.Graceful)
 	if r := x.End(3 * time.Minute); r.Outcome != record.OutcomeInterrupted || len(r.Report.Leftovers) > 0 {
 		t.Errorf("outcome %q, leftovers %+v; want interrupted without leftovers", r.Outcome, r.Report.Leftovers)
