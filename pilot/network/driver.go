@@ -108,6 +108,8 @@ type greeter struct{}
 
 func (greeter) Send(uint16, netip.AddrPort, []byte) {}
 
+func (greeter) ListensOnDemand() bool { return false }
+
 func (greeter) Connect(_ uint16, _ netip.AddrPort, p sock.Pending) {
 	defer p.Done()
 	if c, err := p.Accept(); err == nil {

@@ -77,6 +77,34 @@ input(); s.listen(); print("listens", s.getsockname()[1]); input()`)
 	})
 }
 
+// A proxy such as QEMU starts to listen only when a connection arrives. That also holds for a connection from a worker
+// of the same pilot, which the kernel would otherwise refuse at once.
+func TestListenerStartsOnDemand(t *testing.T) {
+	eachDriver(t, func(t *testing.T, w *world) {
+		a := w.pilot()
+		proxy := w.worker(a, 0)
+		server := w.python(proxy, `
+while True:
+    input(); l = create_server(("", 4715)); print("listens")
+    c, _ = l.accept(); l.close(); c.send(b"hello"); c.close()`)
+		proxy.BeforeAccept(func(_ context.Context, port uint16) {
+			if port == 4715 {
+				server.proceed()
+				server.line()
+			}
+		})
+
+		for i, pilot := range []*member{a, w.pilot()} {
+			client := w.python(w.worker(pilot, uint32(i+1)), `
+print(create_connection(("198.18.0.1", 4715)).recv(9).decode())
+try: create_connection(("198.18.0.1", 4716))
+except ConnectionRefusedError: print("refused")`)
+			client.want("hello")
+			client.want("refused")
+		}
+	})
+}
+
 const echoServer = `
 l = create_server(("", 7)); print("listens")
 c, _ = l.accept()

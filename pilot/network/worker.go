@@ -288,3 +288,10 @@ func attemptAddr(a wire.Attempt, port uint16) netip.AddrPort {
 type router struct{ *Worker }
 
 var _ sock.Router = router{}
+
+// ListensOnDemand implements [sock.Router].
+func (r router) ListensOnDemand() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.beforeAccept != nil
+}

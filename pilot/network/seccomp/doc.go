@@ -13,6 +13,8 @@
 //	a worker or port 53, by UDP       a proxy: a socket of the pilot that represents that address
 //	anything else                     the same address
 //
+// A TCP connection to a worker that listens on demand always passes through the router; see [sock.Router].
+//
 // Other workers can reach only the ports that this worker has bound. The host's own services also listen
 // on all of 127.0.0.0/8, and must stay behind the site's firewall.
 //

@@ -56,6 +56,8 @@ type refuser struct{}
 
 func (refuser) Send(uint16, netip.AddrPort, []byte) {}
 
+func (refuser) ListensOnDemand() bool { return false }
+
 func (refuser) Connect(_ uint16, _ netip.AddrPort, p sock.Pending) {
 	p.Refuse()
 	p.Done()

@@ -51,6 +51,12 @@ func (w *Worker) target(to netip.AddrPort) netip.AddrPort {
 	diverted := isLocalhost(to.Addr()) && w.diverted[to.Port()]
 	w.mu.Unlock()
 	if neighbour := w.net.worker(to.Addr()); neighbour != nil {
+		// A virtual machine may listen on a port on which its proxy does not listen yet. The kernel would refuse the
+		// connection, but the router starts the proxy's listener first. See TestListenerStartsOnDemand.
+		if neighbour.router.ListensOnDemand() {
+			return w.net.hold.Addr
+		}
+
 		if b, ok := neighbour.bound(false, to.Port()); ok {
 			return b.actual
 		}

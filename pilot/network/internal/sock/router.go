@@ -12,6 +12,9 @@ type Router interface {
 	Connect(port uint16, to netip.AddrPort, c Pending)
 	// Send sends a datagram, or drops it. It does not retain data.
 	Send(port uint16, to netip.AddrPort, data []byte)
+	// ListensOnDemand reports whether the worker may start to listen on a TCP port only when a connection to it arrives.
+	// Other workers must then connect to it through their routers.
+	ListensOnDemand() bool
 }
 
 // Pending is a worker's connect that is in progress. The router calls Accept or Refuse, and calls Done
