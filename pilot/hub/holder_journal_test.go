@@ -99,6 +99,10 @@ func TestJournalInMovedDirectory(t *testing.T) {
 
 // A directory that cannot be listed may still have undelivered results, so the hub does not remove it.
 func TestUnreadableDirectoryIsKept(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows reports a file as a directory that does not exist, so a file cannot imitate an unreadable one")
+	}
+
 	unreadable := filepath.Join(t.TempDir(), "kept-1") // listing a file fails for root too
 	if err := os.WriteFile(unreadable, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
@@ -26,6 +27,8 @@ func sweepOverFiles(dir, out string) *workload.Job {
 		Args:   []string{"{}"},
 		Inputs: []workload.Input{{Src: filepath.Join(dir, "shared"), Dst: "shared"}},
 		Sweep:  &tasks.Sweep{Params: []tasks.Param{{Values: []string{"a", "b"}}}},
+
+		Secrets: project.NewSecrets(dir, nil, nil), // dir may be below a hidden directory of the user's home
 	}
 	job.Request.Spec.Command = []string{"cat", "{}"}
 	job.Request.Spec.Env = []string{"SEED=1"}
