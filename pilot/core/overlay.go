@@ -120,7 +120,8 @@ func (js *jobs) certainlyDead(p *primary, e PeersDown) []wire.NodeID {
 
 	// A pilot manages others of its site only if their hub has died, and then cannot restore a broken link. Silence proves
 	// nothing there, and the silent pilot has the only copy of its results. See TestPilotsWithoutHubRepeatNothing.
-	if p.IsManager() && js.overlay.Config.Role == wire.RolePilot && job.IsTimeout(e.Reason) {
+	isOnlySilent := job.IsTimeout(e.Reason) || e.Reason.Code == wire.ReasonSilent
+	if p.IsManager() && js.overlay.Config.Role == wire.RolePilot && isOnlySilent {
 		ids = slices.DeleteFunc(slices.Clone(ids), func(id wire.NodeID) bool { return p.Pilots.SiteOf(id) == p.mandate.Site })
 	}
 
