@@ -152,6 +152,46 @@ func TestWokenHubDelaysTakeOver(t *testing.T) {
 	t.Error("the hub has not taken over from a launcher that stays silent")
 }
 
+// A pilot that manages a gang after its hub's death replaces the worker of another pilot only if that pilot has
+// certainly ended. A pilot that is only silent may have the only copy of a result.
+func TestPilotManagerAwaitsSilentPilot(t *testing.T) {
+	for why, wantReplaced := range map[wire.ReasonCode]bool{
+		wire.ReasonKilled:      true,
+		wire.ReasonSilent:      false,
+		wire.ReasonPilotSilent: false,
+		wire.ReasonUnreachable: false,
+		wire.ReasonOrphaned:    false,
+	} {
+		id := jobID("J")
+		now := mono.At(2 * time.Second)
+		a := session.join(t, pilotA, launcher, pilotB)
+		a.Receive(now, launcher.ID, &wire.Appointment{Mandate: *mandateFor(pilotA, launcher, program, 600), Program: program,
+			Lease: time.Hour, WorkerLease: time.Hour, Beat: time.Second, Place: 2, Gang: &wire.GangTerms{Min: 1, Leaders: []wire.NodeID{hubH.ID}}})
+		a.Receive(now, launcher.ID, &wire.Ranks{
+			Job:   id,
+			Ranks: []wire.Rank{{Attempt: 1, State: wire.RankLive}, {Attempt: 1, State: wire.RankDone}},
+			Nodes: []wire.RankNode{{ID: pilotB.ID, Site: 1}},
+		})
+
+		passMinute := func() {
+			for range 60 {
+				now = now.Add(time.Second)
+				a.Tick(now)
+			}
+		}
+		passMinute()
+		if len(a.Ready().Takeovers) != 1 {
+			t.Fatal("the pilot has not taken over")
+		}
+
+		a.Gone(now, pilotB.ID, wire.Reason{Code: why})
+		passMinute()
+		if replaced := len(a.Ready().Fetches) > 0; replaced != wantReplaced {
+			t.Errorf("%s: the worker is replaced: %v, want %v", why, replaced, wantReplaced)
+		}
+	}
+}
+
 // gangPilot returns a pilot that runs both workers of a gang for a manager of another site.
 func gangPilot(t *testing.T) *core.Node {
 	a := session.join(t, pilotA, hubH, evilHub)

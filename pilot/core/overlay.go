@@ -119,7 +119,7 @@ func (js *jobs) certainlyDead(p *primary, e PeersDown) []wire.NodeID {
 	ids := e.IDs
 
 	// A pilot manages others of its site only if their hub has died, and then cannot restore a broken link. Silence proves
-	// nothing there, and the silent pilot has the only copy of its results. See TestPilotsWithoutHubRepeatNothing.
+	// nothing there, and the silent pilot has the only copy of its results. See TestPilotManagerAwaitsSilentPilot.
 	isOnlySilent := job.IsTimeout(e.Reason) || e.Reason.Code == wire.ReasonSilent
 	if p.IsManager() && js.overlay.Config.Role == wire.RolePilot && isOnlySilent {
 		ids = slices.DeleteFunc(slices.Clone(ids), func(id wire.NodeID) bool { return p.Pilots.SiteOf(id) == p.mandate.Site })
