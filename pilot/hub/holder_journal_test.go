@@ -43,10 +43,7 @@ func writeJournal(t testing.TB, dir string, b wire.Bundle) *bundleRecord {
 
 	var spools []*spool.Spool
 	if b.Worker != nil {
-		spools, err = readSpools(bytes.NewReader(bytes.Repeat(journalOutput, 2)), job, b.Worker, dir, func(int64) error { return nil }, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		spools = storeJournalOutputs(t, dir, job, b.Worker)
 	}
 
 	r := &bundleRecord{
@@ -59,6 +56,15 @@ func writeJournal(t testing.TB, dir string, b wire.Bundle) *bundleRecord {
 		t.Fatal(err)
 	}
 	return r
+}
+
+// storeJournalOutputs stores journalOutput as a worker's stdout and stderr.
+func storeJournalOutputs(t testing.TB, dir string, job wire.JobID, w *wire.WorkerEnd) []*spool.Spool {
+	spools, err := readSpools(bytes.NewReader(bytes.Repeat(journalOutput, 2)), job, w, dir, func(int64) error { return nil }, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return spools
 }
 
 func workerBundle() wire.Bundle {
@@ -91,8 +97,8 @@ func TestJournalInMovedDirectory(t *testing.T) {
 		t.Fatalf("got %d outputs, want 2", len(spools))
 	}
 	for _, s := range spools {
-		if stored, err := s.Sync(); filepath.Dir(stored.Path) != moved || stored.From != 0 || stored.Size != 1 {
-			t.Errorf("got the output %+v and the error %v, want one byte in %s", stored, err, moved)
+		if stored := s.Stored(); filepath.Dir(stored.Path) != moved || stored.From != 0 || stored.Size != 1 {
+			t.Errorf("got the output %+v, want one byte in %s", stored, moved)
 		}
 	}
 }
@@ -230,7 +236,7 @@ func checkRoundTrip(t *testing.T, r *bundleRecord) {
 // checkOutputs reads and removes the outputs of a record, which must be in dir.
 func checkOutputs(t *testing.T, r *bundleRecord, dir string) {
 	for _, s := range r.openOutputs(slog.New(slog.DiscardHandler)) {
-		if stored, _ := s.Sync(); stored.Path != "" {
+		if stored := s.Stored(); stored.Path != "" {
 			checkWithin(t, stored.Path, dir)
 		}
 		_ = s.HandOver(io.Discard) // it may fail, but must not panic
@@ -275,11 +281,13 @@ func TestJournalIsSynced(t *testing.T) {
 		t.Errorf("got %v from a disk that cannot sync", err)
 	}
 	d.err = nil
-	must(t, r.write(index, nil))
+	outputs := storeJournalOutputs(t, dir, job, workerBundle().Worker)
+	must(t, r.write(index, outputs))
 
 	blobs, err := readIndex(dir)
 	must(t, err)
-	for _, path := range []string{blobs.locations[blake3.Sum256(journalBlob)].Path, filepath.Join(dir, indexName), r.path} {
+	blob := blobs.locations[blake3.Sum256(journalBlob)].Path
+	for _, path := range []string{blob, outputs[0].Stored().Path, outputs[1].Stored().Path, filepath.Join(dir, indexName), r.path} {
 		if d.sizes[path] == 0 {
 			t.Errorf("no content of %s was synced", path)
 		}

@@ -91,14 +91,13 @@ type Stored struct {
 	From, Size int64  // the file has the bytes between these offsets
 }
 
-// Sync writes the file of a spool of [TakeOver] to the disk. Call it before [Spool.Deliver].
-func (s *Spool) Sync() (Stored, error) {
+// Stored describes the file of a spool of [TakeOver], which is not synced. Call it before [Spool.Deliver].
+func (s *Spool) Stored() Stored {
 	stored := Stored{Key: s.key, From: s.acked, Size: s.ring.end}
-	if s.spill == nil {
-		return stored, nil
+	if s.spill != nil {
+		stored.Path = s.spill.Name()
 	}
-	stored.Path = s.spill.Name()
-	return stored, disk.Sync(stored.Path)
+	return stored
 }
 
 // Validate returns an error that matches [wire.ErrInvalid] if the key or the offsets are impossible.

@@ -271,23 +271,28 @@ func TestInstancesRetainUndeliveredResults(t *testing.T) {
 // The laptop cannot write a result, and a sync fails while the instance retains it. Attach must still find the result,
 // because it terminates an instance that offers none.
 func TestSyncFailsWhileResultIsRetained(t *testing.T) {
-	for n := 1; n <= 4; n++ {
-		t.Run(fmt.Sprint("sync-", n), func(t *testing.T) {
-			runLong(t, func(w *world.World) {
-				sky := w.Cloud("sky", 20*iaas.Dollar)
-				sweep := w.Start(world.Job{Tasks: 1, Takes: minute})
-				sweep.AwaitStarts(1)
-				w.Sleep(20 * second)
+	for name, job := range map[string]world.Job{
+		"worker": {Workers: 1, Takes: minute},
+		"sweep":  {Tasks: 1, Takes: minute},
+	} {
+		for n := 1; n <= 4; n++ {
+			t.Run(fmt.Sprint(name, "/sync-", n), func(t *testing.T) {
+				runLong(t, func(w *world.World) {
+					sky := w.Cloud("sky", 20*iaas.Dollar)
+					l := w.Start(job)
+					l.AwaitStarts(1)
+					w.Sleep(20 * second)
 
-				sky.AwaitHub().Machine().FailSync(n)
-				sweep.HideOutput(2 * minute)
-				sweep.Wait()
-				w.Sleep(2 * minute)
+					sky.AwaitHub().Machine().FailSync(n)
+					l.HideOutput(2 * minute)
+					l.Wait()
+					w.Sleep(2 * minute)
 
-				sweep.Fetch()
-				sweep.Succeeds()
-				w.Require(sweep.Starts() == 1, "the task has started %d times", sweep.Starts())
+					l.Fetch()
+					l.Succeeds()
+					w.Require(l.Starts() == 1, "the program has started %d times", l.Starts())
+				})
 			})
-		})
+		}
 	}
 }
