@@ -293,3 +293,29 @@ func TestJournalIsSynced(t *testing.T) {
 		}
 	}
 }
+
+// A hub refuses a result whose output it cannot sync, because the pilot still has it. A parked result has no other copy.
+func TestFailedSyncOfOutput(t *testing.T) {
+	dir := t.TempDir()
+	d := &syncLog{err: errors.New("bad disk"), sizes: make(map[string]int64)}
+	outputs := storeJournalOutputs(t, dir, wire.JobID{1}, workerBundle().Worker)
+	write := func(to system.Disk) error {
+		r := &bundleRecord{path: filepath.Join(dir, stashRecord)}
+		return r.write(&blobIndex{dir: dir, disk: to}, outputs)
+	}
+
+	if err := write(d); !errors.Is(err, d.err) || hasRecords(dir) {
+		t.Errorf("got %v, want the disk's error and no record", err)
+	}
+
+	tolerant := bestEffortDisk{d, slog.New(slog.DiscardHandler)}
+	if err := write(tolerant); err != nil || !hasRecords(dir) {
+		t.Errorf("got %v for a parked result, want a record", err)
+	}
+
+	d.err = nil
+	must(t, write(tolerant))
+	if d.sizes[outputs[0].Stored().Path] == 0 {
+		t.Error("the output of a parked result was not synced")
+	}
+}

@@ -98,8 +98,14 @@ func (ho *holder) retain(launcher wire.NodeID, id wire.BundleID) error {
 	}
 	r.Handover.Primary = launcher
 	r.path = filepath.Join(filepath.Dir(b.record), retainedPrefix+rand.Text())
-	if err := r.encode(j.index); err != nil {
+	if err := r.encode(); err != nil {
 		return err
+	}
+
+	// After an error, the launcher would terminate the instance that has the only copy.
+	// See TestRunKeepsInstanceWithRetainedResult.
+	if err := r.sync(j.index); err != nil {
+		warnUnsynced(ho.log, err)
 	}
 	b.retained = true
 	return os.Remove(b.record)

@@ -119,9 +119,13 @@ type bestEffortDisk struct {
 
 func (d bestEffortDisk) SyncTrees(paths ...string) error {
 	if err := d.Disk.SyncTrees(paths...); err != nil {
-		d.log.Warn("cannot sync retained results, so a power failure may lose them", "error", err)
+		warnUnsynced(d.log, err)
 	}
 	return nil
+}
+
+func warnUnsynced(log *slog.Logger, err error) {
+	log.Warn("cannot sync retained results, so a power failure may lose them", "error", err)
 }
 
 // storeOutputs stores the part of a worker's stdout and stderr that the launcher lacks. Without outputs it records that

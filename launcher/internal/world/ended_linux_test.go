@@ -1,6 +1,7 @@
 package world_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -327,21 +328,29 @@ func TestSessionKeepsInstanceWithResults(t *testing.T) {
 // In the morning the laptop cannot store a result from the hub's instance. The sweep continues at another site, and
 // no longer needs the instance.
 func TestRunKeepsInstanceWithRetainedResult(t *testing.T) {
-	runLong(t, func(w *world.World) {
-		lab := w.Host("lab", 1)
-		sky := w.Cloud("sky", 20*iaas.Dollar, "after = '15s'")
-		sweep := w.Start(world.Job{Tasks: 2, Takes: minute, FirstTakes: 15 * minute})
-		sweep.AwaitRented()
-		sweep.AwaitReady(lab, sky)
-		sweep.AwaitStarts(2)
+	for _, hubSyncFails := range []bool{false, true} {
+		t.Run(fmt.Sprint("hubSyncFails=", hubSyncFails), func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				lab := w.Host("lab", 1)
+				sky := w.Cloud("sky", 20*iaas.Dollar, "after = '15s'")
+				sweep := w.Start(world.Job{Tasks: 2, Takes: minute, FirstTakes: 15 * minute})
+				sweep.AwaitRented()
+				sweep.AwaitReady(lab, sky)
+				sweep.AwaitStarts(2)
 
-		w.Laptop.FailSync(1)
-		w.CloseLaptop(2 * minute)
-		sweep.Wait()
-		sweep.Fetch()
-		sweep.Succeeds()
-		w.Require(sweep.Starts() == 2, "%d tasks have started", sweep.Starts())
-	})
+				if hubSyncFails {
+					head := sky.AwaitHub().Machine()
+					time.AfterFunc(115*second, func() { head.FailSync(1) }) // the hub has stored the result by then
+				}
+				w.Laptop.FailSync(1)
+				w.CloseLaptop(2 * minute)
+				sweep.Wait()
+				sweep.Fetch()
+				sweep.Succeeds()
+				w.Require(sweep.Starts() == 2, "%d tasks have started", sweep.Starts())
+			})
+		})
+	}
 }
 
 // The user presses Ctrl-C before the network is back. The launcher then hears that a worker's pilot has left, before the
