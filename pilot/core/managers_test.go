@@ -156,11 +156,12 @@ func TestWokenHubDelaysTakeOver(t *testing.T) {
 // certainly ended. A pilot that is only silent may have the only copy of a result.
 func TestPilotManagerAwaitsSilentPilot(t *testing.T) {
 	for why, wantReplaced := range map[wire.ReasonCode]bool{
-		wire.ReasonKilled:      true,
-		wire.ReasonSilent:      false,
-		wire.ReasonPilotSilent: false,
-		wire.ReasonUnreachable: false,
-		wire.ReasonOrphaned:    false,
+		wire.ReasonKilled:       true,
+		wire.ReasonDisconnected: true, // a working link has closed, which is how a killed pilot is noticed
+		wire.ReasonSilent:       false,
+		wire.ReasonPilotSilent:  false,
+		wire.ReasonUnreachable:  false,
+		wire.ReasonOrphaned:     false,
 	} {
 		id := jobID("J")
 		now := mono.At(2 * time.Second)

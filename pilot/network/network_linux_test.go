@@ -87,6 +87,9 @@ func TestListenerStartsOnDemand(t *testing.T) {
 while True:
     input(); l = create_server(("", 4715)); print("listens")
     c, _ = l.accept(); l.close(); c.send(b"hello"); c.close()`)
+		if (router{proxy}).ListensOnDemand() {
+			t.Error("connections to an ordinary worker on the same host pass through the router")
+		}
 		proxy.BeforeAccept(func(_ context.Context, port uint16) {
 			if port == 4715 {
 				server.proceed()

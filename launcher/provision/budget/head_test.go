@@ -205,8 +205,11 @@ func TestHasEndedAfterTakeOver(t *testing.T) {
 	b.pass(time.Minute)
 
 	isSecond := func(r iaas.Resource) bool { return r.ID == "1" }
-	terminated := slices.Clone(b.resources)
-	terminated[slices.IndexFunc(terminated, isSecond)].State = iaas.Gone
+	withState := func(state iaas.State) []iaas.Resource {
+		listed := slices.Clone(b.resources)
+		listed[slices.IndexFunc(listed, isSecond)].State = state
+		return listed
+	}
 
 	tests := []struct {
 		name   string
@@ -214,7 +217,8 @@ func TestHasEndedAfterTakeOver(t *testing.T) {
 		want   bool
 	}{
 		{"running", b.resources, false},
-		{"terminated", terminated, true},
+		{"shutting down", withState(iaas.Ending), false},
+		{"terminated", withState(iaas.Gone), true},
 		{"unlisted, while the head runs", slices.DeleteFunc(slices.Clone(b.resources), isSecond), false},
 		{"unlisted, like all others", nil, true},
 	}

@@ -139,7 +139,7 @@ func (planner *Planner) tickAdopted(now time.Time, in *Instance) {
 	}
 }
 
-// HasEnded reports whether the instance with the given ID is known to have ended.
+// HasEnded reports whether the instance with the given ID counts as ended.
 //
 // An earlier launcher's instance may have left the listings already. It counts as ended once no other instance remains,
 // because no hub can then connect it to the run.
