@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -62,6 +63,14 @@ type Report struct {
 
 	// Packages has one entry for each distinct list of packages that workers had.
 	Packages []PackagesReport `json:"packages,omitempty"`
+}
+
+// HasUndelivered reports whether some results of a task or worker were not delivered.
+func (r *Report) HasUndelivered() bool {
+	if r.Sweep != nil && len(r.Sweep.Undelivered) > 0 {
+		return true
+	}
+	return slices.ContainsFunc(r.Workers, func(w WorkerReport) bool { return w.Undelivered != nil })
 }
 
 // SweepReport summarizes a sweep. The result of each task is in the sweep's table, tasks.csv.

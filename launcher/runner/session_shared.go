@@ -73,7 +73,13 @@ func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.Jo
 	}
 	_, used := j.meter.Read(time.Now())
 	r.events.Emit(record.JobCounted{Job: j.name, Used: used})
-	return j.conclude(end, err, sessionSummary{})
+	result := j.conclude(end, err, sessionSummary{})
+
+	isComplete := !j.mayLackResults(end) && !result.Report.HasUndelivered()
+	if isComplete {
+		r.session.ReleaseResults(j.jobID)
+	}
+	return result
 }
 
 // beginCall counts a call of RunJob. It reports false if the session is going down.

@@ -47,11 +47,12 @@ type Session struct {
 
 	history    *record.OverlayHistory
 	saveWanted chan struct{} // see [Session.requestSave]; has a buffer of one
+	complete   completeJobs
 
 	life       context.Context // lifetime of the network; ends last, because the clean-up needs it
 	disconnect context.CancelFunc
 	unwatch    func() bool    // stops watching the context of Open
-	wg         sync.WaitGroup // waits for the node, the listeners, the ticker and saveOnRequest
+	wg         sync.WaitGroup // waits for the node, the listeners, the ticker, saveOnRequest and releaseAfterJobs
 
 	// adding serializes AddSite with the start of Close. The node's loop never takes it.
 	adding    sync.Mutex
@@ -79,6 +80,7 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 		jobs:       jobs,
 		binaryName: rand.Text(),
 		saveWanted: make(chan struct{}, 1),
+		complete:   completeJobs{added: make(chan struct{}, 1)},
 	}
 	s.Supply = newSupply(cfg.Pilots, s.giveUp)
 
@@ -131,6 +133,7 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 	}
 	s.wg.Go(s.tick)
 	s.wg.Go(s.saveOnRequest)
+	s.wg.Go(s.releaseAfterJobs)
 	return s, nil
 }
 
@@ -242,6 +245,8 @@ func (s *Session) Close() {
 	s.Guests.dismiss(ctx)
 	if s.cfg.Keys == nil || len(s.cfg.Keys.Runs()) == 0 {
 		s.provisioner.Discard()
+	} else {
+		s.releaseAtHubs(ctx)
 	}
 	s.provisioner.Clean(ctx, s.Supply.gaveUp())
 	s.stopNode()

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -52,6 +53,7 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		wire.StreamExport:       "launcher",
 		wire.StreamPlatform:     "launcher",
 		wire.StreamStored:       "launcher",
+		wire.StreamRelease:      "launcher",
 		wire.StreamTraffic:      "launcher",
 		wire.StreamTail:         "launcher",
 		wire.StreamOutDir:       "launcher",
@@ -106,6 +108,17 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("roles that reach the handler, by kind of stream (-want +got):\n%s", diff)
+		}
+	})
+}
+
+func TestLargestReleaseIsAccepted(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		release := func(context.Context, transport.Peer, *wire.ReleaseStored) *struct{} { return new(struct{}) }
+		hub := newServer(t, handle(wire.StreamRelease, transport.Handle(release)))
+		request := &wire.ReleaseStored{Jobs: slices.Repeat([]wire.JobID{{0xff, 15: 0xff}}, wire.MaxReleasedJobs)}
+		if _, err := transport.Call[struct{}](t.Context(), hub.caller(t, wire.RoleLauncher), hub.ID(), wire.StreamRelease, request); err != nil {
+			t.Error(err)
 		}
 	})
 }

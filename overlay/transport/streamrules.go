@@ -107,6 +107,13 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   time.Minute, // the hub may have to read thousands of records
 	},
+	wire.StreamRelease: {
+		callers:        launchers,
+		maxRequest:     wire.MaxReleasedJobs*(len(wire.JobID{})+1) + 16,
+		maxReply:       16,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   time.Minute, // as for StreamStored
+	},
 	wire.StreamTraffic: {
 		callers:        launchers,
 		maxRequest:     16,

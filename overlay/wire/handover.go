@@ -107,3 +107,12 @@ type OfferStored struct {
 type Stored struct {
 	Bundles uint32 `cbor:"1,keyasint,omitempty"` // number of the job's bundles that no launcher has released
 }
+
+// MaxReleasedJobs is the maximum number of jobs in a [ReleaseStored].
+const MaxReleasedJobs = 1024
+
+// ReleaseStored is the request on a [StreamRelease]. It asks a hub to remove its copies of the results of ended jobs,
+// because the launcher has stored all those results. The results of a [Retain] remain. The reply is empty.
+type ReleaseStored struct {
+	Jobs []JobID `cbor:"1,keyasint"`
+}

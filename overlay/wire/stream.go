@@ -38,7 +38,8 @@ const (
 	StreamInventory StreamKind = 20 // the list of packages that a pilot has installed for a job, to the launcher
 	StreamPlatform  StreamKind = 21 // asks a pilot for the platform tag of its host; see [PackagesWanted].Platform
 
-	StreamStored StreamKind = 25 // asks a hub to offer the results that are stored on its host; see [OfferStored]
+	StreamStored  StreamKind = 25 // asks a hub to offer the results that are stored on its host; see [OfferStored]
+	StreamRelease StreamKind = 32 // asks a hub to remove the results of complete jobs; see [ReleaseStored]
 
 	StreamTail StreamKind = 26 // asks a pilot for the end of a running task's output; see [TailWanted]
 

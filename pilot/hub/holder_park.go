@@ -123,16 +123,51 @@ func (ho *holder) serveStored(_ context.Context, from transport.Peer, m *wire.Of
 	return &wire.Stored{Bundles: uint32(len(records))}
 }
 
+// releaseStored removes the results of complete jobs from this host, except those that a launcher has asked to retain.
+func (ho *holder) releaseStored(jobs []wire.JobID) {
+	byDir := make(map[string][]*bundleRecord)
+	for _, r := range ho.readRecords(ho.heldRecords()) {
+		if slices.Contains(jobs, r.Handover.Job) && !isRetainedRecord(r.path) {
+			os.Remove(r.path)
+			ho.offered.Delete(r.path)
+			dir := filepath.Dir(r.path)
+			byDir[dir] = append(byDir[dir], r)
+		}
+	}
+
+	for dir, records := range byDir {
+		if !ho.releaseOwnDir(records[0].Handover.Job, dir) {
+			removeDelivered(dir, records) // an earlier hub or a [Stasher] has written the directory
+		}
+	}
+}
+
+// releaseOwnDir reports whether dir belongs to a [heldJob]. If so, the directory is removed as soon as it is unused.
+func (ho *holder) releaseOwnDir(job wire.JobID, dir string) bool {
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
+	for _, j := range ho.jobs[job] {
+		if j.lease.dir == dir {
+			ho.removeIfUnused(j)
+			return true
+		}
+	}
+	return false
+}
+
 // recordsOf returns the records of a job's undelivered results in all directories that this hub can read.
 func (ho *holder) recordsOf(job wire.JobID) []*bundleRecord {
-	paths := ho.parker.results.ParkedRecords(job)
+	records := ho.readRecords(append(ho.heldRecords(), ho.parker.results.ParkedRecords(job)...))
+	return slices.DeleteFunc(records, func(r *bundleRecord) bool { return r.Handover.Job != job })
+}
+
+// heldRecords returns the paths of the records in the session's directories.
+func (ho *holder) heldRecords() (paths []string) {
 	for _, dir := range ho.sessionDirs() {
 		if disk.CheckDir(dir) == nil {
 			paths = append(paths, sessiondir.HeldRecords(dir)...)
 		}
 	}
 	slices.Sort(paths)
-
-	records := ho.readRecords(slices.Compact(paths))
-	return slices.DeleteFunc(records, func(r *bundleRecord) bool { return r.Handover.Job != job })
+	return slices.Compact(paths)
 }

@@ -178,6 +178,7 @@ func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamHandover: transport.HandleStream(h.holder.serveHandover),
 		wire.StreamRetain:   h.agent.RetainHandler(h.holder.park),
 		wire.StreamStored:   transport.Handle(h.serveStored),
+		wire.StreamRelease:  transport.Handle(h.serveRelease),
 		wire.StreamPackages: transport.HandleStream(h.caches.servePackages),
 		wire.StreamExport:   transport.Handle(h.exports.serveExport),
 		wire.StreamOutDir:   transport.Handle(h.outDirs.serveLauncher),
@@ -215,6 +216,17 @@ func (h *Hub) serveStored(ctx context.Context, from transport.Peer, m *wire.Offe
 	select {
 	case <-h.started:
 		return h.holder.serveStored(ctx, from, m)
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// serveRelease waits for Start, like [Hub.serveStored].
+func (h *Hub) serveRelease(ctx context.Context, _ transport.Peer, m *wire.ReleaseStored) *struct{} {
+	select {
+	case <-h.started:
+		h.holder.releaseStored(m.Jobs)
+		return new(struct{})
 	case <-ctx.Done():
 		return nil
 	}

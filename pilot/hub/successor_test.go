@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -241,6 +242,47 @@ func TestResultsOutliveTheirJob(t *testing.T) {
 			h.wantHeld(tt.remain)
 			h.exit()
 			startHub(t, base, "a").wantHeld(tt.remain)
+		})
+	}
+}
+
+// The release of a complete job removes its files, whichever hub has stored them. Those of other jobs and retained
+// results remain.
+func TestReleaseOfCompleteJob(t *testing.T) {
+	endJob := func(h *runningHub) { h.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{heldJobID}}) }
+	otherJob := wire.JobID{2}
+	for name, tt := range map[string]struct {
+		released           wire.JobID
+		replaced, retained bool
+		remain             int
+	}{
+		"own copy":            {released: heldJobID},
+		"earlier hub's copy":  {released: heldJobID, replaced: true},
+		"another job":         {released: otherJob, remain: 2},
+		"one retained result": {released: heldJobID, retained: true, remain: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			base := filepath.Join(t.TempDir(), "base")
+			h := startHub(t, base, "a")
+			h.holdTasks(2)
+			dir := filepath.Dir(sessiondir.HeldRecords(h.dir.Path)[0])
+			if tt.retained {
+				must(t, h.holder.retain(testLauncher.ID, h.held()[0]))
+			}
+			if tt.replaced {
+				h.signal()
+				h = startHub(t, base, "a")
+			}
+			endJob(h)
+
+			h.serveRelease(t.Context(), transport.Peer{}, &wire.ReleaseStored{Jobs: []wire.JobID{tt.released}})
+			if records := sessiondir.HeldRecords(h.dir.Path); len(records) != tt.remain {
+				t.Errorf("the hub has the records %q, want %d", records, tt.remain)
+			}
+			h.storage.removing.Wait()
+			if _, err := os.Stat(dir); (err == nil) != (tt.remain > 0) {
+				t.Errorf("with %d records, the status of their directory is %v", tt.remain, err)
+			}
 		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // The user opens the laptop, sees no progress, and presses Ctrl-C. No cleanup removes the results of the night, whenever
@@ -348,6 +349,37 @@ func TestRunKeepsInstanceWithRetainedResult(t *testing.T) {
 				sweep.Fetch()
 				sweep.Succeeds()
 				w.Require(sweep.Starts() == 2, "%d tasks have started", sweep.Starts())
+			})
+		})
+	}
+}
+
+// The laptop wakes just when a pilot copies a result to its hub, and the job ends before the hub reports that copy. The hub
+// removes it soon. It must not count as an undelivered result of the session's stopped job either.
+func TestSessionReleasesLateCopy(t *testing.T) {
+	const takes = 2 * second
+	for _, stays := range []time.Duration{5 * second, 2 * minute} {
+		t.Run(fmt.Sprint("down after ", stays), func(t *testing.T) {
+			world.Run(t, func(w *world.World) {
+				lab := w.Host("lab", 1)
+				session := w.Up(1)
+				stopped := session.Start(world.Job{Workers: 1, Takes: time.Hour})
+				stopped.AwaitStarts(1)
+				w.Sleep(5 * second)
+				stopped.Interrupt()
+				stopped.Wait()
+
+				l := session.Start(world.Job{Workers: 1, Takes: takes})
+				l.AwaitStarts(1)
+				w.CloseLaptop(takes + job.HandoverDelay)
+				l.Succeeds()
+
+				w.Sleep(stays)
+				if stays > minute {
+					w.Require(len(lab.HeldRecords()) == 0, "the hub still has %q", lab.HeldRecords())
+				}
+				session.Down()
+				requireClean(w, l, lab)
 			})
 		})
 	}

@@ -2,11 +2,13 @@ package world
 
 import (
 	"bytes"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
 // Events returns the events of type T that the user has seen of a job.
@@ -75,6 +77,17 @@ func (s *Site) Jobs() (submitted, active int) {
 func (s *Site) Rented() (n int) {
 	s.w.locked(func() { n = len(s.cloud.instances) })
 	return n
+}
+
+// HeldRecords returns the paths of the records of all results that the site's hubs have on their disks.
+func (s *Site) HeldRecords() (paths []string) {
+	for _, m := range s.Machines() {
+		sessions, _ := filepath.Glob(filepath.Join(m.base(), "*"))
+		for _, dir := range sessions {
+			paths = append(paths, sessiondir.HeldRecords(dir)...)
+		}
+	}
+	return paths
 }
 
 // Stores reports whether a file on the machine contains text.
