@@ -75,11 +75,17 @@ func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.Jo
 	r.events.Emit(record.JobCounted{Job: j.name, Used: used})
 	result := j.conclude(end, err, sessionSummary{})
 
-	isComplete := !j.mayLackResults(end) && !result.Report.HasUndelivered()
-	if isComplete {
+	if !j.cutShort && !j.mayLackResults(end) && endedWithAllResults(end, &result.Report) {
 		r.session.ReleaseResults(j.jobID)
 	}
 	return result
+}
+
+// endedWithAllResults reports whether a job has run to its end, and all its pilots have delivered their results.
+// [jobRun.mayLackResults] is not enough for that, because it is false for every job that cannot be attached.
+func endedWithAllResults(end core.JobEnded, report *record.Report) bool {
+	ranToEnd := end.Outcome == record.OutcomeOK || end.Outcome == record.OutcomeApp
+	return ranToEnd && !end.TimedOut && !report.HasUndelivered()
 }
 
 // beginCall counts a call of RunJob. It reports false if the session is going down.

@@ -24,8 +24,8 @@ const (
 	releaseTimeout = 3 * time.Second // for the requests to all hubs
 )
 
-// completeJobs lists the latest jobs whose results the launcher has stored completely. Each request names them all, so it
-// also covers a hub that was unreachable before. It is safe for concurrent use.
+// completeJobs lists the latest jobs whose results the launcher has stored completely. A failed request is not repeated,
+// but the next one names those jobs again. It is safe for concurrent use.
 type completeJobs struct {
 	added chan struct{} // has a buffer of one
 
