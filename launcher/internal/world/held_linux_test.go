@@ -74,6 +74,29 @@ func TestAttachWaitsForPilotsOfKilledHub(t *testing.T) {
 	}
 }
 
+// While the launcher is dead, one worker's pilot is killed, and the other's host loses power. No pilot can tell the next
+// launcher which network the workers use. It replaces both when it gives up the silent one.
+func TestAttachWithoutRunningWorker(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 3)
+		run := w.Start(world.Job{Workers: 2, Takes: 4 * minute})
+		run.AwaitStarts(2)
+		run.AwaitReady(lab)
+		w.Sleep(10 * second)
+
+		run.Launcher().Kill()
+		w.Sleep(minute)
+		run.Pilot(2).Machine().Crash()
+		w.Sleep(minute)
+		run.Pilot(1).Kill()
+		w.Sleep(3 * minute)
+
+		w.Require(run.Attach(), "the run cannot be taken over")
+		run.Succeeds()
+		w.Require(run.Starts() == 4, "%d starts, want 4", run.Starts())
+	})
+}
+
 // A pilot is killed at night, after it has written results to the output directory at its site. They count.
 func TestPilotIsLostAfterWritingToSite(t *testing.T) {
 	jobs := map[string]world.Job{

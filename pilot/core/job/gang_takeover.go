@@ -179,7 +179,16 @@ func (t *takeover) mayGrant() bool {
 	if !t.acting() {
 		return false
 	}
-	if t == nil || !t.p.IsManager() {
+	if t == nil {
+		return true
+	}
+
+	// Without this, a replacement would be granted without a network, and would never start.
+	// See TestAttachWithoutRunningWorker.
+	if t.isNetworkUnknown() {
+		return false
+	}
+	if !t.p.IsManager() {
 		return true
 	}
 
@@ -189,6 +198,14 @@ func (t *takeover) mayGrant() bool {
 		return false
 	}
 	return !slices.ContainsFunc(t.p.ranks.open, t.needsLauncher)
+}
+
+// isNetworkUnknown reports whether inherited workers may be running in a network that none of them has reported yet.
+// A launcher's record does not name the network. It is chosen again once those workers are lost.
+func (t *takeover) isNetworkUnknown() bool {
+	p := t.p
+	needsNetwork := p.spec.Program.Network != ""
+	return needsNetwork && p.network.kind == "" && p.ranks.has(rankGranted, rankRunning)
 }
 
 // needsLauncher reports whether the next attempt of rank i must continue from files that only the launcher can
