@@ -36,6 +36,9 @@ type completeJobs struct {
 func (c *completeJobs) add(id wire.JobID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if slices.Contains(c.ids, id) {
+		return
+	}
 	if len(c.ids) == wire.MaxReleasedJobs {
 		c.ids = c.ids[1:]
 	}
@@ -54,7 +57,7 @@ func (c *completeJobs) list() []wire.JobID {
 }
 
 // ReleaseResults lets the hubs remove their copies of the results of an ended job. The caller must have stored all results
-// of that job. ReleaseResults does not block.
+// of that job. ReleaseResults does not block, and may be called repeatedly.
 func (s *Session) ReleaseResults(id wire.JobID) { s.complete.add(id) }
 
 // releaseAfterJobs asks the hubs for a release some time after jobs have completed, until the session ends.

@@ -385,6 +385,40 @@ func TestSessionReleasesLateCopy(t *testing.T) {
 	}
 }
 
+// The user presses Ctrl-C and closes the laptop, so the pilot copies the stopped worker's result to its hub. The launcher
+// later downloads that result from the pilot. The copy must not count as an undelivered result.
+func TestStoppedJobReleasesCopy(t *testing.T) {
+	stopAndSleep := func(w *world.World, l *world.Launch) {
+		pilot := l.Pilot(1)
+		w.Sleep(5 * second)
+		go pilot.Pause(2 * second) // the worker ends after the laptop is closed
+		w.Sleep(second)
+		l.Interrupt()
+		w.Sleep(second / 2)
+		w.CloseLaptop(2 * job.HandoverDelay)
+		l.Wait()
+	}
+
+	t.Run("run", func(t *testing.T) {
+		world.Run(t, func(w *world.World) {
+			w.Host("lab", 1)
+			l := w.Start(world.Job{Workers: 1, Takes: time.Hour})
+			stopAndSleep(w, l)
+			l.LeavesNothing()
+		})
+	})
+	t.Run("session", func(t *testing.T) {
+		world.Run(t, func(w *world.World) {
+			lab := w.Host("lab", 1)
+			session := w.Up(1)
+			l := session.Start(world.Job{Workers: 1, Takes: time.Hour})
+			stopAndSleep(w, l)
+			session.Down()
+			requireClean(w, l, lab)
+		})
+	})
+}
+
 // The user presses Ctrl-C before the network is back. The launcher then hears that a worker's pilot has left, before the
 // hub reports its copy of the result.
 func TestWorkerIsLostDuringStop(t *testing.T) {

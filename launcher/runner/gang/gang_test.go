@@ -133,3 +133,44 @@ func TestWhyARestartGetsNoFiles(t *testing.T) {
 		golden.Check(t, savedAt, r.whyNoFiles(2, savedAt, "lab"))
 	}
 }
+
+// The hubs remove their copies of a stopped job's results only if this launcher has stored those of every attempt.
+func TestStoredAll(t *testing.T) {
+	type download struct {
+		rank, attempt uint32
+		save          bool
+		err           error
+	}
+	first := download{rank: 0, attempt: 1}
+
+	for name, tt := range map[string]struct {
+		restarted bool // rank 1 has had a second attempt
+		downloads []download
+		want      bool
+	}{
+		"all workers":         {downloads: []download{first, {rank: 1, attempt: 1}}, want: true},
+		"one worker twice":    {downloads: []download{first, first}},
+		"failed download":     {downloads: []download{first, {rank: 1, attempt: 1, err: io.ErrUnexpectedEOF}}},
+		"files for a restart": {downloads: []download{first, {rank: 1, attempt: 1, save: true}}},
+		"lost attempt":        {restarted: true, downloads: []download{first, {rank: 1, attempt: 2}}},
+		"later attempt":       {restarted: true, downloads: []download{first, {rank: 1, attempt: 1}}},
+	} {
+		r := &run{unstored: newUnstored(2)}
+		if tt.restarted {
+			var e core.WorkerChanged
+			e.Key = wire.Key{Rank: 1, Attempt: 2}
+			e.Change = job.Granted
+			r.earlier = earlierWorkers{1: {Attempt: e.Key.Bundle().Worker}} // so that the restart needs no files
+			r.Event(e)
+		}
+		for _, d := range tt.downloads {
+			c := core.Collect{Save: d.save}
+			c.Bundle.Worker = &wire.WorkerEnd{Attempt: wire.Attempt{Rank: d.rank, Attempt: d.attempt}}
+			r.unstored.downloaded(c, d.err)
+		}
+
+		if got := r.StoredAll(); got != tt.want {
+			t.Errorf("%s: got %t, want %t", name, got, tt.want)
+		}
+	}
+}
