@@ -287,6 +287,18 @@ func TestReleaseOfCompleteJob(t *testing.T) {
 	}
 }
 
+// An earlier hub's job may never be announced again. The wait for it ends when its results are released.
+func TestInheritingEndsWithRelease(t *testing.T) {
+	h := startHub(t, filepath.Join(t.TempDir(), "base"), "a")
+	h.holdTasks(1)
+	records := h.holder.recordsOf(heldJobID)
+	records[0].Handover.Job = wire.JobID{2}
+	h.holder.releaseStored([]wire.JobID{heldJobID})
+
+	defer time.AfterFunc(time.Minute, h.exit).Stop()
+	must(t, h.holder.inherit(filepath.Dir(records[0].path), records))
+}
+
 // A launcher releases a bundle that it could not store, after it has asked the hub to retain it. No hub may offer that
 // bundle to the same launcher again.
 func TestRetainedResultsWaitForNextLauncher(t *testing.T) {
