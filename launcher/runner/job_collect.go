@@ -42,11 +42,6 @@ func (j *jobRun) mayLackResults(end core.JobEnded) bool {
 
 // recordEnd removes an ended job from the session's keys, or marks it as ended if its sites may have results.
 func (r *Runner) recordEnd(j *jobRun, end core.JobEnded) {
-	// The cleanup would take a hub's spare copy for an undelivered result. See TestStoppedJobReleasesCopy.
-	if j.run.StoredAll() {
-		r.session.ReleaseResults(j.jobID)
-	}
-
 	if !j.mayLackResults(end) {
 		r.forgetJob(j.name)
 		return

@@ -77,6 +77,8 @@ func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.Jo
 
 	if !j.cutShort && !j.mayLackResults(end) && endedWithAllResults(end, &result.Report) {
 		r.session.ReleaseResults(j.jobID)
+	} else {
+		r.session.ReleaseWorkers(j.run.StoredWorkers())
 	}
 	return result
 }

@@ -47,7 +47,7 @@ type Session struct {
 
 	history    *record.OverlayHistory
 	saveWanted chan struct{} // see [Session.requestSave]; has a buffer of one
-	complete   completeJobs
+	releases   releases
 
 	life       context.Context // lifetime of the network; ends last, because the clean-up needs it
 	disconnect context.CancelFunc
@@ -80,7 +80,7 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 		jobs:       jobs,
 		binaryName: rand.Text(),
 		saveWanted: make(chan struct{}, 1),
-		complete:   completeJobs{added: make(chan struct{}, 1)},
+		releases:   releases{added: make(chan struct{}, 1)},
 	}
 	s.Supply = newSupply(cfg.Pilots, s.giveUp)
 

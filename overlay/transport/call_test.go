@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"net"
 	"os"
 	"slices"
@@ -116,7 +117,11 @@ func TestLargestReleaseIsAccepted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		release := func(context.Context, transport.Peer, *wire.ReleaseStored) *struct{} { return new(struct{}) }
 		hub := newServer(t, handle(wire.StreamRelease, transport.Handle(release)))
-		request := &wire.ReleaseStored{Jobs: slices.Repeat([]wire.JobID{{0xff, 15: 0xff}}, wire.MaxReleasedJobs)}
+		w := wire.StoredWorker{Job: wire.JobID{1}, Attempt: wire.Attempt{Rank: math.MaxUint32, Attempt: math.MaxUint32}, Root: wire.Digest{1}}
+		request := &wire.ReleaseStored{
+			Jobs:    slices.Repeat([]wire.JobID{w.Job}, wire.MaxReleased),
+			Workers: slices.Repeat([]wire.StoredWorker{w}, wire.MaxReleased),
+		}
 		if _, err := transport.Call[struct{}](t.Context(), hub.caller(t, wire.RoleLauncher), hub.ID(), wire.StreamRelease, request); err != nil {
 			t.Error(err)
 		}

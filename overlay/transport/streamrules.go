@@ -109,7 +109,7 @@ var streamRules = map[wire.StreamKind]streamRule{
 	},
 	wire.StreamRelease: {
 		callers:        launchers,
-		maxRequest:     wire.MaxReleasedJobs*(len(wire.JobID{})+1) + 16,
+		maxRequest:     wire.MaxReleased * 128,
 		maxReply:       16,
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   time.Minute, // as for StreamStored

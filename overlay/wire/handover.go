@@ -1,6 +1,9 @@
 package wire
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // KindHandover is the kind of [Handover], with which a pilot starts to transfer results to its hub.
 const KindHandover Kind = 0x27
@@ -108,11 +111,33 @@ type Stored struct {
 	Bundles uint32 `cbor:"1,keyasint,omitempty"` // number of the job's bundles that no launcher has released
 }
 
-// MaxReleasedJobs is the maximum number of jobs in a [ReleaseStored].
-const MaxReleasedJobs = 1024
+// MaxReleased is the maximum length of each list in a [ReleaseStored].
+const MaxReleased = 1024
 
-// ReleaseStored is the request on a [StreamRelease]. It asks a hub to remove its copies of the results of ended jobs,
-// because the launcher has stored all those results. The results of a [Retain] remain. The reply is empty.
+// ReleaseStored is the request on a [StreamRelease]. It asks a hub to remove its copies of results of ended jobs,
+// because the launcher has stored those results. The results of a [Retain] remain. The reply is empty.
 type ReleaseStored struct {
-	Jobs []JobID `cbor:"1,keyasint"`
+	Jobs    []JobID        `cbor:"1,keyasint,omitempty"` // all their results are released
+	Workers []StoredWorker `cbor:"2,keyasint,omitempty"`
+}
+
+// Covers reports whether m releases a bundle of a job.
+func (m *ReleaseStored) Covers(job JobID, b *Bundle) bool {
+	if slices.Contains(m.Jobs, job) {
+		return true
+	}
+	return b.Worker != nil && slices.Contains(m.Workers, b.StoredWorker(job))
+}
+
+// A StoredWorker identifies the results of one attempt of a worker. It includes the digest of the files, because a
+// launcher and a hub that cannot reach each other may give two attempts the same number.
+type StoredWorker struct {
+	Job     JobID   `cbor:"1,keyasint"`
+	Attempt Attempt `cbor:"2,keyasint"`
+	Root    Digest  `cbor:"3,keyasint,omitzero"`
+}
+
+// StoredWorker returns the identity of b, which must have the results of a worker of job.
+func (b *Bundle) StoredWorker(job JobID) StoredWorker {
+	return StoredWorker{Job: job, Attempt: b.Worker.Attempt, Root: b.Root}
 }

@@ -39,7 +39,7 @@ const (
 	StreamPlatform  StreamKind = 21 // asks a pilot for the platform tag of its host; see [PackagesWanted].Platform
 
 	StreamStored  StreamKind = 25 // asks a hub to offer the results that are stored on its host; see [OfferStored]
-	StreamRelease StreamKind = 32 // asks a hub to remove the results of complete jobs; see [ReleaseStored]
+	StreamRelease StreamKind = 32 // asks a hub to remove results that the launcher has stored; see [ReleaseStored]
 
 	StreamTail StreamKind = 26 // asks a pilot for the end of a running task's output; see [TailWanted]
 

@@ -123,11 +123,11 @@ func (ho *holder) serveStored(_ context.Context, from transport.Peer, m *wire.Of
 	return &wire.Stored{Bundles: uint32(len(records))}
 }
 
-// releaseStored removes the results of complete jobs from this host, except those that a launcher has asked to retain.
-func (ho *holder) releaseStored(jobs []wire.JobID) {
+// releaseStored removes the results that m names from this host, except those that a launcher has asked to retain.
+func (ho *holder) releaseStored(m *wire.ReleaseStored) {
 	byDir := make(map[string][]*bundleRecord)
 	for _, r := range ho.readRecords(ho.heldRecords()) {
-		if slices.Contains(jobs, r.Handover.Job) && !isRetainedRecord(r.path) {
+		if m.Covers(r.Handover.Job, &r.Handover.Bundle) && !isRetainedRecord(r.path) {
 			os.Remove(r.path)
 			ho.offered.Delete(r.path)
 			dir := filepath.Dir(r.path)

@@ -225,7 +225,7 @@ func (h *Hub) serveStored(ctx context.Context, from transport.Peer, m *wire.Offe
 func (h *Hub) serveRelease(ctx context.Context, _ transport.Peer, m *wire.ReleaseStored) *struct{} {
 	select {
 	case <-h.started:
-		h.holder.releaseStored(m.Jobs)
+		h.holder.releaseStored(m)
 		return new(struct{})
 	case <-ctx.Done():
 		return nil

@@ -293,7 +293,7 @@ func TestInheritingEndsWithRelease(t *testing.T) {
 	h.holdTasks(1)
 	records := h.holder.recordsOf(heldJobID)
 	records[0].Handover.Job = wire.JobID{2}
-	h.holder.releaseStored([]wire.JobID{heldJobID})
+	h.holder.releaseStored(&wire.ReleaseStored{Jobs: []wire.JobID{heldJobID}})
 
 	defer time.AfterFunc(time.Minute, h.exit).Stop()
 	must(t, h.holder.inherit(filepath.Dir(records[0].path), records))

@@ -419,6 +419,35 @@ func TestStoppedJobReleasesCopy(t *testing.T) {
 	})
 }
 
+// A hub restarts a worker at night. The user presses Ctrl-C when the launcher has heard only of the first attempt. The
+// release of that attempt must spare the result of the second.
+func TestReleaseSparesUnknownAttempt(t *testing.T) {
+	const night = 10*minute + 50*second
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2, "walltime = '8m'")
+		session := w.Up(1)
+		l := session.Start(world.Job{Workers: 1, Takes: 10 * minute, Checkpoint: true})
+		l.AwaitStarts(1)
+		l.AwaitReady(das)
+		w.Sleep(10 * second)
+
+		morning := w.Elapsed() + night
+		go func() {
+			l.AwaitFinishes(1)
+			l.Pilot(2).Pause(morning - w.Elapsed() + 4*second)
+		}()
+		w.CloseLaptop(night)
+		w.Sleep(second)
+		l.Interrupt()
+		l.Wait()
+
+		w.Sleep(3 * minute)
+		w.Require(len(das.HeldRecords()) > 0, "the hub has removed the result")
+		session.Down()
+		l.Fetch()
+	})
+}
+
 // The user presses Ctrl-C before the network is back. The launcher then hears that a worker's pilot has left, before the
 // hub reports its copy of the result.
 func TestWorkerIsLostDuringStop(t *testing.T) {

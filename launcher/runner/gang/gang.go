@@ -87,7 +87,6 @@ func (d workerDirs) Enter(ctx context.Context, env kind.Env) kind.Run {
 		},
 	}
 	r.collections = newCollections(env.Record.Path, env.Log)
-	r.unstored = newUnstored(d.job.Workers)
 	if !env.Resumable && !env.OnlyCollects {
 		return r
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -134,43 +135,30 @@ func TestWhyARestartGetsNoFiles(t *testing.T) {
 	}
 }
 
-// The hubs remove their copies of a stopped job's results only if this launcher has stored those of every attempt.
-func TestStoredAll(t *testing.T) {
-	type download struct {
-		rank, attempt uint32
-		save          bool
-		err           error
-	}
-	first := download{rank: 0, attempt: 1}
-
+// A hub removes its copy of a stopped worker's results only if this launcher has stored them completely.
+func TestStoredWorkers(t *testing.T) {
+	attempt := wire.Attempt{Attempt: 1}
 	for name, tt := range map[string]struct {
-		restarted bool // rank 1 has had a second attempt
-		downloads []download
-		want      bool
+		save    bool
+		missing string
+		err     error
+		want    int
 	}{
-		"all workers":         {downloads: []download{first, {rank: 1, attempt: 1}}, want: true},
-		"one worker twice":    {downloads: []download{first, first}},
-		"failed download":     {downloads: []download{first, {rank: 1, attempt: 1, err: io.ErrUnexpectedEOF}}},
-		"files for a restart": {downloads: []download{first, {rank: 1, attempt: 1, save: true}}},
-		"lost attempt":        {restarted: true, downloads: []download{first, {rank: 1, attempt: 2}}},
-		"later attempt":       {restarted: true, downloads: []download{first, {rank: 1, attempt: 1}}},
+		"complete":            {want: 1},
+		"failed download":     {err: io.ErrUnexpectedEOF},
+		"retained files":      {err: new(agent.RetainError)},
+		"missing stdout":      {missing: "the disk was full"},
+		"files for a restart": {save: true},
 	} {
-		r := &run{unstored: newUnstored(2)}
-		if tt.restarted {
-			var e core.WorkerChanged
-			e.Key = wire.Key{Rank: 1, Attempt: 2}
-			e.Change = job.Granted
-			r.earlier = earlierWorkers{1: {Attempt: e.Key.Bundle().Worker}} // so that the restart needs no files
-			r.Event(e)
-		}
-		for _, d := range tt.downloads {
-			c := core.Collect{Save: d.save}
-			c.Bundle.Worker = &wire.WorkerEnd{Attempt: wire.Attempt{Rank: d.rank, Attempt: d.attempt}}
-			r.unstored.downloaded(c, d.err)
-		}
+		c := newCollections(t.TempDir(), slog.New(slog.DiscardHandler))
+		c.put(collection{Attempt: attempt, Missing: tt.missing})
 
-		if got := r.StoredAll(); got != tt.want {
-			t.Errorf("%s: got %t, want %t", name, got, tt.want)
+		download := core.Collect{Save: tt.save, Bundle: wire.WorkerBundle(attempt, wire.Result{})}
+		if err := c.collected(download, nil, tt.err); !errors.Is(err, tt.err) {
+			t.Errorf("%s: got the error %v, want %v", name, err, tt.err)
+		}
+		if got := c.storedWorkers(); len(got) != tt.want {
+			t.Errorf("%s: got the workers %v, want %d", name, got, tt.want)
 		}
 	}
 }

@@ -30,7 +30,6 @@ type run struct {
 	sites    map[string]bool // the sites that have had workers
 
 	collections *collections
-	unstored    *unstored
 	saver       *saver         // nil if the job cannot be taken over while it runs
 	earlier     earlierWorkers // nil unless the job is taken over; never changes
 
@@ -169,7 +168,6 @@ func (r *run) Event(event core.Event) {
 
 	switch e.Change {
 	case job.Granted:
-		r.unstored.add(e.Key.Bundle().Worker)
 		if e.Key.Attempt > 1 && !r.earlier.wasGranted(e.Key) {
 			r.restarts.restarted(e)
 		}
@@ -186,9 +184,7 @@ func (r *run) Event(event core.Event) {
 
 func (r *run) Collect(ctx context.Context, c core.Collect) error {
 	err := r.env.Outputs.Collect(ctx, c)
-	err = r.collections.collected(c, r.env.Outputs.Undelivered(c.ID().Key()), err)
-	r.unstored.downloaded(c, err)
-	return err
+	return r.collections.collected(c, r.env.Outputs.Undelivered(c.ID().Key()), err)
 }
 
 func (r *run) OutputMissing(a wire.Attempt, text string) {
@@ -220,7 +216,7 @@ func (r *run) Close() {
 
 func (*run) HasUnstarted() bool { return false }
 
-func (r *run) StoredAll() bool { return r.unstored.isEmpty() }
+func (r *run) StoredWorkers() []wire.StoredWorker { return r.collections.storedWorkers() }
 
 // Placement counts the workers as local only if all of them ran here, because they can send each other files.
 func (r *run) Placement(localSites []string) (kind.Placement, bool) {

@@ -146,6 +146,7 @@ type collections struct {
 
 	mu        sync.Mutex
 	byAttempt map[wire.Attempt]collection
+	stored    []wire.StoredWorker // this launcher's complete downloads, also of stopped workers
 }
 
 // newCollections returns the collections of the job with the given state directory.
@@ -179,6 +180,10 @@ func (c *collections) load() (list []collection, err error) {
 
 // collected records that a download has ended with err. It returns the error for the launcher's node.
 func (c *collections) collected(download core.Collect, undelivered *record.Undelivered, err error) error {
+	if err == nil && !download.Save {
+		c.addStored(download.Bundle.StoredWorker(download.Job))
+	}
+
 	worker := download.Bundle.Worker
 	exit := worker.Result.Exit
 	retained, _ := errors.AsType[*agent.RetainError](err)
@@ -204,6 +209,21 @@ func (c *collections) collected(download core.Collect, undelivered *record.Undel
 		return &agent.RetainError{Reason: entry.Missing}
 	}
 	return nil
+}
+
+// addStored records a successful download, unless a part of the worker's stdout or stderr is missing.
+func (c *collections) addStored(w wire.StoredWorker) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byAttempt[w.Attempt].Missing == "" {
+		c.stored = append(c.stored, w)
+	}
+}
+
+func (c *collections) storedWorkers() []wire.StoredWorker {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.stored)
 }
 
 func (c *collections) get(a wire.Attempt) collection {

@@ -159,9 +159,8 @@ type Run interface {
 	// normally.
 	HasUnstarted() bool
 
-	// StoredAll reports whether this launcher is known to have stored the results of every attempt. That is possible even
-	// if the job was stopped.
-	StoredAll() bool
+	// StoredWorkers returns the attempts whose results this launcher has stored completely.
+	StoredWorkers() []wire.StoredWorker
 
 	// Placement returns what "--out ." needs to know of a closed job, given the names of the sites on this machine. It
 	// reports false if the results must not be moved yet.

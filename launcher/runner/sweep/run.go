@@ -416,8 +416,8 @@ func (r *Run) Close() {
 // HasUnstarted implements [kind.Run]. A sweep leaves tasks after too many failures.
 func (r *Run) HasUnstarted() bool { return r.table.dir.Count(tasks.Waiting) > 0 }
 
-// StoredAll implements [kind.Run]. It reports false, because the launcher does not see every attempt of a task.
-func (*Run) StoredAll() bool { return false }
+// StoredWorkers implements [kind.Run]. The results of a sweep belong to its tasks, so it returns nil.
+func (*Run) StoredWorkers() []wire.StoredWorker { return nil }
 
 // Placement implements [kind.Run]. The results are moved only after all tasks have ended.
 func (r *Run) Placement(localSites []string) (kind.Placement, bool) {

@@ -201,7 +201,7 @@ func (t *takeover) mayGrant() bool {
 }
 
 // isNetworkUnknown reports whether inherited workers may be running in a network that none of them has reported yet.
-// A launcher's record does not name the network. It is chosen again once those workers are lost.
+// A launcher's record does not name the network. A new network is chosen once those workers are lost.
 func (t *takeover) isNetworkUnknown() bool {
 	p := t.p
 	needsNetwork := p.spec.Program.Network != ""
