@@ -121,12 +121,12 @@ type ReleaseStored struct {
 	Workers []StoredWorker `cbor:"2,keyasint,omitempty"`
 }
 
-// Covers reports whether m releases a bundle of a job.
-func (m *ReleaseStored) Covers(job JobID, b *Bundle) bool {
-	if slices.Contains(m.Jobs, job) {
+// Covers reports whether r releases a bundle of a job.
+func (r *ReleaseStored) Covers(job JobID, b *Bundle) bool {
+	if slices.Contains(r.Jobs, job) {
 		return true
 	}
-	return b.Worker != nil && slices.Contains(m.Workers, b.StoredWorker(job))
+	return b.Worker != nil && slices.Contains(r.Workers, b.StoredWorker(job))
 }
 
 // A StoredWorker identifies the results of one attempt of a worker. It includes the digest of the files, because a
