@@ -35,6 +35,7 @@ type Behavior struct {
 	Unlisted     bool // listings omit instances, as they may during [iaas.Lag]
 
 	ClockAhead time.Duration // difference between the provider's clock and this machine's
+	Price      iaas.Money    // replaces [Price], unless it is 0
 	Refusal    iaas.Cause    // why orders are refused
 
 	ListErr   error
@@ -138,7 +139,7 @@ func (l *login) Describe(context.Context, iaas.Query) (iaas.Catalogue, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return iaas.Catalogue{
-		Types:   []iaas.Type{{Name: "small", Arch: "amd64", Cores: 1, Memory: 8 << 30, Price: Price}},
+		Types:   []iaas.Type{{Name: "small", Arch: "amd64", Cores: 1, Memory: 8 << 30, Price: cmp.Or(l.behavior.Price, Price)}},
 		Images:  map[string]iaas.Image{"amd64": {ID: "image"}},
 		Subnets: []string{"subnet"},
 		Fees:    iaas.Fees{Out: iaas.Cent},

@@ -347,6 +347,28 @@ func TestTrialRentsOneInstanceBriefly(t *testing.T) {
 	})
 }
 
+// The job of a trial still wants a worker when the instance ends, and the cap may pay for another.
+func TestTrialDoesNotReplaceItsInstance(t *testing.T) {
+	for name, end := range map[string]func(w *world, id string){
+		"listed as ended": func(w *world, id string) { must(w.t, w.provider.Terminate(id)) },
+		"pilot gone":      func(w *world, id string) { w.endPilot(id, wire.ReasonReportedGone) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.account.Trial = &Trial{Concluded: func() {}}
+				w.site.Cloud.Rules.Firewalls = []string{"existing"}
+				w.provider.Set(cloudtest.Behavior{Price: iaas.Cent}) // the cap is rounded up to whole cents
+				must(t, w.start(1))
+				id := w.want(1, 1)[0]
+
+				end(w, id)
+				pass(time.Minute)
+				w.want(1, 0)
+			})
+		})
+	}
+}
+
 // A fleet that is not removed may still start instances, for which no money would be reserved.
 func TestFailedRemovalOfFleetIsRepeated(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {

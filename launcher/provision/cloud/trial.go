@@ -48,6 +48,7 @@ type Trial struct {
 	Concluded func()
 
 	mu        sync.Mutex
+	started   bool // a listing has shown the instance
 	expired   bool // the fleet's expiry time has passed
 	concluded bool
 	expiry    finding
@@ -79,6 +80,7 @@ func (*Trial) configure(cfg *budget.Config) {
 func (t *Trial) observe(now time.Time, in iaas.Resource, o iaas.Order) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.started = true
 	if len(in.Firewalls) > 0 {
 		t.firewalls = strings.Join(slices.Sorted(slices.Values(in.Firewalls)), ", ")
 		t.ordered = strings.Join(slices.Sorted(slices.Values(o.Firewalls())), ", ")
@@ -98,6 +100,13 @@ func (t *Trial) observe(now time.Time, in iaas.Resource, o iaas.Order) {
 	default:
 		t.conclude(finding{proved: fmt.Sprintf("the provider terminated the on-demand instance within %s of its fleet's expiry", format.FormatDuration(late+time.Second))})
 	}
+}
+
+// hasStarted reports whether the trial has had its instance.
+func (t *Trial) hasStarted() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.started
 }
 
 func notEnforced(why string) error {
