@@ -45,6 +45,9 @@ type Behavior struct {
 	// BeforeLaunch is called when an order arrives. It may block.
 	BeforeLaunch func(context.Context, iaas.Order)
 
+	// BeforeRemove is called when a request for a removal arrives. It must not call the provider.
+	BeforeRemove func(context.Context, []iaas.Resource)
+
 	// Boot is called for each new instance, and returns its address. It must not call the provider.
 	Boot func(id string, o iaas.Order) netip.Addr
 }
@@ -238,6 +241,10 @@ func (l *login) List(ctx context.Context, f iaas.Filter) (iaas.Listing, error) {
 func (l *login) Remove(ctx context.Context, list []iaas.Resource) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.behavior.BeforeRemove != nil {
+		l.behavior.BeforeRemove(ctx, list)
+	}
+
 	err := cmp.Or(ctx.Err(), l.behavior.RemoveErr)
 	if err != nil {
 		return err

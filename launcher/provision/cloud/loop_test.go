@@ -347,6 +347,30 @@ func TestTrialRentsOneInstanceBriefly(t *testing.T) {
 	})
 }
 
+// Without the reply, the cleanup would take a removed resource for one that is not listed yet, and wait for minutes.
+func TestInterruptWaitsForPendingRemoval(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		interrupted := false
+		w.provider.Set(cloudtest.Behavior{BeforeRemove: func(ctx context.Context, list []iaas.Resource) {
+			if list[0].Kind == iaas.KindFleet {
+				w.cancel()
+				interrupted = true
+				if ctx.Err() != nil {
+					t.Error("the interrupt has cancelled the pending request")
+				}
+			}
+		}})
+		must(t, w.start(1))
+		must(t, w.provider.Terminate(w.want(1, 1)[0]))
+		pass(2 * time.Minute)
+
+		if !interrupted {
+			t.Error("the fleet was not removed")
+		}
+		w.finishClean()
+	})
+}
+
 // The job of a trial still wants a worker when the instance ends, and the cap may pay for another.
 func TestTrialDoesNotReplaceItsInstance(t *testing.T) {
 	for name, end := range map[string]func(w *world, id string){
