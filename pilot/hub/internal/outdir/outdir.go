@@ -5,6 +5,7 @@
 //	task-7/                                the complete results of one attempt
 //	failed/task-8/                         the files of a task that has failed or was stopped
 //	replaced/task-7/                       the results of an earlier run, which those in task-7 have replaced
+//	replaced/before-RUN/worker-0/          the results of an earlier run of a single command
 //	runs/RUN/                              marks the directory as that of the run
 //	.zorilla-part/JOB/tmp/                 downloads in progress, and results that are being removed
 //	.zorilla-part/JOB/sets/KEY/files/6/    the results of the task with index 6, complete and synced, until they are placed
@@ -131,7 +132,13 @@ func (d *Dir) claim(runs []string) error {
 		return ErrOccupied
 	}
 
+	// The mark comes last, so that the replacement of a killed hub moves the rest, and never this run's results.
 	mark := path.Join(runsName, d.Run)
+	if isOurs && !d.exists(mark) {
+		if err := d.setWorkersAside(); err != nil {
+			return staging.DestinationError(err)
+		}
+	}
 	if err := d.umask.MkdirAll(d.root, mark, 0o777); err != nil {
 		return staging.DestinationError(err)
 	}
@@ -141,6 +148,26 @@ func (d *Dir) claim(runs []string) error {
 		return ErrOccupied
 	}
 	return nil
+}
+
+// setWorkersAside moves the results of an earlier run of a single command to replaced/. Otherwise a worker that
+// delivers nothing would seem to have the old results, with the logs of the new run.
+func (d *Dir) setWorkersAside() error {
+	workers, err := fs.Glob(d.root.FS(), workerPrefix+"*")
+	if err != nil || len(workers) == 0 {
+		return err
+	}
+
+	aside := path.Join(replacedName, "before-"+d.Run)
+	if err := d.umask.MkdirAll(d.root, aside, 0o777); err != nil {
+		return err
+	}
+	for _, name := range workers {
+		if err := d.root.Rename(name, path.Join(aside, name)); err != nil {
+			return err
+		}
+	}
+	return d.sync(aside, replacedName, ".")
 }
 
 // createPart creates the job's temporary directories, and removes the incomplete downloads of an earlier hub.
@@ -429,13 +456,13 @@ func (d *Dir) clearFailed(name string) {
 	}
 }
 
-// earlierPath returns the path to which a directory moves when it is replaced. That is in replaced/ for a task, unless
-// the task has failed and has only its output. Otherwise it is trash.
+// earlierPath returns the path to which a directory moves when it is replaced. That is in replaced/, unless it is of
+// a task that has failed and has only its output. Then it is trash.
 func (d *Dir) earlierPath(name, trash string) (string, error) {
 	entries, err := fs.ReadDir(d.root.FS(), name)
 	isOther := func(e fs.DirEntry) bool { return e.Name() != "stdout" && e.Name() != "stderr" }
 	hasOnlyOutput := err == nil && !slices.ContainsFunc(entries, isOther)
-	if !d.sweep || (path.Dir(name) == wire.OutFailedDir && hasOnlyOutput) {
+	if path.Dir(name) == wire.OutFailedDir && hasOnlyOutput {
 		return trash, nil
 	}
 

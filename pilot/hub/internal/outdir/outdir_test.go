@@ -280,3 +280,28 @@ func TestFailedTaskIsKeptApart(t *testing.T) {
 	wantEntries(t, path, "replaced", "runs", "task-7")
 	wantEntries(t, filepath.Join(path, "replaced"), "failed-task-7", "task-7")
 }
+
+// A single command is repeated. Its earlier results are kept, even those of a worker that delivers nothing this time.
+func TestRepeatedCommandKeepsEarlierResults(t *testing.T) {
+	skip.UnlessShell(t)
+	path := t.TempDir()
+	for _, dir := range []string{"runs/first", "worker-0/old", "worker-7/old"} {
+		must(t, os.MkdirAll(filepath.Join(path, dir), 0o700))
+	}
+	reopen := func() *outdir.Dir {
+		d, err := outdir.Open(wire.JobID{1}, &wire.OpenOut{Path: path, Runs: []string{"second", "first"}}, 0, disk.SyncTrees)
+		must(t, err)
+		t.Cleanup(d.Close)
+		return d
+	}
+
+	d := reopen()
+	must(t, os.MkdirAll(filepath.Join(path, "worker-7", "by-hand"), 0o700))
+	set, _ := store(t, d, true, "echo >new")
+	must(t, d.Place(set), reopen().End(t.Context(), staging.Request{}))
+
+	wantEntries(t, path, "replaced", "runs", "worker-7")
+	wantEntries(t, filepath.Join(path, "replaced", "before-second"), "worker-0", "worker-7")
+	wantEntries(t, filepath.Join(path, "replaced", "before-second", "worker-7"), "old")
+	wantEntries(t, filepath.Join(path, "replaced", "worker-7"), "by-hand")
+}
