@@ -62,7 +62,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	info, err := chosenRun(c, state, anyRun)
+	info, err := chosenRun(c, state)
 	if err == nil && !c.Args().Present() && hasEnded(info) {
 		// The newest run has ended, but its session was killed and has unfinished jobs to take over.
 		if session, err := state.Run(info.Session); err == nil && record.Resumable(session) {

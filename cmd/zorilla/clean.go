@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -26,8 +27,8 @@ const cleanHelp = `Lists the output directories in ./zorilla-runs, or only those
 before it removes them with all their results. Without a terminal it removes nothing
 unless you add --yes. To clean up the sites instead, use "zorilla gc".
 
-clean skips runs that are still running, runs whose results are still at a site, and
-directories that you named with --out. For details, run "zorilla help runs".
+clean skips the runs of other users, runs that are still running or have results at a site,
+and directories that you named with --out. For details, run "zorilla help runs".
 
 Examples:
    zorilla clean
@@ -105,18 +106,31 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 		return err
 	}
 
-	now := time.Now()
 	status := 0
+	skip := func(o record.Output, why string) {
+		screen.Printf("skipped %s: %s", terminal.ShortPath(o.Path), why)
+		if c.Args().Present() {
+			status = exitLeftovers
+		}
+	}
+
+	// The directories of other users must not count for --keep.
+	outputs = slices.DeleteFunc(outputs, func(o record.Output) bool {
+		isForeign := o.OtherUser != "" && len(runsIn(o, runs)) == 0 // some file systems give all files to one user
+		if isForeign {
+			skip(o, "it belongs to user "+o.OtherUser)
+		}
+		return isForeign
+	})
+
+	now := time.Now()
 	outputs = slices.DeleteFunc(policy.expired(outputs, now), func(o record.Output) bool {
 		why := stillNeeded(o, runsIn(o, runs), now)
 		if why == "" && !namedAfterRun(o, runs) {
 			why = "no known run has this name, so the directory may have been named with --out or renamed"
 		}
 		if why != "" {
-			screen.Printf("skipped %s: %s", terminal.ShortPath(o.Path), why)
-			if c.Args().Present() {
-				status = exitLeftovers
-			}
+			skip(o, why)
 		}
 		return why != ""
 	})
@@ -203,6 +217,12 @@ func outputsToClean(c *cli.Context, state *record.State) ([]record.Output, error
 // namedOutput returns the output directory that arg names. The argument is either a run, or the name or
 // path of a directory in the list here. The run of such a directory need not be recorded any more.
 func namedOutput(c *cli.Context, state *record.State, here []record.Output, arg string) (record.Output, error) {
+	if isLast(arg) {
+		if err := checkLastAgrees(c, state); err != nil {
+			return record.Output{}, err
+		}
+	}
+
 	i := slices.IndexFunc(here, func(o record.Output) bool { return o.Run == arg || sameDir(o.Path, arg) })
 	if i >= 0 {
 		return here[i], nil
@@ -220,6 +240,20 @@ func namedOutput(c *cli.Context, state *record.State, here []record.Output, arg 
 		return o, usage("", "cannot remove %s: %w", terminal.ShortPath(info.Header.Out), err)
 	}
 	return o, nil
+}
+
+// checkLastAgrees returns an error if the link zorilla-last leads to other results than those of the user's newest run.
+// That is so after a run with --out DIR, or one of a colleague.
+func checkLastAgrees(c *cli.Context, state *record.State) error {
+	linked := record.LastTarget(".")
+	newest, err := newestRun(c, state, hasOutput)
+	hasBoth := err == nil && isDirectory(linked) && isDirectory(newest.Out)
+	if !hasBoth || sameDir(linked, newest.Out) {
+		return nil
+	}
+
+	err = usage("", "%s leads to %s, but your newest run is %s", record.LastOut, quoted.Path(linked), newest.Run)
+	return hint.Errorf(err, "name the run to remove; zorilla clean --dry-run lists them")
 }
 
 // sameDir reports whether two paths lead to the same existing directory.

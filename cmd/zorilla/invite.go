@@ -109,7 +109,7 @@ func invite(c *cli.Context, o inviteOptions, stdout, stderr *os.File) error {
 }
 
 // findInviter returns a client for the run that the argument names. Without an argument, that is the
-// background session, or else the only running job.
+// background session, or else the only running job, if it is of the current project.
 func findInviter(c *cli.Context, session string) (*control.RunClient, error) {
 	if c.NArg() == 1 {
 		info, launcher, err := namedControl(c)
@@ -148,6 +148,9 @@ func findInviter(c *cli.Context, session string) (*control.RunClient, error) {
 		return nil, hint.Errorf(usage("", "no session or job is running"),
 			"start one with zorilla up --listen HOST:PORT, or with zorilla run --guests --listen HOST:PORT COMMAND")
 	case 1:
+		if projectOf(runs[0].Dir) != currentProject() && runs[0].Name == "" {
+			return nil, otherProjectError(c, runs[0].Run, runs[0].Dir)
+		}
 		return control.OpenRun(state, runs[0].Header.Run)
 	}
 	return nil, hint.Errorf(usage("", "%d jobs are running", len(runs)), "name one with zorilla invite RUN; zorilla ps lists them")

@@ -189,8 +189,8 @@ func logsTarget(c *cli.Context, state *record.State) (info record.RunInfo, numbe
 		}
 	}
 
-	if c.NArg() == 0 || filepath.Clean(name) == record.LastOut {
-		info, err = newestRun(state, func(r record.RunInfo) bool { return r.Name == "" && !r.Status.Discarded() })
+	if c.NArg() == 0 || isLast(name) {
+		info, err = newestRun(c, state, hasOutput)
 	} else {
 		info, err = findRun(c, state, name)
 	}
@@ -203,6 +203,9 @@ func logsTarget(c *cli.Context, state *record.State) (info record.RunInfo, numbe
 	}
 	return info, number, err
 }
+
+// hasOutput reports whether a run has an output directory, unlike a session or a run that never started.
+func hasOutput(r record.RunInfo) bool { return r.Name == "" && !r.Status.Discarded() }
 
 // ranksOf returns the sorted ranks that have an output directory, or only the rank in arg if that is not
 // empty.

@@ -54,7 +54,7 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 	if err != nil {
 		return err
 	}
-	info, err := chosenRun(c, state, anyRun)
+	info, err := chosenRun(c, state)
 	if err != nil {
 		return err
 	}

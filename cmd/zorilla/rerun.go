@@ -84,7 +84,7 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	scope, err := newRerunScope(state)
+	scope, err := newRunScope(state)
 	if err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func latestRunOf(runs []record.RunInfo, sweep record.RunInfo) (record.RunInfo, e
 
 // readContinuedSweep returns the request of the chosen run, with the tasks of the latest run of the same sweep. If same
 // is set, the request refers to the files of the chosen run.
-func (s *rerunScope) readContinuedSweep(chosen, latest record.RunInfo, same bool) (workload.Request, error) {
+func (s *runScope) readContinuedSweep(chosen, latest record.RunInfo, same bool) (workload.Request, error) {
 	r, err := s.readSweep(chosen)
 	if err != nil || latest.Header.Run == chosen.Header.Run {
 		return r, err
@@ -280,7 +280,7 @@ func dropUnusedSettings(m *workload.Machines, given []string, stderr *os.File) {
 }
 
 // readSweep returns the saved request of a sweep.
-func (s *rerunScope) readSweep(info record.RunInfo) (workload.Request, error) {
+func (s *runScope) readSweep(info record.RunInfo) (workload.Request, error) {
 	r, err := workload.ReadSweep(info.Path)
 	if err != nil {
 		return r, &usageError{err: err}
@@ -330,8 +330,6 @@ func useSitesOfKilledSession(m *workload.Machines, state *record.State, sweep re
 	m.Pilot = format.PathIn(killed.Dir, killed.Pilot)
 	return nil
 }
-
-func anyRun(record.RunInfo) bool { return true }
 
 func isSweep(r record.RunInfo) bool { return r.Status.Sweep != nil }
 
@@ -389,57 +387,4 @@ func inPlaceText(l inplace.Line) string {
 		return "warning: " + l.Text
 	}
 	return l.Text
-}
-
-// chosenRun returns the run that the first argument names, or else the newest run for which match returns
-// true. If the current directory has results, its runs are preferred, because the user may work in several
-// directories.
-func chosenRun(c *cli.Context, s *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
-	if c.Args().Present() {
-		return findRun(c, s, c.Args().First())
-	}
-	return newestRun(s, match)
-}
-
-func newestRun(s *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
-	all, err := s.Runs()
-	if err != nil {
-		return record.RunInfo{}, err
-	}
-
-	dir, _ := os.Getwd()
-	if last, err := os.Stat(record.LastTarget(dir)); err == nil {
-		for _, r := range slices.Backward(all) {
-			out, err := os.Stat(r.Header.Out)
-			isLast := err == nil && os.SameFile(out, last)
-			if mayMatch(r, match) && (r.Dir == dir || isLast) {
-				return readable(r)
-			}
-		}
-	}
-
-	return newestOf(all, match)
-}
-
-// mayMatch also accepts a run that cannot be read. It may be the one that the user means, so no older one is chosen.
-func mayMatch(r record.RunInfo, match func(record.RunInfo) bool) bool {
-	return r.HasOtherFormat() || match(r)
-}
-
-// newestOf returns the last of the runs for which match returns true.
-func newestOf(runs []record.RunInfo, match func(record.RunInfo) bool) (record.RunInfo, error) {
-	for _, r := range slices.Backward(runs) {
-		if mayMatch(r, match) {
-			return readable(r)
-		}
-	}
-	return record.RunInfo{}, withRunsHint(usage("", "there is no run that this command applies to"))
-}
-
-// readable returns its argument, with an error if the run's record has the format of another version of Zorilla.
-func readable(r record.RunInfo) (record.RunInfo, error) {
-	if r.HasOtherFormat() {
-		return r, usage("", "run %s: %w", r.Header.Run, r.Err)
-	}
-	return r, nil
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A rerunScope holds the runs that rerun may continue: those of the current directory, and of its parents in the same
-// project. A run also belongs to a directory to which its results were moved or copied.
-type rerunScope struct {
+// A runScope holds the runs of the current directory, and of its parents in the same project. Only those can be
+// continued here. A run also belongs to a directory to which its results were moved or copied.
+type runScope struct {
 	dir string           // the current directory
 	all []record.RunInfo // all runs as they were recorded, oldest first
 
@@ -28,7 +28,7 @@ type rerunScope struct {
 	above []record.RunInfo // the runs of parents outside the project
 }
 
-func newRerunScope(state *record.State) (*rerunScope, error) {
+func newRunScope(state *record.State) (*runScope, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return nil, usage("", "cannot use the current directory: %w", err)
@@ -38,7 +38,7 @@ func newRerunScope(state *record.State) (*rerunScope, error) {
 		return nil, err
 	}
 
-	s := &rerunScope{dir: project.Real(dir), all: all}
+	s := &runScope{dir: project.Real(dir), all: all}
 	top := string(currentProject())
 	for dir, child := s.dir, ""; dir != child; dir, child = filepath.Dir(dir), dir {
 		if disk.IsInside(top, dir) {
@@ -80,7 +80,7 @@ func openStateForDisplay() (*record.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	scope, err := newRerunScope(state)
+	scope, err := newRunScope(state)
 	if err != nil {
 		return state, nil // the recorded paths need no current directory
 	}
@@ -97,10 +97,15 @@ func openStateForDisplay() (*record.State, error) {
 }
 
 // choose returns the run that the first argument names, or else the newest one for which match returns true.
-func (s *rerunScope) choose(c *cli.Context, state *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
+func (s *runScope) choose(c *cli.Context, state *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
 	if c.Args().Present() {
 		return s.find(c, state, c.Args().First())
 	}
+	return s.newest(match)
+}
+
+// newest returns the newest run that can be continued here, and for which match returns true.
+func (s *runScope) newest(match func(record.RunInfo) bool) (record.RunInfo, error) {
 	switch r, err := newestOf(s.own, match); {
 	case err == nil:
 		return r, s.checkSameProject(r)
@@ -118,15 +123,19 @@ func (s *rerunScope) choose(c *cli.Context, state *record.State, match func(reco
 	return r, s.elsewhereError(r)
 }
 
-// checkSameProject returns an error if a run's directory was replaced by one that does not contain its results.
-func (s *rerunScope) checkSameProject(r record.RunInfo) error {
+// hadSamePath reports whether a run's directory was replaced by one that does not contain its results.
+func (s *runScope) hadSamePath(r record.RunInfo) bool {
 	hasResults := disk.IsInside(r.Dir, r.Header.Out) && isDirectory(r.Header.Out)
 	if hasResults || s.origin(r) != r.Dir {
-		return nil
+		return false
 	}
-
 	saved, _ := workload.ReadRequest(r.Path) // a later step reports the error
-	if !saved.HasOtherDir() {
+	return saved.HasOtherDir()
+}
+
+// checkSameProject returns an error if a run belongs to an earlier directory with the same path.
+func (s *runScope) checkSameProject(r record.RunInfo) error {
+	if !s.hadSamePath(r) {
 		return nil
 	}
 	err := usage("", "run %s belongs to another directory that had the path %s", r.Header.Run, quoted.Path(r.Dir))
@@ -134,7 +143,10 @@ func (s *rerunScope) checkSameProject(r record.RunInfo) error {
 }
 
 // find returns the run that arg names.
-func (s *rerunScope) find(c *cli.Context, state *record.State, arg string) (record.RunInfo, error) {
+func (s *runScope) find(c *cli.Context, state *record.State, arg string) (record.RunInfo, error) {
+	if isLast(arg) {
+		return s.newest(hasOutput)
+	}
 	if r, err := findAmong(s.own, arg); err == nil {
 		return r, nil
 	}
@@ -185,7 +197,7 @@ func isDirectory(path string) bool {
 }
 
 // elsewhereError returns the refusal for a run that does not belong to the current directory.
-func (s *rerunScope) elsewhereError(r record.RunInfo) error {
+func (s *runScope) elsewhereError(r record.RunInfo) error {
 	run := r.Header.Run
 	dir := quoted.Path(r.Dir)
 	err := usage("", "run %s belongs to %s, not to the current directory", run, dir)
@@ -202,13 +214,16 @@ func (s *rerunScope) elsewhereError(r record.RunInfo) error {
 }
 
 // origin returns the directory in which a run was started.
-func (s *rerunScope) origin(r record.RunInfo) string {
-	return s.all[slices.IndexFunc(s.all, func(other record.RunInfo) bool { return other.Header.Run == r.Header.Run })].Dir
+func (s *runScope) origin(r record.RunInfo) string { return s.recorded(r).Dir }
+
+// recorded returns a run with the paths that it had when it was started.
+func (s *runScope) recorded(r record.RunInfo) record.RunInfo {
+	return s.all[slices.IndexFunc(s.all, func(other record.RunInfo) bool { return other.Header.Run == r.Header.Run })]
 }
 
 // relocate adapts the saved request of a run to the present place of its project. It returns an error if the rerun
 // would still use the files or the results of another copy.
-func (s *rerunScope) relocate(r *workload.Request, info record.RunInfo) error {
+func (s *runScope) relocate(r *workload.Request, info record.RunInfo) error {
 	if s.origin(info) == info.Dir {
 		return nil
 	}

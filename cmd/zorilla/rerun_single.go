@@ -25,7 +25,7 @@ func notSweepError(r record.RunInfo) error {
 }
 
 // readSingle returns the request that repeats a run that is not a sweep.
-func (s *rerunScope) readSingle(c *cli.Context, info record.RunInfo, stderr *os.File) (workload.Request, error) {
+func (s *runScope) readSingle(c *cli.Context, info record.RunInfo, stderr *os.File) (workload.Request, error) {
 	run := info.Header.Run
 	if needsSweep(c) || !c.Bool("all") || !isJob(info) {
 		return workload.Request{}, notSweepError(info)

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -58,6 +59,31 @@ func LastTarget(dir string) string {
 		return target
 	}
 	return filepath.Join(dir, target)
+}
+
+// OwnLast is like [LastTarget]. If that directory is another user's, it returns the newest one of the current user
+// instead, if there is one.
+func OwnLast(dir string) string {
+	target := LastTarget(dir)
+	if otherOwner(target) == "" {
+		return target
+	}
+	for _, o := range slices.Backward(ListOutputs(dir)) {
+		if o.OtherUser == "" {
+			return o.Path
+		}
+	}
+	return target
+}
+
+// LastHolder returns the user whose [LastOut] could not be made to lead to this directory, or "". In a directory with
+// the sticky bit, only its owner can replace a link.
+func (o *Out) LastHolder() string {
+	dir, _ := SplitOut(o.Path)
+	if o.named || LastTarget(dir) != o.before || o.before == o.Path {
+		return ""
+	}
+	return otherOwner(filepath.Join(dir, LastOut))
 }
 
 // lastText returns the path in [LastOut], or "" unless that is a text file that pointLast has written.

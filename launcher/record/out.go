@@ -65,7 +65,7 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 			err = makeDefaultOut(path, umask)
 		}
 		if err != nil {
-			return nil, hint.Errorf(fmt.Errorf("output directory: %w", err), "choose another directory with --out DIR")
+			return nil, creationError(path, err)
 		}
 		o.made = true
 	case err != nil:
@@ -95,6 +95,17 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 
 	o.becomeLast()
 	return o, nil
+}
+
+// creationError returns the error for an output directory that cannot be created.
+func creationError(path string, err error) error {
+	parent := filepath.Dir(path)
+	owner := otherOwner(parent)
+	if owner == "" || filepath.Base(parent) != RunsDir || !errors.Is(err, fs.ErrPermission) {
+		return hint.Errorf(fmt.Errorf("output directory: %w", err), "choose another directory with --out DIR")
+	}
+	return hint.Errorf(fmt.Errorf("%s belongs to user %s: %w", RunsDir, owner, err),
+		"ask that user to run chmod g+rwx,+t %s, or choose another directory with --out DIR", RunsDir)
 }
 
 // ReplacedDir is the subdirectory of an output directory for files that were replaced or removed, or no longer count.

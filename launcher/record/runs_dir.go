@@ -40,12 +40,21 @@ func isRunName(name string) bool { return wire.SessionID(name).Validate() == nil
 
 // makeDefaultOut creates an output directory below RunsDir, and makes git ignore RunsDir.
 func makeDefaultOut(path string, umask disk.Umask) error {
-	err := umask.MkdirAll(disk.Paths{}, path, 0o777)
+	runs := filepath.Dir(path)
+	create := func() error {
+		if umask.Mkdir(disk.Paths{}, runs, 0o777) == nil {
+			addIgnore(runs, umask)
+			shareLikeParent(runs)
+		}
+		return umask.MkdirAll(disk.Paths{}, path, 0o777)
+	}
+
+	err := create()
 	if errors.Is(err, fs.ErrNotExist) { // try again, because another process has just removed the empty RunsDir
-		err = umask.MkdirAll(disk.Paths{}, path, 0o777)
+		err = create()
 	}
 	if err == nil {
-		addIgnore(filepath.Dir(path), umask)
+		addIgnore(runs, umask)
 	}
 	return err
 }
@@ -98,6 +107,9 @@ type Output struct {
 	Run      string    // the run that created the directory
 	Modified time.Time // when the directory last changed, which is normally the end of its last run
 	Report   *Report   // the directory's report.json; nil if it has no readable one
+
+	// OtherUser is the name of the directory's owner, or "" if that is the current user.
+	OtherUser string
 }
 
 // ReadOutput describes the default output directory at path. It returns [ErrNotOutput] unless the
@@ -112,7 +124,7 @@ func ReadOutput(path string) (Output, error) {
 	if run == "" || !info.IsDir() || !isPlainDir(filepath.Dir(path)) {
 		return Output{}, ErrNotOutput
 	}
-	out := Output{Path: path, Run: run, Modified: info.ModTime()}
+	out := Output{Path: path, Run: run, Modified: info.ModTime(), OtherUser: otherOwner(path)}
 	report, err := ReadReport(filepath.Join(path, reports[0]))
 	switch {
 	case err != nil && hasOurIgnore(path): // there is no report because the run is still active, or was killed

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/failure"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -325,6 +326,10 @@ func (j *jobRun) announce(notes []record.Noted) {
 	}
 	if path := j.out.LastAsText(); path != "" {
 		j.events.Emit(record.Noted{Text: fmt.Sprintf("%s is a text file, because links cannot be created here; the results will be in %s", record.LastOut, path)})
+	}
+	if user := j.out.LastHolder(); user != "" {
+		text := fmt.Sprintf("%s still leads to the results of user %s, because only that user can replace it", record.LastOut, user)
+		j.events.Emit(record.Warned{Text: hint.Add(text, "read your results in "+quoted.Path(j.out.Path))})
 	}
 	for _, text := range j.job.Warnings {
 		j.events.Emit(record.Warned{Text: text})

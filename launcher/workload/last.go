@@ -14,14 +14,14 @@ import (
 // lastInText matches zorilla-last as the first element of a relative path, and captures the text around it.
 var lastInText = lazyregexp.New(`((?:^|[\s'"=@,<(])(?:\.[/\\])?)zorilla-last($|[\s'"/\\,;|&)])`)
 
-// pinLast replaces zorilla-last in the request with the directory to which it leads now. Once the run has started, and
-// in a rerun, it leads to the run's own results. The slices of the Spec are not changed.
+// pinLast replaces zorilla-last in the request with the directory that it means now; see [record.OwnLast]. Once the run
+// has started, and in a rerun, it leads to the run's own results. The slices of the Spec are not changed.
 func (s *FullSpec) pinLast() {
 	if s.Batch != nil || s.Earlier != nil {
 		return
 	}
 	dir, _ := filepath.Abs(s.Dir) // a later step reports a missing current directory
-	parent, run := record.SplitOut(record.LastTarget(dir))
+	parent, run := record.SplitOut(record.OwnLast(dir))
 	if run == "" || parent != dir {
 		return
 	}

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// isLast reports whether an argument is the name zorilla-last.
+func isLast(arg string) bool { return filepath.Clean(arg) == record.LastOut }
+
+// newestRun returns the newest run of the current project for which match returns true. It prefers the runs that were
+// started in the current directory, and then those of the nearest parent. Only the user's own runs have records, so it
+// never returns that of a colleague in a shared directory.
+func newestRun(c *cli.Context, state *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
+	scope, err := newRunScope(state)
+	if err != nil {
+		return record.RunInfo{}, err
+	}
+
+	r, err := newestOf(scope.ofProject(), match)
+	switch {
+	case err == nil && scope.isBusyInOriginal(r):
+		return r, otherProjectError(c, r.Run, scope.origin(r))
+	case err == nil, r.HasOtherFormat():
+		return r, err
+	}
+
+	r, err = newestOf(slices.Concat(scope.all, scope.above), match)
+	if err != nil {
+		return r, err
+	}
+	return r, otherProjectError(c, r.Run, r.Dir)
+}
+
+// otherProjectError returns the refusal to choose a run that was started in dir.
+func otherProjectError(c *cli.Context, run, dir string) error {
+	err := usage("", "this project has no such run of yours; run %s is of another project, started in %s", run, quoted.Path(dir))
+	return hint.Errorf(err, "if you mean that run, give its ID, as in zorilla %s %s; zorilla ps --all lists your runs", c.Command.Name, run)
+}
+
+// ofProject returns the runs of the current project. The last one is the best choice.
+func (s *runScope) ofProject() []record.RunInfo {
+	here := currentProject()
+	runs := slices.Clone(s.own)
+	for _, r := range s.all {
+		// The home directory contains many projects, so it is not enough that a run was started below the project.
+		isOfProject := here.has(r) && projectOf(r.Dir) == here
+		needsNoResults := !isJob(r) || r.Running || r.Status.NotStarted
+		if isOfProject && (needsNoResults || mayHaveResults(r)) {
+			runs = append(runs, r)
+		}
+	}
+
+	// A directory without a project file is a project of its own, unless it is among the results of a parent.
+	for _, r := range s.above {
+		isInRuns := disk.IsInside(project.Real(filepath.Join(r.Dir, record.RunsDir)), s.dir)
+		isInOut := isJob(r) && disk.IsInside(project.Real(r.Out), s.dir)
+		if isInRuns || isInOut {
+			runs = append(runs, r)
+		}
+	}
+
+	nearness := make(map[string]int) // of the current directory and its parents; 0 for the other directories
+	for _, r := range runs {
+		if dir := project.Real(r.Dir); disk.IsInside(dir, s.dir) {
+			nearness[r.Dir] = len(dir)
+		}
+	}
+	slices.SortStableFunc(runs, func(a, b record.RunInfo) int {
+		return cmp.Or(cmp.Compare(nearness[a.Dir], nearness[b.Dir]), a.Time.Compare(b.Time))
+	})
+	return slices.DeleteFunc(runs, s.hadSamePath)
+}
+
+// isBusyInOriginal reports whether the current directory has a copy of a run's results, while that run still works
+// or has resources for the original.
+func (s *runScope) isBusyInOriginal(r record.RunInfo) bool {
+	original := s.recorded(r)
+	isCopy := original.Out != r.Out && record.HasRun(original.Out, r.Run)
+	isBusy := r.Running || record.Resumable(r) || len(r.Leftovers) > 0
+	return isCopy && isBusy
+}
+
+func anyRun(record.RunInfo) bool { return true }
+
+// mayMatch also accepts a run that cannot be read. It may be the one that the user means, so no older one is chosen.
+func mayMatch(r record.RunInfo, match func(record.RunInfo) bool) bool {
+	return r.HasOtherFormat() || match(r)
+}
+
+// newestOf returns the last of the runs for which match returns true.
+func newestOf(runs []record.RunInfo, match func(record.RunInfo) bool) (record.RunInfo, error) {
+	for _, r := range slices.Backward(runs) {
+		if mayMatch(r, match) {
+			return readable(r)
+		}
+	}
+	return record.RunInfo{}, withRunsHint(usage("", "there is no run that this command applies to"))
+}
+
+// readable returns its argument, with an error if the run's record has the format of another version of Zorilla.
+func readable(r record.RunInfo) (record.RunInfo, error) {
+	if r.HasOtherFormat() {
+		return r, usage("", "run %s: %w", r.Header.Run, r.Err)
+	}
+	return r, nil
+}
