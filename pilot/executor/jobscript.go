@@ -32,7 +32,7 @@ func installJobScript(_ context.Context, w *workerSettings, l *launch) (func(), 
 	if err := disk.Remove(dir); err != nil {
 		return nil, err
 	}
-	program, err := l.pilotProgram(*w)
+	program, err := l.pilotFile()
 	if err != nil {
 		return nil, err
 	}
@@ -92,17 +92,6 @@ func (l *launch) describeJobScript(w workerSettings) *batchjob.Allocation {
 		job.Cores = max(job.Cores, int(x.Offer.Cores))
 	}
 	return job
-}
-
-// pilotProgram returns a path by which the worker's processes can execute the pilot's binary.
-func (l *launch) pilotProgram(w workerSettings) (string, error) {
-	switch {
-	case w.program.Once != nil || w.submitted() != nil || l.plan.Root.IsIsolated() || w.dir.HasOverlayfs():
-		return l.pilotFile() // the worker may get a mount namespace
-	case strings.HasPrefix(l.x.Program, "/proc/self/"): // in a worker, /proc/self refers to the worker's own process
-		return l.entry.Program(), nil
-	}
-	return l.x.Program, nil
 }
 
 // pilotFile returns the path of a copy of the pilot's binary, and exposes that file to the worker.
