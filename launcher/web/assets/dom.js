@@ -59,7 +59,9 @@ function setAttributes(node, attributes) {
     const value = attributes[name];
     if (name === "key" || value === old[name]) continue;
     if (name.startsWith("on")) {
-      node[name] = value ?? null;
+      // Unlike the property onclick, a listener that returns false does not cancel the event.
+      node.removeEventListener(name.slice(2), old[name]);
+      node.addEventListener(name.slice(2), value);
     } else if (name === "value") {
       node.value = value ?? "";
     } else if (name === "style") {
