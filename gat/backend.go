@@ -119,6 +119,7 @@ type JobID string
 // A job in a scheduler gets these environment variables. A variable is unset if the scheduler does
 // not provide its value.
 //   - GAT_JOB: exactly the job's JobID.
+//   - GAT_JOB_NUMBER: the number that Slurm gives the job itself, even if it is a task of an array.
 //   - GAT_CORES: the number of cores granted on this node.
 //   - GAT_MEMORY: the granted memory in bytes.
 //   - GAT_GPUS: the granted devices, separated by commas as in CUDA_VISIBLE_DEVICES.

@@ -82,6 +82,15 @@ func TestVariables(t *testing.T) {
 	}
 }
 
+// The task of an array has its own job number, with which sites name its directories.
+func TestJobNumber(t *testing.T) {
+	t.Parallel()
+	q := open(t, 0)
+	if got, want := q.sh(gat.JobSpec{}, `echo "$GAT_JOB_NUMBER ${SLURM_JOB_ID-none}"`), "1 none\n"; got != want {
+		t.Errorf("the job's numbers are %q, want %q", got, want)
+	}
+}
+
 // Files are sent in the script and unpacked into a private directory, which is removed when the job ends.
 func TestFiles(t *testing.T) {
 	t.Parallel()

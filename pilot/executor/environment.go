@@ -31,6 +31,7 @@ type Environment struct {
 	limits       []process.Limit // the resource limits of the login shell and the setup lines
 	fromTerminal bool            // env comes from the user's terminal
 	desktop      bool            // env comes from a terminal on this machine
+	job          pilotJob        // the pilot's own batch job
 	warnings     []string        // why env may differ from the user's login environment
 
 	localesMu  sync.Mutex
@@ -45,7 +46,7 @@ type Environment struct {
 // an error if one fails. A guest has a fixed environment, and runs no login shell.
 func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Environment, error) {
 	ctx, stop := context.WithCancel(ctx)
-	s := &Environment{stop: stop, ready: make(chan struct{})}
+	s := &Environment{stop: stop, ready: make(chan struct{}), job: currentPilotJob()}
 	if rec.Guest != nil {
 		s.env = guestEnvironment()
 		close(s.ready)

@@ -36,7 +36,8 @@ type workerSettings struct {
 	space      *staging.Workspace
 	peers      *peers
 	tempDir    string // path of the directory for temporary files as the worker's commands see it
-	fixedHeap  bool   // more memory would not make Java's heap larger
+	jobDirs    jobDirs
+	fixedHeap  bool // more memory would not make Java's heap larger
 	entrypoint *entrypoint
 	script     *batchjob.Allocation
 	once       *once

@@ -45,6 +45,7 @@ func newPipeline() pipeline {
 
 		// Environment and command line.
 		{worker | sweep, makeTempDir},
+		{worker | sweep, divideJobDirs},
 		{worker | sweep, makeHome},
 		{worker | sweep, reads(buildEnvironment)},
 		{worker | sweep, reads(describeAccount)},

@@ -22,12 +22,12 @@ import (
 )
 
 // taskVariables are the names of the variables that identify a task.
-var taskVariables = []string{"ZORILLA_TASK", "SLURM_ARRAY_TASK_ID", "SGE_TASK_ID", "PBS_ARRAY_INDEX", "ZORILLA_RANK", "ZORILLA_SIZE", "ZORILLA_ATTEMPT"}
+var taskVariables = append([]string{"ZORILLA_TASK", "ZORILLA_RANK", "ZORILLA_SIZE", "ZORILLA_ATTEMPT"}, batchjob.IndexVariables...)
 
 // A taskSlot holds the state that a sweep's worker reuses for each task, such as the working directory.
 type taskSlot struct {
-	globs   glob.List // of --return
-	temp    taskTemp
+	globs   glob.List  // of --return
+	temps   []taskTemp // the directories that are empty before each task
 	outputs *taskOutputs
 
 	// starting is the context for starting a task's process. It ends startWait after the worker is killed. A process
@@ -78,8 +78,11 @@ func openTaskSlot(w workerSettings, l *launch) (*taskSlot, error) {
 	umask := disk.Umask(p.Umask)
 	slot := &taskSlot{
 		globs:   globs,
-		temp:    taskTemp{path: l.temp},
+		temps:   []taskTemp{{path: l.temp}},
 		outputs: newTaskOutputs(filepath.Join(bundles.dir, "of-"+l.spec.ID), umask),
+	}
+	for _, part := range w.jobDirs.parts {
+		slot.temps = append(slot.temps, taskTemp{path: part})
 	}
 
 	l.spec.Common = slices.DeleteFunc(l.spec.Env, func(kv string) bool {
@@ -303,7 +306,11 @@ func (a *attempt) discardTaskOutput(slot *taskSlot) {
 // the next task. It does so even if ctx has ended.
 func (l *taskLaunch) resetSlot(ctx context.Context, w workerSettings, exit wire.Exit) (staging.Moved, error) {
 	slot := l.slot
-	if err := errors.Join(slot.temp.clear(), w.home.reset()); err != nil {
+	err := w.home.reset()
+	for i := range slot.temps {
+		err = errors.Join(err, slot.temps[i].clear())
+	}
+	if err != nil {
 		return staging.Moved{}, fmt.Errorf("empty the directory for temporary files: %w", err)
 	}
 
@@ -371,8 +378,11 @@ func buildTaskCommand(ctx context.Context, w workerSettings, l *taskLaunch) (fun
 	index := strconv.FormatUint(uint64(l.task.index), 10)
 	attempt := strconv.FormatUint(uint64(l.task.attempt), 10)
 	spec.Env = make([]string, 0, len(taskVariables))
-	for i, value := range []string{number, number, number, number, index, strconv.Itoa(table.Len()), attempt} {
+	for i, value := range []string{number, index, strconv.Itoa(table.Len()), attempt} {
 		spec.Env = append(spec.Env, taskVariables[i]+"="+value)
+	}
+	for _, name := range batchjob.IndexVariables {
+		spec.Env = append(spec.Env, name+"="+number)
 	}
 
 	if len(row.Env) > 0 { // the task's variables override all others, including PATH

@@ -92,6 +92,13 @@ type sweepTest struct {
 // supervisor at a time, so tests that call it are not parallel.
 func newSweep(t testing.TB, slots int, files map[string]string, program wire.Program, tasks ...*sweep.Task) *sweepTest {
 	t.Helper()
+	return newSweepOn(t, newExecutor(t, slots), files, program, tasks...)
+}
+
+// newSweepOn is like newSweep, and uses all slots of x.
+func newSweepOn(t testing.TB, x *Executor, files map[string]string, program wire.Program, tasks ...*sweep.Task) *sweepTest {
+	t.Helper()
+	slots := int(x.Offer.Slots)
 	src := t.TempDir()
 	var table bytes.Buffer
 	w := sweep.NewTable(&table)
@@ -126,7 +133,7 @@ func newSweep(t testing.TB, slots int, files map[string]string, program wire.Pro
 	origin := new(staging.Library)
 	origin.Add(job, set)
 
-	s := &sweepTest{TB: t, x: newExecutor(t, slots), library: origin, job: job, program: program, bundles: make(chan wire.Bundle, 100)}
+	s := &sweepTest{TB: t, x: x, library: origin, job: job, program: program, bundles: make(chan wire.Bundle, 100)}
 	s.x.tasksEnded = func(_ wire.JobID, b wire.Bundle) { s.bundles <- b }
 	s.x.files.open = func(context.Context, wire.NodeID) (staging.Stream, error) {
 		ours, theirs := net.Pipe()

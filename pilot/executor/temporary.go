@@ -120,6 +120,9 @@ func (t tempDirs) take(slot int, isolated bool) (path string, err error) {
 	return path, nil
 }
 
+// tempNames are the standard variables that name the directory for temporary files.
+var tempNames = []string{"TMPDIR", "TMP", "TEMP"}
+
 // tempVariables returns the variables that point programs to path for temporary files. If desktop is set,
 // XDG_RUNTIME_DIR is left alone, because it holds the sockets of the user's desktop. On other hosts that
 // directory disappears when the user's last login ends, or does not exist.
@@ -127,7 +130,11 @@ func tempVariables(path string, desktop bool) []string {
 	if path == "" {
 		return nil
 	}
-	list := []string{"TMPDIR=" + path, "TMP=" + path, "TEMP=" + path}
+
+	var list []string
+	for _, name := range tempNames {
+		list = append(list, name+"="+path)
+	}
 	if !desktop {
 		list = append(list, "XDG_RUNTIME_DIR="+path)
 	}

@@ -178,3 +178,11 @@ func (l *labelled) flush() {
 		l.line = l.line[:0]
 	}
 }
+
+// setNonZero is like setenv but does nothing for a zero value, which means not requested.
+func setNonZero[T comparable](names string, value T) {
+	var none T
+	if value != none {
+		setenv(names, value)
+	}
+}

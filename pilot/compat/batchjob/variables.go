@@ -3,6 +3,7 @@ package batchjob
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -18,13 +19,13 @@ import (
 func Base(env []string, s *wire.Script, fromTerminal bool) []string {
 	env = slices.DeleteFunc(env, func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
-		return isJobVariable(name) || (fromTerminal && slices.Contains(s.Withheld, name))
+		return IsJobVariable(name) || (fromTerminal && slices.Contains(s.Withheld, name))
 	})
 	return slices.Concat(s.Defaults, env) // for duplicate names the last value wins
 }
 
-// isJobVariable reports whether a variable is one that a scheduler sets for a job.
-func isJobVariable(name string) bool {
+// IsJobVariable reports whether a variable is one that a scheduler sets for a job.
+func IsJobVariable(name string) bool {
 	hasAnyPrefix := func(list string) bool {
 		return slices.ContainsFunc(strings.Fields(list), func(prefix string) bool { return strings.HasPrefix(name+"=", prefix) })
 	}
@@ -36,14 +37,6 @@ func isJobVariable(name string) bool {
 func setenv(names string, value any) {
 	for name := range strings.FieldsSeq(names) {
 		_ = os.Setenv(name, fmt.Sprint(value))
-	}
-}
-
-// setNonZero is like setenv but does nothing for a zero value, which means not requested.
-func setNonZero[T comparable](names string, value T) {
-	var none T
-	if value != none {
-		setenv(names, value)
 	}
 }
 
@@ -59,155 +52,194 @@ func setDefault(names string, value any) {
 // setVariables gives this process the variables of the script's scheduler.
 func (alloc *Allocation) setVariables() error {
 	setenv("PATH", alloc.dir.pathWithCommands())
-	if err := alloc.writeHosts(); err != nil {
-		return err
-	}
 	if alloc.plan == nil {
 		alloc.setMPI()
 	}
-	switch alloc.Scheduler {
-	case wire.Slurm:
-		alloc.setSlurm()
-	case wire.PBS:
-		return alloc.setPBS()
-	case wire.GridEngine:
-		alloc.setGridEngine()
-	case wire.LSF:
-		alloc.setLSF()
+	for name, value := range alloc.variables() {
+		setenv(name, value)
 	}
-	return nil
+	return cmp.Or(alloc.writeHosts(), alloc.writeGPUs())
 }
 
-func (alloc *Allocation) setSlurm() {
-	setenv("SLURM_JOB_ID SLURM_JOBID", alloc.number())
-	setenv("SLURM_JOB_NAME", alloc.Name)
-	setenv("SLURM_JOB_USER", user())
-	setenv("SLURM_JOB_UID", os.Getuid())
-	setenv("SLURM_JOB_GID", os.Getgid())
-	setenv("SLURM_JOB_PARTITION", alloc.queue())
-	setNonZero("SLURM_JOB_ACCOUNT", alloc.Account)
-	setenv("SLURM_CLUSTER_NAME", alloc.Site)
-	setenv("SLURM_SUBMIT_DIR", alloc.SubmitDir)
-	setenv("SLURM_SUBMIT_HOST", alloc.SubmitHost)
-	setenv("SLURM_TMPDIR SLURM_JOBTMP", alloc.Temp)
-	setNonZero("SLURM_RESTART_COUNT", restarts())
-
-	nodes := alloc.nodes()
-	setenv("SLURM_JOB_NODELIST SLURM_NODELIST", strings.Join(nodes, ","))
-	setenv("SLURMD_NODENAME", nodes[0])
-	setenv("SLURM_JOB_NUM_NODES SLURM_NNODES", len(nodes))
-	setenv("SLURM_NODEID SLURM_PROCID SLURM_LOCALID SLURM_GTIDS", 0)
-	setenv("SLURM_CPUS_ON_NODE", alloc.Cores)
-	setenv("SLURM_JOB_CPUS_PER_NODE", countsText(slices.Repeat([]int{alloc.Cores}, len(nodes))))
-	setenv("SLURM_TASKS_PER_NODE", countsText(blocks(cmp.Or(alloc.allProcesses(), len(nodes)*max(1, alloc.Cores/max(alloc.ProcessCores, 1))), len(nodes))))
-	setNonZero("SLURM_NTASKS SLURM_NPROCS", alloc.allProcesses())
-	setNonZero("SLURM_CPUS_PER_TASK", alloc.ProcessCores)
-	if alloc.PerHost {
-		setenv("SLURM_NTASKS_PER_NODE", alloc.Processes)
+// writeGPUs writes the file in which PBS lists a job's GPUs.
+func (alloc *Allocation) writeGPUs() error {
+	if alloc.Scheduler != wire.PBS {
+		return nil
 	}
-	if alloc.MemoryPerCore > 0 {
-		setenv("SLURM_MEM_PER_CPU", alloc.MemoryPerCore>>20)
-	} else {
-		setNonZero("SLURM_MEM_PER_NODE", alloc.Memory>>20)
-	}
-	setNonZero("SLURM_GPUS", alloc.GPUs*len(nodes))
-	setNonZero("SLURM_GPUS_ON_NODE SLURM_GPUS_PER_NODE", alloc.GPUs)
-	setNonZero("SLURM_GPUS_PER_TASK", alloc.ProcessGPUs)
-	setNonZero("SLURM_JOB_GPUS", strings.Join(alloc.devices(), ","))
-
-	if a := alloc.Array; a.Count > 0 {
-		setenv("SLURM_ARRAY_JOB_ID", alloc.arrayNumber())
-		setenv("SLURM_ARRAY_TASK_MIN", a.First)
-		setenv("SLURM_ARRAY_TASK_MAX", a.Last)
-		setenv("SLURM_ARRAY_TASK_STEP", a.Step)
-		setenv("SLURM_ARRAY_TASK_COUNT", a.Count)
-	}
-}
-
-func (alloc *Allocation) setPBS() error {
-	setenv("PBS_JOBID", fmt.Sprintf("%d.%s", alloc.number(), alloc.Site))
-	setenv("PBS_JOBNAME", alloc.Name)
-	setenv("PBS_ENVIRONMENT", "PBS_BATCH")
-	setenv("PBS_QUEUE PBS_O_QUEUE", alloc.queue())
-	setNonZero("PBS_ACCOUNT", alloc.Account)
-	setenv("PBS_JOBDIR", alloc.SubmitDir)
-	setenv("PBS_JOBFS", alloc.Temp)
-	alloc.setOrigin("PBS_O_")
-
-	setenv("PBS_NODEFILE", alloc.dir.file(hostsName))
-	setenv("PBS_NUM_NODES", len(alloc.nodes()))
-	setenv("PBS_TASKNUM", 1)
-	setenv("PBS_NODENUM", 0)
-	setenv("PBS_NP PBS_NCPUS", alloc.Cores*len(alloc.nodes()))
-	setenv("PBS_NUM_PPN", alloc.Cores)
-	threads := cmp.Or(alloc.ProcessCores, max(1, alloc.Cores/max(alloc.Processes, 1)))
-	setenv("NCPUS", threads)
-	// Set no default for several processes: Torque's ppn may count processes or threads.
-	if alloc.ProcessCores > 0 || alloc.Processes <= 1 {
-		setDefault("OMP_NUM_THREADS", threads)
-	}
-	if alloc.Array.Count > 0 {
-		setenv("PBS_JOBID", fmt.Sprintf("%d[%d].%s", alloc.arrayNumber(), task(), alloc.Site))
-		setenv("PBS_ARRAYID", task())
-		setenv("PBS_ARRAY_ID", fmt.Sprintf("%d[].%s", alloc.arrayNumber(), alloc.Site))
-	}
-
 	var gpus strings.Builder
 	for _, d := range alloc.devices() {
 		fmt.Fprintf(&gpus, "%s-gpu%s\n", host(), d)
 	}
-	setenv("PBS_GPUFILE", alloc.dir.file(gpusName))
 	return os.WriteFile(alloc.dir.file(gpusName), []byte(gpus.String()), 0o600)
 }
 
-func (alloc *Allocation) setGridEngine() {
-	setenv("JOB_ID", alloc.schedulerNumber())
-	setenv("JOB_NAME REQUEST", alloc.Name)
-	setenv("JOB_SCRIPT", alloc.scriptPath())
-	setenv("QUEUE", alloc.queue())
-	setenv("HOSTNAME", host())
-	setenv("ENVIRONMENT", "BATCH")
-	setenv("RESTARTED", min(restarts(), 1))
-	setenv("SGE_CWD_PATH", alloc.SubmitDir)
-	alloc.setOrigin("SGE_O_")
+// VariableNames returns the names of the variables that the script gets from its scheduler, without [IndexVariables].
+// Only the fields Script, Memory and GPUs need to be set, so a launcher can ask before the job starts.
+func (alloc *Allocation) VariableNames() []string { return slices.Sorted(maps.Keys(alloc.variables())) }
 
-	setenv("NSLOTS", alloc.Cores)
-	setenv("NHOSTS NQUEUES", 1)
-	setenv("PE_HOSTFILE", alloc.dir.file(slotsName))
-	if a := alloc.Array; a.Count > 0 {
-		setenv("SGE_TASK_FIRST", a.First)
-		setenv("SGE_TASK_LAST", a.Last)
-		setenv("SGE_TASK_STEPSIZE", a.Step)
-	} else {
-		setenv("SGE_TASK_ID SGE_TASK_FIRST SGE_TASK_LAST SGE_TASK_STEPSIZE", "undefined")
+// IndexVariables are the variables of schedulers in which every task of a sweep gets its number, even if it is not a job
+// script.
+var IndexVariables = []string{"SLURM_ARRAY_TASK_ID", "SGE_TASK_ID", "PBS_ARRAY_INDEX"}
+
+// variables maps the names of environment variables to their values.
+type variables map[string]string
+
+// set sets each variable in the space-separated list names to value.
+func (v variables) set(names string, value any) {
+	for name := range strings.FieldsSeq(names) {
+		v[name] = fmt.Sprint(value)
 	}
 }
 
-func (alloc *Allocation) setLSF() {
-	setenv("LSB_JOBID", alloc.schedulerNumber())
-	setenv("LSB_JOBNAME", alloc.Name)
-	setenv("LSB_JOBINDEX", task())
-	setNonZero("LSB_JOBINDEX_END", alloc.Array.Last)
-	setNonZero("LSB_JOBINDEX_STEP", alloc.Array.Step)
-	setenv("LSB_QUEUE", alloc.queue())
-	setenv("LSB_SUB_HOST", alloc.SubmitHost)
-	setenv("LS_SUBCWD", alloc.SubmitDir)
-
-	each, counted := alloc.hostLists()
-	setenv("LSB_DJOB_NUMPROC LSB_MAX_NUM_PROCESSORS", cmp.Or(alloc.AllProcesses, alloc.Cores*len(counted)))
-	setenv("LSB_DJOB_HOSTFILE", alloc.dir.file(hostsName))
-	setenv("LSB_HOSTS", strings.Join(each, " "))
-	setenv("LSB_MCPU_HOSTS", strings.Join(counted, " "))
+// setNonZero is like set but does nothing for 0 or an empty string, which mean not requested.
+func (v variables) setNonZero(names string, value any) {
+	if text := fmt.Sprint(value); text != "" && text != "0" {
+		v.set(names, text)
+	}
 }
 
-// setOrigin sets the variables in which PBS and Grid Engine describe where a job was submitted. The paths
+// variables returns the variables of the script's scheduler.
+func (alloc *Allocation) variables() variables {
+	v := make(variables)
+	switch alloc.Scheduler {
+	case wire.Slurm:
+		alloc.addSlurm(v)
+	case wire.PBS:
+		alloc.addPBS(v)
+	case wire.GridEngine:
+		alloc.addGridEngine(v)
+	case wire.LSF:
+		alloc.addLSF(v)
+	}
+	return v
+}
+
+func (alloc *Allocation) addSlurm(v variables) {
+	v.set("SLURM_JOB_ID SLURM_JOBID", alloc.number())
+	v.set("SLURM_JOB_NAME", alloc.Name)
+	v.set("SLURM_JOB_USER", user())
+	v.set("SLURM_JOB_UID", os.Getuid())
+	v.set("SLURM_JOB_GID", os.Getgid())
+	v.set("SLURM_JOB_PARTITION", alloc.queue())
+	v.setNonZero("SLURM_JOB_ACCOUNT", alloc.Account)
+	v.set("SLURM_CLUSTER_NAME", alloc.Site)
+	v.set("SLURM_SUBMIT_DIR", alloc.SubmitDir)
+	v.set("SLURM_SUBMIT_HOST", alloc.SubmitHost)
+	v.set("SLURM_TMPDIR SLURM_JOBTMP", alloc.Temp)
+	v.setNonZero("SLURM_RESTART_COUNT", restarts())
+
+	nodes := alloc.nodes()
+	v.set("SLURM_JOB_NODELIST SLURM_NODELIST", strings.Join(nodes, ","))
+	v.set("SLURMD_NODENAME", nodes[0])
+	v.set("SLURM_JOB_NUM_NODES SLURM_NNODES", len(nodes))
+	v.set("SLURM_NODEID SLURM_PROCID SLURM_LOCALID SLURM_GTIDS", 0)
+	v.set("SLURM_CPUS_ON_NODE", alloc.Cores)
+	v.set("SLURM_JOB_CPUS_PER_NODE", countsText(slices.Repeat([]int{alloc.Cores}, len(nodes))))
+	v.set("SLURM_TASKS_PER_NODE", countsText(blocks(cmp.Or(alloc.allProcesses(), len(nodes)*max(1, alloc.Cores/max(alloc.ProcessCores, 1))), len(nodes))))
+	v.setNonZero("SLURM_NTASKS SLURM_NPROCS", alloc.allProcesses())
+	v.setNonZero("SLURM_CPUS_PER_TASK", alloc.ProcessCores)
+	if alloc.PerHost {
+		v.set("SLURM_NTASKS_PER_NODE", alloc.Processes)
+	}
+	if alloc.MemoryPerCore > 0 {
+		v.set("SLURM_MEM_PER_CPU", alloc.MemoryPerCore>>20)
+	} else {
+		v.setNonZero("SLURM_MEM_PER_NODE", alloc.Memory>>20)
+	}
+	v.setNonZero("SLURM_GPUS", alloc.GPUs*len(nodes))
+	v.setNonZero("SLURM_GPUS_ON_NODE SLURM_GPUS_PER_NODE", alloc.GPUs)
+	v.setNonZero("SLURM_GPUS_PER_TASK", alloc.ProcessGPUs)
+	if alloc.GPUs > 0 {
+		v.set("SLURM_JOB_GPUS", strings.Join(alloc.devices(), ","))
+	}
+
+	if a := alloc.Array; a.Count > 0 {
+		v.set("SLURM_ARRAY_JOB_ID", alloc.arrayNumber())
+		v.set("SLURM_ARRAY_TASK_MIN", a.First)
+		v.set("SLURM_ARRAY_TASK_MAX", a.Last)
+		v.set("SLURM_ARRAY_TASK_STEP", a.Step)
+		v.set("SLURM_ARRAY_TASK_COUNT", a.Count)
+	}
+}
+
+func (alloc *Allocation) addPBS(v variables) {
+	v.set("PBS_JOBID", fmt.Sprintf("%d.%s", alloc.number(), alloc.Site))
+	v.set("PBS_JOBNAME", alloc.Name)
+	v.set("PBS_ENVIRONMENT", "PBS_BATCH")
+	v.set("PBS_QUEUE PBS_O_QUEUE", alloc.queue())
+	v.setNonZero("PBS_ACCOUNT", alloc.Account)
+	v.set("PBS_JOBDIR", alloc.SubmitDir)
+	v.set("PBS_JOBFS", alloc.Temp)
+	alloc.addOrigin(v, "PBS_O_")
+
+	v.set("PBS_NODEFILE", alloc.dir.file(hostsName))
+	v.set("PBS_GPUFILE", alloc.dir.file(gpusName))
+	v.set("PBS_NUM_NODES", len(alloc.nodes()))
+	v.set("PBS_TASKNUM", 1)
+	v.set("PBS_NODENUM", 0)
+	v.set("PBS_NP PBS_NCPUS", alloc.Cores*len(alloc.nodes()))
+	v.set("PBS_NUM_PPN", alloc.Cores)
+	threads := cmp.Or(alloc.ProcessCores, max(1, alloc.Cores/max(alloc.Processes, 1)))
+	v.set("NCPUS", threads)
+	// Set no default for several processes: Torque's ppn may count processes or threads.
+	if alloc.ProcessCores > 0 || alloc.Processes <= 1 {
+		v.set("OMP_NUM_THREADS", cmp.Or(os.Getenv("OMP_NUM_THREADS"), strconv.Itoa(threads)))
+	}
+	if alloc.Array.Count > 0 {
+		v.set("PBS_JOBID", fmt.Sprintf("%d[%d].%s", alloc.arrayNumber(), task(), alloc.Site))
+		v.set("PBS_ARRAYID", task())
+		v.set("PBS_ARRAY_ID", fmt.Sprintf("%d[].%s", alloc.arrayNumber(), alloc.Site))
+	}
+}
+
+func (alloc *Allocation) addGridEngine(v variables) {
+	v.set("JOB_ID", alloc.schedulerNumber())
+	v.set("JOB_NAME REQUEST", alloc.Name)
+	v.set("JOB_SCRIPT", alloc.scriptPath())
+	v.set("QUEUE", alloc.queue())
+	v.set("HOSTNAME", host())
+	v.set("ENVIRONMENT", "BATCH")
+	v.set("RESTARTED", min(restarts(), 1))
+	v.set("SGE_CWD_PATH", alloc.SubmitDir)
+	alloc.addOrigin(v, "SGE_O_")
+
+	v.set("NSLOTS", alloc.Cores)
+	v.set("NHOSTS NQUEUES", 1)
+	v.set("PE_HOSTFILE", alloc.dir.file(slotsName))
+	if a := alloc.Array; a.Count > 0 {
+		v.set("SGE_TASK_FIRST", a.First)
+		v.set("SGE_TASK_LAST", a.Last)
+		v.set("SGE_TASK_STEPSIZE", a.Step)
+	} else {
+		v.set("SGE_TASK_ID SGE_TASK_FIRST SGE_TASK_LAST SGE_TASK_STEPSIZE", "undefined")
+	}
+}
+
+func (alloc *Allocation) addLSF(v variables) {
+	v.set("LSB_JOBID", alloc.schedulerNumber())
+	v.set("LSB_JOBNAME", alloc.Name)
+	v.set("LSB_JOBINDEX", task())
+	v.setNonZero("LSB_JOBINDEX_END", alloc.Array.Last)
+	v.setNonZero("LSB_JOBINDEX_STEP", alloc.Array.Step)
+	v.set("LSB_QUEUE", alloc.queue())
+	v.set("LSB_SUB_HOST", alloc.SubmitHost)
+	v.set("LS_SUBCWD", alloc.SubmitDir)
+
+	each, counted := alloc.hostLists()
+	v.set("LSB_DJOB_NUMPROC LSB_MAX_NUM_PROCESSORS", cmp.Or(alloc.AllProcesses, alloc.Cores*len(counted)))
+	v.set("LSB_DJOB_HOSTFILE", alloc.dir.file(hostsName))
+	v.set("LSB_HOSTS", strings.Join(each, " "))
+	v.set("LSB_MCPU_HOSTS", strings.Join(counted, " "))
+}
+
+// addOrigin adds the variables in which PBS and Grid Engine describe where a job was submitted. The paths
 // refer to this host.
-func (alloc *Allocation) setOrigin(prefix string) {
-	setenv(prefix+"WORKDIR", alloc.SubmitDir)
-	setenv(prefix+"HOST", alloc.SubmitHost)
-	setenv(prefix+"LOGNAME", user())
+func (alloc *Allocation) addOrigin(v variables, prefix string) {
+	v.set(prefix+"WORKDIR", alloc.SubmitDir)
+	v.set(prefix+"HOST", alloc.SubmitHost)
+	v.set(prefix+"LOGNAME", user())
 	for _, name := range []string{"HOME", "PATH", "SHELL"} {
-		setNonZero(prefix+name, os.Getenv(name))
+		v.setNonZero(prefix+name, os.Getenv(name))
 	}
 }
 
