@@ -116,11 +116,16 @@ func (r *resolver) extendSweep(wanted tasks.Flags) error {
 	j.Added = j.Sweep.Count() - earlier.Sweep.Count()
 	if s := r.script; s != nil && j.Added > 0 {
 		if name := arrayBound.FindString(s.text); name != "" {
-			s.warn(hint.Add("the script reads %s, which may now differ from the value that the finished tasks had",
-				"if it divides the work by that value, start another sweep with zorilla run"), name)
+			s.warn("%s", changedBoundWarning(name))
 		}
 	}
 	return r.findWithdrawn(named)
+}
+
+// changedBoundWarning returns the warning for a script that reads the named [arrayBound] in a sweep that has grown.
+func changedBoundWarning(name string) string {
+	return hint.Add("the script reads "+name+", which may now differ from the value that the finished tasks had",
+		"if it divides the work by that value, start another sweep with zorilla run")
 }
 
 // arrayBound matches the variables of a job script that describe the whole array.

@@ -49,8 +49,9 @@ type Job struct {
 	Scripts command.Scripts
 	// EachHasScripts is set if Scripts also applies to the tasks' own files, from --each and --table.
 	EachHasScripts bool
-	// Script holds the directives if the program is a job script, and is nil otherwise. The resources that
-	// the script requests are already copied to the job's other fields.
+	// Script holds the directives if the program is a job script, or else is nil. The resources that
+	// the script requests are already copied to the job's other fields. A command that only needs the
+	// variables of a scheduler has a Script too; see [jobscript.Script.Implied].
 	Script *jobscript.Script
 	// Once is set if only worker 0 runs the program, which starts processes in the other workers.
 	Once *wire.Once
@@ -189,7 +190,7 @@ func (j *Job) Needs() sites.Needs {
 		Elastic:   j.Sweep != nil,
 		Whole:     j.Once != nil,
 		MPI:       j.Once != nil && j.Script == nil,
-		Script:    j.Script,
+		Script:    j.directives(),
 		HubOnly:   j.HubOnly,
 	}
 	if j.Sweep != nil {

@@ -134,6 +134,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.adoptRanks,
 		r.checkNumbers,
 		r.decideOnce,
+		r.provideJobVariables,
 		r.checkSystem,
 		r.checkInputs,
 		r.checkTypedSiteLinks,
@@ -418,11 +419,11 @@ func (r *resolver) adoptSessionSize() {
 	if n := len(target.Sites); n > 0 {
 		remark += fmt.Sprintf(", only at %s %s", format.Plural(n, "site"), strings.Join(target.Sites, ", "))
 	}
-	if j.Script == nil && r.spec.Cores == 0 && target.Size.Cores > 0 {
+	if j.directives() == nil && r.spec.Cores == 0 && target.Size.Cores > 0 {
 		j.Cores = target.Size.Cores
 		remark += fmt.Sprintf(", with its --cores %d", j.Cores)
 	}
-	if j.Script == nil && r.spec.GPUs == 0 && target.Size.GPUs > 0 {
+	if j.directives() == nil && r.spec.GPUs == 0 && target.Size.GPUs > 0 {
 		j.GPUs = target.Size.GPUs
 		j.PerGPU = target.Size.PerGPU
 		remark += fmt.Sprintf(", with its --gpus %v", gpusOf(target.Size.Resources))

@@ -137,7 +137,7 @@ func (r *resolver) applyScript() (err error) {
 	if CheckName(s.Name) == nil {
 		j.RunName = cmp.Or(spec.Name, s.Name)
 	}
-	s.Name = strings.ToValidUTF8(format.Shortened(cmp.Or(spec.Name, s.Name, filepath.Base(s.file)), wire.MaxName/2), "_")
+	s.Name = jobName(cmp.Or(spec.Name, s.Name, filepath.Base(s.file)))
 	s.SubmitHost, _ = os.Hostname()
 	s.Array = arrayOf(j.Sweep)
 	s.Path = j.Args[len(j.Args)-len(spec.Command)] // the script's path follows the interpreter's own arguments
@@ -160,6 +160,19 @@ func (r *resolver) applyScript() (err error) {
 	s.locateFiles(j)
 	s.sendVariables(j, r.windows)
 	return s.Validate()
+}
+
+// jobName returns a valid value for [wire.Script.Name].
+func jobName(name string) string {
+	return strings.ToValidUTF8(format.Shortened(name, wire.MaxName/2), "_")
+}
+
+// directives returns the job script whose directives request the job's resources, or nil if there is none.
+func (j *Job) directives() *jobscript.Script {
+	if j.Script == nil || j.Script.Implied {
+		return nil
+	}
+	return j.Script
 }
 
 // locateStdin returns the file that the script names as its standard input. As with a real scheduler, a
@@ -266,13 +279,13 @@ func (j *Job) LogPatterns() (list []string) {
 
 // outputPattern returns a pattern for --return that matches a script's output file. It is as narrow as
 // possible, because every match is returned, and may replace one of the user's files.
-func outputPattern(file, jobName string) string {
+func outputPattern(file, name string) string {
 	return batchjob.Expand(glob.Literal(file), func(field byte, _ int) string {
 		switch field {
 		case 'j', 'J', 'A', 'a':
 			return "[0-9]*"
 		case 'x':
-			return strings.NewReplacer("*", "?", "[", "?", "{", "?", `\`, "?", "/", "?").Replace(jobName)
+			return strings.NewReplacer("*", "?", "[", "?", "{", "?", `\`, "?", "/", "?").Replace(name)
 		}
 		return "*"
 	})

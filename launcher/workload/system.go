@@ -52,6 +52,7 @@ func (r *resolver) unsupportedAt(site software.Site) *SystemError {
 		{spec.Image != "", "--image", ""},
 		{spec.Network == wire.NetworkJob, "--network job", "use --network host"},
 		{onWindows && r.script != nil, "job scripts", ""},
+		{onWindows && j.Script != nil, "the variables of a scheduler", "give each a default, as in ${SLURM_JOB_ID:-$$}"},
 		{onWindows && spec.Pool != nil, "the Python pool", ""},
 		{onWindows && len(spec.With)+len(site.With) > 0, "--with", "install the package yourself"},
 		{onWindows && j.Once != nil, "mpirun and --once", ""},

@@ -23,15 +23,9 @@ func (c *Command) Calls() Calls { return c.CallsIn(c.dir) }
 func (c *Command) CallsIn(dir string) Calls { return c.analyze(dir).calls }
 
 func (c *Command) analyze(dir string) *analysis {
-	dir, _ = filepath.Abs(dir) // without a current directory, no file is found
-	a := &analysis{mayRead: c.MayRead, parsed: make(map[string]bool), functions: make(map[string]*syntax.Stmt)}
-	top := &scope{dirs: []string{dir}, values: map[string]string{"HOME": "~"}}
-
-	words := append([]string{c.App}, c.Args...)
-	if c.line > 0 {
-		words[1+c.line] = c.shellText()
-	}
-	a.add(top, words)
+	a := newAnalysis(c.MayRead)
+	top := newScope(dir)
+	a.add(top, c.words())
 	if !c.Site && c.Script == "" {
 		a.calls[0].Plain = false // a local file may have the name of a standard utility
 	}
@@ -39,6 +33,15 @@ func (c *Command) analyze(dir string) *analysis {
 		a.add(top, append(words, c.Script))
 	}
 	return a
+}
+
+// words returns the program and its arguments, with the text of [Command.shellText].
+func (c *Command) words() []string {
+	words := append([]string{c.App}, c.Args...)
+	if c.line > 0 {
+		words[1+c.line] = c.shellText()
+	}
+	return words
 }
 
 // Limits on the work of an analysis, whose scripts may be hostile. Anything beyond them counts as unknown.
@@ -52,7 +55,8 @@ const (
 
 // An analysis is the state of [Command.Calls].
 type analysis struct {
-	mayRead   func(path string) bool // see [Command.MayRead]
+	mayRead   func(path string) bool    // see [Command.MayRead]
+	visit     func(*scope, syntax.Node) // examines the shell text that a call runs
 	calls     Calls
 	parsed    map[string]bool         // for each script that has been read, whether its syntax was understood
 	functions map[string]*syntax.Stmt // the bodies of shell functions; nil after the first unconditional call
@@ -64,6 +68,12 @@ type analysis struct {
 	redirected []string // the local paths from which calls read their standard input
 }
 
+func newAnalysis(mayRead func(path string) bool) *analysis {
+	a := &analysis{mayRead: mayRead, parsed: make(map[string]bool), functions: make(map[string]*syntax.Stmt)}
+	a.visit = a.walk
+	return a
+}
+
 // A scope is the state of a shell at some point of a script. See [Call] for most fields.
 type scope struct {
 	dirs        []string
@@ -71,6 +81,13 @@ type scope struct {
 	conditional bool
 	libraryPath string
 	values      map[string]string // the variables; [unknown] stands for the parts that only a worker can compute
+	supplied    []string          // the variables that [Command.UnsetReads] looks for, and that the script has set itself
+}
+
+// newScope returns the scope of a command that starts in dir.
+func newScope(dir string) *scope {
+	dir, _ = filepath.Abs(dir) // without a current directory, no file is found
+	return &scope{dirs: []string{dir}, values: map[string]string{"HOME": "~"}}
 }
 
 // unknown replaces an expansion whose result is not known. A shell word cannot contain it.
@@ -326,7 +343,7 @@ func (a *analysis) addScript(s *scope, path string) bool {
 func (a *analysis) addText(s *scope, text string) bool {
 	file, err := parse("bash", text)
 	if err == nil {
-		a.walk(s, file)
+		a.visit(s, file)
 	}
 	return err == nil
 }

@@ -9,5 +9,7 @@
 // [Command.Separate] prepares a shell command line for the values of a sweep. The shell receives each
 // value in a variable, so a value is never parsed as shell code, whatever characters it contains.
 //
+// [Command.UnsetReads] finds the places in which the command's shell code would read a variable that it does not get.
+//
 // The package runs no programs, and knows nothing about sites or jobs.
 package command

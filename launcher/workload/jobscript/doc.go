@@ -11,7 +11,8 @@
 // Each option becomes a [Directive] with one [Effect]: it is applied, it is a name that only some clusters
 // know, it has no meaning in Zorilla, or it is refused. No option is dropped silently.
 //
-// [Uses] finds the files and variables that the script's commands name.
+// [Uses] finds the files and variables that the script's commands name. [Implied] describes a command that has no
+// directives, but reads the variables of a scheduler.
 //
 // Package pilot/compat/batchjob provides the environment of a running script.
 package jobscript

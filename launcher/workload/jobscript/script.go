@@ -25,6 +25,10 @@ type Script struct {
 	Prefix     string // prefix of the directives, such as "#SBATCH"
 	Directives []Directive
 
+	// Implied is set for a command without directives that only needs the variables of a scheduler. Such a Script
+	// requests nothing: it describes the resources that the job has anyway.
+	Implied bool
+
 	Memory   int64 // bytes, for all processes of a worker together
 	Disk     int64 // bytes
 	GPUs     int
