@@ -75,7 +75,7 @@ func (l *launch) describeJobScript(w workerSettings) *batchjob.Allocation {
 		Account:   x.Account,
 		Root:      root,
 		SubmitDir: l.startDir(w),
-		Temp:      l.temp,
+		Temp:      w.tempDir,
 		Memory:    p.Memory,
 		GPUs:      len(w.gpus),
 		Walltime:  max(0, p.Walltime-start.From.Used),

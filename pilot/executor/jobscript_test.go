@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // Any later stage may put a job script into a new user namespace, for example to protect the data of a site. A process
@@ -41,5 +42,20 @@ func TestJobScriptStartsInUserNamespace(t *testing.T) {
 
 	if err := isExecutable(l.spec.Argv[0]); err != nil {
 		t.Errorf("%s cannot be executed in a new user namespace: %v", l.spec.Argv[0], err)
+	}
+}
+
+// SLURM_TMPDIR has the path of TMPDIR, which differs from the host's path on overlayfs and in a sandbox.
+func TestJobScriptTempDir(t *testing.T) {
+	p := &wire.Program{Script: &wire.Script{Scheduler: wire.Slurm}}
+	a, ctx := newAttempt(t.Context(), newExecutor(t, 1), core.Start{Slots: []int{0}, Program: p})
+	w, l := a.newLaunch()
+	w.inputs = &jobInputs{files: new(staging.Inputs)}
+	if _, err := makeWorkDir(ctx, w, l); err != nil {
+		t.Fatal(err)
+	}
+	w.tempDir = shortTempDir
+	if got := l.describeJobScript(*w).Temp; got != shortTempDir {
+		t.Errorf("the script's directory for temporary files is %q, want %q", got, shortTempDir)
 	}
 }
