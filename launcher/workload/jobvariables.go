@@ -16,8 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 )
 
-// provideJobVariables makes sure that the command's shell code gets the variables of a scheduler that it reads. Without
-// SLURM_JOB_ID, "rm -r /scratch/$USER/$SLURM_JOB_ID" would remove all of the user's files there.
+// provideJobVariables makes sure that the command's shell code gets the variables of a scheduler that it reads. A script
+// that removes /scratch/$USER/$SLURM_JOB_ID at its end would otherwise remove all of the user's files there.
 //
 // A command that needs such a variable runs as a job script without directives, as with sbatch --wrap. No other command
 // does, because libraries change their behaviour when they see a scheduler. A variable that is still missing then may
@@ -28,10 +28,10 @@ func (r *resolver) provideJobVariables() error {
 	}
 	commands := r.shellCommands()
 	if r.script != nil {
-		return r.refuseMissing(r.sendOwnVariables(r.unsetReads(commands, r.script.Script)), r.script.Script)
+		return r.refuseMissing(r.unsetReads(commands, r.script.Script), r.script.Script)
 	}
 
-	reads := r.sendOwnVariables(r.unsetReads(commands, nil))
+	reads := r.unsetReads(commands, nil)
 	script, first := r.impliedScript(reads)
 	if script == nil {
 		return r.refuseMissing(reads, nil)
@@ -87,7 +87,7 @@ func (r *resolver) shellCommands() []*command.Command {
 }
 
 // unsetReads returns the places in which commands read a job variable that they do not get as the given job script. That
-// is nil for an ordinary program.
+// is nil for an ordinary program. It first sends those variables that are the user's own.
 func (r *resolver) unsetReads(commands []*command.Command, script *jobscript.Script) (reads []command.UnsetRead) {
 	var given []string
 	chosen := variableNames(r.spec.Env) // their values may be empty
@@ -105,7 +105,7 @@ func (r *resolver) unsetReads(commands []*command.Command, script *jobscript.Scr
 			return command.MaybeSet
 		case slices.Contains(given, name):
 			return command.Set
-		case script == nil && !jobscript.IsOfJobs(name): // only a job script loses a setting such as SLURM_LOGS
+		case script == nil && batchjob.IsSetting(name): // only a job script loses it
 			return command.MaybeSet
 		}
 		return command.Unset
@@ -114,7 +114,8 @@ func (r *resolver) unsetReads(commands []*command.Command, script *jobscript.Scr
 	for _, c := range commands {
 		reads = append(reads, c.UnsetReads(r.startDir(), presence)...)
 	}
-	return slices.DeleteFunc(reads, func(read command.UnsetRead) bool { return read.MayBeAssigned && isCommonName(read.Name) })
+	isScriptsOwn := func(read command.UnsetRead) bool { return read.MayBeAssigned && isCommonName(read.Name) }
+	return r.sendOwnVariables(slices.DeleteFunc(reads, isScriptsOwn))
 }
 
 // variablesOf returns the names of the variables that this job gets from the scheduler of script.
@@ -134,8 +135,8 @@ func isCommonName(name string) bool {
 	return slices.Contains([]string{"JOB_ID", "JOB_NAME", "NCPUS", "NSLOTS", "NHOSTS"}, name)
 }
 
-// sendOwnVariables sends the variables with a common name that the user has set in the terminal, as --env would. It
-// returns the reads of the other variables.
+// sendOwnVariables sends the variables of the terminal that only look like those of a job, as --env would. It returns the
+// reads of the other variables.
 func (r *resolver) sendOwnVariables(reads []command.UnsetRead) (others []command.UnsetRead) {
 	inJob := os.Getenv("SGE_O_WORKDIR") != "" || os.Getenv("PBS_JOBID") != ""
 	isExcluded := r.script != nil && r.script.OnlyExport
@@ -144,8 +145,9 @@ func (r *resolver) sendOwnVariables(reads []command.UnsetRead) (others []command
 	}
 
 	for _, read := range reads {
-		isUsersOwn := isCommonName(read.Name) && os.Getenv(read.Name) != ""
-		if !isUsersOwn {
+		value := os.Getenv(read.Name)
+		mayBeUsersOwn := isCommonName(read.Name) || batchjob.IsSetting(read.Name)
+		if !mayBeUsersOwn || value == "" || jobscript.IsSecret(read.Name, value) {
 			others = append(others, read)
 		} else if !slices.Contains(r.spec.Env, read.Name) {
 			r.spec.Env = append(slices.Clip(r.spec.Env), read.Name)
@@ -224,7 +226,7 @@ func (r *resolver) checkParallel(reads []command.UnsetRead, first command.UnsetR
 func (r *resolver) refuseMissing(reads []command.UnsetRead, script *jobscript.Script) error {
 	hasDirectives := script != nil && !script.Implied
 	for _, read := range reads {
-		isNeeded := read.Use == command.Computed && !read.Conditional && !hasDirectives && jobscript.IsProvided(read.Name)
+		isNeeded := read.Use == command.Computed && !read.Conditional && !hasDirectives && batchjob.IsProvided(read.Name)
 		if !read.MayBeAssigned && (isNeeded || read.Use == command.InPath) {
 			return hint.Errorf(fmt.Errorf("%s, which this job does not get", r.describeRead(read)),
 				"%sset it with --env %[2]s=VALUE, or give it a default, as in ${%[2]s:-VALUE}", r.flagAdvice(read.Name), read.Name)

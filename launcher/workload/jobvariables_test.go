@@ -171,6 +171,14 @@ func TestOwnVariableWithCommonName(t *testing.T) {
 	if isSent(workload.Spec{}, "#SBATCH --export=NONE\n"+reads) {
 		t.Error("a script gets the JOB_NAME that its directives exclude")
 	}
+
+	t.Setenv("SLURM_LOGS", "logs")
+	t.Setenv("SLURM_JWT", "token")
+	job := resolve(t, specOfScript(t, workload.Spec{}, "sim $SLURM_JOB_ID $SLURM_LOGS/a $SLURM_JWT"), workload.Target{})
+	if want := []string{"SLURM_LOGS=logs"}; !slices.Equal(job.Env, want) {
+		t.Errorf("the job's variables are %q, want %q", job.Env, want)
+	}
+
 	t.Setenv("SGE_O_WORKDIR", "/")
 	if isSent(workload.Spec{}, reads) {
 		t.Error("the JOB_NAME of an enclosing job is sent")

@@ -3,7 +3,6 @@ package batchjob
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -72,14 +71,6 @@ func (alloc *Allocation) writeGPUs() error {
 	}
 	return os.WriteFile(alloc.dir.file(gpusName), []byte(gpus.String()), 0o600)
 }
-
-// VariableNames returns the names of the variables that the script gets from its scheduler, without [IndexVariables].
-// Only the fields Script, Memory and GPUs need to be set, so a launcher can ask before the job starts.
-func (alloc *Allocation) VariableNames() []string { return slices.Sorted(maps.Keys(alloc.variables())) }
-
-// IndexVariables are the variables of schedulers in which every task of a sweep gets its number, even if it is not a job
-// script.
-var IndexVariables = []string{"SLURM_ARRAY_TASK_ID", "SGE_TASK_ID", "PBS_ARRAY_INDEX"}
 
 // variables maps the names of environment variables to their values.
 type variables map[string]string
