@@ -75,7 +75,7 @@ func (r *Row) appendTo(b []byte, keyed []string) []byte {
 		b = strconv.AppendFloat(append(b, ','), r.Seconds, 'f', 3, 64)
 	}
 
-	b = append(appendCells(b, r.Site, r.Host, r.Result), ',')
+	b = append(appendCells(b, fromSite, r.Site, r.Host, r.Result), ',')
 	if r.CPU > 0 {
 		b = strconv.AppendFloat(b, r.CPU, 'f', -1, 64)
 	}
@@ -83,7 +83,8 @@ func (r *Row) appendTo(b []byte, keyed []string) []byte {
 	if r.Memory > 0 {
 		b = strconv.AppendInt(b, r.Memory, 10)
 	}
-	return appendCells(appendCells(b, keyed...), r.Outdated, r.Run)
+	b = appendCells(b, fromSite, keyed...)
+	return appendCells(b, fromSite, r.Outdated, r.Run)
 }
 
 // A layout gives the position of each of the [columns] in the lines of a table, or -1 for a missing one.

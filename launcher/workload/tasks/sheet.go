@@ -52,6 +52,7 @@ func parseSheet(name string, data []byte) ([]Param, error) {
 			params, err = s.columns(delimiter, true)
 		}
 		if err == nil {
+			unescapeOwnTable(params)
 			return nameColumns(params)
 		}
 		firstErr = cmp.Or(firstErr, err)

@@ -30,11 +30,13 @@ const arrayColumn = "array"
 const maxResult = 1000
 
 // A Table holds the contents of tasks.csv, with one row for each task of a sweep. The file is standard
-// CSV. Each line has all values of its task, so a single line can replace an older one.
+// CSV. Each line has all values of its task, so a single line can replace an older one. A cell that a spreadsheet
+// would evaluate starts with an extra apostrophe.
 //
 // A Table is not safe for concurrent use, even by readers.
 type Table struct {
 	sweep      *Sweep
+	origins    []origin // of the sweep's parameters
 	rows       rows
 	done       int
 	failed     int
@@ -58,7 +60,7 @@ type keyScan struct {
 
 // NewTable returns the table of a sweep in which no task has run.
 func NewTable(s *Sweep) *Table {
-	return &Table{sweep: s, rows: newRows(s.Count()), wasRead: make([]bool, s.Count())}
+	return &Table{sweep: s, origins: originsOf(s.Params), rows: newRows(s.Count()), wasRead: make([]bool, s.Count())}
 }
 
 // SpillTo lets the table move results to an empty file, so that its memory use does not depend on their
@@ -197,7 +199,9 @@ func (t *Table) UsersColumns() []string {
 // appendHead appends the header line.
 func (t *Table) appendHead(b []byte, keys []string) []byte {
 	head := t.fullHead(keys)
-	return append(appendCells(appendCell(b, head[0]), head[1:]...), '\n')
+	params := head[1:][:len(t.sweep.Params)]
+	b = t.appendValues(append(b, head[0]...), params)
+	return append(appendCells(b, fromSite, head[1+len(params):]...), '\n')
 }
 
 // fullHead returns the names of all columns. A key that is empty or names another column gets the prefix "result.".
@@ -226,14 +230,22 @@ func (t *Table) AppendRow(b []byte, index int) []byte {
 // appendRow appends the cells of a task. Keyed holds those of the columns for keys.
 func (t *Table) appendRow(b []byte, index int, r Row, keyed []string) []byte {
 	b = strconv.AppendInt(b, int64(t.sweep.Number(index)), 10)
-	b = appendCells(b, t.sweep.Values(index)...)
+	b = t.appendValues(b, t.sweep.Values(index))
 	return r.appendTo(b, keyed)
 }
 
+// appendValues appends one cell for each parameter of the sweep.
+func (t *Table) appendValues(b []byte, cells []string) []byte {
+	for i, from := range t.origins {
+		b = appendCells(b, from, cells[i])
+	}
+	return b
+}
+
 // appendCells appends cells to a line of CSV, each after a comma.
-func appendCells(b []byte, cells ...string) []byte {
+func appendCells(b []byte, from origin, cells ...string) []byte {
 	for _, cell := range cells {
-		b = appendCell(append(b, ','), cell)
+		b = appendCell(append(b, ','), escape(cell, from))
 	}
 	return b
 }
@@ -255,6 +267,10 @@ func needsQuotes(cell string) bool {
 		switch cell[i] {
 		case '"', ',', '\r', '\n':
 			return true
+		case ';', '\t': // LibreOffice also splits a line at these
+			if isFormula(cell[i+1:]) {
+				return true
+			}
 		}
 	}
 	return strings.HasPrefix(cell, " ") || strings.HasSuffix(cell, " ")
@@ -331,6 +347,7 @@ func (t *Table) Read(in io.Reader) error {
 			return fmt.Errorf("%s: %w", TableName, err)
 		}
 
+		unescapeAll(f)
 		if _, err := strconv.Atoi(f[0]); isFirst && err != nil {
 			if !t.matches(f) {
 				return fmt.Errorf("the columns of %s do not match this sweep: %s", TableName, strings.Join(f, ","))
