@@ -37,15 +37,16 @@ var (
 	checkSandboxScript string
 )
 
-// inspectScript returns the single script that checks a host. The script takes three arguments, any of
-// which may be empty: the scratch directory from the sites file, the shared directory from that file, and
-// the setup lines.
+// inspectScript returns the single script that checks a host. The script takes two arguments, either of
+// which may be empty: the scratch directory and the shared directory from the sites file. It reads the setup
+// lines from its standard input.
 func inspectScript() string {
 	part := func(name, args, text string) string {
 		return "echo '== " + name + "'\n(\nset -- " + args + "\n" + text + "\n)\n"
 	}
 	return "# Inspects a host for zorilla sites check. It creates no files.\n" +
-		part("around", `"$2"`, checkNetworkScript+checkSandboxScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", `"$3"`, "shell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c "+shellquote.Word(checkRuntimesScript)+" sh \"$@\"")
+		"gat_setup=$(cat)\n" +
+		part("around", `"$2"`, checkNetworkScript+checkSandboxScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", "", "export gat_setup\nshell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c "+shellquote.Word(checkRuntimesScript)+" sh")
 }
 
 // Concurrency limits and timeouts of site checks.

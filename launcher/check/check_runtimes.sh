@@ -1,6 +1,6 @@
 # Finds Python, Java and the modules that provide Java, after running the site's setup
 # lines as a pilot would. It creates no files.
-# Arguments: the lines of setup (may be empty).
+# The variable gat_setup has those lines, if there are any.
 
 # "module" is a shell function. If the login shell does not export it, one of these
 # files defines it.
@@ -12,10 +12,10 @@ if ! command -v module >/dev/null 2>&1; then
 		command -v module >/dev/null 2>&1 && break
 	done
 fi
-if [ -n "$1" ]; then
+if [ -n "${gat_setup-}" ]; then
 	trap 'echo "setup failed"' 0
 	set -e
-	eval "$1" </dev/null >/dev/null
+	eval "$gat_setup" </dev/null >/dev/null
 	set +e
 	trap - 0
 fi

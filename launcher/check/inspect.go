@@ -164,8 +164,9 @@ func inspect(ctx context.Context, h *host.Host, site *sites.Site) (g inspection,
 		shared = site.Shared
 	}
 
+	setup := strings.NewReader(strings.Join(site.Setup, "\n")) // not an argument, which other users could read
 	began := time.Now()
-	out, err := h.Script(ctx, inspectScript(), nil, site.Scratch, shared, strings.Join(site.Setup, "\n"))
+	out, err := h.Script(ctx, inspectScript(), setup, site.Scratch, shared)
 	_, rest, _ := strings.Cut("\n"+string(out), "\n== around\n")
 	around, rest, _ := strings.Cut(rest, "\n== host\n")
 	about, java, asked := strings.Cut(rest, "\n== java\n")

@@ -247,7 +247,7 @@ func (r *sitesReader) assignment(path []string, key, value string) string {
 	case s.site != "":
 		return SetFlag(s.site, key, value)
 	}
-	return (&setting{text: key + "=" + value}).String()
+	return setFlag(key + "=" + value)
 }
 
 // suggest returns a hint for an unknown name: the most similar known name, or else all of them. The

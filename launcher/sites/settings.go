@@ -27,12 +27,20 @@ type setting struct {
 	value any // the parsed value, of the type that the TOML library returns for the key
 }
 
-func (s *setting) String() string { return "--set " + usershell.Quote(s.text) }
+// String returns the flag for use in a message. It omits the commands of setup, which may have secrets.
+func (s *setting) String() string {
+	if name, _, _ := strings.Cut(s.text, "="); s.key.Name == "setup" {
+		return setFlag(name + "=...")
+	}
+	return setFlag(s.text)
+}
+
+func setFlag(text string) string { return "--set " + usershell.Quote(text) }
 
 // SetFlag returns the flag that sets a key of a site, for use in a hint. The flag is quoted for a shell,
 // because the value may be untrusted text from the site.
 func SetFlag(site, key, value string) string {
-	return (&setting{text: site + "." + key + "=" + value}).String()
+	return setFlag(site + "." + key + "=" + value)
 }
 
 // splitSetting returns the parts of [SITE.]KEY=VALUE. The site may contain dots, and a key never does.
@@ -81,7 +89,7 @@ func parseSetting(text string) (*setting, error) {
 	if value == "" {
 		err = fmt.Errorf("%s: the value is missing", s)
 	}
-	return nil, hint.Errorf(err, "write, for example, %s", &setting{text: key.Name + "=" + key.Example})
+	return nil, hint.Errorf(err, "write, for example, %s", setFlag(key.Name+"="+key.Example))
 }
 
 // parse converts a value from the command line to the value that a sites file would have. TOML's quotes

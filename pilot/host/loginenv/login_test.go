@@ -204,21 +204,36 @@ func TestSetup(t *testing.T) {
 		lines []string
 		want  loginenv.SetupError
 	}{
-		{[]string{"true", "no-such-tool load java", "true"}, loginenv.SetupError{Number: 2, Line: "no-such-tool load java", Status: 127, Stderr: "no-such-tool: command not found"}},
-		{[]string{"echo no licence today >&2; exit 7"}, loginenv.SetupError{Number: 1, Line: "echo no licence today >&2; exit 7", Status: 7, Stderr: "no licence today"}},
-		{[]string{"true", "source ~/nowhere"}, loginenv.SetupError{Number: 2, Line: "source ~/nowhere", Status: 1, Stderr: dir + "/nowhere: No such file or directory"}},
-		{[]string{"seq 20 29", "seq 9; false"}, loginenv.SetupError{Number: 2, Line: "seq 9; false", Status: 1, Stderr: "1; 2; 3; ...; 8; 9"}},
-		{[]string{"echo noise", "f() { echo a; echo b; return 3; }", "f"}, loginenv.SetupError{Number: 3, Line: "f", Status: 3, Stderr: "a; b"}},
+		{[]string{"true", "no-such-tool load java", "true"}, loginenv.SetupError{Number: 2, Status: 127, Stderr: "no-such-tool: command not found"}},
+		{[]string{"echo no licence today >&2; exit 7"}, loginenv.SetupError{Number: 1, Status: 7, Stderr: "no licence today"}},
+		{[]string{"true", "source ~/nowhere"}, loginenv.SetupError{Number: 2, Status: 1, Stderr: dir + "/nowhere: No such file or directory"}},
+		{[]string{"seq 20 29", "seq 9; false"}, loginenv.SetupError{Number: 2, Status: 1, Stderr: "1; 2; 3; ...; 8; 9"}},
+		{[]string{"echo noise", "f() { echo a; echo b; return 3; }", "f"}, loginenv.SetupError{Number: 3, Status: 3, Stderr: "a; b"}},
 	} {
 		_, err := shells(t).Setup(t.Context(), base, c.lines)
-		golden.Check(t, c.want.Line, err, dir, "$HOME")
+		golden.Check(t, c.lines[c.want.Number-1], err, dir, "$HOME")
 		if got, ok := errors.AsType[*loginenv.SetupError](err); !ok || *got != c.want {
 			t.Errorf("Setup(%q) = %v, want %+v", c.lines, err, c.want)
 		}
 	}
 	_, err = shells(t).Setup(t.Context(), base, []string{"true", "if then"})
-	if got, ok := errors.AsType[*loginenv.SetupError](err); !ok || got.Number != 2 || got.Line != "if then" || !strings.Contains(got.Stderr, "syntax error") {
+	if got, ok := errors.AsType[*loginenv.SetupError](err); !ok || got.Number != 2 || strings.Contains(got.Stderr, "if then") || !strings.Contains(got.Stderr, "syntax error") {
 		t.Errorf("got %v, want the shell's syntax error in line 2", err)
+	}
+}
+
+// Other users can read the arguments of a process, and the lines may have secrets.
+func TestSetupIsNoArgument(t *testing.T) {
+	t.Parallel()
+	if _, err := os.Stat("/proc/self/cmdline"); err != nil {
+		t.Skip("needs /proc")
+	}
+	_, base := makeHome(t, nil)
+
+	state, err := shells(t).Setup(t.Context(), base, []string{": s3cret", `export SHOWN="$(tr '\0' ' ' </proc/$$/cmdline)"`})
+	env := strings.Join(state.Env, "\n")
+	if err != nil || !strings.Contains(env, "gat_mark=") || strings.Contains(env, "s3cret") {
+		t.Errorf("got the environment %q, %v", env, err)
 	}
 }
 

@@ -58,10 +58,9 @@ const (
 	markLines = `trap '{ [ "$LINENO" = "${gat_l-}" ] || { gat_l=$LINENO; printf %s "$gat_mark"; }; } 2>/dev/null' DEBUG`
 )
 
-// A setupError describes a setup line that has failed.
+// A setupError describes a setup line that has failed. It lacks the text of the line, which may have a secret.
 type setupError struct {
 	Number int    // line number, from 1; 0 means unknown
-	Line   string // text of the line
 	Status int    // exit status
 	Stderr string // first and last lines of its output
 }
@@ -69,7 +68,7 @@ type setupError struct {
 func (e *setupError) Error() string {
 	subject := "a setup line"
 	if e.Number > 0 {
-		subject = fmt.Sprintf("setup line %d (%s)", e.Number, e.Line)
+		subject = fmt.Sprintf("setup line %d", e.Number)
 	}
 	text := fmt.Sprintf("%s failed with status %d", subject, e.Status)
 	if e.Stderr != "" {
@@ -102,7 +101,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 	stderr := newCapture()
 	const before = 1 // number of script lines before the user's lines
 	all := strings.Join(lines, "\n")
-	text := "/usr/bin/env cat " + limitsFile + " 2>/dev/null; exec 9>&1 >&2; gat_mark=" + a.start + "; "
+	text := "/usr/bin/env cat " + limitsFile + " 2>/dev/null; exec 9>&1 >&2; "
 	if strings.Contains(all, "module") || strings.HasPrefix(all, "ml ") || strings.Contains(all, "\nml ") {
 		text += modules
 	}
@@ -112,8 +111,9 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 	text += onError + "\n" + all + "\n" +
 		"set +e; trap - 0; echo " + a.start + " >&9; " + printEnvCommand() + " >&9; echo " + a.end + " >&9\n"
 
-	cmd := exec.Command(shell, "-c", text)
-	cmd.Env = env
+	// Other users can read the arguments of the shell, but not its environment.
+	cmd := exec.Command(shell, "-c", "gat_mark="+a.start+`; eval "unset gat_setup; $gat_setup"`)
+	cmd.Env = append(slices.Clip(env), "gat_setup="+text)
 	if !FromTerminal() {
 		cmd.Dir = homeOrRoot(env)
 	}
@@ -150,7 +150,6 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 	}
 	if number >= 1 && number <= len(lines) {
 		failed.Number = number
-		failed.Line = lines[number-1]
 	}
 	return State{}, failed
 }
@@ -162,7 +161,7 @@ func parseShellError(text string) (number int, rest string) {
 	if !ok || strings.Contains(before, " ") {
 		return 0, text
 	}
-	digits, rest, ok := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(rest, "-c: "), "line "), ": ")
+	digits, rest, ok := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(rest, "eval: "), "line "), ": ")
 	number, _ = strconv.Atoi(digits)
 	if !ok || number <= 0 {
 		return 0, text
@@ -180,7 +179,8 @@ func summarize(sections []string) (number int, message string) {
 		for line := range strings.Lines(section) {
 			n, line := parseShellError(strings.TrimSpace(line))
 			number = cmp.Or(n, number)
-			if line != "" {
+			isQuotation := n > 0 && strings.HasPrefix(line, "`") // after a syntax error, bash prints the whole line
+			if line != "" && !isQuotation {
 				lines = append(lines, wire.Clip(line, maxLine))
 			}
 		}
