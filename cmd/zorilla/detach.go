@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -88,11 +87,7 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 	f := newForeground(screen, view)
 	defer f.close()
 
-	cmd := background.Command{Stderr: log, Follower: f.follower()}
-	for _, arg := range os.Args {
-		cmd.Args = append(cmd.Args, strings.Clone(arg)) // hideOnEnd overwrites the original's memory
-	}
-	hideOnEnd(os.Args[:len(os.Args)-c.NArg()])
+	cmd := background.Command{Args: os.Args, Stderr: log, Follower: f.follower()}
 	if !term.IsTerminal(int(os.Stdin.Fd())) {
 		cmd.Stdin = os.Stdin
 	}

@@ -15,7 +15,7 @@ import (
 func TestFlagsAreBound(t *testing.T) {
 	for _, flagsOf := range []func(*workload.Request) boundFlags{jobFlags, viewFlags, machineFlags} {
 		seen := []workload.Request{{}}
-		for _, f := range flagsOf(new(workload.Request)).without(onEndFlag) { // --on-end overwrites os.Args
+		for _, f := range flagsOf(new(workload.Request)) {
 			var r workload.Request
 			accepts := func(value string) bool {
 				r = workload.Request{}

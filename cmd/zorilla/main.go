@@ -28,19 +28,24 @@ import (
 
 func main() { os.Exit(runMain(os.Args, os.Stdout, os.Stderr)) }
 
-// runMain runs the program and returns its exit status.
+// runMain runs the program and returns its exit status. Args is [os.Args].
 func runMain(args []string, stdout, stderr *os.File) int {
 	if commands.IsCommand(args[0]) {
+		hideSecrets(args, record.PublicCommand(args))
 		return commands.Main(args, os.Stdin, stdout, stderr)
 	}
 	if status, ran := launcher.RunRole(args); ran {
 		return status
 	}
+
+	app := newApp(stdout, stderr)
+	hideSecrets(args, publicArguments(app, args))
+
 	if err := process.CheckStartupLimit(); err != nil {
 		return reportError(&usageError{err: err}, stderr)
 	}
 	slurm.RemoveFromPath()
-	return reportError(runApp(newApp(stdout, stderr), args, stdout), stderr)
+	return reportError(runApp(app, args, stdout), stderr)
 }
 
 // reportError prints an error for the user and returns the exit status.
@@ -67,7 +72,7 @@ func explain(err error) (message string, status int) {
 		return "", int(s)
 	}
 
-	message = err.Error()
+	message = record.PublicText(err.Error())
 	if u, ok := errors.AsType[*usageError](err); ok {
 		if u.help != "" && len(hint.Of(err).Hints()) == 0 {
 			message = hint.Add(message, "see "+u.help+" --help")

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -68,20 +67,20 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 	}
 
 	var name string
-	var write func(io.Writer) error
+	var content []byte
 	if c.Bool("json") {
 		name = "-"
-		write = func(w io.Writer) error { return json.NewEncoder(w).Encode(run.Snapshot(c.Context, web.ReportRows)) }
+		content, err = web.Encode(run.Snapshot(c.Context, web.ReportRows))
 	} else {
-		html, err := web.Report(c.Context, run)
-		if err != nil {
-			return err
-		}
 		name = "report.html"
-		write = func(w io.Writer) error {
-			_, err := w.Write(html)
-			return err
-		}
+		content, err = web.Report(c.Context, run)
+	}
+	if err != nil {
+		return err
+	}
+	write := func(w io.Writer) error {
+		_, err := w.Write(content)
+		return err
 	}
 
 	path := c.String("output")

@@ -274,7 +274,7 @@ func dropUnusedSettings(m *workload.Machines, given []string, stderr *os.File) {
 		if slices.Contains(given, setting) || !errors.Is(err, sites.ErrNotApplicable) {
 			return false
 		}
-		fmt.Fprintf(stderr, "zorilla: warning: ignoring the earlier --set %s, which applies to none of the sites of this run\n", setting)
+		fmt.Fprintf(stderr, "zorilla: warning: ignoring the earlier --set %s, which applies to none of the sites of this run\n", record.PublicCommand([]string{"--set", setting})[1])
 		return true
 	})
 }

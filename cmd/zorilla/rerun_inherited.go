@@ -50,9 +50,6 @@ func typedFlags(c *cli.Context, f boundFlag) (flags [][]string) {
 	case *cli.StringSliceFlag:
 		values = c.StringSlice(name)
 	}
-	if name == onEndFlag {
-		values = []string{onEndHidden}
-	}
 
 	for _, value := range values {
 		flags = append(flags, record.PublicCommand([]string{"--" + name, value}))

@@ -69,9 +69,6 @@ func configOf(r workload.Request) frontend.Config {
 	return cfg
 }
 
-// commandLine returns the command line of this process as it is shown and recorded.
-func commandLine() []string { return append([]string{"zorilla"}, os.Args[1:]...) }
-
 // A display connects a job to the user.
 type display interface {
 	// ask is a [gat.Asker].
@@ -263,7 +260,7 @@ func addHints(c *cli.Context, r workload.Request, err error) error {
 		return err
 	}
 
-	before := commandLine()[:len(os.Args)-c.NArg()]
+	before := append([]string{"zorilla"}, os.Args[1:len(os.Args)-c.NArg()]...)
 	if rewrite.Sbatch {
 		before = []string{"zorilla", "slurm"}
 		if r.Machines.SitesFile != "" {
@@ -276,7 +273,14 @@ func addHints(c *cli.Context, r workload.Request, err error) error {
 			before = append(before, "--set", setting)
 		}
 	}
-	return &usageError{err: &workload.RewriteError{Problem: rewrite.Problem, Args: append(before, rewrite.Args...)}}
+
+	corrected := append(before, rewrite.Args...)
+	public := publicArguments(c.App, corrected)
+	err = &workload.RewriteError{Problem: rewrite.Problem, Args: public}
+	if !slices.Equal(public, corrected) {
+		err = hint.Errorf(err, "type the hidden values again in place of each ...")
+	}
+	return &usageError{err: err}
 }
 
 // endWith returns err, the outcome of a command for which no launcher reports an end. With asJSON it also prints an

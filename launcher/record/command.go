@@ -7,20 +7,28 @@ import (
 	"os/user"
 	"slices"
 	"strings"
-
-	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // MaskSecrets returns a copy of a command line without the values that may be secrets: those of --env
 // variables, and the commands of --set setup=COMMAND.
 func MaskSecrets(command []string) []string {
+	return maskFlags(command, func(flag, value string) string {
+		if holdsSecret(flag, value) {
+			return maskValue(value)
+		}
+		return value
+	})
+}
+
+// maskFlags returns a copy of a command line in which mask has replaced each word that may be the value of a flag.
+func maskFlags(command []string, mask func(flag, value string) string) []string {
 	masked := slices.Clone(command)
 	for i, arg := range command {
-		flag, value, joined := strings.Cut(arg, "=")
-		if joined && holdsSecret(flag, value) {
-			masked[i] = flag + "=" + maskValue(value)
-		} else if i > 0 && holdsSecret(command[i-1], arg) {
-			masked[i] = maskValue(arg)
+		if flag, value, joined := strings.Cut(arg, "="); joined {
+			masked[i] = flag + "=" + mask(flag, value)
+		}
+		if i > 0 {
+			masked[i] = mask(command[i-1], masked[i])
 		}
 	}
 	return masked
@@ -29,31 +37,6 @@ func MaskSecrets(command []string) []string {
 // IsMasked reports whether [MaskSecrets] may have removed a value from a command line.
 func IsMasked(command []string) bool {
 	return slices.ContainsFunc(command, func(arg string) bool { return strings.HasSuffix(arg, maskValue("=")) })
-}
-
-// These match the parts of a file's URL that may be secret, and capture the text before them. They do not match the URLs
-// of sites, whose queries are options.
-var (
-	urlLogin = lazyregexp.New(`(?i)((?:http|ftp)s?://)[^\s/?#"']+@`)
-	urlQuery = lazyregexp.New(`(?i)((?:(?:http|ftp|dav)s?|s3|gs|root)://[^\s?#"']*)\?[^\s#"']+`)
-)
-
-// PublicCommand returns a command line for records and reports. It is like [MaskSecrets], but also removes the logins
-// and queries of URLs.
-func PublicCommand(command []string) []string {
-	masked := MaskSecrets(command)
-	for i, arg := range masked {
-		masked[i] = PublicText(arg)
-	}
-	return masked
-}
-
-// PublicText removes the logins and queries of the URLs in a text.
-func PublicText(text string) string {
-	if !strings.Contains(text, "://") {
-		return text
-	}
-	return urlQuery.ReplaceAllString(urlLogin.ReplaceAllString(text, "$1"), "$1?...")
 }
 
 // holdsSecret reports whether the value of a flag, which has the form NAME=VALUE, may contain a secret.
@@ -85,7 +68,7 @@ func ShortCommand(command []string) []string {
 
 func maskValue(kv string) string {
 	if name, _, ok := strings.Cut(kv, "="); ok {
-		return name + "=..."
+		return name + "=" + hidden
 	}
 	return kv
 }

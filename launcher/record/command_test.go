@@ -15,11 +15,3 @@ func TestMaskSecrets(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
-
-func TestPublicCommand(t *testing.T) {
-	got := record.PublicCommand([]string{"--env=A=1", "--input=https://me:pw@a/f?sig=1#sha256=00", "ssh://me@a?jump=b", "curl 'http://a?b&c' f?"})
-	want := []string{"--env=A=...", "--input=https://a/f?...#sha256=00", "ssh://me@a?jump=b", "curl 'http://a?...' f?"}
-	if !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}

@@ -41,9 +41,12 @@ func NewEmitter(run string, journal *Journal, user func(Event)) *Emitter {
 
 // Emit queues an event and returns at once. If a site has exceeded its quota of warnings, notes or state
 // changes, Emit drops the event. The text of a warning or note may end with hints from [hint.Add], which Emit
-// moves to the event's Hints.
+// moves to the event's Hints. A warning loses the logins and queries of its URLs.
 func (e *Emitter) Emit(d EventData) {
 	d = separateHints(d)
+	if warning, ok := d.(Warned); ok {
+		d = publicWarning(warning)
+	}
 
 	now := time.Now()
 	e.mu.Lock()

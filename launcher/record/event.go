@@ -322,6 +322,7 @@ type RunEnded struct {
 // SetError records why the run failed. A nil error changes nothing.
 func (e *RunEnded) SetError(err error) {
 	if err != nil {
+		err = PublicError(err)
 		e.Error = err.Error()
 		e.Failures = hint.Of(err)
 	}

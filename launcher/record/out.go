@@ -262,7 +262,7 @@ func WorkerName(rank int) string { return "worker-" + strconv.Itoa(rank) }
 func (o *Out) WriteReport(r Report) error {
 	data, err := json.MarshalIndent(r, "", "  ")
 	if err == nil {
-		err = o.WriteFile("report.json", append(data, '\n'))
+		err = o.WriteFile("report.json", append(PublicJSON(data), '\n'))
 	}
 	if err != nil {
 		return fmt.Errorf("write report: %w", err)

@@ -296,7 +296,7 @@ func (j *jobRun) release() {
 // announce emits the first events of the job.
 func (j *jobRun) announce(notes []record.Noted) {
 	began := record.RunStarted{
-		App:      record.PublicText(cmp.Or(j.job.Name, j.job.App)),
+		App:      record.PublicLine(cmp.Or(j.job.Name, j.job.App)),
 		Workers:  j.job.Workers,
 		Min:      j.job.Min,
 		Cores:    j.job.Cores,

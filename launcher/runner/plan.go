@@ -40,7 +40,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	}
 
 	p := &provision.Plan{
-		App:      record.PublicText(cmp.Or(job.Name, job.App)),
+		App:      record.PublicLine(cmp.Or(job.Name, job.App)),
 		Kind:     j.app.Kind.String(),
 		Workers:  j.job.Workers,
 		Min:      j.job.Min,

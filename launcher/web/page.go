@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web/view"
 )
 
@@ -72,11 +73,20 @@ const (
 	ReportRows = 5000
 )
 
+// Encode returns a view as one line of JSON, with "<" escaped, and without the logins and queries of URLs.
+func Encode(v any) ([]byte, error) {
+	data, err := json.Marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	return append(record.PublicJSON(data), '\n'), nil
+}
+
 // Report returns an HTML page with all views of a run. It needs no server and no network. The charts and the
 // counts cover all tasks. The table lists as many tasks as fit in [MaxReport] bytes.
 func Report(ctx context.Context, run *view.Run) ([]byte, error) {
 	for rows := ReportRows; ; {
-		snapshot, err := json.Marshal(run.Snapshot(ctx, rows)) // it escapes "<"
+		snapshot, err := Encode(run.Snapshot(ctx, rows))
 		if err != nil {
 			return nil, err
 		}

@@ -104,14 +104,14 @@ func (h jsonHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Server-Timing", fmt.Sprint("view;dur=", time.Since(began).Milliseconds())) // the page adapts its polling to this
 	var data []byte
 	if err == nil {
-		data, err = json.Marshal(reply)
+		data, err = Encode(reply)
 	}
 	if err != nil {
 		writeError(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(append(data, '\n')) // the client notices a broken connection
+	_, _ = w.Write(data) // the client notices a broken connection
 }
 
 func writeError(w http.ResponseWriter, err error) {

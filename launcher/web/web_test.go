@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -224,5 +225,25 @@ func TestReportOfHostileRunIsSmallAndInert(t *testing.T) {
 func TestListensOnLoopback(t *testing.T) {
 	if address := newFixture(t).server.URL(""); !strings.HasPrefix(address, "http://127.0.0.1:") {
 		t.Errorf("the server is at %s, want 127.0.0.1", address)
+	}
+}
+
+// A login must also be removed from a text that is too long to be shown completely.
+func TestNoViewHasTheSecretsOfURLs(t *testing.T) {
+	f := newFixture(t)
+	long := "https://me:" + strings.Repeat("s3cret", 1000) + "@a/f"
+	signed := "https://a/g?sig=s3cret"
+	sweep := &tasks.Sweep{Params: []tasks.Param{{Name: "u", Values: []string{long, signed}}}}
+	run := viewtest.NewRun(t, f.state, record.RunStarted{}, sweep)
+	run.At(1, record.TasksEnded{Site: "lab", Tasks: []record.TaskEnded{{Task: 1, Exit: 1, Result: long, Reason: long}}})
+	run.WriteFile("task-1/stdout", signed)
+	run.End(2, record.OutcomeApp)
+
+	api := f.server.URL("") + "api/runs/" + run.Name
+	for _, route := range []string{"/tasks", "/tasks/1", "/tasks?param.u=" + url.QueryEscape("https://a/g?...")} {
+		body := f.do("GET", api+route, nil).Body.String()
+		if strings.Contains(body, "s3cret") || !strings.Contains(body, `"https://a/g?..."`) {
+			t.Errorf("%s: %s", route, body)
+		}
 	}
 }

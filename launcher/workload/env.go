@@ -25,7 +25,8 @@ func ExpandEnv(entries []string) (env []string, err error) {
 	for _, entry := range entries {
 		kv, err := expandVariable(entry)
 		if err != nil {
-			return nil, fmt.Errorf("--env %s: %w", quoted.Path(entry), err)
+			name, _, _ := strings.Cut(entry, "=") // the value may be a secret
+			return nil, fmt.Errorf("--env %s: %w", quoted.Path(name), err)
 		}
 		env = append(env, kv)
 	}

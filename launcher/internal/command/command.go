@@ -134,7 +134,8 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 		c.useSiteProgram(filepath.Base(c.App))
 		c.App = words[0]
 	case assignment.MatchString(c.App):
-		return nil, hint.Errorf(fmt.Errorf("%s is a variable assignment, not a program", c.App), "to set the variable, put --env %s before the command", usershell.Quote(c.App))
+		name, _, _ := strings.Cut(c.App, "=") // the value may be a secret
+		return nil, hint.Errorf(fmt.Errorf("%s=... is a variable assignment, not a program", name), "to set the variable, put --env %s=VALUE before the command", name)
 	case bare:
 		c.useSiteProgram(c.App)
 	case err == nil && info.IsDir():

@@ -180,11 +180,11 @@ func newReceipt(h record.History, use *cores) Receipt {
 	r.Dir = begun.Dir
 	r.Version = begun.Version
 	r.Ended = st.Ended.UTC()
-	r.App = st.App
+	r.App = record.PublicLine(st.App)
 	r.Workers = st.Workers
 	r.Exit = st.Exit
-	r.Error = st.Error
-	r.Failures = st.Failures
+	r.Error = record.PublicText(st.Error)
+	r.Failures = record.PublicFailures(st.Failures)
 	if st.Sweep != nil {
 		r.Tasks = st.Sweep.Tasks
 	}
@@ -241,8 +241,8 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 		s := at(site.Site)
 		s.State = site.State
 		s.CoreHours = site.CoreHours
-		s.Error = site.Error
-		s.Failures = site.Failures
+		s.Error = record.PublicText(site.Error)
+		s.Failures = record.PublicFailures(site.Failures)
 		s.Estimated = site.Estimated
 		s.Guest = site.Guest
 	}

@@ -1,6 +1,7 @@
 package receipt_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -224,5 +226,33 @@ func writeText(t *testing.T, path, text string, mode os.FileMode) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), mode); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// The record of an earlier release may have these texts.
+func TestReceiptHasNoSecrets(t *testing.T) {
+	t.Parallel()
+	state := openState(t, filepath.Join(t.TempDir(), "state"))
+	run, err := state.Create(record.Header{Run: "abcdefgh", Command: []string{"zorilla", "run", "env", "A=s3cret", "app"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	failures := hint.Failures{{Text: "get https://a/f?sig=s3cret"}}
+	site := record.SiteChanged{Site: "das", State: record.SiteFailed}
+	site.SetFailures(failures)
+	end := record.RunEnded{Outcome: record.OutcomeSites, Error: failures.String(), Failures: failures}
+	for _, data := range []record.EventData{record.RunStarted{App: "A=s3cret app", Sites: []string{"das"}}, site, end} {
+		if err := run.Journal.Write(record.Event{Time: receiptStart, Run: "abcdefgh", Data: data}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := run.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	r, err := receipt.Read(state, "abcdefgh")
+	if text := fmt.Sprint(r); err != nil || strings.Contains(text, "s3cret") || !strings.Contains(text, "https://a/f") {
+		t.Errorf("got %s, %v", text, err)
 	}
 }

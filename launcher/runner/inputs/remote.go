@@ -70,7 +70,7 @@ func (r *Remote) Download(ctx context.Context, list []workload.Input) ([]workloa
 		begin := func(site string) { r.emit(record.Noted{Site: site, Text: "downloading " + path.Base(in.Dst)}) }
 		file, err := r.hubs().Download(ctx, in.Src, in.SHA256, begin)
 		if err != nil {
-			return nil, &UsageError{fmt.Errorf("input %s: %w", in.Src, err)}
+			return nil, &UsageError{record.PublicError(fmt.Errorf("input %s: %w", in.Src, err))}
 		}
 		list[i].Src = file
 		list[i].SHA256 = ""

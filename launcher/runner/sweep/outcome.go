@@ -45,7 +45,7 @@ func (o *outcome) Announce(e *record.RunStarted) {
 		Resumed:    job.Resume,
 	}
 	if len(t.run) > 0 {
-		e.Sweep.First = record.PublicText(typedCommand(job, int(t.run[0].First)))
+		e.Sweep.First = record.PublicLine(typedCommand(job, int(t.run[0].First)))
 	}
 }
 

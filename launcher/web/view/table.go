@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
@@ -125,6 +126,7 @@ func newParam(from tasks.Param, stride int) *param {
 	p := &param{name: cmp.Or(from.Name, "value"), stride: stride, order: make([]int32, len(from.Values))}
 	positions := make(map[string]int32)
 	for i, value := range from.Values {
+		value = record.PublicText(value) // the page filters by the values that it shows
 		at, ok := positions[value]
 		if !ok {
 			at = int32(len(p.values))
@@ -212,7 +214,7 @@ func (t *table) set(index int, one row, reason string) {
 	}
 	one.reason = 0
 	if reason != "" {
-		one.reason = t.reasons.id(format.Shortened(reason, maxText))
+		one.reason = t.reasons.id(shortened(reason))
 	}
 	if int(one.reason) == len(t.groups) {
 		t.groups = append(t.groups, t.patterns.id(failurePattern(t.reasons.values[one.reason])))
@@ -233,6 +235,10 @@ func (t *table) set(index int, one row, reason string) {
 		t.setMetric(field.Key, index, field.Value)
 	}
 }
+
+// shortened returns the start of a line that a task has printed. It first removes the logins of URLs, because a part of
+// one could not be recognized later.
+func shortened(line string) string { return format.Shortened(record.PublicText(line), maxText) }
 
 func (t *table) setMetric(name string, index int, text string) {
 	x := parseNumber(text)

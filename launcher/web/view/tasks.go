@@ -174,7 +174,7 @@ func (r *Run) rowAt(index int) Task {
 		Retries: max(t.retries[index], int(one.attempt)-1),
 		CPU:     round(float64(one.cpu)),
 		Memory:  one.memory,
-		Result:  format.Shortened(one.result, maxText),
+		Result:  shortened(one.result),
 		Error:   t.reasons.values[one.reason],
 
 		Outdated: format.Shortened(t.changes.values[one.changed], maxText),
