@@ -12,8 +12,9 @@ import (
 )
 
 const receiptHelp = `Lists the logins, commands, batch jobs, processes, files, ports, traffic and core-seconds of
-a run, and the result of its final check for leftovers. A receipt contains no secrets, so
-you can give it to a site's administrator. For details, run "zorilla help administrators".
+a run, and the result of its final check for leftovers. A receipt hides the values of
+variables and the logins of URLs, so you can give it to a site's administrator. For details,
+run "zorilla help administrators".
 
 receipt only reads local files. It also works for a run that is still running or was
 killed. For a run in a session, it prints the receipt of the session.
