@@ -89,6 +89,7 @@ func params(t *testing.T, dir string) testscript.Params {
 			"guest":   cmdGuest,
 			"queue":   cmdQueue,
 			"pilot":   cmdPilot,
+			"far":     cmdFar,
 			"running": cmdRunning,
 			"until":   cmdUntil,
 		},
@@ -245,12 +246,28 @@ func cmdQueue(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: queue SYSTEM")
 	}
-	bin := ts.MkAbs(".bin")
-	queue := ts.MkAbs(".queue")
+	bin := filepath.Join(ts.Getenv("WORK"), ".bin")
+	queue := filepath.Join(ts.Getenv("WORK"), ".queue")
 	ts.Check(batchtest.Install(args[0], bin, queue))
 	ts.Defer(func() { os.RemoveAll(queue) }) // this also ends the jobs that are held
 	ts.Setenv("PATH", bin+string(os.PathListSeparator)+ts.Getenv("PATH"))
 	ts.Setenv("GAT_QUEUE", queue)
+}
+
+// cmdFar implements "far FILE", which writes a sites file with the site far. That is an imitation of Slurm on this
+// machine, which Zorilla treats as another machine.
+func cmdFar(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: far FILE")
+	}
+	cmdQueue(ts, false, []string{"slurm"})
+	cmdPilot(ts, false, nil)
+
+	file := ts.MkAbs(args[0])
+	shared := filepath.Join(ts.Getenv("WORK"), ".shared")
+	ts.Check(errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.Mkdir(shared, 0o700)))
+	text := fmt.Sprintf("[site.far]\nurl = 'slurm+local:'\nshared = %q\nscratch = %q\n", shared, ts.Getenv("TMPDIR"))
+	ts.Check(os.WriteFile(file, []byte(text), 0o600))
 }
 
 // pilotCache is the directory in which buildPilot stores the binary.

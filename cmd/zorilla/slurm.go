@@ -56,7 +56,7 @@ func slurmCommand(stdout, stderr *os.File) *cli.Command {
 	var cfg slurm.Config
 	flags := slices.Concat(sessionFlags(&r), boundFlags{
 		bindName(&cfg.Root, &cli.StringFlag{Name: "dir", Category: groupFiles, Usage: "use `DIR` as the project", DefaultText: "the current one"}),
-		bindList(&cfg.Inputs, &cli.StringSliceFlag{Name: "input", Category: groupFiles, Usage: "give each host one read-only copy of `DIR` for all jobs"}),
+		bindList(&cfg.Inputs, &cli.StringSliceFlag{Name: "input", Category: groupFiles, Usage: "give each host one read-only copy of `PATH` for all jobs"}),
 		bindBool(&cfg.Link, &cli.BoolFlag{Name: "link", Category: groupFiles, Usage: "allow symbolic links where user namespaces are missing"}),
 	}, jobFlags(&r).only("env", "share", "packages", "with", "build", "sandbox", "allow-network", "allow-shell", "bind", "guests", "trust-guests", "image", "entrypoint"), viewFlags(&r).only("quiet", "verbose"))
 	return &cli.Command{

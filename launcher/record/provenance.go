@@ -81,7 +81,8 @@ type GitState struct {
 	Changed  int    `json:"changed_files,omitempty"` // number of files in the patch
 	Patch    string `json:"patch,omitempty"`         // name of the patch in the run's record
 
-	// Omitted has the files that may have changed but are not in the patch. The reason is "size", "secret" or "filter".
+	// Omitted has the files that may have changed but are not in the patch. The reason is "size", "secret",
+	// "private" or "filter".
 	Omitted     map[string]string `json:"omitted,omitempty"`
 	MoreOmitted int               `json:"more_omitted,omitempty"`
 

@@ -2,7 +2,8 @@
 //
 // A [Client] finds, describes and reads files. It sends each [Query] to the process that has the login, which may be a
 // background session, and that process calls [Answer]. A query runs one shell script. It reads no content except that of
-// a list or table which the user has named. Only [Client.MoveInto] changes anything at the site.
+// a list or table which the user has named, and of the files that [Client.Search] examines for secrets.
+// Only [Client.MoveInto] changes anything at the site.
 package sitefiles
 
 import (
@@ -53,6 +54,9 @@ const (
 	opEntries  Op = "entries"
 	opLink     Op = "link"
 	opRead     Op = "read"
+	opResolve  Op = "resolve"
+	opSearch   Op = "search"
+	opHeads    Op = "heads"
 	opWritable Op = "writable"
 	opMove     Op = "move"
 )
@@ -138,6 +142,9 @@ var scripts = map[Op]string{
 	opEntries:  entriesScript,
 	opLink:     linkScript,
 	opRead:     readScript,
+	opResolve:  resolveScript,
+	opSearch:   searchScript,
+	opHeads:    headsScript,
 	opWritable: writableScript,
 	opMove:     moveScript,
 }

@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Config describes the session in which the jobs of a queue run, and the settings that they share.
@@ -31,7 +33,7 @@ type Config struct {
 	// Root is the project directory of the jobs that are submitted below it. For other jobs, the project
 	// is derived from their working directory.
 	Root string
-	// Inputs are directories that jobs only read.
+	// Inputs are directories, and files of the project, that jobs only read.
 	Inputs []string
 	// Link lets a worker use symbolic links instead of a mount namespace to give the project the same
 	// absolute path as on this machine. See [wire.Submitted].
@@ -75,6 +77,15 @@ func (cfg *Config) Complete() (err error) {
 	}
 
 	for i, name := range cfg.Inputs {
+		if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() { // such as a secret
+			file, _ := filepath.Abs(name) // the file exists, so the current directory does
+			cfg.Inputs[i] = filepath.Join(project.Real(filepath.Dir(file)), filepath.Base(file))
+			if !disk.IsInside(root, cfg.Inputs[i]) {
+				return hint.Errorf(fmt.Errorf("--input: the file %s is outside the project", name), "name its directory, or move it into the project")
+			}
+			continue
+		}
+
 		dir, err := absoluteDir(name)
 		if err != nil {
 			return fmt.Errorf("--input: %w", err)

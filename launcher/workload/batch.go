@@ -27,7 +27,7 @@ import (
 type Batch struct {
 	// Script holds the job's resource requests. Script.Submitted must not be nil.
 	Script jobscript.Script `json:"script"`
-	// ReadOnly lists directories, by absolute paths, of which each host gets one copy.
+	// ReadOnly lists directories and files, by absolute paths, of which each host gets one copy.
 	ReadOnly []string `json:"read_only,omitempty"`
 	// ThinDir is a directory of the project from which only the files in ThinPaths are sent. Empty means
 	// that no directory is restricted in this way.
@@ -74,7 +74,7 @@ func (r *resolver) resolveBatch() (err error) {
 		j.Once = new(wire.Once)
 	}
 
-	j.Project = project.Whole(submitted.Root, j.Dir, r.unsentPaths())
+	j.Project = project.Whole(submitted.Root, j.Dir, r.unsentPaths(), j.Secrets)
 	if batch.ThinDir != "" {
 		j.Project.Files.Thin(batch.ThinDir, slices.Clone(batch.ThinPaths))
 	}
@@ -94,6 +94,11 @@ func (r *resolver) resolveBatch() (err error) {
 	}
 
 	r.readBatchScript()
+	r.findSecretReads(j.Project) // the job gets nothing from outside its project, and a local one gets all of that
+	if err := j.Project.CheckSecrets(); err != nil {
+		return err
+	}
+
 	query := software.Options{
 		Command: []string{"sh"},
 		Calls:   environmentCalls(r.calls, submitted.Root),

@@ -119,6 +119,9 @@ type Job struct {
 	Boundary project.Boundary
 	// Secrets decides whether a value of the sweep may select a file.
 	Secrets project.Secrets
+	// OwnSecrets lists the local paths of the secrets that are left out of the directories of single tasks. It is set
+	// when the job is checked.
+	OwnSecrets []string
 	// ArgFiles has the workers' version of each of Java's argument files whose paths were rewritten, by its real path.
 	ArgFiles map[string][]byte
 	// ToolDirs lists the directories of the command's programs from outside the project, if those are not sent.

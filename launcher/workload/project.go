@@ -70,9 +70,12 @@ func (r *resolver) findProject() error {
 		calls = append(slices.Clip(calls), command.Call{Words: append([]string{"java"}, j.JVM...), Dirs: []string{r.startDir()}})
 	}
 
+	secrets := r.findSecretReads(p)
 	if r.script != nil {
 		reads := slices.DeleteFunc(slices.Concat(r.script.used.Reads, r.scriptSearchPaths()), func(file string) bool { return command.InVirtualEnvironment(j.Path(file)) })
-		p.Script(reads, r.script.used.Writes)
+		p.Script(append(reads, secrets...), r.script.used.Writes)
+	} else if len(secrets) > 0 {
+		p.Script(secrets, nil)
 	}
 	if j.Sweep != nil && j.Sweep.Each() < 0 && j.Sweep.Columns() == nil {
 		r.nameFilesOfFirstTask(p)

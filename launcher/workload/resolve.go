@@ -144,6 +144,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.typeMatches,
 		r.chooseSites,
 		r.checkSiteText,
+		r.checkSiteSecrets,
 		r.findProject,
 		func() error { return sendBinds(r.job, r.boundary) },
 		r.expandEnv,
@@ -262,8 +263,8 @@ func (r *resolver) begin() error {
 	}
 
 	r.job.PlacedList = r.placedList()
-	r.job.Secrets = r.newSecrets()
 	r.job.Untrusted = spec.Sandbox || r.target.Sandbox
+	r.job.Secrets = r.newSecrets()
 	if r.job.Untrusted {
 		r.boundary = sandboxBoundary(spec, r.job.Dir)
 		r.boundary.Self = r.target.Self

@@ -172,7 +172,7 @@ func (r *resolver) checkSiteText() error {
 		return nil
 	}
 
-	for _, p := range j.Sweep.Params {
+	for _, p := range r.usedFileParams() {
 		origin, flag := r.spec.originOf(&p)
 		isOther := func(s software.Site) bool {
 			return s.Name != r.target.Data.Names[origin.Site] && s.Name != wire.AllGuests && j.AllowsSite(s.Name)
@@ -239,16 +239,29 @@ func typedDirOf(file sites.Path, typed map[sites.Path]bool) string {
 	return path.Dir(file.Path)
 }
 
+// usedFileParams returns the parameters whose values may name files, and that the command uses. The user may never have
+// looked at another column of a table, so its cells are only text to the sites.
+func (r *resolver) usedFileParams() (params []tasks.Param) {
+	sweep := r.job.Sweep
+	if sweep == nil {
+		return nil
+	}
+
+	command := sweep.Command(slices.Concat(r.spec.Command, r.spec.JVM))
+	for i, p := range sweep.Params {
+		if p.NamesFiles() && command.Uses(i) {
+			params = append(params, p)
+		}
+	}
+	return params
+}
+
 // siteCandidates returns the distinct values that may name files at sites.
 func (r *resolver) siteCandidates() (list []siteCandidate, err error) {
 	j := r.job
 	typedDirs := r.spec.typedSiteDirs()
 	seen := make(map[string]bool)
-	for _, p := range j.Sweep.Params {
-		if !p.NamesFiles() {
-			continue
-		}
-
+	for _, p := range r.usedFileParams() {
 		origin, flag := r.spec.originOf(&p)
 		for i, value := range p.Values {
 			c, ok := candidateOf(value, origin)

@@ -18,6 +18,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // Limits of a patch, in bytes of the files that it describes.
@@ -59,7 +61,8 @@ type Omission string
 const (
 	TooLarge Omission = "size"
 	Secret   Omission = "secret"
-	Filtered Omission = "filter" // git stores the file through a filter, such as LFS or git-crypt
+	Private  Omission = "private" // the name or the mode suggests that the file is not for other readers
+	Filtered Omission = "filter"  // git stores the file through a filter, such as LFS or git-crypt
 )
 
 // A Comparison describes the files to compare with a commit.
@@ -117,9 +120,6 @@ func (r *Repo) Changes(ctx context.Context, c Comparison) (Changes, error) {
 			file, exists := c.Files[name]
 			content, isKnown := old[was.id]
 			switch {
-			case private[name]:
-				changes.Omitted[c.Prefix+name] = Secret
-				continue
 			case filtered[name]:
 				changes.Omitted[c.Prefix+name] = Filtered
 				continue
@@ -139,6 +139,10 @@ func (r *Repo) Changes(ctx context.Context, c Comparison) (Changes, error) {
 			}
 			if c.IsSecret(name, from.content) || c.IsSecret(name, to.content) {
 				changes.Omitted[c.Prefix+name] = Secret
+				continue
+			}
+			if private[name] || hasPrivateName(name) {
+				changes.Omitted[c.Prefix+name] = Private
 				continue
 			}
 
@@ -326,6 +330,15 @@ func (r *Repo) private(ctx context.Context, names []string, files map[string]Fil
 		delete(found, name)
 	}
 	return found, err
+}
+
+// privateName matches the names that suggest a secret, although they may be those of code or data.
+var privateName = lazyregexp.New(`(?i)(^|[._-])(secrets?|credentials?|passwords?|passwd|api[_-]?keys?)([._-]|$)|(^|[._-])token(\.(txt|json|ya?ml))?$`)
+
+// hasPrivateName reports whether an element of a path matches [privateName]. A patch may be published, so it leaves out
+// more than a run does.
+func hasPrivateName(name string) bool {
+	return slices.ContainsFunc(strings.Split(name, "/"), privateName.MatchString)
 }
 
 // inPrivateDir reports whether a path leads through a subdirectory of the work tree that only its owner can enter.

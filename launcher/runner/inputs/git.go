@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/internal/git"
+	"github.com/zorilla-grid/zorilla/launcher/internal/secret"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -171,7 +172,7 @@ func copyRepository(ctx context.Context, p *project.Project, open git.Opener, at
 	}
 	return repo.Copy(ctx, dir, git.CopyConfig{
 		Sent:     func(name string) bool { return p.Contents.Sends(path.Join(at, name)) },
-		IsSecret: project.IsSecret,
+		IsSecret: secret.Is,
 		Archives: archives,
 	})
 }

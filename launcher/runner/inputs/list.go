@@ -130,6 +130,15 @@ func ScanProject(job *workload.Job, remote bool) (leftOut string, err error) {
 		return "", err
 	}
 
+	if !job.Same && !job.Resume { // those use the files of an earlier run
+		if err := job.Project.CheckSecrets(); err != nil {
+			return "", err
+		}
+	}
+	if text := job.Project.Contents.SecretsLeft(job.OwnSecrets); text != "" {
+		job.Remarks = append(slices.Clip(job.Remarks), text)
+	}
+
 	job.Outputs = slices.Clone(job.Outputs)
 	for i, pattern := range job.Outputs {
 		job.Outputs[i] = job.Project.Contents.ThroughLinks(pattern)
@@ -219,8 +228,7 @@ func secrets(job *workload.Job, set *staging.Built) (names []string) {
 			continue
 		}
 
-		dir, name := path.Split(strings.TrimPrefix(f.Path, input+"/"))
-		if project.HoldsCredentials(filepath.Join(sources[input], dir), name, f.Mode&(wire.ModeDir|wire.ModeLink) == 0) {
+		if project.IsSecret(filepath.Join(sources[input], strings.TrimPrefix(f.Path, input+"/"))) {
 			names = append(names, f.Path)
 		}
 	}

@@ -25,12 +25,16 @@ type Index struct {
 	Common []staging.Entry     // the files that all workers get
 	Own    map[string]*OwnCopy // the files that only some tasks get, by the value that names them
 
+	// Local is set if the job stayed on this machine, so that its files may include secrets which the user has not chosen.
+	Local bool
+
 	SiteInputs []wire.SiteInput // the inputs that are stored at sites; they are not copied, but their stamps reveal a change
 }
 
 // An OwnCopy describes the files that one value of --each or cell of --table named when the sweep began.
 type OwnCopy struct {
 	Inputs  []staging.Input // the files to send, with their destinations in the task's directory
+	Secrets []string        // the entries of a directory that are left out; see project.Secrets.LeftIn
 	Stamp   wire.Digest     // digest of the names, sizes and times of the files
 	Entries []staging.Entry // the files' copies in the snapshot; nil if they were not copied, and are read when a task needs them
 	Keep    bool            // several tasks get the files, and they are large enough for pilots to keep a copy

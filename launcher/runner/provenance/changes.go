@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/git"
+	"github.com/zorilla-grid/zorilla/launcher/internal/secret"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -63,7 +64,7 @@ func (r *Recorder) changes(ctx context.Context, files []*file, nested []string, 
 		c := git.Comparison{
 			Files:    byTop[top],
 			Covers:   func(name string) bool { return covers(filepath.Join(top, filepath.FromSlash(name))) },
-			IsSecret: project.IsSecret,
+			IsSecret: secret.Is,
 		}
 		if top != base {
 			below, _ := disk.RelInside(base, top)

@@ -35,6 +35,8 @@ type ownFile struct {
 	src string // path on this machine
 	arg string // argument that refers to the file in the worker's command
 	at  string // path in the worker's working directory
+
+	secrets []string // see [project.Secrets.LeftIn]
 }
 
 // namesFiles reports whether the values of a sweep can name files.
@@ -62,15 +64,15 @@ func (e *eachFiles) find(command *tasks.Command, mayRun func(index int) bool) er
 				continue
 			}
 			file, err := e.fileOf(value, p.Column)
-			if err != nil {
+			if err != nil && isUsed {
 				return err
 			}
-			if file == "" {
+			if err == nil && file == "" {
 				continue
 			}
 
 			// The user may never have looked at a column that the command does not use.
-			isOutside := !projectDir.Allows(file)
+			isOutside := err != nil || !projectDir.Allows(file)
 			if (isOutside && !isUsed) || e.job.Secrets.Check(file) != nil {
 				refused[value] = true
 				continue
@@ -80,6 +82,7 @@ func (e *eachFiles) find(command *tasks.Command, mayRun func(index int) bool) er
 			if f.at == "" {
 				continue
 			}
+			e.leaveSecrets(&f)
 			e.own[value] = f
 			if isOutside {
 				outside = append(outside, f.realPath())
@@ -94,6 +97,15 @@ func (e *eachFiles) find(command *tasks.Command, mayRun func(index int) bool) er
 	slices.Sort(outside)
 	e.outside = project.DescribeFiles(project.Resolved(e.job.Path(".")), slices.Compact(outside))
 	return e.checkPlaces()
+}
+
+// leaveSecrets finds the secrets that stay behind if a task's file is a directory.
+func (e *eachFiles) leaveSecrets(f *ownFile) {
+	f.secrets = e.job.Secrets.LeftIn(f.src)
+	e.job.Project.SendsWithout(f.src, f.secrets)
+	for _, name := range f.secrets {
+		e.job.OwnSecrets = append(e.job.OwnSecrets, filepath.Join(f.realPath(), filepath.FromSlash(name)))
+	}
 }
 
 // projectDir returns the boundary that separates the files of the project from the others.
@@ -245,15 +257,15 @@ func (e *eachFiles) file(value string) (ownFile, bool) {
 	return f, ok
 }
 
-// inputsOf returns the inputs that place a task's file, and the related files that the project sends with it.
-func (e *eachFiles) inputsOf(f ownFile) []staging.Input {
+// copyOf returns the inputs that place a task's file, and the related files that the project sends with it.
+func (e *eachFiles) copyOf(f ownFile) *inputs.OwnCopy {
 	list := []staging.Input{{Src: f.src, Dst: path.Clean(f.at)}}
 	if p := e.job.Project; p != nil {
 		for _, name := range p.Contents.Companions(f.at) {
 			list = append(list, staging.Input{Src: filepath.Join(f.src, "..", name), Dst: path.Join(path.Dir(f.at), name)})
 		}
 	}
-	return list
+	return &inputs.OwnCopy{Inputs: list, Secrets: f.secrets}
 }
 
 // sharedOf returns the files that the given tasks name and that every task gets, by value.
@@ -263,7 +275,7 @@ func (e *eachFiles) sharedOf(run []wire.Range) map[string]*inputs.OwnCopy {
 		for index := r.First; len(e.shared) > 0 && index < r.First+r.Count; index++ {
 			for _, value := range e.job.Sweep.FileValues(int(index)) {
 				if f, ok := e.shared[value]; ok && files[value] == nil {
-					files[value] = &inputs.OwnCopy{Inputs: e.inputsOf(f)}
+					files[value] = e.copyOf(f)
 				}
 			}
 		}

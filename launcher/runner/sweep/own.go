@@ -66,7 +66,7 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 				if c := copies[value]; c != nil {
 					c.Keep = sizes[value].bytes >= minKeptBytes
 				} else if f, ok := each.own[value]; ok {
-					c := &inputs.OwnCopy{Inputs: each.inputsOf(f)}
+					c := each.copyOf(f)
 					c.Stamp, sizes[value] = stampOf(c.Inputs, leaveOut)
 					copies[value] = c
 				}
@@ -289,7 +289,7 @@ func readOwn(ctx context.Context, group []*inputs.OwnCopy, o staging.BuildOption
 	var all []staging.Input
 	for i, c := range group {
 		for _, in := range c.Inputs {
-			all = append(all, staging.Input{Src: in.Src, Dst: path.Join(strconv.Itoa(i), in.Dst), Part: project.WithoutGitSecrets(in.Src)})
+			all = append(all, staging.Input{Src: in.Src, Dst: path.Join(strconv.Itoa(i), in.Dst), Part: project.Without(in.Src, c.Secrets)})
 		}
 	}
 

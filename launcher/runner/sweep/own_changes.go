@@ -112,7 +112,7 @@ func (c *changeFinder) compare(ctx context.Context, use ownUse, was *ownVersion)
 		return "", nil
 	}
 	options := c.build()
-	now := &inputs.OwnCopy{Inputs: c.each.inputsOf(f)}
+	now := c.each.copyOf(f)
 	stamp, _ := stampOf(now.Inputs, options.Exclude)
 	if stampText(stamp) == was.stamp {
 		return "", nil

@@ -70,7 +70,7 @@ func TestTouchedFileIsReadOnce(t *testing.T) {
 	cache := t.TempDir()
 	must(t, os.WriteFile(file, []byte("first"), 0o600))
 	each := &eachFiles{job: new(workload.Job), own: map[string]ownFile{file: {src: file, at: "data"}}}
-	own := &inputs.OwnCopy{Inputs: each.inputsOf(each.own[file])}
+	own := each.copyOf(each.own[file])
 	lists, err := readOwn(t.Context(), []*inputs.OwnCopy{own}, staging.BuildOptions{})
 	must(t, err)
 	was := &ownVersion{stamp: "older", files: []ownDigest{{localName(file, own, lists[0][0]), contentDigest(lists[0][0].File)}}}

@@ -202,6 +202,13 @@ func (r *Run) Freeze(ctx context.Context, reader *inputs.Reader) (_ *staging.Set
 		return nil, err
 	}
 
+	r.snapshot.isLocal = !reader.Remote && !r.job.Untrusted
+	if r.job.Same && !r.snapshot.isLocal && plan.saved == nil {
+		if err := r.snapshot.earlier.CheckExport(r.snapshot.data); err != nil {
+			return nil, err
+		}
+	}
+
 	var built *staging.Built
 	if plan.saved == nil {
 		if built, err = reader.Copy(ctx, r.snapshot.data); err != nil {

@@ -23,6 +23,8 @@ type snapshot struct {
 	data  *staging.InputSnapshot
 	index *inputs.Index // set by freeze
 
+	isLocal bool // see [inputs.Index].Local
+
 	earlier      *inputs.Index // inputs of the run that is taken over or reused with --same; otherwise nil
 	earlierFiles inputs.SnapshotFiles
 	ownsEarlier  bool // earlierFiles is set, and no other copy of the project needs them
@@ -84,7 +86,7 @@ func linkOrMove(from, to string) error {
 // files that this run has read. That is normally all files, with --same only the files that Zorilla adds, and nil in a
 // take-over. CopyOwn is called for the tasks' own files, unless those of the earlier run are used.
 func (s *snapshot) freeze(ctx context.Context, built *staging.Built, copyOwn func() (map[string]*inputs.OwnCopy, error)) (set *staging.Set, err error) {
-	s.index = new(inputs.Index)
+	s.index = &inputs.Index{Local: s.isLocal}
 	if built != nil {
 		if s.index.Common, err = built.Entries(); err != nil {
 			return nil, err

@@ -1,5 +1,5 @@
 // omissions has the text for each reason why a patch lacks a file.
-const omissions = { size: "too large", secret: "may hold a secret", filter: "git stores it through a filter" };
+const omissions = { size: "too large", secret: "may hold a secret", private: "may be private", filter: "git stores it through a filter" };
 
 function provenanceView(p, o) {
   if (p.runs.length === 0) return empty("No record", p.problem ?? "The output directory is gone, or has no record of its runs.");

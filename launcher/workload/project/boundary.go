@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/internal/secret"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -123,7 +124,7 @@ func (b Boundary) Admits(file string) bool {
 		if isTyped(file + string(filepath.Separator)) {
 			return true
 		}
-		if strings.HasPrefix(name, ".") || hasPrivateName(name) {
+		if strings.HasPrefix(name, ".") || secret.HasName(filepath.ToSlash(file)) {
 			return false
 		}
 		for n := range len(name) {

@@ -31,6 +31,9 @@ type Contents struct {
 	placedTotal amount           // placed files that are sent although the command does not name them
 	placedBytes map[string]int64 // their sizes, by the file or ignored directory that could be left out
 
+	secrets   []string            // local paths of the entries of Root that stay behind only because they are secrets
+	secretsIn map[string][]string // the results of [Secrets.LeftIn] for the directories outside Root
+
 	omitted    []omittedEntry // unsent entries that the program may need
 	unreadable []string       // entries that cannot be read
 	notes      []string       // warnings about other ways in which workers see different files than a local run
@@ -46,6 +49,7 @@ func newContents(loc *Location, files *Selection, command []string) *Contents {
 		sparse:         make(map[string]bool),
 		shared:         make(map[string]bool),
 		companionFiles: make(map[string][]string),
+		secretsIn:      make(map[string][]string),
 		placed:         make(map[string]bool),
 		outputs:        make(map[string]bool),
 		placedBytes:    make(map[string]int64),

@@ -17,7 +17,9 @@
 //
 // A jar is sent with the jars and class directories that its manifest names, and a start script with its jars.
 //
-// Text that was read from a file, such as a cell of a sheet or a job script, never selects one of the user's [Secrets].
+// Only the user's command line selects one of the user's [Secrets]. Directories are sent without them, and text that was
+// read from a file, such as a cell of a sheet or a job script, never selects one. [Project.CheckSecrets] refuses a
+// program that would miss one. A job that stays on this machine gets them.
 //
 // A project that runs in a sandbox is not trusted. A file from outside its [Boundary] is then selected only if the user
 // has typed its path. Text from a site is never looked up.

@@ -7,7 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/secret"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 
@@ -18,7 +20,8 @@ type inspector struct {
 	ownDirs   []string // see [Options.Own]
 	untrusted Boundary
 	secrets   Secrets
-	listings  map[string][]string // cache of [inspector.listing]
+	listings  map[string][]string  // cache of [inspector.listing]
+	harmless  map[string]time.Time // the files in which [inspector.holdsSecret] has found none, with their times
 }
 
 func newInspector(loc *Location, o Options) *inspector {
@@ -26,7 +29,30 @@ func newInspector(loc *Location, o Options) *inspector {
 	if secrets.Start == "" {
 		secrets = NewSecrets(loc.start, o.Own, o.Inputs)
 	}
-	return &inspector{loc: loc, ownDirs: o.Own, untrusted: o.Untrusted, secrets: secrets, listings: make(map[string][]string)}
+	return &inspector{
+		loc:       loc,
+		ownDirs:   o.Own,
+		untrusted: o.Untrusted,
+		secrets:   secrets,
+		listings:  make(map[string][]string),
+		harmless:  make(map[string]time.Time),
+	}
+}
+
+// holdsSecret reports whether a file of a job that is not local is a secret. A project is scanned several times, so the
+// file is read again only if it has changed.
+func (i *inspector) holdsSecret(file string, info fs.FileInfo) bool {
+	if i.secrets.Local || !info.Mode().IsRegular() {
+		return false
+	}
+	if modified, ok := i.harmless[file]; ok && modified.Equal(info.ModTime()) {
+		return false
+	}
+	if secret.IsLocal(file, info.Size()) {
+		return true
+	}
+	i.harmless[file] = info.ModTime()
+	return false
 }
 
 // listing returns the sorted names in a directory, as they were at the first call.

@@ -91,7 +91,7 @@ func (w *walker) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry
 func (w *walker) isNeverListed(at string, d fs.DirEntry, list []fs.DirEntry) bool {
 	name := d.Name()
 	switch {
-	case name == "sites.toml", name == RunsDir, isTemporaryResult(at): // zorilla's own files
+	case name == sitesFile, name == RunsDir, isTemporaryResult(at): // zorilla's own files
 		return true
 	case w.found.outputs[parent(at)] && slices.Contains(recordDirs, name): // zorilla's records of an earlier run
 		return true
@@ -116,7 +116,7 @@ func (w *walker) classifyOmitted(dir, at string, d fs.DirEntry, r *rules) omitte
 	sendsFewFiles := w.files.namedOnly || w.files.withJars
 	isOneOfMany := sendsFewFiles && w.found.sparse[parent(at)]
 	if !isDotenv {
-		e.rarelyRead = isOneOfMany || isGenerated || isPrivate(dir, d)
+		e.rarelyRead = isOneOfMany || isGenerated || hasSecretName(filepath.Join(dir, name), d)
 	}
 
 	isSettings := !e.rarelyRead && settings.MatchString(name)
@@ -292,10 +292,7 @@ func (c *Contents) Warnings() []string {
 		list = append(list, hint.Add(text, "if the program needs them, add "+flags))
 	}
 
-	// A file of the project may be sent anyway, but a link there is sent without its target.
-	secrets := slices.DeleteFunc(slices.Sorted(maps.Keys(c.files.secrets)), func(file string) bool {
-		return in(c.loc.Root, file) && c.sent(Real(file))
-	})
+	secrets := slices.DeleteFunc(c.refusedPaths(), func(file string) bool { return !isOfEachHost(file) })
 	if names, flags := c.inputsFor(secrets); names != "" {
 		text := "these paths were read from a file and may hold secrets, so they are not sent: " + names
 		list = append(list, hint.Add(text, "if the sites may have them, add "+flags))

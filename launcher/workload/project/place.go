@@ -118,12 +118,17 @@ func (s *Selection) distinctPlaces() (list []place) {
 	return list
 }
 
-// placeInputs returns the staging inputs for the files and directories outside Root.
-func (s *Selection) placeInputs() (list []staging.Input) {
+// placeInputs returns the staging inputs for the files and directories outside Root. SecretsIn has the results of
+// [Secrets.LeftIn] for them.
+func (s *Selection) placeInputs(secretsIn map[string][]string) (list []staging.Input) {
 	empty := make(map[string]bool)
 	for _, o := range s.distinctPlaces() {
 		input := staging.Input{Src: o.src, Dst: o.at}
 		switch o.kind {
+		case named:
+			if secrets := secretsIn[o.src]; len(secrets) > 0 {
+				input.Part = Without(o.src, secrets)
+			}
 		case linked, listed:
 			input.Part = func(at string) staging.Part {
 				if isSendable(filepath.Join(o.src, filepath.FromSlash(at))) {

@@ -1,106 +1,67 @@
 package project
 
 import (
-	"bytes"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/internal/secret"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // vcsDirs lists the metadata directories of version control systems.
 var vcsDirs = []string{".git", ".hg", ".svn", ".jj", ".bzr"}
 
-// isPrivate reports whether an entry of a project is sent only when it is named explicitly. That applies
-// to version control metadata, passwords, keys, and the list of the user's sites.
+// isPrivate reports whether an entry of dir is sent only when it is named explicitly. That applies to secrets, and to
+// the metadata of version control.
 func isPrivate(dir string, d fs.DirEntry) bool {
-	return hasPrivateName(d.Name()) || (d.Type().IsRegular() && hasPrivateContent(dir, d.Name()))
+	return isVCS(d.Name()) || isSecretEntry(filepath.Join(dir, d.Name()), d)
 }
 
-// HoldsCredentials reports whether an entry of dir is private for another reason than version control.
-func HoldsCredentials(dir, name string, isRegular bool) bool {
-	return (hasPrivateName(name) && !slices.Contains(vcsDirs, strings.ToLower(name))) || (isRegular && hasPrivateContent(dir, name))
+// isVCS reports whether a name is one of [vcsDirs]. Case does not matter, because many file systems ignore it.
+func isVCS(name string) bool { return slices.Contains(vcsDirs, strings.ToLower(name)) }
+
+// IsInVCS reports whether a slash-separated path is in the metadata of version control. The content of git-annex is not.
+func IsInVCS(file string) bool {
+	top, _, _ := strings.Cut(file, annexDir)
+	return slices.ContainsFunc(strings.Split(top, "/"), isVCS)
 }
 
-// hasPrivateContent reports whether a regular file has a password or a private key.
-func hasPrivateContent(dir, name string) bool {
-	read := func() []byte {
-		text, _ := os.ReadFile(filepath.Join(dir, name))
-		return text
+// isSecretEntry reports whether the entry at a local path is a secret by its own name or content.
+func isSecretEntry(file string, d fs.DirEntry) bool {
+	if !d.Type().IsRegular() {
+		return hasSecretName(file, d)
 	}
-	return hasLogin(strings.ToLower(name), read) || isKey(dir, name)
+	info, err := d.Info()
+	return err == nil && secret.IsLocal(file, info.Size())
 }
 
-// hasPrivateName reports whether a file or directory is private whatever it contains. Case does not matter,
-// because many file systems ignore it.
-func hasPrivateName(name string) bool {
-	name = strings.ToLower(name)
-	if kind, ok := strings.CutPrefix(name, ".env."); ok { // .env.example has no secrets, but .env.local does
-		return !slices.Contains([]string{"example", "sample", "template", "dist"}, kind)
+// hasSecretName is like [isSecretEntry], but reads no file.
+func hasSecretName(file string, d fs.DirEntry) bool {
+	if d.IsDir() {
+		return secret.HasDirName(filepath.ToSlash(file))
 	}
-	return slices.Contains(vcsDirs, name) || slices.Contains([]string{".ssh", ".aws", "jmxremote.password", ".netrc", "_netrc", "sites.toml", ".env"}, name)
+	return secret.HasName(filepath.ToSlash(file))
 }
 
-// hasLogin reports whether a file of settings has a password. It calls read only if the file may have one.
-func hasLogin(name string, read func() []byte) bool {
-	if slices.Contains(registrySettings, name) {
-		return password.Match(read())
-	}
-	return condaLists.MatchString(name) && channelSecret.Match(read())
-}
-
-// registrySettings lists files that may hold a password for a package registry. No site needs that
-// password.
-var (
-	registrySettings = []string{".npmrc", ".pypirc", "pip.conf", "uv.toml", ".git-credentials"}
-	password         = lazyregexp.New(`(?i)(_auth|_authToken|password)\s*[=:]|://[^/\s]+@`)
-)
-
-var (
-	// condaLists matches the names of files that list conda packages. No site needs these files.
-	condaLists = lazyregexp.New(`^(.*environment.*\.ya?ml|.*conda-lock.*\.ya?ml|conda-.*\.lock|pixi\.lock|(spec-file|explicit).*\.txt|\.(conda|mamba)rc)$`)
-	// channelSecret matches a password or token in the URL of a channel, but not the name of a variable.
-	channelSecret = lazyregexp.New(`://[^/\s:]+:[^/\s$][^/\s]*@|://[^/\s]+/t/[^/\s$]+/`)
-)
-
-// privateKey is a part of the first line of a private key.
-const privateKey = "PRIVATE KEY-----"
-
-// hasKeyName reports whether a file has the name of a private key in a format without that line.
-func hasKeyName(name string) bool {
-	isKeyStore := strings.HasSuffix(name, "keystore.jks") || filepath.Ext(name) == ".keystore" // a trust store has no private key
-	return isKeyStore || slices.Contains([]string{".ppk", ".p12", ".pfx"}, filepath.Ext(name))
-}
-
-// isKey reports whether a file is a private key.
-func isKey(dir, name string) bool {
-	lower := strings.ToLower(name)
-	ext := filepath.Ext(lower)
-	isSSHIdentity := ext == "" && strings.HasPrefix(lower, "id_")
-	switch {
-	case hasKeyName(lower):
-		return true
-	case ext != ".pem" && ext != ".key" && !isSSHIdentity:
-		return false
-	}
-
-	f, err := os.Open(filepath.Join(dir, name))
+// IsSecret reports whether a local path is a secret by its last name, or by the content that it leads to. The path need
+// not exist.
+func IsSecret(file string) bool {
+	info, err := os.Stat(file)
 	if err != nil {
-		return false
+		return secret.HasName(filepath.ToSlash(file))
 	}
-	defer f.Close()
-	head := make([]byte, 4096)
-	n, _ := f.Read(head)
-	return bytes.Contains(head[:n], []byte(privateKey))
+	return isSecretEntry(file, fs.FileInfoToDirEntry(info))
 }
 
 func has(list []fs.DirEntry, name string) bool {
 	return slices.ContainsFunc(list, func(d fs.DirEntry) bool { return d.Name() == name })
 }
+
+// sitesFile is the usual name of the list of the user's sites. No worker needs it.
+const sitesFile = "sites.toml"
 
 // Names of the entries that zorilla creates in a project.
 const (

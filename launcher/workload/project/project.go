@@ -94,6 +94,7 @@ type Project struct {
 	note    string // explanation for the user if Root is not the expected directory
 	local   *inspector
 	scanner *scanner
+	reads   programReads // see [Project.Reads]
 }
 
 // New determines the project directory of a command.
@@ -155,6 +156,7 @@ func newProject(o Options, loc *Location) *Project {
 		options:  o,
 		local:    local,
 		scanner:  newScanner(loc, files, local, o),
+		reads:    programReads{Names: make(map[string]string), Secrets: make(map[string]string)},
 	}
 }
 
@@ -210,7 +212,7 @@ func (p *Project) Inputs() []staging.Input {
 		part := func(at string) staging.Part { return p.Contents.part(at) } // follows later scans
 		list = append(list, staging.Input{Src: p.Root, Dst: ".", Part: part})
 	}
-	return append(list, p.Files.placeInputs()...)
+	return append(list, p.Files.placeInputs(p.Contents.secretsIn)...)
 }
 
 // LeavesOut reports whether dir is zorilla-runs or zorilla-last, and the command names no file in it. It may be

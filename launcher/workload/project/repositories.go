@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/internal/secret"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -58,9 +59,6 @@ func (p *Project) NestedWorkTrees() (tops []string) {
 	return tops
 }
 
-// gitLogin matches a password or token in the configuration of a repository.
-var gitLogin = lazyregexp.New(`(?i)https?://[^/\s@]+@|extraheader|pass(word)?\s*=|token\s*=`)
-
 // WithoutGitSecrets returns the [staging.Input].Part of a directory that is sent completely. Of the repositories below
 // it, that omits the hooks, and the configuration if it has a login.
 func WithoutGitSecrets(src string) func(at string) staging.Part {
@@ -75,7 +73,7 @@ func WithoutGitSecrets(src string) func(at string) staging.Part {
 		if !exists(filepath.Join(filepath.Dir(file), "HEAD")) { // a branch of that name
 			return staging.Whole
 		}
-		if isSetting && !gitLogin.Match(Boundary{}.readRules(file)) {
+		if isSetting && !secret.HasContent(".git/config", Boundary{}.readRules(file)) {
 			return staging.Whole
 		}
 		return staging.None
@@ -100,20 +98,6 @@ func (p *Project) Coverage() func(file string) bool {
 		}
 		return covered
 	}
-}
-
-// secretFile matches the names of files that probably hold a secret, although they are sent with a project.
-var secretFile = lazyregexp.New(`(?i)(^|[._-])(secrets?|credentials?|passwords?|passwd|api[_-]?keys?)([._-]|$)|(^|[._-])tokens?(\.(txt|json|ya?ml))?$|\.env$|^\.envrc$`)
-
-// IsSecret reports whether a version of a file may hold a password or key. Name is its slash-separated path.
-func IsSecret(name string, content []byte) bool {
-	for dir := name; dir != ""; dir = parent(dir) {
-		if hasPrivateName(path.Base(dir)) || secretFile.MatchString(path.Base(dir)) {
-			return true
-		}
-	}
-	base := path.Base(name)
-	return hasLogin(base, func() []byte { return content }) || hasKeyName(base) || bytes.Contains(content, []byte(privateKey))
 }
 
 // IsSource reports whether a file has the name of a source file.

@@ -46,6 +46,9 @@ func (p *Project) Script(reads, writes []string) {
 	files = slices.DeleteFunc(files, p.Files.withholds)
 	dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !p.local.untrusted.Allows(dir) })
 
+	// A word of a script may name a secret by chance. [Project.Reads] decides whether the script needs it.
+	files = slices.DeleteFunc(files, func(file string) bool { return p.local.secrets.find(file) != "" })
+
 	root := p.Root
 	for _, file := range append(dirs, files...) {
 		for !in(root, file) {
@@ -103,6 +106,7 @@ func (p *Project) moveRootUp(root string) {
 		files.name(old)
 		files.forceAll(old, wider.scanner.git.trackedIgnored(p.Root))
 	}
+	wider.reads = p.reads
 	*p = *wider
 }
 

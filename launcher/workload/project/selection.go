@@ -87,7 +87,7 @@ func (s *Selection) Require(files []string) {
 	for _, file := range files {
 		file = Real(file)
 		if in(s.loc.Root, file) {
-			s.forceUnlessSecret(slashed(s.loc.Root, file))
+			s.forceUnlessPrivate(slashed(s.loc.Root, file))
 		}
 	}
 }
@@ -157,16 +157,22 @@ func (s *Selection) passesSecrets(file string, kind placeKind) bool {
 	if isInside || kind == linked || s.typed {
 		find = secrets.find
 	}
-	secret := find(file)
+
+	// The command creates such a file, and only its directory is sent.
+	examined := file
+	if kind == created && isInside && !s.namedOnly {
+		examined = filepath.Dir(file)
+	}
+	found := find(examined)
 
 	switch {
-	case secret == "":
+	case found == "":
 		return true
 	case s.typed:
 		s.leaveOut(file, isInside)
 	default:
 		s.secrets[file] = true
-		s.refused = secret
+		s.refused = found
 	}
 	return false
 }
@@ -272,10 +278,9 @@ func (s *Selection) force(at string) {
 	s.requireDir(parent(at))
 }
 
-// forceUnlessSecret is like force for a path that was read from a file. A [Whole] project is exempt, because its sites
-// are trusted with this machine, and no warning would report the missing file.
-func (s *Selection) forceUnlessSecret(at string) {
-	if s.all || s.passesSecrets(s.loc.localPath(at), named) {
+// forceUnlessPrivate is like force for a path that was read from a file, and so must select none of the [Secrets].
+func (s *Selection) forceUnlessPrivate(at string) {
+	if s.local.secrets.find(s.loc.localPath(at)) == "" {
 		s.force(at)
 	}
 }

@@ -37,7 +37,7 @@ func TestSelectionPlacesOutsideFiles(t *testing.T) {
 	if !strings.HasPrefix(at, "outside-2/") {
 		t.Errorf("the directory is sent to %s, want a path in outside-2", at)
 	}
-	if got := files.placeInputs(); len(got) != 1 || got[0].Dst != at {
+	if got := files.placeInputs(nil); len(got) != 1 || got[0].Dst != at {
 		t.Errorf("got the inputs %+v, want only %s", got, at)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/secret"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
@@ -135,7 +136,7 @@ func (w *walker) readRules(dir, at string, list []fs.DirEntry, mode sendMode, r 
 
 	if has(list, ownRules) {
 		for _, name := range r.reincluded(dir, at) {
-			w.files.forceUnlessSecret(name)
+			w.files.forceUnlessPrivate(name)
 		}
 	}
 	return mode, r
@@ -185,7 +186,7 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, mode sendMode, r *rules) e
 
 	defaultPart := w.defaultPart(dir, at, d, list, mode, r)
 	if d.Type()&fs.ModeSymlink != 0 {
-		w.recordLink(path, at, mode, defaultPart)
+		w.recordLink(path, at, mode, defaultPart, w.isForced(path, at, d))
 	}
 	isIgnored := mode == sendUnignored && defaultPart == staging.Empty
 	if isIgnored && w.files.withJars {
@@ -193,7 +194,7 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, mode sendMode, r *rules) e
 	}
 
 	switch {
-	case w.files.forced[at]:
+	case w.isForced(path, at, d):
 		mode = w.forcedMode(at, d, defaultPart, mode, r)
 	case defaultPart == staging.Whole:
 		// The entry is sent in the mode of its directory.
@@ -205,6 +206,10 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, mode sendMode, r *rules) e
 	default:
 		w.found.excluded[at] = defaultPart
 		w.recordOmitted(dir, at, d, list, r)
+		isOnlySecret := mode != sendNamed && hasSecretName(path, d) && !r.ignored(at, d.IsDir())
+		if isOnlySecret && !w.isNeverListed(at, d, list) {
+			w.found.secrets = append(w.found.secrets, path)
+		}
 		return nil
 	}
 
@@ -214,15 +219,30 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, mode sendMode, r *rules) e
 	return w.file(path, at, d, mode)
 }
 
+// isForced reports whether an entry is sent regardless of the ignore rules. Git's index may force a secret, but only the
+// user's command line chooses one.
+func (w *walker) isForced(path, at string, d fs.DirEntry) bool {
+	if !w.files.forced[at] {
+		return false
+	}
+	return d.IsDir() || !secret.IsAtOrBelowName(at) || !w.keepsSecret(path)
+}
+
+// keepsSecret reports whether a file that is a secret stays behind.
+func (w *walker) keepsSecret(path string) bool {
+	secrets := w.files.local.secrets
+	return !secrets.Local && secrets.find(path) != ""
+}
+
 // recordLink records a symbolic link whose target may have to be sent too.
 //
 // A link among the results counts only if it is forced. Otherwise a site could return a link to an ignored file, and
 // get that file with the next run. See TestPlacedFilesRevealNoSecret.
-func (w *walker) recordLink(path, at string, mode sendMode, defaultPart staging.Part) {
+func (w *walker) recordLink(path, at string, mode sendMode, defaultPart staging.Part, isForced bool) {
 	isSentByDefault := defaultPart == staging.Whole
 	isResult := mode == sendResults || w.placed.has(at, false)
 	isUsers := isSentByDefault && !isResult
-	if !isUsers && !w.files.forced[at] {
+	if !isUsers && !isForced {
 		return
 	}
 
@@ -255,9 +275,14 @@ func (w *walker) sendsPlaced(dir, at string, d fs.DirEntry, list []fs.DirEntry, 
 	return !r.excluded(at, d.IsDir())
 }
 
-// isWithheld reports whether an entry is sent only if the command names it, whatever the ignore rules say.
+// isWithheld reports whether an entry is sent only if the command names it, whatever the ignore rules say. It reads no
+// file; [walker.file] examines the content of those that would be sent.
 func (w *walker) isWithheld(dir, at string, d fs.DirEntry, list []fs.DirEntry) bool {
-	return isPrivate(dir, d) || w.isEnvironment(at, list) || d.Name() == "__pycache__" || IsRuns(at)
+	name := d.Name()
+	isOfZorilla := name == sitesFile || IsRuns(at)
+	isOfTools := isVCS(name) || w.isEnvironment(at, list) || name == "__pycache__"
+	isSecret := !w.files.local.secrets.Local && hasSecretName(filepath.Join(dir, name), d)
+	return isOfZorilla || isOfTools || isSecret
 }
 
 // defaultPart returns how much of an entry is sent if the command does not name it.
@@ -270,6 +295,10 @@ func (w *walker) defaultPart(dir, at string, d fs.DirEntry, list []fs.DirEntry, 
 	case w.isWithheld(dir, at, d, list):
 		return staging.None
 	case mode == sendUnignored && r.ignored(at, d.IsDir()):
+		// Git ignores most files such as .env, and libraries read them without being told to. Only a local job gets here.
+		if hasSecretName(filepath.Join(dir, d.Name()), d) && !r.excluded(at, d.IsDir()) {
+			return staging.Whole
+		}
 		return staging.Empty
 	case mode == sendResults && r.excluded(at, d.IsDir()):
 		return staging.Empty
@@ -283,7 +312,7 @@ func (w *walker) recordUnreadable(at string, part staging.Part) {
 	w.found.unreadable = append(w.found.unreadable, at)
 }
 
-// file counts a file that is to be sent. It excludes special and unreadable files.
+// file counts a file that is to be sent. It excludes special and unreadable files, and secrets.
 func (w *walker) file(path, at string, d fs.DirEntry, mode sendMode) error {
 	info, err := d.Info()
 	if err != nil {
@@ -304,6 +333,12 @@ func (w *walker) file(path, at string, d fs.DirEntry, mode sendMode) error {
 			return nil
 		}
 		f.Close()
+	}
+
+	if w.files.local.holdsSecret(path, info) && w.keepsSecret(path) {
+		w.found.excluded[at] = staging.None
+		w.found.secrets = append(w.found.secrets, path)
+		return nil
 	}
 
 	if info.Mode().IsRegular() {
@@ -367,13 +402,19 @@ func (w *walker) scanPlace(o place) error {
 		return err
 	}
 
+	var secrets []string
+	if o.kind == named {
+		secrets = w.files.local.secrets.LeftIn(o.src)
+		w.found.secretsIn[o.src] = secrets
+	}
+
 	name := Shown(w.loc.start, o.src)
 	return filepath.WalkDir(src, func(file string, d fs.DirEntry, err error) error {
 		isFiltered := o.kind.isFiltered() && file != src
 		if isFiltered && !isSendable(file) {
 			return skipEntry(d)
 		}
-		if err != nil || d.IsDir() {
+		if err != nil || d.IsDir() || slices.Contains(secrets, slashed(src, file)) {
 			return err
 		}
 		info, err := d.Info()

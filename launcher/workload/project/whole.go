@@ -26,11 +26,11 @@ func RootFor(dir string) (string, error) {
 
 // Whole returns a project that sends the whole directory root, so that the results of one job can be the
 // input of the next. Files that git ignores are sent too, and there is no size limit. Private files and
-// files that .zorillaignore excludes are not sent. Workers start in dir, which is inside root. Own is as
-// in [Options.Own].
-func Whole(root, dir string, own []string) *Project {
+// files that .zorillaignore excludes are not sent. Workers start in dir, which is inside root. See [Options] for own and
+// secrets.
+func Whole(root, dir string, own []string, secrets Secrets) *Project {
 	workDir, _ := os.Getwd() // only for the paths in messages
-	p := newProject(Options{ReadsDir: true, Own: own}, locate(workDir, root, dir))
+	p := newProject(Options{ReadsDir: true, Own: own, Secrets: secrets}, locate(workDir, root, dir))
 	p.Files.all = true
 	p.Files.requireDir(p.Dir)
 	return p

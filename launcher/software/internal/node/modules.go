@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/internal/secret"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/libraries"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
@@ -171,14 +172,18 @@ func (s *modulesSource) walk(at string, visit func(at, file string, info fs.File
 		if d.IsDir() && d.Name() == ".git" {
 			return fs.SkipDir
 		}
-		// The settings of a linked package may hold a registry token.
-		if d.Name() == ".npmrc" || d.Name() == ".env" || d.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 {
+		if d.Name() == ".npmrc" || d.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 { // no host runs npm for these packages
 			return nil
 		}
 
 		info, err := d.Info()
 		if err != nil {
 			return err
+		}
+		// A linked package is a project of the user. An installed one is public, unless the user has added a .env.
+		mayBeSecret := (isOutside || strings.HasPrefix(d.Name(), ".")) && !d.IsDir()
+		if mayBeSecret && (secret.IsAtOrBelowName(localfs.SlashRel(top, file)) || secret.IsLocal(file, info.Size())) {
+			return nil
 		}
 		return visit(path.Join(at, localfs.SlashRel(top, file)), file, info)
 	})

@@ -1,0 +1,138 @@
+package literals
+
+import (
+	"path/filepath"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+)
+
+// hasSourceName reports whether a file has the name of a script for an interpreter other than a shell.
+func hasSourceName(file string) bool {
+	switch strings.ToLower(filepath.Ext(file)) {
+	case ".py", ".smk", ".r", ".jl", ".pl", ".pm", ".rb", ".php", ".tcl":
+		return true
+	}
+	return filepath.Base(file) == "Snakefile" || hasCSyntax(file)
+}
+
+// hasCSyntax reports whether a file has the name of a script whose comments are those of C.
+func hasCSyntax(file string) bool {
+	switch filepath.Ext(file) {
+	case ".js", ".mjs", ".cjs", ".ts", ".java", ".groovy", ".nf", ".go":
+		return true
+	}
+	return false
+}
+
+// A commentStyle is the text that starts a comment which ends with its line.
+type commentStyle string
+
+const (
+	hashComments  commentStyle = "#"
+	slashComments commentStyle = "//" // such languages also have /* and */
+)
+
+// commentsOf returns the style of a script with the given path and first line.
+func commentsOf(file, firstLine string) commentStyle {
+	if hasCSyntax(file) || (strings.HasPrefix(firstLine, "#!") && strings.Contains(firstLine, "node")) {
+		return slashComments
+	}
+	return hashComments
+}
+
+// addCode adds the strings in a script that is not for a shell, and those in the scripts that it loads.
+func (s *search) addCode(text, source string, style commentStyle) {
+	code, texts := splitCode(text, style)
+	for _, text := range texts {
+		s.add(text, source)
+	}
+
+	loadsDotenv := strings.Contains(text, "dot") && (dotenvCall.MatchString(code) || dotenvModule.MatchString(strings.Join(texts, "\n")))
+	if loadsDotenv {
+		s.add(".env", source)
+	}
+
+	s.addImports(code, source)
+	for _, text := range texts {
+		s.addLoaded(text, source)
+	}
+}
+
+var (
+	// dotenvCall matches the calls of libraries that search for .env, because they are given no other path.
+	dotenvCall = lazyregexp.New(`\b(load_dotenv|dotenv_values|find_dotenv|load_dot_env)\(\s*(\)|(override|verbose|usecwd|interpolate)\s*=)|\blibrary\(dotenv\)`)
+	// dotenvModule matches the names by which JavaScript loads that library.
+	dotenvModule = lazyregexp.New(`(?m)^dotenv(/config)?$`)
+)
+
+// addLoaded adds the script that a string names, as in source("fit.R") or require("./fit").
+func (s *search) addLoaded(text, source string) {
+	var names []string
+	switch {
+	case hasSourceName(text), filepath.Ext(text) == ".sh":
+		names = []string{text}
+	case hasCSyntax(source) && (strings.HasPrefix(text, "./") || strings.HasPrefix(text, "../")):
+		names = []string{text + ".js", text + ".ts", text + "/index.js"}
+	}
+
+	for _, name := range names {
+		for _, dir := range s.importDirs(source) {
+			s.addSourceInProject(filepath.Join(dir, filepath.FromSlash(name)))
+		}
+	}
+}
+
+// splitCode separates the strings of a script from its code, and drops the comments. Strings of several lines, such as
+// docstrings, are dropped too. In the code, "" stands for each string.
+func splitCode(text string, style commentStyle) (code string, texts []string) {
+	var b strings.Builder
+	for {
+		i := strings.IndexAny(text, "\"'`#/")
+		if i < 0 {
+			return b.String() + text, texts
+		}
+		b.WriteString(text[:i])
+		text = text[i:]
+
+		switch {
+		case strings.HasPrefix(text, string(style)):
+			_, text, _ = strings.Cut(text, "\n")
+			b.WriteByte('\n')
+		case style == slashComments && strings.HasPrefix(text, "/*"):
+			_, text, _ = strings.Cut(text, "*/")
+		case strings.HasPrefix(text, `"""`), strings.HasPrefix(text, `'''`):
+			_, text, _ = strings.Cut(text[3:], text[:3])
+			b.WriteString(`""`)
+		default:
+			n := stringLength(text)
+			if n == 0 {
+				b.WriteByte(text[0])
+				text = text[1:]
+				continue
+			}
+			texts = append(texts, text[1:n-1])
+			text = text[n:]
+			b.WriteString(`""`)
+		}
+	}
+}
+
+// stringLength returns the length of the string at the start of text, with its quotes. It returns 0 unless a string
+// starts there and ends in the same line.
+func stringLength(text string) int {
+	quote := text[0]
+	if quote == '#' || quote == '/' {
+		return 0
+	}
+
+	for i := 1; i < len(text) && text[i] != '\n'; i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case quote:
+			return i + 1
+		}
+	}
+	return 0
+}

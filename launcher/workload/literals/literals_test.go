@@ -1,0 +1,81 @@
+package literals_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/literals"
+)
+
+func TestFind(t *testing.T) {
+	skip.UnlessShell(t)
+	for _, c := range []struct {
+		command, files string // the files are NAME=TEXT, separated by "|"
+		want, not      string
+	}{
+		{
+			command: "sh a.sh",
+			files: "a.sh=# cat no1\necho no2 >no3; echo $(cat y1)\n. ./b.sh; tar --exclude no4 --exclude=no5 -c .; cat $HOME/no6 ~/no7\ncat <<E\nno8\nE|" +
+				`b.sh=K=y2 prog --in=y3 <y4; for f in y5; do :; done; . "$DIR/y6" "${X:-y7}" y8.$STAGE|unused.sh=cat no9`,
+			want: "y1 y2 y3 y4 y5 y6 y7 y8.* b.sh",
+			not:  "no1 no2 no3 no4 no5 no6 no7 no8 no9",
+		},
+		{
+			command: "python3 main.py data.py",
+			files: "main.py='''Reads 'no1'.'''\nimport os, a as b  # 'no2'\nfrom pkg import (\n  x,\n  sub)\nprint('see no3'); open(f'{d}/y1')|" +
+				"a.py=open(root + '/y2')|pkg/__init__.py=P = \"y3\"|pkg/sub.py=from .deep import f|pkg/deep.py=open('y4'); load_dotenv()|" +
+				"pkg/other.py=open('no4')|data.py=open('no5')",
+			want: "y1 y2 y3 y4 .env",
+			not:  "no1 no2 no3 no4 no5",
+		},
+		{command: "python3 main.py", files: "main.py=from dotenv import load_dotenv\nload_dotenv('y1')", want: "y1", not: ".env"},
+		{command: "timeout 5 python3 -m pkg", files: "src/pkg/__main__.py=open('y1')", want: "y1"},
+		{command: "python3 -c open('y1')", want: "y1"},
+		{command: "./tool", files: "tool=#!/usr/bin/env python3\nopen('y1')", want: "y1"},
+		{command: "sh a.sh", files: "a.sh=wc -l c.py; uv run --with x python b.py|b.py=open('y1')|c.py=open('no1')", want: "y1", not: "no1"},
+		{command: "Rscript a.R", files: "a.R=source('R/b.R')|R/b.R=read.csv(\"y1\") # 'no1'", want: "y1 .Renviron", not: "no1"},
+		{command: "Rscript --vanilla a.R", files: "a.R=", not: ".Renviron"},
+		{command: "node a.js", files: "a.js=// 'no1'\n/* 'no2' */ require('./b')|b.js=require('dotenv').config(); read(`${dir}/y1`)", want: "y1 .env", not: "no1 no2"},
+		{command: "make", files: "Makefile=-include y1\nall:\n\tprog y2\ndeploy:\n\tssh -i no1 host|y1=A=1", want: "y1 y2", not: "no1"},
+		{command: "sh a.sh", files: "a.sh=. ./.env|.env=TOKEN=no1", want: ".env", not: "no1"},
+	} {
+		dir, err := filepath.EvalSymlinks(t.TempDir())
+		must(t, err)
+		files := fstest.MapFS{}
+		for file := range strings.SplitSeq(c.files, "|") {
+			if name, text, ok := strings.Cut(file, "="); ok {
+				files[name] = &fstest.MapFile{Data: []byte(text + "\n"), Mode: 0o755}
+			}
+		}
+		must(t, os.CopyFS(dir, files))
+
+		cmd, err := command.Read(dir, strings.Fields(c.command))
+		must(t, err)
+		found := literals.Find(literals.Program{
+			Calls:   cmd.CallsIn(dir),
+			Scripts: cmd.ScriptsIn(dir).Run,
+			Root:    dir,
+			MayRead: func(string) bool { return true },
+		})
+
+		for list, want := range map[string]bool{c.want: true, c.not: false} {
+			for name := range strings.FieldsSeq(list) {
+				if _, got := found.Names[name]; got != want {
+					t.Errorf("%s with %q: found %s: %v, want %v", c.command, c.files, name, got, want)
+				}
+			}
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
