@@ -31,6 +31,16 @@ func TestJobScriptsAtGridEngine(t *testing.T) { atCluster(t, testbed.SGE, "sge")
 
 func TestJobScriptsAtPBS(t *testing.T) { atCluster(t, testbed.PBS, "pbs") }
 
+// TestSecretsStayInPlace gives its script the directory PYTHON_PACKAGE, which has the package of the pool.
+func TestSecretsStayInPlace(t *testing.T) {
+	testbed.Require(t, "python3-cloudpickle")
+	dir, err := filepath.Abs("../../launcher/python")
+	if err != nil {
+		t.Fatal(err)
+	}
+	atCluster(t, testbed.Slurm, "marks", "PYTHON_PACKAGE="+dir)
+}
+
 // TestJobScriptsWithPrograms downloads about 3 GB of packages.
 func TestJobScriptsWithPrograms(t *testing.T) {
 	long.Require(t)
