@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -83,6 +84,8 @@ type Follower struct {
 	count       uint32                // number of checkpoints that this attempt has taken
 	resumed     bool                  // the program started from a checkpoint
 	ending      ending                // set by End
+
+	warnedOfLink bool // the user has got a [missingDirWarning]
 
 	latest    atomic.Pointer[wire.NewVersion] // the newest checkpoint, copied for use by other goroutines
 	changed   chan struct{}                   // signals that a checkpoint may need to be sent to the hub; capacity 1
@@ -689,6 +692,11 @@ func (f *Follower) queue(ctx context.Context, v *snapshot.Version, err error) {
 		f.newest.Warning = "--checkpoint: the marker file does not contain an integer, so the checkpoint has no step number"
 	}
 
+	if !f.warnedOfLink && f.newest.Warning == "" {
+		f.newest.Warning = missingDirWarning(f.checkpoints, v)
+		f.warnedOfLink = f.newest.Warning != ""
+	}
+
 	f.latest.Store(new(*f.newest))
 	f.wakeDepositor()
 
@@ -701,6 +709,16 @@ func (f *Follower) queue(ctx context.Context, v *snapshot.Version, err error) {
 		}
 	}
 	f.waiting <- f.newest // cannot block: there is no other sender
+}
+
+// missingDirWarning returns the warning about a checkpoint that has a link to a directory but not that directory, or "".
+func missingDirWarning(checkpoints *snapshot.Checkpoints, v *snapshot.Version) string {
+	link, dir := checkpoints.MissingDir(v)
+	if link == "" {
+		return ""
+	}
+	text := fmt.Sprintf("--checkpoint: the link %.200q leads to the directory %.200q, which no pattern matches, so a restart may lack it", link, dir)
+	return wire.Text(hint.Add(text, "add a --checkpoint pattern for that directory"))
 }
 
 // announceCheckpoints reports each new checkpoint to the launcher. If another launcher takes over the job,

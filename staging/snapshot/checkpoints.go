@@ -186,7 +186,7 @@ func (c *Checkpoints) TakeAfterFailure(ctx context.Context) (*Version, error) {
 	c.events.drain()
 	next, _, err := c.read(ctx, func(list []*entry) {
 		for _, e := range list {
-			e.complete = e.info.IsDir() || c.events.renamed(e.Path)
+			e.complete = e.info.IsDir() || c.events.renamed(e.source)
 		}
 	})
 	return c.commit(next), err
@@ -211,7 +211,7 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	next, unfinished, err := c.read(ctx, func(list []*entry) {
 		c.events.drain()
 		for _, e := range list {
-			e.complete = e.info.IsDir() || (e.stamp.Changed <= c.marker.Changed && !c.events.writtenAfter(e.Path, MarkerName))
+			e.complete = e.info.IsDir() || (e.stamp.Changed <= c.marker.Changed && !c.events.writtenAfter(e.source, MarkerName))
 		}
 	})
 	if ctx.Err() != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -142,4 +143,50 @@ func TestRestoreIntoUpperLayer(t *testing.T) {
 		_, err = os.Stat(p.Dir + "/d/state")
 		p.must(err)
 	})
+}
+
+// A link to a file that the globs do not match is captured as a copy, unless that file is an input.
+func TestLinkToUnmatchedFile(t *testing.T) {
+	withInotifyAndPolling(t, func(p *program) {
+		p.write("base", "input")
+		p.must(os.Chtimes("base", time.Time{}, time.Now().Add(-time.Hour)))
+		c, err := snapshot.NewCheckpoints(p.Context(), p.Config)
+		p.must(err)
+		defer c.Close()
+		l, err := snapshot.NewLive(p.Context(), p.Config)
+		p.must(err)
+		defer l.Close()
+
+		p.must(os.Symlink("../base", "d/base"))
+		p.must(os.Symlink(p.Dir+"/epoch", "d/last"))
+		for _, text := range []string{"one", "three"} {
+			p.write("epoch", text)
+			p.wants("last=" + text)(c.TakeAll(p.Context()))
+			p.wants("last=" + text)(l.Take(p.after(0)))
+		}
+
+		p.must(os.Mkdir("step", 0o700))
+		p.must(os.Symlink("../step", "d/dir"))
+		v, err := c.TakeAll(p.Context())
+		p.must(err)
+		if link, dir := c.MissingDir(v); link != "d/dir" || dir != "step" {
+			p.Errorf("MissingDir returns %q and %q, want d/dir and step", link, dir)
+		}
+	})
+}
+
+func TestExtractCopiesUnmatchedTargets(t *testing.T) {
+	link := func(name, target string) snapshot.File {
+		return snapshot.File{File: wire.File{Path: name, Mode: wire.ModeLink | 0o777, Link: target}}
+	}
+	file := func(name string, size int64) snapshot.File {
+		return snapshot.File{File: wire.File{Path: name, Mode: 0o644, Size: size}}
+	}
+
+	written := []snapshot.File{link("d/input", "../base"), link("d/last", "../epoch"), link("d/near", "state"), file("d/state", 1), file("epoch", 7)}
+	got := snapshot.Extract(written, func(name string) bool { return strings.HasPrefix(name, "d/") })
+	want := []snapshot.File{written[0], file("d/last", 7), written[2], written[3]}
+	if !slices.EqualFunc(got, want, func(a, b snapshot.File) bool { return a.Path == b.Path && a.Equal(&b) }) {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }

@@ -47,6 +47,7 @@ type scanner struct {
 	seenAs  string // the path under which the program sees Dir
 	matches func(name string) bool
 	inputs  changes.Baseline // files that existed before the program started
+	began   time.Time        // when the inputs were recorded; zero before that
 	clock   *changes.Clock
 	events  notifier
 }
@@ -101,6 +102,7 @@ func newScanner(cfg Config, matches func(string) bool) (t *scanner, err error) {
 // recordInputs records the matching files that exist now. Later scans omit them unless they change.
 func (sc *scanner) recordInputs(ctx context.Context) error {
 	found, err := sc.scan(ctx, nil)
+	sc.began = time.Now()
 	if len(found) == 0 || err != nil {
 		return err
 	}
@@ -167,7 +169,8 @@ func (sc *scanner) scan(ctx context.Context, captured map[string]capturedFile) (
 		if len(found) == maxFiles {
 			return hint.Errorf(fmt.Errorf("more than %d files match the patterns", maxFiles), fewerFilesHint)
 		}
-		found[e.Path] = changes.StampOf(e.Info)
+		_, info := sc.content(root, e.Path, e.Info)
+		found[e.Path] = changes.StampOf(info)
 		if f := captured[e.Path]; f.stamp == found[e.Path] {
 			captured[e.Path] = sc.verify(f, e)
 		}
@@ -212,8 +215,9 @@ func (sc *scanner) verify(f capturedFile, e *changes.Entry) capturedFile {
 // An entry is a link, a directory or an open regular file that is being copied into a snapshot.
 type entry struct {
 	capturedFile
-	file *os.File // nil for a link or directory
-	info fs.FileInfo
+	file   *os.File // nil for a link or directory
+	info   fs.FileInfo
+	source string // the path from which the content is read; see [scanner.content]
 }
 
 // maxOpen is how many files are open at once.
@@ -259,6 +263,7 @@ func (sc *scanner) openEntry(root *os.Root, name string) (e *entry, err error) {
 		return nil, err
 	}
 
+	e.source, e.info = sc.content(root, name, e.info)
 	e.Mode = uint32(e.info.Mode().Perm())
 	e.Path = name
 	e.complete = true
@@ -270,7 +275,7 @@ func (sc *scanner) openEntry(root *os.Root, name string) (e *entry, err error) {
 		e.Link, err = root.Readlink(name)
 		e.Link = sc.linkTarget(name, e.Link)
 	default:
-		if e.file, err = root.OpenFile(name, disk.ReadFlags, 0); err != nil {
+		if e.file, err = root.OpenFile(e.source, disk.ReadFlags, 0); err != nil {
 			return nil, err
 		}
 		if e.info, err = e.file.Stat(); err != nil {

@@ -208,14 +208,15 @@ func (tr *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *
 		return nil
 	}
 	v := snapshot.New(tr.Node.Store)
-	wanted := snapshot.InCheckpoint(tr.Globs)
 	defer v.Release()
 
+	var written []snapshot.File
 	err := store.Walk(ctx, set, func(f *wire.File, mtime int64) {
-		if f.Absent == 0 && wanted(f.Path) {
-			v.Files = append(v.Files, snapshot.File{File: *f, Modified: mtime})
+		if f.Absent == 0 {
+			written = append(written, snapshot.File{File: *f, Modified: mtime})
 		}
 	})
+	v.Files = snapshot.Extract(written, snapshot.InCheckpoint(tr.Globs))
 	if err = cmp.Or(err, v.Seal()); err != nil || len(v.Files) == 0 {
 		return err
 	}

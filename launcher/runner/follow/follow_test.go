@@ -6,6 +6,7 @@ import (
 	"path"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -95,5 +96,25 @@ func TestAnswersWithoutFiles(t *testing.T) {
 	}
 	if len(*events) != 1 {
 		t.Errorf("got the events %+v, want one warning", *events)
+	}
+}
+
+// The target of a link that --return matches is a result of the earlier attempt too.
+func TestEarlierStartKeepsLinkTargets(t *testing.T) {
+	skip.UnlessSymlinks(t)
+	f, _ := newFollower(t, &workload.Job{WorkerOptions: wire.WorkerOptions{Checkpoint: []string{"state"}, Outputs: []string{"best"}}})
+	root := f.cfg.Out.Root
+	dir := f.earlierStartDir(0, 1)
+	err := errors.Join(root.MkdirAll(dir, 0o700), root.Symlink("e7", dir+"/best"),
+		root.WriteFile(dir+"/e6", nil, 0o600), root.WriteFile(dir+"/e7", nil, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	f.dropState(dir)
+	for name, isKept := range map[string]bool{"best": true, "e6": false} {
+		if _, err := root.Stat(path.Join(dir, name)); (err == nil) != isKept {
+			t.Errorf("%s: %v, want it kept: %t", name, err, isKept)
+		}
 	}
 }

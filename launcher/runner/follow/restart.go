@@ -3,6 +3,8 @@ package follow
 import (
 	"fmt"
 	"io/fs"
+	"maps"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -12,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // A program that continues from a checkpoint does not repeat the steps before it, so the logs and
@@ -79,6 +82,9 @@ func (f *Follower) dropState(dir string) (left bool) {
 	state, _ := glob.ParseList(f.cfg.Job.Checkpoint) // ignore the errors: the checkpoint and output globs were validated earlier
 	outputs, _ := glob.ParseList(f.cfg.Job.Outputs)
 
+	isResult := func(name string) bool { return len(outputs) == 0 || outputs.Match(name) }
+	linked := linkedFiles(root, dir, func(name string) bool { return isResult(name) && !state.Match(name) })
+
 	dirs := []string{record.ReplacedDir}
 	fs.WalkDir(root.FS(), dir, func(at string, d fs.DirEntry, err error) error { //nolint:errcheck // files that cannot be listed are kept
 		name := strings.TrimPrefix(at, dir+"/")
@@ -86,9 +92,9 @@ func (f *Follower) dropState(dir string) (left bool) {
 		case err != nil: // an entry that cannot be listed stays
 		case d.IsDir():
 			dirs = append(dirs, at)
-		case isLog(name):
+		case isLog(name), linked.Has(name):
 			left = true
-		case state.Match(name), strings.HasPrefix(name, ".zorilla-"), len(outputs) > 0 && !outputs.Match(name):
+		case state.Match(name), strings.HasPrefix(name, ".zorilla-"), !isResult(name):
 			root.Remove(at) // a failure only wastes disk space
 		default:
 			left = true
@@ -103,4 +109,21 @@ func (f *Follower) dropState(dir string) (left bool) {
 		root.Remove(at) // succeeds only if the directory is empty
 	}
 	return left
+}
+
+// linkedFiles returns the paths in a directory that its selected links need.
+func linkedFiles(root *os.Root, dir string, selects func(name string) bool) *tree.Reach {
+	targets := make(map[string]string)
+	fs.WalkDir(root.FS(), dir, func(at string, d fs.DirEntry, err error) error { //nolint:errcheck // dropState keeps what cannot be listed
+		if err == nil && d.Type() == fs.ModeSymlink {
+			target, _ := root.Readlink(at)
+			targets[strings.TrimPrefix(at, dir+"/")] = filepath.ToSlash(target)
+		}
+		return nil
+	})
+	return tree.NewReach(tree.ReachQuery{
+		Links:   slices.Collect(maps.Keys(targets)),
+		Target:  func(name string) string { return targets[name] },
+		Selects: selects,
+	})
 }
