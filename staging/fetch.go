@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // A Request names a set of files and the nodes to fetch it from.
@@ -21,7 +22,8 @@ type Request struct {
 	Holders []wire.NodeID // nodes that should have the file set; the nearest comes first, and the node that built the set last
 	// Inline are blobs of the set that have arrived in a message, and so need not be downloaded; see [Set.Blobs].
 	Inline [][]byte
-	// Only, if not nil, selects the files and links to download, by their paths. It does not apply to a [Swarm].
+	// Only, if not nil, selects the files and links to download, by their paths. A selected link also selects what it
+	// needs; see [tree.Reach]. Only does not apply to a [Swarm].
 	Only func(path string) bool
 	// Open opens a stream for downloading from one of the nodes in Holders. It may be called from several
 	// goroutines at once, and must return when its context ends.
@@ -97,9 +99,13 @@ func (r *Request) validate() error {
 	return nil
 }
 
-// selects reports whether an entry is to be downloaded. With [Request.Only], no directory is.
-func (r *Request) selects(f *wire.File) bool {
-	return r.Only == nil || (f.Mode&wire.ModeDir == 0 && r.Only(f.Path))
+// selects reports whether an entry is to be downloaded. Linked is the reach of [Request.Only]. With that filter, a
+// directory is selected only if a link needs it.
+func (r *Request) selects(f *wire.File, linked *tree.Reach) bool {
+	if r.Only == nil || linked.Has(f.Path) {
+		return true
+	}
+	return f.Mode&wire.ModeDir == 0 && r.Only(f.Path)
 }
 
 // A callKey identifies the download of one file set for one job. Several workers may wait for the same
@@ -263,6 +269,11 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 		}
 	}
 
+	linked, err := l.reach(ctx, r.Only)
+	if err != nil {
+		return err
+	}
+
 	for {
 		next, err := l.next(ctx)
 		if err != nil || next == nil {
@@ -273,7 +284,7 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 		var missing []wire.Chunk
 		for i := range next.files {
 			file := &next.files[i]
-			if !r.selects(file) {
+			if !r.selects(file, linked) {
 				continue
 			}
 			if limits != nil {

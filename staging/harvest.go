@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // cacheName is the directory in which Python stores compiled modules. It is not a result. It must also be
@@ -30,6 +31,9 @@ type harvest struct {
 	changedInputs map[string]bool // the inputs that must be restored
 	taskInputs    map[string]bool // the task's own inputs that still exist
 	list          changeList
+
+	links   map[string]string // the targets of the links that the program has made, by their paths in the project
+	reached *tree.Reach       // the paths in the project that the selected links need
 }
 
 // An output is an entry that a program has created or changed.
@@ -49,6 +53,7 @@ func newHarvest(w *Workspace, sel Selection) *harvest {
 		results:       resultDir{from: w.root, umask: w.cfg.Umask},
 		changedInputs: make(map[string]bool),
 		taskInputs:    make(map[string]bool),
+		links:         make(map[string]string),
 		list:          changeList{umask: w.cfg.Umask, inherited: w.top.Mode() & fs.ModeSetgid},
 	}
 }
@@ -60,6 +65,9 @@ func (h *harvest) run(ctx context.Context) error {
 	}
 	h.findRemovedTaskInputs()
 	h.addHardLinks()
+	if err := h.addLinkTargets(); err != nil {
+		return err
+	}
 	h.Unmatched = h.outputs.unmatched()
 	h.Environments = h.envs.leftOut
 
@@ -142,7 +150,7 @@ func (h *harvest) visitInProject(c changes.Change, name string) error {
 	whole := !isDir || c.Err != nil || isNewWithoutGlobs
 	h.found = append(h.found, output{path: c.Path, isDir: isDir, whole: whole})
 	if c.Info.Mode()&fs.ModeSymlink != 0 {
-		return h.relink(c.Entry, name)
+		return h.addLink(c.Entry, name)
 	}
 	return nil
 }
@@ -156,24 +164,6 @@ func (h *harvest) omit(c changes.Change) error {
 	}
 	h.found = append(h.found, output{path: c.Path, omitted: true})
 	return fs.SkipDir
-}
-
-// relink makes a symbolic link relative if its target is an absolute path inside the project.
-func (h *harvest) relink(e *changes.Entry, name string) error {
-	target, err := e.Dir.Readlink(e.Base)
-	if err != nil || !filepath.IsAbs(target) {
-		return err
-	}
-
-	for _, dir := range h.space.cfg.Aliases {
-		if rel, inside := below(dir, target); inside {
-			if err := e.Dir.Remove(e.Base); err != nil {
-				return err
-			}
-			return e.Dir.Symlink(filepath.FromSlash(relative(name, filepath.ToSlash(rel))), e.Base)
-		}
-	}
-	return nil
 }
 
 // findRemovedTaskInputs lists the task's own inputs that no longer exist. The tracker knows only those of the job.
@@ -243,7 +233,7 @@ func (h *harvest) destination(o output) string {
 		return ""
 	case !isInProject:
 		return outsideResult(o.path)
-	case h.outputs.selects(name, o.isDir):
+	case h.outputs.selects(name, o.isDir), h.reached.Has(name):
 		return h.results.nameOf(name)
 	case !o.whole || !h.sel.KeepUnmatched || len(h.Unmatched) == 0:
 		return ""

@@ -37,6 +37,10 @@ type resultDownload struct {
 	list    *listing     // nil until the root manifest has been read
 	leaf    *pendingLeaf // the manifest whose files are being downloaded; nil between two manifests
 
+	links          setLinks    // the links so far that stay among the results of their program
+	linkedBySelect *tree.Reach // what the links need that [Request.Only] selects
+	linkedByGlob   *tree.Reach // what the links need that the output globs match; nil until a file matches none
+
 	mu          sync.Mutex // guards the fields out, done and total, and also leaf.targets and leaf.remaining, while chunks arrive
 	out         Arrived
 	done, total int64 // bytes of file content received so far, and expected in total
@@ -125,6 +129,10 @@ func (d *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.R
 		d.leaf = nil
 	}
 
+	var err error
+	if d.out.Loose, err = d.links.loose(ctx, d.list); err != nil {
+		return err
+	}
 	if err := d.writer.Finish(); err != nil {
 		return DestinationError(err)
 	}
@@ -157,7 +165,10 @@ func (d *resultDownload) resume(ctx context.Context, r *ResultRequest, root *os.
 	}
 	d.list.get = f.lists
 
-	if err := d.budget.open(d.list, root.Name(), r.Room); err != nil || d.leaf == nil {
+	if err := d.budget.open(d.list, root.Name(), r.Room); err != nil {
+		return err
+	}
+	if d.linkedBySelect, err = d.list.reach(ctx, r.Only); err != nil || d.leaf == nil {
 		return err
 	}
 	for _, targets := range d.leaf.targets {
@@ -182,7 +193,7 @@ func (d *resultDownload) begin(next *leaf) {
 		// Subtract the bytes that are not sent from the expected total: omitted files, and the holes of sparse files.
 		f := &next.files[i]
 		d.total -= f.Size
-		if d.request.selects(f) {
+		if d.request.selects(f, d.linkedBySelect) {
 			d.total += storedBytes(f)
 		}
 	}
@@ -193,7 +204,7 @@ func (d *resultDownload) fetchLeaf(ctx context.Context, f *fetcher) error {
 	l := d.leaf
 	d.reportProgress()
 	for ; l.added < len(l.files); l.added++ {
-		if err := d.add(l.added); err != nil {
+		if err := d.add(ctx, l.added); err != nil {
 			return err
 		}
 	}
@@ -220,10 +231,16 @@ func writeError(f *wire.File, err error) error {
 }
 
 // add checks entry i of the current manifest and passes it to the writer.
-func (d *resultDownload) add(i int) error {
+func (d *resultDownload) add(ctx context.Context, i int) error {
 	f := &d.leaf.files[i]
 	if isRegular := f.Mode&(wire.ModeDir|wire.ModeLink) == 0 && f.Absent == 0; isRegular && d.request.Listed != nil {
 		d.request.Listed(f.Path)
+	}
+	if d.isLinkInsideProgram(f) {
+		d.links.add(f)
+	}
+	if err := d.checkWanted(ctx, f); err != nil {
+		return err
 	}
 	if selected, err := d.choose(f, d.leaf.time(i)); !selected || err != nil {
 		return err
@@ -239,8 +256,6 @@ func (d *resultDownload) add(i int) error {
 	case f.Absent != 0:
 		d.out.skip(f, f.Absent)
 		return nil
-	case !d.isWanted(f):
-		return fmt.Errorf("%q: %w", f.Path, errNotRequested)
 	case f.Mode&wire.ModeLink != 0 && d.nested && !d.isLinkInsideTask(f):
 		d.out.skip(f, wire.AbsentLink)
 		return nil
@@ -277,13 +292,13 @@ func (d *resultDownload) choose(f *wire.File, modified int64) (bool, error) {
 		d.parents = d.parents[:n-1]
 	}
 
-	if !d.request.selects(f) {
+	if !d.request.selects(f, d.linkedBySelect) {
 		switch isLink := f.Mode&wire.ModeLink != 0; {
 		case f.Mode&wire.ModeDir != 0:
 			d.parents = append(d.parents, omittedDir{*f, modified})
 		case f.Absent != 0:
 			d.out.skip(f, f.Absent)
-		case isLink && (!tree.IsInnerLink(f.Path, f.Link) || (d.nested && !d.isLinkInsideTask(f))):
+		case isLink && !d.isLinkInsideProgram(f):
 			d.out.skip(f, wire.AbsentLink)
 		}
 		return false, nil
@@ -332,6 +347,42 @@ func (d *resultDownload) charge(f *wire.File, isHardLink bool) error {
 	return d.budget.take(f, d.isOutput(f))
 }
 
+// checkWanted returns [errNotRequested] unless the output globs match an entry, or a link that needs it.
+func (d *resultDownload) checkWanted(ctx context.Context, f *wire.File) error {
+	if f.Absent != 0 || d.isWanted(f) {
+		return nil
+	}
+
+	if d.linkedByGlob == nil {
+		var links setLinks
+		err := d.list.visitAll(ctx, func(f *wire.File) {
+			links.add(&wire.File{Path: d.originalPath(f.Path), Mode: f.Mode, Link: f.Link})
+		})
+		if err != nil {
+			return err
+		}
+		d.linkedByGlob = links.reach(func(name string) bool {
+			if d.nested {
+				_, name, _ = strings.Cut(name, "/")
+			}
+			return d.wanted.Match(name)
+		})
+	}
+	if !d.linkedByGlob.Has(d.originalPath(f.Path)) {
+		return fmt.Errorf("%q: %w", f.Path, errNotRequested)
+	}
+	return nil
+}
+
+// originalPath undoes [ResultName] in a path of the file set. Only the pilot of a task has applied it.
+func (d *resultDownload) originalPath(name string) string {
+	task, rest, isOfTask := strings.Cut(name, "/")
+	if !d.nested || !isOfTask {
+		return name
+	}
+	return join(task, OriginalName(rest))
+}
+
 func (d *resultDownload) isWanted(f *wire.File) bool {
 	if f.Mode&wire.ModeDir != 0 || len(d.wanted) == 0 || isChanges(f.Path) || path.Base(f.Path) == tree.ListName {
 		return true
@@ -357,6 +408,17 @@ func (d *resultDownload) hasOwnName(name string) bool {
 		_, name, _ = strings.Cut(name, "/")
 	}
 	return ResultName(name) == name
+}
+
+// isLinkInsideProgram reports whether an entry is a link that stays among the results of its worker or task.
+func (d *resultDownload) isLinkInsideProgram(f *wire.File) bool {
+	if f.Mode&wire.ModeLink == 0 {
+		return false
+	}
+	if d.nested {
+		return d.isLinkInsideTask(f)
+	}
+	return tree.IsInnerLink(f.Path, f.Link)
 }
 
 // isLinkInsideTask reports whether a symbolic link, in a file set with the results of several tasks, points

@@ -45,8 +45,8 @@ func NewResults(dir *os.Root) *Results {
 // files are written directly to a directory.
 type ResultRequest struct {
 	Request
-	// Wanted are the output globs of the job. A file set with any other file is refused. Without globs
-	// every file is accepted.
+	// Wanted are the output globs of the job. A file set with any other file is refused, unless a
+	// matching link needs it. Without globs every file is accepted.
 	Wanted []string
 	// Room is the free disk space in bytes, or 0 if that is not known. A file that does not fit is not
 	// created. Directories and partly used blocks count as used space, and holes do not. The limits that
@@ -86,6 +86,8 @@ type Arrived struct {
 	SkippedCount int
 	// Substitutes lists the entries that this machine's file system cannot represent.
 	Substitutes []tree.Substitute
+	// Loose lists the links whose targets are not among the results, even those that [Request.Only] has left out.
+	Loose []LooseLink
 	// Outside is the name of the first file that a program wrote above its working directory, or "".
 	// [OutsidePath] accepts it, after the directory of the task if the set has the results of several.
 	Outside string

@@ -279,3 +279,63 @@ func TestOnlySelectedResults(t *testing.T) {
 		t.Errorf("got %q and %d listed files; want a.txt and stdout with their directories, and 5", got, listed)
 	}
 }
+
+// collectScript returns the set of the files that a script writes.
+func collectScript(t *testing.T, script string) *staging.Set {
+	t.Helper()
+	dir := t.TempDir()
+	shell(t, dir, script)
+	found, err := staging.Collect(t.Context(), openRoot(t, dir))
+	must(t, err)
+	return found.Set
+}
+
+// A site may send a file that matches no pattern only if a matching link needs it.
+func TestOnlyLinksExcuseUnmatchedResults(t *testing.T) {
+	for script, isAccepted := range map[string]bool{
+		": >a; ln -s a best":                                 true,
+		": >z; ln -s z y; ln -s y best":                      true,
+		"mkdir d; : >a; ln -s ../a d/l; ln -s d best":        true,
+		": >a; : >b; ln -s a best":                           false,
+		": >a; ln -s a other; : >best":                       false,
+		": >a; ln -s . best":                                 false,
+		"mkdir d; : >d/a; ln -s . d/best":                    false,
+		"mkdir d; : >d/a; : >d2; ln -s d best":               false,
+		"mkdir d e; : >a; ln -s ../a e/l; ln -s d best":      false,
+		"mkdir d; : >d/a; : >d/b; ln -s d l; ln -s l/a best": false,
+	} {
+		set := collectScript(t, "mkdir 0; cd 0; "+script)
+		r := resultRequest(serving(t, set), set.Name())
+		r.Wanted = []string{"best"}
+		_, err := (&staging.Gathered{Nested: true}).Fetch(t.Context(), r, openRoot(t, t.TempDir()))
+		if (err == nil) != isAccepted || (err != nil && !errors.Is(err, wire.ErrInvalid)) {
+			t.Errorf("%s: got the error %v, want acceptance: %t", script, err, isAccepted)
+		}
+	}
+}
+
+// The pilot, the hub and the launcher agree on the files that a selected link adds to a partial download.
+func TestSelectedLinkSelectsItsTarget(t *testing.T) {
+	set := collectScript(t, "echo 6 >e6; echo 7 >e7; ln -s e7 best; ln -s e6 old; ln -s reads/a loose")
+	only := func(name string) bool { return name == "best" }
+	if linked := set.Reach(only); !linked.Has("e7") || linked.Has("e6") {
+		t.Errorf("the link needs e7: %t, and e6: %t", linked.Has("e7"), linked.Has("e6"))
+	}
+
+	hub := openStore(t, 0)
+	toHub := request(serving(t, set), set.Name())
+	toHub.Only = only
+	must(t, hub.Fetch(t.Context(), toHub))
+
+	to := t.TempDir()
+	r := resultRequest(serving(t, hub), set.Name())
+	r.Only = only
+	got, err := new(staging.Gathered).Fetch(t.Context(), r, openRoot(t, to))
+	must(t, err)
+	if diff := cmp.Diff(map[string]string{"best": "-> e7", "e7": "7\n"}, listing(t, to)); diff != "" {
+		t.Error(diff)
+	}
+	if diff := cmp.Diff([]staging.LooseLink{{Name: "loose", End: "reads/a"}}, got.Loose); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -243,11 +243,15 @@ func (w *Workspace) RestoreOutside() error {
 // A Selection chooses the results among the files that a program has created or changed in the project. Python's
 // __pycache__ directories and new environments are results only if a glob names them.
 type Selection struct {
-	// Globs select the results. Without globs, every file is one.
+	// Globs select the results. Without globs, every file is one. A selected link also selects what it needs; see
+	// [tree.Reach].
 	Globs glob.List
 	// KeepUnmatched protects against a mistake in a glob. If some glob matches nothing, the files that are not selected
 	// are put into the directory [UnmatchedName] of the results.
 	KeepUnmatched bool
+	// LinkedTaskInputs makes a task's own input file a result if a selected link leads to it. It is for results that go
+	// to a machine that lacks the original.
+	LinkedTaskInputs bool
 }
 
 // Moved describes the results that a workspace has found.

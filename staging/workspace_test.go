@@ -200,6 +200,7 @@ func TestWorkspaceReset(t *testing.T) {
 		script    string
 		globs     []string
 		keep      bool
+		linked    bool
 		own       map[string]string
 		want      map[string]string
 		unmatched []string
@@ -239,17 +240,32 @@ func TestWorkspaceReset(t *testing.T) {
 		"cache beside the project": {script: `mkdir -p ../.cache/tool; echo 1 >../.cache/tool/a`},
 		"mistyped glob": {script: `echo 1 >a.csv; echo 2 >sub/b.png; echo 3 >c.tmp`, globs: []string{"*.csv", "*.pgn", "!*.tmp"}, keep: true, unmatched: []string{"*.pgn"},
 			want: map[string]string{"a.csv": "1\n", "zorilla-unmatched": "/", "zorilla-unmatched/sub": "/", "zorilla-unmatched/sub/b.png": "2\n"}},
+		"linked file": {script: `echo 6 >e6; echo 7 >sub/e7; ln -s sub/e7 now; ln -s now best`, globs: []string{"best"},
+			want: map[string]string{"best": "-> now", "now": "-> sub/e7", "sub": "/", "sub/e7": "7\n"}},
+		"linked directory": {script: `mkdir s8 s9; : >s8/a; : >s9/a; : >s9/b.tmp; : >c; ln -s ../c s9/c; ln -s s9 last`, globs: []string{"last", "!*.tmp"},
+			want: map[string]string{"last": "-> s9", "s9": "/", "s9/a": "", "s9/c": "-> ../c", "c": ""}},
+		"linked input":         {script: `ln -s input.txt best; : >other`, globs: []string{"best"}, want: map[string]string{"best": "-> input.txt"}},
+		"linked changed input": {script: `echo more >>input.txt; ln -s input.txt best`, globs: []string{"best"}, want: map[string]string{"best": "-> input.txt", "input.txt": "inputmore\n"}},
+		"link through an input": {script: `: >alias/new; ln -s alias/new best`, globs: []string{"best"},
+			want: map[string]string{"best": "-> sub/new", "sub": "/", "sub/new": ""}},
+		"link to its own directory": {script: `mkdir new; : >new/a; ln -s . new/best`, globs: []string{"best"}, want: map[string]string{"new": "/", "new/best": "-> ."}},
+		"link in a circle":          {script: `ln -s best a; ln -s a best`, globs: []string{"best"}, want: map[string]string{"best": "-> a"}},
+		"link to an own input":      {script: `ln -s data/x best`, own: map[string]string{"data/x": "x"}, want: map[string]string{"best": "-> data/x"}},
+		"link with its own input": {script: `ln -s data/x best`, own: map[string]string{"data/x": "x", "data/y": "y"}, linked: true,
+			want: map[string]string{"best": "-> data/x", "data": "/", "data/x": "x"}},
 		"matching glob": {script: `echo 1 >a.csv; echo 2 >b.png`, globs: []string{"*.csv"}, keep: true, want: map[string]string{"a.csv": "1\n"}},
 	}
 
 	forEachMethod(t, func(t *testing.T, method string) {
-		s := newSpace(t, method, src, "ln -s /usr/lib packages")
+		const setup = "ln -s /usr/lib packages; ln -s sub alias"
+		s := newSpace(t, method, src, setup)
 		original := s.view()
 		for name, c := range cases {
 			sel := selecting(t, c.globs...)
 			sel.KeepUnmatched = c.keep
+			sel.LinkedTaskInputs = c.linked
 			if c.own == nil && name != "reserved names" && name != "new" { // only a task's files are renamed on its host
-				worker := newSpace(t, method, src, "ln -s /usr/lib packages")
+				worker := newSpace(t, method, src, setup)
 				worker.run(c.script)
 				results := listing(t, worker.finish(sel))
 				delete(results, staging.ChangesName)

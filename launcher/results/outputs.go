@@ -45,6 +45,9 @@ type Config struct {
 	InPlace bool     // the results go to the user's directory, by --out .
 	Start   string   // the slash-separated directory in which programs start, below their working directory
 
+	// Sandboxed is set if the job is not trusted, wherever it runs.
+	Sandboxed bool
+
 	// Site is the output directory at a site, or nil. With one, Out gets only the logs and the files that Site wants.
 	Site *SiteDir
 
@@ -119,9 +122,12 @@ type Outputs struct {
 	// others.
 	fetching    sync.Map
 	skipped     atomic.Int64 // number of links and special files that were left out of the results
+	loose       atomic.Int64 // number of links whose targets are not among the results
 	received    atomic.Bool  // Receive has been called
 	limitedOnce sync.Once    // ensures that the user is warned only once that the umask has changed a mode
 	outsideOnce sync.Once    // likewise for files that were written beside the project
+
+	common atomic.Pointer[func() Inputs] // see [Outputs.SetCommonInputs]
 
 	downloads downloads
 	syncer    syncer
@@ -281,7 +287,7 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 		if err := o.awaitStreams(ctx, c); err != nil {
 			return err
 		}
-		return o.fetchFiles(ctx, c, request)
+		return o.fetchFiles(ctx, c, set, request)
 	})
 
 	var away record.Undelivered
@@ -348,7 +354,7 @@ func (o *Outputs) awaitStreams(ctx context.Context, c core.Collect) error {
 const maxFetching = 64
 
 // fetchFiles fetches a worker's output files.
-func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request staging.ResultRequest) error {
+func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, set *ResultSet, request staging.ResultRequest) error {
 	key := c.ID().Key()
 	site, _ := o.fetching.LoadOrStore(o.siteOf(key.Rank), semaphore.NewWeighted(maxFetching))
 	if err := site.(*semaphore.Weighted).Acquire(ctx, 1); err != nil {
@@ -368,6 +374,16 @@ func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request stagin
 
 	files, err := o.sets.Fetch(ctx, request, key.Rank, key.Attempt)
 	if err != nil {
+		return err
+	}
+
+	worker := Program{Index: key.Rank, Dir: record.WorkerName(int(key.Rank))}
+	root, err := o.cfg.Out.Root.OpenRoot(worker.Dir)
+	if err != nil {
+		return staging.DestinationError(err)
+	}
+	defer root.Close()
+	if err := o.LinkInputs(ctx, set, files, root, func(string) (Program, bool) { return worker, true }); err != nil {
 		return err
 	}
 

@@ -38,6 +38,11 @@ type ResultSet struct {
 
 	bundle wire.Bundle
 	size   int64 // bytes to download; 0 until that is known
+
+	isLocal     bool                   // the holder is on this machine
+	isOfOutSite bool                   // the holder is at the site of the [SiteDir]
+	isWithheld  func(name string) bool // reports a path that the hub of the [SiteDir] has left out; nil without one
+	links       []wire.OutLink         // the links to inputs that that hub must make
 }
 
 // NewResultSet returns the set that c requests, without its tasks.

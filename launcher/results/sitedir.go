@@ -266,10 +266,18 @@ func (d *SiteDir) warnCode(name string) {
 	d.cfg.Events.Emit(record.Warned{Text: hint.Add(text, "add --return PATTERN to accept such files")})
 }
 
-// place makes directories of a stored set the final results.
-func (d *SiteDir) place(ctx context.Context, set *wire.OutSet) error {
-	_, err := d.call(ctx, func(wire.NodeID) *wire.OutRequest { return &wire.OutRequest{Place: set} })
-	return err
+// place makes directories of a stored set the final results, with the given links to inputs. It repeats the request if
+// one cannot hold all links.
+func (d *SiteDir) place(ctx context.Context, set *wire.OutSet, links []wire.OutLink) error {
+	for {
+		n := wire.FittingLinks(links)
+		set.Links = links[:n]
+		links = links[n:]
+		_, err := d.call(ctx, func(wire.NodeID) *wire.OutRequest { return &wire.OutRequest{Place: set} })
+		if err != nil || len(links) == 0 {
+			return err
+		}
+	}
 }
 
 // End closes d, and removes the temporary files from the directory. If out is not nil, End also copies the records
@@ -371,6 +379,7 @@ func (o *Outputs) storeAtSite(ctx context.Context, set *ResultSet, request *stag
 		return err
 	}
 
+	set.isWithheld = isWithheld
 	isWanted := staging.LogsAnd(globs, d.cfg.Open.Sweep)
 	request.Only = func(name string) bool {
 		d.unmatched.record(name)
@@ -396,7 +405,7 @@ func (o *Outputs) PlaceAtSite(ctx context.Context, set *ResultSet, units []wire.
 
 	m := d.outSet(set, nil)
 	m.Units = units
-	return d.retry(ctx, o.abort, func() error { return d.place(ctx, m) })
+	return d.retry(ctx, o.abort, func() error { return d.place(ctx, m, set.links) })
 }
 
 // placeWorkerAtSite is like [Outputs.PlaceAtSite] for the set of a worker. It does nothing if the worker has a newer
@@ -412,6 +421,6 @@ func (o *Outputs) placeWorkerAtSite(ctx context.Context, set *ResultSet) error {
 		if _, isNewest := o.siteOfAttempt(set.ID.Key()); !isNewest {
 			return nil
 		}
-		return d.place(ctx, d.outSet(set, nil))
+		return d.place(ctx, d.outSet(set, nil), set.links)
 	})
 }

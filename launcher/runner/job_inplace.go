@@ -58,6 +58,7 @@ func (j *jobRun) prepareEnd() (err error) {
 	}
 	j.results.AddPlaces(&r)
 	r.Outputs = j.job.Outputs[min(len(j.job.Outputs), len(j.job.Live)):] // omit the --live globs that follow.CheckGlobs inserted
+	r.Live = j.job.Outputs[:len(j.job.Outputs)-len(r.Outputs)]
 	r.AllLocal = !j.mayRunElsewhere()
 	j.inPlace, err = inplace.Begin(r, j.dir, earlier)
 	return err

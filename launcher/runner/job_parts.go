@@ -115,6 +115,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Events:  j.events,
 		Log:     r.log,
 
+		Sandboxed: job.Untrusted,
 		Receiving: p.renting.receiving,
 		Timers:    r.agent.System().Timers(),
 	}

@@ -4,15 +4,21 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"path"
 	"path/filepath"
+	"slices"
+	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/runner/packages"
 	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -25,7 +31,8 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if err := j.job.ReadStdin(ctx, inputs.StdinCopy(j.dir)); err != nil {
 		return &inputs.UsageError{Err: err}
 	}
-	downloaded, err := j.remote.Download(ctx, j.job.Inputs)
+	given := j.job.Inputs
+	downloaded, err := j.remote.Download(ctx, given)
 	if err != nil {
 		return err
 	}
@@ -33,7 +40,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 
 	// Take the snapshot of the inputs before the other slow steps, because the user may continue to edit
 	// the files.
-	set, err := j.offerInputs(ctx)
+	set, err := j.offerInputs(ctx, given)
 	if err != nil {
 		return err
 	}
@@ -123,8 +130,9 @@ func (j *jobRun) startPrimary(ctx context.Context, spec job.Spec) error {
 }
 
 // offerInputs reads the inputs, takes a snapshot of them and offers the file set to pilots. A job from Zorilla's sbatch
-// gets an empty set, because its inputs are read later; see [inputs.Late].
-func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
+// gets an empty set, because its inputs are read later; see [inputs.Late]. Given are the job's inputs before those with
+// a URL were downloaded.
+func (j *jobRun) offerInputs(ctx context.Context, given []workload.Input) (*staging.Set, error) {
 	reader := &inputs.Reader{
 		Job:          &j.job,
 		App:          j.app,
@@ -161,8 +169,38 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 	if reader.Repositories != nil {
 		j.job.UsesGit = reader.Repositories().Used
 	}
+	j.outputs.SetCommonInputs(sync.OnceValue(func() results.Inputs { return commonInputs(reader, set, given) }))
 	j.agent.Offer(j.jobID, set)
 	return set, nil
+}
+
+// commonInputs returns where the originals of the inputs of all workers are. Set has those from this machine.
+func commonInputs(reader *inputs.Reader, set *staging.Set, given []workload.Input) results.Inputs {
+	listed := make(map[string]bool, set.Len())
+	for f := range set.All() {
+		listed[f.Path] = !inputs.IsInternal(f.Path)
+	}
+	for _, in := range given {
+		if isURL := in.SHA256 != ""; isURL { // its file is in a cache, and is not the user's
+			listed[path.Clean(in.Dst)] = false
+		}
+	}
+	local := inputs.List(reader.Job, reader.App)
+	all := results.Inputs{Local: staging.NewOriginals(local, reader.Excluded(), func(name string) bool { return listed[name] })}
+
+	for _, in := range given {
+		if in.Site == "" {
+			continue
+		}
+		isFile := func(f sitefiles.File) bool { return f.Site == in.Site && f.Path.Path == in.Src && !f.IsDir }
+		all.AtSite = append(all.AtSite, results.SiteInput{
+			Site:   in.Site,
+			Src:    in.Src,
+			Path:   path.Clean(in.Dst),
+			IsFile: slices.ContainsFunc(reader.Job.SiteFiles, isFile),
+		})
+	}
+	return all
 }
 
 // spec returns the specification of the job for its primary, without the parts that depend on its kind.

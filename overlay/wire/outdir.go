@@ -24,6 +24,7 @@ func (o *SiteOut) validate() error {
 const (
 	MaxOutRuns  = 1000     // names in [OpenOut].Runs
 	MaxWithheld = 32 << 10 // total length of the paths in [OutReply].Withheld, with a separator for each
+	maxOutLinks = 32 << 10 // encoded size of [OutSet].Links
 )
 
 // An OutRequest is the request on a [StreamOutDir]. It sets exactly one of its pointers. The answer is an [OutReply].
@@ -56,6 +57,28 @@ type OutSet struct {
 	Root  Digest    `cbor:"2,keyasint,omitzero"` // zero for a worker without files
 	Times Digest    `cbor:"3,keyasint,omitzero"`
 	Units []OutUnit `cbor:"4,keyasint"`
+	Links []OutLink `cbor:"5,keyasint,omitempty"` // used only in [OutRequest].Place
+}
+
+// An OutLink asks a hub to make a symbolic link among the results lead to an input of the job at the hub's site.
+type OutLink struct {
+	_      struct{} `cbor:",toarray"`
+	Index  uint32   // of an [OutUnit]; a link of any other unit is ignored
+	Path   []byte   // in the directory of that unit
+	Target []byte   // absolute
+}
+
+// FittingLinks returns how many of the first links one [OutSet] can hold.
+func FittingLinks(links []OutLink) int {
+	const overhead = 16 // bytes that the encoding adds to a link
+	size := 0
+	for i, link := range links {
+		size += len(link.Path) + len(link.Target) + overhead
+		if size > maxOutLinks {
+			return i
+		}
+	}
+	return len(links)
 }
 
 // An OutUnit is a task, or a worker. Both numbers of a worker are its rank.
@@ -159,6 +182,14 @@ func (o *OpenOut) Validate() error {
 func (s *OutSet) Validate() error {
 	if len(s.Units) == 0 || len(s.Units) > MaxEnded {
 		return invalidf("set of results has an invalid number of tasks: %d", len(s.Units))
+	}
+	if FittingLinks(s.Links) < len(s.Links) {
+		return invalidf("set of results has too many links: %d", len(s.Links))
+	}
+	for _, link := range s.Links {
+		if !ValidPath(string(link.Path)) || !ValidSitePath(string(link.Target)) {
+			return invalidf("invalid link %.64q to an input", link.Path)
+		}
 	}
 	return nil
 }

@@ -94,10 +94,12 @@ func (d delivery) removeDelivered() {
 		delivered[strconv.FormatUint(uint64(unit.Index), 10)] = true
 	}
 
+	linked := r.files.Set.Reach(isWanted)
 	for f := range r.files.Set.All() {
 		task, _, _ := strings.Cut(f.Path, "/")
 		isDelivered := !ofTasks || delivered[task]
-		if f.Size > 0 && isDelivered && !isWanted(f.Path) {
+		isDownloaded := isWanted(f.Path) || linked.Has(f.Path)
+		if f.Size > 0 && isDelivered && !isDownloaded {
 			d.root.Remove(f.Path) // a leftover is removed with the set
 		}
 	}

@@ -135,6 +135,9 @@ func openWorkspace(ctx context.Context, w *workerSettings, l *launch) (_ func(),
 	if s := w.submitted(); s != nil {
 		cfg.Aliases = append(cfg.Aliases, s.Root)
 	}
+	if shared := w.inputs.files.ReadOnlyDir; shared != "" {
+		cfg.Aliases = append(cfg.Aliases, shared, realPath(shared))
+	}
 	if w.dir.Top() != w.dir.Own() {
 		if cfg.Lower, err = w.inputs.openLower(ctx, cfg.Notifier); err != nil {
 			return nil, err

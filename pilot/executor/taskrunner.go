@@ -314,7 +314,8 @@ func (l *taskLaunch) resetSlot(ctx context.Context, w workerSettings, exit wire.
 		return staging.Moved{}, fmt.Errorf("empty the directory for temporary files: %w", err)
 	}
 
-	moved, err := w.space.Reset(context.WithoutCancel(ctx), slot.outputs.dir, staging.Selection{Globs: slot.globs, KeepUnmatched: exit.OK()})
+	selection := staging.Selection{Globs: slot.globs, KeepUnmatched: exit.OK(), LinkedTaskInputs: w.program.SiteOut != nil}
+	moved, err := w.space.Reset(context.WithoutCancel(ctx), slot.outputs.dir, selection)
 	opensFiles := w.program.Stdin != "" || len(w.binds) > 0 // in the stages of the next task
 	if err == nil && opensFiles {
 		err = w.dir.Chdir(staging.ProjectDir)

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"io"
 	"io/fs"
@@ -187,4 +188,17 @@ func WriteSmallFile(dir, name string, data []byte) error {
 	}
 	defer root.Close()
 	return ReplaceFile(root, name, data, 0o600)
+}
+
+// ReplaceLink makes name a symbolic link to target, in one step. An existing file of that name is replaced.
+func ReplaceLink(root *os.Root, name, target string) error {
+	temp := path.Join(path.Dir(name), ".zorilla-link-"+rand.Text())
+	if err := root.Symlink(target, temp); err != nil {
+		return err
+	}
+	err := root.Rename(temp, name)
+	if err != nil {
+		root.Remove(temp)
+	}
+	return err
 }

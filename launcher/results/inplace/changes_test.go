@@ -237,3 +237,22 @@ func TestLinkAsTextRemovesTheOldFile(t *testing.T) {
 	wantFiles(t, filepath.Join(r.Out, "replaced"), files{"m/best": "old"})
 	r.mentions(t, inplace.ReasonEdited, inplace.ReasonSettings, "m/ignored")
 }
+
+// A link that --return matches brings its target. That must not let a site replace a file that no pattern matches.
+func TestLinkDoesNotWidenReturn(t *testing.T) {
+	here := files{"data.csv": "mine", "log.txt": "old"}
+	results := files{"task-1/best": "-> data.csv", "task-1/data.csv": "theirs", "task-1/last": "-> new.pt", "task-1/new.pt": "n", "task-1/log.txt": "new"}
+	want := files{"best": "-> data.csv", "data.csv": "mine", "last": "-> new.pt", "new.pt": "n", "log.txt": "new"}
+	as := inplace.Run{Outputs: []string{"best", "last"}, Live: []string{"log.txt"}}
+
+	r := beginAs(t, as, here, results)
+	wantConflict(t, r.Put(nil, r.report))
+	wantFiles(t, r.root, want)
+	r.mentions(t, "task-1/data.csv")
+
+	as.AllLocal = true
+	r = beginAs(t, as, here, results)
+	must(t, r.Put(nil, r.report))
+	want["data.csv"] = "theirs"
+	wantFiles(t, r.root, want)
+}

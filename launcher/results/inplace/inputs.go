@@ -86,9 +86,12 @@ func (r *Run) received(dir, path string) bool {
 
 // mayReplace reports whether a result may replace the existing file. That is so if the tasks knew that file, or if it is
 // itself the result of an earlier run.
-func (p *putter) mayReplace(f *result) bool {
+func (p *putter) mayReplace(f *result) bool { return p.isEarlierResult(f) || p.knew(f) }
+
+// isEarlierResult reports whether an earlier run has placed the existing file.
+func (p *putter) isEarlierResult(f *result) bool {
 	was, isResult := p.earlier[f.path]
-	return (isResult && !was.Type.IsDir()) || p.knew(f)
+	return isResult && !was.Type.IsDir()
 }
 
 // knew reports whether every task that wrote a result received the existing file as an input, or an earlier run of the

@@ -635,6 +635,14 @@ func (p *putter) mayWriteOver(f *result) bool {
 		return false
 	}
 
+	// Without this, a site could replace any file that it was sent, whatever --return says, by returning a link to it.
+	// See TestLinkDoesNotWidenReturn.
+	if p.isOnlyLinked(f) && !p.isEarlierResult(f) && !p.isTrusted(f) {
+		p.summary.refuse(from, reasonOnlyLinked)
+		p.summary.hidden.add(f.path)
+		return false
+	}
+
 	// Without this, a task of a rerun would replace the result of a task that has succeeded, although the two would
 	// disagree in a single run. See TestRerunReplacesOnlyFilesOfFailedTasks.
 	if p.isOwnedByOtherTask(f) {
@@ -651,6 +659,11 @@ func (p *putter) mayWriteOver(f *result) bool {
 		return false
 	}
 	return true
+}
+
+// isOnlyLinked reports whether a result matches no pattern, and so has come only because a link needs it.
+func (p *putter) isOnlyLinked(f *result) bool {
+	return len(p.outputs) > 0 && !p.outputs.Match(f.name) && !p.live.Match(f.name)
 }
 
 // agree reports whether all tasks that changed a path changed it in the same way. If not, it records the reason. Without

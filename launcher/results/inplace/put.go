@@ -31,6 +31,7 @@ type putter struct {
 	summary *summary
 	mask    fs.FileMode // the permissions that the user's umask allows
 	outputs glob.List
+	live    glob.List
 	logs    glob.List
 	earlier map[string]project.PlacedFile // the results of earlier runs, by local path
 
@@ -112,6 +113,9 @@ var ErrConflict = errors.New("some results are not in place")
 // A file's content must reach the disk before its new name does.
 func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	if p.outputs, err = glob.ParseList(p.Outputs); err != nil {
+		return nil, err
+	}
+	if p.live, err = glob.ParseList(p.Live); err != nil {
 		return nil, err
 	}
 	if p.logs, err = glob.ParseList(p.Logs); err != nil {

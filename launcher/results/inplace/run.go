@@ -44,6 +44,7 @@ type Run struct {
 	Repeated map[string]bool
 
 	Outputs  []string        // the globs of --return
+	Live     []string        // the globs of --live, whose files are results too
 	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine
 	Local    map[string]bool // if AllLocal is false: directories of the tasks and workers that ran on this machine
 

@@ -30,6 +30,7 @@ const (
 	ReasonRemoteCode      = "they are scripts, programs or settings from another machine"
 	ReasonRemovesSettings = "a program on another machine may remove settings only if --return matches them"
 	ReasonAppended        = "appended the same text, and each copy has that text only once"
+	reasonOnlyLinked      = "a link from another machine replaces your file with its target only if --return matches that too"
 	ReasonPartialCopy     = "they stand for links to directories of the project, and have only the changed files"
 	reasonTooLong         = "their paths are too long for this system"
 	ReasonPermissions     = "have fewer permissions than the program gave them"

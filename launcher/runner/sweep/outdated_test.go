@@ -48,7 +48,7 @@ func finishSweep(t *testing.T, job *workload.Job) {
 	state := t.TempDir()
 	events := record.NewEmitter(someRun, nil, nil)
 	defer events.Close()
-	r := &Run{job: job, outcome: o, table: o.table, pass: o.pass, env: kind.Env{Record: &record.Dir{Path: state}, Out: out, Events: events}}
+	r := &Run{receiver: new(receiver), job: job, outcome: o, table: o.table, pass: o.pass, env: kind.Env{Record: &record.Dir{Path: state}, Out: out, Events: events}}
 	_, err = r.Freeze(t.Context(), &inputs.Reader{
 		Job:      job,
 		App:      runtimes.App{Kind: runtimes.Command},

@@ -205,6 +205,20 @@ func (o *ownInputs) entries(ctx context.Context, index int) (entries []staging.E
 	return entries, ""
 }
 
+// originals returns the local files of a task. It returns nil if o is nil.
+func (o *ownInputs) originals(index int) *staging.Originals {
+	if o == nil {
+		return nil
+	}
+	var list []staging.Input
+	for _, value := range o.tasks.FileValues(index) {
+		if c := o.copies[value]; c != nil {
+			list = append(list, c.Inputs...)
+		}
+	}
+	return staging.NewOriginals(list, o.reader.Excluded(), nil)
+}
+
 const rerunAdvice = "; zorilla rerun uses the current version"
 
 // entriesOf is like entries, for the files that one value names.

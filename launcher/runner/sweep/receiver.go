@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
@@ -27,6 +28,9 @@ type receiver struct {
 	outputs  *results.Outputs
 	follower *follow.Follower
 	log      *slog.Logger
+
+	own     atomic.Pointer[ownInputs] // nil until the inputs have been read
+	atSites siteFiles
 
 	mu      sync.Mutex
 	bundles map[bundleKey]*bundle // the downloaded bundles, until the primary decides which of their tasks to accept
@@ -106,8 +110,34 @@ func (r *receiver) fetch(ctx context.Context, b *bundle, request staging.ResultR
 		return err
 	}
 
+	if err := r.outputs.LinkInputs(ctx, &b.set, files, root, r.programs(b)); err != nil {
+		return err
+	}
 	r.outputs.WarnSkipped(files, r.nameOf)
 	return b.readOutputs()
+}
+
+// programs returns a function that finds the task to which a path in a bundle belongs.
+func (r *receiver) programs(b *bundle) func(name string) (results.Program, bool) {
+	var last results.Program // the paths of a task follow each other
+	return func(name string) (results.Program, bool) {
+		top, _, _ := strings.Cut(name, "/")
+		if top+"/" == last.Prefix {
+			return last, true
+		}
+		index, err := strconv.ParseUint(top, 10, 32)
+		if _, isOfBundle := b.outputs[uint32(index)]; err != nil || !isOfBundle {
+			return results.Program{}, false
+		}
+
+		last = results.Program{
+			Index:  uint32(index),
+			Dir:    r.table.dirName(uint32(index)),
+			Prefix: top + "/",
+			Own:    results.Inputs{Local: r.own.Load().originals(int(index)), AtSite: r.atSites.originals(int(index))},
+		}
+		return last, true
+	}
 }
 
 // placeOf returns the final local path of a file in a bundle, or "" if the file belongs to no task.

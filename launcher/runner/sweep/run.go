@@ -69,6 +69,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 		outputs:  env.Outputs,
 		follower: env.Follower,
 		log:      env.Log,
+		atSites:  siteFiles{job},
 		bundles:  make(map[bundleKey]*bundle),
 	}
 	r.recorder = &recorder{
@@ -230,6 +231,7 @@ func (r *Run) Freeze(ctx context.Context, reader *inputs.Reader) (_ *staging.Set
 	}
 	own.copies = r.snapshot.index.Own
 	r.own = own
+	r.receiver.own.Store(own)
 	if plan.saved == nil && !r.job.Unlisted && namesFiles(r.table.tasks) {
 		if r.job.Same {
 			if err := own.record.inherit(r.job.EarlierRun); err != nil {

@@ -84,6 +84,15 @@ func (s siteFiles) of(index int) (list []coresweep.SiteFile) {
 	return outermost
 }
 
+// originals is like of, for the links among the task's results.
+func (s siteFiles) originals(index int) (list []results.SiteInput) {
+	for _, f := range s.of(index) {
+		// An index file may be a link out of its directory, which no task gets.
+		list = append(list, results.SiteInput{Site: f.Site, Src: f.Src, Path: f.Path, IsFile: !f.Listed.IsDir && !f.Optional})
+	}
+	return list
+}
+
 // isShared reports whether an input of all tasks already puts a file at the path at of the worker's directory.
 func (s siteFiles) isShared(file sites.Path, at string) bool {
 	return slices.ContainsFunc(s.job.Inputs, func(in workload.Input) bool {

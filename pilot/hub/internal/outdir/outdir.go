@@ -26,6 +26,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -41,6 +42,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // Names in an output directory.
@@ -427,6 +429,11 @@ func (d *Dir) placeAll(set *wire.OutSet, replace bool) error {
 		if err := d.place(path.Join(files, indexName(unit.Index)), name, replace); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
+		if replace { // a pilot must not choose where a link leads
+			if err := d.linkInputs(name, unit.Index, set.Links); err != nil {
+				return staging.DestinationError(err)
+			}
+		}
 		if replace && !unit.Failed && d.sweep {
 			d.clearFailed(failedName)
 		}
@@ -438,6 +445,32 @@ func (d *Dir) placeAll(set *wire.OutSet, replace bool) error {
 		}
 	}
 	return destinationError(d.sync(changed...))
+}
+
+// linkInputs durably makes those links that belong to the unit with the given index, whose directory is dir. They
+// replace only links.
+func (d *Dir) linkInputs(dir string, index uint32, links []wire.OutLink) error {
+	changed := make(map[string]bool)
+	for _, link := range links {
+		name := path.Join(dir, string(link.Path))
+		if link.Index != index || tree.IsBelowLink(d.root, name) {
+			continue
+		}
+		if info, err := d.root.Lstat(name); err == nil && info.Mode()&fs.ModeSymlink == 0 {
+			continue
+		}
+
+		// Any other error means that the file system has no links, or has changed the directory's name. The results are
+		// complete all the same.
+		err := disk.ReplaceLink(d.root, name, string(link.Target))
+		if errors.Is(disk.Error(err), disk.ErrFull) {
+			return err
+		}
+		if err == nil {
+			changed[path.Dir(name)] = true
+		}
+	}
+	return d.sync(slices.Collect(maps.Keys(changed))...)
 }
 
 // clearFailed takes away the directory of a failed attempt, once its task has succeeded. After an error the directory

@@ -305,3 +305,26 @@ func TestRepeatedCommandKeepsEarlierResults(t *testing.T) {
 	wantEntries(t, filepath.Join(path, "replaced", "before-second", "worker-7"), "old")
 	wantEntries(t, filepath.Join(path, "replaced", "worker-7"), "by-hand")
 }
+
+// Only the launcher can make a link lead to an input, and that replaces nothing but a link.
+func TestLinksToInputs(t *testing.T) {
+	path := t.TempDir()
+	d := open(t, path)
+	set, _ := store(t, d, true, "mkdir sub; ln -s sub alias; ln -s das/data/a loose; ln -s /data/a absolute; ln -s x other; echo >file")
+	for name, index := range map[string]uint32{"loose": 0, "absolute": 0, "file": 0, "alias/below": 0, "other": 1} {
+		set.Links = append(set.Links, wire.OutLink{Index: index, Path: []byte(name), Target: []byte("/data/a")})
+	}
+	wantTargets := func(want map[string]string) {
+		t.Helper()
+		for name, target := range want {
+			if got, _ := os.Readlink(filepath.Join(path, "task-7", name)); got != target {
+				t.Errorf("%s leads to %q, want %q", name, got, target)
+			}
+		}
+	}
+
+	must(t, d.Preview(set))
+	wantTargets(map[string]string{"loose": "das/data/a", "absolute": ""})
+	must(t, d.Place(set), d.Place(set))
+	wantTargets(map[string]string{"loose": "/data/a", "absolute": "/data/a", "file": "", "sub/below": "", "other": "x"})
+}
