@@ -165,6 +165,12 @@ func (j *jobRun) check() (err error) {
 		return nil
 	}
 
+	for _, site := range list {
+		if err := workload.CheckSetup(site); err != nil && want.AllowsSite(site.Name) {
+			return err
+		}
+	}
+
 	if j.app, err = inspectApp(want); err != nil {
 		return err
 	}
