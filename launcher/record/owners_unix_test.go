@@ -3,9 +3,11 @@
 package record
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -53,5 +55,31 @@ func TestOwnerInReceipt(t *testing.T) {
 		if got := otherUserInReceipt(out); got != want {
 			t.Errorf("for a receipt of %s: got %q, want %q", user, got, want)
 		}
+	}
+}
+
+// In a sticky directory, the link of a colleague cannot be replaced. Root can replace it, so the test does not try.
+func TestColleagueHoldsLastAndRunsDir(t *testing.T) {
+	const colleague = 43210
+	dir := t.TempDir()
+	runs := filepath.Join(dir, RunsDir)
+	theirs := filepath.Join(runs, "aaaaaaaa")
+	if err := os.MkdirAll(theirs, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	pointLast(dir, theirs, pointers(0))
+
+	mine := &Out{Path: filepath.Join(runs, "bbbbbbbb"), before: theirs}
+	if got := mine.LastHolder(); got != "" {
+		t.Errorf("the user's own link is held by %q", got)
+	}
+	if err := errors.Join(os.Lchown(filepath.Join(dir, LastOut), colleague, -1), os.Lchown(runs, colleague, -1)); err != nil {
+		t.Skip("cannot give files to another user:", err)
+	}
+	if got := mine.LastHolder(); got != "43210" {
+		t.Errorf("the colleague's link is held by %q", got)
+	}
+	if err := creationError(mine.Path, fs.ErrPermission); !strings.Contains(err.Error(), "43210") {
+		t.Errorf("the error %q does not name the owner of %s", err, RunsDir)
 	}
 }
