@@ -30,6 +30,7 @@ func poolCommand(stdout, stderr *os.File) *cli.Command {
 		Hidden: true,
 		Flags: flags.definitions(
 			&cli.StringFlag{Name: "python", Usage: "the `PROGRAM` that the pool runs in"},
+			&cli.StringFlag{Name: "main", Usage: "the main `SCRIPT` of the program"},
 			&cli.BoolFlag{Name: "trust-workers", Usage: "load results from sandboxed workers"}),
 		Action: func(c *cli.Context) error {
 			r.Spec.Command = c.Args().Slice()
@@ -72,6 +73,7 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 		Session:      session,
 		Spec:         r.Spec,
 		Python:       c.String("python"),
+		Main:         c.String("main"),
 		TrustWorkers: c.Bool("trust-workers"),
 		Events:       poolPrinter(c, stderr, info.Name == info.Run),
 	}

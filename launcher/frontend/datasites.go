@@ -78,13 +78,19 @@ func (cfg *Config) earlyData(typed []string, list []*sites.Site, logins *provisi
 func resolveWithData(spec *workload.Spec, resolve func(typed []string, lists map[string][]byte) error) error {
 	typed := spec.DataSites()
 	lists := make(map[string][]byte)
+	value := "" // has named the latest site
 	for {
 		err := resolve(typed, lists)
+		if value != "" && errors.Is(err, sites.ErrUnknown) {
+			err = fmt.Errorf("the value %q of the sweep is a path at a site: %w", value, err)
+			return &UsageError{hint.Errorf(err, "to pass it as text, use --grid NAME=@FILE")}
+		}
 		more, ok := errors.AsType[*workload.DataSiteError](err)
 		if !ok || slices.Contains(typed, more.Sites[0]) || len(typed) > sites.MaxSites {
 			return err
 		}
 		typed = append(typed, more.Sites...)
+		value = more.Value
 	}
 }
 

@@ -34,6 +34,8 @@ type Pool struct {
 	Spec workload.FullSpec
 	// Python is the path of the interpreter in which the Executor runs.
 	Python string
+	// Main is [workload.Pool.Main].
+	Main string
 	// TrustWorkers is [workload.Pool.TrustWorkers].
 	TrustWorkers bool
 
@@ -106,7 +108,7 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 // workerSpec returns the Spec of workers. Env lists the variables that the Python program has set, as K=V.
 func (p *Pool) workerSpec(env []string) workload.FullSpec {
 	spec := p.Spec
-	spec.Pool = &workload.Pool{Python: p.Python, Env: env, TrustWorkers: p.TrustWorkers}
+	spec.Pool = &workload.Pool{Python: p.Python, Main: p.Main, Env: env, TrustWorkers: p.TrustWorkers}
 	spec.Unlisted = true
 	spec.CommandLine = command()
 	spec.Stdin = ""

@@ -17,8 +17,11 @@ const hidden = "..."
 var (
 	urlLogin    = lazyregexp.New(`(?i)((?:http|ftp)s?://)[^\s/?#"']+@`)
 	urlPassword = lazyregexp.New(`(://)[^\s/?#"':]*:[^\s/?#"']+@`)
-	urlQuery    = lazyregexp.New(`(?i)((?:(?:http|ftp|dav|abfs|wasb|ws)s?|s3|gs|az|root)://[^\s?#"']*)\?[^\s#"']+`)
+	urlQuery    = lazyregexp.New(`(?i)((?:(?:http|ftp|dav|abfs|wasb|ws)s?|s3|gs|az|root)://(?:[^\s?#"']|` + innerQuotes + `)*)\?(?:[^\s#"']|` + innerQuotes + `)+`)
 )
+
+// innerQuotes matches quotes that do not end a URL, such as those after UTF-8 in the name of a download.
+const innerQuotes = `["']+[\w%&=+~/\\-]`
 
 // PublicText removes the logins and queries of the URLs in a text.
 func PublicText(text string) string {

@@ -18,6 +18,7 @@ func TestPublicCommand(t *testing.T) {
 	for command, want := range map[string]string{
 		"run¦--env=A=1¦--input=https://me:pw@a/f?sig=1#sha256=00":  "run¦--env=A=...¦--input=https://a/f?...#sha256=00",
 		"p¦ssh://me@a?jump=b¦postgres://me:pw@a/db¦az://a/f?sig=1": "p¦ssh://me@a?jump=b¦postgres://a/db¦az://a/f?...",
+		`get "http://a/it's?n=UTF-8''f&sig=x" f`:                   `get "http://a/it's?..." f`,
 		"curl 'http://a?b&c' f?":                                   "curl 'http://a?...' f?",
 		"run¦--on-end¦mail x¦-on-end=a=b":                          "run¦--on-end¦...¦-on-end=...",
 		"sbatch¦--export=ALL,A=1¦--wrap¦A=1 p":                     "sbatch¦--export=ALL,A=...¦--wrap¦A=... p",

@@ -2,6 +2,7 @@ package sites
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -181,6 +182,9 @@ func SharesCores(list []*Site) bool {
 	return len(list) == 1 && list[0].isLocal() && list[0].Slots == 0 && list[0].Cores == 0
 }
 
+// ErrUnknown is the error of [Select] for a name that no site has.
+var ErrUnknown = errors.New("no site")
+
 // Select returns the sites with the given names, in the order of the file. It returns all sites if names
 // is empty, and an error if a name is unknown.
 func Select(sites []*Site, names []string) ([]*Site, error) {
@@ -193,7 +197,7 @@ func Select(sites []*Site, names []string) ([]*Site, error) {
 	}
 	for _, n := range names {
 		if !slices.Contains(known, n) {
-			return nil, hint.Errorf(fmt.Errorf("no site %q", n), "%s", suggest(n, "sites", known))
+			return nil, hint.Errorf(fmt.Errorf("%w %q", ErrUnknown, n), "%s", suggest(n, "sites", known))
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(sites), func(s *Site) bool { return !slices.Contains(names, s.Name) }), nil

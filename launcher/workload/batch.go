@@ -160,6 +160,18 @@ func (r *resolver) readBatchScript() {
 	r.job.Scripts = c.ScriptsIn(r.job.Dir)
 }
 
+// batchArguments returns the arguments of the script as a command, or nil if it has none. The script of srun runs them.
+func (r *resolver) batchArguments() *command.Command {
+	j := r.job
+	i := slices.Index(j.Args, j.Script.Path)
+	if i < 0 || i == len(j.Args)-1 {
+		return nil
+	}
+	c := command.Literal(j.Dir, append([]string{"srun"}, j.Args[i+1:]...), true)
+	c.MayRead = r.boundary.MayRead
+	return c
+}
+
 // environmentCalls returns the calls of a batch job that select an environment, and one of an unknown program in
 // place of the others. The jobs of a workflow then have equal calls, so that a [PackageCache] can serve them.
 func environmentCalls(calls command.Calls, root string) command.Calls {

@@ -52,6 +52,7 @@ type Data struct {
 // sites and call Resolve again.
 type DataSiteError struct {
 	Sites []string // as the user wrote them
+	Value string   // the value of a sweep that names the first site, or ""
 }
 
 func (e *DataSiteError) Error() string {

@@ -146,7 +146,7 @@ func (in Input) check(dir string) error {
 	inside := filepath.IsLocal(filepath.FromSlash(in.Dst))
 	if in.SHA256 != "" {
 		if u, err := url.Parse(in.Src); err == nil && u.User != nil {
-			return hint.Errorf(errors.New("the URL contains a login, which would be saved in reports"), "move the login to ~/.netrc")
+			return hint.Errorf(errors.New("the URL contains a login, which would be saved with the run"), "move the login to ~/.netrc")
 		}
 	}
 

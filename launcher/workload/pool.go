@@ -12,6 +12,8 @@ import (
 type Pool struct {
 	// Python is the path of the interpreter in which the pool runs.
 	Python string `json:"python"`
+	// Main is the path of the program's main script, whose functions the workers run. It is empty for a notebook.
+	Main string `json:"main,omitempty"`
 	// Env lists the variables that the Python program has set, as K=V.
 	Env []string `json:"env,omitempty"`
 	// Channel is the path of the Unix socket to which each worker's standard input is connected.

@@ -38,6 +38,16 @@ func (r *resolver) isLocalAndTrusted() bool { return !r.target.Remote && !r.job.
 func (r *resolver) findSecretReads(p *project.Project) []string {
 	j := r.job
 	program := literals.Program{Calls: r.calls, Scripts: r.startedScripts(), Root: p.Root, MayRead: r.boundary.MayRead}
+	switch {
+	case r.spec.Pool != nil:
+		program.Module = r.spec.Pool.Main
+	case r.spec.Batch != nil:
+		program.SamePath = true
+		if c := r.batchArguments(); c != nil {
+			program.Calls = slices.Concat(program.Calls, c.Calls())
+			program.Scripts = slices.Concat(program.Scripts, c.ScriptsIn(j.Dir).Run)
+		}
+	}
 	secrets := p.Reads(literals.Find(program))
 
 	var provided []string

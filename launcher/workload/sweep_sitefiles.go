@@ -138,15 +138,17 @@ func (r *resolver) findSiteValues() error {
 
 	bySite := make(map[string][]siteCandidate)
 	var unknown []string
+	example := ""
 	for _, c := range candidates {
 		at, err := r.target.Data.Locate(c.typed)
 		if err != nil && len(unknown) < sites.MaxSites && !slices.Contains(unknown, c.typed.Site) {
 			unknown = append(unknown, c.typed.Site)
+			example = cmp.Or(example, c.value)
 		}
 		bySite[at.Site] = append(bySite[at.Site], c)
 	}
 	if unknown != nil {
-		return &DataSiteError{Sites: unknown}
+		return &DataSiteError{Sites: unknown, Value: example}
 	}
 
 	values := &j.SiteValues

@@ -55,12 +55,12 @@ func KeyMarkers() []string {
 
 // textKey matches a private key of PEM, OpenSSH or OpenPGP, also inside a string of JSON or YAML; of PuTTY; of age; and of
 // a kubeconfig. It requires a part of the key itself, because programs that parse keys contain their first lines too.
-var textKey = lazyregexp.New(`PRIVATE KEY( BLOCK)?-----(\s|\\[nr]|["',+]|[A-Z][\w-]+: [^\n\\]*)*[A-Za-z0-9+/\\]{40}|` +
+var textKey = lazyregexp.New(`PRIVATE KEY( BLOCK)?-----(\s|\\[nr]|["',+#]|[A-Z][\w-]+: [^\n\\]*)*[A-Za-z0-9+/\\]{40}|` +
 	`(?m:^)Private-Lines: \d|AGE-SECRET-KEY-1[A-Z0-9]{58}|client-key-data"?: *"?[A-Za-z0-9+/]{40}`)
 
 // hasKeyName reports whether a file has a name that is usual for keys. It may also be a certificate, or data.
 func hasKeyName(name string) bool {
-	switch path.Ext(withoutBackupSuffix(name)) {
+	switch path.Ext(name) {
 	case ".pem", ".key", ".der", ".p8", ".pk8":
 		return true
 	}
@@ -83,13 +83,14 @@ func loginPattern(parent, name string) *lazyregexp.Regexp {
 		return registryLogin
 	case "token.json":
 		return oauthToken
-	case "token", ".token", "token.txt":
-		return singleToken
 	}
 
+	stem := "_" + strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(name, "."), ".txt"), "-", "_")
 	switch {
-	case strings.HasSuffix(name, "_token.txt"), strings.HasSuffix(name, "_token"):
+	case strings.HasSuffix(stem, "_token"):
 		return singleToken
+	case strings.HasSuffix(stem, "_password"), strings.HasSuffix(stem, "_secret"):
+		return singleWord
 	case strings.HasSuffix(name, "credentials.csv"), strings.HasSuffix(name, "accesskeys.csv"):
 		return awsKeys
 	case parent == ".git" && name == "config":
@@ -105,8 +106,9 @@ var (
 	gitLogin      = lazyregexp.New(`(?i)https?://[^/\s@]+@|extraheader|pass(word)?\s*=|token\s*=`)
 	oauthToken    = lazyregexp.New(`"(access|refresh)_token"\s*:\s*"`)
 	awsKeys       = lazyregexp.New(`Secret access key`)
-	// singleToken matches a file with one long word. A vocabulary has many.
-	singleToken = lazyregexp.New(`\A\s*\S{16,}\s*\z`)
+	singleWord    = lazyregexp.New(`\A\s*\S+\s*\z`)
+	// singleToken matches a file with one long word. A vocabulary has many, and a model's special token has brackets.
+	singleToken = lazyregexp.New(`\A\s*[\w.:=+/~-]{16,}\s*\z`)
 	// channelLogin matches a password or token in the URL of a channel, but not the name of a variable.
 	channelLogin = lazyregexp.New(`://[^/\s:]+:[^/\s$][^/\s]*@|://[^/\s]+/t/[^/\s$]+/`)
 )

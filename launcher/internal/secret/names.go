@@ -19,7 +19,6 @@ func HasDirName(dir string) bool {
 // HasName reports whether the end of a slash-separated path makes a file or a link a secret, whatever it contains.
 func HasName(file string) bool {
 	parent, name := split(file)
-	name = withoutBackupSuffix(name)
 	switch {
 	case HasDirName(parent + "/" + name), isOfTool(parent, name):
 		return true
@@ -29,18 +28,20 @@ func HasName(file string) bool {
 	return isKeyStore(name) || ((isDotenv(name) || isCredentials(name)) && !isExample(name))
 }
 
-// split returns the last two elements of a path, in lower case.
+// split returns the last two elements of a path, in lower case. For a backup, the name is that of the original.
 func split(file string) (parent, name string) {
-	return strings.ToLower(path.Base(path.Dir(file))), strings.ToLower(path.Base(file))
-}
+	parent = strings.ToLower(path.Base(path.Dir(file)))
+	name = strings.ToLower(path.Base(file))
 
-// withoutBackupSuffix returns the name of the file that an editor or the user has copied to the given name.
-func withoutBackupSuffix(name string) string {
+	name = strings.Trim(name, "#~")
 	switch ext := path.Ext(name); ext {
 	case ".bak", ".backup", ".old", ".orig", ".save", ".swp":
-		return strings.TrimSuffix(name, ext)
+		name = strings.TrimSuffix(name, ext)
 	}
-	return strings.TrimSuffix(name, "~")
+	for _, mark := range []string{"-checkpoint", " - copy", " copy", " (copy)", " (1)"} {
+		name = strings.Replace(name, mark, "", 1)
+	}
+	return parent, name
 }
 
 // isOfTool reports whether a common tool keeps its credentials in a file of this name.
@@ -69,31 +70,45 @@ func isKeyStore(name string) bool {
 	return strings.HasSuffix(name, "keystore.jks")
 }
 
-// isDotenv reports whether a file has a name such as .env.local, .envrc.private or prod.env.
+// isDotenv reports whether a file has a name such as .env.local, .env-prod, .envrc.private or prod.env.
 func isDotenv(name string) bool {
-	return strings.HasPrefix(name, ".env.") || strings.HasPrefix(name, ".envrc.") || strings.HasSuffix(name, ".env")
+	switch path.Ext(name) {
+	case ".py", ".js", ".mjs", ".ts", ".r", ".jl", ".php": // source code
+		return false
+	}
+	hasStart := func(start string) bool { return strings.HasPrefix(name, start) }
+	return strings.HasSuffix(name, ".env") || slices.ContainsFunc([]string{".env.", ".env-", ".env_", ".envrc."}, hasStart)
 }
 
 // isCredentials reports whether a file of settings is called after the secrets in it, as secrets.yaml,
-// aws_credentials.json and api_key.txt are. Names such as secret_sharing.yaml and credentials.py are not.
+// aws_credentials.json and api_key.txt are. Names such as secret_sharing.yaml and the_secret.txt are not.
 func isCredentials(name string) bool {
-	stem, _, _ := strings.Cut(strings.TrimPrefix(name, "."), ".")
-	switch path.Ext(name) {
-	case ".json", ".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf", ".properties", ".txt":
-		// The stem decides.
-	default:
-		return name == "credentials"
-	}
+	stem := stemOf(name)
+	hasEnd := func(end string) bool { return strings.HasSuffix("_"+stem, end) }
+	hasStart := func(start string) bool { return strings.HasPrefix(stem, start) }
+	isOfAnyFormat := slices.Contains([]string{"secret", "secrets", "password"}, stem) ||
+		slices.ContainsFunc([]string{"_credentials", "_api_key", "_api_keys", "_apikey"}, hasEnd)
 
-	stem = "_" + strings.ReplaceAll(stem, "-", "_")
-	hasEnd := func(end string) bool { return strings.HasSuffix(stem, end) }
-	isOfGoogle := strings.HasPrefix(stem, "_client_secret_")
-	return isOfGoogle || slices.ContainsFunc([]string{"_secret", "_secrets", "_credentials", "_password", "_api_key", "_api_keys", "_apikey"}, hasEnd)
+	switch path.Ext(name) {
+	case ".json", ".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf", ".properties":
+		return isOfAnyFormat || slices.ContainsFunc([]string{"_secret", "_secrets"}, hasEnd) ||
+			slices.ContainsFunc([]string{"client_secret_", "credentials_", "secrets_"}, hasStart)
+	case ".txt":
+		return isOfAnyFormat
+	}
+	return name == "credentials"
+}
+
+// stemOf returns a name without its extensions and a leading point, and with underscores for its hyphens.
+func stemOf(name string) string {
+	stem, _, _ := strings.Cut(strings.TrimPrefix(name, "."), ".")
+	return strings.ReplaceAll(stem, "-", "_")
 }
 
 // isExample reports whether a file shows the form of the real one, as .env.example does.
 func isExample(name string) bool {
-	for word := range strings.SplitSeq(name, ".") {
+	isSeparator := func(r rune) bool { return r == '.' || r == '_' || r == '-' }
+	for word := range strings.FieldsFuncSeq(name, isSeparator) {
 		switch word {
 		case "example", "sample", "template", "dist":
 			return true

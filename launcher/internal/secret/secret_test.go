@@ -22,11 +22,12 @@ func TestNames(t *testing.T) {
 		kaggle.json credentials credentials.json aws_credentials.json secrets.yaml secrets.prod.yml db-secret.yaml
 		.streamlit/secrets.toml client_secret_12.apps.json api_key.txt password.txt .ssh/config a/.aws/sub/x .docker/config.json
 		.config/gcloud/legacy/x .dvc/config.local .cache/huggingface/token me.p12 me.keytab app-keystore.jks sites.toml
-		node_modules/p/.env`
+		node_modules/p/.env .env-prod .env_local #.env# credentials_prod.json .ipynb_checkpoints/kaggle-checkpoint.json`
 	const others = `tokenizer.json added_tokens.json special_tokens_map.json tokens.txt tokens.json token.txt token.json
 		credentials.py secrets.py secrets.R token.c secrets/__init__.py credentials/base.py secrets-1.0.whl credentials.jar
 		secret_sharing.yaml credentials.csv passwords.txt .env.example .env.local.sample example.env secrets.example.yaml
 		environment.yml env env.py gym.env/world.py .docker/Dockerfile truststore.jks id_ed25519.pub cert.pem .npmrc
+		.env.py .env.d.ts .env_example the_secret.txt reset_password.json
 		node_modules/p/credentials.json lib/site-packages/p/test.env`
 
 	for list, want := range map[string]bool{secrets: true, others: false} {
@@ -70,11 +71,16 @@ func TestContent(t *testing.T) {
 		{".npmrc", "//registry.example/:_authToken=abc", true},
 		{"environment.yml", "channels: [https://me:abc@conda.example/x]", true},
 		{".git/config", "url = https://abc@git.example/x", true},
+		{".npmrc.bak", "_authToken=abc", true},
+		{".env copy", "A=1", true},
+		{"db_password.txt", "hunter2\n", true},
+		{"commented.sh", "# " + strings.ReplaceAll(pkcs8, "\n", "\n# "), true},
 		{"token.json", `{"refresh_token": "abc"}`, true},
 		{"hf_token.txt", "hf_abcdefghijklmnopqrstuvwxyz\n", true},
 		{"me_accessKeys.csv", "Access key ID,Secret access key\na,b\n", true},
 
 		{"bundle.pem", certificates, false},
+		{"bos_token.txt", "<|begin_of_text|>", false},
 		{"deck.key", "*KEYWORD\n*NODE\n", false},
 		{"parser.py", `if line == "-----BEGIN PRIVATE KEY-----":` + "\n    return parse_the_rest_of_the_file_as_a_key_in_base64(f)", false},
 		{"README.md", "Paste it:\n-----BEGIN PRIVATE KEY-----\n...\n-----END PRIVATE KEY-----", false},
@@ -95,7 +101,8 @@ func TestContent(t *testing.T) {
 
 		// A site selects the files to examine by these two signs.
 		hasMarker := slices.ContainsFunc(secret.KeyMarkers(), func(marker string) bool { return strings.Contains(c.content, marker) })
-		if c.want && !hasMarker && !secret.SuggestsContent(c.name) {
+		hasName := secret.HasName(c.name) || secret.SuggestsContent(c.name)
+		if c.want && !hasMarker && !hasName {
 			t.Errorf("%s is a secret, but neither its name nor a marker suggests that", c.name)
 		}
 	}

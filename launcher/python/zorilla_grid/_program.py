@@ -52,6 +52,9 @@ def _command(flags):
     # The interpreter's directory identifies the environment, and its name gives the version.
     python = os.path.join(os.path.dirname(sys.executable), "python%d.%d" % sys.version_info[:2])
     script = f"{MODULES_DIR}/zorilla_grid/_worker.py"
+    main = getattr(sys.modules["__main__"], "__file__", None)
+    if main:
+        flags = [*flags, "--main", os.path.realpath(main)]
     return [find_program(), "__pool", "--python", sys.executable, *flags, "--", python, "-B", script, os.path.basename(python)]
 
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -67,6 +68,13 @@ func (l *Late) read(ctx context.Context) (err error) {
 	if err := l.reader.Job.Project.Scan(); err != nil {
 		return err
 	}
+	if err := l.reader.Job.Project.CheckSecrets(); err != nil { // only the scan shows what a pattern matches
+		return err
+	}
+	if text := l.reader.Job.Project.Contents.SecretsLeft(nil); text != "" {
+		l.reader.Emit(record.TextWarning(text))
+	}
+
 	if l.snapshot, err = staging.NewInputSnapshot(l.reader.Dir); err != nil {
 		return err
 	}

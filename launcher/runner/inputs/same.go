@@ -13,17 +13,17 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// CheckExport returns an error if the inputs of a local job include a secret. They must then not be used at other
-// machines or in a sandbox, as rerun --same would do.
-func (index *Index) CheckExport(data *staging.InputSnapshot) error {
+// CheckExport returns an error if the inputs of a local job include a secret that the user has not chosen. They must
+// then not be used at other machines or in a sandbox, as rerun --same would do.
+func (index *Index) CheckExport(data *staging.InputSnapshot, secrets project.Secrets) error {
 	if !index.Local {
 		return nil
 	}
 
-	found := firstSecret(index.Common, data)
+	found := firstSecret(index.Common, data, secrets)
 	for _, value := range slices.Sorted(maps.Keys(index.Own)) {
 		if found == "" {
-			found = index.Own[value].firstSecret(data)
+			found = index.Own[value].firstSecret(data, secrets)
 		}
 	}
 	if found == "" {
@@ -34,17 +34,15 @@ func (index *Index) CheckExport(data *staging.InputSnapshot) error {
 }
 
 // firstSecret returns the path of a secret among the files, or "".
-func (c *OwnCopy) firstSecret(data *staging.InputSnapshot) string {
+func (c *OwnCopy) firstSecret(data *staging.InputSnapshot, secrets project.Secrets) string {
 	if c.Entries != nil {
-		return firstSecret(c.Entries, data)
+		return firstSecret(c.Entries, data, secrets)
 	}
 
 	src := project.Resolved(c.Inputs[0].Src) // a task gets the present file
-	if project.IsSecret(src) {
+	if secrets.Check(src) != nil {
 		return src
 	}
-	secrets := project.NewSecrets(filepath.Dir(src), nil, nil)
-	secrets.Type(src)
 	if names := secrets.LeftIn(src); len(names) > 0 {
 		return filepath.Join(src, names[0])
 	}
@@ -52,7 +50,7 @@ func (c *OwnCopy) firstSecret(data *staging.InputSnapshot) string {
 }
 
 // firstSecret returns the path of a secret among entries, or "".
-func firstSecret(entries []staging.Entry, data *staging.InputSnapshot) string {
+func firstSecret(entries []staging.Entry, data *staging.InputSnapshot, secrets project.Secrets) string {
 	for _, e := range entries {
 		name := e.File.Path
 		if e.File.Mode&(wire.ModeDir|wire.ModeLink) != 0 || IsGit(name) {
@@ -63,7 +61,7 @@ func firstSecret(entries []staging.Entry, data *staging.InputSnapshot) string {
 		if secret.NeedsContent(name, e.File.Size) {
 			content, _ = data.Content(&e) // a file that cannot be read is not sent
 		}
-		if secret.Is(name, content) {
+		if secret.Is(name, content) && !secrets.IsChosen(e.Source) {
 			return name
 		}
 	}

@@ -73,7 +73,8 @@ func (e *eachFiles) find(command *tasks.Command, mayRun func(index int) bool) er
 
 			// The user may never have looked at a column that the command does not use.
 			isOutside := err != nil || !projectDir.Allows(file)
-			if (isOutside && !isUsed) || e.job.Secrets.Check(file) != nil {
+			isSkipped := !isUsed && (isOutside || !project.IsReadable(file))
+			if isSkipped || e.job.Secrets.Check(file) != nil {
 				refused[value] = true
 				continue
 			}
@@ -130,7 +131,7 @@ func (e *eachFiles) reportRefused(param int, isUsed bool, refused map[string]boo
 		}
 
 		name := list.Params[param].Name
-		text := fmt.Sprintf("the command does not use the column %s, so it sends no secret and no file from outside the project, such as %q", name, value)
+		text := fmt.Sprintf("the command does not use the column %s, so it sends no secret, no unreadable file and no file from outside the project, such as %q", name, value)
 		advice := fmt.Sprintf("if the tasks need such a file, add {%s} to the command, or send the file with --input", name)
 		e.job.Warnings = append(slices.Clip(e.job.Warnings), hint.Add(text, advice))
 		break

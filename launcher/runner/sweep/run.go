@@ -205,7 +205,7 @@ func (r *Run) Freeze(ctx context.Context, reader *inputs.Reader) (_ *staging.Set
 
 	r.snapshot.isLocal = !reader.Remote && !r.job.Untrusted
 	if r.job.Same && !r.snapshot.isLocal && plan.saved == nil {
-		if err := r.snapshot.earlier.CheckExport(r.snapshot.data); err != nil {
+		if err := r.snapshot.earlier.CheckExport(r.snapshot.data, r.job.Secrets); err != nil {
 			return nil, err
 		}
 	}

@@ -2,6 +2,7 @@ package literals
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
@@ -44,26 +45,43 @@ func commentsOf(file, firstLine string) commentStyle {
 // addCode adds the strings in a script that is not for a shell, and those in the scripts that it loads.
 func (s *search) addCode(text, source string, style commentStyle) {
 	code, texts := splitCode(text, style)
-	for _, text := range texts {
-		s.add(text, source)
+	for i, t := range texts {
+		neighbours := texts[max(i-1, 0):min(i+2, len(texts))]
+		switch {
+		case t.isCommand:
+			s.addLine(t.text, source)
+		case dotenvModule.MatchString(t.text):
+			s.add(".env", source)
+		case slices.ContainsFunc(neighbours, isClutter): // the string is in a list of names to skip
+		default:
+			s.add(t.text, source)
+			s.addLoaded(t.text, source)
+		}
+
+		if i > 0 && strings.HasPrefix(t.text, "*.") { // as in os.path.join("conf", "*.yaml")
+			s.add(texts[i-1].text+"/"+t.text, source)
+		}
 	}
 
-	loadsDotenv := strings.Contains(text, "dot") && (dotenvCall.MatchString(code) || dotenvModule.MatchString(strings.Join(texts, "\n")))
-	if loadsDotenv {
+	if slices.ContainsFunc(dotenvWords, func(word string) bool { return strings.Contains(code, word) }) && dotenvCall.MatchString(code) {
 		s.add(".env", source)
 	}
-
 	s.addImports(code, source)
-	for _, text := range texts {
-		s.addLoaded(text, source)
-	}
+}
+
+// isClutter reports whether a string names a directory that programs only mention in order to skip it.
+func isClutter(t literal) bool {
+	return slices.Contains([]string{".git", "__pycache__", ".venv", "node_modules"}, t.text)
 }
 
 var (
-	// dotenvCall matches the calls of libraries that search for .env, because they are given no other path.
-	dotenvCall = lazyregexp.New(`\b(load_dotenv|dotenv_values|find_dotenv|load_dot_env)\(\s*(\)|(override|verbose|usecwd|interpolate)\s*=)|\blibrary\(dotenv\)`)
+	// dotenvCall matches the uses of libraries that search for .env, because they are given no other path.
+	dotenvCall = lazyregexp.New(`\b(load_dotenv|dotenv_values|find_dotenv|load_dot_env|read_env|loadEnvFile)\(\s*(\)|(override|verbose|usecwd|interpolate)\s*=)|` +
+		`\blibrary\(dotenv\)|\bfrom decouple import config\b`)
+	// dotenvWords has a part of each match of dotenvCall. They are found much faster.
+	dotenvWords = []string{"dotenv", "dot_env", "read_env", "loadEnvFile", "decouple"}
 	// dotenvModule matches the names by which JavaScript loads that library.
-	dotenvModule = lazyregexp.New(`(?m)^dotenv(/config)?$`)
+	dotenvModule = lazyregexp.New(`^dotenv(/config)?$`)
 )
 
 // addLoaded adds the script that a string names, as in source("fit.R") or require("./fit").
@@ -78,14 +96,29 @@ func (s *search) addLoaded(text, source string) {
 
 	for _, name := range names {
 		for _, dir := range s.importDirs(source) {
-			s.addSourceInProject(filepath.Join(dir, filepath.FromSlash(name)))
+			s.addSourceInProject(filepath.Join(dir, filepath.FromSlash(name)), source, started)
 		}
 	}
 }
 
+// A literal is a string in a script.
+type literal struct {
+	text      string
+	isCommand bool // the script gives it to a shell
+}
+
+// shellCalls lists the code before a string that a shell runs.
+var shellCalls = strings.Fields("system( popen( Popen( getoutput( subprocess.run( subprocess.call( check_call( check_output( execSync( shell( shell:")
+
+// startsCommand reports whether a string that follows some code is a shell command line.
+func startsCommand(code string) bool {
+	code = strings.TrimRight(code, "fr \t\n") // the letters are prefixes of strings
+	return slices.ContainsFunc(shellCalls, func(call string) bool { return strings.HasSuffix(code, call) })
+}
+
 // splitCode separates the strings of a script from its code, and drops the comments. Strings of several lines, such as
-// docstrings, are dropped too. In the code, "" stands for each string.
-func splitCode(text string, style commentStyle) (code string, texts []string) {
+// docstrings, are dropped too, unless they are commands. In the code, "" stands for each string.
+func splitCode(text string, style commentStyle) (code string, texts []literal) {
 	var b strings.Builder
 	for {
 		i := strings.IndexAny(text, "\"'`#/")
@@ -102,7 +135,11 @@ func splitCode(text string, style commentStyle) (code string, texts []string) {
 		case style == slashComments && strings.HasPrefix(text, "/*"):
 			_, text, _ = strings.Cut(text, "*/")
 		case strings.HasPrefix(text, `"""`), strings.HasPrefix(text, `'''`):
-			_, text, _ = strings.Cut(text[3:], text[:3])
+			var long string
+			long, text, _ = strings.Cut(text[3:], text[:3])
+			if startsCommand(b.String()) {
+				texts = append(texts, literal{text: long, isCommand: true})
+			}
 			b.WriteString(`""`)
 		default:
 			n := stringLength(text)
@@ -111,7 +148,7 @@ func splitCode(text string, style commentStyle) (code string, texts []string) {
 				text = text[1:]
 				continue
 			}
-			texts = append(texts, text[1:n-1])
+			texts = append(texts, literal{text: text[1 : n-1], isCommand: startsCommand(b.String())})
 			text = text[n:]
 			b.WriteString(`""`)
 		}

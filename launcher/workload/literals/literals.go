@@ -6,6 +6,8 @@
 package literals
 
 import (
+	"cmp"
+	"encoding/json"
 	"io/fs"
 	"os"
 	"path"
@@ -22,8 +24,12 @@ import (
 type Program struct {
 	Calls   command.Calls
 	Scripts []string               // the local files that the command runs, sources or includes
+	Module  string                 // a Python file that the workers import, as those of a pool do with the main script; may be empty
 	Root    string                 // the project's directory, in which modules are found
 	MayRead func(file string) bool // reports whether a file may be opened
+
+	// SamePath is set if workers see the project at Root, so that absolute paths lead to their copy.
+	SamePath bool
 }
 
 // Paths is the result of [Find].
@@ -31,6 +37,8 @@ type Paths struct {
 	// Names maps each relative path to the local file that has it, which is "" for the command itself. A name is clean,
 	// has slashes, and has a * for each part that the program computes. A computed directory at its start is left out.
 	Names map[string]string
+	// Files is like Names for the files whose local paths are certain, such as imported modules.
+	Files map[string]string
 	// Dirs lists the local directories to which the names may be relative: those in which the program runs, and those
 	// of its files.
 	Dirs []string
@@ -47,32 +55,51 @@ const (
 func Find(p Program) Paths {
 	s := &search{
 		Program: p,
-		found:   Paths{Names: make(map[string]string)},
+		found:   Paths{Names: make(map[string]string), Files: make(map[string]string)},
 		isRead:  make(map[string]bool),
 		modes:   make(map[string]fs.FileMode),
 	}
-	for _, call := range p.Calls {
+	s.addCalls(p.Calls, p.Scripts, "")
+	s.addSource(p.Module, "", imported)
+	return s.found
+}
+
+// addCalls adds the result of a command's analysis. The source is the file that has the command.
+func (s *search) addCalls(calls command.Calls, scripts []string, source string) {
+	for _, call := range calls {
 		for _, dir := range call.Dirs {
 			s.addDir(dir)
 		}
-	}
-
-	for _, call := range p.Calls {
+		call.Script = cmp.Or(call.Script, source)
 		s.addCall(&call)
 	}
-	for _, file := range p.Scripts {
-		s.addDir(filepath.Dir(file))
-		s.add(filepath.Base(file), "") // the program reads a file that it sources
-		s.addSource(file)
+	for _, file := range scripts {
+		s.addSource(file, source, started)
 	}
-	return s.found
+}
+
+// addLine adds a shell command line that a script runs.
+func (s *search) addLine(line, source string) {
+	if s.isRead[line] || len(s.isRead) >= maxSources {
+		return
+	}
+	s.isRead[line] = true
+
+	dir := s.Calls[0].Dirs[0]
+	c, err := command.Read(dir, []string{"bash", "-c", line})
+	if err != nil {
+		return // the shell reports the error
+	}
+	c.MayRead = s.MayRead
+	s.addShell(line, source)
+	s.addCalls(c.CallsIn(dir), c.ScriptsIn(dir).Run, source)
 }
 
 // A search is the state of [Find].
 type search struct {
 	Program
 	found  Paths
-	isRead map[string]bool        // the source files that have been read
+	isRead map[string]bool        // the source files and shell command lines that have been read
 	modes  map[string]fs.FileMode // see [search.modeOf]
 }
 
@@ -84,6 +111,13 @@ func (s *search) addDir(dir string) {
 
 // add records a text of a source file, if it may be a relative path.
 func (s *search) add(text, source string) {
+	if file := s.inProject(text); file != "" && s.SamePath {
+		s.addFile(file, source)
+		if filepath.Ext(file) == ".sh" && !s.isRead[file] { // the calls do not follow an absolute path
+			s.addSource(file, source, started)
+		}
+	}
+
 	isOfHost := strings.HasPrefix(text, "~") || strings.Contains(text, "://")
 	isProse := len(text) > maxName || strings.ContainsAny(text, " \t\n\x00")
 	if isOfHost || isProse {
@@ -95,6 +129,25 @@ func (s *search) add(text, source string) {
 	isKnown := s.found.Names[name] != ""
 	if name != "." && !isKnown && len(s.found.Names) < maxNames {
 		s.found.Names[name] = source
+	}
+}
+
+// inProject returns the local path of a text that is absolute or starts with "~/", or "" unless that is below Root.
+func (s *search) inProject(text string) string {
+	if rest, ok := strings.CutPrefix(text, "~/"); ok {
+		home, _ := os.UserHomeDir() // without a home directory, the path is not absolute
+		text = filepath.Join(home, rest)
+	}
+	if !filepath.IsAbs(text) || !disk.IsInside(s.Root, filepath.Clean(text)) {
+		return ""
+	}
+	return filepath.Clean(text)
+}
+
+// addFile records a local file that the program reads.
+func (s *search) addFile(file, source string) {
+	if s.found.Files[file] == "" && len(s.found.Files) < maxNames {
+		s.found.Files[file] = source
 	}
 }
 
@@ -110,7 +163,7 @@ func withWildcards(text string) string {
 	}
 }
 
-// addCall adds the arguments of a call, the code that it runs, and the files that its program reads by itself.
+// addCall adds the arguments of a call, and the code that it runs.
 func (s *search) addCall(call *command.Call) {
 	s.addArguments(call.Words, call.Script)
 	if call.Plain {
@@ -118,28 +171,56 @@ func (s *search) addCall(call *command.Call) {
 	}
 
 	for i, word := range call.Words {
-		name := filepath.Base(word)
 		rest := call.Words[i+1:]
+		isOption := i > 0 && len(rest) > 0
 		switch {
-		case (name == "R" || name == "Rscript") && !slices.Contains(rest, "--vanilla") && !slices.Contains(rest, "--no-environ"):
-			s.add(".Renviron", call.Script)
-		case name == "pipenv", name == "bun", name == "dotenv":
-			s.add(".env", call.Script)
-		case name == "snakemake":
-			s.addSource(call.File("Snakefile"))
-			s.addSource(call.File("workflow/Snakefile"))
-		case i > 0 && len(rest) > 0 && word == "-m":
-			s.addModule(rest[0], s.importDirs(""))
-			s.addModule(rest[0]+".__main__", s.importDirs(""))
-		case i > 0 && len(rest) > 0 && (word == "-c" || word == "-e") && !isShell(call.Words[i-1]):
+		case isOption && word == "-m":
+			s.addModule(rest[0], s.importDirs(""), call.Script, started)
+			s.addModule(rest[0]+".__main__", s.importDirs(""), call.Script, started)
+			return
+		case isOption && (word == "-c" || word == "-e") && !isShell(call.Words[i-1]):
 			s.addCode(rest[0], call.Script, hashComments)
+		case word == "dotenv/config":
+			s.add(".env", call.Script)
+		case call.Starts(i):
+			s.addImplicit(call, filepath.Base(word), rest)
 		}
 
 		// The arguments after the program's own file are its data.
 		file := call.File(word)
 		if file != "" && (i == 0 || hasSourceName(file)) {
-			s.addSource(file)
+			s.addSource(file, call.Script, started)
 			return
+		}
+	}
+}
+
+// addImplicit adds the files that the named program reads without being told to.
+func (s *search) addImplicit(call *command.Call, name string, args []string) {
+	switch name {
+	case "R", "Rscript":
+		if !slices.Contains(args, "--vanilla") && !slices.Contains(args, "--no-environ") {
+			s.addFile(call.Path(".Renviron"), call.Script)
+		}
+	case "pipenv", "bun", "dotenv":
+		s.add(".env", call.Script)
+	case "snakemake":
+		s.addSource(call.File("Snakefile"), call.Script, started)
+		s.addSource(call.File("workflow/Snakefile"), call.Script, started)
+	case "npm", "yarn", "pnpm":
+		s.addPackageScripts(call.File("package.json"), args)
+	}
+}
+
+// addPackageScripts adds those scripts of a package.json that the arguments of npm name. The path may be "".
+func (s *search) addPackageScripts(file string, args []string) {
+	var settings struct{ Scripts map[string]string }
+	if file == "" || !s.MayRead(file) || json.Unmarshal([]byte(command.ScriptText(file)), &settings) != nil {
+		return // npm reports the error
+	}
+	for _, name := range args {
+		if line, ok := settings.Scripts[name]; ok {
+			s.addLine(line, file)
 		}
 	}
 }
@@ -159,32 +240,46 @@ func (s *search) addArguments(words []string, source string) {
 	}
 }
 
-// addSource adds the paths in a local file, if that is a script. The path may be "".
-func (s *search) addSource(file string) {
+// A role says how a source file is run.
+type role int
+
+const (
+	started  role = iota
+	imported      // Python skips the code under if __name__ == "__main__"
+)
+
+// addSource adds a local file that the source file loader loads, and the paths in it if it is a script. The file may
+// be "".
+func (s *search) addSource(file, loader string, role role) {
 	if file == "" || s.isRead[file] || len(s.isRead) >= maxSources || !s.MayRead(file) {
 		return
 	}
 	s.isRead[file] = true
+	s.addFile(file, loader)
 	if secret.HasName(filepath.ToSlash(file)) { // its values must not become a part of the job
 		return
 	}
 
 	text := command.ScriptText(file)
+	if role == imported {
+		text, _, _ = strings.Cut(text, "\nif __name__ == ")
+	}
 	first, _, _ := strings.Cut(text, "\n")
-	hasInterpreter := strings.HasPrefix(first, "#!")
+	hasOtherInterpreter := strings.HasPrefix(first, "#!") && !slices.ContainsFunc(strings.Fields(first), isShell)
 	s.addDir(filepath.Dir(file))
+
 	switch {
-	case hasInterpreter && !slices.ContainsFunc(strings.Fields(first), isShell), hasSourceName(file):
+	case hasOtherInterpreter, hasSourceName(file):
 		s.addCode(text, file, commentsOf(file, first))
 	case !isMakefile(file): // the calls have the commands of its goals
 		s.addShell(text, file)
 	}
 }
 
-// addSourceInProject is like addSource for a file that a script may load. Installed packages are not searched.
-func (s *search) addSourceInProject(file string) {
+// addSourceInProject is like addSource for a file that may not exist. Installed packages are not searched.
+func (s *search) addSourceInProject(file, loader string, role role) {
 	if disk.IsInside(s.Root, file) && s.modeOf(file).IsRegular() {
-		s.addSource(file)
+		s.addSource(file, loader, role)
 	}
 }
 

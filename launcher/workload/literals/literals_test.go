@@ -35,6 +35,12 @@ func TestFind(t *testing.T) {
 		},
 		{command: "python3 main.py", files: "main.py=from dotenv import load_dotenv\nload_dotenv('y1')", want: "y1", not: ".env"},
 		{command: "timeout 5 python3 -m pkg", files: "src/pkg/__main__.py=open('y1')", want: "y1"},
+		{command: "python3 a.py", files: "a.py=import b|b.py=open('y1')\nif __name__ == '__main__':\n  open('no1')", want: "y1 b.py", not: "no1"},
+		{command: "python3 a.py", files: "a.py=os.system(f'source y1 && bash b.sh'); print('source no1')|b.sh=cat y2", want: "y1 y2", not: "no1"},
+		{command: "python3 a.py", files: "a.py=skip('.git', 'no1'); glob(join('y1', '*.yaml'))", want: "y1/*.yaml", not: "no1"},
+		{command: "snakemake", files: "Snakefile=rule a:\n  shell:\n    \"\"\"\n    source y1\n    \"\"\"", want: "y1"},
+		{command: "npm start", files: `package.json={"scripts": {"start": "node -r dotenv/config a.js", "deploy": "cat no1"}}`, want: ".env", not: "no1"},
+		{command: "sim --phase R", not: ".Renviron"},
 		{command: "python3 -c open('y1')", want: "y1"},
 		{command: "./tool", files: "tool=#!/usr/bin/env python3\nopen('y1')", want: "y1"},
 		{command: "sh a.sh", files: "a.sh=wc -l c.py; uv run --with x python b.py|b.py=open('y1')|c.py=open('no1')", want: "y1", not: "no1"},
@@ -65,7 +71,9 @@ func TestFind(t *testing.T) {
 
 		for list, want := range map[string]bool{c.want: true, c.not: false} {
 			for name := range strings.FieldsSeq(list) {
-				if _, got := found.Names[name]; got != want {
+				_, isName := found.Names[name]
+				_, isFile := found.Files[filepath.Join(dir, name)]
+				if got := isName || isFile; got != want {
 					t.Errorf("%s with %q: found %s: %v, want %v", c.command, c.files, name, got, want)
 				}
 			}

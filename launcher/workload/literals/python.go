@@ -15,7 +15,7 @@ func (s *search) addImports(code, source string) {
 
 		if modules, ok := strings.CutPrefix(statement, "import "); ok {
 			for _, module := range importedNames(modules) {
-				s.addModule(module, s.importDirs(source))
+				s.addModule(module, s.importDirs(source), source, imported)
 			}
 			continue
 		}
@@ -53,7 +53,7 @@ func (s *search) addImportFrom(module string, names []string, source string) {
 	}
 
 	for _, name := range names { // each may be a module too
-		s.addModule(strings.TrimPrefix(absolute+"."+name, "."), dirs)
+		s.addModule(strings.TrimPrefix(absolute+"."+name, "."), dirs, source, imported)
 	}
 }
 
@@ -69,15 +69,16 @@ func (s *search) importDirs(source string) []string {
 }
 
 // addModule adds a module with a dotted name, and the packages that contain it, from each of the directories.
-func (s *search) addModule(module string, dirs []string) {
+// See [search.addSource] for loader and role.
+func (s *search) addModule(module string, dirs []string, loader string, role role) {
 	for _, dir := range dirs {
 		for name := range strings.SplitSeq(module, ".") {
 			dir = filepath.Join(dir, name)
-			s.addSourceInProject(dir + ".py")
+			s.addSourceInProject(dir+".py", loader, role)
 			if !s.modeOf(dir).IsDir() {
 				break
 			}
-			s.addSourceInProject(filepath.Join(dir, "__init__.py"))
+			s.addSourceInProject(filepath.Join(dir, "__init__.py"), loader, imported)
 		}
 	}
 }

@@ -124,6 +124,19 @@ func isPlain(file string, info fs.FileInfo) bool {
 	return info.Mode()&fs.ModeSymlink != 0
 }
 
+// IsReadable reports whether the user can read a file, or everything in a directory.
+func IsReadable(top string) bool {
+	return filepath.WalkDir(Real(top), func(file string, d fs.DirEntry, err error) error {
+		if err != nil || !d.Type().IsRegular() {
+			return err
+		}
+		if info, err := d.Info(); err == nil && !isPlain(file, info) {
+			return fs.ErrPermission
+		}
+		return nil
+	}) == nil
+}
+
 func canRead(file string) bool {
 	f, err := os.Open(file)
 	if err != nil {

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -26,9 +27,16 @@ type programReads struct {
 // .zorillaignore excludes. Call it before [Project.Script], and before any argument is registered.
 func (p *Project) Reads(paths literals.Paths) (secrets []string) {
 	p.reads.Names = paths.Names
+
+	// The files from outside the project that a command starts are typed, or are the host's own.
+	files := maps.Clone(paths.Files)
+	maps.DeleteFunc(files, func(file, _ string) bool { return !in(p.Root, file) })
 	for file, name := range p.resolveLiterals(paths) {
+		files[file] = cmp.Or(paths.Names[name], files[file])
+	}
+	for file, source := range files {
 		if p.isReadSecret(file) && !p.isExcluded(file) {
-			p.reads.Secrets[file] = paths.Names[name]
+			p.reads.Secrets[file] = source
 		}
 	}
 	return slices.Sorted(maps.Keys(p.reads.Secrets))
@@ -244,7 +252,10 @@ func (p *Project) CheckSecrets() error {
 	missing = slices.Compact(missing)
 
 	e := &MissingSecretError{Reader: "the command"}
-	if source := p.reads.Secrets[missing[0]]; source != "" {
+	switch source := p.reads.Secrets[missing[0]]; {
+	case p.Files.all && !in(p.Root, source): // the queue has copied the script
+		e.Reader = "the job's script"
+	case source != "":
 		e.Reader = Shown(p.workDir, source)
 	}
 	var lines []string
@@ -257,6 +268,9 @@ func (p *Project) CheckSecrets() error {
 	them := "it"
 	if len(missing) > 1 {
 		them = "them"
+	}
+	if p.Files.all { // sbatch has an --input too
+		flags += " after zorilla slurm"
 	}
 	err := hint.Errorf(e, "if the workers may have %s, add %s", them, flags)
 	return hint.Errorf(err, "to run without %s, list %s in %s", them, shortlist.Of(lines, maxListed), p.shown(ownRules))
@@ -287,10 +301,12 @@ func (c *Contents) SecretsLeft(more []string) string {
 		}
 	}
 
-	// [Contents.Omitted] warns about these.
-	files = slices.DeleteFunc(files, func(file string) bool {
-		return slices.ContainsFunc(c.omitted, func(e omittedEntry) bool { return e.likely && c.loc.localPath(e.at) == file })
-	})
+	if len(files) > 0 && !c.files.all { // [Contents.Omitted] names some
+		listed := c.selectOmitted(nil)
+		files = slices.DeleteFunc(files, func(file string) bool {
+			return slices.ContainsFunc(listed, func(e listedEntry) bool { return e.likely && c.loc.localPath(e.at) == file })
+		})
+	}
 	if len(files) == 0 {
 		return ""
 	}
