@@ -13,7 +13,7 @@ func header(o *Options, l *Location) []any {
 
 // state returns pointers to the other fields that are set before [Project.Scan].
 func (p *Project) state() []any {
-	return append(p.Files.state(), &p.note, &p.Args.sitePaths, &p.Args.leftToImage, &p.Args.searchEntries, &p.reads.Names, &p.reads.Secrets)
+	return append(p.Files.state(), &p.note, &p.Args.sitePaths, &p.Args.leftToImage, &p.Args.searchEntries)
 }
 
 // state returns pointers to all fields except the dependencies.

@@ -57,6 +57,9 @@ type Options struct {
 
 	// Waiting receives a message if git is slow to answer. It may be nil.
 	Waiting func(string)
+
+	// Read is set by [Project.Reads]. It is an option so that it is encoded, and so that a saved project may lack it.
+	Read programReads
 }
 
 // A Location gives the directories of a command, on this machine and on a worker. The parts of a [Project] share one.
@@ -94,7 +97,6 @@ type Project struct {
 	note    string // explanation for the user if Root is not the expected directory
 	local   *inspector
 	scanner *scanner
-	reads   programReads // see [Project.Reads]
 }
 
 // New determines the project directory of a command.
@@ -146,6 +148,9 @@ func New(o Options) (*Project, error) {
 func newProject(o Options, loc *Location) *Project {
 	local := newInspector(loc, o)
 	o.Secrets = local.secrets // so that the typed paths are encoded
+	if o.Read.Secrets == nil {
+		o.Read.Secrets = make(map[string]string)
+	}
 	files := newSelection(loc, local, o.ReadsDir)
 	files.sources = o.Inputs
 	return &Project{
@@ -156,7 +161,6 @@ func newProject(o Options, loc *Location) *Project {
 		options:  o,
 		local:    local,
 		scanner:  newScanner(loc, files, local, o),
-		reads:    programReads{Names: make(map[string]string), Secrets: make(map[string]string)},
 	}
 }
 

@@ -26,7 +26,7 @@ type programReads struct {
 // Reads records the paths that are written in the started program. It returns the secrets among them, except those that
 // .zorillaignore excludes. Call it before [Project.Script], and before any argument is registered.
 func (p *Project) Reads(paths literals.Paths) (secrets []string) {
-	p.reads.Names = paths.Names
+	p.options.Read.Names = paths.Names
 
 	// The files from outside the project that a command starts are typed, or are the host's own.
 	files := maps.Clone(paths.Files)
@@ -36,10 +36,10 @@ func (p *Project) Reads(paths literals.Paths) (secrets []string) {
 	}
 	for file, source := range files {
 		if p.isReadSecret(file) && !p.isExcluded(file) {
-			p.reads.Secrets[file] = source
+			p.options.Read.Secrets[file] = source
 		}
 	}
-	return slices.Sorted(maps.Keys(p.reads.Secrets))
+	return slices.Sorted(maps.Keys(p.options.Read.Secrets))
 }
 
 // Limits of the directories in which the paths of a program are looked up.
@@ -128,14 +128,14 @@ func wildcardMatches(pattern, name string) bool {
 // addMatchedSecrets records the secrets that the scan has left out, and that a pattern such as conf/*.yaml matches. A
 // pattern without a directory does not count, because a program may apply it to any.
 func (p *Project) addMatchedSecrets() {
-	for pattern, source := range p.reads.Names {
+	for pattern, source := range p.options.Read.Names {
 		dir := parent(pattern)
 		if dir == "" || strings.Contains(dir, "*") || !strings.Contains(pattern, "*") {
 			continue
 		}
 		for _, file := range p.Contents.secrets {
 			if wildcardMatches(pattern, slashed(p.start, file)) && !p.isExcluded(file) {
-				p.reads.Secrets[file] = source
+				p.options.Read.Secrets[file] = source
 			}
 		}
 	}
@@ -193,7 +193,7 @@ func (p *Project) Provide(secrets []string) (reads []string) {
 }
 
 // Forget withdraws a secret that [Project.Reads] has returned, because the workers get another file in its place.
-func (p *Project) Forget(file string) { delete(p.reads.Secrets, file) }
+func (p *Project) Forget(file string) { delete(p.options.Read.Secrets, file) }
 
 // SendsWithout records that a directory is sent without a result of [Secrets.LeftIn]. It may be called on a nil Project.
 func (p *Project) SendsWithout(dir string, secrets []string) {
@@ -205,8 +205,8 @@ func (p *Project) SendsWithout(dir string, secrets []string) {
 	for _, name := range secrets {
 		file := filepath.Join(Resolved(dir), filepath.FromSlash(name))
 		for _, written := range []string{name, path.Base(name)} {
-			if source, ok := p.reads.Names[written]; ok && !p.isExcluded(file) {
-				p.reads.Secrets[file] = source
+			if source, ok := p.options.Read.Names[written]; ok && !p.isExcluded(file) {
+				p.options.Read.Secrets[file] = source
 			}
 		}
 	}
@@ -235,7 +235,7 @@ func (p *Project) CheckSecrets() error {
 	}
 
 	var missing []string
-	for file := range p.reads.Secrets {
+	for file := range p.options.Read.Secrets {
 		if p.local.secrets.find(file) != "" {
 			missing = append(missing, file)
 		}
@@ -252,7 +252,7 @@ func (p *Project) CheckSecrets() error {
 	missing = slices.Compact(missing)
 
 	e := &MissingSecretError{Reader: "the command"}
-	switch source := p.reads.Secrets[missing[0]]; {
+	switch source := p.options.Read.Secrets[missing[0]]; {
 	case p.Files.all && !in(p.Root, source): // the queue has copied the script
 		e.Reader = "the job's script"
 	case source != "":

@@ -106,7 +106,6 @@ func (p *Project) moveRootUp(root string) {
 		files.name(old)
 		files.forceAll(old, wider.scanner.git.trackedIgnored(p.Root))
 	}
-	wider.reads = p.reads
 	*p = *wider
 }
 
