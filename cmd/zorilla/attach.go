@@ -23,7 +23,7 @@ func attachCommand(stdout, stderr *os.File) *cli.Command {
 		Usage:     "follow a run, or take over one that was killed",
 		UsageText: "[flags] [RUN]",
 		Description: `Shows the progress of a run and its new output, until the run ends. RUN defaults to the
-project's newest run. Ctrl-C stops only the display. If a site's connection broke, attach logs in
+newest run here. Ctrl-C stops only the display. If a site's connection broke, attach logs in
 again, and asks for a password or code if necessary.
 
 If the run's launcher was killed, attach replaces it. It downloads the finished results,

@@ -23,7 +23,7 @@ func cancelCommand(stderr *os.File) *cli.Command {
 		UsageText: "[flags] RUN",
 		Description: `Has the same effect as Ctrl-C in the run's terminal: the run stops its workers, collects
 their files, and cleans up its sites. cancel returns without waiting for that. Any unique
-prefix of a run's name is accepted. zorilla-last is your newest run in this project.
+prefix of a run's name is accepted. zorilla-last is your newest run in this directory.
 
 Examples:
    zorilla cancel zorilla-last

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// chosenRun returns the run that the first argument names, or else the newest run of the current project.
+// chosenRun returns the run that the first argument names, or else that of [newestRun].
 func chosenRun(c *cli.Context, s *record.State) (record.RunInfo, error) {
 	if c.Args().Present() {
 		return findRun(c, s, c.Args().First())
@@ -28,7 +28,7 @@ func chosenRun(c *cli.Context, s *record.State) (record.RunInfo, error) {
 }
 
 // findRun returns the run that arg names, by its ID, its name, its output directory or a unique prefix of its ID.
-// The name zorilla-last means the newest run of the current project.
+// The name zorilla-last means the run of [newestRun].
 func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error) {
 	if isLast(arg) {
 		return newestRun(c, s, anyRun)

@@ -31,7 +31,7 @@ func logsCommand(stdout, stderr *os.File) *cli.Command {
 		Usage:     "show the output of a run's workers or tasks",
 		UsageText: "[flags] [RUN] [RANK | TASK]",
 		Description: `Prints the standard output and standard error that the run has saved so far, one worker or
-task after another. RUN defaults to the project's newest run. If TASK is still running, logs prints
+task after another. RUN defaults to the newest run here. If TASK is still running, logs prints
 the last 64 KiB of each stream so far.
 
 With -f, it also prints new output, until the run or TASK ends. Without TASK, it prints

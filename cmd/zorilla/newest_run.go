@@ -17,16 +17,16 @@ import (
 // isLast reports whether an argument is the name zorilla-last.
 func isLast(arg string) bool { return filepath.Clean(arg) == record.LastOut }
 
-// newestRun returns the newest run of the current project for which match returns true. It prefers the runs that were
-// started in the current directory, and then those of the nearest parent. Only the user's own runs have records, so it
-// never returns that of a colleague in a shared directory.
+// newestRun returns the newest run of the current directory for which match returns true, or else that of the nearest
+// parent in the project. Other directories do not count, because one repository may hold several projects. Only the
+// user's own runs have records, so it never returns that of a colleague in a shared directory.
 func newestRun(c *cli.Context, state *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
 	scope, err := newRunScope(state)
 	if err != nil {
 		return record.RunInfo{}, err
 	}
 
-	r, err := newestOf(scope.ofProject(), match)
+	r, err := newestOf(scope.candidates(), match)
 	switch {
 	case err == nil && scope.isBusyInOriginal(r):
 		return r, otherProjectError(c, r.Run, scope.origin(r))
@@ -43,19 +43,18 @@ func newestRun(c *cli.Context, state *record.State, match func(record.RunInfo) b
 
 // otherProjectError returns the refusal to choose a run that was started in dir.
 func otherProjectError(c *cli.Context, run, dir string) error {
-	err := usage("", "this project has no such run of yours; run %s is of another project, started in %s", run, quoted.Path(dir))
+	err := usage("", "you have no such run here; run %s belongs to %s, not to the current directory", run, quoted.Path(dir))
 	return hint.Errorf(err, "if you mean that run, give its ID, as in zorilla %s %s; zorilla ps --all lists your runs", c.Command.Name, run)
 }
 
-// ofProject returns the runs of the current project. The last one is the best choice.
-func (s *runScope) ofProject() []record.RunInfo {
+// candidates returns the runs that zorilla-last may mean. The last one is the best choice.
+func (s *runScope) candidates() []record.RunInfo {
 	here := currentProject()
 	runs := slices.Clone(s.own)
 	for _, r := range s.all {
-		// The home directory contains many projects, so it is not enough that a run was started below the project.
-		isOfProject := here.has(r) && projectOf(r.Dir) == here
+		isHereOrAbove := here.has(r) && disk.IsInside(project.Real(r.Dir), s.dir)
 		needsNoResults := !isJob(r) || r.Running || r.Status.NotStarted
-		if isOfProject && (needsNoResults || mayHaveResults(r)) {
+		if isHereOrAbove && needsNoResults { // s.own lacks it if its output directory has other results
 			runs = append(runs, r)
 		}
 	}
@@ -69,11 +68,9 @@ func (s *runScope) ofProject() []record.RunInfo {
 		}
 	}
 
-	nearness := make(map[string]int) // of the current directory and its parents; 0 for the other directories
+	nearness := make(map[string]int)
 	for _, r := range runs {
-		if dir := project.Real(r.Dir); disk.IsInside(dir, s.dir) {
-			nearness[r.Dir] = len(dir)
-		}
+		nearness[r.Dir] = len(project.Real(r.Dir))
 	}
 	slices.SortStableFunc(runs, func(a, b record.RunInfo) int {
 		return cmp.Or(cmp.Compare(nearness[a.Dir], nearness[b.Dir]), a.Time.Compare(b.Time))

@@ -20,7 +20,7 @@ import (
 
 const reportHelp = `Writes report.html in the run's output directory, and prints its path. The file has the views
 of "zorilla ui", is smaller than 2 MB, and needs no server and no network. It contains the
-command, host names and some output of the tasks. RUN defaults to the project's newest run, which may
+command, host names and some output of the tasks. RUN defaults to the newest run here, which may
 still be running. For details, run "zorilla help page".
 
 Examples:
