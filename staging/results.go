@@ -86,7 +86,7 @@ type Arrived struct {
 	SkippedCount int
 	// Substitutes lists the entries that this machine's file system cannot represent.
 	Substitutes []tree.Substitute
-	// Loose lists the links whose targets are not among the results, even those that [Request.Only] has left out.
+	// Loose lists the links whose targets are directories or not among the results, even those that [Request.Only] has left out.
 	Loose []LooseLink
 	// Outside is the name of the first file that a program wrote above its working directory, or "".
 	// [OutsidePath] accepts it, after the directory of the task if the set has the results of several.
@@ -291,6 +291,13 @@ func (res *Results) Close() error {
 }
 
 func workerName(rank uint32) string { return "worker-" + strconv.FormatUint(uint64(rank), 10) }
+
+// IsWorkerName reports whether a name in an output directory is that of a worker's directory, such as worker-0.
+func IsWorkerName(name string) bool {
+	var rank uint32
+	_, err := fmt.Sscanf(name, "worker-%d", &rank)
+	return err == nil && name == workerName(rank)
+}
 
 // WorkerDir opens dir/worker-RANK, creating it if necessary.
 func WorkerDir(dir *os.Root, rank uint32, umask disk.Umask) (*os.Root, error) {

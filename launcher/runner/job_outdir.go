@@ -5,16 +5,21 @@ import (
 	"io/fs"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // createOut creates the output directory of a job that continues no other. A job that repeats a single command uses the
 // directory of --out again.
 func (j *jobRun) createOut() (*record.Out, error) {
+	aside := path.Join(record.ReplacedDir, "before-"+j.name)
+	if j.job.HasSiteOut() && len(j.job.Request.Spec.Repeats) > 0 { // the hub moves them when it opens the directory
+		j.job.Remarks = append(j.job.Remarks, "any earlier results move to "+format.Shown(j.job.SiteOut.String()+"/"+aside))
+	}
+
 	dir := j.job.Path(j.job.Out)
 	isReused := j.job.Out != "" && slices.ContainsFunc(j.job.Request.Spec.Repeats, func(run string) bool { return record.HasRun(dir, run) })
 	if !isReused {
@@ -25,7 +30,6 @@ func (j *jobRun) createOut() (*record.Out, error) {
 	if err != nil {
 		return nil, err
 	}
-	aside := path.Join(record.ReplacedDir, "before-"+j.name)
 	if err := moveResults(out, aside); err != nil {
 		out.Close()
 		return nil, fmt.Errorf("cannot move the earlier results in %s: %w", dir, err)
@@ -46,7 +50,7 @@ func moveResults(out *record.Out, to string) error {
 
 	for _, e := range entries {
 		name := e.Name()
-		isResult := strings.HasPrefix(name, "worker-") || name == checkpoints.DirName || record.IsReport(name)
+		isResult := staging.IsWorkerName(name) || name == checkpoints.DirName || record.IsReport(name)
 		if !isResult {
 			continue
 		}

@@ -136,7 +136,7 @@ func (d *Dir) claim(runs []string) error {
 
 	// The mark comes last, so that the replacement of a killed hub moves the rest, and never this run's results.
 	mark := path.Join(runsName, d.Run)
-	if isOurs && !d.exists(mark) {
+	if isOurs && !d.sweep && !d.exists(mark) {
 		if err := d.setWorkersAside(); err != nil {
 			return staging.DestinationError(err)
 		}
@@ -156,6 +156,7 @@ func (d *Dir) claim(runs []string) error {
 // delivers nothing would seem to have the old results, with the logs of the new run.
 func (d *Dir) setWorkersAside() error {
 	workers, err := fs.Glob(d.root.FS(), workerPrefix+"*")
+	workers = slices.DeleteFunc(workers, func(name string) bool { return !staging.IsWorkerName(name) })
 	if err != nil || len(workers) == 0 {
 		return err
 	}

@@ -285,7 +285,7 @@ func TestFailedTaskIsKeptApart(t *testing.T) {
 func TestRepeatedCommandKeepsEarlierResults(t *testing.T) {
 	skip.UnlessShell(t)
 	path := t.TempDir()
-	for _, dir := range []string{"runs/first", "worker-0/old", "worker-7/old"} {
+	for _, dir := range []string{"runs/first", "worker-0/old", "worker-7/old", "worker-notes", "worker-0.old"} {
 		must(t, os.MkdirAll(filepath.Join(path, dir), 0o700))
 	}
 	reopen := func() *outdir.Dir {
@@ -300,7 +300,7 @@ func TestRepeatedCommandKeepsEarlierResults(t *testing.T) {
 	set, _ := store(t, d, true, "echo >new")
 	must(t, d.Place(set), reopen().End(t.Context(), staging.Request{}))
 
-	wantEntries(t, path, "replaced", "runs", "worker-7")
+	wantEntries(t, path, "replaced", "runs", "worker-0.old", "worker-7", "worker-notes")
 	wantEntries(t, filepath.Join(path, "replaced", "before-second"), "worker-0", "worker-7")
 	wantEntries(t, filepath.Join(path, "replaced", "before-second", "worker-7"), "old")
 	wantEntries(t, filepath.Join(path, "replaced", "worker-7"), "by-hand")
