@@ -53,7 +53,7 @@ linters:
       - linters: [forbidigo]
         text: controls this tree
         path-except: "^(\
-          staging/(changelist|collect|environments|harvest|harvest_links|inputs|materialize|restore|workspace)\\.go|\
+          staging/(changelist|collect|environments|harvest|harvest_links|harvest_temp|inputs|materialize|restore|workspace)\\.go|\
           staging/(changes|snapshot|tree)/|\
           pilot/compat/(batchjob/directory|mpi/(plan|socket))\\.go|\
           pilot/executor/(home|image|inputs|packages|result|resume|searchpaths|siteinputs|submitted|taskexit|taskrunner|tasks|worker)\\.go|\

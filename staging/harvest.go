@@ -34,6 +34,9 @@ type harvest struct {
 
 	links   map[string]string // the targets of the links that the program has made, by their paths in the project
 	reached *tree.Reach       // the paths in the project that the selected links need
+
+	tempLinks  map[string]string // the paths in the directory for temporary files, by the links that lead to them
+	hasTempDir bool              // the workspace has the directory [TempDir]
 }
 
 // An output is an entry that a program has created or changed.
@@ -54,6 +57,7 @@ func newHarvest(w *Workspace, sel Selection) *harvest {
 		changedInputs: make(map[string]bool),
 		taskInputs:    make(map[string]bool),
 		links:         make(map[string]string),
+		tempLinks:     make(map[string]string),
 		list:          changeList{umask: w.cfg.Umask, inherited: w.top.Mode() & fs.ModeSetgid},
 	}
 }
@@ -68,9 +72,13 @@ func (h *harvest) run(ctx context.Context) error {
 	if err := h.addLinkTargets(); err != nil {
 		return err
 	}
+	h.recordLinks()
 	h.Unmatched = h.outputs.unmatched()
 	h.Environments = h.envs.leftOut
 
+	if err := errors.Join(h.replaceTempLinks(ctx), h.clearTemp()); err != nil {
+		return err
+	}
 	if err := h.moveAll(); err != nil {
 		return err
 	}
@@ -93,9 +101,7 @@ func (h *harvest) visit(c changes.Change) error {
 
 	switch {
 	case c.Path == TempDir && h.space.cfg.Lower != nil:
-		if err := disk.RemoveBelow(h.space.root, TempDir); err != nil { // the results may need the space
-			return err
-		}
+		h.hasTempDir = true
 		return fs.SkipDir
 	case c.Kind == changes.Removed:
 		if isInProject && !h.space.isAddedGit(c.Path) {
@@ -141,6 +147,8 @@ func (h *harvest) visitInProject(c changes.Change, name string) error {
 	case h.taskInputs[c.Path] && h.space.taskInputs.Matches(c.Entry):
 		h.found = append(h.found, output{path: c.Path, isDir: isDir, omitted: true})
 		return c.Err
+	case c.Info.Mode()&fs.ModeSymlink != 0:
+		return h.addLink(c.Entry, name)
 	}
 
 	if !isDir || c.Err != nil { // an empty directory is no sign that a glob is right
@@ -149,9 +157,6 @@ func (h *harvest) visitInProject(c changes.Change, name string) error {
 	isNewWithoutGlobs := old == nil && len(h.sel.Globs) == 0
 	whole := !isDir || c.Err != nil || isNewWithoutGlobs
 	h.found = append(h.found, output{path: c.Path, isDir: isDir, whole: whole})
-	if c.Info.Mode()&fs.ModeSymlink != 0 {
-		return h.addLink(c.Entry, name)
-	}
 	return nil
 }
 

@@ -18,6 +18,15 @@ func (h *harvest) addLink(e *changes.Entry, name string) error {
 	if err != nil {
 		return err
 	}
+
+	temp, isDir := h.findTemporary(target)
+	h.found = append(h.found, output{path: e.Path, isDir: isDir, whole: true})
+	if temp != "" {
+		h.tempLinks[e.Path] = temp
+		h.outputs.record(name, isDir)
+		return nil
+	}
+
 	h.links[name] = filepath.ToSlash(target)
 	if !filepath.IsAbs(target) {
 		return nil
@@ -38,6 +47,17 @@ func (h *harvest) redirect(root *os.Root, file, name, to string) error {
 		return err
 	}
 	return root.Symlink(filepath.FromSlash(h.links[name]), file)
+}
+
+// recordLinks marks the globs that match a link, unless that leads out of the project. Such a link is not returned, and
+// as a match it would cause the program's other files to be deleted.
+func (h *harvest) recordLinks() {
+	for name, target := range h.links {
+		_, _, staysInside := tree.Follow(name, func(name string) string { return h.links[name] })
+		if staysInside && tree.IsInnerLink(name, target) {
+			h.outputs.record(name, false)
+		}
+	}
 }
 
 // addLinkTargets selects what the selected links need. Without this, --return best.pt would return a link and delete

@@ -252,6 +252,8 @@ type Selection struct {
 	// LinkedTaskInputs makes a task's own input file a result if a selected link leads to it. It is for results that go
 	// to a machine that lacks the original.
 	LinkedTaskInputs bool
+	// Temp is the program's directory for temporary files.
+	Temp Temporary
 }
 
 // Moved describes the results that a workspace has found.

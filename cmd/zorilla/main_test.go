@@ -92,6 +92,7 @@ func params(t *testing.T, dir string) testscript.Params {
 			"far":     cmdFar,
 			"running": cmdRunning,
 			"until":   cmdUntil,
+			"short":   cmdShort,
 		},
 		Condition: func(cond string) (bool, error) {
 			switch cond {
@@ -434,4 +435,12 @@ func TestReportErrorEscapesText(t *testing.T) {
 	if got, want := b.String(), "zorilla: no ?[31m\n  zorilla: file\n"; got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}
+}
+
+// cmdShort sets $SHORT to a new directory with a short path. As a scratch directory, it gives workers their own $TMPDIR.
+func cmdShort(ts *testscript.TestScript, _ bool, _ []string) {
+	dir, err := os.MkdirTemp("/tmp", "z")
+	ts.Check(err)
+	ts.Defer(func() { os.RemoveAll(dir) })
+	ts.Setenv("SHORT", dir)
 }

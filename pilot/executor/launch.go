@@ -36,6 +36,7 @@ type workerSettings struct {
 	space      *staging.Workspace
 	peers      *peers
 	tempDir    string // path of the directory for temporary files as the worker's commands see it
+	temporary  staging.Temporary
 	jobDirs    jobDirs
 	fixedHeap  bool // more memory would not make Java's heap larger
 	entrypoint *entrypoint

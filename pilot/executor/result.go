@@ -81,7 +81,7 @@ func (a *attempt) findResults(w workerSettings, l *launch, all bool, result *wir
 
 	// The next attempt may still write the unmatched files, and a channel has carried them.
 	expectsMatches := !all && !w.program.Channel
-	moved, err := w.space.Finish(a.ctx, staging.Selection{Globs: globs, KeepUnmatched: expectsMatches && result.Exit.OK()})
+	moved, err := w.space.Finish(a.ctx, staging.Selection{Globs: globs, KeepUnmatched: expectsMatches && result.Exit.OK(), Temp: w.temporary})
 	if err != nil {
 		return nil, err
 	}

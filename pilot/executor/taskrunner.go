@@ -306,15 +306,23 @@ func (a *attempt) discardTaskOutput(slot *taskSlot) {
 // the next task. It does so even if ctx has ended.
 func (l *taskLaunch) resetSlot(ctx context.Context, w workerSettings, exit wire.Exit) (staging.Moved, error) {
 	slot := l.slot
-	err := w.home.reset()
-	for i := range slot.temps {
-		err = errors.Join(err, slot.temps[i].clear())
+	selection := staging.Selection{
+		Globs:            slot.globs,
+		KeepUnmatched:    exit.OK(),
+		LinkedTaskInputs: w.program.SiteOut != nil,
+		Temp:             w.temporary,
 	}
-	if err != nil {
-		return staging.Moved{}, fmt.Errorf("empty the directory for temporary files: %w", err)
+	selection.Temp.Clear = func() error {
+		err := w.home.reset()
+		for i := range slot.temps {
+			err = errors.Join(err, slot.temps[i].clear())
+		}
+		if err != nil {
+			return fmt.Errorf("empty the directory for temporary files: %w", err)
+		}
+		return nil
 	}
 
-	selection := staging.Selection{Globs: slot.globs, KeepUnmatched: exit.OK(), LinkedTaskInputs: w.program.SiteOut != nil}
 	moved, err := w.space.Reset(context.WithoutCancel(ctx), slot.outputs.dir, selection)
 	opensFiles := w.program.Stdin != "" || len(w.binds) > 0 // in the stages of the next task
 	if err == nil && opensFiles {

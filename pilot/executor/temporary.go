@@ -40,6 +40,9 @@ func makeTempDir(_ context.Context, w *workerSettings, l *launch) (func(), error
 	l.temp = path
 	w.tempDir = path
 	l.expose(path, readWrite)
+	if path != "" {
+		w.temporary = staging.Temporary{Dir: path, Aliases: []string{path, realPath(path)}}
+	}
 	if isTooLong(path) {
 		shortenTempDir(w, l)
 	}
@@ -52,10 +55,22 @@ func makeTempDir(_ context.Context, w *workerSettings, l *launch) (func(), error
 			log.Warn("cannot remove temporary files", "error", err)
 		}
 	})
-	// Remove the temporary files at exit, because collecting the results may need the disk space.
-	l.onExit(func(*outcome) { empty() })
+	w.temporary.Clear = func() error {
+		empty()
+		return nil
+	}
+
+	// A result may be a link to a temporary file, so the files remain at exit unless the worker's last output needs the space.
+	l.onExit(func(*outcome) {
+		if free, err := disk.Free(path); err == nil && free < minFreeAtExit {
+			empty()
+		}
+	})
 	return empty, nil
 }
+
+// minFreeAtExit is the space in bytes below which a disk counts as full when a worker exits.
+const minFreeAtExit = 1 << 20
 
 // moveTempDirToOverlayfs lets a worker rename its temporary files into the project. A link keeps their path short.
 func moveTempDirToOverlayfs(w *workerSettings, l *launch) {
@@ -64,6 +79,7 @@ func moveTempDirToOverlayfs(w *workerSettings, l *launch) {
 		os.Remove(link)
 		if os.Symlink(w.dir.Top(), link) == nil {
 			w.tempDir = path
+			w.temporary = staging.Temporary{Aliases: []string{path, filepath.Join(realPath(w.dir.Top()), staging.TempDir)}}
 		}
 	}
 }
@@ -76,6 +92,7 @@ const shortTempDir = "/.zorilla/tmp"
 func shortenTempDir(w *workerSettings, l *launch) {
 	if l.plan.Root.IsOwn() {
 		w.tempDir = shortTempDir
+		w.temporary.Aliases = append(w.temporary.Aliases, shortTempDir)
 		l.mount(mountns.Bind{Path: shortTempDir, Real: realPath(l.temp)})
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"syscall"
+	"time"
 )
 
 // OpenRoot is like [os.OpenRoot] for a directory that an untrusted process may have replaced. It refuses a symbolic
@@ -201,4 +202,22 @@ func ReplaceLink(root *os.Root, name, target string) error {
 		root.Remove(temp)
 	}
 	return err
+}
+
+// CopyFile creates a file in root with the content, permissions and modification time of in. The name must not exist.
+func CopyFile(root *os.Root, name string, in *os.File) error {
+	info, err := in.Stat()
+	if err != nil {
+		return err
+	}
+	out, err := root.OpenFile(name, CreateFlags, 0o600)
+	if err != nil {
+		return err
+	}
+
+	out.Chmod(info.Mode().Perm()) //nolint:errcheck // some file systems have no modes
+	if err := errors.Join(CopySparse(out, in, info.Size()), out.Close()); err != nil {
+		return err
+	}
+	return root.Chtimes(name, time.Time{}, info.ModTime())
 }
