@@ -2,7 +2,9 @@ package staging
 
 import (
 	"io/fs"
+	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 )
 
@@ -32,8 +34,7 @@ func (o *Originals) Find(at string, accept func(file, at string) bool) string {
 	defer o.mu.Unlock()
 
 	for i, in := range o.builder.inputs {
-		covers := in.dst == at || (in.info.IsDir() && (in.dst == "" || isBelow(at, in.dst)))
-		if !covers || !filepath.IsLocal(filepath.FromSlash(at)) {
+		if !in.covers(at) {
 			continue
 		}
 		file, err := RealPath(o.builder.original(uint32(i), at))
@@ -42,6 +43,32 @@ func (o *Originals) Find(at string, accept func(file, at string) bool) string {
 		}
 	}
 	return ""
+}
+
+// HasFilesIn reports whether the file set has an entry below the directory at the given path.
+func (o *Originals) HasFilesIn(at string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	for i, in := range o.builder.inputs {
+		if isBelow(in.dst, at) {
+			return true
+		}
+		if !in.covers(at) {
+			continue
+		}
+		entries, _ := os.ReadDir(o.builder.original(uint32(i), at)) // the program may have created the directory
+		if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return o.listed == nil || o.listed(join(at, e.Name())) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// covers reports whether a path in the file set, which may come from a site, is that of the input or in it.
+func (in *resolvedInput) covers(at string) bool {
+	isInside := in.info.IsDir() && (in.dst == "" || isBelow(at, in.dst))
+	return (in.dst == at || isInside) && filepath.IsLocal(filepath.FromSlash(at))
 }
 
 // isSent reports whether a file, or a directory with all its contents and the targets of its links, was sent and is

@@ -73,28 +73,43 @@ func (l *listing) reach(ctx context.Context, only func(name string) bool) (*tree
 	return links.reach(only), nil
 }
 
-// A LooseLink is a symbolic link among results whose target is not among them. It may lead to an input of the program.
+// A LooseLink is a symbolic link among results whose target is not among them, or is a directory. It may lead to an input
+// of the program.
 type LooseLink struct {
 	Name string // the link's path in the file set
 	End  string // the path that its target would have in the file set
+	// ToDir is set if the file set has a directory at End. That lacks the inputs that the program found in it.
+	ToDir bool
 }
 
-// loose returns those of the links that end at a path which the file set lacks, in order.
+// loose returns those of the links that end at a path which the file set lacks, or at a directory, in order.
 func (l *setLinks) loose(ctx context.Context, set *listing) ([]LooseLink, error) {
 	var list []LooseLink
-	missing := make(map[string]bool)
+	ends := make(map[string]bool) // true for a directory
 	for name := range l.targets {
 		if end, _, ok := tree.Follow(name, l.target); ok && end != "" {
-			list = append(list, LooseLink{name, end})
-			missing[end] = true
+			list = append(list, LooseLink{Name: name, End: end})
+			ends[end] = false
 		}
 	}
 	if len(list) == 0 {
 		return nil, nil
 	}
 
-	err := set.visitAll(ctx, func(f *wire.File) { delete(missing, f.Path) })
-	list = slices.DeleteFunc(list, func(link LooseLink) bool { return !missing[link.End] })
+	err := set.visitAll(ctx, func(f *wire.File) {
+		if _, isEnd := ends[f.Path]; isEnd && f.Mode&wire.ModeDir != 0 {
+			ends[f.Path] = true
+		} else {
+			delete(ends, f.Path)
+		}
+	})
+	for i := range list {
+		list[i].ToDir = ends[list[i].End]
+	}
+	list = slices.DeleteFunc(list, func(link LooseLink) bool {
+		_, isLoose := ends[link.End]
+		return !isLoose || strings.HasPrefix(link.Name, link.End+"/")
+	})
 	slices.SortFunc(list, func(a, b LooseLink) int { return strings.Compare(a.Name, b.Name) })
 	return list, err
 }

@@ -86,8 +86,15 @@ func (o *Outputs) LinkInputs(ctx context.Context, set *ResultSet, files *staging
 		end := strings.TrimPrefix(link.End, p.Prefix)
 		dir := p.Dir + "/" + strings.TrimPrefix(name, p.Prefix)
 
+		if link.ToDir {
+			if o.hasInputsIn(p, end) {
+				o.warnLoose(dir, end, "has only the files that the program wrote", "the program's inputs are only in your own directory of that name")
+			}
+			continue
+		}
+
 		if o.cfg.Site != nil && !o.linkAtSite(set, p, link.Name, end) {
-			o.warnLoose(o.cfg.Site.cfg.Path.String()+"/"+dir, end, "let the program copy the file, or give it an --input at that site")
+			o.warnLoose(o.cfg.Site.cfg.Path.String()+"/"+dir, end, notReturned, "let the program copy the file, or give it an --input at that site")
 		}
 		if !isLink(root, name) { // the link has stayed at the site, or has a substitute
 			continue
@@ -96,10 +103,16 @@ func (o *Outputs) LinkInputs(ctx context.Context, set *ResultSet, files *staging
 		if _, isKnown := originals[link.End]; !isKnown {
 			originals[link.End] = o.findOriginal(set, p, end)
 		}
-		original := originals[link.End]
-		if original == "" {
-			o.warnLoose(dir, end, "if you need the file there, let the program copy it")
-		} else if err := disk.ReplaceLink(root, name, original); err != nil {
+		var err error
+		switch original := originals[link.End]; {
+		case original == "":
+			o.warnLoose(dir, end, notReturned, "if you need the file there, let the program copy it")
+		case isEarlierResult(original):
+			err = replaceWithOriginal(root, name, original)
+		default:
+			err = disk.ReplaceLink(root, name, original)
+		}
+		if err != nil {
 			return staging.DestinationError(err)
 		}
 	}
@@ -112,6 +125,14 @@ func (o *Outputs) inputsOf(p Program) []Inputs {
 		return []Inputs{p.Own, (*find)()}
 	}
 	return []Inputs{p.Own}
+}
+
+// hasInputsIn reports whether a program got inputs in the directory at the given path.
+func (o *Outputs) hasInputsIn(p Program, dir string) bool {
+	isInDir := func(in SiteInput) bool { return strings.HasPrefix(in.Path+"/", dir+"/") }
+	return slices.ContainsFunc(o.inputsOf(p), func(in Inputs) bool {
+		return slices.ContainsFunc(in.AtSite, isInDir) || (in.Local != nil && in.Local.HasFilesIn(dir))
+	})
 }
 
 // findOriginal returns the file on this machine that a program has got at the given path, or "".
@@ -202,12 +223,14 @@ func isLink(root *os.Root, name string) bool {
 	return err == nil && info.Mode()&fs.ModeSymlink != 0 && !tree.IsBelowLink(root, name)
 }
 
-// warnLoose warns of a link in the output directory that has no target there.
-func (o *Outputs) warnLoose(name, end, advice string) {
+const notReturned = "is not among the results"
+
+// warnLoose warns of a link in the output directory whose target is missing or incomplete there.
+func (o *Outputs) warnLoose(name, end, problem, advice string) {
 	switch n := o.loose.Add(1); {
 	case n <= maxSkippedWarnings:
-		text := fmt.Sprintf("%s is a link to %s, which is not among the results",
-			format.Shown(format.Shortened(name, 200)), format.Shown(format.Shortened(end, 200)))
+		text := fmt.Sprintf("%s is a link to %s, which %s",
+			format.Shown(format.Shortened(name, 200)), format.Shown(format.Shortened(end, 200)), problem)
 		o.cfg.Events.Emit(record.Warned{Text: hint.Add(text, advice)})
 	case n == maxSkippedWarnings+1:
 		o.cfg.Events.Emit(record.Warned{Text: "more links lead to files that are not among the results"})
