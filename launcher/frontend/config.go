@@ -161,6 +161,7 @@ func (cfg *Config) target(list []*sites.Site) workload.Target {
 		Packages:     new(workload.PackageCache),
 	}
 	if dir := cfg.stateDir(); dir != "" {
+		t.StateDir = dir
 		t.PlacedDir = filepath.Join(dir, "placed")
 	}
 	if !cfg.planOnly {

@@ -62,18 +62,26 @@ func LastTarget(dir string) string {
 }
 
 // OwnLast is like [LastTarget]. If that directory is another user's, it returns the newest one of the current user
-// instead, if there is one.
-func OwnLast(dir string) string {
+// instead. If there is none, it returns only the name of the other user.
+//
+// Some file systems give all files to one user, so a run that is recorded in stateDir counts as the current user's.
+func OwnLast(dir, stateDir string) (out, otherUser string) {
+	isRecorded := func(out string) bool {
+		_, run := SplitOut(out)
+		return run != "" && stateDir != "" && isPlainDir(filepath.Join(stateDir, stateRunsName, run))
+	}
+
 	target := LastTarget(dir)
-	if otherOwner(target) == "" {
-		return target
+	otherUser = otherOwner(target)
+	if otherUser == "" || isRecorded(target) {
+		return target, ""
 	}
 	for _, o := range slices.Backward(ListOutputs(dir)) {
-		if o.OtherUser == "" {
-			return o.Path
+		if o.OtherUser == "" || isRecorded(o.Path) {
+			return o.Path, ""
 		}
 	}
-	return target
+	return "", otherUser
 }
 
 // LastHolder returns the user whose [LastOut] could not be made to lead to this directory, or "". In a directory with

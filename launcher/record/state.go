@@ -87,6 +87,9 @@ func StateDir() (string, error) {
 	return filepath.Join(home, ".local", "state", "zorilla"), nil
 }
 
+// stateRunsName is the subdirectory of the state directory that has the records of the runs.
+const stateRunsName = "runs"
+
 // OpenState opens the state directory dir, or the default one if dir is empty. It creates the directory
 // with mode 0700 if it does not exist. It returns an error if another user owns the directory or has
 // access to it.
@@ -101,7 +104,7 @@ func OpenState(dir string) (*State, error) {
 	if err != nil {
 		return nil, fmt.Errorf("state directory: %w", err)
 	}
-	runs := filepath.Join(dir, "runs")
+	runs := filepath.Join(dir, stateRunsName)
 	if err := os.MkdirAll(runs, 0o700); err != nil {
 		return nil, fmt.Errorf("state directory: %w", err)
 	}

@@ -2,11 +2,13 @@ package workload
 
 import (
 	"cmp"
+	"fmt"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -15,22 +17,27 @@ import (
 var lastInText = lazyregexp.New(`((?:^|[\s'"=@,<(])(?:\.[/\\])?)zorilla-last($|[\s'"/\\,;|&)])`)
 
 // pinLast replaces zorilla-last in the request with the directory that it means now; see [record.OwnLast]. Once the run
-// has started, and in a rerun, it leads to the run's own results. The slices of the Spec are not changed.
-func (s *FullSpec) pinLast() {
+// has started, and in a rerun, it leads to the run's own results. The slices of the Spec are not changed. It returns
+// an error if the request has that name, and only other users have results in the directory.
+func (s *FullSpec) pinLast(stateDir string) error {
 	if s.Batch != nil || s.Earlier != nil {
-		return
+		return nil
 	}
 	dir, _ := filepath.Abs(s.Dir) // a later step reports a missing current directory
-	parent, run := record.SplitOut(record.OwnLast(dir))
+	out, otherUser := record.OwnLast(dir, stateDir)
+	parent, run := record.SplitOut(cmp.Or(out, record.LastTarget(dir)))
 	if run == "" || parent != dir {
-		return
+		return nil
 	}
 
+	pinned := path.Join(record.RunsDir, run)
+	isUsed := false
 	pin := func(text string) string {
-		if !strings.Contains(text, record.LastOut) {
+		if !strings.Contains(text, record.LastOut) || !lastInText.MatchString(text) {
 			return text
 		}
-		return lastInText.ReplaceAllString(text, "${1}"+path.Join(record.RunsDir, run)+"${2}")
+		isUsed = true
+		return lastInText.ReplaceAllString(text, "${1}"+pinned+"${2}")
 	}
 	pinAll := func(list []string) []string {
 		list = slices.Clone(list)
@@ -54,4 +61,10 @@ func (s *FullSpec) pinLast() {
 			s.Inputs[i].Dst = cmp.Or(in.Dst, path.Clean(filepath.ToSlash(in.Src)))
 		}
 	}
+
+	if isUsed && otherUser != "" {
+		err := fmt.Errorf("%s leads to the results of user %s, and you have none in this directory", record.LastOut, otherUser)
+		return hint.Errorf(err, "if you mean those results, write %s instead", pinned)
+	}
+	return nil
 }

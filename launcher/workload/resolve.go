@@ -62,6 +62,8 @@ type Target struct {
 
 	// OwnDirs are Zorilla's state and cache directories. They are never sent to workers.
 	OwnDirs []string
+	// StateDir is the user's state directory; see [record.OwnLast]. It may be empty.
+	StateDir string
 	// PlacedDir is the Store of a [project.PlacedList]. If it is empty, a job knows no earlier results.
 	PlacedDir string
 	// Stdin is read if Spec.Each or Spec.Table is "-". It may be nil.
@@ -217,7 +219,9 @@ func (r *resolver) begin() error {
 	}
 
 	spec.Binds = splitBinds(spec.Binds)
-	spec.pinLast()
+	if err := spec.pinLast(r.target.StateDir); err != nil {
+		return err
+	}
 	typed := *spec // a rerun converts the request again
 	if onWindows {
 		dir, err := filepath.Abs(spec.Dir)
