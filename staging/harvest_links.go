@@ -49,8 +49,8 @@ func (h *harvest) redirect(root *os.Root, file, name, to string) error {
 	return root.Symlink(filepath.FromSlash(h.links[name]), file)
 }
 
-// recordLinks marks the globs that match a link, unless that leads out of the project. Such a link is not returned, and
-// as a match it would cause the program's other files to be deleted.
+// recordLinks marks the globs that match a link, unless that leads out of the project or in a circle. Such a link brings
+// no file, and as a match it would cause the program's other files to be deleted.
 func (h *harvest) recordLinks() {
 	for name, target := range h.links {
 		_, _, staysInside := tree.Follow(name, func(name string) string { return h.links[name] })

@@ -249,7 +249,7 @@ func TestWorkspaceReset(t *testing.T) {
 		"link through an input": {script: `: >alias/new; ln -s alias/new best`, globs: []string{"best"},
 			want: map[string]string{"best": "-> sub/new", "sub": "/", "sub/new": ""}},
 		"link to its own directory": {script: `mkdir new; : >new/a; ln -s . new/best`, globs: []string{"best"}, want: map[string]string{"new": "/", "new/best": "-> ."}},
-		"link in a circle":          {script: `ln -s best a; ln -s a best`, globs: []string{"best"}, want: map[string]string{"best": "-> a"}},
+		"link in a circle":          {script: `ln -s best a; ln -s a best`, globs: []string{"best"}, unmatched: []string{"best"}, want: map[string]string{"best": "-> a"}},
 		"link to an own input":      {script: `ln -s data/x best`, own: map[string]string{"data/x": "x"}, want: map[string]string{"best": "-> data/x"}},
 		"link with its own input": {script: `ln -s data/x best`, own: map[string]string{"data/x": "x", "data/y": "y"}, linked: true,
 			want: map[string]string{"best": "-> data/x", "data": "/", "data/x": "x"}},
