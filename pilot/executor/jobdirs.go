@@ -1,11 +1,13 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
@@ -14,8 +16,9 @@ import (
 
 // jobDirs is a worker's share of the directories that a site creates for each batch job.
 type jobDirs struct {
-	variables []string          // the site's variables with the worker's own directories, as K=V
-	parts     map[string]string // the worker's subdirectory in each of the job's directories
+	variables []string // the site's variables with the worker's own directories, as K=V
+	perTask   []string // in a sweep, the site's variables for which each task gets a subdirectory, as K=V
+	temp      string   // the worker's subdirectory of [slurmTemp], if it has no other temporary directory
 }
 
 // slurmTemp is the variable in which many Slurm sites name a job's directory for temporary files.
@@ -31,40 +34,68 @@ func divideJobDirs(ctx context.Context, w *workerSettings, l *launch) (func(), e
 	}
 
 	dirs := &w.jobDirs
-	dirs.parts = make(map[string]string)
+	var shared []string
 	for _, kv := range login {
 		name, dir, _ := strings.Cut(kv, "=")
 		followsTemp := name == slurmTemp || slices.Contains(tempNames, name)
-		isUsersOwn := name == "HOME" || slices.Contains(host.fromSetup, kv)
+		isUsersOwn := name == "HOME" || slices.Contains(host.fromSetup, kv) || slices.Contains(w.program.Env, kv)
 
 		switch {
 		case followsTemp && w.tempDir != "":
 			dirs.variables = append(dirs.variables, name+"="+w.tempDir)
-		case name == slurmTemp, !isUsersOwn && host.job.isScratch(name, dir):
-			dirs.addPart(name, dir)
+		case name == slurmTemp:
+			dirs.temp = makePart(dir, "zorilla-")
+			dirs.variables = append(dirs.variables, name+"="+cmp.Or(dirs.temp, dir))
+		case !isUsersOwn && host.job.isScratch(name, dir):
+			shared = append(shared, kv)
 		}
 	}
 
+	if l.kind == kindSweep {
+		dirs.perTask = shared
+		shared = nil
+	}
+	own, removeEmpty := makeParts(shared, "zorilla-")
+	dirs.variables = append(dirs.variables, own...)
+
 	log := l.attempt.log
 	return func() {
-		for _, part := range dirs.parts {
-			if err := disk.Remove(part); err != nil {
-				log.Warn("cannot remove temporary files", "error", err)
-			}
+		removeEmpty()
+		if dirs.temp == "" {
+			return
+		}
+		if err := disk.Remove(dirs.temp); err != nil {
+			log.Warn("cannot remove temporary files", "error", err)
 		}
 	}, nil
 }
 
-// addPart points the named variable to the worker's subdirectory of dir.
-func (d *jobDirs) addPart(name, dir string) {
-	if d.parts[dir] == "" {
-		part, err := os.MkdirTemp(dir, "zorilla-")
-		if err != nil {
-			return // the worker cannot create files there either, so it shares none
+// makeParts creates a subdirectory in the directory of each variable, and returns the variables with the new paths.
+//
+// The function removeEmpty removes only the subdirectories that the program has left empty. A site may keep a job's
+// directory for results, so only the site can know whether the files in it may be deleted.
+func makeParts(variables []string, prefix string) (own []string, removeEmpty func()) {
+	parts := make(map[string]string)
+	for _, kv := range variables {
+		name, dir, _ := strings.Cut(kv, "=")
+		if parts[dir] == "" {
+			parts[dir] = makePart(dir, prefix)
 		}
-		d.parts[dir] = part
+		own = append(own, name+"="+cmp.Or(parts[dir], dir))
 	}
-	d.variables = append(d.variables, name+"="+d.parts[dir])
+
+	return own, func() {
+		for _, part := range parts {
+			_ = syscall.Rmdir(part) // fails if the directory has files
+		}
+	}
+}
+
+// makePart returns a new subdirectory of dir, or "" if it cannot create one. A program cannot create files there either
+// then, so it shares none.
+func makePart(dir, prefix string) string {
+	part, _ := os.MkdirTemp(dir, prefix)
+	return part
 }
 
 // A pilotJob identifies the batch job in which the pilot runs. It has no numbers outside such a job.

@@ -132,3 +132,35 @@ func testJobDirsOfTasks(t *testing.T, temps tempDirs) {
 		}
 	}
 }
+
+// A site may keep a job's directory, so the files that programs write there must remain. Only empty parts are removed.
+func TestJobDirsKeepFiles(t *testing.T) {
+	results := jobDirIn(t, t.TempDir(), "4714")
+	unused := jobDirIn(t, t.TempDir(), "4714")
+	chosen := jobDirIn(t, t.TempDir(), "4714")
+	x := newExecutor(t, 1)
+	x.Environment.job = pilotJob{numbers: []string{"4714"}, started: time.Now()}
+	x.Environment.env = append(x.Environment.env, "RESULTS="+results, "UNUSED="+unused, "CHOSEN="+chosen)
+	program := wire.Program{Argv: []string{"/bin/sh", "-c", "echo >$RESULTS/out; echo >$CHOSEN/out"}}
+	program.Env = []string{"CHOSEN=" + chosen}
+
+	a, ctx := newAttempt(t.Context(), x, core.Start{Key: wire.Key{Rank: 9}, Slots: []int{0}, Size: 1, Program: &program})
+	w, l := a.newLaunch()
+	undo, err := x.pipeline.prepare(ctx, w, l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(valueOf(l.spec.Env, "RESULTS"), "out"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	undo.run()
+
+	s := newSweepOn(t, x, nil, program, &sweep.Task{}, &sweep.Task{})
+	s.sendBatch(false, 0, 2)
+	s.awaitEnds(2)
+	for pattern, want := range map[string]int{results + "/*/out": 3, unused + "/*": 0, chosen + "/out": 1} {
+		if got, _ := filepath.Glob(pattern); len(got) != want {
+			t.Errorf("after a worker and two tasks, %s matches %q, want %d paths", pattern, got, want)
+		}
+	}
+}

@@ -28,6 +28,7 @@ var taskVariables = append([]string{"ZORILLA_TASK", "ZORILLA_RANK", "ZORILLA_SIZ
 type taskSlot struct {
 	globs   glob.List  // of --return
 	temps   []taskTemp // the directories that are empty before each task
+	jobDirs []string   // the variables for which each task gets a subdirectory, as K=V
 	outputs *taskOutputs
 
 	// starting is the context for starting a task's process. It ends startWait after the worker is killed. A process
@@ -81,13 +82,18 @@ func openTaskSlot(w workerSettings, l *launch) (*taskSlot, error) {
 		temps:   []taskTemp{{path: l.temp}},
 		outputs: newTaskOutputs(filepath.Join(bundles.dir, "of-"+l.spec.ID), umask),
 	}
-	for _, part := range w.jobDirs.parts {
-		slot.temps = append(slot.temps, taskTemp{path: part})
+	if w.jobDirs.temp != "" {
+		slot.temps = append(slot.temps, taskTemp{path: w.jobDirs.temp})
+	}
+	for _, kv := range w.jobDirs.perTask {
+		if slices.Contains(l.spec.Env, kv) { // the job may have replaced the value
+			slot.jobDirs = append(slot.jobDirs, kv)
+		}
 	}
 
 	l.spec.Common = slices.DeleteFunc(l.spec.Env, func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
-		return slices.Contains(taskVariables, name)
+		return slices.Contains(taskVariables, name) || slices.Contains(slot.jobDirs, kv)
 	})
 	l.spec.Env = nil
 
@@ -393,11 +399,13 @@ func buildTaskCommand(ctx context.Context, w workerSettings, l *taskLaunch) (fun
 	for _, name := range batchjob.IndexVariables {
 		spec.Env = append(spec.Env, name+"="+number)
 	}
+	ownDirs, removeEmpty := makeParts(l.slot.jobDirs, "zorilla-"+number+"-")
+	spec.Env = append(spec.Env, ownDirs...)
 
 	if len(row.Env) > 0 { // the task's variables override all others, including PATH
 		spec.Env = mergeEnv(spec.Common, spec.Env, row.Env)
 		spec.Common = nil
 		spec.Program = ""
 	}
-	return nil, nil
+	return removeEmpty, nil
 }
