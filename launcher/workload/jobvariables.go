@@ -31,14 +31,14 @@ func (r *resolver) provideJobVariables() error {
 		return r.refuseMissing(r.unsetReads(commands, r.script.Script), r.script.Script)
 	}
 
-	reads := r.unsetReads(commands, nil)
+	reads := r.neededReads(commands, nil)
 	script, first := r.impliedScript(reads)
 	if script == nil {
 		return r.refuseMissing(reads, nil)
 	}
 
 	// With the scheduler's variables, the script may take other branches.
-	reads = append(reads, r.unsetReads(commands, script)...)
+	reads = append(reads, r.neededReads(commands, script)...)
 	requestCounts(script, reads)
 	if err := r.checkParallel(reads, first); err != nil {
 		return err
@@ -54,6 +54,13 @@ func (r *resolver) provideJobVariables() error {
 		j.Warnings = append(j.Warnings, changedBoundWarning(reads[i].Name))
 	}
 	return script.Validate()
+}
+
+// neededReads is like unsetReads, but leaves out the variables that a parallel job only prints. As a job script, each of
+// its workers would appear to be rank 0 of a job of its own, which is too high a price for a line in a log.
+func (r *resolver) neededReads(commands []*command.Command, script *jobscript.Script) []command.UnsetRead {
+	isNeedless := func(read command.UnsetRead) bool { return read.Use == command.Printed && r.job.Workers > 1 }
+	return slices.DeleteFunc(r.unsetReads(commands, script), isNeedless)
 }
 
 func isArrayBound(read command.UnsetRead) bool { return arrayBound.MatchString(read.Name) }
@@ -72,13 +79,14 @@ func (r *resolver) shellCommands() []*command.Command {
 
 	typed := j.Sweep.Command(r.spec.Command)
 	isOfTask := func(script string) bool { return !slices.Contains(j.Scripts.Run, script) }
+	isScriptValue := func(arg string) bool { return filepath.Ext(arg) == ".sh" && !slices.Contains(r.spec.Command, arg) }
 	for i := range min(j.Sweep.Count(), maxExaminedTasks) {
 		c, err := command.Read(j.Dir, typed.Args(i))
 		if err != nil {
 			continue // the task will fail and report the error
 		}
 		c.MayRead = r.boundary.MayRead
-		if i == 0 && !slices.ContainsFunc(c.ScriptsIn(r.startDir()).Run, isOfTask) {
+		if i == 0 && !slices.ContainsFunc(c.Args, isScriptValue) && !slices.ContainsFunc(c.ScriptsIn(r.startDir()).Run, isOfTask) {
 			break
 		}
 		list = append(list, c)
@@ -114,7 +122,9 @@ func (r *resolver) unsetReads(commands []*command.Command, script *jobscript.Scr
 	for _, c := range commands {
 		reads = append(reads, c.UnsetReads(r.startDir(), presence)...)
 	}
-	isScriptsOwn := func(read command.UnsetRead) bool { return read.MayBeAssigned && isCommonName(read.Name) }
+	isScriptsOwn := func(read command.UnsetRead) bool {
+		return read.MayBeAssigned && isCommonName(read.Name) && read.Use != command.InPath
+	}
 	return r.sendOwnVariables(slices.DeleteFunc(reads, isScriptsOwn))
 }
 
@@ -131,14 +141,12 @@ func (r *resolver) variablesOf(script *jobscript.Script) []string {
 }
 
 // isCommonName reports whether a job variable has a name that scripts also use for variables of their own.
-func isCommonName(name string) bool {
-	return slices.Contains([]string{"JOB_ID", "JOB_NAME", "NCPUS", "NSLOTS", "NHOSTS"}, name)
-}
+func isCommonName(name string) bool { return slices.Contains(batchjob.CommonNames, name) }
 
 // sendOwnVariables sends the variables of the terminal that only look like those of a job, as --env would. It returns the
 // reads of the other variables.
 func (r *resolver) sendOwnVariables(reads []command.UnsetRead) (others []command.UnsetRead) {
-	inJob := os.Getenv("SGE_O_WORKDIR") != "" || os.Getenv("PBS_JOBID") != ""
+	inJob := batchjob.SetsCommonNames(os.Environ())
 	isExcluded := r.script != nil && r.script.OnlyExport
 	if inJob || isExcluded || r.job.Untrusted { // an untrusted script must not choose the variables that it gets
 		return reads
@@ -171,6 +179,7 @@ func (r *resolver) impliedScript(reads []command.UnsetRead) (best *jobscript.Scr
 		script.Name = jobName(cmp.Or(r.spec.Name, filepath.Base(cmp.Or(r.command.Script, j.App))))
 		script.Path = r.command.Script
 		script.SubmitHost, _ = os.Hostname()
+		script.Defaults = batchjob.CommonDefaults()
 		requestCounts(script, reads)
 
 		names := r.variablesOf(script)
@@ -226,7 +235,8 @@ func (r *resolver) checkParallel(reads []command.UnsetRead, first command.UnsetR
 func (r *resolver) refuseMissing(reads []command.UnsetRead, script *jobscript.Script) error {
 	hasDirectives := script != nil && !script.Implied
 	for _, read := range reads {
-		isNeeded := read.Use == command.Computed && !read.Conditional && !hasDirectives && batchjob.IsProvided(read.Name)
+		isOnlyOfScheduler := batchjob.IsProvided(read.Name) && !isCommonName(read.Name) // a host may set a common name
+		isNeeded := read.Use == command.Computed && !read.Conditional && !hasDirectives && isOnlyOfScheduler
 		if !read.MayBeAssigned && (isNeeded || read.Use == command.InPath) {
 			return hint.Errorf(fmt.Errorf("%s, which this job does not get", r.describeRead(read)),
 				"%sset it with --env %[2]s=VALUE, or give it a default, as in ${%[2]s:-VALUE}", r.flagAdvice(read.Name), read.Name)

@@ -23,6 +23,7 @@ func specOfScript(t *testing.T, spec workload.Spec, lines string) workload.Spec 
 		"calc.sh":  "#!/bin/bash\n" + lines + "\n",
 		"a.sh":     "#!/bin/bash\nsim\n",
 		"outer.sh": "#!/bin/bash\n. \"$(dirname \"$0\")/calc.sh\"\n",
+		"runs.sh":  "#!/bin/bash\nbash \"$1\"\n",
 		"commands": "sim 1\n./calc.sh\n",
 	} {
 		if err := os.WriteFile(filepath.Join(spec.Dir, name), []byte(text), 0o700); err != nil {
@@ -68,6 +69,8 @@ func TestJobVariables(t *testing.T) {
 		{name: "list", spec: workload.Spec{Each: []string{"@commands"}}, lines: usesID, want: wire.Slurm},
 		{name: "scripts as values", spec: workload.Spec{Each: []string{"[ac]*.sh"}, Command: []string{"bash", "{}"}}, lines: usesID, want: wire.Slurm},
 		{name: "script named by a grid", spec: workload.Spec{Grid: []string{"x=a,calc"}, Command: []string{"./{x}.sh"}}, lines: usesID, want: wire.Slurm},
+		{name: "script as an argument", spec: command("./runs.sh", "calc.sh"), lines: usesID, want: wire.Slurm},
+		{name: "scripts as arguments", spec: workload.Spec{Each: []string{"[ac]*.sh"}, Command: []string{"./runs.sh", "{}"}}, lines: usesID, want: wire.Slurm},
 		{name: "unused script", spec: command("./a.sh"), lines: usesID, want: plain},
 
 		{name: "PBS", lines: "cd $PBS_O_WORKDIR", want: wire.PBS},
@@ -82,6 +85,7 @@ func TestJobVariables(t *testing.T) {
 		{name: "index", spec: array, lines: "sim $SLURM_ARRAY_TASK_ID $SGE_TASK_ID $PBS_ARRAY_INDEX", want: plain},
 		{name: "tested index", spec: array, lines: `[ -z "$SLURM_ARRAY_TASK_ID" ] || sim $SLURM_ARRAY_JOB_ID`, want: wire.Slurm},
 		{name: "index without array", lines: "sim $SLURM_ARRAY_TASK_ID", want: "$SLURM_ARRAY_TASK_ID"},
+		{name: "index in a loop", lines: `while sim; do sed -n "${SLURM_ARRAY_TASK_ID}p" a; done`, want: "$SLURM_ARRAY_TASK_ID"},
 		{name: "printed index", lines: "echo $SLURM_ARRAY_TASK_ID", want: plain},
 		{name: "conditional index", lines: "sim ${1:-$SLURM_ARRAY_TASK_ID}", want: plain},
 		{name: "index of a branch", lines: "if sim; then SLURM_ARRAY_TASK_ID=1; fi; cd $SLURM_ARRAY_TASK_ID", want: plain},
@@ -94,10 +98,16 @@ func TestJobVariables(t *testing.T) {
 		{name: "default", lines: "sim ${SLURM_JOB_ID:-$$}", want: plain},
 		{name: "--env", spec: workload.Spec{WorkerOptions: wire.WorkerOptions{Env: []string{"SLURM_JOB_ID=1"}}}, lines: usesID, want: plain},
 		{name: "own name in a branch", lines: "if sim; then JOB_NAME=a; fi; sim $JOB_NAME", want: plain},
+		{name: "own name in a path", lines: "if sim; then JOB_ID=a; fi; rm -r /a/$JOB_ID", want: wire.GridEngine},
+		{name: "own name in all branches", lines: "if sim; then JOB_ID=a; else JOB_ID=b; fi; rm -r /a/$JOB_ID", want: plain},
+		{name: "names that a host may set", lines: "sim $NCPUS $JOB_NAME", want: wire.PBS},
 		{name: "ID in a branch", lines: "if sim; then SLURM_JOB_ID=a; fi; " + usesID, want: wire.Slurm},
 
 		{name: "workers", spec: workload.Spec{Workers: 2}, lines: usesID, want: wire.Slurm},
 		{name: "ranks", spec: workload.Spec{Workers: 2}, lines: usesID + " $SLURM_PROCID", want: "$SLURM_PROCID"},
+		{name: "workers print", spec: workload.Spec{Workers: 2}, lines: "echo $SLURM_JOB_ID on $SLURM_JOB_NODELIST", want: plain},
+		{name: "workers print the layout", spec: workload.Spec{Workers: 2}, lines: "echo $SLURM_NNODES; " + usesID, want: wire.Slurm},
+		{name: "once prints", spec: workload.Spec{Workers: 2, Once: true}, lines: "echo $SLURM_JOB_ID", want: plain},
 		{name: "once", spec: workload.Spec{Workers: 2, Once: true}, lines: usesID, want: "$SLURM_JOB_ID"},
 
 		{name: "job script", lines: sbatch + usesID, want: directives},

@@ -57,6 +57,7 @@ const (
 type analysis struct {
 	mayRead   func(path string) bool    // see [Command.MayRead]
 	visit     func(*scope, syntax.Node) // examines the shell text that a call runs
+	guesser   guesser                   // if set, it gets the shell code that cannot be followed
 	calls     Calls
 	parsed    map[string]bool         // for each script that has been read, whether its syntax was understood
 	functions map[string]*syntax.Stmt // the bodies of shell functions; nil after the first unconditional call
@@ -66,6 +67,14 @@ type analysis struct {
 
 	scripts    []string // the local files that calls run or source
 	redirected []string // the local paths from which calls read their standard input
+}
+
+// A guesser examines shell code of which an [analysis] cannot be certain. With a guesser, the analysis also assumes that
+// the hosts have the same scripts at absolute paths as this machine.
+type guesser interface {
+	unparsed(s *scope, text string) // the parser has rejected text
+	standardInput(s *scope)         // a shell runs its standard input
+	unknownScript(s *scope)         // the name of a script or program is computed
 }
 
 func newAnalysis(mayRead func(path string) bool) *analysis {
@@ -79,6 +88,7 @@ type scope struct {
 	dirs        []string
 	script      string
 	conditional bool
+	isCsh       bool
 	libraryPath string
 	values      map[string]string // the variables; [unknown] stands for the parts that only a worker can compute
 	supplied    []string          // the variables that [Command.UnsetReads] looks for, and that the script has set itself
@@ -181,6 +191,8 @@ func (a *analysis) follow(s *scope, call *Call) (understood string) {
 		switch {
 		case !call.Starts(i):
 			return ""
+		case word == "" && a.guesser != nil:
+			a.guesser.unknownScript(process)
 		case slices.Contains(shells, name) || name == "csh" || name == "tcsh":
 			return wordIf(word, a.followShell(process, call, words[i:]))
 		case isInterpreter(name):
@@ -246,7 +258,7 @@ func (a *analysis) followBuiltin(s *scope, call *Call) bool {
 		}
 		return true
 	}
-	return a.runScript(s, a.scriptPath(call, args[0]))
+	return a.runNamed(s, call, args[0])
 }
 
 // takesValue matches the options of a shell that are followed by a value, as in -euo pipefail.
@@ -255,6 +267,7 @@ var takesValue = lazyregexp.New(`^([-+][A-Za-z]*[oO]|--rcfile|--init-file)$`)
 // followShell adds the calls of a shell's command line or script, and reports whether it has found them. The words
 // begin with the shell.
 func (a *analysis) followShell(s *scope, call *Call, words []string) bool {
+	s.isCsh = strings.HasSuffix(words[0], "csh")
 	if i := lineIndex(words); i > 0 {
 		return words[i] != "" && a.addText(s, words[i])
 	}
@@ -265,8 +278,11 @@ func (a *analysis) followShell(s *scope, call *Call, words []string) bool {
 		isOption := strings.HasPrefix(word, "-") || strings.HasPrefix(word, "+")
 		isValue := i > 0 && takesValue.MatchString(words[i])
 		if word == "" || (!isOption && !isValue) {
-			return a.runScript(s, a.scriptPath(call, word))
+			return a.runNamed(s, call, word)
 		}
+	}
+	if a.guesser != nil {
+		a.guesser.standardInput(s)
 	}
 	return false
 }
@@ -305,14 +321,18 @@ func (a *analysis) scriptPath(call *Call, word string) string {
 		return ""
 	case isSystem(path) || isInstalled(path):
 		return ""
-	case call.Script != "" && isAbsolute, a.mayRead != nil && !a.mayRead(path):
+	case call.Script != "" && isAbsolute && a.guesser == nil, a.mayRead != nil && !a.mayRead(path):
 		return ""
 	}
 	return path
 }
 
-// runScript is like addScript, and records the file as a script.
-func (a *analysis) runScript(s *scope, path string) bool {
+// runNamed is like addScript for the file that a word of call names, and records that file as a script.
+func (a *analysis) runNamed(s *scope, call *Call, word string) bool {
+	if word == "" && a.guesser != nil {
+		a.guesser.unknownScript(s)
+	}
+	path := a.scriptPath(call, word)
 	if path != "" {
 		a.scripts = append(a.scripts, path)
 	}
@@ -344,6 +364,8 @@ func (a *analysis) addText(s *scope, text string) bool {
 	file, err := parse("bash", text)
 	if err == nil {
 		a.visit(s, file)
+	} else if a.guesser != nil {
+		a.guesser.unparsed(s, text)
 	}
 	return err == nil
 }

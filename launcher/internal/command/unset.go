@@ -3,6 +3,7 @@ package command
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -42,11 +43,16 @@ const (
 )
 
 // UnsetReads returns the expansions of [Unset] variables that the command may reach if it starts in dir. It examines the
-// same shell code as [Command.Calls]. It skips the branches that presence rules out, and the functions that nothing calls.
+// shell code of [Command.Calls], the standard input of shells, and the scripts that a computed name may mean. It skips the
+// branches that presence rules out, and the functions that nothing calls.
 // A test whether a variable is set, an expansion with a default, and a variable that the script has set do not count.
 func (c *Command) UnsetReads(dir string, presence func(name string) Presence) []UnsetRead {
 	f := newUnsetFinder(c.MayRead, presence)
-	f.analysis.add(newScope(dir), c.words())
+	top := newScope(dir)
+	for _, arg := range c.Args {
+		f.named = append(f.named, pathIn(top.dirs[0], arg))
+	}
+	f.analysis.add(top, c.words())
 	reads := f.reads
 
 	// The words have only samples of a list. The other lines run the same scripts, so they need no files.
@@ -75,6 +81,9 @@ type unsetFinder struct {
 	functions     map[string]*shellFunction
 	mayBeAssigned map[string]bool   // see [UnsetRead]
 	copies        map[string]string // for each variable that holds the value of an unset one, the name of that one
+	arguments     map[string]string // like copies, for the parameters of the current function, such as "1"
+	named         []string          // the paths and patterns that words have named; see [unsetFinder.unknownScript]
+	input         *syntax.Redirect  // the standard input of the current command, if it is redirected
 	isCaptured    bool              // the output of the current command goes to a file, a pipe or a variable
 	jumpCount     int               // the number of commands so far whose status is [jumps]
 }
@@ -98,6 +107,7 @@ func newUnsetFinder(mayRead func(path string) bool, presence func(name string) P
 		copies:        make(map[string]string),
 	}
 	f.analysis.visit = f.file
+	f.analysis.guesser = f
 	return f
 }
 
@@ -138,7 +148,11 @@ func (f *unsetFinder) file(s *scope, tree syntax.Node) {
 			f.define(s, decl)
 		}
 	}
+
+	outer := f.arguments
+	f.arguments = nil
 	f.list(s, tree.(*syntax.File).Stmts)
+	f.arguments = outer
 }
 
 func (f *unsetFinder) define(s *scope, decl *syntax.FuncDecl) {
@@ -184,24 +198,43 @@ func (f *unsetFinder) captured(s *scope, stmts ...*syntax.Stmt) {
 	f.isCaptured = before
 }
 
-// perhaps calls examine for code that may not run. The variables that it sets do not count as set afterwards.
-func (f *unsetFinder) perhaps(s *scope, examine func()) {
+// perhaps calls examine for code that may not run. The variables that it sets do not count as set afterwards, and
+// perhaps returns their names.
+func (f *unsetFinder) perhaps(s *scope, examine func()) (assigned []string) {
 	wasConditional := s.conditional
 	supplied := s.supplied
 	s.conditional = true
 	examine()
 
-	for _, name := range s.supplied[len(supplied):] {
+	assigned = s.supplied[len(supplied):]
+	for _, name := range assigned {
 		f.mayBeAssigned[name] = true
 	}
 	s.conditional = wasConditional
 	s.supplied = supplied
+	return assigned
+}
+
+// loopBody is like perhaps, but the reads are not conditional, because a loop is written to run.
+func (f *unsetFinder) loopBody(s *scope, stmts []*syntax.Stmt) {
+	isConditional := s.conditional
+	f.perhaps(s, func() {
+		s.conditional = isConditional
+		f.list(s, stmts)
+	})
 }
 
 func (f *unsetFinder) statement(s *scope, stmt *syntax.Stmt) exitStatus {
 	before := f.isCaptured
-	defer func() { f.isCaptured = before }()
+	input := f.input
+	defer func() {
+		f.isCaptured = before
+		f.input = input
+	}()
 	for _, r := range stmt.Redirs {
+		if isInput(r) {
+			f.input = r
+		}
 		f.word(s, r.Word, asArgument)
 		f.word(s, r.Hdoc, asText)
 		f.isCaptured = f.isCaptured || r.Op != syntax.DplOut
@@ -234,8 +267,9 @@ func (f *unsetFinder) command(s *scope, cmd syntax.Command) exitStatus {
 	case *syntax.CaseClause:
 		return f.caseClause(s, c)
 	case *syntax.WhileClause:
-		f.list(s, c.Cond)
-		f.perhaps(s, func() { f.list(s, c.Do) })
+		if f.list(s, c.Cond) != statusOf(c.Until) {
+			f.loopBody(s, c.Do)
+		}
 	case *syntax.ForClause:
 		f.forClause(s, c)
 	case *syntax.DeclClause:
@@ -264,8 +298,13 @@ func (f *unsetFinder) ifClause(s *scope, c *syntax.IfClause) exitStatus {
 	case fails:
 		return f.ifClause(s, c.Else)
 	}
-	f.perhaps(s, func() { f.list(s, c.Then) })
-	f.perhaps(s, func() { f.ifClause(s, c.Else) })
+	inThen := f.perhaps(s, func() { f.list(s, c.Then) })
+	inElse := f.perhaps(s, func() { f.ifClause(s, c.Else) })
+	for _, name := range inThen {
+		if slices.Contains(inElse, name) {
+			s.supplied = append(slices.Clip(s.supplied), name)
+		}
+	}
 	return anyStatus
 }
 
@@ -324,12 +363,13 @@ func (f *unsetFinder) forClause(s *scope, c *syntax.ForClause) {
 		for _, item := range loop.Items {
 			f.word(s, item, asArgument)
 		}
+		f.note(s, loop.Items...)
 		s.set(loop.Name.Value, unknown)
 		f.supply(s, loop.Name.Value)
 	} else {
 		f.within(s, c.Loop)
 	}
-	f.perhaps(s, func() { f.list(s, c.Do) })
+	f.loopBody(s, c.Do)
 }
 
 // declare examines a command such as export or local.
@@ -339,7 +379,7 @@ func (f *unsetFinder) declare(s *scope, c *syntax.DeclClause) {
 		if !isOnlyExport {
 			f.assign(s, a)
 		} else if a.Name != nil && f.functions[a.Name.Value] != nil { // another shell may call it
-			f.perhaps(s, func() { f.callFunction(s, f.functions[a.Name.Value]) })
+			f.perhaps(s, func() { f.callFunction(s, f.functions[a.Name.Value], nil) })
 		}
 	}
 	f.analysis.assign(s, c.Args)
@@ -357,6 +397,12 @@ func (f *unsetFinder) call(s *scope, c *syntax.CallExpr) exitStatus {
 	for _, w := range c.Args {
 		f.word(s, w, f.contextOf(name))
 	}
+	if len(c.Args) > 1 && f.mayPassScript(name) {
+		f.note(s, c.Args[1:]...)
+	}
+	if name == "shift" {
+		f.arguments = nil
+	}
 
 	// Assignments before a program, and those among the arguments of env, apply only to that program.
 	inner := s
@@ -369,7 +415,7 @@ func (f *unsetFinder) call(s *scope, c *syntax.CallExpr) exitStatus {
 	f.supplyArguments(inner, name, c.Args)
 
 	if function := f.functions[name]; function != nil {
-		return f.callFunction(inner, function)
+		return f.callFunction(inner, function, c.Args[1:])
 	}
 	f.analysis.addExpr(inner, c)
 	if len(c.Args) > 0 && name == "" {
@@ -384,16 +430,29 @@ func (f *unsetFinder) call(s *scope, c *syntax.CallExpr) exitStatus {
 	return anyStatus
 }
 
-func (f *unsetFinder) callFunction(s *scope, function *shellFunction) exitStatus {
+func (f *unsetFinder) callFunction(s *scope, function *shellFunction, args []*syntax.Word) exitStatus {
 	if function.visits == maxVisits {
 		return anyStatus
 	}
 	function.visits++
 
+	arguments := make(map[string]string)
+	for i, w := range args {
+		_, isUnquoted := w.Parts[0].(*syntax.ParamExp)
+		origin := f.emptiedBy(s, w)
+		if origin != "" && isUnquoted && i < len(args)-1 {
+			break // the word disappears, and the next one takes its place
+		}
+		arguments[strconv.Itoa(i+1)] = origin
+	}
+
 	caller := s.script
+	outer := f.arguments
 	s.script = function.script
+	f.arguments = arguments
 	status := f.body(s, function.body)
 	s.script = caller
+	f.arguments = outer
 	return status
 }
 
@@ -402,7 +461,9 @@ func (f *unsetFinder) callFunction(s *scope, function *shellFunction) exitStatus
 func (f *unsetFinder) callComputed(s *scope, name string) {
 	for _, candidate := range slices.Sorted(maps.Keys(f.functions)) {
 		if name == "" || name == candidate {
-			f.perhaps(s, func() { f.callFunction(s, f.functions[candidate]) })
+			f.perhaps(s, func() { f.callFunction(s, f.functions[candidate], nil) })
 		}
 	}
 }
+
+var _ guesser = (*unsetFinder)(nil)

@@ -37,13 +37,23 @@ func describeReads(reads []command.UnsetRead) string {
 func TestUnsetReads(t *testing.T) {
 	skip.UnlessShell(t)
 	dir := t.TempDir()
+	t.Setenv("HOME", dir)
+	t.Setenv("USERPROFILE", dir)
 	for name, text := range map[string]string{
-		"reads.sh":  "#!/bin/sh\nsim $U\n",
-		"sets.sh":   "U=1\n",
-		"exits.sh":  "#!/bin/sh\nexit\n",
-		"lib.sh":    "f() { sim $U; }\n",
-		"python.py": "#!/usr/bin/env python3\nprint(os.environ['U'], \"$U\")\n",
-		"Makefile":  "a:\n\tsim $$U\nb:\n\tsim\n",
+		"home.sh":     ". ~/reads.sh\n",
+		"absolute.sh": ". '" + filepath.Join(dir, "reads.sh") + "'\n",
+		"runs.sh":     "bash \"$1\"\n",
+		"notes.sh":    "rm -r a/$U\nexit 0\nNotes: don't set $V (ever\n",
+		"subshell.sh": "if [ -n \"$U\" ]; then\nsim $U\nfi\nx=$((cd /; ls $V ${U:-a}) | wc -l)\nrm -r a/$U\n",
+		"broken.sh":   "rm -r a/$V\n" + strings.Repeat(")\n", 100) + "# $V\nsim $U\n",
+		"nested.sh":   "if sim $V; then\n" + strings.Repeat(")\n", 100) + "sim $U\n",
+		"guard.csh":   "#!/bin/csh\nif ($?U) then\ncd a/$U\nendif\n",
+		"reads.sh":    "#!/bin/sh\nsim $U\n",
+		"sets.sh":     "U=1\n",
+		"exits.sh":    "#!/bin/sh\nexit\n",
+		"lib.sh":      "f() { sim $U; }\n",
+		"python.py":   "#!/usr/bin/env python3\nprint(os.environ['U'], \"$U\")\n",
+		"Makefile":    "a:\n\tsim $$U\nb:\n\tsim\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
 			t.Fatal(err)
@@ -62,8 +72,10 @@ func TestUnsetReads(t *testing.T) {
 		{`list[U]=1`, "U"},
 		{`((n = U)); let m=V`, "U V"},
 		{`for ((i = 0; i < U; i++)); do sim; done`, "U"},
-		{`for i in $U; do sim $V; done`, "U V?"},
-		{`while sim $U; do sim $V; done`, "U V?"},
+		{`for i in $U; do sim $V; done`, "U V"},
+		{`while sim $U; do sim $V; done`, "U V"},
+		{`while [ -n "$U" ]; do sim $U; done; until [ -z "$U" ]; do sim $U; done`, ""},
+		{`for i in $1; do U=1; done; if sim; then while sim; do sim $V; done; fi; sim $U`, "V? U="},
 		{`time sim $U`, "U"},
 		{`sim $(sim $U) <(sim $V)`, "U V"},
 		{"cat <<END\n$U/a\nEND", "U"},
@@ -102,7 +114,12 @@ func TestUnsetReads(t *testing.T) {
 		{`f() { local U; sim $U; }; f`, ""},
 		{`(U=1); V=1 sim; sim $U $V`, "U V"},
 		{`if sim; then U=1; sim $U; fi; sim $U`, "U="},
+		{`if sim; then U=1 V=1; elif sim; then U=2; else U=3 V=3; fi; sim $U $V`, "V="},
 		{`id=$U; rm -r a/$id`, "U? U/"},
+		{`id=${U%%.*}; rm -r a/$id`, "U? U/"},
+		{`id="${U:0:5}${V/a/b}"; rm -r a/$id`, "U? V? U/"},
+		{`id=${U:-1} n=${#V}; rm -r a/$id/$n`, "V"},
+		{`id=${U:?}; rm -r a/$id`, "U"},
 		{`id=$U; [ -n "$id" ] || id=1; rm -r a/$id`, "U?"},
 
 		// Tests.
@@ -139,6 +156,11 @@ func TestUnsetReads(t *testing.T) {
 		{`trap f EXIT; f() { rm -r /a/$U; }`, "U/?"},
 		{`f() { sim $U; }; "$1"`, "U?"},
 		{`f() { sim $U; }; export -f f`, "U?"},
+		{`f() { rm -r a/$1; }; if sim; then f $U; fi; rm -r a/$1`, "U? U/?"},
+		{`f() { local id=$2; rm -r a/$id; }; f a "$U" b`, "U U? U/"},
+		{`f() { rm -r a/$1; }; f $U b`, "U"},
+		{`f() { rm -r a/${1:-x}; shift; rm -r a/$1; }; f "$U" b`, "U"},
+		{`f() { g a; sh -c 'rm -r a/$1' sh a; }; g() { rm -r a/$1; }; f "$U"`, "U"},
 
 		// Other shells and scripts.
 		{`./reads.sh`, "U"},
@@ -153,6 +175,33 @@ func TestUnsetReads(t *testing.T) {
 		{`env U=1 ./reads.sh`, ""},
 		{`[ -n "$U" ] && ./reads.sh`, ""},
 		{`cat reads.sh; ./python.py; python3 python.py`, ""},
+		{"bash <<'END'\nrm -r a/$U\nEND", "U/"},
+		{"bash -s a <<END\nrm -r $1/\\$U\nEND", "U/"},
+		{`bash <<<'sim $U'`, "U"},
+		{`bash <reads.sh`, "U"},
+		{`bash sets.sh <reads.sh; cat <reads.sh`, ""},
+		{`. ~/reads.sh`, "U"},
+		{`./home.sh`, "U"},
+		{`./absolute.sh`, "U"},
+
+		// Scripts whose names are computed.
+		{`for s in r*.sh; do bash "$s"; done`, "U?"},
+		{`for s in sets.sh reads.sh; do ./$s; done`, "U?"},
+		{`for s in $(ls r*.sh); do . $s; done`, "U?"},
+		{`./runs.sh reads.sh`, "U?"},
+		{`cat reads.sh | bash`, "U?"},
+		{`for s in r*.sh; do wc "$s"; done`, ""},
+		{`cp reads.sh copy; sbatch reads.sh; bash "$1"`, ""},
+		{`for s in *.py Makefile; do "$s"; done`, ""},
+
+		// Syntax that the parser rejects.
+		{`./notes.sh`, "U/"},
+		{`./subshell.sh`, "V? U/"},
+		{`./broken.sh`, "V/ U?"},
+		{`./nested.sh`, "V? U?"},
+		{`./guard.csh`, ""},
+
+		// Makefiles.
 		{`make a`, "U?"},
 		{`make b`, ""},
 	} {

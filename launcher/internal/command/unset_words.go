@@ -3,6 +3,7 @@ package command
 // This file has the part of [Command.UnsetReads] that examines words and assignments.
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -39,6 +40,8 @@ func (f *unsetFinder) lookup(s *scope, name string) (origin string, p Presence) 
 	switch {
 	case f.copies[name] != "":
 		return f.copies[name], Unset
+	case f.arguments[name] != "":
+		return f.arguments[name], Unset
 	case slices.Contains(s.supplied, name):
 		return name, MaybeSet // the value may be empty
 	}
@@ -91,8 +94,9 @@ func (f *unsetFinder) assign(s *scope, a *syntax.Assign) {
 	}
 
 	// A script may copy a variable first, and then test the copy.
-	origin, p := f.lookup(s, soleVariable(a.Value))
-	if p != Unset || a.Append {
+	f.note(s, a.Value)
+	origin := f.emptiedBy(s, a.Value)
+	if origin == "" || a.Append {
 		f.word(s, a.Value, asArgument)
 		f.supply(s, a.Name.Value)
 		return
@@ -103,14 +107,30 @@ func (f *unsetFinder) assign(s *scope, a *syntax.Assign) {
 	}
 }
 
-// soleVariable returns NAME if a word is only $NAME or ${NAME}, with or without quotes. Otherwise it returns "".
-func soleVariable(w *syntax.Word) string {
-	if parts := unquoted(w); len(parts) == 1 {
-		if p, ok := parts[0].(*syntax.ParamExp); ok {
-			return variableOf(p)
+// emptiedBy returns the name of an unset variable if a word is empty for lack of it, as "$NAME" and ${NAME%%.*} are.
+// Otherwise it returns "".
+func (f *unsetFinder) emptiedBy(s *scope, w *syntax.Word) (name string) {
+	for _, part := range unquoted(w) {
+		p, ok := part.(*syntax.ParamExp)
+		if !ok || p.Param == nil || !keepsEmpty(p) {
+			return ""
 		}
+		origin, presence := f.lookup(s, p.Param.Value)
+		if presence != Unset {
+			return ""
+		}
+		name = cmp.Or(name, origin)
 	}
-	return ""
+	return name
+}
+
+// keepsEmpty reports whether an expansion yields nothing if its variable is unset.
+func keepsEmpty(p *syntax.ParamExp) bool {
+	if p.Exp == nil {
+		return !p.Length && !p.Excl
+	}
+	stops := p.Exp.Op == syntax.ErrorUnset || p.Exp.Op == syntax.ErrorUnsetOrNull
+	return !stops && fallbackOf(p) == noFallback
 }
 
 // unquoted returns the parts of a word, with the contents of double quotes in place of the quotes. The word may be nil.
@@ -271,6 +291,7 @@ func (f *unsetFinder) within(s *scope, parent syntax.Node) {
 		case syntax.ArithmExpr: // which includes any word
 			if w, ok := n.(*syntax.Word); ok && isArray {
 				f.word(s, w, asArgument)
+				f.note(s, w)
 			} else {
 				f.arithmetic(s, n)
 			}

@@ -14,13 +14,41 @@ import (
 // Base returns the initial environment of a job script, before the user's own variables are added. It
 // removes from env the variables of any enclosing batch job, and adds the script's defaults. If
 // fromTerminal is true, env comes from the user's terminal, and the variables in s.Withheld are removed
-// too.
+// too. See [CommonDefaults] for the job variables that may remain.
 func Base(env []string, s *wire.Script, fromTerminal bool) []string {
+	inJob := SetsCommonNames(env)
 	env = slices.DeleteFunc(env, func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
-		return IsJobVariable(name) || (fromTerminal && slices.Contains(s.Withheld, name))
+		isUsersOwn := !inJob && prefersHost(s, name)
+		return (IsJobVariable(name) && !isUsersOwn) || (fromTerminal && slices.Contains(s.Withheld, name))
 	})
-	return slices.Concat(s.Defaults, env) // for duplicate names the last value wins
+	defaults := slices.DeleteFunc(slices.Clone(s.Defaults), func(kv string) bool { return slices.Contains(CommonDefaults(), kv) })
+	return append(defaults, env...) // for duplicate names the last value wins
+}
+
+// CommonNames are the job variables whose names users also give to variables of their own.
+var CommonNames = []string{"JOB_ID", "JOB_NAME", "NCPUS", "NSLOTS", "NHOSTS"}
+
+// SetsCommonNames reports whether env belongs to a job of a scheduler that sets some of [CommonNames].
+func SetsCommonNames(env []string) bool {
+	return slices.ContainsFunc(env, func(kv string) bool {
+		name, value, _ := strings.Cut(kv, "=")
+		return value != "" && (name == "SGE_O_WORKDIR" || name == "PBS_JOBID")
+	})
+}
+
+// CommonDefaults returns an empty default for each of [CommonNames]. A script with these [wire.Script.Defaults] gets the
+// host's own values, and those of its scheduler only where the host has none.
+func CommonDefaults() (defaults []string) {
+	for _, name := range CommonNames {
+		defaults = append(defaults, name+"=")
+	}
+	return defaults
+}
+
+// prefersHost reports whether the script has one of [CommonDefaults] for the named variable.
+func prefersHost(s *wire.Script, name string) bool {
+	return slices.Contains(CommonNames, name) && slices.Contains(s.Defaults, name+"=")
 }
 
 // IsJobVariable reports whether a variable is one that a scheduler sets for a job.
@@ -55,7 +83,11 @@ func (alloc *Allocation) setVariables() error {
 		alloc.setMPI()
 	}
 	for name, value := range alloc.variables() {
-		setenv(name, value)
+		if prefersHost(&alloc.Script, name) {
+			setDefault(name, value)
+		} else {
+			setenv(name, value)
+		}
 	}
 	return cmp.Or(alloc.writeHosts(), alloc.writeGPUs())
 }
