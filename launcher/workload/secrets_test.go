@@ -18,12 +18,13 @@ func specWithDotenv(t *testing.T, command ...string) workload.FullSpec {
 	skip.UnlessShell(t)
 	dir := project.Real(t.TempDir())
 	err := os.CopyFS(dir, fstest.MapFS{
-		".env":     {Data: []byte("STEPS=1000\n")},
-		"reads.sh": {Data: []byte(". ./.env\n")},
-		"other.sh": {Data: []byte("true\n")},
-		"lib.py":   {Data: []byte("open('.env')\n")},
-		"uses.py":  {Data: []byte("import lib\n")},
-		"after.py": {Data: []byte("import os\nif __name__ == '__main__':\n    open('.env')\n")},
+		".env":       {Data: []byte("STEPS=1000\n")},
+		"reads.sh":   {Data: []byte(". ./.env\n")},
+		"other.sh":   {Data: []byte("true\n")},
+		"lib.py":     {Data: []byte("open('.env')\n")},
+		"uses.py":    {Data: []byte("import lib\n")},
+		"sites.toml": {},
+		"after.py":   {Data: []byte("SITES = 'sites.toml'\nif __name__ == '__main__':\n    open('.env')\n")},
 	})
 	if err != nil {
 		t.Fatal(err)

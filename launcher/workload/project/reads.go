@@ -153,8 +153,9 @@ func firstEntries(dir string) []string {
 }
 
 // isReadSecret reports whether a file that the program names is a secret. A virtual environment called .env is none.
+// Neither is the sites file, which a program names in order to give it to Zorilla, as in Executor(sites="sites.toml").
 func (p *Project) isReadSecret(file string) bool {
-	if !isRegular(file) || !p.local.untrusted.Allows(file) {
+	if filepath.Base(file) == sitesFile || !isRegular(file) || !p.local.untrusted.Allows(file) {
 		return false
 	}
 	hasName := secret.IsAtOrBelowName(slashed(p.Root, file)) || secret.IsAtOrBelowName(slashed(p.Root, Real(file)))
