@@ -22,8 +22,8 @@ type Request struct {
 	Holders []wire.NodeID // nodes that should have the file set; the nearest comes first, and the node that built the set last
 	// Inline are blobs of the set that have arrived in a message, and so need not be downloaded; see [Set.Blobs].
 	Inline [][]byte
-	// Only, if not nil, selects the files and links to download, by their paths. A selected link also selects what it
-	// needs; see [tree.Reach]. Only does not apply to a [Swarm].
+	// Only, if not nil, selects the files and links to download, by their paths. A selected link also selects its
+	// target; see [tree.Reach]. Only does not apply to a [Swarm].
 	Only func(path string) bool
 	// Open opens a stream for downloading from one of the nodes in Holders. It may be called from several
 	// goroutines at once, and must return when its context ends.

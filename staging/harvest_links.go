@@ -60,7 +60,7 @@ func (h *harvest) recordLinks() {
 	}
 }
 
-// addLinkTargets selects what the selected links need. Without this, --return best.pt would return a link and delete
+// addLinkTargets selects the targets of the selected links. Without this, --return best.pt would return a link and delete
 // the only copy of its target.
 func (h *harvest) addLinkTargets() error {
 	if len(h.links) == 0 {

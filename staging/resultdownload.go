@@ -38,8 +38,8 @@ type resultDownload struct {
 	leaf    *pendingLeaf // the manifest whose files are being downloaded; nil between two manifests
 
 	links          setLinks    // the links so far that stay among the results of their program
-	linkedBySelect *tree.Reach // what the links need that [Request.Only] selects
-	linkedByGlob   *tree.Reach // what the links need that the output globs match; nil until a file matches none
+	linkedBySelect *tree.Reach // the targets of the links that [Request.Only] selects
+	linkedByGlob   *tree.Reach // the targets of the links that the output globs match; nil until a file matches none
 
 	mu          sync.Mutex // guards the fields out, done and total, and also leaf.targets and leaf.remaining, while chunks arrive
 	out         Arrived

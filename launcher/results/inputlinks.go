@@ -163,8 +163,8 @@ func isPlainData(file, at string) bool {
 		return false
 	}
 
-	isRegular := info.Mode().IsRegular()
-	isCode := codefile.IsPath(at) || codefile.IsHidden("/"+at) || (isRegular && isProgram(file))
+	hasCodeName := codefile.IsPath(at) || codefile.IsHidden("/"+at)
+	isCode := hasCodeName || (info.Mode().IsRegular() && isProgram(file))
 	return !isCode && !project.IsSecret(file)
 }
 

@@ -118,10 +118,13 @@ func (s *siteSecrets) check() (err error) {
 			hasName = secret.IsAtOrBelowName(real + "/-")
 		}
 
-		switch {
-		case !isChosen && (hasName || s.isPrivatePlace(real)):
+		if !isChosen && (hasName || s.isPrivatePlace(real)) {
 			return s.refusal(v.text, real)
-		case v.IsDir && s.mayLeave && !hasName, !v.IsDir && !isChosen && secret.NeedsContent(real, v.Size):
+		}
+
+		mayContainSecret := v.IsDir && s.mayLeave && !hasName // a directory with such a name was chosen
+		mayBeSecret := !v.IsDir && !isChosen && secret.NeedsContent(real, v.Size)
+		if mayContainSecret || mayBeSecret {
 			searched[real] = v.text
 		}
 	}

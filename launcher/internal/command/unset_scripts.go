@@ -122,7 +122,8 @@ func (f *unsetFinder) note(s *scope, words ...*syntax.Word) {
 // mayPassScript reports whether an argument of the named command may become the script of a later command.
 func (f *unsetFinder) mayPassScript(name string) bool {
 	submits := name == "sbatch" || name == "qsub" || name == "bsub"
-	return f.isCaptured || name == "set" || (!submits && !slices.Contains(utilities, name))
+	mayRunArgument := !submits && !slices.Contains(utilities, name)
+	return f.isCaptured || name == "set" || mayRunArgument
 }
 
 // maxUnmarked is the number of files without the extension .sh that are opened for one pattern, to find scripts.

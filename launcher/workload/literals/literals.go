@@ -173,12 +173,13 @@ func (s *search) addCall(call *command.Call) {
 	for i, word := range call.Words {
 		rest := call.Words[i+1:]
 		isOption := i > 0 && len(rest) > 0
+		precedesCode := isOption && (word == "-c" || word == "-e")
 		switch {
 		case isOption && word == "-m":
 			s.addModule(rest[0], s.importDirs(""), call.Script, started)
 			s.addModule(rest[0]+".__main__", s.importDirs(""), call.Script, started)
 			return
-		case isOption && (word == "-c" || word == "-e") && !isShell(call.Words[i-1]):
+		case precedesCode && !isShell(call.Words[i-1]):
 			s.addCode(rest[0], call.Script, hashComments)
 		case word == "dotenv/config":
 			s.add(".env", call.Script)
