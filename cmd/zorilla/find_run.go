@@ -103,7 +103,7 @@ func mayHaveResults(r record.RunInfo) bool {
 
 // isInPlace reports whether a run was started with --out . or an equivalent path.
 func isInPlace(r record.RunInfo) bool {
-	saved, err := workload.ReadRequest(r.Path)
+	saved, err := workload.ReadRequest(r)
 	return err == nil && saved.Spec.Out != "" && sameDir(r.Dir, format.PathIn(r.Dir, saved.Spec.Out))
 }
 

@@ -40,7 +40,7 @@ func (f *logFollower) follow(ctx context.Context, arg string) error {
 			return f.run.Status.Workers > 0, nil
 		}
 		var err error
-		saved, err = workload.ReadSweep(f.run.Path)
+		saved, err = workload.ReadSweep(f.run)
 		return err == nil, nil
 	})
 
@@ -210,7 +210,7 @@ func newTaskEnds(run record.RunInfo, sweep *tasks.Sweep) (*taskEnds, error) {
 	}
 	defer table.Close()
 
-	t := &taskEnds{events: record.NewTail(run.Path), pending: make(map[int]bool), reported: make(map[int]bool)}
+	t := &taskEnds{events: run.Tail(), pending: make(map[int]bool), reported: make(map[int]bool)}
 	for index := range sweep.Count() {
 		if table.State(index) == tasks.Done {
 			t.pending[sweep.Number(index)] = true

@@ -281,7 +281,7 @@ func dropUnusedSettings(m *workload.Machines, given []string, stderr *os.File) {
 
 // readSweep returns the saved request of a sweep.
 func (s *runScope) readSweep(info record.RunInfo) (workload.Request, error) {
-	r, err := workload.ReadSweep(info.Path)
+	r, err := workload.ReadSweep(info)
 	if err != nil {
 		return r, &usageError{err: err}
 	}
@@ -316,7 +316,7 @@ func useSitesOfKilledSession(m *workload.Machines, state *record.State, sweep re
 	if err != nil || !record.Resumable(session) || record.AwaitsDownload(session) {
 		return nil
 	}
-	saved, err := workload.ReadRequest(session.Path)
+	saved, err := workload.ReadRequest(session)
 	if err != nil {
 		return err
 	}

@@ -129,7 +129,7 @@ func (s *runScope) hadSamePath(r record.RunInfo) bool {
 	if hasResults || s.origin(r) != r.Dir {
 		return false
 	}
-	saved, _ := workload.ReadRequest(r.Path) // a later step reports the error
+	saved, _ := workload.ReadRequest(r) // a later step reports the error
 	return saved.HasOtherDir()
 }
 
@@ -187,7 +187,7 @@ func isStillThere(r record.RunInfo) bool {
 	if isDirectory(r.Header.Out) {
 		return true
 	}
-	saved, _ := workload.ReadRequest(r.Path) // without it, only the path counts
+	saved, _ := workload.ReadRequest(r) // without it, only the path counts
 	return isDirectory(r.Dir) && !saved.HasOtherDir()
 }
 

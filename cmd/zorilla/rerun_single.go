@@ -31,7 +31,7 @@ func (s *runScope) readSingle(c *cli.Context, info record.RunInfo, stderr *os.Fi
 		return workload.Request{}, notSweepError(info)
 	}
 
-	r, err := workload.ReadRequest(info.Path)
+	r, err := workload.ReadRequest(info)
 	if err != nil {
 		return r, usage("", "cannot read the command of run %s: %w", run, err)
 	}

@@ -211,9 +211,9 @@ func resolveAt(cfg Config, spec workload.FullSpec, hasData bool, data func([]*si
 // ReadTakeOver returns the request with which [Prepare] takes over a run whose launcher was killed.
 func ReadTakeOver(run record.RunInfo) (r workload.Request, err error) {
 	if record.HasWaitingSweep(run) {
-		r, err = workload.ReadSweep(run.Path)
+		r, err = workload.ReadSweep(run)
 	} else {
-		r, err = workload.ReadRequest(run.Path)
+		r, err = workload.ReadRequest(run)
 		r.Spec.Earlier = &workload.Earlier{Run: run.Header.Run, Out: run.Header.Out}
 	}
 	if err != nil {
@@ -277,7 +277,7 @@ func killedSession(cfg Config, state *record.State, name string) (runner.Config,
 	if err != nil {
 		return runner.Config{}, err
 	}
-	saved, err := workload.ReadRequest(run.Path)
+	saved, err := workload.ReadRequest(run)
 	if err != nil {
 		return runner.Config{}, err
 	}

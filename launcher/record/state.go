@@ -330,6 +330,10 @@ type RunInfo struct {
 	Path    string // the run's state directory
 	Running bool   // the run's launcher is alive, or may be alive on another machine
 
+	// Archived is set if the state directory does not know the run, so that it was read from the record in its output
+	// directory. Anybody may have written that. Path then does not exist, and Out and Dir are the present paths.
+	Archived bool
+
 	// Until is set if the launcher runs on another machine, where only its last heartbeat is known. At
 	// that time the launcher is presumed dead, and the leases of all its resources have expired.
 	Until  time.Time

@@ -25,8 +25,8 @@ type Tail struct {
 	Damaged int   // number of lines that were skipped because they could not be decoded
 }
 
-// NewTail returns a Tail at the first event of the run with the given state directory.
-func NewTail(dir string) *Tail { return &Tail{path: filepath.Join(dir, eventsName)} }
+// Tail returns a Tail at the first event of the run.
+func (r RunInfo) Tail() *Tail { return &Tail{path: filepath.Join(r.Path, eventsName)} }
 
 // Read calls take with the next events, which come from about 2 MiB of the file. It reports whether the file
 // may have more. An incomplete last line is left for a later call.
@@ -67,10 +67,10 @@ func (t *Tail) Read(take func(Event)) (more bool, err error) {
 // A Stamp identifies the state of a run's record. It changes when an event or a resource is recorded.
 type Stamp struct{ events, ledger int64 }
 
-// StampOf returns the current stamp of the run with the given state directory. It reads no file.
-func StampOf(dir string) Stamp {
+// Stamp returns the current stamp of the run. It reads no file.
+func (r RunInfo) Stamp() Stamp {
 	size := func(name string) int64 {
-		info, err := os.Stat(filepath.Join(dir, name))
+		info, err := os.Stat(filepath.Join(r.Path, name))
 		if err != nil {
 			return -1
 		}

@@ -136,7 +136,7 @@ func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) 
 		return false, err
 	}
 
-	if request, err := workload.ReadSweep(run.Path); err == nil {
+	if request, err := workload.ReadSweep(run); err == nil {
 		out, err := record.OpenOut(r.Out, r.Umask) // locks the output directory against other runs
 		if err != nil {
 			return false, err

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -105,7 +106,7 @@ func TestRerunWithChangedImage(t *testing.T) {
 	if err := job.SaveRequest(state, "run", t.TempDir()); err != nil {
 		t.Fatal(err)
 	}
-	saved, err := workload.ReadSweep(state)
+	saved, err := workload.ReadSweep(record.RunInfo{Path: state})
 	if err != nil {
 		t.Fatal(err)
 	}

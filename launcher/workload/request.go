@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -75,10 +76,10 @@ func (j *Job) SaveRequest(stateDir, run, out string) error {
 	return r.Save(stateDir)
 }
 
-// ReadRequest returns the request in a state directory. An unknown field is an error, because the job would
+// ReadRequest returns the saved request of a run. An unknown field is an error, because the job would
 // otherwise run without an option that another version of Zorilla has saved.
-func ReadRequest(stateDir string) (Request, error) {
-	path := filepath.Join(stateDir, requestFile)
+func ReadRequest(run record.RunInfo) (Request, error) {
+	path := filepath.Join(run.Path, requestFile)
 	info, err := os.Stat(path)
 	if err != nil {
 		return Request{}, err
@@ -93,21 +94,20 @@ func ReadRequest(stateDir string) (Request, error) {
 	return format.UnmarshalJSON[Request](data, true)
 }
 
-// ReadSweep returns the request that runs the unfinished tasks of the sweep in a state directory.
+// ReadSweep returns the request that runs the unfinished tasks of a sweep.
 // Its Spec has Earlier set.
-func ReadSweep(stateDir string) (Request, error) {
-	run := filepath.Base(stateDir)
-	r, err := ReadRequest(stateDir)
+func ReadSweep(run record.RunInfo) (Request, error) {
+	r, err := ReadRequest(run)
 	earlier := r.Spec.Earlier
 	hasSweep := earlier != nil && earlier.Sweep != nil
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && !hasSweep) {
-		return Request{}, fmt.Errorf("run %s: %w", run, ErrNoSweep)
+		return Request{}, fmt.Errorf("run %s: %w", run.Run, ErrNoSweep)
 	}
 	if err == nil {
 		err = earlier.Sweep.Check()
 	}
 	if err != nil {
-		return Request{}, fmt.Errorf("read the saved sweep of run %s: %w", run, err)
+		return Request{}, fmt.Errorf("read the saved sweep of run %s: %w", run.Run, err)
 	}
 	return r, nil
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/filltest"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
@@ -21,7 +22,7 @@ func TestSavedSweepHasWholeRequest(t *testing.T) {
 	if err := job.SaveRequest(dir, "run", "out"); err != nil {
 		t.Fatal(err)
 	}
-	got, err := workload.ReadSweep(dir)
+	got, err := workload.ReadSweep(record.RunInfo{Path: dir})
 	if err != nil {
 		t.Fatal(err)
 	}

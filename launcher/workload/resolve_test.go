@@ -16,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/internal/controltest"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
@@ -147,7 +148,7 @@ func TestRequestIsExact(t *testing.T) {
 	if err := want.Save(dir); err != nil {
 		t.Fatal(err)
 	}
-	got, err := workload.ReadRequest(dir)
+	got, err := workload.ReadRequest(record.RunInfo{Path: dir})
 	if d := cmp.Diff(want, got); err != nil || d != "" {
 		t.Errorf("ReadRequest: %v (-want +got):\n%s", err, d)
 	}
@@ -176,7 +177,7 @@ func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 	if err := errors.Join(first.SaveRequest(state, "run", "/out"), os.Remove(filepath.Join(dir, "data", "a.csv"))); err != nil {
 		t.Fatal(err)
 	}
-	saved, err := workload.ReadSweep(state)
+	saved, err := workload.ReadSweep(record.RunInfo{Path: state})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +216,7 @@ func TestSecretsAreNotSaved(t *testing.T) {
 	if err != nil || bytes.Contains(data, []byte("secret")) {
 		t.Errorf("spec.json = %s, %v; want no secrets in it", data, err)
 	}
-	if _, err := workload.ReadSweep(state); !errors.Is(err, workload.ErrNoSweep) {
+	if _, err := workload.ReadSweep(record.RunInfo{Path: state}); !errors.Is(err, workload.ErrNoSweep) {
 		t.Errorf("ReadSweep: %v, want ErrNoSweep", err)
 	}
 }

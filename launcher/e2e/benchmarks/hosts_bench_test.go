@@ -241,7 +241,7 @@ func (s *hostsSession) join() {
 	must(s.b, err)
 	s.record, err = state.RunPath(names[0])
 	must(s.b, err)
-	tail := record.NewTail(s.record)
+	tail := record.RunInfo{Path: s.record}.Tail()
 	joined := 0
 	e2e.Eventually(s.b, "all pilots have joined", hostsTimeout, func() bool {
 		_, err := tail.Read(func(e record.Event) {

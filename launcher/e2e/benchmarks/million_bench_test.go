@@ -244,7 +244,7 @@ func (s *longSweep) checkEvents() {
 			results = fmt.Appendln(results, t.Result)
 		}
 	}
-	for tail, more := record.NewTail(dirs[0]), true; more; {
+	for tail, more := (record.RunInfo{Path: dirs[0]}).Tail(), true; more; {
 		var err error
 		if more, err = tail.Read(add); err != nil {
 			s.b.Fatal(err)

@@ -495,7 +495,7 @@ func (p *Process) cleanupOptions(o cleanup.Options) cleanup.Options {
 // Rerun runs "zorilla rerun" for a sweep that has ended, and returns at once.
 func (l *Launch) Rerun() {
 	l.w.Logf("$ zorilla rerun")
-	r, err := workload.ReadSweep(l.record().Path)
+	r, err := workload.ReadSweep(l.record())
 	check(err)
 
 	r.Machines = l.w.machinesFor(l.job.Lease)

@@ -32,7 +32,7 @@ func sheetsOf(state *record.State) map[string]bool {
 	sheets := make(map[string]bool)
 	names, _ := state.Names()
 	for _, name := range names {
-		r, err := workload.ReadRequest(filepath.Join(state.RunsDir(), name))
+		r, err := workload.ReadRequest(record.RunInfo{Path: filepath.Join(state.RunsDir(), name)})
 		if err == nil && r.Spec.Table != "" {
 			sheets[project.Resolved(format.PathIn(r.Spec.Dir, r.Spec.Table))] = true
 		}

@@ -70,7 +70,7 @@ func (s *source) read(name string) error {
 	if err != nil {
 		return err
 	}
-	stamp := record.StampOf(path)
+	stamp := record.RunInfo{Path: path}.Stamp()
 	info, err := s.state.Run(name)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func (s *source) refresh(ctx context.Context) error {
 			return nil
 		}
 	}
-	if !s.info.Running && s.stamp == record.StampOf(s.info.Path) {
+	if !s.info.Running && s.stamp == s.info.Stamp() {
 		return nil
 	}
 	return s.read(s.info.Header.Run)

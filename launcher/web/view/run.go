@@ -66,7 +66,7 @@ func Open(state *record.State, name string) (*Run, error) {
 func (r *Run) reset(s *source) {
 	*r = Run{
 		source:   s,
-		tail:     record.NewTail(s.info.Path),
+		tail:     s.info.Tail(),
 		table:    newTable(new(tasks.Sweep)),
 		packed:   results.NewPacked(s.info.Out),
 		compared: make(map[string]bool),
@@ -239,7 +239,7 @@ func (r *Run) start(d record.RunStarted) {
 		}
 	case d.Sweep != nil:
 		var request workload.Request
-		request, r.tableErr = workload.ReadSweep(r.info.Path)
+		request, r.tableErr = workload.ReadSweep(r.info)
 		if r.tableErr == nil {
 			r.table = newTable(request.Spec.Earlier.Sweep)
 		}
