@@ -5,23 +5,28 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
-// A boundFlag is a flag with the function that stores its value.
+// A boundFlag is a flag with the functions that store its value in a field, and read it from there.
 type boundFlag struct {
 	cli.Flag
 	store func(*cli.Context) error
+	// load returns the values that the flag needs to give the field its content. There are none for the default.
+	load func() []string
 }
 
 func (f boundFlag) name() string { return f.Names()[0] }
@@ -41,6 +46,28 @@ func (flags boundFlags) apply(c *cli.Context) error {
 		}
 	}
 	return nil
+}
+
+// arguments is the inverse of apply. It returns the flags that give the bound fields their contents.
+func (flags boundFlags) arguments() (args []string) {
+	for _, f := range flags {
+		_, isBool := f.Flag.(*cli.BoolFlag)
+		for _, value := range f.load() {
+			args = append(args, "--"+f.name())
+			if !isBool {
+				args = append(args, value)
+			}
+		}
+	}
+	return args
+}
+
+// valueIf returns a list with the value if it is set, and otherwise nil.
+func valueIf(isSet bool, value string) []string {
+	if !isSet {
+		return nil
+	}
+	return []string{value}
 }
 
 // definitions returns the flags for a [cli.Command].
@@ -66,14 +93,14 @@ func bindBool(field *bool, f *cli.BoolFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) error {
 		*field = c.Bool(f.Name)
 		return nil
-	}}
+	}, func() []string { return valueIf(*field, "true") }}
 }
 
 func bindString[T ~string](field *T, f *cli.StringFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) error {
 		*field = T(c.String(f.Name))
 		return nil
-	}}
+	}, func() []string { return valueIf(*field != "" && string(*field) != f.Value, string(*field)) }}
 }
 
 // bindName binds a flag whose value is a name or a path, and cannot be empty.
@@ -86,14 +113,14 @@ func notEmpty(f boundFlag) boundFlag {
 			return hint.Errorf(fmt.Errorf("--%s has no value", f.name()), "check whether a shell variable in your command is empty")
 		}
 		return f.store(c)
-	}}
+	}, f.load}
 }
 
 func bindList(field *[]string, f *cli.StringSliceFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) error {
 		*field = slices.Concat(*field, c.StringSlice(f.Name))
 		return nil
-	}}
+	}, func() []string { return *field }}
 }
 
 // bindSettings binds --set, a list of KEY=VALUE settings for sites. In "zorilla rerun" they replace the
@@ -102,7 +129,7 @@ func bindSettings(field *[]string, f *cli.StringSliceFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) error {
 		*field = sites.Override(*field, c.StringSlice(f.Name))
 		return nil
-	}}
+	}, func() []string { return *field }}
 }
 
 // bindInt binds an integer flag to field, and validates the value with check.
@@ -110,7 +137,7 @@ func bindInt(field *int, check func(int) error, f *cli.IntFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) error {
 		*field = c.Int(f.Name)
 		return check(*field)
-	}}
+	}, func() []string { return valueIf(*field > 0 && *field != f.Value, strconv.Itoa(*field)) }}
 }
 
 // bindIntOrNone is like bindInt, but stores an explicit 0 as [workload.None].
@@ -119,7 +146,7 @@ func bindIntOrNone(field *int, check func(int) error, f *cli.IntFlag) boundFlag 
 		n := c.Int(f.Name)
 		*field = cmp.Or(n, workload.None)
 		return check(n)
-	}}
+	}, func() []string { return valueIf(*field != 0, strconv.Itoa(max(0, *field))) }}
 }
 
 func bindParsed[T any](field *T, parse func(string) (T, error), f *cli.StringFlag) boundFlag {
@@ -128,7 +155,32 @@ func bindParsed[T any](field *T, parse func(string) (T, error), f *cli.StringFla
 			return fmt.Errorf("--%s: %w", f.Name, err)
 		}
 		return nil
-	}}
+	}, func() []string { return unparse(*field) }}
+}
+
+// unparse returns the values of a flag of [bindParsed] whose field has the given content. A number is a size.
+func unparse(field any) []string {
+	switch value := field.(type) {
+	case time.Duration:
+		if value%time.Second != 0 {
+			return []string{value.String()}
+		}
+		return valueIf(value != 0, format.FormatDuration(value))
+	case int64:
+		return valueIf(value != 0, bytesize.FormatExact(value))
+	case iaas.Money:
+		return valueIf(value != 0, strconv.FormatFloat(value.Dollars(), 'f', -1, 64))
+	case []string:
+		return value
+	}
+	panic(fmt.Sprintf("a flag has a value of the unknown type %T", field))
+}
+
+// bindRate binds a flag whose value is a bandwidth.
+func bindRate(field *int64, f *cli.StringFlag) boundFlag {
+	bound := bindParsed(field, policy.ParseRate, f)
+	bound.load = func() []string { return valueIf(*field != 0, bytesize.FormatExact(*field)+"/s") }
+	return bound
 }
 
 // bindMemory binds a flag whose value is a size or a range of sizes.
@@ -138,6 +190,12 @@ func bindMemory(s *workload.FullSpec, f *cli.StringFlag) boundFlag {
 			return fmt.Errorf("--%s: %w", f.Name, err)
 		}
 		return nil
+	}, func() []string {
+		text := bytesize.FormatExact(s.Memory)
+		if s.MaxMemory > 0 {
+			text += ".." + bytesize.FormatExact(s.MaxMemory)
+		}
+		return valueIf(s.Memory > 0, text)
 	}}
 }
 
@@ -152,6 +210,11 @@ func bindPorts(field *[]uint16, f *cli.StringSliceFlag) boundFlag {
 			*field = append(*field, port)
 		}
 		return workload.CheckReversePorts(*field)
+	}, func() (values []string) {
+		for _, port := range *field {
+			values = append(values, strconv.Itoa(int(port)))
+		}
+		return values
 	}}
 }
 
@@ -166,6 +229,11 @@ func bindInputs(s *workload.FullSpec, f *cli.StringSliceFlag) boundFlag {
 			s.Inputs = append(s.Inputs, in)
 		}
 		return nil
+	}, func() (values []string) {
+		for _, in := range s.Inputs {
+			values = append(values, in.FlagValue())
+		}
+		return values
 	}}
 }
 

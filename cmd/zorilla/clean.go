@@ -329,7 +329,7 @@ func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *termina
 		command := "-"
 		if own := runsIn(o, runs); len(own) > 0 {
 			state = own[len(own)-1].StateText()
-			command = commandText(own[0].Header.Command)
+			command = commandText(own[len(own)-1].PresentCommand())
 		} else if o.Report != nil {
 			state = record.OutcomeText(o.Report.Outcome, false)
 			command = commandText(o.Report.Command)

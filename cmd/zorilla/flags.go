@@ -13,7 +13,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
-	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
 // The headings under which --help groups the flags.
@@ -41,7 +40,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindBool(&m.New, &cli.BoolFlag{Name: "new", Category: groupSites, Usage: "get new machines even if a session is up"}),
 		notEmpty(bindParsed(&m.MaxCost, iaas.ParseMoney, &cli.StringFlag{Name: "max-cost", Category: groupSites, Usage: "allow spending up to `DOLLARS` at clouds"})),
 		bindParsed(&m.Lease, atLeast(sites.MinLease), &cli.StringFlag{Name: "lease", Category: groupSites, Usage: "continue for `TIME` while offline", DefaultText: "16h"}),
-		bindParsed(&m.UploadLimit, policy.ParseRate, &cli.StringFlag{Name: "upload-limit", Category: groupSites, Usage: "upload files at no more than `RATE`, such as 5MB/s"}),
+		bindRate(&m.UploadLimit, &cli.StringFlag{Name: "upload-limit", Category: groupSites, Usage: "upload files at no more than `RATE`, such as 5MB/s"}),
 		bindString(&m.Listen, &cli.StringFlag{Name: "listen", Category: groupSites, Usage: "let pilots connect to this machine at `HOST:PORT`"}),
 		bindName(&m.Pilot, &cli.StringFlag{Name: "pilot", Category: groupSites, Usage: "use `FILE` as the pilot binary"}),
 
@@ -63,11 +62,7 @@ func jobFlags(r *workload.Request) boundFlags {
 
 		bindInt(&s.Cores, workload.CheckCores, &cli.IntFlag{Name: "cores", Category: groupResources, Usage: "request `N` cores", DefaultText: "one slot"}),
 		bindMemory(s, &cli.StringFlag{Name: "memory", Category: groupResources, Usage: "request and enforce `SIZE`: 4GB, or a range 2GB..16GB"}),
-		gpusFlag(func(g workload.GPURequest) {
-			s.GPUs = cmp.Or(g.Count, workload.None)
-			s.PerGPU = g.PerGPU
-			s.GPUModel = g.Model
-		}),
+		gpusFlag(&s.Resources, workload.None),
 		bindParsed(&s.Disk, parseSize, &cli.StringFlag{Name: "disk", Category: groupResources, Usage: "request `SIZE` of scratch space"}),
 		bindParsed(&s.Walltime, atLeast(time.Second), &cli.StringFlag{Name: "walltime", Category: groupResources, Usage: "stop after `TIME`, such as 1h30m or 01:30:00"}),
 		bindIntOrNone(&s.Retries, workload.CheckRetries, &cli.IntFlag{Name: "retries", Category: groupResources, Usage: "restart a failed program up to `N` times"}),
@@ -104,13 +99,18 @@ func jobFlags(r *workload.Request) boundFlags {
 // parseEntrypoint parses the value of --entrypoint, which is one word, as in Docker.
 func parseEntrypoint(program string) ([]string, error) { return []string{program}, nil }
 
-// gpusFlag returns --gpus, which passes its value to store.
-func gpusFlag(store func(workload.GPURequest)) boundFlag {
+// gpusFlag returns --gpus, bound to the GPUs of r. It stores an explicit 0 as none.
+func gpusFlag(r *sites.Resources, none int) boundFlag {
 	f := &cli.StringFlag{Name: "gpus", Category: groupResources, Usage: "request `N` GPUs, such as 1, 0.25 or a100:2"}
 	return boundFlag{f, func(c *cli.Context) error {
 		request, err := workload.ParseGPUs(c.String(f.Name))
-		store(request)
+		r.GPUs = cmp.Or(request.Count, none)
+		r.PerGPU = request.PerGPU
+		r.GPUModel = request.Model
 		return err
+	}, func() []string {
+		request := workload.GPURequest{Count: max(0, r.GPUs), PerGPU: r.PerGPU, Model: r.GPUModel}
+		return valueIf(r.GPUs != 0, request.String())
 	}}
 }
 
@@ -148,11 +148,7 @@ func machineFlags(r *workload.Request) boundFlags {
 		bindParsed(&size.Walltime, atLeast(time.Second), &cli.StringFlag{Name: "walltime", Category: groupResources, Usage: "request batch jobs of `TIME`", DefaultText: "1h"}),
 		bindParsed(&m.Idle, atLeast(time.Second), &cli.StringFlag{Name: "idle", Category: groupSites, Usage: "stop a pilot after `TIME` without work", DefaultText: "10m"}),
 		bindInt(&size.Cores, workload.CheckCores, &cli.IntFlag{Name: "cores", Category: groupResources, Usage: "request `N` cores", DefaultText: "one slot"}),
-		gpusFlag(func(g workload.GPURequest) {
-			size.GPUs = g.Count
-			size.PerGPU = g.PerGPU
-			size.GPUModel = g.Model
-		}),
+		gpusFlag(&size.Resources, 0),
 		bindParsed(&size.Disk, parseSize, &cli.StringFlag{Name: "disk", Category: groupResources, Usage: "request `SIZE` of scratch space"}),
 	})
 }

@@ -28,7 +28,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/guest"
-	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
 const joinHelp = `Lends this machine to the session of the person who ran "zorilla invite". Their jobs run in
@@ -61,7 +60,7 @@ func joinCommand(stdout, stderr *os.File) *cli.Command {
 		bindInt(&l.GPUs, workload.CheckGPUs, &cli.IntFlag{Name: "gpus", Usage: "lend `N` GPUs", DefaultText: "none"}),
 		bindParsed(&l.Memory, parseSize, &cli.StringFlag{Name: "memory", Usage: "lend `SIZE` of memory, such as 4GB", DefaultText: "half"}),
 		bindParsed(&l.Disk, parseSize, &cli.StringFlag{Name: "disk", Usage: "lend `SIZE` of scratch space", DefaultText: "half of the free space, up to 50GB"}),
-		bindParsed(&l.Bandwidth, policy.ParseRate, &cli.StringFlag{Name: "bandwidth", Usage: "transfer at no more than `RATE`, such as 5MB/s"}),
+		bindRate(&l.Bandwidth, &cli.StringFlag{Name: "bandwidth", Usage: "transfer at no more than `RATE`, such as 5MB/s"}),
 		bindBool(&l.WhenIdle, &cli.BoolFlag{Name: "when-idle", Usage: "give way when your own programs need the processor"}),
 		bindName(&l.Scratch, &cli.StringFlag{Name: "scratch", Usage: "store the jobs' files below `DIR`", DefaultText: "$TMPDIR or /var/tmp"}),
 		bindName(&cfg.Name, &cli.StringFlag{Name: "name", Usage: "appear in the session as `NAME`", DefaultText: "USER@HOST"}),

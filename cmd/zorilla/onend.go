@@ -26,7 +26,7 @@ func bindOnEnd(field *string, f *cli.StringFlag) boundFlag {
 			return errors.New("--on-end: the command is empty")
 		}
 		return nil
-	}}
+	}, func() []string { return valueIf(*field != "", *field) }}
 }
 
 // runOnEnd runs the command of --on-end for a run that this process has ended. It returns the command's

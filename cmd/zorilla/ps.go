@@ -41,7 +41,7 @@ STATE is one of:
    on MACHINE         started on another machine with this home directory,
                       where it may still be running
 
-A sweep has one row, with its original command and the ID and state of its newest run. An
+A sweep has one row, with its present command and the ID and state of its newest run. An
 earlier run is listed only while it needs your attention.
 
 LEFTOVERS counts the resources that may still be at the sites; "zorilla gc" removes them. A run
@@ -169,7 +169,7 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 		State:     record.RunState(cmp.Or(string(r.Status.Outcome), string(record.RunDead))),
 		StateText: r.StateText(),
 		Started:   r.Header.Time.UTC(),
-		Command:   notNull(r.Original().Command),
+		Command:   notNull(r.PresentCommand()),
 		Resumable: r.Name == "" && record.Resumable(r),
 		continues: r.Name == "" && record.Resumable(r) && !record.AwaitsDownload(r),
 		Elsewhere: otherMachineOf(r),

@@ -2,6 +2,7 @@ package main
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -11,7 +12,7 @@ import (
 )
 
 // noteRerunFlags makes the rerun of a sweep report the flags of earlier reruns that still apply, and saves its own
-// flags for the next one. The flags of c must have been applied to r.
+// flags for the next one. It also sets the sweep's present command. The flags of c must have been applied to r.
 func noteRerunFlags(c *cli.Context, r *workload.Request) {
 	if r.Spec.Earlier == nil {
 		return
@@ -35,6 +36,22 @@ func noteRerunFlags(c *cli.Context, r *workload.Request) {
 
 	r.Spec.Earlier.Inherited = shellquote.JoinReadable(slices.Concat(inherited...))
 	r.Spec.RerunFlags = slices.Concat(inherited, given)
+	r.Spec.Earlier.SweepCommand = runCommandOf(*r)
+}
+
+// runCommandOf returns the command line of "zorilla run" that makes a request, without secrets. It omits the flags
+// that only present the run.
+func runCommandOf(r workload.Request) []string {
+	if r.Spec.Jobs == workload.None { // only a rerun accepts -j 0
+		r.Spec.Jobs = 0
+	}
+	flags := jobFlags(&r).without(onEndFlag).arguments()
+	if len(r.Spec.Command) > 0 && strings.HasPrefix(r.Spec.Command[0], "-") {
+		flags = append(flags, "--")
+	}
+
+	launcher := record.PublicCommand(append([]string{"zorilla", "run"}, flags...))
+	return record.ShortCommand(append(launcher, record.PublicCommand(r.Spec.Command)...))
 }
 
 // typedFlags returns the words of each use of a flag, without secrets. It omits a flag that is turned off.

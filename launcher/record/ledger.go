@@ -113,6 +113,7 @@ type Header struct {
 
 	// First is the run that began the sweep, if this run is a rerun.
 	First *FirstRun `json:"first,omitempty"`
+	Labels
 
 	// MachineID is the machine that the launcher runs on. If a ledger has none, it is taken to be this machine.
 	// Lease is how many seconds the remote resources survive without the launcher, as the maximum over all

@@ -43,6 +43,7 @@ type Provenance struct {
 	Command    []string   `json:"command"`
 	Reruns     [][]string `json:"reruns,omitempty"`
 	EarlierRun string     `json:"earlier_run,omitempty"`
+	Labels
 
 	Sources
 	PackageSources []string         `json:"package_sources,omitempty"` // such as "uv.lock"

@@ -19,6 +19,23 @@ func (h Header) Original() FirstRun {
 	return FirstRun{Run: h.Run, Command: h.Command}
 }
 
+// Labels are the facts about a run that lists of runs need, and that both its [Header] and its [Provenance] have.
+type Labels struct {
+	// SweepCommand is set in a rerun. It is the command line of "zorilla run" for the sweep as this run has made it.
+	SweepCommand []string `json:"sweep_command,omitempty"`
+	// NameFromScript is set if a job script has chosen the run's name, and not the user.
+	NameFromScript bool `json:"name_from_script,omitempty"`
+}
+
+// PresentCommand returns the command line that starts the run's job anew. For a rerun, it has the flags and the values
+// of the reruns. If a rerun has not recorded those, it is the command line of the first run.
+func (h Header) PresentCommand() []string {
+	if h.SweepCommand != nil {
+		return h.SweepCommand
+	}
+	return h.Original().Command
+}
+
 // FirstRunOf returns [Header.First] for a run that continues an earlier one. It returns nil if earlier is empty, or if
 // that run's ledger cannot be read.
 func (s *State) FirstRunOf(earlier string) *FirstRun {

@@ -67,7 +67,7 @@ func (s *dedicatedSession) plan(j *jobRun) ([]record.Noted, error) {
 }
 
 func (s *dedicatedSession) openRecord(j *jobRun) (err error) {
-	begun := record.Header{Run: j.name, RunName: j.job.RunName, Time: j.began, Out: j.out.Path}
+	begun := record.Header{Run: j.name, RunName: j.job.RunName, Labels: j.job.Labels(), Time: j.began, Out: j.out.Path}
 	s.record, err = createRecord(j.cfg, begun, j.job.EarlierRun, j.opts.Events)
 	if err != nil {
 		return err

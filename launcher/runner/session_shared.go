@@ -143,6 +143,7 @@ func (r *Runner) createJobRecord(j *jobRun) (err error) {
 		begun.Run = j.name
 		begun.Name = ""
 		begun.RunName = j.job.RunName
+		begun.Labels = j.job.Labels()
 		begun.Time = j.began
 		begun.Command = j.job.CommandLine
 		begun.First = r.state.FirstRunOf(j.job.EarlierRun)

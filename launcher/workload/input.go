@@ -53,6 +53,17 @@ func (in Input) String() string {
 	return src + ":" + in.Dst
 }
 
+// FlagValue returns the value of --input that [ParseInput] reads as in.
+func (in Input) FlagValue() string {
+	if in.SHA256 != "" {
+		in.Src += "#sha256=" + in.SHA256
+	}
+	if in.ReadOnly && in.Site == "" {
+		return in.String() + ":ro"
+	}
+	return in.String()
+}
+
 // ParseInput parses a value of --input: SRC[:DST][:ro], where SRC may be SITE:/PATH or
 // URL#sha256=DIGEST. A colon may also be part of a file name, so the result depends on the files in
 // directory dir.

@@ -7,6 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
@@ -178,10 +179,20 @@ type Job struct {
 	// still written to the output directory.
 	HideTaskOutput bool
 
+	// SweepCommand is set in a rerun. It is the command line of "zorilla run" for the sweep as it is now, without secrets.
+	SweepCommand []string
+	// NameFromScript is set if a job script has chosen RunName, and not the user.
+	NameFromScript bool
+
 	RunName     string   // see [Spec].Name
 	CommandLine []string // the command line that ps and the report show
 	Remarks     []string // informational messages, printed when the job starts
 	Warnings    []string // warnings, printed when the job starts
+}
+
+// Labels returns what lists of runs need to know about the job.
+func (j *Job) Labels() record.Labels {
+	return record.Labels{SweepCommand: j.SweepCommand, NameFromScript: j.NameFromScript}
 }
 
 // Needs returns the description of the job from which the size of its pilots is chosen.

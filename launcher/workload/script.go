@@ -136,6 +136,7 @@ func (r *resolver) applyScript() (err error) {
 	}
 	if CheckName(s.Name) == nil {
 		j.RunName = cmp.Or(spec.Name, s.Name)
+		j.NameFromScript = spec.Name == ""
 	}
 	s.Name = jobName(cmp.Or(spec.Name, s.Name, filepath.Base(s.file)))
 	s.SubmitHost, _ = os.Hostname()

@@ -189,6 +189,8 @@ type Earlier struct {
 	Given tasks.Flags `json:"given,omitzero"`
 	// Inherited lists the flags of earlier reruns that apply to this one, as they would be typed.
 	Inherited string `json:"inherited,omitempty"`
+	// SweepCommand is [Job].SweepCommand.
+	SweepCommand []string `json:"sweep_command,omitempty"`
 	// Same gives the tasks the files that the earlier run had, not the current ones. It adds no tasks.
 	Same bool `json:"same,omitempty"`
 	// InCopy is [Job].InCopy.

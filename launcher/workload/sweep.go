@@ -116,6 +116,7 @@ func (j *Job) continueSweep(spec *FullSpec) {
 		sweep.MaxConcurrent = max(spec.Jobs, 0)
 	}
 	j.Conflicts = earlier.Conflicts
+	j.SweepCommand = earlier.SweepCommand
 	j.Sweep = &sweep
 	j.Lists = earlier.Lists
 	j.Withdrawn = earlier.Withdrawn

@@ -64,6 +64,18 @@ func FormatCoarse(n int64) string {
 // "1.02 GB". It is for sizes that are compared with a limit.
 func FormatPrecise(n int64) string { return trimmed(n, 1000, 2, "bytes", "kB", "MB", "GB") }
 
+// FormatExact returns the shortest text that [Parse] reads as exactly n, such as "4GB" or "512MiB".
+func FormatExact(n int64) string {
+	best := fmt.Sprintf("%dB", n)
+	for _, unit := range []string{"TB", "GB", "MB", "kB", "TiB", "GiB", "MiB", "KiB"} {
+		size := int64(units[unit])
+		if text := fmt.Sprint(n/size) + unit; n%size == 0 && len(text) < len(best) {
+			best = text
+		}
+	}
+	return best
+}
+
 // FormatBinary returns a size as batch schedulers write it: in powers of 1024, but with the
 // decimal names of the units. For example, 4000 MiB are "3.9 GB".
 func FormatBinary(n int64) string { return trimmed(n, 1024, 1, "bytes", "KB", "MB", "GB", "TB") }

@@ -70,6 +70,7 @@ func Begin(ctx context.Context, cfg Config) *Recorder {
 	}
 
 	r.all = record.Provenance{V: 1, Run: cfg.Run, Name: job.RunName, Started: cfg.Began.UTC(), Version: cfg.Version, Dir: dir, Command: cfg.Command}
+	r.all.Labels = job.Labels()
 	r.sources = &r.all.Sources
 	for _, layer := range job.Packages {
 		if !layer.IsFallback() {

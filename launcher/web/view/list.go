@@ -31,7 +31,7 @@ type Summary struct {
 	Name      string          `json:"name,omitempty"`     // name of the session, if the run is a session
 	Session   string          `json:"session,omitempty"`  // the run of the session that this job runs in
 	App       string          `json:"app"`                // name of the job or its program
-	Command   string          `json:"command"`            // for a rerun, that of the sweep's first run
+	Command   string          `json:"command"`            // see [record.Header.PresentCommand]
 	State     record.RunState `json:"state"`
 	StateText string          `json:"state_text"` // the state as zorilla ps shows it
 	Started   time.Time       `json:"started"`
@@ -108,7 +108,7 @@ func summaryOf(info record.RunInfo) Summary {
 		Name:      info.Name,
 		Session:   info.Session,
 		App:       format.Shortened(status.App, maxText),
-		Command:   format.Shortened(cmp.Or(shellquote.JoinReadable(info.Original().Command), status.App), maxMessage),
+		Command:   format.Shortened(cmp.Or(shellquote.JoinReadable(info.PresentCommand()), status.App), maxMessage),
 		State:     record.RunDead,
 		StateText: info.StateText(),
 		Started:   info.Time,
