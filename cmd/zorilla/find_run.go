@@ -98,6 +98,7 @@ func runsUsing(dir string, all []record.RunInfo) []record.RunInfo {
 // results of other runs to that path.
 func mayHaveResults(r record.RunInfo) bool {
 	records, _ := os.ReadDir(filepath.Join(r.Header.Out, record.RecordsDir)) // a run that failed early has none
+	records = slices.DeleteFunc(records, func(e os.DirEntry) bool { return !e.IsDir() })
 	return len(records) == 0 || record.HasRun(r.Header.Out, r.Header.Run)
 }
 

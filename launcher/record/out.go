@@ -16,6 +16,7 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/record/migrate"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -113,7 +114,7 @@ const ReplacedDir = "replaced"
 
 // OpenOut opens the existing output directory of a sweep, for a run that executes the remaining tasks.
 func OpenOut(path string, umask disk.Umask) (*Out, error) {
-	if _, err := os.Stat(filepath.Join(path, tasks.TableName)); err != nil {
+	if _, err := os.Stat(filepath.Join(path, TasksPath)); err != nil && !migrate.HasTasks(path) {
 		return nil, fmt.Errorf("the results of the sweep no longer exist: %w", err)
 	}
 	o, err := LockOut(path, umask)
@@ -121,6 +122,12 @@ func OpenOut(path string, umask disk.Umask) (*Out, error) {
 		o.becomeLast()
 	}
 	return o, err
+}
+
+// hasSweep reports whether an output directory has the state of a sweep's tasks.
+func hasSweep(path string) bool {
+	_, err := os.Lstat(filepath.Join(path, TasksPath))
+	return err == nil
 }
 
 // LockOut opens an existing output directory, and locks it against other runs.
@@ -221,7 +228,7 @@ func checkEmpty(path string) error {
 	if err != nil && err != io.EOF {
 		return err
 	}
-	hasRecords := hasOurRecords(path)
+	hasRecords := hasOurRecords(path) && !hasSweep(path)
 	names = slices.DeleteFunc(names, func(n string) bool {
 		return (n == ignoreName && hasOurIgnore(path)) || (n == RecordsDir && hasRecords)
 	})
@@ -297,6 +304,9 @@ func DiskAdvice(err error) string {
 
 // Unused reports whether nothing but the record of the run was put into the directory.
 func (o *Out) Unused() bool {
+	if hasSweep(o.Path) {
+		return false
+	}
 	d, err := o.Root.Open(".")
 	if err != nil {
 		return false

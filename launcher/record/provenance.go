@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -17,6 +18,18 @@ import (
 
 // RecordsDir is the directory in an output directory that has a subdirectory for each run that has written to it.
 const RecordsDir = "runs"
+
+// The paths in an output directory of the records that all runs of a sweep share.
+const (
+	TasksPath       = RecordsDir + "/tasks.jsonl"        // the state of each task
+	ResultFilesPath = RecordsDir + "/result-files.jsonl" // the names of each task's files
+	InPlacePath     = RecordsDir + "/in-place.json"      // the history of --out .
+)
+
+// IsSweepRecord reports whether an entry of [RecordsDir] is one of those files, and not the record of a run.
+func IsSweepRecord(name string) bool {
+	return slices.Contains([]string{TasksPath, ResultFilesPath, InPlacePath}, RecordsDir+"/"+strings.TrimSuffix(name, ".part"))
+}
 
 // The files in the record of a run. It also has copies of the run's report and receipt.
 const (
@@ -185,6 +198,9 @@ func ReadProvenance(out *os.Root, run string) (p Provenance, err error) {
 func ListProvenance(out *os.Root) (list []Provenance, err error) {
 	entries, err := fs.ReadDir(out.FS(), RecordsDir)
 	for _, entry := range entries {
+		if IsSweepRecord(entry.Name()) {
+			continue
+		}
 		p, readErr := ReadProvenance(out, entry.Name())
 		if readErr == nil {
 			list = append(list, p)

@@ -2,60 +2,107 @@ package results
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/record/migrate"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// filesName is the file in a sweep's directory that lists the result files of its tasks. A line has a task's number,
-// the run in which it ended, and the quoted names of its files. The last line of a task counts. Tasks without result
-// files have no line. The name of a file in an output directory at a site begins with a slash.
-const filesName = ".tasks.files"
+// The file [record.ResultFilesPath] lists the result files of a sweep's tasks. Its first line has the version, and each
+// further line is a [taskFiles]. The last line of a task counts. Tasks without result files have no line.
+type filesHead struct {
+	V int `json:"v"`
+}
 
-// maxFilesLine limits the bytes in a line of the file [filesName]. Further files of a task are not listed.
+// filesVersion is the present version of [record.ResultFilesPath].
+const filesVersion = 1
+
+// taskFiles lists the result files of a task. The name of a file in an output directory at a site begins with a slash.
+type taskFiles struct {
+	Task  int      `json:"task"`
+	Run   string   `json:"run"` // the run in which the task ended
+	Files []string `json:"files"`
+}
+
+// maxFilesLine limits the bytes in the names of a [taskFiles]. Further files of the task are not listed.
 const maxFilesLine = 16 << 20
 
 // ListFiles records which files the given tasks have in their directories, for [LoadedTable.Deleted]. The keys of rows
 // are the tasks' indices. AtSite has the files of each in an output directory at a site. Call it before [Dir.Set],
 // so that the record is on disk before the rows are.
 func (d *Dir) ListFiles(rows map[int]tasks.Row, atSite map[int][]string) error {
-	var lines []byte
+	lines := []byte("\n") // ends an interrupted write
 	for index, row := range rows {
-		if row.State == tasks.Done {
-			lines = d.appendFiles(lines, d.sweep.Number(index), row.Run, atSite[index])
+		if row.State != tasks.Done {
+			continue
+		}
+		number := d.sweep.Number(index)
+		if files := d.filesOf(number, atSite[index]); len(files) > 0 {
+			line, err := format.MarshalJSON(taskFiles{number, row.Run, files})
+			if err != nil {
+				return err
+			}
+			lines = append(lines, line...)
 		}
 	}
-	if len(lines) == 0 {
+	if len(lines) == 1 {
 		return nil
 	}
 
-	f, err := d.umask.OpenFile(disk.Paths{}, filepath.Join(d.path, filesName), os.O_WRONLY|os.O_APPEND, 0o666)
+	err := d.appendTo(record.ResultFilesPath, lines)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return d.writeResultFiles(fmt.Appendf(nil, `{"v":%d}%s`, filesVersion, lines))
+}
+
+func (d *Dir) writeResultFiles(text []byte) error {
+	return d.replaceRecord(record.ResultFilesPath, 0o666, func(w io.Writer) error {
+		_, err := w.Write(text)
+		return err
+	})
+}
+
+// convertResultFiles stores the list of an earlier release in the present format, if there is one.
+func (d *Dir) convertResultFiles() error {
+	text, err := migrate.ResultFiles(d.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(append(lines, '\n')) // each line also starts with a newline, which ends an interrupted write
-	return errors.Join(err, f.Close(), d.out.SyncFile(filesName))
+	return d.writeResultFiles(text)
 }
 
-// appendFiles appends the line of a task, if it has files.
-func (d *Dir) appendFiles(b []byte, number int, run string, atSite []string) []byte {
-	var names []byte
+// filesOf returns the names of a task's result files.
+func (d *Dir) filesOf(number int, atSite []string) (names []string) {
+	size := 0
+	add := func(name string) {
+		names = append(names, name)
+		size += len(name)
+	}
+
 	for _, name := range atSite {
 		name = "/" + name
 		isListable := !strings.Contains(name, "/.") && !strings.Contains(name, "/__pycache__/") // see [SiteFiles]
-		if isListable && name != "/stderr" && len(names) <= maxFilesLine {
-			names = strconv.AppendQuote(names, name)
+		if isListable && name != "/stderr" && size <= maxFilesLine {
+			add(name)
 		}
 	}
 
@@ -67,23 +114,18 @@ func (d *Dir) appendFiles(b []byte, number int, run string, atSite []string) []b
 
 		name := filepath.ToSlash(file[len(top)+1:])
 		switch {
-		case len(names) > maxFilesLine:
+		case size > maxFilesLine:
 			return fs.SkipAll
 		case e.IsDir() && e.Name() == "__pycache__":
 			return fs.SkipDir
 		case e.IsDir(), name == "stderr", name == staging.ChangesName: // these are not result files
 		case name == "stdout" && isEmpty(e): // an empty output is no result
 		default:
-			names = strconv.AppendQuote(names, name)
+			add(name)
 		}
 		return nil
 	})
-	if len(names) == 0 {
-		return b
-	}
-
-	b = strconv.AppendInt(append(b, '\n'), int64(number), 10)
-	return append(append(b, " "+run+" "...), names...)
+	return names
 }
 
 func isEmpty(e fs.DirEntry) bool {
@@ -123,13 +165,10 @@ func (t *LoadedTable) Deleted(dir string, moved map[string]string, site SiteFile
 
 	for index, names := range files {
 		task := tasks.Name(t.sweep.Number(index))
-		for deleted[index] == "" {
-			quoted, err := strconv.QuotedPrefix(names)
-			if err != nil {
+		for _, name := range names {
+			if deleted[index] != "" {
 				break
 			}
-			names = names[len(quoted):]
-			name, _ := strconv.Unquote(quoted)
 			if strings.HasPrefix(name, "/") {
 				if file := site.missing(task + name); file != "" {
 					deleted[index] = file
@@ -205,29 +244,51 @@ func packedTasks(path string, count int) []bool {
 	return found
 }
 
-// readFiles returns the quoted names of the files of each task that is done, by index.
-func (t *LoadedTable) readFiles(dir string) (map[int]string, error) {
-	f, err := os.Open(filepath.Join(dir, filesName))
+// readFiles returns the names of the files of each task that is done, by index.
+func (t *LoadedTable) readFiles(dir string) (map[int][]string, error) {
+	text, err := openResultFiles(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	defer text.Close()
 
-	files := make(map[int]string)
+	const maxEscaped = 8 // bytes in JSON for one of a name
+	lines := bufio.NewScanner(text)
+	lines.Buffer(nil, maxEscaped*maxFilesLine)
+	lines.Scan()
+	file := filepath.Join(dir, record.ResultFilesPath)
+	switch head, _ := format.UnmarshalJSON[filesHead](lines.Bytes(), false); {
+	case head.V > filesVersion:
+		return nil, hint.Errorf(fmt.Errorf("a later version of zorilla wrote %s, in format %d", file, head.V), "upgrade zorilla")
+	case head.V != filesVersion:
+		return nil, hint.Errorf(fmt.Errorf("the first line of %s is damaged", file), "delete the file; a rerun then no longer notices deleted result files")
+	}
+
+	files := make(map[int][]string)
 	indexOf := t.sweep.Indexer()
-	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, 2*maxFilesLine)
 	for lines.Scan() {
-		digits, rest, _ := strings.Cut(lines.Text(), " ")
-		run, names, _ := strings.Cut(rest, " ")
-		number, err := strconv.Atoi(digits)
-		index := indexOf(number)
-		if err == nil && index >= 0 && t.State(index) == tasks.Done && t.Row(index).Run == run {
-			files[index] = names
+		var line taskFiles
+		if len(lines.Bytes()) > 0 {
+			line, _ = format.UnmarshalJSON[taskFiles](lines.Bytes(), false) // the task of an interrupted write is not done
+		}
+		index := indexOf(line.Task)
+		isOfTask := index >= 0 && len(line.Files) > 0
+		if isOfTask && t.State(index) == tasks.Done && t.Row(index).Run == line.Run {
+			files[index] = line.Files
 		}
 	}
 	return files, lines.Err()
+}
+
+// openResultFiles opens the list of result files in the present format.
+func openResultFiles(dir string) (io.ReadCloser, error) {
+	f, err := openRegularIn(dir, record.ResultFilesPath)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return f, err
+	}
+	text, err := migrate.ResultFiles(dir)
+	return io.NopCloser(bytes.NewReader(text)), err
 }

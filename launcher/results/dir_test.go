@@ -76,14 +76,14 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 	write(t, d, "half")
 	d.Kill()
 	must(t, os.Rename(filepath.Join(path, "task-7"), filepath.Join(path, ".part", "old-task-7")))
-	log, err := os.OpenFile(filepath.Join(path, ".tasks.log"), os.O_APPEND|os.O_WRONLY, 0)
+	log, err := os.OpenFile(filepath.Join(path, record.TasksPath), os.O_APPEND|os.O_WRONLY, 0)
 	must(t, err)
-	_, err = log.WriteString("8,done,0,1.0")
+	_, err = log.WriteString(`{"task":8,"state":"done"}`)
 	must(t, errors.Join(err, log.Close()))
 	rows, err := results.ReadTable(path, s)
 	must(t, err)
 	if got, want := rows.Row(1), d.Row(1); got != want {
-		t.Errorf("ReadTable returned %+v for a row in the log, want %+v", got, want)
+		t.Errorf("ReadTable returned %+v for a row that is not in the table, want %+v", got, want)
 	}
 
 	d, err = results.Open(&record.Out{Path: path}, s)
@@ -108,7 +108,7 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 	}
 	list, err := os.ReadDir(path)
 	must(t, err)
-	if len(list) != 3 { // task-6 task-7 tasks.csv
+	if len(list) != 4 { // runs task-6 task-7 tasks.csv
 		t.Errorf("the directory has %v", list)
 	}
 }
@@ -252,33 +252,7 @@ func TestLongResults(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		saved.Close() // some file systems list a removed file until it is closed
 	}
-	if files, _ := os.ReadDir(path); len(files) != 1 {
-		t.Errorf("the directory has %v, want only the table", files)
-	}
-}
-
-// A directory in the place of tasks.csv prevents its replacement, as a program on Windows does that has it open.
-func TestTableCannotBeReplaced(t *testing.T) {
-	path := t.TempDir()
-	s := sweepOf(t, "1-1")
-	table := filepath.Join(path, tasks.TableName)
-	beside := filepath.Join(path, results.NewTableName)
-	d, err := results.Open(&record.Out{Path: path}, s)
-	must(t, err)
-	must(t, errors.Join(os.Rename(table, table+".old"), os.Mkdir(table, 0o700)))
-
-	must(t, d.Set(map[int]tasks.Row{0: {State: tasks.Done, Result: "answer"}}))
-	if _, ok := errors.AsType[*results.StaleTableError](d.Close()); !ok {
-		t.Error("Close did not report the stale table")
-	}
-	complete, err := os.ReadFile(beside)
-	must(t, errors.Join(err, os.Remove(table), os.Rename(table+".old", table)))
-
-	d, err = results.Open(&record.Out{Path: path}, s)
-	must(t, err)
-	must(t, d.Close())
-	got, _ := os.ReadFile(table)
-	if _, err := os.Stat(beside); err == nil || !strings.Contains(string(got), "answer") || string(got) != string(complete) {
-		t.Errorf("the tables are %q and %q (%v); want the row in both, and the second one removed", got, complete, err)
+	if files, _ := os.ReadDir(path); len(files) != 2 {
+		t.Errorf("the directory has %v, want only the table and the records", files)
 	}
 }

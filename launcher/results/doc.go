@@ -40,11 +40,13 @@
 //	DIR/task-17/stdout     the output of task 17, byte for byte
 //	DIR/task-17/stderr
 //	DIR/task-17/...        the files that it created or changed
-//	DIR/tasks.csv          the state of each task
+//	DIR/tasks.csv          an export of the state, which is never read
 //	DIR/outputs            with --pack-logs, the short stdout and stderr of all tasks
 //	DIR/replaced/task-3    the results for a row that the sheet no longer has
-//	DIR/.tasks.files       the names of each task's files, by which a rerun notices that some were deleted
+//
+//	DIR/runs/tasks.jsonl         the state of each task
+//	DIR/runs/result-files.jsonl  the names of each task's files, by which a rerun notices that some were deleted
 //
 // The results of a task are replaced in one step, and only when the new ones are complete. If the launcher
-// is killed, the next [Open] finds the results of every task that tasks.csv lists as done.
+// is killed, the next [Open] finds the results of every task that the state lists as done.
 package results

@@ -3,6 +3,5 @@ package results
 // Kill closes the files of d without saving anything, as the system does when a launcher is killed.
 func (d *Dir) Kill() {
 	d.table.Close()
-	d.log.Close()
 	d.outputs.Close()
 }

@@ -1,14 +1,11 @@
 package results
 
 import (
-	"encoding/csv"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -27,28 +24,15 @@ type Reader struct {
 // Read opens the results of a sweep in a directory. Its error matches [fs.ErrNotExist] if the directory
 // has none. The caller must close the Reader.
 func Read(path string) (*Reader, error) {
-	f, err := os.Open(filepath.Join(path, tasks.TableName))
+	state, err := openState(path, nil)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	defer state.Close()
 
 	r := &Reader{path: path, packed: NewPacked(path)}
-	table := csv.NewReader(f)
-	table.ReuseRecord = true
-	for {
-		fields, err := table.Read()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", f.Name(), err)
-		}
-		if n, err := strconv.Atoi(fields[0]); err == nil {
-			r.Numbers = append(r.Numbers, n)
-		} else if len(r.Numbers) > 0 {
-			return nil, fmt.Errorf("%s: invalid task number %q", f.Name(), fields[0])
-		}
+	if r.Numbers, err = tasks.ReadNumbers(state); err != nil {
+		return nil, stateError(path, err)
 	}
 
 	if err := r.packed.update(); err != nil {

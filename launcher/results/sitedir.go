@@ -315,7 +315,13 @@ func (d *SiteDir) End(ctx context.Context, out *record.Out, unfinished bool) err
 // recordFiles returns the files of a local output directory that belong in the one at a site too. The hub has no other
 // source for the stdout and stderr of workers.
 func recordFiles(out string) (list []staging.Input) {
-	names := []string{tasks.TableName, record.RecordsDir}
+	var names []string
+	if info, err := os.Lstat(filepath.Join(out, tasks.TableName)); err == nil && info.Mode().IsRegular() {
+		names = append(names, tasks.TableName)
+	}
+	if info, err := os.Lstat(filepath.Join(out, record.RecordsDir)); err == nil && info.IsDir() {
+		names = append(names, record.RecordsDir)
+	}
 	entries, _ := os.ReadDir(out) // the run reports an output directory that is gone
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), "worker-") {
@@ -324,7 +330,7 @@ func recordFiles(out string) (list []staging.Input) {
 	}
 
 	for _, name := range names {
-		list = append(list, staging.Input{Src: filepath.Join(out, name), Dst: name, Part: withoutPrivateRecords})
+		list = append(list, staging.Input{Src: filepath.Join(out, name), Dst: name, Part: onlySiteRecords})
 	}
 	return slices.DeleteFunc(list, func(in staging.Input) bool {
 		_, err := os.Lstat(in.Src)
@@ -332,13 +338,18 @@ func recordFiles(out string) (list []staging.Input) {
 	})
 }
 
-// withoutPrivateRecords omits the records that stay on this machine. A patch has the content of the user's files, and
-// a short secret in a setting can be guessed from its digest.
-func withoutPrivateRecords(name string) staging.Part {
-	for _, private := range []string{record.PatchName, record.SharedInputsName, record.AcceptedName} {
-		if strings.HasSuffix(name, private) { // the files of a take-over have a prefix
-			return staging.None
-		}
+// onlySiteRecords selects the entries of [record.RecordsDir] that are copied to a site. The others stay on this machine.
+// For example, a patch has the content of the user's files, and a short secret in a setting can be guessed from its digest.
+func onlySiteRecords(name string) staging.Part {
+	run, file, isInRun := strings.Cut(name, "/")
+	if wire.SessionID(run).Validate() != nil {
+		return staging.None
+	}
+
+	isDigests := strings.HasSuffix(file, record.DigestsName) // the files of a take-over have a prefix
+	isCopied := file == record.ProvenanceName || file == record.TaskInputsName || record.IsReport(file) || isDigests
+	if isInRun && !isCopied {
+		return staging.None
 	}
 	return staging.Whole
 }

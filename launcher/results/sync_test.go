@@ -66,7 +66,7 @@ func TestSetSyncsRows(t *testing.T) {
 	}
 }
 
-// The log keeps its rows until tasks.csv has them on the disk.
+// A failure while tasks.csv is written loses no row.
 func TestRowsSurviveFailedSave(t *testing.T) {
 	for name, save := range map[string]func(*Dir) error{"Save": (*Dir).Save, "SaveDue": (*Dir).SaveDue, "Close": (*Dir).Close} {
 		t.Run(name, func(t *testing.T) {
@@ -84,8 +84,6 @@ func TestRowsSurviveFailedSave(t *testing.T) {
 					t.Error("a table that was not synced has replaced the old one")
 				}
 
-				// At worst, a power failure keeps only the synced table, and the newest state of the log.
-				disktest.Write(t, disk.Synced(), map[string]string{logName: disktest.Read(d.path, logName)})
 				if doneIn(t, disk.Synced()) != 1 {
 					t.Error("a power failure would lose the row")
 				}
@@ -97,12 +95,11 @@ func TestRowsSurviveFailedSave(t *testing.T) {
 
 func TestFailedAppendIsReported(t *testing.T) {
 	d, _ := openOnDisk(t)
-	d.log.Close()
-	readOnly, err := os.Open(d.log.Name())
-	if err != nil {
+	state := filepath.Join(d.path, record.TasksPath)
+	readOnly, err := os.Open(d.path)
+	if err := errors.Join(err, os.Remove(state), os.Mkdir(state, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	d.log = readOnly
 	d.outputs = readOnly
 
 	if d.Set(map[int]tasks.Row{0: {State: tasks.Done}}) == nil {

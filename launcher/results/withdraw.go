@@ -23,8 +23,7 @@ func (d *Dir) Withdraw(indices []int) error {
 	if err := d.unpack(indices); err != nil {
 		return err
 	}
-	replaced := filepath.Join(d.path, record.ReplacedDir)
-	if err := d.umask.MkdirAll(disk.Paths{}, replaced, 0o777); err != nil {
+	if err := d.makeDir(record.ReplacedDir); err != nil {
 		return err
 	}
 
@@ -34,27 +33,28 @@ func (d *Dir) Withdraw(indices []int) error {
 			return err
 		}
 	}
-	return errors.Join(disk.Sync(replaced), disk.Sync(d.path))
+	return errors.Join(disk.Sync(filepath.Join(d.path, record.ReplacedDir)), disk.Sync(d.path))
 }
 
 // replacedPath returns a free path in [record.ReplacedDir], and creates that directory. A name that is taken gets a number.
 func (d *Dir) replacedPath(name string) (string, error) {
-	replaced := filepath.Join(d.path, record.ReplacedDir)
-	to := filepath.Join(replaced, name)
-	for n := 2; statIn(to, "") != nil; n++ {
-		to = filepath.Join(replaced, fmt.Sprintf("%s-%d", name, n))
+	if err := d.makeDir(record.ReplacedDir); err != nil {
+		return "", err
 	}
-	return to, d.umask.MkdirAll(disk.Paths{}, replaced, 0o777)
+
+	ext := filepath.Ext(name)
+	to := filepath.Join(d.path, record.ReplacedDir, name)
+	for n := 2; ; n++ {
+		if _, err := os.Lstat(to); err != nil {
+			return to, nil
+		}
+		to = filepath.Join(d.path, record.ReplacedDir, fmt.Sprintf("%s-%d%s", strings.TrimSuffix(name, ext), n, ext))
+	}
 }
 
-// KeepTable copies tasks.csv to [record.ReplacedDir], if it exists.
-func (d *Dir) KeepTable() error { return d.copyToReplaced(tasks.TableName) }
-
 // KeepPacked copies the file with the packed output of all tasks to [record.ReplacedDir], if it exists.
-func (d *Dir) KeepPacked() error { return d.copyToReplaced(outputsName) }
-
-func (d *Dir) copyToReplaced(name string) error {
-	from, err := os.Open(filepath.Join(d.path, name))
+func (d *Dir) KeepPacked() error {
+	from, err := openRegularIn(d.path, outputsName)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (d *Dir) copyToReplaced(name string) error {
 	}
 	defer from.Close()
 
-	path, err := d.replacedPath(name)
+	path, err := d.replacedPath(outputsName)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (d *Dir) SetAside(index int) error {
 		dir = filepath.Join(d.path, name)
 	}
 
-	hasFailed := d.table.Row(index).Exit != 0 // the user may have changed the state, to have the task repeated
+	hasFailed := d.table.Row(index).Exit != 0
 	isWorthKeeping := func(e fs.DirEntry) bool {
 		isOutput := e.Name() == "stdout" || e.Name() == "stderr"
 		return !isOutput || (!hasFailed && !isEmpty(e))

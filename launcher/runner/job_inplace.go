@@ -147,8 +147,15 @@ func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) 
 		if err != nil {
 			return false, err
 		}
-		if err := dir.Close(); err != nil || len(dir.Missing()) > 0 {
+		err = dir.Close()
+		for _, text := range dir.TakeNotes() {
+			report(inplace.Line{Text: text})
+		}
+		if err != nil && !results.IsStale(err) {
 			return false, err
+		}
+		if len(dir.Missing()) > 0 {
+			return false, nil
 		}
 		r.Unsuccessful = dir.Unsuccessful()
 		if dir.Count(tasks.Skipped) == 0 { // a skipped task may still continue from its checkpoint

@@ -52,7 +52,9 @@ func (r *Runner) newSiteOut(j *jobRun, holders results.Holders) *siteOut {
 		runs = append(runs, job.EarlierRun)
 		earlier, _ := os.ReadDir(filepath.Join(j.out.Path, record.RecordsDir)) // EarlierRun usually suffices
 		for _, e := range earlier[:min(len(earlier), wire.MaxOutRuns-len(runs))] {
-			runs = append(runs, e.Name())
+			if e.IsDir() {
+				runs = append(runs, e.Name())
+			}
 		}
 	}
 

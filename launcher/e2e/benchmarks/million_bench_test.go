@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/csv"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -281,14 +282,19 @@ func (s *longSweep) checkTable() (table []byte, echo [10]float64) {
 	return table, echo
 }
 
-// rerunLastTask removes the last row of the table, and times the rerun of that task. The first figure is
+// rerunLastTask stores the last task as waiting, and times the rerun of that task. The first figure is
 // the time until rerun prints its task count. The second includes the login, the task and the cleanup.
 func (s *longSweep) rerunLastTask() {
-	table, _ := s.checkTable()
-	table = table[:bytes.LastIndexByte(table[:len(table)-1], '\n')+1]
-	if err := os.WriteFile(filepath.Join(s.out, tasks.TableName), table, 0o644); err != nil {
+	s.checkTable()
+	state, err := os.OpenFile(filepath.Join(s.out, record.TasksPath), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
 		s.b.Fatal(err)
 	}
+	_, err = fmt.Fprintf(state, `{"task":%d,"state":"waiting"}`+"\n", s.tasks)
+	if err := errors.Join(err, state.Close()); err != nil {
+		s.b.Fatal(err)
+	}
+
 	start := time.Now()
 	var ran []int
 	for line := range bytes.Lines(s.measure("rerun", "rerun", "--json")) {

@@ -1,16 +1,15 @@
 package world
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -263,10 +262,18 @@ func (u *user) resume(afterGC bool) {
 	}
 }
 
-// hasTasksLeft reports whether the sweep's table has a task that is not done.
+// hasTasksLeft reports whether the sweep has a task that is not done, or no readable state.
 func (l *Launch) hasTasksLeft() bool {
-	table, _ := os.ReadFile(filepath.Join(l.record().Header.Out, tasks.TableName)) // without a table, all tasks are left
-	return bytes.Count(table, []byte(","+string(tasks.Done)+",")) < l.job.Tasks
+	request, err := workload.ReadSweep(l.record())
+	if err != nil {
+		return true
+	}
+	table, err := results.ReadTable(l.record().Header.Out, request.Spec.Earlier.Sweep)
+	if err != nil {
+		return true
+	}
+	defer table.Close()
+	return table.Count(tasks.Done) < l.job.Tasks
 }
 
 func (u *user) endSession() {

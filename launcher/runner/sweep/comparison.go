@@ -52,10 +52,11 @@ const unknownInputs = "(no record)"
 
 // mark returns the value for [tasks.Row].Outdated.
 func (v verdict) mark() string {
+	text := cmp.Or(v.own, v.shared, v.unrecorded)
 	if v.own == "" && v.removed != "" {
-		return v.removed + " (now removed)"
+		text = v.removed + " (now removed)"
 	}
-	return cmp.Or(v.own, v.shared, v.unrecorded)
+	return strings.ToValidUTF8(text, "\uFFFD") // as it is stored
 }
 
 // A difference describes how the [sharedRecord] of one run differs from the present.

@@ -2,9 +2,7 @@ package sweep
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -90,6 +88,7 @@ func (o *outcome) Close(emit func(record.EventData)) {
 		o.warnings = append(o.warnings, record.Warned{Text: text})
 	}
 	o.closeErr = o.table.dir.Close()
+	o.table.emitNotes(emit)
 }
 
 func (o *outcome) Conclude() (c kind.Conclusion) {
@@ -97,16 +96,16 @@ func (o *outcome) Conclude() (c kind.Conclusion) {
 	if missing := t.unfinished(); missing > 0 {
 		c.Missing = fmt.Errorf("the results of %d %s were not downloaded", missing, format.Plural(missing, "task"))
 	}
-	if o.closeErr != nil {
-		err := fmt.Errorf("cannot write %s: %s", filepath.Join(t.out, tasks.TableName), results.DiskReason(o.closeErr))
-		if _, ok := errors.AsType[*results.StaleTableError](o.closeErr); ok {
-			err = fmt.Errorf("%w; the complete table is in %s", err, filepath.Join(t.out, results.NewTableName))
-		}
-		c.Unwritten = hint.Errorf(err, "%s, then run zorilla rerun %s", record.DiskAdvice(o.closeErr), o.name)
-	}
 
 	c.Undelivered, c.Warnings = o.series.parked.report()
 	c.Warnings = append(c.Warnings, o.warnings...)
+
+	switch {
+	case results.IsStale(o.closeErr):
+		c.Warnings = append(c.Warnings, record.ErrorWarning("", t.unwritten(o.closeErr, o.name)))
+	case o.closeErr != nil:
+		c.Unwritten = t.unwritten(o.closeErr, o.name)
+	}
 	return c
 }
 

@@ -139,8 +139,6 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 		r.skipUnnamed()
 		r.skipWithdrawn()
 	}
-	r.reportUnlisted()
-	r.usersColumns = p.rows.UsersColumns()
 
 	if err := p.compare(ctx, stateDir, app); err != nil {
 		if !job.Same { // which does not need the present files
@@ -331,8 +329,17 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 		return nil, err
 	}
 	defer func() {
-		if err != nil {
-			t.dir.Close()
+		if err == nil {
+			return
+		}
+		closeErr := t.dir.Close()
+		idle, isIdle := errors.AsType[*kind.IdleError](err)
+		if !isIdle {
+			return
+		}
+		idle.Notes = append(idle.Notes, t.dir.TakeNotes()...)
+		if closeErr != nil {
+			idle.Warnings = append(idle.Warnings, record.ErrorWarning("", t.unwritten(closeErr, p.job.EarlierRun)))
 		}
 	}()
 

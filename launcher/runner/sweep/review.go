@@ -28,8 +28,6 @@ type review struct {
 	marks    map[int]string    // the changes to the column "outdated", by index
 	reasons  map[int]string    // why finished tasks are repeated, by index
 	accepted map[string][]byte // the new contents of [record.AcceptedName], by run
-
-	usersColumns []string // see [tasks.Table.UsersColumns]
 }
 
 // isNamed reports whether the flags of the rerun name a task.
@@ -43,8 +41,8 @@ func (r *review) isNamed(index int) bool {
 func checkAdded(job *workload.Job, rows taskRows) error {
 	for index := job.Sweep.Count() - job.Added; index < job.Sweep.Count(); index++ {
 		if rows.Row(index).State.Ended() {
-			err := fmt.Errorf("%s has a result for task %d, which run %s does not know", tasks.TableName, job.Sweep.Number(index), job.EarlierRun)
-			return hint.Errorf(err, "try again; if that fails too, remove the rows from that task on")
+			err := fmt.Errorf("the sweep has a result for task %d, which run %s does not know", job.Sweep.Number(index), job.EarlierRun)
+			return hint.Errorf(err, "try again, or name the newest run of the sweep")
 		}
 	}
 	return nil
@@ -78,21 +76,6 @@ func (r *review) skipUnnamed() {
 	}
 	if len(skipped) > 0 {
 		r.remarks = append(r.remarks, fmt.Sprintf("skipping the unfinished %s, which the sweep no longer names", describeTasks(r.job.Sweep, skipped)))
-	}
-}
-
-// reportUnlisted names the tasks that run because the user has removed their rows.
-func (r *review) reportUnlisted() {
-	var unlisted []int
-	for index := range r.job.Sweep.Count() - r.job.Added {
-		if r.saved.Lacks(index) && r.stateOf(index) == tasks.Waiting {
-			unlisted = append(unlisted, index)
-			r.reasons[index] = "row is missing from " + tasks.TableName
-		}
-	}
-	if len(unlisted) > 0 {
-		r.remarks = append(r.remarks, fmt.Sprintf("repeating %s, which %s no longer lists; earlier results move to %s/",
-			describeTasks(r.job.Sweep, unlisted), tasks.TableName, record.ReplacedDir))
 	}
 }
 
@@ -132,8 +115,10 @@ func (r *review) restart(files map[int]string, why string) {
 
 // apply writes the decisions to the output directory, which must be locked.
 func (r *review) apply(t *table, out *record.Out) error {
-	if err := r.keepOverwritten(t); err != nil {
-		return fmt.Errorf("cannot copy earlier results to %s: %w", record.ReplacedDir, err)
+	if len(r.reasons) > 0 { // the repeated tasks replace their packed output
+		if err := t.dir.KeepPacked(); err != nil {
+			return fmt.Errorf("cannot copy earlier results to %s: %w", record.ReplacedDir, err)
+		}
 	}
 	for run, text := range r.accepted {
 		if err := out.WriteRecord(run, record.AcceptedName, text); err != nil {
@@ -162,23 +147,6 @@ func (r *review) apply(t *table, out *record.Out) error {
 		return err
 	}
 	return r.withdraw(t)
-}
-
-// keepOverwritten copies the files of the whole sweep from which the run would drop something: tasks.csv if the user has
-// added columns, and the packed output if finished tasks are repeated.
-func (r *review) keepOverwritten(t *table) error {
-	if len(r.reasons) > 0 {
-		if err := t.dir.KeepPacked(); err != nil {
-			return err
-		}
-	}
-	if len(r.usersColumns) == 0 {
-		return nil
-	}
-
-	r.job.Remarks = append(r.job.Remarks, fmt.Sprintf("%s will lose the %s %s, so a copy is in %s/",
-		tasks.TableName, format.Plural(len(r.usersColumns), "column"), format.Shown(shortlist.Of(r.usersColumns, maxShown)), record.ReplacedDir))
-	return t.dir.KeepTable()
 }
 
 // repeat marks the tasks among the keys of files as waiting. The values are the paths that are the reason.

@@ -1,7 +1,6 @@
 package sweep
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -28,7 +27,8 @@ type saver struct {
 // save writes the table if that is due. It warns once if another program prevents that.
 func (s *saver) save() {
 	err := s.table.dir.SaveDue()
-	if _, ok := errors.AsType[*results.StaleTableError](err); !ok {
+	s.table.emitNotes(s.emit)
+	if !results.IsStale(err) {
 		logTable(s.log, err)
 		return
 	}

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -94,6 +96,19 @@ func (t *table) unfinished() int {
 }
 
 func (t *table) allDone() bool { return t.unfinished() == 0 }
+
+// unwritten explains an error from closing the table in the given run.
+func (t *table) unwritten(cause error, run string) error {
+	err := fmt.Errorf("cannot update %s: %s", filepath.Join(t.out, tasks.TableName), results.DiskReason(cause))
+	return hint.Errorf(err, "%s, then run zorilla rerun %s", record.DiskAdvice(cause), run)
+}
+
+// emitNotes reports the edited tables that were moved.
+func (t *table) emitNotes(emit func(record.EventData)) {
+	for _, text := range t.dir.TakeNotes() {
+		emit(record.Noted{Text: text})
+	}
+}
 
 // taskRows is a task table, which need not be open.
 type taskRows interface {

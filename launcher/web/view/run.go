@@ -46,9 +46,9 @@ type Run struct {
 
 	// The record lacks the tasks of an earlier run, and those whose events were lost. They are read from
 	// tasks.csv.
-	lacksEarlier bool         // tasks were done or skipped before the newest launcher started, and tasks.csv has not been read
-	repaired     record.Stamp // state of a damaged record when tasks.csv was last read
-	marked       time.Time    // modification time of tasks.csv when it was last read for the marks of outdated results
+	lacksEarlier bool           // tasks were done or skipped before the newest launcher started, and tasks.csv has not been read
+	repaired     record.Stamp   // state of a damaged record when tasks.csv was last read
+	marked       *results.Stamp // of the state of the tasks when it was last read for the marks of outdated results
 }
 
 // Open returns a run of which no event has been read. The error matches [record.ErrNoRun] if the run does
@@ -367,7 +367,7 @@ func (r *Run) readMissingTasks() {
 	saved, err := results.ReadTable(r.info.Out, r.table.sweep)
 	if err == nil {
 		defer saved.Close()
-		_, err = os.Stat(filepath.Join(r.info.Out, tasks.TableName))
+		_, err = os.Stat(r.info.Out)
 	}
 	if err != nil {
 		if addsRows {
@@ -405,18 +405,18 @@ func (r *Run) readMissingTasks() {
 	}
 }
 
-// hasNewMarks reports whether a rerun has written tasks.csv since the last call. A rerun with nothing to run has no record
+// hasNewMarks reports whether a rerun has changed the state of the tasks since the last call. A rerun with nothing to run has no record
 // of its own.
 func (r *Run) hasNewMarks() bool {
 	if r.info.Running || !r.isSweep() {
 		return false
 	}
-	info, err := os.Stat(filepath.Join(r.info.Out, tasks.TableName))
-	if err != nil || info.ModTime().Equal(r.marked) {
+	stamp := results.StampOf(r.info.Out)
+	if r.marked != nil && *r.marked == stamp {
 		return false
 	}
-	r.marked = info.ModTime()
-	return r.started.Sweep.EarlierRun != "" || r.since(r.marked) > r.history.last
+	r.marked = &stamp
+	return r.started.Sweep.EarlierRun != "" || stamp.IsZero() || r.since(stamp.Modified()) > r.history.last
 }
 
 // problems describes the parts of the run's record that could not be read.

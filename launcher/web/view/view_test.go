@@ -15,6 +15,7 @@ import (
 
 	diff "github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/disktest"
 	"github.com/zorilla-grid/zorilla/launcher/internal/viewtest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web/view"
@@ -264,15 +265,18 @@ func TestIdleWorkersOfSweepAreNotBusy(t *testing.T) {
 	})
 }
 
-// tableOf returns a tasks.csv in which the given tasks have the given states.
-func tableOf(sweep *tasks.Sweep, rows map[int]tasks.Row) string {
+// writeState stores the state of a sweep in which the tasks with the given numbers have the given rows.
+func writeState(t *testing.T, out string, sweep *tasks.Sweep, rows map[int]tasks.Row) {
+	t.Helper()
 	table := tasks.NewTable(sweep)
 	for number, row := range rows {
 		table.Set(sweep.Index(number), row)
 	}
 	var text strings.Builder
-	table.Write(&text)
-	return text.String()
+	if err := table.WriteState(&text, tasks.Export{}); err != nil {
+		t.Fatal(err)
+	}
+	disktest.Write(t, out, map[string]string{record.TasksPath: text.String()})
 }
 
 func TestRecordThatIsCutOff(t *testing.T) {
@@ -280,7 +284,7 @@ func TestRecordThatIsCutOff(t *testing.T) {
 	r := viewtest.NewRun(t, state, record.RunStarted{}, array(3))
 	r.At(1, ended("lab", record.TaskEnded{Task: 1}))
 	r.At(2, ended("lab", record.TaskEnded{Task: 2, Exit: 1}))
-	r.WriteFile("tasks.csv", tableOf(array(3), map[int]tasks.Row{1: {State: tasks.Done}, 2: {State: tasks.Failed, Exit: 1}}))
+	writeState(t, r.Out, array(3), map[int]tasks.Row{1: {State: tasks.Done}, 2: {State: tasks.Failed, Exit: 1}})
 	before := open(t, state, r.Name)
 	r.Kill()
 	events := filepath.Join(r.Path, "events.jsonl")
@@ -299,7 +303,7 @@ func TestRecordThatIsCutOff(t *testing.T) {
 func TestRerunIncludesEarlierTasks(t *testing.T) {
 	state := newState(t)
 	r := viewtest.NewRun(t, state, record.RunStarted{Sweep: &record.SweepStarted{Tasks: 3, Done: 1, EarlierRun: "earlier"}}, array(3))
-	r.WriteFile("tasks.csv", tableOf(array(3), map[int]tasks.Row{1: {State: tasks.Done, Result: "1"}, 3: {State: tasks.Failed, Exit: 1}}))
+	writeState(t, r.Out, array(3), map[int]tasks.Row{1: {State: tasks.Done, Result: "1"}, 3: {State: tasks.Failed, Exit: 1}})
 	r.At(1, ended("lab", record.TaskEnded{Task: 2, Result: "2"}))
 	run := open(t, state, r.Name)
 	results, _ := run.Results("", 10)
@@ -316,7 +320,7 @@ func TestExtendedSweep(t *testing.T) {
 		{Name: "opt", Values: []string{"sgd", "sgd", "adam"}, Joined: true},
 	}}
 	r := viewtest.NewRun(t, state, record.RunStarted{Sweep: &record.SweepStarted{Tasks: 3, Done: 2, EarlierRun: "earlier"}}, sweep)
-	r.WriteFile("tasks.csv", tableOf(sweep, map[int]tasks.Row{1: {State: tasks.Done, Result: "1"}, 2: {State: tasks.Done, Result: "3"}})+"4,2,adam,done,0,1,,,9,,,\n")
+	writeState(t, r.Out, array(4), map[int]tasks.Row{1: {State: tasks.Done, Result: "1"}, 2: {State: tasks.Done, Result: "3"}, 4: {State: tasks.Done, Result: "9"}})
 	r.At(1, ended("lab", record.TaskEnded{Task: 3, Result: "5"}))
 	run := open(t, state, r.Name)
 
@@ -345,7 +349,7 @@ func TestSkippedTask(t *testing.T) {
 	state := newState(t)
 	sweep := &tasks.Sweep{Numbers: []int{1, 2}}
 	r := viewtest.NewRun(t, state, record.RunStarted{Sweep: &record.SweepStarted{Tasks: 1, EarlierRun: "earlier"}}, sweep)
-	r.WriteFile("tasks.csv", tableOf(sweep, map[int]tasks.Row{1: {State: tasks.Skipped}}))
+	writeState(t, r.Out, sweep, map[int]tasks.Row{1: {State: tasks.Skipped}})
 	run := open(t, state, r.Name)
 
 	check(t, "skipped tasks", numbers(query(t, run, view.Query{State: "skipped"}).Rows), []int{1})

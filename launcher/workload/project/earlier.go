@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record/migrate"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -90,11 +91,12 @@ func (c *Contents) LargeResults() string {
 // return a report.json and a receipt.json in any directory of the project, and the next run would send the ignored
 // files there. See TestOutputDirectories.
 func isOutput(dir string, list []fs.DirEntry) bool {
-	hasResults := hasEnded(list) || has(list, "tasks.csv") || has(list, "worker-0")
-	if !hasResults || !has(list, gitRules) {
+	if !has(list, gitRules) {
 		return false
 	}
-	return string(readIn(dir, gitRules)) == "*\n"
+	isSweep := exists(filepath.Join(dir, recordsDir, "tasks.jsonl")) || migrate.HasTasks(dir)
+	hasResults := hasEnded(list) || isSweep || has(list, "worker-0")
+	return hasResults && string(readIn(dir, gitRules)) == "*\n"
 }
 
 // hasEnded reports whether the entries of an output directory show that its run has ended.
@@ -120,8 +122,11 @@ func (w *walker) isResult(at string) bool {
 // runs.
 var resultName = lazyregexp.New(`^((task|worker)-\d+|tasks\.csv)$`)
 
+// recordsDir is the directory in an output directory that has the records of its runs.
+const recordsDir = "runs"
+
 // recordDirs lists the other directories that zorilla creates in an output directory.
-var recordDirs = []string{"runs", "replaced", "checkpoints"}
+var recordDirs = []string{recordsDir, "replaced", "checkpoints"}
 
 // output scans the directory zorilla-runs, or the output directory of a run. It sends all of the directory, only its
 // results, only the files that the command names, or nothing. TestOutputDirectories has examples.

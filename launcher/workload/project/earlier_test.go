@@ -134,7 +134,7 @@ func TestOutputDirectories(t *testing.T) {
 		{"excluded", append(output("o"), "p/.zorillaignore=o"), "", "", false},
 		{"partly excluded", append(withCode, "p/.zorillaignore=*.py"), "", "o/task-1/v", false},
 		{"ignore file of a job", append(output("o", "task-1/.zorillaignore=!.env\n!../../.env", "task-1/.env"), "p/.env"), "", "o/task-1/v", true},
-		{"running", []string{"p/o/.gitignore=*\n", "p/o/tasks.csv"}, "", "", true},
+		{"running", []string{"p/o/.gitignore=*\n", "p/o/runs/tasks.jsonl"}, "", "", true},
 		{"code", withCode, "", "", true},
 		{"too deep to send", output("o", "task-1/"+strings.Repeat("d/", 100)+"x"), "", "", true},
 		{"named", withCode, "o", all, false},

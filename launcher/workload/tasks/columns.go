@@ -2,21 +2,21 @@ package tasks
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"math"
-	"slices"
 	"strconv"
+	"strings"
+
+	"github.com/mailru/easyjson/jlexer"
 )
 
 // columns lists the columns that every tasks.csv has. A column for each sweep parameter is inserted after
 // the first. The columns for the keys of JSON results are inserted before the last two.
 var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result", "cpu_seconds", "peak_memory", outdatedColumn, runColumn}
 
-// outdatedColumn precedes [runColumn]. Older tables lack it.
+// outdatedColumn precedes [runColumn].
 const outdatedColumn = "outdated"
 
-// runColumn is the last column, which older tables lack. Its name has a prefix, because "run" and "run_id" are common
+// runColumn is the last column. Its name has a prefix, because "run" and "run_id" are common
 // names of parameters and keys.
 const runColumn = "zorilla_run"
 
@@ -31,7 +31,7 @@ const (
 	Stopped State = "stopped" // the task was running when its run was stopped
 	Skipped State = "skipped" // the task is not done, and the flags of the latest run do not name it
 
-	// running appears only in the file, while a launcher writes it. It is read as Waiting.
+	// running appears only in tasks.csv, while a launcher writes it.
 	running State = "running"
 )
 
@@ -87,47 +87,47 @@ func (r *Row) appendTo(b []byte, keyed []string) []byte {
 	return appendCells(b, fromSite, r.Outdated, r.Run)
 }
 
-// A layout gives the position of each of the [columns] in the lines of a table, or -1 for a missing one.
-type layout []int
-
-func layoutOf(header []string) (l layout) {
-	for _, name := range columns {
-		l = append(l, slices.Index(header, name))
-	}
-	return l
+// appendJSON appends the fields of r for its line in the state, each after a comma.
+func (r *Row) appendJSON(b []byte) []byte {
+	b = appendText(b, `,"state":`, string(cmp.Or(r.State, Waiting)))
+	b = appendInt(b, `,"exit":`, int64(r.Exit))
+	b = appendSeconds(b, `,"seconds":`, r.Seconds)
+	b = appendText(b, `,"site":`, r.Site)
+	b = appendText(b, `,"host":`, r.Host)
+	b = appendText(b, `,"result":`, r.Result)
+	b = appendSeconds(b, `,"cpu_s":`, r.CPU)
+	b = appendInt(b, `,"memory":`, r.Memory)
+	b = appendText(b, `,"outdated":`, r.Outdated)
+	return appendText(b, `,"run":`, r.Run)
 }
 
-// cells holds the texts of the [columns] in one line. A missing column is empty.
-type cells struct{ task, state, exit, seconds, site, host, result, cpu, memory, outdated, run string }
-
-func (l layout) cells(line []string) (c cells) {
-	for i, cell := range [...]*string{&c.task, &c.state, &c.exit, &c.seconds, &c.site, &c.host, &c.result, &c.cpu, &c.memory, &c.outdated, &c.run} {
-		if at := l[i]; at >= 0 {
-			*cell = line[at]
-		}
+// lexField decodes the value of a field that [Row.appendJSON] writes. It skips that of any other. Strings share memory
+// with the lexer's input.
+func (r *Row) lexField(key string, l *jlexer.Lexer) {
+	switch key {
+	case "state":
+		r.State = State(l.UnsafeString())
+	case "exit":
+		r.Exit = l.Int()
+	case "seconds":
+		r.Seconds = l.Float64()
+	case "site":
+		r.Site = l.UnsafeString()
+	case "host":
+		r.Host = l.UnsafeString()
+	case "result":
+		r.Result = l.UnsafeString()
+	case "cpu_s":
+		r.CPU = l.Float64()
+	case "memory":
+		r.Memory = l.Int64()
+	case "outdated":
+		r.Outdated = l.UnsafeString()
+	case "run":
+		r.Run = l.UnsafeString()
+	default:
+		l.SkipRecursive()
 	}
-	return c
-}
-
-// parse is the inverse of [Row.appendTo].
-func (c cells) parse() (Row, error) {
-	r := Row{State: State(c.state), Site: c.site, Host: c.host, Result: c.result, Outdated: c.outdated, Run: c.run}
-	if r.State == Waiting || r.State == running {
-		return Row{}, nil
-	}
-	if r.State == Skipped {
-		return Row{State: Skipped}, nil
-	}
-	if !r.State.Ended() {
-		return Row{}, fmt.Errorf("unknown state %q", r.State)
-	}
-
-	var errs [len(numbers{})]error
-	r.Exit, errs[0] = strconv.Atoi(cmp.Or(c.exit, "0"))
-	r.Seconds, errs[1] = strconv.ParseFloat(cmp.Or(c.seconds, "0"), 64)
-	r.CPU, errs[2] = strconv.ParseFloat(cmp.Or(c.cpu, "0"), 64)
-	r.Memory, errs[3] = strconv.ParseInt(cmp.Or(c.memory, "0"), 10, 64)
-	return r, errors.Join(errs[:]...)
 }
 
 // The compact form in which [rows] stores the fields of a Row, other than State and Result.
@@ -135,6 +135,10 @@ type (
 	numbers [4]int64
 	labels  struct{ site, host, run, outdated string } // text that many rows share, which is stored once
 )
+
+func (l labels) clone() labels {
+	return labels{strings.Clone(l.site), strings.Clone(l.host), strings.Clone(l.run), strings.Clone(l.outdated)}
+}
 
 // pack returns the compact form of r.
 func (r *Row) pack() (numbers, labels) {

@@ -14,6 +14,6 @@
 // written as a quoted variable, so that the shell never interprets a value as code. The exception is a
 // placeholder that is the whole line; see [Command.Lines].
 //
-// The package also defines the format of tasks.csv, the table of task outcomes. It does no file I/O, which
+// The package also defines the stored state of the tasks, and its export tasks.csv. It does no file I/O, which
 // is left to the launcher.
 package tasks

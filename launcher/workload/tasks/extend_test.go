@@ -96,17 +96,6 @@ func TestExtend(t *testing.T) {
 	}
 }
 
-// A launcher may be killed after it has written the rows of new tasks, and before it has saved their list.
-func TestRowsOfUnknownTasks(t *testing.T) {
-	for row, want := range map[string]int{"3,waiting,,,,,,,,\n": 0, "3,skipped,,,,,,,,\n": 0, "3,done,0,1,,,,,,\n": 1} {
-		table := tasks.NewTable(sweepFrom(t, "array:1-2"))
-		err := table.Read(strings.NewReader(row + "2,skipped,,,,,,,,\n"))
-		if err != nil || table.Unknown() != want || table.Count(tasks.Skipped) != 1 || table.Count(tasks.Waiting) != 1 {
-			t.Errorf("%q: error %v, %d unknown and %d skipped; want %d and 1", row, err, table.Unknown(), table.Count(tasks.Skipped), want)
-		}
-	}
-}
-
 func BenchmarkExtend(b *testing.B) {
 	for name, steps := range map[string][2]string{
 		"array":     {"array:1-999000", "array:1-1000000"},

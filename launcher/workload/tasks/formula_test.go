@@ -85,11 +85,6 @@ func checkCell(t *testing.T, text, asValue, asResult string) {
 		t.Errorf("%q is written as %q, want %q", text, got, want)
 	}
 
-	table := tasks.NewTable(sweep)
-	if err := table.Read(strings.NewReader(file)); err != nil || table.Row(0) != row {
-		t.Errorf("%q is read as %+v, %v", file, table.Row(0), err)
-	}
-
 	source := "result"
 	for range 2 {
 		next, values := valuesOf(t, file)
@@ -109,11 +104,6 @@ func TestFormulasInKeys(t *testing.T) {
 	file, cells := writtenTable(t, sweep, tasks.Row{State: tasks.Done, Result: `{"@k": "-v", "n": -2}`})
 	if cells["'=a"] != "1" || cells["-b"] != "2" || cells["'@k"] != "'-v" || cells["n"] != "-2" {
 		t.Errorf("got the cells %q", cells)
-	}
-
-	table := tasks.NewTable(sweep)
-	if err := table.Read(strings.NewReader(file)); err != nil || len(table.UsersColumns()) > 0 {
-		t.Errorf("Read(%q) = %v, with the unknown columns %q", file, err, table.UsersColumns())
 	}
 
 	next, values := valuesOf(t, file)
@@ -147,11 +137,6 @@ func TestUsersSheetIsNotUnescaped(t *testing.T) {
 func TestTableOfEarlierRelease(t *testing.T) {
 	const file = "task,x,state,exit,seconds,site,host,result,cpu_seconds,peak_memory,'q',outdated,zorilla_run\n" +
 		"1,=1+1,done,0,0.010,a,b,@x,,,'tis,,ab12cd34\n"
-	table := tasks.NewTable(sweepOfValue("=1+1"))
-	if err := table.Read(strings.NewReader(file)); err != nil || table.Row(0).Result != "@x" {
-		t.Errorf("got the row %+v, %v", table.Row(0), err)
-	}
-
 	next, values := valuesOf(t, file)
 	_, cells := writtenTable(t, next, tasks.Row{State: tasks.Done})
 	if values["x"] != "=1+1" || values["'q'"] != "'tis" || cells["table.result"] != "'@x" {

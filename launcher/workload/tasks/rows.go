@@ -72,6 +72,7 @@ func (rs *rows) set(index int, r Row) {
 func (rs *rows) labelsID(text labels) int {
 	id, ok := rs.ids[text]
 	if !ok {
+		text = text.clone() // it may share memory with a line that is being read
 		id = len(rs.labels)
 		rs.ids[text] = id
 		rs.labels = append(rs.labels, text)

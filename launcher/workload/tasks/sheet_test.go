@@ -89,17 +89,12 @@ func TestSheetInTable(t *testing.T) {
 
 	var b bytes.Buffer
 	written := tasks.NewTable(s)
-	read := tasks.NewTable(s)
 	written.Set(1, tasks.Row{State: tasks.Done, Site: "das"})
 	if err := written.Write(&b); err != nil {
 		t.Fatal(err)
 	}
 	if want := "task,table.table.site,table.task,table.site,table.value,value,k,state,"; !strings.HasPrefix(b.String(), want) {
 		t.Errorf("got the table\n%s\nwant the header %s", &b, want)
-	}
-	b.WriteString("1,x,\"1\n") // an interrupted write
-	if err := read.Read(&b); err != nil || read.Row(1).Site != "das" {
-		t.Errorf("Read: got %v and the row %+v", err, read.Row(1))
 	}
 }
 

@@ -1,12 +1,9 @@
 package tasks
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
-	"encoding/csv"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -29,9 +26,9 @@ const arrayColumn = "array"
 // JSON object.
 const maxResult = 1000
 
-// A Table holds the contents of tasks.csv, with one row for each task of a sweep. The file is standard
-// CSV. Each line has all values of its task, so a single line can replace an older one. A cell that a spreadsheet
-// would evaluate starts with an extra apostrophe.
+// A Table has one row for each task of a sweep. It is stored as a text of JSON lines (see
+// [Table.ReadState]), and exported as tasks.csv. That is standard CSV, in which a cell that a spreadsheet would evaluate
+// starts with an extra apostrophe.
 //
 // A Table is not safe for concurrent use, even by readers.
 type Table struct {
@@ -42,11 +39,8 @@ type Table struct {
 	failed     int
 	stopped    int
 	skipped    int
-	wasRead    []bool   // by index; see [Table.WasRead]
-	header     []string // the last one that [Table.Read] has found
-	unknown    int      // see [Table.Unknown]
-	hasObjects bool     // some result may be a JSON object
-	scanned    keyScan  // the keys of the first rows, which [Table.Keys] need not parse again
+	hasObjects bool    // some result may be a JSON object
+	scanned    keyScan // the keys of the first rows, which [Table.Keys] need not parse again
 
 	running map[int]Place // by index; see [Table.ShowRunning]
 }
@@ -60,7 +54,7 @@ type keyScan struct {
 
 // NewTable returns the table of a sweep in which no task has run.
 func NewTable(s *Sweep) *Table {
-	return &Table{sweep: s, origins: originsOf(s.Params), rows: newRows(s.Count()), wasRead: make([]bool, s.Count())}
+	return &Table{sweep: s, origins: originsOf(s.Params), rows: newRows(s.Count())}
 }
 
 // SpillTo lets the table move results to an empty file, so that its memory use does not depend on their
@@ -130,13 +124,6 @@ func (t *Table) Count(s State) int {
 // Unfinished returns the number of tasks that are neither done nor skipped.
 func (t *Table) Unfinished() int { return t.sweep.Count() - t.done - t.skipped }
 
-// Unknown returns the number of outcomes that [Table.Read] has ignored, because the sweep lacks their tasks. A later
-// run has added those.
-func (t *Table) Unknown() int { return t.unknown }
-
-// WasRead reports whether [Table.Read] has found a row for the task with the given index.
-func (t *Table) WasRead(index int) bool { return t.wasRead[index] }
-
 // head returns the names of the columns that precede those for keys.
 // A column of --table gets the prefix "table." if another column has its name.
 func (t *Table) head() []string {
@@ -189,13 +176,6 @@ func (t *Table) Keys() (keys []string, omitted bool) {
 	return slices.Clone(keys), omitted
 }
 
-// UsersColumns returns the columns that [Table.Read] has found, and that [Table.Write] would drop.
-func (t *Table) UsersColumns() []string {
-	keys, _ := t.Keys()
-	own := t.fullHead(keys)
-	return slices.DeleteFunc(slices.Clone(t.header), func(name string) bool { return slices.Contains(own, name) })
-}
-
 // appendHead appends the header line.
 func (t *Table) appendHead(b []byte, keys []string) []byte {
 	head := t.fullHead(keys)
@@ -219,12 +199,6 @@ func (t *Table) fullHead(keys []string) []string {
 		head = append(head, name)
 	}
 	return append(head, outdatedColumn, runColumn)
-}
-
-// AppendRow appends the CSV line of the task with the given index to b. The line lacks the columns for keys,
-// whose values are all in the column "result".
-func (t *Table) AppendRow(b []byte, index int) []byte {
-	return append(t.appendRow(b, index, t.Row(index), nil), '\n')
 }
 
 // appendRow appends the cells of a task. Keyed holds those of the columns for keys.
@@ -276,7 +250,10 @@ func needsQuotes(cell string) bool {
 	return strings.HasPrefix(cell, " ") || strings.HasSuffix(cell, " ")
 }
 
-// Write writes the whole table.
+// writeSize is the number of bytes that are collected for one write.
+const writeSize = 64 << 10
+
+// Write writes the whole table as CSV.
 func (t *Table) Write(w io.Writer) error {
 	t.rows.spill.readErr = nil
 	keys, _ := t.Keys()
@@ -300,7 +277,7 @@ func (t *Table) Write(w io.Writer) error {
 			}
 		}
 		b = append(t.appendRow(b, i, row, values), '\n')
-		if len(b) > 64<<10 {
+		if len(b) > writeSize {
 			if _, err := w.Write(b); err != nil {
 				return err
 			}
@@ -310,119 +287,6 @@ func (t *Table) Write(w io.Writer) error {
 
 	_, err := w.Write(b)
 	return errors.Join(err, t.rows.spill.readErr)
-}
-
-// Read parses the rows of a table, with or without the header line. With one, the columns may have any order, and
-// unknown ones are ignored. A later row of a task replaces an earlier one. A last line without a newline comes from an
-// interrupted write and is ignored. The columns for keys are ignored too, because they repeat the column "result".
-func (t *Table) Read(in io.Reader) error {
-	text := bufio.NewReader(&completeLines{r: in})
-	if start, _ := text.Peek(len(byteOrderMark)); string(start) == byteOrderMark { // from a spreadsheet program
-		text.Discard(len(byteOrderMark)) //nolint:errcheck // the bytes are buffered
-	}
-
-	r := csv.NewReader(text)
-	r.FieldsPerRecord = -1
-	r.ReuseRecord = true
-	indexOf := t.sweep.Indexer()
-
-	// A line is matched to a layout by its length. Those of [Table.AppendRow] have no header, and older ones lack columns.
-	layouts := make(map[int]layout)
-	for _, last := range [][]string{nil, {runColumn}, {outdatedColumn, runColumn}} {
-		header := append(t.head(), last...)
-		layouts[len(header)] = layoutOf(header)
-	}
-
-	for isFirst := true; ; isFirst = false {
-		f, err := r.Read()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if errors.Is(err, csv.ErrQuote) && t.sweep.Columns() != nil {
-			if _, next := r.Read(); errors.Is(next, io.EOF) { // a write was interrupted after a line break in a cell
-				return nil
-			}
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", TableName, err)
-		}
-
-		unescapeAll(f)
-		if _, err := strconv.Atoi(f[0]); isFirst && err != nil {
-			if !t.matches(f) {
-				return fmt.Errorf("the columns of %s do not match this sweep: %s", TableName, strings.Join(f, ","))
-			}
-			t.header = slices.Clone(f)
-			layouts[len(f)] = layoutOf(f)
-			continue
-		}
-
-		at, ok := layouts[len(f)]
-		if !ok {
-			return fmt.Errorf("%s: task %q: %w", TableName, f[0], csv.ErrFieldCount)
-		}
-		if err := t.readRow(at.cells(f), indexOf); err != nil {
-			return fmt.Errorf("%s: %w", TableName, err)
-		}
-	}
-}
-
-const byteOrderMark = "\ufeff"
-
-// matches reports whether a header line has the columns that identify the sweep's tasks and their states. Those of a
-// sheet are optional.
-func (t *Table) matches(header []string) bool {
-	for i, name := range t.head()[:len(t.sweep.Params)+2] {
-		isOfSheet := i > 0 && i <= len(t.sweep.Params) && t.sweep.Params[i-1].Column
-		if !isOfSheet && !slices.Contains(header, name) {
-			return false
-		}
-	}
-	return true
-}
-
-// readRow sets the row that a line of the table describes.
-func (t *Table) readRow(c cells, indexOf func(number int) int) error {
-	number, err := strconv.Atoi(c.task)
-	if err != nil {
-		return fmt.Errorf("invalid task number %q", c.task)
-	}
-	index := indexOf(number)
-	if index < 0 {
-		if State(c.state).Ended() {
-			t.unknown++
-		}
-		return nil
-	}
-
-	row, err := c.parse()
-	if err != nil {
-		return fmt.Errorf("task %d: %w", number, err)
-	}
-	t.Set(index, row)
-	t.wasRead[index] = true
-	return nil
-}
-
-// completeLines is a reader that omits the bytes after the last newline of r.
-type completeLines struct {
-	r        io.Reader
-	buf      bytes.Buffer
-	complete int // bytes at the start of buf that end with a newline
-}
-
-func (c *completeLines) Read(p []byte) (int, error) {
-	for c.complete == 0 {
-		n, err := io.CopyN(&c.buf, c.r, 64<<10)
-		if n == 0 || (err != nil && !errors.Is(err, io.EOF)) {
-			return 0, err
-		}
-		c.complete = bytes.LastIndexByte(c.buf.Bytes(), '\n') + 1
-	}
-
-	n := copy(p, c.buf.Next(min(len(p), c.complete)))
-	c.complete -= n
-	return n, nil
 }
 
 // colourCode matches the escape sequences with which programs colour their output or move the cursor.

@@ -30,7 +30,7 @@ func BenchmarkJSONTable(b *testing.B) {
 		return table
 	}
 	// sweep writes the table after each tenth of the tasks, as a launcher would.
-	sweep := func(b *testing.B, last io.Writer) {
+	sweep := func(b *testing.B) *tasks.Table {
 		table := newTable(b)
 		note := strings.Repeat("x", 160)
 		for i := range count {
@@ -42,21 +42,24 @@ func BenchmarkJSONTable(b *testing.B) {
 			result := fmt.Sprintf(`{"n": %d, "loss": 0.125, "note": "%s"}`, i, note)
 			table.Set(i, tasks.Row{State: tasks.Done, Seconds: 0.002, Site: "a", Host: "b", Result: result, Usage: tasks.Usage{CPU: 0.001, Memory: 1 << 20}})
 		}
-		if err := table.Write(last); err != nil {
+		if err := table.Write(io.Discard); err != nil {
 			b.Fatal(err)
 		}
 		table.Keys()
+		return table
 	}
 	b.Run("sweep", func(b *testing.B) {
 		for b.Loop() {
-			sweep(b, io.Discard)
+			sweep(b)
 		}
 	})
 	b.Run("read", func(b *testing.B) {
 		var text bytes.Buffer
-		sweep(b, &text)
+		if err := sweep(b).WriteState(&text, tasks.Export{}); err != nil {
+			b.Fatal(err)
+		}
 		for b.Loop() {
-			if err := newTable(b).Read(bytes.NewReader(text.Bytes())); err != nil {
+			if _, err := newTable(b).ReadState(bytes.NewReader(text.Bytes())); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -151,52 +151,6 @@ func TestTable(t *testing.T) {
 	if diff := cmp.Diff(want, b.String()); diff != "" {
 		t.Error(diff)
 	}
-
-	// The last row of a task wins, and a truncated line is ignored.
-	again := tasks.NewTable(s)
-	if err := again.Read(strings.NewReader(want)); err != nil {
-		t.Fatal(err)
-	}
-	if got, want := again.Row(1), table.Row(1); got != want {
-		t.Errorf("got row %+v, want %+v", got, want)
-	}
-	// An incomplete last line is ignored.
-	if err := again.Read(strings.NewReader("task,lr,note,state,exit,seconds,site,host,result,cpu_seconds,peak_memory\n3,0.2,plain,done,0,2.000,lab,pc2,0.7,,\n4,0.2,plain,fail")); err != nil {
-		t.Fatal(err)
-	}
-	if got, want := again.Row(2), (tasks.Row{State: tasks.Done, Seconds: 2, Site: "lab", Host: "pc2", Result: "0.7"}); got != want {
-		t.Errorf("got row %+v, want %+v", got, want)
-	}
-	d := again.Count(tasks.Done)
-	f := again.Count(tasks.Failed)
-	w := again.Count(tasks.Waiting)
-	if d != 2 || f != 0 || w != 2 {
-		t.Errorf("got %d done, %d failed, %d waiting, want 2, 0 and 2", d, f, w)
-	}
-	for _, bad := range []string{"x,0.1,plain,done,0,1,a,b,c,,\n", "1,0.1,plain,lost,0,1,a,b,c,,\n", "1,done\n", "1,0.1,plain,done,0,1,a,b,c,1\n", "1,0.1,plain,done,0,1,a,b,c,1,x\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c,,\n"} {
-		if err := again.Read(strings.NewReader(bad)); err == nil {
-			t.Errorf("Read(%q) succeeded, want an error", bad)
-		}
-	}
-}
-
-func TestRunColumn(t *testing.T) {
-	s, err := tasks.Parse(tasks.Flags{Grid: []string{"run=7"}}, tasks.Files{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	const head, row = "task,run,state,exit,seconds,site,host,result,cpu_seconds,peak_memory", `1,7,done,0,1.000,a,b,"{""k"":5}",,`
-	for text, want := range map[string]string{
-		head + ",k,zorilla_run\n" + row + ",5,ab12cd34\n": "ab12cd34",
-		row + ",ab12cd34\n":          "ab12cd34",
-		head + ",k\n" + row + ",5\n": "",
-		row + "\n":                   "",
-	} {
-		table := tasks.NewTable(s)
-		if err := table.Read(strings.NewReader(text)); err != nil || table.Row(0).Run != want {
-			t.Errorf("Read(%q) = %v, with the run %q; want %q", text, err, table.Row(0).Run, want)
-		}
-	}
 }
 
 // A large table has many blocks of rows, and is read in many pieces.
@@ -219,11 +173,7 @@ func TestLargeTable(t *testing.T) {
 		table.Set(i, tasks.Row{State: tasks.Failed, Result: "replaced"})
 		table.Set(i, row(i))
 	}
-	var b strings.Builder
-	again := tasks.NewTable(s)
-	if err := errors.Join(table.Write(&b), again.Read(strings.NewReader(b.String()+"1,waiting,,,,,,,"))); err != nil {
-		t.Fatal(err)
-	}
+	again := reread(t, s, table)
 	for i := range s.Count() {
 		if got := again.Row(i); got != row(i) {
 			t.Fatalf("row %d is %.200v, want %.200v", i, got, row(i))
@@ -257,30 +207,6 @@ var (
 	longLine   = strings.Repeat("ä", 700)
 	longObject = `{"a":"` + longLine + `"}`
 )
-
-func FuzzTable(f *testing.F) {
-	s, err := tasks.Parse(tasks.Flags{Array: []string{"5-8"}}, tasks.Files{})
-	if err != nil {
-		f.Fatal(err)
-	}
-	f.Add("task,state,exit,seconds,site,host,result,cpu_seconds,peak_memory\n5,done,0,1.000,a,b,\"c\",,\n")
-	f.Add(`5,done,0,1.000,a,b,"{""task"":""\n""}",0.5,1000,x` + "\n")
-	f.Fuzz(func(t *testing.T, text string) {
-		one := tasks.NewTable(s)
-		if one.Read(strings.NewReader(text)) != nil {
-			return
-		}
-		var b, c strings.Builder
-		one.Write(&b)
-		two := tasks.NewTable(s)
-		if err := two.Read(strings.NewReader(b.String())); err != nil {
-			t.Fatalf("%q: %v", b.String(), err)
-		}
-		if two.Write(&c); b.String() != c.String() {
-			t.Fatalf("%q was read as %q", b.String(), c.String())
-		}
-	})
-}
 
 func TestNumbersInJSON(t *testing.T) {
 	for array, maxSize := range map[string]int{"3,1,2": 10, "0-99999": 30, "5-2000,1": 10_000, "1-4001:2": 10_000} {

@@ -58,8 +58,7 @@ func TestRunningRows(t *testing.T) {
 		}
 	}
 
-	read := tasks.NewTable(sweep)
-	if err := read.Read(strings.NewReader(text.String())); err != nil || read.State(2) != tasks.Waiting {
-		t.Errorf("Read = %v and the state %s, want nil and waiting", err, read.State(2))
+	if got := reread(t, sweep, table).State(2); got != tasks.Waiting {
+		t.Errorf("the stored state of a running task is %s, want waiting", got)
 	}
 }
