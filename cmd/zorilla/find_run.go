@@ -12,7 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -105,7 +104,7 @@ func mayHaveResults(r record.RunInfo) bool {
 // isInPlace reports whether a run was started with --out . or an equivalent path.
 func isInPlace(r record.RunInfo) bool {
 	saved, err := workload.ReadRequest(r)
-	return err == nil && saved.Spec.Out != "" && sameDir(r.Dir, format.PathIn(r.Dir, saved.Spec.Out))
+	return err == nil && saved.Spec.IsInPlace()
 }
 
 // chooseNamed returns the run that a name means, given all runs of that name, oldest first. It prefers the runs of the

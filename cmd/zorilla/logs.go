@@ -61,7 +61,7 @@ Exit status: 0, also if the run failed; 2 if there is no such run, worker or tas
 				return usage(c.Command.HelpName, "--prefix cannot be combined with --json")
 			}
 
-			state, err := openStateForDisplay()
+			state, err := openStateForDisplay(c)
 			if err != nil {
 				return err
 			}

@@ -23,7 +23,7 @@ type runningOutput struct {
 
 // readRunningOutput asks a run's launcher for the output of a task. It returns nil if the task is not running.
 func readRunningOutput(ctx context.Context, info record.RunInfo, task int) (*runningOutput, error) {
-	if !info.Running {
+	if !info.Running || info.Archived {
 		return nil, nil
 	}
 

@@ -18,8 +18,8 @@ import (
 func isLast(arg string) bool { return filepath.Clean(arg) == record.LastOut }
 
 // newestRun returns the newest run of the current directory for which match returns true, or else that of the nearest
-// parent in the project. Other directories do not count, because one repository may hold several projects. Only the
-// user's own runs have records, so it never returns that of a colleague in a shared directory.
+// parent in the project. Other directories do not count, because one repository may hold several projects. The state
+// has a colleague's run in a shared directory only if the user has none there; see [runScope.outputs].
 func newestRun(c *cli.Context, state *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
 	scope, err := newRunScope(state)
 	if err != nil {
@@ -62,10 +62,12 @@ func (s *runScope) candidates() []record.RunInfo {
 	// A directory without a project file is a project of its own, unless it is among the results of a parent.
 	for _, r := range s.above {
 		isInRuns := disk.IsInside(project.Real(filepath.Join(r.Dir, record.RunsDir)), s.dir)
-		isInOut := isJob(r) && disk.IsInside(project.Real(r.Out), s.dir)
-		if isInRuns || isInOut {
+		if isInRuns || s.isAmongResults(r) {
 			runs = append(runs, r)
 		}
+	}
+	if len(runs) == 0 { // the results may be stored outside their project
+		runs = slices.DeleteFunc(slices.Clone(s.all), func(r record.RunInfo) bool { return !s.isAmongResults(r) })
 	}
 
 	nearness := make(map[string]int)
@@ -76,6 +78,11 @@ func (s *runScope) candidates() []record.RunInfo {
 		return cmp.Or(cmp.Compare(nearness[a.Dir], nearness[b.Dir]), a.Time.Compare(b.Time))
 	})
 	return slices.DeleteFunc(runs, s.hadSamePath)
+}
+
+// isAmongResults reports whether the current directory is in the output directory of a run.
+func (s *runScope) isAmongResults(r record.RunInfo) bool {
+	return isJob(r) && disk.IsInside(project.Real(r.Out), s.dir) && mayHaveResults(r)
 }
 
 // isBusyInOriginal reports whether the current directory has a copy of a run's results, while that run still works

@@ -46,7 +46,7 @@ func programOf(app *cli.App, args []string) []string {
 	switch c.Name {
 	case "run", "plan", "slurm":
 		return arguments
-	case "shell": // the first argument is the run
+	case "shell", "rerun": // the first argument is the run
 		return arguments[min(1, len(arguments)):]
 	}
 	return nil

@@ -72,7 +72,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 				return err
 			}
 
-			state, err := openStateForDisplay()
+			state, err := openStateForDisplay(c)
 			if err != nil {
 				return err
 			}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -46,7 +45,7 @@ func showReceipt(c *cli.Context, stdout *os.File) error {
 		return withRunsHint(usage("", "expected one RUN"))
 	}
 
-	state, err := openState()
+	state, err := openStateForDisplay(c)
 	if err != nil {
 		return err
 	}
@@ -55,7 +54,7 @@ func showReceipt(c *cli.Context, stdout *os.File) error {
 		return err
 	}
 
-	r, err := receipt.Read(state, cmp.Or(info.Session, info.Header.Run))
+	r, err := receipt.Of(state, info)
 	if err != nil {
 		return &usageError{err, ""}
 	}

@@ -49,7 +49,7 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 		return usage(c.Command.HelpName, "expected at most one RUN")
 	}
 
-	state, err := openStateForDisplay()
+	state, err := openStateForDisplay(c)
 	if err != nil {
 		return err
 	}

@@ -25,12 +25,13 @@ func rerunCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "rerun",
 		Usage:     "run the failed and new tasks of a sweep",
-		UsageText: "[flags] [RUN]",
+		UsageText: "[flags] [RUN | DIR]",
 		Description: `Runs the tasks that failed or are new, with your current files, and updates the same output
 directory. It also repeats tasks whose own input changed or whose results were deleted.
 After a change to something shared, such as your script, it marks results as outdated.
 Flags are added to those of the original run, but those that name tasks replace them;
---max-cost must be given again. If a killed sweep continues at its sites, use
+--max-cost must be given again. For a record that is not yours, name its output directory
+DIR and the sites. If a killed sweep continues at its sites, use
 "zorilla attach" instead. For details, run "zorilla help sweeps".
 
 For any run with --out ., rerun also puts in place the results that a conflict, a full disk
@@ -51,6 +52,7 @@ Exit status: as for "zorilla run"; 0 if there is nothing to do; 2 if there is no
 				&cli.BoolFlag{Name: "touch", DisableDefaultText: true, Usage: "accept the present files for the finished tasks"},
 				&cli.BoolFlag{Name: "dry-run", DisableDefaultText: true, Usage: "list the tasks that would run, and why"},
 			},
+			[]cli.Flag{&cli.StringFlag{Name: "out", Category: groupFiles, Usage: "confirm the `SITE:/PATH` of a record that is not yours"}},
 			rerunFlags(new(workload.Request), new(workload.Request)).definitions(detachFlag())),
 		Action: func(c *cli.Context) error {
 			return withDetach(c, stdout, stderr, func(run runFunc) error { return rerun(c, run, stderr) })
@@ -68,7 +70,7 @@ func rerunFlags(r, given *workload.Request) boundFlags {
 }
 
 func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
-	if c.NArg() > 1 {
+	if c.NArg() > 1 && !slices.Contains(os.Args, "--") { // only a command that was not saved can follow
 		return extraRerunArgument(c)
 	}
 
@@ -80,11 +82,7 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 		return hint.Errorf(usage("", "--touch cannot be combined with --all, --outdated or --same"), "remove one of these flags")
 	}
 
-	state, err := openState()
-	if err != nil {
-		return err
-	}
-	scope, err := newRunScope(state)
+	state, scope, err := openRecords(c)
 	if err != nil {
 		return err
 	}
@@ -131,9 +129,17 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if isSweep(info) {
 		r, err = scope.readContinuedSweep(chosen, info, c.Bool("same"))
 	} else {
-		r, err = scope.readSingle(c, info, stderr)
+		r, err = scope.readSingle(c, info)
 	}
 	if err != nil {
+		return err
+	}
+	if r.Untrusted {
+		if err := checkForeign(c, &r, info); err != nil {
+			return err
+		}
+	}
+	if err := fillOmitted(c, &r, info, stderr); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc([]string{"session", "new", "site", "sites"}, c.IsSet) {
@@ -179,6 +185,11 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	}
 	noteRerunFlags(c, &r)
 
+	if r.Untrusted {
+		showForeign(r, info, stderr)
+	} else if !isSweep(info) && !r.Spec.View.Quiet {
+		printLine(stderr, "repeating the command of run %s", info.Run)
+	}
 	return run(r)
 }
 
@@ -249,7 +260,12 @@ func (s *runScope) readContinuedSweep(chosen, latest record.RunInfo, same bool) 
 		return r, err
 	}
 
-	if !sameDir(later.Spec.Dir, r.Spec.Dir) || !slices.Equal(later.Spec.Command, r.Spec.Command) {
+	if later.Untrusted || r.Untrusted { // nothing of the user's own request may be combined with another's
+		return later, nil
+	}
+
+	hasSameCommand := slices.Equal(record.PublicCommand(later.Spec.Command), record.PublicCommand(r.Spec.Command))
+	if !sameDir(later.Spec.Dir, r.Spec.Dir) || !hasSameCommand {
 		err := usage("", "the results of run %s no longer exist: run %s has used %s for another command", chosen.Header.Run, latest.Header.Run, quoted.Path(latest.Header.Out))
 		return r, hint.Errorf(err, "start the sweep again with zorilla run")
 	}
@@ -283,7 +299,7 @@ func dropUnusedSettings(m *workload.Machines, given []string, stderr *os.File) {
 func (s *runScope) readSweep(info record.RunInfo) (workload.Request, error) {
 	r, err := workload.ReadSweep(info)
 	if err != nil {
-		return r, &usageError{err: err}
+		return r, requestError(info, err)
 	}
 
 	at, isAtSite := sites.ParsePath(r.Spec.Out)
@@ -346,7 +362,7 @@ func canRerun(r record.RunInfo) bool {
 // task has to run again. It reports whether it did so. Origin is the directory in which the run was started.
 func finishInPlace(c *cli.Context, info record.RunInfo, origin string, stderr *os.File) (bool, error) {
 	repeatsAll := c.Bool("all") && (!isSweep(info) || origin != info.Dir)
-	if repeatsAll || c.Bool("dry-run") {
+	if repeatsAll || c.Bool("dry-run") || info.Archived {
 		return false, nil
 	}
 	if origin != info.Dir {

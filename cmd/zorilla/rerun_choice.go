@@ -21,6 +21,7 @@ import (
 // continued here. A run also belongs to a directory to which its results were moved or copied.
 type runScope struct {
 	dir string           // the current directory
+	top string           // the top of its project
 	all []record.RunInfo // all runs as they were recorded, oldest first
 
 	// The Dir and Out of these runs are the present paths. The newest run of the nearest directory comes last.
@@ -38,16 +39,32 @@ func newRunScope(state *record.State) (*runScope, error) {
 		return nil, err
 	}
 
-	s := &runScope{dir: project.Real(dir), all: all}
-	top := string(currentProject())
-	for dir, child := s.dir, ""; dir != child; dir, child = filepath.Dir(dir), dir {
-		if disk.IsInside(top, dir) {
+	s := &runScope{dir: project.Real(dir), top: string(currentProject())}
+	s.setRuns(all)
+	return s, nil
+}
+
+// setRuns sets s.all, and selects the runs of the current directory and its parents.
+func (s *runScope) setRuns(all []record.RunInfo) {
+	s.all = all
+	s.own = nil
+	s.above = nil
+	for dir := range s.upward {
+		if disk.IsInside(s.top, dir) {
 			s.own = append(runsOfDir(dir, all), s.own...)
 		} else {
 			s.above = append(runsOfDir(dir, all), s.above...)
 		}
 	}
-	return s, nil
+}
+
+// upward yields the current directory, and then each of its parents.
+func (s *runScope) upward(yield func(dir string) bool) {
+	for dir, child := s.dir, ""; dir != child; dir, child = filepath.Dir(dir), dir {
+		if !yield(dir) {
+			return
+		}
+	}
 }
 
 // runsOfDir returns the runs that belong to a directory, with their present paths.
@@ -57,6 +74,9 @@ func runsOfDir(dir string, all []record.RunInfo) (runs []record.RunInfo) {
 			if mayHaveResults(r) {
 				runs = append(runs, r)
 			}
+			continue
+		}
+		if r.Archived { // its paths are the present ones
 			continue
 		}
 
@@ -71,29 +91,6 @@ func runsOfDir(dir string, all []record.RunInfo) (runs []record.RunInfo) {
 		}
 	}
 	return runs
-}
-
-// openStateForDisplay is like openState, but runs that were moved to the current directory or a parent have their
-// present paths. A run that was only copied still belongs to the original.
-func openStateForDisplay() (*record.State, error) {
-	state, err := openState()
-	if err != nil {
-		return nil, err
-	}
-	scope, err := newRunScope(state)
-	if err != nil {
-		return state, nil // the recorded paths need no current directory
-	}
-
-	recordedOut := make(map[string]string)
-	for _, r := range scope.all {
-		recordedOut[r.Run] = r.Out
-	}
-	hasStayed := func(r record.RunInfo) bool {
-		out := recordedOut[r.Run]
-		return out == r.Out || record.HasRun(out, r.Run)
-	}
-	return state.WithMoved(slices.DeleteFunc(slices.Concat(scope.above, scope.own), hasStayed)), nil
 }
 
 // choose returns the run that the first argument names, or else the newest one for which match returns true.
@@ -126,7 +123,7 @@ func (s *runScope) newest(match func(record.RunInfo) bool) (record.RunInfo, erro
 // hadSamePath reports whether a run's directory was replaced by one that does not contain its results.
 func (s *runScope) hadSamePath(r record.RunInfo) bool {
 	hasResults := disk.IsInside(r.Dir, r.Header.Out) && isDirectory(r.Header.Out)
-	if hasResults || s.origin(r) != r.Dir {
+	if hasResults || r.Archived || s.origin(r) != r.Dir {
 		return false
 	}
 	saved, _ := workload.ReadRequest(r) // a later step reports the error
@@ -146,6 +143,9 @@ func (s *runScope) checkSameProject(r record.RunInfo) error {
 func (s *runScope) find(c *cli.Context, state *record.State, arg string) (record.RunInfo, error) {
 	if isLast(arg) {
 		return s.newest(hasOutput)
+	}
+	if s.hasStrays(arg) {
+		return s.adoptDirectory(outputNamed(arg))
 	}
 	if r, err := findAmong(s.own, arg); err == nil {
 		return r, nil
@@ -224,8 +224,14 @@ func (s *runScope) recorded(r record.RunInfo) record.RunInfo {
 // relocate adapts the saved request of a run to the present place of its project. It returns an error if the rerun
 // would still use the files or the results of another copy.
 func (s *runScope) relocate(r *workload.Request, info record.RunInfo) error {
-	if s.origin(info) == info.Dir {
+	hasStayed := s.origin(info) == info.Dir && s.recorded(info).Out == info.Out
+	if hasStayed && !info.Archived {
 		return nil
+	}
+	if r.Spec.IsInPlace() {
+		if dir, run := record.SplitOut(info.Out); run == "" || !sameDir(dir, info.Dir) {
+			return movedInPlaceError(info)
+		}
 	}
 
 	if at, isAtSite := sites.ParsePath(r.Spec.Out); isAtSite {
@@ -237,8 +243,18 @@ func (s *runScope) relocate(r *workload.Request, info record.RunInfo) error {
 		}
 	}
 
+	if r.Untrusted {
+		*r = r.Distrust(info.Dir, info.Out)
+		return nil
+	}
 	if err := r.MoveTo(info.Dir, info.Header.Out); err != nil {
 		return usage("", "cannot continue run %s here: %w", info.Header.Run, err)
 	}
 	return nil
+}
+
+// movedInPlaceError returns the error for a run with --out . whose output directory was moved within its project.
+func movedInPlaceError(info record.RunInfo) error {
+	err := usage("", "run %s has --out ., so its record must be in %s/ of its directory", info.Run, record.RunsDir)
+	return hint.Errorf(err, "move %s back to %s", quoted.Path(info.Out), filepath.Join(record.RunsDir, info.Original().Run))
 }

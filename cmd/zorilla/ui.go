@@ -100,7 +100,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress
 		}
 	}
 
-	state, err := openStateForDisplay()
+	state, err := openStateForDisplay(c)
 	if err != nil {
 		return err
 	}

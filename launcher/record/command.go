@@ -34,11 +34,6 @@ func maskFlags(command []string, mask func(flag, value string) string) []string 
 	return masked
 }
 
-// IsMasked reports whether [MaskSecrets] may have removed a value from a command line.
-func IsMasked(command []string) bool {
-	return slices.ContainsFunc(command, func(arg string) bool { return strings.HasSuffix(arg, maskValue("=")) })
-}
-
 // holdsSecret reports whether the value of a flag, which has the form NAME=VALUE, may contain a secret.
 func holdsSecret(flag, value string) bool {
 	switch flag {

@@ -7,6 +7,10 @@
 //   - the operations that were performed at the sites;
 //   - the [Keys] with which another launcher can take over a job.
 //
+// The lasting record is in the run's output directory ([RecordsDir]): its request, a copy of its events, its
+// [Provenance] and its report. [State.WithOutputs] reads runs from there, at any age and for any user. Only a request that
+// the key in the state directory authenticates is the user's own.
+//
 // A run's [Status], its [Report] and its [History] are computed from these. [Out] is the directory in
 // which the user finds the results. To talk to a running launcher, use package control.
 //

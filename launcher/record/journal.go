@@ -25,6 +25,7 @@ const (
 type Journal struct {
 	mu        sync.Mutex
 	file      *lineFile
+	copy      *eventsCopy // nil unless [Journal.CopyTo] was called
 	tally     Tally
 	followers map[*follower]bool
 	transfers map[string]time.Time // when a Transferred event was last written, by site
@@ -104,13 +105,24 @@ func (j *Journal) Write(e Event) error {
 		j.optional += len(line)
 	}
 
-	if err := j.file.write(line, false); err != nil {
+	err = j.append(line)
+	if _, ok := e.Data.(RunEnded); ok {
+		j.copy.end(j.tally.Status())
+		j.copy = nil
+	}
+	if err != nil {
 		return fmt.Errorf("write events: %w", err)
 	}
 	if j.file.size >= j.nextSave {
 		j.save()
 	}
 	return nil
+}
+
+// append writes the line of an event to the file and its copy. The caller must hold j.mu.
+func (j *Journal) append(line []byte) error {
+	j.copy.add(line)
+	return j.file.write(line, false)
 }
 
 // save brings the saved tally up to date. It reads the new events back from the file, because j.tally also
@@ -131,7 +143,7 @@ func (j *Journal) save() {
 // caller must hold j.mu.
 func (j *Journal) writeDelayed() {
 	for _, site := range slices.Sorted(maps.Keys(j.delayed)) {
-		_ = j.file.write(j.delayed[site], false) // the file retains a write error, and Close returns it
+		_ = j.append(j.delayed[site]) // the file retains a write error, and Close returns it
 	}
 	clear(j.delayed)
 }
@@ -176,5 +188,6 @@ func (j *Journal) Close() error {
 		f.end()
 	}
 	j.writeDelayed()
+	j.copy.close()
 	return j.file.close()
 }

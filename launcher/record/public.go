@@ -29,9 +29,12 @@ func PublicText(text string) string {
 	if !mayHaveSecret {
 		return text
 	}
-	text = urlLogin.ReplaceAllString(text, "$1")
-	text = urlPassword.ReplaceAllString(text, "$1")
-	return urlQuery.ReplaceAllString(text, "$1?"+hidden)
+	return urlQuery.ReplaceAllString(WithoutLogins(text), "$1?"+hidden)
+}
+
+// WithoutLogins removes the logins of the URLs in a text.
+func WithoutLogins(text string) string {
+	return urlPassword.ReplaceAllString(urlLogin.ReplaceAllString(text, "$1"), "$1")
 }
 
 var jsonString = lazyregexp.New(`"(?:[^"\\]|\\.)*"`)

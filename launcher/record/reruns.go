@@ -1,7 +1,6 @@
 package record
 
 import (
-	"path/filepath"
 	"slices"
 )
 
@@ -36,18 +35,17 @@ func (h Header) PresentCommand() []string {
 	return h.Original().Command
 }
 
-// FirstRunOf returns [Header.First] for a run that continues an earlier one. It returns nil if earlier is empty, or if
-// that run's ledger cannot be read.
-func (s *State) FirstRunOf(earlier string) *FirstRun {
-	path, err := s.RunPath(earlier)
+// FirstRunOf returns [Header.First] for a run that continues an earlier one in the output directory out. It returns nil
+// if earlier is empty or unknown.
+func (s *State) FirstRunOf(earlier, out string) *FirstRun {
+	if earlier == "" {
+		return nil
+	}
+	run, err := s.WithOutputs([]string{out}).Run(earlier)
 	if err != nil {
 		return nil
 	}
-	ledger, err := ReadLedger(filepath.Join(path, ledgerName))
-	if err != nil {
-		return nil
-	}
-	return new(ledger.Header().Original())
+	return new(run.Original())
 }
 
 // An Entry is one line in a list of runs. For a sweep, it is the newest run.

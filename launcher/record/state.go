@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -40,16 +41,14 @@ const (
 	lockName      = "lock"
 )
 
-// RunRetention is how long the state directory of an ended run is retained if all its resources were
-// removed.
-const RunRetention = 30 * 24 * time.Hour
-
 // State is the directory that holds the records of the user's runs. Each run has a subdirectory with its
 // ledger, its events, its operations at the sites, a control socket while it runs, and a lock that its
 // launcher holds.
 type State struct {
 	dir   string            // parent of the runs' directories
 	moved map[string]Header // the present Dir and Out of runs whose projects have moved
+
+	archived map[string]string // the output directories of the runs that [State.WithOutputs] has added
 }
 
 // WithMoved returns a State whose [State.Run] and [State.Runs] report the Dir and Out of the given runs in place of
@@ -59,7 +58,7 @@ func (s *State) WithMoved(runs []RunInfo) *State {
 	for _, r := range runs {
 		moved[r.Run] = r.Header
 	}
-	return &State{dir: s.dir, moved: moved}
+	return &State{dir: s.dir, moved: moved, archived: s.archived}
 }
 
 // withPresentPaths applies [State.WithMoved] to a run.
@@ -312,6 +311,9 @@ func (d *Dir) Close() error {
 
 // RunPath returns the directory of a run. The error matches [ErrNoRun] if the run does not exist.
 func (s *State) RunPath(name string) (string, error) {
+	if s.archived[name] != "" {
+		return filepath.Join(s.dir, name), nil
+	}
 	if err := wire.SessionID(name).Validate(); err != nil {
 		return "", fmt.Errorf("%w: %w", ErrNoRun, err)
 	}
@@ -331,7 +333,8 @@ type RunInfo struct {
 	Running bool   // the run's launcher is alive, or may be alive on another machine
 
 	// Archived is set if the state directory does not know the run, so that it was read from the record in its output
-	// directory. Anybody may have written that. Path then does not exist, and Out and Dir are the present paths.
+	// directory. Anybody may have written that. Path then does not exist, Out is the present path, and Dir is
+	// the result of [ProjectOf].
 	Archived bool
 
 	// Until is set if the launcher runs on another machine, where only its last heartbeat is known. At
@@ -395,15 +398,28 @@ func presumedAliveUntil(b Header, path string) time.Time {
 
 // Run returns information about one run. The error matches [ErrNoRun] if there is no such run.
 func (s *State) Run(name string) (RunInfo, error) {
-	path, err := s.RunPath(name)
-	if err != nil {
+	if _, err := s.RunPath(name); err != nil {
 		return RunInfo{}, err
 	}
-	return s.withPresentPaths(readRun(name, path)), nil
+	return s.read(name), nil
+}
+
+// read describes a run that exists.
+func (s *State) read(name string) RunInfo {
+	if s.archived[name] != "" {
+		return s.readArchived(name)
+	}
+	return s.withPresentPaths(readRun(name, filepath.Join(s.dir, name)))
 }
 
 // Names returns the names of all runs. It reads none of their files.
 func (s *State) Names() ([]string, error) {
+	names, err := s.knownNames()
+	return append(names, slices.Sorted(maps.Keys(s.archived))...), err
+}
+
+// knownNames returns the names of the runs in the state directory.
+func (s *State) knownNames() ([]string, error) {
 	list, err := os.ReadDir(s.dir)
 	if err != nil {
 		return nil, fmt.Errorf("list runs: %w", err)
@@ -430,12 +446,17 @@ func (s *State) Runs() ([]RunInfo, error) {
 	}
 	var runs []RunInfo
 	for _, name := range names {
-		runs = append(runs, s.withPresentPaths(readRun(name, filepath.Join(s.dir, name))))
+		runs = append(runs, s.read(name))
 	}
+	SortRuns(runs)
+	return runs, nil
+}
+
+// SortRuns sorts runs oldest first.
+func SortRuns(runs []RunInfo) {
 	slices.SortStableFunc(runs, func(a, b RunInfo) int {
 		return cmp.Or(a.Header.Time.Compare(b.Header.Time), strings.Compare(a.Header.Run, b.Header.Run))
 	})
-	return runs, nil
 }
 
 func readRun(name, path string) RunInfo {
@@ -469,42 +490,6 @@ func readRun(name, path string) RunInfo {
 	}
 	info.Err = errors.Join(lockErr, ledgerErr, eventsErr)
 	return info
-}
-
-// Prune removes the state of runs that ended more than age ago and whose resources were all removed. For each cache
-// at a site it spares one run, so that "zorilla gc" still finds that cache. It returns the number of removed runs.
-// To be cheap, it reads only directories that have not been modified for that long.
-func (s *State) Prune(age time.Duration) (int, error) {
-	names, err := s.Names()
-	if err != nil {
-		return 0, err
-	}
-	var errs []error
-	var caches []Resource
-	isNew := func(m Resource) bool { return !slices.ContainsFunc(caches, m.SamePlace) }
-	n := 0
-
-	for _, name := range names {
-		info, err := os.Lstat(filepath.Join(s.dir, name))
-		if err != nil || time.Since(info.ModTime()) < age {
-			continue
-		}
-		r := readRun(name, filepath.Join(s.dir, name))
-		if r.Running || r.Err != nil || len(r.Leftovers) > 0 {
-			continue
-		}
-		if slices.ContainsFunc(r.Kept, isNew) {
-			caches = append(caches, r.Kept...)
-			continue
-		}
-
-		if err := s.Forget(name); err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		n++
-	}
-	return n, errors.Join(errs...)
 }
 
 // Forget removes the state directory of a run that is not running, even if some of its remote resources

@@ -18,7 +18,7 @@ var ErrTruncated = errors.New("the events file was truncated")
 // A Tail reads the events file of a run in pieces, while a launcher may be appending to it. It is not safe
 // for concurrent use.
 type Tail struct {
-	path string
+	run RunInfo
 
 	Offset  int64 // bytes of complete lines that were read
 	Size    int64 // size of the file at the last read; an incomplete last line makes it larger than Offset
@@ -26,12 +26,12 @@ type Tail struct {
 }
 
 // Tail returns a Tail at the first event of the run.
-func (r RunInfo) Tail() *Tail { return &Tail{path: filepath.Join(r.Path, eventsName)} }
+func (r RunInfo) Tail() *Tail { return &Tail{run: r} }
 
 // Read calls take with the next events, which come from about 2 MiB of the file. It reports whether the file
 // may have more. An incomplete last line is left for a later call.
 func (t *Tail) Read(take func(Event)) (more bool, err error) {
-	f, err := os.Open(t.path)
+	f, err := t.run.openEvents()
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -69,8 +69,13 @@ type Stamp struct{ events, ledger int64 }
 
 // Stamp returns the current stamp of the run. It reads no file.
 func (r RunInfo) Stamp() Stamp {
+	dir := r.Path
+	if r.Archived {
+		dir = filepath.Join(r.Out, RecordPath(r.Run, ""))
+	}
+
 	size := func(name string) int64 {
-		info, err := os.Stat(filepath.Join(r.Path, name))
+		info, err := os.Stat(filepath.Join(dir, name))
 		if err != nil {
 			return -1
 		}

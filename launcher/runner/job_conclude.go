@@ -60,6 +60,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 	summaries := summarize(r)
 	switch {
 	case r.Out == "":
+		j.record.Journal.StopCopy()
 		j.out.Discard()
 		summaries.writeToState()
 	case !j.job.Unlisted:

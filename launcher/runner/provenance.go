@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -64,6 +65,7 @@ func newOrigin(ctx context.Context, j *jobRun) *origin {
 			Open:    open,
 			Emit:    j.events.Emit,
 		})
+		j.completeRecord()
 	}
 	if j.opts.Resolved != nil || job.Same {
 		return o
@@ -76,6 +78,18 @@ func newOrigin(ctx context.Context, j *jobRun) *origin {
 		o.copying.Go(func() { o.repositories() })
 	}
 	return o
+}
+
+// completeRecord adds the request and the events to the record in the output directory. The run continues after an
+// error, because the state directory has both, and then keeps them.
+func (j *jobRun) completeRecord() {
+	err := j.record.Journal.CopyTo(j.out, j.name)
+	if err == nil {
+		err = j.job.RecordRequest(j.record, j.out)
+	}
+	if err != nil && !j.out.Removed() {
+		j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot record the run in its output directory: %w", err)))
+	}
 }
 
 // gitGrace is how long git may delay the end of a job. The record then says that git has not answered.

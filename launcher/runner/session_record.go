@@ -50,7 +50,7 @@ func createRecord(cfg *Config, begun record.Header, earlier string, events func(
 	machine := rec.state.Machine()
 	_, lease := cfg.leases().Range(cfg.Sites)
 	begun.Command = maskedCommand(cfg.Command)
-	begun.First = rec.state.FirstRunOf(earlier)
+	begun.First = rec.state.FirstRunOf(earlier, begun.Out)
 	begun.Dir, _ = filepath.Abs(cfg.Request.Dir)
 	begun.PID = os.Getpid()
 	begun.Version = cfg.Version

@@ -146,7 +146,7 @@ func (r *Runner) createJobRecord(j *jobRun) (err error) {
 		begun.Labels = j.job.Labels()
 		begun.Time = j.began
 		begun.Command = j.job.CommandLine
-		begun.First = r.state.FirstRunOf(j.job.EarlierRun)
+		begun.First = r.state.FirstRunOf(j.job.EarlierRun, j.out.Path)
 		begun.Dir = cmp.Or(j.job.Dir, begun.Dir)
 		begun.Out = j.out.Path
 		j.record, err = r.state.Create(begun)

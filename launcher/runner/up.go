@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
@@ -144,6 +145,7 @@ func (r *Runner) finish(server *control.Server, err error) {
 	r.forgetEndedJobs()
 	end := r.emitEnd(err)
 	r.closeRecord(server)
+	receipt.Update(r.state, r.dir.Name)
 
 	dir := r.dir
 	r.result = Result{

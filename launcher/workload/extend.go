@@ -76,6 +76,15 @@ func (s *FullSpec) UseTasksOf(later *FullSpec) {
 	s.Each = later.Each
 	s.Table = later.Table
 	s.Grid = later.Grid
+	s.Foreign = s.Foreign || later.Foreign
+
+	namesTasks := func(o Omission) bool { return slices.Contains([]string{"each", "table", "grid"}, o.Flag) }
+	s.Omitted = slices.DeleteFunc(s.Omitted, namesTasks)
+	for _, o := range later.Omitted {
+		if namesTasks(o) {
+			s.Omitted = append(s.Omitted, o)
+		}
+	}
 }
 
 // extendSweep adds the tasks that wanted names to those of the earlier run. It expands patterns and reads lists again.
@@ -100,6 +109,7 @@ func (r *resolver) extendSweep(wanted tasks.Flags) error {
 	named, err := r.parseSweep(wanted, glob)
 	if err == nil {
 		named.DropNewColumns(j.Sweep, r.spec.Command)
+		j.Sweep = restoreValues(j.Sweep, named)
 		r.windows.keepValues(named, j.Sweep)
 		j.Sweep, j.Unnamed, err = j.Sweep.Extend(named)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -28,14 +27,14 @@ func (r *Request) MoveTo(dir, out string) error {
 	if top := project.BoundaryOf(s.Dir, "").Dir; !disk.IsInside(top, dir) {
 		places = append(places, top)
 	}
-	if i := slices.IndexFunc(places, s.mentions); i >= 0 {
+	if i := slices.IndexFunc(places, s.mentions); i >= 0 && project.Real(s.Dir) != project.Real(dir) {
 		old := quoted.Path(places[i])
 		return hint.Errorf(fmt.Errorf("its command line has absolute paths in %s", old), "run zorilla rerun in %s, or start again here with zorilla run", old)
 	}
 
 	switch _, isAtSite := sites.ParsePath(s.Out); {
 	case s.Out == "" || isAtSite: // the path does not depend on the project's location
-	case project.Resolved(format.PathIn(s.Dir, s.Out)) == project.Real(s.Dir):
+	case s.IsInPlace():
 		s.Out = "."
 	default:
 		s.Out = out

@@ -28,6 +28,7 @@ func TestSavedSweepHasWholeRequest(t *testing.T) {
 	}
 
 	want := job.Request
+	want.Untrusted = false
 	want.DirInode = 0 // the directory does not exist
 	want.Spec.Earlier = &workload.Earlier{
 		Run:       "run",

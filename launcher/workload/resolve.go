@@ -130,6 +130,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		func() error { return r.values.checkExpansion(&r.spec) },
 		r.readSweep,
 		r.readCommand,
+		r.checkForeign,
 		r.checkTypedLinks,
 		r.preparePlaceholders,
 		r.checkTable,

@@ -117,7 +117,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 			continue
 		case "View": // View is only saved, and does not affect the job
 			continue
-		case "Repeats", "UnsavedEnv", "UnsavedStdin": // they are read from the request; see rerun_single.txt of the command
+		case "Repeats", "Omitted", "Foreign", "UnsavedStdin": // they are read from the request; see rerun_single.txt of the command
 			continue
 		case "RerunFlags": // only the command reads them; see rerun_inherited.txt
 			continue
@@ -145,6 +145,7 @@ func TestRequestIsExact(t *testing.T) {
 	dir := t.TempDir()
 	want := controltest.Filled[workload.Request](controltest.Awkward)
 	want.Spec.Batch.Script.Directives = nil // sbatch evaluates the directives and does not pass them on
+	want.Untrusted = false
 	if err := want.Save(dir); err != nil {
 		t.Fatal(err)
 	}

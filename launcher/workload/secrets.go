@@ -96,7 +96,7 @@ func (r *resolver) keepToPresentSites() {
 // typeMatches lets the patterns of --each select secrets, because the user has typed them.
 func (r *resolver) typeMatches() error {
 	j := r.job
-	if j.Sweep == nil || j.Sweep.Each() < 0 {
+	if j.Sweep == nil || j.Sweep.Each() < 0 || r.spec.Foreign {
 		return nil
 	}
 	dir, err := filepath.Abs(j.Path("."))

@@ -8,7 +8,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -141,8 +143,11 @@ type FullSpec struct {
 
 	// Repeats lists the earlier runs of a single command that this job repeats, newest first. The job may use their Out.
 	Repeats []string `json:"repeats,omitempty"`
-	// UnsavedEnv names the variables of Env whose values a saved request lacks.
-	UnsavedEnv []string `json:"unsaved_env,omitempty"`
+	// Omitted lists the flags that a saved request lacks.
+	Omitted []Omission `json:"omitted,omitempty"`
+	// Foreign is set if the command and the tasks come from somebody else's record; see [Request.Distrust]. They then
+	// select no secret and no file outside the project. All later reruns inherit it.
+	Foreign bool `json:"foreign,omitempty"`
 	// UnsavedStdin is set in a saved request if the job has read the standard input of its caller.
 	UnsavedStdin bool `json:"unsaved_stdin,omitempty"`
 
@@ -284,6 +289,11 @@ func count(n int) int {
 		return 0
 	}
 	return n
+}
+
+// IsInPlace reports whether Out of a saved Spec stands for "--out .".
+func (s *Spec) IsInPlace() bool {
+	return s.Out != "" && project.Resolved(format.PathIn(s.Dir, s.Out)) == project.Real(s.Dir)
 }
 
 // sweepFlags returns the fields that describe a sweep.

@@ -97,7 +97,11 @@ func (r *resolver) trustValues() error {
 		return nil
 	}
 
-	for _, p := range j.Sweep.Params {
+	typed := j.Sweep
+	if r.spec.Foreign && r.named != nil { // the other values come from the record
+		typed = r.named
+	}
+	for _, p := range typed.Params {
 		if p.Name != "" || j.SiteValues.FromSite(&p) || r.hasListInProject(&p) {
 			continue
 		}

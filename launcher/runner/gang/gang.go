@@ -30,10 +30,7 @@ type plan struct {
 }
 
 // NewPlan returns the plan of a job. Saved lists the original inputs if the job is taken over, and is nil otherwise.
-//
-// It masks the environment values in the job's saved command, because only the rerun of a sweep needs them.
 func NewPlan(job *workload.Job, saved *inputs.Index) kind.Plan {
-	job.Request.Spec.Command = record.MaskSecrets(job.Request.Spec.Command)
 	return plan{job, saved}
 }
 

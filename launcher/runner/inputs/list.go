@@ -131,6 +131,11 @@ func ScanProject(job *workload.Job, remote bool) (leftOut string, err error) {
 	}
 
 	if !job.Same && !job.Resume { // those use the files of an earlier run
+		if job.Request.Spec.Foreign {
+			if err := job.Project.CheckForeign(); err != nil {
+				return "", err
+			}
+		}
 		if err := job.Project.CheckSecrets(); err != nil {
 			return "", err
 		}

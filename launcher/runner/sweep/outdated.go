@@ -43,7 +43,7 @@ func recallable(job *workload.Job, rows taskRows) map[int]bool {
 			_, fromSite := shared[siteValuesKey]
 			isLocal[row.Run] = (shared != nil && !fromSite) || !namesFiles(job.Sweep)
 		}
-		indices[index] = row.State == tasks.Done && isLocal[row.Run]
+		indices[index] = row.State == tasks.Done && isLocal[row.Run] && job.MayRecall(index)
 	}
 	return indices
 }

@@ -245,12 +245,23 @@ func Name(number int) string { return "task-" + strconv.Itoa(number) }
 
 // Check validates a sweep that was read from a file.
 func (s *Sweep) Check() error {
+	combinations := 1
 	for i, p := range s.Params {
 		ragged := p.Joined && (i == 0 || len(p.Values) != len(s.Params[i-1].Values))
 		if len(p.Values) == 0 || len(p.Values) > maxTasks || ragged {
 			return fmt.Errorf("parameter %q has an invalid number of values: %d", p.Name, len(p.Values))
 		}
+		if !p.Joined {
+			combinations *= len(p.Values)
+		}
+		if combinations > maxTasks {
+			return fmt.Errorf("invalid sweep with more than %d tasks", maxTasks)
+		}
 	}
+	if i := slices.IndexFunc(s.Numbers, func(n int) bool { return n < 0 || n > maxNumber }); i >= 0 {
+		return fmt.Errorf("invalid task number %d", s.Numbers[i])
+	}
+
 	n := s.Count()
 	mixed := s.Numbers != nil && len(s.Params) > 0
 	if n < 1 || n > maxTasks || mixed {

@@ -1,0 +1,234 @@
+package record
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/record/migrate"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// This file reads runs from the records in output directories; see [RunInfo].Archived. Anybody may have written such a
+// record, so no path in it is ever opened.
+
+// RecordedRuns returns the names of the runs that have a record in an output directory.
+func RecordedRuns(out string) (names []string) {
+	entries, _ := os.ReadDir(filepath.Join(out, RecordsDir)) // any other directory has no runs
+	for _, e := range entries {
+		if e.IsDir() && isRunName(e.Name()) {
+			names = append(names, e.Name())
+		}
+	}
+	return names
+}
+
+// IsOutput reports whether a directory has the record of a run. Many programs write a directory [RecordsDir].
+func IsOutput(dir string) bool {
+	return slices.ContainsFunc(RecordedRuns(dir), func(run string) bool { return hasProvenance(dir, run) })
+}
+
+func hasProvenance(out, run string) bool {
+	_, err := os.Lstat(filepath.Join(out, RecordPath(run, ProvenanceName)))
+	return err == nil
+}
+
+// IsOthers reports whether an output directory belongs to another user.
+func IsOthers(out string) bool { return otherOwner(out) != "" }
+
+// WithOutputs returns a State that also has the runs of the given output directories, as far as the state directory does
+// not know them. If several directories have a run, the first counts. The paths must be absolute.
+func (s *State) WithOutputs(outs []string) *State {
+	names, _ := s.knownNames() // [State.Runs] reports the error
+	isKnown := make(map[string]bool, len(names))
+	for _, name := range names {
+		isKnown[name] = true
+	}
+
+	with := *s
+	with.archived = make(map[string]string)
+	maps.Copy(with.archived, s.archived)
+	for _, out := range outs {
+		for _, run := range RecordedRuns(out) {
+			isNew := !isKnown[run] && with.archived[run] == ""
+			if isNew && hasProvenance(out, run) {
+				with.archived[run] = out
+			}
+		}
+	}
+	return &with
+}
+
+// ArchivedRuns returns the runs that [State.WithOutputs] has added, in no particular order.
+func (s *State) ArchivedRuns() (runs []RunInfo) {
+	for name := range s.archived {
+		runs = append(runs, s.readArchived(name))
+	}
+	return runs
+}
+
+// readArchived describes a run from the record in its output directory.
+func (s *State) readArchived(name string) RunInfo {
+	r := RunInfo{Path: filepath.Join(s.dir, name), Archived: true}
+	r.Header = Header{Run: name, Out: s.archived[name]}
+
+	root, err := os.OpenRoot(r.Out)
+	if err != nil {
+		r.Err = err
+		return r
+	}
+	defer root.Close()
+
+	p, provenanceErr := ReadProvenance(root, name)
+	r.Time = p.Started
+	r.RunName = p.Name
+	r.Version = p.Version
+	r.Labels = p.Labels
+	r.Command = p.Command
+	if n := len(p.Reruns); n > 0 {
+		r.Command = p.Reruns[n-1]
+		r.First = &FirstRun{Run: firstRunIn(root, p), Command: ShortCommand(p.Command)}
+	}
+	r.Command = ShortCommand(r.Command)
+
+	status, statusErr := r.readStatus()
+	r.Dir = ProjectOf(r.Out, p.Dir, status.Out)
+	r.Status = status
+	r.Status.Out = r.Out
+	r.Ended = status.Outcome != ""
+	r.Err = cmp.Or(provenanceErr, statusErr)
+
+	if !r.Ended && isLocked(r.Out) { // the launcher belongs to another account, or has another state directory
+		r.Running = true
+		r.Until = time.Now()
+		r.Machine = "another account"
+	}
+	return r
+}
+
+// firstRunIn follows a rerun back to the run that began its sweep, or to the earliest one that has a record.
+func firstRunIn(out *os.Root, p Provenance) string {
+	for range len(p.Reruns) {
+		earlier, err := ReadProvenance(out, p.EarlierRun)
+		if err != nil {
+			break
+		}
+		p = earlier
+	}
+	return cmp.Or(p.EarlierRun, p.Run)
+}
+
+// isLocked reports whether a launcher on this machine is writing to an output directory.
+func isLocked(out string) bool {
+	unlock, err := lockDir(out)
+	if err == nil {
+		unlock()
+	}
+	return errors.Is(err, ErrOutInUse)
+}
+
+// ProjectOf returns the directory that has the same place relative to out as startedIn has to recordedOut. It returns ""
+// if the results were stored outside that directory, or have been moved without it.
+func ProjectOf(out, startedIn, recordedOut string) string {
+	if dir, run := SplitOut(out); run != "" {
+		return dir
+	}
+
+	// The run may come from another operating system.
+	slashed := func(path string) string { return strings.ReplaceAll(path, `\`, "/") }
+	rel, isInside := strings.CutPrefix(slashed(recordedOut), slashed(startedIn)+"/")
+	if !isInside || !strings.HasSuffix(slashed(out), "/"+rel) {
+		return ""
+	}
+	return filepath.Clean(out[:len(out)-len(rel)])
+}
+
+// readStatus returns the status of an archived run.
+func (r RunInfo) readStatus() (Status, error) {
+	var saved savedStatus
+	data, err := r.ReadRecord(statusName)
+	if err == nil && json.Unmarshal(data, &saved) == nil && saved.V == tallyVersion {
+		return saved.Status, nil
+	}
+
+	events, err := r.openEvents()
+	if err != nil {
+		return Status{}, fmt.Errorf("read events: %w", err)
+	}
+	defer events.Close()
+
+	var t Tally
+	_, err = readLines(events, maxEvent, takeEvent(t.Add))
+	return t.Status(), err
+}
+
+// An eventsFile is an open file of events.
+type eventsFile interface {
+	io.ReadSeekCloser
+	io.ReaderAt
+}
+
+// migratedEvents is an [eventsFile] in memory.
+type migratedEvents struct{ *bytes.Reader }
+
+func (migratedEvents) Close() error { return nil }
+
+// openEvents opens the events of the run.
+func (r RunInfo) openEvents() (eventsFile, error) {
+	if !r.Archived {
+		return os.Open(filepath.Join(r.Path, eventsName))
+	}
+
+	f, err := r.openRecord(eventsName)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return f, err
+	}
+	report, reportErr := r.ReadRecord(reports[0])
+	if reportErr != nil {
+		return nil, err
+	}
+	events, err := migrate.Events(report)
+	return migratedEvents{bytes.NewReader(events)}, err
+}
+
+// openRecord opens a file of the run's record in its output directory.
+func (r RunInfo) openRecord(name string) (*os.File, error) {
+	root, err := os.OpenRoot(r.Out)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	return disk.FS{Dir: root}.OpenRegular(RecordPath(r.Run, name))
+}
+
+// ReadRecord returns a file of the run's record in its output directory.
+func (r RunInfo) ReadRecord(name string) ([]byte, error) {
+	return r.readRecord(name, maxRecordSize)
+}
+
+func (r RunInfo) readRecord(name string, limit int64) ([]byte, error) {
+	f, err := r.openRecord(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if info.Size() > limit {
+		return nil, fmt.Errorf("%s is too large: %d bytes", f.Name(), info.Size())
+	}
+	return io.ReadAll(io.LimitReader(f, limit))
+}
