@@ -27,8 +27,8 @@ newest run here. Ctrl-C stops only the display. If a site's connection broke, at
 again, and asks for a password or code if necessary.
 
 If the run's launcher was killed, attach replaces it. It downloads the finished results,
-completes the job, and cleans up. It starts no cloud instances.
-For details, run "zorilla help laptop".
+completes the job, and cleans up. It starts no cloud instances. After an upgrade, it
+executes the version that has started the run. For details, run "zorilla help laptop".
 
 If a run has ended and left results at a site, for example because it was stopped while
 you were offline, attach downloads them. It then starts no task or worker.
@@ -37,8 +37,8 @@ Examples:
    zorilla attach
    zorilla attach --json ab12cd34 | jq .
 
-Exit status: that of the run; 2 if there is no such run; 3 if its launcher was killed and
-the run cannot be taken over, or if a download fails; 130 if interrupted.`,
+Exit status: that of the run; 2 if there is no such run, or it needs another version; 3 if
+its launcher was killed and it cannot be taken over, or if a download fails; 130 if interrupted.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print events as JSON lines on standard output"},
 			&cli.BoolFlag{Name: "ui", DisableDefaultText: true, Usage: "print the address of a web page that shows the run"},
@@ -70,7 +70,18 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 	if err != nil {
+		// The run may have a format that only its own program can read.
+		if named, _ := state.Run(c.Args().First()); named.HasOtherFormat() && named.KeptProgram() != "" {
+			return attachWithKept(c, named)
+		}
 		return err
+	}
+
+	if info.KeptProgram() != "" {
+		return attachWithKept(c, info)
+	}
+	if err := checkNeededVersion(info); err != nil {
+		return endWith(err, c.Bool("json"), stdout)
 	}
 
 	// Info is a session that was killed, so attach to its first unfinished job.

@@ -98,8 +98,8 @@ func reportEnded(stderr *os.File, info record.RunInfo, useRunStatus bool) error 
 		fmt.Fprintf(stderr, "zorilla: the launcher of run %s was killed\n", name)
 	}
 
-	if record.Resumable(info) {
-		for _, text := range waitingJobTexts(info) {
+	if texts := waitingJobTexts(info); len(texts) > 0 {
+		for _, text := range texts {
 			printLine(stderr, "%s", text)
 		}
 	} else if n := len(info.Leftovers); n > 0 {

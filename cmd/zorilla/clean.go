@@ -297,6 +297,8 @@ func stillNeeded(o record.Output, runs []record.RunInfo, now time.Time) string {
 			return r.Err.Error()
 		case r.Running:
 			return hint.Add("run "+name+" is still running", "stop it with zorilla cancel "+name)
+		case r.NeededVersion() != "":
+			return "run " + name + ": " + neededVersionText(r)
 		case record.Resumable(r) && !record.AwaitsDownload(r):
 			return hint.Add("run "+name+" continues at its sites",
 				fmt.Sprintf("collect its results with zorilla attach %s, or discard them with zorilla gc %s", name, r.Owner()))

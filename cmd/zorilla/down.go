@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -55,9 +56,7 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	client, err := daemon.Find("", c.Args().First())
 	switch {
 	case errors.Is(err, daemon.ErrDead):
-		text := fmt.Sprintf("the process of session %s was killed; its resources at the sites expire by themselves", client.Name)
-		screen.Printf("%s", hint.Add(text, "remove them now with zorilla gc"))
-		printWaitingJobs(screen, client.Name)
+		printKilledSession(screen, client.Name)
 		return cmp.Or(client.Forget(), statusOf(exitLeftovers))
 	case errors.Is(err, daemon.ErrNone) && c.NArg() == 0:
 		screen.Printf("%v", err)
@@ -115,18 +114,23 @@ func listLeftovers(screen *terminal.Screen, session string, leftovers []record.L
 	return nil
 }
 
-// printWaitingJobs prints the jobs of the killed session name that continue at their sites.
-func printWaitingJobs(screen *terminal.Screen, name string) {
-	state, err := openState()
-	if err != nil {
-		return
+// printKilledSession prints what remains of the killed session name, including its jobs that wait for a launcher.
+func printKilledSession(screen *terminal.Screen, name string) {
+	var runs []record.RunInfo
+	if state, err := openState(); err == nil {
+		runs, _ = state.Runs() // "zorilla ps" reports this error
 	}
-	all, _ := state.Runs() // "zorilla ps" reports this error
-	for _, r := range all {
-		if r.Name == name {
-			for _, text := range waitingJobTexts(r) {
-				screen.Printf("session %s: %s", name, text)
-			}
+	runs = slices.DeleteFunc(runs, func(r record.RunInfo) bool { return r.Name != name })
+
+	text := fmt.Sprintf("the process of session %s was killed; its resources at the sites expire by themselves", name)
+	if !slices.ContainsFunc(runs, func(r record.RunInfo) bool { return r.NeededVersion() != "" }) {
+		text = hint.Add(text, "remove them now with zorilla gc")
+	}
+	screen.Printf("%s", text)
+
+	for _, r := range runs {
+		for _, text := range waitingJobTexts(r) {
+			screen.Printf("session %s: %s", name, text)
 		}
 	}
 }

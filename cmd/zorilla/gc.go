@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,7 @@ func gcCommand(stdout, stderr *os.File) *cli.Command {
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "discard the remaining results of RUN without asking"},
 			&cli.BoolFlag{Name: "packages", DisableDefaultText: true, Usage: "also empty the caches of the sites and of this machine"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print what was removed and kept as one line of JSON"},
+			&cli.StringSliceFlag{Name: delegatedFlag, Hidden: true},
 		},
 		Description: `Logs in to the sites of runs that no longer have a launcher, stops their processes and
 batch jobs, and removes their files. It does not touch running runs. Without RUN, it cleans
@@ -40,7 +42,8 @@ up all runs that have no results at their sites, and also expired cloud instance
 the sites' caches, and --packages removes them.
 
 A run that may have results at a site is listed and kept; "zorilla attach" downloads them.
-It is removed only if you name it and confirm. For details, run "zorilla help runs".
+It is removed only if you name it and confirm. After an upgrade, gc executes the version
+that has started each run. For details, run "zorilla help runs".
 
 Examples:
    zorilla gc
@@ -99,26 +102,29 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 		Ending: func(run record.RunInfo) { runMissedOnEnd(ctx, run, stderr) },
 	}
 
-	if c.Args().Present() {
-		state, err := openState()
-		if err != nil {
-			return err
-		}
-		named, err := runsToClean(c, state)
-		if err != nil {
-			return err
-		}
-		for _, info := range named {
-			if info.Session != "" && record.Resumable(info) {
-				err := usage("", "run %s shares its sites with the other jobs of its session", info.Header.Run)
-				return hint.Errorf(err, "discard the results of all these jobs with zorilla gc %s", info.Session)
-			}
-			opts.Runs = append(opts.Runs, info.Header.Run)
-		}
+	if c.IsSet(delegatedFlag) {
+		return delegatedGC(ctx, c, opts, screen, stdout)
 	}
 
-	var result gcResult
+	state, err := openState()
+	if err != nil {
+		return err
+	}
+	if opts.Runs, err = namedRuns(c, state); err != nil {
+		return err
+	}
+	byProgram, err := keptRuns(state, opts.Runs)
+	if err != nil {
+		return err
+	}
+	delegated := slices.Concat(slices.Collect(maps.Values(byProgram))...)
+	opts.Skip = func(run string) bool { return slices.Contains(delegated, run) }
+
+	result := gcResult{others: delegateGC(ctx, c, byProgram, stderr)}
 	result.Report, result.err = cleanup.Run(ctx, opts)
+	for _, other := range result.others {
+		result.err = errors.Join(result.err, other.Failures.Err())
+	}
 
 	if len(opts.Runs) == 0 {
 		noteUnreadSites(c, stderr) // its clouds are not searched
@@ -139,7 +145,8 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 		result.print(screen)
 	}
 
-	left, kept := result.remains()
+	outcome := result.json()
+	left, kept := outcome.remains()
 	switch {
 	case errors.Is(result.err, record.ErrRunning):
 		return usage("", "%w", result.err)
@@ -151,7 +158,7 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 		return exitStatus(record.ExitSites)
 	case kept && len(opts.Runs) > 0:
 		return exitStatus(record.ExitUsage)
-	case c.Bool("json"), len(result.Runs)+len(result.Alone)+len(result.Elsewhere)+len(result.clouds) > 0: // the output above has said what remains
+	case c.Bool("json"), len(outcome.Runs)+len(outcome.Skipped)+len(outcome.Clouds) > 0: // the output above has said what remains
 	case len(result.Kept) > 0:
 		screen.Printf("nothing else is left behind at the sites")
 	default:
@@ -163,6 +170,7 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 // A gcResult holds everything that gc reports, as text or as JSON.
 type gcResult struct {
 	cleanup.Report
+	others   []gcJSON // the reports of other builds, which have printed their own messages
 	clouds   []cleanup.CloudRun
 	packages packageCache
 	err      error
@@ -194,18 +202,6 @@ func cleanPackageCache(empty bool) (cache packageCache, err error) {
 	return cache, nil
 }
 
-// remains reports whether some resource could not be removed, and whether results were kept at a site.
-func (r gcResult) remains() (left, kept bool) {
-	kept = len(r.Alone) > 0
-	for _, run := range r.Runs {
-		left = left || len(run.Left) > 0
-		for _, results := range run.Results {
-			kept = kept || results.Action == cleanup.Keep
-		}
-	}
-	return left, kept
-}
-
 func (r gcResult) print(screen *terminal.Screen) {
 	for _, run := range r.clouds {
 		screen.Printf("%s", run)
@@ -233,6 +229,11 @@ func (r gcResult) print(screen *terminal.Screen) {
 
 	for _, run := range r.Alone {
 		name := run.Header.Run
+		if text := neededVersionText(run); text != "" {
+			screen.Printf("skipped run %s: %s", name, text)
+			continue
+		}
+
 		jobs := record.WaitingJobs(run)
 		if len(jobs) == 0 {
 			jobs = []string{name}
@@ -309,6 +310,26 @@ func leftoverText(l record.Leftover, last string) string {
 	return text + format.Because(format.WithHints(l.Reason, l.Hints))
 }
 
+// namedRuns returns the names of the runs that the arguments of gc select.
+func namedRuns(c *cli.Context, state *record.State) (names []string, err error) {
+	if !c.Args().Present() {
+		return nil, nil
+	}
+	runs, err := runsToClean(c, state)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, info := range runs {
+		if info.Session != "" && record.Resumable(info) {
+			err := usage("", "run %s shares its sites with the other jobs of its session", info.Header.Run)
+			return nil, cmp.Or(checkNeededVersion(info), hint.Errorf(err, "discard the results of all these jobs with zorilla gc %s", info.Session))
+		}
+		names = append(names, info.Header.Run)
+	}
+	return names, nil
+}
+
 // runsToClean returns the runs that the arguments of gc name. An output directory means all runs that have used it,
 // because an earlier one may have left something too.
 func runsToClean(c *cli.Context, state *record.State) (runs []record.RunInfo, err error) {
@@ -318,6 +339,11 @@ func runsToClean(c *cli.Context, state *record.State) (runs []record.RunInfo, er
 	}
 
 	for _, arg := range c.Args().Slice() {
+		if info, _ := state.Run(arg); info.HasOtherFormat() && info.KeptProgram() != "" {
+			runs = append(runs, info)
+			continue
+		}
+
 		info, err := findRun(c, state, arg)
 		if err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -48,6 +49,8 @@ type gcSkipped struct {
 	Sites     []string      `json:"sites,omitempty"`  // the sites that may have results
 	Sweeps    []string      `json:"sweeps,omitempty"` // the jobs, sweeps or not, that continue at their sites without a launcher
 	Elsewhere *otherMachine `json:"elsewhere,omitempty"`
+
+	NeedsVersion string `json:"needs_version,omitempty"` // the version of Zorilla that alone can download the results
 }
 
 // otherMachine describes a run that was started on another machine, where it may still be running.
@@ -99,10 +102,20 @@ func (r gcResult) json() gcJSON {
 	}
 
 	for _, run := range r.Alone {
-		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Sites: run.RemoteSites(), Sweeps: record.WaitingJobs(run)})
+		j.Skipped = append(j.Skipped, gcSkipped{
+			Run:          run.Header.Run,
+			Sites:        run.RemoteSites(),
+			Sweeps:       record.WaitingJobs(run),
+			NeedsVersion: run.NeededVersion(),
+		})
 	}
 	for _, run := range r.Elsewhere {
 		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Elsewhere: otherMachineOf(run)})
+	}
+
+	for _, other := range r.others {
+		j.Runs = append(j.Runs, other.Runs...)
+		j.Skipped = append(j.Skipped, other.Skipped...)
 	}
 
 	for _, m := range r.Emptied {
@@ -112,6 +125,18 @@ func (r gcResult) json() gcJSON {
 		j.Caches = append(j.Caches, gcCache{Site: m.Site, Host: m.Host, Kind: m.Kind, Path: m.Details.Path, Nodes: m.Details.Hosts})
 	}
 	return j
+}
+
+// remains reports whether some resource could not be removed, and whether results were kept at a site.
+func (j gcJSON) remains() (left, kept bool) {
+	kept = slices.ContainsFunc(j.Skipped, func(s gcSkipped) bool { return s.Elsewhere == nil })
+	for _, run := range j.Runs {
+		left = left || len(run.Leftovers) > 0
+		for _, results := range run.Results {
+			kept = kept || results.Action == cleanup.Keep
+		}
+	}
+	return left, kept
 }
 
 func gcRunOf(r cleanup.RunReport) gcRun {

@@ -93,6 +93,7 @@ func params(t *testing.T, dir string) testscript.Params {
 			"running": cmdRunning,
 			"until":   cmdUntil,
 			"short":   cmdShort,
+			"rebuild": cmdRebuild,
 		},
 		Condition: func(cond string) (bool, error) {
 			switch cond {

@@ -113,24 +113,25 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 
 // A psRun holds everything that ps shows about a run or session.
 type psRun struct {
-	Run       string          `json:"run"`
-	State     record.RunState `json:"state"`
-	StateText string          `json:"state_text"` // the column STATE, for people
-	Started   time.Time       `json:"started,omitzero"`
-	Command   []string        `json:"command"`
-	Out       string          `json:"out,omitempty"`       // the output directory, if it exists
-	Progress  *psProgress     `json:"progress,omitempty"`  // nil for a session that has ended or does not answer
-	Running   int             `json:"running"`             // number of running workers or tasks, or of a session's jobs
-	Leftovers int             `json:"leftovers"`           // number of resources that may remain at the sites
-	Resumable bool            `json:"resumable,omitempty"` // the job has no launcher, and its sites may have results
-	continues bool            // a resumable job has not ended at its sites
-	Elsewhere *otherMachine   `json:"elsewhere,omitempty"`
-	InSession string          `json:"in_session,omitempty"` // for a job of a session: the session's run
-	Name      string          `json:"name,omitempty"`       // set only for a session
-	Session   *psSession      `json:"session,omitempty"`    // set for a session that answers
-	Status    record.Status   `json:"status"`               // from the launcher if it answers, else as of the last event
-	Error     string          `json:"error,omitempty"`      // why part of the run's record could not be read
-	Failures  hint.Failures   `json:"failures,omitempty"`   // the parts of Error
+	Run          string          `json:"run"`
+	State        record.RunState `json:"state"`
+	StateText    string          `json:"state_text"` // the column STATE, for people
+	Started      time.Time       `json:"started,omitzero"`
+	Command      []string        `json:"command"`
+	Out          string          `json:"out,omitempty"`       // the output directory, if it exists
+	Progress     *psProgress     `json:"progress,omitempty"`  // nil for a session that has ended or does not answer
+	Running      int             `json:"running"`             // number of running workers or tasks, or of a session's jobs
+	Leftovers    int             `json:"leftovers"`           // number of resources that may remain at the sites
+	Resumable    bool            `json:"resumable,omitempty"` // the job has no launcher, and its sites may have results
+	continues    bool            // a resumable job has not ended at its sites
+	needsVersion string          // see [neededVersionText]
+	Elsewhere    *otherMachine   `json:"elsewhere,omitempty"`
+	InSession    string          `json:"in_session,omitempty"` // for a job of a session: the session's run
+	Name         string          `json:"name,omitempty"`       // set only for a session
+	Session      *psSession      `json:"session,omitempty"`    // set for a session that answers
+	Status       record.Status   `json:"status"`               // from the launcher if it answers, else as of the last event
+	Error        string          `json:"error,omitempty"`      // why part of the run's record could not be read
+	Failures     hint.Failures   `json:"failures,omitempty"`   // the parts of Error
 
 	RunName string `json:"run_name,omitempty"` // the value of --name
 	Dir     string `json:"dir,omitempty"`      // working directory of the command
@@ -179,6 +180,7 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 		RunName:   r.RunName,
 		Dir:       r.Dir,
 	}
+	p.needsVersion = neededVersionText(r)
 
 	for _, earlier := range entry.Earlier {
 		p.EarlierRuns = append(p.EarlierRuns, earlier.Run)
@@ -280,7 +282,9 @@ func printRuns(stdout *os.File, list []psRun) error {
 func (p psRun) notes() (notes []string) {
 	add := func(text string) { notes = append(notes, p.Run+": "+text) }
 
-	if p.Resumable {
+	if p.needsVersion != "" {
+		add(p.needsVersion)
+	} else if p.Resumable {
 		add(waitingJobText(p.Run, cmp.Or(p.InSession, p.Run), p.continues))
 	}
 	if text := p.Status.Readiness; text != "" && (p.continues || p.State == record.RunRunning) {

@@ -108,6 +108,9 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if info.Running {
 		return hint.Errorf(usage("", "run %s is still running", info.Header.Run), "follow it with zorilla attach %s", info.Header.Run)
 	}
+	if err := checkNeededVersion(info); err != nil {
+		return err
+	}
 	if record.AwaitsDownload(info) {
 		printLine(stderr, "warning: this may repeat finished work of run %s: %s", info.Header.Run, strings.Join(waitingJobTexts(info), "\n"))
 	} else if record.Resumable(info) {

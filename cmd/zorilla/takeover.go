@@ -44,11 +44,6 @@ func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, 
 // takeOverInTurn makes this process the launcher of a job whose launcher was killed. It first waits
 // while another job of the same session has a launcher.
 func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
-	// The saved job and the pilots that still run belong to the first launcher's version.
-	if err := checkVersion(info); err != nil {
-		return hint.Errorf(err, "the job continues at its sites; install zorilla %s, and run zorilla attach %s again", info.Version, info.Header.Run)
-	}
-
 	held := func() bool {
 		session, err := state.Run(info.Session)
 		return err == nil && session.Running
@@ -113,6 +108,9 @@ func waitingJobText(run, session string, continues bool) string {
 
 // waitingJobTexts returns a message with a hint for each job of run that waits for a launcher. The run may be a session.
 func waitingJobTexts(run record.RunInfo) (lines []string) {
+	if text := neededVersionText(run); text != "" {
+		return []string{text}
+	}
 	for _, job := range record.WaitingJobs(run) {
 		lines = append(lines, waitingJobText(job, run.Owner(), !record.AwaitsDownload(run)))
 	}

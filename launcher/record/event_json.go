@@ -13,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/mailru/easyjson/jlexer"
+
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // maxEvent is the maximum size in bytes of an event's JSON form that is read.
@@ -40,7 +42,7 @@ type outputJSON struct {
 // "time":..., "run":..., "type":...} come first, followed by the event's own fields. Output is in "data"
 // if it is valid UTF-8, and otherwise in "base64".
 func EncodeEvent(e Event) ([]byte, error) {
-	head, err := json.Marshal(eventHead{1, e.Time.UTC(), e.Run, e.Data.EventType()})
+	head, err := json.Marshal(eventHead{stored.Events, e.Time.UTC(), e.Run, e.Data.EventType()})
 	if err != nil {
 		return nil, fmt.Errorf("encode event: %w", err)
 	}
@@ -113,7 +115,10 @@ func DecodeEvent(line []byte) (Event, error) {
 			return Event{}, fmt.Errorf("decode event: %w", err)
 		}
 	}
-	if h.V != 1 {
+	if err := stored.Check(h.V, stored.Events); err != nil {
+		return Event{}, fmt.Errorf("decode event: %w", err)
+	}
+	if h.V < 1 {
 		return Event{}, fmt.Errorf("decode event: unsupported format version %d", h.V)
 	}
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // Kind is the kind of resource that a ledger entry describes. It determines how to find and remove the
@@ -104,7 +105,8 @@ type Header struct {
 	Out     string    `json:"out,omitempty"` // output directory
 	PID     int       `json:"pid"`           // process ID of the launcher
 	Version string    `json:"version,omitempty"`
-	User    string    `json:"user,omitempty"` // local user who started the run
+	Build   string    `json:"build,omitempty"` // tells programs of one version apart; see [Header.SetProgram]
+	User    string    `json:"user,omitempty"`  // local user who started the run
 	Machine string    `json:"machine,omitempty"`
 
 	RunName string `json:"run_name,omitempty"` // the name that the user has given to the run
@@ -223,7 +225,7 @@ func salvageLedger(path string) (*Ledger, readStats, error) {
 func (l *Ledger) take(line []byte) error {
 	var e entry
 	err := json.Unmarshal(line, &e)
-	if e.V != recordFormat {
+	if e.V != stored.Ledger {
 		err = otherFormat(line)
 	}
 	if err != nil {
@@ -275,7 +277,7 @@ func (l *Ledger) apply(e entry) {
 
 // append writes one entry with a single write. If sync is set, the entry is on disk when append returns.
 func (l *Ledger) append(e entry, sync bool) error {
-	e.V = recordFormat
+	e.V = stored.Ledger
 	line, err := json.Marshal(e)
 	if err != nil {
 		return fmt.Errorf("write ledger: %w", err)
@@ -296,7 +298,7 @@ func (l *Ledger) append(e entry, sync bool) error {
 	return nil
 }
 
-// Begin writes the header of the ledger.
+// Begin writes the header of the ledger. A later call replaces the header.
 func (l *Ledger) Begin(b Header) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // Limits and names of the operations log.
@@ -201,7 +202,7 @@ func (o *operations) write() {
 func operationLines(list []*OperationCount) []byte {
 	var b []byte
 	for _, c := range list {
-		line, err := json.Marshal(operationLine{1, c})
+		line, err := json.Marshal(operationLine{stored.Operations, c})
 		if err != nil || len(line) > maxOperationLine {
 			continue // unreachable: all fields are bounded
 		}
@@ -255,7 +256,10 @@ func (r operationsRead) take(line []byte) error {
 	if err := json.Unmarshal(line, &entry); err != nil {
 		return err
 	}
-	if entry.V != 1 || c.Number < 1 || c.Number > 2*maxOperations+sites.MaxSites {
+	if err := stored.Check(entry.V, stored.Operations); err != nil {
+		return err
+	}
+	if entry.V == 0 || c.Number < 1 || c.Number > 2*maxOperations+sites.MaxSites {
 		return fmt.Errorf("invalid operation entry: format version %d, number %d", entry.V, c.Number)
 	}
 	r[c.Number] = c

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 const overlayName = "overlay.json"
@@ -35,17 +36,23 @@ func ReadOverlay(dir string) (Overlay, error) {
 	if err != nil {
 		return Overlay{}, fmt.Errorf("read the network: %w", err)
 	}
-	var o Overlay
-	if err := json.Unmarshal(data, &o); err != nil {
+	var o overlayFile
+	err = json.Unmarshal(data, &o)
+	if err := cmp.Or(stored.Check(o.V, stored.Overlay), err); err != nil {
 		return Overlay{}, fmt.Errorf("read the network: %s: %w", path, err)
 	}
-	return o, nil
+	return o.Overlay, nil
+}
+
+type overlayFile struct {
+	V int `json:"v"`
+	Overlay
 }
 
 // Save writes the network to the state directory of a run, for [ReadOverlay]. It replaces the file
 // atomically, but does not sync it.
 func (o Overlay) Save(dir string) error {
-	data, err := json.Marshal(o)
+	data, err := json.Marshal(overlayFile{stored.Overlay, o})
 	if err != nil {
 		return err
 	}

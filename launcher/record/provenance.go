@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // RecordsDir is the directory in an output directory that has a subdirectory for each run that has written to it.
@@ -44,7 +45,7 @@ const (
 
 // Provenance is the content of run.json, which says what made the results of a run.
 type Provenance struct {
-	V       int       `json:"v"` // format version, always 1
+	V       int       `json:"v"` // see [stored.Provenance]
 	Run     string    `json:"run"`
 	Name    string    `json:"name,omitempty"`
 	Started time.Time `json:"started"`
@@ -183,6 +184,7 @@ func ReadProvenance(out *os.Root, run string) (p Provenance, err error) {
 	data, err := ReadIn(out, RecordPath(run, ProvenanceName), maxRecordSize)
 	if err == nil {
 		err = json.Unmarshal(data, &p)
+		err = cmp.Or(stored.Check(p.V, stored.Provenance), err)
 	}
 	if err == nil && (p.Run != run || p.V == 0) {
 		err = errors.New("the file does not describe this run")

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -10,11 +11,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // Report is the content of report.json, which summarizes a run.
 type Report struct {
-	V       int       `json:"v"` // format version, always 1
+	V       int       `json:"v"` // see [stored.Report]
 	Run     string    `json:"run"`
 	Name    string    `json:"name,omitempty"` // the value of --name
 	App     string    `json:"app"`
@@ -194,7 +196,8 @@ func ReadReport(path string) (Report, error) {
 	if err != nil {
 		return r, fmt.Errorf("read report: %w", err)
 	}
-	if err := json.Unmarshal(data, &r); err != nil {
+	err = json.Unmarshal(data, &r)
+	if err := cmp.Or(stored.Check(r.V, stored.Report), err); err != nil {
 		return r, fmt.Errorf("read report %s: %w", path, err)
 	}
 	return r, nil

@@ -2,6 +2,7 @@ package record
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/gob"
 	"encoding/json"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // keysName is the name of the file that stores a session's [Keys]. It starts with SavedPrefix, so that
@@ -41,6 +43,9 @@ const maxTokens = 64
 // Keys give full control of the session. Their file has mode 0600, and exists only while they have a job.
 // AddToken and Forget do nothing on nil Keys.
 type Keys struct {
+	V       int `json:"v"` // see [stored.Keys]
+	Results int // the format of the results at the sites; see [stored.Results]
+
 	Epoch     uint32   // number of the launcher: 1 for the first, and one more for each that takes over
 	Authority []byte   // the session's certificate authority, in PEM format
 	Program   string   // name under which hubs serve their binary to compute nodes
@@ -230,9 +235,9 @@ func ReadKeys(dir string) (*Keys, error) {
 	k := new(Keys)
 	data, err := os.ReadFile(filepath.Join(dir, keysName))
 	if err == nil {
-		err = json.Unmarshal(data, k)
+		err = json.Unmarshal(data, k) // it sets V even if another field has changed its type
 	}
-	if err != nil {
+	if err := cmp.Or(stored.Check(k.V, stored.Keys), err); err != nil {
 		return nil, fmt.Errorf("read the keys of the run: %w", err)
 	}
 	k.Epoch++
@@ -249,6 +254,9 @@ func (k *Keys) write() error {
 	if len(k.Jobs) == 0 {
 		return nil
 	}
+
+	k.V = stored.Keys
+	k.Results = stored.Results
 	data, err := json.Marshal(k)
 	if err == nil {
 		err = disk.WriteFile(k.path, data, 0o600)

@@ -136,6 +136,7 @@ type Dir struct {
 	Operations    *operations // log of the operations at the sites
 	lock          *os.File
 	stopHeartbeat func() // stops the heartbeat; nil if there is none
+	keeper        programKeeper
 }
 
 // Precedes reports whether the run began before another run of the same state directory. It reports false if that run is
@@ -299,12 +300,14 @@ func (d *Dir) Close() error {
 		errs = append(errs, d.Journal.Close())
 	}
 	if d.Ledger != nil {
+		d.finishProgram()
 		errs = append(errs, d.Ledger.Close())
 	}
 	errs = append(errs, d.Operations.close())
 	if d.lock != nil {
 		filelock.Release(d.lock)
 		d.lock = nil
+		prunePrograms(filepath.Dir(d.Path))
 	}
 	return errors.Join(errs...)
 }
@@ -466,7 +469,7 @@ func readRun(name, path string) RunInfo {
 
 	l, ledgerErr := ReadLedger(filepath.Join(path, ledgerName))
 	if e, ok := errors.AsType[*formatError](ledgerErr); ok {
-		info.Header = Header{Time: e.Header.Time, Dir: e.Header.Dir, Out: e.Header.Out, Version: e.Header.Version}
+		info.Header = Header{Time: e.Header.Time, Dir: e.Header.Dir, Out: e.Header.Out, Version: e.Header.Version, Build: e.Header.Build}
 	} else if !errors.Is(ledgerErr, os.ErrNotExist) {
 		info.Damaged = ledgerErr != nil
 		info.Header = l.Header()

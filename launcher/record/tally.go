@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // Status summarizes the progress of a run.
@@ -302,7 +303,7 @@ func (t *Tally) Status() Status {
 // they ran tasks.
 func (t *Tally) Report() Report {
 	s := t.Status()
-	r := Report{V: 1, Run: t.Name, App: t.Run.App, Outcome: s.Outcome, Exit: s.Exit, Error: s.Error, Failures: s.Failures, Started: t.Started,
+	r := Report{V: stored.Report, Run: t.Name, App: t.Run.App, Outcome: s.Outcome, Exit: s.Exit, Error: s.Error, Failures: s.Failures, Started: t.Started,
 		Workers: []WorkerReport{}, Sites: []SiteReport{}, Leftovers: []Leftover{}, Files: t.Files, Usage: s.Usage}
 	if t.End != nil {
 		r.Wall = t.End.Wall

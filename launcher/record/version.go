@@ -10,12 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
-// recordFormat is the field "v" of a ledger's lines. It stands for the run's whole state directory, and for its files
-// at the sites. Increase it if an earlier release would misread them, for example because of a new [Kind].
-const recordFormat = 1
-
-// A formatError reports a ledger whose format is not [recordFormat]. Its fields must be the same in the first line
-// of every format, so that every release can tell which directories belong to the run.
+// A formatError reports a ledger that has another format than the present one. Its fields must be the same in the first
+// line of every format, so that every release can tell which directories and which program belong to the run.
 type formatError struct {
 	Format int `json:"v"`
 	Header struct {
@@ -23,6 +19,7 @@ type formatError struct {
 		Dir     string    `json:"dir"`
 		Out     string    `json:"out"`
 		Version string    `json:"version"`
+		Build   string    `json:"build"`
 	} `json:"header"`
 }
 
@@ -30,7 +27,7 @@ func (e *formatError) Error() string {
 	return fmt.Sprintf("another version of zorilla wrote this record, in format %d", e.Format)
 }
 
-// otherFormat returns the error for a line of a ledger that is not in [recordFormat].
+// otherFormat returns the error for a line of a ledger that is not in the present format.
 func otherFormat(line []byte) error {
 	e := new(formatError)
 	if err := json.Unmarshal(line, e); err != nil {

@@ -171,6 +171,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		conditions:  func() []siteCondition { return r.siteConditions(job, p.demand) },
 		over:        p.primary.ending,
 		begin:       p.handover.begin,
+		hasProgram:  r.dir.HasKeptProgram,
 		emit:        emit,
 		sites:       make(map[string]*readiness),
 	}

@@ -42,6 +42,7 @@ func newReadinessTest(t *testing.T, sweep bool) *readinessTest {
 		conditions:  func() []siteCondition { return []siteCondition{r.das, r.lab} },
 		over:        func() bool { return false },
 		begin:       func() {},
+		hasProgram:  func() bool { return true },
 		emit:        r.events.emit,
 		sites:       make(map[string]*readiness),
 	}

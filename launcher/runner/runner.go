@@ -183,6 +183,7 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	if added.Note != "" && !added.Scheduled { // a cluster reports its request after fitting it to the queue
 		r.events.Emit(record.Noted{Site: site.Name, Text: added.Note})
 	}
+	keepProgram(r.dir, []*sites.Site{site}, r.events)
 	if err := r.keys.AddSite(site); err != nil {
 		r.events.Emit(record.ErrorWarning(site.Name, fmt.Errorf("cannot save this site for zorilla attach: %w", err)))
 	}

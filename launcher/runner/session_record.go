@@ -53,7 +53,7 @@ func createRecord(cfg *Config, begun record.Header, earlier string, events func(
 	begun.First = rec.state.FirstRunOf(earlier, begun.Out)
 	begun.Dir, _ = filepath.Abs(cfg.Request.Dir)
 	begun.PID = os.Getpid()
-	begun.Version = cfg.Version
+	begun.SetProgram(cfg.Version)
 	begun.User = record.UserName()
 	begun.Machine = machine.Name
 	begun.MachineID = &machine
@@ -66,6 +66,7 @@ func createRecord(cfg *Config, begun record.Header, earlier string, events func(
 
 	rec.keys = &record.Keys{Epoch: 1, Sites: sites.Names(cfg.Sites)}
 	rec.events = record.NewEmitter(begun.Run, rec.dir.Journal, events)
+	keepProgram(rec.dir, cfg.Sites, rec.events)
 	return rec, nil
 }
 
@@ -93,6 +94,12 @@ func reopenRecord(cfg *Config, id, name string, events func(record.Event)) (rec 
 	default:
 		added, err = rec.keys.AddedSites()
 	}
+
+	// The hubs that this launcher starts are of its own build.
+	if header := rec.dir.Ledger.Header(); err == nil && header.HasOtherBuild() {
+		header.SetProgram(cfg.Version)
+		err = rec.dir.Ledger.Begin(header)
+	}
 	if err != nil {
 		rec.dir.Close()
 		return nil, nil, err
@@ -100,6 +107,7 @@ func reopenRecord(cfg *Config, id, name string, events func(record.Event)) (rec 
 
 	rec.resumed = name
 	rec.events = record.NewEmitter(id, rec.dir.Journal, events)
+	keepProgram(rec.dir, slices.Concat(cfg.Sites, added), rec.events)
 	return rec, added, nil
 }
 

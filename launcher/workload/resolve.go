@@ -268,6 +268,9 @@ func (r *resolver) begin() error {
 	}
 
 	r.job.PlacedList = r.placedList()
+	if err := r.job.PlacedList.Check(); err != nil {
+		return err
+	}
 	r.job.Untrusted = spec.Sandbox || r.target.Sandbox
 	r.job.Secrets = r.newSecrets()
 	if r.job.Untrusted {

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // A launcher closes a depot when it has the checkpoints that it needs. A hub that exits with an open depot leaves the
@@ -94,7 +95,7 @@ func (r keptRecord) write(path string, v *snapshot.Version) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(path, data, 0o600)
+	return os.WriteFile(path, stored.Mark(data, stored.Results), 0o600)
 }
 
 // inherit adds the checkpoints that earlier hubs have left to a job's new depot, the oldest first. It reports whether
@@ -103,7 +104,7 @@ func (n *Node) inherit(job wire.JobID, d *depot) bool {
 	var found []wire.Deposited
 	for _, path := range n.KeptRecords() {
 		var r keptRecord
-		data, err := os.ReadFile(path)
+		data, err := stored.ReadFile(path, stored.Results)
 		if err != nil || wire.DecodeLocal(data, &r) != nil {
 			continue // the cleanup reports the record until it expires or the user discards it
 		}

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
-	"debug/elf"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -14,10 +12,10 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/record/programs"
 )
 
 // maxCached is the maximum number of files in the cache, which are pilot binaries and their compressed
@@ -31,7 +29,7 @@ func (f *Finder) cachePath(platform string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	id, err := buildID()
+	id, err := programs.Build()
 	if err != nil {
 		return "", err
 	}
@@ -89,56 +87,6 @@ func readCompressed(path string) []byte {
 	}
 	touch(path)
 	return packed
-}
-
-// buildID identifies the build of this program. It changes whenever a source file of the program changes.
-// That includes the pilot's sources, because the pilot is linked into this program too.
-var buildID = sync.OnceValues(func() (string, error) {
-	path, err := os.Executable()
-	if err != nil {
-		return "", err
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	sum := sha256.New()
-	if note := goBuildID(f); note != nil {
-		sum.Write(note)
-	} else if _, err := io.Copy(sum, f); err != nil {
-		return "", fmt.Errorf("read %s: %w", path, err)
-	}
-	return hex.EncodeToString(sum.Sum(nil)[:12]), nil
-})
-
-// goBuildID returns the build ID that the Go linker wrote into a program, or nil. The ID includes a digest
-// of the content, and reading it is a hundred times faster than hashing the file.
-func goBuildID(r io.ReaderAt) []byte {
-	if e, err := elf.NewFile(r); err == nil {
-		s := e.Section(".note.go.buildid")
-		if s == nil {
-			return nil
-		}
-		note, err := s.Data()
-		if err != nil || len(note) < 40 || len(note) > 1024 {
-			return nil
-		}
-		return note
-	}
-
-	// In executable formats other than ELF, the build ID is at the start of the text segment.
-	head := make([]byte, 64<<10)
-	n, err := r.ReadAt(head, 0)
-	if err != nil && err != io.EOF {
-		return nil
-	}
-	_, rest, ok := bytes.Cut(head[:n], []byte("Go build ID: \""))
-	id, _, ok2 := bytes.Cut(rest, []byte("\""))
-	if !ok || !ok2 || len(id) < 40 {
-		return nil
-	}
-	return id
 }
 
 // touch marks a cached binary as recently used.

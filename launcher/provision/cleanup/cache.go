@@ -155,9 +155,6 @@ func (s *cachingSite) removeFromHost(ctx context.Context, site *gat.Site, m reco
 	}
 
 	base := m.Details.Path
-	if m.Kind != record.KindCache { // earlier versions recorded the parts of a cache
-		base = path.Dir(base)
-	}
 	h := &host.Host{Name: site.Name(), Behind: m.Host, Gat: site}
 	out, err := h.Script(ctx, host.CacheScript, nil, path.Dir(base))
 	if err != nil {

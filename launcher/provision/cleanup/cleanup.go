@@ -1,7 +1,7 @@
 // Package cleanup implements "zorilla gc". [Run] reads the ledgers of runs whose launcher has ended,
 // logs in to each site that still has resources, cancels jobs, ends processes and removes files.
-// It spares a run that continues at its sites, and refuses directories and instances that have undelivered results,
-// unless the caller names the run and [Options.Discard] agrees.
+// It spares a run that continues at its sites or needs another version, and refuses directories and instances that
+// have undelivered results, unless the caller names the run and [Options.Discard] agrees.
 //
 // A running session uses [CancelQueued] to empty a queue at its end.
 package cleanup
@@ -46,6 +46,9 @@ type Options struct {
 	Runs  []string // names of runs; empty means all runs without a launcher
 	State string   // state directory; empty means the default
 
+	// Skip reports whether [Run] must ignore a run, because another program cleans it up. It may be nil.
+	Skip func(run string) bool
+
 	Caches bool // also remove the caches of the sites, unless Runs is set
 
 	// Discard reports whether the results that one of Runs may have at the given sites or hosts are to be destroyed.
@@ -80,7 +83,7 @@ type Report struct {
 	Runs      []RunReport
 	Failed    []FailedRun       // runs that could not be examined
 	Elsewhere []record.RunInfo  // skipped runs that may still be active on another machine
-	Alone     []record.RunInfo  // runs that were skipped because they continue at their sites
+	Alone     []record.RunInfo  // runs that were skipped because they continue at their sites, or need another version
 	Kept      []record.Resource // caches that sites retain for later runs, without duplicates
 	Emptied   []record.Resource // caches that were removed from the sites
 }
@@ -133,7 +136,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	attach := make(map[string]string) // for each run, its first job that waits for a launcher
 	for _, r := range all {
 		name := r.Header.Run
-		if named && !slices.Contains(o.Runs, name) {
+		isSkipped := o.Skip != nil && o.Skip(name)
+		if isSkipped || (named && !slices.Contains(o.Runs, name)) {
 			continue
 		}
 		if r.Damaged && !r.Running {
@@ -145,9 +149,10 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		}
 
 		hasWork := named || len(r.Leftovers) > 0 || r.HasOtherFormat() // a run in another format is reported as failed
-		atRisk := record.Continues(r) || record.AwaitsDownload(r)
+		mustRemain := record.Continues(r) || r.NeededVersion() != ""
+		atRisk := mustRemain || record.AwaitsDownload(r)
 		discarded[name] = atRisk && o.discards(ctx, name, r.RemoteSites()...)
-		spared := record.Continues(r) && !discarded[name]
+		spared := mustRemain && !discarded[name]
 		if atRisk && !discarded[name] {
 			declined[name] = true
 		}
@@ -208,6 +213,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if _, err := state.Prune(record.RunRetention); err != nil {
 		errs = append(errs, err)
 	}
+	state.PrunePrograms()
 	return report, errors.Join(append(errs, damage)...)
 }
 

@@ -10,11 +10,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // Receipt describes a run's activity at its sites, for the administrators of the machines there.
 type Receipt struct {
-	V       int             `json:"v"` // format version, always 1
+	V       int             `json:"v"` // see [stored.Receipt]
 	Run     string          `json:"run"`
 	State   record.RunState `json:"state"`
 	User    string          `json:"user,omitempty"`
@@ -170,7 +171,7 @@ func Write(out *record.Out, run *record.Dir, last record.Event) error {
 }
 
 func newReceipt(h record.History, use *cores) Receipt {
-	r := Receipt{V: 1, Run: h.Run, ReadErrors: h.ReadErrors, Written: time.Now().UTC(), Sites: []Site{}}
+	r := Receipt{V: stored.Receipt, Run: h.Run, ReadErrors: h.ReadErrors, Written: time.Now().UTC(), Sites: []Site{}}
 
 	begun := h.Header
 	st := use.tally.Status()

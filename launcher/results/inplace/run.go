@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // A Run holds the information that is needed to put the results of a run in place. It is stored in the
@@ -188,7 +189,7 @@ func (r *Run) fileSystemTime() (time.Time, error) {
 // Open reads the Run that is stored in a state directory. The error matches [fs.ErrNotExist] if the run
 // has nothing to put in place.
 func Open(state string) (*Run, error) {
-	f, err := os.Open(filepath.Join(state, recordName))
+	f, _, err := stored.Open(filepath.Join(state, recordName), stored.InPlace)
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +211,7 @@ func (r *Run) save() error {
 	if err := gob.NewEncoder(&b).Encode(r); err != nil {
 		return err
 	}
-	return disk.WriteFile(filepath.Join(r.state, recordName), b.Bytes(), 0o600)
+	return disk.WriteFile(filepath.Join(r.state, recordName), stored.Mark(b.Bytes(), stored.InPlace), 0o600)
 }
 
 // notePlaced adds the files in list to r.Placed, for the later runs of the sweep. Earlier has the results of other runs.

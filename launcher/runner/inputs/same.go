@@ -13,10 +13,10 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// CheckExport returns an error if the inputs of a local job include a secret that the user has not chosen. They must
-// then not be used at other machines or in a sandbox, as rerun --same would do.
+// CheckExport returns an error if the inputs of a local job, or of an earlier release, include a secret that the user
+// has not chosen. They must then not be used at other machines or in a sandbox, as rerun --same would do.
 func (index *Index) CheckExport(data *staging.InputSnapshot, secrets project.Secrets) error {
-	if !index.Local {
+	if !index.Local && !index.isUnscreened {
 		return nil
 	}
 
@@ -29,7 +29,12 @@ func (index *Index) CheckExport(data *staging.InputSnapshot, secrets project.Sec
 	if found == "" {
 		return nil
 	}
-	err := fmt.Errorf("--same: the earlier run stayed on this machine, and its inputs include %s, which may hold a secret", found)
+
+	why := "the earlier run stayed on this machine"
+	if index.isUnscreened {
+		why = "the earlier run was made by an older zorilla"
+	}
+	err := fmt.Errorf("--same: %s, and its inputs include %s, which may hold a secret", why, found)
 	return &UsageError{hint.Errorf(err, "remove --same to use the current files without their secrets")}
 }
 

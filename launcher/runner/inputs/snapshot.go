@@ -5,15 +5,19 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/record/migrate"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // SaveAfter is how long a job runs before its state is written to disk. The delay spares short, successful jobs the wait
@@ -27,6 +31,8 @@ type Index struct {
 
 	// Local is set if the job stayed on this machine, so that its files may include secrets which the user has not chosen.
 	Local bool
+	// isUnscreened is set for the index of a release that may have included such secrets in any job.
+	isUnscreened bool
 
 	SiteInputs []wire.SiteInput // the inputs that are stored at sites; they are not copied, but their stamps reveal a change
 }
@@ -62,14 +68,14 @@ func (f SnapshotFiles) Save(snapshot *staging.InputSnapshot, index *Index) error
 	var data bytes.Buffer
 	err := errors.Join(snapshot.Flush(), gob.NewEncoder(&data).Encode(index))
 	if err == nil {
-		err = disk.WriteFile(f.Index, data.Bytes(), 0o600)
+		err = disk.WriteFile(f.Index, stored.Mark(data.Bytes(), stored.Inputs), 0o600)
 	}
 	return errors.Join(err, disk.SyncTrees(filepath.Dir(f.Index)))
 }
 
 // ReadIndex returns the index that Save has written.
 func (f SnapshotFiles) ReadIndex() (*Index, error) {
-	file, err := os.Open(f.Index)
+	file, version, err := stored.Open(f.Index, stored.Inputs)
 	if err != nil {
 		return nil, err
 	}
@@ -79,6 +85,7 @@ func (f SnapshotFiles) ReadIndex() (*Index, error) {
 	if err := gob.NewDecoder(file).Decode(index); err != nil {
 		return nil, fmt.Errorf("read %s: %w", f.Index, err)
 	}
+	index.isUnscreened = version == 0 && !migrate.ScreenedInputs(io.NewSectionReader(file, 0, math.MaxInt64))
 	return index, nil
 }
 

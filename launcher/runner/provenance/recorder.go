@@ -23,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // A Config describes a run whose launcher has just begun.
@@ -69,7 +70,7 @@ func Begin(ctx context.Context, cfg Config) *Recorder {
 		r.root = job.Project.Root
 	}
 
-	r.all = record.Provenance{V: 1, Run: cfg.Run, Name: job.RunName, Started: cfg.Began.UTC(), Version: cfg.Version, Dir: dir, Command: cfg.Command}
+	r.all = record.Provenance{V: stored.Provenance, Run: cfg.Run, Name: job.RunName, Started: cfg.Began.UTC(), Version: cfg.Version, Dir: dir, Command: cfg.Command}
 	r.all.Labels = job.Labels()
 	r.sources = &r.all.Sources
 	for _, layer := range job.Packages {
@@ -126,7 +127,7 @@ func (r *Recorder) rerun() error {
 
 	report, reportErr := record.ReadReport(filepath.Join(out.Path, "report.json"))
 	if _, err := out.Root.Lstat(record.RecordPath(report.Run, "")); reportErr == nil && errors.Is(err, fs.ErrNotExist) {
-		old := record.Provenance{V: 1, Run: report.Run, Started: report.Started, Version: report.Version, Command: report.Command}
+		old := record.Provenance{V: stored.Provenance, Run: report.Run, Started: report.Started, Version: report.Version, Command: report.Command}
 		if err := errors.Join(write(out, old), out.KeepReports(old.Run)); err != nil {
 			return err
 		}

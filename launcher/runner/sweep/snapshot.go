@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // A snapshot holds the inputs of a sweep as they were when it began. It stays in the run's state directory until all
@@ -48,6 +49,9 @@ func openSnapshot(job *workload.Job, dir string, saved *inputs.Index, emit func(
 	case job.Same:
 		if s.earlier, err = s.earlierFiles.ReadIndex(); err == nil {
 			err = linkOrMove(s.earlierFiles.Data, s.files.Data)
+		}
+		if errors.Is(err, stored.ErrNewer) {
+			return nil, &inputs.UsageError{Err: fmt.Errorf("--same: %w", err)}
 		}
 		if err != nil {
 			err = fmt.Errorf("--same: run %s has no saved copy of its input files", job.EarlierRun)

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // A PlacedList records the results that runs have put in a project. They count as a part of the project, even if git
@@ -74,7 +75,7 @@ const (
 )
 
 // Files returns the results of earlier runs by their local paths. Some may have been edited or removed since. A record
-// that cannot be read counts as empty.
+// that cannot be read counts as empty, so a job must pass [PlacedList.Check] first.
 func (l PlacedList) Files() map[string]PlacedFile {
 	list := l.records()
 	if len(list) == 0 {
@@ -85,8 +86,7 @@ func (l PlacedList) Files() map[string]PlacedFile {
 	dir := l.project()
 	files := ownFiles(list, dir)
 	for _, r := range list {
-		isRelated := in(r.dir, dir) || (in(dir, r.dir) && !isShared(dir))
-		if r.dir == dir || !isRelated {
+		if r.dir == dir || !r.overlaps(dir) {
 			continue
 		}
 		for path, f := range r.files(r.dir) {
@@ -97,6 +97,24 @@ func (l PlacedList) Files() map[string]PlacedFile {
 		}
 	}
 	return files
+}
+
+// Check returns an error if a newer release has recorded results of the project. Without that record, a job would trust
+// the code that a sandboxed job has written.
+func (l PlacedList) Check() error { return l.checkVersions(l.records()) }
+
+func (l PlacedList) checkVersions(list []placedRecord) error {
+	for _, r := range list {
+		if r.newer == nil {
+			continue
+		}
+		dir := l.project()
+		wasMoved := r.inode != 0 && r.inode == InodeOf(dir)
+		if r.overlaps(dir) || wasMoved {
+			return fmt.Errorf("list the results in this project: %w", r.newer)
+		}
+	}
+	return nil
 }
 
 // Add records results durably, and forgets those that no longer exist. The keys of files are local paths. Several
@@ -120,6 +138,10 @@ func (l PlacedList) Add(files map[string]PlacedFile) error {
 	defer filelock.Remove(lock) //nolint:errcheck // the next call can use a lock file that remains
 
 	list := l.records()
+	if err := l.checkVersions(list); err != nil {
+		return err
+	}
+
 	old := ownFiles(list, dir)
 	all := maps.Clone(old)
 	for path, f := range files {
@@ -154,7 +176,7 @@ func (l PlacedList) Add(files map[string]PlacedFile) error {
 	for _, r := range list {
 		r.removeIfExpired()
 	}
-	return disk.WriteFile(name+recordSuffix, b.Bytes(), 0o600)
+	return disk.WriteFile(name+recordSuffix, stored.Mark(b.Bytes(), stored.Placed), 0o600)
 }
 
 // AddOutput records an output directory, so that a scan finds it even in an ignored directory. It does nothing for a
@@ -171,11 +193,17 @@ func (l PlacedList) AddOutput(dir string) error {
 func (l PlacedList) project() string { return BoundaryOf(l.Start, "").Dir }
 
 // A placedRecord is the file of one project in a [PlacedList]. It holds three gob values: the project's path, the inode
-// number of that directory, and the results by their relative paths.
+// number of that directory, and the results by their relative paths. Every format must begin with the first two.
 type placedRecord struct {
 	file  string
 	dir   string
 	inode uint64
+	newer error // set if a newer release has written the file
+}
+
+// overlaps reports whether the record may list files of the project at dir.
+func (r placedRecord) overlaps(dir string) bool {
+	return in(r.dir, dir) || (in(dir, r.dir) && !isShared(dir))
 }
 
 // records returns the records of all projects.
@@ -183,7 +211,7 @@ func (l PlacedList) records() (list []placedRecord) {
 	entries, _ := os.ReadDir(l.Store) // the directory does not exist before the first result
 	for _, d := range entries {
 		r := placedRecord{file: filepath.Join(l.Store, d.Name())}
-		if filepath.Ext(r.file) == recordSuffix && r.read(&r.dir, &r.inode) == nil {
+		if filepath.Ext(r.file) == recordSuffix && r.readHead() == nil {
 			list = append(list, r)
 		}
 	}
@@ -210,9 +238,7 @@ func ownFiles(list []placedRecord, dir string) map[string]PlacedFile {
 // files returns the record's results for a project that is now at dir. If either its path or its inode number has
 // changed, it may be another project, so only unchanged files count.
 func (r placedRecord) files(dir string) map[string]PlacedFile {
-	var relative map[string]PlacedFile
-	r.read(new(string), new(uint64), &relative) //nolint:errcheck // the files then count as ignored, and are reported as such
-
+	relative := r.readFiles()
 	isSameProject := dir == r.dir && InodeOf(dir) == r.inode
 	files := make(map[string]PlacedFile, len(relative))
 	for name, f := range relative {
@@ -225,14 +251,33 @@ func (r placedRecord) files(dir string) map[string]PlacedFile {
 	return files
 }
 
-// read decodes the first values of the record.
-func (r placedRecord) read(values ...any) error {
+// readHead fills in the record from its file.
+func (r *placedRecord) readHead() error {
 	f, err := os.Open(r.file)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	return decodeAll(gob.NewDecoder(f), values)
+
+	if _, err := stored.Version(f, stored.Placed); errors.Is(err, stored.ErrNewer) {
+		r.newer = err
+	}
+	return decodeAll(gob.NewDecoder(f), []any{&r.dir, &r.inode})
+}
+
+// readFiles returns the results by their relative paths. After an error it returns nil. The files then count as
+// ignored, and are reported as such.
+func (r placedRecord) readFiles() (relative map[string]PlacedFile) {
+	f, _, err := stored.Open(r.file, stored.Placed)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+
+	if decodeAll(gob.NewDecoder(f), []any{new(string), new(uint64), &relative}) != nil {
+		return nil
+	}
+	return relative
 }
 
 // removeIfExpired removes an old record whose project no longer exists.

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// attachWithKept repeats the attach command with the [record.RunInfo.KeptProgram] of run.
+func attachWithKept(c *cli.Context, run record.RunInfo) error {
+	args := []string{"zorilla", "attach"}
+	for _, f := range c.Command.Flags {
+		if name := f.Names()[0]; c.IsSet(name) && c.Bool(name) {
+			args = append(args, "--"+name)
+		}
+	}
+	return replaceProcess(run.KeptProgram(), append(args, run.Header.Run))
+}
+
+// keptFailed returns the error for a kept program that could not be executed.
+func keptFailed(program string, err error) error {
+	err = fmt.Errorf("execute the version of zorilla that has started the run: %w", err)
+	return hint.Errorf(err, "copy %s to a directory that allows programs, and repeat the command with that copy", format.Shown(program))
+}
+
+// neededVersionText returns the message and hint for a run whose results only another version can get. It returns ""
+// for any other run.
+func neededVersionText(run record.RunInfo) string {
+	needed := run.NeededVersion()
+	if needed == "" {
+		return ""
+	}
+
+	name := run.Header.Run
+	if jobs := record.WaitingJobs(run); len(jobs) > 0 {
+		name = jobs[0]
+	}
+	return hint.Add(
+		fmt.Sprintf("its sites may have results, which only the version that has started it can download: zorilla %s", needed),
+		fmt.Sprintf("install zorilla %s in another directory, and run zorilla attach %s with that program", needed, name))
+}
+
+// checkNeededVersion returns a usage error with the [neededVersionText] of a run, if it has one.
+func checkNeededVersion(run record.RunInfo) error {
+	if text := neededVersionText(run); text != "" {
+		return usage("", "run %s: %s", run.Header.Run, text)
+	}
+	return nil
+}

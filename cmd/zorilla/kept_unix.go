@@ -1,0 +1,14 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"syscall"
+)
+
+// replaceProcess executes program in this process, which keeps its terminal and its signals. It returns only after an
+// error.
+func replaceProcess(program string, args []string) error {
+	return keptFailed(program, syscall.Exec(program, args, os.Environ()))
+}

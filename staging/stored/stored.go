@@ -1,0 +1,118 @@
+// Package stored has the versions of the formats in which Zorilla stores data that a later release must read.
+//
+// A JSON file or line has its version in the field "v". A file in another encoding ends with the line that
+// [Mark] adds. Data without a version is older than the first version, and package migrate in launcher/record
+// knows what it lacks.
+//
+// A reader refuses data of a newer version with [Check]. It must not treat that data as missing, because its
+// caller would then replace it, or act without it. Only a cache may be ignored.
+package stored
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+)
+
+// The present version of each format. Increase one if an earlier release would misread the new data. CONTRIBUTING.md
+// lists the other steps.
+const (
+	Ledger     = 1 // ledger.jsonl, and the files of a run's state directory that have no version of their own
+	Events     = 1 // events.jsonl
+	Operations = 1 // the log of a run's operations at its sites
+	Overlay    = 1 // overlay.json
+	Keys       = 1 // a session's keys and saved jobs, and the other files with which a launcher takes over
+	Inputs     = 1 // the snapshot of a job's inputs, and its index
+	InPlace    = 1 // what a run with --out . has yet to put in place
+	Placed     = 1 // the list of the results in a project, which has the marks of sandboxed results
+	Report     = 1 // report.json
+	Provenance = 1 // run.json
+	Receipt    = 1 // receipt.json
+	Results    = 1 // results and checkpoints that wait at a site
+)
+
+// ErrNewer matches the error for data that a later release has written.
+var ErrNewer = errors.New("a newer version of zorilla has written it")
+
+// Check returns an error that matches [ErrNewer] if version is above present. The caller adds the name of the file.
+func Check(version, present int) error {
+	if version <= present {
+		return nil
+	}
+	return hint.Errorf(fmt.Errorf("%w, in format %d", ErrNewer, version), "upgrade zorilla")
+}
+
+// markPrefix begins the last line of a file that is not JSON. The version is at the end, so that a release which
+// knows no versions still reads the file.
+const markPrefix = "\nzorilla format "
+
+// maxMark is the maximum length of that line.
+const maxMark = len(markPrefix) + 10
+
+// Mark appends a version to the content of a file.
+func Mark(data []byte, version int) []byte { return fmt.Appendf(data, "%s%d\n", markPrefix, version) }
+
+// unmark is the inverse of [Mark]. The version of data without a mark is 0.
+func unmark(marked []byte) (data []byte, version int) {
+	tail := max(0, len(marked)-maxMark)
+	i := bytes.LastIndex(marked[tail:], []byte(markPrefix))
+	if i < 0 {
+		return marked, 0
+	}
+
+	number, isLine := bytes.CutSuffix(marked[tail+i+len(markPrefix):], []byte("\n"))
+	version, err := strconv.Atoi(string(number))
+	if !isLine || err != nil {
+		return marked, 0
+	}
+	return marked[:tail+i], version
+}
+
+// Open opens a file, and returns its [Version].
+func Open(path string, present int) (f *os.File, version int, err error) {
+	f, err = os.Open(path)
+	if err != nil {
+		return nil, 0, err
+	}
+	if version, err = Version(f, present); err != nil {
+		f.Close()
+		return nil, 0, err
+	}
+	return f, version, nil
+}
+
+// Version returns the version in the mark of a file, or 0 if it has none. It returns the error of [Check] for a newer
+// version. It does not change the file's offset.
+func Version(f *os.File, present int) (int, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+
+	tail := make([]byte, min(info.Size(), int64(maxMark)))
+	if _, err := f.ReadAt(tail, info.Size()-int64(len(tail))); err != nil {
+		return 0, err
+	}
+	_, version := unmark(tail)
+	if err := Check(version, present); err != nil {
+		return 0, fmt.Errorf("read %s: %w", f.Name(), err)
+	}
+	return version, nil
+}
+
+// ReadFile returns the content of a file without its mark. It returns the error of [Check] for a newer version.
+func ReadFile(path string, present int) ([]byte, error) {
+	marked, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	data, version := unmark(marked)
+	if err := Check(version, present); err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	return data, nil
+}
