@@ -142,6 +142,7 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 			return err
 		}
 	}
+	recordedCommand := r.Spec.Command // without the secrets that the user may type again
 	if err := fillOmitted(c, &r, info, stderr); err != nil {
 		return err
 	}
@@ -189,7 +190,7 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	noteRerunFlags(c, &r)
 
 	if r.Untrusted {
-		showForeign(r, info, stderr)
+		showForeign(r, recordedCommand, info.Run, stderr)
 	} else if !isSweep(info) && !r.Spec.View.Quiet {
 		printLine(stderr, "repeating the command of run %s", info.Run)
 	}

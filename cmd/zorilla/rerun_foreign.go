@@ -44,6 +44,10 @@ func checkForeign(c *cli.Context, r *workload.Request, info record.RunInfo) erro
 		err := usage("", "the record in %s is not yours, so it keeps its --sandbox", quoted.Path(dir))
 		return hint.Errorf(err, "remove --sandbox=false, or start again with zorilla run")
 	}
+	if c.Bool(detachFlagName) {
+		err := usage("", "the record in %s is not yours, and with --detach you would not see its command", quoted.Path(dir))
+		return hint.Errorf(err, "remove --detach; the run also continues if you close the terminal")
+	}
 	return checkNoLinks(info.Out)
 }
 
@@ -68,10 +72,12 @@ func checkNoLinks(out string) error {
 	})
 }
 
-// showForeign prints what a rerun has taken from somebody else's record. It prints the whole command, also with --quiet.
-func showForeign(r workload.Request, info record.RunInfo, stderr io.Writer) {
-	printLine(stderr, "the record of run %s is not yours, or its key is gone; its command is:", info.Run)
-	fmt.Fprintf(stderr, "  %s\n", exactText(runCommandOf(r)))
+// showForeign prints the command line that a rerun has made from somebody else's record, also with --quiet. The record
+// could hide a part of its command behind a form that is masked or shortened elsewhere, so command is printed as it is.
+func showForeign(r workload.Request, command []string, run string, stderr io.Writer) {
+	r.Spec.Command = nil
+	printLine(stderr, "the record of run %s is not yours, or its key is gone; its command is:", run)
+	fmt.Fprintf(stderr, "  %s\n", exactText(slices.Concat(runCommandOf(r), command)))
 }
 
 // exactText returns a command line in which no character is invisible or acts on the terminal.

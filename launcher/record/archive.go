@@ -108,7 +108,7 @@ func (s *State) readArchived(name string) RunInfo {
 	r.Ended = status.Outcome != ""
 	r.Err = cmp.Or(provenanceErr, statusErr)
 
-	if !r.Ended && isLocked(r.Out) { // the launcher belongs to another account, or has another state directory
+	if !r.Ended && isNewestIn(root, name) && isLocked(r.Out) { // the launcher belongs to another account, or has another state directory
 		r.Running = true
 		r.Until = time.Now()
 		r.Machine = "another account"
@@ -126,6 +126,12 @@ func firstRunIn(out *os.Root, p Provenance) string {
 		p = earlier
 	}
 	return cmp.Or(p.EarlierRun, p.Run)
+}
+
+// isNewestIn reports whether a run is the last that has written to an output directory.
+func isNewestIn(out *os.Root, run string) bool {
+	list, _ := ListProvenance(out) // a run that cannot be read does not count
+	return len(list) > 0 && list[len(list)-1].Run == run
 }
 
 // isLocked reports whether a launcher on this machine is writing to an output directory.
