@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"time"
@@ -43,6 +44,9 @@ STATE is one of:
 
 A sweep has one row, with its present command and the ID and state of its newest run. An
 earlier run is listed only while it needs your attention.
+
+CORE-TIME is the core time that was allocated, for all runs of a sweep together. EFFICIENCY is
+the share of it that was used for results, and WASTED that of failed or stopped attempts.
 
 LEFTOVERS counts the resources that may still be at the sites; "zorilla gc" removes them. A run
 that left nothing is forgotten after 30 days.
@@ -118,7 +122,7 @@ type psRun struct {
 	StateText    string          `json:"state_text"` // the column STATE, for people
 	Started      time.Time       `json:"started,omitzero"`
 	Command      []string        `json:"command"`
-	Out          string          `json:"out,omitempty"`       // the output directory, if it exists
+	Out          string          `json:"out,omitempty"`       // the output directory, if it still has the results
 	Progress     *psProgress     `json:"progress,omitempty"`  // nil for a session that has ended or does not answer
 	Running      int             `json:"running"`             // number of running workers or tasks, or of a session's jobs
 	Leftovers    int             `json:"leftovers"`           // number of resources that may remain at the sites
@@ -137,6 +141,8 @@ type psRun struct {
 	Dir     string `json:"dir,omitempty"`      // working directory of the command
 
 	EarlierRuns []string `json:"earlier_runs,omitempty"` // the other runs of the sweep, oldest first
+
+	CoreTime record.CoreTime `json:"core_time,omitzero"` // of all runs of a sweep; omitted for a session
 }
 
 // psProgress counts the successful tasks or workers of a run, or the ended jobs of a session.
@@ -189,7 +195,7 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 		p.Error = r.Err.Error()
 		p.Failures = hint.Of(r.Err)
 	}
-	if _, err := os.Stat(r.Header.Out); err == nil && !r.Status.Discarded() {
+	if r.HasOwnOut() && !r.Status.Discarded() {
 		p.Out = r.Header.Out
 	}
 
@@ -201,6 +207,10 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 		p.Running = p.Status.Running
 	} else {
 		p.Leftovers = len(r.Leftovers) // the resources of a running run are in use, so they do not count
+	}
+
+	if r.Name == "" {
+		p.CoreTime = entry.Sweep.With(p.Run, p.Status).CoreTime()
 	}
 
 	switch info, isUp := sessionNow(ctx, r); {
@@ -220,6 +230,9 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 func psSessionOf(info frontend.Info) *psSession {
 	s := &psSession{Slots: info.Slots(), Usage: sessionUsage(info.Run), Jobs: []psJob{}, info: info}
 	for _, j := range info.Jobs {
+		if s.Usage != nil { // the session's record has only the jobs that have ended
+			s.Usage.AddUsed(j.CoreSeconds)
+		}
 		s.Jobs = append(s.Jobs, psJob{
 			Run:         j.Run,
 			Command:     notNull(j.Command),
@@ -233,7 +246,8 @@ func psSessionOf(info frontend.Info) *psSession {
 
 // printRuns writes the table of runs, followed by their notes.
 func printRuns(stdout *os.File, list []psRun) error {
-	t := terminal.NewTable(stdout, "RUN", "NAME", "STATE", "STARTED", "DONE", "RUNNING", "LEFTOVERS", "DIRECTORY", "COMMAND")
+	t := terminal.NewTable(stdout, "RUN", "NAME", "STATE", "STARTED", "DONE", "RUNNING", "LEFTOVERS",
+		"CORE-TIME", "EFFICIENCY", "WASTED", "DIRECTORY", "COMMAND")
 
 	width := terminal.WidthOf(stdout)
 	layout := "2006-01-02 15:04"
@@ -254,8 +268,9 @@ func printRuns(stdout *os.File, list []psRun) error {
 		}
 		anyLeft = anyLeft || p.Leftovers > 0
 		anyNamed = anyNamed || p.RunName != ""
+		allocated, efficiency, wasted := coreTimeCells(p.CoreTime)
 		t.Row(p.Run, cmp.Or(p.RunName, "-"), p.StateText, p.Started.Local().Format(layout), done,
-			fmt.Sprint(p.Running), fmt.Sprint(p.Leftovers), dir, commandText(p.Command))
+			fmt.Sprint(p.Running), fmt.Sprint(p.Leftovers), allocated, efficiency, wasted, dir, commandText(p.Command))
 	}
 
 	if !anyNamed {
@@ -264,7 +279,7 @@ func printRuns(stdout *os.File, list []psRun) error {
 	if !anyLeft {
 		t.DropToFit("LEFTOVERS")
 	}
-	t.DropToFit("RUNNING", "DIRECTORY", "STARTED")
+	t.DropToFit("RUNNING", "WASTED", "EFFICIENCY", "DIRECTORY", "CORE-TIME", "STARTED")
 
 	if err := t.Flush(); err != nil {
 		return err
@@ -370,6 +385,25 @@ func statusOfRun(ctx context.Context, run string) (record.Status, error) {
 		return record.Status{}, err
 	}
 	return statusNow(ctx, state, run)
+}
+
+// coreTimeCells returns the columns CORE-TIME, EFFICIENCY and WASTED of a table.
+func coreTimeCells(c record.CoreTime) (allocated, efficiency, wasted string) {
+	mark := ""
+	if c.Partial {
+		mark = "?"
+	}
+	if c.Allocated <= 0 {
+		none := cmp.Or(mark, "-")
+		return none, none, none
+	}
+
+	allocated = fmt.Sprintf("%.0fs", math.Ceil(c.Allocated))
+	if c.Allocated >= 360 {
+		allocated = fmt.Sprintf("%.1fh", c.Allocated/3600)
+	}
+	percent := func(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) + mark }
+	return allocated + mark, percent(c.Efficiency()), percent(c.Failed / c.Allocated)
 }
 
 // commandText returns a command line for a table.

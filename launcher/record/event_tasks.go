@@ -17,6 +17,8 @@ type SweepStarted struct {
 	EarlierRun string `json:"earlier_run,omitempty"` // name of the earlier run that this run continues, if any
 
 	Resumed bool `json:"resumed,omitempty"` // true if the same run continues under a new launcher
+
+	Kept map[string]Results `json:"kept,omitempty"` // for each run that has completed some of those tasks, their number in "tasks" and their running time in "seconds"
 }
 
 // TasksEnded reports tasks of a sweep whose results have been delivered to the launcher. It covers the
@@ -100,6 +102,8 @@ type TasksStatus struct {
 	// Longest is the longest running time of a task that has ended in this run, in seconds.
 	Longest float64 `json:"longest_s,omitempty"`
 
+	Results ResultSources `json:"results,omitzero"`
+
 	// Oldest lists up to [MaxOldest] running tasks, the oldest first. Only a running launcher reports them.
 	Oldest []RunningTask `json:"oldest,omitempty"`
 }
@@ -127,13 +131,19 @@ func (s *Status) SetRunning(list []RunningTask, now time.Time) {
 	// The next task already has the slot of one that has exited.
 	list = slices.DeleteFunc(slices.Clone(list), func(task RunningTask) bool { return task.Ended })
 	atSite := make(map[string]int)
+	secondsAtSite := make(map[string]float64)
 	for _, task := range list {
 		atSite[task.Site]++
+		if !task.Started.IsZero() {
+			secondsAtSite[task.Site] += max(0, now.Sub(task.Started).Seconds())
+		}
 	}
 	s.Running = len(list)
 	for i := range s.Sites {
 		s.Sites[i].Running = atSite[s.Sites[i].Site]
+		s.CoreTime.Running += secondsAtSite[s.Sites[i].Site] * s.Sites[i].TaskCores
 	}
+	s.CoreTime.settle()
 
 	byAge := func(a, b RunningTask) int { return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.Task, b.Task)) }
 	s.Sweep.Oldest = slices.SortedFunc(slices.Values(list), byAge)[:min(len(list), MaxOldest)]

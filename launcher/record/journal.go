@@ -152,7 +152,7 @@ func (j *Journal) writeDelayed() {
 func (j *Journal) Status() Status {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	s := j.tally.Status()
+	s := j.tally.StatusAt(time.Now())
 	s.Steps = j.steps.status()
 	return s
 }

@@ -198,7 +198,7 @@ func ReadProvenance(out *os.Root, run string) (p Provenance, err error) {
 // ListProvenance describes the runs that have written to an output directory, oldest first. The error reports the
 // entries of [RecordsDir] that it has skipped.
 func ListProvenance(out *os.Root) (list []Provenance, err error) {
-	entries, err := fs.ReadDir(out.FS(), RecordsDir)
+	entries, err := fs.ReadDir(disk.FS{Dir: out}, RecordsDir)
 	for _, entry := range entries {
 		if IsSweepRecord(entry.Name()) {
 			continue

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -32,8 +34,10 @@ type Report struct {
 
 	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
 
-	// Efficiency is the fraction of the workers' time, from 0 to 1, that was spent running their final
-	// attempts; see [Tally.Report].
+	// CoreTime is the cost of this run, without the earlier runs of its sweep.
+	CoreTime CoreTime `json:"core_time"`
+
+	// Efficiency is the result of [CoreTime.Efficiency].
 	Efficiency float64 `json:"efficiency"`
 
 	// Idle is the number of core-seconds for which slots were held for workers that had to wait for other
@@ -84,6 +88,8 @@ type SweepReport struct {
 	Busy        float64       `json:"busy_s"`                // total run time of this run's tasks in seconds
 	EarlierRun  string        `json:"earlier_run,omitempty"` // name of the earlier run whose remaining tasks this run executed
 	Undelivered []Undelivered `json:"undelivered,omitempty"` // results that remain on hosts
+
+	Command []string `json:"command,omitempty"` // for a rerun; see [Labels].SweepCommand
 }
 
 // WorkerReport describes the newest attempt of one rank.
@@ -189,10 +195,25 @@ func LeftoversOf(made []Resource, reason func(Resource) hint.Failures) []Leftove
 	return out
 }
 
-// ReadReport reads a report.json.
+// OpenOutRoot opens an output directory for reading. Its path may be a link. Unlike [os.OpenRoot], it does not wait for
+// the writer of a named pipe.
+func OpenOutRoot(path string) (*os.Root, error) {
+	if path == "" {
+		return nil, fs.ErrNotExist
+	}
+	return os.OpenRoot(path + string(filepath.Separator))
+}
+
+// ReadReport reads a report.json, which another user may have written. It follows no link out of the file's directory.
 func ReadReport(path string) (Report, error) {
 	var r Report
-	data, err := os.ReadFile(path)
+	dir, err := OpenOutRoot(filepath.Dir(path))
+	if err != nil {
+		return r, fmt.Errorf("read report: %w", err)
+	}
+	defer dir.Close()
+
+	data, err := ReadIn(dir, filepath.Base(path), maxRecordSize)
 	if err != nil {
 		return r, fmt.Errorf("read report: %w", err)
 	}

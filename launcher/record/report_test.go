@@ -57,9 +57,9 @@ func TestTally(t *testing.T) {
 	if r.V != 1 || r.Outcome != record.OutcomeApp || r.Exit != 3 || r.Wall != 13 || len(r.Workers) != 3 || len(r.Sites) != 2 {
 		t.Errorf("report: %+v", r)
 	}
-	// 10 + 10 + 8 seconds of work in 3 * 10 seconds.
-	if r.Efficiency < 0.933 || r.Efficiency > 0.934 {
-		t.Errorf("efficiency %v, want 28/30", r.Efficiency)
+	// Worker 1 has failed after 10 seconds, and the first attempt of worker 2 was lost after 1.
+	if want := (record.CoreTime{Allocated: 29, Results: 18, Failed: 11}); r.CoreTime != want || r.Efficiency != 18.0/29 {
+		t.Errorf("core time %+v and efficiency %v, want %+v and 18/29", r.CoreTime, r.Efficiency, want)
 	}
 	if w := r.Workers[2]; w.Attempt != 2 || w.Site != "a" || w.Wall != 8 || *w.Exit != 0 {
 		t.Errorf("replaced worker: %+v", w)
@@ -192,7 +192,8 @@ func TestTallyOfSweep(t *testing.T) {
 	after(0, record.RunStarted{App: "x", Workers: 2, Sites: []string{"a"}, Sweep: &record.SweepStarted{Tasks: 10, Done: 2, EarlierRun: "bbbbbbbb"}})
 	after(1, record.WorkerChanged{Rank: 0, Attempt: 1, Site: "a", State: record.WorkerRunning})
 	after(3, record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Task: 1, Seconds: 1}, {Task: 2, Seconds: 1, Exit: 1}}})
-	if got, want := *tally.Status().Sweep, (record.TasksStatus{Tasks: 10, Done: 3, Failed: 1, Remaining: 6, Longest: 1}); !cmp.Equal(got, want) {
+	results := record.ResultSources{Own: record.Results{Tasks: 1, Seconds: 1}, EarlierRun: "bbbbbbbb", Earlier: 2}
+	if got, want := *tally.Status().Sweep, (record.TasksStatus{Tasks: 10, Done: 3, Failed: 1, Remaining: 6, Longest: 1, Results: results}); !cmp.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	after(3, record.TasksRequeued{Site: "a", Failed: 1, Reason: "bad host"})

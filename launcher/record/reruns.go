@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"slices"
 )
 
@@ -48,39 +49,119 @@ func (s *State) FirstRunOf(earlier, out string) *FirstRun {
 	return new(run.Original())
 }
 
-// An Entry is one line in a list of runs. For a sweep, it is the newest run.
-type Entry struct {
-	RunInfo
-	Earlier []RunInfo // the other runs of the sweep, oldest first
+// A Sweep holds the runs that have written to one output directory. Any other run is a Sweep of its own.
+type Sweep struct {
+	Runs []RunInfo // oldest first
+
+	// inherited has the runs of the original whose results were copied, if the sweep was continued in a copy of its project.
+	inherited []RunInfo
 }
 
-// Entries merges the runs of each sweep into one entry. The runs and the entries are sorted oldest first.
-// A run that needs attention keeps an entry of its own. So does a sweep that was continued in a copy of its project.
-func Entries(runs []RunInfo) []Entry {
-	var entries []*Entry
-	bySweep := make(map[string][]*Entry)
+// Newest returns the run that has last written to the output directory.
+func (s Sweep) Newest() RunInfo { return s.Runs[len(s.Runs)-1] }
+
+// With returns the sweep with a newer status of one of its runs.
+func (s Sweep) With(run string, status Status) Sweep {
+	s.Runs = slices.Clone(s.Runs)
+	for i := range s.Runs {
+		if s.Runs[i].Run == run {
+			s.Runs[i].Status = status
+		}
+	}
+	return s
+}
+
+// CoreTime returns the cost of all runs that have contributed to the output directory.
+func (s Sweep) CoreTime() CoreTime {
+	return coreTimeOf(slices.Concat(s.inherited, s.Runs))
+}
+
+// Sweeps groups runs, which must be sorted oldest first. The sweeps are sorted by their newest runs. A sweep that was
+// continued in a copy of its project is another sweep.
+func Sweeps(runs []RunInfo) []Sweep {
+	var all []*Sweep
+	byFirst := make(map[string][]*Sweep)
 	for _, r := range slices.Backward(runs) {
-		sweep := r.Original().Run
-		later := bySweep[sweep]
-		i := slices.IndexFunc(later, func(e *Entry) bool { return e.Out == r.Out })
+		first := r.Original().Run
+		later := byFirst[first]
+		i := slices.IndexFunc(later, func(s *Sweep) bool { return s.Runs[0].Out == r.Out })
 		if i < 0 && len(later) > 0 && !HasRun(r.Out, r.Run) { // the results have moved since
 			i = 0
 		}
-		if i >= 0 && !r.NeedsAttention() {
-			later[i].Earlier = slices.Insert(later[i].Earlier, 0, r)
-			continue
+		if i < 0 {
+			i = len(later)
+			all = append(all, new(Sweep))
+			byFirst[first] = append(later, all[len(all)-1])
 		}
 
-		e := &Entry{RunInfo: r}
-		entries = append(entries, e)
-		bySweep[sweep] = append(later, e)
+		for j, s := range byFirst[first] {
+			if j == i {
+				s.Runs = append(s.Runs, r)
+			} else if HasRun(s.Runs[0].Out, r.Run) {
+				s.inherited = append(s.inherited, r)
+			}
+		}
 	}
 
-	var list []Entry
-	for _, e := range slices.Backward(entries) {
-		list = append(list, *e)
+	var list []Sweep
+	for _, s := range slices.Backward(all) {
+		slices.Reverse(s.Runs)
+		slices.Reverse(s.inherited)
+		list = append(list, *s)
 	}
 	return list
+}
+
+// An Entry is one line in a list of runs. For a sweep, it is the newest run.
+type Entry struct {
+	RunInfo
+	Earlier []RunInfo // the other runs of the sweep that have no entry, oldest first
+	Sweep   Sweep
+}
+
+// Entries merges the runs of each sweep into one entry. The runs and the entries are sorted oldest first.
+// A run that needs attention keeps an entry of its own.
+func Entries(runs []RunInfo) []Entry {
+	var list []Entry
+	for _, s := range Sweeps(runs) {
+		newest := Entry{RunInfo: s.Newest(), Sweep: s}
+		for _, r := range s.Runs[:len(s.Runs)-1] {
+			if r.NeedsAttention() {
+				list = append(list, Entry{RunInfo: r, Sweep: s})
+			} else {
+				newest.Earlier = append(newest.Earlier, r)
+			}
+		}
+		list = append(list, newest)
+	}
+	slices.SortStableFunc(list, func(a, b Entry) int { return CompareRuns(a.RunInfo, b.RunInfo) })
+	return list
+}
+
+// CompareRuns orders runs by their start.
+func CompareRuns(a, b RunInfo) int {
+	return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Run, b.Run))
+}
+
+// HasOwnOut reports whether the run's output directory exists, and has not been replaced by that of another run.
+func (r RunInfo) HasOwnOut() bool {
+	if r.Out == "" {
+		return false
+	}
+	if HasRun(r.Out, r.Run) {
+		return true
+	}
+
+	out, err := OpenOutRoot(r.Out)
+	if err != nil {
+		return false
+	}
+	defer out.Close()
+	exists := func(name string) bool {
+		_, err := out.Lstat(name)
+		return err == nil
+	}
+	return !exists(RecordsDir) && !exists(reports[0]) // the run has failed early, or the user has deleted its records
 }
 
 // NeedsAttention reports whether a run is running, has an unreadable record, or has left something at its sites.

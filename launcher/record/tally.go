@@ -3,6 +3,7 @@ package record
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -40,6 +41,8 @@ type Status struct {
 
 	Usage Usage `json:"usage,omitzero"` // resource usage at all sites together
 
+	CoreTime CoreTime `json:"core_time,omitzero"` // of this run alone; see [Sweep.CoreTime]
+
 	// Steps are the slow steps that are in progress. Only a running launcher reports them.
 	Steps []Step `json:"steps,omitempty"`
 
@@ -64,6 +67,8 @@ type SiteStatus struct {
 	Sent     int64 `json:"sent"`            // bytes to the site
 	Received int64 `json:"received"`        // bytes from the site
 	Usage    Usage `json:"usage,omitzero"`  // resource usage at the site
+
+	TaskCores float64 `json:"task_cores,omitempty"` // in a sweep, the cores that each task holds at the site
 }
 
 // Detached returns the names of the sites whose connection is lost while work continues there.
@@ -94,6 +99,8 @@ type Tally struct {
 	Packages    []PackagesReport
 	Image       *ImageFound
 	Readiness   string
+	Meter       coreMeter
+	Began       SweepStarted // as the first launcher has reported it
 }
 
 // Add updates the tally with the next event.
@@ -106,6 +113,7 @@ func (t *Tally) Add(e Event) {
 	if t.Name == "" {
 		t.Name = e.Run
 	}
+	t.Meter.add(e, t.Tasks != nil)
 
 	switch d := e.Data.(type) {
 	case RunStarted:
@@ -115,6 +123,9 @@ func (t *Tally) Add(e Event) {
 		t.Started = cmp.Or(t.Started, e.Time)
 		t.End = nil
 		t.Ended = time.Time{}
+		if d.Sweep != nil && !d.Sweep.Resumed {
+			t.Began = *d.Sweep
+		}
 		if d.Sweep != nil {
 			clear(t.Workers)
 			t.Tasks = &tasksTally{Sweep: *d.Sweep}
@@ -229,10 +240,14 @@ func (w *WorkerReport) failed() bool {
 	return w.Signal != "" || (w.Exit != nil && *w.Exit != 0)
 }
 
-// Status returns the current status of the run.
-func (t *Tally) Status() Status {
+// Status returns the status of the run as of its last event.
+func (t *Tally) Status() Status { return t.StatusAt(time.Time{}) }
+
+// StatusAt is like [Tally.Status] for a run whose launcher is alive. It counts core time up to now.
+func (t *Tally) StatusAt(now time.Time) Status {
 	s := Status{Run: t.Name, App: t.Run.App, Out: t.Run.Out, Started: t.Started, Ended: t.Ended, Workers: t.Run.Workers}
 	if t.End != nil {
+		now = time.Time{}
 		s.Outcome = t.End.Outcome
 		s.Exit = t.End.Exit
 		s.Error = t.End.Error
@@ -283,28 +298,41 @@ func (t *Tally) Status() Status {
 	}
 	for _, name := range t.Order {
 		site := sites[name]
+		if t.Tasks != nil {
+			site.TaskCores = t.Meter.taskCores(name)
+		}
 		site.Usage.round()
 		s.Usage.add(site.Usage)
 		s.Sites = append(s.Sites, *site)
 	}
 	s.Usage.round()
 
+	s.CoreTime = t.coreTime(now)
 	if t.Tasks != nil {
 		s.Sweep = t.Tasks.status(s.Running)
+		s.Sweep.Results = t.resultSources()
 	}
 	return s
 }
 
+// resultSources describes the results of a sweep.
+func (t *Tally) resultSources() ResultSources {
+	began := t.Began
+	return ResultSources{
+		Own:        Results{Tasks: t.Meter.Done, Seconds: math.Round(t.Meter.DoneSeconds*1e4) / 1e4},
+		EarlierRun: began.EarlierRun,
+		Earlier:    began.Done,
+		Kept:       began.Kept,
+	}
+}
+
 // Report returns the parts of the run's report that can be derived from events.
-//
-// Its efficiency is the fraction of the workers' time that was spent running the attempts that finished.
-// That is their running time, divided by the product of the number of wanted workers and the time from the
-// first start of a worker to the last end. For a sweep, it is the fraction of the workers' time in which
-// they ran tasks.
 func (t *Tally) Report() Report {
 	s := t.Status()
 	r := Report{V: stored.Report, Run: t.Name, App: t.Run.App, Outcome: s.Outcome, Exit: s.Exit, Error: s.Error, Failures: s.Failures, Started: t.Started,
 		Workers: []WorkerReport{}, Sites: []SiteReport{}, Leftovers: []Leftover{}, Files: t.Files, Usage: s.Usage}
+	r.CoreTime = s.CoreTime
+	r.Efficiency = s.CoreTime.Efficiency()
 	if t.End != nil {
 		r.Wall = t.End.Wall
 		r.Idle = t.End.Idle
@@ -322,35 +350,13 @@ func (t *Tally) Report() Report {
 	r.Checkpoints = t.Checkpoints.list(true)
 	r.Image = t.Image
 	r.Packages = slices.Clone(t.Packages)
-	var first, last time.Time
-	var busy time.Duration
 	for _, rank := range slices.Sorted(maps.Keys(t.Workers)) {
 		w := *t.Workers[rank]
 		if !w.Started.IsZero() && !w.Ended.IsZero() {
 			// After a sleep, the launcher learns late that a worker has ended.
 			w.Wall = cmp.Or(w.Seconds, w.Ended.Sub(w.Started).Seconds())
-			if w.State == WorkerDone {
-				busy += w.Ended.Sub(w.Started)
-			}
-			if first.IsZero() || w.Started.Before(first) {
-				first = w.Started
-			}
-			if w.Ended.After(last) {
-				last = w.Ended
-			}
 		}
 		r.Workers = append(r.Workers, w)
-	}
-	if t.Tasks != nil {
-		walls := 0.0
-		for i := range r.Workers {
-			walls += r.Workers[i].Wall
-		}
-		if walls > 0 {
-			r.Efficiency = min(1, t.Tasks.Busy/walls)
-		}
-	} else if span := last.Sub(first); span > 0 && t.Run.Workers > 0 {
-		r.Efficiency = min(1, busy.Seconds()/(span.Seconds()*float64(t.Run.Workers)))
 	}
 
 	for _, site := range s.Sites {

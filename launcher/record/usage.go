@@ -3,6 +3,7 @@ package record
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
@@ -26,6 +27,26 @@ type Usage struct {
 
 // exitKilled is the exit status for SIGKILL.
 const exitKilled = 128 + 9
+
+// AddUsage adds the measurements of a task that an earlier run has completed at a site, as if it had the request of run.
+func (s *Status) AddUsage(run *RunStarted, site string, t TaskEnded) {
+	usage := run.usage(t)
+	if usage.Count == 0 {
+		return
+	}
+	i := slices.IndexFunc(s.Sites, func(known SiteStatus) bool { return known.Site == site })
+	if i < 0 && len(s.Sites) < maxUsageSites {
+		i = len(s.Sites)
+		s.Sites = append(s.Sites, SiteStatus{SiteChanged: SiteChanged{Site: site}})
+	}
+	if i >= 0 {
+		s.Sites[i].Usage.add(usage)
+	}
+	s.Usage.add(usage)
+}
+
+// maxUsageSites limits the sites that [Status.AddUsage] adds.
+const maxUsageSites = 200
 
 // usage returns the Usage of one task or worker of the run, which is empty if it was not measured.
 func (r *RunStarted) usage(t TaskEnded) Usage {
@@ -66,7 +87,7 @@ func (u *Usage) round() {
 	u.PeakCores = math.Round(u.PeakCores*100) / 100
 }
 
-// Advice is a sentence about the efficiency of a run.
+// Advice is a sentence about the CPU time or the memory that a run has used.
 type Advice struct {
 	Text     string `json:"text"`
 	Wasteful bool   `json:"wasteful,omitempty"` // a different request would save a large share of the resources
@@ -77,6 +98,7 @@ const (
 	memoryMargin     = 1.5   // the advised memory is at least this multiple of the peak, which is only sampled
 	minAdvisedMemory = 100e6 // bytes
 	coreTolerance    = 0.1   // use of this fraction of a core does not need another core
+	idleShare        = 0.05  // use of less than this fraction of a single core is reported
 	overloadFactor   = 1.5   // use of this multiple of the reserved cores is reported
 	minMeanSeconds   = 1     // shorter tasks are sampled too rarely for advice
 
@@ -85,6 +107,8 @@ const (
 	wasteFactor  = 4
 	wasteSeconds = 60
 	wasteMemory  = 1e9
+
+	idleSeconds = 600 // a run that took less in all is not reported for its idle cores
 )
 
 // Advice returns a sentence about the run's memory use and one about its CPU use, if they were measured.
@@ -187,6 +211,8 @@ func (u Usage) cpuAdvice(subject string, typical bool) Advice {
 			Text:     fmt.Sprintf("%s; --cores %d would fit %d times as many", text, busiest, factor),
 			Wasteful: factor >= wasteFactor && u.seconds() >= wasteSeconds,
 		}
+	case cores == 1 && mean < idleShare && u.seconds() >= idleSeconds:
+		return Advice{Text: text + ", and waited for the rest of the time", Wasteful: true}
 	}
 	return Advice{Text: text}
 }

@@ -41,6 +41,7 @@ func (o *outcome) Announce(e *record.RunStarted) {
 		Done:       t.before,
 		EarlierRun: job.EarlierRun,
 		Resumed:    job.Resume,
+		Kept:       t.resultsByRun(),
 	}
 	if len(t.run) > 0 {
 		e.Sweep.First = record.PublicLine(typedCommand(job, int(t.run[0].First)))

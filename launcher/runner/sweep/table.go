@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -67,6 +68,24 @@ func (t *table) describeValues(number int) string {
 		words = append(words, word)
 	}
 	return format.Shortened(record.PublicText(strings.Join(words, " ")), attempt.MaxText)
+}
+
+// resultsByRun counts the tasks that are done, by the run that completed them. It returns nil if there are none.
+func (t *table) resultsByRun() map[string]record.Results {
+	if t.before == 0 {
+		return nil
+	}
+
+	byRun := make(map[string]record.Results)
+	for index := range t.tasks.Count() {
+		if row := t.dir.Row(index); row.State == tasks.Done {
+			sum := byRun[row.Run]
+			sum.Tasks++
+			sum.Seconds = math.Round((sum.Seconds+row.Seconds)*1e4) / 1e4
+			byRun[row.Run] = sum
+		}
+	}
+	return byRun
 }
 
 // isDone reports whether the task with the given index is done and its result is on this machine.
