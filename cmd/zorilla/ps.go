@@ -195,7 +195,7 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 		p.Error = r.Err.Error()
 		p.Failures = hint.Of(r.Err)
 	}
-	if r.HasOwnOut() && !r.Status.Discarded() {
+	if entry.Sweep.HasOut() && !r.Status.Discarded() {
 		p.Out = r.Header.Out
 	}
 

@@ -21,7 +21,8 @@ import (
 const reportHelp = `Writes report.html in the run's output directory, and prints its path. The file has the views
 of "zorilla ui", is smaller than 2 MB, and needs no server and no network. It contains the
 command, host names and some output of the tasks. RUN defaults to the newest run here, which may
-still be running. For details, run "zorilla help page".
+still be running. Any run of a sweep gives its present results. For details, run
+"zorilla help page".
 
 Examples:
    zorilla report
@@ -89,7 +90,7 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 	}
 
 	if path == "" {
-		path = defaultReportPath(run.Overview(0), name)
+		path = filepath.Join(run.Overview(0).Out, name) // the current directory, if the output directory is gone
 		err = replaceReport(path, write)
 	} else {
 		err = writeFile(path, os.O_TRUNC, write)
@@ -100,15 +101,6 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 
 	_, err = fmt.Fprintln(stdout, filepath.Clean(terminal.ShortPath(path)))
 	return err
-}
-
-// defaultReportPath returns the path of a report file in the run's output directory, or in the current directory if
-// the run has none. The plain name is left to the newest run that has written to the directory.
-func defaultReportPath(o view.Overview, name string) string {
-	if o.LaterRun != "" {
-		name = o.Run + "-" + name
-	}
-	return filepath.Join(o.Out, name)
 }
 
 func writeFile(path string, flags int, write func(io.Writer) error) error {

@@ -1,11 +1,9 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"html"
 	"net"
@@ -112,7 +110,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress
 		}
 	}
 
-	server, err := web.Listen(web.Config{State: state, Port: c.Int("port"), Rerun: rerunDetached})
+	server, err := web.Listen(web.Config{State: state, Port: c.Int("port"), PlanRerun: planRerun, Rerun: rerunDetached})
 	if err != nil {
 		return hint.Errorf(usage("", "cannot serve the page: %w", err), "choose another port with --port PORT")
 	}
@@ -233,29 +231,6 @@ func openBrowser(state *record.State, address string) (remove func(), err error)
 	}
 	go browser.Wait() //nolint:errcheck // the address is on the terminal in any case
 	return remove, nil
-}
-
-// rerunDetached runs "zorilla rerun --detach" for a sweep, and returns the name of the new run.
-func rerunDetached(ctx context.Context, sweep record.RunInfo) (string, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return "", err
-	}
-	cmd := exec.CommandContext(ctx, self, "rerun", "--detach", "--quiet", sweep.Header.Run)
-	cmd.Args[0] = os.Args[0]
-	cmd.Dir = sweep.Dir
-	cmd.SysProcAttr = background.Attributes() // the command must not prompt on the server's terminal
-
-	output, err := cmd.Output()
-	name := string(bytes.TrimSpace(output))
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && name == "" && len(exit.Stderr) > 0 {
-		printed := strings.TrimPrefix(strings.TrimSpace(string(exit.Stderr)), "zorilla: ")
-		err = errors.New(strings.ReplaceAll(printed, "\n  ", "\n")) // undo the indentation of terminal.Plain
-	}
-	if err != nil {
-		return "", hint.Errorf(err, "in a terminal, run zorilla rerun %s", sweep.Header.Run)
-	}
-	return cmp.Or(name, sweep.Header.Run), nil
 }
 
 // announcePage implements --ui. It starts a server for a run's page, and prints the address. The server is a

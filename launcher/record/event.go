@@ -253,6 +253,7 @@ const (
 	NoteSiteContinues NoteCode = "site-continues" // some sites can continue the job while the launcher is offline
 	NoteNeedsLauncher NoteCode = "needs-launcher" // no site can
 	NoteSitesLend     NoteCode = "sites-lend"     // some sites can also exchange tasks while the launcher is offline
+	NoteWouldRun      NoteCode = "would-run"      // tasks that a rerun would run, and why; only with --dry-run
 	NoteRequest       NoteCode = "request"        // the number of cores that Zorilla has chosen to request from a scheduler
 	NoteRoutine       NoteCode = "routine"        // a step has succeeded as expected
 )

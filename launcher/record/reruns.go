@@ -143,16 +143,19 @@ func CompareRuns(a, b RunInfo) int {
 	return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Run, b.Run))
 }
 
-// HasOwnOut reports whether the run's output directory exists, and has not been replaced by that of another run.
-func (r RunInfo) HasOwnOut() bool {
-	if r.Out == "" {
+// HasOut reports whether the sweep's output directory exists, and has not been replaced by that of another run.
+func (s Sweep) HasOut() bool {
+	path := s.Newest().Out
+	if path == "" {
 		return false
 	}
-	if HasRun(r.Out, r.Run) {
-		return true
+	for _, r := range slices.Backward(s.Runs) {
+		if HasRun(path, r.Run) {
+			return true
+		}
 	}
 
-	out, err := OpenOutRoot(r.Out)
+	out, err := OpenOutRoot(path)
 	if err != nil {
 		return false
 	}

@@ -2,6 +2,7 @@ package record
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -28,25 +29,31 @@ type Usage struct {
 // exitKilled is the exit status for SIGKILL.
 const exitKilled = 128 + 9
 
-// AddUsage adds the measurements of a task that an earlier run has completed at a site, as if it had the request of run.
-func (s *Status) AddUsage(run *RunStarted, site string, t TaskEnded) {
-	usage := run.usage(t)
-	if usage.Count == 0 {
-		return
-	}
-	i := slices.IndexFunc(s.Sites, func(known SiteStatus) bool { return known.Site == site })
-	if i < 0 && len(s.Sites) < maxUsageSites {
-		i = len(s.Sites)
-		s.Sites = append(s.Sites, SiteStatus{SiteChanged: SiteChanged{Site: site}})
-	}
-	if i >= 0 {
-		s.Sites[i].Usage.add(usage)
-	}
-	s.Usage.add(usage)
+// UsageBySite holds the usage of some tasks at each site.
+type UsageBySite map[string]Usage
+
+// Add adds a task that has ended at a site, as if it had had the request of run.
+func (u UsageBySite) Add(run *RunStarted, site string, t TaskEnded) {
+	sum := u[site]
+	sum.add(run.usage(t))
+	u[site] = sum
 }
 
-// maxUsageSites limits the sites that [Status.AddUsage] adds.
-const maxUsageSites = 200
+// AddUsage adds the usage of further tasks to the run's, and to that of its sites.
+func (s *Status) AddUsage(more UsageBySite) {
+	known := s.Sites
+	for _, site := range slices.Sorted(maps.Keys(more)) {
+		i := slices.IndexFunc(known, func(other SiteStatus) bool { return other.Site == site })
+		if i < 0 {
+			i = len(s.Sites)
+			s.Sites = append(s.Sites, SiteStatus{SiteChanged: SiteChanged{Site: site}})
+		}
+		s.Sites[i].Usage.add(more[site])
+		s.Sites[i].Usage.round()
+		s.Usage.add(more[site])
+	}
+	s.Usage.round()
+}
 
 // usage returns the Usage of one task or worker of the run, which is empty if it was not measured.
 func (r *RunStarted) usage(t TaskEnded) Usage {

@@ -2,13 +2,17 @@ package results
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Reader reads the stdout and stderr of a sweep's tasks.
@@ -40,7 +44,7 @@ func Read(path string) (*Reader, error) {
 	}
 	r.hasDirs = mayHaveTaskDirs(path) // after update, because a task's directory is in place before its record
 	if r.packed.size > 0 {
-		outputs, err := os.Open(r.packed.path)
+		outputs, err := r.packed.open()
 		if err != nil {
 			return nil, err
 		}
@@ -128,14 +132,24 @@ func (r *readAhead) ReadAt(p []byte, at int64) (int, error) {
 // Packed reads the file in which a sweep with --pack-logs stores the short outputs of all its tasks. A launcher may
 // be appending to the file. A Packed is not safe for concurrent use.
 type Packed struct {
-	path string
+	dir  string
 	at   []int64 // 1 + offset of each task's newest record, by index; 0 if it has none
 	size int64   // bytes of the records that are in at
 }
 
 // NewPacked returns a reader for the results of a sweep in a directory. The file need not exist.
 func NewPacked(dir string) *Packed {
-	return &Packed{path: filepath.Join(dir, outputsName)}
+	return &Packed{dir: dir}
+}
+
+// open opens the file. Another user may have replaced it by a link or a named pipe.
+func (p *Packed) open() (*os.File, error) {
+	out, err := record.OpenOutRoot(p.dir)
+	if err != nil {
+		return nil, err
+	}
+	defer out.Close()
+	return disk.FS{Dir: out}.OpenRegular(outputsName)
 }
 
 // Output returns the newest record of the task with the given index. It is empty if the file has none.
@@ -148,7 +162,7 @@ func (p *Packed) Output(index int) (sweep.Output, error) {
 		return sweep.Output{}, nil
 	}
 
-	f, err := os.Open(p.path)
+	f, err := p.open()
 	if err != nil {
 		return sweep.Output{}, err
 	}
@@ -163,7 +177,7 @@ func (p *Packed) Output(index int) (sweep.Output, error) {
 
 // update indexes the records that were appended since the last call.
 func (p *Packed) update() error {
-	f, err := os.Open(p.path)
+	f, err := p.open()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -179,6 +193,9 @@ func (p *Packed) update() error {
 	for o, err := range sweep.Outputs(f) {
 		if err != nil {
 			break // the last record is incomplete
+		}
+		if o.Index >= wire.MaxTasks {
+			return fmt.Errorf("%s is damaged: it has a task with the index %d", outputsName, o.Index)
 		}
 		if missing := int(o.Index) + 1 - len(p.at); missing > 0 {
 			p.at = append(p.at, make([]int64, missing)...)

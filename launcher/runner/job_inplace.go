@@ -112,6 +112,9 @@ func (j *jobRun) decline(err error) Result {
 	for _, text := range idle.Notes {
 		emit(record.Noted{Text: text})
 	}
+	for _, text := range idle.WouldRun {
+		emit(record.Noted{Text: text, Code: record.NoteWouldRun})
+	}
 	for _, w := range idle.Warnings {
 		emit(w)
 	}

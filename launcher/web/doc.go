@@ -21,7 +21,10 @@
 //	GET  /TOKEN/api/runs/RUN/efficiency
 //	GET  /TOKEN/api/runs/RUN/provenance
 //	POST /TOKEN/api/runs/RUN/cancel
-//	POST /TOKEN/api/runs/RUN/rerun                    the reply names the new run
+//	POST /TOKEN/api/runs/RUN/plan-rerun               what a rerun would do, as a [RerunReply]
+//	POST /TOKEN/api/runs/RUN/rerun                    the reply names the new run, if there is one
+//
+// Any run of a sweep stands for its newest run, except in cancel.
 //
 // With ?partial=1, a request does not wait until the whole record of a large run has been read.
 //

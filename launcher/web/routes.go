@@ -19,6 +19,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web/view"
 )
@@ -27,7 +28,8 @@ const (
 	requestTimeout = 2 * time.Minute
 	partialBudget  = 200 * time.Millisecond // time for reading events in a request with ?partial=1
 
-	maxItems  = 200 // sites or warnings in a view
+	maxItems  = 200  // sites or warnings in a view
+	maxLine   = 2000 // bytes in a message of a rerun
 	maxBars   = 3000
 	maxPoints = 1000
 	maxOutput = 64 << 10
@@ -89,7 +91,8 @@ func (s *Server) newRoutes() http.Handler {
 
 	mux.HandleFunc("GET /api/runs/{run}/tasks/{task}/files/{path...}", s.serveFile)
 	mux.Handle("POST /api/runs/{run}/cancel", jsonHandler(s.cancel))
-	mux.Handle("POST /api/runs/{run}/rerun", jsonHandler(s.rerun))
+	mux.Handle("POST /api/runs/{run}/plan-rerun", s.rerunHandler(s.cfg.PlanRerun))
+	mux.Handle("POST /api/runs/{run}/rerun", s.rerunHandler(s.cfg.Rerun))
 	return mux
 }
 
@@ -224,15 +227,16 @@ func (s *Server) serveFile(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, "", time.Time{}, file) // it seeks back to the start
 }
 
-// An actionReply names the run that an action has stopped or started.
+// An actionReply names the run that an action has stopped.
 type actionReply struct {
 	Run string `json:"run"`
 }
 
+// cancel stops exactly the named run, and no later run of its sweep.
 func (s *Server) cancel(r *http.Request) (any, error) {
 	name := r.PathValue("run")
 	if info, err := s.cfg.State.Run(name); err == nil && info.Name != "" {
-		return nil, hint.Errorf(fmt.Errorf("%w: %s is a session", errConflict, name), "end it with zorilla down")
+		return nil, hint.Errorf(fmt.Errorf("%w: %s is a session", errConflict, name), "end it with zorilla down %s", info.Name)
 	}
 	launcher, err := control.OpenRun(s.cfg.State, name)
 	if err != nil {
@@ -243,18 +247,27 @@ func (s *Server) cancel(r *http.Request) (any, error) {
 	return actionReply{name}, launcher.Cancel(ctx, false)
 }
 
-func (s *Server) rerun(r *http.Request) (any, error) {
-	var info record.RunInfo
-	err := s.withRun(r.Context(), r.PathValue("run"), 0, func(run *view.Run) error {
-		info = run.Info()
-		if !run.Overview(0).CanRerun {
-			return fmt.Errorf("%w: run %s has no tasks that can run again now", errConflict, info.Header.Run)
+// rerunHandler returns a handler that calls act for a sweep that has ended.
+func (s *Server) rerunHandler(act RerunFunc) jsonHandler {
+	return func(r *http.Request) (any, error) {
+		var info record.RunInfo
+		err := s.withRun(r.Context(), r.PathValue("run"), 0, func(run *view.Run) error {
+			info = run.Info()
+			if !run.Overview(0).CanRerun {
+				return fmt.Errorf("%w: run %s has not ended, is not a sweep, or has lost its output directory", errConflict, info.Run)
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
 		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
+
+		reply, err := act(r.Context(), info)
+		reply.Messages = format.ShortenedFailures(reply.Messages, maxLine)
+		reply.Tasks = reply.Tasks[:min(len(reply.Tasks), maxItems)]
+		for i, line := range reply.Tasks {
+			reply.Tasks[i] = format.Shortened(line, maxLine)
+		}
+		return reply, err
 	}
-	name, err := s.cfg.Rerun(r.Context(), info)
-	return actionReply{name}, err
 }

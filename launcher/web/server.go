@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web/view"
 )
@@ -37,8 +38,20 @@ type Config struct {
 	State *record.State
 	// Port is the TCP port on 127.0.0.1. Zero chooses a free one.
 	Port int
-	// Rerun starts the unfinished tasks of a sweep in the background, and returns the name of the new run.
-	Rerun func(ctx context.Context, sweep record.RunInfo) (string, error)
+	// PlanRerun reports what Rerun would do, and changes nothing.
+	PlanRerun RerunFunc
+	// Rerun starts the tasks of a sweep that have to run, in the background.
+	Rerun RerunFunc
+}
+
+// A RerunFunc acts on a sweep, given its newest run.
+type RerunFunc func(ctx context.Context, sweep record.RunInfo) (RerunReply, error)
+
+// A RerunReply is the result of a rerun, or of its plan.
+type RerunReply struct {
+	Run      string        `json:"run,omitempty"`      // the new run; omitted in a plan, and if there was nothing to do
+	Tasks    []string      `json:"tasks,omitempty"`    // in a plan, a line for each reason why tasks would run
+	Messages hint.Failures `json:"messages,omitempty"` // notes and warnings
 }
 
 // A Server serves the page for all runs in a state directory.
@@ -148,10 +161,6 @@ func (s *Server) refusal(r *http.Request) string {
 // withRun updates the named run, with the budget of [view.Run.Update], and calls f with it.
 // Requests for one run take turns.
 func (s *Server) withRun(ctx context.Context, name string, budget time.Duration, f func(*view.Run) error) error {
-	if _, err := s.cfg.State.RunPath(name); err != nil {
-		return err
-	}
-
 	entry := s.entry(name)
 	select {
 	case entry.lock <- struct{}{}:

@@ -74,6 +74,7 @@ type Plan interface {
 type IdleError struct {
 	Err      error
 	Notes    []string
+	WouldRun []string        // for a dry run, the tasks and the reasons
 	Warnings []record.Warned // about the existing results
 }
 

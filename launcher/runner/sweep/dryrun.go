@@ -31,7 +31,7 @@ func (r *review) dryRun(f findings) *kind.IdleError {
 	}
 	for _, why := range reasons {
 		numbers := byReason[why]
-		report.Notes = append(report.Notes, fmt.Sprintf("would run %s %s: %s", format.Plural(len(numbers), "task"), tasks.Ranges(numbers), why))
+		report.WouldRun = append(report.WouldRun, fmt.Sprintf("would run %s %s: %s", format.Plural(len(numbers), "task"), tasks.Ranges(numbers), why))
 	}
 
 	total := r.job.Sweep.Count()

@@ -121,7 +121,7 @@ async function poll(field, path, query, signal) {
 function viewPace() {
   const maxCredit = 6;
   const step = 100;
-  const activity = (o = page.overview) => o && JSON.stringify([o.state, o.done, o.failed, o.running, o.loading, o.sites.map((s) => [s.state, s.up])]);
+  const activity = (o = page.overview) => o && JSON.stringify([o.run, o.state, o.done, o.failed, o.running, o.loading, o.sites.map((s) => [s.state, s.up])]);
   let credit = maxCredit;
   let seen = activity();
   let again = true;
@@ -182,13 +182,13 @@ function render() {
     if (!logs.includes(log)) log.scrollTop = log.scrollHeight;
   }
   const progress = o?.state === "running" && o.sweep ? percent((o.done + o.failed) / o.total) : o?.state_text;
-  document.title = [progress, page.route.run, "Zorilla"].filter(Boolean).join(" · ");
+  document.title = [progress, o?.run ?? page.route.run, "Zorilla"].filter(Boolean).join(" · ");
 }
 
 function topBar() {
   const logo = h("svg", { width: 22, height: 22, viewBox: "0 0 32 32", "aria-hidden": "true" },
     h("rect", { width: 32, height: 32, rx: 7 }), h("path", { d: "M9 9h14L9 23h14" }));
-  const { run } = page.route;
+  const run = page.overview?.run ?? page.route.run;
   return h("header.top", h("div.top-inner",
     h("span.logo", logo, "Zorilla"),
     h("nav.crumbs", { "aria-label": "Location" },
@@ -233,7 +233,7 @@ function runPage() {
     h("nav.tabs", { "aria-label": "Views" }, tabs),
     h("div",
       o.loading != null && notice("busy", `Reading the run's record: ${percent(o.loading)}. The views are incomplete until then.`),
-      o.later_run && notice("busy", "Run ", runLink(o.later_run), " has continued this sweep. The output and files of the tasks that it ran again are from that run."),
+      o.out_gone && notice("warn", h("strong", "Its output is gone. "), "The output directory was removed, or now has the results of another run."),
       o.problems?.map((problem) => notice("warn", h("strong", "Damaged record: "), problem))),
     h("div.view", { key: page.route.view }, currentView()),
   ];
@@ -254,7 +254,7 @@ function currentView() {
   if (view.request && !page.data) return h("p.loading", "Loading…");
   // Drawing a large view again is slow, and of the overview it needs only the sites and the state.
   const o = page.overview;
-  const inputs = [view.request ? page.data : {}, page.route, page.width, selection?.to, o.state, o.sites.length];
+  const inputs = [view.request ? page.data : {}, page.route, page.width, selection?.to, o.run, o.state, o.sites.length];
   try {
     if (inputs.some((input, i) => input !== drawn.inputs[i])) drawn = { inputs, view: view.draw(page.data, o) };
     return drawn.view;
@@ -285,7 +285,7 @@ function runHeader(o) {
     o.state === "running" && o.sweep && page.route.view !== "overview" && `${count(o.done)} of ${count(o.total)} done, ${count(o.failed)} failed`,
     o.ended && `exit status ${o.exit}`,
     o.session && ["in session ", runLink(o.session)],
-    o.earlier_run && ["continues ", runLink(o.earlier_run)],
+    o.runs > 1 && `the newest of ${plural(o.runs, "run")} of this sweep`,
     o.out && ["results in ", h("span.mono", o.out.startsWith(`${o.dir}/`) ? o.out.slice(o.dir.length + 1) : o.out)],
   ];
   return h("div.run-head",
@@ -295,7 +295,6 @@ function runHeader(o) {
 }
 
 function actions(o) {
-  const unfinished = o.total - o.done;
   const cancel = {
     action: "cancel",
     title: `Cancel run ${o.run}?`,
@@ -303,23 +302,40 @@ function actions(o) {
     button: "Cancel the run",
     decline: "Keep it running",
   };
-  const rerun = {
-    action: "rerun",
-    title: `Run ${plural(unfinished, "task")} again?`,
-    text: `This starts "zorilla rerun" for the tasks that failed or never ran. It uses the current files in ${o.dir}, ` +
-      "and the environment in which this page's server was started.",
-    button: `Run ${plural(unfinished, "task")}`,
-    decline: "Not now",
-  };
   return [
     o.can_cancel && h("button.danger", { key: "cancel", onclick: () => ask(cancel) }, "Cancel run"),
-    o.can_rerun && h("button.primary", { key: "rerun", onclick: () => ask(rerun) }, `Rerun ${plural(unfinished, "task")}`),
+    o.can_rerun && h("button.rerun", { key: "rerun", class: o.done < o.total ? "primary" : "", onclick: () => askRerun(o) }, "Rerun…"),
   ];
 }
 
+// ask opens the dialog with a question about the run that is shown, or closes it. A question without a button can only
+// be closed.
 function ask(question) {
-  page.dialog = question && { ...question, run: page.route.run };
+  page.dialog = question && { ...question, run: page.overview.run };
   render();
+}
+
+// askRerun asks the server which tasks would run, and then asks the user.
+async function askRerun(o) {
+  ask({ action: "rerun", title: "Rerun", text: "Finding the tasks that would run…", decline: "Close" });
+  const d = page.dialog;
+  try {
+    const plan = await fetchJSON(`runs/${d.run}/plan-rerun`, "", { method: "POST" });
+    const question = {
+      title: "Run these tasks?",
+      text: `This starts "zorilla rerun ${d.run}". It uses the current files in ${o.dir}, and the environment in which this page's server was started.`,
+      button: "Run them",
+      decline: "Not now",
+    };
+    Object.assign(d, plan, plan.tasks ? question : { title: "No task has to run", text: "" });
+  } catch (error) {
+    Object.assign(d, { title: "The sweep cannot run again", text: "", failures: failuresOf(error) });
+  }
+  render();
+}
+
+function failuresOf(error) {
+  return error.failures ?? [{ text: error.message }];
 }
 
 function confirmDialog() {
@@ -329,20 +345,26 @@ function confirmDialog() {
     render();
     try {
       const reply = await fetchJSON(`runs/${d.run}/${d.action}`, "", { method: "POST" });
-      page.dialog = null;
-      if (reply.run !== d.run) location.hash = `#/${reply.run}`;
+      if (!reply.run) {
+        Object.assign(d, { title: "No run was started", text: "", tasks: null, button: null, decline: "Close", busy: false, messages: reply.messages });
+      } else if (page.dialog === d) {
+        page.dialog = null;
+      }
+      if (reply.run && reply.run !== d.run) location.hash = `#/${reply.run}`;
     } catch (error) {
-      Object.assign(d, { busy: false, failures: error.failures ?? [{ text: error.message }] });
+      Object.assign(d, { busy: false, failures: failuresOf(error) });
     }
     render();
   };
   return h("dialog.confirm", { key: "confirm", "aria-labelledby": "question", onclose: () => ask(null) }, d && [
     h("h2", { id: "question" }, d.title),
+    h("ul.plan", d.tasks?.map((line) => h("li", line))),
     h("p", d.text),
+    h("div.messages", d.messages && notice("idle", d.messages.map(message))),
     h("div", d.failures && notice("bad", d.failures.map(message))),
     h("div.buttons",
       h("button", { autofocus: true, onclick: () => ask(null) }, d.busy ? "Close" : d.decline),
-      h("button", { class: d.action === "cancel" ? "danger" : "primary", disabled: d.busy, onclick: confirm }, d.busy ? "Working…" : d.button)),
+      d.button && h("button", { class: d.action === "cancel" ? "danger" : "primary", disabled: d.busy, onclick: confirm }, d.busy ? "Working…" : d.button)),
   ]);
 }
 

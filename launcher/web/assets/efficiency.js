@@ -1,17 +1,35 @@
+// coreTimeCard shows the cost of all runs of a sweep.
+function coreTimeCard({ core_time: time, efficiency }) {
+  if (!time?.allocated_core_s && !time?.partial) return null;
+  const { runs } = page.overview;
+  const share = (seconds) => `${percent(seconds / (time.allocated_core_s || 1))} of the allocated time`;
+  const part = (label, seconds) => stat(label, coreTime(seconds), share(seconds));
+  return h("section.card.core-time",
+    h("div.stats",
+      stat("Allocated", coreTime(time.allocated_core_s), runs > 1 ? `in ${plural(runs, "run")}` : ""),
+      stat("Used for results", coreTime(time.results_core_s), `efficiency ${percent(efficiency)}`),
+      part("Failed or stopped", time.failed_core_s),
+      time.replaced_core_s > 0 && part("Replaced results", time.replaced_core_s),
+      time.running_core_s > 0 && part("Running", time.running_core_s)),
+    time.partial && h("p.small.muted", "These figures are incomplete. The record of a run is missing, or does not say which results it has replaced."));
+}
+
 function efficiencyView(e, o) {
   const unit = o.sweep ? "task" : "worker";
   if (!e.total.count) {
-    return empty("Nothing has been measured", `CPU time and peak memory are recorded when a ${unit} ends. They are not available for MPI jobs and for Docker.`);
+    const why = `CPU time and peak memory are recorded when a ${unit} ends. They are not available for MPI jobs and for Docker.`;
+    return [h("div", coreTimeCard(e)), empty("Nothing has been measured", why)];
   }
   const cpuShare = (usage) => usage.cpu_s / (usage.core_s || 1);
   const perRow = page.width < 760 ? 1 : 2;
   const cores = e.cores ? plural(e.cores, "core") : "one slot";
   return [
+    h("div", coreTimeCard(e)),
     h("div", e.advice.map((a) => notice(a.wasteful ? "warn" : "idle", h("div.advice", withFlags(a.text))))),
     h("section.card", h("div.stats",
       stat("Peak memory", e.total.peak_memory ? bytes(e.total.peak_memory) : "–", e.total.memory ? `of ${bytes(e.total.memory)} requested` : "none was requested"),
       stat("CPU use", percent(cpuShare(e.total)), `of ${cores} for each ${unit}`),
-      stat("CPU time", duration(e.total.cpu_s), `of ${duration(e.total.core_s)} reserved`),
+      stat("CPU time", duration(e.total.cpu_s), `of ${duration(e.total.core_s)} requested`),
       stat("Measured", count(e.total.count), `${unit}s`))),
     columns(perRow,
       card("Peak memory", `number of ${unit}s`, histogram(e.memory, cardWidth(perRow), unit, e.total.memory, bytes)),

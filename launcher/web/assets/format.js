@@ -40,6 +40,10 @@ function duration(seconds) {
   return pair(whole / 86400, "d", (whole % 86400) / 3600, "h");
 }
 
+function coreTime(seconds) {
+  return seconds < 360 ? `${number(seconds, 3)} core s` : `${number(seconds / 3600, 3)} core h`;
+}
+
 // elapsed formats a point on the time axis, precisely enough to tell apart points that are step seconds apart.
 function elapsed(seconds, step) {
   const decimals = Math.max(0, Math.min(3, Math.ceil(-Math.log10(step) - 1e-9)));

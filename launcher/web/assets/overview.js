@@ -11,6 +11,7 @@ function overviewView(_, o) {
   return [
     h("div", outcomeNotices(o)),
     h("div", !o.name && progressCard(o)),
+    h("div", coreTimeCard(o)),
     h("div", jobs.length > 0 && card("Jobs", count(jobs.length), runsTable(jobs.slice(0, maxRunRows)))),
     h("div", o.steps?.length > 0 && card("Transfers", "", o.steps.map(stepRow))),
     h("div.section-head", h("h2", "Sites"), h("span.aside", more)),
@@ -28,8 +29,10 @@ function outcomeNotices(o) {
     o.failures && notice(o.state === "interrupted" ? "warn" : "bad", o.failures.map(message), failures),
     o.state === "dead" && notice("bad", h("strong", "The launcher was killed. "), (o.can_attach || o.leftovers > 0) && next),
     o.state !== "dead" && o.leftovers > 0 && notice("warn", `${plural(o.leftovers, "resource")} may remain at the sites. `, next),
+    o.unsettled?.map(({ run, can_attach }) => notice("warn", `The earlier run ${run} may have left ${can_attach ? "results" : "resources"} at the sites. Run `,
+      h("code", `zorilla ${can_attach ? "attach" : "gc"} ${run}`), ".")),
     o.readiness && (o.state === "running" || o.can_attach) && notice("busy", h("strong", "Going offline: "), withFlags(o.readiness), "."),
-    o.advice?.filter((a) => a.wasteful).map((a) => notice("warn", h("strong", "Efficiency: "), withFlags(a.text), ". ", h("a", { href: link("efficiency") }, "Details"))),
+    o.advice?.filter((a) => a.wasteful).map((a) => notice("warn", h("strong", "Resources: "), withFlags(a.text), ". ", h("a", { href: link("efficiency") }, "Details"))),
   ];
 }
 
@@ -49,7 +52,9 @@ function progressCard(o) {
   });
   const slots = o.sites.reduce((sum, site) => sum + site.slots, 0);
   const inUse = o.sites.reduce((sum, site) => sum + site.slots_in_use, 0);
-  const coreHours = o.sites.some((site) => site.core_hours || site.max_core_hours);
+  const coreHours = o.core_hours || o.sites.some((site) => site.max_core_hours);
+  const allRuns = o.runs > 1 ? ", in all runs" : "";
+  const cap = o.runs > 1 ? `in all runs; this one may spend ${dollars(o.max_usd)}` : `of at most ${dollars(o.max_usd)}`;
   return h("section.card",
     h("div.stats",
       stat("Progress", percent((o.done + o.failed) / (o.total || 1)), `${count(o.done + o.failed)} of ${plural(o.total, unit)}`),
@@ -57,10 +62,10 @@ function progressCard(o) {
       o.state === "running"
         ? stat("Slots in use", count(inUse), `of ${count(slots)} at ${plural(o.sites.filter((site) => site.slots).length, "site")}`)
         : stat("Failed", count(o.failed), o.failed ? `${percent(o.failed / o.total)} of the ${unit}s` : ""),
-      coreHours && stat("Core hours", number(o.core_hours ?? 0, 3), "in batch queues"),
+      coreHours && stat("Core hours", number(o.core_hours ?? 0, 3), `in batch queues${allRuns}`),
       o.session
         ? o.max_usd && stat("Spending cap", dollars(o.max_usd), "for the whole session")
-        : (o.usd || o.max_usd) && stat("Cost", dollars(o.usd), o.max_usd ? `of at most ${dollars(o.max_usd)}` : "at clouds"),
+        : (o.usd || o.max_usd) && stat("Cost", dollars(o.usd), o.max_usd ? cap : `at clouds${allRuns}`),
       o.files && stat("Inputs", bytes(o.files.size), "of files and packages")),
     h("div.large", progressMeter(o)),
     h("ul.counts", entries));
@@ -97,22 +102,24 @@ const siteStates = {
   starting: ["busy", "Starting pilots."],
   queued: ["warn"],
   up: ["good"],
-  detached: ["warn", "The connection is lost. To log in again, run zorilla attach."],
+  detached: ["warn", "The connection is lost. To log in again, run zorilla attach RUN."],
   standby: ["idle", "Instances are rented only while the other sites cannot keep up."],
   skipped: ["idle"],
   failed: ["bad"],
   cleaning: ["busy", "Removing the run's files and processes."],
   clean: ["good"],
-  unclean: ["bad", "Some resources could not be removed. Run zorilla gc."],
+  unclean: ["bad", "Some resources could not be removed. Run zorilla gc RUN."],
   disconnected: ["warn", "The guest has lost its connection, and may return."],
   left: ["idle", "The guest has left."],
   revoked: ["idle", "The guest was removed with zorilla invite --revoke."],
 };
 
+const finalSiteStates = ["", "skipped", "failed", "clean", "unclean", "left", "revoked"];
+
 // siteNote explains why a site, or a part of it, is idle.
 function siteNote(site, o) {
   if (site.failures) return notice(site.state === "failed" ? "bad" : "warn", site.failures.map(message));
-  const explanation = siteStates[site.state]?.[1];
+  const explanation = siteStates[site.state]?.[1]?.replace("RUN", site.state === "unclean" ? o.session ?? o.run : o.run);
   if (o.state !== "running") return site.state === "unclean" && notice("bad", explanation);
   if (site.queued > 0) {
     return notice("warn",
@@ -141,7 +148,9 @@ function siteCard(site, o) {
     site.sent + site.received > 0 && `${bytes(site.sent)} sent`,
     site.sent + site.received > 0 && `${bytes(site.received)} received`,
   ];
-  const state = o.state === "dead" ? badge("idle", `was ${site.state || "unused"}`) : badge(siteStates[site.state]?.[0] ?? "idle", site.state || "unused");
+  // The sites of a killed run, or of a job in a session, have changed since the last event.
+  const isPast = o.state === "dead" || (!running && !finalSiteStates.includes(site.state));
+  const state = isPast ? badge("idle", `was ${site.state || "unused"}`) : badge(siteStates[site.state]?.[0] ?? "idle", site.state || "unused");
   const slots = o.name ? count(site.slots) : `${count(site.slots_in_use)} of ${count(site.slots)}`;
   return h("section.card.site", { key: site.site },
     h("div.card-head", h("h3", siteName(site.site)), state),

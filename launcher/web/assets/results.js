@@ -29,7 +29,7 @@ function resultsView(results, o) {
   const sampled = results.points.length < results.count;
   const outdated = `This view includes ${plural(results.outdated ?? 0, "outdated result")}.`;
   return [
-    results.outdated > 0 && notice("warn", h("span", `${outdated} To repeat those tasks, run `, h("code", "zorilla rerun --outdated"), ".")),
+    results.outdated > 0 && notice("warn", h("span", `${outdated} To repeat those tasks, run `, h("code", `zorilla rerun --outdated ${o.run}`), ".")),
     h("section.card.best",
       h("div.stats",
         stat(`★ Best ${results.metric}`, number(value(best[0]), 5), ["task ", taskLink(best[0].task), best[0].outdated && [" ", taskBadge(best[0])], `, among ${coverage}`]),

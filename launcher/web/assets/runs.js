@@ -25,7 +25,7 @@ function runsTable(runs) {
     if (run.ended) return duration((new Date(run.ended) - new Date(run.started)) / 1000);
     return run.remaining_s && `${duration(Math.ceil(run.remaining_s))} left`;
   };
-  const cost = (run) => [run.usd && dollars(run.usd), run.core_hours && `${number(run.core_hours, 2)} core h`].filter(Boolean).join(" · ");
+  const cost = (run) => [run.usd && dollars(run.usd), run.core_time?.allocated_core_s && coreTime(run.core_time.allocated_core_s)].filter(Boolean).join(" · ");
   const leftovers = (run) => run.leftovers > 0 && h("div.small.muted", plural(run.leftovers, "leftover"));
   const name = (run) => [runLink(run.run), h("div.small.muted", run.name ? `session ${run.name}` : shorten(run.run_name ?? run.app, 18))];
   const commandCell = (run) => h("span", { "data-tip": run.command }, run.command.replace(/^zorilla (run )?/, ""));

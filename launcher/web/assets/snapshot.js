@@ -15,7 +15,7 @@ function fromSnapshot([view, task], query) {
 function snapshotDetail(number) {
   const detail = snapshot.details.find((d) => d.task === number);
   const row = snapshot.tasks.rows.find((r) => r.task === number);
-  if (!detail && !row) throw new Error("This report does not include the task. Use zorilla ui to see every task.");
+  if (!detail && !row) throw new Error(`This report does not include the task. Use zorilla ui ${snapshot.overview.run} to see every task.`);
   return detail ?? { ...row, param_names: snapshot.tasks.params.map((p) => p.name), omitted: true };
 }
 

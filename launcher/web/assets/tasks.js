@@ -151,10 +151,11 @@ function taskDetail(d) {
   ];
   const list = h("dl", facts.filter(([, value]) => value).map(([name, value]) => h("div", h("dt", name), h("dd", value))));
   const head = [h("div", d.error && notice("bad", h("span.mono", d.error)), d.problem && notice("warn", d.problem)), list];
+  if (page.overview.out_gone && d.problem) return head;
   if (d.state === "skipped") return [head, h("p.muted", "The task was skipped, because the sweep no longer names it.")];
   if (d.state === "waiting" && page.overview.sweep) return [head, h("p.muted", "The task has no output, because it has not finished in this run.")];
   if (d.omitted || !d.stdout) {
-    const command = h("code", `zorilla logs ${page.route.run} ${d.task}`);
+    const command = h("code", `zorilla logs ${page.overview.run} ${d.task}`);
     return [head, d.result && h("pre", d.result), h("p.muted", "This report does not include the output. To see it, run ", command, ".")];
   }
   return [head, outputSection(d, "stdout", "Standard output"), outputSection(d, "stderr", "Standard error"), filesSection(d)];

@@ -59,7 +59,8 @@ func (r *Run) Detail(ctx context.Context, number, limit int) (Detail, error) {
 	d.ParamNames = each(r.table.params, func(p *param) string { return p.name })
 
 	state := r.table.rows[index].state
-	if r.isSweep() && (state == waiting || state == skipped) {
+	hasNotRun := state == waiting || state == skipped
+	if r.isSweep() && hasNotRun && r.hasOut {
 		return d, nil // any files belong to an earlier run
 	}
 
@@ -73,7 +74,7 @@ func (r *Run) Detail(ctx context.Context, number, limit int) (Detail, error) {
 		d.Problem = err.Error()
 	}
 
-	if r.started.InPlace {
+	if r.started.InPlace && r.hasOut {
 		d.MovedTo = r.info.Dir
 	}
 	dir, err := r.openTaskDir(number)
@@ -98,13 +99,21 @@ func (r *Run) taskDir(number int) string {
 	return record.WorkerName(number)
 }
 
+// openOut opens the output directory, unless another run has taken its path.
+func (r *Run) openOut() (*os.Root, error) {
+	if !r.hasOut {
+		return nil, &missingError{fmt.Sprintf("its output is gone: %s was removed, or now has the results of another run", r.info.Out)}
+	}
+	return record.OpenOutRoot(r.info.Out)
+}
+
 func (r *Run) openTaskDir(number int) (*os.Root, error) {
-	out, err := os.OpenRoot(r.info.Out)
+	out, err := r.openOut()
 	if err != nil {
 		return nil, err
 	}
 	defer out.Close()
-	return out.OpenRoot(r.taskDir(number))
+	return disk.OpenDir(out, r.taskDir(number))
 }
 
 // readRunning fetches the output of a running task from its pilot.
@@ -129,9 +138,12 @@ func (r *Run) readRunning(ctx context.Context, d *Detail, limit int) error {
 
 // readSaved reads the output of a task from the output directory.
 func (r *Run) readSaved(d *Detail, index, limit int) error {
-	if _, err := os.Stat(r.info.Out); err != nil {
-		return fmt.Errorf("cannot read the output directory: %w", err)
+	out, err := r.openOut()
+	if err != nil {
+		return err
 	}
+	out.Close()
+
 	dir := r.taskDir(d.Task.Task)
 	d.Stdout = r.readOutput(filepath.Join(dir, string(record.Stdout)), limit)
 	d.Stderr = r.readOutput(filepath.Join(dir, string(record.Stderr)), limit)
@@ -150,7 +162,7 @@ func (r *Run) readSaved(d *Detail, index, limit int) error {
 
 // readOutput returns the end of a file in the output directory. A file that cannot be read counts as empty.
 func (r *Run) readOutput(name string, limit int) Output {
-	out, err := os.OpenRoot(r.info.Out)
+	out, err := r.openOut()
 	if err != nil {
 		return Output{}
 	}
@@ -222,7 +234,7 @@ func (d *Detail) listFiles(root *os.Root) {
 func (r *Run) OpenFile(number int, name string) (io.ReadSeekCloser, error) {
 	missing := &missingError{fmt.Sprintf("%s has no file %q", r.taskName(number), name)}
 	index := r.table.index(number)
-	if index < 0 {
+	if index < 0 || !r.hasOut {
 		return nil, missing
 	}
 

@@ -1,6 +1,7 @@
 // Package view summarizes runs for the web page and the HTML report.
 //
-// A [Run] reads the events of one run into memory, at about 100 bytes for each task. While the run has a
+// A [Run] reads the events of one run into memory, at about 100 bytes for each task. For a sweep, that is its
+// newest run, whichever was named, and the earlier results come from the output directory. While the run has a
 // launcher, it also uses the control API for the things that are not recorded: running tasks, their
 // output, and transfers in progress.
 //

@@ -2,14 +2,19 @@ package view
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 const histogramBins = 40
 
-// Efficiency compares the CPU time and memory that tasks used with the amounts that were requested.
+// Efficiency says what the allocated core time was used for. It also compares the CPU time and memory that tasks used
+// with the amounts that are requested now. It covers all runs of a sweep.
 type Efficiency struct {
+	CoreTime   record.CoreTime `json:"core_time"`
+	Efficiency float64         `json:"efficiency"` // see [record.CoreTime.Efficiency]
+
 	Advice []record.Advice `json:"advice"`
 	Cores  int             `json:"cores,omitempty"` // cores requested for each task; omitted if each got one slot
 	Total  record.Usage    `json:"total"`
@@ -34,9 +39,13 @@ type Histogram struct {
 
 // Efficiency returns the run's resource usage. It lists at most limit sites.
 func (r *Run) Efficiency(limit int) Efficiency {
-	status := r.info.Status
+	status := r.usage()
+	coreTime := r.sweep.CoreTime()
 	t := r.table
 	e := Efficiency{
+		CoreTime:   coreTime,
+		Efficiency: round(coreTime.Efficiency()),
+
 		Advice: append([]record.Advice{}, status.Advice()...),
 		Cores:  r.started.Cores,
 		Total:  status.Usage,
@@ -48,18 +57,25 @@ func (r *Run) Efficiency(limit int) Efficiency {
 		}
 	}
 
-	// Tasks of an earlier run have no start time. They are left out, because that run had its own request.
 	e.Memory = t.histogram(float64(r.started.Memory), func(one *row) (float64, bool) {
-		return float64(one.memory), one.memory > 0 && one.started()
+		return float64(one.memory), one.memory > 0
 	})
 	e.CPU = t.histogram(float64(max(1, e.Cores)), func(one *row) (float64, bool) {
-		return float64(one.cpu / one.seconds), one.measured() && one.seconds > 0 && one.started()
+		return float64(one.cpu / one.seconds), one.measured() && one.seconds > 0
 	})
 
-	hasMemory := func(i int) bool { return t.rows[i].memory > 0 && t.rows[i].started() }
+	hasMemory := func(i int) bool { return t.rows[i].memory > 0 }
 	largest, _ := t.top(maxBest, hasMemory, func(a, b int) int { return cmp.Compare(t.rows[b].memory, t.rows[a].memory) })
 	e.Largest = r.rowsAt(largest)
 	return e
+}
+
+// usage returns the run's status, with the usage of the tasks that earlier runs have completed.
+func (r *Run) usage() record.Status {
+	status := r.info.Status
+	status.Sites = slices.Clone(status.Sites)
+	status.AddUsage(r.earlierUsage)
+	return status
 }
 
 // histogram counts the tasks for which value returns true. The range includes the requested amount.

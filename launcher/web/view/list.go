@@ -43,9 +43,14 @@ type Summary struct {
 	Stopped   int             `json:"stopped,omitempty"` // tasks that were running when the sweep was stopped
 	Running   int             `json:"running"`
 	Remaining float64         `json:"remaining_s,omitempty"` // estimated remaining time
-	Cost      float64         `json:"usd,omitempty"`
-	CoreHours float64         `json:"core_hours,omitempty"`
-	Leftovers int             `json:"leftovers,omitempty"` // resources that may remain at the sites after the run
+	Cost      float64         `json:"usd,omitempty"`         // of all runs of a sweep
+	CoreHours float64         `json:"core_hours,omitempty"`  // of all runs of a sweep, in batch queues
+	Leftovers int             `json:"leftovers,omitempty"`   // resources that may remain at the sites after the run
+
+	// These fields cover all runs of a sweep. A session has no core time.
+	Runs       int             `json:"runs"`
+	CoreTime   record.CoreTime `json:"core_time,omitzero"`
+	Efficiency float64         `json:"efficiency"` // see [record.CoreTime.Efficiency]
 }
 
 // A source is the cached state of one run's record and launcher.
@@ -53,30 +58,24 @@ type source struct {
 	state    *record.State
 	info     record.RunInfo
 	stamp    record.Stamp
-	launcher *control.RunClient
+	launcher *control.RunClient // nil until the run is seen running
 }
 
 func openSource(state *record.State, name string) (*source, error) {
-	launcher, err := control.OpenRun(state, name)
-	if err != nil {
-		return nil, err
-	}
-	s := &source{state: state, launcher: launcher}
+	s := &source{state: state}
 	return s, s.read(name)
 }
 
 func (s *source) read(name string) error {
-	path, err := s.state.RunPath(name)
-	if err != nil {
-		return err
-	}
-	stamp := record.RunInfo{Path: path}.Stamp()
 	info, err := s.state.Run(name)
+	if err == nil && info.Running && s.launcher == nil {
+		s.launcher, err = control.OpenRun(s.state, name)
+	}
 	if err != nil {
 		return err
 	}
 	s.info = info
-	s.stamp = stamp
+	s.stamp = info.Stamp() // it may be newer than info only if the run is running, and is then not used
 	return nil
 }
 
@@ -100,7 +99,8 @@ func (s *source) refresh(ctx context.Context) error {
 	return s.read(s.info.Header.Run)
 }
 
-func summaryOf(info record.RunInfo) Summary {
+// summaryOf describes a run, with the costs of its whole sweep.
+func summaryOf(info record.RunInfo, all record.Sweep) Summary {
 	status := info.Status
 	line := Summary{
 		Run:       info.Header.Run,
@@ -140,9 +140,16 @@ func summaryOf(info record.RunInfo) Summary {
 		line.Leftovers = len(info.Leftovers)
 	}
 
-	for _, site := range status.Sites {
-		line.Cost += site.Cost
-		line.CoreHours += site.CoreHours
+	line.Runs = len(all.Runs)
+	if info.Name == "" {
+		line.CoreTime = all.CoreTime()
+		line.Efficiency = round(line.CoreTime.Efficiency())
+	}
+	for _, run := range all.Runs {
+		for _, site := range run.Status.Sites {
+			line.Cost += site.Cost
+			line.CoreHours += site.CoreHours
+		}
 	}
 	return line
 }
@@ -186,16 +193,11 @@ func (l *List) Runs(ctx context.Context) ([]Summary, error) {
 	for s := range maps.Values(sources) {
 		runs = append(runs, s.info)
 	}
-	slices.SortFunc(runs, func(a, b record.RunInfo) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Run, b.Run)) })
+	slices.SortFunc(runs, record.CompareRuns)
 
 	list := []Summary{}
 	for _, entry := range record.Entries(runs) {
-		line := summaryOf(entry.RunInfo)
-		for _, earlier := range each(entry.Earlier, summaryOf) {
-			line.Cost += earlier.Cost
-			line.CoreHours += earlier.CoreHours
-		}
-		list = append(list, line)
+		list = append(list, summaryOf(entry.RunInfo, entry.Sweep))
 	}
 	slices.SortFunc(list, func(a, b Summary) int {
 		return cmp.Or(trueFirst(a.State == record.RunRunning, b.State == record.RunRunning), b.Started.Compare(a.Started), cmp.Compare(a.Run, b.Run))

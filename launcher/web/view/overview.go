@@ -3,7 +3,6 @@ package view
 import (
 	"cmp"
 	"maps"
-	"os"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -24,8 +23,11 @@ type Overview struct {
 	Dir        string  `json:"dir,omitempty"`         // working directory of the command
 	Out        string  `json:"out,omitempty"`         // output directory; omitted if it does not exist
 	EarlierRun string  `json:"earlier_run,omitempty"` // the run whose unfinished tasks this run executes
-	LaterRun   string  `json:"later_run,omitempty"`   // a rerun, which may have replaced the output of this run's unfinished tasks
-	MaxCost    float64 `json:"max_usd,omitempty"`
+	OutGone    bool    `json:"out_gone,omitempty"`    // the output directory was removed, or has the results of another run
+	MaxCost    float64 `json:"max_usd,omitempty"`     // for this run alone
+
+	// Unsettled lists the earlier runs of the sweep that may have left results or resources at the sites.
+	Unsettled []Unsettled `json:"unsettled,omitempty"`
 
 	Failures  hint.Failures `json:"failures,omitempty"`  // the parts of Error
 	Readiness string        `json:"readiness,omitempty"` // what happens while this machine is offline
@@ -46,6 +48,12 @@ type Overview struct {
 	// Loading is the fraction of the record that has been read, if that is not all of it. Until then, only
 	// the summary and the states of the sites are complete.
 	Loading *float64 `json:"loading,omitempty"`
+}
+
+// Unsettled is an earlier run that needs zorilla attach or zorilla gc.
+type Unsettled struct {
+	Run       string `json:"run"`
+	CanAttach bool   `json:"can_attach"`
 }
 
 // A Site is the state of one site.
@@ -70,7 +78,7 @@ func (r *Run) Overview(limit int) Overview {
 	status := r.info.Status
 	resumable := !r.info.Running && record.Resumable(r.info)
 	o := Overview{
-		Summary:   summaryOf(r.info),
+		Summary:   summaryOf(r.info, r.sweep),
 		Seconds:   round(r.now),
 		Exit:      status.Exit,
 		Error:     format.Shortened(status.Error, maxMessage),
@@ -78,19 +86,27 @@ func (r *Run) Overview(limit int) Overview {
 		Readiness: format.Shortened(status.Readiness, maxMessage),
 		Dir:       r.info.Dir,
 		MaxCost:   r.started.MaxCost,
-		LaterRun:  r.laterRun,
+		OutGone:   !r.hasOut && r.info.Out != "" && !status.Discarded(),
 		CanCancel: r.live() && r.info.Name == "",
 		CanAttach: resumable,
 		Sites:     r.sites(limit),
 		MoreSites: max(0, len(status.Sites)-limit),
 		Steps:     status.Steps,
 		Warnings:  append([]Warning{}, r.history.warnings...),
-		Advice:    status.Advice(),
+		Advice:    r.usage().Advice(),
 		Problems:  r.problems(),
 	}
 
-	if _, err := os.Stat(r.info.Out); err == nil {
+	if r.hasOut {
 		o.Out = r.info.Out
+	}
+	for _, earlier := range r.sweep.Runs {
+		canAttach := record.Resumable(earlier)
+		hasRemains := canAttach || len(earlier.Leftovers) > 0
+		isEarlier := earlier.Run != o.Run && !earlier.Running
+		if hasRemains && isEarlier && len(o.Unsettled) < limit {
+			o.Unsettled = append(o.Unsettled, Unsettled{earlier.Run, canAttach})
+		}
 	}
 	if files := r.history.files; files != nil {
 		o.Files = &record.FilesSent{Size: files.Size, Links: first(files.Links, limit)}
@@ -98,7 +114,12 @@ func (r *Run) Overview(limit int) Overview {
 	if sweep := r.started.Sweep; sweep != nil && sweep.EarlierRun != o.Run {
 		o.EarlierRun = sweep.EarlierRun
 	}
-	if r.complete && r.repaired != (record.Stamp{}) { // the table has tasks that the events lack
+	// The table may have tasks that the events lack. A rerun with nothing to run may have skipped some.
+	named := len(r.table.rows) - r.table.count[skipped]
+	hasSkipped := r.isSweep() && r.tableErr == nil && named < o.Total
+	if r.complete && (hasSkipped || r.repaired != (record.Stamp{})) {
+		o.Total = named
+		o.Stopped = r.table.count[stopped]
 		o.Done = r.table.count[done]
 		o.Failed = r.table.count[failed]
 	}
@@ -114,10 +135,8 @@ func (r *Run) Overview(limit int) Overview {
 		o.Remaining = 0
 	}
 
-	incomplete := o.Sweep && o.Done < o.Total && r.tableErr == nil
-	finished := !r.info.Running && !resumable && r.laterRun == ""
-	hasOut := o.Out != "" || status.NotStarted
-	o.CanRerun = incomplete && finished && hasOut
+	finished := o.Sweep && r.tableErr == nil && !r.info.Running && !resumable
+	o.CanRerun = finished && !o.OutGone
 
 	if !r.complete {
 		o.Loading = new(round(float64(r.tail.Offset) / float64(max(1, r.tail.Size))))

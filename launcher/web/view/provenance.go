@@ -55,8 +55,9 @@ type PackageList struct {
 // Provenance returns the records in the output directory. Its size is proportional to limit.
 func (r *Run) Provenance(limit int) Provenance {
 	p := Provenance{Runs: []Contribution{}}
-	out, err := os.OpenRoot(r.info.Out)
+	out, err := r.openOut()
 	if err != nil {
+		p.Problem = format.Shortened(err.Error(), maxMessage)
 		return p
 	}
 	defer out.Close()

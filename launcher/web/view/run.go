@@ -24,10 +24,15 @@ const (
 	outputTimeout = 2 * time.Second        // for a task's output
 )
 
-// A Run is the state of one run in memory. Its views show the state as of the last [Run.Update]. It is not
+// A Run is the state of one run in memory. It moves on to each newer run of the same sweep.
+// Its views show the state as of the last [Run.Update]. It is not
 // safe for concurrent use.
 type Run struct {
-	*source
+	*source // the run that is shown
+	finder  *sweepFinder
+	sweep   record.Sweep
+	hasOut  bool // the output directory still has the results of this sweep
+
 	tail     *record.Tail
 	complete bool    // all recorded events have been read
 	now      float64 // end of the run's timeline
@@ -39,10 +44,9 @@ type Run struct {
 	packed   *results.Packed
 	lastLive Detail // the running task whose output was fetched last
 
-	hasUnusualPace bool // the running tasks contradict the estimate of the remaining time
+	earlierUsage record.UsageBySite // of the tasks that the events lack
 
-	laterRun string          // a run that has written to the same output directory since
-	compared map[string]bool // the runs whose output directories are known
+	hasUnusualPace bool // the running tasks contradict the estimate of the remaining time
 
 	// The record lacks the tasks of an earlier run, and those whose events were lost. They are read from
 	// tasks.csv.
@@ -58,18 +62,22 @@ func Open(state *record.State, name string) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := new(Run)
+	r := &Run{finder: newSweepFinder(s), sweep: record.Sweep{Runs: []record.RunInfo{s.info}}}
 	r.reset(s)
 	return r, nil
 }
 
 func (r *Run) reset(s *source) {
 	*r = Run{
-		source:   s,
-		tail:     s.info.Tail(),
-		table:    newTable(new(tasks.Sweep)),
-		packed:   results.NewPacked(s.info.Out),
-		compared: make(map[string]bool),
+		source: s,
+		finder: r.finder,
+		sweep:  r.sweep,
+		hasOut: r.hasOut,
+		tail:   s.info.Tail(),
+		table:  newTable(new(tasks.Sweep)),
+		packed: results.NewPacked(s.info.Out),
+
+		earlierUsage: make(record.UsageBySite),
 	}
 }
 
@@ -81,8 +89,14 @@ func (r *Run) Info() record.RunInfo { return r.info }
 // next call continues.
 func (r *Run) Update(ctx context.Context, budget time.Duration) error {
 	began := time.Now()
-	if err := r.refresh(ctx); err != nil {
+	sweep, newest, err := r.finder.find(ctx)
+	if err != nil {
 		return err
+	}
+	r.sweep = sweep
+	r.hasOut = sweep.HasOut()
+	if newest != r.source {
+		r.reset(newest)
 	}
 
 	if r.tableErr != nil && r.live() { // the launcher may not have saved its list of tasks yet
@@ -114,40 +128,21 @@ func (r *Run) Update(ctx context.Context, budget time.Duration) error {
 		r.now = max(r.now, r.since(time.Now()))
 	}
 
-	if r.complete {
+	if r.complete && r.hasOut {
 		r.readMissingTasks()
 	}
 	if r.complete && !r.info.Running {
-		r.findLaterRun()
 		r.history.closeAll()
 		r.table.stopRunning(r.history.last)
 	}
 
 	r.table.knowsRunning = known
-	sweep := r.info.Status.Sweep
-	r.hasUnusualPace = known && sweep != nil && !sweep.HasUsualPace(running, time.Now())
+	progress := r.info.Status.Sweep
+	r.hasUnusualPace = known && progress != nil && !progress.HasUsualPace(running, time.Now())
 	if known || !r.live() {
 		r.setRunning(running)
 	}
 	return nil
-}
-
-// findLaterRun looks for a rerun of an unfinished sweep. It reads the record of each other run once.
-func (r *Run) findLaterRun() {
-	if sweep := r.info.Status.Sweep; sweep == nil || sweep.Done == sweep.Tasks || r.laterRun != "" {
-		return
-	}
-	names, _ := r.state.Names() // the next update tries again
-	for _, name := range names {
-		if r.compared[name] {
-			continue
-		}
-		r.compared[name] = true
-		other, err := r.state.Run(name)
-		if err == nil && other.Out == r.info.Out && other.Time.After(r.info.Time) {
-			r.laterRun = name
-		}
-	}
 }
 
 // askRunning returns the running tasks of a sweep, and reports whether its launcher has listed them.
@@ -378,7 +373,7 @@ func (r *Run) readMissingTasks() {
 
 	for i := range r.table.rows {
 		from := saved.Row(i)
-		if addsRows && from.State == tasks.Skipped && r.table.rows[i].state == waiting {
+		if from.State == tasks.Skipped && r.table.rows[i].state != done {
 			r.table.set(i, row{state: skipped, start: math.NaN()}, "")
 		}
 		if one := &r.table.rows[i]; one.state == done && r.runOf(one) == from.Run {
@@ -402,6 +397,7 @@ func (r *Run) readMissingTasks() {
 			changed: r.table.changes.id(from.Outdated),
 		}
 		r.table.set(i, one, "")
+		r.earlierUsage.Add(&r.started, from.Site, record.TaskEnded{Exit: from.Exit, Seconds: from.Seconds, Usage: from.Usage})
 	}
 }
 
