@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 const cleanHelp = `Lists the output directories in ./zorilla-runs, or only those of the given runs, and asks
@@ -28,7 +30,8 @@ before it removes them with all their results. Without a terminal it removes not
 unless you add --yes. To clean up the sites instead, use "zorilla gc".
 
 clean skips the runs of other users, runs that are still running or have results at a site,
-and directories that you named with --out. For details, run "zorilla help runs".
+and directories that you named with --out. It removes a run that has a --name only if you give
+it as a RUN. For details, run "zorilla help runs".
 
 Examples:
    zorilla clean
@@ -96,7 +99,7 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	outputs, err := outputsToClean(c, state)
+	outputs, asked, err := outputsToClean(c, state)
 	if err != nil {
 		return err
 	}
@@ -114,13 +117,21 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 
-	// The directories of other users must not count for --keep.
+	// The directories of other users and of named runs must not count for --keep.
 	outputs = slices.DeleteFunc(outputs, func(o record.Output) bool {
-		isForeign := o.OtherUser != "" && len(runsIn(o, runs)) == 0 // some file systems give all files to one user
+		// Some file systems give all files to one user.
+		isForeign := o.OtherUser != "" && !slices.ContainsFunc(runsIn(o, runs), func(r record.RunInfo) bool { return !r.Archived })
 		if isForeign {
 			skip(o, "it belongs to user "+o.OtherUser)
+			return true
 		}
-		return isForeign
+
+		name := givenName(o, runs)
+		isSpared := name != "" && !asked[o.Path]
+		if isSpared {
+			skip(o, hint.Add("you have named it "+quoted.Path(name), "to remove it, run zorilla clean "+o.Run))
+		}
+		return isSpared
 	})
 
 	now := time.Now()
@@ -167,6 +178,32 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 	return statusOf(status)
 }
 
+// givenName returns the newest name that the user has given to a run of an output directory, or "" if there is none.
+func givenName(o record.Output, all []record.RunInfo) string {
+	for _, r := range slices.Backward(runsIn(o, all)) {
+		if r.RunName != "" && !r.NameFromScript {
+			return r.RunName
+		}
+	}
+
+	// The state directory may have forgotten the runs.
+	out, err := disk.OpenRoot(o.Path)
+	if err != nil {
+		return ""
+	}
+	defer out.Close()
+	records, _ := record.ListProvenance(out) // use those that can be read
+	for _, p := range slices.Backward(records) {
+		if p.Name != "" && !p.NameFromScript {
+			return p.Name
+		}
+	}
+	if len(records) == 0 && o.Report != nil {
+		return o.Report.Name
+	}
+	return ""
+}
+
 func removeUnlessNeeded(o record.Output, runs []record.RunInfo) error {
 	why := stillNeeded(o, runsIn(o, runs), time.Now())
 	if why != "" {
@@ -180,11 +217,12 @@ func removeUnlessNeeded(o record.Output, runs []record.RunInfo) error {
 }
 
 // outputsToClean returns the output directories that the arguments name or, without arguments, all those
-// in ./zorilla-runs. They are sorted oldest first.
-func outputsToClean(c *cli.Context, state *record.State) ([]record.Output, error) {
+// in ./zorilla-runs. They are sorted oldest first. Asked has the paths of those that an argument other than
+// zorilla-last names.
+func outputsToClean(c *cli.Context, state *record.State) (list []record.Output, asked map[string]bool, err error) {
 	dir, err := os.Getwd()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if filepath.Base(dir) == record.RunsDir {
 		dir = filepath.Dir(dir)
@@ -194,24 +232,27 @@ func outputsToClean(c *cli.Context, state *record.State) ([]record.Output, error
 	if !c.Args().Present() {
 		target, err := os.Readlink(filepath.Join(dir, record.RunsDir))
 		if err == nil {
-			return nil, usage("", "%s is a symbolic link to %s, and clean does not follow links", record.RunsDir, target)
+			return nil, nil, usage("", "%s is a symbolic link to %s, and clean does not follow links", record.RunsDir, target)
 		}
-		return here, nil
+		return here, nil, nil
 	}
 
-	var list []record.Output
+	asked = make(map[string]bool)
 	for _, arg := range c.Args().Slice() {
 		o, err := namedOutput(c, state, here, arg)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if !slices.ContainsFunc(list, func(other record.Output) bool { return sameDir(o.Path, other.Path) }) {
+		if i := slices.IndexFunc(list, func(other record.Output) bool { return sameDir(o.Path, other.Path) }); i >= 0 {
+			o = list[i]
+		} else {
 			list = append(list, o)
 		}
+		asked[o.Path] = asked[o.Path] || !isLast(arg)
 	}
 
 	slices.SortStableFunc(list, func(a, b record.Output) int { return a.Modified.Compare(b.Modified) })
-	return list, nil
+	return list, asked, nil
 }
 
 // namedOutput returns the output directory that arg names. The argument is either a run, or the name or
@@ -324,20 +365,16 @@ func hasRetainedResults(report *record.Report, now time.Time) bool {
 // sizes in bytes by path.
 func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *terminal.Screen, stdout *os.File) (map[string]int64, error) {
 	sizes := make(map[string]int64)
-	table := terminal.NewTable(stdout, "DIRECTORY", "SIZE", "AGE", "STATE", "COMMAND")
+	table := terminal.NewTable(stdout, "DIRECTORY", "NAME", "SIZE", "AGE", "STATE", "CORE-TIME", "EFFICIENCY", "WASTED", "COMMAND")
+	sweeps := record.Sweeps(runs)
 	for _, o := range outputs {
 		sizes[o.Path] = treeSize(o.Path)
-		state := "unknown"
-		command := "-"
-		if own := runsIn(o, runs); len(own) > 0 {
-			state = own[len(own)-1].StateText()
-			command = commandText(own[len(own)-1].PresentCommand())
-		} else if o.Report != nil {
-			state = record.OutcomeText(o.Report.Outcome, false)
-			command = commandText(o.Report.Command)
-		}
-		table.Row(terminal.ShortPath(o.Path), bytesize.Format(sizes[o.Path]), terminal.Since(o.Modified, time.Now()), state, command)
+		s := summarizeOutput(o, sweeps)
+		allocated, efficiency, wasted := coreTimeCells(s.coreTime)
+		table.Row(terminal.ShortPath(o.Path), cmp.Or(givenName(o, runs), s.name, "-"), bytesize.Format(sizes[o.Path]),
+			terminal.Since(o.Modified, time.Now()), s.state, allocated, efficiency, wasted, cmp.Or(commandText(s.command), "-"))
 	}
+	table.DropToFit("WASTED", "EFFICIENCY", "CORE-TIME")
 	err := table.Flush()
 
 	for _, o := range outputs {
@@ -346,6 +383,33 @@ func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *termina
 		}
 	}
 	return sizes, err
+}
+
+// An outputSummary describes the run or the sweep whose results are in an output directory.
+type outputSummary struct {
+	name, state string
+	command     []string
+	coreTime    record.CoreTime
+}
+
+// summarizeOutput describes an output directory by its runs, or else by its report.
+func summarizeOutput(o record.Output, sweeps []record.Sweep) outputSummary {
+	for _, s := range slices.Backward(sweeps) {
+		if newest := s.Newest(); sameDir(newest.Out, o.Path) {
+			return outputSummary{newest.RunName, newest.StateText(), newest.PresentCommand(), s.CoreTime()}
+		}
+	}
+
+	r := o.Report
+	if r == nil {
+		return outputSummary{state: "unknown", coreTime: record.CoreTime{Partial: true}}
+	}
+	summary := outputSummary{r.Name, record.OutcomeText(r.Outcome, false), r.Command, r.CoreTime}
+	summary.coreTime.Partial = r.CoreTime.Allocated == 0 || (r.Sweep != nil && r.Sweep.EarlierRun != "")
+	if r.Sweep != nil && r.Sweep.Command != nil {
+		summary.command = r.Sweep.Command
+	}
+	return summary
 }
 
 // onlyCopies describes the contents of an output directory that the user may not expect to lose.
