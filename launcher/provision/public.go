@@ -54,7 +54,7 @@ func (p *Provisioner) AwaitPublicHubs(ctx context.Context) ([]string, error) {
 		case len(open) > 0:
 			return append(open, starting...), nil
 		case !pending:
-			return nil, hint.Errorf(errors.New("the session's public hubs have failed"), "see why with zorilla logs, and start again with another hub or with --listen HOST:PORT")
+			return nil, hint.Errorf(errors.New("the session's public hubs have failed"), "see why with zorilla receipt %s, and start again with another hub or with --listen HOST:PORT", p.cfg.Session)
 		case !backoff.Sleep(ctx, 100*time.Millisecond):
 			return nil, hint.Errorf(errors.New("no public hub of the session is up yet"), "try again when zorilla ps shows that its site is up; a cloud starts its hub only for a job")
 		}

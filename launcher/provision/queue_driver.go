@@ -273,7 +273,7 @@ func (d *queueDriver) nudge() {
 // rerunAdvice says how to start the site's work again.
 func (d *queueDriver) rerunAdvice() string {
 	if d.runsTasks() {
-		return "continue with zorilla rerun"
+		return "continue with zorilla rerun " + string(d.cfg.Session)
 	}
 	return "run the command again"
 }

@@ -34,6 +34,7 @@ const (
 // Between connections it remembers only where each worker runs. So it works again as soon as a site
 // is reachable again, and a forwarded port follows a worker that is restarted elsewhere.
 type gateway struct {
+	run       string // the job's run, for hints
 	size      int
 	reverse   []uint16
 	semaphore chan struct{}
@@ -61,8 +62,8 @@ type worker struct {
 
 // newGateway returns the gateway for a job with size workers. The workers may connect to the shared ports
 // of this machine.
-func newGateway(size int, shared []uint16, reportLimit func(wire.LimitReached)) *gateway {
-	g := &gateway{size: size, reverse: shared, reportLimit: reportLimit, semaphore: make(chan struct{}, maxReverseConns),
+func newGateway(run string, size int, shared []uint16, reportLimit func(wire.LimitReached)) *gateway {
+	g := &gateway{run: run, size: size, reverse: shared, reportLimit: reportLimit, semaphore: make(chan struct{}, maxReverseConns),
 		workers: make(map[uint32]worker), pilots: make(map[wire.NodeID]bool), closed: make(map[uint16]time.Time)}
 	g.life, g.end = context.WithCancel(context.Background())
 	return g
@@ -129,7 +130,7 @@ func (g *gateway) reach(r access.Request, open func(context.Context, wire.NodeID
 	c, err := open(g.life, w.node)
 	if err != nil {
 		return nil, hint.Errorf(fmt.Errorf("cannot reach worker %d at site %s: %w", r.Worker.Rank, w.site, err),
-			"if the site is detached, run zorilla attach to log in again")
+			"if the site is detached, run zorilla attach %s to log in again", g.run)
 	}
 	r.Worker = w.key
 	return c, access.Ask(g.life, c, r)

@@ -29,7 +29,7 @@ func TestServePilot(t *testing.T) {
 	id := wire.JobID{1}
 	pilot := wire.NodeID{1}
 	shared := ports[0]
-	g := newGateway(1, []uint16{shared, closed}, func(wire.LimitReached) {})
+	g := newGateway("run", 1, []uint16{shared, closed}, func(wire.LimitReached) {})
 	defer g.Close()
 	g.changed(core.WorkerChanged{Change: job.Granted, Peer: wire.Peer{ID: pilot}})
 	ask := func(from wire.NodeID, op access.Op, of wire.JobID, port uint16) (string, error) {

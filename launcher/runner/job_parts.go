@@ -74,7 +74,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		handover: &handover{keys: r.keys, run: j.name, log: r.log},
 		remote:   inputs.NewRemote(r.session.Hubs, emit),
 		lists:    packages.NewLists(job, j.out.Path, recordAndEmit),
-		gateway:  newGateway(job.Workers, job.ReversePorts, r.agent.ReportLimit),
+		gateway:  newGateway(j.name, job.Workers, job.ReversePorts, r.agent.ReportLimit),
 		guests:   &guestNotices{sessionID: j.sessionID, emit: emit},
 		losses:   &lossNotices{isSweep: job.Sweep != nil, emit: emit},
 	}

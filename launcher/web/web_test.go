@@ -40,11 +40,14 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rerun := func(context.Context, record.RunInfo) (string, error) {
-		f.reruns++
-		return "next", nil
+	plan := func(context.Context, record.RunInfo) (web.RerunReply, error) {
+		return web.RerunReply{Tasks: []string{"1"}}, nil
 	}
-	f.server, err = web.Listen(web.Config{State: f.state, Rerun: rerun})
+	rerun := func(context.Context, record.RunInfo) (web.RerunReply, error) {
+		f.reruns++
+		return web.RerunReply{Run: "next"}, nil
+	}
+	f.server, err = web.Listen(web.Config{State: f.state, PlanRerun: plan, Rerun: rerun})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +95,7 @@ func TestEveryRouteChecksTokenHostAndOrigin(t *testing.T) {
 		r.Host = "localhost:8000"
 		r.Header.Set("Origin", "http://localhost:8000")
 	}
-	routes := []string{"GET " + f.server.URL(""), "GET " + f.server.URL("") + "api/runs", "POST " + f.api + "/rerun"}
+	routes := []string{"GET " + f.server.URL(""), "GET " + f.server.URL("") + "api/runs", "POST " + f.api + "/plan-rerun", "POST " + f.api + "/rerun"}
 	for _, suffix := range []string{"", "/network", "/timeline", "/tasks", "/tasks/1", "/tasks/1/files/stdout", "/results", "/efficiency", "/provenance"} {
 		routes = append(routes, "GET "+f.api+suffix)
 	}

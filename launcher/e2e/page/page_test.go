@@ -173,6 +173,7 @@ func TestCancelAndRerun(t *testing.T) {
 		t.Fatal(err)
 	}
 	u.click(".actions .primary")
+	u.await("$('dialog .plan li')")
 	u.click("dialog .primary")
 	u.await("!location.hash.includes(%q) && $('.run-title .badge.good') && text('.counts').includes('6 done')", r.name)
 	u.press("5")
@@ -277,6 +278,7 @@ func TestSessionAndParallelJob(t *testing.T) {
 	u.visit(r.name+"/network", ".node.pilot")
 	u.visit(r.name+"/timeline", ".bar.failed")
 	u.visit(r.name+"/overview", ".pilots li")
+	u.want("$('.site .badge.good')", "null") // the session may have ended since
 
 	u.click(".run-head .facts a")
 	u.await("text('h1').includes('default') && text('tr.link').includes(%q)", r.name)

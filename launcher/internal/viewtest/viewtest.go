@@ -18,7 +18,7 @@ import (
 // A Run is the record of a run. It counts as running until [Run.Kill] or [Run.End], but has no control socket.
 type Run struct {
 	*record.Dir
-	Out     string // the output directory, which is empty at first
+	Out     string // the output directory, which has no results at first
 	Started time.Time
 
 	t testing.TB
@@ -28,10 +28,23 @@ type Run struct {
 // that is not a sweep.
 func NewRun(t testing.TB, state *record.State, started record.RunStarted, sweep *tasks.Sweep) *Run {
 	t.Helper()
-	r := &Run{Out: t.TempDir(), Started: time.Now().Add(-time.Hour).Truncate(time.Second), t: t}
+	header := record.Header{Time: time.Now().Add(-time.Hour).Truncate(time.Second), Out: t.TempDir(), Command: []string{"zorilla", "run", "./sim"}}
+	return NewRunFrom(t, state, header, started, sweep)
+}
+
+// NewRunFrom is like [NewRun] for a run with the given header. It chooses the run's ID.
+func NewRunFrom(t testing.TB, state *record.State, header record.Header, started record.RunStarted, sweep *tasks.Sweep) *Run {
+	t.Helper()
+	r := &Run{Out: header.Out, Started: header.Time, t: t}
 	name := strings.ToLower(rand.Text()[:8])
+	header.Run = name
+	header.Dir = r.Out
+
 	var err error
-	r.Dir, err = state.Create(record.Header{Run: name, Time: r.Started, Out: r.Out, Dir: r.Out, Command: []string{"zorilla", "run", "./sim"}})
+	r.Dir, err = state.Create(header)
+	if err == nil {
+		err = os.MkdirAll(filepath.Join(r.Out, record.RecordsDir, name), 0o700)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

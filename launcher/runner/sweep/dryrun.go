@@ -24,7 +24,7 @@ func (r *review) dryRun(f findings) *kind.IdleError {
 		byReason[why] = append(byReason[why], r.job.Sweep.Number(index))
 	}
 
-	report := &kind.IdleError{Warnings: f.warnings(r.job, r)}
+	report := &kind.IdleError{Warnings: f.warnings(r.job, r.job.EarlierRun, r)}
 	report.Notes = slices.Clone(r.job.Remarks)
 	if r.job.Withdraws() {
 		report.Notes = append(report.Notes, r.withdrawnText())

@@ -83,7 +83,7 @@ func (o *outcome) Close(emit func(record.EventData)) {
 		text := fmt.Sprintf("%s has columns for only %d keys of the tasks' JSON results, with names of up to %d bytes", tasks.TableName, tasks.MaxKeys, tasks.MaxKeyLength)
 		emit(record.Warned{Text: hint.Add(text, `read the other keys from the column "result"`)})
 	}
-	o.warnings = o.plan.findings.warnings(o.plan.job, o.table.dir)
+	o.warnings = o.plan.findings.warnings(o.plan.job, o.name, o.table.dir)
 	if job := o.plan.job; job.HasSiteOut() && o.table.dir.Count(tasks.Failed)+o.table.dir.Count(tasks.Stopped) > 0 {
 		text := fmt.Sprintf("the files of failed and stopped tasks are in %v/%s", job.SiteOut, wire.OutFailedDir)
 		o.warnings = append(o.warnings, record.Warned{Text: text})

@@ -200,10 +200,11 @@ func (f findings) marking(write func(map[int]tasks.Row) error) func(map[int]task
 	}
 }
 
-// warnings returns the warnings with which a run ends, given its table.
-func (f findings) warnings(job *workload.Job, rows taskRows) (list []record.Warned) {
+// warnings returns the warnings with which a run ends, given its table. Their hints name run, which is the newest
+// run of the sweep.
+func (f findings) warnings(job *workload.Job, run string, rows taskRows) (list []record.Warned) {
 	for _, doubt := range f.doubts {
-		list = append(list, record.TextWarning(hint.Add("cannot tell whether "+doubt, "to repeat all tasks, run zorilla rerun --all")))
+		list = append(list, record.TextWarning(hint.Add("cannot tell whether "+doubt, "to repeat all tasks, run zorilla rerun --all "+run)))
 	}
 
 	counts := make(map[string]int)
@@ -215,9 +216,9 @@ func (f findings) warnings(job *workload.Job, rows taskRows) (list []record.Warn
 		}
 	}
 
-	advice := "to repeat those tasks, run zorilla rerun --outdated, with any flags that you have just given"
+	advice := "to repeat those tasks, run zorilla rerun --outdated " + run + ", with any flags that you have just given"
 	if job.Repeat != "" {
-		advice = "the sweep no longer names those tasks; to repeat them, run zorilla rerun --outdated with the flags that named them"
+		advice = "the sweep no longer names those tasks; to repeat them, run zorilla rerun --outdated " + run + " with the flags that named them"
 	}
 	warn := func(n int, problem, advice string) {
 		done := rows.Count(tasks.Done)
@@ -236,6 +237,6 @@ func (f findings) warnings(job *workload.Job, rows taskRows) (list []record.Warn
 	marks := slices.Sorted(maps.Keys(counts))
 	warn(unknown, "with unknown inputs, because a record in "+record.RecordsDir+"/ is missing or damaged", advice)
 	warn(outdated-unknown, "with an older "+shortlist.JoinClauses(marks[:min(maxShown, len(marks))], len(marks)),
-		advice+"; if the change is harmless, run zorilla rerun --touch")
+		advice+"; if the change is harmless, run zorilla rerun --touch "+run)
 	return list
 }

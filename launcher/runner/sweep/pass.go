@@ -173,7 +173,7 @@ func (r *Run) EndPasses(last core.JobEnded) core.JobEnded {
 		bound := r.job.MaxMemory
 		flag := strings.ReplaceAll(bytesize.FormatPrecise(2*bound)+".."+bytesize.FormatPrecise(8*bound), " ", "")
 		text := fmt.Sprintf("%s ran out of memory with %s, the upper bound of --memory", r.table.describe(over), bytesize.FormatPrecise(bound))
-		r.env.Events.Emit(record.Warned{Text: hint.Add(text, "run zorilla rerun --memory "+flag)})
+		r.env.Events.Emit(record.Warned{Text: hint.Add(text, "run zorilla rerun --memory "+flag+" "+r.outcome.name)})
 	}
 
 	total := 0

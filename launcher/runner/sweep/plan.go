@@ -155,7 +155,7 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 	changesRows := len(r.rows)+len(r.marks)+len(r.accepted) > 0
 	if r.remaining() == 0 && !changesRows && p.rows.WasClosed() { // leave the output directory untouched
 		defer p.rows.Close()
-		return &kind.IdleError{Err: nothingToRun(job.Sweep, p.rows), Warnings: p.findings.warnings(job, p.rows)}
+		return &kind.IdleError{Err: nothingToRun(job.Sweep, p.rows), Warnings: p.findings.warnings(job, job.EarlierRun, p.rows)}
 	}
 	p.remaining = max(1, r.remaining())
 	job.Workers = min(job.Workers, p.remaining)
@@ -371,7 +371,7 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 			if p.job.InPlace && hadWaiting {
 				err = hint.Errorf(err, "to put the results of the other tasks in place, run zorilla rerun %s", p.job.EarlierRun)
 			}
-			return nil, &kind.IdleError{Err: err, Notes: notes, Warnings: p.findings.warnings(p.job, t.dir)}
+			return nil, &kind.IdleError{Err: err, Notes: notes, Warnings: p.findings.warnings(p.job, p.job.EarlierRun, t.dir)}
 		}
 		// The earlier launcher was killed after the last result, or rows were only removed or marked. The run still
 		// has to complete its records and its work at the sites.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -360,16 +359,13 @@ func (r *Run) readMissingTasks() {
 	}
 
 	saved, err := results.ReadTable(r.info.Out, r.table.sweep)
-	if err == nil {
-		defer saved.Close()
-		_, err = os.Stat(r.info.Out)
-	}
 	if err != nil {
 		if addsRows {
 			r.history.warn(Warning{At: r.now, Text: fmt.Sprintf("some finished tasks may be listed as waiting: %v", err)})
 		}
 		return
 	}
+	defer saved.Close()
 
 	for i := range r.table.rows {
 		from := saved.Row(i)
@@ -397,7 +393,9 @@ func (r *Run) readMissingTasks() {
 			changed: r.table.changes.id(from.Outdated),
 		}
 		r.table.set(i, one, "")
-		r.earlierUsage.Add(&r.started, from.Site, record.TaskEnded{Exit: from.Exit, Seconds: from.Seconds, Usage: from.Usage})
+		if from.Run != r.info.Run || repair { // otherwise its event is about to follow
+			r.earlierUsage.Add(&r.started, from.Site, record.TaskEnded{Exit: from.Exit, Seconds: from.Seconds, Usage: from.Usage})
+		}
 	}
 }
 

@@ -356,22 +356,6 @@ func TestSkippedTask(t *testing.T) {
 	check(t, "waiting tasks", numbers(query(t, run, view.Query{State: "waiting"}).Rows), []int{2})
 }
 
-func TestRunThatWasContinuedCannotBeRerun(t *testing.T) {
-	state := newState(t)
-	r := viewtest.NewRun(t, state, record.RunStarted{}, array(1))
-	r.End(1, record.OutcomeInterrupted)
-	run := open(t, state, r.Name)
-	check(t, "can be rerun", run.Overview(1).CanRerun, true)
-	later, err := state.Create(record.Header{Run: "laterrun", Out: r.Out})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer later.Close()
-	update(t, run)
-	o := run.Overview(1)
-	check(t, "after the rerun", fmt.Sprint(o.CanRerun, " ", o.LaterRun), "false laterrun")
-}
-
 func TestLargeRecordIsReadInSteps(t *testing.T) {
 	state := newState(t)
 	const size = 2500
