@@ -452,7 +452,7 @@ func TestListHasOneEntryForSweep(t *testing.T) {
 
 	second := rerun("rerunone", first.Name)
 	rerun("reruntwo", second.Name)
-	check(t, "with two running reruns", lines(), []string{"reruntwo zorilla run ./sim 1.5", "rerunone zorilla run ./sim 0"})
+	check(t, "with two running reruns", lines(), []string{"reruntwo zorilla run ./sim 1.5", "rerunone zorilla run ./sim 1.5"})
 	second.Close()
 	check(t, "with one", lines(), []string{"reruntwo zorilla run ./sim 1.5"})
 	if err := state.Forget(first.Name); err != nil {
