@@ -22,7 +22,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 const cleanHelp = `Lists the output directories in ./zorilla-runs, or only those of the given runs, and asks
@@ -104,6 +103,7 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 		return err
 	}
 	screen := terminal.NewScreen(stdout, stderr, false)
+	state = withRunsOf(outputs, state)
 	runs, err := state.Runs()
 	if err != nil {
 		return err
@@ -180,28 +180,25 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 
 // givenName returns the newest name that the user has given to a run of an output directory, or "" if there is none.
 func givenName(o record.Output, all []record.RunInfo) string {
-	for _, r := range slices.Backward(runsIn(o, all)) {
+	runs := runsIn(o, all)
+	for _, r := range slices.Backward(runs) {
 		if r.RunName != "" && !r.NameFromScript {
 			return r.RunName
 		}
 	}
-
-	// The state directory may have forgotten the runs.
-	out, err := disk.OpenRoot(o.Path)
-	if err != nil {
-		return ""
-	}
-	defer out.Close()
-	records, _ := record.ListProvenance(out) // use those that can be read
-	for _, p := range slices.Backward(records) {
-		if p.Name != "" && !p.NameFromScript {
-			return p.Name
-		}
-	}
-	if len(records) == 0 && o.Report != nil {
+	if len(runs) == 0 && o.Report != nil {
 		return o.Report.Name
 	}
 	return ""
+}
+
+// withRunsOf returns a state that also has the runs that only the given directories remember.
+func withRunsOf(outputs []record.Output, state *record.State) *record.State {
+	var paths []string
+	for _, o := range outputs {
+		paths = append(paths, o.Path)
+	}
+	return state.WithOutputs(paths)
 }
 
 func removeUnlessNeeded(o record.Output, runs []record.RunInfo) error {
@@ -269,7 +266,7 @@ func namedOutput(c *cli.Context, state *record.State, here []record.Output, arg 
 		return here[i], nil
 	}
 
-	info, err := findRun(c, state, arg)
+	info, err := findRun(c, withRunsOf(here, state), arg)
 	if err != nil {
 		return record.Output{}, err
 	}
@@ -395,7 +392,9 @@ type outputSummary struct {
 // summarizeOutput describes an output directory by its runs, or else by its report.
 func summarizeOutput(o record.Output, sweeps []record.Sweep) outputSummary {
 	for _, s := range slices.Backward(sweeps) {
-		if newest := s.Newest(); sameDir(newest.Out, o.Path) {
+		newest := s.Newest()
+		hasSameName := filepath.Base(newest.Out) == filepath.Base(o.Path) // the project may have moved
+		if hasSameName && (sameDir(newest.Out, o.Path) || record.HasRun(o.Path, newest.Run)) {
 			return outputSummary{newest.RunName, newest.StateText(), newest.PresentCommand(), s.CoreTime()}
 		}
 	}

@@ -402,6 +402,9 @@ func coreTimeCells(c record.CoreTime) (allocated, efficiency, wasted string) {
 	if c.Allocated >= 360 {
 		allocated = fmt.Sprintf("%.1fh", c.Allocated/3600)
 	}
+	if c.Partial && c.Results == 0 { // the record has no tasks
+		return allocated + mark, mark, mark
+	}
 	percent := func(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) + mark }
 	return allocated + mark, percent(c.Efficiency()), percent(c.Failed / c.Allocated)
 }

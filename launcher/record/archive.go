@@ -82,7 +82,7 @@ func (s *State) readArchived(name string) RunInfo {
 	r := RunInfo{Path: filepath.Join(s.dir, name), Archived: true}
 	r.Header = Header{Run: name, Out: s.archived[name]}
 
-	root, err := os.OpenRoot(r.Out)
+	root, err := OpenOutRoot(r.Out)
 	if err != nil {
 		r.Err = err
 		return r
@@ -209,7 +209,7 @@ func (r RunInfo) openEvents() (eventsFile, error) {
 
 // openRecord opens a file of the run's record in its output directory.
 func (r RunInfo) openRecord(name string) (*os.File, error) {
-	root, err := os.OpenRoot(r.Out)
+	root, err := OpenOutRoot(r.Out)
 	if err != nil {
 		return nil, err
 	}

@@ -37,10 +37,10 @@ func (c *CoreTime) add(d CoreTime) {
 // settle rounds the times, and makes the allocated time cover the others. It can be less, because hosts measure the
 // attempts, while the launcher measures the pilots.
 func (c *CoreTime) settle() {
-	c.Allocated = max(c.Allocated, c.Results+c.Replaced+c.Failed+c.Running)
 	for _, seconds := range []*float64{&c.Allocated, &c.Results, &c.Replaced, &c.Failed, &c.Running} {
 		*seconds = math.Round(bounded(*seconds)*1e3) / 1e3
 	}
+	c.Allocated = max(c.Allocated, math.Round((c.Results+c.Replaced+c.Failed+c.Running)*1e3)/1e3)
 }
 
 // bounded limits a figure from a record, which may be damaged, so that sums and products remain finite.
@@ -63,10 +63,13 @@ func coreTimeOf(runs []RunInfo) (sum CoreTime) {
 	earlierDone := 0
 	for _, r := range runs {
 		own := r.Status.CoreTime
+		own.settle() // anybody may have written the status of an archived run
 		sweep := r.Status.Sweep
 		if sweep != nil && r.Run != newestRun {
 			earlierDone += sweep.Results.Own.Tasks
 			own.keep(newest.Results.keptShare(r.Run, sweep.Results.Own))
+			lacksTasks := sweep.Results.Own.Tasks < newest.Results.Kept[r.Run].Tasks
+			own.Partial = lacksTasks || (sweep.Results.Own.Tasks == 0 && !sweep.Results.listsKept())
 		}
 		sum.add(own)
 

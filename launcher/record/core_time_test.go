@@ -102,6 +102,10 @@ func TestCoreTimeOfSweep(t *testing.T) {
 		"continued in a copy":      {[]record.RunInfo{first, rerun, inCopy}, record.CoreTime{Allocated: 200, Results: 12, Replaced: 18}},
 		"the first run is missing": {[]record.RunInfo{rerun}, record.CoreTime{Allocated: 100, Results: 10, Partial: true}},
 		"a run has no events":      {[]record.RunInfo{{Header: first.Header}}, record.CoreTime{Partial: true}},
+		"only the report of the first run is left": {
+			[]record.RunInfo{run("first", out, record.SweepStarted{Done: 2}), rerun},
+			record.CoreTime{Allocated: 100, Results: 10, Partial: true},
+		},
 		"an earlier release has kept all": {
 			[]record.RunInfo{first, run("old", out, record.SweepStarted{EarlierRun: "first", Done: 2}, 5)},
 			record.CoreTime{Allocated: 200, Results: 30},

@@ -58,7 +58,7 @@ type source struct {
 	state    *record.State
 	info     record.RunInfo
 	stamp    record.Stamp
-	launcher *control.RunClient // nil until the run is seen running
+	launcher *control.RunClient // nil until the run is seen to be live
 }
 
 func openSource(state *record.State, name string) (*source, error) {
@@ -68,7 +68,7 @@ func openSource(state *record.State, name string) (*source, error) {
 
 func (s *source) read(name string) error {
 	info, err := s.state.Run(name)
-	if err == nil && info.Running && s.launcher == nil {
+	if err == nil && info.Running && !info.Elsewhere() && s.launcher == nil {
 		s.launcher, err = control.OpenRun(s.state, name)
 	}
 	if err != nil {

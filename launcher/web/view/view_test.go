@@ -432,7 +432,7 @@ func TestListHasOneEntryForSweep(t *testing.T) {
 	first.At(1, record.SiteChanged{Site: "ec2", Cost: 1.5})
 	first.End(2, record.OutcomeApp)
 	rerun := func(name, earlier string) *record.Dir {
-		dir, err := state.Create(record.Header{Run: name, Out: first.Out, Command: []string{"zorilla", "rerun"}, First: state.FirstRunOf(earlier)})
+		dir, err := state.Create(record.Header{Run: name, Out: first.Out, Command: []string{"zorilla", "rerun"}, First: state.FirstRunOf(earlier, first.Out)})
 		if err != nil {
 			t.Fatal(err)
 		}
