@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 const (
@@ -21,8 +22,7 @@ const (
 	// MaxRequestSize is the size in bytes up to which a saved request is read.
 	MaxRequestSize = 1 << 30
 
-	sealFormat = 1                 // the field "v" of a [sealedRequest] and of a [recordKey]
-	keyName    = "record-key.json" // in the state directory
+	keyName = "record-key.json" // in the state directory
 )
 
 // A sealedRequest is the request of a run, with the proof that it is the user's own.
@@ -58,7 +58,7 @@ func readKey(path string) (k recordKey, err error) {
 		return k, err
 	}
 	err = json.Unmarshal(data, &k)
-	isUsable := err == nil && k.V == sealFormat && len(k.Key) == sha256.Size
+	isUsable := err == nil && k.V == stored.Seal && len(k.Key) == sha256.Size
 	if !isUsable {
 		err = fmt.Errorf("%s is damaged, or a later version of zorilla has written it", path)
 		return k, hint.Errorf(err, "upgrade zorilla, or remove the file; your older records then count as those of another user")
@@ -81,7 +81,7 @@ func ensureKey(path string) (recordKey, error) {
 		return k, err
 	}
 
-	k := recordKey{V: sealFormat, Key: make([]byte, sha256.Size)}
+	k := recordKey{V: stored.Seal, Key: make([]byte, sha256.Size)}
 	rand.Read(k.Key)
 	data, err := json.Marshal(k)
 	if err != nil {
@@ -103,7 +103,7 @@ func (d *Dir) SealRequest(out *Out, request []byte) error {
 	}
 
 	// Package json would parse the request again, and that may have a million values.
-	sealed := fmt.Appendf(nil, `{"v":%d,"hmac":%s,"request":%s}`+"\n", sealFormat, sum, request)
+	sealed := fmt.Appendf(nil, `{"v":%d,"hmac":%s,"request":%s}`+"\n", stored.Seal, sum, request)
 	return out.WriteRecord(d.Name, RequestName, sealed)
 }
 
@@ -117,7 +117,7 @@ func (r RunInfo) SealedRequest() (request []byte, isOwn bool, err error) {
 	if err := json.Unmarshal(data, &sealed); err != nil {
 		return nil, false, fmt.Errorf("%s: %w", RecordPath(r.Run, RequestName), err)
 	}
-	if sealed.V != sealFormat {
+	if sealed.V != stored.Seal {
 		err := fmt.Errorf("%s has the unknown format %d", RecordPath(r.Run, RequestName), sealed.V)
 		return nil, false, hint.Errorf(err, "upgrade zorilla")
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
+	"github.com/zorilla-grid/zorilla/launcher/record/migrate"
 	"github.com/zorilla-grid/zorilla/launcher/record/programs"
 	"github.com/zorilla-grid/zorilla/staging/stored"
 )
@@ -124,25 +125,21 @@ func (r RunInfo) KeptProgram() string {
 // NeededVersion returns the version that must be installed to get the results of a run that has no launcher. It returns
 // "" if the run waits for nothing, or this program can get them, with or without [RunInfo.KeptProgram].
 func (r RunInfo) NeededVersion() string {
-	if r.Running || r.Path == "" {
+	if r.Running || !r.HasOtherBuild() {
 		return ""
 	}
 
-	// The earliest release has downloaded the results of an ended run without keys, in a way that no longer exists.
 	keys, err := ReadKeys(filepath.Join(filepath.Dir(r.Path), filepath.Base(r.Owner())))
 	hasUnreadKeys := errors.Is(err, stored.ErrNewer)
-	lacksKeys := errors.Is(err, fs.ErrNotExist) && slices.ContainsFunc(r.Leftovers, isUnexpiredResult)
 	isResumable := err == nil && Resumable(r)
-	if !hasUnreadKeys && !lacksKeys && !isResumable {
+	predatesKeys := errors.Is(err, fs.ErrNotExist) && migrate.CollectsWithoutKeys(r.Build) && r.hasListedResults()
+	if !hasUnreadKeys && !isResumable && !predatesKeys {
 		return ""
 	}
 
 	owner := r.owner()
 	if !owner.HasOtherBuild() || r.KeptProgram() != "" {
 		return ""
-	}
-	if lacksKeys && owner.Build != "" {
-		return "" // no program can download these results
 	}
 
 	hasAgents := !owner.Running && slices.ContainsFunc(owner.Leftovers, mayRunAgent) // a session stops them when it ends
@@ -153,7 +150,15 @@ func (r RunInfo) NeededVersion() string {
 	return owner.Version
 }
 
-func isUnexpiredResult(m Resource) bool { return m.HasResults() && time.Now().Before(m.Details.Until) }
+// hasListedResults reports whether the ledger of the run, or of its session, lists results of the run that have not
+// expired.
+func (r RunInfo) hasListedResults() bool {
+	list := r.Leftovers
+	if r.Session != "" && r.Status.Exit != 0 {
+		list = slices.DeleteFunc(r.owner().Leftovers, func(m Resource) bool { return m.Details.Out != r.Out })
+	}
+	return slices.ContainsFunc(list, func(m Resource) bool { return m.HasResults() && time.Now().Before(m.Details.Until) })
+}
 
 // mayRunAgent reports whether a resource is a remote hub or pilot, or something that starts one.
 func mayRunAgent(m Resource) bool {

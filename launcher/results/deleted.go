@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // The file [record.ResultFilesPath] lists the result files of a sweep's tasks. Its first line has the version, and each
@@ -28,9 +29,6 @@ import (
 type filesHead struct {
 	V int `json:"v"`
 }
-
-// filesVersion is the present version of [record.ResultFilesPath].
-const filesVersion = 1
 
 // taskFiles lists the result files of a task. The name of a file in an output directory at a site begins with a slash.
 type taskFiles struct {
@@ -68,7 +66,7 @@ func (d *Dir) ListFiles(rows map[int]tasks.Row, atSite map[int][]string) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return d.writeResultFiles(fmt.Appendf(nil, `{"v":%d}%s`, filesVersion, lines))
+	return d.writeResultFiles(fmt.Appendf(nil, `{"v":%d}%s`, stored.ResultFiles, lines))
 }
 
 func (d *Dir) writeResultFiles(text []byte) error {
@@ -261,9 +259,9 @@ func (t *LoadedTable) readFiles(dir string) (map[int][]string, error) {
 	lines.Scan()
 	file := filepath.Join(dir, record.ResultFilesPath)
 	switch head, _ := format.UnmarshalJSON[filesHead](lines.Bytes(), false); {
-	case head.V > filesVersion:
+	case head.V > stored.ResultFiles:
 		return nil, hint.Errorf(fmt.Errorf("a later version of zorilla wrote %s, in format %d", file, head.V), "upgrade zorilla")
-	case head.V != filesVersion:
+	case head.V != stored.ResultFiles:
 		return nil, hint.Errorf(fmt.Errorf("the first line of %s is damaged", file), "delete the file; a rerun then no longer notices deleted result files")
 	}
 

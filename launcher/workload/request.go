@@ -17,12 +17,13 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // A Request is everything that the user asked for. The record in a run's output directory has it without secrets, and
 // the run's state directory has all of it. The request of a session for many jobs has only Machines.
 type Request struct {
-	V int `json:"v"` // [requestFormat] in a saved request
+	V int `json:"v"` // [stored.Request] in a saved request
 
 	Spec     FullSpec `json:"spec,omitzero"`
 	Machines Machines `json:"machines,omitzero"`
@@ -36,8 +37,7 @@ type Request struct {
 }
 
 const (
-	requestFormat = 1
-	requestFile   = "spec.json" // in the state directory
+	requestFile = "spec.json" // in the state directory
 )
 
 // ErrNoSweep matches the error of [ReadSweep] for a run that is not a sweep.
@@ -55,7 +55,7 @@ func (r Request) Save(stateDir string) error {
 }
 
 func (r Request) encode() ([]byte, error) {
-	r.V = requestFormat
+	r.V = stored.Request
 	return format.MarshalJSON(r)
 }
 
@@ -168,7 +168,7 @@ func decodeRequest(data []byte) (Request, error) {
 	}
 
 	r, err := format.UnmarshalJSON[Request](data, true)
-	if r.V > requestFormat {
+	if r.V > stored.Request {
 		return Request{}, hint.Errorf(fmt.Errorf("the request has the unknown format %d", r.V), "upgrade zorilla")
 	}
 	return r, err

@@ -21,18 +21,27 @@ import (
 // The present version of each format. Increase one if an earlier release would misread the new data. CONTRIBUTING.md
 // lists the other steps.
 const (
-	Ledger     = 1 // ledger.jsonl, and the files of a run's state directory that have no version of their own
-	Events     = 1 // events.jsonl
+	// In an output directory.
+	Request     = 1 // the request in request.json, and spec.json in the state directory
+	Seal        = 1 // the rest of request.json, and its key in the state directory
+	Events      = 1 // events.jsonl, also in the state directory
+	Report      = 1 // report.json
+	Provenance  = 1 // run.json
+	Receipt     = 1 // receipt.json
+	Tasks       = 1 // tasks.jsonl, the packed outputs and the checkpoints
+	ResultFiles = 1 // result-files.jsonl
+
+	// In the state directory.
+	Ledger     = 1 // ledger.jsonl, and the files of a run that have no version of their own
 	Operations = 1 // the log of a run's operations at its sites
 	Overlay    = 1 // overlay.json
 	Keys       = 1 // a session's keys and saved jobs, and the other files with which a launcher takes over
 	Inputs     = 1 // the snapshot of a job's inputs, and its index
 	InPlace    = 1 // what a run with --out . has yet to put in place
 	Placed     = 1 // the list of the results in a project, which has the marks of sandboxed results
-	Report     = 1 // report.json
-	Provenance = 1 // run.json
-	Receipt    = 1 // receipt.json
-	Results    = 1 // results and checkpoints that wait at a site
+
+	// At a site.
+	Results = 1 // results and checkpoints that wait for a launcher
 )
 
 // ErrNewer matches the error for data that a later release has written.

@@ -88,7 +88,7 @@ func (r *Run) Overview(limit int) Overview {
 		MaxCost:   r.started.MaxCost,
 		OutGone:   !r.hasOut && r.info.Out != "" && !status.Discarded(),
 		CanCancel: r.live() && r.info.Name == "",
-		CanAttach: resumable,
+		CanAttach: resumable || r.info.NeededVersion() != "",
 		Sites:     r.sites(limit),
 		MoreSites: max(0, len(status.Sites)-limit),
 		Steps:     status.Steps,
