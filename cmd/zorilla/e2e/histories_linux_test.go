@@ -18,7 +18,7 @@ import (
 // TestHistories changes the project of a sweep at random, and reruns the sweep. After each rerun, every row of the sheet
 // has exactly one result for each value of the grid. A result that differs from that of a direct run is marked as
 // outdated, and each mark has a cause. After "rerun --outdated" no result differs. No rerun deletes a result or a file of
-// the user, not even one whose tasks fail halfway or are stopped.
+// the user, not even one whose tasks fail halfway or are stopped. Editing or deleting tasks.csv changes none of this.
 func TestHistories(t *testing.T) {
 	t.Parallel()
 	first, last := long.Seeds(t, "1-3")
@@ -83,6 +83,7 @@ type history struct {
 	flags   []string          // for the next rerun
 	results []string          // the paths of the results after the latest run
 	edited  []string          // the inputs of rows that were edited
+	note    string            // the last line of the edited tasks.csv; empty if the user has not edited it since the latest check
 	edits   int               // makes the content of each edit unique
 }
 
@@ -131,7 +132,8 @@ func (h *history) play() {
 		h.deleteResult,
 		h.compressResult,
 		h.addNotes,
-		h.filterTable,
+		h.rewriteTable,
+		h.deleteTable,
 		h.moveProject,
 		func() { h.shell("touch quant.sh data/* notes-" + h.version()) },
 	}
@@ -202,6 +204,7 @@ func (h *history) rerun(outdated bool) {
 	if status := h.zorilla(args); status != 0 {
 		h.fatalf("the rerun has status %d", status)
 	}
+	h.checkTableKept()
 	h.check(!outdated)
 }
 
@@ -310,9 +313,46 @@ func (h *history) addNotes() {
 	h.amongResults(fmt.Sprintf("echo 'my %s' >%s/notes-%[1]s", h.version(), path.Dir(h.pick(h.results))))
 }
 
-// filterTable removes the rows of one sample from tasks.csv.
-func (h *history) filterTable() {
-	h.shell(fmt.Sprintf("cd %s; grep -v ,%s, tasks.csv >rows; mv rows tasks.csv", h.out, h.pick(sampleIDs)))
+// tableEdits has filters that change tasks.csv as a user or a spreadsheet program might.
+var tableEdits = []string{
+	"grep -v ,s1,",
+	"sed s/,done,/,failed,/",
+	"tr , ';'",
+	"sort -r",
+	"cut -d, -f2-",
+}
+
+// rewriteTable replaces tasks.csv with a version that no other table has.
+func (h *history) rewriteTable() {
+	h.note = "edit-" + h.version() + "."
+	h.shell(fmt.Sprintf("cd %s; { cat tasks.csv | %s; echo %s; } >rows; mv rows tasks.csv", h.out, h.pick(tableEdits), h.note))
+}
+
+func (h *history) deleteTable() {
+	h.note = ""
+	h.shell("rm -f " + h.out + "/tasks.csv")
+}
+
+// checkTableKept checks that the user's version of tasks.csv still exists, and that no other table was moved. If a rerun
+// with nothing to do has left that version in place, checkTableKept has the table restored.
+func (h *history) checkTableKept() {
+	isInPlace := h.note != "" && strings.Contains(h.shell("cat "+h.out+"/tasks.csv"), h.note)
+	if isInPlace {
+		h.deleteTable()
+		if status := h.zorilla([]string{"rerun"}); status != 0 {
+			h.fatalf("the rerun that restores the table has status %d", status)
+		}
+	}
+
+	// Each edited table ends with its note.
+	notes := strings.Fields(h.shell("cd " + h.out + `; for f in replaced/tasks*.csv; do [ ! -e $f ] || tail -n 1 $f; done`))
+	if slices.ContainsFunc(notes, func(note string) bool { return !strings.HasPrefix(note, "edit-") }) {
+		h.fatalf("an unedited table was moved")
+	}
+	if h.note != "" && !slices.Contains(notes, h.note) {
+		h.fatalf("the edited table has ceased to exist")
+	}
+	h.note = ""
 }
 
 func (h *history) moveProject() {
