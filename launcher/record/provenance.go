@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -212,6 +213,22 @@ func ListProvenance(out *os.Root) (list []Provenance, err error) {
 
 	slices.SortStableFunc(list, func(a, b Provenance) int { return a.Started.Compare(b.Started) })
 	return list, err
+}
+
+// HasRecords reports whether a directory has the state of a sweep or the record of any run. That run may be in progress.
+func HasRecords(dir string) bool {
+	if hasSweep(dir) {
+		return true
+	}
+	entries, _ := os.ReadDir(filepath.Join(dir, RecordsDir)) // most directories have none
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		has := func(name string) bool {
+			_, err := os.Lstat(filepath.Join(dir, RecordPath(e.Name(), name)))
+			return err == nil
+		}
+		// Other programs also write runs/NAME/run.json.
+		return isRunName(e.Name()) && (has(RequestName) || has(ProvenanceName)) && (hasOurIgnore(dir) || has(DigestsName))
+	})
 }
 
 // hasOurRecords reports whether [RecordsDir] in a directory has only the records of runs. Many programs write a

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging/codefile"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -25,11 +26,12 @@ type guard struct {
 	home      string
 	forbidden map[string][]string // directories that must not receive results, keyed by the reason shown to the user
 	known     map[string]string   // cached results of guard.entry, by path
+	inRecords map[string]bool     // cached results of guard.isInRecords
 	speller
 }
 
 func newGuard(r *Run) *guard {
-	g := &guard{known: make(map[string]string), forbidden: map[string][]string{
+	g := &guard{known: make(map[string]string), inRecords: make(map[string]bool), forbidden: map[string][]string{
 		ReasonReserved: {r.Out, filepath.Dir(r.state)},
 		ReasonSettings: append(filepath.SplitList(os.Getenv("PATH")), "/etc", "/usr", "/var/spool"),
 	}}
@@ -93,7 +95,26 @@ func (g *guard) path(base, path string) string {
 			return why
 		}
 	}
+	if g.isInRecords(base) {
+		return ReasonReserved
+	}
 	return cmp.Or(g.entries(base, path), g.entries(base, g.stored(base, path)))
+}
+
+// isInRecords reports whether a directory is among the records of an output directory.
+func (g *guard) isInRecords(dir string) bool {
+	is, ok := g.inRecords[dir]
+	if !ok {
+		is = isRecords(dir) || (dir != filepath.Dir(dir) && g.isInRecords(filepath.Dir(dir)))
+		g.inRecords[dir] = is
+	}
+	return is
+}
+
+// isRecords reports whether a directory is the one that has the records of an output directory, in any spelling.
+func isRecords(dir string) bool {
+	out := filepath.Dir(dir)
+	return sameFile(dir, filepath.Join(out, record.RecordsDir)) && record.HasRecords(out)
 }
 
 // entries calls entry with path and with its parent directories below base, and returns the first reason.
@@ -131,7 +152,7 @@ func (g *guard) entry(path string) string {
 		return ReasonVersionControl
 	case has("pyvenv.cfg"), has("conda-meta"):
 		return ReasonSettings
-	case project.IsResults(path):
+	case project.IsResults(path), record.HasRecords(path), isRecords(path):
 		return ReasonReserved
 	}
 
