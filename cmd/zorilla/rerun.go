@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
 func rerunCommand(stdout, stderr *os.File) *cli.Command {
@@ -397,6 +398,9 @@ func checkNothingToPlace(info record.RunInfo, origin string) error {
 	isPending := err == nil
 	if sweep := info.Status.Sweep; !isPending || (sweep != nil && sweep.Done < sweep.Tasks) {
 		return nil
+	}
+	if history, err := project.ReadSweepHistory(info.Header.Out); err != nil || history.Pending != nil {
+		return err // the sweep's own record suffices
 	}
 	err = usage("", "the remaining results of run %s can be put in place only in %s", info.Header.Run, quoted.Path(origin))
 	return hint.Errorf(err, "run zorilla rerun in %s, or add --all to compute them again here", quoted.Path(origin))

@@ -102,7 +102,7 @@ func openState(path string, s *tasks.Sweep) (io.ReadCloser, error) {
 		return nil, stateError(path, err)
 	}
 
-	isRequest := func(name string) bool { return filepath.Base(name) == "request.json" }
+	isRequest := func(name string) bool { return filepath.Base(name) == record.RequestName }
 	if !slices.ContainsFunc(runs, isRequest) {
 		var numbers []int
 		for i := 0; s != nil && i < s.Count(); i++ {

@@ -253,7 +253,7 @@ func (t *table) parse(raw []byte) error {
 		if err != nil {
 			return err
 		}
-		keys = slices.DeleteFunc(keys, func(key string) bool { return strings.Contains(row.Result, `"`+key+`"`) })
+		keys = slices.DeleteFunc(keys, func(key string) bool { return strings.Contains(row.Result, key+`"`) })
 	}
 	t.isEdited = t.isEdited || len(keys) > 0 // no result has these keys, so the columns are the user's
 	return nil
@@ -267,7 +267,7 @@ func keyColumns(header []string) (keys []string, ok bool) {
 		return nil, false
 	}
 	for _, name := range rest[before : len(rest)-after] {
-		keys = append(keys, strings.TrimPrefix(name, "result."))
+		keys = append(keys, name[strings.LastIndexByte(name, '.')+1:]) // without "result.", or the keys of outer objects
 	}
 	return keys, slices.Equal(slices.Concat(rest[:before], rest[len(rest)-after:]), outcomeColumns)
 }

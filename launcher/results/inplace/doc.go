@@ -34,6 +34,10 @@
 // from which version control and similar programs read commands (guard.go). New or changed code from
 // another machine remains in the output directory unless --return names it (code.go, and package codefile).
 //
+// Somebody else may have written the history and the task directories of a sweep. The history cannot make a run change
+// a file outside the project, or a secret (scope.go). Files of a run that the state directory does not know count as
+// coming from another machine.
+//
 // No list of file types is complete: any data file is code to a program that evaluates it, as with a
 // pickle. "--out ." therefore trusts the sites with the files that it puts in place. "zorilla slurm"
 // trusts them with code too, because one job often builds a program that the next one runs. Code that is

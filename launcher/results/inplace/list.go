@@ -43,6 +43,8 @@ type result struct {
 	respelled string      // for a path that is removed: the destination of a result whose name the file system treats as the same
 	hidden    bool        // the result was stored beside the existing file; the tasks' copies remain for a later Put
 	skipped   bool        // the result is not applied; the reason is reported to the user
+
+	content []byte // caches [result.digest]
 }
 
 // A source is one task's copy of a result.
@@ -78,6 +80,14 @@ func (r *result) conflicts() bool { return !r.equal && (r.edited || r.unsent) }
 
 // isHeldBack reports whether the existing file remains as it is, because the result is skipped or stored beside it.
 func (r *result) isHeldBack() bool { return r.skipped || r.conflicts() }
+
+// digest returns the [project.FileDigest] of a result that is a regular file, and otherwise nil.
+func (r *result) digest() []byte {
+	if r.content == nil && r.info.Mode().IsRegular() {
+		r.content = project.FileDigest(r.copies[0].path)
+	}
+	return r.content
+}
 
 // dirs returns the directories of the tasks that wrote or removed the path.
 func (r *result) dirs() []string {
@@ -575,7 +585,7 @@ func (p *putter) compare(f *result) bool {
 // isEditedByUser reports whether the existing file has changed since the run started. A change that only makeRoom has
 // caused does not count; see [putter.unedited].
 func (p *putter) isEditedByUser(f *result) bool {
-	if !p.edited(f.path, f.old) {
+	if !p.edited(f.path, f.old) && !p.conflictsWithInherited(f) {
 		return false
 	}
 	before := p.unedited[f.path]
@@ -742,7 +752,7 @@ func (p *putter) grantable(f *result) fs.FileMode {
 
 // isTrusted reports whether a result was made on this machine.
 func (p *putter) isTrusted(f *result) bool {
-	return p.AllLocal || slices.ContainsFunc(f.dirs(), func(dir string) bool { return p.Local[dir] })
+	return slices.ContainsFunc(f.dirs(), func(dir string) bool { return p.Local[dir] || (p.AllLocal && !p.Untraced[dir]) })
 }
 
 // checkCode finds the results that change code, and withholds those from other machines. Otherwise a site could run

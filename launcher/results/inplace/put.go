@@ -149,7 +149,7 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 
 	p.linkAnchors(list)
 	shareModes(list)
-	if err := p.saveOriginals(list); err != nil {
+	if err := p.savePlan(list); err != nil {
 		return nil, err
 	}
 

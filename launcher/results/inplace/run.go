@@ -44,9 +44,20 @@ type Run struct {
 	// that it has not written again are taken back.
 	Repeated map[string]bool
 
+	// IsToRun reports whether the task with the given directory is to run, which replaces that directory. Only [Begin]
+	// calls it.
+	IsToRun func(dir string) bool
+
+	// Inherited has the directories of the tasks that hold files of a run which the state directory does not know, or knows
+	// only under other paths. Untraced has those of the first kind, whose files may be from anywhere. Begin sets both.
+	Inherited, Untraced map[string]bool
+	// Pending is the part of the sweep's history that applies to those files. Its Since is zero if the times of the
+	// user's files have no meaning.
+	Pending project.Pending
+
 	Outputs  []string        // the globs of --return
 	Live     []string        // the globs of --live, whose files are results too
-	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine
+	AllLocal bool            // no program of the run, or of the known earlier runs of its sweep, runs on another machine
 	Local    map[string]bool // if AllLocal is false: directories of the tasks and workers that ran on this machine
 
 	PlacedList project.PlacedList // records the results for later runs, and lists those of earlier ones
@@ -103,38 +114,47 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 		r.NoModes = own.Mode()&0o100 != 0 || !staging.HasModes
 	}
 
+	var old *Run
 	if earlier != "" {
-		switch old, err := Open(earlier); {
-		case err == nil && old.Out != r.Out:
-			r.continueMoved(old)
-		case err == nil:
-			r.Since = old.Since
-			r.SinceHere = old.SinceHere
-			r.Placed = old.Placed
-			r.Sent = old.Sent
-			r.Loaded = old.Loaded
-			r.AllLocal = r.AllLocal && old.AllLocal
-			r.Corrected = old.Corrected
-			r.Repeated = merged(old.Repeated, r.Repeated)
-			r.Each = merged(old.Each, r.Each)
-			r.Own = merged(old.Own, r.Own)
-		case !errors.Is(err, fs.ErrNotExist):
+		var err error
+		if old, err = Open(earlier); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
-		if err := r.continueHistory(); err != nil {
+	}
+	switch {
+	case old == nil: // the run is the first, or the state directory has nothing about the earlier one
+	case old.Out != r.Out:
+		r.continueMoved(old)
+	default:
+		r.continueRun(old)
+	}
+
+	if r.IsSweep {
+		if err := r.continueHistory(old); err != nil {
 			return nil, err
 		}
 	}
 	return &r, r.save()
 }
 
+// continueRun adopts the record of the earlier run, which had the same paths.
+func (r *Run) continueRun(old *Run) {
+	r.Since = old.Since
+	r.SinceHere = old.SinceHere
+	r.Placed = old.Placed
+	r.Sent = old.Sent
+	r.Loaded = old.Loaded
+	r.AllLocal = r.AllLocal && old.AllLocal
+	r.Corrected = old.Corrected
+	r.Repeated = merged(old.Repeated, r.Repeated)
+	r.Each = merged(old.Each, r.Each)
+	r.Own = merged(old.Own, r.Own)
+}
+
 // continueMoved continues a run whose project was moved or copied since. The paths in its record no longer apply.
 func (r *Run) continueMoved(old *Run) {
 	r.AllLocal = r.AllLocal && old.AllLocal
-
-	// All files of a copy seem edited since the earlier run. That matters only if its results still wait.
-	_, err := os.Stat(old.Out)
-	if isCopy := err == nil; !isCopy || len(old.Placed) == 0 {
+	if !r.IsSweep { // for a sweep, see [Run.hasTimesSince]
 		r.Since = old.Since
 		r.SinceHere = old.SinceHere
 	}
@@ -149,7 +169,7 @@ func merged[V any](a, b map[string]V) map[string]V {
 }
 
 // trustsAll reports whether all code in the results is put in place.
-func (r *Run) trustsAll() bool { return r.AllLocal || r.Watched }
+func (r *Run) trustsAll() bool { return (r.AllLocal && len(r.Untraced) == 0) || r.Watched }
 
 // StartsNow sets the start time of the run. It must be called before the run's inputs are read.
 //
@@ -230,7 +250,10 @@ func (r *Run) notePlaced(list []*result, failed map[string]bool, earlier map[str
 			p.WasUsers = f.old != nil && !wasResult
 		}
 		p.Size = f.info.Size()
-		p.Modified = f.info.ModTime()
+		p.ModTime = f.info.ModTime().UnixNano()
+		if r.IsSweep {
+			p.Digest = f.digest()
+		}
 		p.Edited = false
 		for _, c := range f.copies {
 			if p.Done == "" && !failed[c.dir] {
@@ -243,14 +266,19 @@ func (r *Run) notePlaced(list []*result, failed map[string]bool, earlier map[str
 
 // edited reports whether a local file has been changed since the start of the run.
 func (r *Run) edited(path string, info fs.FileInfo) bool {
-	if p, ok := r.Placed[path]; ok && p.Describes(info) {
-		return p.Edited
-	}
 	since := r.Since
-	changed := changeTime(info)
 	if !disk.IsInside(r.Layout.Root, path) && r.SinceHere.Before(since) {
 		since = r.SinceHere
 	}
+	return r.editedSince(since, path, info)
+}
+
+// editedSince reports whether a local file has been changed since a time, other than by the sweep.
+func (r *Run) editedSince(since time.Time, path string, info fs.FileInfo) bool {
+	if p, ok := r.Placed[path]; ok && p.Describes(path, info) {
+		return p.Edited
+	}
+	changed := changeTime(info)
 	switch {
 	case changed.Nanosecond() != 0:
 		return changed.After(since)

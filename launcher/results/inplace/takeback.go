@@ -16,11 +16,11 @@ import (
 
 // TakeBack returns the files that some tasks of a sweep have put in place to the directories of those tasks, which are
 // the keys of dirs. It ignores a file that another task has written too. It leaves a file that the user has edited, or
-// that was the user's before a task changed it.
+// that was the user's before a task changed it, or that is outside the [scope].
 //
 // TakeBack returns the local paths of the files that it has moved and left. After an error the call may be repeated.
-func TakeBack(out string, dirs map[string]bool) (moved, left []string, err error) {
-	return takeBack(out, "", func(name string) bool { return dirs[taskOf(name)] })
+func (r *Run) TakeBack(dirs map[string]bool) (moved, left []string, err error) {
+	return r.takeBack(newScope(r), "", func(name string) bool { return dirs[taskOf(name)] })
 }
 
 // takeBackStale moves those files of repeated tasks to replaced/ that their new results lack. A fresh run would not have them.
@@ -31,7 +31,8 @@ func (p *putter) takeBackStale() error {
 		return nil
 	}
 
-	moved, _, err := takeBack(p.Out, replacedName+"/", func(name string) bool {
+	scope := newScope(p.Run)
+	moved, left, err := p.takeBack(scope, replacedName+"/", func(name string) bool {
 		dir, inDir, _ := strings.Cut(name, "/")
 		return succeeded[dir] && !p.logs.Match(inDir) && !exists(filepath.Join(p.Out, filepath.FromSlash(name)))
 	})
@@ -42,24 +43,26 @@ func (p *putter) takeBackStale() error {
 		delete(p.Placed, path)
 		p.summary.stale.add(path)
 	}
+	for _, path := range left {
+		if !scope.has(path) {
+			p.summary.notRemoved(path, "these earlier results are outside the project or protected, and you have no record of them")
+		}
+	}
 
 	// Once the new results are in place, their tasks' directories lack them too.
 	maps.DeleteFunc(p.Repeated, func(dir string, _ bool) bool { return succeeded[dir] })
 	return p.save()
 }
 
-// takeBack implements [TakeBack] for the selected keys of [project.SweepHistory].Moved. The files get the prefix before
+// takeBack implements [Run.TakeBack] for the selected keys of [project.SweepHistory].Moved. The files get the prefix before
 // their names in the output directory.
-func takeBack(out, prefix string, selects func(name string) bool) (moved, left []string, err error) {
-	h, err := project.ReadSweepHistory(out)
+func (r *Run) takeBack(scope *scope, prefix string, selects func(name string) bool) (moved, left []string, err error) {
+	h, err := project.ReadSweepHistory(r.Out)
 	if err != nil || len(h.Moved) == 0 {
 		return nil, nil, err
 	}
-	outInfo, err := os.Stat(out)
-	if err != nil {
-		return nil, nil, err
-	}
 
+	out := h.Out
 	names := releaseFiles(h, out, selects)
 	for _, path := range slices.Sorted(maps.Keys(names)) {
 		placed, isPlaced := h.Placed[path]
@@ -74,11 +77,11 @@ func takeBack(out, prefix string, selects func(name string) bool) (moved, left [
 			delete(h.Placed, path)
 			delete(h.Edits, path)
 			continue
-		case isRelinked(path), !isAsPlaced(placed, info):
-			h.Placed[path] = project.SweepFile{Size: info.Size(), Modified: info.ModTime(), Edited: true}
+		case isRelinked(path), !isAsPlaced(placed, path, info):
+			h.Placed[path] = project.SweepFile{Size: info.Size(), ModTime: info.ModTime().UnixNano(), Edited: true}
 			left = append(left, path)
 			continue
-		case !h.IsResult(path):
+		case !h.IsResult(path), info.IsDir(), !scope.has(path):
 			left = append(left, path)
 			continue
 		default:
@@ -87,9 +90,9 @@ func takeBack(out, prefix string, selects func(name string) bool) (moved, left [
 			}
 			moved = append(moved, path)
 		}
-		noteTaken(h, path)
+		noteTaken(h, scope, path)
 	}
-	return moved, left, h.Save(out, outInfo.Mode()&0o666)
+	return moved, left, h.Save(r.Umask)
 }
 
 // releaseFiles removes the selected results from h.Moved. It returns the names of those that no other task has
@@ -119,23 +122,25 @@ func taskOf(name string) string {
 // isUsersVersion reports whether a path is an input that tasks have written to, and that now has the user's content.
 func isUsersVersion(h *project.SweepHistory, path string) bool {
 	_, isInput := h.Originals[path]
-	_, isReplaced := h.OriginalOf(path)
-	return isInput && !isReplaced
+	return isInput && !h.IsReplaced(path)
 }
 
 // isAsPlaced reports whether a file is still the result of a task. A link does not retain the time of that result.
-func isAsPlaced(placed project.SweepFile, info fs.FileInfo) bool {
-	isSame := placed.Describes(info) || (isLink(info) && info.Size() == placed.Size)
+func isAsPlaced(placed project.SweepFile, path string, info fs.FileInfo) bool {
+	isSame := placed.Describes(path, info) || (isLink(info) && info.Size() == placed.Size)
 	return isSame && !placed.Edited
 }
 
 // noteTaken records that a result is no longer in place, and removes the empty directories that were created for it.
-func noteTaken(h *project.SweepHistory, path string) {
+func noteTaken(h *project.SweepHistory, scope *scope, path string) {
 	delete(h.Placed, path)
 	delete(h.Edits, path)
 	h.Removed[path] = true
 
-	for dir := filepath.Dir(path); h.Dirs[dir] && syscall.Rmdir(dir) == nil; dir = filepath.Dir(dir) {
+	for dir := filepath.Dir(path); h.Dirs[dir]; dir = filepath.Dir(dir) {
+		if isRelinked(dir) || !scope.has(dir) || syscall.Rmdir(dir) != nil {
+			return
+		}
 		delete(h.Dirs, dir)
 		h.Removed[dir] = true
 	}

@@ -1,6 +1,7 @@
 package inputs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -94,10 +95,8 @@ func (a *Adapter) withoutResult(f staging.LocalFile) staging.LocalFile {
 		return staging.LocalFile{}
 	}
 
-	if original, isReplaced := h.OriginalOf(f.Path); isReplaced {
-		if info, err := os.Lstat(original); err == nil && info.Mode().IsRegular() {
-			f.Path = original
-		}
+	if h.IsReplaced(f.Path) {
+		f.Path = cmp.Or(h.BackupOf(f.Path), f.Path)
 	}
 	return f
 }

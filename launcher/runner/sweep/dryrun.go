@@ -29,6 +29,9 @@ func (r *review) dryRun(f findings) *kind.IdleError {
 	if r.job.Withdraws() {
 		report.Notes = append(report.Notes, r.withdrawnText())
 	}
+	if hasUnplaced(r.job) && r.saved.Count(tasks.Done) > 0 {
+		report.Notes = append(report.Notes, "would put the remaining results of finished tasks in place")
+	}
 	for _, why := range reasons {
 		numbers := byReason[why]
 		report.WouldRun = append(report.WouldRun, fmt.Sprintf("would run %s %s: %s", format.Plural(len(numbers), "task"), tasks.Ranges(numbers), why))

@@ -65,11 +65,12 @@ func (o *outcome) AddPlaces(r *inplace.Run) {
 		r.Unnamed[o.table.dirName(uint32(index))] = true
 	}
 
+	r.IsToRun = o.table.unfinishedDirs()
 	r.Logs = o.plan.job.LogPatterns()
 	r.Repeated = make(map[string]bool)
 	if h := o.plan.job.History; h != nil {
 		for name := range h.Moved {
-			if dir, _, _ := strings.Cut(name, "/"); o.table.stateOfDir(dir).Unfinished() {
+			if dir, _, _ := strings.Cut(name, "/"); r.IsToRun(dir) {
 				r.Repeated[dir] = true
 			}
 		}

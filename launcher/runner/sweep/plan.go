@@ -124,7 +124,7 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 		return nil
 	}
 
-	if err := checkStdin(job); err != nil {
+	if err := cmp.Or(checkStdin(job), r.checkHistory()); err != nil {
 		return err
 	}
 	if job.Same {
@@ -152,8 +152,8 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 	}
 	job.Remarks = slices.Concat(job.Remarks, r.remarks)
 
-	changesRows := len(r.rows)+len(r.marks)+len(r.accepted) > 0
-	if r.remaining() == 0 && !changesRows && p.rows.WasClosed() { // leave the output directory untouched
+	hasChanges := len(r.rows)+len(r.marks)+len(r.accepted) > 0 || hasUnplaced(job)
+	if r.remaining() == 0 && !hasChanges && p.rows.WasClosed() { // leave the output directory untouched
 		defer p.rows.Close()
 		return &kind.IdleError{Err: nothingToRun(job.Sweep, p.rows), Warnings: p.findings.warnings(job, job.EarlierRun, p.rows)}
 	}
@@ -349,7 +349,7 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 	}
 
 	var notes []string
-	hasWork := p.job.Resume || p.job.Withdraws() // even if no task is to run
+	hasWork := p.job.Resume || p.job.Withdraws() || hasUnplaced(p.job) // even if no task is to run
 	if p.review != nil {
 		hasWork = hasWork || (p.job.HasSiteOut() && len(p.review.marks) > 0)
 		if err := p.review.apply(t, out); err != nil {
@@ -373,8 +373,8 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 			}
 			return nil, &kind.IdleError{Err: err, Notes: notes, Warnings: p.findings.warnings(p.job, p.job.EarlierRun, t.dir)}
 		}
-		// The earlier launcher was killed after the last result, or rows were only removed or marked. The run still
-		// has to complete its records and its work at the sites.
+		// The earlier launcher was killed after the last result, rows were only removed or marked, or results wait
+		// to be put in place. The run still has to complete its records and its work at the sites.
 		t.run = []wire.Range{}
 	}
 	return newOutcome(p, name, t, newPass(), &series{}), nil

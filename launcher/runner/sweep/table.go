@@ -91,15 +91,16 @@ func (t *table) resultsByRun() map[string]record.Results {
 // isDone reports whether the task with the given index is done and its result is on this machine.
 func (t *table) isDone(index uint32) bool { return t.dir.Row(int(index)).State == tasks.Done }
 
-// stateOfDir returns the state of the task with the named directory, or "" if there is no such task.
-func (t *table) stateOfDir(name string) tasks.State {
+// stateOfDir returns the state of the task with the named directory, or "" if there is no such task. IndexOf is like
+// [tasks.Sweep.Index].
+func (t *table) stateOfDir(name string, indexOf func(int) int) tasks.State {
 	_, digits, _ := strings.Cut(name, "-")
 	number, err := strconv.Atoi(digits)
 	if err != nil || tasks.Name(number) != name {
 		return ""
 	}
 
-	index := t.tasks.Index(number)
+	index := indexOf(number)
 	if index < 0 {
 		return ""
 	}
@@ -107,7 +108,17 @@ func (t *table) stateOfDir(name string) tasks.State {
 }
 
 // isDoneDir is isDone for the name of a task's directory.
-func (t *table) isDoneDir(name string) bool { return t.stateOfDir(name) == tasks.Done }
+func (t *table) isDoneDir(name string) bool { return t.stateOfDir(name, t.tasks.Index) == tasks.Done }
+
+// unfinishedDirs returns a function that reports whether the task with the named directory is to run. It is not safe
+// for concurrent use.
+func (t *table) unfinishedDirs() func(name string) bool {
+	indexOf := t.tasks.Indexer()
+	return func(name string) bool {
+		state := t.stateOfDir(name, indexOf)
+		return state != "" && state.Unfinished()
+	}
+}
 
 // unfinished returns the number of tasks that are neither done nor skipped.
 func (t *table) unfinished() int {

@@ -48,7 +48,17 @@ func (r *review) withdraw(t *table) error {
 	for _, index := range job.Withdrawn {
 		names[t.dirName(uint32(index))] = true
 	}
-	moved, left, err := inplace.TakeBack(job.Out, names)
+	place := &inplace.Run{
+		Out:        job.Out,
+		Dir:        project.Resolved(job.Path(".")),
+		Umask:      job.Umask,
+		Layout:     project.Layout{Root: project.Resolved(job.Path("."))},
+		PlacedList: job.PlacedList,
+	}
+	if job.Project != nil {
+		place.Layout = job.Project.Files.Layout()
+	}
+	moved, left, err := place.TakeBack(names)
 	if err == nil {
 		err = t.dir.Withdraw(job.Withdrawn)
 	}

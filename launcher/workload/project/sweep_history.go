@@ -2,14 +2,12 @@ package project
 
 import (
 	"bytes"
-	"encoding/gob"
-	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/zeebo/blake3"
@@ -17,123 +15,66 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// historyName is the file in the output directory of a sweep that stores its [SweepHistory].
-const historyName = ".inplace-history"
-
 // A SweepHistory records the changes that the runs of a sweep have made to the user's files. A later run uses it to
 // distinguish results from the user's own edits. Its local paths have no links in their parent directories.
 //
 // A [PlacedList] has another purpose: it decides which files later runs send, and does not know which run wrote them.
 type SweepHistory struct {
-	Placed  map[string]SweepFile // the files that were put in place, by local path
-	Moved   map[string]string    // the local path of each result, by the slash-separated name that it had in the output directory
-	Dirs    map[string]bool      // the directories that were created
-	Removed map[string]bool      // the paths that tasks have removed
+	Placed  map[string]SweepFile `json:"placed,omitempty"`  // the files that were put in place, by local path
+	Moved   map[string]string    `json:"moved,omitempty"`   // the local path of each result, by the slash-separated name that it had in the output directory
+	Dirs    map[string]bool      `json:"dirs,omitempty"`    // the directories that were created
+	Removed map[string]bool      `json:"removed,omitempty"` // the paths that tasks have removed
+
+	// Planned has the files that are about to be created. [ReadSweepHistory] moves those that exist to Placed.
+	Planned map[string]SweepFile `json:"planned,omitempty"`
 
 	// Edits holds the digests of the results that replaced a file of the user, by local path. It is empty unless tasks
 	// have their own inputs.
-	Edits map[string][]byte
+	Edits map[string][]byte `json:"edits,omitempty"`
 
-	Originals map[string]Original // the inputs that tasks have written to, by local path
+	Originals map[string]Original `json:"originals,omitempty"` // the inputs that tasks have written to, by local path
 
-	Remote bool // some task may have run on another machine
+	Pending *Pending `json:"pending,omitempty"` // nil if the latest run has put all results in place
 
-	Out string // the output directory at the time of [SweepHistory.Save]
+	Out      string `json:"-"` // the output directory, without links
+	IsStored bool   `json:"-"` // the history was read from that directory
+}
+
+// A Pending has what is needed to put the remaining results of a sweep in place without the state directory.
+type Pending struct {
+	Since    time.Time       `json:"since"`              // the start of the oldest run that may have such results, on the clock of the file system
+	Repeated map[string]bool `json:"repeated,omitempty"` // the directories of the tasks whose earlier files have yet to be taken back
+	Held     map[string]bool `json:"held,omitempty"`     // the local paths of the user's files that conflict with results
 }
 
 // A SweepFile is a file that a run of a sweep has put in place.
 type SweepFile struct {
-	Done     string // directory of a task that wrote the file and will not run again; empty if none
-	Size     int64
-	Modified time.Time
+	Done    string `json:"done,omitempty"` // directory of a task that wrote the file and will not run again; empty if none
+	Size    int64  `json:"size"`
+	ModTime int64  `json:"modified"`         // in nanoseconds since 1970
+	Digest  []byte `json:"digest,omitempty"` // see [FileDigest]; a copy of the project has other times
 
-	WasUsers bool // a file of the user had this path before the sweep wrote it
-	Edited   bool // Size and Modified describe the user's edit of a result that no longer counts
+	WasUsers bool `json:"was_users,omitempty"` // a file of the user had this path before the sweep wrote it
+	Edited   bool `json:"edited,omitempty"`    // Size and ModTime describe the user's edit of a result that no longer counts
 }
 
 // An Original describes an input that the tasks of a sweep have written to.
 type Original struct {
-	Backup  string   // the slash-separated name of its last version from the user, in the output directory
-	Results [][]byte // the digests of the results that have replaced that version; empty if none has differed from it
+	Backup  string   `json:"backup,omitempty"`  // the slash-separated name of its last version from the user, in the output directory
+	Results [][]byte `json:"results,omitempty"` // the digests of the results that have replaced that version; empty if none has differed from it
+	Unknown bool     `json:"unknown,omitempty"` // an earlier release has not recorded the user's version, so there is no Backup
 }
 
-// Describes reports whether the file has not changed.
-func (f SweepFile) Describes(info fs.FileInfo) bool {
-	return f.Size == info.Size() && f.Modified.Equal(info.ModTime())
-}
-
-// ReadSweepHistory returns the history of the sweep with the given output directory. It is empty if no result was put in place.
-func ReadSweepHistory(out string) (*SweepHistory, error) {
-	h := &SweepHistory{
-		Placed:  make(map[string]SweepFile),
-		Moved:   make(map[string]string),
-		Dirs:    make(map[string]bool),
-		Removed: make(map[string]bool),
-		Edits:   make(map[string][]byte),
-
-		Originals: make(map[string]Original),
+// Describes reports whether the file at a path, which has the given info, has not changed.
+func (f SweepFile) Describes(path string, info fs.FileInfo) bool {
+	if f.Size != info.Size() {
+		return false
 	}
-	f, err := os.Open(filepath.Join(out, historyName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return h, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-
-	if err := gob.NewDecoder(f).Decode(h); err != nil {
-		return nil, fmt.Errorf("read %s: %w", f.Name(), err)
-	}
-	if out := Resolved(out); h.Out != "" && h.Out != out {
-		h.moveTo(out)
-		h.Out = out
-	}
-	return h, nil
-}
-
-// moveTo adapts the paths to a project that was moved or copied together with its output directory.
-func (h *SweepHistory) moveTo(out string) {
-	move := func(path string) string {
-		rel, err := filepath.Rel(h.Out, path)
-		if err != nil { // another drive of Windows
-			return path
-		}
-		return filepath.Join(out, rel)
-	}
-
-	h.Placed = mapKeys(h.Placed, move)
-	h.Edits = mapKeys(h.Edits, move)
-	h.Dirs = mapKeys(h.Dirs, move)
-	h.Removed = mapKeys(h.Removed, move)
-	h.Originals = mapKeys(h.Originals, move)
-	for name, path := range h.Moved {
-		h.Moved[name] = move(path)
-	}
-}
-
-// mapKeys returns a copy of m with f applied to each key.
-func mapKeys[V any](m map[string]V, f func(string) string) map[string]V {
-	mapped := make(map[string]V, len(m))
-	for key, v := range m {
-		mapped[f(key)] = v
-	}
-	return mapped
-}
-
-// Save writes the history to an output directory durably.
-func (h *SweepHistory) Save(out string, perm fs.FileMode) error {
-	h.Out = Resolved(out)
-
-	var b bytes.Buffer
-	if err := gob.NewEncoder(&b).Encode(h); err != nil {
-		return err
-	}
-	return disk.WriteFile(filepath.Join(out, historyName), b.Bytes(), perm)
+	return f.ModTime == info.ModTime().UnixNano() || (f.Digest != nil && bytes.Equal(f.Digest, FileDigest(path)))
 }
 
 // AddEdit records that the file at a local path is a result that has replaced a file of the user.
-func (h *SweepHistory) AddEdit(path string) { h.Edits[path] = editDigest(path) }
+func (h *SweepHistory) AddEdit(path string) { h.Edits[path] = FileDigest(path) }
 
 // HasResults reports whether the sweep has put any result in place. The history may be nil.
 func (h *SweepHistory) HasResults() bool {
@@ -159,27 +100,40 @@ func (h *SweepHistory) IsResult(path string) bool {
 	return err == nil && !slices.ContainsFunc(entries, isUsers)
 }
 
-// OriginalOf returns the path of the user's version of a file, if a result of the sweep is in its place. That version
-// may no longer exist. The argument and the history are as for [SweepHistory.IsResult].
-func (h *SweepHistory) OriginalOf(path string) (backup string, isReplaced bool) {
+// IsReplaced reports whether a result of the sweep is in the place of the user's version of a file. The argument and the
+// history are as for [SweepHistory.IsResult].
+func (h *SweepHistory) IsReplaced(path string) bool {
 	if h == nil || len(h.Originals[path].Results) == 0 {
-		return "", false
+		return false
+	}
+	digest := FileDigest(path)
+	return slices.ContainsFunc(h.Originals[path].Results, func(result []byte) bool { return bytes.Equal(result, digest) })
+}
+
+// BackupOf returns the path of the user's version of a replaced file, or "" if that version no longer exists.
+func (h *SweepHistory) BackupOf(path string) string {
+	backup := filepath.Join(h.Out, filepath.FromSlash(h.Originals[path].Backup))
+	if info, err := os.Lstat(backup); err != nil || !info.Mode().IsRegular() {
+		return ""
 	}
 
-	o := h.Originals[path]
-	digest := editDigest(path)
-	isReplaced = slices.ContainsFunc(o.Results, func(result []byte) bool { return bytes.Equal(result, digest) })
-	return filepath.Join(h.Out, filepath.FromSlash(o.Backup)), isReplaced
+	// The backup is sent to workers, so a history from somebody else must not make another file pass for it.
+	passesLink := Real(backup) != backup
+	isOtherSecret := IsSecret(backup) && !strings.HasPrefix(filepath.Base(backup), filepath.Base(path))
+	if passesLink || isOtherSecret {
+		return ""
+	}
+	return backup
 }
 
 // AddOriginal records that the file named result is about to replace the input at path. If the input is the user's
 // version, it will have the given name in the output directory.
 func (h *SweepHistory) AddOriginal(path, result, backup string) {
 	o := h.Originals[path]
-	if _, isReplaced := h.OriginalOf(path); !isReplaced {
+	if !h.IsReplaced(path) {
 		o = Original{Backup: backup}
 	}
-	o.Results = append(o.Results, editDigest(result))
+	o.Results = append(o.Results, FileDigest(result))
 	h.Originals[path] = o
 }
 
@@ -203,7 +157,7 @@ func (h *SweepHistory) Explains(path string) bool {
 	case !isPlaced || placed.Size != info.Size():
 		return false
 	}
-	return bytes.Equal(editDigest(path), h.Edits[path])
+	return bytes.Equal(FileDigest(path), h.Edits[path])
 }
 
 // IsAsLeft reports whether the sweep has written or removed an absolute path, and nothing has changed it since.
@@ -214,16 +168,16 @@ func (h *SweepHistory) IsAsLeft(path string) bool {
 		return h.Removed[path]
 	}
 	placed, isPlaced := h.Placed[path]
-	return isPlaced && !placed.Edited && placed.Describes(info)
+	return isPlaced && !placed.Edited && placed.Describes(path, info)
 }
 
 func historyKey(path string) string {
 	return filepath.Join(Real(filepath.Dir(path)), filepath.Base(path))
 }
 
-// editDigest returns the digest of a regular file, or nil if it cannot be read.
-func editDigest(path string) []byte {
-	f, err := os.OpenFile(path, disk.ReadFlags, 0)
+// FileDigest returns the digest of a regular file, or nil if it cannot be read.
+func FileDigest(path string) []byte {
+	f, err := disk.OpenRegular(path)
 	if err != nil {
 		return nil
 	}
