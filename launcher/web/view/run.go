@@ -232,10 +232,10 @@ func (r *Run) start(d record.RunStarted) {
 			}
 		}
 	case d.Sweep != nil:
-		var request workload.Request
-		request, r.tableErr = workload.ReadSweep(r.info)
+		var sweep *tasks.Sweep
+		sweep, r.tableErr = workload.ReadTasks(r.info)
 		if r.tableErr == nil {
-			r.table = newTable(request.Spec.Earlier.Sweep)
+			r.table = newTable(sweep)
 		}
 	case r.info.Name == "":
 		ranks := make([]int, min(max(0, d.Workers), maxWorkers))
