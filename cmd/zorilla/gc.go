@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 )
@@ -122,6 +123,9 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 
 	result := gcResult{others: delegateGC(ctx, c, byProgram, stderr)}
 	result.Report, result.err = cleanup.Run(ctx, opts)
+	for _, run := range result.Runs {
+		receipt.Update(state, run.Run)
+	}
 	for _, other := range result.others {
 		result.err = errors.Join(result.err, other.Failures.Err())
 	}
