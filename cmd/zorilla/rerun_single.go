@@ -31,6 +31,7 @@ func (s *runScope) readSingle(c *cli.Context, info record.RunInfo) (workload.Req
 	if err != nil {
 		return r, requestError(info, err)
 	}
+	r.Spec.Earlier = nil // only the request of a sweep has it, unless the record was edited
 	if r.Spec.Pool != nil {
 		return r, hint.Errorf(usage("", "run %s has provided the workers of a Python pool", run), "run your Python program again")
 	}

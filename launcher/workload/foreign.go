@@ -2,7 +2,6 @@ package workload
 
 import (
 	"errors"
-	"maps"
 	"strconv"
 	"strings"
 
@@ -184,10 +183,13 @@ func (f *foreignSpec) takeTasks(old *FullSpec, out string) {
 	if earlier == nil {
 		return
 	}
-	f.Earlier = &Earlier{Run: earlier.Run, Sweep: earlier.Sweep, Out: out, Image: earlier.Image, Lists: maps.Clone(earlier.Lists)}
+	f.Earlier = &Earlier{Run: earlier.Run, Sweep: earlier.Sweep, Out: out, Image: earlier.Image, Lists: earlier.Lists}
 	for _, name := range old.sweepFlags().Lists() {
-		if !(valueReader{dir: f.Dir}).canReadAgain(name) { // its values would come from the record
-			f.omitList(name)
+		f.requireList(name)
+	}
+	for _, index := range earlier.Withdrawn {
+		if index >= 0 && index < earlier.Sweep.Count() {
+			f.Earlier.Withdrawn = append(f.Earlier.Withdrawn, index)
 		}
 	}
 }

@@ -123,15 +123,16 @@ func (s *FullSpec) hideTasks() (hadSecrets bool) {
 	for _, name := range slices.Sorted(maps.Keys(earlier.Lists)) {
 		if hasSecretURL(string(earlier.Lists[name])) {
 			hadSecrets = true
-			s.omitList(name)
+			delete(earlier.Lists, name)
+			s.requireList(name)
 		}
 	}
 	return hadSecrets
 }
 
-// omitList removes the saved content of a list. A rerun reads a file again, but needs the flag for a pipe.
-func (s *FullSpec) omitList(name string) {
-	delete(s.Earlier.Lists, name)
+// requireList keeps a rerun from taking its values from the saved content of a list. It reads a file again, but needs
+// the flag for anything else.
+func (s *FullSpec) requireList(name string) {
 	if (valueReader{dir: s.Dir}).canReadAgain(name) {
 		return
 	}

@@ -18,7 +18,8 @@ import (
 // TestHistories changes the project of a sweep at random, and reruns the sweep. After each rerun, every row of the sheet
 // has exactly one result for each value of the grid. A result that differs from that of a direct run is marked as
 // outdated, and each mark has a cause. After "rerun --outdated" no result differs. No rerun deletes a result or a file of
-// the user, not even one whose tasks fail halfway or are stopped. Editing or deleting tasks.csv changes none of this.
+// the user, not even one whose tasks fail halfway or are stopped. Editing or deleting tasks.csv changes none of this,
+// and neither does the loss of the state directory or a move to another account.
 func TestHistories(t *testing.T) {
 	t.Parallel()
 	first, last := long.Seeds(t, "1-3")
@@ -72,7 +73,8 @@ type history struct {
 
 	kind       outputKind
 	habit      string
-	top        string // holds the project and Zorilla's state
+	top        string // holds the project and the accounts
+	account    string // holds Zorilla's state
 	project    string
 	out        string // the local output directory, relative to the project
 	siteDir    string // holds the results at the site, and the data if dataAtSite is set
@@ -81,6 +83,7 @@ type history struct {
 	rows    map[string]string // the sheet: the cell "file" by the cell "id"
 	width   int               // the grid is k=1-width
 	flags   []string          // for the next rerun
+	paths   []string          // the flags of the first run that name paths at the site
 	results []string          // the paths of the results after the latest run
 	edited  []string          // the inputs of rows that were edited
 	note    string            // the last line of the edited tasks.csv; empty if the user has not edited it since the latest check
@@ -101,6 +104,7 @@ func newHistory(t *testing.T, l *lab, kind outputKind, seed uint64) *history {
 		rand:       rand.New(rand.NewPCG(seed, 0)),
 		kind:       kind,
 		top:        top,
+		account:    filepath.Join(top, "account"),
 		project:    filepath.Join(top, "project"),
 		out:        "zorilla-last",
 		siteDir:    fmt.Sprint("/var/tmp/history-", seed),
@@ -135,6 +139,9 @@ func (h *history) play() {
 		h.rewriteTable,
 		h.deleteTable,
 		h.moveProject,
+		h.forgetRuns,
+		h.deleteState,
+		h.changeAccount,
 		func() { h.shell("touch quant.sh data/* notes-" + h.version()) },
 	}
 
@@ -171,7 +178,7 @@ func (h *history) start() {
 	case h.kind == outputInPlace:
 		args = append(args, "--out", ".")
 	case h.kind == outputAtSite:
-		args = append(args, "--out", "lab:"+h.siteDir+"/out")
+		h.paths = []string{"--out", "lab:" + h.siteDir + "/out"}
 	case h.rand.IntN(2) == 0:
 		h.out = "counts"
 		args = append(args, "--out", h.out)
@@ -182,11 +189,12 @@ func (h *history) start() {
 	ref := "ref"
 	if h.dataAtSite {
 		ref = "site-ref"
-		args = append(args, "--table", "lab:"+h.siteDir+"/samples.csv", "--input", "lab:"+h.siteDir+"/ref:"+ref)
+		h.paths = append(h.paths, "--table", "lab:"+h.siteDir+"/samples.csv", "--input", "lab:"+h.siteDir+"/ref:"+ref)
 	} else {
 		args = append(args, "--table", "samples.csv")
 	}
 
+	args = append(args, h.paths...)
 	if status := h.zorilla(append(args, "sh", "quant.sh", "res/{id}-{k}.n", "{file}", "data/{id}.fq", ref)); status != 0 {
 		h.fatalf("the first run has status %d", status)
 	}
@@ -194,7 +202,7 @@ func (h *history) start() {
 }
 
 func (h *history) rerun(outdated bool) {
-	args := append([]string{"rerun"}, h.flags...)
+	args := h.rerunCommand()
 	if outdated {
 		args = append(args, "--outdated")
 	}
@@ -212,7 +220,7 @@ func (h *history) rerun(outdated bool) {
 func (h *history) rerunAndFail() {
 	defer h.checkKept()()
 	h.atWorkers("touch fail-" + h.pick(slices.Sorted(maps.Keys(h.rows))))
-	if status := h.zorilla(append([]string{"rerun", "--all", "--max-fails", "100"}, h.flags...)); status != 1 {
+	if status := h.zorilla(append(h.rerunCommand(), "--all", "--max-fails", "100")); status != 1 {
 		h.fatalf("the rerun has status %d, want 1", status)
 	}
 	h.atWorkers("rm fail-*")
@@ -222,8 +230,11 @@ func (h *history) rerunAndFail() {
 // rerunAndStop repeats all tasks. They hang after they have written a part of their result, and the user stops the run.
 func (h *history) rerunAndStop() {
 	defer h.checkKept()()
+	if h.isForeign() { // such a record cannot be continued with --detach
+		h.zorilla(append(h.rerunCommand(), "--all"))
+	}
 	h.atWorkers("mkfifo hang")
-	run := strings.TrimSpace(h.shell("zorilla rerun --all --detach " + strings.Join(h.flags, " ")))
+	run := strings.TrimSpace(h.shell("zorilla " + strings.Join(h.rerunCommand(), " ") + " --all --detach"))
 	h.atWorkers("cat hang")
 	h.shell(fmt.Sprintf("zorilla cancel %s; zorilla attach %[1]s || :", run))
 	h.atWorkers("rm hang")
@@ -339,7 +350,7 @@ func (h *history) checkTableKept() {
 	isInPlace := h.note != "" && strings.Contains(h.shell("cat "+h.out+"/tasks.csv"), h.note)
 	if isInPlace {
 		h.deleteTable()
-		if status := h.zorilla([]string{"rerun"}); status != 0 {
+		if status := h.zorilla(h.rerunCommand()); status != 0 {
 			h.fatalf("the rerun that restores the table has status %d", status)
 		}
 	}
@@ -359,6 +370,46 @@ func (h *history) moveProject() {
 	to := filepath.Join(h.top, h.version())
 	h.shell(fmt.Sprintf("mv '%s' '%s'", h.project, to))
 	h.project = to
+}
+
+// forgetRuns removes what the state directory forgets with time.
+func (h *history) forgetRuns() { h.shell("rm -rf " + h.account + "/zorilla/runs") }
+
+func (h *history) deleteState() {
+	h.shell("rm -rf " + h.account)
+	h.checkRefused()
+}
+
+// changeAccount gives a copy of the project to a user with another state directory. Its files have new times.
+func (h *history) changeAccount() {
+	h.account = filepath.Join(h.top, h.version())
+	to := filepath.Join(h.top, h.version())
+	h.shell(fmt.Sprintf("cp -RP '%s' '%s' && rm -rf '%[1]s'", h.project, to))
+	h.project = to
+	h.checkRefused()
+}
+
+// checkRefused checks that a foreign record can be read, but is not continued unless it is named.
+func (h *history) checkRefused() {
+	if status := h.zorilla([]string{"rerun", "--all"}); status != 2 {
+		h.fatalf("a plain rerun of a foreign record has status %d, want 2", status)
+	}
+	h.shell(fmt.Sprintf("for view in logs receipt 'report --json'; do zorilla $view %s >/dev/null; done", h.out))
+}
+
+// isForeign reports whether the account has made none of the sweep's runs. Its first run creates its key.
+func (h *history) isForeign() bool {
+	_, err := os.Stat(filepath.Join(h.account, "zorilla", "record-key.json"))
+	return err != nil
+}
+
+// rerunCommand returns the arguments with which the present account continues the sweep.
+func (h *history) rerunCommand() []string {
+	args := append([]string{"rerun"}, h.flags...)
+	if h.isForeign() {
+		return slices.Concat(args, []string{h.out, "--sites", h.lab.sites}, h.paths)
+	}
+	return args
 }
 
 // pattern matches the results that a next stage would find.
@@ -522,7 +573,7 @@ func (h *history) zorilla(args []string) (status int) {
 }
 
 func (h *history) execute(argv ...string) outcome {
-	out, err := h.lab.execute(h.project, h.top, 0o022, argv)
+	out, err := h.lab.execute(h.project, h.account, 0o022, argv)
 	fmt.Fprintf(&h.log, "$ %s\n%s%s", strings.Join(argv, " "), out.stdout, out.stderr)
 	if err != nil {
 		h.fatalf("%v", err)
