@@ -149,6 +149,8 @@ type (
 	EventData = record.EventData
 	// SweepStarted is the part of [RunStarted] that describes a sweep.
 	SweepStarted = record.SweepStarted
+	// TaskTotal counts the results that a rerun keeps, in [SweepStarted].
+	TaskTotal = record.TaskTotal
 	// TaskEnded is one task in [TasksEnded].
 	TaskEnded = record.TaskEnded
 	// TaskUsage is the CPU time and memory in a [TaskEnded].

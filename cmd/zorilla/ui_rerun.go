@@ -84,5 +84,8 @@ func rerunError(sweep record.RunInfo, printed hint.Failures, err error) error {
 	if _, hasExited := errors.AsType[*exec.ExitError](err); hasExited && len(printed) > 0 {
 		err = printed.Err()
 	}
+	if len(hint.Of(err).Hints()) > 0 {
+		return err
+	}
 	return hint.Errorf(err, "in a terminal, run zorilla rerun %s", sweep.Run)
 }

@@ -93,15 +93,15 @@ func (c *CoreTime) keep(share float64) {
 
 // ResultSources says which runs have made the results of a sweep, as of one of its runs.
 type ResultSources struct {
-	Own Results `json:"own"` // those that the run has made
+	Own TaskTotal `json:"own"` // those that the run has made
 
-	EarlierRun string             `json:"earlier_run,omitempty"` // the run that it continues
-	Earlier    int                `json:"earlier,omitempty"`     // number of results that it has kept
-	Kept       map[string]Results `json:"kept,omitempty"`        // those results by run; earlier releases have not recorded this
+	EarlierRun string               `json:"earlier_run,omitempty"` // the run that it continues
+	Earlier    int                  `json:"earlier,omitempty"`     // number of results that it has kept
+	Kept       map[string]TaskTotal `json:"kept,omitempty"`        // those results by run; earlier releases have not recorded this
 }
 
-// Results counts successful tasks.
-type Results struct {
+// A TaskTotal counts successful tasks.
+type TaskTotal struct {
 	Tasks   int     `json:"tasks"`
 	Seconds float64 `json:"seconds"` // their total run time
 }
@@ -113,7 +113,7 @@ func (s ResultSources) listsKept() bool {
 }
 
 // keptShare returns the fraction of the results that an earlier run has made that still count, by run time.
-func (s ResultSources) keptShare(run string, made Results) float64 {
+func (s ResultSources) keptShare(run string, made TaskTotal) float64 {
 	kept := s.Kept[run]
 	hasAll := kept.Tasks >= made.Tasks || kept.Seconds >= made.Seconds
 	if hasAll || !s.listsKept() {

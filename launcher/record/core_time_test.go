@@ -87,7 +87,7 @@ func TestCoreTimeOfSweep(t *testing.T) {
 	}
 	out := t.TempDir()
 	first := run("first", out, record.SweepStarted{}, 1, 9)
-	keepsOne := record.SweepStarted{EarlierRun: "first", Done: 1, Kept: map[string]record.Results{"first": {Tasks: 1, Seconds: 1}}}
+	keepsOne := record.SweepStarted{EarlierRun: "first", Done: 1, Kept: map[string]record.TaskTotal{"first": {Tasks: 1, Seconds: 1}}}
 	rerun := run("rerun", out, keepsOne, 5)
 
 	copied := t.TempDir()

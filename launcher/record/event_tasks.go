@@ -18,7 +18,7 @@ type SweepStarted struct {
 
 	Resumed bool `json:"resumed,omitempty"` // true if the same run continues under a new launcher
 
-	Kept map[string]Results `json:"kept,omitempty"` // for each run that has completed some of those tasks, their number in "tasks" and their running time in "seconds"
+	Kept map[string]TaskTotal `json:"kept,omitempty"` // for each run that has completed some of those tasks, their number in "tasks" and their running time in "seconds"
 }
 
 // TasksEnded reports tasks of a sweep whose results have been delivered to the launcher. It covers the

@@ -200,10 +200,19 @@ func ReadProvenance(out *os.Root, run string) (p Provenance, err error) {
 // entries of [RecordsDir] that it has skipped.
 func ListProvenance(out *os.Root) (list []Provenance, err error) {
 	entries, err := fs.ReadDir(disk.FS{Dir: out}, RecordsDir)
+	budget := int64(2 * maxRecordSize) // for all files together
 	for _, entry := range entries {
 		if IsSweepRecord(entry.Name()) {
 			continue
 		}
+		if info, statErr := out.Stat(RecordPath(entry.Name(), ProvenanceName)); statErr == nil {
+			budget -= info.Size()
+		}
+		if budget < 0 {
+			err = fmt.Errorf("the records in %s are too large", RecordsDir)
+			break
+		}
+
 		p, readErr := ReadProvenance(out, entry.Name())
 		if readErr == nil {
 			list = append(list, p)

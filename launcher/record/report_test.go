@@ -192,7 +192,7 @@ func TestTallyOfSweep(t *testing.T) {
 	after(0, record.RunStarted{App: "x", Workers: 2, Sites: []string{"a"}, Sweep: &record.SweepStarted{Tasks: 10, Done: 2, EarlierRun: "bbbbbbbb"}})
 	after(1, record.WorkerChanged{Rank: 0, Attempt: 1, Site: "a", State: record.WorkerRunning})
 	after(3, record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Task: 1, Seconds: 1}, {Task: 2, Seconds: 1, Exit: 1}}})
-	results := record.ResultSources{Own: record.Results{Tasks: 1, Seconds: 1}, EarlierRun: "bbbbbbbb", Earlier: 2}
+	results := record.ResultSources{Own: record.TaskTotal{Tasks: 1, Seconds: 1}, EarlierRun: "bbbbbbbb", Earlier: 2}
 	if got, want := *tally.Status().Sweep, (record.TasksStatus{Tasks: 10, Done: 3, Failed: 1, Remaining: 6, Longest: 1, Results: results}); !cmp.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

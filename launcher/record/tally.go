@@ -319,7 +319,7 @@ func (t *Tally) StatusAt(now time.Time) Status {
 func (t *Tally) resultSources() ResultSources {
 	began := t.Began
 	return ResultSources{
-		Own:        Results{Tasks: t.Meter.Done, Seconds: math.Round(t.Meter.DoneSeconds*1e4) / 1e4},
+		Own:        TaskTotal{Tasks: t.Meter.Done, Seconds: math.Round(t.Meter.DoneSeconds*1e4) / 1e4},
 		EarlierRun: began.EarlierRun,
 		Earlier:    began.Done,
 		Kept:       began.Kept,

@@ -71,12 +71,12 @@ func (t *table) describeValues(number int) string {
 }
 
 // resultsByRun counts the tasks that are done, by the run that completed them. It returns nil if there are none.
-func (t *table) resultsByRun() map[string]record.Results {
+func (t *table) resultsByRun() map[string]record.TaskTotal {
 	if t.before == 0 {
 		return nil
 	}
 
-	byRun := make(map[string]record.Results)
+	byRun := make(map[string]record.TaskTotal)
 	for index := range t.tasks.Count() {
 		if row := t.dir.Row(index); row.State == tasks.Done {
 			sum := byRun[row.Run]

@@ -135,7 +135,7 @@ func (r *Run) Overview(limit int) Overview {
 		o.Remaining = 0
 	}
 
-	finished := o.Sweep && r.tableErr == nil && !r.info.Running && !resumable
+	finished := o.Sweep && !r.info.Running && !resumable
 	o.CanRerun = finished && !o.OutGone
 
 	if !r.complete {

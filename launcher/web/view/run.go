@@ -48,9 +48,9 @@ type Run struct {
 	hasUnusualPace bool // the running tasks contradict the estimate of the remaining time
 
 	// The record lacks the tasks of an earlier run, and those whose events were lost. They are read from
-	// tasks.csv.
-	lacksEarlier bool           // tasks were done or skipped before the newest launcher started, and tasks.csv has not been read
-	repaired     record.Stamp   // state of a damaged record when tasks.csv was last read
+	// the saved rows.
+	lacksEarlier bool           // tasks were done or skipped before the newest launcher started, and the saved rows have not been read
+	repaired     record.Stamp   // state of a damaged record when the saved rows were last read
 	marked       *results.Stamp // of the state of the tasks when it was last read for the marks of outdated results
 }
 
@@ -340,13 +340,13 @@ func (r *Run) damaged() bool { return r.tail.Damaged > 0 || r.cutOff() }
 // cutOff reports whether the record ends in the middle of a line that no launcher will complete.
 func (r *Run) cutOff() bool { return r.complete && !r.info.Running && r.tail.Offset < r.tail.Size }
 
-// unknownRun is the run of a task whose row in tasks.csv names none.
+// unknownRun is the run of a task whose saved row names none.
 const unknownRun = "unknown"
 
-// readMissingTasks copies the tasks that the events do not describe from tasks.csv, and the marks of outdated results.
+// readMissingTasks copies the tasks that the events do not describe from the saved rows, and the marks of outdated results.
 func (r *Run) readMissingTasks() {
-	abandoned := !r.info.Running && (r.damaged() || !r.info.Ended)
-	repair := abandoned && r.repaired != r.stamp
+	mayLackEvents := r.damaged() || !r.info.Ended || r.info.Archived
+	repair := mayLackEvents && !r.info.Running && r.repaired != r.stamp
 	addsRows := r.lacksEarlier || repair
 	hasWork := r.hasNewMarks() || addsRows
 	if !r.isSweep() || r.tableErr != nil || !hasWork {

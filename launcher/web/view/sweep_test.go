@@ -29,7 +29,7 @@ func finishedSweep(t *testing.T, state *record.State) *viewtest.Run {
 func rerunOf(t *testing.T, state *record.State, first *viewtest.Run, out string) *viewtest.Run {
 	header := record.Header{Time: first.Started.Add(time.Minute), Out: out, First: &record.FirstRun{Run: first.Name}}
 	header.SweepCommand = []string{"present"}
-	kept := map[string]record.Results{first.Name: {Tasks: 1, Seconds: 2}}
+	kept := map[string]record.TaskTotal{first.Name: {Tasks: 1, Seconds: 2}}
 	started := record.RunStarted{Sweep: &record.SweepStarted{Tasks: 3, Done: 1, EarlierRun: first.Name, Kept: kept}}
 
 	r := viewtest.NewRunFrom(t, state, header, started, array(3))
