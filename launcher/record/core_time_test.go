@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -117,5 +118,15 @@ func TestCoreTimeOfSweep(t *testing.T) {
 	} {
 		sweeps := record.Sweeps(tt.runs)
 		wantCoreTime(t, name, sweeps[len(sweeps)-1].CoreTime(), tt.want)
+	}
+}
+
+func TestTasksThatOnlyWaitAreReported(t *testing.T) {
+	for cpu, want := range map[float64]bool{10: true, 500: false} {
+		s := startSweep(record.SweepStarted{Tasks: 1})
+		s.at(1000, tasksOfSweep(record.TaskEnded{Seconds: 1000, Usage: tasks.Usage{CPU: cpu}}))
+		if advice := s.Status().Advice(); len(advice) != 1 || advice[0].Wasteful != want {
+			t.Errorf("with %v s of CPU time: %+v, want Wasteful = %v", cpu, advice, want)
+		}
 	}
 }

@@ -56,7 +56,7 @@ func (f *sweepFinder) find(ctx context.Context) (record.Sweep, *source, error) {
 // discover adds the related runs that have appeared since the last call.
 func (f *sweepFinder) discover() {
 	state := f.named.state.WithOutputs([]string{f.named.info.Out}) // another user may have continued the sweep
-	names, _ := state.Names() // the next call tries again
+	names, _ := state.Names()                                      // the next call tries again
 	for _, name := range names {
 		if f.seen[name] {
 			continue
