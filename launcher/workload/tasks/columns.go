@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"math"
 	"strconv"
-	"strings"
-
-	"github.com/mailru/easyjson/jlexer"
 )
 
 // columns lists the columns that every tasks.csv has. A column for each sweep parameter is inserted after
@@ -51,17 +48,17 @@ type Usage struct {
 // A Row is the outcome of one task. Each field is a column, as is each field of its Usage. The functions in this file
 // are the only ones that list them.
 type Row struct {
-	State   State
-	Exit    int     // exit status as a shell reports it: 128+n for signal n
-	Seconds float64 // run time of the task's program
-	Site    string
-	Host    string
-	Result  string // the last line that the task printed
-	Run     string // the ID of the run in which the task ended; empty if unknown
+	State   State   `json:"state"`
+	Exit    int     `json:"exit"`    // exit status as a shell reports it: 128+n for signal n
+	Seconds float64 `json:"seconds"` // run time of the task's program
+	Site    string  `json:"site"`
+	Host    string  `json:"host"`
+	Result  string  `json:"result"` // the last line that the task printed
+	Run     string  `json:"run"`    // the ID of the run in which the task ended; empty if unknown
 
 	Usage
 
-	Outdated string // the inputs that have changed since the task was done; empty for a current result
+	Outdated string `json:"outdated"` // the inputs that have changed since the task was done; empty for a current result
 }
 
 // appendTo appends the cells of r from the column "state" on, each after a comma. Keyed holds the cells of the
@@ -101,33 +98,18 @@ func (r *Row) appendJSON(b []byte) []byte {
 	return appendText(b, `,"run":`, r.Run)
 }
 
-// lexField decodes the value of a field that [Row.appendJSON] writes. It skips that of any other. Strings share memory
-// with the lexer's input.
-func (r *Row) lexField(key string, l *jlexer.Lexer) {
-	switch key {
-	case "state":
-		r.State = State(l.UnsafeString())
-	case "exit":
-		r.Exit = l.Int()
-	case "seconds":
-		r.Seconds = l.Float64()
-	case "site":
-		r.Site = l.UnsafeString()
-	case "host":
-		r.Host = l.UnsafeString()
-	case "result":
-		r.Result = l.UnsafeString()
-	case "cpu_s":
-		r.CPU = l.Float64()
-	case "memory":
-		r.Memory = l.Int64()
-	case "outdated":
-		r.Outdated = l.UnsafeString()
-	case "run":
-		r.Run = l.UnsafeString()
-	default:
-		l.SkipRecursive()
-	}
+// cutJSON is the inverse of [Row.appendJSON].
+func (r *Row) cutJSON(f *fieldCutter) {
+	r.State = State(f.text(`,"state":`))
+	r.Exit = int(f.integer(`,"exit":`))
+	r.Seconds = f.seconds(`,"seconds":`)
+	r.Site = f.text(`,"site":`)
+	r.Host = f.text(`,"host":`)
+	r.Result = f.text(`,"result":`)
+	r.CPU = f.seconds(`,"cpu_s":`)
+	r.Memory = f.integer(`,"memory":`)
+	r.Outdated = f.text(`,"outdated":`)
+	r.Run = f.text(`,"run":`)
 }
 
 // The compact form in which [rows] stores the fields of a Row, other than State and Result.
@@ -135,10 +117,6 @@ type (
 	numbers [4]int64
 	labels  struct{ site, host, run, outdated string } // text that many rows share, which is stored once
 )
-
-func (l labels) clone() labels {
-	return labels{strings.Clone(l.site), strings.Clone(l.host), strings.Clone(l.run), strings.Clone(l.outdated)}
-}
 
 // pack returns the compact form of r.
 func (r *Row) pack() (numbers, labels) {

@@ -14,6 +14,7 @@ type rows struct {
 	blocks [][]byte // the encoded rows, in the order in which they were set
 	labels []labels
 	ids    map[labels]int // index in labels
+	lastID int            // the latest result of labelsID
 	spill  spill
 }
 
@@ -70,13 +71,17 @@ func (rs *rows) set(index int, r Row) {
 }
 
 func (rs *rows) labelsID(text labels) int {
+	if rs.lastID < len(rs.labels) && rs.labels[rs.lastID] == text { // rows come in bundles from one host
+		return rs.lastID
+	}
+
 	id, ok := rs.ids[text]
 	if !ok {
-		text = text.clone() // it may share memory with a line that is being read
 		id = len(rs.labels)
 		rs.ids[text] = id
 		rs.labels = append(rs.labels, text)
 	}
+	rs.lastID = id
 	return id
 }
 

@@ -11,8 +11,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mailru/easyjson/jlexer"
-
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/staging/stored"
 )
@@ -123,18 +121,18 @@ func (t *Table) ReadState(r io.Reader) (StateInfo, error) {
 		if err != nil {
 			return StateInfo{}, damagedLine(info.Lines+1, err)
 		}
-		if line.export.Tables != nil {
-			info.Export = line.export
+		if line.Tables != nil {
+			info.Export = line.Export
 			continue
 		}
 
 		info.Export.Closed = false
-		switch index := indexOf(line.task); {
+		switch index := indexOf(line.Task); {
 		case index < 0:
 			return StateInfo{}, damagedLine(info.Lines+1, errors.New("it names no task of the sweep"))
 		case index < common:
-			t.Set(index, line.row)
-		case line.row.State.Ended():
+			t.Set(index, line.Row)
+		case line.State.Ended():
 			unknown[index] = true
 		default:
 			delete(unknown, index)
@@ -194,44 +192,35 @@ func (s *stateScanner) head() ([]int, error) {
 
 // A stateLine is a line of the state after the first. It has either a row or an export.
 type stateLine struct {
-	task   int
-	row    Row
-	export Export
+	Task int `json:"task"`
+	Row
+	Export
 }
 
-// parseStateLine decodes a line, because package json is several times slower. The strings of the row share memory
-// with data.
+// parseStateLine decodes a line. It uses package json, which is ten times slower, only for a line that is not as
+// [Table.AppendState] writes it.
 func parseStateLine(data []byte) (stateLine, error) {
-	line := stateLine{task: -1}
-	l := jlexer.Lexer{Data: data}
-	l.Delim('{')
-	for !l.IsDelim('}') {
-		key := l.UnsafeFieldName(true)
-		l.WantColon()
-		switch key {
-		case "task":
-			line.task = l.Int()
-		case "tables":
-			l.AddError(json.Unmarshal(l.Raw(), &line.export.Tables))
-		case "closed":
-			line.export.Closed = l.Bool()
-		default:
-			line.row.lexField(key, &l)
+	var line stateLine
+	f := fieldCutter{rest: string(data)}
+	line.Task = int(f.integer(`{"task":`))
+	line.cutJSON(&f)
+
+	isExact := f.rest == "}" && !f.failed && data[0] == '{'
+	if !isExact || bytes.IndexByte(data, 0) >= 0 { // after a crash, a file can have blocks of zeros
+		other := stateLine{Task: -1}
+		if json.Unmarshal(data, &other) != nil {
+			return line, errors.New("it is not valid JSON of the expected form")
 		}
-		l.WantComma()
+		line = other
 	}
-	l.Delim('}')
-	l.Consumed()
 
 	switch {
-	case !l.Ok(), bytes.IndexByte(data, 0) >= 0: // after a crash, a file can have blocks of zeros
-		return line, errors.New("it is not valid JSON of the expected form")
-	case line.export.Tables != nil:
+	case line.Tables != nil:
 		return line, nil
-	case !slices.Contains(states[:], line.row.State):
-		return line, fmt.Errorf("unknown state %.40q", line.row.State)
-	case strings.ContainsFunc(line.row.Run, isNotAlphanumeric): // it becomes part of paths
-		return line, fmt.Errorf("invalid run %.40q", line.row.Run)
+	case !slices.Contains(states[:], line.State):
+		return line, fmt.Errorf("unknown state %.40q", line.State)
+	case strings.ContainsFunc(line.Run, isNotAlphanumeric): // it becomes part of paths
+		return line, fmt.Errorf("invalid run %.40q", line.Run)
 	}
 	return line, nil
 }
@@ -240,44 +229,4 @@ func isNotAlphanumeric(r rune) bool {
 	isLetter := r >= 'a' && r <= 'z'
 	isDigit := r >= '0' && r <= '9'
 	return !isLetter && !isDigit
-}
-
-// appendText appends a field of a JSON object, unless the text is empty. Key includes the punctuation.
-func appendText(b []byte, key, text string) []byte {
-	if text == "" {
-		return b
-	}
-	b = append(append(b, key...), '"')
-	for _, c := range []byte(strings.ToValidUTF8(text, "\uFFFD")) {
-		switch {
-		case c == '"', c == '\\':
-			b = append(b, '\\', c)
-		case c < ' ':
-			b = fmt.Appendf(b, `\u%04x`, c)
-		default:
-			b = append(b, c)
-		}
-	}
-	return append(b, '"')
-}
-
-// appendInt is like [appendText] for a number, which is omitted if it is 0.
-func appendInt(b []byte, key string, n int64) []byte {
-	if n == 0 {
-		return b
-	}
-	return strconv.AppendInt(append(b, key...), n, 10)
-}
-
-// appendSeconds is like [appendInt] for a time, which is rounded to microseconds.
-func appendSeconds(b []byte, key string, seconds float64) []byte {
-	micros := toMicros(seconds)
-	if micros == 0 {
-		return b
-	}
-	b = strconv.AppendInt(append(b, key...), micros/1e6, 10)
-	point := len(b)
-	b = strconv.AppendInt(b, 1e6+micros%1e6, 10) // the leading 1 keeps the zeros after the point
-	b[point] = '.'
-	return bytes.TrimSuffix(bytes.TrimRight(b, "0"), []byte("."))
 }
