@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
@@ -225,7 +226,7 @@ func (t *LoadedTable) withoutOutput(dir string) map[int]string {
 // packedTasks reports, for each of count tasks, whether the shared file at path has its output.
 func packedTasks(path string, count int) []bool {
 	found := make([]bool, count)
-	f, err := os.Open(path)
+	f, err := disk.OpenRegular(path)
 	if err != nil {
 		return found
 	}

@@ -92,7 +92,7 @@ func (r *Reader) Output(index int, stdout, stderr io.Writer) error {
 
 // show copies the file at path to w. If the file does not exist, it writes text instead.
 func show(path string, text []byte, w io.Writer) error {
-	f, err := os.Open(path)
+	f, err := disk.OpenRegular(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		_, err := w.Write(text)
 		return err
