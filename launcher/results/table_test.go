@@ -2,6 +2,7 @@ package results_test
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 func open(t *testing.T, path, array string) *results.Dir {
@@ -148,6 +150,14 @@ func TestMissingStateIsRefused(t *testing.T) {
 	_, readErr := results.Read(path)
 	if tableErr == nil || readErr == nil || errors.Is(readErr, fs.ErrNotExist) {
 		t.Errorf("got the errors %v and %v, want two refusals", tableErr, readErr)
+	}
+}
+
+func TestStateHasPresentVersion(t *testing.T) {
+	path := t.TempDir()
+	must(t, open(t, path, "1-1").Close())
+	if state := disktest.Read(path, record.TasksPath); !strings.HasPrefix(state, fmt.Sprintf(`{"v":%d,`, stored.Tasks)) {
+		t.Errorf("the state is %s, want version %d", state, stored.Tasks)
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 )
 
 // ownRecordName returns the path in the output directory of the table that lists the own files of a run's tasks. A
-// row of tasks.csv names the run whose table applies to it. The table exists even if it has no rows, unless the sweep's
+// row of a task names the run whose table applies to it. The table exists even if it has no rows, unless the sweep's
 // values cannot name files.
 func ownRecordName(run string) string {
 	return filepath.Join(record.RecordsDir, run, record.TaskInputsName)

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // The state of a sweep is a text with a JSON object on each line:
@@ -24,6 +23,9 @@ import (
 //
 // The first line has the task numbers by index. A later line of a task replaces an earlier one, and a task without a
 // line is waiting. The other lines are those of an [Export].
+
+// stateVersion is the field "v" of the first line. It equals stored.Tasks, whose package does I/O.
+const stateVersion = 1
 
 // maxStateLine limits the bytes in a line of the state. The first line may have [maxTasks] numbers.
 const maxStateLine = 16 << 20
@@ -72,7 +74,7 @@ func (t *Table) WriteState(w io.Writer, e Export) error {
 	for i := range numbers {
 		numbers[i] = t.sweep.Number(i)
 	}
-	b, err := json.Marshal(stateHead{stored.Tasks, numbers})
+	b, err := json.Marshal(stateHead{stateVersion, numbers})
 	if err != nil {
 		return err
 	}
@@ -179,12 +181,12 @@ func (s *stateScanner) head() ([]int, error) {
 
 	var head stateHead
 	err := json.Unmarshal(s.Bytes(), &head)
-	if head.V > stored.Tasks {
+	if head.V > stateVersion {
 		return nil, hint.Errorf(fmt.Errorf("a later version of zorilla wrote the file, in format %d", head.V), "upgrade zorilla")
 	}
 	isInvalid := func(number int) bool { return number < 0 || number > maxNumber }
 	hasTasks := len(head.Tasks) > 0 && len(head.Tasks) <= maxTasks && !slices.ContainsFunc(head.Tasks, isInvalid)
-	if err != nil || head.V != stored.Tasks || !hasTasks {
+	if err != nil || head.V != stateVersion || !hasTasks {
 		return nil, hint.Errorf(errors.New("the first line is damaged"), "restore the file from a backup, or start the sweep again with zorilla run")
 	}
 	return head.Tasks, nil
