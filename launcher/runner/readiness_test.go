@@ -99,6 +99,20 @@ func TestReadinessOfCheckpoints(t *testing.T) {
 	r.wantStatement("hub has all checkpoints", "das")
 }
 
+// The user may upgrade zorilla as soon as the run can be left.
+func TestReadinessAwaitsCopyOfProgram(t *testing.T) {
+	r := newReadinessTest(t, true)
+	r.lab.state = record.SiteSkipped
+	hasProgram := false
+	r.hasProgram = func() bool { return hasProgram }
+
+	r.hubReports("das", true)
+	r.wantSilence("the program is being copied")
+	hasProgram = true
+	r.report(r.now)
+	r.events.want(t, "the program is copied", 1)
+}
+
 func TestReadinessOfSweep(t *testing.T) {
 	r := newReadinessTest(t, true)
 	r.workerAtLab(job.Staging)

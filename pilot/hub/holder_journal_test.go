@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 	"github.com/zorilla-grid/zorilla/staging/store"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 var (
@@ -159,6 +160,21 @@ func FuzzJournal(f *testing.F) {
 			t.Errorf("a file outside the directory was removed: %v", err)
 		}
 	})
+}
+
+// A hub that misread the record of a later release could deliver wrong files, and then remove the right ones.
+func TestNewerRecordIsRefused(t *testing.T) {
+	path := writeJournal(t, t.TempDir(), workerBundle()).path
+	data, err := stored.ReadFile(path, stored.Results)
+	if err == nil {
+		err = os.WriteFile(path, stored.Mark(data, stored.Results+1), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := readRecord(path); !errors.Is(err, stored.ErrNewer) {
+		t.Errorf("got the error %v, want ErrNewer", err)
+	}
 }
 
 // addJournalSeeds adds the journals of a worker and of a task, and damaged variants of them.

@@ -30,6 +30,7 @@ const (
 	Receipt     = 1 // receipt.json
 	Tasks       = 1 // tasks.jsonl, the packed outputs and the checkpoints
 	ResultFiles = 1 // result-files.jsonl
+	History     = 1 // in-place.json
 
 	// In the state directory.
 	Ledger     = 1 // ledger.jsonl, and the files of a run that have no version of their own

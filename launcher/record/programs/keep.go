@@ -103,7 +103,7 @@ func (s Store) keep(ctx context.Context, run string, companions []string, hurrie
 	}
 
 	select {
-	case <-time.After(copyDelay): //nolint:forbidigo // the delay only spares the disk
+	case <-time.After(copyDelay):
 	case <-hurried:
 	case <-ctx.Done():
 		return nil

@@ -14,13 +14,11 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record/migrate"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
 // historyPath is the file in the output directory of a sweep that stores its [SweepHistory].
 const historyPath = recordsDir + "/in-place.json"
-
-// historyVersion is the present version of that file.
-const historyVersion = 1
 
 // maxHistorySize limits the bytes in that file. It is enough for some million results.
 const maxHistorySize = 2 << 30
@@ -50,18 +48,18 @@ func ReadSweepHistory(out string) (*SweepHistory, error) {
 	}
 
 	file := filepath.Join(out, historyPath)
-	stored, err := format.UnmarshalJSON[storedHistory](data, false)
-	if stored.V > historyVersion {
-		return nil, hint.Errorf(fmt.Errorf("a later version of zorilla wrote %s, in format %d", file, stored.V), "upgrade zorilla")
+	saved, err := format.UnmarshalJSON[storedHistory](data, false)
+	if saved.V > stored.History {
+		return nil, hint.Errorf(fmt.Errorf("a later version of zorilla wrote %s, in format %d", file, saved.V), "upgrade zorilla")
 	}
 	if err == nil {
-		err = stored.check()
+		err = saved.check()
 	}
 	if err != nil {
 		return nil, hint.Errorf(fmt.Errorf("%s is damaged: %w", file, err), HistoryAdvice)
 	}
 
-	h := stored.withPaths(func(at string) string {
+	h := saved.withPaths(func(at string) string {
 		at = filepath.FromSlash(at)
 		if isOnDrive := len(filepath.VolumeName(at)) == len("C:"); isOnDrive {
 			return filepath.Clean(at)
@@ -93,7 +91,7 @@ func readHistoryFile(out string) ([]byte, error) {
 
 // check returns an error if the history has no version, or has a name that leads out of its place.
 func (s *storedHistory) check() error {
-	if s.V != historyVersion {
+	if s.V != stored.History {
 		return errors.New("it has no version")
 	}
 
@@ -162,7 +160,7 @@ func (h *SweepHistory) Save(umask disk.Umask) error {
 		}
 		return filepath.ToSlash(path) // it stays absolute on another drive of Windows
 	})
-	data, err := format.MarshalJSON(storedHistory{historyVersion, *relative})
+	data, err := format.MarshalJSON(storedHistory{stored.History, *relative})
 	if err != nil {
 		return err
 	}
