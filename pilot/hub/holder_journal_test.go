@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 	"github.com/zorilla-grid/zorilla/staging/store"
 	"github.com/zorilla-grid/zorilla/staging/stored"
@@ -165,7 +166,7 @@ func FuzzJournal(f *testing.F) {
 // A hub that misread the record of a later release could deliver wrong files, and then remove the right ones.
 func TestNewerRecordIsRefused(t *testing.T) {
 	path := writeJournal(t, t.TempDir(), workerBundle()).path
-	data, err := stored.ReadFile(path, stored.Results)
+	data, err := disk.ReadMarked(path, stored.Results)
 	if err == nil {
 		err = os.WriteFile(path, stored.Mark(data, stored.Results+1), 0o600)
 	}

@@ -104,7 +104,7 @@ func (n *Node) inherit(job wire.JobID, d *depot) bool {
 	var found []wire.Deposited
 	for _, path := range n.KeptRecords() {
 		var r keptRecord
-		data, err := stored.ReadFile(path, stored.Results)
+		data, err := disk.ReadMarked(path, stored.Results)
 		if err != nil || wire.DecodeLocal(data, &r) != nil {
 			continue // the cleanup reports the record until it expires or the user discards it
 		}

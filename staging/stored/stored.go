@@ -12,7 +12,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -60,15 +59,15 @@ func Check(version, present int) error {
 // knows no versions still reads the file.
 const markPrefix = "\nzorilla format "
 
-// maxMark is the maximum length of that line.
-const maxMark = len(markPrefix) + 10
+// MaxMark is the maximum length of that line.
+const MaxMark = len(markPrefix) + 10
 
 // Mark appends a version to the content of a file.
 func Mark(data []byte, version int) []byte { return fmt.Appendf(data, "%s%d\n", markPrefix, version) }
 
-// unmark is the inverse of [Mark]. The version of data without a mark is 0.
-func unmark(marked []byte) (data []byte, version int) {
-	tail := max(0, len(marked)-maxMark)
+// Unmark is the inverse of [Mark]. The version of data without a mark is 0.
+func Unmark(marked []byte) (data []byte, version int) {
+	tail := max(0, len(marked)-MaxMark)
 	i := bytes.LastIndex(marked[tail:], []byte(markPrefix))
 	if i < 0 {
 		return marked, 0
@@ -80,49 +79,4 @@ func unmark(marked []byte) (data []byte, version int) {
 		return marked, 0
 	}
 	return marked[:tail+i], version
-}
-
-// Open opens a file, and returns its [Version].
-func Open(path string, present int) (f *os.File, version int, err error) {
-	f, err = os.Open(path)
-	if err != nil {
-		return nil, 0, err
-	}
-	if version, err = Version(f, present); err != nil {
-		f.Close()
-		return nil, 0, err
-	}
-	return f, version, nil
-}
-
-// Version returns the version in the mark of a file, or 0 if it has none. It returns the error of [Check] for a newer
-// version. It does not change the file's offset.
-func Version(f *os.File, present int) (int, error) {
-	info, err := f.Stat()
-	if err != nil {
-		return 0, err
-	}
-
-	tail := make([]byte, min(info.Size(), int64(maxMark)))
-	if _, err := f.ReadAt(tail, info.Size()-int64(len(tail))); err != nil {
-		return 0, err
-	}
-	_, version := unmark(tail)
-	if err := Check(version, present); err != nil {
-		return 0, fmt.Errorf("read %s: %w", f.Name(), err)
-	}
-	return version, nil
-}
-
-// ReadFile returns the content of a file without its mark. It returns the error of [Check] for a newer version.
-func ReadFile(path string, present int) ([]byte, error) {
-	marked, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	data, version := unmark(marked)
-	if err := Check(version, present); err != nil {
-		return nil, fmt.Errorf("read %s: %w", path, err)
-	}
-	return data, nil
 }

@@ -209,7 +209,7 @@ func (r *Run) fileSystemTime() (time.Time, error) {
 // Open reads the Run that is stored in a state directory. The error matches [fs.ErrNotExist] if the run
 // has nothing to put in place.
 func Open(state string) (*Run, error) {
-	f, _, err := stored.Open(filepath.Join(state, recordName), stored.InPlace)
+	f, _, err := disk.OpenMarked(filepath.Join(state, recordName), stored.InPlace)
 	if err != nil {
 		return nil, err
 	}

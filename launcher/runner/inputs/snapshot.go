@@ -75,7 +75,7 @@ func (f SnapshotFiles) Save(snapshot *staging.InputSnapshot, index *Index) error
 
 // ReadIndex returns the index that Save has written.
 func (f SnapshotFiles) ReadIndex() (*Index, error) {
-	file, version, err := stored.Open(f.Index, stored.Inputs)
+	file, version, err := disk.OpenMarked(f.Index, stored.Inputs)
 	if err != nil {
 		return nil, err
 	}

@@ -259,7 +259,7 @@ func (r *placedRecord) readHead() error {
 	}
 	defer f.Close()
 
-	if _, err := stored.Version(f, stored.Placed); errors.Is(err, stored.ErrNewer) {
+	if _, err := disk.MarkedVersion(f, stored.Placed); errors.Is(err, stored.ErrNewer) {
 		r.newer = err
 	}
 	return decodeAll(gob.NewDecoder(f), []any{&r.dir, &r.inode})
@@ -268,7 +268,7 @@ func (r *placedRecord) readHead() error {
 // readFiles returns the results by their relative paths. After an error it returns nil. The files then count as
 // ignored, and are reported as such.
 func (r placedRecord) readFiles() (relative map[string]PlacedFile) {
-	f, _, err := stored.Open(r.file, stored.Placed)
+	f, _, err := disk.OpenMarked(r.file, stored.Placed)
 	if err != nil {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package stored_test
+package disk_test
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
@@ -31,8 +32,8 @@ func TestMarks(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		content, readErr := stored.ReadFile(path, present)
-		f, version, openErr := stored.Open(path, present)
+		content, readErr := disk.ReadMarked(path, present)
+		f, version, openErr := disk.OpenMarked(path, present)
 		f.Close()
 		if c.version > present {
 			if !errors.Is(readErr, stored.ErrNewer) || !errors.Is(openErr, stored.ErrNewer) {
