@@ -482,7 +482,10 @@ func readRun(name, path string) RunInfo {
 		}
 	}
 
-	t, _, eventsErr := readTally(filepath.Join(path, eventsName))
+	t, size, eventsErr := readTally(filepath.Join(path, eventsName))
+	if !held && eventsErr == nil {
+		renewTally(filepath.Join(path, eventsName), t, size)
+	}
 	info.Status = t.Status()
 	info.Ended = info.Status.Outcome != ""
 	info.Header.Run = name

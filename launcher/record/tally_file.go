@@ -59,6 +59,17 @@ func readTally(path string) (Tally, int64, error) {
 	return t, got.completeBytes, err
 }
 
+// renewTally saves the tally of a large events file that has no usable one, such as that of an earlier release. The run
+// must have no launcher. Errors are ignored, because they only make readers slower.
+func renewTally(path string, t Tally, size int64) {
+	if size < 2*tallyInterval {
+		return
+	}
+	if _, offset := loadTally(path); offset == 0 {
+		_, _ = saveTally(path, t, size)
+	}
+}
+
 // loadTally returns the saved tally of the events file at path, and the offset of the first event that it
 // does not cover. If there is no usable tally, it returns an empty one and offset 0.
 func loadTally(path string) (Tally, int64) {
