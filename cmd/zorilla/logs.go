@@ -19,9 +19,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
@@ -150,6 +152,10 @@ func (p logPrinter) printSaved(ctx context.Context, arg string) error {
 	if _, err := os.Stat(p.run.Header.Out); errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("run %s has no output directory: it was removed, or the run never started", p.run.Header.Run)
 	}
+	if !(record.Sweep{Runs: []record.RunInfo{p.run}}).HasOut() {
+		err := usage("", "the output of run %s is gone: %s now has other results", p.run.Run, quoted.Path(p.run.Out))
+		return hint.Errorf(err, "if you have moved its directory, name that in place of the run")
+	}
 	if isSweep(p.run) {
 		return p.printTasks(ctx, arg)
 	}
@@ -242,7 +248,7 @@ func ranksOf(info record.RunInfo, arg string) ([]int, error) {
 
 // copyOutput copies an output file to w. A missing file counts as empty.
 func copyOutput(path string, w io.Writer) error {
-	f, err := os.Open(path)
+	f, err := disk.OpenRegular(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
