@@ -121,6 +121,7 @@ func restore(env *testscript.Env, files []recordedFile) error {
 	root := filepath.Join(env.WorkDir, strings.Repeat("x", padding))
 	base := filepath.Join(env.Getenv("TMPDIR"), disk.BaseName(os.Getuid()))
 	env.Cd = filepath.Join(root, kind, "project")
+	env.Setenv("XDG_STATE_HOME", filepath.Join(root, kind, "state"))
 
 	places := map[string]string{
 		"project": env.Cd,

@@ -67,7 +67,7 @@ kind() {
 		until test -e "$HOME/go"; do sleep 0.2; done
 		echo "$*" >>"$HOME/ends"
 	END
-	me=(env -i --default-signal HOME=/home/me USER=me LANG=C.UTF-8 PATH=/mnt/bin:/usr/bin:/bin "XDG_STATE_HOME=/home/me/state/$kind"
+	me=(env -i --default-signal HOME=/home/me USER=me LANG=C.UTF-8 PATH=/mnt/bin:/usr/bin:/bin "XDG_STATE_HOME=$root/$kind/state"
 		setpriv --reuid me --regid me --clear-groups)
 }
 
@@ -96,9 +96,8 @@ await() {
 	done
 }
 
-# keep adds the state directory to the kind's files.
+# keep completes the files of a kind.
 keep() {
-	cp -a "/home/me/state/$kind" "$root/$kind/state"
 	find "$root/$kind/state" -type s -delete
 	cp /home/me/starts "$root/$kind/starts"
 }
