@@ -48,8 +48,8 @@ earlier run is listed only while it needs your attention.
 CORE-TIME is the core time that was allocated, for all runs of a sweep together. EFFICIENCY is
 the share of it that was used for results, and WASTED that of failed or stopped attempts.
 
-LEFTOVERS counts the resources that may still be at the sites; "zorilla gc" removes them. A run
-that left nothing is forgotten after 30 days.
+LEFTOVERS counts the resources that may still be at the sites; "zorilla gc" removes them. After
+30 days, a run that left nothing may be listed only in its own project.
 
 Below the table, ps lists the sites that need "zorilla attach", queued pilots with the
 scheduler's reason, guests, the newest checkpoints, and the costs of sessions. With --overlay, it
