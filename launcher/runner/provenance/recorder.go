@@ -8,9 +8,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"math"
 	"path/filepath"
 	"slices"
@@ -118,20 +116,13 @@ func (r *Recorder) rerun() error {
 	out := r.cfg.Out
 	run := r.cfg.Job.EarlierRun
 	earlier, err := record.ReadProvenance(out.Root, run)
-	if err != nil { // the earlier run never started, or an older version has run it
+	if err != nil { // the earlier run never started
 		earlier.Command, earlier.Reruns = commandsOf(r.cfg.State, run)
 	}
 	r.all.EarlierRun = run
 	r.all.Reruns = append(earlier.Reruns, r.cfg.Command)
 	r.all.Command = earlier.Command
 
-	report, reportErr := record.ReadReport(filepath.Join(out.Path, "report.json"))
-	if _, err := out.Root.Lstat(record.RecordPath(report.Run, "")); reportErr == nil && errors.Is(err, fs.ErrNotExist) {
-		old := record.Provenance{V: stored.Provenance, Run: report.Run, Started: report.Started, Version: report.Version, Command: report.Command}
-		if err := errors.Join(write(out, old), out.KeepReports(old.Run)); err != nil {
-			return err
-		}
-	}
 	if !r.same {
 		return nil
 	}
