@@ -24,7 +24,7 @@ func Of(state *record.State, run record.RunInfo) (Receipt, error) {
 
 	data, err := run.ReadRecord("receipt.json")
 	if errors.Is(err, fs.ErrNotExist) {
-		err := fmt.Errorf("the record of run %s has no receipt, because the run or its session had not ended", run.Run)
+		err := fmt.Errorf("the record of run %s has no receipt, and your state directory does not know the run or its session", run.Run)
 		return Receipt{}, hint.Errorf(err, "ask the user who started it to run zorilla receipt %s", run.Run)
 	}
 
