@@ -1,6 +1,7 @@
 package provenance
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -64,7 +65,7 @@ func (r *Recorder) changes(ctx context.Context, files []*file, nested []string, 
 		c := git.Comparison{
 			Files:    byTop[top],
 			Covers:   func(name string) bool { return covers(filepath.Join(top, filepath.FromSlash(name))) },
-			IsSecret: secret.Is,
+			IsSecret: r.isSecret,
 		}
 		if top != base {
 			below, _ := disk.RelInside(base, top)
@@ -90,6 +91,13 @@ func (r *Recorder) changes(ctx context.Context, files []*file, nested []string, 
 
 	state.Compared = state.Problem == ""
 	return state, patch
+}
+
+// isSecret reports whether a version of a file must stay out of the patch: a secret, or a list of the sweep that has the
+// login or the query of a URL.
+func (r *Recorder) isSecret(name string, content []byte) bool {
+	isList := slices.ContainsFunc(r.lists, func(list []byte) bool { return bytes.Equal(list, content) })
+	return secret.Is(name, content) || (isList && record.PublicText(string(content)) != string(content))
 }
 
 // byWorkTree groups the files below base by the top of their repository, and then by their path in that.

@@ -9,6 +9,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -42,9 +43,10 @@ type Config struct {
 // A Recorder writes the record of one run. It is safe for concurrent use. The methods of a nil Recorder do nothing.
 type Recorder struct {
 	cfg     Config
-	root    string // the project's directory, or else the command's
-	prefix  string // of the names of the files that this launcher writes
-	same    bool   // the run has the files of an earlier launcher
+	root    string   // the project's directory, or else the command's
+	prefix  string   // of the names of the files that this launcher writes
+	same    bool     // the run has the files of an earlier launcher
+	lists   [][]byte // the contents of the lists and sheets that name the tasks
 	working sync.WaitGroup
 	warned  sync.Once
 	asking  context.Context // for git
@@ -62,6 +64,7 @@ func Begin(ctx context.Context, cfg Config) *Recorder {
 	job := cfg.Job
 	dir, _ := filepath.Abs(job.Dir) // the job was resolved in this directory
 	r := &Recorder{cfg: cfg, asking: ctx, root: project.Real(dir), same: job.Same && !job.Resume}
+	r.lists = slices.Collect(maps.Values(job.Lists))
 	r.hurried = make(chan struct{})
 	r.hurry = sync.OnceFunc(func() { close(r.hurried) })
 	if job.Project != nil {
