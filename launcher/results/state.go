@@ -224,7 +224,7 @@ func (d *Dir) saveState(lines []byte, count int) error {
 	}
 
 	state.Appendable = false
-	err := d.replaceRecord(record.TasksPath, d.mode, func(w io.Writer) error { return d.table.WriteState(w, state.Export) })
+	err := d.replaceRecord(record.TasksPath, 0o666, func(w io.Writer) error { return d.table.WriteState(w, state.Export) })
 	if err == nil {
 		state.Appendable = true
 		state.Lines = needed + 1

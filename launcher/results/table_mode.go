@@ -8,9 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
-// tableMode returns the mode of the files that have the rows of a sweep. The table needs the complete values,
-// for --table, and a task may print its value. Only the user can read them if a value has the login or the
-// query of a URL.
+// tableMode returns the mode of tasks.csv, which needs the complete values for --table. Only the user can read it if a
+// value has the login or the query of a URL.
 func tableMode(s *tasks.Sweep) fs.FileMode {
 	mayBeSecret := func(value string) bool { return record.PublicText(value) != value }
 	for _, p := range s.Params {
