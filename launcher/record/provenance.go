@@ -196,6 +196,21 @@ func ReadProvenance(out *os.Root, run string) (p Provenance, err error) {
 	return p, nil
 }
 
+// IsProvenance reports whether a file has the fields by which [ReadProvenance] recognizes a run.json.
+func IsProvenance(path string) bool {
+	f, err := disk.OpenRegular(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+
+	var p struct {
+		V   int
+		Run string
+	}
+	return json.NewDecoder(io.LimitReader(f, maxRecordSize)).Decode(&p) == nil && p.V != 0 && isRunName(p.Run)
+}
+
 // ListProvenance describes the runs that have written to an output directory, oldest first. The error reports the
 // entries of [RecordsDir] that it has skipped.
 func ListProvenance(out *os.Root) (list []Provenance, err error) {

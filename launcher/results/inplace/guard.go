@@ -60,6 +60,9 @@ func (g *guard) refuses(f *result, named, from string) string {
 	if why := cmp.Or(forbiddenName(filepath.Base(named)), g.path(f.base, f.path)); why != "" {
 		return why
 	}
+	if wouldBeRecord(f.path, from) {
+		return ReasonReserved
+	}
 	if codefile.PlainName(filepath.Base(named)) == "head" && (isLink(f.info) || codefile.IsGitHead(head(from))) {
 		return ReasonVersionControl
 	}
@@ -115,6 +118,19 @@ func (g *guard) isInRecords(dir string) bool {
 func isRecords(dir string) bool {
 	out := filepath.Dir(dir)
 	return sameFile(dir, filepath.Join(out, record.RecordsDir)) && record.HasRecords(out)
+}
+
+// wouldBeRecord reports whether the file at from would make a directory look like the record of a run, if it had the
+// given path.
+func wouldBeRecord(path, from string) bool {
+	if !strings.EqualFold(filepath.Base(path), record.ProvenanceName) {
+		return false
+	}
+	info, err := os.Lstat(from)
+	if err != nil || !strings.EqualFold(filepath.Base(filepath.Dir(filepath.Dir(path))), record.RecordsDir) {
+		return false
+	}
+	return isLink(info) || record.IsProvenance(from)
 }
 
 // entries calls entry with path and with its parent directories below base, and returns the first reason.
