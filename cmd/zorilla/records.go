@@ -105,11 +105,14 @@ func (s *runScope) outputs(arg string) []string {
 			found = append(found, subdirectories(filepath.Join(dir, record.RunsDir))...)
 		}
 	}
-	found = slices.DeleteFunc(found, record.IsOthers)
+	if len(s.own) == 0 { // otherwise the state directory knows the user's directories of --out
+		found = append(found, subdirectories(s.dir)...)
+	}
+	found = slices.DeleteFunc(found, func(dir string) bool { return len(record.RecordedRuns(dir)) == 0 })
 
-	if len(found)+len(s.own) == 0 {
-		found = append(subdirectories(s.dir), record.LastTarget(s.dir)) // such as that of --out results
-		found = slices.DeleteFunc(found, func(dir string) bool { return dir == "" })
+	own := slices.DeleteFunc(slices.Clone(found), record.IsOthers)
+	if len(own)+len(s.own) > 0 {
+		found = own
 	}
 	return slices.Compact(slices.Concat(list, found))
 }
@@ -163,15 +166,9 @@ func (s *runScope) adoptDirectory(out string) (record.RunInfo, error) {
 	runs := s.runsIn(out)
 	newest := runs[len(runs)-1]
 
-	dir := newest.Dir
-	if saved, err := workload.ReadRequest(newest); dir == "" && err == nil && !saved.Untrusted && !saved.HasOtherDir() {
-		dir = saved.Spec.Dir
-	}
+	dir := s.startOf(newest)
 	isHere := disk.IsInside(s.top, project.Real(dir)) && disk.IsInside(project.Real(dir), s.dir)
-	switch {
-	case !isDirectory(dir):
-		dir = s.dir
-	case !isHere:
+	if !isHere {
 		newest.Dir = dir
 		return newest, s.elsewhereError(newest)
 	}
@@ -184,4 +181,21 @@ func (s *runScope) adoptDirectory(out string) (record.RunInfo, error) {
 	}
 	s.own = append(slices.DeleteFunc(s.own, isAdopted), runs...)
 	return readable(runs[len(runs)-1])
+}
+
+// startOf returns the directory in which a run can continue. If its own is gone or is another user's, that is the
+// directory with the same place in the current project.
+func (s *runScope) startOf(r record.RunInfo) string {
+	if saved, err := workload.ReadRequest(r); r.Dir == "" && err == nil && !saved.Untrusted && !saved.HasOtherDir() {
+		r.Dir = saved.Spec.Dir
+	}
+	isUsable := !record.IsOthers(r.Dir) || disk.IsInside(r.Dir, r.Out) || disk.IsInside(s.top, project.Real(r.Dir))
+	if isDirectory(r.Dir) && isUsable {
+		return r.Dir
+	}
+
+	if below, isKnown := r.PlaceInProject(); isKnown {
+		return filepath.Join(s.top, below)
+	}
+	return s.dir
 }

@@ -138,7 +138,13 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
+	if info.Archived && isSweep(info) && !c.Bool("dry-run") {
+		if err := checkWritable(info); err != nil {
+			return err
+		}
+	}
 	if r.Untrusted {
+		scope.keepOwnSandbox(&r, info)
 		if err := checkForeign(c, &r, info); err != nil {
 			return err
 		}

@@ -78,11 +78,19 @@ func missingFlags(c *cli.Context, omitted []workload.Omission, optional bool) (m
 		case "input", "with", "jvm-opt", "bind", "return":
 			isGiven = !slices.Contains(lacking, o.Flag)
 		}
+		if isPlaceholder(o.Value) && slices.Contains(c.StringSlice(o.Flag), o.Value) { // the user has pasted the hint
+			isGiven = false
+		}
 		if !isGiven && o.Optional == optional {
 			missing = append(missing, o)
 		}
 	}
 	return missing
+}
+
+// isPlaceholder reports whether the value of an omission lacks a part.
+func isPlaceholder(value string) bool {
+	return strings.HasSuffix(value, "=VALUE") || strings.Contains(value, "=...") || strings.Contains(value, "?...")
 }
 
 // flagWords returns the flags as the user would type them. The command comes last.
@@ -111,8 +119,12 @@ func takeCommand(c *cli.Context, r *workload.Request, omitted []workload.Omissio
 	}
 
 	typed := c.Args().Tail()
+	const advice = "replace each ..., and nothing else, in: %s"
+	if slices.Equal(typed, r.Spec.Command) {
+		return hint.Errorf(usage("", "the command still lacks its values"), advice, exactText(r.Spec.Command))
+	}
 	if !slices.Equal(record.PublicCommand(typed), record.PublicCommand(r.Spec.Command)) {
-		return hint.Errorf(usage("", "the command differs from that of the record"), "replace only each ... in: %s", exactText(r.Spec.Command))
+		return hint.Errorf(usage("", "the command differs from that of the record"), advice, exactText(r.Spec.Command))
 	}
 	r.Spec.Command = typed
 	return nil

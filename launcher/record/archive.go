@@ -33,18 +33,26 @@ func RecordedRuns(out string) (names []string) {
 	return names
 }
 
-// IsOutput reports whether a directory has the record of a run. Many programs write a directory [RecordsDir].
+// IsOutput reports whether a directory has the record of a run.
 func IsOutput(dir string) bool {
 	return slices.ContainsFunc(RecordedRuns(dir), func(run string) bool { return hasProvenance(dir, run) })
 }
 
+// hasProvenance reports whether a directory has the run.json of a run. Other programs also write runs/NAME/run.json.
 func hasProvenance(out, run string) bool {
-	_, err := os.Lstat(filepath.Join(out, RecordPath(run, ProvenanceName)))
-	return err == nil
+	root, err := OpenOutRoot(out)
+	if err != nil {
+		return false
+	}
+	defer root.Close()
+
+	_, err = ReadProvenance(root, run)
+	isUnreadable := !errors.Is(err, fs.ErrNotExist) && hasOurIgnore(out) // the run then reports the error
+	return err == nil || isUnreadable
 }
 
-// IsOthers reports whether an output directory belongs to another user.
-func IsOthers(out string) bool { return otherOwner(out) != "" }
+// IsOthers reports whether a directory belongs to another user.
+func IsOthers(dir string) bool { return otherOwner(dir) != "" }
 
 // WithOutputs returns a State that also has the runs of the given output directories, as far as the state directory does
 // not know them. If several directories have a run, the first counts. The paths must be absolute.
@@ -103,6 +111,9 @@ func (s *State) readArchived(name string) RunInfo {
 
 	status, statusErr := r.readStatus()
 	r.Dir = ProjectOf(r.Out, p.Dir, status.Out)
+	if status.Run == "" && (hasSweep(r.Out) || migrate.HasTasks(r.Out)) { // the record has no events
+		status.Sweep = new(TasksStatus)
+	}
 	r.Status = status
 	r.Status.Out = r.Out
 	r.Ended = status.Outcome != ""
@@ -144,19 +155,42 @@ func isLocked(out string) bool {
 }
 
 // ProjectOf returns the directory that has the same place relative to out as startedIn has to recordedOut. It returns ""
-// if the results were stored outside that directory, or have been moved without it.
+// if there is none, for example because the results have been moved without their project.
 func ProjectOf(out, startedIn, recordedOut string) string {
 	if dir, run := SplitOut(out); run != "" {
 		return dir
 	}
 
 	// The run may come from another operating system.
-	slashed := func(path string) string { return strings.ReplaceAll(path, `\`, "/") }
-	rel, isInside := strings.CutPrefix(slashed(recordedOut), slashed(startedIn)+"/")
-	if !isInside || !strings.HasSuffix(slashed(out), "/"+rel) {
+	split := func(path string) []string { return strings.Split(strings.ReplaceAll(path, `\`, "/"), "/") }
+	toDir := split(startedIn)
+	toOut := split(recordedOut)
+	for min(len(toDir), len(toOut)) > 0 && toDir[0] == toOut[0] {
+		toDir = toDir[1:]
+		toOut = toOut[1:]
+	}
+
+	common, isSamePlace := strings.CutSuffix(filepath.ToSlash(out), "/"+strings.Join(toOut, "/"))
+	dir := filepath.Join(filepath.FromSlash(common+"/"), filepath.Join(toDir...))
+	if _, err := os.Stat(dir); err != nil || !isSamePlace {
 		return ""
 	}
-	return filepath.Clean(out[:len(out)-len(rel)])
+	return dir
+}
+
+// PlaceInProject returns the path of the run's directory below the top of its project, if the record has it.
+func (r RunInfo) PlaceInProject() (below string, isKnown bool) {
+	root, err := OpenOutRoot(r.Out)
+	if err != nil {
+		return "", false
+	}
+	defer root.Close()
+
+	p, err := ReadProvenance(root, r.Run)
+	if err != nil || p.Inputs == nil {
+		return "", false
+	}
+	return disk.RelInside(p.Inputs.Root, p.Dir)
 }
 
 // readStatus returns the status of an archived run.

@@ -187,7 +187,7 @@ const (
 
 // hasOurIgnore reports whether the .gitignore of a directory has exactly the content that CreateOut writes.
 func hasOurIgnore(dir string) bool {
-	text, err := os.ReadFile(filepath.Join(dir, ignoreName))
+	text, err := disk.ReadSmall(disk.FS{Dir: disk.Paths{}}, filepath.Join(dir, ignoreName))
 	return err == nil && string(text) == ignoreAll
 }
 

@@ -20,7 +20,7 @@ const (
 const recordedName = "recorded"
 
 // MarkRecorded lets [State.Prune] forget the run while its results exist. That requires that their record has the whole
-// request, and that commands find it without the state directory.
+// request, that commands find it without the state directory, and that no result waits to be put in place.
 func (d *Dir) MarkRecorded() error {
 	return os.WriteFile(filepath.Join(d.Path, recordedName), nil, 0o600)
 }

@@ -32,6 +32,9 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 		} else if placeErr != nil {
 			j.events.Emit(record.ErrorWarning("", placeErr))
 		}
+		if placeErr == nil && j.origin.recordSuffices {
+			_ = j.record.MarkRecorded() // without the mark, the run is only kept for longer
+		}
 	}
 
 	if s := j.siteOut; s != nil {

@@ -28,6 +28,8 @@ type origin struct {
 	copying      sync.WaitGroup
 	stopGit      func()
 	timers       timing.Clock
+
+	recordSuffices bool // see [workload.Job.RecordRequest]
 }
 
 // newOrigin begins the record of a job that has been opened. Git then runs in the background while the session starts.
@@ -65,7 +67,7 @@ func newOrigin(ctx context.Context, j *jobRun) *origin {
 			Open:    open,
 			Emit:    j.events.Emit,
 		})
-		j.completeRecord()
+		o.recordSuffices = j.completeRecord()
 	}
 	if j.opts.Resolved != nil || job.Same {
 		return o
@@ -80,16 +82,17 @@ func newOrigin(ctx context.Context, j *jobRun) *origin {
 	return o
 }
 
-// completeRecord adds the request and the events to the record in the output directory. The run continues after an
-// error, because the state directory has both, and then keeps them.
-func (j *jobRun) completeRecord() {
+// completeRecord adds the request and the events to the record in the output directory, and reports whether that
+// suffices for a rerun. The run continues after an error, because the state directory has both, and then keeps them.
+func (j *jobRun) completeRecord() (suffices bool) {
 	err := j.record.Journal.CopyTo(j.out, j.name)
 	if err == nil {
-		err = j.job.RecordRequest(j.record, j.out)
+		suffices, err = j.job.RecordRequest(j.record, j.out)
 	}
 	if err != nil && !j.out.Removed() {
 		j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot record the run in its output directory: %w", err)))
 	}
+	return suffices
 }
 
 // gitGrace is how long git may delay the end of a job. The record then says that git has not answered.

@@ -65,23 +65,20 @@ func (j *Job) SaveRequest(stateDir, run, out string) error {
 	return j.savedRequest(run, out).Save(stateDir)
 }
 
-// RecordRequest writes the request of the job to the record in its output directory.
-func (j *Job) RecordRequest(run *record.Dir, out *record.Out) error {
+// RecordRequest writes the request of the job to the record in its output directory. It reports whether a rerun can do
+// without the request in the state directory; see [record.Dir.MarkRecorded].
+func (j *Job) RecordRequest(run *record.Dir, out *record.Out) (suffices bool, err error) {
 	public, hadSecrets := j.savedRequest(run.Name, out.Path).public()
 	data, err := public.encode()
 	if err != nil {
-		return err
+		return false, err
 	}
 	if err := run.SealRequest(out, bytes.TrimSpace(data)); err != nil {
-		return err
+		return false, err
 	}
 
 	_, defaultName := record.SplitOut(out.Path)
-	needsState := hadSecrets || j.HasOnEnd || defaultName == ""
-	if needsState {
-		return nil
-	}
-	return run.MarkRecorded()
+	return defaultName != "" && !hadSecrets && !j.HasOnEnd, nil
 }
 
 // savedRequest returns the request of the job as it is saved.
