@@ -101,7 +101,7 @@ func TestManual(t *testing.T) {
 			}
 			continue
 		}
-		for _, f := range c.Flags {
+		for _, f := range c.VisibleFlags() {
 			if name := "--" + f.Names()[0]; !strings.Contains(plain, name) && !slices.Contains(f.Names(), "help") {
 				t.Errorf("the page lacks %s %s", c.Name, name)
 			}
