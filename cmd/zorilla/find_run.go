@@ -90,7 +90,7 @@ func runsUsing(dir string, all []record.RunInfo) []record.RunInfo {
 	if !slices.ContainsFunc(runs, mayHaveResults) {
 		return nil
 	}
-	return runs
+	return slices.DeleteFunc(runs, func(r record.RunInfo) bool { return r.HasWritten() && !mayHaveResults(r) })
 }
 
 // mayHaveResults reports whether the output directory of a run may still be its own. The user may have moved the

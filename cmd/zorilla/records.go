@@ -148,6 +148,7 @@ func (s *runScope) runsIn(out string) (runs []record.RunInfo) {
 		}
 		runs = append(runs, r)
 	}
+	record.SortRuns(runs)
 	return runs
 }
 

@@ -90,6 +90,7 @@ func runsOfDir(dir string, all []record.RunInfo) (runs []record.RunInfo) {
 			runs = append(runs, r)
 		}
 	}
+	record.SortRuns(runs)
 	return runs
 }
 

@@ -105,7 +105,7 @@ func (s *State) readArchived(name string) RunInfo {
 	r.Command = p.Command
 	if n := len(p.Reruns); n > 0 {
 		r.Command = p.Reruns[n-1]
-		r.First = &FirstRun{Run: firstRunIn(root, p), Command: ShortCommand(p.Command)}
+		r.First = &FirstRun{Run: firstRunIn(root, p), Command: ShortCommand(p.Command), Reruns: n}
 	}
 	r.Command = ShortCommand(r.Command)
 

@@ -235,7 +235,9 @@ func ListProvenance(out *os.Root) (list []Provenance, err error) {
 		err = cmp.Or(err, readErr)
 	}
 
-	slices.SortStableFunc(list, func(a, b Provenance) int { return a.Started.Compare(b.Started) })
+	slices.SortStableFunc(list, func(a, b Provenance) int {
+		return cmp.Or(cmp.Compare(len(a.Reruns), len(b.Reruns)), a.Started.Compare(b.Started)) // clocks may be wrong
+	})
 	return list, err
 }
 

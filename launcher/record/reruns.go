@@ -1,7 +1,6 @@
 package record
 
 import (
-	"cmp"
 	"slices"
 )
 
@@ -9,6 +8,9 @@ import (
 type FirstRun struct {
 	Run     string   `json:"run"`
 	Command []string `json:"command,omitempty"`
+
+	// Reruns is the number of reruns from that run up to this one. It is 0 if an earlier release has made the rerun.
+	Reruns int `json:"reruns,omitempty"`
 }
 
 // Original returns the run that began this run's sweep. That is the run itself, unless it is a rerun.
@@ -46,7 +48,15 @@ func (s *State) FirstRunOf(earlier, out string) *FirstRun {
 	if err != nil {
 		return nil
 	}
-	return new(run.Original())
+
+	first := run.Original()
+	if root, err := OpenOutRoot(out); err == nil {
+		defer root.Close()
+		p, _ := ReadProvenance(root, earlier) // a run that never started has none
+		first.Reruns = max(first.Reruns, len(p.Reruns))
+	}
+	first.Reruns++
+	return &first
 }
 
 // A Sweep holds the runs that have written to one output directory. Any other run is a Sweep of its own.
@@ -77,16 +87,20 @@ func (s Sweep) CoreTime() CoreTime {
 }
 
 // Sweeps groups runs, which must be sorted oldest first. The sweeps are sorted by their newest runs. A sweep that was
-// continued in a copy of its project is another sweep.
+// continued in a copy of its project is another sweep. So are the runs whose results a restored backup has replaced.
 func Sweeps(runs []RunInfo) []Sweep {
+	isUndone := undoneRuns(runs)
 	var all []*Sweep
 	byFirst := make(map[string][]*Sweep)
 	for _, r := range slices.Backward(runs) {
 		first := r.Original().Run
 		later := byFirst[first]
-		i := slices.IndexFunc(later, func(s *Sweep) bool { return s.Runs[0].Out == r.Out })
-		if i < 0 && len(later) > 0 && !HasRun(r.Out, r.Run) { // the results have moved since
-			i = 0
+		i := slices.IndexFunc(later, func(s *Sweep) bool {
+			return s.Runs[0].Out == r.Out && isUndone[s.Runs[0].Run] == isUndone[r.Run]
+		})
+		mayHaveMoved := i < 0 && len(later) > 0 && !isUndone[r.Run]
+		if mayHaveMoved && !HasRun(r.Out, r.Run) {
+			i = movedTo(later, r)
 		}
 		if i < 0 {
 			i = len(later)
@@ -112,6 +126,37 @@ func Sweeps(runs []RunInfo) []Sweep {
 	return list
 }
 
+// HasWritten reports whether a run has ended after it had started, and so has left a record in its output directory.
+func (r RunInfo) HasWritten() bool { return r.Ended && !r.Status.NotStarted }
+
+// undoneRuns returns the names of the reruns that their output directory has lost, although it has an earlier run of
+// their sweep. The runs must be sorted oldest first.
+func undoneRuns(runs []RunInfo) map[string]bool {
+	isUndone := make(map[string]bool)
+	earlier := make(map[sweepKey][]RunInfo)
+	isPresent := func(r RunInfo) bool { return HasRun(r.Out, r.Run) }
+	for _, r := range runs {
+		key := r.sweepKey()
+		isMissing := r.First != nil && r.HasWritten() && !isPresent(r)
+		if isMissing {
+			isUndone[r.Run] = slices.ContainsFunc(earlier[key], isPresent)
+		} else {
+			earlier[key] = append(earlier[key], r)
+		}
+	}
+	return isUndone
+}
+
+// movedTo returns the index of the sweep to which the results of r have moved, or -1. The first of the runs of each
+// sweep is its newest.
+func movedTo(later []*Sweep, r RunInfo) int {
+	if i := slices.IndexFunc(later, func(s *Sweep) bool { return HasRun(s.Runs[0].Out, r.Run) }); i >= 0 {
+		return i
+	}
+	// Without a record, nothing shows that r belongs elsewhere.
+	return slices.IndexFunc(later, func(s *Sweep) bool { return !r.HasWritten() || !IsOutput(s.Runs[0].Out) })
+}
+
 // An Entry is one line in a list of runs. For a sweep, it is the newest run.
 type Entry struct {
 	RunInfo
@@ -134,13 +179,8 @@ func Entries(runs []RunInfo) []Entry {
 		}
 		list = append(list, newest)
 	}
-	slices.SortStableFunc(list, func(a, b Entry) int { return CompareRuns(a.RunInfo, b.RunInfo) })
+	slices.SortStableFunc(list, func(a, b Entry) int { return compareStarts(a.RunInfo, b.RunInfo) })
 	return list
-}
-
-// CompareRuns orders runs by their start.
-func CompareRuns(a, b RunInfo) int {
-	return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Run, b.Run))
 }
 
 // HasOut reports whether the sweep's output directory exists, and has not been replaced by that of another run.

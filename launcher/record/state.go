@@ -1,7 +1,6 @@
 package record
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -453,13 +452,6 @@ func (s *State) Runs() ([]RunInfo, error) {
 	}
 	SortRuns(runs)
 	return runs, nil
-}
-
-// SortRuns sorts runs oldest first.
-func SortRuns(runs []RunInfo) {
-	slices.SortStableFunc(runs, func(a, b RunInfo) int {
-		return cmp.Or(a.Header.Time.Compare(b.Header.Time), strings.Compare(a.Header.Run, b.Header.Run))
-	})
 }
 
 func readRun(name, path string) RunInfo {

@@ -193,7 +193,7 @@ func (l *List) Runs(ctx context.Context) ([]Summary, error) {
 	for s := range maps.Values(sources) {
 		runs = append(runs, s.info)
 	}
-	slices.SortFunc(runs, record.CompareRuns)
+	record.SortRuns(runs)
 
 	list := []Summary{}
 	for _, entry := range record.Entries(runs) {

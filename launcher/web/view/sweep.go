@@ -36,7 +36,7 @@ func (f *sweepFinder) find(ctx context.Context) (record.Sweep, *source, error) {
 			delete(f.seen, name)
 		}
 	}
-	slices.SortFunc(runs, record.CompareRuns)
+	record.SortRuns(runs)
 
 	isNamed := func(r record.RunInfo) bool { return r.Run == f.named.info.Run }
 	sweeps := record.Sweeps(runs)
