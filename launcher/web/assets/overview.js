@@ -22,15 +22,16 @@ function overviewView(_, o) {
 
 function outcomeNotices(o) {
   const failures = o.failed > 0 && h("a", { href: link("tasks", { state: "failed" }) }, "See the failures");
+  const end = (version) => (version ? ` with zorilla ${version}.` : ".");
   const next = o.can_attach
-    ? ["The job may continue at its sites. To take it over, run ", h("code", `zorilla attach ${o.run}`), "."]
+    ? ["The job may continue at its sites. To take it over, run ", h("code", `zorilla attach ${o.run}`), end(o.needs_version)]
     : ["To clean up its sites, run ", h("code", `zorilla gc ${o.run}`), "."];
   return [
     o.failures && notice(o.state === "interrupted" ? "warn" : "bad", o.failures.map(message), failures),
     o.state === "dead" && notice("bad", h("strong", "The launcher was killed. "), (o.can_attach || o.leftovers > 0) && next),
     o.state !== "dead" && o.leftovers > 0 && notice("warn", `${plural(o.leftovers, "resource")} may remain at the sites. `, next),
-    o.unsettled?.map(({ run, can_attach }) => notice("warn", `The earlier run ${run} may have left ${can_attach ? "results" : "resources"} at the sites. Run `,
-      h("code", `zorilla ${can_attach ? "attach" : "gc"} ${run}`), ".")),
+    o.unsettled?.map(({ run, can_attach, needs_version }) => notice("warn", `The earlier run ${run} may have left ${can_attach ? "results" : "resources"} at the sites. Run `,
+      h("code", `zorilla ${can_attach ? "attach" : "gc"} ${run}`), end(needs_version))),
     o.readiness && (o.state === "running" || o.can_attach) && notice("busy", h("strong", "Going offline: "), withFlags(o.readiness), "."),
     o.advice?.filter((a) => a.wasteful).map((a) => notice("warn", h("strong", "Resources: "), withFlags(a.text), ". ", h("a", { href: link("efficiency") }, "Details"))),
   ];

@@ -26,6 +26,9 @@ type Overview struct {
 	OutGone    bool    `json:"out_gone,omitempty"`    // the output directory was removed, or has the results of another run
 	MaxCost    float64 `json:"max_usd,omitempty"`     // for this run alone
 
+	// NeedsVersion is the version of zorilla that can attach to the run, if this one cannot.
+	NeedsVersion string `json:"needs_version,omitempty"`
+
 	// Unsettled lists the earlier runs of the sweep that may have left results or resources at the sites.
 	Unsettled []Unsettled `json:"unsettled,omitempty"`
 
@@ -54,6 +57,13 @@ type Overview struct {
 type Unsettled struct {
 	Run       string `json:"run"`
 	CanAttach bool   `json:"can_attach"`
+
+	NeedsVersion string `json:"needs_version,omitempty"` // see [record.RunInfo.NeededVersion]
+}
+
+// canAttach reports whether zorilla attach, of any version, has something to do for a run.
+func canAttach(r record.RunInfo) bool {
+	return (!r.Running && record.Resumable(r)) || r.NeededVersion() != ""
 }
 
 // A Site is the state of one site.
@@ -76,7 +86,6 @@ type Pilot struct {
 // Overview returns the progress of the run. It lists at most limit sites and limit warnings.
 func (r *Run) Overview(limit int) Overview {
 	status := r.info.Status
-	resumable := !r.info.Running && record.Resumable(r.info)
 	o := Overview{
 		Summary:   summaryOf(r.info, r.sweep),
 		Seconds:   round(r.now),
@@ -88,7 +97,7 @@ func (r *Run) Overview(limit int) Overview {
 		MaxCost:   r.started.MaxCost,
 		OutGone:   !r.hasOut && r.info.Out != "" && !status.Discarded(),
 		CanCancel: r.live() && r.info.Name == "",
-		CanAttach: resumable || r.info.NeededVersion() != "",
+		CanAttach: canAttach(r.info),
 		Sites:     r.sites(limit),
 		MoreSites: max(0, len(status.Sites)-limit),
 		Steps:     status.Steps,
@@ -97,15 +106,16 @@ func (r *Run) Overview(limit int) Overview {
 		Problems:  r.problems(),
 	}
 
+	o.NeedsVersion = r.info.NeededVersion()
 	if r.hasOut {
 		o.Out = r.info.Out
 	}
 	for _, earlier := range r.sweep.Runs {
-		canAttach := record.Resumable(earlier)
-		hasRemains := canAttach || len(earlier.Leftovers) > 0
+		hasResults := canAttach(earlier)
+		hasRemains := hasResults || len(earlier.Leftovers) > 0
 		isEarlier := earlier.Run != o.Run && !earlier.Running
 		if hasRemains && isEarlier && len(o.Unsettled) < limit {
-			o.Unsettled = append(o.Unsettled, Unsettled{earlier.Run, canAttach})
+			o.Unsettled = append(o.Unsettled, Unsettled{earlier.Run, hasResults, earlier.NeededVersion()})
 		}
 	}
 	if files := r.history.files; files != nil {
@@ -135,7 +145,7 @@ func (r *Run) Overview(limit int) Overview {
 		o.Remaining = 0
 	}
 
-	finished := o.Sweep && !r.info.Running && !resumable
+	finished := o.Sweep && !r.info.Running && !o.CanAttach
 	o.CanRerun = finished && !o.OutGone
 
 	if !r.complete {

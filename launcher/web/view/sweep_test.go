@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -114,4 +115,17 @@ func TestTasksSkippedByIdleRerun(t *testing.T) {
 
 	o := run.Overview(1)
 	check(t, "total, done, failed", []int{o.Total, o.Done, o.Failed}, []int{1, 1, 0})
+}
+
+func TestEarlierRunThatNeedsAnotherVersion(t *testing.T) {
+	state := newState(t)
+	header := record.Header{Time: time.Now(), Out: t.TempDir(), Version: "v9.0.0", Build: "99"}
+	first := viewtest.NewRunFrom(t, state, header, record.RunStarted{}, array(2))
+	if err := os.WriteFile(filepath.Join(first.Path, record.SavedPrefix+"keys"), []byte(`{"v": 99}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	first.Kill()
+
+	o := open(t, state, rerunOf(t, state, first, first.Out).Name).Overview(10)
+	check(t, "unsettled", o.Unsettled, []view.Unsettled{{Run: first.Name, CanAttach: true, NeedsVersion: "v9.0.0"}})
 }
