@@ -64,7 +64,7 @@ func delegateGC(ctx context.Context, c *cli.Context, kept map[string][]string, s
 		var report gcJSON
 		decodeErr := json.Unmarshal(output.Bytes(), &report)
 		if decodeErr != nil && ctx.Err() == nil {
-			report = failedGC(kept[program], keptFailed(program, cmp.Or(err, decodeErr)))
+			report = failedGC(kept[program], keptFailed(program, kept[program], cmp.Or(err, decodeErr)))
 		}
 		reports = append(reports, report)
 	}

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -18,13 +20,14 @@ func attachWithKept(c *cli.Context, run record.RunInfo) error {
 			args = append(args, "--"+name)
 		}
 	}
-	return replaceProcess(run.KeptProgram(), append(args, run.Header.Run))
+	return replaceProcess(run.KeptProgram(), append(args, run.Run), run.Run)
 }
 
-// keptFailed returns the error for a kept program that could not be executed.
-func keptFailed(program string, err error) error {
-	err = fmt.Errorf("execute the version of zorilla that has started the run: %w", err)
-	return hint.Errorf(err, "copy %s to a directory that allows programs, and repeat the command with that copy", format.Shown(program))
+// keptFailed returns the error for a kept program that could not be executed for the given runs.
+func keptFailed(program string, runs []string, err error) error {
+	err = fmt.Errorf("cannot execute the version of zorilla that has started %s %s: %w", format.Plural(len(runs), "run"), strings.Join(runs, ", "), err)
+	return hint.Errorf(err, "copy the directory %s to a place that allows programs, and repeat the command with the %s in that copy",
+		format.Shown(filepath.Dir(program)), filepath.Base(program))
 }
 
 // neededVersionText returns the message and hint for a run whose results only another version can get. It returns ""
@@ -39,9 +42,11 @@ func neededVersionText(run record.RunInfo) string {
 	if jobs := record.WaitingJobs(run); len(jobs) > 0 {
 		name = jobs[0]
 	}
-	return hint.Add(
-		fmt.Sprintf("its sites may have results, which only the version that has started it can download: zorilla %s", needed),
-		fmt.Sprintf("install zorilla %s in another directory, and run zorilla attach %s with that program", needed, name))
+	text := "its sites may have results, which only the version that has started it can download: zorilla " + needed
+	if path := run.KeptProgramPath(); path != "" && strings.HasPrefix(needed, "devel") { // no release has that build
+		text += ", whose copy is missing from " + format.Shown(path)
+	}
+	return hint.Add(text, fmt.Sprintf("install zorilla %s in another directory, and run zorilla attach %s with that program", needed, name))
 }
 
 // checkNeededVersion returns a usage error with the [neededVersionText] of a run, if it has one.

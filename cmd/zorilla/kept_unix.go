@@ -9,6 +9,6 @@ import (
 
 // replaceProcess executes program in this process, which keeps its terminal and its signals. It returns only after an
 // error.
-func replaceProcess(program string, args []string) error {
-	return keptFailed(program, syscall.Exec(program, args, os.Environ()))
+func replaceProcess(program string, args []string, run string) error {
+	return keptFailed(program, []string{run}, syscall.Exec(program, args, os.Environ()))
 }

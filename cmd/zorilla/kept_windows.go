@@ -9,7 +9,7 @@ import (
 )
 
 // replaceProcess runs program with the console of this process, and returns its exit status as an error.
-func replaceProcess(program string, args []string) error {
+func replaceProcess(program string, args []string, run string) error {
 	// The console sends its signals to both processes.
 	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGTERM)
 
@@ -19,7 +19,7 @@ func replaceProcess(program string, args []string) error {
 		return statusOf(exit.ExitCode())
 	}
 	if err != nil {
-		return keptFailed(program, err)
+		return keptFailed(program, []string{run}, err)
 	}
 	return nil
 }

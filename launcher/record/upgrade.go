@@ -122,6 +122,16 @@ func (r RunInfo) KeptProgram() string {
 	return programsOf(owner.Path).Find(owner.Build, owner.Run)
 }
 
+// KeptProgramPath returns the place of [RunInfo.KeptProgram], whether or not it exists. It returns "" if the run's
+// release has kept no copy.
+func (r RunInfo) KeptProgramPath() string {
+	owner := r.owner()
+	if owner.Build == "" {
+		return ""
+	}
+	return programsOf(owner.Path).Command(owner.Build)
+}
+
 // NeededVersion returns the version that must be installed to get the results of a run that has no launcher. It returns
 // "" if the run waits for nothing, or this program can get them, with or without [RunInfo.KeptProgram].
 func (r RunInfo) NeededVersion() string {

@@ -77,7 +77,7 @@ func (s Store) keep(ctx context.Context, run string, companions []string, hurrie
 	if err != nil {
 		return err
 	}
-	command := s.command(build)
+	command := s.Command(build)
 
 	// Open all files now, because an upgrade may replace them during the delay.
 	self, err := openSelf()
@@ -141,7 +141,7 @@ func (s Store) claim(build, run, installed string) error {
 	}
 	defer filelock.Release(lock)
 
-	command := s.command(build)
+	command := s.Command(build)
 	dir := filepath.Dir(command)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

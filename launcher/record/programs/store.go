@@ -43,7 +43,8 @@ func fileName(program string) string {
 	return program
 }
 
-func (s Store) command(build string) string {
+// Command returns the path of the copy of a build, which may not exist.
+func (s Store) Command(build string) string {
 	return filepath.Join(string(s), build, fileName("zorilla"))
 }
 
@@ -69,7 +70,7 @@ func (s Store) Find(build, run string) string {
 		return ""
 	}
 
-	path := s.command(build)
+	path := s.Command(build)
 	if !hasBuild(path, build) || isSelf(path) {
 		return ""
 	}

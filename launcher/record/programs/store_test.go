@@ -52,7 +52,7 @@ func TestConcurrentRunsShareCopy(t *testing.T) {
 func TestOverwrittenProgramIsNotUsed(t *testing.T) {
 	s, build := newStore(t)
 	keep(t, s, "a")
-	if err := os.WriteFile(s.command(build), []byte("another program"), 0o700); err != nil {
+	if err := os.WriteFile(s.Command(build), []byte("another program"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if path := s.Find(build, "a"); path != "" {
