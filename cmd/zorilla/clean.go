@@ -369,7 +369,7 @@ func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *termina
 		s := summarizeOutput(o, sweeps)
 		allocated, efficiency, wasted := coreTimeCells(s.coreTime)
 		table.Row(terminal.ShortPath(o.Path), cmp.Or(givenName(o, runs), s.name, "-"), bytesize.Format(sizes[o.Path]),
-			terminal.Since(o.Modified, time.Now()), s.state, allocated, efficiency, wasted, cmp.Or(commandText(s.command), "-"))
+			terminal.Since(o.Modified, time.Now()), s.state, allocated, efficiency, wasted, cmp.Or(commandText(s.command, s.commandNote), "-"))
 	}
 	table.DropToFit("WASTED", "EFFICIENCY", "CORE-TIME")
 	err := table.Flush()
@@ -386,6 +386,7 @@ func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *termina
 type outputSummary struct {
 	name, state string
 	command     []string
+	commandNote string
 	coreTime    record.CoreTime
 }
 
@@ -395,7 +396,7 @@ func summarizeOutput(o record.Output, sweeps []record.Sweep) outputSummary {
 		newest := s.Newest()
 		hasSameName := filepath.Base(newest.Out) == filepath.Base(o.Path) // the project may have moved
 		if hasSameName && (sameDir(newest.Out, o.Path) || record.HasRun(o.Path, newest.Run)) {
-			return outputSummary{newest.RunName, newest.StateText(), newest.PresentCommand(), s.CoreTime()}
+			return outputSummary{newest.RunName, newest.StateText(), newest.PresentCommand(), newest.CommandNote(), s.CoreTime()}
 		}
 	}
 
@@ -403,10 +404,11 @@ func summarizeOutput(o record.Output, sweeps []record.Sweep) outputSummary {
 	if r == nil {
 		return outputSummary{state: "unknown", coreTime: record.CoreTime{Partial: true}}
 	}
-	summary := outputSummary{r.Name, record.OutcomeText(r.Outcome, false), r.Command, r.CoreTime}
+	summary := outputSummary{r.Name, record.OutcomeText(r.Outcome, false), r.Command, "", r.CoreTime}
 	summary.coreTime.Partial = r.CoreTime.Allocated == 0 || (r.Sweep != nil && r.Sweep.EarlierRun != "")
 	if r.Sweep != nil && r.Sweep.Command != nil {
 		summary.command = r.Sweep.Command
+		summary.commandNote = record.UnnamedNote(r.Sweep.UnnamedTasks)
 	}
 	return summary
 }

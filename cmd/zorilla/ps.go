@@ -142,6 +142,10 @@ type psRun struct {
 
 	EarlierRuns []string `json:"earlier_runs,omitempty"` // the other runs of the sweep, oldest first
 
+	UnnamedTasks int    `json:"unnamed_tasks,omitempty"` // number of kept results that Command does not name
+	OldCommand   bool   `json:"old_command,omitempty"`   // Command lacks the flags of the reruns
+	commandNote  string // see [record.Header.CommandNote]
+
 	CoreTime record.CoreTime `json:"core_time,omitzero"` // of all runs of a sweep; omitted for a session
 }
 
@@ -187,6 +191,9 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 		Dir:       r.Dir,
 	}
 	p.needsVersion = neededVersionText(r)
+	p.UnnamedTasks = r.UnnamedTasks
+	p.OldCommand = r.MayHaveOldCommand()
+	p.commandNote = r.CommandNote()
 
 	for _, earlier := range entry.Earlier {
 		p.EarlierRuns = append(p.EarlierRuns, earlier.Run)
@@ -270,7 +277,7 @@ func printRuns(stdout *os.File, list []psRun) error {
 		anyNamed = anyNamed || p.RunName != ""
 		allocated, efficiency, wasted := coreTimeCells(p.CoreTime)
 		t.Row(p.Run, cmp.Or(p.RunName, "-"), p.StateText, p.Started.Local().Format(layout), done,
-			fmt.Sprint(p.Running), fmt.Sprint(p.Leftovers), allocated, efficiency, wasted, dir, commandText(p.Command))
+			fmt.Sprint(p.Running), fmt.Sprint(p.Leftovers), allocated, efficiency, wasted, dir, commandText(p.Command, p.commandNote))
 	}
 
 	if !anyNamed {
@@ -409,7 +416,10 @@ func coreTimeCells(c record.CoreTime) (allocated, efficiency, wasted string) {
 	return allocated + mark, percent(c.Efficiency()), percent(c.Failed / c.Allocated)
 }
 
-// commandText returns a command line for a table.
-func commandText(command []string) string {
-	return terminal.CutTo(shellquote.JoinReadable(command), 60)
+// commandText returns a command line for a table, followed by its [record.Header.CommandNote].
+func commandText(command []string, note string) string {
+	if note != "" {
+		note = " " + note
+	}
+	return terminal.CutTo(shellquote.JoinReadable(command), 60) + note
 }

@@ -194,7 +194,7 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if r.Machines.New { // --new overrides the session that the earlier run selected with --session
 		r.Machines.Session = ""
 	}
-	noteRerunFlags(c, &r)
+	noteRerunFlags(c, &r, info)
 
 	if r.Untrusted {
 		showForeign(r, recordedCommand, info.Run, stderr)

@@ -9,11 +9,13 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // noteRerunFlags makes the rerun of a sweep report the flags of earlier reruns that still apply, and saves its own
 // flags for the next one. It also sets the sweep's present command. The flags of c must have been applied to r.
-func noteRerunFlags(c *cli.Context, r *workload.Request) {
+// Latest is the run that r continues.
+func noteRerunFlags(c *cli.Context, r *workload.Request, latest record.RunInfo) {
 	if r.Spec.Earlier == nil {
 		return
 	}
@@ -37,6 +39,10 @@ func noteRerunFlags(c *cli.Context, r *workload.Request) {
 	r.Spec.Earlier.Inherited = shellquote.JoinReadable(slices.Concat(inherited...))
 	r.Spec.RerunFlags = slices.Concat(inherited, given)
 	r.Spec.Earlier.SweepCommand = runCommandOf(*r)
+	r.Spec.Earlier.UnnamedTasks = latest.UnnamedTasks
+
+	hasName := r.Spec.Name == latest.RunName && !latest.NameFromScript
+	r.Spec.Earlier.Renames = c.IsSet("name") && !hasName
 }
 
 // runCommandOf returns the command line of "zorilla run" that makes a request, without secrets. It omits the flags
@@ -44,6 +50,9 @@ func noteRerunFlags(c *cli.Context, r *workload.Request) {
 func runCommandOf(r workload.Request) []string {
 	if r.Spec.Jobs == workload.None { // only a rerun accepts -j 0
 		r.Spec.Jobs = 0
+	}
+	if rel, isInside := disk.RelInside(r.Spec.Dir, r.Spec.Out); isInside && !strings.Contains(rel, ":") { // not SITE:PATH
+		r.Spec.Out = rel
 	}
 	flags := jobFlags(&r).without(onEndFlag).arguments()
 	if len(r.Spec.Command) > 0 && strings.HasPrefix(r.Spec.Command[0], "-") {

@@ -93,7 +93,16 @@ func TestCoreTimeOfSweep(t *testing.T) {
 
 	copied := t.TempDir()
 	run("first", copied, record.SweepStarted{})
-	inCopy := run("incopy", copied, keepsOne, 5)
+	inCopy := run("incopy22", copied, keepsOne, 5)
+	if err := os.WriteFile(filepath.Join(copied, record.RecordPath("incopy22", record.ProvenanceName)), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	deleted := func(r record.RunInfo) record.RunInfo {
+		r.Out = filepath.Join(out, "deleted")
+		r.Ended = true
+		return r
+	}
 
 	for name, tt := range map[string]struct {
 		runs []record.RunInfo
@@ -103,6 +112,10 @@ func TestCoreTimeOfSweep(t *testing.T) {
 		"continued in a copy":      {[]record.RunInfo{first, rerun, inCopy}, record.CoreTime{Allocated: 200, Results: 12, Replaced: 18}},
 		"the first run is missing": {[]record.RunInfo{rerun}, record.CoreTime{Allocated: 100, Results: 10, Partial: true}},
 		"a run has no events":      {[]record.RunInfo{{Header: first.Header}}, record.CoreTime{Partial: true}},
+		"the original of a copy was deleted": {
+			[]record.RunInfo{deleted(first), deleted(rerun), inCopy},
+			record.CoreTime{Allocated: 200, Results: 12, Replaced: 18},
+		},
 		"only the report of the first run is left": {
 			[]record.RunInfo{run("first", out, record.SweepStarted{Done: 2}), rerun},
 			record.CoreTime{Allocated: 100, Results: 10, Partial: true},

@@ -89,7 +89,8 @@ type SweepReport struct {
 	EarlierRun  string        `json:"earlier_run,omitempty"` // name of the earlier run whose remaining tasks this run executed
 	Undelivered []Undelivered `json:"undelivered,omitempty"` // results that remain on hosts
 
-	Command []string `json:"command,omitempty"` // for a rerun; see [Labels].SweepCommand
+	Command      []string `json:"command,omitempty"`       // for a rerun; see [Labels].SweepCommand
+	UnnamedTasks int      `json:"unnamed_tasks,omitempty"` // see [Labels].UnnamedTasks
 }
 
 // WorkerReport describes the newest attempt of one rank.

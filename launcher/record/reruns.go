@@ -1,6 +1,7 @@
 package record
 
 import (
+	"fmt"
 	"slices"
 )
 
@@ -25,17 +26,42 @@ func (h Header) Original() FirstRun {
 type Labels struct {
 	// SweepCommand is set in a rerun. It is the command line of "zorilla run" for the sweep as this run has made it.
 	SweepCommand []string `json:"sweep_command,omitempty"`
+	// UnnamedTasks is the number of earlier tasks whose results the sweep keeps, although that command does not name them.
+	UnnamedTasks int `json:"unnamed_tasks,omitempty"`
 	// NameFromScript is set if a job script has chosen the run's name, and not the user.
 	NameFromScript bool `json:"name_from_script,omitempty"`
 }
 
-// PresentCommand returns the command line that starts the run's job anew. For a rerun, it has the flags and the values
-// of the reruns. If a rerun has not recorded those, it is the command line of the first run.
+// PresentCommand returns the command line that describes the run's job. For a rerun, it has the flags of all reruns and
+// the newest values, which may not name all tasks. If a rerun has not recorded those, it is the command line of the first
+// run. See [Header.CommandNote] for both cases.
 func (h Header) PresentCommand() []string {
 	if h.SweepCommand != nil {
 		return h.SweepCommand
 	}
 	return h.Original().Command
+}
+
+// MayHaveOldCommand reports whether the run is a rerun that has not recorded the command of its sweep.
+func (h Header) MayHaveOldCommand() bool { return h.SweepCommand == nil && h.Original().Run != h.Run }
+
+// CommandNote returns the text that follows [Header.PresentCommand] if that does not describe the whole sweep.
+func (h Header) CommandNote() string {
+	if h.MayHaveOldCommand() {
+		return "?"
+	}
+	return UnnamedNote(h.UnnamedTasks)
+}
+
+// UnnamedNote returns the [Header.CommandNote] for a value of [Labels].UnnamedTasks.
+func UnnamedNote(tasks int) string {
+	switch {
+	case tasks <= 0:
+		return ""
+	case tasks == 1:
+		return "(and 1 earlier task)"
+	}
+	return fmt.Sprintf("(and %d earlier tasks)", tasks)
 }
 
 // FirstRunOf returns [Header.First] for a run that continues an earlier one in the output directory out. It returns nil

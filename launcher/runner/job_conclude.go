@@ -195,6 +195,7 @@ func (j *jobRun) report(last record.Event, undelivered []record.Undelivered, lef
 	if report.Sweep != nil {
 		report.Sweep.Undelivered = undelivered
 		report.Sweep.Command = j.job.SweepCommand
+		report.Sweep.UnnamedTasks = j.job.UnnamedTasks
 	}
 	if j.opts.Notes != nil {
 		report.Notes = j.opts.Notes()

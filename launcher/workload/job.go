@@ -181,6 +181,10 @@ type Job struct {
 
 	// SweepCommand is set in a rerun. It is the command line of "zorilla run" for the sweep as it is now, without secrets.
 	SweepCommand []string
+	// UnnamedTasks is [record.Labels].UnnamedTasks.
+	UnnamedTasks int
+	// Renames is set if the user has given a rerun another name than its sweep has.
+	Renames bool
 	// NameFromScript is set if a job script has chosen RunName, and not the user.
 	NameFromScript bool
 
@@ -192,7 +196,7 @@ type Job struct {
 
 // Labels returns what lists of runs need to know about the job.
 func (j *Job) Labels() record.Labels {
-	return record.Labels{SweepCommand: j.SweepCommand, NameFromScript: j.NameFromScript}
+	return record.Labels{SweepCommand: j.SweepCommand, UnnamedTasks: j.UnnamedTasks, NameFromScript: j.NameFromScript}
 }
 
 // Needs returns the description of the job from which the size of its pilots is chosen.

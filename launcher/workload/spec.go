@@ -196,6 +196,10 @@ type Earlier struct {
 	Inherited string `json:"inherited,omitempty"`
 	// SweepCommand is [Job].SweepCommand.
 	SweepCommand []string `json:"sweep_command,omitempty"`
+	// UnnamedTasks is [Job].UnnamedTasks of that run.
+	UnnamedTasks int `json:"unnamed_tasks,omitempty"`
+	// Renames is [Job].Renames.
+	Renames bool `json:"renames,omitempty"`
 	// Same gives the tasks the files that the earlier run had, not the current ones. It adds no tasks.
 	Same bool `json:"same,omitempty"`
 	// InCopy is [Job].InCopy.

@@ -117,6 +117,8 @@ func (j *Job) continueSweep(spec *FullSpec) {
 	}
 	j.Conflicts = earlier.Conflicts
 	j.SweepCommand = earlier.SweepCommand
+	j.UnnamedTasks = earlier.UnnamedTasks
+	j.Renames = earlier.Renames
 	j.Sweep = &sweep
 	j.Lists = earlier.Lists
 	j.Withdrawn = earlier.Withdrawn

@@ -151,6 +151,13 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 		return r.dryRun(p.findings)
 	}
 	job.Remarks = slices.Concat(job.Remarks, r.remarks)
+	if !job.Same { // which does not read the flags again
+		job.UnnamedTasks = r.countUnnamed()
+	}
+	if err := r.checkName(); err != nil {
+		p.rows.Close()
+		return err
+	}
 
 	hasChanges := len(r.rows)+len(r.marks)+len(r.accepted) > 0 || hasUnplaced(job)
 	if r.remaining() == 0 && !hasChanges && p.rows.WasClosed() { // leave the output directory untouched

@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -77,6 +78,26 @@ func (r *review) skipUnnamed() {
 	if len(skipped) > 0 {
 		r.remarks = append(r.remarks, fmt.Sprintf("skipping the unfinished %s, which the sweep no longer names", describeTasks(r.job.Sweep, skipped)))
 	}
+}
+
+// countUnnamed returns the number of tasks that the flags no longer name, but that still count for the sweep.
+func (r *review) countUnnamed() (n int) {
+	for _, index := range r.job.Unnamed {
+		if r.stateOf(index) != tasks.Skipped {
+			n++
+		}
+	}
+	return n
+}
+
+// checkName returns an error if a rerun has a new name, but no work. Such a rerun has no record that could keep the name.
+func (r *review) checkName() error {
+	hasWork := r.remaining() > 0 || r.job.Withdraws() || hasUnplaced(r.job)
+	if !r.job.Renames || hasWork {
+		return nil
+	}
+	err := errors.New("--name cannot rename a sweep that has no task to run")
+	return hint.Errorf(err, "remove --name, or add --all; to protect the results from zorilla clean, copy them out of %s", record.RunsDir)
 }
 
 // reportKept names the finished tasks that the flags no longer name, and that the review does not repeat.

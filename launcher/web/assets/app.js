@@ -290,7 +290,7 @@ function runHeader(o) {
   ];
   return h("div.run-head",
     h("div.run-title", h("h1", o.name ? `Session ${o.name}` : `Run ${o.run_name ?? o.run}`), stateBadge(o), h("div.actions", !snapshot && actions(o))),
-    h("div.command", o.command),
+    h("div.command", o.command, o.command_note && h("span.muted", ` ${o.command_note}`)),
     h("ul.facts", facts.filter(Boolean).map((fact) => h("li", fact))));
 }
 

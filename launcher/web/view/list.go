@@ -26,26 +26,27 @@ const (
 
 // A Summary is one line in the list of runs.
 type Summary struct {
-	Run       string          `json:"run"`
-	RunName   string          `json:"run_name,omitempty"` // the value of --name
-	Name      string          `json:"name,omitempty"`     // name of the session, if the run is a session
-	Session   string          `json:"session,omitempty"`  // the run of the session that this job runs in
-	App       string          `json:"app"`                // name of the job or its program
-	Command   string          `json:"command"`            // see [record.Header.PresentCommand]
-	State     record.RunState `json:"state"`
-	StateText string          `json:"state_text"` // the state as zorilla ps shows it
-	Started   time.Time       `json:"started"`
-	Ended     time.Time       `json:"ended,omitzero"`
-	Sweep     bool            `json:"sweep"` // the counts are of tasks, and otherwise of workers
-	Total     int             `json:"total"`
-	Done      int             `json:"done"`
-	Failed    int             `json:"failed"`
-	Stopped   int             `json:"stopped,omitempty"` // tasks that were running when the sweep was stopped
-	Running   int             `json:"running"`
-	Remaining float64         `json:"remaining_s,omitempty"` // estimated remaining time
-	Cost      float64         `json:"usd,omitempty"`         // of all runs of a sweep
-	CoreHours float64         `json:"core_hours,omitempty"`  // of all runs of a sweep, in batch queues
-	Leftovers int             `json:"leftovers,omitempty"`   // resources that may remain at the sites after the run
+	Run         string          `json:"run"`
+	RunName     string          `json:"run_name,omitempty"`     // the value of --name
+	Name        string          `json:"name,omitempty"`         // name of the session, if the run is a session
+	Session     string          `json:"session,omitempty"`      // the run of the session that this job runs in
+	App         string          `json:"app"`                    // name of the job or its program
+	Command     string          `json:"command"`                // see [record.Header.PresentCommand]
+	CommandNote string          `json:"command_note,omitempty"` // see [record.Header.CommandNote]
+	State       record.RunState `json:"state"`
+	StateText   string          `json:"state_text"` // the state as zorilla ps shows it
+	Started     time.Time       `json:"started"`
+	Ended       time.Time       `json:"ended,omitzero"`
+	Sweep       bool            `json:"sweep"` // the counts are of tasks, and otherwise of workers
+	Total       int             `json:"total"`
+	Done        int             `json:"done"`
+	Failed      int             `json:"failed"`
+	Stopped     int             `json:"stopped,omitempty"` // tasks that were running when the sweep was stopped
+	Running     int             `json:"running"`
+	Remaining   float64         `json:"remaining_s,omitempty"` // estimated remaining time
+	Cost        float64         `json:"usd,omitempty"`         // of all runs of a sweep
+	CoreHours   float64         `json:"core_hours,omitempty"`  // of all runs of a sweep, in batch queues
+	Leftovers   int             `json:"leftovers,omitempty"`   // resources that may remain at the sites after the run
 
 	// These fields cover all runs of a sweep. A session has no core time.
 	Runs       int             `json:"runs"`
@@ -103,19 +104,20 @@ func (s *source) refresh(ctx context.Context) error {
 func summaryOf(info record.RunInfo, all record.Sweep) Summary {
 	status := info.Status
 	line := Summary{
-		Run:       info.Header.Run,
-		RunName:   info.RunName,
-		Name:      info.Name,
-		Session:   info.Session,
-		App:       format.Shortened(status.App, maxText),
-		Command:   format.Shortened(cmp.Or(shellquote.JoinReadable(info.PresentCommand()), status.App), maxMessage),
-		State:     record.RunDead,
-		StateText: info.StateText(),
-		Started:   info.Time,
-		Ended:     status.Ended,
-		Total:     status.Workers,
-		Done:      status.Done,
-		Failed:    status.Failed,
+		Run:         info.Header.Run,
+		RunName:     info.RunName,
+		Name:        info.Name,
+		Session:     info.Session,
+		App:         format.Shortened(status.App, maxText),
+		Command:     format.Shortened(cmp.Or(shellquote.JoinReadable(info.PresentCommand()), status.App), maxMessage),
+		CommandNote: info.CommandNote(),
+		State:       record.RunDead,
+		StateText:   info.StateText(),
+		Started:     info.Time,
+		Ended:       status.Ended,
+		Total:       status.Workers,
+		Done:        status.Done,
+		Failed:      status.Failed,
 	}
 
 	if sweep := status.Sweep; sweep != nil {
