@@ -94,9 +94,6 @@ func TestCoreTimeOfSweep(t *testing.T) {
 	copied := t.TempDir()
 	run("first", copied, record.SweepStarted{})
 	inCopy := run("incopy22", copied, keepsOne, 5)
-	if err := os.WriteFile(filepath.Join(copied, record.RecordPath("incopy22", record.ProvenanceName)), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
 
 	deleted := func(r record.RunInfo) record.RunInfo {
 		r.Out = filepath.Join(out, "deleted")

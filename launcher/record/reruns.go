@@ -180,7 +180,7 @@ func movedTo(later []*Sweep, r RunInfo) int {
 		return i
 	}
 	// Without a record, nothing shows that r belongs elsewhere.
-	return slices.IndexFunc(later, func(s *Sweep) bool { return !r.HasWritten() || !IsOutput(s.Runs[0].Out) })
+	return slices.IndexFunc(later, func(s *Sweep) bool { return !r.HasWritten() || RecordedRuns(s.Runs[0].Out) == nil })
 }
 
 // An Entry is one line in a list of runs. For a sweep, it is the newest run.
