@@ -326,7 +326,7 @@ func (h *history) addNotes() {
 
 // tableEdits has filters that change tasks.csv as a user or a spreadsheet program might.
 var tableEdits = []string{
-	"grep -v ,s1,",
+	"sed /,s1,/d",
 	"sed s/,done,/,failed,/",
 	"tr , ';'",
 	"sort -r",
@@ -372,7 +372,7 @@ func (h *history) moveProject() {
 	h.project = to
 }
 
-// forgetRuns removes what the state directory forgets with time.
+// forgetRuns removes the runs from the state directory, as their age would.
 func (h *history) forgetRuns() { h.shell("rm -rf " + h.account + "/zorilla/runs") }
 
 func (h *history) deleteState() {
