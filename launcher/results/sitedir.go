@@ -347,7 +347,8 @@ func onlySiteRecords(name string) staging.Part {
 	}
 
 	isDigests := strings.HasSuffix(file, record.DigestsName) // the files of a take-over have a prefix
-	isCopied := file == record.ProvenanceName || file == record.TaskInputsName || record.IsReport(file) || isDigests
+	isProvenance := file == record.ProvenanceName || file == record.TaskInputsName || isDigests
+	isCopied := isProvenance || record.IsReport(file)
 	if isInRun && !isCopied {
 		return staging.None
 	}

@@ -236,7 +236,8 @@ func (r *resolver) refuseMissing(reads []command.UnsetRead, script *jobscript.Sc
 	hasDirectives := script != nil && !script.Implied
 	for _, read := range reads {
 		isOnlyOfScheduler := batchjob.IsProvided(read.Name) && !isCommonName(read.Name) // a host may set a common name
-		isNeeded := read.Use == command.Computed && !read.Conditional && !hasDirectives && isOnlyOfScheduler
+		isAlwaysComputed := read.Use == command.Computed && !read.Conditional
+		isNeeded := isAlwaysComputed && !hasDirectives && isOnlyOfScheduler
 		if !read.MayBeAssigned && (isNeeded || read.Use == command.InPath) {
 			return hint.Errorf(fmt.Errorf("%s, which this job does not get", r.describeRead(read)),
 				"%sset it with --env %[2]s=VALUE, or give it a default, as in ${%[2]s:-VALUE}", r.flagAdvice(read.Name), read.Name)

@@ -2,7 +2,7 @@
 //
 // A JSON file or line has its version in the field "v". A file in another encoding ends with the line that
 // [Mark] adds. Data without a version is older than the first version, and package migrate in launcher/record
-// knows what it lacks.
+// converts or refuses it.
 //
 // A reader refuses data of a newer version with [Check]. It must not treat that data as missing, because its
 // caller would then replace it, or act without it. Only a cache may be ignored.

@@ -150,7 +150,8 @@ func (h *inPlaceHistory) findOriginals(out string) {
 		hasBackup := isRegular(backupFile)
 
 		isUnexplained := hasBackup && (first.isOnly || first.shared == nil)
-		mayBeInput := placed.WasUsers || h.Edits[at] != nil || first.shared[names[at]] || isUnexplained
+		wasUsers := placed.WasUsers || h.Edits[at] != nil
+		mayBeInput := wasUsers || first.shared[names[at]] || isUnexplained
 		if !mayBeInput || placed.Edited || !isRegular(file) {
 			continue
 		}
