@@ -2,6 +2,8 @@ package record
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -20,6 +22,10 @@ type coreMeter struct {
 	DoneSeconds   float64              // their run time
 	Results, Lost float64              // core-seconds of those tasks, and of all other attempts
 	TaskEnds      map[string]time.Time // when a task last ended, by [hostKey]
+
+	// Stops has, by [hostKey], the core-seconds of the task that each stopped worker may have been running. The report of
+	// a task's end may follow that of its worker, and then removes an entry.
+	Stops map[string][]float64
 }
 
 // siteCores holds the core-seconds of the pilots and workers that have ended at a site.
@@ -60,6 +66,7 @@ func (m *coreMeter) add(e Event, isSweep bool) {
 		m.Pilots = make(map[string]*coreSpan)
 		m.Workers = make(map[int]*coreSpan)
 		m.TaskEnds = make(map[string]time.Time)
+		m.Stops = make(map[string][]float64)
 	}
 	if e.Time.After(m.Last) {
 		m.Last = e.Time
@@ -83,7 +90,11 @@ func (m *coreMeter) add(e Event, isSweep bool) {
 		m.worker(e.Time, d, isSweep)
 	case TasksEnded:
 		m.tasks(d.Site, d.Tasks)
-		m.TaskEnds[hostKey(d.Site, d.Host)] = e.Time
+		host := hostKey(d.Site, d.Host)
+		m.TaskEnds[host] = e.Time
+		if stops := m.Stops[host]; len(stops) > 0 {
+			m.Stops[host] = stops[:max(0, len(stops)-len(d.Tasks))]
+		}
 	case TasksRequeued:
 		m.tasks(d.Site, d.Attempts)
 		m.takeBack(d.Done)
@@ -109,9 +120,16 @@ func (m *coreMeter) worker(at time.Time, d WorkerChanged, isSweep bool) {
 	case isCurrent && d.State.Ended():
 		// After a sleep, the launcher learns late that a worker has ended. Its host's measurement is still right.
 		used := cmp.Or(w.Cores*bounded(d.Seconds), w.until(at))
-		if isSweep && d.State == WorkerLost && !w.Ended {
-			// No event reports the task that it was running. That began no later than the host's last task ended.
-			m.Lost += min(used, w.Cores*max(0, at.Sub(m.TaskEnds[hostKey(w.Site, w.Host)]).Seconds()))
+
+		// No event may report the task that it was running. That began no later than the host's last task ended.
+		host := hostKey(w.Site, w.Host)
+		ofTask := min(used, w.Cores*max(0, at.Sub(m.TaskEnds[host]).Seconds()))
+		switch {
+		case !isSweep || w.Ended: // it has no tasks, or has been counted
+		case d.State == WorkerLost:
+			m.Lost += ofTask
+		case d.State == WorkerStopped:
+			m.Stops[host] = append(m.Stops[host], ofTask)
 		}
 		m.endWorker(w, used)
 	case isNewer && w != nil:
@@ -126,6 +144,17 @@ func (m *coreMeter) worker(at time.Time, d WorkerChanged, isSweep bool) {
 		m.Workers[d.Rank] = &coreSpan{Site: d.Site, Host: d.Host, Cores: cores, Attempt: d.Attempt, From: at}
 		m.site(d.Site).Each = cores
 	}
+}
+
+// killed estimates the core-seconds of the tasks that an interruption has killed, given the number of tasks without an
+// outcome. Any further stopped workers were idle.
+func (m *coreMeter) killed(unended int) (used float64) {
+	stops := slices.Concat(slices.Collect(maps.Values(m.Stops))...)
+	slices.Sort(stops)
+	for _, ofTask := range stops[:min(len(stops), max(0, unended))] {
+		used += ofTask
+	}
+	return used
 }
 
 // endWorker ends an attempt, unless it has ended before.
@@ -225,6 +254,9 @@ func (t *Tally) coreTime(now time.Time) (c CoreTime) {
 	if t.Tasks != nil {
 		c.Results = m.Results
 		c.Failed = m.Lost
+		if t.End != nil && t.End.Outcome == OutcomeInterrupted {
+			c.Failed += m.killed(t.Tasks.Sweep.Tasks - t.Tasks.Sweep.Done - t.Tasks.Ended)
+		}
 		c.settle()
 		return c
 	}

@@ -63,6 +63,21 @@ func TestCoreTimeOfRun(t *testing.T) {
 	wantCoreTime(t, "at the end", s.StatusAt(second(59)).CoreTime, record.CoreTime{Allocated: 80, Results: 20, Failed: 2 * (3 + 2 + 4 + 5)})
 }
 
+func TestKilledTasksAreWasted(t *testing.T) {
+	stop := func(count int, late ...record.TaskEnded) record.CoreTime {
+		s := startSweep(record.SweepStarted{Tasks: count})
+		s.at(4, tasksOfSweep(record.TaskEnded{Seconds: 4}))
+		s.at(10, workerOfSweep(0, record.WorkerStopped), workerOfSweep(1, record.WorkerStopped), tasksOfSweep(late...))
+		s.at(10, record.RunEnded{Outcome: record.OutcomeInterrupted})
+		return s.Status().CoreTime
+	}
+	wantCoreTime(t, "with two busy workers", stop(9), record.CoreTime{Allocated: 40, Results: 8, Failed: 24})
+	wantCoreTime(t, "with one idle worker", stop(2), record.CoreTime{Allocated: 40, Results: 8, Failed: 12})
+
+	stopped := record.TaskEnded{Seconds: 5, Exit: 143, Code: wire.ReasonJobEnded}
+	wantCoreTime(t, "if the tasks are reported", stop(9, stopped, stopped), record.CoreTime{Allocated: 40, Results: 8, Failed: 20})
+}
+
 func TestFreeCoresOfHostAreNotAllocated(t *testing.T) {
 	var s story
 	worker := workerOfSweep(0, record.WorkerRunning)
