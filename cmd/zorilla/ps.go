@@ -76,11 +76,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 				return err
 			}
 
-			state, err := openStateForDisplay(c)
-			if err != nil {
-				return err
-			}
-			runs, err := state.Runs()
+			state, runs, err := runsForDisplay(c)
 			if err != nil {
 				return err
 			}

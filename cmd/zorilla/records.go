@@ -45,17 +45,42 @@ func openStateForDisplay(c *cli.Context) (*record.State, error) {
 	if err != nil {
 		return nil, err
 	}
+	return state.WithMoved(scope.moved(c.Args().First())), nil
+}
 
-	recordedOut := make(map[string]string)
+// runsForDisplay returns the state of [openStateForDisplay] and all its runs, oldest first. It reads each run only once.
+func runsForDisplay(c *cli.Context) (*record.State, []record.RunInfo, error) {
+	state, scope, err := openRecords(c)
+	if state == nil {
+		return nil, nil, err
+	}
+	if err != nil { // the recorded paths need no current directory
+		runs, err := state.Runs()
+		return state, runs, err
+	}
+
+	state = state.WithMoved(scope.moved(""))
+	var runs []record.RunInfo
 	for _, r := range scope.all {
+		runs = append(runs, state.WithPresentPaths(r))
+	}
+	record.SortRuns(runs)
+	return state, runs, nil
+}
+
+// moved returns the runs whose results have moved here, and those of the directory that arg names, with their present
+// paths.
+func (s *runScope) moved(arg string) []record.RunInfo {
+	recordedOut := make(map[string]string)
+	for _, r := range s.all {
 		recordedOut[r.Run] = r.Out
 	}
 	hasStayed := func(r record.RunInfo) bool {
 		out := recordedOut[r.Run]
 		return out == r.Out || record.HasRun(out, r.Run)
 	}
-	moved := slices.DeleteFunc(slices.Concat(scope.above, scope.own), hasStayed)
-	return state.WithMoved(append(moved, scope.runsIn(outputNamed(c.Args().First()))...)), nil
+	moved := slices.DeleteFunc(slices.Concat(s.above, s.own), hasStayed)
+	return append(moved, s.runsIn(outputNamed(arg))...)
 }
 
 // outputNamed returns the absolute path of the output directory that an argument names by its path, or by its name in

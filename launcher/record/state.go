@@ -60,8 +60,8 @@ func (s *State) WithMoved(runs []RunInfo) *State {
 	return &State{dir: s.dir, moved: moved, archived: s.archived}
 }
 
-// withPresentPaths applies [State.WithMoved] to a run.
-func (s *State) withPresentPaths(r RunInfo) RunInfo {
+// WithPresentPaths applies [State.WithMoved] to a run.
+func (s *State) WithPresentPaths(r RunInfo) RunInfo {
 	if present, ok := s.moved[r.Run]; ok {
 		r.Dir = present.Dir
 		r.Out = present.Out
@@ -411,7 +411,7 @@ func (s *State) read(name string) RunInfo {
 	if s.archived[name] != "" {
 		return s.readArchived(name)
 	}
-	return s.withPresentPaths(readRun(name, filepath.Join(s.dir, name)))
+	return s.WithPresentPaths(readRun(name, filepath.Join(s.dir, name)))
 }
 
 // Names returns the names of all runs. It reads none of their files.
