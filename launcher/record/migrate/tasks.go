@@ -397,7 +397,8 @@ func (t *table) checkOrder(out string) error {
 		row := t.rows[t.numbers[o.Index]]
 		text := bytes.TrimRight(o.Stdout, "\r\n \t")
 		line := text[bytes.LastIndexByte(text, '\n')+1:]
-		isStoredAsIs := len(line) > 0 && len(line) <= maxResult && utf8.Valid(line) && !bytes.ContainsFunc(line, unicode.IsControl)
+		fits := len(line) > 0 && len(line) <= maxResult
+		isStoredAsIs := fits && utf8.Valid(line) && !bytes.ContainsFunc(line, unicode.IsControl)
 		differs[o.Index] = isStoredAsIs && row.State == "done" && row.Result != string(line)
 	}
 	if slices.Contains(differs, true) {

@@ -227,7 +227,8 @@ func (p *putter) notePending(h *project.SweepHistory) {
 	}
 	h.Pending.Held = make(map[string]bool)
 	for _, f := range p.found {
-		if f.isFile() && (f.hidden || (f.edited && !f.equal)) {
+		differsFromEdit := f.edited && !f.equal
+		if f.isFile() && (f.hidden || differsFromEdit) {
 			h.Pending.Held[f.path] = true
 		}
 	}

@@ -69,7 +69,8 @@ func openSource(state *record.State, name string) (*source, error) {
 
 func (s *source) read(name string) error {
 	info, err := s.state.Run(name)
-	if err == nil && info.Running && !info.Elsewhere() && s.launcher == nil {
+	runsHere := info.Running && !info.Elsewhere()
+	if err == nil && runsHere && s.launcher == nil {
 		s.launcher, err = control.OpenRun(s.state, name)
 	}
 	if err != nil {
