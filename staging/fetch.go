@@ -20,6 +20,9 @@ type Request struct {
 	Job     wire.JobID
 	Set     Name
 	Holders []wire.NodeID // nodes that should have the file set; the nearest comes first, and the node that built the set last
+	// Successor, if not nil, returns the node that has taken over from the holders, or zero. It is called when a stream
+	// has failed, and must not block. The download then continues from that node, if it has the files.
+	Successor func() wire.NodeID
 	// Inline are blobs of the set that have arrived in a message, and so need not be downloaded; see [Set.Blobs].
 	Inline [][]byte
 	// Only, if not nil, selects the files and links to download, by their paths. A selected link also selects its

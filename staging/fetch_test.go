@@ -169,6 +169,32 @@ func TestFetchNeedsPermission(t *testing.T) {
 	}
 }
 
+// The holder is gone. Its successor refuses the first request.
+func TestFetchFromSuccessor(t *testing.T) {
+	set, _ := sample(t)
+	var asked atomic.Bool
+	next := &peer{t: t, lookup: func(wire.JobID) (staging.Source, error) {
+		if !asked.Swap(true) {
+			return nil, staging.ErrNotHeld
+		}
+		return set, nil
+	}}
+	successor := wire.NodeID{2}
+
+	r := request(next, set.Name())
+	r.Timeout = time.Minute
+	r.Successor = func() wire.NodeID { return successor }
+	r.Open = func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
+		if id != successor {
+			return nil, io.ErrClosedPipe
+		}
+		return next.open(ctx, id)
+	}
+	if err := openStore(t, 0).Fetch(t.Context(), r); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestFetchSkipsUnresponsiveHolder(t *testing.T) {
 	set, _ := sample(t)
 	healthy := serving(t, set)

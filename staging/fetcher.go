@@ -285,7 +285,30 @@ func (f *fetcher) work(ctx context.Context, b *batch, i int) error {
 		} else {
 			f.r.Log.Info("download from holder failed", "holder", h.id, "fails", h.failures, "error", err)
 		}
+		f.addSuccessor()
 		f.mu.Unlock()
+	}
+}
+
+// addSuccessor adds the node of [Request.Successor] to the holders. The caller holds f.mu.
+func (f *fetcher) addSuccessor() {
+	if f.r.Successor == nil {
+		return
+	}
+	id := f.r.Successor()
+	if id.IsZero() {
+		return
+	}
+
+	i := slices.IndexFunc(f.holders, func(h *holder) bool { return h.id == id })
+	if i < 0 {
+		f.holders = slices.Insert(f.holders, 0, &holder{id: id})
+		return
+	}
+
+	// A successor refuses a node that has not yet reported to it, so it is asked again. See TestFetchFromSuccessor.
+	for _, it := range f.pending {
+		delete(it.lacking, f.holders[i])
 	}
 }
 

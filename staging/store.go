@@ -36,7 +36,7 @@ func (s *Store) fetchShared(ctx context.Context, r Request, opts FetchOptions, r
 	if err == nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.fetched[callKey{r.Job, r.Set}] = Request{Job: r.Job, Set: r.Set, Holders: r.Holders, Open: r.Open, Log: r.Log}
+		s.fetched[callKey{r.Job, r.Set}] = Request{Job: r.Job, Set: r.Set, Holders: r.Holders, Successor: r.Successor, Open: r.Open, Log: r.Log}
 	}
 	return err
 }

@@ -220,6 +220,11 @@ func New(cfg Config) (*Executor, error) {
 		},
 	}
 
+	x.files.source = func(job wire.JobID) wire.NodeID {
+		current, _ := x.primaryOf(job)
+		return current.Source
+	}
+
 	x.finder.Question = func(ctx context.Context, java string) (context.Context, func()) {
 		return x.Question(ctx, wire.LimitJavaWait, java+" -version")
 	}

@@ -23,7 +23,8 @@ type fileSets struct {
 	dir     string // the prefix of the directory of each [jobInputs]
 	library *staging.Library
 	open    func(ctx context.Context, holder wire.NodeID) (staging.Stream, error)
-	timeout time.Duration // see [staging.Request]
+	source  func(wire.JobID) wire.NodeID // returns the Source of a job's latest [core.PrimaryChange], or zero
+	timeout time.Duration                // see [staging.Request]
 	site    string
 	join    func(context.Context, swarm.Config) *swarm.Member
 	log     *slog.Logger
@@ -55,6 +56,20 @@ func (s *fileSets) expect(ctx context.Context, f core.Fetch) (fetch func() error
 
 // An opener opens a stream for downloading files from the node holder.
 type opener = func(ctx context.Context, holder wire.NodeID) (staging.Stream, error)
+
+// errNewPrimary ends the download of a file set that the job's previous primary has built on request.
+var errNewPrimary = errors.New("another node has taken over the job")
+
+// openUnless returns an opener that fails the download with errNewPrimary once replaced returns true. A stream that
+// still works is not interrupted.
+func (s *fileSets) openUnless(replaced func() bool) opener {
+	return func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
+		if replaced() {
+			return nil, staging.Fatal(errNewPrimary)
+		}
+		return s.open(ctx, holder)
+	}
+}
 
 // expectOver is like expect, but opens its streams with open.
 func (s *fileSets) expectOver(ctx context.Context, f core.Fetch, open opener) (fetch func() error) {
@@ -89,6 +104,10 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 
 	set := staging.Name{Root: f.Root, Times: f.Times}
 	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Timeout: s.timeout, Log: s.log}
+
+	// Without this, the workers would wait for a killed launcher until the timeout. See TestAttachDuringDownload.
+	request.Successor = func() wire.NodeID { return s.source(f.Job) }
+
 	opts := staging.FetchOptions{Large: f.Swarm, Size: f.Size}
 	if f.Swarm > 0 && len(f.From) > 0 {
 		// The pilot also serves the files to other pilots, until the job is dropped.

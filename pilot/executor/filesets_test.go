@@ -43,6 +43,7 @@ func TestRefetchAfterDrop(t *testing.T) {
 	answer := make(chan struct{})
 	library := new(staging.Library)
 	s := &fileSets{store: store, library: library, log: slog.New(slog.DiscardHandler),
+		source: func(wire.JobID) wire.NodeID { return wire.NodeID{} },
 		open: func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) {
 			asked <- struct{}{}
 			select {

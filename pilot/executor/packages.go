@@ -339,9 +339,26 @@ func variantOf(layer wire.Digest, lacks []string) wire.Digest {
 	return sha256.Sum256(fmt.Appendf(layer[:], "%q", lacks))
 }
 
+// obtainSet requests and downloads the file set that answers want. A new launcher has that set only after a request, so
+// obtainSet begins again if the launcher is replaced. See TestPackagesFromNewLauncher.
+func (inst installer) obtainSet(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
+	for {
+		launcher := inst.primary().Launcher
+		set, err := inst.x.installs.request(inst.attempt, ctx, want)
+		if err != nil {
+			return set, err
+		}
+
+		open := inst.x.files.openUnless(func() bool { return inst.primary().Launcher != launcher })
+		if err := inst.fetchSet(ctx, want, set, open); !errors.Is(err, errNewPrimary) {
+			return set, err
+		}
+	}
+}
+
 // fetchSet downloads the file set that answers want. A fallback comes from the site's hub, if that has fetched it while
 // the pilots were queued.
-func (inst installer) fetchSet(ctx context.Context, want *wire.PackagesWanted, set staging.Name) error {
+func (inst installer) fetchSet(ctx context.Context, want *wire.PackagesWanted, set staging.Name, openPrimary opener) error {
 	x := inst.x
 	f := core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times}
 
@@ -368,7 +385,7 @@ func (inst installer) fetchSet(ctx context.Context, want *wire.PackagesWanted, s
 	if !current.Managed() { // only a launcher can coordinate a peer-to-peer download
 		f.Swarm = inst.start.Program.Swarm
 	}
-	return x.files.expect(x.Agent.Context(), f)()
+	return x.files.expectOver(x.Agent.Context(), f, openPrimary)()
 }
 
 // hubWithFallback returns the site's hub if it has the set of a fallback. It waits for a download that the hub has
@@ -390,12 +407,8 @@ func (inst installer) hubWithFallback(ctx context.Context, want *wire.PackagesWa
 
 // installSet downloads the package files that the launcher provides for this host, and installs them.
 func (inst installer) installSet(ctx context.Context, place *install.Place, want *wire.PackagesWanted) error {
-	set, err := inst.x.installs.request(inst.attempt, ctx, want)
+	set, err := inst.obtainSet(ctx, want)
 	if err != nil {
-		return err
-	}
-
-	if err := inst.fetchSet(ctx, want, set); err != nil {
 		return err
 	}
 	inst.x.files.addToCache(want.Job) // after a change of the packages, only the new ones are downloaded

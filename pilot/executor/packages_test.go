@@ -116,6 +116,24 @@ func TestPackages(t *testing.T) {
 	}
 }
 
+// The launcher is replaced while a pilot downloads packages. The pilot asks the new one for them.
+func TestPackagesFromNewLauncher(t *testing.T) {
+	p := newPackagesTest(t, shell(`echo . >"$1/file"`))
+	successor := wire.NodeID{2}
+	open := p.x.files.open
+	p.x.files.open = func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
+		if holder == successor {
+			return open(ctx, holder)
+		}
+		p.x.primaries.Store(wire.JobID{7}, core.PrimaryChange{Launcher: successor, Source: successor})
+		return nil, net.ErrClosed
+	}
+
+	if _, err := p.worker(0); err != nil || len(p.asked) != 2 {
+		t.Errorf("got %v after %d requests, want success after 2", err, len(p.asked))
+	}
+}
+
 // The pilot reports a layer once for each job, also if the host had the layer already.
 func TestPackagesAreReported(t *testing.T) {
 	p := newPackagesTest(t, shell(`mkdir "$1/conda-meta"; : >"$1/conda-meta/lua-5.4-h1.json"`))

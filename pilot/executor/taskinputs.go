@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -64,8 +65,14 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, kept *keptInputs, b
 	files := staging.NewResults(root)
 	defer files.Close()
 
+	// Only the primary that has sent the batch has its file set.
+	open := s.x.files.openUnless(func() bool {
+		current, changed := s.x.primaryOf(s.job)
+		return changed && !slices.Contains(holders, current.Source)
+	})
+
 	set := staging.Name{Root: b.Root, Times: b.Times}
-	request := staging.Request{Job: s.job, Set: set, Holders: holders, Open: s.x.files.open, Timeout: s.x.files.timeout, Log: s.log}
+	request := staging.Request{Job: s.job, Set: set, Holders: holders, Open: open, Timeout: s.x.files.timeout, Log: s.log}
 	place := func(name string) string { return kept.place(in.dir, name) }
 	if _, err := files.Fetch(ctx, staging.ResultRequest{Request: request, Seen: &kept.seen, Place: place}, 0, 1); err != nil {
 		return err

@@ -355,6 +355,9 @@ func addTaskInputs(ctx context.Context, w workerSettings, l *taskLaunch) (func()
 	if reason, ok := errors.AsType[refusal](err); ok {
 		return nil, reason.failure()
 	}
+	if errors.Is(err, errNewPrimary) { // that node assigns the task again; see TestAttachDuringTaskDownload
+		return nil, taskFailure{wire.Exit{Reason: wire.ExitDrained}}
+	}
 	if err != nil {
 		return nil, stagingFailure(err)
 	}

@@ -91,7 +91,7 @@ func (c *jobCache) run(ctx context.Context) {
 		trouble  string
 		cached   bool
 	}
-	var reported state
+	var reported, now state
 	for retryAt := time.Now(); ; {
 		select {
 		case <-c.wake:
@@ -102,17 +102,20 @@ func (c *jobCache) run(ctx context.Context) {
 		if a := c.appointment.Load(); a.Queue || a.Later { // the site may get workers
 			prefetchOnce()
 		}
-		if time.Now().Before(retryAt) || c.appointment.Load().Later {
+		awaitsRetry := time.Now().Before(retryAt) && c.launcher() == now.launcher
+		if awaitsRetry || c.appointment.Load().Later {
 			continue
 		}
-		now := state{launcher: c.launcher(), cached: c.appointment.Load().Queue}
+		now = state{launcher: c.launcher(), cached: c.appointment.Load().Queue}
+		retryAt = time.Now()
 		if err := c.fill(ctx); err != nil {
 			c.hub.log.Info("cannot cache the sweep's files", "job", c.job.Short(), "error", err)
 			now.trouble = wire.Text(err.Error())
 			retryAt = time.Now().Add(retryDelay)
 		}
 
-		if now != reported {
+		// If the launcher was replaced meanwhile, its successor's appointment starts the next round.
+		if now != reported && now.launcher == c.launcher() {
 			if _, err := c.ask(ctx, Query{Trouble: now.trouble, Cached: now.cached}); err == nil {
 				reported = now
 			}
@@ -198,9 +201,17 @@ func (c *jobCache) serve(src staging.Source) {
 	c.hub.agent.Library().Add(c.job, src)
 }
 
+// errNewLauncher ends a download from a launcher that has been replaced. Its successor has other file sets.
+var errNewLauncher = errors.New("another launcher has taken over the job")
+
+// request returns the request to download a set from the given holders, or else from the launcher.
 func (c *jobCache) request(set staging.Name, holders ...wire.NodeID) staging.Request {
-	return staging.Request{Job: c.job, Set: set, Holders: append(holders, c.launcher()), Log: c.hub.log,
+	launcher := c.launcher()
+	return staging.Request{Job: c.job, Set: set, Holders: append(holders, launcher), Log: c.hub.log,
 		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
+			if c.launcher() != launcher {
+				return nil, staging.Fatal(errNewLauncher)
+			}
 			return c.hub.agent.OpenStream(ctx, holder, wire.StreamFetch)
 		}}
 }
