@@ -67,6 +67,7 @@ func (s suite) Run() int {
 // params returns the parameters for the scripts in dir. Each script gets its own home, state and temporary
 // directories.
 func params(t *testing.T, dir string) testscript.Params {
+	deadline := scriptDeadline(t)
 	return testscript.Params{
 		Dir: dir,
 		Setup: func(env *testscript.Env) error {
@@ -77,7 +78,7 @@ func params(t *testing.T, dir string) testscript.Params {
 			} {
 				env.Setenv(k, v)
 			}
-			restart, stop := watchScript(env.WorkDir, scriptTimeout(), env.T().(testing.TB).Errorf)
+			restart, stop := watchScript(env.WorkDir, scriptTimeout(), deadline, env.T().(testing.TB).Errorf)
 			env.Values[restartKey{}] = restart
 			env.Defer(stop)
 			return os.MkdirAll(tmp, 0o700)

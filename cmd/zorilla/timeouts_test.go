@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -30,12 +32,23 @@ const waitTimeout = 2 * time.Minute
 // and wait, which testscript cannot time out one by one.
 func scriptTimeout() time.Duration { return long.Amount(4*time.Minute, 12*time.Minute) }
 
+// scriptDeadline returns a time just before testscript stops all scripts of t without any details, or zero if it never does.
+// It reserves the last tenth of the test's time.
+func scriptDeadline(t *testing.T) time.Time {
+	deadline, ok := t.Deadline()
+	if !ok {
+		return time.Time{}
+	}
+	return deadline.Add(-time.Until(deadline)/10 - 3*time.Second)
+}
+
 // watchScript ends the processes of the script in the directory work after a timeout, so that the script fails
-// at the line that hangs and the next script can run. Time counts more slowly while the machine is busy.
-// Go programs print their goroutines before they end.
+// at the line that hangs and the next script can run. Time counts more slowly while the machine is busy, but the script
+// also ends at the deadline, unless that is zero. The report has the processes and their logs, and Go programs print
+// their goroutines before they end.
 //
 // The function restart starts the timeout again, and stop ends the watch.
-func watchScript(work string, timeout time.Duration, report func(format string, args ...any)) (restart, stop func()) {
+func watchScript(work string, timeout time.Duration, deadline time.Time, report func(format string, args ...any)) (restart, stop func()) {
 	const interval = time.Second
 	var restarted atomic.Bool
 	ctx, cancel := context.WithCancel(context.Background())
@@ -57,9 +70,12 @@ func watchScript(work string, timeout time.Duration, report func(format string, 
 				left = timeout
 			}
 			left -= time.Duration(float64(interval) / load.Factor())
+			if !deadline.IsZero() {
+				left = min(left, time.Until(deadline))
+			}
 			if left <= 0 {
-				report("the script has not ended after %v; its processes:\n%s", timeout, strings.Join(leftoverProcesses(work), "\n"))
-				signalLeftovers(work, syscall.SIGQUIT)
+				report("the script has not ended in time; its processes:\n%s\n%s", strings.Join(leftoverProcesses(work), "\n"), logTails(work))
+				signalLeftovers(work, syscall.SIGABRT) // zorilla handles SIGQUIT
 			}
 		}
 	})
@@ -69,6 +85,24 @@ func watchScript(work string, timeout time.Duration, report func(format string, 
 		cancel()
 		watcher.Wait()
 	}
+}
+
+// logTails returns the last lines of the launchers' events, and of the logs of hubs and pilots, below the directory work.
+func logTails(work string) string {
+	const tailLines = 30
+	var b strings.Builder
+	_ = filepath.WalkDir(work, func(path string, e os.DirEntry, err error) error {
+		if err != nil || !e.Type().IsRegular() {
+			return nil //nolint:nilerr // the script may still remove files
+		}
+		if e.Name() == "events.jsonl" || strings.HasPrefix(e.Name(), "log-") {
+			data, _ := os.ReadFile(path)
+			lines := slices.Collect(strings.Lines(string(data)))
+			fmt.Fprintf(&b, "-- %s --\n%s", path, strings.Join(lines[max(0, len(lines)-tailLines):], ""))
+		}
+		return nil
+	})
+	return b.String()
 }
 
 // restartKey is the key of a script's value that holds the function restart of [watchScript].
@@ -119,12 +153,12 @@ func TestWatchdogEndsHungScript(t *testing.T) {
 	t.Parallel()
 	skip.UnlessLinux(t, "finds the script's processes in /proc")
 	work := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", "trap '' QUIT; sleep 120; echo survived")
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", "trap '' ABRT; sleep 120; echo survived")
 	cmd.Dir = work
 	cmd.Env = append(os.Environ(), "XDG_STATE_HOME="+filepath.Join(work, ".state"))
 
 	reports := 0
-	_, stop := watchScript(work, time.Nanosecond, func(string, ...any) { reports++ })
+	_, stop := watchScript(work, time.Nanosecond, time.Time{}, func(string, ...any) { reports++ })
 	_, err := cmd.Output()
 	stop()
 	if err == nil || reports != 1 {
@@ -132,10 +166,29 @@ func TestWatchdogEndsHungScript(t *testing.T) {
 	}
 }
 
+func TestWatchdogReportsLogsAtDeadline(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const line = "the last line\n"
+		work := t.TempDir()
+		if err := os.WriteFile(filepath.Join(work, "log-1"), []byte(line), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		got := ""
+		_, stop := watchScript(work, time.Hour, time.Now().Add(time.Second), func(format string, args ...any) { got += fmt.Sprintf(format, args...) })
+		<-time.After(3 * time.Second)
+		stop()
+		if strings.Count(got, line) != 1 {
+			t.Errorf("got the report %q, want one with %q", got, line)
+		}
+	})
+}
+
 func TestWatchdogSparesAdvancingScript(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		restart, stop := watchScript(t.TempDir(), 5*time.Second, t.Errorf)
+		restart, stop := watchScript(t.TempDir(), 5*time.Second, time.Time{}, t.Errorf)
 		defer stop()
 		for range 100 {
 			<-time.After(time.Second)
