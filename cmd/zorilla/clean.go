@@ -353,7 +353,7 @@ func hasRetainedResults(report *record.Report, now time.Time) bool {
 	if report == nil {
 		return false
 	}
-	retained := func(a record.Undelivered) bool { return a.Path != "" && now.Before(a.Until) }
+	retained := func(a record.Undelivered) bool { return a.Path != "" && (a.Until.IsZero() || now.Before(a.Until)) }
 	return (report.Sweep != nil && slices.ContainsFunc(report.Sweep.Undelivered, retained)) ||
 		slices.ContainsFunc(report.Workers, func(w record.WorkerReport) bool { return w.Undelivered != nil && retained(*w.Undelivered) })
 }

@@ -73,6 +73,7 @@ func (s *Site) UncleanReason() hint.Failures {
 // finish ends the site's hubs and pilots, and removes everything that the session has created there.
 func (s *Site) finish(ctx context.Context, failed bool) {
 	s.awaitPilots(ctx)
+	s.deleteStored(ctx)
 
 	s.mu.Lock()
 	s.finishing = true

@@ -76,6 +76,9 @@ type Deps struct {
 	// Rerouted is called when the launcher has established a faster connection to a pilot.
 	Rerouted func(wire.NodeID)
 
+	// DeleteStored deletes the copies of stored results at a site. It is called before a cleanup that keeps results.
+	DeleteStored func(ctx context.Context, site string)
+
 	Login  gat.SiteConfig // the template for all logins, without a site's name and URLs
 	Early  *EarlyLogins   // logins that the sites take over; may be nil
 	Cloud  *cloud.Account // the budget that all cloud sites share

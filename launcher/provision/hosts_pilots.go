@@ -70,7 +70,11 @@ type pilotStart struct {
 func (d *hostsDriver) startPilots(ctx context.Context, h *siteHost, count int) error {
 	if d.earlier != nil {
 		count = d.adoptPilots(ctx, h, count)
-		if err := h.startCollector(ctx); err != nil {
+		err := h.collectForEndedJob(ctx)
+		if err == nil && count > 0 {
+			err = h.collectAfterPilot(ctx)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -493,7 +497,12 @@ func (d *hostsDriver) restartPilot(h *siteHost, delay time.Duration) {
 			err = d.checkReachable(ctx, h)
 		}
 		if err == nil {
-			err = h.restartAgent(ctx, func() error { return d.startPilot(ctx, h) })
+			err = h.restartAgent(ctx, func() error {
+				if err := h.collectAfterPilot(ctx); err != nil {
+					return err
+				}
+				return d.startPilot(ctx, h)
+			})
 		}
 		if err != nil && ctx.Err() == nil {
 			d.status.warnOf(err)

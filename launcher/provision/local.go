@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -250,7 +251,7 @@ func (localDriver) exists(_ context.Context, _ *siteHost, dir host.Dir) bool {
 	return disk.CheckDir(dir.Path()) == nil
 }
 
-// remove needs no shell, which Windows lacks. Undelivered results in the session's directory belong to another site
+// remove needs no shell, which Windows lacks. The session's directory may also have the results of another site
 // on this machine, whose cleanup reports them.
 func (localDriver) remove(ctx context.Context, h *siteHost) (c host.Cleaned, err error) {
 	mayBeInSetup := len(h.site.config.Setup) > 0
@@ -261,6 +262,13 @@ func (localDriver) remove(ctx context.Context, h *siteHost) (c host.Cleaned, err
 	}
 
 	for _, base := range h.Bases() {
+		dir := host.SessionDir(base, h.site.cfg.Session).Path()
+		if place := held.InDir(h.site.Name(), dir); !h.site.keepsResults() {
+			place.Discard()
+		} else if !place.IsEmpty() {
+			c.Kept = append(c.Kept, dir)
+		}
+
 		if err := sessiondir.Remove(base, h.site.cfg.Session); err != nil {
 			c.Left = append(c.Left, h.Name+": "+err.Error())
 		}

@@ -52,6 +52,7 @@ type Provisioner struct {
 	hurry   sync.Once
 
 	deploys  sync.WaitGroup // goroutines that create remote resources
+	expects  atomic.Bool    // see [Provisioner.ExpectResults]
 	discards atomic.Bool    // see [Provisioner.Discard]
 
 	rediscoveries sync.WaitGroup // goroutines that set up the sites that a previous launcher of the session has used

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
@@ -15,6 +16,50 @@ import (
 )
 
 // This file finds the undelivered results on a site's hosts, and starts the hubs that offer them to a later launcher.
+
+// ExpectResults records that a site has results which the launcher has not stored.
+func (p *Provisioner) ExpectResults() { p.expects.Store(true) }
+
+// ExpectsResults reports whether [Provisioner.ExpectResults] has been called.
+func (p *Provisioner) ExpectsResults() bool { return p.expects.Load() }
+
+// HeldAt returns the host and the directory in which the results of a hub or pilot wait for a launcher. For a pilot in
+// a batch job or on an instance, those are the hub's. The directory is empty if there is none.
+func (s *Site) HeldAt(p wire.Peer) (hostName, dir string) {
+	behind := s.Behind(p)
+	if p.Job != "" || s.Paid() {
+		behind = s.HubInstance()
+	}
+
+	for _, h := range s.allHosts() {
+		switch {
+		case h.Behind != behind: // another host
+		case h.store != nil:
+			return h.Hostname, h.store.Dir().Path()
+		case p.Job == "" || s.traits.Hub:
+			return h.Hostname, h.Dir().Path()
+		}
+	}
+	return "", ""
+}
+
+// deleteTimeout limits [Site.deleteStored]. A copy that remains is kept like an undelivered result.
+const deleteTimeout = 3 * time.Second
+
+// deleteStored deletes the site's copies of stored results, so that they do not keep the cleanup from removing its
+// directories.
+func (s *Site) deleteStored(ctx context.Context) {
+	if !s.keepsResults() {
+		return
+	}
+
+	ctx, cancel := timing.WithTimeout(ctx, deleteTimeout)
+	defer cancel()
+	s.deps.DeleteStored(ctx, s.Name())
+	if ctx.Err() != nil {
+		s.cleaner.waited += deleteTimeout
+	}
+}
 
 // recordResults adds a session's directory with undelivered results to the ledger, unless it is there already.
 func (s *Site) recordResults(hostName, dir string) error {
@@ -27,24 +72,46 @@ func (s *Site) recordResults(hostName, dir string) error {
 	return s.ledger.addExisting(record.KindResults, hostName, record.Details{Path: dir, Until: until})
 }
 
-// startCollector starts a hub that only offers the results of an ended job, if the host has some and no other hub.
-func (h *siteHost) startCollector(ctx context.Context) error {
+// collectorDelay is how long the replacement of a lost pilot waits for the reports of a new collector. It would
+// otherwise get the tasks that its predecessor has finished.
+const collectorDelay = 2 * time.Second
+
+// collectAfterPilot starts a collector at a site without a hub, if a pilot has left results on the host.
+func (h *siteHost) collectAfterPilot(ctx context.Context) error {
+	if h.site.traits.Hub || h.startedHub.Load() || !h.hasResults(ctx) {
+		return nil
+	}
+	err := h.startCollector(ctx)
+	backoff.Sleep(ctx, collectorDelay)
+	return err
+}
+
+// collectForEndedJob starts a collector if the launcher has taken over an ended job, and the host has results and no
+// other hub.
+func (h *siteHost) collectForEndedJob(ctx context.Context) error {
 	s := h.site
 	hasSiteHub := s.traits.Hub && h.Behind == s.HubInstance()
 	jobHasEnded := s.earlier != nil && s.earlier.Ended
-	if !jobHasEnded || hasSiteHub {
+	if !jobHasEnded || hasSiteHub || !h.hasResults(ctx) {
 		return nil
 	}
+	return h.startCollector(ctx)
+}
 
-	// The ledger does not list the results that a pilot has rescued after its launcher had ended.
-	hasResults := len(s.ledger.open(h.Behind, record.Resource.HasResults)) > 0
-	if !hasResults && s.traits.Remote {
-		_, hasResults, _ = h.Results(ctx, h.Dir()) // after an error, the cleanup asks again
+// hasResults reports whether the host is known to hold results. After an error, the cleanup asks again.
+func (h *siteHost) hasResults(ctx context.Context) bool {
+	s := h.site
+	isListed := len(s.ledger.open(h.Behind, record.Resource.HasResults)) > 0
+	if isListed || !s.traits.Remote {
+		return isListed
 	}
-	if !hasResults {
-		return nil
-	}
+	_, found, _ := h.Results(ctx, h.Dir())
+	return found
+}
 
+// startCollector starts a hub that only offers the results on the host.
+func (h *siteHost) startCollector(ctx context.Context) error {
+	s := h.site
 	h.isCollector = true
 	if s.traits.Remote {
 		return h.startHub(ctx, true)
@@ -88,11 +155,12 @@ func (s *Site) ExpectedHubs() (n int, final bool) {
 // idleSearchInterval is the time between two searches of [cloudDriver.findResultsIfIdle].
 const idleSearchInterval = time.Minute
 
-// findResultsIfIdle calls findResults while the hub's instance is idle, and a job of the session has ended with results
-// that the launcher may lack. The planner would otherwise release the instance. See TestSessionKeepsInstanceWithResults.
+// findResultsIfIdle calls findResults while the hub's instance is idle, and the launcher may lack some
+// results. The planner would otherwise release the instance. See TestSessionKeepsInstanceWithResults.
 func (d *cloudDriver) findResultsIfIdle(ctx context.Context, demand budget.Demand) {
 	isIdle := !demand.Unknown && !demand.Busy[d.HubInstance()]
-	if !isIdle || !d.deps.Keys.HasEndedJob() {
+	mayLackResults := d.deps.Keys.HasEndedJob() || d.owner.ExpectsResults()
+	if !isIdle || !mayLackResults {
 		d.searchedAt = time.Time{}
 		return
 	}
@@ -113,7 +181,7 @@ func (d *cloudDriver) missedEarlierHub() bool {
 const hubExitTimeout = 12 * time.Second
 
 // gatherResults asks the pilots and the hub to exit, and waits for the hub. The pilots give it their undelivered results
-// first, so that [cloudDriver.findResults] finds those too.
+// first, so that its instance is usually the only one that must keep running.
 func (d *cloudDriver) gatherResults(ctx context.Context) {
 	if !d.keepsResults() {
 		return
@@ -124,7 +192,7 @@ func (d *cloudDriver) gatherResults(ctx context.Context) {
 }
 
 // findResults brings the ledger's list of the instances with undelivered results up to date. An instance that does not
-// answer may have results if it has run the hub, or is listed already.
+// answer may have results if it has run a hub or pilot, or is listed already.
 func (d *cloudDriver) findResults(ctx context.Context) {
 	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), cleanSilence)
 	defer cancel()
@@ -157,7 +225,10 @@ func (d *cloudDriver) findResultsOn(ctx context.Context, h *siteHost) error {
 		return err
 	}
 
-	if h.startedHub.Load() && mayHaveResults(h.Dir()) {
+	d.mu.Lock()
+	hadAgent := h.agents > 0 || h.pilots > 0 || h.startedHub.Load()
+	d.mu.Unlock()
+	if hadAgent && mayHaveResults(h.Dir()) {
 		return d.recordResults(h.Behind, h.Dir().Path())
 	}
 	return nil

@@ -232,8 +232,8 @@ type Undelivered struct {
 	Reason string    `json:"reason"`          // why the files were not delivered, as a message for people
 	Host   string    `json:"host,omitempty"`  // the host that has the files
 	Path   string    `json:"path,omitempty"`  // directory on that host with all the files; omitted if the files are lost
-	Fetch  string    `json:"fetch,omitempty"` // shell command that copies the files to this machine
-	Until  time.Time `json:"until,omitzero"`  // when the host deletes the files
+	Fetch  string    `json:"fetch,omitempty"` // command that downloads the files; omitted if there is none
+	Until  time.Time `json:"until,omitzero"`  // when the host ends; omitted unless it is rented
 
 	Attachable bool     `json:"attachable,omitempty"` // true if "zorilla attach" can download the files
 	Hints      []string `json:"hints,omitempty"`      // advice for the user about Reason
@@ -245,5 +245,13 @@ func (u *Undelivered) String() string {
 	if u.Path == "" {
 		return reason + "; the remaining files are lost"
 	}
-	return fmt.Sprintf("%s; the files remain on %s until %s; to fetch them, run: %s", reason, u.Host, u.Until.Local().Format("Jan 2 15:04"), u.Fetch)
+
+	text := fmt.Sprintf("%s; the files remain on %s", reason, u.Host)
+	if !u.Until.IsZero() {
+		text += " until " + u.Until.Local().Format("Jan 2 15:04")
+	}
+	if u.Fetch == "" {
+		return text + ", below " + u.Path
+	}
+	return text + "; to fetch them, run: " + u.Fetch
 }

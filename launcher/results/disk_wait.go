@@ -149,7 +149,7 @@ func (w *diskWaiter) reportRecovery() {
 }
 
 // StopWaiting ends all waiting for disk space. From now on, results that cannot be written are left on
-// their hosts; see [Outputs.Park].
+// their hosts; see [Outputs.Leave].
 func (w *diskWaiter) StopWaiting() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

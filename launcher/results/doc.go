@@ -7,11 +7,11 @@
 // pilot or hub that has a set is its holder. All sets take the same path:
 //
 //	pilot ─────────────────► [Outputs.Receive] ──► [Outputs.Sync] ──► the holder drops its copy
-//	  └──► hub (handover) ──┘        └──► [Outputs.Park]
+//	  └──► hub (handover) ──┘        └──► [Outputs.Leave]
 //
 // While this machine cannot write (see Outputs.Retry), a set waits at its holder. If the job ends first,
-// or if the pilot cannot send some files, the set is parked: its host stores it until a lease expires. A later
-// launcher downloads a complete set from a hub on that host.
+// or if the pilot cannot send some files, the set is not acknowledged, so it stays there. A later launcher downloads a
+// complete set from a hub.
 //
 // At the local site, Receive creates hard links to the pilot's files where it can, and downloads the others. The
 // pilot's copy thus remains complete until the launcher has synced its own.

@@ -17,7 +17,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
@@ -34,10 +33,11 @@ import (
 
 // Config describes the job whose results an [Outputs] receives.
 type Config struct {
-	Session wire.SessionID
-	Run     string // the name of the job's run
-	Job     wire.JobID
-	Self    wire.NodeID // the launcher's node
+	Run string // the name of the job's run
+	Job wire.JobID
+
+	// Attachable is set if a later launcher can download the results that this one leaves at their sites.
+	Attachable bool
 
 	Dir     string // the job's state directory
 	Out     *record.Out
@@ -68,7 +68,6 @@ type Config struct {
 
 	Holders Holders
 	Library *staging.Library // serves restart files to the next attempt of a worker
-	Ledger  *record.Ledger   // records where undelivered results are stored on hosts
 	Events  *record.Emitter
 	Log     *slog.Logger
 }
@@ -81,22 +80,21 @@ type Holders interface {
 	// Locate returns where a node runs. It returns [ErrNodeGone] if that is no longer known.
 	Locate(ctx context.Context, node wire.NodeID) (Location, error)
 
-	// Now returns the time on the clock of the launcher's node. The times in a bundle are on that clock.
-	Now() mono.Instant
-
-	// RequestRetention asks a node to store undelivered results on its host, and returns their location.
-	RequestRetention(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error)
+	// ExpectResults records that results stay at a site although their job continues or succeeds.
+	ExpectResults()
 }
 
 // A Location describes where a pilot or hub runs.
 type Location struct {
 	Role   wire.Role
 	Site   *sites.Site
-	Silent bool          // the launcher has lost contact with the node, and still waits for it
-	Local  bool          // the site is the launcher's machine
-	Dir    string        // the session's directory at the site "local:"; empty at any other site
-	Behind string        // the node's host; empty for the host that the launcher logs in to
-	Lease  time.Duration // lease of the workers at the site
+	Silent bool   // the launcher has lost contact with the node, and still waits for it
+	Local  bool   // the site is the launcher's machine
+	InJob  bool   // the node runs in a batch job
+	Dir    string // the session's directory at the site "local:"; empty at any other site
+
+	// HeldIn is the directory, on the host HeldOn, in which the node's results wait. It is empty if there is none.
+	HeldOn, HeldIn string
 
 	// At a cloud, these are the ID of the instance that runs the hub, and the end of its lifetime.
 	HubInstance string
@@ -131,7 +129,7 @@ type Outputs struct {
 
 	downloads downloads
 	syncer    syncer
-	parking   parking
+	hasLeft   atomic.Bool // see [Outputs.HasLeftResults]
 
 	mu             sync.Mutex
 	granted        map[uint32]grantee // the newest attempt of each rank, and the node that has its output
@@ -154,7 +152,6 @@ type grantee struct {
 func NewOutputs(cfg Config) *Outputs {
 	o := &Outputs{
 		cfg:            cfg,
-		parking:        parking{asked: make(map[wire.NodeID]int), places: make(map[place]time.Time)},
 		granted:        make(map[uint32]grantee),
 		receiving:      make(map[*ResultSet]context.CancelCauseFunc),
 		streams:        make(map[*transport.Stream]struct{}),
@@ -278,7 +275,7 @@ func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Outp
 }
 
 // Collect waits for a worker's stdout and stderr, fetches its files, and syncs everything to disk. If some
-// results remain on a host, the error is an [*agent.RetainError]; see [Outputs.Undelivered].
+// results remain on a host, the error is an [*agent.NotStoredError]; see [Outputs.Undelivered].
 func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	key := c.ID().Key()
 	missing := c.Bundle.Worker.Result.Missing
@@ -291,26 +288,26 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	})
 
 	var away record.Undelivered
-	if parked, ok := errors.AsType[*ParkedError](err); ok {
-		away = parked.Undelivered
+	if left, ok := errors.AsType[*UndeliveredError](err); ok {
+		away = left.Undelivered
 	} else if err != nil {
 		if ctx.Err() == nil && !errors.Is(err, ErrNodeGone) && !errors.Is(err, staging.ErrSuperseded) {
 			o.cfg.Events.Emit(record.ErrorWarning("", fmt.Errorf("cannot fetch the output files of worker %d: %w", key.Rank, err)))
 		}
 		return err
 	} else if err := o.placeWorkerAtSite(ctx, set); err != nil {
-		away = o.Park(ctx, set, err)
+		away = o.Leave(ctx, set, err)
 	} else if err := o.Sync(record.WorkerName(int(key.Rank))); err != nil {
-		away = o.Park(ctx, set, NotWritten(err))
+		away = o.Leave(ctx, set, NotWritten(err))
 	} else if missing > 0 {
 		set.Incomplete = true
-		away = o.Park(ctx, set, NotSent(missing))
+		away = o.Leave(ctx, set, NotSent(missing))
 	} else {
 		return nil
 	}
 
 	o.SetUndelivered(key, &away)
-	return &agent.RetainError{Reason: away.Reason}
+	return &agent.NotStoredError{Reason: away.Reason}
 }
 
 // SetUndelivered records the location of an attempt's undelivered results.

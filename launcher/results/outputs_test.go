@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
-	"path"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -15,7 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -31,7 +29,6 @@ var (
 	pilotA        = wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "lab"}
 	pilotB        = wire.Peer{ID: wire.NodeID{2}, Role: wire.RolePilot, Site: "lab"}
 	hub           = wire.Peer{ID: wire.NodeID{3}, Role: wire.RoleHub, Site: "lab"}
-	parkingPlace  = "/scratch/results-" + testSession + "/job/parked-" + testSession
 	errConnection = errors.New("connection lost")
 )
 
@@ -40,15 +37,14 @@ type fixture struct {
 	t       *testing.T
 	outputs *Outputs
 	out     *record.Out
-	ledger  *record.Ledger
 	serving sync.WaitGroup
 
 	mu       sync.Mutex
 	sets     map[wire.NodeID]*staging.Set  // the files that each node serves
 	stalled  map[wire.NodeID]chan struct{} // a node with an entry answers only after it is closed
 	gone     map[wire.NodeID]bool
-	place    string        // the answer to RequestRetention
-	parkedAt []wire.NodeID // the nodes that were asked to park
+	heldIn   string // see [Location]
+	expects  bool   // ExpectResults has been called
 	warnings int
 }
 
@@ -60,14 +56,13 @@ func withFixture(t *testing.T, test func(t *testing.T, w *fixture)) {
 			sets:    make(map[wire.NodeID]*staging.Set),
 			stalled: make(map[wire.NodeID]chan struct{}),
 			gone:    make(map[wire.NodeID]bool),
-			place:   parkingPlace,
+			heldIn:  "/scratch/s-" + testSession,
 		}
 		state, err := record.OpenState(filepath.Join(t.TempDir(), "state"))
 		w.must(err)
 		dir, err := state.Create(record.Header{Run: testSession, Time: time.Now()})
 		w.must(err)
 		defer dir.Close()
-		w.ledger = dir.Ledger
 		w.out, err = record.CreateOut("", filepath.Join(t.TempDir(), "out"), testSession, 0)
 		w.must(err)
 		defer w.out.Close()
@@ -78,15 +73,14 @@ func withFixture(t *testing.T, test func(t *testing.T, w *fixture)) {
 		})
 		defer events.Close()
 		w.outputs = NewOutputs(Config{
-			Session: testSession,
-			Job:     testJob,
-			Dir:     dir.Path,
-			Out:     w.out,
-			Holders: w,
-			Library: new(staging.Library),
-			Ledger:  dir.Ledger,
-			Events:  events,
-			Log:     slog.New(slog.DiscardHandler),
+			Job:        testJob,
+			Dir:        dir.Path,
+			Out:        w.out,
+			Holders:    w,
+			Attachable: true,
+			Library:    new(staging.Library),
+			Events:     events,
+			Log:        slog.New(slog.DiscardHandler),
 		})
 		defer w.serving.Wait()
 		defer w.outputs.Close()
@@ -137,22 +131,12 @@ func (w *fixture) Locate(_ context.Context, node wire.NodeID) (Location, error) 
 	}
 	site := &sites.Site{Name: "lab", URLs: []*url.URL{{Scheme: "ssh", Host: "head"}}}
 	if node == hub.ID {
-		return Location{Role: wire.RoleHub, Site: site, Lease: time.Hour}, nil
+		return Location{Role: wire.RoleHub, Site: site, HeldIn: w.heldIn}, nil
 	}
-	return Location{Role: wire.RolePilot, Site: site, Behind: "node1", Lease: time.Hour}, nil
+	return Location{Role: wire.RolePilot, Site: site, HeldOn: "node1", HeldIn: w.heldIn}, nil
 }
 
-func (*fixture) Now() mono.Instant { return mono.At(time.Hour) }
-
-func (w *fixture) RequestRetention(_ context.Context, node wire.NodeID, _ *wire.Retain) (wire.Retained, error) {
-	if len(w.ledger.Open()) == 0 {
-		w.t.Error("a node was asked to park results before the ledger had an entry")
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.parkedAt = append(w.parkedAt, node)
-	return wire.Retained{Dir: w.place, Host: "node1"}, nil
-}
+func (w *fixture) ExpectResults() { w.locked(func() { w.expects = true }) }
 
 // finish grants an attempt of a rank to a pilot. The attempt's only output file is "result", with the
 // given text.
@@ -314,13 +298,13 @@ func TestFullDiskIsFreed(t *testing.T) {
 		d.mu.Unlock()
 		w.must(errors.Join(first(), second()))
 		w.wantWarnings(2)
-		if writes > 300 || len(w.parkedAt) > 0 {
-			t.Errorf("%d writes in an hour, and %d sets parked; want two a minute for each set, and none", writes, len(w.parkedAt))
+		if writes > 300 || w.expects {
+			t.Errorf("%d writes in an hour, sets left at the site: %v; want two a minute for each set, and none", writes, w.expects)
 		}
 	})
 }
 
-// An interrupt parks the results that wait for the disk. Sets in one place share one ledger entry.
+// An interrupt leaves the results that wait for the disk at their site.
 func TestFullDiskAtTheEnd(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		var d fullDisk
@@ -328,19 +312,18 @@ func TestFullDiskAtTheEnd(t *testing.T) {
 		w.outputs.StopWaiting()
 		for _, wait := range waits {
 			err := wait()
-			parked, ok := errors.AsType[*ParkedError](err)
-			if !ok || path.Dir(parked.Undelivered.Path) != parkingPlace || parked.Undelivered.Fetch == "" || !parked.Undelivered.Until.After(time.Now()) {
-				t.Errorf("Receive: %#v, want a set that is parked in %s under a lease", err, parkingPlace)
+			left, ok := errors.AsType[*UndeliveredError](err)
+			if !ok || left.Undelivered.Path != w.heldIn || !left.Undelivered.Attachable {
+				t.Errorf("Receive: %#v, want a set that can be attached in %s", err, w.heldIn)
 			}
 		}
-		open := w.ledger.Open()
-		if len(open) != 1 || open[0].Kind != record.KindResults || open[0].Host != "node1" || open[0].Details.Path != path.Dir(parkingPlace) {
-			t.Errorf("the ledger has %+v, want one entry for the place on node1", open)
+		if !w.expects || !w.outputs.HasLeftResults() {
+			t.Error("the cleanup would discard the results")
 		}
 	})
 }
 
-func TestStopReceivingParksTransfers(t *testing.T) {
+func TestStopReceivingLeavesTransfers(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		w.stall(pilotA)
 		running := w.finish(pilotA, 0, 1, "slow")
@@ -349,39 +332,31 @@ func TestStopReceivingParksTransfers(t *testing.T) {
 		later := w.finish(pilotB, 1, 1, "late")
 		for key, err := range map[wire.Key]error{running.ID().Key(): wait(), later.ID().Key(): w.collect(later)()} {
 			away := w.outputs.Undelivered(key)
-			if _, ok := errors.AsType[*agent.RetainError](err); !ok || away == nil || away.Path == "" {
-				t.Errorf("worker %d: error %v, away %+v; want a RetainError and a place", key.Rank, err, away)
+			if _, ok := errors.AsType[*agent.NotStoredError](err); !ok || away == nil || away.Path == "" {
+				t.Errorf("worker %d: error %v, away %+v; want a NotStoredError and a place", key.Rank, err, away)
 			}
-		}
-		if !w.outputs.Parking() || w.outputs.Parking() {
-			t.Error("Parking does not report the parked sets exactly once")
 		}
 	})
 }
 
-func TestParkingFails(t *testing.T) {
+func TestResultsWithoutPlace(t *testing.T) {
 	for name, change := range map[string]func(*fixture){
-		"the holder is gone":                func(w *fixture) { w.gone[pilotA.ID] = true },
-		"the holder names a home directory": func(w *fixture) { w.place = "/home/user/thesis" },
+		"the holder is gone":    func(w *fixture) { w.gone[pilotA.ID] = true },
+		"the site has no place": func(w *fixture) { w.heldIn = "" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(t *testing.T, w *fixture) {
 				change(w)
-				away := w.outputs.Park(t.Context(), &ResultSet{Holder: pilotA.ID}, ErrRunEnded)
+				away := w.outputs.Leave(t.Context(), &ResultSet{Holder: pilotA.ID}, ErrRunEnded)
 				if away.Path != "" || away.Reason == "" {
-					t.Errorf("Park = %+v, want a reason and no place", away)
-				}
-				for _, m := range w.ledger.All() {
-					if m.Details.Path != "" {
-						t.Errorf("gc would remove %s", m.Details.Path)
-					}
+					t.Errorf("Leave = %+v, want a reason and no place", away)
 				}
 			})
 		})
 	}
 }
 
-// An error that waiting does not end parks the results. For a while, later results with the same error do not wait.
+// An error that waiting does not end leaves the results at their site. For a while, later results with the same error do not wait.
 func TestLastingWriteError(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		for rank, step := range []struct {
@@ -398,8 +373,8 @@ func TestLastingWriteError(t *testing.T) {
 			err := w.outputs.Receive(t.Context(), set, func(context.Context, staging.ResultRequest) error {
 				return staging.DestinationError(step.err)
 			})
-			if _, ok := errors.AsType[*ParkedError](err); !ok || time.Since(began) != step.wait {
-				t.Errorf("step %d: %v after %v, want a parked set after %v", rank, err, time.Since(began), step.wait)
+			if _, ok := errors.AsType[*UndeliveredError](err); !ok || time.Since(began) != step.wait {
+				t.Errorf("step %d: %v after %v, want an undelivered set after %v", rank, err, time.Since(began), step.wait)
 			}
 		}
 	})

@@ -36,8 +36,7 @@ type ResultSet struct {
 	// AtSite lists the files of tasks that [Outputs.Receive] has stored in a [SiteDir], by their paths in the set.
 	AtSite []string
 
-	bundle wire.Bundle
-	size   int64 // bytes to download; 0 until that is known
+	size int64 // bytes to download; 0 until that is known
 
 	isLocal     bool                   // the holder is on this machine
 	isOfOutSite bool                   // the holder is at the site of the [SiteDir]
@@ -53,7 +52,6 @@ func NewResultSet(c core.Collect) ResultSet {
 		Files:  staging.Name{Root: c.Bundle.Root, Times: c.Bundle.Times},
 		Inline: c.Bundle.Blobs,
 		Saved:  c.Save,
-		bundle: c.Bundle,
 	}
 }
 
@@ -70,7 +68,7 @@ const refusalRetries = 15
 // Receive downloads a result set to this machine. It calls store with a request for the set's files, in
 // which store sets the fields Wanted and Place. While store fails because this machine cannot write,
 // Receive waits and calls it again. If the run ends first, the set is left on its host, and the error is a
-// [*ParkedError]. It is safe for concurrent use.
+// [*UndeliveredError]. It is safe for concurrent use.
 //
 // If the job has a [SiteDir], Receive first stores the set there in the same way. The request then selects only the
 // files that this machine gets too.
@@ -150,8 +148,8 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 	_, failedAtSite := errors.AsType[*SiteError](err)
 	staysAtSite := errors.Is(err, staging.ErrDestination) || errors.Is(err, staging.ErrTooLarge) || failedAtSite
 	if staysAtSite {
-		// The request to retain the set moves files, so it is sent only once. Without this wait it would fail while the
-		// site is paused, and finished work would run again. See TestUnwritableResultWaitsForSilentSite.
+		// The end of the job may follow, and a batch job must first give its hub a copy. See
+		// TestUnwritableResultWaitsForSilentSite.
 		o.awaitHolder(receiving, o.holder(set), false)
 	}
 
@@ -159,13 +157,13 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 	case err == nil:
 		return nil
 	case context.Cause(receiving) == ErrRunEnded: //nolint:errorlint // only this cause itself counts, not an error that wraps it
-		return &ParkedError{o.Park(ctx, set, ErrRunEnded)}
+		return &UndeliveredError{o.Leave(ctx, set, ErrRunEnded)}
 	case receiving.Err() != nil:
 		return errors.Join(err, context.Cause(receiving))
 	case errors.Is(err, staging.ErrDestination):
-		return &ParkedError{o.Park(ctx, set, NotWritten(err))}
+		return &UndeliveredError{o.Leave(ctx, set, NotWritten(err))}
 	case staysAtSite:
-		return &ParkedError{o.Park(ctx, set, err)}
+		return &UndeliveredError{o.Leave(ctx, set, err)}
 	}
 	return err
 }
@@ -248,7 +246,7 @@ func (o *Outputs) countBytes(size int64) {
 	}
 }
 
-// Receiving reports whether a result set is being downloaded, or is being left on its host.
+// Receiving reports whether a result set is being downloaded.
 func (o *Outputs) Receiving() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -259,7 +257,7 @@ func (o *Outputs) Receiving() bool {
 func (o *Outputs) HasReceived() bool { return o.received.Load() }
 
 // StopReceiving stops all downloads of results. Result sets that have not arrived completely are left on
-// their hosts (see [Outputs.Park]), and so are later ones. It reports whether a download was in progress.
+// their hosts (see [Outputs.Leave]), and so are later ones. It reports whether a download was in progress.
 func (o *Outputs) StopReceiving() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

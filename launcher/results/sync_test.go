@@ -5,13 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/disktest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 )
 
@@ -151,8 +149,8 @@ func TestWorkerIsSyncedOrRetained(t *testing.T) {
 					}
 					return
 				}
-				if _, ok := errors.AsType[*agent.RetainError](err); !ok || !slices.Equal(w.parkedAt, []wire.NodeID{pilotA.ID}) {
-					t.Errorf("got the error %v, and the nodes %v retain results; want the pilot to retain them", err, w.parkedAt)
+				if _, ok := errors.AsType[*agent.NotStoredError](err); !ok || !w.expects {
+					t.Errorf("got the error %v, results expected at the site: %v; want them to stay there", err, w.expects)
 				}
 				if !w.outputs.UndeliveredDirs()["worker-0"] {
 					t.Error("the worker counts as delivered")

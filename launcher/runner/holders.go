@@ -18,14 +18,13 @@ import (
 type holders struct {
 	*agent.Agent
 	session *session.Session
-	leases  session.Leases
 }
 
 func (h holders) OpenFetch(ctx context.Context, node wire.NodeID) (staging.Stream, error) {
 	return h.OpenStream(ctx, node, wire.StreamFetch)
 }
 
-func (h holders) Now() mono.Instant { return h.System().Now() }
+func (h holders) ExpectResults() { h.session.ExpectResults() }
 
 func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location, error) {
 	var peer wire.Peer
@@ -45,15 +44,16 @@ func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location
 		return results.Location{}, results.ErrNodeGone
 	}
 
-	config := site.Request().Site
+	heldOn, heldIn := site.HeldAt(peer)
 	return results.Location{
 		Role:   peer.Role,
-		Site:   config,
+		Site:   site.Request().Site,
 		Silent: silent,
 		Local:  !site.Traits().Remote,
+		InJob:  peer.Job != "",
 		Dir:    site.LocalDir(),
-		Behind: site.Behind(peer),
-		Lease:  h.leases.At(config),
+		HeldOn: heldOn,
+		HeldIn: heldIn,
 
 		HubInstance: site.HubInstance(),
 		HubDeadline: site.Deadline(),

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -25,17 +26,21 @@ import (
 // killed, and downloads the results in the ordinary way, but starts nothing. Its cleanup asks the sites again.
 // Checkpoints that only a hub has are kept and downloaded in the same way.
 
+// canAttachResults reports whether a later launcher may download a job's results. Those of other jobs are of use only to
+// the program that has submitted them.
+func canAttachResults(j *workload.Job) bool { return !j.Unlisted && j.Channel == "" }
+
 // mayLackResults reports whether a site may have results of an ended job that the launcher has not stored.
 func (j *jobRun) mayLackResults(end core.JobEnded) bool {
-	if j.job.Unlisted || j.job.Channel != "" {
-		return false // only the program that has submitted the job could use them
+	if !canAttachResults(&j.job) {
+		return false
 	}
 
 	// The table of a rerun has the rows of the earlier run, so it does not show that the sweep has ended early.
 	ranToEnd := end.Outcome == job.OK || end.Outcome == job.App || end.Outcome == job.Limit
 	gaveUp := end.Reason.Code == wire.ReasonTasksFailed && end.Reason.Cause != nil
 	if ranToEnd && !gaveUp && !j.run.HasUnstarted() {
-		return j.outputs.HasParked()
+		return j.outputs.HasLeftResults()
 	}
 	return j.job.Resume || j.handover.begun.Load()
 }
@@ -157,7 +162,7 @@ var offerBackoff = backoff.Policy{First: collectPoll / 4, Max: 2 * time.Second}
 
 // waitAfterTakeOver is [jobRun.wait] for a job whose earlier launcher was killed. It asks the hubs for the results that
 // the earlier launcher had left at their sites, because their programs would otherwise run again.
-// See TestAttachFindsRetainedResult.
+// See TestAttachFindsUnstoredResult.
 func (j *jobRun) waitAfterTakeOver(ctx context.Context, stop Stopper) (core.JobEnded, error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -166,7 +171,7 @@ func (j *jobRun) waitAfterTakeOver(ctx context.Context, stop Stopper) (core.JobE
 
 	wg.Go(func() {
 		for pause := offerBackoff.First; backoff.Sleep(asking, pause); pause = offerBackoff.Next(pause) {
-			if _, complete := j.session.OfferStored(asking, j.jobID); complete {
+			if _, complete := j.session.CollectResults(asking, wire.ListHeld{Offer: j.jobID}); complete {
 				return
 			}
 		}
@@ -182,7 +187,14 @@ func (j *jobRun) waitForResults(ctx context.Context, stop Stopper) (core.JobEnde
 		tracker := j.follower.Tracker()
 		return j.outputs.Receiving() || (tracker != nil && tracker.IsFetching())
 	}
-	search := resultSearch{ask: j.session.OfferStored, receiving: isReceiving}
+	ask := func(ctx context.Context, id wire.JobID) (int, bool) {
+		bundles, complete := j.session.CollectResults(ctx, wire.ListHeld{Offer: id, HasEnded: true})
+		if j.outputs.HasLeftResults() { // the count cannot reach 0
+			return 0, complete
+		}
+		return bundles, complete
+	}
+	search := resultSearch{ask: ask, receiving: isReceiving}
 
 	asking, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -219,7 +231,7 @@ func (j *jobRun) waitForResults(ctx context.Context, stop Stopper) (core.JobEnde
 
 // A resultSearch polls the hubs for the results on their hosts, until none remain or the downloads stall.
 type resultSearch struct {
-	ask       func(context.Context, wire.JobID) (bundles int, complete bool) // see [session.Session.OfferStored]
+	ask       func(context.Context, wire.JobID) (bundles int, complete bool) // see [session.Session.CollectResults]
 	receiving func() bool                                                    // reports whether a download is in progress
 
 	found    bool // some hub has had results

@@ -100,20 +100,18 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 	})
 
 	outputs := results.Config{
-		Session: r.session.ID(),
-		Run:     j.name,
-		Job:     id,
-		Self:    r.session.NodeID(),
-		Dir:     j.dir,
-		Out:     j.out,
-		Wanted:  job.OnlyOutputs(),
-		InPlace: job.InPlace,
-		Copy:    job.InPlace && !r.session.Dedicated(), // the session's next job would see a new change time as an edit
-		Holders: holders{r.agent, r.session, r.cfg.leases()},
-		Library: r.agent.Library(),
-		Ledger:  r.dir.Ledger,
-		Events:  j.events,
-		Log:     r.log,
+		Run:        j.name,
+		Job:        id,
+		Attachable: canAttachResults(job),
+		Dir:        j.dir,
+		Out:        j.out,
+		Wanted:     job.OnlyOutputs(),
+		InPlace:    job.InPlace,
+		Copy:       job.InPlace && !r.session.Dedicated(), // the session's next job would see a new change time as an edit
+		Holders:    holders{r.agent, r.session},
+		Library:    r.agent.Library(),
+		Events:     j.events,
+		Log:        r.log,
 
 		Sandboxed: job.Untrusted,
 		Receiving: p.renting.receiving,

@@ -20,14 +20,14 @@ const (
 	haltTimeout  = 4 * time.Second                   // wait for the end of a job that was canceled immediately
 	stopTimeout  = wire.GracePeriod + 30*time.Second // wait for the end of a job that was canceled gracefully
 	hurryTimeout = 1500 * time.Millisecond           // replaces the rest of stopTimeout after a request to stop at once
-	parkTimeout  = 5 * time.Second                   // further wait, for results that were not downloaded to be stored at their sites
+	leaveTimeout = 5 * time.Second                   // further wait, for the job to end after its downloads were stopped
 )
 
 // interrupted is the end event of a job that the user has canceled without waiting for its results.
 var interrupted = core.JobEnded{Outcome: job.Interrupted, Exit: record.ExitInterrupted}
 
-// wait waits until the job or ctx ends. A request to stop at once kills the workers, but does not end the job, because
-// its pilots would then delete the finished results that they hold. Those are first downloaded or parked.
+// wait waits until the job or ctx ends. A request to stop at once kills the workers, but the job then still has a moment
+// to download its finished results.
 func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) {
 	var timeout <-chan time.Time
 	late := false
@@ -70,14 +70,12 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 			requested = nil
 			end()
 		case <-timeout:
-			parks := j.outputs.Parking()
 			if !late {
 				late = true
-				parks = j.outputs.StopReceiving() || parks || !hurried
-			}
-			if parks {
-				timeout = timing.After(ctx, parkTimeout)
-				continue
+				if j.outputs.StopReceiving() || !hurried {
+					timeout = timing.After(ctx, leaveTimeout)
+					continue
+				}
 			}
 			j.cutShort = true
 			j.primary.stop(job.Interrupted, false)

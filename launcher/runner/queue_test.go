@@ -23,7 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 )
 
 // startWith starts a run whose sites have the given queues.
@@ -299,7 +299,7 @@ func TestQueueResultsSurvivePreemption(t *testing.T) {
 	e2e.WantNoLocalLeftovers(t, r.Run)
 }
 
-// If the launcher can never write the results, the head node retains them for the lease, with or without a
+// If the launcher can never write the results, the head node holds them, with or without a
 // preemption. The report has their location, and gc removes them.
 func TestQueueRetainsUndeliveredResults(t *testing.T) {
 	t.Parallel()
@@ -321,23 +321,14 @@ func testRetainedResults(t *testing.T, preempted bool) {
 	if r.Exit == 0 || undelivered == nil || undelivered.Path == "" {
 		t.Fatalf("exit %d, away %+v; want a directory of the head node that has the results", r.Exit, undelivered)
 	}
-	if preempted {
-		wantHeldByHub(t, undelivered)
-		collect(b, x, q, undelivered.Path)
-		return
-	}
-
-	if !strings.HasPrefix(undelivered.Fetch, "cp -a "+undelivered.Path) {
-		t.Errorf("%q does not copy %s", undelivered.Fetch, undelivered.Path)
-	}
-	wantResult(t, undelivered.Path)
-	collect(b, x, q, filepath.Dir(filepath.Dir(undelivered.Path)))
+	wantHeld(t, undelivered)
+	collect(b, x, q, undelivered.Path)
 }
 
-// wantHeldByHub checks that results are in the directory of a hub, where only zorilla attach can read them.
-func wantHeldByHub(t *testing.T, u *record.Undelivered) {
+// wantHeld checks that results have a record at their site, by which zorilla attach finds them.
+func wantHeld(t *testing.T, u *record.Undelivered) {
 	t.Helper()
-	if records := sessiondir.HeldRecords(u.Path); !u.Attachable || len(records) == 0 {
+	if records := held.Paths(u.Path); !u.Attachable || len(records) == 0 {
 		t.Errorf("the results are %+v, with the records %q; want some that can be attached", u, records)
 	}
 }

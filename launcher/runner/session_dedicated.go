@@ -125,7 +125,7 @@ func (r *Runner) expectNoJobAfter(j *jobRun) {
 func (r *Runner) downAfter(j *jobRun, end core.JobEnded, stop Stopper) []record.Leftover {
 	r.recordEnd(j, end) // this process may be killed during the cleanup
 	j.finishCheckpoints(end)
-	r.session.ReleaseWorkers(j.run.StoredWorkers())
+	r.session.NoteStored(j.jobID, j.run.HasStored)
 
 	cleaned := make(chan struct{})
 	var wg sync.WaitGroup

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -66,7 +67,7 @@ func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.Jo
 
 	// Only the session's cleanup asks the sites, so mention their results only if there is a sign of some.
 	missedSite := j.cutShort || end.TimedOut || end.Outcome == record.OutcomeSites
-	j.resumable = (missedSite || j.outputs.HasParked()) && j.mayLackResults(end)
+	j.resumable = (missedSite || j.outputs.HasLeftResults()) && j.mayLackResults(end)
 
 	if err != nil && end.Outcome == record.OutcomeSites {
 		err = r.addHint(err)
@@ -75,11 +76,11 @@ func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.Jo
 	r.events.Emit(record.JobCounted{Job: j.name, Used: used})
 	result := j.conclude(end, err, sessionSummary{})
 
+	hasStored := j.run.HasStored
 	if !j.cutShort && !j.mayLackResults(end) && endedWithAllResults(end, &result.Report) {
-		r.session.ReleaseResults(j.jobID)
-	} else {
-		r.session.ReleaseWorkers(j.run.StoredWorkers())
+		hasStored = func(*wire.HeldBundle) bool { return true }
 	}
+	r.session.NoteStored(j.jobID, hasStored)
 	return result
 }
 

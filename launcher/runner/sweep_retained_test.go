@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -73,8 +72,8 @@ func TestTasksWaitForWritableOutput(t *testing.T) {
 	wantTasks(t, r.Out, 7, 8, 12, 20)
 }
 
-// Results that the launcher can never write are retained after the run. The command in report.json fetches
-// them, and gc removes them.
+// Results that the launcher can never write are retained after the run. report.json has their location,
+// and gc removes them.
 func TestUndeliveredTaskResultsAreRetained(t *testing.T) {
 	t.Parallel()
 	for _, where := range []string{"host", "queue", "preempted queue"} {
@@ -111,20 +110,8 @@ func TestUndeliveredTaskResultsAreRetained(t *testing.T) {
 				t.Fatalf("exit %d, report %+v, error %v; want one place with tasks %s", r.Exit, report.Sweep, err, listed)
 			}
 			undelivered := report.Sweep.Undelivered[0]
-			if where == "preempted queue" {
-				wantHeldByHub(t, &undelivered)
-				collect(b, x, q, undelivered.Path)
-				return
-			}
-
-			if out, err := exec.Command("sh", "-c", undelivered.Fetch).CombinedOutput(); err != nil {
-				t.Errorf("%s: %v: %s", undelivered.Fetch, err, out)
-			}
-			wantTasks(t, filepath.Join(r.Out, "parked-"+r.Run), 7, 8, 12)
-			if info, err := os.Stat(filepath.Dir(undelivered.Path)); err != nil || info.ModTime().Before(undelivered.Until) || info.Mode().Perm() != 0o700 {
-				t.Errorf("the directory is %+v, error %v; want a private one with a lease until %v", info, err, undelivered.Until)
-			}
-			collect(b, x, q, filepath.Dir(undelivered.Path))
+			wantHeld(t, &undelivered)
+			collect(b, x, q, undelivered.Path)
 		})
 	}
 }
@@ -139,9 +126,6 @@ func collect(b *e2e.Bench, x *e2e.Live, q *fakeQueue, dir string) {
 	}
 	if _, err := os.Lstat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s after gc: %v", dir, err)
-	}
-	for _, p := range e2e.LocalProcesses(x.Name) { // the process that removes expired results polls only once a minute
-		syscall.Kill(p.PID, syscall.SIGKILL)
 	}
 	e2e.Eventually(t, "the run's processes have exited", time.Minute, func() bool { return len(e2e.LocalProcesses(x.Name)) == 0 })
 	q.empty()

@@ -47,12 +47,12 @@ type Session struct {
 
 	history    *record.OverlayHistory
 	saveWanted chan struct{} // see [Session.requestSave]; has a buffer of one
-	releases   releases
+	stored     sync.Map      // the functions of [Session.NoteStored], by job
 
 	life       context.Context // lifetime of the network; ends last, because the clean-up needs it
 	disconnect context.CancelFunc
 	unwatch    func() bool    // stops watching the context of Open
-	wg         sync.WaitGroup // waits for the node, the listeners, the ticker, saveOnRequest and releaseAfterJobs
+	wg         sync.WaitGroup // waits for the node, the listeners, the ticker and saveOnRequest
 
 	// adding serializes AddSite with the start of Close. The node's loop never takes it.
 	adding    sync.Mutex
@@ -80,7 +80,6 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 		jobs:       jobs,
 		binaryName: rand.Text(),
 		saveWanted: make(chan struct{}, 1),
-		releases:   releases{added: make(chan struct{}, 1)},
 	}
 	s.Supply = newSupply(cfg.Pilots, s.giveUp)
 
@@ -133,7 +132,6 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 	}
 	s.wg.Go(s.tick)
 	s.wg.Go(s.saveOnRequest)
-	s.wg.Go(s.releaseAfterJobs)
 	return s, nil
 }
 
@@ -152,24 +150,25 @@ func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *pr
 	settings.BinaryName = s.binaryName
 
 	return provision.New(s.life, settings, provision.Deps{
-		Demand:   s.Supply,
-		Observer: s.Supply,
-		Node:     s.Agent,
-		Uptime:   s.Agent.System().Now,
-		Signer:   signer,
-		Links:    s.Endpoint,
-		Hubs:     provision.HubClient{Endpoint: s.Endpoint},
-		Binaries: s.binaries,
-		Rerouted: s.jobs.Rerouted,
-		Login:    login,
-		Early:    cfg.Early,
-		Cloud:    cmp.Or(pilots.Cloud, new(cloud.Account)),
-		Log:      s.log,
-		Events:   cfg.Events,
-		Run:      cfg.Record,
-		Polls:    cfg.Polls,
-		Keys:     cfg.Keys,
-		Earlier:  s.earlier,
+		Demand:       s.Supply,
+		Observer:     s.Supply,
+		Node:         s.Agent,
+		Uptime:       s.Agent.System().Now,
+		Signer:       signer,
+		Links:        s.Endpoint,
+		Hubs:         provision.HubClient{Endpoint: s.Endpoint},
+		Binaries:     s.binaries,
+		Rerouted:     s.jobs.Rerouted,
+		DeleteStored: s.deleteStored,
+		Login:        login,
+		Early:        cfg.Early,
+		Cloud:        cmp.Or(pilots.Cloud, new(cloud.Account)),
+		Log:          s.log,
+		Events:       cfg.Events,
+		Run:          cfg.Record,
+		Polls:        cfg.Polls,
+		Keys:         cfg.Keys,
+		Earlier:      s.earlier,
 
 		OnlyCollects: cfg.Resumed != "" && cfg.Keys.Jobs[cfg.Resumed].Ended != "",
 	})
@@ -243,10 +242,9 @@ func (s *Session) Close() {
 	}
 
 	s.Guests.dismiss(ctx)
-	if s.cfg.Keys == nil || len(s.cfg.Keys.Runs()) == 0 {
+	hasUnfinishedJobs := s.cfg.Keys != nil && len(s.cfg.Keys.Runs()) > 0
+	if !hasUnfinishedJobs && !s.provisioner.ExpectsResults() {
 		s.provisioner.Discard()
-	} else {
-		s.releaseAtHubs(ctx)
 	}
 	s.provisioner.Clean(ctx, s.Supply.gaveUp())
 	s.stopNode()

@@ -7,15 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
-	"github.com/zorilla-grid/zorilla/overlay/transport"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
@@ -143,35 +139,4 @@ func (s *Session) EarlierFailure() error {
 		}
 	}
 	return errors.Join(failures...)
-}
-
-// OfferStored asks all hubs to report the undelivered results of a job that are on their hosts. It returns the number of
-// bundles that the launcher has not released yet. It reports false unless each site has answered or has failed.
-func (s *Session) OfferStored(ctx context.Context, id wire.JobID) (bundles int, complete bool) {
-	var peers []wire.Peer
-	if s.Agent.Call(ctx, func(_ mono.Instant, n *core.Node) { peers = n.Peers() }) != nil {
-		return 0, false
-	}
-
-	answers := make(map[string]int) // by site
-	for _, p := range peers {
-		if p.Role != wire.RoleHub {
-			continue
-		}
-		if stored, err := transport.Call[wire.Stored](ctx, s.Agent, p.ID, wire.StreamStored, &wire.OfferStored{Job: id}); err == nil {
-			answers[p.Site]++
-			bundles += int(stored.Bundles)
-		}
-	}
-
-	for name := range s.earlier {
-		site := s.Site(name)
-		if site == nil {
-			return bundles, false
-		}
-		if hubs, final := site.ExpectedHubs(); !final || answers[name] < hubs {
-			return bundles, false
-		}
-	}
-	return bundles, true
 }

@@ -53,8 +53,8 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		wire.StreamGrow:         "launcher",
 		wire.StreamExport:       "launcher",
 		wire.StreamPlatform:     "launcher",
-		wire.StreamStored:       "launcher",
-		wire.StreamRelease:      "launcher",
+		wire.StreamListHeld:     "launcher",
+		wire.StreamDeleteHeld:   "launcher",
 		wire.StreamTraffic:      "launcher",
 		wire.StreamTail:         "launcher",
 		wire.StreamOutDir:       "launcher",
@@ -64,7 +64,6 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		wire.StreamHandover:     all,
 		wire.StreamSiteCopy:     all,
 		wire.StreamSiteFile:     all,
-		wire.StreamRetain:       all,
 		wire.StreamPackages:     all,
 		wire.StreamInventory:    all,
 		wire.StreamFetch:        all,
@@ -113,17 +112,18 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 	})
 }
 
-func TestLargestReleaseIsAccepted(t *testing.T) {
+func TestLargestListIsAccepted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		release := func(context.Context, transport.Peer, *wire.ReleaseStored) *struct{} { return new(struct{}) }
-		hub := newServer(t, handle(wire.StreamRelease, transport.Handle(release)))
 		w := wire.StoredWorker{Job: wire.JobID{1}, Attempt: wire.Attempt{Rank: math.MaxUint32, Attempt: math.MaxUint32}, Root: wire.Digest{1}}
-		request := &wire.ReleaseStored{
-			Jobs:    slices.Repeat([]wire.JobID{w.Job}, wire.MaxReleased),
-			Workers: slices.Repeat([]wire.StoredWorker{w}, wire.MaxReleased),
-		}
-		if _, err := transport.Call[struct{}](t.Context(), hub.caller(t, wire.RoleLauncher), hub.ID(), wire.StreamRelease, request); err != nil {
-			t.Error(err)
+		b := wire.HeldBundle{Name: "name", Job: w.Job, Worker: &w, Tasks: []uint32{math.MaxUint32}, Incomplete: true}
+		want := &wire.HeldList{Bundles: slices.Repeat([]wire.HeldBundle{b}, wire.MaxHeldBytes/b.Size()), Next: strings.Repeat("n", wire.MaxPath)}
+		list := func(context.Context, transport.Peer, *wire.ListHeld) *wire.HeldList { return want }
+		hub := newServer(t, handle(wire.StreamListHeld, transport.Handle(list)))
+
+		request := &wire.ListHeld{After: want.Next, Offer: w.Job, HasEnded: true}
+		got, err := transport.Call[wire.HeldList](t.Context(), hub.caller(t, wire.RoleLauncher), hub.ID(), wire.StreamListHeld, request)
+		if err != nil || len(got.Bundles) != len(want.Bundles) {
+			t.Errorf("got the error %v, want %d bundles", err, len(want.Bundles))
 		}
 	})
 }
@@ -213,10 +213,10 @@ func TestStreamOutlivesExchange(t *testing.T) {
 func TestStreamsClosedToGuests(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		greet := func(_ context.Context, s *transport.Stream) { s.Write([]byte{1}) }
-		hub := newServer(t, map[wire.StreamKind]transport.Handler{wire.StreamHandover: greet, wire.StreamRetain: greet, wire.StreamFetch: greet})
+		hub := newServer(t, map[wire.StreamKind]transport.Handler{wire.StreamHandover: greet, wire.StreamFetch: greet})
 		guest := start(t, transport.Config{Identity: identity(t, hub.authority, wire.RolePilot, wire.GuestSite(1))})
 		connect(t, guest, hub.dial(), transport.TCP, transport.Options{})
-		for kind, want := range map[wire.StreamKind]int{wire.StreamHandover: 0, wire.StreamRetain: 0, wire.StreamFetch: 1} {
+		for kind, want := range map[wire.StreamKind]int{wire.StreamHandover: 0, wire.StreamFetch: 1} {
 			n := 0
 			if s, err := guest.OpenStream(t.Context(), hub.ID(), kind); err == nil {
 				n, _ = s.Read(make([]byte, 1))

@@ -25,7 +25,7 @@ func classOf(kind wire.StreamKind) streamClass {
 	switch kind {
 	case wire.StreamLink:
 		return linkStreams
-	case wire.StreamFetch, wire.StreamOutput, wire.StreamHandover, wire.StreamRetain, wire.StreamVersions, wire.StreamReplica:
+	case wire.StreamFetch, wire.StreamOutput, wire.StreamHandover, wire.StreamVersions, wire.StreamReplica:
 		return resultStreams
 	case wire.StreamNetwork, wire.StreamLane:
 		return programStreams

@@ -100,19 +100,17 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   10 * time.Second,
 	},
-	wire.StreamStored: {
+	wire.StreamListHeld: {
 		callers:        launchers,
-		maxRequest:     64,
-		maxReply:       16,
+		maxRequest:     wire.MaxPath + 64,
 		requestTimeout: 10 * time.Second,
-		replyTimeout:   time.Minute, // the hub may have to read thousands of records
+		replyTimeout:   time.Minute, // the node may have to search thousands of directories
 	},
-	wire.StreamRelease: {
+	wire.StreamDeleteHeld: {
 		callers:        launchers,
-		maxRequest:     wire.MaxReleased * 128,
 		maxReply:       16,
 		requestTimeout: 10 * time.Second,
-		replyTimeout:   time.Minute, // as for StreamStored
+		replyTimeout:   time.Minute, // as for StreamListHeld
 	},
 	wire.StreamTraffic: {
 		callers:        launchers,
@@ -140,13 +138,6 @@ var streamRules = map[wire.StreamKind]streamRule{
 		callers:        members,
 		noGuests:       true,
 		requestTimeout: 10 * time.Second,
-	},
-	// The caller must be the job's primary, or a pilot of the hub's site.
-	wire.StreamRetain: {
-		callers:        members,
-		noGuests:       true,
-		requestTimeout: 5 * time.Minute,
-		replyTimeout:   5 * time.Minute, // a hub may have to fetch the results first
 	},
 	// The caller must have the right to read the job's files. This also holds for StreamInventory,
 	// StreamFetch and StreamSwarm.

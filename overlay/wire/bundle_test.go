@@ -11,7 +11,6 @@ import (
 // A bundle has the results of either a worker or tasks, and a message cannot pass one off as the other.
 func TestBundleHasOneKind(t *testing.T) {
 	attempt := wire.Attempt{Attempt: 1}
-	tasks := []wire.TaskNumber{{}}
 	handover := func(change func(*wire.Bundle)) wire.Message {
 		m := &wire.Handover{Primary: id(1), Lease: time.Minute, Bundle: wire.WorkerBundle(attempt, exited)}
 		change(&m.Bundle)
@@ -28,8 +27,6 @@ func TestBundleHasOneKind(t *testing.T) {
 		"worker without an attempt": handover(func(b *wire.Bundle) { b.Worker.Attempt = wire.Attempt{} }),
 		"neither worker nor tasks":  handover(func(b *wire.Bundle) { b.Worker = nil }),
 		"worker in a task report":   &wire.TaskReport{Term: 1, Life: 1, Bundles: []wire.Bundle{wire.WorkerBundle(attempt, exited)}},
-		"retain a worker's tasks":   &wire.Retain{Bundle: wire.BundleID{Worker: attempt}, Primary: id(1), Lease: time.Minute, Tasks: tasks},
-		"retain no tasks":           &wire.Retain{Bundle: wire.BundleID{Seq: 1}, Primary: id(1), Lease: time.Minute},
 	} {
 		if err := m.Validate(); !errors.Is(err, wire.ErrInvalid) {
 			t.Errorf("%s: got error %v, want wire.ErrInvalid", name, err)

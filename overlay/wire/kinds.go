@@ -65,8 +65,6 @@ var messageTypes = typesByKind(
 	new(Dial),
 	new(GrowOrder),
 	new(Grown),
-	new(Retain),
-	new(Retained),
 	new(NewVersion),
 	new(Deposit),
 	new(CheckpointWanted),

@@ -210,7 +210,7 @@ const (
 	ReasonNoNetwork         ReasonCode = "no-network"         // the host cannot give the job its own network; Reason.Detail holds the error
 	ReasonCollectFailed     ReasonCode = "collect-failed"     // the worker's output files could not be fetched; Reason.Detail holds the error
 	ReasonSaveLost          ReasonCode = "save-lost"          // the saved files of a stopped attempt could not be fetched; Reason.Cause is why it was stopped, and Reason.Detail holds the error
-	ReasonResultsNotStored  ReasonCode = "results-not-stored" // the pilot could not store the task's results; Reason.Detail holds the error
+	ReasonResultsNotStored  ReasonCode = "results-not-stored" // a pilot or the launcher could not store results; Reason.Detail may hold the error
 	ReasonResultsUnreadable ReasonCode = "results-unreadable" // the pilot could not read the task's results; Reason.Detail holds the error
 	ReasonResultsLost       ReasonCode = "results-lost"       // the task's results could not be fetched; Reason.Detail holds the error
 	ReasonRetry             ReasonCode = "retry"              // the task failed and has a retry left

@@ -28,7 +28,6 @@ const (
 
 	StreamHandover StreamKind = 13 // transfers a worker's results to a hub; only from pilots of its site
 	StreamPackages StreamKind = 14 // asks the launcher for a job's packages for one platform
-	StreamRetain   StreamKind = 15 // asks a node to keep result files on its host; from the job's primary, or from a pilot to its hub
 	StreamSwarm    StreamKind = 16 // peer-to-peer distribution of a file set: its pieces, or lists of nodes that have them; launchers do not relay it
 	StreamExport   StreamKind = 17 // asks a hub to serve files of its host
 
@@ -38,8 +37,8 @@ const (
 	StreamInventory StreamKind = 20 // the list of packages that a pilot has installed for a job, to the launcher
 	StreamPlatform  StreamKind = 21 // asks a pilot for the platform tag of its host; see [PackagesWanted].Platform
 
-	StreamStored  StreamKind = 25 // asks a hub to offer the results that are stored on its host; see [OfferStored]
-	StreamRelease StreamKind = 32 // asks a hub to remove results that the launcher has stored; see [ReleaseStored]
+	StreamListHeld   StreamKind = 25 // lists the results that are held on a host; see [ListHeld]
+	StreamDeleteHeld StreamKind = 32 // deletes results that the launcher has stored; see [DeleteHeld]
 
 	StreamTail StreamKind = 26 // asks a pilot for the end of a running task's output; see [TailWanted]
 

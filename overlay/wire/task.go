@@ -51,7 +51,13 @@ type Tasks struct {
 	Batches   []Batch `cbor:"4,keyasint,omitempty"` // the unacknowledged batches of tasks, in order
 	Known     uint64  `cbor:"5,keyasint,omitempty"` // the pilot need not report again the groups of task results ([Bundle]) up to this number
 	Delivered uint64  `cbor:"6,keyasint,omitempty"` // the files of all groups of task results ([Bundle]) up to this number have reached the launcher
+
+	// Unstored lists the exceptions to Delivered: bundles that the launcher could not store. They must not be deleted.
+	Unstored []uint64 `cbor:"8,keyasint,omitempty"`
 }
+
+// MaxUnstored is the maximum length of [Tasks].Unstored.
+const MaxUnstored = 1024
 
 // Kind implements [Message].
 func (*Tasks) Kind() Kind { return KindTasks }
@@ -60,6 +66,10 @@ func (*Tasks) Kind() Kind { return KindTasks }
 func (t *Tasks) Validate() error {
 	if t.Term == 0 || t.Delivered > t.Known || len(t.Batches) > MaxBatches {
 		return invalidf("task assignment is out of range: generation %d, %d of %d result groups delivered, %d batches", t.Term, t.Delivered, t.Known, len(t.Batches))
+	}
+
+	if len(t.Unstored) > MaxUnstored {
+		return invalidf("too many unstored bundles: %d", len(t.Unstored))
 	}
 
 	last := t.After

@@ -132,8 +132,6 @@ var samples = []wire.Message{
 	&wire.GrowOrder{Seq: 3, Submit: "qsub -t 1-$1 x", Status: "qstat", Cancel: `qdel "$@"`, Pilots: 16, Submits: true, Interval: time.Minute, Away: 30 * time.Second, TTL: time.Hour, Jobs: []string{"17.2", "4711_[3];das5"}, Period: time.Hour},
 	&wire.Grown{Seq: 3, Jobs: []wire.GrowJob{{ID: "17.2", State: wire.GrowDone}, {ID: "18.1", State: wire.GrowQueued, Ours: true, Cancelled: true}}, Submitted: 1, Cancelled: 1, Commands: 7, Error: "exit status 1", Usage: wire.PilotUsage{PilotSeconds: 60, CoreSeconds: 240, Complete: true}},
 	&wire.Handover{Job: jobID, Epoch: 1, Primary: id(1), Lease: time.Minute, Size: 1 << 40, Now: time.Hour, Bundle: wire.WorkerBundle(wire.Attempt{Rank: 7, Attempt: 2}, exited)},
-	&wire.Retain{Bundle: wire.BundleID{Job: jobID, Seq: 6}, Primary: id(1), Lease: time.Hour, Root: digest, Times: digest, Tasks: []wire.TaskNumber{{Index: 3, Number: 17}}, Size: 1 << 20},
-	&wire.Retained{Dir: "/tmp/tasks", AtHub: true, Host: "head", Error: "no room"},
 	&wire.Export{Key: jobID, Src: "/data/x", Sites: []wire.SiteRate{{Site: "das", Rate: 50e6}}, Rate: 50e6},
 	&wire.SiteFileWanted{Key: jobID, Copy: true, Src: "/data/x", Proof: wire.SiteFileProof{1}, Listed: wire.Stamp{Size: 4096, ModTime: 1e18}, Nonce: 7},
 	&wire.SiteFile{Key: jobID, Root: digest},

@@ -33,7 +33,7 @@ var ErrStopped = errors.New("the agent has stopped")
 type Receiver interface {
 	// Collect downloads a bundle. It is called on its own goroutine, and returns when all results
 	// are stored. After an error the worker or the tasks count as lost. For a worker it may return a
-	// [RetainError], after which the worker does not run again.
+	// [NotStoredError], after which the worker does not run again.
 	Collect(ctx context.Context, c core.Collect) error
 	// Event is called on the agent's loop, in order. It must not block.
 	Event(e core.Event)
@@ -45,11 +45,10 @@ type TasksListed struct {
 	*wire.RunningTasks
 }
 
-// A RetainError reports why some of a worker's results cannot be transferred to the launcher, and are
-// retained at their site instead.
-type RetainError struct{ Reason string }
+// A NotStoredError reports why the launcher lacks some of a worker's results, which stay at their site.
+type NotStoredError struct{ Reason string }
 
-func (e *RetainError) Error() string { return e.Reason }
+func (e *NotStoredError) Error() string { return e.Reason }
 
 // An Agent runs one node. It connects the node's state machine, a [core.Node], to real time, network links
 // and processes. Its methods may be called from any goroutine.
@@ -388,8 +387,8 @@ func (a *Agent) collect(ctx context.Context, c core.Collect) {
 		text = "this node does not collect results"
 	} else if err := a.receiver.Collect(ctx, c); err != nil {
 		text = err.Error()
-		if retained, ok := errors.AsType[*RetainError](err); ok {
-			a.Do(func(now mono.Instant, n *core.Node) { n.Retained(now, c.ID().Key(), wire.Text(retained.Reason)) })
+		if notStored, ok := errors.AsType[*NotStoredError](err); ok {
+			a.Do(func(now mono.Instant, n *core.Node) { n.NotStored(now, c.ID().Key(), wire.Text(notStored.Reason)) })
 			return
 		}
 	}

@@ -14,13 +14,11 @@ import (
 // ErrNotSitePilot is returned by a hub for results from a node that is not a pilot of the hub's site.
 var ErrNotSitePilot = errors.New("the hub accepts results only from pilots of this site")
 
-// handOver copies the results that the launcher has not collected in time to the site's hub. A leaving pilot without a hub
-// saves them in the site's shared directory. It returns the time of the next call, or 0.
+// handOver copies the results that the launcher has not collected in time to the site's hub. A pilot without a hub
+// copies them to the site's shared directory. It returns the time of the next call, or 0.
 func (lv *leaving) handOver(now mono.Instant) (next mono.Instant) {
 	hub := lv.jobs.mandates.resultsHub()
-	isLeaving := !lv.reason.IsZero()
-	maySave := isLeaving && lv.canSave
-	if hub.IsZero() && !maySave {
+	if !lv.jobs.hosting.canCopy() {
 		return 0
 	}
 
@@ -28,7 +26,7 @@ func (lv *leaving) handOver(now mono.Instant) (next mono.Instant) {
 		if c.Workers.Closing() {
 			continue
 		}
-		if isLeaving {
+		if lv.started() || c.end != nil {
 			c.Handovers.Finish()
 		}
 
@@ -45,6 +43,8 @@ func (lv *leaving) handoverDelay(c *hostedJob) time.Duration {
 	switch {
 	case c.Leadership.Managed(): // the launcher is away
 		return 0
+	case c.end != nil && !c.end.awaitsReleases:
+		return 0
 	case lv.reason.IsZero():
 		return job.HandoverDelay
 	case lv.orphaned(c):
@@ -53,56 +53,77 @@ func (lv *leaving) handoverDelay(c *hostedJob) time.Duration {
 	return min(job.HandoverDelay, cmp.Or(lv.pause, job.HandoverDelay))
 }
 
-// MustSave reports whether a [Handover] goes to the site's shared directory, because this pilot is leaving and has no hub.
-func (n *Node) MustSave() bool {
-	return n.exit.canSave && !n.exit.reason.IsZero() && n.SiteHub().IsZero()
-}
-
-// Self returns the identity, site and host name of this node.
-func (n *Node) Self() wire.Peer {
-	cfg := &n.overlay.Config
-	return wire.Peer{ID: cfg.ID, Site: cfg.Site, Name: cfg.Name}
-}
+// canCopy reports whether this pilot has a place for copies of its results.
+func (h *hosting) canCopy() bool { return h.hasSharedDir || !h.mandates.resultsHub().IsZero() }
 
 // Handed reports that a bundle is at the hub or in the shared directory after a [Handover].
 func (n *Node) Handed(now mono.Instant, id wire.BundleID) {
 	if c := n.jobs.hosting.job(id.Job); c != nil {
-		c.Handovers.Stored(id)
+		c.Handovers.Stored(now, id, n.jobs.out.jobEffects())
 		n.jobs.hosting.releaseIfIdle(now, c)
 		n.jobs.hosting.absorb(now)
 	}
 	n.settle(now)
 }
 
-// releaseTimeout is how long a pilot that must give up a job waits for the launcher to release the job's results.
-const releaseTimeout = time.Second
+// NotHanded reports that a try to carry out a [Handover] of a job has failed.
+func (n *Node) NotHanded(now mono.Instant, id wire.JobID) {
+	if c := n.jobs.hosting.job(id); c != nil {
+		c.Handovers.Failed()
+	}
+	n.settle(now)
+}
+
+// How long a pilot keeps a job that it must give up.
+const (
+	releaseTimeout = time.Second     // for the launcher to release the job's results
+	copyTimeout    = 5 * time.Minute // for the copies of the other results
+)
 
 // A jobEnd is a pilot's decision to give up a job.
 type jobEnd struct {
-	why wire.ExitReason
-	by  mono.Instant // when the wait for releases ends
+	why            wire.ExitReason
+	at             mono.Instant
+	isLaunchersOwn bool // the launcher itself has said so, after its last release
+	awaitsReleases bool
 }
 
-// giveUp closes a job before the retention of its results has ended.
-//
-// A hub's Closed or Retire message may overtake the launcher's last releases. The pilot therefore waits for those, or
-// for the launcher's own Closed message. It would otherwise rescue delivered results. See TestReleaseMayFollowEnd.
+// giveUp kills the workers of a job, and closes it as soon as that loses no result.
 func (h *hosting) giveUp(now mono.Instant, c *hostedJob, why wire.ExitReason) {
-	if !h.rescues {
-		c.Close(now, why, h.out.jobEffects())
+	if c.Workers.Closing() {
 		return
 	}
 	if c.end == nil {
-		c.end = &jobEnd{why: why, by: now.Add(releaseTimeout)}
+		c.end = &jobEnd{why: why, at: now}
 	}
 
-	mayBeReleased := c.HasResults() && h.overlay.Link(c.Leadership.Launcher()) != nil
-	if !mayBeReleased || now >= c.end.by {
-		c.GiveUp(now, c.end.why, h.out.jobEffects())
+	// A hub's Closed or Retire message may overtake the launcher's last releases. Without this wait, the records of
+	// delivered results would remain. See TestReleaseMayFollowEnd.
+	mayBeReleased := !c.end.isLaunchersOwn && c.HasResults() && h.overlay.Link(c.Leadership.Launcher()) != nil
+	isHeldOrCopied := h.overlay.Config.Role == wire.RolePilot && (h.holds || h.canCopy())
+	c.end.awaitsReleases = isHeldOrCopied && mayBeReleased && now < c.end.at.Add(releaseTimeout)
+
+	if c.end.awaitsReleases || h.awaitsCopies(now, c) {
+		c.Halt(now, c.end.why, h.out.jobEffects())
+		return
 	}
+	c.Close(now, c.end.why, h.out.jobEffects())
 }
 
-// continueGiveUps closes the jobs whose wait for releases is over.
+// awaitsCopies reports whether results of a job that is given up may still get a copy that they need, because this
+// pilot's disk ends with its batch job or instance.
+func (h *hosting) awaitsCopies(now mono.Instant, c *hostedJob) bool {
+	diskLasts := h.holds && !h.rented
+	if diskLasts || !h.canCopy() {
+		return false
+	}
+	if c.Handovers.IsFailing() || now >= c.end.at.Add(copyTimeout) {
+		return false
+	}
+	return !c.Workers.Stopped() || c.Handovers.LacksCopies(h.mandates.resultsHub())
+}
+
+// continueGiveUps closes the jobs whose waits are over.
 func (h *hosting) continueGiveUps(now mono.Instant) {
 	if !slices.ContainsFunc(h.jobs, (*hostedJob).isEnding) {
 		return
@@ -117,29 +138,23 @@ func (h *hosting) continueGiveUps(now mono.Instant) {
 
 func (j *hostedJob) isEnding() bool { return j.end != nil && !j.Workers.Closing() }
 
-// rescuesToOwnHost reports whether this pilot rescues results, and its host's disk outlives it.
-func (h *hosting) rescuesToOwnHost() bool {
-	return h.rescues && h.overlay.Config.Job == "" && !h.rented
-}
-
-// Rescued answers a [Handover] that is a rescue, whether or not the bundle was stored.
-func (n *Node) Rescued(now mono.Instant, id wire.BundleID) {
-	if c := n.jobs.hosting.job(id.Job); c != nil {
-		c.Workers.Rescued(id, n.jobs.out.jobEffects())
-		n.jobs.hosting.absorb(now)
+// deadline returns when the present wait ends.
+func (e *jobEnd) deadline() mono.Instant {
+	if e.awaitsReleases {
+		return e.at.Add(releaseTimeout)
 	}
-	n.settle(now)
+	return e.at.Add(copyTimeout)
 }
 
 // OnlyStores reports whether this hub stores a pilot's results without offering them, because their job or the session
 // has ended. A later launcher asks for them. See TestSecondInterruptWithoutContact.
 func (n *Node) OnlyStores(pilot wire.NodeID, m *wire.Handover) bool {
 	hasEnded := n.overlay.Board.Closed(m.Job, m.Primary) || n.exit.reason.Code == wire.ReasonRunOver
-	return hasEnded && n.isSitePilot(pilot)
+	return hasEnded && n.IsSitePilot(pilot)
 }
 
-// isSitePilot reports whether a node is a linked pilot of this node's site.
-func (n *Node) isSitePilot(id wire.NodeID) bool {
+// IsSitePilot reports whether a node is a linked pilot of this node's site.
+func (n *Node) IsSitePilot(id wire.NodeID) bool {
 	l := n.overlay.Link(id)
 	return l != nil && l.Peer.Role == wire.RolePilot && l.Peer.Site == n.overlay.Config.Site
 }
@@ -153,34 +168,12 @@ func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 	switch {
 	case n.overlay.Config.Role != wire.RoleHub || !n.exit.reason.IsZero():
 		return errors.New("this node is not a hub, or is leaving, and cannot store results")
-	case !n.isSitePilot(pilot):
+	case !n.IsSitePilot(pilot):
 		return ErrNotSitePilot
 	case n.overlay.Board.Closed(m.Job, m.Primary) || otherPrimary:
 		return job.ErrNotPrimary
 	}
 	return nil
-}
-
-// MayRetain returns an error if the node from is not allowed to ask this node to store result files
-// permanently at the site. On a pilot in a batch job or on a rented host, it returns the hub that must store the
-// files, and permits that hub to fetch them.
-func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err error) {
-	if from != m.Primary {
-		return hub, n.MayHold(from, &wire.Handover{Job: m.Bundle.Job, Primary: m.Primary})
-	}
-
-	c := n.jobs.hosting.job(m.Bundle.Job)
-	if c == nil || c.Leadership.Launcher() != from || c.Workers.Closing() {
-		return hub, job.ErrNotPrimary
-	}
-
-	if n.overlay.Config.Job != "" || n.jobs.hosting.rented {
-		hub = n.jobs.mandates.resultsHub()
-	}
-	if !hub.IsZero() {
-		c.Handovers.AllowReader(hub)
-	}
-	return hub, nil
 }
 
 // AllowReader lets a hub fetch the results of a job from this node, if from is the job's launcher. It reports whether

@@ -17,7 +17,8 @@ type billing struct {
 	batchJob string // ID of the pilot's batch job, if it has one
 	rented   bool
 	host     string // the host name of the hub and of its pilot; empty if they have different hosts
-	rescues  bool   // see core.Config.Rescues
+	holds    bool   // see core.Config.Holds
+	shared   bool   // see core.Config.HasSharedDir
 }
 
 var (
@@ -35,7 +36,7 @@ func billedNode(t *testing.T, p wire.Peer, b billing, peers ...wire.Peer) *core.
 		cfg.Job = b.batchJob
 	}
 	cfg.Name = b.host
-	return linkedNode(t, core.Config{Config: cfg, Idle: core.Forever, Rented: b.rented, Rescues: b.rescues}, peers...)
+	return linkedNode(t, core.Config{Config: cfg, Idle: core.Forever, Rented: b.rented, Holds: b.holds, HasSharedDir: b.shared}, peers...)
 }
 
 // While the launcher is away, a hub asks the pilots that cost something to leave when they have had no work for long.
@@ -127,20 +128,6 @@ func TestIdlePilotHandsOverBeforeItLeaves(t *testing.T) {
 			a.wait(time.Second)
 			a.require(1, b != freeHost)
 		})
-	}
-}
-
-// Results that must outlive a billed pilot are retained by its hub.
-func TestBilledPilotRetainsResultsAtHub(t *testing.T) {
-	for b, want := range map[billing]wire.NodeID{instance: hubH.ID, batchJob: hubH.ID, freeHost: {}} {
-		a := billedNode(t, pilotA, b, hubH, launcher)
-		id := jobID("J")
-		a.Receive(mono.At(2*time.Second), hubH.ID, beatOf(launcher, nil))
-		a.Receive(mono.At(2*time.Second), launcher.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 1, Lease: time.Minute, Size: 1, Workers: []wire.Attempt{{Attempt: 1}}, Program: sweepProgram})
-
-		if hub, err := a.MayRetain(launcher.ID, &wire.Retain{Bundle: wire.BundleID{Job: id}, Primary: launcher.ID}); hub != want || err != nil {
-			t.Errorf("%+v: got the hub %v and the error %v, want %v", b, hub, err, want)
-		}
 	}
 }
 

@@ -289,7 +289,7 @@ func (js *jobs) receiveClosed(now mono.Instant, from wire.NodeID, m *wire.Closed
 		js.overlay.Flood(from, &on)
 	}
 	if c := js.hosting.job(m.Job); c != nil && from == m.Primary && from == c.Leadership.Launcher() {
-		c.end = &jobEnd{why: wire.ExitKilled, by: now} // no release can follow on this link
+		c.end = &jobEnd{why: wire.ExitKilled, at: now, isLaunchersOwn: true}
 	}
 	js.closeJob(now, m.Job, m.Primary)
 }
@@ -476,11 +476,11 @@ func (n *Node) Collected(now mono.Instant, node wire.NodeID, id wire.BundleID, e
 	n.settle(now)
 }
 
-// Retained answers a [Collect] after the launcher failed to store all results of a worker, and asked the node
-// that has them to store them at its site. The worker does not run again.
-func (n *Node) Retained(now mono.Instant, key wire.Key, why string) {
+// NotStored answers a [Collect] after the launcher failed to store all results of a worker. They stay at the site, and
+// the worker does not run again.
+func (n *Node) NotStored(now mono.Instant, key wire.Key, why string) {
 	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
-		p.Gang().Retained(now, key, wire.ErrorReason(why), n.jobs.out.jobEffects())
+		p.Gang().NotStored(now, key, wire.ErrorReason(why), n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)

@@ -14,7 +14,6 @@ import (
 const (
 	collectTimeout = 30 * time.Second // timeout for collecting the results of ended workers
 	killTimeout    = 10 * time.Second // timeout for killed processes to exit
-	rescueTimeout  = 5 * time.Minute  // timeout for rescuing results; clean.sh waits as long
 	retireTimeout  = 10 * time.Second // how long a leaving hub waits for the nodes of its site to leave first
 	cleanTimeout   = time.Minute      // timeout for removing the jobs' files
 	spareTime      = time.Minute      // how long a pilot in a batch job waits for more work from a manager
@@ -33,7 +32,6 @@ type leaving struct {
 	idleAt mono.Instant  // when an idle pilot leaves; 0 while it has work
 
 	neededUntil mono.Instant // see [Node.NeededUntil]
-	canSave     bool         // see Config.CanSave
 
 	*departure // nil until the node starts to leave
 }
@@ -278,7 +276,6 @@ func (lv *leaving) endJobs(now mono.Instant) {
 	}
 
 	for _, c := range slices.Clone(lv.jobs.hosting.jobs) {
-		lv.rescueIfTerminated(now, c)
 		lv.endJob(now, c)
 		lv.jobs.hosting.absorb(now)
 	}
@@ -295,23 +292,9 @@ func (lv *leaving) endJobs(now mono.Instant) {
 	}
 }
 
-// rescueIfTerminated starts to store the results of c on this host, if the pilot was terminated while the launcher is away.
-//
-// The cleanup of an SSH host kills a pilot two seconds after its signal, unless it sees a rescue. Without this, the results
-// that no hub has would be lost. See TestTerminatedPilotRescuesAtOnce.
-func (lv *leaving) rescueIfTerminated(now mono.Instant, c *hostedJob) {
-	if !lv.terminated {
-		return
-	}
-	launcherIsAway := lv.orphaned(c) || lv.overlay.Heartbeats.IsLauncherSilent(now)
-	if launcherIsAway && lv.jobs.hosting.rescuesToOwnHost() {
-		c.Handovers.Rescue(lv.jobs.out.jobEffects())
-	}
-}
-
 // endJob returns the waiting tasks of c, and then stops its workers, closes it or gives it up, if that is due.
 func (lv *leaving) endJob(now mono.Instant, c *hostedJob) {
-	if c.Workers.Closing() {
+	if c.Workers.Closing() || c.isEnding() {
 		return
 	}
 	workersAreIdle := c.Tasks.Recall(lv.reason, lv.jobs.out.jobEffects())
@@ -328,15 +311,13 @@ func (lv *leaving) endJob(now mono.Instant, c *hostedJob) {
 	}
 }
 
-// waitsForJobs reports whether the departure waits for the processes of a job to exit, or for a rescue of its results.
+// waitsForJobs reports whether the departure waits for the processes of a job to exit, or for the copies of its results.
 func (lv *leaving) waitsForJobs(now mono.Instant) bool {
-	if len(lv.jobs.hosting.jobs) > 0 && now < lv.until.Add(killTimeout) {
+	jobs := lv.jobs.hosting.jobs
+	if len(jobs) > 0 && now < lv.until.Add(killTimeout) {
 		return true
 	}
-
-	// A rescue stores the only copy of results, so it gets more time.
-	isRescuing := slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Workers.Rescuing() })
-	return isRescuing && now < lv.until.Add(rescueTimeout)
+	return slices.ContainsFunc(jobs, func(c *hostedJob) bool { return c.isEnding() && c.Workers.Stopped() })
 }
 
 // leave tells the neighbours that this node leaves, and emits Leave.
@@ -375,7 +356,7 @@ func (lv *leaving) stranded(c *hostedJob) bool {
 	if !hub.IsZero() {
 		return c.Workers.Stopped() && c.Handovers.AllStored(hub)
 	}
-	if lv.canSave && !c.Handovers.AllStored(hub) {
+	if lv.jobs.hosting.hasSharedDir && !c.Handovers.AllStored(hub) {
 		return false
 	}
 
@@ -421,7 +402,6 @@ func (lv *leaving) next(now mono.Instant) mono.Instant {
 		lv.until,
 		lv.waitUntil,
 		lv.until.Add(killTimeout),
-		lv.until.Add(rescueTimeout),
 		lv.giveUpAt,
 		lv.cleanBy,
 	}

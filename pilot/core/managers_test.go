@@ -345,9 +345,6 @@ func TestManagerPosesAsLauncher(t *testing.T) {
 	a.Receive(now, evilHub.ID, &wire.SiteWorkers{Job: id})
 	a.Receive(now, evilHub.ID, &wire.Renew{Job: id, Epoch: 1, Seq: 1, Lease: 1})
 	for _, primary := range []wire.NodeID{evilHub.ID, launcher.ID} {
-		if _, err := a.MayRetain(evilHub.ID, &wire.Retain{Bundle: key.Bundle(), Primary: primary}); err == nil {
-			t.Errorf("the manager may have a result retained in the name of %v", primary)
-		}
 		a.Receive(now, evilHub.ID, &wire.Closed{Job: id, Epoch: 1, Primary: primary})
 	}
 	a.Receive(now, evilHub.ID, beatOf(evilHub, nil))

@@ -55,10 +55,10 @@ type Config struct {
 	// Rented is set if the site's hosts cost money. As in a batch job, a pilot there hands its results to the hub and
 	// leaves when a manager has no more work for it.
 	Rented bool
-	// CanSave is set if this pilot can save results in a directory that a later hub of its site reads.
-	CanSave bool
-	// Rescues is set if this pilot stores its finished results elsewhere before it gives up a job; see [job.Pilot.GiveUp].
-	Rescues bool
+	// HasSharedDir is set if this pilot can copy results to a directory that a later hub of its site reads.
+	HasSharedDir bool
+	// Holds is set if this pilot writes a record of each result on its own disk; see package pilot/held.
+	Holds bool
 }
 
 // The effects that concern workers. See [Effects] for their handling.
@@ -180,8 +180,8 @@ func New(cfg Config, now mono.Instant) *Node {
 	n.slots.until = cfg.Until
 	n.slots.runtimes = cfg.Runtimes
 	n.exit.idle = cfg.Idle
-	n.exit.canSave = cfg.CanSave
-	n.jobs.hosting.rescues = cfg.Rescues
+	n.jobs.hosting.hasSharedDir = cfg.HasSharedDir
+	n.jobs.hosting.holds = cfg.Holds
 	n.slots.span = job.Span{Start: now, End: cmp.Or(cfg.StopAt, cfg.Until)}
 	n.slots.borrows = cfg.Borrow
 	n.slots.noNetwork = clip(cfg.NoNetwork)

@@ -200,7 +200,7 @@ func (s *stage) command(line string) {
 			n.Collected(s.now, wire.NodeID{}, key(arg(1), a).Bundle(), opt["error"])
 		}
 	case "stay": // NAME JOB RANK.ATTEMPT REASON
-		n.Retained(s.now, key(arg(1), arg(2)), arg(3))
+		n.NotStored(s.now, key(arg(1), arg(2)), arg(3))
 	case "keep": // HUB PILOT JOB RANK.ATTEMPT [root=NUMBER] [saved=yes]: the hub has stored the results that the pilot handed over
 		k := key(arg(2), arg(3))
 		result := wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}, Root: wire.Digest{byte(number(opt["root"]))}}
@@ -242,6 +242,8 @@ func (s *stage) command(line string) {
 		n.Terminate(s.now)
 	case "handed": // NAME JOB RANK.ATTEMPT
 		n.Handed(s.now, key(arg(1), arg(2)).Bundle())
+	case "handedtasks": // NAME JOB BUNDLE
+		n.Handed(s.now, wire.BundleID{Job: jobID(arg(1)), Seq: uint64(number(arg(2)))})
 	case "expect": // NAME SITE WITHIN
 		n.Expect(s.now, arg(1), span(arg(2)))
 	case "remains": // NAME TEXT: the node's cleanup will fail to remove TEXT

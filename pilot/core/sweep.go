@@ -43,10 +43,10 @@ func (n *Node) Prepared(now mono.Instant, id wire.JobID, batch uint64, root, tim
 	n.settle(now)
 }
 
-// Recorded reports that the results in a [TasksDone] event are on the launcher's disk.
-func (n *Node) Recorded(now mono.Instant, e TasksDone) {
+// Recorded reports whether the results in a [TasksDone] event are on the launcher's disk. If not, they stay at the site.
+func (n *Node) Recorded(now mono.Instant, e TasksDone, stored bool) {
 	if p := n.jobs.primary(e.Job); p != nil && p.Sweep() != nil {
-		p.Sweep().Recorded(now, e.Peer.ID, e.Bundle.Seq, n.jobs.out.jobEffects())
+		p.Sweep().Recorded(now, e.Peer.ID, e.Bundle.Seq, stored, n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)

@@ -396,10 +396,6 @@ func TestAccessToResultsOfAPilot(t *testing.T) {
 
 			check("IsLauncherOf", a.IsLauncherOf(id, p.ID), isLauncher)
 			check("MayRead", a.MayRead(id, p.ID), isLauncher || isOwnHub)
-			for _, primary := range []wire.NodeID{p.ID, launcher.ID} {
-				_, err := a.MayRetain(p.ID, &wire.Retain{Bundle: wire.BundleID{Job: id}, Primary: primary})
-				check("MayRetain", err == nil, isLauncher)
-			}
 		}
 	}
 }

@@ -32,13 +32,14 @@ type hosting struct {
 	mandates    mandates
 	signedEndOf func(wire.JobID) *wire.Closed // returns the Closed message for a job of which this node is the primary
 
-	jobs       []*hostedJob // in order of arrival
-	takesTurns bool         // see Config.TakeTurns
-	rented     bool         // see Config.Rented
-	rescues    bool         // see Config.Rescues
-	turnAt     mono.Instant // when takeTurns is due; 0 means never
-	hadJob     bool
-	workedAt   mono.Instant // when this node last dropped a job, or had a worker removed by a manager
+	jobs         []*hostedJob // in order of arrival
+	takesTurns   bool         // see Config.TakeTurns
+	rented       bool         // see Config.Rented
+	holds        bool         // see Config.Holds
+	hasSharedDir bool         // see Config.HasSharedDir
+	turnAt       mono.Instant // when takeTurns is due; 0 means never
+	hadJob       bool
+	workedAt     mono.Instant // when this node last dropped a job, or had a worker removed by a manager
 }
 
 // hostedJob is a job for which this pilot runs workers.
@@ -190,6 +191,9 @@ func (h *hosting) grant(now mono.Instant, from wire.NodeID, m *wire.Grant) {
 		w = &hostedJob{Pilot: job.NewPilot(now, from, m), id: m.Job}
 		w.Leadership.SetLease(h.workerLease(m.Lease))
 		w.SetSpan(h.slots.span)
+		if h.holds && !h.rented {
+			w.Handovers.NeedsNoCopies()
+		}
 		if c.Mandate != nil {
 			w.SetManager(h.mandates.leader(from, c.Order, c.Place, c.Mandate), h.out.jobEffects())
 		}
@@ -279,14 +283,20 @@ func (n *Node) Started(now mono.Instant, key wire.Key, pid int, sandbox wire.San
 // Exited reports that a worker's process has ended or could not be started. r describes the results that
 // can be collected.
 func (n *Node) Exited(now mono.Instant, key wire.Key, r wire.Result) {
-	r.Exit.Why = r.Exit.Why.Clip(wire.MaxReason)
-	r.Warnings = clipAll(r.Warnings)
+	r = ClipResult(r)
 	if c := n.jobs.hosting.job(key.Job); c != nil {
 		c.Exited(now, key, r, n.jobs.out.jobEffects())
 		n.jobs.hosting.reportWorkers(c)
 		n.jobs.hosting.absorb(now)
 	}
 	n.settle(now)
+}
+
+// ClipResult shortens the texts of a worker's result so that it fits in a message.
+func ClipResult(r wire.Result) wire.Result {
+	r.Exit.Why = r.Exit.Why.Clip(wire.MaxReason)
+	r.Warnings = clipAll(r.Warnings)
+	return r
 }
 
 // clip shortens an arbitrary error text so that it fits in a message.
@@ -399,7 +409,7 @@ func (h *hosting) next(now mono.Instant) mono.Instant {
 			next = min(next, t)
 		}
 		if c.isEnding() {
-			next = min(next, c.end.by)
+			next = min(next, c.end.deadline())
 		}
 	}
 	return next
@@ -425,6 +435,7 @@ func (h *hosting) absorb(now mono.Instant) {
 
 	fx := h.out.effects()
 	for _, start := range jx.Starts {
+		start.Pilot = wire.Peer{ID: h.overlay.Config.ID, Site: h.overlay.Config.Site, Name: h.overlay.Config.Name}
 		start.LowPriority = h.slots.borrows && h.slots.own.Contended()
 		fx.Starts = append(fx.Starts, start)
 	}

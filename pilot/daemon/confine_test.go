@@ -376,7 +376,7 @@ func TestGuestServesOnlyItsWorkers(t *testing.T) {
 		s.Close()
 	}
 
-	for _, kind := range []wire.StreamKind{wire.StreamLog, wire.StreamRetain, wire.StreamDial, wire.StreamListen, wire.StreamExport} {
+	for _, kind := range []wire.StreamKind{wire.StreamLog, wire.StreamListHeld, wire.StreamDeleteHeld, wire.StreamDial, wire.StreamListen, wire.StreamExport} {
 		if s, err := v.ep.OpenStream(t.Context(), guest, kind); !errors.Is(err, transport.ErrRefused) {
 			t.Errorf("stream of kind %d: got %v, %v; want a refusal", kind, s, err)
 		}

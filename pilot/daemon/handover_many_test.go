@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -45,7 +46,7 @@ func TestHubHoldsResultsOfManyWorkers(t *testing.T) {
 	if err := g.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	if records := sessiondir.HeldRecords(filepath.Join(w.base, sessiondir.Name(session))); len(records) != workers {
+	if records := held.Paths(filepath.Join(w.base, sessiondir.Name(session))); len(records) != workers {
 		t.Errorf("the cleanup would find the results of %d workers, want %d", len(records), workers)
 	}
 

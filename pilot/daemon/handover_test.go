@@ -14,7 +14,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
@@ -33,14 +32,6 @@ func TestKeepsForItsSite(t *testing.T) {
 		}
 		s.Close()
 		if a, ok := m.(*wire.Accepted); !ok || !strings.Contains(a.Error, core.ErrNotSitePilot.Error()) {
-			t.Errorf("the hub answers %+v", m)
-		}
-		s, m, err = ask(t.Context(), ep, hub, wire.StreamRetain, &wire.Retain{Bundle: wire.BundleID{Job: h.Job}, Primary: h.Primary, Lease: h.Lease, Tasks: []wire.TaskNumber{{}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.Close()
-		if a, ok := m.(*wire.Retained); !ok || (!strings.Contains(a.Error, core.ErrNotSitePilot.Error()) && !strings.Contains(a.Error, job.ErrNotPrimary.Error())) {
 			t.Errorf("the hub answers %+v", m)
 		}
 	}

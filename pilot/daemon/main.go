@@ -100,8 +100,6 @@ func mainWithPolicy(path string, args []string) int {
 	case command == "reaper" && len(rest) == 2:
 		sessiondir.IgnoreSignals()
 		err = sessiondir.ReaperMain(os.Stdin, rest[0], rest[1])
-	case command == "results" && len(rest) == 2:
-		err = sessiondir.ResultsMain(rest[0], rest[1])
 	case command == "agent" && len(rest) == 2:
 		err = agentMain(path, args[0], rest[0], rest[1])
 	case command == access.ServerSubcommand && len(rest) == 1:

@@ -153,6 +153,7 @@ func (n *node) open(ctx context.Context) (err error) {
 		}
 		n.service = n.workers.executor
 		n.agent.Handle(n.reconnectIfUnresponsive)
+		n.onLauncherExit = n.workers.executor.DiscardResults
 	}
 
 	n.agent.Handle(n.service.Apply)
@@ -314,7 +315,7 @@ func (n *node) coreConfig(identity *ca.Identity) core.Config {
 	}
 	cfg.Platform = runtime.GOOS + "/" + runtime.GOARCH
 	cfg.Rented = b.Rented
-	cfg.CanSave = hub.SharedDir(b.Session, b.HubsFile) != ""
+	cfg.HasSharedDir = hub.SharedDir(b.Session, b.HubsFile) != ""
 	cfg.TakeTurns = b.Idle != 0
 	cfg.Lease = time.Duration(b.Lease)
 	cfg.Alone = time.Duration(b.Alone)

@@ -27,6 +27,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -231,7 +232,7 @@ func (w *wanWorld) retire(agents ...*pilotProcess) {
 // a successful run. If a download takes more than a few seconds, its pilot makes such a copy, and the release can miss it.
 func (w *wanWorld) discardCopies() {
 	w.t.Helper()
-	script := fmt.Sprintf(`set -- "$0"/s-*/%s*; [ ! -e "$1" ] || rm -r "$0"`, sessiondir.HeldPrefix)
+	script := fmt.Sprintf(`set -- "$0"/s-*/%s*; [ ! -e "$1" ] || rm -r "$0"`, held.DirPrefix)
 	for _, h := range w.net.Hosts() {
 		if _, err := h.Exec(w.t.Context(), "sh", "-c", script, w.base); err != nil {
 			w.t.Error(err)

@@ -67,22 +67,16 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Queue:       n.allocation.queue,
 		Account:     n.allocation.account,
 
-		ParkResults: hub.NewParker(n.agent, n.dir, n.program, n.self, n.log).Park,
+		Holds:     n.holds(),
+		SharedDir: hub.SharedDir(n.boot.Session, n.boot.HubsFile),
 
 		Sandbox:      n.boot.Sandbox,
 		Overlayfs:    n.boot.Overlayfs,
 		WritableData: n.boot.WritableData,
 	}
 
-	if dir := hub.SharedDir(n.boot.Session, n.boot.HubsFile); dir != "" {
-		stasher := hub.Stasher{Agent: n.agent, Dir: dir, Log: n.log}
-		cfg.SaveResults = stasher.Save
-		n.agent.Go(stasher.KeepDir)
-	} else if n.rescues() && !n.allocation.inJob() && !n.boot.Rented {
-		cfg.SaveResults = hub.Stasher{Agent: n.agent, Dir: n.dir.Path, Log: n.log}.Save
-	}
-	if n.boot.Rented {
-		cfg.HubWait = rentedHubWait
+	if cfg.SharedDir != "" {
+		n.agent.Go(func() { hub.KeepSharedDir(n.agent, cfg.SharedDir, n.log) })
 	}
 
 	if g := n.boot.Guest; g != nil {
@@ -109,13 +103,9 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	return &workers{executor: x, offer: offer, gpus: gpus}, nil
 }
 
-// rentedHubWait is how long a pilot on an instance waits for the successor of a dead hub before it drops undelivered
-// results. The launcher starts that hub before it ends the site. See TestStopBeforePilotJoinsNewHub.
-const rentedHubWait = 20 * time.Second
-
-// rescues returns the value of [core.Config.Rescues] for a pilot. It is false on a guest, whose disk no later launcher
-// can reach, and on the launcher's own machine, where the session's directory is always removed.
-func (d *daemon) rescues() bool { return d.boot.Guest == nil && !d.boot.HangUp }
+// holds returns the value of [core.Config.Holds] for a pilot. No later launcher can reach the disk of a guest or of a
+// compute node.
+func (d *daemon) holds() bool { return d.boot.Guest == nil && !d.allocation.inJob() }
 
 // startPilot adds the pilot's offer to cfg. It starts to watch the host's load and the files that
 // ask the pilot to leave.
@@ -126,7 +116,7 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 	cfg.Job = n.allocation.job
 	cfg.Part = n.allocation.part
 	cfg.Start = n.boot.Start
-	cfg.Rescues = n.rescues()
+	cfg.Holds = n.holds()
 
 	if limit, _ := n.limit(); limit > 0 {
 		left := limit - time.Since(n.started)

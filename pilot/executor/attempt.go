@@ -53,7 +53,7 @@ func newAttempt(ctx context.Context, x *Executor, s core.Start) (*attempt, conte
 	}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	t.gate = newGate(t.ctx)
-	t.results = x.newResultSet(t.ctx, s.Key.Bundle(), t.log, t.discard)
+	t.results = x.newResultSet(t.ctx, s.Key.Bundle(), t.log, t.drop)
 	starting, cancelStart := context.WithCancel(t.ctx)
 	t.killer.cancelStart = cancelStart
 	return t, starting
@@ -151,8 +151,8 @@ func (a *attempt) kill(order core.Kill) {
 	}
 }
 
-// discard removes all files of the attempt.
-func (a *attempt) discard() {
+// drop removes the files of the attempt; see [resultSet.release].
+func (a *attempt) drop(f fate) {
 	a.kill(core.Kill{})
 	a.cancel()
 	<-a.done
@@ -160,6 +160,7 @@ func (a *attempt) discard() {
 	if a.resultRoot != nil {
 		a.resultRoot.Close()
 	}
+	a.results.release(f)
 	a.removeWorkDir()
 }
 

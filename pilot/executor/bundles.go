@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -32,6 +33,8 @@ type bundles struct {
 	ctx context.Context
 	dir string
 	log *slog.Logger
+
+	start atomic.Pointer[core.Start] // of any worker of the job; nil before the first
 
 	backlog  *backlog
 	removing sync.Mutex // held while a bundle is removed, because thousands may be discarded at once
@@ -115,7 +118,7 @@ func (bs *bundles) add(end wire.TaskEnd, result taskResult) {
 		b = &bundle{Bundle: wire.Bundle{Seq: bs.last}, dir: filepath.Join(bs.dir, strconv.FormatUint(bs.last, 10))}
 		b.reported = make(chan struct{})
 		bs.newest = b.reported
-		b.set = bs.x.newResultSet(bs.ctx, wire.BundleID{Job: bs.job, Seq: b.Seq}, bs.log.With("bundle", b.Seq), func() { bs.remove(b) })
+		b.set = bs.x.newResultSet(bs.ctx, wire.BundleID{Job: bs.job, Seq: b.Seq}, bs.log.With("bundle", b.Seq), func(f fate) { bs.remove(b, f) })
 		b.closeTimer = time.AfterFunc(sweep.BundleWait(now.Sub(bs.first)), func() { bs.finish(b) })
 		bs.current = b
 	}
@@ -171,7 +174,7 @@ func (bs *bundles) idle() {
 }
 
 // flush is like idle, but waits until all results so far have been reported to the core. A closed job is dropped when its
-// last worker has exited, so later results could not be rescued. See TestSecondInterruptWithoutContact.
+// last worker has exited, so later results would get no copy. See TestSecondInterruptWithoutContact.
 func (bs *bundles) flush() {
 	bs.mu.Lock()
 	newest := bs.newest
@@ -249,6 +252,7 @@ func (bs *bundles) reportClosed() {
 		}
 		bs.offer(b)
 		b.Clip()
+		b.set.hold(bs.start.Load(), b.Bundle)
 
 		bs.mu.Lock()
 		if len(bs.reported) >= maxInlineBundles {
@@ -257,7 +261,7 @@ func (bs *bundles) reportClosed() {
 		bs.reported[b.Seq] = b
 		bs.mu.Unlock()
 		if bs.ctx.Err() != nil {
-			bs.remove(b) // the job was dropped meanwhile
+			bs.remove(b, undelivered) // the job was dropped meanwhile
 		}
 		bs.x.tasksEnded(bs.job, b.Bundle)
 		close(b.reported)
@@ -278,6 +282,12 @@ func (bs *bundles) offer(b *bundle) {
 		b.packed = nil
 	}
 
+	if b.created {
+		b.set.dir = b.dir
+	}
+	if b.HasWork() {
+		b.set.moveToOriginal()
+	}
 	if err == nil && b.created {
 		err = b.collect()
 	}
@@ -295,7 +305,7 @@ func (bs *bundles) offer(b *bundle) {
 }
 
 func (b *bundle) collect() (err error) {
-	if b.root, err = os.OpenRoot(b.dir); err != nil {
+	if b.root, err = os.OpenRoot(b.set.dir); err != nil {
 		return err
 	}
 	found, err := staging.Collect(b.set.ctx, b.root)
@@ -303,7 +313,6 @@ func (b *bundle) collect() (err error) {
 		return err
 	}
 
-	b.set.dir = b.dir
 	name := b.set.offer(found)
 	b.Root = name.Root
 	b.Times = name.Times
@@ -368,8 +377,8 @@ func (bs *bundles) find(seq uint64) *resultSet {
 	return nil
 }
 
-// remove withdraws a reported bundle and deletes its files. Further calls do nothing.
-func (bs *bundles) remove(b *bundle) {
+// remove withdraws a reported bundle and deletes its files; see [resultSet.release]. Further calls do nothing.
+func (bs *bundles) remove(b *bundle, f fate) {
 	bs.removing.Lock()
 	defer bs.removing.Unlock()
 	bs.mu.Lock()
@@ -385,16 +394,17 @@ func (bs *bundles) remove(b *bundle) {
 	if b.root != nil {
 		err = b.root.Close()
 	}
-	if b.created {
+	if b.created && b.set.original == nil {
 		err = errors.Join(err, disk.Remove(b.dir))
 	}
+	b.set.release(f)
 	bs.backlog.remove(len(b.Ended), b.taskDirs)
 	if err != nil {
 		bs.log.Warn("cannot remove delivered results", "error", err)
 	}
 }
 
-// close removes all bundles and their directory.
+// close withdraws all bundles, and removes their directory.
 func (bs *bundles) close() error {
 	bs.mu.Lock()
 	if bs.current != nil {
@@ -405,7 +415,7 @@ func (bs *bundles) close() error {
 	bs.mu.Unlock()
 
 	for _, b := range reported {
-		bs.remove(b)
+		bs.remove(b, undelivered)
 	}
 	if !made {
 		return nil

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"strings"
 	"sync"
@@ -72,14 +71,11 @@ type Config struct {
 	Policy isolation.Policy
 	// Observer, if not nil, is told which programs start.
 	Observer Observer
-	// SaveResults writes a bundle to a directory that outlives the pilot; see [core.Node.MustSave]. If only is not nil, it
-	// selects the files. It is nil if the pilot has no such directory.
-	SaveResults func(ctx context.Context, m wire.Handover, outputs io.Reader, only func(string) bool) error
-
-	// HubWait is how long the last attempt to store a result waits for a hub, if the pilot has none.
-	HubWait time.Duration
-	// ParkResults moves the files of a bundle from dir to a directory on this host that outlives the pilot.
-	ParkResults func(ctx context.Context, dir string, m *wire.Retain, outputs io.Reader) (wire.Retained, error)
+	// Holds is set if the pilot writes a record of each result on its own disk; see [core.Config].
+	Holds bool
+	// SharedDir is the session's directory on the site's shared file system, or empty. A pilot without a hub copies its
+	// results there.
+	SharedDir string
 
 	// Site, Queue and Account are passed to job scripts in environment variables. Queue and Account are
 	// those of the pilot's own batch job, if it has one.
@@ -119,13 +115,15 @@ type Executor struct {
 	namespaces    func() error                 // returns why the host cannot run containers itself; calls probeNamespaces once
 	privateFiles  func() []string              // returns the files that an anonymous sandbox hides; calls findPrivateFiles once
 	handovers     *semaphore.Weighted          // limits the concurrent transfers of results to a hub
-	rescues       *semaphore.Weighted          // limits the concurrent rescues, which must not wait for transfers that a hub refuses
 	deliveries    *semaphore.Weighted          // likewise for those to an output directory
 	watchdog      *watchdog                    // nil unless the policy has limits
 
 	// apptainerConfig is the path of Apptainer's directory in the home directory, if that did not exist when this
 	// pilot supplied Apptainer.
 	apptainerConfig atomic.Pointer[string]
+
+	self     atomic.Pointer[wire.Peer] // this node; set before the first worker starts
+	discards atomic.Bool               // see [Executor.DiscardResults]
 
 	primaries sync.Map // from wire.JobID to its latest core.PrimaryChange
 
@@ -208,7 +206,6 @@ func New(cfg Config) (*Executor, error) {
 		submitPaths:  submitPaths{linked: make(chan struct{}, 1)},
 		shellSlots:   newShellSlots(int(cfg.Offer.Slots)),
 		handovers:    semaphore.NewWeighted(maxHandovers),
-		rescues:      semaphore.NewWeighted(maxHandovers),
 		deliveries:   semaphore.NewWeighted(maxHandovers),
 		attempts:     make(map[wire.Key]*attempt),
 		tasks:        make(map[wire.JobID]*tasks),
@@ -249,9 +246,10 @@ func New(cfg Config) (*Executor, error) {
 // Handlers returns the handlers of the streams that a pilot serves for its workers.
 func (e *Executor) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
-		wire.StreamAccess:   func(ctx context.Context, s *transport.Stream) { e.serveAccess(ctx, s, s.Peer()) },
-		wire.StreamRetain:   e.Agent.RetainHandler(e.park),
-		wire.StreamPlatform: transport.Handle(servePlatform),
+		wire.StreamAccess:     func(ctx context.Context, s *transport.Stream) { e.serveAccess(ctx, s, s.Peer()) },
+		wire.StreamListHeld:   transport.Handle(e.serveList),
+		wire.StreamDeleteHeld: transport.Handle(e.serveDelete),
+		wire.StreamPlatform:   transport.Handle(servePlatform),
 
 		wire.StreamTail: transport.Handle(e.serveTail),
 	}
@@ -299,10 +297,12 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 
 	workers := countWorkers(e.attempts, fx.Starts)
 	for _, s := range fx.Starts {
+		e.self.Store(&s.Pilot)
 		t, starting := newAttempt(ctx, e, s)
 		t.siteInputs = e.openSiteInputs(ctx, s)
 		if s.Program.Table != "" {
 			t.tasks = e.tasksOf(ctx, s.Key.Job)
+			t.tasks.results.start.Store(&s)
 		}
 		t.peersOnPilot = workers[s.Key.Job]
 		e.attempts[s.Key] = t
@@ -320,16 +320,13 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 	}
 
 	for _, id := range fx.Discards {
-		if r := e.findResultSet(id); r != nil {
-			delete(e.attempts, id.Key())
-			e.running.Go(r.discard)
-		}
+		e.dropResultSet(id, unneeded)
+	}
+	for _, id := range fx.Withdrawals {
+		e.dropResultSet(id, undelivered)
 	}
 	for _, h := range fx.Handovers {
-		switch r := e.findResultSet(h.Msg.Bundle.ID(h.Msg.Job)); {
-		case h.IsRescue:
-			e.running.Go(func() { e.rescue(r, &h.Msg) })
-		case r != nil:
+		if r := e.findResultSet(h.Msg.Bundle.ID(h.Msg.Job)); r != nil {
 			e.running.Go(func() { r.handOver(&h.Msg) })
 		}
 	}
@@ -342,12 +339,24 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 		e.membership.Drop(id)
 		e.primaries.Delete(id)
 		e.dropTasks(id)
+		for key := range e.attempts {
+			if key.Job == id {
+				e.dropResultSet(key.Bundle(), undelivered)
+			}
+		}
 		e.reversePorts.Drop(id)
 		e.dropSiteInputs(id)
 		e.installs.drop(id)
 		if remove := e.files.drop(id); remove != nil {
 			e.Agent.Go(remove)
 		}
+	}
+}
+
+func (e *Executor) dropResultSet(id wire.BundleID, f fate) {
+	if r := e.findResultSet(id); r != nil {
+		delete(e.attempts, id.Key())
+		e.running.Go(func() { r.drop(f) })
 	}
 }
 

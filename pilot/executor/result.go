@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 	"syscall"
 
@@ -30,8 +29,17 @@ func (a *attempt) collect(w workerSettings, l *launch, all bool, result *wire.Re
 		return
 	}
 
-	a.results.dir = writtenDir(w) // after an error, the launcher can have it parked
-	found, err := a.findResults(w, l, all, result)
+	a.results.dir = writtenDir(w)
+	hasFiles, err := a.selectResults(w, l, all, result)
+	if err == nil && !hasFiles {
+		a.results.dir = ""
+	}
+	a.results.moveToOriginal() // after an error too, so that the user can take the files
+
+	var found *staging.Collected
+	if hasFiles {
+		found, err = a.findResults()
+	}
 	if err != nil {
 		a.log.Warn("output files not collected", "error", err)
 		result.Warnings = append(result.Warnings, "output files not collected: "+err.Error())
@@ -57,9 +65,9 @@ func (a *attempt) collect(w workerSettings, l *launch, all bool, result *wire.Re
 	}
 }
 
-// findResults reduces the project to the files for [attempt.collect], and adds the warnings about them to result.
-// It returns nil if there are none.
-func (a *attempt) findResults(w workerSettings, l *launch, all bool, result *wire.Result) (*staging.Collected, error) {
+// selectResults reduces the project to the files for [attempt.collect], and adds the warnings about them to result.
+// It reports whether there are any.
+func (a *attempt) selectResults(w workerSettings, l *launch, all bool, result *wire.Result) (bool, error) {
 	patterns := w.program.Outputs
 	if all {
 		// The other globs add only the environments that they name.
@@ -68,7 +76,7 @@ func (a *attempt) findResults(w workerSettings, l *launch, all bool, result *wir
 		// input. The input is not listed as removed, so the next attempt gets the original.
 		removed, err := l.follower.Complete(a.ctx)
 		if err != nil {
-			return nil, err
+			return false, err
 		}
 		if removed {
 			result.Warnings = append(result.Warnings, "the worker was killed by a signal before its newest checkpoint was complete, so the previous checkpoint is used")
@@ -76,27 +84,24 @@ func (a *attempt) findResults(w workerSettings, l *launch, all bool, result *wir
 	}
 	globs, err := glob.ParseList(patterns)
 	if err != nil {
-		return nil, err
+		return false, err
 	}
 
 	// The next attempt may still write the unmatched files, and a channel has carried them.
 	expectsMatches := !all && !w.program.Channel
 	moved, err := w.space.Finish(a.ctx, staging.Selection{Globs: globs, KeepUnmatched: expectsMatches && result.Exit.OK(), Temp: w.temporary})
 	if err != nil {
-		return nil, err
+		return false, err
 	}
 	if !expectsMatches {
 		moved.Unmatched = nil
 	}
 	result.Warnings = append(result.Warnings, outputWarnings(moved)...)
-	if !moved.Any { // the worker's stdout and stderr can be parked too, and need a directory without the inputs
-		a.results.dir = filepath.Join(w.dir.Own(), "results")
-		if os.Mkdir(a.results.dir, 0o700) != nil { //nolint:forbidigo // Mkdir follows no link, and the parent is the pilot's
-			a.results.dir = ""
-		}
-		return nil, nil
-	}
+	return moved.Any, nil
+}
 
+// findResults lists the files that [attempt.selectResults] has left.
+func (a *attempt) findResults() (_ *staging.Collected, err error) {
 	if a.resultRoot, err = disk.OpenRoot(a.results.dir); err != nil {
 		return nil, err
 	}

@@ -18,35 +18,38 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
-// A resultSet holds the files of one [wire.Bundle]: the results of a worker, or of some tasks. The pilot offers
-// the set for download, and discards it when the launcher has stored it. Before that, the set may be handed
-// over to a hub, or parked: retained in a directory on a host for a later download.
+// A resultSet has the files of one [wire.Bundle]: the results of a worker, or of some tasks. The pilot offers the set for
+// download, and discards it when the launcher has stored it. Before that, it may hand a copy over to the hub.
 type resultSet struct {
-	x       *Executor
-	id      wire.BundleID
-	log     *slog.Logger
-	ctx     context.Context // ends when the set is withdrawn
-	cancel  context.CancelFunc
-	discard func() // withdraws the set and removes its files
+	x      *Executor
+	id     wire.BundleID
+	log    *slog.Logger
+	ctx    context.Context // ends when the set is withdrawn
+	cancel context.CancelFunc
+	drop   func(fate) // withdraws the set, and removes the files that no record needs
 
 	// The following fields are set before the results are reported to the node's state machine, and do not
 	// change afterwards.
-	dir     string             // contains the files; empty if there is no directory
-	files   *staging.Collected // nil if there are no files
-	link    string             // leads a launcher on this host to dir; empty if there is none
-	outputs []*output          // a worker's stdout and stderr; those of tasks are among the files
-	tried   chan struct{}      // closed after the first try of a [delivery]; nil if there is none
+	dir          string             // contains the files; empty if there is no directory
+	original     *held.Original     // contains dir; nil if the set has none
+	hasRecord    bool               // the original is complete
+	isIncomplete bool               // see [wire.Bundle.IsIncomplete]
+	files        *staging.Collected // nil if there are no files
+	link         string             // leads a launcher on this host to dir; empty if there is none
+	outputs      []*output          // a worker's stdout and stderr; those of tasks are among the files
+	tried        chan struct{}      // closed after the first try of a [delivery]; nil if there is none
 
 	isWanted atomic.Pointer[func(string) bool] // selects the files that remain after a [delivery]; nil before that
-	isParked atomic.Bool                       // the files are retained on this host or at the hub
+	isCopied atomic.Bool                       // the hub or the shared directory has a copy
 }
 
-func (e *Executor) newResultSet(ctx context.Context, id wire.BundleID, log *slog.Logger, discard func()) *resultSet {
-	r := &resultSet{x: e, id: id, log: log, discard: discard}
+func (e *Executor) newResultSet(ctx context.Context, id wire.BundleID, log *slog.Logger, drop func(fate)) *resultSet {
+	r := &resultSet{x: e, id: id, log: log, drop: drop}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	return r
 }
@@ -124,6 +127,7 @@ func (r *resultSet) handOver(m *wire.Handover) {
 		<-r.tried
 	}
 	m.Size = r.hubBytes()
+	r.isCopied.Store(false) // the previous hub may have lost its disk
 
 	// Each try waits for a new turn, so that sets which the hub refuses do not block the others. The turn
 	// includes the pause after a failure, which limits the rate of all retries.
@@ -133,10 +137,12 @@ func (r *resultSet) handOver(m *wire.Handover) {
 		if err != nil && r.ctx.Err() == nil {
 			r.log.Log(r.ctx, level, "cannot hand over results to the hub, retrying", "error", err)
 			level = slog.LevelDebug // a full hub may refuse the set all night
+			r.x.Agent.Do(func(now mono.Instant, n *core.Node) { n.NotHanded(now, m.Job) })
 			backoff.Sleep(r.ctx, wait)
 		}
 		r.x.handovers.Release(1)
 		if err == nil {
+			r.isCopied.Store(true)
 			break
 		}
 	}
@@ -151,60 +157,16 @@ func (r *resultSet) handOver(m *wire.Handover) {
 // tryHandOver chooses the destination anew, because the hub may have died or been replaced since the last try.
 func (r *resultSet) tryHandOver(m *wire.Handover) error {
 	var hub wire.NodeID
-	var mustSave bool
-	err := r.x.Agent.Call(r.ctx, func(_ mono.Instant, n *core.Node) {
-		hub = n.AllowOwnHub(m.Job)
-		mustSave = n.MustSave()
-	})
+	err := r.x.Agent.Call(r.ctx, func(_ mono.Instant, n *core.Node) { hub = n.AllowOwnHub(m.Job) })
 	switch {
 	case err != nil:
 		return err
-	case mustSave:
-		return r.save(m)
-	case hub.IsZero():
-		return errNoHub
+	case !hub.IsZero():
+		return r.sendTo(hub, m)
+	case r.x.SharedDir != "":
+		return r.copyToShared(m)
 	}
-	return r.sendTo(hub, m)
-}
-
-// hubPoll is how often a rescue looks for a hub; see [Config].HubWait.
-const hubPoll = time.Second / 4
-
-// rescue makes the last attempt to store a set, which is nil if it is gone, and reports the end of that to the core.
-func (e *Executor) rescue(r *resultSet, m *wire.Handover) {
-	defer e.Agent.Do(func(now mono.Instant, n *core.Node) { n.Rescued(now, m.Bundle.ID(m.Job)) })
-	if r == nil || r.isParked.Load() || e.rescues.Acquire(r.ctx, 1) != nil {
-		return
-	}
-	defer e.rescues.Release(1)
-
-	// The directory comes first, because the hub may be leaving too.
-	var saveErr error
-	if e.SaveResults != nil {
-		if saveErr = r.save(m); saveErr == nil {
-			return
-		}
-	}
-	m.Size = r.hubBytes()
-	err := r.tryHandOver(m)
-	for waited := time.Duration(0); errors.Is(err, errNoHub) && waited < e.HubWait && backoff.Sleep(r.ctx, hubPoll); waited += hubPoll {
-		err = r.tryHandOver(m)
-	}
-	if err != nil {
-		r.log.Warn("cannot keep undelivered results", "error", errors.Join(saveErr, err))
-	}
-}
-
-// save writes the set with [Config].SaveResults.
-func (r *resultSet) save(m *wire.Handover) error {
-	outputs := r.readOutputs()
-	defer outputs.Close()
-
-	var only func(string) bool
-	if isWanted := r.isWanted.Load(); isWanted != nil {
-		only = *isWanted
-	}
-	return r.x.SaveResults(r.ctx, *m, outputs, only)
+	return errNoHub
 }
 
 // readOutputs returns the data of [resultSet.writeOutputs].
@@ -245,47 +207,6 @@ func (r *resultSet) sendTo(hub wire.NodeID, m *wire.Handover) error {
 	}
 	r.log.Info("results handed over to the hub", "handed_to", hub.Short(), "tasks", len(m.Bundle.Ended))
 	return nil
-}
-
-// park stores at the site a set of result files that the launcher cannot store. A pilot in a batch job
-// sends the set to its hub, because the user cannot log in to a compute node after the job has ended. The
-// set is stored on this host if the hub refuses it, or if it has files that cannot be sent.
-func (e *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
-	var (
-		set     *resultSet
-		hub     wire.NodeID
-		refused error
-	)
-	err := e.Agent.Call(ctx, func(_ mono.Instant, n *core.Node) {
-		hub, refused = n.MayRetain(from, m)
-		set = e.findResultSet(m.Bundle)
-	})
-
-	switch {
-	case err != nil:
-		return wire.Retained{}, err
-	case refused != nil:
-		return wire.Retained{}, refused
-	case set == nil:
-		return wire.Retained{}, errors.New("result files not found on this host")
-	}
-
-	isComplete := set.files == nil || set.files.Lost == 0
-	if !hub.IsZero() && isComplete && m.Offer != nil {
-		m.Size = set.hubBytes()
-		answer, err := e.Agent.RequestRetention(ctx, hub, m)
-		if err == nil {
-			set.isParked.Store(true)
-			return answer, nil
-		}
-		set.log.Warn("the hub cannot retain the results", "error", err)
-	}
-
-	outputs := set.readOutputs()
-	defer outputs.Close()
-	answer, err := e.ParkResults(ctx, set.dir, m, outputs)
-	set.isParked.Store(err == nil)
-	return answer, err
 }
 
 // findResultSet returns the files of a bundle that has been reported to the core, or nil. It is called on the

@@ -426,7 +426,7 @@ func TestAcknowledgedBundlesRemoved(t *testing.T) {
 	s.awaitEnds(2)
 	for seq := uint64(1); seq <= 2; seq++ {
 		if set := s.x.findResultSet(wire.BundleID{Job: s.job, Seq: seq}); set != nil { // the tasks may share a bundle
-			set.discard()
+			set.drop(unneeded)
 		}
 	}
 	left, err := os.ReadDir(s.x.tasks[s.job].results.dir)

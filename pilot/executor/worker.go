@@ -1,11 +1,13 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -58,7 +60,25 @@ func (a *attempt) runWorker(ctx context.Context, w workerSettings, l *launch) (w
 		l.network.Flush(a.ctx)
 	}
 	a.collect(w, l, save, &o.Result)
+	a.hold(o.Result, save)
 	return o.Result, nil
+}
+
+// hold writes the record of the worker's result, with the exit that the core will report.
+func (a *attempt) hold(result wire.Result, save bool) {
+	why := a.killer.killedFor()
+	wasKilled := result.Exit.Reason == wire.ExitKilled
+	if wasKilled && save {
+		result.Exit.Reason = wire.ExitDrained
+	} else if wasKilled && why.Code == wire.ReasonOverTime {
+		result.Exit.Reason = wire.ExitLimit
+	}
+	if wasKilled {
+		result.Exit.Why = cmp.Or(result.Exit.Why, why)
+	}
+
+	key := a.start.Key
+	a.results.hold(&a.start, wire.WorkerBundle(wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}, core.ClipResult(result)))
 }
 
 // startClock starts to measure the worker's run time. That time includes the waits for the login

@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -30,23 +30,19 @@ const (
 	maxIncoming    = 16      // result sets that may be arriving at a time
 )
 
-// A holder stores copies of the pilots' results until the launcher has released them or their retention has ended.
-// The copies are in a directory of the session, and outlive the hub and their job; see holder_journal.go.
+// A holder stores copies of the pilots' results until the launcher has released them.
+// The copies are in a directory of the session, and outlive the hub and their job; see package held.
 type holder struct {
 	agent    *agent.Agent
 	ctx      context.Context // ends when the hub closes
-	site     string
-	maxHeld  int64 // see [boot.Record.MaxHeld]
+	maxHeld  int64           // see [boot.Record.MaxHeld]
 	storage  *storage
 	disk     system.Disk
 	outDirs  *outDirs
-	dir      *sessiondir.Dir
-	parker   *Parker
+	place    held.Place
 	log      *slog.Logger
 	incoming chan struct{} // a semaphore for arriving result sets
 	offered  sync.Map      // the paths of the records that this hub offers, or is about to offer
-
-	sessionDirs func() []string // returns the session's directory, and those on shared file systems
 
 	mu      sync.Mutex
 	jobs    map[wire.JobID][]*heldJob // oldest first
@@ -60,7 +56,7 @@ type heldJob struct {
 	id         wire.JobID
 	lease      *lease
 	store      *staging.Store
-	index      *blobIndex
+	index      *held.Index
 	delivering *semaphore.Weighted // see maxDelivering
 
 	// The following fields are guarded by holder.mu.
@@ -70,9 +66,9 @@ type heldJob struct {
 
 // A heldBundle is a bundle that the hub offers. It is guarded by holder.mu.
 type heldBundle struct {
-	record   string                  // the path of its [bundleRecord]
-	retained bool                    // see [holder.retain]
-	stop     context.CancelCauseFunc // stops the work on the bundle
+	record     string                  // the path of its [held.Record]
+	isOriginal bool                    // see [heldOutput]
+	stop       context.CancelCauseFunc // stops the work on the bundle
 }
 
 // errReleased is the cause with which the work on a bundle stops if its files are no longer needed.
@@ -82,18 +78,14 @@ func newHolder(ctx context.Context, cfg Config, st *storage, outDirs *outDirs, l
 	return &holder{
 		agent:    cfg.Agent,
 		ctx:      ctx,
-		site:     cfg.Boot.Site,
 		maxHeld:  cfg.Boot.MaxHeld,
 		storage:  st,
 		disk:     cfg.Agent.System(),
 		outDirs:  outDirs,
-		dir:      cfg.Dir,
-		parker:   NewParker(cfg.Agent, cfg.Dir, cfg.Program, cfg.Name, cfg.Log),
+		place:    held.Place{Site: cfg.Boot.Site, Dirs: func() []string { return append(l.sharedDirs(), cfg.Dir.Path) }},
 		log:      cfg.Log,
 		incoming: make(chan struct{}, maxIncoming),
 		jobs:     make(map[wire.JobID][]*heldJob),
-
-		sessionDirs: func() []string { return append(l.sharedDirs(), cfg.Dir.Path) },
 	}
 }
 
@@ -174,6 +166,14 @@ func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hand
 	return ho.hold(j, output, pilot, h)
 }
 
+// save writes the record of a bundle whose files are in j's store, and returns its path.
+func (ho *holder) save(j *heldJob, output *heldOutput, pilot wire.NodeID, h *wire.Handover) (string, error) {
+	r := held.Record{Site: ho.place.Site, Pilot: pilot, Handover: *h, Origin: held.ClockOrigin(ho.agent.System().Now())}
+	path := r.NewPath(j.lease.dir)
+	ho.offered.Store(path, true)
+	return path, r.Write(j.index, output.spools)
+}
+
 func filesOf(b *wire.Bundle) staging.Name { return staging.Name{Root: b.Root, Times: b.Times} }
 
 // checkWorkers returns an error, and warns the user, if the hub cannot hold the results of another worker.
@@ -231,11 +231,15 @@ func (ho *holder) hold(j *heldJob, output *heldOutput, pilot wire.NodeID, h *wir
 func (ho *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.Handover) bool {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
-	if ho.find(id) != nil {
-		return false
+	if earlier := ho.find(id); earlier != nil {
+		// A pilot deletes its original once this hub has a copy. See TestCopyReplacesOriginal.
+		if !earlier.bundles[id].isOriginal {
+			return false
+		}
+		ho.remove(id, false)
 	}
 	ctx, stop := context.WithCancelCause(ho.ctx)
-	j.bundles[id] = &heldBundle{record: output.record, stop: stop}
+	j.bundles[id] = &heldBundle{record: output.record, isOriginal: output.isOriginal, stop: stop}
 	if !id.IsWorker() {
 		return true
 	}
@@ -316,6 +320,9 @@ func (ho *holder) apply(fx core.Effects) {
 	for _, id := range fx.Discards {
 		ho.remove(id, true)
 	}
+	for _, id := range fx.Withdrawals {
+		ho.remove(id, false)
+	}
 	for _, job := range fx.DroppedJobs {
 		for _, j := range slices.Clone(ho.jobs[job]) {
 			for id := range j.bundles {
@@ -344,7 +351,7 @@ func (ho *holder) remove(id wire.BundleID, released bool) {
 	}
 
 	b := j.bundles[id]
-	if released && !b.retained {
+	if released {
 		b.stop(errReleased)
 		os.Remove(b.record)
 	} else {
@@ -361,7 +368,7 @@ func (ho *holder) remove(id wire.BundleID, released bool) {
 
 // removeIfUnused ends the lease of j if all its results have been delivered. The caller holds ho.mu.
 func (ho *holder) removeIfUnused(j *heldJob) {
-	if j.users > 0 || len(j.bundles) > 0 || hasRecords(j.lease.dir) {
+	if j.users > 0 || len(j.bundles) > 0 || held.HasRecords(j.lease.dir) {
 		return
 	}
 	j.lease.end()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
@@ -27,7 +28,9 @@ type heldOutput struct {
 	lease  *lease
 	bytes  int64 // reserved in lease
 	spools []*spool.Spool
-	record string // the path of the bundle's [bundleRecord]
+	record string // the path of the bundle's [held.Record]
+
+	isOriginal bool // that record is the pilot's own
 }
 
 // read stores the output of worker w, which follows a [wire.Handover] on its stream.
@@ -40,22 +43,8 @@ func (o *heldOutput) read(r io.Reader, job wire.JobID, w *wire.WorkerEnd, log *s
 		return err
 	}
 
-	o.spools, err = readSpools(r, job, w, o.lease.dir, reserve, log)
+	o.spools, err = held.ReadOutputs(r, job, w, o.lease.dir, reserve, log)
 	return err
-}
-
-// readSpools stores the stdout and stderr of worker w in dir. After an error it returns the complete spools too.
-func readSpools(r io.Reader, job wire.JobID, w *wire.WorkerEnd, dir string, reserve func(int64) error, log *slog.Logger) ([]*spool.Spool, error) {
-	var spools []*spool.Spool
-	for i, size := range []int64{w.Result.Stdout, w.Result.Stderr} {
-		key := wire.Output{Job: job, Rank: w.Attempt.Rank, Attempt: w.Attempt.Attempt, FD: uint8(i + 1)}
-		s, err := spool.TakeOver(r, key, size, dir, reserve, log)
-		if err != nil {
-			return spools, err
-		}
-		spools = append(spools, s)
-	}
-	return spools, nil
 }
 
 // deliver sends the output until the launcher has it or no longer wants it, or until ctx ends.

@@ -4,6 +4,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 )
 
 // reserve reserves room for a result set of a job. The job's store exists until release is called.
@@ -42,7 +43,7 @@ func (ho *holder) enter(id wire.JobID) (*heldJob, error) {
 			id:         id,
 			lease:      l,
 			store:      files,
-			index:      newBlobIndex(l.dir, files, id, ho.disk),
+			index:      held.NewIndex(l.dir, files, id, ho.disk),
 			delivering: semaphore.NewWeighted(maxDelivering),
 			bundles:    make(map[wire.BundleID]*heldBundle),
 		}

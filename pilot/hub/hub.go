@@ -18,6 +18,7 @@ package hub
 
 import (
 	"context"
+	"crypto/rand"
 	"io"
 	"log/slog"
 	"net"
@@ -31,6 +32,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/replica"
@@ -50,7 +52,7 @@ type Config struct {
 	Cache *store.Cache
 	// FillsCache is set if the hub adds its downloads to Cache, where they no longer count towards its quota.
 	FillsCache bool
-	// Checkpoints stores the node's checkpoints, and must still be empty. New sets its quota and its KeptRecords.
+	// Checkpoints stores the node's checkpoints, and must still be empty. New sets its quota and where it holds them.
 	Checkpoints *replica.Node
 	// Serve accepts connections of other nodes in the background, until ctx ends.
 	Serve func(ctx context.Context, l net.Listener, kind transport.CarrierKind)
@@ -60,14 +62,12 @@ type Config struct {
 
 // A Hub is the set of services that only a hub provides.
 type Hub struct {
-	dir         *sessiondir.Dir
-	resultsDir  string
-	agent       *agent.Agent
-	checkpoints *replica.Node
-	log         *slog.Logger
-	stop        context.CancelFunc // ends the background work of all services
-	started     chan struct{}      // closed when Start has restored the state of an earlier hub
-	killed      atomic.Bool        // see [Hub.Terminated]
+	dir     *sessiondir.Dir
+	agent   *agent.Agent
+	log     *slog.Logger
+	stop    context.CancelFunc // ends the background work of all services
+	started chan struct{}      // closed when Start has restored the state of an earlier hub
+	killed  atomic.Bool        // see [Hub.Terminated]
 
 	listeners *listeners
 	program   *ProgramServer
@@ -95,31 +95,30 @@ func New(ctx context.Context, cfg Config) *Hub {
 	}
 	cfg.Checkpoints.Store.Quota = storage.newLease(contentCheckpoints)
 	cfg.Checkpoints.KeptRecords = func() []string { return checkpointRecords(cfg.Dir.Path) }
+	cfg.Checkpoints.KeptDir = func() string { return filepath.Join(cfg.Dir.Path, held.DirPrefix+"checkpoint-"+rand.Text()) }
 	caches := newCaches(cfg.Agent, storage, cfg.Log)
 	outDirs := newOutDirs(ctx, cfg)
 	listeners := newListeners(ctx, cfg)
 	results := resultStorage(cfg, storage)
 	holder := newHolder(ctx, cfg, results, outDirs, listeners)
-	outDirs.hasUndelivered = func(job wire.JobID) bool { return len(holder.recordsOf(job)) > 0 }
+	outDirs.hasUndelivered = func(job wire.JobID) bool { return len(holder.place.Records(job)) > 0 }
 
 	return &Hub{
-		agent:       cfg.Agent,
-		checkpoints: cfg.Checkpoints,
-		log:         cfg.Log,
-		dir:         cfg.Dir,
-		resultsDir:  resultsDir(cfg),
-		stop:        stop,
-		started:     make(chan struct{}),
-		listeners:   listeners,
-		program:     NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
-		tokens:      &tokens{site: cfg.Boot.Site, log: cfg.Log},
-		grower:      newGrower(ctx, cfg, caches),
-		storage:     storage,
-		results:     results,
-		holder:      holder,
-		outDirs:     outDirs,
-		caches:      caches,
-		exports:     newExports(ctx, cfg.Agent.Swarms(), cfg.Boot.Site),
+		agent:     cfg.Agent,
+		log:       cfg.Log,
+		dir:       cfg.Dir,
+		stop:      stop,
+		started:   make(chan struct{}),
+		listeners: listeners,
+		program:   NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
+		tokens:    &tokens{site: cfg.Boot.Site, log: cfg.Log},
+		grower:    newGrower(ctx, cfg, caches),
+		storage:   storage,
+		results:   results,
+		holder:    holder,
+		outDirs:   outDirs,
+		caches:    caches,
+		exports:   newExports(ctx, cfg.Agent.Swarms(), cfg.Boot.Site),
 	}
 }
 
@@ -128,15 +127,7 @@ func checkpointRecords(dir string) []string {
 	if disk.CheckDir(dir) != nil {
 		return nil
 	}
-	return slices.DeleteFunc(sessiondir.HeldRecords(dir), func(path string) bool { return !replica.IsRecord(path) })
-}
-
-// keepCheckpoints leaves the checkpoints that the launcher has not released where the cleanup of the host finds them.
-func (h *Hub) keepCheckpoints() {
-	dirOf := func(job wire.JobID) string { return h.dir.Own(sessiondir.HeldPrefix + "checkpoints-" + job.Short()) }
-	if err := h.checkpoints.KeepDepots(dirOf); err != nil {
-		h.log.Warn("cannot keep the checkpoints for a later launcher", "error", err)
-	}
+	return slices.DeleteFunc(held.Paths(dir), func(path string) bool { return !replica.IsRecord(path) })
 }
 
 // resultsDir returns the directory in which a hub stores results.
@@ -172,20 +163,19 @@ func resultStorage(cfg Config, own *storage) *storage {
 // Handlers returns the handlers of the streams that a hub serves.
 func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
-		wire.StreamDial:     transport.HandleStream(serveDial),
-		wire.StreamListen:   transport.Handle(h.serveListen),
-		wire.StreamGrow:     transport.Handle(h.serveOrder),
-		wire.StreamHandover: transport.HandleStream(h.holder.serveHandover),
-		wire.StreamRetain:   h.agent.RetainHandler(h.holder.park),
-		wire.StreamStored:   transport.Handle(h.serveStored),
-		wire.StreamRelease:  transport.Handle(h.serveRelease),
-		wire.StreamPackages: transport.HandleStream(h.caches.servePackages),
-		wire.StreamExport:   transport.Handle(h.exports.serveExport),
-		wire.StreamOutDir:   transport.Handle(h.outDirs.serveLauncher),
-		wire.StreamDeliver:  transport.Handle(h.outDirs.servePilot),
-		wire.StreamSiteCopy: h.agent.ServeSwarm,
-		wire.StreamSiteFile: transport.Handle(h.exports.serveSiteFile),
-		wire.StreamTraffic:  transport.Handle(h.serveTraffic),
+		wire.StreamDial:       transport.HandleStream(serveDial),
+		wire.StreamListen:     transport.Handle(h.serveListen),
+		wire.StreamGrow:       transport.Handle(h.serveOrder),
+		wire.StreamHandover:   transport.HandleStream(h.holder.serveHandover),
+		wire.StreamListHeld:   transport.Handle(h.serveList),
+		wire.StreamDeleteHeld: transport.Handle(h.holder.serveDelete),
+		wire.StreamPackages:   transport.HandleStream(h.caches.servePackages),
+		wire.StreamExport:     transport.Handle(h.exports.serveExport),
+		wire.StreamOutDir:     transport.Handle(h.outDirs.serveLauncher),
+		wire.StreamDeliver:    transport.Handle(h.outDirs.servePilot),
+		wire.StreamSiteCopy:   h.agent.ServeSwarm,
+		wire.StreamSiteFile:   transport.Handle(h.exports.serveSiteFile),
+		wire.StreamTraffic:    transport.Handle(h.serveTraffic),
 	}
 }
 
@@ -211,22 +201,11 @@ func (h *Hub) serveOrder(ctx context.Context, from transport.Peer, order *wire.G
 	}
 }
 
-// serveStored waits for Start, which finds the shared directories of an earlier hub.
-func (h *Hub) serveStored(ctx context.Context, from transport.Peer, m *wire.OfferStored) *wire.Stored {
+// serveList waits for Start, which finds the shared directories of an earlier hub.
+func (h *Hub) serveList(ctx context.Context, from transport.Peer, m *wire.ListHeld) *wire.HeldList {
 	select {
 	case <-h.started:
-		return h.holder.serveStored(ctx, from, m)
-	case <-ctx.Done():
-		return nil
-	}
-}
-
-// serveRelease waits for Start, like [Hub.serveStored].
-func (h *Hub) serveRelease(ctx context.Context, _ transport.Peer, m *wire.ReleaseStored) *struct{} {
-	select {
-	case <-h.started:
-		h.holder.releaseStored(m)
-		return new(struct{})
+		return h.holder.serveList(ctx, from, m)
 	case <-ctx.Done():
 		return nil
 	}
@@ -257,12 +236,7 @@ func (h *Hub) Start(identity *ca.Identity, signer *ca.Signer) {
 	h.tokens.now = identity.Now
 	h.listeners.resume()
 	h.grower.resume()
-	if disk.CheckDir(h.resultsDir) == nil {
-		h.holder.resume(h.resultsDir)
-	}
-	for _, dir := range h.listeners.sharedDirs() {
-		h.holder.watchStash(dir)
-	}
+	h.holder.busy.Go(h.holder.watchPlace)
 	close(h.started)
 }
 
@@ -277,10 +251,7 @@ func (h *Hub) Apply(ctx context.Context, fx core.Effects) {
 }
 
 // Terminated records that the hub has received a signal to exit. Its pilots may continue. It may be called at any time.
-func (h *Hub) Terminated() {
-	h.killed.Store(true)
-	h.keepCheckpoints() // SIGKILL may come before Close; see TestInterruptKeepsCheckpoint
-}
+func (h *Hub) Terminated() { h.killed.Store(true) }
 
 // Close stops the services and removes the hub's files, except undelivered results and checkpoints. The agent's loop
 // must have stopped. If the lease has expired, the launcher will not return. Close then also cancels the
@@ -293,8 +264,6 @@ func (h *Hub) Close() error {
 	if h.agent.Left().Code == wire.ReasonLeaseOver {
 		h.grower.cancelAll()
 		h.listeners.removePublished()
-	} else {
-		h.keepCheckpoints()
 	}
 	h.outDirs.close()
 	h.holder.close()

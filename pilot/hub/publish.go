@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -11,8 +12,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -144,7 +150,7 @@ func (ls *listeners) sharedDirs() (dirs []string) {
 // launcher removes them. A directory with undelivered results remains.
 func (ls *listeners) removePublished() {
 	for _, dir := range ls.sharedDirs() {
-		if disk.CheckDir(dir) != nil || len(sessiondir.HeldRecords(dir)) > 0 {
+		if disk.CheckDir(dir) != nil || len(held.Paths(dir)) > 0 {
 			continue
 		}
 		if err := disk.Remove(dir); err != nil {
@@ -152,6 +158,25 @@ func (ls *listeners) removePublished() {
 		}
 		if base := filepath.Dir(dir); disk.IsBase(base) {
 			os.Remove(base) // succeeds only if the directory is empty
+		}
+	}
+}
+
+// HeartbeatName is the name of the file that [KeepSharedDir] writes.
+const HeartbeatName = "heartbeat"
+
+// KeepSharedDir changes a file in the result of [SharedDir] every minute while a pilot has no hub, until its agent stops.
+// The guard on the login node would otherwise remove the directory as unused.
+func KeepSharedDir(pilot *agent.Agent, dir string, log *slog.Logger) {
+	ctx := pilot.Context()
+	for backoff.Sleep(ctx, time.Minute) {
+		var hub wire.NodeID
+		err := pilot.Call(ctx, func(_ mono.Instant, n *core.Node) { hub = n.SiteHub() })
+		if err != nil || !hub.IsZero() {
+			continue
+		}
+		if err := replaceInPrivate(filepath.Join(dir, HeartbeatName), []byte(time.Now().String())); err != nil {
+			log.Info("cannot write to the shared directory", "error", err)
 		}
 	}
 }

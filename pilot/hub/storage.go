@@ -14,7 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/store"
@@ -63,7 +63,7 @@ func (st *storage) newLease(c content) *lease {
 	defer st.mu.Unlock()
 
 	st.created++
-	l := &lease{storage: st, content: c, dir: st.path(sessiondir.HeldPrefix + strconv.Itoa(st.created))}
+	l := &lease{storage: st, content: c, dir: st.path(held.DirPrefix + strconv.Itoa(st.created))}
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	st.leases = append(st.leases, l)
 	return l
@@ -156,7 +156,7 @@ func (st *storage) remove(l *lease, cause error) {
 func (st *storage) abandon() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.leases = slices.DeleteFunc(st.leases, func(l *lease) bool { return l.content == contentResults && hasRecords(l.dir) })
+	st.leases = slices.DeleteFunc(st.leases, func(l *lease) bool { return l.content == contentResults && held.HasRecords(l.dir) })
 }
 
 // close ends all leases, and waits until their files are removed.

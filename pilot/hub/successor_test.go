@@ -24,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging/replica"
@@ -32,6 +33,7 @@ import (
 const testSession = "abcdefgh"
 
 var (
+	journalBlob  = []byte("result")
 	heldJobID    = wire.JobID{1}
 	testLauncher = wire.Peer{ID: wire.NodeID{1}, Role: wire.RoleLauncher, Site: "home"}
 	testPilot    = wire.Peer{ID: wire.NodeID{2}, Role: wire.RolePilot, Site: "a"}
@@ -91,8 +93,22 @@ func startHubWith(t *testing.T, base string, rec *boot.Record) *runningHub {
 
 	must(t, a.Call(ctx, announceSweep))
 	h.Start(identity, nil)
-	h.holder.busy.Wait()
+	found, _ := h.holder.search(nil)
+	h.holder.offerFound(found)
+	h.settle()
 	return h
+}
+
+// settle waits until the hub has finished to offer the records that its own search has found.
+func (h *runningHub) settle() {
+	isComplete := func() bool {
+		offered := 0
+		h.holder.offered.Range(func(_, _ any) bool { offered++; return true })
+		return offered == len(h.held())
+	}
+	for began := time.Now(); !isComplete() && time.Since(began) < time.Minute; {
+		<-time.After(time.Millisecond)
+	}
 }
 
 // announceSweep connects the launcher and the pilot to a node, and lets the launcher advertise its sweep.
@@ -150,14 +166,14 @@ func (h *runningHub) signal() {
 func (h *runningHub) wantHeld(n int) {
 	t := h.t
 	t.Helper()
-	records := sessiondir.HeldRecords(h.dir.Path)
-	if held := h.held(); len(held) != n || len(records) != n {
-		t.Fatalf("the hub offers %d bundles and has %d records, want %d", len(held), len(records), n)
+	records := held.Paths(h.dir.Path)
+	if ids := h.held(); len(ids) != n || len(records) != n {
+		t.Fatalf("the hub offers %d bundles and has %d records, want %d", len(ids), len(records), n)
 	}
 
 	for _, path := range records {
-		blobs, err := readIndex(filepath.Dir(path))
-		must(t, err)
+		blobs := held.NewBlobs()
+		must(t, blobs.ReadIndex(filepath.Dir(path)))
 		if got, err := blobs.Blob(t.Context(), blake3.Sum256(journalBlob), nil); !bytes.Equal(got, journalBlob) {
 			t.Errorf("got the blob %q and the error %v, want %q", got, err, journalBlob)
 		}
@@ -214,11 +230,11 @@ func TestHubLeavesResultsOfOtherSite(t *testing.T) {
 	startHub(t, base, "a").wantHeld(1)
 }
 
-// offerStored sends the hub a launcher's request for the stored results, and returns the number in its answer.
+// offerStored sends the hub a launcher's request for the results of an ended job, and returns their number.
 func (h *runningHub) offerStored(launcher wire.NodeID) int {
-	stored := h.serveStored(h.t.Context(), transport.Peer{ID: launcher}, &wire.OfferStored{Job: heldJobID})
-	h.holder.busy.Wait()
-	return int(stored.Bundles)
+	list := h.serveList(h.t.Context(), transport.Peer{ID: launcher}, &wire.ListHeld{Offer: heldJobID, HasEnded: true})
+	h.settle()
+	return len(list.Bundles)
 }
 
 // The end of a job does not release its results. Only the end of their retention removes them.
@@ -246,77 +262,48 @@ func TestResultsOutliveTheirJob(t *testing.T) {
 	}
 }
 
-// The release of a complete job removes its files, whichever hub has stored them. Those of other jobs and retained
-// results remain.
-func TestReleaseOfCompleteJob(t *testing.T) {
-	endJob := func(h *runningHub) { h.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{heldJobID}}) }
-	otherJob := wire.JobID{2}
+// The deletion of all records in a directory removes their files, whichever hub has stored them.
+func TestDeleteByName(t *testing.T) {
 	for name, tt := range map[string]struct {
-		released           wire.JobID
-		replaced, retained bool
-		remain             int
+		replaced bool
+		remain   int
 	}{
-		"own copy":            {released: heldJobID},
-		"earlier hub's copy":  {released: heldJobID, replaced: true},
-		"another job":         {released: otherJob, remain: 2},
-		"one retained result": {released: heldJobID, retained: true, remain: 1},
+		"own copies":              {},
+		"an earlier hub's copies": {replaced: true},
+		"one of the own copies":   {remain: 1},
+		"one of an earlier hub's": {replaced: true, remain: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			base := filepath.Join(t.TempDir(), "base")
 			h := startHub(t, base, "a")
 			h.holdTasks(2)
-			dir := filepath.Dir(sessiondir.HeldRecords(h.dir.Path)[0])
-			if tt.retained {
-				must(t, h.holder.retain(testLauncher.ID, h.held()[0]))
-			}
 			if tt.replaced {
 				h.signal()
 				h = startHub(t, base, "a")
 			}
-			endJob(h)
+			h.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{heldJobID}})
 
-			h.serveRelease(t.Context(), transport.Peer{}, &wire.ReleaseStored{Jobs: []wire.JobID{tt.released}})
-			if records := sessiondir.HeldRecords(h.dir.Path); len(records) != tt.remain {
+			names := held.Paths(h.dir.Path)
+			h.holder.serveDelete(t.Context(), transport.Peer{}, &wire.DeleteHeld{Names: names[tt.remain:]})
+			if records := held.Paths(h.dir.Path); len(records) != tt.remain {
 				t.Errorf("the hub has the records %q, want %d", records, tt.remain)
 			}
 			h.storage.removing.Wait()
-			if _, err := os.Stat(dir); (err == nil) != (tt.remain > 0) {
+			if _, err := os.Stat(filepath.Dir(names[0])); (err == nil) != (tt.remain > 0) {
 				t.Errorf("with %d records, the status of their directory is %v", tt.remain, err)
 			}
 		})
 	}
 }
 
-// An earlier hub's job may never be announced again. The wait for it ends when its results are released.
-func TestInheritingEndsWithRelease(t *testing.T) {
+// A bundle that the launcher could not store keeps its record, and is offered to the next launcher.
+func TestUnstoredResultsWaitForNextLauncher(t *testing.T) {
 	h := startHub(t, filepath.Join(t.TempDir(), "base"), "a")
 	h.holdTasks(1)
-	records := h.holder.recordsOf(heldJobID)
-	records[0].Handover.Job = wire.JobID{2}
-	h.holder.releaseStored(&wire.ReleaseStored{Jobs: []wire.JobID{heldJobID}})
+	h.Apply(t.Context(), core.Effects{Transfers: sweep.Transfers{Withdrawals: h.held()}})
 
-	defer time.AfterFunc(time.Minute, h.exit).Stop()
-	must(t, h.holder.inherit(filepath.Dir(records[0].path), records))
-}
-
-// A launcher releases a bundle that it could not store, after it has asked the hub to retain it. No hub may offer that
-// bundle to the same launcher again.
-func TestRetainedResultsWaitForNextLauncher(t *testing.T) {
-	base := filepath.Join(t.TempDir(), "base")
-	first := startHub(t, base, "a")
-	first.holdTasks(1)
-	must(t, first.holder.retain(testLauncher.ID, first.held()[0]))
-	first.deliver(1)
-	first.exit()
-
-	h := startHub(t, base, "a")
-	if n := h.offerStored(testLauncher.ID); n > 0 || len(h.held()) > 0 {
-		t.Fatalf("the hub counts %d bundles for the same launcher, and offers %v", n, h.held())
-	}
-
-	next := wire.NodeID{9}
 	for range 2 { // the launcher repeats its request
-		if n := h.offerStored(next); n != 1 {
+		if n := h.offerStored(wire.NodeID{9}); n != 1 {
 			t.Errorf("the hub counts %d bundles for the next launcher, want 1", n)
 		}
 		h.wantHeld(1)
@@ -325,13 +312,67 @@ func TestRetainedResultsWaitForNextLauncher(t *testing.T) {
 	h.wantHeld(0)
 }
 
+// holdOriginal writes the record of a worker's result as a pilot on the hub's host does.
+func (h *runningHub) holdOriginal(pilot wire.NodeID, missing uint32) (*held.Original, wire.Handover) {
+	b := wire.WorkerBundle(wire.Attempt{Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}, Missing: missing})
+	m := wire.Handover{Job: heldJobID, Epoch: 1, Primary: testLauncher.ID, Lease: time.Hour, Bundle: b}
+	original, err := held.NewOriginal(h.dir.Path, "")
+	must(h.t, err)
+	noOutput := bytes.NewReader(make([]byte, 24))
+	must(h.t, original.Hold(h.t.Context(), &held.Record{Site: "a", Pilot: pilot, Handover: m}, nil, noOutput, h.log))
+	return original, m
+}
+
+// A hub offers the original of a pilot that is gone, unless some of its files cannot be sent.
+func TestHubOffersOriginalOfLostPilot(t *testing.T) {
+	for name, tt := range map[string]struct {
+		pilot   wire.NodeID
+		missing uint32
+		want    int
+	}{
+		"connected pilot": {pilot: testPilot.ID},
+		"lost pilot":      {pilot: wire.NodeID{7}, want: 1},
+		"incomplete":      {pilot: wire.NodeID{7}, missing: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := startHub(t, filepath.Join(t.TempDir(), "base"), "a")
+			h.holdOriginal(tt.pilot, tt.missing)
+			found, _ := h.holder.search(nil)
+			h.holder.offerFound(found)
+			h.settle()
+			if got := h.held(); len(got) != tt.want {
+				t.Errorf("the hub offers %v, want %d bundles", got, tt.want)
+			}
+		})
+	}
+}
+
+// A hub that already offers a pilot's original must keep the copy that this pilot then sends.
+func TestCopyReplacesOriginal(t *testing.T) {
+	h := startHub(t, filepath.Join(t.TempDir(), "base"), "a")
+	original, m := h.holdOriginal(testPilot.ID, 0)
+	h.offerStored(testLauncher.ID)
+
+	ho := h.holder
+	j, release, err := ho.reserve(heldJobID, 0)
+	must(t, err)
+	defer release()
+	output := &heldOutput{lease: j.lease}
+	output.record, err = ho.save(j, output, testPilot.ID, &m)
+	must(t, errors.Join(err, ho.hold(j, output, testPilot.ID, &m), original.Delete()))
+
+	if records := held.Paths(h.dir.Path); len(records) != 1 || len(h.held()) != 1 {
+		t.Errorf("the hub has the records %q, and offers %v; want its copy", records, h.held())
+	}
+}
+
 // Results in the shared directory survive the loss of the hub's own directory.
 func TestResultsInSharedDirectorySurviveReboot(t *testing.T) {
 	skip.UnlessUnix(t, "hubs run only on Unix")
 	shared, err := sessiondir.Enter(filepath.Join(t.TempDir(), "shared"), testSession)
 	must(t, err)
 	t.Cleanup(func() { must(t, shared.Leave()) })
-	rec := &boot.Record{Site: "a", Publish: []string{filepath.Join(shared.Path, "hubs")}, HoldInShared: true}
+	rec := &boot.Record{Session: testSession, Site: "a", Publish: []string{filepath.Join(shared.Path, "hubs")}, HoldInShared: true}
 
 	first := startHubWith(t, filepath.Join(t.TempDir(), "before"), rec)
 	first.holdTasks(2)

@@ -252,7 +252,7 @@ func (w *world) record(n *node, e core.TasksDone) {
 	w.k.After(w.k.Between(time.Millisecond, 3*time.Second), func() {
 		w.input(n, func(n *node) {
 			w.tasksDone(e)
-			n.core.Recorded(w.local(n), e)
+			n.core.Recorded(w.local(n), e, true)
 		})
 	})
 }

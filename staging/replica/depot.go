@@ -287,10 +287,19 @@ func (n *Node) register(from transport.Peer, m *wire.Deposit, v *snapshot.Versio
 			return nil, errSuperseded
 		}
 
+		x := wire.Deposited{From: from.ID, Checkpoint: c, Supplied: supplied}
+		isOnlyHere := !supplied && n.kept[c.Version.Ticket] == nil
+		if isOnlyHere && n.KeptDir != nil {
+			path, err := n.keep(keptRecord{m.Job, d.site, x}, v)
+			if err != nil {
+				return nil, err
+			}
+			n.addKept(c.Version.Ticket, path)
+		}
+
 		n.held[c.Version.Ticket] = v.Clone()
-		d.add(deposit{Deposited: wire.Deposited{From: from.ID, Checkpoint: c, Supplied: supplied}, foreign: m.Foreign})
+		d.add(deposit{Deposited: x, foreign: m.Foreign})
 		d.renewed = time.Now()
-		_ = n.keep(keptRecord{m.Job, d.site, d.newest(c.Of.Rank).Deposited}) // KeepDepots tries again when the hub exits
 	}
 	delete(d.missed, c.Of.Rank)
 	return d, nil

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -19,17 +18,15 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/stored"
 )
 
-// A launcher closes a depot when it has the checkpoints that it needs. A hub that exits with an open depot leaves the
-// checkpoints on its disk, and the next hub adds them to the job's depot. Without this, the cleanup of a run that is
-// stopped before the network is back would delete the checkpoints of a night. See TestCheckpointsOutliveHub.
-//
-// Each job has a directory with one file for each blob, named by its digest, and one record for each checkpoint.
+// A hub holds each checkpoint that a pilot sends it in a directory of its own, as package pilot/held describes. The
+// directory has one file for each blob, named by its digest, and a record. The next hub adds such checkpoints to the job's
+// depot. They are deleted when the launcher has no more use for them. See TestCheckpointsOutliveHub.
 
-// RecordPrefix begins the names of the records that [Node.KeepDepots] writes. The cleanup of a host takes them for
-// records of undelivered results.
+// RecordPrefix begins the names of the records of checkpoints. The cleanup of a host takes them for records of
+// undelivered results.
 const RecordPrefix = "bundle-checkpoint-"
 
-// IsRecord reports whether a path names a record that [Node.KeepDepots] has written.
+// IsRecord reports whether a path names the record of a checkpoint.
 func IsRecord(path string) bool { return strings.HasPrefix(filepath.Base(path), RecordPrefix) }
 
 // A keptRecord describes a checkpoint that a hub has left on its disk.
@@ -39,39 +36,14 @@ type keptRecord struct {
 	Deposit wire.Deposited
 }
 
-// KeepDepots writes the checkpoints that pilots have sent to the open depots, because the hub is about to exit. From now
-// on each new checkpoint is written too. The function dirOf returns the path of a new directory for a job, on the file
-// system of the node's store.
-func (n *Node) KeepDepots(dirOf func(wire.JobID) string) (err error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.keptDirOf = dirOf
-	for job, d := range n.depots {
-		if time.Since(d.renewed) >= d.lease {
-			continue
-		}
-		for _, x := range d.deposits {
-			err = cmp.Or(n.keep(keptRecord{job, d.site, x.Deposited}), err)
-		}
+// keep holds the checkpoint v on the disk, and returns the path of its record.
+func (n *Node) keep(r keptRecord, v *snapshot.Version) (string, error) {
+	dir := n.KeptDir()
+	path := filepath.Join(dir, fmt.Sprint(RecordPrefix, r.Deposit.Checkpoint.Number))
+	if err := r.write(path, v); err != nil {
+		return "", errors.Join(err, disk.Remove(dir))
 	}
-	return err
-}
-
-// keep writes a checkpoint if [Node.KeepDepots] has been called, unless the launcher or the disk already has it. The
-// caller holds n.mu.
-func (n *Node) keep(r keptRecord) error {
-	ticket := r.Deposit.Checkpoint.Version.Ticket
-	isOnlyInStore := n.held[ticket] != nil && n.kept[ticket] == nil && !r.Deposit.Supplied
-	if n.keptDirOf == nil || !isOnlyInStore {
-		return nil
-	}
-
-	path := filepath.Join(n.keptDirOf(r.Job), fmt.Sprint(RecordPrefix, r.Deposit.Seq))
-	if err := r.write(path, n.held[ticket]); err != nil {
-		return err
-	}
-	n.addKept(ticket, path)
-	return nil
+	return path, nil
 }
 
 // addKept notes the record of a checkpoint, for [Node.dropKept]. The caller holds n.mu.
@@ -80,11 +52,11 @@ func (n *Node) addKept(t wire.Ticket, path string) {
 	n.keptIn[filepath.Dir(path)]++
 }
 
-// write adds the checkpoint's blobs to the directory of path, and then writes the record. It neither copies nor syncs
-// the chunks, because a cleanup kills a hub two seconds after its SIGTERM.
+// write adds the checkpoint's blobs to the directory of path, and then writes the record. The chunks are
+// hard links to those of the store.
 func (r keptRecord) write(path string, v *snapshot.Version) error {
 	dir := filepath.Dir(path)
-	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
 	if err := v.LinkBlobs(dir); err != nil {
@@ -95,7 +67,7 @@ func (r keptRecord) write(path string, v *snapshot.Version) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(path, stored.Mark(data, stored.Results), 0o600)
+	return disk.Replace(path, stored.Mark(data, stored.Results))
 }
 
 // inherit adds the checkpoints that earlier hubs have left to a job's new depot, the oldest first. It reports whether
@@ -106,7 +78,7 @@ func (n *Node) inherit(job wire.JobID, d *depot) bool {
 		var r keptRecord
 		data, err := disk.ReadMarked(path, stored.Results)
 		if err != nil || wire.DecodeLocal(data, &r) != nil {
-			continue // the cleanup reports the record until it expires or the user discards it
+			continue // the cleanup reports the record until the user discards it
 		}
 		if r.Job == job && r.Site == d.site {
 			n.addKept(r.Deposit.Checkpoint.Version.Ticket, path)
@@ -145,6 +117,8 @@ func (n *Node) dropKept(t wire.Ticket) {
 		dir := filepath.Dir(path)
 		n.keptIn[dir]--
 		if n.keptIn[dir] == 0 {
+			os.Remove(path) // the record goes first
+			delete(n.keptIn, dir)
 			path = dir
 		}
 		_ = disk.Remove(path) // otherwise the cleanup reports it

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"crypto/rand"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -27,8 +28,9 @@ var keptOrder = wire.DepotOrder{Job: wire.JobID{1}, Site: "das", Lease: time.Hou
 
 func newKeepingHub(t *testing.T, dir string) keepingHub {
 	n := New(filepath.Join(dir, "chunks"))
+	n.KeptDir = func() string { return filepath.Join(dir, "kept-"+rand.Text()) }
 	n.KeptRecords = func() (paths []string) {
-		names, _ := fs.Glob(os.DirFS(dir), "kept/"+RecordPrefix+"*")
+		names, _ := fs.Glob(os.DirFS(dir), "kept-*/"+RecordPrefix+"*")
 		for _, name := range names {
 			paths = append(paths, filepath.Join(dir, name))
 		}
@@ -54,7 +56,6 @@ func (h keepingHub) store(role wire.Role, task byte) {
 
 // restart ends the hub, and returns its successor.
 func (h keepingHub) restart() keepingHub {
-	h.check(h.KeepDepots(func(wire.JobID) string { return filepath.Join(h.dir, "kept") }))
 	h.check(h.Store.Close())
 	return newKeepingHub(h.t, h.dir)
 }
@@ -125,12 +126,11 @@ func TestCheckpointsOutliveHub(t *testing.T) {
 	}
 }
 
-// A hub that has had SIGTERM may be killed at any moment, but it may also continue until the launcher closes the depot.
+// A hub may be killed at any moment.
 func TestKeptDepotStaysCurrent(t *testing.T) {
 	h := newKeepingHub(t, t.TempDir())
 	h.expect(keptOrder)
 	h.store(wire.RolePilot, 1)
-	h.check(h.KeepDepots(func(wire.JobID) string { return filepath.Join(h.dir, "kept") }))
 	h.store(wire.RolePilot, 2)
 	h.Drop(wire.Ticket{1})
 	newKeepingHub(t, h.dir).expect(keptOrder, 2)
@@ -145,6 +145,7 @@ func TestExpiredDepotIsNotKept(t *testing.T) {
 		h.expect(keptOrder)
 		h.store(wire.RolePilot, 1)
 		<-time.After(keptOrder.Lease)
+		h.updateLeases()
 		h.restart().expect(keptOrder)
 	})
 }

@@ -38,7 +38,9 @@ type Node struct {
 	IsLauncherSilent func() bool
 	// Hub returns the hub of this pilot's site, or zero if there is none. It must be set before a [Follower] starts.
 	Hub func() wire.NodeID
-	// KeptRecords returns the paths of the records that [Node.KeepDepots] has written in earlier hubs.
+	// KeptDir returns the path of a new directory for a checkpoint, on the file system of Store. It is nil except at a hub.
+	KeptDir func() string
+	// KeptRecords returns the paths of the records in such directories, including those of earlier hubs.
 	KeptRecords func() []string
 
 	depositing chan struct{} // semaphore that limits concurrent downloads of pilots' checkpoints
@@ -49,9 +51,8 @@ type Node struct {
 	pinned map[wire.Ticket]bool // true if the snapshot has been dropped; see [Node.pin]
 	lists  map[wire.JobID]*checkpointList
 
-	kept      map[wire.Ticket]keptCheckpoint // the checkpoints that outlive this hub, including those of earlier hubs
-	keptIn    map[string]int                 // the number of their records, by directory
-	keptDirOf func(wire.JobID) string        // the argument of [Node.KeepDepots]; nil before that call
+	kept   map[wire.Ticket]keptCheckpoint // the checkpoints that outlive this hub, including those of earlier hubs
+	keptIn map[string]int                 // the number of their records, by directory
 }
 
 // New returns a node that stores its chunks in dir. The directory is created when first needed.

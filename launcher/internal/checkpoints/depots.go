@@ -30,7 +30,8 @@ type depot struct {
 	awaited time.Time     // when starting workers began to wait for the hub's answer; zero if none is waiting
 
 	down        bool // the hub has ended, or its timeout has passed
-	mayHaveLost bool // this hub or its predecessor has ended with checkpoints that it may not have reported
+	mayHaveLost bool // this hub or its predecessor has ended with checkpoints that no hub may ever report
+	foundNone   bool // the hub began without any checkpoint of a predecessor
 
 	withdrawn map[uint32]bool // the ranks and tasks whose checkpoints the hub has deleted, because they had finished
 
@@ -247,8 +248,8 @@ func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 
 		done := tr.change()
 		if err == nil {
-			d.order = order
 			tr.takeListing(d, reply)
+			d.order = order
 			if !more {
 				d.known = asked
 				d.awaited = time.Time{}
@@ -277,6 +278,12 @@ func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply) {
 	if reply.Opened && tr.takenOver() {
 		d.mayHaveLost = true // the previous launcher's depot is gone
 	}
+	if d.order == nil {
+		d.foundNone = reply.Opened
+		for _, earlier := range tr.depots {
+			tr.settleLoss(earlier, d)
+		}
+	}
 
 	for _, x := range reply.Deposits {
 		d.after = x.Seq
@@ -293,15 +300,34 @@ func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply) {
 	}
 }
 
-// noteDown records that a hub has ended. It warns at once if checkpoints may be lost, because a launcher that takes over
-// would find a working hub. See TestLostHubIsReportedAtOnce.
+// noteDown records that a hub has ended. Its checkpoints count as lost until a successor has found them.
 func (tr *Tracker) noteDown(d *depot) {
-	if !d.down && d.isOutdated() && !tr.stopped.Load() {
-		text := "the hub of site " + d.hub.Site + " may have received newer checkpoints while this machine was away; those are lost unless their pilots are still running"
-		tr.Emit(record.Warned{Code: record.WarnCheckpointLost, Text: text})
+	if d.down {
+		return
 	}
 	d.down = true
 	d.mayHaveLost = d.mayHaveLost || d.isOutdated()
+
+	for _, successor := range tr.depots {
+		if successor.isOpen() {
+			tr.settleLoss(d, successor)
+		}
+	}
+}
+
+// settleLoss decides by the first listing of a successor whether the checkpoints of an ended hub are lost. If so, it
+// warns at once, because a launcher that takes over would find a working hub. See TestLostHubIsReportedAtOnce.
+func (tr *Tracker) settleLoss(ended, successor *depot) {
+	isInDoubt := ended.down && ended.mayHaveLost
+	if !isInDoubt || ended.hub.Site != successor.hub.Site {
+		return
+	}
+
+	ended.mayHaveLost = successor.foundNone
+	if ended.mayHaveLost && !tr.stopped.Load() {
+		text := "the hub of site " + ended.hub.Site + " may have received newer checkpoints while this machine was away; those are lost unless their pilots are still running"
+		tr.Emit(record.Warned{Code: record.WarnCheckpointLost, Text: text})
+	}
 }
 
 // takeWithdrawal records that a hub no longer serves the checkpoints of a rank or task that has finished.

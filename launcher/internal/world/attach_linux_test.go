@@ -85,7 +85,7 @@ func TestAttachSleepsInRollCall(t *testing.T) {
 }
 
 // The launcher cannot store a result, asks the site to retain it, and is killed. Attach downloads that result.
-func TestAttachFindsRetainedResult(t *testing.T) {
+func TestAttachFindsUnstoredResult(t *testing.T) {
 	runLong(t, func(w *world.World) {
 		lab := w.Host("lab", 2)
 		sweep := w.Start(world.Job{Tasks: 3, Takes: 30 * second})

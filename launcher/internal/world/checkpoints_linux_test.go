@@ -293,14 +293,18 @@ func TestAttachWaitsForCheckpoint(t *testing.T) {
 	})
 }
 
-// A launcher reports at once that a hub has died with the checkpoints of the night. Its successor could not tell.
+// A launcher reports at once that a hub's disk was emptied, with the checkpoints of the night. Its successor could not tell.
 func TestLostHubIsReportedAtOnce(t *testing.T) {
 	runLong(t, func(w *world.World) {
-		das := w.Cluster("das", 1)
+		das := w.Cluster("das", 1, "shared = 'none'")
 		job := w.Start(world.Job{Takes: 4 * minute, Checkpoint: true})
 		job.AwaitReady(das)
 
-		time.AfterFunc(2*minute, das.AwaitHub().Kill)
+		hub := das.AwaitHub()
+		time.AfterFunc(2*minute, func() {
+			hub.Kill()
+			das.Head.Wipe()
+		})
 		w.CloseLaptop(150 * second)
 		w.Sleep(10 * second)
 		w.Require(job.Warned(record.WarnCheckpointLost), "the run has not mentioned the checkpoints")

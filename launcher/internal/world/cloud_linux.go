@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
@@ -114,7 +115,7 @@ func (c *cloud) runTimers(in *instance, t timers) {
 
 // hasHeldRecords imitates the shell function holds_results for the directory of the instance's run.
 func (in *instance) hasHeldRecords() bool {
-	return len(sessiondir.HeldRecords(filepath.Join(in.base(), sessiondir.Name(wire.SessionID(in.run))))) > 0
+	return len(held.Paths(filepath.Join(in.base(), sessiondir.Name(wire.SessionID(in.run))))) > 0
 }
 
 // terminate ends an instance and destroys its disk.

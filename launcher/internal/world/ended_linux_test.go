@@ -354,8 +354,8 @@ func TestRunKeepsInstanceWithRetainedResult(t *testing.T) {
 	}
 }
 
-// The laptop wakes just when a pilot copies a result to its hub, and the job ends before the hub reports that copy. The hub
-// removes it soon. It must not count as an undelivered result of the session's stopped job either.
+// The laptop wakes just when a pilot copies a result to its hub, and the job ends before the hub reports that copy. It must
+// not count as an undelivered result of the session's stopped job.
 func TestSessionReleasesLateCopy(t *testing.T) {
 	const takes = 2 * second
 	for _, stays := range []time.Duration{5 * second, 2 * minute} {
@@ -375,9 +375,6 @@ func TestSessionReleasesLateCopy(t *testing.T) {
 				l.Succeeds()
 
 				w.Sleep(stays)
-				if stays > minute {
-					w.Require(len(lab.HeldRecords()) == 0, "the hub still has %q", lab.HeldRecords())
-				}
 				session.Down()
 				requireClean(w, l, lab)
 			})

@@ -8,7 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 )
 
 // Events returns the events of type T that the user has seen of a job.
@@ -84,7 +84,7 @@ func (s *Site) HeldRecords() (paths []string) {
 	for _, m := range s.Machines() {
 		sessions, _ := filepath.Glob(filepath.Join(m.base(), "*"))
 		for _, dir := range sessions {
-			paths = append(paths, sessiondir.HeldRecords(dir)...)
+			paths = append(paths, held.Paths(dir)...)
 		}
 	}
 	return paths

@@ -304,16 +304,9 @@ func (p *Process) saveFiles(hit reach) (restore func()) {
 		}
 	}
 
-	// Other nodes may work in the same directory, so only put back what is missing. Remove only what an
-	// orderly exit leaves for the user.
+	// Other nodes may work in the same directory, so only put back what is missing.
 	linkMissing(dir, saved, func(string) bool { return true })
 	return func() {
-		parked, _ := filepath.Glob(filepath.Join(p.machine.base(), "results-*"))
-		kept, _ := filepath.Glob(filepath.Join(p.machine.base(), "*", sessiondir.HeldPrefix+"checkpoints-*"))
-		for _, path := range append(parked, kept...) {
-			check(disk.Remove(path))
-		}
-
 		helpersClean := hit == alone && p.role == wire.RolePilot
 		linkMissing(saved, dir, func(name string) bool {
 			hasReaper := p.job != nil && name == sessiondir.Name(p.session)

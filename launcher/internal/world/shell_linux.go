@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/hub"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -273,7 +274,7 @@ func (m *Machine) awaitUnused(dir string, lease time.Duration) {
 	inUse := func() bool { return len(m.agentsIn(dir)) > 0 }
 
 	var seen []byte
-	for idle := time.Duration(0); idle < lease || (idle < heldRetention && len(sessiondir.HeldRecords(dir)) > 0); {
+	for idle := time.Duration(0); idle < lease || (idle < heldRetention && len(held.Paths(dir)) > 0); {
 		used := m.w.awaitFor(context.Background(), lease, inUse)
 		m.w.await(context.Background(), func() bool { return !inUse() })
 		idle += lease
@@ -315,7 +316,7 @@ func (m *Machine) clean(args []string, out io.Writer) {
 	ending.Wait()
 	w.await(context.Background(), func() bool { return !slices.ContainsFunc(agents, func(p *Process) bool { return !p.exited }) })
 
-	if args[3] != "true" && len(sessiondir.HeldRecords(dir)) > 0 {
+	if args[3] != "true" && len(held.Paths(dir)) > 0 {
 		fmt.Fprintln(out, "kept")
 	} else {
 		m.removeSessionDir(dir)

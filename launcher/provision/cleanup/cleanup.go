@@ -538,6 +538,7 @@ func cleanFiles(ctx context.Context, r *guard, site *gat.Site, h *host.Host, p s
 		return nil
 	}
 	if p.local {
+		r.discardLocal(ctx, h.Name, made)
 		return removeLocal(made, wire.SessionID(run.Name))
 	}
 

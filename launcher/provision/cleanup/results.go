@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 )
 
 // Results describes undelivered results, of which a host has the only copy.
@@ -78,12 +80,7 @@ func (g *guard) clean(ctx context.Context, h *host.Host, bases []string, made []
 			continue
 		}
 
-		for _, m := range made {
-			isDir := m.Kind == record.KindDir || m.Kind == record.KindResults
-			if isDir && m.Details.Path == dir {
-				g.kept[m.Seq] = true
-			}
-		}
+		g.keep(dir, made)
 	}
 
 	if err == nil && len(cleaned.Left) > 0 {
@@ -92,7 +89,36 @@ func (g *guard) clean(ctx context.Context, h *host.Host, bases []string, made []
 	return err
 }
 
-// removeParked removes the undelivered results that pilots stored on a host, if the user gives them up.
+// discardLocal deletes the results in the directories of the site on this machine, except those that the launcher has
+// left there and that the user still wants. Any others were moments old when the launcher was killed.
+func (g *guard) discardLocal(ctx context.Context, hostName string, made []record.Resource) {
+	for _, m := range made {
+		if m.Kind != record.KindDir {
+			continue
+		}
+
+		dir := m.Details.Path
+		place := held.InDir(m.Site, dir)
+		isLeft := slices.ContainsFunc(made, func(m record.Resource) bool { return m.HasResults() && m.Details.Path == dir })
+		if isLeft && !place.IsEmpty() && g.decide(ctx, hostName, Results{Path: dir}) != nil {
+			g.keep(dir, made)
+			continue
+		}
+		place.Discard()
+	}
+}
+
+// keep records that a session's directory remains.
+func (g *guard) keep(dir string, made []record.Resource) {
+	for _, m := range made {
+		isDir := m.Kind == record.KindDir || m.Kind == record.KindResults
+		if isDir && m.Details.Path == dir {
+			g.kept[m.Seq] = true
+		}
+	}
+}
+
+// removeParked removes the results in the second location of package held, if the user gives them up.
 func (g *guard) removeParked(ctx context.Context, h *host.Host, made []record.Resource) error {
 	files := filesOf(h, g.local)
 	for _, m := range made {

@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -104,7 +105,7 @@ func runWithResult(t *testing.T, scratch string, kind record.Kind, isLocal bool)
 	if kind == record.KindResults {
 		dir = filepath.Join(scratch, "base", "results-"+string(session), "job")
 	}
-	result = filepath.Join(dir, sessiondir.HeldPrefix+"1", sessiondir.RecordPrefix+"1")
+	result = filepath.Join(dir, held.DirPrefix+"1", held.RecordPrefix+"1")
 	must(t, os.MkdirAll(filepath.Dir(result), 0o700))
 	must(t, disk.NewUmask(0o022).WriteFile(disk.Paths{}, result, []byte("42")))
 

@@ -72,17 +72,7 @@ strays() {
 	done
 }
 
-# is_saving succeeds if a pilot is writing results that may not be removed; see hub.Stasher.
-is_saving() {
-	[ "$discard" != true ] || return 1
-	for d in "$dir"/kept-saved-*; do
-		[ -d "$d" ] && [ ! -f "$d/bundle-saved" ] && return 0
-	done
-	return 1
-}
-
 # stop_agents waits for the agents to leave, and then signals those that remain.
-# A pilot that saves results gets five more minutes.
 stop_agents() {
 	[ ! -e "$dir" ] || [ "$grace" = 0 ] || sleep 0.02 2>/dev/null # usually enough
 	tries=0
@@ -95,14 +85,10 @@ stop_agents() {
 	for sig in TERM KILL; do
 		[ -e "$dir" ] || break
 		for pid in $(agents); do kill -$sig "$pid" 2>/dev/null; done
-		tries=0 saving=0
+		tries=0
 		while [ -n "$(agents)" ] && [ $tries -lt 20 ]; do
 			pause
 			tries=$((tries + 1))
-			if [ $sig = TERM ] && [ $saving -lt 3000 ] && is_saving; then
-				tries=0 saving=$((saving + 1))
-				[ $((saving % 10)) != 0 ] || echo >&2 # shows progress
-			fi
 		done
 	done
 }

@@ -18,38 +18,6 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// The cleanup does not kill a pilot that is still saving results. This one needs twice the usual number of checks, which
-// a substitute for sleep counts.
-func TestCleanWaitsForSavedResults(t *testing.T) {
-	t.Parallel()
-	base := filepath.Join(t.TempDir(), "base")
-	const saved = "s-abcdefgh/kept-saved-1/"
-	writeFiles(t, base, saved+"index")
-
-	pilot := exec.CommandContext(t.Context(), "sh", "-c", "trap '' TERM; echo; exec sleep 600")
-	ready, err := pilot.StdoutPipe()
-	must(t, err)
-	must(t, pilot.Start())
-	go pilot.Wait()
-	_, err = ready.Read(make([]byte, 1))
-	must(t, err)
-
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pilot.Process.Pid))
-	must(t, err)
-	started := strings.Fields(string(stat))[21]
-	must(t, os.WriteFile(filepath.Join(base, fmt.Sprint("s-abcdefgh/agent-x-", pilot.Process.Pid)), []byte(started+"\n"), 0o600))
-
-	const sleep = `sleep() {
-		echo >>"$COUNT"
-		if [ $(wc -l <"$COUNT") -eq 40 ] && [ -n "$(agents)" ]; then : >"$RECORD"; fi
-	}
-	`
-	clean := exec.Command("/bin/sh", "-c", sleep+host.CleanScript, "sh", base, "s-abcdefgh", "0", "false")
-	clean.Env = append(os.Environ(), "COUNT="+filepath.Join(t.TempDir(), "count"), "RECORD="+filepath.Join(base, saved, "bundle-saved"))
-	must(t, clean.Run())
-	wantExist(t, true, base, saved+"bundle-saved")
-}
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/procstat"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -60,11 +60,11 @@ func TestGuard(t *testing.T) {
 			return ""
 		}, false},
 		"undelivered results": {func(t *testing.T, dir string) string {
-			held := filepath.Join(dir, sessiondir.HeldPrefix+"1")
-			if err := os.Mkdir(held, 0o700); err != nil {
+			kept := filepath.Join(dir, held.DirPrefix+"1")
+			if err := os.Mkdir(kept, 0o700); err != nil {
 				t.Fatal(err)
 			}
-			if err := os.WriteFile(filepath.Join(held, sessiondir.RecordPrefix+"1"), nil, 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(kept, held.RecordPrefix+"1"), nil, 0o600); err != nil {
 				t.Fatal(err)
 			}
 			return ""

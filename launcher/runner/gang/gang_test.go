@@ -142,11 +142,11 @@ func TestStoredWorkers(t *testing.T) {
 		save    bool
 		missing string
 		err     error
-		want    int
+		want    bool
 	}{
-		"complete":            {want: 1},
+		"complete":            {want: true},
 		"failed download":     {err: io.ErrUnexpectedEOF},
-		"retained files":      {err: new(agent.RetainError)},
+		"retained files":      {err: new(agent.NotStoredError)},
 		"missing stdout":      {missing: "the disk was full"},
 		"files for a restart": {save: true},
 	} {
@@ -157,8 +157,8 @@ func TestStoredWorkers(t *testing.T) {
 		if err := c.collected(download, nil, tt.err); !errors.Is(err, tt.err) {
 			t.Errorf("%s: got the error %v, want %v", name, err, tt.err)
 		}
-		if got := c.storedWorkers(); len(got) != tt.want {
-			t.Errorf("%s: got the workers %v, want %d", name, got, tt.want)
+		if got := c.hasStored(download.Bundle.StoredWorker(download.Job)); got != tt.want {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
 		}
 	}
 }

@@ -216,7 +216,10 @@ func (r *run) Close() {
 
 func (*run) HasUnstarted() bool { return false }
 
-func (r *run) StoredWorkers() []wire.StoredWorker { return r.collections.storedWorkers() }
+// HasStored implements [kind.Run].
+func (r *run) HasStored(b *wire.HeldBundle) bool {
+	return b.Worker != nil && r.collections.hasStored(*b.Worker)
+}
 
 // Placement counts the workers as local only if all of them ran here, because they can send each other files.
 func (r *run) Placement(localSites []string) (kind.Placement, bool) {

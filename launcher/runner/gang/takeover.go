@@ -132,8 +132,8 @@ type collection struct {
 	Undelivered *record.Undelivered `json:",omitempty"`
 }
 
-// isAttachable reports whether a hub may still offer the results. That includes those whose holder did not answer the
-// request to retain them, because it has not released them either.
+// isAttachable reports whether a hub may still offer the results. That includes those whose holder was gone, because
+// another copy may exist.
 func (c collection) isAttachable() bool {
 	return c.Undelivered != nil && (c.Undelivered.Attachable || c.Undelivered.Path == "")
 }
@@ -146,12 +146,17 @@ type collections struct {
 
 	mu        sync.Mutex
 	byAttempt map[wire.Attempt]collection
-	stored    []wire.StoredWorker // this launcher's complete downloads, also of stopped workers
+	stored    map[wire.StoredWorker]bool // this launcher's complete downloads, also of stopped workers
 }
 
 // newCollections returns the collections of the job with the given state directory.
 func newCollections(dir string, log *slog.Logger) *collections {
-	return &collections{file: filepath.Join(dir, collectedName), log: log, byAttempt: make(map[wire.Attempt]collection)}
+	return &collections{
+		file:      filepath.Join(dir, collectedName),
+		log:       log,
+		byAttempt: make(map[wire.Attempt]collection),
+		stored:    make(map[wire.StoredWorker]bool),
+	}
 }
 
 // create creates and syncs the file. All later writes are synced too.
@@ -186,9 +191,9 @@ func (c *collections) collected(download core.Collect, undelivered *record.Undel
 
 	worker := download.Bundle.Worker
 	exit := worker.Result.Exit
-	retained, _ := errors.AsType[*agent.RetainError](err)
+	notStored, _ := errors.AsType[*agent.NotStoredError](err)
 	final := exit.Reason == wire.ExitProgram || exit.Reason == wire.ExitLimit
-	failed := err != nil && retained == nil
+	failed := err != nil && notStored == nil
 	if !final || failed {
 		return err
 	}
@@ -200,13 +205,13 @@ func (c *collections) collected(download core.Collect, undelivered *record.Undel
 	entry.Attempt = worker.Attempt
 	entry.Exit = &exit
 	entry.Undelivered = undelivered
-	if retained != nil {
-		entry.Missing = retained.Reason
+	if notStored != nil {
+		entry.Missing = notStored.Reason
 	}
 	c.put(entry)
 
 	if entry.Missing != "" {
-		return &agent.RetainError{Reason: entry.Missing}
+		return &agent.NotStoredError{Reason: entry.Missing}
 	}
 	return nil
 }
@@ -216,14 +221,14 @@ func (c *collections) addStored(w wire.StoredWorker) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byAttempt[w.Attempt].Missing == "" {
-		c.stored = append(c.stored, w)
+		c.stored[w] = true
 	}
 }
 
-func (c *collections) storedWorkers() []wire.StoredWorker {
+func (c *collections) hasStored(w wire.StoredWorker) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.stored)
+	return c.stored[w]
 }
 
 func (c *collections) get(a wire.Attempt) collection {

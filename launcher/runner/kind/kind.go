@@ -160,8 +160,9 @@ type Run interface {
 	// normally.
 	HasUnstarted() bool
 
-	// StoredWorkers returns the attempts whose results this launcher has stored completely.
-	StoredWorkers() []wire.StoredWorker
+	// HasStored reports whether the output directory has the results of a bundle that a site holds. It may be called after
+	// Close, and concurrently.
+	HasStored(*wire.HeldBundle) bool
 
 	// Placement returns what "--out ." needs to know of a closed job, given the names of the sites on this machine. It
 	// reports false if the results must not be moved yet.

@@ -99,7 +99,7 @@ func (o *outcome) Conclude() (c kind.Conclusion) {
 		c.Missing = fmt.Errorf("the results of %d %s were not downloaded", missing, format.Plural(missing, "task"))
 	}
 
-	c.Undelivered, c.Warnings = o.series.parked.report()
+	c.Undelivered, c.Warnings = o.series.undelivered.report()
 	c.Warnings = append(c.Warnings, o.warnings...)
 
 	switch {
@@ -114,21 +114,21 @@ func (o *outcome) Conclude() (c kind.Conclusion) {
 // RemoveSaved does nothing, because a rerun needs the same files as a take-over.
 func (*outcome) RemoveSaved(string) {}
 
-// parkedTasks lists the tasks whose results were not downloaded, and remain at their sites.
-type parkedTasks []*parkedGroup
+// undeliveredTasks lists the tasks whose results were not downloaded, and remain at their sites.
+type undeliveredTasks []*undeliveredGroup
 
-// A parkedGroup has the tasks whose results remain in the same place for the same reason.
-type parkedGroup struct {
+// A undeliveredGroup has the tasks whose results remain in the same place for the same reason.
+type undeliveredGroup struct {
 	location record.Undelivered
 	site     string
 	numbers  []int
 }
 
-func (all *parkedTasks) add(site string, location record.Undelivered, list []wire.TaskNumber) {
-	i := slices.IndexFunc(*all, func(g *parkedGroup) bool { return g.site == site && sameLocation(g.location, location) })
+func (all *undeliveredTasks) add(site string, location record.Undelivered, list []wire.TaskNumber) {
+	i := slices.IndexFunc(*all, func(g *undeliveredGroup) bool { return g.site == site && sameLocation(g.location, location) })
 	if i < 0 {
 		i = len(*all)
-		*all = append(*all, &parkedGroup{location: location, site: site})
+		*all = append(*all, &undeliveredGroup{location: location, site: site})
 	}
 
 	g := (*all)[i]
@@ -144,7 +144,7 @@ func sameLocation(a, b record.Undelivered) bool {
 }
 
 // report returns the locations for the report, and a warning for each.
-func (all *parkedTasks) report() (locations []record.Undelivered, warnings []record.Warned) {
+func (all *undeliveredTasks) report() (locations []record.Undelivered, warnings []record.Warned) {
 	for _, g := range *all {
 		location := g.location
 		n := len(g.numbers)

@@ -25,8 +25,8 @@ import (
 
 // A series is the state that all passes of a sweep share.
 type series struct {
-	parked  parkedTasks
-	watcher atomic.Pointer[watcher] // that of the newest pass
+	undelivered undeliveredTasks
+	watcher     atomic.Pointer[watcher] // that of the newest pass
 }
 
 // A pass is the state of one pass. Every sweep has at least one. It is safe for concurrent use.

@@ -32,7 +32,7 @@ type destination interface {
 	PlaceTask(d *results.Dir, index int, from string) error
 	PlaceAtSite(ctx context.Context, set *results.ResultSet, units []wire.OutUnit) error
 	Retry(ctx context.Context, write func() (need int64, err error)) error
-	Park(ctx context.Context, set *results.ResultSet, why error) record.Undelivered
+	Leave(ctx context.Context, set *results.ResultSet, why error) record.Undelivered
 }
 
 // placeAtSite moves the results of the accepted tasks to their final paths in the output directory at a site, if the job
@@ -49,7 +49,7 @@ func (p *placer) placeAtSite(ctx context.Context, b *bundle, accepted []wire.Tas
 	}
 	if err := p.outputs.PlaceAtSite(ctx, &b.set, started); err != nil {
 		b.removePart(p.log)
-		p.park(ctx, b, err)
+		p.leave(ctx, b, err)
 	}
 }
 
@@ -95,7 +95,7 @@ func (p *placer) place(ctx context.Context, b *bundle, accepted []wire.TaskEnd, 
 		return int64(len(packed)), destinationError(p.table.dir.AddOutputs(packed))
 	})
 	if err != nil {
-		p.park(ctx, b, results.NotWritten(err))
+		p.leave(ctx, b, results.NotWritten(err))
 	}
 }
 
@@ -132,11 +132,10 @@ func (p *placer) placeTask(b *bundle, t wire.TaskNumber, mayExist bool) (bool, e
 	return true, err
 }
 
-// park leaves a bundle of task results at its site for a later download, because it cannot be stored on
-// this machine. The node that sent it still has a copy.
-func (p *placer) park(ctx context.Context, b *bundle, why error) {
+// leave records that a bundle of task results stays at its site, because it cannot be stored on this machine.
+func (p *placer) leave(ctx context.Context, b *bundle, why error) {
 	if b.undelivered == nil && len(b.set.Tasks) > 0 {
-		location := p.outputs.Park(ctx, &b.set, why)
+		location := p.outputs.Leave(ctx, &b.set, why)
 		b.undelivered = &location
 	}
 }

@@ -61,11 +61,11 @@ func (r *receiver) gather(ctx context.Context, c core.Collect) error {
 	})
 	if err != nil {
 		b.removePart(r.log)
-		parked, ok := errors.AsType[*results.ParkedError](err)
-		if !ok || parked.Undelivered.Path == "" {
+		left, ok := errors.AsType[*results.UndeliveredError](err)
+		if !ok || left.Undelivered.Path == "" {
 			return err
 		}
-		b.undelivered = &parked.Undelivered
+		b.undelivered = &left.Undelivered
 	}
 
 	incomplete := slices.DeleteFunc(slices.Clone(ended), func(t wire.TaskEnd) bool { return t.Missing == 0 })
@@ -73,7 +73,7 @@ func (r *receiver) gather(ctx context.Context, c core.Collect) error {
 		set := b.set
 		set.Tasks = r.table.numbers(incomplete)
 		set.Incomplete = true
-		location := r.outputs.Park(ctx, &set, errors.New("some files cannot be sent"))
+		location := r.outputs.Leave(ctx, &set, errors.New("some files cannot be sent"))
 		b.incomplete = &location
 	}
 

@@ -66,7 +66,7 @@ func TestCommitOrder(t *testing.T) {
 		origin:   time.Now,
 		sync:     func(...string) error { steps = append(steps, "sync"); return nil },
 		setRows:  func(rows map[int]tasks.Row) error { steps = append(steps, "rows"); return o.table.dir.Set(rows) },
-		release:  func([]core.TasksDone) { steps = append(steps, "release") },
+		release:  func([]core.TasksDone, []bool) { steps = append(steps, "release") },
 		emit: func(e record.EventData) {
 			steps = append(steps, "event")
 			events = append(events, e)
@@ -130,15 +130,15 @@ func TestCommitRemovesOnlyCheckpointsOfDoneTasks(t *testing.T) {
 			}
 			return nil
 		},
-		parked:   new(parkedTasks),
-		follower: follower,
-		diagnose: failure.NewExplainer(failure.Job{}).Explain,
-		origin:   time.Now,
-		sync:     func(...string) error { return nil },
-		setRows:  func(map[int]tasks.Row) error { return nil },
-		release:  func([]core.TasksDone) {},
-		emit:     func(record.EventData) {},
-		failed:   make(map[int]bool),
+		undelivered: new(undeliveredTasks),
+		follower:    follower,
+		diagnose:    failure.NewExplainer(failure.Job{}).Explain,
+		origin:      time.Now,
+		sync:        func(...string) error { return nil },
+		setRows:     func(map[int]tasks.Row) error { return nil },
+		release:     func([]core.TasksDone, []bool) {},
+		emit:        func(record.EventData) {},
+		failed:      make(map[int]bool),
 	}
 	ended := []wire.TaskEnd{
 		{Index: done, Exit: wire.Exit{Reason: wire.ExitProgram}},

@@ -73,11 +73,11 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 		bundles:  make(map[bundleKey]*bundle),
 	}
 	r.recorder = &recorder{
-		run:    o.name,
-		job:    job,
-		table:  o.table,
-		pass:   o.pass,
-		parked: &o.series.parked,
+		run:         o.name,
+		job:         job,
+		table:       o.table,
+		pass:        o.pass,
+		undelivered: &o.series.undelivered,
 		placer: &placer{
 			table:      o.table,
 			umask:      job.Umask,
@@ -153,10 +153,10 @@ func (r *Run) apply(events []core.Event) {
 }
 
 // release reports recorded bundles to the primary.
-func (r *Run) release(list []core.TasksDone) {
+func (r *Run) release(list []core.TasksDone, isStored []bool) {
 	r.env.Agent.Do(func(now mono.Instant, n *core.Node) {
-		for _, e := range list {
-			n.Recorded(now, e)
+		for i, e := range list {
+			n.Recorded(now, e, isStored[i])
 		}
 	})
 }
@@ -425,8 +425,18 @@ func (r *Run) Close() {
 // HasUnstarted implements [kind.Run]. A sweep leaves tasks after too many failures.
 func (r *Run) HasUnstarted() bool { return r.table.dir.Count(tasks.Waiting) > 0 }
 
-// StoredWorkers implements [kind.Run]. The results of a sweep belong to its tasks, so it returns nil.
-func (*Run) StoredWorkers() []wire.StoredWorker { return nil }
+// HasStored implements [kind.Run]. The rows of an earlier run do not count, since a rerun may repeat their tasks.
+func (r *Run) HasStored(b *wire.HeldBundle) bool {
+	isMissing := func(index uint32) bool {
+		if int(index) >= r.table.tasks.Count() {
+			return true
+		}
+		row := r.table.dir.Row(int(index))
+		hasEnded := row.State == tasks.Done || row.State == tasks.Failed
+		return !hasEnded || row.Run != r.recorder.run
+	}
+	return !slices.ContainsFunc(b.Tasks, isMissing)
+}
 
 // Placement implements [kind.Run]. The results are moved only after all tasks have ended.
 func (r *Run) Placement(localSites []string) (kind.Placement, bool) {

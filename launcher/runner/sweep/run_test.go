@@ -45,9 +45,8 @@ var (
 
 // A fakePilot implements [results.Holders] for a pilot that has one bundle of results.
 type fakePilot struct {
-	files    *staging.Set // nil if the pilot cannot be reached
-	retained []uint32     // the tasks whose results it was asked to retain, by index
-	serving  sync.WaitGroup
+	files   *staging.Set // nil if the pilot cannot be reached
+	serving sync.WaitGroup
 }
 
 func (p *fakePilot) OpenFetch(ctx context.Context, _ wire.NodeID) (staging.Stream, error) {
@@ -64,17 +63,10 @@ func (p *fakePilot) OpenFetch(ctx context.Context, _ wire.NodeID) (staging.Strea
 
 func (*fakePilot) Locate(context.Context, wire.NodeID) (results.Location, error) {
 	site := &sites.Site{Name: testPilot.Site, URLs: []*url.URL{{Scheme: "ssh", Host: "head"}}}
-	return results.Location{Role: wire.RolePilot, Site: site, Lease: time.Hour}, nil
+	return results.Location{Role: wire.RolePilot, Site: site, HeldOn: testPilot.Name, HeldIn: "/scratch/s-" + testSession}, nil
 }
 
-func (*fakePilot) Now() mono.Instant { return mono.At(time.Hour) }
-
-func (p *fakePilot) RequestRetention(_ context.Context, _ wire.NodeID, m *wire.Retain) (wire.Retained, error) {
-	for _, t := range m.Tasks {
-		p.retained = append(p.retained, t.Index)
-	}
-	return wire.Retained{Dir: "/scratch/results-" + testSession + "/job/parked-" + testSession, Host: testPilot.Name}, nil
-}
+func (*fakePilot) ExpectResults() {}
 
 // idleDemand is the demand of a session that needs no more pilots.
 type idleDemand struct{ demand }
@@ -84,8 +76,7 @@ func (idleDemand) NoteProgress(string, string)                                {}
 
 // A liveSweep is a [Run] that receives results from one pilot. It runs in a synctest bubble.
 //
-// When the run lets the pilot delete a bundle, the liveSweep checks that the results would survive a power failure,
-// or that the pilot was asked to retain them.
+// When the run lets the pilot delete a bundle, the liveSweep checks that the results would survive a power failure.
 type liveSweep struct {
 	*Run
 	t     *testing.T
@@ -94,6 +85,7 @@ type liveSweep struct {
 
 	sent     map[uint32]string // the result file that each task has sent, by index; empty if it has none
 	released []uint32          // the tasks that the run has reported as recorded, by index
+	unstored []uint32          // those of released that the pilot must not delete
 	close    func()            // closes the run; may be called again
 }
 
@@ -107,7 +99,7 @@ func startSweep(t *testing.T, job *workload.Job) *liveSweep {
 	s := &liveSweep{t: t, disk: disktest.New(t, job.Out), sent: make(map[uint32]string)}
 	out := lockOut(t, job, s.disk)
 	log := slog.New(slog.DiscardHandler)
-	outputs := results.NewOutputs(results.Config{Session: testSession, Out: out, Holders: &s.pilot, Ledger: dir.Ledger, Events: events, Log: log})
+	outputs := results.NewOutputs(results.Config{Out: out, Holders: &s.pilot, Attachable: true, Events: events, Log: log})
 
 	s.Run = newRun(t.Context(), openIn(t, job, out), kind.Env{
 		Record:    dir,
@@ -194,11 +186,12 @@ func (s *liveSweep) deliver(result string, ended ...wire.TaskEnd) {
 	s.apply(core.TasksDone{Peer: testPilot, Bundle: c.Bundle})
 }
 
-func (s *liveSweep) checkRelease(list []core.TasksDone) {
-	for _, e := range list {
+func (s *liveSweep) checkRelease(list []core.TasksDone, isStored []bool) {
+	for i, e := range list {
 		for _, t := range e.Bundle.Ended {
 			s.released = append(s.released, t.Index)
-			if slices.Contains(s.pilot.retained, t.Index) {
+			if !isStored[i] {
+				s.unstored = append(s.unstored, t.Index)
 				continue
 			}
 			if err := checkStored(s.job.Out, s.table.tasks, t.Index, s.sent[t.Index]); err != nil {
@@ -248,8 +241,8 @@ func succeeded(n int) (ended []wire.TaskEnd) {
 func (s *liveSweep) wantLeftAtSite() {
 	s.t.Helper()
 	s.close()
-	if row := s.table.dir.Row(0); row.State != tasks.Waiting || !slices.Equal(s.pilot.retained, []uint32{0}) {
-		s.t.Errorf("the task has the row %+v, and the pilot retains %v; want a waiting task that is retained", row, s.pilot.retained)
+	if row := s.table.dir.Row(0); row.State != tasks.Waiting || !slices.Equal(s.unstored, []uint32{0}) {
+		s.t.Errorf("the task has the row %+v, and the pilot retains %v; want a waiting task that is retained", row, s.unstored)
 	}
 	if c := s.outcome.Conclude(); c.Missing == nil || len(c.Undelivered) != 1 || c.Undelivered[0].Tasks != "10" {
 		s.t.Errorf("got the conclusion %+v, want the location of the missing task 10", c)
@@ -285,7 +278,7 @@ func TestResultsAreSyncedBeforeRelease(t *testing.T) {
 					s.deliver(tt.result, succeeded(tt.tasks)...)
 
 					done := s.table.dir.Count(tasks.Done)
-					retained := len(s.pilot.retained)
+					retained := len(s.unstored)
 					if done+retained != tt.tasks || len(s.released) != tt.tasks {
 						t.Errorf("of %d tasks, %d are done, %d retained and %d released", tt.tasks, done, retained, len(s.released))
 					}
@@ -389,8 +382,8 @@ func TestIncompleteResultsAreRetained(t *testing.T) {
 		if row := s.table.dir.Row(1); row.Exit != record.ExitSites || row.State != tasks.Failed {
 			t.Errorf("got the row %+v, want a failed task", row)
 		}
-		if c := s.outcome.Conclude(); !slices.Equal(s.pilot.retained, []uint32{1}) || len(c.Undelivered) != 1 {
-			t.Errorf("the pilot retains %v, and the run reports %+v; want the incomplete task in both", s.pilot.retained, c.Undelivered)
+		if c := s.outcome.Conclude(); len(c.Undelivered) != 1 || c.Undelivered[0].Path == "" || c.Undelivered[0].Attachable {
+			t.Errorf("the run reports %+v; want the place of the incomplete task", c.Undelivered)
 		}
 	})
 }
@@ -596,6 +589,30 @@ func TestRerunRepeatsDeletedResult(t *testing.T) {
 		defer rerun.Close(ignore)
 		if !slices.Equal(rerun.table.run, []wire.Range{{First: 1, Count: 1}}) {
 			t.Errorf("the rerun has the tasks %v, want only the second", rerun.table.run)
+		}
+	})
+}
+
+// A site may delete only the bundles whose finished tasks all have a row of this run.
+func TestHasStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSweep(t, newSweep(t))
+		s.deliver("result", wire.TaskEnd{Index: 0, Exit: exitOK})
+		must(t, s.recorder.setRows(map[int]tasks.Row{1: {State: tasks.Done, Run: "earlier1"}}))
+		s.close()
+
+		for _, tt := range []struct {
+			tasks []uint32
+			want  bool
+		}{
+			{[]uint32{0}, true},
+			{[]uint32{0, 1}, false},
+			{[]uint32{2}, false},
+			{[]uint32{1 << 20}, false},
+		} {
+			if got := s.HasStored(&wire.HeldBundle{Tasks: tt.tasks}); got != tt.want {
+				t.Errorf("tasks %v: got %v, want %v", tt.tasks, got, tt.want)
+			}
 		}
 	})
 }

@@ -73,6 +73,10 @@ func (c *courier) stop(now mono.Instant, m *member, s stop, fx *Effects) {
 	if m.gone {
 		return
 	}
+	if r := c.ranks.get(s.Rank); r != nil && r.unstored != 0 && r.unstored == s.Attempt.Attempt {
+		s.reason = wire.Reason{Code: wire.ReasonResultsNotStored}
+	}
+
 	i, found := slices.BinarySearchFunc(m.stops, s, func(a, b stop) int { return a.Compare(b.Attempt) })
 	if found {
 		m.stops[i] = s

@@ -27,6 +27,10 @@ type Start struct {
 	Program *wire.Program // must not be modified
 	From    wire.From     // files changed by an earlier attempt, which overwrite the program's files
 
+	// The following fields are for the records of the worker's results; see package pilot/held.
+	Handover wire.Handover // lacks the bundle
+	Pilot    wire.Peer     // this node
+
 	LowPriority bool // other users occupy the cores, so the worker must run at the lowest CPU priority
 }
 
@@ -111,7 +115,7 @@ type Work struct {
 	Kills []Kill
 
 	// Handovers are the bundles to give to the site's hub. The shell retries until the hub has
-	// them or they are discarded. Each is answered with Node.Handed.
+	// them or they are discarded. Each is answered with Node.Handed, and each failed try with Node.NotHanded.
 	// Roles: pilot.
 	Handovers []Handover
 }
@@ -124,7 +128,7 @@ type Effects struct {
 	sweep.Effects
 
 	Starts      []Start
-	DroppedJobs []wire.JobID   // jobs whose files can be removed
+	DroppedJobs []wire.JobID   // jobs whose files can be removed, except the results that have a record
 	Expired     []wire.JobID   // those of DroppedJobs whose retention has ended
 	Freed       []int          // slots that workers no longer use
 	Adverts     []*wire.Advert // adverts to sign and send

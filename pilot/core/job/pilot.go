@@ -26,7 +26,6 @@ type Pilot struct {
 	span    Span
 	program *wire.Program // the program from the latest Grant message; never modified
 	files   fileState
-	givenUp bool // see [Pilot.GiveUp]
 
 	releaseAt mono.Instant // when the pilot drops a gang for which it has nothing more to do; 0 if it has
 	offered   []*worker    // running workers that the unanswered Rejoin message offers to the new primary
@@ -64,7 +63,7 @@ func NewPilot(now mono.Instant, primary wire.NodeID, g *wire.Grant) *Pilot {
 		Tasks:      tasks,
 		Workers:    workers,
 		Reports:    &Reporter{job: g.Job, epoch: g.Epoch, leadership: leadership, tasks: tasks, workers: workers, backoff: repeatBackoff.First},
-		Handovers:  &Handovers{job: g.Job, epoch: g.Epoch, isSweep: tasks.IsSweep(), leadership: leadership, tasks: tasks, workers: workers},
+		Handovers:  &Handovers{job: g.Job, epoch: g.Epoch, leadership: leadership, tasks: tasks, workers: workers},
 		job:        g.Job,
 		first:      g.Seq,
 		program:    &g.Program,
@@ -213,7 +212,15 @@ func (p *Pilot) startAll(fx *Effects) {
 	for _, w := range p.Workers.all {
 		if w.state < wire.WorkerRunning && !w.started {
 			w.started = true
-			fx.Starts = append(fx.Starts, Start{Key: p.Workers.key(w), Primary: p.Leadership.launcher, Slots: slices.Clone(w.slots), Size: p.size, Program: p.program, From: w.origin.From})
+			fx.Starts = append(fx.Starts, Start{
+				Key:      p.Workers.key(w),
+				Primary:  p.Leadership.launcher,
+				Slots:    slices.Clone(w.slots),
+				Size:     p.size,
+				Program:  p.program,
+				From:     w.origin.From,
+				Handover: p.Handovers.message(wire.Bundle{}, w.origin),
+			})
 		}
 	}
 }
@@ -269,10 +276,6 @@ func (p *Pilot) Exited(now mono.Instant, key wire.Key, r wire.Result, fx *Effect
 	}
 
 	w.ended = now
-	if p.givenUp { // the program may have finished before the kill
-		w.result = &r
-		p.Handovers.rescueWorker(w, fx)
-	}
 	p.Workers.exited(w, r, fx)
 	p.Reports.report(now, fx)
 }

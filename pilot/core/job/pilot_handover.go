@@ -26,15 +26,12 @@ const HandoverDelay = 5 * time.Second
 type Handover struct {
 	Hub wire.NodeID   // the site's hub at the start of the transfer, if there is one
 	Msg wire.Handover // the sender sets Size and Now
-
-	IsRescue bool // make only one attempt, and answer it with [WorkerSet.Rescued]; see pilot_rescue.go
 }
 
 // Handovers transfers the results of one job from a pilot to its hub.
 type Handovers struct {
 	job        wire.JobID
 	epoch      uint32
-	isSweep    bool
 	leadership *Leadership
 	tasks      *TaskQueue
 	workers    *WorkerSet
@@ -44,6 +41,8 @@ type Handovers struct {
 
 	destination wire.NodeID // the hub that has the stored results; zero for the site's shared directory
 	final       bool        // see [Handovers.Finish]
+	halted      bool        // see [Pilot.Halt]
+	failing     bool        // the latest transfer has failed
 }
 
 // Start transfers the results that have waited for delay. They go to hub, or to the site's shared directory if that is
@@ -83,7 +82,7 @@ func (h *Handovers) Start(now mono.Instant, delay time.Duration, hub wire.NodeID
 // Finish records that the pilot is about to give up the job, so that [Handovers.Start] transfers all results.
 //
 // Until then it omits the workers of a sweep, and results with files that cannot be sent. The launcher might otherwise
-// take the hub's incomplete copy, and the pilot would delete those files instead of retaining them. See
+// take the hub's incomplete copy, and the pilot would delete those files although they were never sent. See
 // TestIncompleteResultStaysWithPilot.
 func (h *Handovers) Finish() { h.final = true }
 
@@ -99,6 +98,7 @@ func (h *Handovers) mayCopy(w *worker) bool {
 // pilot would later leave with the only copy. See TestNewHubGetsResultsAgain.
 func (h *Handovers) redirect(hub wire.NodeID) {
 	h.destination = hub
+	h.failing = false
 	for _, w := range h.workers.all {
 		if w.stored {
 			w.handed = false
@@ -111,6 +111,12 @@ func (h *Handovers) redirect(hub wire.NodeID) {
 }
 
 func (h *Handovers) start(b wire.Bundle, origin wire.Origin, hub wire.NodeID, fx *Effects) {
+	// A copy of the programs that the end of the job has killed would make the cleanup keep its directory.
+	isWorkerOfSweep := b.Worker != nil && h.tasks.IsSweep()
+	if h.halted && (isWorkerOfSweep || !b.HasWork()) {
+		h.markStored(b.ID(h.job))
+		return
+	}
 	h.hub = hub
 	fx.Handovers = append(fx.Handovers, Handover{Hub: hub, Msg: h.message(b, origin)})
 }
@@ -119,8 +125,25 @@ func (h *Handovers) message(b wire.Bundle, origin wire.Origin) wire.Handover {
 	return wire.Handover{Job: h.job, Epoch: h.epoch, Primary: h.leadership.launcher, Lease: h.leadership.lease, Bundle: b, Origin: origin}
 }
 
-// Stored records that the hub has stored a bundle.
-func (h *Handovers) Stored(id wire.BundleID) {
+// NeedsNoCopies records that this pilot holds its results on a disk that outlives it.
+func (h *Handovers) NeedsNoCopies() {
+	if h.tasks.queue != nil {
+		h.tasks.queue.NeedsNoCopies()
+	}
+}
+
+// Stored records that the hub has stored a bundle. The pilot deletes it if the launcher has refused it.
+func (h *Handovers) Stored(now mono.Instant, id wire.BundleID, fx *Effects) {
+	h.failing = false
+	h.markStored(id)
+
+	if w := h.workers.worker(id.Key()); w != nil && w.refused {
+		h.workers.end(now, w, true, wire.ExitKilled, 0, wire.Reason{}, fx)
+	}
+	h.tasks.withQueue(fx, h.tasks.queue.Settle)
+}
+
+func (h *Handovers) markStored(id wire.BundleID) {
 	if w := h.workers.worker(id.Key()); w != nil {
 		w.stored = true
 	} else if h.tasks.queue != nil {
@@ -128,23 +151,35 @@ func (h *Handovers) Stored(id wire.BundleID) {
 	}
 }
 
-// AllStored reports whether hub has stored all results that the launcher has not collected. A zero hub stands for the
+// Failed records that a try to transfer a bundle has failed.
+func (h *Handovers) Failed() { h.failing = true }
+
+// IsFailing reports whether the latest try to transfer a bundle has failed.
+func (h *Handovers) IsFailing() bool { return h.failing }
+
+// AllStored reports whether every task has ended, and no result lacks a copy; see [Handovers.LacksCopies].
+func (h *Handovers) AllStored(hub wire.NodeID) bool {
+	isIdle := h.tasks.queue == nil || h.tasks.queue.Idle()
+	return isIdle && !h.LacksCopies(hub)
+}
+
+// LacksCopies reports whether hub lacks some results that the launcher has not collected. A zero hub stands for the
 // site's shared directory.
 //
 // The copies at a hub that has died do not count. An idle pilot would otherwise drop its own, and the next manager
 // would repeat the work. See TestIdlePilotStaysWithoutHub.
-func (h *Handovers) AllStored(hub wire.NodeID) bool {
+func (h *Handovers) LacksCopies(hub wire.NodeID) bool {
 	sameHub := hub == h.destination
 	pending := func(w *worker) bool { return h.workers.hasResults(w) && (!w.stored || !sameHub) }
 	if slices.ContainsFunc(h.workers.all, pending) {
-		return false
+		return true
 	}
 
 	queue := h.tasks.queue
-	if queue == nil || queue.Empty() {
-		return true
+	if queue == nil || !queue.HasUndelivered() {
+		return false
 	}
-	return sameHub && queue.Safe()
+	return !sameHub || !queue.AllHanded()
 }
 
 // MayRead reports whether a node may fetch the workers' results.
@@ -177,6 +212,7 @@ func (p *Pilot) Hold(now mono.Instant, pilot wire.NodeID, m *wire.Handover, fx *
 		return id, p.holdWorker(now, pilot, m.Bundle.Worker, m.Origin, fx)
 	case p.Tasks.queue == nil:
 		p.Tasks.queue = sweep.NewQueue(p.job, uint64(max(now, 1)))
+		p.Tasks.queue.NeedsNoCopies()
 	}
 	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { id.Seq = p.Tasks.queue.Hold(now, pilot, m.Bundle, sx) })
 	return id, nil

@@ -18,8 +18,11 @@ func (p *Pilot) Stop(now mono.Instant, m *wire.Stop, fx *Effects) {
 			continue
 		}
 		w := p.Workers.all[i]
+		w.refused = w.refused || m.Reason.Code == wire.ReasonResultsNotStored
+		lacksCopy := w.refused && !w.stored
 		isSpare := m.Reason.Code == wire.ReasonHeldByHub
-		if isSpare || (!m.Keep && p.Workers.protects(w)) {
+		isProtected := !m.Keep && p.Workers.protects(w)
+		if lacksCopy || isSpare || isProtected {
 			w.kept = true
 			p.releaseAt = 0
 			fx.send(p.Leadership.primary, p.Workers.gone(a))
@@ -58,8 +61,24 @@ func (p *Pilot) Limit(now mono.Instant, n int, fx *Effects) {
 	p.Reports.report(now, fx)
 }
 
-// Close kills all workers immediately. It is called when the job has ended, its lease has expired, or the
-// pilot leaves.
+// Halt kills all workers immediately, and starts no more tasks. The finished results remain.
+func (p *Pilot) Halt(now mono.Instant, why wire.ExitReason, fx *Effects) {
+	p.Tasks.Recall(why.Why(), fx)
+	p.Handovers.halted = true
+	p.haltWorkers(now, why, fx)
+}
+
+func (p *Pilot) haltWorkers(now mono.Instant, why wire.ExitReason, fx *Effects) {
+	for _, w := range slices.Clone(p.Workers.all) {
+		if w.state < wire.WorkerExited {
+			w.halted = true
+			p.Workers.end(now, w, false, why, 0, why.Why(), fx)
+		}
+	}
+}
+
+// Close kills all workers immediately, and drops the job when they have exited. It is called when the job has ended,
+// its lease has expired, or the pilot leaves.
 func (p *Pilot) Close(now mono.Instant, why wire.ExitReason, fx *Effects) {
 	if p.Workers.closing {
 		return
@@ -70,9 +89,13 @@ func (p *Pilot) Close(now mono.Instant, why wire.ExitReason, fx *Effects) {
 		p.Workers.drop(fx)
 		return
 	}
+
 	for _, w := range slices.Clone(p.Workers.all) {
-		p.Workers.end(now, w, true, why, 0, why.Why(), fx)
+		if w.state >= wire.WorkerExited {
+			p.Workers.remove(w, fx)
+		}
 	}
+	p.haltWorkers(now, why, fx)
 }
 
 // Drain stops the running workers because the pilot is leaving. They have the duration grace to save their

@@ -56,8 +56,5 @@ func (p *Pilot) TasksExited(now mono.Instant, seq uint64, count int, fx *Effects
 
 // TasksEnded records the executor's next bundle of task results.
 func (p *Pilot) TasksEnded(now mono.Instant, b wire.Bundle, fx *Effects) {
-	if p.givenUp {
-		p.Handovers.rescueTasks(b, fx)
-	}
 	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { p.Tasks.queue.Ended(now, b, sx) })
 }

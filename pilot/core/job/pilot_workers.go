@@ -26,13 +26,15 @@ type worker struct {
 	why     wire.Reason     // the detailed reason for killing the worker
 	grace   time.Duration
 	discard bool // remove the worker as soon as it exits
+	halted  bool // remove the worker as soon as it exits, unless its program has finished by itself
 	surplus bool // the worker has no rank, and exits after its current task
 
-	ended  mono.Instant // when the worker exited
-	kept   bool         // a manager has asked to discard the results, so only the next primary is told of them
-	handed bool         // the worker's results are being transferred to the hub
-	stored bool         // the hub has stored the worker's results
-	of     wire.NodeID  // on a hub: the pilot that transferred the worker's results to the hub
+	ended   mono.Instant // when the worker exited
+	kept    bool         // a manager has asked to discard the results, so only the next primary is told of them
+	refused bool         // the launcher could not store the results, so only a copy lets the pilot delete them
+	handed  bool         // the worker's results are being transferred to the hub
+	stored  bool         // the hub has stored the worker's results
+	of      wire.NodeID  // on a hub: the pilot that transferred the worker's results to the hub
 }
 
 func (w *worker) running() bool { return w.state < wire.WorkerExited && w.killed == 0 }
@@ -49,7 +51,6 @@ type WorkerSet struct {
 	seq       uint64       // sequence number of the latest state change of a worker
 	evictedAt mono.Instant // see [Pilot.Evict]; 0 if the job was not evicted
 	closing   bool         // nothing more is reported; the job is dropped when its processes have exited
-	rescues   rescues      // a pending rescue delays the removal of a closing job's files
 }
 
 // add adds a worker, to be reported. It returns false if the set already has that attempt.
@@ -112,6 +113,7 @@ func (s *WorkerSet) exited(w *worker, r wire.Result, fx *Effects) {
 	w.ends = 0
 	fx.Freed = append(fx.Freed, w.slots...)
 	w.slots = nil
+	w.discard = w.discard || (w.halted && !r.Exit.HasFinished())
 	if w.discard || s.closing {
 		s.remove(w, fx)
 		return
@@ -188,30 +190,28 @@ func (s *WorkerSet) end(now mono.Instant, w *worker, discard bool, why wire.Exit
 			w.why = reason
 		}
 		w.grace = grace
-		fx.Kills = append(fx.Kills, Kill{Key: s.key(w), Grace: grace, Reason: cmp.Or(reason, why.Why()), Save: why == wire.ExitDrained && !w.discard})
+		save := why == wire.ExitDrained && !w.discard && !w.halted
+		fx.Kills = append(fx.Kills, Kill{Key: s.key(w), Grace: grace, Reason: cmp.Or(reason, why.Why()), Save: save})
 	}
 }
 
 // remove drops a worker that has ended, and notifies the job's primary.
 func (s *WorkerSet) remove(w *worker, fx *Effects) {
-	if s.closing && s.rescues.pending[s.key(w).Bundle()] {
-		return // see [WorkerSet.Rescued]
-	}
-
-	staysAtHub := s.closing && !w.of.IsZero() // a later launcher may still want the results
-	if w.started && !staysAtHub {
+	isUndelivered := s.closing && !w.discard && s.hasResults(w) // see [Effects].DroppedJobs
+	if w.started && !isUndelivered {
 		fx.Discards = append(fx.Discards, s.key(w).Bundle())
 	}
 	s.all = slices.DeleteFunc(s.all, func(x *worker) bool { return x == w })
-	if !s.closing && w.Rank != noRank {
+	isGivenUp := s.closing || w.halted
+	if !isGivenUp && w.Rank != noRank {
 		fx.send(s.leadership.primary, s.gone(w.Attempt))
 	}
 	s.drop(fx)
 }
 
-// drop requests the removal of the job's files once a closing job has no worker and no rescue left.
+// drop requests the removal of the job's files once a closing job has no worker left.
 func (s *WorkerSet) drop(fx *Effects) {
-	if s.closing && len(s.all) == 0 && !s.Rescuing() {
+	if s.closing && len(s.all) == 0 {
 		fx.DroppedJobs = append(fx.DroppedJobs, s.job)
 	}
 }

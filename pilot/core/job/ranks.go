@@ -40,6 +40,7 @@ type rank struct {
 
 	finished bool        // the program has ended by itself, and only its results are missing
 	ran      wire.NodeID // the pilot that has run the attempt; zero until a node has reported it
+	unstored uint32      // the attempt whose results the launcher could not store; 0 if there is none
 	spare    holder      // a node other than node that has a copy of the results; zero if none is known
 
 	inherited bool       // an earlier primary has granted the attempt, and its pilot has not reported to this one

@@ -101,9 +101,9 @@ func (s *Sweep) collected(now mono.Instant, node wire.NodeID, id wire.BundleID, 
 	s.p.advance(now, fx)
 }
 
-// Recorded reports that a bundle of task results is on the launcher's disk. It answers a [sweep.Done].
-func (s *Sweep) Recorded(now mono.Instant, node wire.NodeID, bundle uint64, fx *Effects) {
-	s.dispatch(now, fx, func(*sweep.Effects) { s.tasks.Recorded(now, node, bundle) })
+// Recorded reports whether a bundle of task results is on the launcher's disk. It answers a [sweep.Done].
+func (s *Sweep) Recorded(now mono.Instant, node wire.NodeID, bundle uint64, stored bool, fx *Effects) {
+	s.dispatch(now, fx, func(*sweep.Effects) { s.tasks.Recorded(now, node, bundle, stored) })
 	s.p.finish(now, fx)
 }
 

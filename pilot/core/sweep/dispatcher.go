@@ -43,7 +43,8 @@ type Dispatcher struct {
 	fromOwn, fromGuests collector // separate, so that guests cannot delay the results of other pilots
 
 	transfers  map[bundleKey]*transfer
-	unrecorded int // number of result bundles, of all pilots, that are downloaded but not yet on the launcher's disk
+	unstored   map[bundleKey]bool // the bundles that the launcher could not store
+	unrecorded int                // number of result bundles, of all pilots, that are downloaded but not yet on the launcher's disk
 
 	discardsStopped bool // see [Dispatcher.DiscardStopped]
 }

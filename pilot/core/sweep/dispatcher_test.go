@@ -88,7 +88,7 @@ func TestResultsStayUntilRecorded(t *testing.T) {
 				t.Errorf("the pilot has deleted bundle %d before it was recorded", done.Bundle.Seq)
 			}
 			recorded += len(done.Bundle.Ended)
-			w.primary(func(*sweep.Effects) { w.d.Recorded(w.now, done.Node, done.Bundle.Seq) })
+			w.primary(func(*sweep.Effects) { w.d.Recorded(w.now, done.Node, done.Bundle.Seq, true) })
 		})
 	}
 	w.run(time.Hour)

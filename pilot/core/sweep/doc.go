@@ -56,8 +56,8 @@
 // answered once. The launcher moves the results into place only when a TasksDone event names their tasks,
 // because another attempt may have become the one that counts in the meantime. A finished task can run
 // again if its host turns out to be broken. The TasksRequeued event reports that, and the later attempt's
-// output files replace the earlier ones. Results that the launcher cannot store count as collected once it
-// has arranged for them to remain on their host (see [wire.Retain]). The launcher answers each TasksDone
-// with Recorded when the results and their rows in the table are on its disk. Only then is the bundle
-// delivered, so neither a killed launcher nor a power cut loses a result.
+// output files replace the earlier ones. The launcher answers each TasksDone with Recorded when the results and
+// their rows in the table are on its disk. Only then is the bundle delivered, so neither a killed launcher nor a power
+// cut loses a result. Results that the launcher cannot store count as collected too, so their tasks do not run again, but
+// the acknowledgement lists them as exceptions.
 package sweep

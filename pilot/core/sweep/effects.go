@@ -101,9 +101,14 @@ type Transfers struct {
 	TaskBatches []TaskBatch
 
 	// Discards are the bundles that are no longer needed. The shell removes them, and for a worker also its
-	// working directory. Every worker that was started is discarded once it has exited.
+	// working directory. Every worker that was started is discarded once it has exited, or its job is dropped.
 	// Roles: pilot, hub.
 	Discards []wire.BundleID
+
+	// Withdrawals are the bundles of tasks that the launcher could not store. The shell stops serving them, and leaves
+	// their records for a later launcher.
+	// Roles: pilot, hub.
+	Withdrawals []wire.BundleID
 
 	// InputRequests ask for the file set with the inputs of a batch of tasks. Each is answered
 	// with Node.Prepared. A pilot is never the primary of a sweep whose tasks have such inputs.
@@ -111,7 +116,7 @@ type Transfers struct {
 	InputRequests []InputRequest
 
 	// Collects are the bundles to download. Each is answered with Node.Collected or
-	// Node.Retained. Only the primary of a job gets them.
+	// Node.NotStored. Only the primary of a job gets them.
 	// Roles: all.
 	Collects []Collect
 }

@@ -141,3 +141,27 @@ func (p *pilot) dropSpare(seq uint64) bool {
 	}
 	return found
 }
+
+// keepCopies exempts the spares of a bundle that the launcher could not store from its acknowledgements, and likewise
+// the copies that are reported later.
+func (d *Dispatcher) keepCopies(tr *transfer) {
+	if d.unstored == nil {
+		d.unstored = make(map[bundleKey]bool)
+	}
+	d.unstored[tr.key] = true
+	for _, s := range tr.spares {
+		s.at.noteUnstored(s.bundle.Seq)
+	}
+}
+
+// noteUnstored adds a bundle of p to p.unstored.
+func (p *pilot) noteUnstored(seq uint64) {
+	if i, found := slices.BinarySearch(p.unstored, seq); !found {
+		p.unstored = slices.Insert(p.unstored, i, seq)
+	}
+}
+
+// exceptions returns the value of [wire.Tasks].Unstored. Bundles that do not fit are not acknowledged.
+func (p *pilot) exceptions() []uint64 {
+	return slices.Clone(p.unstored[:min(len(p.unstored), wire.MaxUnstored)])
+}

@@ -142,7 +142,7 @@ func TestSpareCopy(t *testing.T) {
 			if len(c.fx.Done) != 1 || len(c.fx.Requeues) > 0 || c.released(mono.At(time.Minute), second) {
 				t.Fatalf("hub first %v, failure %v: got %+v before the record; want one result, and no release", hubIsFirst, fails, c.fx)
 			}
-			c.Recorded(mono.At(time.Minute), source, 1)
+			c.Recorded(mono.At(time.Minute), source, 1, true)
 			if !c.released(mono.At(2*time.Minute), first) || !c.released(mono.At(2*time.Minute), second) {
 				t.Errorf("hub first %v, failure %v: a node keeps its copy", hubIsFirst, fails)
 			}
@@ -179,5 +179,32 @@ func TestLossOfBothCopiesIsReported(t *testing.T) {
 	c.Collected(mono.At(time.Second), c.hub, 1, "gone", &c.fx)
 	if got := c.fx.Losses; len(got) != 1 || got[0].Count != 1 || got[0].Site != "a" || c.Summary().Waiting != 1 {
 		t.Errorf("got the losses %+v and %+v; want one task of site a, which waits", got, c.Summary())
+	}
+}
+
+// No copy of a bundle that the launcher could not store is acknowledged, whenever it is reported.
+func TestUnstoredBundleIsAnException(t *testing.T) {
+	for _, hubIsLate := range []bool{false, true} {
+		c := newTwoCopies(t, 1)
+		c.report(c.pilot)
+		if !hubIsLate {
+			c.report(c.hub)
+		}
+		c.Collected(mono.At(time.Second), c.pilot, 1, "", &c.fx)
+		c.Recorded(mono.At(time.Second), c.pilot, 1, false)
+		if hubIsLate {
+			c.report(c.hub)
+		}
+
+		for _, node := range []wire.NodeID{c.pilot, c.hub} {
+			if !c.released(mono.At(time.Minute), node) {
+				t.Errorf("hub late %v: node %v gets no acknowledgement", hubIsLate, node)
+			}
+		}
+		for _, s := range c.fx.Sends {
+			if m := s.Msg.(*wire.Tasks); m.Delivered > 0 && !slices.Equal(m.Unstored, []uint64{1}) {
+				t.Errorf("hub late %v: node %v is told to delete the bundle: %+v", hubIsLate, s.To, m)
+			}
+		}
 	}
 }

@@ -48,6 +48,10 @@ type Queue struct {
 	inFlight  uint64 // newest bundle in the unacknowledged report; 0 means none
 	due       mono.Instant
 	backoff   time.Duration
+
+	acknowledged  uint64   // the launcher's latest [wire.Tasks].Delivered
+	unstored      []uint64 // the exceptions to that
+	needsNoCopies bool
 }
 
 // NewQueue returns the queue for a job that has granted workers to this pilot. The incarnation number
@@ -106,18 +110,42 @@ func (q *Queue) Tasks(now mono.Instant, m *wire.Tasks, fx *Effects) {
 	if m.Known >= q.inFlight {
 		q.inFlight = 0
 	}
-	if m.Delivered > q.delivered && !q.managed {
-		for ; q.delivered < m.Delivered; q.delivered++ {
-			q.noteDelivered(&q.bundles[0])
-			q.handover.forget(q.delivered + 1)
-			q.bundles[0] = wire.Bundle{}
-			q.bundles = q.bundles[1:]
-			fx.Discards = append(fx.Discards, wire.BundleID{Job: q.job, Seq: q.delivered + 1})
-		}
+	if m.Delivered > q.acknowledged && !q.managed {
+		q.acknowledged = m.Delivered
+		q.unstored = m.Unstored
+		q.Settle(fx)
 	}
 
 	q.Tick(now, fx)
 }
+
+// Settle drops the bundles that the launcher has acknowledged. One that the launcher could not store is deleted only
+// when the hub has a copy, and holds up the later ones until then. See TestUnstoredBundleIsNotDeleted.
+func (q *Queue) Settle(fx *Effects) {
+	for q.delivered < q.acknowledged {
+		id := wire.BundleID{Job: q.job, Seq: q.delivered + 1}
+		isUnstored := slices.Contains(q.unstored, id.Seq)
+		switch {
+		case !isUnstored:
+			q.noteDelivered(&q.bundles[0])
+			fx.Discards = append(fx.Discards, id)
+		case q.handover.stored[id.Seq]:
+			fx.Discards = append(fx.Discards, id)
+		case q.needsNoCopies:
+			fx.Withdrawals = append(fx.Withdrawals, id)
+		default:
+			return
+		}
+
+		q.handover.forget(id.Seq)
+		q.bundles[0] = wire.Bundle{}
+		q.bundles = q.bundles[1:]
+		q.delivered++
+	}
+}
+
+// NeedsNoCopies records that the node holds each bundle on a disk that outlives it.
+func (q *Queue) NeedsNoCopies() { q.needsNoCopies = true }
 
 func (q *Queue) take(b wire.Batch, fx *Effects) {
 	if !b.Recall {

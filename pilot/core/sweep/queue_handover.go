@@ -1,7 +1,6 @@
 package sweep
 
 import (
-	"iter"
 	"maps"
 	"slices"
 
@@ -45,7 +44,7 @@ func (q *Queue) HandOver(endedBy mono.Instant, final bool) (list []wire.Bundle) 
 	var incomplete []uint64
 	for _, seq := range h.overdue {
 		b := q.bundles[seq-q.delivered-1]
-		if final || !slices.ContainsFunc(b.Ended, func(e wire.TaskEnd) bool { return e.Missing > 0 }) {
+		if final || !b.IsIncomplete() {
 			list = append(list, b)
 		} else {
 			incomplete = append(incomplete, seq)
@@ -83,16 +82,5 @@ func (q *Queue) HandOverAgain() {
 	h.stored = nil
 }
 
-// Unstored returns the undelivered bundles of which the hub has no copy.
-func (q *Queue) Unstored() iter.Seq[wire.Bundle] {
-	return func(yield func(wire.Bundle) bool) {
-		for _, b := range q.bundles {
-			if !q.handover.stored[b.Seq] && !yield(b) {
-				return
-			}
-		}
-	}
-}
-
-// Safe reports whether every task has ended and every result is delivered or copied to the hub.
-func (q *Queue) Safe() bool { return q.Idle() && len(q.handover.stored) == len(q.bundles) }
+// AllHanded reports whether every result so far is delivered or copied to the hub.
+func (q *Queue) AllHanded() bool { return len(q.handover.stored) == len(q.bundles) }

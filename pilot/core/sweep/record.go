@@ -63,6 +63,7 @@ func (q *Queue) Follow(now mono.Instant, manager bool) {
 	q.ackAt = 0
 	q.inFlight = 0
 	q.known = q.delivered
+	q.acknowledged = q.delivered
 }
 
 // UnderManager records that a new queue gets its tasks from a node that stands in for the launcher.

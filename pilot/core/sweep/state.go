@@ -143,6 +143,7 @@ type pilot struct {
 	bulky                       uint64 // number of the newest bundle that is [wire.Bundle.Bulky]
 	gathers                     []gather
 	unrecorded                  []gather // downloaded result bundles that wait for [Dispatcher.Recorded]
+	unstored                    []uint64 // ascending numbers of the bundles that the launcher could not store
 	spares                      []uint64 // ascending numbers of the bundles that are spares; see [spare]
 
 	clock    clockOffset

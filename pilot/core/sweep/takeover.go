@@ -224,6 +224,7 @@ func (p *pilot) beginIncarnation(m *wire.Rejoin) {
 
 	p.obsolete = nil
 	p.spares = nil
+	p.unstored = nil
 }
 
 // MarkDelivered records on a manager that the launcher has the results of tasks.

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -129,16 +130,16 @@ func TestUndeliveredResultsRemain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := enter(t, filepath.Join(t.TempDir(), "base"))
-			held := filepath.Join(d.Path, HeldPrefix+"1")
-			if err := os.Mkdir(held, 0o700); err != nil {
+			kept := filepath.Join(d.Path, held.DirPrefix+"1")
+			if err := os.Mkdir(kept, 0o700); err != nil {
 				t.Fatal(err)
 			}
-			makeFile(t, filepath.Join(held, RecordPrefix+"1"))
+			makeFile(t, filepath.Join(kept, held.RecordPrefix+"1"))
 
 			if err := clean(d); err != nil {
 				t.Error(err)
 			}
-			if len(HeldRecords(d.Path)) == 0 {
+			if len(held.Paths(d.Path)) == 0 {
 				t.Error("the results were removed")
 			}
 		})
@@ -182,7 +183,7 @@ func TestConcurrentEnterAndLeave(t *testing.T) {
 func TestRemoveStale(t *testing.T) {
 	t.Parallel()
 	base := filepath.Join(t.TempDir(), "base")
-	held := enter(t, base)
+	kept := enter(t, base)
 	old := time.Now().Add(-2 * staleAfter)
 	for _, dir := range []string{"s-deadbeef", "s-nolockxx", "s-freshone", "s-openopen", "other"} {
 		path := filepath.Join(base, dir)
@@ -228,7 +229,7 @@ func TestRemoveStale(t *testing.T) {
 	if len(namesIn(t, elsewhere)) != 1 {
 		t.Error("RemoveStale followed a symbolic link out of the base directory")
 	}
-	leave(t, held)
+	leave(t, kept)
 	if removed, err := RemoveStale(t.Context(), filepath.Join(base, "absent")); err != nil || removed != nil {
 		t.Errorf("RemoveStale of a missing directory = %q, %v; want nil, nil", removed, err)
 	}

@@ -5,7 +5,6 @@
 // last agent to leave removes it. If an agent is killed, its files are removed by its reaper, a process
 // that outlives it, or by the next agent that starts on the host ([RemoveStale]).
 //
-// Results that could not be delivered to the launcher remain beside the session's directory until their
-// lease ends ([Results]). The file cache, in which a site stores the files of jobs for later runs, is also
-// there ([Files]).
+// A directory with undelivered results remains; see package pilot/held. The file cache, in which a site stores the files
+// of jobs for later runs, is beside the sessions' directories ([Files]).
 package sessiondir

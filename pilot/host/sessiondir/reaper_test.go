@@ -63,19 +63,15 @@ func TestInternalCommandsRefuseOtherDirectories(t *testing.T) {
 	top := t.TempDir()
 	data := filepath.Join(top, "data")
 	sessionLink := filepath.Join(top, sessionPrefix+"abcdefgh")
-	resultsLink := filepath.Join(top, resultsPrefix+"abcdefgh")
-	if err := errors.Join(os.Mkdir(data, 0o700), os.Symlink(data, sessionLink), os.Symlink(data, resultsLink)); err != nil {
+	if err := errors.Join(os.Mkdir(data, 0o700), os.Symlink(data, sessionLink)); err != nil {
 		t.Fatal(err)
 	}
 	makeFile(t, filepath.Join(data, LockName))
 	makeFile(t, filepath.Join(data, "thesis"))
 
-	for _, dir := range []string{data, sessionLink, resultsLink} {
+	for _, dir := range []string{data, sessionLink} {
 		if ReaperMain(strings.NewReader(""), dir, "x") == nil {
 			t.Errorf("ReaperMain accepted %s", dir)
-		}
-		if ResultsMain(filepath.Join(dir, "thesis"), "0s") == nil {
-			t.Errorf("ResultsMain accepted %s", dir)
 		}
 	}
 	wantNames(t, data, LockName, "thesis")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -30,13 +31,13 @@ watch
 func TestIdleTimer(t *testing.T) {
 	skip.UnlessLinux(t, "instances run Linux")
 	functions := regexp.MustCompile(`(?ms)^(holds_results|in_use|watch)\(\) \{.*?^\}\n`).FindAllString(bootstrap.Script, -1)
-	held := filepath.Join("scratch", disk.BaseName(1000), sessiondir.Name("abcdefgh"), sessiondir.HeldPrefix+"1")
+	kept := filepath.Join("scratch", disk.BaseName(1000), sessiondir.Name("abcdefgh"), held.DirPrefix+"1")
 
 	for name, c := range map[string]struct{ pgrepStatus, file, want string }{
 		"an agent runs":                   {"0", "other", "on"},
 		"the launcher retains it":         {"1", "ask/retain", "on"},
-		"a killed hub has left results":   {"1", filepath.Join(held, sessiondir.RecordPrefix+"1"), "on"},
-		"all results have been delivered": {"1", filepath.Join(held, "index"), "off"},
+		"a killed hub has left results":   {"1", filepath.Join(kept, held.RecordPrefix+"1"), "on"},
+		"all results have been delivered": {"1", filepath.Join(kept, "index"), "off"},
 	} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, c.file)

@@ -1,4 +1,4 @@
-package hub
+package held
 
 import (
 	"bytes"
@@ -31,14 +31,14 @@ var (
 )
 
 // writeJournal stores a bundle with one blob as a hub does, and returns its record.
-func writeJournal(t testing.TB, dir string, b wire.Bundle) *bundleRecord {
+func writeJournal(t testing.TB, dir string, b wire.Bundle) *Record {
 	job := wire.JobID{1}
 	files, err := staging.OpenStore(filepath.Join(dir, "files"), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { files.Close() })
-	index := newBlobIndex(dir, files, job, system.Real{})
+	index := NewIndex(dir, files, job, system.Real{})
 	if err := errors.Join(files.Put(job, blake3.Sum256(journalBlob), journalBlob), files.Flush(job)); err != nil {
 		t.Fatal(err)
 	}
@@ -48,13 +48,13 @@ func writeJournal(t testing.TB, dir string, b wire.Bundle) *bundleRecord {
 		spools = storeJournalOutputs(t, dir, job, b.Worker)
 	}
 
-	r := &bundleRecord{
+	r := &Record{
 		Site:     "a",
 		Pilot:    wire.NodeID{2},
 		Handover: wire.Handover{Job: job, Primary: wire.NodeID{3}, Lease: time.Hour, Bundle: b},
-		path:     filepath.Join(dir, stashRecord),
+		path:     filepath.Join(dir, originalName),
 	}
-	if err := r.write(index, spools); err != nil {
+	if err := r.Write(index, spools); err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -62,7 +62,7 @@ func writeJournal(t testing.TB, dir string, b wire.Bundle) *bundleRecord {
 
 // storeJournalOutputs stores journalOutput as a worker's stdout and stderr.
 func storeJournalOutputs(t testing.TB, dir string, job wire.JobID, w *wire.WorkerEnd) []*spool.Spool {
-	spools, err := readSpools(bytes.NewReader(bytes.Repeat(journalOutput, 2)), job, w, dir, func(int64) error { return nil }, nil)
+	spools, err := ReadOutputs(bytes.NewReader(bytes.Repeat(journalOutput, 2)), job, w, dir, func(int64) error { return nil }, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,11 +90,11 @@ func TestJournalInMovedDirectory(t *testing.T) {
 		t.Errorf("got the blob %q and the error %v, want %q", got, err, journalBlob)
 	}
 
-	r, err := readRecord(filepath.Join(moved, stashRecord))
+	r, err := Read(filepath.Join(moved, originalName))
 	if err != nil {
 		t.Fatal(err)
 	}
-	spools := r.openOutputs(slog.New(slog.DiscardHandler))
+	spools := r.OpenOutputs(slog.New(slog.DiscardHandler))
 	if len(spools) != 2 {
 		t.Fatalf("got %d outputs, want 2", len(spools))
 	}
@@ -116,7 +116,7 @@ func TestUnreadableDirectoryIsKept(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	removeDelivered(unreadable, []*bundleRecord{{}})
+	RemoveFiles([]*Record{{path: filepath.Join(unreadable, originalName)}})
 	if _, err := os.Lstat(unreadable); err != nil {
 		t.Errorf("the hub has removed it: %v", err)
 	}
@@ -133,7 +133,7 @@ func FuzzJournal(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, record, index []byte) {
-		for name, data := range map[string][]byte{stashRecord: record, indexName: index, "output": journalBlob} {
+		for name, data := range map[string][]byte{originalName: record, indexName: index, "output": journalBlob} {
 			if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -141,7 +141,7 @@ func FuzzJournal(f *testing.F) {
 
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		r, recordErr := readRecord(filepath.Join(dir, stashRecord))
+		r, recordErr := Read(filepath.Join(dir, originalName))
 		blobs, err := readIndex(dir)
 		runtime.ReadMemStats(&after)
 		if err != nil {
@@ -173,14 +173,14 @@ func TestNewerRecordIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := readRecord(path); !errors.Is(err, stored.ErrNewer) {
+	if _, err := Read(path); !errors.Is(err, stored.ErrNewer) {
 		t.Errorf("got the error %v, want ErrNewer", err)
 	}
 }
 
 // addJournalSeeds adds the journals of a worker and of a task, and damaged variants of them.
 func addJournalSeeds(f *testing.F) {
-	add := func(r *bundleRecord, index []byte) {
+	add := func(r *Record, index []byte) {
 		record, err := wire.EncodeLocal(r)
 		if err != nil {
 			f.Fatal(err)
@@ -226,9 +226,11 @@ func checkWithin(t *testing.T, path, dir string) {
 }
 
 // checkBlobs checks that the blobs are in dir, and that only those with the right content are served.
-func checkBlobs(t *testing.T, blobs *inheritedBlobs, dir string) {
-	for digest, l := range blobs.locations {
-		checkWithin(t, l.Path, dir)
+func checkBlobs(t *testing.T, blobs *Blobs, dir string) {
+	for digest, locations := range blobs.locations {
+		for _, l := range locations {
+			checkWithin(t, l.Path, dir)
+		}
 		if data, err := blobs.Blob(t.Context(), digest, nil); err == nil && blake3.Sum256(data) != digest {
 			t.Errorf("blob %s has the content %q", digest, data)
 		}
@@ -236,12 +238,12 @@ func checkBlobs(t *testing.T, blobs *inheritedBlobs, dir string) {
 }
 
 // checkRoundTrip checks that a record that was accepted can be written and read again without change.
-func checkRoundTrip(t *testing.T, r *bundleRecord) {
+func checkRoundTrip(t *testing.T, r *Record) {
 	first, err := wire.EncodeLocal(r)
 	if err := errors.Join(err, os.WriteFile(r.path, first, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	again, err := readRecord(r.path)
+	again, err := Read(r.path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -251,8 +253,8 @@ func checkRoundTrip(t *testing.T, r *bundleRecord) {
 }
 
 // checkOutputs reads and removes the outputs of a record, which must be in dir.
-func checkOutputs(t *testing.T, r *bundleRecord, dir string) {
-	for _, s := range r.openOutputs(slog.New(slog.DiscardHandler)) {
+func checkOutputs(t *testing.T, r *Record, dir string) {
+	for _, s := range r.OpenOutputs(slog.New(slog.DiscardHandler)) {
 		if stored := s.Stored(); stored.Path != "" {
 			checkWithin(t, stored.Path, dir)
 		}
@@ -290,20 +292,20 @@ func TestJournalIsSynced(t *testing.T) {
 	must(t, err)
 	defer files.Close()
 	d := &syncLog{err: errors.New("bad disk"), sizes: make(map[string]int64)}
-	index := newBlobIndex(dir, files, job, d)
+	index := NewIndex(dir, files, job, d)
 	must(t, files.Put(job, blake3.Sum256(journalBlob), journalBlob))
 
-	r := &bundleRecord{path: filepath.Join(dir, stashRecord)}
-	if err := r.write(index, nil); !errors.Is(err, d.err) {
+	r := &Record{path: filepath.Join(dir, originalName)}
+	if err := r.Write(index, nil); !errors.Is(err, d.err) {
 		t.Errorf("got %v from a disk that cannot sync", err)
 	}
 	d.err = nil
 	outputs := storeJournalOutputs(t, dir, job, workerBundle().Worker)
-	must(t, r.write(index, outputs))
+	must(t, r.Write(index, outputs))
 
 	blobs, err := readIndex(dir)
 	must(t, err)
-	blob := blobs.locations[blake3.Sum256(journalBlob)].Path
+	blob := blobs.locations[blake3.Sum256(journalBlob)][0].Path
 	for _, path := range []string{blob, outputs[0].Stored().Path, outputs[1].Stored().Path, filepath.Join(dir, indexName), r.path} {
 		if d.sizes[path] == 0 {
 			t.Errorf("no content of %s was synced", path)
@@ -311,28 +313,26 @@ func TestJournalIsSynced(t *testing.T) {
 	}
 }
 
-// A hub refuses a result whose output it cannot sync, because the pilot still has it. A parked result has no other copy.
+// A hub refuses a result whose output it cannot sync, because the pilot still has it.
 func TestFailedSyncOfOutput(t *testing.T) {
 	dir := t.TempDir()
 	d := &syncLog{err: errors.New("bad disk"), sizes: make(map[string]int64)}
 	outputs := storeJournalOutputs(t, dir, wire.JobID{1}, workerBundle().Worker)
-	write := func(to system.Disk) error {
-		r := &bundleRecord{path: filepath.Join(dir, stashRecord)}
-		return r.write(&blobIndex{dir: dir, disk: to}, outputs)
-	}
 
-	if err := write(d); !errors.Is(err, d.err) || hasRecords(dir) {
+	r := &Record{path: filepath.Join(dir, originalName)}
+	if err := r.Write(&Index{dir: dir, disk: d}, outputs); !errors.Is(err, d.err) || HasRecords(dir) {
 		t.Errorf("got %v, want the disk's error and no record", err)
 	}
+}
 
-	tolerant := bestEffortDisk{d, slog.New(slog.DiscardHandler)}
-	if err := write(tolerant); err != nil || !hasRecords(dir) {
-		t.Errorf("got %v for a parked result, want a record", err)
-	}
+func readIndex(dir string) (*Blobs, error) {
+	blobs := NewBlobs()
+	return blobs, blobs.ReadIndex(dir)
+}
 
-	d.err = nil
-	must(t, write(tolerant))
-	if d.sizes[outputs[0].Stored().Path] == 0 {
-		t.Error("the output of a parked result was not synced")
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

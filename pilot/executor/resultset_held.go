@@ -1,0 +1,122 @@
+package executor
+
+import (
+	"context"
+
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/held"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// This file holds results on a disk that outlives the pilot. Package held has the format and its rules.
+//
+// A set that cannot be held is still offered. It is then lost only if the pilot ends before its delivery.
+
+// moveToOriginal moves the set's directory to a new [held.Original], if this pilot holds its results. Nothing may have
+// opened that directory.
+func (r *resultSet) moveToOriginal() {
+	if !r.x.Holds {
+		return
+	}
+
+	original, err := held.NewOriginal(r.x.Dir.Path, r.dir)
+	if err != nil {
+		r.log.Warn("cannot create the directory for the record of results", "error", err)
+		return
+	}
+	r.original = original
+	if r.dir != "" {
+		r.dir = original.Files()
+	}
+}
+
+// hold writes the record of the set's original, which has the bundle b. The worker that has made it began with start.
+func (r *resultSet) hold(start *core.Start, b wire.Bundle) {
+	if r.original == nil || !b.HasWork() {
+		return
+	}
+
+	m := start.Handover
+	m.Bundle = b
+	record := r.x.newRecord(start.Pilot, m)
+
+	var source staging.Source
+	if r.files != nil {
+		source = r.files.Set
+	}
+	outputs := r.readOutputs()
+	defer outputs.Close()
+	if err := r.original.Hold(r.ctx, &record, source, outputs, r.log); err != nil {
+		r.log.Warn("cannot write the record of results", "error", err)
+		return
+	}
+	r.hasRecord = true
+	r.isIncomplete = b.IsIncomplete()
+}
+
+func (e *Executor) newRecord(pilot wire.Peer, m wire.Handover) held.Record {
+	m.Bundle.DropCopies()
+	m.Bundle.Host = pilot.Name
+	return held.Record{Site: pilot.Site, Pilot: pilot.ID, Handover: m, Origin: held.ClockOrigin(e.Agent.System().Now())}
+}
+
+// copyToShared holds a copy of the set in the site's shared directory.
+func (r *resultSet) copyToShared(m *wire.Handover) error {
+	pilot := r.x.self.Load()
+	outputs := r.readOutputs()
+	defer outputs.Close()
+
+	request := r.x.Agent.ResultsFrom(r.ctx, m.Job, pilot.ID, nil)
+	request.Set = staging.Name{Root: m.Bundle.Root, Times: m.Bundle.Times}
+	if isWanted := r.isWanted.Load(); isWanted != nil {
+		request.Only = *isWanted
+	}
+
+	return held.Copy{
+		Dir:     r.x.SharedDir,
+		Record:  r.x.newRecord(*pilot, *m),
+		Outputs: outputs,
+		Fetch:   func(files *staging.Store) error { return files.Fetch(r.ctx, request) },
+		Disk:    r.x.Agent.System(),
+		Log:     r.log,
+	}.Hold()
+}
+
+// A fate says why a set is withdrawn.
+type fate int
+
+const (
+	unneeded    fate = iota // the launcher has the results, or has no use for them
+	undelivered             // the launcher may lack them
+)
+
+// release deletes the original of a withdrawn set, unless it has the only copy of some results.
+func (r *resultSet) release(f fate) {
+	if r.original == nil {
+		return
+	}
+
+	isOnlyCopy := r.isIncomplete || (f == undelivered && !r.isCopied.Load())
+	if r.hasRecord && isOnlyCopy && !r.x.discards.Load() {
+		return
+	}
+	if err := r.original.Delete(); err != nil {
+		r.log.Warn("cannot remove delivered results", "error", err)
+	}
+}
+
+// DiscardResults makes the pilot delete its undelivered results when it drops their jobs, because no launcher will ask
+// for them.
+func (e *Executor) DiscardResults() { e.discards.Store(true) }
+
+func (e *Executor) serveList(_ context.Context, _ transport.Peer, m *wire.ListHeld) *wire.HeldList {
+	_, list := held.InDir(e.Site, e.Dir.Path).List(m.After)
+	return list
+}
+
+func (e *Executor) serveDelete(_ context.Context, _ transport.Peer, m *wire.DeleteHeld) *struct{} {
+	held.RemoveFiles(held.InDir(e.Site, e.Dir.Path).Delete(m.Names))
+	return new(struct{})
+}

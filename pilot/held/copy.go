@@ -1,0 +1,66 @@
+package held
+
+import (
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/spool"
+)
+
+// A Copy is a pilot's request to hold a copy of one of its bundles in the session's directory on a shared file system.
+type Copy struct {
+	Dir     string
+	Record  Record
+	Outputs io.Reader                  // see [ReadOutputs]
+	Fetch   func(*staging.Store) error // adds the bundle's files to a store
+	Disk    Syncer
+	Log     *slog.Logger
+}
+
+// Hold writes the copy, unless it needs more than half of the free space. After an error nothing of it remains.
+func (c Copy) Hold() (err error) {
+	if err := disk.CheckDir(c.Dir); err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(c.Dir, DirPrefix+"copy-")
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			_ = disk.Remove(dir) // otherwise it is removed with the session's directory
+		}
+	}()
+
+	h := &c.Record.Handover
+	var spools []*spool.Spool
+	if w := h.Bundle.Worker; w != nil {
+		spools, err = ReadOutputs(c.Outputs, h.Job, w, dir, func(int64) error { return nil }, c.Log)
+	}
+	if err != nil {
+		return err
+	}
+
+	// The store is never closed, which would remove the files.
+	free, err := disk.Free(dir)
+	if err != nil {
+		return err
+	}
+	files, err := staging.OpenStore(filepath.Join(dir, filesName), max(free/2, 1))
+	if err != nil {
+		return err
+	}
+	index := NewIndex(dir, files, h.Job, c.Disk)
+	if !h.Bundle.Root.IsZero() {
+		if err := c.Fetch(files); err != nil {
+			return err
+		}
+	}
+
+	c.Record.NewPath(dir)
+	return c.Record.Write(index, spools)
+}

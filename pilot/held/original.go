@@ -1,0 +1,108 @@
+package held
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/store"
+)
+
+// Names in the directory of an [Original].
+const (
+	originalName = RecordPrefix + "original"
+	filesName    = "files"
+	listsName    = "manifests"
+)
+
+// An Original is the directory in which a pilot holds a bundle that it has made. The files are not copied, and keep
+// their names, so the user can also take those that cannot be sent.
+type Original struct{ dir string }
+
+// NewOriginal creates the directory of a bundle in a session's directory. Unless from is empty, it moves that directory
+// with the bundle's files to [Original.Files].
+func NewOriginal(sessionDir, from string) (*Original, error) {
+	o := &Original{filepath.Join(sessionDir, DirPrefix+rand.Text())}
+	if err := os.Mkdir(o.dir, 0o700); err != nil {
+		return nil, err
+	}
+	if from == "" {
+		return o, nil
+	}
+
+	if err := os.Rename(from, o.Files()); err != nil {
+		return nil, errors.Join(err, os.Remove(o.dir))
+	}
+	return o, nil
+}
+
+// Files returns the path of the directory with the bundle's files.
+func (o *Original) Files() string { return filepath.Join(o.dir, filesName) }
+
+// Hold writes the bundle's index and record. The source serves its manifests, and is nil for a bundle without files. A
+// worker's stdout and stderr are read from outputs; see [ReadOutputs].
+func (o *Original) Hold(ctx context.Context, r *Record, source staging.Source, outputs io.Reader, log *slog.Logger) error {
+	b := &r.Handover.Bundle
+	if b.Worker != nil {
+		spools, err := ReadOutputs(outputs, r.Handover.Job, b.Worker, o.dir, func(int64) error { return nil }, log)
+		if err != nil {
+			return err
+		}
+		r.setOutputs(spools)
+	}
+
+	var index, lists bytes.Buffer
+	if !b.Root.IsZero() {
+		if err := describe(ctx, source, staging.Name{Root: b.Root, Times: b.Times}, &index, &lists); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(o.dir, listsName), lists.Bytes(), 0o600); err != nil {
+			return err
+		}
+	}
+	if err := os.WriteFile(filepath.Join(o.dir, indexName), index.Bytes(), 0o600); err != nil {
+		return err
+	}
+
+	r.path = filepath.Join(o.dir, originalName)
+	return r.encode()
+}
+
+// describe writes the manifests of a set to lists, and the locations of those and of all chunks to index.
+func describe(ctx context.Context, source staging.Source, set staging.Name, index, lists *bytes.Buffer) error {
+	add := func(l store.Location) { _ = wire.WriteValue(index, l) } // a buffer does not fail
+
+	return staging.Describe(ctx, source, set, staging.Description{
+		List: func(d wire.Digest, data []byte) error {
+			add(store.Location{Digest: d, Path: listsName, Offset: int64(lists.Len()), Size: int64(len(data))})
+			lists.Write(data)
+			return nil
+		},
+		File: func(f *wire.File) {
+			var offset int64
+			for _, c := range f.Chunks {
+				if !c.IsHole() {
+					add(store.Location{Digest: c.Digest, Path: filepath.Join(filesName, f.Path), Offset: offset, Size: int64(c.Size)})
+				}
+				offset += int64(c.Size)
+			}
+		},
+	})
+}
+
+// Delete deletes the record, and then the directory.
+func (o *Original) Delete() error {
+	os.Remove(filepath.Join(o.dir, originalName)) // a hub may have deleted it
+	return disk.Remove(o.dir)
+}
+
+// IsOriginal reports whether r is the record of an [Original]. Its pilot offers the bundle for as long as it can.
+func (r *Record) IsOriginal() bool { return filepath.Base(r.path) == originalName }
