@@ -66,7 +66,7 @@
 //	ledger          the record of every remote resource, written before the resource is created
 //	saved state     what a launcher writes to disk, so that a later launcher can take over; only its types are called Saved
 //	restart files   the files that a worker had changed when it was stopped; its next attempt starts with them
-//	stash           the bundles that a pilot leaves on a site's disk for the next hub
+//	held            of a result: it has a record on a disk of its site, until the launcher has stored it
 //	lease           how long a remote resource lives without contact
 //	carrier         one connection between two processes, with many streams on it
 //	link            the control channel between two nodes

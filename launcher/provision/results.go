@@ -202,6 +202,7 @@ func (d *cloudDriver) findResults(ctx context.Context) {
 		wg.Go(func() {
 			if err := d.findResultsOn(ctx, h); err != nil {
 				d.log.Warn("cannot record the results on an instance", "instance", h.Behind, "error", err)
+				d.renter.Spare() // only the ledger would keep the instance running
 			}
 		})
 	}

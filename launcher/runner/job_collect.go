@@ -78,9 +78,7 @@ func (j *jobRun) finishCheckpoints(end core.JobEnded) {
 
 	for _, name := range unfetched.Kept {
 		text := "site " + name + " may have newer checkpoints than the output directory"
-		if site := j.session.Site(name); site != nil && site.Paid() {
-			text += "; they are lost when its instances end"
-		} else if j.name == j.sessionID {
+		if j.name == j.sessionID {
 			text = hint.Add(text, "zorilla attach "+j.name+" downloads them")
 		}
 		j.events.Emit(record.Warned{Code: record.WarnCheckpointLost, Text: text})

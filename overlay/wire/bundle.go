@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A Bundle describes results that are downloaded, handed over, retained and deleted together: those of tasks
+// A Bundle describes results that are downloaded, handed over, held and deleted together: those of tasks
 // that ended at about the same time, or those of one worker.
 type Bundle struct {
 	Seq   uint64    `cbor:"1,keyasint"` // number of a bundle of tasks; consecutive from 1, per job and pilot

@@ -57,8 +57,18 @@ func TestEndAwaitsCopy(t *testing.T) {
 // A hub that refuses the copy does not keep the pilot in its allocation.
 func TestEndDoesNotAwaitFailingCopy(t *testing.T) {
 	a := pilotWithTaskResult(t, batchJob, 0)
+	a.wait(job.HandoverDelay)
+	a.NotHanded(a.now, jobID("J"))
+	a.wait(10 * time.Second)
 	a.close()
-	a.require(1, false)
+	if !a.ready().RetryHandovers {
+		t.Error("the pilot waits for its next regular try")
+	}
+	a.require(1, false) // an earlier failure does not count
+
+	a.NotHanded(a.now, jobID("J"))
+	a.require(1, false) // the next try may succeed
+	a.wait(3 * time.Second)
 	a.NotHanded(a.now, jobID("J"))
 	a.require(1, true)
 }

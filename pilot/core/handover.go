@@ -69,7 +69,7 @@ func (n *Node) Handed(now mono.Instant, id wire.BundleID) {
 // NotHanded reports that a try to carry out a [Handover] of a job has failed.
 func (n *Node) NotHanded(now mono.Instant, id wire.JobID) {
 	if c := n.jobs.hosting.job(id); c != nil {
-		c.Handovers.Failed()
+		c.Handovers.Failed(now)
 	}
 	n.settle(now)
 }
@@ -117,7 +117,7 @@ func (h *hosting) awaitsCopies(now mono.Instant, c *hostedJob) bool {
 	if diskLasts || !h.canCopy() {
 		return false
 	}
-	if c.Handovers.IsFailing() || now >= c.end.at.Add(copyTimeout) {
+	if c.Handovers.IsFailing(now) || now >= c.end.at.Add(copyTimeout) {
 		return false
 	}
 	return !c.Workers.Stopped() || c.Handovers.LacksCopies(h.mandates.resultsHub())

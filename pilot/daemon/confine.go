@@ -11,7 +11,7 @@ import (
 )
 
 // guestStreams are the kinds of streams that a guest serves. Each gives access only to the session's own workers and
-// files. A guest does not send its log, and retains no results.
+// files. A guest does not send its log, and holds no results.
 var guestStreams = []wire.StreamKind{
 	wire.StreamFetch,
 	wire.StreamSwarm,

@@ -122,8 +122,9 @@ type Executor struct {
 	// pilot supplied Apptainer.
 	apptainerConfig atomic.Pointer[string]
 
-	self     atomic.Pointer[wire.Peer] // this node; set before the first worker starts
-	discards atomic.Bool               // see [Executor.DiscardResults]
+	self     atomic.Pointer[wire.Peer]     // this node; set before the first worker starts
+	retries  atomic.Pointer[chan struct{}] // is closed and replaced to end the pauses between handovers
+	discards atomic.Bool                   // see [Executor.DiscardResults]
 
 	primaries sync.Map // from wire.JobID to its latest core.PrimaryChange
 
@@ -232,6 +233,7 @@ func New(cfg Config) (*Executor, error) {
 		x.diskFree = x.watchdog.diskFree
 	}
 
+	x.retries.Store(new(make(chan struct{})))
 	x.sandbox = sync.OnceValues(x.probeSandbox)
 	x.namespaces = sync.OnceValue(x.probeNamespaces)
 	x.programFile = sync.OnceValues(x.copyProgram)
@@ -324,6 +326,9 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 	}
 	for _, id := range fx.Withdrawals {
 		e.dropResultSet(id, undelivered)
+	}
+	if fx.RetryHandovers {
+		close(*e.retries.Swap(new(make(chan struct{}))))
 	}
 	for _, h := range fx.Handovers {
 		if r := e.findResultSet(h.Msg.Bundle.ID(h.Msg.Job)); r != nil {

@@ -133,12 +133,18 @@ func (r *resultSet) handOver(m *wire.Handover) {
 	// includes the pause after a failure, which limits the rate of all retries.
 	level := slog.LevelWarn
 	for wait := handoverBackoff.First; r.x.handovers.Acquire(r.ctx, 1) == nil; wait = handoverBackoff.Next(wait) {
+		retry := r.x.retries.Load()
 		err := r.tryHandOver(m)
 		if err != nil && r.ctx.Err() == nil {
 			r.log.Log(r.ctx, level, "cannot hand over results to the hub, retrying", "error", err)
 			level = slog.LevelDebug // a full hub may refuse the set all night
 			r.x.Agent.Do(func(now mono.Instant, n *core.Node) { n.NotHanded(now, m.Job) })
-			backoff.Sleep(r.ctx, wait)
+			select {
+			case <-time.After(wait):
+			case <-*retry:
+				wait = 0
+			case <-r.ctx.Done():
+			}
 		}
 		r.x.handovers.Release(1)
 		if err == nil {

@@ -38,7 +38,7 @@ func scenarios() []scenario {
 		{"session-idle", sessionAfterIdleTime, []trick{forgery}},
 		{"session-local", localSessionAfterIdleTime, []trick{forgery}},
 		{"cache-gc", cacheRemoval, []trick{linkToPrivate}},
-		{"attach-parked", attachToParkedResults, []trick{forgery}},
+		{"attach-held", attachToHeldResults, []trick{forgery}},
 		{"attach-local", attachToLocalRun, []trick{forgery}},
 		{"gc", gcAfterReboot, []trick{forgery, linksInside}},
 		{"gc-local", gcOfLocalRun, []trick{forgery}},
@@ -263,7 +263,7 @@ func attachAfterReboot(t *testing.T, p play) {
 }
 
 // The results do not fit on the laptop, so they remain at the site, until it reboots.
-func attachToParkedResults(t *testing.T, p play) {
+func attachToHeldResults(t *testing.T, p play) {
 	const small = "/small"
 	s := p.atHost(t)
 	s.laptop.Scratch(t, small, 1<<20, false)

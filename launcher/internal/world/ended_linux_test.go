@@ -66,6 +66,7 @@ func TestInterruptKeepsCheckpoint(t *testing.T) {
 	cluster := func(w *world.World) *world.Site { return w.Cluster("das", 1) }
 	host := func(w *world.World) *world.Site { return w.Host("lab", 1) }
 	sweep := world.Job{Tasks: 1, Takes: 10 * minute, Checkpoint: true}
+	cloud := func(w *world.World) *world.Site { return w.Cloud("sky", 20*iaas.Dollar, "pilots = 1") }
 	single := world.Job{Takes: 10 * minute, Checkpoint: true}
 
 	const duringCleanup, afterCleanup = 72 * second, 5 * minute
@@ -79,6 +80,7 @@ func TestInterruptKeepsCheckpoint(t *testing.T) {
 		"sweep, back after the cleanup":          {cluster, sweep, afterCleanup, runLong},
 		"job on a host, back during the cleanup": {host, single, duringCleanup, runCostly},
 		"job on a host, back after the cleanup":  {host, single, afterCleanup, runCostly},
+		"job at a cloud":                         {cloud, single, afterCleanup, runCostly},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tt.run(t, func(w *world.World) {
@@ -87,9 +89,10 @@ func TestInterruptKeepsCheckpoint(t *testing.T) {
 				l.AwaitReady(site)
 				l.AwaitStarts(1)
 
+				head := site.AwaitHub().Machine()
 				go w.Laptop.Disconnect(150*second + tt.offline)
 				w.CloseLaptop(150 * second)
-				atSite := site.Head.NewestStep()
+				atSite := head.NewestStep()
 				w.Sleep(3 * second)
 				l.Interrupt()
 				l.Wait()

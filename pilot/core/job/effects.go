@@ -118,6 +118,10 @@ type Work struct {
 	// them or they are discarded. Each is answered with Node.Handed, and each failed try with Node.NotHanded.
 	// Roles: pilot.
 	Handovers []Handover
+
+	// RetryHandovers asks to repeat the failed tries of Handovers now.
+	// Roles: pilot.
+	RetryHandovers bool
 }
 
 // Effects lists the actions that a state machine of this package requests. Methods append to the Effects

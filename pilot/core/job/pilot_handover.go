@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -39,10 +40,10 @@ type Handovers struct {
 	hub    wire.NodeID // the hub that may fetch the workers' results; zero if none
 	writer wire.NodeID // the hub that writes the output directory at its site, and may fetch them too; zero if none
 
-	destination wire.NodeID // the hub that has the stored results; zero for the site's shared directory
-	final       bool        // see [Handovers.Finish]
-	halted      bool        // see [Pilot.Halt]
-	failing     bool        // the latest transfer has failed
+	destination wire.NodeID  // the hub that has the stored results; zero for the site's shared directory
+	final       bool         // see [Handovers.Finish]
+	halted      bool         // see [Pilot.Halt]
+	failedAt    mono.Instant // when transfers began to fail; 0 after a success
 }
 
 // Start transfers the results that have waited for delay. They go to hub, or to the site's shared directory if that is
@@ -98,7 +99,7 @@ func (h *Handovers) mayCopy(w *worker) bool {
 // pilot would later leave with the only copy. See TestNewHubGetsResultsAgain.
 func (h *Handovers) redirect(hub wire.NodeID) {
 	h.destination = hub
-	h.failing = false
+	h.failedAt = 0
 	for _, w := range h.workers.all {
 		if w.stored {
 			w.handed = false
@@ -134,7 +135,7 @@ func (h *Handovers) NeedsNoCopies() {
 
 // Stored records that the hub has stored a bundle. The pilot deletes it if the launcher has refused it.
 func (h *Handovers) Stored(now mono.Instant, id wire.BundleID, fx *Effects) {
-	h.failing = false
+	h.failedAt = 0
 	h.markStored(id)
 
 	if w := h.workers.worker(id.Key()); w != nil && w.refused {
@@ -152,10 +153,26 @@ func (h *Handovers) markStored(id wire.BundleID) {
 }
 
 // Failed records that a try to transfer a bundle has failed.
-func (h *Handovers) Failed() { h.failing = true }
+func (h *Handovers) Failed(now mono.Instant) { h.failedAt = cmp.Or(h.failedAt, max(now, 1)) }
 
-// IsFailing reports whether the latest try to transfer a bundle has failed.
-func (h *Handovers) IsFailing() bool { return h.failing }
+// failureTime is how long all tries must fail before transfers count as failing. One may have begun on a connection
+// that has since been replaced.
+const failureTime = 3 * time.Second
+
+// IsFailing reports whether the transfers keep failing since [Pilot.Halt].
+func (h *Handovers) IsFailing(now mono.Instant) bool {
+	hasFailed := h.halted && h.failedAt != 0
+	return hasFailed && now >= h.failedAt.Add(failureTime)
+}
+
+// halt gives the transfers in progress another chance, because they are the last ones.
+func (h *Handovers) halt(fx *Effects) {
+	if !h.halted {
+		h.halted = true
+		h.failedAt = 0
+		fx.RetryHandovers = true
+	}
+}
 
 // AllStored reports whether every task has ended, and no result lacks a copy; see [Handovers.LacksCopies].
 func (h *Handovers) AllStored(hub wire.NodeID) bool {

@@ -64,7 +64,7 @@ func (p *Pilot) Limit(now mono.Instant, n int, fx *Effects) {
 // Halt kills all workers immediately, and starts no more tasks. The finished results remain.
 func (p *Pilot) Halt(now mono.Instant, why wire.ExitReason, fx *Effects) {
 	p.Tasks.Recall(why.Why(), fx)
-	p.Handovers.halted = true
+	p.Handovers.halt(fx)
 	p.haltWorkers(now, why, fx)
 }
 
