@@ -166,6 +166,9 @@ func (c *Cluster) configureHosts() {
 		}
 		h.daemons = func(ctx context.Context) error { return c.system.start(ctx, h) }
 		h.disks = []disk{{dir: filepath.Join(c.dir, "disks", h.Name, "home"), at: "/home"}}
+		if c.Spec.SharedHome {
+			h.disks = []disk{{dir: filepath.Join(c.dir, "disks", c.Spec.Name, "homes"), at: "/home", shared: true}}
+		}
 		if c.Spec.Shared != "" {
 			h.disks = slices.DeleteFunc(h.disks, func(d disk) bool { return d.at == c.Spec.Shared })
 			h.disks = append(h.disks, disk{dir: filepath.Join(c.dir, "disks", c.Spec.Name, "shared"), at: c.Spec.Shared, shared: true})

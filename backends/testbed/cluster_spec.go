@@ -59,6 +59,8 @@ type Spec struct {
 	// Shared is the path of a directory that all hosts share and all users can write to. The value "/home"
 	// shares the home directories. If Shared is empty, the hosts share nothing.
 	Shared string
+	// SharedHome shares the home directories in addition to Shared.
+	SharedHome bool
 	// Firewalled adds a firewall that drops connections from compute nodes to the head node, except those to
 	// the scheduler's ports. It works only with Slurm.
 	Firewalled bool

@@ -136,7 +136,9 @@ func atCluster(t *testing.T, system testbed.System, dir string, env ...string) {
 // atNodes is like atCluster, with the given number of compute nodes.
 func atNodes(t *testing.T, system testbed.System, nodes int, dir string, env ...string) {
 	t.Parallel()
-	atGrid(t, testbed.Clusters(t, testbed.Spec{Name: "das", System: system, Nodes: nodes, Shared: "/shared"}), dir, env...)
+	spec := testbed.Spec{Name: "das", System: system, Nodes: nodes, Shared: "/shared"}
+	spec.SharedHome = system == testbed.SGE // the pilots read their token there
+	atGrid(t, testbed.Clusters(t, spec), dir, env...)
 }
 
 // atGrid is like atCluster, in a grid whose first cluster is das.

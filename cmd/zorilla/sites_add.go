@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -33,9 +34,8 @@ scheduler, jobs are submitted to it. A URL is more exact: ssh://HOST is the host
 slurm+ssh://HOST is its Slurm, and local: is this machine. Several URLs with commas between
 them are tried in order. NAME defaults to the host's name.
 
-On a terminal, it asks for the queue and the account if there is a choice, whether to keep
-packages at the site between runs, and whether results may wait in a cluster's shared home
-directory. Otherwise it uses the flags and the defaults.
+On a terminal, it asks for the queue and the account if there is a choice, and whether to keep
+packages at the site between runs. Otherwise it uses the flags and the defaults.
 
 Examples:
    zorilla sites add lab
@@ -156,12 +156,9 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 		entry.Detect = false
 		entry.Comments = factsOf(found, time.Now())
 		printWrapped(out, "", "found "+summaryOf(found))
-		if found.Queue != nil {
-			v.networkHome = found.Queue.NetworkHome
-		}
 	}
 
-	advice, err := v.offer(ctx)
+	advice, err := v.offerCache(ctx)
 	if ctx.Err() != nil {
 		return exitStatus(record.ExitInterrupted)
 	}
@@ -182,8 +179,6 @@ type interview struct {
 	entry *sites.Entry
 	out   io.Writer
 	ask   gat.Asker // nil if there is no terminal
-
-	networkHome string // see [check.QueueCheck]
 }
 
 // complete implements [check.Options.Complete]. It records the scheduler in the entry, and chooses the
@@ -252,38 +247,6 @@ func (i *interview) answer(ctx context.Context, q check.Question) (string, error
 	return "", fmt.Errorf("no valid %s was chosen", q.Key)
 }
 
-// offer asks for the optional settings. Without a terminal it returns hints instead.
-func (i *interview) offer(ctx context.Context) (hints []string, err error) {
-	for _, offer := range []func(context.Context) (string, error){i.offerCache, i.offerShared} {
-		advice, err := offer(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if advice != "" {
-			hints = append(hints, advice)
-		}
-	}
-	return hints, nil
-}
-
-// offerShared asks whether a cluster's hub may store results in the home directory, if that is on a network file system.
-// Without a terminal it returns a hint instead.
-func (i *interview) offerShared(ctx context.Context) (advice string, err error) {
-	site, err := i.entry.Site(provision.RulesOf(newCatalog()))
-	if err != nil {
-		return "", err
-	}
-	if i.networkHome == "" || site.NoHub {
-		return "", nil
-	}
-	if i.ask == nil {
-		return fmt.Sprintf("so that waiting results survive a reboot of the login node, add shared = %q to the entry, or another directory that the nodes share", i.networkHome), nil
-	}
-
-	prompt := fmt.Sprintf("Let results wait in %s, where they survive a reboot of the login node (y, n, or another directory that the nodes share)? [n]", i.networkHome)
-	return "", i.askSetting(ctx, "shared", terminal.Plain(prompt), i.networkHome, "not an absolute path")
-}
-
 // offerCache asks whether the site should keep packages between runs, unless that is decided. Without a
 // terminal it returns a hint instead.
 func (i *interview) offerCache(ctx context.Context) (advice string, err error) {
@@ -303,34 +266,33 @@ func (i *interview) offerCache(ctx context.Context) (advice string, err error) {
 		dir += " that the nodes share"
 	}
 	prompt := fmt.Sprintf("Keep up to %s of packages at the site between runs (y, n, a size, or %s)? [n]", sites.DefaultCache, dir)
-	return "", i.askSetting(ctx, "cache", prompt, sites.DefaultCache, "neither a size nor an absolute path")
+	return "", i.askCache(ctx, prompt)
 }
 
-// askSetting asks for an optional key, and adds it to the entry. The answer "y" stands for the suggested value. The text
-// invalid describes an answer that the key does not accept.
-func (i *interview) askSetting(ctx context.Context, key, prompt, suggested, invalid string) error {
+// askCache asks for the key cache, and adds it to the entry. The answer "y" stands for the default size.
+func (i *interview) askCache(ctx context.Context, prompt string) error {
 	for range maxAnswers {
 		answer, err := i.ask(ctx, "", prompt, false)
 		if err != nil {
-			return fmt.Errorf("ask for the key %s: %w", key, err)
+			return fmt.Errorf("ask for the key cache: %w", err)
 		}
 		answer = strings.TrimSpace(answer)
 		switch strings.ToLower(answer) {
 		case "", "n", "no":
 			return nil
 		case "y", "yes":
-			answer = suggested
+			answer = sites.DefaultCache
 		}
 
 		with := *i.entry
-		with.Settings = append(slices.Clip(with.Settings), key+"="+answer)
+		with.Settings = append(slices.Clip(with.Settings), "cache="+answer)
 		if _, err := with.Site(provision.RulesOf(newCatalog())); err == nil {
 			*i.entry = with
 			return nil
 		}
-		fmt.Fprintf(i.out, "%q is %s\n", answer, invalid)
+		fmt.Fprintf(i.out, "%q is neither a size nor an absolute path\n", answer)
 	}
-	return fmt.Errorf("no valid value of %s was chosen", key)
+	return errors.New("no valid value of cache was chosen")
 }
 
 // summaryOf describes a checked site in one phrase.
@@ -374,7 +336,7 @@ func factsOf(s check.SiteCheck, now time.Time) []string {
 }
 
 // printAdded prints the keys of a new entry, and explains how it changes later commands.
-func printAdded(out io.Writer, entry *sites.Entry, text string, hints []string) {
+func printAdded(out io.Writer, entry *sites.Entry, text string, advice string) {
 	fmt.Fprintf(out, "added site %s to %s:\n", entry.Name, entry.Path)
 	for line := range strings.Lines(text) {
 		if line != "\n" && !strings.HasPrefix(line, "#") {
@@ -389,7 +351,7 @@ func printAdded(out io.Writer, entry *sites.Entry, text string, hints []string) 
 	case sites.Unread("", "") == "":
 		fmt.Fprintln(out, `zorilla run without --site now uses all sites of this file; "--site local:" selects this machine`)
 	}
-	for _, advice := range hints {
+	if advice != "" {
 		fmt.Fprintln(out, "hint:", advice)
 	}
 	fmt.Fprintln(out, "try it with:", usershell.Join(try...))

@@ -38,7 +38,7 @@ var (
 )
 
 // inspectScript returns the single script that checks a host. The script takes two arguments, either of
-// which may be empty: the scratch directory and the shared directory from the sites file. It reads the setup
+// which may be empty: the scratch directory from the sites file, and [host.SeekShared]. It reads the setup
 // lines from its standard input.
 func inspectScript() string {
 	part := func(name, args, text string) string {
@@ -46,7 +46,7 @@ func inspectScript() string {
 	}
 	return "# Inspects a host for zorilla sites check. It creates no files.\n" +
 		"gat_setup=$(cat)\n" +
-		part("around", `"$2"`, checkNetworkScript+checkSandboxScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", "", "export gat_setup\nshell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c "+shellquote.Word(checkRuntimesScript)+" sh")
+		part("around", "", checkNetworkScript+checkSandboxScript+checkScript) + part("host", `- "$1" 0 "" "$2"`, host.ProbeScript) + part("java", "", "export gat_setup\nshell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c "+shellquote.Word(checkRuntimesScript)+" sh")
 }
 
 // Concurrency limits and timeouts of site checks.
@@ -146,9 +146,6 @@ type QueueCheck struct {
 	AccountNeeded bool         `json:"account_needed"`
 	Accounts      []string     `json:"accounts,omitempty"` // accounts that the user may charge, if known
 	Shared        string       `json:"shared,omitempty"`   // directory assumed to be shared by head node and compute nodes
-
-	// NetworkHome is the home directory, if it is on a network file system and the site has no shared directory.
-	NetworkHome string `json:"-"`
 }
 
 // QueueLimit is one queue of a queueing system. Numbers that are not known are 0.
@@ -399,7 +396,8 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	defer cancel()
 	if !traits.Shell {
 		info, err := g.Describe(ctx)
-		c.queue(site, o, info, err, host.Facts{}, hostProperties{})
+		c.queue(site, o, info, err)
+		c.checkShared(ctx, site, nil, host.Facts{})
 		return site
 	}
 
@@ -466,7 +464,8 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	}
 
 	if traits.Scheduler != "" {
-		site = c.queue(site, o, info, queueErr, seen.facts, seen.properties)
+		site = c.queue(site, o, info, queueErr)
+		c.checkShared(ctx, site, head, seen.facts)
 		if _, err := provision.Render(o.Backends, site, provision.SampleJob(site)); err != nil {
 			c.fail("%w", err)
 		}

@@ -1,14 +1,6 @@
 # Prints the properties of a host other than its scratch space. It creates no files.
-# Argument: the configured shared directory (may be empty).
 date +"clock %s.%N"
 awk '/^MemTotal:/ {print "memory", $2}' /proc/meminfo 2>/dev/null
-if [ -d "$HOME" ]; then
-	kind=$(df -PT "$HOME" 2>/dev/null | awk 'NR==2 {print $2}')
-	[ -n "$kind" ] || kind=$(stat -f -c %T "$HOME" 2>/dev/null)
-	echo "home ${kind:-unknown} $HOME"
-fi
-[ -z "$1" ] || [ -d "$1" ] || echo missing
-[ -z "$1" ] || [ -w "$1" ] || echo readonly
 # Check for a default route. No packet is sent, so a firewall may still block traffic.
 if [ -r /proc/net/route ]; then
 	if awk '$2 == "00000000" && $8 == "00000000" {f = 1} END {exit !f}' /proc/net/route ||

@@ -157,6 +157,7 @@ func TestCheckSitesQueue(t *testing.T) {
 		{"default queue", sites.Site{}, info, nil, "", "1h"},
 		{"note of the backend", sites.Site{}, info, nil, "", "a note from the backend"},
 		{"no shared directory", sites.Site{Walltime: time.Hour}, info, nil, "", "SHA-256"},
+		{"home directory", sites.Site{}, info, nil, "", home},
 		{"shared", sites.Site{Shared: home}, info, nil, "", home},
 		{"missing shared directory", sites.Site{Shared: "/nonexistent"}, info, nil, "/nonexistent", ""},
 		{"typo", sites.Site{Queue: "shrot"}, info, nil, "big.queue=short", ""},

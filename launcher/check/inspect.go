@@ -80,10 +80,6 @@ func (c *SiteCheck) inUse(site *sites.Site, s hostProperties) {
 // hostProperties holds the properties of a host other than its scratch space.
 type hostProperties struct {
 	memory   int64
-	home     string
-	homeFS   string          // file system type of the home directory
-	missing  bool            // the configured shared directory does not exist
-	readOnly bool            // the configured shared directory is not writable
 	offset   time.Duration   // how far the host's clock is ahead of the local one
 	outbound string          // "route" if the host has a default route, otherwise "none"
 	network  string          // the private network method, or "none" and a reason
@@ -109,8 +105,6 @@ func parseProperties(out []byte, asked time.Time) (s hostProperties) {
 		case "memory":
 			kib, _ := strconv.ParseInt(value, 10, 64)
 			s.memory = kib << 10
-		case "home":
-			s.homeFS, s.home, _ = strings.Cut(value, " ")
 		case "outbound":
 			s.outbound = value
 		case "busy":
@@ -122,10 +116,6 @@ func parseProperties(out []byte, asked time.Time) (s hostProperties) {
 				}
 				s.gpus[number] = state == "used"
 			}
-		case "missing":
-			s.missing = true
-		case "readonly":
-			s.readOnly = true
 		}
 	}
 	return s
@@ -159,14 +149,14 @@ type inspection struct {
 
 // inspect inspects a host with a single command. Results that arrived before an error remain valid.
 func inspect(ctx context.Context, h *host.Host, site *sites.Site) (g inspection, err error) {
-	shared := ""
-	if site.Shared != "none" {
-		shared = site.Shared
+	seek := ""
+	if site.Kind.Queue != "" {
+		seek = host.SeekShared
 	}
 
 	setup := strings.NewReader(strings.Join(site.Setup, "\n")) // not an argument, which other users could read
 	began := time.Now()
-	out, err := h.Script(ctx, inspectScript(), setup, site.Scratch, shared)
+	out, err := h.Script(ctx, inspectScript(), setup, site.Scratch, seek)
 	_, rest, _ := strings.Cut("\n"+string(out), "\n== around\n")
 	around, rest, _ := strings.Cut(rest, "\n== host\n")
 	about, java, asked := strings.Cut(rest, "\n== java\n")

@@ -27,8 +27,8 @@ func TestParseProperties(t *testing.T) {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}
 	}
-	s := parseProperties([]byte("memory 1024\nhome nfs4 /home/a b\noutbound none\nmissing\nreadonly\nnoise\n"), now)
-	if s.memory != 1<<20 || s.home != "/home/a b" || s.homeFS != "nfs4" || s.outbound != "none" || !s.missing || !s.readOnly {
+	s := parseProperties([]byte("memory 1024\noutbound none\nnoise\n"), now)
+	if s.memory != 1<<20 || s.outbound != "none" {
 		t.Errorf("%+v", s)
 	}
 }

@@ -2,6 +2,7 @@ package check
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -19,7 +21,7 @@ import (
 
 // queue records the description of a queueing system and checks the site's settings against it. It returns
 // the site as changed by [Options.Complete].
-func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err error, f host.Facts, about hostProperties) *sites.Site {
+func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err error) *sites.Site {
 	switch {
 	case errors.Is(err, gat.ErrCannot):
 		info = gat.QueueInfo{Scheduler: provision.TraitsOf(site).Scheduler}
@@ -44,7 +46,6 @@ func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err e
 	}
 
 	c.checkQueueSettings(site, info)
-	c.shared(site, f, about)
 	return site
 }
 
@@ -135,42 +136,65 @@ func queueNames(info gat.QueueInfo) (names []string) {
 	return names
 }
 
-// shared reports how the pilot binary reaches the compute nodes, as far as that is known without running a
-// job.
-func (c *SiteCheck) shared(site *sites.Site, f host.Facts, about hostProperties) {
-	dir, why := sharedDir(site, f)
+// checkShared reports where results wait at a cluster, and how the pilot binary reaches the compute nodes, as far as that is
+// known without running a job.
+func (c *SiteCheck) checkShared(ctx context.Context, site *sites.Site, head *host.Host, f host.Facts) {
+	traits := provision.TraitsOf(site)
 	switch {
-	case provision.TraitsOf(site).OnlySubmits:
+	case c.Queue == nil: // the scheduler's check has failed
+		return
+	case traits.OnlySubmits, !traits.Shell:
 		c.note("%s", provision.DescribeUpload(site, "the pilot"))
-	case site.Shared == dir && about.missing:
-		c.fail("the shared directory %s does not exist", dir)
-	case site.Shared == dir && about.readOnly:
-		c.fail("the shared directory %s is not writable", dir)
-	case dir != "":
-		c.Queue.Shared = dir
-		c.note("pilots are started from %s, %s", dir, why)
-	case site.Shared == "" && (&host.Facts{FS: about.homeFS}).Networked():
-		c.Queue.NetworkHome = about.home
-		c.note("%s", hint.Add(provision.DescribeUpload(site, "the pilot"),
-			fmt.Sprintf("if the compute nodes can read %s, which is on a network file system (%s), add %s", about.home, about.homeFS, sites.SetFlag(site.Name, "shared", about.home))))
+		return
+	case f.Platform == "": // the head node's check has failed
+		return
+	}
+
+	plan := provision.PlanShared(site, &f)
+	place, found, why := usablePlace(ctx, plan, head, f)
+	c.Queue.Shared = place
+	switch {
+	case plan.StartsPilots && place == "":
+		c.fail("%w", gat.WithoutSite(site.Name, provision.NoSharedError(site.Name, why)))
+		return
+	case plan.StartsPilots:
+		c.note("pilots are started from %s", place)
 	default:
-		c.note("%s, because no shared directory is known", provision.DescribeUpload(site, "the pilot"))
+		c.note("%s", provision.DescribeUpload(site, "the pilot"))
+	}
+
+	isUnnamedHome := found.InHomeDir && !plan.IsScratch && site.Shared == ""
+	switch {
+	case !traits.Hub: // no results wait at the site
+	case place == "" && site.Shared != "": // the user has chosen that
+		c.note("%s", provision.ResultsRisk(site.Name, why))
+	case place == "":
+		c.warn("%s", hint.Add(provision.ResultsRisk(site.Name, why), provision.SharedHint(site.Name)))
+	case isUnnamedHome:
+		c.note("%s", hint.Add(fmt.Sprintf("up to %s of results wait in %s until they are downloaded", bytesize.FormatPrecise(provision.HomeLimit), place),
+			"for more, "+provision.SharedHint(site.Name)))
+	default:
+		c.note("results wait in %s until they are downloaded", place)
 	}
 }
 
-// sharedDir returns the directory from which pilots start at a site with a queueing system, and the reason
-// to assume that the compute nodes share it. It returns "" if there is no such directory. The home
-// directory is chosen only if there is no other way, because it has a quota.
-func sharedDir(site *sites.Site, f host.Facts) (dir, why string) {
-	switch {
-	case site.Shared == "none":
-		return "", ""
-	case site.Shared != "":
-		return site.Shared, "the configured shared directory"
-	case f.Base != "" && f.Networked():
-		return path.Dir(f.Base), "the scratch directory on a network file system (" + f.FS + ")"
-	case provision.StartsFromHome(site):
-		return f.Home, "the home directory, because other users may see the job script"
+// usablePlace returns the first place of a plan that a run could use, with its facts. If there is none, it returns the
+// reason. The head node has the facts f.
+func usablePlace(ctx context.Context, plan provision.SharedPlan, head *host.Host, f host.Facts) (place string, _ host.Facts, why error) {
+	if plan.IsScratch {
+		return path.Dir(f.Base), f, nil
 	}
-	return "", ""
+
+	why = plan.WhyNone
+	for _, place := range plan.Places {
+		h := &host.Host{Name: head.Name, Gat: head.Gat, Scratch: place, OnlyData: !plan.StartsPilots}
+		f, why = h.Inspect(ctx)
+		if why == nil && f.Base != "" {
+			return place, f, nil
+		}
+		if why == nil {
+			why = &host.UnusableError{Reasons: f.Refused}
+		}
+	}
+	return "", host.Facts{}, why
 }

@@ -16,7 +16,7 @@ func Tulip() testbed.Spec {
 
 // Poppy returns the specification of a Grid Engine cluster.
 func Poppy() testbed.Spec {
-	return testbed.Spec{Name: "poppy", System: testbed.SGE, Nodes: 3, Shared: "/shared"}
+	return testbed.Spec{Name: "poppy", System: testbed.SGE, Nodes: 3, Shared: "/shared", SharedHome: true}
 }
 
 // Cluster gives the test exclusive use of a cluster, and returns it with a Bench. The test runs in

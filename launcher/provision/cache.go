@@ -15,7 +15,7 @@ func cacheDir(site *sites.Site) string {
 	if site.Scratch != "" {
 		return site.Cache.Dir
 	}
-	return cmp.Or(site.Cache.Dir, sharedDir(site))
+	return cmp.Or(site.Cache.Dir, namedShared(site))
 }
 
 // nodeCaches records in the ledger which compute nodes of a cluster may have a cache of their own, and how

@@ -24,11 +24,10 @@ type siteHost struct {
 	site       *Site
 	maintainer maintainer
 
-	upWithHub     bool            // the site counts as up once this host's hub has joined
-	instanceCtx   context.Context // is cancelled when a cloud instance is released; nil for other hosts
-	hubsFile      func() string   // returns the file in which the hub writes its addresses; nil if there is none
-	store         *host.Host      // on a head node, the session's directory on a shared file system, if the site names one
-	storeReplaced func()          // is called when the directory with the pilot binary has been created again; may be nil
+	upWithHub      bool            // the site counts as up once this host's hub has joined
+	instanceCtx    context.Context // is cancelled when a cloud instance is released; nil for other hosts
+	shared         *sharedDir      // on a head node, the site's shared directory; nil if there is none
+	sharedReplaced func()          // is called when files in the shared directory that batch jobs need have been lost
 
 	// The following settings for pilots are set before the host's first pilot starts.
 	pilotHubs     []string      // the addresses at which pilots join; see [siteHost.hubsForPilots]
@@ -36,7 +35,6 @@ type siteHost struct {
 	pilotToken    wire.Token    // the token with which pilots join at pilotHubs
 	pilotWalltime time.Duration // the remaining lifetime of a rented host
 	maxHeld       int64         // see [boot.Record.MaxHeld]
-	holdsInShared bool          // see [boot.Record.HoldInShared]
 	bulk          bool          // pilots listen on sockets for bulk data that bypasses the hub
 	isCollector   bool          // see [siteHost.startCollector]
 
@@ -101,6 +99,11 @@ func (h *siteHost) hubSocket() string {
 	return h.site.fileName("hub.sock")
 }
 
+// hubsFile returns the path of the file in the shared directory in which the hub publishes its addresses.
+func (h *siteHost) hubsFile() string {
+	return path.Join(h.shared.Dir().Path(), h.site.fileName(hubsName))
+}
+
 func (h *siteHost) pilotSocket(number int) string { return h.site.fileName("pilot-%d.sock", number) }
 
 // prepare registers the host for the cleanup, creates the session's directory and uploads the pilot. The
@@ -161,10 +164,10 @@ func (h *siteHost) useHub(ctx context.Context, head *siteHost) {
 func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	s := h.site
 	cleaned, err := h.maintainer.remove(ctx, h)
-	if bases := h.storeBases(); len(bases) > 0 && err == nil && len(cleaned.Left) == 0 {
-		var store host.Cleaned
-		store, err = h.store.Clean(ctx, s.cfg.Session, bases, host.CleanOptions{Discard: s.owner.discards.Load()})
-		cleaned.Add(store)
+	if err == nil && len(cleaned.Left) == 0 {
+		var shared host.Cleaned
+		shared, err = h.cleanShared(ctx)
+		cleaned.Add(shared)
 	}
 	if err != nil || len(cleaned.Left) > 0 {
 		return cleaned.Left, err
@@ -185,15 +188,6 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 		return isKept || m.Kind == record.KindResults
 	})
 	return nil, s.ledger.removeAll(gone, "removed at the end of the run")
-}
-
-// storeBases returns the base directories that the session has used only on the shared file system.
-func (h *siteHost) storeBases() []string {
-	if h.store == nil {
-		return nil
-	}
-	own := h.Bases()
-	return slices.DeleteFunc(h.store.Bases(), func(base string) bool { return slices.Contains(own, base) })
 }
 
 // processes returns the IDs of the hub and pilot processes that the run's resource ledger lists for the

@@ -3,7 +3,6 @@ package provision
 import (
 	"context"
 	"fmt"
-	"path"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -87,6 +86,10 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	s := h.site
 	h.restoring.Lock()
 	defer h.restoring.Unlock()
+	if err := h.restoreShared(ctx); err != nil {
+		return err
+	}
+
 	var equipped bool
 	err := s.login.retry(ctx, h.Host, "checking the run's files on "+h.Hostname, func() (err error) {
 		equipped, err = m.equipped(ctx, h)
@@ -118,7 +121,7 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	h.joinedAtRestore = joined
 	if !s.waitsForWork() { // do not warn if idle pilots exit and restart: the last one to exit normally removes the directory
 		text := fmt.Sprintf("the run's files on %s have disappeared, possibly after a reboot; uploading them again", h.Hostname)
-		if !h.holdsInShared {
+		if h.shared == nil {
 			text += "; if finished work had its only results there, it runs again"
 		}
 		s.status.warnWithCode(record.WarnHostReinstalled, text)
@@ -131,7 +134,7 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 func (h *siteHost) reinstall(ctx context.Context) error {
 	s := h.site
 	pilot := h.Pilot()
-	storeIsIntact, err := h.HasPilot(ctx)
+	hasPilot, err := h.HasPilot(ctx)
 	if err != nil {
 		return err
 	}
@@ -141,15 +144,15 @@ func (h *siteHost) reinstall(ctx context.Context) error {
 		return err
 	}
 	h.moveTo(h.Host, fresh.Dir())
-	if storeIsIntact {
+	if hasPilot {
 		return nil
 	}
 
 	owner := h.Host
-	if h.store != nil {
-		owner = h.store
-		fresh = &host.Host{Name: h.Name, Gat: h.Gat, Beside: path.Dir(h.Dir().Base)}
-		if err := s.installer.Probe(ctx, fresh, h.store.Scratch); err != nil {
+	startsFromShared := h.shared != nil && h.shared.startsPilots
+	if startsFromShared && h.shared.Host != h.Host {
+		owner = h.shared.Host
+		if fresh, err = h.probeShared(ctx, owner.Scratch, true); err != nil {
 			return err
 		}
 	}
@@ -160,13 +163,13 @@ func (h *siteHost) reinstall(ctx context.Context) error {
 		return err
 	}
 	h.SetPilot(fresh.Pilot())
-	if h.storeReplaced != nil {
-		h.storeReplaced()
+	if h.shared != nil && (startsFromShared || h.shared.Host == h.Host) {
+		h.sharedReplaced()
 	}
 	return nil
 }
 
-// moveTo makes dir the session's directory of owner, which is h.Host or h.store. It warns if the path has changed.
+// moveTo makes dir the session's directory of owner, which is h.Host or that of h.shared. It warns if the path has changed.
 func (h *siteHost) moveTo(owner *host.Host, dir host.Dir) {
 	old := owner.Dir()
 	owner.SetDir(dir)

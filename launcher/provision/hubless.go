@@ -23,7 +23,7 @@ func (hublessKind) traits(site *sites.Site) Traits {
 		Managed:        true,
 		Deferred:       site.After > 0,
 		NeedsPublicHub: true,
-		OnlySubmits:    sharedDir(site) == "" && !StartsFromHome(site),
+		OnlySubmits:    namedShared(site) == "" && !needsShared(site),
 	}
 	if !t.Shell {
 		t.pollEvery = time.Minute

@@ -104,7 +104,7 @@ func (d *queueDriver) drain(ctx context.Context, release func()) error {
 		idle = l.queue.Idle()
 	})
 	up = slices.DeleteFunc(up, func(id gat.JobID) bool { return slices.Contains(idle, id) })
-	if deployed && len(up) == 0 && d.head.shared == nil { // otherwise a job may still use files on the head node
+	if deployed && len(up) == 0 && d.head.shared() == nil { // otherwise a job may still use files on the head node
 		release()
 	}
 

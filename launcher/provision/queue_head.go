@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -16,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"golang.org/x/sync/errgroup"
 )
 
 // The names of files in the directory that the head node shares with the compute nodes.
@@ -25,7 +27,7 @@ const (
 	hubsName   = "hubs"          // the hub's addresses, which the hub updates
 )
 
-// The values of SiteChanged.Files for a site without a shared directory.
+// The values of SiteChanged.Files for a site whose pilots do not start from a shared directory.
 const (
 	filesFromHub      = "fetched from the hub"
 	filesViaScheduler = "handed over by the scheduler"
@@ -42,22 +44,23 @@ const maxListen = 3
 type headNode struct {
 	site *Site
 
-	host      *siteHost  // nil if the launcher only submits jobs
-	platform  string     // the platform of the compute nodes
-	shared    *host.Host // the directory that nodes share with the head node, or nil
-	addresses []string   // where the hub listens for pilots, as HOST:PORT
+	host      *siteHost // nil if the launcher only submits jobs
+	platform  string    // the platform of the compute nodes
+	addresses []string  // where the hub listens for pilots, as HOST:PORT
+
+	tokenInScript atomic.Bool // see [headNode.giveUpTokenFile]; the only field that changes later
 }
 
 // noHead returns the head node of a site that has none, or that the launcher has not reached yet.
 func noHead(s *Site) *headNode { return &headNode{site: s, platform: host.UsualPlatform} }
 
 // deployHead prepares the head node and starts a hub there that compute nodes can reach. The function info waits for
-// the scheduler's description. See [headNode.prepare] for sharedReplaced. With an error, the result describes what has
+// the scheduler's description. See [siteHost] for sharedReplaced. With an error, the result describes what has
 // been set up, for the cleanup.
 func deployHead(ctx context.Context, s *Site, info func() gat.QueueInfo, sharedReplaced func()) (h *headNode, err error) {
 	h = noHead(s)
-	h.host = &siteHost{Host: &host.Host{Name: s.Name(), Gat: s.login.Head()}, site: s, maintainer: headMaintainer{}}
-	if err := h.prepare(ctx, sharedReplaced); err != nil {
+	h.host = &siteHost{Host: &host.Host{Name: s.Name(), Gat: s.login.Head()}, site: s, maintainer: headMaintainer{}, sharedReplaced: sharedReplaced}
+	if err := h.prepare(ctx); err != nil {
 		return h, err
 	}
 	h.platform = h.host.Platform
@@ -74,14 +77,15 @@ func deployHead(ctx context.Context, s *Site, info func() gat.QueueInfo, sharedR
 	return h, err
 }
 
-// prepare uploads the pilot binary to the head node, and decides how the compute nodes get it. The function
-// sharedReplaced is called whenever the shared directory has been lost and created again.
-func (h *headNode) prepare(ctx context.Context, sharedReplaced func()) error {
+// prepare creates the session's directories on the head node, uploads the pilot binary, and decides how the compute
+// nodes get it.
+func (h *headNode) prepare(ctx context.Context) error {
 	s := h.site
 	head := h.host
 	s.addHost(head)
 	s.status.set(record.SiteProbing)
 	head.Cache = s.config.Cache.Dir
+	head.SeeksShared = s.config.Shared == ""
 	if err := s.installer.Probe(ctx, head.Host, s.config.Scratch); err != nil {
 		// Retry with the default scratch directories: the configured one is for the compute nodes, and
 		// need not exist on the head node.
@@ -103,45 +107,17 @@ func (h *headNode) prepare(ctx context.Context, sharedReplaced func()) error {
 		return err
 	}
 
-	store := head.Host
-	shared := s.config.Shared
-	keep := s.config.Cache.On()
-	if StartsFromHome(s.config) && !head.Networked() {
-		shared = head.Home // the user has not named that directory
-		keep = false
-	}
-	switch {
-	case shared == sharedNone: // the compute nodes download the pilot
-	case shared != "":
-		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: path.Dir(head.Dir().Base)}
-		if err := s.installer.Probe(ctx, store, shared); err != nil {
-			return err
-		}
-		h.shared = store
-		head.store = store
-	case head.Networked():
-		h.shared = head.Host
-	}
-
-	if h.shared == nil && s.config.Kind.ReadableSpool {
-		s.status.warn(readableSpoolWarning(s.Name()))
-	}
-	if h.shared != nil {
-		head.storeReplaced = sharedReplaced
-	}
-	if h.shared != nil && !s.config.NoHub {
-		head.hubsFile = h.hubsFile
-		head.holdsInShared = sharedDir(s.config) != "" // never in a home directory that the user has not named
-	}
-
-	if err := s.installer.Upload(ctx, store, keep); err != nil {
+	if err := h.install(ctx, head.planShared()); err != nil {
 		return err
 	}
-	head.SetPilot(store.Pilot())
+	if head.shared == nil && s.config.Kind.ReadableSpool {
+		s.status.warn(readableSpoolWarning(s.Name()))
+	}
+
 	s.status.change(func(c *record.SiteChanged) {
 		switch {
-		case h.shared != nil:
-			c.Files = path.Dir(h.shared.Dir().Base)
+		case h.startsFromShared():
+			c.Files = path.Dir(head.shared.Dir().Base)
 		case s.config.NoHub:
 			c.Files = filesViaScheduler
 		default:
@@ -151,13 +127,42 @@ func (h *headNode) prepare(ctx context.Context, sharedReplaced func()) error {
 	return nil
 }
 
+// install creates the shared directory and uploads the pilot binary. Unless the binary goes there, it does both at once.
+func (h *headNode) install(ctx context.Context, plan SharedPlan) error {
+	s := h.site
+	head := h.host
+	keep := s.config.Cache.On()
+	if !plan.StartsPilots {
+		var both errgroup.Group
+		both.Go(func() error { return head.createShared(ctx, plan) })
+		both.Go(func() error { return s.installer.Upload(ctx, head.Host, keep) })
+		return both.Wait()
+	}
+
+	if err := head.createShared(ctx, plan); err != nil {
+		return err
+	}
+	isUsersChoice := plan.IsScratch || s.config.Shared != ""
+	if err := s.installer.Upload(ctx, head.shared.Host, keep && isUsersChoice); err != nil {
+		return err
+	}
+	head.SetPilot(head.shared.Pilot())
+	return nil
+}
+
+// shared returns the site's shared directory, or nil.
+func (h *headNode) shared() *sharedDir {
+	if h.host == nil {
+		return nil
+	}
+	return h.host.shared
+}
+
+// startsFromShared reports whether batch jobs run the pilot binary in the shared directory.
+func (h *headNode) startsFromShared() bool { return h.shared() != nil && h.shared().startsPilots }
+
 // restore prepares the head node again if the session's files there are gone.
 func (h *headNode) restore(ctx context.Context) error { return h.host.maintainer.restore(ctx, h.host) }
-
-// hubsFile returns the path of the file in which the hub publishes its addresses.
-func (h *headNode) hubsFile() string {
-	return path.Join(h.shared.Dir().Path(), h.site.fileName(hubsName))
-}
 
 // listen makes the hub listen on the addresses that lead to the given compute nodes. If that fails,
 // it uses the private addresses of the head node.

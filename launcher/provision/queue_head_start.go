@@ -18,8 +18,8 @@ import (
 )
 
 // addCommand gives a submission its command and the pilots' startup settings, which consist of rec, the way to a hub,
-// and the join token t. The settings are written to the shared directory if there is one, under the submission's
-// number. Otherwise they are submitted with the job.
+// and the join token t. The settings are submitted with the job, or written to the shared directory under the
+// submission's number. It replaces that directory if it is gone.
 func (h *headNode) addCommand(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token, number int) error {
 	if spec.Resources.Inside {
 		rec.Socket = insideSocket
@@ -30,14 +30,33 @@ func (h *headNode) addCommand(ctx context.Context, spec *gat.JobSpec, rec boot.R
 		rec.Hubs = h.site.withPublicHubs(rec.Hubs)
 	}
 
-	if h.shared == nil {
-		return h.addFiles(ctx, spec, rec, t)
+	err := h.addStart(ctx, spec, rec, t, number)
+	if !errors.Is(err, host.ErrGone) {
+		return err
 	}
-	return h.addSharedFiles(ctx, spec, rec, t, number)
+	if err := h.restore(ctx); err != nil {
+		return err
+	}
+	return h.addStart(ctx, spec, rec, t, number)
 }
 
-// addFiles implements addCommand for a site without a shared directory.
-func (h *headNode) addFiles(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token) error {
+func (h *headNode) addStart(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token, number int) error {
+	if h.shared() != nil && h.site.traits.Hub {
+		h.shared().configure(&rec)
+		if !spec.Resources.Inside {
+			rec.HubsFile = h.host.hubsFile()
+		}
+	}
+
+	bootFile := h.site.fileName(bootName, number)
+	if h.startsFromShared() {
+		return h.addSharedPilot(ctx, spec, rec, t, bootFile)
+	}
+	return h.addStartScript(ctx, spec, rec, t, bootFile)
+}
+
+// addStartScript implements addCommand for jobs that fetch the pilot binary.
+func (h *headNode) addStartScript(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token, bootFile string) error {
 	s := h.site
 	binary, err := s.deps.Binaries.Find(ctx, h.platform)
 	if err != nil {
@@ -63,30 +82,46 @@ func (h *headNode) addFiles(ctx context.Context, spec *gat.JobSpec, rec boot.Rec
 	if err != nil {
 		return err
 	}
+	if h.usesTokenFile() {
+		dir := h.shared().Dir()
+		err := h.host.WriteFile(ctx, dir, bootFile, data)
+		switch {
+		case err == nil:
+			program.BootDir = dir
+			program.BootFile = bootFile
+		case host.HasScriptFailed(err): // the disk or the quota is full
+			h.giveUpTokenFile()
+		case errors.Is(err, host.ErrGone) && s.Risk() != "": // it cannot be created again
+			h.giveUpTokenFile()
+		default:
+			return err
+		}
+	}
 	startFromFiles(spec, s.cfg.Session, program, data)
 	return nil
 }
 
-// addSharedFiles implements addCommand for a site with a shared directory. It replaces that directory if it is gone.
-func (h *headNode) addSharedFiles(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token, number int) error {
-	err := h.writeSharedFiles(ctx, spec, rec, t, number)
-	if !errors.Is(err, host.ErrGone) {
-		return err
-	}
-	if err := h.restore(ctx); err != nil {
-		return err
-	}
-	return h.writeSharedFiles(ctx, spec, rec, t, number)
+// usesTokenFile reports whether start scripts read their startup settings from the shared directory, because other users
+// of a node can read a job's files.
+func (h *headNode) usesTokenFile() bool {
+	hasStartScript := h.shared() != nil && !h.startsFromShared()
+	return hasStartScript && h.site.config.Kind.ReadableSpool && !h.tokenInScript.Load()
 }
 
-func (h *headNode) writeSharedFiles(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token, number int) error {
+// giveUpTokenFile makes later jobs bring their startup settings along, because the shared directory has turned out to be
+// unusable for them.
+func (h *headNode) giveUpTokenFile() {
+	if !h.tokenInScript.Swap(true) {
+		h.site.status.warn(readableSpoolWarning(h.site.Name()))
+	}
+}
+
+// addSharedPilot implements addCommand for jobs that run the pilot binary in the shared directory.
+func (h *headNode) addSharedPilot(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token, bootFile string) error {
 	s := h.site
 	pilot := h.host.Pilot()
 	rec.Keep = true
-	if !spec.Resources.Inside && s.traits.Hub {
-		rec.HubsFile = h.hubsFile()
-	}
-	if h.shared == h.host.Host {
+	if h.shared().Host == h.host.Host {
 		rec.Scratch = "" // the scratch directory is shared between nodes, so let each pilot choose a local one
 		rec.CacheDir = cmp.Or(rec.CacheDir, path.Dir(pilot.Dir.Base))
 	}
@@ -95,19 +130,21 @@ func (h *headNode) writeSharedFiles(ctx context.Context, spec *gat.JobSpec, rec 
 		return err
 	}
 
-	file := s.fileName(bootName, number)
-	if err := h.host.WriteFile(ctx, pilot.Dir, file, data); err != nil {
+	if err := h.host.WriteFile(ctx, pilot.Dir, bootFile, data); err != nil {
 		return err
 	}
-	startFromShared(spec, s.cfg.Session, pilot, file, s.fileName(stderrName))
+	startFromShared(spec, s.cfg.Session, pilot, bootFile, s.fileName(stderrName))
 	return nil
 }
 
-// startFromFiles adds to a batch job the pilot's startup settings and a small script that fetches the
-// pilot binary.
+// startFromFiles adds to a batch job a small script that fetches the pilot binary. It also adds the pilot's startup
+// settings, unless that script reads them from a file.
 func startFromFiles(spec *gat.JobSpec, session wire.SessionID, program host.Program, bootRecord []byte) {
-	spec.Files = []gat.JobFile{program.File(), {Name: "boot", Mode: 0o600, Data: bootRecord}}
-	spec.Argv = []string{"./" + host.StartName, "agent", string(session), "boot"}
+	spec.Files = []gat.JobFile{program.File()}
+	if program.BootFile == "" {
+		spec.Files = append(spec.Files, gat.JobFile{Name: host.BootName, Mode: 0o600, Data: bootRecord})
+	}
+	spec.Argv = []string{"./" + host.StartName, "agent", string(session), host.BootName}
 }
 
 // startFromShared makes a job start a pilot that is in a shared directory. The two files are in that directory too.
@@ -115,10 +152,10 @@ func startFromShared(spec *gat.JobSpec, session wire.SessionID, pilot host.Pilot
 	spec.Argv = pilot.Argv(stderrFile, "agent", string(session), bootFile)
 }
 
-// lastOutput returns the last line of the pilots' standard error. It is available only with a
+// lastOutput returns the last line of the pilots' standard error. It is available only if they start from the
 // shared directory.
 func (h *headNode) lastOutput(ctx context.Context) host.AgentOutput {
-	if h.shared == nil {
+	if !h.startsFromShared() {
 		return host.AgentOutput{}
 	}
 
@@ -134,10 +171,10 @@ func (h *headNode) lastOutput(ctx context.Context) host.AgentOutput {
 
 // explain adds a job's exit status, the scheduler's reason and the pilot's last output to err.
 func (h *headNode) explain(err error, st gat.JobStatus, output string) error {
-	if st.Exit == host.ExitNoProgram && h.shared == nil && !h.site.config.Kind.Containers {
+	if st.Exit == host.ExitNoProgram && !h.startsFromShared() && !h.site.config.Kind.Containers {
 		err = fmt.Errorf("%w: the job could not download the pilot from the hub (%s)", err, h.hubText())
-	} else if st.Exit == host.ExitGone && h.shared != nil {
-		err = fmt.Errorf("%w: its node does not have %s as a private directory", err, h.shared.Dir().Path())
+	} else if st.Exit == host.ExitGone && h.startsFromShared() {
+		err = fmt.Errorf("%w: its node does not have %s as a private directory", err, h.shared().Dir().Path())
 		err = hint.Errorf(err, "name a directory that the nodes share with the head node, or none: %s", sites.SetFlag(h.site.Name(), "shared", "DIR"))
 	} else if st.Exit > 0 {
 		err = fmt.Errorf("%w, with exit status %d", err, st.Exit)

@@ -20,6 +20,6 @@ func TestHeadNodeExplainsMissingPilot(t *testing.T) {
 
 	head := headNode{site: site, addresses: []string{"10.0.0.1:4000"}}
 	golden.Check(t, "download", head.explain(symptom, status, "curl: timeout"))
-	head.shared = &host.Host{}
+	head.host = &siteHost{shared: &sharedDir{Host: &host.Host{}, startsPilots: true}}
 	golden.Check(t, "shared directory", head.explain(symptom, status, ""))
 }

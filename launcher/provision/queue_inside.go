@@ -101,7 +101,7 @@ func (l *insideLink) isGone(err error) bool {
 // binary comes from the head node, or from this machine if there is none. It has no effect if the pilot
 // already runs.
 func (l *insideLink) deliver(ctx context.Context, id gat.JobID, node int) error {
-	if l.head.shared != nil {
+	if l.head.startsFromShared() {
 		return nil
 	}
 

@@ -51,17 +51,17 @@ func (queueKind) describe(p *sitePlanner) error {
 		p.port("none on the head node")
 	default:
 		p.step("start a hub on the head node at the lowest priority, with files in %s; remove them at the end", p.scratch())
-		p.step("store results at the hub if a pilot exits before they are downloaded, using at most half of the free disk space")
+		p.step("%s", describeResults(site))
 		p.port("up to %d TCP ports of the hub, one on each address of the head node that faces compute nodes, for their pilots", maxListen)
 		p.hub(maxListen)
 	}
 	p.port("%s", directPort)
 
 	switch {
-	case sharedDir(site) != "":
+	case namedShared(site) != "":
 		p.step("upload %s to %s, where the compute nodes start it; remove the run's files at the end%s", p.binaryText(), site.Shared, p.keptText())
-	case StartsFromHome(site):
-		p.step("upload %s and a join token to your home directory, where the compute nodes read them; remove the run's files at the end%s", p.binaryText(), p.keptText())
+	case needsShared(site):
+		p.step("upload %s and a join token to $SCRATCH if that is on a network file system, else to your home directory, where the compute nodes read them; remove the run's files at the end", p.binaryText())
 		p.step("if the head node's scratch directory is on a network file system, use that instead")
 	case site.Shared == sharedNone:
 		p.step("%s", DescribeUpload(site, p.binaryText()))
@@ -69,7 +69,7 @@ func (queueKind) describe(p *sitePlanner) error {
 		p.step("%s", DescribeUpload(site, p.binaryText()))
 		p.step("if the head node's scratch directory is on a network file system, start the pilots from there instead")
 	}
-	if sharedDir(site) == "" && site.Kind.ReadableSpool {
+	if site.Shared == sharedNone && site.Kind.ReadableSpool {
 		p.mainStep("%s", readableSpoolWarning(site.Name))
 	}
 
@@ -80,8 +80,21 @@ func (queueKind) describe(p *sitePlanner) error {
 	return describeSubmission(p)
 }
 
-// DescribeUpload describes how the pilot binary reaches compute nodes that share no directory with the
-// head node. The text uses the given phrase for the binary.
+// describeResults describes where results wait at a site with a hub.
+func describeResults(site *sites.Site) string {
+	const step = "store results that are not downloaded yet %s, using at most half of the free disk space"
+	switch site.Shared {
+	case sharedNone:
+		return fmt.Sprintf(step, "at the hub")
+	case "":
+		place := "in a scratch directory or $SCRATCH on a network file system, else in your home directory (at most %s), else at the hub"
+		return fmt.Sprintf(step, fmt.Sprintf(place, bytesize.FormatPrecise(HomeLimit)))
+	}
+	return fmt.Sprintf(step, "in "+site.Shared)
+}
+
+// DescribeUpload describes how the pilot binary reaches compute nodes that do not start it from the shared
+// directory. The text uses the given phrase for the binary.
 func DescribeUpload(site *sites.Site, binary string) string {
 	token := "the job script contains a join token"
 	from := "downloads " + binary + " from the hub"
@@ -97,7 +110,15 @@ func DescribeUpload(site *sites.Site, binary string) string {
 	case !traits.Hub:
 		from = "receives " + binary + " from the head node through the scheduler's commands"
 	}
+	if hasTokenFile(site) {
+		token = "the job script contains the path of a private file with a join token,"
+	}
 	return token + " and a short start script, which " + from + " and verifies its SHA-256"
+}
+
+// hasTokenFile predicts [headNode.usesTokenFile].
+func hasTokenFile(site *sites.Site) bool {
+	return site.Kind.ReadableSpool && site.Shared == "" && !TraitsOf(site).OnlySubmits
 }
 
 // describeSubmission builds the first submission as the driver does, and has the backend render it.
@@ -110,7 +131,7 @@ func describeSubmission(p *sitePlanner) error {
 	q := &QueuePlan{
 		Jobs:   spec.Count,
 		Nodes:  p.Pilots / spec.Count,
-		Shared: sharedDir(site),
+		Shared: namedShared(site),
 		Cores:  p.Pilots * max(1, spec.Resources.Cores),
 	}
 	p.Queue = q
@@ -220,13 +241,8 @@ func describeCost(p *sitePlanner) {
 func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
 	const address = "192.0.2.255:65535"
 	site := p.site
-	shared := sharedDir(site)
-	if StartsFromHome(site) {
-		shared = "/HOME"
-	}
-
-	if shared != "" {
-		dir := host.SessionDir(path.Join(shared, "zorilla-UID"), placeholderSession)
+	dir := host.SessionDir(path.Join(cmp.Or(namedShared(site), "/HOME"), "zorilla-UID"), placeholderSession)
+	if namedShared(site) != "" || needsShared(site) {
 		startFromShared(spec, placeholderSession, host.SessionPilot(dir), fmt.Sprintf(bootName, 1), stderrName)
 		return nil
 	}
@@ -248,6 +264,10 @@ func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
 	if !reachedInside(site) {
 		program.Hubs = []string{address}
 		program.Name = path.Join(strings.Repeat("A", 26), host.UsualPlatform)
+	}
+	if hasTokenFile(site) {
+		program.BootDir = dir
+		program.BootFile = fmt.Sprintf(bootName, 1)
 	}
 	startFromFiles(spec, placeholderSession, program, data)
 	return nil

@@ -34,8 +34,8 @@ func (s *Site) HeldAt(p wire.Peer) (hostName, dir string) {
 	for _, h := range s.allHosts() {
 		switch {
 		case h.Behind != behind: // another host
-		case h.store != nil:
-			return h.Hostname, h.store.Dir().Path()
+		case h.shared != nil:
+			return h.Hostname, h.shared.Dir().Path()
 		case p.Job == "" || s.traits.Hub:
 			return h.Hostname, h.Dir().Path()
 		}

@@ -66,6 +66,7 @@ type Site struct {
 	progressedOn   sync.Map                           // the hosts of those calls, as keys
 	probed         atomic.Bool                        // see [Site.probe]
 	standsBy       atomic.Bool                        // see [Site.standBy]
+	risk           atomic.Pointer[string]             // see [Site.Risk]
 	publicPort     atomic.Int32                       // 0, portOpen or portFailed
 	queues         atomic.Pointer[queueLimits]        // nil until the site's scheduler has described its queues
 	fitted         atomic.Pointer[sites.PilotRequest] // see [Site.sized]; nil until the site's scheduler has described its nodes

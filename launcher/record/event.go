@@ -243,6 +243,7 @@ type Noted struct {
 	Sites []string `json:"sites,omitempty"` // with the code "site-continues", all sites that can continue without this machine
 
 	Renting []string `json:"renting,omitempty"` // with the code "site-continues", the clouds that still need this machine to rent instances
+	AtRisk  []string `json:"at_risk,omitempty"` // with the code "site-continues", the clusters that lack a usable shared directory
 }
 
 // A NoteCode identifies a note that programs treat specially.

@@ -68,6 +68,9 @@ type Details struct {
 	Type    string  `json:"type,omitempty"`    // instance type
 	Cost    float64 `json:"usd,omitempty"`     // maximum cost in US dollars; an order's cost includes its instances
 
+	// Shared marks a cluster's shared directory, unless that is also the directory in the head node's scratch space.
+	Shared bool `json:"shared,omitempty"`
+
 	// Collector marks a hub that only offers the undelivered results on its host, and is not the hub of its site.
 	Collector bool `json:"collector,omitempty"`
 }

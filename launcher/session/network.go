@@ -111,6 +111,11 @@ func (r receiver) Event(e core.Event) {
 }
 
 func (s *Session) limitReached(e agent.LimitReached) {
+	if site := s.Site(e.Peer.Site); site != nil && e.Limit == wire.LimitSharedDir {
+		site.NoteSharedUnusable(e.Peer) // it matters only to a job that continues without this machine
+		return
+	}
+
 	text := format.Limit(e.Peer, e.LimitReached)
 	if e.Limit == wire.LimitOwnerBusy || e.Limit == wire.LimitPrivateFiles { // these are normal for a guest
 		s.cfg.Events.Emit(record.Noted{Site: e.Peer.Site, Text: text})

@@ -455,7 +455,7 @@ var keys = []Key{
 		Example: "/home/me/zorilla",
 		Default: "detected",
 		For:     ForCluster,
-		Doc:     `A directory that the login node and the compute nodes share, from which pilots start. If you name it, results also wait there, and so survive a reboot of the login node. The value "none" means that there is no such directory. OAR and custom dialects need one, and use the home directory if none is detected.`,
+		Doc:     `A directory that the login node and the compute nodes share, in which results wait and from which pilots start. Without it, results wait in a scratch directory or $SCRATCH on a network file system, or else in your home directory, which takes at most 1 GB. The value "none" forbids that. OAR and custom dialects need such a directory.`,
 		instead: map[Kinds]string{ForLocal | ForHost: `choose the directory with "scratch"`},
 		read:    func(f *siteField, s *Site) { s.Shared = f.shared() },
 	},

@@ -107,8 +107,8 @@ type Site struct {
 	Exclusive  bool      // pilots do not share their nodes with other jobs
 	Native     []string  // flags for the scheduler's submit command, after Zorilla's own; split as by sh
 
-	// Shared is a directory that the head node and the compute nodes share. Pilots are started from there.
-	// The value "none" means that there is no such directory, and empty means that it is detected.
+	// Shared is a directory that the head node and the compute nodes share. Results wait there, and pilots
+	// start from there. The value "none" means that there is no such directory, and empty means that it is detected.
 	Shared string
 
 	// QueueTimeout is how long the scheduler may hold or reject pilots before the launcher gives up on the

@@ -85,8 +85,12 @@ type Record struct {
 	// Publish lists the files that a hub maintains for use as the pilots' HubsFile. The hub writes its
 	// listening addresses to each, with mode 0600, whenever they change.
 	Publish []string `json:"publish,omitempty"`
-	// HoldInShared makes a hub store results beside the first of those files, where they survive a reboot of its host.
-	HoldInShared bool `json:"hold_in_shared,omitempty"`
+
+	// Shared is the absolute path of the session's directory on a cluster's shared file system, or empty. Undelivered
+	// results and checkpoints wait there. A compute node may not see it.
+	Shared string `json:"shared,omitempty"`
+	// SharedLimit limits the bytes that all hubs and pilots together store in Shared. 0 means no limit.
+	SharedLimit int64 `json:"shared_limit,omitempty"`
 
 	// Program is the secret name under which compute nodes download the pilot binary from a hub's
 	// listening addresses. Empty means that the hub does not serve it.
@@ -377,7 +381,7 @@ func (r *Record) validateHost() error {
 
 // validatePaths checks that each path is absolute. Only those in Publish must not be empty.
 func (r *Record) validatePaths() error {
-	optional := []string{r.Base, r.Scratch, r.HubsFile, r.StopFile, r.FinishFile, r.Packages, r.CacheDir}
+	optional := []string{r.Base, r.Scratch, r.HubsFile, r.Shared, r.StopFile, r.FinishFile, r.Packages, r.CacheDir}
 	for _, path := range slices.Concat(optional, r.Publish) {
 		isRelative := path != "" && !isAbs(path)
 		if isRelative || strings.ContainsRune(path, 0) {

@@ -131,7 +131,7 @@ func TestReadRejectsInvalidRecord(t *testing.T) {
 		"unknown field":            with("gift", "horse"),
 		"trailing data":            string(good) + "{}",
 		"too long":                 string(good) + strings.Repeat(" ", boot.MaxSize),
-		"other version":            with("v", 3, "gift", "horse"),
+		"other version":            with("v", wire.Protocol+1, "gift", "horse"),
 		"launcher":                 with("role", "launcher"),
 		"unknown role":             with("role", "king"),
 		"short pin":                with("pin", "abcd"),

@@ -315,7 +315,7 @@ func (n *node) coreConfig(identity *ca.Identity) core.Config {
 	}
 	cfg.Platform = runtime.GOOS + "/" + runtime.GOARCH
 	cfg.Rented = b.Rented
-	cfg.HasSharedDir = hub.SharedDir(b.Session, b.HubsFile) != ""
+	cfg.HasSharedDir = b.Shared != ""
 	cfg.TakeTurns = b.Idle != 0
 	cfg.Lease = time.Duration(b.Lease)
 	cfg.Alone = time.Duration(b.Alone)

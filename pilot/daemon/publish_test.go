@@ -147,7 +147,11 @@ func TestHubRemovesSharedDirectory(t *testing.T) {
 	}
 	touch(t, filepath.Join(shared, "pilot"))
 	touch(t, filepath.Join(other, "mine"))
-	p, hub := w.publisher(filepath.Join(shared, "boot-1.hubs"), filepath.Join(other, "x.hubs"))
+	w.configureHub = func(b *boot.Record) {
+		b.Shared = shared
+		b.Publish = []string{filepath.Join(shared, "boot-1.hubs"), filepath.Join(other, "x.hubs")}
+	}
+	p, hub := w.hub()
 	w.endLease(hub)
 	if stderr := p.waitExit(testTimeout); p.err != nil {
 		t.Errorf("the hub ended with %v: %s", p.err, stderr)

@@ -67,8 +67,9 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Queue:       n.allocation.queue,
 		Account:     n.allocation.account,
 
-		Holds:     n.holds(),
-		SharedDir: hub.SharedDir(n.boot.Session, n.boot.HubsFile),
+		Holds:       n.holds(),
+		SharedDir:   n.boot.Shared,
+		SharedLimit: n.boot.SharedLimit,
 
 		Sandbox:      n.boot.Sandbox,
 		Overlayfs:    n.boot.Overlayfs,
@@ -77,6 +78,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 
 	if cfg.SharedDir != "" {
 		n.agent.Go(func() { hub.KeepSharedDir(n.agent, cfg.SharedDir, n.log) })
+		n.agent.Go(n.checkShared)
 	}
 
 	if g := n.boot.Guest; g != nil {

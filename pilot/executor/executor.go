@@ -76,6 +76,8 @@ type Config struct {
 	// SharedDir is the session's directory on the site's shared file system, or empty. A pilot without a hub copies its
 	// results there.
 	SharedDir string
+	// SharedLimit limits the bytes that all processes store in SharedDir. 0 means no limit.
+	SharedLimit int64
 
 	// Site, Queue and Account are passed to job scripts in environment variables. Queue and Account are
 	// those of the pilot's own batch job, if it has one.

@@ -76,6 +76,7 @@ func (r *resultSet) copyToShared(m *wire.Handover) error {
 
 	return held.Copy{
 		Dir:     r.x.SharedDir,
+		Limit:   r.x.SharedLimit,
 		Record:  r.x.newRecord(*pilot, *m),
 		Outputs: outputs,
 		Fetch:   func(files *staging.Store) error { return files.Fetch(r.ctx, request) },

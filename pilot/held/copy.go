@@ -14,6 +14,7 @@ import (
 // A Copy is a pilot's request to hold a copy of one of its bundles in the session's directory on a shared file system.
 type Copy struct {
 	Dir     string
+	Limit   int64 // for the bytes of all writers in Dir, see [Claim]; 0 means none
 	Record  Record
 	Outputs io.Reader                  // see [ReadOutputs]
 	Fetch   func(*staging.Store) error // adds the bundle's files to a store
@@ -21,7 +22,8 @@ type Copy struct {
 	Log     *slog.Logger
 }
 
-// Hold writes the copy, unless it needs more than half of the free space. After an error nothing of it remains.
+// Hold writes the copy, unless it needs more than half of the free space, or exceeds the limit or a quota.
+// After an error nothing of it remains.
 func (c Copy) Hold() (err error) {
 	if err := disk.CheckDir(c.Dir); err != nil {
 		return err
@@ -30,29 +32,40 @@ func (c Copy) Hold() (err error) {
 	if err != nil {
 		return err
 	}
+	var claim *Claim
 	defer func() {
 		if err != nil {
 			_ = disk.Remove(dir) // otherwise it is removed with the session's directory
+			claim.End()
 		}
 	}()
+
+	free, err := disk.Free(dir)
+	if err != nil {
+		return err
+	}
+	room := max(free/2, 1)
+	claim = NewClaim(dir, min(c.Limit, room))
+	if err := claim.Reserve(0); err != nil { // for the directories and the record
+		return err
+	}
 
 	h := &c.Record.Handover
 	var spools []*spool.Spool
 	if w := h.Bundle.Worker; w != nil {
-		spools, err = ReadOutputs(c.Outputs, h.Job, w, dir, func(int64) error { return nil }, c.Log)
+		spools, err = ReadOutputs(c.Outputs, h.Job, w, dir, claim.Reserve, c.Log)
 	}
 	if err != nil {
 		return err
 	}
 
 	// The store is never closed, which would remove the files.
-	free, err := disk.Free(dir)
+	files, err := staging.OpenStore(filepath.Join(dir, filesName), room)
 	if err != nil {
 		return err
 	}
-	files, err := staging.OpenStore(filepath.Join(dir, filesName), max(free/2, 1))
-	if err != nil {
-		return err
+	if claim != nil {
+		files.Quota = claim
 	}
 	index := NewIndex(dir, files, h.Job, c.Disk)
 	if !h.Bundle.Root.IsZero() {

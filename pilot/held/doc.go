@@ -8,6 +8,7 @@
 //	kept-NAME/index        an [Index], which locates each chunk and manifest of the directory's bundles
 //	kept-NAME/output-NAME  the part of a worker's stdout or stderr that the launcher has not acknowledged
 //	kept-NAME/...          the files that the index names
+//	claim-BYTES-kept-NAME  a [Claim], if the size of the session's directory is limited
 //
 // There are three writers, and one reader. A pilot holds each bundle that it makes, by renaming its files ([Original]).
 // A hub holds copies of the bundles that the launcher has not taken within seconds, many in one directory. A pilot

@@ -37,6 +37,7 @@ type holder struct {
 	ctx      context.Context // ends when the hub closes
 	maxHeld  int64           // see [boot.Record.MaxHeld]
 	storage  *storage
+	shared   *storage // see [sharedStorage]
 	disk     system.Disk
 	outDirs  *outDirs
 	place    held.Place
@@ -74,15 +75,16 @@ type heldBundle struct {
 // errReleased is the cause with which the work on a bundle stops if its files are no longer needed.
 var errReleased = errors.New("the results were released")
 
-func newHolder(ctx context.Context, cfg Config, st *storage, outDirs *outDirs, l *listeners) *holder {
+func newHolder(ctx context.Context, cfg Config, st, shared *storage, outDirs *outDirs) *holder {
 	return &holder{
 		agent:    cfg.Agent,
 		ctx:      ctx,
 		maxHeld:  cfg.Boot.MaxHeld,
 		storage:  st,
+		shared:   shared,
 		disk:     cfg.Agent.System(),
 		outDirs:  outDirs,
-		place:    held.Place{Site: cfg.Boot.Site, Dirs: func() []string { return append(l.sharedDirs(), cfg.Dir.Path) }},
+		place:    held.Place{Site: cfg.Boot.Site, Dirs: func() []string { return resultDirs(cfg) }},
 		log:      cfg.Log,
 		incoming: make(chan struct{}, maxIncoming),
 		jobs:     make(map[wire.JobID][]*heldJob),
@@ -159,6 +161,7 @@ func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hand
 		output.record, err = ho.save(j, output, pilot, h)
 	}
 	if err != nil {
+		ho.overflows(j, err) // the pilot tries again
 		os.Remove(output.record)
 		output.drop()
 		return err

@@ -161,7 +161,7 @@ func (ho *holder) offer(records []*held.Record) {
 
 // inherit serves the files of records of one job, and reports their bundles to its primary.
 func (ho *holder) inherit(job wire.JobID, records []*held.Record) error {
-	j, err := ho.enter(job)
+	j, err := ho.enter(ho.storage, job, false)
 	if err != nil {
 		return err
 	}

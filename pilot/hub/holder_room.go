@@ -7,9 +7,39 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/held"
 )
 
-// reserve reserves room for a result set of a job. The job's store exists until release is called.
+// A result set in the shared directory gets a lease of its own if it has at least minLargeLease bytes, and
+// 1/ownLeaseShare of the bytes of all results there. If it exceeds the user's quota, its partial copy is then removed at once.
+const ownLeaseShare = 64
+
+// recordBytes is the disk space that a bundle needs besides its files.
+const recordBytes = 4 << 10
+
+// reserve reserves room for a result set of a job, in the shared directory if it fits there. The job's store exists until
+// release is called.
 func (ho *holder) reserve(id wire.JobID, bytes int64) (j *heldJob, release func(), err error) {
-	if j, err = ho.enter(id); err != nil {
+	if ho.shared.isUsable() {
+		if j, release, err = ho.reserveShared(id, bytes); err == nil {
+			return j, release, nil
+		}
+		ho.shared.warn(wire.LimitReached{Limit: wire.LimitSharedDir})
+	}
+	return ho.reserveIn(ho.storage, id, bytes, false)
+}
+
+func (ho *holder) reserveShared(id wire.JobID, bytes int64) (j *heldJob, release func(), err error) {
+	isLarge := bytes >= max(minLargeLease, ho.shared.bytesOf(contentResults)/ownLeaseShare)
+	if j, release, err = ho.reserveIn(ho.shared, id, bytes, isLarge); err != nil {
+		return nil, nil, err
+	}
+	if err := j.lease.grow(recordBytes); err != nil {
+		release()
+		return nil, nil, err
+	}
+	return j, release, nil
+}
+
+func (ho *holder) reserveIn(st *storage, id wire.JobID, bytes int64, alone bool) (j *heldJob, release func(), err error) {
+	if j, err = ho.enter(st, id, alone); err != nil {
 		return nil, nil, err
 	}
 	settle, err := j.lease.promise(bytes)
@@ -23,17 +53,31 @@ func (ho *holder) reserve(id wire.JobID, bytes int64) (j *heldJob, release func(
 	}, nil
 }
 
-// enter returns the state that takes a job's next bundle, which it creates if necessary. The caller must call [holder.leave].
-func (ho *holder) enter(id wire.JobID) (*heldJob, error) {
+// overflows reports whether err, from writing a result set to j, is a failure of the shared directory. In that case the
+// next reservations are in the hub's own directory.
+func (ho *holder) overflows(j *heldJob, err error) bool {
+	if j.lease.storage != ho.shared || !isDiskError(err) {
+		return false
+	}
+	ho.shared.fail(err)
+	return true
+}
+
+// enter returns the state that takes a job's next bundle in a storage, which it creates if necessary. If alone is set, it
+// creates one that takes no other bundle. The caller must call [holder.leave].
+func (ho *holder) enter(st *storage, id wire.JobID, alone bool) (*heldJob, error) {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
 
 	var j *heldJob
-	if list := ho.jobs[id]; len(list) > 0 {
-		j = list[len(list)-1]
+	for _, other := range ho.jobs[id] {
+		if other.lease.storage == st && !other.lease.single {
+			j = other
+		}
 	}
-	if j == nil || j.lease.isLarge() {
-		l := ho.storage.newLease(contentResults)
+	if j == nil || alone || j.lease.isLarge() {
+		l := st.newLease(contentResults)
+		l.single = alone
 		files, err := l.openStore(ho.ctx, id)
 		if err != nil {
 			l.end()

@@ -12,8 +12,8 @@
 //   - It serves inputs that are stored on its host.
 //   - It writes the results of "--out SITE:/PATH" to a directory on its host. Package outdir has the details.
 //
-// Results, cached files and the checkpoints of package replica share one quota. Cached files are evicted
-// to make room for the other two.
+// At a cluster, results and the checkpoints of package replica go to the site's shared directory while they fit there. In
+// the hub's own directory they share one quota with cached files, which are evicted to make room for them.
 package hub
 
 import (
@@ -62,19 +62,20 @@ type Config struct {
 
 // A Hub is the set of services that only a hub provides.
 type Hub struct {
-	dir     *sessiondir.Dir
-	agent   *agent.Agent
-	log     *slog.Logger
-	stop    context.CancelFunc // ends the background work of all services
-	started chan struct{}      // closed when Start has restored the state of an earlier hub
-	killed  atomic.Bool        // see [Hub.Terminated]
+	dir       *sessiondir.Dir
+	sharedDir string // see [boot.Record.Shared]
+	agent     *agent.Agent
+	log       *slog.Logger
+	stop      context.CancelFunc // ends the background work of all services
+	started   chan struct{}      // closed when Start has restored the state of an earlier hub
+	killed    atomic.Bool        // see [Hub.Terminated]
 
 	listeners *listeners
 	program   *ProgramServer
 	tokens    *tokens
 	grower    *grower
 	storage   *storage
-	results   *storage // the same as storage, unless the results are in the shared directory
+	shared    *storage // see [sharedStorage]
 	holder    *holder
 	caches    *caches
 	exports   *exports
@@ -94,13 +95,14 @@ func New(ctx context.Context, cfg Config) *Hub {
 		log:        cfg.Log,
 	}
 	cfg.Checkpoints.Store.Quota = storage.newLease(contentCheckpoints)
-	cfg.Checkpoints.KeptRecords = func() []string { return checkpointRecords(cfg.Dir.Path) }
+	cfg.Checkpoints.KeptRecords = func() []string { return checkpointRecords(resultDirs(cfg)) }
 	cfg.Checkpoints.KeptDir = func() string { return filepath.Join(cfg.Dir.Path, held.DirPrefix+"checkpoint-"+rand.Text()) }
 	caches := newCaches(cfg.Agent, storage, cfg.Log)
 	outDirs := newOutDirs(ctx, cfg)
 	listeners := newListeners(ctx, cfg)
-	results := resultStorage(cfg, storage)
-	holder := newHolder(ctx, cfg, results, outDirs, listeners)
+	shared := sharedStorage(cfg, storage)
+	cfg.Checkpoints.Shared = shared.checkpointStore()
+	holder := newHolder(ctx, cfg, storage, shared, outDirs)
 	outDirs.hasUndelivered = func(job wire.JobID) bool { return len(holder.place.Records(job)) > 0 }
 
 	return &Hub{
@@ -114,7 +116,8 @@ func New(ctx context.Context, cfg Config) *Hub {
 		tokens:    &tokens{site: cfg.Boot.Site, log: cfg.Log},
 		grower:    newGrower(ctx, cfg, caches),
 		storage:   storage,
-		results:   results,
+		shared:    shared,
+		sharedDir: cfg.Boot.Shared,
 		holder:    holder,
 		outDirs:   outDirs,
 		caches:    caches,
@@ -122,42 +125,22 @@ func New(ctx context.Context, cfg Config) *Hub {
 	}
 }
 
-// checkpointRecords returns the records of the checkpoints that hubs have left in a session's directory.
-func checkpointRecords(dir string) []string {
-	if disk.CheckDir(dir) != nil {
-		return nil
-	}
-	return slices.DeleteFunc(held.Paths(dir), func(path string) bool { return !replica.IsRecord(path) })
-}
-
-// resultsDir returns the directory in which a hub stores results.
-func resultsDir(cfg Config) string {
-	if cfg.Boot.HoldInShared && len(cfg.Boot.Publish) > 0 {
-		return filepath.Dir(cfg.Boot.Publish[0])
-	}
-	return cfg.Dir.Path
-}
-
-// resultStorage returns the storage for results, given the one in the hub's own directory.
-func resultStorage(cfg Config, own *storage) *storage {
-	dir := resultsDir(cfg)
-	if dir == cfg.Dir.Path {
-		return own
-	}
-
-	free := func() (int64, error) {
-		if err := disk.CheckDir(dir); err != nil { // this process does not hold the directory
-			return 0, err
+// checkpointRecords returns the records of the checkpoints that hubs have left in a session's directories.
+func checkpointRecords(dirs []string) (paths []string) {
+	for _, dir := range dirs {
+		if disk.CheckDir(dir) == nil {
+			paths = append(paths, held.Paths(dir)...)
 		}
-		return disk.Free(dir)
 	}
-	return &storage{
-		path:    func(name string) string { return filepath.Join(dir, filepath.Base(cfg.Dir.Own(name))) },
-		free:    free,
-		library: own.library,
-		warn:    own.warn,
-		log:     own.log,
+	return slices.DeleteFunc(paths, func(path string) bool { return !replica.IsRecord(path) })
+}
+
+// resultDirs returns the directories in which the hubs of a site store results.
+func resultDirs(cfg Config) []string {
+	if dir := cfg.Boot.Shared; dir != "" && dir != cfg.Dir.Path {
+		return []string{dir, cfg.Dir.Path}
 	}
+	return []string{cfg.Dir.Path}
 }
 
 // Handlers returns the handlers of the streams that a hub serves.
@@ -255,7 +238,7 @@ func (h *Hub) Terminated() { h.killed.Store(true) }
 
 // Close stops the services and removes the hub's files, except undelivered results and checkpoints. The agent's loop
 // must have stopped. If the lease has expired, the launcher will not return. Close then also cancels the
-// session's batch jobs and removes its directories on shared file systems.
+// session's batch jobs and removes the shared directory.
 //
 // Failures are logged, and the error is always nil.
 func (h *Hub) Close() error {
@@ -263,18 +246,20 @@ func (h *Hub) Close() error {
 	h.grower.saving.Wait()
 	if h.agent.Left().Code == wire.ReasonLeaseOver {
 		h.grower.cancelAll()
-		h.listeners.removePublished()
+		h.removeSharedDir()
 	}
 	h.outDirs.close()
 	h.holder.close()
 
-	isShared := slices.Contains(h.listeners.sharedDirs(), h.dir.Path)
-	if h.killed.Load() && isShared { // pilots may still save results there
+	if h.killed.Load() && h.sharedDir == h.dir.Path { // pilots may still save results there
 		h.dir.Keep()
 	}
-	h.results.abandon()
-	h.results.close()
-	h.storage.close()
+	for _, st := range []*storage{h.shared, h.storage} {
+		if st != nil {
+			st.abandon()
+			st.close()
+		}
+	}
 	h.exports.close()
 	return nil
 }

@@ -26,7 +26,6 @@ type listeners struct {
 	network system.Network
 	serve   func(context.Context, net.Listener, transport.CarrierKind)
 	files   []string // paths of the files in which the hub publishes its addresses
-	session wire.SessionID
 	log     *slog.Logger
 
 	publishing sync.Mutex // held while the files are written
@@ -42,7 +41,6 @@ func newListeners(ctx context.Context, cfg Config) *listeners {
 		network: cfg.Agent.System(),
 		serve:   cfg.Serve,
 		files:   cfg.Boot.Publish,
-		session: cfg.Boot.Session,
 		log:     cfg.Log,
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,7 +17,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -127,45 +125,10 @@ func (ls *listeners) resume() {
 	}
 }
 
-// SharedDir returns the session's directory on the site's shared file system, given the path of a file with the hub's
-// addresses. It returns "" if that file is elsewhere.
-func SharedDir(session wire.SessionID, addressFile string) string {
-	if dir := filepath.Dir(addressFile); filepath.Base(dir) == sessiondir.Name(session) {
-		return dir
-	}
-	return ""
-}
-
-// sharedDirs returns the session directories that contain the hub's address files.
-func (ls *listeners) sharedDirs() (dirs []string) {
-	for _, path := range ls.files {
-		if dir := SharedDir(ls.session, path); dir != "" {
-			dirs = append(dirs, dir)
-		}
-	}
-	return dirs
-}
-
-// removePublished removes the session directories that contain the hub's address files. Normally the
-// launcher removes them. A directory with undelivered results remains.
-func (ls *listeners) removePublished() {
-	for _, dir := range ls.sharedDirs() {
-		if disk.CheckDir(dir) != nil || len(held.Paths(dir)) > 0 {
-			continue
-		}
-		if err := disk.Remove(dir); err != nil {
-			ls.log.Warn("cannot remove the session's directory on the shared file system", "error", err)
-		}
-		if base := filepath.Dir(dir); disk.IsBase(base) {
-			os.Remove(base) // succeeds only if the directory is empty
-		}
-	}
-}
-
 // HeartbeatName is the name of the file that [KeepSharedDir] writes.
 const HeartbeatName = "heartbeat"
 
-// KeepSharedDir changes a file in the result of [SharedDir] every minute while a pilot has no hub, until its agent stops.
+// KeepSharedDir changes a file in the shared directory every minute while a pilot has no hub, until its agent stops.
 // The guard on the login node would otherwise remove the directory as unused.
 func KeepSharedDir(pilot *agent.Agent, dir string, log *slog.Logger) {
 	ctx := pilot.Context()

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -20,12 +21,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
-// A storage accounts for all files of jobs on a hub. They have one quota: half of the disk space that is
-// available to the hub. Each group of files belongs to a [lease], and is removed when that ends. If files do not
+// A storage accounts for the files of jobs in one directory of a hub. They have one quota: half of the disk space that is
+// available there. Each group of files belongs to a [lease], and is removed when that ends. If files do not
 // fit, the storage evicts leases of lower priority. It is safe for concurrent use.
 type storage struct {
 	path       func(name string) string // returns a path for a new directory
 	free       func() (int64, error)    // returns the free space of the disk, in bytes
+	limit      int64                    // see [boot.Record.SharedLimit]
 	library    *staging.Library
 	cache      *store.Cache            // see [Config]
 	fillsCache bool                    // see [Config]
@@ -35,10 +37,11 @@ type storage struct {
 	sentResults atomic.Int64 // the bytes that the stores of results have served
 
 	mu       sync.Mutex
-	leases   []*lease // those that have not ended, oldest first
-	created  int      // number of leases so far
-	used     int64    // the sum of the leases' bytes
-	mostFree int64    // the largest result of free so far
+	leases   []*lease  // those that have not ended, oldest first
+	created  int       // number of leases so far
+	used     int64     // the sum of the leases' bytes
+	mostFree int64     // the largest result of free so far
+	failedAt time.Time // see [storage.fail]
 	removing sync.WaitGroup
 }
 
@@ -64,6 +67,7 @@ func (st *storage) newLease(c content) *lease {
 
 	st.created++
 	l := &lease{storage: st, content: c, dir: st.path(held.DirPrefix + strconv.Itoa(st.created))}
+	l.claim = held.NewClaim(l.dir, st.limit)
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	st.leases = append(st.leases, l)
 	return l
@@ -149,6 +153,7 @@ func (st *storage) remove(l *lease, cause error) {
 		if err := disk.Remove(l.dir); err != nil {
 			st.log.Warn("cannot remove a job's files", "error", err)
 		}
+		l.claim.End()
 	})
 }
 
@@ -174,6 +179,8 @@ type lease struct {
 	storage *storage
 	content content
 	dir     string
+	single  bool            // it takes only one bundle; see [holder.enter]
+	claim   *held.Claim     // its part of the storage's limit
 	ctx     context.Context // ends with the lease
 	cancel  context.CancelCauseFunc
 	users   sync.WaitGroup // running calls of [lease.use]
@@ -295,59 +302,88 @@ func (l *lease) room() (int64, error) {
 }
 
 // Reserve implements [store.Quota].
-func (l *lease) Reserve(n int64) error { return l.reserve(n, false) }
+func (l *lease) Reserve(n int64) error {
+	l.storage.mu.Lock()
+	covered := min(n, l.credit)
+	l.credit -= covered
+	l.storage.mu.Unlock()
+
+	if covered == n && !l.ended() {
+		return nil
+	}
+	err := l.grow(n - covered)
+	if err != nil {
+		l.Release(covered)
+	}
+	return err
+}
 
 // promise reserves n bytes for files that are about to arrive, so that a download is refused before it starts
 // instead of halfway. Later calls of [lease.Reserve] take from those bytes, and settle releases the rest.
 func (l *lease) promise(n int64) (settle func(), err error) {
-	if err := l.reserve(n, true); err != nil {
+	if err := l.grow(n); err != nil {
 		return nil, err
 	}
+	l.storage.mu.Lock()
+	l.promised += n
+	l.credit += n
+	l.storage.mu.Unlock()
+
 	return func() {
 		l.storage.mu.Lock()
-		defer l.storage.mu.Unlock()
-
 		l.promised -= n
 		unused := max(l.credit-l.promised, 0)
 		l.credit -= unused
-		l.add(-unused)
+		l.storage.mu.Unlock()
+
+		l.Release(unused)
 	}, nil
 }
 
-func (l *lease) reserve(n int64, isPromise bool) error {
-	st := l.storage
-	free, err := st.free()
+// grow counts n more bytes against the storage's limit and its quota.
+func (l *lease) grow(n int64) error {
+	free, err := l.storage.free()
 	if err != nil {
 		return err
 	}
+	if l.ended() {
+		return context.Cause(l.ctx)
+	}
+	if err := l.claim.Reserve(n); err != nil {
+		return err
+	}
 
+	err = l.take(n, free)
+	if err != nil {
+		l.claim.Release(n)
+	}
+	return err
+}
+
+// take counts n more bytes against the quota of a disk with the given free space.
+func (l *lease) take(n, free int64) error {
+	st := l.storage
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if l.ended() {
 		return context.Cause(l.ctx)
 	}
 
-	var covered int64
-	if !isPromise {
-		covered = min(n, l.credit)
-	}
-	if n > covered {
-		if err := st.makeRoom(l.content, n-covered, free); err != nil {
+	if n > 0 {
+		if err := st.makeRoom(l.content, n, free); err != nil {
 			return err
 		}
 	}
-
-	l.add(n - covered)
-	l.credit -= covered
-	if isPromise {
-		l.promised += n
-		l.credit += n
-	}
+	l.add(n)
 	return nil
 }
 
 // Release implements [store.Quota].
 func (l *lease) Release(n int64) {
+	if !l.ended() {
+		l.claim.Release(n)
+	}
+
 	l.storage.mu.Lock()
 	defer l.storage.mu.Unlock()
 	l.add(-n)

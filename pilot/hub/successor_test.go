@@ -372,7 +372,7 @@ func TestResultsInSharedDirectorySurviveReboot(t *testing.T) {
 	shared, err := sessiondir.Enter(filepath.Join(t.TempDir(), "shared"), testSession)
 	must(t, err)
 	t.Cleanup(func() { must(t, shared.Leave()) })
-	rec := &boot.Record{Session: testSession, Site: "a", Publish: []string{filepath.Join(shared.Path, "hubs")}, HoldInShared: true}
+	rec := &boot.Record{Site: "a", Shared: shared.Path}
 
 	first := startHubWith(t, filepath.Join(t.TempDir(), "before"), rec)
 	first.holdTasks(2)

@@ -27,9 +27,10 @@ type depot struct {
 	count    uint64
 	listed   uint64 // sequence number of the last checkpoint reported to the launcher, which may rely on the reported ones
 
-	saved    []wire.Range    // see [wire.DepotOrder.Saved]
-	missed   map[uint32]bool // the tasks whose newest checkpoint was announced to this hub, but is not stored here
-	setbacks []uint32        // see [wire.VersionReply.Setbacks]
+	saved      []wire.Range    // see [wire.DepotOrder.Saved]
+	missed     map[uint32]bool // the tasks whose newest checkpoint was announced to this hub, but is not stored here
+	overflowed map[uint32]bool // the tasks whose checkpoints do not fit in the shared store
+	setbacks   []uint32        // see [wire.VersionReply.Setbacks]
 }
 
 // A deposit is a stored checkpoint, or the record of a withdrawal.
@@ -74,7 +75,7 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (reply wire.VersionReply) {
 
 	d := n.depots[o.Job]
 	if d == nil {
-		d = &depot{site: o.Site, count: o.After, missed: make(map[uint32]bool)}
+		d = &depot{site: o.Site, count: o.After, missed: make(map[uint32]bool), overflowed: make(map[uint32]bool)}
 		n.depots[o.Job] = d
 		reply.Opened = !n.inherit(o.Job, d)
 	}
@@ -222,6 +223,9 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 			defer func() { <-n.depositing }()
 		case <-ctx.Done():
 			return reply, ctx.Err()
+		}
+		if done, err := n.depositShared(ctx, d, from, m); done {
+			return reply, err
 		}
 	}
 

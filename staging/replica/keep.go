@@ -38,10 +38,10 @@ type keptRecord struct {
 
 // keep holds the checkpoint v on the disk, and returns the path of its record.
 func (n *Node) keep(r keptRecord, v *snapshot.Version) (string, error) {
-	dir := n.KeptDir()
+	dir := n.besideStore(v, n.KeptDir())
 	path := filepath.Join(dir, fmt.Sprint(RecordPrefix, r.Deposit.Checkpoint.Number))
 	if err := r.write(path, v); err != nil {
-		return "", errors.Join(err, disk.Remove(dir))
+		return "", fmt.Errorf("%w: %w", snapshot.ErrStore, errors.Join(err, disk.Remove(dir)))
 	}
 	return path, nil
 }

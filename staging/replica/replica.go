@@ -28,6 +28,8 @@ const (
 // launcher. It is safe for concurrent use.
 type Node struct {
 	Store *store.Store
+	// Shared is nil except at the hub of a cluster. It must be set before the first stream arrives.
+	Shared *SharedStore
 	// Endpoint must be set before the first stream arrives.
 	Endpoint *transport.Endpoint
 	// Needed is called with the time for which the node must keep running, even without contact with the

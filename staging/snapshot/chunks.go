@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 // ErrStore matches errors that occur when a chunk is written to the local store.
@@ -24,6 +25,9 @@ func (v *Version) Put(d wire.Digest, data []byte) error {
 	}
 	return nil
 }
+
+// IsIn reports whether the chunks of the snapshot v are in the store s.
+func (v *Version) IsIn(s *store.Store) bool { return v.chunks.Store() == s }
 
 // Clone returns a copy of the snapshot v that must be released separately.
 func (v *Version) Clone() *Version {

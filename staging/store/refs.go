@@ -28,6 +28,9 @@ func (s *Store) NewRefs() *Refs {
 	return &Refs{store: s, blobs: make(map[wire.Digest]extent), segments: make(map[*segment]bool)}
 }
 
+// Store returns the store that r belongs to.
+func (r *Refs) Store() *Store { return r.store }
+
 // Hold adds a reference to a blob if the store has it, and reports whether it does.
 func (r *Refs) Hold(d wire.Digest) bool {
 	r.store.mu.Lock()

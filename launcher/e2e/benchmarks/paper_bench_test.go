@@ -129,7 +129,7 @@ func placeOf(s paper.Site) testbed.Place {
 	p := testbed.Place{Name: s.Name[:min(len(s.Name), 8)], Inner: s.Nodes}
 	switch middlewareOf(s) {
 	case "sge":
-		p.Cluster = testbed.Spec{System: testbed.SGE, Shared: "/shared"}
+		p.Cluster = testbed.Spec{System: testbed.SGE, Shared: "/shared", SharedHome: true}
 	case "prun":
 		p.Cluster = testbed.Spec{System: testbed.Slurm, Shared: "/home", Prun: true}
 	case "gram":

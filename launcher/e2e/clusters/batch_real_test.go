@@ -22,7 +22,7 @@ func TestOneJobOnAllKindsOfSite(t *testing.T) {
 	t.Parallel()
 	g := testbed.Clusters(t,
 		testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 2},
-		testbed.Spec{Name: "poppy", System: testbed.SGE, Nodes: 2})
+		testbed.Spec{Name: "poppy", System: testbed.SGE, Nodes: 2, SharedHome: true})
 	tulip := g.Clusters[0]
 	poppy := g.Clusters[1]
 	free := tulip.Fill(t, 5*time.Minute)

@@ -154,13 +154,18 @@ func TestPilotsEndWithoutHub(t *testing.T) {
 		"workers":        {world.Job{Workers: 2}, "/shared", (*world.Process).Kill, false},
 		"at the site":    {world.Job{Tasks: 2, OutAt: "das"}, "/shared", (*world.Process).Kill, false},
 		"preempted":      {world.Job{Tasks: 2}, "/shared", (*world.Process).Kill, true},
+		"home":           {world.Job{Tasks: 2}, "", (*world.Process).Kill, false},
 		"shared scratch": {world.Job{Workers: 2}, "/scratch", (*world.Process).AskToExit, false},
 	}
 	for name, story := range stories {
 		for how, stayAway := range absences {
 			t.Run(name+" "+how, func(t *testing.T) {
 				runCostly(t, func(w *world.World) {
-					das := w.Cluster("das", 2, "walltime = '15m'", "shared = '"+story.shared+"'")
+					keys := []string{"walltime = '15m'"}
+					if story.shared != "" {
+						keys = append(keys, "shared = '"+story.shared+"'")
+					}
+					das := w.Cluster("das", 2, keys...)
 					job := story.job
 					job.Takes = 3 * minute
 					run := w.Start(job)

@@ -2,7 +2,6 @@ package world
 
 import (
 	"bytes"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -82,8 +81,7 @@ func (s *Site) Rented() (n int) {
 // HeldRecords returns the paths of the records of all results that the site's hubs have on their disks.
 func (s *Site) HeldRecords() (paths []string) {
 	for _, m := range s.Machines() {
-		sessions, _ := filepath.Glob(filepath.Join(m.base(), "*"))
-		for _, dir := range sessions {
+		for _, dir := range m.glob("*") {
 			paths = append(paths, held.Paths(dir)...)
 		}
 	}

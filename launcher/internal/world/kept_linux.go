@@ -114,11 +114,15 @@ func (w *World) reportLoss(a *attempt, evidence string) {
 	}
 }
 
-// noteDestruction applies the exception for a machine whose disk the world is about to destroy.
-func (w *World) noteDestruction(m *Machine) {
+// noteDestruction applies the exception for a machine whose disk the world is about to destroy, except for the
+// spared directories.
+func (w *World) noteDestruction(m *Machine, spared ...string) {
 	w.checkKept("before the disk of " + m.Name + " is destroyed")
 
 	holders := w.holders()
+	for _, a := range w.resultsIn(contents(spared...)) {
+		delete(holders, a.unit)
+	}
 	survives := func(holder *Machine) bool { return holder != m }
 	for _, a := range w.protected() {
 		if slices.Contains(holders[a.unit], m) && !slices.ContainsFunc(holders[a.unit], survives) {

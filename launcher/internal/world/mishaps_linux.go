@@ -35,7 +35,7 @@ func (m *Machine) KillNextAgent() {
 // Wipe kills the user's processes on the machine, and empties its scratch space. Logins survive.
 func (m *Machine) Wipe() {
 	m.w.logFault("%s is wiped", m.Name)
-	m.w.noteDestruction(m)
+	m.w.noteDestruction(m, m.sharedBases()...)
 	victims := m.Processes()
 
 	// No process may be replaced before the files of all are gone.

@@ -123,6 +123,10 @@ func (m *Machine) startAgent(rec *boot.Record, job *batchJob, env map[string]str
 	if job != nil {
 		rec.Cores = cmp.Or(rec.Cores, job.spec.Resources.Cores)
 	}
+	if job != nil && rec.Shared != "" && m.site.hasHome(HomeHidden) {
+		rec.Shared = filepath.Join(m.baseIn(m.homeDir()), filepath.Base(rec.Shared))
+		rec.HubsFile = filepath.Join(rec.Shared, filepath.Base(rec.HubsFile))
+	}
 	rec.Name = cmp.Or(rec.Name, m.Name)
 	rec.Cores = cmp.Or(rec.Cores, 1)
 	for _, path := range []*string{&rec.HubsFile, &rec.StopFile, &rec.FinishFile} {
@@ -276,11 +280,18 @@ func (p *Process) signal(s syscall.Signal, by cause) {
 func (p *Process) checkpointDirs() []string {
 	dir := filepath.Join(p.machine.base(), sessiondir.Name(p.session))
 	all, _ := filepath.Glob(filepath.Join(dir, "versions-*"))
-	return slices.DeleteFunc(all, func(path string) bool {
+	own := slices.DeleteFunc(all, func(path string) bool {
 		suffix := strings.TrimPrefix(filepath.Base(path), "versions-")
 		_, err := os.Stat(filepath.Join(dir, "files-"+suffix)) // only a pilot has this store
 		return err == nil || p.inherited(path)
 	})
+
+	// The store in a cluster's shared directory is the hub's first directory there.
+	logs, _ := filepath.Glob(filepath.Join(dir, "log-*"))
+	for _, log := range slices.DeleteFunc(logs, p.inherited) {
+		own = append(own, p.machine.glob(filepath.Base(dir), "kept-1"+strings.TrimPrefix(filepath.Base(log), "log"))...)
+	}
+	return own
 }
 
 // inherited reports whether a path has the suffix of an agent that had used the session's directory before p started.
@@ -377,7 +388,7 @@ func (p *Process) SyncTrees(paths ...string) error {
 		}
 	}
 
-	isAgentsCopy := slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path, p.machine.base()) })
+	isAgentsCopy := slices.ContainsFunc(paths, func(path string) bool { return strings.Contains(path, "/"+filepath.Base(p.machine.base())+"/") })
 	if p.ctx.Err() == nil && !isAgentsCopy { // such a copy is not a delivery
 		p.w.noteSynced(paths)
 	}

@@ -482,7 +482,7 @@ func (s *Site) leftovers(session wire.SessionID, except []string) (left []string
 		if slices.Contains(except, m.Name) {
 			continue
 		}
-		found, _ := filepath.Glob(filepath.Join(m.base(), "*-"+string(session)+"*"))
+		found := m.glob("*-" + string(session) + "*")
 		for _, path := range found {
 			left = append(left, filepath.Base(path)+" on "+m.Name)
 		}

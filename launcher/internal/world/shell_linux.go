@@ -178,8 +178,9 @@ func (m *Machine) runScript(text string, args []string, s streams) int {
 	case text == host.UploadScript.Text():
 		return m.upload(args, s.out)
 	case text == host.FindScript:
-		if _, err := os.Stat(filepath.Join(m.base(), args[0])); err == nil {
-			fmt.Fprintln(s.out, "base", m.base())
+		base := m.baseIn(args[1])
+		if _, err := os.Stat(filepath.Join(base, args[0])); err == nil {
+			fmt.Fprintln(s.out, "base", base)
 		}
 		fmt.Fprintln(s.out, "end")
 	case text == host.CleanScript:
@@ -215,17 +216,21 @@ func (m *Machine) localPaths(text string) string {
 	return strings.ReplaceAll(text, "/run/zorilla", filepath.Join(m.dir, "run"))
 }
 
-// probe imitates [host.ProbeScript]. Every directory but /shared stands for the machine's scratch space.
+// probe imitates [host.ProbeScript].
 func (m *Machine) probe(args []string, out io.Writer) {
-	base := m.base()
-	if args[1] == "/shared" {
-		base = filepath.Join(m.dir, "shared", filepath.Base(base))
+	fmt.Fprintf(out, "platform %s\nhost %s\nhomedir %s\nfrom %s\n", platform, m.Name, m.homeDir(), m.w.Laptop.host.Addr())
+	if args[1] == m.homeDir() {
+		if m.site.hasHome(HomeReadOnly) {
+			fmt.Fprintf(out, "refused %s: not writable\n", args[1])
+			return
+		}
+		fmt.Fprintln(out, "home")
 	}
 
+	base := m.baseIn(args[1])
 	if args[0] != host.InspectOnly {
 		m.makeSessionDir(filepath.Join(base, sessiondir.Name(wire.SessionID(args[0]))), args[2])
 	}
-	fmt.Fprintf(out, "platform %s\nhost %s\nhomedir %s\nfrom %s\n", platform, m.Name, m.dir, m.w.Laptop.host.Addr())
 	fmt.Fprintf(out, "cores 1\nfree 100000000\nfs ext4\nbase %s\n", base)
 }
 

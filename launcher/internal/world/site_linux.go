@@ -25,6 +25,7 @@ type Site struct {
 
 	machines []*Machine
 	slowness Slowness
+	home     Home
 
 	unreached  periods // when the site was silent although a launcher was online
 	noLauncher periods // when the site had no contact with a launcher, for any reason

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -74,9 +75,14 @@ type Host struct {
 
 	Facts
 
-	// Beside, if not empty, is another scratch directory of the host. This host's session directory is retained while the
-	// session has a directory there.
+	// SeeksShared makes the probe look at $SCRATCH; see [Facts.SharedPlaces].
+	SeeksShared bool
+
+	// Beside is set if this Host stands for a cluster's shared directory. It is the head node's scratch directory. The
+	// shared directory is retained while the session has a directory there.
 	Beside string
+	// OnlyData is set if no program has to run in the session's directory.
+	OnlyData bool
 
 	// Hub, if it has an address, is where the host tries to download the pilot binary before it is uploaded.
 	// Only its fields Hubs and Name are used.
@@ -192,6 +198,12 @@ func firstLine(b []byte) string {
 type scriptError struct {
 	status int
 	stderr string
+}
+
+// HasScriptFailed reports whether err says that a script has run, and has exited with an error.
+func HasScriptFailed(err error) bool {
+	_, ok := errors.AsType[*scriptError](err)
+	return ok
 }
 
 func (e *scriptError) Error() string {

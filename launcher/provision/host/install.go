@@ -90,7 +90,7 @@ func NewInstaller(cfg InstallConfig) *Installer {
 // Probe inspects a host and creates the session's directory there, below scratch if that is set.
 func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 	h.Scratch = scratch
-	seq, err := in.cfg.Ledger.Add(record.KindDir, h.Behind, record.Details{Path: h.Scratch})
+	seq, err := in.cfg.Ledger.Add(record.KindDir, h.Behind, record.Details{Path: h.Scratch, Shared: h.Beside != ""})
 	if err != nil {
 		return err
 	}

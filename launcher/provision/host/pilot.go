@@ -62,13 +62,16 @@ echo end
 
 // Equipped reports whether the session's directory and the pilot binary still exist.
 func (h *Host) Equipped(ctx context.Context) (bool, error) {
-	if dir := h.Dir(); dir != h.Pilot().Dir {
-		if ok, err := h.has(ctx, dir, ""); !ok {
+	if h.Dir() != h.Pilot().Dir {
+		if ok, err := h.HasDir(ctx); !ok {
 			return false, err
 		}
 	}
 	return h.HasPilot(ctx)
 }
+
+// HasDir reports whether the session's directory still exists.
+func (h *Host) HasDir(ctx context.Context) (bool, error) { return h.has(ctx, h.Dir(), "") }
 
 // HasPilot reports whether the pilot binary and its directory still exist.
 func (h *Host) HasPilot(ctx context.Context) (bool, error) {

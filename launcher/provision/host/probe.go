@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -29,6 +30,9 @@ type Facts struct {
 	FS          string   // file system type of the scratch space, such as "ext4" or "nfs4"; empty if unknown
 	InHomeDir   bool     // scratch is in the home directory
 	Refused     []string // scratch directories that were not usable, with reasons
+
+	// SiteScratch is the value of $SCRATCH, if that is on a network file system. It needs Host.SeeksShared.
+	SiteScratch string
 
 	CacheBase    string // the user's own directory below Host.Cache, which need not exist yet
 	CacheRefused string // why Host.Cache is not usable
@@ -60,10 +64,13 @@ func (h *Host) Probe(ctx context.Context, session wire.SessionID, lease time.Dur
 // InspectOnly is the session name that makes a probe create nothing.
 const InspectOnly = "-"
 
-// Inspect returns the facts about a host that needs no scratch directory. It creates nothing there.
+// Inspect returns the facts about a host. It creates nothing there, and does not fail for lack of a scratch directory.
 func (h *Host) Inspect(ctx context.Context) (Facts, error) {
-	return h.runProbe(ctx, InspectOnly, "", "0", "")
+	return h.runProbe(ctx, InspectOnly, h.Scratch, "0", "")
 }
+
+// SeekShared is the argument of [ProbeScript] for Host.SeeksShared.
+const SeekShared = "shared=seek"
 
 // runProbe runs [ProbeScript] with the given arguments.
 func (h *Host) runProbe(ctx context.Context, args ...string) (Facts, error) {
@@ -71,6 +78,12 @@ func (h *Host) runProbe(ctx context.Context, args ...string) (Facts, error) {
 	defer cancel()
 	if h.Cache != "" {
 		args = append(args, "cache="+h.Cache)
+	}
+	if h.SeeksShared {
+		args = append(args, SeekShared)
+	}
+	if h.OnlyData {
+		args = append(args, "programs=no")
 	}
 	out, err := h.Script(ctx, ProbeScript, nil, args...)
 	if err != nil {
@@ -89,9 +102,14 @@ func (f *Facts) ScratchError(name string) error {
 		return nil
 	}
 	return &gat.Error{Class: gat.Permanent, Op: "find a scratch directory", Site: name,
-		Err:  errors.New("no usable directory: " + strings.Join(f.Refused, "; ")),
+		Err:  fmt.Errorf("no usable directory: %w", &UnusableError{f.Refused}),
 		Hint: ScratchHint}
 }
+
+// An UnusableError has the reasons why a probe has refused each directory.
+type UnusableError struct{ Reasons []string }
+
+func (e *UnusableError) Error() string { return strings.Join(e.Reasons, "; ") }
 
 // ParseFacts parses the output of [ProbeScript].
 func ParseFacts(out []byte) (Facts, error) {
@@ -108,6 +126,10 @@ func ParseFacts(out []byte) (Facts, error) {
 			f.From = value
 		case "homedir":
 			f.Home = value
+		case "sitescratch":
+			if fs, dir, _ := strings.Cut(value, " "); isNetworkFS(fs) {
+				f.SiteScratch = dir
+			}
 		case "base":
 			f.Base = value
 		case "cache":
@@ -157,15 +179,20 @@ func ParseFacts(out []byte) (Facts, error) {
 
 // Networked reports whether the host's scratch space is on a file system that other hosts probably share.
 // The home directory does not count, because it has a quota and may not be shared.
-func (f *Facts) Networked() bool {
-	if f.InHomeDir {
-		return false
-	}
-	switch f.FS {
-	case "nfs", "nfs4", "lustre", "gpfs", "beegfs", "ceph", "panfs", "smb", "smb2", "smb3", "cifs", "afs", "pvfs2", "orangefs", "glusterfs":
+func (f *Facts) Networked() bool { return !f.InHomeDir && isNetworkFS(f.FS) }
+
+func isNetworkFS(fs string) bool {
+	switch fs {
+	case "nfs", "nfs4", "lustre", "gpfs", "beegfs", "ceph", "panfs", "smb", "smb2", "smb3", "cifs", "afs", "pvfs2", "orangefs", "glusterfs", "wekafs":
 		return true
 	}
-	return strings.HasPrefix(f.FS, "fuse.")
+	return strings.HasPrefix(fs, "fuse.")
+}
+
+// SharedPlaces returns the directories that a cluster's compute nodes probably share with this host, the best first. The
+// home directory is included whatever its file system, because the head node may be its server.
+func (f *Facts) SharedPlaces() []string {
+	return slices.DeleteFunc([]string{f.SiteScratch, f.Home}, func(dir string) bool { return !path.IsAbs(dir) })
 }
 
 // Denial returns the reason why the host's policy forbids running a hub (if hub is set) or pilots (if

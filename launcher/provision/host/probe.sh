@@ -4,6 +4,7 @@
 # Arguments: session, the site's scratch directory (may be empty), the lease in seconds,
 # the BESIDE argument of guard (may be empty), then PLATFORM=DIGEST (SHA-256) for each
 # available pilot binary, and cache=DIR if the site has a directory for its cache.
+# With shared=seek it describes $SCRATCH. With programs=no the directory is only for data.
 # The functions gat_enter, gat_open and guard are defined above.
 umask 077
 session=$1 wanted=$2 lease=$3 beside=$4
@@ -31,10 +32,15 @@ if [ -f $policy ] && [ -r $policy ]; then
 elif [ -e $policy ]; then
 	echo nopolicy
 fi
-digest= cache= finding=
+digest= cache= finding= programs=yes
 for pair in "$@"; do
 	[ "${pair%%=*}" = "$os/$arch" ] && digest=${pair#*=}
 	[ "${pair%%=*}" = cache ] && cache=${pair#*=}
+	[ "$pair" = programs=no ] && programs=
+	if [ "$pair" = shared=seek ] && [ -n "$SCRATCH" ]; then
+		# A parallel file system may hang.
+		echo "sitescratch $(timeout -s KILL 3 df -PT "$SCRATCH/." 2>/dev/null | awk 'NR==2 {print $2}') $SCRATCH"
+	fi
 done
 
 # intact FILE succeeds if FILE has the pilot's digest.
@@ -77,7 +83,7 @@ enter_base() {
 	return 1
 }
 
-# own PARENT prints "base DIR" if programs can run in the user's directory below PARENT.
+# own PARENT prints "base DIR" if the user's directory below PARENT is usable.
 # Otherwise it prints the reason. Call it in a subshell.
 own() {
 	[ -d "$1" ] || { echo "$1: no such directory"; return; }
@@ -95,12 +101,16 @@ own() {
 	enter_base "$1" || return
 
 	probe=./.probe.$session.$$ # find.sh removes it after a SIGKILL
-	if ! printf '#!/bin/sh\nexit 7\n' >"$probe" 2>/dev/null; then
+	if [ -z "$programs" ] && [ -d "./s-$session" ]; then
+		: # results may wait there, even if they have filled the disk
+	elif ! { printf '#!/bin/sh\nexit 7\n' | cat >"$probe"; } 2>/dev/null; then # NFS reports an exceeded quota at close, which cat checks
 		why="cannot write (disk full?)"
 	else
-		chmod 700 "$probe"
-		"$probe" 2>/dev/null
-		[ $? -eq 7 ] || why="programs cannot run there (noexec)"
+		if [ -n "$programs" ]; then
+			chmod 700 "$probe"
+			"$probe" 2>/dev/null
+			[ $? -eq 7 ] || why="programs cannot run there (noexec)"
+		fi
 		free=$(df -Pk . 2>/dev/null | awk 'NR==2 {print $4}')
 		[ -n "$why" ] || [ "${free:-999999}" -ge 32768 ] || why="only $free KiB free"
 	fi
@@ -147,7 +157,7 @@ else
 	set -- ${TMPDIR:+"$TMPDIR"} /tmp /var/tmp /dev/shm ${XDG_RUNTIME_DIR:+"$XDG_RUNTIME_DIR"}
 fi
 for parent in "$@"; do
-	# The home directory may be small and shared by many hosts, so it is used only on request.
+	# The home directory may be small and shared by many hosts, so it is not scratch space by default.
 	case $parent/ in "${HOME:-/nowhere}"/*) [ -n "$wanted" ] || continue ;; esac
 	base=$(own "$parent")
 	case $base in
@@ -161,12 +171,15 @@ for parent in "$@"; do
 		break
 	fi
 	if ! { gat_enter "$base" && (mkdir -m 700 "./s-$session"; gat_enter "./s-$session"); } 2>/dev/null; then
+		rmdir "$base" 2>/dev/null
 		echo "refused $base/s-$session: cannot create a private directory"
 		continue
 	fi
 	guard "$base/s-$session" "$lease" "$beside"
-	find_pilot &
-	finding=$!
+	if [ -n "$programs" ]; then
+		find_pilot &
+		finding=$!
+	fi
 	disk_info . "$base"
 	echo "base $base"
 	break

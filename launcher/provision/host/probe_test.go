@@ -189,3 +189,55 @@ func TestProbeRunsNothingInScratch(t *testing.T) {
 		}
 	}
 }
+
+// probeWithDf runs the probe with a df that reports the given file system type and free KiB, and with env.
+func probeWithDf(t *testing.T, fs string, free int, env []string, args ...string) Facts {
+	t.Helper()
+	tools := t.TempDir()
+	df := fmt.Sprintf("#!/bin/sh\necho header\necho device %s 0 %d\n", fs, free)
+	if err := gattest.WriteProgram(filepath.Join(tools, "df"), []byte(df), 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	probe := exec.Command("/bin/sh", append([]string{"-c", ProbeScript, "sh"}, args...)...)
+	probe.Env = append(env, "PATH="+tools+":"+os.Getenv("PATH"))
+	out, err := probe.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	facts, err := ParseFacts(out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return facts
+}
+
+// $SCRATCH comes before the home directory, if it is on a network file system.
+func TestProbeFindsSharedPlaces(t *testing.T) {
+	t.Parallel()
+	for fs, want := range map[string]string{"lustre": "/work /home/me", "xfs": "/home/me"} {
+		facts := probeWithDf(t, fs, 1<<20, []string{"HOME=/home/me", "SCRATCH=/work"}, InspectOnly, t.TempDir(), "0", "", SeekShared)
+		if got := strings.Join(facts.SharedPlaces(), " "); got != want {
+			t.Errorf("with $SCRATCH on %s the places are %q, want %q", fs, got, want)
+		}
+	}
+}
+
+// A full disk gets no shared directory. One that exists is found even so, because it may have results.
+func TestProbeFindsSharedDirectoryOnFullDisk(t *testing.T) {
+	t.Parallel()
+	home := t.TempDir()
+	probe := func(free int) Facts {
+		return probeWithDf(t, "nfs", free, []string{"HOME=" + home}, "abcdefgh", home, "0", "/tmp", "programs=no")
+	}
+
+	if facts := probe(0); facts.Base != "" {
+		t.Errorf("the probe has created %s on a full disk", facts.Base)
+	}
+	if left, _ := os.ReadDir(home); len(left) > 0 {
+		t.Errorf("the probe has left %v", left)
+	}
+	if created, found := probe(1<<20), probe(0); !created.InHomeDir || found.Base != created.Base {
+		t.Errorf("the probe has created %+v, and then found %+v", created, found)
+	}
+}

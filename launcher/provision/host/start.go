@@ -3,10 +3,13 @@ package host
 import (
 	_ "embed"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
 var (
@@ -27,6 +30,7 @@ func StartScript() string { return downloadText + "\n" + startText }
 // Names of files in the start script's directory.
 const (
 	StartName   = "start" // the start script, which the batch job runs as "./start"; removed before the pilot runs
+	BootName    = "boot"  // the pilot's startup settings
 	ProgramName = "pilot" // the pilot binary; the file appears atomically
 )
 
@@ -44,6 +48,10 @@ type Program struct {
 	Name   string        // URL path under which a hub serves the binary; letters, digits and slashes
 	Digest string        // SHA-256 of the program, hexadecimal
 	Wait   time.Duration // how long the script tries to reach a hub; a pilot waits equally long
+
+	// If BootFile is set, the script first copies that file of BootDir to [BootName]. It exits with [ExitGone] if it cannot.
+	BootDir  Dir
+	BootFile string
 }
 
 // File returns the start script as a file of a job. The script passes its arguments to the program.
@@ -53,5 +61,9 @@ func (p Program) File() gat.JobFile {
 	}
 	head := fmt.Sprintf("#!/bin/sh\nzorilla_hubs='%s' zorilla_name='%s' zorilla_lease=%d\nzorilla_digest=%s\n",
 		strings.Join(p.Hubs, " "), p.Name, int(p.Wait.Seconds()), p.Digest)
+	if p.BootFile != "" {
+		read := shellquote.Join(ReadScript.argv(p.BootDir, p.BootFile, strconv.Itoa(boot.MaxSize)))
+		head += fmt.Sprintf("(umask 077; %s >%s) || exit %d\n", read, BootName, ExitGone)
+	}
 	return gat.JobFile{Name: StartName, Mode: 0o700, Data: []byte(head + "\n" + StartScript())}
 }

@@ -162,3 +162,31 @@ func TestUploadScriptDownloads(t *testing.T) {
 		}
 	}
 }
+
+// A start script takes the pilot's settings from a private directory, and from no other.
+func TestStartReadsBootFile(t *testing.T) {
+	t.Parallel()
+	const printsBoot = "#!/bin/sh\ncat " + host.BootName + "\n"
+	p := host.Program{
+		Hubs:     []string{hub(t, printsBoot)},
+		Name:     name,
+		Digest:   digest(printsBoot),
+		Wait:     5 * time.Second,
+		BootDir:  host.Dir{Base: filepath.Join(t.TempDir(), "base"), Name: "s-abcdefgh"},
+		BootFile: "boot-1",
+	}
+	if err := errors.Join(os.MkdirAll(p.BootDir.Path(), 0o700), os.WriteFile(filepath.Join(p.BootDir.Path(), p.BootFile), []byte("settings"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if out, errOut, err := run(t, p, "head", "bash", "sha256sum"); err != nil || out != "settings" {
+		t.Errorf("the program printed %q; error %v, stderr %q", out, err, errOut)
+	}
+
+	if err := os.Chmod(p.BootDir.Path(), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	_, _, err := run(t, p, "head", "bash", "sha256sum")
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != host.ExitGone {
+		t.Errorf("got %v for a directory that is not private, want the status %d", err, host.ExitGone)
+	}
+}

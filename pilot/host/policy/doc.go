@@ -4,6 +4,7 @@
 //	deny = true                                  # no part of Zorilla may run here
 //	message = "use the nodes of cluster2"        # shown to a user who is denied
 //	sandbox = true                               # every worker runs in a sandbox
+//	shared = false                               # on a login node: no files in $HOME or $SCRATCH unless the user names them
 //
 //	max_cpu = "200%"                             # of one core: 2 cores
 //	max_bandwidth = "20MB/s"

@@ -13,7 +13,7 @@ import (
 )
 
 // keys lists the valid keys, for error messages.
-const keys = "deny, message, sandbox, max_cpu, max_bandwidth, max_pilots, max_lifetime"
+const keys = "deny, message, sandbox, shared, max_cpu, max_bandwidth, max_pilots, max_lifetime"
 
 // Parse parses a policy in TOML. An error is a single line with the line number and the problem.
 func Parse(data []byte) (Policy, error) {
@@ -60,6 +60,10 @@ func (p *Policy) set(key string, value any) (err error) {
 		p.Deny, err = asBool(value)
 	case "sandbox":
 		p.Sandbox, err = asBool(value)
+	case "shared":
+		var allowed bool
+		allowed, err = asBool(value)
+		p.NoShared = !allowed
 	case "max_pilots":
 		n, ok := value.(int64)
 		if !ok || n < 0 || n > maxPilots {

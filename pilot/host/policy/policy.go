@@ -22,9 +22,10 @@ const (
 
 // Policy holds the limits of a host. The zero value allows everything.
 type Policy struct {
-	Deny    bool   // no hub or pilot may run
-	Message string // optional one-line message for users who are denied
-	Sandbox bool   // the workers of all jobs run in a sandbox
+	Deny     bool   // no hub or pilot may run
+	Message  string // optional one-line message for users who are denied
+	Sandbox  bool   // the workers of all jobs run in a sandbox
+	NoShared bool   // a cluster gets no shared directory unless the user names one
 
 	CPU       int           // thousandths of a core, for a hub and for all of a user's pilots together; 0 means no limit
 	Bandwidth int64         // bytes per second for each hub and pilot; 0 means no limit
@@ -94,6 +95,9 @@ func (p Policy) Bounds() string {
 	}
 	if p.Sandbox {
 		add("sandboxed workers")
+	}
+	if p.NoShared {
+		add("a shared directory only if you name one")
 	}
 	return strings.Join(parts, ", ")
 }

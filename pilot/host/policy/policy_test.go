@@ -21,6 +21,8 @@ func TestParse(t *testing.T) {
 		"# nothing\n\n  \t\r\n":    {},
 		"deny = true":              {Deny: true},
 		"\ufeffdeny = true":        {Deny: true},
+		"shared = false":           {NoShared: true},
+		"shared = true":            {},
 		"sandbox = true":           {Sandbox: true},
 		"deny=false# open":         {},
 		"\tdeny = true \t # shut ": {Deny: true},

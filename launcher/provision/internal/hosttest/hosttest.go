@@ -31,6 +31,7 @@ type Host struct {
 
 	Name  string
 	Cores int
+	Home  string   // the user's home directory, which also serves as the base directory there; may be empty
 	Paths []string // the paths that exist on the host, as [host.SurveyScript] reports them
 
 	// Pilot is the program that an uploaded pilot binary runs. Its context ends when the session's
@@ -67,15 +68,17 @@ func (h *Host) Sessions() []string {
 }
 
 // MakeSession creates the directory of a session, as a probe does, and returns its path.
-func (h *Host) MakeSession(id wire.SessionID) string {
+func (h *Host) MakeSession(id wire.SessionID) string { return h.makeSessionIn(h.currentBase(), id) }
+
+func (h *Host) makeSessionIn(base string, id wire.SessionID) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	dir := path.Join(h.base, sessiondir.Name(id))
+	dir := path.Join(base, sessiondir.Name(id))
 	if h.sessions[dir] == nil {
 		ctx, kill := context.WithCancel(context.Background())
 		h.sessions[dir] = &session{ctx: ctx, kill: kill}
-		h.Mkdir(h.base) //nolint:errcheck // it may exist
-		h.Mkdir(dir)    //nolint:errcheck // it may exist
+		h.Mkdir(base) //nolint:errcheck // it may exist
+		h.Mkdir(dir)  //nolint:errcheck // it may exist
 	}
 	return dir
 }
@@ -112,10 +115,7 @@ func (h *Host) shell(ctx context.Context, p *gatmem.Proc) int {
 	}
 	switch text {
 	case host.ProbeScript:
-		if args[0] != host.InspectOnly {
-			h.MakeSession(wire.SessionID(args[0]))
-		}
-		fmt.Fprintf(p.Stdout, "platform %s\nhost %s\nfrom 10.0.0.1\ncores %d\nbase %s\n", host.UsualPlatform, h.Name, h.Cores, h.currentBase())
+		h.probe(args[0], args[1], p.Stdout)
 	case host.UploadScript.Text(), host.EquippedScript.Text(), host.PilotScript.Text(), host.WriteScript.Text(), host.ReadScript.Text():
 		return h.shellInDir(ctx, p, text, path.Join(args[0], args[1]), args[2:])
 	case host.SurveyScript:
@@ -136,6 +136,19 @@ func (h *Host) shell(ctx context.Context, p *gatmem.Proc) int {
 		fmt.Fprintln(p.Stdout, "end")
 	}
 	return 0
+}
+
+// probe simulates [host.ProbeScript]. Every place but the home directory stands for the scratch space.
+func (h *Host) probe(session, place string, out io.Writer) {
+	base := h.currentBase()
+	if h.Home != "" && place == h.Home {
+		base = h.Home
+		fmt.Fprintln(out, "home")
+	}
+	if session != host.InspectOnly {
+		h.makeSessionIn(base, wire.SessionID(session))
+	}
+	fmt.Fprintf(out, "platform %s\nhost %s\nhomedir %s\nfrom 10.0.0.1\ncores %d\nbase %s\n", host.UsualPlatform, h.Name, h.Home, h.Cores, base)
 }
 
 // shellInDir simulates a [host.DirScript].

@@ -448,6 +448,9 @@ func (q *Queue) Excuse() {
 	}
 }
 
+// IsExcused reports whether [Queue.Excuse] has applied to a job.
+func (q *Queue) IsExcused(id gat.JobID) bool { return q.jobs[id] != nil && q.jobs[id].excused }
+
 // OutdateJobOf is like [Queue.Outdate] for the job of one connected pilot.
 func (q *Queue) OutdateJobOf(node wire.NodeID) {
 	for _, j := range q.order {
