@@ -70,7 +70,7 @@ func TestResultsOverflowAfterQuotaError(t *testing.T) {
 			}
 
 			reserveAt(t, ho, ho.storage, 100)
-			time.Sleep(sharedPause)
+			time.Sleep(sharedPause) //nolint:forbidigo // the time is virtual
 			reserveAt(t, ho, ho.shared, 100)
 		})
 	}
