@@ -45,8 +45,11 @@ type TasksListed struct {
 	*wire.RunningTasks
 }
 
-// A NotStoredError reports why the launcher lacks some of a worker's results, which stay at their site.
-type NotStoredError struct{ Reason string }
+// A NotStoredError reports why the launcher lacks some of a worker's results.
+type NotStoredError struct {
+	Reason string
+	IsGone bool // the site lacks the missing part too, so it may delete the rest
+}
 
 func (e *NotStoredError) Error() string { return e.Reason }
 
@@ -388,7 +391,9 @@ func (a *Agent) collect(ctx context.Context, c core.Collect) {
 	} else if err := a.receiver.Collect(ctx, c); err != nil {
 		text = err.Error()
 		if notStored, ok := errors.AsType[*NotStoredError](err); ok {
-			a.Do(func(now mono.Instant, n *core.Node) { n.NotStored(now, c.ID().Key(), wire.Text(notStored.Reason)) })
+			a.Do(func(now mono.Instant, n *core.Node) {
+				n.NotStored(now, c.ID().Key(), wire.Text(notStored.Reason), notStored.IsGone)
+			})
 			return
 		}
 	}

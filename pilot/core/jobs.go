@@ -476,11 +476,11 @@ func (n *Node) Collected(now mono.Instant, node wire.NodeID, id wire.BundleID, e
 	n.settle(now)
 }
 
-// NotStored answers a [Collect] after the launcher failed to store all results of a worker. They stay at the site, and
-// the worker does not run again.
-func (n *Node) NotStored(now mono.Instant, key wire.Key, why string) {
+// NotStored answers a [Collect] after the launcher failed to store all results of a worker. The worker does not run
+// again. The results stay at the site, unless isGone says that the missing part is not there either.
+func (n *Node) NotStored(now mono.Instant, key wire.Key, why string, isGone bool) {
 	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
-		p.Gang().NotStored(now, key, wire.ErrorReason(why), n.jobs.out.jobEffects())
+		p.Gang().NotStored(now, key, wire.ErrorReason(why), isGone, n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)

@@ -200,7 +200,7 @@ func (s *stage) command(line string) {
 			n.Collected(s.now, wire.NodeID{}, key(arg(1), a).Bundle(), opt["error"])
 		}
 	case "stay": // NAME JOB RANK.ATTEMPT REASON
-		n.NotStored(s.now, key(arg(1), arg(2)), arg(3))
+		n.NotStored(s.now, key(arg(1), arg(2)), arg(3), opt["gone"] != "")
 	case "keep": // HUB PILOT JOB RANK.ATTEMPT [root=NUMBER] [saved=yes]: the hub has stored the results that the pilot handed over
 		k := key(arg(2), arg(3))
 		result := wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}, Root: wire.Digest{byte(number(opt["root"]))}}

@@ -242,7 +242,7 @@ func (w *world) collect(n *node, c core.Collect) {
 		}
 		w.input(n, func(n *node) {
 			if err == "" && w.transferFails(0.002) {
-				n.core.NotStored(w.local(n), key, "simulated full disk")
+				n.core.NotStored(w.local(n), key, "simulated full disk", false)
 				return
 			}
 			j := w.jobOf[key.Job]

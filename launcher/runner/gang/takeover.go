@@ -211,7 +211,7 @@ func (c *collections) collected(download core.Collect, undelivered *record.Undel
 	c.put(entry)
 
 	if entry.Missing != "" {
-		return &agent.NotStoredError{Reason: entry.Missing}
+		return &agent.NotStoredError{Reason: entry.Missing, IsGone: notStored == nil}
 	}
 	return nil
 }

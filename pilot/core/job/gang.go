@@ -193,14 +193,16 @@ func (g *Gang) collected(now mono.Instant, _ wire.NodeID, id wire.BundleID, err 
 	p.advance(now, fx)
 }
 
-// NotStored answers a [Collect] whose results the launcher could not store completely. All their copies stay at the
-// site, and the program does not run again.
-func (g *Gang) NotStored(now mono.Instant, key wire.Key, why wire.Reason, fx *Effects) {
+// NotStored answers a [Collect] whose results the launcher could not store completely. The program does not run
+// again. All copies stay at the site, unless isGone is set.
+func (g *Gang) NotStored(now mono.Instant, key wire.Key, why wire.Reason, isGone bool, fx *Effects) {
 	if g.collecting(key) == nil {
 		return
 	}
 	g.history[key.Rank].missing = why
-	g.p.ranks.all[key.Rank].unstored = key.Attempt
+	if !isGone {
+		g.p.ranks.all[key.Rank].unstored = key.Attempt
+	}
 	g.settle(now, key.Rank, true, why, fx)
 	g.p.advance(now, fx)
 }
