@@ -28,11 +28,12 @@ type HeldBundle struct {
 	Job        JobID         `cbor:"2,keyasint"`
 	Worker     *StoredWorker `cbor:"3,keyasint,omitempty"`
 	Tasks      []uint32      `cbor:"4,keyasint,omitempty"` // the indices of the tasks that have finished
+	Stopped    []uint32      `cbor:"6,keyasint,omitempty"` // and of those that were stopped with their job
 	Incomplete bool          `cbor:"5,keyasint,omitempty"` // see [Bundle.IsIncomplete]
 }
 
 // Size returns an upper limit of the encoded size of h.
-func (h *HeldBundle) Size() int { return 128 + len(h.Name) + 5*len(h.Tasks) }
+func (h *HeldBundle) Size() int { return 128 + len(h.Name) + 5*(len(h.Tasks)+len(h.Stopped)) }
 
 // HeldOf describes the bundle of h.
 func HeldOf(name string, h *Handover) HeldBundle {
@@ -44,6 +45,8 @@ func HeldOf(name string, h *Handover) HeldBundle {
 	for _, e := range b.Ended {
 		if e.Exit.HasFinished() {
 			held.Tasks = append(held.Tasks, e.Index)
+		} else if e.Exit.Stopped() {
+			held.Stopped = append(held.Stopped, e.Index)
 		}
 	}
 	return held
@@ -58,14 +61,15 @@ type DeleteHeld struct {
 // HasFinished reports whether a program has ended by itself or at its time limit, so that it would not run again.
 func (e Exit) HasFinished() bool { return e.Reason == ExitProgram || e.Reason == ExitLimit }
 
-// HasWork reports whether the loss of b would waste work: it has a finished task or worker, or the files from which a
-// stopped worker continues.
+// HasWork reports whether the loss of b would waste work. It has the results of a program that has finished or was
+// stopped with its job, or the files from which a worker continues.
 func (b *Bundle) HasWork() bool {
+	isResult := func(e Exit) bool { return e.HasFinished() || e.Stopped() }
 	if b.Worker == nil {
-		return slices.ContainsFunc(b.Ended, func(e TaskEnd) bool { return e.Exit.HasFinished() })
+		return slices.ContainsFunc(b.Ended, func(e TaskEnd) bool { return isResult(e.Exit) })
 	}
 	exit := b.Worker.Result.Exit
-	return exit.HasFinished() || (exit.Reason == ExitDrained && !b.Root.IsZero())
+	return isResult(exit) || (exit.Reason == ExitDrained && !b.Root.IsZero())
 }
 
 // IsIncomplete reports whether the pilot that has made b has files of it that cannot be sent.

@@ -427,15 +427,21 @@ func (r *Run) HasUnstarted() bool { return r.table.dir.Count(tasks.Waiting) > 0 
 
 // HasStored implements [kind.Run]. The rows of an earlier run do not count, since a rerun may repeat their tasks.
 func (r *Run) HasStored(b *wire.HeldBundle) bool {
-	isMissing := func(index uint32) bool {
+	return r.haveRows(b.Tasks, tasks.Done, tasks.Failed) && r.haveRows(b.Stopped, tasks.Done, tasks.Failed, tasks.Stopped)
+}
+
+// haveRows reports whether this run has given each of the tasks one of the states.
+func (r *Run) haveRows(indices []uint32, states ...tasks.State) bool {
+	for _, index := range indices {
 		if int(index) >= r.table.tasks.Count() {
-			return true
+			return false
 		}
 		row := r.table.dir.Row(int(index))
-		hasEnded := row.State == tasks.Done || row.State == tasks.Failed
-		return !hasEnded || row.Run != r.recorder.run
+		if row.Run != r.recorder.run || !slices.Contains(states, row.State) {
+			return false
+		}
 	}
-	return !slices.ContainsFunc(b.Tasks, isMissing)
+	return true
 }
 
 // Placement implements [kind.Run]. The results are moved only after all tasks have ended.
