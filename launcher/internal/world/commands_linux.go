@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
@@ -358,7 +359,7 @@ func (l *Launch) Wait() frontend.Result {
 }
 
 // Succeeds waits for the job's command to end, and requires status 0. After an administrator has cancelled a batch job, the
-// command may also fail for lack of pilots.
+// command may also fail for lack of pilots. A task may fail if it cannot be told from one that kills its pilots.
 func (l *Launch) Succeeds() {
 	l.w.noteProtected(Completes)
 	r := l.Wait()
@@ -367,12 +368,44 @@ func (l *Launch) Succeeds() {
 	}
 
 	wasCancelled := false
+	seemsDeadly := false
 	l.w.locked(func() {
+		seemsDeadly = l.lacksOnlyDeadlyTasks()
 		wasCancelled = slices.ContainsFunc(l.w.sites, func(s *Site) bool { return s.queue != nil && s.queue.revoked > 0 })
 	})
-	if !wasCancelled || r.Exit != record.ExitSites {
+	lacksPilots := wasCancelled && r.Exit == record.ExitSites
+	blamesTask := seemsDeadly && r.Exit == 128+int(syscall.SIGKILL)
+	if !lacksPilots && !blamesTask {
 		l.w.breach(Completes, "the run has ended with status %d: %v", r.Exit, r.Err)
 	}
+}
+
+// deadlyDeaths is the documented number of pilots that may die with a task before it fails.
+const deadlyDeaths = 3
+
+// lacksOnlyDeadlyTasks reports whether each unfinished task of a sweep was running in deadlyDeaths pilots that the world has
+// killed, all on one machine or also on one where other programs have finished. The caller holds w.mu.
+func (l *Launch) lacksOnlyDeadlyTasks() bool {
+	finished := make(map[unit]bool)
+	working := make(map[*Machine]bool)
+	deaths := make(map[unit][]*Machine)
+	for _, a := range l.attempts() {
+		if a.finished {
+			finished[a.unit] = true
+			working[a.pilot.machine] = true
+		} else if a.pilot.killed && !a.pilot.doomed.IsZero() {
+			deaths[a.unit] = append(deaths[a.unit], a.pilot.machine)
+		}
+	}
+
+	isHarmless := func(u unit) bool {
+		machines := deaths[u]
+		onOneMachine := len(slices.Compact(slices.Clone(machines))) == 1
+		onWorkingMachine := slices.ContainsFunc(machines, func(m *Machine) bool { return working[m] })
+		isDeadly := len(machines) >= deadlyDeaths && (onOneMachine || onWorkingMachine)
+		return !finished[u] && !isDeadly
+	}
+	return l.job.Tasks > 0 && !slices.ContainsFunc(l.units(), isHarmless)
 }
 
 // Require records a broken [Expectation] unless a condition holds.

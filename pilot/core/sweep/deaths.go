@@ -141,7 +141,7 @@ func (ds *Deaths) count(now mono.Instant, p *pilot, fx *Effects) {
 			ds.markAgain(i)
 			isolated++
 		}
-		if len(l.tasks) == 1 && len(s.losses) >= ds.deathsNeeded() && !s.isGuilty() {
+		if len(l.tasks) == 1 && len(s.losses) >= ds.deathsNeeded(s) && !s.isGuilty() {
 			s.since = max(now, 1)
 			ds.guilty = append(ds.guilty, i)
 		}
@@ -195,15 +195,30 @@ func (ds *Deaths) cleared(i uint32) {
 	}
 }
 
-// deathsNeeded returns after how many deaths a task is guilty. By chance, that must happen to fewer than one task
+// deathsNeeded returns after how many deaths the task of s is guilty. By chance, that must happen to fewer than one task
 // in a hundred sweeps.
-func (ds *Deaths) deathsNeeded() int {
+func (ds *Deaths) deathsNeeded(s *suspect) int {
 	chance := float64(ds.bystander) / float64(ds.bystander+ds.ended+1)
 	n := deathsToConvict
+	if s.mayBeSitesFault() {
+		n++
+	}
 	for n < maxDeaths && float64(len(ds.tasks))*math.Pow(chance, float64(n)) > 0.01 {
 		n++
 	}
 	return n
+}
+
+// mayBeSitesFault reports whether the task has died on several hosts, on none of which any task has succeeded, and no
+// scheduler has named a limit. Each new instance of a broken site would otherwise count against the first task, which a
+// working site could run. See TestTaskOutlivesBrokenSite.
+func (s *suspect) mayBeSitesFault() bool {
+	isEvidence := func(l *loss) bool {
+		exceededLimit := l.cause.Code == wire.ReasonPilotMemory || l.cause.Code == wire.ReasonOutlastsPilots
+		return l.host.Proven() || exceededLimit
+	}
+	elsewhere := func(l *loss) bool { return l.host != s.losses[0].host }
+	return slices.ContainsFunc(s.losses, elsewhere) && !slices.ContainsFunc(s.losses, isEvidence)
 }
 
 func (s *suspect) isGuilty() bool { return s != nil && s.since != 0 }
@@ -279,7 +294,7 @@ func (ds *Deaths) convict(now mono.Instant, giveUp func(uint32, wire.Exit)) (nex
 
 		// The other suspects may have shown that many pilots die by chance. Without this, a series of accidents would fail
 		// a harmless task. See TestSweepUnderFaults.
-		if len(s.losses) < ds.deathsNeeded() {
+		if len(s.losses) < ds.deathsNeeded(s) {
 			s.since = 0
 			return true
 		}

@@ -107,6 +107,21 @@ func TestHostKillsPilots(t *testing.T) {
 	}
 }
 
+// The first three pilots die, each on a new host, before any task has ended.
+func TestTaskOutlivesBrokenSite(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 1})
+	w.took = func(*machine, uint32) time.Duration { return time.Hour }
+	for i := range time.Duration(3) {
+		w.after(i*2*time.Minute, func() {
+			m := w.add(fmt.Sprint(i), 1)
+			w.after(time.Minute, func() { w.end(m, 5*time.Second) })
+		})
+	}
+	w.after(10*time.Minute, func() { w.add("good", 1) })
+	w.run(2 * time.Hour)
+	w.want(0, 4)
+}
+
 // A task that continues from its checkpoints may meet any number of deaths.
 func TestCheckpointedTaskSurvivesDeaths(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 1, Checkpoints: true})
