@@ -197,6 +197,7 @@ const (
 	WarnCleanupUnconfirmed WarningCode = "cleanup-unconfirmed" // a pilot on a compute node did not confirm that it had removed its files
 	WarnPackagesDiffer     WarningCode = "packages-differ"     // workers have other packages than this machine, or than another site
 	WarnHubSubmitted       WarningCode = "hub-submitted"       // the hub submitted or cancelled pilots while the launcher was disconnected
+	WarnHubFull            WarningCode = "hub-full"            // the hub stopped submitting pilots, because it could not store their results
 	WarnJobCancelled       WarningCode = "job-cancelled"       // a person cancelled batch jobs, which are not replaced
 	WarnEmulated           WarningCode = "emulated"            // virtual machines run without KVM
 	WarnAwaitsGuests       WarningCode = "awaits-guests"       // a job has no room, and waits for guests

@@ -123,6 +123,9 @@ func (s *Session) limitReached(e agent.LimitReached) {
 	}
 
 	warning := record.Warned{Text: text}
+	if e.Limit == wire.LimitPilotsOfFullHub {
+		warning.Code = record.WarnHubFull
+	}
 	if e.Peer.Role != wire.RoleLauncher {
 		warning.Site = e.Peer.Site
 	}

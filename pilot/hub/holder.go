@@ -43,7 +43,8 @@ type holder struct {
 	place    held.Place
 	log      *slog.Logger
 	incoming chan struct{} // a semaphore for arriving result sets
-	offered  sync.Map      // the paths of the records that this hub offers, or is about to offer
+	fullness *fullness
+	offered  sync.Map // the paths of the records that this hub offers, or is about to offer
 
 	mu      sync.Mutex
 	jobs    map[wire.JobID][]*heldJob // oldest first
@@ -76,7 +77,7 @@ type heldBundle struct {
 var errReleased = errors.New("the results were released")
 
 func newHolder(ctx context.Context, cfg Config, st, shared *storage, outDirs *outDirs) *holder {
-	return &holder{
+	ho := &holder{
 		agent:    cfg.Agent,
 		ctx:      ctx,
 		maxHeld:  cfg.Boot.MaxHeld,
@@ -89,6 +90,8 @@ func newHolder(ctx context.Context, cfg Config, st, shared *storage, outDirs *ou
 		incoming: make(chan struct{}, maxIncoming),
 		jobs:     make(map[wire.JobID][]*heldJob),
 	}
+	ho.fullness = &fullness{probe: ho.probe}
+	return ho
 }
 
 // serveHandover stores a bundle that a pilot transfers to this hub.
@@ -101,6 +104,9 @@ func (ho *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wir
 		}
 		ho.log.Log(ctx, level, "cannot store a pilot's results", "job", h.Job.Short(), "pilot", s.Peer().ID.Short(), "error", err)
 		answer.Error = wire.Text(err.Error())
+		if s.Peer().Site == ho.place.Site {
+			ho.fullness.failed(h, err)
+		}
 	}
 	transport.Reply(s, answer)
 }

@@ -114,7 +114,7 @@ func New(ctx context.Context, cfg Config) *Hub {
 		listeners: listeners,
 		program:   NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
 		tokens:    &tokens{site: cfg.Boot.Site, log: cfg.Log},
-		grower:    newGrower(ctx, cfg, caches),
+		grower:    newGrower(ctx, cfg, caches, holder.fullness),
 		storage:   storage,
 		shared:    shared,
 		sharedDir: cfg.Boot.Shared,
