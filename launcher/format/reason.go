@@ -115,6 +115,8 @@ func Reason(r wire.Reason) string {
 		return "the worker saw events of the pool that were lost when another node took over the job"
 	case wire.ReasonJobEnded:
 		return r.Name
+	case wire.ReasonResultsPileUp:
+		return "the pilot has no place for further results"
 	case wire.ReasonEnoughWorkers:
 		return "the job has enough workers"
 	case wire.ReasonCommandEnded:
@@ -151,6 +153,14 @@ func Reason(r wire.Reason) string {
 		return "the task's results could not be stored: " + r.Detail
 	case wire.ReasonResultsUnreadable:
 		return "the task's results could not be read: " + r.Detail
+	case wire.ReasonHolderGone:
+		return "the node that had them has ended or does not answer"
+	case wire.ReasonDirectoryGone:
+		return "the run's files on " + r.Name + " have disappeared, possibly after a reboot"
+	case wire.ReasonHubDied:
+		return "the hub on " + r.Name + " has died, and the pilots had no shared directory for their results"
+	case wire.ReasonHubInstanceEnded:
+		return "instance " + r.Name + ", which held the results, has ended"
 	case wire.ReasonResultsLost:
 		return "the task's results could not be downloaded: " + r.Detail
 	case wire.ReasonRetry:

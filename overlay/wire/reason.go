@@ -196,6 +196,7 @@ const (
 	ReasonSuperseded        ReasonCode = "superseded"         // a newer attempt has replaced this one
 	ReasonHistoryDiverged   ReasonCode = "history-diverged"   // the pilot has membership events that were lost in a change of the primary
 	ReasonJobEnded          ReasonCode = "job-ended"          // the job is ending; Reason.Name holds its outcome
+	ReasonResultsPileUp     ReasonCode = "results-pile-up"    // the pilot has no place for further results
 	ReasonEnoughWorkers     ReasonCode = "enough-workers"     // the job does not need this worker
 	ReasonCommandEnded      ReasonCode = "command-ended"      // the command that runs in worker 0 has ended
 	ReasonMajoritySilent    ReasonCode = "majority-silent"    // most workers of a gang were at silent sites, so the others restart too
@@ -212,6 +213,10 @@ const (
 	ReasonSaveLost          ReasonCode = "save-lost"          // the saved files of a stopped attempt could not be fetched; Reason.Cause is why it was stopped, and Reason.Detail holds the error
 	ReasonResultsNotStored  ReasonCode = "results-not-stored" // a pilot or the launcher could not store results; Reason.Detail may hold the error
 	ReasonResultsUnreadable ReasonCode = "results-unreadable" // the pilot could not read the task's results; Reason.Detail holds the error
+	ReasonHolderGone        ReasonCode = "holder-gone"        // the node that had the results has not reported them
+	ReasonDirectoryGone     ReasonCode = "directory-gone"     // the session's directory on the host Reason.Name has disappeared, with any results in it
+	ReasonHubDied           ReasonCode = "hub-died"           // the hub on the host Reason.Name has died, and its pilots had no other place for results
+	ReasonHubInstanceEnded  ReasonCode = "hub-instance-ended" // the instance Reason.Name has ended, with any results that its hub held
 	ReasonResultsLost       ReasonCode = "results-lost"       // the task's results could not be fetched; Reason.Detail holds the error
 	ReasonRetry             ReasonCode = "retry"              // the task failed and has a retry left
 	ReasonCompared          ReasonCode = "compared"           // the task runs on another host, to find out whether its host is at fault

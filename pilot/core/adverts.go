@@ -205,7 +205,7 @@ func (ss *slots) claimAsked(now mono.Instant, ad *wire.Advert, workers int) {
 	}
 
 	s := ss.interest(ad.Job)
-	if s.claim != 0 || now < s.refusedUntil {
+	if !ss.mayClaim(now, s) {
 		return
 	}
 

@@ -149,7 +149,7 @@ func TestNewHubGetsResultsAgain(t *testing.T) {
 	}
 }
 
-// The copy at a hub that is gone does not release a pilot.
+// The copy at a hub that is gone does not release a pilot at once.
 func TestIdlePilotStaysWithoutHub(t *testing.T) {
 	a := pilotWithTaskResult(t, batchJob, 0)
 	a.followHub()

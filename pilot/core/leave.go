@@ -31,6 +31,8 @@ type leaving struct {
 	idle   time.Duration // see Config.Idle
 	idleAt mono.Instant  // when an idle pilot leaves; 0 while it has work
 
+	isolation isolation
+
 	neededUntil mono.Instant // see [Node.NeededUntil]
 
 	*departure // nil until the node starts to leave
@@ -199,6 +201,10 @@ func (lv *leaving) checkLease(now mono.Instant) {
 	}
 	idleTooLong := lv.idleAt != 0 && now >= lv.idleAt
 	if !lv.started() && idleTooLong {
+		lv.drain(now, wire.Reason{Code: wire.ReasonNoWork}, 0, 0)
+	}
+
+	if !lv.started() && lv.isForsaken(now) {
 		lv.drain(now, wire.Reason{Code: wire.ReasonNoWork}, 0, 0)
 	}
 

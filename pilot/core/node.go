@@ -251,6 +251,7 @@ func (n *Node) settle(now mono.Instant) {
 	}
 
 	n.jobs.absorbEvents(now)
+	stallAt := n.jobs.hosting.checkStalls(now)
 	n.slots.claimForJobs(now, n.jobs.hosting.claimants(now))
 	if n.slots.hasMoved(now) {
 		n.slots.checkSoon(now)
@@ -268,6 +269,7 @@ func (n *Node) settle(now mono.Instant) {
 	if n.jobs.hosting.turnAt > now {
 		next = min(next, n.jobs.hosting.turnAt)
 	}
+	next = min(next, stallAt, n.exit.isolation.next(now))
 	if handOverAt != 0 {
 		next = min(next, handOverAt)
 	}

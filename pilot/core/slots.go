@@ -55,6 +55,14 @@ func (ss *slots) interest(id wire.JobID) *interest {
 	return s
 }
 
+// mayClaim reports whether the pilot may offer slots to the job of s now.
+func (ss *slots) mayClaim(now mono.Instant, s *interest) bool {
+	if c := ss.jobs.hosting.job(s.job); c != nil && c.stall.active {
+		return false
+	}
+	return s.claim == 0 && now >= s.refusedUntil
+}
+
 // claimForJobs offers free slots to the jobs that need workers, in the given order.
 func (ss *slots) claimForJobs(now mono.Instant, ads []*wire.Advert) {
 	defer ss.noteFree(now)
@@ -66,7 +74,7 @@ func (ss *slots) claimForJobs(now mono.Instant, ads []*wire.Advert) {
 
 		s := ss.interest(ad.Job)
 		again := ad.Seq > s.tried || (s.retryAt != 0 && now >= s.retryAt)
-		if s.claim != 0 || now < s.refusedUntil || !again {
+		if !again || !ss.mayClaim(now, s) {
 			continue
 		}
 

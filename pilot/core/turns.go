@@ -81,8 +81,7 @@ func (h *hosting) takeTurns(now mono.Instant) []*wire.Advert {
 		s := turns[ad.Job]
 		per, fits := ss.fits(now, &ad.Needs)
 		wantsSlots := ad.Open > 0 && ad.Seq > s.settled
-		mayClaim := s.claim == 0 && now >= s.refusedUntil
-		if !fits || !wantsSlots || !mayClaim {
+		if !fits || !wantsSlots || !ss.mayClaim(now, s) {
 			continue
 		}
 

@@ -49,6 +49,7 @@ type hostedJob struct {
 
 	quota           int // 1 + the limit on a sweep's workers; 0 means no limit
 	reportedWorkers int // see [hosting.reportWorkers]
+	stall           stall
 
 	end *jobEnd // nil until the pilot must give up the job
 

@@ -18,6 +18,10 @@ import (
 
 var errLauncherExited = errors.New("the launcher has exited")
 
+// maxRefusedTime is how long a pilot in a batch job waits for a hub whose host refuses connections. That hub has died,
+// and only a launcher starts another. Each queued pilot would otherwise idle for its lease. See TestLatePilotLeavesWithoutHub.
+const maxRefusedTime = 2 * time.Minute
+
 // passive reports whether the node knows no hub, and so waits for a launcher to connect to its socket.
 func (d *daemon) passive() bool { return len(d.boot.Hubs) == 0 && d.boot.HubsFile == "" }
 
@@ -31,6 +35,7 @@ func (d *daemon) join(ctx context.Context, request ca.JoinRequest) (*ca.Identity
 	retry := backoff.Policy{First: 3 * time.Millisecond, Max: 5 * time.Second, Factor: 1.5}
 	wait := retry.First
 	var last error
+	refusedSince := time.Now()
 
 	for {
 		identity, err := d.joinAny(ctx, request)
@@ -43,6 +48,13 @@ func (d *daemon) join(ctx context.Context, request ca.JoinRequest) (*ca.Identity
 		if d.isLauncherExit(err) {
 			return nil, nil, fmt.Errorf("%w: %w", errLauncherExited, err)
 		}
+		if !isRefused(err) {
+			refusedSince = time.Now()
+		}
+		if d.allocation.inJob() && time.Since(refusedSince) >= maxRefusedTime {
+			return nil, nil, boot.NotAdmitted(err)
+		}
+
 		if ctx.Err() == nil || last == nil {
 			last = err // an error after ctx has ended only reports the timeout
 		}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -32,7 +33,8 @@ type tasks struct {
 	workers map[wire.Key]bool // workers that take tasks; true once the worker has had a task
 	surplus []wire.Key        // workers that must exit instead of starting another task
 	pace    taskPace
-	quota   int // limit on workers, or -1 for none; see [core.Quota]
+	full    bool // the backlog holds tasks back, and [tasks.awaitSpace] is running
+	quota   int  // limit on workers, or -1 for none; see [core.Quota]
 }
 
 // waitingTasks is a range of consecutive tasks in the queue.
@@ -158,20 +160,26 @@ var errOverQuota = errors.New("the slot was given to another job")
 // workers start slowly would replace each other's workers without running any task.
 func (ts *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 	for ctx.Err() == nil {
-		ts.results.backlog.await(ctx, ts.results.idle)
+		isShort := ts.results.backlog.blocker() != nil
 
 		ts.mu.Lock()
+		if isShort && !ts.full {
+			ts.full = true
+			ts.results.x.running.Go(ts.awaitSpace)
+		}
+		mayStart := len(ts.waiting) > 0 && !isShort
+
 		worked := ts.workers[worker]
-		ts.workers[worker] = worked || len(ts.waiting) > 0
+		ts.workers[worker] = worked || mayStart
 		overQuota := ts.quota >= 0 && len(ts.workers) > ts.quota
-		hadTurn := worked || len(ts.waiting) == 0
+		hadTurn := worked || !mayStart
 		if (overQuota && hadTurn) || slices.Contains(ts.surplus, worker) {
 			delete(ts.workers, worker)
 			ts.mu.Unlock()
 			return task{}, errOverQuota
 		}
 
-		if len(ts.waiting) > 0 {
+		if mayStart {
 			w := &ts.waiting[0]
 			t := task{w.First, w.attempt, w.resume, w.inputs}
 			w.First = w.First + 1
@@ -196,6 +204,27 @@ func (ts *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 		}
 	}
 	return task{}, context.Cause(ctx)
+}
+
+// awaitSpace waits until the backlog lets tasks start again, and wakes the workers. Meanwhile the core knows that the
+// disk is full, and may dismiss them.
+func (ts *tasks) awaitSpace() {
+	results := ts.results
+	report := func(full bool) {
+		results.x.Agent.Do(func(now mono.Instant, n *core.Node) {
+			if ts.ctx.Err() == nil { // otherwise the job was dropped, and may have returned with a new queue
+				n.SetDiskFull(now, results.job, full)
+			}
+		})
+	}
+	report(true)
+	results.backlog.await(ts.ctx, results.idle)
+	report(false)
+
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	ts.full = false
+	ts.wake()
 }
 
 // ran records that a task's program has run for the given time.

@@ -168,6 +168,16 @@ func (s *Site) isInDoubt() bool {
 	})
 }
 
+// cannotStoreResults reports whether the results of a cluster would end with their pilots. Such a site must not continue.
+// The caller holds w.mu.
+func (s *Site) cannotStoreResults() bool {
+	if s.queue == nil {
+		return false
+	}
+	needsHub := slices.Contains(s.keys, "shared = 'none'")
+	return s.Head.diskFull.Load() || (needsHub && len(s.alive(wire.RoleHub)) == 0)
+}
+
 // noteSize records how many pilots the launcher keeps at a cluster. A hub need not submit more. The caller holds w.mu.
 func (s *Site) noteSize() {
 	if s.queue != nil && !s.noLauncher.holds() {
@@ -177,7 +187,7 @@ func (s *Site) noteSize() {
 
 // idleSlots returns the number of programs that the site could start without the launcher. The caller holds w.mu.
 func (s *Site) idleSlots() (n int) {
-	if s.isInDoubt() {
+	if s.isInDoubt() || s.cannotStoreResults() {
 		return 0
 	}
 
