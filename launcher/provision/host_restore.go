@@ -7,8 +7,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // losses counts how often hubs and the session's files had to be replaced on a host.
@@ -121,9 +124,6 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	h.joinedAtRestore = joined
 	if !s.waitsForWork() { // do not warn if idle pilots exit and restart: the last one to exit normally removes the directory
 		text := fmt.Sprintf("the run's files on %s have disappeared, possibly after a reboot; uploading them again", h.Hostname)
-		if h.shared == nil {
-			text += "; if finished work had its only results there, it runs again"
-		}
 		s.status.warnWithCode(record.WarnHostReinstalled, text)
 	}
 	return h.reinstall(ctx)
@@ -137,6 +137,11 @@ func (h *siteHost) reinstall(ctx context.Context) error {
 	hasPilot, err := h.HasPilot(ctx)
 	if err != nil {
 		return err
+	}
+
+	heldResults := h.shared == nil || h.shared.Host == h.Host
+	if heldResults || (h.shared.startsPilots && !hasPilot) {
+		h.suspectLosses(ctx, wire.ReasonDirectoryGone)
 	}
 
 	fresh := &host.Host{Name: h.Name, Behind: h.Behind, Gat: h.Gat}
@@ -167,6 +172,17 @@ func (h *siteHost) reinstall(ctx context.Context) error {
 		h.sharedReplaced()
 	}
 	return nil
+}
+
+// suspectLosses calls [core.Node.SuspectLosses] if the host has the site's hub.
+func (h *siteHost) suspectLosses(ctx context.Context, why wire.ReasonCode) {
+	if !h.startedHub.Load() {
+		return
+	}
+	s := h.site
+	_ = s.deps.Node.Call(ctx, func(now mono.Instant, n *core.Node) { // it fails only if the run is ending
+		n.SuspectLosses(now, s.Name(), wire.Reason{Code: why, Name: h.Hostname})
+	})
 }
 
 // moveTo makes dir the session's directory of owner, which is h.Host or that of h.shared. It warns if the path has changed.

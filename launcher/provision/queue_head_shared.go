@@ -116,6 +116,7 @@ func (h *siteHost) restoreShared(ctx context.Context) error {
 		return err
 	}
 
+	h.suspectLosses(ctx, wire.ReasonDirectoryGone)
 	fresh, err := h.probeShared(ctx, h.shared.Scratch, false)
 	if refusal, ok := errors.AsType[*host.UnusableError](err); ok {
 		s.setRisk(ResultsRisk(s.Name(), refusal))

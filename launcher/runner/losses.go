@@ -7,6 +7,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -44,8 +45,20 @@ func (n *lossNotices) report() {
 		unit = "task"
 	}
 	for _, e := range losses {
-		count := int(e.Count)
-		text := fmt.Sprintf("%d finished %s must run again, because no copy of the results is left: %s", count, format.Plural(count, unit), format.Reason(e.Reason))
-		n.emit(record.Warned{Site: e.Site, Code: record.WarnResultsLost, Text: text})
+		work := format.Plural(int(e.Count), unit)
+		text := fmt.Sprintf("%d finished %s must run again, because no copy of the results is left", e.Count, work)
+		if isUpperLimit(e.Reason) {
+			text = fmt.Sprintf("up to %d %s may have finished while this machine was away, and must run again", e.Count, work)
+		}
+		n.emit(record.Warned{Site: e.Site, Code: record.WarnResultsLost, Text: text + ": " + format.Reason(e.Reason)})
 	}
+}
+
+// isUpperLimit reports whether the node that knew the number of finished tasks is gone too; see [core.Node.SuspectLosses].
+func isUpperLimit(why wire.Reason) bool {
+	switch why.Code {
+	case wire.ReasonDirectoryGone, wire.ReasonHubDied, wire.ReasonHubInstanceEnded:
+		return true
+	}
+	return false
 }

@@ -144,11 +144,13 @@ func (r *Rejoined) Validate() error {
 const KindSiteTasks Kind = 0xb7
 
 // SiteTasks tells a launcher that has returned which tasks of a sweep the site's pilots have got from the sending hub.
-// Those pilots may be silent, and unable to say so themselves.
+// Those pilots may be silent, and unable to say so themselves. For a gang it has only the field Finished.
 type SiteTasks struct {
 	Job   JobID   `cbor:"1,keyasint"`
 	Tasks TaskSet `cbor:"2,keyasint,omitempty"`
 	Share TaskSet `cbor:"3,keyasint,omitempty"` // for a new launcher: the partition in the hub's [Appointment]
+
+	Finished TaskSet `cbor:"4,keyasint,omitempty"` // the tasks or ranks that have succeeded, and whose results wait for the launcher
 }
 
 // Kind implements [Message].
@@ -156,10 +158,7 @@ func (*SiteTasks) Kind() Kind { return KindSiteTasks }
 
 // Validate implements [Message].
 func (t *SiteTasks) Validate() error {
-	if err := t.Tasks.validate(); err != nil {
-		return err
-	}
-	return t.Share.validate()
+	return firstError(t.Tasks.validate(), t.Share.validate(), t.Finished.validate())
 }
 
 // KindDelivered is the kind of [Delivered].

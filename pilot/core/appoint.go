@@ -24,6 +24,7 @@ type appointer struct {
 	hubs     map[string]wire.NodeID   // the first manager, normally the hub, of each site that has a mandate; zero if an earlier launcher gave it
 	hubDied  map[string]bool          // the sites whose first manager has died, and has not been replaced
 	hubDueBy map[string]mono.Instant  // by site, the deadline for the successor of a dead hub
+	contacts map[string]contact       // by site
 	coverage map[string]SiteCovered   // as last reported for each site
 
 	earlier []string // the sites of a sweep's previous launcher that may still have [job.Terms].Reconnecting
@@ -49,11 +50,15 @@ func newAppointer(now mono.Instant, overlay *member.Node, spec *job.Spec) *appoi
 		hubs:      make(map[string]wire.NodeID),
 		hubDied:   make(map[string]bool),
 		hubDueBy:  make(map[string]mono.Instant),
+		contacts:  make(map[string]contact),
 		coverage:  make(map[string]SiteCovered),
 		submitted: now,
 	}
 	if spec.Sweep != nil {
 		a.earlier = slices.Clone(spec.Sweep.Earlier)
+	}
+	for _, site := range a.earlier {
+		a.contacts[site] = neverHeard(now)
 	}
 	if spec.Earlier == nil {
 		return a
@@ -61,6 +66,7 @@ func newAppointer(now mono.Instant, overlay *member.Node, spec *job.Spec) *appoi
 
 	for _, site := range spec.Earlier.Sites {
 		a.hubs[site] = wire.NodeID{}
+		a.contacts[site] = neverHeard(now)
 	}
 	for _, p := range overlay.Peers() {
 		if overlay.Link(p.ID) != nil {
@@ -102,8 +108,12 @@ func (a *appointer) down(now mono.Instant, e PeersDown) {
 		if a.hubs[p.Site] == p.ID && (p.Role == wire.RolePilot || !job.IsTimeout(e.Reason)) {
 			delete(a.hubs, p.Site)
 			a.hubDied[p.Site] = true
+			a.contacts[p.Site] = contact{heardAt: a.contacts[p.Site].heardAt, diedAt: now}
 			if p.Role == wire.RoleHub {
 				a.hubDueBy[p.Site] = now.Add(nextHubWait)
+			}
+			if e.Reason.Code == wire.ReasonInstanceEnded {
+				a.suspectLosses(now, p.Site, wire.Reason{Code: wire.ReasonHubInstanceEnded, Name: p.Name})
 			}
 		}
 	}
@@ -162,7 +172,7 @@ func (a *appointer) choose(now mono.Instant, allotted map[string]int) {
 
 	for i := range a.sites {
 		s := &a.sites[i]
-		list := append(hubs[s.Name], choosePilots(a.managers[s.Name], pilots[s.Name], works)...)
+		list := append(hubs[s.Name], choosePilots(a.managers[s.Name], pilots[s.Name], a.primary)...)
 		list = list[:min(len(list), wire.MaxManagers)]
 		a.managers[s.Name] = list
 
@@ -177,16 +187,24 @@ func (a *appointer) choose(now mono.Instant, allotted map[string]int) {
 	}
 }
 
-// choosePilots returns up to [wire.MaxManagers] of the pilots: those that were chosen before, and then others that
+// choosePilots returns the pilots that stand by for the job p: those that were chosen before, and then others that
 // have workers.
-func choosePilots(before, pilots []wire.NodeID, works func(wire.NodeID) bool) (list []wire.NodeID) {
+//
+// A sweep gets only one. Pilots without a hub may not reach each other, so two would both run the waiting tasks.
+// See TestSweepHasOneStandbyPilot.
+func choosePilots(before, pilots []wire.NodeID, p *job.Primary) (list []wire.NodeID) {
+	most := wire.MaxManagers
+	if p.Sweep() != nil {
+		most = 1
+	}
+
 	for _, id := range before {
 		if slices.Contains(pilots, id) {
 			list = append(list, id)
 		}
 	}
 	for _, id := range pilots {
-		if len(list) < wire.MaxManagers && !slices.Contains(list, id) && works(id) {
+		if len(list) < most && !slices.Contains(list, id) && p.Pilots.RunsOn(id) {
 			list = append(list, id)
 		}
 	}

@@ -26,12 +26,12 @@
 // # Managers
 //
 // A job can continue without its launcher. The launcher keeps each site's managers up to date. They are
-// the site's hub and then two of its pilots, and they have a signed mandate. Every primary sends an
+// the site's hub and then two of its pilots, or one in a sweep, and they have a signed mandate. Every primary sends an
 // advert each beat (10 s). A manager takes over when it hears from no leader that precedes it.
 //
 // In a sweep, the launcher divides the open tasks into one partition per site:
 //
-//	launcher ── Appointment ──> hub (after 3 silent beats), pilot (5), pilot (7)
+//	launcher ── Appointment ──> hub (after 3 silent beats), pilot (5, and the site's timeout)
 //	primary  ── Advert ───────> a pilot, or a hub with results, follows the first leader that it hears
 //	         <─ Rejoin ──────── its workers, the tasks that it holds
 //	         ── Rejoined ─────> new ranks; the workers continue

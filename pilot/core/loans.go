@@ -34,10 +34,18 @@ func (a *appointer) watchSites() {
 	sweep := a.primary.Sweep()
 	for _, site := range a.sites {
 		managers := a.managers[site.Name]
-		if sweep == nil || len(managers) == 0 {
+		if len(managers) == 0 {
 			continue
 		}
-		if l := a.overlay.Link(managers[0]); l != nil {
+		l := a.overlay.Link(managers[0])
+		if l == nil {
+			continue
+		}
+
+		if l.Peer.Role == wire.RoleHub {
+			a.contacts[site.Name] = contact{heardAt: l.LastSeen()}
+		}
+		if sweep != nil {
 			sweep.Heard(site.Name, l.LastSeen())
 		}
 	}

@@ -23,8 +23,9 @@ type Appointment struct {
 }
 
 const (
-	staleBeats  = 20 // a node stops being a standby manager after this many launcher heartbeats without a new appointment
-	advertBeats = 8  // lifetime of a manager's advert in heartbeat intervals; long enough for its successors to take over
+	staleBeats    = 20 // a node stops being a standby manager after this many launcher heartbeats without a new appointment
+	replacedBeats = 3  // the same for the standby pilot of a sweep, which also counts the heartbeats of its hub
+	advertBeats   = 8  // lifetime of a manager's advert in heartbeat intervals; long enough for its successors to take over
 )
 
 // managerRole is this node's state as a standby manager of one job.
@@ -33,7 +34,7 @@ type managerRole struct {
 	latest       job.Latest    // the newest advert of a launcher
 	leader       wire.NodeID   // the launcher, or the manager earlier in the order of succession, that was heard last
 	leaderSeenAt mono.Instant  // time of its last heartbeat
-	age          time.Duration // for how long the launcher's heartbeats have arrived since it last renewed the appointment
+	age          time.Duration // for how long heartbeats have arrived since the appointment was last renewed
 	delivered    []wire.Range  // the tasks or ranks whose results have reached the launcher since the appointment
 
 	successors []wire.NodeID // the pilots that this node has appointed while it manages the job
@@ -316,21 +317,28 @@ const (
 )
 
 // sendSiteTasks tells a launcher that has returned or attached which tasks of a sweep this hub's pilots have. Any of
-// them may be silent, also without the hub having noticed yet.
+// them may be silent, also without the hub having noticed yet. For any job, it names the work that has finished.
 //
 // Without this, the launcher would give the tasks of a suspended pilot to others. See TestAttachToPausedPilot.
 func (js *jobs) sendSiteTasks(launcher wire.NodeID, role *managerRole, kind launcherKind) {
-	isHubOfSweep := role.Gang == nil && js.overlay.Config.Role == wire.RoleHub
-	if !isHubOfSweep {
+	if js.overlay.Config.Role != wire.RoleHub {
 		return
 	}
 
 	p := js.primary(role.Mandate.Job)
-	if p == nil && kind == sameLauncher {
+	if p == nil && (kind == sameLauncher || role.Gang != nil) {
 		return // this hub has not taken over, so the launcher has made all assignments itself
 	}
 
 	m := &wire.SiteTasks{Job: role.Mandate.Job}
+	if p != nil {
+		m.Finished = wire.TaskSetOf(p.Undelivered())
+	}
+	if role.Gang != nil {
+		js.overlay.Send(launcher, m)
+		return
+	}
+
 	if p == nil {
 		m.Tasks = role.Assigned // the previous launcher's assignments hold
 	} else {
@@ -521,7 +529,7 @@ func (r *managerRole) appointPilots(overlay *member.Node, p *job.Primary) {
 			pilots = append(pilots, l.Peer.ID)
 		}
 	}
-	r.successors = choosePilots(r.successors, pilots, p.Pilots.RunsOn)
+	r.successors = choosePilots(r.successors, pilots, p)
 	r.successors = r.successors[:min(len(r.successors), wire.MaxManagers-1)]
 
 	// The pilots follow this hub in the order of succession. In a gang they follow the first managers of all sites.
@@ -571,9 +579,11 @@ func (js *jobs) heardLeader(now mono.Instant, role *managerRole, l job.Leader, a
 			return // an old or repeated advert does not show that the launcher is present
 		}
 
-		role.age += min(now.Sub(role.leaderSeenAt), role.Beat) // an absence of the launcher counts as one heartbeat
 		js.sendSiteTasks(l.Node, role, kind)
 		js.sendLosses(l.Node, ad.Job)
+	}
+	if isLauncher || role.succeedsHub() {
+		role.age += min(now.Sub(role.leaderSeenAt), role.Beat) // an absence of the leader counts as one heartbeat
 	}
 
 	role.leader = l.Node
@@ -581,10 +591,20 @@ func (js *jobs) heardLeader(now mono.Instant, role *managerRole, l job.Leader, a
 	js.resign(ad.Job)
 	js.tickSoon(now)
 
-	// The launcher is present, but no longer renews the appointment, whose state of the job is therefore outdated.
-	if role.age > staleBeats*role.Beat {
+	if role.isOutdated() {
 		js.endManagerRole(ad.Job)
 	}
+}
+
+// isOutdated reports whether the leader is present, but no longer renews the appointment.
+//
+// The launcher and the hub may choose different pilots for a sweep. The one that was replaced must give up its role soon,
+// or both would take over. See TestReplacedStandbyPilotResigns.
+func (r *managerRole) isOutdated() bool {
+	if r.succeedsHub() {
+		return r.age > replacedBeats*r.Beat
+	}
+	return r.age > staleBeats*r.Beat
 }
 
 // receiveRejoin takes over a node that has worked for the sweep's previous primary.
@@ -606,16 +626,20 @@ func (js *jobs) receiveRejoin(now mono.Instant, from wire.NodeID, site string, m
 // receiveSiteTasks withholds the tasks that the silent pilots of a hub may have; see [jobs.sendSiteTasks].
 func (js *jobs) receiveSiteTasks(now mono.Instant, from wire.NodeID, site string, m *wire.SiteTasks) {
 	p := js.primary(m.Job)
-	isLauncherOfSweep := p != nil && p.Sweep() != nil && !p.IsManager()
-	if !isLauncherOfSweep {
+	if p == nil || p.IsManager() {
 		return
 	}
 	if js.overlay.RoleOf(from) != wire.RoleHub || !p.AllowsSite(site) {
 		return
 	}
 
-	p.Sweep().WithholdAt(now, site, m.Tasks.Ranges())
-	p.Sweep().Place(now, m.Share.Ranges())
+	if len(m.Finished) > 0 {
+		p.ExpectResults(site, m.Finished.Ranges(), wire.Reason{Code: wire.ReasonHolderGone})
+	}
+	if sweep := p.Sweep(); sweep != nil {
+		sweep.WithholdAt(now, site, m.Tasks.Ranges())
+		sweep.Place(now, m.Share.Ranges())
+	}
 }
 
 // receiveSiteWorkers enforces the site's limit on workers. A hub counts them, and a pilot obeys its hub. Without this, a

@@ -152,6 +152,26 @@ func TestWokenHubDelaysTakeOver(t *testing.T) {
 	t.Error("the hub has not taken over from a launcher that stays silent")
 }
 
+// The standby pilot of a sweep gives up its role if its hub manages the sweep and does not renew the appointment.
+func TestReplacedStandbyPilotResigns(t *testing.T) {
+	a := session.join(t, pilotA, hubH, launcher)
+	mandate := mandateFor(hubH, launcher, sweepProgram, 600)
+	now := mono.At(2 * time.Second)
+	a.Receive(now, launcher.ID, &wire.Appointment{Mandate: *mandate, Program: sweepProgram,
+		Lease: time.Hour, Beat: time.Second, Place: 2, Tasks: 9, Partition: wire.TaskSetOf([]wire.Range{{Count: 9}})})
+
+	for beat := range uint64(4) {
+		now = now.Add(time.Second)
+		ad := beatOf(hubH, mandate)
+		ad.Seq += beat
+		sign(hubH, ad, &ad.Author)
+		a.Receive(now, hubH.ID, ad)
+	}
+	if got := a.Ready().Appointments; len(got) != 2 || got[1].Appointment != nil {
+		t.Errorf("got the appointments %+v, want one and its end", got)
+	}
+}
+
 // A pilot that manages a gang after its hub's death replaces the worker of another pilot only if that pilot has
 // certainly ended. A pilot that is only silent may have the only copy of a result.
 func TestPilotManagerAwaitsSilentPilot(t *testing.T) {

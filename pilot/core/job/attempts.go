@@ -53,6 +53,9 @@ func (p *Primary) status(now mono.Instant, m *member, s *wire.Status, fx *Effect
 		return
 	}
 
+	if s.State != wire.WorkerGone {
+		delete(p.missing, a.Rank)
+	}
 	r.confirmed = true
 	r.ran = cmp.Or(m.ranBy(s), r.ran)
 	m.grantedAt = now

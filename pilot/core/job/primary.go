@@ -7,6 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // Limits and intervals of a Primary.
@@ -58,6 +59,8 @@ type Primary struct {
 	lastInput   mono.Instant
 	wokeAt      mono.Instant // the first input after this machine slept; 0 if it never did
 	stuckAt     mono.Instant // when the job ends for lack of usable pilots; 0 if it has some
+
+	missing map[uint32]sweep.Loss // by the rank of a gang; see [Primary.ExpectResults]
 }
 
 // A View gives the manager of a job, a [Primary], information about its node and the other nodes. The functions are

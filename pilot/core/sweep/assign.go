@@ -227,6 +227,7 @@ func (d *Dispatcher) assignFrom(now mono.Instant, p *pilot, from *pending, n int
 			break
 		}
 
+		d.reportMissing(b, fx)
 		d.seq++
 		b.Seq = d.seq
 		b.First = from == &d.again

@@ -46,6 +46,8 @@ type Dispatcher struct {
 	unstored   map[bundleKey]bool // the bundles that the launcher could not store
 	unrecorded int                // number of result bundles, of all pilots, that are downloaded but not yet on the launcher's disk
 
+	missing []*missingResults // at most one for each site
+
 	discardsStopped bool // see [Dispatcher.DiscardStopped]
 }
 
