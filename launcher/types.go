@@ -21,7 +21,7 @@ import (
 //	Set        []string       overrides keys of that file, such as "das.account=physics"
 //	Size       Size           the workers and resources to request from queues and clouds
 //	Idle       time.Duration  how long a pilot waits for work; zero means 10 minutes
-//	Lease      time.Duration  how long workers run without contact with this machine; zero means 16 hours
+//	Lease      time.Duration  how long workers run without contact with this machine; zero means the default of --lease
 //	MaxCost    iaas.Money     the consent to spend this much at cloud sites
 //
 //	Ask        gat.Asker      prompts for passwords and codes; if it is nil, a site that needs one fails

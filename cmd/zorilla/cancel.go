@@ -112,6 +112,6 @@ func reportEnded(stderr *os.File, info record.RunInfo, useRunStatus bool) error 
 // otherMachineText returns a message about a run that was started on another machine.
 func otherMachineText(r record.RunInfo) string {
 	text := fmt.Sprintf("the run was started on %s and may still be running there; if it is not, its resources at other sites expire by %s",
-		r.Header.Machine, r.Until.Local().Format("15:04"))
+		r.Header.Machine, r.Until.Local().Format("Jan 2 15:04"))
 	return hint.Add(text, "run zorilla ps, cancel or attach on "+r.Header.Machine)
 }

@@ -337,10 +337,10 @@ func stillNeeded(o record.Output, runs []record.RunInfo, now time.Time) string {
 			return hint.Add("run "+name+" is still running", "stop it with zorilla cancel "+name)
 		case r.NeededVersion() != "":
 			return "run " + name + ": " + neededVersionText(r)
-		case record.Resumable(r) && !record.AwaitsDownload(r):
+		case record.Resumable(r) && !record.HasStopped(r):
 			return hint.Add("run "+name+" continues at its sites",
 				fmt.Sprintf("collect its results with zorilla attach %s, or discard them with zorilla gc %s", name, r.Owner()))
-		case record.AwaitsDownload(r), slices.ContainsFunc(r.Leftovers, func(m record.Resource) bool { return m.Kind == record.KindResults }),
+		case record.HasStopped(r), slices.ContainsFunc(r.Leftovers, func(m record.Resource) bool { return m.Kind == record.KindResults }),
 			r.Session != "" && hasRetainedResults(o.Report, now):
 			return hint.Add("results of run "+name+" are still at a site", "download them with zorilla attach "+name)
 		}

@@ -178,7 +178,7 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 		Started:   r.Header.Time.UTC(),
 		Command:   notNull(r.PresentCommand()),
 		Resumable: r.Name == "" && record.Resumable(r),
-		continues: r.Name == "" && record.Resumable(r) && !record.AwaitsDownload(r),
+		continues: r.Name == "" && record.Resumable(r) && !record.HasStopped(r),
 		Elsewhere: otherMachineOf(r),
 		InSession: r.Session,
 		Name:      r.Name,

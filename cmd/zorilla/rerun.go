@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -32,8 +31,8 @@ directory. It also repeats tasks whose own input changed or whose results were d
 After a change to something shared, such as your script, it marks results as outdated.
 Flags are added to those of the original run, but those that name tasks replace them;
 --max-cost must be given again. For a record that is not yours, name its output directory
-DIR and the sites. If a killed sweep continues at its sites, use
-"zorilla attach" instead. For details, run "zorilla help sweeps".
+DIR and the sites. Results that wait at the sites are downloaded first. If a killed sweep
+continues there, use "zorilla attach" instead. For details, run "zorilla help sweeps".
 
 For any run with --out ., rerun also puts in place the results that a conflict, a full disk
 or a crash left in the output directory. RUN defaults to the newest such run or sweep; with
@@ -56,7 +55,12 @@ Exit status: as for "zorilla run"; 0 if there is nothing to do; 2 if there is no
 			[]cli.Flag{&cli.StringFlag{Name: "out", Category: groupFiles, Usage: "confirm the `SITE:/PATH` of a record that is not yours"}},
 			rerunFlags(new(workload.Request), new(workload.Request)).definitions(detachFlag())),
 		Action: func(c *cli.Context) error {
-			return withDetach(c, stdout, stderr, func(run runFunc) error { return rerun(c, run, stderr) })
+			if c.Bool(detachFlagName) { // a login for the download may need the terminal
+				if err := collectBeforeDetach(c, stdout, stderr); err != nil {
+					return endWith(err, c.Bool("json"), stdout)
+				}
+			}
+			return withDetach(c, stdout, stderr, func(run runFunc) error { return rerun(c, run, stdout, stderr) })
 		},
 	}
 }
@@ -70,7 +74,7 @@ func rerunFlags(r, given *workload.Request) boundFlags {
 	return slices.Concat(jobFlags(given).only(taskFlags...), jobFlags(r).without(taskFlags...).without("workers", "min", "out", "pack-logs"), viewFlags(r))
 }
 
-func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
+func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if c.NArg() > 1 && !slices.Contains(os.Args, "--") { // only a command that was not saved can follow
 		return extraRerunArgument(c)
 	}
@@ -87,19 +91,8 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	info, err := scope.choose(c, state, func(r record.RunInfo) bool {
-		if needsSweep(c) {
-			return isSweep(r)
-		}
-		return canRerun(r) || (c.Bool("all") && isJob(r))
-	})
+	chosen, info, err := scope.chooseRerun(c, state)
 	if err != nil {
-		return err
-	}
-
-	// A later run may have added tasks to the same output directory.
-	chosen := info
-	if info, err = latestRunOf(scope.own, chosen); err != nil {
 		return err
 	}
 
@@ -112,10 +105,12 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 	if err := checkNeededVersion(info); err != nil {
 		return err
 	}
-	if record.AwaitsDownload(info) {
-		printLine(stderr, "warning: this may repeat finished work of run %s: %s", info.Header.Run, strings.Join(waitingJobTexts(info), "\n"))
-	} else if record.Resumable(info) {
-		return &usageError{fmt.Errorf("run %s: %s", info.Header.Run, strings.Join(waitingJobTexts(info), "\n")), ""}
+	collected, err := collectWaiting(c, state, info, stdout, stderr)
+	if err != nil {
+		return err
+	}
+	if collected { // the records have changed
+		return rerun(c, run, stdout, stderr)
 	}
 	if err := checkVersion(chosen); err != nil {
 		printLine(stderr, "warning: %v", err)
@@ -202,6 +197,22 @@ func rerun(c *cli.Context, run runFunc, stderr *os.File) error {
 		printLine(stderr, "repeating the command of run %s", info.Run)
 	}
 	return run(r)
+}
+
+// chooseRerun returns the run that the command line selects, and the newest run in its output directory. That one may
+// have added tasks.
+func (s *runScope) chooseRerun(c *cli.Context, state *record.State) (chosen, latest record.RunInfo, err error) {
+	chosen, err = s.choose(c, state, func(r record.RunInfo) bool {
+		if needsSweep(c) {
+			return isSweep(r)
+		}
+		return canRerun(r) || (c.Bool("all") && isJob(r))
+	})
+	if err != nil {
+		return chosen, latest, err
+	}
+	latest, err = latestRunOf(s.own, chosen)
+	return chosen, latest, err
 }
 
 // checkSameSitesFile returns an error if the saved --sites of a request now leads into a copy of the project. The user

@@ -109,6 +109,8 @@ type terminalDisplay struct {
 	stdout, stderr *os.File
 	screen         *terminal.Screen
 	asker          *terminal.Asker
+
+	precedesRerun bool // the run only downloads results, and a rerun does its remaining work
 }
 
 func newTerminalDisplay(view workload.View, stdout, stderr *os.File) *terminalDisplay {
@@ -191,6 +193,9 @@ func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, exe
 	writeErr := printer.Close()
 	screen.Close()
 
+	if d.precedesRerun && !result.Resumable {
+		return nil
+	}
 	if result.Err != nil {
 		printer.Failed(result.Err)
 	}

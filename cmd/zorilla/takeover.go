@@ -21,10 +21,7 @@ var errTaken = errors.New("another launcher has taken over the run")
 // takeOver makes this process the launcher of a job whose launcher was killed. The flags of attach
 // control how the job is displayed.
 func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
-	r, err := frontend.ReadTakeOver(info)
-	if record.HasWaitingSweep(info) {
-		err = checkSweep(r, err)
-	}
+	r, err := readTakeOver(info)
 	if err != nil {
 		return err
 	}
@@ -41,6 +38,21 @@ func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, 
 	return err
 }
 
+// readTakeOver returns the request that takes a run over.
+func readTakeOver(info record.RunInfo) (workload.Request, error) {
+	r, err := frontend.ReadTakeOver(info)
+	if record.HasWaitingSweep(info) {
+		err = checkSweep(r, err)
+	}
+	return r, err
+}
+
+// errSessionHoldsResults returns the error for an ended job whose results wait at the sites of a session that is in use.
+func errSessionHoldsResults(run string) error {
+	err := usage("", "the results of run %s can be downloaded only when its session has ended; they wait at its sites", run)
+	return hint.Errorf(err, "run zorilla down, and then zorilla attach %s", run)
+}
+
 // takeOverInTurn makes this process the launcher of a job whose launcher was killed. It first waits
 // while another job of the same session has a launcher.
 func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
@@ -49,8 +61,7 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 		return err == nil && session.Running
 	}
 	if held() && record.AwaitsDownload(info) {
-		err := usage("", "the results of run %s can be downloaded only when its session has ended; they wait at its sites", info.Header.Run)
-		return hint.Errorf(err, "run zorilla down, and then zorilla attach %s", info.Header.Run)
+		return errSessionHoldsResults(info.Header.Run)
 	}
 
 	for waits := 0; record.Resumable(info); waits++ {
@@ -84,7 +95,7 @@ func afterKilledSession(state *record.State, job record.RunInfo, stderr *os.File
 	for _, other := range record.WaitingJobs(session) {
 		if other != job.Header.Run {
 			if info, err := state.Run(other); err == nil {
-				printLine(stderr, "run %s of the same session: %s", other, waitingJobText(other, job.Session, !record.AwaitsDownload(info)))
+				printLine(stderr, "run %s of the same session: %s", other, waitingJobText(other, job.Session, !record.HasStopped(info)))
 			}
 		}
 	}
@@ -112,7 +123,7 @@ func waitingJobTexts(run record.RunInfo) (lines []string) {
 		return []string{text}
 	}
 	for _, job := range record.WaitingJobs(run) {
-		lines = append(lines, waitingJobText(job, run.Owner(), !record.AwaitsDownload(run)))
+		lines = append(lines, waitingJobText(job, run.Owner(), !record.HasStopped(run)))
 	}
 	return lines
 }

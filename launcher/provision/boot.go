@@ -2,7 +2,6 @@ package provision
 
 import (
 	"cmp"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -12,14 +11,6 @@ import (
 
 // hubNice is the nice value of hub processes, which gives them the lowest CPU priority.
 const hubNice = 19
-
-// leaseAt returns how long workers at a site continue to run without the launcher.
-func (c *Config) leaseAt(site *sites.Site) time.Duration { return cmp.Or(site.Lease, c.Lease) }
-
-// agentLeaseAt returns how long hubs, idle pilots and their files last at a site without the launcher.
-func (c *Config) agentLeaseAt(site *sites.Site) time.Duration {
-	return min(c.leaseAt(site), c.AgentLease)
-}
 
 // bootRecord returns the settings that all hubs, or all pilots, of a site start with. The caller
 // adds addresses, paths and a token.

@@ -19,7 +19,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	runjob "github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // Timeouts for the cleanup of a site.
@@ -261,8 +260,8 @@ func (c *cleaner) report(failure error, left []string) {
 		s.status.warn(hint.Add("some files or processes of the run could not be removed", advice))
 		return
 	}
-	text := fmt.Sprintf("any remaining processes and files are removed automatically when the lease expires, within %s; undelivered results may remain for %s",
-		format.FormatDuration(s.login.lease), format.FormatDuration(runjob.Retention(s.login.lease)))
+	text := fmt.Sprintf("any remaining processes and files are removed automatically when the lease expires, within %s; undelivered results stay",
+		format.FormatDuration(s.login.lease))
 	s.status.warn(hint.Add(text, fmt.Sprintf("when the site can be reached, zorilla attach %[1]s downloads any results, and zorilla gc %[1]s removes the rest", s.cfg.Session)))
 }
 

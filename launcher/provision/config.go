@@ -33,6 +33,8 @@ type Config struct {
 	// Needs determines the number and size of pilots where a site's configuration does not set them.
 	Needs sites.Needs
 
+	// HostLease replaces Lease at hosts and clusters, unless it is zero; see [LeaseAt].
+	HostLease time.Duration
 	// AgentLease is how long hubs, idle pilots and their files last without the launcher.
 	AgentLease time.Duration
 

@@ -33,12 +33,13 @@ const slowStep = 20 * time.Second
 // is safe for concurrent use.
 type login struct {
 	*gat.Site
-	config  gat.SiteConfig
-	session wire.SessionID
-	lease   time.Duration // how long the site's workers continue without the connection
-	status  *reporter
-	sleeps  *sleep.Watcher // used only by beginWith
-	retries bool           // beginWith retries, because other sites would repeat the site's work if the first login failed
+	config    gat.SiteConfig
+	session   wire.SessionID
+	lease     time.Duration // how long the site's workers continue without the connection
+	maxOutage time.Duration // how long the launcher waits for the site if that has work; at most the lease
+	status    *reporter
+	sleeps    *sleep.Watcher // used only by beginWith
+	retries   bool           // beginWith retries, because other sites would repeat the site's work if the first login failed
 
 	begun       atomic.Bool // the first login has succeeded or failed
 	mayHaveWork atomic.Bool // a pilot has joined, or a batch job was submitted
@@ -242,12 +243,12 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 	}
 }
 
-// patience returns how long a broken login is retried. Only a site that has work, or needs the user, gets the lease.
+// patience returns how long a broken login is retried. Only a site that has work, or needs the user, gets maxOutage.
 func (l *login) patience() time.Duration {
 	if l.mayHaveWork.Load() || l.Detached() {
-		return l.lease
+		return l.maxOutage
 	}
-	return min(l.lease, l.Timeout())
+	return min(l.maxOutage, l.Timeout())
 }
 
 // broken reports whether there is no login to a host at present.

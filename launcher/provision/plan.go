@@ -14,7 +14,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	runjob "github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
@@ -288,9 +287,8 @@ func (p *sitePlanner) hub(ports int) {
 
 // leases describes how long the site continues without the launcher.
 func (p *sitePlanner) leases() {
-	workers := p.cfg.leaseAt(p.site)
-	p.step("if this machine disconnects: workers continue for %s, results are kept for %s, and hubs and idle pilots exit after %s",
-		format.FormatDuration(workers), format.FormatDuration(runjob.Retention(workers)), format.FormatDuration(p.cfg.agentLeaseAt(p.site)))
+	p.step("if this machine disconnects: workers continue for %s, results wait at the site, and hubs and idle pilots exit after %s",
+		format.FormatDuration(p.cfg.leaseAt(p.site)), format.FormatDuration(p.cfg.agentLeaseAt(p.site)))
 }
 
 func (p *sitePlanner) logins() string { return strings.Join(p.URLs, ", or else ") }

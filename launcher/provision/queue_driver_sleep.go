@@ -118,8 +118,8 @@ func (d *queueDriver) listAfterSleep(ctx context.Context, sleeps int) {
 			case l.sleep.count != sleeps: // the listing predates a newer sleep, which gets its own
 			case err == nil:
 				l.queue.Listed(time.Now(), listing)
-			case time.Since(began) > d.login.lease:
-				l.queue.GiveUp(fmt.Errorf("the scheduler has not responded for %v: %w", d.login.lease, err))
+			case time.Since(began) > d.login.maxOutage:
+				l.queue.GiveUp(fmt.Errorf("the scheduler has not responded for %v: %w", d.login.maxOutage, err))
 			default:
 				done = false
 			}

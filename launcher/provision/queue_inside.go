@@ -81,7 +81,7 @@ func (l *insideLink) maintain(ctx context.Context, id gat.JobID, node int, ended
 		case everLinked && (gone || errors.Is(err, errNoAgent)):
 			l.site.reportGone(linked, wire.Reason{Code: wire.ReasonKilled})
 			return nil
-		case everLinked && time.Since(began) > l.site.login.lease:
+		case everLinked && time.Since(began) > l.site.login.maxOutage:
 			return nil
 		}
 

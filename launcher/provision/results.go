@@ -12,7 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	runjob "github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // This file finds the undelivered results on a site's hosts, and starts the hubs that offer them to a later launcher.
@@ -68,8 +67,7 @@ func (s *Site) recordResults(hostName, dir string) error {
 		return nil
 	}
 
-	until := time.Now().Add(runjob.Retention(s.login.lease)).Truncate(time.Second)
-	return s.ledger.addExisting(record.KindResults, hostName, record.Details{Path: dir, Until: until})
+	return s.ledger.addExisting(record.KindResults, hostName, record.Details{Path: dir})
 }
 
 // collectorDelay is how long the replacement of a lost pilot waits for the reports of a new collector. It would

@@ -60,10 +60,12 @@ type Site struct {
 
 	wg             sync.WaitGroup // goroutines that monitor the site's hub and pilots
 	maxWorkers     atomic.Int64
+	hubLifetime    atomic.Int64                       // see [Site.HubLifetime]
 	replacingHubs  atomic.Int32                       // the number of dead hubs whose replacements have not joined yet
 	hubConnections atomic.Int32                       // the launcher's open connections to the site's hubs
 	progressed     atomic.Bool                        // NoteProgress was called since the driver last checked
 	progressedOn   sync.Map                           // the hosts of those calls, as keys
+	notedRuns      sync.Map                           // the runs that [Site.noteWaitingResults] has reported, as keys
 	probed         atomic.Bool                        // see [Site.probe]
 	standsBy       atomic.Bool                        // see [Site.standBy]
 	risk           atomic.Pointer[string]             // see [Site.Risk]
@@ -117,6 +119,7 @@ func newSite(p *Provisioner, pending *pendingSite) *Site {
 		Binaries:    p.deps.Binaries,
 		Survey:      pending.survey,
 		Progress:    installProgress{s.login},
+		Probed:      s.noteWaitingResults,
 		Retry:       s.login.retry,
 		Log:         s.log,
 	})
@@ -365,9 +368,9 @@ func (s *Site) giveUp(err error) {
 	s.driver.stop(err)
 }
 
-// expireLease gives up the site and its unreachable pilots, whose workers have ended with the lease.
-func (s *Site) expireLease(cause error) {
-	s.giveUp(gat.SiteErrorf(s.Name(), "the connection was lost for longer than the lease of %v: %w", s.login.lease, cause))
+// endOutage gives up the site and its unreachable pilots, because the launcher has waited long enough.
+func (s *Site) endOutage(cause error) {
+	s.giveUp(gat.SiteErrorf(s.Name(), "the connection was lost for longer than %v: %w", s.login.maxOutage, cause))
 	s.deps.Node.Do(func(now mono.Instant, n *core.Node) { n.Expect(now, s.Name(), 0) })
 }
 

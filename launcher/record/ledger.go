@@ -30,7 +30,7 @@ const (
 	KindJob        Kind = "job"         // jobs of the site's scheduler (Name, and Jobs once they are known)
 	KindShell      Kind = "shell"       // a job that runs commands on the login node (Name, and Jobs once it is known)
 	KindSocket     Kind = "socket"      // a unix socket (Path)
-	KindResults    Kind = "results"     // a directory with undelivered results (Path), removed when its lease expires
+	KindResults    Kind = "results"     // a directory with undelivered results (Path)
 	KindLocalDir   Kind = "localdir"    // a directory on this machine (Path)
 	KindCache      Kind = "cache"       // a directory with the site's cache (Path), retained for later runs
 	KindNodeCaches Kind = "node-caches" // the caches of compute nodes (Hosts; Path of the preferred place; Queue, Account and Native of a job there)
@@ -61,7 +61,7 @@ type Details struct {
 	Native []string `json:"native,omitempty"` // flags for a scheduler's submit command
 
 	Out   string    `json:"out,omitempty"`  // for results on a host: their output directory on this machine
-	Until time.Time `json:"until,omitzero"` // for undelivered results stored on a host: when the host removes them
+	Until time.Time `json:"until,omitzero"` // when the instances of an order end, or a host removes undelivered results
 
 	Account string  `json:"account,omitempty"` // account of a cloud or a scheduler
 	ID      string  `json:"id,omitempty"`      // resource ID assigned by a cloud

@@ -15,7 +15,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/stored"
 )
@@ -76,6 +75,8 @@ type SavedJob struct {
 	// Ended is set if the job has ended, although its sites may have results. A later launcher downloads those, and
 	// starts nothing. Ended is empty while the job continues at its sites.
 	Ended Outcome `json:",omitempty"`
+	// Missed is set if a job has ended before its session, and there is a sign of results that were not downloaded.
+	Missed bool `json:",omitempty"`
 }
 
 // Add saves a job, so that it can be taken over.
@@ -102,6 +103,20 @@ func (k *Keys) Begin(run string) error {
 	}
 
 	s.Begun = true
+	k.Jobs[run] = s
+	return k.write()
+}
+
+// Update changes a saved job. It does nothing for other runs.
+func (k *Keys) Update(run string, change func(*SavedJob)) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s, ok := k.Jobs[run]
+	if !ok {
+		return nil
+	}
+
+	change(&s)
 	k.Jobs[run] = s
 	return k.write()
 }
@@ -172,12 +187,38 @@ func Resumable(run RunInfo) bool { return len(WaitingJobs(run)) > 0 }
 // Continues reports whether a run is resumable, and its sites may still produce results. The pilots of any other run
 // without a launcher only waste their allocation.
 func Continues(run RunInfo) bool {
-	return hasWaitingJob(run, func(s SavedJob) bool { return s.Begun && s.Ended == "" })
+	return !run.leaseHasEnded() && hasWaitingJob(run, func(s SavedJob) bool { return s.Begun && s.Ended == "" })
 }
 
 // AwaitsDownload reports whether a run is resumable, but all its jobs have ended.
 func AwaitsDownload(run RunInfo) bool {
 	return Resumable(run) && !hasWaitingJob(run, func(s SavedJob) bool { return s.Ended == "" })
+}
+
+// HasStopped reports whether a run is resumable, but nothing of it runs at its sites: its jobs or its lease have ended.
+func HasStopped(run RunInfo) bool {
+	return AwaitsDownload(run) || (run.leaseHasEnded() && Resumable(run))
+}
+
+// HasMissedResults reports whether one of the [WaitingJobs] of a run has [SavedJob.Missed] set.
+func HasMissedResults(run RunInfo) bool {
+	return hasWaitingJob(run, func(s SavedJob) bool { return s.Missed })
+}
+
+// EndJob records that the job of a run without a launcher has ended, so that the next launcher only downloads its results.
+func (s *State) EndJob(run RunInfo) error {
+	dir, err := s.Adopt(run.Owner())
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+
+	k, err := ReadKeys(dir.Path)
+	if err != nil {
+		return err
+	}
+	k.path = filepath.Join(dir.Path, keysName)
+	return k.Update(run.Header.Run, func(job *SavedJob) { job.Ended = cmp.Or(job.Ended, OutcomeInterrupted) })
 }
 
 // hasWaitingJob reports whether one of the [WaitingJobs] of a run matches.
@@ -199,19 +240,41 @@ func WaitingJobs(run RunInfo) []string {
 		return nil
 	}
 	k, err := ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
-	if err != nil || run.expired() {
+	if err != nil || run.hasNothingAtSites() {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Jobs)), func(name string) bool { return run.Session != "" && name != run.Header.Run })
 }
 
-// expired reports whether the leases of a run without a launcher have ended, including those of its results.
-func (r RunInfo) expired() bool {
+// leaseHasEnded reports whether the lease of a run without a launcher has ended.
+func (r RunInfo) leaseHasEnded() bool {
 	if r.Damaged && r.Lease == 0 {
 		return false // the lease is unknown
 	}
-	lease := time.Duration(r.Lease * float64(time.Second))
-	return time.Since(r.lastAlive()) >= lease+job.Retention(lease)
+	return time.Since(r.lastAlive()) >= time.Duration(r.Lease*float64(time.Second))
+}
+
+// hasNothingAtSites reports whether the processes of a run without a launcher have ended, and no disk can have its
+// results. A directory at a host or cluster counts at any age, until a cleanup has found it gone.
+func (r RunInfo) hasNothingAtSites() bool {
+	if !r.leaseHasEnded() {
+		return false
+	}
+	if r.Session != "" {
+		r = r.owner()
+	}
+
+	isRented := make(map[string]bool)
+	for _, m := range r.Leftovers {
+		isRented[m.Site] = isRented[m.Site] || m.Kind == KindOrder
+	}
+	mayHaveResults := func(m Resource) bool {
+		if isRented[m.Site] {
+			return m.Kind == KindOrder && time.Now().Before(m.Details.Until)
+		}
+		return m.Kind == KindDir || m.Kind == KindResults
+	}
+	return !r.Damaged && !slices.ContainsFunc(r.Leftovers, mayHaveResults)
 }
 
 // RemoteSites returns the sorted names of the sites at which the run has leftovers, except the local site.

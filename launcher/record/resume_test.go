@@ -13,7 +13,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/filltest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // The keys are on disk only while the session has a sweep. They include the tokens that were issued before
@@ -99,18 +98,29 @@ func TestUnwrittenKeysAreReported(t *testing.T) {
 	}
 }
 
-// The sites of a dead launcher may have results from when its job has begun, until their retention has ended.
+// The job of a dead launcher continues from when it has begun, until its lease has ended. Its results wait for as long
+// as a site may have a disk with them.
 func TestDeadRunMayHaveResults(t *testing.T) {
 	const lease = time.Hour
+	const year = 365 * 24 * time.Hour
+	directory := record.Resource{Site: "a", Kind: record.KindDir}
+	order := func(ends time.Duration) record.Resource {
+		return record.Resource{Site: "a", Kind: record.KindOrder, Details: record.Details{Until: time.Now().Add(ends)}}
+	}
+
 	for name, tt := range map[string]struct {
-		begun bool
-		dead  time.Duration
-		want  bool
+		begun     bool
+		dead      time.Duration
+		left      []record.Resource
+		continues bool
+		resumable bool
 	}{
-		"not begun":           {false, 0, false},
-		"within the lease":    {true, 0, true},
-		"after the lease":     {true, lease + job.Retention(lease) - time.Hour, true},
-		"after the retention": {true, lease + job.Retention(lease), false},
+		"not begun":        {resumable: true},
+		"within the lease": {begun: true, continues: true, resumable: true},
+		"clean site":       {begun: true, dead: lease},
+		"host":             {begun: true, dead: year, left: []record.Resource{directory}, resumable: true},
+		"running instance": {begun: true, dead: lease, left: []record.Resource{order(time.Hour), directory}, resumable: true},
+		"expired instance": {begun: true, dead: lease, left: []record.Resource{order(-time.Hour), directory}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			state, err := record.OpenState(filepath.Join(t.TempDir(), "state"))
@@ -127,6 +137,10 @@ func TestDeadRunMayHaveResults(t *testing.T) {
 			if tt.begun {
 				err = errors.Join(err, keys.Begin(dir.Name))
 			}
+			for _, m := range tt.left {
+				_, declareErr := dir.Ledger.Declare(m)
+				err = errors.Join(err, declareErr)
+			}
 			died := time.Now().Add(-tt.dead - time.Minute)
 			err = errors.Join(err, dir.Close(), os.Chtimes(filepath.Join(dir.Path, "heartbeat"), died, died))
 			info, runErr := state.Run(dir.Name)
@@ -134,8 +148,11 @@ func TestDeadRunMayHaveResults(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			if got := record.Continues(info); got != tt.want {
-				t.Errorf("got %v, want %v", got, tt.want)
+			if got := record.Continues(info); got != tt.continues {
+				t.Errorf("Continues = %t, want %t", got, tt.continues)
+			}
+			if got := record.Resumable(info); got != tt.resumable {
+				t.Errorf("Resumable = %t, want %t", got, tt.resumable)
 			}
 		})
 	}

@@ -279,6 +279,12 @@ func (s *State) TakeOver(name string) (*Dir, error) {
 	return r, err
 }
 
+// Sibling is [State.Run] for another run in the same state directory.
+func (d *Dir) Sibling(name string) (RunInfo, error) {
+	s := State{dir: filepath.Dir(d.Path)}
+	return s.Run(name)
+}
+
 // lastAlive returns the time of the launcher's last heartbeat, or zero if that is unknown.
 func (r RunInfo) lastAlive() time.Time {
 	info, err := os.Stat(filepath.Join(r.Path, heartbeatName))
@@ -376,7 +382,7 @@ type elsewhereError struct{ run RunInfo }
 
 func (e *elsewhereError) Error() string {
 	return fmt.Sprintf("the run was started on %s and may still be active there; if it is not, its remote resources expire by %s",
-		e.run.Header.Machine, e.run.Until.Local().Format("15:04"))
+		e.run.Header.Machine, e.run.Until.Local().Format("Jan 2 15:04"))
 }
 
 func (e *elsewhereError) Is(target error) bool { return target == ErrRunning }

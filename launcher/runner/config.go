@@ -56,9 +56,13 @@ type Config struct {
 	// Events receives every event of the session's record, in order, one call at a time. It must
 	// not block for long. It may be nil.
 	Events func(record.Event)
+
+	jobWalltime time.Duration // the time limit of the session's only job, or zero
 }
 
-func (cfg *Config) leases() session.Leases { return session.NewLeases(cfg.Lease, cfg.AgentLease) }
+func (cfg *Config) leases() session.Leases {
+	return session.NewLeases(cfg.Lease, cfg.AgentLease, max(cfg.jobWalltime, cfg.Request.Size.Walltime))
+}
 
 // maskedCommand returns a command line without secrets, short enough for records and reports.
 func maskedCommand(argv []string) []string { return record.ShortCommand(record.PublicCommand(argv)) }

@@ -102,7 +102,7 @@ func (r *Runner) continueAtSites(j *jobRun, end core.JobEnded) {
 	// A launcher that continued the job would never download that result. See TestAttachRetainsResultOnInstance.
 	allWorkersDone := end.Reason.Code == wire.ReasonOutputIncomplete
 	lostSites := end.Outcome == job.Sites && !allWorkersDone && r.session.AgentsLeft()
-	sitesWorkAlone := saved.Sweep || j.job.Resume
+	sitesWorkAlone := saved.Sweep || j.job.Resume || r.session.SitesContinue()
 	canContinue := j.handover.possible && j.endedAs == "" && sitesWorkAlone
 	if !isSaved || !lostSites || !canContinue {
 		return

@@ -107,6 +107,16 @@ func (j *jobRun) prepareTakeOver(spec *job.Spec) error {
 	if err != nil {
 		return err
 	}
+
+	// A gang saves its inputs while it runs. A successor that lacks them cannot continue the job, but it can download
+	// the results. See TestSessionIsKilledAtFirstStart.
+	if !saved.Sweep {
+		early := saved
+		early.Ended = job.Sites
+		if err := h.register(early); err != nil {
+			h.log.Warn("cannot save the job before its start", "error", err) // the user is told if the next write fails too
+		}
+	}
 	return j.run.Save(spec, func() error { return h.register(saved) })
 }
 

@@ -23,6 +23,7 @@ import (
 // and pilot binaries that are already available. An invalid job or option is an error, as in a run. Too
 // little capacity at the sites is not an error; see [provision.Plan.Capacity].
 func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*provision.Plan, error) {
+	cfg.jobWalltime = job.Walltime
 	id := session.NewID()
 	j := newJobRun(&cfg, string(id), string(id), job, opts)
 	if err := checkProcessLimits(); err != nil {

@@ -172,7 +172,7 @@ func TestReadinessDuringBurst(t *testing.T) {
 	r.lab.renting = cloud.Renting{}
 	r.lab.deadline = r.now.Add(30 * 24 * time.Hour)
 	r.hubReports("lab", true)
-	r.wantStatement("the instances outlive the results", "das", "lab")
+	r.wantStatement("the instances end late", "das", "lab")
 
 	r.lab.renting.Pending = true
 	r.wantSilence("an instance has just been lost")
@@ -187,6 +187,25 @@ func TestReadinessWithLongLease(t *testing.T) {
 	r.lab.state = record.SiteStandby
 	r.hubReports("das", true)
 	r.wantStatement("two weeks", "das")
+}
+
+// The statement names the limits that end work earlier or later than its time suggests.
+func TestReadinessWithLongWalltime(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, change := range map[string]func(*siteCondition){
+		"short lease": func(c *siteCondition) { c.walltime = 2 * day },
+		"policy":      func(c *siteCondition) { c.hubLifetime = time.Hour },
+		"long job": func(c *siteCondition) {
+			c.walltime = 10 * day
+			c.Lease = 11 * day
+		},
+	} {
+		r := newReadinessTest(t, true)
+		change(&r.das)
+		r.lab.state = record.SiteStandby
+		r.hubReports("das", true)
+		r.wantStatement(name, "das")
+	}
 }
 
 func TestReadinessOfParallelJob(t *testing.T) {

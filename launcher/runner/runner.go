@@ -170,8 +170,9 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	leases := r.cfg.leases()
 	lease := leases.At(site)
 	least := min(leases.Agent, leases.Worker)
-	if lease < least || lease > leases.Worker {
-		return gat.SiteErrorf(site.Name, "the lease of an added site must be from %v to %v", least, leases.Worker)
+	most := max(leases.Worker, leases.Host)
+	if lease < least || lease > most {
+		return gat.SiteErrorf(site.Name, "the lease of an added site must be from %v to %v", least, most)
 	}
 	r.adding.Lock()
 	defer r.adding.Unlock()

@@ -25,6 +25,7 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 		job.CommandLine = cfg.Command
 	}
 	opts.Events = bothOf(cfg.Events, opts.Events)
+	cfg.jobWalltime = job.Walltime
 
 	name := string(session.NewID())
 	sessionID := name

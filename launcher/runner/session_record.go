@@ -49,6 +49,9 @@ func createRecord(cfg *Config, begun record.Header, earlier string, events func(
 
 	machine := rec.state.Machine()
 	_, lease := cfg.leases().Range(cfg.Sites)
+	if begun.Name != "" { // a host or cluster may be added to the session
+		lease = max(lease, cfg.leases().Host)
+	}
 	begun.Command = maskedCommand(cfg.Command)
 	begun.First = rec.state.FirstRunOf(earlier, begun.Out)
 	begun.Dir, _ = filepath.Abs(cfg.Request.Dir)

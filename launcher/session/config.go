@@ -82,6 +82,7 @@ func (p *Pilots) ProvisionConfig(id wire.SessionID, settings workload.Settings, 
 		Settings:   settings,
 		Session:    id,
 		Needs:      p.Needs,
+		HostLease:  leases.Host,
 		AgentLease: leases.Agent,
 		Idle:       p.Idle,
 		Stay:       p.Stay,
@@ -112,23 +113,30 @@ type Jobs interface {
 // before the first site is added.
 type Streams = map[wire.StreamKind]transport.Handler
 
-// defaultLease is how long workers keep running without the launcher. It covers a night.
+// defaultLease is how long a launcher that is awake waits for its sites, and how long the workers of guests, clouds and
+// this machine keep running without it. It covers a night.
 const defaultLease = 16 * time.Hour
 
 // Leases are the times for which the processes at the sites keep running without contact to the launcher.
 type Leases struct {
-	Worker time.Duration // how long workers run without the launcher, unless their site sets its own lease
+	Worker time.Duration // how long workers run without the launcher, unless their site has another lease
+	Host   time.Duration // replaces Worker at hosts and clusters; zero if the user has chosen Worker
 	Agent  time.Duration // how long hubs and idle pilots run without the launcher
 }
 
-// NewLeases returns leases with the defaults in place of zero.
-func NewLeases(worker, agent time.Duration) Leases {
-	worker = cmp.Or(worker, defaultLease)
-	return Leases{Worker: worker, Agent: cmp.Or(agent, min(worker, core.DefaultLease))}
+// NewLeases returns leases with the defaults in place of zero. Walltime is the time limit of the workers, or zero.
+func NewLeases(worker, agent, walltime time.Duration) Leases {
+	l := Leases{Worker: worker}
+	if worker == 0 {
+		l.Worker = defaultLease
+		l.Host = provision.DefaultHostLease(walltime)
+	}
+	l.Agent = cmp.Or(agent, min(l.Worker, core.DefaultLease))
+	return l
 }
 
 // At returns the lease of the workers at a site.
-func (l Leases) At(site *sites.Site) time.Duration { return cmp.Or(site.Lease, l.Worker) }
+func (l Leases) At(site *sites.Site) time.Duration { return provision.LeaseAt(site, l.Worker, l.Host) }
 
 // Range returns the shortest and the longest lease among l.Worker and the worker leases of the sites in
 // list.

@@ -245,7 +245,7 @@ func TestJobWaitsWhileGuestsMayCome(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inLobby(t, func(t *testing.T, l *lobby) {
-				l.cfg.Leases = NewLeases(3*time.Minute, 0)
+				l.cfg.Leases = NewLeases(3*time.Minute, 0, 0)
 				l.open(t.Context())
 				c.prepare(l)
 				l.wantOutcome(l.submit(1), job.Sites) // a job that may not run at guests does not wait

@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -67,7 +68,7 @@ func runWorld(t *testing.T, test func(t *testing.T, w *world)) {
 			Record: dir,
 			Events: events,
 			Polls:  polls,
-			Leases: NewLeases(0, 0),
+			Leases: NewLeases(0, 0, 0),
 			Pilots: Pilots{Binary: binary.Options{Pilot: filepath.Join(dir.Path, "no-pilot")}}, // so that none is built
 		}
 		defer w.close()
@@ -482,7 +483,11 @@ func TestResumeWithSavedKeys(t *testing.T) {
 		w.cfg.Keys = read
 		w.cfg.Resumed = sweep
 		second := w.open(t.Context())
-		if !slices.Equal(read.Authority, keys.Authority) || second.binaryName != first.binaryName {
+		earlier, err := ca.ParseAuthority(keys.Authority)
+		must(t, err)
+		renewed, err := ca.ParseAuthority(read.Authority)
+		must(t, err)
+		if renewed.Pin() != earlier.Pin() || second.binaryName != first.binaryName {
 			t.Error("the second launcher has other secrets than the first")
 		}
 	})

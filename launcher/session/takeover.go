@@ -73,6 +73,9 @@ func (s *Session) openAuthority() (authority *ca.Authority, err error) {
 	if s.cfg.Resumed != "" {
 		s.binaryName = keys.Program
 		authority, err = ca.ParseAuthority(keys.Authority)
+		if err == nil {
+			authority, err = authority.Renew()
+		}
 	} else {
 		authority, err = ca.NewAuthority(s.ID(), 0)
 	}
@@ -114,6 +117,28 @@ func (s *Session) IsActive(name string) bool {
 func (s *Session) AgentsLeft() bool {
 	ledger := s.cfg.Record.Ledger
 	return slices.ContainsFunc(ledger.Open(), func(m record.Resource) bool { return m.Kind == record.KindHub || m.Kind == record.KindPilot })
+}
+
+// SitesContinue reports whether the clean-up has reached none of the remote sites that have had hubs or pilots, and the
+// lease of one of them is longer than the launcher has waited. See TestJobOutlivesLauncherThatGivesUp.
+func (s *Session) SitesContinue() bool {
+	hasAgents := make(map[string]bool)
+	for _, m := range s.cfg.Record.Ledger.All() {
+		isAgent := m.Kind == record.KindHub || m.Kind == record.KindPilot
+		if isAgent && !m.Local {
+			hasAgents[m.Site] = hasAgents[m.Site] || !m.Removed
+		}
+	}
+
+	continues := false
+	for _, site := range s.Sites() {
+		remain, hadAgents := hasAgents[site.Name]
+		if hadAgents && !remain {
+			return false
+		}
+		continues = continues || (remain && s.cfg.Leases.At(site) > s.cfg.Leases.Worker)
+	}
+	return continues
 }
 
 // ResultsLeft reports whether a site has kept undelivered results in the session's clean-up, or could not be asked.

@@ -231,7 +231,7 @@ var keys = []Key{
 		Name:    "lease",
 		Type:    Duration,
 		Example: "2d",
-		Default: "the value of --lease, or 16h",
+		Default: "the value of --lease; else 4d or a day more than the wall time, but 16h at a cloud",
 		For:     forAll,
 		Doc:     "How long workers continue without contact to your machine. The minimum is 10s.",
 		read:    func(f *siteField, s *Site) { s.Lease = f.time(MinLease) },

@@ -48,7 +48,7 @@ type Settings struct {
 	// zero, the user is asked about the limit of each site.
 	MaxCost iaas.Money `json:"max_cost,omitempty"`
 	// Lease is how long workers keep running without contact to this machine. A site's own lease takes
-	// precedence. Zero means 16 hours.
+	// precedence. Zero means four days or more at hosts and clusters, and 16 hours elsewhere.
 	Lease time.Duration `json:"lease,omitempty"`
 	// UploadLimit limits the bytes per second of files and packages that this machine sends. Zero means no limit.
 	UploadLimit int64 `json:"upload_limit,omitempty"`

@@ -53,23 +53,33 @@ func NewAuthority(session wire.SessionID, validity time.Duration) (*Authority, e
 		validity = defaultValidity
 	}
 
-	pub, key, err := ed25519.GenerateKey(rand.Reader)
+	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("generate the session's key: %w", err)
 	}
 
 	now := time.Now()
+	return selfSigned(session, key, now.Add(-backdate), now.Add(validity))
+}
+
+// Renew returns the same CA with a certificate for the next 30 days, even if the present one has expired. Nodes accept
+// the certificates of both, because they know the CA by its key.
+func (a *Authority) Renew() (*Authority, error) {
+	return selfSigned(a.session, a.issuer.key, a.issuer.cert.NotBefore, time.Now().Add(defaultValidity))
+}
+
+func selfSigned(session wire.SessionID, key ed25519.PrivateKey, from, until time.Time) (*Authority, error) {
 	t := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: string(session)},
-		NotBefore:             now.Add(-backdate),
-		NotAfter:              now.Add(validity),
+		NotBefore:             from,
+		NotAfter:              until,
 		IsCA:                  true,
 		BasicConstraintsValid: true,
 		MaxPathLen:            1,
 		KeyUsage:              x509.KeyUsageCertSign,
 	}
 
-	der, err := x509.CreateCertificate(rand.Reader, t, t, pub, key)
+	der, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	if err != nil {
 		return nil, fmt.Errorf("sign the session's certificate: %w", err)
 	}

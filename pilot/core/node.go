@@ -55,6 +55,9 @@ type Config struct {
 	// Rented is set if the site's hosts cost money. As in a batch job, a pilot there hands its results to the hub and
 	// leaves when a manager has no more work for it.
 	Rented bool
+	// ResultsWait is how long after its last contact with a job's launcher the node still offers the job's results, if
+	// that is longer than the job's lease.
+	ResultsWait time.Duration
 	// HasSharedDir is set if this pilot can copy results to a directory that a later hub of its site reads.
 	HasSharedDir bool
 	// Holds is set if this pilot writes a record of each result on its own disk; see package pilot/held.
@@ -113,11 +116,6 @@ type Effects struct {
 	// Roles: pilot, hub.
 	DroppedJobs []wire.JobID
 
-	// Expired are those of DroppedJobs whose retention has ended. A hub removes their undelivered results. It keeps those
-	// of other dropped jobs on its disk, for a later launcher.
-	// Roles: hub.
-	Expired []wire.JobID
-
 	// Clean asks the shell to stop all workers and to remove everything that it made for jobs.
 	// It is answered with [Node.Cleaned].
 	// Roles: pilot.
@@ -172,6 +170,7 @@ func New(cfg Config, now mono.Instant) *Node {
 	n := &Node{overlay: member.New(cfg.Config, now)}
 	n.jobs.init(now, n.overlay, &n.slots, cfg.TakeTurns)
 	n.jobs.hosting.rented = cfg.Rented
+	n.jobs.hosting.resultsWait = cfg.ResultsWait
 	n.exit.overlay = n.overlay
 	n.exit.jobs = &n.jobs
 

@@ -32,12 +32,13 @@ type hosting struct {
 	mandates    mandates
 	signedEndOf func(wire.JobID) *wire.Closed // returns the Closed message for a job of which this node is the primary
 
-	jobs         []*hostedJob // in order of arrival
-	takesTurns   bool         // see Config.TakeTurns
-	rented       bool         // see Config.Rented
-	holds        bool         // see Config.Holds
-	hasSharedDir bool         // see Config.HasSharedDir
-	turnAt       mono.Instant // when takeTurns is due; 0 means never
+	jobs         []*hostedJob  // in order of arrival
+	takesTurns   bool          // see Config.TakeTurns
+	rented       bool          // see Config.Rented
+	resultsWait  time.Duration // see Config.ResultsWait
+	holds        bool          // see Config.Holds
+	hasSharedDir bool          // see Config.HasSharedDir
+	turnAt       mono.Instant  // when takeTurns is due; 0 means never
 	hadJob       bool
 	workedAt     mono.Instant // when this node last dropped a job, or had a worker removed by a manager
 }
@@ -351,6 +352,9 @@ func (h *hosting) tick(now mono.Instant) {
 
 	for _, c := range slices.Clone(h.jobs) {
 		c.Tick(now, h.out.jobEffects())
+		if c.Leadership.HasExpired(now, h.resultsWait) {
+			h.giveUp(now, c, wire.ExitLease)
+		}
 		h.releaseIfIdle(now, c)
 		h.reportWorkers(c)
 		h.absorb(now)
@@ -451,14 +455,10 @@ func (h *hosting) absorb(now mono.Instant) {
 		h.jobs = slices.DeleteFunc(h.jobs, func(c *hostedJob) bool { return c.id == id })
 		fx.DroppedJobs = append(fx.DroppedJobs, id)
 	}
-	if h.overlay.Config.Role == wire.RoleHub {
-		fx.Expired = append(fx.Expired, jx.Expired...)
-	}
 	jx.Sends = nil
 	jx.Starts = nil
 	jx.Freed = nil
 	jx.DroppedJobs = nil
-	jx.Expired = nil
 }
 
 // reportWorkers tells the hub how many workers this pilot runs, if a manager of another site has granted them.

@@ -29,6 +29,10 @@ import (
 )
 
 // errLeaseExpired ends the wait to join the session when the node's lease expires.
+// resultsWait is how long the nodes of guests, of clouds and of the launcher's machine offer their results without a
+// launcher. At hosts and clusters the nodes exit with their lease, and a later hub reads the results from the disk.
+const resultsWait = 3 * 24 * time.Hour
+
 var errLeaseExpired = errors.New("the lease expired")
 
 // A service implements the role of a node. It is a [hub.Hub] or an [executor.Executor].
@@ -316,6 +320,10 @@ func (n *node) coreConfig(identity *ca.Identity) core.Config {
 	cfg.Platform = runtime.GOOS + "/" + runtime.GOARCH
 	cfg.Rented = b.Rented
 	cfg.HasSharedDir = b.Shared != ""
+	isHostOrCluster := !b.Rented && !b.HangUp && b.Guest == nil
+	if !isHostOrCluster {
+		cfg.ResultsWait = resultsWait
+	}
 	cfg.TakeTurns = b.Idle != 0
 	cfg.Lease = time.Duration(b.Lease)
 	cfg.Alone = time.Duration(b.Alone)

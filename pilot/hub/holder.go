@@ -321,7 +321,7 @@ func (ho *holder) leave(j *heldJob) {
 	ho.removeIfUnused(j)
 }
 
-// apply removes the results that the launcher has released, and those whose retention has ended. The other results of a
+// apply removes the results that the launcher has released. The other results of a
 // job that has ended remain on the disk, for a later launcher.
 func (ho *holder) apply(fx core.Effects) {
 	ho.mu.Lock()
@@ -335,7 +335,7 @@ func (ho *holder) apply(fx core.Effects) {
 	for _, job := range fx.DroppedJobs {
 		for _, j := range slices.Clone(ho.jobs[job]) {
 			for id := range j.bundles {
-				ho.remove(id, slices.Contains(fx.Expired, job))
+				ho.remove(id, false)
 			}
 		}
 	}

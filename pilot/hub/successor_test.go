@@ -237,29 +237,19 @@ func (h *runningHub) offerStored(launcher wire.NodeID) int {
 	return len(list.Bundles)
 }
 
-// The end of a job does not release its results. Only the end of their retention removes them.
+// The end of a job does not release its results.
 func TestResultsOutliveTheirJob(t *testing.T) {
-	for name, tt := range map[string]struct {
-		expired []wire.JobID
-		remain  int
-	}{
-		"the job ends":       {nil, 2},
-		"the retention ends": {[]wire.JobID{heldJobID}, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			base := filepath.Join(t.TempDir(), "base")
-			h := startHub(t, base, "a")
-			h.holdTasks(2)
-			h.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{heldJobID}, Expired: tt.expired})
+	base := filepath.Join(t.TempDir(), "base")
+	h := startHub(t, base, "a")
+	h.holdTasks(2)
+	h.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{heldJobID}})
 
-			if n := h.offerStored(testLauncher.ID); n != tt.remain {
-				t.Errorf("the hub counts %d bundles, want %d", n, tt.remain)
-			}
-			h.wantHeld(tt.remain)
-			h.exit()
-			startHub(t, base, "a").wantHeld(tt.remain)
-		})
+	if n := h.offerStored(testLauncher.ID); n != 2 {
+		t.Errorf("the hub counts %d bundles, want 2", n)
 	}
+	h.wantHeld(2)
+	h.exit()
+	startHub(t, base, "a").wantHeld(2)
 }
 
 // The deletion of all records in a directory removes their files, whichever hub has stored them.

@@ -169,16 +169,15 @@ func (d *depot) resume(pilot wire.NodeID, m *wire.CheckpointWanted) wire.Version
 	return wire.VersionReply{Version: c.Version, SameSite: !newest.foreign}
 }
 
-// updateLeases deletes the stored checkpoints of each job whose lease at this hub has expired, and keeps
-// the node running for the longest remaining lease.
+// updateLeases deletes the depots that the launcher has closed, and keeps the node running for the longest remaining
+// lease. The checkpoints of an open depot outlive its lease, on the disk.
 func (n *Node) updateLeases() {
 	var longest time.Duration
 	var unwanted []deposit
 	n.mu.Lock()
 	for job, d := range n.depots {
-		left := d.lease - time.Since(d.renewed)
-		longest = max(longest, left)
-		if left <= 0 {
+		longest = max(longest, d.lease-time.Since(d.renewed))
+		if d.lease == 0 {
 			unwanted = append(unwanted, d.deposits...)
 			delete(n.depots, job)
 		}

@@ -139,13 +139,13 @@ func TestKeptDepotStaysCurrent(t *testing.T) {
 	h.restart().expect(keptOrder)
 }
 
-func TestExpiredDepotIsNotKept(t *testing.T) {
+func TestCheckpointsOutliveLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newKeepingHub(t, t.TempDir())
 		h.expect(keptOrder)
 		h.store(wire.RolePilot, 1)
 		<-time.After(keptOrder.Lease)
 		h.updateLeases()
-		h.restart().expect(keptOrder)
+		h.restart().expect(keptOrder, 1)
 	})
 }

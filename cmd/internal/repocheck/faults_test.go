@@ -40,7 +40,7 @@ var faults = []fault{
 	{"gc discards the results of a stopped run", "launcher/provision/cleanup/cleanup.go",
 		" && info.Status.Exit == 0", ""},
 	{"the last agent removes undelivered results", "pilot/host/sessiondir/dir.go",
-		"if len(held.Paths(path)) > 0 {", "if false {"},
+		"if len(held.Paths(path)) > 0 {\n\t\treturn nil", "if false {\n\t\treturn nil"},
 	{"a stopped task that exits with 0 is done", "launcher/runner/sweep/table.go",
 		"cmp.Or(int(e.Code), exitTerminated)", "cmp.Or(int(e.Code), 0)"},
 }

@@ -454,6 +454,17 @@ func (l *Launch) Terminate(grace time.Duration) {
 	}
 }
 
+// Abandon kills the launcher, and lets the given time pass. That may be longer than any other scenario.
+func (l *Launch) Abandon(d time.Duration) {
+	killed := time.Now()
+	l.Launcher().Kill()
+	l.w.deadline.Reset(d + maxDuration)
+	l.w.Sleep(d)
+
+	// The file system has the real time, which never shows that the lease has ended.
+	check(os.Chtimes(filepath.Join(l.record().Path, "heartbeat"), killed, killed))
+}
+
 // canContinue reports whether Zorilla's record says that the sites would continue the job without its launcher.
 func (l *Launch) canContinue() bool {
 	var started bool

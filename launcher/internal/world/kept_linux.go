@@ -1,7 +1,6 @@
 package world
 
 import (
-	"regexp"
 	"slices"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 //
 //   - Every disk that held the result was destroyed. The end of an instance's lifetime destroys its disk.
 //   - The world ended its pilot before a hub had been able to take the result for handOverTime.
-//   - Its announced retention has ended.
 //   - The user has discarded it.
 //
 // In addition, the work of a pilot or site that stays unreachable may be repeated; see [attempt.stayedUnreachable].
@@ -22,27 +20,10 @@ import (
 const (
 	handOverTime = 10 * time.Second
 	signalTime   = time.Second / 2 // a program that exits this shortly before its scheduler's signal counts as stopped by it
-	retention    = 3 * 24 * time.Hour
-	shortLease   = 10 * time.Minute // a shorter lease is also the retention
 )
 
 // isProtected reports whether the attempt has a result that must not disappear. The caller holds w.mu.
-func (a *attempt) isProtected() bool {
-	if !a.finished || a.released {
-		return false
-	}
-	return a.site().noLauncher.longestEndingAfter(a.ended) < a.retention()-heartbeatGap
-}
-
-var leaseKey = regexp.MustCompile(`lease = '(\w+)'`)
-
-// retention returns how long the attempt's result waits at its site for a launcher.
-func (a *attempt) retention() time.Duration {
-	if lease := a.site().duration(leaseKey, a.run.job.Lease); lease > 0 && lease < shortLease {
-		return lease
-	}
-	return retention
-}
+func (a *attempt) isProtected() bool { return a.finished && !a.released }
 
 // protected returns the attempts whose results must not disappear.
 func (w *World) protected() (list []*attempt) {

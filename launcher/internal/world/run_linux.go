@@ -109,7 +109,7 @@ func scenarioCommand(t *testing.T, dir string) *exec.Cmd {
 
 // play runs a scenario, writes its report and ends the process. Nodes that still run need not stop.
 func (w *World) play(scenario func(*World)) {
-	time.AfterFunc(maxDuration, func() {
+	w.deadline = time.AfterFunc(maxDuration, func() {
 		w.breach(Expectation, "the scenario has not ended after %v", maxDuration)
 		w.exit()
 	})

@@ -267,19 +267,18 @@ func (m *Machine) makeSessionDir(dir, leaseSeconds string) {
 			down = m.down
 			m.guarded[dir] = false
 		})
-		if !down {
+		if !down && len(held.Paths(dir)) == 0 {
 			m.removeSessionDir(dir)
 		}
 	}()
 }
 
-// awaitUnused waits until the guard of a session's directory would remove it.
+// awaitUnused waits until the guard of a session's directory would remove it, or exit because it has results.
 func (m *Machine) awaitUnused(dir string, lease time.Duration) {
-	const heldRetention = 3 * 24 * time.Hour
 	inUse := func() bool { return len(m.agentsIn(dir)) > 0 }
 
 	var seen []byte
-	for idle := time.Duration(0); idle < lease || (idle < heldRetention && len(held.Paths(dir)) > 0); {
+	for idle := time.Duration(0); idle < lease; {
 		used := m.w.awaitFor(context.Background(), lease, inUse)
 		m.w.await(context.Background(), func() bool { return !inUse() })
 		idle += lease

@@ -23,6 +23,8 @@ import (
 // A World is a laptop, some sites, and the record of what has happened there. The methods of a World and of its parts
 // are safe for concurrent use. Those that take a duration return when it has passed.
 type World struct {
+	deadline *time.Timer // ends a scenario that takes too long
+
 	// Laptop is the user's machine.
 	Laptop *Machine
 

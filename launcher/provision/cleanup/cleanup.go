@@ -150,7 +150,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 
 		hasWork := named || len(r.Leftovers) > 0 || r.HasOtherFormat() // a run in another format is reported as failed
 		mustRemain := record.Continues(r) || r.NeededVersion() != ""
-		atRisk := mustRemain || record.AwaitsDownload(r)
+		atRisk := mustRemain || record.HasStopped(r)
 		discarded[name] = atRisk && o.discards(ctx, name, r.RemoteSites()...)
 		spared := mustRemain && !discarded[name]
 		if atRisk && !discarded[name] {

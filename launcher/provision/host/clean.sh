@@ -146,7 +146,7 @@ done
 for pid in $running $(ending) $(strays); do echo "left process $pid"; done
 
 # Kill each guard's process group, which includes its sleep. A guard could not remove the rest either.
-# The guard of a directory with results removes it when they expire.
+# The guard of a directory with results exits by itself.
 killed= tries=0
 if [ -n "$kept" ]; then echo kept; else killed=$(guards); fi
 for pid in $killed; do kill -KILL "-$pid" 2>/dev/null || kill -KILL "$pid" 2>/dev/null; done

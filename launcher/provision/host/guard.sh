@@ -1,7 +1,8 @@
 # The guard is a background process that removes a session's directory once it has been unused
 # for the lease. That happens if the launcher dies before an agent starts, or together with
-# all agents. It runs in the base directory, which its caller has entered. The functions
-# gat_enter, gat_remove and holds_results are defined above.
+# all agents. If the directory has undelivered results, the guard leaves it and exits.
+# It runs in the base directory, which its caller has entered. The functions gat_enter,
+# gat_remove and holds_results are defined above.
 # Arguments: "zorilla-guard", the directory's path with a final slash, the lease in seconds,
 # another scratch directory (may be empty): while the session has a directory there, the
 # first counts as in use.
@@ -25,8 +26,10 @@ watch() {
 		fi
 		idle=$((idle + tick))
 		[ $idle -ge "$lease" ] || continue
-		# Undelivered results wait for three days.
-		! holds_results "$dir" || [ $idle -ge 259200 ] || continue
+		if holds_results "$dir"; then
+			rm -f "$dir/guard-$here" # lets the next launcher start another guard
+			return
+		fi
 		gat_remove "$dir"
 		rmdir "../${base##*/}"
 		idle=0 tries=$((tries + 1))

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -19,7 +20,7 @@ import (
 )
 
 // The guard removes a session's directory if no agent ever starts or all agents have died. It preserves
-// the directory while an agent runs.
+// the directory while an agent runs. It exits if the directory has undelivered results.
 func TestGuard(t *testing.T) {
 	t.Parallel()
 	host, err := os.Hostname()
@@ -111,8 +112,13 @@ func TestGuard(t *testing.T) {
 				until("the guard is gone", func() bool { return len(guards()) == 0 })
 				return
 			}
-			until("exactly one guard runs", func() bool { return len(guards()) == 1 })
-			<-time.After(4 * time.Second) // the lease is one second
+			if len(held.Paths(dir)) > 0 {
+				until("another guard may start", func() bool { _, err := os.Lstat(filepath.Join(dir, "guard-"+host)); return os.IsNotExist(err) })
+				until("the guard is gone", func() bool { return len(guards()) == 0 })
+			} else {
+				until("exactly one guard runs", func() bool { return len(guards()) == 1 })
+				<-time.After(4 * time.Second) // the lease is one second
+			}
 			if _, err := os.Lstat(dir); err != nil {
 				t.Errorf("the directory was removed: %v", err)
 			}
@@ -186,5 +192,24 @@ func TestCleanKillsOrphans(t *testing.T) {
 	case <-ended:
 	case <-time.After(time.Minute):
 		t.Error("the daemon is still running")
+	}
+}
+
+// The probe lists the other sessions that have results, and whether their guards have exited.
+func TestProbeListsWaitingResults(t *testing.T) {
+	scratch := t.TempDir()
+	record := filepath.Join(held.DirPrefix+"1", held.RecordPrefix+"1")
+	for _, name := range []string{"s-aaaaaaaa/" + record, "s-bbbbbbbb/" + record, "s-bbbbbbbb/guard-x", "s-cccccccc/lock", "s-abcdefgh/" + record} {
+		file := filepath.Join(scratch, "zorilla-"+strconv.Itoa(os.Getuid()), name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	out, err := exec.Command("/bin/sh", "-c", ProbeScript, "sh", "abcdefgh", scratch, "0", "").Output()
+	facts, parseErr := ParseFacts(out)
+	want := []Waiting{{Session: "aaaaaaaa", Unattended: true}, {Session: "bbbbbbbb"}}
+	if err := errors.Join(err, parseErr); err != nil || !slices.Equal(facts.Waiting, want) {
+		t.Errorf("got %v, %v; want %v", facts.Waiting, err, want)
 	}
 }

@@ -36,7 +36,7 @@ var (
 
 	// The following scripts search for directories, or also have work to do if theirs is gone. They therefore call
 	// gat_enter themselves.
-	ProbeScript = gat.EnterScript + gat.ScratchScript + guardScript + probeText
+	ProbeScript = gat.EnterScript + gat.ScratchScript + HeldScript + guardScript + probeText
 	FindScript  = gat.EnterScript + findText
 	CleanScript = gat.EnterScript + gat.RemoveScript + HeldScript + cleanText
 )

@@ -43,6 +43,7 @@ type InstallConfig struct {
 	Binaries Finder
 	Survey   *Survey // checks which hosts have the paths that the command uses; may be nil
 	Progress Progress
+	Probed   func(*Host) // is called after each probe; may be nil
 	Log      *slog.Logger
 
 	// Retry calls do, and repeats it after transient errors. Messages use step, such as "probing lab", to
@@ -104,6 +105,9 @@ func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 	}
 
 	in.cfg.Progress.Answered(h.Platform)
+	if in.cfg.Probed != nil {
+		in.cfg.Probed(h)
+	}
 	if err := in.cfg.Ledger.Confirm(seq, func(w *record.Details) { w.Path = h.Dir().Path() }); err != nil {
 		return err
 	}

@@ -34,11 +34,22 @@ type Facts struct {
 	// SiteScratch is the value of $SCRATCH, if that is on a network file system. It needs Host.SeeksShared.
 	SiteScratch string
 
+	Waiting []Waiting // the other sessions with undelivered results in Base; at most maxWaiting
+
 	CacheBase    string // the user's own directory below Host.Cache, which need not exist yet
 	CacheRefused string // why Host.Cache is not usable
 
 	Policy    policy.Policy // the policy of the host's administrator
 	PolicyErr error         // error from reading or parsing the policy
+}
+
+// maxWaiting limits [Facts].Waiting.
+const maxWaiting = 20
+
+// Waiting describes a session whose directory on a host has undelivered results.
+type Waiting struct {
+	Session    wire.SessionID
+	Unattended bool // the directory's guard has exited, so the session has no process there
 }
 
 // Probe probes the host, sets h.Facts and creates the session's directory. The map digests holds the SHA-256 of each
@@ -151,6 +162,11 @@ func ParseFacts(out []byte) (Facts, error) {
 			f.FS = value
 		case "home":
 			f.InHomeDir = true
+		case "held", "unattended":
+			id := wire.SessionID(value)
+			if id.Validate() == nil && len(f.Waiting) < maxWaiting {
+				f.Waiting = append(f.Waiting, Waiting{Session: id, Unattended: key == "unattended"})
+			}
 		case "tool":
 			f.Gzip = f.Gzip || value == "gzip"
 		case "policy":

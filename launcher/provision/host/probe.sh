@@ -5,7 +5,7 @@
 # the BESIDE argument of guard (may be empty), then PLATFORM=DIGEST (SHA-256) for each
 # available pilot binary, and cache=DIR if the site has a directory for its cache.
 # With shared=seek it describes $SCRATCH. With programs=no the directory is only for data.
-# The functions gat_enter, gat_open and guard are defined above.
+# The functions gat_enter, gat_open, holds_results and guard are defined above.
 umask 077
 session=$1 wanted=$2 lease=$3 beside=$4
 shift 4
@@ -151,6 +151,16 @@ find_pilot() {
 	fi
 }
 
+# list_waiting prints the other sessions that have undelivered results in the current directory.
+# A session without a guard has had no launcher, hub or pilot for a while.
+list_waiting() {
+	for other in ./s-????????; do
+		[ "$other" != "./s-$session" ] && holds_results "$other" || continue
+		set -- "$other"/guard-*
+		if [ -f "$1" ]; then echo "held ${other#./s-}"; else echo "unattended ${other#./s-}"; fi
+	done
+}
+
 if [ -n "$wanted" ]; then
 	set -- "$wanted"
 else
@@ -181,6 +191,7 @@ for parent in "$@"; do
 		finding=$!
 	fi
 	disk_info . "$base"
+	list_waiting
 	echo "base $base"
 	break
 done

@@ -6,7 +6,9 @@ package gang
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -94,7 +96,8 @@ func (d workerDirs) Enter(ctx context.Context, env kind.Env) kind.Run {
 		env.Record.History(r.earlier.replay)
 
 		list, err := r.collections.load()
-		if err != nil {
+		wasNeverSaved := env.OnlyCollects && errors.Is(err, fs.ErrNotExist)
+		if err != nil && !wasNeverSaved {
 			env.Events.Emit(record.ErrorWarning("", fmt.Errorf("cannot tell which workers are done, so they may run again: %w", err)))
 		}
 		if env.OnlyCollects {

@@ -269,7 +269,7 @@ func (c *collections) append(line []byte) error {
 // saveDelay returns how long a job runs before it is saved.
 //
 // A job with its own session is saved while its pilots start, which costs no time. With a delay, a launcher that is killed
-// early would leave a worker whose result nobody can collect. See TestLauncherIsKilledAtFirstStart.
+// early would leave a job that no other launcher can continue. See TestLauncherIsKilledAtFirstStart.
 func saveDelay(env kind.Env) time.Duration {
 	if env.Session.Dedicated() {
 		return 0

@@ -9,19 +9,17 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// When a pilot loses its primary, its workers continue for the job's lease. The results of finished
-// workers are retained for three days, unless the lease is short.
+// When a pilot loses its primary, its workers continue for the job's lease. A job with results then remains open,
+// and has expired.
 func TestPilotWithoutPrimary(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		lease    time.Duration
 		finished bool // one of the two workers has already finished
-		want     mono.Instant
 	}{
-		{16 * time.Hour, true, mono.At(72 * time.Hour)},
-		{16 * time.Hour, false, mono.At(16 * time.Hour)},
-		{100 * time.Hour, true, mono.At(100 * time.Hour)},
-		{time.Minute, true, mono.At(time.Minute)},
+		{100 * time.Hour, true},
+		{100 * time.Hour, false},
+		{time.Minute, true},
 	} {
 		var fx job.Effects
 		id := wire.JobID{1}
@@ -47,7 +45,8 @@ func TestPilotWithoutPrimary(t *testing.T) {
 				t.Errorf("%+v: Needed() = false after %v, want true", c, now)
 			}
 		}
-		if killed.Elapsed() != c.lease || closed != c.want {
+		remainsOpen := closed == 0 && p.Leadership.HasExpired(killed, 0)
+		if killed.Elapsed() != c.lease || remainsOpen != c.finished {
 			t.Errorf("%+v: the worker was killed after %v, and the job was closed after %v", c, killed, closed)
 		}
 	}

@@ -133,7 +133,6 @@ type Effects struct {
 
 	Starts      []Start
 	DroppedJobs []wire.JobID   // jobs whose files can be removed, except the results that have a record
-	Expired     []wire.JobID   // those of DroppedJobs whose retention has ended
 	Freed       []int          // slots that workers no longer use
 	Adverts     []*wire.Advert // adverts to sign and send
 	Updates     []Update

@@ -108,12 +108,11 @@ func (p *Pilot) HasResults() bool {
 	return hasTasks || slices.ContainsFunc(p.Workers.all, p.Workers.hasResults)
 }
 
-// leaseExpired stops the workers after the job's lease has expired. The results of finished workers and tasks are
-// stored for longer; see [Retention].
+// leaseExpired stops the workers after the job's lease has expired. A job with results remains open, so that the
+// caller decides when to give it up; see [Leadership.HasExpired].
 func (p *Pilot) leaseExpired(now mono.Instant, fx *Effects) {
-	if p.Leadership.ended || !p.HasResults() || Retention(p.Leadership.lease) <= p.Leadership.lease {
+	if !p.HasResults() {
 		p.Close(now, wire.ExitLease, fx)
-		fx.Expired = append(fx.Expired, p.job)
 		return
 	}
 
@@ -299,7 +298,7 @@ func (p *Pilot) Tick(now mono.Instant, fx *Effects) {
 	if p.Workers.closing {
 		return
 	}
-	if now >= p.Leadership.expires() {
+	if !p.Leadership.ended && now >= p.Leadership.expires() {
 		p.leaseExpired(now, fx)
 		if p.Workers.closing {
 			return
@@ -328,6 +327,10 @@ func (p *Pilot) Tick(now mono.Instant, fx *Effects) {
 // Next returns when Tick is due, or false if no timer is pending.
 func (p *Pilot) Next() (mono.Instant, bool) {
 	if p.Workers.closing {
+		return 0, false
+	}
+
+	if p.Leadership.ended { // no message could reach the primary
 		return 0, false
 	}
 

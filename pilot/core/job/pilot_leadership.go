@@ -99,14 +99,13 @@ func (lead *Leadership) NoteContact(now mono.Instant) {
 	}
 }
 
-// expires returns when the job expires on this pilot if its primary remains silent. That is the end of the lease
-// while workers run. Once they were stopped, it is the end of the longer period for which undelivered results are
-// stored.
-func (lead *Leadership) expires() mono.Instant {
-	if lead.ended {
-		return lead.lastContact.Add(Retention(lead.lease))
-	}
-	return lead.lastContact.Add(lead.lease)
+// expires returns when the lease ends on this pilot if the job's primary remains silent.
+func (lead *Leadership) expires() mono.Instant { return lead.lastContact.Add(lead.lease) }
+
+// HasExpired reports whether the workers were stopped at the end of the lease, and the primary has been silent for at
+// least the given time.
+func (lead *Leadership) HasExpired(now mono.Instant, silence time.Duration) bool {
+	return lead.ended && now.Sub(lead.lastContact) >= silence
 }
 
 // SetLease sets how long workers continue without a heartbeat from the job's primary.

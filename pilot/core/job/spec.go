@@ -72,8 +72,7 @@ type Spec struct {
 	// Lease is how long the job's primary waits for an unreachable pilot before that pilot's workers count as lost. 0
 	// means [DefaultLease].
 	Lease time.Duration
-	// Alone is how long the job's workers continue without a heartbeat from the job's primary. Their results are
-	// stored for longer; see [Retention]. 0 means Lease.
+	// Alone is how long the job's workers continue without a heartbeat from the job's primary. 0 means Lease.
 	Alone time.Duration
 	// Shortest is the shortest lease that any pilot uses in place of Alone. The job's primary sends heartbeats often
 	// enough for that lease. 0 means that no pilot overrides Alone.
@@ -85,19 +84,6 @@ type Spec struct {
 
 // maxBeat is the usual heartbeat interval of a job that can have managers.
 const maxBeat = 10 * time.Second
-
-// defaultRetention is how long undelivered results are stored by default.
-const defaultRetention = 3 * 24 * time.Hour
-
-// Retention returns how long a node stores undelivered results. The parameter alone is how long its
-// workers continue without the job's primary. The result is three days, or alone if that is longer. If alone is
-// shorter than [DefaultLease], the results expire together with the workers.
-func Retention(alone time.Duration) time.Duration {
-	if alone < DefaultLease {
-		return alone
-	}
-	return max(alone, defaultRetention)
-}
 
 // Complete returns s with defaults for the unset fields, or an error if s is invalid.
 func (s Spec) Complete() (Spec, error) {
