@@ -194,7 +194,7 @@ func TestReadinessWithLongWalltime(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, change := range map[string]func(*siteCondition){
 		"short lease": func(c *siteCondition) { c.walltime = 2 * day },
-		"policy":      func(c *siteCondition) { c.hubLifetime = time.Hour },
+		"policy":      func(c *siteCondition) { c.hubLifetime = time.Hour / 2 },
 		"long job": func(c *siteCondition) {
 			c.walltime = 10 * day
 			c.Lease = 11 * day

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -77,4 +78,28 @@ func TestCheckpointOutlivesHub(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The hub of a cloud dies at night, so each instance has the only copy of its results. The user stops the run before the
+// network is back.
+func TestEachInstanceKeepsItsResults(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky := w.Cloud("sky", 20*iaas.Dollar, "pilots = 2")
+		gang := w.Start(world.Job{Workers: 2, Takes: minute})
+		gang.AwaitRented()
+		gang.AwaitStarts(2)
+		gang.AwaitReady(sky)
+
+		time.AfterFunc(10*second, sky.AwaitHub().Kill)
+		go w.Laptop.Disconnect(6 * minute)
+		w.CloseLaptop(3 * minute)
+		gang.Interrupt()
+		gang.Wait()
+		w.Sleep(5 * minute)
+
+		w.GC()
+		gang.Fetch()
+		w.Require(gang.Starts() == 2, "two workers have started %d times", gang.Starts())
+		requireClean(w, gang, sky)
+	})
 }
