@@ -117,6 +117,7 @@ type Executor struct {
 	namespaces    func() error                 // returns why the host cannot run containers itself; calls probeNamespaces once
 	privateFiles  func() []string              // returns the files that an anonymous sandbox hides; calls findPrivateFiles once
 	handovers     *semaphore.Weighted          // limits the concurrent transfers of results to a hub
+	spares        *semaphore.Weighted          // limits the concurrent spare copies, which must not wait for those transfers
 	deliveries    *semaphore.Weighted          // likewise for those to an output directory
 	watchdog      *watchdog                    // nil unless the policy has limits
 
@@ -209,6 +210,7 @@ func New(cfg Config) (*Executor, error) {
 		submitPaths:  submitPaths{linked: make(chan struct{}, 1)},
 		shellSlots:   newShellSlots(int(cfg.Offer.Slots)),
 		handovers:    semaphore.NewWeighted(maxHandovers),
+		spares:       semaphore.NewWeighted(maxHandovers),
 		deliveries:   semaphore.NewWeighted(maxHandovers),
 		attempts:     make(map[wire.Key]*attempt),
 		tasks:        make(map[wire.JobID]*tasks),

@@ -46,6 +46,7 @@ type resultSet struct {
 
 	isWanted atomic.Pointer[func(string) bool] // selects the files that remain after a [delivery]; nil before that
 	isCopied atomic.Bool                       // the hub or the shared directory has a copy
+	hasSpare atomic.Bool                       // see [resultSet.copyIfHubIsLate]
 }
 
 func (e *Executor) newResultSet(ctx context.Context, id wire.BundleID, log *slog.Logger, drop func(fate)) *resultSet {
@@ -128,6 +129,14 @@ func (r *resultSet) handOver(m *wire.Handover) {
 	}
 	m.Size = r.hubBytes()
 	r.isCopied.Store(false) // the previous hub may have lost its disk
+	r.hasSpare.Store(false)
+
+	pending, done := context.WithCancel(r.ctx)
+	defer done()
+	if r.x.SharedDir != "" {
+		spare := *m
+		r.x.running.Go(func() { r.copyIfHubIsLate(pending, &spare) })
+	}
 
 	// Each try waits for a new turn, so that sets which the hub refuses do not block the others. The turn
 	// includes the pause after a failure, which limits the rate of all retries.
@@ -169,6 +178,8 @@ func (r *resultSet) tryHandOver(m *wire.Handover) error {
 		return err
 	case !hub.IsZero():
 		return r.sendTo(hub, m)
+	case r.hasSpare.Load():
+		return nil
 	case r.x.SharedDir != "":
 		return r.copyToShared(m)
 	}

@@ -2,7 +2,10 @@ package executor
 
 import (
 	"context"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -83,6 +86,34 @@ func (r *resultSet) copyToShared(m *wire.Handover) error {
 		Disk:    r.x.Agent.System(),
 		Log:     r.log,
 	}.Hold()
+}
+
+// A hub is late if it has not stored a set after hubTimeout, plus the time for a transfer at slowHubRate.
+const (
+	hubTimeout  = 2 * time.Second
+	slowHubRate = 10 << 20 // bytes per second
+)
+
+// copyIfHubIsLate holds a spare copy in the shared directory, unless ctx ends before the hub is late. A hub that hangs
+// keeps its links for minutes, during which the batch job may end. See TestResultsOutlivePilotOfHungHub.
+func (r *resultSet) copyIfHubIsLate(ctx context.Context, m *wire.Handover) {
+	timeout := hubTimeout + time.Duration(m.Size/slowHubRate)*time.Second
+	if !backoff.Sleep(ctx, timeout) || r.x.spares.Acquire(ctx, 1) != nil {
+		return
+	}
+	defer r.x.spares.Release(1)
+
+	var hub wire.NodeID
+	err := r.x.Agent.Call(ctx, func(_ mono.Instant, n *core.Node) { hub = n.SiteHub() })
+	if err != nil || hub.IsZero() { // without a hub, the transfer itself goes to the shared directory
+		return
+	}
+
+	if err := r.copyToShared(m); err != nil {
+		r.log.Debug("cannot write a spare copy of results", "error", err)
+		return
+	}
+	r.hasSpare.Store(true)
 }
 
 // A fate says why a set is withdrawn.

@@ -12,8 +12,8 @@
 //
 // There are three writers, and one reader. A pilot holds each bundle that it makes, by renaming its files ([Original]).
 // A hub holds copies of the bundles that the launcher has not taken within seconds, many in one directory. A pilot
-// without a hub writes such copies to the shared file system itself ([Copy]). A hub reads the records of all writers,
-// and offers their bundles to the launcher. Package staging/replica holds checkpoints under the same names.
+// whose hub is gone or late writes such copies to the shared file system itself ([Copy]). A hub reads the records of all
+// writers, and offers their bundles to the launcher. Package staging/replica holds checkpoints under the same names.
 //
 // The version of the format is [stored.Results]. The shell scripts of the launcher know only the pattern of [Paths].
 //

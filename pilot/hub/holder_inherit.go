@@ -25,8 +25,9 @@ import (
 // usually announced within moments.
 var searchBackoff = backoff.Policy{First: 10 * time.Millisecond, Max: 2 * time.Second}
 
-// idleSearch is the time between two searches while no record waits for its job.
-const idleSearch = 10 * time.Second
+// idleSearch is the time between two searches while no record waits for its job. It is shorter than the wait for a pilot
+// whose link has closed, whose finished work would otherwise start again. See TestResultsOutlivePilotOfHungHub.
+const idleSearch = 3 * time.Second
 
 // watchPlace offers the results of other processes, until the hub closes.
 func (ho *holder) watchPlace() {

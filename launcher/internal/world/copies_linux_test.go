@@ -41,14 +41,15 @@ func TestOneCopyIsLost(t *testing.T) {
 	}
 }
 
-// The hub's disk is full, so a pilot that is killed at night has the only copies. The run reports the repeated work.
+// The hub's disk is full and the site has no shared directory, so a pilot that is killed at night has the only copies.
+// The run reports the repeated work.
 func TestRepeatedWorkIsReported(t *testing.T) {
 	jobs := map[string]world.Job{"task": {Tasks: 1, Takes: minute}, "worker": {Takes: minute}}
 	for name, job := range jobs {
 		for how, stayAway := range absences {
 			t.Run(name+" "+how, func(t *testing.T) {
 				runLong(t, func(w *world.World) {
-					das := w.Cluster("das", 2)
+					das := w.Cluster("das", 2, "shared = 'none'")
 					run := w.Start(job)
 					run.AwaitReady(das)
 					run.AwaitStarts(1)

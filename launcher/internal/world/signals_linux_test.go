@@ -103,3 +103,28 @@ func TestEachInstanceKeepsItsResults(t *testing.T) {
 		requireClean(w, gang, sky)
 	})
 }
+
+// The hub hangs at night, so its pilots still count on it. One of them ends a while after its program has finished.
+func TestResultsOutlivePilotOfHungHub(t *testing.T) {
+	jobs := map[string]world.Job{"sweep": {Tasks: 1, Takes: minute}, "gang": {Workers: 1, Takes: minute}}
+	for signal, end := range signals {
+		for name, job := range jobs {
+			t.Run(signal+" "+name, func(t *testing.T) {
+				runLong(t, func(w *world.World) {
+					das := w.Cluster("das", 1)
+					l := w.Start(job)
+					l.AwaitStarts(1)
+					time.AfterFunc(55*second, func() { das.AwaitHub().Pause(minute) })
+					time.AfterFunc(72*second, func() { end(l.Pilot(1)) })
+
+					l.AwaitReady(das)
+					w.Sleep(15 * second)
+					w.CloseLaptop(3 * minute)
+					l.Succeeds()
+					w.Require(l.Starts() == 1, "the program has started %d times", l.Starts())
+					requireClean(w, l, das)
+				})
+			})
+		}
+	}
+}
