@@ -245,6 +245,9 @@ func (l *Launch) observe(p *Process, e record.Event) {
 				l.ready = d.Sites
 				l.statedAt = time.Now()
 				l.renting = len(d.Renting) > 0
+				for _, s := range l.w.sites {
+					s.atRisk = s.atRisk || slices.Contains(d.AtRisk, s.Name)
+				}
 			})
 		}
 		if d.Code == record.NoteSitesLend {

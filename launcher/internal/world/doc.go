@@ -47,6 +47,11 @@
 //     that was already stalled may therefore fail during the sleep and not after it. The state directory may record
 //     that, and its heartbeat file is still rewritten.
 //
+// # Signals
+//
+// SIGKILL must not lose a result that SIGTERM keeps. With ZORILLA_WORLD_SWAP_SIGNALS=1, each hub or pilot that a scenario
+// or its scheduler ends gets the other of these signals. From then on, only the promise [Kept] is judged.
+//
 // # Debugging
 //
 // Each scenario runs in a process of its own, because yamux shares timers between all its sessions. A failure prints

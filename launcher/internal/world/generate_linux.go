@@ -47,7 +47,7 @@ func Generate(seed uint64, kinds []EventKind) Scenario {
 	g := generator{rand.New(rand.NewPCG(seed, 0))}
 	var sites []SiteKind
 	for range 1 + g.IntN(2) {
-		if kind := pick(g, OneHost, ManyHosts, Cluster, Cluster, ShortQueue, Cloud); !slices.Contains(sites, kind) {
+		if kind := pick(g, OneHost, NoHub, ManyHosts, Cluster, Cluster, ShortQueue, Cloud); !slices.Contains(sites, kind) {
 			sites = append(sites, kind)
 		}
 	}
@@ -77,7 +77,7 @@ func Generate(seed uint64, kinds []EventKind) Scenario {
 // nightFaults are the faults that occur while the user is away.
 var nightFaults = []EventKind{
 	HubPaused, PilotPaused, HostOffline, JobsSuspended, QueueBusy, QueueRefuses, SyncFails, SiteSyncFails,
-	PilotKilled, HubKilled, NodeFails, JobPreempted, JobCancelled,
+	PilotKilled, HubKilled, PilotTerminated, HubTerminated, NodeFails, JobPreempted, JobCancelled,
 }
 
 // GenerateNight returns the night of a seed. The user waits until the run says that it can continue, and is then away
@@ -88,7 +88,10 @@ func GenerateNight(seed uint64, length time.Duration) Scenario {
 	if length >= FullNight {
 		cluster = Cluster
 	}
-	sites := pick(g, [][]SiteKind{{cluster}, {cluster}, {OneHost}, {Cloud}, {OneHost, cluster}, {ManyHosts, cluster}, {cluster, Cloud}, {ManyHosts, cluster, Cloud}}...)
+	sites := pick(g, [][]SiteKind{
+		{cluster}, {cluster}, {OneHost}, {NoHub}, {Cloud},
+		{OneHost, cluster}, {ManyHosts, cluster}, {cluster, Cloud}, {ManyHosts, cluster, Cloud},
+	}...)
 
 	s := g.scenario(seed, sites, length)
 	s.Start = AtStatement
@@ -106,6 +109,9 @@ func GenerateNight(seed uint64, length time.Duration) Scenario {
 	// Only a launcher rents. Most users of a cloud stay for as long as the statement asks, but some leave at once.
 	if slices.Contains(sites, Cloud) && !g.oneIn(4) {
 		s.Start = AtRented
+	}
+	if slices.Contains(sites, NoHub) { // the run makes no statement about such a site
+		s.Start = AtProgram
 	}
 	return s
 }
@@ -168,7 +174,8 @@ func (g generator) job(first SiteKind) Job {
 	if job.Tasks > 0 && g.oneIn(4) {
 		job.AtOnce = 1 + g.IntN(3)
 	}
-	if first != Cloud && g.oneIn(5) {
+	canWriteOutput := first != Cloud && first != NoHub
+	if canWriteOutput && g.oneIn(5) {
 		job.OutAt = string(first)
 	}
 	return job
@@ -208,7 +215,10 @@ func (s Scenario) allows(e Event) bool {
 	case HeadCutOff:
 		return e.Site.hasQueue() || e.Site == ManyHosts
 	case NodeFails:
-		return e.Site != OneHost && !s.Has(NodeFails)
+		hasOtherNodes := e.Site != OneHost && e.Site != NoHub
+		return hasOtherNodes && !s.Has(NodeFails)
+	case HubPaused, HubKilled, HubTerminated:
+		return e.Site != NoHub
 	}
 	return true
 }

@@ -11,8 +11,11 @@ import (
 // The promise has only these exceptions:
 //
 //   - Every disk that held the result was destroyed. The end of an instance's lifetime destroys its disk.
-//   - The world ended its pilot before a hub had been able to take the result for handOverTime.
+//   - The world ended its pilot within the last handOverTime; see [Process.canSave] for the time that counts.
+//   - The run has said that the site's results are at risk, and no hub could take the result from its batch job.
 //   - The user has discarded it.
+//
+// A compute node's disk ends with its batch job. That is no exception: the result must be elsewhere by then.
 //
 // In addition, the work of a pilot or site that stays unreachable may be repeated; see [attempt.stayedUnreachable].
 
@@ -38,12 +41,21 @@ func (w *World) holders() map[unit][]*Machine {
 	w.settle() // a file that is being moved could be missed
 
 	found := make(map[unit][]*Machine)
-	for _, m := range w.poweredMachines() {
+	for _, m := range slices.DeleteFunc(w.poweredMachines(), (*Machine).isVacated) {
 		for _, a := range w.resultsIn(contents(m.dir)) {
 			found[a.unit] = append(found[a.unit], m)
 		}
 	}
 	return found
+}
+
+// isVacated reports whether the machine is a compute node without a batch job, whose disk nobody can read.
+func (m *Machine) isVacated() (vacated bool) {
+	m.w.locked(func() {
+		isComputeNode := m.site != nil && m.site.queue != nil && m != m.site.Head
+		vacated = isComputeNode && !slices.ContainsFunc(m.w.processes, func(p *Process) bool { return p.machine == m && !p.exited })
+	})
+	return vacated
 }
 
 // checkKept checks that each protected result is on some disk. The argument describes the moment of the check.
@@ -112,35 +124,44 @@ func (w *World) noteDestruction(m *Machine, spared ...string) {
 	}
 }
 
-// notePilotEnd applies the exception for the results that no hub could take from a pilot.
+// notePilotEnd applies the exception for the results that a pilot has had no time to save.
 func (w *World) notePilotEnd(p *Process) {
-	var untaken []*attempt
-	var hubDirs []string
+	var recent []*attempt
+	var lastingDirs []string
 	w.locked(func() {
 		if p.role != wire.RolePilot || !p.wasMadeToLeave() {
 			return
 		}
 		for _, a := range w.history.attempts {
-			if a.pilot == p && a.isProtected() && p.hasHub.longestSince(a.ended) <= handOverTime {
-				untaken = append(untaken, a)
+			if a.pilot == p && a.isProtected() && a.isRecent() {
+				recent = append(recent, a)
 			}
 		}
-		if !p.killed && p.hasHub.holds() { // it has had time for the hub
-			hubDirs = append(hubDirs, p.machine.site.alive(wire.RoleHub)[0].machine.dir)
+
+		// A pilot that exits in good order has had its time, so the results that it has saved remain protected.
+		switch {
+		case p.killed: // it may have been interrupted between the files and their record
+		case p.job != nil:
+			lastingDirs = []string{p.machine.site.Head.dir}
+		default:
+			lastingDirs = []string{p.machine.dir}
 		}
 	})
-	if len(untaken) == 0 {
+	if len(recent) == 0 {
 		return
 	}
 
-	atHub := w.resultsIn(contents(hubDirs...))
+	saved := w.resultsIn(contents(lastingDirs...))
 	w.locked(func() {
-		for _, a := range untaken {
-			isTaken := slices.Contains(atHub, a) && !a.endedAtSignal()
-			a.released = a.released || (!a.synced && !isTaken)
+		for _, a := range recent {
+			isSaved := slices.Contains(saved, a) && !a.endedAtSignal()
+			a.released = a.released || (!a.synced && !isSaved)
 		}
 	})
 }
+
+// isRecent reports whether the attempt's pilot has had at most handOverTime to save its result. The caller holds w.mu.
+func (a *attempt) isRecent() bool { return a.pilot.saving.longestSince(a.ended) <= handOverTime }
 
 // endedAtSignal reports whether the attempt ended just before the scheduler signalled its pilot. The pilot cannot tell that
 // from a program that saves its state on the signal, so the files at the hub are no result. The caller holds w.mu.
@@ -154,8 +175,22 @@ func (a *attempt) endedAtSignal() bool {
 func (a *attempt) wasStranded() bool {
 	p := a.pilot
 	isOverdue := p.alive() && !p.deadline.IsZero() && time.Now().After(p.deadline)
-	lackedHub := p.hasHub.longestSince(a.ended) <= handOverTime
-	return a.finished && isOverdue && lackedHub
+	return a.finished && isOverdue && a.isRecent()
+}
+
+// canSave reports whether a pilot could put a result on a disk that outlives it. It must not be paused, and from a batch
+// job it must reach the head node, which has the shared file systems. The caller holds w.mu.
+func (p *Process) canSave() bool {
+	s := p.machine.site
+	switch {
+	case !p.alive() || p.paused > 0:
+		return false
+	case p.job == nil:
+		return true
+	case s.atRisk:
+		return p.reachesHub()
+	}
+	return p.machine.reaches(s.Head)
 }
 
 // reachesHub reports whether a pilot could hand results to a hub now. The caller holds w.mu.
@@ -163,7 +198,7 @@ func (p *Process) reachesHub() bool {
 	canTake := func(hub *Process) bool {
 		return hub.paused == 0 && p.machine.reaches(hub.machine) && !hub.machine.diskFull.Load()
 	}
-	return p.alive() && p.paused == 0 && slices.ContainsFunc(p.machine.site.alive(wire.RoleHub), canTake)
+	return slices.ContainsFunc(p.machine.site.alive(wire.RoleHub), canTake)
 }
 
 // noteDiscard applies the exception for the results of a job that the user discards at the sites.

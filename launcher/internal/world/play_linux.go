@@ -87,6 +87,8 @@ func (k SiteKind) add(w *World, maxCost iaas.Money) *Site {
 	switch k {
 	case OneHost:
 		return w.Host(name, 2)
+	case NoHub:
+		return w.Host(name, 2, "hub = 'none'")
 	case ManyHosts:
 		return w.Hosts(name, 3)
 	case Cluster:
@@ -146,6 +148,10 @@ func (e Event) apply(run *Launch, s *Site) {
 		e.onPilot(run, s, (*Process).Kill)
 	case HubKilled:
 		choose(s.Hubs(), e.Which, (*Process).Kill)
+	case PilotTerminated:
+		e.onPilot(run, s, (*Process).Terminate)
+	case HubTerminated:
+		choose(s.Hubs(), e.Which, (*Process).Terminate)
 	case NodeFails:
 		e.onPilot(run, s, e.failNode)
 	case JobCancelled:

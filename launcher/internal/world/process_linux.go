@@ -56,7 +56,7 @@ type Process struct {
 	ended     time.Time // zero until it has exited
 	deserted  bool      // the pilot has left by itself while work waited for it
 	unreached periods   // when the launcher could not reach it
-	hasHub    periods   // when a pilot could hand results to a hub
+	saving    periods   // when a pilot could save results; see [Process.canSave]
 }
 
 var _ system.System = (*Process)(nil)
@@ -185,24 +185,6 @@ func (p *Process) isSilent() bool {
 // become due meanwhile all fire at the end.
 func (p *Process) Pause(d time.Duration) {
 	p.w.during(d, p.name+" is paused", p.pause)
-}
-
-// Kill ends the process, as SIGKILL does. The helper processes of a pilot then kill its workers and remove their files.
-func (p *Process) Kill() {
-	p.w.logFault("%s is killed", p)
-	p.kill(byWorld, alone)
-}
-
-// Terminate sends SIGTERM, as an administrator's script does, and SIGKILL if that is not obeyed.
-func (p *Process) Terminate() {
-	p.w.logFault("%s is terminated", p)
-	p.terminate(byWorld, killWait)
-}
-
-// AskToExit sends only SIGTERM.
-func (p *Process) AskToExit() {
-	p.w.logFault("%s gets SIGTERM", p)
-	p.signal(syscall.SIGTERM, byWorld)
 }
 
 // A cause says who has ended a process or a program.

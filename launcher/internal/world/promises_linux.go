@@ -67,6 +67,9 @@ func (w *World) breach(p Promise, format string, args ...any) {
 func (w *World) record(b Breach) {
 	w.Logf("%s", b)
 	w.locked(func() {
+		if w.hasSwapped && b.Promise != Kept {
+			return
+		}
 		w.report.Broken = append(w.report.Broken, b)
 		w.report.Protected[b.Promise] = true
 	})
@@ -139,7 +142,7 @@ func (h *history) follow(w *World) {
 			h.departure = append(h.departure, time.Now())
 		}
 		p.unreached.set(cutOff)
-		p.hasHub.set(p.role == wire.RolePilot && p.reachesHub())
+		p.saving.set(p.role == wire.RolePilot && p.canSave())
 	}
 
 	for _, s := range w.sites {

@@ -282,7 +282,11 @@ func (q *queue) end(j *batchJob, by cause, state gat.JobStatus) {
 		}
 	})
 
-	if p != nil {
+	switch {
+	case p == nil: // no process is left to end
+	case by == byWorld && p.swapsSignal():
+		go p.kill(by, withHelpers)
+	default:
 		go p.terminate(by, grace)
 	}
 }

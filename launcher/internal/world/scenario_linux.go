@@ -43,6 +43,7 @@ type SiteKind string
 // The kinds of site.
 const (
 	OneHost    SiteKind = "solo"  // an SSH host with two slots
+	NoHub      SiteKind = "bare"  // the same, with hub = "none"
 	ManyHosts  SiteKind = "lab"   // three SSH hosts behind a login host
 	Cluster    SiteKind = "das"   // three nodes behind a batch queue
 	ShortQueue SiteKind = "short" // a cluster whose wall time ends during the job
@@ -83,11 +84,13 @@ const (
 
 // Faults that end something.
 const (
-	PilotKilled  EventKind = "a pilot is killed"
-	HubKilled    EventKind = "a hub is killed"
-	NodeFails    EventKind = "a node loses power, or its instance is reclaimed"
-	JobPreempted EventKind = "batch jobs are preempted"
-	JobCancelled EventKind = "an administrator cancels a batch job"
+	PilotKilled     EventKind = "a pilot is killed"
+	HubKilled       EventKind = "a hub is killed"
+	PilotTerminated EventKind = "a pilot is terminated"
+	HubTerminated   EventKind = "a hub is terminated"
+	NodeFails       EventKind = "a node loses power, or its instance is reclaimed"
+	JobPreempted    EventKind = "batch jobs are preempted"
+	JobCancelled    EventKind = "an administrator cancels a batch job"
 )
 
 // The actions of the user.
@@ -105,7 +108,10 @@ var (
 		LaptopSleeps, LaptopOffline, LauncherPaused, HubPaused, PilotPaused, HostFrozen, HostOffline, HeadCutOff,
 		JobsSuspended, QueueBusy, QueueRefuses, SyncFails, SiteSyncFails, WritesFail, PlainGC,
 	}
-	Losses    = []EventKind{PilotKilled, HubKilled, NodeFails, JobPreempted, JobCancelled, LauncherKilled, ShutDown, Interrupted}
+	Losses = []EventKind{
+		PilotKilled, HubKilled, PilotTerminated, HubTerminated, NodeFails, JobPreempted, JobCancelled,
+		LauncherKilled, ShutDown, Interrupted,
+	}
 	AllEvents = slices.Concat(Delays, Losses)
 )
 
@@ -127,7 +133,7 @@ func (s Scenario) Applies(p Promise) bool {
 	case Kept:
 		return s.Has(launcherAbsences...)
 	case Checkpoints:
-		losesPilot := s.Has(PilotKilled, NodeFails, JobPreempted, JobCancelled)
+		losesPilot := s.Has(PilotKilled, PilotTerminated, NodeFails, JobPreempted, JobCancelled)
 		endsEarly := s.Job.Tasks == 0 && s.Has(Interrupted, ShutDown) // only a sweep is run again
 		return s.Job.Checkpoint && losesPilot && !endsEarly
 	case Continues:

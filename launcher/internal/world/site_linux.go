@@ -26,6 +26,7 @@ type Site struct {
 	machines []*Machine
 	slowness Slowness
 	home     Home
+	atRisk   bool // a run has said that the results which wait here may be lost
 
 	unreached  periods // when the site was silent although a launcher was online
 	noLauncher periods // when the site had no contact with a launcher, for any reason

@@ -46,6 +46,8 @@ type World struct {
 	shown     map[string]record.SiteState // the state of each site in the transcript
 	history   history
 	report    Report
+
+	hasSwapped bool // see [Process.swapsSignal]
 }
 
 func newWorld(dir string) *World {
@@ -175,6 +177,7 @@ func (w *World) sleepWhile(ctx context.Context, d time.Duration, running func() 
 func (w *World) expect(what string, timeout time.Duration, condition func() bool) {
 	if !w.awaitFor(context.Background(), timeout, condition) {
 		w.breach(Expectation, "waited %v for %s", timeout, what)
+		w.checkKept("when the scenario is given up")
 		w.exit()
 	}
 }
