@@ -212,7 +212,9 @@ func (s *runScope) adoptDirectory(out string) (record.RunInfo, error) {
 // startOf returns the directory in which a run can continue. If its own is gone or is another user's, that is the
 // directory with the same place in the current project.
 func (s *runScope) startOf(r record.RunInfo) string {
-	if saved, err := workload.ReadRequest(r); r.Dir == "" && err == nil && !saved.Untrusted && !saved.HasOtherDir() {
+	saved, err := workload.ReadRequest(r)
+	hasOwnDir := err == nil && !saved.Untrusted && !saved.HasOtherDir()
+	if r.Dir == "" && hasOwnDir {
 		r.Dir = saved.Spec.Dir
 	}
 	isUsable := !record.IsOthers(r.Dir) || disk.IsInside(r.Dir, r.Out) || disk.IsInside(s.top, project.Real(r.Dir))

@@ -114,7 +114,7 @@ func (j *jobRun) prepareTakeOver(spec *job.Spec) error {
 		early := saved
 		early.Ended = job.Sites
 		if err := h.register(early); err != nil {
-			h.log.Warn("cannot save the job before its start", "error", err) // the user is told if the next write fails too
+			h.log.Warn("cannot save the job before its start", "error", err) // the next write returns its error
 		}
 	}
 	return j.run.Save(spec, func() error { return h.register(saved) })

@@ -13,7 +13,7 @@ import (
 
 // While a job runs, its hubs and pilots report their results, and delete those that the launcher acknowledges. A report
 // or an acknowledgement may be lost with its node, or overtaken by the end of the job. The launcher then compares lists:
-// it asks each host what it holds, has the missing results offered, and deletes those that it has stored.
+// it lists the records of each host, downloads the results that it lacks, and deletes the records of all others.
 
 // maxHeldPages limits the pages that one node may send.
 const maxHeldPages = 1 << 14

@@ -23,8 +23,9 @@ const (
 // share the limit without a lock, and without reading each other's files.
 //
 // A claim is an empty file "claim-BYTES-NAME" beside the subdirectory NAME. It counts while that subdirectory exists,
-// or one named NAME-*, which may have hard links to its files. It therefore outlives its process, and ends when any process removes the files. A process raises its claim first, and
-// then adds up all claims. Two that race may both be refused, but are never both accepted.
+// or one named NAME-*, which may have hard links to its files. It therefore outlives its process, and ends when any
+// process removes the files. A process raises its claim first, and then adds up all claims.
+// Two processes that race may both be refused, but are never both accepted.
 //
 // A nil Claim accepts everything. A Claim is safe for concurrent use.
 type Claim struct {
