@@ -39,7 +39,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindName(&m.Session, &cli.StringFlag{Name: "session", Category: groupSites, Usage: "use the session `NAME`", DefaultText: "the one that is up"}),
 		bindBool(&m.New, &cli.BoolFlag{Name: "new", Category: groupSites, Usage: "get new machines even if a session is up"}),
 		notEmpty(bindParsed(&m.MaxCost, iaas.ParseMoney, &cli.StringFlag{Name: "max-cost", Category: groupSites, Usage: "allow spending up to `DOLLARS` at clouds"})),
-		bindParsed(&m.Lease, atLeast(sites.MinLease), &cli.StringFlag{Name: "lease", Category: groupSites, Usage: "continue for `TIME` while offline", DefaultText: "4d; cloud: 16h"}),
+		bindParsed(&m.Lease, atLeast(sites.MinLease), &cli.StringFlag{Name: "lease", Category: groupSites, Usage: "continue offline for `TIME`", DefaultText: "4d; cloud: 16h"}),
 		bindRate(&m.UploadLimit, &cli.StringFlag{Name: "upload-limit", Category: groupSites, Usage: "upload files at no more than `RATE`, such as 5MB/s"}),
 		bindString(&m.Listen, &cli.StringFlag{Name: "listen", Category: groupSites, Usage: "let pilots connect to this machine at `HOST:PORT`"}),
 		bindName(&m.Pilot, &cli.StringFlag{Name: "pilot", Category: groupSites, Usage: "use `FILE` as the pilot binary"}),
