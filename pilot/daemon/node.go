@@ -28,11 +28,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
-// errLeaseExpired ends the wait to join the session when the node's lease expires.
 // resultsWait is how long the nodes of guests, of clouds and of the launcher's machine offer their results without a
 // launcher. At hosts and clusters the nodes exit with their lease, and a later hub reads the results from the disk.
 const resultsWait = 3 * 24 * time.Hour
 
+// errLeaseExpired ends the wait to join the session when the node's lease expires.
 var errLeaseExpired = errors.New("the lease expired")
 
 // A service implements the role of a node. It is a [hub.Hub] or an [executor.Executor].

@@ -1,6 +1,7 @@
 package held
 
 import (
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -15,6 +16,7 @@ import (
 type Copy struct {
 	Dir     string
 	Limit   int64 // for the bytes of all writers in Dir, see [Claim]; 0 means none
+	Size    int64 // of the bundle's files; 0 if it is not known
 	Record  Record
 	Outputs io.Reader                  // see [ReadOutputs]
 	Fetch   func(*staging.Store) error // adds the bundle's files to a store
@@ -46,9 +48,15 @@ func (c Copy) Hold() (err error) {
 	}
 	room := max(free/2, 1)
 	claim = NewClaim(dir, min(c.Limit, room))
-	if err := claim.Reserve(0); err != nil { // for the directories and the record
+
+	// A copy that cannot fit is tried again all night, and must not fill the disk each time.
+	if c.Size > room {
+		return fmt.Errorf("%w in %s", disk.ErrFull, c.Dir)
+	}
+	if err := claim.Reserve(c.Size); err != nil {
 		return err
 	}
+	claim.Release(c.Size) // the store counts the files, and the least claim covers the directories and the record
 
 	h := &c.Record.Handover
 	var spools []*spool.Spool

@@ -44,3 +44,17 @@ func TestRefusedCopyIsRemoved(t *testing.T) {
 		}
 	}
 }
+
+func TestOversizedCopyIsNotBegun(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "s-abcdefgh")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	c := held.Copy{Dir: dir, Limit: mib, Size: 2 * mib}
+	c.Record.Handover.Bundle.Root = wire.Digest{1}
+	c.Fetch = func(*staging.Store) error { return errors.New("the files were fetched") }
+
+	if err := c.Hold(); !errors.Is(err, disk.ErrFull) {
+		t.Errorf("got %v, want %v", err, disk.ErrFull)
+	}
+}
