@@ -75,8 +75,8 @@ type maintainer interface {
 	// remove ends the session's processes on the host and removes its directory, unless that has undelivered results.
 	remove(ctx context.Context, h *siteHost) (host.Cleaned, error)
 
-	// exists reports whether a directory of undelivered results may exist.
-	exists(ctx context.Context, h *siteHost, dir host.Dir) bool
+	// results reports whether a directory of undelivered results may exist, and whether a launcher may download some.
+	results(ctx context.Context, h *siteHost, dir host.Dir) (exists, attachable bool)
 }
 
 // life returns a context that ends when the host's hubs and pilots no longer need to be monitored.
@@ -174,7 +174,7 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	}
 
 	for _, dir := range cleaned.Kept {
-		if err := s.recordResults(h.Behind, dir); err != nil {
+		if err := h.noteKept(ctx, dir); err != nil {
 			return nil, err
 		}
 	}
@@ -182,7 +182,8 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	gone = slices.DeleteFunc(gone, func(m record.Resource) bool {
 		if m.HasResults() {
 			dir, _ := host.ResultsDir(m.Details.Path)
-			return h.maintainer.exists(ctx, h, dir)
+			exists, _ := h.maintainer.results(ctx, h, dir)
+			return exists
 		}
 		isKept := m.Kind == record.KindDir && slices.Contains(cleaned.Kept, m.Details.Path)
 		return isKept || m.Kind == record.KindResults

@@ -76,9 +76,9 @@ func (remoteMaintainer) remove(ctx context.Context, h *siteHost) (host.Cleaned, 
 	return headMaintainer{}.remove(ctx, h)
 }
 
-func (remoteMaintainer) exists(ctx context.Context, h *siteHost, dir host.Dir) bool {
-	exists, _, _ := h.Results(ctx, dir) // a directory that cannot be checked may exist
-	return exists
+func (remoteMaintainer) results(ctx context.Context, h *siteHost, dir host.Dir) (exists, attachable bool) {
+	exists, attachable, err := h.Results(ctx, dir)
+	return exists, attachable || err != nil
 }
 
 // restore installs the session's files on a host again if they are gone, as after a reboot. It fails if

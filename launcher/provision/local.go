@@ -247,8 +247,9 @@ func (localDriver) equipped(_ context.Context, h *siteHost) (bool, error) {
 	return disk.CheckDir(h.Dir().Path()) == nil, nil
 }
 
-func (localDriver) exists(_ context.Context, _ *siteHost, dir host.Dir) bool {
-	return disk.CheckDir(dir.Path()) == nil
+func (localDriver) results(_ context.Context, _ *siteHost, dir host.Dir) (exists, attachable bool) {
+	canBeSent := func(path string) bool { return !held.IsUnsendable(path) }
+	return disk.CheckDir(dir.Path()) == nil, slices.ContainsFunc(held.Paths(dir.Path()), canBeSent)
 }
 
 // remove needs no shell, which Windows lacks. The session's directory may also have the results of another site

@@ -51,9 +51,11 @@ type Provisioner struct {
 	hurried chan struct{} // closed by Hurry
 	hurry   sync.Once
 
-	deploys  sync.WaitGroup // goroutines that create remote resources
-	expects  atomic.Bool    // see [Provisioner.ExpectResults]
-	discards atomic.Bool    // see [Provisioner.Discard]
+	deploys sync.WaitGroup // goroutines that create remote resources
+	expects atomic.Bool    // see [Provisioner.ExpectResults]
+
+	unsendable sync.Map    // has a [resultsPlace] as each key; see [Provisioner.MayDownload]
+	discards   atomic.Bool // see [Provisioner.Discard]
 
 	rediscoveries sync.WaitGroup // goroutines that set up the sites that a previous launcher of the session has used
 

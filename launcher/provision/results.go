@@ -70,13 +70,36 @@ func (s *Site) recordResults(hostName, dir string) error {
 	return s.ledger.addExisting(record.KindResults, hostName, record.Details{Path: dir})
 }
 
+// A resultsPlace identifies a directory with undelivered results.
+type resultsPlace struct{ site, host, path string }
+
+// noteKept records a directory that the cleanup has left because of its results.
+func (h *siteHost) noteKept(ctx context.Context, path string) error {
+	s := h.site
+	dir, _ := host.ResultsDir(path)
+	if _, attachable := h.maintainer.results(ctx, h, dir); !attachable {
+		s.owner.unsendable.Store(resultsPlace{s.Name(), h.Behind, path}, true)
+	}
+	return s.recordResults(h.Behind, path)
+}
+
+// MayDownload reports whether a ledger entry is a directory from which a later launcher may download results. One that
+// has only files that cannot be sent is not.
+func (p *Provisioner) MayDownload(m record.Resource) bool {
+	_, isUnsendable := p.unsendable.Load(resultsPlace{m.Site, m.Host, m.Details.Path})
+	return m.HasResults() && !isUnsendable
+}
+
 // collectorDelay is how long the replacement of a lost pilot waits for the reports of a new collector. It would
 // otherwise get the tasks that its predecessor has finished.
 const collectorDelay = 2 * time.Second
 
-// collectAfterPilot starts a collector at a site without a hub, if a pilot has left results on the host.
+// hasSiteHub reports whether the site's hub runs on this host. It reads no other host's disk.
+func (h *siteHost) hasSiteHub() bool { return h.site.traits.Hub && h.Behind == h.site.HubInstance() }
+
+// collectAfterPilot starts a collector on a host without a hub, if a pilot has left results there.
 func (h *siteHost) collectAfterPilot(ctx context.Context) error {
-	if h.site.traits.Hub || h.startedHub.Load() || !h.hasResults(ctx) {
+	if h.hasSiteHub() || h.startedHub.Load() || !h.hasResults(ctx) {
 		return nil
 	}
 	err := h.startCollector(ctx)
@@ -88,9 +111,8 @@ func (h *siteHost) collectAfterPilot(ctx context.Context) error {
 // other hub.
 func (h *siteHost) collectForEndedJob(ctx context.Context) error {
 	s := h.site
-	hasSiteHub := s.traits.Hub && h.Behind == s.HubInstance()
 	jobHasEnded := s.earlier != nil && s.earlier.Ended
-	if !jobHasEnded || hasSiteHub || !h.hasResults(ctx) {
+	if !jobHasEnded || h.hasSiteHub() || !h.hasResults(ctx) {
 		return nil
 	}
 	return h.startCollector(ctx)

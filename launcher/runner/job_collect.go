@@ -220,7 +220,7 @@ func (j *jobRun) waitForResults(ctx context.Context, stop Stopper) (core.JobEnde
 		err := fmt.Errorf("a site has not listed its results for %s", format.FormatDuration(collectSilence))
 		return failed, hint.Errorf(err, "try again with zorilla attach %s", j.name)
 	case wereListed && !hadResults && !hadCheckpoints:
-		return failed, errors.New("the results that the run had left at its sites have expired or were removed")
+		return failed, errors.New("the results that the run had left at its sites are no longer there")
 	case j.endedAs != job.Interrupted:
 		return failed, errors.New("the run had ended before all its work was done")
 	}

@@ -148,9 +148,9 @@ func (s *Session) ResultsLeft() bool {
 	return s.AgentsLeft() || s.ListsResults() || slices.ContainsFunc(s.cfg.Record.Ledger.Open(), isBatchJob)
 }
 
-// ListsResults reports whether the ledger lists a directory with undelivered results.
+// ListsResults reports whether the ledger lists a directory with results that a launcher may download.
 func (s *Session) ListsResults() bool {
-	return slices.ContainsFunc(s.cfg.Record.Ledger.Open(), record.Resource.HasResults)
+	return slices.ContainsFunc(s.cfg.Record.Ledger.Open(), s.provisioner.MayDownload)
 }
 
 // EarlierFailure returns the failures of the sites that the previous launcher has used, or nil. A cloud that only

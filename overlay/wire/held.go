@@ -29,16 +29,16 @@ type HeldBundle struct {
 	Worker     *StoredWorker `cbor:"3,keyasint,omitempty"`
 	Tasks      []uint32      `cbor:"4,keyasint,omitempty"` // the indices of the tasks that have finished
 	Stopped    []uint32      `cbor:"6,keyasint,omitempty"` // and of those that were stopped with their job
-	Incomplete bool          `cbor:"5,keyasint,omitempty"` // see [Bundle.IsIncomplete]
+	Incomplete bool          `cbor:"5,keyasint,omitempty"` // the record is kept for files that cannot be sent
 }
 
 // Size returns an upper limit of the encoded size of h.
 func (h *HeldBundle) Size() int { return 128 + len(h.Name) + 5*(len(h.Tasks)+len(h.Stopped)) }
 
-// HeldOf describes the bundle of h.
+// HeldOf describes the bundle of h, without setting Incomplete.
 func HeldOf(name string, h *Handover) HeldBundle {
 	b := &h.Bundle
-	held := HeldBundle{Name: name, Job: h.Job, Incomplete: b.IsIncomplete()}
+	held := HeldBundle{Name: name, Job: h.Job}
 	if b.Worker != nil {
 		held.Worker = new(b.StoredWorker(h.Job))
 	}

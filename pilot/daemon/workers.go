@@ -68,6 +68,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Account:     n.allocation.account,
 
 		Holds:       n.holds(),
+		Rented:      n.boot.Rented,
 		SharedDir:   n.boot.Shared,
 		SharedLimit: n.boot.SharedLimit,
 

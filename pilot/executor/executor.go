@@ -73,6 +73,8 @@ type Config struct {
 	Observer Observer
 	// Holds is set if the pilot writes a record of each result on its own disk; see [core.Config].
 	Holds bool
+	// Rented is set on an instance. The user cannot log in there, so it keeps no files that cannot be sent.
+	Rented bool
 	// SharedDir is the session's directory on the site's shared file system, or empty. A pilot without a hub copies its
 	// results there.
 	SharedDir string

@@ -45,6 +45,11 @@ func (r *resultSet) hold(start *core.Start, b wire.Bundle) {
 	m.Bundle = b
 	record := r.x.newRecord(start.Pilot, m)
 
+	r.keepsUnsendable = b.IsIncomplete() && !r.x.Rented
+	if r.keepsUnsendable {
+		r.original.KeepUnsendable()
+	}
+
 	var source staging.Source
 	if r.files != nil {
 		source = r.files.Set
@@ -56,7 +61,6 @@ func (r *resultSet) hold(start *core.Start, b wire.Bundle) {
 		return
 	}
 	r.hasRecord = true
-	r.isIncomplete = b.IsIncomplete()
 }
 
 func (e *Executor) newRecord(pilot wire.Peer, m wire.Handover) held.Record {
@@ -73,13 +77,17 @@ func (r *resultSet) copyToShared(m *wire.Handover) error {
 
 	request := r.x.Agent.ResultsFrom(r.ctx, m.Job, pilot.ID, nil)
 	request.Set = staging.Name{Root: m.Bundle.Root, Times: m.Bundle.Times}
+	var size int64
 	if isWanted := r.isWanted.Load(); isWanted != nil {
 		request.Only = *isWanted
+	} else if r.files != nil {
+		size = r.files.Set.Stored()
 	}
 
 	return held.Copy{
 		Dir:     r.x.SharedDir,
 		Limit:   r.x.SharedLimit,
+		Size:    size,
 		Record:  r.x.newRecord(*pilot, *m),
 		Outputs: outputs,
 		Fetch:   func(files *staging.Store) error { return files.Fetch(r.ctx, request) },
@@ -130,7 +138,7 @@ func (r *resultSet) release(f fate) {
 		return
 	}
 
-	isOnlyCopy := r.isIncomplete || (f == undelivered && !r.isCopied.Load())
+	isOnlyCopy := r.keepsUnsendable || (f == undelivered && !r.isCopied.Load())
 	if r.hasRecord && isOnlyCopy && !r.x.discards.Load() {
 		return
 	}

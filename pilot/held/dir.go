@@ -132,6 +132,7 @@ func (p Place) List(after string) (records []*Record, list *wire.HeldList) {
 		}
 
 		one := wire.HeldOf(path, &r.Handover)
+		one.Incomplete = IsUnsendable(path)
 		size += one.Size()
 		if size > wire.MaxHeldBytes {
 			list.Next = records[len(records)-1].path

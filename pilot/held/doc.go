@@ -15,7 +15,8 @@
 // whose hub is gone or late writes such copies to the shared file system itself ([Copy]). A hub reads the records of all
 // writers, and offers their bundles to the launcher. Package staging/replica holds checkpoints under the same names.
 //
-// The version of the format is [stored.Results]. The shell scripts of the launcher know only the pattern of [Paths].
+// The version of the format is [stored.Results]. The shell scripts of the launcher know only the pattern of [Paths],
+// and the name of [IsUnsendable].
 //
 // # Invariants
 //

@@ -18,19 +18,23 @@ import (
 
 // Names in the directory of an [Original].
 const (
-	originalName = RecordPrefix + "original"
-	filesName    = "files"
-	listsName    = "manifests"
+	originalName   = RecordPrefix + "original"
+	unsendableName = RecordPrefix + "unsendable" // see [Original.KeepUnsendable]
+	filesName      = "files"
+	listsName      = "manifests"
 )
 
 // An Original is the directory in which a pilot holds a bundle that it has made. The files are not copied, and keep
 // their names, so the user can also take those that cannot be sent.
-type Original struct{ dir string }
+type Original struct {
+	dir  string
+	name string // of the record
+}
 
 // NewOriginal creates the directory of a bundle in a session's directory. Unless from is empty, it moves that directory
 // with the bundle's files to [Original.Files].
 func NewOriginal(sessionDir, from string) (*Original, error) {
-	o := &Original{filepath.Join(sessionDir, DirPrefix+rand.Text())}
+	o := &Original{dir: filepath.Join(sessionDir, DirPrefix+rand.Text()), name: originalName}
 	if err := os.Mkdir(o.dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -46,6 +50,10 @@ func NewOriginal(sessionDir, from string) (*Original, error) {
 
 // Files returns the path of the directory with the bundle's files.
 func (o *Original) Files() string { return filepath.Join(o.dir, filesName) }
+
+// KeepUnsendable makes [Original.Hold] write a record that stays until the user discards it, because the bundle has files
+// that cannot be sent. No hub offers it, since the launcher would download a part and then have all of it deleted.
+func (o *Original) KeepUnsendable() { o.name = unsendableName }
 
 // Hold writes the bundle's index and record. The source serves its manifests, and is nil for a bundle without files. A
 // worker's stdout and stderr are read from outputs; see [ReadOutputs].
@@ -72,7 +80,7 @@ func (o *Original) Hold(ctx context.Context, r *Record, source staging.Source, o
 		return err
 	}
 
-	r.path = filepath.Join(o.dir, originalName)
+	r.path = filepath.Join(o.dir, o.name)
 	return r.encode()
 }
 
@@ -100,9 +108,14 @@ func describe(ctx context.Context, source staging.Source, set staging.Name, inde
 
 // Delete deletes the record, and then the directory.
 func (o *Original) Delete() error {
-	os.Remove(filepath.Join(o.dir, originalName)) // a hub may have deleted it
+	os.Remove(filepath.Join(o.dir, o.name)) // a hub may have deleted it
 	return disk.Remove(o.dir)
 }
 
 // IsOriginal reports whether r is the record of an [Original]. Its pilot offers the bundle for as long as it can.
-func (r *Record) IsOriginal() bool { return filepath.Base(r.path) == originalName }
+func (r *Record) IsOriginal() bool {
+	return filepath.Base(r.path) == originalName || IsUnsendable(r.path)
+}
+
+// IsUnsendable reports whether the record with the given path was written after [Original.KeepUnsendable].
+func IsUnsendable(path string) bool { return filepath.Base(path) == unsendableName }

@@ -141,8 +141,7 @@ func (ho *holder) serveList(_ context.Context, _ transport.Peer, m *wire.ListHel
 func (ho *holder) offer(records []*held.Record) {
 	byJob := make(map[wire.JobID][]*held.Record)
 	for _, r := range records {
-		// The launcher would download a part of such an original, and then have all of it deleted.
-		if r.IsOriginal() && r.Handover.Bundle.IsIncomplete() {
+		if held.IsUnsendable(r.Path()) {
 			continue
 		}
 		if _, offered := ho.offered.LoadOrStore(r.Path(), true); !offered && r.Exists() {

@@ -128,3 +128,26 @@ func TestResultsOutlivePilotOfHungHub(t *testing.T) {
 		}
 	}
 }
+
+// The new hub cannot read the disks of the hosts behind the gateway, whose pilots have ended at night with results.
+func TestTasksOutlivePilotsBehindGateway(t *testing.T) {
+	for signal, end := range signals {
+		t.Run(signal, func(t *testing.T) {
+			world.Run(t, func(w *world.World) {
+				lab := w.Hosts("lab", 2)
+				l := w.Start(world.Job{Tasks: 2, Takes: minute})
+				l.AwaitStarts(2)
+				l.AwaitReady(lab)
+
+				time.AfterFunc(15*second, lab.AwaitHub().Kill)
+				for _, pilot := range []*world.Process{l.Pilot(1), l.Pilot(2)} {
+					time.AfterFunc(3*minute, func() { end(pilot) })
+				}
+				w.CloseLaptop(5 * minute)
+				l.Succeeds()
+				w.Require(l.Starts() == 2, "two tasks have started %d times", l.Starts())
+				requireClean(w, l, lab)
+			})
+		})
+	}
+}

@@ -92,7 +92,7 @@ func TestForgedResults(t *testing.T) {
 	})
 }
 
-// eachPlace runs a test for both kinds of directory with results. The local site has only parked results.
+// eachPlace runs a test for both kinds of directory with results.
 func eachPlace(t *testing.T, test func(t *testing.T, kind record.Kind, isLocal bool)) {
 	t.Run("parked local", func(t *testing.T) { test(t, record.KindResults, true) })
 	t.Run("parked shell", func(t *testing.T) { test(t, record.KindResults, false) })

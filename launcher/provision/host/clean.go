@@ -87,7 +87,7 @@ func ResultsDir(recorded string) (dir Dir, isParked bool) {
 // ResultsScript is the script of [Host.Results].
 var ResultsScript = InDir(`# Reports whether the directory has undelivered results that a hub can send.
 set -- kept-*/bundle-* parked-*/bundle-*
-for f; do [ -f "$f" ] && echo yes && break; done
+for f; do [ -f "$f" ] && [ "${f##*/}" != bundle-unsendable ] && echo yes && break; done
 exit 0
 `)
 
