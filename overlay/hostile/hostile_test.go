@@ -30,6 +30,7 @@ func TestEveryReaderIsTested(t *testing.T) {
 	elsewhere := map[string]string{
 		"pilot/network":           "TestWrongKinds in package pilot/daemon covers its handler",
 		"pilot/hub/internal/grow": "the package reads only its own file",
+		"pilot/held":              "the package reads only files, which FuzzJournal covers",
 		"pilot/internal/engine":   "the package reads only the attributes from its own stub; package command reads the rest",
 		"launcher/python":         "the package reads only data that the launcher wrote to its socket",
 	}

@@ -2,15 +2,10 @@
 
 package sessiondir
 
-import (
-	"io/fs"
-	"os/exec"
-)
+import "io/fs"
 
 // OpenNoFollow is the open flag that refuses symbolic links. This system has none.
 const OpenNoFollow = 0
-
-func setNewProcessGroup(*exec.Cmd) {}
 
 const openNonBlock = 0
 

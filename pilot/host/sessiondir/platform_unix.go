@@ -5,15 +5,11 @@ package sessiondir
 import (
 	"io/fs"
 	"os"
-	"os/exec"
 	"syscall"
 )
 
 // OpenNoFollow is the open flag that refuses symbolic links.
 const OpenNoFollow = syscall.O_NOFOLLOW
-
-// setNewProcessGroup gives a command its own process group, so that it is not killed with the caller's group.
-func setNewProcessGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
 
 const openNonBlock = syscall.O_NONBLOCK
 
