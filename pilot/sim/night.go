@@ -69,7 +69,7 @@ func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, lo
 			l.Sites[i].Reach = closed
 		}
 	}
-	x := &night{world: newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Alone: lease, Log: log}), managers: make(map[*node]bool)}
+	x := &night{world: newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Alone: lease, ResultsWait: 3 * 24 * time.Hour, Log: log}), managers: make(map[*node]bool)}
 	x.build(time.Second)
 	x.k.Run(mono.At(5 * time.Second))
 	spec := job.Spec{ID: x.jobID(), Want: tasks, Lease: nodeLease, Alone: lease, Beat: nightBeat, Epoch: 1, Sweep: &sweep.Spec{Tasks: tasks, AwaitRecord: true},

@@ -31,6 +31,9 @@ type worldConfig struct {
 	// ReliableTransfers limits the noise to messages. Otherwise it also makes some file transfers fail, which
 	// can make a job fail.
 	ReliableTransfers bool
+
+	// ResultsWait is that of [core.Config]. A simulated node has no disk, so its results end when it leaves.
+	ResultsWait time.Duration
 }
 
 // world is a simulated session: machines at sites, the nodes on them, and the links between the nodes.
@@ -243,7 +246,7 @@ func (w *world) boot(s *spot) {
 
 func (w *world) coreConfig(n *node) core.Config {
 	s := n.spot
-	return core.Config{Config: member.Config{ID: n.id, Role: s.role, Site: s.site.name, Name: s.name(), Offer: s.offer, Platform: "linux/amd64", Lease: cmp.Or(w.cfg.Lease, nodeLease), Alone: w.cfg.Alone, Job: w.queueJob(s), Sign: n.sign, Verify: verifier{w}, Epoch: -int64(s.origin / time.Second), Seed: w.k.Rand().Uint64()}, Idle: core.Forever, TakeTurns: w.cfg.TakeTurns}
+	return core.Config{Config: member.Config{ID: n.id, Role: s.role, Site: s.site.name, Name: s.name(), Offer: s.offer, Platform: "linux/amd64", Lease: cmp.Or(w.cfg.Lease, nodeLease), Alone: w.cfg.Alone, Job: w.queueJob(s), Sign: n.sign, Verify: verifier{w}, Epoch: -int64(s.origin / time.Second), Seed: w.k.Rand().Uint64()}, Idle: core.Forever, TakeTurns: w.cfg.TakeTurns, ResultsWait: w.cfg.ResultsWait}
 }
 
 func (n *node) peer() wire.Peer {
