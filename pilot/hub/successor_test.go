@@ -308,6 +308,9 @@ func (h *runningHub) holdOriginal(pilot wire.NodeID, missing uint32) (*held.Orig
 	m := wire.Handover{Job: heldJobID, Epoch: 1, Primary: testLauncher.ID, Lease: time.Hour, Bundle: b}
 	original, err := held.NewOriginal(h.dir.Path, "")
 	must(h.t, err)
+	if b.IsIncomplete() {
+		original.KeepUnsendable()
+	}
 	noOutput := bytes.NewReader(make([]byte, 24))
 	must(h.t, original.Hold(h.t.Context(), &held.Record{Site: "a", Pilot: pilot, Handover: m}, nil, noOutput, h.log))
 	return original, m
