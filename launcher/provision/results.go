@@ -54,7 +54,17 @@ func (s *Site) deleteStored(ctx context.Context) {
 
 	ctx, cancel := timing.WithTimeout(ctx, deleteTimeout)
 	defer cancel()
-	s.deps.DeleteStored(ctx, s.Name())
+
+	// A stream to an unreachable site may block beyond the end of ctx, until its link is given up.
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.deps.DeleteStored(ctx, s.Name())
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
 	if ctx.Err() != nil {
 		s.cleaner.waited += deleteTimeout
 	}
