@@ -87,7 +87,13 @@ func ResultsDir(recorded string) (dir Dir, isParked bool) {
 // ResultsScript is the script of [Host.Results].
 var ResultsScript = InDir(`# Reports whether the directory has undelivered results that a hub can send.
 set -- kept-*/bundle-* parked-*/bundle-*
-for f; do [ -f "$f" ] && [ "${f##*/}" != bundle-unsendable ] && echo yes && break; done
+can_be_sent() { [ -f "$1" ] && [ "${1##*/}" != bundle-unsendable ]; }
+for f; do
+	if can_be_sent "$f"; then
+		echo yes
+		break
+	fi
+done
 exit 0
 `)
 
