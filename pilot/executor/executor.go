@@ -24,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/jel/server"
@@ -102,6 +103,7 @@ type Executor struct {
 	gpus          *gpuAllocator
 	temps         tempDirs
 	files         fileSets
+	reserve       held.Reserve
 	finder        *runtimes.Finder
 	sandboxFinder *runtimes.Finder // for sandboxed jobs; it runs none of their programs
 	installs      installs
@@ -183,6 +185,7 @@ func New(cfg Config) (*Executor, error) {
 		slotMemory: cfg.Offer.Memory / int64(max(cfg.Offer.Slots, 1)),
 		gpus:       newGPUAllocator(cfg.GPUs),
 		temps:      tempDirs{cfg.Dir.Temporary()},
+		reserve:    held.Reserve{Dir: cfg.Dir.Own("reserve")},
 		files: fileSets{
 			store:   files,
 			dir:     cfg.Dir.Own("project"),
@@ -247,6 +250,9 @@ func New(cfg Config) (*Executor, error) {
 	if cfg.Policy.Denied&isolation.HostDetails != 0 {
 		x.installs.store.Untrusted = true
 		go x.privateFiles() // runs while the pilot joins, and only reads
+	}
+	if cfg.Holds {
+		x.running.Go(x.reserve.Fill)
 	}
 	return x, nil
 }
@@ -444,7 +450,14 @@ func (e *Executor) clean() error {
 	e.Environment.End() // end the login shells before the supervisor kills them as leftover processes
 
 	// The engines close before the supervisor, which would kill the process that removes an image from Docker.
-	err := errors.Join(e.engines.close(), e.supervisor.Close(), e.temps.close(), disk.Remove(e.scriptsDir()), e.files.close())
+	err := errors.Join(
+		e.engines.close(),
+		e.supervisor.Close(),
+		e.temps.close(),
+		disk.Remove(e.scriptsDir()),
+		disk.Remove(e.reserve.Dir),
+		e.files.close(),
+	)
 	if err != nil {
 		e.Log.Warn("cannot remove all files and processes of workers", "error", err)
 	}

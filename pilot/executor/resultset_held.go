@@ -24,7 +24,11 @@ func (r *resultSet) moveToOriginal() {
 		return
 	}
 
-	original, err := held.NewOriginal(r.x.Dir.Path, r.dir)
+	var original *held.Original
+	err := r.x.reserve.Spend(func() (err error) {
+		original, err = held.NewOriginal(r.x.Dir.Path, r.dir)
+		return err
+	})
 	if err != nil {
 		r.log.Warn("cannot create the directory for the record of results", "error", err)
 		return
@@ -54,9 +58,12 @@ func (r *resultSet) hold(start *core.Start, b wire.Bundle) {
 	if r.files != nil {
 		source = r.files.Set
 	}
-	outputs := r.readOutputs()
-	defer outputs.Close()
-	if err := r.original.Hold(r.ctx, &record, source, outputs, r.log); err != nil {
+	err := r.x.reserve.Spend(func() error {
+		outputs := r.readOutputs()
+		defer outputs.Close()
+		return r.original.Hold(r.ctx, &record, source, outputs, r.log)
+	})
+	if err != nil {
 		r.log.Warn("cannot write the record of results", "error", err)
 		return
 	}
@@ -145,6 +152,7 @@ func (r *resultSet) release(f fate) {
 	if err := r.original.Delete(); err != nil {
 		r.log.Warn("cannot remove delivered results", "error", err)
 	}
+	r.x.reserve.Fill()
 }
 
 // DiscardResults makes the pilot delete its undelivered results when it drops their jobs, because no launcher will ask
