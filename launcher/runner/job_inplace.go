@@ -4,8 +4,10 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -96,9 +98,14 @@ func (j *jobRun) putInPlace() error {
 	return err
 }
 
-// decline returns the result of a job that does not start because of err. That is a usage error, except for a rerun
-// that has nothing to run.
+// decline returns the result of a job that does not start because of err. That is a usage error, except for a disk
+// that fails and for a rerun that has nothing to run.
 func (j *jobRun) decline(err error) Result {
+	if errno.Is(err, syscall.EIO, syscall.ENOSPC, syscall.EDQUOT) {
+		err = hint.Errorf(err, "%s, and repeat the command", record.DiskAdvice(err))
+		return j.refuse(record.OutcomeSites, record.ExitSites, err)
+	}
+
 	idle, isIdle := errors.AsType[*kind.IdleError](err)
 	if !isIdle {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
