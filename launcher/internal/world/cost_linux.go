@@ -64,7 +64,7 @@ func (c *cloud) checkIdle() {
 	})
 
 	for _, in := range suspects {
-		holds := in.holdsResults()
+		holds := in.holdsWork()
 		var isOverdue bool
 		w.locked(func() {
 			isOverdue = !holds && in.idle.current() >= idleInstanceLimit
@@ -90,10 +90,26 @@ func (in *instance) isBusy() bool {
 	return hasHub && (s.noLauncher.holds() || servesOthers)
 }
 
-// holdsResults reports whether the instance has a result that has not been delivered.
-func (in *instance) holdsResults() (holds bool) {
-	found := in.w.resultsIn(contents(in.dir))
-	in.w.locked(func() { holds = slices.ContainsFunc(found, func(a *attempt) bool { return !a.synced }) })
+// holdsWork reports whether the instance has a result that has not been delivered, or the newest checkpoint of a program
+// that has not finished.
+func (in *instance) holdsWork() (holds bool) {
+	w := in.w
+	data := contents(in.dir)
+	results := w.resultsIn(data)
+	steps := stepsIn(data)
+	delivered := stepsIn(contents(w.Laptop.dir))
+
+	w.locked(func() {
+		for _, a := range w.history.attempts {
+			if a.finished {
+				delete(steps, a.unit.String())
+			}
+		}
+		holds = slices.ContainsFunc(results, func(a *attempt) bool { return !a.synced })
+	})
+	for name, step := range steps {
+		holds = holds || step > delivered[name]
+	}
 	return holds
 }
 

@@ -17,7 +17,8 @@ import (
 //
 // A compute node's disk ends with its batch job. That is no exception: the result must be elsewhere by then.
 //
-// In addition, the work of a pilot or site that stays unreachable may be repeated; see [attempt.stayedUnreachable].
+// The work of a pilot or site that stays unreachable may be repeated; see [attempt.stayedUnreachable]. Its first result
+// remains protected, so some disk must still have a result of that program.
 
 // The documented limits for results that wait at a site.
 const (

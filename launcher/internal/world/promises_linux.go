@@ -186,7 +186,7 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 			}
 			earlier = append(earlier, e)
 			wasUnreachable := e.stayedUnreachable() || e.stayedUnreachableFrom(a.site())
-			e.released = e.released || !e.finished || wasUnreachable
+			e.released = e.released || !e.finished
 			switch {
 			case wasUnreachable, w.mayRepeat(e), e.wasStranded(): // the promise allows this repeat
 			case e.finished:
