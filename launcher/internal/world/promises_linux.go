@@ -185,7 +185,7 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 				continue
 			}
 			earlier = append(earlier, e)
-			wasUnreachable := e.stayedUnreachable() || e.stayedUnreachableFrom(a.site())
+			wasUnreachable := e.stayedUnreachable() || e.stayedUnreachableFrom(a.site()) || pilot.hasLostContactWith(e.pilot)
 			e.released = e.released || !e.finished
 			switch {
 			case wasUnreachable, w.mayRepeat(e), e.wasStranded(): // the promise allows this repeat
@@ -249,6 +249,12 @@ func (a *attempt) stayedUnreachable() bool {
 	s := a.site()
 	silence := max(a.pilot.unreached.longestEndingAfter(a.started), s.unreached.longestEndingAfter(a.started))
 	return !a.synced && silence >= s.silenceLimit()-heartbeatGap
+}
+
+// hasLostContactWith reports whether a pilot has been cut off for longer than node_timeout, also from another pilot. It
+// cannot know what has become of that pilot's work. The caller holds w.mu.
+func (p *Process) hasLostContactWith(other *Process) bool {
+	return p.unreached.current() >= p.machine.site.silenceLimit()-heartbeatGap && !p.machine.reaches(other.machine)
 }
 
 // isNearWalltime reports whether a pilot may stop its programs at time t because its wall time ends.
