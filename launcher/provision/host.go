@@ -46,6 +46,7 @@ type siteHost struct {
 	hasPilot     bool            // a pilot has started or is about to start on this host, so its cores count towards the site's capacity
 	direct       map[string]bool // the sockets of pilots to which the launcher has a direct connection for bulk data
 	pace         pace.Pace       // of the replacements for the host's pilots
+	searched     chan struct{}   // see [siteHost.lastSearch]
 	losses       losses
 	filesExpired bool // the last hub or pilot to exit had a good reason to remove the session's files
 

@@ -70,11 +70,8 @@ type pilotStart struct {
 func (d *hostsDriver) startPilots(ctx context.Context, h *siteHost, count int) error {
 	if d.earlier != nil {
 		count = d.adoptPilots(ctx, h, count)
-		err := h.collectForEndedJob(ctx)
-		if err == nil && count > 0 {
-			err = h.collectAfterPilot(ctx)
-		}
-		if err != nil {
+		h.awaitSearch()
+		if err := h.collectForEndedJob(ctx); err != nil {
 			return err
 		}
 	}
@@ -97,6 +94,9 @@ func (d *hostsDriver) adoptPilots(ctx context.Context, h *siteHost, count int) i
 		}
 	}
 
+	if !d.earlier.Ended {
+		h.searchForEarlierPilots(count)
+	}
 	if !d.earlier.Wanted(ctx) {
 		return 0
 	}
@@ -360,6 +360,10 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	if h != nil {
 		h.filesExpired = reason.IsGoodbye() // the last pilot to leave removes the files
 	}
+	isWorkLeft := !betweenJobs && !d.deps.Demand.Over()
+	if h != nil && isWorkLeft {
+		h.search(nil)
+	}
 
 	switch {
 	case h == nil, start != nil && start.replaced: // the host is unknown, or this pilot has been replaced already
@@ -497,12 +501,8 @@ func (d *hostsDriver) restartPilot(h *siteHost, delay time.Duration) {
 			err = d.checkReachable(ctx, h)
 		}
 		if err == nil {
-			err = h.restartAgent(ctx, func() error {
-				if err := h.collectAfterPilot(ctx); err != nil {
-					return err
-				}
-				return d.startPilot(ctx, h)
-			})
+			h.awaitSearch()
+			err = h.restartAgent(ctx, func() error { return d.startPilot(ctx, h) })
 		}
 		if err != nil && ctx.Err() == nil {
 			d.status.warnOf(err)

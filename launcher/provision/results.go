@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
@@ -100,43 +99,32 @@ func (p *Provisioner) MayDownload(m record.Resource) bool {
 	return m.HasResults() && !isUnsendable
 }
 
-// collectorDelay is how long the replacement of a lost pilot waits for the reports of a new collector. It would
-// otherwise get the tasks that its predecessor has finished.
-const collectorDelay = 2 * time.Second
-
 // hasSiteHub reports whether the site's hub runs on this host. It reads no other host's disk.
 func (h *siteHost) hasSiteHub() bool { return h.site.traits.Hub && h.Behind == h.site.HubInstance() }
-
-// collectAfterPilot starts a collector on a host without a hub, if a pilot has left results there.
-func (h *siteHost) collectAfterPilot(ctx context.Context) error {
-	if h.hasSiteHub() || h.startedHub.Load() || !h.hasResults(ctx) {
-		return nil
-	}
-	err := h.startCollector(ctx)
-	backoff.Sleep(ctx, collectorDelay)
-	return err
-}
 
 // collectForEndedJob starts a collector if the launcher has taken over an ended job, and the host has results and no
 // other hub.
 func (h *siteHost) collectForEndedJob(ctx context.Context) error {
 	s := h.site
 	jobHasEnded := s.earlier != nil && s.earlier.Ended
-	if !jobHasEnded || h.hasSiteHub() || !h.hasResults(ctx) {
+	if !jobHasEnded || h.hasSiteHub() {
+		return nil
+	}
+	if found, _ := h.hasResults(ctx); !found { // after an error, the cleanup asks again
 		return nil
 	}
 	return h.startCollector(ctx)
 }
 
-// hasResults reports whether the host is known to hold results. After an error, the cleanup asks again.
-func (h *siteHost) hasResults(ctx context.Context) bool {
+// hasResults reports whether the host holds results or checkpoints.
+func (h *siteHost) hasResults(ctx context.Context) (bool, error) {
 	s := h.site
 	isListed := len(s.ledger.open(h.Behind, record.Resource.HasResults)) > 0
 	if isListed || !s.traits.Remote {
-		return isListed
+		return isListed, nil
 	}
-	_, found, _ := h.Results(ctx, h.Dir())
-	return found
+	_, found, err := h.Results(ctx, h.Dir())
+	return found, err
 }
 
 // startCollector starts a hub that only offers the results on the host.

@@ -62,6 +62,7 @@ type Site struct {
 	maxWorkers     atomic.Int64
 	hubLifetime    atomic.Int64                       // see [Site.HubLifetime]
 	replacingHubs  atomic.Int32                       // the number of dead hubs whose replacements have not joined yet
+	searches       atomic.Int32                       // the number of unfinished calls of [siteHost.search]
 	hubConnections atomic.Int32                       // the launcher's open connections to the site's hubs
 	progressed     atomic.Bool                        // NoteProgress was called since the driver last checked
 	progressedOn   sync.Map                           // the hosts of those calls, as keys

@@ -16,7 +16,7 @@ import (
 )
 
 // Terms returns the conditions, such as the lease, under which the named site may
-// continue a sweep while the launcher is offline. It returns the zero value if the site cannot do that.
+// continue a sweep while the launcher is offline. The lease is 0 if the site cannot do that.
 func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	site := s.Site(name)
 	if site == nil {
@@ -29,7 +29,8 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	request := site.Request()
 	hub := site.Traits().Hub
 	if !hub && request.Count() > 1 {
-		return job.Terms{} // without a hub, the site's pilots cannot reach each other
+		// Without a hub, the site's pilots cannot reach each other.
+		return job.Terms{Searches: site.Searches(), Searching: site.Searching()}
 	}
 
 	submits, hasQueue := site.HubSubmits()
@@ -41,6 +42,8 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 		Timeout: request.Site.Patience(),
 
 		Reconnecting: site.Reconnecting(),
+		Searches:     site.Searches(),
+		Searching:    site.Searching(),
 	}
 	if hub && !terms.Sole {
 		now, later := sweep.fitsAt(name)

@@ -24,6 +24,7 @@ type appointer struct {
 	hubs     map[string]wire.NodeID   // the first manager, normally the hub, of each site that has a mandate; zero if an earlier launcher gave it
 	hubDied  map[string]bool          // the sites whose first manager has died, and has not been replaced
 	hubDueBy map[string]mono.Instant  // by site, the deadline for the successor of a dead hub
+	lostAt   map[string]mono.Instant  // when each site with [job.Terms].Searches has last lost a pilot
 	contacts map[string]contact       // by site
 	coverage map[string]SiteCovered   // as last reported for each site
 
@@ -50,6 +51,7 @@ func newAppointer(now mono.Instant, overlay *member.Node, spec *job.Spec) *appoi
 		hubs:      make(map[string]wire.NodeID),
 		hubDied:   make(map[string]bool),
 		hubDueBy:  make(map[string]mono.Instant),
+		lostAt:    make(map[string]mono.Instant),
 		contacts:  make(map[string]contact),
 		coverage:  make(map[string]SiteCovered),
 		submitted: now,
@@ -105,6 +107,10 @@ func (a *appointer) reached(p wire.Peer) bool {
 // pilot in the place of a hub is forgotten too once it is given up, because the launcher then ends it.
 func (a *appointer) down(now mono.Instant, e PeersDown) {
 	for _, p := range e.Peers {
+		if p.Role == wire.RolePilot && a.terms(p.Site).Searches {
+			a.lostAt[p.Site] = now
+		}
+
 		if a.hubs[p.Site] == p.ID && (p.Role == wire.RolePilot || !job.IsTimeout(e.Reason)) {
 			delete(a.hubs, p.Site)
 			a.hubDied[p.Site] = true
@@ -119,12 +125,30 @@ func (a *appointer) down(now mono.Instant, e PeersDown) {
 	}
 }
 
-// nextHubWait is how long the launcher waits for the successor of a dead hub before it repeats the site's work.
+// nextHubWait is how long the launcher waits for the successor of a dead hub, or for the search of a host, before it
+// repeats the site's work.
 const nextHubWait = time.Minute
+
+// searchStart is the time after the loss of a pilot within which the search of its host begins.
+const searchStart = time.Second
 
 // awaitsHub implements [job.View].AwaitsHub.
 func (a *appointer) awaitsHub(now mono.Instant, site string) bool {
-	return a != nil && a.hubDied[site] && now < a.hubDueBy[site]
+	if a == nil {
+		return false
+	}
+	awaitsSuccessor := a.hubDied[site] && now < a.hubDueBy[site]
+	return awaitsSuccessor || a.awaitsSearch(now, site)
+}
+
+// awaitsSearch reports whether the launcher looks for the results of a pilot that it has lost, or that has ended before
+// it took the job over. Without this wait, finished work would run again. See TestWorkOutlivesPilotWithoutHub.
+func (a *appointer) awaitsSearch(now mono.Instant, site string) bool {
+	lostAt, hasLost := a.lostAt[site]
+	if hasLost && now < lostAt.Add(searchStart) {
+		return true
+	}
+	return now < max(lostAt, a.submitted).Add(nextHubWait) && a.terms(site).Searching
 }
 
 // isSilent implements [job.View].Silent.

@@ -69,7 +69,7 @@ func (a *appointer) withholdFromSilent(now mono.Instant) {
 	}
 	sweep.CheckPilots(now, a.overlay.SilentPilots)
 
-	isReconnecting := func(site string) bool { return a.terms(site).Reconnecting }
+	isReconnecting := func(site string) bool { return a.terms(site).Reconnecting || a.awaitsSearch(now, site) }
 	a.earlier = slices.DeleteFunc(a.earlier, func(site string) bool { return !a.hubs[site].IsZero() && !isReconnecting(site) })
 	sweep.SetReconnecting(slices.ContainsFunc(a.earlier, isReconnecting))
 }

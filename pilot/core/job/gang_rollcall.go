@@ -89,12 +89,16 @@ func (t *takeover) postponeLoss(now mono.Instant, r *rank, exit wire.Exit) bool 
 		return false
 	}
 
-	// The scheduler may report the end of a pilot before the launcher has reached the pilot's hub again. Without a roll
-	// call, the worker would run again although the hub has its results.
+	// The launcher may learn of the end of a pilot before it has reached the pilot's hub again, or has started one. Without
+	// a roll call, the worker would run again although its results are on a disk of the site.
 	mayBeginRollCall := t.roll.phase == rollNone && !t.p.IsManager()
 	pilotHasEnded := !IsTimeout(exit.Why)
-	if mayBeginRollCall && pilotHasEnded && t.lacksHub(now, r.site) {
+	switch {
+	case !mayBeginRollCall: // the loss joins the open roll call, if there is one
+	case pilotHasEnded && t.p.view.Silent(r.site):
 		t.resume(now)
+	case t.p.view.AwaitsHub(now, r.site):
+		t.roll = rollCall{phase: rollOpen, began: now, until: now.Add(rollMin)}
 	}
 	if !t.inRollCall() {
 		return false
@@ -106,11 +110,6 @@ func (t *takeover) postponeLoss(now mono.Instant, r *rank, exit wire.Exit) bool 
 		r.postponed = &exit
 	}
 	return true
-}
-
-// lacksHub reports whether a site may have results that no hub can report at present.
-func (t *takeover) lacksHub(now mono.Instant, site string) bool {
-	return t.p.view.Silent(site) || t.p.view.AwaitsHub(now, site)
 }
 
 // postponeFailure reports whether the job must not fail for lack of pilots yet, because it may have run without
@@ -159,7 +158,7 @@ type rollGaps struct {
 	failure      bool // the attempt has failed or is lost
 	silentSite   bool // the attempt is at a site that the launcher cannot reach
 	absentPilot  bool // the attempt is inherited, and its pilot is not in the overlay
-	absentHub    bool // the attempt is lost, and its site waits for a new hub
+	absentHub    bool // the attempt is lost or its pilot is absent, and its site waits for a new hub
 }
 
 func (t *takeover) findGaps(now mono.Instant) (gaps rollGaps) {
@@ -175,9 +174,6 @@ func (t *takeover) findGaps(now mono.Instant) (gaps rollGaps) {
 		if lost || failed {
 			gaps.failure = true
 		}
-		if lost && p.view.AwaitsHub(now, r.site) {
-			gaps.absentHub = true
-		}
 
 		if r.state == rankOpen {
 			gaps.unreported = true
@@ -191,9 +187,14 @@ func (t *takeover) findGaps(now mono.Instant) (gaps rollGaps) {
 		}
 		if r.inherited {
 			gaps.unreported = true
-			if !lost && !t.inOverlay(r.node) {
-				gaps.absentPilot = true
-			}
+		}
+
+		absent := r.inherited && !lost && !t.inOverlay(r.node)
+		if absent {
+			gaps.absentPilot = true
+		}
+		if (lost || absent) && p.view.AwaitsHub(now, r.site) {
+			gaps.absentHub = true
 		}
 	}
 	return gaps
@@ -206,7 +207,7 @@ func (t *takeover) inOverlay(id wire.NodeID) bool { return t.p.view.Describe(id)
 func (t *takeover) awaitsNodes(now mono.Instant, gaps rollGaps) bool {
 	p := t.p
 
-	// Without the wait for a dead hub's successor, a worker whose result is on that hub's disk would run again.
+	// Without the wait for a new hub, a worker whose result is on the disk of that hub's host would run again.
 	// See TestGangAwaitsNextHub.
 	if gaps.absentHub {
 		return true

@@ -8,7 +8,7 @@ import (
 )
 
 // Terms are the limits for the managers of a site. A manager is a node that is the primary of a job while the
-// launcher is away. A site with the zero Terms gets no managers.
+// launcher is away. A site without a Lease gets no managers.
 type Terms struct {
 	Lease   time.Duration // how long the managers continue without the launcher
 	Queue   bool          // the site's pilots come from a batch queue
@@ -20,6 +20,11 @@ type Terms struct {
 	// Reconnecting is set while a launcher that has taken over still tries to log in to the site for the first time,
 	// or waits for the site's pilots to join a new hub.
 	Reconnecting bool
+
+	// Searches is set if the site's pilots run on hosts without a hub. The launcher then looks for results and checkpoints
+	// on the host of each pilot that ends. Searching is set until a hub there has had time to report them.
+	Searches  bool
+	Searching bool
 
 	// Timeout is how long the site waits for a silent node. A pilot waits that long before it succeeds its hub in a sweep.
 	Timeout time.Duration

@@ -84,8 +84,8 @@ type View struct {
 	// Silent reports whether a site has managers, and this launcher cannot reach them. It is required if the job
 	// can have managers.
 	Silent func(site string) bool
-	// AwaitsHub reports whether the hub of a site has just died, and this launcher has not reached the next one, which
-	// delivers the results on its disk. Nil means that it is always false.
+	// AwaitsHub reports whether a disk of a site may have results for which this launcher is about to start a hub, because
+	// the site's hub or a pilot has just ended. The wait is limited. Nil means that it is always false.
 	AwaitsHub func(now mono.Instant, site string) bool
 }
 

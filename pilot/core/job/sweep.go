@@ -17,6 +17,9 @@ type Sweep struct {
 
 	// starved is set when no more pilots will come. The job then ends once the results in transit have arrived.
 	starved bool
+
+	unsearched map[string][]uint32 // by site, the tasks of lost pilots that wait for [View].AwaitsHub
+	checkAt    mono.Instant        // when [Sweep.withholdUnsearched] is due
 }
 
 func newSweep(now mono.Instant, p *Primary) (*Sweep, error) {
@@ -33,7 +36,7 @@ func newSweep(now mono.Instant, p *Primary) (*Sweep, error) {
 		return nil, err
 	}
 
-	s := &Sweep{p: p, tasks: tasks}
+	s := &Sweep{p: p, tasks: tasks, unsearched: make(map[string][]uint32)}
 	if s.p.IsManager() || p.spec.Epoch > 1 {
 		tasks.Takeover.Begin(now)
 	}
@@ -223,15 +226,45 @@ func (s *Sweep) workersChanged(now mono.Instant, m *member, fx *Effects) {
 
 func (s *Sweep) pilotUp(now mono.Instant, m *member) { s.tasks.Up(now, m.id) }
 func (s *Sweep) stop(why wire.Reason)                { s.tasks.Stop(why) }
-func (s *Sweep) next() (mono.Instant, bool)          { return s.tasks.Next() }
+
+func (s *Sweep) next() (mono.Instant, bool) {
+	at, ok := s.tasks.Next()
+	checkIsFirst := len(s.unsearched) > 0 && (!ok || s.checkAt < at)
+	if checkIsFirst {
+		return s.checkAt, true
+	}
+	return at, ok
+}
 
 func (s *Sweep) discardStopped(mono.Instant, *Effects) { s.tasks.DiscardStopped() }
 
 func (s *Sweep) pilotLost(now mono.Instant, m *member, why wire.Reason, fx *Effects) {
+	if !sweep.HasMovedOn(why) {
+		s.unsearched[m.site] = append(s.unsearched[m.site], s.tasks.AssignedTo(m.id)...)
+	}
 	if !m.ranWorker && !sweep.HasMovedOn(why) {
 		why = wire.Reason{Code: wire.ReasonUnknownAttempt} // no task has started, so none can be the cause
 	}
-	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Lost(now, m.id, why, sx) })
+	s.dispatch(now, fx, func(sx *sweep.Effects) {
+		s.tasks.Lost(now, m.id, why, sx)
+		s.withholdUnsearched(now)
+	})
+}
+
+// searchPoll is the interval at which a sweep checks [View].AwaitsHub for the tasks of lost pilots.
+const searchPoll = 500 * time.Millisecond
+
+// withholdUnsearched keeps the tasks of lost pilots from starting again while a new hub may yet report their results or
+// checkpoints. See TestOtherPilotAwaitsSearch.
+func (s *Sweep) withholdUnsearched(now mono.Instant) {
+	s.checkAt = now.Add(searchPoll)
+	for site, list := range s.unsearched {
+		if s.p.view.AwaitsHub(now, site) {
+			s.tasks.Shares.WithholdUntil(list, s.checkAt.Add(searchPoll))
+		} else {
+			delete(s.unsearched, site)
+		}
+	}
 }
 
 // ExplainLoss calls [sweep.Deaths.Explain].
@@ -253,6 +286,7 @@ func (s *Sweep) tick(now mono.Instant, fx *Effects) {
 		s.tasks.Silent(m.id, unheard || silence > 3*renewEvery(p.spec.Lease))
 	}
 
+	s.withholdUnsearched(now)
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Tick(now, sx) })
 	if !p.state.active() {
 		return

@@ -16,6 +16,7 @@ import (
 //   - A launcher that returns does the same with the tasks that a manager has assigned.
 //   - A new launcher that has not reached all sites withholds the tasks that were in no reached site's partition.
 //   - All withhold the tasks of a pilot that returns from another primary, until it has reported their results.
+//   - A launcher withholds the tasks of a lost pilot while it searches that pilot's host.
 
 // noPartition is the group of the tasks that are withheld for silent pilots, and not for a whole site.
 const noPartition = 0
@@ -125,6 +126,26 @@ func (sh *Shares) withholdBriefly(list []uint32, until mono.Instant) {
 		group := sh.groupOf(i)
 		sh.withheldUntil[group] = max(sh.withheldUntil[group], until)
 	}
+}
+
+// WithholdUntil withholds those of the listed tasks that wait, and no others of their partitions.
+func (sh *Shares) WithholdUntil(list []uint32, until mono.Instant) {
+	for _, i := range list {
+		if sh.tasks[i].state == taskWaiting {
+			sh.withhold(i)
+			sh.forPilots.add(i)
+			sh.withheldUntil[noPartition] = max(sh.withheldUntil[noPartition], until)
+		}
+	}
+}
+
+// AssignedTo returns the unanswered tasks of a pilot.
+func (d *Dispatcher) AssignedTo(id wire.NodeID) []uint32 {
+	p := d.index[id]
+	if p == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(p.order), func(i uint32) bool { return !d.has(p, i) })
 }
 
 // Given returns the tasks that a manager's pilots have, or may have.

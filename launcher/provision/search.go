@@ -1,0 +1,106 @@
+package provision
+
+import (
+	"context"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+)
+
+// The site's hub reads only the disk of its own host. When a pilot ends on another host, the launcher searches that host,
+// and starts a collector if the pilot has left results or checkpoints. The pilot's work does not start again meanwhile.
+
+// collectorDelay is how long a collector may take to report the records of a pilot. One that is running already looks
+// for new records every three seconds.
+const collectorDelay = 4 * time.Second
+
+// Searches reports whether the site's pilots run on remote hosts that the launcher searches.
+func (s *Site) Searches() bool {
+	isHosts := s.traits.Remote && s.traits.Scheduler == "" && !s.traits.Paid
+	isBesideHub := s.traits.Hub && s.traits.LoginRunsPilots
+	return isHosts && !isBesideHub
+}
+
+// Searching reports whether a host of the site is being searched.
+func (s *Site) Searching() bool { return s.searches.Load() > 0 }
+
+// search begins to search a host in the background, after any earlier search of it. If hasEnded is not nil, it is
+// called first, and reports whether a pilot has ended there. The caller holds the site's lock.
+func (h *siteHost) search(hasEnded func(context.Context) bool) {
+	s := h.site
+	if h.hasSiteHub() || s.finishing {
+		return
+	}
+
+	previous := h.lastSearch()
+	done := make(chan struct{})
+	h.searched = done
+	s.searches.Add(1)
+	s.owner.spawn(func(ctx context.Context) {
+		defer s.searches.Add(-1)
+		defer close(done)
+		<-previous
+		if hasEnded != nil && !hasEnded(ctx) {
+			return
+		}
+		if err := h.collectAfterPilot(ctx); err != nil && ctx.Err() == nil {
+			s.status.warnOf(err)
+		}
+	})
+}
+
+// lastSearch returns a channel that is closed when the host's searches have ended. The caller holds the site's lock.
+func (h *siteHost) lastSearch() <-chan struct{} {
+	if h.searched == nil {
+		return closedChannel
+	}
+	return h.searched
+}
+
+// awaitSearch delays a new pilot, which would otherwise get the work that its predecessor has finished.
+func (h *siteHost) awaitSearch() {
+	h.site.mu.Lock()
+	searched := h.lastSearch()
+	h.site.mu.Unlock()
+	<-searched
+}
+
+// collectAfterPilot gives a collector time to report the results on the host, if there are any.
+func (h *siteHost) collectAfterPilot(ctx context.Context) error {
+	found := false
+	err := h.site.login.retry(ctx, h.Host, "looking for results on "+h.Hostname, func() (err error) {
+		found, err = h.hasResults(ctx)
+		return err
+	})
+	if err != nil || !found {
+		return nil //nolint:nilerr // the start of the next pilot or the cleanup reports a host that fails
+	}
+
+	if !h.startedHub.Load() {
+		if err := h.restartAgent(ctx, func() error { return h.startCollector(ctx) }); err != nil {
+			return err
+		}
+	}
+	backoff.Sleep(ctx, collectorDelay)
+	return nil
+}
+
+// searchForEarlierPilots searches a host unless count pilots of the previous launcher answer.
+func (h *siteHost) searchForEarlierPilots(count int) {
+	s := h.site
+	lacksPilot := func(ctx context.Context) bool {
+		for began := time.Now(); s.earlier.Alive(ctx, h.Hostname) < count; {
+			if time.Since(began) >= rejoinTime && !s.hasNewHub() {
+				return true
+			}
+			if !backoff.Sleep(ctx, hubPoll) {
+				break
+			}
+		}
+		return false
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h.search(lacksPilot)
+}
