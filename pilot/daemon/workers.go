@@ -11,12 +11,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/hub"
 	"github.com/zorilla-grid/zorilla/pilot/internal/quota"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/staging/replica"
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
@@ -77,6 +79,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		WritableData: n.boot.WritableData,
 	}
 
+	n.replicas.Disk = n.checkpointDisk()
 	if cfg.SharedDir != "" {
 		n.agent.Go(func() { hub.KeepSharedDir(n.agent, cfg.SharedDir, n.log) })
 		n.agent.Go(n.checkShared)
@@ -109,6 +112,20 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 // holds returns the value of [core.Config.Holds] for a pilot. No later launcher can reach the disk of a guest or of a
 // compute node.
 func (d *daemon) holds() bool { return d.boot.Guest == nil && !d.allocation.inJob() }
+
+// checkpointDisk returns the place in which the pilot holds the checkpoints that no other node has, or nil if no hub
+// would read them.
+func (d *daemon) checkpointDisk() *replica.PilotDisk {
+	rec := d.boot
+	isSearched := !rec.HangUp && !rec.Rented // the launcher searches neither its own machine nor an instance
+	switch {
+	case d.holds() && isSearched:
+		return held.OwnDisk(rec.Site, d.dir.Path)
+	case rec.Shared != "":
+		return held.SharedDisk(rec.Site, rec.Shared, rec.SharedLimit)
+	}
+	return nil
+}
 
 // startPilot adds the pilot's offer to cfg. It starts to watch the host's load and the files that
 // ask the pilot to leave.

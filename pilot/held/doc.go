@@ -13,7 +13,8 @@
 // There are three writers, and one reader. A pilot holds each bundle that it makes, by renaming its files ([Original]).
 // A hub holds copies of the bundles that the launcher has not taken within seconds, many in one directory. A pilot
 // whose hub is gone or late writes such copies to the shared file system itself ([Copy]). A hub reads the records of all
-// writers, and offers their bundles to the launcher. Package staging/replica holds checkpoints under the same names.
+// writers, and offers their bundles to the launcher. Package staging/replica holds checkpoints under the same names:
+// a hub those that it receives, and a pilot those that its hub lacks while the launcher is away ([OwnDisk], [SharedDisk]).
 //
 // The version of the format is [stored.Results]. The shell scripts of the launcher know only the pattern of [Paths],
 // and the name of [IsUnsendable].

@@ -95,7 +95,8 @@ func New(ctx context.Context, cfg Config) *Hub {
 		log:        cfg.Log,
 	}
 	cfg.Checkpoints.Store.Quota = storage.newLease(contentCheckpoints)
-	cfg.Checkpoints.KeptRecords = func() []string { return checkpointRecords(resultDirs(cfg)) }
+	cfg.Checkpoints.KeptRecords = func() []string { return checkpointRecords(resultDirs(cfg), held.Paths) }
+	cfg.Checkpoints.PilotRecords = func() []string { return checkpointRecords(resultDirs(cfg), held.PilotCheckpoints) }
 	cfg.Checkpoints.KeptDir = func() string { return filepath.Join(cfg.Dir.Path, held.DirPrefix+"checkpoint-"+rand.Text()) }
 	caches := newCaches(cfg.Agent, storage, cfg.Log)
 	outDirs := newOutDirs(ctx, cfg)
@@ -125,11 +126,11 @@ func New(ctx context.Context, cfg Config) *Hub {
 	}
 }
 
-// checkpointRecords returns the records of the checkpoints that hubs have left in a session's directories.
-func checkpointRecords(dirs []string) (paths []string) {
+// checkpointRecords returns the records of checkpoints among the paths that list finds in a session's directories.
+func checkpointRecords(dirs []string, list func(sessionDir string) []string) (paths []string) {
 	for _, dir := range dirs {
 		if disk.CheckDir(dir) == nil {
-			paths = append(paths, held.Paths(dir)...)
+			paths = append(paths, list(dir)...)
 		}
 	}
 	return slices.DeleteFunc(paths, func(path string) bool { return !replica.IsRecord(path) })

@@ -55,12 +55,18 @@ type depotUse struct {
 	notBefore time.Time
 }
 
-// deposit sends the newest checkpoint to the hub of this site, if that hub lacks it.
+// deposit makes sure that the newest checkpoint outlives this pilot, if the site has a place for it.
 func (f *Follower) deposit(ctx context.Context) {
 	m := f.latest.Load()
 	if m == nil {
 		return
 	}
+	f.sendToHub(ctx, m)
+	f.updateRecords(ctx, m)
+}
+
+// sendToHub sends the checkpoint m to the hub of this site, if that hub lacks it.
+func (f *Follower) sendToHub(ctx context.Context, m *wire.NewVersion) {
 	hub := f.node.Hub()
 	if hub.IsZero() {
 		return
@@ -96,9 +102,13 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.NodeID, m *wire.NewVe
 		return err
 	}
 
-	d.Checkpoint = wire.Checkpoint{Of: m.Of, Version: m.Version, Number: m.Checkpoint, Step: m.Step}
+	d.Checkpoint = checkpointOf(m)
 	_, err := f.node.Request(ctx, hub, d, TransferTimeout)
 	return err
+}
+
+func checkpointOf(m *wire.NewVersion) wire.Checkpoint {
+	return wire.Checkpoint{Of: m.Of, Version: m.Version, Number: m.Checkpoint, Step: m.Step}
 }
 
 // withdraw asks the hub to delete the stored checkpoints of a program that succeeded. Many tasks may

@@ -37,7 +37,7 @@ type depot struct {
 type deposit struct {
 	wire.Deposited
 	foreign     bool // see [wire.Deposit.Foreign]
-	unconfirmed bool // an earlier hub has left the checkpoint, and the launcher has not said whether it is outdated
+	unconfirmed bool // an earlier hub or a pilot has left the checkpoint, and the launcher has not said whether it is outdated
 }
 
 func (dep deposit) isWithdrawal() bool { return dep.Checkpoint.Version == wire.FileVersion{} }
@@ -77,7 +77,9 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (reply wire.VersionReply) {
 	if d == nil {
 		d = &depot{site: o.Site, count: o.After, missed: make(map[uint32]bool), overflowed: make(map[uint32]bool)}
 		n.depots[o.Job] = d
-		reply.Opened = !n.inherit(o.Job, d)
+		reply.Opened = !n.inherit(o.Job, d, n.KeptRecords())
+	} else {
+		n.inherit(o.Job, d, n.newPilotRecords())
 	}
 	d.lease = o.Lease
 	d.renewed = time.Now()
@@ -291,8 +293,7 @@ func (n *Node) register(from transport.Peer, m *wire.Deposit, v *snapshot.Versio
 		}
 
 		x := wire.Deposited{From: from.ID, Checkpoint: c, Supplied: supplied}
-		isOnlyHere := !supplied && n.kept[c.Version.Ticket] == nil
-		if isOnlyHere && n.KeptDir != nil {
+		if !supplied && n.KeptDir != nil { // an inherited record may be the pilot's, which it now removes
 			path, err := n.keep(keptRecord{m.Job, d.site, x}, v)
 			if err != nil {
 				return nil, err

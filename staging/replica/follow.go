@@ -90,6 +90,7 @@ type Follower struct {
 	latest    atomic.Pointer[wire.NewVersion] // the newest checkpoint, copied for use by other goroutines
 	changed   chan struct{}                   // signals that a checkpoint may need to be sent to the hub; capacity 1
 	deposited depotUse
+	records   pilotRecords
 }
 
 // An ending says how a program has ended.
@@ -261,6 +262,7 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 	var depositing sync.WaitGroup
 	defer depositing.Wait()
 	f.deposited.notBefore = time.Time{} // there will be no later chance
+	f.records.notBefore = time.Time{}
 	depositing.Go(func() { f.deposit(ctx) })
 
 	f.announceOlder(ctx)
@@ -329,6 +331,7 @@ func (f *Follower) Close() {
 	}
 	f.stop()
 	f.running.Wait()
+	f.closeRecords()
 	f.node.Drop(f.unconfirmed)
 	for len(f.waiting) > 0 {
 		f.node.Drop((<-f.waiting).Version.Ticket)

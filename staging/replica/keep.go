@@ -29,7 +29,7 @@ const RecordPrefix = "bundle-checkpoint-"
 // IsRecord reports whether a path names the record of a checkpoint.
 func IsRecord(path string) bool { return strings.HasPrefix(filepath.Base(path), RecordPrefix) }
 
-// A keptRecord describes a checkpoint that a hub has left on its disk.
+// A keptRecord describes a checkpoint that a hub or pilot holds on a disk.
 type keptRecord struct {
 	Job     wire.JobID
 	Site    string // the hubs of two sites may share a directory
@@ -39,11 +39,17 @@ type keptRecord struct {
 // keep holds the checkpoint v on the disk, and returns the path of its record.
 func (n *Node) keep(r keptRecord, v *snapshot.Version) (string, error) {
 	dir := n.besideStore(v, n.KeptDir())
-	path := filepath.Join(dir, fmt.Sprint(RecordPrefix, r.Deposit.Checkpoint.Number))
-	if err := r.write(path, v); err != nil {
+	err := os.Mkdir(dir, 0o700)
+	if err == nil {
+		err = v.LinkBlobs(dir)
+	}
+	if err == nil {
+		err = r.write(dir)
+	}
+	if err != nil {
 		return "", fmt.Errorf("%w: %w", snapshot.ErrStore, errors.Join(err, disk.Remove(dir)))
 	}
-	return path, nil
+	return r.pathIn(dir), nil
 }
 
 // addKept notes the record of a checkpoint, for [Node.dropKept]. The caller holds n.mu.
@@ -52,49 +58,65 @@ func (n *Node) addKept(t wire.Ticket, path string) {
 	n.keptIn[filepath.Dir(path)]++
 }
 
-// write adds the checkpoint's blobs to the directory of path, and then writes the record. The chunks are
-// hard links to those of the store.
-func (r keptRecord) write(path string, v *snapshot.Version) error {
-	dir := filepath.Dir(path)
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return err
-	}
-	if err := v.LinkBlobs(dir); err != nil {
-		return err
-	}
+func (r keptRecord) pathIn(dir string) string {
+	return filepath.Join(dir, fmt.Sprint(RecordPrefix, r.Deposit.Checkpoint.Number))
+}
 
+// write writes the record to dir, which must have the checkpoint's blobs.
+func (r keptRecord) write(dir string) error {
 	data, err := wire.EncodeLocal(r)
 	if err != nil {
 		return err
 	}
-	return disk.Replace(path, stored.Mark(data, stored.Results))
+	return disk.Replace(r.pathIn(dir), stored.Mark(data, stored.Results))
 }
 
-// inherit adds the checkpoints that earlier hubs have left to a job's new depot, the oldest first. It reports whether
-// there are any. The caller holds n.mu.
-func (n *Node) inherit(job wire.JobID, d *depot) bool {
+// inherit adds a job's checkpoints that other processes hold under the given paths to its depot, the oldest first. It
+// reports whether there are any. The caller holds n.mu.
+func (n *Node) inherit(job wire.JobID, d *depot, paths []string) bool {
 	var found []wire.Deposited
-	for _, path := range n.KeptRecords() {
+	for _, path := range paths {
 		var r keptRecord
 		data, err := disk.ReadMarked(path, stored.Results)
 		if err != nil || wire.DecodeLocal(data, &r) != nil {
 			continue // the cleanup reports the record until the user discards it
 		}
-		if r.Job == job && r.Site == d.site {
-			n.addKept(r.Deposit.Checkpoint.Version.Ticket, path)
-			found = append(found, r.Deposit)
+		if r.Job != job || r.Site != d.site {
+			continue
 		}
+
+		// The last deposit of a task counts as its newest. See TestOlderRecordOfPilotIsRemoved.
+		if compareCheckpoints(r.Deposit, d.newest(r.Deposit.Checkpoint.Of.Rank).Deposited) < 0 {
+			removeKept(path)
+			continue
+		}
+		n.addKept(r.Deposit.Checkpoint.Version.Ticket, path)
+		found = append(found, r.Deposit)
 	}
 
-	slices.SortFunc(found, func(a, b wire.Deposited) int {
-		x := a.Checkpoint
-		y := b.Checkpoint
-		return cmp.Or(cmp.Compare(x.Of.Attempt, y.Of.Attempt), cmp.Compare(x.Number, y.Number))
-	})
+	slices.SortFunc(found, compareCheckpoints)
 	for _, x := range found {
 		d.add(deposit{Deposited: x, unconfirmed: true})
 	}
 	return len(found) > 0
+}
+
+// newPilotRecords returns the paths of the pilots' records that the node has not inherited. The caller holds n.mu.
+func (n *Node) newPilotRecords() []string {
+	return slices.DeleteFunc(n.PilotRecords(), func(path string) bool { return n.keptIn[filepath.Dir(path)] > 0 })
+}
+
+// compareCheckpoints orders the checkpoints of one worker or task by their age, the oldest first.
+func compareCheckpoints(a, b wire.Deposited) int {
+	x := a.Checkpoint
+	y := b.Checkpoint
+	return cmp.Or(cmp.Compare(x.Of.Attempt, y.Of.Attempt), cmp.Compare(x.Number, y.Number))
+}
+
+// removeKept removes the only record of a directory, and then the directory. The cleanup reports a record that remains.
+func removeKept(path string) {
+	os.Remove(path)
+	_ = disk.Remove(filepath.Dir(path))
 }
 
 // A keptCheckpoint has the paths of the records of one checkpoint. Several hubs may have written one.

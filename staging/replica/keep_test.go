@@ -126,6 +126,24 @@ func TestCheckpointsOutliveHub(t *testing.T) {
 	}
 }
 
+// A hub finds the record of a pilot after it has received a later checkpoint of the task.
+func TestOlderRecordOfPilotIsRemoved(t *testing.T) {
+	h := newKeepingHub(t, t.TempDir())
+	h.expect(keptOrder)
+	h.store(wire.RolePilot, 1)
+
+	dir := t.TempDir()
+	older := keptRecord{Job: keptOrder.Job, Site: keptOrder.Site}
+	older.Deposit.Checkpoint = wire.Checkpoint{Of: wire.Attempt{Rank: 1}, Version: wire.FileVersion{Ticket: wire.Ticket{9}}, Number: 5}
+	h.check(older.write(dir))
+	h.PilotRecords = func() []string { return []string{older.pathIn(dir)} }
+
+	h.expect(keptOrder, 1)
+	if _, err := os.Stat(dir); err == nil {
+		t.Error("the older checkpoint is still on the disk")
+	}
+}
+
 // A hub may be killed at any moment.
 func TestKeptDepotStaysCurrent(t *testing.T) {
 	h := newKeepingHub(t, t.TempDir())

@@ -42,8 +42,12 @@ type Node struct {
 	Hub func() wire.NodeID
 	// KeptDir returns the path of a new directory for a checkpoint, on the file system of Store. It is nil except at a hub.
 	KeptDir func() string
-	// KeptRecords returns the paths of the records in such directories, including those of earlier hubs.
+	// KeptRecords returns the paths of the records in such directories, including those of earlier hubs and of pilots.
 	KeptRecords func() []string
+	// PilotRecords is like KeptRecords, but returns only those of pilots.
+	PilotRecords func() []string
+	// Disk is nil except at a pilot that has a disk from which a hub can read its checkpoints.
+	Disk *PilotDisk
 
 	depositing chan struct{} // semaphore that limits concurrent downloads of pilots' checkpoints
 
@@ -55,21 +59,24 @@ type Node struct {
 
 	kept   map[wire.Ticket]keptCheckpoint // the checkpoints that outlive this hub, including those of earlier hubs
 	keptIn map[string]int                 // the number of their records, by directory
+
+	leftOver []pilotRecord // on a pilot, the records of programs that have ended while the launcher was away
 }
 
 // New returns a node that stores its chunks in dir. The directory is created when first needed.
 func New(dir string) *Node {
 	return &Node{
-		Store:       store.OpenLazy(dir, disk.Free),
-		Needed:      func(time.Duration) {},
-		KeptRecords: func() []string { return nil },
-		kept:        make(map[wire.Ticket]keptCheckpoint),
-		keptIn:      make(map[string]int),
-		depositing:  make(chan struct{}, maxDepositing),
-		depots:      make(map[wire.JobID]*depot),
-		held:        make(map[wire.Ticket]*snapshot.Version),
-		pinned:      make(map[wire.Ticket]bool),
-		lists:       make(map[wire.JobID]*checkpointList),
+		Store:        store.OpenLazy(dir, disk.Free),
+		Needed:       func(time.Duration) {},
+		KeptRecords:  func() []string { return nil },
+		PilotRecords: func() []string { return nil },
+		kept:         make(map[wire.Ticket]keptCheckpoint),
+		keptIn:       make(map[string]int),
+		depositing:   make(chan struct{}, maxDepositing),
+		depots:       make(map[wire.JobID]*depot),
+		held:         make(map[wire.Ticket]*snapshot.Version),
+		pinned:       make(map[wire.Ticket]bool),
+		lists:        make(map[wire.JobID]*checkpointList),
 	}
 }
 

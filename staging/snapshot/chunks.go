@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,15 +60,42 @@ func (v *Version) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, 
 	return v.chunks.Blob(ctx, d, buf)
 }
 
-// LinkBlobs puts the manifest, modification times and chunks of the downloaded snapshot v into dir, each in a file whose
+// LinkBlobs puts the manifest, modification times and chunks of the snapshot v into dir, each in a file whose
 // name is its digest. The chunks are not copied, so dir must be on the file system of the store.
-//
-//nolint:forbidigo // dir belongs to the hub, and no job writes to it
 func (v *Version) LinkBlobs(dir string) error {
-	return errors.Join(
-		os.WriteFile(filepath.Join(dir, v.Name.Root.String()), v.manifest, 0o600),
-		os.WriteFile(filepath.Join(dir, v.Name.Times.String()), v.times, 0o600),
-		v.chunks.Link(dir))
+	return errors.Join(v.writeLists(dir), v.chunks.Link(dir))
+}
+
+// CopyBlobs is like [Version.LinkBlobs], for a directory on any file system.
+func (v *Version) CopyBlobs(ctx context.Context, dir string) error {
+	for _, c := range v.chunks.Chunks() {
+		data, err := Read(ctx, v, c)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		if err := writeBlob(dir, c.Digest, data); err != nil {
+			return err
+		}
+	}
+	return v.writeLists(dir)
+}
+
+// StoredSize returns the bytes that [Version.CopyBlobs] writes.
+func (v *Version) StoredSize() int64 {
+	size := int64(len(v.manifest) + len(v.times))
+	for _, c := range v.chunks.Chunks() {
+		size += int64(c.Size)
+	}
+	return size
+}
+
+func (v *Version) writeLists(dir string) error {
+	return errors.Join(writeBlob(dir, v.Name.Root, v.manifest), writeBlob(dir, v.Name.Times, v.times))
+}
+
+//nolint:forbidigo // dir belongs to a hub or pilot, and no job writes to it
+func writeBlob(dir string, d wire.Digest, data []byte) error {
+	return os.WriteFile(filepath.Join(dir, d.String()), data, 0o600)
 }
 
 // Intact reads all chunks of the snapshot v. It reports whether none is damaged and the filter allows
