@@ -123,6 +123,16 @@ func TestPlaceReportsFailedMove(t *testing.T) {
 	}
 }
 
+// A hub may offer the original of a dead pilot, whose unsendable files the cleanup must not discard.
+func TestIncompleteSetOfHubIsExpected(t *testing.T) {
+	withFixture(t, func(t *testing.T, w *fixture) {
+		w.outputs.Leave(t.Context(), &ResultSet{Holder: hub.ID, Incomplete: true}, NotSent(1))
+		if !w.expects {
+			t.Error("no results are expected at the site")
+		}
+	})
+}
+
 // A pilot deletes the results of a worker unless Collect fails.
 func TestWorkerIsSyncedOrRetained(t *testing.T) {
 	for name, tt := range map[string]struct {

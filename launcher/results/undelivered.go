@@ -26,12 +26,17 @@ func (o *Outputs) Leave(ctx context.Context, set *ResultSet, why error) record.U
 	if err == nil {
 		err = where.checkHolds(set)
 	}
+
+	// The hub may offer the original of a dead pilot, which has the files that cannot be sent. No instance keeps those.
+	mayBeOriginal := set.Incomplete && where.Role == wire.RoleHub && where.HubInstance == ""
+	if err == nil || mayBeOriginal {
+		o.cfg.Holders.ExpectResults()
+	}
 	if err != nil {
 		reason := format.Flattened(fmt.Errorf("%w, and %w", why, err))
 		return record.Undelivered{Reason: reason.Text(), Hints: reason.Hints()}
 	}
 
-	o.cfg.Holders.ExpectResults()
 	reason := format.Flattened(why)
 	away := record.Undelivered{
 		Reason: reason.Text(),

@@ -35,14 +35,13 @@ type resultSet struct {
 
 	// The following fields are set before the results are reported to the node's state machine, and do not
 	// change afterwards.
-	dir             string             // contains the files; empty if there is no directory
-	original        *held.Original     // contains dir; nil if the set has none
-	hasRecord       bool               // the original is complete
-	keepsUnsendable bool               // see [held.Original.KeepUnsendable]
-	files           *staging.Collected // nil if there are no files
-	link            string             // leads a launcher on this host to dir; empty if there is none
-	outputs         []*output          // a worker's stdout and stderr; those of tasks are among the files
-	tried           chan struct{}      // closed after the first try of a [delivery]; nil if there is none
+	dir       string             // contains the files; empty if there is no directory
+	original  *held.Original     // contains dir; nil if the set has none
+	hasRecord bool               // the original is complete
+	files     *staging.Collected // nil if there are no files
+	link      string             // leads a launcher on this host to dir; empty if there is none
+	outputs   []*output          // a worker's stdout and stderr; those of tasks are among the files
+	tried     chan struct{}      // closed after the first try of a [delivery]; nil if there is none
 
 	isWanted atomic.Pointer[func(string) bool] // selects the files that remain after a [delivery]; nil before that
 	isCopied atomic.Bool                       // the hub or the shared directory has a copy

@@ -49,8 +49,7 @@ func (r *resultSet) hold(start *core.Start, b wire.Bundle) {
 	m.Bundle = b
 	record := r.x.newRecord(start.Pilot, m)
 
-	r.keepsUnsendable = b.IsIncomplete() && !r.x.Rented
-	if r.keepsUnsendable {
+	if b.IsIncomplete() && !r.x.Rented { // the record would keep an instance running
 		r.original.KeepUnsendable()
 	}
 
@@ -145,7 +144,7 @@ func (r *resultSet) release(f fate) {
 		return
 	}
 
-	isOnlyCopy := r.keepsUnsendable || (f == undelivered && !r.isCopied.Load())
+	isOnlyCopy := f == undelivered && !r.isCopied.Load()
 	if r.hasRecord && isOnlyCopy && !r.x.discards.Load() {
 		return
 	}

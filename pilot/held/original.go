@@ -27,14 +27,14 @@ const (
 // An Original is the directory in which a pilot holds a bundle that it has made. The files are not copied, and keep
 // their names, so the user can also take those that cannot be sent.
 type Original struct {
-	dir  string
-	name string // of the record
+	dir             string
+	keepsUnsendable bool
 }
 
 // NewOriginal creates the directory of a bundle in a session's directory. Unless from is empty, it moves that directory
 // with the bundle's files to [Original.Files].
 func NewOriginal(sessionDir, from string) (*Original, error) {
-	o := &Original{dir: filepath.Join(sessionDir, DirPrefix+rand.Text()), name: originalName}
+	o := &Original{dir: filepath.Join(sessionDir, DirPrefix+rand.Text())}
 	if err := os.Mkdir(o.dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -52,8 +52,9 @@ func NewOriginal(sessionDir, from string) (*Original, error) {
 func (o *Original) Files() string { return filepath.Join(o.dir, filesName) }
 
 // KeepUnsendable makes [Original.Hold] write a record that stays until the user discards it, because the bundle has files
-// that cannot be sent. No hub offers it, since the launcher would download a part and then have all of it deleted.
-func (o *Original) KeepUnsendable() { o.name = unsendableName }
+// that cannot be sent. No hub offers that record. A bundle of tasks gets its ordinary one too, so that a hub can deliver
+// the rest. A worker's does not, because the launcher never releases an incomplete worker.
+func (o *Original) KeepUnsendable() { o.keepsUnsendable = true }
 
 // Hold writes the bundle's index and record. The source serves its manifests, and is nil for a bundle without files. A
 // worker's stdout and stderr are read from outputs; see [ReadOutputs].
@@ -80,7 +81,14 @@ func (o *Original) Hold(ctx context.Context, r *Record, source staging.Source, o
 		return err
 	}
 
-	r.path = filepath.Join(o.dir, o.name)
+	// The ordinary record comes first, because a hub's search reads a directory only once.
+	if !o.keepsUnsendable || b.Worker == nil {
+		r.path = filepath.Join(o.dir, originalName)
+		if err := r.encode(); err != nil || !o.keepsUnsendable {
+			return err
+		}
+	}
+	r.path = filepath.Join(o.dir, unsendableName)
 	return r.encode()
 }
 
@@ -106,9 +114,12 @@ func describe(ctx context.Context, source staging.Source, set staging.Name, inde
 	})
 }
 
-// Delete deletes the record, and then the directory.
+// Delete deletes the ordinary record, and then the directory, unless that has the record of [Original.KeepUnsendable].
 func (o *Original) Delete() error {
-	os.Remove(filepath.Join(o.dir, o.name)) // a hub may have deleted it
+	os.Remove(filepath.Join(o.dir, originalName)) // a hub may have deleted it
+	if o.keepsUnsendable && HasRecords(o.dir) {
+		return nil
+	}
 	return disk.Remove(o.dir)
 }
 

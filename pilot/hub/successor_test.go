@@ -340,6 +340,33 @@ func TestHubOffersOriginalOfLostPilot(t *testing.T) {
 	}
 }
 
+// A file that cannot be sent does not hold back the tasks of a lost pilot, and remains after their delivery.
+func TestHubOffersTasksWithUnsendableFile(t *testing.T) {
+	h := startHub(t, filepath.Join(t.TempDir(), "base"), "a")
+	exit := wire.Exit{Reason: wire.ExitProgram}
+	b := wire.Bundle{Seq: 1, Ended: []wire.TaskEnd{{Attempt: 1, Exit: exit}, {Index: 1, Attempt: 1, Exit: exit, Missing: 1}}}
+	m := wire.Handover{Job: heldJobID, Epoch: 1, Primary: testLauncher.ID, Lease: time.Hour, Bundle: b}
+	original, err := held.NewOriginal(h.dir.Path, t.TempDir())
+	must(t, err)
+	original.KeepUnsendable()
+	must(t, original.Hold(t.Context(), &held.Record{Site: "a", Pilot: wire.NodeID{7}, Handover: m}, nil, nil, h.log))
+
+	found, _ := h.holder.search(nil)
+	h.holder.offerFound(found)
+	h.settle()
+	if got := h.held(); len(got) != 1 {
+		t.Fatalf("the hub offers %v, want one bundle", got)
+	}
+
+	h.deliver(1)
+	h.exit()
+	if records := held.Paths(h.dir.Path); len(records) != 1 || !held.IsUnsendable(records[0]) {
+		t.Errorf("got the records %q, want only that of the unsendable file", records)
+	}
+	_, err = os.Stat(original.Files())
+	must(t, err)
+}
+
 // A hub that already offers a pilot's original must keep the copy that this pilot then sends.
 func TestCopyReplacesOriginal(t *testing.T) {
 	h := startHub(t, filepath.Join(t.TempDir(), "base"), "a")
