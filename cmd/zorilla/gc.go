@@ -279,7 +279,8 @@ func (r gcResult) print(screen *terminal.Screen) {
 
 // confirmDiscard asks whether to destroy the results that a run may have at the given sites or hosts.
 func confirmDiscard(ctx context.Context, asker *terminal.Asker, run string, places []string) bool {
-	question := fmt.Sprintf("%s may have the only copy of results of run %s. Discard them? [y/N]", strings.Join(places, ", "), run)
+	where := cmp.Or(strings.Join(places, ", "), "this machine")
+	question := fmt.Sprintf("%s may have the only copy of results of run %s. Discard them? [y/N]", where, run)
 	answer, _ := asker.Ask(ctx, "", question, false) // an error counts as "no"
 	answer = strings.ToLower(strings.TrimSpace(answer))
 	return answer == "y" || answer == "yes"

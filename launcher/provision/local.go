@@ -150,11 +150,19 @@ func scratchPlaces(goos, temp string) []string {
 	return []string{temp, "/tmp", "/var/tmp", "/dev/shm"}
 }
 
-// makeScratch creates the session's directory in the first usable scratch directory.
+// makeScratch creates the session's directory in the first usable scratch directory. It prefers one in which the
+// session has results, because an earlier launcher may have had another $TMPDIR.
 func (d localDriver) makeScratch(ctx context.Context) (host.Dir, error) {
 	candidates := []string{d.config.Scratch}
 	if d.config.Scratch == "" {
 		candidates = scratchPlaces(runtime.GOOS, os.TempDir())
+	}
+	hasResults := func(m record.Resource) bool {
+		return m.Kind == record.KindDir && !held.InDir(m.Site, m.Details.Path).IsEmpty()
+	}
+	for _, m := range d.ledger.open("", hasResults) {
+		base := filepath.Dir(m.Details.Path)
+		candidates = slices.Insert(candidates, 0, filepath.Dir(base))
 	}
 
 	var errs []error

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 )
 
 // This file finds the undelivered results on a site's hosts, and starts the hubs that offer them to a later launcher.
@@ -120,8 +121,11 @@ func (h *siteHost) collectForEndedJob(ctx context.Context) error {
 func (h *siteHost) hasResults(ctx context.Context) (bool, error) {
 	s := h.site
 	isListed := len(s.ledger.open(h.Behind, record.Resource.HasResults)) > 0
-	if isListed || !s.traits.Remote {
-		return isListed, nil
+	if isListed {
+		return true, nil
+	}
+	if !s.traits.Remote {
+		return !held.InDir(s.Name(), h.Dir().Path()).IsEmpty(), nil
 	}
 	_, found, err := h.Results(ctx, h.Dir())
 	return found, err

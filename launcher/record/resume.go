@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/stored"
 )
@@ -37,7 +38,8 @@ const maxTokens = 64
 // A long-lived session may have several jobs. They are taken over one at a time, while nodes at the
 // sites continue to manage the other jobs. The launcher of the last job cleans up the sites.
 //
-// A job that has ended keeps its Keys while a site may have results that no launcher has stored.
+// A job that has ended, or that runs only on this machine, keeps its Keys while a site may have results that no launcher
+// has stored.
 //
 // Keys give full control of the session. Their file has mode 0600, and exists only while they have a job.
 // AddToken and Forget do nothing on nil Keys.
@@ -77,6 +79,10 @@ type SavedJob struct {
 	Ended Outcome `json:",omitempty"`
 	// Missed is set if a job has ended before its session, and there is a sign of results that were not downloaded.
 	Missed bool `json:",omitempty"`
+
+	// Local is set if all sites of the job are on this machine. Its pilots exit with the launcher, so Ended is set from
+	// the start, and the job waits for another launcher only if they have left results.
+	Local bool `json:",omitempty"`
 }
 
 // Add saves a job, so that it can be taken over.
@@ -243,7 +249,28 @@ func WaitingJobs(run RunInfo) []string {
 	if err != nil || run.hasNothingAtSites() {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Jobs)), func(name string) bool { return run.Session != "" && name != run.Header.Run })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Jobs)), func(name string) bool {
+		isOtherJob := run.Session != "" && name != run.Header.Run
+		return isOtherJob || run.hasLeftNothing(k.Jobs[name])
+	})
+}
+
+// hasLeftNothing reports whether a job of the run is [SavedJob.Local], and there is no sign of its results.
+func (r RunInfo) hasLeftNothing(job SavedJob) bool {
+	if !job.Local || job.Missed {
+		return false
+	}
+	if r.Session != "" {
+		r = r.owner()
+	}
+
+	mayHaveResults := func(m Resource) bool {
+		if !m.Local || m.HasResults() { // a session may have gained a remote site
+			return true
+		}
+		return m.Kind == KindDir && held.InDir(m.Site, m.Details.Path).HasResultsOf(job.Job)
+	}
+	return !r.Damaged && !slices.ContainsFunc(r.Leftovers, mayHaveResults)
 }
 
 // leaseHasEnded reports whether the lease of a run without a launcher has ended.
@@ -321,13 +348,26 @@ func (k *Keys) write() error {
 	k.V = stored.Keys
 	k.Results = stored.Results
 	data, err := json.Marshal(k)
-	if err == nil {
+	switch {
+	case err != nil: // the error is returned below
+	case k.hasOnlyLocalJobs(): // a sync would delay their start, and their records and ledger entries have none either
+		err = disk.Replace(k.path, data)
+	default:
 		err = disk.WriteFile(k.path, data, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("write the keys of the run: %w", err)
 	}
 	return nil
+}
+
+func (k *Keys) hasOnlyLocalJobs() bool {
+	for _, s := range k.Jobs {
+		if !s.Local {
+			return false
+		}
+	}
+	return true
 }
 
 // AddToken saves a join token of a site. The next launcher needs it, because queued pilots join with their

@@ -4,9 +4,11 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
@@ -81,6 +83,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 	p.work, p.halt = context.WithCancel(progress.WithReporter(ctx, j.events.Progress))
 	p.primary = newPrimary(id, r.agent, r.session.Closing, p.demand.End)
 	p.handover.possible = r.outlivesLauncher() && j.managed() && !job.Unlisted
+	p.handover.isLocal = r.outlivesLauncher() && canAttachResults(job) && !slices.ContainsFunc(j.cfg.Sites, provision.IsRemote)
 
 	p.renting = &rentGuard{
 		startsOver: traits.Stateful && len(job.Checkpoint) == 0 && job.Channel == "",

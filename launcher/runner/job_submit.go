@@ -90,6 +90,9 @@ func (j *jobRun) submit(ctx context.Context) error {
 // it adds the state of the earlier launchers to spec.
 func (j *jobRun) prepareTakeOver(spec *job.Spec) error {
 	h := j.handover
+	if h.isLocal {
+		j.saveLocal()
+	}
 	if !h.possible {
 		return nil
 	}
@@ -118,6 +121,20 @@ func (j *jobRun) prepareTakeOver(spec *job.Spec) error {
 		}
 	}
 	return j.run.Save(spec, func() error { return h.register(saved) })
+}
+
+// saveLocal lets a later launcher download the results of a job that runs only on this machine. The job does not depend
+// on that, so a failure does not stop it.
+func (j *jobRun) saveLocal() {
+	saved, err := newSavedJob(j)
+	saved.Begun = true
+	saved.Ended = job.Sites
+	if err == nil {
+		err = j.handover.keys.Add(j.name, saved)
+	}
+	if err != nil {
+		j.log.Warn("cannot save the job before its start", "error", err)
+	}
 }
 
 // startPrimary makes the launcher's node the job's primary.
@@ -287,7 +304,10 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Shortest:  shortest,
 		GangWait:  want.GangWait,
 	}
-	if j.managed() {
+
+	// A job on this machine alone gets no manager. Without these terms, no hub would offer it the results of a dead pilot.
+	acceptsInherited := j.handover.isLocal && !want.Guests && !j.plan.Traits().NeedsLauncher
+	if j.managed() || acceptsInherited {
 		spec.Managers = func(site string) job.Terms { return j.session.Terms(site, j.demand) }
 	}
 	return spec

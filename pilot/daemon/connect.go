@@ -53,9 +53,6 @@ func (d *daemon) maintainConnection(ctx context.Context) {
 			conn, address, closed, err := d.connectAny(ctx, hubs, timeout)
 			if err != nil {
 				if d.isLauncherExit(err) {
-					if d.onLauncherExit != nil {
-						d.onLauncherExit()
-					}
 					d.abandon(wire.Reason{Code: wire.ReasonLauncherGone})
 					return
 				}

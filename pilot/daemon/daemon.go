@@ -50,8 +50,6 @@ func (p Process) Run(ctx context.Context, rec *boot.Record) error { return p.run
 // A daemon is the pilot or hub process on a host. It owns the session directory and the log, and
 // runs one [node].
 type daemon struct {
-	onLauncherExit func() // is called before a pilot on the launcher's machine leaves with that launcher; nil for a hub
-
 	system  system.System
 	boot    *boot.Record
 	self    string // argv[0]

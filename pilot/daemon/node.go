@@ -157,7 +157,6 @@ func (n *node) open(ctx context.Context) (err error) {
 		}
 		n.service = n.workers.executor
 		n.agent.Handle(n.reconnectIfUnresponsive)
-		n.onLauncherExit = n.workers.executor.DiscardResults
 	}
 
 	n.agent.Handle(n.service.Apply)

@@ -129,9 +129,8 @@ type Executor struct {
 	// pilot supplied Apptainer.
 	apptainerConfig atomic.Pointer[string]
 
-	self     atomic.Pointer[wire.Peer]     // this node; set before the first worker starts
-	retries  atomic.Pointer[chan struct{}] // is closed and replaced to end the pauses between handovers
-	discards atomic.Bool                   // see [Executor.DiscardResults]
+	self    atomic.Pointer[wire.Peer]     // this node; set before the first worker starts
+	retries atomic.Pointer[chan struct{}] // is closed and replaced to end the pauses between handovers
 
 	primaries sync.Map // from wire.JobID to its latest core.PrimaryChange
 

@@ -145,7 +145,7 @@ func (r *resultSet) release(f fate) {
 	}
 
 	isOnlyCopy := f == undelivered && !r.isCopied.Load()
-	if r.hasRecord && isOnlyCopy && !r.x.discards.Load() {
+	if r.hasRecord && isOnlyCopy {
 		return
 	}
 	if err := r.original.Delete(); err != nil {
@@ -153,10 +153,6 @@ func (r *resultSet) release(f fate) {
 	}
 	r.x.reserve.Fill()
 }
-
-// DiscardResults makes the pilot delete its undelivered results when it drops their jobs, because no launcher will ask
-// for them.
-func (e *Executor) DiscardResults() { e.discards.Store(true) }
 
 func (e *Executor) serveList(_ context.Context, _ transport.Peer, m *wire.ListHeld) *wire.HeldList {
 	_, list := held.InDir(e.Site, e.Dir.Path).List(m.After)

@@ -168,5 +168,14 @@ func (p Place) IsEmpty() bool {
 	return len(records) == 0
 }
 
+// HasResultsOf reports whether the site has a readable record of a job that a hub would offer.
+func (p Place) HasResultsOf(job wire.JobID) bool {
+	return slices.ContainsFunc(p.paths(), func(path string) bool {
+		r, err := Read(path)
+		isOfJob := err == nil && r.Site == p.Site && r.Handover.Job == job
+		return isOfJob && !IsUnsendable(path)
+	})
+}
+
 // Discard deletes all results of the site, with their files.
 func (p Place) Discard() { RemoveFiles(p.Delete(p.paths())) }

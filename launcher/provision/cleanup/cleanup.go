@@ -25,8 +25,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -538,8 +536,7 @@ func cleanFiles(ctx context.Context, r *guard, site *gat.Site, h *host.Host, p s
 		return nil
 	}
 	if p.local {
-		r.discardLocal(ctx, h.Name, made)
-		return removeLocal(made, wire.SessionID(run.Name))
+		return r.cleanLocal(ctx, p.site, made)
 	}
 
 	var errs []error
@@ -605,15 +602,4 @@ func parentOf(dir string, local bool) string {
 		i--
 	}
 	return dir[:max(i, 1)]
-}
-
-// removeLocal removes the directories that the session may have created on this machine.
-func removeLocal(made []record.Resource, session wire.SessionID) error {
-	var errs []error
-	for _, m := range made {
-		if m.Kind == record.KindDir && m.Details.Path != "" {
-			errs = append(errs, sessiondir.Remove(filepath.Dir(m.Details.Path), session))
-		}
-	}
-	return errors.Join(errs...)
 }

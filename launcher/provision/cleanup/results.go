@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/held"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
 // Results describes undelivered results, of which a host has the only copy.
@@ -89,23 +91,28 @@ func (g *guard) clean(ctx context.Context, h *host.Host, bases []string, made []
 	return err
 }
 
-// discardLocal deletes the results in the directories of the site on this machine, except those that the launcher has
-// left there and that the user still wants. Any others were moments old when the launcher was killed.
-func (g *guard) discardLocal(ctx context.Context, hostName string, made []record.Resource) {
+// cleanLocal is [guard.clean] for the site on this machine, whose processes have ended. It needs no shell.
+func (g *guard) cleanLocal(ctx context.Context, site string, made []record.Resource) error {
+	var dirs []string
 	for _, m := range made {
-		if m.Kind != record.KindDir {
-			continue
+		if m.Kind == record.KindDir && m.Details.Path != "" {
+			dirs = append(dirs, m.Details.Path)
 		}
-
-		dir := m.Details.Path
-		place := held.InDir(m.Site, dir)
-		isLeft := slices.ContainsFunc(made, func(m record.Resource) bool { return m.HasResults() && m.Details.Path == dir })
-		if isLeft && !place.IsEmpty() && g.decide(ctx, hostName, Results{Path: dir}) != nil {
-			g.keep(dir, made)
-			continue
-		}
-		place.Discard()
 	}
+	slices.Sort(dirs)
+
+	var errs []error
+	for _, dir := range slices.Compact(dirs) {
+		place := held.InDir(site, dir)
+		mayBeOnlyCopy := !g.succeeded && !place.IsEmpty()
+		if mayBeOnlyCopy && g.decide(ctx, site, Results{Path: dir}) != nil {
+			g.keep(dir, made)
+		} else {
+			place.Discard()
+		}
+		errs = append(errs, sessiondir.Remove(filepath.Dir(dir), wire.SessionID(g.run.Name)))
+	}
+	return errors.Join(errs...)
 }
 
 // keep records that a session's directory remains.
