@@ -69,6 +69,7 @@ func TestOriginalOutlivesUnfinishedHandover(t *testing.T) {
 			},
 			handovers: semaphore.NewWeighted(1),
 		}
+		x.reserve.Dir = t.TempDir()
 		b := wire.Bundle{Seq: 1, Ended: []wire.TaskEnd{{Exit: wire.Exit{Reason: wire.ExitProgram}}}}
 		r := x.newResultSet(t.Context(), b.ID(wire.JobID{1}), slog.New(slog.DiscardHandler), nil)
 		r.moveToOriginal()
