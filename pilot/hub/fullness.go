@@ -81,6 +81,9 @@ func (f *fullness) isFull(now mono.Instant) bool {
 
 // probe writes a file of the given size where the job's next result would go, syncs it and removes it.
 func (ho *holder) probe(job wire.JobID, bytes int64) error {
+	if ho.shared.isUsable() {
+		ho.sharedHangs() // if so, the reservation is in the hub's own directory
+	}
 	j, release, err := ho.reserve(job, bytes)
 	if err != nil {
 		return err

@@ -46,6 +46,7 @@ type holder struct {
 	fullness *fullness
 	offered  sync.Map // the paths of the records that this hub offers, or is about to offer
 
+	// The agent's loop takes mu, so no file is touched under it. A shared file system may hang for hours.
 	mu      sync.Mutex
 	jobs    map[wire.JobID][]*heldJob // oldest first
 	workers int                       // number of bundles of workers, in all jobs
@@ -63,7 +64,17 @@ type heldJob struct {
 
 	// The following fields are guarded by holder.mu.
 	users   int                           // requests and goroutines that use the lease
+	entries int                           // number of users so far
 	bundles map[wire.BundleID]*heldBundle // by the identity that [core.Node.Hold] has returned
+
+	released  []string // the paths of the records that wait for [holder.purge]
+	isPurging bool
+}
+
+// enter adds a user, who must call [holder.leave]. The caller holds holder.mu.
+func (j *heldJob) enter() {
+	j.users++
+	j.entries++
 }
 
 // A heldBundle is a bundle that the hub offers. It is guarded by holder.mu.
@@ -140,6 +151,9 @@ func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hand
 	}
 	defer done()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
+	if ho.shared.isUsable() {
+		go ho.abortIfSharedHangs(ctx, done)
+	}
 
 	// Of a bundle that is in the job's output directory, the hub holds only the files that the launcher wants.
 	request := ho.request(h.Job, filesOf(&h.Bundle), pilot)
@@ -285,7 +299,7 @@ func (ho *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.
 
 // start calls f in a new goroutine, during which j is not removed. The caller holds ho.mu.
 func (ho *holder) start(j *heldJob, f func()) {
-	j.users++
+	j.enter()
 	ho.busy.Go(func() {
 		f()
 		ho.leave(j)
@@ -293,13 +307,17 @@ func (ho *holder) start(j *heldJob, f func()) {
 }
 
 // admit waits until fewer than maxIncoming result sets are arriving. The returned context also ends when the
-// hub closes.
+// hub closes, or done is called.
 func (ho *holder) admit(ctx context.Context) (_ context.Context, done func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(ho.ctx, cancel)
 	select {
 	case ho.incoming <- struct{}{}:
-		return ctx, func() { stop(); cancel(); <-ho.incoming }, nil
+		return ctx, sync.OnceFunc(func() {
+			stop()
+			cancel()
+			<-ho.incoming
+		}), nil
 	case <-ctx.Done():
 		stop()
 		return nil, nil, ctx.Err()
@@ -314,11 +332,27 @@ func (ho *holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) s
 		}}
 }
 
+// leave removes a user of j. The last one ends the lease, if all its results have been delivered.
 func (ho *holder) leave(j *heldJob) {
 	ho.mu.Lock()
-	defer ho.mu.Unlock()
 	j.users--
-	ho.removeIfUnused(j)
+	isUnused := j.users == 0 && len(j.bundles) == 0
+	entries := j.entries
+	ho.mu.Unlock()
+	if !isUnused || held.HasRecords(j.lease.dir) {
+		return
+	}
+
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
+	if j.entries != entries { // a later user decides
+		return
+	}
+	j.lease.end()
+	ho.jobs[j.id] = slices.DeleteFunc(ho.jobs[j.id], func(other *heldJob) bool { return other == j })
+	if len(ho.jobs[j.id]) == 0 {
+		delete(ho.jobs, j.id)
+	}
 }
 
 // apply removes the results that the launcher has released. The other results of a
@@ -362,28 +396,38 @@ func (ho *holder) remove(id wire.BundleID, released bool) {
 	b := j.bundles[id]
 	if released {
 		b.stop(errReleased)
-		os.Remove(b.record)
+		j.released = append(j.released, b.record)
 	} else {
 		b.stop(nil)
+		ho.offered.Delete(b.record)
 	}
-	ho.offered.Delete(b.record)
 
 	delete(j.bundles, id)
 	if id.IsWorker() {
 		ho.workers--
 	}
-	ho.removeIfUnused(j)
+	if !j.isPurging {
+		j.isPurging = true
+		ho.start(j, func() { ho.purge(j) })
+	}
 }
 
-// removeIfUnused ends the lease of j if all its results have been delivered. The caller holds ho.mu.
-func (ho *holder) removeIfUnused(j *heldJob) {
-	if j.users > 0 || len(j.bundles) > 0 || held.HasRecords(j.lease.dir) {
-		return
-	}
-	j.lease.end()
-	ho.jobs[j.id] = slices.DeleteFunc(ho.jobs[j.id], func(other *heldJob) bool { return other == j })
-	if len(ho.jobs[j.id]) == 0 {
-		delete(ho.jobs, j.id)
+// purge deletes the records of j's released bundles.
+func (ho *holder) purge(j *heldJob) {
+	for {
+		ho.mu.Lock()
+		records := j.released
+		j.released = nil
+		j.isPurging = len(records) > 0
+		ho.mu.Unlock()
+		if len(records) == 0 {
+			return
+		}
+
+		for _, path := range records {
+			os.Remove(path)
+			ho.offered.Delete(path)
+		}
 	}
 }
 

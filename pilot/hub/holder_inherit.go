@@ -184,22 +184,36 @@ func (ho *holder) inherit(job wire.JobID, records []*held.Record) error {
 		return err
 	}
 
-	return ho.agent.Call(ho.agent.Context(), func(now mono.Instant, n *core.Node) {
-		for _, r := range records {
+	// The loop must not touch the files, which may be on a shared file system.
+	outputs := make([]*heldOutput, len(records))
+	for i, r := range records {
+		outputs[i] = &heldOutput{lease: j.lease, spools: r.OpenOutputs(ho.log), record: r.Path(), isOriginal: r.IsOriginal()}
+	}
+
+	var duplicates []string
+	err = ho.agent.Call(ho.agent.Context(), func(now mono.Instant, n *core.Node) {
+		for i, r := range records {
 			h := &r.Handover
 			h.Bundle = *h.Bundle.Shifted(time.Duration(r.Origin-held.ClockOrigin(now)), now.Elapsed())
 			h.Size = 0 // the files are not in this hub's store
-			output := &heldOutput{lease: j.lease, spools: r.OpenOutputs(ho.log), record: r.Path(), isOriginal: r.IsOriginal()}
 
 			id, err := n.Inherit(now, r.Pilot, h)
 			if err != nil {
 				ho.offered.Delete(r.Path())
-			} else if !ho.add(j, id, output, h) {
-				os.Remove(r.Path()) // the hub offers another copy
+			} else if !ho.add(j, id, outputs[i], h) {
+				duplicates = append(duplicates, r.Path()) // the hub offers another copy
 			}
 		}
 		n.ReportInherited(now, job)
 	})
+	if err != nil {
+		return err
+	}
+
+	for _, path := range duplicates {
+		os.Remove(path)
+	}
+	return nil
 }
 
 // readIndexes returns the blobs of the given directories. The download of a bundle fails if its index is unreadable.
@@ -226,12 +240,16 @@ func (ho *holder) serveDelete(_ context.Context, _ transport.Peer, m *wire.Delet
 // releaseOwnDir reports whether r is in the directory of a [heldJob]. If so, that is removed as soon as it is unused.
 func (ho *holder) releaseOwnDir(r *held.Record) bool {
 	ho.mu.Lock()
-	defer ho.mu.Unlock()
-	for _, j := range ho.jobs[r.Handover.Job] {
-		if j.lease.dir == filepath.Dir(r.Path()) {
-			ho.removeIfUnused(j)
-			return true
-		}
+	jobs := ho.jobs[r.Handover.Job]
+	i := slices.IndexFunc(jobs, func(j *heldJob) bool { return j.lease.dir == filepath.Dir(r.Path()) })
+	if i < 0 {
+		ho.mu.Unlock()
+		return false
 	}
-	return false
+	j := jobs[i]
+	j.enter()
+	ho.mu.Unlock()
+
+	ho.leave(j)
+	return true
 }

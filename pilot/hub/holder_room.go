@@ -1,8 +1,13 @@
 package hub
 
 import (
+	"context"
+	"path/filepath"
+	"time"
+
 	"golang.org/x/sync/semaphore"
 
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/held"
 )
@@ -66,6 +71,37 @@ func (ho *holder) overflows(j *heldJob, err error) bool {
 // enter returns the state that takes a job's next bundle in a storage, which it creates if necessary. If alone is set, it
 // creates one that takes no other bundle. The caller must call [holder.leave].
 func (ho *holder) enter(st *storage, id wire.JobID, alone bool) (*heldJob, error) {
+	if !alone {
+		if j := ho.enterLatest(st, id); j != nil {
+			return j, nil
+		}
+	}
+
+	l := st.newLease(contentResults)
+	l.single = alone
+	files, err := l.openStore(ho.ctx, id)
+	if err != nil {
+		l.end()
+		return nil, err
+	}
+	j := &heldJob{
+		id:         id,
+		lease:      l,
+		store:      files,
+		index:      held.NewIndex(l.dir, files, id, ho.disk),
+		delivering: semaphore.NewWeighted(maxDelivering),
+		bundles:    make(map[wire.BundleID]*heldBundle),
+	}
+
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
+	ho.jobs[id] = append(ho.jobs[id], j)
+	j.enter()
+	return j, nil
+}
+
+// enterLatest is like [holder.enter], but returns nil instead of creating a state.
+func (ho *holder) enterLatest(st *storage, id wire.JobID) *heldJob {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
 
@@ -75,24 +111,47 @@ func (ho *holder) enter(st *storage, id wire.JobID, alone bool) (*heldJob, error
 			j = other
 		}
 	}
-	if j == nil || alone || j.lease.isLarge() {
-		l := st.newLease(contentResults)
-		l.single = alone
-		files, err := l.openStore(ho.ctx, id)
-		if err != nil {
-			l.end()
-			return nil, err
-		}
-		j = &heldJob{
-			id:         id,
-			lease:      l,
-			store:      files,
-			index:      held.NewIndex(l.dir, files, id, ho.disk),
-			delivering: semaphore.NewWeighted(maxDelivering),
-			bundles:    make(map[wire.BundleID]*heldBundle),
-		}
-		ho.jobs[id] = append(ho.jobs[id], j)
+	if j == nil || j.lease.isLarge() {
+		return nil
 	}
-	j.users++
-	return j, nil
+	j.enter()
+	return j
+}
+
+// While a result set arrives, the hub tests the shared directory every hangCheck. A test that takes longer than
+// hangTimeout shows that the file system hangs.
+const (
+	hangCheck   = 5 * time.Second
+	hangTimeout = 10 * time.Second
+)
+
+// abortIfSharedHangs calls abort if the shared directory hangs before ctx ends. The pilot then sends its results again,
+// and they go to the hub's own directory. See TestHomeHangsAtNight.
+func (ho *holder) abortIfSharedHangs(ctx context.Context, abort func()) {
+	for backoff.Sleep(ctx, hangCheck) {
+		if ho.sharedHangs() {
+			abort()
+			return
+		}
+	}
+}
+
+// sharedHangs tests the shared directory. If that hangs, it is not used until the test has ended.
+func (ho *holder) sharedHangs() bool {
+	st := ho.shared
+	ended := make(chan struct{})
+	go func() { // nothing waits for this goroutine, which may never end
+		defer close(ended)
+		if _, err := st.free(); err == nil {
+			_ = ho.writeProbe(filepath.Dir(st.path("probe")), 1) // an error is an answer too
+		}
+	}()
+
+	select {
+	case <-ended:
+		return false
+	case <-time.After(hangTimeout):
+		st.hang(ended)
+		return true
+	}
 }

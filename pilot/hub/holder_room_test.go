@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -74,4 +75,27 @@ func TestResultsOverflowAfterQuotaError(t *testing.T) {
 			reserveAt(t, ho, ho.shared, 100)
 		})
 	}
+}
+
+// The agent's loop does not wait for a reservation in a shared directory that hangs.
+func TestLoopIgnoresHangingSharedDir(t *testing.T) {
+	ho, shared := newSharingHolder(t, 0)
+	hangs := make(chan struct{})
+	resume := make(chan struct{})
+	shared.storage.free = func() (int64, error) {
+		close(hangs)
+		<-resume
+		return 0, syscall.EIO
+	}
+	var reserving sync.WaitGroup
+	reserving.Go(func() { reserveAt(t, ho, ho.storage, 100) })
+
+	<-hangs
+	if ho.mu.TryLock() {
+		ho.mu.Unlock()
+	} else {
+		t.Error("the reservation holds the mutex that the loop needs")
+	}
+	close(resume)
+	reserving.Wait()
 }

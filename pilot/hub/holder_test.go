@@ -34,12 +34,14 @@ func TestHolderRemovesStoreWithLastBundle(t *testing.T) {
 		release()
 
 		k.apply(core.Effects{Transfers: sweep.Transfers{Discards: []wire.BundleID{worker, first, first}}})
+		k.busy.Wait()
 		st.removing.Wait()
 		if _, err := os.Stat(j.lease.dir); err != nil {
 			t.Errorf("%s: the store is gone although a bundle is undelivered: %v", name, err)
 		}
 
 		k.apply(last)
+		k.busy.Wait()
 		st.removing.Wait()
 		if _, err := os.Stat(j.lease.dir); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: stat of the store returned %v, want os.ErrNotExist", name, err)
@@ -69,6 +71,7 @@ func holdBlob(t *testing.T, ho *holder, seq uint64) (wire.Digest, error) {
 
 func discard(ho *holder, seq uint64) {
 	ho.apply(core.Effects{Transfers: sweep.Transfers{Discards: []wire.BundleID{{Job: heldJobID, Seq: seq}}}})
+	ho.busy.Wait()
 }
 
 // The launcher is always one bundle behind. Its results exceed the hub's quota many times.

@@ -36,13 +36,14 @@ type storage struct {
 
 	sentResults atomic.Int64 // the bytes that the stores of results have served
 
-	mu       sync.Mutex
-	leases   []*lease  // those that have not ended, oldest first
-	created  int       // number of leases so far
-	used     int64     // the sum of the leases' bytes
-	mostFree int64     // the largest result of free so far
-	failedAt time.Time // see [storage.fail]
-	removing sync.WaitGroup
+	mu        sync.Mutex
+	leases    []*lease        // those that have not ended, oldest first
+	created   int             // number of leases so far
+	used      int64           // the sum of the leases' bytes
+	mostFree  int64           // the largest result of free so far
+	failedAt  time.Time       // see [storage.fail]
+	hangEnded <-chan struct{} // see [storage.hang]
+	removing  sync.WaitGroup
 }
 
 // A content is the kind of files in a [lease].

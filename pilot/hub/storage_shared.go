@@ -68,13 +68,20 @@ func (h *Hub) removeSharedDir() {
 // the system reports ignores quotas, so only another write can show that there is room again.
 const sharedPause = 10 * time.Minute
 
-// isUsable reports whether the shared storage exists, and has not failed recently.
+// isUsable reports whether the shared storage exists, does not hang, and has not failed recently.
 func (st *storage) isUsable() bool {
 	if st == nil {
 		return false
 	}
 	st.mu.Lock()
 	defer st.mu.Unlock()
+	if st.hangEnded != nil {
+		select {
+		case <-st.hangEnded:
+		default:
+			return false
+		}
+	}
 	return time.Since(st.failedAt) >= sharedPause
 }
 
@@ -86,6 +93,16 @@ func (st *storage) fail(err error) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.failedAt = time.Now()
+}
+
+// hang records that an operation in the shared storage hangs, until ended is closed.
+func (st *storage) hang(ended <-chan struct{}) {
+	st.log.Warn("the shared directory does not respond")
+	st.warn(wire.LimitReached{Limit: wire.LimitSharedDir})
+
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.hangEnded = ended
 }
 
 // isDiskError reports whether an error comes from this host's file system or a quota, and not from a peer.

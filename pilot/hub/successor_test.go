@@ -92,11 +92,37 @@ func startHubWith(t *testing.T, base string, rec *boot.Record) *runningHub {
 	t.Cleanup(h.exit)
 
 	must(t, a.Call(ctx, announceSweep))
-	h.Start(identity, nil)
+
+	// Hub.Start would search in the background, and offer the records again that a test has dropped.
+	close(h.started)
 	found, _ := h.holder.search(nil)
 	h.holder.offerFound(found)
-	h.settle()
 	return h
+}
+
+// Apply is like [Hub.Apply], but also waits for the deletions that it starts.
+func (h *runningHub) Apply(ctx context.Context, fx core.Effects) {
+	h.Hub.Apply(ctx, fx)
+
+	ho := h.holder
+	ho.mu.Lock()
+	jobs := slices.Clone(ho.jobs[heldJobID])
+	for _, j := range jobs {
+		j.enter() // so that this goroutine is the last user
+	}
+	ho.mu.Unlock()
+
+	for _, j := range jobs {
+		isBusy := func() bool {
+			ho.mu.Lock()
+			defer ho.mu.Unlock()
+			return j.isPurging || (len(j.bundles) == 0 && j.users > 1)
+		}
+		for began := time.Now(); isBusy() && time.Since(began) < time.Minute; {
+			<-time.After(time.Millisecond)
+		}
+		ho.leave(j)
+	}
 }
 
 // settle waits until the hub has finished to offer the records that its own search has found.
