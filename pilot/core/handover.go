@@ -27,7 +27,7 @@ func (lv *leaving) handOver(now mono.Instant) (next mono.Instant) {
 			continue
 		}
 		if lv.started() || c.end != nil {
-			c.Handovers.Finish()
+			c.Handovers.Finish(lv.jobs.out.jobEffects())
 		}
 
 		at := c.Handovers.Start(now, lv.handoverDelay(c), hub, lv.jobs.out.jobEffects())

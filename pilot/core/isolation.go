@@ -45,7 +45,7 @@ func (lv *leaving) isForsaken(now mono.Instant) bool {
 	}
 
 	for _, c := range lv.jobs.hosting.jobs {
-		c.Handovers.Finish()
+		c.Handovers.Finish(lv.jobs.out.jobEffects())
 	}
 	hasOnlyCopy := func(c *hostedJob) bool { return !c.Handovers.AllCopied() }
 	return !slices.ContainsFunc(lv.jobs.hosting.jobs, hasOnlyCopy)

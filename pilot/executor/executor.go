@@ -132,6 +132,8 @@ type Executor struct {
 	self    atomic.Pointer[wire.Peer]     // this node; set before the first worker starts
 	retries atomic.Pointer[chan struct{}] // is closed and replaced to end the pauses between handovers
 
+	sharedRoom held.Room // paces the copies to SharedDir
+
 	primaries sync.Map // from wire.JobID to its latest core.PrimaryChange
 
 	attempts   map[wire.Key]*attempt
@@ -339,6 +341,7 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 		e.dropResultSet(id, undelivered)
 	}
 	if fx.RetryHandovers {
+		e.sharedRoom.Reset()
 		close(*e.retries.Swap(new(make(chan struct{}))))
 	}
 	for _, h := range fx.Handovers {

@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
@@ -11,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/held"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // This file holds results on a disk that outlives the pilot. Package held has the format and its rules.
@@ -75,8 +77,16 @@ func (e *Executor) newRecord(pilot wire.Peer, m wire.Handover) held.Record {
 	return held.Record{Site: pilot.Site, Pilot: pilot.ID, Handover: m, Origin: held.ClockOrigin(e.Agent.System().Now())}
 }
 
-// copyToShared holds a copy of the set in the site's shared directory.
+// copyToShared holds a copy of the set in the site's shared directory, unless that has recently been too full for it.
 func (r *resultSet) copyToShared(m *wire.Handover) error {
+	err := r.x.sharedRoom.Try(m.Size, func() error { return r.writeCopy(m) })
+	if errors.Is(err, disk.ErrFull) {
+		r.x.Agent.ReportLimit(wire.LimitReached{Limit: wire.LimitSharedDir})
+	}
+	return err
+}
+
+func (r *resultSet) writeCopy(m *wire.Handover) error {
 	pilot := r.x.self.Load()
 	outputs := r.readOutputs()
 	defer outputs.Close()

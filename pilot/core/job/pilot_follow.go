@@ -123,7 +123,7 @@ func (p *Pilot) ReleaseIfIdle(now mono.Instant, hub wire.NodeID, fx *Effects) {
 	case p.Handovers.AllStored(hub):
 		p.Close(now, wire.ExitDrained, fx)
 	default:
-		p.Handovers.Finish()
+		p.Handovers.Finish(fx)
 	}
 }
 
@@ -136,7 +136,7 @@ const (
 // releaseWorkers drops a gang once the hub has the results of its workers.
 func (p *Pilot) releaseWorkers(now mono.Instant, hub wire.NodeID, fx *Effects) {
 	if p.Workers.Stopped() {
-		p.Handovers.Finish()
+		p.Handovers.Finish(fx)
 	}
 
 	if !p.Workers.Stopped() || !p.Handovers.AllStored(hub) || p.Reports.Pending() {

@@ -85,7 +85,12 @@ func (h *Handovers) Start(now mono.Instant, delay time.Duration, hub wire.NodeID
 // Until then it omits the workers of a sweep, and results with files that cannot be sent. The launcher might otherwise
 // take the hub's incomplete copy, and the pilot would delete those files although they were never sent. See
 // TestIncompleteResultStaysWithPilot.
-func (h *Handovers) Finish() { h.final = true }
+func (h *Handovers) Finish(fx *Effects) {
+	if !h.final {
+		h.final = true
+		fx.RetryHandovers = true // a transfer that has failed may be pausing for minutes
+	}
+}
 
 // mayCopy reports whether w has results that the hub should get now.
 func (h *Handovers) mayCopy(w *worker) bool {
