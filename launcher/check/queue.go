@@ -157,6 +157,9 @@ func (c *SiteCheck) checkShared(ctx context.Context, site *sites.Site, head *hos
 	case plan.StartsPilots && place == "":
 		c.fail("%w", gat.WithoutSite(site.Name, provision.NoSharedError(site.Name, why)))
 		return
+	case plan.HoldsToken && place == "":
+		c.fail("%w", gat.WithoutSite(site.Name, provision.NoTokenFileError(site.Name, why)))
+		return
 	case plan.StartsPilots:
 		c.note("pilots are started from %s", place)
 	default:
@@ -165,11 +168,11 @@ func (c *SiteCheck) checkShared(ctx context.Context, site *sites.Site, head *hos
 
 	isUnnamedHome := found.InHomeDir && !plan.IsScratch && site.Shared == ""
 	switch {
-	case !traits.Hub: // no results wait at the site
+	case traits.NeedsPublicHub: // no results wait at the site
 	case place == "" && site.Shared != "": // the user has chosen that
-		c.note("%s", provision.ResultsRisk(site.Name, why))
+		c.note("%s", provision.ResultsRisk(site, why))
 	case place == "":
-		c.warn("%s", hint.Add(provision.ResultsRisk(site.Name, why), provision.SharedHint(site.Name)))
+		c.warn("%s", hint.Add(provision.ResultsRisk(site, why), provision.SharedHint(site.Name)))
 	case isUnnamedHome:
 		c.note("%s", hint.Add(fmt.Sprintf("up to %s of results wait in %s until they are downloaded", bytesize.FormatPrecise(provision.HomeLimit), place),
 			"for more, "+provision.SharedHint(site.Name)))

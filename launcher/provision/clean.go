@@ -38,9 +38,18 @@ type cleaner struct {
 	site   *Site
 	waited time.Duration // how long the site has not answered just before the cleanup
 
+	drained     chan struct{} // closed when the site's batch jobs no longer use its hosts
+	noteDrained func()        // closes drained; it may be called again
+
 	mu      sync.Mutex
 	remains []core.Remains // directories that pilots could not remove, on hosts that the launcher cannot clean
 	err     error          // why resources may remain
+}
+
+func newCleaner(s *Site) *cleaner {
+	c := &cleaner{site: s, drained: make(chan struct{})}
+	c.noteDrained = sync.OnceFunc(func() { close(c.drained) })
+	return c
 }
 
 // NoteRemains stores a pilot's report of a directory that it could not remove. It ignores reports
@@ -71,6 +80,7 @@ func (s *Site) UncleanReason() hint.Failures {
 
 // finish ends the site's hubs and pilots, and removes everything that the session has created there.
 func (s *Site) finish(ctx context.Context, failed bool) {
+	defer s.cleaner.noteDrained()
 	s.awaitPilots(ctx)
 	s.deleteStored(ctx)
 
@@ -129,6 +139,9 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain drainFunc) {
 		}
 	}
 
+	c.noteDrained()
+	c.awaitOtherQueues()
+
 	left, hostsErr := c.cleanHosts(ctx, silence)
 	<-drained
 	shellsErr := c.endShells(ctx, silence)
@@ -136,6 +149,18 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain drainFunc) {
 
 	remains, remainsErr := c.recordRemains()
 	c.report(errors.Join(drainErr, hostsErr, shellsErr, remainsErr), append(left, remains...))
+}
+
+// awaitOtherQueues waits for the batch jobs of the sites whose shared directory has the same path as this site's. They
+// may be queues of one cluster, whose pilots write their last results there or give them to a hub on the same head node.
+// See TestQueuesShareHome.
+func (c *cleaner) awaitOtherQueues() {
+	dir := c.site.sharedPath()
+	for _, other := range c.site.owner.Sites() {
+		if dir != "" && other.sharedPath() == dir {
+			<-other.cleaner.drained
+		}
+	}
 }
 
 // cleanHosts cleans all hosts, and returns the leftovers that they report. It ignores the deadline of ctx,

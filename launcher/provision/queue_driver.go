@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -24,6 +23,7 @@ import (
 //   - queue_driver_unjoined.go examines jobs whose pilots have not joined.
 //   - queue_driver_grow.go sends the hub its grow order, and adopts the jobs that the hub has submitted.
 //   - queue_driver_sleep.go catches up after the launcher has slept.
+//   - queue_driver_collect.go finds the results of a site without a hub.
 //   - queue_driver_drain.go ends the site's jobs in the cleanup.
 //
 // The parts are in queue_scheduler.go, queue_head*.go, queue_inside.go and queue_choice.go.
@@ -35,6 +35,8 @@ type queueDriver struct {
 
 	calls chan loopCall
 	wake  chan struct{} // makes the loop check for work; has a buffer of one
+
+	collects chan struct{} // see [queueDriver.requestCollect]; has a buffer of one
 
 	// deploy replaces the following fields before the first submission. They do not change afterwards.
 	head       *headNode
@@ -63,6 +65,7 @@ func newQueueDriver(s *Site) *queueDriver {
 		noteSlowJoin: slowJoinNote(s),
 		calls:        make(chan loopCall),
 		wake:         make(chan struct{}, 1),
+		collects:     make(chan struct{}, 1),
 		head:         noHead(s),
 		choice:       new(queueChoice),
 	}
@@ -79,9 +82,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 		return gat.AtSite(d.Name(), err)
 	}
 
-	if reachedInside(d.config) && d.traits.Shell {
-		d.status.warn(hint.Add(noHubWarning, enableHubHint(d.Name())))
-	} else if !d.traits.Hub {
+	if d.traits.OnlySubmits || d.traits.NeedsPublicHub {
 		d.status.warn(noHubWarning)
 	}
 
@@ -100,7 +101,17 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.link = &insideLink{site: d.Site, head: d.head}
+	if d.config.Kind.ReadableSpool && d.head.shared() == nil { // the user has set shared = "none" or hub = "public"
+		d.status.warn(readableSpoolWarning(d.Name()))
+	}
+
+	d.link = &insideLink{site: d.Site, head: d.head, closed: d.requestCollect}
+	if d.earlier != nil {
+		if err := d.head.collect(ctx); err != nil {
+			return err
+		}
+	}
+	d.owner.spawn(d.watchShared)
 	if d.request.HubOnly {
 		return nil // the loop never becomes active
 	}

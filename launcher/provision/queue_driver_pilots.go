@@ -25,6 +25,8 @@ func (d *queueDriver) pilotUp(p wire.Peer) {
 }
 
 func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
+	d.requestCollect()
+
 	cancelled := false
 	d.call(func(l *queueLoop) { cancelled = l.resized != nil && l.queue.Dropped(gat.JobID(p.Job)) })
 	hasUsedItsTime := reason.Code == wire.ReasonWalltime

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -21,11 +20,6 @@ func (d *queueDriver) handleFailed(ctx context.Context, ids []gat.JobID, symptom
 		if err := d.head.restore(ctx); err != nil {
 			d.log.Info("cannot restore the shared directory", "error", err)
 		}
-	}
-
-	if d.head.usesTokenFile() && d.missedTokenFile(ids) {
-		d.head.giveUpTokenFile()
-		d.sharedReplaced()
 	}
 
 	output := d.head.lastOutput(ctx)
@@ -46,21 +40,6 @@ func (d *queueDriver) handleFailed(ctx context.Context, ids []gat.JobID, symptom
 	if denied != nil {
 		d.handleDenied(denied)
 	}
-}
-
-// missedTokenFile reports whether one of the jobs has ended because its node does not see the shared directory. A job
-// with an unknown exit status counts while no pilot has joined.
-func (d *queueDriver) missedTokenFile(ids []gat.JobID) (missed bool) {
-	var noneJoined bool
-	d.update(func() { noneJoined = d.joined == 0 })
-	d.call(func(l *queueLoop) {
-		missed = slices.ContainsFunc(ids, func(id gat.JobID) bool {
-			st := l.queue.Status(id)
-			isUnknown := st.State.Final() && st.Exit < 0 && noneJoined
-			return !l.queue.IsExcused(id) && (st.Exit == host.ExitGone || isUnknown)
-		})
-	})
-	return missed
 }
 
 // handleSlow handles running jobs whose pilots have not joined yet. If no pilot has ever reached the hub, it checks

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -47,16 +46,15 @@ type headNode struct {
 	host      *siteHost // nil if the launcher only submits jobs
 	platform  string    // the platform of the compute nodes
 	addresses []string  // where the hub listens for pilots, as HOST:PORT
-
-	tokenInScript atomic.Bool // see [headNode.giveUpTokenFile]; the only field that changes later
 }
 
 // noHead returns the head node of a site that has none, or that the launcher has not reached yet.
 func noHead(s *Site) *headNode { return &headNode{site: s, platform: host.UsualPlatform} }
 
-// deployHead prepares the head node and starts a hub there that compute nodes can reach. The function info waits for
-// the scheduler's description. See [siteHost] for sharedReplaced. With an error, the result describes what has
-// been set up, for the cleanup.
+// deployHead prepares the head node and starts a hub there that compute nodes can reach. It calls info to get the names
+// of some compute nodes, which may block until the scheduler has answered. The head node calls sharedReplaced whenever
+// it has had to create the shared directory again. With an error, the result describes what has been set up, for the
+// cleanup.
 func deployHead(ctx context.Context, s *Site, info func() gat.QueueInfo, sharedReplaced func()) (h *headNode, err error) {
 	h = noHead(s)
 	h.host = &siteHost{Host: &host.Host{Name: s.Name(), Gat: s.login.Head()}, site: s, maintainer: headMaintainer{}, sharedReplaced: sharedReplaced}
@@ -110,9 +108,6 @@ func (h *headNode) prepare(ctx context.Context) error {
 	if err := h.install(ctx, head.planShared()); err != nil {
 		return err
 	}
-	if head.shared == nil && s.config.Kind.ReadableSpool {
-		s.status.warn(readableSpoolWarning(s.Name()))
-	}
 
 	s.status.change(func(c *record.SiteChanged) {
 		switch {
@@ -157,6 +152,10 @@ func (h *headNode) shared() *sharedDir {
 	}
 	return h.host.shared
 }
+
+// holdsResults reports whether the site's pilots put their undelivered results in the shared directory. Those that join
+// at a public hub do not, because no process may run on the head node to deliver them.
+func (h *headNode) holdsResults() bool { return h.shared() != nil && !h.site.traits.NeedsPublicHub }
 
 // startsFromShared reports whether batch jobs run the pilot binary in the shared directory.
 func (h *headNode) startsFromShared() bool { return h.shared() != nil && h.shared().startsPilots }

@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -81,8 +82,11 @@ func (h *siteHost) createShared(ctx context.Context, plan SharedPlan) error {
 	if plan.StartsPilots {
 		return NoSharedError(s.Name(), why)
 	}
+	if plan.HoldsToken {
+		return NoTokenFileError(s.Name(), why)
+	}
 	if why != nil {
-		s.setRisk(ResultsRisk(s.Name(), why))
+		s.setRisk(why)
 	}
 	return nil
 }
@@ -119,7 +123,7 @@ func (h *siteHost) restoreShared(ctx context.Context) error {
 	h.suspectLosses(ctx, wire.ReasonDirectoryGone)
 	fresh, err := h.probeShared(ctx, h.shared.Scratch, false)
 	if refusal, ok := errors.AsType[*host.UnusableError](err); ok {
-		s.setRisk(ResultsRisk(s.Name(), refusal))
+		s.setRisk(refusal)
 		return nil
 	}
 	if err != nil {
@@ -161,17 +165,35 @@ func (h *siteHost) cleanShared(ctx context.Context) (all host.Cleaned, err error
 	return all, nil
 }
 
+// sharedPath returns the path of the site's shared directory, or "". The site's setup must have ended.
+func (s *Site) sharedPath() string {
+	for _, h := range s.allHosts() {
+		if h.shared != nil {
+			return h.shared.Dir().Path()
+		}
+	}
+	return ""
+}
+
 // NoteSharedUnusable records that a hub or pilot cannot write to the site's shared directory. It does not block.
 func (s *Site) NoteSharedUnusable(by wire.Peer) {
-	if by.Role == wire.RoleHub {
-		s.setRisk(ResultsRisk(s.Name(), errors.New("its shared directory is full or not writable")))
+	if by.Role == wire.RoleHub || !s.traits.Hub {
+		s.setRisk(errors.New("its shared directory is full or not writable"))
 		return
 	}
 	text := fmt.Sprintf("results of site %s are lost if its hub dies, because its nodes cannot write to the shared directory", s.Name())
 	s.risk.CompareAndSwap(nil, &text)
 }
 
-func (s *Site) setRisk(text string) { s.risk.Store(&text) }
+// setRisk records why the site has no usable shared directory. The statement that a job can continue without the launcher
+// includes that. A site without a hub gets no such statement, so it warns once.
+func (s *Site) setRisk(why error) {
+	text := ResultsRisk(s.config, why)
+	isFirst := s.risk.Swap(&text) == nil
+	if isFirst && !s.traits.Hub {
+		s.status.warn(hint.Add(text, SharedHint(s.Name())))
+	}
+}
 
 // Risk says what endangers the results that wait at a cluster, as a clause. It returns "" if they are in a shared
 // directory, and for other kinds of site. It does not block.

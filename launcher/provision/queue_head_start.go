@@ -41,7 +41,7 @@ func (h *headNode) addCommand(ctx context.Context, spec *gat.JobSpec, rec boot.R
 }
 
 func (h *headNode) addStart(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token, number int) error {
-	if h.shared() != nil && h.site.traits.Hub {
+	if h.holdsResults() {
 		h.shared().configure(&rec)
 		if !spec.Resources.Inside {
 			rec.HubsFile = h.host.hubsFile()
@@ -85,17 +85,16 @@ func (h *headNode) addStartScript(ctx context.Context, spec *gat.JobSpec, rec bo
 	if h.usesTokenFile() {
 		dir := h.shared().Dir()
 		err := h.host.WriteFile(ctx, dir, bootFile, data)
-		switch {
-		case err == nil:
-			program.BootDir = dir
-			program.BootFile = bootFile
-		case host.HasScriptFailed(err): // the disk or the quota is full
-			h.giveUpTokenFile()
-		case errors.Is(err, host.ErrGone) && s.Risk() != "": // it cannot be created again
-			h.giveUpTokenFile()
-		default:
+		isFull := host.HasScriptFailed(err)
+		isGoneForGood := errors.Is(err, host.ErrGone) && s.Risk() != ""
+		if isFull || isGoneForGood {
+			return NoTokenFileError(s.Name(), errors.New("its shared directory is full or not writable"))
+		}
+		if err != nil {
 			return err
 		}
+		program.BootDir = dir
+		program.BootFile = bootFile
 	}
 	startFromFiles(spec, s.cfg.Session, program, data)
 	return nil
@@ -105,15 +104,7 @@ func (h *headNode) addStartScript(ctx context.Context, spec *gat.JobSpec, rec bo
 // of a node can read a job's files.
 func (h *headNode) usesTokenFile() bool {
 	hasStartScript := h.shared() != nil && !h.startsFromShared()
-	return hasStartScript && h.site.config.Kind.ReadableSpool && !h.tokenInScript.Load()
-}
-
-// giveUpTokenFile makes later jobs bring their startup settings along, because the shared directory has turned out to be
-// unusable for them.
-func (h *headNode) giveUpTokenFile() {
-	if !h.tokenInScript.Swap(true) {
-		h.site.status.warn(readableSpoolWarning(h.site.Name()))
-	}
+	return hasStartScript && h.site.config.Kind.ReadableSpool
 }
 
 // addSharedPilot implements addCommand for jobs that run the pilot binary in the shared directory.
@@ -171,11 +162,11 @@ func (h *headNode) lastOutput(ctx context.Context) host.AgentOutput {
 
 // explain adds a job's exit status, the scheduler's reason and the pilot's last output to err.
 func (h *headNode) explain(err error, st gat.JobStatus, output string) error {
+	lacksShared := st.Exit == host.ExitGone && (h.startsFromShared() || h.usesTokenFile())
 	if st.Exit == host.ExitNoProgram && !h.startsFromShared() && !h.site.config.Kind.Containers {
 		err = fmt.Errorf("%w: the job could not download the pilot from the hub (%s)", err, h.hubText())
-	} else if st.Exit == host.ExitGone && h.startsFromShared() {
+	} else if lacksShared {
 		err = fmt.Errorf("%w: its node does not have %s as a private directory", err, h.shared().Dir().Path())
-		err = hint.Errorf(err, "name a directory that the nodes share with the head node, or none: %s", sites.SetFlag(h.site.Name(), "shared", "DIR"))
 	} else if st.Exit > 0 {
 		err = fmt.Errorf("%w, with exit status %d", err, st.Exit)
 	}
@@ -185,6 +176,14 @@ func (h *headNode) explain(err error, st gat.JobStatus, output string) error {
 	}
 	if output != "" {
 		err = fmt.Errorf("%w: %s", err, output)
+	}
+
+	hasUnknownStatus := st.State.Final() && st.Exit < 0
+	switch {
+	case h.usesTokenFile() && (lacksShared || hasUnknownStatus):
+		err = hint.Errorf(err, "%s", tokenFileHint(h.site.Name()))
+	case lacksShared:
+		err = hint.Errorf(err, "name a directory that the nodes share with the head node, or none: %s", sites.SetFlag(h.site.Name(), "shared", "DIR"))
 	}
 
 	unreachable := st.Exit == host.ExitNoProgram || errors.Is(err, errNotConnected)

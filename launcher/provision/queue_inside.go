@@ -31,16 +31,15 @@ const insideConnectDelay = time.Second
 // commands inside their batch jobs.
 func reachedInside(site *sites.Site) bool { return site.NoHub && !site.UsesPublicHub }
 
-// noHubWarning is the warning for a cluster without a hub.
+// noHubWarning is the warning for a site at which no hub can ever run.
 const noHubWarning = "without a hub, results that are not downloaded before a pilot exits are lost"
-
-// enableHubHint returns the hint for a site whose hub is disabled.
-func enableHubHint(site string) string { return "add --set " + site + ".hub=auto to start a hub" }
 
 // An insideLink reaches pilots by running commands inside their batch jobs, for compute nodes that cannot reach a hub.
 type insideLink struct {
 	site *Site
 	head *headNode // the source of the pilot binary
+
+	closed func() // is called when a connection to a pilot has closed; must not block
 }
 
 // maintain connects to the pilot on a node of a job, and connects again until the pilot or the session has ended. It
@@ -67,6 +66,7 @@ func (l *insideLink) maintain(ctx context.Context, id gat.JobID, node int, ended
 				return nil
 			}
 			l.site.log.Info("connection through the scheduler lost", "job", id, "node", node, "error", err)
+			l.closed()
 			began = time.Now()
 		}
 

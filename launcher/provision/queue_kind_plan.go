@@ -47,7 +47,12 @@ func (queueKind) describe(p *sitePlanner) error {
 	case site.NoHub:
 		p.step("upload the pilot to %s on the head node; remove the run's files at the end%s", p.scratch(), p.keptText())
 		p.step("start no hub on the head node; connect to the pilots through the scheduler's commands")
-		p.mainStep("%s", hint.Add(noHubWarning, enableHubHint(site.Name)))
+		if site.Shared == sharedNone {
+			p.mainStep("%s", hint.Add(ResultsRisk(site, errSharedNone), SharedHint(site.Name)))
+		} else {
+			p.step("%s", describeResults(site))
+			p.mainStep("if results have to wait, start a hub on the head node that only delivers them")
+		}
 		p.port("none on the head node")
 	default:
 		p.step("start a hub on the head node at the lowest priority, with files in %s; remove them at the end", p.scratch())
@@ -80,14 +85,17 @@ func (queueKind) describe(p *sitePlanner) error {
 	return describeSubmission(p)
 }
 
-// describeResults describes where results wait at a site with a hub.
+// describeResults describes where results wait at a site.
 func describeResults(site *sites.Site) string {
 	const step = "store results that are not downloaded yet %s, using at most half of the free disk space"
 	switch site.Shared {
 	case sharedNone:
 		return fmt.Sprintf(step, "at the hub")
 	case "":
-		place := "in a scratch directory or $SCRATCH on a network file system, else in your home directory (at most %s), else at the hub"
+		place := "in a scratch directory or $SCRATCH on a network file system, else in your home directory (at most %s)"
+		if !site.NoHub {
+			place += ", else at the hub"
+		}
 		return fmt.Sprintf(step, fmt.Sprintf(place, bytesize.FormatPrecise(HomeLimit)))
 	}
 	return fmt.Sprintf(step, "in "+site.Shared)

@@ -34,9 +34,11 @@ func (l *queueLoop) handleEnded(ids []gat.JobID) {
 		return
 	}
 
+	d := l.d
+	d.requestCollect() // the pilots may have worked for a previous launcher
+
 	// The pilots may have joined, worked and left while the launcher had no connection to the hub. If their jobs counted
 	// as failures, an outage of the launcher's network could make it give up a site that works.
-	d := l.d
 	if d.login.recentlyDisconnected() {
 		l.queue.Drop(ids)
 		d.nudge() // the queue may want to replace them
@@ -54,7 +56,11 @@ func (l *queueLoop) switchToInside() {
 		return
 	}
 
-	l.d.status.warnWithCode(record.WarnHubUnreachable, "the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler; "+noHubWarning)
+	text := "the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler"
+	if !l.d.head.holdsResults() {
+		text += "; " + noHubWarning
+	}
+	l.d.status.warnWithCode(record.WarnHubUnreachable, text)
 	l.route = routeInside
 	l.queue.Outdate()
 	l.queue.SetJoin(insideConnectDelay)

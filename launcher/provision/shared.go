@@ -38,7 +38,8 @@ type SharedPlan struct {
 	IsScratch    bool     // the session's directory on the head node is also the shared one
 	Places       []string // otherwise, the directories to try, in order
 	StartsPilots bool     // the pilot binary is there too, so the site fails if no place is usable
-	WhyNone      error    // why there is no place; nil if there is one, or the site has no use for one
+	HoldsToken   bool     // the pilots' join token is there, so the site also fails if no place is usable
+	WhyNone      error    // why there is no place; nil if there is one
 }
 
 // The reasons why a site has no place for a shared directory.
@@ -50,9 +51,7 @@ var (
 
 // PlanShared returns the plan for a cluster whose head node has the given facts.
 func PlanShared(site *sites.Site, head *host.Facts) SharedPlan {
-	plan := SharedPlan{StartsPilots: needsShared(site)}
-	isUseful := plan.StartsPilots || site.Kind.ReadableSpool || !site.NoHub // only a hub delivers results from there
-
+	plan := SharedPlan{StartsPilots: needsShared(site), HoldsToken: hasTokenFile(site)}
 	switch {
 	case site.Shared == sharedNone:
 		plan.WhyNone = errSharedNone
@@ -64,7 +63,6 @@ func PlanShared(site *sites.Site, head *host.Facts) SharedPlan {
 		plan.StartsPilots = true
 	case head.InHomeDir: // the user has named that scratch directory
 		plan.IsScratch = true
-	case !isUseful: // the site gets none
 	case head.Policy.NoShared:
 		plan.WhyNone = errSharedDenied
 	default:
@@ -86,10 +84,24 @@ func NoSharedError(site string, why error) error {
 	return &gat.Error{Class: gat.Permanent, Op: "create the shared directory", Site: site, Err: why, Hint: SharedHint(site)}
 }
 
+// NoTokenFileError is the error of a site whose nodes show a job's files to other users, if it has no private place for
+// the pilots' join token.
+func NoTokenFileError(site string, why error) error {
+	return &gat.Error{Class: gat.Permanent, Op: "store the pilots' join token", Site: site, Err: why, Hint: tokenFileHint(site)}
+}
+
+func tokenFileHint(site string) string {
+	return "other users of a node can read its job scripts, so the join token needs a private file; " + SharedHint(site) +
+		`, or the key shared in the sites file; shared = "none" puts the token in the script`
+}
+
 // ResultsRisk describes what endangers the results that wait at a site without a usable shared directory. It returns a
 // clause.
-func ResultsRisk(site string, why error) string {
-	return fmt.Sprintf("results that wait at site %s are lost if its login node restarts or its hub dies, because %v", site, why)
+func ResultsRisk(site *sites.Site, why error) string {
+	if site.NoHub {
+		return fmt.Sprintf("results of site %s that are not downloaded before their pilot exits are lost, because %v", site.Name, why)
+	}
+	return fmt.Sprintf("results that wait at site %s are lost if its login node restarts or its hub dies, because %v", site.Name, why)
 }
 
 // readableSpoolWarning returns the warning for a site whose nodes show the pilots' join token to other users.

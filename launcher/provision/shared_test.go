@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,7 +40,7 @@ func TestPlanShared(t *testing.T) {
 		"none":             {site: sites.Site{Shared: "none"}, head: host.Facts{Home: home, FS: "gpfs"}, atRisk: true},
 		"policy":           {head: forbidding, atRisk: true},
 		"no home":          {atRisk: true},
-		"no hub":           {site: sites.Site{NoHub: true}, head: plain},
+		"no hub":           {site: sites.Site{NoHub: true}, head: plain, places: []string{home}},
 		"public scripts":   {site: sites.Site{Kind: public}, head: plain, places: []string{home}, startsPilots: true},
 		"public, no place": {site: sites.Site{Kind: public}, head: forbidding, startsPilots: true, atRisk: true},
 	} {
@@ -78,7 +79,8 @@ func TestResultsWaitInHome(t *testing.T) {
 	})
 }
 
-// Where other users can read a job's files, the token is in the shared directory, unless the nodes do not see that.
+// Where other users can read a job's files, the token is in the shared directory. The site fails if the nodes do not see
+// that.
 func TestTokenStaysOutOfReadableSpool(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.homeSite("das", 1)
@@ -99,13 +101,61 @@ func TestTokenStaysOutOfReadableSpool(t *testing.T) {
 			t.Errorf("got the warnings %v", list)
 		}
 
-		q.set(0, gat.Failed, "", host.ExitGone)
-		pass(5 * time.Minute)
-		q.start(1)
-		w.want("das", record.SiteUp, 1)
-		if list := eventsOf[record.Warned](w); len(list) != 1 {
-			t.Errorf("got the warnings %v, want one about the token", list)
+		// The nodes do not see the directory.
+		for n := 0; n < len(q.submitted()) && n < 20; n++ {
+			q.set(n, gat.Failed, "", host.ExitGone)
+			pass(5 * time.Minute)
 		}
+		wantNoTokenInJobs(t, w, q)
 		w.endClean()
+	})
+}
+
+// wantNoTokenInJobs checks that the site "das" has failed with a hint, and has submitted no startup settings with a job.
+func wantNoTokenInJobs(t *testing.T, w *world, q *scheduler) {
+	t.Helper()
+	for _, spec := range q.submitted() {
+		if slices.ContainsFunc(spec.Files, func(f gat.JobFile) bool { return f.Name == host.BootName }) {
+			t.Error("a job contains the token")
+		}
+	}
+	if err := w.wantFailed("das"); !strings.Contains(err.Error(), sites.SetFlag("das", "shared", "DIR")) {
+		t.Errorf("the error %q lacks the hint", err)
+	}
+}
+
+// A site whose nodes show a job's files to other users is refused if it has no place for the token.
+func TestReadableSpoolNeedsSharedDirectory(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.homeSite("das", 1)
+		site.Kind.ReadableSpool = true
+		q.head.Home = ""
+		w.start(site)
+		pass(time.Second)
+		wantNoTokenInJobs(t, w, q)
+		w.endClean()
+	})
+}
+
+// Two queues of a cluster have the same directories. Those remain until the jobs of both have ended, because a pilot may
+// write results there until then.
+func TestQueuesShareHome(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		fast, fastQueue := w.homeSite("fast", 1)
+		slow, slowQueue := w.homeSite("slow", 1)
+		slowQueue.head = fastQueue.head
+		w.machines["slow"] = w.machines["fast"]
+		slowQueue.killDelay = 20 * time.Second
+		w.start(fast, slow)
+		pass(time.Second)
+		slowQueue.set(0, gat.Running, "", -1)
+		dirs := fastQueue.head.Sessions()
+
+		var remaining []string
+		time.AfterFunc(15*time.Second, func() { remaining = fastQueue.head.Sessions() })
+		w.endClean()
+		if len(dirs) != 2 || !slices.Equal(remaining, dirs) {
+			t.Errorf("of the directories %q, only %q remain while a job runs", dirs, remaining)
+		}
 	})
 }

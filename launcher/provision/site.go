@@ -126,7 +126,7 @@ func newSite(p *Provisioner, pending *pendingSite) *Site {
 	})
 
 	s.login.mayHaveWork.Store(s.earlier != nil)
-	s.cleaner = &cleaner{site: s}
+	s.cleaner = newCleaner(s)
 	s.nodeFiles = newNodeFiles(s.ledger)
 	s.logs = &logFetcher{site: s}
 	s.driver = kindOf(config).newDriver(s)

@@ -202,7 +202,7 @@ func TestQueueWithoutHub(t *testing.T) {
 	}
 	if n := x.Count(func(e record.Event) bool {
 		w, ok := e.Data.(record.Warned)
-		return ok && strings.Contains(format.WithHints(w.Text, w.Hints), ".hub=auto")
+		return ok && strings.Contains(format.WithHints(w.Text, w.Hints), ".shared=DIR")
 	}); n != 1 {
 		t.Errorf("got %d warnings that results can be lost without a hub, want 1", n)
 	}

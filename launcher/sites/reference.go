@@ -354,7 +354,7 @@ var keys = []Key{
 		Choices: []string{"auto", "none", "public"},
 		Default: "auto",
 		For:     ForLocal | ForHost | ForCluster,
-		Doc:     `With "none", no hub runs on the login host. With "public", a cluster has no hub either, and its pilots connect to a public hub. On an SSH host, a hub still starts to deliver the results of a pilot that has died. At a cluster without a hub, results are lost if a pilot ends before your machine has downloaded them.`,
+		Doc:     `With "none", a hub starts on the login host only to deliver results that wait there. With "public", a cluster never has a hub, and its pilots connect to a public hub. Results are then lost if a pilot ends before your machine has downloaded them.`,
 		instead: map[Kinds]string{ForCloud: "remove the key, because the hub always runs on the first instance"},
 		read: func(f *siteField, s *Site) {
 			hub := f.choice()

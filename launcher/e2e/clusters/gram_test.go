@@ -68,7 +68,7 @@ func (g gramGrid) runOn(sites string, hosts ...string) runner.Result {
 // One job runs over GRAM, SSH, Grid Engine and this machine together, as in the Zorilla paper.
 func TestGRAMWithOtherSites(t *testing.T) {
 	t.Parallel()
-	g := newGramGrid(t, testbed.Slurm, testbed.Spec{Name: "poppy", System: testbed.SGE, Nodes: 1})
+	g := newGramGrid(t, testbed.Slurm, testbed.Spec{Name: "poppy", System: testbed.SGE, Nodes: 1, SharedHome: true})
 	if c := check.Sites(t.Context(), g.Sites(g.sites("slurm"))[1:], check.Options{Access: g.Access()})[0]; len(c.Problems) != 1 ||
 		!strings.Contains(c.Problems.String(), "SITE.public=") || !strings.Contains(c.AuthMethod, gatekeeper.User) {
 		t.Errorf("the check of the site alone returned %+v, want a missing public hub as the only problem", c)
