@@ -359,6 +359,9 @@ func (p *Process) SyncTrees(paths ...string) error {
 	if p.machine.diskFull.Load() {
 		return syscall.ENOSPC
 	}
+	if err := p.syncHome(paths); err != nil {
+		return err
+	}
 	if p.machine.untilBadSync.Add(-1) == 0 {
 		p.w.Logf("%s cannot sync %s", p, strings.Join(paths, ", "))
 		p.w.locked(func() { p.w.history.diskFailed = time.Now() })

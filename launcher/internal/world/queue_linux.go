@@ -358,7 +358,7 @@ func (queueBackend) Kind() gat.Kind    { return gat.Kind{Queue: "batch"} }
 
 func (queueBackend) Support() gat.Support {
 	return gat.Support{
-		Fields: []gat.Field{gat.FieldCores, gat.FieldWalltime, gat.FieldWarning},
+		Fields: []gat.Field{gat.FieldCores, gat.FieldWalltime, gat.FieldWarning, gat.FieldInside},
 		Ignored: []gat.Field{
 			gat.FieldGPUs, gat.FieldMemory, gat.FieldDisk, gat.FieldMinWalltime, gat.FieldQueue,
 			gat.FieldAccount, gat.FieldConstraint, gat.FieldExclusive, gat.FieldNative,

@@ -44,7 +44,8 @@ func TestResultsSurviveRebootOfLoginNode(t *testing.T) {
 	}
 }
 
-// A cluster without a usable shared directory works through the night, and the run says what is at risk.
+// The hub holds the results on the login node if the cluster has no usable shared directory. The run reports that risk,
+// and all results arrive after the laptop has slept.
 func TestClusterWithoutSharedDirectory(t *testing.T) {
 	for name, story := range map[string]struct {
 		key  string
@@ -111,6 +112,128 @@ func TestGCFindsResultsAfterReboot(t *testing.T) {
 		w.GC()
 		w.Require(len(das.HeldRecords()) > 0, "gc has removed the results")
 		sweep.Discard()
+		requireClean(w, sweep, das)
+	})
+}
+
+// The pilots of a cluster without a hub end while the launcher is away, after their programs have finished.
+func TestResultsOutlivePilotsOfClusterWithoutHub(t *testing.T) {
+	for signal, end := range signals {
+		for name, job := range map[string]world.Job{"sweep": {Tasks: 2}, "workers": {Workers: 2}} {
+			for how, stayAway := range absences {
+				t.Run(signal+" "+name+" "+how, func(t *testing.T) {
+					runLong(t, func(w *world.World) {
+						das := w.Cluster("das", 2, noHub, "pilots = 2")
+						job.Takes = minute
+						run := w.Start(job)
+						run.AwaitStarts(2)
+						w.Sleep(15 * second)
+						w.Require(len(das.Hubs()) == 0, "a hub runs although no results wait")
+
+						for _, pilot := range das.Pilots() {
+							time.AfterFunc(minute, func() { end(pilot) })
+						}
+						stayAway(w, run, 5*minute)
+						run.Succeeds()
+						w.Require(run.Starts() == 2, "two programs have started %d times", run.Starts())
+						requireClean(w, run, das)
+					})
+				})
+			}
+		}
+	}
+}
+
+// The user stops a sweep at a cluster without a hub, while the network is down. A rerun first attaches to it, and then
+// repeats only the other task.
+func TestRerunAtClusterWithoutHub(t *testing.T) {
+	world.Run(t, func(w *world.World) {
+		das := w.Cluster("das", 1, noHub)
+		sweep := w.Start(world.Job{Tasks: 2, AtOnce: 1, Takes: minute})
+		sweep.AwaitStarts(1)
+		w.Sleep(15 * second)
+
+		go w.Laptop.Disconnect(5 * minute)
+		w.Sleep(minute)
+		sweep.Pilot(1).Kill()
+		sweep.Abort()
+		sweep.Wait()
+
+		sweep.Fetch()
+		before := sweep.Starts()
+		sweep.Rerun()
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == before+1, "the rerun has started %d tasks", sweep.Starts()-before)
+		requireClean(w, sweep, das)
+	})
+}
+
+// The home directory is full for a part of the night. The hub holds the results on the login node meanwhile.
+func TestHomeFillsAtNight(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		sweep := w.Start(world.Job{Tasks: 40, Takes: 2 * minute})
+		sweep.AwaitReady(das)
+
+		time.AfterFunc(3*minute, func() { das.SetHome(world.HomeFull) })
+		time.AfterFunc(18*minute, func() { das.SetHome(world.HomeShared) })
+		w.CloseLaptop(30 * minute)
+		w.Require(das.RefusedWrites() > 0 && das.RefusedWrites() <= 4, "%d writes were refused", das.RefusedWrites())
+
+		w.Sleep(minute)
+		w.Require(isAtRisk(sweep, das), "the run reports no risk")
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 40, "%d starts for 40 tasks", sweep.Starts())
+		requireClean(w, sweep, das)
+	})
+}
+
+// A pilot without a hub seldom tries to write to a full home directory. It ends after there is room again.
+func TestPilotWaitsForRoomInHome(t *testing.T) {
+	// A pilot that is asked to end tries again at once.
+	delays := map[string]time.Duration{"SIGTERM": second, "SIGKILL": 6 * minute}
+	for signal, end := range signals {
+		t.Run(signal, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 1)
+				sweep := w.Start(world.Job{Tasks: 1, Takes: 2 * minute})
+				sweep.AwaitReady(das)
+				sweep.AwaitStarts(1)
+
+				pilot := sweep.Pilot(1)
+				das.SetHome(world.HomeFull)
+				time.AfterFunc(10*second, das.AwaitHub().Kill)
+				time.AfterFunc(30*minute, func() { das.SetHome(world.HomeShared) })
+				time.AfterFunc(30*minute+delays[signal], func() { end(pilot) })
+				w.CloseLaptop(40 * minute)
+				w.Require(das.RefusedWrites() > 0 && das.RefusedWrites() <= 12, "%d writes were refused", das.RefusedWrites())
+
+				sweep.Succeeds()
+				w.Require(sweep.Starts() == 1, "the task has started %d times", sweep.Starts())
+				requireClean(w, sweep, das)
+			})
+		})
+	}
+}
+
+// The home directory hangs for a part of the night. The hub holds the results on the login node meanwhile, so that they
+// outlive their pilot.
+func TestHomeHangsAtNight(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 1, Takes: 2 * minute})
+		sweep.AwaitReady(das)
+		sweep.AwaitStarts(1)
+
+		das.SetHome(world.HomeHangs)
+		var held int
+		time.AfterFunc(3*minute, func() { held = das.Head.OwnRecords() })
+		time.AfterFunc(8*minute, func() { das.SetHome(world.HomeShared) })
+		w.CloseLaptop(10 * minute)
+		w.Require(held == 1, "the login node has %d results on its own disk", held)
+
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 1, "the task has started %d times", sweep.Starts())
 		requireClean(w, sweep, das)
 	})
 }

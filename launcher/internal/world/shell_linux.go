@@ -62,7 +62,11 @@ func (l *login) Run(ctx context.Context, spec gat.Command) (gat.Process, error) 
 	if err := l.beginCommand(ctx, gat.OpRun); err != nil {
 		return nil, err
 	}
+	return l.start(ctx, func(ctx context.Context, s streams) int { return l.execute(ctx, spec.Argv, s) }), nil
+}
 
+// start runs a program, which returns its exit status, over the login.
+func (l *login) start(ctx context.Context, program func(context.Context, streams) int) *command {
 	c := &command{done: make(chan struct{})}
 	var in *io.PipeReader
 	var out, errOut *io.PipeWriter
@@ -83,14 +87,14 @@ func (l *login) Run(ctx context.Context, spec gat.Command) (gat.Process, error) 
 	go func() {
 		defer close(c.done)
 		defer c.stop()
-		c.status = l.execute(ctx, spec.Argv, streams{in, out, errOut})
+		c.status = program(ctx, streams{in, out, errOut})
 		if err := l.begin(ctx, gat.OpRun); err != nil {
 			c.status = -1
 			c.err = err
 		}
 		finish()
 	}()
-	return c, nil
+	return c
 }
 
 // execute runs a command line, and returns its exit status.
@@ -146,17 +150,20 @@ func (l *login) attach(ctx context.Context, pilot pilotCommand, s streams) int {
 	if pilot.isGone() {
 		return host.ExitGone
 	}
-	socket := pilot.args[1]
+	return l.relay(ctx, l.route, pilot.args[1], s)
+}
 
+// relay connects the streams of a command to a socket on the last machine of a route.
+func (l *login) relay(ctx context.Context, r route, socket string, s streams) int {
 	const poll, refusedTimeout, missingTimeout = 50 * time.Millisecond, time.Second, 15 * time.Second
 	began := time.Now()
-	c, err := l.client.dialUnix(ctx, l.route, socket)
+	c, err := l.client.dialUnix(ctx, r, socket)
 	for err != nil {
 		waited := time.Since(began)
 		if (errors.Is(err, syscall.ECONNREFUSED) && waited > refusedTimeout) || waited > missingTimeout || !backoff.Sleep(ctx, poll) {
 			return boot.ExitNoAgent
 		}
-		c, err = l.client.dialUnix(ctx, l.route, socket)
+		c, err = l.client.dialUnix(ctx, r, socket)
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()

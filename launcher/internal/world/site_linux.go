@@ -26,6 +26,7 @@ type Site struct {
 	machines []*Machine
 	slowness Slowness
 	home     Home
+	refused  int  // see [Site.RefusedWrites]
 	atRisk   bool // a run has said that the results which wait here may be lost
 
 	unreached  periods // when the site was silent although a launcher was online
