@@ -221,7 +221,7 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 		}
 
 		hung := !broken(h) && time.Since(began) >= l.Timeout()
-		exhausted := tries > maxRestarts || time.Since(firstFailure) > l.patience()
+		exhausted := tries > maxRestarts || time.Since(firstFailure) > l.retryLimit()
 		if hung || exhausted {
 			return err
 		}
@@ -243,8 +243,9 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 	}
 }
 
-// patience returns how long a broken login is retried. Only a site that has work, or needs the user, gets maxOutage.
-func (l *login) patience() time.Duration {
+// retryLimit returns how long a broken login is retried. That is maxOutage if the site may have work or is detached.
+// Otherwise waiting saves nothing, and the site's timeout applies.
+func (l *login) retryLimit() time.Duration {
 	if l.mayHaveWork.Load() || l.Detached() {
 		return l.maxOutage
 	}

@@ -297,7 +297,7 @@ func (p *Process) saveFiles(hit reach) (restore func()) {
 		}
 	}
 
-	// Other nodes may work in the same directory, so only put back what is missing.
+	// A hub and a pilot can share this directory. Restore only the missing files, so that the survivor keeps its changes.
 	linkMissing(dir, saved, func(string) bool { return true })
 	return func() {
 		helpersClean := hit == alone && p.role == wire.RolePilot

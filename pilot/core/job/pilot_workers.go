@@ -30,7 +30,7 @@ type worker struct {
 	surplus bool // the worker has no rank, and exits after its current task
 
 	ended   mono.Instant // when the worker exited
-	kept    bool         // a manager has asked to discard the results, so only the next primary is told of them
+	kept    bool         // a manager has dropped the worker, but its results stay; they are reported again to the next primary
 	refused bool         // the launcher could not store the results, so only a copy lets the pilot delete them
 	handed  bool         // the worker's results are being transferred to the hub
 	stored  bool         // the hub has stored the worker's results
