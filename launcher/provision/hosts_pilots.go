@@ -89,9 +89,7 @@ func (d *hostsDriver) adoptPilots(ctx context.Context, h *siteHost, count int) i
 	started := d.earlier.Pilots[h.Behind]
 	d.update(func() { h.pilots = started })
 	if len(h.hubsForPilots()) == 0 {
-		for i := range started {
-			d.wg.Go(func() { h.maintainConnection(d.owner.life, h.pilotSocket(i), closedChannel, nil) })
-		}
+		d.wg.Go(func() { h.connectToEarlierPilots(started) })
 	}
 
 	if !d.earlier.Ended {
@@ -105,6 +103,17 @@ func (d *hostsDriver) adoptPilots(ctx context.Context, h *siteHost, count int) i
 	alive := d.earlier.Alive(ctx, h.Hostname)
 	d.status.change(func(c *record.SiteChanged) { c.Submitted += alive })
 	return count - alive
+}
+
+// connectToEarlierPilots maintains the connections to the pilots of a previous launcher, until all have ended.
+func (h *siteHost) connectToEarlierPilots(count int) {
+	s := h.site
+	var wg sync.WaitGroup
+	for i := range count {
+		wg.Go(func() { h.maintainConnection(s.owner.life, h.pilotSocket(i), closedChannel, nil) })
+	}
+	wg.Wait()
+	s.deserted.Store(!s.traits.Hub)
 }
 
 // countCores adds a host's cores to the site's limit on workers.

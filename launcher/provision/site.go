@@ -63,6 +63,7 @@ type Site struct {
 	hubLifetime    atomic.Int64                       // see [Site.HubLifetime]
 	replacingHubs  atomic.Int32                       // the number of dead hubs whose replacements have not joined yet
 	searches       atomic.Int32                       // the number of unfinished calls of [siteHost.search]
+	deserted       atomic.Bool                        // see [Site.Deserted]
 	hubConnections atomic.Int32                       // the launcher's open connections to the site's hubs
 	progressed     atomic.Bool                        // NoteProgress was called since the driver last checked
 	progressedOn   sync.Map                           // the hosts of those calls, as keys
@@ -286,6 +287,10 @@ func (s *Site) Reconnecting() bool {
 	}
 	return !s.login.begun.Load() || s.hasNewHub()
 }
+
+// Deserted reports whether the site has no hub, and the pilots that a previous launcher has started on one of its hosts
+// have all ended. It reports false during the search for their results.
+func (s *Site) Deserted() bool { return s.deserted.Load() && !s.Searching() }
 
 // deploy waits until the site is wanted, and then starts its driver.
 func (s *Site) deploy(ctx context.Context) error {

@@ -42,6 +42,7 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 		Timeout: request.Site.Patience(),
 
 		Reconnecting: site.Reconnecting(),
+		Deserted:     site.Deserted(),
 		Searches:     site.Searches(),
 		Searching:    site.Searching(),
 	}

@@ -157,6 +157,9 @@ func (a *appointer) isSilent(site string) bool {
 		return false
 	}
 	hub, mandated := a.hubs[site]
+	if hub.IsZero() && a.terms(site).Deserted { // nobody is left to answer; see TestAttachReplacesDeadPilotWithoutHub
+		return false
+	}
 	return mandated && !a.overlay.Answers(hub)
 }
 

@@ -21,6 +21,9 @@ type Terms struct {
 	// or waits for the site's pilots to join a new hub.
 	Reconnecting bool
 
+	// Deserted is set if the site's only manager was a pilot of an earlier launcher, and its host shows that it has ended.
+	Deserted bool
+
 	// Searches is set if the site's pilots run on hosts without a hub. The launcher then looks for results and checkpoints
 	// on the host of each pilot that ends. Searching is set until a hub there has had time to report them.
 	Searches  bool
