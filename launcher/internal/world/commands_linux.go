@@ -353,6 +353,12 @@ func (l *Launch) Wait() frontend.Result {
 	// Even on one slot, and with each program started three times, the job should end in this time.
 	limit := time.Hour + 3*time.Duration(len(l.units()))*l.job.Takes
 
+	// A launcher that hears from no machine assumes that it is offline. It then waits for an instance that hangs, until the
+	// provider ends it.
+	if l.w.isOnlyCloud() {
+		limit += defaultLifetime
+	}
+
 	var r *frontend.Result
 	l.w.expect("the run to end", limit, func() bool {
 		r = l.result

@@ -119,3 +119,9 @@ func (c *cloud) awaitEnd() {
 		return !slices.ContainsFunc(c.instances, func(in *instance) bool { return in.ended.IsZero() })
 	})
 }
+
+// isOnlyCloud reports whether all machines of the sites are instances.
+func (w *World) isOnlyCloud() (only bool) {
+	w.locked(func() { only = len(w.sites) == 1 && w.sites[0].cloud != nil })
+	return only
+}

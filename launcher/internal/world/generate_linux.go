@@ -76,7 +76,7 @@ func Generate(seed uint64, kinds []EventKind) Scenario {
 
 // nightFaults are the faults that occur while the user is away.
 var nightFaults = []EventKind{
-	HubPaused, PilotPaused, HostOffline, JobsSuspended, QueueBusy, QueueRefuses, SyncFails, SiteSyncFails,
+	HubPaused, PilotPaused, HostOffline, JobsSuspended, QueueBusy, QueueRefuses, SyncFails, SiteSyncFails, HomeIsFull,
 	PilotKilled, HubKilled, PilotTerminated, HubTerminated, NodeFails, JobPreempted, JobCancelled,
 }
 
@@ -89,7 +89,7 @@ func GenerateNight(seed uint64, length time.Duration) Scenario {
 		cluster = Cluster
 	}
 	sites := pick(g, [][]SiteKind{
-		{cluster}, {cluster}, {OneHost}, {NoHub}, {Cloud},
+		{cluster}, {cluster}, {OneHost}, {NoHub}, {BareQueue}, {Cloud},
 		{OneHost, cluster}, {ManyHosts, cluster}, {cluster, Cloud}, {ManyHosts, cluster, Cloud},
 	}...)
 
@@ -110,7 +110,7 @@ func GenerateNight(seed uint64, length time.Duration) Scenario {
 	if slices.Contains(sites, Cloud) && !g.oneIn(4) {
 		s.Start = AtRented
 	}
-	if slices.Contains(sites, NoHub) { // the run makes no statement about such a site
+	if !sites[0].hasHub() { // the run makes no statement about such a site
 		s.Start = AtProgram
 	}
 	return s
@@ -174,7 +174,7 @@ func (g generator) job(first SiteKind) Job {
 	if job.Tasks > 0 && g.oneIn(4) {
 		job.AtOnce = 1 + g.IntN(3)
 	}
-	canWriteOutput := first != Cloud && first != NoHub
+	canWriteOutput := first != Cloud && first.hasHub()
 	if canWriteOutput && g.oneIn(5) {
 		job.OutAt = string(first)
 	}
@@ -218,7 +218,9 @@ func (s Scenario) allows(e Event) bool {
 		hasOtherNodes := e.Site != OneHost && e.Site != NoHub
 		return hasOtherNodes && !s.Has(NodeFails)
 	case HubPaused, HubKilled, HubTerminated:
-		return e.Site != NoHub
+		return e.Site.hasHub()
+	case HomeIsFull: // without a hub, no disk could take the results
+		return e.Site.hasQueue() && e.Site.hasHub()
 	}
 	return true
 }

@@ -22,3 +22,23 @@ func (a *attempt) stayedUnreachableFrom(lender *Site) bool {
 		return hub.unreached.longestEndingAfter(a.started) >= limit
 	})
 }
+
+// missedAssignmentOf reports whether the attempt's pilot was cut off just as the launcher assigned the same task to another
+// site. It then runs the share that it last heard of. The caller holds w.mu.
+func (a *attempt) missedAssignmentOf(other *attempt) bool {
+	isOtherSite := a.run.job.Tasks > 0 && a.site() != other.site()
+	if !isOtherSite || !a.pilot.unreached.holds() {
+		return false
+	}
+
+	// A pilot may get a task as early as at the start of the one before.
+	earliest := other.started
+	for _, e := range a.pilot.w.history.attempts {
+		if e.pilot == other.pilot && e.started.Before(other.started) {
+			earliest = e.started
+		}
+	}
+
+	cutOffAt := time.Now().Add(-a.pilot.unreached.current())
+	return other.started.Sub(cutOffAt).Abs() <= lastMoment || earliest.Sub(cutOffAt).Abs() <= lastMoment
+}

@@ -95,6 +95,8 @@ func (k SiteKind) add(w *World, maxCost iaas.Money) *Site {
 		return w.Cluster(name, 3)
 	case ShortQueue:
 		return w.Cluster(name, 3, fmt.Sprintf("walltime = '%v'", shortWalltime))
+	case BareQueue:
+		return w.Cluster(name, 3, fmt.Sprintf("walltime = '%v'", shortWalltime), "hub = 'none'")
 	}
 	return w.Cloud(name, maxCost, "pilots = 2", "after = '30s'")
 }
@@ -141,6 +143,10 @@ func (e Event) apply(run *Launch, s *Site) {
 		w.Laptop.FailSync(1 + e.Which)
 	case SiteSyncFails:
 		choose(s.Machines(), 0, func(m *Machine) { m.FailSync(1 + e.Which) })
+	case HomeIsFull:
+		s.SetHome(HomeFull)
+		w.Sleep(e.For)
+		s.SetHome(HomeShared)
 	case WritesFail:
 		run.HideOutput(e.For)
 
@@ -252,8 +258,9 @@ func (u *user) resume(afterGC bool) {
 		return
 	}
 
-	// The run has ended. If a site does not answer, attach tells the user to try again.
-	for tries := 0; tries < 2 && run.Attach(); tries++ {
+	// The run has ended. If a site does not answer, attach tells the user to try again. The last try stands for the
+	// download with which the command rerun begins.
+	for tries := 0; tries < 3 && run.Attach(); tries++ {
 		if run.Wait().Exit == 0 {
 			return
 		}

@@ -189,6 +189,8 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 			e.released = e.released || !e.finished
 			switch {
 			case wasUnreachable, w.mayRepeat(e), e.wasStranded(): // the promise allows this repeat
+			case e.missedAssignmentOf(a), a.missedAssignmentOf(e):
+				w.report.LastMinute++
 			case e.finished:
 				finished = append(finished, e)
 			default:

@@ -47,10 +47,12 @@ const (
 	ManyHosts  SiteKind = "lab"   // three SSH hosts behind a login host
 	Cluster    SiteKind = "das"   // three nodes behind a batch queue
 	ShortQueue SiteKind = "short" // a cluster whose wall time ends during the job
+	BareQueue  SiteKind = "plain" // the same, with hub = "none"
 	Cloud      SiteKind = "sky"
 )
 
-func (k SiteKind) hasQueue() bool { return k == Cluster || k == ShortQueue }
+func (k SiteKind) hasQueue() bool { return k == Cluster || k == ShortQueue || k == BareQueue }
+func (k SiteKind) hasHub() bool   { return k != NoHub && k != BareQueue }
 
 // An Event is a fault or an action of the user.
 type Event struct {
@@ -79,6 +81,7 @@ const (
 	QueueRefuses   EventKind = "the scheduler refuses submissions"
 	SyncFails      EventKind = "a sync on the laptop fails"
 	SiteSyncFails  EventKind = "a sync on the host of a hub fails"
+	HomeIsFull     EventKind = "the quota of a cluster's home is used up"
 	WritesFail     EventKind = "the output directory is unavailable"
 )
 
