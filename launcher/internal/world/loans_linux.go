@@ -31,14 +31,8 @@ func (a *attempt) missedAssignmentOf(other *attempt) bool {
 		return false
 	}
 
-	// A pilot may get a task as early as at the start of the one before.
-	earliest := other.started
-	for _, e := range a.pilot.w.history.attempts {
-		if e.pilot == other.pilot && e.started.Before(other.started) {
-			earliest = e.started
-		}
-	}
-
+	// A pilot gets several tasks at once, and the world sees only the start of the first.
 	cutOffAt := time.Now().Add(-a.pilot.unreached.current())
-	return other.started.Sub(cutOffAt).Abs() <= lastMoment || earliest.Sub(cutOffAt).Abs() <= lastMoment
+	beginsBatch := func(e *attempt) bool { return e.pilot == other.pilot && e.started.Sub(cutOffAt).Abs() <= lastMoment }
+	return beginsBatch(other) || slices.ContainsFunc(a.pilot.w.history.attempts, beginsBatch)
 }
