@@ -6,9 +6,10 @@ import (
 	"hash/crc32"
 	"path"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/pace"
@@ -50,12 +51,16 @@ type siteHost struct {
 	losses       losses
 	filesExpired bool // the last hub or pilot to exit had a good reason to remove the session's files
 
-	restoring       sync.Mutex // held while the host is prepared again
-	joinedAtRestore int        // how many pilots of the site had joined when this host was last prepared again
+	restoring       *semaphore.Weighted // held while the host is prepared again
+	joinedAtRestore int                 // how many pilots of the site had joined when this host was last prepared again
 
 	startedHub  atomic.Bool  // the launcher has begun to start or adopt a hub
 	triedOldHub atomic.Bool  // the launcher has tried to adopt a previous launcher's hub
 	bridges     atomic.Int32 // the number of bridge processes on the host that each carry one bulk data stream
+}
+
+func newSiteHost(s *Site, h *host.Host, m maintainer) *siteHost {
+	return &siteHost{Host: h, site: s, maintainer: m, restoring: semaphore.NewWeighted(1)}
 }
 
 // A maintainer starts agents on a host on which the pilot binary has been installed, and checks, repairs and shuts down

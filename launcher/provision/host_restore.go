@@ -87,8 +87,11 @@ func (remoteMaintainer) results(ctx context.Context, h *siteHost, dir host.Dir) 
 // remove the files themselves.
 func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	s := h.site
-	h.restoring.Lock()
-	defer h.restoring.Unlock()
+	if err := h.restoring.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer h.restoring.Release(1)
+
 	if err := h.restoreShared(ctx); err != nil {
 		return err
 	}

@@ -130,12 +130,8 @@ func (d *hostsDriver) deploy(ctx context.Context) error {
 		return err
 	}
 
-	head := &siteHost{
-		Host:       &host.Host{Name: d.Name(), Gat: d.login.Site},
-		site:       d.Site,
-		maintainer: remoteMaintainer{},
-		upWithHub:  true,
-	}
+	head := newSiteHost(d.Site, &host.Host{Name: d.Name(), Gat: d.login.Site}, remoteMaintainer{})
+	head.upWithHub = true
 	if err := head.prepare(ctx, nil); err != nil {
 		return err
 	}
@@ -278,7 +274,7 @@ func (d *hostsDriver) prepareBehind(ctx context.Context, head *siteHost, name st
 		return nil, err
 	}
 
-	h := &siteHost{Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, site: d.Site, maintainer: head.maintainer}
+	h := newSiteHost(d.Site, &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, head.maintainer)
 	return h, h.prepare(ctx, head)
 }
 

@@ -116,7 +116,7 @@ func (d localDriver) deploy(ctx context.Context) error {
 	}
 
 	d.status.set(record.SiteStarting)
-	h := &siteHost{Host: &host.Host{Name: d.Name(), Gat: d.login.Site}, site: d.Site, maintainer: d}
+	h := newSiteHost(d.Site, &host.Host{Name: d.Name(), Gat: d.login.Site}, d)
 	d.login.noteAnswer()
 	h.Hostname, _ = os.Hostname()
 	if err := d.installer.HasPaths(ctx, h.Host); err != nil {
@@ -235,8 +235,10 @@ func (localDriver) output(_ context.Context, h *siteHost, name string) ([]byte, 
 // restore creates the session's directory again, because the last pilot to exit removes it. It chooses another path if
 // the old one is no longer private.
 func (d localDriver) restore(ctx context.Context, h *siteHost) error {
-	h.restoring.Lock()
-	defer h.restoring.Unlock()
+	if err := h.restoring.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer h.restoring.Release(1)
 
 	old := h.Dir()
 	if disk.CheckParent(filepath.Dir(old.Base)) == nil && disk.SafeDir(old.Base) == nil && disk.SafeDir(old.Path()) == nil {

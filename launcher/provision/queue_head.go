@@ -11,12 +11,13 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"golang.org/x/sync/errgroup"
 )
 
 // The names of files in the directory that the head node shares with the compute nodes.
@@ -57,7 +58,8 @@ func noHead(s *Site) *headNode { return &headNode{site: s, platform: host.UsualP
 // cleanup.
 func deployHead(ctx context.Context, s *Site, info func() gat.QueueInfo, sharedReplaced func()) (h *headNode, err error) {
 	h = noHead(s)
-	h.host = &siteHost{Host: &host.Host{Name: s.Name(), Gat: s.login.Head()}, site: s, maintainer: headMaintainer{}, sharedReplaced: sharedReplaced}
+	h.host = newSiteHost(s, &host.Host{Name: s.Name(), Gat: s.login.Head()}, headMaintainer{})
+	h.host.sharedReplaced = sharedReplaced
 	if err := h.prepare(ctx); err != nil {
 		return h, err
 	}

@@ -15,6 +15,7 @@ var layouts = map[string]func(*world.World) *world.Site{
 	"host":                func(w *world.World) *world.Site { return w.Host("lab", 2) },
 	"host without hub":    func(w *world.World) *world.Site { return w.Host("lab", 2, "hub = 'none'") },
 	"cluster":             func(w *world.World) *world.Site { return w.Cluster("lab", 2) },
+	"cluster without hub": func(w *world.World) *world.Site { return w.Cluster("lab", 2, "hub = 'none'") },
 }
 
 // A badNight is an absence of the launcher in which the hub of a site ends, and later its pilots.
@@ -70,6 +71,8 @@ var badNights = []badNight{
 	{"host without hub", "SIGKILL", "offline", false, 1},
 	{"cluster", "SIGKILL", "asleep", false, 2},
 	{"cluster", "SIGTERM", "killed", true, 1},
+	{"cluster without hub", "SIGKILL", "asleep", false, 2},
+	{"cluster without hub", "SIGTERM", "killed", true, 2},
 }
 
 func playBadNights(t *testing.T, story func(*world.World, badNight)) {
