@@ -110,6 +110,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 		if err := d.head.collect(ctx); err != nil {
 			return err
 		}
+		d.owner.spawn(d.awaitEarlierPilots)
 	}
 	d.owner.spawn(d.watchShared)
 	if d.request.HubOnly {

@@ -288,8 +288,8 @@ func (s *Site) Reconnecting() bool {
 	return !s.login.begun.Load() || s.hasNewHub()
 }
 
-// Deserted reports whether the site has no hub, and the pilots that a previous launcher has started on one of its hosts
-// have all ended. It reports false during the search for their results.
+// Deserted reports whether the site has no hub, and this launcher has stopped waiting for the pilots of a previous one.
+// It reports false during the search for their results.
 func (s *Site) Deserted() bool { return s.deserted.Load() && !s.Searching() }
 
 // deploy waits until the site is wanted, and then starts its driver.

@@ -30,7 +30,7 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	hub := site.Traits().Hub
 	if !hub && request.Count() > 1 {
 		// Without a hub, the site's pilots cannot reach each other.
-		return job.Terms{Searches: site.Searches(), Searching: site.Searching()}
+		return job.Terms{Deserted: site.Deserted(), Searches: site.Searches(), Searching: site.Searching()}
 	}
 
 	submits, hasQueue := site.HubSubmits()

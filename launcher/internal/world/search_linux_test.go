@@ -179,20 +179,26 @@ func TestPilotLeavesNoCheckpoint(t *testing.T) {
 	}
 }
 
-// The only pilot of a site without a hub dies after its launcher, and leaves no record. Its socket shows that it is gone.
+// The pilots of a site without a hub die after their launcher, and leave no record. The site shows that they are gone.
 func TestAttachReplacesDeadPilotWithoutHub(t *testing.T) {
-	runLong(t, func(w *world.World) {
-		bare := w.Host("bare", 2, noHub)
-		l := w.Start(world.Job{Workers: 2, Takes: 2 * minute})
-		l.AwaitStarts(2)
-		w.Sleep(30 * second)
-		l.Launcher().Kill()
-		bare.Pilots()[0].Kill()
-		w.Sleep(minute)
+	for _, layout := range []string{"host without hub", "gateway without hub", "cluster without hub"} {
+		t.Run(layout, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				lab := layouts[layout](w)
+				l := w.Start(world.Job{Workers: 2, Takes: 2 * minute})
+				l.AwaitStarts(2)
+				w.Sleep(30 * second)
+				l.Launcher().Kill()
+				for _, pilot := range lab.Pilots() {
+					pilot.Kill()
+				}
+				w.Sleep(minute)
 
-		began := time.Now()
-		l.Attach()
-		l.Succeeds()
-		w.Require(time.Since(began) < 4*minute, "attach has taken %v for workers of 2m", time.Since(began))
-	})
+				began := time.Now()
+				l.Attach()
+				l.Succeeds()
+				w.Require(time.Since(began) < 4*minute, "attach has taken %v for workers of 2m", time.Since(began))
+			})
+		})
+	}
 }

@@ -21,7 +21,7 @@ type Terms struct {
 	// or waits for the site's pilots to join a new hub.
 	Reconnecting bool
 
-	// Deserted is set if the site's only manager was a pilot of an earlier launcher, and its host shows that it has ended.
+	// Deserted is set if the site has no hub, and the launcher no longer waits for the pilots of an earlier launcher there.
 	Deserted bool
 
 	// Searches is set if the site's pilots run on hosts without a hub. The launcher then looks for results and checkpoints
