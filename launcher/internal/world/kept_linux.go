@@ -117,8 +117,12 @@ func (w *World) noteDestruction(m *Machine, spared ...string) {
 	for _, a := range w.resultsIn(contents(spared...)) {
 		delete(holders, a.unit)
 	}
-	survives := func(holder *Machine) bool { return holder != m }
 	for _, a := range w.protected() {
+		// A file whose sync has failed is no copy, even while it can still be read.
+		var syncHasFailed bool
+		w.locked(func() { syncHasFailed = !a.synced && w.history.diskFailed.After(a.ended) })
+		survives := func(holder *Machine) bool { return holder != m && (holder != w.Laptop || !syncHasFailed) }
+
 		if slices.Contains(holders[a.unit], m) && !slices.ContainsFunc(holders[a.unit], survives) {
 			w.locked(func() { a.released = true })
 		}

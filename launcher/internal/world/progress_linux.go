@@ -158,8 +158,8 @@ func (s *Site) isInDoubt() bool {
 			return p.paused > 0 || p.machine.unplugged > 0
 		}
 		lostPower := p.machine.down && !p.doomed.IsZero()
-		isKilledHub := p.role == wire.RoleHub && p.killed
-		if lostPower || isKilledHub {
+		isLostHub := p.role == wire.RoleHub && (p.killed || !p.doomed.IsZero())
+		if lostPower || isLostHub {
 			return time.Since(p.ended) < s.silenceLimit()
 		}
 

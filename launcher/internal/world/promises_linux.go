@@ -136,7 +136,8 @@ func (h *history) follow(w *World) {
 		if p.role == wire.RoleLauncher || p.machine.site == nil {
 			continue
 		}
-		cutOff := !p.exited && p.isCutOff(present)
+		diedUnnoticed := p.exited && p.role == wire.RolePilot && p.unreached.holds()
+		cutOff := diedUnnoticed || (!p.exited && p.isCutOff(present))
 		hubLosesLauncher := p.role == wire.RoleHub && p.paused == 0 && !p.unreached.holds()
 		if cutOff && hubLosesLauncher && present {
 			h.departure = append(h.departure, time.Now())
@@ -171,8 +172,9 @@ func (p *Process) isCutOff(launcherPresent bool) bool {
 		head = m
 	}
 
-	hubPaused := slices.ContainsFunc(m.site.alive(wire.RoleHub), func(hub *Process) bool { return hub.paused > 0 })
-	return p.paused > 0 || hubPaused || m.unplugged > 0 || !m.reaches(head) || (launcherPresent && !head.reaches(p.w.Laptop))
+	isSilent := func(hub *Process) bool { return hub.paused > 0 || !m.reaches(hub.machine) }
+	hubIsSilent := slices.ContainsFunc(m.site.alive(wire.RoleHub), isSilent)
+	return p.paused > 0 || hubIsSilent || m.unplugged > 0 || !m.reaches(head) || (launcherPresent && !head.reaches(p.w.Laptop))
 }
 
 // noteStart records the start of a program from the given step, and checks that it was due.
