@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -69,6 +70,8 @@ var (
 // manageDepot opens, renews or closes a job's checkpoint storage on this hub, as the launcher orders. It
 // returns the stored checkpoints that the launcher has not acknowledged.
 func (n *Node) manageDepot(o *wire.DepotOrder) (reply wire.VersionReply) {
+	paths := n.recordsFor(o.Job)
+
 	defer n.updateLeases()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -77,9 +80,10 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (reply wire.VersionReply) {
 	if d == nil {
 		d = &depot{site: o.Site, count: o.After, missed: make(map[uint32]bool), overflowed: make(map[uint32]bool)}
 		n.depots[o.Job] = d
-		reply.Opened = !n.inherit(o.Job, d, n.KeptRecords())
+		reply.Opened = !n.inherit(o.Job, d, paths)
 	} else {
-		n.inherit(o.Job, d, n.newPilotRecords())
+		isInherited := func(path string) bool { return n.keptIn[filepath.Dir(path)] > 0 }
+		n.inherit(o.Job, d, slices.DeleteFunc(paths, isInherited))
 	}
 	d.lease = o.Lease
 	d.renewed = time.Now()

@@ -101,9 +101,17 @@ func (n *Node) inherit(job wire.JobID, d *depot, paths []string) bool {
 	return len(found) > 0
 }
 
-// newPilotRecords returns the paths of the pilots' records that the node has not inherited. The caller holds n.mu.
-func (n *Node) newPilotRecords() []string {
-	return slices.DeleteFunc(n.PilotRecords(), func(path string) bool { return n.keptIn[filepath.Dir(path)] > 0 })
+// recordsFor returns the paths of the records that a job's depot may lack: all for a new depot, and later those of pilots.
+// The caller must not hold n.mu, because a shared file system may hang.
+func (n *Node) recordsFor(job wire.JobID) []string {
+	n.mu.Lock()
+	isNew := n.depots[job] == nil
+	n.mu.Unlock()
+
+	if isNew {
+		return n.KeptRecords()
+	}
+	return n.PilotRecords()
 }
 
 // compareCheckpoints orders the checkpoints of one worker or task by their age, the oldest first.

@@ -58,7 +58,7 @@ func (f *Follower) updateRecords(ctx context.Context, m *wire.NewVersion) {
 func (f *Follower) addRecord(ctx context.Context, m *wire.NewVersion) {
 	records := &f.records
 	began := time.Now()
-	path, err := f.writeRecord(ctx, m)
+	path, err := f.awaitRecord(ctx, m)
 	if err != nil {
 		records.notBefore = time.Now().Add(depositBackoff.Delay(records.failures))
 		records.failures++
@@ -78,6 +78,33 @@ func (f *Follower) addRecord(ctx context.Context, m *wire.NewVersion) {
 	}
 	if oldest := records.list[0]; len(records.list) > most {
 		f.removeRecords(func(r pilotRecord) bool { return r == oldest })
+	}
+}
+
+// awaitRecord is like [Follower.writeRecord], but returns as soon as ctx ends. A shared file system may hang for hours, and
+// must not keep the program's result from being collected.
+func (f *Follower) awaitRecord(ctx context.Context, m *wire.NewVersion) (string, error) {
+	type outcome struct {
+		path string
+		err  error
+	}
+	written := make(chan outcome)
+	go func() { // nothing waits for this goroutine, which may never end
+		path, err := f.writeRecord(ctx, m)
+		select {
+		case written <- outcome{path, err}:
+		case <-ctx.Done():
+			if err == nil {
+				removeKept(path)
+			}
+		}
+	}()
+
+	select {
+	case o := <-written:
+		return o.path, o.err
+	case <-ctx.Done():
+		return "", ctx.Err()
 	}
 }
 
@@ -111,13 +138,25 @@ func (f *Follower) writeRecord(ctx context.Context, m *wire.NewVersion) (string,
 	return r.pathIn(dir), nil
 }
 
-// removeRecords removes the records that match, and then their files.
+// removeTimeout is how long a program's result may wait for the removal of a checkpoint.
+const removeTimeout = 2 * time.Second
+
+// removeRecords removes the records that match, and then their files. It does not wait for a file system that hangs.
 func (f *Follower) removeRecords(match func(pilotRecord) bool) {
 	f.records.list = slices.DeleteFunc(f.records.list, func(r pilotRecord) bool {
 		if !match(r) {
 			return false
 		}
-		removeKept(r.path)
+
+		removed := make(chan struct{})
+		go func() {
+			defer close(removed)
+			removeKept(r.path)
+		}()
+		select {
+		case <-removed:
+		case <-time.After(removeTimeout):
+		}
 		return true
 	})
 }

@@ -1,11 +1,13 @@
 package replica
 
 import (
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/zeebo/blake3"
 
@@ -80,4 +82,44 @@ func TestHubCopiesInheritedCheckpoint(t *testing.T) {
 	h.store(wire.RolePilot, 1)
 	removeKept(ofPilot.pathIn(dir))
 	h.restart().expect(keptOrder, 1)
+}
+
+func TestHubAnswersWhileSharedDirHangs(t *testing.T) {
+	h := newKeepingHub(t, t.TempDir())
+	h.expect(keptOrder)
+	h.PilotRecords = func() []string {
+		if !h.mu.TryLock() {
+			t.Error("the node is locked while it lists the shared directory")
+			return nil
+		}
+		h.mu.Unlock()
+		return nil
+	}
+	h.manageDepot(&keptOrder)
+}
+
+func TestProgramEndsWhileSharedDirHangs(t *testing.T) {
+	h := newKeepingHub(t, t.TempDir())
+	hangs := make(chan struct{})
+	h.Hub = func() wire.NodeID { return wire.NodeID{} }
+	h.Disk = &PilotDisk{IsShared: true, NewDir: func(int64) (string, error) {
+		close(hangs)
+		select {
+		case <-t.Context().Done():
+		case <-time.After(time.Minute):
+			t.Error("End waits for the shared directory")
+		}
+		return "", os.ErrDeadlineExceeded
+	}}
+
+	ctx, stop := context.WithCancel(t.Context())
+	f := &Follower{node: h.Node, stop: stop}
+	f.Launcher = func() (wire.NodeID, bool) { return wire.NodeID{}, true }
+	v := snapshot.New(h.Store)
+	h.check(v.Seal())
+	f.latest.Store(&wire.NewVersion{Version: h.Hold(v), Checkpoint: 1})
+	f.running.Go(func() { f.depositCheckpoints(ctx) })
+
+	<-hangs
+	f.End(false, wire.Exit{})
 }
