@@ -40,6 +40,15 @@ func (c *Config) agentLeaseAt(site *sites.Site) time.Duration {
 	return min(c.leaseAt(site), c.AgentLease)
 }
 
+// dirLeaseAt returns how long a session's directory lasts on a host without agents. None runs on the head node of a cluster
+// without a hub, whose jobs may need the directory after hours in the queue. See TestClusterWithoutHubOutlastsQueue.
+func (c *Config) dirLeaseAt(site *sites.Site) time.Duration {
+	if site.NoHub && site.Kind.Queue != "" {
+		return c.leaseAt(site)
+	}
+	return c.agentLeaseAt(site)
+}
+
 // HubLifetime returns how long the administrator's policy lets the site's hub run. It returns zero if there is no limit,
 // or no hub has started.
 func (s *Site) HubLifetime() time.Duration { return time.Duration(s.hubLifetime.Load()) }

@@ -113,7 +113,7 @@ func newSite(p *Provisioner, pending *pendingSite) *Site {
 	s.installer = host.NewInstaller(host.InstallConfig{
 		Session:     p.cfg.Session,
 		Site:        config,
-		Lease:       p.cfg.agentLeaseAt(config),
+		Lease:       p.cfg.dirLeaseAt(config),
 		LoginHub:    s.traits.Hub,
 		LoginPilots: s.traits.LoginRunsPilots,
 		Placement:   p.cfg.Placement,

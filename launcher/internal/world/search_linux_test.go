@@ -202,3 +202,20 @@ func TestAttachReplacesDeadPilotWithoutHub(t *testing.T) {
 		})
 	}
 }
+
+// The pilots wait in the queue for longer than an unused directory lasts elsewhere.
+func TestClusterWithoutHubOutlastsQueue(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1, "hub = 'none'")
+		go das.Occupy(15 * minute)
+		l := w.Start(world.Job{Tasks: 1, Takes: minute})
+		l.AwaitStarts(1)
+		w.Sleep(10 * second)
+
+		time.AfterFunc(2*minute, l.Pilot(1).Kill)
+		w.CloseLaptop(3 * minute)
+		l.Succeeds()
+		w.Require(l.Starts() == 1, "the task has started %d times", l.Starts())
+		requireClean(w, l, das)
+	})
+}
