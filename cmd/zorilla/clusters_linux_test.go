@@ -62,7 +62,12 @@ func TestDataAtSite(t *testing.T) {
 func TestSweepsWithoutLauncher(t *testing.T) {
 	long.Require(t)
 	env := slices.DeleteFunc(os.Environ(), func(kv string) bool { return !strings.HasPrefix(kv, "PIP_") && !strings.HasPrefix(kv, "SSL_") })
-	atCluster(t, testbed.Slurm, "night", append(env, "LOCKED="+e2e.LockedProject(t))...)
+	env = append(env, "LOCKED="+e2e.LockedProject(t))
+
+	// Pilots that have lost their hub continue only if they can put their results in a shared directory.
+	t.Parallel()
+	spec := testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 1, Shared: "/shared", SharedHome: true}
+	atGrid(t, testbed.Clusters(t, spec), "night", env...)
 }
 
 // TestJobsWithoutLauncher suspends the launcher while the pilots of other jobs than sweeps are queued. Its scripts
