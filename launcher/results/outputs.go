@@ -90,8 +90,11 @@ type Location struct {
 	Site   *sites.Site
 	Silent bool   // the launcher has lost contact with the node, and still waits for it
 	Local  bool   // the site is the launcher's machine
-	InJob  bool   // the node runs in a batch job
+	InJob  bool   // the node, or each pilot of a hub, runs in a batch job
 	Dir    string // the session's directory at the site "local:"; empty at any other site
+
+	// HasHosts is set if the site's pilots run on other hosts than its hub.
+	HasHosts bool
 
 	// HeldIn is the directory, on the host HeldOn, in which the node's results wait. It is empty if there is none.
 	HeldOn, HeldIn string

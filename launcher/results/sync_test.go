@@ -9,7 +9,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/disktest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 )
 
@@ -131,6 +133,35 @@ func TestIncompleteSetOfHubIsExpected(t *testing.T) {
 			t.Error("no results are expected at the site")
 		}
 	})
+}
+
+// The files that a dead pilot could not send are lost only if its disk is.
+func TestPlaceOfIncompleteSetOfHub(t *testing.T) {
+	const dir = "/scratch/s-run"
+	for name, tt := range map[string]struct {
+		where Location
+		want  string
+	}{
+		"a host":              {Location{}, dir},
+		"hosts behind a hub":  {Location{HasHosts: true}, "s-run"},
+		"a cluster":           {Location{HasHosts: true, InJob: true}, ""},
+		"a cloud's instances": {Location{HubInstance: "i-1"}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, func(t *testing.T, w *fixture) {
+				where := tt.where
+				where.Role = wire.RoleHub
+				where.Site = &sites.Site{Name: "lab"}
+				where.HeldIn = dir
+				w.outputs.cfg.Holders = holderAt{Holders: w, where: where}
+
+				away := w.outputs.Leave(t.Context(), &ResultSet{Holder: hub.ID, Incomplete: true}, NotSent(1))
+				if away.Path != tt.want || away.Attachable {
+					t.Errorf("Leave = %+v, want the path %q and no download", away, tt.want)
+				}
+			})
+		})
+	}
 }
 
 // A pilot deletes the results of a worker unless Collect fails.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -45,6 +46,10 @@ func (o *Outputs) Leave(ctx context.Context, set *ResultSet, why error) record.U
 		Path:   where.HeldIn,
 		Until:  where.HubDeadline.Truncate(time.Second),
 	}
+	if mayBeOriginal && where.HasHosts { // the hub has only a copy, and a bundle does not name the host of its original
+		away.Host = "a host of site " + where.Site.Name
+		away.Path = path.Base(where.HeldIn)
+	}
 	if !set.Incomplete && o.cfg.Attachable {
 		away.Attachable = true
 		away.Fetch = "zorilla attach " + o.cfg.Run
@@ -59,8 +64,6 @@ func (l Location) checkHolds(set *ResultSet) error {
 	case l.HeldIn == "":
 		return fmt.Errorf("site %s has no place for results", l.Site.Name)
 	case !set.Incomplete: // a copy is as good as the original
-	case l.Role == wire.RoleHub:
-		return errors.New("the pilot has exited")
 	case l.InJob:
 		return errors.New("the node's disk ends with the batch job")
 	case l.HubInstance != "":

@@ -45,16 +45,19 @@ func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location
 	}
 
 	heldOn, heldIn := site.HeldAt(peer)
+	traits := site.Traits()
+	servesQueue := peer.Role == wire.RoleHub && traits.Scheduler != ""
 	return results.Location{
 		Role:   peer.Role,
 		Site:   site.Request().Site,
 		Silent: silent,
-		Local:  !site.Traits().Remote,
-		InJob:  peer.Job != "",
+		Local:  !traits.Remote,
+		InJob:  peer.Job != "" || servesQueue,
 		Dir:    site.LocalDir(),
 		HeldOn: heldOn,
 		HeldIn: heldIn,
 
+		HasHosts:    !traits.LoginRunsPilots,
 		HubInstance: site.HubInstance(),
 		HubDeadline: site.Deadline(),
 	}, nil
