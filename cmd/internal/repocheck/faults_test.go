@@ -30,7 +30,7 @@ var faults = []fault{
 	{"a failed task is recorded as done", "launcher/runner/sweep/table.go",
 		"return int(e.Code)", "return 0"},
 	{"attach loses the variables", "launcher/runner/takeover.go",
-		"j.job.Env,", "nil,"},
+		"job.Env,", "nil,"},
 	{"a site is ready before its hub has an order", "launcher/runner/readiness.go",
 		"needed && r.ordered &&", "needed &&"},
 	{"idle instances are not released", "pilot/core/idle.go",
