@@ -102,6 +102,8 @@ func reportEnded(stderr *os.File, info record.RunInfo, useRunStatus bool) error 
 		for _, text := range texts {
 			printLine(stderr, "%s", text)
 		}
+	} else if text := keptFilesText(info); text != "" {
+		printLine(stderr, "%s", text)
 	} else if n := len(info.Leftovers); n > 0 {
 		text := fmt.Sprintf("the run may have left %d %s at its sites", n, format.Plural(n, "resource"))
 		printLine(stderr, "%s", hint.Add(text, "clean up with zorilla gc "+name))

@@ -36,6 +36,7 @@ STATE is one of:
    failed             the program failed
    failed to start    the run ended before any worker started
    site failed        a site was lost, or results are missing
+   incomplete         attach has downloaded the results, but work remains
    stopped at limit   one of your limits was reached
    interrupted        you stopped the run
    dead               the launcher was killed
@@ -125,6 +126,7 @@ type psRun struct {
 	Resumable    bool            `json:"resumable,omitempty"` // the job has no launcher, and its sites may have results
 	continues    bool            // a resumable job has not ended at its sites
 	needsVersion string          // see [neededVersionText]
+	keptFiles    string          // see [keptFilesText]
 	Elsewhere    *otherMachine   `json:"elsewhere,omitempty"`
 	InSession    string          `json:"in_session,omitempty"` // for a job of a session: the session's run
 	Name         string          `json:"name,omitempty"`       // set only for a session
@@ -187,6 +189,7 @@ func psRunOf(ctx context.Context, state *record.State, entry record.Entry) psRun
 		Dir:       r.Dir,
 	}
 	p.needsVersion = neededVersionText(r)
+	p.keptFiles = keptFilesText(r)
 	p.UnnamedTasks = r.UnnamedTasks
 	p.OldCommand = r.MayHaveOldCommand()
 	p.commandNote = r.CommandNote()
@@ -304,6 +307,8 @@ func (p psRun) notes() (notes []string) {
 		add(p.needsVersion)
 	} else if p.Resumable {
 		add(waitingJobText(p.Run, cmp.Or(p.InSession, p.Run), p.continues))
+	} else if p.keptFiles != "" {
+		add(p.keptFiles)
 	}
 	if text := p.Status.Readiness; text != "" && (p.continues || p.State == record.RunRunning) {
 		add(text)

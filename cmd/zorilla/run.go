@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -342,6 +343,7 @@ func reportLeftovers(screen *terminal.Screen, session string, leftovers []record
 	case isAttachable(session):
 		screen.Printf("%s", hint.Add("some results may still be at a site", "to fetch them, run zorilla attach "+session))
 	default:
-		screen.Printf("%v", &frontend.LeftoverError{Session: session, Leftovers: leftovers})
+		general := &frontend.LeftoverError{Session: session, Leftovers: leftovers}
+		screen.Printf("%s", cmp.Or(keptFilesText(recordedRun(session)), general.Error()))
 	}
 }

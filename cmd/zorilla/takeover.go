@@ -1,14 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -140,12 +144,21 @@ func finishedMeanwhile(run string) bool {
 
 // isAttachable reports whether "zorilla attach" would take a run or session over.
 func isAttachable(run string) bool {
+	info := recordedRun(run)
+	return info.Path != "" && record.Resumable(info)
+}
+
+// recordedRun returns a run from the user's state directory, or the zero value if it cannot be read.
+func recordedRun(run string) record.RunInfo {
 	state, err := openState()
 	if err != nil {
-		return false
+		return record.RunInfo{}
 	}
 	info, err := state.Run(run)
-	return err == nil && record.Resumable(info)
+	if err != nil {
+		return record.RunInfo{}
+	}
+	return info
 }
 
 // notFinished handles a takeover by "zorilla attach" that ended before the job did. It prints the reason
@@ -159,6 +172,43 @@ func notFinished(r frontend.Result, printf func(string, ...any)) error {
 	if r.Err != nil {
 		printf("%v", r.Err)
 	}
-	printf("run %s: %s", r.Run, waitingJobText(r.Run, r.Session, r.Continues))
+	if errors.Is(r.Err, record.ErrOutGone) {
+		printf("run %s: %s", r.Run, outGoneText(r.Run, r.Session))
+	} else {
+		printf("run %s: %s", r.Run, waitingJobText(r.Run, r.Session, r.Continues))
+	}
 	return statusOf(r.Exit)
+}
+
+// outGoneText returns the message and hint for a job that cannot be taken over, because its output directory is missing.
+func outGoneText(run, session string) string {
+	text := cmp.Or(resultDirsText(recordedRun(session)), "its sites may have results that were not downloaded")
+	out := quoted.Path(recordedRun(run).Header.Out)
+	return hint.Add(text, fmt.Sprintf("restore %s and run zorilla attach %s, or discard the results with zorilla gc %s", out, run, session))
+}
+
+// resultDirsText says where the undelivered results of a run are. It returns "" if none are known.
+func resultDirsText(run record.RunInfo) string {
+	var places []string
+	for _, dir := range run.ResultDirs() {
+		place := "site " + dir.Site
+		if dir.Host != "" {
+			place = dir.Host + " at " + place
+		}
+		places = append(places, place+", below "+dir.Path)
+	}
+	if len(places) == 0 {
+		return ""
+	}
+	return "files that were not downloaded remain on " + terminal.Plain(strings.Join(places, ", and on "))
+}
+
+// keptFilesText returns the message and hint for the results of a run that no launcher can download, or "" if none are
+// known.
+func keptFilesText(run record.RunInfo) string {
+	text := resultDirsText(run)
+	if text == "" || record.Resumable(run) {
+		return ""
+	}
+	return hint.Add(text, "copy those that you need, and then discard them with zorilla gc "+run.Header.Run)
 }

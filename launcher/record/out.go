@@ -112,11 +112,20 @@ func creationError(path string, err error) error {
 // ReplacedDir is the subdirectory of an output directory for files that were replaced or removed, or no longer count.
 const ReplacedDir = "replaced"
 
+// ErrOutGone means that the output directory of an earlier run, or its record, does not exist.
+var ErrOutGone = errors.New("the output directory was moved, removed or emptied")
+
 // OpenOut opens the existing output directory of a sweep, for a run that executes the remaining tasks.
 func OpenOut(path string, umask disk.Umask) (*Out, error) {
-	if _, err := os.Stat(filepath.Join(path, TasksPath)); err != nil && !migrate.HasTasks(path) {
-		return nil, fmt.Errorf("the results of the sweep no longer exist: %w", err)
+	_, err := os.Stat(filepath.Join(path, TasksPath))
+	switch {
+	case err == nil || migrate.HasTasks(path): // the directory has a sweep
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("%w: %w", ErrOutGone, err)
+	default:
+		return nil, fmt.Errorf("output directory: %w", err)
 	}
+
 	o, err := LockOut(path, umask)
 	if err == nil {
 		o.becomeLast()
@@ -135,7 +144,11 @@ func LockOut(path string, umask disk.Umask) (*Out, error) {
 	_, run := SplitOut(path)
 	o := &Out{Path: path, Umask: umask, named: run == ""}
 	var err error
-	if o.unlock, err = lockDir(path); err != nil {
+	o.unlock, err = lockDir(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w: %w", ErrOutGone, err)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
 	if o.Root, err = os.OpenRoot(path); err != nil {

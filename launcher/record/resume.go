@@ -273,6 +273,25 @@ func (r RunInfo) hasLeftNothing(job SavedJob) bool {
 	return !r.Damaged && !slices.ContainsFunc(r.Leftovers, mayHaveResults)
 }
 
+// A ResultDir is a directory with undelivered results. Host is empty for the site's login host.
+type ResultDir struct{ Site, Host, Path string }
+
+// ResultDirs returns the directories that are known to have results of a run without a launcher. It asks no site.
+func (r RunInfo) ResultDirs() (dirs []ResultDir) {
+	if r.Running {
+		return nil
+	}
+	for _, m := range r.Leftovers {
+		isLocalDir := m.Local && m.Kind == KindDir
+		hasResults := m.HasResults() || (isLocalDir && !held.InDir(m.Site, m.Details.Path).IsEmpty())
+		dir := ResultDir{Site: m.Site, Host: m.Host, Path: m.Details.Path}
+		if hasResults && !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
 // leaseHasEnded reports whether the lease of a run without a launcher has ended.
 func (r RunInfo) leaseHasEnded() bool {
 	if r.Damaged && r.Lease == 0 {

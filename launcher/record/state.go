@@ -372,7 +372,7 @@ func (r RunInfo) StateText() string {
 	case r.Running:
 		return string(RunRunning)
 	case r.Ended:
-		return OutcomeText(r.Status.Outcome, r.Status.NotStarted)
+		return r.Status.OutcomeText()
 	}
 	return string(RunDead)
 }

@@ -53,6 +53,18 @@ type Status struct {
 	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
 
 	NotStarted bool `json:"not_started,omitempty"` // the run failed before its program started anywhere
+
+	Collected bool `json:"-"` // the last launcher has only downloaded the results of a run that had ended
+}
+
+// OutcomeText is like the function [OutcomeText], but blames no site for work that was left when the run ended.
+func (s Status) OutcomeText() string {
+	hasFailedSite := slices.ContainsFunc(s.Sites, func(site SiteStatus) bool { return site.State == SiteFailed })
+	isUnfinished := s.Collected && s.Outcome == OutcomeSites
+	if isUnfinished && !hasFailedSite {
+		return "incomplete"
+	}
+	return OutcomeText(s.Outcome, s.NotStarted)
 }
 
 // Discarded reports whether the run never started and therefore left no output directory.
@@ -253,6 +265,7 @@ func (t *Tally) StatusAt(now time.Time) Status {
 		s.Error = t.End.Error
 		s.Failures = t.End.Failures
 		s.NotStarted = t.End.NotStarted
+		s.Collected = t.Run.Collects
 		if t.End.Out != "" || s.NotStarted {
 			s.Out = t.End.Out
 		}

@@ -322,7 +322,12 @@ func (p *Plan) ReopenOut(stateDir string) (*record.Out, error) {
 		return nil, stateErr
 	}
 	earlier, stateErr := state.Run(p.job.EarlierRun)
-	if stateErr != nil || !earlier.Status.Discarded() {
+	wasDiscarded := stateErr == nil && earlier.Status.Discarded()
+	switch {
+	case wasDiscarded: // it had no results
+	case p.job.Resume: // its sites may have results
+		return nil, err
+	default:
 		return nil, hint.Errorf(err, "start the sweep again with zorilla run")
 	}
 	return record.CreateOut(dir, "", run, p.job.Umask)

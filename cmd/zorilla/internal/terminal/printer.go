@@ -419,7 +419,7 @@ func (p *Printer) summarize(run string, d record.RunEnded) string {
 func endLine(st record.Status, d record.RunEnded) string {
 	text := fmt.Sprintf("%d of %d %s done in %s", st.Done, st.Workers, format.Plural(st.Workers, "worker"), Seconds(d.Wall))
 	if d.Outcome != record.OutcomeOK {
-		outcome := record.OutcomeText(d.Outcome, d.NotStarted)
+		outcome := st.OutcomeText()
 		if d.Outcome == record.OutcomeSites && st.Done > 0 && st.Done == st.Workers {
 			outcome = "results incomplete"
 		}
