@@ -85,11 +85,13 @@ var nightFaults = []EventKind{
 func GenerateNight(seed uint64, length time.Duration) Scenario {
 	g := generator{rand.New(rand.NewPCG(seed, 1))}
 	cluster := ShortQueue
-	if length >= FullNight {
+	bare := BareQueue
+	if length >= FullNight { // no step of the program would fit into a short wall time
 		cluster = Cluster
+		bare = NoHub
 	}
 	sites := pick(g, [][]SiteKind{
-		{cluster}, {cluster}, {OneHost}, {NoHub}, {BareQueue}, {Cloud},
+		{cluster}, {cluster}, {OneHost}, {NoHub}, {bare}, {Cloud},
 		{OneHost, cluster}, {ManyHosts, cluster}, {cluster, Cloud}, {ManyHosts, cluster, Cloud},
 	}...)
 
