@@ -338,7 +338,7 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 		e.dropResultSet(id, unneeded)
 	}
 	for _, id := range fx.Withdrawals {
-		e.dropResultSet(id, undelivered)
+		e.dropResultSet(id, refused)
 	}
 	if fx.RetryHandovers {
 		e.sharedRoom.Reset()

@@ -146,6 +146,7 @@ type fate int
 const (
 	unneeded    fate = iota // the launcher has the results, or has no use for them
 	undelivered             // the launcher may lack them
+	refused                 // the launcher could not store them, and the job continues
 )
 
 // release deletes the original of a withdrawn set, unless it has the only copy of some results.
@@ -154,8 +155,11 @@ func (r *resultSet) release(f fate) {
 		return
 	}
 
-	isOnlyCopy := f == undelivered && !r.isCopied.Load()
+	isOnlyCopy := f != unneeded && !r.isCopied.Load()
 	if r.hasRecord && isOnlyCopy {
+		if f == refused {
+			r.original.LeaveToHub(r.log)
+		}
 		return
 	}
 	if err := r.original.Delete(); err != nil {

@@ -20,6 +20,7 @@ import (
 const (
 	originalName   = RecordPrefix + "original"
 	unsendableName = RecordPrefix + "unsendable" // see [Original.KeepUnsendable]
+	leftName       = RecordPrefix + "left"       // see [Original.LeaveToHub]
 	filesName      = "files"
 	listsName      = "manifests"
 )
@@ -121,6 +122,14 @@ func (o *Original) Delete() error {
 		return nil
 	}
 	return disk.Remove(o.dir)
+}
+
+// LeaveToHub renames the record of a bundle that its pilot no longer offers. A hub would otherwise ignore the record for as
+// long as that pilot lives, and a later launcher would run its tasks again.
+func (o *Original) LeaveToHub(log *slog.Logger) {
+	if err := os.Rename(filepath.Join(o.dir, originalName), filepath.Join(o.dir, leftName)); err != nil {
+		log.Warn("cannot leave results to the hub", "error", err)
+	}
 }
 
 // IsOriginal reports whether r is the record of an [Original]. Its pilot offers the bundle for as long as it can.

@@ -219,3 +219,25 @@ func TestClusterWithoutHubOutlastsQueue(t *testing.T) {
 		requireClean(w, l, das)
 	})
 }
+
+// The launcher cannot sync a result, so its pilot stops offering it before a hub has a copy.
+func TestAttachFindsResultThatLivingPilotHasLeft(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Host("lab", 1)
+		l := w.Start(world.Job{Tasks: 3, Takes: 2 * minute})
+		l.AwaitReady(lab)
+		w.Sleep(2*minute - 2*second)
+		w.Laptop.FailSync(1)
+		l.AwaitFinishes(1)
+		w.Sleep(second)
+		lab.AwaitHub().Kill()
+		w.Sleep(30 * second)
+		l.Launcher().Kill()
+
+		w.Sleep(minute)
+		l.Attach()
+		l.Succeeds()
+		w.Require(l.Starts() == 3, "three tasks have started %d times", l.Starts())
+		requireClean(w, l, lab)
+	})
+}
