@@ -375,6 +375,9 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 func (e *Executor) dropResultSet(id wire.BundleID, f fate) {
 	if r := e.findResultSet(id); r != nil {
 		delete(e.attempts, id.Key())
+		if f == unneeded { // the end of the job may withdraw the set before the goroutine does
+			r.isUnneeded.Store(true)
+		}
 		e.running.Go(func() { r.drop(f) })
 	}
 }

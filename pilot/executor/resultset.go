@@ -43,9 +43,10 @@ type resultSet struct {
 	outputs   []*output          // a worker's stdout and stderr; those of tasks are among the files
 	tried     chan struct{}      // closed after the first try of a [delivery]; nil if there is none
 
-	isWanted atomic.Pointer[func(string) bool] // selects the files that remain after a [delivery]; nil before that
-	isCopied atomic.Bool                       // the hub or the shared directory has a copy
-	hasSpare atomic.Bool                       // see [resultSet.copyIfHubIsLate]
+	isWanted   atomic.Pointer[func(string) bool] // selects the files that remain after a [delivery]; nil before that
+	isCopied   atomic.Bool                       // the hub or the shared directory has a copy
+	isUnneeded atomic.Bool                       // the core has discarded the set
+	hasSpare   atomic.Bool                       // see [resultSet.copyIfHubIsLate]
 }
 
 func (e *Executor) newResultSet(ctx context.Context, id wire.BundleID, log *slog.Logger, drop func(fate)) *resultSet {

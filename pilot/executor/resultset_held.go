@@ -155,7 +155,8 @@ func (r *resultSet) release(f fate) {
 		return
 	}
 
-	isOnlyCopy := f != unneeded && !r.isCopied.Load()
+	mayBeNeeded := f != unneeded && !r.isUnneeded.Load()
+	isOnlyCopy := mayBeNeeded && !r.isCopied.Load()
 	if r.hasRecord && isOnlyCopy {
 		if f == refused {
 			r.original.LeaveToHub(r.log)

@@ -86,3 +86,22 @@ func TestOriginalOutlivesUnfinishedHandover(t *testing.T) {
 		}
 	})
 }
+
+// The end of a job withdraws a set that the launcher has just acknowledged, before the removal of that set has begun.
+func TestDiscardedSetLeavesNoRecord(t *testing.T) {
+	x := newExecutor(t, 1)
+	x.Holds = true
+	s := newSweepOn(t, x, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, taskWithArgs("exit 1"))
+	s.sendBatch(false, 0, 1)
+	s.awaitEnds(1)
+
+	id := wire.BundleID{Job: s.job, Seq: 1}
+	x.findResultSet(id).drop = func(fate) {} // as if its goroutine were late
+	x.Apply(t.Context(), core.Effects{Transfers: sweep.Transfers{Discards: []wire.BundleID{id}}})
+	if err := x.tasks[s.job].results.close(); err != nil {
+		t.Fatal(err)
+	}
+	if records := held.Paths(x.Dir.Path); len(records) > 0 {
+		t.Errorf("got the records %q, want none", records)
+	}
+}
