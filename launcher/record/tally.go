@@ -54,7 +54,7 @@ type Status struct {
 
 	NotStarted bool `json:"not_started,omitempty"` // the run failed before its program started anywhere
 
-	Collected bool `json:"-"` // the last launcher has only downloaded the results of a run that had ended
+	Collected bool `json:"collected,omitempty"` // the last launcher has only downloaded the results of a run that had ended
 }
 
 // OutcomeText is like the function [OutcomeText], but blames no site for work that was left when the run ended.
