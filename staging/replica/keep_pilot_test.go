@@ -42,7 +42,10 @@ func TestPilotHoldsNewestCheckpoints(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := newKeepingHub(t, t.TempDir())
 			h.Endpoint = newPilotEndpoint(h)
-			h.Disk = &PilotDisk{NewDir: func(int64) (string, error) { return os.MkdirTemp(h.dir, "kept-") }}
+			h.Disk = &PilotDisk{NewDir: func(int64) (string, error) {
+				dir := h.KeptDir()
+				return dir, os.Mkdir(dir, 0o700)
+			}}
 			f := &Follower{Program: tt.program, node: h.Node}
 			f.Launcher = func() (wire.NodeID, bool) { return wire.NodeID{}, true }
 
