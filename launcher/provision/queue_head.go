@@ -53,9 +53,9 @@ type headNode struct {
 func noHead(s *Site) *headNode { return &headNode{site: s, platform: host.UsualPlatform} }
 
 // deployHead prepares the head node and starts a hub there that compute nodes can reach. It calls info to get the names
-// of some compute nodes, which may block until the scheduler has answered. The head node calls sharedReplaced whenever
-// it has had to create the shared directory again. With an error, the result describes what has been set up, for the
-// cleanup.
+// of some compute nodes, which may block until the scheduler has answered. The callback sharedReplaced runs when a lost
+// shared directory has been created again and queued jobs may be unable to use it. After an error, the returned head
+// node must still be cleaned up.
 func deployHead(ctx context.Context, s *Site, info func() gat.QueueInfo, sharedReplaced func()) (h *headNode, err error) {
 	h = noHead(s)
 	h.host = newSiteHost(s, &host.Host{Name: s.Name(), Gat: s.login.Head()}, headMaintainer{})

@@ -174,7 +174,10 @@ func (p *Process) isCutOff(launcherPresent bool) bool {
 
 	isSilent := func(hub *Process) bool { return hub.paused > 0 || !m.reaches(hub.machine) }
 	hubIsSilent := slices.ContainsFunc(m.site.alive(wire.RoleHub), isSilent)
-	return p.paused > 0 || hubIsSilent || m.unplugged > 0 || !m.reaches(head) || (launcherPresent && !head.reaches(p.w.Laptop))
+	nodeIsOffline := m.unplugged > 0 || !m.reaches(head)
+	siteIsOffline := launcherPresent && !head.reaches(p.w.Laptop)
+	isOffline := nodeIsOffline || siteIsOffline
+	return p.paused > 0 || hubIsSilent || isOffline
 }
 
 // noteStart records the start of a program from the given step, and checks that it was due.
@@ -255,8 +258,8 @@ func (a *attempt) stayedUnreachable() bool {
 	return !a.synced && silence >= s.silenceLimit()-heartbeatGap
 }
 
-// hasLostContactWith reports whether a pilot has been cut off for longer than node_timeout, also from another pilot. It
-// cannot know what has become of that pilot's work. The caller holds w.mu.
+// hasLostContactWith reports whether p has been cut off for node_timeout, and cannot reach other. If so, p cannot tell
+// whether other has finished its tasks, and may repeat them. The caller holds w.mu.
 func (p *Process) hasLostContactWith(other *Process) bool {
 	return p.unreached.current() >= p.machine.site.silenceLimit()-heartbeatGap && !p.machine.reaches(other.machine)
 }
