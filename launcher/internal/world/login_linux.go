@@ -1,6 +1,7 @@
 package world
 
 import (
+	"cmp"
 	"bytes"
 	"context"
 	"errors"
@@ -85,7 +86,9 @@ func (l *login) begin(ctx context.Context, op gat.Op) error {
 	defer context.AfterFunc(l.ctx, cancel)()
 	l.client.w.await(ctx, l.works)
 
-	switch cause := context.Cause(l.ctx); {
+	// The login of a killed client ends a moment after the client's context.
+	cause := cmp.Or(context.Cause(l.ctx), l.client.ctx.Err())
+	switch {
 	case errors.Is(cause, gat.ErrClosed):
 		return &gat.Error{Class: gat.Permanent, Op: op, Err: cause}
 	case cause != nil:

@@ -52,6 +52,17 @@ func (c *conn) follow() {
 	}
 }
 
+// Write implements [net.Conn]. A killed process sends nothing. Its goroutines run until they notice that their context
+// has ended, and would tell the other nodes that it exits.
+func (c *conn) Write(b []byte) (int, error) {
+	var killed bool
+	c.owner.w.locked(func() { killed = c.owner.killed })
+	if killed {
+		return 0, net.ErrClosed
+	}
+	return c.Conn.Write(b)
+}
+
 // Close implements [net.Conn].
 func (c *conn) Close() error {
 	err := c.Conn.Close()
