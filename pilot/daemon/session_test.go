@@ -3,6 +3,7 @@
 package daemon
 
 import (
+	"slices"
 	"bytes"
 	"context"
 	"crypto/rand"
@@ -118,8 +119,19 @@ func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 			s.Close()
 		}
 		w.out.Close()
+		until(t, "the reapers have exited", func() bool { return !hasReaper(filepath.Dir(dir)) })
 	})
 	return w
+}
+
+// hasReaper reports whether a reaper works below dir. The reaper of a killed agent renames a directory before it removes
+// it, which makes a concurrent removal of dir fail.
+func hasReaper(dir string) bool {
+	commands, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	return slices.ContainsFunc(commands, func(path string) bool {
+		args, _ := os.ReadFile(path)
+		return bytes.Contains(args, []byte("\x00reaper\x00"+dir+"/"))
+	})
 }
 
 // servePackagesByName answers a request for a layer with the file set whose root is the layer's name.
