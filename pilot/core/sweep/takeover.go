@@ -202,7 +202,7 @@ func (tk *Takeover) Rejoin(now mono.Instant, id wire.NodeID, m *wire.Rejoin) (te
 	for _, h := range m.Held {
 		tk.each(h.Tasks, func(i uint32) { tk.hold(p, i, h.Attempt) })
 	}
-	tk.shares.withholdIfGiven(now, site, earlierTasks)
+	tk.shares.withholdIfGiven(now, earlierTasks)
 	return p.term, true
 }
 

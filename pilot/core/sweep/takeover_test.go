@@ -181,6 +181,31 @@ func TestWithheldTasksStayInShare(t *testing.T) {
 	}
 }
 
+// A launcher believes that a pilot at site b has a task, which the manager of site a has given to a pilot that is now
+// silent. The pilot at b returns without the task, which then waits for the silent one.
+func TestGivenTaskReturnsFromOtherSite(t *testing.T) {
+	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 4, Beat: time.Second}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	task := wire.Range{First: 1, Count: 1}
+	pilot := wire.NodeID{1}
+	d.Meet(mono.At(time.Second), sweep.Pilot{ID: pilot, Site: "b", Host: "host"})
+	d.Takeover.Rejoin(mono.At(time.Second), pilot, &wire.Rejoin{Life: 1, Held: []wire.HeldTasks{{Tasks: task, Attempt: 1}}})
+
+	d.Shares.WithholdAt(mono.At(time.Second), "a", []wire.Range{task})
+	d.Takeover.Rejoin(mono.At(time.Second), pilot, &wire.Rejoin{Life: 2})
+	for seconds := range time.Duration(60) {
+		now := mono.At((1 + seconds) * time.Second)
+		d.Shares.CheckPilots(now, func() []wire.NodeID { return []wire.NodeID{{2}} })
+		d.Tick(now, new(sweep.Effects))
+	}
+
+	if got := d.Shares.Given(); !slices.Equal(got, []wire.Range{task}) {
+		t.Errorf("tasks %v are withheld, want %v", got, task)
+	}
+}
+
 // A new launcher that sleeps before it has divided the tasks waits for all sites again. Later sleeps begin no roll call.
 func TestRollCallAfterSleep(t *testing.T) {
 	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 4, Earlier: []string{"a", "b"}}, time.Hour)

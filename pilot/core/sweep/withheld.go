@@ -172,13 +172,16 @@ func (sh *Shares) WithholdAt(now mono.Instant, site string, tasks []wire.Range) 
 	sh.givenAt[site] = tasks
 }
 
-// withholdIfGiven withholds those of the listed tasks that the manager of a site has given to its pilots. They did not wait
-// when its list arrived, because the launcher had assigned them as it woke. See TestSilentPilotKeepsTaskAfterWake.
-func (sh *Shares) withholdIfGiven(now mono.Instant, site string, list []uint32) {
+// withholdIfGiven withholds those of the listed tasks that a manager has given to its pilots. They did not wait when its list
+// arrived, because the launcher had assigned them as it woke, to a pilot of any site. See TestSilentPilotKeepsTaskAfterWake
+// and TestGivenTaskReturnsFromOtherSite.
+func (sh *Shares) withholdIfGiven(now mono.Instant, list []uint32) {
 	for _, i := range list {
 		has := func(r wire.Range) bool { return i >= r.First && i-r.First < r.Count }
-		if slices.ContainsFunc(sh.givenAt[site], has) {
-			sh.withholdForPilots(now, i)
+		for _, given := range sh.givenAt {
+			if slices.ContainsFunc(given, has) {
+				sh.withholdForPilots(now, i)
+			}
 		}
 	}
 }
