@@ -31,8 +31,16 @@ func (a *attempt) missedAssignmentOf(other *attempt) bool {
 		return false
 	}
 
-	// A pilot gets several tasks at once, and the world sees only the start of the first.
+	// Only a launcher moves a task between shares, and it knows of the attempts that have started earlier.
+	history := &a.pilot.w.history
 	cutOffAt := time.Now().Add(-a.pilot.unreached.current())
+	isLate := func(e *attempt) bool { return cutOffAt.Sub(e.started) <= lastMoment }
+	launcherWasAway := history.away.covers(cutOffAt.Add(-lastMoment), cutOffAt.Add(lastMoment))
+	if launcherWasAway || !isLate(a) || !isLate(other) {
+		return false
+	}
+
+	// A pilot gets several tasks at once, and the world sees only the start of the first.
 	beginsBatch := func(e *attempt) bool { return e.pilot == other.pilot && e.started.Sub(cutOffAt).Abs() <= lastMoment }
-	return beginsBatch(other) || slices.ContainsFunc(a.pilot.w.history.attempts, beginsBatch)
+	return beginsBatch(other) || slices.ContainsFunc(history.attempts, beginsBatch)
 }

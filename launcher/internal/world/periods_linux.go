@@ -1,6 +1,9 @@
 package world
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // periods records when a condition has held, oldest first.
 type periods []period
@@ -34,6 +37,14 @@ func (ps periods) current() time.Duration {
 		return 0
 	}
 	return time.Since(ps[len(ps)-1].from)
+}
+
+// covers reports whether the condition has held without a break between two times, or from the first until now.
+func (ps periods) covers(from, to time.Time) bool {
+	return slices.ContainsFunc(ps, func(p period) bool {
+		lasts := p.to.IsZero() || !p.to.Before(to)
+		return !p.from.After(from) && lasts
+	})
 }
 
 // longestSince returns the longest time after t for which the condition has held without a break.
