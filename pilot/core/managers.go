@@ -553,7 +553,7 @@ func (r *managerRole) appointPilots(overlay *member.Node, p *job.Primary) {
 // partitionFor returns the tasks that a pilot runs if it succeeds this hub. With the launcher's whole partition, it would
 // repeat the tasks of pilots that have left, whose results are on the hub's disk. See TestSuccessorSkipsFinishedTasks.
 func (r *managerRole) partitionFor(pilot wire.NodeID, sweep *job.Sweep) wire.TaskSet {
-	left := sweep.Dispatcher().Shares.LeftFor(pilot, r.Partition.Ranges())
+	left := sweep.Dispatcher().LeftFor(pilot, r.Partition.Ranges())
 	set := wire.TaskSetOf(left)
 	if len(set.Ranges()) < len(left) {
 		return r.Partition // the ranges do not fit into a message, and repeating tasks is better than omitting some

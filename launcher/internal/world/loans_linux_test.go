@@ -175,3 +175,51 @@ func TestHubStaysAfterPause(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// A hub is paused as its pilot finishes a task. The pilot leaves the result in the shared directory and ends. The hub
+// must find that result before it gives the task to the idle host.
+func TestPausedHubFindsResults(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Host("lab", 1)
+		das := w.Cluster("das", 2)
+		w.JoinNetworks()
+		sweep := w.Start(world.Job{Tasks: 5, Takes: minute})
+		sweep.AwaitReady(lab, das)
+		w.Sleep(20 * second)
+
+		go w.CloseLaptop(6 * minute)
+		sweep.AwaitStarts(5)
+		w.Sleep(50 * second)
+		for _, pilot := range das.Pilots() {
+			time.AfterFunc(80*second, pilot.Terminate)
+		}
+		das.AwaitHub().Pause(106 * second) // it ends just before the host's next request for tasks
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 5, "%d starts for 5 tasks", sweep.Starts())
+	})
+}
+
+// The lender's hub is killed while the borrower runs the task, or after it has finished it. The pilot that succeeds that
+// hub does not start the task.
+func TestSuccessorSkipsLentTask(t *testing.T) {
+	for name, killAfter := range map[string]time.Duration{"running": 30 * second, "finished": 100 * second} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				east := w.Host("east", 1, "node_timeout = '1m'")
+				das := w.Cluster("das", 2)
+				w.JoinNetworks()
+				go das.Occupy(50 * second)
+				sweep := w.Start(world.Job{Tasks: 4, Takes: 80 * second})
+				sweep.AwaitReady(east, das)
+				w.Sleep(20 * second)
+
+				go w.CloseLaptop(9 * minute)
+				sweep.AwaitStarts(4)
+				w.Sleep(killAfter)
+				east.AwaitHub().Kill()
+				sweep.Succeeds()
+				w.Require(sweep.Starts() == 4, "%d starts for 4 tasks", sweep.Starts())
+			})
+		})
+	}
+}

@@ -100,6 +100,22 @@ func (l *Loans) Lending() bool {
 	return slices.ContainsFunc(l.partners, func(p *partner) bool { return p.lent.n > 0 })
 }
 
+// finished returns the lent tasks that their borrowers have finished.
+func (l *Loans) finished() pending {
+	done := newPending(len(l.tasks))
+	for _, p := range l.partners {
+		for i := range p.lent.all {
+			done.add(i)
+		}
+	}
+	for _, p := range l.partners {
+		for _, r := range p.open {
+			l.each(r, done.remove)
+		}
+	}
+	return done
+}
+
 // partnerAt returns the partner at a site, or nil if the launcher has not named that site.
 func (l *Loans) partnerAt(site string) *partner {
 	for _, p := range l.partners {

@@ -97,6 +97,22 @@ func TestLenderKeepsWhatItStartsSooner(t *testing.T) {
 	}
 }
 
+// The successor of a lender waits for the lent tasks that are open, and does not get the finished ones.
+func TestSuccessorLearnsOfLoans(t *testing.T) {
+	partition := []wire.Range{{Count: 10}}
+	a := newLendingSite(t, "a", partition[0], 0)
+	open := wire.Range{First: 6, Count: 2}
+	a.borrow("b", wire.Borrow{Borrowed: taskSet(wire.Range{First: 6, Count: 4}), Open: taskSet(open)})
+
+	left := a.LeftFor(wire.NodeID{1}, partition)
+	if want := []wire.Range{{Count: 8}}; !slices.Equal(left, want) {
+		t.Errorf("the successor's partition is %v, want %v", left, want)
+	}
+	if got := a.Shares.Assigned(left); !slices.Equal(got, []wire.Range{open}) {
+		t.Errorf("the successor waits for %v, want %v", got, open)
+	}
+}
+
 // A queued site gives up its last task, and with it its place in the queue, only to a site that has workers.
 func TestQueuedLenderKeepsLastTask(t *testing.T) {
 	last := wire.Range{Count: 1}

@@ -108,11 +108,14 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 	return shares
 }
 
-// Assigned returns those tasks of a partition that pilots have, or may have.
+// Assigned returns those tasks of a partition that pilots have, or may have. They include the tasks that a manager has
+// lent, which its successor would otherwise start before it hears from the borrower. See TestSuccessorSkipsLentTask.
 func (sh *Shares) Assigned(partition []wire.Range) (list []wire.Range) {
 	for _, r := range partition {
 		sh.each(r, func(i uint32) {
-			if sh.tasks[i].state == taskAssigned || (sh.withheld.has(i) && sh.forPilots.has(i)) {
+			isLent := sh.tasks[i].state == taskExcluded
+			isWithheld := sh.withheld.has(i) && sh.forPilots.has(i)
+			if sh.tasks[i].state == taskAssigned || isLent || isWithheld {
 				list = appendIndex(list, i)
 			}
 		})
@@ -138,14 +141,16 @@ func (sh *Shares) Assignees() (ids []wire.NodeID) {
 }
 
 // LeftFor returns those tasks of a manager's partition that its successor must know of. It omits the finished tasks whose
-// results another node stores, because the successor may never hear from that node.
-func (sh *Shares) LeftFor(successor wire.NodeID, partition []wire.Range) (list []wire.Range) {
-	p := sh.index[successor]
+// results another node or a borrower stores, because the successor may never hear from that node.
+func (d *Dispatcher) LeftFor(successor wire.NodeID, partition []wire.Range) (list []wire.Range) {
+	p := d.index[successor]
+	finishedLoans := d.Loans.finished()
 	for _, r := range partition {
-		sh.each(r, func(i uint32) {
-			t := &sh.tasks[i]
+		d.each(r, func(i uint32) {
+			t := &d.tasks[i]
 			isOwn := p != nil && t.holder == p.index+1
-			if t.state != taskDone || isOwn {
+			isFinished := t.state == taskDone || finishedLoans.has(i)
+			if !isFinished || isOwn {
 				list = appendIndex(list, i)
 			}
 		})

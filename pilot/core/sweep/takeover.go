@@ -21,6 +21,10 @@ const (
 	// rollLate is how long rollMax and rollPause are waived after the first report of a site that has worked for the
 	// previous launcher.
 	rollLate = 15 * time.Second
+
+	// rollWoken is the minimum duration of a manager's roll call after a pause. It is longer than the time between two
+	// searches of a hub's directories.
+	rollWoken = 10 * time.Second
 )
 
 // aloneBeats is the number of heartbeat intervals without contact after which a site's manager may have started tasks.
@@ -78,7 +82,15 @@ func (tk *Takeover) Begin(now mono.Instant) {
 // Woke begins the roll call of a new launcher again, if that launcher has slept before it divided the tasks. It cannot
 // tell yet which tasks belong to a silent site. Without this, the first site to answer after the sleep would get the
 // tasks that the others have finished. See TestRollCallAfterSleep.
+//
+// A manager that was paused holds a roll call too. Its pilots may have left their results in the shared directory and
+// ended, and their tasks would start again before the hub has found those results. See TestPausedHubFindsResults.
 func (tk *Takeover) Woke(now mono.Instant) {
+	if tk.spec.Manager {
+		tk.roll = rollCall{until: now.Add(rollWoken), limit: now.Add(rollMax)}
+		return
+	}
+
 	isNewLauncher := tk.hadOther && len(tk.spec.Earlier) > 0
 	if !isNewLauncher {
 		return
@@ -144,7 +156,7 @@ func (tk *Takeover) extendRollCall(now mono.Instant) {
 	roll := &tk.roll
 	mayBegin := roll.limit == 0 || now >= roll.limit.Add(rollPause)
 	if now < roll.limit {
-		roll.until = min(quietUntil, roll.limit)
+		roll.until = max(roll.until, min(quietUntil, roll.limit))
 	} else if mayBegin {
 		*roll = rollCall{until: quietUntil, limit: now.Add(rollMax)}
 	}
