@@ -127,7 +127,25 @@ func (p *Primary) useSpare(now mono.Instant, i uint32, why wire.Reason, fx *Effe
 
 // loseCopy handles the loss of rank i at its node. The attempt is lost too, unless it has a spare.
 func (p *Primary) loseCopy(now mono.Instant, i uint32, why wire.Reason, fx *Effects) {
-	if !p.useSpare(now, i, why, fx) {
-		p.lose(now, i, wire.Exit{Reason: wire.ExitLost, Why: why}, fx)
+	if p.useSpare(now, i, why, fx) {
+		return
 	}
+	if p.leavesToLauncher(&p.ranks.all[i]) {
+		p.unassign(now, i, fx)
+		p.ranks.finish(i, rankDone)
+		return
+	}
+	p.lose(now, i, wire.Exit{Reason: wire.ExitLost, Why: why}, fx)
+}
+
+// leavesToLauncher reports whether this manager must not repeat the worker of r, although no node offers its results.
+// A pilot without a hub copies them to the shared directory and then drops the job, and only a hub of its site reads that
+// directory. See TestFinishedWorkerOfIdlePilot.
+func (p *Primary) leavesToLauncher(r *rank) bool {
+	if p.Gang() == nil || !p.IsManager() {
+		return false
+	}
+	m := p.Pilots.byID[r.node]
+	isOwnPilot := m != nil && m.hub == p.view.Self && m.site == p.spec.appointment.Mandate.Site
+	return r.hasSucceeded() && !isOwnPilot
 }
