@@ -28,6 +28,14 @@ func (s *Site) hasNewHub() bool {
 	return s.replacingHubs.Load() > 0 || time.Since(s.hubReplacedAt) < rejoinTime
 }
 
+// HasKeptHub reports whether the site has a hub, and the launcher has never had to replace it.
+func (s *Site) HasKeptHub() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wasReplaced := s.replacingHubs.Load() > 0 || !s.hubReplacedAt.IsZero()
+	return s.traits.Hub && !wasReplaced
+}
+
 // hasStartedHub reports whether the launcher has begun to start or adopt a hub at the site.
 func (s *Site) hasStartedHub() bool {
 	return slices.ContainsFunc(s.allHosts(), func(h *siteHost) bool { return h.startedHub.Load() })

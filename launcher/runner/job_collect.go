@@ -68,10 +68,14 @@ func (r *Runner) recordEnd(j *jobRun, end core.JobEnded) {
 }
 
 // finishCheckpoints lets the hubs delete the checkpoints of an ended job, except those that the output directory may lack.
-func (j *jobRun) finishCheckpoints(end core.JobEnded) {
+func (j *jobRun) finishCheckpoints(end core.JobEnded, stop Stopper) {
 	var unfetched checkpoints.Unfetched
 	if tracker := j.follower.Tracker(); tracker != nil {
-		unfetched = tracker.Finish(timing.Background(j.agent.System().Timers()), j.mayLackResults(end))
+		ctx := timing.Background(j.agent.System().Timers())
+		attachable := j.mayLackResults(end)
+		hasFailedPrograms := end.Outcome == job.App || end.Outcome == job.Limit
+		tracker.FetchLast(ctx, hasFailedPrograms && !attachable, stop.Now)
+		unfetched = tracker.Finish(ctx, attachable)
 	} else if j.job.Resume && len(j.job.Checkpoint) > 0 { // this launcher has asked no hub
 		unfetched.Kept = j.session.EarlierHubs()
 	}
@@ -91,6 +95,28 @@ func (j *jobRun) finishCheckpoints(end core.JobEnded) {
 		text := "newer checkpoints than those in the output directory may have been lost with the hub of site " + name
 		j.events.Emit(record.Warned{Code: record.WarnCheckpointLost, Text: text})
 	}
+}
+
+// silentAmong implements [checkpoints.Config.Silent].
+func (r *Runner) silentAmong(ctx context.Context, peers []wire.Peer) map[wire.NodeID]bool {
+	return queryNode(ctx, r.agent, func(n *core.Node) map[wire.NodeID]bool {
+		silent := make(map[wire.NodeID]bool)
+		for _, p := range peers {
+			if n.IsSilent(p.ID) {
+				silent[p.ID] = true
+			}
+		}
+		return silent
+	})
+}
+
+// custodyAt implements [checkpoints.Config.Custody].
+func (r *Runner) custodyAt(name string) checkpoints.Custody {
+	site := r.session.Site(name)
+	if site == nil {
+		return checkpoints.Custody{OnDisk: true} // the launcher has not reached the site, so no loss is known
+	}
+	return checkpoints.Custody{AtHub: site.HasKeptHub(), OnDisk: !site.Paid() && site.Risk() == ""}
 }
 
 // continueAtSites undoes the mark of [Runner.recordEnd] for a job that the launcher has given up only because it could not

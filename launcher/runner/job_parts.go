@@ -144,6 +144,8 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Leases:   j.cfg.leases(),
 		Sites:    r.session.Sites,
 		Peers:    func(ctx context.Context) []wire.Peer { return queryNode(ctx, r.agent, (*core.Node).Peers) },
+		Silent:   r.silentAmong,
+		Custody:  r.custodyAt,
 		Emit:     emit,
 		Log:      r.log,
 	})

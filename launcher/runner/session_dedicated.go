@@ -125,7 +125,7 @@ func (r *Runner) expectNoJobAfter(j *jobRun) {
 // downAfter shuts the session down after its last job. It returns the resources that may remain at the sites.
 func (r *Runner) downAfter(j *jobRun, end core.JobEnded, stop Stopper) []record.Leftover {
 	r.recordEnd(j, end) // this process may be killed during the cleanup
-	j.finishCheckpoints(end)
+	j.finishCheckpoints(end, stop)
 	r.session.NoteStored(j.jobID, j.run.HasStored)
 
 	cleaned := make(chan struct{})

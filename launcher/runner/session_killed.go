@@ -240,7 +240,7 @@ func (s *killedSharedSession) finish(ctx context.Context, r *Runner, j *jobRun, 
 	}
 
 	if s.record.keys.OthersContinue(j.name) {
-		j.finishCheckpoints(end)
+		j.finishCheckpoints(end, stop)
 		r.leaveAfter(j, end)
 		return j.conclude(end, err, sessionSummary{})
 	}

@@ -60,8 +60,8 @@ func (s sharedSession) start(context.Context, *jobRun) (*Runner, error) { return
 
 func (sharedSession) entered(_ context.Context, r *Runner, _ *jobRun) { r.session.UpdateLimits() }
 
-func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.JobEnded, err error, _ Stopper) Result {
-	j.finishCheckpoints(end)
+func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.JobEnded, err error, stop Stopper) Result {
+	j.finishCheckpoints(end, stop)
 	r.remove(j)
 	r.recordEnd(j, end)
 

@@ -33,7 +33,8 @@ type leaving struct {
 
 	isolation isolation
 
-	neededUntil mono.Instant // see [Node.NeededUntil]
+	neededUntil    mono.Instant // see [Node.NeededUntil]
+	hasCheckpoints bool         // see [Node.SetHasCheckpoints]
 
 	*departure // nil until the node starts to leave
 }
@@ -185,6 +186,10 @@ func (lv *leaving) needed(now mono.Instant) bool {
 // the node holds checkpoints of other nodes.
 func (n *Node) NeededUntil(t mono.Instant) { n.exit.neededUntil = t }
 
+// SetHasCheckpoints records whether a pilot has checkpoints of ended programs that the launcher may lack. It then does not
+// count as idle while a launcher can download them.
+func (n *Node) SetHasCheckpoints(has bool) { n.exit.hasCheckpoints = has }
+
 // checkLease makes the node leave if its lease has expired, or if it is a pilot without work.
 func (lv *leaving) checkLease(now mono.Instant) {
 	if lv.jobs.leads() {
@@ -194,7 +199,8 @@ func (lv *leaving) checkLease(now mono.Instant) {
 		lv.drain(now, wire.Reason{Code: wire.ReasonLeaseOver}, 0, 0)
 	}
 
-	if !lv.isIdle() {
+	awaitsDownload := lv.hasCheckpoints && !lv.overlay.Heartbeats.IsLauncherSilent(now)
+	if !lv.isIdle() || awaitsDownload {
 		lv.idleAt = 0
 	} else if lv.idleAt == 0 {
 		lv.idleAt = max(now.Add(lv.idle), 1)

@@ -199,9 +199,6 @@ func (n *node) shutdown() {
 	if n.service != nil {
 		_ = n.service.Close()
 	}
-	if why := n.agent.Left().Code; why == wire.ReasonRunOver || why == wire.ReasonNoWork {
-		n.replicas.DropLeftOver()
-	}
 	if err := n.cache.trim(); err != nil {
 		n.log.Warn("cannot reduce the site's cache to its limit", "error", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor"
@@ -80,6 +81,10 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	}
 
 	n.replicas.Disk = n.checkpointDisk()
+	n.replicas.IsPilot = true
+	n.replicas.LeftOversChanged = func() {
+		n.agent.Do(func(_ mono.Instant, c *core.Node) { c.SetHasCheckpoints(n.replicas.HasLeftOvers()) })
+	}
 	if cfg.SharedDir != "" {
 		n.agent.Go(func() { hub.KeepSharedDir(n.agent, cfg.SharedDir, n.log) })
 		n.agent.Go(n.checkShared)

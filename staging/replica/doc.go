@@ -13,7 +13,8 @@
 //	pilot ── Deposit ──► hub ◄── DepotOrder, Deposit ── launcher
 //
 // A pilot keeps a list of the tasks that may have a checkpoint. If there is no hub, the other tasks can still start.
-// While the launcher is away, it holds the checkpoints that no hub has on a disk of its own; see [PilotDisk].
+// While the launcher is away, it holds the checkpoints that no hub has on a disk of its own; see [PilotDisk]. If their
+// program ends, the pilot lists them when the launcher is back.
 //
 // A node serves a version to any peer that knows its ticket, a random secret ID. Only the launcher, the depot
 // and the pilots that run the job learn the ticket. A node holds a version until the launcher orders it to drop

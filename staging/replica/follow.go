@@ -85,7 +85,8 @@ type Follower struct {
 	resumed     bool                  // the program started from a checkpoint
 	ending      ending                // set by End
 
-	warnedOfLink bool // the user has got a [missingDirWarning]
+	launcherHasLast bool // the launcher has answered [Follower.announceLast]
+	warnedOfLink    bool // the user has got a [missingDirWarning]
 
 	latest    atomic.Pointer[wire.NewVersion] // the newest checkpoint, copied for use by other goroutines
 	changed   chan struct{}                   // signals that a checkpoint may need to be sent to the hub; capacity 1
@@ -267,7 +268,8 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 
 	f.announceOlder(ctx)
 	if f.newest != nil {
-		if answered := f.announceLast(ctx); !answered {
+		f.launcherHasLast = f.announceLast(ctx)
+		if !f.launcherHasLast {
 			return
 		}
 	}
@@ -331,11 +333,18 @@ func (f *Follower) Close() {
 	}
 	f.stop()
 	f.running.Wait()
-	f.closeRecords()
-	f.node.Drop(f.unconfirmed)
+
+	retained := f.leaveCheckpoints()
+	unconfirmed := []wire.Ticket{f.unconfirmed}
 	for len(f.waiting) > 0 {
-		f.node.Drop((<-f.waiting).Version.Ticket)
+		unconfirmed = append(unconfirmed, (<-f.waiting).Version.Ticket)
 	}
+	for _, t := range unconfirmed {
+		if t != retained {
+			f.node.Drop(t)
+		}
+	}
+
 	if f.live != nil {
 		f.live.Close()
 	}

@@ -28,9 +28,11 @@ const copyPause = 10
 
 // A pilotRecord is the record of a checkpoint that a pilot holds.
 type pilotRecord struct {
-	ticket wire.Ticket
-	path   string
+	checkpoint wire.Checkpoint
+	path       string // empty for a [leftOver] that is only in the store
 }
+
+func (r pilotRecord) ticket() wire.Ticket { return r.checkpoint.Version.Ticket }
 
 // pilotRecords has the state of the checkpoints that a pilot holds for one program.
 type pilotRecords struct {
@@ -48,7 +50,7 @@ func (f *Follower) updateRecords(ctx context.Context, m *wire.NewVersion) {
 	case f.deposited.has == m.Checkpoint:
 		f.removeRecords(func(pilotRecord) bool { return true })
 	case !f.isLauncherAway(): // the launcher has a checkpoint dropped when it has copied a newer one
-		f.removeRecords(func(r pilotRecord) bool { return f.node.Held(r.ticket) == nil })
+		f.removeRecords(func(r pilotRecord) bool { return f.node.Held(r.ticket()) == nil })
 	case f.records.newest != m.Checkpoint && !time.Now().Before(f.records.notBefore):
 		f.addRecord(ctx, m)
 	}
@@ -65,7 +67,7 @@ func (f *Follower) addRecord(ctx context.Context, m *wire.NewVersion) {
 		return
 	}
 
-	records.list = append(records.list, pilotRecord{m.Version.Ticket, path})
+	records.list = append(records.list, pilotRecord{checkpointOf(m), path})
 	records.newest = m.Checkpoint
 	records.failures = 0
 	if f.node.Disk.IsShared {
@@ -141,53 +143,30 @@ func (f *Follower) writeRecord(ctx context.Context, m *wire.NewVersion) (string,
 // removeTimeout is how long a program's result may wait for the removal of a checkpoint.
 const removeTimeout = 2 * time.Second
 
-// removeRecords removes the records that match, and then their files. It does not wait for a file system that hangs.
+// remove removes the record, if there is one, and then its files. It does not wait for a file system that hangs.
+func (r pilotRecord) remove() {
+	if r.path == "" {
+		return
+	}
+
+	removed := make(chan struct{})
+	go func() {
+		defer close(removed)
+		removeKept(r.path)
+	}()
+	select {
+	case <-removed:
+	case <-time.After(removeTimeout):
+	}
+}
+
+// removeRecords removes the records that match.
 func (f *Follower) removeRecords(match func(pilotRecord) bool) {
 	f.records.list = slices.DeleteFunc(f.records.list, func(r pilotRecord) bool {
 		if !match(r) {
 			return false
 		}
-
-		removed := make(chan struct{})
-		go func() {
-			defer close(removed)
-			removeKept(r.path)
-		}()
-		select {
-		case <-removed:
-		case <-time.After(removeTimeout):
-		}
+		r.remove()
 		return true
 	})
-}
-
-// closeRecords removes the records of an ended program, unless the launcher may need them.
-func (f *Follower) closeRecords() {
-	if len(f.records.list) == 0 {
-		return
-	}
-	if f.ending == endSucceeded || !f.isLauncherAway() {
-		f.removeRecords(func(pilotRecord) bool { return true })
-		return
-	}
-
-	f.node.mu.Lock()
-	defer f.node.mu.Unlock()
-	f.node.leftOver = append(f.node.leftOver, f.records.list...)
-	f.records.list = nil
-}
-
-// DropLeftOver removes the records of ended programs from a pilot's own disk. Call it if the pilot leaves because it is
-// not needed, since no hub would be started for them.
-func (n *Node) DropLeftOver() {
-	if n.Disk == nil || n.Disk.IsShared {
-		return
-	}
-
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, r := range n.leftOver {
-		removeKept(r.path)
-	}
-	n.leftOver = nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -48,6 +49,10 @@ type Node struct {
 	PilotRecords func() []string
 	// Disk is nil except at a pilot that has a disk from which a hub can read its checkpoints.
 	Disk *PilotDisk
+	// IsPilot makes the node answer a [wire.DepotOrder] with the checkpoints of its own ended programs.
+	IsPilot bool
+	// LeftOversChanged is called when the result of [Node.HasLeftOvers] may have changed.
+	LeftOversChanged func()
 
 	depositing chan struct{} // semaphore that limits concurrent downloads of pilots' checkpoints
 
@@ -60,23 +65,25 @@ type Node struct {
 	kept   map[wire.Ticket]keptCheckpoint // the checkpoints that outlive this hub, including those of earlier hubs
 	keptIn map[string]int                 // the number of their records, by directory
 
-	leftOver []pilotRecord // on a pilot, the records of programs that have ended while the launcher was away
+	leftOvers     []leftOver // the oldest first
+	leftOverCount uint64
 }
 
 // New returns a node that stores its chunks in dir. The directory is created when first needed.
 func New(dir string) *Node {
 	return &Node{
-		Store:        store.OpenLazy(dir, disk.Free),
-		Needed:       func(time.Duration) {},
-		KeptRecords:  func() []string { return nil },
-		PilotRecords: func() []string { return nil },
-		kept:         make(map[wire.Ticket]keptCheckpoint),
-		keptIn:       make(map[string]int),
-		depositing:   make(chan struct{}, maxDepositing),
-		depots:       make(map[wire.JobID]*depot),
-		held:         make(map[wire.Ticket]*snapshot.Version),
-		pinned:       make(map[wire.Ticket]bool),
-		lists:        make(map[wire.JobID]*checkpointList),
+		Store:            store.OpenLazy(dir, disk.Free),
+		Needed:           func(time.Duration) {},
+		LeftOversChanged: func() {},
+		KeptRecords:      func() []string { return nil },
+		PilotRecords:     func() []string { return nil },
+		kept:             make(map[wire.Ticket]keptCheckpoint),
+		keptIn:           make(map[string]int),
+		depositing:       make(chan struct{}, maxDepositing),
+		depots:           make(map[wire.JobID]*depot),
+		held:             make(map[wire.Ticket]*snapshot.Version),
+		pinned:           make(map[wire.Ticket]bool),
+		lists:            make(map[wire.JobID]*checkpointList),
 	}
 }
 
@@ -196,9 +203,14 @@ func (n *Node) HandleRequest(ctx context.Context, from transport.Peer, m wire.Me
 	for _, t := range order.Drop {
 		n.Drop(t)
 	}
+	n.dropLeftOvers(func(x leftOver) bool { return slices.Contains(order.Drop, x.ticket()) })
 	n.forgetDropped()
-	if order.Depot == nil {
+
+	switch {
+	case order.Depot == nil:
 		return wire.VersionReply{}, nil
+	case n.IsPilot:
+		return n.manageLeftOvers(order.Depot), nil
 	}
 	return n.manageDepot(order.Depot), nil
 }
@@ -225,6 +237,11 @@ func (n *Node) lookup(ticket wire.JobID) (staging.Source, error) {
 	defer n.mu.Unlock()
 	if kept := n.kept[wire.Ticket(ticket)]; kept != nil {
 		return kept, nil
+	}
+	for _, x := range n.leftOvers {
+		if x.ticket() == wire.Ticket(ticket) && x.path != "" {
+			return keptCheckpoint{x.path}, nil
+		}
 	}
 	return nil, staging.ErrNotHeld
 }

@@ -48,6 +48,13 @@ func (p *point) safe() bool       { return p.atHub() || p.atLauncher() }
 func (p *point) durable() bool    { return p.atHub() || (p.atLauncher() && !p.volatile) }
 func (p *point) exists() bool     { return p.safe() || !p.origin.ID.IsZero() }
 
+// isFetched reports whether the output directory has the checkpoint, or the user has been warned that it cannot get it.
+func (p *point) isFetched() bool {
+	hasFailed := p.failures >= maxTries || p.unwritten
+	isOnDisk := p.atLauncher() && !p.volatile
+	return isOnDisk || hasFailed
+}
+
 // isAt reports whether a hub stores the checkpoint.
 func (p *point) isAt(hub wire.NodeID) bool {
 	return slices.ContainsFunc(p.hubs, func(h wire.Peer) bool { return h.ID == hub })
@@ -87,6 +94,7 @@ type unit struct {
 
 	pilot   wire.NodeID // the pilot that runs the rank or task; zero if there is none, or it is unknown
 	stopped time.Time   // when the last known attempt ended; zero if that is unknown
+	unheard bool        // its last pilot has ended out of contact, so it may have had newer checkpoints
 
 	start    start
 	slot     slot

@@ -49,6 +49,7 @@ func (tr *Tracker) run(ctx context.Context) {
 		case <-tr.wake:
 		case <-tick.C:
 			tr.findHubs(ctx)
+			tr.pollPilots(ctx)
 			tr.mu.Lock()
 			tr.reviewDepots()
 			tr.emitChanges()
@@ -58,8 +59,12 @@ func (tr *Tracker) run(ctx context.Context) {
 			return
 		}
 
-		tr.mu.Lock()
 		began := time.Now()
+		if tr.isPollWanted() {
+			tr.pollPilots(ctx)
+		}
+
+		tr.mu.Lock()
 		tr.openDepots(ctx)
 		tr.readEarlier(ctx)
 		tr.startCopies(ctx)

@@ -348,19 +348,28 @@ func (tr *Tracker) takeWithdrawal(d *depot, rank uint32) {
 
 // acceptDeposit adds a checkpoint that a hub has listed to the catalog, and reports whether it is useful.
 func (tr *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
+	p := tr.pointOf(hub.Site, x)
+	if p != nil {
+		p.addHub(hub)
+	}
+	return p != nil
+}
+
+// pointOf returns the catalog's entry for a checkpoint that a node of a site has listed, and adds it if necessary. It returns
+// nil if the checkpoint is of no use.
+func (tr *Tracker) pointOf(site string, x wire.Deposited) *point {
 	m := x.Checkpoint
-	p := tr.tickets[m.Version.Ticket]
-	if p == nil {
-		if !tr.isUsable(hub.Site, x) || len(tr.unit(m.Of.Rank).points) >= maxPoints {
-			return false
-		}
-		p = &point{name: m.Version, order: orderOf(m.Of.Attempt, m.Number), step: m.Step, site: hub.Site, announced: time.Now()}
-		tr.tickets[p.name.Ticket] = p
-		tr.add(m.Of.Rank, p)
+	if p := tr.tickets[m.Version.Ticket]; p != nil {
+		return p
+	}
+	if !tr.isUsable(site, x) || len(tr.unit(m.Of.Rank).points) >= maxPoints {
+		return nil
 	}
 
-	p.addHub(hub)
-	return true
+	p := &point{name: m.Version, order: orderOf(m.Of.Attempt, m.Number), step: m.Step, site: site, announced: time.Now()}
+	tr.tickets[p.name.Ticket] = p
+	tr.add(m.Of.Rank, p)
+	return p
 }
 
 // isUsable reports whether a checkpoint that only the hub of a site has reported may be restored. Programs can start

@@ -20,6 +20,7 @@
 //   - tracker.go answers pilots.
 //   - copies.go copies and drops checkpoints.
 //   - depots.go queries hubs.
+//   - pilots.go queries the pilots that have been out of contact.
 //   - supply.go sends checkpoints to hubs.
 //   - finish.go closes the depots of a job that has ended.
 //   - output.go stores checkpoints in the output directory.

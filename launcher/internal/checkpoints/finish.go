@@ -17,6 +17,37 @@ type Unfetched struct {
 	Lost []string // a hub of the site has ended before it reported them
 }
 
+// FetchLast waits until the output directory has the checkpoints that only pilots have, or abort is closed. If fromHubs
+// is set, it also waits for those of the hubs. Call it when the job has ended, before Finish.
+// See TestRerunGetsCheckpointOfPilot.
+func (tr *Tracker) FetchLast(ctx context.Context, fromHubs bool, abort <-chan struct{}) {
+	if tr.stopped.Load() {
+		return
+	}
+
+	ctx, cancel := timing.WithTimeout(ctx, copyTimeout)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	watcher.Go(func() {
+		select {
+		case <-abort:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+
+	tr.awaitPilots(ctx)
+	if fromHubs {
+		tr.awaitFetched(ctx, wallTime())
+	}
+
+	isCopying := func() bool { return tr.isFetchingFromPilots() || (fromHubs && len(tr.SitesWithOnlyCopies()) > 0) }
+	for isCopying() && backoff.Sleep(ctx, roundPause) {
+		tr.hurryExport()
+	}
+}
+
 // Finish closes the depots of a job that has ended, so that their hubs leave nothing behind. It must be called before
 // Close, and before the sites are cleaned up.
 //
@@ -42,6 +73,10 @@ func (tr *Tracker) Finish(ctx context.Context, attachable bool) (unfetched Unfet
 func (tr *Tracker) keepUnfetched(since time.Time) Unfetched {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
+
+	if !tr.takenOver() { // otherwise no pilot is known to have ended
+		tr.warnOfLostPilots("")
+	}
 
 	var kept, lost []string
 	for id, d := range tr.depots {
@@ -98,12 +133,8 @@ func (tr *Tracker) hasFetched(d *depot, since time.Time) bool {
 	best := tr.best((*point).safe)
 	for _, u := range tr.units {
 		p := best(u)
-		if p == nil || !p.isAt(d.hub.ID) {
-			continue
-		}
-		hasFailed := p.failures >= maxTries || p.unwritten
-		isOnDisk := p.atLauncher() && !p.volatile
-		if !isOnDisk && !hasFailed {
+		isAtHub := p != nil && p.isAt(d.hub.ID)
+		if isAtHub && !p.isFetched() {
 			return false
 		}
 	}
@@ -122,7 +153,7 @@ func (tr *Tracker) FoundAtHubs() bool {
 	return false
 }
 
-// closeDepots makes the hubs delete the job's checkpoints. It orders each hub once, and skips the depots that stay open.
+// closeDepots makes the hubs and pilots delete the job's checkpoints. It orders each node once, and skips the depots that stay open.
 func (tr *Tracker) closeDepots(ctx context.Context) {
 	tr.findHubs(ctx)
 	var wg sync.WaitGroup
@@ -130,15 +161,17 @@ func (tr *Tracker) closeDepots(ctx context.Context) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 
-	for _, hub := range tr.hubs {
-		if tr.finished[hub.ID] {
+	pilots := tr.releasePilots()
+	clear(tr.contacts)
+	for _, node := range slices.Concat(tr.hubs, pilots) {
+		if tr.finished[node.ID] {
 			continue
 		}
 
-		tr.finished[hub.ID] = true
-		order := &wire.Replicate{Depot: &wire.DepotOrder{Job: tr.Job, Site: hub.Site}}
+		tr.finished[node.ID] = true
+		order := &wire.Replicate{Depot: &wire.DepotOrder{Job: tr.Job, Site: node.Site}}
 		wg.Go(func() {
-			tr.Node.Request(ctx, hub.ID, order, listTimeout) //nolint:errcheck // the cleanup reports what the hub leaves
+			tr.Node.Request(ctx, node.ID, order, listTimeout) //nolint:errcheck // the cleanup reports what the node leaves
 		})
 	}
 }

@@ -60,6 +60,9 @@ type Config struct {
 	Warn   func(rank uint32, text string)
 	// WarnLost is like Warn, for a rank that cannot continue from its newest checkpoint.
 	WarnLost func(rank uint32, text string)
+
+	Silent  func(context.Context, []wire.Peer) map[wire.NodeID]bool // reports which of the nodes are out of contact
+	Custody func(site string) Custody
 }
 
 // Earlier describes the run whose checkpoints a sweep continues from.
@@ -88,6 +91,7 @@ type Tracker struct {
 	running sync.WaitGroup
 	wake    chan struct{} // wakes the goroutine that starts copies; has a buffer of one
 	urgent  chan struct{} // see hurryExport
+	asking  chan struct{} // a semaphore for askPilot
 
 	syncDir func(path string) error // [disk.Sync]; unlike Sync, it omits the directory's files
 
@@ -107,6 +111,10 @@ type Tracker struct {
 	earlier  map[uint32]*earlierCheckpoint
 	reading  int               // number of checkpoints of earlier runs that are being read
 	exported map[uint32]*point // checkpoints in the output directory, by rank; nil for one of an earlier run that has not been read
+
+	contacts   map[wire.NodeID]*contact
+	polls      polls
+	lostPilots map[string]bool // the sites at which a pilot may have ended out of contact, until a program starts again
 }
 
 // New returns a Tracker that runs in the background until Finish or Close is called, even if ctx ends.
@@ -116,6 +124,13 @@ func New(ctx context.Context, cfg Config) *Tracker {
 		runners: make(map[uint32]runner), earlier: make(map[uint32]*earlierCheckpoint), exported: make(map[uint32]*point)}
 	k.catalog = catalog{ranks: cfg.Ranks, units: make(map[uint32]*unit), dropped: k.forget}
 	k.finished = make(map[wire.NodeID]bool)
+	k.asking = make(chan struct{}, maxAsking)
+	k.lostPilots = make(map[string]bool)
+	if k.takenOver() {
+		for _, site := range k.Sites() {
+			k.lostPilots[site.Name] = true
+		}
+	}
 	k.began = time.Now()
 	k.syncDir = disk.Sync
 	k.findEarlier()
@@ -254,6 +269,7 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 		return reply, errors.New("the checkpoint is intact on the launcher, but the pilot cannot download it")
 	}
 	tr.awaitDepots(ctx)
+	tr.awaitPilots(ctx)
 	if tr.awaitsEarlierHub(m.Of.Rank) {
 		return wire.VersionReply{Wait: true}, nil
 	}
@@ -265,6 +281,7 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 		return wire.VersionReply{Wait: true}, nil
 	}
 	tr.warnOfLostDepots(rank)
+	tr.warnOfLostPilots(tr.runners[rank].site)
 
 	if u == nil || u.newest((*point).safe) == nil {
 		if reply.Wait, err = tr.wantEarlier(rank); reply.Wait || err != nil {
@@ -384,8 +401,12 @@ func (tr *Tracker) choose(rank uint32, u *unit, site string) error {
 		} else if lostNewest {
 			warn = tr.WarnLost
 			text = text + "; a newer one was lost with its host"
+		} else if u.unheard && tr.hasFoundNothing(rank, p) {
+			warn = tr.WarnLost
+			text = text + "; a newer one may have been lost with its host, because its site had no hub"
 		}
 	}
+	u.unheard = false
 	warn(rank, fmt.Sprintf("attempt %d: %s", u.start.attempt, text))
 	return nil
 }
@@ -440,8 +461,10 @@ func (tr *Tracker) Down(peers []wire.Peer) {
 	defer tr.change()()
 
 	gone := make(map[wire.NodeID]bool)
+	unheard := make(map[wire.NodeID]bool)
 	for _, p := range peers {
 		gone[p.ID] = true
+		unheard[p.ID] = tr.notePilotDown(p)
 		delete(tr.unwanted, p.ID)
 		if d := tr.depots[p.ID]; d != nil {
 			tr.noteDown(d)
@@ -452,6 +475,7 @@ func (tr *Tracker) Down(peers []wire.Peer) {
 
 	for _, u := range tr.units {
 		if gone[u.pilot] {
+			u.unheard = unheard[u.pilot]
 			u.stop(time.Now())
 		}
 

@@ -31,6 +31,7 @@ type Job struct {
 	Takes      time.Duration // how long the program runs
 	FirstTakes time.Duration // replaces Takes for the first task, unless it is 0
 	Checkpoint bool          // the program saves its state after each tenth of its time
+	FailsAt    int           // the program's first start fails instead of completing this tenth; 0 means never
 	Bulk       int           // the size of a further output file, in bytes
 	OutAt      string        // the name of the site that gets the results; empty means the laptop
 

@@ -49,6 +49,7 @@ type attempt struct {
 
 	ended      time.Time // zero while it runs
 	finished   bool      // it has written its result
+	failed     bool      // it has failed by itself
 	superseded bool      // its program has started again
 	synced     bool      // its result has been synced in the output directory
 	released   bool      // its result may disappear, or its loss has been reported
@@ -127,7 +128,10 @@ func (s *spawner) Launch(_ context.Context, proc *process.Process, _, dir string
 	go func() {
 		defer stop()
 		exit := process.Exit{}
-		if !s.p.work(ctx, u, dir, stdout) {
+		switch a := s.p.work(ctx, u, dir, stdout); {
+		case a.failed:
+			exit.Code = 1
+		case !a.finished:
 			exit = process.Exit{Code: -1, Signal: syscall.SIGTERM, SignalName: "SIGTERM", Killed: true}
 		}
 
@@ -177,8 +181,8 @@ func number(text string) int {
 	return n
 }
 
-// work is the user's program. It continues from its checkpoint, if it has one. It reports false if it was stopped.
-func (p *Process) work(ctx context.Context, u unit, dir string, stdout io.Writer) (finished bool) {
+// work is the user's program. It continues from its checkpoint, if it has one. It returns its ended attempt.
+func (p *Process) work(ctx context.Context, u unit, dir string, stdout io.Writer) *attempt {
 	w := p.w
 	job := u.run.job
 	if job.FirstTakes > 0 && u.name == tasks.Name(1) {
@@ -194,24 +198,37 @@ func (p *Process) work(ctx context.Context, u unit, dir string, stdout io.Writer
 	}
 
 	a := w.noteStart(u, p, step)
+	finished := false
 	defer func() { w.noteEnd(a, finished) }()
 
 	for step < steps {
 		if !w.sleepWhile(ctx, job.Takes/time.Duration(steps), func() bool { return p.programsPaused == 0 }) {
-			return false
+			return a
 		}
 		step++
+		if step == job.FailsAt && w.noteFailure(a) {
+			return a
+		}
 		if job.Checkpoint && step < steps && disk.Replace(filepath.Join(dir, checkpointName), checkpointText(u, step)) != nil {
-			return false
+			return a
 		}
 	}
 
 	if job.Bulk > 0 && os.WriteFile(filepath.Join(dir, "bulk"), []byte(strings.Repeat("x", job.Bulk)), 0o600) != nil {
-		return false
+		return a
 	}
 	if ctx.Err() != nil || os.WriteFile(filepath.Join(dir, resultName), resultText(a), 0o600) != nil {
-		return false
+		return a
 	}
 	fmt.Fprintln(stdout, "finished", u)
-	return true
+	finished = true
+	return a
+}
+
+// noteFailure lets an attempt fail unless an earlier one of its program has. It reports whether it does.
+func (w *World) noteFailure(a *attempt) bool {
+	w.locked(func() {
+		a.failed = !slices.ContainsFunc(w.history.attempts, func(e *attempt) bool { return e.unit == a.unit && e.failed })
+	})
+	return a.failed
 }

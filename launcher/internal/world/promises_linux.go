@@ -236,7 +236,7 @@ func (w *World) mayRepeat(a *attempt) bool {
 	if !a.finished {
 		madeToStop := !a.ended.IsZero() && (!p.doomed.IsZero() || p.isNearWalltime(a.ended))
 		isOfStoppedRun := a.run.stoppedAt.After(a.started) || a.run.stoppedUntil.After(a.started)
-		if madeToStop || isOfStoppedRun {
+		if a.failed || madeToStop || isOfStoppedRun {
 			return true
 		}
 	}

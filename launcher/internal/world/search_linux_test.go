@@ -75,15 +75,15 @@ var badNights = []badNight{
 	{"cluster without hub", "SIGTERM", "killed", true, 2},
 }
 
-func playBadNights(t *testing.T, story func(*world.World, badNight)) {
-	for _, n := range badNights {
+func playNights(t *testing.T, nights []badNight, story func(*world.World, badNight)) {
+	for _, n := range nights {
 		t.Run(n.String(), func(t *testing.T) { runLong(t, func(w *world.World) { story(w, n) }) })
 	}
 }
 
 // The programs finish after the hub has ended. They do not run again.
 func TestWorkOutlivesPilotWithoutHub(t *testing.T) {
-	playBadNights(t, func(w *world.World, n badNight) {
+	playNights(t, badNights, func(w *world.World, n badNight) {
 		l, lab := n.play(w, world.Job{Takes: minute}, 15*second, 90*second)
 		l.Succeeds()
 		w.Require(l.Starts() == n.programs, "%d programs have started %d times", n.programs, l.Starts())
@@ -94,7 +94,7 @@ func TestWorkOutlivesPilotWithoutHub(t *testing.T) {
 // The programs save three checkpoints after the hub has ended. They continue from the newest one.
 func TestCheckpointOutlivesPilotWithoutHub(t *testing.T) {
 	const step = 30 * second
-	playBadNights(t, func(w *world.World, n badNight) {
+	playNights(t, badNights, func(w *world.World, n badNight) {
 		l, lab := n.play(w, world.Job{Takes: 10 * step, Checkpoint: true}, step+10*second, 4*step)
 		l.AwaitStarts(2 * n.programs)
 		w.Sleep(5*step + step/2)

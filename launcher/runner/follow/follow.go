@@ -55,8 +55,10 @@ type Config struct {
 	Leases   session.Leases
 	Timers   timing.Clock // nil means [timing.Real]
 
-	Sites func() []*sites.Site
-	Peers func(context.Context) []wire.Peer
+	Sites   func() []*sites.Site
+	Peers   func(context.Context) []wire.Peer
+	Silent  func(context.Context, []wire.Peer) map[wire.NodeID]bool
+	Custody func(site string) checkpoints.Custody
 
 	Emit func(record.EventData)
 	Log  *slog.Logger
@@ -185,6 +187,8 @@ func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Ea
 		Earlier:     earlier,
 		Node:        f.cfg.Replicas,
 		Peers:       f.cfg.Peers,
+		Silent:      f.cfg.Silent,
+		Custody:     f.cfg.Custody,
 		Lease:       f.depotLease,
 		Emit:        f.cfg.Emit,
 		Warn:        f.warn,

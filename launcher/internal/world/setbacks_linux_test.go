@@ -1,0 +1,143 @@
+package world_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+// The programs of this file save a checkpoint every tenth. The launcher leaves after the first one.
+const tenth = 30 * second
+
+// unkeptLayouts add a site whose pilots have no disk that outlives them.
+var unkeptLayouts = map[string]func(*world.World) *world.Site{
+	"instances":                    func(w *world.World) *world.Site { return w.Cloud("lab", 200*iaas.Dollar, "pilots = 2") },
+	"unshared cluster":             func(w *world.World) *world.Site { return w.Cluster("lab", 2, "shared = 'none'") },
+	"unshared cluster without hub": func(w *world.World) *world.Site { return w.Cluster("lab", 2, "shared = 'none'", "hub = 'none'") },
+}
+
+// startWithoutHub starts the programs of a night, and kills the site's hub when that has their second checkpoints.
+func (n badNight) startWithoutHub(w *world.World, job world.Job) (*world.Launch, *world.Site) {
+	add := layouts[n.layout]
+	if add == nil {
+		add = unkeptLayouts[n.layout]
+	}
+	lab := add(w)
+
+	job.Takes = 10 * tenth
+	job.Checkpoint = true
+	if n.isSweep {
+		job.Tasks = n.programs
+	} else {
+		job.Workers = n.programs
+	}
+	l := w.Start(job)
+	l.AwaitStarts(n.programs)
+	w.Sleep(tenth + 15*second)
+
+	for _, hub := range lab.Hubs() {
+		time.AfterFunc(tenth, hub.Kill)
+	}
+	return l, lab
+}
+
+var failingNights = []badNight{
+	{"host without hub", "exit", "asleep", true, 1},
+	{"host without hub", "exit", "offline", false, 1},
+	{"gateway without hub", "exit", "killed", true, 2},
+	{"gateway", "exit", "asleep", false, 2},
+	{"gateway", "exit", "offline", true, 2},
+	{"cluster without hub", "exit", "asleep", true, 1},
+	{"unshared cluster", "exit", "asleep", true, 1},
+}
+
+// requireFifthCheckpoint requires that the second start of each program needs only half of its time.
+func requireFifthCheckpoint(w *world.World, l *world.Launch, n badNight) {
+	l.AwaitStarts(2 * n.programs)
+	w.Sleep(5*tenth + tenth/2)
+	w.Require(l.Finishes() == n.programs, "a program has continued from an older checkpoint than the fifth")
+	l.Succeeds()
+}
+
+// The programs fail after their fifth checkpoint, which only their pilots have. They continue from it.
+func TestRetryGetsCheckpointOfPilot(t *testing.T) {
+	playNights(t, failingNights, func(w *world.World, n badNight) {
+		l, lab := n.startWithoutHub(w, world.Job{FailsAt: 6, Edit: func(s *workload.Spec) { s.Retries = 1 }})
+		absences[n.absence](w, l, 8*tenth)
+		requireFifthCheckpoint(w, l, n)
+		requireClean(w, l, lab)
+	})
+}
+
+// Without a retry, the run ends as soon as the launcher is back. It leaves the fifth checkpoint for a rerun.
+func TestRerunGetsCheckpointOfPilot(t *testing.T) {
+	nights := slices.DeleteFunc(slices.Clone(failingNights), func(n badNight) bool { return !n.isSweep })
+	playNights(t, nights, func(w *world.World, n badNight) {
+		l, lab := n.startWithoutHub(w, world.Job{FailsAt: 6})
+		absences[n.absence](w, l, 8*tenth)
+		l.Wait()
+		requireClean(w, l, lab)
+
+		l.Rerun()
+		requireFifthCheckpoint(w, l, n)
+	})
+}
+
+// A pilot ends with the only copy of its newest checkpoints. The run says so.
+func TestCheckpointLostWithPilotIsReported(t *testing.T) {
+	nights := []badNight{
+		{"instances", "SIGKILL", "asleep", false, 2},
+		{"instances", "SIGTERM", "killed", true, 2},
+		{"unshared cluster", "SIGKILL", "offline", true, 1},
+		{"unshared cluster", "SIGTERM", "killed", false, 1},
+		{"unshared cluster without hub", "SIGTERM", "asleep", false, 1},
+		{"unshared cluster without hub", "SIGKILL", "offline", true, 1},
+		{"unshared cluster without hub", "SIGKILL", "killed", true, 1},
+	}
+	playNights(t, nights, func(w *world.World, n badNight) {
+		l, lab := n.startWithoutHub(w, world.Job{})
+		for _, pilot := range lab.Pilots() {
+			time.AfterFunc(4*tenth, func() { signals[n.signal](pilot) })
+		}
+		absences[n.absence](w, l, 6*tenth)
+		l.Succeeds()
+		w.Require(l.Warned(record.WarnCheckpointLost), "the run has not mentioned the checkpoints")
+	})
+}
+
+// The same holds for a host whose disk is emptied.
+func TestCheckpointLostWithHostIsReported(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		l, _ := badNight{layout: "host without hub", programs: 1}.startWithoutHub(w, world.Job{})
+		pilot := l.Pilot(1)
+		time.AfterFunc(4*tenth, func() {
+			pilot.Kill()
+			pilot.Machine().Wipe()
+		})
+		w.CloseLaptop(6 * tenth)
+		l.Succeeds()
+		w.Require(l.Warned(record.WarnCheckpointLost), "the run has not mentioned the checkpoints")
+	})
+}
+
+// The hub outlives the pilot, so the site has lost nothing.
+func TestHubPreventsLossOfCheckpoint(t *testing.T) {
+	for name, leave := range absences {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 1, "shared = 'none'")
+				l := w.Start(world.Job{Takes: 10 * tenth, Checkpoint: true})
+				l.AwaitReady(das)
+				time.AfterFunc(4*tenth, l.Pilot(1).Kill)
+				leave(w, l, 6*tenth)
+				l.Succeeds()
+				w.Require(!l.Warned(record.WarnCheckpointLost), "the run has reported a loss")
+			})
+		})
+	}
+}
