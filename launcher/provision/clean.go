@@ -83,10 +83,7 @@ func (s *Site) finish(ctx context.Context, failed bool) {
 	defer s.cleaner.noteDrained()
 	s.awaitPilots(ctx)
 	s.deleteStored(ctx)
-
-	s.mu.Lock()
-	s.finishing = true
-	s.mu.Unlock()
+	s.endCreations(ctx)
 	s.driver.finish(ctx, failed)
 }
 

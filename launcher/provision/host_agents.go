@@ -28,6 +28,12 @@ type agentProcess struct {
 // startAgent records a hub or pilot in the ledger, and then starts it.
 func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Record, t wire.Token) (agentProcess, error) {
 	s := h.site
+	ctx, done, err := s.beginCreation(ctx)
+	if err != nil {
+		return agentProcess{}, err
+	}
+	defer done()
+
 	dir := h.Dir()
 	rec.Base = dir.Base
 	rec.Name = h.Hostname

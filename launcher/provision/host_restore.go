@@ -41,7 +41,8 @@ func (h *siteHost) restartAgent(ctx context.Context, start func() error) error {
 		if err == nil {
 			err = start()
 		}
-		if err == nil || ctx.Err() != nil || tries == maxRestarts {
+		isOver := ctx.Err() != nil || h.site.ending()
+		if err == nil || isOver || tries == maxRestarts {
 			return err
 		}
 		if equipped, checkErr := h.maintainer.equipped(ctx, h); equipped || checkErr != nil {
@@ -87,6 +88,12 @@ func (remoteMaintainer) results(ctx context.Context, h *siteHost, dir host.Dir) 
 // remove the files themselves.
 func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	s := h.site
+	ctx, done, err := s.beginCreation(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+
 	if err := h.restoring.Acquire(ctx, 1); err != nil {
 		return err
 	}
@@ -97,7 +104,7 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	}
 
 	var equipped bool
-	err := s.login.retry(ctx, h.Host, "checking the run's files on "+h.Hostname, func() (err error) {
+	err = s.login.retry(ctx, h.Host, "checking the run's files on "+h.Hostname, func() (err error) {
 		equipped, err = m.equipped(ctx, h)
 		return err
 	})

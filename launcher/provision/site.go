@@ -86,7 +86,8 @@ type Site struct {
 	err       error       // why the site has failed
 	finishing bool
 
-	hubReplacedAt time.Time // when the successor of a dead hub has joined
+	hubReplacedAt time.Time                              // when the successor of a dead hub has joined
+	creations     map[context.Context]context.CancelFunc // see [Site.beginCreation]
 }
 
 // newSite returns a site that has not started any pilots yet. Any check for a scheduler must have
@@ -107,6 +108,7 @@ func newSite(p *Provisioner, pending *pendingSite) *Site {
 		ledger:    pending.ledger,
 		login:     pending.login,
 		deploying: 1,
+		creations: make(map[context.Context]context.CancelFunc),
 	}
 
 	s.tokens = &admission{Signer: p.deps.Signer, site: config.Name, node: p.deps.Node, keys: p.deps.Keys, log: s.log}
