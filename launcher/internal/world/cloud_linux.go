@@ -96,16 +96,13 @@ func (c *cloud) runTimers(in *instance, t timers) {
 		return slices.ContainsFunc(w.processes, func(p *Process) bool { return p.machine == in.Machine && p.alive() })
 	}
 	if w.awaitFor(ctx, seconds(t.login), func() bool { return in.entered }) {
-		for wait := t.join; w.awaitFor(ctx, seconds(wait), hasAgent) || in.hasHeldRecords(); wait = t.idle {
+		for wait := t.join; w.awaitFor(ctx, seconds(wait), hasAgent) || len(in.records()) > 0; wait = t.idle {
 			if !w.await(ctx, func() bool { return !hasAgent() }) || ctx.Err() != nil {
 				break
 			}
 		}
 	}
 
-	if _, err := os.Stat(in.localPaths("/run/zorilla/ask/retain")); err == nil {
-		w.await(ctx, func() bool { return !in.ended.IsZero() })
-	}
 	if ctx.Err() != nil {
 		c.terminate(in, byWorld, "its lifetime is over")
 	} else {
@@ -113,9 +110,9 @@ func (c *cloud) runTimers(in *instance, t timers) {
 	}
 }
 
-// hasHeldRecords imitates the shell function holds_results for the directory of the instance's run.
-func (in *instance) hasHeldRecords() bool {
-	return len(held.Paths(filepath.Join(in.base(), sessiondir.Name(wire.SessionID(in.run))))) > 0
+// records returns the paths that the shell function holds_results finds in the directory of the instance's run.
+func (in *instance) records() []string {
+	return held.Paths(filepath.Join(in.base(), sessiondir.Name(wire.SessionID(in.run))))
 }
 
 // terminate ends an instance and destroys its disk.

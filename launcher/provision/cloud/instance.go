@@ -38,7 +38,6 @@ type instance struct {
 	loginErr atomic.Pointer[error] // why the last attempt at the first login failed
 	loggedIn atomic.Bool
 	finish   atomic.Bool // the pilot must be asked to leave
-	retained bool        // the idle timer is stopped; Renter.running guards this field
 }
 
 // connect starts the goroutine that logs in to an instance and starts its hub and pilot.

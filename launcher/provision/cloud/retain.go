@@ -11,7 +11,6 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -28,18 +27,13 @@ func (renter *Renter) isSpared() (spared bool) {
 	return spared
 }
 
-// retain returns the IDs of the instances that store undelivered results, and stops their idle timers. The two timers
-// for the lifetime continue, so the spending cap holds.
-func (renter *Renter) retain(ctx context.Context) map[string]bool {
+// retained returns the IDs of the instances for which the ledger lists undelivered results. Their own idle timers do not
+// expire while the results are on their disks.
+func (renter *Renter) retained() map[string]bool {
 	ids := make(map[string]bool)
 	for _, x := range renter.instances {
-		if !slices.ContainsFunc(renter.Run.Ledger.OpenOn(renter.config.Name, x.ID), record.Resource.HasResults) {
-			continue
-		}
-
-		ids[x.ID] = true
-		if !x.retained && x.loggedIn.Load() && !x.broken() {
-			x.retained = !renter.failed(x.login.WriteLine(ctx, bootstrap.RetainFile, "yes"))
+		if slices.ContainsFunc(renter.Run.Ledger.OpenOn(renter.config.Name, x.ID), record.Resource.HasResults) {
+			ids[x.ID] = true
 		}
 	}
 	return ids

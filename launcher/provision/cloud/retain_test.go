@@ -36,8 +36,8 @@ func TestOnlyInstanceWithResultsRemains(t *testing.T) {
 				if _, ok := w.forgotten.Load(holder); ok {
 					t.Error("the retained instance was reported as gone, so its hub cannot be asked to leave")
 				}
-				if running := w.want(2, 1); running[0] != holder || w.retained.Load() != 1 {
-					t.Errorf("%q runs and %d idle timers were stopped, want only %s without its timer", running, w.retained.Load(), holder)
+				if running := w.want(2, 1); running[0] != holder {
+					t.Errorf("%q runs, want only %s", running, holder)
 				}
 			})
 		})

@@ -23,7 +23,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
-	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/hosttest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -46,7 +45,6 @@ type world struct {
 	run      *record.Dir
 	events   *record.Emitter
 	sealed   atomic.Int32 // number of instances that were asked to power off
-	retained atomic.Int32 // number of instances that were asked to stop their idle timer
 
 	forgotten sync.Map // has the IDs of the instances for which [Host.Forget] was called
 
@@ -127,9 +125,6 @@ func (w *world) warned(data string) bool {
 
 // shell answers the scripts of a bootstrap.Login. Each instance reports that it has sent one GB.
 func (w *world) shell(_ context.Context, p *gatmem.Proc) int {
-	if slices.Contains(p.Args, bootstrap.RetainFile) {
-		w.retained.Add(1)
-	}
 	switch p.Args[len(p.Args)-1] {
 	case "seal":
 		w.sealed.Add(1)

@@ -123,7 +123,6 @@ monitor() {
 # in_use succeeds while the idle timer must not expire. A killed hub leaves its results on the disk. Without the last
 # test, they would end with the instance before a launcher can start the next hub. See TestIdleTimer.
 in_use() {
-	[ ! -e $ask/retain ] || return 0
 	! pgrep -u zorilla -f " agent $run" || return 0
 	for dir in "$state"/scratch/*/"s-$run"; do
 		! holds_results "$dir" || return 0

@@ -35,7 +35,6 @@ const (
 	StopFile   = "/run/zorilla/stop"        // root writes a [wire.ReasonCode] to this file to stop the workers
 	FinishFile = "/run/zorilla/ask/finish"  // the launcher writes a [wire.ReasonCode] to this file to make the pilot leave
 	HubsFile   = "/run/zorilla/ask/hubs"
-	RetainFile = "/run/zorilla/ask/retain" // the idle timer does not expire while this file exists
 )
 
 const (

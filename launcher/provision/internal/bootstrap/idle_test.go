@@ -35,7 +35,6 @@ func TestIdleTimer(t *testing.T) {
 
 	for name, c := range map[string]struct{ pgrepStatus, file, want string }{
 		"an agent runs":                   {"0", "other", "on"},
-		"the launcher retains it":         {"1", "ask/retain", "on"},
 		"a killed hub has left results":   {"1", filepath.Join(kept, held.RecordPrefix+"1"), "on"},
 		"all results have been delivered": {"1", filepath.Join(kept, "index"), "off"},
 	} {
