@@ -66,6 +66,16 @@ func (n *Node) Handed(now mono.Instant, id wire.BundleID) {
 	n.settle(now)
 }
 
+// DeliveredByHub is like [Node.Handed] for a bundle that a hub has found on this pilot's disk, and has delivered. That hub
+// may have no reason to stay, so the pilot leaves the job as soon as it is idle. It would otherwise wait for the next hub,
+// and keep its instance running. See TestInstanceEndsAfterHubHasDeliveredForPilot.
+func (n *Node) DeliveredByHub(now mono.Instant, id wire.BundleID) {
+	if c := n.jobs.hosting.job(id.Job); c != nil {
+		c.deliveredByHub = true
+	}
+	n.Handed(now, id)
+}
+
 // NotHanded reports that a try to carry out a [Handover] of a job has failed.
 func (n *Node) NotHanded(now mono.Instant, id wire.JobID) {
 	if c := n.jobs.hosting.job(id); c != nil {

@@ -52,7 +52,8 @@ type hostedJob struct {
 	reportedWorkers int // see [hosting.reportWorkers]
 	stall           stall
 
-	end *jobEnd // nil until the pilot must give up the job
+	end            *jobEnd // nil until the pilot must give up the job
+	deliveredByHub bool    // see [Node.DeliveredByHub]
 
 	membership *membership.Replica // this pilot's copy of the job's membership state; nil until a worker here uses it
 }
@@ -377,7 +378,7 @@ func (h *hosting) sharesInstance(peer wire.NodeID) bool {
 
 // releaseIfIdle lets a pilot in a batch job or on a rented host give up a job for which a manager has no more work.
 func (h *hosting) releaseIfIdle(now mono.Instant, c *hostedJob) {
-	if h.billed() {
+	if h.billed() || c.deliveredByHub {
 		c.ReleaseIfIdle(now, h.mandates.resultsHub(), h.out.jobEffects())
 	}
 }

@@ -162,8 +162,13 @@ func (r *resultSet) handOver(m *wire.Handover) {
 		}
 	}
 
+	wasDelivered := r.wasDeliveredByHub()
 	r.x.Agent.Do(func(now mono.Instant, n *core.Node) {
-		if r.ctx.Err() == nil { // otherwise the hub may lack the set, or a new set may have the same identity
+		switch {
+		case r.ctx.Err() != nil: // the hub may lack the set, or a new set may have the same identity
+		case wasDelivered:
+			n.DeliveredByHub(now, r.id)
+		default:
 			n.Handed(now, r.id)
 		}
 	})
@@ -176,6 +181,8 @@ func (r *resultSet) tryHandOver(m *wire.Handover) error {
 	switch {
 	case err != nil:
 		return err
+	case r.wasDeliveredByHub():
+		return nil
 	case !hub.IsZero():
 		return r.sendTo(hub, m)
 	case r.hasSpare.Load():

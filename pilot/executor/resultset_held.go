@@ -140,6 +140,12 @@ func (r *resultSet) copyIfHubIsLate(ctx context.Context, m *wire.Handover) {
 	r.hasSpare.Store(true)
 }
 
+// wasDeliveredByHub reports whether a hub on this instance has delivered the set while it had no link to this pilot. On
+// other hosts, a cleaner of temporary files may have removed the original.
+func (r *resultSet) wasDeliveredByHub() bool {
+	return r.x.Rented && r.hasRecord && r.original.IsRemoved()
+}
+
 // A fate says why a set is withdrawn.
 type fate int
 

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -122,6 +123,12 @@ func (o *Original) Delete() error {
 		return nil
 	}
 	return disk.Remove(o.dir)
+}
+
+// IsRemoved reports whether the directory is gone. A hub removes it when the launcher has released the bundle.
+func (o *Original) IsRemoved() bool {
+	_, err := os.Lstat(o.dir)
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // LeaveToHub renames the record of a bundle that its pilot no longer offers. A hub would otherwise ignore the record for as
