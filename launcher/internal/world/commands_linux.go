@@ -354,17 +354,17 @@ func (l *Launch) Wait() frontend.Result {
 	// Even on one slot, and with each program started three times, the job should end in this time.
 	limit := time.Hour + 3*time.Duration(len(l.units()))*l.job.Takes
 
-	// A launcher that hears from no machine assumes that it is offline. It then waits for an instance that hangs, until the
-	// provider ends it.
-	if l.w.isOnlyCloud() {
-		limit += defaultLifetime
-	}
-
 	var r *frontend.Result
-	l.w.expect("the run to end", limit, func() bool {
+	hasEnded := func() bool {
 		r = l.result
 		return r != nil && (l.session != nil || l.launcher.exited)
-	})
+	}
+
+	// A launcher that hears from no machine may be on a network that blocks SSH. It therefore waits for instances that all
+	// hang, until the provider ends them. See TestProviderAnswersButInstanceDoesNot.
+	l.w.expect("the run to end", limit, func() bool { return hasEnded() || l.w.hasOnlyHungInstances() })
+	l.w.expect("the instances that hang to end", defaultLifetime, func() bool { return hasEnded() || !l.w.hasOnlyHungInstances() })
+	l.w.expect("the run to end", limit, hasEnded)
 	return *r
 }
 

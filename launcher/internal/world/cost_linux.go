@@ -71,7 +71,7 @@ func (c *cloud) checkIdle() {
 			in.idle.set(!holds && !isOverdue)
 		})
 		if isOverdue {
-			w.breach(Idle, "the instance %s has been idle for %v", in.Name, idleInstanceLimit)
+			w.breach(Idle, "the instance %s has been idle for %v, and has the records %q", in.Name, idleInstanceLimit, in.records())
 		}
 	}
 }
@@ -120,8 +120,15 @@ func (c *cloud) awaitEnd() {
 	})
 }
 
-// isOnlyCloud reports whether all machines of the sites are instances.
-func (w *World) isOnlyCloud() (only bool) {
-	w.locked(func() { only = len(w.sites) == 1 && w.sites[0].cloud != nil })
-	return only
+// hasOnlyHungInstances reports whether all machines of the sites are instances that are down and have not ended, and there
+// is at least one. The caller holds w.mu.
+func (w *World) hasOnlyHungInstances() bool {
+	if len(w.sites) != 1 || w.sites[0].cloud == nil {
+		return false
+	}
+
+	instances := w.sites[0].cloud.instances
+	exists := func(in *instance) bool { return in.ended.IsZero() }
+	works := func(in *instance) bool { return exists(in) && !in.down }
+	return slices.ContainsFunc(instances, exists) && !slices.ContainsFunc(instances, works)
 }
