@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -56,6 +57,7 @@ func (h *siteHost) planShared() SharedPlan {
 // fails only if the pilots were to start from there.
 func (h *siteHost) createShared(ctx context.Context, plan SharedPlan) error {
 	s := h.site
+	defer h.noteRoom()
 	if plan.IsScratch {
 		h.shared = &sharedDir{Host: h.Host, startsPilots: plan.StartsPilots}
 		return nil
@@ -191,8 +193,23 @@ func (s *Site) setRisk(why error) {
 	text := ResultsRisk(s.config, why)
 	isFirst := s.risk.Swap(&text) == nil
 	if isFirst && !s.traits.Hub {
-		s.status.warn(hint.Add(text, SharedHint(s.Name())))
+		s.status.warnWithCode(record.WarnResultsAtRisk, hint.Add(text, SharedHint(s.Name())))
 	}
+}
+
+// noteRoom tells the user of a cluster without a hub that its results depend on the room in the shared directory. The
+// directory may fill up after the user has left, when no warning can arrive.
+func (h *siteHost) noteRoom() {
+	if h.shared == nil || h.site.traits.Hub {
+		return
+	}
+
+	room := "your quota"
+	if h.shared.limit > 0 {
+		room = "your quota or " + bytesize.Format(h.shared.limit)
+	}
+	text := "without a hub, results wait only in %s; while this machine is offline, those that exceed %s are lost when their pilot exits"
+	h.site.status.noteWithCode(record.NoteNeedsRoom, fmt.Sprintf(text, h.shared.Dir().Base, room))
 }
 
 // Risk says what endangers the results that wait at a cluster, as a clause. It returns "" if they are in a shared

@@ -202,6 +202,7 @@ const (
 	WarnEmulated           WarningCode = "emulated"            // virtual machines run without KVM
 	WarnAwaitsGuests       WarningCode = "awaits-guests"       // a job has no room, and waits for guests
 	WarnCheckpointLost     WarningCode = "checkpoint-lost"     // a worker or task cannot continue from its newest checkpoint
+	WarnResultsAtRisk      WarningCode = "results-at-risk"     // a cluster without a hub has no usable shared directory, so its results end with their pilots
 	WarnResultsLost        WarningCode = "results-lost"        // finished tasks or workers run again, because no copy of their results is left
 	WarnInstanceLost       WarningCode = "instance-lost"       // the instance that ran a hub has ended, with any results and checkpoints that it held
 	WarnSubstitute         WarningCode = "substitute"          // a result has another name or form, because this machine cannot represent it
@@ -255,6 +256,7 @@ const (
 	NoteSiteContinues NoteCode = "site-continues" // some sites can continue the job while the launcher is offline
 	NoteNeedsLauncher NoteCode = "needs-launcher" // no site can
 	NoteSitesLend     NoteCode = "sites-lend"     // some sites can also exchange tasks while the launcher is offline
+	NoteNeedsRoom     NoteCode = "needs-room"     // a cluster without a hub keeps only the results that fit into its shared directory
 	NoteWouldRun      NoteCode = "would-run"      // tasks that a rerun would run, and why; only with --dry-run
 	NoteRequest       NoteCode = "request"        // the number of cores that Zorilla has chosen to request from a scheduler
 	NoteRoutine       NoteCode = "routine"        // a step has succeeded as expected

@@ -95,6 +95,11 @@ func (h *hosting) unstoredDeadline(now mono.Instant, c *hostedJob) mono.Instant 
 	if oldest == 0 {
 		return noDeadline
 	}
+
+	// A refusal is evidence, unlike the silence of a hub. See TestHomeFillsAtClusterWithoutHub.
+	if h.hasSharedDir && c.Handovers.SharedDirRefuses() {
+		return now
+	}
 	return s.unstoredSince.Add(job.HandoverDelay + cmp.Or(config.Timeout, liveness.DefaultTimeout))
 }
 

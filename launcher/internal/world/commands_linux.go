@@ -239,8 +239,20 @@ func (l *Launch) observe(p *Process, e record.Event) {
 	case record.RunStarted:
 		l.w.update(func() { l.id = e.Run })
 	case record.Warned:
-		l.w.update(func() { l.warnings = append(l.warnings, d) })
+		l.w.update(func() {
+			l.warnings = append(l.warnings, d)
+			for _, s := range l.w.sites {
+				s.atRisk = s.atRisk || (d.Code == record.WarnResultsAtRisk && d.Site == s.Name)
+			}
+		})
 	case record.Noted:
+		if d.Code == record.NoteNeedsRoom {
+			l.w.update(func() {
+				for _, s := range l.w.sites {
+					s.needsRoom = s.needsRoom || d.Site == s.Name
+				}
+			})
+		}
 		if d.Code.IsReadiness() {
 			l.w.update(func() {
 				l.ready = d.Sites

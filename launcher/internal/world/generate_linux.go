@@ -212,7 +212,7 @@ func (g generator) event(s Scenario, kinds []EventKind, within time.Duration) Ev
 // allows reports whether a further event is possible at its site, and leaves the site enough machines for the job.
 func (s Scenario) allows(e Event) bool {
 	switch e.Kind {
-	case JobsSuspended, QueueBusy, QueueRefuses, JobPreempted, JobCancelled:
+	case JobsSuspended, QueueBusy, QueueRefuses, JobPreempted, JobCancelled, HomeIsFull:
 		return e.Site.hasQueue()
 	case HeadCutOff:
 		return e.Site.hasQueue() || e.Site == ManyHosts
@@ -221,8 +221,6 @@ func (s Scenario) allows(e Event) bool {
 		return hasOtherNodes && !s.Has(NodeFails)
 	case HubPaused, HubKilled, HubTerminated:
 		return e.Site.hasHub()
-	case HomeIsFull: // without a hub, no disk could take the results
-		return e.Site.hasQueue() && e.Site.hasHub()
 	}
 	return true
 }

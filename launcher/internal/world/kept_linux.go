@@ -12,7 +12,8 @@ import (
 //
 //   - Every disk that held the result was destroyed. The end of an instance's lifetime destroys its disk.
 //   - The world ended its pilot within the last handOverTime; see [Process.canSave] for the time that counts.
-//   - The run has said that the site's results are at risk, and no hub could take the result from its batch job.
+//   - The run has said that the site's results are at risk, and no hub could take the result from its batch job. If it
+//     has only said that they need room in the shared directory, that applies only while the directory is full.
 //   - The user has discarded it.
 //
 // A compute node's disk ends with its batch job. That is no exception: the result must be elsewhere by then.
@@ -192,7 +193,7 @@ func (p *Process) canSave() bool {
 		return false
 	case p.job == nil:
 		return true
-	case s.atRisk:
+	case s.atRisk, s.needsRoom && s.home == HomeFull:
 		return p.reachesHub()
 	}
 	return p.machine.reaches(s.Head)

@@ -26,7 +26,7 @@ const (
 
 // SetHome changes the state of a cluster's home directory. [HomeReadOnly] and [HomeHidden] affect only later probes
 // and pilots.
-func (s *Site) SetHome(h Home) { s.w.locked(func() { s.home = h }) }
+func (s *Site) SetHome(h Home) { s.w.update(func() { s.home = h }) }
 
 func (s *Site) hasHome(h Home) (has bool) {
 	s.w.locked(func() { has = s.home == h })

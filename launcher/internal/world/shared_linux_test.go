@@ -237,3 +237,59 @@ func TestHomeHangsAtNight(t *testing.T) {
 		requireClean(w, sweep, das)
 	})
 }
+
+// The only pilot of a cluster without a hub manages the job at night. Its worker finishes, and it drops the job long before
+// its wall time ends.
+func TestFinishedWorkerOfIdlePilot(t *testing.T) {
+	for how, stayAway := range absences {
+		t.Run(how, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 1, noHub)
+				run := w.Start(world.Job{Workers: 1, Takes: minute})
+				run.AwaitStarts(1)
+				w.Sleep(15 * second)
+
+				stayAway(w, run, 150*second)
+				run.Succeeds()
+				w.Require(run.Starts() == 1, "the worker has started %d times", run.Starts())
+				requireClean(w, run, das)
+			})
+		})
+	}
+}
+
+// The home directory of a cluster without a hub is full from the start. The run warns at once, and still succeeds.
+func TestFullHomeAtClusterWithoutHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1, noHub)
+		das.SetHome(world.HomeFull)
+		sweep := w.Start(world.Job{Tasks: 2, Takes: minute})
+		sweep.AwaitStarts(1)
+		w.Sleep(5 * second)
+		w.Require(sweep.Warned(record.WarnResultsAtRisk), "the warnings are %v", sweep.Warnings())
+		sweep.Succeeds()
+		requireClean(w, sweep, das)
+	})
+}
+
+// That directory fills up at night. The run has said what that would mean, and the pilot starts no task after the first
+// refusal. Only the results that had no room run again.
+func TestHomeFillsAtClusterWithoutHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1, noHub, "walltime = '8m'", "pilots = 1")
+		sweep := w.Start(world.Job{Tasks: 6, Takes: minute})
+		sweep.AwaitStarts(1)
+		w.Sleep(15 * second)
+		needsRoom := func(n record.Noted) bool { return n.Code == record.NoteNeedsRoom }
+		w.Require(slices.ContainsFunc(world.Events[record.Noted](sweep), needsRoom), "the run has not said that results need room")
+
+		var starts int
+		time.AfterFunc(75*second, func() { das.SetHome(world.HomeFull) })
+		time.AfterFunc(9*minute, func() { starts = sweep.Starts() })
+		w.CloseLaptop(10 * minute)
+		w.Require(starts == 3, "%d tasks have started at night", starts)
+
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 8, "%d starts for 6 tasks, want two more", sweep.Starts())
+	})
+}

@@ -23,11 +23,12 @@ type Site struct {
 	queue  *queue   // nil unless the site is a cluster
 	cloud  *cloud   // nil unless the site is a cloud
 
-	machines []*Machine
-	slowness Slowness
-	home     Home
-	refused  int  // see [Site.RefusedWrites]
-	atRisk   bool // a run has said that the results which wait here may be lost
+	machines  []*Machine
+	slowness  Slowness
+	home      Home
+	refused   int  // see [Site.RefusedWrites]
+	atRisk    bool // a run has said that the results which wait here may be lost
+	needsRoom bool // a run has said that results are lost if they do not fit into the shared directory
 
 	unreached  periods // when the site was silent although a launcher was online
 	noLauncher periods // when the site had no contact with a launcher, for any reason

@@ -160,6 +160,9 @@ func (h *Handovers) markStored(id wire.BundleID) {
 // Failed records that a try to transfer a bundle has failed.
 func (h *Handovers) Failed(now mono.Instant) { h.failedAt = cmp.Or(h.failedAt, max(now, 1)) }
 
+// SharedDirRefuses reports whether the results go to the site's shared directory, and the latest try has failed.
+func (h *Handovers) SharedDirRefuses() bool { return h.destination.IsZero() && h.failedAt != 0 }
+
 // failureTime is how long all tries must fail before transfers count as failing. One may have begun on a connection
 // that has since been replaced.
 const failureTime = 3 * time.Second
