@@ -334,15 +334,22 @@ func (ho *holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) s
 
 // leave removes a user of j. The last one ends the lease, if all its results have been delivered.
 func (ho *holder) leave(j *heldJob) {
-	ho.mu.Lock()
-	j.users--
-	isUnused := j.users == 0 && len(j.bundles) == 0
-	entries := j.entries
-	ho.mu.Unlock()
-	if !isUnused || held.HasRecords(j.lease.dir) {
-		return
+	entries, isUnused := ho.removeUser(j)
+	if isUnused && !held.HasRecords(j.lease.dir) {
+		ho.endUnlessEntered(j, entries)
 	}
+}
 
+// removeUser is the first step of [holder.leave]. It returns the number of j's users so far.
+func (ho *holder) removeUser(j *heldJob) (entries int, isUnused bool) {
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
+	j.users--
+	return j.entries, j.users == 0 && len(j.bundles) == 0
+}
+
+// endUnlessEntered ends j's lease, unless j has had more users than entries. See TestLateUserKeepsLease.
+func (ho *holder) endUnlessEntered(j *heldJob, entries int) {
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
 	if j.entries != entries { // a later user decides

@@ -84,6 +84,26 @@ func TestHolderFreesDeliveredResults(t *testing.T) {
 	}
 }
 
+// A result arrives while the last user of its lease lists the directory. The files of that result must stay.
+func TestLateUserKeepsLease(t *testing.T) {
+	ho := &holder{ctx: t.Context(), storage: newTestStorage(t, 4<<20).storage, jobs: make(map[wire.JobID][]*heldJob)}
+	j, err := ho.enter(ho.storage, heldJobID, false)
+	must(t, err)
+	entries, _ := ho.removeUser(j)
+
+	_, err = holdBlob(t, ho, 1)
+	must(t, err)
+	ho.endUnlessEntered(j, entries)
+	if j.lease.ended() {
+		t.Fatal("the lease has ended with an undelivered result")
+	}
+
+	discard(ho, 1)
+	if !j.lease.ended() {
+		t.Error("the lease has outlived its last result")
+	}
+}
+
 // Only the results that a hub holds or has sent count against the traffic quota of its host.
 func TestHolderCountsTraffic(t *testing.T) {
 	for _, sent := range []bool{false, true} {
