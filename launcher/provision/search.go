@@ -14,9 +14,14 @@ import (
 // for new records every three seconds.
 const collectorDelay = 4 * time.Second
 
-// Searches reports whether the site's pilots run on remote hosts that the launcher searches.
+// Searches reports whether the launcher looks for results when a pilot ends: on the pilot's remote host, or in the shared
+// directory of a cluster without a hub.
 func (s *Site) Searches() bool {
-	isHosts := s.traits.Remote && s.traits.Scheduler == "" && !s.traits.Paid
+	if s.traits.Scheduler != "" {
+		return !s.traits.Hub && !s.traits.NeedsPublicHub
+	}
+
+	isHosts := s.traits.Remote && !s.traits.Paid
 	isBesideHub := s.traits.Hub && s.traits.LoginRunsPilots
 	return isHosts && !isBesideHub
 }

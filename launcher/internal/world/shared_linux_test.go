@@ -293,3 +293,25 @@ func TestHomeFillsAtClusterWithoutHub(t *testing.T) {
 		w.Require(sweep.Starts() == 8, "%d starts for 6 tasks, want two more", sweep.Starts())
 	})
 }
+
+// The pilots of a cluster without a hub finish their work and end at night. In the morning the launcher learns of their end
+// before it has started the hub that delivers the results.
+func TestWorkersAwaitCollector(t *testing.T) {
+	for name, job := range map[string]world.Job{"sweep": {Tasks: 2}, "workers": {Workers: 2}} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 2, noHub, "pilots = 2", "walltime = '8m'")
+				das.SlowDown(world.Slowness{Login: 700 * time.Millisecond})
+				job.Takes = minute
+				run := w.Start(job)
+				run.AwaitStarts(2)
+				w.Sleep(second)
+
+				go w.Laptop.Disconnect(10*minute + 40*second)
+				w.CloseLaptop(10 * minute)
+				run.Succeeds()
+				w.Require(run.Starts() == 2, "two programs have started %d times", run.Starts())
+			})
+		})
+	}
+}

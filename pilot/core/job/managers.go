@@ -25,7 +25,8 @@ type Terms struct {
 	Deserted bool
 
 	// Searches is set if the site's pilots run on hosts without a hub. The launcher then looks for results and checkpoints
-	// on the host of each pilot that ends. Searching is set until a hub there has had time to report them.
+	// on the host of each pilot that ends, or in a cluster's shared directory. Searching is set until a hub there has had
+	// time to report them.
 	Searches  bool
 	Searching bool
 
