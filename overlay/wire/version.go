@@ -82,6 +82,8 @@ type Replicate struct {
 
 // A DepotOrder makes a hub store a job's checkpoints for the pilots of its site, for use while the launcher is
 // away. The reply lists the stored checkpoints. See [Deposit].
+//
+// A pilot stores none for other nodes. It lists those of its own programs that have ended while the launcher was away.
 type DepotOrder struct {
 	Job   JobID         `cbor:"1,keyasint"`
 	Lease time.Duration `cbor:"2,keyasint,omitempty"` // how long the hub keeps the checkpoints after the last order or new checkpoint; 0 closes the store
