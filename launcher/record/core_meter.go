@@ -44,11 +44,17 @@ type coreSpan struct {
 	Slots   int `json:",omitempty"`
 	Attempt int `json:",omitempty"`
 	From    time.Time
-	Ended   bool    `json:",omitempty"`
-	Used    float64 `json:",omitempty"` // core-seconds, once it has ended
+	Limit   time.Time `json:",omitzero"` // if set, the span counts at most until then, unless its host has measured it
+	Ended   bool      `json:",omitempty"`
+	Used    float64   `json:",omitempty"` // core-seconds, once it has ended
 }
 
-func (s *coreSpan) until(t time.Time) float64 { return s.Cores * max(0, t.Sub(s.From).Seconds()) }
+func (s *coreSpan) until(t time.Time) float64 {
+	if !s.Limit.IsZero() && s.Limit.Before(t) {
+		t = s.Limit
+	}
+	return s.Cores * max(0, t.Sub(s.From).Seconds())
+}
 
 func hostKey(site, host string) string { return site + " " + host }
 
@@ -67,6 +73,9 @@ func (m *coreMeter) add(e Event, isSweep bool) {
 		m.Workers = make(map[int]*coreSpan)
 		m.TaskEnds = make(map[string]time.Time)
 		m.Stops = make(map[string][]float64)
+	}
+	if d, ok := e.Data.(RunStarted); ok && d.Collects {
+		m.limitSpans()
 	}
 	if e.Time.After(m.Last) {
 		m.Last = e.Time
@@ -98,6 +107,15 @@ func (m *coreMeter) add(e Event, isSweep bool) {
 	case TasksRequeued:
 		m.tasks(d.Site, d.Attempts)
 		m.takeBack(d.Done)
+	}
+}
+
+// limitSpans keeps the pilots and workers of an ended run from counting until its results are downloaded, which may be
+// days later. See TestCollectingAddsNoCoreTime.
+func (m *coreMeter) limitSpans() {
+	spans := slices.AppendSeq(slices.Collect(maps.Values(m.Pilots)), maps.Values(m.Workers))
+	for _, s := range spans {
+		s.Limit = cmp.Or(s.Limit, m.end(s.Site, time.Time{}))
 	}
 }
 

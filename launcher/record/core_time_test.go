@@ -63,6 +63,19 @@ func TestCoreTimeOfRun(t *testing.T) {
 	wantCoreTime(t, "at the end", s.StatusAt(second(59)).CoreTime, record.CoreTime{Allocated: 80, Results: 20, Failed: 2 * (3 + 2 + 4 + 5)})
 }
 
+func TestCollectingAddsNoCoreTime(t *testing.T) {
+	sweep := record.SweepStarted{Tasks: 5}
+	s := startSweep(sweep)
+	s.at(10, tasksOfSweep(record.TaskEnded{Seconds: 10})) // then the launcher is killed
+
+	s.at(40000, record.RunStarted{Sweep: &sweep, Sites: []string{"lab"}, Resumed: true, Collects: true})
+	s.at(40005, record.SiteChanged{Site: "lab", State: record.SiteClean}, record.RunEnded{Outcome: record.OutcomeSites})
+	want := record.SiteCores{Allocated: 40, Used: 40}
+	if got := s.CoresBySite(time.Time{})["lab"]; got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 func TestKilledTasksAreWasted(t *testing.T) {
 	stop := func(count int, late ...record.TaskEnded) record.CoreTime {
 		s := startSweep(record.SweepStarted{Tasks: count})
