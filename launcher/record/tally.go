@@ -57,11 +57,15 @@ type Status struct {
 	Collected bool `json:"collected,omitempty"` // the last launcher has only downloaded the results of a run that had ended
 }
 
+// IsIncomplete reports whether the run's results have been downloaded, and work remains although no site has failed.
+func (s Status) IsIncomplete() bool {
+	hasFailedSite := slices.ContainsFunc(s.Sites, func(site SiteStatus) bool { return site.State == SiteFailed })
+	return s.Collected && s.Outcome == OutcomeSites && !hasFailedSite
+}
+
 // OutcomeText is like the function [OutcomeText], but blames no site for work that was left when the run ended.
 func (s Status) OutcomeText() string {
-	hasFailedSite := slices.ContainsFunc(s.Sites, func(site SiteStatus) bool { return site.State == SiteFailed })
-	isUnfinished := s.Collected && s.Outcome == OutcomeSites
-	if isUnfinished && !hasFailedSite {
+	if s.IsIncomplete() {
 		return "incomplete"
 	}
 	return OutcomeText(s.Outcome, s.NotStarted)

@@ -34,6 +34,8 @@ type Receipt struct {
 
 	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
 
+	Incomplete bool `json:"incomplete,omitempty"` // see [record.Status.IsIncomplete]
+
 	// Listen lists the addresses, HOST:PORT, at which the user's machine accepted pilots.
 	Listen []string `json:"listen,omitempty"`
 
@@ -184,6 +186,7 @@ func newReceipt(h record.History, use *cores) Receipt {
 	r.App = record.PublicLine(st.App)
 	r.Workers = st.Workers
 	r.Exit = st.Exit
+	r.Incomplete = st.IsIncomplete()
 	r.Error = record.PublicText(st.Error)
 	r.Failures = record.PublicFailures(st.Failures)
 	if st.Sweep != nil {

@@ -134,6 +134,14 @@ func TestReceiptTextIsPlain(t *testing.T) {
 	}
 }
 
+func TestIncompleteRunBlamesNoSite(t *testing.T) {
+	t.Parallel()
+	r := receipt.Receipt{Run: "abcdefgh", State: record.RunState(record.OutcomeSites), Exit: 3, Incomplete: true}
+	if text := r.Text(); !strings.Contains(text, "incomplete, exit status 3") {
+		t.Errorf("the receipt does not say that the run is incomplete:\n%s", text)
+	}
+}
+
 // A receipt lists missing and damaged files of the record. A run directory that other users may write is
 // refused.
 func TestReceiptOfDamagedRecord(t *testing.T) {

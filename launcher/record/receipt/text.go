@@ -140,7 +140,12 @@ func outcomeText(r Receipt) string {
 	case record.RunState(record.OutcomeOK):
 		return "succeeded"
 	}
-	text := fmt.Sprintf("%s, exit status %d", record.OutcomeText(record.Outcome(r.State), false), r.Exit)
+
+	outcome := record.OutcomeText(record.Outcome(r.State), false)
+	if r.Incomplete {
+		outcome = "incomplete"
+	}
+	text := fmt.Sprintf("%s, exit status %d", outcome, r.Exit)
 	if r.Error != "" {
 		text += ": " + printable(r.Error)
 	}
