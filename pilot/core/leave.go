@@ -18,6 +18,7 @@ const (
 	cleanTimeout   = time.Minute      // timeout for removing the jobs' files
 	spareTime      = time.Minute      // how long a pilot in a batch job waits for more work from a manager
 	wakeTime       = 30 * time.Second // how long a node that was paused waits for news before it acts on the silence of others
+	downloadTime   = 15 * time.Minute // how long a pilot that could leave waits for a launcher to download its checkpoints
 	reconnectTime  = time.Second      // how long a terminated pilot waits for a lost link to return
 )
 
@@ -35,6 +36,7 @@ type leaving struct {
 
 	neededUntil    mono.Instant // see [Node.NeededUntil]
 	hasCheckpoints bool         // see [Node.SetHasCheckpoints]
+	unneededAt     mono.Instant // when only those checkpoints first kept the pilot from leaving; 0 if they have not
 
 	*departure // nil until the node starts to leave
 }
@@ -186,9 +188,34 @@ func (lv *leaving) needed(now mono.Instant) bool {
 // the node holds checkpoints of other nodes.
 func (n *Node) NeededUntil(t mono.Instant) { n.exit.neededUntil = t }
 
-// SetHasCheckpoints records whether a pilot has checkpoints of ended programs that the launcher may lack. It then does not
-// count as idle while a launcher can download them.
-func (n *Node) SetHasCheckpoints(has bool) { n.exit.hasCheckpoints = has }
+// SetHasCheckpoints records whether a pilot has checkpoints of ended programs that the launcher may lack. Call it
+// whenever those checkpoints change.
+func (n *Node) SetHasCheckpoints(has bool) {
+	n.exit.hasCheckpoints = has
+	n.exit.unneededAt = 0
+}
+
+// drainUnneeded makes a node leave that has no work. A pilot with checkpoints of ended programs first waits for their
+// download, for at most limit, so the caller must repeat the call. The wait has a limit because no launcher downloads
+// the checkpoints of a job that has ended. See TestPilotWithCheckpointOfEndedJobLeaves.
+func (lv *leaving) drainUnneeded(now mono.Instant, reason wire.Reason, limit time.Duration) {
+	if lv.hasCheckpoints {
+		lv.unneededAt = cmp.Or(lv.unneededAt, now)
+		if now < lv.unneededAt.Add(limit) {
+			return
+		}
+	}
+	lv.drain(now, reason, 0, 0)
+}
+
+// downloadLimit returns the limit for [leaving.drainUnneeded]. A pilot briefly waits for a silent launcher too, because it
+// may hear of the launcher's return only after a new hub has delivered its results. See TestRerunGetsCheckpointOfPilot.
+func (lv *leaving) downloadLimit(now mono.Instant) time.Duration {
+	if lv.overlay.Heartbeats.IsLauncherSilent(now) {
+		return spareTime
+	}
+	return downloadTime
+}
 
 // checkLease makes the node leave if its lease has expired, or if it is a pilot without work.
 func (lv *leaving) checkLease(now mono.Instant) {
@@ -196,18 +223,17 @@ func (lv *leaving) checkLease(now mono.Instant) {
 		lv.overlay.ExtendLease(now)
 	}
 	if !lv.started() && lv.leaseOver(now) {
-		lv.drain(now, wire.Reason{Code: wire.ReasonLeaseOver}, 0, 0)
+		lv.drainUnneeded(now, wire.Reason{Code: wire.ReasonLeaseOver}, lv.downloadLimit(now))
 	}
 
-	awaitsDownload := lv.hasCheckpoints && !lv.overlay.Heartbeats.IsLauncherSilent(now)
-	if !lv.isIdle() || awaitsDownload {
+	if !lv.isIdle() {
 		lv.idleAt = 0
 	} else if lv.idleAt == 0 {
 		lv.idleAt = max(now.Add(lv.idle), 1)
 	}
 	idleTooLong := lv.idleAt != 0 && now >= lv.idleAt
 	if !lv.started() && idleTooLong {
-		lv.drain(now, wire.Reason{Code: wire.ReasonNoWork}, 0, 0)
+		lv.drainUnneeded(now, wire.Reason{Code: wire.ReasonNoWork}, lv.downloadLimit(now))
 	}
 
 	if !lv.started() && lv.isForsaken(now) {
@@ -443,6 +469,10 @@ func (lv *leaving) retire(now mono.Instant, from wire.NodeID, reason wire.Reason
 	inUse := lv.jobs.hasWork() || now < lv.neededUntil || lv.started()
 	if reason.Code == wire.ReasonNoWork && inUse {
 		return // see [jobs.releaseIdlePilots]
+	}
+	if reason.Code == wire.ReasonNoWork && lv.hasCheckpoints {
+		lv.drainUnneeded(now, reason, spareTime) // the sender wants to stop paying, and repeats its request
+		return
 	}
 
 	if lv.overlay.Config.Role == wire.RoleHub {
