@@ -3,6 +3,7 @@ package provision
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -220,6 +221,10 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 	if err != nil { // continue: the pilots of those jobs are still counted when they join
 		d.log.Info("cannot find the jobs of the previous launcher", "error", err)
 	}
+	if !d.traits.Hub { // the ledger lacks the jobs that a hub has submitted
+		d.hasEarlierPilots.Store(err == nil && includesAll(ids, d.ledger.openJobs()))
+	}
+
 	each := 1
 	if d.config.Shape == gat.Multi {
 		each = d.sized().Count()
@@ -239,6 +244,18 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 
 	if err == nil { // a cancellation limits the site to the jobs that remain, so those must be known
 		d.askHubAfterTakeover(ctx)
+	}
+	return true
+}
+
+// includesAll reports whether ids has all jobs of the ledger's entries.
+func includesAll(ids []gat.JobID, entries []record.Resource) bool {
+	for _, m := range entries {
+		for _, id := range m.Details.Jobs {
+			if !slices.Contains(ids, gat.JobID(id)) {
+				return false
+			}
+		}
 	}
 	return true
 }

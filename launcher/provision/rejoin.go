@@ -36,6 +36,10 @@ func (s *Site) HasKeptHub() bool {
 	return s.traits.Hub && !wasReplaced
 }
 
+// HasEarlierPilots reports whether all pilots that the previous launcher has left are known to have lived until this
+// launcher took over.
+func (s *Site) HasEarlierPilots() bool { return s.hasEarlierPilots.Load() }
+
 // hasStartedHub reports whether the launcher has begun to start or adopt a hub at the site.
 func (s *Site) hasStartedHub() bool {
 	return slices.ContainsFunc(s.allHosts(), func(h *siteHost) bool { return h.startedHub.Load() })

@@ -75,6 +75,8 @@ type Site struct {
 	queues         atomic.Pointer[queueLimits]        // nil until the site's scheduler has described its queues
 	fitted         atomic.Pointer[sites.PilotRequest] // see [Site.sized]; nil until the site's scheduler has described its nodes
 
+	hasEarlierPilots atomic.Bool // see [Site.HasEarlierPilots]
+
 	limitNotice limitNotice // used only by [Provisioner.Tick]
 
 	// mu guards the following fields, and the mutable fields of the site's [siteHost] values and of a

@@ -65,6 +65,8 @@ type jobRun struct {
 	resumable bool           // another launcher can take the job over
 	endedAs   record.Outcome // set by [takeOver.reopen] if the job has ended under an earlier launcher; see job_collect.go
 
+	leftCheckpoints bool // the job has ended, and a site has a checkpoint that the output directory lacks
+
 	// The fields in this group are for a sweep that runs in passes.
 	laterPass       bool // the job repeats the tasks of an earlier pass
 	earlierAttempts int  // the highest number of a worker's attempt in the earlier passes

@@ -35,6 +35,9 @@ func (j *jobRun) mayLackResults(end core.JobEnded) bool {
 	if !canAttachResults(&j.job) {
 		return false
 	}
+	if j.leftCheckpoints {
+		return true
+	}
 
 	// The table of a rerun has the rows of the earlier run, so it does not show that the sweep has ended early.
 	ranToEnd := end.Outcome == job.OK || end.Outcome == job.App || end.Outcome == job.Limit
@@ -72,10 +75,10 @@ func (j *jobRun) finishCheckpoints(end core.JobEnded, stop Stopper) {
 	var unfetched checkpoints.Unfetched
 	if tracker := j.follower.Tracker(); tracker != nil {
 		ctx := timing.Background(j.agent.System().Timers())
-		attachable := j.mayLackResults(end)
 		hasFailedPrograms := end.Outcome == job.App || end.Outcome == job.Limit
-		tracker.FetchLast(ctx, hasFailedPrograms && !attachable, stop.Now)
-		unfetched = tracker.Finish(ctx, attachable)
+		tracker.FetchLast(ctx, hasFailedPrograms && !j.mayLackResults(end), stop.Now)
+		j.leftCheckpoints = hasFailedPrograms && tracker.SitesHaveUnstored()
+		unfetched = tracker.Finish(ctx, j.mayLackResults(end))
 	} else if j.job.Resume && len(j.job.Checkpoint) > 0 { // this launcher has asked no hub
 		unfetched.Kept = j.session.EarlierHubs()
 	}
@@ -116,7 +119,11 @@ func (r *Runner) custodyAt(name string) checkpoints.Custody {
 	if site == nil {
 		return checkpoints.Custody{OnDisk: true} // the launcher has not reached the site, so no loss is known
 	}
-	return checkpoints.Custody{AtHub: site.HasKeptHub(), OnDisk: !site.Paid() && site.Risk() == ""}
+	return checkpoints.Custody{
+		AtHub:            site.HasKeptHub(),
+		OnDisk:           !site.Paid() && site.Risk() == "",
+		HasEarlierPilots: site.HasEarlierPilots(),
+	}
 }
 
 // continueAtSites undoes the mark of [Runner.recordEnd] for a job that the launcher has given up only because it could not

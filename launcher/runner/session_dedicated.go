@@ -126,6 +126,9 @@ func (r *Runner) expectNoJobAfter(j *jobRun) {
 func (r *Runner) downAfter(j *jobRun, end core.JobEnded, stop Stopper) []record.Leftover {
 	r.recordEnd(j, end) // this process may be killed during the cleanup
 	j.finishCheckpoints(end, stop)
+	if j.leftCheckpoints {
+		r.recordEnd(j, end)
+	}
 	r.session.NoteStored(j.jobID, j.run.HasStored)
 
 	cleaned := make(chan struct{})

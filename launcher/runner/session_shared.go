@@ -67,7 +67,8 @@ func (sharedSession) finish(_ context.Context, r *Runner, j *jobRun, end core.Jo
 
 	// Only the session's cleanup asks the sites, so mention their results only if there is a sign of some.
 	missedSite := j.cutShort || end.TimedOut || end.Outcome == record.OutcomeSites
-	j.resumable = (missedSite || j.outputs.HasLeftResults()) && j.mayLackResults(end)
+	hasLeftSome := j.outputs.HasLeftResults() || j.leftCheckpoints
+	j.resumable = (missedSite || hasLeftSome) && j.mayLackResults(end)
 	if j.resumable {
 		if err := r.keys.Update(j.name, func(s *record.SavedJob) { s.Missed = true }); err != nil {
 			r.log.Warn("cannot record that results are missing", "error", err)

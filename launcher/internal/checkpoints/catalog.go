@@ -45,15 +45,20 @@ type point struct {
 func (p *point) atHub() bool      { return len(p.hubs) > 0 }
 func (p *point) atLauncher() bool { return p.copied }
 func (p *point) safe() bool       { return p.atHub() || p.atLauncher() }
-func (p *point) durable() bool    { return p.atHub() || (p.atLauncher() && !p.volatile) }
+func (p *point) durable() bool    { return p.atHub() || p.isStored() }
 func (p *point) exists() bool     { return p.safe() || !p.origin.ID.IsZero() }
 
-// isFetched reports whether the output directory has the checkpoint, or the user has been warned that it cannot get it.
-func (p *point) isFetched() bool {
+// isStored reports whether the output directory has the checkpoint.
+func (p *point) isStored() bool { return p.atLauncher() && !p.volatile }
+
+// isPending reports whether the output directory lacks the checkpoint, and waiting may change that.
+func (p *point) isPending() bool {
 	hasFailed := p.failures >= maxTries || p.unwritten
-	isOnDisk := p.atLauncher() && !p.volatile
-	return isOnDisk || hasFailed
+	return !p.isStored() && !hasFailed
 }
+
+// isUnstored is the negation of isStored.
+func (p *point) isUnstored() bool { return !p.isStored() }
 
 // isAt reports whether a hub stores the checkpoint.
 func (p *point) isAt(hub wire.NodeID) bool {
@@ -94,7 +99,8 @@ type unit struct {
 
 	pilot   wire.NodeID // the pilot that runs the rank or task; zero if there is none, or it is unknown
 	stopped time.Time   // when the last known attempt ended; zero if that is unknown
-	unheard bool        // its last pilot has ended out of contact, so it may have had newer checkpoints
+
+	endedOutOfContact bool // its last pilot has ended out of contact, so it may have had newer checkpoints
 
 	start    start
 	slot     slot

@@ -228,7 +228,7 @@ func (tr *Tracker) status(rank uint32, p *point) record.Checkpoint {
 	c := record.Checkpoint{Owner: tr.Name(rank)}
 	if p != nil {
 		c.Time = p.announced
-		c.AtLauncher = p.atLauncher() && !p.volatile
+		c.AtLauncher = p.isStored()
 		c.Site = p.hubSite()
 		if p.step != wire.NoStep {
 			c.Step = new(p.step)

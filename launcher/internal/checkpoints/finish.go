@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -17,13 +18,17 @@ type Unfetched struct {
 	Lost []string // a hub of the site has ended before it reported them
 }
 
+// quietWait is how long [Tracker.FetchLast] waits before it tells the user.
+const quietWait = 2 * time.Second
+
 // FetchLast waits until the output directory has the checkpoints that only pilots have, or abort is closed. If fromHubs
-// is set, it also waits for those of the hubs. Call it when the job has ended, before Finish.
-// See TestRerunGetsCheckpointOfPilot.
+// is set, it also waits for those of the hubs. It does not wait for one that cannot be copied or written. Call it when the
+// job has ended, before Finish. See TestRerunGetsCheckpointOfPilot.
 func (tr *Tracker) FetchLast(ctx context.Context, fromHubs bool, abort <-chan struct{}) {
 	if tr.stopped.Load() {
 		return
 	}
+	tr.useAllRoom()
 
 	ctx, cancel := timing.WithTimeout(ctx, copyTimeout)
 	var watcher sync.WaitGroup
@@ -39,13 +44,68 @@ func (tr *Tracker) FetchLast(ctx context.Context, fromHubs bool, abort <-chan st
 
 	tr.awaitPilots(ctx)
 	if fromHubs {
+		tr.awaitSilentPilots(ctx)
 		tr.awaitFetched(ctx, wallTime())
 	}
 
-	isCopying := func() bool { return tr.isFetchingFromPilots() || (fromHubs && len(tr.SitesWithOnlyCopies()) > 0) }
+	began := time.Now()
+	tell := sync.OnceFunc(func() {
+		tr.Emit(record.Noted{Text: "downloading the last checkpoints of unfinished workers and tasks"})
+	})
+	isCopying := func() bool { return tr.isFetchingFromPilots() || (fromHubs && tr.isFetchingFromHubs()) }
 	for isCopying() && backoff.Sleep(ctx, roundPause) {
 		tr.hurryExport()
+		if time.Since(began) > quietWait {
+			tell()
+		}
 	}
+
+	if fromHubs { // some programs have failed, and a rerun would continue them
+		tr.mu.Lock()
+		defer tr.mu.Unlock()
+		tr.warnOfLostPilots("")
+	}
+}
+
+// useAllRoom lets the checkpoints take the space that was left for results, and gives the unwritten ones another try.
+func (tr *Tracker) useAllRoom() {
+	tr.ended.Store(true)
+
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for _, p := range tr.tickets {
+		p.unwritten = false
+	}
+}
+
+func (tr *Tracker) isFetchingFromHubs() bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return tr.needsAny(func(p *point) bool { return p.atHub() && p.isPending() })
+}
+
+// SitesHaveUnstored reports whether a hub or pilot has listed a checkpoint that a rank or task would start from, and
+// that the output directory lacks.
+func (tr *Tracker) SitesHaveUnstored() bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for _, c := range tr.contacts {
+		if tr.pilotHas(c, (*point).isUnstored) {
+			return true
+		}
+	}
+	return tr.needsAny(func(p *point) bool { return p.atHub() && p.isUnstored() })
+}
+
+// needsAny reports whether a rank or task would start from a checkpoint that a hub or the launcher has, and that matches.
+func (tr *Tracker) needsAny(match func(*point) bool) bool {
+	best := tr.best((*point).safe)
+	for _, u := range tr.units {
+		if p := best(u); p != nil && match(p) {
+			return true
+		}
+	}
+	return false
 }
 
 // Finish closes the depots of a job that has ended, so that their hubs leave nothing behind. It must be called before
@@ -69,18 +129,17 @@ func (tr *Tracker) Finish(ctx context.Context, attachable bool) (unfetched Unfet
 	return unfetched
 }
 
-// keepUnfetched exempts from [Tracker.closeDepots] the hubs for which [Tracker.hasFetched] is false.
+// keepUnfetched exempts from [Tracker.closeDepots] the hubs that may have a checkpoint which the output directory
+// lacks. See TestFullLaptopLeavesCheckpointAtSite.
 func (tr *Tracker) keepUnfetched(since time.Time) Unfetched {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 
-	if !tr.takenOver() { // otherwise no pilot is known to have ended
-		tr.warnOfLostPilots("")
-	}
+	tr.warnOfLostPilots("")
 
 	var kept, lost []string
 	for id, d := range tr.depots {
-		if !d.down && !tr.hasFetched(d, since) {
+		if !d.down && tr.hubMayHave(d, since, (*point).isUnstored) {
 			tr.finished[id] = true
 			kept = append(kept, d.hub.Site)
 		} else if d.mayHaveLost {
@@ -93,7 +152,8 @@ func (tr *Tracker) keepUnfetched(since time.Time) Unfetched {
 	return Unfetched{Kept: slices.Compact(kept), Lost: slices.Compact(lost)}
 }
 
-// awaitFetched waits for at most listTimeout until [Tracker.hasFetched] is true for the hubs that are up.
+// awaitFetched waits for at most listTimeout until the hubs that are up have listed their checkpoints, and none of
+// those is pending.
 func (tr *Tracker) awaitFetched(ctx context.Context, since time.Time) {
 	ctx, cancel := timing.WithTimeout(ctx, listTimeout)
 	defer cancel()
@@ -118,27 +178,17 @@ func (tr *Tracker) isFetching(since time.Time) bool {
 	defer tr.mu.Unlock()
 	return slices.ContainsFunc(tr.hubs, func(hub wire.Peer) bool {
 		d := tr.depots[hub.ID]
-		return d == nil || !tr.hasFetched(d, since)
+		return d == nil || tr.hubMayHave(d, since, (*point).isPending)
 	})
 }
 
-// hasFetched reports whether a hub has listed its checkpoints since the given time, and the output directory has those
-// that a rank or task would start from. It ignores a checkpoint that could not be copied or written, because the user
-// has been warned of that.
-func (tr *Tracker) hasFetched(d *depot, since time.Time) bool {
+// hubMayHave reports whether a hub has a matching checkpoint that a rank or task would start from, or has not listed its
+// checkpoints since the given time.
+func (tr *Tracker) hubMayHave(d *depot, since time.Time, match func(*point) bool) bool {
 	if !d.hasListed() || d.known.Before(since) {
-		return false
+		return true
 	}
-
-	best := tr.best((*point).safe)
-	for _, u := range tr.units {
-		p := best(u)
-		isAtHub := p != nil && p.isAt(d.hub.ID)
-		if isAtHub && !p.isFetched() {
-			return false
-		}
-	}
-	return true
+	return tr.needsAny(func(p *point) bool { return p.isAt(d.hub.ID) && match(p) })
 }
 
 // FoundAtHubs reports whether a hub has listed a checkpoint.

@@ -204,7 +204,7 @@ func (tr *Tracker) exportAll(ctx context.Context, running bool) {
 		}
 		size := snapshot.Stored(c.version.Files...)
 		err := staging.ErrFull
-		if tr.hasRoom(size, running) {
+		if tr.hasRoom(size, running && !tr.ended.Load()) {
 			err = tr.writePart(ctx, c.version, c.point.site, rank)
 		}
 		c.version.Release()

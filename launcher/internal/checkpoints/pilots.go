@@ -24,6 +24,8 @@ const (
 type Custody struct {
 	AtHub  bool // the site has had one hub without interruption
 	OnDisk bool // a pilot without a hub writes them to a disk that outlives it
+
+	HasEarlierPilots bool // the launcher has taken over all pilots of its predecessor
 }
 
 // A contact is a pilot that may run programs of the job.
@@ -145,6 +147,36 @@ func (tr *Tracker) awaitPilots(ctx context.Context) {
 	}
 }
 
+// awaitSilentPilots waits, for at most listTimeout, until the pilots that have lost their hub have returned and listed their
+// checkpoints. A new hub can deliver a pilot's last result first, which ends the job. A pilot that stays away counts as lost.
+// See TestRerunGetsCheckpointOfPilot.
+func (tr *Tracker) awaitSilentPilots(ctx context.Context) {
+	ctx, cancel := timing.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	for len(tr.sitesOfSilentPilots()) > 0 && backoff.Sleep(ctx, roundPause) {
+		tr.awaitPilots(ctx)
+	}
+
+	sites := tr.sitesOfSilentPilots()
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for _, site := range sites {
+		tr.lostPilots[site] = true
+	}
+}
+
+// sitesOfSilentPilots returns the site of each pilot that may have checkpoints which neither it nor a hub has listed.
+func (tr *Tracker) sitesOfSilentPilots() (sites []string) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for _, c := range tr.contacts {
+		if c.hasGap() && !tr.Custody(c.pilot.Site).AtHub {
+			sites = append(sites, c.pilot.Site)
+		}
+	}
+	return sites
+}
+
 // isPollWanted reports whether [Tracker.awaitPilots] waits for the next poll.
 func (tr *Tracker) isPollWanted() bool {
 	tr.mu.Lock()
@@ -156,23 +188,22 @@ func (tr *Tracker) isFetchingFromPilots() bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for _, c := range tr.contacts {
-		if !c.silent && tr.needsPilot(c) {
+		if !c.silent && tr.pilotHas(c, (*point).isPending) {
 			return true
 		}
 	}
 	return false
 }
 
-// needsPilot reports whether a pilot has listed a checkpoint that a rank or task would start from, and that has not reached
-// the output directory.
-func (tr *Tracker) needsPilot(c *contact) bool {
+// pilotHas reports whether a pilot has listed a checkpoint that a rank or task would start from, and that matches.
+func (tr *Tracker) pilotHas(c *contact, match func(*point) bool) bool {
 	if len(c.listed) == 0 {
 		return false
 	}
 
 	best := tr.best((*point).exists)
 	for p, rank := range c.listed {
-		if u := tr.units[rank]; u != nil && best(u) == p && !p.isFetched() {
+		if u := tr.units[rank]; u != nil && best(u) == p && match(p) {
 			return true
 		}
 	}
@@ -182,8 +213,8 @@ func (tr *Tracker) needsPilot(c *contact) bool {
 // releasePilots returns the pilots that may delete the checkpoints that they have listed. It warns of the others.
 func (tr *Tracker) releasePilots() (pilots []wire.Peer) {
 	for _, c := range tr.contacts {
-		if tr.needsPilot(c) {
-			text := "a pilot of site " + c.pilot.Site + " has a newer checkpoint than the output directory, which was not downloaded in time"
+		if tr.pilotHas(c, (*point).isUnstored) {
+			text := "a pilot of site " + c.pilot.Site + " has a newer checkpoint than the output directory"
 			tr.Emit(record.Warned{Code: record.WarnCheckpointLost, Text: text})
 		} else if c.after > 0 {
 			pilots = append(pilots, c.pilot)
@@ -203,8 +234,23 @@ func (tr *Tracker) notePilotDown(p wire.Peer) (hadGap bool) {
 	return true
 }
 
-// warnOfLostPilots warns if pilots have ended unheard at a site that had no other place for their checkpoints. An empty
-// name stands for all sites. See TestCheckpointLostWithPilotIsReported.
+// noteInheritedLosses assumes that a site has lost a pilot before this launcher took over, unless the site knows better.
+// An empty name stands for all sites. See TestAttachReportsNoLossOfCheckpoint.
+func (tr *Tracker) noteInheritedLosses(name string) {
+	for site := range tr.inherited {
+		if name != "" && name != site {
+			continue
+		}
+
+		delete(tr.inherited, site)
+		if !tr.Custody(site).HasEarlierPilots {
+			tr.lostPilots[site] = true
+		}
+	}
+}
+
+// warnOfLostPilots warns if pilots have ended out of contact at a site that had no other place for their checkpoints. An
+// empty name stands for all sites. See TestCheckpointLostWithPilotIsReported.
 func (tr *Tracker) warnOfLostPilots(name string) {
 	for site := range tr.lostPilots {
 		if name != "" && name != site {

@@ -16,6 +16,7 @@ func TestReleasesOnlyFetchedPilots(t *testing.T) {
 		"on the disk":       {change: func(*point) {}, released: true},
 		"only at the pilot": {change: func(p *point) { p.copied = false }},
 		"not written yet":   {change: func(p *point) { p.volatile = true }},
+		"cannot be copied":  {change: func(p *point) { *p = point{origin: p.origin, failures: maxTries} }},
 	} {
 		tr := newSweepTracker(t)
 		warned := false

@@ -86,6 +86,7 @@ type Tracker struct {
 	Config
 	began   time.Time
 	started atomic.Bool // see Started
+	ended   atomic.Bool // FetchLast has been called
 	stopped atomic.Bool // Finish or Close has been called
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -114,7 +115,8 @@ type Tracker struct {
 
 	contacts   map[wire.NodeID]*contact
 	polls      polls
-	lostPilots map[string]bool // the sites at which a pilot may have ended out of contact, until a program starts again
+	lostPilots map[string]bool // the sites at which a pilot has ended out of contact, until a program starts again
+	inherited  map[string]bool // likewise, the sites whose pilots an earlier launcher has left
 }
 
 // New returns a Tracker that runs in the background until Finish or Close is called, even if ctx ends.
@@ -126,9 +128,10 @@ func New(ctx context.Context, cfg Config) *Tracker {
 	k.finished = make(map[wire.NodeID]bool)
 	k.asking = make(chan struct{}, maxAsking)
 	k.lostPilots = make(map[string]bool)
+	k.inherited = make(map[string]bool)
 	if k.takenOver() {
 		for _, site := range k.Sites() {
-			k.lostPilots[site.Name] = true
+			k.inherited[site.Name] = true
 		}
 	}
 	k.began = time.Now()
@@ -281,6 +284,7 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 		return wire.VersionReply{Wait: true}, nil
 	}
 	tr.warnOfLostDepots(rank)
+	tr.noteInheritedLosses(tr.runners[rank].site)
 	tr.warnOfLostPilots(tr.runners[rank].site)
 
 	if u == nil || u.newest((*point).safe) == nil {
@@ -401,12 +405,12 @@ func (tr *Tracker) choose(rank uint32, u *unit, site string) error {
 		} else if lostNewest {
 			warn = tr.WarnLost
 			text = text + "; a newer one was lost with its host"
-		} else if u.unheard && tr.hasFoundNothing(rank, p) {
+		} else if u.endedOutOfContact && tr.hasFoundNothing(rank, p) {
 			warn = tr.WarnLost
 			text = text + "; a newer one may have been lost with its host, because its site had no hub"
 		}
 	}
-	u.unheard = false
+	u.endedOutOfContact = false
 	warn(rank, fmt.Sprintf("attempt %d: %s", u.start.attempt, text))
 	return nil
 }
@@ -461,10 +465,10 @@ func (tr *Tracker) Down(peers []wire.Peer) {
 	defer tr.change()()
 
 	gone := make(map[wire.NodeID]bool)
-	unheard := make(map[wire.NodeID]bool)
+	hadGap := make(map[wire.NodeID]bool)
 	for _, p := range peers {
 		gone[p.ID] = true
-		unheard[p.ID] = tr.notePilotDown(p)
+		hadGap[p.ID] = tr.notePilotDown(p)
 		delete(tr.unwanted, p.ID)
 		if d := tr.depots[p.ID]; d != nil {
 			tr.noteDown(d)
@@ -475,7 +479,7 @@ func (tr *Tracker) Down(peers []wire.Peer) {
 
 	for _, u := range tr.units {
 		if gone[u.pilot] {
-			u.unheard = unheard[u.pilot]
+			u.endedOutOfContact = hadGap[u.pilot]
 			u.stop(time.Now())
 		}
 

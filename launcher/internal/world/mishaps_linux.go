@@ -59,6 +59,13 @@ func (m *Machine) SetDiskFull(full bool) {
 	m.diskFull.Store(full)
 }
 
+// RefuseCheckpoints makes the machine unable to sync the checkpoints of an output directory, or ends that fault. Results
+// still fit.
+func (m *Machine) RefuseCheckpoints(refuse bool) {
+	m.w.logFault("the disk of %s refuses checkpoints: %v", m.Name, refuse)
+	m.refusesCheckpoints.Store(refuse)
+}
+
 // FailSync makes the machine's nth next sync fail, counting from 1.
 func (m *Machine) FailSync(n int) {
 	m.w.logFault("sync number %d on %s will fail", n, m.Name)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
+	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/daemon"
@@ -356,7 +357,9 @@ func (p *Process) Run(cmd *exec.Cmd) error {
 
 // SyncTrees implements [system.Disk].
 func (p *Process) SyncTrees(paths ...string) error {
-	if p.machine.diskFull.Load() {
+	isCheckpoint := func(path string) bool { return filepath.Base(filepath.Dir(path)) == checkpoints.DirName }
+	isRefused := p.machine.refusesCheckpoints.Load() && slices.ContainsFunc(paths, isCheckpoint)
+	if p.machine.diskFull.Load() || isRefused {
 		return syscall.ENOSPC
 	}
 	if err := p.syncHome(paths); err != nil {

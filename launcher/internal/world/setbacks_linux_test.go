@@ -54,6 +54,8 @@ var failingNights = []badNight{
 	{"gateway", "exit", "offline", true, 2},
 	{"cluster without hub", "exit", "asleep", true, 1},
 	{"unshared cluster", "exit", "asleep", true, 1},
+	{"instances", "exit", "asleep", true, 1},
+	{"instances", "exit", "offline", true, 2},
 }
 
 // requireFifthCheckpoint requires that the second start of each program needs only half of its time.
@@ -137,6 +139,93 @@ func TestHubPreventsLossOfCheckpoint(t *testing.T) {
 				leave(w, l, 6*tenth)
 				l.Succeeds()
 				w.Require(!l.Warned(record.WarnCheckpointLost), "the run has reported a loss")
+			})
+		})
+	}
+}
+
+// The launcher is killed and comes back, and no pilot ends. The run reports no loss.
+func TestAttachReportsNoLossOfCheckpoint(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		w.Cluster("lab", 1, "shared = 'none'", "hub = 'none'")
+		l := w.Start(world.Job{Tasks: 3, Takes: 10 * tenth, Checkpoint: true})
+		l.AwaitStarts(1)
+		w.Sleep(2 * tenth)
+
+		absences["killed"](w, l, 20*second)
+		l.Succeeds()
+		w.Require(l.Starts() == 3, "%d starts for 3 tasks", l.Starts())
+		w.Require(!l.Warned(record.WarnCheckpointLost), "the run has reported a loss: %v", l.Warnings())
+	})
+}
+
+// A task fails at night, and the output directory cannot take its checkpoint in the morning. The site keeps it.
+func TestFullLaptopLeavesCheckpointAtSite(t *testing.T) {
+	for _, layout := range []string{"host without hub", "host", "cluster"} {
+		t.Run(layout, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				layouts[layout](w)
+				l := w.Start(world.Job{Tasks: 1, Takes: 10 * tenth, Checkpoint: true, FailsAt: 6})
+				l.AwaitStarts(1)
+				w.Sleep(tenth + 15*second)
+
+				time.AfterFunc(minute, func() { w.Laptop.SetDiskFull(true) })
+				time.AfterFunc(8*tenth+20*second, func() { w.Laptop.SetDiskFull(false) })
+				w.CloseLaptop(8 * tenth)
+				l.Wait()
+				w.Sleep(minute)
+				l.Fetch()
+				l.Rerun()
+				requireFifthCheckpoint(w, l, badNight{programs: 1})
+			})
+		})
+	}
+}
+
+// The results of a failed sweep are stored, and only its checkpoint cannot be written. The site keeps that too.
+func TestUnwrittenCheckpointStaysAtSite(t *testing.T) {
+	for _, layout := range []string{"host without hub", "host", "cluster"} {
+		t.Run(layout, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				lab := layouts[layout](w)
+				l := w.Start(world.Job{Tasks: 1, Takes: 10 * tenth, Checkpoint: true, FailsAt: 6})
+				l.AwaitStarts(1)
+				w.Laptop.RefuseCheckpoints(true)
+
+				w.Sleep(tenth + 15*second)
+				w.CloseLaptop(8 * tenth)
+				l.Wait()
+				w.Laptop.RefuseCheckpoints(false)
+				l.Fetch()
+				requireClean(w, l, lab)
+
+				l.Rerun()
+				requireFifthCheckpoint(w, l, badNight{programs: 1})
+			})
+		})
+	}
+}
+
+// A job of a session is stopped while its pilot is out of contact, after its task has failed. The pilot leaves when it
+// has been idle for the session's usual time.
+func TestPilotWithCheckpointOfEndedJobLeaves(t *testing.T) {
+	for name, checkpoint := range map[string]bool{"checkpoint": true, "none": false} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 1, "walltime = '8h'")
+				s := w.Up(1)
+				l := s.Start(world.Job{Tasks: 1, Takes: 10 * tenth, Checkpoint: checkpoint, FailsAt: 4})
+				l.AwaitStarts(1)
+				w.Sleep(tenth + 15*second)
+
+				go w.Laptop.Disconnect(3 * minute)
+				das.AwaitHub().Kill()
+				w.Sleep(4 * tenth)
+				l.Interrupt()
+				l.Wait()
+				w.Sleep(time.Hour)
+				w.Require(len(das.Pilots()) == 0, "the idle pilot still has its allocation")
+				s.Down()
 			})
 		})
 	}

@@ -207,8 +207,9 @@ type Machine struct {
 	logins    int               // the number of logins so far
 	traps     traps
 
-	diskFull     atomic.Bool
-	untilBadSync atomic.Int32 // counts down to the sync that fails
+	diskFull           atomic.Bool
+	refusesCheckpoints atomic.Bool
+	untilBadSync       atomic.Int32 // counts down to the sync that fails
 }
 
 // newMachine adds a machine. Each site has a subnet of its own.
