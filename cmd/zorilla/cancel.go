@@ -95,7 +95,12 @@ func reportEnded(stderr *os.File, info record.RunInfo, useRunStatus bool) error 
 		printLine(stderr, "run %s: %s", name, otherMachineText(info))
 		return statusOf(status)
 	default:
-		fmt.Fprintf(stderr, "zorilla: the launcher of run %s was killed\n", name)
+		text := fmt.Sprintf("the launcher of run %s was killed", name)
+		needsRerun := info.Status.Sweep != nil && !record.Resumable(info)
+		if needsRerun {
+			text = hint.Add(text, "run the remaining tasks with zorilla rerun "+name)
+		}
+		printLine(stderr, "%s", text)
 	}
 
 	if texts := waitingJobTexts(info); len(texts) > 0 {
