@@ -167,7 +167,7 @@ func (lv *leaving) needed(now mono.Instant) bool {
 	}
 
 	// Workers and undelivered results end with the job's own lease. See testdata/lease.txt.
-	if slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Needed() }) {
+	if lv.hostsNeededJob() {
 		return true
 	}
 	if lv.overlay.Config.Role != wire.RoleHub {
@@ -182,6 +182,11 @@ func (lv *leaving) needed(now mono.Instant) bool {
 	// A hub also stays while it manages a sweep with unfinished or lent tasks. Without this, it would leave when its only
 	// pilot dies, instead of replacing it. See TestHubOutlivesItsOnlyPilot.
 	return slices.ContainsFunc(lv.jobs.primaries, (*primary).hasOpenTasks)
+}
+
+// hostsNeededJob reports whether the node has workers or undelivered results.
+func (lv *leaving) hostsNeededJob() bool {
+	return slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Needed() })
 }
 
 // NeededUntil prevents the node from leaving because of an expired lease before time t. It is used while
@@ -208,6 +213,9 @@ func (lv *leaving) drainUnneeded(now mono.Instant, reason wire.Reason, limit tim
 	lv.drain(now, reason, 0, 0)
 }
 
+// awaitsDownload reports whether only its checkpoints keep the pilot from leaving.
+func (lv *leaving) awaitsDownload() bool { return !lv.started() && lv.unneededAt != 0 }
+
 // downloadLimit returns the limit for [leaving.drainUnneeded]. A pilot briefly waits for a silent launcher too, because it
 // may hear of the launcher's return only after a new hub has delivered its results. See TestRerunGetsCheckpointOfPilot.
 func (lv *leaving) downloadLimit(now mono.Instant) time.Duration {
@@ -221,6 +229,9 @@ func (lv *leaving) downloadLimit(now mono.Instant) time.Duration {
 func (lv *leaving) checkLease(now mono.Instant) {
 	if lv.jobs.leads() {
 		lv.overlay.ExtendLease(now)
+	}
+	if lv.awaitsDownload() && lv.hostsNeededJob() { // a later wait gets its full time
+		lv.unneededAt = 0
 	}
 	if !lv.started() && lv.leaseOver(now) {
 		lv.drainUnneeded(now, wire.Reason{Code: wire.ReasonLeaseOver}, lv.downloadLimit(now))
@@ -425,6 +436,9 @@ func (n *Node) Cleaned(now mono.Instant, dir, remains string) {
 
 // next returns when tick must be called next.
 func (lv *leaving) next(now mono.Instant) mono.Instant {
+	if lv.awaitsDownload() {
+		return now.Add(time.Second) // the limit of the wait depends on whether the launcher is silent
+	}
 	if !lv.started() {
 		if lv.overlay.Config.Role == wire.RoleLauncher {
 			return now.Add(time.Hour)

@@ -272,7 +272,7 @@ func (n *Node) settle(now mono.Instant) {
 	if handOverAt != 0 {
 		next = min(next, handOverAt)
 	}
-	if n.exit.idleAt != 0 {
+	if n.exit.idleAt != 0 && !n.exit.awaitsDownload() {
 		next = min(next, n.exit.idleAt)
 	}
 	n.next = mono.At((max(next, now+1).Add(timerResolution) - 1).Elapsed() / timerResolution * timerResolution)
