@@ -77,7 +77,7 @@ func (j *jobRun) finishCheckpoints(end core.JobEnded, stop Stopper) {
 		ctx := timing.Background(j.agent.System().Timers())
 		hasFailedPrograms := end.Outcome == job.App || end.Outcome == job.Limit
 		tracker.FetchLast(ctx, hasFailedPrograms && !j.mayLackResults(end), stop.Now)
-		j.leftCheckpoints = hasFailedPrograms && tracker.SitesHaveUnstored()
+		j.leftCheckpoints = hasFailedPrograms && tracker.SitesMayHaveUnstored()
 		unfetched = tracker.Finish(ctx, j.mayLackResults(end))
 	} else if j.job.Resume && len(j.job.Checkpoint) > 0 { // this launcher has asked no hub
 		unfetched.Kept = j.session.EarlierHubs()

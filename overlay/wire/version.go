@@ -155,6 +155,9 @@ type VersionReply struct {
 	// worker's attempt that it names. A launcher that has just taken over may learn of the attempt shortly
 	// afterwards.
 	Unknown bool `cbor:"9,keyasint,omitempty"`
+	// Retain answers the [NewVersion] of an attempt's last checkpoint. The launcher cannot store that checkpoint, so
+	// the pilot must treat it as if the launcher were away.
+	Retain bool `cbor:"14,keyasint,omitempty"`
 
 	// The following fields answer a [CheckpointWanted]. If Version is zero, the attempt starts without a
 	// checkpoint.

@@ -23,6 +23,9 @@ func (f *Follower) isLauncherAway() bool {
 	return replaced || f.node.IsLauncherSilent()
 }
 
+// cannotRelyOnLauncher reports whether the launcher is away, or cannot store the last checkpoint.
+func (f *Follower) cannotRelyOnLauncher() bool { return f.toldToRetain || f.isLauncherAway() }
+
 func (f *Follower) wakeDepositor() {
 	select {
 	case f.changed <- struct{}{}:

@@ -85,7 +85,8 @@ type Follower struct {
 	resumed     bool                  // the program started from a checkpoint
 	ending      ending                // set by End
 
-	launcherHasLast bool // the launcher has answered [Follower.announceLast]
+	launcherHasLast bool // the launcher has answered [Follower.announceLast], and has the checkpoint or has refused it
+	toldToRetain    bool // it has answered with [wire.VersionReply.Retain] instead
 	warnedOfLink    bool // the user has got a [missingDirWarning]
 
 	latest    atomic.Pointer[wire.NewVersion] // the newest checkpoint, copied for use by other goroutines
@@ -267,16 +268,24 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 	depositing.Go(func() { f.deposit(ctx) })
 
 	f.announceOlder(ctx)
-	if f.newest != nil {
-		f.launcherHasLast = f.announceLast(ctx)
-		if !f.launcherHasLast {
-			return
+	if f.newest == nil {
+		if f.resumed {
+			f.sendOtherFiles(ctx)
 		}
+		return
 	}
 
-	restartsFromCheckpoint := f.newest != nil || f.resumed
-	if restartsFromCheckpoint {
-		f.sendOtherFiles(ctx)
+	reply := f.announceLast(ctx)
+	if reply == nil {
+		return
+	}
+	f.launcherHasLast = !reply.Retain
+	f.sendOtherFiles(ctx)
+
+	if reply.Retain {
+		depositing.Wait()
+		f.toldToRetain = true
+		f.updateRecords(ctx, f.newest)
 	}
 }
 
@@ -291,9 +300,9 @@ func (f *Follower) announceOlder(ctx context.Context) {
 }
 
 // announceLast announces the newest checkpoint as the attempt's last, even if the launcher knows it already. The launcher
-// then asks the pilot to wait until the checkpoint is on its disk; see TestLastCheckpointWaitsForDisk. The result reports
-// whether the launcher answered.
-func (f *Follower) announceLast(ctx context.Context) (answered bool) {
+// then asks the pilot to wait until the checkpoint is on its disk; see TestLastCheckpointWaitsForDisk. The result is nil
+// if the launcher did not answer.
+func (f *Follower) announceLast(ctx context.Context) *wire.VersionReply {
 	// Close drops an unconfirmed checkpoint, but the launcher may now accept this one.
 	if f.unconfirmed == f.newest.Version.Ticket {
 		f.unconfirmed = wire.Ticket{}
@@ -742,7 +751,7 @@ func (f *Follower) announceCheckpoints(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case m := <-f.waiting:
-			if !f.announce(ctx, m, callTimeout, untilAnswered) {
+			if f.announce(ctx, m, callTimeout, untilAnswered) == nil {
 				f.unconfirmed = m.Version.Ticket
 			}
 		case <-tick.C:
@@ -757,16 +766,13 @@ func (f *Follower) announceCheckpoints(ctx context.Context) {
 	}
 }
 
-// announce announces a checkpoint or a warning to the launcher, and reports whether the launcher answered. It drops a
+// announce announces a checkpoint or a warning to the launcher, and returns the reply, or nil. It drops a
 // checkpoint that the launcher refuses. Once the launcher has accepted a checkpoint, it decides when that is dropped.
-func (f *Follower) announce(ctx context.Context, m *wire.NewVersion, timeout time.Duration, mode retryMode) (answered bool) {
+func (f *Follower) announce(ctx context.Context, m *wire.NewVersion, timeout time.Duration, mode retryMode) *wire.VersionReply {
 	reply, err := f.callWithRetry(ctx, m, timeout, mode)
-	if reply == nil {
-		return false
-	}
-
-	if err != nil {
+	isRefused := reply != nil && err != nil
+	if isRefused {
 		f.node.Drop(m.Version.Ticket)
 	}
-	return true
+	return reply
 }

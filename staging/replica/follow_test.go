@@ -87,7 +87,7 @@ func TestTaskRepeatsAnnouncementToNewLauncher(t *testing.T) {
 		}
 		m := &wire.NewVersion{Job: wire.JobID{1}, Of: wire.Attempt{Attempt: 1}, Checkpoint: 1, Version: f.node.Hold(v)}
 		ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
-		answered := f.announce(ctx, m, callTimeout, c.mode)
+		answered := f.announce(ctx, m, callTimeout, c.mode) != nil
 		cancel()
 		if kept := f.node.Held(m.Version.Ticket) != nil; !answered || kept != c.kept {
 			t.Errorf("%s: answered: %t, checkpoint kept: %t; want true and %t", name, answered, kept, c.kept)

@@ -49,7 +49,7 @@ func (f *Follower) updateRecords(ctx context.Context, m *wire.NewVersion) {
 	case f.node.Disk == nil: // no later process could read a record
 	case f.deposited.has == m.Checkpoint:
 		f.removeRecords(func(pilotRecord) bool { return true })
-	case !f.isLauncherAway(): // the launcher has a checkpoint dropped when it has copied a newer one
+	case !f.cannotRelyOnLauncher(): // the launcher has a checkpoint dropped when it has copied a newer one
 		f.removeRecords(func(r pilotRecord) bool { return f.node.Held(r.ticket()) == nil })
 	case f.records.newest != m.Checkpoint && !time.Now().Before(f.records.notBefore):
 		f.addRecord(ctx, m)

@@ -7,7 +7,8 @@ import (
 )
 
 // A program may end while the launcher is away and no hub has its newest checkpoint. Its pilot then retains the
-// checkpoint, and lists it when the launcher asks. See TestRetryGetsCheckpointOfPilot.
+// checkpoint, and lists it when the launcher asks. See TestRetryGetsCheckpointOfPilot. It does the same if the launcher
+// cannot store the checkpoint.
 
 // A leftOver is a checkpoint of an ended program. It is served from its record, or from the store if it has none.
 type leftOver struct {
@@ -20,7 +21,7 @@ type leftOver struct {
 // the records otherwise. It returns the ticket of the checkpoint that must stay in the store, if any.
 func (f *Follower) leaveCheckpoints() (retained wire.Ticket) {
 	isNeeded := f.newest != nil && f.ending != endSucceeded && !f.launcherHasLast
-	if !isNeeded || !f.isLauncherAway() {
+	if !isNeeded || !f.cannotRelyOnLauncher() {
 		f.removeRecords(func(pilotRecord) bool { return true })
 		return retained
 	}

@@ -51,11 +51,8 @@ func (p *point) exists() bool     { return p.safe() || !p.origin.ID.IsZero() }
 // isStored reports whether the output directory has the checkpoint.
 func (p *point) isStored() bool { return p.atLauncher() && !p.volatile }
 
-// isPending reports whether the output directory lacks the checkpoint, and waiting may change that.
-func (p *point) isPending() bool {
-	hasFailed := p.failures >= maxTries || p.unwritten
-	return !p.isStored() && !hasFailed
-}
+// hasFailed reports whether the checkpoint could not be copied to the launcher, or written to the output directory.
+func (p *point) hasFailed() bool { return p.unwritten || (!p.atLauncher() && p.failures >= maxTries) }
 
 // isUnstored is the negation of isStored.
 func (p *point) isUnstored() bool { return !p.isStored() }
@@ -276,6 +273,20 @@ func (c *catalog) next() func(*unit) *point {
 		}
 		return nil
 	}
+}
+
+// pending returns a function that reports whether the output directory lacks a checkpoint, and waiting may change that.
+// No waiting helps a rank whose step another rank of its gang cannot supply. See TestNoWaitForIncompleteStep.
+func (c *catalog) pending() func(*point) bool {
+	next := c.next()
+	toWrite := c.best((*point).atLauncher)
+	isWanted := func(p *point) bool { return p != nil && p.isUnstored() && !p.hasFailed() }
+
+	hasWork := false
+	for _, u := range c.units {
+		hasWork = hasWork || isWanted(next(u)) || isWanted(toWrite(u))
+	}
+	return func(p *point) bool { return hasWork && isWanted(p) }
 }
 
 // prune drops the checkpoints that no attempt will start from.

@@ -49,6 +49,22 @@ func TestRanksStartFromOneStep(t *testing.T) {
 	}
 }
 
+// Only a step that all ranks have is written, so the launcher does not wait for the rest of one that cannot be copied.
+func TestNoWaitForIncompleteStep(t *testing.T) {
+	for failures, want := range map[int]bool{0: true, maxTries: false} {
+		b := newCatalog(2)
+		b.save(0, true, 1)
+		b.save(1, false, 1)
+		copied := b.unit(0).points[0]
+		copied.volatile = true
+		b.unit(1).points[0].failures = failures
+
+		if got := b.pending()(copied); got != want {
+			t.Errorf("after %d failed copies from the other rank, pending is %v", failures, got)
+		}
+	}
+}
+
 // Links of different speeds skip different steps. Even so, a recent step is safe for all ranks, and only a
 // few steps are retained.
 func TestSlowLinksAgreeOnSteps(t *testing.T) {

@@ -192,7 +192,7 @@ func (tr *Tracker) sendDrops(ctx context.Context) {
 	}
 }
 
-// Release asks other nodes to delete all their checkpoint copies for a job that was closed, except the hubs
+// Release asks other nodes to delete all their checkpoint copies for a job that was closed, except the nodes
 // that [Tracker.Finish] has skipped. It is not needed if the nodes exit with the job. A node that does not answer retains
 // its copies.
 func (tr *Tracker) Release(ctx context.Context) {
@@ -206,6 +206,9 @@ func (tr *Tracker) Release(ctx context.Context) {
 	tr.mu.Lock()
 	for hub := range tr.depots {
 		delete(tr.unwanted, hub) // the depot is either closed, or keeps its checkpoints
+	}
+	for _, pilot := range tr.spared {
+		delete(tr.unwanted, pilot) // see TestSessionLeavesUnwrittenCheckpoint
 	}
 	tr.sendDrops(ctx)
 	tr.mu.Unlock()

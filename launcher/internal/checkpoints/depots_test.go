@@ -150,7 +150,7 @@ func TestLastCheckpointWaitsForDisk(t *testing.T) {
 	for _, c := range []struct{ copied, volatile, wait bool }{{false, false, true}, {true, true, true}, {true, false, false}} {
 		p.copied = c.copied
 		p.volatile = c.volatile
-		if got := tr.Announced(pilotAt("das"), m); got != c.wait || tr.unit(0).isRunning() {
+		if got := tr.Announced(pilotAt("das"), m).Wait; got != c.wait || tr.unit(0).isRunning() {
 			t.Errorf("%+v: the pilot waits: %v; the task is running: %v", c, got, tr.unit(0).isRunning())
 		}
 	}

@@ -45,7 +45,8 @@ func (tr *Tracker) FetchLast(ctx context.Context, fromHubs bool, abort <-chan st
 	tr.awaitPilots(ctx)
 	if fromHubs {
 		tr.awaitSilentPilots(ctx)
-		tr.awaitFetched(ctx, wallTime())
+		tr.askedLast = wallTime()
+		tr.awaitFetched(ctx, tr.askedLast)
 	}
 
 	began := time.Now()
@@ -81,20 +82,28 @@ func (tr *Tracker) useAllRoom() {
 func (tr *Tracker) isFetchingFromHubs() bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
-	return tr.needsAny(func(p *point) bool { return p.atHub() && p.isPending() })
+	isPending := tr.pending()
+	return tr.needsAny(func(p *point) bool { return p.atHub() && isPending(p) })
 }
 
-// SitesHaveUnstored reports whether a hub or pilot has listed a checkpoint that a rank or task would start from, and
-// that the output directory lacks.
-func (tr *Tracker) SitesHaveUnstored() bool {
+// SitesMayHaveUnstored reports whether a hub or pilot has a checkpoint that a rank or task would start from, and that the
+// output directory lacks. A node that has not answered FetchLast may have one. Call it after FetchLast.
+func (tr *Tracker) SitesMayHaveUnstored() bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for _, c := range tr.contacts {
-		if tr.pilotHas(c, (*point).isUnstored) {
+		mayHaveRecord := tr.mayHaveUnlisted(c) && tr.Custody(c.pilot.Site).OnDisk
+		if mayHaveRecord || tr.pilotHas(c, (*point).isUnstored) {
 			return true
 		}
 	}
-	return tr.needsAny(func(p *point) bool { return p.atHub() && p.isUnstored() })
+
+	for _, d := range tr.depots {
+		if !d.down && tr.hubMayHave(d, tr.askedLast, (*point).isUnstored) {
+			return true
+		}
+	}
+	return false
 }
 
 // needsAny reports whether a rank or task would start from a checkpoint that a hub or the launcher has, and that matches.
@@ -176,9 +185,10 @@ func (tr *Tracker) IsFetching() bool { return tr.isFetching(time.Time{}) }
 func (tr *Tracker) isFetching(since time.Time) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
+	isPending := tr.pending()
 	return slices.ContainsFunc(tr.hubs, func(hub wire.Peer) bool {
 		d := tr.depots[hub.ID]
-		return d == nil || tr.hubMayHave(d, since, (*point).isPending)
+		return d == nil || tr.hubMayHave(d, since, isPending)
 	})
 }
 

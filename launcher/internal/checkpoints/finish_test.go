@@ -37,3 +37,36 @@ func TestKeepsUnfetchedDepots(t *testing.T) {
 		}
 	}
 }
+
+// A node that has not answered at the end of a job may have a checkpoint that a later launcher can download.
+func TestSilentNodesMayHaveUnstored(t *testing.T) {
+	for name, c := range map[string]struct {
+		silentHub, silentPilot bool
+		custody                Custody
+		want                   bool
+	}{
+		"all have answered":           {custody: Custody{OnDisk: true}},
+		"silent hub":                  {silentHub: true, want: true},
+		"silent pilot with a disk":    {silentPilot: true, custody: Custody{OnDisk: true}, want: true},
+		"silent pilot with a hub":     {silentPilot: true, custody: Custody{AtHub: true, OnDisk: true}},
+		"silent pilot without a disk": {silentPilot: true},
+	} {
+		tr := newSweepTracker(t)
+		tr.Custody = func(string) Custody { return c.custody }
+		tr.askedLast = wallTime()
+		d := tr.open("das")
+		if c.silentHub {
+			d.known = tr.askedLast.Add(-time.Second)
+		}
+
+		pilot := &contact{pilot: pilotAt("das")}
+		if !c.silentPilot {
+			pilot.known = wallTime().Add(time.Hour)
+		}
+		tr.contacts = map[wire.NodeID]*contact{pilot.pilot.ID: pilot}
+
+		if got := tr.SitesMayHaveUnstored(); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}

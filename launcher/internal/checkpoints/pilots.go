@@ -170,11 +170,15 @@ func (tr *Tracker) sitesOfSilentPilots() (sites []string) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for _, c := range tr.contacts {
-		if c.hasGap() && !tr.Custody(c.pilot.Site).AtHub {
+		if tr.mayHaveUnlisted(c) {
 			sites = append(sites, c.pilot.Site)
 		}
 	}
 	return sites
+}
+
+func (tr *Tracker) mayHaveUnlisted(c *contact) bool {
+	return c.hasGap() && !tr.Custody(c.pilot.Site).AtHub
 }
 
 // isPollWanted reports whether [Tracker.awaitPilots] waits for the next poll.
@@ -187,8 +191,9 @@ func (tr *Tracker) isPollWanted() bool {
 func (tr *Tracker) isFetchingFromPilots() bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
+	isPending := tr.pending()
 	for _, c := range tr.contacts {
-		if !c.silent && tr.pilotHas(c, (*point).isPending) {
+		if !c.silent && tr.pilotHas(c, isPending) {
 			return true
 		}
 	}
@@ -210,13 +215,15 @@ func (tr *Tracker) pilotHas(c *contact, match func(*point) bool) bool {
 	return false
 }
 
-// releasePilots returns the pilots that may delete the checkpoints that they have listed. It warns of the others.
+// releasePilots returns the pilots that may delete the checkpoints that they have retained. The others keep theirs, and it
+// warns of them.
 func (tr *Tracker) releasePilots() (pilots []wire.Peer) {
 	for _, c := range tr.contacts {
 		if tr.pilotHas(c, (*point).isUnstored) {
 			text := "a pilot of site " + c.pilot.Site + " has a newer checkpoint than the output directory"
 			tr.Emit(record.Warned{Code: record.WarnCheckpointLost, Text: text})
-		} else if c.after > 0 {
+			tr.spared = append(tr.spared, c.pilot.ID)
+		} else if c.after > 0 || len(c.listed) > 0 {
 			pilots = append(pilots, c.pilot)
 		}
 	}

@@ -96,6 +96,8 @@ type Tracker struct {
 
 	syncDir func(path string) error // [disk.Sync]; unlike Sync, it omits the directory's files
 
+	askedLast time.Time // when FetchLast asked the hubs for their checkpoints; zero if it did not
+
 	mu sync.Mutex
 	catalog
 	tickets  map[wire.Ticket]*point
@@ -115,6 +117,7 @@ type Tracker struct {
 
 	contacts   map[wire.NodeID]*contact
 	polls      polls
+	spared     []wire.NodeID   // the pilots that keep their checkpoints for a later launcher
 	lostPilots map[string]bool // the sites at which a pilot has ended out of contact, until a program starts again
 	inherited  map[string]bool // likewise, the sites whose pilots an earlier launcher has left
 }
@@ -160,9 +163,9 @@ func (tr *Tracker) change() (done func()) {
 
 func orderOf(attempt, count uint32) uint64 { return uint64(attempt)<<32 | uint64(count) }
 
-// Announced records a checkpoint announced by the pilot that runs its attempt. If wait is true, the pilot
-// must announce it again later.
-func (tr *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
+// Announced records a checkpoint announced by the pilot that runs its attempt. The reply may ask the pilot
+// to announce it again later, or to retain it.
+func (tr *Tracker) Announced(from wire.Peer, m *wire.NewVersion) wire.VersionReply {
 	defer tr.change()()
 	if tr.units[m.Of.Rank] == nil && tr.Tasks > 0 {
 		for _, d := range tr.depots {
@@ -185,26 +188,41 @@ func (tr *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 		}
 	case order <= u.order:
 		tr.dropAt(from.ID, m.Version.Ticket)
-		return false
+		return wire.VersionReply{}
 	case len(u.points) >= maxPoints:
-		return true
+		return wire.VersionReply{Wait: true}
 	default:
 		p = &point{name: m.Version, order: order, step: m.Step, site: from.Site, origin: from, announced: time.Now()}
 		tr.tickets[p.name.Ticket] = p
 		tr.add(m.Of.Rank, p)
 	}
 
+	if !m.Last {
+		return wire.VersionReply{}
+	}
+	return tr.answerLast(from, m.Of.Rank, p)
+}
+
+// answerLast tells a pilot what to do with the last checkpoint of an attempt.
+func (tr *Tracker) answerLast(from wire.Peer, rank uint32, p *point) wire.VersionReply {
 	// The pilot waits even if its hub has a copy, because a run that is stopped removes its hubs when the pilots have
 	// left. See TestLastCheckpointWaitsForDisk. It does not wait for ranks that resume together, because only a step
 	// that all of them have is written to disk.
 	awaitsDisk := p.atLauncher() && p.volatile && !p.unwritten
-	if m.Last && awaitsDisk && !u.inGang {
+	if awaitsDisk && !tr.units[rank].inGang {
 		tr.hurryExport()
-		return true
+		return wire.VersionReply{Wait: true}
+	}
+
+	// See TestPilotRetainsUnwrittenCheckpoint.
+	hasOnlyCopy := !p.durable() && p.hasFailed()
+	if c := tr.contacts[from.ID]; c != nil && hasOnlyCopy {
+		c.listed[p] = rank
+		return wire.VersionReply{Retain: true}
 	}
 
 	copying := !p.atLauncher() && p.failures < maxTries
-	return m.Last && copying
+	return wire.VersionReply{Wait: copying}
 }
 
 // Saving records that the directory of a stopped worker is being fetched. The caller must call done when

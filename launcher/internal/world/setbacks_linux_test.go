@@ -206,6 +206,53 @@ func TestUnwrittenCheckpointStaysAtSite(t *testing.T) {
 	}
 }
 
+// The same holds for a task that fails while the launcher is present, and no hub has its checkpoint.
+func TestPilotRetainsUnwrittenCheckpoint(t *testing.T) {
+	for _, layout := range []string{"host without hub", "cluster without hub"} {
+		t.Run(layout, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				lab := layouts[layout](w)
+				l := w.Start(world.Job{Tasks: 1, Takes: 10 * tenth, Checkpoint: true, FailsAt: 6})
+				l.AwaitStarts(1)
+				w.Laptop.RefuseCheckpoints(true)
+				l.Wait()
+
+				w.Laptop.RefuseCheckpoints(false)
+				l.Fetch()
+				requireClean(w, l, lab)
+				l.Rerun()
+				requireFifthCheckpoint(w, l, badNight{programs: 1})
+			})
+		})
+	}
+}
+
+// A session releases the checkpoints of a job that has ended, but not one that the output directory lacks.
+func TestSessionLeavesUnwrittenCheckpoint(t *testing.T) {
+	for _, layout := range []string{"host without hub", "host"} {
+		t.Run(layout, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				layouts[layout](w)
+				s := w.Up(1)
+				l := s.Start(world.Job{Tasks: 1, Takes: 10 * tenth, Checkpoint: true, FailsAt: 6})
+				l.AwaitStarts(1)
+				w.Laptop.RefuseCheckpoints(true)
+
+				w.Sleep(tenth + 15*second)
+				w.CloseLaptop(8 * tenth)
+				w.Require(l.Wait().Resumable, "the run has not recommended attach")
+				w.Sleep(minute)
+				s.Down()
+
+				w.Laptop.RefuseCheckpoints(false)
+				l.Fetch()
+				l.Rerun()
+				requireFifthCheckpoint(w, l, badNight{programs: 1})
+			})
+		})
+	}
+}
+
 // A job of a session is stopped while its pilot is out of contact, after its task has failed. The pilot leaves when it
 // has been idle for the session's usual time.
 func TestPilotWithCheckpointOfEndedJobLeaves(t *testing.T) {

@@ -256,14 +256,13 @@ func (f *Follower) Answer(ctx context.Context, pilot wire.Peer, m wire.Message, 
 		return reply, err
 
 	case *wire.NewVersion:
-		reply.Wait, err = f.receive(ctx, pilot, m, running)
-		return reply, err
+		return f.receive(ctx, pilot, m, running)
 	}
 	return reply, replica.ErrUnknownAttempt
 }
 
-// receive handles the announcement of new files, and reports whether the pilot should wait.
-func (f *Follower) receive(ctx context.Context, pilot wire.Peer, m *wire.NewVersion, running func() bool) (wait bool, err error) {
+// receive handles the announcement of new files.
+func (f *Follower) receive(ctx context.Context, pilot wire.Peer, m *wire.NewVersion, running func() bool) (reply wire.VersionReply, err error) {
 	if m.Warning != "" {
 		f.warn(m.Of.Rank, m.Warning)
 	}
@@ -271,14 +270,14 @@ func (f *Follower) receive(ctx context.Context, pilot wire.Peer, m *wire.NewVers
 	switch {
 	case m.Version.Root.IsZero(): // the message had only a warning
 	case m.Checkpoint > 0 && f.Checkpoints != nil:
-		wait = f.Checkpoints.Announced(pilot, m)
+		reply = f.Checkpoints.Announced(pilot, m)
 	case m.Checkpoint == 0 && f.Live != nil:
-		wait, err = f.Live.Receive(ctx, pilot.ID, m, running)
+		reply.Wait, err = f.Live.Receive(ctx, pilot.ID, m, running)
 		if results.IsMirrorFault(err) {
 			f.warn(m.Of.Rank, "cannot write the --live files on this machine: "+results.DiskReason(err))
 		}
 	}
-	return wait, err
+	return reply, err
 }
 
 // Close stops receiving live files and checkpoints. The files already received from programs that have no result remain
