@@ -76,6 +76,19 @@ func TestCollectingAddsNoCoreTime(t *testing.T) {
 	}
 }
 
+// The pilots of a run that is taken over have continued without a launcher.
+func TestTakingOverKeepsCoreTime(t *testing.T) {
+	sweep := record.SweepStarted{Tasks: 5}
+	s := startSweep(sweep)
+	s.at(10, tasksOfSweep(record.TaskEnded{Seconds: 10})) // then the launcher is killed
+
+	s.at(100, record.RunStarted{Sweep: &sweep, Sites: []string{"lab"}, Resumed: true})
+	s.at(105, record.SiteChanged{Site: "lab", State: record.SiteClean}, record.RunEnded{Outcome: record.OutcomeSites})
+	if got := s.CoresBySite(time.Time{})["lab"].Allocated; got < 4*100 {
+		t.Errorf("%v core seconds were allocated, want at least 400", got)
+	}
+}
+
 func TestKilledTasksAreWasted(t *testing.T) {
 	stop := func(count int, late ...record.TaskEnded) record.CoreTime {
 		s := startSweep(record.SweepStarted{Tasks: count})

@@ -213,7 +213,7 @@ func (lv *leaving) drainUnneeded(now mono.Instant, reason wire.Reason, limit tim
 	lv.drain(now, reason, 0, 0)
 }
 
-// awaitsDownload reports whether only its checkpoints keep the pilot from leaving.
+// awaitsDownload reports whether the pilot has put off its departure for its checkpoints, and has had no work since.
 func (lv *leaving) awaitsDownload() bool { return !lv.started() && lv.unneededAt != 0 }
 
 // downloadLimit returns the limit for [leaving.drainUnneeded]. A pilot briefly waits for a silent launcher too, because it
