@@ -65,7 +65,8 @@ type jobRun struct {
 	resumable bool           // another launcher can take the job over
 	endedAs   record.Outcome // set by [takeOver.reopen] if the job has ended under an earlier launcher; see job_collect.go
 
-	leftCheckpoints bool // the job has ended, and a site has a checkpoint that the output directory lacks
+	leftCheckpoints    bool // the job has ended, and a site has a checkpoint that the output directory lacks
+	mayLackCheckpoints bool // the same, or a node that may have one has not answered
 
 	// The fields in this group are for a sweep that runs in passes.
 	laterPass       bool // the job repeats the tasks of an earlier pass

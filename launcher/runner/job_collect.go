@@ -35,7 +35,7 @@ func (j *jobRun) mayLackResults(end core.JobEnded) bool {
 	if !canAttachResults(&j.job) {
 		return false
 	}
-	if j.leftCheckpoints {
+	if j.mayLackCheckpoints {
 		return true
 	}
 
@@ -77,7 +77,10 @@ func (j *jobRun) finishCheckpoints(end core.JobEnded, stop Stopper) {
 		ctx := timing.Background(j.agent.System().Timers())
 		hasFailedPrograms := end.Outcome == job.App || end.Outcome == job.Limit
 		tracker.FetchLast(ctx, hasFailedPrograms && !j.mayLackResults(end), stop.Now)
-		j.leftCheckpoints = hasFailedPrograms && tracker.SitesMayHaveUnstored()
+		if hasFailedPrograms {
+			j.leftCheckpoints = tracker.SitesHaveUnstored()
+			j.mayLackCheckpoints = j.leftCheckpoints || tracker.SitesMayHaveUnlisted()
+		}
 		unfetched = tracker.Finish(ctx, j.mayLackResults(end))
 	} else if j.job.Resume && len(j.job.Checkpoint) > 0 { // this launcher has asked no hub
 		unfetched.Kept = j.session.EarlierHubs()

@@ -126,7 +126,7 @@ func (r *Runner) expectNoJobAfter(j *jobRun) {
 func (r *Runner) downAfter(j *jobRun, end core.JobEnded, stop Stopper) []record.Leftover {
 	r.recordEnd(j, end) // this process may be killed during the cleanup
 	j.finishCheckpoints(end, stop)
-	if j.leftCheckpoints {
+	if j.mayLackCheckpoints {
 		r.recordEnd(j, end)
 	}
 	r.session.NoteStored(j.jobID, j.run.HasStored)

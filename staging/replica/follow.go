@@ -280,13 +280,12 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 		return
 	}
 	f.launcherHasLast = !reply.Retain
-	f.sendOtherFiles(ctx)
-
 	if reply.Retain {
 		depositing.Wait()
 		f.toldToRetain = true
 		f.updateRecords(ctx, f.newest)
 	}
+	f.sendOtherFiles(ctx)
 }
 
 // announceOlder empties the queue of an ended program. It announces all entries except the newest checkpoint.

@@ -10,8 +10,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// While the launcher is away, a pilot holds the checkpoints that its hub lacks, in the format of keep.go. If the pilot
-// ends, a hub that reads the same disk adds them to the job's depot. See TestCheckpointOutlivesPilotWithoutHub.
+// While the launcher is away or cannot store them, a pilot holds the checkpoints that its hub lacks, in the format of
+// keep.go. If the pilot ends, a hub that reads the same disk adds them to the job's depot.
+// See TestCheckpointOutlivesPilotWithoutHub.
 
 // A PilotDisk is the place in which a pilot holds checkpoints.
 type PilotDisk struct {

@@ -40,6 +40,7 @@ type point struct {
 	// in the output directory and would not survive a crash.
 	volatile  bool
 	unwritten bool // writing the checkpoint to the output directory has failed
+	retained  bool // its pilot was told to leave it on a disk at the site
 }
 
 func (p *point) atHub() bool      { return len(p.hubs) > 0 }

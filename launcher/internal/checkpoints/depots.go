@@ -59,6 +59,8 @@ func (d *depot) query() {
 // hasListed reports whether the hub has ever listed its checkpoints.
 func (d *depot) hasListed() bool { return !d.known.IsZero() }
 
+func (d *depot) hasListedSince(t time.Time) bool { return d.hasListed() && !d.known.Before(t) }
+
 // isOpen reports whether the hub accepts checkpoints.
 func (d *depot) isOpen() bool { return d.hasListed() && !d.down }
 

@@ -86,20 +86,31 @@ func (tr *Tracker) isFetchingFromHubs() bool {
 	return tr.needsAny(func(p *point) bool { return p.atHub() && isPending(p) })
 }
 
-// SitesMayHaveUnstored reports whether a hub or pilot has a checkpoint that a rank or task would start from, and that the
-// output directory lacks. A node that has not answered FetchLast may have one. Call it after FetchLast.
-func (tr *Tracker) SitesMayHaveUnstored() bool {
+// SitesHaveUnstored reports whether a hub or pilot is known to have a checkpoint that a rank or task would start from, and
+// that the output directory lacks.
+func (tr *Tracker) SitesHaveUnstored() bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for _, c := range tr.contacts {
-		mayHaveRecord := tr.mayHaveUnlisted(c) && tr.Custody(c.pilot.Site).OnDisk
-		if mayHaveRecord || tr.pilotHas(c, (*point).isUnstored) {
+		if tr.pilotHas(c, (*point).isUnstored) {
+			return true
+		}
+	}
+	return tr.needsAny(func(p *point) bool { return (p.atHub() || p.retained) && p.isUnstored() })
+}
+
+// SitesMayHaveUnlisted reports whether a hub or pilot that can leave checkpoints on a disk has not answered FetchLast.
+func (tr *Tracker) SitesMayHaveUnlisted() bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for _, c := range tr.contacts {
+		if tr.mayHaveUnlistedRecord(c) {
 			return true
 		}
 	}
 
 	for _, d := range tr.depots {
-		if !d.down && tr.hubMayHave(d, tr.askedLast, (*point).isUnstored) {
+		if !d.down && !d.hasListedSince(tr.askedLast) {
 			return true
 		}
 	}
@@ -138,13 +149,20 @@ func (tr *Tracker) Finish(ctx context.Context, attachable bool) (unfetched Unfet
 	return unfetched
 }
 
-// keepUnfetched exempts from [Tracker.closeDepots] the hubs that may have a checkpoint which the output directory
+// keepUnfetched exempts from [Tracker.closeDepots] the nodes that may have a checkpoint which the output directory
 // lacks. See TestFullLaptopLeavesCheckpointAtSite.
 func (tr *Tracker) keepUnfetched(since time.Time) Unfetched {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 
 	tr.warnOfLostPilots("")
+
+	for id, c := range tr.contacts {
+		if tr.mayHaveUnlistedRecord(c) {
+			tr.spared = append(tr.spared, id)
+			delete(tr.contacts, id)
+		}
+	}
 
 	var kept, lost []string
 	for id, d := range tr.depots {
@@ -195,7 +213,7 @@ func (tr *Tracker) isFetching(since time.Time) bool {
 // hubMayHave reports whether a hub has a matching checkpoint that a rank or task would start from, or has not listed its
 // checkpoints since the given time.
 func (tr *Tracker) hubMayHave(d *depot, since time.Time, match func(*point) bool) bool {
-	if !d.hasListed() || d.known.Before(since) {
+	if !d.hasListedSince(since) {
 		return true
 	}
 	return tr.needsAny(func(p *point) bool { return p.isAt(d.hub.ID) && match(p) })

@@ -39,7 +39,7 @@ func TestKeepsUnfetchedDepots(t *testing.T) {
 }
 
 // A node that has not answered at the end of a job may have a checkpoint that a later launcher can download.
-func TestSilentNodesMayHaveUnstored(t *testing.T) {
+func TestSilentNodesMayHaveUnlisted(t *testing.T) {
 	for name, c := range map[string]struct {
 		silentHub, silentPilot bool
 		custody                Custody
@@ -65,8 +65,16 @@ func TestSilentNodesMayHaveUnstored(t *testing.T) {
 		}
 		tr.contacts = map[wire.NodeID]*contact{pilot.pilot.ID: pilot}
 
-		if got := tr.SitesMayHaveUnstored(); got != c.want {
-			t.Errorf("%s: got %v", name, got)
+		if got := tr.SitesMayHaveUnlisted(); got != c.want || tr.SitesHaveUnstored() {
+			t.Errorf("%s: got %v, and a checkpoint is known: %v", name, got, tr.SitesHaveUnstored())
+		}
+
+		pilot.after = 1
+		tr.finished = make(map[wire.NodeID]bool)
+		tr.keepUnfetched(tr.askedLast)
+		wantSpared := c.silentPilot && c.want
+		if released := len(tr.releasePilots()) > 0; released == wantSpared {
+			t.Errorf("%s: the pilot may delete its checkpoints: %v", name, released)
 		}
 	}
 }

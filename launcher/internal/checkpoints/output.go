@@ -204,7 +204,7 @@ func (tr *Tracker) exportAll(ctx context.Context, running bool) {
 		}
 		size := snapshot.Stored(c.version.Files...)
 		err := staging.ErrFull
-		if tr.hasRoom(size, running && !tr.ended.Load()) {
+		if tr.hasRoom(size, running) {
 			err = tr.writePart(ctx, c.version, c.point.site, rank)
 		}
 		c.version.Release()
@@ -229,7 +229,8 @@ func (tr *Tracker) exportAll(ctx context.Context, running bool) {
 
 func (tr *Tracker) hasRoom(size int64, running bool) bool {
 	free, err := disk.Free(tr.Out.Name())
-	if running {
+	resultsMayCome := running && !tr.ended.Load()
+	if resultsMayCome {
 		free /= 2
 	}
 	return err != nil || size <= free

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // When the launcher was killed, task 1 was done, task 2 had a checkpoint, and the checkpoint of task 3 was
@@ -48,6 +49,29 @@ func TestCheckpointsOfKilledLauncher(t *testing.T) {
 	got, _ := fs.Glob(out.FS(), DirName+"/*")
 	if want := []string{DirName + "/task-3", DirName + "/task-3.part"}; !slices.Equal(got, want) {
 		t.Errorf("the output has %q, want %q", got, want)
+	}
+}
+
+// Half of the free space is left for results, until the job has ended.
+func TestLastCheckpointsMayUseAllRoom(t *testing.T) {
+	out, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	free, err := disk.Free(out.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	size := free / 4 * 3
+	tr := &Tracker{Config: Config{Out: out}}
+	if tr.hasRoom(size, true) {
+		t.Error("a checkpoint of a running job may take most of the free space")
+	}
+	tr.useAllRoom()
+	if !tr.hasRoom(size, true) {
+		t.Error("space is left for results after the job's end")
 	}
 }
 

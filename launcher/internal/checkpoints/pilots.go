@@ -13,7 +13,8 @@ import (
 )
 
 // A pilot announces the checkpoints of its running programs. It retains those of a program that ends while neither the
-// launcher nor a hub answers. After each gap in their contact, the Tracker therefore asks the pilot for a list.
+// launcher nor a hub answers. After each gap in their contact, the Tracker therefore asks the pilot for a list. The pilot
+// also retains a last checkpoint that the launcher cannot store; see [Tracker.answerLast].
 
 const (
 	minGap    = 4 * time.Second // the shortest interruption after which a pilot may consider the launcher away
@@ -36,7 +37,7 @@ type contact struct {
 	asking bool
 
 	after  uint64            // sequence number of the last checkpoint that the pilot has listed
-	listed map[*point]uint32 // those that were accepted, with their ranks
+	listed map[*point]uint32 // those that were accepted, and those that it was told to retain, with their ranks
 }
 
 // hasGap reports whether the pilot may have checkpoints that it has not reported.
@@ -177,8 +178,14 @@ func (tr *Tracker) sitesOfSilentPilots() (sites []string) {
 	return sites
 }
 
+// mayHaveUnlisted reports whether a pilot may have a checkpoint that neither it nor a hub has listed.
 func (tr *Tracker) mayHaveUnlisted(c *contact) bool {
 	return c.hasGap() && !tr.Custody(c.pilot.Site).AtHub
+}
+
+// mayHaveUnlistedRecord reports whether a pilot may have an unlisted checkpoint on a disk that outlives it.
+func (tr *Tracker) mayHaveUnlistedRecord(c *contact) bool {
+	return tr.mayHaveUnlisted(c) && tr.Custody(c.pilot.Site).OnDisk
 }
 
 // isPollWanted reports whether [Tracker.awaitPilots] waits for the next poll.
@@ -200,7 +207,7 @@ func (tr *Tracker) isFetchingFromPilots() bool {
 	return false
 }
 
-// pilotHas reports whether a pilot has listed a checkpoint that a rank or task would start from, and that matches.
+// pilotHas reports whether a pilot has retained a checkpoint that a rank or task would start from, and that matches.
 func (tr *Tracker) pilotHas(c *contact, match func(*point) bool) bool {
 	if len(c.listed) == 0 {
 		return false
@@ -219,7 +226,7 @@ func (tr *Tracker) pilotHas(c *contact, match func(*point) bool) bool {
 // warns of them.
 func (tr *Tracker) releasePilots() (pilots []wire.Peer) {
 	for _, c := range tr.contacts {
-		if tr.pilotHas(c, (*point).isUnstored) {
+		if tr.pilotHas(c, func(p *point) bool { return !p.durable() }) {
 			text := "a pilot of site " + c.pilot.Site + " has a newer checkpoint than the output directory"
 			tr.Emit(record.Warned{Code: record.WarnCheckpointLost, Text: text})
 			tr.spared = append(tr.spared, c.pilot.ID)

@@ -216,7 +216,8 @@ func (tr *Tracker) answerLast(from wire.Peer, rank uint32, p *point) wire.Versio
 
 	// See TestPilotRetainsUnwrittenCheckpoint.
 	hasOnlyCopy := !p.durable() && p.hasFailed()
-	if c := tr.contacts[from.ID]; c != nil && hasOnlyCopy {
+	if c := tr.contacts[from.ID]; c != nil && hasOnlyCopy && tr.Custody(from.Site).OnDisk {
+		p.retained = true
 		c.listed[p] = rank
 		return wire.VersionReply{Retain: true}
 	}
