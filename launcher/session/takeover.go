@@ -147,9 +147,10 @@ func (s *Session) SitesContinue() bool {
 
 // ResultsLeft reports whether a site has kept undelivered results in the session's clean-up, or could not be asked.
 func (s *Session) ResultsLeft() bool {
-	// A queue without a hub has no entries for agents, but only for their batch jobs.
-	isBatchJob := func(m record.Resource) bool { return m.Kind.IsJob() }
-	return s.AgentsLeft() || s.ListsResults() || slices.ContainsFunc(s.cfg.Record.Ledger.Open(), isBatchJob)
+	// A queue without a hub has no entries for agents, but only for their batch jobs and for the shared directory in
+	// which they leave results. See TestInterruptedAttachLeavesSharedResults.
+	mayHaveResults := func(m record.Resource) bool { return m.Kind.IsJob() || m.Details.Shared }
+	return s.AgentsLeft() || s.ListsResults() || slices.ContainsFunc(s.cfg.Record.Ledger.Open(), mayHaveResults)
 }
 
 // ListsResults reports whether the ledger lists a directory with results that a launcher may download.

@@ -165,6 +165,30 @@ func TestAttachIsStoppedBeforeInstanceAnswers(t *testing.T) {
 	})
 }
 
+// The same at a cluster without a hub, whose pilots have left their results in the shared directory and exited.
+func TestInterruptedAttachLeavesSharedResults(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Cluster("lab", 1, "hub = 'none'", "walltime = '8m'")
+		job := w.Start(world.Job{Takes: minute})
+		job.AwaitStarts(1)
+		w.Sleep(20 * second)
+		job.Launcher().Kill()
+		w.Sleep(10 * minute)
+
+		go w.Laptop.Disconnect(minute)
+		w.Sleep(second)
+		w.Require(job.Attach(), "the run cannot be taken over")
+		w.Sleep(second)
+		job.Abort()
+		job.Wait()
+
+		w.Sleep(minute)
+		job.Fetch()
+		w.Require(job.Starts() == 1, "%d starts", job.Starts())
+		requireClean(w, job, lab)
+	})
+}
+
 // The network returns three minutes after attach has begun. The cluster must not rerun the cloud's finished task.
 func TestAttachMissesCloud(t *testing.T) {
 	runLong(t, func(w *world.World) {
