@@ -5,6 +5,10 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/mono"
+	"github.com/zorilla-grid/zorilla/gat/x/timing"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // The site's hub reads only the disk of its own host. When a pilot ends on another host, the launcher searches that host,
@@ -14,16 +18,18 @@ import (
 // for new records every three seconds.
 const collectorDelay = 4 * time.Second
 
-// Searches reports whether the launcher looks for results when a pilot ends: on the pilot's remote host, or in the shared
-// directory of a cluster without a hub.
+// Searches reports whether the launcher looks for results when a pilot ends: on the pilot's remote host, in the shared
+// directory of a cluster without a hub, or on the pilot's instance if the cloud's hub has ever ended.
 func (s *Site) Searches() bool {
 	if s.traits.Scheduler != "" {
 		return !s.traits.Hub && !s.traits.NeedsPublicHub
 	}
+	if s.traits.Paid {
+		return !s.HasKeptHub()
+	}
 
-	isHosts := s.traits.Remote && !s.traits.Paid
 	isBesideHub := s.traits.Hub && s.traits.LoginRunsPilots
-	return isHosts && !isBesideHub
+	return s.traits.Remote && !isBesideHub
 }
 
 // Searching reports whether a host of the site is being searched.
@@ -108,4 +114,61 @@ func (h *siteHost) searchForEarlierPilots(count int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h.search(lacksPilot)
+}
+
+// searchInstanceOf begins to search the instance of a pilot that has ended, and returns it. It returns nil if there is no
+// need to.
+func (d *cloudDriver) searchInstanceOf(p wire.Peer, why wire.Reason) *siteHost {
+	hasInstance := why.Code != wire.ReasonInstanceEnded && why.Code != wire.ReasonSpotReclaimed && why.Code != wire.ReasonNotNeeded
+	if !hasInstance || !d.Searches() || d.deps.Demand.Over() {
+		return nil
+	}
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	h := d.hostOf(p)
+	if h == nil || h.hasSiteHub() {
+		return nil
+	}
+	h.search(nil)
+	return h
+}
+
+// instanceSearchTimeout limits the time for which an instance that does not answer is paid for.
+const instanceSearchTimeout = time.Minute
+
+// awaitCollected waits until an instance has been searched, and the results that its collector has reported are delivered.
+func (d *cloudDriver) awaitCollected(ctx context.Context, h *siteHost) {
+	d.mu.Lock()
+	searched := h.lastSearch()
+	d.mu.Unlock()
+	select {
+	case <-searched:
+	case <-timing.After(ctx, instanceSearchTimeout):
+	case <-ctx.Done():
+	}
+
+	for d.hasUndelivered(ctx, h) && backoff.Sleep(ctx, time.Second) {
+		// The download continues.
+	}
+}
+
+// hasUndelivered reports whether a job waits for results that a node on the instance has reported.
+func (d *cloudDriver) hasUndelivered(ctx context.Context, h *siteHost) bool {
+	var busy map[string]bool
+	err := d.deps.Node.Call(ctx, func(_ mono.Instant, n *core.Node) { _, busy = core.HostsOf(n, d.Name()).Load(nil) })
+	return err == nil && busy[h.Hostname]
+}
+
+// searchAfterEarlierPilot searches an instance whose pilot has ended before this launcher took over.
+func (h rentedHost) searchAfterEarlierPilot() {
+	d := h.driver
+	if d.earlier == nil || d.earlier.Pilots[h.Behind] == 0 {
+		return
+	}
+
+	d.mu.Lock()
+	h.search(nil)
+	d.mu.Unlock()
+	h.awaitSearch()
 }

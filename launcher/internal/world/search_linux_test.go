@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 )
 
@@ -240,4 +241,32 @@ func TestAttachFindsResultThatLivingPilotHasLeft(t *testing.T) {
 		w.Require(l.Starts() == 3, "three tasks have started %d times", l.Starts())
 		requireClean(w, l, lab)
 	})
+}
+
+// The hub dies at night, and later the pilot of the other instance. That instance has the only copy of a result.
+func TestInstanceOfDeadPilotIsSearched(t *testing.T) {
+	for _, absence := range []string{"asleep", "killed"} {
+		t.Run(absence, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				sky := w.Cloud("sky", 200*iaas.Dollar)
+				sweep := w.Start(world.Job{Tasks: 2, Takes: 2 * minute})
+				sweep.AwaitRented()
+				sweep.AwaitStarts(2)
+				sweep.AwaitReady(sky)
+
+				hub := sky.AwaitHub()
+				time.AfterFunc(minute, hub.Kill)
+				for _, pilot := range sky.Pilots() {
+					if pilot.Machine() != hub.Machine() {
+						time.AfterFunc(3*minute, pilot.Kill)
+					}
+				}
+
+				absences[absence](w, sweep, 5*minute)
+				sweep.Succeeds()
+				w.Require(sweep.Starts() == 2, "%d starts", sweep.Starts())
+				requireClean(w, sweep, sky)
+			})
+		})
+	}
 }
