@@ -1,5 +1,5 @@
 # /// script
-# requires-python = ">=3.9"
+# requires-python = ">=3.15"
 # dependencies = ["pyte", "rich"]
 # ///
 """Runs a command in a pseudo-terminal and saves a screenshot as SVG.

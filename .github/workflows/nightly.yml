@@ -26,7 +26,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: ${{ matrix.timeout }}
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --volume /root --volume /tmp # see test.yml
     steps:
       - uses: actions/checkout@v4
@@ -47,7 +47,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --volume /root --volume /tmp # see test.yml
     steps:
       - uses: actions/checkout@v4
@@ -60,5 +60,5 @@ jobs:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
       - uses: actions/setup-go@v5
-        with: {go-version: "1.26.x", check-latest: true}
+        with: {go-version: "1.27.x", check-latest: true}
       - run: .ci/tool govulncheck -tags ec2 ./...

@@ -15,7 +15,7 @@ jobs:
       - uses: actions/checkout@v4
         with: {persist-credentials: false, fetch-depth: 0}
       - uses: actions/setup-go@v5
-        with: {go-version: "1.26.x", check-latest: true}
+        with: {go-version: "1.27.x", check-latest: true}
       - name: Take the release notes from the changelog
         run: |
           awk -v version="${GITHUB_REF_NAME%%-*}" '/^## / { found = $2 == version; next } found' cmd/zorilla/docs/changelog.md >"$RUNNER_TEMP/notes.md"

@@ -13,7 +13,7 @@ jobs:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
       - uses: actions/setup-go@v5
-        with: {go-version: "1.26.x", check-latest: true}
+        with: {go-version: "1.27.x", check-latest: true}
       - run: go vet ./...
       - run: go test -timeout 30m ./... # the job daemons also uses the race detector
   windows:
@@ -23,7 +23,7 @@ jobs:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
       - uses: actions/setup-go@v5
-        with: {go-version: "1.26.x", check-latest: true}
+        with: {go-version: "1.27.x", check-latest: true}
       - run: go vet ./...
       - name: the first command of the README
         run: Invoke-Expression (Select-String '^go run ' README.md)[0].Line
@@ -39,7 +39,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       # The testbed creates namespaces and mounts. Its overlays cannot be stored on the container's own
       # overlay, so they need volumes. Orphaned processes need a process 1 that reaps them.
       options: --privileged --init --volume /root --volume /tmp

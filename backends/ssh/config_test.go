@@ -386,6 +386,7 @@ func TestIdentitiesOnly(t *testing.T) {
 	}
 
 	// A server that allows six attempts disconnects before the key file is offered.
+	s.tries = 3 // the library allows twice as many offers of a key
 	s.accept(func(_ string, k gossh.PublicKey) bool { return gossh.FingerprintSHA256(k) == file })
 	configure(t, tg.Home, "IdentityFile ~/.ssh/file\nIdentityAgent %s\n", path)
 	backend := ssh.Backend{Agent: path}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	gossh "golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
@@ -55,6 +56,34 @@ func (k *knownHosts) checkCertificate(h *hop, cert *gossh.Certificate, why error
 	default:
 		return bad("ask the host's administrator for a new certificate", ": %v", &untrustedError{why})
 	}
+}
+
+// allowAnyPrincipal returns err, the library's verdict on a host certificate, unless it only says that the certificate
+// names no host. OpenSSH 9 accepts such a certificate for all hosts of its authority. The library checks the type, the
+// authority, revocations and options before the name, so only the period and the signature remain to be checked.
+// See TestHostCertificates.
+func allowAnyPrincipal(cert *gossh.Certificate, err error) error {
+	lacksName := err != nil && strings.HasPrefix(err.Error(), "ssh: principal ")
+	if !lacksName || len(cert.ValidPrincipals) > 0 {
+		return err
+	}
+
+	now := uint64(time.Now().Unix())
+	if now < cert.ValidAfter {
+		return errors.New("ssh: cert is not yet valid")
+	}
+	if now >= cert.ValidBefore {
+		return errors.New("ssh: cert has expired")
+	}
+	return cert.SignatureKey.Verify(signedPart(*cert), cert.Signature)
+}
+
+// signedPart returns the bytes of a certificate that its authority signs: all fields before the signature.
+func signedPart(cert gossh.Certificate) []byte {
+	const lengthSize = 4 // of the empty signature
+	cert.Signature = nil
+	encoded := cert.Marshal()
+	return encoded[:len(encoded)-lengthSize]
 }
 
 // revoked returns the error for a key that a line of a known_hosts file revokes.

@@ -220,9 +220,13 @@ func (k *knownHosts) lookup(h *hop, key gossh.PublicKey) error {
 // lookupName looks up a key or certificate under one name. It never uses the host's IP address.
 func (k *knownHosts) lookupName(name string, key gossh.PublicKey) error {
 	err := k.callback(name, hostAddr(name), key)
-	if _, cert := key.(*gossh.Certificate); err != nil || cert {
+	if cert, ok := key.(*gossh.Certificate); ok {
+		return allowAnyPrincipal(cert, err)
+	}
+	if err != nil {
 		return err
 	}
+
 	// Check that the matching line is not a @cert-authority line. The library would accept an authority's
 	// own key as the plain host key of any host that the authority covers.
 	list := k.keysByName(name)

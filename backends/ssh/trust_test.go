@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -273,9 +274,18 @@ func hostCert(t *testing.T, key, ca gossh.Signer, change func(*gossh.Certificate
 	if change != nil {
 		change(cert)
 	}
-	if err := cert.SignCert(rand.Reader, ca); err != nil {
+
+	// SignCert refuses a certificate without principals. A preset signature key makes the signature invalid.
+	if cert.SignatureKey == nil {
+		cert.SignatureKey = ca.PublicKey()
+	}
+	unsigned := cert.Marshal()
+	signature, err := ca.Sign(rand.Reader, unsigned[:len(unsigned)-4])
+	if err != nil {
 		t.Fatal(err)
 	}
+	cert.Signature = signature
+
 	s, err := gossh.NewCertSigner(cert, key)
 	if err != nil {
 		t.Fatal(err)
@@ -290,14 +300,17 @@ func TestHostCertificates(t *testing.T) {
 	key := newKey(t, "ed25519")
 	authority := "@cert-authority " + knownhosts.Line([]string{"h", "*.grid"}, ca.PublicKey())
 	now := time.Now().Unix()
-	for name, c := range map[string]struct {
+	type certCase struct {
 		by      gossh.Signer // nil means ca
 		change  func(*gossh.Certificate)
 		plain   bool // the server presents no certificate
 		lines   []string
 		wantErr []string // substrings of the error; nil if the login succeeds
-	}{
+	}
+	cases := map[string]certCase{
 		"good":                {},
+		"forged":              {by: other, change: func(c *gossh.Certificate) { c.SignatureKey = ca.PublicKey() }, wantErr: []string{"signature"}},
+		"critical option":     {change: func(c *gossh.Certificate) { c.CriticalOptions = map[string]string{"x": ""} }, wantErr: []string{"critical option"}},
 		"unknown authority":   {by: other, wantErr: []string{gossh.FingerprintSHA256(other.PublicKey()), gossh.FingerprintSHA256(ca.PublicKey()), "known_hosts:1"}},
 		"expired":             {change: func(c *gossh.Certificate) { c.ValidBefore = uint64(now - 3600) }, wantErr: []string{"cert has expired"}},
 		"not yet valid":       {change: func(c *gossh.Certificate) { c.ValidAfter = uint64(now + 3600) }, wantErr: []string{"not yet valid"}},
@@ -308,7 +321,21 @@ func TestHostCertificates(t *testing.T) {
 		"bad, but known key":  {change: func(c *gossh.Certificate) { c.ValidBefore = uint64(now - 3600) }, lines: []string{knownhosts.Line([]string{"h"}, key.PublicKey())}},
 		"none":                {plain: true, wantErr: []string{"h:22"}},
 		"none, but known key": {plain: true, lines: []string{knownhosts.Line([]string{"h"}, key.PublicKey())}},
-	} {
+	}
+
+	// A certificate without principals is valid for any host, but all other checks apply.
+	for name, c := range maps.Clone(cases) {
+		change := c.change
+		c.change = func(cert *gossh.Certificate) {
+			cert.ValidPrincipals = nil
+			if change != nil {
+				change(cert)
+			}
+		}
+		cases[name+", for any host"] = c
+	}
+
+	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, tg := setup(t, "h")

@@ -17,7 +17,7 @@ def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
     if not os.path.exists(os.path.join(ROOT, "go.mod")):
         sys.exit("zorilla-grid can be built only inside a clone\n  hint: use pip 21.3 or later, which builds in place")
     if not shutil.which("go"):
-        sys.exit("building zorilla-grid needs the go command\n  hint: install Go 1.26.5 or later, and add it to the PATH")
+        sys.exit("building zorilla-grid needs the go command\n  hint: install Go 1.27 or later, and add it to the PATH")
     command = ["go", "run", "./cmd/zorilla-release", "wheel", "--out", os.path.abspath(wheel_directory)]
     if "no-ec2" in (config_settings or {}):
         command.append("--no-ec2")

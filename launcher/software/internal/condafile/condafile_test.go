@@ -40,7 +40,7 @@ func TestParseEnvironment(t *testing.T) {
 
 func TestParseEnvironmentErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"dependencies:\n  - a\n - b\n":         "line 2",
+		"dependencies:\n  - a\n - b\n":         "line 3",
 		"name: a\ndependencies: numpy\n":       "line 2",
 		"dependencies:\n  - a\n  - npm: [b]\n": "line 3",
 		"dependencies:\n  - pip: six\n":        "line 2",

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // A Lock maps the name of a conda platform, such as "linux-64", to the packages of one environment.
@@ -86,9 +86,8 @@ func condaPackageAt(location string) (Package, error) {
 // unmarshal decodes a YAML document. Its error is a single line.
 func unmarshal(data []byte, into any) error {
 	err := yaml.Unmarshal(data, into)
-	if mismatch, ok := errors.AsType[*yaml.TypeError](err); ok {
-		line, _, _ := strings.Cut(mismatch.Errors[0], ":")
-		return fmt.Errorf("%s: the value has the wrong type", line) // the library's text names Go types
+	if mismatch, ok := errors.AsType[*yaml.LoadErrors](err); ok {
+		return fmt.Errorf("line %d: the value has the wrong type", mismatch.Errors[0].Mark.Line) // the library's text names Go types
 	}
 	return err
 }
