@@ -157,7 +157,7 @@ func TestCondaCommands(t *testing.T) {
 		"set -eu; source ~/miniconda3/etc/profile.d/conda.sh; conda activate lab; show":    {"", "env configured"},
 		`eval "$(conda shell.bash hook)" && conda activate lab && show`:                    {"", "env configured"},
 		"source activate lab; show; conda deactivate; command -v show || echo gone":        {"", "env configured\ngone"},
-		"conda activate lab; show": {ownConda, "own"},
+		"conda activate lab; show":                                                         {ownConda, "own"},
 	} {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()

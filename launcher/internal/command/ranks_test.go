@@ -10,14 +10,14 @@ import (
 func TestParseMPILaunch(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]int{
-		"mpirun -np 4 app":               4,
-		"mpirun --np 4 app":              4,
-		"mpirun --np=4 app":              4,
-		"mpirun -c 4 app":                4,
-		"mpirun --n 4 app":               4,
-		"/opt/bin/mpiexec -n 4 app -n 9": 4,
-		"mpirun app -np 4":               0,
-		"mpirun -- -np 4":                0,
+		"mpirun -np 4 app":                                    4,
+		"mpirun --np 4 app":                                   4,
+		"mpirun --np=4 app":                                   4,
+		"mpirun -c 4 app":                                     4,
+		"mpirun --n 4 app":                                    4,
+		"/opt/bin/mpiexec -n 4 app -n 9":                      4,
+		"mpirun app -np 4":                                    0,
+		"mpirun -- -np 4":                                     0,
 		"mpirun --oversubscribe --bind-to none -np 4 app":     4,
 		"mpirun --mca btl self,tcp -x A -np 4 app":            4,
 		"mpiexec -genv A -n -ppn 2 -n 6 app":                  6,
