@@ -122,8 +122,7 @@ func (b *builder) buildZorilla(ctx context.Context, platform string) (out string
 	haveGit := exec.CommandContext(ctx, "git", "status", "--porcelain").Run() == nil
 	cmd := exec.CommandContext(ctx, "go", "build", fmt.Sprint("-buildvcs=", haveGit))
 	cmd.Args = append(cmd.Args, b.finder.CompilerFlags(platform)...)
-	// The tag omits a Markdown parser that we do not use, and that slows each start.
-	cmd.Args = append(cmd.Args, "-tags=urfave_cli_no_docs", "-ldflags=-s -w", "-overlay", b.overlay, "-o", out, "./cmd/zorilla")
+	cmd.Args = append(cmd.Args, "-ldflags=-s -w", "-overlay", b.overlay, "-o", out, "./cmd/zorilla")
 	cmd.Env = goEnv(platform)
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build zorilla for %s: %w\n%s", platform, err, output)

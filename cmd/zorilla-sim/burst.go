@@ -1,13 +1,14 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget/budgetsim"
@@ -25,7 +26,7 @@ func burstCommand(stdout io.Writer) *cli.Command {
 			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed of the first run"},
 			&cli.BoolFlag{Name: "json", Usage: "print the result as one line of JSON"},
 		},
-		Action: func(c *cli.Context) error { return runBurst(c, stdout) },
+		Action: func(_ context.Context, c *cli.Command) error { return runBurst(c, stdout) },
 	}
 }
 
@@ -41,7 +42,7 @@ type burstTotal struct {
 	Seconds     float64 `json:"seconds"`
 }
 
-func runBurst(c *cli.Context, stdout io.Writer) (err error) {
+func runBurst(c *cli.Command, stdout io.Writer) (err error) {
 	t := burstTotal{Runs: c.Uint64("faults")}
 	began := time.Now()
 	if c.Args().Present() || t.Runs == 0 {

@@ -1,13 +1,14 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/overlay/sim/vivaldisim"
 )
@@ -28,11 +29,11 @@ func coordinatesCommand(stdout io.Writer) *cli.Command {
 			&cli.BoolFlag{Name: "asker-only", Usage: "update only the coordinate of the node that sends a probe, for comparison"},
 			&cli.BoolFlag{Name: "json", Usage: "print each score as one line of JSON"},
 		},
-		Action: func(c *cli.Context) error { return coordinates(c, stdout) },
+		Action: func(_ context.Context, c *cli.Command) error { return coordinates(c, stdout) },
 	}
 }
 
-func coordinates(c *cli.Context, stdout io.Writer) error {
+func coordinates(c *cli.Command, stdout io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("coordinates: unexpected argument %q", c.Args().First())
 	}
@@ -67,7 +68,7 @@ func coordinates(c *cli.Context, stdout io.Writer) error {
 	return nil
 }
 
-func matrix(c *cli.Context) (vivaldisim.Matrix, error) {
+func matrix(c *cli.Command) (vivaldisim.Matrix, error) {
 	unit := time.Millisecond
 	switch c.String("unit") {
 	case "ms": // the default unit

@@ -12,7 +12,7 @@ import (
 func TestCoordinatesJSON(t *testing.T) {
 	lines := func() string {
 		var out, errs bytes.Buffer
-		if err := app(&out, &errs).Run([]string{"zorilla-sim", "coordinates", "--nodes", "12", "--rounds", "110", "--seed", "3", "--json"}); err != nil {
+		if err := app(&out, &errs).Run(t.Context(), []string{"zorilla-sim", "coordinates", "--nodes", "12", "--rounds", "110", "--seed", "3", "--json"}); err != nil {
 			t.Fatalf("%v\n%s", err, &errs)
 		}
 		return out.String()
@@ -50,7 +50,7 @@ func TestCoordinatesUnit(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		if err := app(&out, &out).Run([]string{"zorilla-sim", "coordinates", "--rtt", file, "--unit", unit, "--rounds", "20", "--json"}); err != nil {
+		if err := app(&out, &out).Run(t.Context(), []string{"zorilla-sim", "coordinates", "--rtt", file, "--unit", unit, "--rounds", "20", "--json"}); err != nil {
 			t.Fatal(err)
 		}
 		return out.String()
@@ -65,7 +65,7 @@ func TestCoordinatesUnit(t *testing.T) {
 func TestCoordinatesRejectsBadArguments(t *testing.T) {
 	for _, args := range [][]string{{"--nodes", "1"}, {"--rounds", "0"}, {"--unit", "h"}, {"--rtt", "no/such/file"}, {"something"}} {
 		var out bytes.Buffer
-		if err := app(&out, &out).Run(append([]string{"zorilla-sim", "coordinates"}, args...)); err == nil {
+		if err := app(&out, &out).Run(t.Context(), append([]string{"zorilla-sim", "coordinates"}, args...)); err == nil {
 			t.Errorf("coordinates %v succeeded, want an error", args)
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/sim/vivaldisim"
@@ -50,11 +51,11 @@ func gangCommand(stdout, stderr io.Writer) *cli.Command {
 			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
 			traceFlag(),
 		},
-		Action: func(c *cli.Context) error { return runGang(c, stdout, stderr) },
+		Action: func(_ context.Context, c *cli.Command) error { return runGang(c, stdout, stderr) },
 	}
 }
 
-func runGang(c *cli.Context, stdout, stderr io.Writer) error {
+func runGang(c *cli.Command, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("gang: unexpected argument %q", c.Args().First())
 	}
@@ -117,7 +118,7 @@ func runGang(c *cli.Context, stdout, stderr io.Writer) error {
 }
 
 // printGang prints the result of one seed. It returns errViolated if an invariant was violated.
-func printGang(c *cli.Context, g *sim.Gang, stdout, stderr io.Writer) error {
+func printGang(c *cli.Command, g *sim.Gang, stdout, stderr io.Writer) error {
 	var err error
 	if c.Bool("json") {
 		err = json.NewEncoder(stdout).Encode(g)
@@ -163,7 +164,7 @@ func parseFree(s string, nodes int) (int, error) {
 }
 
 // realMatrix reads the round-trip time matrix that --rtt names. It returns nil without that flag.
-func realMatrix(c *cli.Context) ([][]time.Duration, error) {
+func realMatrix(c *cli.Command) ([][]time.Duration, error) {
 	if c.String("rtt") == "" {
 		return nil, nil
 	}
@@ -190,7 +191,7 @@ func realMatrix(c *cli.Context) ([][]time.Duration, error) {
 }
 
 // logTo returns the log function for a simulation, or nil without --log.
-func logTo(c *cli.Context, stderr io.Writer) func(mono.Instant, string) {
+func logTo(c *cli.Command, stderr io.Writer) func(mono.Instant, string) {
 	if !c.Bool("log") {
 		return nil
 	}

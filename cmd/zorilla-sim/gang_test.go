@@ -8,7 +8,7 @@ import (
 
 func TestGangJSON(t *testing.T) {
 	var out, errs bytes.Buffer
-	if err := app(&out, &errs).Run([]string{"zorilla-sim", "gang", "--nodes", "60", "--sites", "3", "--free", "50%", "--want", "9", "--json"}); err != nil {
+	if err := app(&out, &errs).Run(t.Context(), []string{"zorilla-sim", "gang", "--nodes", "60", "--sites", "3", "--free", "50%", "--want", "9", "--json"}); err != nil {
 		t.Fatalf("%v\n%s", err, &errs)
 	}
 	var line struct {
@@ -23,7 +23,7 @@ func TestGangJSON(t *testing.T) {
 
 func TestGangsJSON(t *testing.T) {
 	var out, errs bytes.Buffer
-	if err := app(&out, &errs).Run([]string{"zorilla-sim", "gangs", "--nodes", "20", "--sites", "2", "--jobs", "4", "--want", "10", "--runs", "10s", "--json"}); err != nil {
+	if err := app(&out, &errs).Run(t.Context(), []string{"zorilla-sim", "gangs", "--nodes", "20", "--sites", "2", "--jobs", "4", "--want", "10", "--runs", "10s", "--json"}); err != nil {
 		t.Fatalf("%v\n%s", err, &errs)
 	}
 	var line struct {
@@ -50,7 +50,7 @@ func TestParseFree(t *testing.T) {
 func TestGangRejectsBadArguments(t *testing.T) {
 	for _, args := range [][]string{{"gang", "--free", "x"}, {"gang", "something"}, {"gang", "--rtt", "/does/not/exist"}, {"gang", "--want", "0"}, {"gang", "--age", "1s"}, {"gang", "--away", "--sites", "200"}, {"gang", "--seeds", "0"}, {"gangs", "--jobs", "0"}, {"gangs", "x"}} {
 		var out bytes.Buffer
-		if err := app(&out, &out).Run(append([]string{"zorilla-sim"}, args...)); err == nil {
+		if err := app(&out, &out).Run(t.Context(), append([]string{"zorilla-sim"}, args...)); err == nil {
 			t.Errorf("%v succeeded, want an error", args)
 		}
 	}

@@ -1,13 +1,14 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
@@ -36,11 +37,11 @@ func gangsCommand(stdout, stderr io.Writer) *cli.Command {
 			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
 			traceFlag(),
 		},
-		Action: func(c *cli.Context) error { return runGangs(c, stdout, stderr) },
+		Action: func(_ context.Context, c *cli.Command) error { return runGangs(c, stdout, stderr) },
 	}
 }
 
-func runGangs(c *cli.Context, stdout, stderr io.Writer) error {
+func runGangs(c *cli.Command, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("gangs: unexpected argument %q", c.Args().First())
 	}

@@ -1,11 +1,12 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/overlay/sim/gossipsim"
 )
@@ -24,11 +25,11 @@ func gossipCommand(stdout io.Writer) *cli.Command {
 			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed"},
 			&cli.BoolFlag{Name: "json", Usage: "print the result as one line of JSON"},
 		},
-		Action: func(c *cli.Context) error { return runGossip(c, stdout) },
+		Action: func(_ context.Context, c *cli.Command) error { return runGossip(c, stdout) },
 	}
 }
 
-func runGossip(c *cli.Context, stdout io.Writer) error {
+func runGossip(c *cli.Command, stdout io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("gossip: unexpected argument %q", c.Args().First())
 	}

@@ -10,7 +10,7 @@ import (
 func TestGossipJSON(t *testing.T) {
 	var out, errs bytes.Buffer
 	args := []string{"zorilla-sim", "gossip", "--nodes", "60", "--rounds", "80", "--loss", "0.1", "--hidden", "0.5", "--kill", "0.2", "--seed", "3", "--json"}
-	if err := app(&out, &errs).Run(args); err != nil {
+	if err := app(&out, &errs).Run(t.Context(), args); err != nil {
 		t.Fatalf("%v\n%s", err, &errs)
 	}
 	if strings.Count(out.String(), "\n") != 1 {
@@ -33,7 +33,7 @@ func TestGossipJSON(t *testing.T) {
 func TestGossipRejectsBadArguments(t *testing.T) {
 	for _, args := range [][]string{{"--nodes", "1"}, {"--rounds", "0"}, {"--loss", "1.5"}, {"--hidden", "-1"}, {"--kill", "NaN"}, {"something"}} {
 		var out bytes.Buffer
-		if err := app(&out, &out).Run(append([]string{"zorilla-sim", "gossip"}, args...)); err == nil {
+		if err := app(&out, &out).Run(t.Context(), append([]string{"zorilla-sim", "gossip"}, args...)); err == nil {
 			t.Errorf("gossip %v succeeded, want an error", args)
 		}
 	}

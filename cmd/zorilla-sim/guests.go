@@ -1,13 +1,14 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
@@ -30,11 +31,11 @@ func guestsCommand(stdout, stderr io.Writer) *cli.Command {
 			&cli.BoolFlag{Name: "json", Usage: "print the result as one line of JSON"},
 			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
 		},
-		Action: func(c *cli.Context) error { return runGuests(c, stdout, stderr) },
+		Action: func(_ context.Context, c *cli.Command) error { return runGuests(c, stdout, stderr) },
 	}
 }
 
-func runGuests(c *cli.Context, stdout, stderr io.Writer) error {
+func runGuests(c *cli.Command, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("guests: unexpected argument %q", c.Args().First())
 	}

@@ -10,7 +10,7 @@ import (
 func TestRunJSON(t *testing.T) {
 	var out, errs bytes.Buffer
 	args := []string{"zorilla-sim", "run", "--nodes", "30", "--seconds", "20", "--seed", "5", "--json"}
-	if err := app(&out, &errs).Run(args); err != nil {
+	if err := app(&out, &errs).Run(t.Context(), args); err != nil {
 		t.Fatalf("%v\n%s", err, &errs)
 	}
 	var line struct {
@@ -35,7 +35,7 @@ func TestRunJSON(t *testing.T) {
 func TestRunRejectsBadArguments(t *testing.T) {
 	for _, args := range [][]string{{"--nodes", "1"}, {"--seconds", "0"}, {"something"}, {"--unknown"}} {
 		var out bytes.Buffer
-		if err := app(&out, &out).Run(append([]string{"zorilla-sim", "run"}, args...)); err == nil {
+		if err := app(&out, &out).Run(t.Context(), append([]string{"zorilla-sim", "run"}, args...)); err == nil {
 			t.Errorf("run %v succeeded, want an error", args)
 		}
 	}

@@ -1,11 +1,12 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"runtime/debug"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
@@ -21,11 +22,11 @@ func nightCommand(stdout, stderr io.Writer) *cli.Command {
 			&cli.Uint64Flag{Name: "seeds", Value: 10_000, Usage: "number of runs, with consecutive seeds"},
 			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
 		},
-		Action: func(c *cli.Context) error { return runNights(c, stdout, stderr) },
+		Action: func(_ context.Context, c *cli.Command) error { return runNights(c, stdout, stderr) },
 	}
 }
 
-func runNights(c *cli.Context, stdout, stderr io.Writer) error {
+func runNights(c *cli.Command, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("night: unexpected argument %q", c.Args().First())
 	}

@@ -1,12 +1,13 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"runtime/debug"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/examples/paper"
 )
@@ -30,11 +31,11 @@ func paperCommand(stdout, stderr io.Writer) *cli.Command {
 			&cli.BoolFlag{Name: "json", Usage: "print the result as one line of JSON"},
 			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
 		},
-		Action: func(c *cli.Context) error { return runPaper(c, stdout, stderr) },
+		Action: func(_ context.Context, c *cli.Command) error { return runPaper(c, stdout, stderr) },
 	}
 }
 
-func runPaper(c *cli.Context, stdout, stderr io.Writer) error {
+func runPaper(c *cli.Command, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("paper: unexpected argument %q", c.Args().First())
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
@@ -48,11 +49,11 @@ func runCommand(stdout, stderr io.Writer) *cli.Command {
 			&cli.StringFlag{Name: "dot", Usage: "write the overlay at the end of the last job to `FILE`, in Graphviz format"},
 			&cli.StringFlag{Name: "svg", Usage: "write the overlay at the end of the last job to `FILE`, as an SVG picture"},
 		}, traceFlag()),
-		Action: func(c *cli.Context) error { return run(c, stdout, stderr) },
+		Action: func(_ context.Context, c *cli.Command) error { return run(c, stdout, stderr) },
 	}
 }
 
-func run(c *cli.Context, stdout, stderr io.Writer) error {
+func run(c *cli.Command, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("run: unexpected argument %q", c.Args().First())
 	}
@@ -82,7 +83,7 @@ func run(c *cli.Context, stdout, stderr io.Writer) error {
 // idleBytes returns the memory use of an idle node. The first call takes a second or two.
 var idleBytes = sync.OnceValue(func() int64 { return sim.IdleBytes(100) })
 
-func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(mono.Instant, string), trace *trace) error {
+func runSeeds(c *cli.Command, stdout, stderr io.Writer, log func(mono.Instant, string), trace *trace) error {
 	cfg := sim.Config{Nodes: c.Int("nodes"), Seconds: c.Int("seconds"), Calm: c.Bool("calm"), Log: log, Trace: trace.message()}
 	if c.String("rtt") != "" {
 		m, err := matrix(c)
@@ -124,7 +125,7 @@ func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(mono.Instant, s
 }
 
 // play runs a scenario from a file, or one that is built in.
-func play(c *cli.Context, stdout, stderr io.Writer, log func(mono.Instant, string), trace *trace) error {
+func play(c *cli.Command, stdout, stderr io.Writer, log func(mono.Instant, string), trace *trace) error {
 	for _, name := range []string{"nodes", "seconds", "calm", "rtt", "seeds"} {
 		if c.IsSet(name) {
 			return fmt.Errorf("--%s cannot be combined with --scenario", name)
@@ -180,7 +181,7 @@ func play(c *cli.Context, stdout, stderr io.Writer, log func(mono.Instant, strin
 }
 
 // draw writes the pictures of the overlay that --dot and --svg request.
-func draw(c *cli.Context, o *sim.Overlay) error {
+func draw(c *cli.Command, o *sim.Overlay) error {
 	for flag, f := range map[string]func() string{"dot": o.Dot, "svg": o.SVG} {
 		if name := c.String(flag); name != "" {
 			if err := os.WriteFile(name, []byte(f()), 0o644); err != nil {

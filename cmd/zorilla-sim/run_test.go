@@ -17,7 +17,7 @@ import (
 func command(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	err = app(&out, &errs).Run(append([]string{"zorilla-sim"}, args...))
+	err = app(&out, &errs).Run(t.Context(), append([]string{"zorilla-sim"}, args...))
 	return out.String(), errs.String(), err
 }
 

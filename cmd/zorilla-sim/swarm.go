@@ -1,12 +1,13 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"runtime/debug"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/staging/swarm/swarmsim"
@@ -30,11 +31,11 @@ func swarmCommand(stdout io.Writer) *cli.Command {
 			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed"},
 			&cli.BoolFlag{Name: "json", Usage: "print the result as one line of JSON"},
 		},
-		Action: func(c *cli.Context) error { return runSwarm(c, stdout) },
+		Action: func(_ context.Context, c *cli.Command) error { return runSwarm(c, stdout) },
 	}
 }
 
-func runSwarm(c *cli.Context, stdout io.Writer) error {
+func runSwarm(c *cli.Command, stdout io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("swarm: unexpected argument %q", c.Args().First())
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
@@ -38,11 +39,11 @@ func sweepCommand(stdout, stderr io.Writer) *cli.Command {
 			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
 			traceFlag(),
 		},
-		Action: func(c *cli.Context) error { return runSweep(c, stdout, stderr) },
+		Action: func(_ context.Context, c *cli.Command) error { return runSweep(c, stdout, stderr) },
 	}
 }
 
-func runSweep(c *cli.Context, stdout, stderr io.Writer) error {
+func runSweep(c *cli.Command, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("sweep: unexpected argument %q", c.Args().First())
 	}

@@ -8,7 +8,7 @@ import (
 
 func TestGuestsJSON(t *testing.T) {
 	var out, errs bytes.Buffer
-	if err := app(&out, &errs).Run([]string{"zorilla-sim", "guests", "--guests", "5", "--tasks", "4", "--json"}); err != nil {
+	if err := app(&out, &errs).Run(t.Context(), []string{"zorilla-sim", "guests", "--guests", "5", "--tasks", "4", "--json"}); err != nil {
 		t.Fatalf("%v\n%s", err, &errs)
 	}
 	var line struct {
@@ -19,7 +19,7 @@ func TestGuestsJSON(t *testing.T) {
 		t.Errorf("%v: %s", err, &out)
 	}
 	for _, args := range [][]string{{"--guests", "0"}, {"--tasks", "0"}, {"--stay", "1s"}, {"x"}} {
-		if err := app(&out, &errs).Run(append([]string{"zorilla-sim", "guests"}, args...)); err == nil {
+		if err := app(&out, &errs).Run(t.Context(), append([]string{"zorilla-sim", "guests"}, args...)); err == nil {
 			t.Errorf("guests %v succeeded, want an error", args)
 		}
 	}
@@ -27,7 +27,7 @@ func TestGuestsJSON(t *testing.T) {
 
 func TestSweepJSON(t *testing.T) {
 	var out, errs bytes.Buffer
-	if err := app(&out, &errs).Run([]string{"zorilla-sim", "sweep", "--tasks", "500", "--slots", "40", "--faults", "--json"}); err != nil {
+	if err := app(&out, &errs).Run(t.Context(), []string{"zorilla-sim", "sweep", "--tasks", "500", "--slots", "40", "--faults", "--json"}); err != nil {
 		t.Fatalf("%v\n%s", err, &errs)
 	}
 	var line struct {
@@ -39,7 +39,7 @@ func TestSweepJSON(t *testing.T) {
 		t.Errorf("%v: %s", err, &out)
 	}
 	for _, args := range [][]string{{"--tasks", "0"}, {"--slots", "0"}, {"--took", "1us"}, {"--sites", "100"}, {"x"}} {
-		if err := app(&out, &errs).Run(append([]string{"zorilla-sim", "sweep"}, args...)); err == nil {
+		if err := app(&out, &errs).Run(t.Context(), append([]string{"zorilla-sim", "sweep"}, args...)); err == nil {
 			t.Errorf("sweep %v succeeded, want an error", args)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
@@ -26,7 +26,7 @@ type trace struct {
 }
 
 // openTrace creates the file that --trace names. It returns nil without that flag.
-func openTrace(c *cli.Context) (*trace, error) {
+func openTrace(c *cli.Command) (*trace, error) {
 	if c.String("trace") == "" {
 		return nil, nil
 	}

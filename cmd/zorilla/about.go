@@ -1,12 +1,13 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"runtime"
 	"runtime/debug"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -19,7 +20,7 @@ func versionCommand(stdout *os.File) *cli.Command {
 		Description: `Prints the version of Zorilla, the platform, and the version of Go.
 
 Exit status: 0.`,
-		Action: func(c *cli.Context) error {
+		Action: func(_ context.Context, c *cli.Command) error {
 			if err := noArguments(c); err != nil {
 				return err
 			}
@@ -83,11 +84,11 @@ Examples:
    zorilla man > ~/.local/share/man/man1/zorilla.1
 
 Exit status: 0.`,
-		Action: func(c *cli.Context) error {
+		Action: func(_ context.Context, c *cli.Command) error {
 			if err := noArguments(c); err != nil {
 				return err
 			}
-			return help.WriteMan(stdout, c.App, version())
+			return help.WriteMan(stdout, c.Root(), version())
 		},
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -40,22 +40,22 @@ Examples:
 Exit status: that of the run; 2 if there is no such run, or it needs another version; 3 if
 its launcher was killed and it cannot be taken over, or if a download fails; 130 if interrupted.`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print events as JSON lines on standard output"},
-			&cli.BoolFlag{Name: "ui", DisableDefaultText: true, Usage: "print the address of a web page that shows the run"},
-			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "start each line of output with [RANK]"},
-			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, DisableDefaultText: true, Usage: "report only problems"},
-			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "report every pilot and worker"},
+			&cli.BoolFlag{Name: "json", Usage: "print events as JSON lines on standard output"},
+			&cli.BoolFlag{Name: "ui", Usage: "print the address of a web page that shows the run"},
+			&cli.BoolFlag{Name: "prefix", Usage: "start each line of output with [RANK]"},
+			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "report only problems"},
+			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "report every pilot and worker"},
 		},
-		Action: func(c *cli.Context) error { return attach(c, stdout, stderr) },
+		Action: func(ctx context.Context, c *cli.Command) error { return attach(ctx, c, stdout, stderr) },
 	}
 }
 
 // launcherStart is the maximum time from when a launcher locks its run until it answers requests.
 const launcherStart = 10 * time.Second
 
-func attach(c *cli.Context, stdout, stderr *os.File) error {
+func attach(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "expected at most one RUN")
+		return usage(c.FullName(), "expected at most one RUN")
 	}
 
 	state, err := openState()
@@ -93,7 +93,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 
 	taken := record.Resumable(info)
 	if taken {
-		err := takeOverInTurn(c, state, info, stdout, stderr)
+		err := takeOverInTurn(ctx, c, state, info, stdout, stderr)
 		if errors.Is(err, frontend.ErrNoSavedJob) {
 			return hint.Errorf(err, "to stop the run and discard its results, run zorilla gc %s", info.Owner())
 		}
@@ -109,7 +109,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 
 	screen := terminal.NewScreen(stdout, stderr, !c.Bool("quiet"))
 	asker := terminal.NewAsker(screen)
-	ctx, stop := interruptible(c.Context, screen, asker, fmt.Sprintf("run %s continues", info.Header.Run))
+	ctx, stop := interruptible(ctx, screen, asker, fmt.Sprintf("run %s continues", info.Header.Run))
 	defer stop()
 	if c.Bool("ui") {
 		announcePage(info.Header.Run, screen)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
@@ -24,7 +24,7 @@ import (
 // A boundFlag is a flag with the functions that store its value in a field, and read it from there.
 type boundFlag struct {
 	cli.Flag
-	store func(*cli.Context) error
+	store func(*cli.Command) error
 	// load returns the values that the flag needs to give the field its content. There are none for the default.
 	load func() []string
 }
@@ -36,7 +36,7 @@ type boundFlags []boundFlag
 // apply stores the value of each flag that was given in the field bound to it; a list flag appends to its
 // field. Other fields are unchanged, so "zorilla rerun" can apply its flags to the saved request of the
 // earlier run.
-func (flags boundFlags) apply(c *cli.Context) error {
+func (flags boundFlags) apply(c *cli.Command) error {
 	for _, f := range flags {
 		if !c.IsSet(f.name()) {
 			continue
@@ -89,15 +89,14 @@ func (flags boundFlags) without(names ...string) boundFlags {
 }
 
 func bindBool(field *bool, f *cli.BoolFlag) boundFlag {
-	f.DisableDefaultText = true
-	return boundFlag{f, func(c *cli.Context) error {
+	return boundFlag{f, func(c *cli.Command) error {
 		*field = c.Bool(f.Name)
 		return nil
 	}, func() []string { return valueIf(*field, "true") }}
 }
 
 func bindString[T ~string](field *T, f *cli.StringFlag) boundFlag {
-	return boundFlag{f, func(c *cli.Context) error {
+	return boundFlag{f, func(c *cli.Command) error {
 		*field = T(c.String(f.Name))
 		return nil
 	}, func() []string { return valueIf(*field != "" && string(*field) != f.Value, string(*field)) }}
@@ -108,7 +107,7 @@ func bindName(field *string, f *cli.StringFlag) boundFlag { return notEmpty(bind
 
 // notEmpty makes a flag refuse an empty value.
 func notEmpty(f boundFlag) boundFlag {
-	return boundFlag{f.Flag, func(c *cli.Context) error {
+	return boundFlag{f.Flag, func(c *cli.Command) error {
 		if c.String(f.name()) == "" {
 			return hint.Errorf(fmt.Errorf("--%s has no value", f.name()), "check whether a shell variable in your command is empty")
 		}
@@ -117,7 +116,7 @@ func notEmpty(f boundFlag) boundFlag {
 }
 
 func bindList(field *[]string, f *cli.StringSliceFlag) boundFlag {
-	return boundFlag{f, func(c *cli.Context) error {
+	return boundFlag{f, func(c *cli.Command) error {
 		*field = slices.Concat(*field, c.StringSlice(f.Name))
 		return nil
 	}, func() []string { return *field }}
@@ -126,7 +125,7 @@ func bindList(field *[]string, f *cli.StringSliceFlag) boundFlag {
 // bindSettings binds --set, a list of KEY=VALUE settings for sites. In "zorilla rerun" they replace the
 // earlier run's settings of the same keys.
 func bindSettings(field *[]string, f *cli.StringSliceFlag) boundFlag {
-	return boundFlag{f, func(c *cli.Context) error {
+	return boundFlag{f, func(c *cli.Command) error {
 		*field = sites.Override(*field, c.StringSlice(f.Name))
 		return nil
 	}, func() []string { return *field }}
@@ -134,7 +133,7 @@ func bindSettings(field *[]string, f *cli.StringSliceFlag) boundFlag {
 
 // bindInt binds an integer flag to field, and validates the value with check.
 func bindInt(field *int, check func(int) error, f *cli.IntFlag) boundFlag {
-	return boundFlag{f, func(c *cli.Context) error {
+	return boundFlag{f, func(c *cli.Command) error {
 		*field = c.Int(f.Name)
 		return check(*field)
 	}, func() []string { return valueIf(*field > 0 && *field != f.Value, strconv.Itoa(*field)) }}
@@ -142,7 +141,7 @@ func bindInt(field *int, check func(int) error, f *cli.IntFlag) boundFlag {
 
 // bindIntOrNone is like bindInt, but stores an explicit 0 as [workload.None].
 func bindIntOrNone(field *int, check func(int) error, f *cli.IntFlag) boundFlag {
-	return boundFlag{f, func(c *cli.Context) error {
+	return boundFlag{f, func(c *cli.Command) error {
 		n := c.Int(f.Name)
 		*field = cmp.Or(n, workload.None)
 		return check(n)
@@ -150,7 +149,7 @@ func bindIntOrNone(field *int, check func(int) error, f *cli.IntFlag) boundFlag 
 }
 
 func bindParsed[T any](field *T, parse func(string) (T, error), f *cli.StringFlag) boundFlag {
-	return boundFlag{f, func(c *cli.Context) (err error) {
+	return boundFlag{f, func(c *cli.Command) (err error) {
 		if *field, err = parse(c.String(f.Name)); err != nil {
 			return fmt.Errorf("--%s: %w", f.Name, err)
 		}
@@ -185,7 +184,7 @@ func bindRate(field *int64, f *cli.StringFlag) boundFlag {
 
 // bindMemory binds a flag whose value is a size or a range of sizes.
 func bindMemory(s *workload.FullSpec, f *cli.StringFlag) boundFlag {
-	return boundFlag{f, func(c *cli.Context) (err error) {
+	return boundFlag{f, func(c *cli.Command) (err error) {
 		if s.Memory, s.MaxMemory, err = workload.ParseMemory(c.String(f.Name)); err != nil {
 			return fmt.Errorf("--%s: %w", f.Name, err)
 		}
@@ -201,7 +200,7 @@ func bindMemory(s *workload.FullSpec, f *cli.StringFlag) boundFlag {
 
 // bindPorts binds a flag whose values are lists of ports, separated by commas.
 func bindPorts(field *[]uint16, f *cli.StringSliceFlag) boundFlag {
-	return boundFlag{f, func(c *cli.Context) error {
+	return boundFlag{f, func(c *cli.Command) error {
 		for text := range strings.SplitSeq(strings.Join(c.StringSlice(f.Name), ","), ",") {
 			port, err := portOf(strings.TrimSpace(text))
 			if err != nil {
@@ -220,7 +219,7 @@ func bindPorts(field *[]uint16, f *cli.StringSliceFlag) boundFlag {
 
 // bindInputs binds a flag to the inputs of a Spec, whose Dir is the base of their paths.
 func bindInputs(s *workload.FullSpec, f *cli.StringSliceFlag) boundFlag {
-	return boundFlag{f, func(c *cli.Context) error {
+	return boundFlag{f, func(c *cli.Command) error {
 		for _, text := range c.StringSlice(f.Name) {
 			in, err := workload.ParseInput(s.Dir, text)
 			if err != nil {

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -32,14 +32,14 @@ Examples:
 Exit status: 0 if the run is stopping or has ended; 2 if there is no such run; 3 if its
 launcher was killed, in which case "zorilla gc RUN" cleans up.`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "kill the workers at once, and discard their files"},
+			&cli.BoolFlag{Name: "now", Usage: "kill the workers at once, and discard their files"},
 		},
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			info, launcher, err := controlOf(c)
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(c.Context, 10*time.Second)
+			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 			defer cancel()
 			err = launcher.Cancel(ctx, c.Bool("now"))
 			if errors.Is(err, record.ErrNotRunning) {
@@ -54,7 +54,7 @@ launcher was killed, in which case "zorilla gc RUN" cleans up.`,
 }
 
 // controlOf returns the run that the single argument names, and a client for its launcher.
-func controlOf(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
+func controlOf(c *cli.Command) (record.RunInfo, *control.RunClient, error) {
 	if c.NArg() != 1 {
 		return record.RunInfo{}, nil, withRunsHint(usage("", "expected one RUN"))
 	}
@@ -63,7 +63,7 @@ func controlOf(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
 
 // namedControl returns the run that the first argument names, and a client for its launcher. Unlike
 // controlOf, it allows further arguments.
-func namedControl(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
+func namedControl(c *cli.Command) (record.RunInfo, *control.RunClient, error) {
 	var info record.RunInfo
 	state, err := openState()
 	if err != nil {

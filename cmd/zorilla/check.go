@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
@@ -49,19 +49,19 @@ func checkCommand(stdout, stderr *os.File) *cli.Command {
 			sitesFileFlag(),
 			&cli.StringSliceFlag{Name: "site", Usage: "check only `SITE`: its name, an SSH host or a URL"},
 			ungrouped(setFlag()),
-			&cli.BoolFlag{Name: "deep", DisableDefaultText: true, Usage: "also run a small job, to check a compute node"},
+			&cli.BoolFlag{Name: "deep", Usage: "also run a small job, to check a compute node"},
 			&cli.StringFlag{Name: "wait", Usage: "let that job wait at most `TIME` in a queue", DefaultText: "5m"},
 			&cli.StringFlag{Name: "max-cost", Usage: "let that job cost up to `DOLLARS` at each cloud, without asking"},
 			&cli.StringFlag{Name: "listen", Usage: "let pilots connect to this machine at `HOST:PORT`"},
 			&cli.StringFlag{Name: "pilot", Usage: "use `FILE` as the pilot binary"},
-			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "also show logins, scratch space, clocks and networks"},
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print all results as one line of JSON"},
+			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "also show logins, scratch space, clocks and networks"},
+			&cli.BoolFlag{Name: "json", Usage: "print all results as one line of JSON"},
 		},
-		Action: func(c *cli.Context) error { return checkSites(c, stdout, stderr) },
+		Action: func(ctx context.Context, c *cli.Command) error { return checkSites(ctx, c, stdout, stderr) },
 	}
 }
 
-func checkSites(c *cli.Context, stdout, stderr *os.File) error {
+func checkSites(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 	o.Binaries = binary.New(binary.Options{Pilot: c.String("pilot"), Self: true, Log: o.Notify})
-	ctx, stop := interruptible(c.Context, screen, asker, exitedWithoutCleanup("zorilla gc"))
+	ctx, stop := interruptible(ctx, screen, asker, exitedWithoutCleanup("zorilla gc"))
 	defer stop()
 
 	wait := defaultProbeWait

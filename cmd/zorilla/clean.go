@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
@@ -49,10 +50,10 @@ func cleanCommand(stdout, stderr *os.File) *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "older-than", Usage: "remove only directories older than `TIME`, such as 7d"},
 			&cli.IntFlag{Name: "keep", Usage: "keep the `N` newest directories"},
-			&cli.BoolFlag{Name: "dry-run", Aliases: []string{"n"}, DisableDefaultText: true, Usage: "only list the directories"},
-			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "do not ask for confirmation"},
+			&cli.BoolFlag{Name: "dry-run", Aliases: []string{"n"}, Usage: "only list the directories"},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask for confirmation"},
 		},
-		Action: func(c *cli.Context) error { return clean(c, stdout, stderr) },
+		Action: func(ctx context.Context, c *cli.Command) error { return clean(ctx, c, stdout, stderr) },
 	}
 }
 
@@ -62,10 +63,10 @@ type retention struct {
 	olderThan time.Duration
 }
 
-func retentionOf(c *cli.Context) (retention, error) {
+func retentionOf(c *cli.Command) (retention, error) {
 	r := retention{keep: c.Int("keep")}
 	if r.keep < 0 {
-		return r, usage(c.Command.HelpName, "--keep %d: the number must be 0 or more", r.keep)
+		return r, usage(c.FullName(), "--keep %d: the number must be 0 or more", r.keep)
 	}
 
 	if !c.IsSet("older-than") {
@@ -75,7 +76,7 @@ func retentionOf(c *cli.Context) (retention, error) {
 	var err error
 	r.olderThan, err = format.ParseDuration(c.String("older-than"))
 	if err != nil {
-		return r, usage(c.Command.HelpName, "--older-than: %w", err)
+		return r, usage(c.FullName(), "--older-than: %w", err)
 	}
 	return r, nil
 }
@@ -88,7 +89,7 @@ func (r retention) expired(list []record.Output, now time.Time) []record.Output 
 	})
 }
 
-func clean(c *cli.Context, stdout, stderr *os.File) error {
+func clean(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error {
 	policy, err := retentionOf(c)
 	if err != nil {
 		return err
@@ -155,7 +156,7 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	if !confirmClean(c, screen, directoriesText(outputs, sizes)) {
+	if !confirmClean(ctx, c, screen, directoriesText(outputs, sizes)) {
 		return statusOf(status)
 	}
 
@@ -216,7 +217,7 @@ func removeUnlessNeeded(o record.Output, runs []record.RunInfo) error {
 // outputsToClean returns the output directories that the arguments name or, without arguments, all those
 // in ./zorilla-runs. They are sorted oldest first. Asked has the paths of those that an argument other than
 // zorilla-last names.
-func outputsToClean(c *cli.Context, state *record.State) (list []record.Output, asked map[string]bool, err error) {
+func outputsToClean(c *cli.Command, state *record.State) (list []record.Output, asked map[string]bool, err error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return nil, nil, err
@@ -254,7 +255,7 @@ func outputsToClean(c *cli.Context, state *record.State) (list []record.Output, 
 
 // namedOutput returns the output directory that arg names. The argument is either a run, or the name or
 // path of a directory in the list here. The run of such a directory need not be recorded any more.
-func namedOutput(c *cli.Context, state *record.State, here []record.Output, arg string) (record.Output, error) {
+func namedOutput(c *cli.Command, state *record.State, here []record.Output, arg string) (record.Output, error) {
 	if isLast(arg) {
 		if err := checkLastAgrees(c, state); err != nil {
 			return record.Output{}, err
@@ -282,7 +283,7 @@ func namedOutput(c *cli.Context, state *record.State, here []record.Output, arg 
 
 // checkLastAgrees returns an error if the link zorilla-last leads to other results than those of the user's newest run.
 // That is so after a run with --out DIR, or one of a colleague.
-func checkLastAgrees(c *cli.Context, state *record.State) error {
+func checkLastAgrees(c *cli.Command, state *record.State) error {
 	linked := record.LastTarget(".")
 	newest, err := newestRun(c, state, hasOutput)
 	hasBoth := err == nil && isDirectory(linked) && isDirectory(newest.Out)
@@ -466,7 +467,7 @@ func directoriesText(outputs []record.Output, sizes map[string]int64) string {
 }
 
 // confirmClean reports whether the user wants the described directories removed.
-func confirmClean(c *cli.Context, screen *terminal.Screen, what string) bool {
+func confirmClean(ctx context.Context, c *cli.Command, screen *terminal.Screen, what string) bool {
 	switch {
 	case c.Bool("dry-run"):
 		screen.Printf("would remove %s", what)
@@ -478,7 +479,7 @@ func confirmClean(c *cli.Context, screen *terminal.Screen, what string) bool {
 		return false
 	}
 
-	answer, err := terminal.NewAsker(screen).Ask(c.Context, "", "Remove "+what+", including all results? [y/N]", false)
+	answer, err := terminal.NewAsker(screen).Ask(ctx, "", "Remove "+what+", including all results? [y/N]", false)
 	if err != nil || !slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer))) {
 		screen.Printf("nothing was removed")
 		return false

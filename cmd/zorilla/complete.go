@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"embed"
 	"fmt"
 	"io"
@@ -9,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/docs"
@@ -38,12 +39,12 @@ const filesLine = ":files"
 // completeCommand serves the completion scripts. Its arguments are the words of a command line after the
 // program's name; the last word may be incomplete. It prints one candidate per line, followed by a tab and
 // its description.
-func completeCommand(app func() *cli.App, stdout io.Writer) *cli.Command {
+func completeCommand(app func() *cli.Command, stdout io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:            "__complete",
 		Hidden:          true,
 		SkipFlagParsing: true,
-		Action: func(c *cli.Context) error {
+		Action: func(_ context.Context, c *cli.Command) error {
 			found := complete(app().Commands, c.Args().Slice())
 			for _, x := range found.list {
 				fmt.Fprintf(stdout, "%s\t%s\n", x.word, x.description)
@@ -84,7 +85,7 @@ func complete(commands []*cli.Command, words []string) candidates {
 		default:
 			if next := commandOf(commands, w); next != nil && arguments == 0 {
 				at = next
-				commands = next.Subcommands
+				commands = next.Commands
 			} else {
 				arguments++
 			}
@@ -303,13 +304,13 @@ Examples:
    zorilla completion fish | source
 
 Exit status: 0; 2 if SHELL is not supported.`,
-		Action: func(c *cli.Context) error {
+		Action: func(_ context.Context, c *cli.Command) error {
 			if c.NArg() != 1 {
-				return usage(c.Command.HelpName, "expected one SHELL: %s", strings.Join(shells(), ", "))
+				return usage(c.FullName(), "expected one SHELL: %s", strings.Join(shells(), ", "))
 			}
 			text, err := completionScripts.ReadFile("completion/zorilla." + c.Args().First())
 			if err != nil {
-				return usage(c.Command.HelpName, "no completion for %q: the supported shells are %s", c.Args().First(), strings.Join(shells(), ", "))
+				return usage(c.FullName(), "no completion for %q: the supported shells are %s", c.Args().First(), strings.Join(shells(), ", "))
 			}
 			_, err = stdout.Write(text)
 			return err

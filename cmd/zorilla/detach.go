@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
@@ -28,11 +28,10 @@ const detachFlagName = "detach"
 
 func detachFlag() cli.Flag {
 	return &cli.BoolFlag{
-		Name:               detachFlagName,
-		Aliases:            []string{"d"},
-		Category:           groupOther,
-		DisableDefaultText: true,
-		Usage:              "run in the background, and print the run's name",
+		Name:     detachFlagName,
+		Aliases:  []string{"d"},
+		Category: groupOther,
+		Usage:    "run in the background, and print the run's name",
 	}
 }
 
@@ -41,33 +40,33 @@ type runFunc func(workload.Request) error
 
 // withDetach calls action, which must turn the command line into a request and pass that to its argument.
 // With --detach it does so in a background process.
-func withDetach(c *cli.Context, stdout, stderr *os.File, action func(runFunc) error) error {
+func withDetach(ctx context.Context, c *cli.Command, stdout, stderr *os.File, action func(runFunc) error) error {
 	if !c.Bool(detachFlagName) {
 		displayed := false
 		err := action(func(r workload.Request) error {
 			displayed = true
-			return run(c, r, newTerminalDisplay(r.Spec.View, stdout, stderr))
+			return run(ctx, c, r, newTerminalDisplay(r.Spec.View, stdout, stderr))
 		})
 		return endWith(err, c.Bool("json") && !displayed, stdout)
 	}
 
-	parent, err := background.Connect[handover](c.Context)
+	parent, err := background.Connect[handover](ctx)
 	if err != nil {
 		return err
 	}
 	if parent == nil {
-		return startDetached(c, stdout, stderr)
+		return startDetached(ctx, c, stdout, stderr)
 	}
 
 	d := &detachedDisplay{parent: parent, log: stderr, result: resultOf(nil)}
-	err = action(func(r workload.Request) error { return run(c, r, d) })
+	err = action(func(r workload.Request) error { return run(ctx, c, r, d) })
 	parent.Finish(handoverOf(d.result, err), nil)
 	return nil
 }
 
 // startDetached runs in the foreground process of --detach. It starts the background process, and shows
 // the run's events and prompts until the run no longer needs the user.
-func startDetached(c *cli.Context, stdout, stderr *os.File) error {
+func startDetached(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error {
 	state, err := openState()
 	if err != nil {
 		return err
@@ -91,7 +90,7 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 	if !term.IsTerminal(int(os.Stdin.Fd())) {
 		cmd.Stdin = os.Stdin
 	}
-	end, err := background.Start[handover](c.Context, state, cmd)
+	end, err := background.Start[handover](ctx, state, cmd)
 	log.Close()
 	f.printer.Flush()
 	screen.Close()

@@ -2,13 +2,14 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
@@ -37,16 +38,16 @@ Examples:
 Exit status: 0, also if no session is up; 1 if something may be left at a site; 2 if there
 is no session with that NAME, or you did not agree to stop its jobs.`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "stop running jobs without asking"},
-			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "kill running jobs at once, and discard their files"},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "stop running jobs without asking"},
+			&cli.BoolFlag{Name: "now", Usage: "kill running jobs at once, and discard their files"},
 		},
-		Action: func(c *cli.Context) error { return down(c, stdout, stderr) },
+		Action: func(ctx context.Context, c *cli.Command) error { return down(ctx, c, stdout, stderr) },
 	}
 }
 
-func down(c *cli.Context, stdout, stderr *os.File) error {
+func down(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "expected at most one NAME")
+		return usage(c.FullName(), "expected at most one NAME")
 	}
 
 	screen := terminal.NewScreen(stdout, stderr, false)
@@ -62,12 +63,12 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 		screen.Printf("%v", err)
 		return nil
 	case err != nil:
-		return &usageError{err, c.Command.HelpName}
+		return &usageError{err, c.FullName()}
 	}
 
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
-	ctx, stop := interruptible(c.Context, screen, asker, hint.Add("exiting without waiting for the session", "check whether it has ended with zorilla ps"))
+	ctx, stop := interruptible(ctx, screen, asker, hint.Add("exiting without waiting for the session", "check whether it has ended with zorilla ps"))
 	defer stop()
 
 	info, err := client.Info(ctx)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
@@ -19,7 +19,7 @@ import (
 )
 
 // chosenRun returns the run that the first argument names, or else that of [newestRun].
-func chosenRun(c *cli.Context, s *record.State) (record.RunInfo, error) {
+func chosenRun(c *cli.Command, s *record.State) (record.RunInfo, error) {
 	if c.Args().Present() {
 		return findRun(c, s, c.Args().First())
 	}
@@ -28,7 +28,7 @@ func chosenRun(c *cli.Context, s *record.State) (record.RunInfo, error) {
 
 // findRun returns the run that arg names, by its ID, its name, its output directory or a unique prefix of its ID.
 // The name zorilla-last means the run of [newestRun].
-func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error) {
+func findRun(c *cli.Command, s *record.State, arg string) (record.RunInfo, error) {
 	if isLast(arg) {
 		return newestRun(c, s, anyRun)
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
@@ -102,7 +102,7 @@ func parseEntrypoint(program string) ([]string, error) { return []string{program
 // gpusFlag returns --gpus, bound to the GPUs of r. It stores an explicit 0 as none.
 func gpusFlag(r *sites.Resources, none int) boundFlag {
 	f := &cli.StringFlag{Name: "gpus", Category: groupResources, Usage: "request `N` GPUs, such as 1, 0.25 or a100:2"}
-	return boundFlag{f, func(c *cli.Context) error {
+	return boundFlag{f, func(c *cli.Command) error {
 		request, err := workload.ParseGPUs(c.String(f.Name))
 		r.GPUs = cmp.Or(request.Count, none)
 		r.PerGPU = request.PerGPU

@@ -1,12 +1,11 @@
 package main
 
 import (
-	"flag"
 	"reflect"
 	"slices"
 	"testing"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -20,8 +19,8 @@ func TestFlagsAreBound(t *testing.T) {
 			accepts := func(value string) bool {
 				r = workload.Request{}
 				one := flagsOf(&r).only(f.name())
-				set := flag.NewFlagSet("", flag.ContinueOnError)
-				return one[0].Apply(set) == nil && set.Set(f.name(), value) == nil && one.apply(cli.NewContext(nil, set, nil)) == nil
+				c := &cli.Command{Flags: one.definitions()}
+				return c.Set(f.name(), value) == nil && one.apply(c) == nil
 			}
 			if !slices.ContainsFunc([]string{"1", "1h", "1GB", "1MB/s", "5%", "."}, accepts) {
 				t.Errorf("--%s accepts none of the sample values", f.name())

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -9,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -34,11 +35,11 @@ Examples:
 
 Exit status: 0 after Ctrl-C or the end of the run; 2 if there is no such run; 3 if the run
 had already ended, or has no such worker.`,
-		Action: func(c *cli.Context) error { return forward(c, stdout, stderr) },
+		Action: func(ctx context.Context, c *cli.Command) error { return forward(ctx, c, stdout, stderr) },
 	}
 }
 
-func forward(c *cli.Context, stdout, stderr *os.File) error {
+func forward(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error {
 	if c.NArg() != 2 {
 		return hint.Errorf(usage("", "expected RUN and PORT"), "for example: zorilla forward zorilla-last 8787")
 	}
@@ -51,14 +52,14 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 	rank, err := rankOf(rankText)
 	port, portErr := portOf(portText)
 	if err = errors.Join(err, portErr); err != nil {
-		return &usageError{err, c.Command.HelpName}
+		return &usageError{err, c.FullName()}
 	}
 
 	info, control, err := namedControl(c)
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
 	var reported format.Once

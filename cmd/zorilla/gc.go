@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
@@ -32,9 +32,9 @@ func gcCommand(stdout, stderr *os.File) *cli.Command {
 		UsageText: "[flags] [RUN...]",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "sites", Usage: "read clouds and custom schedulers from `FILE`"},
-			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "discard the remaining results of RUN without asking"},
-			&cli.BoolFlag{Name: "packages", DisableDefaultText: true, Usage: "also empty the caches of the sites and of this machine"},
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print what was removed and kept as one line of JSON"},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "discard the remaining results of RUN without asking"},
+			&cli.BoolFlag{Name: "packages", Usage: "also empty the caches of the sites and of this machine"},
+			&cli.BoolFlag{Name: "json", Usage: "print what was removed and kept as one line of JSON"},
 			&cli.StringSliceFlag{Name: delegatedFlag, Hidden: true},
 		},
 		Description: `Logs in to the sites of runs that no longer have a launcher, stops their processes and
@@ -52,13 +52,13 @@ Examples:
 
 Exit status: 0 if nothing is left; 2 if the results of a named run were kept; 3 if a site
 could not be reached, or the record of a run is damaged.`,
-		Action: func(c *cli.Context) error { return gc(c, stdout, stderr) },
+		Action: func(ctx context.Context, c *cli.Command) error { return gc(ctx, c, stdout, stderr) },
 	}
 }
 
 // recordedAccess returns the access to the sites in the records of runs, and the sites of the sites file. That file
 // provides the custom schedulers.
-func recordedAccess(c *cli.Context, screen *terminal.Screen, asker *terminal.Asker) (access sites.Access, list []*sites.Site, err error) {
+func recordedAccess(c *cli.Command, screen *terminal.Screen, asker *terminal.Asker) (access sites.Access, list []*sites.Site, err error) {
 	access = sites.Access{Backends: all.Registry(), Ask: asker.Ask, Notify: func(text string) { screen.Printf("%s", text) }}
 	path := sites.Find("", c.String("sites"))
 	if path == "" {
@@ -79,9 +79,9 @@ func recordedAccess(c *cli.Context, screen *terminal.Screen, asker *terminal.Ask
 	return access, file.List, nil
 }
 
-func gc(c *cli.Context, stdout, stderr *os.File) error {
+func gc(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error {
 	if c.Bool("yes") && !c.Args().Present() {
-		return usage(c.Command.HelpName, "--yes discards results, so it requires a RUN")
+		return usage(c.FullName(), "--yes discards results, so it requires a RUN")
 	}
 
 	screen := terminal.NewScreen(stderr, stderr, false)
@@ -92,7 +92,7 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 		return err
 	}
 
-	ctx, stop := interruptible(c.Context, screen, asker, exitedWithoutCleanup("zorilla gc"))
+	ctx, stop := interruptible(ctx, screen, asker, exitedWithoutCleanup("zorilla gc"))
 	defer stop()
 	opts := cleanup.Options{
 		Access: access,
@@ -316,7 +316,7 @@ func leftoverText(l record.Leftover, last string) string {
 }
 
 // namedRuns returns the names of the runs that the arguments of gc select.
-func namedRuns(c *cli.Context, state *record.State) (names []string, err error) {
+func namedRuns(c *cli.Command, state *record.State) (names []string, err error) {
 	if !c.Args().Present() {
 		return nil, nil
 	}
@@ -337,7 +337,7 @@ func namedRuns(c *cli.Context, state *record.State) (names []string, err error) 
 
 // runsToClean returns the runs that the arguments of gc name. An output directory means all runs that have used it,
 // because an earlier one may have left something too.
-func runsToClean(c *cli.Context, state *record.State) (runs []record.RunInfo, err error) {
+func runsToClean(c *cli.Command, state *record.State) (runs []record.RunInfo, err error) {
 	all, err := state.Runs()
 	if err != nil {
 		return nil, err

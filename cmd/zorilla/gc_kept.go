@@ -11,7 +11,7 @@ import (
 	"os/exec"
 	"slices"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
@@ -51,7 +51,7 @@ func keptRuns(state *record.State, named []string) (map[string][]string, error) 
 
 // delegateGC executes the programs of [keptRuns] one after the other, because each may ask the user. It returns their
 // reports. A program that has given none has an error for each of its runs.
-func delegateGC(ctx context.Context, c *cli.Context, kept map[string][]string, stderr *os.File) (reports []gcJSON) {
+func delegateGC(ctx context.Context, c *cli.Command, kept map[string][]string, stderr *os.File) (reports []gcJSON) {
 	for _, program := range slices.Sorted(maps.Keys(kept)) {
 		var output bytes.Buffer
 		cmd := exec.CommandContext(ctx, program, delegatedArguments(c, kept[program])...)
@@ -71,7 +71,7 @@ func delegateGC(ctx context.Context, c *cli.Context, kept map[string][]string, s
 	return reports
 }
 
-func delegatedArguments(c *cli.Context, runs []string) []string {
+func delegatedArguments(c *cli.Command, runs []string) []string {
 	args := []string{"gc"}
 	for _, run := range runs {
 		args = append(args, fmt.Sprintf("--%s=%s", delegatedFlag, run))
@@ -101,7 +101,7 @@ func failedGC(runs []string, err error) gcJSON {
 }
 
 // delegatedGC is the gc command of a kept program; see [delegatedFlag].
-func delegatedGC(ctx context.Context, c *cli.Context, opts cleanup.Options, screen *terminal.Screen, stdout *os.File) error {
+func delegatedGC(ctx context.Context, c *cli.Command, opts cleanup.Options, screen *terminal.Screen, stdout *os.File) error {
 	delegated := c.StringSlice(delegatedFlag)
 	opts.Runs = c.Args().Slice()
 	opts.Skip = func(run string) bool { return !slices.Contains(delegated, run) }

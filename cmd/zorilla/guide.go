@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/docs"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
@@ -35,16 +35,16 @@ Examples:
    zorilla help agents > SKILL.md
 
 Exit status: 0; 2 if there is no such topic or command.`,
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			if c.NArg() == 1 && c.Args().First() == skillTopic {
 				_, err := io.WriteString(stdout, skillFile())
 				return err
 			}
-			text, err := helpText(c.App, c.Args().Slice(), help.Width(stdout))
+			text, err := helpText(c.Root(), c.Args().Slice(), help.Width(stdout))
 			if err != nil {
 				return &usageError{err: err}
 			}
-			return showPaged(c.Context, text, stdout, stderr)
+			return showPaged(ctx, text, stdout, stderr)
 		},
 	}
 }
@@ -68,7 +68,7 @@ func skillFile() string {
 }
 
 // helpText returns the help of the command that args name, or else the page of that topic.
-func helpText(app *cli.App, args []string, width int) (string, error) {
+func helpText(app *cli.Command, args []string, width int) (string, error) {
 	name := cmp.Or(strings.Join(args, " "), docs.Index)
 	if c := findCommand(app, args); c != nil {
 		return help.Of("zorilla "+name, c, width), nil
@@ -97,14 +97,14 @@ func helpText(app *cli.App, args []string, width int) (string, error) {
 }
 
 // findCommand returns the command or subcommand with the given names, or nil.
-func findCommand(app *cli.App, names []string) (c *cli.Command) {
+func findCommand(app *cli.Command, names []string) (c *cli.Command) {
 	commands := app.Commands
 	for _, name := range names {
 		c = commandOf(commands, name)
 		if c == nil {
 			return nil
 		}
-		commands = c.Subcommands
+		commands = c.Commands
 	}
 	return c
 }

@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
@@ -58,8 +58,8 @@ func commandReference(parent string, commands []*cli.Command) string {
 		name := parent + " " + c.Name
 		switch {
 		case c.Hidden:
-		case len(c.Subcommands) > 0:
-			b.WriteString(commandReference(name, c.Subcommands))
+		case len(c.Commands) > 0:
+			b.WriteString(commandReference(name, c.Commands))
 		default:
 			fmt.Fprintf(&b, "\n## %s\n\n```text\n%s```\n", name, help.Of(name, c, 80))
 		}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/txtar"
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/hermetic"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/docs"
@@ -308,12 +308,12 @@ func splitArguments(line string) []string {
 
 func allFlags(commands []*cli.Command) (flags []cli.Flag) {
 	for _, c := range commands {
-		flags = slices.Concat(flags, c.Flags, allFlags(c.Subcommands))
+		flags = slices.Concat(flags, c.Flags, allFlags(c.Commands))
 	}
 	return flags
 }
 
-func checkInvocation(t *testing.T, path string, app *cli.App, args []string) {
+func checkInvocation(t *testing.T, path string, app *cli.Command, args []string) {
 	t.Helper()
 	names := 1
 	if len(args) > 1 && findCommand(app, args[:2]) != nil {

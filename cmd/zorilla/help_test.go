@@ -6,7 +6,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
 )
@@ -28,10 +28,10 @@ func TestRunHelpIsShort(t *testing.T) {
 func TestHelp(t *testing.T) {
 	var check func(name string, c *cli.Command)
 	check = func(name string, c *cli.Command) {
-		for _, s := range c.Subcommands {
+		for _, s := range c.Commands {
 			check(name+" "+s.Name, s)
 		}
-		if c.Hidden || len(c.Subcommands) > 0 {
+		if c.Hidden || len(c.Commands) > 0 {
 			return
 		}
 		for _, width := range []int{40, 80} {

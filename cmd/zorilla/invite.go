@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -63,11 +63,11 @@ Examples:
 Exit status: 0; 2 if no session or job is running; 3 if the session has no public hub, or
 refuses the request.`,
 		Flags: flags.definitions(),
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			if err := flags.apply(c); err != nil {
 				return err
 			}
-			return invite(c, o, stdout, stderr)
+			return invite(ctx, c, o, stdout, stderr)
 		},
 	}
 }
@@ -79,24 +79,24 @@ func checkGuestCount(n int) error {
 	return nil
 }
 
-func invite(c *cli.Context, o inviteOptions, stdout, stderr *os.File) error {
+func invite(ctx context.Context, c *cli.Command, o inviteOptions, stdout, stderr *os.File) error {
 	manages := o.list || o.revoke != ""
 	namesBoth := c.NArg() == 1 && o.session != ""
 	forNewToken := c.IsSet("count") || c.IsSet("for")
 	switch {
 	case c.NArg() > 1 || namesBoth:
-		return usage(c.Command.HelpName, "expected at most one RUN or session")
+		return usage(c.FullName(), "expected at most one RUN or session")
 	case o.list && o.revoke != "":
-		return usage(c.Command.HelpName, "--list and --revoke cannot be combined")
+		return usage(c.FullName(), "--list and --revoke cannot be combined")
 	case manages && forNewToken:
-		return usage(c.Command.HelpName, "--count and --for apply only to a new token")
+		return usage(c.FullName(), "--count and --for apply only to a new token")
 	}
 
-	launcher, err := findInviter(c, o.session)
+	launcher, err := findInviter(ctx, c, o.session)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Context, inviteTimeout)
+	ctx, cancel := context.WithTimeout(ctx, inviteTimeout)
 	defer cancel()
 
 	switch {
@@ -110,7 +110,7 @@ func invite(c *cli.Context, o inviteOptions, stdout, stderr *os.File) error {
 
 // findInviter returns a client for the run that the argument names. Without an argument, that is the
 // background session, or else the only running job, if it is of the current project.
-func findInviter(c *cli.Context, session string) (*control.RunClient, error) {
+func findInviter(ctx context.Context, c *cli.Command, session string) (*control.RunClient, error) {
 	if c.NArg() == 1 {
 		info, launcher, err := namedControl(c)
 		if err == nil && !info.Running {
@@ -128,13 +128,13 @@ func findInviter(c *cli.Context, session string) (*control.RunClient, error) {
 	noSession := errors.Is(err, daemon.ErrNone) || errors.Is(err, daemon.ErrDead)
 	switch {
 	case err == nil:
-		info, err := client.Info(c.Context)
+		info, err := client.Info(ctx)
 		if err != nil {
 			return nil, err
 		}
 		return control.OpenRun(state, info.Run)
 	case session != "" || !noSession:
-		return nil, &usageError{err, c.Command.HelpName}
+		return nil, &usageError{err, c.FullName()}
 	}
 
 	runs, err := state.Runs()

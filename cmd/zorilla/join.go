@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
@@ -73,7 +73,7 @@ func joinCommand(stdout, stderr *os.File) *cli.Command {
 		UsageText:   "[TOKEN|-] [flags]",
 		Description: joinHelp,
 		Flags:       flags.definitions(),
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			if err := guest.CheckSystem(runtime.GOOS); err != nil {
 				return &usageError{err: err}
 			}
@@ -83,14 +83,14 @@ func joinCommand(stdout, stderr *os.File) *cli.Command {
 			if err := flags.apply(c); err != nil {
 				return err
 			}
-			return join(c.Context, cfg, stdout, stderr)
+			return join(ctx, cfg, stdout, stderr)
 		},
 	}
 }
 
 // restartWithoutToken replaces this process with one that reads the token from standard input. Other users
 // then no longer see the token in ps, and the flags that followed it are parsed.
-func restartWithoutToken(c *cli.Context) error {
+func restartWithoutToken(c *cli.Command) error {
 	token := c.Args().First()
 	rest := c.Args().Tail()
 	if token != "-" {
@@ -103,7 +103,7 @@ func restartWithoutToken(c *cli.Context) error {
 
 	onlyFlagsFollow := len(rest) == 0 || (rest[0] != "-" && strings.HasPrefix(rest[0], "-"))
 	if !onlyFlagsFollow {
-		return usage(c.Command.HelpName, "unexpected argument after the token")
+		return usage(c.FullName(), "unexpected argument after the token")
 	}
 
 	args := slices.Concat(os.Args[:len(os.Args)-c.NArg()], rest)

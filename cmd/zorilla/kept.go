@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -13,9 +13,9 @@ import (
 )
 
 // attachWithKept repeats the attach command with the [record.RunInfo.KeptProgram] of run.
-func attachWithKept(c *cli.Context, run record.RunInfo) error {
+func attachWithKept(c *cli.Command, run record.RunInfo) error {
 	args := []string{"zorilla", "attach"}
-	for _, f := range c.Command.Flags {
+	for _, f := range c.Flags {
 		if name := f.Names()[0]; c.IsSet(name) && c.Bool(name) {
 			args = append(args, "--"+name)
 		}

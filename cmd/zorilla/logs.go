@@ -15,7 +15,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -51,16 +51,16 @@ Examples:
 Exit status: 0, also if the run failed; 2 if there is no such run, worker or task; with -f,
 3 if the launcher was killed.`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, DisableDefaultText: true, Usage: "also print new output, until the run or task ends"},
-			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "start each line with [RANK], also in a file or pipe"},
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print both streams as JSON lines on standard output"},
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "also print new output, until the run or task ends"},
+			&cli.BoolFlag{Name: "prefix", Usage: "start each line with [RANK], also in a file or pipe"},
+			&cli.BoolFlag{Name: "json", Usage: "print both streams as JSON lines on standard output"},
 		},
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			if c.NArg() > 2 {
-				return usage(c.Command.HelpName, "expected at most one RUN and one RANK or TASK")
+				return usage(c.FullName(), "expected at most one RUN and one RANK or TASK")
 			}
 			if c.Bool("json") && c.Bool("prefix") {
-				return usage(c.Command.HelpName, "--prefix cannot be combined with --json")
+				return usage(c.FullName(), "--prefix cannot be combined with --json")
 			}
 
 			state, err := openStateForDisplay(c)
@@ -81,11 +81,11 @@ Exit status: 0, also if the run failed; 2 if there is no such run, worker or tas
 			p.stdout = bufio.NewWriterSize(p.screen.Stdout(), 64<<10)
 
 			if !c.Bool("follow") {
-				return cmp.Or(p.printSaved(c.Context, number), p.stdout.Flush())
+				return cmp.Or(p.printSaved(ctx, number), p.stdout.Flush())
 			}
 
 			f := &logFollower{logPrinter: p, state: state, cursors: make(map[int][2]*logCursor)}
-			err = cmp.Or(f.follow(c.Context, number), p.stdout.Flush())
+			err = cmp.Or(f.follow(ctx, number), p.stdout.Flush())
 			wasKilled := !f.run.Running && !f.run.Ended
 			if err == nil && wasKilled {
 				return reportEnded(stderr, f.run, false)
@@ -183,7 +183,7 @@ func (p logPrinter) printWorkers(arg string) error {
 
 // logsTarget returns the run that the arguments name, and the number of a task or worker, which may be
 // empty. A single argument that is a number names a run only if it is that run's full name.
-func logsTarget(c *cli.Context, state *record.State) (info record.RunInfo, number string, err error) {
+func logsTarget(c *cli.Command, state *record.State) (info record.RunInfo, number string, err error) {
 	name := c.Args().Get(0)
 	number = c.Args().Get(1)
 	isNumber := name != "" && strings.Trim(name, "0123456789") == ""

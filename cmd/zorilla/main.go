@@ -6,13 +6,14 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"slices"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
@@ -45,7 +46,7 @@ func runMain(args []string, stdout, stderr *os.File) int {
 		return reportError(&usageError{err: err}, stderr)
 	}
 	slurm.RemoveFromPath()
-	return reportError(runApp(app, args, stdout), stderr)
+	return reportError(runApp(context.Background(), app, args, stdout), stderr)
 }
 
 // reportError prints an error for the user and returns the exit status.
@@ -137,15 +138,7 @@ func group(heading string, commands ...*cli.Command) []*cli.Command {
 	return commands
 }
 
-func newApp(stdout, stderr *os.File) *cli.App {
-	onUsage := func(c *cli.Context, err error, _ bool) error {
-		name := "zorilla"
-		if c.Command != nil && c.Command.Name != "" && c.Command.Name != "zorilla" {
-			name = c.Command.HelpName
-		}
-		return usage(name, "%s", help.FlagMistake(c, err))
-	}
-
+func newApp(stdout, stderr *os.File) *cli.Command {
 	commands := slices.Concat(
 		group("Get started",
 			runCommand(stdout, stderr),
@@ -181,32 +174,28 @@ func newApp(stdout, stderr *os.File) *cli.App {
 			exitOnQuit(manCommand(stdout)),
 			exitOnQuit(versionCommand(stdout)),
 			poolCommand(stdout, stderr),
-			completeCommand(func() *cli.App { return newApp(stdout, stderr) }, stdout),
+			completeCommand(func() *cli.Command { return newApp(stdout, stderr) }, stdout),
 		),
 	)
 
 	for _, c := range commands {
-		for _, c := range append(c.Subcommands, c) {
-			c.OnUsageError = onUsage
-			c.HideHelpCommand = true
-		}
 		help.Set(c, "zorilla", stdout)
 	}
 
-	return &cli.App{
-		Name:                      "zorilla",
-		Usage:                     "run a command on every machine you can log in to",
-		HideVersion:               true,
-		HideHelpCommand:           true,
-		DisableSliceFlagSeparator: true, // do not split the values of list flags at commas
-		Commands:                  commands,
-		OnUsageError:              onUsage,
-		ExitErrHandler:            func(*cli.Context, error) {}, // runMain handles errors
-		Writer:                    stdout,
-		ErrWriter:                 stderr,
-		CustomAppHelpTemplate:     appHelp,
-		Flags:                     []cli.Flag{cli.HelpFlag, &cli.BoolFlag{Name: "version", Usage: "show the version"}},
-		Action: func(c *cli.Context) error {
+	app := &cli.Command{
+		Name:            "zorilla",
+		Usage:           "run a command on every machine you can log in to",
+		HideHelpCommand: true,
+		Commands:        commands,
+		OnUsageError: func(_ context.Context, c *cli.Command, err error, _ bool) error {
+			return usage(c.FullName(), "%s", help.FlagMistake(c, err))
+		},
+		ExitErrHandler:                func(context.Context, *cli.Command, error) {}, // runMain handles errors
+		Writer:                        stdout,
+		ErrWriter:                     stderr,
+		CustomRootCommandHelpTemplate: appHelp,
+		Flags:                         []cli.Flag{&cli.BoolFlag{Name: "version", Local: true, Usage: "show the version"}},
+		Action: func(_ context.Context, c *cli.Command) error {
 			word := c.Args().First()
 			switch {
 			case c.Bool("version"):
@@ -214,17 +203,25 @@ func newApp(stdout, stderr *os.File) *cli.App {
 			case word != "":
 				return usage("zorilla", "%s", hint.Add(fmt.Sprintf("unknown command %s", quoted.Path(word)), help.UnknownCommand(word, commands)))
 			}
-			_ = cli.ShowAppHelp(c)
+			_ = cli.ShowRootCommandHelp(c)
 			return exitStatus(record.ExitUsage)
 		},
 	}
+
+	// Subcommands do not inherit these settings.
+	_ = app.Walk(func(c *cli.Command) error {
+		c.DisableSliceFlagSeparator = true // do not split the values of list flags at commas
+		c.StopOnNthArg = new(1)            // runApp moves the command's own flags before its arguments
+		return nil
+	})
+	return app
 }
 
 const appHelp = `zorilla - {{.Usage}}
 
 Usage:
    zorilla COMMAND [flags] [arguments]
-{{$group := ""}}{{range .VisibleCommands}}{{if ne .Category $group}}{{$group = .Category}}
+{{$group := ""}}{{range .Commands}}{{if .Hidden}}{{continue}}{{end}}{{if ne .Category $group}}{{$group = .Category}}
 {{$group}}:
 {{end}}   {{printf "%-10s" .Name}} {{.Usage}}
 {{end}}
@@ -233,9 +230,9 @@ the topics of the guide. If you are new to Zorilla, run "zorilla help tutorial".
 `
 
 // noArguments returns an error if the command was given an argument.
-func noArguments(c *cli.Context) error {
+func noArguments(c *cli.Command) error {
 	if c.Args().Present() {
-		return usage(c.Command.HelpName, "unexpected argument %s", quoted.Path(c.Args().First()))
+		return usage(c.FullName(), "unexpected argument %s", quoted.Path(c.Args().First()))
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
@@ -20,7 +20,7 @@ func isLast(arg string) bool { return filepath.Clean(arg) == record.LastOut }
 // newestRun returns the newest run of the current directory for which match returns true, or else that of the nearest
 // parent in the project. Other directories do not count, because one repository may hold several projects. The state
 // has a colleague's run in a shared directory only if the user has none there; see [runScope.outputs].
-func newestRun(c *cli.Context, state *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
+func newestRun(c *cli.Command, state *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
 	scope, err := newRunScope(state)
 	if err != nil {
 		return record.RunInfo{}, err
@@ -42,9 +42,9 @@ func newestRun(c *cli.Context, state *record.State, match func(record.RunInfo) b
 }
 
 // otherProjectError returns the refusal to choose a run that was started in dir.
-func otherProjectError(c *cli.Context, run, dir string) error {
+func otherProjectError(c *cli.Command, run, dir string) error {
 	err := usage("", "you have no such run here; run %s belongs to %s, not to the current directory", run, quoted.Path(dir))
-	return hint.Errorf(err, "if you mean that run, give its ID, as in zorilla %s %s; zorilla ps --all lists your runs", c.Command.Name, run)
+	return hint.Errorf(err, "if you mean that run, give its ID, as in zorilla %s %s; zorilla ps --all lists your runs", c.Name, run)
 }
 
 // candidates returns the runs that zorilla-last may mean. The last one is the best choice.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -20,7 +20,7 @@ const onEndFlag = "on-end"
 
 // bindOnEnd binds --on-end, whose command cannot be blank.
 func bindOnEnd(field *string, f *cli.StringFlag) boundFlag {
-	return boundFlag{f, func(c *cli.Context) error {
+	return boundFlag{f, func(c *cli.Command) error {
 		*field = c.String(f.Name)
 		if strings.TrimSpace(*field) == "" {
 			return errors.New("--on-end: the command is empty")

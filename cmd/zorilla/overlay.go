@@ -12,7 +12,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
@@ -22,9 +22,9 @@ import (
 )
 
 // psOverlay shows the overlay network of one run.
-func psOverlay(c *cli.Context, stdout *os.File) error {
+func psOverlay(ctx context.Context, c *cli.Command, stdout *os.File) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "--overlay takes at most one RUN")
+		return usage(c.FullName(), "--overlay takes at most one RUN")
 	}
 
 	state, err := openState()
@@ -41,7 +41,7 @@ func psOverlay(c *cli.Context, stdout *os.File) error {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(c.Context, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	o, err := launcher.Overlay(ctx)
 	if err != nil {
@@ -59,7 +59,7 @@ func psOverlay(c *cli.Context, stdout *os.File) error {
 }
 
 // liveRun returns the run that the argument names or, without an argument, the only running run.
-func liveRun(c *cli.Context, state *record.State) (string, error) {
+func liveRun(c *cli.Command, state *record.State) (string, error) {
 	if c.NArg() == 1 {
 		info, err := findRun(c, state, c.Args().First())
 		if err != nil {

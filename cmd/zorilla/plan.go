@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -8,7 +9,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
@@ -47,25 +48,25 @@ func planCommand(stdout *os.File) *cli.Command {
 		UsageText:   "[flags] COMMAND [ARG...]",
 		Description: planHelp,
 		Flags: flags.definitions(
-			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "show every step, port and script"},
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print the plan as one line of JSON"},
-			&cli.BoolFlag{Name: "scripts", DisableDefaultText: true, Usage: "like -v, and also print the text of the scripts"},
+			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "show every step, port and script"},
+			&cli.BoolFlag{Name: "json", Usage: "print the plan as one line of JSON"},
+			&cli.BoolFlag{Name: "scripts", Usage: "like -v, and also print the text of the scripts"},
 		),
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			r.Spec.Command = c.Args().Slice()
 			if err := flags.apply(c); err != nil {
 				return err
 			}
-			return showPlan(c, r, stdout)
+			return showPlan(ctx, c, r, stdout)
 		},
 	}
 }
 
-func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
+func showPlan(ctx context.Context, c *cli.Command, r workload.Request, stdout *os.File) error {
 	cfg := configOf(r)
 	cfg.Stdin = os.Stdin
 	cfg.Ask = newTerminalDisplay(workload.View{Quiet: true}, stdout, os.Stderr).ask
-	p, err := frontend.Plan(c.Context, cfg, r.Spec)
+	p, err := frontend.Plan(ctx, cfg, r.Spec)
 	if refused, ok := errors.AsType[*workload.ScriptError](err); ok && !c.Bool("json") {
 		printDirectives(terminal.PlainFile{File: stdout}, refused.Directives)
 	}

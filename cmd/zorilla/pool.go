@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"os/signal"
@@ -9,7 +10,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -32,32 +33,32 @@ func poolCommand(stdout, stderr *os.File) *cli.Command {
 			&cli.StringFlag{Name: "python", Usage: "the `PROGRAM` that the pool runs in"},
 			&cli.StringFlag{Name: "main", Usage: "the main `SCRIPT` of the program"},
 			&cli.BoolFlag{Name: "trust-workers", Usage: "load results from sandboxed workers"}),
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			r.Spec.Command = c.Args().Slice()
 			sizes := machineFlags(&r).only("workers", "cores", "gpus", "memory", "disk", "walltime")
 			if err := cmp.Or(flags.apply(c), sizes.apply(c)); err != nil {
 				return err
 			}
 			r.Spec.Walltime = 0 // here --walltime applies to the pilots, not to the workers
-			return servePool(c, r, stdout, stderr)
+			return servePool(ctx, c, r, stdout, stderr)
 		},
 	}
 }
 
-func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
+func servePool(ctx context.Context, c *cli.Command, r workload.Request, stdout, stderr *os.File) error {
 	// Catch and discard the signals that the parent Python process handles.
 	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE)
-	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM)
+	serving, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
 	defer stop()
 
 	sizeForManyJobs(&r.Machines)
-	session, closeSession, err := openSession(c.Context, r, host.Placement{}, stderr)
+	session, closeSession, err := openSession(ctx, r, host.Placement{}, stderr)
 	if err != nil {
 		return err
 	}
 	defer closeSession()
 
-	info, err := session.Info(ctx)
+	info, err := session.Info(serving)
 	if err != nil {
 		return err
 	}
@@ -77,13 +78,13 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 		TrustWorkers: c.Bool("trust-workers"),
 		Events:       poolPrinter(c, stderr, info.Name == info.Run),
 	}
-	return pool.Serve(ctx, os.Stdin, stdout)
+	return pool.Serve(serving, os.Stdin, stdout)
 }
 
 // poolPrinter returns an event handler for the jobs of a Python Executor. It prints the events that matter
 // to the user, without repeats. With ownSession it omits events about sites, which the Executor's own
 // session already prints.
-func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.Event) {
+func poolPrinter(c *cli.Command, stderr *os.File, ownSession bool) func(record.Event) {
 	printer := terminal.NewPrinter(terminal.NewScreen(stderr, stderr, false), terminal.PrinterOptions{Quiet: c.Bool("quiet")})
 	var mu sync.Mutex
 	var reported format.Once

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -30,18 +30,14 @@ func hideSecrets(args, public []string) {
 }
 
 // publicArguments returns a command line of zorilla without the texts that may be secrets.
-func publicArguments(app *cli.App, args []string) []string {
+func publicArguments(app *cli.Command, args []string) []string {
 	program := len(args) - len(programOf(app, args))
 	return slices.Concat(record.PublicCommand(args[:program]), record.PublicCommand(args[program:]))
 }
 
 // programOf returns the user's program with its arguments, which end a command line of zorilla.
-func programOf(app *cli.App, args []string) []string {
-	c, end := leafCommand(app, args)
-	if c == nil {
-		return nil
-	}
-
+func programOf(app *cli.Command, args []string) []string {
+	c, end := namedCommand(app, args)
 	arguments := splitFlags(c, args[end:]).arguments
 	switch c.Name {
 	case "run", "plan", "slurm":

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -65,13 +65,13 @@ Examples:
 Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 		UsageText: "[--all] [--json] [--overlay [RUN]]",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, DisableDefaultText: true, Usage: "also list the ended runs of other projects"},
-			&cli.BoolFlag{Name: "overlay", DisableDefaultText: true, Usage: "show the overlay network of the running run, or of RUN"},
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print one line of JSON"},
+			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "also list the ended runs of other projects"},
+			&cli.BoolFlag{Name: "overlay", Usage: "show the overlay network of the running run, or of RUN"},
+			&cli.BoolFlag{Name: "json", Usage: "print one line of JSON"},
 		},
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			if c.Bool("overlay") {
-				return psOverlay(c, stdout)
+				return psOverlay(ctx, c, stdout)
 			}
 			if err := noArguments(c); err != nil {
 				return err
@@ -94,7 +94,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 				if r.Err != nil {
 					printLine(stderr, "run %s: %v", r.Header.Run, r.Err)
 				}
-				list = append(list, psRunOf(c.Context, state, r))
+				list = append(list, psRunOf(ctx, state, r))
 			}
 
 			if c.Bool("json") {

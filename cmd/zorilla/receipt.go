@@ -1,11 +1,12 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 )
@@ -31,16 +32,16 @@ func receiptCommand(stdout *os.File) *cli.Command {
 		UsageText:   "[--json] RUN",
 		Description: receiptHelp,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print the receipt as one line of JSON"},
+			&cli.BoolFlag{Name: "json", Usage: "print the receipt as one line of JSON"},
 		},
-		Action: func(c *cli.Context) error { return showReceipt(c, stdout) },
+		Action: func(_ context.Context, c *cli.Command) error { return showReceipt(c, stdout) },
 	}
 }
 
 // exitLeftovers is the exit status when files or processes may be left behind.
 const exitLeftovers = 1
 
-func showReceipt(c *cli.Context, stdout *os.File) error {
+func showReceipt(c *cli.Command, stdout *os.File) error {
 	if c.Args().Len() != 1 {
 		return withRunsHint(usage("", "expected one RUN"))
 	}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -16,7 +16,7 @@ import (
 // This file finds the output directories from which a command reads the runs that the state directory does not know.
 
 // openRecords returns the user's state with the runs of the output directories that the command may mean, and their scope.
-func openRecords(c *cli.Context) (*record.State, *runScope, error) {
+func openRecords(c *cli.Command) (*record.State, *runScope, error) {
 	state, err := openState()
 	if err != nil {
 		return nil, nil, err
@@ -37,7 +37,7 @@ func openRecords(c *cli.Context) (*record.State, *runScope, error) {
 
 // openStateForDisplay is like openRecords, but runs that were moved to the current directory or a parent have their
 // present paths. A run that was only copied still belongs to the original, unless the command names the copy.
-func openStateForDisplay(c *cli.Context) (*record.State, error) {
+func openStateForDisplay(c *cli.Command) (*record.State, error) {
 	state, scope, err := openRecords(c)
 	if state != nil && err != nil {
 		return state, nil // the recorded paths need no current directory
@@ -49,7 +49,7 @@ func openStateForDisplay(c *cli.Context) (*record.State, error) {
 }
 
 // runsForDisplay returns the state of [openStateForDisplay] and all its runs, oldest first. It reads each run only once.
-func runsForDisplay(c *cli.Context) (*record.State, []record.RunInfo, error) {
+func runsForDisplay(c *cli.Command) (*record.State, []record.RunInfo, error) {
 	state, scope, err := openRecords(c)
 	if state == nil {
 		return nil, nil, err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -9,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -39,15 +40,15 @@ func reportCommand(stdout *os.File) *cli.Command {
 		Description: reportHelp,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to `FILE`; - is standard output"},
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print the data of the report as one line of JSON"},
+			&cli.BoolFlag{Name: "json", Usage: "print the data of the report as one line of JSON"},
 		},
-		Action: func(c *cli.Context) error { return writeReport(c, stdout) },
+		Action: func(ctx context.Context, c *cli.Command) error { return writeReport(ctx, c, stdout) },
 	}
 }
 
-func writeReport(c *cli.Context, stdout *os.File) error {
+func writeReport(ctx context.Context, c *cli.Command, stdout *os.File) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "expected at most one RUN")
+		return usage(c.FullName(), "expected at most one RUN")
 	}
 
 	state, err := openStateForDisplay(c)
@@ -61,7 +62,7 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 
 	run, err := view.Open(state, info.Header.Run)
 	if err == nil {
-		err = run.Update(c.Context, 0)
+		err = run.Update(ctx, 0)
 	}
 	if err != nil {
 		return err
@@ -71,10 +72,10 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 	var content []byte
 	if c.Bool("json") {
 		name = "-"
-		content, err = web.Encode(run.Snapshot(c.Context, web.ReportRows))
+		content, err = web.Encode(run.Snapshot(ctx, web.ReportRows))
 	} else {
 		name = "report.html"
-		content, err = web.Report(c.Context, run)
+		content, err = web.Report(ctx, run)
 	}
 	if err != nil {
 		return err

@@ -1,12 +1,13 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
@@ -46,21 +47,21 @@ Examples:
 Exit status: as for "zorilla run"; 0 if there is nothing to do; 2 if there is no such sweep.`,
 		Flags: slices.Concat(
 			[]cli.Flag{
-				&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "use the files and tasks of the original run"},
-				&cli.BoolFlag{Name: "outdated", DisableDefaultText: true, Usage: "also repeat the tasks whose results are outdated"},
-				&cli.BoolFlag{Name: "all", DisableDefaultText: true, Usage: "repeat every task, or a single command"},
-				&cli.BoolFlag{Name: "touch", DisableDefaultText: true, Usage: "accept the present files for the finished tasks"},
-				&cli.BoolFlag{Name: "dry-run", DisableDefaultText: true, Usage: "list the tasks that would run, and why"},
+				&cli.BoolFlag{Name: "same", Usage: "use the files and tasks of the original run"},
+				&cli.BoolFlag{Name: "outdated", Usage: "also repeat the tasks whose results are outdated"},
+				&cli.BoolFlag{Name: "all", Usage: "repeat every task, or a single command"},
+				&cli.BoolFlag{Name: "touch", Usage: "accept the present files for the finished tasks"},
+				&cli.BoolFlag{Name: "dry-run", Usage: "list the tasks that would run, and why"},
 			},
 			[]cli.Flag{&cli.StringFlag{Name: "out", Category: groupFiles, Usage: "confirm the `SITE:/PATH` of a record that is not yours"}},
 			rerunFlags(new(workload.Request), new(workload.Request)).definitions(detachFlag())),
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			if c.Bool(detachFlagName) { // a login for the download may need the terminal
-				if err := collectBeforeDetach(c, stdout, stderr); err != nil {
+				if err := collectBeforeDetach(ctx, c, stdout, stderr); err != nil {
 					return endWith(err, c.Bool("json"), stdout)
 				}
 			}
-			return withDetach(c, stdout, stderr, func(run runFunc) error { return rerun(c, run, stdout, stderr) })
+			return withDetach(ctx, c, stdout, stderr, func(run runFunc) error { return rerun(ctx, c, run, stdout, stderr) })
 		},
 	}
 }
@@ -74,7 +75,7 @@ func rerunFlags(r, given *workload.Request) boundFlags {
 	return slices.Concat(jobFlags(given).only(taskFlags...), jobFlags(r).without(taskFlags...).without("workers", "min", "out", "pack-logs"), viewFlags(r))
 }
 
-func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
+func rerun(ctx context.Context, c *cli.Command, run runFunc, stdout, stderr *os.File) error {
 	if c.NArg() > 1 && !slices.Contains(os.Args, "--") { // only a command that was not saved can follow
 		return extraRerunArgument(c)
 	}
@@ -105,18 +106,18 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if err := checkNeededVersion(info); err != nil {
 		return err
 	}
-	collected, err := collectWaiting(c, state, info, stdout, stderr)
+	collected, err := collectWaiting(ctx, c, state, info, stdout, stderr)
 	if err != nil {
 		return err
 	}
 	if collected { // the records have changed
-		return rerun(c, run, stdout, stderr)
+		return rerun(ctx, c, run, stdout, stderr)
 	}
 	if err := checkVersion(chosen); err != nil {
 		printLine(stderr, "warning: %v", err)
 	}
 
-	put, err := finishInPlace(c, info, scope.origin(info), stderr)
+	put, err := finishInPlace(ctx, c, info, scope.origin(info), stderr)
 	mayHaveWork := isSweep(info) || c.Bool("all")
 	continues := mayHaveWork && (err == nil || errors.Is(err, inplace.ErrConflict))
 	if !continues && (put || err != nil) {
@@ -201,7 +202,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 
 // chooseRerun returns the run that the command line selects, and the newest run in its output directory. That one may
 // have added tasks.
-func (s *runScope) chooseRerun(c *cli.Context, state *record.State) (chosen, latest record.RunInfo, err error) {
+func (s *runScope) chooseRerun(c *cli.Command, state *record.State) (chosen, latest record.RunInfo, err error) {
 	chosen, err = s.choose(c, state, func(r record.RunInfo) bool {
 		if needsSweep(c) {
 			return isSweep(r)
@@ -229,12 +230,12 @@ func checkSameSitesFile(r workload.Request) error {
 }
 
 // needsSweep reports whether a flag is set that applies only to a sweep.
-func needsSweep(c *cli.Context) bool {
+func needsSweep(c *cli.Command) bool {
 	return slices.ContainsFunc(taskFlags, c.IsSet) || slices.ContainsFunc([]string{"same", "outdated", "touch", "dry-run"}, c.Bool)
 }
 
 // repeatOf returns the finished tasks that the flags select.
-func repeatOf(c *cli.Context) workload.Repeat {
+func repeatOf(c *cli.Command) workload.Repeat {
 	switch {
 	case c.Bool("all"):
 		return workload.RepeatAll
@@ -245,12 +246,12 @@ func repeatOf(c *cli.Context) workload.Repeat {
 }
 
 // extraRerunArgument returns the error for a second argument of rerun.
-func extraRerunArgument(c *cli.Context) error {
+func extraRerunArgument(c *cli.Command) error {
 	extra := c.Args().Get(1)
 	if c.IsSet("each") {
 		return hint.Errorf(usage("", "unexpected argument %s", quoted.Path(extra)), "quote the pattern of --each, and omit the command")
 	}
-	return usage(c.Command.HelpName, "unexpected argument %s: rerun always uses the sweep's original command", quoted.Path(extra))
+	return usage(c.FullName(), "unexpected argument %s: rerun always uses the sweep's original command", quoted.Path(extra))
 }
 
 // latestRunOf returns the newest of the runs in the output directory of a sweep, which may be that sweep itself. It
@@ -382,7 +383,7 @@ func canRerun(r record.RunInfo) bool {
 
 // finishInPlace moves the remaining result files of a run with "--out ." into the project directory, if no
 // task has to run again. It reports whether it did so. Origin is the directory in which the run was started.
-func finishInPlace(c *cli.Context, info record.RunInfo, origin string, stderr *os.File) (bool, error) {
+func finishInPlace(ctx context.Context, c *cli.Command, info record.RunInfo, origin string, stderr *os.File) (bool, error) {
 	repeatsAll := c.Bool("all") && (!isSweep(info) || origin != info.Dir)
 	if repeatsAll || c.Bool("dry-run") || info.Archived {
 		return false, nil
@@ -400,7 +401,7 @@ func finishInPlace(c *cli.Context, info record.RunInfo, origin string, stderr *o
 		return put, err
 	}
 
-	runMissedOnEnd(c.Context, info, stderr)
+	runMissedOnEnd(ctx, info, stderr)
 	if st := info.Status; st.Sweep == nil && (st.Done < st.Workers || st.Outcome == record.OutcomeApp) {
 		err := usage("", "run %s has failed or unfinished workers", info.Header.Run)
 		return true, hint.Errorf(err, "to repeat its command, run zorilla rerun --all %s", info.Header.Run)

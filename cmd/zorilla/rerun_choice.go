@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
@@ -95,7 +95,7 @@ func runsOfDir(dir string, all []record.RunInfo) (runs []record.RunInfo) {
 }
 
 // choose returns the run that the first argument names, or else the newest one for which match returns true.
-func (s *runScope) choose(c *cli.Context, state *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
+func (s *runScope) choose(c *cli.Command, state *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
 	if c.Args().Present() {
 		return s.find(c, state, c.Args().First())
 	}
@@ -141,7 +141,7 @@ func (s *runScope) checkSameProject(r record.RunInfo) error {
 }
 
 // find returns the run that arg names.
-func (s *runScope) find(c *cli.Context, state *record.State, arg string) (record.RunInfo, error) {
+func (s *runScope) find(c *cli.Command, state *record.State, arg string) (record.RunInfo, error) {
 	if isLast(arg) {
 		return s.newest(hasOutput)
 	}

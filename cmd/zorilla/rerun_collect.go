@@ -1,11 +1,12 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"os"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -14,7 +15,7 @@ import (
 
 // collectWaiting downloads the results that a run has left at its sites, so that a rerun does not compute them again. It
 // reports whether it has done so. It returns an error if results may remain.
-func collectWaiting(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) (bool, error) {
+func collectWaiting(ctx context.Context, c *cli.Command, state *record.State, info record.RunInfo, stdout, stderr *os.File) (bool, error) {
 	if !record.Resumable(info) {
 		return false, nil
 	}
@@ -42,7 +43,7 @@ func collectWaiting(c *cli.Context, state *record.State, info record.RunInfo, st
 	if c.Bool("json") { // standard output has only the events of the rerun
 		stdout = stderr
 	}
-	collectErr := collect(c, state, info, stdout, stderr)
+	collectErr := collect(ctx, c, state, info, stdout, stderr)
 	if !isAttachable(run) {
 		return true, nil
 	}
@@ -59,7 +60,7 @@ func collectWaiting(c *cli.Context, state *record.State, info record.RunInfo, st
 }
 
 // collect does what attach does for a job that has ended.
-func collect(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
+func collect(ctx context.Context, c *cli.Command, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
 	if err := state.EndJob(info); err != nil {
 		return err
 	}
@@ -70,7 +71,7 @@ func collect(c *cli.Context, state *record.State, info record.RunInfo, stdout, s
 
 	d := newTerminalDisplay(workload.View{Quiet: true}, stdout, stderr)
 	d.precedesRerun = true
-	err = run(c, r, d)
+	err = run(ctx, c, r, d)
 	if info.Session != "" {
 		afterKilledSession(state, info, stderr)
 	}
@@ -88,7 +89,7 @@ func isSessionInUse(state *record.State, info record.RunInfo) bool {
 
 // collectBeforeDetach calls [collectWaiting] for the run that the command line selects. The background process reports
 // a mistake in that selection.
-func collectBeforeDetach(c *cli.Context, stdout, stderr *os.File) error {
+func collectBeforeDetach(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error {
 	state, scope, err := openRecords(c)
 	if err != nil {
 		return nil
@@ -97,6 +98,6 @@ func collectBeforeDetach(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil || c.Bool("dry-run") || info.NeededVersion() != "" {
 		return nil
 	}
-	_, err = collectWaiting(c, state, info, stdout, stderr)
+	_, err = collectWaiting(ctx, c, state, info, stdout, stderr)
 	return err
 }

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"unicode"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -27,7 +27,7 @@ import (
 
 // checkForeign returns an error unless the user has asked for the rerun of somebody else's record: by naming its
 // directory and the sites. The request must be a result of [workload.Request.Distrust].
-func checkForeign(c *cli.Context, r *workload.Request, info record.RunInfo) error {
+func checkForeign(c *cli.Command, r *workload.Request, info record.RunInfo) error {
 	arg := c.Args().First()
 	namesDirectory := sameDir(arg, info.Out) || (isLast(arg) && sameDir(record.LastTarget("."), info.Out))
 	namesSites := slices.ContainsFunc([]string{"site", "sites", "session"}, c.IsSet)

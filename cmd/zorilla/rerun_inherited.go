@@ -1,10 +1,11 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -15,7 +16,7 @@ import (
 // noteRerunFlags makes the rerun of a sweep report the flags of earlier reruns that still apply, and saves its own
 // flags for the next one. It also sets the sweep's present command. The flags of c must have been applied to r.
 // Latest is the run that r continues.
-func noteRerunFlags(c *cli.Context, r *workload.Request, latest record.RunInfo) {
+func noteRerunFlags(c *cli.Command, r *workload.Request, latest record.RunInfo) {
 	if r.Spec.Earlier == nil {
 		return
 	}
@@ -64,9 +65,9 @@ func runCommandOf(r workload.Request) []string {
 }
 
 // typedFlags returns the words of each use of a flag, without secrets. It omits a flag that is turned off.
-func typedFlags(c *cli.Context, f boundFlag) (flags [][]string) {
+func typedFlags(c *cli.Command, f boundFlag) (flags [][]string) {
 	name := f.name()
-	values := []string{c.String(name)}
+	values := []string{fmt.Sprint(c.Value(name))} // c.String is empty for an integer flag
 	switch f.Flag.(type) {
 	case *cli.BoolFlag:
 		if !c.Bool(name) {

@@ -1,12 +1,13 @@
 package main
 
 import (
+	"context"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -14,11 +15,11 @@ import (
 func requestOf(t *testing.T, args []string) (r workload.Request) {
 	t.Helper()
 	flags := jobFlags(&r)
-	app := &cli.App{Flags: flags.definitions(), DisableSliceFlagSeparator: true, Action: func(c *cli.Context) error {
+	app := &cli.Command{Flags: flags.definitions(), DisableSliceFlagSeparator: true, Action: func(_ context.Context, c *cli.Command) error {
 		r.Spec.Command = c.Args().Slice()
 		return flags.apply(c)
 	}}
-	if err := app.Run(append([]string{"run"}, args...)); err != nil {
+	if err := app.Run(t.Context(), append([]string{"run"}, args...)); err != nil {
 		t.Fatalf("%q: %v", args, err)
 	}
 	return r

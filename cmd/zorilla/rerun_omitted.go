@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
@@ -15,7 +15,7 @@ import (
 
 // fillOmitted returns an error unless the command line has the flags that a saved request lacks and needs. It names the
 // optional ones, and empties the list.
-func fillOmitted(c *cli.Context, r *workload.Request, info record.RunInfo, stderr io.Writer) error {
+func fillOmitted(c *cli.Command, r *workload.Request, info record.RunInfo, stderr io.Writer) error {
 	omitted := r.Spec.Omitted
 	r.Spec.Omitted = nil
 
@@ -53,7 +53,7 @@ func fillOmitted(c *cli.Context, r *workload.Request, info record.RunInfo, stder
 }
 
 // missingFlags returns the required or the optional omissions that the command line does not make up for.
-func missingFlags(c *cli.Context, omitted []workload.Omission, optional bool) (missing []workload.Omission) {
+func missingFlags(c *cli.Command, omitted []workload.Omission, optional bool) (missing []workload.Omission) {
 	keyOf := func(setting string) string {
 		key, _, _ := strings.Cut(setting, "=")
 		return key
@@ -110,7 +110,7 @@ func flagWords(flags []workload.Omission, spec *workload.FullSpec) (words []stri
 }
 
 // takeCommand completes a command whose secrets were not saved. The user must type the same command.
-func takeCommand(c *cli.Context, r *workload.Request, omitted []workload.Omission) error {
+func takeCommand(c *cli.Command, r *workload.Request, omitted []workload.Omission) error {
 	if c.NArg() <= 1 {
 		return nil
 	}
@@ -131,7 +131,7 @@ func takeCommand(c *cli.Context, r *workload.Request, omitted []workload.Omissio
 }
 
 // takeOut applies --out, which can only confirm the directory at a site that a record names.
-func takeOut(c *cli.Context, r *workload.Request, omitted []workload.Omission) error {
+func takeOut(c *cli.Command, r *workload.Request, omitted []workload.Omission) error {
 	if !c.IsSet("out") {
 		return nil
 	}

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -21,7 +21,7 @@ func notSweepError(r record.RunInfo) error {
 }
 
 // readSingle returns the request that repeats a run that is not a sweep.
-func (s *runScope) readSingle(c *cli.Context, info record.RunInfo) (workload.Request, error) {
+func (s *runScope) readSingle(c *cli.Command, info record.RunInfo) (workload.Request, error) {
 	run := info.Header.Run
 	if needsSweep(c) || !c.Bool("all") || !isJob(info) {
 		return workload.Request{}, notSweepError(info)

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
@@ -38,17 +38,17 @@ func runCommand(stdout, stderr *os.File) *cli.Command {
 		Usage:       "run a command on your machines and collect its results",
 		UsageText:   "[flags] COMMAND [ARG...]",
 		Description: runHelp,
-		Flags:       flags.definitions(detachFlag(), &cli.BoolFlag{Name: "dry-run", Category: groupOther, DisableDefaultText: true, Usage: "show what would be done, like zorilla plan"}),
-		Action: func(c *cli.Context) error {
+		Flags:       flags.definitions(detachFlag(), &cli.BoolFlag{Name: "dry-run", Category: groupOther, Usage: "show what would be done, like zorilla plan"}),
+		Action: func(ctx context.Context, c *cli.Command) error {
 			r.Spec.Command = c.Args().Slice()
 			if c.Bool("dry-run") {
 				if err := flags.apply(c); err != nil {
 					return err
 				}
-				return showPlan(c, r, stdout)
+				return showPlan(ctx, c, r, stdout)
 			}
 
-			return withDetach(c, stdout, stderr, func(run runFunc) error {
+			return withDetach(ctx, c, stdout, stderr, func(run runFunc) error {
 				if err := flags.apply(c); err != nil {
 					return err
 				}
@@ -86,8 +86,8 @@ type executeFunc func(context.Context, frontend.Hooks) (result frontend.Result, 
 
 // run runs a job and displays its progress. It is used by the commands run and rerun, with or without --detach,
 // and by attach when it takes over a job whose launcher was killed.
-func run(c *cli.Context, r workload.Request, d display) error {
-	submission, session, err := prepare(c.Context, r, d.ask)
+func run(ctx context.Context, c *cli.Command, r workload.Request, d display) error {
+	submission, session, err := prepare(ctx, r, d.ask)
 	if errors.Is(err, errTaken) {
 		return err
 	}
@@ -257,9 +257,9 @@ func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*frontend.
 
 // addHints extends err, the reason why request r was refused, with advice that depends on the command
 // line: a pointer to --help, or the full corrected command.
-func addHints(c *cli.Context, r workload.Request, err error) error {
+func addHints(c *cli.Command, r workload.Request, err error) error {
 	if errors.Is(err, workload.ErrNoCommand) {
-		return &usageError{err, c.Command.HelpName}
+		return &usageError{err, c.FullName()}
 	}
 	rewrite, ok := errors.AsType[*workload.RewriteError](err)
 	if !ok {
@@ -281,7 +281,7 @@ func addHints(c *cli.Context, r workload.Request, err error) error {
 	}
 
 	corrected := append(before, rewrite.Args...)
-	public := publicArguments(c.App, corrected)
+	public := publicArguments(c.Root(), corrected)
 	err = &workload.RewriteError{Problem: rewrite.Problem, Args: public}
 	if !slices.Equal(public, corrected) {
 		err = hint.Errorf(err, "type the hidden values again in place of each ...")

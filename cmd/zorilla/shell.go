@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -35,27 +35,27 @@ Examples:
 
 Exit status: that of the shell or COMMAND; 2 if there is no such run; 3 if the worker is
 not running or cannot be reached.`,
-		Action: func(c *cli.Context) error { return openShell(c, stdout, stderr) },
+		Action: func(ctx context.Context, c *cli.Command) error { return openShell(ctx, c, stdout, stderr) },
 	}
 }
 
-func openShell(c *cli.Context, stdout, stderr *os.File) error {
+func openShell(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error {
 	if !c.Args().Present() {
 		return hint.Errorf(usage("", "expected a RUN"), "for the newest run, use zorilla shell zorilla-last")
 	}
 	rank, err := rankOf(cmp.Or(c.Args().Get(1), "0"))
 	if err != nil {
-		return &usageError{err, c.Command.HelpName}
+		return &usageError{err, c.FullName()}
 	}
 	info, control, err := namedControl(c)
 	if err != nil {
 		return err
 	}
-	conn, err := control.DialWorker(c.Context, access.Shell, rank, 0)
+	conn, err := control.DialWorker(ctx, access.Shell, rank, 0)
 	if err != nil {
 		return notReached(stderr, info, err)
 	}
-	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 	defer stop()
 	context.AfterFunc(ctx, func() { conn.Close() })
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -135,14 +135,14 @@ func interruptible(ctx context.Context, s *terminal.Screen, a *terminal.Asker, q
 
 // exitOnQuit makes SIGQUIT exit the command c without any message.
 func exitOnQuit(c *cli.Command) *cli.Command {
-	c.Before = func(*cli.Context) error {
+	c.Before = func(ctx context.Context, _ *cli.Command) (context.Context, error) {
 		quit := make(chan os.Signal, 1)
 		signal.Notify(quit, syscall.SIGQUIT)
 		go func() {
 			<-quit
 			os.Exit(record.ExitInterrupted)
 		}()
-		return nil
+		return ctx, nil
 	}
 	return c
 }

@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -31,13 +31,13 @@ func sitesCommand(stdout, stderr *os.File) *cli.Command {
 		Usage:       "add, list, check and remove your sites",
 		UsageText:   "add|list|check|remove [flags]",
 		Description: sitesHelp,
-		Subcommands: []*cli.Command{
+		Commands: []*cli.Command{
 			addSiteCommand(stdout, stderr),
 			exitOnQuit(listSitesCommand(stdout, stderr)),
 			checkCommand(stdout, stderr),
 			exitOnQuit(removeSiteCommand(stdout, stderr)),
 		},
-		Action: func(c *cli.Context) error {
+		Action: func(_ context.Context, c *cli.Command) error {
 			if c.Args().Present() {
 				return hint.Errorf(usage("", "unknown command %q", c.Args().First()), "use zorilla sites add, list, check or remove")
 			}
@@ -52,7 +52,7 @@ func sitesFileFlag() cli.Flag {
 }
 
 // noteUnreadSites prints a line if the current directory has a sites.toml that the command does not read.
-func noteUnreadSites(c *cli.Context, stderr *os.File) {
+func noteUnreadSites(c *cli.Command, stderr *os.File) {
 	if path := sites.Unread("", c.String("sites")); path != "" {
 		printLine(stderr, "%s", sites.UnreadNote(path))
 	}
@@ -70,7 +70,7 @@ Examples:
 
 Exit status: 0, also if there is no sites file; 2 if the file is invalid.`,
 		Flags: []cli.Flag{sitesFileFlag()},
-		Action: func(c *cli.Context) error {
+		Action: func(_ context.Context, c *cli.Command) error {
 			if err := noArguments(c); err != nil {
 				return err
 			}
@@ -136,12 +136,12 @@ Examples:
 Exit status: 0; 1 if the file cannot be written; 2 if there is no such site, or the file is
 not valid TOML.`,
 		Flags: []cli.Flag{sitesFileFlag()},
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			if c.NArg() != 1 {
-				return usage(c.Command.HelpName, "expected the NAME of one site")
+				return usage(c.FullName(), "expected the NAME of one site")
 			}
 			noteUnreadSites(c, stderr)
-			return removeSite(c.Context, c.String("sites"), c.Args().First(), terminal.PlainFile{File: stdout})
+			return removeSite(ctx, c.String("sites"), c.Args().First(), terminal.PlainFile{File: stdout})
 		},
 	}
 }

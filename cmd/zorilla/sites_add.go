@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
@@ -63,21 +63,21 @@ func addSiteCommand(stdout, stderr *os.File) *cli.Command {
 			&cli.StringFlag{Name: "cache", Usage: "keep packages at the site, up to `SIZE`, or in DIR or DIR:SIZE"},
 			set,
 			sitesFileFlag(),
-			&cli.BoolFlag{Name: "no-check", DisableDefaultText: true, Usage: "add a URL without logging in"},
+			&cli.BoolFlag{Name: "no-check", Usage: "add a URL without logging in"},
 		},
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			noteUnreadSites(c, stderr)
 			entry, err := entryOf(c)
 			if err != nil {
 				return err
 			}
-			return addSite(c, entry, stdout, stderr)
+			return addSite(ctx, c, entry, stdout, stderr)
 		},
 	}
 }
 
 // entryOf returns the new sites file entry that the command line describes.
-func entryOf(c *cli.Context) (*sites.Entry, error) {
+func entryOf(c *cli.Command) (*sites.Entry, error) {
 	var name, address string
 	switch args := c.Args().Slice(); len(args) {
 	case 1:
@@ -86,7 +86,7 @@ func entryOf(c *cli.Context) (*sites.Entry, error) {
 		name = args[0]
 		address = args[1]
 	default:
-		return nil, usage(c.Command.HelpName, "expected a HOST or URL, optionally after a NAME")
+		return nil, usage(c.FullName(), "expected a HOST or URL, optionally after a NAME")
 	}
 
 	if address == "local" && !newCatalog().IsHost(address) {
@@ -119,7 +119,7 @@ func entryOf(c *cli.Context) (*sites.Entry, error) {
 	return entry, nil
 }
 
-func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error {
+func addSite(ctx context.Context, c *cli.Command, entry *sites.Entry, stdout, stderr *os.File) error {
 	catalog := newCatalog()
 	site, err := entry.Site(provision.RulesOf(catalog))
 	if err != nil {
@@ -129,7 +129,7 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 	screen := terminal.NewScreen(stdout, stderr, false)
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
-	ctx, stop := interruptible(c.Context, screen, asker, "the site was not added")
+	ctx, stop := interruptible(ctx, screen, asker, "the site was not added")
 	defer stop()
 	out := terminal.PlainFile{File: stdout}
 

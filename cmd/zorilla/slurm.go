@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
@@ -65,17 +65,17 @@ func slurmCommand(stdout, stderr *os.File) *cli.Command {
 		UsageText:   "[flags] [COMMAND [ARG...]]",
 		Description: slurmHelp,
 		Flags:       flags.definitions(),
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			if err := flags.apply(c); err != nil {
 				return err
 			}
 			cfg.Spec = r.Spec
-			return runSlurm(c, r, cfg, stdout, stderr)
+			return runSlurm(ctx, c, r, cfg, stdout, stderr)
 		},
 	}
 }
 
-func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stderr *os.File) error {
+func runSlurm(ctx context.Context, c *cli.Command, r workload.Request, cfg slurm.Config, stdout, stderr *os.File) error {
 	if runtime.GOOS == "windows" {
 		return hint.Errorf(usage("", "zorilla slurm does not work on Windows, because hosts cannot provide Windows paths to jobs"), "run it in WSL")
 	}
@@ -90,7 +90,7 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	cfg.Printf = terminal.NewScreen(stderr, stderr, false).Printf
 
 	if !c.Args().Present() {
-		return queueForShell(c, r, cfg, stdout, stderr)
+		return queueForShell(ctx, c, r, cfg, stdout, stderr)
 	}
 	if _, err := exec.LookPath(c.Args().First()); err != nil && !slices.Contains(cfg.Commands, c.Args().First()) {
 		return usage("", "%s: %w", c.Args().First(), errors.Unwrap(err))
@@ -114,16 +114,16 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	if cfg.Spec.Image == "" && !commands.NamesImage(c.Args().Slice()) {
 		placement = host.Placement{Path: cfg.Root, Link: cfg.Link}
 	}
-	session, closeSession, err := openSession(c.Context, r, placement, stderr)
+	session, closeSession, err := openSession(ctx, r, placement, stderr)
 	if err != nil {
 		return err
 	}
 	defer closeSession()
 
-	if err := awaitSite(c.Context, session); err != nil {
+	if err := awaitSite(ctx, session); err != nil {
 		return err
 	}
-	q, err := openQueue(c.Context, session, cfg)
+	q, err := openQueue(ctx, session, cfg)
 	if err != nil {
 		return err
 	}
@@ -219,16 +219,16 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 
 // queueForShell starts this command again in the background, where it serves the emulated Slurm queue
 // until the session ends. It prints the export line with which the user's shell finds that queue.
-func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stderr *os.File) error {
-	parent, err := background.Connect[string](c.Context)
+func queueForShell(ctx context.Context, c *cli.Command, r workload.Request, cfg slurm.Config, stdout, stderr *os.File) error {
+	parent, err := background.Connect[string](ctx)
 	if err != nil {
 		return err
 	}
 	if parent != nil {
-		return serveQueue(c, r, cfg, parent)
+		return serveQueue(ctx, c, r, cfg, parent)
 	}
 
-	if _, err := sessionForShell(c, r); err != nil {
+	if _, err := sessionForShell(ctx, c, r); err != nil {
 		return err
 	}
 	state, err := openState()
@@ -242,7 +242,7 @@ func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout,
 	if isFile || term.IsTerminal(int(stderr.Fd())) {
 		cmd.Stderr = stderr // never a pipe, whose reader would wait for the background process
 	}
-	export, err := background.Start[string](c.Context, state, cmd)
+	export, err := background.Start[string](ctx, state, cmd)
 	if err != nil {
 		return fmt.Errorf("cannot start the job queue in the background: %w", err)
 	}
@@ -251,10 +251,10 @@ func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout,
 }
 
 // sessionForShell returns the background session that gets the jobs of the user's shell.
-func sessionForShell(c *cli.Context, r workload.Request) (*frontend.Session, error) {
-	session, err := frontend.Connect(c.Context, configOf(r))
+func sessionForShell(ctx context.Context, c *cli.Command, r workload.Request) (*frontend.Session, error) {
+	session, err := frontend.Connect(ctx, configOf(r))
 	if skipped, ok := errors.AsType[*frontend.SessionSkippedError](err); ok {
-		return nil, usage(c.Command.HelpName, "without COMMAND, the sites must be in a running session, but session %s %s", skipped.Session, skipped.Reason)
+		return nil, usage(c.FullName(), "without COMMAND, the sites must be in a running session, but session %s %s", skipped.Session, skipped.Reason)
 	}
 	if errors.Is(err, frontend.ErrNoSession) {
 		return nil, hint.Errorf(usage("", "without COMMAND, zorilla slurm must use a running session"), "start one with zorilla up")
@@ -264,14 +264,14 @@ func sessionForShell(c *cli.Context, r workload.Request) (*frontend.Session, err
 
 // serveQueue runs in the background process. It opens the emulated Slurm queue, replies with the export line for
 // the user's shell, and serves the queue until the session ends.
-func serveQueue(c *cli.Context, r workload.Request, cfg slurm.Config, parent *background.Parent[string]) error {
-	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+func serveQueue(ctx context.Context, c *cli.Command, r workload.Request, cfg slurm.Config, parent *background.Parent[string]) error {
+	serving, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
 	var q *slurm.Queue
-	session, err := sessionForShell(c, r)
+	session, err := sessionForShell(ctx, c, r)
 	if err == nil {
-		q, err = openQueue(ctx, session, cfg)
+		q, err = openQueue(serving, session, cfg)
 	}
 	defer parent.Finish("", err)
 	if err != nil {
@@ -279,8 +279,8 @@ func serveQueue(c *cli.Context, r workload.Request, cfg slurm.Config, parent *ba
 	}
 	parent.Detach(fmt.Sprintf(`export %s=%s PATH=%s:"$PATH"`, slurm.Variable, shellquote.Readable(q.Dir()), shellquote.Readable(q.Bin())))
 
-	for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
-		if info, err := session.Info(ctx); info.Run != q.SessionRun() && !errors.Is(err, context.DeadlineExceeded) {
+	for tick := time.Tick(time.Second); serving.Err() == nil; <-tick {
+		if info, err := session.Info(serving); info.Run != q.SessionRun() && !errors.Is(err, context.DeadlineExceeded) {
 			break
 		}
 	}

@@ -2,13 +2,14 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -24,7 +25,7 @@ var errTaken = errors.New("another launcher has taken over the run")
 
 // takeOver makes this process the launcher of a job whose launcher was killed. The flags of attach
 // control how the job is displayed.
-func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
+func takeOver(ctx context.Context, c *cli.Command, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
 	r, err := readTakeOver(info)
 	if err != nil {
 		return err
@@ -35,7 +36,7 @@ func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, 
 		return err
 	}
 
-	err = run(c, r, newTerminalDisplay(now.Spec.View, stdout, stderr))
+	err = run(ctx, c, r, newTerminalDisplay(now.Spec.View, stdout, stderr))
 	if info.Session != "" && !errors.Is(err, errTaken) {
 		afterKilledSession(state, info, stderr)
 	}
@@ -59,7 +60,7 @@ func errSessionHoldsResults(run string) error {
 
 // takeOverInTurn makes this process the launcher of a job whose launcher was killed. It first waits
 // while another job of the same session has a launcher.
-func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
+func takeOverInTurn(ctx context.Context, c *cli.Command, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
 	held := func() bool {
 		session, err := state.Run(info.Session)
 		return err == nil && session.Running
@@ -70,7 +71,7 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 
 	for waits := 0; record.Resumable(info); waits++ {
 		if !held() {
-			if err := takeOver(c, state, info, stdout, stderr); !errors.Is(err, errTaken) || !held() {
+			if err := takeOver(ctx, c, state, info, stdout, stderr); !errors.Is(err, errTaken) || !held() {
 				return err
 			}
 		}

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
@@ -56,20 +56,20 @@ func uiCommand(stdout, stderr *os.File) *cli.Command {
 		Description: uiHelp,
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "port", Usage: "listen on `PORT`", DefaultText: "a free port"},
-			&cli.BoolFlag{Name: "no-browser", DisableDefaultText: true, Usage: "only print the address"},
+			&cli.BoolFlag{Name: "no-browser", Usage: "only print the address"},
 			&cli.StringFlag{Name: "idle", Usage: "exit after `TIME` without an open page, but not while RUN is running", DefaultText: "never"},
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print the address as one line of JSON, and open no browser"},
+			&cli.BoolFlag{Name: "json", Usage: "print the address as one line of JSON, and open no browser"},
 		},
-		Action: func(c *cli.Context) error {
-			parent, err := background.Connect[pageAddress](c.Context)
+		Action: func(ctx context.Context, c *cli.Command) error {
+			parent, err := background.Connect[pageAddress](ctx)
 			if err != nil {
 				return err
 			}
 			if parent == nil {
-				return serveUI(c, stdout, stderr, func(pageAddress) {})
+				return serveUI(ctx, c, stdout, stderr, func(pageAddress) {})
 			}
 
-			parent.Finish(pageAddress{}, serveUI(c, stdout, stderr, parent.Detach))
+			parent.Finish(pageAddress{}, serveUI(ctx, c, stdout, stderr, parent.Detach))
 			return nil
 		},
 	}
@@ -84,9 +84,9 @@ type pageAddress struct {
 }
 
 // serveUI serves the page until it is interrupted or idle. It calls listening when the address is known.
-func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress)) error {
+func serveUI(ctx context.Context, c *cli.Command, stdout, stderr *os.File, listening func(pageAddress)) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "expected at most one RUN")
+		return usage(c.FullName(), "expected at most one RUN")
 	}
 
 	var idle time.Duration
@@ -94,7 +94,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress
 		var err error
 		idle, err = atLeast(time.Second)(c.String("idle"))
 		if err != nil {
-			return usage(c.Command.HelpName, "--idle: %v", err)
+			return usage(c.FullName(), "--idle: %v", err)
 		}
 	}
 
@@ -114,7 +114,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress
 	if err != nil {
 		return hint.Errorf(usage("", "cannot serve the page: %w", err), "choose another port with --port PORT")
 	}
-	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 
 	address := pageAddress{V: 1, URL: server.URL(info.Header.Run), API: server.URL("") + "api", Port: server.Port()}

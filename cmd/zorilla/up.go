@@ -2,11 +2,12 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"slices"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
@@ -44,36 +45,36 @@ func upCommand(stdout, stderr *os.File) *cli.Command {
 		Description: upHelp,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "name", Value: daemon.DefaultName, Usage: "call the session `NAME`"},
-			&cli.BoolFlag{Name: "add", DisableDefaultText: true, Usage: "add the sites of --site to the running session"},
+			&cli.BoolFlag{Name: "add", Usage: "add the sites of --site to the running session"},
 		}, flags.definitions()),
-		Action: func(c *cli.Context) error {
+		Action: func(ctx context.Context, c *cli.Command) error {
 			if err := cmp.Or(noArguments(c), flags.apply(c)); err != nil {
 				return err
 			}
 			if c.Bool("add") {
-				return addToSession(c, r, stdout, stderr)
+				return addToSession(ctx, c, r, stdout, stderr)
 			}
-			return up(c, r, stdout, stderr)
+			return up(ctx, c, r, stdout, stderr)
 		},
 	}
 }
 
-func up(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
-	parent, err := background.Connect[handover](c.Context)
+func up(ctx context.Context, c *cli.Command, r workload.Request, stdout, stderr *os.File) error {
+	parent, err := background.Connect[handover](ctx)
 	if err != nil {
 		return err
 	}
 	if parent == nil {
-		return startSession(c, r.Spec.View, stdout, stderr)
+		return startSession(ctx, c, r.Spec.View, stdout, stderr)
 	}
 
-	parent.Finish(handoverOf(serveSession(c, r, parent)), nil)
+	parent.Finish(handoverOf(serveSession(ctx, c, r, parent)), nil)
 	return nil
 }
 
 // startSession starts this command again in the background, and displays its events until the first slot
 // is available.
-func startSession(c *cli.Context, view workload.View, stdout, stderr *os.File) error {
+func startSession(ctx context.Context, c *cli.Command, view workload.View, stdout, stderr *os.File) error {
 	state, err := openState()
 	if err != nil {
 		return err
@@ -93,7 +94,7 @@ func startSession(c *cli.Context, view workload.View, stdout, stderr *os.File) e
 	f := newForeground(screen, view)
 	defer f.close()
 
-	end, err := background.Start[handover](c.Context, state, background.Command{Args: os.Args, Stderr: log, Follower: f.follower()})
+	end, err := background.Start[handover](ctx, state, background.Command{Args: os.Args, Stderr: log, Follower: f.follower()})
 	f.printer.Flush()
 	switch {
 	case err != nil:
@@ -107,29 +108,29 @@ func startSession(c *cli.Context, view workload.View, stdout, stderr *os.File) e
 }
 
 // serveSession runs in the background process of up. It returns when the session has ended.
-func serveSession(c *cli.Context, r workload.Request, parent *background.Parent[handover]) (frontend.Result, error) {
-	signals, ctx, restoreSignals := listenDetached(c.Context)
+func serveSession(ctx context.Context, c *cli.Command, r workload.Request, parent *background.Parent[handover]) (frontend.Result, error) {
+	signals, serving, restoreSignals := listenDetached(ctx)
 	defer restoreSignals()
-	abort, cancel := parent.WithStop(c.Context)
+	abort, cancel := parent.WithStop(ctx)
 	defer cancel()
 
 	cfg := configOf(r)
 	cfg.Ask = parent.Ask
 	cfg.Events = parent.Event
-	return frontend.ServeBackground(ctx, cfg, c.String("name"), abort.Done(), func(info frontend.Info) {
+	return frontend.ServeBackground(serving, cfg, c.String("name"), abort.Done(), func(info frontend.Info) {
 		signals.run.Store(info.Run)
 		parent.Detach(handover{Run: info.Run, Slots: info.Slots()})
 	})
 }
 
 // addToSession implements --add.
-func addToSession(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
+func addToSession(ctx context.Context, c *cli.Command, r workload.Request, stdout, stderr *os.File) error {
 	if len(r.Machines.Sites) == 0 {
-		return usage(c.Command.HelpName, "--add needs --site")
+		return usage(c.FullName(), "--add needs --site")
 	}
 	for _, f := range machineFlags(new(workload.Request)).without("site", "sites", "set") {
 		if c.IsSet(f.name()) {
-			return usage(c.Command.HelpName, "--%s applies to the whole session, so it cannot be used with --add", f.name())
+			return usage(c.FullName(), "--%s applies to the whole session, so it cannot be used with --add", f.name())
 		}
 	}
 	name := "" // the session that zorilla run would use
@@ -142,7 +143,7 @@ func addToSession(c *cli.Context, r workload.Request, stdout, stderr *os.File) e
 	defer screen.Close()
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
-	ctx, restoreSignals := interruptible(c.Context, screen, asker, "exiting; the session continues")
+	ctx, restoreSignals := interruptible(ctx, screen, asker, "exiting; the session continues")
 	defer restoreSignals()
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: view.JSON, Quiet: view.Quiet, Verbose: view.Verbose})
 

@@ -3,12 +3,13 @@
 package help
 
 import (
+	"cmp"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -36,7 +37,7 @@ func Set(c *cli.Command, parent string, stdout *os.File) {
 	name := parent + " " + c.Name
 	// The cli library requires a template, so use one that is a single string constant.
 	c.CustomHelpTemplate = "{{" + strconv.Quote(Of(name, c, Width(stdout))) + "}}"
-	for _, s := range c.Subcommands {
+	for _, s := range c.Commands {
 		Set(s, name, stdout)
 	}
 }
@@ -90,12 +91,18 @@ func splitExamples(description string) (examples, rest string) {
 	return examples, strings.Join(paragraphs, "\n\n")
 }
 
+// A documentedFlag is a flag that has a description.
+type documentedFlag interface {
+	cli.Flag
+	cli.DocGenerationFlag
+}
+
 // writeFlags writes the flags of a command, grouped by their categories in the order of first appearance.
 func writeFlags(b *strings.Builder, c *cli.Command, width int) {
 	var groups []string
-	flags := make(map[string][]cli.DocGenerationFlag)
+	flags := make(map[string][]documentedFlag)
 	for _, f := range c.VisibleFlags() {
-		d, ok := f.(cli.DocGenerationFlag)
+		d, ok := f.(documentedFlag)
 		if !ok || f.Names()[0] == "help" {
 			continue
 		}
@@ -163,7 +170,7 @@ func dashed(name string) string {
 // of a list of choices in the description.
 func flagText(d cli.DocGenerationFlag) string {
 	_, text := flagUsage(d)
-	def := strings.Trim(d.GetDefaultText(), `"`)
+	def := strings.Trim(cmp.Or(d.GetDefaultText(), d.GetValue()), `"`)
 	hasDefault := d.TakesValue() && def != "" && def != "0"
 	if hasDefault && !strings.Contains(text, ": "+def+",") {
 		text += " (default: " + def + ")"

@@ -5,11 +5,11 @@ import (
 	"io"
 	"strings"
 
-	"github.com/urfave/cli/v2"
+	"github.com/urfave/cli/v3"
 )
 
 // WriteMan writes the manual page of the program, see man(7).
-func WriteMan(out io.Writer, app *cli.App, version string) error {
+func WriteMan(out io.Writer, app *cli.Command, version string) error {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 
@@ -24,10 +24,10 @@ func WriteMan(out io.Writer, app *cli.App, version string) error {
 		if c.Hidden {
 			continue
 		}
-		if len(c.Subcommands) == 0 {
+		if len(c.Commands) == 0 {
 			manOf(&b, "zorilla "+c.Name, c)
 		}
-		for _, s := range c.Subcommands {
+		for _, s := range c.Commands {
 			if !s.Hidden {
 				manOf(&b, "zorilla "+c.Name+" "+s.Name, s)
 			}
