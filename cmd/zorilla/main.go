@@ -212,6 +212,11 @@ func newApp(stdout, stderr *os.File) *cli.Command {
 	_ = app.Walk(func(c *cli.Command) error {
 		c.DisableSliceFlagSeparator = true // do not split the values of list flags at commas
 		c.StopOnNthArg = new(1)            // runApp moves the command's own flags before its arguments
+		for _, f := range c.Flags {
+			if list, ok := f.(*cli.StringSliceFlag); ok {
+				list.Config.TrimSpace = true
+			}
+		}
 		return nil
 	})
 	return app
