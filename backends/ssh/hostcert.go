@@ -1,8 +1,10 @@
 package ssh
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -58,14 +60,22 @@ func (k *knownHosts) checkCertificate(h *hop, cert *gossh.Certificate, why error
 	}
 }
 
-// allowAnyPrincipal returns err, the library's verdict on a host certificate, unless it only says that the certificate
-// names no host. OpenSSH 9 accepts such a certificate for all hosts of its authority. The library checks the type, the
-// authority, revocations and options before the name, so only the period and the signature remain to be checked.
-// See TestHostCertificates.
-func allowAnyPrincipal(cert *gossh.Certificate, err error) error {
-	lacksName := err != nil && strings.HasPrefix(err.Error(), "ssh: principal ")
-	if !lacksName || len(cert.ValidPrincipals) > 0 {
-		return err
+// lookupUnnamed looks up a host certificate without principals, which the library refuses with the error refusal. OpenSSH 9
+// accepts it for all hosts of its authority. See TestHostCertificates.
+func (k *knownHosts) lookupUnnamed(name string, cert *gossh.Certificate, refusal error) error {
+	isSigner := func(w knownhosts.KnownKey) bool {
+		return k.authority(w) && bytes.Equal(w.Key.Marshal(), cert.SignatureKey.Marshal())
+	}
+	isPlainHostCert := cert.CertType == gossh.HostCert && len(cert.CriticalOptions) == 0
+	if !isPlainHostCert || !slices.ContainsFunc(k.keysByName(name), isSigner) {
+		return refusal
+	}
+
+	asKey := struct{ gossh.PublicKey }{cert} // the library reports a revocation by its type only for plain keys
+	for _, key := range []gossh.PublicKey{asKey, cert.Key, cert.SignatureKey} {
+		if _, isRevoked := errors.AsType[*knownhosts.RevokedError](k.callback(name, hostAddr(name), key)); isRevoked {
+			return refusal
+		}
 	}
 
 	now := uint64(time.Now().Unix())

@@ -190,6 +190,8 @@ func TestHostKeyTrustMatchesOpenSSH(t *testing.T) {
 		"certificate from another authority":   {[]gossh.Signer{key, foreign}, []string{line("@cert-authority", "h", ca)}, ""},
 		"certificate for another host":         {[]gossh.Signer{key, wrongName}, []string{line("@cert-authority", "h", ca)}, ""},
 		"certificate without principals":       {[]gossh.Signer{key, noPrincipals}, []string{line("@cert-authority", "h", ca)}, ""},
+		"revoked certificate, no principals":   {[]gossh.Signer{key, noPrincipals}, []string{line("@cert-authority", "h", ca), line("@revoked", "h", noPrincipals)}, ""},
+		"other authority, no principals":       {[]gossh.Signer{key, noPrincipals}, []string{line("@cert-authority", "g", ca), line("", "h", ca)}, ""},
 		"expired certificate":                  {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca)}, ""},
 		"expired certificate, key known":       {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca), line("", "h", key)}, ""},
 		"expired certificate, key changed":     {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca), line("", "h", other)}, ""},
