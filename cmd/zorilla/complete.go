@@ -100,10 +100,12 @@ func complete(commands []*cli.Command, words []string) candidates {
 		return flagsOf(at).withPrefix(typed)
 	case arguments == 0 && expectsCommand:
 		return names(commands).withPrefix(typed)
+	case at == nil: // the command is unknown
+		return candidates{}
 	}
 
 	found := argumentsOf(at, arguments)
-	takesProgram := at != nil && (at.Name == "run" || at.Name == "plan")
+	takesProgram := at.Name == "run" || at.Name == "plan"
 	wantsProgram := takesProgram && arguments == 0
 	if wantsProgram && typed != "" {
 		found.add("a program on this machine", programs(typed)...)
