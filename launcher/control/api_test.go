@@ -40,7 +40,7 @@ func testAPI(talk talkFunc) *API {
 
 // serve serves an API in memory until the test ends.
 func serve(t *testing.T, api *API) (*Server, *Client) {
-	l := controltest.NewListener()
+	l := controltest.NewListener(t)
 	server := api.Serve(l)
 	t.Cleanup(func() { _ = server.Close() })
 	return server, &Client{Dial: l.Dial}

@@ -123,3 +123,7 @@ func (c *trackedConn) Close() error {
 	defer c.release()
 	return c.Conn.Close()
 }
+
+// CloseWrite closes the whole connection. Package http calls it after the reply to a request whose body has not ended,
+// and would close the connection only half a second later, which protects TCP clients. That would delay [Server.Close].
+func (c *trackedConn) CloseWrite() error { return c.Close() }

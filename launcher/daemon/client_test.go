@@ -74,7 +74,7 @@ func TestFind(t *testing.T) {
 
 func TestSuspendedSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := controltest.NewListener()
+		l := controltest.NewListener(t)
 		go func() { _, _ = l.Accept() }()
 		c := &Client{Name: "test", control: &control.Client{Dial: l.Dial}}
 		start := time.Now()

@@ -88,7 +88,7 @@ type testServer struct {
 }
 
 func startTestServer(t *testing.T, run runFunc) *testServer {
-	l := controltest.NewListener()
+	l := controltest.NewListener(t)
 	s := &testServer{
 		fakeSession: &fakeSession{run: run, stopping: make(chan struct{}), ended: make(chan struct{})},
 		client:      &Client{Name: "test", dir: t.TempDir(), control: &control.Client{Dial: l.Dial}},

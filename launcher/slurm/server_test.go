@@ -32,7 +32,7 @@ func TestSubmissionIsExact(t *testing.T) {
 		}
 		return accepted{}, nil
 	})
-	l := controltest.NewListener()
+	l := controltest.NewListener(t)
 	server := api.Serve(l)
 	defer func() { _ = server.Close() }()
 	client := &Client{&control.Client{Dial: l.Dial}}
@@ -47,7 +47,7 @@ type runFunc = func(context.Context, workload.FullSpec, frontend.Hooks) frontend
 // The caller closes the queue.
 func openTestQueue(t *testing.T, run runFunc) (*Queue, *Client) {
 	t.Setenv("XDG_STATE_HOME", t.TempDir())
-	l := controltest.NewListener()
+	l := controltest.NewListener(t)
 	cfg := Config{
 		Printf: t.Errorf,
 		Info:   func(context.Context) (frontend.Info, error) { return frontend.Info{}, nil },

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"sync"
 	"syscall"
+	"testing"
 	"time"
 )
 
@@ -17,8 +18,10 @@ type Listener struct {
 	once   sync.Once
 }
 
-// NewListener returns an open listener.
-func NewListener() *Listener {
+// NewListener returns an open listener for a test in a synctest bubble.
+func NewListener(t *testing.T) *Listener {
+	// A goroutine of package http may sleep for half a second after its connection is closed, and must end in the bubble.
+	t.Cleanup(func() { <-time.After(time.Second) })
 	return &Listener{conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
