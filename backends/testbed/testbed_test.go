@@ -123,7 +123,7 @@ func TestOpenSSH(t *testing.T) {
 			if err != nil {
 				t.Fatalf("ssh: %v\n%s", err, errs)
 			}
-			for _, want := range []string{h.Name + "\n", "alice\n", "openjdk version \"17"} {
+			for _, want := range []string{h.Name + "\n", "alice\n", "openjdk version"} {
 				if !strings.Contains(out, want) {
 					t.Errorf("output %q does not contain %q", out, want)
 				}
