@@ -29,10 +29,10 @@ func (h *Host) IPerf(ctx context.Context, to *Host, args ...string) (float64, er
 
 func (h *Host) iperf(ctx context.Context, to *Host, args []string) (float64, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	ended := make(chan error, 1)
+	ended := make(chan struct{})
 	go func() {
-		_, err := to.Exec(ctx, "iperf3", "-s", "-1")
-		ended <- err
+		defer close(ended)
+		_, _ = to.Exec(ctx, "iperf3", "-s", "-1") // the client fails if the server does
 	}()
 	defer func() {
 		cancel()
