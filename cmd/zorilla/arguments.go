@@ -15,8 +15,8 @@ import (
 // runApp runs the command that args name. It first moves the flags before the arguments. Like getopt(3), it does
 // so in place: code that reads os.Args finds the arguments at its end.
 //
-// The cli library can find flags among arguments, but it takes " -x" for a flag and "-5" for an argument. It must
-// also agree with [programOf], which runs before it. Therefore [splitFlags] decides what is a flag.
+// The cli library can find flags among arguments, but it takes " -x" for a flag and "-5" for an argument. That would
+// differ from [programOf], which finds the arguments to hide from the process list. Both therefore use [splitFlags].
 func runApp(ctx context.Context, app *cli.Command, args []string, stdout *os.File) error {
 	c, end := namedCommand(app, args)
 	line := splitFlags(c, args[end:])
@@ -100,8 +100,8 @@ func splitFlags(c *cli.Command, words []string) (line splitLine) {
 	return line
 }
 
-// checkFlagNames refuses what the cli library accepts: an unknown flag that does not start with a letter, such
-// as -5, and a flag that is given under two of its names.
+// checkFlagNames returns a usage error for an unknown flag, and for a flag that is given under two of its names. The
+// cli library does not detect the second mistake, nor an unknown flag such as -5 that does not start with a letter.
 func checkFlagNames(c *cli.Command, names []string) error {
 	typedAs := make(map[cli.Flag]string)
 	for _, name := range names {
