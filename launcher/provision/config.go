@@ -120,6 +120,9 @@ type Demand interface {
 	// Unpaid returns the capacity that the jobs which may run at a cloud site get from sites that cost
 	// nothing. It also returns the jobs for which no instances must be rented there.
 	Unpaid(site string) (demand budget.Demand, unfit []wire.JobID)
+
+	// NeedsHubs reports whether a hub of a site has the only copy of a checkpoint, which is being downloaded.
+	NeedsHubs(site string) bool
 }
 
 // A Workload summarizes all the jobs that pilots are needed for. Its fields are minima and maxima over those jobs.

@@ -137,7 +137,8 @@ func (d *cloudDriver) searchInstanceOf(p wire.Peer, why wire.Reason) *siteHost {
 // instanceSearchTimeout limits the time for which an instance that does not answer is paid for.
 const instanceSearchTimeout = time.Minute
 
-// awaitCollected waits until an instance has been searched, and the results that its collector has reported are delivered.
+// awaitCollected waits until an instance has been searched, and the results and checkpoints that its collector has reported
+// are delivered.
 func (d *cloudDriver) awaitCollected(ctx context.Context, h *siteHost) {
 	d.mu.Lock()
 	searched := h.lastSearch()
@@ -148,7 +149,8 @@ func (d *cloudDriver) awaitCollected(ctx context.Context, h *siteHost) {
 	case <-ctx.Done():
 	}
 
-	for d.hasUndelivered(ctx, h) && backoff.Sleep(ctx, time.Second) {
+	isDownloading := func() bool { return d.hasUndelivered(ctx, h) || d.deps.Demand.NeedsHubs(d.Name()) }
+	for isDownloading() && backoff.Sleep(ctx, time.Second) {
 		// The download continues.
 	}
 }

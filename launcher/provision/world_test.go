@@ -477,6 +477,8 @@ type demand struct{ *world }
 
 func (demand) Over() bool { return false }
 
+func (demand) NeedsHubs(string) bool { return false }
+
 // Unpaid takes over a minute while pilots are wanted. A cloud site's clock does not follow the bubble's, but
 // after such a pause the site asks its provider for the time.
 func (d demand) Unpaid(site string) (budget.Demand, []wire.JobID) {

@@ -220,7 +220,6 @@ func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 		}
 		room, bySite := d.unpaidRoom()
 		b.Min = max(b.Min, 1)
-		b.Unknown = b.Unknown || slices.Contains(d.hubsNeeded, site)
 		b.More = b.More || d.allowsAny(func(r source) bool { return !r.Paid() && r.MayGrow() })
 		if slices.Contains(d.unfit, site) {
 			unfit = append(unfit, d.id)
@@ -256,6 +255,18 @@ func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 		b.Others = min(b.Others, unpaidWork)
 	}
 	return b, unfit
+}
+
+// NeedsHubs implements [provision.Demand].
+func (sup *Supply) NeedsHubs(site string) bool {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	for _, d := range sup.demands {
+		if !d.over && slices.Contains(d.hubsNeeded, site) {
+			return true
+		}
+	}
+	return false
 }
 
 // allowsAny reports whether the job may run at a site for which match returns true. The caller must hold

@@ -122,7 +122,7 @@ func (d *daemon) holds() bool { return d.boot.Guest == nil && !d.allocation.inJo
 // would read them.
 func (d *daemon) checkpointDisk() *replica.PilotDisk {
 	rec := d.boot
-	isSearched := !rec.HangUp && !rec.Rented // the launcher looks for no checkpoints on its own machine or an instance
+	isSearched := !rec.HangUp // the launcher looks for no checkpoints on its own machine
 	switch {
 	case d.holds() && isSearched:
 		return held.OwnDisk(rec.Site, d.dir.Path)

@@ -24,7 +24,7 @@ const (
 // Custody says where the checkpoints of a site's pilots have been while the launcher was away.
 type Custody struct {
 	AtHub  bool // the site has had one hub without interruption
-	OnDisk bool // a pilot without a hub writes them to a disk that outlives it
+	OnDisk bool // a pilot without a hub writes them to a disk that outlives it for certain, unlike that of an instance
 
 	HasEarlierPilots bool // the launcher has taken over all pilots of its predecessor
 }
@@ -263,7 +263,7 @@ func (tr *Tracker) noteInheritedLosses(name string) {
 	}
 }
 
-// warnOfLostPilots warns if pilots have ended out of contact at a site that had no other place for their checkpoints. An
+// warnOfLostPilots warns if pilots have ended out of contact at a site that had no lasting place for their checkpoints. An
 // empty name stands for all sites. See TestCheckpointLostWithPilotIsReported.
 func (tr *Tracker) warnOfLostPilots(name string) {
 	for site := range tr.lostPilots {
@@ -273,7 +273,7 @@ func (tr *Tracker) warnOfLostPilots(name string) {
 
 		delete(tr.lostPilots, site)
 		if c := tr.Custody(site); !c.AtHub && !c.OnDisk {
-			text := "a program whose pilot has ended while this machine was away continues from an older checkpoint, or from the beginning, " +
+			text := "a program whose pilot has ended while this machine was away may continue from an older checkpoint, or from the beginning, " +
 				"because the site had neither a hub nor a shared directory for the newer ones"
 			tr.Emit(record.Warned{Site: site, Code: record.WarnCheckpointLost, Text: text})
 		}

@@ -14,7 +14,7 @@ import (
 // The programs of this file save a checkpoint every tenth. The launcher leaves after the first one.
 const tenth = 30 * second
 
-// unkeptLayouts add a site whose pilots have no disk that outlives them.
+// unkeptLayouts add a site whose pilots have disks that end with their batch jobs or instances.
 var unkeptLayouts = map[string]func(*world.World) *world.Site{
 	"instances":                    func(w *world.World) *world.Site { return w.Cloud("lab", 200*iaas.Dollar, "pilots = 2") },
 	"unshared cluster":             func(w *world.World) *world.Site { return w.Cluster("lab", 2, "shared = 'none'") },
@@ -90,11 +90,28 @@ func TestRerunGetsCheckpointOfPilot(t *testing.T) {
 	})
 }
 
+// The pilots of instances end after their fifth checkpoint, which no hub has. Their programs continue from it.
+func TestCheckpointOutlivesPilotOfInstance(t *testing.T) {
+	nights := []badNight{
+		{"instances", "SIGKILL", "asleep", false, 2},
+		{"instances", "SIGTERM", "offline", true, 2},
+		{"instances", "SIGKILL", "killed", true, 2},
+		{"instances", "SIGTERM", "killed", false, 1},
+	}
+	playNights(t, nights, func(w *world.World, n badNight) {
+		l, lab := n.startWithoutHub(w, world.Job{})
+		for _, pilot := range lab.Pilots() {
+			time.AfterFunc(4*tenth, func() { signals[n.signal](pilot) })
+		}
+		absences[n.absence](w, l, 6*tenth)
+		requireFifthCheckpoint(w, l, n)
+		requireClean(w, l, lab)
+	})
+}
+
 // A pilot ends with the only copy of its newest checkpoints. The run says so.
 func TestCheckpointLostWithPilotIsReported(t *testing.T) {
 	nights := []badNight{
-		{"instances", "SIGKILL", "asleep", false, 2},
-		{"instances", "SIGTERM", "killed", true, 2},
 		{"unshared cluster", "SIGKILL", "offline", true, 1},
 		{"unshared cluster", "SIGTERM", "killed", false, 1},
 		{"unshared cluster without hub", "SIGTERM", "asleep", false, 1},
@@ -107,6 +124,17 @@ func TestCheckpointLostWithPilotIsReported(t *testing.T) {
 			time.AfterFunc(4*tenth, func() { signals[n.signal](pilot) })
 		}
 		absences[n.absence](w, l, 6*tenth)
+		l.Succeeds()
+		w.Require(l.Warned(record.WarnCheckpointLost), "the run has not mentioned the checkpoints")
+	})
+}
+
+// The same holds for an instance that ends after the site's hub.
+func TestCheckpointLostWithInstanceIsReported(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		l, _ := badNight{layout: "instances", programs: 1}.startWithoutHub(w, world.Job{})
+		time.AfterFunc(2*tenth, l.Pilot(1).Machine().Reclaim)
+		w.CloseLaptop(8 * tenth)
 		l.Succeeds()
 		w.Require(l.Warned(record.WarnCheckpointLost), "the run has not mentioned the checkpoints")
 	})
