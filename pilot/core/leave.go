@@ -179,9 +179,16 @@ func (lv *leaving) needed(now mono.Instant) bool {
 		return true
 	}
 
-	// A hub also stays while it manages a sweep with unfinished or lent tasks. Without this, it would leave when its only
-	// pilot dies, instead of replacing it. See TestHubOutlivesItsOnlyPilot.
-	return slices.ContainsFunc(lv.jobs.primaries, (*primary).hasOpenTasks)
+	// A hub also stays while it manages a sweep with unfinished or lent tasks, or a gang that has lost a worker. Without this,
+	// it would leave when its only pilot dies, instead of replacing it. See TestHubOutlivesItsOnlyPilot and
+	// TestHubOutlivesNodeOfOnlyWorker.
+	return slices.ContainsFunc(lv.jobs.primaries, func(p *primary) bool { return p.hasOpenTasks() || p.awaitsNewPilot() })
+}
+
+// awaitsNewPilot reports whether a gang has lost a worker, and this hub can submit a pilot for it.
+func (p *primary) awaitsNewPilot() bool {
+	gang := p.Gang()
+	return gang != nil && p.IsManager() && p.mandate.Submits && gang.HasLostWorker()
 }
 
 // hostsNeededJob reports whether the node has workers or undelivered results.

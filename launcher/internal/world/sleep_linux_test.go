@@ -143,6 +143,24 @@ func TestHubOutlivesItsOnlyPilot(t *testing.T) {
 	})
 }
 
+// The same holds for the only worker of a parallel job, whose node loses power.
+func TestHubOutlivesNodeOfOnlyWorker(t *testing.T) {
+	runCostly(t, func(w *world.World) {
+		das := w.Cluster("das", 2, "walltime = '8m'")
+		go das.Occupy(11 * minute)
+		job := w.Start(world.Job{Takes: 2 * minute, OutAt: "das"})
+		job.AwaitReady(das)
+		go w.CloseLaptop(25 * minute)
+
+		pilot := job.Pilot(1)
+		w.Sleep(30 * second)
+		pilot.Machine().Crash()
+		w.Sleep(12 * minute)
+		w.Require(job.Finishes() == 1, "the worker has not finished at night")
+		job.Succeeds()
+	})
+}
+
 // The hub and the only pilot end at night. The run must not say that the site can continue before the new hub can submit
 // a pilot.
 func TestNewHubGetsOrderBeforeStatement(t *testing.T) {

@@ -47,6 +47,12 @@ func (g *Gang) wanted() int {
 	return len(g.p.ranks.open)
 }
 
+// HasLostWorker reports whether a rank that has had an attempt waits for the next one.
+func (g *Gang) HasLostWorker() bool {
+	ranks := g.p.ranks
+	return slices.ContainsFunc(ranks.open, func(i uint32) bool { return ranks.all[i].attempt > 0 })
+}
+
 func (g *Gang) acceptsClaims() bool                   { return g.p.takeover.mayGrant() }
 func (g *Gang) acting() bool                          { return g.p.takeover.acting() }
 func (g *Gang) woke(now mono.Instant)                 { g.p.takeover.resume(now) }
