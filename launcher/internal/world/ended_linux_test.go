@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
@@ -530,4 +531,22 @@ func TestAttachAwaitsPilotOfDeadHub(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The hub has died, so a result ends with the lifetime of its instance. The pilot on the other instance repeats the task.
+func TestTaskIsRepeatedAfterEndOfInstance(t *testing.T) {
+	runCostly(t, func(w *world.World) {
+		sky := w.Cloud("sky", 200*iaas.Dollar, "pilots = 2", "node_timeout = '2m'")
+		shortenLifetime := func(s *workload.Spec) { s.Walltime = 5 * minute } // except that of the hub's instance
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 2 * minute, Edit: shortenLifetime})
+		sweep.AwaitRented()
+		sweep.AwaitStarts(2)
+		sweep.AwaitReady(sky)
+		w.Sleep(15 * second)
+
+		time.AfterFunc(minute, sky.AwaitHub().Kill)
+		w.CloseLaptop(30 * minute)
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 3, "%d starts, want 3", sweep.Starts())
+	})
 }

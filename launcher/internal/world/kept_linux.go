@@ -166,6 +166,22 @@ func (w *World) notePilotEnd(p *Process) {
 	})
 }
 
+// noteEndOfLifetime applies the exception for the end of an instance when its pilot leaves because of it. Other pilots may
+// repeat the lost tasks in the seconds until the disk is destroyed.
+func (w *World) noteEndOfLifetime(p *Process) {
+	c := w.cloud()
+	if c == nil || p.role != wire.RolePilot || p.machine.site != c.site {
+		return
+	}
+
+	in := c.instanceOf(p.machine)
+	var isAboutToExpire bool
+	w.locked(func() { isAboutToExpire = in.ended.IsZero() && time.Until(in.expires) <= handOverTime })
+	if isAboutToExpire {
+		w.noteDestruction(p.machine)
+	}
+}
+
 // isRecent reports whether the attempt's pilot has had at most handOverTime to save its result. The caller holds w.mu.
 func (a *attempt) isRecent() bool { return a.pilot.saving.longestSince(a.ended) <= handOverTime }
 

@@ -89,6 +89,7 @@ func (p *Process) end(status int) {
 	p.cancel()
 	p.closeConns()
 	p.w.notePilotEnd(p)
+	p.w.noteEndOfLifetime(p)
 	p.w.update(func() {
 		p.noteDesertion()
 		p.exited = true
