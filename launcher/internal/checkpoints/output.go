@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -223,7 +224,14 @@ func (tr *Tracker) exportAll(ctx context.Context, running bool) {
 
 	finish(tr.install(written), written...)
 	if len(changes) > 0 || !running {
-		tr.Out.Remove(DirName) // succeeds only if the directory is empty
+		removeEmptyDir(tr.Out)
+	}
+}
+
+// removeEmptyDir removes [DirName] from an output directory if it is an empty directory.
+func removeEmptyDir(out *os.Root) {
+	if info, err := out.Lstat(DirName); err == nil && info.IsDir() {
+		out.Remove(DirName) // succeeds only if the directory is empty
 	}
 }
 
@@ -282,6 +290,18 @@ func Discard(out, name string) error {
 		return err
 	}
 	return disk.Remove(dir + partSuffix)
+}
+
+// DiscardAll is like [Discard] for all tasks of a sweep. It leaves other files, which the user may have added.
+func DiscardAll(out *os.Root) (err error) {
+	entries, _ := fs.ReadDir(out.FS(), DirName) // the directory usually does not exist
+	for _, e := range entries {
+		if number := numberOf(e.Name()); number >= 0 {
+			err = errors.Join(err, Discard(out.Name(), tasks.Name(number)))
+		}
+	}
+	removeEmptyDir(out)
+	return err
 }
 
 // numberOf returns the task number in the name of a checkpoint's directory, such as "task-17", or -1.

@@ -134,3 +134,27 @@ func TestCheckpointIsSyncedBeforeItReplaces(t *testing.T) {
 		return disk
 	})
 }
+
+// The directory for checkpoints is removed if it is empty, but a user's file with its name is not.
+func TestFileWithNameOfDirectoryStays(t *testing.T) {
+	out, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	if err := out.WriteFile(DirName, []byte("notes"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	tr := New(t.Context(), Config{
+		Sites: func() []*sites.Site { return nil },
+		Tasks: 1,
+		Out:   out,
+		Emit:  func(record.EventData) {},
+		Peers: noPeers,
+	})
+	tr.Close(t.Context())
+	if data, err := out.ReadFile(DirName); string(data) != "notes" {
+		t.Errorf("the file has %q: %v", data, err)
+	}
+}

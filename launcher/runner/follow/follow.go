@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -28,7 +27,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/replica"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
@@ -305,6 +303,6 @@ func (f *Follower) Close(sessionClosing func() bool) {
 // TidyFinished removes the checkpoints and temporary directories that a killed launcher has left
 // in the output directory of a sweep whose tasks are all done.
 func TidyFinished(out *record.Out) {
-	disk.Remove(filepath.Join(out.Path, checkpoints.DirName))        //nolint:errcheck // a leftover only wastes disk space
+	checkpoints.DiscardAll(out.Root)                                 //nolint:errcheck // a leftover only wastes disk space
 	results.TidyMirrors(out.Root, func(string) bool { return true }) //nolint:errcheck // likewise
 }

@@ -2,8 +2,11 @@ package follow
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
@@ -116,5 +119,26 @@ func TestEarlierStartKeepsLinkTargets(t *testing.T) {
 		if _, err := root.Stat(path.Join(dir, name)); (err == nil) != isKept {
 			t.Errorf("%s: %v, want it kept: %t", name, err, isKept)
 		}
+	}
+}
+
+// A rerun that has nothing to do removes the checkpoints of tasks, but not the files that the user has put beside them.
+func TestTidyFinishedSparesOtherFiles(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"task-1", "task-2.old", "task-3.part", "epoch-3.ckpt", "best"} {
+		if err := os.MkdirAll(filepath.Join(dir, "checkpoints", name, "state"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+
+	TidyFinished(&record.Out{Path: dir, Root: root})
+	got, _ := fs.Glob(root.FS(), "checkpoints/*")
+	if want := []string{"checkpoints/best", "checkpoints/epoch-3.ckpt"}; !slices.Equal(got, want) {
+		t.Errorf("the output directory has %q, want %q", got, want)
 	}
 }
