@@ -72,6 +72,10 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 	}
 
 	weights := weigh(sites, workers)
+	hasWeight := slices.ContainsFunc(weights, func(w int) bool { return w > 0 })
+	if !hasWeight && s.p.ranks.live == 0 {
+		weights = weighWithoutWorkers(sites)
+	}
 	working := slices.Clone(workers)
 	for i, more := range sweep.Divide(spare, weights) {
 		workers[i] += more
@@ -149,6 +153,19 @@ func weigh(sites []ManagedSite, workers []int) []int {
 	for i, s := range sites {
 		if s.Reached && (workers[i] > 0 || s.MayGetWorkers()) {
 			weights[i] = cmp.Or(workers[i], sum/max(1, working), 1)
+		}
+	}
+	return weights
+}
+
+// weighWithoutWorkers replaces [weigh] while the sweep has no worker and no site with a queue. The pilots may be new, or
+// about to be replaced, and would get no tasks if the launcher left now. See TestNewPilotContinuesSweep.
+func weighWithoutWorkers(sites []ManagedSite) []int {
+	weights := make([]int, len(sites))
+	for i, s := range sites {
+		hasOnlyRentedHub := s.Paid && !s.Idle // its tasks would keep its instance running
+		if s.Reached && !hasOnlyRentedHub {
+			weights[i] = 1
 		}
 	}
 	return weights

@@ -1,0 +1,35 @@
+package world_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+)
+
+// In the stories of this file, the launcher leaves again before it has finished a repair.
+
+// pollUntil returns when condition is true. After a minute it fails the scenario and returns.
+func pollUntil(w *world.World, event string, condition func() bool) {
+	deadline := w.Elapsed() + minute
+	for !condition() && w.Elapsed() < deadline {
+		w.Sleep(second / 10)
+	}
+	w.Require(condition(), "waited a minute for %s", event)
+}
+
+// The laptop wakes just long enough to replace the only pilot. The new pilot then uses both its slots.
+func TestNewPilotContinuesSweep(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Host("lab", 2)
+		sweep := w.Start(world.Job{Tasks: 6, Takes: minute})
+		sweep.AwaitReady(lab)
+		time.AfterFunc(110*second, sweep.Pilot(1).Kill)
+		w.CloseLaptop(3 * minute)
+
+		w.Sleep(5 * second)
+		w.CloseLaptop(3*minute + 20*second)
+		w.Require(sweep.Finishes() == 6, "%d of 6 tasks have finished at night", sweep.Finishes())
+		sweep.Succeeds()
+	})
+}
