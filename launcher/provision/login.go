@@ -38,8 +38,8 @@ type login struct {
 	lease     time.Duration // how long the site's workers continue without the connection
 	maxOutage time.Duration // how long the launcher waits for the site if that has work; at most the lease
 	status    *reporter
-	sleeps    *sleep.Watcher // used only by beginWith
-	retries   bool           // beginWith retries, because other sites would repeat the site's work if the first login failed
+	sleeps    *sleep.Detector
+	retries   bool // beginWith retries, because other sites would repeat the site's work if the first login failed
 
 	begun       atomic.Bool // the first login has succeeded or failed
 	mayHaveWork atomic.Bool // a pilot has joined, or a batch job was submitted
@@ -62,12 +62,13 @@ func (l *login) beginWith(ctx context.Context, connect func(context.Context) err
 	defer l.begun.Store(true)
 
 	began := time.Now()
+	sleeps := l.sleeps.Watch()
 	for tries := 0; ; tries++ {
 		err := connect(ctx)
 		if !l.retries || gat.ClassOf(err) != gat.Transient {
 			return err
 		}
-		if l.sleeps.Slept() > 0 {
+		if sleeps.Slept() > 0 {
 			began = time.Now()
 		}
 		if time.Since(began) >= l.Timeout() || !backoff.Sleep(ctx, redialBackoff.Delay(tries)) {
@@ -194,11 +195,12 @@ func (l *login) expect(ctx context.Context, step string) (done func()) {
 
 // retry repeats a step on a host after transient errors, and warns once. While the login is broken
 // it tries for [login.patience], otherwise a few times. It does not repeat a step that has used up
-// the site's timeout.
+// the site's timeout. Both times begin again when this machine wakes. See TestSleepDuringStartOfHub.
 func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() error) error {
 	var firstFailure time.Time
 	wait := redialBackoff.First
 	tries := 0
+	sleeps := l.sleeps.Watch()
 	for {
 		redialed := l.nextRedial()
 		began := time.Now()
@@ -216,11 +218,12 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 			tries++
 		}
 		first := firstFailure.IsZero()
-		if first {
+		slept := sleeps.Slept() > 0
+		if first || slept {
 			firstFailure = time.Now()
 		}
 
-		hung := !broken(h) && time.Since(began) >= l.Timeout()
+		hung := !broken(h) && !slept && time.Since(began) >= l.Timeout()
 		exhausted := tries > maxRestarts || time.Since(firstFailure) > l.retryLimit()
 		if hung || exhausted {
 			return err

@@ -189,7 +189,7 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 			lease:     p.cfg.leaseAt(site),
 			maxOutage: p.cfg.maxOutageAt(site),
 			status:    status,
-			sleeps:    p.sleeps.Watch(),
+			sleeps:    p.sleeps,
 			retries:   hasWorked && othersContinue,
 			redialed:  make(chan struct{}),
 		},

@@ -33,3 +33,22 @@ func TestNewPilotContinuesSweep(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// The laptop sleeps for longer than the site's timeout while it starts a new hub.
+func TestSleepDuringStartOfHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Host("lab", 1, "node_timeout = '1m'")
+		job := w.Start(world.Job{Takes: minute})
+		job.AwaitReady(lab)
+
+		lab.SlowDown(world.Slowness{Login: 2 * second})
+		lab.AwaitHub().Kill()
+		pollUntil(w, "the warning about the hub", func() bool { return len(job.Warnings()) > 0 })
+		w.Sleep(3 * second) // the first command checks the run's files
+		w.CloseLaptop(2 * minute)
+
+		job.Succeeds()
+		w.Require(job.Starts() == 1, "the worker has started %d times", job.Starts())
+		requireClean(w, job, lab)
+	})
+}
