@@ -33,11 +33,20 @@ func (d *queueDriver) catchUp(ctx context.Context) {
 	sleeps := 0
 	onlyDownloads := false
 	for resumed := false; !resumed; {
-		d.call(func(l *queueLoop) { sleeps = l.sleep.count })
-		d.listAfterSleep(ctx, sleeps)
-		d.askHubAfterSleep(ctx)
+		// Without startOver, the backoff from a wake without a network would delay the next one by up to a minute.
+		// See TestSecondWakeEndsBackoff.
+		awake, startOver := context.WithCancel(ctx)
+		d.call(func(l *queueLoop) {
+			sleeps = l.sleep.count
+			l.sleep.startOver = startOver
+		})
+
+		d.listAfterSleep(awake, sleeps)
+		d.askHubAfterSleep(awake)
 		d.call(func(l *queueLoop) { l.sleep.noteHubAsked(sleeps) })
-		if !backoff.Sleep(ctx, wakeSettle) {
+		backoff.Sleep(awake, wakeSettle)
+		startOver()
+		if ctx.Err() != nil {
 			return
 		}
 
@@ -141,6 +150,10 @@ func (d *queueDriver) askHubAfterSleep(ctx context.Context) {
 	ctx, cancel := timing.WithTimeout(ctx, wakeHubWait)
 	defer cancel()
 	for {
+		for d.head.linkedHub().IsZero() && backoff.Sleep(ctx, hubPoll) {
+			// The end of a job waits for the report, and rented instances wait for the end of the job.
+		}
+
 		d.login.noteHubLost() // pilots whose departure is reported now have left during the sleep
 		report, err := d.countSleep(ctx)
 		if err == nil {

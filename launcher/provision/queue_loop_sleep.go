@@ -13,7 +13,8 @@ type sleepState struct {
 	catchingUp    bool // the queue is suspended until [queueDriver.catchUp] has finished
 	onlyDownloads bool // all work was done during the sleep, and its results are being downloaded
 
-	hubAsked chan struct{} // closed when the hub has reported on the last sleep, or was given up; nil after that
+	hubAsked  chan struct{} // closed when the hub has reported on the last sleep, or was given up; nil after that
+	startOver func()        // ends the waits of [queueDriver.catchUp]; nil before its first call
 }
 
 // checkSleep starts to catch up if the launcher has slept since the last call. It returns the current time.
@@ -37,6 +38,9 @@ func (l *queueLoop) checkSleep() time.Time {
 
 	if s.hubAsked == nil {
 		s.hubAsked = make(chan struct{})
+	}
+	if s.startOver != nil {
+		s.startOver()
 	}
 	if !s.catchingUp {
 		s.catchingUp = true

@@ -52,3 +52,22 @@ func TestSleepDuringStartOfHub(t *testing.T) {
 		requireClean(w, job, lab)
 	})
 }
+
+// The laptop first wakes without a network, and then with one. The cleanup begins as soon as the run has the results.
+func TestSecondWakeEndsBackoff(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 30 * second})
+		sweep.AwaitReady(das)
+
+		go w.Laptop.Disconnect(7 * minute)
+		w.CloseLaptop(2 * minute)
+		w.Sleep(4 * minute)
+		w.CloseLaptop(2 * minute)
+
+		pollUntil(w, "the download", func() bool { return len(das.HeldRecords()) == 0 })
+		w.Sleep(second / 2)
+		w.Require(len(das.Hubs()) == 0, "the cleanup has not ended the hub")
+		sweep.Succeeds()
+	})
+}
