@@ -217,6 +217,10 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 		return false
 	}
 
+	if reachedInside(d.config) {
+		d.admitEarlierPilots()
+	}
+
 	ids, err := d.findLost(ctx, unconfirmedSubmission{since: time.Now().Add(-submitSettleTime)})
 	if err != nil { // continue: the pilots of those jobs are still counted when they join
 		d.log.Info("cannot find the jobs of the previous launcher", "error", err)
@@ -246,6 +250,16 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 		d.askHubAfterTakeover(ctx)
 	}
 	return true
+}
+
+// admitEarlierPilots accepts the join tokens of a previous launcher, at a site that has no hub to remember them. The
+// pilots that had not joined would otherwise idle until their wall time ends. See TestAttachAdmitsWaitingPilots.
+func (d *queueDriver) admitEarlierPilots() {
+	for _, t := range d.earlier.PilotTokens {
+		if err := d.tokens.atLauncher(t); err != nil {
+			d.log.Warn("cannot accept a token of the previous launcher", "error", err)
+		}
+	}
 }
 
 // includesAll reports whether ids has all jobs of the ledger's entries.

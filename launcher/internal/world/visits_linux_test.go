@@ -71,3 +71,17 @@ func TestSecondWakeEndsBackoff(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// The launcher is killed while its pilots are queued at a cluster without a hub. The next launcher uses them.
+func TestAttachAdmitsWaitingPilots(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2, "hub = 'none'", "walltime = '8m'")
+		go das.Occupy(30 * second)
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 30 * second})
+		w.Sleep(10 * second)
+
+		absences["killed"](w, sweep, minute)
+		sweep.Succeeds()
+		w.Require(das.Submitted() == 2, "%d pilots were submitted, want 2", das.Submitted())
+	})
+}
