@@ -194,8 +194,8 @@ func (l *login) expect(ctx context.Context, step string) (done func()) {
 }
 
 // retry repeats a step on a host after transient errors, and warns once. While the login is broken
-// it tries for [login.patience], otherwise a few times. It does not repeat a step that has used up
-// the site's timeout. Both times begin again when this machine wakes. See TestSleepDuringStartOfHub.
+// it tries for [login.retryLimit], otherwise a few times. It does not repeat a step that has used up
+// the site's timeout. A sleep of this machine counts towards neither limit. See TestSleepDuringStartOfHub.
 func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() error) error {
 	var firstFailure time.Time
 	wait := redialBackoff.First

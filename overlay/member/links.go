@@ -23,7 +23,6 @@ type linkTable struct {
 	lastContact         mono.Instant // time of the latest sign of life from a launcher or from a primary; see Config.Lease
 	lastLauncherContact mono.Instant // time of the latest message from a launcher over a link
 	launcherHeard       mono.Instant // the same for any node, as far as this node's relays report it
-	lastRemoteContact   mono.Instant // on a launcher: time of the latest message from another machine
 }
 
 // A Link is an open link to another node. Callers must not modify it.

@@ -50,8 +50,8 @@ type Config struct {
 	Lease time.Duration
 	// Alone is how long a pilot's workers keep running while the pilot has no contact with the session. On
 	// a launcher that hears no node beyond its own machine, it is how long the launcher assumes that its
-	// own network is down, and so removes no peers. If Alone is 0, a pilot uses the settings of its jobs,
-	// and a launcher never assumes that.
+	// own network is down, and so removes no peers; its sleeps do not count. If Alone is 0, a pilot uses the
+	// settings of its jobs, and a launcher never assumes that.
 	Alone time.Duration
 	// Near lists the sites whose pilots run on this launcher's own machine. The launcher supervises those
 	// pilots, as a hub supervises its own.
@@ -105,7 +105,7 @@ func New(cfg Config, now mono.Instant) *Node {
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	cfg.Name = cfg.Name[:min(len(cfg.Name), wire.MaxName)]
 
-	n := &Node{linkTable: linkTable{Config: cfg, lastContact: now, lastLauncherContact: now, lastRemoteContact: now}}
+	n := &Node{linkTable: linkTable{Config: cfg, lastContact: now, lastLauncherContact: now}}
 	links := &n.linkTable
 	routing := &n.routing
 	routing.linkTable = links
@@ -133,6 +133,7 @@ func New(cfg Config, now mono.Instant) *Node {
 	}
 
 	n.watch.init(now)
+	n.peers.remote = remoteContact{at: now, awake: n.watch.detector.Awake(now)}
 	n.Heartbeats.init(now)
 	n.routing.init(now)
 	n.routing.updateHubs()

@@ -21,6 +21,7 @@ type peers struct {
 	known     map[wire.NodeID]*peer // the known members of the session, by ID; nil on pilots
 	departed  recentSet             // nodes that are gone
 	goodbyes  goodbyes              // empty except on hubs
+	remote    remoteContact         // used only on launchers
 	changes   []change
 	changesAt mono.Instant // when to report the queued arrivals and departures of peers; 0 if there are none
 	lostAt    mono.Instant // when to check for unreachable peers whose time to reconnect has run out; 0 if there are none
@@ -257,35 +258,6 @@ func (ps *peers) isOwn(id wire.NodeID) bool {
 	return l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 || ps.routing.serves(l)
 }
 
-// maxOfflineDelay is the longest total silence before a launcher assumes that it is itself cut off, for example
-// because the laptop's lid was closed or its network is down.
-const maxOfflineDelay = 30 * time.Second
-
-func (c *Config) offlineAfter() time.Duration { return min(maxOfflineDelay, c.Lease*2/3) }
-
-// IsCutOff reports whether this node is a launcher that has heard from no other machine for so long that
-// its own network is probably down. No peer is removed during that time, except after [Node.Expect].
-func (ls *linkTable) IsCutOff(now mono.Instant) bool {
-	silence := now.Sub(ls.lastRemoteContact)
-	return ls.Config.Role == wire.RoleLauncher && ls.Config.Alone > ls.Config.Lease && silence >= ls.Config.offlineAfter() && silence < ls.Config.Alone
-}
-
-// Online records that a launcher has reached another machine outside the session, so that it is not cut off.
-func (n *Node) Online(now mono.Instant) { n.peers.recordRemoteContact(now) }
-
-// recordRemoteContact records that a launcher has heard from another machine. If the launcher had been
-// offline, each unreachable peer gets its whole time to reconnect again.
-func (ps *peers) recordRemoteContact(now mono.Instant) {
-	if ps.IsCutOff(now) {
-		for _, p := range ps.known {
-			if p.lostAt != 0 {
-				p.lostAt = max(p.lostAt, now.Add(cmp.Or(p.expected, ps.patience(p))))
-			}
-		}
-	}
-	ps.lastRemoteContact = now
-}
-
 // expireLost removes the unreachable peers that did not reconnect in time. A launcher declares them gone,
 // and reports to other nodes the pilots that were linked directly to it. A hub only forgets them, because
 // its own network may have been down.
@@ -295,7 +267,7 @@ func (ps *peers) expireLost(now mono.Instant) {
 	for id, p := range ps.known {
 		switch {
 		case p.lostAt == 0: // the peer is reachable
-		case p.expected == 0 && ps.IsCutOff(now):
+		case p.expected == 0 && ps.isCutOff(now):
 			ps.lostAt = earlier(ps.lostAt, now.Add(ps.Config.offlineAfter()))
 		case now < p.lostAt:
 			ps.lostAt = earlier(ps.lostAt, p.lostAt)

@@ -37,11 +37,11 @@ func (n *Node) Silences(now mono.Instant, site string) (list []Silence) {
 
 		until := p.lostAt
 		served := p.via.IsZero() || n.Answers(p.via)
-		offline := n.Config.Alone > n.Config.Lease && now.Sub(n.lastRemoteContact) >= liveness.SilentTimeout(liveness.Period) // see IsCutOff
+		offline := n.Config.Alone > n.Config.Lease && now.Sub(n.peers.remote.at) >= liveness.SilentTimeout(liveness.Period) // see IsCutOff
 		switch {
 		case p.expected != 0: // the pilot has a deadline of its own
 		case offline:
-			until = n.lastRemoteContact.Add(n.Config.Alone)
+			until = now.Add(n.peers.remainingAlone(now))
 		case served:
 			until = until.Add(-(n.peers.patience(p) - p.Timeout)) // the node that serves the pilot applies the pilot's own timeout
 		}

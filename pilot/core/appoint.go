@@ -111,6 +111,12 @@ func (a *appointer) down(now mono.Instant, e PeersDown) {
 			a.lostAt[p.Site] = now
 		}
 
+		// The start of a hub can be delayed for long, by a sleep or an outage. See TestLongSleepDuringReplacementOfHub.
+		_, hasLostHub := a.hubDueBy[p.Site]
+		if p.Role == wire.RolePilot && hasLostHub {
+			a.hubDueBy[p.Site] = now.Add(nextHubWait)
+		}
+
 		if a.hubs[p.Site] == p.ID && (p.Role == wire.RolePilot || !job.IsTimeout(e.Reason)) {
 			delete(a.hubs, p.Site)
 			a.hubDied[p.Site] = true
