@@ -2,11 +2,13 @@ package provision
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -134,25 +136,49 @@ func (d *cloudDriver) searchInstanceOf(p wire.Peer, why wire.Reason) *siteHost {
 	return h
 }
 
-// instanceSearchTimeout limits the time for which an instance that does not answer is paid for.
-const instanceSearchTimeout = time.Minute
-
 // awaitCollected waits until an instance has been searched, and the results and checkpoints that its collector has reported
 // are delivered.
 func (d *cloudDriver) awaitCollected(ctx context.Context, h *siteHost) {
-	d.mu.Lock()
-	searched := h.lastSearch()
-	d.mu.Unlock()
-	select {
-	case <-searched:
-	case <-timing.After(ctx, instanceSearchTimeout):
-	case <-ctx.Done():
+	if !d.awaitInstanceSearch(ctx, h) && ctx.Err() == nil {
+		d.status.warnOf(fmt.Errorf("the instance %s has not answered for %s, and is terminated; any results on its disk are computed again",
+			h.Hostname, format.FormatDuration(d.config.StartTimeout())))
 	}
 
 	isDownloading := func() bool { return d.hasUndelivered(ctx, h) || d.deps.Demand.NeedsHubs(d.Name()) }
 	for isDownloading() && backoff.Sleep(ctx, time.Second) {
 		// The download continues.
 	}
+}
+
+// awaitInstanceSearch reports whether the search of an instance ends within the site's timeout, which limits the cost of
+// one that does not answer. The timeout begins again after this machine was asleep or offline.
+// See TestSearchOfInstanceIsDisturbed.
+func (d *cloudDriver) awaitInstanceSearch(ctx context.Context, h *siteHost) bool {
+	d.mu.Lock()
+	searched := h.lastSearch()
+	d.mu.Unlock()
+
+	sleeps := d.owner.sleeps.Watch()
+	for began := time.Now(); time.Since(began) < d.config.StartTimeout(); {
+		select {
+		case <-searched:
+			return true
+		case <-timing.After(ctx, time.Second):
+		case <-ctx.Done():
+			return false
+		}
+		if d.isOffline(ctx) || sleeps.Slept() > 0 {
+			began = time.Now()
+		}
+	}
+	return false
+}
+
+// isOffline reports whether this machine has probably lost its network.
+func (d *cloudDriver) isOffline(ctx context.Context) bool {
+	var isCutOff bool
+	err := d.deps.Node.Call(ctx, func(now mono.Instant, n *core.Node) { isCutOff = n.IsCutOff(now) })
+	return err == nil && isCutOff
 }
 
 // hasUndelivered reports whether a job waits for results that a node on the instance has reported.

@@ -151,6 +151,9 @@ func (n *Node) Online(now mono.Instant) {
 	n.settle(now)
 }
 
+// IsCutOff calls [member.Node.IsCutOff].
+func (n *Node) IsCutOff(now mono.Instant) bool { return n.overlay.IsCutOff(now) }
+
 // Expect gives the unreachable pilots of a site until now+within to reconnect. That deadline replaces
 // their lease. The caller uses it when their hub is gone, and none will replace it.
 func (n *Node) Expect(now mono.Instant, site string, within time.Duration) {

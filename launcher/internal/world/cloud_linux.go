@@ -131,6 +131,9 @@ func (c *cloud) terminate(in *instance, by cause, why string) {
 	c.site.w.Logf("instance %s ends, because %s", in.Name, why)
 	check(c.provider.Terminate(in.id))
 	in.powerOff(by)
+	if by == byZorilla {
+		c.site.w.checkKept("after Zorilla has ended the instance " + in.Name)
+	}
 }
 
 func (c *cloud) instanceOf(m *Machine) (in *instance) {

@@ -248,25 +248,79 @@ func TestInstanceOfDeadPilotIsSearched(t *testing.T) {
 	for _, absence := range []string{"asleep", "killed"} {
 		t.Run(absence, func(t *testing.T) {
 			runLong(t, func(w *world.World) {
-				sky := w.Cloud("sky", 200*iaas.Dollar)
-				sweep := w.Start(world.Job{Tasks: 2, Takes: 2 * minute})
-				sweep.AwaitRented()
-				sweep.AwaitStarts(2)
-				sweep.AwaitReady(sky)
-
-				hub := sky.AwaitHub()
-				time.AfterFunc(minute, hub.Kill)
-				for _, pilot := range sky.Pilots() {
-					if pilot.Machine() != hub.Machine() {
-						time.AfterFunc(3*minute, pilot.Kill)
-					}
-				}
-
-				absences[absence](w, sweep, 5*minute)
+				sweep, sky := strandResult(w, absence)
 				sweep.Succeeds()
 				w.Require(sweep.Starts() == 2, "%d starts", sweep.Starts())
 				requireClean(w, sweep, sky)
 			})
 		})
 	}
+}
+
+// The instance must outlast a search that takes minutes.
+func TestSearchOfInstanceIsDisturbed(t *testing.T) {
+	for name, disturb := range map[string]func(*world.World, *world.Site){
+		"slow logins": func(w *world.World, sky *world.Site) {
+			w.Sleep(20 * second)
+			sky.SlowDown(world.Slowness{Login: 35 * second})
+		},
+		"offline for longer than the site's timeout": func(w *world.World, sky *world.Site) {
+			sky.SlowDown(world.Slowness{Login: second})
+			w.Sleep(32500 * time.Millisecond)
+			w.Laptop.Disconnect(11 * minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				sweep, sky := strandResult(w, "asleep")
+				disturb(w, sky)
+				sweep.Succeeds()
+				w.Require(sweep.Finishes() == 2, "%d programs have finished", sweep.Finishes())
+			})
+		})
+	}
+}
+
+// An instance that never answers the search is not paid for until its lifetime ends.
+func TestSilentInstanceIsGivenUp(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky := w.Cloud("sky", 200*iaas.Dollar, "node_timeout = '1m'")
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 6 * minute})
+		sweep.AwaitRented()
+		sweep.AwaitStarts(2)
+		sweep.AwaitReady(sky)
+
+		hub := sky.AwaitHub()
+		hub.Kill()
+		w.Sleep(30 * second)
+		for _, pilot := range sky.Pilots() {
+			if pilot.Machine() != hub.Machine() {
+				go pilot.Machine().Disconnect(10 * minute)
+				w.Sleep(4 * minute)
+				w.Require(len(pilot.Machine().Processes()) == 0, "the silent instance still runs")
+			}
+		}
+		sweep.Succeeds()
+	})
+}
+
+// strandResult kills a cloud's hub while the launcher is away, and later the pilot of the other instance. That
+// instance has the only copy of a result when the launcher is back.
+func strandResult(w *world.World, absence string) (sweep *world.Launch, sky *world.Site) {
+	sky = w.Cloud("sky", 200*iaas.Dollar)
+	sweep = w.Start(world.Job{Tasks: 2, Takes: 2 * minute})
+	sweep.AwaitRented()
+	sweep.AwaitStarts(2)
+	sweep.AwaitReady(sky)
+
+	hub := sky.AwaitHub()
+	time.AfterFunc(minute, hub.Kill)
+	for _, pilot := range sky.Pilots() {
+		if pilot.Machine() != hub.Machine() {
+			time.AfterFunc(3*minute, pilot.Kill)
+		}
+	}
+
+	absences[absence](w, sweep, 5*minute)
+	return sweep, sky
 }
