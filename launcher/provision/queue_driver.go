@@ -217,7 +217,7 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 		return false
 	}
 
-	if reachedInside(d.config) {
+	if reachedInside(d.config) && d.traits.Shell { // without a shell, a saved token may have been withdrawn
 		d.admitEarlierPilots()
 	}
 
