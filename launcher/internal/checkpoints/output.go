@@ -306,10 +306,10 @@ func DiscardAll(out *os.Root) (err error) {
 
 // numberOf returns the task number in the name of a checkpoint's directory, such as "task-17", or -1.
 func numberOf(name string) int {
-	name, _, _ = strings.Cut(name, ".")
+	name = strings.TrimSuffix(strings.TrimSuffix(name, partSuffix), oldSuffix)
 	_, digits, _ := strings.Cut(name, "-")
 	number, err := strconv.Atoi(digits)
-	if err != nil {
+	if err != nil || name != tasks.Name(number) {
 		return -1
 	}
 	return number

@@ -158,3 +158,13 @@ func TestFileWithNameOfDirectoryStays(t *testing.T) {
 		t.Errorf("the file has %q: %v", data, err)
 	}
 }
+
+// Users keep their own files in a directory with the same name.
+func TestOnlyTasksHaveCheckpoints(t *testing.T) {
+	names := map[string]int{"task-3": 3, "task-3.old": 3, "task-3.part": 3, "epoch-3.ckpt": -1, "epoch-3": -1, "task-3.ckpt": -1, "task-03": -1}
+	for name, want := range names {
+		if got := numberOf(name); got != want {
+			t.Errorf("numberOf(%q) = %d, want %d", name, got, want)
+		}
+	}
+}
