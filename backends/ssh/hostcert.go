@@ -60,6 +60,19 @@ func (k *knownHosts) checkCertificate(h *hop, cert *gossh.Certificate, why error
 	}
 }
 
+// reviewCertificate corrects the library's verdict on a host certificate, where that differs from OpenSSH's.
+func (k *knownHosts) reviewCertificate(name string, cert *gossh.Certificate, verdict error) error {
+	if len(cert.ValidPrincipals) == 0 {
+		verdict = k.lookupUnnamed(name, cert, verdict)
+	}
+
+	usesSHA1 := cert.Signature.Format == gossh.KeyAlgoRSA || cert.Signature.Format == gossh.InsecureKeyAlgoDSA
+	if verdict == nil && usesSHA1 {
+		return errors.New("the certificate is signed with SHA-1, which can be forged")
+	}
+	return verdict
+}
+
 // lookupUnnamed looks up a host certificate without principals, which the library refuses with the error refusal. OpenSSH 9
 // accepts it for all hosts of its authority. See TestHostCertificates.
 func (k *knownHosts) lookupUnnamed(name string, cert *gossh.Certificate, refusal error) error {
@@ -71,8 +84,7 @@ func (k *knownHosts) lookupUnnamed(name string, cert *gossh.Certificate, refusal
 		return refusal
 	}
 
-	asKey := struct{ gossh.PublicKey }{cert} // the library reports a revocation by its type only for plain keys
-	for _, key := range []gossh.PublicKey{asKey, cert.Key, cert.SignatureKey} {
+	for _, key := range []gossh.PublicKey{cert.Key, cert.SignatureKey} {
 		if _, isRevoked := errors.AsType[*knownhosts.RevokedError](k.callback(name, hostAddr(name), key)); isRevoked {
 			return refusal
 		}

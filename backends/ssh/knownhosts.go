@@ -220,11 +220,10 @@ func (k *knownHosts) lookup(h *hop, key gossh.PublicKey) error {
 // lookupName looks up a key or certificate under one name. It never uses the host's IP address.
 func (k *knownHosts) lookupName(name string, key gossh.PublicKey) error {
 	err := k.callback(name, hostAddr(name), key)
-	cert, isCert := key.(*gossh.Certificate)
-	if isCert && len(cert.ValidPrincipals) == 0 {
-		return k.lookupUnnamed(name, cert, err)
+	if cert, isCert := key.(*gossh.Certificate); isCert {
+		return k.reviewCertificate(name, cert, err)
 	}
-	if err != nil || isCert {
+	if err != nil {
 		return err
 	}
 

@@ -164,6 +164,7 @@ func TestHostKeyTrustMatchesOpenSSH(t *testing.T) {
 	stale := hostCert(t, key, ca, func(c *gossh.Certificate) { c.ValidBefore = 1 })
 	wrongName := hostCert(t, key, ca, func(c *gossh.Certificate) { c.ValidPrincipals = []string{"g"} })
 	noPrincipals := hostCert(t, key, ca, func(c *gossh.Certificate) { c.ValidPrincipals = nil })
+	weak := hostCert(t, key, rs, nil)
 	foreign := hostCert(t, key, other, nil)
 	hashed := knownhosts.HashHostname("h")
 	for name, c := range map[string]struct {
@@ -192,6 +193,7 @@ func TestHostKeyTrustMatchesOpenSSH(t *testing.T) {
 		"certificate without principals":       {[]gossh.Signer{key, noPrincipals}, []string{line("@cert-authority", "h", ca)}, ""},
 		"revoked certificate, no principals":   {[]gossh.Signer{key, noPrincipals}, []string{line("@cert-authority", "h", ca), line("@revoked", "h", noPrincipals)}, ""},
 		"other authority, no principals":       {[]gossh.Signer{key, noPrincipals}, []string{line("@cert-authority", "g", ca), line("", "h", ca)}, ""},
+		"certificate signed with SHA-1":        {[]gossh.Signer{key, weak}, []string{line("@cert-authority", "h", rs)}, ""},
 		"expired certificate":                  {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca)}, ""},
 		"expired certificate, key known":       {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca), line("", "h", key)}, ""},
 		"expired certificate, key changed":     {[]gossh.Signer{key, stale}, []string{line("@cert-authority", "h", ca), line("", "h", other)}, ""},
