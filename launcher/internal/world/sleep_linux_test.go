@@ -145,7 +145,7 @@ func TestHubOutlivesItsOnlyPilot(t *testing.T) {
 
 // The same holds for the only worker of a parallel job, whose node loses power.
 func TestHubOutlivesNodeOfOnlyWorker(t *testing.T) {
-	runCostly(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 2, "walltime = '8m'")
 		go das.Occupy(11 * minute)
 		job := w.Start(world.Job{Takes: 2 * minute, OutAt: "das"})
