@@ -31,7 +31,7 @@ func (u *user) buildJar() {
 			System.out.println("java works at " + System.getenv("ZORILLA_HOSTNAME"));
 		}
 	}`)
-	compile := exec.Command("sh", "-ec", "javac App.java; jar cfe app.jar App App.class; rm App.*")
+	compile := exec.Command("sh", "-ec", "javac --release 17 App.java; jar cfe app.jar App App.class; rm App.*")
 	compile.Dir = u.dir
 	if out, err := compile.CombinedOutput(); err != nil {
 		u.Fatalf("%v: %s", err, out)
