@@ -218,6 +218,7 @@ func (h *harvest) moveAll() error {
 			h.unwanted = append(h.unwanted, o.path)
 		case o.whole:
 			moved = o.path
+			h.noteUnfinished(o.path)
 			err = h.results.move(o.path, name)
 		default:
 			h.unwanted = append(h.unwanted, o.path)
@@ -228,6 +229,15 @@ func (h *harvest) moveAll() error {
 		}
 	}
 	return nil
+}
+
+// noteUnfinished records whether an entry that becomes a result is, or contains, a file whose writer was killed.
+func (h *harvest) noteUnfinished(entry string) {
+	for _, path := range h.sel.Unfinished {
+		if path == entry || isBelow(path, entry) {
+			h.Unfinished, _ = inProject(path)
+		}
+	}
 }
 
 // destination returns the path of an entry among the results, or "" if it is not one.

@@ -254,6 +254,8 @@ type Selection struct {
 	LinkedTaskInputs bool
 	// Temp is the program's directory for temporary files.
 	Temp Temporary
+	// Unfinished has the paths in the workspace of the files whose writers were killed.
+	Unfinished []string
 }
 
 // Moved describes the results that a workspace has found.
@@ -262,6 +264,7 @@ type Moved struct {
 	Unmatched    []string // the globs that matched nothing
 	Kept         bool     // there are files in [UnmatchedName]
 	Environments []string // the directories that were left out because they hold installed packages
+	Unfinished   string   // the name of a result that is in [Selection].Unfinished; empty if there is none
 }
 
 // Finish reduces the directory [ProjectDir] to the results of the last program, unless there are none. The files keep their

@@ -139,6 +139,9 @@ func Reason(r wire.Reason) string {
 			return "needed more than --memory " + limit
 		}
 		return fmt.Sprintf("used %s of --memory %s", bytesize.FormatPrecise(r.Number), limit)
+	case wire.ReasonWriterKilled:
+		text := fmt.Sprintf("left a background process that was killed while it wrote %q", r.Detail)
+		return hint.Add(text, "end your script with wait, or stop that process there")
 	case wire.ReasonScriptRequeued:
 		return "the job script requeued itself"
 	case wire.ReasonKilledByOther:

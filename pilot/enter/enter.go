@@ -111,6 +111,9 @@ func (s Spec) Isolated() bool { return s.Image != "" || s.Sandbox != "" }
 // HasRoot reports whether the program gets a new root directory, in which a file can have any path.
 func (s Spec) HasRoot() bool { return s.Image != "" || s.Sandbox.HasNamespaces() }
 
+// hasPrivateRoot reports whether s is a sandbox with namespaces, in which the helper is process 1.
+func (s Spec) hasPrivateRoot() bool { return s.Sandbox != "" && s.HasRoot() }
+
 func (s Spec) needsUserNamespace() bool { return s.HasRoot() || len(s.Binds) > 0 }
 
 func (s Spec) needsHelper() bool {
@@ -149,22 +152,25 @@ func (s Spec) Apply(p *process.Spec) {
 		p.Common = nil
 	}
 
+	p.SignalPipe = s.hasPrivateRoot()
+	r := request{Spec: s, ResultsDir: p.ResultsDir, argv: p.Argv}
 	if s.Namespaces != nil {
-		p.Argv = s.Command(p.Argv)
+		p.Argv = r.command()
 		return
 	}
 	if !s.needsUserNamespace() {
-		p.Argv = s.Command(p.Argv)
+		p.Argv = r.command()
 		p.Program = "/proc/self/exe" // a guard with a user namespace cannot follow the pilot's links in /proc
 		return
 	}
 	// Let the guard create the namespaces, which saves one start of this binary.
 	binary, err := s.helperBinary()
 	if err != nil {
-		p.Argv = s.Command(p.Argv) // the first helper tries again, and reports the error
+		p.Argv = r.command() // the first helper tries again, and reports the error
 		return
 	}
-	p.Argv = request{Spec: s, Cloned: true, argv: p.Argv}.command()
+	r.Cloned = true
+	p.Argv = r.command()
 	p.Program = binary
 	p.Unshare = s.cloneFlags()
 }

@@ -1,6 +1,7 @@
 package enter
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -78,10 +79,13 @@ func run(args []string) (status int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	if exit == 0 && s.hasPrivateRoot() {
+		status = process.ReportUnfinished(process.AwaitWriters(r.ResultsDir))
+	}
 	if report != nil {
 		reportDiscarded(report, layer)
 	}
-	return exitLike(exit, s.hasPrivateRoot()), nil
+	return cmp.Or(status, exitLike(exit, s.hasPrivateRoot())), nil
 }
 
 // applyToThread sets the capabilities, filters and priority that the program inherits from the calling thread.

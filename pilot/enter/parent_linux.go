@@ -34,14 +34,20 @@ func runInNewNamespaces(r request) (status int, err error) {
 
 	attr := childAttr(os.Environ())
 	mountns.Unshare(attr.Sys, r.Spec.cloneFlags())
-	deaths.Attach(attr)
+	if r.Spec.hasPrivateRoot() {
+		deaths.Attach(attr)
+	}
 
 	r.Cloned = true
 	exit, err := supervise(binary, append([]string{os.Args[0], Subcommand}, r.args()...), attr)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", errNoNamespaces, err)
 	}
-	return exitLike(deaths.Status(exit), false), nil
+	exit, unfinished := deaths.Status(exit)
+	if len(unfinished) > 0 {
+		return process.ReportUnfinished(unfinished), nil
+	}
+	return exitLike(exit, false), nil
 }
 
 // runAsChild runs the program until it exits. The program has the same user ID as this process, which is therefore

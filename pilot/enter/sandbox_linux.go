@@ -24,9 +24,6 @@ func (s Spec) cloneFlags() uintptr {
 	return flags
 }
 
-// hasPrivateRoot reports whether s is a sandbox with namespaces, in which the helper is process 1.
-func (s Spec) hasPrivateRoot() bool { return s.Sandbox != "" && s.HasRoot() }
-
 // enterRoot gives this process the root and the working directory of s, and drops the calling thread's capabilities.
 // It returns the root's writable layer, or nil.
 func (s Spec) enterRoot() (layer *os.Root, err error) {

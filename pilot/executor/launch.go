@@ -60,6 +60,7 @@ type launch struct {
 	follower   *replica.Follower                          // nil without checkpoints and live files
 	warnings   []string                                   // added to the result of the worker, or of each task
 	dataMounts wire.Mounts                                // the mounts that protect data at the site
+	unfinished []string                                   // see [process.Exit]
 
 	// The following fields are measurements; see startClock and addUsage.
 	began time.Time

@@ -61,6 +61,7 @@ func newPipeline() pipeline {
 		{worker | sweep, reads(reportComplete)},
 		{worker | sweep, reads(exposeGPUs)},
 		{worker | sweep, reads(connectStdin)},
+		{worker | sweep, reads(awaitWriters)},
 		{worker | sweep, reportDiscardedFiles},
 		{worker, reportCoveredFiles},
 

@@ -247,6 +247,7 @@ func (a *attempt) runTaskProcess(ctx context.Context, w workerSettings, l *taskL
 
 	end := l.wait(proc)
 	l.addUsage(end)
+	l.unfinished = end.Unfinished
 	if end.Left > 0 {
 		return wire.Exit{}, errors.New("cannot kill the processes that a task left running")
 	}
@@ -272,6 +273,7 @@ func (a *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunc
 
 	files, err := l.resetSlot(ctx, w, end.Exit)
 	err = errors.Join(runErr, err)
+	end.Exit = checkWriters(w.program, end.Exit, files)
 	if a.killer.wasKilled() {
 		end.Exit = classifyKilled(end.Exit, a.killer.killedFor())
 	}
@@ -317,6 +319,7 @@ func (l *taskLaunch) resetSlot(ctx context.Context, w workerSettings, exit wire.
 		KeepUnmatched:    exit.OK(),
 		LinkedTaskInputs: w.program.SiteOut != nil,
 		Temp:             w.temporary,
+		Unfinished:       l.unfinished,
 	}
 	selection.Temp.Clear = func() error {
 		err := w.home.reset()

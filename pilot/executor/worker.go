@@ -28,6 +28,7 @@ func (a *attempt) runWorker(ctx context.Context, w workerSettings, l *launch) (w
 	exit := l.wait(proc)
 	took := time.Since(started)
 	l.addUsage(exit)
+	l.unfinished = exit.Unfinished
 	a.gate.close()
 	o := outcome{
 		Result: wire.Result{Exit: exitWithin(w.program, exit), Memory: l.usage.Memory, CPU: l.usage.CPU, Took: min(took, wire.MaxTime)},

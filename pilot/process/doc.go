@@ -11,7 +11,8 @@
 // cleanup:
 //
 //   - When the worker's main process exits, the guard, a child subreaper, kills all remaining
-//     descendants, including daemons in other sessions. Only then does it report the [Exit].
+//     descendants, including daemons in other sessions. Only then does it report the [Exit]. It may
+//     first wait for those that still write results; see [Spec].ResultsDir.
 //   - When the pilot dies, the guard reads EOF. It kills all its descendants, removes the slot's
 //     working directories and exits.
 //   - When the guard dies, the kernel kills the worker's main process and reparents the others to

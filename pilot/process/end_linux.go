@@ -3,6 +3,7 @@ package process
 import (
 	"os"
 	"runtime"
+	"strings"
 	"syscall"
 	"unsafe"
 
@@ -20,6 +21,8 @@ func KillDescendants() {
 
 // A SignalPipe carries the death by a signal of process 1 of a PID namespace to its parent. The kernel does not let
 // that process kill itself, so it calls [ReportSignal] and exits instead.
+//
+// The pipe also carries [Exit].Unfinished after a success, as the signal 0 and then the names, separated by zero bytes.
 type SignalPipe struct{ read, write int }
 
 // signalPipeFD is the descriptor at which process 1 inherits a [SignalPipe].
@@ -32,23 +35,33 @@ func NewSignalPipe() (SignalPipe, error) {
 	return SignalPipe{read: ends[0], write: ends[1]}, os.NewSyscallError("pipe2", err)
 }
 
-// Attach passes the pipe to a child if it gets a new PID namespace. The child must have only the three standard files.
+// Attach passes the pipe to a child, which must have only the three standard files.
 func (p SignalPipe) Attach(attr *syscall.ProcAttr) {
-	if attr.Sys.Cloneflags&unix.CLONE_NEWPID != 0 {
-		attr.Files = append(attr.Files, uintptr(p.write))
-	}
+	attr.Files = append(attr.Files, uintptr(p.write))
 }
 
 // Status returns how a child has ended, given the status that wait(2) has returned for it.
-func (p SignalPipe) Status(status unix.WaitStatus) unix.WaitStatus {
+func (p SignalPipe) Status(status unix.WaitStatus) (_ unix.WaitStatus, unfinished []string) {
 	if status == 0 { // saves a system call for most workers
-		return status
+		return status, nil
 	}
-	var sig [1]byte
-	if n, _ := unix.Read(p.read, sig[:]); n == 1 {
-		return unix.WaitStatus(sig[0])
+
+	message := make([]byte, 1+maxUnfinished)
+	n, _ := unix.Read(p.read, message)
+	if n < 1 {
+		return status, nil
 	}
-	return status
+	return unix.WaitStatus(message[0]), strings.FieldsFunc(string(message[1:n]), func(r rune) bool { return r == 0 })
+}
+
+// ReportUnfinished is like [ReportSignal] for a program that has succeeded. It returns the status with which this process
+// must exit, which is 0 if there are no names.
+func ReportUnfinished(names []string) (status int) {
+	if len(names) == 0 {
+		return 0
+	}
+	_, _ = unix.Write(signalPipeFD, []byte("\x00"+strings.Join(names, "\x00"))) // after a failure, the parent sees the exit status
+	return 1
 }
 
 // ReportSignal writes to the [SignalPipe] that this process has inherited. The process must then exit with a status

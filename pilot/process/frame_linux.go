@@ -27,18 +27,19 @@ import (
 type frameKind byte
 
 const (
-	frameLaunch  frameKind = iota + 1 // start a worker; fields: seq, flags, umask, limits, program, dir, group, argv, common (unless keepCommon is set), env
+	frameLaunch  frameKind = iota + 1 // start a worker; fields: seq, flags, umask, limits, program, dir, results, group, argv, common (unless keepCommon is set), env
 	frameKill                         // stop the worker; fields: seq, grace period in ns
 	frameLeave                        // make the guard exit and leave the cleanup to the pilot; no fields
 	frameStarted                      // the worker has started; fields: seq, pid
 	frameRefused                      // the worker could not be started; fields: seq, errno
-	frameExited                       // the worker has ended; fields: seq, wait status, killed, strays killed, strays left, user ns, system ns, maxrss
+	frameExited                       // the worker has ended; fields: seq, wait status, killed, strays killed, strays left, user ns, system ns, maxrss, unfinished files
 )
 
 const (
-	frameHeader = 5
-	withStdin   = 1 // flag bits of a frameLaunch
-	keepCommon  = 2
+	frameHeader    = 5
+	withStdin      = 1 // flag bits of a frameLaunch
+	keepCommon     = 2
+	withSignalPipe = 4
 )
 
 var errFrame = errors.New("malformed frame")
@@ -46,11 +47,13 @@ var errFrame = errors.New("malformed frame")
 type launch struct {
 	seq          uint64
 	stdin        bool
+	signalPipe   bool
 	unshare      uintptr           // see Spec.Unshare
 	overlayfs    mountns.Overlayfs // mounted before the start, if it has an upper layer
 	umask        disk.Umask
 	limits       []Limit
 	program, dir string
+	resultsDir   string
 	group        string // directory of the worker's control group; "" for none
 	argv, env    []string
 	common       []string // environment variables that precede env, and that consecutive workers often share
@@ -64,6 +67,7 @@ type exited struct {
 	strays, left uint64
 	user, system uint64 // CPU time in nanoseconds
 	maxRSS       uint64 // bytes
+	unfinished   []string
 }
 
 // frame starts a frame in b. The caller must finish it with [seal].
@@ -105,6 +109,9 @@ func (l launch) append(b []byte) []byte {
 	if l.keep {
 		flags |= keepCommon
 	}
+	if l.signalPipe {
+		flags |= withSignalPipe
+	}
 	b = binary.AppendUvarint(b, flags)
 	b = binary.AppendUvarint(b, uint64(l.unshare))
 	b = binary.AppendUvarint(b, uint64(l.umask))
@@ -117,6 +124,7 @@ func (l launch) append(b []byte) []byte {
 
 	b = appendString(b, l.program)
 	b = appendString(b, l.dir)
+	b = appendString(b, l.resultsDir)
 	b = appendString(b, l.group)
 	b = appendString(b, l.overlayfs.Lower)
 	b = appendString(b, l.overlayfs.Upper)
@@ -135,7 +143,8 @@ func (e exited) append(b []byte) []byte {
 	if e.killed {
 		killed = 1
 	}
-	return numbers(b, frameExited, e.seq, e.status, killed, e.strays, e.left, e.user, e.system, e.maxRSS)
+	b = numbers(b, frameExited, e.seq, e.status, killed, e.strays, e.left, e.user, e.system, e.maxRSS)
+	return seal(appendStrings(b, e.unfinished))
 }
 
 // frameLen returns the total length of the frame at the start of b, or 0 if b does not contain a whole
@@ -199,6 +208,7 @@ func (f *fields) launch() launch {
 	flags := f.number()
 	l.stdin = flags&withStdin != 0
 	l.keep = flags&keepCommon != 0
+	l.signalPipe = flags&withSignalPipe != 0
 	l.unshare = uintptr(f.number())
 	l.umask = disk.Umask(f.number())
 	for n := f.number(); n > 0 && f.err == nil; n-- {
@@ -206,6 +216,7 @@ func (f *fields) launch() launch {
 	}
 	l.program = f.string()
 	l.dir = f.string()
+	l.resultsDir = f.string()
 	l.group = f.string()
 	l.overlayfs = mountns.Overlayfs{Lower: f.string(), Upper: f.string(), Work: f.string()}
 	l.argv = f.strings()
@@ -227,6 +238,8 @@ func (f *fields) exited(seq uint64) exited {
 		user:   f.number(),
 		system: f.number(),
 		maxRSS: f.number(),
+
+		unfinished: f.strings(),
 	}
 }
 
@@ -238,6 +251,9 @@ func (e exited) exit() Exit {
 		User:   time.Duration(e.user),
 		System: time.Duration(e.system),
 		MaxRSS: int64(e.maxRSS),
+	}
+	if len(e.unfinished) > 0 {
+		x.Unfinished = e.unfinished
 	}
 	switch ws := syscall.WaitStatus(e.status); {
 	case ws.Signaled():

@@ -61,7 +61,9 @@ func (g *guardState) launch(l launch) error {
 		}
 	}
 
-	g.deaths.Attach(attr)
+	if l.signalPipe {
+		g.deaths.Attach(attr)
+	}
 	if !slices.Equal(l.limits, g.limits) { // Go cannot set limits between fork and exec, so the worker inherits them
 		g.limits = l.limits
 		for _, limit := range l.limits {
@@ -78,6 +80,7 @@ func (g *guardState) launch(l launch) error {
 		pid, err = l.fork(attr)
 	}
 
+	g.outputs = outputsOf(l.resultsDir, out, serr)
 	for _, fd := range g.fds[:want] {
 		unix.Close(fd)
 	}
@@ -178,7 +181,8 @@ func (g *guardState) reap() bool {
 		g.exit.system += uint64(ru.Stime.Nano())
 		g.exit.maxRSS = max(g.exit.maxRSS, uint64(ru.Maxrss)<<10)
 		if pid == g.pid {
-			g.exit.status = uint64(g.deaths.Status(ws))
+			ws, g.exit.unfinished = g.deaths.Status(ws)
+			g.exit.status = uint64(ws)
 			g.reaped = true
 		}
 	}
@@ -187,8 +191,16 @@ func (g *guardState) reap() bool {
 }
 
 // report sends the worker's exit to the pilot. If more is set, it first kills the worker's remaining
-// processes.
+// processes. After a success it waits for the writers among them, until the pilot sends an order or dies.
 func (g *guardState) report(more bool) error {
+	hasSucceeded := g.exit.status == 0 && !g.killed
+	if more && hasSucceeded {
+		if err := g.reportStart(); err != nil { // the pilot reads the output only after that
+			return err
+		}
+		orders := []unix.PollFd{{Fd: guardOrders, Events: unix.POLLIN}}
+		g.exit.unfinished = append(g.exit.unfinished, g.awaitWriters(orders)...)
+	}
 	if more {
 		g.exit.strays, g.exit.left = g.killAll()
 	}

@@ -166,7 +166,8 @@ type guardState struct {
 	pid      int // the worker's process ID; 0 if none runs
 	seq      uint64
 	group    string // control group of the last worker; "" if it had none
-	ended    int    // descriptor that becomes readable when the worker has ended; -1 if none
+	outputs  outputs
+	ended    int // descriptor that becomes readable when the worker has ended; -1 if none
 	killed   bool
 	killAt   time.Time // when to send SIGKILL; zero means never
 	exit     exited
@@ -241,12 +242,20 @@ func (g *guardState) loop() error {
 		}
 
 		if !g.reportAt.IsZero() && !time.Now().Before(g.reportAt) {
-			g.reportAt = time.Time{}
-			if g.send(g.out) != nil {
+			if g.reportStart() != nil {
 				return nil // the pilot has gone
 			}
 		}
 	}
+}
+
+// reportStart sends the report of the worker's start, unless it has been sent.
+func (g *guardState) reportStart() error {
+	if g.reportAt.IsZero() {
+		return nil
+	}
+	g.reportAt = time.Time{}
+	return g.send(g.out)
 }
 
 // wait waits until one of the descriptors is ready. A negative timeout means no limit.

@@ -41,6 +41,9 @@ const (
 	defaultStartTimeout = 30 * time.Second // default for Config.StartTimeout
 )
 
+// WriterTimeout is how long a successful worker's remaining processes may write its output and files; see [Spec].ResultsDir.
+const WriterTimeout = 5 * time.Second
+
 // Config configures a [Supervisor].
 type Config struct {
 	// Root is the parent of this pilot's working directories. It is created with mode 0700 if it does not
@@ -124,6 +127,10 @@ type Spec struct {
 	// writer is nil, the caller reads the pipe itself, see [Process]. Otherwise all output has been
 	// written when [Process.Exit] returns. A failed write closes the pipe.
 	Stdout, Stderr io.Writer
+	// ResultsDir is the absolute path of the directory with the worker's results. If it is set and the main process
+	// succeeds, the remaining processes get [WriterTimeout] to finish, for as long as one has the worker's stdout or
+	// stderr open, or writes to a file below that directory. ResultsDir has an effect only on Linux.
+	ResultsDir string
 	// Memory is the limit in bytes for all processes of the worker together. 0 means no limit. A worker
 	// that exceeds the limit is killed; see Exit.OverMemory. If the pilot may create control groups, the
 	// kernel enforces the limit, and the worker's files on tmpfs count too.
@@ -133,8 +140,11 @@ type Spec struct {
 	LowPriority bool
 	// Unshare, if not zero, has the CLONE_NEW flags of the namespaces in which the process starts. They always include
 	// a user and a mount namespace, with the capabilities to make mounts there. Program must then be an absolute path,
-	// and not a script. For a new PID namespace, see SignalPipe. Unshare needs Linux.
+	// and not a script. Unshare needs Linux.
 	Unshare uintptr
+	// SignalPipe passes the guard's SignalPipe to the process, which must be process 1 of a PID namespace, or the parent of
+	// that. It needs Linux.
+	SignalPipe bool
 }
 
 // A Limit is a soft resource limit of a worker.
@@ -156,6 +166,9 @@ type Exit struct {
 	Killed bool
 	// Strays is the number of processes that the worker left running and that were then killed.
 	Strays int
+	// Unfinished lists some of the files below [Spec].ResultsDir that those processes had open for writing, relative to
+	// that directory.
+	Unfinished []string
 	// Left is the number of the worker's leftover processes that could not be killed in time, because they
 	// are stuck in the kernel or run as another user.
 	Left int

@@ -367,7 +367,7 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 	}
 
 	switch {
-	case d.State == record.WorkerDone && d.Code == wire.ReasonOverMemory:
+	case d.State == record.WorkerDone && (d.Code == wire.ReasonOverMemory || d.Code == wire.ReasonWriterKilled):
 		return p.repeats.addNewHints(fmt.Sprintf("worker %d %s", d.Rank, d.Reason), d.Hints...)
 	case d.State == record.WorkerDone && d.Signal != "":
 		return fmt.Sprintf("worker %d%s: killed by %s", d.Rank, where, d.Signal)
