@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -141,6 +143,26 @@ func TestSandboxReapsAndKillsOrphans(t *testing.T) {
 		io.Copy(io.Discard, p.stdout) // ends when the daemon has been killed
 		if got := p.wait(); got != (ending{}) {
 			t.Errorf("got %+v, want success", got)
+		}
+	})
+}
+
+// Many programs derive a seed from the second and their process ID.
+func TestSandboxesHaveDifferentProcessIDs(t *testing.T) {
+	if unix.Access("/proc/sys/kernel/ns_last_pid", unix.W_OK) != nil {
+		t.Skip("this system does not let a namespace choose its process IDs")
+	}
+
+	spec := enter.Spec{Sandbox: wire.SandboxNamespaces, System: enter.SystemMounts()}
+	forEachStarter(t, "namespaces", spec, func(t *testing.T, start starter) {
+		seen := make(map[string]bool)
+		for range 5 {
+			p := start("sh", "-c", "echo $$")
+			id, _ := io.ReadAll(p.stdout)
+			if got := p.wait(); got != (ending{}) || seen[string(id)] {
+				t.Fatalf("the program has ended with %+v, and has the ID %q; earlier ones had %v", got, id, seen)
+			}
+			seen[string(id)] = true
 		}
 	})
 }

@@ -1,9 +1,11 @@
 package enter
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 
@@ -24,6 +26,36 @@ func (s Spec) cloneFlags() uintptr {
 	return flags
 }
 
+// varyProcessIDs makes the next process ID of this new PID namespace depend on this process's ID on the host. All
+// sandboxed tasks would otherwise have the same IDs, and so would the seeds that programs derive from an ID and the time.
+// It needs the host's /proc, and the capabilities that [Spec.enterRoot] drops.
+func varyProcessIDs() error {
+	const (
+		reserved = 300 // Linux does not reuse lower IDs
+		spacing  = 257 // a prime, which keeps the programs of helpers with adjacent IDs apart
+	)
+
+	if os.Getpid() != 1 {
+		return errors.New("the helper is not in a PID namespace of its own")
+	}
+
+	self, err := os.Readlink("/proc/self")
+	if err != nil {
+		return err
+	}
+	limit, err := os.ReadFile("/proc/sys/kernel/pid_max")
+	if err != nil {
+		return err
+	}
+	var hostID, maxID int
+	if _, err := fmt.Sscan(self+" "+string(limit), &hostID, &maxID); err != nil {
+		return err
+	}
+
+	last := reserved + hostID*spacing%(maxID-reserved)
+	return os.WriteFile("/proc/sys/kernel/ns_last_pid", strconv.AppendInt(nil, int64(last), 10), 0)
+}
+
 // enterRoot gives this process the root and the working directory of s, and drops the calling thread's capabilities.
 // It returns the root's writable layer, or nil.
 func (s Spec) enterRoot() (layer *os.Root, err error) {
@@ -42,6 +74,7 @@ func (s Spec) enterRoot() (layer *os.Root, err error) {
 
 	root := mountns.Root{Image: s.Image, Overlayfs: s.Overlayfs, Binds: s.allMounts(), Hidden: s.Hidden}
 	if s.hasPrivateRoot() {
+		_ = varyProcessIDs() // a container may have a read-only /proc/sys, and a kernel may lack the file
 		root.Private = true
 		root.MaxBytes = s.Limits.Memory
 		root.HiddenProc = s.hiddenProc()
