@@ -36,8 +36,9 @@ DIR and the sites. Results that wait at the sites are downloaded first. If a kil
 continues there, use "zorilla attach" instead. For details, run "zorilla help sweeps".
 
 For any run with --out ., rerun also puts in place the results that a conflict, a full disk
-or a crash left in the output directory. RUN defaults to the newest such run or sweep; with
---all, to the newest run; with a flag that needs a sweep, to the newest sweep.
+or a crash left in the output directory, and the withheld code that --return matches.
+RUN defaults to the newest such run or sweep; with --all, to the newest run; with a flag
+that needs a sweep, to the newest sweep.
 
 Examples:
    zorilla rerun
@@ -392,7 +393,7 @@ func finishInPlace(ctx context.Context, c *cli.Command, info record.RunInfo, ori
 		return false, checkNothingToPlace(info, origin)
 	}
 
-	put, err := frontend.FinishInPlace(info, func(l inplace.Line) {
+	put, err := frontend.FinishInPlace(info, c.StringSlice("return"), func(l inplace.Line) {
 		if l.Warning || !c.Bool("quiet") {
 			fmt.Fprintf(stderr, "zorilla: %s\n", inPlaceText(l))
 		}

@@ -134,8 +134,9 @@ func (j *jobRun) decline(err error) Result {
 }
 
 // FinishInPlace moves into place the results that a run could not move, because of a conflict, a crash or a full
-// disk. It reports false, and does nothing, if no such results remain or some tasks still have to run.
-func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) {
+// disk. It reports false, and does nothing, if no such results remain or some tasks still have to run. Accept has
+// the globs for [inplace.Run.Accept].
+func FinishInPlace(run record.RunInfo, accept []string, report func(inplace.Line)) (bool, error) {
 	if run.Status.Discarded() {
 		return false, nil
 	}
@@ -174,5 +175,6 @@ func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) 
 	} else if !errors.Is(err, workload.ErrNoSweep) {
 		return false, err
 	}
+	r.Accept(accept)
 	return true, r.Put(nil, report)
 }

@@ -42,11 +42,21 @@ var (
 	codeMagics = []string{"#!", "\x7fELF", "\xcf\xfa\xed\xfe", "\xca\xfe\xba\xbe", "MZ\x90\x00", "!<arch>\n"}
 	// markerExtensions are the extensions of hidden files that do not hold settings.
 	markerExtensions = strings.Fields(`.lock .pid .done .log`)
+	// dataNames are the hidden files in which Zarr describes its arrays.
+	dataNames = strings.Fields(`.zarray .zattrs .zgroup .zmetadata`)
+	// trackerLists matches the lists of packages that Weights & Biases and MLflow store with a run or model. No tool reads
+	// them unless it is asked to.
+	trackerLists = lazyregexp.New(`(^|/)(wandb/(offline-)?run-[^/]+/files|(mlruns|mlartifacts)/.+/artifacts(/.+)?)/(requirements|constraints)\.txt$`)
+	// cacheDirs matches the directories whose files a program creates again if they are missing.
+	cacheDirs = lazyregexp.New(`/(\.cache|\.[a-z]+[_-]cache|\.ipynb_checkpoints|\.nv|\.triton|__pycache__)/`)
 )
 
-// records removes from a path the hidden names under which workflow tools store the logs and records of
-// each job, so that these do not count as hidden.
-var records = strings.NewReplacer("/.snakemake/", "/", "/.submitit/", "/", "/.hydra/", "/", "/.command.", "/", "/.exitcode", "/")
+// records removes from a path the hidden names under which workflow tools and experiment trackers store the logs and
+// records of each job, so that these do not count as hidden.
+var records = strings.NewReplacer(
+	"/.snakemake/", "/", "/.submitit/", "/", "/.hydra/", "/", "/.command.", "/", "/.exitcode", "/",
+	"/.aim/", "/", "/.neptune/", "/", "/mlruns/.trash/", "/",
+)
 
 // spellings returns the names under which file systems may know a file. NTFS ignores everything
 // from a colon on, and other file systems do not.
@@ -71,14 +81,21 @@ func IsName(name string) bool {
 // IsPath reports whether a path has the name of a code file, or is in a directory for code.
 func IsPath(file string) bool {
 	dirs := strings.Split(path.Dir(file), "/")
-	return IsName(path.Base(file)) || slices.ContainsFunc(dirs, func(dir string) bool { return codeDirs.MatchString(PlainName(dir)) })
+	hasCodeName := IsName(path.Base(file)) && !trackerLists.MatchString(file)
+	return hasCodeName || slices.ContainsFunc(dirs, func(dir string) bool { return codeDirs.MatchString(PlainName(dir)) })
 }
 
 // IsHidden reports whether a path, which begins with a slash, is a hidden file or is in a hidden directory. Editors and
 // other tools read commands from such files.
 func IsHidden(file string) bool {
+	if dir, name := path.Split(file); slices.Contains(dataNames, name) {
+		return strings.Contains(records.Replace(dir), "/.")
+	}
 	return strings.Contains(records.Replace(file), "/.") && !slices.Contains(markerExtensions, path.Ext(file))
 }
+
+// IsCache reports whether a path, which begins with a slash, is in the cache of a tool.
+func IsCache(file string) bool { return cacheDirs.MatchString(file) }
 
 // HeadSize is the number of bytes that [HasMagic] and [IsGitHead] need of a file.
 const HeadSize = 64

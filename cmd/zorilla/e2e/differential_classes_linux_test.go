@@ -207,11 +207,11 @@ func (c *comparison) checkFailedTask(want *result) {
 }
 
 func (c *comparison) checkOutput(want outcome) {
-	// A conflict turns a success into a failure. Withheld code conflicts only if a local file has its name.
+	// A conflict or a withheld change turns a success into a failure.
 	has := func(text string) bool { return strings.Contains(c.report, text) }
 	conflicts := slices.ContainsFunc([]string{inplace.ReasonNotReplaced, inplace.ReasonFileInTheWay, inplace.ReasonAppended}, has)
-	hidesCode := has(inplace.ReasonRemoteCode) && has(inplace.ErrConflict.Error())
-	if want.status == 0 && (conflicts || hidesCode) {
+	withholds := has(inplace.ReasonRemoteCode) || has(inplace.ReasonRemovesSettings)
+	if want.status == 0 && (conflicts || withholds) {
 		want.status = record.ExitSites
 	}
 

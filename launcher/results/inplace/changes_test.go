@@ -119,6 +119,7 @@ func TestPutChanges(t *testing.T) {
 		run:     inplace.Run{Local: map[string]bool{"task-1": true}, Outputs: []string{"gen", "!old.py"}},
 		results: files{"task-1/a.py": "a", "task-2/gen/b.py": "b", "task-2/gen/old.py": "o", "task-2/c.py": "c", "task-2/src/gen/d.py": "d"},
 		want:    files{"a.py": "a", "gen/b.py": "b"},
+		fails:   true,
 	}, {
 		name:    "jobs of zorilla slurm return code",
 		run:     inplace.Run{Watched: true},
@@ -160,6 +161,7 @@ func TestRemoteCodeIsWithheld(t *testing.T) {
 		"elf": "\x7fELF", ".vscode/tasks.json": "x", "evil.pth": "import os", "x.dist-info/METADATA": "x", "requirements-dev.txt": "x",
 		"data/config.txt": "x", "deps/a.rules": "x", "params.txt": "x", "json": "-> lib", "out.csv": "-> run.sh", "mod.py": "-> result.csv",
 		"runnable": "x", "plain": "p", "listed": "l", "linked.py": "x", "way": "-> runs/v1",
+		".vscode/.zattrs": "x", "wandb/run-1/files/conftest.py": "x", "wandb/requirements.txt": "x", ".aim/hook.sh": "x",
 	}
 	data := files{"result.csv": "1", "metrics.json": "{}", "model.pth": "PK\x03\x04", "runs/v1/model": "m", "latest": "-> runs/v1", ".done": ""}
 	r := beginAs(t, inplace.Run{}, here, files{changes1: `mode 0755 "listed"`})
@@ -170,7 +172,7 @@ func TestRemoteCodeIsWithheld(t *testing.T) {
 	must(t, os.Chmod(filepath.Join(task, "plain"), 0o755))
 	must(t, os.Link(filepath.Join(task, "linked.py"), filepath.Join(task, "linked.csv")))
 	code["linked.csv"] = "x"
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 	maps.Copy(here, data)
 	wantFiles(t, r.root, here)
 	must(t, os.Remove(filepath.Join(r.Out, changes1))) // the list remains because its change was withheld
@@ -179,6 +181,30 @@ func TestRemoteCodeIsWithheld(t *testing.T) {
 	for name := range code {
 		r.mentions(t, "task-1/"+name)
 	}
+}
+
+func TestHiddenDataIsPlaced(t *testing.T) {
+	data := files{
+		"out.zarr/.zarray": "{}", "out.zarr/.zattrs": "{}", ".aim/meta/000004.sst": "x", "mlruns/.trash/1/meta.yaml": "x",
+		"wandb/offline-run-1/files/requirements.txt": "x", "mlruns/0/ab12/artifacts/model/requirements.txt": "x",
+	}
+	r := beginAs(t, inplace.Run{}, nil, files{"task-1/.pytest_cache/v/ids": "x", "task-1/sub/.cache/kernel.so": "x"})
+	data.write(t, filepath.Join(r.Out, "task-1"))
+	must(t, r.Put(nil, r.report)) // a cache that is withheld is no conflict
+	wantFiles(t, r.root, data)
+}
+
+func TestAcceptPlacesWithheldCode(t *testing.T) {
+	r := beginAs(t, inplace.Run{}, files{".RData": "old"}, files{"task-1/.RData": "new", "task-1/made.py": "x"})
+	wantConflict(t, r.Put(nil, r.report))
+
+	r.Accept([]string{".RData"})
+	wantConflict(t, r.Put(nil, r.report))
+	wantFiles(t, r.root, files{".RData": "new"})
+
+	r.Accept([]string{"**"})
+	must(t, r.Put(nil, r.report))
+	wantFiles(t, r.root, files{".RData": "new", "made.py": "x"})
 }
 
 func hasMode(t *testing.T, path string, want fs.FileMode) {

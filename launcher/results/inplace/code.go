@@ -24,6 +24,11 @@ func isHidden(file, root string) bool {
 	return codefile.IsHidden(filepath.ToSlash(strings.TrimPrefix(file, root)))
 }
 
+// isCache is [codefile.IsCache] for a path of this machine below root.
+func isCache(file, root string) bool {
+	return codefile.IsCache(filepath.ToSlash(strings.TrimPrefix(file, root)))
+}
+
 // hasCode reports whether a path leads to a regular file that is executable or begins like a program.
 func (r *Run) hasCode(file string) bool {
 	info, err := os.Stat(file)

@@ -117,7 +117,7 @@ func TestCodeOfUnknownRunIsWithheld(t *testing.T) {
 	as.Layout = first.Layout
 	third, err := inplace.Begin(as, second.state, second.state)
 	must(t, err)
-	must(t, third.Put(nil, second.report))
+	wantConflict(t, third.Put(nil, second.report))
 	wantFiles(t, first.root, files{"data": "x", "mine.py": "x"})
 }
 

@@ -770,7 +770,6 @@ func (p *putter) checkCode(list []*result) {
 		}
 	}
 
-	accepted := p.outputs.Anchored() // "build" must not let a site write code to src/build
 	for _, f := range list {
 		if f.skipped {
 			continue
@@ -787,7 +786,7 @@ func (p *putter) checkCode(list []*result) {
 			continue
 		}
 
-		mayChangeCode := p.Watched || p.isTrusted(f) || accepted.Match(f.name)
+		mayChangeCode := p.Watched || p.isTrusted(f) || p.accepted.Match(f.name)
 		if !mayChangeCode {
 			p.withholdCode(f)
 		}
@@ -811,6 +810,9 @@ func (p *putter) withholdCode(f *result) {
 	f.skipped = true
 	if f.conflicts() {
 		p.summary.hidden.add(f.path)
+	}
+	if !isCache(f.path, p.Layout.Root) {
+		p.summary.unaccepted.add(f.path)
 	}
 	if f.isFile() {
 		p.summary.withheld.add(f.copies[0].path)

@@ -152,7 +152,7 @@ func TestRerunPreservesEditsSinceTheFirstRun(t *testing.T) {
 
 func TestRerunPreservesFilesAndDistrust(t *testing.T) {
 	r := beginAs(t, inplace.Run{}, files{"best": "old"}, files{"task-1/best": "1", "task-1/remote.py": "x"})
-	must(t, r.Put(map[string]bool{"task-2": true}, r.report))
+	wantConflict(t, r.Put(map[string]bool{"task-2": true}, r.report))
 
 	again, err := inplace.Begin(inplace.Run{Out: r.Out, Layout: r.Layout, AllLocal: true}, r.state, r.state)
 	must(t, err)

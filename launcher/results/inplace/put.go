@@ -27,13 +27,14 @@ const replacedName = "replaced"
 // A putter holds the state of one call of [Run.Put].
 type putter struct {
 	*Run
-	guard   *guard
-	summary *summary
-	mask    fs.FileMode // the permissions that the user's umask allows
-	outputs glob.List
-	live    glob.List
-	logs    glob.List
-	earlier map[string]project.PlacedFile // the results of earlier runs, by local path
+	guard    *guard
+	summary  *summary
+	mask     fs.FileMode // the permissions that the user's umask allows
+	outputs  glob.List
+	accepted glob.List // matches the code that may come from another machine
+	live     glob.List
+	logs     glob.List
+	earlier  map[string]project.PlacedFile // the results of earlier runs, by local path
 
 	// The list method sets the following fields.
 	found       map[string]*result        // the results of all tasks, by destination path
@@ -105,8 +106,8 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	return os.Remove(filepath.Join(r.state, recordName))
 }
 
-// ErrConflict is the error of [Run.Put] if a local file hides a result, or if tasks disagree about a path. All other
-// results have been applied.
+// ErrConflict is the error of [Run.Put] if a local file hides a result, if tasks disagree about a path, or if code from
+// another machine is withheld. All other results have been applied.
 var ErrConflict = errors.New("some results are not in place")
 
 // prepare lists the results, makes room for those that change the type of a path, and syncs the new files.
@@ -115,6 +116,11 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	if p.outputs, err = glob.ParseList(p.Outputs); err != nil {
 		return nil, err
 	}
+	accepted, err := glob.ParseList(slices.Concat(p.Outputs, p.alsoAccepted))
+	if err != nil {
+		return nil, err
+	}
+	p.accepted = accepted.Anchored() // "build" must not let a site write code to src/build
 	if p.live, err = glob.ParseList(p.Live); err != nil {
 		return nil, err
 	}
@@ -171,7 +177,6 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 // A file of the user does not become a result if a task merely writes the content that it already has. Otherwise a
 // site could claim a file by guessing its content, and get the later versions.
 func (p *putter) remember(list []*result, arePlaced bool) error {
-	accepted := p.outputs.Anchored()
 	files := make(map[string]project.PlacedFile)
 	for _, f := range list {
 		was, known := p.earlier[f.path]
@@ -187,7 +192,7 @@ func (p *putter) remember(list []*result, arePlaced bool) error {
 		}
 		if err == nil {
 			file := project.NewPlacedFile(info)
-			file.Sandboxed = (p.Sandboxed && f.code && !accepted.Match(f.name)) || (f.equal && was.Sandboxed)
+			file.Sandboxed = (p.Sandboxed && f.code && !p.accepted.Match(f.name)) || (f.equal && was.Sandboxed)
 			files[f.path] = file
 		}
 	}
@@ -346,7 +351,7 @@ func (p *putter) putAll(list []*result) {
 		}
 	}
 
-	p.summary.warnAll("the run changes scripts, programs or settings on this machine", code, "")
+	p.summary.warnAll("the run changes scripts, programs or settings on this machine", code)
 	files = append(files, links...)
 	if p.Watched {
 		slices.SortStableFunc(files, compareWriteOrder)

@@ -84,6 +84,8 @@ type Run struct {
 
 	Placed map[string]project.SweepFile // files that earlier runs of the sweep put in place, by local path
 
+	alsoAccepted []string // see [Run.Accept]
+
 	state string
 	mu    *sync.Mutex // held by NoteInputs and NoteCorrected
 }
@@ -167,6 +169,9 @@ func merged[V any](a, b map[string]V) map[string]V {
 	maps.Copy(all, b)
 	return all
 }
+
+// Accept lets the next [Run.Put] apply the code that matches one of the globs, as if they were part of r.Outputs.
+func (r *Run) Accept(globs []string) { r.alsoAccepted = globs }
 
 // trustsAll reports whether all code in the results is put in place.
 func (r *Run) trustsAll() bool { return (r.AllLocal && len(r.Untraced) == 0) || r.Watched }

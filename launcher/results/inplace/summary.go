@@ -89,8 +89,9 @@ type summary struct {
 
 // problems are the results that are not applied.
 type problems struct {
-	hidden    names     // local files that have the path of a result
-	contested []*result // results about which tasks disagree in any way
+	hidden     names     // local files that have the path of a result
+	unaccepted names     // paths with withheld changes of code, except those in caches
+	contested  []*result // results about which tasks disagree in any way
 
 	unsuccessful names // directories of failed tasks that have files
 
@@ -119,12 +120,12 @@ func (s *summary) warnWithHint(text string, list names, advice string) {
 
 // warnAll is like warnOf, but lists up to maxNames paths on several lines. A site therefore cannot easily
 // hide one path behind many others.
-func (s *summary) warnAll(text string, list names, advice string) {
+func (s *summary) warnAll(text string, list names) {
 	for len(list.first) > namesInWarning {
 		s.warnOf(text, names{list.first[:namesInWarning], namesInWarning})
 		list = names{list.first[namesInWarning:], list.count - namesInWarning}
 	}
-	s.warnWithHint(text, list, advice)
+	s.warnOf(text, list)
 }
 
 func (s *summary) beside(f *result, path string) {
@@ -210,7 +211,7 @@ func (s *summary) end() error {
 
 	s.warnWithHint("each of these files "+ReasonNotReplaced+" either, because it was edited on this machine or not sent to the worker; the run's version is NAME."+labelOf(s.out),
 		s.moreBesides, "add --input FILE to send a file to the worker")
-	s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld, "check them and move them yourself, or add --return '**' to accept every file of a run")
+	s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld)
 	s.warnOf("the files of failed tasks are not put in place, and remain in", s.unsuccessful)
 	for _, why := range slices.Sorted(maps.Keys(s.refused)) {
 		s.warnOf("not put in place, because "+why, *s.refused[why])
@@ -258,6 +259,12 @@ func (s *summary) conflict(run string) error {
 	if s.hidden.count > 0 {
 		err := fmt.Errorf("%w, because other files have their names: %s", ErrConflict, s.names(s.hidden, namesInWarning))
 		errs = append(errs, hint.Errorf(err, "to use the new results, move or remove those files, then run zorilla rerun %s", run))
+	}
+
+	if s.unaccepted.count > 0 {
+		err := fmt.Errorf("%w, because another machine has changed scripts, programs or settings: %s", ErrConflict, s.names(s.unaccepted, namesInNote))
+		err = hint.Errorf(err, "check them, then run zorilla rerun --return '**' %s to put them in place", run)
+		errs = append(errs, hint.Errorf(err, "in the next run, add --return '**' to accept every file, or select the results with --return"))
 	}
 
 	var contested names
