@@ -36,9 +36,8 @@ DIR and the sites. Results that wait at the sites are downloaded first. If a kil
 continues there, use "zorilla attach" instead. For details, run "zorilla help sweeps".
 
 For any run with --out ., rerun also puts in place the results that a conflict, a full disk
-or a crash left in the output directory, and the withheld code that --return matches.
-RUN defaults to the newest such run or sweep; with --all, to the newest run; with a flag
-that needs a sweep, to the newest sweep.
+or a crash left in the output directory. RUN defaults to the newest such run or sweep; with
+--all, to the newest run; with a flag that needs a sweep, to the newest sweep.
 
 Examples:
    zorilla rerun
@@ -52,6 +51,7 @@ Exit status: as for "zorilla run"; 0 if there is nothing to do; 2 if there is no
 				&cli.BoolFlag{Name: "outdated", Usage: "also repeat the tasks whose results are outdated"},
 				&cli.BoolFlag{Name: "all", Usage: "repeat every task, or a single command"},
 				&cli.BoolFlag{Name: "touch", Usage: "accept the present files for the finished tasks"},
+				&cli.BoolFlag{Name: "accept", Usage: "put in place the code that --out . has withheld"},
 				&cli.BoolFlag{Name: "dry-run", Usage: "list the tasks that would run, and why"},
 			},
 			[]cli.Flag{&cli.StringFlag{Name: "out", Category: groupFiles, Usage: "confirm the `SITE:/PATH` of a record that is not yours"}},
@@ -393,7 +393,7 @@ func finishInPlace(ctx context.Context, c *cli.Command, info record.RunInfo, ori
 		return false, checkNothingToPlace(info, origin)
 	}
 
-	put, err := frontend.FinishInPlace(info, c.StringSlice("return"), func(l inplace.Line) {
+	put, err := frontend.FinishInPlace(info, c.Bool("accept"), func(l inplace.Line) {
 		if l.Warning || !c.Bool("quiet") {
 			fmt.Fprintf(stderr, "zorilla: %s\n", inPlaceText(l))
 		}

@@ -292,6 +292,6 @@ func killedSession(cfg Config, state *record.State, name string) (runner.Config,
 // FinishInPlace completes an earlier run with "--out ." that was killed or ran out of disk space, by
 // moving its remaining result files to their destinations. It does nothing and returns false if no files
 // remain or if tasks have to run first.
-func FinishInPlace(run record.RunInfo, accept []string, report func(inplace.Line)) (bool, error) {
-	return runner.FinishInPlace(run, accept, report)
+func FinishInPlace(run record.RunInfo, acceptsCode bool, report func(inplace.Line)) (bool, error) {
+	return runner.FinishInPlace(run, acceptsCode, report)
 }

@@ -134,9 +134,10 @@ func (j *jobRun) decline(err error) Result {
 }
 
 // FinishInPlace moves into place the results that a run could not move, because of a conflict, a crash or a full
-// disk. It reports false, and does nothing, if no such results remain or some tasks still have to run. Accept has
-// the globs for [inplace.Run.Accept].
-func FinishInPlace(run record.RunInfo, accept []string, report func(inplace.Line)) (bool, error) {
+// disk. It reports false, and does nothing, if no such results remain or some tasks still have to run.
+//
+// If acceptsCode is set, it also moves the withheld code of the tasks that have succeeded, even if others have to run.
+func FinishInPlace(run record.RunInfo, acceptsCode bool, report func(inplace.Line)) (bool, error) {
 	if run.Status.Discarded() {
 		return false, nil
 	}
@@ -147,6 +148,7 @@ func FinishInPlace(run record.RunInfo, accept []string, report func(inplace.Line
 		return false, err
 	}
 
+	var mayRunAgain map[string]bool
 	if request, err := workload.ReadSweep(run); err == nil {
 		out, err := record.OpenOut(r.Out, r.Umask) // locks the output directory against other runs
 		if err != nil {
@@ -165,16 +167,21 @@ func FinishInPlace(run record.RunInfo, accept []string, report func(inplace.Line
 		if err != nil && !results.IsStale(err) {
 			return false, err
 		}
-		if len(dir.Missing()) > 0 {
+		hasTasksToRun := len(dir.Missing()) > 0
+		if hasTasksToRun && !acceptsCode {
 			return false, nil
 		}
 		r.Unsuccessful = dir.Unsuccessful()
-		if dir.Count(tasks.Skipped) == 0 { // a skipped task may still continue from its checkpoint
+		if hasTasksToRun {
+			mayRunAgain = r.Unsuccessful
+		} else if dir.Count(tasks.Skipped) == 0 { // a skipped task may still continue from its checkpoint
 			follow.TidyFinished(out)
 		}
 	} else if !errors.Is(err, workload.ErrNoSweep) {
 		return false, err
 	}
-	r.Accept(accept)
-	return true, r.Put(nil, report)
+	if acceptsCode {
+		r.AcceptCode()
+	}
+	return true, r.Put(mayRunAgain, report)
 }

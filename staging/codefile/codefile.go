@@ -41,14 +41,15 @@ var (
 	codeDirs   = lazyregexp.New(`^(node_modules|(site|dist)-packages|__pypackages__|.*\.(dist|egg)-info|cmakefiles)$`)
 	codeMagics = []string{"#!", "\x7fELF", "\xcf\xfa\xed\xfe", "\xca\xfe\xba\xbe", "MZ\x90\x00", "!<arch>\n"}
 	// markerExtensions are the extensions of hidden files that do not hold settings.
-	markerExtensions = strings.Fields(`.lock .pid .done .log`)
-	// dataNames are the hidden files in which Zarr describes its arrays.
-	dataNames = strings.Fields(`.zarray .zattrs .zgroup .zmetadata`)
+	markerExtensions = strings.Fields(`.lock .pid .done .log .crc`)
+	// dataNames are the hidden files in which Zarr describes its arrays, and coverage.py stores its counts.
+	dataNames = lazyregexp.New(`^\.(zarray|zattrs|zgroup|zmetadata|coverage(\..+)?)$`)
 	// trackerLists matches the lists of packages that Weights & Biases and MLflow store with a run or model. No tool reads
 	// them unless it is asked to.
 	trackerLists = lazyregexp.New(`(^|/)(wandb/(offline-)?run-[^/]+/files|(mlruns|mlartifacts)/.+/artifacts(/.+)?)/(requirements|constraints)\.txt$`)
-	// cacheDirs matches the directories whose files a program creates again if they are missing.
-	cacheDirs = lazyregexp.New(`/(\.cache|\.[a-z]+[_-]cache|\.ipynb_checkpoints|\.nv|\.triton|__pycache__)/`)
+	// byproductDirs matches caches, the state of build tools, and the copy of the project's code that a tracker saves.
+	byproductDirs = lazyregexp.New(`/(\.cache|\.[a-z]+[_-]cache|__pycache__|\.ipynb_checkpoints|\.hypothesis|\.nv|\.triton|` +
+		`\.nextflow|\.gradle|\.tox|\.nox|[^/]+\.egg-info|wandb/(offline-)?run-[^/]+/files/code)/`)
 )
 
 // records removes from a path the hidden names under which workflow tools and experiment trackers store the logs and
@@ -88,14 +89,15 @@ func IsPath(file string) bool {
 // IsHidden reports whether a path, which begins with a slash, is a hidden file or is in a hidden directory. Editors and
 // other tools read commands from such files.
 func IsHidden(file string) bool {
-	if dir, name := path.Split(file); slices.Contains(dataNames, name) {
+	if dir, name := path.Split(file); dataNames.MatchString(name) {
 		return strings.Contains(records.Replace(dir), "/.")
 	}
 	return strings.Contains(records.Replace(file), "/.") && !slices.Contains(markerExtensions, path.Ext(file))
 }
 
-// IsCache reports whether a path, which begins with a slash, is in the cache of a tool.
-func IsCache(file string) bool { return cacheDirs.MatchString(file) }
+// IsByproduct reports whether a path, which begins with a slash, is one that a tool writes for itself. The results of a
+// run are complete without it.
+func IsByproduct(file string) bool { return byproductDirs.MatchString(file) }
 
 // HeadSize is the number of bytes that [HasMagic] and [IsGitHead] need of a file.
 const HeadSize = 64

@@ -187,24 +187,22 @@ func TestHiddenDataIsPlaced(t *testing.T) {
 	data := files{
 		"out.zarr/.zarray": "{}", "out.zarr/.zattrs": "{}", ".aim/meta/000004.sst": "x", "mlruns/.trash/1/meta.yaml": "x",
 		"wandb/offline-run-1/files/requirements.txt": "x", "mlruns/0/ab12/artifacts/model/requirements.txt": "x",
+		".coverage": "x", "table/.part-0.parquet.crc": "x",
 	}
-	r := beginAs(t, inplace.Run{}, nil, files{"task-1/.pytest_cache/v/ids": "x", "task-1/sub/.cache/kernel.so": "x"})
+	r := beginAs(t, inplace.Run{}, nil, files{"task-1/.pytest_cache/v/ids": "x", "task-1/sub/.cache/kernel.so": "x", "task-1/p.egg-info/PKG-INFO": "x"})
 	data.write(t, filepath.Join(r.Out, "task-1"))
-	must(t, r.Put(nil, r.report)) // a cache that is withheld is no conflict
+	must(t, r.Put(nil, r.report)) // a byproduct that is withheld is no conflict
 	wantFiles(t, r.root, data)
 }
 
 func TestAcceptPlacesWithheldCode(t *testing.T) {
-	r := beginAs(t, inplace.Run{}, files{".RData": "old"}, files{"task-1/.RData": "new", "task-1/made.py": "x"})
+	r := beginAs(t, inplace.Run{}, files{".vscode/tasks.json": "old"}, files{"task-1/.vscode/tasks.json": "new"})
 	wantConflict(t, r.Put(nil, r.report))
+	wantFiles(t, r.root, files{".vscode/tasks.json": "old"})
 
-	r.Accept([]string{".RData"})
-	wantConflict(t, r.Put(nil, r.report))
-	wantFiles(t, r.root, files{".RData": "new"})
-
-	r.Accept([]string{"**"})
+	r.AcceptCode()
 	must(t, r.Put(nil, r.report))
-	wantFiles(t, r.root, files{".RData": "new", "made.py": "x"})
+	wantFiles(t, r.root, files{".vscode/tasks.json": "new"})
 }
 
 func hasMode(t *testing.T, path string, want fs.FileMode) {

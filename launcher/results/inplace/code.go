@@ -24,9 +24,9 @@ func isHidden(file, root string) bool {
 	return codefile.IsHidden(filepath.ToSlash(strings.TrimPrefix(file, root)))
 }
 
-// isCache is [codefile.IsCache] for a path of this machine below root.
-func isCache(file, root string) bool {
-	return codefile.IsCache(filepath.ToSlash(strings.TrimPrefix(file, root)))
+// isByproduct is [codefile.IsByproduct] for a path of this machine below root.
+func isByproduct(file, root string) bool {
+	return codefile.IsByproduct(filepath.ToSlash(strings.TrimPrefix(file, root)))
 }
 
 // hasCode reports whether a path leads to a regular file that is executable or begins like a program.

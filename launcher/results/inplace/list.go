@@ -770,6 +770,7 @@ func (p *putter) checkCode(list []*result) {
 		}
 	}
 
+	accepted := p.outputs.Anchored() // "build" must not let a site write code to src/build
 	for _, f := range list {
 		if f.skipped {
 			continue
@@ -786,7 +787,7 @@ func (p *putter) checkCode(list []*result) {
 			continue
 		}
 
-		mayChangeCode := p.Watched || p.isTrusted(f) || p.accepted.Match(f.name)
+		mayChangeCode := p.Watched || p.acceptsCode || p.isTrusted(f) || accepted.Match(f.name)
 		if !mayChangeCode {
 			p.withholdCode(f)
 		}
@@ -805,14 +806,16 @@ func (p *putter) changesBehavior(f *result) bool {
 	return p.isExecutable(addedPermissions)
 }
 
-// withholdCode skips a result that would change code, and records the reason.
+// withholdCode skips a result that would change code, and records the reason unless nobody would miss it.
 func (p *putter) withholdCode(f *result) {
 	f.skipped = true
+	if isByproduct(f.path, p.Layout.Root) {
+		return
+	}
+
+	p.summary.unaccepted.add(f.path)
 	if f.conflicts() {
 		p.summary.hidden.add(f.path)
-	}
-	if !isCache(f.path, p.Layout.Root) {
-		p.summary.unaccepted.add(f.path)
 	}
 	if f.isFile() {
 		p.summary.withheld.add(f.copies[0].path)

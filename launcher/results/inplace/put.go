@@ -27,14 +27,13 @@ const replacedName = "replaced"
 // A putter holds the state of one call of [Run.Put].
 type putter struct {
 	*Run
-	guard    *guard
-	summary  *summary
-	mask     fs.FileMode // the permissions that the user's umask allows
-	outputs  glob.List
-	accepted glob.List // matches the code that may come from another machine
-	live     glob.List
-	logs     glob.List
-	earlier  map[string]project.PlacedFile // the results of earlier runs, by local path
+	guard   *guard
+	summary *summary
+	mask    fs.FileMode // the permissions that the user's umask allows
+	outputs glob.List
+	live    glob.List
+	logs    glob.List
+	earlier map[string]project.PlacedFile // the results of earlier runs, by local path
 
 	// The list method sets the following fields.
 	found       map[string]*result        // the results of all tasks, by destination path
@@ -116,11 +115,6 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	if p.outputs, err = glob.ParseList(p.Outputs); err != nil {
 		return nil, err
 	}
-	accepted, err := glob.ParseList(slices.Concat(p.Outputs, p.alsoAccepted))
-	if err != nil {
-		return nil, err
-	}
-	p.accepted = accepted.Anchored() // "build" must not let a site write code to src/build
 	if p.live, err = glob.ParseList(p.Live); err != nil {
 		return nil, err
 	}
@@ -177,6 +171,7 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 // A file of the user does not become a result if a task merely writes the content that it already has. Otherwise a
 // site could claim a file by guessing its content, and get the later versions.
 func (p *putter) remember(list []*result, arePlaced bool) error {
+	accepted := p.outputs.Anchored()
 	files := make(map[string]project.PlacedFile)
 	for _, f := range list {
 		was, known := p.earlier[f.path]
@@ -192,7 +187,7 @@ func (p *putter) remember(list []*result, arePlaced bool) error {
 		}
 		if err == nil {
 			file := project.NewPlacedFile(info)
-			file.Sandboxed = (p.Sandboxed && f.code && !p.accepted.Match(f.name)) || (f.equal && was.Sandboxed)
+			file.Sandboxed = (p.Sandboxed && f.code && !accepted.Match(f.name)) || (f.equal && was.Sandboxed)
 			files[f.path] = file
 		}
 	}

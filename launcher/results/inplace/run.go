@@ -84,7 +84,7 @@ type Run struct {
 
 	Placed map[string]project.SweepFile // files that earlier runs of the sweep put in place, by local path
 
-	alsoAccepted []string // see [Run.Accept]
+	acceptsCode bool // see [Run.AcceptCode]
 
 	state string
 	mu    *sync.Mutex // held by NoteInputs and NoteCorrected
@@ -170,8 +170,8 @@ func merged[V any](a, b map[string]V) map[string]V {
 	return all
 }
 
-// Accept lets the next [Run.Put] apply the code that matches one of the globs, as if they were part of r.Outputs.
-func (r *Run) Accept(globs []string) { r.alsoAccepted = globs }
+// AcceptCode lets [Run.Put] apply code from other machines. That is not stored, so it does not extend to later runs.
+func (r *Run) AcceptCode() { r.acceptsCode = true }
 
 // trustsAll reports whether all code in the results is put in place.
 func (r *Run) trustsAll() bool { return (r.AllLocal && len(r.Untraced) == 0) || r.Watched }

@@ -90,7 +90,7 @@ type summary struct {
 // problems are the results that are not applied.
 type problems struct {
 	hidden     names     // local files that have the path of a result
-	unaccepted names     // paths with withheld changes of code, except those in caches
+	unaccepted names     // paths with withheld changes of code
 	contested  []*result // results about which tasks disagree in any way
 
 	unsuccessful names // directories of failed tasks that have files
@@ -263,7 +263,7 @@ func (s *summary) conflict(run string) error {
 
 	if s.unaccepted.count > 0 {
 		err := fmt.Errorf("%w, because another machine has changed scripts, programs or settings: %s", ErrConflict, s.names(s.unaccepted, namesInNote))
-		err = hint.Errorf(err, "check them, then run zorilla rerun --return '**' %s to put them in place", run)
+		err = hint.Errorf(err, "check them, then run zorilla rerun --accept %s to put them in place", run)
 		errs = append(errs, hint.Errorf(err, "in the next run, add --return '**' to accept every file, or select the results with --return"))
 	}
 
