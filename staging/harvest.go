@@ -5,8 +5,10 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/staging/changes"
+	"github.com/zorilla-grid/zorilla/staging/codefile"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
@@ -218,7 +220,7 @@ func (h *harvest) moveAll() error {
 			h.unwanted = append(h.unwanted, o.path)
 		case o.whole:
 			moved = o.path
-			h.noteUnfinished(o.path)
+			h.noteUnfinished(o.path, name)
 			err = h.results.move(o.path, name)
 		default:
 			h.unwanted = append(h.unwanted, o.path)
@@ -231,11 +233,14 @@ func (h *harvest) moveAll() error {
 	return nil
 }
 
-// noteUnfinished records whether an entry that becomes a result is, or contains, a file whose writer was killed.
-func (h *harvest) noteUnfinished(entry string) {
+// noteUnfinished records whether an entry that becomes the result with the given name is, or contains, a file whose
+// writer was killed. Daemons keep their locks and caches open, and nobody misses those.
+func (h *harvest) noteUnfinished(entry, name string) {
 	for _, path := range h.sel.Unfinished {
-		if path == entry || isBelow(path, entry) {
-			h.Unfinished, _ = inProject(path)
+		isLock := filepath.Ext(path) == ".lock" || filepath.Ext(path) == ".pid"
+		matters := !isLock && !codefile.IsByproduct("/"+path)
+		if matters && (path == entry || isBelow(path, entry)) {
+			h.Unfinished = name + strings.TrimPrefix(path, entry)
 		}
 	}
 }

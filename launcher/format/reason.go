@@ -140,8 +140,11 @@ func Reason(r wire.Reason) string {
 		}
 		return fmt.Sprintf("used %s of --memory %s", bytesize.FormatPrecise(r.Number), limit)
 	case wire.ReasonWriterKilled:
-		text := fmt.Sprintf("left a background process that was killed while it wrote %q", r.Detail)
-		return hint.Add(text, "end your script with wait, or stop that process there")
+		text := "left a background process that was killed before it had processed its input"
+		if r.Detail != "" {
+			text = fmt.Sprintf("left a background process that was killed while it wrote %q", r.Detail)
+		}
+		return hint.Add(text, "at the end of your script, stop that process if it never ends, or else wait for it")
 	case wire.ReasonScriptRequeued:
 		return "the job script requeued itself"
 	case wire.ReasonKilledByOther:

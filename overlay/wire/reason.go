@@ -206,7 +206,7 @@ const (
 	ReasonNoMoreTasks       ReasonCode = "no-more-tasks"      // the sweep has no tasks left for the worker
 	ReasonOverTime          ReasonCode = "over-time"          // the attempt reached its wall time limit
 	ReasonOverMemory        ReasonCode = "over-memory"        // the attempt exceeded its memory limit; Reason.Number holds the bytes used and Reason.Total the limit
-	ReasonWriterKilled      ReasonCode = "writer-killed"      // a process outlived the program, and was killed while it had the result in Reason.Detail open
+	ReasonWriterKilled      ReasonCode = "writer-killed"      // a process outlived the program, and was killed before it had finished; Reason.Detail holds the result that it wrote, if that is known
 	ReasonScriptRequeued    ReasonCode = "script-requeued"    // the job script asked to run again
 	ReasonKilledByOther     ReasonCode = "killed-by-other"    // something other than the pilot killed the process
 	ReasonNoNetwork         ReasonCode = "no-network"         // the host cannot give the job its own network; Reason.Detail holds the error

@@ -153,7 +153,7 @@ func (s Spec) Apply(p *process.Spec) {
 	}
 
 	p.SignalPipe = s.hasPrivateRoot()
-	r := request{Spec: s, ResultsDir: p.ResultsDir, argv: p.Argv}
+	r := request{Spec: s, ResultDirs: p.ResultDirs, argv: p.Argv}
 	if s.Namespaces != nil {
 		p.Argv = r.command()
 		return

@@ -80,7 +80,7 @@ func run(args []string) (status int, err error) {
 		return 0, err
 	}
 	if exit == 0 && s.hasPrivateRoot() {
-		status = process.ReportUnfinished(process.AwaitWriters(r.ResultsDir))
+		status = process.ReportUnfinished(process.AwaitWriters(r.ResultDirs))
 	}
 	if report != nil {
 		reportDiscarded(report, layer)

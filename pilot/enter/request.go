@@ -18,7 +18,7 @@ type request struct {
 	Cloned bool // the helper has been started in the new namespaces
 	Locate bool // print the program's path instead of running it
 
-	ResultsDir string // see [process.Spec]; set only if a guard starts the helper
+	ResultDirs []string // see [process.Spec]; set only if a guard starts the helper
 
 	argv []string // follows the serialised fields on the command line
 }

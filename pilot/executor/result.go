@@ -93,12 +93,12 @@ func (a *attempt) selectResults(w workerSettings, l *launch, all bool, result *w
 		Globs:         globs,
 		KeepUnmatched: expectsMatches && result.Exit.OK(),
 		Temp:          w.temporary,
-		Unfinished:    l.unfinished,
+		Unfinished:    l.unfinishedFiles(w),
 	})
 	if err != nil {
 		return false, err
 	}
-	result.Exit = checkWriters(w.program, result.Exit, moved)
+	result.Exit = l.checkWriters(w.program, result.Exit, moved)
 	if !expectsMatches {
 		moved.Unmatched = nil
 	}

@@ -273,7 +273,7 @@ func (a *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunc
 
 	files, err := l.resetSlot(ctx, w, end.Exit)
 	err = errors.Join(runErr, err)
-	end.Exit = checkWriters(w.program, end.Exit, files)
+	end.Exit = l.checkWriters(w.program, end.Exit, files)
 	if a.killer.wasKilled() {
 		end.Exit = classifyKilled(end.Exit, a.killer.killedFor())
 	}
@@ -319,7 +319,7 @@ func (l *taskLaunch) resetSlot(ctx context.Context, w workerSettings, exit wire.
 		KeepUnmatched:    exit.OK(),
 		LinkedTaskInputs: w.program.SiteOut != nil,
 		Temp:             w.temporary,
-		Unfinished:       l.unfinished,
+		Unfinished:       l.unfinishedFiles(w),
 	}
 	selection.Temp.Clear = func() error {
 		err := w.home.reset()

@@ -12,7 +12,7 @@
 //
 //   - When the worker's main process exits, the guard, a child subreaper, kills all remaining
 //     descendants, including daemons in other sessions. Only then does it report the [Exit]. It may
-//     first wait for those that still write results; see [Spec].ResultsDir.
+//     first wait for those that still write results; see [Spec].ResultDirs.
 //   - When the pilot dies, the guard reads EOF. It kills all its descendants, removes the slot's
 //     working directories and exits.
 //   - When the guard dies, the kernel kills the worker's main process and reparents the others to

@@ -53,7 +53,7 @@ type launch struct {
 	umask        disk.Umask
 	limits       []Limit
 	program, dir string
-	resultsDir   string
+	resultDirs   []string
 	group        string // directory of the worker's control group; "" for none
 	argv, env    []string
 	common       []string // environment variables that precede env, and that consecutive workers often share
@@ -124,7 +124,7 @@ func (l launch) append(b []byte) []byte {
 
 	b = appendString(b, l.program)
 	b = appendString(b, l.dir)
-	b = appendString(b, l.resultsDir)
+	b = appendStrings(b, l.resultDirs)
 	b = appendString(b, l.group)
 	b = appendString(b, l.overlayfs.Lower)
 	b = appendString(b, l.overlayfs.Upper)
@@ -216,7 +216,7 @@ func (f *fields) launch() launch {
 	}
 	l.program = f.string()
 	l.dir = f.string()
-	l.resultsDir = f.string()
+	l.resultDirs = f.strings()
 	l.group = f.string()
 	l.overlayfs = mountns.Overlayfs{Lower: f.string(), Upper: f.string(), Work: f.string()}
 	l.argv = f.strings()

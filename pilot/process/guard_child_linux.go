@@ -80,7 +80,7 @@ func (g *guardState) launch(l launch) error {
 		pid, err = l.fork(attr)
 	}
 
-	g.outputs = outputsOf(l.resultsDir, out, serr)
+	g.outputs = outputsOf(l.resultDirs, in, out, serr)
 	for _, fd := range g.fds[:want] {
 		unix.Close(fd)
 	}

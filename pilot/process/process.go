@@ -41,8 +41,12 @@ const (
 	defaultStartTimeout = 30 * time.Second // default for Config.StartTimeout
 )
 
-// WriterTimeout is how long a successful worker's remaining processes may write its output and files; see [Spec].ResultsDir.
+// WriterTimeout is how long a successful worker's remaining processes may write its output and files; see [Spec].ResultDirs.
 const WriterTimeout = 5 * time.Second
+
+// PipedInput stands in [Exit].Unfinished for a process that was killed after it had been given all its input through a
+// pipe, and before it had closed the worker's output.
+const PipedInput = "/dev/stdin"
 
 // Config configures a [Supervisor].
 type Config struct {
@@ -127,10 +131,10 @@ type Spec struct {
 	// writer is nil, the caller reads the pipe itself, see [Process]. Otherwise all output has been
 	// written when [Process.Exit] returns. A failed write closes the pipe.
 	Stdout, Stderr io.Writer
-	// ResultsDir is the absolute path of the directory with the worker's results. If it is set and the main process
+	// ResultDirs are the absolute paths at which the worker sees its results. If there are any and the main process
 	// succeeds, the remaining processes get [WriterTimeout] to finish, for as long as one has the worker's stdout or
-	// stderr open, or writes to a file below that directory. ResultsDir has an effect only on Linux.
-	ResultsDir string
+	// stderr open, or writes to a file below those paths. ResultDirs has an effect only on Linux.
+	ResultDirs []string
 	// Memory is the limit in bytes for all processes of the worker together. 0 means no limit. A worker
 	// that exceeds the limit is killed; see Exit.OverMemory. If the pilot may create control groups, the
 	// kernel enforces the limit, and the worker's files on tmpfs count too.
@@ -166,8 +170,8 @@ type Exit struct {
 	Killed bool
 	// Strays is the number of processes that the worker left running and that were then killed.
 	Strays int
-	// Unfinished lists some of the files below [Spec].ResultsDir that those processes had open for writing, relative to
-	// that directory.
+	// Unfinished lists some of the files below [Spec].ResultDirs that those processes had open for writing. It may also
+	// have [PipedInput].
 	Unfinished []string
 	// Left is the number of the worker's leftover processes that could not be killed in time, because they
 	// are stuck in the kernel or run as another user.

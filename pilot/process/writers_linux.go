@@ -28,95 +28,121 @@ var writerBackoff = backoff.Policy{First: time.Millisecond, Max: 100 * time.Mill
 
 // outputs identifies what a program writes to.
 type outputs struct {
-	dir   string    // see [Spec].ResultsDir; empty if writers get no time
-	pipes [2]uint64 // the inode numbers of stdout and stderr
+	dirs []string // see [Spec].ResultDirs; empty if writers get no time
+
+	// The program's standard files, under the names that /proc gives to pipes.
+	stdin, stdout, stderr string
 }
 
-func outputsOf(dir string, stdout, stderr int) outputs {
-	o := outputs{dir: dir}
-	if dir == "" {
-		return o
+func outputsOf(dirs []string, stdin, stdout, stderr int) outputs {
+	if len(dirs) == 0 {
+		return outputs{}
 	}
-
-	for i, fd := range []int{stdout, stderr} {
-		var stat unix.Stat_t
-		if unix.Fstat(fd, &stat) == nil {
-			o.pipes[i] = stat.Ino
-		}
-	}
-	return o
+	return outputs{dirs: dirs, stdin: pipeName(stdin), stdout: pipeName(stdout), stderr: pipeName(stderr)}
 }
 
-// AwaitWriters applies [Spec].ResultsDir in process 1 of a PID namespace, whose exit would kill all writers. Call it after
+// pipeName returns the target of the links in /proc to a descriptor's file, provided that it is a pipe.
+func pipeName(fd int) string {
+	var stat unix.Stat_t
+	if unix.Fstat(fd, &stat) != nil {
+		return ""
+	}
+	return "pipe:[" + strconv.FormatUint(stat.Ino, 10) + "]"
+}
+
+// AwaitWriters applies [Spec].ResultDirs in process 1 of a PID namespace, whose exit would kill all writers. Call it after
 // the program has succeeded, and pass the result to [ReportUnfinished].
-func AwaitWriters(resultsDir string) (unfinished []string) {
-	var g guardState // a guard without a worker
-	g.outputs = outputsOf(resultsDir, unix.Stdout, unix.Stderr)
+func AwaitWriters(resultDirs []string) (unfinished []string) {
+	var g guardState // a guard without a worker, which reaps and lists the descendants of this process
+	g.outputs = outputsOf(resultDirs, unix.Stdin, unix.Stdout, unix.Stderr)
 	return g.awaitWriters(nil)
 }
 
-// awaitWriters waits until no descendant is a writer, and returns the files that are still open then. It stops waiting
-// when one of the descriptors in interrupts is ready.
+// awaitWriters waits until no descendant is a writer, and returns [Exit].Unfinished. It stops waiting when one of the
+// descriptors in interrupts is ready.
 func (g *guardState) awaitWriters(interrupts []unix.PollFd) (unfinished []string) {
-	if g.outputs.dir == "" {
+	if len(g.outputs.dirs) == 0 {
 		return nil
 	}
 
 	deadline := time.Now().Add(WriterTimeout)
 	hadWriters := true
+	isInterrupted := false
 	for pause := writerBackoff.First; ; pause = writerBackoff.Next(pause) {
 		list, _ := g.descendants() // after an error, no writer is known
-		files, hasWriters := g.outputs.openIn(list)
+		unfinished, hasWriters := g.outputs.openIn(list)
 
 		// One check can miss a process that has just been forked, if its parent has exited meanwhile.
 		haveFinished := !hasWriters && !hadWriters
-		if len(list) == 0 || haveFinished || time.Now().After(deadline) {
-			return files
+		if len(list) == 0 || haveFinished || isInterrupted || time.Now().After(deadline) {
+			return fitting(unfinished)
 		}
 		hadWriters = hasWriters
 
-		if n, err := wait(interrupts, pause); n > 0 || (err != nil && !errors.Is(err, unix.EINTR)) {
-			return files
-		}
+		n, err := wait(interrupts, pause)
+		isInterrupted = n > 0 || (err != nil && !errors.Is(err, unix.EINTR))
 	}
 }
 
-// openIn reports whether one of the processes is a writer. It returns the files that they have open for writing, relative
-// to o.dir.
-func (o outputs) openIn(list []procstat.Process) (files []string, hasWriters bool) {
-	dir, err := filepath.EvalSymlinks(o.dir)
-	if err != nil {
-		dir = o.dir
-	}
-
+// fitting returns the distinct names, as far as they fit in [maxUnfinished].
+func fitting(names []string) (list []string) {
 	size := 0
-	for _, p := range list {
-		for _, target := range writtenBy(p.PID) {
-			name, isFile := strings.CutPrefix(target, dir+"/")
-			hasWriters = hasWriters || isFile || o.isPipe(target)
-
-			isNew := isFile && !slices.Contains(files, name)
-			if isNew && size+len(name) < maxUnfinished {
-				files = append(files, name)
-				size += len(name) + 1
-			}
+	for _, name := range names {
+		if !slices.Contains(list, name) && size+len(name) < maxUnfinished {
+			list = append(list, name)
+			size += len(name) + 1
 		}
 	}
-	return files, hasWriters
+	return list
 }
 
-// isPipe reports whether the target of a link in /proc is the program's stdout or stderr.
-func (o outputs) isPipe(target string) bool {
-	return slices.ContainsFunc(o.pipes[:], func(inode uint64) bool {
-		return target == "pipe:["+strconv.FormatUint(inode, 10)+"]"
-	})
+// openIn reports whether one of the processes is a writer. It returns what would be unfinished if they were killed.
+func (o outputs) openIn(list []procstat.Process) (unfinished []string, hasWriters bool) {
+	var written []string // by any of the processes
+	var inputs []string  // the standard input of those that have the program's output open
+	for _, p := range list {
+		targets := writtenBy(p.PID)
+		written = append(written, targets...)
+		if slices.Contains(targets, o.stdout) || slices.Contains(targets, o.stderr) {
+			input, _ := os.Readlink(descriptorsOf(p.PID) + "0") // the process may have closed it
+			inputs = append(inputs, input)
+		}
+	}
+
+	hasEnded := func(input string) bool {
+		isProgramsPipe := strings.HasPrefix(input, "pipe:") && input != o.stdin
+		return isProgramsPipe && !slices.Contains(written, input)
+	}
+	if slices.ContainsFunc(inputs, hasEnded) {
+		unfinished = append(unfinished, PipedInput)
+	}
+	for _, dir := range o.dirs {
+		unfinished = append(unfinished, filesBelow(dir, written)...)
+	}
+	return unfinished, len(inputs) > 0 || len(unfinished) > 0
 }
+
+// filesBelow returns the paths that are below dir, spelled with dir. The given paths have no symbolic links.
+func filesBelow(dir string, paths []string) (files []string) {
+	resolved, err := filepath.EvalSymlinks(dir)
+	if err != nil { // the directory exists only for the worker
+		resolved = dir
+	}
+	for _, path := range paths {
+		if name, isBelow := strings.CutPrefix(path, resolved+"/"); isBelow {
+			files = append(files, dir+"/"+name)
+		}
+	}
+	return files
+}
+
+func descriptorsOf(pid int) string { return "/proc/" + strconv.Itoa(pid) + "/fd/" }
 
 // writtenBy returns the targets of the descriptors that a process has open for writing, except deleted files.
 func writtenBy(pid int) (targets []string) {
 	const ownerMayWrite fs.FileMode = 0o200 // the mode of such a link shows how its file was opened
 
-	dir := "/proc/" + strconv.Itoa(pid) + "/fd/"
+	dir := descriptorsOf(pid)
 	entries, _ := os.ReadDir(dir) // the process may have exited
 	for _, e := range entries {
 		info, err := e.Info()

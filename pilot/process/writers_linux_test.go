@@ -3,7 +3,7 @@ package process_test
 import (
 	"os"
 	"path/filepath"
-	"slices"
+	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -12,8 +12,8 @@ import (
 // withResults returns a worker that runs a script in a new directory for results.
 func withResults(t *testing.T, script string) process.Spec {
 	spec := sh("w", script)
-	spec.ResultsDir = t.TempDir()
-	spec.OutsideDir = spec.ResultsDir
+	spec.OutsideDir = t.TempDir()
+	spec.ResultDirs = []string{spec.OutsideDir}
 	return spec
 }
 
@@ -31,7 +31,7 @@ func TestWritersFinish(t *testing.T) {
 			stdout, _ := drain(p)
 			e := exit(t, p)
 
-			file, _ := os.ReadFile(filepath.Join(spec.ResultsDir, "out"))
+			file, _ := os.ReadFile(filepath.Join(spec.OutsideDir, "out"))
 			if stdout != test.stdout || string(file) != test.file {
 				t.Errorf("stdout has %q and the file %q; want %q and %q", stdout, file, test.stdout, test.file)
 			}
@@ -57,25 +57,35 @@ func TestOtherProcessesGetNoTime(t *testing.T) {
 			p := start(t, open(t, 1), spec)
 			drain(p)
 			e := exit(t, p)
-			if _, err := os.Stat(filepath.Join(spec.ResultsDir, "late")); err == nil || e.Unfinished != nil {
+			if _, err := os.Stat(filepath.Join(spec.OutsideDir, "late")); err == nil || e.Unfinished != nil {
 				t.Errorf("the guard has waited for the process; exit %#v", e)
 			}
 		})
 	}
 }
 
-// A request to stop the worker ends the wait, and the guard names the open file.
+// A request to stop the worker ends the wait, and the guard names what is unfinished.
 func TestKillEndsWaitForWriters(t *testing.T) {
-	spec := withResults(t, `main=$$; mkdir sub
-		(while kill -0 $main 2>/dev/null; do sleep 0.01; done; echo waiting >&2; sleep 2; : >late) >sub/out &`)
-	p := start(t, open(t, 1), spec)
-	if _, err := p.Stderr.Read(make([]byte, 1)); err != nil {
-		t.Fatal(err)
-	}
+	const slow = `(while kill -0 $main 2>/dev/null; do sleep 0.01; done; echo waiting >&2; sleep 30)`
+	for name, test := range map[string]struct{ script, unfinished string }{
+		"file":            {`mkdir sub; ` + slow + ` >sub/out &`, "sub/out"},
+		"end of input":    {`{ : | { cat; ` + slow + `; }; } &`, process.PipedInput},
+		"endless input":   {`sleep 30 | ` + slow + ` &`, ""},
+		"only the output": {slow + ` &`, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			spec := withResults(t, "main=$$; "+test.script)
+			p := start(t, open(t, 1), spec)
+			if _, err := p.Stderr.Read(make([]byte, 1)); err != nil {
+				t.Fatal(err)
+			}
 
-	p.Kill(0)
-	drain(p)
-	if e := exit(t, p); !slices.Equal(e.Unfinished, []string{"sub/out"}) {
-		t.Errorf("exit %#v, want the unfinished file sub/out", e)
+			p.Kill(0)
+			drain(p)
+			got := strings.Join(exit(t, p).Unfinished, " ")
+			if strings.TrimPrefix(got, spec.OutsideDir+"/") != test.unfinished {
+				t.Errorf("%q is unfinished, want %q", got, test.unfinished)
+			}
+		})
 	}
 }
