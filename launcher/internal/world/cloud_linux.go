@@ -130,10 +130,10 @@ func (c *cloud) terminate(in *instance, by cause, why string) {
 
 	c.site.w.Logf("instance %s ends, because %s", in.Name, why)
 	check(c.provider.Terminate(in.id))
-	in.powerOff(by)
 	if by == byZorilla {
-		c.site.w.checkKept("after Zorilla has ended the instance " + in.Name)
+		c.site.w.checkDispensable(in.Machine)
 	}
+	in.powerOff(by)
 }
 
 func (c *cloud) instanceOf(m *Machine) (in *instance) {

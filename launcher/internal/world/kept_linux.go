@@ -75,6 +75,25 @@ func (w *World) checkKept(when string) {
 	}
 }
 
+// checkDispensable checks that an instance which Zorilla ends does not have the only copy of a result. A later attempt
+// would hide that loss. An instance that stays unreachable may be given up, like any other machine.
+func (w *World) checkDispensable(m *Machine) {
+	var isUnplugged bool
+	w.locked(func() { isUnplugged = m.unplugged > 0 })
+	list := w.protected()
+	if isUnplugged || len(list) == 0 {
+		return
+	}
+
+	holders := w.holders()
+	isOther := func(holder *Machine) bool { return holder != m }
+	for _, a := range list {
+		if slices.Contains(holders[a.unit], m) && !slices.ContainsFunc(holders[a.unit], isOther) {
+			w.reportLoss(a, "Zorilla has ended the instance "+m.Name+", which had the only copy")
+		}
+	}
+}
+
 // CheckDelivered checks that each protected result of the job is on the laptop or in the output directory. Call it
 // after the user has done everything to get the results.
 func (l *Launch) CheckDelivered() {
