@@ -304,12 +304,13 @@ func DiscardAll(out *os.Root) (err error) {
 	return err
 }
 
-// numberOf returns the task number in the name of a checkpoint's directory, such as "task-17", or -1.
+// numberOf returns the number in the name of a checkpoint's directory, such as "task-17" or "worker-0", or -1.
 func numberOf(name string) int {
 	name = strings.TrimSuffix(strings.TrimSuffix(name, partSuffix), oldSuffix)
-	_, digits, _ := strings.Cut(name, "-")
+	kind, digits, _ := strings.Cut(name, "-")
 	number, err := strconv.Atoi(digits)
-	if err != nil || name != tasks.Name(number) {
+	isOwnName := (kind == "task" || kind == "worker") && digits == strconv.Itoa(number)
+	if err != nil || !isOwnName {
 		return -1
 	}
 	return number

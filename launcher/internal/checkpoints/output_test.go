@@ -160,8 +160,8 @@ func TestFileWithNameOfDirectoryStays(t *testing.T) {
 }
 
 // Users keep their own files in a directory with the same name.
-func TestOnlyTasksHaveCheckpoints(t *testing.T) {
-	names := map[string]int{"task-3": 3, "task-3.old": 3, "task-3.part": 3, "epoch-3.ckpt": -1, "epoch-3": -1, "task-3.ckpt": -1, "task-03": -1}
+func TestNamesOfCheckpoints(t *testing.T) {
+	names := map[string]int{"task-3": 3, "task-3.old": 3, "task-3.part": 3, "worker-0": 0, "epoch-3.ckpt": -1, "epoch-3": -1, "task-3.ckpt": -1, "task-03": -1}
 	for name, want := range names {
 		if got := numberOf(name); got != want {
 			t.Errorf("numberOf(%q) = %d, want %d", name, got, want)
