@@ -66,7 +66,11 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 	// A pilot that has timed out may still be running. Without this, its job would keep its node, or be rerun beside its
 	// replacement. See TestNodeOfClusterDies.
 	if timedOut(reason) {
-		l.queue.OutdateJobOf(p.ID)
+		var keepUntil time.Time
+		if d.login.recentlyDisconnected() { // the end of an outage may bring the pilot back too
+			keepUntil = time.Now().Add(rejoinTime)
+		}
+		l.queue.OutdateJobOf(p.ID, keepUntil)
 	}
 	l.queue.Down(time.Now(), p.ID, why)
 }

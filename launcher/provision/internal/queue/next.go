@@ -92,7 +92,7 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 	q.checkCoreTime(&d, a)
 
 	q.cancelSurplus(&d, a)
-	q.cancel(&d, (*job).isUseless)
+	q.cancel(&d, func(j *job) bool { return j.isUseless() && a.due(j.keepUntil) })
 
 	d.Oversized = q.findOversized()
 	if d.Oversized != nil {

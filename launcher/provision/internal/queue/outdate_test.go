@@ -50,3 +50,28 @@ func TestExcusedJobThatHangsIsCancelled(t *testing.T) {
 		t.Errorf("got %+v, want the job cancelled", d)
 	}
 }
+
+// Two pilots were given up during an outage. One returns when that ends, and may have begun a task.
+func TestReturningPilotKeepsItsJob(t *testing.T) {
+	x := begin(t, queue.Limits{Pilots: 2})
+	ids := x.submit(2)
+	for i, id := range ids {
+		x.Up(x.now, id, node(byte(i)), 1)
+	}
+
+	x.pass(time.Hour)
+	for i := range ids {
+		x.OutdateJobOf(node(byte(i)), x.now.Add(time.Minute))
+		x.Down(x.now, node(byte(i)), queue.Lost)
+	}
+	if d := x.Next(x.now); len(d.Cancel) > 0 || !d.Next.Equal(x.now.Add(time.Minute)) {
+		t.Errorf("got %+v, want no cancellation for a minute", d)
+	}
+
+	if isRerun := x.Up(x.now, ids[0], node(0), 1); isRerun {
+		t.Error("the return of a pilot counts as a rerun of its job")
+	}
+	if d := x.pass(time.Minute).next(); !slices.Equal(d.Cancel, ids[1:]) || len(d.Losses) > 0 {
+		t.Errorf("got %+v, want only the cancellation of job %s", d, ids[1])
+	}
+}

@@ -114,6 +114,7 @@ type job struct {
 	loss      loss
 	submitted time.Time
 	watchAt   time.Time // when the job ceases to be unwatched; zero if that is not planned
+	keepUntil time.Time // see [Queue.OutdateJobOf]
 
 	oversized bool // the job has been reported in Actions.Oversized
 	cancelled bool // the launcher or the hub has cancelled the job
@@ -382,7 +383,9 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 		q.Small.maxOrdinary = 0
 	}
 
-	again = j.joined >= j.pilots
+	hasReturned := slices.Contains(j.lost, node)
+	j.lost = slices.DeleteFunc(j.lost, func(lost wire.NodeID) bool { return lost == node })
+	again = j.joined >= j.pilots && !hasReturned
 	j.up[node] = pilot{reportedJob: id, cores: cores, offered: offered, since: now}
 	j.joined = min(j.joined+1, j.pilots)
 	j.failed = false
@@ -451,11 +454,14 @@ func (q *Queue) Excuse() {
 // IsExcused reports whether [Queue.Excuse] has applied to a job.
 func (q *Queue) IsExcused(id gat.JobID) bool { return q.jobs[id] != nil && q.jobs[id].excused }
 
-// OutdateJobOf is like [Queue.Outdate] for the job of one connected pilot.
-func (q *Queue) OutdateJobOf(node wire.NodeID) {
+// OutdateJobOf is like [Queue.Outdate] for the job of one connected pilot. The job is not cancelled before keepUntil, so
+// that the pilot can return.
+func (q *Queue) OutdateJobOf(node wire.NodeID, keepUntil time.Time) {
 	for _, j := range q.order {
-		_, runs := j.up[node]
-		j.outdated = j.outdated || runs
+		if _, runs := j.up[node]; runs {
+			j.outdated = true
+			j.keepUntil = keepUntil
+		}
 	}
 }
 
