@@ -94,6 +94,7 @@ func TestTakeOverRestoresJob(t *testing.T) {
 			// These concern only the start of a run.
 			want.Added = 0
 			want.Unnamed = nil
+			want.ReadEnv = nil
 			want.Unsent = nil
 			want.Remarks = nil
 			want.Warnings = nil

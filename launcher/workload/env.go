@@ -65,8 +65,9 @@ func expandVariable(entry string) (string, error) {
 }
 
 // unsentVariables returns the variables of environ, as K=V, that the job neither sends to its workers nor
-// withholds on purpose. It omits machine-specific variables such as HOME and PATH.
-func unsentVariables(j *Job, environ []string) []string {
+// withholds on purpose. It omits those for which each site has its own value, such as HOME and PATH.
+func (r *resolver) unsentVariables(environ []string) []string {
+	j := r.job
 	settled := j.Env
 	if j.Script != nil {
 		settled = slices.Concat(j.Env, j.Script.Defaults, j.Script.Withheld)
@@ -80,6 +81,6 @@ func unsentVariables(j *Job, environ []string) []string {
 	}
 	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(environ))), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
-		return isSettled[name] || jobscript.OfHost(name)
+		return isSettled[name] || jobscript.OfHost(name) || ofMachine.MatchString(name) || r.isInSetup(name)
 	})
 }

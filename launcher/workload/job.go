@@ -141,6 +141,8 @@ type Job struct {
 	Interpreters *Interpreters
 	// Locale is [wire.Program.Locale].
 	Locale string
+	// ReadEnv lists the entries of Env that the user has not named, and that are sent because the program reads them.
+	ReadEnv []string
 	// Unsent lists the user's environment variables, as K=V, that are not sent to the workers. The user is
 	// warned if the program appears to read one of them.
 	Unsent []string

@@ -55,5 +55,5 @@ func (r *resolver) resolvePool() {
 	}
 
 	j.Env = append(env, j.Env...)
-	j.Unsent = unsentVariables(j, append(r.windows.environ(), pool.Env...))
+	j.Unsent = r.unsentVariables(append(r.windows.environ(), pool.Env...))
 }

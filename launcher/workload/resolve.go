@@ -39,6 +39,8 @@ type Target struct {
 	// SameLogin is set if all pilots inherit the variables and the files of this login, as they do in the queue of
 	// a cluster whose login node is this machine.
 	SameLogin bool
+	// Setup has the lines of the setup of all sites.
+	Setup []string
 	// PackageSites describes each site, so that it gets the right packages.
 	PackageSites []software.Site
 	// MoreSites is set if sites may be added while the job runs.
@@ -160,6 +162,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.addFallbacks,
 		r.findSearchPaths,
 		r.checkContainerCalls,
+		r.sendReadVariables,
 	} {
 		if err := step(); err != nil {
 			return nil, err
@@ -179,7 +182,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		return nil, err
 	}
 
-	r.job.Unsent = unsentVariables(r.job, r.windows.environ())
+	r.job.Unsent = r.unsentVariables(r.windows.environ())
 	r.windows.finish(r.job, &r.target)
 	r.job.Warnings = slices.Concat(r.command.Notes, r.job.Warnings)
 	if r.script != nil {
@@ -205,7 +208,8 @@ type resolver struct {
 
 	imageOfScript bool // a job script has chosen the image, and not the user
 
-	redirected []string // the result of [command.Command.Redirected]
+	redirected    []string          // the result of [command.Command.Redirected]
+	readVariables map[string]string // see [literals.Paths]; nil for a job without a project
 
 	named *tasks.Sweep // the tasks that the flags name now; nil if they were not read
 }

@@ -47,8 +47,12 @@ func (r *resolver) findSecretReads(p *project.Project) []string {
 			program.Calls = slices.Concat(program.Calls, c.Calls())
 			program.Scripts = slices.Concat(program.Scripts, c.ScriptsIn(j.Dir).Run)
 		}
+	case !j.SiteValues.ListAtSite: // a site's commands must not select variables
+		program.Line = r.command.ShellLine()
 	}
-	secrets := p.Reads(literals.Find(program))
+	found := literals.Find(program)
+	r.readVariables = found.Variables
+	secrets := p.Reads(found)
 
 	var provided []string
 	for _, file := range secrets {

@@ -44,6 +44,14 @@ func (c *Command) words() []string {
 	return words
 }
 
+// ShellLine returns the command's shell command line as [Command.Calls] examines it, or "" if there is none.
+func (c *Command) ShellLine() string {
+	if c.line == 0 {
+		return ""
+	}
+	return c.shellText()
+}
+
 // Limits on the work of an analysis, whose scripts may be hostile. Anything beyond them counts as unknown.
 const (
 	maxScripts   = 200

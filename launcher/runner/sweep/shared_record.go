@@ -94,7 +94,7 @@ func describeJob(job *workload.Job, list []*sites.Site) sharedRecord {
 	r.addSetting("--bind", "", spec.Binds...)
 	r.addSetting("--entrypoint", "", spec.Entrypoint...)
 	r.addSetting("--return", "", spec.Outputs...)
-	for _, entry := range spec.Env {
+	for _, entry := range slices.Concat(job.ReadEnv, spec.Env) {
 		name, _, hasValue := strings.Cut(entry, "=")
 		for _, expanded := range job.Env {
 			if !hasValue && strings.HasPrefix(expanded, name+"=") {

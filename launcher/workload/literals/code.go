@@ -66,6 +66,7 @@ func (s *search) addCode(text, source string, style commentStyle) {
 	if slices.ContainsFunc(dotenvWords, func(word string) bool { return strings.Contains(code, word) }) && dotenvCall.MatchString(code) {
 		s.add(".env", source)
 	}
+	s.variables.addCode(code, texts, source)
 	s.addImports(code, source)
 }
 
@@ -104,6 +105,7 @@ func (s *search) addLoaded(text, source string) {
 // A literal is a string in a script.
 type literal struct {
 	text      string
+	at        int  // the offset of its place in the code; see [splitCode]
 	isCommand bool // the script gives it to a shell
 }
 
@@ -138,7 +140,7 @@ func splitCode(text string, style commentStyle) (code string, texts []literal) {
 			var long string
 			long, text, _ = strings.Cut(text[3:], text[:3])
 			if startsCommand(b.String()) {
-				texts = append(texts, literal{text: long, isCommand: true})
+				texts = append(texts, literal{text: long, at: b.Len(), isCommand: true})
 			}
 			b.WriteString(`""`)
 		default:
@@ -148,7 +150,7 @@ func splitCode(text string, style commentStyle) (code string, texts []literal) {
 				text = text[1:]
 				continue
 			}
-			texts = append(texts, literal{text: text[1 : n-1], isCommand: startsCommand(b.String())})
+			texts = append(texts, literal{text: text[1 : n-1], at: b.Len(), isCommand: startsCommand(b.String())})
 			text = text[n:]
 			b.WriteString(`""`)
 		}

@@ -1,4 +1,4 @@
-// Package literals finds the paths that are written in the program which a command starts.
+// Package literals finds the paths and the environment variables that are written in the program which a command starts.
 //
 // The program is the command, the scripts that it runs or sources, and the modules of the project that those import. A
 // comment, a message and a script that nothing starts do not count. The package runs nothing, so it does not find a path
@@ -23,6 +23,7 @@ import (
 // A Program describes what a command starts.
 type Program struct {
 	Calls   command.Calls
+	Line    string                 // see [command.Command.ShellLine]
 	Scripts []string               // the local files that the command runs, sources or includes
 	Module  string                 // a Python file that the workers import, as those of a pool do with the main script; may be empty
 	Root    string                 // the project's directory, in which modules are found
@@ -42,6 +43,8 @@ type Paths struct {
 	// Dirs lists the local directories to which the names may be relative: those in which the program runs, and those
 	// of its files.
 	Dirs []string
+	// Variables is like Names for the environment variables whose values the program takes from its caller.
+	Variables map[string]string
 }
 
 // Limits of the search, whose files may be hostile.
@@ -58,9 +61,13 @@ func Find(p Program) Paths {
 		found:   Paths{Names: make(map[string]string), Files: make(map[string]string)},
 		isRead:  make(map[string]bool),
 		modes:   make(map[string]fs.FileMode),
+
+		variables: newVariableUses(),
 	}
+	s.variables.addShell(p.Line, "")
 	s.addCalls(p.Calls, p.Scripts, "")
 	s.addSource(p.Module, "", imported)
+	s.found.Variables = s.variables.fromCaller()
 	return s.found
 }
 
@@ -101,6 +108,8 @@ type search struct {
 	found  Paths
 	isRead map[string]bool        // the source files and shell command lines that have been read
 	modes  map[string]fs.FileMode // see [search.modeOf]
+
+	variables variableUses
 }
 
 func (s *search) addDir(dir string) {
@@ -274,6 +283,7 @@ func (s *search) addSource(file, loader string, role role) {
 		s.addCode(text, file, commentsOf(file, first))
 	case !isMakefile(file): // the calls have the commands of its goals
 		s.addShell(text, file)
+		s.variables.addShell(text, file)
 	}
 }
 

@@ -1,8 +1,10 @@
 package literals_test
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -15,7 +17,7 @@ import (
 func TestFind(t *testing.T) {
 	skip.UnlessShell(t)
 	for _, c := range []struct {
-		command, files string // the files are NAME=TEXT, separated by "|"
+		command, files string // see find
 		want, not      string
 	}{
 		{
@@ -50,25 +52,7 @@ func TestFind(t *testing.T) {
 		{command: "make", files: "Makefile=-include y1\nall:\n\tprog y2\ndeploy:\n\tssh -i no1 host|y1=A=1", want: "y1 y2", not: "no1"},
 		{command: "sh a.sh", files: "a.sh=. ./.env|.env=TOKEN=no1", want: ".env", not: "no1"},
 	} {
-		dir, err := filepath.EvalSymlinks(t.TempDir())
-		must(t, err)
-		files := fstest.MapFS{}
-		for file := range strings.SplitSeq(c.files, "|") {
-			if name, text, ok := strings.Cut(file, "="); ok {
-				files[name] = &fstest.MapFile{Data: []byte(text + "\n"), Mode: 0o755}
-			}
-		}
-		must(t, os.CopyFS(dir, files))
-
-		cmd, err := command.Read(dir, strings.Fields(c.command))
-		must(t, err)
-		found := literals.Find(literals.Program{
-			Calls:   cmd.CallsIn(dir),
-			Scripts: cmd.ScriptsIn(dir).Run,
-			Root:    dir,
-			MayRead: func(string) bool { return true },
-		})
-
+		found, dir := find(t, c.command, c.files)
 		for list, want := range map[string]bool{c.want: true, c.not: false} {
 			for name := range strings.FieldsSeq(list) {
 				_, isName := found.Names[name]
@@ -79,6 +63,48 @@ func TestFind(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestFindVariables(t *testing.T) {
+	skip.UnlessShell(t)
+	for _, c := range []struct{ command, files string }{ // each finds the variables A and B, and no others
+		{"python3 a.py", "a.py=import os, b\nos.environ.get('A', 'NO')  # os.getenv('NO')\nprint('NO')|b.py=if 'B' in os.environ: pass|c.py=os.getenv('NO')"},
+		{"python3 a.py", "a.py=os.environ['NO'] = os.environ['A']\nif os.environ[\"B\"] == 'x': os.getenv('NO')"},
+		{"Rscript a.R", "a.R=Sys.getenv('A'); Sys.getenv(\"B\", unset = 'NO')"},
+		{"julia a.jl", `a.jl=get(ENV, "A", "NO"); ENV["B"]`},
+		{"node a.js", "a.js=process.env.A; process.env['B']; process.env.NO = 1 // process.env.NO2"},
+		{"perl a.pl", "a.pl=print $ENV{A}, $ENV{'B'};"},
+		{"sh a.sh", "a.sh=A=${A:-1}; export NO=1; echo $NO; python3 b.py # $NO2|b.py=os.getenv('NO'); os.getenv('A'); os.getenv('B')"},
+		{"sh -c $A$B", ""},
+	} {
+		found, _ := find(t, c.command, c.files)
+		if got := slices.Sorted(maps.Keys(found.Variables)); !slices.Equal(got, []string{"A", "B"}) {
+			t.Errorf("%s with %q: found the variables %q", c.command, c.files, got)
+		}
+	}
+}
+
+// find searches a command in a new directory. The files are NAME=TEXT, separated by "|".
+func find(t *testing.T, line, files string) (found literals.Paths, dir string) {
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	must(t, err)
+	tree := fstest.MapFS{}
+	for file := range strings.SplitSeq(files, "|") {
+		if name, text, ok := strings.Cut(file, "="); ok {
+			tree[name] = &fstest.MapFile{Data: []byte(text + "\n"), Mode: 0o755}
+		}
+	}
+	must(t, os.CopyFS(dir, tree))
+
+	cmd, err := command.Read(dir, strings.Fields(line))
+	must(t, err)
+	return literals.Find(literals.Program{
+		Calls:   cmd.CallsIn(dir),
+		Line:    cmd.ShellLine(),
+		Scripts: cmd.ScriptsIn(dir).Run,
+		Root:    dir,
+		MayRead: func(string) bool { return true },
+	}), dir
 }
 
 func must(t *testing.T, err error) {
