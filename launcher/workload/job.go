@@ -139,8 +139,10 @@ type Job struct {
 	UntrustedDir string
 	// Interpreters is nil if the job's interpreters must not run on this machine.
 	Interpreters *Interpreters
-	// Locale is [wire.Program.Locale].
-	Locale string
+	// Locale, LocaleCategories and TimeZone are those of [wire.Program].
+	Locale           string
+	LocaleCategories []string
+	TimeZone         string
 	// ReadEnv lists the entries of Env that the user has not named, and that are sent because the program reads them.
 	ReadEnv []string
 	// Unsent lists the user's environment variables, as K=V, that are not sent to the workers. The user is

@@ -251,11 +251,14 @@ func (r *resolver) begin() error {
 		Retries:       count(spec.Retries),
 		Inputs:        slices.Clone(spec.Inputs),
 		Stdin:         spec.Stdin,
-		Locale:        loginenv.UserLocale(os.Getenv),
+		TimeZone:      loginenv.TimeZone(os.Getenv),
 		Out:           spec.Out,
 		Sites:         r.target.Sites,
 		SiteValues:    spec.siteOrigins(),
 	}
+	locale := loginenv.UserLocale(os.Getenv)
+	r.job.Locale = locale.Name
+	r.job.LocaleCategories = locale.Categories
 	r.job.GPUs = count(spec.GPUs)
 	r.job.ReversePorts = slices.Compact(slices.Sorted(slices.Values(spec.ReversePorts)))
 	if spec.Dir != "" {

@@ -88,8 +88,12 @@ type Program struct {
 	ImageDir string `cbor:"88,keyasint,omitempty"`
 	// UsesGit is set if the program seems to run git. A worker then warns if it has none.
 	UsesGit bool `cbor:"140,keyasint,omitempty"`
-	// Locale is the name of the user's locale if that uses UTF-8, and otherwise empty.
-	Locale string `cbor:"82,keyasint,omitempty"`
+	// Locale is the name of the locale that has the user's encoding. LocaleCategories has the categories with another
+	// locale, such as LC_NUMERIC=de_DE.UTF-8.
+	Locale           string   `cbor:"82,keyasint,omitempty"`
+	LocaleCategories []string `cbor:"141,keyasint,omitempty"`
+	// TimeZone is the user's time zone as a value of TZ, or empty if it is unknown.
+	TimeZone string `cbor:"142,keyasint,omitempty"`
 	// Cores is the number of cores that the user has requested for each worker. Zero means one slot.
 	Cores uint32 `cbor:"83,keyasint,omitempty"`
 	// PerGPU is the number of workers that share one GPU, if each has a fraction of one. Otherwise it is zero.
@@ -196,9 +200,14 @@ func (p *Program) Validate() error {
 		checkList("read-only inputs", p.ReadOnly, MaxOutputs, MaxPath),
 		checkText("standard input", p.Stdin, MaxPath),
 		checkText("locale", p.Locale, MaxName),
+		checkList("categories of the locale", p.LocaleCategories, maxLocaleCategories, MaxName),
+		checkText("time zone", p.TimeZone, MaxName),
 		checkText("runtime", p.Runtime, 64),
 		checkTime("wall time", p.Walltime))
 }
+
+// maxLocaleCategories is the number of categories in the GNU C library.
+const maxLocaleCategories = 12
 
 // Linux's limits on a program's arguments and environment, in bytes. MaxExecString limits one argument or
 // variable. MaxExecTotal limits the total, and leaves room for the host's own variables.

@@ -92,23 +92,11 @@ func (e *enclosure) baseEnvironment(ctx context.Context) ([]string, error) {
 		env = e.forSandbox(env)
 	}
 
-	locale, err := e.x.localeFor(ctx, e.attempt.start.Program.Locale, e.plan.Root.IsImage())
+	env, err = e.withLocale(ctx, env)
 	if err != nil {
 		return nil, err
 	}
-	if locale != "" && !e.lacksLocales() {
-		env = mergeEnv(env, []string{"LANG=" + locale})
-	}
-	return append(env, e.system.env...), nil
-}
-
-// lacksLocales reports whether the processes run in a container without [loginenv.PlainUTF8]. A C++ program can abort if
-// LANG names a missing locale. Programs that use musl get UTF-8 without that variable.
-func (e *enclosure) lacksLocales() bool {
-	if !e.plan.Root.IsImage() || e.plan.Root.HasKernel() {
-		return false
-	}
-	return e.system.image.lacks("/usr/lib/locale/C.utf8") && e.system.image.lacks("/usr/lib/locale/C.UTF-8")
+	return append(e.withTimeZone(env), e.system.env...), nil
 }
 
 // mergeEnv concatenates environments. If a variable occurs twice, only its last value remains.

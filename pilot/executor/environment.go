@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -192,36 +191,6 @@ func (e *Environment) Check(ctx context.Context, programs []string) error {
 func (e *Environment) getenv(name string) string {
 	<-e.ready
 	return valueOf(e.env, name)
-}
-
-// localeFor returns the value of LANG for workers, or "" to keep the host's value. The argument user is the UTF-8
-// locale on the user's machine. The login environment must have been loaded.
-func (e *Executor) localeFor(ctx context.Context, user string, inImage bool) (string, error) {
-	login := e.Environment
-	host := valueOf(login.env, "LANG")
-	switch {
-	case user != "" && inImage: // few images have another locale
-		return loginenv.PlainUTF8, nil
-	case user == "" || valueOf(login.fromSetup, "LANG") != "":
-		return "", nil
-	case login.desktop && (host == user || runtime.GOOS == "windows"):
-		return "", nil
-	}
-
-	ctx, answered := e.Question(ctx, wire.LimitLoginWait, "locale -a")
-	defer answered()
-	login.localesMu.Lock()
-	defer login.localesMu.Unlock()
-
-	if !login.hasLocales {
-		locales, err := loginenv.InstalledLocales(ctx, login.env)
-		if err != nil {
-			return "", err
-		}
-		login.locales = locales
-		login.hasLocales = true
-	}
-	return login.locales.Choose(host, user), nil
 }
 
 // valueOf returns the last value of the variable name in env.

@@ -136,27 +136,36 @@ func TestWorkerLimits(t *testing.T) {
 
 // A worker has a UTF-8 locale if the user has one, unless the user has set another for it.
 func TestWorkerLocale(t *testing.T) {
-	for _, tt := range []struct {
-		user       string
-		setup, env []string
-		want       string
+	host := []string{"LANG=fr_FR.UTF-8", "LC_NUMERIC=fr_FR.UTF-8", "TZ=CET-1"}
+	for name, tt := range map[string]struct {
+		user     string
+		setup    []string
+		isScript bool
+		want     string
 	}{
-		{"", nil, nil, ""},
-		{"de_DE.UTF-8", nil, nil, "C.UTF-8"},
-		{"de_DE.UTF-8", nil, []string{"LANG=C"}, "C"},
-		{"de_DE.UTF-8", []string{"LANG=C"}, nil, "C"},
+		"the user's":   {user: "de_DE.UTF-8", want: "de_DE.UTF-8,,JST-9"},
+		"none":         {user: "C", want: "C,,JST-9"},
+		"missing":      {user: "nl_NL.UTF-8", want: "C.UTF-8,,JST-9"},
+		"setup":        {user: "de_DE.UTF-8", setup: []string{"LANG=C", "TZ=UTC0"}, want: "C,fr_FR.UTF-8,UTC0"},
+		"one in setup": {user: "de_DE.UTF-8", setup: []string{"LC_NUMERIC=C"}, want: "de_DE.UTF-8,C,JST-9"},
+		"job script":   {user: "de_DE.UTF-8", isScript: true, want: "fr_FR.UTF-8,fr_FR.UTF-8,CET-1"},
 	} {
 		x := newExecutor(t, 1)
 		s := x.Environment
-		s.locales = []string{"C", "C.utf8"}
+		s.locales = []string{"C", "C.utf8", "de_DE.utf8", "fr_FR.utf8"}
 		s.hasLocales = true
-		s.env = append(s.env, tt.setup...)
+		s.env = slices.Concat(s.env, host, tt.setup)
 		s.fromSetup = tt.setup
 
-		p := wire.Program{Argv: []string{"sh", "-c", "echo $LANG"}, Locale: tt.user}
-		p.Env = tt.env
-		if got, err := outputOf(t, x, p); err != nil || got != tt.want {
-			t.Errorf("%+v: got %q, %v", tt, got, err)
+		e := enclosure{x: x, attempt: new(attempt)}
+		e.attempt.start.Program = &wire.Program{Locale: tt.user, TimeZone: "JST-9"}
+		if tt.isScript {
+			e.attempt.start.Program.Script = new(wire.Script)
+		}
+		env, err := e.baseEnvironment(t.Context())
+		got := valueOf(env, "LANG") + "," + valueOf(env, "LC_NUMERIC") + "," + valueOf(env, "TZ")
+		if err != nil || got != tt.want {
+			t.Errorf("%s: got %q, %v; want %q", name, got, err, tt.want)
 		}
 	}
 }

@@ -32,12 +32,13 @@ var guestFields = map[string]string{
 	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask Program.ShellLine Program.Implied
 		Layer.Hook Step.Argv Step.Env Task.Args Task.Env Script.Scheduler Script.Name Script.Path Script.SubmitHost
 		Script.Stdout Script.Stderr Script.Join Script.Append Script.Dir Script.Warning Script.Array Script.Defaults
-		Script.Withheld Submitted.From Link.Target SearchDir.Variable SearchDir.Local`,
+		Script.Withheld Program.LocaleCategories Submitted.From Link.Target SearchDir.Variable SearchDir.Local`,
 	"the pilot follows its paths only if enclosure.mayInspect agrees": `Program.Argv WorkerOptions.Env Layer.Env Recipe.Env
 		Needs.Programs Needs.Libraries Submitted.Environment Submitted.Inputs Submitted.Root SearchDir.Dir`,
 	"the pilot opens it through an os.Root": `Program.Stdin Program.ArgumentsFile Program.Table Program.ReadOnly
 		WorkerOptions.Outputs WorkerOptions.Live WorkerOptions.Checkpoint Link.Path Recipe.Links Recipe.Activate SiteInput.Path
 		WorkerOptions.Entrypoint Program.ImageDir SiteOut.Wanted`,
+	"the pilot only looks for it among the system's time zones": "Program.TimeZone",
 	"it names files of the session, which package tree writes": `Program.Root Program.Times Program.Holders Batch.Root
 		Batch.Times Task.Inputs From.Root From.Times SiteInput.Hub SiteInput.Key SiteInput.Site`,
 	"a guest never opens the path, and gets a copy from the hub":            "SiteInput.Src SiteInput.Stamp Task.SiteFiles",

@@ -4,38 +4,55 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
-func TestUserLocale(t *testing.T) {
-	for _, tt := range []struct {
-		env  map[string]string
-		want string
-	}{
-		{map[string]string{"LANG": "de_DE.UTF-8"}, "de_DE.UTF-8"},
-		{map[string]string{"LANG": "de_DE.UTF-8", "LC_ALL": "C"}, ""},
-		{map[string]string{"LANG": "de_DE.UTF-8", "LC_COLLATE": "C"}, "C.UTF-8"},
-		{map[string]string{"LANG": "de_DE.ISO-8859-1"}, ""},
-		{map[string]string{"LC_CTYPE": "UTF-8"}, "C.UTF-8"}, // macOS
+// getenvOf returns the getenv function for a list of K=V.
+func getenvOf(list string) func(string) string {
+	return func(name string) string {
+		for kv := range strings.FieldsSeq(list) {
+			if value, ok := strings.CutPrefix(kv, name+"="); ok {
+				return value
+			}
+		}
+		return ""
+	}
+}
+
+func TestVariablesOfLocale(t *testing.T) {
+	skip.UnlessUnix(t, "Windows has another default")
+	const all = "C C.utf8 de_DE.utf8 en_US.utf8"
+	for _, tt := range []struct{ user, installed, want string }{
+		{"LANG=de_DE.UTF-8", all, "LANG=de_DE.UTF-8"},
+		{"", all, "LANG=C"},
+		{"LANG=de_DE.UTF-8 LC_ALL=POSIX", "", "LANG=C"},
+		{"LANG=en_US.UTF-8 LC_COLLATE=C LC_NUMERIC=de_DE.UTF-8", all, "LANG=en_US.UTF-8 LC_COLLATE=C LC_NUMERIC=de_DE.UTF-8"},
+		{"LANG=nl_NL.UTF-8", all, "LANG=en_US.UTF-8"},
+		{"LANG=nl_NL.UTF-8", "C C.utf8 de_DE.utf8", "LANG=C.UTF-8"},
+		{"LANG=nl_NL.UTF-8", "C de_DE.utf8", "LANG=de_DE.utf8"},
+		{"LANG=nl_NL.UTF-8", "", "LANG=C.UTF-8"},
+		{"LANG=nl_NL.UTF-8", "C POSIX", ""},
+		{"LANG=de_DE.ISO-8859-1", all, ""},
+		{"LC_CTYPE=UTF-8", all, "LANG=C.UTF-8 LC_COLLATE=C LC_MESSAGES=C LC_MONETARY=C LC_NUMERIC=C LC_TIME=C"}, // macOS
 	} {
-		if got := loginenv.UserLocale(func(name string) string { return tt.env[name] }); got != tt.want {
-			t.Errorf("UserLocale(%v) = %q, want %q", tt.env, got, tt.want)
+		user := loginenv.UserLocale(getenvOf(tt.user))
+		got := loginenv.Locales(strings.Fields(tt.installed)).Variables(user)
+		if strings.Join(got, " ") != tt.want {
+			t.Errorf("%s with the locales %q: got %q, want %s", tt.user, tt.installed, got, tt.want)
 		}
 	}
 }
 
-func TestChooseLocale(t *testing.T) {
-	const user = "de_DE.UTF-8"
-	for _, tt := range []struct{ installed, host, want string }{
-		{"C C.utf8 de_DE.utf8 fr_FR.utf8", "fr_FR.UTF-8", "fr_FR.UTF-8"},
-		{"C C.utf8 de_DE.utf8", "C", user},
-		{"C C.utf8", "fr_FR.UTF-8", "C.UTF-8"},
-		{"C aa_DJ.utf8 en_US.utf8", "", "en_US.UTF-8"},
-		{"C POSIX", "", ""},
-		{"", "", "C.UTF-8"},
-	} {
-		if got := loginenv.Locales(strings.Fields(tt.installed)).Choose(tt.host, user); got != tt.want {
-			t.Errorf("with the locales %q and LANG=%s: got %q, want %q", tt.installed, tt.host, got, tt.want)
+func TestTimeZone(t *testing.T) {
+	for value, want := range map[string]string{"Asia/Tokyo": "Asia/Tokyo", ":Asia/Tokyo": "Asia/Tokyo", "<+03>-3": "<+03>-3", "/home/me/zone": ""} {
+		if got := loginenv.TimeZone(getenvOf("TZ=" + value)); got != want {
+			t.Errorf("TZ=%s: got %q, want %q", value, got, want)
+		}
+	}
+	for name, want := range map[string]bool{"CET-1CEST": true, "Mars/Olympus": false, "": false, "Etc/../../../../etc/passwd": false} {
+		if got := loginenv.HasTimeZone(name); got != want {
+			t.Errorf("HasTimeZone(%q) = %v, want %v", name, got, want)
 		}
 	}
 }
