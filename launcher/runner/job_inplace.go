@@ -54,6 +54,7 @@ func (j *jobRun) prepareEnd() (err error) {
 		Layout:     project.Layout{Root: project.Real(dir)},
 		PlacedList: j.job.PlacedList,
 		Sandboxed:  j.job.Untrusted,
+		Appended:   j.job.Appended,
 	}
 	if j.job.Project != nil {
 		r.Layout = j.job.Project.Files.Layout()

@@ -143,6 +143,8 @@ type Job struct {
 	Locale           string
 	LocaleCategories []string
 	TimeZone         string
+	// Appended is [literals.Paths].Appended.
+	Appended []string
 	// ReadEnv lists the entries of Env that the user has not named, and that are sent because the program reads them.
 	ReadEnv []string
 	// Unsent lists the user's environment variables, as K=V, that are not sent to the workers. The user is

@@ -52,6 +52,7 @@ func (r *resolver) findSecretReads(p *project.Project) []string {
 	}
 	found := literals.Find(program)
 	r.readVariables = found.Variables
+	j.Appended = found.Appended
 	secrets := p.Reads(found)
 
 	var provided []string

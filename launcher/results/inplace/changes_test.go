@@ -115,6 +115,12 @@ func TestPutChanges(t *testing.T) {
 		want:    files{"log": "old\n", "new": "x\n"},
 		fails:   true,
 	}, {
+		name:    "tasks create a file by appending",
+		run:     inplace.Run{Appended: []string{"hits*.log"}},
+		results: files{"task-1/hits.log": "x\n", "task-2/hits.log": "x\n", "task-1/hits1.log": "x\n", "task-1/new": "x\n", "task-2/new": "x\n"},
+		want:    files{"hits1.log": "x\n", "new": "x\n"},
+		fails:   true,
+	}, {
 		name:    "code of this machine, and code that --return names",
 		run:     inplace.Run{Local: map[string]bool{"task-1": true}, Outputs: []string{"gen", "!old.py"}},
 		results: files{"task-1/a.py": "a", "task-2/gen/b.py": "b", "task-2/gen/old.py": "o", "task-2/c.py": "c", "task-2/src/gen/d.py": "d"},

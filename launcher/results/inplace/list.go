@@ -664,8 +664,7 @@ func (p *putter) mayWriteOver(f *result) bool {
 	// lines. See "tasks write the same line" in TestPutChanges.
 	replacesForSeveral := len(f.copies) > 1 && !f.conflicts()
 	if replacesForSeveral && extends(from, f.path) {
-		p.summary.refuse(from, "several "+kindOf(f)+"s "+ReasonAppended)
-		p.summary.contest(f)
+		p.refuseAppended(f)
 		return false
 	}
 	return true
@@ -688,7 +687,28 @@ func (p *putter) agree(f *result) bool {
 		p.summary.differ(f)
 		return false
 	}
+	if p.isCreatedByAppending(f) {
+		p.refuseAppended(f)
+		return false
+	}
 	return true
+}
+
+// isCreatedByAppending reports whether several tasks have created a file to which the program appends. Their copies agree,
+// but a local run would have the lines of all of them.
+func (p *putter) isCreatedByAppending(f *result) bool {
+	if len(f.copies) < 2 || f.old != nil || !f.info.Mode().IsRegular() || f.info.Size() == 0 {
+		return false
+	}
+	return slices.ContainsFunc(p.Appended, func(pattern string) bool {
+		matches, _ := filepath.Match(pattern, filepath.Base(f.path)) // a malformed pattern matches nothing
+		return matches
+	})
+}
+
+func (p *putter) refuseAppended(f *result) {
+	p.summary.refuse(f.copies[0].path, "several "+kindOf(f)+"s "+ReasonAppended)
+	p.summary.contest(f)
 }
 
 // isRemovedAndWritten reports whether one task has removed the path, and another has written it without removing it.

@@ -57,6 +57,7 @@ type Run struct {
 
 	Outputs  []string        // the globs of --return
 	Live     []string        // the globs of --live, whose files are results too
+	Appended []string        // patterns for the base names of the files to which the program appends
 	AllLocal bool            // no program of the run, or of the known earlier runs of its sweep, runs on another machine
 	Local    map[string]bool // if AllLocal is false: directories of the tasks and workers that ran on this machine
 

@@ -67,6 +67,7 @@ func (s *search) addCode(text, source string, style commentStyle) {
 		s.add(".env", source)
 	}
 	s.variables.addCode(code, texts, source)
+	s.writes.addCode(code, texts)
 	s.addImports(code, source)
 }
 

@@ -45,6 +45,9 @@ type Paths struct {
 	Dirs []string
 	// Variables is like Names for the environment variables whose values the program takes from its caller.
 	Variables map[string]string
+	// Appended has the base names of the files to which the program appends, and which it never truncates. They have the form
+	// of Names.
+	Appended []string
 }
 
 // Limits of the search, whose files may be hostile.
@@ -63,11 +66,13 @@ func Find(p Program) Paths {
 		modes:   make(map[string]fs.FileMode),
 
 		variables: newVariableUses(),
+		writes:    make(fileWrites),
 	}
-	s.variables.addShell(p.Line, "")
+	s.readShell(p.Line, "") // the calls have its paths
 	s.addCalls(p.Calls, p.Scripts, "")
 	s.addSource(p.Module, "", imported)
 	s.found.Variables = s.variables.fromCaller()
+	s.found.Appended = s.writes.appended()
 	return s.found
 }
 
@@ -110,6 +115,7 @@ type search struct {
 	modes  map[string]fs.FileMode // see [search.modeOf]
 
 	variables variableUses
+	writes    fileWrites
 }
 
 func (s *search) addDir(dir string) {
@@ -283,7 +289,6 @@ func (s *search) addSource(file, loader string, role role) {
 		s.addCode(text, file, commentsOf(file, first))
 	case !isMakefile(file): // the calls have the commands of its goals
 		s.addShell(text, file)
-		s.variables.addShell(text, file)
 	}
 }
 

@@ -84,6 +84,20 @@ func TestFindVariables(t *testing.T) {
 	}
 }
 
+func TestFindAppended(t *testing.T) {
+	skip.UnlessShell(t)
+	for _, c := range []struct{ command, files string }{ // each finds a.log and b*.csv, and no others
+		{"sh a.sh", "a.sh=echo 1 >>out/a.log; echo 2 &>>b$N.csv; echo head >no1; echo row >>no1; echo >>$NO2 # >>no3"},
+		{"python3 a.py", "a.py=Path('a.log').open('a'); d.to_csv(f'b{n}.csv', mode='a'); open('no1', 'w'); open('no1', 'ab'); f('no2', 1, 'a')"},
+		{"sh -c :>>a.log;:>>b$N.csv", ""},
+	} {
+		found, _ := find(t, c.command, c.files)
+		if !slices.Equal(found.Appended, []string{"a.log", "b*.csv"}) {
+			t.Errorf("%s with %q: found %q", c.command, c.files, found.Appended)
+		}
+	}
+}
+
 // find searches a command in a new directory. The files are NAME=TEXT, separated by "|".
 func find(t *testing.T, line, files string) (found literals.Paths, dir string) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())

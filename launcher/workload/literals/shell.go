@@ -16,12 +16,21 @@ func isShell(program string) bool {
 	return false
 }
 
-// addShell adds the paths in a shell script. The calls have the programs that it starts.
-func (s *search) addShell(text, source string) {
+// readShell parses shell code, and adds its variables and the files that it writes. Code with an error counts as empty,
+// because the shell reports that.
+func (s *search) readShell(text, source string) *syntax.File {
 	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
 	if err != nil {
-		return // the shell reports the error
+		return new(syntax.File)
 	}
+	s.variables.addShell(text, file, source)
+	s.writes.addShell(file)
+	return file
+}
+
+// addShell adds a shell script with its paths. The calls have the programs that it starts.
+func (s *search) addShell(text, source string) {
+	file := s.readShell(text, source)
 	add := func(words ...*syntax.Word) {
 		for _, word := range words {
 			if word != nil {

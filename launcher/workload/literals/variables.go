@@ -37,13 +37,8 @@ func addRead(reads map[string]string, name, source string) {
 	}
 }
 
-// addShell adds the variables of a shell script or command line.
-func (u variableUses) addShell(text, source string) {
-	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
-	if err != nil {
-		return // the shell reports the error
-	}
-
+// addShell adds the variables of a shell script or command line, given as text and in parsed form.
+func (u variableUses) addShell(text string, file *syntax.File, source string) {
 	for _, name := range jobscript.Uses(text, ".", true, func(string) string { return "" }).Variables {
 		addRead(u.byShell, name, source)
 	}
