@@ -45,7 +45,7 @@ const (
 const WriterTimeout = 5 * time.Second
 
 // PipedInput stands in [Exit].Unfinished for a process that was killed after it had been given all its input through a
-// pipe, and before it had closed the worker's output.
+// pipe, and while it was still working on that.
 const PipedInput = "/dev/stdin"
 
 // Config configures a [Supervisor].

@@ -98,28 +98,45 @@ func fitting(names []string) (list []string) {
 
 // openIn reports whether one of the processes is a writer. It returns what would be unfinished if they were killed.
 func (o outputs) openIn(list []procstat.Process) (unfinished []string, hasWriters bool) {
-	var written []string // by any of the processes
-	var inputs []string  // the standard input of those that have the program's output open
+	var written []string           // by any of the processes
+	var holders []procstat.Process // those that have the program's output open
 	for _, p := range list {
 		targets := writtenBy(p.PID)
 		written = append(written, targets...)
 		if slices.Contains(targets, o.stdout) || slices.Contains(targets, o.stderr) {
-			input, _ := os.Readlink(descriptorsOf(p.PID) + "0") // the process may have closed it
-			inputs = append(inputs, input)
+			holders = append(holders, p)
 		}
 	}
 
-	hasEnded := func(input string) bool {
-		isProgramsPipe := strings.HasPrefix(input, "pipe:") && input != o.stdin
-		return isProgramsPipe && !slices.Contains(written, input)
-	}
-	if slices.ContainsFunc(inputs, hasEnded) {
+	if slices.ContainsFunc(holders, func(p procstat.Process) bool { return o.isBusyFilter(p, written) }) {
 		unfinished = append(unfinished, PipedInput)
 	}
 	for _, dir := range o.dirs {
 		unfinished = append(unfinished, filesBelow(dir, written)...)
 	}
-	return unfinished, len(inputs) > 0 || len(unfinished) > 0
+	return unfinished, len(holders) > 0 || len(unfinished) > 0
+}
+
+// isBusyFilter reports whether a process reads from a pipe whose writers have ended, and still computes or has not read
+// everything. Written has the targets of all descriptors that are open for writing.
+func (o outputs) isBusyFilter(p procstat.Process, written []string) bool {
+	stdin := descriptorsOf(p.PID) + "0"
+	input, _ := os.Readlink(stdin) // the process may have closed it
+	isProgramsPipe := strings.HasPrefix(input, "pipe:") && input != o.stdin
+	if !isProgramsPipe || slices.Contains(written, input) {
+		return false
+	}
+	if p.Runnable {
+		return true
+	}
+
+	fd, err := unix.Open(stdin, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	unread, err := unix.IoctlGetInt(fd, unix.TIOCINQ)
+	return err == nil && unread > 0
 }
 
 // filesBelow returns the paths that are below dir, spelled with dir. The given paths have no symbolic links.

@@ -69,7 +69,7 @@ func TestKillEndsWaitForWriters(t *testing.T) {
 	const slow = `(while kill -0 $main 2>/dev/null; do sleep 0.01; done; echo waiting >&2; sleep 30)`
 	for name, test := range map[string]struct{ script, unfinished string }{
 		"file":            {`mkdir sub; ` + slow + ` >sub/out &`, "sub/out"},
-		"end of input":    {`{ : | { cat; ` + slow + `; }; } &`, process.PipedInput},
+		"unread input":    {`{ echo rows | { dd bs=1 count=1 >/dev/null 2>&1; sleep 0.1; ` + slow + `; }; } &`, process.PipedInput},
 		"endless input":   {`sleep 30 | ` + slow + ` &`, ""},
 		"only the output": {slow + ` &`, ""},
 	} {
