@@ -26,6 +26,7 @@ type Environment struct {
 	env          []string
 	err          error           // why env is unknown; no worker starts then
 	beforeSetup  []string        // the environment in which the site's setup lines have started
+	setup        []string        // the site's setup lines
 	fromSetup    []string        // the variables that the site's setup lines have set, as K=V
 	limits       []process.Limit // the resource limits of the login shell and the setup lines
 	fromTerminal bool            // env comes from the user's terminal
@@ -117,6 +118,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		return nil, boot.SetupFailed(rec.SetupAt, err)
 	}
 
+	s.setup = rec.Setup
 	s.beforeSetup = s.env
 	s.fromSetup = slices.DeleteFunc(slices.Clone(setup.Env), func(kv string) bool { return slices.Contains(s.env, kv) })
 	s.env = setup.Env
@@ -191,6 +193,11 @@ func (e *Environment) Check(ctx context.Context, programs []string) error {
 func (e *Environment) getenv(name string) string {
 	<-e.ready
 	return valueOf(e.env, name)
+}
+
+// isSetUp reports whether the site's setup has chosen the value of a variable. The login environment must have been loaded.
+func (e *Environment) isSetUp(name string) bool {
+	return valueOf(e.fromSetup, name) != "" || loginenv.SetupNames(e.setup, name)
 }
 
 // valueOf returns the last value of the variable name in env.

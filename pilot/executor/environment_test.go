@@ -140,15 +140,17 @@ func TestWorkerLocale(t *testing.T) {
 	for name, tt := range map[string]struct {
 		user     string
 		setup    []string
+		lines    []string
 		isScript bool
 		want     string
 	}{
-		"the user's":   {user: "de_DE.UTF-8", want: "de_DE.UTF-8,,JST-9"},
-		"none":         {user: "C", want: "C,,JST-9"},
-		"missing":      {user: "nl_NL.UTF-8", want: "C.UTF-8,,JST-9"},
-		"setup":        {user: "de_DE.UTF-8", setup: []string{"LANG=C", "TZ=UTC0"}, want: "C,fr_FR.UTF-8,UTC0"},
-		"one in setup": {user: "de_DE.UTF-8", setup: []string{"LC_NUMERIC=C"}, want: "de_DE.UTF-8,C,JST-9"},
-		"job script":   {user: "de_DE.UTF-8", isScript: true, want: "fr_FR.UTF-8,fr_FR.UTF-8,CET-1"},
+		"the user's":    {user: "de_DE.UTF-8", want: "de_DE.UTF-8,,JST-9"},
+		"none":          {user: "C", want: "C,,JST-9"},
+		"missing":       {user: "nl_NL.UTF-8", want: "C.UTF-8,,JST-9"},
+		"setup":         {user: "de_DE.UTF-8", setup: []string{"LANG=C", "TZ=UTC0"}, want: "C,fr_FR.UTF-8,UTC0"},
+		"one in setup":  {user: "de_DE.UTF-8", setup: []string{"LC_NUMERIC=C"}, want: "de_DE.UTF-8,C,JST-9"},
+		"kept by setup": {user: "de_DE.UTF-8", lines: []string{"export LANG TZ=CET-1"}, want: "fr_FR.UTF-8,fr_FR.UTF-8,CET-1"},
+		"job script":    {user: "de_DE.UTF-8", isScript: true, want: "fr_FR.UTF-8,fr_FR.UTF-8,CET-1"},
 	} {
 		x := newExecutor(t, 1)
 		s := x.Environment
@@ -156,6 +158,7 @@ func TestWorkerLocale(t *testing.T) {
 		s.hasLocales = true
 		s.env = slices.Concat(s.env, host, tt.setup)
 		s.fromSetup = tt.setup
+		s.setup = tt.lines
 
 		e := enclosure{x: x, attempt: new(attempt)}
 		e.attempt.start.Program = &wire.Program{Locale: tt.user, TimeZone: "JST-9"}

@@ -26,7 +26,7 @@ func (e *enclosure) withLocale(ctx context.Context, env []string) ([]string, err
 		return env, nil
 	}
 
-	isSetUp := valueOf(login.fromSetup, "LANG") != "" || valueOf(login.fromSetup, "LC_ALL") != ""
+	isSetUp := login.isSetUp("LANG") || login.isSetUp("LC_ALL")
 	isUsersOwn := login.desktop && (runtime.GOOS == "windows" || user.Equal(loginenv.UserLocale(login.getenv)))
 	needsNone := user.Name == "" || (p.Script != nil && !user.IsUTF8())
 	if isSetUp || isUsersOwn || needsNone {
@@ -45,9 +45,11 @@ func (e *enclosure) withLocale(ctx context.Context, env []string) ([]string, err
 	if len(variables) == 0 {
 		return env, nil
 	}
-	isOfLocale := func(kv string) bool { return strings.HasPrefix(kv, "LC_") || strings.HasPrefix(kv, "LANGUAGE=") }
-	fromSetup := slices.DeleteFunc(slices.Clone(login.fromSetup), func(kv string) bool { return !isOfLocale(kv) })
-	return mergeEnv(slices.DeleteFunc(env, isOfLocale), variables, fromSetup), nil
+	isReplaced := func(kv string) bool {
+		name, _, _ := strings.Cut(kv, "=")
+		return (strings.HasPrefix(name, "LC_") || name == "LANG" || name == "LANGUAGE") && !login.isSetUp(name)
+	}
+	return mergeEnv(variables, slices.DeleteFunc(env, isReplaced)), nil
 }
 
 // installedLocales returns the host's locales, unless the user needs none of them. The login environment must have been loaded.
@@ -86,7 +88,7 @@ func (e *enclosure) lacksLocales() bool {
 func (e *enclosure) withTimeZone(env []string) []string {
 	p := e.attempt.start.Program
 	login := e.x.Environment
-	keepsHosts := p.Script != nil || e.plan.Root.IsImage() || valueOf(login.fromSetup, "TZ") != "" || runtime.GOOS == "windows"
+	keepsHosts := p.Script != nil || e.plan.Root.IsImage() || login.isSetUp("TZ") || runtime.GOOS == "windows"
 	if keepsHosts || p.TimeZone == loginenv.TimeZone(login.getenv) || !loginenv.HasTimeZone(p.TimeZone) {
 		return env
 	}

@@ -44,8 +44,30 @@ func TestVariablesOfLocale(t *testing.T) {
 	}
 }
 
+// The categories come from a launcher, which a guest does not trust.
+func TestCategoriesSetNoOtherVariable(t *testing.T) {
+	user := loginenv.Locale{Name: loginenv.Plain, Categories: []string{"PATH=C"}}
+	if got := loginenv.Locales(nil).Variables(user); len(got) != 1 {
+		t.Errorf("got %q, want only LANG", got)
+	}
+}
+
+func TestSetupNames(t *testing.T) {
+	for line, want := range map[string]bool{
+		"export A=1 DATA": true, "true && DATA=/x": true, "unset DATA": true, "setenv DATA /x": true,
+		"echo $DATA": false, "module load DATA": false, "export DATASET=1 B=$DATA": false,
+	} {
+		if got := loginenv.SetupNames([]string{"", line}, "DATA"); got != want {
+			t.Errorf("%s: got %v, want %v", line, got, want)
+		}
+	}
+}
+
 func TestTimeZone(t *testing.T) {
-	for value, want := range map[string]string{"Asia/Tokyo": "Asia/Tokyo", ":Asia/Tokyo": "Asia/Tokyo", "<+03>-3": "<+03>-3", "/home/me/zone": ""} {
+	for value, want := range map[string]string{
+		"Asia/Tokyo": "Asia/Tokyo", ":Asia/Tokyo": "Asia/Tokyo", "<+03>-3": "<+03>-3", "/home/me/zone": "",
+		":/usr/share/zoneinfo/Asia/Tokyo": "Asia/Tokyo",
+	} {
 		if got := loginenv.TimeZone(getenvOf("TZ=" + value)); got != want {
 			t.Errorf("TZ=%s: got %q, want %q", value, got, want)
 		}

@@ -23,8 +23,10 @@ var (
 func TimeZone(getenv func(string) string) string {
 	name := strings.TrimPrefix(getenv("TZ"), ":")
 	if name == "" || name == "/etc/localtime" {
-		target, _ := os.Readlink("/etc/localtime") // a copy does not have the name
-		_, name, _ = strings.Cut(target, "/zoneinfo/")
+		name, _ = os.Readlink("/etc/localtime") // a copy does not have the name
+	}
+	if _, zone, isFile := strings.Cut(name, "/zoneinfo/"); isFile {
+		name = zone
 	}
 	if !zoneName.MatchString(name) {
 		return ""
