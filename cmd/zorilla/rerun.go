@@ -205,6 +205,9 @@ func rerun(ctx context.Context, c *cli.Command, run runFunc, stdout, stderr *os.
 // have added tasks.
 func (s *runScope) chooseRerun(c *cli.Command, state *record.State) (chosen, latest record.RunInfo, err error) {
 	chosen, err = s.choose(c, state, func(r record.RunInfo) bool {
+		if c.Bool("accept") {
+			return hasUnplaced(r)
+		}
 		if needsSweep(c) {
 			return isSweep(r)
 		}
@@ -374,10 +377,10 @@ func useSitesOfKilledSession(m *workload.Machines, state *record.State, sweep re
 func isSweep(r record.RunInfo) bool { return r.Status.Sweep != nil }
 
 // canRerun reports whether rerun applies to r: a sweep, or a run with --out . that is no longer running.
-func canRerun(r record.RunInfo) bool {
-	if isSweep(r) {
-		return true
-	}
+func canRerun(r record.RunInfo) bool { return isSweep(r) || hasUnplaced(r) }
+
+// hasUnplaced reports whether a run with --out . has ended, and may have results that are not in place.
+func hasUnplaced(r record.RunInfo) bool {
 	_, err := inplace.Open(r.Path)
 	return err == nil && !r.Running
 }

@@ -115,11 +115,12 @@ func TestPutChanges(t *testing.T) {
 		want:    files{"log": "old\n", "new": "x\n"},
 		fails:   true,
 	}, {
-		name:    "tasks create a file by appending",
-		run:     inplace.Run{Appended: []string{"hits*.log"}},
-		results: files{"task-1/hits.log": "x\n", "task-2/hits.log": "x\n", "task-1/hits1.log": "x\n", "task-1/new": "x\n", "task-2/new": "x\n"},
-		want:    files{"hits1.log": "x\n", "new": "x\n"},
-		fails:   true,
+		name: "tasks create a file by appending",
+		run:  inplace.Run{Appended: []string{"hits*.log"}},
+		results: files{"task-1/hits.log": "x\n", "task-2/hits.log": "x\n", "task-1/hits1.log": "x\n", "task-1/new": "x\n", "task-2/new": "x\n",
+			"task-1/hits0.log": "", "task-2/hits0.log": ""},
+		want:  files{"hits0.log": "", "hits1.log": "x\n", "new": "x\n"},
+		fails: true,
 	}, {
 		name:    "code of this machine, and code that --return names",
 		run:     inplace.Run{Local: map[string]bool{"task-1": true}, Outputs: []string{"gen", "!old.py"}},
@@ -202,7 +203,7 @@ func TestHiddenDataIsPlaced(t *testing.T) {
 }
 
 func TestAcceptPlacesWithheldCode(t *testing.T) {
-	r := beginAs(t, inplace.Run{}, files{".vscode/tasks.json": "old"}, files{"task-1/.vscode/tasks.json": "new"})
+	r := beginAs(t, inplace.Run{}, files{".vscode/tasks.json": "old"}, files{"task-1/.vscode/tasks.json": "new", "task-1/.tox/run": "x"})
 	wantConflict(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, files{".vscode/tasks.json": "old"})
 

@@ -807,7 +807,8 @@ func (p *putter) checkCode(list []*result) {
 			continue
 		}
 
-		mayChangeCode := p.Watched || p.acceptsCode || p.isTrusted(f) || accepted.Match(f.name)
+		isAcceptedNow := p.acceptsCode && !isByproduct(f.path, p.Layout.Root) // the user has not been shown byproducts
+		mayChangeCode := p.Watched || isAcceptedNow || p.isTrusted(f) || accepted.Match(f.name)
 		if !mayChangeCode {
 			p.withholdCode(f)
 		}
