@@ -148,6 +148,7 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 // target returns the description of the listed sites that [workload.Resolve] needs to turn a Spec into a
 // job.
 func (cfg *Config) target(list []*sites.Site) workload.Target {
+	hasSetup := func(s *sites.Site) bool { return len(s.Setup) > 0 }
 	t := workload.Target{
 		Machines:     cfg.savedMachines(),
 		Schedulers:   func() []string { return schedulersOf(list) },
@@ -168,9 +169,9 @@ func (cfg *Config) target(list []*sites.Site) workload.Target {
 	}
 
 	for _, site := range list {
-		t.Setup = append(t.Setup, site.Setup...)
+		t.Setups = append(t.Setups, workload.Setup{Lines: site.Setup, IsRemote: provision.IsRemote(site)})
 	}
-	t.SamePath = len(list) > 0 && !t.Remote && len(t.Setup) == 0
+	t.SamePath = len(list) > 0 && !t.Remote && !slices.ContainsFunc(list, hasSetup)
 	hasOwnLogin := func(s *sites.Site) bool { return !s.Kind.Here || len(s.Hosts) > 0 }
 	t.SameLogin = len(list) > 0 && !slices.ContainsFunc(list, hasOwnLogin)
 	if cfg.Stdin != nil {

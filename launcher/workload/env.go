@@ -10,7 +10,6 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
-	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
 func (r *resolver) expandEnv() error {
@@ -80,7 +79,7 @@ func (r *resolver) unsentVariables(environ []string) []string {
 		isSettled[entry.Variable] = true
 	}
 	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(environ))), func(kv string) bool {
-		name, _, _ := strings.Cut(kv, "=")
-		return isSettled[name] || jobscript.OfHost(name) || ofMachine.MatchString(name) || r.isInSetup(name)
+		name, value, _ := strings.Cut(kv, "=")
+		return isSettled[name] || describesMachine(name, value) || r.isLeftToSites(name)
 	})
 }

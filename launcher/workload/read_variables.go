@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -11,43 +12,64 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
 // A program that reads an exported variable usually has a default for it. Without the variable, a worker on another
 // machine would therefore succeed with a wrong result.
 
 var (
-	// plainValue matches a number or a short word. Such a value is a setting, and neither a path nor a key.
-	plainValue = lazyregexp.New(`^([\w.,:+-]{0,20}|[-+]?\d*\.\d+([eE][-+]?\d+)?)$`)
+	// plainValue matches a number or a short word. Such a value is a setting, and not a path or a token.
+	plainValue = lazyregexp.New(`^([\w.,:+-]{0,24}|[-+]?\d*\.\d+([eE][-+]?\d+)?)$`)
+	// trivialValue matches the values that cannot be passwords, whatever their variable is called.
+	trivialValue = lazyregexp.New(`^(\d{0,3}|(?i:true|false|yes|no|on|off))$`)
+	// passwordName matches further names than [jobscript.IsSecret], because a short password looks like any other word.
+	passwordName = lazyregexp.New(`(?i)(PASS|KEY|PSW|PWD)\d*(_|$)|AUTHORIZATION|(^|_)(PIN|OTP|LOGIN)(_|$)`)
 
-	// ofMachine matches further variables than [jobscript.OfHost]: those of the desktop, the network and installed software,
-	// and those that each worker gets from Zorilla.
-	ofMachine = lazyregexp.New(`^((?i:(https?|all|no|ftp)_proxy)|(SSL_CERT|DBUS|WSL|WAYLAND|PROCESSOR|PYENV|NVM|MASTER|PET)_\w+|` +
-		`\w+_(NUM_THREADS|CA_BUNDLE|CACHE|CACHE_DIR)|(HF|TORCH|R|SPARK|MAVEN|GRADLE_USER|CARGO|RUSTUP)_HOME|GO(PATH|ROOT)|CUDA_PATH|` +
-		`EDITOR|VISUAL|PAGER|BROWSER|COLUMNS|LINES|COLORTERM|TERM_\w+|TMUX\w*|LS_COLORS|LANGUAGE|TZ|OSTYPE|MACHTYPE|E?UID|` +
-		`SCRATCH|WORK|(LOCAL_)?RANK|WORLD_SIZE)$`)
+	// ofMachine matches further variables than [jobscript.OfHost]: those of the desktop, the network and the processor.
+	ofMachine = lazyregexp.New(`^((?i:(https?|all|no|ftp)_proxy)|(SSL_CERT|DBUS|WSL|WAYLAND|PYENV|NVM)_\w+|\w+_(NUM_THREADS|CA_BUNDLE)|` +
+		`MASTER_(ADDR|PORT)|EDITOR|VISUAL|PAGER|BROWSER|COLORTERM|TERM_PROGRAM|TMUX|LS_COLORS|TZ|OSTYPE|MACHTYPE|E?UID)$`)
+	// machineDir matches the variables that name a directory of this machine, if their value is a path.
+	machineDir = lazyregexp.New(`^(\w+_CACHE(_DIR)?|(HF|TORCH|R|SPARK|MAVEN|GRADLE_USER|CARGO|RUSTUP)_HOME|GO(PATH|ROOT)|CUDA_PATH|SCRATCH|WORK)$`)
 )
 
-// sendReadVariables gives the job the exported variables that its program reads, if their values are plain settings. It
-// refuses the job if the program reads any other, because only the user knows whether the sites may have that.
+// describesMachine reports whether a variable's value has a meaning only on this machine.
+func describesMachine(name, value string) bool {
+	isSystemPath := strings.HasPrefix(value, "/usr/") || strings.HasPrefix(value, "/opt/")
+	isOwnDir := filepath.IsAbs(value) && machineDir.MatchString(name)
+	return isSystemPath || isOwnDir || jobscript.OfHost(name) || ofMachine.MatchString(name)
+}
+
+// isPlainSetting reports whether a variable may be sent without the user's word.
+func isPlainSetting(name, value string) bool {
+	mayBeSecret := jobscript.IsSecret(name, value) || passwordName.MatchString(name)
+	return trivialValue.MatchString(value) || (plainValue.MatchString(value) && !mayBeSecret)
+}
+
+// sendReadVariables gives the job the exported variables that its program reads, if they are plain settings. It refuses a
+// job on other machines whose program takes any other from its caller, because only the user knows whether the sites may
+// have that.
+//
+// A job on this machine gets the settings too. The pilots of a session have those of another terminal, and a sweep records
+// them.
 func (r *resolver) sendReadVariables() error {
 	j := r.job
-	inheritsAll := !r.target.Remote || r.target.SameLogin
 	hasOwnRules := r.script != nil || r.spec.Pool != nil || r.hasImage()
 	mayChoose := !j.Untrusted && !r.spec.Foreign && !r.spec.WantsGuests() // a stranger's code must not select any
-	if inheritsAll || hasOwnRules || !mayChoose {
+	if hasOwnRules || !mayChoose {
 		return nil
 	}
 
+	hasOtherLogin := r.target.Remote && !r.target.SameLogin
 	var undecided []string
 	for _, kv := range r.unsentVariables(r.windows.environ()) {
 		name, value, _ := strings.Cut(kv, "=")
-		_, isRead := r.readVariables[name]
+		_, isRead := r.read.Variables[name]
 		switch {
 		case !isRead: // no worker needs it
-		case plainValue.MatchString(value) && !jobscript.IsSecret(name, value):
+		case isPlainSetting(name, value) && !r.isInSomeSetup(name): // it would replace the value of that site
 			j.ReadEnv = append(j.ReadEnv, kv)
-		default:
+		case hasOtherLogin && !r.read.Assigned[name]:
 			undecided = append(undecided, name)
 		}
 	}
@@ -55,20 +77,23 @@ func (r *resolver) sendReadVariables() error {
 		return r.refuseVariables(undecided)
 	}
 
-	if names := variableNames(j.ReadEnv); len(names) > 0 {
-		j.Env = slices.Concat(j.ReadEnv, j.Env)
+	j.Env = slices.Concat(j.ReadEnv, j.Env)
+	if names := variableNames(j.ReadEnv); len(names) > 0 && hasOtherLogin {
 		text := fmt.Sprintf("sending the %s %s, which the program reads", format.Plural(len(names), "variable"), strings.Join(names, ", "))
 		j.Remarks = append(j.Remarks, text)
 	}
 	return nil
 }
 
-// isInSetup reports whether the setup of some site names a variable.
-func (r *resolver) isInSetup(name string) bool {
-	isSeparator := func(c rune) bool { return !variableName.MatchString("_" + string(c)) }
-	return slices.ContainsFunc(r.target.Setup, func(line string) bool {
-		return slices.Contains(strings.FieldsFunc(line, isSeparator), name)
-	})
+// isInSomeSetup reports whether the setup of some site names a variable.
+func (r *resolver) isInSomeSetup(name string) bool {
+	return slices.ContainsFunc(r.target.Setups, func(s Setup) bool { return loginenv.SetupNames(s.Lines, name) })
+}
+
+// isLeftToSites reports whether the setups have chosen the value of a variable for all other machines.
+func (r *resolver) isLeftToSites(name string) bool {
+	lacksIt := func(s Setup) bool { return s.IsRemote && !loginenv.SetupNames(s.Lines, name) }
+	return r.isInSomeSetup(name) && !slices.ContainsFunc(r.target.Setups, lacksIt)
 }
 
 // maxRefusedVariables limits the names in the text of a refusal. Its hints have all of them.
@@ -76,12 +101,12 @@ const maxRefusedVariables = 5
 
 func (r *resolver) refuseVariables(names []string) error {
 	reader := "the program"
-	if source := r.readVariables[names[0]]; len(names) == 1 && source != "" {
+	if source := r.read.Variables[names[0]]; len(names) == 1 && source != "" {
 		reader = project.Shown(r.startDir(), source)
 	}
 
-	err := fmt.Errorf("%s reads the exported %s %s, and a value that may be a path or a secret is not sent unless you ask for that",
+	err := fmt.Errorf("%s reads the exported %s %s, which may be secret or differ between sites, and must be sent by name",
 		reader, format.Plural(len(names), "variable"), shortlist.Of(names, maxRefusedVariables))
 	err = hint.Errorf(err, "if the sites may have your value, add --env %s", strings.Join(names, " --env "))
-	return hint.Errorf(err, `to use a site's own value or none, add the line "export %s" to the site's setup`, strings.Join(names, " "))
+	return hint.Errorf(err, `to use the site's own value or none, add the line "export %s" to the setup of each site`, strings.Join(names, " "))
 }

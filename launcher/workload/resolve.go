@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/launcher/workload/literals"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -39,8 +40,8 @@ type Target struct {
 	// SameLogin is set if all pilots inherit the variables and the files of this login, as they do in the queue of
 	// a cluster whose login node is this machine.
 	SameLogin bool
-	// Setup has the lines of the setup of all sites.
-	Setup []string
+	// Setups has an entry for each site.
+	Setups []Setup
 	// PackageSites describes each site, so that it gets the right packages.
 	PackageSites []software.Site
 	// MoreSites is set if sites may be added while the job runs.
@@ -208,8 +209,8 @@ type resolver struct {
 
 	imageOfScript bool // a job script has chosen the image, and not the user
 
-	redirected    []string          // the result of [command.Command.Redirected]
-	readVariables map[string]string // see [literals.Paths]; nil for a job without a project
+	redirected []string       // the result of [command.Command.Redirected]
+	read       literals.Paths // what the started program names; empty for a job without a project
 
 	named *tasks.Sweep // the tasks that the flags name now; nil if they were not read
 }

@@ -47,13 +47,12 @@ func (r *resolver) findSecretReads(p *project.Project) []string {
 			program.Calls = slices.Concat(program.Calls, c.Calls())
 			program.Scripts = slices.Concat(program.Scripts, c.ScriptsIn(j.Dir).Run)
 		}
-	case !j.SiteValues.ListAtSite: // a site's commands must not select variables
+	case !j.SiteValues.ListAtSite || r.command.Lines == nil: // a site's commands must not select variables
 		program.Line = r.command.ShellLine()
 	}
-	found := literals.Find(program)
-	r.readVariables = found.Variables
-	j.Appended = found.Appended
-	secrets := p.Reads(found)
+	r.read = literals.Find(program)
+	j.Appended = r.read.Appended
+	secrets := p.Reads(r.read)
 
 	var provided []string
 	for _, file := range secrets {

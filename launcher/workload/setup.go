@@ -10,6 +10,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 )
 
+// A Setup has the lines that a site runs before its workers start.
+type Setup struct {
+	Lines    []string
+	IsRemote bool // the site is another machine
+}
+
 // CheckSetup refuses a site whose setup builds a path from a variable of a batch job. Setup runs once for all workers of
 // a pilot, without those variables, so /scratch/$USER/$SLURM_JOB_ID would name the user's whole directory.
 func CheckSetup(site *sites.Site) error {

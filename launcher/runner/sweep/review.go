@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
@@ -98,6 +100,34 @@ func (r *review) checkName() error {
 	}
 	err := errors.New("--name cannot rename a sweep that has no task to run")
 	return hint.Errorf(err, "remove --name, or add --all; to protect the results from zorilla clean, copy them out of %s", record.RunsDir)
+}
+
+// checkVariables returns an error if the remaining tasks would run without an exported variable that the earlier run was
+// given because its program read it. The rerun is then probably in another terminal.
+func (r *review) checkVariables() error {
+	job := r.job
+	isIntended := job.Repeat != "" || job.Touch
+	if isIntended || r.remaining() == 0 {
+		return nil
+	}
+
+	var missing []string
+	for key := range readSharedRecord(job.Out, job.EarlierRun) {
+		name, isVariable := strings.CutPrefix(key.setting, envPrefix)
+		isGiven := slices.ContainsFunc(job.Env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
+		_, isExported := os.LookupEnv(name)
+		if isVariable && !isGiven && !isExported {
+			missing = append(missing, format.Shown(name))
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+
+	slices.Sort(missing)
+	err := fmt.Errorf("the tasks of run %s had the %s %s, which this terminal does not export",
+		job.EarlierRun, format.Plural(len(missing), "variable"), shortlist.Of(missing, maxShown))
+	return hint.Errorf(err, "export the earlier value, or add --outdated to run all tasks without it")
 }
 
 // reportKept names the finished tasks that the flags no longer name, and that the review does not repeat.

@@ -60,6 +60,9 @@ const (
 // siteValuesKey is in the record of a run whose values were read at a site. It has no version.
 var siteValuesKey = sharedKey{setting: "values from a site"}
 
+// envPrefix precedes the name of a variable in its key.
+const envPrefix = "--env "
+
 // stdinKey is in the record of a run whose standard input is not empty. Its source is the file of --stdin, if any.
 var stdinKey = sharedKey{setting: "standard input"}
 
@@ -101,7 +104,7 @@ func describeJob(job *workload.Job, list []*sites.Site) sharedRecord {
 				entry = expanded
 			}
 		}
-		r.addSetting("--env "+name, "", entry)
+		r.addSetting(envPrefix+name, "", entry)
 	}
 	if job.SiteValues.ListAtSite || job.SiteValues.TableAtSite {
 		r.addSetting(siteValuesKey.setting, "")

@@ -1,7 +1,6 @@
 package literals
 
 import (
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -16,31 +15,66 @@ import (
 type fileWrites map[string]bool
 
 // appended returns [Paths].Appended.
-func (w fileWrites) appended() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(w)), func(name string) bool { return !w[name] })
+func (w fileWrites) appended() (names []string) {
+	var replaced []string
+	for name, onlyAppends := range w {
+		if onlyAppends {
+			names = append(names, name)
+		} else {
+			replaced = append(replaced, name)
+		}
+	}
+
+	mayBeReplaced := func(name string) bool {
+		return slices.ContainsFunc(replaced, func(other string) bool { return matches(name, other) || matches(other, name) })
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(names, mayBeReplaced)
 }
+
+func matches(pattern, name string) bool {
+	ok, _ := path.Match(pattern, name) // a malformed pattern matches nothing
+	return ok
+}
+
+// maxWrites limits the names in a fileWrites, all pairs of which are compared.
+const maxWrites = 500
 
 func (w fileWrites) add(file string, appends bool) {
 	name := path.Base(file)
-	isKnownName := strings.Trim(name, "*./") != ""
+	hasKnownStem := strings.Trim(strings.TrimSuffix(name, path.Ext(name)), "*./") != "" // *.txt would match any text file
 	onlyAppends, isListed := w[name]
-	if isKnownName && len(name) <= maxName && len(w) < maxNames {
+	if hasKnownStem && len(name) <= maxName && (isListed || len(w) < maxWrites) {
 		w[name] = appends && (onlyAppends || !isListed)
 	}
 }
 
-// addShell adds the redirections of a shell script or command line.
+// addShell adds the files that a shell script or command line writes.
 func (w fileWrites) addShell(script *syntax.File) {
 	for node := range syntax.Preorder(script) {
-		redirect, ok := node.(*syntax.Redirect)
-		if !ok {
-			continue
+		switch n := node.(type) {
+		case *syntax.Redirect:
+			appends := n.Op == syntax.AppOut || n.Op == syntax.AppAll
+			if appends || n.Op == syntax.RdrOut || n.Op == syntax.RdrAll {
+				w.add(patternOf(n.Word.Parts), appends)
+			}
+		case *syntax.CallExpr:
+			w.addCall(n.Args)
 		}
-		switch redirect.Op {
-		case syntax.AppOut, syntax.AppAll:
-			w.add(patternOf(redirect.Word.Parts), true)
-		case syntax.RdrOut, syntax.RdrAll:
-			w.add(patternOf(redirect.Word.Parts), false)
+	}
+}
+
+// addCall adds the arguments of a command that replaces or appends to files.
+func (w fileWrites) addCall(words []*syntax.Word) {
+	if len(words) == 0 || !slices.Contains([]string{"cp", "mv", "rm", "tee"}, words[0].Lit()) {
+		return
+	}
+
+	isAppendFlag := func(word *syntax.Word) bool { return word.Lit() == "-a" || word.Lit() == "--append" }
+	appends := words[0].Lit() == "tee" && slices.ContainsFunc(words, isAppendFlag)
+	for _, word := range words[1:] {
+		if file := patternOf(word.Parts); !strings.HasPrefix(file, "-") {
+			w.add(file, appends)
 		}
 	}
 }

@@ -43,8 +43,10 @@ type Paths struct {
 	// Dirs lists the local directories to which the names may be relative: those in which the program runs, and those
 	// of its files.
 	Dirs []string
-	// Variables is like Names for the environment variables whose values the program takes from its caller.
+	// Variables is like Names for the environment variables that the program reads.
 	Variables map[string]string
+	// Assigned has the variables that the program sets, perhaps before it reads them.
+	Assigned map[string]bool
 	// Appended has the base names of the files to which the program appends, and which it never truncates. They have the form
 	// of Names.
 	Appended []string
@@ -65,13 +67,14 @@ func Find(p Program) Paths {
 		isRead:  make(map[string]bool),
 		modes:   make(map[string]fs.FileMode),
 
-		variables: newVariableUses(),
+		variables: variableUses{reads: make(map[string]string), assigned: make(map[string]bool)},
 		writes:    make(fileWrites),
 	}
 	s.readShell(p.Line, "") // the calls have its paths
 	s.addCalls(p.Calls, p.Scripts, "")
 	s.addSource(p.Module, "", imported)
-	s.found.Variables = s.variables.fromCaller()
+	s.found.Variables = s.variables.reads
+	s.found.Assigned = s.variables.assigned
 	s.found.Appended = s.writes.appended()
 	return s.found
 }

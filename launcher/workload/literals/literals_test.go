@@ -67,7 +67,7 @@ func TestFind(t *testing.T) {
 
 func TestFindVariables(t *testing.T) {
 	skip.UnlessShell(t)
-	for _, c := range []struct{ command, files string }{ // each finds the variables A and B, and no others
+	for _, c := range []struct{ command, files string }{ // each takes A and B from its caller, and no others
 		{"python3 a.py", "a.py=import os, b\nos.environ.get('A', 'NO')  # os.getenv('NO')\nprint('NO')|b.py=if 'B' in os.environ: pass|c.py=os.getenv('NO')"},
 		{"python3 a.py", "a.py=os.environ['NO'] = os.environ['A']\nif os.environ[\"B\"] == 'x': os.getenv('NO')"},
 		{"Rscript a.R", "a.R=Sys.getenv('A'); Sys.getenv(\"B\", unset = 'NO')"},
@@ -75,9 +75,11 @@ func TestFindVariables(t *testing.T) {
 		{"node a.js", "a.js=process.env.A; process.env['B']; process.env.NO = 1 // process.env.NO2"},
 		{"perl a.pl", "a.pl=print $ENV{A}, $ENV{'B'};"},
 		{"sh a.sh", "a.sh=A=${A:-1}; export NO=1; echo $NO; python3 b.py # $NO2|b.py=os.getenv('NO'); os.getenv('A'); os.getenv('B')"},
+		{"bash a.sh", "a.sh=. ./c.sh; for ((i=0; i<A; i++)); do env NO2=$B sh b.sh; done|b.sh=echo $NO $NO2|c.sh=NO=1; i=0"},
 		{"sh -c $A$B", ""},
 	} {
 		found, _ := find(t, c.command, c.files)
+		maps.DeleteFunc(found.Variables, func(name, _ string) bool { return found.Assigned[name] })
 		if got := slices.Sorted(maps.Keys(found.Variables)); !slices.Equal(got, []string{"A", "B"}) {
 			t.Errorf("%s with %q: found the variables %q", c.command, c.files, got)
 		}
@@ -89,6 +91,7 @@ func TestFindAppended(t *testing.T) {
 	for _, c := range []struct{ command, files string }{ // each finds a.log and b*.csv, and no others
 		{"sh a.sh", "a.sh=echo 1 >>out/a.log; echo 2 &>>b$N.csv; echo head >no1; echo row >>no1; echo >>$NO2 # >>no3"},
 		{"python3 a.py", "a.py=Path('a.log').open('a'); d.to_csv(f'b{n}.csv', mode='a'); open('no1', 'w'); open('no1', 'ab'); f('no2', 1, 'a')"},
+		{"sh a.sh", "a.sh=tee -a a.log >>b$N.csv; rm -f no1; cp x no2; echo >>no1 >>no2 >>$1.txt >>no$1.log; echo >no3.log"},
 		{"sh -c :>>a.log;:>>b$N.csv", ""},
 	} {
 		found, _ := find(t, c.command, c.files)

@@ -23,7 +23,7 @@ func (s *search) readShell(text, source string) *syntax.File {
 	if err != nil {
 		return new(syntax.File)
 	}
-	s.variables.addShell(text, file, source)
+	s.variables.addShell(file, source)
 	s.writes.addShell(file)
 	return file
 }

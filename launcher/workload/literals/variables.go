@@ -1,57 +1,81 @@
 package literals
 
 import (
-	"maps"
+	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
-// variableUses collects what the files of a program do with environment variables. The maps of reads have the first file
-// that reads each variable.
+// variableUses collects what the files of a program do with environment variables.
 type variableUses struct {
-	byShell  map[string]string // read by a shell script before it sets them
-	byCode   map[string]string // read by a script in another language
-	assigned map[string]bool
+	reads    map[string]string // see [Paths].Variables
+	assigned map[string]bool   // see [Paths].Assigned
 }
 
-func newVariableUses() variableUses {
-	return variableUses{byShell: make(map[string]string), byCode: make(map[string]string), assigned: make(map[string]bool)}
-}
-
-// fromCaller returns [Paths].Variables. The order in which the files run is unknown, so a variable that one of them sets
-// counts only if a shell script is known to read it first.
-func (u variableUses) fromCaller() map[string]string {
-	reads := maps.Clone(u.byCode)
-	maps.DeleteFunc(reads, func(name, _ string) bool { return u.assigned[name] })
-	maps.Copy(reads, u.byShell)
-	return reads
-}
-
-func addRead(reads map[string]string, name, source string) {
-	if _, isKnown := reads[name]; !isKnown && syntax.ValidName(name) && len(reads) < maxNames {
-		reads[name] = source
+func (u variableUses) addRead(name, source string) {
+	if _, isKnown := u.reads[name]; !isKnown && syntax.ValidName(name) && len(u.reads) < maxNames {
+		u.reads[name] = source
 	}
 }
 
-// addShell adds the variables of a shell script or command line, given as text and in parsed form.
-func (u variableUses) addShell(text string, file *syntax.File, source string) {
-	for _, name := range jobscript.Uses(text, ".", true, func(string) string { return "" }).Variables {
-		addRead(u.byShell, name, source)
-	}
-	for node := range syntax.Preorder(file) {
-		if n, ok := node.(*syntax.Assign); ok && n.Name != nil && !n.Naked {
+// addShell adds the variables of a shell script or command line.
+func (u variableUses) addShell(script *syntax.File, source string) {
+	for node := range syntax.Preorder(script) {
+		switch n := node.(type) {
+		case *syntax.Assign:
+			if n.Name != nil && !n.Naked && !slices.Contains(expandedIn(n), n.Name.Value) { // unlike N=${N:-10}
+				u.assigned[n.Name.Value] = true
+			}
+		case *syntax.WordIter:
 			u.assigned[n.Name.Value] = true
+		case *syntax.CallExpr:
+			for _, name := range assignedBy(n) {
+				u.assigned[name] = true
+			}
 		}
 	}
+	for _, name := range expandedIn(script) {
+		u.addRead(name, source)
+	}
+}
+
+// expandedIn returns the names of the variables whose values some shell code uses.
+func expandedIn(code syntax.Node) (names []string) {
+	for node := range syntax.Preorder(code) {
+		switch n := node.(type) {
+		case *syntax.ParamExp:
+			if n.Param != nil {
+				names = append(names, n.Param.Value)
+			}
+		case *syntax.ArithmExp, *syntax.ArithmCmd, *syntax.CStyleLoop: // a variable needs no $ there
+			for inner := range syntax.Preorder(n) {
+				if word, ok := inner.(*syntax.Lit); ok {
+					names = append(names, word.Value)
+				}
+			}
+		}
+	}
+	return names
+}
+
+// assignedBy returns the variables that a call of env or read sets, and possibly other words.
+func assignedBy(call *syntax.CallExpr) (names []string) {
+	if len(call.Args) == 0 || !slices.Contains([]string{"env", "read"}, call.Args[0].Lit()) {
+		return nil
+	}
+	for _, word := range call.Args[1:] {
+		name, _, _ := strings.Cut(patternOf(word.Parts), "=")
+		names = append(names, name)
+	}
+	return names
 }
 
 var (
 	// variableAccess matches the code before a string that is the name of a variable.
-	variableAccess = lazyregexp.New(`(?:\b(?:environ|ENV|[pP]rocess\.env|params\.env)\s*[\[{]|\b(?:environ\.(?:get|setdefault)|ENV\.fetch|[gG]etenv|LookupEnv)\(|` +
+	variableAccess = lazyregexp.New(`(?:\b(?:environ|ENV|[pP]rocess\.env|params\.env)\s*[\[{]|\b(?:environ\.(?:get|setdefault|pop)|ENV\.fetch|[gG]etenv|LookupEnv)\(|` +
 		`\b(?:get|haskey)\(\s*ENV\s*,)\s*$`)
 	// variableTest matches the code after such a string, in Python's test whether the variable is set.
 	variableTest = lazyregexp.New(`^\s*(?:not\s+)?in\s+(?:os\.)?environ\b`)
@@ -70,7 +94,7 @@ func (u variableUses) addCode(code string, texts []literal, source string) {
 		if assignment.MatchString(after) {
 			u.assigned[name] = true
 		} else {
-			addRead(u.byCode, name, source)
+			u.addRead(name, source)
 		}
 	}
 	following := func(at int) string { return code[at:min(len(code), at+maxContext)] }
