@@ -114,7 +114,7 @@ func (r *review) checkVariables() error {
 	var missing []string
 	for key := range readSharedRecord(job.Out, job.EarlierRun) {
 		name, isVariable := strings.CutPrefix(key.setting, envPrefix)
-		isGiven := slices.ContainsFunc(job.Env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
+		isGiven := slices.ContainsFunc(job.Request.Spec.Env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
 		_, isExported := os.LookupEnv(name)
 		if isVariable && !isGiven && !isExported {
 			missing = append(missing, format.Shown(name))
