@@ -187,7 +187,7 @@ func (h *Host) ExecAs(ctx context.Context, user string, argv ...string) ([]byte,
 	cmd := exec.CommandContext(ctx, "/usr/bin/env", append([]string{"--"}, argv...)...)
 	cmd.Stdout = &stdout
 	cmd.Stderr = &stderr
-	cmd.WaitDelay = time.Second
+	cmd.WaitDelay = 30 * time.Second // on a busy machine, even the copying of finished output can take seconds
 	if err := h.Start(user, cmd); err != nil {
 		return nil, err
 	}
