@@ -66,7 +66,7 @@ func (k *knownHosts) reviewCertificate(name string, cert *gossh.Certificate, ver
 		verdict = k.lookupUnnamed(name, cert, verdict)
 	}
 
-	usesSHA1 := cert.Signature.Format == gossh.KeyAlgoRSA || cert.Signature.Format == "ssh-dss"
+	usesSHA1 := cert.Signature.Format == gossh.KeyAlgoRSA
 	if verdict == nil && usesSHA1 {
 		return errors.New("the certificate is signed with SHA-1, which can be forged")
 	}
