@@ -37,10 +37,11 @@ var (
 func describesMachine(name, value string) bool {
 	isSystemPath := strings.HasPrefix(value, "/usr/") || strings.HasPrefix(value, "/opt/")
 	isOwnDir := filepath.IsAbs(value) && machineDir.MatchString(name)
-	return isSystemPath || isOwnDir || jobscript.OfHost(name) || ofMachine.MatchString(name)
+	hasMachineName := jobscript.OfHost(name) || ofMachine.MatchString(name)
+	return isSystemPath || isOwnDir || hasMachineName
 }
 
-// isPlainSetting reports whether a variable may be sent without the user's word.
+// isPlainSetting reports whether a variable may be sent although the user has not named it with --env.
 func isPlainSetting(name, value string) bool {
 	mayBeSecret := jobscript.IsSecret(name, value) || passwordName.MatchString(name)
 	return trivialValue.MatchString(value) || (plainValue.MatchString(value) && !mayBeSecret)

@@ -210,7 +210,7 @@ type resolver struct {
 	imageOfScript bool // a job script has chosen the image, and not the user
 
 	redirected []string       // the result of [command.Command.Redirected]
-	read       literals.Paths // what the started program names; empty for a job without a project
+	read       literals.Paths // the paths and variables in the started program; empty for a job without a project
 
 	named *tasks.Sweep // the tasks that the flags name now; nil if they were not read
 }

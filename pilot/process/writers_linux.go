@@ -26,7 +26,7 @@ const maxUnfinished = 4000
 // writerBackoff paces the checks for writers. Most have finished within milliseconds.
 var writerBackoff = backoff.Policy{First: time.Millisecond, Max: 100 * time.Millisecond}
 
-// outputs identifies what a program writes to.
+// outputs holds the result directories and the standard files of a program.
 type outputs struct {
 	dirs []string // see [Spec].ResultDirs; empty if writers get no time
 

@@ -64,7 +64,7 @@ func TestOtherProcessesGetNoTime(t *testing.T) {
 	}
 }
 
-// A request to stop the worker ends the wait, and the guard names what is unfinished.
+// A request to stop the worker ends the wait, and the guard reports the open files and the unread input.
 func TestKillEndsWaitForWriters(t *testing.T) {
 	const slow = `(while kill -0 $main 2>/dev/null; do sleep 0.01; done; echo waiting >&2; sleep 30)`
 	for name, test := range map[string]struct{ script, unfinished string }{

@@ -697,10 +697,13 @@ func (p *putter) agree(f *result) bool {
 // isCreatedByAppending reports whether several tasks have created a file to which the program appends. Their copies agree,
 // but a local run would have the lines of all of them.
 func (p *putter) isCreatedByAppending(f *result) bool {
-	if len(f.copies) < 2 || f.old != nil || !f.info.Mode().IsRegular() || f.info.Size() == 0 {
+	isCreatedBySeveral := len(f.copies) > 1 && f.old == nil
+	if !isCreatedBySeveral {
 		return false
 	}
-	return slices.ContainsFunc(p.Appended, func(pattern string) bool {
+
+	hasContent := f.info.Mode().IsRegular() && f.info.Size() > 0
+	return hasContent && slices.ContainsFunc(p.Appended, func(pattern string) bool {
 		matches, _ := filepath.Match(pattern, filepath.Base(f.path)) // a malformed pattern matches nothing
 		return matches
 	})
@@ -808,7 +811,8 @@ func (p *putter) checkCode(list []*result) {
 		}
 
 		isAcceptedNow := p.acceptsCode && !isByproduct(f.path, p.Layout.Root) // the user has not been shown byproducts
-		mayChangeCode := p.Watched || isAcceptedNow || p.isTrusted(f) || accepted.Match(f.name)
+		isAccepted := isAcceptedNow || accepted.Match(f.name)
+		mayChangeCode := p.Watched || p.isTrusted(f) || isAccepted
 		if !mayChangeCode {
 			p.withholdCode(f)
 		}

@@ -44,7 +44,8 @@ func (w fileWrites) add(file string, appends bool) {
 	name := path.Base(file)
 	hasKnownStem := strings.Trim(strings.TrimSuffix(name, path.Ext(name)), "*./") != "" // *.txt would match any text file
 	onlyAppends, isListed := w[name]
-	if hasKnownStem && len(name) <= maxName && (isListed || len(w) < maxWrites) {
+	hasRoom := isListed || len(w) < maxWrites
+	if hasKnownStem && len(name) <= maxName && hasRoom {
 		w[name] = appends && (onlyAppends || !isListed)
 	}
 }

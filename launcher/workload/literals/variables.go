@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
-// variableUses collects what the files of a program do with environment variables.
+// variableUses collects the environment variables that the files of a program read and assign.
 type variableUses struct {
 	reads    map[string]string // see [Paths].Variables
 	assigned map[string]bool   // see [Paths].Assigned

@@ -17,7 +17,7 @@ const (
 	PlainUTF8 = "C.UTF-8"
 )
 
-// A Locale is what the variables of a terminal select.
+// A Locale holds the locale names that LANG and the LC_* variables select.
 type Locale struct {
 	Name       string   // the locale of the encoding
 	Categories []string // the categories that have another locale, such as LC_NUMERIC=de_DE.UTF-8
