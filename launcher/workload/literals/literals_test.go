@@ -71,7 +71,7 @@ func TestFindVariables(t *testing.T) {
 		{"python3 a.py", "a.py=import os, b\nos.environ.get('A', 'NO')  # os.getenv('NO')\nprint('NO')|b.py=if 'B' in os.environ: pass|c.py=os.getenv('NO')"},
 		{"python3 a.py", "a.py=os.environ['NO'] = os.environ['A']\nif os.environ[\"B\"] == 'x': os.getenv('NO')"},
 		{"Rscript a.R", "a.R=Sys.getenv('A'); Sys.getenv(\"B\", unset = 'NO')"},
-		{"julia a.jl", `a.jl=get(ENV, "A", "NO"); ENV["B"]`},
+		{"julia a.jl", `a.jl=get(ENV, "A", "NO"); ENV["B"]; MY_ENV["NO"]`},
 		{"node a.js", "a.js=process.env.A; process.env['B']; process.env.NO = 1 // process.env.NO2"},
 		{"perl a.pl", "a.pl=print $ENV{A}, $ENV{'B'};"},
 		{"sh a.sh", "a.sh=A=${A:-1}; export NO=1; echo $NO; python3 b.py # $NO2|b.py=os.getenv('NO'); os.getenv('A'); os.getenv('B')"},

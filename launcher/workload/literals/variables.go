@@ -3,6 +3,8 @@ package literals
 import (
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"mvdan.cc/sh/v3/syntax"
 
@@ -73,19 +75,31 @@ func assignedBy(call *syntax.CallExpr) (names []string) {
 	return names
 }
 
+// accessors lists the code that can precede a string which is the name of a variable.
+var accessors = strings.Fields(`environ[ environ.get( environ.setdefault( environ.pop( getenv( Getenv( LookupEnv(
+	ENV[ ENV{ ENV.fetch( get(ENV, haskey(ENV, process.env[ params.env[`)
+
+// endsWithAccessor reports whether some code ends with one of the accessors, as a whole word.
+func endsWithAccessor(code string) bool {
+	code = strings.TrimRight(code, " \t\n")
+	return slices.ContainsFunc(accessors, func(accessor string) bool {
+		before, hasAccessor := strings.CutSuffix(code, accessor)
+		last, _ := utf8.DecodeLastRuneInString(before)
+		continuesName := last == '_' || unicode.IsLetter(last) || unicode.IsDigit(last)
+		return hasAccessor && !continuesName
+	})
+}
+
 var (
-	// variableAccess matches the code before a string that is the name of a variable.
-	variableAccess = lazyregexp.New(`(?:\b(?:environ|ENV|[pP]rocess\.env|params\.env)\s*[\[{]|\b(?:environ\.(?:get|setdefault|pop)|ENV\.fetch|[gG]etenv|LookupEnv)\(|` +
-		`\b(?:get|haskey)\(\s*ENV\s*,)\s*$`)
-	// variableTest matches the code after such a string, in Python's test whether the variable is set.
+	// variableTest matches the code after the name of a variable, in Python's test whether the variable is set.
 	variableTest = lazyregexp.New(`^\s*(?:not\s+)?in\s+(?:os\.)?environ\b`)
-	// assignment matches the code after such a string, if it sets the variable.
+	// assignment matches the code after such a name, if it sets the variable.
 	assignment = lazyregexp.New(`^\s*[\]}]?\s*=[^=~]`)
 	// unquotedVariable matches the names that JavaScript and Perl write without quotes.
 	unquotedVariable = lazyregexp.New(`(?:\bprocess\.env\.|\$ENV\{)(\w+)`)
 )
 
-// maxContext is the number of bytes on each side of a name in which those patterns are searched.
+// maxContext is the number of bytes after a name in which those patterns are searched.
 const maxContext = 40
 
 // addCode adds the variables of a script in another language. The arguments are the results of [splitCode].
@@ -103,10 +117,8 @@ func (u variableUses) addCode(code string, texts []literal, source string) {
 		if !syntax.ValidName(t.text) {
 			continue
 		}
-		before := code[max(0, t.at-maxContext):t.at]
 		after := following(t.at + len(`""`))
-		mayMatch := strings.Contains(strings.ToLower(before+after), "env") // much faster than the patterns
-		if mayMatch && (variableAccess.MatchString(before) || variableTest.MatchString(after)) {
+		if endsWithAccessor(code[:t.at]) || variableTest.MatchString(after) {
 			add(t.text, after)
 		}
 	}
