@@ -236,3 +236,22 @@ func TestUnwritableResultWaitsForSilentSite(t *testing.T) {
 		w.Require(sweep.Starts() == 2, "%d starts for 2 tasks", sweep.Starts())
 	})
 }
+
+// A pilot has succeeded its dead hub. The laptop wakes just long enough to start another, which takes the pilot's results and
+// dies too. The results are on that hub's disk, so the pilot does not repeat their tasks.
+func TestHubDiesBeforeItsAppointment(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 1, "node_timeout = '1m'")
+		sweep := w.Start(world.Job{Tasks: 6, Takes: 2 * minute})
+		sweep.AwaitReady(lab)
+
+		time.AfterFunc(minute, lab.AwaitHub().Kill)
+		w.CloseLaptop(5 * minute)
+		time.AfterFunc(4*minute, lab.AwaitHub().Kill)
+		w.Sleep(second / 5)
+		w.CloseLaptop(20 * minute)
+
+		w.Require(sweep.Finishes() == 6, "%d attempts have finished at night, want 6", sweep.Finishes())
+		sweep.Succeeds()
+	})
+}

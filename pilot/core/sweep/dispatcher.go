@@ -168,7 +168,8 @@ func (d *Dispatcher) Lost(now mono.Instant, id wire.NodeID, why wire.Reason, fx 
 
 	// A launcher that returns reaches the nodes one by one. A pilot may have given it its results, and then have left or
 	// stopped answering this manager. Those tasks must not run again. See TestManagerRepeatsOnlyLostResults.
-	if !HasMovedOn(why) {
+	// The results at a hub stay on its disk, where the next hub finds them. See TestHubDiesBeforeItsAppointment.
+	if !HasMovedOn(why) && !p.isHub {
 		if n := d.loseResults(p); n > 0 {
 			fx.Losses = append(fx.Losses, Loss{d.sites[id], n, why})
 		}

@@ -126,10 +126,7 @@ func (q *Queue) Settle(fx *Effects) {
 		id := wire.BundleID{Job: q.job, Seq: q.delivered + 1}
 		isUnstored := slices.Contains(q.unstored, id.Seq)
 		switch {
-		case !isUnstored:
-			q.noteDelivered(&q.bundles[0])
-			fx.Discards = append(fx.Discards, id)
-		case q.handover.stored[id.Seq]:
+		case !isUnstored, q.handover.stored[id.Seq]:
 			fx.Discards = append(fx.Discards, id)
 		case q.needsNoCopies:
 			fx.Withdrawals = append(fx.Withdrawals, id)
@@ -137,6 +134,8 @@ func (q *Queue) Settle(fx *Effects) {
 			return
 		}
 
+		// An unstored result is no longer offered either, so a manager would repeat its task. See TestUnstoredResultCountsAsDone.
+		q.noteDelivered(&q.bundles[0])
 		q.handover.forget(id.Seq)
 		q.bundles[0] = wire.Bundle{}
 		q.bundles = q.bundles[1:]

@@ -321,3 +321,39 @@ func TestAssignees(t *testing.T) {
 		}
 	}
 }
+
+// The results at a hub are on its disk, where the next hub finds them. A pilot that manages the sweep does not repeat them.
+func TestManagerRepeatsNoResultsOfDeadHub(t *testing.T) {
+	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 1, Run: []wire.Range{{Count: 1}}, Manager: true, SucceedsHub: true}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rejoinAndReport(d, 1, nil, exited(0, 1, 0))
+
+	fx := new(sweep.Effects)
+	hub := wire.NodeID{2}
+	copied := wire.Bundle{Seq: 1, Of: wire.NodeID{1}, Ended: []wire.TaskEnd{exited(0, 1, 0)}}
+	d.Locate(hub, "b")
+	d.AddHolder(hub, true)
+	d.Report(mono.At(2*time.Second), hub, &wire.TaskReport{Term: 1, Life: 1, Bundles: []wire.Bundle{copied}}, fx)
+	d.Lost(mono.At(3*time.Second), hub, wire.Reason{Code: wire.ReasonKilled}, fx)
+
+	if got := d.Summary(); got.Done != 1 || len(fx.Losses) != 0 {
+		t.Errorf("got %+v and the losses %v, want the task done", got, fx.Losses)
+	}
+}
+
+// A node tells the next primary about a result that the launcher could not store, although it no longer offers that result.
+func TestUnstoredResultCountsAsDone(t *testing.T) {
+	now := mono.At(time.Second)
+	fx := new(sweep.Effects)
+	q := sweep.NewQueue(wire.JobID{1}, 1)
+	q.NeedsNoCopies()
+	q.Hold(now, wire.NodeID{1}, wire.Bundle{Ended: []wire.TaskEnd{exited(4, 1, 0)}}, fx)
+	q.Tasks(now, &wire.Tasks{Life: 1, Term: 1, Known: 1, Delivered: 1, Unstored: []uint64{1}}, fx)
+
+	q.Follow(now, true)
+	if got, want := q.Rejoin().Done.Ranges(), []wire.Range{{First: 4, Count: 1}}; !slices.Equal(got, want) {
+		t.Errorf("got the finished tasks %v, want %v", got, want)
+	}
+}
