@@ -355,6 +355,30 @@ func TestSessionRetainsInstances(t *testing.T) {
 	}
 }
 
+// A short job restarts the idle time even if it comes while the site's work is unknown.
+func TestShortJobWhileWorkIsUnknown(t *testing.T) {
+	cfg := config()
+	cfg.Linger = true
+	cfg.Idle = 10 * time.Minute
+	b := newBench(five(), cfg, 1)
+	b.pass(10 * time.Second)
+	b.demand.Want = 0
+	b.demand.Min = 0
+	clear(b.demand.Busy)
+	b.pass(5 * time.Minute)
+
+	b.demand.Unknown = true
+	b.demand.Opened = 1
+	b.pass(time.Second)
+	b.demand.Unknown = false
+	b.demand.Opened = 0
+
+	b.pass(9 * time.Minute)
+	if len(b.finished) > 0 {
+		t.Errorf("instances %q were released before the idle time", b.finished)
+	}
+}
+
 func TestUnlistedIsNotGone(t *testing.T) {
 	withoutFleets := config() // removing a fleet would terminate the instance
 	withoutFleets.Fleets = false

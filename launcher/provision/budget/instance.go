@@ -583,12 +583,11 @@ func (planner *Planner) peakDemand(now time.Time, d Demand) int {
 	return planner.wanted[0].workers
 }
 
-// shrink releases instances whose workers fit elsewhere: first those without a pilot, then those without
+// shrink releases the instances that are not needed for want workers: first those without a pilot, then those without
 // work, and last the one that runs the hub. It never interrupts a running worker. See TestIdleInstanceIsReleasedFirst.
-func (planner *Planner) shrink(now time.Time, d Demand) {
+func (planner *Planner) shrink(now time.Time, d Demand, want int) {
 	// Surplus capacity in workers, with and without the pilots that have not joined yet. An instance that works is
 	// released only if the pilots that have joined can replace it.
-	want := planner.peakDemand(now, d)
 	spare := planner.room(d) - want
 	spareNow := d.Others - want
 	for _, site := range planner.budget.sites {

@@ -175,8 +175,9 @@ func (planner *Planner) Tick(now time.Time, d Demand) Effects {
 
 	planner.chooseHead()
 	planner.noteWork(d)
+	peak := planner.peakDemand(now, d) // in every tick, because a short job appears in only one
 	if !d.Unknown {
-		planner.shrink(now, d)
+		planner.shrink(now, d, peak)
 	}
 
 	for _, in := range planner.live {
