@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -130,6 +131,12 @@ type detachedDisplay struct {
 
 func (d *detachedDisplay) ask(ctx context.Context, site, question string, secret bool) (string, error) {
 	return d.parent.Ask(ctx, site, question, secret)
+}
+
+// isInteractive is true unless standard input has data, which the job may consume. A terminal arrives as the null device.
+func (d *detachedDisplay) isInteractive() bool {
+	info, err := os.Stdin.Stat()
+	return err == nil && info.Mode()&fs.ModeCharDevice != 0
 }
 
 func (d *detachedDisplay) refuse(err error) error { return err }

@@ -29,7 +29,8 @@ func rerunCommand(stdout, stderr *os.File) *cli.Command {
 		UsageText: "[flags] [RUN | DIR]",
 		Description: `Runs the tasks that failed or are new, with your current files, and updates the same output
 directory. It also repeats tasks whose own input changed or whose results were deleted.
-After a change to something shared, such as your script, it marks results as outdated.
+After a change to something shared, such as your script, it asks whether to keep the
+outdated results. Without a terminal it then needs --outdated, --touch or --keep-outdated.
 Flags are added to those of the original run, but those that name tasks replace them;
 --max-cost must be given again. For a record that is not yours, name its output directory
 DIR and the sites. Results that wait at the sites are downloaded first. If a killed sweep
@@ -51,6 +52,7 @@ Exit status: as for "zorilla run"; 0 if there is nothing to do; 2 if there is no
 				&cli.BoolFlag{Name: "outdated", Usage: "also repeat the tasks whose results are outdated"},
 				&cli.BoolFlag{Name: "all", Usage: "repeat every task, or a single command"},
 				&cli.BoolFlag{Name: "touch", Usage: "accept the present files for the finished tasks"},
+				&cli.BoolFlag{Name: "keep-outdated", Usage: "keep outdated results, and mark them"},
 				&cli.BoolFlag{Name: "accept", Usage: "put in place the code that --out . has withheld"},
 				&cli.BoolFlag{Name: "dry-run", Usage: "list the tasks that would run, and why"},
 			},
@@ -87,6 +89,10 @@ func rerun(ctx context.Context, c *cli.Command, run runFunc, stdout, stderr *os.
 
 	if c.Bool("touch") && (repeatOf(c) != "" || c.Bool("same")) {
 		return hint.Errorf(usage("", "--touch cannot be combined with --all, --outdated or --same"), "remove one of these flags")
+	}
+
+	if c.Bool("keep-outdated") && (repeatOf(c) != "" || c.Bool("touch")) {
+		return hint.Errorf(usage("", "--keep-outdated cannot be combined with --all, --outdated or --touch"), "remove one of these flags")
 	}
 
 	state, scope, err := openRecords(c)
@@ -166,6 +172,7 @@ func rerun(ctx context.Context, c *cli.Command, run runFunc, stdout, stderr *os.
 		r.Spec.Earlier.Same = c.Bool("same")
 		r.Spec.Earlier.Repeat = repeatOf(c)
 		r.Spec.Earlier.Touch = c.Bool("touch")
+		r.Spec.Earlier.KeepOutdated = c.Bool("keep-outdated")
 		r.Spec.Earlier.DryRun = c.Bool("dry-run")
 		r.Spec.Earlier.Conflicts = conflicts
 	}
@@ -235,7 +242,7 @@ func checkSameSitesFile(r workload.Request) error {
 
 // needsSweep reports whether a flag is set that applies only to a sweep.
 func needsSweep(c *cli.Command) bool {
-	return slices.ContainsFunc(taskFlags, c.IsSet) || slices.ContainsFunc([]string{"same", "outdated", "touch", "dry-run"}, c.Bool)
+	return slices.ContainsFunc(taskFlags, c.IsSet) || slices.ContainsFunc([]string{"same", "outdated", "touch", "keep-outdated", "dry-run"}, c.Bool)
 }
 
 // repeatOf returns the finished tasks that the flags select.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v3"
+	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
@@ -74,6 +75,8 @@ func configOf(r workload.Request) frontend.Config {
 type display interface {
 	// ask is a [gat.Asker].
 	ask(ctx context.Context, site, question string, secret bool) (string, error)
+	// isInteractive reports whether a question that a flag could answer may be put to the user.
+	isInteractive() bool
 	// refuse returns the command's error for a job that cannot start.
 	refuse(err error) error
 	// show calls execute, presents the job's events and result, and returns the command's error. The session is
@@ -99,7 +102,7 @@ func run(ctx context.Context, c *cli.Command, r workload.Request, d display) err
 	defer job.LimitHeap()()
 
 	return d.show(job, session, func(ctx context.Context, hooks frontend.Hooks) (frontend.Result, []byte) {
-		result := submission.Run(ctx, hooks)
+		submission, result := runOrAsk(ctx, submission, r, d, hooks)
 		return result, runOnEnd(submission, result)
 	})
 }
@@ -124,6 +127,10 @@ func (d *terminalDisplay) ask(ctx context.Context, site, question string, secret
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 	defer stop()
 	return d.asker.Ask(ctx, site, question, secret)
+}
+
+func (d *terminalDisplay) isInteractive() bool {
+	return !d.view.JSON && term.IsTerminal(int(os.Stdin.Fd()))
 }
 
 func (d *terminalDisplay) refuse(err error) error { return endWith(err, d.view.JSON, d.stdout) }

@@ -15,8 +15,8 @@ import (
 )
 
 // planRerun returns what "zorilla rerun --dry-run" reports for a sweep.
-func planRerun(ctx context.Context, sweep record.RunInfo) (plan web.RerunReply, err error) {
-	stdout, printed, err := execRerun(ctx, sweep, "--dry-run", "--json")
+func planRerun(ctx context.Context, sweep record.RunInfo, choice web.Choice) (plan web.RerunReply, err error) {
+	stdout, printed, err := execRerun(ctx, sweep, choice, "--dry-run", "--json")
 	for line := range bytes.Lines(stdout) {
 		event, decodeErr := record.DecodeEvent(bytes.TrimSpace(line))
 		if decodeErr != nil {
@@ -31,6 +31,7 @@ func planRerun(ctx context.Context, sweep record.RunInfo) (plan web.RerunReply, 
 				plan.Messages = append(plan.Messages, hint.Failure{Text: d.Text, Hints: d.Hints})
 			}
 		case record.Warned:
+			plan.NeedsChoice = plan.NeedsChoice || d.Code == record.WarnOutdated
 			plan.Messages = append(plan.Messages, hint.Failure{Text: d.Text, Hints: d.Hints})
 		case record.RunEnded:
 			if len(d.Failures) > 0 {
@@ -43,8 +44,8 @@ func planRerun(ctx context.Context, sweep record.RunInfo) (plan web.RerunReply, 
 
 // rerunDetached runs "zorilla rerun --detach" for a sweep. It sets no flag for the display, because later reruns would
 // inherit it.
-func rerunDetached(ctx context.Context, sweep record.RunInfo) (web.RerunReply, error) {
-	stdout, printed, err := execRerun(ctx, sweep, "--detach")
+func rerunDetached(ctx context.Context, sweep record.RunInfo, choice web.Choice) (web.RerunReply, error) {
+	stdout, printed, err := execRerun(ctx, sweep, choice, "--detach")
 	reply := web.RerunReply{Run: string(bytes.TrimSpace(stdout))}
 	if reply.Run == "" {
 		reply.Messages = printed
@@ -53,10 +54,17 @@ func rerunDetached(ctx context.Context, sweep record.RunInfo) (web.RerunReply, e
 }
 
 // execRerun executes "zorilla rerun" in the directory of a sweep. It returns the command's output, and its messages.
-func execRerun(ctx context.Context, sweep record.RunInfo, flags ...string) (stdout []byte, printed hint.Failures, err error) {
+func execRerun(ctx context.Context, sweep record.RunInfo, choice web.Choice, flags ...string) (stdout []byte, printed hint.Failures, err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, nil, err
+	}
+
+	switch choice {
+	case web.RepeatOutdated:
+		flags = append(flags, "--outdated")
+	case web.KeepOutdated:
+		flags = append(flags, "--keep-outdated")
 	}
 
 	var stderr strings.Builder

@@ -205,6 +205,7 @@ const (
 	WarnResultsAtRisk      WarningCode = "results-at-risk"     // a cluster without a hub has no usable shared directory, so its results end with their pilots
 	WarnResultsLost        WarningCode = "results-lost"        // finished tasks or workers run again, because no copy of their results is left
 	WarnInstanceLost       WarningCode = "instance-lost"       // the instance that ran a hub has ended, with any results and checkpoints that it held
+	WarnOutdated           WarningCode = "outdated"            // a rerun does not start without a choice about results of older inputs
 	WarnSubstitute         WarningCode = "substitute"          // a result has another name or form, because this machine cannot represent it
 )
 

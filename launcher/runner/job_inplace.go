@@ -107,16 +107,19 @@ func (j *jobRun) decline(err error) Result {
 		return j.refuse(record.OutcomeSites, record.ExitSites, err)
 	}
 
-	idle, isIdle := errors.AsType[*kind.IdleError](err)
-	if !isIdle {
-		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
-	}
-
 	emit := func(data record.EventData) {
 		if j.opts.Events != nil {
 			j.opts.Events(record.Event{Time: time.Now(), Run: j.name, Data: data})
 		}
 	}
+	if outdated, ok := errors.AsType[*kind.OutdatedError](err); ok {
+		emit(outdated.Warning)
+	}
+	idle, isIdle := errors.AsType[*kind.IdleError](err)
+	if !isIdle {
+		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+	}
+
 	for _, text := range idle.Notes {
 		emit(record.Noted{Text: text})
 	}

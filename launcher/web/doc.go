@@ -21,8 +21,8 @@
 //	GET  /TOKEN/api/runs/RUN/efficiency
 //	GET  /TOKEN/api/runs/RUN/provenance
 //	POST /TOKEN/api/runs/RUN/cancel
-//	POST /TOKEN/api/runs/RUN/plan-rerun               what a rerun would do, as a [RerunReply]
-//	POST /TOKEN/api/runs/RUN/rerun                    the reply names the new run, if there is one
+//	POST /TOKEN/api/runs/RUN/plan-rerun               ?outdated=repeat|keep; what a rerun would do, as a [RerunReply]
+//	POST /TOKEN/api/runs/RUN/rerun                    ?outdated=repeat|keep; the reply names the new run, if there is one
 //
 // Any run of a sweep stands for its newest run, except in cancel.
 //

@@ -262,7 +262,7 @@ func (s *Server) rerunHandler(act RerunFunc) jsonHandler {
 			return nil, err
 		}
 
-		reply, err := act(r.Context(), info)
+		reply, err := act(r.Context(), info, Choice(r.URL.Query().Get("outdated")))
 		reply.Messages = format.ShortenedFailures(reply.Messages, maxLine)
 		reply.Tasks = reply.Tasks[:min(len(reply.Tasks), maxItems)]
 		for i, line := range reply.Tasks {

@@ -45,13 +45,24 @@ type Config struct {
 }
 
 // A RerunFunc acts on a sweep, given its newest run.
-type RerunFunc func(ctx context.Context, sweep record.RunInfo) (RerunReply, error)
+type RerunFunc func(ctx context.Context, sweep record.RunInfo, choice Choice) (RerunReply, error)
+
+// A Choice says what a rerun does with outdated results. With any other value, it does not start if there are some.
+type Choice string
+
+// The values of Choice.
+const (
+	RepeatOutdated Choice = "repeat"
+	KeepOutdated   Choice = "keep"
+)
 
 // A RerunReply is the result of a rerun, or of its plan.
 type RerunReply struct {
 	Run      string        `json:"run,omitempty"`      // the new run; omitted in a plan, and if there was nothing to do
 	Tasks    []string      `json:"tasks,omitempty"`    // in a plan, a line for each reason why tasks would run
 	Messages hint.Failures `json:"messages,omitempty"` // notes and warnings
+
+	NeedsChoice bool `json:"needs_choice,omitempty"` // in a plan, set if the rerun needs a [Choice]
 }
 
 // A Server serves the page for all runs in a state directory.

@@ -40,10 +40,10 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan := func(context.Context, record.RunInfo) (web.RerunReply, error) {
+	plan := func(context.Context, record.RunInfo, web.Choice) (web.RerunReply, error) {
 		return web.RerunReply{Tasks: []string{"1"}}, nil
 	}
-	rerun := func(context.Context, record.RunInfo) (web.RerunReply, error) {
+	rerun := func(context.Context, record.RunInfo, web.Choice) (web.RerunReply, error) {
 		f.reruns++
 		return web.RerunReply{Run: "next"}, nil
 	}

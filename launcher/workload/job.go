@@ -86,8 +86,8 @@ type Job struct {
 	Same bool
 	// Repeat selects finished tasks that run again.
 	Repeat Repeat
-	// Touch and DryRun are those of [Earlier].
-	Touch, DryRun bool
+	// Touch, KeepOutdated and DryRun are those of [Earlier].
+	Touch, KeepOutdated, DryRun bool
 	// Resume takes over the earlier run, whose launcher was killed, instead of starting a new run.
 	Resume bool
 

@@ -208,6 +208,8 @@ type Earlier struct {
 	Repeat Repeat `json:"repeat,omitempty"`
 	// Touch accepts the present inputs for all finished tasks, so that their results count as current.
 	Touch bool `json:"touch,omitempty"`
+	// KeepOutdated lets the rerun start although it keeps results of older inputs. They are marked as outdated.
+	KeepOutdated bool `json:"keep_outdated,omitempty"`
 	// DryRun only reports which tasks would run.
 	DryRun bool `json:"dry_run,omitempty"`
 	// Resume takes over the earlier run, whose launcher was killed, and starts no new run.

@@ -126,6 +126,7 @@ func (j *Job) continueSweep(spec *FullSpec) {
 	j.InCopy = earlier.InCopy
 	j.Repeat = earlier.Repeat
 	j.Touch = earlier.Touch
+	j.KeepOutdated = earlier.KeepOutdated
 	j.DryRun = earlier.DryRun
 	j.continueRun(earlier)
 }

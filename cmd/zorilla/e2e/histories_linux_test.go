@@ -205,6 +205,8 @@ func (h *history) rerun(outdated bool) {
 	args := h.rerunCommand()
 	if outdated {
 		args = append(args, "--outdated")
+	} else {
+		args = append(args, "--keep-outdated")
 	}
 	h.flags = nil
 
@@ -350,7 +352,7 @@ func (h *history) checkTableKept() {
 	isInPlace := h.note != "" && strings.Contains(h.shell("cat "+h.out+"/tasks.csv"), h.note)
 	if isInPlace {
 		h.deleteTable()
-		if status := h.zorilla(h.rerunCommand()); status != 0 {
+		if status := h.zorilla(append(h.rerunCommand(), "--keep-outdated")); status != 0 {
 			h.fatalf("the rerun that restores the table has status %d", status)
 		}
 	}

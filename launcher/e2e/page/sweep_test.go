@@ -32,7 +32,7 @@ func TestPageFollowsReruns(t *testing.T) {
 
 	// The marks of outdated results outlive the server, and their advice names the sweep.
 	u.write("fit.sh", "echo -$1")
-	u.zorilla(0, "rerun")
+	u.zorilla(0, "rerun", "--keep-outdated")
 	u.await("$('.view .notice.warn code')")
 	address, _ := u.serve()
 	u.open(address + "#/" + r.name + "/results")
@@ -59,6 +59,7 @@ func TestRerunDialog(t *testing.T) {
 	u := newLocalUser(t)
 	u.write("a.in", "ok")
 	u.write("b.in", "bad")
+	u.write("shared", "old")
 	r := u.start("--each", "*.in", "grep", "ok", "{}")
 	u.wait(r, 1)
 	ask := func() {
@@ -85,6 +86,13 @@ func TestRerunDialog(t *testing.T) {
 	u.press("Escape")
 	ask()
 	u.await("$('dialog .messages .notice') && !$('dialog .primary') && !$('dialog .plan li')")
+	u.press("Escape")
+
+	u.write("shared", "new")
+	ask()
+	u.await("$('dialog .keep') && !$('dialog .primary')")
+	u.click("dialog .repeat")
+	u.await("$('dialog .primary') && text('dialog .plan').includes('shared')")
 	u.press("Escape")
 
 	u.write("zorilla-last/runs/tasks.jsonl", "damaged\n")

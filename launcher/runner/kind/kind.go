@@ -81,6 +81,15 @@ type IdleError struct {
 func (e *IdleError) Error() string { return e.Err.Error() }
 func (e *IdleError) Unwrap() error { return e.Err }
 
+// An OutdatedError refuses a rerun until the user has chosen what happens to the results of older inputs.
+type OutdatedError struct {
+	Err     error
+	Warning record.Warned // describes those results, and has the code [record.WarnOutdated]
+}
+
+func (e *OutdatedError) Error() string { return e.Err.Error() }
+func (e *OutdatedError) Unwrap() error { return e.Err }
+
 // Results are the contents of a job's output directory.
 type Results interface {
 	// Announce adds to the first event of the run.

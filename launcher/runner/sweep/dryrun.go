@@ -25,6 +25,9 @@ func (r *review) dryRun(f findings) *kind.IdleError {
 	}
 
 	report := &kind.IdleError{Warnings: f.warnings(r.job, r.job.EarlierRun, r)}
+	if r.needsChoice() {
+		report.Warnings = append(report.Warnings, choiceWarning)
+	}
 	report.Notes = slices.Clone(r.job.Remarks)
 	if r.job.Withdraws() {
 		report.Notes = append(report.Notes, r.withdrawnText())

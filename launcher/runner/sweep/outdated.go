@@ -78,8 +78,11 @@ func (r *review) judgeResults(ctx context.Context, c *comparison, recalled map[i
 			unrecorded[index] = v.unrecorded
 		case mayRun && isWanted:
 			changed[index] = mark
-		case mark != row.Outdated:
-			r.marks[index] = mark
+		default:
+			if mark != row.Outdated {
+				r.marks[index] = mark
+			}
+			r.older.addResult(index, v)
 		}
 	}
 
@@ -118,6 +121,7 @@ func (r *review) judgeCheckpoints(ctx context.Context, c *comparison, f *finding
 			number := r.job.Sweep.Number(index)
 			f.resumed.addOrigins(number, append(c.since(ctx, from.Run).was.origins(number), from))
 			f.marks[index] = v.mark()
+			r.older.addCheckpoint(v)
 		}
 	}
 
@@ -222,12 +226,8 @@ func (f findings) warnings(job *workload.Job, run string, rows taskRows) (list [
 	}
 	warn := func(n int, problem, advice string) {
 		done := rows.Count(tasks.Done)
-		verb := "were"
-		if n == 1 {
-			verb = "was"
-		}
 		if n > 0 {
-			text := fmt.Sprintf("%d of %d %s %s made %s", n, done, format.Plural(done, "result"), verb, problem)
+			text := fmt.Sprintf("%d of %d %s %s made %s", n, done, format.Plural(done, "result"), wasOrWere(n), problem)
 			list = append(list, record.TextWarning(hint.Add(text, advice)))
 		}
 	}

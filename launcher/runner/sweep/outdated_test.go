@@ -126,6 +126,7 @@ func TestOutdatedResults(t *testing.T) {
 			job := sweepOverFiles(dir, out)
 			job.EarlierRun = someRun
 			job.Repeat = tt.repeat
+			job.KeepOutdated = tt.repeat == ""
 			tt.change(t, job)
 			beginRerun(t, job)
 

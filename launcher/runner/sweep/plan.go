@@ -154,7 +154,7 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 	if !job.Same { // which does not read the flags again
 		job.UnnamedTasks = r.countUnnamed()
 	}
-	if err := cmp.Or(r.checkName(), r.checkVariables()); err != nil {
+	if err := cmp.Or(r.checkName(), r.checkVariables(), r.checkOlder()); err != nil {
 		p.rows.Close()
 		return err
 	}

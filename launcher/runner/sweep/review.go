@@ -31,6 +31,7 @@ type review struct {
 	marks    map[int]string    // the changes to the column "outdated", by index
 	reasons  map[int]string    // why finished tasks are repeated, by index
 	accepted map[string][]byte // the new contents of [record.AcceptedName], by run
+	older    olderWork
 }
 
 // isNamed reports whether the flags of the rerun name a task.
@@ -205,6 +206,7 @@ func (r *review) repeat(files map[int]string, why string) {
 	for index, file := range files {
 		r.rows[index] = tasks.Row{State: tasks.Waiting}
 		r.reasons[index] = why + ": " + r.shown(file)
+		delete(r.older.results, index)
 	}
 	r.explain("repeating", files, why)
 }

@@ -315,19 +315,30 @@ function ask(question) {
   render();
 }
 
-// askRerun asks the server which tasks would run, and then asks the user.
-async function askRerun(o) {
-  ask({ action: "rerun", title: "Rerun", text: "Finding the tasks that would run…", decline: "Close" });
+// The choices about outdated results, by their names in the API.
+const outdatedChoices = {
+  keep: { label: "Keep them", flag: "--keep-outdated " },
+  repeat: { label: "Compute them again", flag: "--outdated " },
+};
+
+// askRerun asks the server which tasks would run, and then asks the user. Choice is a key of outdatedChoices, or empty.
+async function askRerun(o, choice = "") {
+  ask({ action: "rerun", query: `outdated=${choice}`, title: "Rerun", text: "Finding the tasks that would run…", decline: "Close" });
   const d = page.dialog;
   try {
-    const plan = await fetchJSON(`runs/${d.run}/plan-rerun`, "", { method: "POST" });
+    const plan = await fetchJSON(`runs/${d.run}/plan-rerun`, d.query, { method: "POST" });
     const question = {
       title: "Run these tasks?",
-      text: `This starts "zorilla rerun ${d.run}". It uses the current files in ${o.dir}, and the environment in which this page's server was started.`,
+      text: `This starts "zorilla rerun ${outdatedChoices[choice]?.flag ?? ""}${d.run}". It uses the current files in ${o.dir}, and the environment in which this page's server was started.`,
       button: "Run them",
       decline: "Not now",
     };
-    Object.assign(d, plan, plan.tasks ? question : { title: "No task has to run", text: "" });
+    if (plan.needs_choice) {
+      const choices = Object.entries(outdatedChoices).map(([name, { label }]) => ({ name, label, choose: () => askRerun(o, name) }));
+      Object.assign(d, { title: "Keep the outdated results?", text: "", messages: plan.messages, choices, decline: "Not now" });
+    } else {
+      Object.assign(d, plan, plan.tasks ? question : { title: "No task has to run", text: "" });
+    }
   } catch (error) {
     Object.assign(d, { title: "The sweep cannot run again", text: "", failures: failuresOf(error) });
   }
@@ -344,7 +355,7 @@ function confirmDialog() {
     Object.assign(d, { busy: true, failures: null });
     render();
     try {
-      const reply = await fetchJSON(`runs/${d.run}/${d.action}`, "", { method: "POST" });
+      const reply = await fetchJSON(`runs/${d.run}/${d.action}`, d.query ?? "", { method: "POST" });
       if (!reply.run) {
         Object.assign(d, { title: "No run was started", text: "", tasks: null, button: null, decline: "Close", busy: false, messages: reply.messages });
       } else if (page.dialog === d) {
@@ -364,6 +375,7 @@ function confirmDialog() {
     h("div", d.failures && notice("bad", d.failures.map(message))),
     h("div.buttons",
       h("button", { autofocus: true, onclick: () => ask(null) }, d.busy ? "Close" : d.decline),
+      d.choices?.map((c) => h(`button.${c.name}`, { onclick: c.choose }, c.label)),
       d.button && h("button", { class: d.action === "cancel" ? "danger" : "primary", disabled: d.busy, onclick: confirm }, d.busy ? "Working…" : d.button)),
   ]);
 }
