@@ -315,3 +315,18 @@ func TestWorkersAwaitCollector(t *testing.T) {
 		})
 	}
 }
+
+// Two workers reach their wall time a moment apart. The launcher downloads the second one's files from its pilot, and the
+// search for the first one's then finds them again. They count once, and not as an attempt that has saved nothing new.
+func TestStoppedAttemptCountsOnce(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2, noHub, "walltime = '8m'")
+		das.SlowDown(world.Slowness{Login: second / 4, Scheduler: 1350 * time.Millisecond})
+		run := w.Start(world.Job{Workers: 2, Takes: 15 * minute, Checkpoint: true})
+		run.AwaitStarts(2)
+		w.Sleep(second)
+
+		w.CloseLaptop(9 * minute) // the next pilots are submitted one after the other
+		run.Succeeds()
+	})
+}

@@ -110,8 +110,15 @@ func (g *Gang) exited(now mono.Instant, m *member, i uint32, fx *Effects) {
 	res := r.result
 	reason := res.Exit.Reason
 	leftFiles := reason == wire.ExitDrained && !res.Root.IsZero()
-	h.saving = p.state.stopping == nil && leftFiles && p.spec.OnFailure == Replace
 
+	// A roll call postpones the loss of a stopped attempt, and a hub may then report another copy of its files. They would
+	// count as a further attempt that has saved nothing new. See TestStoppedAttemptCountsOnce.
+	if r.saved.counted == r.attempt && p.state.stopping == nil {
+		p.lose(now, i, res.Exit, fx)
+		return
+	}
+
+	h.saving = p.state.stopping == nil && leftFiles && p.spec.OnFailure == Replace
 	switch {
 	case p.state.hurried && res.Exit.Stopped():
 		p.finishStopped(now, i, fx)
@@ -124,9 +131,12 @@ func (g *Gang) exited(now mono.Instant, m *member, i uint32, fx *Effects) {
 		p.restart(now, i, Failed, wire.Reason{}, fx)
 	default:
 		p.Gathering.checkStart(now, m, res, fx)
-		if reason == wire.ExitDrained && r.saved.futile(res, true) {
-			g.giveUp(now, i, fx)
-			return
+		if reason == wire.ExitDrained {
+			r.saved.counted = r.attempt
+			if r.saved.futile(res, true) {
+				g.giveUp(now, i, fx)
+				return
+			}
 		}
 		if reason != wire.ExitDrained && reason != wire.ExitLease && res.Unfit == 0 {
 			g.countLoss(now, m, i, whyEnded(res.Exit), fx)
@@ -244,7 +254,9 @@ func (g *Gang) saved(now mono.Instant, i uint32, err string, fx *Effects) {
 		return
 	}
 	exit := r.result.Exit
-	if err != "" {
+	if err == "" {
+		r.saved.counted = r.attempt
+	} else {
 		exit.Why = wire.Reason{Code: wire.ReasonSaveLost, Detail: err}.Because(exit.Why)
 	}
 	g.p.lose(now, i, exit, fx)

@@ -20,6 +20,9 @@ type restartFiles struct {
 	// superseded is set when the program has run again since the files were collected. It may have a newer checkpoint.
 	superseded bool
 
+	// counted is the newest stopped attempt whose files, if it left any, have reached the launcher.
+	counted uint32
+
 	moves     int // attempts that started from scratch because the files were from another site
 	timeouts  int // attempts that used the whole wall time of a pilot
 	fruitless int // number of consecutive attempts, up to the latest, that ran out of wall time without saving new files
