@@ -122,11 +122,12 @@ type Outputs struct {
 	// fetching holds a semaphore for each site name, so that an unreachable site does not delay the
 	// others.
 	fetching    sync.Map
-	skipped     atomic.Int64 // number of links and special files that were left out of the results
-	loose       atomic.Int64 // number of links whose targets are not among the results
-	received    atomic.Bool  // Receive has been called
-	limitedOnce sync.Once    // ensures that the user is warned only once that the umask has changed a mode
-	outsideOnce sync.Once    // likewise for files that were written beside the project
+	skipped     atomic.Int64           // number of links and special files that were left out of the results
+	loose       atomic.Int64           // number of links whose targets are not among the results
+	received    atomic.Bool            // Receive has been called
+	limitedOnce sync.Once              // ensures that the user is warned only once that the umask has changed a mode
+	outsideOnce sync.Once              // likewise for files that were written beside the project
+	lostLink    atomic.Pointer[string] // the first link for [Outputs.LostLinks]
 
 	common atomic.Pointer[func() Inputs] // see [Outputs.SetCommonInputs]
 
@@ -440,6 +441,7 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 		what := s.Reason.String()
 		if s.Reason == wire.AbsentLink {
 			what += ", with the target " + format.Shown(format.Shortened(s.Detail, 200))
+			o.noteLostLink(place(s.Name))
 		}
 
 		switch n := o.skipped.Add(1); {

@@ -96,6 +96,9 @@ func (j *jobRun) putInPlace() error {
 	if err != nil && !j.job.Unlisted && !errors.Is(err, inplace.ErrConflict) {
 		return hint.Errorf(err, "%s, then run zorilla rerun %s", record.DiskAdvice(err), j.name)
 	}
+	if j.outputs != nil && !j.inPlace.Watched {
+		err = errors.Join(err, j.outputs.LostLinks())
+	}
 	return err
 }
 

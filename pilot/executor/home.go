@@ -189,6 +189,8 @@ func reportDiscardedFiles(_ context.Context, w *workerSettings, l *launch) (undo
 
 	home := w.home
 	canBind := l.plan.Root.IsOwn()
+	found := new(discards)
+	w.discards = found
 	var named []string // the directories of earlier warnings
 	w.reviews = append(w.reviews, func(wire.Exit, *taskStream) []string {
 		files := home.files()
@@ -196,6 +198,7 @@ func reportDiscardedFiles(_ context.Context, w *workerSettings, l *launch) (undo
 			files = append(files, discarded.Take(report)...)
 		}
 
+		found.files = slices.Clone(files)
 		files = slices.DeleteFunc(files, func(file string) bool { return slices.Contains(named, path.Dir(file)) })
 		if len(files) == 0 || len(named) >= discarded.MaxFiles {
 			return nil
@@ -205,7 +208,7 @@ func reportDiscardedFiles(_ context.Context, w *workerSettings, l *launch) (undo
 				named = append(named, path.Dir(file))
 			}
 		}
-		return []string{discardedWarning(files, canBind)}
+		return []string{hint.Add(discardedWarning(files, canBind), "if they are not results, select the results with --return")}
 	})
 	return undo, nil
 }

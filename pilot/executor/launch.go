@@ -20,8 +20,9 @@ import (
 // pipeline's stages fill it in, and it is fixed once the worker has started. Functions that only read it receive it by
 // value. That copy is shallow, so every task uses the same directory and workspace.
 type workerSettings struct {
-	program *wire.Program // shared with other workers, so a stage may replace the pointer but must not modify the Program
-	reviews []review
+	program  *wire.Program // shared with other workers, so a stage may replace the pointer but must not modify the Program
+	reviews  []review
+	discards *discards // set by a review; nil if no file can be discarded
 
 	// The following fields are the results of pipeline stages. Each is zero if the job does not use the
 	// feature.

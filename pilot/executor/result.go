@@ -99,6 +99,7 @@ func (a *attempt) selectResults(w workerSettings, l *launch, all bool, result *w
 		return false, err
 	}
 	result.Exit = l.checkWriters(w.program, result.Exit, moved)
+	result.Exit = w.discards.check(w.program, result.Exit)
 	if !expectsMatches {
 		moved.Unmatched = nil
 	}

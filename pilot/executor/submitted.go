@@ -140,12 +140,14 @@ func reportCoveredFiles(_ context.Context, w *workerSettings, l *launch) (undo f
 	}
 	l.entry.Covers = dir
 
+	found := new(discards)
+	w.discards = found
 	w.reviews = append(w.reviews, func(wire.Exit, *taskStream) []string {
-		files := discarded.FindCovered(disk.FS{Dir: root})
-		if len(files) == 0 {
+		found.files = discarded.FindCovered(disk.FS{Dir: root})
+		if len(found.files) == 0 {
 			return nil
 		}
-		return []string{discardedWarning(files, false)}
+		return []string{discardedWarning(found.files, false)}
 	})
 	return func() {
 		root.Close()

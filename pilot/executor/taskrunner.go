@@ -274,6 +274,7 @@ func (a *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunc
 	files, err := l.resetSlot(ctx, w, end.Exit)
 	err = errors.Join(runErr, err)
 	end.Exit = l.checkWriters(w.program, end.Exit, files)
+	end.Exit = w.discards.check(w.program, end.Exit)
 	if a.killer.wasKilled() {
 		end.Exit = classifyKilled(end.Exit, a.killer.killedFor())
 	}

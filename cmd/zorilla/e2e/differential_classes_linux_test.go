@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -210,7 +211,10 @@ func (c *comparison) checkOutput(want outcome) {
 	// A conflict or a withheld change turns a success into a failure.
 	has := func(text string) bool { return strings.Contains(c.report, text) }
 	conflicts := slices.ContainsFunc([]string{inplace.ReasonNotReplaced, inplace.ReasonFileInTheWay, inplace.ReasonAppended}, has)
-	withholds := has(inplace.ReasonRemoteCode) || has(inplace.ReasonRemovesSettings)
+	withholds := slices.ContainsFunc([]string{
+		inplace.ReasonRemoteCode, inplace.ReasonRemovesSettings, inplace.ReasonVersionControl, inplace.ReasonSettings,
+		inplace.ReasonNotEmpty, inplace.ReasonPartialCopy, results.SkippedWarning + ": " + wire.AbsentLink.String(),
+	}, has)
 	if want.status == 0 && (conflicts || withholds) {
 		want.status = record.ExitSites
 	}

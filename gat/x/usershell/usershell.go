@@ -159,6 +159,17 @@ func (s Shell) CopyDir(from, to string) string {
 	return "cp -a " + s.Join(from, to)
 }
 
+// Move returns the command that renames a file or directory.
+func (s Shell) Move(from, to string) string {
+	switch s {
+	case PowerShell:
+		return "Move-Item -LiteralPath " + s.Join(from, to)
+	case Cmd:
+		return "move " + s.Join(from, to)
+	}
+	return "mv " + s.Join(from, to)
+}
+
 // PrintTime returns the command that prints the date and the time in UTC.
 func (s Shell) PrintTime() string {
 	switch s {

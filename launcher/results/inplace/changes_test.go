@@ -263,7 +263,7 @@ func TestLinkAsTextRemovesTheOldFile(t *testing.T) {
 	r := begin(t, here, results)
 	files{"m/edited": "own"}.write(t, r.root)
 
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, want)
 	wantFiles(t, filepath.Join(r.Out, "replaced"), files{"m/best": "old"})
 	r.mentions(t, inplace.ReasonEdited, inplace.ReasonSettings, "m/ignored")

@@ -32,8 +32,8 @@
 //
 // Nothing is written or removed outside the project and the paths that the command names, or in places
 // from which version control and similar programs read commands (guard.go). New or changed code from
-// another machine remains in the output directory unless --return names it (code.go, and package codefile). Put then returns
-// [ErrConflict] too, unless the files are byproducts, such as those of a cache.
+// another machine remains in the output directory unless --return names it (code.go, and package codefile). In all these cases Put
+// returns [ErrConflict] too, unless the files belong to a cache or an environment (omitted.go).
 //
 // Somebody else may have written the history and the task directories of a sweep. The history cannot make a run change
 // a file outside the project, or a secret (scope.go). Files of a run that the state directory does not know count as

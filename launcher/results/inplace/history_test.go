@@ -188,7 +188,7 @@ func TestResultsDoNotReachRecords(t *testing.T) {
 		results["task-1/"+name] = "evil"
 	}
 	r := begin(t, here, results)
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, here)
 
 	// The command may name a place among the records, or run there.

@@ -308,7 +308,7 @@ func (p *putter) walk(dir string) (err error) {
 // result.
 func (w *taskWalker) visit(file string, d fs.DirEntry, err error) error {
 	if disk.IsBadName(err) {
-		w.p.summary.refuse(file, reasonTooLong)
+		w.p.omit(file, "", reasonTooLong)
 		return nil
 	}
 	if err != nil || file == w.top {
@@ -326,6 +326,9 @@ func (w *taskWalker) visit(file string, d fs.DirEntry, err error) error {
 		w.dirNames[file] = name
 	}
 
+	if _, isOutside := staging.OutsidePath(name); isOutside && d.IsDir() {
+		w.p.omitOutside(file, name)
+	}
 	isCache := codefile.PlainName(d.Name()) == "__pycache__" // in any spelling
 	if isCache || isIgnored(name) || streamName.MatchString(name) {
 		return skipEntry(d)
@@ -340,7 +343,7 @@ func (w *taskWalker) addCopy(file string, d fs.DirEntry, name string, substitute
 	f := p.locate(w.dir, staging.OriginalName(name))
 	if f == nil {
 		if !d.IsDir() { // a directory may still contain a path that has a destination
-			p.summary.refuse(file, "the command names no destination for them")
+			p.omit(file, "", "the command names no destination for them")
 		}
 		return nil
 	}
@@ -358,7 +361,7 @@ func (w *taskWalker) addCopy(file string, d fs.DirEntry, name string, substitute
 
 	info, err := d.Info()
 	if disk.IsBadName(err) {
-		p.summary.refuse(file, reasonTooLong)
+		p.omit(file, "", reasonTooLong)
 		return skipEntry(d)
 	}
 	if err != nil {
@@ -367,11 +370,11 @@ func (w *taskWalker) addCopy(file string, d fs.DirEntry, name string, substitute
 	f.info = info
 
 	if isPartialCopy(f, substitute) {
-		p.summary.refuse(file, ReasonPartialCopy)
+		p.omit(file, f.path, ReasonPartialCopy)
 		return skipEntry(d)
 	}
-	if why := p.guard.refuses(f, f.named, file); why != "" { // see TestHostileResults
-		p.summary.refuse(file, why)
+	if why := p.refusal(f, file); why != "" { // see TestHostileResults
+		p.omit(file, f.path, why)
 		return skipEntry(d)
 	}
 
@@ -429,11 +432,11 @@ func (p *putter) checkRemoval(dir string, f *result) bool {
 	case !p.received(dir, f.path):
 		p.summary.notRemoved(f.path, "the worker did not receive them as inputs")
 		return false
-	case whyForbidden != "":
-		p.summary.notRemoved(f.path, whyForbidden)
-		return false
 	case !p.isWanted(f):
 		p.summary.notRemoved(f.path, "--return does not match them")
+		return false
+	case whyForbidden != "":
+		p.omitRemoval(f.path, whyForbidden)
 		return false
 	}
 	return true
@@ -813,6 +816,9 @@ func (p *putter) checkCode(list []*result) {
 		isAcceptedNow := p.acceptsCode && !isByproduct(f.path, p.Layout.Root) // the user has not been shown byproducts
 		isAccepted := isAcceptedNow || accepted.Match(f.name)
 		mayChangeCode := p.Watched || p.isTrusted(f) || isAccepted
+		if isEnvFile(f) {
+			mayChangeCode = isAcceptedNow || (p.isTrusted(f) && !p.Sandboxed)
+		}
 		if !mayChangeCode {
 			p.withholdCode(f)
 		}

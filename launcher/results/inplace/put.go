@@ -105,8 +105,8 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	return os.Remove(filepath.Join(r.state, recordName))
 }
 
-// ErrConflict is the error of [Run.Put] if a local file hides a result, if tasks disagree about a path, or if code from
-// another machine is withheld. All other results have been applied.
+// ErrConflict is the error of [Run.Put] if a local file hides a result, if tasks disagree about a path, or if a result is
+// withheld. All other results have been applied.
 var ErrConflict = errors.New("some results are not in place")
 
 // prepare lists the results, makes room for those that change the type of a path, and syncs the new files.
@@ -373,7 +373,7 @@ func (p *putter) putAll(list []*result) {
 		case errors.Is(err, errEdited):
 			p.summary.notRemoved(f.path, ReasonEdited)
 		case errors.Is(err, errNotEmpty):
-			p.summary.notRemoved(f.path, ReasonNotEmpty)
+			p.noteNotEmpty(f)
 		case err != nil:
 			p.summary.fail(f.path, err)
 		}
@@ -381,6 +381,15 @@ func (p *putter) putAll(list []*result) {
 
 	for _, f := range slices.Backward(list) {
 		p.applyMode(f)
+	}
+}
+
+// noteNotEmpty records a directory that could not be removed. With --return, its remaining files may be excluded.
+func (p *putter) noteNotEmpty(f *result) {
+	if len(p.outputs) > 0 {
+		p.summary.notRemoved(f.path, ReasonNotEmpty)
+	} else {
+		p.omitRemoval(f.path, ReasonNotEmpty)
 	}
 }
 

@@ -200,7 +200,7 @@ func TestHostileResults(t *testing.T) {
 	t.Setenv("PATH", filepath.Join(r.root, "tools"))
 	before := read(t, filepath.Dir(r.root))
 	left := read(t, r.Out)
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 	wantFiles(t, filepath.Dir(r.root), before)
 	wantFiles(t, r.Out, left)
 	r.mentions(t, inplace.ReasonVersionControl, inplace.ReasonOutside, inplace.ReasonSettings, inplace.ReasonReserved)
@@ -213,7 +213,7 @@ func TestNamedPaths(t *testing.T) {
 	top := filepath.Dir(r.root)
 	r.Layout.Outside = "outside"
 	r.Layout.Places = map[string]string{"outside/config": top + "/.ssh/config", "outside/x.bam": top + "/data/x.bam"}
-	must(t, r.Put(nil, r.report))
+	wantConflict(t, r.Put(nil, r.report))
 	wantFiles(t, top, files{".ssh/config": "c", "data/x.bam": "x", "data/x.bai": "i"})
 }
 

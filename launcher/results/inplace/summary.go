@@ -93,6 +93,8 @@ type problems struct {
 	unaccepted names     // paths with withheld changes of code
 	contested  []*result // results about which tasks disagree in any way
 
+	omitted omissions
+
 	unsuccessful names // directories of failed tasks that have files
 
 	different names
@@ -264,8 +266,10 @@ func (s *summary) conflict(run string) error {
 	if s.unaccepted.count > 0 {
 		err := fmt.Errorf("%w, because another machine has changed scripts, programs or settings: %s", ErrConflict, s.names(s.unaccepted, namesInNote))
 		err = hint.Errorf(err, "check them, then run zorilla rerun --accept %s to put them in place", run)
-		errs = append(errs, hint.Errorf(err, "in the next run, add --return '**' to accept every file, or select the results with --return"))
+		errs = append(errs, hint.Errorf(err, "in the next run, add --return '**' to accept all code, or select the results with --return"))
 	}
+
+	errs = append(errs, s.omissionErrors()...)
 
 	var contested names
 	for _, f := range s.contested {

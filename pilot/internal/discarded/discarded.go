@@ -1,5 +1,5 @@
 // Package discarded lists the files that a program has written to a place that is about to be removed: the writable
-// layer of its image, or its temporary home directory. The user gets a warning that names them.
+// layer of its image, or its temporary home directory. A warning names them, and the program fails if one is a result.
 //
 // A layer is often visible only to the process that supervises the program. That process calls [Find] when the
 // program has exited, and passes the names to the pilot in a report file, with [Write] and [Take].
@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 
 const (
@@ -27,11 +29,15 @@ const (
 // systemDirs hold temporary files and the state of the system, which nobody expects to keep.
 var systemDirs = strings.Fields("/dev /proc /run /sys /tmp /var/cache /var/lib /var/lock /var/log /var/run /var/spool /var/tmp")
 
+// cacheNames are the directories of installed packages, and those to which common libraries download their data.
+var cacheNames = strings.Fields(`__pycache__ cache tmp site-packages dist-packages node_modules
+	nltk_data scikit_learn_data seaborn-data tensorflow_datasets`)
+
 // isCache reports whether a file or directory only serves the program that wrote it. That applies to hidden files, such
-// as ~/.cache and ~/.config, and to compiled Python modules.
+// as ~/.cache and ~/.config, to compiled Python modules, and to [cacheNames].
 func isCache(file string) bool {
 	name := path.Base(file)
-	return strings.HasPrefix(name, ".") || name == "__pycache__" || strings.HasSuffix(name, ".pyc") || slices.Contains(systemDirs, file)
+	return strings.HasPrefix(name, ".") || slices.Contains(cacheNames, name) || strings.HasSuffix(name, ".pyc") || slices.Contains(systemDirs, file)
 }
 
 // Find returns the regular files in tree that have content, are not caches, and were modified at or after since.
@@ -80,7 +86,7 @@ func search(tree fs.FS, prefix string, ignores func(file string) bool, isNew fun
 			return nil
 		}
 
-		if info, err := e.Info(); err == nil && isNew(info) {
+		if info, err := e.Info(); err == nil && isNew(info) && !isInEnvironment(tree, name) {
 			files = append(files, file)
 		}
 		return nil
@@ -88,6 +94,20 @@ func search(tree fs.FS, prefix string, ignores func(file string) bool, isNew fun
 
 	_ = fs.WalkDir(tree, ".", visit) // visit returns no error
 	return files
+}
+
+// isInEnvironment reports whether a file is a part of a virtual or conda environment.
+func isInEnvironment(tree fs.FS, name string) bool {
+	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+		has := func(entry string) bool {
+			_, err := fs.Lstat(tree, path.Join(dir, entry))
+			return err == nil
+		}
+		if envdir.IsPrefix(has) {
+			return true
+		}
+	}
+	return false
 }
 
 // Write adds names to a report file. It writes nothing for an empty list.

@@ -7,8 +7,8 @@ touch /new /etc/new
 head -c 100000000 /dev/zero >/tmp/large
 [ -e /mnt/host/passwd ]
 if touch /mnt/host/new; then exit 1; fi
-echo "$ODD" >"$HOME/odd"
-cat "$HOME/odd" -
+echo "$ODD" >"$HOME/.odd"
+cat "$HOME/.odd" -
 END
 echo input >input
 zorilla run $FLAGS --array 1-4 --stdin input --bind /etc:/mnt/host:ro --env 'ODD=$(a) "b"' sh -e look.sh >said 2>log || { cat log; exit 1; }

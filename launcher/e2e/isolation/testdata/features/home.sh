@@ -1,4 +1,4 @@
-# A path from the user's home directory appears under $HOME, in each task. Files that are left there are named.
+# A path from the user's home directory appears under $HOME, in each task. Files that are left there fail the run.
 if [ "$DRIVER" = vm ]; then
 	refused --bind run $FLAGS --bind '~/.config/tool:ro' true
 else
@@ -12,7 +12,7 @@ fi
 
 # The commands are in files, because an output path in an argument would be moved to the results.
 echo 'mkdir -p ~/results ~/.cache && echo 1 | tee ~/results/model.txt ~/.cache/file "$TMPDIR/file"' >home.sh
-zorilla run $FLAGS sh home.sh 2>said
+zorilla run $FLAGS sh home.sh 2>said && exit 1
 grep 'discarded: [^ ]*/results/model.txt$' said
 
 # An image has none of the host's variables.
@@ -21,5 +21,5 @@ grep 'discarded: [^ ]*/results/model.txt$' said
 
 # Files that are left in the image are named too, unlike those in the working directory.
 echo 'mkdir /output && echo 1 | tee /output/lost.txt kept.txt /tmp/file' >layer.sh
-zorilla run $FLAGS sh layer.sh 2>said || grep 'no writable layer' said
+zorilla run $FLAGS sh layer.sh 2>said && exit 1
 grep -e 'discarded: /output/lost.txt$' -e 'no writable layer' said
