@@ -44,7 +44,7 @@ type resultSet struct {
 	tried     chan struct{}      // closed after the first try of a [delivery]; nil if there is none
 
 	isWanted   atomic.Pointer[func(string) bool] // selects the files that remain after a [delivery]; nil before that
-	isCopied   atomic.Bool                       // the hub or the shared directory has a copy
+	copiedTo   atomic.Pointer[wire.NodeID]       // the hub that has a copy, or zero for the shared directory; nil without a copy
 	isUnneeded atomic.Bool                       // the core has discarded the set
 	hasSpare   atomic.Bool                       // see [resultSet.copyIfHubIsLate]
 }
@@ -128,7 +128,7 @@ func (r *resultSet) handOver(m *wire.Handover) {
 		<-r.tried
 	}
 	m.Size = r.hubBytes()
-	r.isCopied.Store(false) // the previous hub may have lost its disk
+	r.copiedTo.Store(nil) // the previous hub may have lost its disk
 	r.hasSpare.Store(false)
 
 	pending, done := context.WithCancel(r.ctx)
@@ -143,7 +143,7 @@ func (r *resultSet) handOver(m *wire.Handover) {
 	level := slog.LevelWarn
 	for wait := handoverBackoff.First; r.x.handovers.Acquire(r.ctx, 1) == nil; wait = handoverBackoff.Next(wait) {
 		retry := r.x.retries.Load()
-		err := r.tryHandOver(m)
+		hub, err := r.tryHandOver(m)
 		if err != nil && r.ctx.Err() == nil {
 			r.log.Log(r.ctx, level, "cannot hand over results to the hub, retrying", "error", err)
 			level = slog.LevelDebug // a full hub may refuse the set all night
@@ -157,7 +157,7 @@ func (r *resultSet) handOver(m *wire.Handover) {
 		}
 		r.x.handovers.Release(1)
 		if err == nil {
-			r.isCopied.Store(true)
+			r.copiedTo.Store(&hub)
 			break
 		}
 	}
@@ -174,23 +174,24 @@ func (r *resultSet) handOver(m *wire.Handover) {
 	})
 }
 
-// tryHandOver chooses the destination anew, because the hub may have died or been replaced since the last try.
-func (r *resultSet) tryHandOver(m *wire.Handover) error {
+// tryHandOver chooses the destination anew, because the hub may have died or been replaced since the last try. It returns
+// the hub that it has chosen, or zero.
+func (r *resultSet) tryHandOver(m *wire.Handover) (wire.NodeID, error) {
 	var hub wire.NodeID
 	err := r.x.Agent.Call(r.ctx, func(_ mono.Instant, n *core.Node) { hub = n.AllowOwnHub(m.Job) })
 	switch {
 	case err != nil:
-		return err
+		return wire.NodeID{}, err
 	case r.wasDeliveredByHub():
-		return nil
+		return hub, nil
 	case !hub.IsZero():
-		return r.sendTo(hub, m)
+		return hub, r.sendTo(hub, m)
 	case r.hasSpare.Load():
-		return nil
+		return hub, nil
 	case r.x.SharedDir != "":
-		return r.copyToShared(m)
+		return hub, r.copyToShared(m)
 	}
-	return errNoHub
+	return hub, errNoHub
 }
 
 // readOutputs returns the data of [resultSet.writeOutputs].

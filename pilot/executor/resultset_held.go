@@ -162,8 +162,7 @@ func (r *resultSet) release(f fate) {
 	}
 
 	mayBeNeeded := f != unneeded && !r.isUnneeded.Load()
-	isOnlyCopy := mayBeNeeded && !r.isCopied.Load()
-	if r.hasRecord && isOnlyCopy {
+	if r.hasRecord && mayBeNeeded && !r.hasCopy() {
 		if f == refused {
 			r.original.LeaveToHub(r.log)
 		}
@@ -173,6 +172,22 @@ func (r *resultSet) release(f fate) {
 		r.log.Warn("cannot remove delivered results", "error", err)
 	}
 	r.x.reserve.Fill()
+}
+
+// hasCopy reports whether the shared directory or the pilot's present hub has a copy of the set. The copy at a hub that is
+// gone does not count, because its disk may be gone too. See TestPilotOutlivesDiskOfHub.
+func (r *resultSet) hasCopy() bool {
+	copiedTo := r.copiedTo.Load()
+	if copiedTo == nil {
+		return false
+	}
+	if copiedTo.IsZero() {
+		return true
+	}
+
+	var hub wire.NodeID
+	err := r.x.Agent.Call(r.x.Agent.Context(), func(_ mono.Instant, n *core.Node) { hub = n.SiteHub() })
+	return err == nil && hub == *copiedTo
 }
 
 func (e *Executor) serveList(_ context.Context, _ transport.Peer, m *wire.ListHeld) *wire.HeldList {

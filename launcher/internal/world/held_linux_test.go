@@ -255,3 +255,25 @@ func TestHubDiesBeforeItsAppointment(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// The hub's disk is destroyed after it has taken copies, and the pilots are then terminated. They leave their own records.
+func TestPilotOutlivesDiskOfHub(t *testing.T) {
+	for name, job := range map[string]world.Job{"sweep": {Tasks: 2, Takes: minute}, "workers": {Workers: 2, Takes: minute}} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				lab := w.Hosts("lab", 2)
+				run := w.Start(job)
+				run.AwaitStarts(2)
+				run.AwaitReady(lab)
+
+				time.AfterFunc(2*minute, lab.Head.Wipe)
+				time.AfterFunc(3*minute, run.Pilot(1).Terminate)
+				time.AfterFunc(3*minute, run.Pilot(2).Terminate)
+				w.CloseLaptop(5 * minute)
+
+				run.Succeeds()
+				w.Require(run.Starts() == 2, "%d starts for 2 programs", run.Starts())
+			})
+		})
+	}
+}
