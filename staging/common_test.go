@@ -97,7 +97,7 @@ func TestOneCopyForAllPilots(t *testing.T) {
 		wg.Go(func() {
 			err := h.fetch(s)
 			if err == nil {
-				trees[i], err = s.ReadOnlyTree(t.Context(), testJob, h.set, []string{"large"})
+				trees[i], err = s.ReadOnlyTree(t.Context(), staging.ReadOnlyRequest{Job: testJob, Set: h.set, Paths: []string{"large"}})
 			}
 			if err != nil {
 				t.Error(err)

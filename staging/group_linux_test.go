@@ -96,7 +96,7 @@ func TestGroupsAreShared(t *testing.T) {
 	set := p.build()
 	s := openStore(t, 0)
 	must(t, s.Fetch(t.Context(), request(serving(t, set), set.Name())))
-	dir, err := s.ReadOnlyTree(t.Context(), testJob, set.Name(), []string{"g/3"})
+	dir, err := s.ReadOnlyTree(t.Context(), staging.ReadOnlyRequest{Job: testJob, Set: set.Name(), Paths: []string{"g/3"}})
 	must(t, err)
 	for _, name := range []string{"g", "g/3", "g/3/10", "g/3/empty", "g/3/middle"} {
 		info, err := os.Stat(filepath.Join(dir, name))

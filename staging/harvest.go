@@ -106,7 +106,7 @@ func (h *harvest) visit(c changes.Change) error {
 		h.hasTempDir = true
 		return fs.SkipDir
 	case c.Kind == changes.Removed:
-		if isInProject && !h.space.isAddedGit(c.Path) {
+		if isInProject && !h.space.isAddedGit(c.Path) && !h.sel.IgnoreRemovals {
 			h.list.addRemoval(name)
 		}
 		return nil

@@ -25,6 +25,8 @@ type Inputs struct {
 	// ReadOnly lists the paths that become symbolic links into ReadOnlyDir, the result of [Store.ReadOnlyTree].
 	ReadOnly    []string
 	ReadOnlyDir string
+	// RenewedAt is that of [tree.Policy].
+	RenewedAt int64
 
 	mu      sync.Mutex
 	entries *leaf // the whole set; nil until an input is restored
@@ -50,7 +52,7 @@ func (in *Inputs) write(ctx context.Context, root *os.Root, adopt adoptFunc) err
 	if in.Set.Root.IsZero() {
 		return nil
 	}
-	if err := in.Store.materializeWith(ctx, in.Set, root, inputPolicy(), in.Contains, adopt); err != nil {
+	if err := in.Store.materializeWith(ctx, in.Set, root, renewedPolicy(in.RenewedAt), in.Contains, adopt); err != nil {
 		return err
 	}
 
@@ -89,7 +91,7 @@ func (in *Inputs) restore(ctx context.Context, root *os.Root, paths []string) er
 			}
 		}
 
-		m := materializer{store: in.Store, writer: &tree.Writer{Root: root, Policy: inputPolicy()}, wanted: in.Contains}
+		m := materializer{store: in.Store, writer: &tree.Writer{Root: root, Policy: renewedPolicy(in.RenewedAt)}, wanted: in.Contains}
 		defer m.writer.Close()
 		if err := m.writeLeaf(ctx, &chosen); err != nil {
 			return fmt.Errorf("restore an input file: %w", disk.Error(err))

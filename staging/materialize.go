@@ -39,6 +39,13 @@ func inputPolicy() tree.Policy {
 	}
 }
 
+// renewedPolicy returns [inputPolicy] with the given [tree.Policy].RenewedAt.
+func renewedPolicy(renewedAt int64) tree.Policy {
+	policy := inputPolicy()
+	policy.RenewedAt = renewedAt
+	return policy
+}
+
 // materialize writes the entries of a file set for which wanted returns true.
 func (s *Store) materialize(ctx context.Context, set Name, root *os.Root, policy tree.Policy, wanted func(*wire.File) bool) error {
 	var adopt adoptFunc

@@ -1,48 +1,72 @@
 package staging
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// ReadOnlyTree returns a directory with the entries of a job's file set that are at or below the given
-// paths. All workers of a host share the directory, and nothing in it is writable.
-func (s *Store) ReadOnlyTree(ctx context.Context, job wire.JobID, set Name, paths []string) (string, error) {
-	return s.readOnlyTree(ctx, job, set, paths, tree.AllLinks)
+// A ReadOnlyRequest selects the entries of a job's file set that are at or below some paths.
+type ReadOnlyRequest struct {
+	Job   wire.JobID
+	Set   Name
+	Paths []string
+	// Confined omits the symbolic links that point outside the set, as is needed for one that was built at another site.
+	Confined bool
+	// RenewedAt is that of [tree.Policy]. Unless it is 0, the tree is written to the new directory OwnDir, which the
+	// caller must remove.
+	RenewedAt int64
+	OwnDir    string
 }
 
-// ConfinedReadOnlyTree is like [Store.ReadOnlyTree] for a file set that was built at another site. It omits the
-// symbolic links that point outside the set.
-func (s *Store) ConfinedReadOnlyTree(ctx context.Context, job wire.JobID, set Name, paths []string) (string, error) {
-	return s.readOnlyTree(ctx, job, set, paths, tree.InnerLinks)
-}
-
-func (s *Store) readOnlyTree(ctx context.Context, job wire.JobID, set Name, paths []string, links tree.LinkRule) (string, error) {
-	if !s.Holds(job, set.Root) {
+// ReadOnlyTree returns a directory with the requested entries and a [TreeMarker]. All workers of a host share the
+// directory, and no entry is writable.
+func (s *Store) ReadOnlyTree(ctx context.Context, r ReadOnlyRequest) (string, error) {
+	if !s.Holds(r.Job, r.Set.Root) {
 		return "", errors.New("the job's files are not on this host")
 	}
 
-	policy := inputPolicy()
-	policy.Links = links
+	policy := renewedPolicy(r.RenewedAt)
+	if r.Confined {
+		policy.Links = tree.InnerLinks
+	}
 	policy.HardLinks = false // large files are hard-linked to the store's copies instead of to each other
 	policy.ReadOnly = true
 	wanted := func(f *wire.File) bool {
-		return isReadOnly(f.Path, paths) || slices.ContainsFunc(paths, func(p string) bool { return isBelow(p, f.Path) })
+		return isReadOnly(f.Path, r.Paths) || slices.ContainsFunc(r.Paths, func(p string) bool { return isBelow(p, f.Path) })
 	}
 
-	return s.Tree(ctx, job, func(dir string) error {
+	fill := func(dir string) error {
+		oldest, err := s.oldestTime(ctx, r.Set, r.RenewedAt, wanted)
+		if err != nil {
+			return err
+		}
+		if err := WriteMarker(filepath.Join(dir, TreeMarker), cmp.Or(oldest, policy.DefaultTime)); err != nil {
+			return err
+		}
+
 		root, err := os.OpenRoot(dir)
 		if err != nil {
 			return err
 		}
 		defer root.Close()
-		return s.materialize(ctx, set, root, policy, wanted)
-	})
+		return s.materialize(ctx, r.Set, root, policy, wanted)
+	}
+
+	if r.RenewedAt == 0 {
+		return s.Tree(ctx, r.Job, fill)
+	}
+	if err := errors.Join(disk.Remove(r.OwnDir), os.MkdirAll(r.OwnDir, 0o700)); err != nil { // an earlier try may have failed
+		return "", err
+	}
+	return r.OwnDir, fill(r.OwnDir)
 }
 
 // MaterializeReadOnly is like [Materialize], but no file is writable. Large files are then hard links to the store's

@@ -16,7 +16,7 @@ func TestShareConfined(t *testing.T) {
 	must(t, err)
 	s := openStore(t, 0)
 	must(t, s.Fetch(t.Context(), request(serving(t, set.Set), set.Name())))
-	dir, err := s.ConfinedReadOnlyTree(t.Context(), testJob, set.Name(), []string{"data"})
+	dir, err := s.ReadOnlyTree(t.Context(), staging.ReadOnlyRequest{Job: testJob, Set: set.Name(), Paths: []string{"data"}, Confined: true})
 	must(t, err)
 	if got, err := os.ReadFile(filepath.Join(dir, "data/inside")); string(got) != "data" {
 		t.Errorf("reading the link inside the input: got %q, %v", got, err)

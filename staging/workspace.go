@@ -256,6 +256,8 @@ type Selection struct {
 	Temp Temporary
 	// Unfinished has the paths in the workspace of the files whose writers were killed.
 	Unfinished []string
+	// IgnoreRemovals is set if something other than the program may have removed inputs.
+	IgnoreRemovals bool
 }
 
 // Moved describes the results that a workspace has found.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -195,9 +196,10 @@ func New(cfg Config) (*Executor, error) {
 			open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 				return cfg.Agent.OpenStream(ctx, holder, wire.StreamFetch)
 			},
-			site: cfg.Site,
-			join: cfg.Agent.JoinSwarm,
-			log:  cfg.Log,
+			purges: purgeLog{path: filepath.Join(cfg.Dir.Path, "purged")},
+			site:   cfg.Site,
+			join:   cfg.Agent.JoinSwarm,
+			log:    cfg.Log,
 		},
 		features: native.Features,
 		finder:   &runtimes.Finder{Getenv: cfg.Environment.getenv},

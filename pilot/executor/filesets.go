@@ -28,6 +28,7 @@ type fileSets struct {
 	site    string
 	join    func(context.Context, swarm.Config) *swarm.Member
 	log     *slog.Logger
+	purges  purgeLog
 
 	mu       sync.Mutex
 	jobs     map[wire.JobID]*jobFiles
@@ -46,6 +47,7 @@ type jobFiles struct {
 	holders         []wire.NodeID         // nodes that have the files, according to the first fetch
 	sets            map[staging.Name]bool // file sets that have been fetched
 	inputs          map[staging.Name]*jobInputs
+	purged          []*jobInputs // replaced in inputs, but perhaps still in use
 }
 
 // expect registers a fetch and returns a function that performs it. The function fails if the job has been
@@ -149,27 +151,39 @@ func (s *fileSets) holders(job wire.JobID) []wire.NodeID {
 }
 
 // inputsOf returns the shared state of a job's input files, which must have been fetched. The set is zero for a job
-// without files.
+// without files. After a purge of the files it returns a new state.
 func (s *fileSets) inputsOf(job wire.JobID, set staging.Name) (*jobInputs, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j := s.jobs[job]
 	if j != nil && j.inputs[set] != nil {
-		return j.inputs[set], nil
+		if !j.inputs[set].isPurged() {
+			return j.inputs[set], nil
+		}
+		s.purges.note()
+		j.purged = append(j.purged, j.inputs[set])
 	}
 	if !set.Root.IsZero() && (j == nil || !j.sets[set]) {
 		return nil, errors.New("the job's input files are missing on this host")
 	}
 
 	in := &jobInputs{
-		files: &staging.Inputs{Store: s.store, Job: job, Set: set},
-		dir:   s.dir + "-" + rand.Text()[:8],
+		files: &staging.Inputs{Store: s.store, Job: job, Set: set, RenewedAt: s.purges.renewedAt()},
+		dir:   s.newDir(),
 		pacer: copyPacer{turns: newTurns()},
 	}
 	if j != nil {
 		j.inputs[set] = in
 	}
 	return in, nil
+}
+
+// newDir returns an unused path for a directory with inputs.
+func (s *fileSets) newDir() string { return s.dir + "-" + rand.Text()[:8] }
+
+// allInputs returns the job's present and purged inputs.
+func (j *jobFiles) allInputs() []*jobInputs {
+	return slices.AppendSeq(slices.Clone(j.purged), maps.Values(j.inputs))
 }
 
 // drop unregisters a job's files immediately. It returns a function that removes them from the disk, which
@@ -196,7 +210,7 @@ func (s *fileSets) drop(job wire.JobID) (remove func()) {
 	return func() {
 		j.fetching.Wait() // a running fetch could add files after the removal
 		var err error
-		for _, in := range j.inputs {
+		for _, in := range j.allInputs() {
 			err = errors.Join(err, in.close())
 		}
 		if err := errors.Join(err, s.store.Drop(job)); err != nil {
@@ -217,7 +231,7 @@ func (s *fileSets) close() (err error) {
 	s.mu.Lock()
 	var inputs []*jobInputs
 	for _, j := range s.jobs {
-		inputs = slices.AppendSeq(inputs, maps.Values(j.inputs))
+		inputs = append(inputs, j.allInputs()...)
 	}
 	s.mu.Unlock()
 

@@ -21,6 +21,9 @@ import (
 //
 //	internal/   the files that are meant for the pilot: the table of tasks, and long arguments
 //	lower/      the one copy of the inputs for workers that use overlayfs
+//	read-only/  the read-only inputs, after a purge has taken the tree that pilots share
+//
+// It also has the [purgeMarker] of the other inputs.
 type jobInputs struct {
 	files *staging.Inputs
 	dir   string
@@ -30,8 +33,9 @@ type jobInputs struct {
 	needsCopies atomic.Pointer[error]
 	advised     atomic.Bool // see [adviseReadOnly]
 
-	mu       sync.Mutex // also held while the pilot adds files to lower
-	opened   bool
+	mu       sync.Mutex  // also held while the pilot adds files to lower
+	opened   atomic.Bool // markers is set
+	markers  []*purgeMarker
 	internal *os.Root       // nil if there are no such files
 	lower    *staging.Lower // nil until the first worker with overlayfs is ready
 	giveBack func()         // nil until the directory lower is written
@@ -42,16 +46,15 @@ func (in *jobInputs) open(ctx context.Context, p *wire.Program) (err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	files := in.files
-	if in.opened || files.Set.Root.IsZero() {
+	if in.opened.Load() || files.Set.Root.IsZero() {
 		return nil
 	}
 
 	files.Internal = slices.DeleteFunc([]string{p.Table, p.ArgumentsFile}, func(name string) bool { return name == "" })
 	files.ReadOnly = p.ReadOnly
-	if len(p.ReadOnly) > 0 {
-		if files.ReadOnlyDir, err = files.Store.ReadOnlyTree(ctx, files.Job, files.Set, p.ReadOnly); err != nil {
-			return err
-		}
+	in.markers = nil
+	if err := errors.Join(in.writeMarker(ctx), in.writeReadOnly(ctx)); err != nil {
+		return err
 	}
 	if len(files.Internal) > 0 {
 		if err := in.writeInternal(ctx); err != nil {
@@ -63,9 +66,48 @@ func (in *jobInputs) open(ctx context.Context, p *wire.Program) (err error) {
 	if err == nil && in.size.large > 0 && sharesBlocks(filepath.Dir(in.dir)) {
 		in.size.discountLargeFiles()
 	}
-	in.opened = err == nil
+	in.opened.Store(err == nil)
 	return err
 }
+
+// writeMarker creates the marker for the writable inputs, if there are any.
+func (in *jobInputs) writeMarker(ctx context.Context) error {
+	oldest, err := in.files.OldestTime(ctx)
+	if err != nil || oldest == 0 {
+		return err
+	}
+	if err := os.MkdirAll(in.dir, 0o700); err != nil {
+		return err
+	}
+	return staging.WriteMarker(in.addMarker(in.dir), oldest)
+}
+
+// addMarker adds the marker in a directory to in.markers, and returns its path.
+func (in *jobInputs) addMarker(dir string) string {
+	m := &purgeMarker{path: filepath.Join(dir, staging.TreeMarker), isRenewed: in.files.RenewedAt != 0}
+	in.markers = append(in.markers, m)
+	return m.path
+}
+
+func (in *jobInputs) writeReadOnly(ctx context.Context) (err error) {
+	files := in.files
+	if len(files.ReadOnly) == 0 {
+		return nil
+	}
+
+	files.ReadOnlyDir, err = files.Store.ReadOnlyTree(ctx, staging.ReadOnlyRequest{
+		Job:       files.Job,
+		Set:       files.Set,
+		Paths:     files.ReadOnly,
+		RenewedAt: files.RenewedAt,
+		OwnDir:    filepath.Join(in.dir, "read-only"),
+	})
+	in.addMarker(files.ReadOnlyDir)
+	return err
+}
+
+// isPurged reports whether a purge has taken some of the inputs.
+func (in *jobInputs) isPurged() bool { return in.opened.Load() && findGone(in.markers) != nil }
 
 func (in *jobInputs) writeInternal(ctx context.Context) (err error) {
 	if in.internal == nil {

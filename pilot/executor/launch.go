@@ -33,6 +33,7 @@ type workerSettings struct {
 	home       *home
 	layers     []layer // the packages, in the order of activation
 	inputs     *jobInputs
+	markers    []*purgeMarker // of the inputs, except for the own inputs of tasks
 	lower      *staging.Lower // nil without overlayfs
 	space      *staging.Workspace
 	peers      *peers
@@ -56,6 +57,7 @@ type launch struct {
 
 	spec       process.Spec
 	openStdin  func(context.Context, *process.Spec) error // sets Stdin before each start; nil means no input
+	lostInputs *purgeMarker                               // set if a purge has taken inputs of the process
 	exitHooks  []func(*outcome)                           // functions to run when the worker has exited; see onExit
 	hostPaths  hostPaths                                  // the paths in the arguments that may belong to the host; see expandArgs
 	follower   *replica.Follower                          // nil without checkpoints and live files

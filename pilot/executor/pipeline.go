@@ -27,6 +27,7 @@ func newPipeline() pipeline {
 
 		// Inputs from sites, the network and the root directory.
 		{worker | sweep, reads(linkSiteInputs)},
+		{worker | sweep, watchPurges},
 		{worker | sweep, reads(installImage)},
 		{worker | sweep, reads(joinNetwork)},
 		{worker | sweep, reads(openDriver)},

@@ -90,10 +90,11 @@ func (a *attempt) selectResults(w workerSettings, l *launch, all bool, result *w
 	// The next attempt may still write the unmatched files, and a channel has carried them.
 	expectsMatches := !all && !w.program.Channel
 	moved, err := w.space.Finish(a.ctx, staging.Selection{
-		Globs:         globs,
-		KeepUnmatched: expectsMatches && result.Exit.OK(),
-		Temp:          w.temporary,
-		Unfinished:    l.unfinishedFiles(w),
+		Globs:          globs,
+		KeepUnmatched:  expectsMatches && result.Exit.OK(),
+		Temp:           w.temporary,
+		Unfinished:     l.unfinishedFiles(w),
+		IgnoreRemovals: l.lostInputs != nil,
 	})
 	if err != nil {
 		return false, err

@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/internal/stamp"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 const (
@@ -45,9 +46,11 @@ type siteInput struct {
 	once   sync.Once
 	done   chan struct{} // closed when the following fields are set
 
-	file    string     // the path on this host
-	copyKey wire.JobID // the job that the copy belongs to; zero if there is no copy
-	outside string     // see [wire.SiteFile]
+	file    string       // the path on this host
+	copyKey wire.JobID   // the job that the copy belongs to; zero if there is no copy
+	outside string       // see [wire.SiteFile]
+	marker  *purgeMarker // nil if there is no copy
+	ownDir  string       // see [staging.ReadOnlyRequest]
 	err     error
 
 	protection bindTrial
@@ -70,10 +73,11 @@ func (in *siteInput) isImage() bool { return strings.HasPrefix(in.Path, wire.Ima
 // isInPlace reports whether the finished input is the original.
 func (in *siteInput) isInPlace() bool { return in.copyKey == wire.JobID{} }
 
+// failed reports whether the input could not be obtained, or is known to be purged.
 func (in *siteInput) failed() bool {
 	select {
 	case <-in.done:
-		return in.err != nil
+		return in.err != nil || (in.marker != nil && in.marker.wasGone.Load())
 	default:
 		return false
 	}
@@ -115,6 +119,9 @@ func (in *siteInput) drop() {
 	<-in.done
 	if in.isInPlace() {
 		return
+	}
+	if in.ownDir != "" {
+		_ = disk.Remove(in.ownDir) // a leftover is removed with the session's directory
 	}
 	if remove := in.x.files.drop(in.copyKey); remove != nil {
 		remove()
@@ -209,14 +216,28 @@ func (in *siteInput) fetch() (string, error) {
 		return "", err
 	}
 
-	share := x.files.store.ReadOnlyTree
-	if in.Site != x.Site {
-		share = x.files.store.ConfinedReadOnlyTree
+	name := path.Base(in.Src)
+	wanted := staging.ReadOnlyRequest{
+		Job:       reply.Key,
+		Set:       staging.Name{Root: reply.Root, Times: reply.Times},
+		Paths:     []string{name},
+		Confined:  in.Site != x.Site,
+		RenewedAt: x.files.purges.renewedAt(),
+	}
+	if wanted.Confined {
 		in.outside = reply.Outside
 	}
-	name := path.Base(in.Src)
-	dir, err := share(in.ctx, reply.Key, staging.Name{Root: reply.Root, Times: reply.Times}, []string{name})
-	return filepath.Join(dir, name), err
+	if wanted.RenewedAt != 0 {
+		in.ownDir = x.files.newDir()
+		wanted.OwnDir = in.ownDir
+	}
+
+	dir, err := x.files.store.ReadOnlyTree(in.ctx, wanted)
+	if err != nil {
+		return "", err
+	}
+	in.marker = &purgeMarker{path: filepath.Join(dir, staging.TreeMarker), isRenewed: wanted.RenewedAt != 0}
+	return filepath.Join(dir, name), nil
 }
 
 // ask repeats a request until the hub has the answer. The error is a [refusal] if the file has changed.

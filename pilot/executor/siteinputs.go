@@ -103,6 +103,7 @@ func linkTaskSiteFiles(ctx context.Context, w workerSettings, l *taskLaunch) (fu
 
 		err := in.link(ctx, links, replaceWithLink)
 		if err == nil {
+			undo = append(undo, func() { l.checkOwnInputs(in.marker) })
 			err = showSiteInput(ctx, w, &l.launch, in, source)
 		}
 		if errors.Is(err, stamp.ErrEscapes) {

@@ -19,8 +19,16 @@ func classifyTask(ctx context.Context, w workerSettings, l *taskLaunch, exit wir
 	failedByItself := exit.Code != 0 && exit.Why.IsZero()
 	heapCanGrow := w.program.MaxMemory > 0 && !w.fixedHeap
 
+	if purged := l.findPurged(w); purged != nil {
+		l.lostInputs = purged
+		lost = errPurged
+	}
+
 	switch {
-	case starved || lost != nil:
+	case l.lostInputs != nil && ctx.Err() == nil: // the markers of a job that has ended are removed too
+		l.x.files.purges.note()
+		exit = l.lostInputs.taskExit()
+	case starved || lost != nil || l.lostInputs != nil:
 		exit = wire.Exit{Reason: wire.ExitDrained}
 	case failedByItself && heapCanGrow && filledJavaHeap(stderr):
 		exit.Why = wire.Reason{Code: wire.ReasonOverMemory, Total: w.program.Memory}

@@ -23,6 +23,7 @@ type taskInputs struct {
 	dir     string        // has a subdirectory for each task; valid once fetched is closed
 	fetched chan struct{} // closed when the fetch has finished or set err
 	err     error
+	marker  *purgeMarker // valid like dir
 
 	mu    sync.Mutex
 	tasks int // number of tasks that have not ended
@@ -82,7 +83,8 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, kept *keptInputs, b
 	if err := kept.adopt(in.dir, free); err != nil {
 		s.log.Warn("cannot keep per-task input files for later tasks", "error", err)
 	}
-	return nil
+	in.marker, err = markTaskInputs(in.dir, s.x.files.purges.renewedAt())
+	return err
 }
 
 // A refusal is the launcher's reason why a task must not run. The task would fail on any other host too.
@@ -104,6 +106,10 @@ func (in *taskInputs) addTo(ctx context.Context, index uint32, space *staging.Wo
 	}
 	if in.err != nil {
 		return fmt.Errorf("download the task's input files: %w", in.err)
+	}
+
+	if in.marker.isGone() {
+		return errPurged
 	}
 
 	dir := filepath.Join(in.dir, strconv.FormatUint(uint64(index), 10))

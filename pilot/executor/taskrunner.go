@@ -356,6 +356,10 @@ func addTaskInputs(ctx context.Context, w workerSettings, l *taskLaunch) (func()
 		return nil, nil
 	}
 	err := inputs.addTo(ctx, l.task.index, w.space)
+	if errors.Is(err, errPurged) {
+		l.lostInputs = inputs.marker
+		return nil, taskFailure{inputs.marker.taskExit()}
+	}
 	if reason, ok := errors.AsType[refusal](err); ok {
 		return nil, reason.failure()
 	}
@@ -365,7 +369,14 @@ func addTaskInputs(ctx context.Context, w workerSettings, l *taskLaunch) (func()
 	if err != nil {
 		return nil, stagingFailure(err)
 	}
-	return nil, nil
+	return func() { l.checkOwnInputs(inputs.marker) }, nil
+}
+
+// checkOwnInputs records whether a purge has taken some of the task's own inputs.
+func (l *taskLaunch) checkOwnInputs(m *purgeMarker) {
+	if m.isGone() {
+		l.lostInputs = m
+	}
 }
 
 // buildTaskCommand adds a task's arguments and variables to the command of its worker.

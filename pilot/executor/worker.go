@@ -41,6 +41,7 @@ func (a *attempt) runWorker(ctx context.Context, w workerSettings, l *launch) (w
 		o.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
 	}
 	l.runExitHooks(&o)
+	o.Exit = a.checkPurge(w, l, o.Exit)
 	o.Warnings = append(o.Warnings, l.hostPaths.warnings(o.Exit.OK() && a.start.Key.Rank == 0)...)
 
 	save := o.Exit.Reason == wire.ExitDrained || (o.Exit.Reason == wire.ExitKilled && a.killer.mustSave())

@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 
@@ -35,6 +36,22 @@ type Policy struct {
 	// DefaultTime is the modification time of files for which the manifest has none, in nanoseconds
 	// since 1970. If it is 0, such files keep the time at which they were written.
 	DefaultTime int64
+	// RenewedAt, unless it is 0, moves all earlier modification times to just before this time. Their order is not
+	// reversed, so that make does not take a result for older than its source.
+	RenewedAt int64
+}
+
+// renewalDivisor shrinks the age of a renewed file. A year becomes half a minute.
+const renewalDivisor = 1 << 20
+
+// FileTime returns the modification time that a regular file gets, given that of the manifest.
+func (p *Policy) FileTime(modified int64) int64 { return cmp.Or(p.renewed(modified), p.DefaultTime) }
+
+func (p *Policy) renewed(modified int64) int64 {
+	if p.RenewedAt == 0 || modified == 0 || modified >= p.RenewedAt {
+		return modified
+	}
+	return p.RenewedAt - (p.RenewedAt/renewalDivisor - modified/renewalDivisor)
 }
 
 // ResultPolicy returns the policy for a program's files on the user's machine, whose file system may be unable to

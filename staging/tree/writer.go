@@ -1,7 +1,6 @@
 package tree
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -93,7 +92,7 @@ func (w *Writer) Add(f *wire.File, modified int64) (*Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.modified = modified
+	e.modified = w.Policy.renewed(modified)
 	w.size = min(w.size+f.Size+entryCost, wire.MaxFileSize)
 	switch {
 	case f.Mode&wire.ModeDir != 0:
@@ -104,7 +103,7 @@ func (w *Writer) Add(f *wire.File, modified int64) (*Entry, error) {
 		return nil, nil
 	}
 
-	e.modified = cmp.Or(modified, w.Policy.DefaultTime)
+	e.modified = w.Policy.FileTime(modified)
 	if w.IsHardLink(f) {
 		w.hardLinks = append(w.hardLinks, e)
 		return nil, nil
