@@ -68,6 +68,14 @@ func readLongArguments(_ context.Context, w *workerSettings, _ *launch) (func(),
 // makeWorkDir creates the worker's directory with the job's files: an overlayfs mount on the pilot's one copy of them, or a copy
 // of its own. The directory is removed when the attempt is discarded.
 func makeWorkDir(ctx context.Context, w *workerSettings, l *launch) (undo func(), err error) {
+	isCommon, err := needsCommonDir(ctx, *w, l)
+	if err != nil {
+		return nil, err
+	}
+	if isCommon {
+		return makeCommonDir(ctx, w, l)
+	}
+
 	supervisor := l.x.supervisor
 	slot := l.spec.Slot
 	id := l.spec.ID
@@ -131,6 +139,9 @@ func openWorkspace(ctx context.Context, w *workerSettings, l *launch) (_ func(),
 		Umask:    disk.Umask(w.program.Umask),
 		Notifier: &l.x.notifier,
 		Reused:   l.kind == kindSweep,
+	}
+	if w.isCommonDir { // inotify misses the writes of other hosts
+		cfg.Notifier = nil
 	}
 	if s := w.submitted(); s != nil {
 		cfg.Aliases = append(cfg.Aliases, s.Root)

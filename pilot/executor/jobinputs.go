@@ -31,10 +31,12 @@ type jobInputs struct {
 	pacer copyPacer
 	// needsCopies holds the reason why the job has turned out to be unsuitable for overlayfs, or nil.
 	needsCopies atomic.Pointer[error]
+	lostCopy    atomic.Bool // a purge has taken the inputs of a worker, whose copy may be on another file system
 	advised     atomic.Bool // see [adviseReadOnly]
 
 	mu       sync.Mutex  // also held while the pilot adds files to lower
 	opened   atomic.Bool // markers is set
+	oldest   int64       // the result of [staging.Inputs.OldestTime]
 	markers  []*purgeMarker
 	internal *os.Root       // nil if there are no such files
 	lower    *staging.Lower // nil until the first worker with overlayfs is ready
@@ -76,6 +78,7 @@ func (in *jobInputs) writeMarker(ctx context.Context) error {
 	if err != nil || oldest == 0 {
 		return err
 	}
+	in.oldest = oldest
 	if err := os.MkdirAll(in.dir, 0o700); err != nil {
 		return err
 	}
@@ -107,7 +110,9 @@ func (in *jobInputs) writeReadOnly(ctx context.Context) (err error) {
 }
 
 // isPurged reports whether a purge has taken some of the inputs.
-func (in *jobInputs) isPurged() bool { return in.opened.Load() && findGone(in.markers) != nil }
+func (in *jobInputs) isPurged() bool {
+	return in.lostCopy.Load() || (in.opened.Load() && findGone(in.markers) != nil)
+}
 
 func (in *jobInputs) writeInternal(ctx context.Context) (err error) {
 	if in.internal == nil {

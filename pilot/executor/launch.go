@@ -26,24 +26,25 @@ type workerSettings struct {
 
 	// The following fields are the results of pipeline stages. Each is zero if the job does not use the
 	// feature.
-	gpus       []int // indexes into Config.GPUs
-	dir        *process.WorkDir
-	root       string         // path of the job's directory as the worker's commands see it
-	binds      []mountns.Bind // the mounts of --bind
-	home       *home
-	layers     []layer // the packages, in the order of activation
-	inputs     *jobInputs
-	markers    []*purgeMarker // of the inputs, except for the own inputs of tasks
-	lower      *staging.Lower // nil without overlayfs
-	space      *staging.Workspace
-	peers      *peers
-	tempDir    string // path of the directory for temporary files as the worker's commands see it
-	temporary  staging.Temporary
-	jobDirs    jobDirs
-	fixedHeap  bool // more memory would not make Java's heap larger
-	entrypoint *entrypoint
-	script     *batchjob.Allocation
-	once       *once
+	gpus        []int // indexes into Config.GPUs
+	dir         *process.WorkDir
+	isCommonDir bool           // other hosts write to dir too
+	root        string         // path of the job's directory as the worker's commands see it
+	binds       []mountns.Bind // the mounts of --bind
+	home        *home
+	layers      []layer // the packages, in the order of activation
+	inputs      *jobInputs
+	markers     []*purgeMarker // of the inputs, except for the own inputs of tasks
+	lower       *staging.Lower // nil without overlayfs
+	space       *staging.Workspace
+	peers       *peers
+	tempDir     string // path of the directory for temporary files as the worker's commands see it
+	temporary   staging.Temporary
+	jobDirs     jobDirs
+	fixedHeap   bool // more memory would not make Java's heap larger
+	entrypoint  *entrypoint
+	script      *batchjob.Allocation
+	once        *once
 }
 
 // A review returns warnings when a worker or one of its tasks has exited. For a worker, stderr is nil, because its

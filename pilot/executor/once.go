@@ -80,18 +80,7 @@ func (o *once) meet(ctx context.Context) error {
 	key := l.attempt.start.Key
 	peers := w.peers
 
-	// All workers restart together, so their attempts have the same number.
-	table, err := peers.roster.Wait(ctx, func(r *roster.Table) bool {
-		if !r.Complete() {
-			return false
-		}
-		for _, m := range r.All() {
-			if m.Attempt != key.Attempt {
-				return false
-			}
-		}
-		return true
-	})
+	table, err := peers.awaitAll(ctx, key.Attempt)
 	if err != nil {
 		return err
 	}
@@ -123,6 +112,21 @@ func (o *once) meet(ctx context.Context) error {
 		return o.lead(ctx, offer)
 	}
 	return o.attend(ctx, offer)
+}
+
+// awaitAll waits until the roster has every worker. All workers restart together, so their attempts have the same number.
+func (p *peers) awaitAll(ctx context.Context, attempt uint32) (*roster.Table, error) {
+	return p.roster.Wait(ctx, func(r *roster.Table) bool {
+		if !r.Complete() {
+			return false
+		}
+		for _, m := range r.All() {
+			if m.Attempt != attempt {
+				return false
+			}
+		}
+		return true
+	})
 }
 
 // findMPI returns the MPI installation that the worker would use.
@@ -307,6 +311,9 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 		}
 		if l.plan.Root.IsIsolated() && !isWorkerDir(place.Dir, offer.Dir, l.attempt.start.Key.Job) {
 			return fmt.Errorf("worker 0 has asked for %q, which is not a directory of the job", place.Dir)
+		}
+		if o.seesCommonDir(place.Path) {
+			place.Dir = place.Path
 		}
 		o.applyPlace(place)
 		if err := o.exposeDirectory(ctx, mountns.Bind{Path: w.root, Real: place.Dir}); err != nil {

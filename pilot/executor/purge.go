@@ -110,6 +110,7 @@ func (a *attempt) checkPurge(w workerSettings, l *launch, exit wire.Exit) wire.E
 	}
 
 	a.x.files.purges.note()
+	w.inputs.lostCopy.Store(true)
 	isStopped := exit.Reason == wire.ExitKilled && !a.killer.mustSave()
 	if isStopped || exit.Reason == wire.ExitLimit {
 		return exit

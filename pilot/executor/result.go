@@ -30,6 +30,9 @@ func (a *attempt) collect(w workerSettings, l *launch, all bool, result *wire.Re
 	}
 
 	a.results.dir = writtenDir(w)
+	if w.isCommonDir { // an NFS client learns of another host's change to a file when it opens that file
+		disk.Freshen(a.ctx, a.results.dir)
+	}
 	hasFiles, err := a.selectResults(w, l, all, result)
 	if err == nil && !hasFiles {
 		a.results.dir = ""

@@ -178,6 +178,29 @@ func (sup *Supervisor) NewWorkDir(slot int, id string) (*WorkDir, error) {
 	return sup.newWorkDir(slot, id, false)
 }
 
+// NewWorkDirIn is like [Supervisor.NewWorkDir], but the directory is below parent, which other supervisors may use too. No
+// guard removes it if this process is killed.
+func (sup *Supervisor) NewWorkDirIn(slot int, id, parent string) (*WorkDir, error) {
+	d, err := sup.NewWorkDir(slot, id)
+	if err != nil {
+		return nil, err
+	}
+
+	d.elsewhere, err = os.MkdirTemp(parent, "job-")
+	var root *os.Root
+	if err == nil {
+		root, err = disk.OpenRoot(d.elsewhere)
+	}
+	if err != nil {
+		return nil, errors.Join(err, d.Remove())
+	}
+
+	d.dir.Close()
+	d.dir = root
+	d.own = d.elsewhere
+	return d, nil
+}
+
 // NewOverlayfsDir is like [Supervisor.NewWorkDir], but the worker's processes see an overlayfs mount at the path lower, and the new
 // directory is its upper layer. This process sees only the lower layer there. The error may also come from Start, if the
 // host allows no overlayfs mounts. Call [WorkDir.Chdir] afterwards.

@@ -22,6 +22,7 @@ type WorkDir struct {
 	supervisor *Supervisor
 	id         string // name of the directory in parent
 	slot       int
+	elsewhere  string            // own, if that is not the directory id in parent, which then stays empty
 	overlayfs  mountns.Overlayfs // has only Lower for a view, and is zero for a plain directory
 
 	name string   // the working directory's path in own, or in the overlayfs mount
@@ -80,6 +81,9 @@ func (d *WorkDir) Remove() error {
 		err := disk.RemoveBelow(d.parent, d.id)
 		if d.HasOverlayfs() {
 			err = errors.Join(err, disk.RemoveBelow(d.parent, d.id+workSuffix))
+		}
+		if d.elsewhere != "" {
+			err = errors.Join(err, disk.Remove(d.elsewhere))
 		}
 		if err != nil {
 			d.err = fmt.Errorf("remove working directory %s: %w", d.own, err)
