@@ -124,8 +124,9 @@ func markTaskInputs(dir string, renewedAt int64) (*purgeMarker, error) {
 	policy := tree.Policy{RenewedAt: renewedAt}
 	oldest := time.Now().UnixNano()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || !d.Type().IsRegular() {
-			return nil //nolint:nilerr // a task reports the inputs that it cannot get
+		isFile := err == nil && d.Type().IsRegular() // a task reports the inputs that it cannot get
+		if !isFile {
+			return nil
 		}
 		info, err := d.Info()
 		if err != nil {

@@ -83,7 +83,7 @@ func (d *WorkDir) Remove() error {
 			err = errors.Join(err, disk.RemoveBelow(d.parent, d.id+workSuffix))
 		}
 		if d.elsewhere != "" {
-			err = errors.Join(err, disk.Remove(d.elsewhere))
+			err = errors.Join(err, disk.Remove(d.elsewhere)) //nolint:forbidigo // the pilot has chosen the name, in a private directory
 		}
 		if err != nil {
 			d.err = fmt.Errorf("remove working directory %s: %w", d.own, err)
