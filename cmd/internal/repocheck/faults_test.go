@@ -42,7 +42,7 @@ var faults = []fault{
 	{"the last agent removes undelivered results", "pilot/host/sessiondir/dir.go",
 		"if len(held.Paths(path)) > 0 {\n\t\treturn nil", "if false {\n\t\treturn nil"},
 	{"an original is deleted before the hub has a copy", "pilot/executor/resultset.go",
-		"if err == nil {\n\t\t\tr.isCopied.Store(true)", "r.isCopied.Store(true)\n\t\tif err == nil {"},
+		"if err == nil {\n\t\t\tr.copiedTo.Store(&hub)", "r.copiedTo.Store(&hub)\n\t\tif err == nil {"},
 	{"an instance keeps files that cannot be sent", "pilot/executor/resultset_held.go",
 		" && !r.x.Rented", ""},
 	{"a stopped task that exits with 0 is done", "launcher/runner/sweep/table.go",
