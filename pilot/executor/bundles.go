@@ -98,6 +98,7 @@ type taskResult struct {
 	dir      string // directory with the task's files and long outputs; "" if there are none
 	packed   []byte // short outputs, in the format of [sweep.Output]
 	warnings []string
+	exitedAt time.Time // when the task's program exited; zero if it has not run
 
 	siteOut *wire.SiteOut // see [wire.Program]
 	number  uint32        // of the task, if siteOut is set
@@ -140,7 +141,7 @@ func (bs *bundles) add(end wire.TaskEnd, result taskResult) {
 	b.siteOut = cmp.Or(b.siteOut, result.siteOut)
 	b.numbers = append(b.numbers, result.number)
 	b.Ended = append(b.Ended, end)
-	b.times = append(b.times, now)
+	b.times = append(b.times, cmp.Or(result.exitedAt, now))
 	if len(b.Ended) == wire.MaxEnded || len(b.packed) >= sweep.BundleBytes {
 		bs.finishLocked(b)
 	}

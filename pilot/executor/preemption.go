@@ -28,6 +28,7 @@ type Preemption struct {
 	once     sync.Once
 	occurred chan struct{} // closed when reason is set
 	reason   wire.Reason
+	began    time.Time // of the first signal; set together with reason
 
 	announced  bool
 	expectedBy atomic.Pointer[time.Time] // nil until Expect is called
@@ -43,6 +44,10 @@ func NewPreemption(announced bool) *Preemption {
 func (p *Preemption) Record(reason wire.Reason) {
 	p.once.Do(func() {
 		p.reason = reason
+		p.began = time.Now()
+		if deadline := p.expectedBy.Load(); deadline != nil && !p.began.After(*deadline) {
+			p.began = deadline.Add(-expectTime)
+		}
 		close(p.occurred)
 	})
 }
@@ -74,7 +79,7 @@ func (p *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time,
 	if p.announced && e.OK() {
 		wait = min(wait, max(ran/2, minPreemptionTime))
 	}
-	return p.classifyAt(ctx, e, ended.Add(wait))
+	return p.classifyAfter(ctx, e, ended, wait)
 }
 
 // classifyEarly is like classify, for a task that has just exited, and whose last checkpoint must be saved before the
@@ -85,25 +90,31 @@ func (p *Preemption) classifyEarly(ctx context.Context, e wire.Exit, ran time.Du
 	if e.OK() {
 		wait = min(wait, ran/50)
 	}
-	return p.classifyAt(ctx, e, time.Now().Add(wait))
+	return p.classifyAfter(ctx, e, time.Now(), wait)
 }
 
-// classifyAt returns e, changed to [wire.ExitDrained] if the preemption occurs by the given time, or while it is expected.
-func (p *Preemption) classifyAt(ctx context.Context, e wire.Exit, at time.Time) wire.Exit {
+// classifyAfter is like classify. It waits for the preemption until wait after the exit, and while one is expected.
+func (p *Preemption) classifyAfter(ctx context.Context, e wire.Exit, ended time.Time, wait time.Duration) wire.Exit {
 	if e.Reason != wire.ExitProgram {
 		return e
 	}
 
-	p.await(ctx, at)
+	p.await(ctx, ended.Add(wait))
 	if deadline := p.expectedBy.Load(); deadline != nil {
 		p.await(ctx, *deadline)
 	}
 
 	select {
 	case <-p.occurred:
+	default:
+		return e
+	}
+
+	// A task is classified only when its bundle closes, which may be seconds after its exit. If a preemption in between
+	// counted, the finished task would run again, and without the checkpoint that its success has deleted.
+	if p.began.Sub(ended) <= PreemptionTime {
 		e.Reason = wire.ExitDrained
 		e.Why = p.reason
-	default:
 	}
 	return e
 }

@@ -45,6 +45,8 @@ func TestPreemptionClassifiesExit(t *testing.T) {
 		"success":                {never, 0, exit(0, 0), exit(0, 0), PreemptionTime},
 		"success, then notice":   {PreemptionTime - 1, 0, exit(0, 0), taken(0, 0), PreemptionTime - 1},
 		"success long before":    {PreemptionTime + 1, 0, exit(0, 0), exit(0, 0), PreemptionTime},
+		"classified late":        {PreemptionTime + 1, 3 * PreemptionTime, exit(0, 0), exit(0, 0), 3 * PreemptionTime},
+		"in time, asked late":    {PreemptionTime - 1, 3 * PreemptionTime, exit(0, 0), taken(0, 0), 3 * PreemptionTime},
 		"success after notice":   {-moment, 0, exit(0, 0), taken(0, 0), 0},
 		"killed by us":           {-moment, 0, wire.Exit{Reason: wire.ExitKilled, Signal: 9}, wire.Exit{Reason: wire.ExitKilled, Signal: 9}, 0},
 		"lost":                   {moment, 0, wire.Exit{Reason: wire.ExitLost}, wire.Exit{Reason: wire.ExitLost}, 0},
@@ -79,6 +81,21 @@ func TestPreemptionClassifiesExit(t *testing.T) {
 				t.Errorf("exit %+v after %v", e, time.Since(began))
 			}
 		})
+	})
+}
+
+// An announced preemption begins with SIGCONT, although the pilot may get the second signal seconds later.
+func TestExpectedPreemptionBeginsWithAnnouncement(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := NewPreemption(true)
+		n.Expect()
+		time.AfterFunc(expectTime-1, func() { n.Record(wire.Reason{Code: wire.ReasonSignal}) })
+
+		e := n.classify(t.Context(), wire.Exit{Reason: wire.ExitProgram}, time.Now(), time.Minute)
+		if e.Reason != wire.ExitDrained {
+			t.Errorf("exit %+v, want it drained", e)
+		}
 	})
 }
 

@@ -46,7 +46,8 @@ type taskLaunch struct {
 	number uint32    // the task's number, as the user sees it
 	slot   *taskSlot // passes from one task to the next
 
-	needsLauncher bool // see [wire.TaskEnd.NeedsLauncher]
+	needsLauncher bool      // see [wire.TaskEnd.NeedsLauncher]
+	exitedAt      time.Time // see [taskResult]
 }
 
 // newTaskLaunch returns the launch of a task. It starts with the enclosure, command, input and warnings of its worker.
@@ -217,6 +218,7 @@ func (a *attempt) runTaskProgram(ctx context.Context, w workerSettings, l *taskL
 	env := slices.Clip(l.spec.Env)
 	for restarts := 1; ; restarts++ {
 		exit, err := a.runTaskProcess(ctx, w, l)
+		l.exitedAt = time.Now()
 		if !w.script.Requeued() || err != nil || exit.Reason != wire.ExitProgram {
 			l.warnings = slices.Concat(l.warnings, l.hostPaths.warnings(exit.OK()), w.review(exit, &l.slot.outputs.stderr))
 			return exit, err
@@ -290,6 +292,7 @@ func (a *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunc
 		if err == nil {
 			result.siteOut = w.program.SiteOut
 			result.number = l.number
+			result.exitedAt = l.exitedAt
 			result.warnings = slices.Concat(result.warnings, w.script.Refusals(), l.warnings, a.x.Environment.warnings)
 			a.tasks.ended(l.task, end, result)
 			return nil
