@@ -25,6 +25,9 @@ type need struct {
 	files []string // the paths below Root that are left out
 	dirs  []string // likewise; they only have to exist
 	size  amount
+
+	links   []string // the links below Root through which it leads; they do not bring all of their targets
+	outside []place  // what it needs of their targets outside Root
 }
 
 // A problem is the reason why a need is not sent.
@@ -93,7 +96,7 @@ func (s *scanner) findNeeds(found *Contents) (needs []need, secrets []string) {
 		for _, base := range s.basesOf(in) {
 			n := need{path: filepath.Join(base, filepath.FromSlash(in.Pattern)), source: in.Source, isComputed: in.IsComputed}
 			f.examine(&n, base, in)
-			if len(n.files)+len(n.dirs) > 0 || n.problem != noProblem {
+			if len(n.files)+len(n.dirs)+len(n.links) > 0 || n.problem != noProblem {
 				needs = append(needs, n)
 			}
 		}
@@ -205,7 +208,80 @@ func (f *needFinder) match(n *need, at string, elements []string, onlyTested boo
 		case len(rest) == 0, !isLink(file):
 			f.match(n, child, rest, onlyTested)
 		case elements[0] != "**" && hasMatch(file, rest):
-			f.take(n, child, onlyTested)
+			f.matchBelowLink(n, child, rest, onlyTested)
+		}
+	}
+}
+
+// matchBelowLink is [needFinder.match] for a link to a directory. That may be a directory such as ~/Documents, so its other
+// files stay behind.
+func (f *needFinder) matchBelowLink(n *need, at string, elements []string, onlyTested bool) {
+	target := Real(f.loc.localPath(at))
+	if !f.bringsTarget(at, target) {
+		f.take(n, at, onlyTested)
+		return
+	}
+
+	n.links = append(n.links, at)
+	if in(f.loc.Root, target) {
+		toTarget := strings.Split(slashed(f.loc.Root, target), "/")
+		f.match(n, "", slices.Concat(toTarget, elements), onlyTested)
+		return
+	}
+	n.outside = append(n.outside, place{src: target, kind: passed})
+	f.matchOutside(n, target, elements, onlyTested)
+}
+
+// bringsTarget reports whether [scanner.follow] may send the target of a link.
+func (f *needFinder) bringsTarget(at, target string) bool {
+	if f.kindOf(at) != userEntry || !f.isUsersLink(at) {
+		return false
+	}
+	if in(target, f.loc.Root) || f.local.isRestricted(target) {
+		return false
+	}
+	if in(f.loc.Root, target) {
+		return true
+	}
+	return f.local.mayFollow(target) && !isShared(target) && measure(target, new(amount))
+}
+
+// matchOutside is [needFinder.match] for a local path outside Root.
+func (f *needFinder) matchOutside(n *need, file string, elements []string, onlyTested bool) {
+	if len(elements) == 0 {
+		f.takeOutside(n, file, onlyTested)
+		return
+	}
+
+	rest := elements[1:]
+	if elements[0] == "**" {
+		f.matchOutside(n, file, rest, onlyTested)
+		rest = elements
+	}
+
+	for _, name := range f.local.listing(file) {
+		child := filepath.Join(file, name)
+		matches := name == elements[0] || wildcardMatches(elements[0], name)
+		mayLoop := elements[0] == "**" && isLink(child)
+		if matches && !mayLoop {
+			f.matchOutside(n, child, rest, onlyTested)
+		}
+	}
+}
+
+// takeOutside is [needFinder.take] for a local path outside Root.
+func (f *needFinder) takeOutside(n *need, file string, onlyTested bool) {
+	switch {
+	case f.taken[file], !exists(Real(file)), f.local.isUnusable(file): // there is nothing to add
+	case f.local.secrets.find(file) != "":
+		f.secrets = append(f.secrets, file)
+	case onlyTested && !isRegular(file):
+		n.outside = append(n.outside, place{src: file, kind: passed})
+	default:
+		f.taken[file] = true
+		n.outside = append(n.outside, place{src: file, kind: linked})
+		if !measure(file, &n.size) {
+			n.problem = isTooLarge
 		}
 	}
 }

@@ -15,7 +15,7 @@ func (c *Contents) Added() string {
 	var names []string
 	var total amount
 	for _, n := range c.needs {
-		if n.problem == noProblem && len(n.files) > 0 {
+		if n.problem == noProblem && n.size.files > 0 {
 			names = append(names, Shown(c.loc.workDir, n.path))
 			total = total.plus(n.size)
 		}

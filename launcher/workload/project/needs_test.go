@@ -59,6 +59,33 @@ func TestNeedsAreSent(t *testing.T) {
 	}
 }
 
+// An ignored link may lead to a directory with private files, of which the program reads only some.
+func TestNeedsBelowLinks(t *testing.T) {
+	files := []string{
+		"p/.gitignore=far\nnear\nd", "p/d/a.csv", "p/d/private",
+		"docs/a.csv", "docs/private", "docs/secrets.json", "docs/e/b.csv", "docs/e/c",
+	}
+	for patterns, want := range map[string]string{
+		"far/a.csv":     "far OUT/docs/a.csv",
+		"far/**/*.csv":  "far OUT/docs/a.csv OUT/docs/e/b.csv",
+		"far/e":         "far OUT/docs/e/b.csv OUT/docs/e/c",
+		"far/e?":        "far",
+		"far/*.json":    "far",
+		"far/last":      "far OUT/docs/last",
+		"far/a.csv far": "far OUT/docs/a.csv OUT/docs/e/b.csv OUT/docs/e/c OUT/docs/last OUT/docs/private",
+		"near/*.csv":    "d/a.csv near",
+	} {
+		top := tree(t, "p", files...)
+		symlinks(t, "far -> ../docs", "near -> d", "../docs/last -> a.csv")
+		p := reading(t, project.Options{}, patterns, true)
+		got := sent(t, top, p)
+		err := p.CheckInputs()
+		if got != want || err != nil {
+			t.Errorf("a program that reads %s gets %q and the error %v, want %q", patterns, got, err, want)
+		}
+	}
+}
+
 func TestNeedsThatStayBehind(t *testing.T) {
 	top := tree(t, "p", append(slices.Clip(outputWithCode), "p/.gitignore=d", "p/d/a")...)
 	p := reading(t, project.Options{Out: filepath.Join(top, "p", "o")}, "o/task-*/v", true)

@@ -66,13 +66,31 @@ func (s *scanner) selectNeeds(needs []need) (again bool) {
 		}
 		for _, at := range n.files {
 			s.files.needed[at] = true
-			s.files.force(at)
-			if !s.files.needsRoot() {
-				s.files.name(at)
+			s.selectNeeded(at)
+		}
+		for _, o := range n.outside {
+			s.files.place(o.src, o.kind)
+		}
+	}
+
+	// This comes last, because another need may be all of a link's target.
+	for _, n := range needs {
+		for _, at := range n.links {
+			if n.problem == noProblem && !s.files.needed[at] {
+				s.files.via[at] = true
+				s.selectNeeded(at)
 			}
 		}
 	}
 	return again
+}
+
+// selectNeeded selects a path below Root, even for a command that would get no project.
+func (s *scanner) selectNeeded(at string) {
+	s.files.force(at)
+	if !s.files.needsRoot() {
+		s.files.name(at)
+	}
 }
 
 // scanWithLinks is like scan, but adds nothing for the program.
