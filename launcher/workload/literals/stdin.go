@@ -28,6 +28,8 @@ type filter struct {
 	withValue  string // the letters of the options that take the next argument
 	withScript string // the letters of those whose value is the script
 	stopping   string // the letters of those with which it reads no input
+
+	runsCommand bool // the options after its first operand belong to that command
 }
 
 // anyArguments is the value of scripts for a filter that takes no files.
@@ -37,22 +39,51 @@ var filters = sync.OnceValue(func() map[string]filter {
 	return tableOf(map[string]filter{
 		"cat wc tac rev nl bc cksum md5sum sha1sum sha256sum sha512sum b2sum": {},
 		"gzip gunzip zcat bzip2 bunzip2 bzcat xz unxz xzcat zstd pigz":        {},
-		"sort":                           {withValue: "kotST"},
-		"uniq":                           {withValue: "fsw"},
-		"head tail":                      {withValue: "nc"},
-		"cut":                            {withValue: "bcdf"},
-		"paste":                          {withValue: "d"},
-		"shuf":                           {withValue: "no", stopping: "ei"},
-		"base64 fold fmt":                {withValue: "w"},
-		"od":                             {withValue: "AjNt"},
-		"column":                         {withValue: "cos"},
-		"grep egrep fgrep":               {scripts: 1, withValue: "ABCefm", withScript: "ef", stopping: "rR"},
-		"sed":                            {scripts: 1, withValue: "ef", withScript: "ef"},
-		"awk gawk mawk":                  {scripts: 1, withValue: "Ffv", withScript: "f"},
-		"jq":                             {scripts: 1, stopping: "n"},
-		"tr tee xargs mapfile readarray": {scripts: anyArguments},
+		"sort":                     {withValue: "kotST"},
+		"uniq":                     {withValue: "fsw"},
+		"head tail":                {withValue: "nc"},
+		"cut":                      {withValue: "bcdf"},
+		"paste":                    {withValue: "d"},
+		"shuf":                     {withValue: "no", stopping: "ei"},
+		"base64 fold fmt":          {withValue: "w"},
+		"od":                       {withValue: "AjNt"},
+		"column":                   {withValue: "cos"},
+		"grep egrep fgrep":         {scripts: 1, withValue: "ABCefm", withScript: "ef", stopping: "rR"},
+		"sed":                      {scripts: 1, withValue: "ef", withScript: "ef"},
+		"awk gawk mawk":            {scripts: 1, withValue: "Ffv", withScript: "f"},
+		"jq":                       {scripts: 1, stopping: "n"},
+		"tr tee mapfile readarray": {scripts: anyArguments},
+		"xargs":                    {scripts: anyArguments, withValue: "EILPdns", stopping: "a", runsCommand: true},
 	})
 })
+
+// shortForms has the letters of the long options that decide whether some filter reads standard input.
+var shortForms = sync.OnceValue(func() map[string]string {
+	return tableOf(map[string]string{
+		"--arg-file":                   "a",
+		"--echo --expression --regexp": "e",
+		"--file":                       "f",
+		"--input-range":                "i",
+		"--null-input":                 "n",
+		"--recursive":                  "r",
+	})
+})
+
+// options returns the letters of the options in an argument, and whether the next argument is the value of the last one.
+func (f filter) options(arg string) (letters string, takesNext bool) {
+	if strings.HasPrefix(arg, "--") {
+		name, _, hasValue := strings.Cut(arg, "=")
+		letters = shortForms()[name]
+		return letters, !hasValue && strings.ContainsAny(letters, f.withValue)
+	}
+
+	letters = arg[1:]
+	i := strings.IndexAny(letters, f.withValue)
+	if i < 0 {
+		return letters, false
+	}
+	return letters[:i+1], i == len(letters)-1
+}
 
 // use returns the use of standard input by a call with the given arguments.
 func (f filter) use(args []string) StdinUse {
@@ -60,23 +91,26 @@ func (f filter) use(args []string) StdinUse {
 	scripts := f.scripts
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
-		isShortOption := len(arg) > 1 && arg[0] == '-' && arg[1] != '-'
-		switch {
-		case arg == "--version", arg == "--help":
+		if arg == "--version" || arg == "--help" {
 			return IgnoresStdin
-		case strings.HasPrefix(arg, "--"): // its value, if any, follows an equals sign
-		case isShortOption && strings.ContainsAny(arg, f.stopping):
-			return IgnoresStdin
-		case isShortOption:
-			last := arg[len(arg)-1:]
-			if strings.IndexAny(arg, f.withValue) == len(arg)-1 {
-				i++
-			}
-			if strings.Contains(f.withScript, last) {
-				scripts = 0
-			}
-		default:
+		}
+
+		isOfCommand := f.runsCommand && len(operands) > 0
+		isOption := len(arg) > 1 && arg[0] == '-'
+		if !isOption || isOfCommand {
 			operands = append(operands, arg)
+			continue
+		}
+
+		letters, takesNext := f.options(arg)
+		if strings.ContainsAny(letters, f.stopping) {
+			return IgnoresStdin
+		}
+		if strings.ContainsAny(letters, f.withScript) {
+			scripts = 0
+		}
+		if takesNext {
+			i++
 		}
 	}
 
@@ -84,7 +118,7 @@ func (f filter) use(args []string) StdinUse {
 	switch {
 	case len(operands) < scripts && scripts != anyArguments: // the call is a mistake
 		return IgnoresStdin
-	case len(operands) > 0 && onlyBegin.MatchString(operands[0]):
+	case len(operands) > 0 && hasOnlyBegin(operands[0]):
 		return IgnoresStdin
 	case len(files) == 0, slices.ContainsFunc(files, namesStdin):
 		return ReadsAllStdin
@@ -94,8 +128,34 @@ func (f filter) use(args []string) StdinUse {
 	return IgnoresStdin
 }
 
-// onlyBegin matches a program of awk that reads no input.
-var onlyBegin = lazyregexp.New(`^\s*BEGIN\s*\{([^{}]|\{[^{}]*\})*\}\s*$`)
+// awkString matches a string in a program of awk.
+var awkString = lazyregexp.New(`"([^"\\]|\\.)*"`)
+
+// hasOnlyBegin reports whether a text is a program of awk that reads no input, because its only rule is BEGIN.
+func hasOnlyBegin(program string) bool {
+	rest, hasBegin := strings.CutPrefix(strings.TrimSpace(program), "BEGIN")
+	if !hasBegin {
+		return false
+	}
+	rest = awkString.ReplaceAllString(rest, "")
+
+	depth := 0
+	for i, r := range rest {
+		switch r {
+		case '{':
+			depth++
+		case '}':
+			depth--
+			if depth == 0 {
+				return i == len(rest)-1
+			}
+		}
+	}
+	return false
+}
+
+// readsOtherInput matches the options of the shell's read that name another descriptor, or a timeout.
+var readsOtherInput = lazyregexp.New(`^-[ers]*[ut]`)
 
 // anyWords stands for "$@", which may be no argument at all.
 const anyWords = "$@"
@@ -158,7 +218,7 @@ func (s *stdinSearch) ofProgram(call *command.Call, program string, args []strin
 		use = s.ofFile(file, args)
 		return use, use != IgnoresStdin
 	case name == "read":
-		return ReadsSomeStdin, !slices.ContainsFunc(args, func(arg string) bool { return arg == "-u" || arg == "-t" })
+		return ReadsSomeStdin, !slices.ContainsFunc(args, readsOtherInput.MatchString)
 	case name == "head":
 		return min(f.use(args), ReadsSomeStdin), true
 	case isFilter:

@@ -17,6 +17,9 @@ func TestFindStdin(t *testing.T) {
 		literals.IgnoresStdin: {
 			{"hostname", ""}, {"wc -l f", "f=1"}, {"grep -e a f", ""}, {"grep -r a", ""}, {"sort --version", ""}, {"sim -o -", ""},
 			{"timeout 5 sleep 1", ""},
+			{"grep -ea f", ""}, {"grep --regexp=a f", ""}, {"grep --recursive a", ""}, {"sed -es/a/b/ f", ""}, {"awk -fp f", ""},
+			{"xargs -a f echo", ""}, {"shuf --input-range=1-3", ""}, {"jq --null-input 1", ""},
+			shell("awk 'BEGIN { for (;;) { if (x) { exit } } }'"), shell("while read -ru3 x; do :; done"),
 			shell("cat <f; cat <<E\nE\ncat $1; sort &"), shell("while read x; do cat; done <f"), shell("exec <f; cat"),
 			shell("awk 'BEGIN { print 1 }'; sim > >(gzip)"),
 			python("", "print('sys.stdin', sys.stdin.isatty())  # input()\nPopen(c, stdin=PIPE).stdin.write(x); m.input(1)"),
@@ -30,6 +33,8 @@ func TestFindStdin(t *testing.T) {
 		literals.ReadsSomeStdin: {{"head -n 2", ""}, shell("read x"), python("", "n = int(input())")},
 		literals.ReadsAllStdin: {
 			{"wc -l", ""}, {"sort -k 2 -t,", ""}, {"grep -c a", ""}, {"awk -F , {print}", ""}, {"cat f -", ""}, {"tr a b", ""}, {"python3", ""},
+			{"grep -eerror", ""}, {"sed --expression p", ""}, {"xargs ls -a", ""}, {"xargs -n 1 ls -a", ""},
+			shell("awk 'BEGIN { n = 1 } { print n }'"), shell("awk 'BEGIN { print \"{\" } { print \"}\" }'"),
 			{"env A=1 nice sed -e p", ""}, {"perl -ne print", ""}, {"sh -c sort|head", ""}, {"./f", "f=#!/bin/sh\ncat"},
 			shell("n=$(wc -l)"), shell("cd d && python3 a.py|a.py=sys.stdin.read()"), shell("while read x; do :; done"),
 			python(" 5", "def main():\n  for x in sys.stdin: pass"), python("", "f = open(argv[1]) if argv[1:] else sys.stdin"),
