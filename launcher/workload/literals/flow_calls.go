@@ -166,14 +166,14 @@ func (f *codeFlow) call(c callSite) []value {
 	case takesParent:
 		return parents(all)
 	case looksUp:
-		if c.qualifier == "environ" || strings.EqualFold(c.name, "getenv") { // the variable may be set
-			return union(f.lookUp(args), anyText())
+		if c.qualifier == "environ" || strings.EqualFold(c.name, "getenv") {
+			return f.variableOfProcess(args)
 		}
 		return f.lookUp(args)
 	case addsOption:
 		f.addOption(args)
 	case findsHome:
-		return []value{{text: "~"}}
+		return machineDir()
 	case entersDir:
 		f.dirs = union(f.dirs, all)
 		f.use(tested, all)
@@ -270,6 +270,15 @@ func (f *codeFlow) lookUp(args []argument) (values []value) {
 	}
 	key := args[0].values[0].text
 	return union(named(key, values), f.entry(key))
+}
+
+// variableOfProcess returns the values of a call such as os.getenv("NAME", "default").
+func (f *codeFlow) variableOfProcess(args []argument) []value {
+	hasName := len(args) > 0 && len(args[0].values) == 1
+	if hasName && args[0].values[0].text == "HOME" {
+		return machineDir()
+	}
+	return union(f.lookUp(args), anyText()) // the variable may be set
 }
 
 // addOption records the default of an option, unless the command gives that option.

@@ -155,7 +155,11 @@ func (f *codeFlow) operand(tokens []token) (values []value, rest []token) {
 			rest = rest[1:]
 		case t.isGroup("["):
 			f.group(t)
-			if key := keyOf(t); key != "" {
+			key := keyOf(t)
+			switch {
+			case c.name == "environ" && key == "HOME":
+				values = machineDir()
+			case key != "":
 				values = f.entry(key)
 			}
 			rest = rest[1:]

@@ -176,7 +176,7 @@ func (f *shellFlow) parameter(p *syntax.ParamExp) []value {
 		}
 		return union(values, named(name, f.word(p.Exp.Word)))
 	case !isSet && isOfMachine:
-		return []value{{text: "~"}}
+		return machineDir()
 	case isChanged, len(values) == 0:
 		return []value{{text: "{" + name + "}"}}
 	}

@@ -41,6 +41,9 @@ type value struct {
 // anyText is the list of values of a text that is not known.
 func anyText() []value { return []value{{text: computed}} }
 
+// machineDir is the list of values of a directory that each machine has, such as the home directory. It is not in the project.
+func machineDir() []value { return []value{{text: "~"}} }
+
 // maxValues limits the values of one expression.
 const maxValues = 200
 
