@@ -42,6 +42,7 @@ const (
 	runsCommand         // it runs a program
 	opens               // it reads or writes, depending on a mode
 	listsMatches        // it reads the files that match a pattern
+	writesAll           // each path among its arguments is an output
 	reads
 	tests
 	writes
@@ -71,7 +72,9 @@ var effects = sync.OnceValue(func() map[string]effect {
 			getsize`: reads,
 		"exists existssync isfile isdir ispath is_file is_dir file.exists dir.exists":                                tests,
 		"mkdir mkdirs mkdirsync makedirs mkpath dir.create touch sink png pdf svg jpeg ggsave fwrite imwrite imsave": writes,
-		"remove unlink unlinksync rmtree rmdir rm rmsync":                                                            removes,
+		"save_pretrained urlretrieve":                     writes,
+		"modelcheckpoint":                                 writesAll,
+		"remove unlink unlinksync rmtree rmdir rm rmsync": removes,
 	})
 })
 
@@ -180,6 +183,10 @@ func (f *codeFlow) call(c callSite) []value {
 	case runsCommand:
 		for _, v := range all {
 			f.addCommand(v)
+		}
+	case writesAll:
+		for _, a := range args {
+			f.use(written, a.values)
 		}
 	case isUnknown:
 		f.passAll(c, args)

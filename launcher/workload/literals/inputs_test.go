@@ -30,6 +30,8 @@ func TestFindInputs(t *testing.T) {
 		{python, "a.py=for s in ['train', 'test']:\n  read_csv('d/%s.csv' % s)\n[load(f'e/{n}') for n in ('a', 'b')]", "d/*.csv e/a e/b"},
 		{python, "a.py=open('/abs/x'); open(Path.home() / 'data'); open(f'{a}.{b}'); get('https://x/y.csv'); os.listdir('.')", ""},
 		{python, "a.py=open(os.path.join(os.environ['HOME'], 'a.json')); open(os.getenv('HOME') + '/b.json'); open(os.environ.get('HOME') + '/c')", ""},
+		{python, "a.py=m.save_pretrained('out'); ModelCheckpoint(dirpath='ck/'); urlretrieve(u, 'd/x'); M.from_pretrained('base')", "base"},
+		{python, "a.py=p.add_argument('--ckpt-dir', default='ck')\nModelCheckpoint(dirpath=args.ckpt_dir, filename='best')", ""},
 		{python, "a.py=if exists('old.db'): os.remove('old.db')\nconnect('new.db'); shutil.copy('a.txt', 'b.txt')", "a.txt new.db"},
 		{python, "a.py=subprocess.run(['./sim', 'in.dat', '-o', 'out.dat']); D = 'd/x'; os.system(f'wc {D} > n.txt')", "d/x in.dat sim"},
 		{
