@@ -9,13 +9,14 @@ import (
 )
 
 var (
-	// stdinName matches the ways in which the common languages name their standard input. R does so in a string.
+	// stdinName matches the ways in which the common languages name their standard input. R does so in a string. Julia's
+	// readlines() reads it, but Python's method of that name reads any file.
 	stdinName = lazyregexp.New(`\bsys\.stdin\b|\bprocess\.stdin\b|\bSTDIN\b|\$stdin\b|\bSystem\.in\b|\bos\.Stdin\b|[(, ]stdin\s*[).,:]|` +
-		`\b(open|readFileSync)\(0\b|\b(eachline|readlines)\(\)`)
+		`\b(open|readFileSync)\(0\b|(^|[^\w.])(eachline|readlines)\(\)`)
 	// filesOrStdin matches the ways to read the files among the arguments, or else standard input.
 	filesOrStdin = lazyregexp.New(`\bfileinput\.input\(|\(\s*<>\s*\)|=\s*<>|\bARGF\b`)
 	// readsLine matches the ways to read only a part of it.
-	readsLine = lazyregexp.New(`(^|[^\w.])input\(|stdin(\.buffer)?\.(readline\(|read\(\w)|\breadline\((stdin)?\)|\$\w+\s*=\s*<STDIN>`)
+	readsLine = lazyregexp.New(`(^|[^\w.])(input\(|readline\((stdin)?\))|(?i:stdin)(\.buffer)?\.(readline\(|read\(\w)|\$\w+\s*=\s*<STDIN>`)
 	// notReading matches the uses of those names that read nothing.
 	notReading = lazyregexp.New(`stdin\.(isatty|isTTY|fileno|close|encoding|reconfigure)|\bdef input\(|\bimport\b.*\bstdin\b`)
 	// branch matches code that chooses between alternatives.

@@ -22,6 +22,7 @@ func TestFindStdin(t *testing.T) {
 			shell("awk 'BEGIN { for (;;) { if (x) { exit } } }'"), shell("while read -ru3 x; do :; done"),
 			shell("cat <f; cat <<E\nE\ncat $1; sort &"), shell("while read x; do cat; done <f"), shell("exec <f; cat"),
 			shell("awk 'BEGIN { print 1 }'; sim > >(gzip)"),
+			python("", "f = open('x')\nf.readline()\nf.readlines()"),
 			python("", "print('sys.stdin', sys.stdin.isatty())  # input()\nPopen(c, stdin=PIPE).stdin.write(x); m.input(1)"),
 		},
 		literals.MayReadStdin: {
@@ -30,7 +31,7 @@ func TestFindStdin(t *testing.T) {
 			python(" f", "f = open(argv[1]) if argv[1:] else sys.stdin"), python(" f", "for x in fileinput.input(): pass"),
 			python("", "if exists(f):\n  input('sure?')"), python("", "import b|b.py=def f():\n  sys.stdin.read()"),
 		},
-		literals.ReadsSomeStdin: {{"head -n 2", ""}, shell("read x"), python("", "n = int(input())")},
+		literals.ReadsSomeStdin: {{"head -n 2", ""}, shell("read x"), python("", "n = int(input())"), {"julia a.jl", "a.jl=readline()"}},
 		literals.ReadsAllStdin: {
 			{"wc -l", ""}, {"sort -k 2 -t,", ""}, {"grep -c a", ""}, {"awk -F , {print}", ""}, {"cat f -", ""}, {"tr a b", ""}, {"python3", ""},
 			{"grep -eerror", ""}, {"sed --expression p", ""}, {"xargs ls -a", ""}, {"xargs -n 1 ls -a", ""},
@@ -39,6 +40,7 @@ func TestFindStdin(t *testing.T) {
 			shell("n=$(wc -l)"), shell("cd d && python3 a.py|a.py=sys.stdin.read()"), shell("while read x; do :; done"),
 			python(" 5", "def main():\n  for x in sys.stdin: pass"), python("", "f = open(argv[1]) if argv[1:] else sys.stdin"),
 			{"Rscript a.R", "a.R=readLines(file('stdin'))"}, {"node a.js", "a.js=fs.readFileSync(0)"},
+			{"julia a.jl", "a.jl=x = readlines()"}, python("", "sys.stdin.readlines()"),
 		},
 	} {
 		for _, p := range programs {
