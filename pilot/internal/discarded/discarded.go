@@ -33,6 +33,17 @@ var systemDirs = strings.Fields("/dev /proc /run /sys /tmp /var/cache /var/lib /
 var cacheNames = strings.Fields(`__pycache__ cache tmp site-packages dist-packages node_modules
 	nltk_data scikit_learn_data seaborn-data tensorflow_datasets`)
 
+// softwareDirs are the usual directories of installed software, which makes up most of an image.
+var softwareDirs = strings.Fields(`/bin /boot /lib /lib64 /sbin /snap /usr/bin /usr/include /usr/lib /usr/lib64 /usr/libexec /usr/sbin
+	/usr/share /usr/local/bin /usr/local/include /usr/local/lib /usr/local/share`)
+
+// isSoftware reports whether a directory has the packages of the system, or those that R or Go install for a user.
+func isSoftware(dir string) bool {
+	isOfR := path.Base(path.Dir(dir)) == "R" && strings.HasSuffix(dir, "-library")
+	isOfGo := strings.HasSuffix(dir, "/go/pkg")
+	return isOfR || isOfGo || slices.Contains(softwareDirs, dir)
+}
+
 // isCache reports whether a file or directory only serves the program that wrote it. That applies to hidden files, such
 // as ~/.cache and ~/.config, to compiled Python modules, and to [cacheNames].
 func isCache(file string) bool {
@@ -40,13 +51,18 @@ func isCache(file string) bool {
 	return strings.HasPrefix(name, ".") || slices.Contains(cacheNames, name) || strings.HasSuffix(name, ".pyc") || slices.Contains(systemDirs, file)
 }
 
-// Find returns the regular files in tree that have content, are not caches, and were modified at or after since.
+// Find returns the regular files in tree that have content, are not caches or software, and were modified at or after since.
 // Each name begins with prefix, which is the tree's path as the user knows it. Find does not enter the directories
 // for which skip, if not nil, returns true. It follows no symbolic link, and returns at most [MaxFiles] names.
 //
 // The tree is untrusted, so it should be a disk.FS of an [os.Root].
 func Find(tree fs.FS, prefix string, since time.Time, skip func(name string) bool) []string {
-	ignores := func(file string) bool { return isCache(file) || (skip != nil && skip(file)) }
+	ignores := func(file string) bool {
+		if isCache(file) || isSoftware(file) {
+			return true
+		}
+		return skip != nil && skip(file)
+	}
 	isNew := func(info fs.FileInfo) bool { return info.Size() > 0 && !info.ModTime().Before(since) }
 	return search(tree, prefix, ignores, isNew)
 }
