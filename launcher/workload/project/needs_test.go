@@ -86,6 +86,26 @@ func TestNeedsBelowLinks(t *testing.T) {
 	}
 }
 
+// A site has chosen the target of a placed link, and a sandboxed job must not get its code run without a sandbox.
+func TestNeedsAmongPlacedFiles(t *testing.T) {
+	top := tree(t, "p", "p/.gitignore=/r\n/mine", "p/mine/a", "p/r/sandboxed.py")
+	symlinks(t, "r/link -> ../mine")
+	o := project.Options{PlacedList: place(t, top, "r/link", "r/sandboxed.py")}
+
+	p := reading(t, o, "r/link/a", true)
+	got := sent(t, top, p)
+	if got != "r/link" {
+		t.Errorf("a program that reads below a placed link gets %q, want only the link", got)
+	}
+
+	p = reading(t, o, "r/sandboxed.py", true)
+	got = sent(t, top, p)
+	err := p.CheckInputs()
+	if got != "r/link" || err == nil {
+		t.Errorf("a program that reads a sandbox's script gets %q and the error %v, want a refusal", got, err)
+	}
+}
+
 func TestNeedsThatStayBehind(t *testing.T) {
 	top := tree(t, "p", append(slices.Clip(outputWithCode), "p/.gitignore=d", "p/d/a")...)
 	p := reading(t, project.Options{Out: filepath.Join(top, "p", "o")}, "o/task-*/v", true)
