@@ -87,6 +87,24 @@ func beginRerun(t *testing.T, job *workload.Job) {
 	}
 }
 
+func TestOutdatedResultsNeedChoice(t *testing.T) {
+	dir := t.TempDir()
+	out := t.TempDir()
+	disktest.Write(t, dir, map[string]string{"a": "a", "b": "b", "shared": "shared"})
+	finishSweep(t, sweepOverFiles(dir, out))
+	disktest.Write(t, dir, map[string]string{"shared": "edited"})
+
+	job := sweepOverFiles(dir, out)
+	job.EarlierRun = someRun
+	p, err := NewPlan(job, nil)
+	must(t, err)
+	err = p.Review(t.Context(), filepath.Join(t.TempDir(), "state"), runtimes.App{Kind: runtimes.Command}, nil)
+	_, needsChoice := errors.AsType[*kind.OutdatedError](err)
+	if !needsChoice {
+		t.Errorf("got the error %v, want an OutdatedError", err)
+	}
+}
+
 // A rerun repeats a task whose own input has changed. A change that concerns all tasks only marks their results.
 func TestOutdatedResults(t *testing.T) {
 	const current, marked, repeated = "current", "marked", "repeated"
