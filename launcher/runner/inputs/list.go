@@ -136,11 +136,8 @@ func ScanProject(job *workload.Job, remote bool) (leftOut string, err error) {
 				return "", err
 			}
 		}
-		if err := cmp.Or(job.Project.CheckSecrets(), job.Project.CheckInputs()); err != nil {
+		if err := job.Project.CheckSecrets(); err != nil {
 			return "", err
-		}
-		if text := job.Project.Contents.Added(); text != "" {
-			job.Remarks = append(slices.Clip(job.Remarks), text)
 		}
 	}
 	if text := job.Project.Contents.SecretsLeft(job.OwnSecrets); text != "" {
