@@ -47,7 +47,8 @@ type Config struct {
 // A RerunFunc acts on a sweep, given its newest run.
 type RerunFunc func(ctx context.Context, sweep record.RunInfo, choice Choice) (RerunReply, error)
 
-// A Choice says what a rerun does with outdated results. With any other value, it does not start if there are some.
+// A Choice specifies whether a rerun repeats or keeps outdated results. If a sweep has outdated results, the rerun starts
+// only with [RepeatOutdated] or [KeepOutdated].
 type Choice string
 
 // The values of Choice.

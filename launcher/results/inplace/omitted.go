@@ -33,7 +33,12 @@ func (p *putter) omit(file, to, why string) {
 
 func (o *omissions) addResult(file, to string) {
 	o.results.add(file)
-	if o.to == "" && to != "" && !exists(to) && isDir(filepath.Dir(to)) {
+	if o.to != "" || to == "" {
+		return
+	}
+
+	canBeMoved := !exists(to) && isDir(filepath.Dir(to))
+	if canBeMoved {
 		o.from = file
 		o.to = to
 	}
@@ -99,14 +104,16 @@ func isEnvironment(dir string) bool { return isDir(dir) && envdir.IsPrefix(envdi
 // --return accepts them.
 func isEnvFile(f *result) bool {
 	name := filepath.Base(f.path)
-	return f.isFile() && f.info.Mode().IsRegular() && (name == ".env" || name == ".envrc")
+	hasEnvName := name == ".env" || name == ".envrc"
+	return hasEnvName && f.isFile() && f.info.Mode().IsRegular()
 }
 
 // refusal returns the reason why the result in file must never be put in place, or "". A file of variables is left to
 // [putter.checkCode], unless a local program is waiting for the results, or it would be in the home directory.
 func (p *putter) refusal(f *result, file string) string {
 	dir := filepath.Dir(f.path)
-	if isEnvFile(f) && !p.Watched && !f.hasOtherSpelling() && !sameFile(dir, p.guard.home) {
+	mayBeAccepted := isEnvFile(f) && !p.Watched && !f.hasOtherSpelling()
+	if mayBeAccepted && !sameFile(dir, p.guard.home) {
 		return p.guard.path(f.base, dir)
 	}
 	return p.guard.refuses(f, f.named, file)

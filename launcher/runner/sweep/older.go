@@ -52,8 +52,9 @@ func changedInputs(v verdict) string {
 // needsChoice reports whether the rerun would keep older work, and no flag says what should happen to that.
 func (r *review) needsChoice() bool {
 	job := r.job
-	hasChosen := job.Repeat != "" || job.Touch || job.KeepOutdated || job.Same
-	return !hasChosen && r.older.count() > 0
+	repeatsOlder := job.Repeat != ""
+	keepsOlder := job.Touch || job.KeepOutdated || job.Same
+	return !repeatsOlder && !keepsOlder && r.older.count() > 0
 }
 
 // checkOlder returns a [*kind.OutdatedError] if the user has to choose. Otherwise a pipeline would continue with the results
