@@ -253,6 +253,15 @@ func (a *appointer) due(now mono.Instant) bool {
 	return s != nil && s.PartitionsStale() && now >= a.last.Add(a.primary.Beat()/10)
 }
 
+// hurryAfterOverlap schedules new appointments for a sweep in which two sites have the same task. They are sent as soon
+// as the number of tasks allows. See TestShareShrinksAtOnce.
+func (a *appointer) hurryAfterOverlap() {
+	s := a.primary.Sweep()
+	if s != nil && s.Dispatcher().Shares.TakeOverlap() {
+		a.next = min(a.next, a.last.Add(time.Duration(s.Tasks())*pausePerRank))
+	}
+}
+
 // changed schedules new appointments for a gang whose ranks have changed. The managers learn of grants as soon as
 // the size of the gang allows, because they would otherwise grant the same ranks.
 func (a *appointer) changed(granted bool) {
@@ -274,7 +283,8 @@ func (js *jobs) reappointGangs() {
 	}
 }
 
-// pausePerRank limits the time that a launcher spends on sending the ranks of a large gang.
+// pausePerRank limits the time that a launcher spends on sending the ranks of a large gang, or the shares of a
+// large sweep.
 const pausePerRank = 100 * time.Microsecond
 
 // appoint sends the standby managers of a job their appointments, if that is due.
@@ -285,6 +295,7 @@ func (js *jobs) appoint(now mono.Instant, p *primary) {
 	}
 	a.watchSites()
 	a.withholdFromSilent(now)
+	a.hurryAfterOverlap()
 	if !a.due(now) {
 		return
 	}

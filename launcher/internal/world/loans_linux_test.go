@@ -223,3 +223,21 @@ func TestSuccessorSkipsLentTask(t *testing.T) {
 		})
 	}
 }
+
+// A host joins just after the shares were sent, and gets a task from the share of a queued cluster. The laptop closes a
+// moment later. The cluster has learned of that, and does not run the task too.
+func TestShareShrinksAtOnce(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		go das.Occupy(2 * minute)
+		lab := w.Host("lab", 1)
+		lab.SlowDown(world.Slowness{Login: 2 * second})
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 5 * minute})
+		sweep.AwaitStarts(1)
+
+		w.Sleep(second / 10)
+		w.CloseLaptop(10 * minute)
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 2, "%d starts for 2 tasks", sweep.Starts())
+	})
+}

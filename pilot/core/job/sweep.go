@@ -46,6 +46,9 @@ func newSweep(now mono.Instant, p *Primary) (*Sweep, error) {
 // Summary returns the number of tasks in each state.
 func (s *Sweep) Summary() sweep.Summary { return s.tasks.Summary() }
 
+// Tasks returns the number of tasks.
+func (s *Sweep) Tasks() int { return s.p.spec.Sweep.Tasks }
+
 // Dispatcher returns the state of the tasks. The caller must not change it.
 func (s *Sweep) Dispatcher() *sweep.Dispatcher { return s.tasks }
 

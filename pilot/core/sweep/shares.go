@@ -15,6 +15,9 @@ type Shares struct {
 	moved   int  // tasks assigned since the last call of Partitions
 	long    bool // some of those tasks may take longer than a heartbeat interval
 
+	names, near []string // the arguments of the last call of Partitions
+	overlaps    bool     // see [Shares.TakeOverlap]
+
 	withheldUntil map[uint16]mono.Instant // by the result of groupOf
 	forPilots     pending                 // among the withheld tasks, those that a silent pilot may have
 	placed        pending                 // the tasks that were in the share of a site that has answered this launcher
@@ -37,10 +40,30 @@ func newShares(s *state) *Shares {
 
 // assigned records that p has got the tasks of batch b.
 func (sh *Shares) assigned(p *pilot, b wire.Batch) {
+	mayBeLong := p.pace == 0 || p.pace > sh.spec.Beat
 	for _, r := range b.Ranges {
 		sh.moved += int(r.Count)
-		sh.long = sh.long || p.pace == 0 || p.pace > sh.spec.Beat
+		sh.long = sh.long || mayBeLong
 	}
+
+	site := sh.sites[p.id]
+	if !mayBeLong || slices.Contains(sh.near, site) {
+		return
+	}
+	for _, r := range b.Ranges {
+		sh.each(r, func(i uint32) {
+			partition := sh.tasks[i].partition
+			sh.overlaps = sh.overlaps || (partition != noPartition && sh.names[partition-1] != site)
+		})
+	}
+}
+
+// TakeOverlap reports whether a long task has been assigned, since the last call, to one site while another has it in its
+// partition. Both would run it if the launcher left before it has sent new partitions.
+func (sh *Shares) TakeOverlap() bool {
+	overlaps := sh.overlaps
+	sh.overlaps = false
+	return overlaps
 }
 
 // Partitions divides the unfinished tasks among the named sites, which must be in the same order in every
@@ -49,6 +72,8 @@ func (sh *Shares) assigned(p *pilot, b wire.Batch) {
 // free.
 func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]wire.Range {
 	sh.divided = true
+	sh.names = names
+	sh.near = near
 	sh.moved = 0
 	sh.long = false
 	shares := make([][]wire.Range, len(weights))
