@@ -24,6 +24,7 @@ type appointer struct {
 	hubs     map[string]wire.NodeID   // the first manager, normally the hub, of each site that has a mandate; zero if an earlier launcher gave it
 	hubDied  map[string]bool          // the sites whose first manager has died, and has not been replaced
 	hubDueBy map[string]mono.Instant  // by site, the deadline for the successor of a dead hub
+	orphaned map[string]bool          // the sites whose pilots have not all been heard or given up since their hub's death
 	lostAt   map[string]mono.Instant  // when each site with [job.Terms].Searches has last lost a pilot
 	contacts map[string]contact       // by site
 	coverage map[string]SiteCovered   // as last reported for each site
@@ -51,6 +52,7 @@ func newAppointer(now mono.Instant, overlay *member.Node, spec *job.Spec) *appoi
 		hubs:      make(map[string]wire.NodeID),
 		hubDied:   make(map[string]bool),
 		hubDueBy:  make(map[string]mono.Instant),
+		orphaned:  make(map[string]bool),
 		lostAt:    make(map[string]mono.Instant),
 		contacts:  make(map[string]contact),
 		coverage:  make(map[string]SiteCovered),
@@ -123,6 +125,7 @@ func (a *appointer) down(now mono.Instant, e PeersDown) {
 			a.contacts[p.Site] = contact{heardAt: a.contacts[p.Site].heardAt, diedAt: now}
 			if p.Role == wire.RoleHub {
 				a.hubDueBy[p.Site] = now.Add(nextHubWait)
+				a.orphaned[p.Site] = a.terms(p.Site).Searches
 			}
 			if e.Reason.Code == wire.ReasonInstanceEnded {
 				a.suspectLosses(now, p.Site, wire.Reason{Code: wire.ReasonHubInstanceEnded, Name: p.Name})
@@ -145,6 +148,17 @@ func (a *appointer) awaitsHub(now mono.Instant, site string) bool {
 	}
 	awaitsSuccessor := a.hubDied[site] && now < a.hubDueBy[site]
 	return awaitsSuccessor || a.awaitsSearch(now, site)
+}
+
+// awaitsOrphans reports whether a pilot of a dead hub has yet to join the next one, or to be given up. It may have managed
+// the sweep and ended, with the results of any of the site's tasks on its host. See TestPilotWithRecordsEndsWithoutHub.
+func (a *appointer) awaitsOrphans(site string) bool {
+	if !a.orphaned[site] {
+		return false
+	}
+	isSilent := func(p wire.Peer) bool { return p.Site == site && p.Role == wire.RolePilot && !a.overlay.Answers(p.ID) }
+	a.orphaned[site] = slices.ContainsFunc(a.overlay.Peers(), isSilent)
+	return a.orphaned[site]
 }
 
 // awaitsSearch reports whether the launcher looks for the results of a pilot that it has lost, or that has ended before

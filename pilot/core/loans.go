@@ -63,7 +63,7 @@ func (a *appointer) withholdFromSilent(now mono.Instant) {
 		if a.isSilent(site.Name) && a.overlay.Describe(a.hubs[site.Name]).Site != "" {
 			sweep.SiteSilent(now, i)
 		}
-		if a.awaitsHub(now, site.Name) {
+		if a.awaitsOrphans(site.Name) || a.awaitsHub(now, site.Name) {
 			sweep.SiteAwaitsHub(now, i)
 		}
 	}

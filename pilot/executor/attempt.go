@@ -181,6 +181,7 @@ type killer struct {
 	mu      sync.Mutex
 	process *process.Process // the most recently started process, or nil
 	killed  bool
+	since   time.Time     // when the first order arrived
 	reason  wire.Reason   // of the first order
 	grace   time.Duration // of the latest order
 	save    bool          // collect all files that the worker has changed, for its next attempt
@@ -201,6 +202,7 @@ func (k *killer) kill(order core.Kill) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.killed {
+		k.since = time.Now()
 		k.reason = order.Reason
 	}
 	k.killed = true
@@ -225,6 +227,18 @@ func (k *killer) wasKilled() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.killed
+}
+
+// mayHaveStopped reports whether the kill of the worker may explain the exit of a task at the given time, which is zero if
+// its program has not run. A signal may reach the program a moment before the pilot.
+//
+// A later kill arrives while the task's files are collected, and must not make the finished task run again.
+// See TestTaskFinishesWhileHubHangs.
+func (k *killer) mayHaveStopped(exitedAt time.Time) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	isInTime := exitedAt.IsZero() || k.since.Sub(exitedAt) <= PreemptionTime
+	return k.killed && isInTime
 }
 
 // killedFor returns why the worker was first killed. The reason is zero if it was not.

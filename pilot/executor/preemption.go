@@ -30,9 +30,15 @@ type Preemption struct {
 	reason   wire.Reason
 	began    time.Time // of the first signal; set together with reason
 
-	announced  bool
-	expectedBy atomic.Pointer[time.Time] // nil until Expect is called
+	announced bool
+	expected  atomic.Pointer[announcement] // nil until Expect is called
 }
+
+// An announcement is the time during which a preemption is expected.
+type announcement struct{ from, until time.Time }
+
+// covers reports whether a preemption at time t is the expected one. The receiver may be nil.
+func (a *announcement) covers(t time.Time) bool { return a != nil && !t.After(a.until) }
 
 // NewPreemption returns a Preemption that has not happened yet. If announced is set, the scheduler sends SIGCONT
 // before it ends a job; see [Preemption.Expect].
@@ -45,16 +51,24 @@ func (p *Preemption) Record(reason wire.Reason) {
 	p.once.Do(func() {
 		p.reason = reason
 		p.began = time.Now()
-		if deadline := p.expectedBy.Load(); deadline != nil && !p.began.After(*deadline) {
-			p.began = deadline.Add(-expectTime)
+		if a := p.expected.Load(); a.covers(p.began) {
+			p.began = a.from
 		}
 		close(p.occurred)
 	})
 }
 
 // Expect records that the pilot has received SIGCONT. Slurm sends that signal to all processes of a job before
-// it sends SIGTERM to the first of them, so the pilot gets it before any worker is stopped.
-func (p *Preemption) Expect() { p.expectedBy.Store(new(time.Now().Add(expectTime))) }
+// it sends SIGTERM to the first of them, so the pilot gets it before any worker is stopped. A repeated
+// signal prolongs the announcement.
+func (p *Preemption) Expect() {
+	now := time.Now()
+	a := &announcement{from: now, until: now.Add(expectTime)}
+	if earlier := p.expected.Load(); earlier.covers(now) {
+		a.from = earlier.from
+	}
+	p.expected.Store(a)
+}
 
 // detectPreemption reports an exit that the scheduler has caused as [wire.ExitDrained], not as a failure
 // of the program.
@@ -83,11 +97,12 @@ func (p *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time,
 }
 
 // classifyEarly is like classify, for a task that has just exited, and whose last checkpoint must be saved before the
-// next task can start. After a successful exit it waits at most ran/50. A mistake costs only the work of a short
-// attempt, because classify examines the task again.
-func (p *Preemption) classifyEarly(ctx context.Context, e wire.Exit, ran time.Duration) wire.Exit {
+// next task can start. After a success it waits at most ran/50. A mistake costs only the work of a short attempt, because
+// classify examines the task again. A task that has resumed gets the full time, because a mistake would delete the
+// checkpoint of all its earlier attempts. See TestShortLastAttemptKeepsCheckpoint.
+func (p *Preemption) classifyEarly(ctx context.Context, e wire.Exit, ran time.Duration, resumed bool) wire.Exit {
 	wait := PreemptionTime
-	if e.OK() {
+	if e.OK() && !resumed {
 		wait = min(wait, ran/50)
 	}
 	return p.classifyAfter(ctx, e, time.Now(), wait)
@@ -100,8 +115,8 @@ func (p *Preemption) classifyAfter(ctx context.Context, e wire.Exit, ended time.
 	}
 
 	p.await(ctx, ended.Add(wait))
-	if deadline := p.expectedBy.Load(); deadline != nil {
-		p.await(ctx, *deadline)
+	if a := p.expected.Load(); a != nil {
+		p.await(ctx, a.until)
 	}
 
 	select {

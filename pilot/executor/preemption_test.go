@@ -84,12 +84,13 @@ func TestPreemptionClassifiesExit(t *testing.T) {
 	})
 }
 
-// An announced preemption begins with SIGCONT, although the pilot may get the second signal seconds later.
+// An announced preemption begins with SIGCONT, although the pilot may get further signals seconds later.
 func TestExpectedPreemptionBeginsWithAnnouncement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := NewPreemption(true)
 		n.Expect()
+		time.AfterFunc(time.Second, n.Expect)
 		time.AfterFunc(expectTime-1, func() { n.Record(wire.Reason{Code: wire.ReasonSignal}) })
 
 		e := n.classify(t.Context(), wire.Exit{Reason: wire.ExitProgram}, time.Now(), time.Minute)

@@ -174,8 +174,10 @@ func (r *resultSet) release(f fate) {
 	r.x.reserve.Fill()
 }
 
-// hasCopy reports whether the shared directory or the pilot's present hub has a copy of the set. The copy at a hub that is
-// gone does not count, because its disk may be gone too. See TestPilotOutlivesDiskOfHub.
+// hasCopy reports whether the set has a copy that makes its original dispensable.
+//
+// The copy at a hub does not, because the hub's disk may be gone before the pilot notices. See TestPilotOutlivesDiskOfHub.
+// An instance is the exception while that hub is connected, because the original would keep the instance running.
 func (r *resultSet) hasCopy() bool {
 	copiedTo := r.copiedTo.Load()
 	if copiedTo == nil {
@@ -183,6 +185,9 @@ func (r *resultSet) hasCopy() bool {
 	}
 	if copiedTo.IsZero() {
 		return true
+	}
+	if !r.x.Rented {
+		return false
 	}
 
 	var hub wire.NodeID

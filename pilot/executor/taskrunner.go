@@ -202,10 +202,10 @@ func (a *attempt) runTask(ctx context.Context, w workerSettings, l *taskLaunch) 
 	began := time.Now()
 	exit, err := a.runTaskProgram(ctx, w, l)
 	if preemption := a.x.Preemption; preemption != nil && len(w.program.Checkpoint) > 0 {
-		exit = preemption.classifyEarly(a.ctx, exit, time.Since(began))
+		exit = preemption.classifyEarly(a.ctx, exit, time.Since(began), l.follower.Resumed())
 	}
 
-	stopped := a.killer.wasKilled() || exit.Reason == wire.ExitDrained || exit.Reason == wire.ExitLimit
+	stopped := a.killer.mayHaveStopped(l.exitedAt) || exit.Reason == wire.ExitDrained || exit.Reason == wire.ExitLimit
 	l.follower.End(stopped && err == nil, exit)
 	l.follower.Finish(a.ctx, stopped || !exit.OK())
 	return exit, err
@@ -277,7 +277,7 @@ func (a *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunc
 	err = errors.Join(runErr, err)
 	end.Exit = l.checkWriters(w.program, end.Exit, files)
 	end.Exit = w.discards.check(w.program, end.Exit)
-	if a.killer.wasKilled() {
+	if a.killer.mayHaveStopped(l.exitedAt) {
 		end.Exit = classifyKilled(end.Exit, a.killer.killedFor())
 	}
 	drained := end.Exit.Reason == wire.ExitDrained

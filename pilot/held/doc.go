@@ -28,7 +28,8 @@
 //  3. A record and its files never change. A copy is synced before its source learns of it. An original is not, since
 //     that would slow short tasks down.
 //  4. A record is deleted only if the launcher has synced the results or has no use for them, if a synced copy exists, or
-//     if the user discards it. A copy at a hub counts only while that hub is connected. A record's files are deleted after it.
+//     if the user discards it. For an original, the copy at a hub counts only on an instance, and while that hub is
+//     connected. A record's files are deleted after it.
 //  5. A directory of a session is not removed while it has a record, unless all its records may be deleted.
 //  6. A record names files only by relative paths, which cannot leave its directory. A hub serves those files and then
 //     removes them, so a damaged record must not reach any other. Each chunk is verified by its digest.

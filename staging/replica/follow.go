@@ -311,6 +311,9 @@ func (f *Follower) announceLast(ctx context.Context) *wire.VersionReply {
 	return f.announce(ctx, f.newest, finalCallTimeout, bestEffort)
 }
 
+// Resumed reports whether the program has started from a checkpoint.
+func (f *Follower) Resumed() bool { return f.resumed }
+
 // Saved reports whether the program has written a checkpoint. Call it after Finish.
 func (f *Follower) Saved() bool { return f != nil && f.count > 0 }
 

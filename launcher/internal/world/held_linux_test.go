@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 )
 
@@ -273,6 +274,71 @@ func TestPilotOutlivesDiskOfHub(t *testing.T) {
 
 				run.Succeeds()
 				w.Require(run.Starts() == 2, "%d starts for 2 programs", run.Starts())
+			})
+		})
+	}
+}
+
+// The hub's host falls silent and loses its disk. The pilots are terminated before their links to it time out. They leave
+// their own records.
+func TestPilotOutlivesDiskOfSilentHub(t *testing.T) {
+	for name, job := range map[string]world.Job{"sweep": {Tasks: 2, Takes: minute}, "workers": {Workers: 2, Takes: minute}} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				lab := w.Hosts("lab", 2)
+				run := w.Start(job)
+				run.AwaitStarts(2)
+				run.AwaitReady(lab)
+
+				time.AfterFunc(2*minute, func() { lab.Head.Disconnect(minute) })
+				time.AfterFunc(2*minute+second, lab.Head.Wipe)
+				time.AfterFunc(2*minute+10*second, run.Pilot(1).Terminate)
+				time.AfterFunc(2*minute+10*second, run.Pilot(2).Terminate)
+				w.CloseLaptop(5 * minute)
+
+				run.Succeeds()
+				w.Require(run.Starts() == 2, "%d starts for 2 programs", run.Starts())
+			})
+		})
+	}
+}
+
+// The hub's instance ends just after it has taken the results of another instance, whose pilot is about to leave.
+func TestIdleInstanceOutlivesSilentHub(t *testing.T) {
+	for _, delay := range []time.Duration{3 * second, 8 * second} {
+		t.Run(delay.String(), func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				sky := w.Cloud("sky", 200*iaas.Dollar, "pilots = 2")
+				run := w.Start(world.Job{Tasks: 2, Takes: 5 * minute})
+				run.AwaitStarts(2)
+				time.AfterFunc(5*minute+delay, sky.AwaitHub().Machine().Terminate)
+				run.AwaitReady(sky)
+				w.Sleep(20 * second)
+
+				w.CloseLaptop(15 * minute)
+				run.Succeeds()
+			})
+		})
+	}
+}
+
+// The hub dies at night, and a pilot succeeds it. One of the two pilots then ends, perhaps that one. Its results are on its
+// host's disk, so their tasks do not run again.
+func TestPilotWithRecordsEndsWithoutHub(t *testing.T) {
+	for name, n := range map[string]int{"first": 1, "second": 2} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				lab := w.Hosts("lab", 2, "node_timeout = '1m'")
+				sweep := w.Start(world.Job{Tasks: 12, Takes: 2 * minute})
+				sweep.AwaitStarts(2)
+				sweep.AwaitReady(lab)
+
+				time.AfterFunc(minute, lab.AwaitHub().Kill)
+				time.AfterFunc(7*minute, sweep.Pilot(n).Terminate)
+				w.CloseLaptop(11 * minute)
+
+				sweep.Succeeds()
+				w.Require(sweep.Finishes() == 12, "%d attempts have finished, want 12", sweep.Finishes())
 			})
 		})
 	}

@@ -330,13 +330,3 @@ func TestStoppedAttemptCountsOnce(t *testing.T) {
 		run.Succeeds()
 	})
 }
-
-// A task finishes 0.8 s before its pilot's wall time stops the workers. Its result counts.
-func TestTaskFinishesJustBeforeWalltime(t *testing.T) {
-	runLong(t, func(w *world.World) {
-		w.Cluster("das", 1, "walltime = '8m'")
-		sweep := w.Start(world.Job{Tasks: 2, Takes: minute, FirstTakes: 7*minute + 11200*time.Millisecond, Checkpoint: true})
-		sweep.Succeeds()
-		w.Require(sweep.Finishes() == 2, "%d attempts have finished, want 2", sweep.Finishes())
-	})
-}

@@ -71,7 +71,9 @@ func (ds *Deaths) interrupted(p *pilot, i uint32) {
 	if p.loss == nil {
 		p.loss = &loss{host: p.host, scheduled: p.inBatchJob, memory: p.memory}
 	}
-	p.loss.tasks = append(p.loss.tasks, i)
+	if !slices.Contains(p.loss.tasks, i) { // both the pilot and its hub may report the attempt
+		p.loss.tasks = append(p.loss.tasks, i)
+	}
 }
 
 // lost records that p is gone. It must be called while p still has its tasks. pace is the usual duration of a

@@ -168,8 +168,11 @@ func (d *Dispatcher) Lost(now mono.Instant, id wire.NodeID, why wire.Reason, fx 
 
 	// A launcher that returns reaches the nodes one by one. A pilot may have given it its results, and then have left or
 	// stopped answering this manager. Those tasks must not run again. See TestManagerRepeatsOnlyLostResults.
-	// The results at a hub stay on its disk, where the next hub finds them. See TestHubDiesBeforeItsAppointment.
-	if !HasMovedOn(why) && !p.isHub {
+	//
+	// Outside a batch job, a node's results stay on its disk, where the launcher finds them. In one, a pilot whose hub is gone
+	// writes them to the shared directory. See TestHubDiesBeforeItsAppointment and TestPilotWithRecordsEndsWithoutHub.
+	hadOnlyCopies := p.inBatchJob && !d.spec.SucceedsHub
+	if hadOnlyCopies && !HasMovedOn(why) {
 		if n := d.loseResults(p); n > 0 {
 			fx.Losses = append(fx.Losses, Loss{d.sites[id], n, why})
 		}

@@ -24,7 +24,7 @@
 // results. It sends the new primary the list of tasks that it holds, and reports all undelivered bundles
 // again. The first result of a task counts, regardless of which primary started the task. A manager's
 // Dispatcher collects no results. It records which node has each result, and runs the task again if that
-// node is a pilot and dies.
+// node's batch job ends before the hub has a copy.
 //
 // The Dispatcher leaves these decisions to parts of its own:
 //

@@ -21,7 +21,6 @@ func (d *Dispatcher) AddHolder(hub wire.NodeID, managers bool) {
 	if d.index[hub] == nil {
 		d.add(hub, d.hostOf("")) // no task runs on a hub
 	}
-	d.index[hub].isHub = true
 	d.index[hub].rejoined = managers
 }
 

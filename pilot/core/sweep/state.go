@@ -109,7 +109,6 @@ type pilot struct {
 	inBatchJob bool
 	memory     int64
 
-	isHub    bool // the node only holds results; see [Dispatcher.AddHolder]
 	guest    bool
 	silent   bool // the pilot appears to be disconnected
 	spared   bool // the pilot will leave when its tasks have ended

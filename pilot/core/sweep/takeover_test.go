@@ -260,41 +260,58 @@ func TestTasksOfUnreachedSite(t *testing.T) {
 	check(mono.At(4 * time.Minute))
 }
 
-// A manager repeats the finished tasks of a pilot that has died, but not of one that has moved on to the launcher.
+// A manager repeats the finished tasks of a pilot only if their results have ended with its batch job.
 func TestManagerRepeatsOnlyLostResults(t *testing.T) {
-	for why, wantWaiting := range map[wire.ReasonCode]int{wire.ReasonKilled: 1, "": 0, wire.ReasonNoWork: 0, wire.ReasonRunOver: 0} {
-		d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 1, Run: []wire.Range{{Count: 1}}, Manager: true}, time.Hour)
-		if err != nil {
-			t.Fatal(err)
-		}
-		rejoinAndReport(d, 1, nil, exited(0, 1, 0))
-
-		fx := new(sweep.Effects)
-		d.Lost(mono.At(2*time.Second), wire.NodeID{1}, wire.Reason{Code: why}, fx)
-		if got := d.Summary(); got.Waiting != wantWaiting || len(fx.Losses) != wantWaiting {
-			t.Errorf("after %q: got %+v and the losses %v, want %d waiting", why, got, fx.Losses, wantWaiting)
-		}
-	}
-}
-
-// A hub's successor does not repeat a finished task that it was not given, because the hub may have the result on its disk.
-// The hub itself does repeat it.
-func TestSuccessorRepeatsOnlyItsOwnTasks(t *testing.T) {
-	for succeedsHub, want := range map[bool]sweep.Summary{
-		true:  {Tasks: 2, Done: 1, Waiting: 1},
-		false: {Tasks: 2, Waiting: 2},
+	for name, c := range map[string]struct {
+		why                     wire.ReasonCode
+		inBatchJob, succeedsHub bool
+		wantWaiting             int
+	}{
+		"killed":                {wire.ReasonKilled, true, false, 1},
+		"has forgotten the job": {"", true, false, 0},
+		"idle":                  {wire.ReasonNoWork, true, false, 0},
+		"run is over":           {wire.ReasonRunOver, true, false, 0},
+		"killed on a host":      {wire.ReasonKilled, false, false, 0},
+		"killed without a hub":  {wire.ReasonKilled, true, true, 0},
 	} {
-		spec := sweep.Spec{Tasks: 2, Run: []wire.Range{{First: 1, Count: 1}}, Manager: true, SucceedsHub: succeedsHub}
+		spec := sweep.Spec{Tasks: 1, Run: []wire.Range{{Count: 1}}, Manager: true, SucceedsHub: c.succeedsHub}
 		d, err := sweep.New(wire.JobID{1}, spec, time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
-		rejoinAndReport(d, 1, nil, exited(0, 1, 0), exited(1, 1, 0))
+		pilot := wire.NodeID{1}
+		rejoinAndReport(d, 1, nil, exited(0, 1, 0))
+		d.Meet(mono.At(time.Second), sweep.Pilot{ID: pilot, Site: "b", Host: "host", InBatchJob: c.inBatchJob})
 
-		d.Lost(mono.At(2*time.Second), wire.NodeID{1}, wire.Reason{Code: wire.ReasonKilled}, new(sweep.Effects))
-		if got := d.Summary(); got != want {
-			t.Errorf("succeeds a hub: %t: got %+v, want %+v", succeedsHub, got, want)
+		fx := new(sweep.Effects)
+		d.Lost(mono.At(2*time.Second), pilot, wire.Reason{Code: c.why}, fx)
+		if got := d.Summary(); got.Waiting != c.wantWaiting || len(fx.Losses) != c.wantWaiting {
+			t.Errorf("%s: got %+v and the losses %v, want %d waiting", name, got, fx.Losses, c.wantWaiting)
 		}
+	}
+}
+
+// A pilot and its hub both report the task that a signal has stopped. That is one death, so the task is no suspect yet.
+func TestInterruptedTaskCountsOnce(t *testing.T) {
+	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 1, Run: []wire.Range{{Count: 1}}, Manager: true}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pilot := wire.NodeID{1}
+	hub := wire.NodeID{2}
+	now := mono.At(2 * time.Second)
+	rejoinAndReport(d, 1, []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 1}}, exited(7, 1, 0))
+	d.Locate(hub, "b")
+	d.AddHolder(hub, true)
+
+	fx := new(sweep.Effects)
+	stopped := []wire.TaskEnd{{Attempt: 1, Took: time.Minute, Exit: wire.Exit{Reason: wire.ExitDrained, Why: wire.Reason{Code: wire.ReasonSignal}}}}
+	d.Report(now, pilot, &wire.TaskReport{Term: 2, Life: 1, Bundles: []wire.Bundle{{Seq: 2, Ended: stopped}}}, fx)
+	d.Report(now, hub, &wire.TaskReport{Term: 1, Life: 1, Bundles: []wire.Bundle{{Seq: 1, Of: pilot, Ended: stopped}}}, fx)
+	d.Lost(now, pilot, wire.Reason{Code: wire.ReasonKilled}, fx)
+
+	if len(fx.Notices) > 0 || d.Summary().Waiting != 1 {
+		t.Errorf("got the notices %+v and %+v, want only a waiting task", fx.Notices, d.Summary())
 	}
 }
 
