@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/pace"
+	"github.com/zorilla-grid/zorilla/launcher/internal/sleep"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -53,6 +54,7 @@ type siteHost struct {
 
 	restoring       *semaphore.Weighted // held while the host is prepared again
 	joinedAtRestore int                 // how many pilots of the site had joined when this host was last prepared again
+	sinceRestore    *sleep.Watcher      // reports the sleeps since the files were last restored; nil if they never were
 
 	startedHub  atomic.Bool  // the launcher has begun to start or adopt a hub
 	triedOldHub atomic.Bool  // the launcher has tried to adopt a previous launcher's hub

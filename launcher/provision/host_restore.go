@@ -124,14 +124,17 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 		return h.reinstall(ctx)
 	}
 
-	// Missing files are normal here, because the last idle pilot removes the directory.
-	expected := s.waitsForWork() && s.config.NoHub
+	// Without a hub, the last pilot removes the directory. An idle one may do so at any time, and a launcher that sleeps misses
+	// its goodbye. See TestPilotsWithoutHubEndTwice.
+	hasSlept := h.sinceRestore != nil && h.sinceRestore.Slept() > 0
+	expected := s.config.NoHub && (s.waitsForWork() || hasSlept)
 	failsAgain := before > maxRestarts || (before > 0 && joined > h.joinedAtRestore)
 	if !expected && failsAgain {
 		err := gat.SiteErrorf(h.Name, "the run's files in %s on %s have disappeared again", h.Dir().Base, h.Hostname)
 		return hint.Errorf(err, "add --set %s.scratch=DIR with a directory that is not emptied automatically", s.Name())
 	}
 	h.joinedAtRestore = joined
+	h.sinceRestore = s.owner.sleeps.Watch()
 	if !s.waitsForWork() { // do not warn if idle pilots exit and restart: the last one to exit normally removes the directory
 		text := fmt.Sprintf("the run's files on %s have disappeared, possibly after a reboot; uploading them again", h.Hostname)
 		s.status.warnWithCode(record.WarnHostReinstalled, text)

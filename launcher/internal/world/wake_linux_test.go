@@ -71,3 +71,17 @@ func TestNetworkIsLateAfterLease(t *testing.T) {
 		})
 	}
 }
+
+// Without a hub, a pilot that ends in order removes the run's directory. That is no fault of the host, even if it happens twice.
+func TestPilotsWithoutHubEndTwice(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		w.Host("lab", 1, noHub)
+		job := w.Start(world.Job{Takes: 5 * minute})
+		for n := 1; n <= 2; n++ {
+			job.AwaitStarts(n)
+			time.AfterFunc(minute, job.Pilot(n).Terminate)
+			w.CloseLaptop(2 * minute)
+		}
+		job.Succeeds()
+	})
+}
