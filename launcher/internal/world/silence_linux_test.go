@@ -437,3 +437,21 @@ func TestSilentPilotKeepsTaskAfterWake(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// A pilot has succeeded its dead hub, and a pause then breaks its link to another pilot. Only a hub could restore that link,
+// so the silence does not make the manager repeat the other pilot's task.
+func TestPausedPilotWithoutHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 2, "node_timeout = '1m'")
+		sweep := w.Start(world.Job{Tasks: 3, Takes: 10 * minute})
+		sweep.AwaitStarts(2)
+		sweep.AwaitReady(lab)
+
+		time.AfterFunc(10*second, lab.AwaitHub().Kill)
+		time.AfterFunc(3*minute, func() { sweep.Pilot(1).Pause(50 * second) })
+		w.CloseLaptop(35 * minute)
+
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 3, "%d starts for 3 tasks", sweep.Starts())
+	})
+}

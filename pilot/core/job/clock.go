@@ -15,8 +15,12 @@ func (p *Primary) NoteCutOff(now mono.Instant) { p.cutOffUntil = now }
 
 // lostAt returns when a pilot is considered dead if nothing more arrives from it.
 func (p *Primary) lostAt(m *member) mono.Instant {
-	if p.takeover != nil && p.IsManager() {
-		return p.lastInput.Add(wire.MaxTime) // the pilot may be working behind a partition; only its site can declare it dead
+	// A gang's pilot may be working behind a partition, and only its site can declare it dead. The successor of a hub cannot
+	// restore a broken link to a pilot that works. See TestPausedPilotWithoutHub.
+	managesGang := p.takeover != nil && p.IsManager()
+	succeedsHub := p.spec.Sweep != nil && p.spec.Sweep.SucceedsHub
+	if managesGang || succeedsHub {
+		return p.lastInput.Add(wire.MaxTime)
 	}
 	return max(m.lastContact, m.excusedAt, p.cutOffUntil).Add(p.patience(m))
 }
