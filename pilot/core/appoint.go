@@ -156,7 +156,7 @@ func (a *appointer) awaitsOrphans(site string) bool {
 	if !a.orphaned[site] {
 		return false
 	}
-	isSilent := func(p wire.Peer) bool { return p.Site == site && p.Role == wire.RolePilot && !a.overlay.Answers(p.ID) }
+	isSilent := func(p wire.Peer) bool { return p.Site == site && p.Role == wire.RolePilot && a.overlay.IsSilent(p.ID) }
 	a.orphaned[site] = slices.ContainsFunc(a.overlay.Peers(), isSilent)
 	return a.orphaned[site]
 }

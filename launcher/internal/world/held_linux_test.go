@@ -343,3 +343,17 @@ func TestPilotWithRecordsEndsWithoutHub(t *testing.T) {
 		})
 	}
 }
+
+// A pilot without work joins the next hub, but opens no link to the launcher. The waiting tasks do not wait for one.
+func TestIdlePilotOfDeadHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 2)
+		sweep := w.Start(world.Job{Tasks: 2, AtOnce: 1, Takes: minute})
+		sweep.AwaitStarts(1)
+		w.Sleep(30 * second)
+
+		lab.AwaitHub().Kill()
+		sweep.Succeeds()
+		w.Require(w.Elapsed() < 3*minute, "the sweep has taken %v", w.Elapsed())
+	})
+}
