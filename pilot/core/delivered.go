@@ -1,7 +1,6 @@
 package core
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -45,11 +44,18 @@ func (a *appointer) announceDeliveries() {
 
 	m := &wire.Delivered{Job: a.job, Done: wire.TaskSetOf(sweep.RangesOf(a.delivered))}
 	a.delivered = nil
-	for _, site := range slices.Sorted(maps.Keys(a.hubs)) {
-		if hub := a.hubs[site]; a.overlay.Link(hub) != nil {
-			a.overlay.Send(hub, m)
+	for _, l := range a.overlay.Links() {
+		if a.mayManage(l.Peer) {
+			a.overlay.Send(l.Peer.ID, m)
 		}
 	}
+}
+
+// mayManage reports whether a node is the first manager of its site. A new launcher of a sweep chooses none until its roll
+// call has ended, and the hubs of its predecessor stand by meanwhile. See TestDeliveryDuringRollCall.
+func (a *appointer) mayManage(p *wire.Peer) bool {
+	isEarlierHub := p.Role == wire.RoleHub && slices.Contains(a.earlier, p.Site)
+	return isEarlierHub || a.hubs[p.Site] == p.ID
 }
 
 // receiveDelivered records on a standby manager which results its launcher has.

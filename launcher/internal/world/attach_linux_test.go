@@ -389,3 +389,32 @@ func TestAttachSleepsWhileConnecting(t *testing.T) {
 		job.Succeeds()
 	})
 }
+
+// Attach downloads a result during its roll call, which waits for another site. The launcher is killed before it has
+// appointed the hub, and the task's pilot ends. The hub knows of the delivery, and does not repeat the task.
+func TestDeliveryDuringRollCall(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 2)
+		far := w.Host("far", 1)
+		sweep := w.Start(world.Job{Tasks: 3, Takes: 5 * minute})
+		sweep.AwaitStarts(3)
+		sweep.AwaitReady(lab, far)
+		w.Sleep(10 * second)
+		sweep.Launcher().Kill()
+
+		w.Sleep(4*minute + 30*second)
+		go far.Head.Disconnect(2 * minute)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.AwaitFinishes(3)
+		w.Sleep(3 * second)
+		sweep.Launcher().Kill()
+		for _, p := range lab.Pilots()[1:] {
+			p.Terminate()
+		}
+
+		w.Sleep(15 * minute)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 3, "%d starts for 3 tasks", sweep.Starts())
+	})
+}
