@@ -56,6 +56,9 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 
 	corrections := adapter.Report()
 	p.Notes = slices.Concat(job.Remarks, corrections.Notes, corrections.Warnings)
+	if job.Project != nil && job.Project.Contents.Added() != "" {
+		p.Notes = append(p.Notes, job.Project.Contents.Added())
+	}
 	if job.Script != nil {
 		p.Kind = "job script"
 		p.Directives = job.Script.Directives

@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/literals"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -156,6 +157,9 @@ type Job struct {
 	// StdinFrom is an open file to use as standard input instead of Stdin. A pipe is read to its end. A
 	// regular file is read from its current offset, which does not move. The caller closes the file.
 	StdinFrom File
+	// StdinUse decides whether [Job.OpenStdin] takes a pipe that the user has not named. It is zero unless the job is a single
+	// worker.
+	StdinUse literals.StdinUse
 	// Channel is the path of a local Unix socket. If it is set, each worker's standard input is connected
 	// to that socket instead of a file.
 	Channel string

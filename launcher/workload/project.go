@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/launcher/workload/literals"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -27,6 +28,7 @@ func (r *resolver) findProject() error {
 	j := r.job
 	c := r.command
 	if r.spec.Project == NoProject {
+		r.read.Stdin = literals.Find(literals.Program{Calls: r.calls, Root: r.startDir(), MayRead: r.boundary.MayRead}).Stdin
 		r.sendScriptAlone()
 		return nil
 	}
@@ -70,12 +72,14 @@ func (r *resolver) findProject() error {
 		calls = append(slices.Clip(calls), command.Call{Words: append([]string{"java"}, j.JVM...), Dirs: []string{r.startDir()}})
 	}
 
-	secrets := r.findSecretReads(p)
+	provided := r.findSecretReads(p)
+	p.Needs(r.read, r.inputPlaces(p), r.mayAddInputs())
+	provided = append(provided, p.OutsideNeeds()...)
 	if r.script != nil {
 		reads := slices.DeleteFunc(slices.Concat(r.script.used.Reads, r.scriptSearchPaths()), func(file string) bool { return command.InVirtualEnvironment(j.Path(file)) })
-		p.Script(append(reads, secrets...), r.script.used.Writes)
-	} else if len(secrets) > 0 {
-		p.Script(secrets, nil)
+		p.Script(append(reads, provided...), r.script.used.Writes)
+	} else if len(provided) > 0 {
+		p.Script(provided, nil)
 	}
 	if j.Sweep != nil && j.Sweep.Each() < 0 && j.Sweep.Columns() == nil {
 		r.nameFilesOfFirstTask(p)
@@ -109,6 +113,28 @@ func (r *resolver) findProject() error {
 	j.Project = p
 	r.findToolDirs(calls)
 	return nil
+}
+
+// inputPlaces returns the paths, relative to the start directory, of the inputs that are not at their own path in the project.
+func (r *resolver) inputPlaces(p *project.Project) (places []string) {
+	for _, in := range r.job.Inputs {
+		switch {
+		case strings.HasSuffix(in.Dst, "/"):
+			places = append(places, path.Join(in.Dst, filepath.Base(in.Src)))
+		case in.Dst != "":
+			places = append(places, in.Dst)
+		case in.IsRemote() || !disk.IsInside(p.Root, r.physical(in.Src)):
+			places = append(places, filepath.Base(in.Src))
+		}
+	}
+	return places
+}
+
+// mayAddInputs reports whether the text of the program may select what the user has not named. That of a stranger or a site
+// may not, and nothing is added for a stranger's machine.
+func (r *resolver) mayAddInputs() bool {
+	hasCommandsOfSite := r.job.SiteValues.ListAtSite && r.command.Lines != nil
+	return !r.job.Untrusted && !r.spec.Foreign && !r.spec.WantsGuests() && !hasCommandsOfSite
 }
 
 // sendJavaFilesOfScripts sends the files that the project's scripts and makefiles need in order to start Java. A start
@@ -439,13 +465,6 @@ func (j *Job) InputAdvice(output []byte) string {
 	}
 	if len(flags) > 0 {
 		return hint.Add("the program is outside the project, and was sent without the rest of its directory", "if it needs those files, add "+strings.Join(flags, " "))
-	}
-
-	if j.Project == nil {
-		return ""
-	}
-	if name := j.Project.Contents.MentionedInput(j.Packages.Supplied()...); name != "" {
-		return hint.Add("the program mentions "+name+", which was left out", "if it is an input, add --input "+project.ShellArgument(name))
 	}
 	return ""
 }

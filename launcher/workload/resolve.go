@@ -156,6 +156,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.expandEnv,
 		r.applyScript,
 		r.checkStdin,
+		r.decidePipe,
 		r.findPackages,
 		r.checkSystem,
 		func() error { return r.checkKeptData(target.PackageSites) },
@@ -210,7 +211,7 @@ type resolver struct {
 	imageOfScript bool // a job script has chosen the image, and not the user
 
 	redirected []string       // the result of [command.Command.Redirected]
-	read       literals.Paths // the paths and variables in the started program; empty for a job without a project
+	read       literals.Paths // the paths and variables in the started program; only Stdin is set for a job without a project
 
 	named *tasks.Sweep // the tasks that the flags name now; nil if they were not read
 }

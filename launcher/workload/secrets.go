@@ -37,7 +37,7 @@ func (r *resolver) isLocalAndTrusted() bool { return !r.target.Remote && !r.job.
 // [project.Project.Script]. The others fail [project.Project.CheckSecrets], unless the command names them.
 func (r *resolver) findSecretReads(p *project.Project) []string {
 	j := r.job
-	program := literals.Program{Calls: r.calls, Scripts: r.startedScripts(), Root: p.Root, MayRead: r.boundary.MayRead}
+	program := literals.Program{Calls: r.calls, Scripts: r.startedScripts(), Root: p.Root, MayRead: r.boundary.MayRead, IsResult: p.IsResult}
 	switch {
 	case r.spec.Pool != nil:
 		program.Module = r.spec.Pool.Main

@@ -133,8 +133,7 @@ func (r *resolver) checkStdin() error {
 // Spec.Stdin. Own is the standard input of the caller, and may be nil. If OpenStdin returns a file,
 // the caller closes it when the job has ended.
 //
-// Without a name, own is used only if it is a regular file. A pipe has to be named, because a
-// program that a script starts often has a pipe that never ends.
+// Without a name, own is used if it is a regular file, or a pipe that the program reads; see [Job].StdinUse.
 func (j *Job) OpenStdin(name string, own *os.File) (opened *os.File, err error) {
 	if j.Stdin != "" {
 		return nil, nil
@@ -142,8 +141,14 @@ func (j *Job) OpenStdin(name string, own *os.File) (opened *os.File, err error) 
 	info, err := own.Stat() // returns an error if own is nil
 	switch name {
 	case "":
-		if err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+		switch {
+		case err != nil: // the caller has no standard input
+		case info.Mode().IsRegular() && info.Size() > 0:
 			j.StdinFrom = own
+		default:
+			if opened, err = j.openPipe(own, info); err != nil {
+				return nil, err
+			}
 		}
 	case "-":
 		if err != nil || term.IsTerminal(int(own.Fd())) {

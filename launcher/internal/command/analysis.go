@@ -203,7 +203,7 @@ func (a *analysis) follow(s *scope, call *Call) (understood string) {
 			a.guesser.unknownScript(process)
 		case slices.Contains(shells, name) || name == "csh" || name == "tcsh":
 			return wordIf(word, a.followShell(process, call, words[i:]))
-		case isInterpreter(name):
+		case IsInterpreter(name):
 			return ""
 		case name == "make" || name == "gmake":
 			a.followMake(process, words[i+1:])

@@ -66,7 +66,7 @@ func (c *Call) Programs() (list []string) {
 		list = append(list, word)
 
 		name := filepath.Base(word)
-		runsMore := isInterpreter(name) || isTool(name) || isWrapper(name)
+		runsMore := IsInterpreter(name) || isTool(name) || isWrapper(name)
 		mayBeOption := i > 0 && word == ""
 		if !runsMore && !mayBeOption {
 			break

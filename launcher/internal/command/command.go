@@ -122,13 +122,13 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 	case isFile && filepath.Ext(c.App) == ".ipynb":
 		return nil, hint.Errorf(fmt.Errorf("%s is a notebook, not a program", c.App),
 			"write zorilla run jupyter nbconvert --to notebook --execute %s", usershell.Quote(c.App))
-	case isFile && !bare && (isInterpreter(c.App) || isCommonExe(c.App)), err == nil && (isSystem(c.App) || isInstalled(c.path(c.App))):
+	case isFile && !bare && (IsInterpreter(c.App) || isCommonExe(c.App)), err == nil && (isSystem(c.App) || isInstalled(c.path(c.App))):
 		c.useSiteProgram(SiteName(c.App))
 	case isFile && !(bare && c.isData(info)):
 		return c, c.inspectFile(info)
 	case isLine(words):
 		return c, c.setLine(c.App)
-	case !bare && isInterpreter(c.App) && errors.Is(err, os.ErrNotExist): // the path may be that of a site's interpreter
+	case !bare && IsInterpreter(c.App) && errors.Is(err, os.ErrNotExist): // the path may be that of a site's interpreter
 		c.useSiteProgram(SiteName(c.App))
 	case format.IsSitePath(c.App):
 		c.useSiteProgram(filepath.Base(c.App))
@@ -170,7 +170,7 @@ func (c *Command) useSiteProgram(name string) {
 	switch {
 	case name == "java" && !c.inImage:
 		c.findJar()
-	case isInterpreter(name):
+	case IsInterpreter(name):
 		c.findScript()
 	}
 	c.findLine()

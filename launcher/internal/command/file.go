@@ -84,7 +84,7 @@ func usesSiteInterpreter(line string) bool {
 	case isEnv:
 		return plainEnvLine.MatchString(line)
 	}
-	return isInterpreter(path) || isSystem(path)
+	return IsInterpreter(path) || isSystem(path)
 }
 
 // isData reports whether the file App only has the name of a program on the PATH, and is not a

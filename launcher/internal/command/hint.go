@@ -29,7 +29,7 @@ func MissingProgramHint(program, module, site string) string {
 	text := fmt.Sprintf("%s; or load it at the site with --set '%s.setup=module load NAME'", WithHint(program), site)
 
 	path, err := exec.LookPath(program)
-	if err != nil || isInterpreter(program) || isTool(program) {
+	if err != nil || IsInterpreter(program) || isTool(program) {
 		return text
 	}
 	if isSystem(path) || strings.HasPrefix(path, "/usr/") {

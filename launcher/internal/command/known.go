@@ -17,8 +17,8 @@ var (
 	versionedInterpreters = strings.Fields("python pypy lua php perl ruby node octave tclsh")
 )
 
-// isInterpreter reports whether a path or name is that of an interpreter.
-func isInterpreter(path string) bool {
+// IsInterpreter reports whether a path or name is that of an interpreter.
+func IsInterpreter(path string) bool {
 	name := programName(path)
 	return slices.Contains(interpreters, name) || slices.Contains(versionedInterpreters, strings.TrimRight(name, "0123456789."))
 }
@@ -82,7 +82,7 @@ func SiteName(program string) string {
 }
 
 // IsCommon reports whether the named program is an interpreter or a tool that exists for every system.
-func IsCommon(name string) bool { return isInterpreter(name) || isTool(name) }
+func IsCommon(name string) bool { return IsInterpreter(name) || isTool(name) }
 
 // utilities are the shell's commands and the standard programs that need no packages, and start no other program.
 var utilities = strings.Fields(`: [ break cd continue echo exit false getopts kill ml module popd printf pushd pwd read return set shift
@@ -94,7 +94,7 @@ var utilities = strings.Fields(`: [ break cd continue echo exit false getopts ki
 // Packaged reports whether a project's packages may provide the named program. Python and JavaScript
 // packages can provide programs, but not the interpreter of another language.
 func Packaged(name string) bool {
-	return !isInterpreter(name) || packaged.MatchString(name)
+	return !IsInterpreter(name) || packaged.MatchString(name)
 }
 
 var packaged = lazyregexp.New(`^(python|pypy|node)[0-9.]*$`)

@@ -136,8 +136,11 @@ func ScanProject(job *workload.Job, remote bool) (leftOut string, err error) {
 				return "", err
 			}
 		}
-		if err := job.Project.CheckSecrets(); err != nil {
+		if err := cmp.Or(job.Project.CheckSecrets(), job.Project.CheckInputs()); err != nil {
 			return "", err
+		}
+		if text := job.Project.Contents.Added(); text != "" {
+			job.Remarks = append(slices.Clip(job.Remarks), text)
 		}
 	}
 	if text := job.Project.Contents.SecretsLeft(job.OwnSecrets); text != "" {

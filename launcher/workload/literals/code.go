@@ -68,6 +68,10 @@ func (s *search) addCode(text, source string, style commentStyle) {
 	}
 	s.variables.addCode(code, texts, source)
 	s.writes.addCode(code, texts)
+	s.mentionsStdin = s.mentionsStdin || stdinUseOf(code, texts, true) != IgnoresStdin
+	if s.mayChooseInputs(source) {
+		s.code = append(s.code, newCodeScript(code, texts, source))
+	}
 	s.addImports(code, source)
 }
 

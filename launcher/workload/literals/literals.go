@@ -2,7 +2,11 @@
 //
 // The program is the command, the scripts that it runs or sources, and the modules of the project that those import. A
 // comment, a message and a script that nothing starts do not count. The package runs nothing, so it does not find a path
-// that the program computes, reads from another file, or has in compiled form.
+// that the program computes, reads from a data file, or has in compiled form.
+//
+// [Paths].Names has every path, whatever the program does with it. [Paths].Inputs has only those that it may read. For
+// them, the strings of the scripts and of their configuration files are followed through variables and functions to the
+// calls that use them. Where a call is unknown, names decide: a value of --out-dir is no input.
 package literals
 
 import (
@@ -15,6 +19,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/internal/secret"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -28,6 +33,10 @@ type Program struct {
 	Module  string                 // a Python file that the workers import, as those of a pool do with the main script; may be empty
 	Root    string                 // the project's directory, in which modules are found
 	MayRead func(file string) bool // reports whether a file may be opened
+
+	// IsResult reports whether an earlier run has written a file. A site may have chosen its text, so it names no input.
+	// It may be nil.
+	IsResult func(file string) bool
 
 	// SamePath is set if workers see the project at Root, so that absolute paths lead to their copy.
 	SamePath bool
@@ -43,6 +52,12 @@ type Paths struct {
 	// Dirs lists the local directories to which the names may be relative: those in which the program runs, and those
 	// of its files.
 	Dirs []string
+	// Inputs lists the paths that the program may read.
+	Inputs []Input
+	// WorkDirs lists the local directories in which the program runs.
+	WorkDirs []string
+	// Stdin is the program's use of its standard input.
+	Stdin StdinUse
 	// Variables is like Names for the environment variables that the program reads.
 	Variables map[string]string
 	// Assigned has the variables that the program sets, perhaps before it reads them.
@@ -67,12 +82,15 @@ func Find(p Program) Paths {
 		isRead:  make(map[string]bool),
 		modes:   make(map[string]fs.FileMode),
 
-		variables: variableUses{reads: make(map[string]string), assigned: make(map[string]bool)},
-		writes:    make(fileWrites),
+		extensions: make(map[string]bool),
+		variables:  variableUses{reads: make(map[string]string), assigned: make(map[string]bool)},
+		writes:     make(fileWrites),
 	}
 	s.readShell(p.Line, "") // the calls have its paths
 	s.addCalls(p.Calls, p.Scripts, "")
 	s.addSource(p.Module, "", imported)
+	s.found.Inputs = append(s.found.Inputs, s.findInputs()...)
+	s.found.Stdin = s.findStdinUse()
 	s.found.Variables = s.variables.reads
 	s.found.Assigned = s.variables.assigned
 	s.found.Appended = s.writes.appended()
@@ -84,8 +102,12 @@ func (s *search) addCalls(calls command.Calls, scripts []string, source string) 
 	for _, call := range calls {
 		for _, dir := range call.Dirs {
 			s.addDir(dir)
+			s.addWorkDir(dir)
 		}
 		call.Script = cmp.Or(call.Script, source)
+		if isMakefile(call.Script) && s.mayChooseInputs(call.Script) {
+			s.makeCalls = append(s.makeCalls, call)
+		}
 		s.addCall(&call)
 	}
 	for _, file := range scripts {
@@ -117,8 +139,28 @@ type search struct {
 	isRead map[string]bool        // the source files and shell command lines that have been read
 	modes  map[string]fs.FileMode // see [search.modeOf]
 
+	extensions map[string]bool // see [search.addExtension]
+
 	variables variableUses
 	writes    fileWrites
+
+	mentionsStdin bool // some script that is not for a shell may read standard input
+
+	// These are the texts that [search.findInputs] evaluates.
+	code      []codeScript
+	shell     []shellScript
+	makeCalls command.Calls
+}
+
+// mayChooseInputs reports whether the paths in a source file count as inputs.
+func (s *search) mayChooseInputs(source string) bool {
+	return source == "" || s.IsResult == nil || !s.IsResult(source)
+}
+
+func (s *search) addWorkDir(dir string) {
+	if !slices.Contains(s.found.WorkDirs, dir) {
+		s.found.WorkDirs = append(s.found.WorkDirs, dir)
+	}
 }
 
 func (s *search) addDir(dir string) {
@@ -175,11 +217,17 @@ func withWildcards(text string) string {
 		before, rest, hasOpen := strings.Cut(text, "{")
 		_, after, hasClose := strings.Cut(rest, "}")
 		if !hasOpen || !hasClose {
-			return strings.ReplaceAll(text, "%s", "*")
+			break
 		}
 		text = strings.TrimSuffix(before, "$") + "*" + after
 	}
+	if !strings.Contains(text, "%") {
+		return text
+	}
+	return printfField.ReplaceAllString(text, "*")
 }
+
+var printfField = lazyregexp.New(`%[\d.]*[sdifg]`)
 
 // addCall adds the arguments of a call, and the code that it runs.
 func (s *search) addCall(call *command.Call) {
@@ -275,6 +323,9 @@ func (s *search) addSource(file, loader string, role role) {
 	}
 	s.isRead[file] = true
 	s.addFile(file, loader)
+	if s.mayChooseInputs(loader) {
+		s.found.Inputs = append(s.found.Inputs, Input{Pattern: filepath.ToSlash(file), Source: loader})
+	}
 	if secret.HasName(filepath.ToSlash(file)) { // its values must not become a part of the job
 		return
 	}
@@ -284,15 +335,20 @@ func (s *search) addSource(file, loader string, role role) {
 		text, _, _ = strings.Cut(text, "\nif __name__ == ")
 	}
 	first, _, _ := strings.Cut(text, "\n")
-	hasOtherInterpreter := strings.HasPrefix(first, "#!") && !slices.ContainsFunc(strings.Fields(first), isShell)
 	s.addDir(filepath.Dir(file))
 
 	switch {
-	case hasOtherInterpreter, hasSourceName(file):
+	case !isForShell(file, first):
 		s.addCode(text, file, commentsOf(file, first))
 	case !isMakefile(file): // the calls have the commands of its goals
 		s.addShell(text, file)
 	}
+}
+
+// isForShell reports whether a script with the given first line is probably in the language of sh.
+func isForShell(file, firstLine string) bool {
+	hasOtherInterpreter := strings.HasPrefix(firstLine, "#!") && !slices.ContainsFunc(strings.Fields(firstLine), isShell)
+	return !hasOtherInterpreter && !hasSourceName(file)
 }
 
 // addSourceInProject is like addSource for a file that may not exist. Installed packages are not searched.

@@ -34,6 +34,9 @@ type Contents struct {
 	secrets   []string            // local paths of the entries of Root that stay behind only because they are secrets
 	secretsIn map[string][]string // the results of [Secrets.LeftIn] for the directories outside Root
 
+	needs []need // see [Contents.Added] and [Project.CheckInputs]
+	unmet []need // those of a job that gets nothing added
+
 	omitted    []omittedEntry // unsent entries that the program may need
 	unreadable []string       // entries that cannot be read
 	notes      []string       // warnings about other ways in which workers see different files than a local run
@@ -122,6 +125,17 @@ func (c *Contents) Shared(at string) bool { return c.shared[at] }
 // directory, the links that lead out of it, which are sent as copies. The paths have slashes and are
 // relative to the parent of at. Companions may be called concurrently.
 func (c *Contents) Companions(at string) []string { return c.companionFiles[at] }
+
+// companionSet returns the paths of the companions of all tasks.
+func (c *Contents) companionSet() map[string]bool {
+	set := make(map[string]bool)
+	for at, names := range c.companionFiles {
+		for _, name := range names {
+			set[join(parent(at), name)] = true
+		}
+	}
+	return set
+}
 
 // ThroughLinks extends a pattern of output files that begins with a link, so that it also matches the
 // files under the link's target. This is needed because results are collected without following links.

@@ -15,6 +15,9 @@
 // The results of earlier runs are inputs too. A [PlacedList] lists the files that "--out ." has placed, which are sent
 // unless .zorillaignore excludes them. An output directory is sent if it is named, or if it is small and has no code.
 //
+// Ignored files and earlier results are also sent if the started program reads them; see [Project.Needs] and
+// [Contents.Added]. [Project.CheckInputs] refuses a program if that is not possible.
+//
 // A jar is sent with the jars and class directories that its manifest names, and a start script with its jars.
 //
 // Only the user's command line selects one of the user's [Secrets]. Directories are sent without them, and text that was

@@ -125,9 +125,6 @@ var resultName = lazyregexp.New(`^((task|worker)-\d+|tasks\.csv)$`)
 // recordsDir is the directory in an output directory that has the records of its runs.
 const recordsDir = "runs"
 
-// recordDirs lists the other directories that zorilla creates in an output directory.
-var recordDirs = []string{recordsDir, "replaced", "checkpoints"}
-
 // output scans the directory zorilla-runs, or the output directory of a run. It sends all of the directory, only its
 // results, only the files that the command names, or nothing. TestOutputDirectories has examples.
 func (w *walker) output(dir, at string, list []fs.DirEntry, mode sendMode, r *rules) error {
@@ -158,25 +155,20 @@ func (w *walker) output(dir, at string, list []fs.DirEntry, mode sendMode, r *ru
 	}
 
 	if !isOfThisRun && w.files.requiredDirs[at] {
-		// The command has chosen some files. List the others as one entry.
+		// The command or the program has chosen some files, so the others are not listed.
 		listed := len(w.found.omitted)
+		wasInOutput := w.isInOutput
+		w.isInOutput = true
 		err := w.walk(dir, at, list, sendNamed, r)
+		w.isInOutput = wasInOutput
 		w.found.omitted = w.found.omitted[:listed]
-		if isCandidate {
-			w.found.omitted = append(w.found.omitted, omittedEntry{at: at, inProgram: true})
-		}
 		return err
 	}
 
 	w.found.excluded[at] = staging.None
 	mayBeMissed := isChosen && !w.files.hasPerTaskIn(at) && w.files.needsRoot()
 	if mayBeMissed {
-		w.found.omitted = append(w.found.omitted, omittedEntry{
-			at:         at,
-			excluded:   isExcluded,
-			likely:     isCandidate,
-			rarelyRead: !isCandidate,
-		})
+		w.found.omitted = append(w.found.omitted, omittedEntry{at: at, excluded: isExcluded, rarelyRead: !isCandidate})
 	}
 	return nil
 }
@@ -203,8 +195,7 @@ func (w *walker) walkResults(dir, at string, list []fs.DirEntry, r *rules) error
 // the total of such directories. It must be small. It must also contain no code, because a site wrote its files, and a
 // test runner or build tool at another site would find them.
 func (w *walker) admitOutput(dir, at string, list []fs.DirEntry, r *rules) bool {
-	own, err := os.Stat(filepath.Join(dir, "report.json"))
-	hasModes := err == nil && own.Mode()&0o111 == 0 // on some file systems every file is executable
+	hasModes := hasModes(filepath.Join(dir, "report.json"))
 
 	// Any error of visit refuses the directory.
 	total := w.outputs
@@ -228,8 +219,7 @@ func (w *walker) admitOutput(dir, at string, list []fs.DirEntry, r *rules) bool 
 		if err != nil {
 			return err
 		}
-		isExecutable := hasModes && d.Type().IsRegular() && info.Mode()&0o111 != 0
-		if isExecutable || sourceName.MatchString(d.Name()) {
+		if isCode(info, hasModes) {
 			return fs.ErrInvalid
 		}
 
@@ -248,6 +238,18 @@ func (w *walker) admitOutput(dir, at string, list []fs.DirEntry, r *rules) bool 
 	}
 	w.outputs = total
 	return true
+}
+
+// hasModes reports whether a file that Zorilla has written is not executable. On some file systems every file is.
+func hasModes(own string) bool {
+	info, err := os.Stat(own)
+	return err == nil && info.Mode()&0o111 == 0
+}
+
+// isCode reports whether a file is a script or a program. The second argument is the result of [hasModes].
+func isCode(info fs.FileInfo, hasModes bool) bool {
+	isExecutable := hasModes && info.Mode().IsRegular() && info.Mode()&0o111 != 0
+	return isExecutable || sourceName.MatchString(info.Name())
 }
 
 // relativePath matches the start of a relative path at the beginning of a text or after a quote. It captures that

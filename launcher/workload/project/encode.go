@@ -20,7 +20,7 @@ func (p *Project) state() []any {
 func (s *Selection) state() []any {
 	return []any{
 		&s.readsDir, &s.namedOnly, &s.all, &s.withPlaced, &s.withJars, &s.thin,
-		&s.named, &s.forced, &s.requiredDirs, &s.inputs,
+		&s.named, &s.forced, &s.requiredDirs, &s.inputs, &s.needed, &s.resultLinks,
 		&s.places, &s.placeOf, &s.withheld, &s.secrets, &s.refused,
 		&s.sources, &s.aliases, &s.leftOut, &s.warnings, &s.examined, &s.typed,
 		&s.perTask, &s.common, &s.via, &s.unfiltered,

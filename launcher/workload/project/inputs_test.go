@@ -165,20 +165,13 @@ func TestLeftReportsOmittedFiles(t *testing.T) {
 	}{
 		{"dotenv", "p", "p/.env", "--input .env", true},
 		{"settings first", "p", "p/.gitignore=a\nlocal.conf p/a=1 p/local.conf", "--input local.conf --input a", true},
-		{"mentioned by a module", "p", "p/.gitignore=n p/n p/lib/x.py=open('n')", "--input n", true},
-		{"not mentioned", "p", "p/.gitignore=n p/n", "--input n", false},
+		{"ignored", "p", "p/.gitignore=n p/n", "--input n", false},
 		{"many in a directory", "p", "p/.gitignore=d/* p/d/1 p/d/2 p/d/3 p/d/4", "--input d", false},
 		{"byproducts", "p", "p/.gitignore=*.o\nempty p/a.o p/empty/ p/__pycache__/x p/.netrc", "", false},
-		{"object file in a Makefile", "p", "p/.gitignore=*.o p/a.o p/Makefile=sim:a.o", "", false},
-		{"generated gitignore", "p", "p/d/.gitignore=.gitignore p/d/x p/main.py=open('.gitignore')", "", false},
-		{"build as a word", "p", "p/.gitignore=build p/build/x p/main.py=build()", "", false},
-		{"build as a path", "p", "p/.gitignore=build p/build/x p/main.py=run('build/x')", "--input build", true},
+		{"generated", "p", "p/.gitignore=build p/build/x", "", false},
 		{"dotenv of another program", "p", "p/docker/.env p/main.py=load('.env')", "--input docker/.env", false},
-		{"dotenv by its path", "p", "p/conf/.env p/main.py=load('conf/.env')", "--input conf/.env", true},
-		{"above the project", "p", "params p/main.py=open('../params')", "../params", true},
 		{"excluded by zorillaignore", "p", "p/.zorillaignore=.env p/.env", "", false},
 		{"large and excluded", "p", "p/.zorillaignore=d p/d/x=" + strings.Repeat("x", 2<<20), "", false},
-		{"home directory", "home", "home/a.conf home/params home/main.py=open('params')", "--input params", true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tree(t, tt.at, append([]string{tt.at + "/main.py"}, strings.Split(tt.files, " ")...)...)

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,28 +21,23 @@ import (
 // OmittedPrefix starts the message that lists the files which are not sent to the workers.
 const OmittedPrefix = "files left out: "
 
-// An omittedEntry is a file or directory below Root that is not sent. The walk records it before the program's text has
-// been searched. [Contents.listOmitted] then decides whether the user hears of it:
+// An omittedEntry is a file or directory below Root that is not sent. [Contents.listOmitted] decides whether the user
+// hears of it:
 //
 //   - An excluded entry is never listed.
-//   - An entry that is likely, or that the program mentions, is listed with a warning.
+//   - An entry that is likely is listed with a warning.
 //   - Any other entry is listed without a warning, unless it is rarelyRead.
 type omittedEntry struct {
-	at       string
-	excluded bool // .zorillaignore excludes the entry
-	likely   bool // the program probably reads the entry; this takes precedence over rarelyRead
-
-	// These fields restrict what counts as a mention.
-	rarelyRead   bool   // programs rarely read such an entry, so its stem or its extension alone is no mention
-	inProgram    bool   // only a mention in the program itself counts, and not one in the command or in another script
-	requiredText string // the command or a source file must also contain this text; may be empty
+	at         string
+	excluded   bool // .zorillaignore excludes the entry
+	likely     bool // a library or a compiled program probably reads the entry; this takes precedence over rarelyRead
+	rarelyRead bool
 }
 
 // A listedEntry is an omitted entry that the message names.
 type listedEntry struct {
-	at        string
-	mentioned bool // the command or a source file contains the name of the entry
-	likely    bool // the entry is mentioned, or [omittedEntry.likely] is set
+	at     string
+	likely bool // see [omittedEntry]
 	amount
 }
 
@@ -72,28 +66,17 @@ func (w *walker) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry
 		return
 	}
 
-	var e omittedEntry
-	switch {
-	case d.Name() == lastResults:
-		if parent(at) != w.loc.Dir {
-			return // the link belongs to runs that were started in another directory
-		}
-		e = omittedEntry{at: at, rarelyRead: true, inProgram: true}
-	case w.found.outputs[parent(at)]: // such as the report.json of an earlier run
-		e = omittedEntry{at: at, rarelyRead: true}
-	default:
-		e = w.classifyOmitted(dir, at, d, r)
+	isRecord := w.found.outputs[parent(at)] // such as the report.json of an earlier run
+	if d.Name() != lastResults && !isRecord {
+		w.found.omitted = append(w.found.omitted, w.classifyOmitted(dir, at, d, r))
 	}
-	w.found.omitted = append(w.found.omitted, e)
 }
 
-// isNeverListed reports whether an entry is left out in silence, even if the program mentions it.
+// isNeverListed reports whether an entry is left out in silence.
 func (w *walker) isNeverListed(at string, d fs.DirEntry, list []fs.DirEntry) bool {
 	name := d.Name()
 	switch {
 	case name == sitesFile, name == RunsDir, isTemporaryResult(at): // zorilla's own files
-		return true
-	case w.found.outputs[parent(at)] && slices.Contains(recordDirs, name): // zorilla's records of an earlier run
 		return true
 	case slices.Contains(vcsDirs, name), name == "__pycache__", byproducts.MatchString(name): // left by tools
 		return true
@@ -123,23 +106,17 @@ func (w *walker) classifyOmitted(dir, at string, d fs.DirEntry, r *rules) omitte
 	isEarlierResult := w.placed.has(at, false)
 	e.likely = isSettings || isEarlierResult
 
-	if d.IsDir() && isGenerated {
-		e.requiredText = name + "/" // "build" and "target" are also common words
-	}
-
-	// Libraries search upward for .env. A file that they cannot reach, such as docker/.env, belongs to another program,
-	// unless this one names its directory.
+	// Libraries search upward for .env. A file that they cannot reach, such as docker/.env, belongs to another program.
 	if isDotenv && !w.files.searchesUpwardIn(parent(at)) {
 		e.likely = false
-		e.requiredText = path.Base(parent(at)) + "/"
 	}
 	return e
 }
 
 // Omitted returns a message that names the files which are not sent although the program may read them. Its
 // hint has the flags that send them. The message is empty if there are no such files. Likely reports
-// whether the program probably does read one: the file holds settings, or the command or a source file
-// mentions its name. Supplied lists local files that workers get in another way.
+// whether the program probably does read one: the file holds settings, or the job gets nothing added and its program
+// has the path. Supplied lists local files that workers get in another way.
 func (c *Contents) Omitted(supplied ...string) (line string, likely bool) {
 	var parts, hints []string
 	if list := c.listOmitted(supplied); len(list) > 0 {
@@ -149,7 +126,7 @@ func (c *Contents) Omitted(supplied ...string) (line string, likely bool) {
 
 		likely = list[0].likely // the likely entries come first
 		if likely {
-			parts = append(parts, describeLikely(list))
+			parts = append(parts, "the program may need "+likelyPart(list))
 		}
 	}
 
@@ -161,9 +138,6 @@ func (c *Contents) Omitted(supplied ...string) (line string, likely bool) {
 	if text, advice := c.describeWithheld(); text != "" {
 		warnings = append(warnings, text)
 		hints = append(hints, advice)
-	} else if text := c.Sources.mentionedOutside(); text != "" {
-		warnings = append(warnings, text)
-		hints = append(hints, "pass the path of the outside file as an argument, so that it is sent and its changes are returned")
 	}
 
 	line = strings.Join(append(parts, warnings...), "; ")
@@ -195,52 +169,8 @@ func (c *Contents) describeListed(list []listedEntry) (text, advice string) {
 	return text, advice
 }
 
-// MentionedInput returns the one input that a failed program most probably lacks, or "" if the program mentions no
-// file that was left out. The result is a path as the user would type it. Supplied is as for [Contents.Omitted].
-func (c *Contents) MentionedInput(supplied ...string) string {
-	list := slices.DeleteFunc(c.listOmitted(supplied), func(e listedEntry) bool { return !e.mentioned })
-	if len(list) == 0 {
-		return ""
-	}
-
-	// A directory that has all of the files sends them at once, unless the command runs in it.
-	common := c.commonAncestor(list)
-	if !c.containsStart(common) {
-		return c.loc.shown(common)
-	}
-
-	// Prefer a file that the program itself mentions to one that only another source file does.
-	for _, e := range list {
-		if c.Sources.programMentions(path.Base(e.at)) {
-			return c.loc.shown(e.at)
-		}
-	}
-	return c.loc.shown(list[0].at)
-}
-
-// commonAncestor returns the longest path that is or contains each entry of a list. The list must not be empty.
-func (c *Contents) commonAncestor(list []listedEntry) string {
-	common := list[0].at
-	for _, e := range list {
-		for !in(c.loc.localPath(common), c.loc.localPath(e.at)) {
-			common = parent(common)
-		}
-	}
-	return common
-}
-
 // containsStart reports whether the command runs in or below the directory at.
 func (c *Contents) containsStart(at string) bool { return in(c.loc.localPath(at), c.loc.start) }
-
-// describeLikely says why a result of listOmitted causes a warning. It does not claim that the program needs a file
-// that it mentions, because that file may be an output.
-func describeLikely(list []listedEntry) string {
-	isLikelyWithoutMention := func(e listedEntry) bool { return e.likely && !e.mentioned }
-	if slices.ContainsFunc(list, isLikelyWithoutMention) {
-		return "the program may need " + likelyPart(list)
-	}
-	return "the program mentions " + likelyPart(list)
-}
 
 // likelyPart says which entries of a result of listOmitted the program probably reads. There must be at least one.
 func likelyPart(list []listedEntry) string {
@@ -336,56 +266,41 @@ func (c *Contents) listOmitted(supplied []string) []listedEntry {
 // selectOmitted returns the omitted entries that the program may read, without their sizes. See [omittedEntry] for the
 // rules.
 func (c *Contents) selectOmitted(supplied []string) []listedEntry {
-	mentionsName := c.Sources.mentionedNames(c.omitted)
-	companions := make(map[string]bool)
-	for at, names := range c.companionFiles {
-		for _, name := range names {
-			companions[join(parent(at), name)] = true
-		}
-	}
-
+	companions := c.companionSet()
 	isSupplied := make(map[string]bool)
 	for _, file := range supplied {
 		isSupplied[Real(file)] = true
 	}
 
 	var list []listedEntry
+	isUnmet := make(map[string]bool)
+	for _, n := range c.unmet {
+		at := slashed(c.loc.Root, n.input(c.loc))
+		hasContent := n.size.files > 0 || n.problem != noProblem
+		if hasContent && !isUnmet[at] {
+			isUnmet[at] = true
+			list = append(list, listedEntry{at: at, likely: true})
+		}
+	}
+
 	for _, e := range c.omitted {
-		if e.excluded || companions[e.at] {
+		if e.excluded || companions[e.at] || isUnmet[e.at] {
 			continue
 		}
 		if len(supplied) > 0 && isSupplied[Real(c.loc.localPath(e.at))] {
 			continue
 		}
 
-		mentioned := c.isMentioned(e, mentionsName)
-		likely := e.likely || mentioned
-		if !likely {
+		if !e.likely {
 			// The hint for a divided directory would send every file to every task.
 			// See cmd/zorilla/testdata/omitted_sheet.txt.
 			if e.rarelyRead || c.isDivided(e.at, companions) {
 				continue
 			}
 		}
-		list = append(list, listedEntry{at: e.at, mentioned: mentioned, likely: likely})
+		list = append(list, listedEntry{at: e.at, likely: e.likely})
 	}
 	return list
-}
-
-// isMentioned reports whether the program mentions an entry. MentionsName is the result of [Sources.mentionedNames].
-func (c *Contents) isMentioned(e omittedEntry, mentionsName func(name string, loosely bool) bool) bool {
-	name := path.Base(e.at)
-	var hasName bool
-	if e.inProgram {
-		hasName = c.Sources.programMentions(name)
-	} else {
-		hasName = mentionsName(name, !e.rarelyRead)
-	}
-
-	if !hasName {
-		return false
-	}
-	return e.requiredText == "" || c.Sources.Mentions(e.requiredText)
 }
 
 // mergeSiblings replaces many entries of one directory by that directory, with the sum of their sizes. Likely entries

@@ -415,22 +415,6 @@ func TestBuiltJars(t *testing.T) {
 	}
 }
 
-// A failed program gets one input to try. The first line of a script mentions no file of the project.
-func TestMentionedInput(t *testing.T) {
-	for script, want := range map[string]string{
-		"exit 1":                  "",
-		"cat data/in.csv":         "data",
-		"cat conf/a.db conf/b.db": "conf",
-	} {
-		tree(t, "p", "p/.git/HEAD", "p/.gitignore=bin\ndata\n*.db", "p/bin/x", "p/data/in.csv", "p/conf/a.db", "p/conf/b.db", "p/run.sh=#!/bin/sh\n"+script)
-		p, _ := begin(t, project.Options{}, "run.sh")
-		workerFiles(t, p)
-		if got := p.Contents.MentionedInput(); got != want {
-			t.Errorf("the input for %q is %q, want %q", script, got, want)
-		}
-	}
-}
-
 // Typing the path of a start script does not open its directory to a sandbox.
 func TestSandboxGetsNoApplication(t *testing.T) {
 	skip.UnlessUnix(t, "start scripts are for Unix")

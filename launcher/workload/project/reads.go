@@ -21,6 +21,71 @@ import (
 type programReads struct {
 	Names   map[string]string // see [literals.Paths]
 	Secrets map[string]string // the local paths of the secrets among those files, with the source files that name them
+
+	Inputs      []literals.Input // their sources and absolute patterns have no links in their directories
+	WorkDirs    []string         // likewise
+	Replaced    []string         // see [Project.Needs]
+	AddsNothing bool             // see [Project.Needs]
+}
+
+// Needs records the paths that the started program may read, so that [Project.Scan] adds those that are ignored or are
+// earlier results. Without mayAdd, [Contents.Omitted] only warns of them. Replaced lists the paths, relative to the start
+// directory, at which workers get other inputs. Call Needs before [Project.Script].
+func (p *Project) Needs(paths literals.Paths, replaced []string, mayAdd bool) {
+	read := &p.options.Read
+	for _, name := range replaced {
+		read.Replaced = append(read.Replaced, filepath.Join(p.start, name))
+	}
+	read.AddsNothing = !mayAdd
+	for _, dir := range paths.WorkDirs {
+		read.WorkDirs = append(read.WorkDirs, Real(dir))
+	}
+
+	dirs := make(map[string]string)
+	withRealDir := func(file string) string {
+		if !filepath.IsAbs(file) {
+			return file
+		}
+		dir := filepath.Dir(file)
+		if dirs[dir] == "" {
+			dirs[dir] = Real(dir)
+		}
+		return filepath.Join(dirs[dir], filepath.Base(file))
+	}
+	for _, input := range paths.Inputs {
+		input.Pattern = withRealDir(input.Pattern)
+		input.Source = withRealDir(input.Source)
+		read.Inputs = append(read.Inputs, input)
+	}
+	p.scanner.options.Read = *read
+}
+
+// IsResult reports whether an earlier run has written a local file.
+func (p *Project) IsResult(file string) bool {
+	file = Real(file)
+	for dir := filepath.Dir(file); in(p.Root, dir) && dir != p.Root; dir = filepath.Dir(dir) {
+		if p.local.hasEntry(dir, gitRules) && IsResults(dir) {
+			return true
+		}
+	}
+	return in(p.Root, file) && p.scanner.placedFiles().has(slashed(p.Root, file), false)
+}
+
+// OutsideNeeds returns the paths above Root that the program reads and that --input names, for [Project.Script]. The
+// program must find them at the same relative paths.
+func (p *Project) OutsideNeeds() (reads []string) {
+	for _, input := range p.options.Read.Inputs {
+		if !strings.HasPrefix(input.Pattern, "../") || p.options.Read.AddsNothing {
+			continue
+		}
+		for _, base := range p.scanner.basesOf(input) {
+			file := fixedPart(filepath.Join(base, filepath.FromSlash(input.Pattern)))
+			if !in(p.Root, file) && p.Files.isInput(file) {
+				reads = append(reads, slashed(p.start, file))
+			}
+		}
+	}
+	return reads
 }
 
 // Reads records the paths that are written in the started program. It returns the secrets among them, except those that

@@ -12,7 +12,7 @@ import (
 )
 
 // A scanner lists the files of a [Selection]. It extends the selection by the files that those need: the targets of
-// links, and the per-task files that every task must get.
+// links, the per-task files that every task must get, and the files that the program reads.
 type scanner struct {
 	loc     *Location
 	files   *Selection
@@ -31,6 +31,70 @@ func newScanner(loc *Location, files *Selection, local *inspector, o Options) *s
 
 // scan determines which files are sent. With an error it returns the files that it has found so far.
 func (s *scanner) scan() (*Contents, error) {
+	found, err := s.scanWithLinks()
+	if err != nil || s.files.all || len(s.options.Read.Inputs) == 0 {
+		return found, err
+	}
+
+	needs, secrets := s.findNeeds(found)
+	if s.options.Read.AddsNothing {
+		found.unmet = needs
+		return found, nil
+	}
+
+	if s.selectNeeds(needs) {
+		found, err = s.scanWithLinks()
+	}
+	found.needs = needs
+	for _, file := range secrets {
+		if !slices.Contains(found.secrets, file) {
+			found.secrets = append(found.secrets, file)
+		}
+	}
+	return found, err
+}
+
+// selectNeeds selects the files of the needs that have no problem. It reports whether another scan is needed.
+func (s *scanner) selectNeeds(needs []need) (again bool) {
+	for _, n := range needs {
+		if n.problem != noProblem {
+			continue
+		}
+		again = true
+		for _, at := range n.dirs {
+			s.files.requireDir(at)
+		}
+		for _, at := range n.files {
+			s.files.needed[at] = true
+			s.selectNeeded(at)
+		}
+		for _, o := range n.outside {
+			s.files.place(o.src, o.kind)
+		}
+	}
+
+	// This comes last, because another need may be all of a link's target.
+	for _, n := range needs {
+		for _, at := range n.links {
+			if n.problem == noProblem && !s.files.needed[at] {
+				s.files.via[at] = true
+				s.selectNeeded(at)
+			}
+		}
+	}
+	return again
+}
+
+// selectNeeded selects a path below Root, even for a command that would get no project.
+func (s *scanner) selectNeeded(at string) {
+	s.files.force(at)
+	if !s.files.needsRoot() {
+		s.files.name(at)
+	}
+}
+
+// scanWithLinks is like scan, but adds nothing for the program.
+func (s *scanner) scanWithLinks() (*Contents, error) {
 	// Scan again until no link adds a file: the target of a link may be anywhere, and may contain more
 	// links.
 	tried := make(map[string]bool)

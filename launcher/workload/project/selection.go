@@ -29,6 +29,8 @@ type Selection struct {
 	forced       map[string]bool // named paths, and other paths that are sent even if ignored
 	requiredDirs map[string]bool // directories that must exist on a worker, such as the parents of forced paths
 	inputs       map[string]bool // paths that --input sends
+	needed       map[string]bool // forced files that are sent only because the program reads them
+	resultLinks  map[string]bool // the links among those that are results, and whose targets are therefore not followed
 
 	places  []place        // files and directories outside Root
 	placeOf map[string]int // for each local path outside Root, a bit set of its placeKind values
@@ -62,6 +64,8 @@ func newSelection(loc *Location, local *inspector, readsDir bool) *Selection {
 		forced:       make(map[string]bool),
 		requiredDirs: make(map[string]bool),
 		inputs:       make(map[string]bool),
+		needed:       make(map[string]bool),
+		resultLinks:  make(map[string]bool),
 		placeOf:      make(map[string]int),
 		perTask:      make(map[string]string),
 		secrets:      make(map[string]bool),

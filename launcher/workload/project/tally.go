@@ -40,6 +40,13 @@ func (a *amount) add(size int64) {
 	a.bytes = a.bytes + size
 }
 
+func (a amount) plus(b amount) amount { return amount{a.files + b.files, a.bytes + b.bytes} }
+
+// weight returns the fraction of the size or file limit that an amount uses, whichever is larger.
+func (a amount) weight() float64 { return max(float64(a.bytes)/maxBytes, float64(a.files)/maxFiles) }
+
+func (a amount) exceedsLimits() bool { return a.files > maxFiles || a.bytes > maxBytes }
+
 func (a amount) String() string {
 	return fmt.Sprintf("%d %s, %s", a.files, format.Plural(a.files, "file"), bytesize.FormatCoarse(a.bytes))
 }
@@ -84,7 +91,7 @@ func (t *tally) isFull() bool { return t.files-t.named.files > maxSeen }
 // describes the project's directory. Followed is the size of the links' targets, which has its own limit.
 func (t *tally) check(dir string, followed amount) error {
 	counted := amount{t.files - t.named.files - followed.files, t.bytes - t.named.bytes - followed.bytes}
-	if counted.files <= maxFiles && counted.bytes <= maxBytes {
+	if !counted.exceedsLimits() {
 		return nil
 	}
 
@@ -108,11 +115,7 @@ func (t *tally) check(dir string, followed amount) error {
 	return hint.Errorf(err, "%s", advice)
 }
 
-// weight returns the fraction of the size or file limit that an entry uses, whichever is larger.
-func (t *tally) weight(at string) float64 {
-	e := t.entries[at]
-	return max(float64(e.bytes)/maxBytes, float64(e.files)/maxFiles)
-}
+func (t *tally) weight(at string) float64 { return t.entries[at].weight() }
 
 // largest returns up to three entries with the highest weight. Among nested directories it picks the
 // innermost one that has nearly all of the weight.

@@ -36,6 +36,8 @@ type walker struct {
 	outputs  amount // total size of the directories that [walker.admitOutput] has admitted
 	examined int    // number of entries that it has examined
 
+	isInOutput bool // some files of an output directory are being chosen; its ignore files must not choose others
+
 	found *Contents // receives the result
 }
 
@@ -134,7 +136,7 @@ func (w *walker) readRules(dir, at string, list []fs.DirEntry, mode sendMode, r 
 		r.enter(dir, at)
 	}
 
-	if has(list, ownRules) {
+	if has(list, ownRules) && !w.isInOutput {
 		for _, name := range r.reincluded(dir, at) {
 			w.files.forceUnlessPrivate(name)
 		}
@@ -242,7 +244,8 @@ func (w *walker) recordLink(path, at string, mode sendMode, defaultPart staging.
 	isSentByDefault := defaultPart == staging.Whole
 	isResult := mode == sendResults || w.placed.has(at, false)
 	isUsers := isSentByDefault && !isResult
-	if !isUsers && !isForced {
+	isChosen := isUsers || isForced
+	if !isChosen || w.files.resultLinks[at] {
 		return
 	}
 
@@ -355,7 +358,7 @@ func (w *walker) file(path, at string, d fs.DirEntry, mode sendMode) error {
 	// The size limits do not apply to results, so that one run cannot make the next one fail.
 	// See TestPlacedFilesAreSent.
 	isResult := isPlaced || mode == sendResults
-	isExempt := isResult || isNamed || w.files.all
+	isExempt := isResult || isNamed || w.files.all || w.files.needed[at] // the last have a limit of their own
 	return w.found.tally.file(at, info, isExempt)
 }
 

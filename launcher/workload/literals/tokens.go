@@ -1,0 +1,161 @@
+package literals
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// A token is a part of a script that is not for a shell. The languages have enough in common for one rough syntax.
+type token struct {
+	text   string  // the content of a string, or the opening bracket of a group
+	inner  []token // of a group
+	indent int32   // of the line that follows a line break
+	kind   tokenKind
+}
+
+type tokenKind int8
+
+const (
+	nameToken tokenKind = iota // also a keyword or a number
+	stringToken
+	operatorToken
+	groupToken // the text between two brackets
+	breakToken // the end of a line
+)
+
+func (t token) isName(text string) bool     { return t.kind == nameToken && t.text == text }
+func (t token) isOperator(text string) bool { return t.kind == operatorToken && t.text == text }
+func (t token) isGroup(bracket string) bool { return t.kind == groupToken && t.text == bracket }
+
+// maxNesting limits the depth of groups. A deeper bracket counts as an operator.
+const maxNesting = 50
+
+// A lexer converts the results of [splitCode] to tokens.
+type lexer struct {
+	code  string
+	texts []literal // those that have not been reached
+	at    int
+	open  []token // the tokens of the groups that have not ended
+}
+
+// group returns the tokens up to the next closing bracket. Lines end only outside of brackets and in braces.
+func (l *lexer) group(bracket string, depth int) []token {
+	start := len(l.open)
+	l.scan(bracket, depth)
+	tokens := slices.Clone(l.open[start:])
+	l.open = l.open[:start]
+	return tokens
+}
+
+func (l *lexer) add(t token) { l.open = append(l.open, t) }
+
+func (l *lexer) scan(bracket string, depth int) {
+	for l.at < len(l.code) {
+		rest := l.code[l.at:]
+		c := rest[0]
+		switch {
+		case c == ' ', c == '\t', c == '\r':
+			l.at++
+		case strings.HasPrefix(rest, "\\\n"):
+			l.at += 2
+		case c == '\n':
+			l.at++
+			if bracket == "" || bracket == "{" {
+				l.add(token{kind: breakToken, indent: int32(indentOf(rest[1:]))})
+			}
+		case strings.HasPrefix(rest, `""`):
+			l.add(l.string())
+		case strings.IndexByte("([{", c) >= 0 && depth < maxNesting:
+			l.at++
+			l.add(token{kind: groupToken, text: rest[:1], inner: l.group(rest[:1], depth+1)})
+		case strings.IndexByte(")]}", c) >= 0 && depth > 0:
+			l.at++
+			return
+		case isNameByte(c):
+			name := rest[:nameLength(rest)]
+			l.at += len(name)
+			isPrefixOfString := len(name) <= 2 && strings.Trim(name, "frb") == "" && strings.HasPrefix(rest[len(name):], `""`)
+			if !isPrefixOfString {
+				l.add(token{kind: nameToken, text: name})
+			}
+		default:
+			operator := operatorAt(rest)
+			l.at += len(operator)
+			l.add(token{kind: operatorToken, text: operator})
+		}
+	}
+}
+
+// string returns the string at the current position. It is empty if it has no meaning for paths.
+func (l *lexer) string() token {
+	t := token{kind: stringToken}
+	for ; len(l.texts) > 0 && l.texts[0].at <= l.at; l.texts = l.texts[1:] {
+		if next := l.texts[0]; next.at == l.at && (next.isCommand || mayBeInPath(next.text)) {
+			t.text = next.text
+		}
+	}
+	l.at += len(`""`)
+	return t
+}
+
+// mayBeInPath reports whether a string may be a path, a part of one, a key or a mode. Messages and markup are not.
+func mayBeInPath(text string) bool {
+	if len(text) > maxName || (strings.ContainsAny(text, `\<>|;`) && !outputMode.MatchString(text)) {
+		return false
+	}
+	hasExtension := len(path.Ext(text)) > 1 && !strings.Contains(path.Ext(text), " ")
+	return !strings.Contains(text, " ") || strings.Contains(text, "/") || hasExtension
+}
+
+// operatorAt returns the operator with which some code starts.
+func operatorAt(code string) string {
+	switch pair := code[:min(2, len(code))]; pair {
+	case "==", "!=", "<=", ">=", "<-", "=>", ":=", "+=", "/=", "::":
+		return pair
+	}
+	return code[:1]
+}
+
+func isNameByte(c byte) bool {
+	isLetter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || c >= 0x80
+	isDigit := '0' <= c && c <= '9'
+	return isLetter || isDigit || c == '_'
+}
+
+// nameLength returns the length of the name with which a text starts.
+func nameLength(text string) (n int) {
+	for n < len(text) && isNameByte(text[n]) {
+		n++
+	}
+	return n
+}
+
+// splitAt returns the parts of a list between the given operators and the ends of lines. A part may start with the end of
+// the previous line.
+func splitAt(tokens []token, operators string) (parts [][]token) {
+	start := 0
+	for i, t := range tokens {
+		switch {
+		case t.kind == breakToken:
+			parts = append(parts, tokens[start:i])
+			start = i
+		case t.kind == operatorToken && len(t.text) == 1 && strings.Contains(operators, t.text):
+			parts = append(parts, tokens[start:i])
+			start = i + 1
+		}
+	}
+	return append(parts, tokens[start:])
+}
+
+// cutAt splits a list around the first of the given operators or keywords.
+func cutAt(tokens []token, texts ...string) (before, after []token, found bool) {
+	for i, t := range tokens {
+		for _, text := range texts {
+			if t.isOperator(text) || t.isName(text) {
+				return tokens[:i], tokens[i+1:], true
+			}
+		}
+	}
+	return tokens, nil, false
+}

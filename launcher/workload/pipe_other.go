@@ -1,0 +1,15 @@
+//go:build !linux
+
+package workload
+
+import (
+	"os"
+	"time"
+)
+
+// Only Linux can copy the data in a pipe without consuming it. Elsewhere, every pipe counts as open and as having data.
+
+func isOpenForWriting(*os.File) bool              { return false }
+func awaitData(*os.File) bool                     { return true }
+func awaitPipe(*os.File, time.Duration) pipeState { return pipeState{hasData: true} }
+func copyOfPipe(*os.File) *os.File                { return nil }

@@ -1,0 +1,148 @@
+package project_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
+	"github.com/zorilla-grid/zorilla/launcher/workload/literals"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+)
+
+// reading returns a project in the current directory whose program reads the given patterns, which are separated by spaces.
+func reading(t *testing.T, o project.Options, patterns string, mayAdd bool) *project.Project {
+	t.Helper()
+	o.ReadsDir = true
+	p, _ := begin(t, o, "")
+
+	paths := literals.Paths{WorkDirs: []string{p.Root}}
+	for pattern := range strings.FieldsSeq(patterns) {
+		pattern, onlyTested := strings.CutSuffix(pattern, "?")
+		paths.Inputs = append(paths.Inputs, literals.Input{Pattern: pattern, Source: filepath.Join(p.Root, "a.py"), OnlyTested: onlyTested})
+	}
+	p.Needs(paths, nil, mayAdd)
+	return p
+}
+
+// outputWithCode has the files of an output directory that is not sent by itself.
+var outputWithCode = []string{"p/o/.gitignore=*\n", "p/o/report.json", "p/o/receipt.json", "p/o/task-1/v", "p/o/task-1/x.py"}
+
+func TestNeedsAreSent(t *testing.T) {
+	skip.UnlessUnix(t, "the test needs symbolic links")
+	files := append(slices.Clip(outputWithCode),
+		"p/.gitignore=d\nlink\n*.dat", "p/.zorillaignore=/d/no.csv\nno.dat", "p/a.dat", "p/no.dat", "p/mine.dat",
+		"p/d/a.csv", "p/d/no.csv", "p/d/b.txt", "p/d/.env", "p/d/e/c.csv", "p/d/e/.zorillaignore=z", "p/d/e/z", "p/d/venv/pyvenv.cfg",
+		"p/o/task-1/.zorillaignore=!leak", "far/f.csv")
+	for patterns, want := range map[string]string{
+		"none no.dat d? d/.env": "",
+		"a.dat?":                "a.dat",
+		"d/*.csv":               "d/a.csv",
+		"d/**/*.csv":            "d/a.csv d/e/c.csv",
+		"d":                     "d/a.csv d/b.txt d/e/c.csv",
+		"o/task-*/v":            "o/task-1/v",
+		"o/*/best":              "o/task-1/best o/task-1/v",
+		"o/*/leak o/*.json":     "o/task-1/leak",
+		"link/*.csv":            "link OUT/far/f.csv",
+		"link/*.txt":            "",
+	} {
+		top := tree(t, "p", files...)
+		symlinks(t, "link -> ../far", "o/task-1/leak -> ../../mine.dat", "o/task-1/best -> v")
+		p := reading(t, project.Options{}, patterns, true)
+		if got, err := sent(t, top, p), p.CheckInputs(); got != want || err != nil {
+			t.Errorf("a program that reads %s gets %q and the error %v, want %q", patterns, got, err, want)
+		}
+	}
+}
+
+// An ignored link may lead to a directory with private files, of which the program reads only some.
+func TestNeedsBelowLinks(t *testing.T) {
+	files := []string{
+		"p/.gitignore=far\nnear\nd", "p/d/a.csv", "p/d/private",
+		"docs/a.csv", "docs/private", "docs/secrets.json", "docs/e/b.csv", "docs/e/c",
+	}
+	for patterns, want := range map[string]string{
+		"far/a.csv":     "far OUT/docs/a.csv",
+		"far/**/*.csv":  "far OUT/docs/a.csv OUT/docs/e/b.csv",
+		"far/e":         "far OUT/docs/e/b.csv OUT/docs/e/c",
+		"far/e?":        "far",
+		"far/*.json":    "far",
+		"far/last":      "far OUT/docs/last",
+		"far/a.csv far": "far OUT/docs/a.csv OUT/docs/e/b.csv OUT/docs/e/c OUT/docs/last OUT/docs/private",
+		"near/*.csv":    "d/a.csv near",
+	} {
+		top := tree(t, "p", files...)
+		symlinks(t, "far -> ../docs", "near -> d", "../docs/last -> a.csv")
+		p := reading(t, project.Options{}, patterns, true)
+		got := sent(t, top, p)
+		err := p.CheckInputs()
+		if got != want || err != nil {
+			t.Errorf("a program that reads %s gets %q and the error %v, want %q", patterns, got, err, want)
+		}
+	}
+}
+
+// A site has chosen the target of a placed link, and a sandboxed job must not get its code run without a sandbox.
+func TestNeedsAmongPlacedFiles(t *testing.T) {
+	top := tree(t, "p", "p/.gitignore=/r\n/mine", "p/mine/a", "p/r/sandboxed.py")
+	symlinks(t, "r/link -> ../mine")
+	o := project.Options{PlacedList: place(t, top, "r/link", "r/sandboxed.py")}
+
+	p := reading(t, o, "r/link/a", true)
+	got := sent(t, top, p)
+	if got != "r/link" {
+		t.Errorf("a program that reads below a placed link gets %q, want only the link", got)
+	}
+
+	p = reading(t, o, "r/sandboxed.py", true)
+	got = sent(t, top, p)
+	err := p.CheckInputs()
+	if got != "r/link" || err == nil {
+		t.Errorf("a program that reads a sandbox's script gets %q and the error %v, want a refusal", got, err)
+	}
+}
+
+func TestNeedsThatStayBehind(t *testing.T) {
+	top := tree(t, "p", append(slices.Clip(outputWithCode), "p/.gitignore=d", "p/d/a")...)
+	p := reading(t, project.Options{Out: filepath.Join(top, "p", "o")}, "o/task-*/v", true)
+	if got := sent(t, top, p); got != "" {
+		t.Errorf("a sweep gets its own results: %s", got)
+	}
+
+	p = reading(t, project.Options{}, "d/*", false)
+	got := sent(t, top, p)
+	if line, likely := p.Contents.Omitted(); got != "" || !likely || !strings.Contains(line, "--input d") {
+		t.Errorf("a job that gets nothing added has %q, and the message %q, %t", got, line, likely)
+	}
+}
+
+func TestNeedsAreRefused(t *testing.T) {
+	for _, tt := range []struct{ name, pattern, line string }{
+		{"too large", "d/*.bin", "/d"},
+		{"code", "o", "/o"},
+		{"outside", "../far/*", "far"},
+		{"last results", "zorilla-last/task-*/v", "/zorilla-last"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			top := tree(t, "p", append(slices.Clip(outputWithCode), "p/.gitignore=d", "p/d/x.bin", "p/zorilla-last", "far/f")...)
+			check(t, os.Truncate("d/x.bin", 2<<30))
+			p := reading(t, project.Options{}, tt.pattern, true)
+			got := sent(t, top, p)
+			err := p.CheckInputs()
+			if _, ok := errors.AsType[*project.MissingInputError](err); !ok || got != "" {
+				t.Fatalf("got the files %q and the error %v, want only a refusal", got, err)
+			}
+			golden.Check(t, "", err)
+
+			check(t, os.WriteFile(".zorillaignore", []byte(tt.line), 0o644))
+			p = reading(t, project.Options{}, tt.pattern, true)
+			if got, err := sent(t, top, p), p.CheckInputs(); got != "" || err != nil {
+				t.Errorf("with the line %s, got the files %q and the error %v", tt.line, got, err)
+			}
+		})
+	}
+}
