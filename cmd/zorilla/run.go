@@ -334,13 +334,15 @@ func printEnd(stdout *os.File, result frontend.Result) {
 // unreadPipe is the warning about piped input that no worker gets.
 var unreadPipe = hint.Add("piped input is not sent to the workers", "add --stdin - to send it")
 
-// dropsPipedInput reports whether standard input is a pipe or a socket with unread data that the job does not send.
+// dropsPipedInput reports whether standard input is a pipe or a socket that the job does not send, and that has unread
+// data or may get some for the program.
 func dropsPipedInput(job *workload.Job) bool {
 	if job.Stdin != "" || job.StdinFrom != nil {
 		return false
 	}
 	info, err := os.Stdin.Stat()
-	return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 && terminal.Unread(os.Stdin)
+	isStream := err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
+	return job.MayMissPipe || (isStream && terminal.Unread(os.Stdin))
 }
 
 // reportLeftovers prints how to remove the resources that a session may have left at its sites.

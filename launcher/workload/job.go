@@ -160,6 +160,8 @@ type Job struct {
 	// StdinUse decides whether [Job.OpenStdin] takes a pipe that the user has not named. It is zero unless the job is a single
 	// worker.
 	StdinUse literals.StdinUse
+	// MayMissPipe is set by [Job.OpenStdin] if the program may read a pipe that is still open, and does not get it.
+	MayMissPipe bool
 	// Channel is the path of a local Unix socket. If it is set, each worker's standard input is connected
 	// to that socket instead of a file.
 	Channel string

@@ -55,6 +55,8 @@ func (j *Job) openPipe(pipe *os.File, info fs.FileInfo) (opened *os.File, err er
 		err = errors.New("the program reads a part of its standard input, which is a pipe that may never end")
 		err = hint.Errorf(err, "to read the pipe to its end and send it, add --stdin -")
 		err = hint.Errorf(err, "to run without it, add --stdin /dev/null")
+	default:
+		j.MayMissPipe = !state.isClosed
 	}
 	return opened, err
 }

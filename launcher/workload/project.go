@@ -28,7 +28,7 @@ func (r *resolver) findProject() error {
 	j := r.job
 	c := r.command
 	if r.spec.Project == NoProject {
-		r.read.Stdin = literals.Find(literals.Program{Calls: r.calls, Root: r.startDir(), MayRead: r.boundary.MayRead}).Stdin
+		r.read.Stdin = literals.Find(literals.Program{Calls: r.calls, Root: r.startDir(), MayRead: r.boundary.MayRead, Env: j.Env}).Stdin
 		r.sendScriptAlone()
 		return nil
 	}
@@ -113,28 +113,6 @@ func (r *resolver) findProject() error {
 	j.Project = p
 	r.findToolDirs(calls)
 	return nil
-}
-
-// inputPlaces returns the paths, relative to the start directory, of the inputs that are not at their own path in the project.
-func (r *resolver) inputPlaces(p *project.Project) (places []string) {
-	for _, in := range r.job.Inputs {
-		switch {
-		case strings.HasSuffix(in.Dst, "/"):
-			places = append(places, path.Join(in.Dst, filepath.Base(in.Src)))
-		case in.Dst != "":
-			places = append(places, in.Dst)
-		case in.IsRemote() || !disk.IsInside(p.Root, r.physical(in.Src)):
-			places = append(places, filepath.Base(in.Src))
-		}
-	}
-	return places
-}
-
-// mayAddInputs reports whether the text of the program may select what the user has not named. That of a stranger or a site
-// may not, and nothing is added for a stranger's machine.
-func (r *resolver) mayAddInputs() bool {
-	hasCommandsOfSite := r.job.SiteValues.ListAtSite && r.command.Lines != nil
-	return !r.job.Untrusted && !r.spec.Foreign && !r.spec.WantsGuests() && !hasCommandsOfSite
 }
 
 // sendJavaFilesOfScripts sends the files that the project's scripts and makefiles need in order to start Java. A start

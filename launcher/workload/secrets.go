@@ -38,6 +38,7 @@ func (r *resolver) isLocalAndTrusted() bool { return !r.target.Remote && !r.job.
 func (r *resolver) findSecretReads(p *project.Project) []string {
 	j := r.job
 	program := literals.Program{Calls: r.calls, Scripts: r.startedScripts(), Root: p.Root, MayRead: r.boundary.MayRead, IsResult: p.IsResult}
+	r.describeArguments(&program)
 	switch {
 	case r.spec.Pool != nil:
 		program.Module = r.spec.Pool.Main

@@ -43,8 +43,8 @@ func commentsOf(file, firstLine string) commentStyle {
 }
 
 // addCode adds the strings in a script that is not for a shell, and those in the scripts that it loads.
-func (s *search) addCode(text, source string, style commentStyle) {
-	code, texts := splitCode(text, style)
+// The arguments are the results of [splitCode].
+func (s *search) addCode(code string, texts []literal, source string) {
 	for i, t := range texts {
 		neighbours := texts[max(i-1, 0):min(i+2, len(texts))]
 		switch {
@@ -68,10 +68,6 @@ func (s *search) addCode(text, source string, style commentStyle) {
 	}
 	s.variables.addCode(code, texts, source)
 	s.writes.addCode(code, texts)
-	s.mentionsStdin = s.mentionsStdin || stdinUseOf(code, texts, true) != IgnoresStdin
-	if s.mayChooseInputs(source) {
-		s.code = append(s.code, newCodeScript(code, texts, source))
-	}
 	s.addImports(code, source)
 }
 

@@ -7,62 +7,34 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
+	"github.com/zorilla-grid/zorilla/launcher/workload/literals"
 )
 
-func TestFindInputs(t *testing.T) {
+// An inputCase is a program with the patterns of its inputs, apart from its scripts. A ? follows one that is only tested or
+// listed, and a ~ one that is unclear.
+type inputCase struct {
+	command, files string // see find
+	want           string
+}
+
+const python = "python3 a.py"
+
+func checkInputs(t *testing.T, cases []inputCase, adjust ...func(*literals.Program)) {
+	t.Helper()
 	skip.UnlessShell(t)
-	const python = "python3 a.py"
-	for _, c := range []struct {
-		command, files string // see find
-		want           string // all relative patterns; a ? follows one that is only tested
-	}{
-		{python, `a.py=print(sum(int(open(f).read()) for f in glob.glob("data/*.csv")), "no/x")  # open("no")`, "data/*.csv"},
-		{python, "a.py=os.makedirs('out'); open('out/x', 'w'); open('log', mode='a'); d.to_csv('r.csv'); plt.savefig(f'p/{i}.png'); open('y', 'r+')", "y"},
-		{python, "a.py=OUT = 'results'\nif not os.path.exists(OUT): os.mkdir(OUT)\nwith open(os.path.join(OUT, n), 'wb') as f: f.write('no.txt')", "results?"},
-		{python, "a.py=D = Path(__file__).parent / 'data'\n(D / 'o').write_text('x.y')\n(D / 'in').read_text()\nfor f in D.rglob('*.gz'): pass", "data/**/*.gz data/in"},
-		{python, "a.py=import c\nnp.load(f'{c.DONE}/{i:03}.npy')|c.py=DATA = Path('data')\nRAW = DATA / 'raw'\nDONE = DATA / 'done'", "data/done/*.npy"},
-		{python, "a.py=def main():\n  go('in', 'res')\ndef go(a, b):\n  os.listdir(a)\n  open(name(b), 'w')\ndef name(d):\n  return d + '/x'|in/x=|res/x=", "in"},
-		{python, "a.py=def get(name='a.csv'):\n  open('d/' + name)\nget(n); open('e/' + os.getenv('SET', 'b'))", "d/* d/a.csv e/* e/b"},
-		{"python3 a.py --set=b --n {}", "a.py=p.add_argument('--set', default='a'); p.add_argument('--n')\nopen(f'd/{args.set}/{args.n}')", "d/b/*"},
-		{"python3 a.py b.py", "a.py=dataset = 'a'\nexec(open(argv[1]).read())\nopen('d/' + dataset)|b.py=dataset = 'b'", "d/b"},
-		{python, "a.py=p = 'a.txt'\nopen(p, 'w')\nif x:\n  p = 'b.txt'\nelse:\n  p = 'c.txt'\nopen(p)", "b.txt c.txt"},
-		{python, "a.py=d['data']; d.get('logs'); df.groupby('build'); x = m == 'runs/a'; ImageFolder('images'); Trainer(output_dir='ck/a', root='sets')", "images sets"},
-		{python, "a.py=for s in ['train', 'test']:\n  read_csv('d/%s.csv' % s)\n[load(f'e/{n}') for n in ('a', 'b')]", "d/*.csv e/a e/b"},
-		{python, "a.py=open('/abs/x'); open(Path.home() / 'data'); open(f'{a}.{b}'); get('https://x/y.csv'); os.listdir('.')", ""},
-		{python, "a.py=open(os.path.join(os.environ['HOME'], 'a.json')); open(os.getenv('HOME') + '/b.json'); open(os.environ.get('HOME') + '/c')", ""},
-		{python, "a.py=m.save_pretrained('out'); ModelCheckpoint(dirpath='ck/'); urlretrieve(u, 'd/x'); M.from_pretrained('base')", "base"},
-		{python, "a.py=p.add_argument('--ckpt-dir', default='ck')\nModelCheckpoint(dirpath=args.ckpt_dir, filename='best')", ""},
-		{python, "a.py=if exists('old.db'): os.remove('old.db')\nconnect('new.db'); shutil.copy('a.txt', 'b.txt')", "a.txt new.db"},
-		{python, "a.py=subprocess.run(['./sim', 'in.dat', '-o', 'out.dat']); D = 'd/x'; os.system(f'wc {D} > n.txt')", "d/x in.dat sim"},
-		{
-			"python3 a.py --big small",
-			"a.py=p.add_argument('-d', '--data-dir', default='d', help='no/x')\np.add_argument('--out', default='o/x')\np.add_argument('--big', default='no/y')",
-			"d",
-		},
-		{
-			"python3 a.py --config c.yaml",
-			"a.py=open(cfg['root'] + '/a')|c.yaml=# no/x\nroot: base\ntrain: ${root}/t.csv # no/y\nmode: data\noutput:\n  dir: res\nmore: [m/1, 'm/2']|unused.yaml=a: no/z",
-			"base/a base/t.csv m/1 m/2",
-		},
-		{python, `a.py=json.load(open('c.json'))|c.json={"input": "in", "save_to": "o/x", "next": "d.toml"}|d.toml=[log]` + "\nfile = 'l.txt'\n[x]\nf = 'f.txt'", "c.json d.toml f.txt in"},
-		{"Rscript a.R", "a.R=dir <- 'data'\nfor (n in c('a', 'b')) {\n  x <- read.csv(file.path(dir, paste0(n, '.csv')))\n}\nwrite.csv(x, 'out.csv'); list.files('raw')", "data/a.csv data/b.csv raw"},
-		{"julia a.jl", `a.jl=d = "data"; readdlm("$d/x"); open("out", "w"); mkpath("res")`, "data/x"},
-		{"node a.js", "a.js=const d = path.join(__dirname, 'data'); fs.readFileSync(`${d}/x`); fs.writeFileSync('out.txt', s)", "data/x"},
-		{"snakemake", "Snakefile=rule a:\n  input: 'raw/{s}.fq'\n  output:\n    'res/{s}.bam'", "raw/*.fq"},
-		{"sh a.sh", "a.sh=OUT=res; D=${1:-data}; mkdir -p $OUT w; ./sim $D/$2.in w -o x --log=y >$OUT/$2; wc -l $OUT/$2 <in; echo no >>log; rm -r old", "*.in data/*.in in sim"},
-		{"sh a.sh", "a.sh=[ -e done/$1 ] && exit; for f in p/*/v; do cat $f; done; cat $TMPDIR/no; cp a b", "a done/*? p/*/v p/*/v?"},
-		{"sh a.sh", "a.sh=cmake -B build; make -C build; build/sim in; ./tool", "in"},
-		{"make", "Makefile=all:\n\tpython3 b.py data/x -o out|b.py=", "b.py data/x"},
-	} {
-		found, _ := find(t, c.command, c.files)
+	for _, c := range cases {
+		found, dir := find(t, c.command, c.files, adjust...)
 		var got []string
 		for _, in := range found.Inputs {
+			name, _ := filepath.Rel(dir, in.Pattern)
 			switch {
-			case filepath.IsAbs(in.Pattern): // a script
+			case slices.Contains([]string{".py", ".sh", ".R", ".jl", ".js"}, filepath.Ext(name)): // see TestFindScripts
+			case in.IsUnclear:
+				got = append(got, name+"~")
 			case in.OnlyTested:
-				got = append(got, in.Pattern+"?")
+				got = append(got, name+"?")
 			default:
-				got = append(got, in.Pattern)
+				got = append(got, name)
 			}
 		}
 		slices.Sort(got)
@@ -70,4 +42,150 @@ func TestFindInputs(t *testing.T) {
 			t.Errorf("%s with %q:\ngot  %s\nwant %s", c.command, c.files, text, c.want)
 		}
 	}
+}
+
+func TestFindInputsOfPython(t *testing.T) {
+	checkInputs(t, []inputCase{
+		{python, `a.py=print(sum(int(open(f).read()) for f in glob.glob("data/*.csv")), "no/x")  # open("no")`, "data/*.csv data/*.csv?"},
+		{python, "a.py=os.makedirs('out'); open('out/x', 'w'); open('log', mode='a'); d.to_csv('r.csv'); read_csv('r.csv'); open('y', 'r+')", "y"},
+		{python, "a.py=OUT = 'results'\nif not os.path.exists(OUT): os.mkdir(OUT)\nwith open(join(OUT, n), 'wb') as f: f.write('no.txt')", "results?"},
+		{"python3 s/a.py", "s/a.py=D = Path(__file__).resolve().parent.parent / 'data'\n(D / 'o').write_text('x.y')\n(D / 'in').read_text()\nD.rglob('*.gz')", "data/**/*.gz? data/in"},
+		{"python3 s/a.py", "s/a.py=open(os.path.join(os.path.dirname(os.path.abspath(__file__)), 'x')); open('y')", "s/x y"},
+		{python, "a.py=import c\nfor i in range(2): np.load(f'{c.DONE}/{i:03}.npy')|c.py=DATA = Path('data')\nRAW = DATA / 'raw'\nDONE = DATA / 'done'", "data/done/000.npy data/done/001.npy"},
+		{python, "a.py=from p.c import D, f\nf(D)|p/c.py=D = 'd'\ndef f(d):\n  open(d + '/x')\nif __name__ == '__main__':\n  open('no')", "d/x"},
+		{python, "a.py=def main():\n  go('in', 'res')\ndef go(a, b):\n  os.listdir(a)\n  open(name(b))\ndef name(d):\n  return d + '/x'\nmain()", "in/*? res/x"},
+		{python, "a.py=class D(Dataset):\n  def __init__(self, root):\n    self.root = root\n  def __getitem__(self, i):\n    open(self.root + '/x')\n  def unused(self):\n    open('no')\nD('d')", "d/x"},
+		{python, "a.py=for s in ['a', 'b']:\n  read_csv('d/%s.csv' % s)\n[open('e/{}'.format(n)) for n in ('a', 'b')]", "d/a.csv d/b.csv e/a e/b"},
+		{python, "a.py=for i in range(n): open(f'd/{i}.csv')", "d/[0-9]*.csv"},
+		{python, "a.py=for n in os.listdir('d'):\n  if n.endswith('.csv'):\n    open(join('d', n))", "d/*.csv d/*.csv?"},
+		{python, "a.py=[open('d/' + n) for n in sorted(os.listdir('d')) if n.endswith('.csv')]", "d/*.csv d/*.csv?"},
+		{python, "a.py=def f(n):\n  open('d/' + n)\nwith Pool() as p: p.map(f, ['a'])", "d/a"},
+		{python, "a.py=if exists('old.db'): os.remove('old.db')\nshutil.copy('a.txt', 'b.txt'); M.from_pretrained('base'); ImageFolder('images')", "a.txt base images"},
+		{python, "a.py=subprocess.run(['wc', 'in.dat']); D = 'd/x'; os.system(f'wc {D} > n.txt'); os.chdir('sub'); open('y')", "d/x in.dat sub/y sub?"},
+		{python, "a.py=try:\n  open('x')\nexcept OSError:\n  pass\nif exists('big'): p = 'big'\nelse: p = 'no'\nopen(p)|big=", "big big? x"},
+	})
+}
+
+func TestFindInputsOfOtherLanguages(t *testing.T) {
+	checkInputs(t, []inputCase{
+		{"Rscript a.R", "a.R=data.dir <- 'data'\nfor (n in c('a', 'b')) {\n  x <- read.csv(file.path(data.dir, paste0(n, '.csv')))\n}\nwrite.csv(x, 'out.csv')", "data/a.csv data/b.csv"},
+		{"Rscript a.R pub", "a.R=args <- commandArgs(trailingOnly = TRUE)\nf <- function(d) {\n  list.files(d, pattern = '\\\\.csv$')\n}\nif (length(args) > 0) f(args[1]) else f('no')", "pub/*.csv?"},
+		{"julia a.jl v", "a.jl=d = \"data\"\nfunction f(n)\n  readdlm(\"$d/$n\")\nend\nf(ARGS[1]); open(\"out\", \"w\")", "data/v"},
+		{"node a.js v", "a.js=const d = path.join(__dirname, 'data'); fs.readFileSync(`${d}/${process.argv[2]}`); fs.writeFileSync('out.txt', s)", "data/v"},
+		{"sh a.sh", "a.sh=OUT=res; D=${1:-data}; mkdir -p $OUT; sim --input $D/in -o x >$OUT/y; wc -l x $OUT/y <in; echo no >>log; rm -r old", "data/in in"},
+		{"sh a.sh 3", "a.sh=[ -e done/$1 ] && exit; for f in p/*/v; do cat $f; done; cat $TMPDIR/no; cp a b", "a done/3? p/*/v p/*/v?"},
+		{"bash s/a.sh", `s/a.sh=cd "$(dirname "$0")"; sort -k 2 x; H=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd); grep -e p $H/y`, "s/x y"},
+		{"sh a.sh", "a.sh=for i in $(seq 2); do python3 b.py $i; done; n=$(ls d); find e -name '*.gz'|b.py=open('d/' + sys.argv[1])", "d/*? d/1 d/2 d? e/**/*.gz?"},
+		{"sh a.sh", "a.sh=D=d timeout 5 python3 b.py|b.py=open(os.environ.get('D', 'no') + '/x'); open(os.getenv('UNSET_HERE', 'y'))", "d/x y"},
+		{"make", "Makefile=all:\n\tpython3 b.py data/x|b.py=open(sys.argv[1])", "data/x"},
+	})
+}
+
+func TestFindInputsWithArguments(t *testing.T) {
+	const parser = "a.py=p.add_argument('name'); p.add_argument('-d', '--data-dir', default='d'); p.add_argument('--all', action='store_true')\n" +
+		"args = p.parse_args()\nopen(f'{args.data_dir}/{args.name}')\nif args.all:\n  open('all')"
+	checkInputs(t, []inputCase{
+		{python + " pub", `a.py=glob.glob(os.path.join(sys.argv[1], "*.csv"))`, "pub/*.csv?"},
+		{python + " dev", `a.py=open(f"config/{argv[1]}.yaml"); open(f"{sys.argv[1]}.json")`, "config/dev.yaml dev.json"},
+		{python + " x", "a.py=open(sys.argv[1] if len(sys.argv) > 1 else 'no')\nif sys.argv[1] == 'y':\n  open('no')", "x"},
+		{python + " x", parser, "d/x"},
+		{python + " --all --data e x", parser, "all e/x"},
+		{python + " --n=b", "a.py=@click.command()\n@click.option('--n', default='no')\ndef main(n):\n  open('d/' + n)\nmain()", "d/b"},
+		{python + " b.py", "a.py=dataset = 'no'\nexec(open('c').read())\nopen('d/' + dataset)|b.py=dataset = 'b'", "c d/b"},
+		{"sh a.sh -n 1 -d e", "a.sh=D=no; while [ $# -gt 0 ]; do case $1 in -d) D=$2; shift;; esac; shift; done; cat $D/x", "e/x"},
+	})
+
+	checkInputs(t, []inputCase{
+		{python + " {}", "a.py=open(f'd/{int(sys.argv[1]):02d}'); open('e/' + os.environ['ZORILLA_TASK'])", "d/01 d/02 e/7"},
+		{python + " d/{}", "a.py=open(sys.argv[1])", ""}, // each task gets its own
+	}, func(p *literals.Program) {
+		p.TaskNumbers = []string{"7"}
+		p.TaskValues = func(word string) []string {
+			return []string{strings.ReplaceAll(word, "{}", "1"), strings.ReplaceAll(word, "{}", "2")}
+		}
+	})
+}
+
+func TestFindInputsThatAreUnclear(t *testing.T) {
+	checkInputs(t, []inputCase{
+		{python, "a.py=open(f'config/{socket.gethostname()}.yaml')", "config/*.yaml~"},
+		{python + " x", "a.py=open('d/' + choose(sys.argv[1]))", "d/*~"},
+		{python, "a.py=p = 'a'\nif f(): p = 'b'\nopen(p)", "a~ b~"},
+		{python, "a.py=copytree('d', 'e', ignore=ignore_patterns('private/'))", "d~"},
+		{"sh a.sh -d e", "a.sh=D=d; while getopts d: o; do D=$OPTARG; done; cat $D/x; find f -path f/private -prune", "d/x~ f~"},
+		{python, "a.py=torch.save(m, f'ck/{a()}.pt'); torch.load(f'ck/{b()}.pt')", ""},
+	})
+}
+
+func TestFindInputsInSettings(t *testing.T) {
+	checkInputs(t, []inputCase{
+		{python + " --config c.yaml", "a.py=cfg = yaml.safe_load(open(sys.argv[2]))\nopen(cfg['root'] + '/a')|c.yaml=# no/x\nroot: base\ntrain: ${root}/t.csv # no/y\nmode: data|unused.yaml=data: no/z", "base/a base/t.csv c.yaml"},
+		{"sim c.yaml", "c.yaml=data:\n  path: d\n  name: no\ncheckpoint_dir: no\ntest_predictions: no.csv\noutput:\n  data_dir: no\ndataset: no", "c.yaml d"},
+		{"sim c.yaml data_dir=e", "c.yaml=data_dir: no", "c.yaml e"},
+		{python + " dev", "a.py=c = json.load(open('c.json'))\nopen(c[argv[1]]['input'])|c.json={\n\"dev\": {\n  \"input\": \"d/x\"},\n\"prod\": {\n  \"input\": \"d/no\"}}", "c.json d/x"},
+		{python, "a.py=with open('c.toml') as f:\n  c = tomllib.load(f)\nopen(join(c['data_dir'], 'x'))|c.toml=data_dir = 'd'", "c.toml d/x"},
+		{python, "a.py=@hydra.main(config_path='conf', config_name='c')\ndef main(cfg):\n  open(cfg.set.file)\nmain()|conf/c.yaml=set:\n  file: x", "conf/c.yaml x"},
+	})
+}
+
+// A site may have chosen the text of a result.
+func TestResultsChooseNoInputs(t *testing.T) {
+	checkInputs(t, []inputCase{
+		{python, "a.py=c = json.load(open('r.json')); open(c['file'])|r.json={\"input\": \"no/x\", \"file\": \"no/y\"}", "r.json"},
+		{"sh a.sh", "a.sh=. ./r.sh; cat $D/x|r.sh=cat no; D=no", ""},
+		{python, "a.py=import r\nopen(r.F)|r.py=open('no'); F = 'no'", ""},
+	}, func(p *literals.Program) {
+		p.IsResult = func(file string) bool { return strings.HasPrefix(filepath.Base(file), "r.") }
+	})
+}
+
+func TestFindNoInputs(t *testing.T) {
+	var cases []inputCase
+	for _, code := range []string{
+		`glob(join(unknown(), "*.csv")); open(join(model_dir, "config.json")); open(f"{name}.json"); glob(f"{d}/**/*.txt"); d.glob("*.csv")`,
+		`open(join(dirname(__file__), f"{name}.json")); os.listdir("."); glob("*"); os.walk("."); open(d + "/../x")`,
+		`open('/abs/x'); open(Path.home() / 'data'); read_csv('https://x/y.csv'); open(os.environ['HOME'] + '/b.json')`,
+		`os.chdir(somewhere()); open("config.json")`,
+		`ignore_patterns("private/"); d['data']; x = m == 'runs/a'; spacy.load("private"); f("private/x", mode="private")`,
+		`Trainer(default_root_dir="o/x"); TrainingArguments("outputs"); wandb.init(dir="w/"); ModelCheckpoint(dirpath="ck/"); m.save_pretrained("o")`,
+		`p.add_argument("--out", default="../results"); p.add_argument("--data", default="d/x"); p.parse_args()`,
+		"def unused():\n  open('private')",
+		"def f():\n  f()\nf()\nsys.exit(0)\nopen('private')",
+	} {
+		cases = append(cases, inputCase{python, "a.py=" + code, ""})
+	}
+	for _, code := range []string{
+		"find . -path ./private -prune; sim --mode private private/x --exclude private/; tar --exclude private -c .",
+		"sim --checkpoint_dir checkpoints; du -sh outputs; ls -l outputs; zorilla shell zorilla-last",
+		`cat "$DIR"/*.csv $(f)/x; cd $(f); cat y`,
+		"f() { cat private; }; if [ -n \"$1\" ]; then cat private; fi",
+		"cmake -B build; make -C build; build/sim in|build/sim=\x00",
+	} {
+		cases = append(cases, inputCase{"sh a.sh", "a.sh=" + code, ""})
+	}
+	checkInputs(t, cases)
+}
+
+func TestFindScripts(t *testing.T) {
+	skip.UnlessShell(t)
+	found, dir := find(t, "sh a.sh", "a.sh=. ./b.sh; python3 c.py; echo no.py|b.sh=|c.py=import d, e\nprint('no.py')|d.py=|e.abi3.so=|no.py=")
+	var got []string
+	for _, in := range found.Inputs {
+		got = append(got, strings.TrimPrefix(in.Pattern, dir+"/"))
+	}
+	if want := []string{"a.sh", "b.sh", "c.py", "d.py", "e.*so"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// FuzzFind checks that no text of a hostile project crashes the search.
+func FuzzFind(f *testing.F) {
+	f.Add("def f(a, *b):\n  return f'{a[1:]}' % (-1, [x for x in b if x])\nclass A(B): pass\nf(A().x, k={1: 2})")
+	f.Add(`f() { shift; for x in "$@"; do cat ${x%/*}; done; }; while read x; do f $(seq 2); done`)
+	f.Add("f <- function(a) { if (a) read.csv(a[[1]]) else b$c }\nconst {a} = x => `${y}`")
+	f.Fuzz(func(t *testing.T, text string) {
+		skip.UnlessShell(t)
+		text = strings.ReplaceAll(text, "|", "")
+		find(t, "sh all.sh", "all.sh=sh a.sh 1; python3 a.py 1; Rscript a.py; julia a.py; node a.py; sim --config a.yaml|a.sh="+text+"|a.py="+text+"|a.yaml="+text)
+	})
 }

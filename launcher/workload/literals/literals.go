@@ -4,9 +4,9 @@
 // comment, a message and a script that nothing starts do not count. The package runs nothing, so it does not find a path
 // that the program computes, reads from a data file, or has in compiled form.
 //
-// [Paths].Names has every path, whatever the program does with it. [Paths].Inputs has only those that it may read. For
-// them, the strings of the scripts and of their configuration files are followed through variables and functions to the
-// calls that use them. Where a call is unknown, names decide: a value of --out-dir is no input.
+// [Paths].Names has every path, whatever the program does with it. [Paths].Inputs has only those that it reads, because
+// they select private files. For them, a [trace] follows the program with its arguments to the known calls that read files.
+// An unknown call, directory or program selects nothing, unless it gets a setting with a name such as data_dir.
 package literals
 
 import (
@@ -38,6 +38,15 @@ type Program struct {
 	// It may be nil.
 	IsResult func(file string) bool
 
+	// Env lists the assignments that the job adds to the user's variables.
+	Env []string
+	// TaskValues returns what a word of the command is in each task of a sweep, or nil if there are too many. TaskNumbers
+	// lists the numbers of those tasks. Both are nil for any other job.
+	TaskValues  func(word string) []string
+	TaskNumbers []string
+	// MoreWords lists the words that a sweep appends to the command.
+	MoreWords []string
+
 	// SamePath is set if workers see the project at Root, so that absolute paths lead to their copy.
 	SamePath bool
 }
@@ -52,10 +61,8 @@ type Paths struct {
 	// Dirs lists the local directories to which the names may be relative: those in which the program runs, and those
 	// of its files.
 	Dirs []string
-	// Inputs lists the paths that the program may read.
+	// Inputs lists the paths that the program reads.
 	Inputs []Input
-	// WorkDirs lists the local directories in which the program runs.
-	WorkDirs []string
 	// Stdin is the program's use of its standard input.
 	Stdin StdinUse
 	// Variables is like Names for the environment variables that the program reads.
@@ -82,15 +89,16 @@ func Find(p Program) Paths {
 		isRead:  make(map[string]bool),
 		modes:   make(map[string]fs.FileMode),
 
-		extensions: make(map[string]bool),
+		extensions: make(map[string][]string),
+		sources:    make(map[string]*sourceFile),
+		isResult:   make(map[string]bool),
 		variables:  variableUses{reads: make(map[string]string), assigned: make(map[string]bool)},
 		writes:     make(fileWrites),
 	}
 	s.readShell(p.Line, "") // the calls have its paths
 	s.addCalls(p.Calls, p.Scripts, "")
 	s.addSource(p.Module, "", imported)
-	s.found.Inputs = append(s.found.Inputs, s.findInputs()...)
-	s.found.Stdin = s.findStdinUse()
+	s.traceProgram()
 	s.found.Variables = s.variables.reads
 	s.found.Assigned = s.variables.assigned
 	s.found.Appended = s.writes.appended()
@@ -102,12 +110,8 @@ func (s *search) addCalls(calls command.Calls, scripts []string, source string) 
 	for _, call := range calls {
 		for _, dir := range call.Dirs {
 			s.addDir(dir)
-			s.addWorkDir(dir)
 		}
 		call.Script = cmp.Or(call.Script, source)
-		if isMakefile(call.Script) && s.mayChooseInputs(call.Script) {
-			s.makeCalls = append(s.makeCalls, call)
-		}
 		s.addCall(&call)
 	}
 	for _, file := range scripts {
@@ -139,28 +143,58 @@ type search struct {
 	isRead map[string]bool        // the source files and shell command lines that have been read
 	modes  map[string]fs.FileMode // see [search.modeOf]
 
-	extensions map[string]bool // see [search.addExtension]
+	sources    map[string]*sourceFile // see [search.textOf]
+	extensions map[string][]string    // the compiled modules in some directories
+	isResult   map[string]bool        // cache of IsResult
 
 	variables variableUses
 	writes    fileWrites
+}
 
-	mentionsStdin bool // some script that is not for a shell may read standard input
+// A sourceFile is a script that has been read.
+type sourceFile struct {
+	text string
 
-	// These are the texts that [search.findInputs] evaluates.
-	code      []codeScript
-	shell     []shellScript
-	makeCalls command.Calls
+	// These are the results of [splitCode], once they are needed.
+	code  string
+	texts []literal
+}
+
+// textOf returns the text of a script that may be read. Each is read once.
+func (s *search) textOf(file string) string {
+	if s.sources[file] == nil && len(s.sources) >= 2*maxSources {
+		return ""
+	}
+	if s.sources[file] == nil {
+		s.sources[file] = &sourceFile{text: command.ScriptText(file)}
+	}
+	return s.sources[file].text
+}
+
+// splitFile is a cache for [splitCode]. The text is a result of [search.textOf].
+func (s *search) splitFile(file, text string) (code string, texts []literal) {
+	f := s.sources[file]
+	if f == nil || text == "" {
+		return "", nil
+	}
+	if f.code == "" {
+		first, _, _ := strings.Cut(text, "\n")
+		f.code, f.texts = splitCode(text, commentsOf(file, first))
+	}
+	return f.code, f.texts
 }
 
 // mayChooseInputs reports whether the paths in a source file count as inputs.
 func (s *search) mayChooseInputs(source string) bool {
-	return source == "" || s.IsResult == nil || !s.IsResult(source)
-}
-
-func (s *search) addWorkDir(dir string) {
-	if !slices.Contains(s.found.WorkDirs, dir) {
-		s.found.WorkDirs = append(s.found.WorkDirs, dir)
+	if source == "" || s.IsResult == nil {
+		return true
 	}
+	isResult, isKnown := s.isResult[source]
+	if !isKnown {
+		isResult = s.IsResult(source)
+		s.isResult[source] = isResult
+	}
+	return !isResult
 }
 
 func (s *search) addDir(dir string) {
@@ -246,7 +280,8 @@ func (s *search) addCall(call *command.Call) {
 			s.addModule(rest[0]+".__main__", s.importDirs(""), call.Script, started)
 			return
 		case precedesCode && !isShell(call.Words[i-1]):
-			s.addCode(rest[0], call.Script, hashComments)
+			code, texts := splitCode(rest[0], hashComments)
+			s.addCode(code, texts, call.Script)
 		case word == "dotenv/config":
 			s.add(".env", call.Script)
 		case call.Starts(i):
@@ -323,14 +358,11 @@ func (s *search) addSource(file, loader string, role role) {
 	}
 	s.isRead[file] = true
 	s.addFile(file, loader)
-	if s.mayChooseInputs(loader) {
-		s.found.Inputs = append(s.found.Inputs, Input{Pattern: filepath.ToSlash(file), Source: loader})
-	}
 	if secret.HasName(filepath.ToSlash(file)) { // its values must not become a part of the job
 		return
 	}
 
-	text := command.ScriptText(file)
+	text := s.textOf(file)
 	if role == imported {
 		text, _, _ = strings.Cut(text, "\nif __name__ == ")
 	}
@@ -339,7 +371,11 @@ func (s *search) addSource(file, loader string, role role) {
 
 	switch {
 	case !isForShell(file, first):
-		s.addCode(text, file, commentsOf(file, first))
+		code, texts := s.splitFile(file, s.textOf(file))
+		if len(text) < len(s.textOf(file)) {
+			code, texts = splitCode(text, commentsOf(file, first))
+		}
+		s.addCode(code, texts, file)
 	case !isMakefile(file): // the calls have the commands of its goals
 		s.addShell(text, file)
 	}

@@ -102,7 +102,7 @@ func TestFindAppended(t *testing.T) {
 }
 
 // find searches a command in a new directory. The files are NAME=TEXT, separated by "|".
-func find(t *testing.T, line, files string) (found literals.Paths, dir string) {
+func find(t *testing.T, line, files string, adjust ...func(*literals.Program)) (found literals.Paths, dir string) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	must(t, err)
 	tree := fstest.MapFS{}
@@ -115,13 +115,17 @@ func find(t *testing.T, line, files string) (found literals.Paths, dir string) {
 
 	cmd, err := command.Read(dir, strings.Fields(line))
 	must(t, err)
-	return literals.Find(literals.Program{
+	program := literals.Program{
 		Calls:   cmd.CallsIn(dir),
 		Line:    cmd.ShellLine(),
 		Scripts: cmd.ScriptsIn(dir).Run,
 		Root:    dir,
 		MayRead: func(string) bool { return true },
-	}), dir
+	}
+	for _, change := range adjust {
+		change(&program)
+	}
+	return literals.Find(program), dir
 }
 
 func must(t *testing.T, err error) {

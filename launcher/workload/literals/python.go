@@ -76,18 +76,9 @@ func (s *search) addModule(module string, dirs []string, loader string, role rol
 			dir = filepath.Join(dir, name)
 			s.addSourceInProject(dir+".py", loader, role)
 			if !s.modeOf(dir).IsDir() {
-				s.addExtension(dir, loader)
 				break
 			}
 			s.addSourceInProject(filepath.Join(dir, "__init__.py"), loader, imported)
 		}
-	}
-}
-
-// addExtension adds the compiled form that a module may have, given its path without an extension.
-func (s *search) addExtension(module, loader string) {
-	if !s.extensions[module] && !s.modeOf(module+".py").IsRegular() && s.mayChooseInputs(loader) {
-		s.extensions[module] = true
-		s.found.Inputs = append(s.found.Inputs, Input{Pattern: filepath.ToSlash(module) + ".*so", Source: loader})
 	}
 }

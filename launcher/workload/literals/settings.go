@@ -1,22 +1,9 @@
 package literals
 
 import (
-	"maps"
-	"path"
 	"path/filepath"
-	"slices"
 	"strings"
-
-	"github.com/zorilla-grid/zorilla/launcher/internal/command"
-	"github.com/zorilla-grid/zorilla/launcher/internal/secret"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
-
-// A settingsFile is a configuration file that the program reads.
-type settingsFile struct {
-	source   string
-	settings []setting
-}
 
 // A setting is one value in a configuration file.
 type setting struct {
@@ -34,61 +21,6 @@ func isSettingsName(file string) bool {
 		return true
 	}
 	return false
-}
-
-// findSettings reads the configuration files that the command or the uses name, unless they have been read before.
-func (s *search) findSettings(uses pathUses) (found []settingsFile) {
-	add := func(v value, dirs []string) {
-		if !isSettingsName(v.text) {
-			return
-		}
-		in, ok := s.inputOf(v.text)
-		if filepath.IsAbs(v.text) {
-			in.Pattern = v.text
-		} else if !ok {
-			return
-		}
-
-		for dir := filepath.Dir(v.source); v.source != "" && disk.IsInside(s.Root, dir) && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-			dirs = append(slices.Clip(dirs), dir)
-		}
-		for _, dir := range dirs {
-			file := filepath.FromSlash(in.Pattern)
-			if !filepath.IsAbs(file) {
-				file = filepath.Join(dir, file)
-			}
-			if text := s.readSettings(file); text != "" {
-				found = append(found, settingsFile{source: file, settings: parseSettings(text)})
-			}
-		}
-	}
-
-	for _, word := range s.Calls[0].Words {
-		add(value{text: word[strings.LastIndexByte(word, '=')+1:]}, s.Calls[0].Dirs)
-	}
-	for _, how := range []use{read, passed, configured} {
-		for _, text := range slices.Sorted(maps.Keys(uses[how])) {
-			if uses.isInput(how, text) {
-				add(uses[how][text], s.found.WorkDirs)
-			}
-		}
-	}
-	return found
-}
-
-// readSettings returns the text of a configuration file, or "" if it must not be searched or has been before.
-func (s *search) readSettings(file string) string {
-	isNew := !s.isRead[file] && len(s.isRead) < maxSources && s.modeOf(file).IsRegular()
-	if !isNew || !s.MayRead(file) || !s.mayChooseInputs(file) || secret.HasName(filepath.ToSlash(file)) {
-		return ""
-	}
-	s.isRead[file] = true
-
-	text := command.ScriptText(file)
-	if len(text) > maxSettings {
-		return ""
-	}
-	return text
 }
 
 // parseSettings returns the values in a text of YAML, JSON, TOML or a similar format.
@@ -181,24 +113,4 @@ func plainLength(line string) int {
 		}
 	}
 	return len(line)
-}
-
-// addSettings evaluates a configuration file.
-func (f *codeFlow) addSettings(file settingsFile, uses pathUses) {
-	f.source = file.source
-	f.begin(new(block))
-	for _, s := range file.settings {
-		values := f.interpolate(s.text)
-		if s.section == "defaults" { // Hydra chooses further files in this way
-			for _, v := range values {
-				v.text = path.Join(strings.TrimPrefix(s.key, "defaults"), v.text) + ".yaml"
-				f.use(read, []value{v})
-			}
-		}
-		if hasAny(wordsOf(s.section), outputWords) || s.section == "paths" {
-			values = named(s.section, values)
-		}
-		f.addSetting(s.key, values)
-	}
-	f.block.addUsesTo(uses)
 }

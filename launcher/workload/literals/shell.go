@@ -25,9 +25,6 @@ func (s *search) readShell(text, source string) *syntax.File {
 	}
 	s.variables.addShell(file, source)
 	s.writes.addShell(file)
-	if s.mayChooseInputs(source) {
-		s.shell = append(s.shell, shellScript{source: source, file: file})
-	}
 	return file
 }
 

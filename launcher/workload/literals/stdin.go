@@ -1,15 +1,12 @@
 package literals
 
 import (
-	"path/filepath"
+	"debug/elf"
 	"slices"
 	"strings"
 	"sync"
 
-	"mvdan.cc/sh/v3/syntax"
-
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 )
 
 // StdinUse says what a program's text shows about its use of standard input. A larger value is stronger evidence.
@@ -28,6 +25,7 @@ type filter struct {
 	withValue  string // the letters of the options that take the next argument
 	withScript string // the letters of those whose value is the script
 	stopping   string // the letters of those with which it reads no input
+	informing  string // the letters of those with which it only prints its version or help
 
 	runsCommand bool // the options after its first operand belong to that command
 }
@@ -37,8 +35,9 @@ const anyArguments = 1 << 20
 
 var filters = sync.OnceValue(func() map[string]filter {
 	return tableOf(map[string]filter{
-		"cat wc tac rev nl bc cksum md5sum sha1sum sha256sum sha512sum b2sum": {},
-		"gzip gunzip zcat bzip2 bunzip2 bzcat xz unxz xzcat zstd pigz":        {},
+		"cat wc tac rev nl cksum md5sum sha1sum sha256sum sha512sum b2sum": {},
+		"gzip gunzip zcat bzip2 bunzip2 bzcat xz unxz xzcat zstd pigz":     {informing: "hHLV"},
+		"bc":                       {informing: "hv"},
 		"sort":                     {withValue: "kotST"},
 		"uniq":                     {withValue: "fsw"},
 		"head tail":                {withValue: "nc"},
@@ -48,10 +47,10 @@ var filters = sync.OnceValue(func() map[string]filter {
 		"base64 fold fmt":          {withValue: "w"},
 		"od":                       {withValue: "AjNt"},
 		"column":                   {withValue: "cos"},
-		"grep egrep fgrep":         {scripts: 1, withValue: "ABCefm", withScript: "ef", stopping: "rR"},
+		"grep egrep fgrep":         {scripts: 1, withValue: "ABCefm", withScript: "ef", stopping: "rR", informing: "V"},
 		"sed":                      {scripts: 1, withValue: "ef", withScript: "ef"},
-		"awk gawk mawk":            {scripts: 1, withValue: "Ffv", withScript: "f"},
-		"jq":                       {scripts: 1, stopping: "n"},
+		"awk gawk mawk":            {scripts: 1, withValue: "Ffv", withScript: "f", informing: "hVW"},
+		"jq":                       {scripts: 1, withValue: "f", withScript: "f", stopping: "n", informing: "hV"},
 		"tr tee mapfile readarray": {scripts: anyArguments},
 		"xargs":                    {scripts: anyArguments, withValue: "EILPdns", stopping: "a", runsCommand: true},
 	})
@@ -85,312 +84,125 @@ func (f filter) options(arg string) (letters string, takesNext bool) {
 	return letters[:i+1], i == len(letters)-1
 }
 
-// use returns the use of standard input by a call with the given arguments.
-func (f filter) use(args []string) StdinUse {
-	var operands []string
+// runFilter follows a call of a filter.
+func (t *trace) runFilter(name string, f filter, args []value) {
+	var operands []value
+	program := value{} // of awk
 	scripts := f.scripts
-	for i := 0; i < len(args); i++ {
-		arg := args[i]
-		if arg == "--version" || arg == "--help" {
-			return IgnoresStdin
-		}
+	hasInput := true
+	hasOnlyFiles := true // no option excludes some of them
 
+	for i := 0; i < len(args); i++ {
+		arg := args[i].single()
 		isOfCommand := f.runsCommand && len(operands) > 0
 		isOption := len(arg) > 1 && arg[0] == '-'
 		if !isOption || isOfCommand {
-			operands = append(operands, arg)
+			operands = append(operands, args[i])
 			continue
 		}
 
 		letters, takesNext := f.options(arg)
-		if strings.ContainsAny(letters, f.stopping) {
-			return IgnoresStdin
+		if arg == "--version" || arg == "--help" || strings.ContainsAny(letters, f.informing) {
+			return
 		}
+		hasInput = hasInput && !strings.ContainsAny(letters, f.stopping)
+		hasOnlyFiles = hasOnlyFiles && !strings.HasPrefix(arg, "--exclude") && !strings.HasPrefix(arg, "--include")
 		if strings.ContainsAny(letters, f.withScript) {
 			scripts = 0
 		}
-		if takesNext {
-			i++
+		if !takesNext || i+1 == len(args) {
+			continue
 		}
-	}
 
-	files := operands[min(scripts, len(operands)):]
-	switch {
-	case len(operands) < scripts && scripts != anyArguments: // the call is a mistake
-		return IgnoresStdin
-	case len(operands) > 0 && hasOnlyBegin(operands[0]):
-		return IgnoresStdin
-	case len(files) == 0, slices.ContainsFunc(files, namesStdin):
-		return ReadsAllStdin
-	case slices.Equal(files, []string{anyWords}):
-		return MayReadStdin
-	}
-	return IgnoresStdin
-}
-
-// awkString matches a string in a program of awk.
-var awkString = lazyregexp.New(`"([^"\\]|\\.)*"`)
-
-// hasOnlyBegin reports whether a text is a program of awk that reads no input, because its only rule is BEGIN.
-func hasOnlyBegin(program string) bool {
-	rest, hasBegin := strings.CutPrefix(strings.TrimSpace(program), "BEGIN")
-	if !hasBegin {
-		return false
-	}
-	rest = awkString.ReplaceAllString(rest, "")
-
-	depth := 0
-	for i, r := range rest {
-		switch r {
-		case '{':
-			depth++
-		case '}':
-			depth--
-			if depth == 0 {
-				return i == len(rest)-1
+		i++
+		if strings.HasSuffix(letters, "f") && strings.Contains(f.withScript, "f") {
+			for _, file := range t.scriptOf(args[i]) {
+				program = value{texts: []string{t.load(file)}}
 			}
 		}
 	}
-	return false
+
+	if scripts == 1 && len(operands) > 0 {
+		program = operands[0]
+	}
+	isAwk := strings.HasSuffix(name, "awk")
+	isMistake := len(operands) < scripts && scripts != anyArguments
+	if isMistake || (isAwk && hasOnlyBegin(program.single())) {
+		return
+	}
+
+	files := operands[min(scripts, len(operands)):]
+	if name == "tee" {
+		t.write(listValue(operands))
+	}
+	if hasOnlyFiles && (hasInput || strings.HasSuffix(name, "grep")) {
+		t.read(listValue(files))
+	}
+
+	hasStdinFile := slices.ContainsFunc(files, func(file value) bool { return namesStdin(file.single()) })
+	mayStopEarly := name == "head" || (isAwk && (program.single() == unknown || strings.Contains(program.single(), "exit")))
+	switch {
+	case !hasInput, len(files) > 0 && !hasStdinFile: // it reads something else
+	case mayStopEarly:
+		t.useStdin(ReadsSomeStdin)
+	default:
+		t.useStdin(ReadsAllStdin)
+	}
+}
+
+var (
+	// awkText matches a string or a comment in a program of awk.
+	awkText = lazyregexp.New(`"([^"\\]|\\.)*"|#.*`)
+	// onlyBegin matches a program with empty actions that has only functions and BEGIN.
+	onlyBegin = lazyregexp.New(`^([\s;]*(BEGIN|function [^{]*)\s*\{\})+[\s;]*$`)
+)
+
+// hasOnlyBegin reports whether a text is a program of awk that reads no input, because it has no other rule than BEGIN.
+func hasOnlyBegin(program string) bool {
+	var outside strings.Builder // the text around the actions
+	depth := 0
+	for _, r := range awkText.ReplaceAllString(program, "") {
+		switch {
+		case r == '{':
+			depth++
+		case r == '}':
+			depth--
+			if depth == 0 {
+				outside.WriteString("{}")
+			}
+		case depth == 0:
+			outside.WriteRune(r)
+		}
+	}
+	return onlyBegin.MatchString(outside.String())
 }
 
 // readsOtherInput matches the options of the shell's read that name another descriptor, or a timeout.
 var readsOtherInput = lazyregexp.New(`^-[ers]*[ut]`)
 
-// anyWords stands for "$@", which may be no argument at all.
-const anyWords = "$@"
+func namesStdin(word string) bool { return word == "-" || word == stdinPath }
 
-func namesStdin(word string) bool { return word == "-" || strings.HasSuffix(word, "/dev/stdin") }
+// stdinWords has a part of each way in which the common languages read their standard input.
+var stdinWords = []string{"stdin", "Stdin", "STDIN", "System.in", "<>", "ARGF"}
 
-// maxStdinDepth limits the scripts and command lines that are nested in each other.
-const maxStdinDepth = 8
+// stdinName matches those ways.
+var stdinName = lazyregexp.New(`\b(sys|process)\.stdin\b|\bSTDIN\b|\$stdin\b|\bSystem\.in\b|\bos\.Stdin\b|[(=]\s*<>|\bARGF\b`)
 
-// A stdinSearch finds the use of standard input by the program of a [search].
-type stdinSearch struct {
-	*search
-	depth int
-	calls int // the number that have been examined
+// mentionsStdin reports whether some code without strings and comments names the standard input.
+func mentionsStdin(code string) bool {
+	hasWord := slices.ContainsFunc(stdinWords, func(word string) bool { return strings.Contains(code, word) })
+	return hasWord && stdinName.MatchString(strings.ReplaceAll(code, "stdin.isatty", ""))
 }
 
-// findStdinUse returns [Paths].Stdin.
-func (s *search) findStdinUse() StdinUse {
-	if len(s.Calls) == 0 {
-		return IgnoresStdin
-	}
-	return (&stdinSearch{search: s}).ofCall(s.Calls[0].Words)
-}
-
-// ofCall returns the use by a simple command.
-func (s *stdinSearch) ofCall(words []string) StdinUse {
-	s.calls++
-	if len(words) == 0 || s.depth >= maxStdinDepth || s.calls > maxNames {
-		return IgnoresStdin
-	}
-	s.depth++
-	defer func() { s.depth-- }()
-
-	call := command.Call{Words: words, Dirs: s.found.WorkDirs}
-	for i, word := range words {
-		if !call.Starts(i) {
-			break
-		}
-		if use, isKnown := s.ofProgram(&call, word, words[i+1:]); isKnown {
-			return use
-		}
-	}
-
-	for i, word := range words[1:] {
-		isOutput := named(words[i], []value{{}})[0].isOutput
-		if namesStdin(word) && !isOutput {
-			return MayReadStdin
-		}
-	}
-	return IgnoresStdin
-}
-
-// ofProgram returns the use by a word of a call, if that is a program of which something is known.
-func (s *stdinSearch) ofProgram(call *command.Call, program string, args []string) (use StdinUse, isKnown bool) {
-	name := filepath.Base(program)
-	file := call.File(program)
-	f, isFilter := filters()[name]
-	switch {
-	case file != "" && (strings.Contains(program, "/") || !isFilter) && !command.IsCommon(name):
-		use = s.ofFile(file, args)
-		return use, use != IgnoresStdin
-	case name == "read":
-		return ReadsSomeStdin, !slices.ContainsFunc(args, readsOtherInput.MatchString)
-	case name == "head":
-		return min(f.use(args), ReadsSomeStdin), true
-	case isFilter:
-		return f.use(args), true
-	case command.IsInterpreter(name):
-		return s.ofInterpreter(call, name, args), true
-	}
-	return IgnoresStdin, false
-}
-
-// ofInterpreter returns the use by an interpreter with the given arguments.
-func (s *stdinSearch) ofInterpreter(call *command.Call, name string, args []string) StdinUse {
-	for i, arg := range args {
-		rest := args[i+1:]
-		isOption := strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "--") && len(rest) > 0
-		loopsOverLines := (name == "perl" || name == "ruby") && isOption && strings.ContainsAny(arg, "np") && strings.HasSuffix(arg, "e")
-		switch {
-		case arg == "-":
-			return ReadsAllStdin
-		case isShell(name) && isOption && strings.HasSuffix(arg, "c"):
-			return s.ofShell(rest[0])
-		case isShell(name) && isOption: // such as -e
-		case loopsOverLines:
-			return filter{scripts: 1}.use(rest)
-		case isOption && (arg == "-c" || arg == "-e"):
-			return stdinUseOfCode(rest[0], hashComments, len(rest) > 1)
-		case isOption && arg == "-m":
-			return s.ofImports()
-		case call.File(arg) != "":
-			return s.ofFile(call.File(arg), rest)
-		}
-	}
-
-	if len(args) == 0 { // the program itself is on standard input
-		return ReadsAllStdin
-	}
-	return IgnoresStdin
-}
-
-// ofFile returns the use by a local program that gets the given arguments.
-func (s *stdinSearch) ofFile(file string, args []string) StdinUse {
-	if !s.MayRead(file) {
-		return IgnoresStdin
-	}
-	text := command.ScriptText(file)
-	first, _, _ := strings.Cut(text, "\n")
-	switch {
-	case text == "" && importsStdin(file):
-		return MayReadStdin
-	case isForShell(file, first):
-		return s.ofShell(text)
-	}
-	return max(stdinUseOfCode(text, commentsOf(file, first), len(args) > 0), s.ofImports())
-}
-
-// ofImports returns the use by the modules of the project, whose functions may never be called.
-func (s *stdinSearch) ofImports() StdinUse {
-	if s.mentionsStdin {
-		return MayReadStdin
-	}
-	return IgnoresStdin
-}
-
-func (s *stdinSearch) ofShell(text string) StdinUse {
-	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
+// importsStdin reports whether a compiled program uses standard input through the library of C or C++.
+func importsStdin(file string) bool {
+	f, err := elf.Open(file)
 	if err != nil {
-		return IgnoresStdin // the shell reports the error
+		return false
 	}
-	return s.ofStatements(file.Stmts)
-}
+	defer f.Close()
 
-func (s *stdinSearch) ofStatements(list []*syntax.Stmt) (use StdinUse) {
-	for _, statement := range list {
-		call, isCall := statement.Cmd.(*syntax.CallExpr)
-		isExec := isCall && len(call.Args) == 1 && call.Args[0].Lit() == "exec"
-		if isExec && slices.ContainsFunc(statement.Redirs, replacesStdin) {
-			break
-		}
-		use = max(use, s.ofStatement(statement))
-	}
-	return use
-}
-
-func replacesStdin(r *syntax.Redirect) bool {
-	isInput := slices.Contains([]syntax.RedirOperator{syntax.RdrIn, syntax.DplIn, syntax.Hdoc, syntax.DashHdoc, syntax.WordHdoc}, r.Op)
-	isOwn := r.Op == syntax.RdrIn && strings.Contains(wordText(r.Word), "/dev/stdin")
-	return isInput && !isOwn && (r.N == nil || r.N.Value == "0")
-}
-
-func (s *stdinSearch) ofStatement(statement *syntax.Stmt) (use StdinUse) {
-	if statement.Background || slices.ContainsFunc(statement.Redirs, replacesStdin) {
-		return IgnoresStdin
-	}
-	isRedirectedByDefault := slices.ContainsFunc(statement.Redirs, func(r *syntax.Redirect) bool {
-		return r.Op == syntax.RdrIn && strings.HasPrefix(wordText(r.Word), "$") && r.N == nil // as in <"${1:-/dev/stdin}"
-	})
-
-	switch c := statement.Cmd.(type) {
-	case nil: // the statement only has redirections
-	case *syntax.CallExpr:
-		var words []string
-		for _, word := range c.Args {
-			words = append(words, wordText(word))
-		}
-		use = max(s.ofCall(words), s.ofNested(c))
-	case *syntax.BinaryCmd:
-		use = s.ofStatement(c.X)
-		switch c.Op {
-		case syntax.AndStmt:
-			use = max(use, min(s.ofStatement(c.Y), limitAfter(c.X)))
-		case syntax.OrStmt:
-			use = max(use, min(s.ofStatement(c.Y), MayReadStdin))
-		}
-	case *syntax.WhileClause:
-		use = min(s.ofStatements(c.Do), MayReadStdin)
-		if s.ofStatements(c.Cond) >= ReadsSomeStdin {
-			use = ReadsAllStdin
-		}
-	case *syntax.Block:
-		use = s.ofStatements(c.Stmts)
-	case *syntax.Subshell:
-		use = s.ofStatements(c.Stmts)
-	case *syntax.DeclClause, *syntax.TimeClause:
-		use = s.ofNested(c)
-	default:
-		use = min(s.ofNested(c), MayReadStdin)
-	}
-
-	if isRedirectedByDefault {
-		return min(use, MayReadStdin)
-	}
-	return use
-}
-
-// limitAfter returns the strongest use of a statement that runs only if another one succeeds.
-func limitAfter(first *syntax.Stmt) StdinUse {
-	switch c := first.Cmd.(type) {
-	case *syntax.TestClause:
-		return MayReadStdin
-	case *syntax.CallExpr:
-		if len(c.Args) > 0 && utilities()[c.Args[0].Lit()] == fileTester {
-			return MayReadStdin
-		}
-	}
-	return ReadsAllStdin
-}
-
-// ofNested returns the use by the statements inside a node.
-func (s *stdinSearch) ofNested(node syntax.Node) (use StdinUse) {
-	syntax.Walk(node, func(inner syntax.Node) bool {
-		statement, isStatement := inner.(*syntax.Stmt)
-		substitution, isSubstitution := inner.(*syntax.ProcSubst)
-		if isStatement {
-			use = max(use, s.ofStatement(statement))
-		}
-		getsOutput := isSubstitution && substitution.Op == syntax.CmdOut
-		return !isStatement && !getsOutput
-	})
-	return use
-}
-
-// wordText returns a shell word as [patternOf] does. It preserves "$@", and a default value that is standard input.
-func wordText(word *syntax.Word) string {
-	for node := range syntax.Preorder(word) {
-		p, isParameter := node.(*syntax.ParamExp)
-		switch {
-		case !isParameter || p.Param == nil: // the text is the pattern
-		case p.Exp != nil && p.Exp.Word != nil && namesStdin(p.Exp.Word.Lit()):
-			return "${1:-/dev/stdin}"
-		case p.Param.Value == "@", p.Param.Value == "*":
-			return anyWords
-		}
-	}
-	return patternOf(word.Parts)
+	symbols, _ := f.DynamicSymbols() // a static program has none
+	names := []string{"stdin", "getchar", "scanf", "__isoc99_scanf", "__isoc23_scanf", "_ZSt3cin", "_gfortran_st_read"}
+	return slices.ContainsFunc(symbols, func(s elf.Symbol) bool { return slices.Contains(names, s.Name) })
 }

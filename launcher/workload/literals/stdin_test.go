@@ -11,36 +11,47 @@ func TestFindStdin(t *testing.T) {
 	skip.UnlessShell(t)
 	type program struct{ command, files string } // see find
 	shell := func(text string) program { return program{"sh a.sh", "a.sh=" + text} }
-	python := func(args, text string) program { return program{"python3 a.py" + args, "a.py=" + text} }
+	py := func(args, text string) program { return program{"python3 a.py" + args, "a.py=" + text} }
 
 	for want, programs := range map[literals.StdinUse][]program{
 		literals.IgnoresStdin: {
 			{"hostname", ""}, {"wc -l f", "f=1"}, {"grep -e a f", ""}, {"grep -r a", ""}, {"sort --version", ""}, {"sim -o -", ""},
-			{"timeout 5 sleep 1", ""},
+			{"timeout 5 sleep 1", ""}, {"gzip -V", ""}, {"awk -f p", "p=# sum\nfunction f() { }\nBEGIN { print 1 }"},
+			shell("f() { cat; }; [ -n \"$1\" ] && cat"), {"sh a.sh f", `a.sh=cat "$@"`},
+			py("", "def f(stdin: str): pass\nf('')"), py(" f", "for x in fileinput.input(): pass"),
 			{"grep -ea f", ""}, {"grep --regexp=a f", ""}, {"grep --recursive a", ""}, {"sed -es/a/b/ f", ""}, {"awk -fp f", ""},
 			{"xargs -a f echo", ""}, {"shuf --input-range=1-3", ""}, {"jq --null-input 1", ""},
 			shell("awk 'BEGIN { for (;;) { if (x) { exit } } }'"), shell("while read -ru3 x; do :; done"),
-			shell("cat <f; cat <<E\nE\ncat $1; sort &"), shell("while read x; do cat; done <f"), shell("exec <f; cat"),
+			shell("cat <f; cat <<E\nE\ncat $f; sort &"), shell("while read x; do cat; done <f"), shell("exec <f; cat"),
 			shell("awk 'BEGIN { print 1 }'; sim > >(gzip)"),
-			python("", "f = open('x')\nf.readline()\nf.readlines()"),
-			python("", "print('sys.stdin', sys.stdin.isatty())  # input()\nPopen(c, stdin=PIPE).stdin.write(x); m.input(1)"),
+			py("", "f = open('x')\nf.readline()\nf.readlines()"),
+			py("", "print('sys.stdin', sys.stdin.isatty())  # input()\nPopen(c, stdin=PIPE).stdin.write(x); m.input(1)"),
 		},
 		literals.MayReadStdin: {
 			{"sim -", ""},
-			shell(`cat "$@"`), shell("if [ $1 ]; then read x; fi"), shell("[ $1 ] && cat"), shell(`while read x; do :; done <"${1:-/dev/stdin}"`),
-			python(" f", "f = open(argv[1]) if argv[1:] else sys.stdin"), python(" f", "for x in fileinput.input(): pass"),
-			python("", "if exists(f):\n  input('sure?')"), python("", "import b|b.py=def f():\n  sys.stdin.read()"),
+			shell("if f; then read x; fi"), shell("f && cat"), shell("if f; then exit; fi; cat"),
+			py(" f", "f = open(argv[1]) if argv[1:] else sys.stdin\nf.read()"),
+			py("", "if exists(f):\n  input('sure?')"), py("", "import b|b.py=def f():\n  sys.stdin.read()"),
+			py("", "def unused():\n  sys.stdin.read()"), py("", "if f():\n  sys.stdin.read()"),
+			py("", "def main():\n  if f(): return\n  sys.stdin.read()\nmain()"), py("", "run(['ls'], stdin=sys.stdin)"),
+			{"perl a.pl", "a.pl=while (<STDIN>) {}"},
 		},
-		literals.ReadsSomeStdin: {{"head -n 2", ""}, shell("read x"), python("", "n = int(input())"), {"julia a.jl", "a.jl=readline()"}},
+		literals.ReadsSomeStdin: {
+			{"head -n 2", ""}, shell("read x"), py("", "n = int(input())"), {"julia a.jl", "a.jl=readline()"},
+			py("", "for x in sys.stdin:\n  if x: break"), py("", "sys.stdin.read(1)"),
+		},
 		literals.ReadsAllStdin: {
 			{"wc -l", ""}, {"sort -k 2 -t,", ""}, {"grep -c a", ""}, {"awk -F , {print}", ""}, {"cat f -", ""}, {"tr a b", ""}, {"python3", ""},
 			{"grep -eerror", ""}, {"sed --expression p", ""}, {"xargs ls -a", ""}, {"xargs -n 1 ls -a", ""},
 			shell("awk 'BEGIN { n = 1 } { print n }'"), shell("awk 'BEGIN { print \"{\" } { print \"}\" }'"),
 			{"env A=1 nice sed -e p", ""}, {"perl -ne print", ""}, {"sh -c sort|head", ""}, {"./f", "f=#!/bin/sh\ncat"},
-			shell("n=$(wc -l)"), shell("cd d && python3 a.py|a.py=sys.stdin.read()"), shell("while read x; do :; done"),
-			python(" 5", "def main():\n  for x in sys.stdin: pass"), python("", "f = open(argv[1]) if argv[1:] else sys.stdin"),
+			shell("n=$(wc -l)"), shell("cd d && python3 a.py|d/a.py=sys.stdin.read()"), shell("while read x; do :; done"),
+			py(" 5", "def count():\n  return sum(1 for x in sys.stdin)\nif __name__ == '__main__':\n  print(count())"),
+			py("", "f = open(argv[1]) if argv[1:] else sys.stdin\njson.load(f)"), py("", "for x in fileinput.input(): pass"),
+			shell(`cat "$@"`), shell(`while read x; do :; done <"${1:-/dev/stdin}"`), shell("f() { sort; }; f"),
+			py("", "for i, x in enumerate(sys.stdin):\n  if x: continue"), py("", "print(sum(map(int, sys.stdin)))"),
 			{"Rscript a.R", "a.R=readLines(file('stdin'))"}, {"node a.js", "a.js=fs.readFileSync(0)"},
-			{"julia a.jl", "a.jl=x = readlines()"}, python("", "sys.stdin.readlines()"),
+			{"julia a.jl", "a.jl=x = readlines()"}, py("", "sys.stdin.readlines()"),
 		},
 	} {
 		for _, p := range programs {

@@ -1,7 +1,6 @@
 package literals
 
 import (
-	"path"
 	"slices"
 	"strings"
 )
@@ -12,6 +11,8 @@ type token struct {
 	inner  []token // of a group
 	indent int32   // of the line that follows a line break
 	kind   tokenKind
+
+	isTemplate bool // it is a string of Python with the prefix f
 }
 
 type tokenKind int8
@@ -31,8 +32,15 @@ func (t token) isGroup(bracket string) bool { return t.kind == groupToken && t.t
 // maxNesting limits the depth of groups. A deeper bracket counts as an operator.
 const maxNesting = 50
 
-// A lexer converts the results of [splitCode] to tokens.
+// tokenize converts the results of [splitCode].
+func (l language) tokenize(code string, texts []literal) []token {
+	return (&lexer{code: code, texts: texts, hasDottedNames: l == rLanguage}).group("", 0)
+}
+
+// A lexer is the state of [language.tokenize].
 type lexer struct {
+	hasDottedNames bool // as in read.csv
+
 	code  string
 	texts []literal // those that have not been reached
 	at    int
@@ -73,45 +81,55 @@ func (l *lexer) scan(bracket string, depth int) {
 			l.at++
 			return
 		case isNameByte(c):
-			name := rest[:nameLength(rest)]
-			l.at += len(name)
-			isPrefixOfString := len(name) <= 2 && strings.Trim(name, "frb") == "" && strings.HasPrefix(rest[len(name):], `""`)
-			if !isPrefixOfString {
-				l.add(token{kind: nameToken, text: name})
-			}
+			l.add(l.name())
 		default:
 			operator := operatorAt(rest)
 			l.at += len(operator)
+			if strings.HasPrefix(rest, "===") || strings.HasPrefix(rest, "!==") {
+				l.at++
+			}
 			l.add(token{kind: operatorToken, text: operator})
 		}
 	}
 }
 
-// string returns the string at the current position. It is empty if it has no meaning for paths.
+// name returns the name at the current position, or the string of which that is a prefix.
+func (l *lexer) name() token {
+	start := l.at
+	for l.at < len(l.code) && l.continuesName(l.code[l.at]) {
+		l.at++
+	}
+	name := l.code[start:l.at]
+
+	isPrefix := len(name) <= 2 && strings.Trim(name, "frb") == "" && strings.HasPrefix(l.code[l.at:], `""`)
+	if !isPrefix {
+		return token{kind: nameToken, text: name}
+	}
+	t := l.string()
+	t.isTemplate = strings.Contains(name, "f")
+	return t
+}
+
+func (l *lexer) continuesName(c byte) bool { return isNameByte(c) || (c == '.' && l.hasDottedNames) }
+
+// string returns the string at the current position.
 func (l *lexer) string() token {
-	t := token{kind: stringToken}
+	t := token{kind: stringToken, text: unknown} // one of several lines has been dropped
 	for ; len(l.texts) > 0 && l.texts[0].at <= l.at; l.texts = l.texts[1:] {
-		if next := l.texts[0]; next.at == l.at && (next.isCommand || mayBeInPath(next.text)) {
-			t.text = next.text
+		if l.texts[0].at == l.at {
+			t.text = l.texts[0].text
 		}
 	}
 	l.at += len(`""`)
 	return t
 }
 
-// mayBeInPath reports whether a string may be a path, a part of one, a key or a mode. Messages and markup are not.
-func mayBeInPath(text string) bool {
-	if len(text) > maxName || (strings.ContainsAny(text, `\<>|;`) && !outputMode.MatchString(text)) {
-		return false
-	}
-	hasExtension := len(path.Ext(text)) > 1 && !strings.Contains(path.Ext(text), " ")
-	return !strings.Contains(text, " ") || strings.Contains(text, "/") || hasExtension
-}
+func indentOf(line string) int { return len(line) - len(strings.TrimLeft(line, " \t")) }
 
 // operatorAt returns the operator with which some code starts.
 func operatorAt(code string) string {
 	switch pair := code[:min(2, len(code))]; pair {
-	case "==", "!=", "<=", ">=", "<-", "=>", ":=", "+=", "/=", "::":
+	case "==", "!=", "<=", ">=", "<-", "=>", ":=", "+=", "/=", "::", "||", "&&", "??":
 		return pair
 	}
 	return code[:1]
@@ -121,14 +139,6 @@ func isNameByte(c byte) bool {
 	isLetter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || c >= 0x80
 	isDigit := '0' <= c && c <= '9'
 	return isLetter || isDigit || c == '_'
-}
-
-// nameLength returns the length of the name with which a text starts.
-func nameLength(text string) (n int) {
-	for n < len(text) && isNameByte(text[n]) {
-		n++
-	}
-	return n
 }
 
 // splitAt returns the parts of a list between the given operators and the ends of lines. A part may start with the end of

@@ -6,14 +6,30 @@ import (
 	"unicode"
 )
 
-// The words that show the purpose of a variable, a key or an option.
+// The words that show the purpose of a key or an option.
 var (
-	pathWords = strings.Fields(`path paths dir dirs directory folder root file files filename filenames fname filepath dirname datadir
-		datapath data dataset input inputs src config checkpoint ckpt weights`)
-	outputWords = strings.Fields(`o out output outputs outdir outfile outpath dest dst destination save savedir export log logs logdir
-		logfile logging tmp temp tmpdir exclude ignore`)
-	inputWords = strings.Fields("in input inputs load read resume from pretrained")
+	dataWords  = strings.Fields("in input inputs data dataset datasets")
+	inputWords = strings.Fields(`train training test val valid validation eval weights pretrained resume load config corpus vocab
+		infile indir datadir datafile datapath`)
+	pathWords = strings.Fields(`path paths dir dirs directory folder root file files filename filenames
+		infile indir datadir datafile datapath`)
+	// neutralWords may accompany the others, as in resume_from_checkpoint.
+	neutralWords = strings.Fields("from checkpoint ckpt model name or raw csv json image images label labels")
+	outputWords  = strings.Fields(`o out output outputs outdir outfile dest destination save export log logs logging result results
+		exclude ignore skip`)
 )
+
+// namesInput reports whether a key certainly names an input. It must have a word that says so, and no word of unknown
+// meaning, as test_predictions has. The section may be "".
+func namesInput(section, key string) bool {
+	words := wordsOf(key)
+	isKnown := func(word string) bool {
+		return hasAny([]string{word}, slices.Concat(dataWords, inputWords, pathWords, neutralWords))
+	}
+	isOfData := hasAny(wordsOf(section), dataWords) && hasAny(words, pathWords)
+	isInput := hasAny(words, dataWords) || hasAny(words, inputWords) || isOfData
+	return isInput && !hasAny(wordsOf(section), outputWords) && !slices.ContainsFunc(words, func(word string) bool { return !isKnown(word) })
+}
 
 // wordsOf splits a name such as read_csv, readFileSync or --out-dir into its words, in lower case.
 func wordsOf(name string) []string {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/secret"
 	"github.com/zorilla-grid/zorilla/launcher/workload/literals"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
@@ -20,11 +21,13 @@ type need struct {
 	source  string // see [literals.Input]
 	problem problem
 
-	isComputed bool // see [literals.Input]
+	isUnclear bool // see [literals.Input]
 
 	files []string // the paths below Root that are left out
 	dirs  []string // likewise; they only have to exist
 	size  amount
+
+	credentials []string // the local paths of the files that stay behind because they assign a password or a token
 
 	links   []string // the links below Root through which it leads; they do not bring all of their targets
 	outside []place  // what it needs of their targets outside Root
@@ -39,6 +42,7 @@ const (
 	hasResultCode         // a site or a sandbox may have written a script or a program in it
 	isOutside             // it is not in Root
 	isLastResults         // the link will point to the results of the new run
+	isUnclear             // the program reads only some of the files
 )
 
 // A needFinder compares the inputs of the started program with the result of a scan.
@@ -92,11 +96,13 @@ func (s *scanner) findNeeds(found *Contents) (needs []need, secrets []string) {
 		f.ownDirs = append(f.ownDirs, Real(dir))
 	}
 
-	for _, in := range s.options.Read.Inputs {
-		for _, base := range s.basesOf(in) {
-			n := need{path: filepath.Join(base, filepath.FromSlash(in.Pattern)), source: in.Source, isComputed: in.IsComputed}
-			f.examine(&n, base, in)
-			if len(n.files)+len(n.dirs)+len(n.links) > 0 || n.problem != noProblem {
+	// The certain inputs come first. They may leave nothing of an unclear one.
+	for _, wantsUnclear := range []bool{false, true} {
+		for _, input := range s.options.Read.Inputs {
+			if input.IsUnclear != wantsUnclear {
+				continue
+			}
+			if n := f.examine(input); !n.isEmpty() {
 				needs = append(needs, n)
 			}
 		}
@@ -118,48 +124,30 @@ func (s *scanner) findNeeds(found *Contents) (needs []need, secrets []string) {
 	return needs, f.secrets
 }
 
-// basesOf returns the local directories to which an input may be relative. That of an absolute one is "".
-func (s *scanner) basesOf(input literals.Input) (bases []string) {
-	switch {
-	case filepath.IsAbs(input.Pattern):
-		return []string{""}
-	case input.IsVague && (input.HasBase || s.files.namedOnly): // it would match unrelated files, or those of other projects
-		return nil
-	}
-
-	bases = slices.Clone(s.options.Read.WorkDirs)
-	startsWithWildcard := strings.HasPrefix(input.Pattern, "*")
-	leadsUp := strings.HasPrefix(input.Pattern, "..")
-	if input.Source == "" || startsWithWildcard {
-		return bases
-	}
-
-	own := filepath.Dir(input.Source)
-	if leadsUp && input.HasBase {
-		return []string{own}
-	}
-	for dir := own; in(s.loc.Root, dir); dir = filepath.Dir(dir) {
-		if !slices.Contains(bases, dir) && (!leadsUp || in(s.loc.Root, filepath.Join(dir, filepath.FromSlash(input.Pattern)))) {
-			bases = append(bases, dir)
-		}
-		if !input.HasBase || dir == s.loc.Root {
-			break
-		}
-	}
-	return bases
-}
-
-// examine completes a need.
-func (f *needFinder) examine(n *need, base string, input literals.Input) {
-	isInside := in(f.loc.Root, n.path)
+// examine returns the need for an input.
+func (f *needFinder) examine(input literals.Input) need {
+	n := need{path: input.Pattern, source: input.Source, isUnclear: input.IsUnclear}
 	switch {
 	case in(n.path, f.loc.start): // such as "..", which programs use to find their project
-	case isInside:
-		f.match(n, "", strings.Split(slashed(f.loc.Root, n.path), "/"), input.OnlyTested)
-	case base == "", input.Source == "": // it is a script that the command starts, or a path that [Args] rewrites
+	case in(f.loc.Root, n.path):
+		f.match(&n, "", strings.Split(slashed(f.loc.Root, n.path), "/"), input.OnlyTested)
+	case !in(f.loc.Root, input.Source): // [Args] rewrites the paths of the command, and a program from elsewhere comes alone
 	case !input.OnlyTested && f.isMissingOutside(n.path):
 		n.problem = isOutside
 	}
+
+	switch {
+	case !n.isUnclear: // the need stays as it is
+	case n.size.files > 0 && n.problem == noProblem:
+		n.problem = isUnclear
+	case n.problem == noProblem:
+		return need{}
+	}
+	return n
+}
+
+func (n need) isEmpty() bool {
+	return len(n.files)+len(n.dirs)+len(n.links)+len(n.credentials) == 0 && n.problem == noProblem
 }
 
 // isMissingOutside reports whether a pattern outside Root matches a file, and the user has not decided about it.
@@ -275,6 +263,8 @@ func (f *needFinder) takeOutside(n *need, file string, onlyTested bool) {
 	case f.taken[file], !exists(Real(file)), f.local.isUnusable(file): // there is nothing to add
 	case f.local.secrets.find(file) != "":
 		f.secrets = append(f.secrets, file)
+	case f.hasCredentials(file):
+		n.credentials = append(n.credentials, file)
 	case onlyTested && !isRegular(file):
 		n.outside = append(n.outside, place{src: file, kind: passed})
 	default:
@@ -347,7 +337,11 @@ func (f *needFinder) classify(at string) entryKind {
 	isOwn := file == f.options.Out || f.results.IsResult(file) || slices.Contains(f.ownDirs, file)
 	isOfZorilla := name == sitesFile || name == lastResults || isTemporaryResult(at)
 	isOfTools := isVCS(name) || name == "__pycache__" || name == "node_modules" || byproducts.MatchString(name)
-	if err != nil || isSentSeparately || isOwn || isOfZorilla || isOfTools || f.rules.excluded(at, info.IsDir()) {
+	isSpecial := isSentSeparately || isOwn || isOfZorilla
+	if err != nil || isSpecial || isOfTools {
+		return unselectable
+	}
+	if f.rules.excluded(at, info.IsDir()) || !f.local.untrusted.Allows(file) {
 		return unselectable
 	}
 
@@ -420,10 +414,13 @@ func (f *needFinder) takeFile(n *need, at string, info fs.FileInfo) {
 	isResult := f.kindOf(at) == resultEntry
 	isSymlink := info.Mode()&fs.ModeSymlink != 0
 	switch {
-	case n.isComputed && IsSecret(file): // the pattern matches it by chance
+	case n.isUnclear && IsSecret(file): // the pattern matches it by chance
 		return
 	case f.local.secrets.find(file) != "":
 		f.secrets = append(f.secrets, file)
+		return
+	case !isResult && f.hasCredentials(file):
+		n.credentials = append(n.credentials, file)
 		return
 	case isResult && isSymlink:
 		f.takeResultLink(n, at)
@@ -438,6 +435,13 @@ func (f *needFinder) takeFile(n *need, at string, info fs.FileInfo) {
 	if n.size.exceedsLimits() {
 		n.problem = isTooLarge
 	}
+}
+
+// hasCredentials reports whether a file assigns a password or a token, and would leave this machine without the user's
+// choice. Being ignored is often all that marks such a file as private.
+func (f *needFinder) hasCredentials(file string) bool {
+	secrets := f.local.secrets
+	return !secrets.Local && !secrets.IsChosen(file) && secret.AssignsCredential(file)
 }
 
 // isUsersLink reports whether a link may cause its target to be sent. A site could have chosen that of a placed one.

@@ -27,6 +27,17 @@ func (c *Contents) Added() string {
 	return fmt.Sprintf("also sending %s, which the program reads: %s", shortlist.Of(slices.Compact(names), maxListed), total)
 }
 
+// readCredentials returns the files that stay behind because they assign a password or a token, with their readers.
+func (c *Contents) readCredentials() map[string]string {
+	readers := make(map[string]string)
+	for _, n := range c.needs {
+		for _, file := range n.credentials {
+			readers[file] = n.source
+		}
+	}
+	return readers
+}
+
 // A MissingInputError reports a path that the started program reads, but that is not sent unless the user asks for that.
 type MissingInputError struct {
 	Reader string // the source file that names it
@@ -42,6 +53,8 @@ func (e *MissingInputError) Error() string {
 		reason = fmt.Sprintf("is too large to be added (the limit is %d files and 1 GiB in all)", maxFiles)
 	case hasResultCode:
 		reason = "has scripts or programs that an earlier run wrote"
+	case isUnclear:
+		return fmt.Sprintf("%s reads some of the files in %s, and its text does not show which ones to send", e.Reader, e.Path)
 	case isOutside:
 		reason = "is outside the project"
 	default:

@@ -15,15 +15,22 @@ import (
 )
 
 // reading returns a project in the current directory whose program reads the given patterns, which are separated by spaces.
+// A ? follows one that is only tested, and a ~ one that is unclear.
 func reading(t *testing.T, o project.Options, patterns string, mayAdd bool) *project.Project {
 	t.Helper()
 	o.ReadsDir = true
 	p, _ := begin(t, o, "")
 
-	paths := literals.Paths{WorkDirs: []string{p.Root}}
+	var paths literals.Paths
 	for pattern := range strings.FieldsSeq(patterns) {
 		pattern, onlyTested := strings.CutSuffix(pattern, "?")
-		paths.Inputs = append(paths.Inputs, literals.Input{Pattern: pattern, Source: filepath.Join(p.Root, "a.py"), OnlyTested: onlyTested})
+		pattern, isUnclear := strings.CutSuffix(pattern, "~")
+		paths.Inputs = append(paths.Inputs, literals.Input{
+			Pattern:    filepath.Join(p.Root, pattern),
+			Source:     filepath.Join(p.Root, "a.py"),
+			OnlyTested: onlyTested,
+			IsUnclear:  isUnclear,
+		})
 	}
 	p.Needs(paths, nil, mayAdd)
 	return p
@@ -106,6 +113,43 @@ func TestNeedsAmongPlacedFiles(t *testing.T) {
 	}
 }
 
+// A link must not select what .zorillaignore excludes.
+func TestNeedsBehindExcludedTarget(t *testing.T) {
+	top := tree(t, "p", "p/.gitignore=link*\nmine", "p/.zorillaignore=/mine", "p/mine/a")
+	symlinks(t, "link -> mine", "link2 -> mine/a")
+	p := reading(t, project.Options{}, "link/a link2", true)
+	got := sent(t, top, p)
+	if got != "" {
+		t.Errorf("a program that reads links to an excluded directory gets %q, want nothing", got)
+	}
+}
+
+func TestNeedsWithCredentials(t *testing.T) {
+	top := tree(t, "p", "p/.gitignore=*.json", `p/c.json={"api_key": "abc123"}`, `p/d.json={"max_tokens": 5}`)
+	p := reading(t, project.Options{}, "*.json", true)
+	got := sent(t, top, p)
+	e, ok := errors.AsType[*project.MissingSecretError](p.CheckSecrets())
+	if got != "d.json" || !ok || !slices.Equal(e.Files, []string{"c.json"}) {
+		t.Fatalf("got the files %q and the error %v, want d.json and a refusal for c.json", got, e)
+	}
+
+	check(t, os.WriteFile(".zorillaignore", []byte("c.json"), 0o644))
+	p = reading(t, project.Options{}, "*.json", true)
+	sent(t, top, p)
+	check(t, p.CheckSecrets())
+}
+
+// An unclear read is no problem if certain ones bring all of its files.
+func TestUnclearNeedThatIsMet(t *testing.T) {
+	top := tree(t, "p", "p/.gitignore=d", "p/d/a.csv")
+	p := reading(t, project.Options{}, "d/*~ d/*.csv", true)
+	got := sent(t, top, p)
+	err := p.CheckInputs()
+	if got != "d/a.csv" || err != nil {
+		t.Errorf("got the files %q and the error %v, want d/a.csv", got, err)
+	}
+}
+
 func TestNeedsThatStayBehind(t *testing.T) {
 	top := tree(t, "p", append(slices.Clip(outputWithCode), "p/.gitignore=d", "p/d/a")...)
 	p := reading(t, project.Options{Out: filepath.Join(top, "p", "o")}, "o/task-*/v", true)
@@ -123,13 +167,16 @@ func TestNeedsThatStayBehind(t *testing.T) {
 func TestNeedsAreRefused(t *testing.T) {
 	for _, tt := range []struct{ name, pattern, line string }{
 		{"too large", "d/*.bin", "/d"},
+		{"unclear", "d/*.bin~", "/d"},
 		{"code", "o", "/o"},
 		{"outside", "../far/*", "far"},
 		{"last results", "zorilla-last/task-*/v", "/zorilla-last"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			top := tree(t, "p", append(slices.Clip(outputWithCode), "p/.gitignore=d", "p/d/x.bin", "p/zorilla-last", "far/f")...)
-			check(t, os.Truncate("d/x.bin", 2<<30))
+			if tt.name == "too large" {
+				check(t, os.Truncate("d/x.bin", 2<<30))
+			}
 			p := reading(t, project.Options{}, tt.pattern, true)
 			got := sent(t, top, p)
 			err := p.CheckInputs()

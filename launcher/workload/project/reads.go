@@ -22,13 +22,12 @@ type programReads struct {
 	Names   map[string]string // see [literals.Paths]
 	Secrets map[string]string // the local paths of the secrets among those files, with the source files that name them
 
-	Inputs      []literals.Input // their sources and absolute patterns have no links in their directories
-	WorkDirs    []string         // likewise
-	Replaced    []string         // see [Project.Needs]
-	AddsNothing bool             // see [Project.Needs]
+	Inputs      []literals.Input
+	Replaced    []string // see [Project.Needs]
+	AddsNothing bool     // see [Project.Needs]
 }
 
-// Needs records the paths that the started program may read, so that [Project.Scan] adds those that are ignored or are
+// Needs records the paths that the started program reads, so that [Project.Scan] adds those that are ignored or are
 // earlier results. Without mayAdd, [Contents.Omitted] only warns of them. Replaced lists the paths, relative to the start
 // directory, at which workers get other inputs. Call Needs before [Project.Script].
 func (p *Project) Needs(paths literals.Paths, replaced []string, mayAdd bool) {
@@ -36,27 +35,8 @@ func (p *Project) Needs(paths literals.Paths, replaced []string, mayAdd bool) {
 	for _, name := range replaced {
 		read.Replaced = append(read.Replaced, filepath.Join(p.start, name))
 	}
-	read.AddsNothing = !mayAdd
-	for _, dir := range paths.WorkDirs {
-		read.WorkDirs = append(read.WorkDirs, Real(dir))
-	}
-
-	dirs := make(map[string]string)
-	withRealDir := func(file string) string {
-		if !filepath.IsAbs(file) {
-			return file
-		}
-		dir := filepath.Dir(file)
-		if dirs[dir] == "" {
-			dirs[dir] = Real(dir)
-		}
-		return filepath.Join(dirs[dir], filepath.Base(file))
-	}
-	for _, input := range paths.Inputs {
-		input.Pattern = withRealDir(input.Pattern)
-		input.Source = withRealDir(input.Source)
-		read.Inputs = append(read.Inputs, input)
-	}
+	read.AddsNothing = !mayAdd || p.Files.namedOnly // a directory with many projects, such as the home directory, stays private
+	read.Inputs = paths.Inputs
 	p.scanner.options.Read = *read
 }
 
@@ -75,14 +55,10 @@ func (p *Project) IsResult(file string) bool {
 // program must find them at the same relative paths.
 func (p *Project) OutsideNeeds() (reads []string) {
 	for _, input := range p.options.Read.Inputs {
-		if !strings.HasPrefix(input.Pattern, "../") || p.options.Read.AddsNothing {
-			continue
-		}
-		for _, base := range p.scanner.basesOf(input) {
-			file := fixedPart(filepath.Join(base, filepath.FromSlash(input.Pattern)))
-			if !in(p.Root, file) && p.Files.isInput(file) {
-				reads = append(reads, slashed(p.start, file))
-			}
+		file := fixedPart(input.Pattern)
+		isOutside := in(p.Root, input.Source) && !in(p.Root, file)
+		if isOutside && !p.options.Read.AddsNothing && p.Files.isInput(file) {
+			reads = append(reads, slashed(p.start, file))
 		}
 	}
 	return reads
@@ -306,6 +282,9 @@ func (p *Project) CheckSecrets() error {
 			missing = append(missing, file)
 		}
 	}
+	readers := p.Contents.readCredentials()
+	missing = slices.AppendSeq(missing, maps.Keys(readers))
+	maps.Copy(readers, p.options.Read.Secrets)
 	for _, file := range p.Contents.refusedPaths() {
 		if exists(file) && !isOfEachHost(file) && !p.isExcluded(file) {
 			missing = append(missing, file)
@@ -318,7 +297,7 @@ func (p *Project) CheckSecrets() error {
 	missing = slices.Compact(missing)
 
 	e := &MissingSecretError{Reader: "the command"}
-	switch source := p.options.Read.Secrets[missing[0]]; {
+	switch source := readers[missing[0]]; {
 	case p.Files.all && !in(p.Root, source): // the queue has copied the script
 		e.Reader = "the job's script"
 	case source != "":
