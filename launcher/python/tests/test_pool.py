@@ -136,11 +136,10 @@ class Calls(unittest.TestCase):
         self.assertEqual((os.path.exists("out/1"), pathlib.Path("link").read_text(), os.stat("out/2").st_mode & 0o777), (False, "1", 0o700))
 
     def test_conflicting_writes(self):
-        ignored = str(os.getpid())  # a file whose name is written in this script would be sent
-        pathlib.Path(".gitignore").write_text(ignored + "\n")
-        pathlib.Path(ignored).write_text("mine")
-        self.assertRaisesRegex(WriteError, "not sent to the worker", self.call, pathlib.Path(ignored).write_text, "theirs")
-        self.assertEqual([pathlib.Path(name).read_text() for name in (ignored, ignored + ".zorilla-1")], ["mine", "theirs"])
+        pathlib.Path(".gitignore").write_text("ignored\n")
+        pathlib.Path("ignored").write_text("mine")
+        self.assertRaisesRegex(WriteError, "not sent to the worker", self.call, pathlib.Path("ignored").write_text, "theirs")
+        self.assertEqual([pathlib.Path(name).read_text() for name in ("ignored", "ignored.zorilla-1")], ["mine", "theirs"])
 
         pathlib.Path("both").write_text("old")
         self.assertRaisesRegex(WriteError, "same time", self.call, os.system, f"echo theirs >>both; echo mine >>{os.path.abspath('both')}")

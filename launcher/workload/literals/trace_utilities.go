@@ -1,0 +1,112 @@
+package literals
+
+import (
+	"slices"
+	"strings"
+)
+
+// runUtility follows a standard program that handles files. It reports whether the name is that of one.
+func (t *trace) runUtility(name string, args []value) bool {
+	isOption := func(arg value) bool { return strings.HasPrefix(arg.single(), "-") }
+	operands := slices.DeleteFunc(slices.Clone(args), isOption)
+	hasLongOption := slices.ContainsFunc(args, func(arg value) bool { return strings.HasPrefix(arg.single(), "--") })
+	if len(operands) == 0 {
+		return false
+	}
+	first := operands[0]
+	last := operands[len(operands)-1]
+
+	switch name {
+	case "cmp", "diff", "comm", "join":
+		t.read(listValue(operands[max(0, len(operands)-2):]))
+	case "cp", "rsync":
+		if !hasLongOption { // it may exclude files
+			t.read(listValue(operands[:len(operands)-1]))
+		}
+		t.write(last)
+	case "mv":
+		t.write(last)
+	case "unzip":
+		t.read(first)
+	case "tar":
+		mode := args[0].single()
+		if len(args) > 1 && strings.Contains(mode, "x") && strings.HasSuffix(mode, "f") {
+			t.read(args[1])
+		}
+	case "rm", "rmdir":
+		t.remove(listValue(operands))
+	case "ls":
+		t.ls(operands)
+	case "find":
+		t.find(args)
+	case "dirname":
+		t.output = parentOf(first)
+	case "basename":
+		t.output = combine(baseOf(first), textValue(strings.TrimPrefix(last.single(), first.single())), strings.TrimSuffix)
+	case "realpath", "readlink":
+		t.output = first
+	case "seq":
+		t.output = sequence(operands)
+	default:
+		return false
+	}
+	return true
+}
+
+// sequence returns the output of seq.
+func sequence(operands []value) value {
+	if len(operands) == 1 {
+		operands = []value{textValue("1"), operands[0]}
+	}
+	first, hasFirst := operands[0].number()
+	last, hasLast := operands[1].number()
+	if !hasFirst || !hasLast || len(operands) > 2 {
+		return textValue(anyNumber)
+	}
+	return numbers(first, last)
+}
+
+// ls follows that command. A listing that no other command gets is only a log.
+func (t *trace) ls(operands []value) {
+	if !t.isCaptured {
+		return
+	}
+	for _, operand := range operands {
+		t.test(operand)
+		t.output = operand
+		if operand.isExact() {
+			t.test(joinPaths(operand, textValue("*")))
+			t.output = textValue(anyName)
+		}
+	}
+}
+
+// find follows that command. With any test other than one of the name or the type, its matches are unclear.
+func (t *trace) find(args []value) {
+	dir := args[0]
+	name := textValue("*")
+	isClear := true
+	for i := 1; i < len(args); i++ {
+		word := args[i].single()
+		switch {
+		case word == "-delete":
+			return
+		case word == "-exec":
+			i = len(args)
+		case word == "-name" && i+1 < len(args) && name.single() == "*":
+			i++
+			name = args[i]
+		case word == "-type":
+			i++
+		case word != "-print" && word != "-print0":
+			isClear = false
+		}
+	}
+
+	if !isClear {
+		t.readSome(dir)
+		return
+	}
+	t.output = joinPaths(joinPaths(dir, textValue("**")), name)
+	t.test(t.output)
+}
