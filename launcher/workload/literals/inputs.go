@@ -18,7 +18,8 @@ type Input struct {
 	// Source is the local file that reads the path, or "" for the command itself.
 	Source string
 
-	OnlyTested bool // the program only tests for the path or lists it, so a directory may be empty
+	OnlyTested bool // the program only tests for the path, or lists it
+	IsTree     bool // it reads the content of a directory; otherwise one only has to exist
 	IsUnclear  bool // it reads only some of the matches, and its text does not show which
 }
 
@@ -135,9 +136,18 @@ func (t *trace) read(paths value) (content value) {
 	return contents[0]
 }
 
+// readTrees records that the program reads files, or directories with their content.
+func (t *trace) readTrees(paths value) {
+	for _, in := range t.inputsOf(paths) {
+		in.IsTree = true
+		t.add(in)
+	}
+}
+
 // readSome records that the program reads a part of some directories, which its text does not show.
 func (t *trace) readSome(dirs value) {
 	for _, in := range t.inputsOf(dirs) {
+		in.IsTree = true
 		in.IsUnclear = true
 		t.add(in)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // An inputCase is a program with the patterns of its inputs, apart from its scripts. A ? follows one that is only tested or
-// listed, and a ~ one that is unclear.
+// listed, a ~ one that is unclear, and a / one that includes the content of a directory.
 type inputCase struct {
 	command, files string // see find
 	want           string
@@ -31,6 +31,8 @@ func checkInputs(t *testing.T, cases []inputCase, adjust ...func(*literals.Progr
 			case slices.Contains([]string{".py", ".sh", ".R", ".jl", ".js"}, filepath.Ext(name)): // see TestFindScripts
 			case in.IsUnclear:
 				got = append(got, name+"~")
+			case in.IsTree:
+				got = append(got, name+"/")
 			case in.OnlyTested:
 				got = append(got, name+"?")
 			default:
@@ -60,8 +62,12 @@ func TestFindInputsOfPython(t *testing.T) {
 		{python, "a.py=for n in os.listdir('d'):\n  if n.endswith('.csv'):\n    open(join('d', n))", "d/*.csv d/*.csv?"},
 		{python, "a.py=[open('d/' + n) for n in sorted(os.listdir('d')) if n.endswith('.csv')]", "d/*.csv d/*.csv?"},
 		{python, "a.py=def f(n):\n  open('d/' + n)\nwith Pool() as p: p.map(f, ['a'])", "d/a"},
-		{python, "a.py=if exists('old.db'): os.remove('old.db')\nshutil.copy('a.txt', 'b.txt'); M.from_pretrained('base'); ImageFolder('images')", "a.txt base images"},
+		{python, "a.py=if exists('old.db'): os.remove('old.db')\nshutil.copy('a.txt', 'b.txt'); M.from_pretrained('base'); ImageFolder('images')", "a.txt base/ images/"},
 		{python, "a.py=subprocess.run(['wc', 'in.dat']); D = 'd/x'; os.system(f'wc {D} > n.txt'); os.chdir('sub'); open('y')", "d/x in.dat sub/y sub?"},
+		{python, "a.py=try: open('x')\nexcept OSError: open('no')\ntry: open('y')\nexcept OSError: open('z')|x=", "x y z"},
+		{python, "a.py=for n in ['a', 'no']:\n  if n == 'no': continue\n  open(n)\n[open(n) for n in ('b', 'no') if n != 'no']", "a b"},
+		{python, "a.py=for n in ['a', 'b', 'no']:\n  if exists(n): break\nopen(n)|b=|no=", "a? b b?"},
+		{python, "a.py=c = {'f': 'no', 'g': 'no'}; c.update({'f': 'x'}); open(c['f']); c.update(more()); open(c['g'])", "x"},
 		{python, "a.py=try:\n  open('x')\nexcept OSError:\n  pass\nif exists('big'): p = 'big'\nelse: p = 'no'\nopen(p)|big=", "big big? x"},
 	})
 }
@@ -72,8 +78,8 @@ func TestFindInputsOfOtherLanguages(t *testing.T) {
 		{"Rscript a.R pub", "a.R=args <- commandArgs(trailingOnly = TRUE)\nf <- function(d) {\n  list.files(d, pattern = '\\\\.csv$')\n}\nif (length(args) > 0) f(args[1]) else f('no')", "pub/*.csv?"},
 		{"julia a.jl v", "a.jl=d = \"data\"\nfunction f(n)\n  readdlm(\"$d/$n\")\nend\nf(ARGS[1]); open(\"out\", \"w\")", "data/v"},
 		{"node a.js v", "a.js=const d = path.join(__dirname, 'data'); fs.readFileSync(`${d}/${process.argv[2]}`); fs.writeFileSync('out.txt', s)", "data/v"},
-		{"sh a.sh", "a.sh=OUT=res; D=${1:-data}; mkdir -p $OUT; sim --input $D/in -o x >$OUT/y; wc -l x $OUT/y <in; echo no >>log; rm -r old", "data/in in"},
-		{"sh a.sh 3", "a.sh=[ -e done/$1 ] && exit; for f in p/*/v; do cat $f; done; cat $TMPDIR/no; cp a b", "a done/3? p/*/v p/*/v?"},
+		{"sh a.sh", "a.sh=OUT=res; D=${1:-data}; mkdir -p $OUT; sim --input $D/in -o x >$OUT/y; wc -l x $OUT/y <in; echo no >>log; rm -r old", "data/in/ in"},
+		{"sh a.sh 3", "a.sh=[ -e done/$1 ] && exit; for f in p/*/v; do cat $f; done; cat $TMPDIR/no; cp a b", "a/ done/3? p/*/v p/*/v?"},
 		{"bash s/a.sh", `s/a.sh=cd "$(dirname "$0")"; sort -k 2 x; H=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd); grep -e p $H/y`, "s/x y"},
 		{"sh a.sh", "a.sh=for i in $(seq 2); do python3 b.py $i; done; n=$(ls d); find e -name '*.gz'|b.py=open('d/' + sys.argv[1])", "d/*? d/1 d/2 d? e/**/*.gz?"},
 		{"sh a.sh", "a.sh=D=d timeout 5 python3 b.py|b.py=open(os.environ.get('D', 'no') + '/x'); open(os.getenv('UNSET_HERE', 'y'))", "d/x y"},
@@ -91,6 +97,12 @@ func TestFindInputsWithArguments(t *testing.T) {
 		{python + " x", parser, "d/x"},
 		{python + " --all --data e x", parser, "all e/x"},
 		{python + " --n=b", "a.py=@click.command()\n@click.option('--n', default='no')\ndef main(n):\n  open('d/' + n)\nmain()", "d/b"},
+		{
+			python + " b x",
+			"a.py=def f(a): open('no')\ndef g(a): open(a.name)\ns = p.add_subparsers()\ns.add_parser('a').set_defaults(run=f)\n" +
+				"b = s.add_parser('b'); b.add_argument('name'); b.set_defaults(run=g)\na = p.parse_args(); a.run(a)",
+			"x",
+		},
 		{python + " b.py", "a.py=dataset = 'no'\nexec(open('c').read())\nopen('d/' + dataset)|b.py=dataset = 'b'", "c d/b"},
 		{"sh a.sh -n 1 -d e", "a.sh=D=no; while [ $# -gt 0 ]; do case $1 in -d) D=$2; shift;; esac; shift; done; cat $D/x", "e/x"},
 	})
@@ -119,9 +131,12 @@ func TestFindInputsThatAreUnclear(t *testing.T) {
 
 func TestFindInputsInSettings(t *testing.T) {
 	checkInputs(t, []inputCase{
-		{python + " --config c.yaml", "a.py=cfg = yaml.safe_load(open(sys.argv[2]))\nopen(cfg['root'] + '/a')|c.yaml=# no/x\nroot: base\ntrain: ${root}/t.csv # no/y\nmode: data|unused.yaml=data: no/z", "base/a base/t.csv c.yaml"},
-		{"sim c.yaml", "c.yaml=data:\n  path: d\n  name: no\ncheckpoint_dir: no\ntest_predictions: no.csv\noutput:\n  data_dir: no\ndataset: no", "c.yaml d"},
-		{"sim c.yaml data_dir=e", "c.yaml=data_dir: no", "c.yaml e"},
+		{python + " --config c.yaml", "a.py=cfg = yaml.safe_load(open(sys.argv[2]))\nopen(cfg['root'] + '/a')|c.yaml=# no/x\nroot: base\ntrain: ${root}/t.csv # no/y\nmode: data|unused.yaml=data: no/z", "base/a base/t.csv/ c.yaml"},
+		{"sim c.yaml", "c.yaml=data:\n  path: d\n  name: no\ncheckpoint_dir: no\ntest_predictions: no.csv\noutput:\n  data_dir: no\ndataset: no", "c.yaml d/"},
+		{python + " --config c.yaml", "a.py=Tool()|c.yaml=train: d/x", "d/x/"},
+		{python, "a.py=c = safe_load(open('c.yaml'))\nif c['all']: open('no')|c.yaml=all: false", "c.yaml"},
+		{"sim c.json", `c.json={"dev": {"input": "a.csv"}, "prod": {"input": "b.csv"}, "data": {"path": "d"}, "dir": "no"}`, "a.csv~ b.csv~ c.json d/"},
+		{"sim c.yaml data_dir=e", "c.yaml=data_dir: no", "c.yaml e/"},
 		{python + " dev", "a.py=c = json.load(open('c.json'))\nopen(c[argv[1]]['input'])|c.json={\n\"dev\": {\n  \"input\": \"d/x\"},\n\"prod\": {\n  \"input\": \"d/no\"}}", "c.json d/x"},
 		{python, "a.py=with open('c.toml') as f:\n  c = tomllib.load(f)\nopen(join(c['data_dir'], 'x'))|c.toml=data_dir = 'd'", "c.toml d/x"},
 		{python, "a.py=@hydra.main(config_path='conf', config_name='c')\ndef main(cfg):\n  open(cfg.set.file)\nmain()|conf/c.yaml=set:\n  file: x", "conf/c.yaml x"},

@@ -13,8 +13,9 @@ type effect int
 const (
 	hasNoKnownEffect effect = iota
 
-	reads // its first argument is a file that it reads
-	opens // it reads or writes that, depending on a mode
+	reads     // its first argument is a file that it reads
+	readsTree // that may be a directory
+	opens     // it reads or writes that, depending on a mode
 	writes
 	removes
 	tests
@@ -34,11 +35,12 @@ const (
 // effects has the common functions of Python, R, Julia and JavaScript, by their names in lower case.
 var effects = sync.OnceValue(func() map[string]effect {
 	return tableOf(map[string]effect{
-		`load loadtxt genfromtxt fromfile loadmat imread safe_load full_load load_file load_from_disk load_from_checkpoint load_model
+		`load loadtxt genfromtxt fromfile loadmat imread safe_load full_load load_file load_from_checkpoint
 			load_weights load_workbook loadfile read readlines readrds readdlm readfile readfilesync createreadstream eachline fread scan
-			read_text read_bytes open_dataset open_mfdataset open_zarr scan_csv scan_parquet from_pretrained imagefolder
+			read_text read_bytes open_mfdataset scan_csv
 			fromjson parsefile getsize`: reads,
-		"open opensync fopen zipfile gzipfile h5open h5py.file netcdf4.dataset memmap": opens,
+		"from_pretrained imagefolder load_from_disk load_model open_dataset open_zarr read_parquet scan_parquet": readsTree,
+		"open opensync fopen zipfile gzipfile h5open h5py.file netcdf4.dataset memmap":                           opens,
 		`save savez savez_compressed savetxt savefig saverds save_pretrained write_text write_bytes writefile writefilesync writelines
 			writedlm fwrite imwrite ggsave touch urlretrieve`: writes,
 		"remove unlink unlinksync rmtree rmdir rm rmsync file.remove":                 removes,
@@ -55,7 +57,7 @@ var effects = sync.OnceValue(func() map[string]effect {
 		"exit _exit quit stop":                                         exits,
 		"map imap imap_unordered starmap submit lapply sapply foreach": callsBack,
 		"system popen check_call check_output getoutput execsync subprocess.run subprocess.call": runsCommand,
-		"add_argument add_option make_option click.option click.argument":                        addsOption,
+		"add_argument add_option add_subparsers make_option click.option click.argument":         addsOption,
 	})
 })
 
@@ -100,6 +102,8 @@ func (t *trace) callLibrary(c call) value {
 	switch effectOf(strings.ToLower(c.qualifier), name) {
 	case reads:
 		return t.callReader(name, first, c)
+	case readsTree:
+		t.readTrees(first)
 	case opens:
 		return t.open(first, c)
 	case writes:

@@ -55,7 +55,9 @@ func (t *trace) open(file value, c call) value {
 }
 
 func (t *trace) readLine(name string, stream value, c call) {
-	readsStdin := !c.isMethod && (name == "input" || (name == "readline" && len(c.args) == 0))
+	_, isRedefined := t.scope.lookUp(c.name)
+	isBuiltin := !c.isMethod && !isRedefined
+	readsStdin := isBuiltin && (name == "input" || (name == "readline" && len(c.args) == 0))
 	switch {
 	case c.qualifier == "fileinput":
 		t.readArguments(c)
@@ -138,9 +140,13 @@ func (t *trace) copy(c call) {
 	if len(c.args) < 2 {
 		return
 	}
-	if _, hasFilter := c.keywords["ignore"]; hasFilter {
+	_, hasFilter := c.keywords["ignore"]
+	switch {
+	case hasFilter:
 		t.readSome(c.args[0])
-	} else {
+	case c.name == "copytree":
+		t.readTrees(c.args[0])
+	default:
 		t.read(c.args[0])
 	}
 	t.write(c.args[1])

@@ -1,6 +1,9 @@
 package literals
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // askProcess evaluates a function that concerns the process or its code, if the call is to one.
 func (t *trace) askProcess(name string, c call) (v value, ok bool) {
@@ -27,6 +30,12 @@ func (t *trace) askProcess(name string, c call) (v value, ok bool) {
 		}
 	case "parse_args", "parse_known_args":
 		return t.parseCall(name, c), true
+	case "add_parser":
+		return t.addSubcommand(first), true
+	case "set_defaults":
+		t.setDefaults(c)
+	case "update":
+		update(c)
 	case "main":
 		t.startHydra(c)
 		return value{}, false
@@ -72,6 +81,21 @@ func (t *trace) include(name string, script value) {
 	for _, file := range t.scriptOf(script) {
 		t.runSource(file)
 	}
+}
+
+// update follows a call that replaces entries of a dictionary. Unless the new ones are known, none is any longer.
+func update(c call) {
+	if c.receiver.object == nil {
+		return
+	}
+	entries := c.receiver.object.names
+	switch {
+	case c.at(0).object != nil:
+		maps.Copy(entries, c.at(0).object.names)
+	case len(c.args) > 0:
+		clear(entries)
+	}
+	maps.Copy(entries, c.keywords)
 }
 
 // extend follows a call that adds an item to a list in a variable, or a directory to Python's path.

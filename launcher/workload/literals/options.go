@@ -18,6 +18,10 @@ type option struct {
 
 // addOption follows a call such as add_argument("--data", default="data").
 func (t *trace) addOption(c call) {
+	if isOfOtherSubcommand(c) {
+		return
+	}
+
 	var o option
 	names := c.args
 	if c.at(0).isList {
@@ -51,6 +55,29 @@ func (t *trace) addOption(c call) {
 	}
 	if len(t.interpreter.options) < maxTexts {
 		t.interpreter.options = append(t.interpreter.options, o)
+	}
+}
+
+// otherSubcommand is a field of the parser of a subcommand that the arguments do not name.
+const otherSubcommand = unknown + "other"
+
+// addSubcommand follows a call such as add_parser("train"), and returns the parser.
+func (t *trace) addSubcommand(name value) value {
+	parser := newScope(nil)
+	mayNameIt := func(arg value) bool { return compare(arg, "==", name) != no }
+	parser.names[otherSubcommand] = truthOf(!slices.ContainsFunc(t.interpreter.args, mayNameIt)).value()
+	return value{object: parser}
+}
+
+func isOfOtherSubcommand(c call) bool { return fieldOf(c.receiver, otherSubcommand).truth() == yes }
+
+// setDefaults follows a call such as set_defaults(run=train).
+func (t *trace) setDefaults(c call) {
+	if isOfOtherSubcommand(c) {
+		return
+	}
+	for name, v := range c.keywords {
+		t.interpreter.options = append(t.interpreter.options, option{flags: []string{unknown}, name: name, fallback: v})
 	}
 }
 

@@ -1,7 +1,11 @@
 package literals
 
 import (
+	"encoding/json"
+	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -23,7 +27,36 @@ func isSettingsName(file string) bool {
 	return false
 }
 
-// parseSettings returns the values in a text of YAML, JSON, TOML or a similar format.
+// settingsOf returns the values in the text of a file.
+func settingsOf(file, text string) []setting {
+	var tree any
+	if filepath.Ext(file) == ".json" && json.Unmarshal([]byte(text), &tree) == nil {
+		return appendJSON(nil, setting{}, tree)
+	}
+	return parseSettings(text)
+}
+
+// appendJSON appends the values in a part of a JSON text. At has the section and the key of that part.
+func appendJSON(settings []setting, at setting, part any) []setting {
+	switch p := part.(type) {
+	case map[string]any:
+		for _, key := range slices.Sorted(maps.Keys(p)) {
+			settings = appendJSON(settings, setting{section: at.key, key: key}, p[key])
+		}
+	case []any:
+		for _, item := range p {
+			settings = appendJSON(settings, at, item)
+		}
+	case nil:
+		settings = append(settings, at)
+	default:
+		at.text = fmt.Sprint(p)
+		settings = append(settings, at)
+	}
+	return settings
+}
+
+// parseSettings returns the values in a text of YAML, TOML or a similar format.
 func parseSettings(text string) (settings []setting) {
 	var section, key string
 	sectionIndent := 0

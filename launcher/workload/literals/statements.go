@@ -75,6 +75,16 @@ func (l language) parse(tokens []token) []statement {
 	return block
 }
 
+// expanded returns the statements of a function, whose lines may not have been converted yet.
+func expanded(body []statement) []statement {
+	isRaw := len(body) == 1 && len(body[0].tokens) == 1 && body[0].tokens[0].kind == bodyToken
+	if !isRaw {
+		return body
+	}
+	l := *body[0].tokens[0].rest
+	return python.parse(l.group("", 0))
+}
+
 // parseBlock converts the leading lines that are indented further than outer. Blocks of Julia are recognized in that way too.
 func (l language) parseBlock(lines []line, outer int) (block []statement, rest []line) {
 	for len(lines) > 0 && lines[0].indent > outer {

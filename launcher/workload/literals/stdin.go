@@ -87,10 +87,10 @@ func (f filter) options(arg string) (letters string, takesNext bool) {
 // runFilter follows a call of a filter.
 func (t *trace) runFilter(name string, f filter, args []value) {
 	var operands []value
-	program := value{} // of awk
+	program := value{} // of awk or sed
 	scripts := f.scripts
 	hasInput := true
-	hasOnlyFiles := true // no option excludes some of them
+	mayStopEarly := name == "head"
 
 	for i := 0; i < len(args); i++ {
 		arg := args[i].single()
@@ -106,7 +106,7 @@ func (t *trace) runFilter(name string, f filter, args []value) {
 			return
 		}
 		hasInput = hasInput && !strings.ContainsAny(letters, f.stopping)
-		hasOnlyFiles = hasOnlyFiles && !strings.HasPrefix(arg, "--exclude") && !strings.HasPrefix(arg, "--include")
+		mayStopEarly = mayStopEarly || (strings.HasSuffix(name, "grep") && strings.ContainsAny(letters, "lmq"))
 		if strings.ContainsAny(letters, f.withScript) {
 			scripts = 0
 		}
@@ -115,7 +115,11 @@ func (t *trace) runFilter(name string, f filter, args []value) {
 		}
 
 		i++
-		if strings.HasSuffix(letters, "f") && strings.Contains(f.withScript, "f") {
+		switch {
+		case !strings.ContainsAny(letters, f.withScript): // the value is no script
+		case strings.HasSuffix(letters, "e"):
+			program = args[i]
+		default:
 			for _, file := range t.scriptOf(args[i]) {
 				program = value{texts: []string{t.load(file)}}
 			}
@@ -135,15 +139,15 @@ func (t *trace) runFilter(name string, f filter, args []value) {
 	if name == "tee" {
 		t.write(listValue(operands))
 	}
-	if hasOnlyFiles && (hasInput || strings.HasSuffix(name, "grep")) {
+	if hasInput {
 		t.read(listValue(files))
 	}
 
 	hasStdinFile := slices.ContainsFunc(files, func(file value) bool { return namesStdin(file.single()) })
-	mayStopEarly := name == "head" || (isAwk && (program.single() == unknown || strings.Contains(program.single(), "exit")))
+	mayQuit := (isAwk || name == "sed") && quits.MatchString(program.single())
 	switch {
 	case !hasInput, len(files) > 0 && !hasStdinFile: // it reads something else
-	case mayStopEarly:
+	case mayStopEarly, mayQuit:
 		t.useStdin(ReadsSomeStdin)
 	default:
 		t.useStdin(ReadsAllStdin)
@@ -153,6 +157,8 @@ func (t *trace) runFilter(name string, f filter, args []value) {
 var (
 	// awkText matches a string or a comment in a program of awk.
 	awkText = lazyregexp.New(`"([^"\\]|\\.)*"|#.*`)
+	// quits matches a program of awk or sed that may stop before the end of its input, or is not known.
+	quits = lazyregexp.New(`\bexit\b|[\d/;{ ][qQ]\b|\x00`)
 	// onlyBegin matches a program with empty actions that has only functions and BEGIN.
 	onlyBegin = lazyregexp.New(`^([\s;]*(BEGIN|function [^{]*)\s*\{\})+[\s;]*$`)
 )
@@ -182,16 +188,13 @@ var readsOtherInput = lazyregexp.New(`^-[ers]*[ut]`)
 
 func namesStdin(word string) bool { return word == "-" || word == stdinPath }
 
-// stdinWords has a part of each way in which the common languages read their standard input.
-var stdinWords = []string{"stdin", "Stdin", "STDIN", "System.in", "<>", "ARGF"}
-
-// stdinName matches those ways.
-var stdinName = lazyregexp.New(`\b(sys|process)\.stdin\b|\bSTDIN\b|\$stdin\b|\bSystem\.in\b|\bos\.Stdin\b|[(=]\s*<>|\bARGF\b`)
+// stdinNames lists the names of the standard input in the common languages.
+var stdinNames = []string{"sys.stdin", "process.stdin", "STDIN", "$stdin", "System.in", "os.Stdin", "(<>)", "ARGF"}
 
 // mentionsStdin reports whether some code without strings and comments names the standard input.
 func mentionsStdin(code string) bool {
-	hasWord := slices.ContainsFunc(stdinWords, func(word string) bool { return strings.Contains(code, word) })
-	return hasWord && stdinName.MatchString(strings.ReplaceAll(code, "stdin.isatty", ""))
+	code = strings.ReplaceAll(code, "stdin.isatty", "")
+	return slices.ContainsFunc(stdinNames, func(name string) bool { return strings.Contains(code, name) })
 }
 
 // importsStdin reports whether a compiled program uses standard input through the library of C or C++.

@@ -16,7 +16,7 @@ func TestFindStdin(t *testing.T) {
 	for want, programs := range map[literals.StdinUse][]program{
 		literals.IgnoresStdin: {
 			{"hostname", ""}, {"wc -l f", "f=1"}, {"grep -e a f", ""}, {"grep -r a", ""}, {"sort --version", ""}, {"sim -o -", ""},
-			{"timeout 5 sleep 1", ""}, {"gzip -V", ""}, {"awk -f p", "p=# sum\nfunction f() { }\nBEGIN { print 1 }"},
+			{"timeout 5 sleep 1", ""}, {"gzip -V", ""}, py("", "input = open('f').readline\ninput()"), {"awk -f p", "p=# sum\nfunction f() { }\nBEGIN { print 1 }"},
 			shell("f() { cat; }; [ -n \"$1\" ] && cat"), {"sh a.sh f", `a.sh=cat "$@"`},
 			py("", "def f(stdin: str): pass\nf('')"), py(" f", "for x in fileinput.input(): pass"),
 			{"grep -ea f", ""}, {"grep --regexp=a f", ""}, {"grep --recursive a", ""}, {"sed -es/a/b/ f", ""}, {"awk -fp f", ""},
@@ -34,10 +34,10 @@ func TestFindStdin(t *testing.T) {
 			py("", "if exists(f):\n  input('sure?')"), py("", "import b|b.py=def f():\n  sys.stdin.read()"),
 			py("", "def unused():\n  sys.stdin.read()"), py("", "if f():\n  sys.stdin.read()"),
 			py("", "def main():\n  if f(): return\n  sys.stdin.read()\nmain()"), py("", "run(['ls'], stdin=sys.stdin)"),
-			{"perl a.pl", "a.pl=while (<STDIN>) {}"},
+			py("", "sys.stdin = open('f')\nsys.stdin.read()"), {"perl a.pl", "a.pl=while (<STDIN>) {}"},
 		},
 		literals.ReadsSomeStdin: {
-			{"head -n 2", ""}, shell("read x"), py("", "n = int(input())"), {"julia a.jl", "a.jl=readline()"},
+			{"grep -q a", ""}, {"sed 2q", ""}, {"head -n 2", ""}, shell("read x"), py("", "n = int(input())"), {"julia a.jl", "a.jl=readline()"},
 			py("", "for x in sys.stdin:\n  if x: break"), py("", "sys.stdin.read(1)"),
 		},
 		literals.ReadsAllStdin: {

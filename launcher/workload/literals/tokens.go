@@ -9,6 +9,7 @@ import (
 type token struct {
 	text   string  // the content of a string, or the opening bracket of a group
 	inner  []token // of a group
+	rest   *lexer  // of a body
 	indent int32   // of the line that follows a line break
 	kind   tokenKind
 
@@ -22,6 +23,7 @@ const (
 	stringToken
 	operatorToken
 	groupToken // the text between two brackets
+	bodyToken  // the lines of a Python function; most are never called, so they are converted only when needed
 	breakToken // the end of a line
 )
 
@@ -34,16 +36,17 @@ const maxNesting = 50
 
 // tokenize converts the results of [splitCode].
 func (l language) tokenize(code string, texts []literal) []token {
-	return (&lexer{code: code, texts: texts, hasDottedNames: l == rLanguage}).group("", 0)
+	return (&lexer{code: code, texts: texts, language: l}).group("", 0)
 }
 
 // A lexer is the state of [language.tokenize].
 type lexer struct {
-	hasDottedNames bool // as in read.csv
+	language language
 
 	code  string
 	texts []literal // those that have not been reached
 	at    int
+	line  int     // the index in open of the start of the current line
 	open  []token // the tokens of the groups that have not ended
 }
 
@@ -68,7 +71,14 @@ func (l *lexer) scan(bracket string, depth int) {
 		case strings.HasPrefix(rest, "\\\n"):
 			l.at += 2
 		case c == '\n':
+			if depth == 0 && l.endsDefinition() {
+				l.add(l.body())
+				continue
+			}
 			l.at++
+			if depth == 0 {
+				l.line = len(l.open)
+			}
 			if bracket == "" || bracket == "{" {
 				l.add(token{kind: breakToken, indent: int32(indentOf(rest[1:]))})
 			}
@@ -93,6 +103,39 @@ func (l *lexer) scan(bracket string, depth int) {
 	}
 }
 
+// endsDefinition reports whether the current line is the head of a Python function.
+func (l *lexer) endsDefinition() bool {
+	line := l.open[l.line:]
+	isHead := len(line) > 2 && line[1].isName("def") && line[len(line)-1].isOperator(":")
+	return isHead && l.language == python
+}
+
+// body returns the lines that are indented further than the current one.
+func (l *lexer) body() token {
+	indent := int(l.open[l.line].indent)
+	body := &lexer{language: l.language, texts: l.texts, at: l.at}
+
+	brackets := 0
+	for line := range strings.Lines(l.code[l.at:]) {
+		if brackets <= 0 && indentOf(line) <= indent && strings.TrimSpace(line) != "" {
+			l.at-- // the previous line ends the definition
+			break
+		}
+		for _, c := range []byte(line) {
+			switch c {
+			case '(', '[', '{':
+				brackets++
+			case ')', ']', '}':
+				brackets--
+			}
+		}
+		l.at += len(line)
+	}
+
+	body.code = l.code[:l.at]
+	return token{kind: bodyToken, rest: body}
+}
+
 // name returns the name at the current position, or the string of which that is a prefix.
 func (l *lexer) name() token {
 	start := l.at
@@ -110,7 +153,9 @@ func (l *lexer) name() token {
 	return t
 }
 
-func (l *lexer) continuesName(c byte) bool { return isNameByte(c) || (c == '.' && l.hasDottedNames) }
+func (l *lexer) continuesName(c byte) bool {
+	return isNameByte(c) || (c == '.' && l.language == rLanguage)
+}
 
 // string returns the string at the current position.
 func (l *lexer) string() token {

@@ -14,7 +14,7 @@ import (
 
 // A trace follows a program from its command, in the order in which it runs and with its real arguments. It enters the
 // scripts that are started and the functions that are called. It skips a branch that the arguments exclude, and evaluates
-// the body of a loop once. Whatever it does not understand is unknown, and selects nothing.
+// the body of a long loop once, for all of its values. Whatever it does not understand is unknown, and selects nothing.
 type trace struct {
 	*search
 	process
@@ -205,6 +205,20 @@ func mergeNames(names, other map[string]value) {
 			names[name] = v
 		case !isSame:
 			names[name] = oneOf([]value{old, v})
+		}
+	}
+}
+
+// maxUnrolled is the length of the longest list for each of whose items the body of a loop is followed separately.
+const maxUnrolled = 8
+
+// unroll follows a loop over some items, until a jump such as break certainly ends it.
+func (t *trace) unroll(items []value, assign func(item value), body branch) {
+	for _, item := range items {
+		jumps := t.jumps
+		assign(item)
+		if body() && t.jumps > jumps {
+			return
 		}
 	}
 }

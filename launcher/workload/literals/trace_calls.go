@@ -102,6 +102,7 @@ func (t *trace) callFunction(fn *function, c call) value {
 	t.source = fn.source
 	t.interpreter.results = nil
 	t.bindParameters(fn, c)
+	fn.body = expanded(fn.body)
 	t.block(fn.body)
 	result := oneOf(t.interpreter.results)
 

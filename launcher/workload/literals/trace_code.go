@@ -1,6 +1,7 @@
 package literals
 
 import (
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -52,7 +53,14 @@ func (t *trace) startInterpreter(l language, script value, args []value, dir str
 }
 
 func (t *trace) runScript(file string, l language, args []value) {
-	t.startInterpreter(l, localValue(file), args, filepath.Dir(file), func() { t.runSource(file) })
+	t.startInterpreter(l, localValue(file), args, filepath.Dir(file), func() {
+		t.runSource(file)
+		for _, config := range t.inputsOf(t.overrides()["config"]) { // a library may have read it
+			if isSettingsName(config.Pattern) {
+				t.readSettings(config.Pattern)
+			}
+		}
+	})
 }
 
 func (t *trace) runInlineCode(text string, l language, args []value) {
@@ -122,6 +130,7 @@ func (t *trace) block(list []statement) (hasLeft bool) {
 		}
 	}
 
+	mayFail := true // the latest try may do so
 	for i, s := range list {
 		switch s.keyword {
 		case "":
@@ -136,7 +145,19 @@ func (t *trace) block(list []statement) (hasLeft bool) {
 		case "with":
 			t.bindContexts(s.tokens)
 			hasLeft = t.block(s.body)
-		case "try", "finally":
+		case "try":
+			known := len(t.inputs)
+			hasLeft = t.block(s.body)
+			mayFail = !t.haveFiles(t.inputs[known:])
+			if hasLeft && mayFail { // a handler may run instead
+				hasLeft = false
+				t.isConditional = true
+			}
+		case "except", "catch":
+			if mayFail {
+				t.choose(maybe, func() bool { return t.block(s.body) }, emptyBranch)
+			}
+		case "finally":
 			hasLeft = t.block(s.body)
 		case "def", "class":
 			t.define(s, i > 0 && isDecorator(list[i-1]))
@@ -148,6 +169,12 @@ func (t *trace) block(list []statement) (hasLeft bool) {
 		}
 	}
 	return false
+}
+
+// haveFiles reports whether there are some inputs, and each of them exists.
+func (t *trace) haveFiles(inputs []Input) bool {
+	isMissing := func(in Input) bool { return t.modeOf(in.Pattern) == fs.ModeIrregular }
+	return len(inputs) > 0 && !slices.ContainsFunc(inputs, isMissing)
 }
 
 func isDecorator(s statement) bool { return len(s.tokens) > 0 && s.tokens[0].isOperator("@") }
@@ -180,6 +207,11 @@ func (t *trace) loop(head, filter []token, body branch) {
 	t.interpreter.suffix = requiredSuffix(filter)
 	items := t.expression(source)
 	t.interpreter.suffix = ""
+
+	if items.isList && len(items.items) <= maxUnrolled {
+		t.unroll(items.items, func(item value) { t.assign(targets, item) }, body)
+		return
+	}
 
 	element := items.element()
 	if items.single() == stdinPath {
@@ -333,6 +365,8 @@ func (t *trace) assign(targets []token, v value) {
 	isField := n > 2 && isSelector(targets[n-2])
 	isEntry := n > 1 && last.isGroup("[") && !isDeclaration(targets[0])
 	switch {
+	case isField && last.isName("stdin"):
+		t.hasStdin = false
 	case isField:
 		t.setField(t.expression(targets[:n-2]), last.text, v)
 	case isEntry && targets[n-2].isName("environ"):

@@ -164,7 +164,7 @@ func (t *trace) scriptOf(word value) (files []string) {
 	for _, text := range word.texts[:min(len(word.texts), maxItems)] {
 		file := t.localPath(text)
 		if t.source == "" && filepath.IsAbs(text) { // a script outside the project, or one that a queue has copied
-			file = text
+			file = filepath.Join(realDir(filepath.Dir(text)), filepath.Base(text))
 		}
 		if file != "" && t.modeOf(file).IsRegular() {
 			files = append(files, file)

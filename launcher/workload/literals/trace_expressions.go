@@ -119,7 +119,7 @@ func (t *trace) anonymousFunction(tokens []token) *function {
 }
 
 // comprehension evaluates "element for loops".
-func (t *trace) comprehension(element, loops []token) (result value) {
+func (t *trace) comprehension(element, loops []token) value {
 	head, inner, isNested := cutAt(loops, "for")
 	head, condition, _ := cutAt(head, "if")
 	if !t.enter(1) {
@@ -127,24 +127,32 @@ func (t *trace) comprehension(element, loops []token) (result value) {
 	}
 	defer t.leave()
 
+	var results []value
 	outer := t.scope
 	t.scope = newScope(outer)
 	t.loop(head, condition, func() bool {
-		t.expression(condition)
-		if isNested {
+		isIncluded := yes
+		if len(condition) > 0 {
+			isIncluded = t.expression(condition).truth()
+		}
+
+		var result value
+		switch {
+		case isIncluded == no:
+			return false
+		case isNested:
 			result = t.comprehension(element, inner)
-		} else {
+		default:
 			result = t.expression(element)
 		}
+		if isIncluded == maybe && result.isExact() { // a listing has been narrowed instead
+			result = oneOf([]value{result, {}})
+		}
+		results = append(results, result)
 		return false
 	})
 	t.scope = outer
-
-	// The condition chooses some of the elements that are written out. A listing has been narrowed instead.
-	if len(condition) > 0 && result.isExact() {
-		return oneOf([]value{result, {}})
-	}
-	return value{texts: result.texts}
+	return value{texts: mergeAll(results).texts}
 }
 
 // alternatives evaluates an expression that evaluates only some of its parts, if it is one.
@@ -316,7 +324,7 @@ func (t *trace) variable(name string) value {
 	switch name {
 	case "True", "TRUE", "true":
 		return yes.value()
-	case "False", "FALSE", "false", "None", "NULL", "null", "undefined", "nothing":
+	case "False", "FALSE", "false", "None", "NULL", "null", "undefined", "nothing", "TYPE_CHECKING":
 		return no.value()
 	case "__file__", "__filename", "__FILE__", "PROGRAM_FILE":
 		return t.ownFile()

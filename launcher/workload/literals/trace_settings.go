@@ -11,8 +11,9 @@ import (
 
 // A configured is a path under a key that names an input, such as data_dir. Code that the trace cannot follow may read it.
 type configured struct {
-	key   string
-	input Input
+	section string
+	key     string
+	input   Input
 }
 
 // readSettings returns an object with the values in a file of settings. It is unknown if the file must not be examined.
@@ -40,10 +41,13 @@ func (t *trace) readSettings(file string) value {
 	// Each section is a field of the top, and has the other fields of that too.
 	top := newScope(nil)
 	latest := make(map[string]value) // for references such as ${paths.data}
-	for _, s := range parseSettings(text) {
+	for _, s := range settingsOf(file, text) {
 		v, isReplaced := overrides[s.key]
 		if !isReplaced {
 			v = fill(strings.ReplaceAll(s.text, "${", "{"), func(field string) value { return latest[lastKey(field)] })
+		}
+		if slices.Contains([]string{"false", "null", "none", "~"}, strings.ToLower(v.single())) {
+			v = no.value()
 		}
 		latest[s.key] = v
 		t.configure(s.section, s.key, v)
@@ -106,7 +110,8 @@ func (t *trace) configure(section, key string, paths value) {
 		if !isCertain || len(t.settings) >= maxTexts {
 			continue
 		}
-		t.settings = append(t.settings, configured{key: key, input: in})
+		in.IsTree = true
+		t.settings = append(t.settings, configured{section: section, key: key, input: in})
 		if isSettingsName(in.Pattern) {
 			t.readSettings(in.Pattern)
 		}
@@ -124,10 +129,17 @@ func (t *trace) configuredInputs() (inputs []Input) {
 	}
 
 	isFollowed := make(map[string]bool)
+	sections := make(map[string][]string) // those that have each key, unless their own names are those of inputs
 	for _, s := range t.settings {
 		isFollowed[s.key] = isFollowed[s.key] || isUsed[s.input.Pattern]
+		isProfile := s.section != "" && !namesInput("", s.section)
+		if isProfile && !slices.Contains(sections[s.key], s.section) {
+			sections[s.key] = append(sections[s.key], s.section)
+		}
 	}
+
 	for _, s := range t.settings {
+		s.input.IsUnclear = len(sections[s.key]) > 1 // the program probably uses one of them, such as dev or prod
 		if !isFollowed[s.key] {
 			inputs = append(inputs, s.input)
 		}

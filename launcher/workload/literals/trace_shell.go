@@ -198,6 +198,11 @@ func (t *trace) shellFor(c *syntax.ForClause) {
 		}
 	}
 
+	if items.isList && len(items.items) <= maxUnrolled && items.element().isExact() {
+		t.unroll(items.items, func(item value) { t.scope.names[loop.Name.Value] = item }, t.shellBranch(c.Do...))
+		return
+	}
+
 	t.scope.names[loop.Name.Value] = items.element()
 	runs := items.truth()
 	if runs == yes && !items.element().isExact() {
@@ -333,7 +338,9 @@ func (t *trace) runBuiltin(words []value) truth {
 		return t.shellTest(args)
 	case "[":
 		return t.shellTest(args[:max(0, len(args)-1)])
-	case "exit", "return", "break", "continue":
+	case "continue":
+		t.hasLeft = true
+	case "exit", "return", "break":
 		t.mayHaveExited = t.mayHaveExited || name == "exit"
 		t.jumps++
 		t.hasLeft = true

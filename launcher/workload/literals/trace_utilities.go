@@ -21,7 +21,7 @@ func (t *trace) runUtility(name string, args []value) bool {
 		t.read(listValue(operands[max(0, len(operands)-2):]))
 	case "cp", "rsync":
 		if !hasLongOption { // it may exclude files
-			t.read(listValue(operands[:len(operands)-1]))
+			t.readTrees(listValue(operands[:len(operands)-1]))
 		}
 		t.write(last)
 	case "mv":

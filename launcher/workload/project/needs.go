@@ -130,7 +130,7 @@ func (f *needFinder) examine(input literals.Input) need {
 	switch {
 	case in(n.path, f.loc.start): // such as "..", which programs use to find their project
 	case in(f.loc.Root, n.path):
-		f.match(&n, "", strings.Split(slashed(f.loc.Root, n.path), "/"), input.OnlyTested)
+		f.match(&n, "", strings.Split(slashed(f.loc.Root, n.path), "/"), !input.IsTree)
 	case !in(f.loc.Root, input.Source): // [Args] rewrites the paths of the command, and a program from elsewhere comes alone
 	case !input.OnlyTested && f.isMissingOutside(n.path):
 		n.problem = isOutside
@@ -172,15 +172,15 @@ func fixedPart(pattern string) string {
 }
 
 // match adds the entries below the directory at that match the elements of a pattern.
-func (f *needFinder) match(n *need, at string, elements []string, onlyTested bool) {
+func (f *needFinder) match(n *need, at string, elements []string, isShallow bool) {
 	if len(elements) == 0 {
-		f.take(n, at, onlyTested)
+		f.take(n, at, isShallow)
 		return
 	}
 
 	rest := elements[1:]
 	if elements[0] == "**" {
-		f.match(n, at, rest, onlyTested)
+		f.match(n, at, rest, isShallow)
 		rest = elements
 	}
 
@@ -194,30 +194,30 @@ func (f *needFinder) match(n *need, at string, elements []string, onlyTested boo
 			f.checkLastResults(n, child)
 		case f.isComplete(child), f.kindOf(child) == unselectable: // nothing below it is added either
 		case len(rest) == 0, !isLink(file):
-			f.match(n, child, rest, onlyTested)
+			f.match(n, child, rest, isShallow)
 		case elements[0] != "**" && hasMatch(file, rest):
-			f.matchBelowLink(n, child, rest, onlyTested)
+			f.matchBelowLink(n, child, rest, isShallow)
 		}
 	}
 }
 
 // matchBelowLink is [needFinder.match] for a link to a directory. That may be a directory such as ~/Documents, so its other
 // files stay behind.
-func (f *needFinder) matchBelowLink(n *need, at string, elements []string, onlyTested bool) {
+func (f *needFinder) matchBelowLink(n *need, at string, elements []string, isShallow bool) {
 	target := Real(f.loc.localPath(at))
 	if !f.bringsTarget(at, target) {
-		f.take(n, at, onlyTested)
+		f.take(n, at, isShallow)
 		return
 	}
 
 	n.links = append(n.links, at)
 	if in(f.loc.Root, target) {
 		toTarget := strings.Split(slashed(f.loc.Root, target), "/")
-		f.match(n, "", slices.Concat(toTarget, elements), onlyTested)
+		f.match(n, "", slices.Concat(toTarget, elements), isShallow)
 		return
 	}
 	n.outside = append(n.outside, place{src: target, kind: passed})
-	f.matchOutside(n, target, elements, onlyTested)
+	f.matchOutside(n, target, elements, isShallow)
 }
 
 // bringsTarget reports whether [scanner.follow] may send the target of a link.
@@ -235,15 +235,15 @@ func (f *needFinder) bringsTarget(at, target string) bool {
 }
 
 // matchOutside is [needFinder.match] for a local path outside Root.
-func (f *needFinder) matchOutside(n *need, file string, elements []string, onlyTested bool) {
+func (f *needFinder) matchOutside(n *need, file string, elements []string, isShallow bool) {
 	if len(elements) == 0 {
-		f.takeOutside(n, file, onlyTested)
+		f.takeOutside(n, file, isShallow)
 		return
 	}
 
 	rest := elements[1:]
 	if elements[0] == "**" {
-		f.matchOutside(n, file, rest, onlyTested)
+		f.matchOutside(n, file, rest, isShallow)
 		rest = elements
 	}
 
@@ -252,20 +252,20 @@ func (f *needFinder) matchOutside(n *need, file string, elements []string, onlyT
 		matches := name == elements[0] || wildcardMatches(elements[0], name)
 		mayLoop := elements[0] == "**" && isLink(child)
 		if matches && !mayLoop {
-			f.matchOutside(n, child, rest, onlyTested)
+			f.matchOutside(n, child, rest, isShallow)
 		}
 	}
 }
 
 // takeOutside is [needFinder.take] for a local path outside Root.
-func (f *needFinder) takeOutside(n *need, file string, onlyTested bool) {
+func (f *needFinder) takeOutside(n *need, file string, isShallow bool) {
 	switch {
 	case f.taken[file], !exists(Real(file)), f.local.isUnusable(file): // there is nothing to add
 	case f.local.secrets.find(file) != "":
 		f.secrets = append(f.secrets, file)
 	case f.hasCredentials(file):
 		n.credentials = append(n.credentials, file)
-	case onlyTested && !isRegular(file):
+	case isShallow && !isRegular(file):
 		n.outside = append(n.outside, place{src: file, kind: passed})
 	default:
 		f.taken[file] = true
@@ -370,8 +370,8 @@ func (f *needFinder) classify(at string) entryKind {
 	return userEntry
 }
 
-// take adds an entry that the program reads, with its content unless the program only tests for it.
-func (f *needFinder) take(n *need, at string, onlyTested bool) {
+// take adds an entry that the program reads, with its content unless isShallow is set.
+func (f *needFinder) take(n *need, at string, isShallow bool) {
 	file := f.loc.localPath(at)
 	info, err := os.Lstat(file)
 	if err != nil || f.taken[at] || n.problem != noProblem {
@@ -382,12 +382,12 @@ func (f *needFinder) take(n *need, at string, onlyTested bool) {
 		return
 	}
 
-	isEmptyThere := f.found.excluded[at] == staging.Empty && onlyTested
+	isEmptyThere := f.found.excluded[at] == staging.Empty && isShallow
 	isThere := f.found.Sends(at) || isEmptyThere || f.files.requiredDirs[at]
 	if !isThere && f.local.secrets.find(file) == "" {
 		n.dirs = append(n.dirs, at)
 	}
-	if onlyTested {
+	if isShallow {
 		return
 	}
 

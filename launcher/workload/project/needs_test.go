@@ -29,6 +29,7 @@ func reading(t *testing.T, o project.Options, patterns string, mayAdd bool) *pro
 			Pattern:    filepath.Join(p.Root, pattern),
 			Source:     filepath.Join(p.Root, "a.py"),
 			OnlyTested: onlyTested,
+			IsTree:     !onlyTested,
 			IsUnclear:  isUnclear,
 		})
 	}
