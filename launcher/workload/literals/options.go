@@ -50,7 +50,8 @@ func (t *trace) addOption(c call) {
 	o.isList = hasCount && count.single() != "?"
 
 	var hasDefault bool
-	if o.fallback, hasDefault = c.keywords["default"]; !hasDefault {
+	o.fallback, hasDefault = c.keywords["default"]
+	if !hasDefault {
 		o.fallback = truthOf(action == "store_false").value()
 	}
 	if len(t.interpreter.options) < maxTexts {

@@ -135,7 +135,8 @@ func (l language) parseCompound(tokens []token) (s statement, rest []token) {
 	switch {
 	case l == python:
 		var hasColon bool
-		if s.tokens, body, hasColon = cutAt(s.tokens, ":"); !hasColon { // the keyword is the name of a variable
+		s.tokens, body, hasColon = cutAt(s.tokens, ":")
+		if !hasColon { // the keyword is the name of a variable
 			return statement{tokens: tokens}, nil
 		}
 	case l == julia:

@@ -41,7 +41,7 @@ func (t *trace) importNames(tokens []token) {
 			last = top
 		}
 		switch {
-		case last.isUnknown(): // a library is known by its names
+		case last.isUnknown(), name == "*" && last.object == nil: // a library is known by its names
 		case name == "*":
 			ownName := t.scope.names["__name__"]
 			maps.Copy(t.scope.names, last.object.names)
@@ -65,7 +65,8 @@ func dottedName(tokens []token) string {
 func (t *trace) importModule(name string, dirs []string) (top, last value) {
 	elements := strings.Split(name, ".")
 	for _, dir := range dirs {
-		if last = t.importElement(dir, elements[0]); !last.isUnknown() {
+		last = t.importElement(dir, elements[0])
+		if !last.isUnknown() {
 			dirs = []string{filepath.Join(dir, elements[0])}
 			break
 		}
@@ -87,9 +88,6 @@ func (t *trace) importModule(name string, dirs []string) (top, last value) {
 		}
 		last = next
 		dir = filepath.Join(dir, element)
-	}
-	if strings.HasSuffix(name, "*") && last.object == nil {
-		return top, value{}
 	}
 	return top, last
 }

@@ -232,15 +232,15 @@ func truthOf(b bool) truth {
 	return no
 }
 
-func (c truth) not() truth {
-	if c == maybe {
+func (t truth) not() truth {
+	if t == maybe {
 		return maybe
 	}
-	return truthOf(c == no)
+	return truthOf(t == no)
 }
 
-func (c truth) value() value {
-	switch c {
+func (t truth) value() value {
+	switch t {
 	case yes:
 		return textValue("1")
 	case no:
