@@ -114,6 +114,17 @@ func TestNeedsAmongPlacedFiles(t *testing.T) {
 	}
 }
 
+// A placed link that stays behind must not select its target either.
+func TestNeedsBelowUnsentPlacedLink(t *testing.T) {
+	top := tree(t, "p", "p/.gitignore=/r\n/mine", "p/mine/a", "p/r/x")
+	symlinks(t, "r/sandboxed.py -> ../mine")
+	p := reading(t, project.Options{PlacedList: place(t, top, "r/sandboxed.py")}, "r/sandboxed.py/a", true)
+	got := sent(t, top, p)
+	if strings.Contains(got, "mine") {
+		t.Errorf("a program that reads below the link gets %q", got)
+	}
+}
+
 // A link must not select what .zorillaignore excludes.
 func TestNeedsBehindExcludedTarget(t *testing.T) {
 	top := tree(t, "p", "p/.gitignore=link*\nmine", "p/.zorillaignore=/mine", "p/mine/a")
