@@ -342,6 +342,8 @@ func isExit(tokens []token) bool {
 
 // assign gives a value to the targets of an assignment or a loop.
 func (t *trace) assign(targets []token, v value) {
+	// A comprehension in braces keeps its line breaks, and splitAt would return the part with one again and again.
+	targets = slices.DeleteFunc(slices.Clone(targets), func(target token) bool { return target.kind == breakToken })
 	if t.interpreter.language == python {
 		targets, _, _ = cutAt(targets, ":") // a type follows
 	}
