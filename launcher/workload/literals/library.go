@@ -128,7 +128,7 @@ func (t *trace) callLibrary(c call) value {
 			return first
 		}
 	case readsLine:
-		t.readLine(name, first, c)
+		t.readLine(first, c)
 	case exits:
 		t.mayHaveExited = true
 	case callsBack:

@@ -9,7 +9,8 @@ import (
 
 // callReader follows a call that reads a file or a stream.
 func (t *trace) callReader(name string, file value, c call) value {
-	isOfStdin := !c.isMethod && len(c.args) == 0 && (name == "readlines" || name == "eachline")
+	_, hasFile := c.argument(0, fileKeywords...)
+	isOfStdin := !c.isMethod && !hasFile && (name == "readlines" || name == "eachline")
 	if isOfStdin || (name == "readfilesync" && file.single() == "0") {
 		file = textValue(stdinPath)
 	}
@@ -54,10 +55,12 @@ func (t *trace) open(file value, c call) value {
 	return value{}
 }
 
-func (t *trace) readLine(name string, stream value, c call) {
+func (t *trace) readLine(stream value, c call) {
 	_, isRedefined := t.scope.lookUp(c.name)
 	isBuiltin := !c.isMethod && !isRedefined
-	readsStdin := isBuiltin && (name == "input" || (name == "readline" && len(c.args) == 0))
+	isOfPython := t.interpreter.language == python && c.name == "input" // Input is a layer of Keras
+	isOfJulia := t.interpreter.language == julia && c.name == "readline" && len(c.args) == 0
+	readsStdin := isBuiltin && (isOfPython || isOfJulia)
 	switch {
 	case c.qualifier == "fileinput":
 		t.readArguments(c)

@@ -105,7 +105,8 @@ func (t *trace) runFilter(name string, f filter, args []value) {
 		if arg == "--version" || arg == "--help" || strings.ContainsAny(letters, f.informing) {
 			return
 		}
-		hasInput = hasInput && !strings.ContainsAny(letters, f.stopping)
+		hasFileList := strings.HasPrefix(arg, "--files0-from=") && arg != "--files0-from=-"
+		hasInput = hasInput && !hasFileList && !strings.ContainsAny(letters, f.stopping)
 		mayStopEarly = mayStopEarly || (strings.HasSuffix(name, "grep") && strings.ContainsAny(letters, "lmq"))
 		if strings.ContainsAny(letters, f.withScript) {
 			scripts = 0

@@ -24,6 +24,8 @@ func TestFindStdin(t *testing.T) {
 			shell("awk 'BEGIN { for (;;) { if (x) { exit } } }'"), shell("while read -ru3 x; do :; done"),
 			shell("cat <f; cat <<E\nE\ncat $f; sort &"), shell("while read x; do cat; done <f"), shell("exec <f; cat"),
 			shell("awk 'BEGIN { print 1 }'; sim > >(gzip)"),
+			py("", "from keras import Input\nx = Input(shape=(3,))"), {"wc --files0-from=f", ""},
+			{"Rscript a.R", "a.R=readLines(con = 'f')"}, {"Rscript a.R", "a.R=readline(prompt = 'next')"},
 			py("", "f = open('x')\nf.readline()\nf.readlines()"),
 			py("", "print('sys.stdin', sys.stdin.isatty())  # input()\nPopen(c, stdin=PIPE).stdin.write(x); m.input(1)"),
 		},
