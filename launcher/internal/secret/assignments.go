@@ -17,12 +17,23 @@ var (
 	// assignment matches a credential's name, and captures its last word, the quote before its value, and the value.
 	assignment = lazyregexp.New(`(key|secret|token|passw(?:or)?d|passphrase|_pass|_pwd)["']?\]?(?:: ?str)?[ \t]*(?:=|:|<-)[ \t]*(["']?)([^\s"',;]+)`)
 	// credentialKey matches the start of a name that ends with "key" and is that of a credential.
-	credentialKey = lazyregexp.New(`(api|access|secret|private|auth|license|account|app|client|signing|encryption|subscription)[_.-]?$`)
+	credentialKey = lazyregexp.New(`(api|access|secret|private|auth|license|account|app|client|signing|encryption|subscription|openai|wandb)[_.-]?$`)
 	// urlLogin matches a password in a URL.
 	urlLogin = lazyregexp.New(`://[^/\s:@]+:[^/\s@${][^/\s@]*@`)
+	// knownToken matches the credentials that their form reveals, whatever name they have.
+	knownToken = lazyregexp.New(`\b(?:(?:sk-|glpat-|xox[abp]-|github_pat_)[\w-]{20}|(?:hf|gh[opsu])_[a-z0-9]{30}|bearer [\w.-]{16})` +
+		`|hooks\.slack\.com/services/\w|<password>[^<$]`)
 )
 
-// AssignsCredential reports whether a small local text file gives a value to a name such as api_key or PASSWORD.
+var (
+	// tokenStarts has a part of each match of knownToken.
+	tokenStarts = strings.Fields("sk- glpat- xox github_pat_ hf_ gho_ ghp_ ghs_ ghu_ bearer hooks.slack <password>")
+	// loginFiles are the names under which Google's client libraries and curl's users store a session.
+	loginFiles = []string{"token.pickle", "cookies.txt"}
+)
+
+// AssignsCredential reports whether a small local text file gives a value to a name such as api_key or PASSWORD, or has a
+// token in the form of a well-known service.
 //
 // That is weaker evidence than [IsLocal] needs, because tests and examples do it too. It suffices for a file that git
 // ignores and that the user has not named.
@@ -30,6 +41,9 @@ func AssignsCredential(file string) bool {
 	info, err := os.Stat(file)
 	if err != nil || !info.Mode().IsRegular() || info.Size() > maxAssigning {
 		return false
+	}
+	if slices.Contains(loginFiles, filepath.Base(file)) {
+		return true
 	}
 	content, _ := os.ReadFile(file) // a file that cannot be read cannot be sent either
 	if bytes.IndexByte(content, 0) >= 0 {
@@ -51,6 +65,9 @@ func assignsCredential(line string, isCode bool) bool {
 		return true
 	}
 	hasWord := func(word string) bool { return strings.Contains(line, word) }
+	if slices.ContainsFunc(tokenStarts, hasWord) && knownToken.MatchString(line) {
+		return true
+	}
 	if !slices.ContainsFunc([]string{"key", "secret", "token", "pass", "_pwd"}, hasWord) { // most lines need no slower search
 		return false
 	}
@@ -62,7 +79,7 @@ func assignsCredential(line string, isCode bool) bool {
 		value := line[m[6]:m[7]]
 
 		isOtherKey := word == "key" && !credentialKey.MatchString(start)
-		if !isOtherKey && (isQuoted || !isCode) && isCredentialValue(start, word, value) {
+		if !isOtherKey && (isQuoted || !isCode) && isCredentialValue(start, word, value, isQuoted) {
 			return true
 		}
 	}
@@ -70,7 +87,7 @@ func assignsCredential(line string, isCode bool) bool {
 }
 
 // isCredentialValue reports whether the value of a name, which is start and word, is neither a reference nor a setting.
-func isCredentialValue(start, word, value string) bool {
+func isCredentialValue(start, word, value string, isQuoted bool) bool {
 	isReference := strings.ContainsAny(value[:1], "$<[{(%")
 	isSetting := slices.Contains([]string{"null", "none", "true", "false", "~"}, value)
 	isNumber := strings.Trim(value, "0123456789.-") == ""
@@ -79,7 +96,7 @@ func isCredentialValue(start, word, value string) bool {
 	case isReference, isSetting:
 		return false
 	case isNumber: // as in a vocabulary
-		return strings.HasPrefix(word, "passw") && !strings.HasSuffix(start, `"`)
+		return strings.HasPrefix(word, "passw") && (isQuoted || !strings.HasSuffix(start, `"`))
 	case isOfText: // a word of a corpus, or a special one of a model
 		return len(value) >= 12
 	}
