@@ -261,12 +261,13 @@ func (f *needFinder) matchOutside(n *need, file string, elements []string, isSha
 func (f *needFinder) takeOutside(n *need, file string, isShallow bool) {
 	switch {
 	case f.taken[file], !exists(Real(file)), f.local.isUnusable(file): // there is nothing to add
+	case f.rules.excluded(filepath.Base(file), !isRegular(file)): // .zorillaignore lists such a file by its name alone
 	case f.local.secrets.find(file) != "":
 		f.secrets = append(f.secrets, file)
-	case f.hasCredentials(file):
-		n.credentials = append(n.credentials, file)
 	case isShallow && !isRegular(file):
 		n.outside = append(n.outside, place{src: file, kind: passed})
+	case f.hasCredentials(file):
+		n.credentials = append(n.credentials, file)
 	default:
 		f.taken[file] = true
 		n.outside = append(n.outside, place{src: file, kind: linked})
@@ -437,11 +438,31 @@ func (f *needFinder) takeFile(n *need, at string, info fs.FileInfo) {
 	}
 }
 
-// hasCredentials reports whether a file assigns a password or a token, and would leave this machine without the user's
-// choice. Being ignored is often all that marks such a file as private.
+// hasCredentials reports whether a file, or one in a directory, assigns a password or a token, and would leave this machine
+// without the user's choice. Being ignored is often all that marks such a file as private.
 func (f *needFinder) hasCredentials(file string) bool {
 	secrets := f.local.secrets
-	return !secrets.Local && !secrets.IsChosen(file) && secret.AssignsCredential(file)
+	mayLeave := !secrets.Local && !f.options.Read.AddsNothing
+	if !mayLeave || secrets.IsChosen(file) {
+		return false
+	}
+	if isRegular(file) {
+		return secret.AssignsCredential(file)
+	}
+	if !measure(file, new(amount)) { // it is too large to be sent
+		return false
+	}
+
+	found := false
+	_ = filepath.WalkDir(Real(file), func(entry string, _ fs.DirEntry, _ error) error { // an unreadable entry is not sent
+		isLeftOut := secrets.find(entry) != ""
+		found = !isLeftOut && !secrets.IsChosen(entry) && secret.AssignsCredential(entry)
+		if found {
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return found
 }
 
 // isUsersLink reports whether a link may cause its target to be sent. A site could have chosen that of a placed one.

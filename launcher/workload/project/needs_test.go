@@ -151,6 +151,29 @@ func TestNeedsWithCredentials(t *testing.T) {
 	check(t, p.CheckSecrets())
 }
 
+// The directory behind an ignored link is sent as a whole, so one credential in it must stop the run.
+func TestNeedsWithCredentialsBehindLink(t *testing.T) {
+	skip.UnlessUnix(t, "the test needs symbolic links")
+	for pattern, line := range map[string]string{"link": "link", "link/d": "d", "link/d/c.yaml": "c.yaml"} {
+		top := tree(t, "p", "p/.gitignore=link", "far/d/c.yaml=api_key: abc123")
+		symlinks(t, "link -> ../far")
+		p := reading(t, project.Options{}, pattern, true)
+		got := sent(t, top, p)
+		err := p.CheckSecrets()
+		if strings.Contains(got, "c.yaml") || err == nil {
+			t.Errorf("a program that reads %s gets %q and the error %v, want a refusal", pattern, got, err)
+		}
+
+		check(t, os.WriteFile(".zorillaignore", []byte(line), 0o644))
+		p = reading(t, project.Options{}, pattern, true)
+		got = sent(t, top, p)
+		err = p.CheckSecrets()
+		if strings.Contains(got, "c.yaml") || err != nil {
+			t.Errorf("with the line %s, got the files %q and the error %v", line, got, err)
+		}
+	}
+}
+
 // An unclear read is no problem if certain ones bring all of its files.
 func TestUnclearNeedThatIsMet(t *testing.T) {
 	top := tree(t, "p", "p/.gitignore=d", "p/d/a.csv")
