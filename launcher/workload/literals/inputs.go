@@ -73,6 +73,8 @@ func (t *trace) inputOf(text string) (in Input, ok bool) {
 		}
 		elements[i] = pattern
 	}
+	// Each further ** would multiply the time of the search for matches.
+	elements = slices.CompactFunc(elements, func(a, b string) bool { return a == "**" && b == "**" })
 	in.Pattern = strings.Join(elements, string(filepath.Separator))
 	in.Source = t.source
 	in.IsUnclear = strings.ContainsAny(text, unknown+doubtful)

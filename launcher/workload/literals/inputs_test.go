@@ -59,6 +59,7 @@ func TestFindInputsOfPython(t *testing.T) {
 		{python, "a.py=class D(Dataset):\n  def __init__(self, root):\n    self.root = root\n  def __getitem__(self, i):\n    open(self.root + '/x')\n  def unused(self):\n    open('no')\nD('d')", "d/x"},
 		{python, "a.py=for s in ['a', 'b']:\n  read_csv('d/%s.csv' % s)\n[open('e/{}'.format(n)) for n in ('a', 'b')]", "d/a.csv d/b.csv e/a e/b"},
 		{python, "a.py=d = {k: v for k, v\n  in x.items()}\nopen('x')", "x"},
+		{python, "a.py=glob('d/**/**/**/x')", "d/**/x?"},
 		{python, "a.py=for i in range(n): open(f'd/{i}.csv')", "d/[0-9]*.csv"},
 		{python, "a.py=for n in os.listdir('d'):\n  if n.endswith('.csv'):\n    open(join('d', n))", "d/*.csv d/*.csv?"},
 		{python, "a.py=[open('d/' + n) for n in sorted(os.listdir('d')) if n.endswith('.csv')]", "d/*.csv d/*.csv?"},
