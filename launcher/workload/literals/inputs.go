@@ -182,6 +182,28 @@ func (t *trace) test(paths value) truth {
 	return maybe
 }
 
+// testNames records that the program compares some texts with another. If they are the names in a listing, it may exclude
+// private files in that way, and the listing becomes unclear.
+func (t *trace) testNames(names value) {
+	for _, text := range names.texts {
+		if isPattern(text) {
+			t.filtered[wildcards.Replace(path.Base(strings.ReplaceAll(text, doubtful, "")))] = true
+		}
+	}
+}
+
+// testSuffix is [trace.testNames] for a program that asks for an extension, unless the listing has only one.
+func (t *trace) testSuffix(names value) {
+	if path.Ext(names.single()) == "" {
+		t.testNames(names)
+	}
+}
+
+// isFiltered reports whether [trace.testNames] has seen an element of a pattern.
+func (t *trace) isFiltered(pattern string) bool {
+	return slices.ContainsFunc(strings.Split(pattern, string(filepath.Separator)), func(element string) bool { return t.filtered[element] })
+}
+
 // write records that the program creates or replaces files.
 func (t *trace) write(paths value) {
 	for _, in := range t.inputsOf(paths) {
@@ -201,6 +223,9 @@ func (t *trace) remove(paths value) {
 func (t *trace) finishInputs() []Input {
 	inputs := slices.DeleteFunc(t.inputs, func(in Input) bool { return in.OnlyTested && t.removed[in.Pattern] })
 	inputs = append(inputs, t.configuredInputs()...)
+	for i := range inputs {
+		inputs[i].IsUnclear = inputs[i].IsUnclear || t.isFiltered(inputs[i].Pattern)
+	}
 	slices.SortStableFunc(inputs, func(a, b Input) int { return cmp.Compare(a.Pattern, b.Pattern) })
 	inputs = slices.Compact(inputs)
 

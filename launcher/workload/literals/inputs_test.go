@@ -131,6 +131,29 @@ func TestFindInputsThatAreUnclear(t *testing.T) {
 	})
 }
 
+// A program that tests the names in a listing may exclude private files in that way.
+func TestFindInputsOfFilteredListings(t *testing.T) {
+	checkInputs(t, []inputCase{
+		{python, "a.py=for f in glob('d/*'):\n  if 'private' in f: continue\n  open(f)", "d/*~"},
+		{python, "a.py=for n in os.listdir('d'):\n  p = join('d', n)\n  if p.endswith('.csv'): open(p)", "d/*~"},
+		{python, "a.py=[f.read_text() for f in Path('.').rglob('*.csv') if 'private' not in f.parts]", "**/*.csv~"},
+		{python, "a.py=for top, _, names in os.walk('d'):\n  for n in names:\n    if n.endswith('.csv'): open(join(top, n))", "d/**/*~"},
+		{python, "a.py=for e in os.scandir('d'):\n  if e.name != 'private': use(e)", "d/*~"},
+		{"sh a.sh", "a.sh=for f in d/*; do case $f in *.csv) cat $f;; esac; done", "d/*~"},
+		{"sh a.sh", "a.sh=for f in d/*; do if [ $f != d/private ]; then cat $f; fi; done", "d/*~"},
+
+		{python, "a.py=for f in glob('d/*'):\n  if isfile(f):\n    for x in open(f):\n      if x.startswith('#'): pass", "d/* d/*?"},
+		{python, "a.py=for f in glob('d/*'):\n  if open(f).read() == 'x': pass", "d/* d/*?"},
+		{python, "a.py=files = glob('d/*')\nif mode() == 'x' or not files: pass", "d/*?"},
+		{"sh a.sh", "a.sh=for f in d/*; do if [ -f $f ]; then cat $f; fi; done", "d/* d/*?"},
+	})
+
+	found, _ := find(t, "sh a.sh", "a.sh=eval", func(p *literals.Program) { p.Calls[0].Words = []string{"sh", "-c", "find d | grep -v private"} })
+	if len(found.Inputs) != 1 || !found.Inputs[0].IsUnclear {
+		t.Errorf("a listing that grep filters gives %+v, want one unclear input", found.Inputs)
+	}
+}
+
 func TestFindInputsInSettings(t *testing.T) {
 	checkInputs(t, []inputCase{
 		{python + " --config c.yaml", "a.py=cfg = yaml.safe_load(open(sys.argv[2]))\nopen(cfg['root'] + '/a')|c.yaml=# no/x\nroot: base\ntrain: ${root}/t.csv # no/y\nmode: data|unused.yaml=data: no/z", "base/a base/t.csv/ c.yaml"},

@@ -108,11 +108,14 @@ func (t *trace) listNames(name string, dir value, c call) value {
 	matches := joinPaths(dir, textValue("*"+suffix))
 	t.test(matches)
 
-	givesPaths := name == "iterdir" || c.at(-1, "full.names", "join").truth() == yes
+	givesPaths := name == "iterdir" || name == "scandir" || c.at(-1, "full.names", "join").truth() == yes
 	switch {
 	case givesPaths:
 		return matches
-	case isRecursive, name == "scandir":
+	case strings.HasPrefix(name, "walk"): // each round has a directory, and the names of its directories and files
+		names := textValue(anyName)
+		return listValue([]value{listValue([]value{names, names, names})})
+	case isRecursive:
 		return value{}
 	}
 	return textValue(anyName + suffix)

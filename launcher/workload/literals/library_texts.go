@@ -51,7 +51,14 @@ func (t *trace) computeText(name string, c call) (v value, ok bool) {
 		return padded(c.receiver, first.single()), true
 	case "split":
 		return split(c.receiver, first), true
+	case "startswith":
+		t.testNames(c.receiver)
+	case "fnmatch", "match", "fullmatch", "search", "grep", "grepl":
+		t.testNames(mergeAll(append(slices.Clip(c.args), c.receiver)))
 	case "endswith":
+		if first.single() == unknown || !strings.HasSuffix(c.receiver.single(), first.single()) {
+			t.testNames(c.receiver)
+		}
 		return forAll(c.receiver, func(text string) bool { return strings.HasSuffix(text, first.single()) }).value(), first.isExact()
 	case "len", "length":
 		return lengthOf(first), true

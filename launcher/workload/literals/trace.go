@@ -26,6 +26,7 @@ type trace struct {
 	touched  map[string]bool  // those that it reads or may write
 	removed  map[string]bool  // those that it may remove
 	ofTasks  map[string]bool  // those that the command gives to single tasks
+	filtered map[string]bool  // the elements of patterns, such as *.csv, whose matches it chooses by their names
 	hasBuilt bool             // it has run a build tool
 
 	stdin         StdinUse
@@ -87,6 +88,7 @@ func (s *search) traceProgram() {
 		touched:  make(map[string]bool),
 		removed:  make(map[string]bool),
 		ofTasks:  make(map[string]bool),
+		filtered: make(map[string]bool),
 	}
 	t.process = process{dir: realDir(s.Calls[0].Dirs[0]), scope: newScope(nil), env: make(map[string]value), hasStdin: true}
 

@@ -220,6 +220,8 @@ func (t *trace) comparison(left []token, operator string, right []token) truth {
 
 	l := t.expression(left)
 	r := t.expression(right)
+	t.testNames(l)
+	t.testNames(r)
 	if operator != "in" {
 		return compare(l, operator, r)
 	}
@@ -368,6 +370,8 @@ func (t *trace) attribute(c call) value {
 	switch c.name {
 	case "buffer":
 		return c.receiver
+	case "parts":
+		t.testNames(c.receiver)
 	case "parent":
 		return parentOf(c.receiver)
 	case "parents":
@@ -379,6 +383,7 @@ func (t *trace) attribute(c call) value {
 	case "stem":
 		return withoutExtension(baseOf(c.receiver))
 	case "suffix":
+		t.testSuffix(c.receiver)
 		return c.receiver.mapTexts(path.Ext)
 	case "length":
 		return lengthOf(c.receiver)

@@ -99,7 +99,9 @@ func (t *trace) shellCommand(cmd syntax.Command) truth {
 	case *syntax.ForClause:
 		t.shellFor(c)
 	case *syntax.CaseClause:
-		t.hasLeft = t.shellCase(t.shellWord(c.Word), c.Items)
+		word := t.shellWord(c.Word)
+		t.testNames(word)
+		t.hasLeft = t.shellCase(word, c.Items)
 	case *syntax.Block:
 		return t.shellStatements(c.Stmts)
 	case *syntax.Subshell:
@@ -123,6 +125,9 @@ func (t *trace) shellBinary(c *syntax.BinaryCmd) truth {
 		t.inSubprocess(func() {
 			t.isCaptured = true
 			t.shellStatement(c.X)
+			if isGrep(c.Y) {
+				t.testNames(t.output)
+			}
 		})
 		t.inSubprocess(func() {
 			t.hasStdin = false
@@ -144,6 +149,11 @@ func (t *trace) shellBinary(c *syntax.BinaryCmd) truth {
 	}
 	t.choose(maybe, t.shellBranch(c.Y), emptyBranch)
 	return maybe
+}
+
+func isGrep(s *syntax.Stmt) bool {
+	call, isCall := s.Cmd.(*syntax.CallExpr)
+	return isCall && len(call.Args) > 0 && strings.HasSuffix(call.Args[0].Lit(), "grep")
 }
 
 func (t *trace) shellIf(c *syntax.IfClause) {
@@ -243,6 +253,7 @@ func (t *trace) testWords(test syntax.TestExpr) []value {
 
 func (t *trace) shellTest(args []value) truth {
 	if len(args) == 3 && args[0].single() != "!" {
+		t.testNames(args[0])
 		return compare(args[0], args[1].single(), args[2])
 	}
 	if len(args) == 0 {
