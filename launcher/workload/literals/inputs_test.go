@@ -179,6 +179,16 @@ func TestResultsChooseNoInputs(t *testing.T) {
 	})
 }
 
+// A sandboxed job's scripts and settings may be links to private files, which must not be opened.
+func TestForbiddenFilesChooseNoInputs(t *testing.T) {
+	checkInputs(t, []inputCase{
+		{"sh a.sh", "a.sh=. ./r.sh|r.sh=cat no", ""},
+		{python, "a.py=json.load(open('r.json'))|r.json={\"input\": \"no/x\"}", "r.json"},
+	}, func(p *literals.Program) {
+		p.MayRead = func(file string) bool { return !strings.HasPrefix(filepath.Base(file), "r.") }
+	})
+}
+
 func TestFindNoInputs(t *testing.T) {
 	var cases []inputCase
 	for _, code := range []string{
