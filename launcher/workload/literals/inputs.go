@@ -103,6 +103,10 @@ func (t *trace) inputsOf(paths value) (inputs []Input) {
 // add records an input, unless the program has written it before.
 func (t *trace) add(in Input) {
 	t.touched[in.Pattern] = true
+	if in.IsUnclear && t.mayWrite[in.Pattern] { // such as the best model in the directory of this run
+		return
+	}
+
 	t.steps += len(t.written) / 16
 	isOwn := slices.ContainsFunc(t.written, func(written string) bool {
 		if in.IsUnclear {
@@ -208,6 +212,7 @@ func (t *trace) isFiltered(pattern string) bool {
 func (t *trace) write(paths value) {
 	for _, in := range t.inputsOf(paths) {
 		t.touched[in.Pattern] = true
+		t.mayWrite[in.Pattern] = true
 		t.written = append(t.written, in.Pattern)
 	}
 }

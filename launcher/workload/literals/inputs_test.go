@@ -127,6 +127,8 @@ func TestFindInputsThatAreUnclear(t *testing.T) {
 		{python, "a.py=p = 'a'\nif f(): p = 'b'\nopen(p)", "a~ b~"},
 		{python, "a.py=copytree('d', 'e', ignore=ignore_patterns('private/'))", "d~"},
 		{"sh a.sh -d e", "a.sh=D=d; while getopts d: o; do D=$OPTARG; done; cat $D/x; find f -path f/private -prune", "d/x~ f~"},
+		{python, "a.py=p = f'o/{now()}/best.pt'\nif better(): torch.save(m, p)\ntorch.load(p)", ""},
+		{python, "a.py=if missing(): open('d/index', 'w')\nopen(f'd/{f()}')", "d/*~"},
 		{python, "a.py=torch.save(m, f'ck/{a()}.pt'); torch.load(f'ck/{b()}.pt')", ""},
 	})
 }

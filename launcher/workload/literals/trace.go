@@ -24,6 +24,7 @@ type trace struct {
 	contents map[string]value // the files of settings that have been read
 	written  []string         // the patterns of the files that the program has certainly written by now
 	touched  map[string]bool  // those that it reads or may write
+	mayWrite map[string]bool  // those that it may have written by now
 	removed  map[string]bool  // those that it may remove
 	ofTasks  map[string]bool  // those that the command gives to single tasks
 	filtered map[string]bool  // the elements of patterns, such as *.csv, whose matches it chooses by their names
@@ -88,6 +89,7 @@ func (s *search) traceProgram() {
 		touched:  make(map[string]bool),
 		removed:  make(map[string]bool),
 		ofTasks:  make(map[string]bool),
+		mayWrite: make(map[string]bool),
 		filtered: make(map[string]bool),
 	}
 	t.process = process{dir: realDir(s.Calls[0].Dirs[0]), scope: newScope(nil), env: make(map[string]value), hasStdin: true}
