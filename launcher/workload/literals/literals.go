@@ -49,6 +49,8 @@ type Program struct {
 
 	// SamePath is set if workers see the project at Root, so that absolute paths lead to their copy.
 	SamePath bool
+	// RootLink is another path of Root, which has a symbolic link. It may be empty.
+	RootLink string
 }
 
 // Paths is the result of [Find].
@@ -72,6 +74,8 @@ type Paths struct {
 	// Appended has the base names of the files to which the program appends, and which it never truncates. They have the form
 	// of Names.
 	Appended []string
+	// Places is the program's use of the project's place.
+	Places Places
 }
 
 // Limits of the search, whose files may be hostile.
@@ -99,6 +103,7 @@ func Find(p Program) Paths {
 	s.addCalls(p.Calls, p.Scripts, "")
 	s.addSource(p.Module, "", imported)
 	s.traceProgram()
+	s.addPlacesOfSettings()
 	s.found.Variables = s.variables.reads
 	s.found.Assigned = s.variables.assigned
 	s.found.Appended = s.writes.appended()

@@ -1,0 +1,173 @@
+package workload
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/workload/literals"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Workers see their copy at the project's own path if the program names that path, or if files that may record it are used
+// again: results that are put in place, and checkpoints. Only the first case needs the mount. In the others the job does
+// without it if anything speaks against it.
+
+// findInProgram searches the program, and decides whether the job asks for the mount. With the mount, the program's
+// absolute paths lead to files that must be sent.
+func (r *resolver) findInProgram(p *project.Project, program literals.Program) {
+	if r.spec.Batch != nil || !r.mayUseProjectPath(p) {
+		r.read = literals.Find(program)
+		return
+	}
+
+	isReused := r.job.InPlace || len(r.job.Checkpoint) > 0
+	program.RootLink = r.rootLink(p)
+	program.SamePath = isReused
+	r.read = literals.Find(program)
+
+	isUseful := isReused && !r.mayDependOnHostPath(p.Root, program.RootLink)
+	r.usesProjectPath = r.read.Places.NamesRoot || (isUseful && r.checkMount() == nil)
+	if r.usesProjectPath != program.SamePath {
+		program.SamePath = r.usesProjectPath
+		r.read = literals.Find(program)
+	}
+}
+
+// mayUseProjectPath reports whether the project's path could mean the workers' copy. In a job script it is the host's, as
+// under its scheduler, and --bind gives paths their own meaning. A stranger must not learn it, and a pool returns no files.
+func (r *resolver) mayUseProjectPath(p *project.Project) bool {
+	hasOwnRules := r.script != nil || r.spec.Pool != nil || len(r.spec.Binds) > 0
+	isPossible := !onWindows && !r.target.NoProjectMount && utf8.ValidString(p.Root)
+	return isPossible && !hasOwnRules && !p.IsShared() && r.mayAddInputs()
+}
+
+// rootLink returns the path by which the user has reached the project, if that has a symbolic link, and otherwise "".
+func (r *resolver) rootLink(p *project.Project) string {
+	dir, _ := filepath.Abs(r.job.Dir) // [project.New] has found the current directory
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if dir != p.Root && project.Real(dir) == p.Root {
+			return dir
+		}
+	}
+	return ""
+}
+
+// mayDependOnHostPath reports whether the program shows a sign that it would work differently with the mount.
+func (r *resolver) mayDependOnHostPath(root, link string) bool {
+	places := r.read.Places
+	if places.LeavesRoot || places.MovesTemporary || places.NamesRootLink {
+		return true
+	}
+
+	// The search does not follow the value of a variable, so the files to which that leads may not be sent.
+	leadsInside := func(value string) bool {
+		isAbove := filepath.IsAbs(value) && disk.IsInside(value, root)
+		return literals.HasPath(value, root) || literals.HasPath(value, link) || (isAbove && places.NamesRootBase)
+	}
+	for _, kv := range r.spec.Env {
+		if _, value, _ := strings.Cut(kv, "="); leadsInside(value) {
+			return true
+		}
+	}
+	for name := range r.read.Variables {
+		isOfShell := slices.Contains([]string{"PWD", "OLDPWD", "PATH"}, name) // pilots check the directories of PATH
+		if !isOfShell && leadsInside(os.Getenv(name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkMount returns the reason why the job cannot run in the namespace that the mount needs, or nil.
+func (r *resolver) checkMount() error {
+	switch {
+	case r.hasImage():
+		return errors.New("the job has an image")
+	case r.job.Once != nil:
+		return errors.New("the ranks of an MPI program could not share memory")
+	}
+
+	programs := r.calls.Programs()
+	for _, name := range containerPrograms { // code in another language has its commands as lists of words
+		if _, isNamed := r.read.Names[name]; isNamed {
+			programs = append(programs, name)
+		}
+	}
+	for _, program := range programs {
+		name := filepath.Base(program)
+		if slices.Contains(containerPrograms, name) || slices.Contains(privilegedPrograms, name) {
+			return fmt.Errorf("%s would not work with that mount", strings.TrimPrefix(name, "--use-"))
+		}
+	}
+	return nil
+}
+
+var (
+	// containerPrograms have a setuid part, or pass paths to a service that does not see the mount.
+	containerPrograms = strings.Fields(`docker docker-compose podman nerdctl apptainer singularity enroot sudo sbatch qsub
+		--use-singularity --use-apptainer`)
+	// privilegedPrograms are like containerPrograms, but their names have other meanings too. Some refuse to run because the
+	// files of root have another owner in a user namespace.
+	privilegedPrograms = strings.Fields(`su doas pkexec newgrp sg mount umount fusermount fusermount3 sshfs ping crontab at
+		ssh scp sftp rsync srun salloc bsub systemd-run zorilla`)
+)
+
+// decideProjectPath sets Job.ProjectPath. It refuses a program that names the project's path, and cannot get the mount.
+// Root is the project's directory as [resolver.findInProgram] has seen it.
+func (r *resolver) decideProjectPath(p *project.Project, root string) error {
+	if !r.usesProjectPath {
+		return nil
+	}
+	wanted := &wire.ProjectPath{Path: p.Root, Identity: disk.Identity(p.Root)}
+	err := cmp.Or(r.checkMount(), r.checkHiddenPaths(p))
+
+	if !r.read.Places.NamesRoot {
+		// A path that was not rewritten means the host's file. A higher root is sent only in part.
+		namesRoot := func(word string) bool { return literals.HasPath(word, p.Root) }
+		if err == nil && disk.IsInside(root, p.Root) && !slices.ContainsFunc(r.job.Args, namesRoot) {
+			r.job.ProjectPath = wanted
+		}
+		return nil
+	}
+
+	wanted.NamedBy = "the command"
+	if source := r.read.Places.RootSource; source != "" {
+		wanted.NamedBy = strings.ToValidUTF8(project.Shown(r.startDir(), source), "?")
+	}
+	if err == nil {
+		r.job.ProjectPath = wanted
+		return nil
+	}
+	err = fmt.Errorf("%s names the project's path %s, but the workers' copy cannot be mounted there: %w", wanted.NamedBy, root, err)
+	err = hint.Errorf(err, "use paths that are relative to the project")
+	return hint.Errorf(err, "if the path means each host's own files, add --set mount_project=false, or put that key in your sites file")
+}
+
+// checkHiddenPaths returns an error if the mount would hide more than the project, or a path in it that only a host has.
+// Pilots check the command itself, but do not know the values of all tasks.
+func (r *resolver) checkHiddenPaths(p *project.Project) error {
+	if p.IsShared() {
+		return fmt.Errorf("the program also needs other files of %s", p.Root)
+	}
+	if r.job.Sweep == nil || !r.target.Remote {
+		return nil
+	}
+
+	for _, param := range r.job.Sweep.Params {
+		for _, value := range param.Values {
+			if strings.HasPrefix(value, p.Root+"/") && !exists(filepath.Dir(value)) {
+				return fmt.Errorf("it would hide %s, which a task names", value)
+			}
+		}
+	}
+	return nil
+}
