@@ -88,6 +88,7 @@ func (a *attempt) run(ctx context.Context) {
 		a.removeWorkDir() // an incomplete copy of the inputs may fill the disk
 	}
 
+	a.releasePath()
 	a.awaitInventory()
 	a.collected.Store(true)
 
@@ -162,6 +163,16 @@ func (a *attempt) drop(f fate) {
 	}
 	a.results.release(f)
 	a.removeWorkDir()
+}
+
+// releasePath leaves the path of the worker's directory to its next attempt, which may start before this one is discarded.
+func (a *attempt) releasePath() {
+	if a.workDir == nil {
+		return
+	}
+	if err := a.workDir.ReleaseName(); err != nil {
+		a.log.Warn("cannot move working directory", "error", err)
+	}
 }
 
 func (a *attempt) removeWorkDir() {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -171,6 +172,8 @@ func (s *fileSets) inputsOf(job wire.JobID, set staging.Name) (*jobInputs, error
 		files: &staging.Inputs{Store: s.store, Job: job, Set: set, RenewedAt: s.purges.renewedAt()},
 		dir:   s.newDir(),
 		pacer: copyPacer{turns: newTurns()},
+
+		lowerDir: filepath.Join(filepath.Dir(s.dir), "l"+rand.Text()[:6]),
 	}
 	if j != nil {
 		j.inputs[set] = in

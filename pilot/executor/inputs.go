@@ -84,7 +84,7 @@ func makeWorkDir(ctx context.Context, w *workerSettings, l *launch) (undo func()
 	case usesOtherWorkersDir(*w, l):
 		newDir = supervisor.NewViewDir
 	case !wantsOverlayfs(ctx, *w, l):
-		if w.dir, err = supervisor.NewWorkDir(slot, id); err != nil {
+		if w.dir, err = newPlainDir(*w, l); err != nil {
 			return nil, err
 		}
 		l.attempt.workDir = w.dir
@@ -95,7 +95,7 @@ func makeWorkDir(ctx context.Context, w *workerSettings, l *launch) (undo func()
 	}
 
 	// The directory comes first, so that the workers' guards start while one worker writes the lower layer.
-	if w.dir, err = newDir(slot, id, w.inputs.lowerDir()); err != nil {
+	if w.dir, err = newDir(slot, id, w.inputs.lowerDir); err != nil {
 		return nil, err
 	}
 	l.attempt.workDir = w.dir
@@ -103,6 +103,26 @@ func makeWorkDir(ctx context.Context, w *workerSettings, l *launch) (undo func()
 		return nil, err
 	}
 	return nil, enterWorkDir(w, l)
+}
+
+// newPlainDir creates the directory for a worker's own copy of the inputs. Its path is short, and is the same when the
+// worker starts again in this session. A task may start again in any worker, so those of a sweep are named by their slots.
+//
+// The rules of a sandbox and the limits of a guest apply to the pilot's own directory for workers. The hosts of an MPI
+// program all use the path of worker 0, so that must differ from their own.
+func newPlainDir(w workerSettings, l *launch) (*process.WorkDir, error) {
+	x := l.x
+	isConfined := l.plan.Root.IsIsolated() || x.watchdog != nil
+	if isConfined || w.program.Once != nil {
+		return x.supervisor.NewWorkDir(l.spec.Slot, l.spec.ID)
+	}
+
+	key := l.attempt.start.Key
+	number := int(key.Rank)
+	if l.kind == kindSweep {
+		number = l.spec.Slot
+	}
+	return x.supervisor.NewShortDir(l.spec.Slot, l.spec.ID, fmt.Sprintf("%.4s-%d", key.Job.Short(), number))
 }
 
 // enterWorkDir makes the project in the worker's new directory the one in which its processes start.

@@ -20,15 +20,16 @@ import (
 // jobInputs is the state of a job's input files that its workers on this pilot share. Its directory contains:
 //
 //	internal/   the files that are meant for the pilot: the table of tasks, and long arguments
-//	lower/      the one copy of the inputs for workers that use overlayfs
 //	read-only/  the read-only inputs, after a purge has taken the tree that pilots share
 //
 // It also has the [purgeMarker] of the other inputs.
 type jobInputs struct {
 	files *staging.Inputs
 	dir   string
-	size  inputSize
-	pacer copyPacer
+	// lowerDir is the directory for the one copy of the inputs, for workers that use overlayfs. They see its path, so it is short.
+	lowerDir string
+	size     inputSize
+	pacer    copyPacer
 	// needsCopies holds the reason why the job has turned out to be unsuitable for overlayfs, or nil.
 	needsCopies atomic.Pointer[error]
 	lostCopy    atomic.Bool // a purge has taken the inputs of a worker, whose copy may be on another file system
@@ -42,7 +43,7 @@ type jobInputs struct {
 	markers  []*purgeMarker
 	internal *os.Root       // nil if there are no such files
 	lower    *staging.Lower // nil until the first worker with overlayfs is ready
-	giveBack func()         // nil until the directory lower is written
+	giveBack func()         // nil until lowerDir is written
 }
 
 // open examines the inputs and writes the internal files, unless an earlier call has done that.
@@ -133,10 +134,7 @@ func makeRoot(dir string) (*os.Root, error) {
 	return os.OpenRoot(dir)
 }
 
-// lowerDir returns the directory for the one copy of the inputs.
-func (in *jobInputs) lowerDir() string { return filepath.Join(in.dir, "lower") }
-
-// writeLower fills that directory, unless an earlier call has done so.
+// writeLower fills in.lowerDir, unless an earlier call has done so.
 func (in *jobInputs) writeLower(ctx context.Context) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -144,14 +142,14 @@ func (in *jobInputs) writeLower(ctx context.Context) error {
 		return nil
 	}
 
-	project, err := makeRoot(filepath.Join(in.lowerDir(), staging.ProjectDir))
+	project, err := makeRoot(filepath.Join(in.lowerDir, staging.ProjectDir))
 	if err != nil {
 		return err
 	}
 	defer project.Close()
 	in.giveBack, err = in.files.Relocate(ctx, project)
 	if err == nil {
-		err = os.Mkdir(filepath.Join(in.lowerDir(), staging.TempDir), 0o700)
+		err = os.Mkdir(filepath.Join(in.lowerDir, staging.TempDir), 0o700)
 	}
 	if err != nil {
 		return errors.Join(err, in.removeLower())
@@ -164,7 +162,7 @@ func (in *jobInputs) openLower(ctx context.Context, notifier *changes.Notifier) 
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.lower == nil {
-		in.lower, err = staging.OpenLower(ctx, in.lowerDir(), notifier)
+		in.lower, err = staging.OpenLower(ctx, in.lowerDir, notifier)
 	}
 	return in.lower, err
 }
@@ -185,7 +183,7 @@ func (in *jobInputs) removeLower() error {
 		in.giveBack()
 		in.giveBack = nil
 	}
-	return disk.Remove(in.lowerDir())
+	return disk.Remove(in.lowerDir)
 }
 
 // close removes the directory. It must be called before the job's files are removed from the store.

@@ -29,11 +29,12 @@ func (a *attempt) collect(w workerSettings, l *launch, all bool, result *wire.Re
 		return
 	}
 
-	a.results.dir = writtenDir(w)
 	if w.isCommonDir { // an NFS client learns of another host's change to a file when it opens that file
-		disk.Freshen(a.ctx, a.results.dir)
+		disk.Freshen(a.ctx, writtenDir(w))
 	}
 	hasFiles, err := a.selectResults(w, l, all, result)
+	a.releasePath()
+	a.results.dir = writtenDir(w)
 	if err == nil && !hasFiles {
 		a.results.dir = ""
 	}

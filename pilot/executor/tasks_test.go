@@ -514,7 +514,7 @@ func TestTaskStreams(t *testing.T) {
 
 // A task whose output cannot be stored on its host is lost, even if the program ignores the error.
 func TestTaskOutputNotStored(t *testing.T) {
-	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, taskWithArgs(`for d in "$ZORILLA_SCRATCH"/../../../../../../tasks-*/of-*; do mkdir "$d/stdout"; done; head -c 100000 /dev/zero; exit 0`))
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, taskWithArgs(`for d in "$ZORILLA_SCRATCH"/../../../../tasks-*/of-*; do mkdir "$d/stdout"; done; head -c 100000 /dev/zero; exit 0`))
 	s.sendBatch(false, 0, 1)
 	if ends, _ := s.awaitEnds(1); ends[0].Exit.Reason != wire.ExitLost {
 		t.Errorf("the task ended as %+v", ends[0].Exit)

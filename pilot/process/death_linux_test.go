@@ -65,6 +65,13 @@ func newVictim(t *testing.T, parent string) *victim {
 	return v
 }
 
+func (v *victim) checkNoShortDirs(t *testing.T) {
+	t.Helper()
+	if left, _ := os.ReadDir(filepath.Dir(v.root)); len(left) > 0 {
+		t.Errorf("the directories %v remain beside the root", left)
+	}
+}
+
 func noneAlive(pids ...int) func() bool {
 	return func() bool {
 		for _, p := range pids {
@@ -95,6 +102,7 @@ func TestPilotKilled(t *testing.T) {
 	v.Wait()
 	eventually(t, "all processes gone", noneAlive(append(v.workers, v.guard...)...))
 	eventually(t, "root removed", gone(v.root))
+	v.checkNoShortDirs(t)
 	eventually(t, "control groups removed", noGroups(v.Process.Pid))
 }
 
@@ -119,6 +127,7 @@ func TestAllKilled(t *testing.T) {
 	if !gone(v.root)() {
 		t.Errorf("%s still exists", v.root)
 	}
+	v.checkNoShortDirs(t)
 	eventually(t, "control groups removed", noGroups(v.Process.Pid))
 }
 

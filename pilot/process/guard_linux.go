@@ -349,7 +349,7 @@ func (g *guardState) clean() error {
 		return nil // another guard process has already removed the root, or another user has taken its path
 	}
 	defer root.Close()
-	if err := disk.RemoveBelow(root, g.slot); err != nil {
+	if err := removeSlot(root, g.slot); err != nil {
 		return err
 	}
 	if names, err := slotDirs(root); err != nil || len(names) > 0 {

@@ -89,7 +89,7 @@ func pilotMain(root string) int {
 		return 1
 	}
 	for slot := range 2 {
-		sb, err := sup.NewWorkDir(slot, "w"+strconv.Itoa(slot))
+		sb, err := sup.NewShortDir(slot, "w"+strconv.Itoa(slot), "short") // the second gets another name
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1

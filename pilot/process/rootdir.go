@@ -10,11 +10,10 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A supervisor's root directory contains two lock files, and one directory per slot that holds the slot's
-// working directories. Cleaning the root removes nothing else.
+// working directories. Cleaning the root removes nothing else, except the directories of [shortMark].
 const (
 	pilotLock  = ".zorilla-pilot" // held by the pilot and its guards
 	useLock    = ".zorilla-use"   // held by the pilot, its guards, and every worker and its descendants
@@ -76,7 +75,7 @@ func cleanRoot(root *os.Root) error {
 	}
 	var errs []error
 	for _, n := range names {
-		errs = append(errs, disk.RemoveBelow(root, n))
+		errs = append(errs, removeSlot(root, n))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err

@@ -152,7 +152,7 @@ func (sup *Supervisor) claim() (err error) {
 		return err
 	}
 	for _, n := range left {
-		if err := disk.RemoveBelow(sup.root, n); err != nil {
+		if err := removeSlot(sup.root, n); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,7 @@ type WorkDir struct {
 	id         string // name of the directory in parent
 	slot       int
 	elsewhere  string            // own, if that is not the directory id in parent, which then stays empty
+	mark       string            // the entry of parent that names elsewhere, or empty; see [shortMark]
 	overlayfs  mountns.Overlayfs // has only Lower without a mount, and is zero for a plain directory
 	view       *mountns.View     // see [WorkDir.SetView]
 
@@ -93,6 +94,10 @@ func (d *WorkDir) Remove() error {
 		err := disk.RemoveBelow(d.parent, d.id)
 		if d.HasOverlayfs() {
 			err = errors.Join(err, disk.RemoveBelow(d.parent, d.id+workSuffix))
+		}
+		if d.mark != "" {
+			err = errors.Join(err, disk.RemoveBelow(d.parent, d.mark))
+			d.mark = ""
 		}
 		if d.elsewhere != "" {
 			err = errors.Join(err, disk.Remove(d.elsewhere)) //nolint:forbidigo // the pilot has chosen the name, in a private directory
