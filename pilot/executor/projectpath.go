@@ -66,7 +66,7 @@ func mountProject(ctx context.Context, w *workerSettings, l *launch) (undo func(
 		return undo, context.Cause(ctx)
 	case m.err == nil:
 		return undo, nil
-	case wanted.NamedBy == "":
+	case wanted.NamedBy == "", errors.Is(m.err, errHidesOwnFiles):
 		l.attempt.log.Info("the worker does not see its directory at the project's path", "reason", m.err)
 		return nil, nil
 	}
@@ -99,12 +99,28 @@ func planView(ctx context.Context, w workerSettings, l *launch) (view mountns.Vi
 		return view, nil
 	}
 
-	if wanted.Identity == "" || disk.Identity(view.Path) != wanted.Identity {
+	isOwn := wanted.Identity != "" && disk.Identity(view.Path) == wanted.Identity
+	if !isOwn {
 		view.Covered = filepath.Dir(view.Path)
 	}
 	view.Kept = environmentsInPlace(w.layers, view.Path)
-	return view, checkHidden(ctx, w, l, &view)
+	if err := checkHidden(ctx, w, l, &view); err != nil {
+		return view, err
+	}
+
+	unsent := firstUnsent(w, view.Path)
+	switch {
+	case unsent == "":
+		return view, nil
+	case isOwn:
+		return view, fmt.Errorf("%w, such as %s", errHidesOwnFiles, unsent)
+	}
+	return view, fmt.Errorf("it would hide the host's %s, which the worker lacks", filepath.Join(view.Name, unsent))
 }
+
+// errHidesOwnFiles is no reason to refuse a program that names the project's path. Without the mount, that path leads to the
+// files that a local run would use.
+var errHidesOwnFiles = errors.New("it would hide files of the user's project that were not sent")
 
 // splitAtMissing returns the deepest directory on a path that this user can reach, without links, and the rest of the path.
 func splitAtMissing(path string) (existing, rest string, err error) {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
@@ -99,4 +100,46 @@ func hasAllFiles(own *os.Root, host fs.FS, pattern string) bool {
 
 	lacksFiles := func(name string) bool { return fs.WalkDir(host, name, visit) != nil }
 	return !slices.ContainsFunc(append(names, pattern), lacksFiles)
+}
+
+// firstUnsent returns an entry of the host's directory at the project's path that the worker's directory lacks, or "". A
+// list, a link or a compiled program may have its absolute path, and no search of the program finds those.
+func firstUnsent(w workerSettings, project string) (unsent string) {
+	var packages []wire.Link
+	for _, layer := range w.layers {
+		packages = append(packages, layer.links...)
+	}
+
+	visit := func(name string, e fs.DirEntry, err error) error {
+		if err != nil {
+			unsent = name
+			return fs.SkipAll
+		}
+
+		isPackage := slices.ContainsFunc(packages, func(link wire.Link) bool { return link.Path == name })
+		isReadOnly := slices.Contains(w.program.ReadOnly, name) // the worker has a link
+		if isPackage || isReadOnly || isByproduct(e.Name()) {
+			if e.IsDir() {
+				return fs.SkipDir
+			}
+			return nil
+		}
+
+		if _, err := w.dir.Root().Lstat(name); err != nil {
+			unsent = name
+			return fs.SkipAll
+		}
+		return nil
+	}
+
+	_ = fs.WalkDir(os.DirFS(project), ".", visit) // visit returns no error
+	return unsent
+}
+
+// byproducts are the entries that Zorilla, git, editors and other tools create in most projects.
+var byproducts = strings.Fields(`zorilla-runs zorilla-last .git __pycache__ .pytest_cache .mypy_cache .ruff_cache
+	.ipynb_checkpoints .idea .vscode .DS_Store`)
+
+func isByproduct(name string) bool {
+	return slices.Contains(byproducts, name) || strings.HasSuffix(name, ".egg-info")
 }

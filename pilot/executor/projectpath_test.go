@@ -122,14 +122,47 @@ func TestProjectPathHidesNothingNeeded(t *testing.T) {
 		{"environment", environment, ".venv/bin/python", true},
 		{"sent", variable("data"), "data", true},
 		{"not sent", variable("lib"), "lib/built.so", false},
+		{"earlier result", variable("zorilla-runs"), "zorilla-runs/run/file", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			project := filepath.Join(newHost(t, "project/data", "project/lib/built.so", "project/.venv/bin/python"), "project")
+			project := filepath.Join(newHost(t, "project/data", "project/"+c.reads), "project")
 			program := c.program(project)
 			program.ProjectPath = &wire.ProjectPath{Path: project, Identity: disk.Identity(project)}
 			program.Env = append(program.Env, "P="+project)
 
 			places := runTwoTasks(t, boot.OverlayfsAlways, program, `cat "$P/`+c.reads+`" >/dev/null; pwd -P >seen`)
+			seen, _ := os.ReadFile(filepath.Join(places[1], "seen"))
+			if isMounted := string(seen) == project+"\n"; isMounted != c.isMounted {
+				t.Errorf("the task ran in %s, and the project is %s", seen, project)
+			}
+		})
+	}
+}
+
+// A list, a link or a compiled program may have the absolute path of any file that the host has in the project's directory.
+func TestProjectPathHidesNoUnsentFile(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		file      string // only the host has it
+		isOwn     bool
+		namedBy   string
+		isMounted bool
+	}{
+		{"own project", "ignored/a", true, "", false},
+		{"own project, named", "ignored/a", true, "run.sh", false},
+		{"other project", "ignored/a", false, "", false},
+		{"history", ".git/objects/a", true, "", true},
+		{"cache", "__pycache__/a.pyc", true, "", true},
+		{"earlier run", "zorilla-runs/run/report.json", true, "", true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			project := filepath.Join(newHost(t, "project/data", "project/"+c.file), "project")
+			wanted := &wire.ProjectPath{Path: project, NamedBy: c.namedBy}
+			if c.isOwn {
+				wanted.Identity = disk.Identity(project)
+			}
+
+			places := runTwoTasks(t, boot.OverlayfsNever, wire.Program{ProjectPath: wanted}, "pwd -P >seen")
 			seen, _ := os.ReadFile(filepath.Join(places[1], "seen"))
 			if isMounted := string(seen) == project+"\n"; isMounted != c.isMounted {
 				t.Errorf("the task ran in %s, and the project is %s", seen, project)
