@@ -68,6 +68,18 @@ func (r *resolver) mayDependOnHostPath(root, link string) bool {
 		return true
 	}
 
+	// Without the mount, the worker has a link to the user's environment. With it, rm would empty the environment itself.
+	if places.RemovesEnvironment {
+		return true
+	}
+
+	// Another host's home directory would be covered, so new files would not stay in it.
+	home, err := os.UserHomeDir()
+	mayCoverHome := r.target.Remote && err == nil && disk.IsInside(project.Real(home), root)
+	if mayCoverHome && places.NamesHome {
+		return true
+	}
+
 	// The search does not follow the value of a variable, so the files to which that leads may not be sent.
 	leadsInside := func(value string) bool {
 		isAbove := filepath.IsAbs(value) && disk.IsInside(value, root)

@@ -69,6 +69,7 @@ func (s *search) addCode(code string, texts []literal, source string) {
 	}
 	s.found.Places.MovesTemporary = s.found.Places.MovesTemporary || movesTemporary(code)
 	s.addParents(code, source)
+	s.addHome(code)
 	s.variables.addCode(code, texts, source)
 	s.writes.addCode(code, texts)
 	s.addImports(code, source)

@@ -24,6 +24,9 @@ type Places struct {
 	NamesRootBase  bool // some path in it has the name of the project's directory
 	LeavesRoot     bool // it has or computes a path that leads above the project
 	MovesTemporary bool // it seems to rename a file from the directory for temporary files
+
+	NamesHome          bool // it has or computes a path in the home directory
+	RemovesEnvironment bool // a shell script seems to remove a directory such as .venv
 }
 
 // HasPath reports whether a text has the absolute path dir, or a path below it.
@@ -56,6 +59,7 @@ func (s *search) addPlace(text, source string) {
 		places.NamesRoot = true
 		places.RootSource = source
 	}
+	places.NamesHome = places.NamesHome || strings.HasPrefix(text+"/", "~/")
 	places.NamesRootLink = places.NamesRootLink || HasPath(text, s.RootLink)
 	places.NamesRootBase = places.NamesRootBase || strings.Contains("/"+text+"/", "/"+filepath.Base(s.Root)+"/")
 
@@ -68,6 +72,25 @@ func (s *search) addPlace(text, source string) {
 		places.LeavesRoot = true
 	}
 }
+
+// addHome examines code that may compute the home directory.
+func (s *search) addHome(code string) {
+	for _, word := range []string{"$HOME", "${HOME", ".home()", "homedir("} {
+		if strings.Contains(code, word) {
+			s.found.Places.NamesHome = true
+		}
+	}
+}
+
+// addRemovals examines the text of a shell script.
+func (s *search) addRemovals(text string) {
+	mayHaveOne := strings.Contains(text, "rm ") || strings.Contains(text, "git clean")
+	if mayHaveOne && environmentRemoval.MatchString(text) {
+		s.found.Places.RemovesEnvironment = true
+	}
+}
+
+var environmentRemoval = lazyregexp.New(`\brm [^;&|\n]*(?i:env|node_modules)\b|\bgit clean\b`)
 
 // addParents examines code that computes a directory above the current one, or above its own file.
 func (s *search) addParents(code, source string) {

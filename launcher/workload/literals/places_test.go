@@ -48,6 +48,11 @@ func TestFindPlaces(t *testing.T) {
 		{"sh bin/a.sh", "bin/a.sh=cd $(dirname $0)/..; echo {1..3}", literals.Places{}},
 		{"python3 a.py", "a.py=os.replace(tempfile.mkstemp()[1], 'out')", literals.Places{MovesTemporary: true}},
 		{"python3 a.py", "a.py=os.replace(tempfile.mkstemp(dir='.')[1], 'out')", literals.Places{}},
+		{"sh a.sh", "a.sh=mkdir -p ~/models", literals.Places{NamesHome: true}},
+		{"sh a.sh", `a.sh=date >"$HOME/log"`, literals.Places{NamesHome: true}},
+		{"python3 a.py", "a.py=models = Path.home() / 'models'", literals.Places{NamesHome: true}},
+		{"sh a.sh", "a.sh=rm -rf .venv", literals.Places{RemovesEnvironment: true}},
+		{"sh a.sh", "a.sh=rm -f out; . .venv/bin/activate", literals.Places{}},
 	} {
 		insertRoot := func(p *literals.Program) {
 			files, _ := filepath.Glob(filepath.Join(p.Root, "*.*"))

@@ -26,6 +26,8 @@ func (s *search) readShell(text, source string) *syntax.File {
 	s.variables.addShell(file, source)
 	s.writes.addShell(file)
 	s.addParents(text, source)
+	s.addHome(text)
+	s.addRemovals(text)
 	return file
 }
 
