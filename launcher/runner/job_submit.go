@@ -255,7 +255,6 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Implied:          uint32(want.Implied),
 		ImageDir:         want.ImageDir,
 		UsesGit:          want.UsesGit,
-		ProjectPath:      want.ProjectPath,
 		Locale:           want.Locale,
 		LocaleCategories: want.LocaleCategories,
 		TimeZone:         want.TimeZone,

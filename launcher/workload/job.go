@@ -109,8 +109,6 @@ type Job struct {
 	// Project holds the local files that the workers get. If it is nil, they get App and Inputs.
 	Project *project.Project
 	Inputs  []Input
-	// ProjectPath is [wire.Program.ProjectPath].
-	ProjectPath *wire.ProjectPath
 	// SiteFiles describes those of the Inputs that are at sites, as they were when the job was resolved.
 	SiteFiles []sitefiles.File
 	// SiteVersions has the result of [sitefiles.Client.Versions] for those inputs of a sweep, by SITE:/PATH. It omits

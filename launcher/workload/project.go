@@ -72,7 +72,6 @@ func (r *resolver) findProject() error {
 		calls = append(slices.Clip(calls), command.Call{Words: append([]string{"java"}, j.JVM...), Dirs: []string{r.startDir()}})
 	}
 
-	root := p.Root
 	provided := r.findSecretReads(p)
 	p.Needs(r.read, r.inputPlaces(p), r.mayAddInputs())
 	provided = append(provided, p.OutsideNeeds()...)
@@ -113,7 +112,7 @@ func (r *resolver) findProject() error {
 	}
 	j.Project = p
 	r.findToolDirs(calls)
-	return r.decideProjectPath(p, root)
+	return nil
 }
 
 // sendJavaFilesOfScripts sends the files that the project's scripts and makefiles need in order to start Java. A start

@@ -51,7 +51,7 @@ func (r *resolver) findSecretReads(p *project.Project) []string {
 	case !j.SiteValues.ListAtSite || r.command.Lines == nil: // a site's commands must not select variables
 		program.Line = r.command.ShellLine()
 	}
-	r.findInProgram(p, program)
+	r.read = literals.Find(program)
 	j.Appended = r.read.Appended
 	secrets := p.Reads(r.read)
 

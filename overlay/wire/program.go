@@ -61,9 +61,6 @@ type Program struct {
 	// the worker's directory.
 	Dir string `cbor:"16,keyasint,omitempty"`
 
-	// ProjectPath is set if workers are to see their directory at the path of the user's project.
-	ProjectPath *ProjectPath `cbor:"143,keyasint,omitempty"`
-
 	// ReadOnly lists the manifest paths of which all workers on a host share one read-only copy.
 	ReadOnly []string `cbor:"20,keyasint,omitempty"`
 
@@ -194,7 +191,6 @@ func (p *Program) Validate() error {
 		p.ReversePorts.validate(),
 		p.Once.validate(),
 		p.SiteOut.validate(),
-		p.ProjectPath.validate(),
 		checkSiteInputs(p.SiteInputs),
 		checkLayers(p.Packages),
 		checkSearchPaths(p.SearchPaths),

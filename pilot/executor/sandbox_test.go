@@ -42,7 +42,6 @@ var guestFields = map[string]string{
 	"it names files of the session, which package tree writes": `Program.Root Program.Times Program.Holders Batch.Root
 		Batch.Times Task.Inputs From.Root From.Times SiteInput.Hub SiteInput.Key SiteInput.Site`,
 	"a guest never opens the path, and gets a copy from the hub":            "SiteInput.Src SiteInput.Stamp Task.SiteFiles",
-	"a guest makes no such mount, and never opens the path":                 "Program.ProjectPath",
 	"it has an effect only in a network namespace":                          "Program.Channel ReversePorts.Ports ReversePorts.Launcher ReversePorts.Localhost",
 	"it has no effect with namespaces, and the job is refused without them": "Submitted.Link",
 	"only the offered resources can be reserved":                            "Program.GPUs Program.PerGPU Script.Exclusive",

@@ -37,10 +37,7 @@ func (l *launch) viewsOfWorkspace(w workerSettings) []mountns.Bind {
 			views = append(views, b)
 		}
 	}
-	if view := w.dir.View(); view != nil {
-		views = append(views, view.Bind)
-	}
-	return append(views, w.cover.viewsOfWorkspace(top)...)
+	return views
 }
 
 // unfinishedFiles returns [staging.Selection].Unfinished for the program that has ended.

@@ -72,7 +72,10 @@ func (g *guardState) launch(l launch) error {
 	}
 
 	var pid int
-	err := g.mount.prepare(&l)
+	var err error
+	if l.overlayfs.Upper != "" {
+		err = g.mount.prepare(l.overlayfs)
+	}
 	if err == nil {
 		pid, err = l.fork(attr)
 	}

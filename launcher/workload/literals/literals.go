@@ -49,8 +49,6 @@ type Program struct {
 
 	// SamePath is set if workers see the project at Root, so that absolute paths lead to their copy.
 	SamePath bool
-	// RootLink is another path of Root, which has a symbolic link. It may be empty.
-	RootLink string
 }
 
 // Paths is the result of [Find].
@@ -74,8 +72,6 @@ type Paths struct {
 	// Appended has the base names of the files to which the program appends, and which it never truncates. They have the form
 	// of Names.
 	Appended []string
-	// Places is the program's use of the project's place.
-	Places Places
 }
 
 // Limits of the search, whose files may be hostile.
@@ -103,7 +99,6 @@ func Find(p Program) Paths {
 	s.addCalls(p.Calls, p.Scripts, "")
 	s.addSource(p.Module, "", imported)
 	s.traceProgram()
-	s.addPlacesOfSettings()
 	s.found.Variables = s.variables.reads
 	s.found.Assigned = s.variables.assigned
 	s.found.Appended = s.writes.appended()
