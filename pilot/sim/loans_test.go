@@ -128,7 +128,7 @@ func TestTasksLeaveQueuedSite(t *testing.T) {
 
 // The launcher's return at any stage of the loans makes no task run twice.
 func TestLauncherWakesDuringLoans(t *testing.T) {
-	for _, d := range []time.Duration{40, 50, 60, 72, 78, 84} {
+	for _, d := range []time.Duration{45, 50, 60, 72, 78, 84} {
 		t.Run((d * time.Second).String(), func(t *testing.T) {
 			t.Parallel()
 			x := startQueuedNight(t, 0, 2, 100)

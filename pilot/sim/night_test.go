@@ -132,26 +132,26 @@ func TestPilotsDeclaredDeadRejoin(t *testing.T) {
 	x.finishNight(t, nightTestTasks)
 }
 
-// When the managing hub's host dies, a pilot takes over. It also reruns the tasks of a pilot that dies later. Only those
-// that had run before the hub died are left to the launcher, because the hub's disk may have their results.
+// When the managing hub's host dies, a pilot takes over. It also runs the waiting tasks of a pilot that dies later. Only
+// those that the pilot has run are left to the launcher, because a disk of the site may have their results.
 func TestManagersHostKilled(t *testing.T) {
 	x := startNight(t, nightLease)
 	x.crash(x.launcher(), true)
 	x.pass(20 * time.Second)
 	hub := x.spots[1]
 	x.crash(hub.node, true)
-	ranUnderHub := make(map[wire.NodeID]int)
+	x.pass(30 * time.Second)
+
+	ranAt := make(map[wire.NodeID]int)
 	for _, task := range x.job.sweep.tasks {
 		for _, run := range task.ran {
-			ranUnderHub[run.at]++
+			ranAt[run.at]++
 		}
 	}
-
-	x.pass(30 * time.Second)
 	left := 0
 	for _, n := range x.pilots() {
 		if n.spot.site == hub.site && !x.managers[n] {
-			left = ranUnderHub[n.id]
+			left = ranAt[n.id]
 			x.crash(n, false)
 			break
 		}

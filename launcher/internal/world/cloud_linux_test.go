@@ -98,7 +98,7 @@ func TestInstancesFinishAlone(t *testing.T) {
 	for kind, job := range jobs {
 		for name, leave := range absences {
 			t.Run(kind+"-"+name, func(t *testing.T) {
-				runLong(t, func(w *world.World) {
+				runCostly(t, func(w *world.World) {
 					sky := w.Cloud("sky", 200*iaas.Dollar, "pilots = 3")
 					l := w.Start(job)
 					want := job.Tasks + job.Workers
