@@ -335,7 +335,7 @@ func TestSessionKeepsInstanceWithResults(t *testing.T) {
 func TestRunKeepsInstanceWithRetainedResult(t *testing.T) {
 	for _, hubSyncFails := range []bool{false, true} {
 		t.Run(fmt.Sprint("hubSyncFails=", hubSyncFails), func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				lab := w.Host("lab", 1)
 				sky := w.Cloud("sky", 20*iaas.Dollar, "after = '15s'")
 				sweep := w.Start(world.Job{Tasks: 2, Takes: minute, FirstTakes: 15 * minute})

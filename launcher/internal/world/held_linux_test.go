@@ -107,7 +107,7 @@ func TestPilotIsLostAfterWritingToSite(t *testing.T) {
 	for name, job := range jobs {
 		for how, stayAway := range absences {
 			t.Run(name+" "+how, func(t *testing.T) {
-				runLong(t, func(w *world.World) {
+				runCostly(t, func(w *world.World) {
 					lab := w.Hosts("lab", 2)
 					run := w.Start(job)
 					run.AwaitReady(lab)

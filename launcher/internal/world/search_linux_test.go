@@ -76,9 +76,14 @@ var badNights = []badNight{
 	{"cluster without hub", "SIGTERM", "killed", true, 2},
 }
 
+// playNights plays a story in each of the nights. All but the first count as costly.
 func playNights(t *testing.T, nights []badNight, story func(*world.World, badNight)) {
-	for _, n := range nights {
-		t.Run(n.String(), func(t *testing.T) { runLong(t, func(w *world.World) { story(w, n) }) })
+	for i, n := range nights {
+		run := runCostly
+		if i == 0 {
+			run = runLong
+		}
+		t.Run(n.String(), func(t *testing.T) { run(t, func(w *world.World) { story(w, n) }) })
 	}
 }
 

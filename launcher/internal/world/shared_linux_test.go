@@ -24,7 +24,7 @@ func TestResultsSurviveRebootOfLoginNode(t *testing.T) {
 	for name, job := range map[string]world.Job{"sweep": {Tasks: 4}, "workers": {Workers: 2}} {
 		for how, stayAway := range absences {
 			t.Run(name+" "+how, func(t *testing.T) {
-				runLong(t, func(w *world.World) {
+				runCostly(t, func(w *world.World) {
 					das := w.Cluster("das", 2)
 					job.Takes = 2 * minute
 					run := w.Start(job)
