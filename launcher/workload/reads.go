@@ -63,8 +63,8 @@ func (r *resolver) inputPlaces(p *project.Project) (places []string) {
 	return places
 }
 
-// mayAddInputs reports whether the text of the program may select what the user has not named. That of a stranger or a site
-// may not, and nothing is added for a stranger's machine.
+// mayAddInputs reports whether files and pipes may be sent because the program's source code reads them. That is
+// forbidden if the code is untrusted, if the command comes from a foreign record or a site, or if guests may run the job.
 func (r *resolver) mayAddInputs() bool {
 	hasCommandsOfSite := r.job.SiteValues.ListAtSite && r.command.Lines != nil
 	return !r.job.Untrusted && !r.spec.Foreign && !r.spec.WantsGuests() && !hasCommandsOfSite

@@ -91,12 +91,14 @@ func isCredentialValue(start, word, value string, isQuoted bool) bool {
 	isReference := strings.ContainsAny(value[:1], "$<[{(%")
 	isSetting := slices.Contains([]string{"null", "none", "true", "false", "~"}, value)
 	isNumber := strings.Trim(value, "0123456789.-") == ""
-	isOfText := word == "token" && (strings.HasSuffix(start, `"`) || strings.HasSuffix(start, "os_") || strings.HasSuffix(start, "pad_"))
+	isQuotedWord := strings.HasSuffix(start, `"`)
+	isSpecialToken := strings.HasSuffix(start, "os_") || strings.HasSuffix(start, "pad_") // such as eos_token
+	isOfText := word == "token" && (isQuotedWord || isSpecialToken)
 	switch {
 	case isReference, isSetting:
 		return false
 	case isNumber: // as in a vocabulary
-		return strings.HasPrefix(word, "passw") && (isQuoted || !strings.HasSuffix(start, `"`))
+		return strings.HasPrefix(word, "passw") && (isQuoted || !isQuotedWord)
 	case isOfText: // a word of a corpus, or a special one of a model
 		return len(value) >= 12
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
-// StdinUse says what a program's text shows about its use of standard input. A larger value is stronger evidence.
+// StdinUse classifies how a program reads its standard input, according to its source code. The values are ordered from
+// no read to a certain, complete read.
 type StdinUse int
 
 const (

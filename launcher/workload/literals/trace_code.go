@@ -337,7 +337,8 @@ func (t *trace) simple(tokens []token) (hasLeft bool) {
 // isExit reports whether a statement is a call that ends the process.
 func isExit(tokens []token) bool {
 	n := len(tokens)
-	return n >= 2 && n <= 4 && tokens[n-1].isGroup("(") && effects()[tokens[n-2].text] == exits
+	isSimpleCall := n >= 2 && n <= 4 && tokens[n-1].isGroup("(") // such as exit(1) or sys.exit(1)
+	return isSimpleCall && effects()[tokens[n-2].text] == exits
 }
 
 // assign gives a value to the targets of an assignment or a loop.

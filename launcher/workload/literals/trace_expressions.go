@@ -274,9 +274,12 @@ func arithmetic(left value, operator string, right value) value {
 
 func isSelector(t token) bool { return t.isOperator(".") || t.isOperator("$") || t.isOperator("::") }
 
+// isPrefix reports whether a token can precede an operand, as the minus in -x does.
+func isPrefix(t token) bool { return t.kind == operatorToken || t.isName("await") || t.isName("new") }
+
 // operand evaluates a name, a string or a group, with the attributes, subscripts and calls that follow it.
 func (t *trace) operand(tokens []token) (v value, rest []token) {
-	for len(tokens) > 1 && (tokens[0].kind == operatorToken || tokens[0].isName("await") || tokens[0].isName("new")) {
+	for len(tokens) > 1 && isPrefix(tokens[0]) {
 		if tokens[0].isOperator("-") {
 			v, rest = t.operand(tokens[1:2])
 			return arithmetic(textValue("0"), "-", v), append(rest, tokens[2:]...)

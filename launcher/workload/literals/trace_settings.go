@@ -118,8 +118,8 @@ func (t *trace) configure(section, key string, paths value) {
 	}
 }
 
-// configuredInputs returns the inputs among the settings. If the trace has seen what the program does with a key, then
-// that counts instead: it may read one file of a directory, or the value of one section.
+// configuredInputs returns the input paths that the program's settings name. It omits those whose use the trace has
+// followed, because the program may read only one file of a directory, or the value of only one section.
 func (t *trace) configuredInputs() (inputs []Input) {
 	isUsed := make(map[string]bool) // the paths that have been touched, and the directories above them
 	for file := range t.touched {

@@ -57,8 +57,9 @@ func (t *trace) shellStatement(s *syntax.Stmt) truth {
 
 	call, isCall := s.Cmd.(*syntax.CallExpr)
 	isLasting := isCall && len(call.Args) == 1 && call.Args[0].Lit() == "exec"
-	if !isLasting {
-		t.hasStdin = t.hasStdin || (hadStdin && (s.Background || len(s.Redirs) > 0))
+	mayHaveReplacedStdin := s.Background || len(s.Redirs) > 0
+	if hadStdin && mayHaveReplacedStdin && !isLasting {
+		t.hasStdin = true
 	}
 	if s.Negated {
 		return success.not()

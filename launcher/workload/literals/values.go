@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// These marks stand in a text for what is not known exactly. No path contains them.
+// These control characters are placeholders and annotations in the strings that the trace computes. They are assumed not to
+// occur in real paths.
 const (
 	unknown   = "\x00" // a part that the program computes
 	anyName   = "\x01" // each name in a directory that the program has listed
@@ -216,7 +217,7 @@ func numbers(first, last int) value {
 	return textValue(texts...)
 }
 
-// A truth is what is known about a condition.
+// A truth is the result of evaluating a condition without running the program: true, false or unknown.
 type truth int
 
 const (

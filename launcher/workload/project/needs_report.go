@@ -10,7 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 )
 
-// Added returns a message that names what is sent only because the program reads it, or "" if there is nothing.
+// Added returns a message that lists the ignored files and earlier results that are sent because the program reads them.
+// It returns "" if there are none.
 func (c *Contents) Added() string {
 	var names []string
 	var total amount
