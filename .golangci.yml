@@ -56,7 +56,7 @@ linters:
           staging/(changelist|collect|environments|harvest|harvest_links|harvest_temp|inputs|materialize|restore|workspace)\\.go|\
           staging/(changes|snapshot|tree)/|\
           pilot/compat/(batchjob/directory|mpi/(plan|socket))\\.go|\
-          pilot/executor/(home|image|inputs|packages|result|resume|searchpaths|siteinputs|submitted|taskexit|taskrunner|tasks|worker)\\.go|\
+          pilot/executor/(cover|home|image|inputs|packages|result|resume|searchpaths|siteinputs|submitted|taskexit|taskrunner|tasks|worker)\\.go|\
           pilot/executor/install/(activate|install|platform|recipe)\\.go|\
           pilot/executor/inventory/|\
           pilot/image/|\

@@ -174,6 +174,7 @@ func (cfg *Config) target(list []*sites.Site) workload.Target {
 	t.SamePath = len(list) > 0 && !t.Remote && !slices.ContainsFunc(list, hasSetup)
 	hasOwnLogin := func(s *sites.Site) bool { return !s.Kind.Here || len(s.Hosts) > 0 }
 	t.SameLogin = len(list) > 0 && !slices.ContainsFunc(list, hasOwnLogin)
+	t.NoProjectMount = len(list) > 0 && !slices.ContainsFunc(list, func(s *sites.Site) bool { return !s.NoProjectMount })
 	if cfg.Stdin != nil {
 		t.Stdin = cfg.Stdin
 	}

@@ -53,6 +53,7 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 		rec.Sandbox = site.Sandbox
 		rec.Overlayfs = site.Overlayfs
 		rec.WritableData = site.WritableData
+		rec.NoProjectMount = site.NoProjectMount
 	} else {
 		// A hub runs no workers.
 		rec.Programs = nil

@@ -306,6 +306,15 @@ var keys = []Key{
 		read:    func(f *siteField, s *Site) { s.Overlayfs = boot.Overlayfs(strings.TrimPrefix(f.choice(), "auto")) },
 	},
 	{
+		Name:    "mount_project",
+		Type:    Boolean,
+		Example: "false",
+		Default: "true",
+		For:     forAll,
+		Doc:     "Let workers see their copy of the project at its path on your machine, if the job needs that. With false, that path means the host's own files, and a program that names it is not refused.",
+		read:    func(f *siteField, s *Site) { s.NoProjectMount = !f.boolean() },
+	},
+	{
 		Name:    "protect_data",
 		Type:    Boolean,
 		Example: "false",

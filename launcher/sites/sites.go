@@ -62,6 +62,8 @@ type Site struct {
 	Overlayfs boot.Overlayfs
 	// WritableData omits the read-only mount of the data that workers read in place.
 	WritableData bool
+	// NoProjectMount keeps workers from mounting their directory at the project's path.
+	NoProjectMount bool
 
 	// Walltime is the maximum age of a pilot, and the wall time requested from a queueing system. Zero
 	// means no limit, or the queue's default.

@@ -109,6 +109,10 @@ type Job struct {
 	// Project holds the local files that the workers get. If it is nil, they get App and Inputs.
 	Project *project.Project
 	Inputs  []Input
+	// ProjectPath is set if workers are to see their copy at the project's own path; see [Job.MountedPath].
+	ProjectPath *wire.ProjectPath
+	// OwnPrograms lists the user's programs that such a job starts from the PATH. They may have the project's path.
+	OwnPrograms []string
 	// SiteFiles describes those of the Inputs that are at sites, as they were when the job was resolved.
 	SiteFiles []sitefiles.File
 	// SiteVersions has the result of [sitefiles.Client.Versions] for those inputs of a sweep, by SITE:/PATH. It omits

@@ -72,6 +72,7 @@ func (r *resolver) findProject() error {
 		calls = append(slices.Clip(calls), command.Call{Words: append([]string{"java"}, j.JVM...), Dirs: []string{r.startDir()}})
 	}
 
+	root := p.Root
 	provided := r.findSecretReads(p)
 	p.Needs(r.read, r.inputPlaces(p), r.mayAddInputs())
 	provided = append(provided, p.OutsideNeeds()...)
@@ -112,7 +113,7 @@ func (r *resolver) findProject() error {
 	}
 	j.Project = p
 	r.findToolDirs(calls)
-	return nil
+	return r.decideProjectPath(p, root)
 }
 
 // sendJavaFilesOfScripts sends the files that the project's scripts and makefiles need in order to start Java. A start

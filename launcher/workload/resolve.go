@@ -40,6 +40,8 @@ type Target struct {
 	// SameLogin is set if all pilots inherit the variables and the files of this login, as they do in the queue of
 	// a cluster whose login node is this machine.
 	SameLogin bool
+	// NoProjectMount is set if all sites have mount_project = false.
+	NoProjectMount bool
 	// Setups has an entry for each site.
 	Setups []Setup
 	// PackageSites describes each site, so that it gets the right packages.
@@ -209,6 +211,8 @@ type resolver struct {
 	calls   command.Calls // the commands that the job may run, with the paths of this machine
 
 	imageOfScript bool // a job script has chosen the image, and not the user
+
+	usesProjectPath bool // see [resolver.findInProgram]
 
 	redirected []string       // the result of [command.Command.Redirected]
 	read       literals.Paths // the paths and variables in the started program; only Stdin is set for a job without a project

@@ -51,7 +51,7 @@ func (r *resolver) findSecretReads(p *project.Project) []string {
 	case !j.SiteValues.ListAtSite || r.command.Lines == nil: // a site's commands must not select variables
 		program.Line = r.command.ShellLine()
 	}
-	r.read = literals.Find(program)
+	r.findInProgram(p, program)
 	j.Appended = r.read.Appended
 	secrets := p.Reads(r.read)
 

@@ -61,6 +61,9 @@ type Program struct {
 	// the worker's directory.
 	Dir string `cbor:"16,keyasint,omitempty"`
 
+	// ProjectPath is set if workers are to see their directory at the path of the user's project.
+	ProjectPath *ProjectPath `cbor:"143,keyasint,omitempty"`
+
 	// ReadOnly lists the manifest paths of which all workers on a host share one read-only copy.
 	ReadOnly []string `cbor:"20,keyasint,omitempty"`
 
@@ -88,6 +91,8 @@ type Program struct {
 	ImageDir string `cbor:"88,keyasint,omitempty"`
 	// UsesGit is set if the program seems to run git. A worker then warns if it has none.
 	UsesGit bool `cbor:"140,keyasint,omitempty"`
+	// MayRenameDir is set if the program seems to rename a directory of its inputs, which overlayfs refuses.
+	MayRenameDir bool `cbor:"144,keyasint,omitempty"`
 	// Locale is the name of the locale that has the user's encoding. LocaleCategories has the categories with another
 	// locale, such as LC_NUMERIC=de_DE.UTF-8.
 	Locale           string   `cbor:"82,keyasint,omitempty"`
@@ -191,6 +196,7 @@ func (p *Program) Validate() error {
 		p.ReversePorts.validate(),
 		p.Once.validate(),
 		p.SiteOut.validate(),
+		p.ProjectPath.validate(),
 		checkSiteInputs(p.SiteInputs),
 		checkLayers(p.Packages),
 		checkSearchPaths(p.SearchPaths),

@@ -159,6 +159,8 @@ type Record struct {
 	Overlayfs Overlayfs `json:"overlayfs,omitempty"`
 	// WritableData means that the site has protect_data = false.
 	WritableData bool `json:"writable_data,omitempty"`
+	// NoProjectMount means that the site has mount_project = false.
+	NoProjectMount bool `json:"no_project_mount,omitempty"`
 
 	// Guest is set if the host's owner has started the pilot with an invitation.
 	Guest *Guest `json:"guest,omitempty"`

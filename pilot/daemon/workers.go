@@ -78,6 +78,8 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Sandbox:      n.boot.Sandbox,
 		Overlayfs:    n.boot.Overlayfs,
 		WritableData: n.boot.WritableData,
+
+		NoProjectMount: n.boot.NoProjectMount,
 	}
 
 	n.replicas.Disk = n.checkpointDisk()

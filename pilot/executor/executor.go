@@ -68,6 +68,8 @@ type Config struct {
 	Overlayfs boot.Overlayfs
 	// WritableData omits the read-only mount of the site's data for workers that have no sandbox or image.
 	WritableData bool
+	// NoProjectMount makes workers ignore [wire.Program].ProjectPath.
+	NoProjectMount bool
 	// Policy holds the rules of the host's owner. If it has limits, the executor also enforces those of Offer; see
 	// [Executor.EnforceLimits].
 	Policy isolation.Policy

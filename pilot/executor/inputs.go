@@ -155,7 +155,7 @@ func openWorkspace(ctx context.Context, w *workerSettings, l *launch) (_ func(),
 	cfg := staging.WorkspaceConfig{
 		Dir:      w.dir.Own(),
 		Inputs:   w.inputs.files,
-		Aliases:  []string{w.dir.Path(), realPath(w.dir.Path())},
+		Aliases:  append(projectPaths(*w), w.dir.Path(), realPath(w.dir.Path())),
 		Umask:    disk.Umask(w.program.Umask),
 		Notifier: &l.x.notifier,
 		Reused:   l.kind == kindSweep,

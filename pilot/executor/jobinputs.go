@@ -35,6 +35,8 @@ type jobInputs struct {
 	lostCopy    atomic.Bool // a purge has taken the inputs of a worker, whose copy may be on another file system
 	advised     atomic.Bool // see [adviseReadOnly]
 
+	projectMount projectMount
+
 	mu       sync.Mutex  // also held while the pilot adds files to lower
 	opened   atomic.Bool // markers is set
 	oldest   int64       // the result of [staging.Inputs.OldestTime]

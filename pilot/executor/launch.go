@@ -31,6 +31,7 @@ type workerSettings struct {
 	isCommonDir bool           // other hosts write to dir too
 	root        string         // path of the job's directory as the worker's commands see it
 	binds       []mountns.Bind // the mounts of --bind
+	cover       *cover         // nil unless the mount at the project's path covers a directory of the host
 	home        *home
 	layers      []layer // the packages, in the order of activation
 	inputs      *jobInputs

@@ -84,6 +84,7 @@ func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attemp
 		Carried:    !t.start.From.Root.IsZero(),
 		Dir:        writtenDir(w),
 		Overlayfs:  overlayfs,
+		Aliases:    projectPaths(w),
 		Umask:      disk.Umask(p.Umask),
 		Live:       p.Live,
 		Checkpoint: p.Checkpoint,

@@ -5,20 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
-	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/process"
-	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -54,18 +50,15 @@ func wantsOverlayfs(ctx context.Context, w workerSettings, l *launch) bool {
 	return false
 }
 
-// checkOverlayfs returns the reason why a job cannot run on overlayfs, or nil.
-func checkOverlayfs(w workerSettings, l *launch) error {
-	p := w.program
+// checkGuardMounts returns the reason why a job cannot run in the namespaces of a guard, or nil.
+func checkGuardMounts(w workerSettings, l *launch) error {
 	plan := &l.plan
 	hasOwnNetwork := plan.Network.Kind == isolation.JobNetwork || plan.Network.Kind == isolation.PrivateNetwork
 	hasOwnHelper := plan.Sandbox.Level != "" && plan.Sandbox.Level != wire.SandboxFull
 	isIsolated := plan.Driver != isolation.Native || hasOwnNetwork || hasOwnHelper
 
 	switch {
-	case w.inputs.size.hardLinks:
-		return errors.New("overlayfs would separate the hard links among the inputs")
-	case p.Once != nil:
+	case w.program.Once != nil:
 		return errors.New("the ranks of an MPI program could not share memory")
 	case needsCUDADriver(w):
 		return errors.New("CUDA would need a setuid program to load its driver")
@@ -73,7 +66,20 @@ func checkOverlayfs(w workerSettings, l *launch) error {
 		return errors.New("the job needs namespaces of its own")
 	case l.x.watchdog != nil || l.x.Observer != nil:
 		return errors.New("the host is a guest")
-	case p.Stdin != "":
+	}
+	return nil
+}
+
+// checkOverlayfs returns the reason why a job cannot run on overlayfs, or nil.
+func checkOverlayfs(w workerSettings, l *launch) error {
+	if err := checkGuardMounts(w, l); err != nil {
+		return err
+	}
+
+	switch {
+	case w.inputs.size.hardLinks:
+		return errors.New("overlayfs would separate the hard links among the inputs")
+	case w.program.Stdin != "":
 		return errors.New("the standard input is one of the input files")
 	case !l.attempt.start.From.Root.IsZero():
 		return errors.New("the worker continues from saved files")
@@ -203,28 +209,6 @@ func (o *overlayfsTrial) try(ctx context.Context, x *Executor, slot int) error {
 		return errors.New("its upper layer does not show all changes")
 	}
 	return err
-}
-
-// joinOverlayfs makes a shell start in the namespaces in which its worker's overlayfs is mounted.
-func joinOverlayfs(l *launch, worker *process.WorkDir) error {
-	nsenter, err := exec.LookPath("nsenter")
-	if err != nil {
-		return hint.Errorf(fmt.Errorf("the worker runs on an overlayfs mount, and entering it needs nsenter: %w", err), "%s", overlayfsHint(l.x))
-	}
-	program, err := l.staticPilot()
-	if err != nil {
-		return err
-	}
-
-	proc := "/proc/" + strconv.Itoa(worker.OverlayfsPID())
-	if (mountns.Bind{Path: proc + "/root" + worker.Top(), Real: worker.Top()}).InEffect() {
-		return errors.New("the worker has not started a task yet")
-	}
-	l.entry.Namespaces = &enter.Namespaces{Proc: proc, Kinds: []string{"mount"}, NSEnter: nsenter, Program: program}
-	if mountns.NeedsUserNamespace() {
-		l.entry.Namespaces.Kinds = []string{"user", "mount"}
-	}
-	return nil
 }
 
 func overlayfsHint(x *Executor) string {

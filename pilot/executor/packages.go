@@ -153,7 +153,18 @@ func installPackages(ctx context.Context, w *workerSettings, l *launch) (_ func(
 
 	for _, layer := range w.layers {
 		l.expose(layer.dir, readOnly)
+	}
+	return nil, nil
+}
+
+// linkPackages creates the links by which a worker's directory leads to its packages, unless those are mounted there.
+func linkPackages(_ context.Context, w workerSettings, _ *launch) (func(), error) {
+	view := w.dir.View()
+	for _, layer := range w.layers {
 		for _, link := range layer.links {
+			if view != nil && slices.Contains(view.Kept, link.Path) {
+				continue
+			}
 			if err := w.inputs.addLink(w.dir.Root(), link); err != nil && !errors.Is(err, fs.ErrExist) {
 				return nil, fmt.Errorf("link packages into the working directory: %w", err)
 			}

@@ -35,11 +35,14 @@ func newPipeline() pipeline {
 		// Further files.
 		{worker | sweep, reads(awaitEnvironment)},
 		{worker | sweep, installPackages},
+		{worker | sweep, mountProject},
+		{worker | sweep, reads(linkPackages)},
 		{worker | sweep, exposeBinds},
 		{worker | sweep, reads(hideSockets)}, // for the programs that the following stages run
 		{worker, reads(exposeSubmitPaths)},
 		{worker, openWorkspace}, // files that later stages write count as results
 		{worker, reads(restoreAndFollowFiles)},
+		{worker, reads(lendOutsideFiles)},
 		{worker, writeHostsFile},
 		{worker, reads(startClock)},
 		{worker | sweep, reads(openReversePorts)},

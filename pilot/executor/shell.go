@@ -3,15 +3,20 @@ package executor
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 // maxShells is how many "zorilla shell" sessions a pilot runs at a time. Each uses a slot of the process
@@ -36,10 +41,8 @@ func (a *attempt) serveShell(c net.Conn) error {
 
 	ctx := a.gate.alive
 	w, l := newShellLaunch(a.gate.settings, a.gate.launch)
-	if dir := a.gate.settings.dir; dir.HasOverlayfs() {
-		if err := joinOverlayfs(l, dir); err != nil {
-			return err
-		}
+	if err := joinMounts(w, l, a.gate.settings.dir); err != nil {
+		return err
 	}
 
 	undo, err := a.x.pipeline.prepare(ctx, w, l)
@@ -81,6 +84,39 @@ func newShellLaunch(w workerSettings, worker *launch) (*workerSettings, *launch)
 	l.entry.Discarded = ""
 	l.entry.Covers = ""
 	return &workerSettings{program: w.program, root: w.root}, l
+}
+
+// joinMounts makes a shell start in the namespaces in which its worker's directory is mounted, if there are any.
+func joinMounts(w *workerSettings, l *launch, worker *process.WorkDir) error {
+	if !worker.HasMounts() {
+		return nil
+	}
+	nsenter, err := exec.LookPath("nsenter")
+	switch {
+	case err != nil && worker.HasOverlayfs():
+		return hint.Errorf(fmt.Errorf("the worker runs on an overlayfs mount, and entering it needs nsenter: %w", err), "%s", overlayfsHint(l.x))
+	case err != nil:
+		return nil // the shell has the same files under the directory's own path
+	}
+	program, err := l.staticPilot()
+	if err != nil {
+		return err
+	}
+
+	proc := "/proc/" + strconv.Itoa(worker.MountsPID())
+	if worker.HasOverlayfs() && (mountns.Bind{Path: proc + "/root" + worker.Top(), Real: worker.Top()}).InEffect() {
+		return errors.New("the worker has not started a task yet")
+	}
+	l.entry.Namespaces = &enter.Namespaces{Proc: proc, Kinds: []string{"mount"}, NSEnter: nsenter, Program: program}
+	if mountns.NeedsUserNamespace() {
+		l.entry.Namespaces.Kinds = []string{"user", "mount"}
+	}
+
+	if view := worker.View(); view != nil {
+		w.root = view.Name
+		l.spec.Env = mergeEnv(l.spec.Env, []string{"PWD=" + filepath.Join(view.Name, w.program.Dir)})
+	}
+	return nil
 }
 
 func (w workerSettings) shellSocket() string { return filepath.Join(w.dir.Path(), "socket") }

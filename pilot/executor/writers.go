@@ -37,7 +37,10 @@ func (l *launch) viewsOfWorkspace(w workerSettings) []mountns.Bind {
 			views = append(views, b)
 		}
 	}
-	return views
+	if view := w.dir.View(); view != nil {
+		views = append(views, view.Bind)
+	}
+	return append(views, w.cover.viewsOfWorkspace(top)...)
 }
 
 // unfinishedFiles returns [staging.Selection].Unfinished for the program that has ended.

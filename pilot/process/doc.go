@@ -20,8 +20,8 @@
 //   - When both die at once, the kernel kills the main process. The next pilot on the host calls
 //     [RemoveStale], which kills the others and removes the directories.
 //
-// A worker whose directory is an overlayfs mount gets a second guard of its slot. That guard has its own mount
-// namespace, in which it mounts overlayfs; see [Supervisor.NewOverlayfsDir].
+// A worker whose directory needs mounts gets a second guard of its slot. That guard makes them in its own mount
+// namespace; see [Supervisor.NewOverlayfsDir] and [WorkDir.SetView].
 //
 // The process that opens a Supervisor becomes a child subreaper. It treats each child that is in
 // another session and is not a guard as a stray, and may kill it. So that process must not start

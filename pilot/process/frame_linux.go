@@ -50,6 +50,7 @@ type launch struct {
 	signalPipe   bool
 	unshare      uintptr           // see Spec.Unshare
 	overlayfs    mountns.Overlayfs // mounted before the start, if it has an upper layer
+	view         mountns.View      // likewise, if it has a path
 	umask        disk.Umask
 	limits       []Limit
 	program, dir string
@@ -129,6 +130,10 @@ func (l launch) append(b []byte) []byte {
 	b = appendString(b, l.overlayfs.Lower)
 	b = appendString(b, l.overlayfs.Upper)
 	b = appendString(b, l.overlayfs.Work)
+	for _, path := range []string{l.view.Path, l.view.Real, l.view.Name, l.view.Covered, l.view.Cover} {
+		b = appendString(b, path)
+	}
+	b = appendStrings(b, l.view.Kept)
 
 	b = appendStrings(b, l.argv)
 	if !l.keep {
@@ -219,6 +224,10 @@ func (f *fields) launch() launch {
 	l.resultDirs = f.strings()
 	l.group = f.string()
 	l.overlayfs = mountns.Overlayfs{Lower: f.string(), Upper: f.string(), Work: f.string()}
+	for _, path := range []*string{&l.view.Path, &l.view.Real, &l.view.Name, &l.view.Covered, &l.view.Cover} {
+		*path = f.string()
+	}
+	l.view.Kept = f.strings()
 	l.argv = f.strings()
 	if !l.keep {
 		l.common = f.strings()

@@ -72,10 +72,7 @@ func (g *guardState) launch(l launch) error {
 	}
 
 	var pid int
-	var err error
-	if l.overlayfs.Upper != "" {
-		err = g.mount.prepare(l.overlayfs)
-	}
+	err := g.mount.prepare(&l)
 	if err == nil {
 		pid, err = l.fork(attr)
 	}

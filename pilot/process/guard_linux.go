@@ -316,6 +316,7 @@ func (g *guardState) receive() error {
 			if l.keep {
 				l.common = g.common
 			}
+			l.useViewName()
 			g.common = l.common
 			if err := g.launch(l); err != nil {
 				return err

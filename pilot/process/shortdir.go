@@ -21,7 +21,7 @@ const shortMark = "+"
 // [WorkDir.ReleaseName]. If another worker has that name, it gets a random one. Without guards it is an ordinary directory.
 func (sup *Supervisor) NewShortDir(slot int, id, name string) (*WorkDir, error) {
 	d, err := sup.NewWorkDir(slot, id)
-	if err != nil || !sup.usesGuards() {
+	if err != nil || !sup.HasGuards() {
 		return d, err
 	}
 
@@ -33,12 +33,6 @@ func (sup *Supervisor) NewShortDir(slot int, id, name string) (*WorkDir, error) 
 		return nil, errors.Join(err, d.Remove())
 	}
 	return d, nil
-}
-
-// usesGuards reports whether guards start the workers. A replaced [Spawner] has none.
-func (sup *Supervisor) usesGuards() bool {
-	_, isReal := sup.spawner.(*spawner)
-	return hasGuards && isReal
 }
 
 func (d *WorkDir) takeName(name string) error {

@@ -12,12 +12,17 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 // guard is the pilot's connection to a guard process. Orders and replies use separate channels, because a
 // socket that is polled for replies would also wake the pilot each time the guard reads an order.
 type guard struct {
 	lowPriority atomic.Bool // the guard's autogroup has a low priority
+	isRetired   atomic.Bool // the guard was told to leave, although the supervisor stays open
+
+	view *mountns.View // the view that it has mounted, or nil; belongs to the start that has reserved the slot
 
 	cmd  *exec.Cmd
 	life *os.File      // reaches EOF when the guard has exited; never has data
@@ -117,6 +122,13 @@ func (g *guard) order(b, rights []byte) error {
 		rights = nil
 	}
 	return nil
+}
+
+// leave makes the guard exit, and leave the working directories to the pilot.
+func (g *guard) leave() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.order(numbers(nil, frameLeave), nil) //nolint:errcheck // the process may have exited already
 }
 
 // end kills the guard, and so all its descendants. err is recorded as the cause.

@@ -55,6 +55,12 @@ type Spawner interface {
 // Family implements [Spawner].
 func (*spawner) Family(p *Process) []int { return Family(p.pid) }
 
+// HasGuards reports whether guards start the workers. Other spawners make no mounts.
+func (sup *Supervisor) HasGuards() bool {
+	_, isReal := sup.spawner.(*spawner)
+	return hasGuards && isReal
+}
+
 // slot is the state of one slot. It is guarded by Supervisor.mu.
 type slot struct {
 	dir  *os.Root // nil until the directory is created

@@ -24,7 +24,8 @@ type WorkDir struct {
 	slot       int
 	elsewhere  string            // own, if that is not the directory id in parent, which then stays empty
 	mark       string            // the entry of parent that names elsewhere, or empty; see [shortMark]
-	overlayfs  mountns.Overlayfs // has only Lower for a view, and is zero for a plain directory
+	overlayfs  mountns.Overlayfs // has only Lower without a mount, and is zero for a plain directory
+	view       *mountns.View     // see [WorkDir.SetView]
 
 	name string   // the working directory's path in own, or in the overlayfs mount
 	dir  *os.Root // the working directory
@@ -36,7 +37,7 @@ type WorkDir struct {
 // Own returns the absolute path of the directory that belongs to the worker.
 func (d *WorkDir) Own() string { return d.own }
 
-// Top returns the absolute path at which the worker sees its directory. It differs from Own for overlayfs or a view.
+// Top returns the absolute path at which the worker sees its directory. It differs from Own if there is a lower layer.
 func (d *WorkDir) Top() string { return cmp.Or(d.overlayfs.Lower, d.own) }
 
 // Path returns the absolute path of the working directory. That is Top, unless [WorkDir.Chdir] was called.
@@ -71,8 +72,19 @@ const workSuffix = "+overlay"
 // HasOverlayfs reports whether the directory is the upper layer of overlayfs; see [Supervisor.NewOverlayfsDir].
 func (d *WorkDir) HasOverlayfs() bool { return d.overlayfs.Upper != "" }
 
-// OverlayfsPID returns the ID of a process whose namespaces have the overlayfs mount, or 0.
-func (d *WorkDir) OverlayfsPID() int { return d.supervisor.spawner.OverlayfsGuard(d.slot) }
+// SetView makes the directory's later processes see it through v, whose Real must be [WorkDir.Path]. That path remains
+// valid, but is replaced by v.Name in their commands and variables. Start fails if the host forbids the mounts. Nil
+// removes the view. Any other value needs [Supervisor.HasGuards].
+func (d *WorkDir) SetView(v *mountns.View) { d.view = v }
+
+// View returns the argument of [WorkDir.SetView].
+func (d *WorkDir) View() *mountns.View { return d.view }
+
+// HasMounts reports whether the directory's processes start in a mount namespace of their guard.
+func (d *WorkDir) HasMounts() bool { return d.HasOverlayfs() || d.view != nil }
+
+// MountsPID returns the ID of a process that is in that namespace, or 0.
+func (d *WorkDir) MountsPID() int { return d.supervisor.spawner.OverlayfsGuard(d.slot) }
 
 // Remove deletes the directory and its contents, as [disk.Remove] does. No worker may be running
 // in it. Further calls return the result of the first.

@@ -97,7 +97,7 @@ func (t *tree) awaitTick(ctx context.Context, files listing) {
 
 // anyOpen reports whether one of the processes has one of the files open for writing.
 func (t *tree) anyOpen(files listing, processes []int) bool {
-	isOpen := snapshot.BeingWritten(t.dir, t.dir, processes)
+	isOpen := snapshot.BeingWritten(t.dir, []string{t.dir}, processes)
 	for _, info := range files {
 		if !info.IsDir() && isOpen(info) {
 			return true

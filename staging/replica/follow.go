@@ -50,6 +50,7 @@ type Program struct {
 	Carried    bool // Dir has the files with which the previous attempt has stopped
 	Dir        string
 	Overlayfs  *snapshot.Overlayfs // nil unless Dir is in the upper layer of overlayfs
+	Aliases    []string            // see [snapshot.Config]
 	Umask      disk.Umask
 	Live       []string // globs of the files that are copied to the launcher while the program runs (--live)
 	Checkpoint []string
@@ -137,6 +138,7 @@ func (n *Node) Follow(ctx context.Context, p Program) (f *Follower, err error) {
 		Umask:     p.Umask,
 		Dir:       p.Dir,
 		Overlayfs: p.Overlayfs,
+		Aliases:   p.Aliases,
 		Store:     n.Store,
 		Processes: p.Processes,
 		Poll:      p.Poll,

@@ -9,7 +9,6 @@ import (
 	"path"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
@@ -128,8 +127,8 @@ func (n *notifier) close() {
 }
 
 // BeingWritten returns a function that reports whether one of the processes has a given file below dir
-// open for writing. The processes see dir under the path seenAs.
-func BeingWritten(dir, seenAs string, pids []int) func(fs.FileInfo) bool {
+// open for writing. The processes see dir under the paths seenAs.
+func BeingWritten(dir string, seenAs []string, pids []int) func(fs.FileInfo) bool {
 	inodes := make(map[uint64]bool)
 
 	for _, pid := range pids {
@@ -138,7 +137,7 @@ func BeingWritten(dir, seenAs string, pids []int) func(fs.FileInfo) bool {
 		for _, e := range entries {
 			// Do not stat files outside dir, because their file server may hang.
 			target, _ := os.Readlink(fds + e.Name())
-			rest, inside := strings.CutPrefix(target, seenAs)
+			rest, inside := cutDir(target, seenAs)
 			var link, file unix.Stat_t
 			if !inside || unix.Lstat(fds+e.Name(), &link) != nil || link.Mode&unix.S_IWUSR == 0 {
 				continue
@@ -146,7 +145,7 @@ func BeingWritten(dir, seenAs string, pids []int) func(fs.FileInfo) bool {
 			if unix.Stat(fds+e.Name(), &file) == nil {
 				inodes[file.Ino] = true
 			}
-			if seenAs != dir && unix.Lstat(dir+rest, &file) == nil { // an overlayfs mount shows the inode number of the lower file
+			if dir+rest != target && unix.Lstat(dir+rest, &file) == nil { // an overlayfs mount shows the inode number of the lower file
 				inodes[file.Ino] = true
 			}
 		}

@@ -24,6 +24,6 @@ func (n *notifier) wait(ctx context.Context, timeout time.Duration) {
 
 // BeingWritten returns a function that treats a file as open if it was modified in the last two seconds.
 // This system gives no better information.
-func BeingWritten(_, _ string, _ []int) func(fs.FileInfo) bool {
+func BeingWritten(string, []string, []int) func(fs.FileInfo) bool {
 	return func(info fs.FileInfo) bool { return time.Since(info.ModTime()).Abs() < 2*time.Second }
 }

@@ -22,13 +22,23 @@ type Overlayfs struct {
 // linkTarget returns the target that a link of the program has in a snapshot; see [portableTarget].
 func (sc *scanner) linkTarget(name, target string) string {
 	inDir := target
-	if rest, ok := strings.CutPrefix(target, sc.seenAs+"/"); ok {
-		inDir = sc.Dir + "/" + rest
+	if rest, ok := cutDir(target, append([]string{sc.seenAs}, sc.Aliases...)); ok {
+		inDir = sc.Dir + rest
 	}
 	if portable := portableTarget(sc.Dir, name, inDir); portable != inDir {
 		return portable
 	}
 	return portableTarget(sc.seenAs, name, target)
+}
+
+// cutDir returns the part of a path after the first of the directories that contains it. That part begins with a slash.
+func cutDir(path string, dirs []string) (rest string, ok bool) {
+	for _, dir := range dirs {
+		if strings.HasPrefix(path, dir+"/") {
+			return path[len(dir):], true
+		}
+	}
+	return "", false
 }
 
 // usesInputLink reports whether an entry of the checkpoint v is below a link in the lower layer, or is a link that may

@@ -39,6 +39,8 @@ type Config struct {
 	Umask disk.Umask
 	// Overlayfs is nil unless the program runs on an overlayfs mount.
 	Overlayfs *Overlayfs
+	// Aliases are further absolute paths under which the program sees Dir.
+	Aliases []string
 }
 
 // A scanner finds and reads the files that a program has created or changed.
@@ -325,7 +327,7 @@ const clockTick = 10 * time.Millisecond
 func (sc *scanner) findWriters(ctx context.Context, list []*entry) {
 	backoff.Sleep(ctx, clockTick) // few stamps are recent after this, so few chunks must be read again
 	pids := sc.Processes()
-	written := BeingWritten(sc.Dir, sc.seenAs, pids)
+	written := BeingWritten(sc.Dir, append([]string{sc.seenAs}, sc.Aliases...), pids)
 	for _, e := range list {
 		e.complete = e.file == nil || (len(pids) > 0 && !written(e.info))
 	}

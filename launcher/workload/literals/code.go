@@ -46,6 +46,7 @@ func commentsOf(file, firstLine string) commentStyle {
 // The arguments are the results of [splitCode].
 func (s *search) addCode(code string, texts []literal, source string) {
 	for i, t := range texts {
+		s.addPlace(t.text, source)
 		neighbours := texts[max(i-1, 0):min(i+2, len(texts))]
 		switch {
 		case t.isCommand:
@@ -66,6 +67,10 @@ func (s *search) addCode(code string, texts []literal, source string) {
 	if slices.ContainsFunc(dotenvWords, func(word string) bool { return strings.Contains(code, word) }) && dotenvCall.MatchString(code) {
 		s.add(".env", source)
 	}
+	s.found.Places.MovesTemporary = s.found.Places.MovesTemporary || movesTemporary(code)
+	s.found.Places.RemovesEnvironment = s.found.Places.RemovesEnvironment || removesEnvironment(code, texts)
+	s.addParents(code, source)
+	s.addHome(code)
 	s.variables.addCode(code, texts, source)
 	s.writes.addCode(code, texts)
 	s.addImports(code, source)

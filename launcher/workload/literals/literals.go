@@ -72,6 +72,8 @@ type Paths struct {
 	// Appended has the base names of the files to which the program appends, and which it never truncates. They have the form
 	// of Names.
 	Appended []string
+	// Places is the program's use of the project's place.
+	Places Places
 }
 
 // Limits of the search, whose files may be hostile.
@@ -99,6 +101,8 @@ func Find(p Program) Paths {
 	s.addCalls(p.Calls, p.Scripts, "")
 	s.addSource(p.Module, "", imported)
 	s.traceProgram()
+	s.addPlacesOfSettings()
+	s.addPlacesOfMakefiles()
 	s.found.Variables = s.variables.reads
 	s.found.Assigned = s.variables.assigned
 	s.found.Appended = s.writes.appended()

@@ -25,6 +25,9 @@ func (s *search) readShell(text, source string) *syntax.File {
 	}
 	s.variables.addShell(file, source)
 	s.writes.addShell(file)
+	s.addParents(text, source)
+	s.addHome(text)
+	s.addRemovals(text)
 	return file
 }
 
@@ -41,6 +44,8 @@ func (s *search) addShell(text, source string) {
 
 	for node := range syntax.Preorder(file) {
 		switch n := node.(type) {
+		case *syntax.Word:
+			s.addPlace(patternOf(n.Parts), source)
 		case *syntax.CallExpr:
 			var words []string
 			for _, word := range n.Args {

@@ -22,6 +22,7 @@ type Contents struct {
 	links       []link                  // symbolic links that are sent
 	nested      []string                // the git repositories below Root
 	executables []string                // see [Project.Executables]
+	searched    searchedFiles
 
 	shared         map[string]bool     // per-task files that are sent to every task; see [Contents.Shared]
 	companionFiles map[string][]string // extra files for each per-task file; see [Contents.Companions]

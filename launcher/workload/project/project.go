@@ -200,6 +200,9 @@ func (p *Project) SystemScript(file string) (arg string, ok bool) {
 	return p.Args.mark(p.Files.sendTyped(abs)), true
 }
 
+// IsShared reports whether Root also holds other projects, as a home directory does.
+func (p *Project) IsShared() bool { return isShared(p.Root) }
+
 // Omit makes later scans ignore the results of a sweep. The history may be nil.
 func (p *Project) Omit(results *SweepHistory) { p.scanner.results = results }
 

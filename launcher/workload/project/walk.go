@@ -346,6 +346,7 @@ func (w *walker) file(path, at string, d fs.DirEntry, mode sendMode) error {
 
 	if info.Mode().IsRegular() {
 		w.found.Sources.add(path, at)
+		w.found.searched.add(path, w.files.named[at])
 		w.found.recordExecutable(path, info)
 	}
 
@@ -426,6 +427,7 @@ func (w *walker) scanPlace(o place) error {
 		}
 
 		w.found.recordExecutable(file, info)
+		w.found.searched.add(file, file == src)
 		if file == src {
 			w.found.Sources.add(file, o.at)
 			return w.found.tally.file(name, info, o.kind == named)

@@ -44,9 +44,9 @@ func isSoftware(dir string) bool {
 	return isOfR || isOfGo || slices.Contains(softwareDirs, dir)
 }
 
-// isCache reports whether a file or directory only serves the program that wrote it. That applies to hidden files, such
+// IsCache reports whether a file or directory only serves the program that wrote it. That applies to hidden files, such
 // as ~/.cache and ~/.config, to compiled Python modules, and to [cacheNames].
-func isCache(file string) bool {
+func IsCache(file string) bool {
 	name := path.Base(file)
 	return strings.HasPrefix(name, ".") || slices.Contains(cacheNames, name) || strings.HasSuffix(name, ".pyc") || slices.Contains(systemDirs, file)
 }
@@ -58,7 +58,7 @@ func isCache(file string) bool {
 // The tree is untrusted, so it should be a disk.FS of an [os.Root].
 func Find(tree fs.FS, prefix string, since time.Time, skip func(name string) bool) []string {
 	ignores := func(file string) bool {
-		if isCache(file) || isSoftware(file) {
+		if IsCache(file) || isSoftware(file) {
 			return true
 		}
 		return skip != nil && skip(file)

@@ -80,7 +80,7 @@ func (b Bind) mount(named []string, covers string) error {
 	if err != nil {
 		return err
 	}
-	entries := entriesOf(dir, named)
+	entries, _ := entriesOf(dir, named)
 
 	// The cover is unbindable at first, so that no recursive bind copies it into itself.
 	if err := cmp.Or(cover(dir, at, covers), unix.Mount("", at, "", unix.MS_UNBINDABLE, "")); err != nil {
@@ -144,11 +144,11 @@ const maxEntries = 256
 // entriesOf returns the entries of dir that should remain visible after dir is covered. The directory is
 // often a cluster's /home, which may have thousands of entries, be unreadable, or automount each entry on
 // access. In those cases only the home directory and the entries whose paths occur in texts are returned.
-func entriesOf(dir string, texts []string) []fs.DirEntry {
+func entriesOf(dir string, texts []string) (entries []fs.DirEntry, isComplete bool) {
 	var system unix.Statfs_t
 	if unix.Statfs(dir, &system) == nil && system.Type != unix.AUTOFS_SUPER_MAGIC {
 		if all, err := os.ReadDir(dir); (err == nil && len(all) <= maxEntries) || dir == "/" {
-			return all
+			return all, err == nil
 		}
 	}
 	home, _ := filepath.EvalSymlinks(os.Getenv("HOME"))
@@ -159,22 +159,25 @@ func entriesOf(dir string, texts []string) []fs.DirEntry {
 			named[name] = fs.FileInfoToDirEntry(info)
 		}
 	}
-	return slices.Collect(maps.Values(named))
+	return slices.Collect(maps.Values(named)), false
 }
 
 // preserveEntry recreates the entry from, which a tmpfs has hidden, at the path to in that tmpfs.
-func preserveEntry(from, to string, kind fs.FileMode) (err error) {
+func preserveEntry(from, to string, kind fs.FileMode) error {
+	if err := standIn(from, to, kind); err != nil || kind == fs.ModeSymlink {
+		return err
+	}
+	return bind(from, to)
+}
+
+// standIn creates a copy of the entry from if that is a symbolic link, and otherwise a mount point for it.
+func standIn(from, to string, kind fs.FileMode) error {
 	switch kind {
 	case fs.ModeSymlink:
 		target, err := os.Readlink(from)
 		return cmp.Or(err, os.Symlink(target, to))
 	case fs.ModeDir:
-		err = os.Mkdir(to, 0o755)
-	default:
-		err = os.WriteFile(to, nil, 0)
+		return os.Mkdir(to, 0o755)
 	}
-	if err != nil {
-		return err
-	}
-	return bind(from, to)
+	return os.WriteFile(to, nil, 0)
 }

@@ -4,6 +4,7 @@
 // It can use any path and changes nothing on the host, but some hosts forbid such namespaces.
 // [Link] makes a symbolic link, and so needs a place where the user may write.
 //
+// A [View] is like Mount for a process that starts many programs, so that those pay nothing for it.
 // A [Root] goes further than Mount: it replaces the whole file system, for a sandbox or a container.
 package mountns
 
