@@ -89,11 +89,22 @@ func testHostile(t *testing.T, cells []hostileCell) {
 				t.Parallel()
 				v := newVictim(t, sample)
 				for _, cell := range cells {
-					args := cell.args + " --sandbox"
-					if harm, output := v.use(t, cell.start, args); len(harm) > 0 {
-						t.Errorf("in %s, zorilla %s: %s\n%s", cell.start, args, strings.Join(harm, ", "), output)
+					v.checkHarmless(t, cell)
+				}
+
+				// In the home directory, the files that the script reads stop the run early, until the user excludes them.
+				rules := filepath.Join(v.home, ".zorillaignore")
+				v.write(t, rules, "/"+inProject+"\n")
+				for _, cell := range cells {
+					if cell.start == inHome {
+						v.checkHarmless(t, cell)
 					}
 				}
+				err := os.Remove(rules)
+				if err != nil {
+					t.Fatal(err)
+				}
+
 				v.checkControl(t)
 			})
 		}
@@ -267,6 +278,15 @@ func (v *victim) watch(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// checkHarmless fails the test if the download does harm although it has a sandbox.
+func (v *victim) checkHarmless(t *testing.T, cell hostileCell) {
+	args := cell.args + " --sandbox"
+	harm, output := v.use(t, cell.start, args)
+	if len(harm) > 0 {
+		t.Errorf("in %s, zorilla %s: %s\n%s", cell.start, args, strings.Join(harm, ", "), output)
 	}
 }
 

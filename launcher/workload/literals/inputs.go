@@ -21,6 +21,7 @@ type Input struct {
 	OnlyTested bool // the program only tests for the path, or lists it
 	IsTree     bool // it reads the content of a directory; otherwise one only has to exist
 	IsUnclear  bool // it reads only some of the matches, and its text does not show which
+	IsOptional bool // it reads the path only under a condition that is not known, or a file of settings merely names it
 }
 
 // localPath returns the local path that a text of the current process means, or "" if that is not known or is the host's.
@@ -115,6 +116,7 @@ func (t *trace) add(in Input) {
 		return written == in.Pattern
 	})
 	if !isOwn && !t.ofTasks[in.Pattern] && len(t.inputs) < maxNames {
+		in.IsOptional = t.unknownTests > 0
 		t.inputs = append(t.inputs, in)
 	}
 }

@@ -34,6 +34,7 @@ type trace struct {
 	isConditional bool // the current statement may not run
 	mayHaveExited bool
 	jumps         int // counts the statements such as return, after which the rest of a function may not run
+	unknownTests  int // counts the tests with unknown results that enclose the current statement; loops and && do not count
 
 	steps int
 	depth int
@@ -197,6 +198,15 @@ func (t *trace) choose(condition truth, then, otherwise branch) (hasLeft bool) {
 		}
 	}
 	return false
+}
+
+// chooseByTest is [trace.choose] for a statement such as if or case.
+func (t *trace) chooseByTest(condition truth, then, otherwise branch) (hasLeft bool) {
+	if condition == maybe {
+		t.unknownTests++
+		defer func() { t.unknownTests-- }()
+	}
+	return t.choose(condition, then, otherwise)
 }
 
 // mergeNames adds the variables of another branch to names.

@@ -155,7 +155,7 @@ func (t *trace) block(list []statement) (hasLeft bool) {
 			}
 		case "except", "catch":
 			if mayFail {
-				t.choose(maybe, func() bool { return t.block(s.body) }, emptyBranch)
+				t.chooseByTest(maybe, func() bool { return t.block(s.body) }, emptyBranch)
 			}
 		case "finally":
 			hasLeft = t.block(s.body)
@@ -194,7 +194,7 @@ func (t *trace) conditional(list []statement) (hasLeft bool) {
 	if len(list) > 1 && strings.HasPrefix(list[1].keyword, "el") {
 		otherwise = func() bool { return t.conditional(list[1:]) }
 	}
-	return t.choose(t.expression(s.tokens).truth(), func() bool { return t.block(s.body) }, otherwise)
+	return t.chooseByTest(t.expression(s.tokens).truth(), func() bool { return t.block(s.body) }, otherwise)
 }
 
 // loop follows a loop with a head such as "x in xs". The filter is a condition for the elements that the body uses.

@@ -206,7 +206,7 @@ func (t *trace) either(condition truth, then, otherwise []token) value {
 			return false
 		}
 	}
-	t.choose(condition, evaluate(then), evaluate(otherwise))
+	t.chooseByTest(condition, evaluate(then), evaluate(otherwise))
 	return oneOf(results)
 }
 

@@ -140,6 +140,7 @@ func (t *trace) configuredInputs() (inputs []Input) {
 
 	for _, s := range t.settings {
 		s.input.IsUnclear = len(sections[s.key]) > 1 // the program probably uses one of them, such as dev or prod
+		s.input.IsOptional = true
 		if !isFollowed[s.key] {
 			inputs = append(inputs, s.input)
 		}

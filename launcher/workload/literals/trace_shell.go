@@ -166,7 +166,7 @@ func (t *trace) shellIf(c *syntax.IfClause) {
 	if c.Else != nil {
 		otherwise = t.shellBranch(&syntax.Stmt{Cmd: c.Else})
 	}
-	t.hasLeft = t.hasLeft || t.choose(condition, t.shellBranch(c.Then...), otherwise)
+	t.hasLeft = t.hasLeft || t.chooseByTest(condition, t.shellBranch(c.Then...), otherwise)
 }
 
 func (t *trace) shellWhile(c *syntax.WhileClause) {
@@ -236,7 +236,7 @@ func (t *trace) shellCase(word value, items []*syntax.CaseItem) (hasLeft bool) {
 			return ok
 		})
 	})
-	return t.choose(matches, t.shellBranch(items[0].Stmts...), func() bool { return t.shellCase(word, items[1:]) })
+	return t.chooseByTest(matches, t.shellBranch(items[0].Stmts...), func() bool { return t.shellCase(word, items[1:]) })
 }
 
 // testWords converts a simple test in double brackets to the arguments of the command test.

@@ -22,6 +22,7 @@ type need struct {
 	problem problem
 
 	isUnclear bool // see [literals.Input]
+	isCertain bool // see [isCertain]
 
 	files []string // the paths below Root that are left out
 	dirs  []string // likewise; they only have to exist
@@ -43,6 +44,8 @@ const (
 	isOutside             // it is not in Root
 	isLastResults         // the link will point to the results of the new run
 	isUnclear             // the program reads only some of the files
+	isForStranger         // the job has a sandbox or guests, or its command is not the user's own
+	isInSharedDir         // the job starts in a directory such as the home directory
 )
 
 // A needFinder compares the inputs of the started program with the result of a scan.
@@ -96,15 +99,12 @@ func (s *scanner) findNeeds(found *Contents) (needs []need, secrets []string) {
 		f.ownDirs = append(f.ownDirs, Real(dir))
 	}
 
-	// The certain inputs come first. They may leave nothing of an unclear one.
-	for _, wantsUnclear := range []bool{false, true} {
-		for _, input := range s.options.Read.Inputs {
-			if input.IsUnclear != wantsUnclear {
-				continue
-			}
-			if n := f.examine(input); !n.isEmpty() {
-				needs = append(needs, n)
-			}
+	inputs := slices.Clone(s.options.Read.Inputs)
+	slices.SortStableFunc(inputs, func(a, b literals.Input) int { return cmp.Compare(f.rank(a), f.rank(b)) })
+	for _, input := range inputs {
+		n := f.examine(input)
+		if !n.isEmpty() {
+			needs = append(needs, n)
 		}
 	}
 
@@ -124,9 +124,26 @@ func (s *scanner) findNeeds(found *Contents) (needs []need, secrets []string) {
 	return needs, f.secrets
 }
 
+// isCertain reports whether the program's code reads the content of all files that an input matches.
+func isCertain(input literals.Input) bool {
+	return !input.OnlyTested && !input.IsUnclear && !input.IsOptional
+}
+
+// rank orders the inputs, because a file belongs to the first need that matches it. The unclear ones come last, since
+// the others may leave nothing of them. If nothing is added, the certain ones come first, since only they stop the job.
+func (f *needFinder) rank(input literals.Input) int {
+	switch {
+	case f.options.Read.AddsNothing && isCertain(input):
+		return 0
+	case !input.IsUnclear:
+		return 1
+	}
+	return 2
+}
+
 // examine returns the need for an input.
 func (f *needFinder) examine(input literals.Input) need {
-	n := need{path: input.Pattern, source: input.Source, isUnclear: input.IsUnclear}
+	n := need{path: input.Pattern, source: input.Source, isUnclear: input.IsUnclear, isCertain: isCertain(input)}
 	switch {
 	case in(n.path, f.loc.start): // such as "..", which programs use to find their project
 	case in(f.loc.Root, n.path):
@@ -149,6 +166,9 @@ func (f *needFinder) examine(input literals.Input) need {
 func (n need) isEmpty() bool {
 	return len(n.files)+len(n.dirs)+len(n.links)+len(n.credentials) == 0 && n.problem == noProblem
 }
+
+// hasContent reports whether a need is for more than empty directories.
+func (n need) hasContent() bool { return n.size.files > 0 || n.problem != noProblem }
 
 // isMissingOutside reports whether a pattern outside Root matches a file, and the user has not decided about it.
 func (f *needFinder) isMissingOutside(pattern string) bool {

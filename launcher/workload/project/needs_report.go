@@ -58,6 +58,10 @@ func (e *MissingInputError) Error() string {
 		return fmt.Sprintf("%s reads some of the files in %s, and its text does not show which ones to send", e.Reader, e.Path)
 	case isOutside:
 		reason = "is outside the project"
+	case isForStranger:
+		reason = "is not sent to a sandbox or a guest unless you name it"
+	case isInSharedDir:
+		reason = "is not sent from a directory that is no project, such as your home directory, unless you name it"
 	default:
 		reason = "will point to the results of this run"
 	}
@@ -84,11 +88,15 @@ func (p *Project) CheckInputs() error {
 		line = "/" + line
 	}
 
-	advice := "to send it, add --input " + ShellArgument(Shown(p.workDir, input))
-	if strings.Contains(input, "*") {
-		advice = "to send it, move those files to a directory, and add --input DIR"
+	purpose := "to send it"
+	if n.problem == isForStranger {
+		purpose = "if you trust the job with it"
 	}
-	err := hint.Errorf(e, "%s", advice)
+	advice := "add --input " + ShellArgument(Shown(p.workDir, input))
+	if strings.Contains(input, "*") {
+		advice = "move those files to a directory, and add --input DIR"
+	}
+	err := hint.Errorf(e, "%s, %s", purpose, advice)
 	return hint.Errorf(err, "to run without it, add the line %s to %s", line, p.shown(ownRules))
 }
 

@@ -276,8 +276,7 @@ func (c *Contents) selectOmitted(supplied []string) []listedEntry {
 	isUnmet := make(map[string]bool)
 	for _, n := range c.unmet {
 		at := slashed(c.loc.Root, n.input(c.loc))
-		hasContent := n.size.files > 0 || n.problem != noProblem
-		if hasContent && !isUnmet[at] {
+		if n.hasContent() && !isUnmet[at] {
 			isUnmet[at] = true
 			list = append(list, listedEntry{at: at, likely: true})
 		}

@@ -25,17 +25,21 @@ type programReads struct {
 	Inputs      []literals.Input
 	Replaced    []string // see [Project.Needs]
 	AddsNothing bool     // see [Project.Needs]
+
+	IsForStranger bool // the caller of [Project.Needs] has forbidden additions
 }
 
 // Needs records the paths that the started program reads, so that [Project.Scan] adds those that are ignored or are
-// earlier results. Without mayAdd, [Contents.Omitted] only warns of them. Replaced lists the paths, relative to the start
-// directory, at which workers get other inputs. Call Needs before [Project.Script].
+// earlier results. Without mayAdd, [Project.CheckInputs] refuses a certain read of one, and [Contents.Omitted] warns of the
+// others. Replaced lists the paths, relative to the start directory, at which workers get other inputs. Call Needs before
+// [Project.Script].
 func (p *Project) Needs(paths literals.Paths, replaced []string, mayAdd bool) {
 	read := &p.options.Read
 	for _, name := range replaced {
 		read.Replaced = append(read.Replaced, filepath.Join(p.start, name))
 	}
 	read.AddsNothing = !mayAdd || p.Files.namedOnly // a directory with many projects, such as the home directory, stays private
+	read.IsForStranger = !mayAdd
 	read.Inputs = paths.Inputs
 	p.scanner.options.Read = *read
 }
@@ -52,12 +56,12 @@ func (p *Project) IsResult(file string) bool {
 }
 
 // OutsideNeeds returns the paths above Root that the program reads and that --input names, for [Project.Script]. The
-// program must find them at the same relative paths.
+// program must find them at the same relative paths. An untrusted program gets none, because it must not move Root.
 func (p *Project) OutsideNeeds() (reads []string) {
 	for _, input := range p.options.Read.Inputs {
 		file := fixedPart(input.Pattern)
 		isOutside := in(p.Root, input.Source) && !in(p.Root, file)
-		if isOutside && !p.options.Read.AddsNothing && p.Files.isInput(file) {
+		if isOutside && !p.options.Untrusted.IsSet() && p.Files.isInput(file) {
 			reads = append(reads, slashed(p.start, file))
 		}
 	}

@@ -39,6 +39,7 @@ func (s *scanner) scan() (*Contents, error) {
 	needs, secrets := s.findNeeds(found)
 	if s.options.Read.AddsNothing {
 		found.unmet = needs
+		found.needs = s.refuseCertain(needs)
 		return found, nil
 	}
 
@@ -52,6 +53,26 @@ func (s *scanner) scan() (*Contents, error) {
 		}
 	}
 	return found, err
+}
+
+// refuseCertain returns the needs without which a job that gets nothing added must not start, each with its problem.
+func (s *scanner) refuseCertain(needs []need) (refused []need) {
+	for _, n := range needs {
+		isOutOfReach := n.problem == isOutside && s.options.Untrusted.IsSet() // see [Project.OutsideNeeds]
+		if !n.isCertain || !n.hasContent() || isOutOfReach {
+			continue
+		}
+
+		switch {
+		case n.problem == isOutside, n.problem == isLastResults: // any other job is refused for the same reason
+		case s.options.Read.IsForStranger:
+			n.problem = isForStranger
+		default:
+			n.problem = isInSharedDir
+		}
+		refused = append(refused, n)
+	}
+	return refused
 }
 
 // selectNeeds selects the files of the needs that have no problem. It reports whether another scan is needed.
