@@ -22,18 +22,36 @@ type pipeState struct{ hasData, isClosed bool }
 
 // decidePipe sets Job.StdinUse.
 func (r *resolver) decidePipe() error {
-	j := r.job
-	isSingleWorker := j.Sweep == nil && j.Workers == 1 && r.spec.Pool == nil
-	if isSingleWorker && r.script == nil && r.mayAddInputs() { // sbatch gives a job script no input
-		j.StdinUse = r.read.Stdin
+	if r.spec.Pool == nil { // the standard input of a pool belongs to the user's own process
+		r.job.StdinUse = r.read.Stdin
 	}
 	return nil
+}
+
+// mayTakePipe reports whether the job may get a pipe that the user has not named. Sbatch gives a job script no input.
+func (j *Job) mayTakePipe() bool {
+	isSingleWorker := j.Sweep == nil && j.Workers == 1
+	return isSingleWorker && j.Script == nil && !involvesStrangers(j, &j.Request.Spec)
+}
+
+// checkPipeIsUnused returns an error if a job that cannot take a pipe would miss its data. A pipe that stays empty for
+// pipeWait may be that of a supervisor, and does not stop the job.
+func (j *Job) checkPipeIsUnused(pipe *os.File) error {
+	if j.StdinUse < literals.ReadsSomeStdin || !getsData(pipe, pipeWait) {
+		return nil
+	}
+	err := errors.New("the program reads its standard input, but this kind of job gets a pipe only if you ask for that")
+	err = hint.Errorf(err, "to give all of its data to each worker or task, add --stdin -")
+	return hint.Errorf(err, "to run without it, add --stdin /dev/null")
 }
 
 // openPipe is [Job.OpenStdin] for a pipe that the user has not named.
 func (j *Job) openPipe(pipe *os.File, info fs.FileInfo) (opened *os.File, err error) {
 	if j.StdinUse == literals.IgnoresStdin || info.Mode()&fs.ModeNamedPipe == 0 || isOpenForWriting(pipe) {
 		return nil, nil
+	}
+	if !j.mayTakePipe() {
+		return nil, j.checkPipeIsUnused(pipe)
 	}
 
 	if j.StdinUse >= literals.ReadsSomeStdin && !awaitData(pipe) { // the program would wait here too

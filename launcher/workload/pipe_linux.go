@@ -17,6 +17,11 @@ func isOpenForWriting(pipe *os.File) bool {
 // awaitData waits until a pipe has data or is closed, and reports whether it has data.
 func awaitData(pipe *os.File) bool { return poll(pipe, unix.POLLIN, -1)&unix.POLLIN != 0 }
 
+// getsData is like [awaitData], but waits no longer than timeout.
+func getsData(pipe *os.File, timeout time.Duration) bool {
+	return poll(pipe, unix.POLLIN, timeout)&unix.POLLIN != 0
+}
+
 // awaitPipe waits until a pipe is closed, but no longer than timeout. It reads nothing.
 func awaitPipe(pipe *os.File, timeout time.Duration) pipeState {
 	poll(pipe, 0, timeout) // a hangup is always reported

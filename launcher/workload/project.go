@@ -28,7 +28,9 @@ func (r *resolver) findProject() error {
 	j := r.job
 	c := r.command
 	if r.spec.Project == NoProject {
-		r.read.Stdin = literals.Find(literals.Program{Calls: r.calls, Root: r.startDir(), MayRead: r.boundary.MayRead, Env: j.Env}).Stdin
+		program := literals.Program{Calls: r.calls, Root: r.startDir(), MayRead: r.boundary.MayRead}
+		r.describeArguments(&program)
+		r.read.Stdin = literals.Find(program).Stdin
 		r.sendScriptAlone()
 		return nil
 	}

@@ -67,5 +67,10 @@ func (r *resolver) inputPlaces(p *project.Project) (places []string) {
 // forbidden if the code is untrusted, if the command comes from a foreign record or a site, or if guests may run the job.
 func (r *resolver) mayAddInputs() bool {
 	hasCommandsOfSite := r.job.SiteValues.ListAtSite && r.command.Lines != nil
-	return !r.job.Untrusted && !r.spec.Foreign && !r.spec.WantsGuests() && !hasCommandsOfSite
+	return !involvesStrangers(r.job, &r.spec) && !hasCommandsOfSite
+}
+
+// involvesStrangers reports whether the job's code is untrusted, its command is from a foreign record, or guests may run it.
+func involvesStrangers(j *Job, spec *FullSpec) bool {
+	return j.Untrusted || spec.Foreign || spec.WantsGuests()
 }

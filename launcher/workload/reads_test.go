@@ -63,7 +63,7 @@ func TestPipeIsConsumedOnlyByItsReader(t *testing.T) {
 		sent, left string
 	}{
 		{"wc -l", 1, data, ""},
-		{"wc -l", 2, "", data},
+		{"if f; then cat; fi", 2, "", data},
 		{"head -n 1", 1, data, data},
 		{"if f; then cat; fi", 1, data, data},
 		{"hostname", 1, "", data},
