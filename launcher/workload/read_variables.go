@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -55,23 +56,27 @@ func isPlainSetting(name, value string) bool {
 // them.
 func (r *resolver) sendReadVariables() error {
 	j := r.job
-	hasOwnRules := r.script != nil || r.spec.Pool != nil || r.hasImage()
-	mayChoose := !j.Untrusted && !r.spec.Foreign && !r.spec.WantsGuests() // a stranger's code must not select any
-	if hasOwnRules || !mayChoose {
+	switch {
+	case r.spec.Pool != nil, r.hasImage(), r.spec.Foreign: // these have their own rules
 		return nil
+	case involvesStrangers(j, &r.spec): // a stranger's code must not select any
+		return r.checkWithheldSettings()
 	}
 
 	hasOtherLogin := r.target.Remote && !r.target.SameLogin
+	isInLocalSession := r.target.Session != "" && !r.target.Remote
 	var undecided []string
 	for _, kv := range r.unsentVariables(r.windows.environ()) {
 		name, value, _ := strings.Cut(kv, "=")
-		_, isRead := r.read.Variables[name]
 		switch {
-		case !isRead: // no worker needs it
+		case !r.readsVariable(name): // no worker needs it
 		case isPlainSetting(name, value) && !r.isInSomeSetup(name): // it would replace the value of that site
 			j.ReadEnv = append(j.ReadEnv, kv)
 		case hasOtherLogin && !r.read.Assigned[name]:
 			undecided = append(undecided, name)
+		case isInLocalSession && !r.isInSomeSetup(name): // it may be secret, so it is not recorded and stays on this machine
+			j.Env = append(slices.Clip(j.Env), kv)
+			r.keepToPresentSites()
 		}
 	}
 	if len(undecided) > 0 {
@@ -84,6 +89,47 @@ func (r *resolver) sendReadVariables() error {
 		j.Remarks = append(j.Remarks, text)
 	}
 	return nil
+}
+
+// readsVariable reports whether the program reads a variable. For a job script, only those count about which
+// [resolver.sendScriptVariables] has not decided.
+func (r *resolver) readsVariable(name string) bool {
+	if r.script != nil {
+		return slices.Contains(r.script.undecided, name)
+	}
+	_, isRead := r.read.Variables[name]
+	return isRead
+}
+
+// checkWithheldSettings refuses a job with a sandbox or guests whose program reads a plain setting that it does not get.
+// Any other value only causes a warning, because the user has asked for a sandbox in order to hide paths and secrets.
+func (r *resolver) checkWithheldSettings() error {
+	unsent := r.windows.environ() // a job script's undecided variables are known to be unsent
+	if r.script == nil {
+		unsent = r.unsentVariables(unsent)
+	}
+
+	var names []string
+	for _, kv := range unsent {
+		name, value, _ := strings.Cut(kv, "=")
+		isTakenFromCaller := r.readsVariable(name) && !r.read.Assigned[name]
+		isSetting := isPlainSetting(name, value) && !describesMachine(name, value)
+		if isTakenFromCaller && isSetting {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+
+	err := fmt.Errorf("the program reads the exported %s %s, which a sandbox or a guest gets only by name",
+		format.Plural(len(names), "variable"), shortlist.Of(names, maxRefusedVariables))
+	err = hint.Errorf(err, "if you trust the job with your value, add --env %s", strings.Join(names, " --env "))
+	var commands []string
+	for _, name := range names {
+		commands = append(commands, usershell.Current().UnsetEnv(name))
+	}
+	return hint.Errorf(err, "to run without it, first run %s", strings.Join(commands, "; "))
 }
 
 // isInSomeSetup reports whether the setup of some site names a variable.

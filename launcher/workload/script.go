@@ -28,6 +28,8 @@ type scriptFile struct {
 	text     string
 	used     jobscript.Used
 	warnings []string
+
+	undecided []string // the variables that are left to [resolver.sendReadVariables]
 }
 
 // A ScriptError reports a job script with unsupported or invalid directives.
@@ -159,7 +161,7 @@ func (r *resolver) applyScript() (err error) {
 		s.UseDefaultOutput()
 	}
 	s.locateFiles(j)
-	s.sendVariables(j, r.windows)
+	r.sendScriptVariables()
 	return s.Validate()
 }
 
@@ -296,10 +298,12 @@ func (s *scriptFile) warn(format string, args ...any) {
 	s.warnings = append(s.warnings, s.file+": "+fmt.Sprintf(format, args...))
 }
 
-// sendVariables gives the job the variables that the script reads.
-func (s *scriptFile) sendVariables(j *Job, windows *translator) {
+// sendScriptVariables gives the job the variables that its script reads.
+func (r *resolver) sendScriptVariables() {
+	j := r.job
+	s := r.script
 	given := variableNames(j.Env)
-	environ := windows.environ()
+	environ := r.windows.environ()
 	set := variableNames(environ) // unlike os.LookupEnv on Windows, a script minds the case of a name
 	var withheld []string
 	v := s.Choose(s.used.Variables, func(name string) (string, bool) {
@@ -310,6 +314,9 @@ func (s *scriptFile) sendVariables(j *Job, windows *translator) {
 		isSet := slices.Contains(set, name)
 		if isSet && j.Untrusted && !jobscript.OfHost(name) { // an untrusted script must not choose the variables that it gets
 			s.warn(hint.Add("not sending %s, which the script reads, to a sandbox", "add --env %[1]s"), name)
+			if !s.OnlyExport {
+				s.undecided = append(s.undecided, name)
+			}
 			withheld = append(withheld, name)
 			return "", false
 		}
@@ -317,13 +324,17 @@ func (s *scriptFile) sendVariables(j *Job, windows *translator) {
 	})
 
 	j.Env = append(v.Set, j.Env...)
-	s.Defaults = windows.variables(v.Defaults)
+	s.Defaults = r.windows.variables(v.Defaults)
 	s.Withheld = append(v.Withheld, withheld...)
 
 	if names := variableNames(v.Defaults); len(names) > 0 {
 		j.Remarks = append(j.Remarks, fmt.Sprintf("sending the %s %s, which %s reads", format.Plural(len(names), "variable"), strings.Join(names, ", "), s.file))
 	}
-	if len(v.NeedFlag) > 0 {
+
+	if !r.hasImage() && !involvesStrangers(j, &r.spec) { // a possible secret follows the rule for other programs
+		s.undecided = v.NeedFlag
+		s.Withheld = slices.DeleteFunc(s.Withheld, func(name string) bool { return slices.Contains(v.NeedFlag, name) })
+	} else if len(v.NeedFlag) > 0 {
 		s.warn(hint.Add("not sending %s, which the script reads, because the value may be secret", "add --env %s"), strings.Join(v.NeedFlag, ", "), strings.Join(v.NeedFlag, " --env "))
 	}
 }
