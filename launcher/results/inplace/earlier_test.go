@@ -90,3 +90,11 @@ func TestStaleResultIsAnError(t *testing.T) {
 		})
 	}
 }
+
+// A local run would have added the line once more.
+func TestAppendingToUnsentFileIsAConflict(t *testing.T) {
+	as := inplace.Run{AllLocal: true, Appended: []string{"*.log"}}
+	r := beginAs(t, as, files{"ignored.log": "x\n"}, files{"task-1/ignored.log": "x\n"})
+	wantConflict(t, r.Put(nil, r.report))
+	wantFiles(t, r.root, files{"ignored.log": "x\n", "ignored.log." + outName: "x\n"})
+}

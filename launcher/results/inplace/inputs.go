@@ -85,8 +85,10 @@ func (r *Run) received(dir, path string) bool {
 }
 
 // mayReplace reports whether a result may replace the existing file. That is so if the tasks knew that file, or if it is
-// itself the result of an earlier run.
-func (p *putter) mayReplace(f *result) bool { return p.isEarlierResult(f) || p.knew(f) }
+// itself the result of an earlier run, to which the program does not append.
+func (p *putter) mayReplace(f *result) bool {
+	return (p.isEarlierResult(f) && !p.isAppendedTo(f)) || p.knew(f)
+}
 
 // isEarlierResult reports whether an earlier run has placed the existing file.
 func (p *putter) isEarlierResult(f *result) bool {

@@ -626,6 +626,9 @@ func (p *putter) compareWithExisting(f *result) {
 		f.edited = true // no file replaces a directory that the task has not removed
 	}
 	f.unsent = !f.edited && !p.mayReplace(f)
+	if f.unsent && p.isAppendedTo(f) { // a local run would have added the same text once more
+		f.equal = false
+	}
 
 	// A task copies notes to NOTES, and then changes notes. If case is ignored, the copy equals the existing file. It
 	// must be stored all the same, because that file is about to be replaced under its own name.
@@ -701,11 +704,12 @@ func (p *putter) agree(f *result) bool {
 // but a local run would have the lines of all of them.
 func (p *putter) isCreatedByAppending(f *result) bool {
 	isCreatedBySeveral := len(f.copies) > 1 && f.old == nil
-	if !isCreatedBySeveral {
-		return false
-	}
+	return isCreatedBySeveral && p.isAppendedTo(f)
+}
 
-	hasContent := f.info.Mode().IsRegular() && f.info.Size() > 0
+// isAppendedTo reports whether a result has content, and the program's text shows that it appends to that file.
+func (p *putter) isAppendedTo(f *result) bool {
+	hasContent := f.info != nil && f.info.Mode().IsRegular() && f.info.Size() > 0
 	return hasContent && slices.ContainsFunc(p.Appended, func(pattern string) bool {
 		matches, _ := filepath.Match(pattern, filepath.Base(f.path)) // a malformed pattern matches nothing
 		return matches

@@ -20,6 +20,7 @@ import (
 type omissions struct {
 	results  names  // in the output directory
 	from, to string // the first of them whose destination is free
+	outside  names  // the results that were written beside the project
 	removals names
 }
 
@@ -62,6 +63,7 @@ func (p *putter) omitOutside(dir, name string) {
 		return isExcluded || strings.Contains(relative, "/.") || isEnvironment(file) // hidden files there are those of a home directory
 	}
 	if file := p.findNeeded(dir, isUnwanted); file != "" {
+		p.summary.omitted.outside.add(file)
 		up, _ := staging.OutsidePath(name)
 		p.summary.omitted.addResult(file, filepath.Join(p.Layout.Root, filepath.FromSlash(up), strings.TrimPrefix(file, dir)))
 	}

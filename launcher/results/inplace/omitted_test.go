@@ -70,3 +70,28 @@ func TestEnvFileNeedsConsent(t *testing.T) {
 	must(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, files{})
 }
+
+// Slurm lets the last of several jobs win a file. A job fails if its data cannot be placed for another reason.
+func TestConflictsOfWatchedJob(t *testing.T) {
+	for name, tt := range map[string]struct {
+		here, edits, results files
+		fails                bool
+	}{
+		"written by two jobs":  {edits: files{"best": "1"}, results: files{"worker-0/best": "2"}},
+		"appended by two jobs": {edits: files{"all.csv": "1"}, results: files{"worker-0/all.csv": "2"}, fails: true},
+		"log of two jobs":      {edits: files{"all.log": "1"}, results: files{"worker-0/all.log": "2"}},
+		"clone":                {results: files{"worker-0/sub/.git/config": "c"}},
+		"file was not sent":    {here: files{"ignored": "1"}, results: files{"worker-0/ignored": "2"}, fails: true},
+		"beside the project":   {results: files{"worker-0/zorilla-outside/out/model": "m"}, fails: true},
+		"hidden, beside":       {results: files{"worker-0/zorilla-outside/.cache/x": "x"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := beginAs(t, inplace.Run{Watched: true, Appended: []string{"all.*"}}, tt.here, tt.results)
+			tt.edits.write(t, r.root)
+			err := r.Put(nil, r.report)
+			if errors.Is(err, inplace.ErrConflict) != tt.fails {
+				t.Errorf("Put() = %v, want a conflict: %t", err, tt.fails)
+			}
+		})
+	}
+}

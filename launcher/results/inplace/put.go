@@ -93,7 +93,7 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	}
 
 	if r.Watched {
-		return nil // a conflict is only a warning, because Slurm lets several jobs write one file
+		return p.summary.lossesOfWatched()
 	}
 
 	if err := p.summary.conflict(filepath.Base(r.state)); err != nil {
@@ -672,8 +672,18 @@ func (p *putter) writeBeside(f *result, part string) error {
 	} else {
 		p.summary.beside(f, beside)
 		f.hidden = true
+		if p.differsFromSlurm(f) {
+			p.summary.outdated.add(f.path)
+		}
 	}
 	return nil
+}
+
+// differsFromSlurm reports whether no order of the jobs would leave the existing file as it is, although a result
+// conflicts with it. If two jobs only replace a file, Slurm too keeps either version. Logs do not count.
+func (p *putter) differsFromSlurm(f *result) bool {
+	isLog := filepath.Ext(f.path) == ".log" || p.logs.Match(f.name)
+	return !isLog && (f.unsent || p.isAppendedTo(f))
 }
 
 // replace exchanges the old file with the new one, and then checks that the old file is still unchanged.

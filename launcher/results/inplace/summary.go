@@ -90,6 +90,7 @@ type summary struct {
 // problems are the results that are not applied.
 type problems struct {
 	hidden     names     // local files that have the path of a result
+	outdated   names     // those of them that Slurm would have changed; see [putter.differsFromSlurm]
 	unaccepted names     // paths with withheld changes of code
 	contested  []*result // results about which tasks disagree in any way
 
@@ -279,6 +280,21 @@ func (s *summary) conflict(run string) error {
 		err := fmt.Errorf("%w, because several %ss changed the same path: %s", ErrConflict, s.kind, s.names(contested, namesInNote))
 		err = hint.Errorf(err, "move the version that you want from %s into place, and remove the others", s.name(filepath.Join(s.out, s.kind+"-N")))
 		errs = append(errs, hint.Errorf(err, "in the next run, give each %s its own file name, or select the results with --return", s.kind))
+	}
+	return errors.Join(errs...)
+}
+
+// lossesOfWatched is [summary.conflict] for a job of "zorilla slurm". That has neither a rerun nor --return, so withheld
+// settings, such as the .git of a clone, only cause a warning.
+func (s *summary) lossesOfWatched() error {
+	var errs []error
+	if s.outdated.count > 0 {
+		err := fmt.Errorf("%w, because the job did not have the present content of these files: %s", ErrConflict, s.names(s.outdated, namesInNote))
+		errs = append(errs, hint.Errorf(err, "give each job its own file, and remove old results that .zorillaignore lists"))
+	}
+	if s.omitted.outside.count > 0 {
+		err := fmt.Errorf("%w, because they were written outside the project: %s", ErrConflict, s.names(s.omitted.outside, namesInNote))
+		errs = append(errs, hint.Errorf(err, "move them into place, and let the next job write inside the project"))
 	}
 	return errors.Join(errs...)
 }
