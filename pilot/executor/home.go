@@ -167,6 +167,9 @@ func (h *home) files() []string {
 	return discarded.Find(disk.FS{Dir: root}, "~", time.Time{}, nil)
 }
 
+// maxWarnedDirs is the number of directories after which the tasks of a slot get no further warning about discarded files.
+const maxWarnedDirs = 8
+
 // reportDiscardedFiles warns about the files that the program leaves in a temporary home directory or in its image.
 // The tasks of a sweep get one warning for each directory.
 func reportDiscardedFiles(_ context.Context, w *workerSettings, l *launch) (undo func(), err error) {
@@ -200,7 +203,7 @@ func reportDiscardedFiles(_ context.Context, w *workerSettings, l *launch) (undo
 
 		found.files = slices.Clone(files)
 		files = slices.DeleteFunc(files, func(file string) bool { return slices.Contains(named, path.Dir(file)) })
-		if len(files) == 0 || len(named) >= discarded.MaxFiles {
+		if len(files) == 0 || len(named) >= maxWarnedDirs {
 			return nil
 		}
 		for _, file := range files {

@@ -6,6 +6,7 @@
 package discarded
 
 import (
+	"bytes"
 	"io"
 	"io/fs"
 	"os"
@@ -18,12 +19,13 @@ import (
 )
 
 const (
-	// MaxFiles limits the length of a list.
-	MaxFiles = 8
+	// maxFiles limits the length of a list. Its reader excludes settings, and the files that --return does not match, so
+	// a result may come after many others.
+	maxFiles = 1000
 	// maxEntries limits the entries that Find examines in one tree.
 	maxEntries = 500_000
 	// maxReport limits the size of a report file, in bytes.
-	maxReport = MaxFiles * 4096
+	maxReport = 256 << 10
 )
 
 // systemDirs hold temporary files and the state of the system, which nobody expects to keep.
@@ -31,7 +33,7 @@ var systemDirs = strings.Fields("/dev /proc /run /sys /tmp /var/cache /var/lib /
 
 // cacheNames are the directories of installed packages, and those to which common libraries download their data.
 var cacheNames = strings.Fields(`__pycache__ cache tmp site-packages dist-packages node_modules
-	nltk_data scikit_learn_data seaborn-data tensorflow_datasets`)
+	nltk_data scikit_learn_data seaborn-data tensorflow_datasets gensim-data stanza_resources mne_data nilearn_data astroML_data`)
 
 // softwareDirs are the usual directories of installed software, which makes up most of an image.
 var softwareDirs = strings.Fields(`/bin /boot /lib /lib64 /sbin /snap /usr/bin /usr/include /usr/lib /usr/lib64 /usr/libexec /usr/sbin
@@ -48,12 +50,18 @@ func isSoftware(dir string) bool {
 // as ~/.cache and ~/.config, to compiled Python modules, and to [cacheNames].
 func IsCache(file string) bool {
 	name := path.Base(file)
-	return strings.HasPrefix(name, ".") || slices.Contains(cacheNames, name) || strings.HasSuffix(name, ".pyc") || slices.Contains(systemDirs, file)
+	if name == "tmp" && isHome(path.Dir(file)) { // unlike /tmp, users keep files there
+		return false
+	}
+	hasCacheName := strings.HasPrefix(name, ".") || slices.Contains(cacheNames, name) || strings.HasSuffix(name, ".pyc")
+	return hasCacheName || slices.Contains(systemDirs, file)
 }
+
+func isHome(dir string) bool { return dir == "~" || dir == "/root" || path.Dir(dir) == "/home" }
 
 // Find returns the regular files in tree that have content, are not caches or software, and were modified at or after since.
 // Each name begins with prefix, which is the tree's path as the user knows it. Find does not enter the directories
-// for which skip, if not nil, returns true. It follows no symbolic link, and returns at most [MaxFiles] names.
+// for which skip, if not nil, returns true. It follows no symbolic link, and returns at most maxFiles names.
 //
 // The tree is untrusted, so it should be a disk.FS of an [os.Root].
 func Find(tree fs.FS, prefix string, since time.Time, skip func(name string) bool) []string {
@@ -86,7 +94,7 @@ func search(tree fs.FS, prefix string, ignores func(file string) bool, isNew fun
 	entries := 0
 	visit := func(name string, e fs.DirEntry, err error) error {
 		entries++
-		if entries > maxEntries || len(files) == MaxFiles {
+		if entries > maxEntries || len(files) == maxFiles {
 			return fs.SkipAll
 		}
 		if err != nil || name == "." {
@@ -143,6 +151,7 @@ func Take(report *os.File) []string {
 	data, _ := io.ReadAll(io.NewSectionReader(report, 0, maxReport)) // a partial list is good enough
 	_ = report.Truncate(0)                                           // after a failure, the names are reported again
 
+	data = data[:bytes.LastIndexByte(data, 0)+1] // a limit may have cut off the last name
 	files := strings.FieldsFunc(string(data), func(r rune) bool { return r == 0 })
-	return files[:min(len(files), MaxFiles)]
+	return files[:min(len(files), maxFiles)]
 }

@@ -2,6 +2,7 @@ package discarded_test
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -24,5 +25,34 @@ func TestInstalledSoftwareIsNoResult(t *testing.T) {
 	want := []string{"/root/R/fit.rds", "/usr/src/app/out.csv"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// Settings and files that --return excludes must not fill the list before it reaches a result.
+func TestResultAfterManyFiles(t *testing.T) {
+	layer := fstest.MapFS{"out/result": {Data: []byte("x")}}
+	for i := range 100 {
+		layer["etc/"+strconv.Itoa(i)] = &fstest.MapFile{Data: []byte("x")}
+	}
+
+	got := discarded.Find(layer, "/", time.Time{}, nil)
+	if !slices.Contains(got, "/out/result") {
+		t.Errorf("got %q, which lacks the result", got)
+	}
+}
+
+// The directory tmp of a home directory outlives a local run, unlike /tmp.
+func TestCachesOfHome(t *testing.T) {
+	home := fstest.MapFS{}
+	for name := range strings.FieldsSeq("tmp/result app/tmp/pid gensim-data/model nltk_data/words") {
+		home[name] = &fstest.MapFile{Data: []byte("x")}
+	}
+
+	for _, prefix := range []string{"~", "/root", "/home/me"} {
+		got := discarded.Find(home, prefix, time.Time{}, nil)
+		want := []string{prefix + "/tmp/result"}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }
