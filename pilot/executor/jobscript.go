@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	corejob "github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -57,9 +58,19 @@ func installJobScript(_ context.Context, w *workerSettings, l *launch) (func(), 
 				o.Exit = wire.Exit{Reason: wire.ExitDrained, Why: wire.Reason{Code: wire.ReasonScriptRequeued}}
 				o.Requeued = true
 			}
+			o.Exit = checkSubmissions(job, o.Exit)
 		})
 	}
 	return nil, nil
+}
+
+// checkSubmissions turns a successful exit into a failure if the script has tried to submit a job, which its scheduler
+// would have run. The script may be nil.
+func checkSubmissions(script *batchjob.Allocation, exit wire.Exit) wire.Exit {
+	if !script.TriedToSubmit() || !exit.OK() {
+		return exit
+	}
+	return wire.Exit{Reason: wire.ExitProgram, Code: corejob.ExitSites, Why: wire.ErrorReason("tried to submit a job, which has not run")}
 }
 
 func (l *launch) describeJobScript(w workerSettings) *batchjob.Allocation {

@@ -277,6 +277,7 @@ func (a *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunc
 	err = errors.Join(runErr, err)
 	end.Exit = l.checkWriters(w.program, end.Exit, files)
 	end.Exit = w.discards.check(w.program, end.Exit)
+	end.Exit = checkSubmissions(w.script, end.Exit)
 	if a.killer.mayHaveStopped(l.exitedAt) {
 		end.Exit = classifyKilled(end.Exit, a.killer.killedFor())
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -32,7 +33,17 @@ var commands = map[string]command{
 	"bsub":      refuseSubmit,
 }
 
-func refuseSubmit(j *Allocation, _ []string) (int, error) {
+// onlyInforms reports whether an option keeps a command such as sbatch from submitting a job.
+func onlyInforms(option string) bool {
+	return slices.Contains([]string{"--help", "-help", "--usage", "--version", "--test-only"}, option)
+}
+
+func refuseSubmit(j *Allocation, args []string) (int, error) {
+	asksVersion := slices.Equal(args, []string{"-V"}) // with a script, this option of qsub exports all variables
+	if !asksVersion && !slices.ContainsFunc(args, onlyInforms) {
+		_ = os.WriteFile(j.dir.file(submitName), nil, 0o600) // the command fails in any case
+	}
+
 	advice := "run the next script after this one: zorilla run --out . FIRST && zorilla run NEXT"
 	if j.Submitted != nil {
 		advice = "submit the next job from your machine, with sbatch --dependency=afterok:JOB"

@@ -77,6 +77,10 @@ func (d jobDir) remove(name string) bool {
 // requeue". It returns true only once per request. It returns false if alloc is nil.
 func (alloc *Allocation) Requeued() bool { return alloc != nil && alloc.dir.remove(requeueName) }
 
+// TriedToSubmit reports whether the script that has just ended tried to submit another job. It returns true only once
+// for that script, and false if alloc is nil.
+func (alloc *Allocation) TriedToSubmit() bool { return alloc != nil && alloc.dir.remove(submitName) }
+
 // Refusals returns a warning for each scheduler command, such as sbatch, that zorilla refused to run for
 // the script that has just ended. It returns at most maxRefusals warnings, and clears the list. It returns
 // nil if alloc is nil.

@@ -24,6 +24,7 @@ const (
 	controlName = "control"  // a named pipe
 	requeueName = "requeued" // exists if the script has requested a requeue
 	refusedName = "refused"  // one quoted error message per line, for each refused command
+	submitName  = "submit"   // exists if the script has tried to submit a job
 	profileName = "profile"  // non-empty while start.bash reads the user's profile
 	tasksName   = "tasks"    // directory with a locked file for each process of srun
 )
