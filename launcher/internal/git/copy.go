@@ -26,6 +26,9 @@ import (
 // only if the original is, because commands such as git rev-list --count would otherwise give a wrong answer.
 const MaxHistory = 5000
 
+// maxWholeHistory replaces [MaxHistory] for a program that reads all commits. They take about 80 MB.
+const maxWholeHistory = 200_000
+
 // A CopyConfig describes the work tree that a copy of a repository belongs to.
 type CopyConfig struct {
 	// Sent reports whether the work tree has the file with the given slash-separated path, if that exists here.
@@ -34,6 +37,8 @@ type CopyConfig struct {
 	IsSecret func(name string, content []byte) bool
 	// Archives reports whether the program needs git archive, which reads all files of the commit. It may be nil.
 	Archives func() bool
+	// ReadsHistory reports whether the program reads all commits, as git rev-list --count does. It may be nil.
+	ReadsHistory func() bool
 }
 
 // Gaps lists the commands that may need something that a copy of a repository lacks.
@@ -66,7 +71,11 @@ func (r *Repo) Copy(ctx context.Context, dir string, cfg CopyConfig) (gaps Gaps,
 	archives := sync.OnceValue(func() bool { return cfg.Archives != nil && cfg.Archives() })
 	g, groupCtx := errgroup.WithContext(ctx)
 	g.Go(func() (err error) {
-		past, err = r.history(groupCtx)
+		past, err = r.history(groupCtx, MaxHistory)
+		needsMore := past.isPartial && cfg.ReadsHistory != nil && cfg.ReadsHistory()
+		if needsMore {
+			past, err = r.history(groupCtx, maxWholeHistory)
+		}
 		return err
 	})
 	g.Go(func() (err error) {
@@ -130,7 +139,7 @@ type history struct {
 	isPartial bool // the repository may have older commits
 }
 
-func (r *Repo) history(ctx context.Context) (h history, err error) {
+func (r *Repo) history(ctx context.Context, limit int) (h history, err error) {
 	if r.Commit == "" {
 		return h, nil
 	}
@@ -141,7 +150,7 @@ func (r *Repo) history(ctx context.Context) (h history, err error) {
 		tags, err = r.run(ctx, "", "for-each-ref", "--format=%(refname) %(objectname) %(*objectname)", "refs/tags")
 		return err
 	})
-	log, err = r.run(ctx, "", "rev-list", "--max-count="+strconv.Itoa(MaxHistory), "--format=%H %T %h %P", r.Commit)
+	log, err = r.run(ctx, "", "rev-list", "--max-count="+strconv.Itoa(limit), "--format=%H %T %h %P", r.Commit)
 	if err := errors.Join(err, g.Wait()); err != nil {
 		return h, err
 	}
@@ -175,7 +184,7 @@ func (r *Repo) history(ctx context.Context) (h history, err error) {
 			h.refs += tag[1] + " " + tag[0] + "\n"
 		}
 	}
-	h.isPartial = len(commits) == MaxHistory
+	h.isPartial = len(commits) == limit
 	return h, nil
 }
 

@@ -34,7 +34,7 @@ func TestCopy(t *testing.T) {
 	const ask = "git rev-parse HEAD --abbrev-ref HEAD; git rev-parse --short HEAD; git log -1; git status --porcelain; git diff HEAD;"
 	for _, tt := range []struct {
 		name, setup, same, fails string
-		archives                 bool
+		archives, readsHistory   bool
 		gaps                     git.Gaps
 	}{
 		{name: "clean", setup: "git init;" + commit, same: ask + "git describe --dirty", fails: "git show HEAD:unsent"},
@@ -47,6 +47,7 @@ func TestCopy(t *testing.T) {
 		{name: "part", setup: "git init; echo 2 >unsent2;" + commit, archives: true, same: ask, fails: "git archive HEAD", gaps: git.Gaps{Archive: true}},
 		{name: "unborn", setup: "git init; echo 1 >sent; git add sent", same: "git status --porcelain", fails: "git rev-parse --verify HEAD"},
 		{name: "long", setup: "git init;" + commit + long, same: ask, fails: "git rev-list --count HEAD", gaps: git.Gaps{Log: true}},
+		{name: "counted", setup: "git init;" + commit + long, readsHistory: true, same: "git rev-list --count HEAD", fails: "git add sent"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -65,6 +66,8 @@ func TestCopy(t *testing.T) {
 				Sent:     func(name string) bool { return !strings.HasPrefix(name, "un") },
 				IsSecret: func(string, []byte) bool { return false },
 				Archives: func() bool { return tt.archives },
+
+				ReadsHistory: func() bool { return tt.readsHistory },
 			})
 			if err != nil || gaps != tt.gaps {
 				t.Fatalf("Copy returned %v, %v; want %v", gaps, err, tt.gaps)

@@ -58,7 +58,6 @@ func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, d
 		return r
 	}
 
-	archives := func() bool { return archiveCall.MatchString(calls()) }
 	gaps := make([]git.Gaps, len(tops))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(4)
@@ -74,7 +73,7 @@ func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, d
 					return err
 				}
 			}
-			gaps[i], err = copyRepository(ctx, job.Project, open, at, to, archives)
+			gaps[i], err = copyRepository(ctx, job.Project, open, at, to, calls)
 			return err
 		})
 	}
@@ -97,7 +96,7 @@ func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, d
 		r.Warnings = append(r.Warnings, hint.Add(text, "add --input .git, which also sends the repository's credentials"))
 	}
 	if slices.ContainsFunc(gaps, func(g git.Gaps) bool { return g.Log }) { // a pipe or a library can hide the failure of git
-		r.Warnings = append(r.Warnings, fmt.Sprintf("git in the job sees only the newest %d commits", git.MaxHistory))
+		r.Warnings = append(r.Warnings, hint.Add("git in the job sees only the newest commits, because the history is long", passAnswer))
 	}
 	if remoteCall.MatchString(calls()) {
 		r.Warnings = append(r.Warnings, hint.Add("the program may ask git for remotes or other branches, which are not sent", passAnswer))
@@ -108,6 +107,18 @@ func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, d
 const passAnswer = "run that command here, and pass its answer with --env NAME=VALUE"
 
 var archiveCall = lazyregexp.New(`\bgit\b.*[\s"']archive([\s"']|$)`)
+
+var (
+	historyCall = lazyregexp.New(`\bgit\b.*[\s"'](log|shortlog|rev-list)([\s"')|]|$)`)
+	commitLimit = lazyregexp.New(`[\s"'](-n?\d|-n[\s"']|--max-count)`)
+)
+
+// readsHistory reports whether a line of a program asks git about all commits. A limit after a pipe is not git's.
+func readsHistory(line string) bool {
+	return slices.ContainsFunc(strings.Split(line, "|"), func(command string) bool {
+		return historyCall.MatchString(command) && !commitLimit.MatchString(command)
+	})
+}
 
 // remoteCall matches the questions to which a copy of a repository gives an empty or shorter answer.
 var remoteCall = lazyregexp.New(`\bgit\b.*\b(remote\b|branch["',\s]+(-a|-r|--all)\b)`)
@@ -164,8 +175,9 @@ func writeGitFile(file, repository string) error {
 	return os.WriteFile(file, []byte("gitdir: "+repository+"\n"), 0o666)
 }
 
-// copyRepository copies the repository with the path at in a project to dir.
-func copyRepository(ctx context.Context, p *project.Project, open git.Opener, at, dir string, archives func() bool) (git.Gaps, error) {
+// copyRepository copies the repository with the path at in a project to dir. Calls returns the program's lines
+// that use git.
+func copyRepository(ctx context.Context, p *project.Project, open git.Opener, at, dir string, calls func() string) (git.Gaps, error) {
 	repo, err := open(filepath.Join(p.Root, filepath.FromSlash(at)))
 	if err != nil {
 		return git.Gaps{}, err
@@ -173,6 +185,8 @@ func copyRepository(ctx context.Context, p *project.Project, open git.Opener, at
 	return repo.Copy(ctx, dir, git.CopyConfig{
 		Sent:     func(name string) bool { return p.Contents.Sends(path.Join(at, name)) },
 		IsSecret: secret.Is,
-		Archives: archives,
+		Archives: func() bool { return archiveCall.MatchString(calls()) },
+
+		ReadsHistory: func() bool { return slices.ContainsFunc(strings.Split(calls(), "\n"), readsHistory) },
 	})
 }
