@@ -212,7 +212,11 @@ func TestCondaChangedFiles(t *testing.T) {
 	if got, want := h.run(place, home+"/p", "where"), place.Tree()+"/env/share "+lab+"2 configured"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	warnings := strings.Join(list[0].Ready(LocalPlatform()).Warnings, "\n")
+	estimate, err := list[0].Plan(t.Context(), LocalPlatform())
+	if err != nil {
+		t.Fatal(err)
+	}
+	warnings := strings.Join(estimate.Warnings, "\n")
 	for _, name := range []string{"API_TOKEN", "DB_PASSWORD", "bin/mac", "etc/npmrc", "pip.conf"} {
 		if !strings.Contains(warnings, name) {
 			t.Errorf("no warning names %s:\n%s", name, warnings)

@@ -26,6 +26,7 @@ type description struct {
 	Provides    source.Programs
 	Dirs        []string
 	Extended    bool
+	Used        []source.Use // lets the other process judge the differences of a cached set
 
 	// The source of a fallback is passed too, because a host may request it long after the command has exited.
 	Java      *java.Source
@@ -48,6 +49,9 @@ func (l *Layer) GobEncode() ([]byte, error) {
 	if l.cache != nil {
 		d.Cache = l.cache.Dir
 	}
+	if l.query != nil && !l.InPlace() {
+		d.Used = l.query.Used()
+	}
 	d.Java, _ = l.source.(*java.Source)
 	d.Libraries, _ = l.source.(*libraries.Source)
 	var b bytes.Buffer
@@ -61,6 +65,7 @@ func (l *Layer) GobDecode(data []byte) error {
 	err := gob.NewDecoder(bytes.NewReader(data)).Decode(&d)
 	*l = Layer{Layer: d.Layer, From: d.From, Programs: d.Provides, Dirs: d.Dirs, Extended: d.Extended, source: d, cache: &cache.Cache{Dir: d.Cache}}
 	l.query = source.NewQuery(Options{})
+	l.query.Used = func() []source.Use { return d.Used }
 
 	switch {
 	case d.Java != nil:

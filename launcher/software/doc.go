@@ -1,6 +1,6 @@
 // Package software finds the software that a command needs besides its own files, and prepares the files from
 // which hosts install that software. Workers get the versions that the command would use on this machine. If
-// that is not possible, the user gets a warning or an error.
+// that is not possible, a program that uses the differing package is refused, and any other gets a warning.
 //
 // # Layers
 //

@@ -27,6 +27,9 @@ func FindFallbacks(o FallbackOptions) (List, error) {
 		if s == nil {
 			continue
 		}
+		if s, ok := s.(*libraries.Source); ok && s.Err() != nil {
+			return nil, s.Err()
+		}
 		l, err := newFallback(s, needs, o.Cache)
 		if err != nil {
 			return nil, err

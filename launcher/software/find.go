@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
@@ -98,6 +99,9 @@ func (f *finder) findSources() (err error) {
 	if f.python, err = python.NewFinder(f.Query); err != nil {
 		return err
 	}
+	if f.Choice == "" { // a user who names the packages accepts their differences
+		f.Used = sync.OnceValue(f.findUses)
+	}
 	f.conda = condaenv.NewFinder(f.python)
 	f.pixi = pixi.NewFinder(f.python, f.conda)
 	if f.tools, err = pytool.NewFinder(f.python, f.conda); err != nil {
@@ -122,6 +126,15 @@ func (f *finder) findSources() (err error) {
 		}
 	}
 	return nil
+}
+
+// findUses returns the modules, packages, programs and variables that the command is known to use.
+func (f *finder) findUses() []source.Use {
+	uses := slices.Concat(f.python.Uses(), source.Uses(source.RPackage, renv.LoadedBy(f.Query)...))
+	for _, program := range f.Calls.Programs() {
+		uses = append(uses, source.Use{Kind: source.Program, Name: filepath.Base(program)})
+	}
+	return uses
 }
 
 // findProject returns the source of the project's own environment, or nil if there is none. A job has at most

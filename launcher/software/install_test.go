@@ -193,8 +193,14 @@ func writeWheel(t *testing.T, dir, module, word string) (name, sum string) {
 // SHA-256.
 func packWheel(t *testing.T, dir, pkg, tag string, files map[string]string) (name, sum string) {
 	t.Helper()
-	info := pkg + "-1.0.dist-info"
-	files[info+"/METADATA"] = "Metadata-Version: 2.1\nName: " + pkg + "\nVersion: 1.0\n"
+	return packVersion(t, dir, pkg, "1.0", tag, files)
+}
+
+// packVersion is like [packWheel] for any version.
+func packVersion(t *testing.T, dir, pkg, version, tag string, files map[string]string) (name, sum string) {
+	t.Helper()
+	info := pkg + "-" + version + ".dist-info"
+	files[info+"/METADATA"] = "Metadata-Version: 2.1\nName: " + pkg + "\nVersion: " + version + "\n"
 	files[info+"/WHEEL"] = "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: " + tag + "\n"
 	var data bytes.Buffer
 	archive := pydist.NewArchive(&data)
@@ -206,7 +212,7 @@ func packWheel(t *testing.T, dir, pkg, tag string, files map[string]string) (nam
 	if err := archive.CloseWheel(info); err != nil {
 		t.Fatal(err)
 	}
-	name = pkg + "-1.0-" + tag + ".whl"
+	name = pkg + "-" + version + "-" + tag + ".whl"
 	writeFiles(t, dir, map[string]string{name: data.String()})
 	return name, localfs.Sum(data.Bytes())
 }

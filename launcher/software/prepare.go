@@ -35,7 +35,11 @@ type Estimate struct {
 // not available for the platform.
 func (l *Layer) Plan(ctx context.Context, on string) (Estimate, error) {
 	if set := l.Ready(on); set != nil {
-		return l.describe(set), nil
+		judged, err := l.judge(set)
+		if err != nil {
+			return Estimate{}, err
+		}
+		return l.describe(judged), nil
 	}
 	host, err := platform.Parse(on)
 	if err != nil {
@@ -57,13 +61,29 @@ func (l *Layer) Plan(ctx context.Context, on string) (Estimate, error) {
 	if err := l.explain(p, l.source.Plan(p)); err != nil {
 		return Estimate{}, err
 	}
-	return Estimate{Size: p.Estimate(), Warnings: p.Set.Warnings, Digest: p.Set.Digest}, nil
+	set, err := l.judge(&p.Set)
+	if err != nil {
+		return Estimate{}, err
+	}
+	return Estimate{Size: p.Estimate(), Warnings: set.Warnings, Digest: set.Digest}, nil
+}
+
+// judge returns an error if the program uses an item of the set's differences. Otherwise it returns a copy of the set
+// that has them among its warnings.
+func (l *Layer) judge(set *Set) (*Set, error) {
+	warnings, err := l.query.Judge(set.Differences...)
+	if err != nil {
+		return nil, err
+	}
+	judged := *set
+	judged.Warnings = slices.Concat(set.Warnings, warnings)
+	return &judged, nil
 }
 
 // Prepare returns the files that a host of platform on (see [install.Platform]) needs to install the
 // packages. It downloads and generates them unless they are already in the cache. The lacks argument lists
 // the items that such a host was found to lack. The report function is called with a description of
-// each slow step.
+// each slow step. It is an error if the program uses a package that would differ from this machine's.
 func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report func(string)) (*Set, error) {
 	host, err := platform.ParseTag(on)
 	if err != nil {
@@ -72,7 +92,7 @@ func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report f
 	lacks = slices.Sorted(slices.Values(lacks))
 	dir := l.setDir(host, lacks)
 	if s := l.useSet(dir); s != nil {
-		return s, nil
+		return l.judge(s)
 	}
 	if l.delegate != nil {
 		// This process can prepare a fallback itself, for example after the submitting command has exited.
@@ -88,7 +108,10 @@ func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report f
 	if err != nil {
 		return nil, err
 	}
-	return set, l.cache.Prune(MaxCache, func(dir string) bool { return readSet(dir) != nil })
+	if err := l.cache.Prune(MaxCache, func(dir string) bool { return readSet(dir) != nil }); err != nil {
+		return nil, err
+	}
+	return l.judge(set)
 }
 
 // build prepares the set that belongs in dir, unless another run does that first.
@@ -109,10 +132,13 @@ func (l *Layer) build(ctx context.Context, dir string, host platform.Platform, l
 	defer p.Close()
 	p.Lacks = lacks
 
-	if err = l.source.Plan(p); err == nil {
-		err = p.Execute()
+	if err := l.source.Plan(p); err != nil {
+		return nil, l.explain(p, err)
 	}
-	if err := l.explain(p, err); err != nil {
+	if _, err := l.judge(&p.Set); err != nil { // refuse before the downloads
+		return nil, err
+	}
+	if err := l.explain(p, p.Execute()); err != nil {
 		return nil, err
 	}
 	if err := storeSet(p, dir); err != nil {
@@ -235,10 +261,13 @@ func (l *Layer) describe(set *Set) Estimate {
 	return e
 }
 
+// setVersion changes when cached sets must be prepared again, although their layers keep their names.
+const setVersion = 2
+
 // setDir returns the cache directory of the set for a platform.
 func (l *Layer) setDir(on platform.Platform, lacks []string) string {
 	h := sha256.New()
-	fmt.Fprintf(h, "%x %s %q", l.Name[:], on, lacks)
+	fmt.Fprintf(h, "%d %x %s %q", setVersion, l.Name[:], on, lacks)
 	return l.cache.Join(cache.Sets, hex.EncodeToString(h.Sum(nil))[:32])
 }
 

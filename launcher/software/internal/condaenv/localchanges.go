@@ -293,13 +293,13 @@ func (c *localChanges) filterExport(line string) string {
 	return ":"
 }
 
-// sends reports whether hosts get a variable that the environment sets. It warns about a secret.
+// sends reports whether hosts get a variable that the environment sets. It reports a secret.
 func (c *localChanges) sends(name, value string) bool {
 	if !jobscript.IsSecret(name, value) {
 		return true
 	}
 	if !slices.Contains(c.o.Variables, name) {
-		c.w.Warn(c.secretWarning(name))
+		c.w.Differ(c.unsentSecret(name))
 	}
 	return false
 }

@@ -117,16 +117,18 @@ func (s *Source) localVariables() (env []string, err error) {
 		case !jobscript.IsSecret(name, value):
 			env = append(env, name+"="+value)
 		case !active || s.o.MoreSites: // all pilots and the run's record get a layer's variables
-			s.o.Warn(s.secretWarning(name))
+			if err := s.o.Check(s.unsentSecret(name)); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return env, nil
 }
 
-// secretWarning returns the warning for a variable that is not sent.
-func (s *Source) secretWarning(name string) string {
-	text := fmt.Sprintf("%s sets the variable %s, which is not sent because it may be secret", s.name, name)
-	return hint.Add(text, "add --env "+name+" to send it")
+// unsentSecret returns the difference for a variable that is not sent.
+func (s *Source) unsentSecret(name string) source.Difference {
+	problem := s.name + " sets a variable that may be secret, so it is not sent"
+	return source.UnsentVariables(problem, "set it in your terminal, and add --env "+name, name)
 }
 
 // Identify implements [source.Source].
@@ -207,12 +209,17 @@ func (s *Source) packagesFor(w *conda.Preparer, env *Env) ([]conda.Package, erro
 		list, differences, err = portConda(w, env, append(env.Channels(), "conda-forge"), added, fits)
 	}
 
-	var other, missing []string
+	var missing []string
+	other := source.Difference{
+		Problem: fmt.Sprintf("workers on %v get other versions than %s has", w.Host, s.name),
+		Advice:  "install those versions here too, or accept each one with --with NAME=VERSION",
+	}
 	for _, d := range differences {
 		if d.There == "" {
 			missing = append(missing, d.Name)
 		} else {
-			other = append(other, fmt.Sprintf("%s %s instead of %s", d.Name, d.There, d.Here))
+			text := fmt.Sprintf("%s %s instead of %s", d.Name, d.There, d.Here)
+			other.Items = append(other.Items, source.Item{Text: text, Through: env.usesThatReach(d.Name)})
 		}
 	}
 
@@ -230,9 +237,7 @@ func (s *Source) packagesFor(w *conda.Preparer, env *Env) ([]conda.Package, erro
 		w.Warn(fmt.Sprintf("%s: these packages are left out, because they are not available for %s: %s", s.name, target.Subdir, strings.Join(missing, ", ")))
 	}
 
-	if len(other) > 0 {
-		w.Warn(fmt.Sprintf("%s: workers on %v get %s", s.Label(), w.Host, strings.Join(other, ", ")))
-	}
+	w.Differ(other)
 	useCachedArchives(w, env, list)
 	return list, nil
 }

@@ -3,6 +3,7 @@
 package libraries
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -29,7 +30,14 @@ import (
 
 // A Source holds the shared libraries of the command's compiled programs. Its fields are exported for
 // gob.
-type Source struct{ Libraries []Library }
+type Source struct {
+	Libraries []Library
+
+	conflict error // see [Source.Err]
+}
+
+// Err returns an error if workers would run one of the command's programs with the library of another.
+func (s *Source) Err() error { return s.conflict }
 
 // Supplies implements [source.Supplier].
 func (s *Source) Supplies() (paths []string) {
@@ -97,9 +105,39 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	}
 	if len(found.Conflicts) > 0 {
 		text := fmt.Sprintf("the command's programs use different files for %s, but workers get the same file for all programs", strings.Join(found.Conflicts, ", "))
-		o.Warn(hint.Add(text, "start each program with its own zorilla run"))
+		const advice = "start each program with its own zorilla run, or send the libraries with --input and add --packages none"
+		if !builds && hasDifferentBuilds(o.Root, loader, programs) {
+			s.conflict = hint.Errorf(errors.New(text), advice)
+		} else {
+			o.Warn(hint.Add(text, advice))
+		}
 	}
 	return s, needs
+}
+
+// hasDifferentBuilds reports whether the programs load libraries of the project that have the same name and different
+// content.
+func hasDifferentBuilds(root string, loader *native.Loader, programs []*native.File) bool {
+	first := make(map[string]string)
+	for _, program := range programs {
+		for _, f := range loader.Resolve([]*native.File{program}).Libraries {
+			if !native.Contains(root, f.Path) {
+				continue
+			}
+			first[f.Name] = cmp.Or(first[f.Name], f.Path)
+			if first[f.Name] != f.Path && !sameContent(first[f.Name], f.Path) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// sameContent reports whether two files are equal. A file that cannot be read counts as empty.
+func sameContent(a, b string) bool {
+	x, _ := os.ReadFile(a)
+	y, _ := os.ReadFile(b)
+	return bytes.Equal(x, y)
 }
 
 // Limits on all programs and libraries of a job, beyond which no program is added that the command does not name.

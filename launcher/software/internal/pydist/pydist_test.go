@@ -96,3 +96,20 @@ func TestRelocate(t *testing.T) {
 		}
 	}
 }
+
+func TestSameVersion(t *testing.T) {
+	for _, c := range []struct {
+		a, b string
+		want bool
+	}{
+		{"2.1", "2.1.0+cpu", true},
+		{"2022.07", "2022.7.0", true},
+		{"1.10", "1.1", false},
+		{"1.0.1", "1.1", false},
+		{"2.0", "2.0rc1", false},
+	} {
+		if got := SameVersion(c.a, c.b); got != c.want {
+			t.Errorf("SameVersion(%q, %q) = %t, want %t", c.a, c.b, got, c.want)
+		}
+	}
+}

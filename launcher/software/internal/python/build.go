@@ -234,7 +234,7 @@ func (finder *Finder) WarnAboutOwnExtensions() {
 	if !finder.HasOtherMachines() || !finder.IsUsed() {
 		return
 	}
-	_, files := finder.importedModules()
+	files := finder.readProgram().compiled
 	for _, f := range libraries.ReadExtensions(files) {
 		if text := libraries.Warning(finder.Query, filepath.Base(f.Path), []*native.File{f}, finder.Root); text != "" {
 			finder.Warn(text)

@@ -1,4 +1,4 @@
-# Describes this Python as JSON. The arguments are names of modules. See the type interpreter in python_system.go.
+# Describes this Python as JSON. The arguments are names of modules. See the type interpreter in system.go.
 import sys
 
 del sys.path[0]  # the current directory
@@ -13,15 +13,21 @@ not_installed = [sysconfig.get_path("stdlib"), sysconfig.get_path("platstdlib")]
 not_installed += [os.path.abspath(path) for path in os.environ.get("PYTHONPATH", "").split(os.pathsep) if path]
 
 
-def is_installed(name):
+def find(name):
     try:
-        spec = importlib.util.find_spec(name)
+        return importlib.util.find_spec(name)
     except (ImportError, ValueError):
-        return False
+        return None
+
+
+def is_installed(name):
+    spec = find(name)
     if spec is None:
         return False
     path = next(iter(spec.submodule_search_locations or [spec.origin or ""]))
     return path.startswith(tuple(dirs)) or os.path.isabs(path) and not path.startswith(tuple(not_installed))
 
 
-print(json.dumps({"Version": "%d.%d" % sys.version_info[:2], "Dirs": dirs, "Installed": list(filter(is_installed, sys.argv[1:]))}))
+installed = [name for name in sys.argv[1:] if is_installed(name)]
+missing = [name for name in sys.argv[1:] if find(name) is None]
+print(json.dumps({"Version": "%d.%d" % sys.version_info[:2], "Dirs": dirs, "Installed": installed, "Missing": missing}))

@@ -31,6 +31,7 @@ type Export struct {
 	Packages []string // the packages that provide the program, if the installed one is missing or cannot export
 	Manifest string   // the path of the file from which the lock was made
 	InCopy   bool     // the export changes the project, so it must run in a copy of the manifest and the lock file
+	Relocks  bool     // the command would update an outdated lock file, or fail
 	Own      string   // the name of the project's own package, if the tool would install it
 }
 
@@ -111,7 +112,12 @@ func (e *Export) run(w *Preparer, lock string) (_ []string, err error) {
 	}
 
 	if e.Verify != nil && localfs.IsFile(e.Manifest) {
-		if _, err := runWith(e.Verify); err != nil {
+		_, err := runWith(e.Verify)
+		if err != nil && e.Relocks {
+			err = fmt.Errorf("%s does not match %s, so %s install would not use it: %w", filepath.Base(lock), filepath.Base(e.Manifest), e.Program, err)
+			return nil, hint.Errorf(err, "run %s lock", e.Program)
+		}
+		if err != nil {
 			text := fmt.Sprintf("workers get the packages of %s, which may not match %s: %v", filepath.Base(lock), filepath.Base(e.Manifest), err)
 			w.Warn(hint.Add(text, "run "+e.Program+" lock"))
 		}

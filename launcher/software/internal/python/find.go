@@ -5,6 +5,7 @@ package python
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"runtime"
@@ -59,7 +60,7 @@ func (finder *Finder) Unlisted() (source.Source, error) {
 	case script != "":
 		return &packageSource{o: finder, kind: scriptList, path: script}, nil
 	case env != "":
-		return finder.VirtualEnvironment(env), nil
+		return finder.VirtualEnvironment(env), finder.checkInactive(env)
 	case finder.uv.Is:
 		return &packageSource{o: finder, kind: commandLine}, nil
 	}
@@ -117,8 +118,7 @@ func (finder *Finder) ActiveVirtualEnvironment() (source.Source, error) {
 	if dir == "" || !finder.Calls.NeedPackages() {
 		return nil, nil
 	}
-	finder.warnAboutNamedEnvironments()
-	return finder.VirtualEnvironment(dir), nil
+	return finder.VirtualEnvironment(dir), finder.checkNamedEnvironments()
 }
 
 // LockFiles are the names of the lock files of Python tools, in the order of preference.
@@ -254,17 +254,25 @@ var exportLine = lazyregexp.New(`(?m)^\s*export +(\w+)`)
 // standardVariables matches the variables that an unchanged activate script exports.
 var standardVariables = lazyregexp.New(`^(VIRTUAL_ENV\w*|PATH|PS1|SCRIPT_PATH|PYTHONHOME|TCL_LIBRARY|TK_LIBRARY|PKG_CONFIG_PATH)$`)
 
-// warnAboutNamedEnvironments warns about the uses of virtual environments that work only on this machine.
-func (finder *Finder) warnAboutNamedEnvironments() {
+// checkNamedEnvironments reports the uses of virtual environments that work only on this machine. It returns an error
+// for those that would change a result without a failure.
+func (finder *Finder) checkNamedEnvironments() error {
 	named := finder.namedEnvironments()
 	if len(named) == 0 || !finder.HasOtherMachines() {
-		return
+		return nil
 	}
 
 	first := named[0]
 	for _, other := range named[1:] {
 		text := fmt.Sprintf("the command uses the virtual environments %s and %s, but only the first is sent", first.typed, other.typed)
-		finder.Warn(hint.Add(text, "use one zorilla run for each environment"))
+		const advice = "use one zorilla run for each environment"
+		// A shell continues in the first environment if the script of the second is missing. A site may have one that is
+		// outside the project.
+		_, inProject := finder.InCopy(other.dir)
+		if inProject && finder.switchesTo(other) {
+			return hint.Errorf(errors.New(text), advice)
+		}
+		finder.Warn(hint.Add(text, advice))
 	}
 
 	_, inProject := finder.InCopy(first.dir)
@@ -275,15 +283,33 @@ func (finder *Finder) warnAboutNamedEnvironments() {
 	}
 
 	if !strings.Contains(finder.Calls.Text(), "bin/activate") {
-		return
+		return nil
 	}
 	script := finder.ReadScript(filepath.Join(BinOf(first.dir), "activate")) // a missing script exports nothing
+	var names []string
 	for _, m := range exportLine.FindAllStringSubmatch(script, -1) {
-		if !standardVariables.MatchString(m[1]) && finder.Getenv(m[1]) == "" {
-			text := fmt.Sprintf("%s/bin/activate was changed to set %s, but other machines get the standard script", first.typed, m[1])
-			finder.Warn(hint.Add(text, fmt.Sprintf("add --env %s=VALUE", m[1])))
+		if !finder.Sets(m[1]) && !standardVariables.MatchString(m[1]) {
+			names = append(names, m[1])
 		}
 	}
+	problem := fmt.Sprintf("other machines do not get the variables that were added to %s/bin/activate", first.typed)
+	return finder.Check(source.UnsentVariables(problem, "add --env NAME=VALUE, or set them in your own script", names...))
+}
+
+// switchesTo reports whether the command always activates an environment. An activation that directly follows another
+// does not count, because it may be an alternative after "||".
+func (finder *Finder) switchesTo(env namedEnvironment) bool {
+	followsActivation := false
+	for _, call := range finder.Calls {
+		isSource := call.Words[0] == "source" || call.Words[0] == "."
+		activates := isSource && len(call.Words) > 1 && strings.HasSuffix(call.Words[1], "bin/activate")
+		isCertain := !call.Conditional && !followsActivation
+		if activates && isCertain && call.Words[1] == env.typed+"/bin/activate" {
+			return true
+		}
+		followsActivation = activates
+	}
+	return false
 }
 
 // Script returns the path of the command's Python script if it lists its own packages (PEP 723), and ""

@@ -35,6 +35,13 @@ func (s *packageSource) lock(w *Preparer, version string) (wanted, all []LockedP
 		return wanted, nil, err
 	case scriptList:
 		w.Report("resolving versions")
+		installed := s.systemVersions()
+		if len(installed) > 0 && !localfs.IsFile(s.path+".lock") {
+			wanted, err = w.compilePreferring(installed, version, dir, s.path)
+			if err == nil { // older versions of uv can only export a script
+				return wanted, nil, nil
+			}
+		}
 		data, err = w.uv.run(w.Ctx, dir, slices.Concat([]string{"export", "--script", s.path, "--format", "pylock.toml"}, s.o.uv.Index, w.noBuild())...)
 	case requirements:
 		w.Report("resolving versions")
@@ -178,8 +185,11 @@ func (prep *Preparer) compileList(version string, list []string, args ...string)
 func (prep *Preparer) compilePreferring(preferred map[string]string, version, dir string, args ...string) ([]LockedPackage, error) {
 	earlier := pylock{Version: "1.0", Creator: "zorilla"}
 	for name, version := range preferred {
-		if plainVersion.MatchString(version) {
-			earlier.Packages = append(earlier.Packages, LockedPackage{Name: pydist.Normalize(name), Version: version})
+		release, _, _ := strings.Cut(version, "+") // the index may lack a build such as 2.1.0+cpu
+		for _, choice := range slices.Compact([]string{version, release}) {
+			if plainVersion.MatchString(choice) {
+				earlier.Packages = append(earlier.Packages, LockedPackage{Name: pydist.Normalize(name), Version: choice})
+			}
 		}
 	}
 	if len(earlier.Packages) == 0 {

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/patch"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 )
 
 // A standIn is a published wheel that hosts install in place of the files of an installed package.
@@ -107,7 +108,7 @@ func isPathFile(name string) bool {
 	return strings.HasSuffix(name, ".pth") && !strings.Contains(name, "/")
 }
 
-// addChanges adds the changes that were made to a package after its installation. It warns about the differences
+// addChanges adds the changes that were made to a package after its installation. It reports the differences
 // from the published wheel that it cannot send.
 func (s *wheelSet) addChanges(in standIn) error {
 	d := in.dist
@@ -125,13 +126,19 @@ func (s *wheelSet) addChanges(in standIn) error {
 		return err
 	}
 	s.removed = append(s.removed, removed...)
+	lost := source.Difference{
+		Problem: fmt.Sprintf("your changes to compiled files of %s cannot be applied on %v", d.Name, s.Host),
+		Advice:  fmt.Sprintf("to undo them, run pip install --force-reinstall --no-deps %s==%s; to use the site's own packages, add --packages none", d.Name, d.Version),
+	}
+	through := importsThatReach(source.PythonModule, []string{filepath.Dir(d.Info)})
 	for _, name := range changed {
 		if pydist.IsCompiled(name) && !same {
-			s.Warn(fmt.Sprintf("%s differs on %v, because the change to the compiled file %s cannot be applied there", d.Name, s.Host, name))
+			lost.Items = append(lost.Items, source.Item{Text: name, Through: through(d.Name)})
 			continue
 		}
 		s.changed[name] = d.Path(pydist.File{Name: name})
 	}
+	s.Differ(lost)
 	return nil
 }
 

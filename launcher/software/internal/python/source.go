@@ -80,6 +80,9 @@ func (s *packageSource) Identify(w io.Writer) error {
 
 	if s.export != nil {
 		fmt.Fprintf(w, "%q\n", []any{s.export.Args, s.export.Own, s.o.ReadScript(s.export.Manifest)})
+		if s.export.Relocks {
+			fmt.Fprintln(w, "relocks")
+		}
 	}
 	uv := s.o.uv
 	uv.Program = "" // leave the script's name out of the digest: all scripts of a project have the same packages
@@ -97,8 +100,10 @@ func (s *packageSource) Identify(w io.Writer) error {
 // systemVersions returns the versions of the packages that the command would use on this machine, if it would
 // run there without an environment.
 func (s *packageSource) systemVersions() map[string]string {
-	hasEnvironment := s.kind == environment || s.kind == exported || s.o.uv.Is
-	if hasEnvironment || s.o.Choice != "" {
+	usesTool := s.o.uv.Is || (s.kind == exported && !s.o.runsSystemPython())
+	hasEnvironment := s.kind == environment || usesTool
+	isChosenLock := s.o.Choice != "" && s.kind != requirements
+	if hasEnvironment || isChosenLock {
 		return nil
 	}
 	return pydist.Versions(s.o.systemPython().Dirs)
@@ -294,7 +299,7 @@ func (s *packageSource) collect(set *wheelSet) error {
 		return err
 	}
 
-	set.warnAboutOtherVersions(wanted, s.systemVersions())
+	s.compareList(set, wanted)
 	if variant := env.Variant(); variant != "" {
 		text := fmt.Sprintf("the virtual environment %s uses %s, but other machines get the standard Python %s", filepath.Base(env.Prefix), variant, set.version)
 		set.Warn(hint.Add(text, "create a conda environment with that Python, and activate it"))

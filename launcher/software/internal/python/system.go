@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
@@ -23,6 +25,7 @@ type interpreter struct {
 	Version   string   // such as "3.12"
 	Dirs      []string // the directories of its installed packages
 	Installed []string // those of the requested modules that are not part of Python or of the project
+	Missing   []string // those of the requested modules that cannot be imported
 }
 
 //go:embed describe.py
@@ -41,11 +44,26 @@ func (finder *Finder) describePython(program string, modules []string) (found in
 	return found
 }
 
+// pythonLine matches a "#!" line that names Python by its path, and captures that path.
+var pythonLine = lazyregexp.New(`^#! *(/\S*/python[\d.]*)\s`)
+
+// localInterpreter returns the path of the Python that the command would start on this machine, or "". Unlike
+// [Finder.pythonInterpreter], it obeys the "#!" line of a trusted script that the user starts.
+func (finder *Finder) localInterpreter() string {
+	if finder.Typed != "" && !finder.Untrusted.IsSet() {
+		m := pythonLine.FindStringSubmatch(finder.ReadScript(localfs.Absolute(finder.Dir, finder.Typed)))
+		if m != nil && localfs.IsFile(m[1]) {
+			return m[1]
+		}
+	}
+	path, _ := finder.pythonInterpreter()
+	return path
+}
+
 // systemPython describes the Python that the command would use on this machine without any environment.
 func (finder *Finder) systemPython() *interpreter {
 	if finder.system == nil {
-		program, _ := finder.pythonInterpreter()
-		found := finder.describePython(program, nil)
+		found := finder.describePython(finder.localInterpreter(), nil)
 		finder.system = &found
 	}
 	return finder.system
@@ -57,11 +75,11 @@ func (finder *Finder) WarnAboutSystemPackages() {
 	if !finder.HasOtherMachines() || len(finder.With) > 0 || !finder.IsUsed() {
 		return
 	}
-	modules, _ := finder.importedModules()
+	modules := finder.readProgram().modules
 	if len(modules) == 0 {
 		return
 	}
-	program, _ := finder.pythonInterpreter()
+	program := finder.localInterpreter()
 	if installed := finder.describePython(program, modules).Installed; len(installed) > 0 {
 		text := fmt.Sprintf("the packages of %s are not sent, so other machines use their own version of %s, if they have one", program, format.SomeOf(installed))
 		finder.Warn(hint.Add(text, "list the packages in requirements.txt, or install them in an environment: python3 -m venv .venv"))
@@ -84,9 +102,17 @@ func importsOf(code string) (modules []string) {
 	return modules
 }
 
-// importedModules returns the modules from outside the project that the command's Python scripts import, directly
-// or through the modules beside them. It also returns the paths of the project's compiled modules that they may import.
-func (finder *Finder) importedModules() (modules, compiled []string) {
+// A program is the Python code that a command runs.
+type program struct {
+	code     string   // the text of all its files, without comment lines
+	modules  []string // the modules from outside the project that it imports
+	compiled []string // the paths of the project's compiled modules that it may import
+}
+
+var commentLine = lazyregexp.New(`(?m)^[ \t]*#.*`)
+
+// readProgram reads the command's Python scripts, and the modules beside them that they import.
+func (finder *Finder) readProgram() program {
 	type code struct{ text, dir string }
 	queue := []code{{finder.Calls.Text(), finder.Dir}}
 	seen := make(map[string]bool)
@@ -94,7 +120,7 @@ func (finder *Finder) importedModules() (modules, compiled []string) {
 		for _, file := range files {
 			if !seen[file] {
 				seen[file] = true
-				queue = append(queue, code{finder.ReadScript(file), dir})
+				queue = append(queue, code{commentLine.ReplaceAllString(finder.ReadScript(file), ""), dir})
 			}
 		}
 	}
@@ -113,7 +139,10 @@ func (finder *Finder) importedModules() (modules, compiled []string) {
 
 	const maxFiles = 200
 	outside := make(map[string]bool)
+	var all strings.Builder
+	var compiled []string
 	for i := 0; i < len(queue) && i < maxFiles; i++ {
+		all.WriteString(queue[i].text + "\n")
 		for _, name := range importsOf(queue[i].text) {
 			path := filepath.Join(queue[i].dir, name)
 			files, _ := filepath.Glob(filepath.Join(path, "*.py")) // an invalid pattern matches nothing
@@ -131,22 +160,85 @@ func (finder *Finder) importedModules() (modules, compiled []string) {
 	}
 
 	compiled = slices.DeleteFunc(compiled, func(file string) bool { return !finder.Untrusted.MayRead(file) })
-	return slices.Sorted(maps.Keys(outside)), slices.Compact(slices.Sorted(slices.Values(compiled)))
+	return program{code: all.String(), modules: slices.Sorted(maps.Keys(outside)), compiled: slices.Compact(slices.Sorted(slices.Values(compiled)))}
 }
 
-// warnAboutOtherVersions warns if a list gives workers other versions than the command would use on this
-// machine, where it runs without an environment.
-func (prep *Preparer) warnAboutOtherVersions(list []LockedPackage, installed map[string]string) {
-	var differences []string
-	for _, p := range list {
-		if here := installed[p.Name]; here != "" && p.Version != "" && here != p.Version {
-			differences = append(differences, fmt.Sprintf("%s %s instead of %s", p.Name, p.Version, here))
+// compareWithSystem returns the difference between the versions that workers get from a source with the given label,
+// and those of the Python that the command would use on this machine without an environment.
+func (finder *Finder) compareWithSystem(label string, versions map[string]string, advice string) source.Difference {
+	dirs := finder.systemPython().Dirs
+	installed := pydist.Versions(dirs)
+	through := importsThatReach(source.SystemModule, dirs)
+
+	d := source.Difference{Problem: label + " gives workers other versions than your Python has", Advice: advice}
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		here := installed[name]
+		there := versions[name]
+		areKnown := here != "" && there != ""
+		if areKnown && !pydist.SameVersion(here, there) {
+			d.Items = append(d.Items, source.Item{Text: fmt.Sprintf("%s %s instead of %s", name, there, here), Through: through(name)})
 		}
 	}
-	if len(differences) > 0 {
-		text := fmt.Sprintf("%s gives workers other versions than your Python has: %s", prep.From, format.SomeOf(differences))
-		prep.Warn(hint.Add(text, "to choose the versions, install them in an environment and activate it: python3 -m venv .venv"))
+	return d
+}
+
+// compareList adds the difference between the source's list and the Python of this machine, if the command would run
+// there without an environment.
+func (s *packageSource) compareList(set *wheelSet, list []LockedPackage) {
+	if s.o.Choice != "" || len(s.systemVersions()) == 0 {
+		return
 	}
+	versions := make(map[string]string)
+	for _, p := range list {
+		versions[pydist.Normalize(p.Name)] = p.Version
+	}
+
+	path := usershell.Quote(localfs.SlashRel(s.o.Dir, s.path))
+	accept := "add --packages " + path
+	if s.kind == scriptList {
+		accept = "start the script with uv run"
+	}
+	advice := fmt.Sprintf("to send your versions, allow them in %s; to use the listed ones, %s, or activate an environment that has them", path, accept)
+	set.Differ(s.o.compareWithSystem(s.Label(), versions, advice))
+}
+
+// comparesWithSystem reports whether a list of conda packages is compared with the Python of this machine.
+func (finder *Finder) comparesWithSystem() bool {
+	return finder.Choice == "" && finder.runsSystemPython()
+}
+
+// IdentifySystem writes to w the versions that [Finder.CompareCondaList] depends on.
+func (finder *Finder) IdentifySystem(w io.Writer) {
+	if finder.comparesWithSystem() {
+		fmt.Fprintln(w, pydist.Versions(finder.systemPython().Dirs))
+	}
+}
+
+// CompareCondaList adds the difference between the versions of the Python packages in a file of conda packages and those
+// of this machine, if the command would run there without an environment.
+func (finder *Finder) CompareCondaList(p *source.Plan, versions map[string]string) {
+	if finder.comparesWithSystem() {
+		const advice = "activate an environment that has the listed versions, or accept them with --packages FILE"
+		p.Differ(finder.compareWithSystem(p.From, versions, advice))
+	}
+}
+
+// checkInactive compares a virtual environment that workers get although it is not active with the Python that the
+// command would use on this machine.
+func (finder *Finder) checkInactive(dir string) error {
+	if !slices.ContainsFunc(finder.Used(), func(u source.Use) bool { return u.Kind == source.SystemModule }) {
+		return nil
+	}
+	if err := finder.CheckEnvironment(dir); err != nil {
+		return err
+	}
+	env, err := pydist.Open(dir)
+	if err != nil {
+		return err
+	}
+
+	advice := fmt.Sprintf("to use the environment here too, run %s; to send no packages, add --packages none", usershell.Current().Activate(BinOf(dir)))
+	return finder.Check(finder.compareWithSystem(filepath.Base(dir), pydist.Versions([]string{env.Site}), advice))
 }
 
 // usesSystemPackages reports whether a virtual environment also has the packages of its base Python.

@@ -118,6 +118,10 @@ func (f *Finder) exported(run *toolRun, file string) source.Source {
 	e := run.export(run.manifest, args)
 	e.Program = run.Name
 	e.Manifest = filepath.Join(run.dir, run.Manifest)
+	installs := run.install != nil && run.install.Subcommand == "install"
+	if installs && e.Verify != nil {
+		e.Relocks = !slices.Contains(args, "--ignore-pipfile")
+	}
 	return f.python.Exported(file, e)
 }
 
@@ -129,8 +133,8 @@ func (f *Finder) Called() (source.Source, error) {
 	if run == nil {
 		return nil, nil
 	}
-	if run.Name == "pipenv" && localfs.IsFile(filepath.Join(run.dir, ".env")) {
-		f.Warn(hint.Add("workers do not get the variables that pipenv run reads from .env", "run pipenv run zorilla run --env NAME PROGRAM"))
+	if err := f.checkDotEnv(run); err != nil {
+		return nil, err
 	}
 
 	lockFile := filepath.Join(run.dir, run.LockFile)
@@ -151,6 +155,26 @@ func (f *Finder) Called() (source.Source, error) {
 		return f.exported(run, lockFile), nil
 	}
 	return nil, hint.Errorf(fmt.Errorf("%s run: the project in %s has neither an environment nor a lock file", run.Name, run.dir), "run %s", run.Install)
+}
+
+// dotEnvLine matches an assignment in a .env file, and captures the name. It consumes a quoted value, so that a line of
+// a secret key is not printed as a name.
+var dotEnvLine = lazyregexp.New(`(?m)^[ \t]*(?:export +)?(\w+) *= *(?:"[^"]*"|'[^']*')?`)
+
+// checkDotEnv reports the variables that "pipenv run" would read from .env. Workers do not get that file, because it
+// usually has secrets.
+func (f *Finder) checkDotEnv(run *toolRun) error {
+	if run.Name != "pipenv" || f.Getenv("PIPENV_DONT_LOAD_ENV") != "" {
+		return nil
+	}
+	var names []string
+	for _, m := range dotEnvLine.FindAllStringSubmatch(f.ReadScript(filepath.Join(run.dir, ".env")), -1) {
+		if !slices.Contains(f.Variables, m[1]) {
+			names = append(names, m[1])
+		}
+	}
+	const advice = "put pipenv run before zorilla: pipenv run zorilla run PROGRAM; or add --env NAME=VALUE"
+	return f.Check(source.UnsentVariables("workers do not get the variables that pipenv run reads from .env", advice, names...))
 }
 
 // environmentOf returns the directory of the environment that a tool would use, or "" if there is none.

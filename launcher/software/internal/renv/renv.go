@@ -4,7 +4,7 @@
 // request. [Project.Compare] takes the solver's result, and lists the installed packages to copy and the
 // differences that remain.
 //
-// The package never starts R, because R runs the project's .Rprofile, which may download renv.
+// The package never lets R run the project's .Rprofile, which may download renv.
 package renv
 
 import (
@@ -97,6 +97,57 @@ func Open(dir, r string, getenv func(string) string, read reader) (*Project, err
 		p.Packages = append(p.Packages, packages[name])
 	}
 	return p, nil
+}
+
+// UseLibraries replaces the project's packages by those that R loads from the libraries, and adds their dependencies.
+func (p *Project) UseLibraries(libraries []string) {
+	installed := make(map[string]Package)
+	for _, library := range slices.Backward(libraries) {
+		for _, pkg := range readLibrary(library, p.read) {
+			installed[pkg.Name] = pkg
+		}
+	}
+
+	for i := 0; i < len(p.Packages); i++ { // the list grows
+		pkg, ok := installed[p.Packages[i].Name]
+		if !ok {
+			continue
+		}
+		pkg.Locked = p.Packages[i].Locked
+		p.Packages[i] = pkg
+		for _, name := range p.dependencies(pkg) {
+			dependency, ok := installed[name]
+			if ok && !slices.ContainsFunc(p.Packages, func(other Package) bool { return other.Name == name }) {
+				p.Packages = append(p.Packages, dependency)
+			}
+		}
+	}
+	slices.SortFunc(p.Packages, func(a, b Package) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// Requires returns the direct dependencies of each installed package.
+func (p *Project) Requires() map[string][]string {
+	requires := make(map[string][]string)
+	for _, pkg := range p.Packages {
+		if pkg.Dir != "" {
+			requires[pkg.Name] = p.dependencies(pkg)
+		}
+	}
+	return requires
+}
+
+// dependencies returns the packages that R loads with an installed package, except those that are part of R.
+func (p *Project) dependencies(pkg Package) (names []string) {
+	d := readDescription(pkg.Dir, p.read)
+	for entry := range strings.SplitSeq(d["Depends"]+","+d["Imports"], ",") {
+		name, _, _ := strings.Cut(entry, "(")
+		name = strings.TrimSpace(name)
+		isPartOfR := name == "R" || slices.Contains(basePackages, name)
+		if name != "" && !isPartOfR {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 var (

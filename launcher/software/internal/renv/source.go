@@ -24,8 +24,10 @@ import (
 type Source struct {
 	o       *source.Query
 	project *Project
-	r       string   // the version of R on this machine; empty if there is no R
-	added   []string // conda specs from --with, which take precedence over the project's versions
+	r       string // the version of R on this machine; empty if there is no R
+	// libraries lists the user's own libraries, if a local run loads their packages instead of those of renv.
+	libraries []string
+	added     []string // conda specs from --with, which take precedence over the project's versions
 }
 
 func IsLock(name string) bool { return name == LockName }
@@ -67,6 +69,11 @@ func Find(o *source.Query) (source.Interpreter, error) {
 	if prefix != "" && chosen == "" && !s.project.Activated() {
 		return nil, nil // R uses the packages of its conda environment
 	}
+	mayAskR := chosen == "" && !o.Untrusted.IsSet() && o.HasOtherMachines()
+	if mayAskR && s.ignoresLock() {
+		s.libraries = usersLibraries(o, path)
+		s.project.UseLibraries(s.libraries)
+	}
 	if s.project.Activated() {
 		o.Required = append(o.Required, filepath.Join(s.project.Dir, ".Rprofile"), filepath.Join(s.project.Dir, "renv", "activate.R"))
 	}
@@ -82,16 +89,45 @@ func warnOfSiteR(o *source.Query, calls []source.Invocation) {
 	if len(calls) == 0 || o.HasCondaProject() || !slices.ContainsFunc(o.Sites, ownR) {
 		return
 	}
-	code := ""
-	for _, call := range calls {
-		code += o.Code(call, ".R")
-	}
-	names := Loaded(code)
+	names := LoadedBy(o)
 	if len(names) == 0 {
 		return
 	}
 	text := fmt.Sprintf("there is no renv.lock, so workers at other sites use the site's own R and its version of %s", strings.Join(names, ", "))
 	o.Warn(hint.Add(text, "to send your versions, run renv::init() in R; for the newest ones, add --with r-"+strings.ToLower(strings.Join(names, " --with r-"))))
+}
+
+// codeOf returns the R code that the command runs.
+func codeOf(o *source.Query) (code string) {
+	for _, call := range o.InvocationsOf(source.R) {
+		code += o.Code(call, ".R")
+	}
+	return code
+}
+
+// LoadedBy returns the packages that the command's R code loads.
+func LoadedBy(o *source.Query) []string { return Loaded(codeOf(o)) }
+
+// usersLibraries returns the directories in which the program R or Rscript at path searches packages without renv. It
+// returns none if the answer is unknown. The project must be trusted, because R reads its .Renviron.
+func usersLibraries(o *source.Query, path string) []string {
+	args := []string{"--no-init-file", "--slave", "-e", "writeLines(.libPaths())"}
+	out, err := o.Tools.Run(context.Background(), tool.Command{Program: path, Args: args, Dir: o.Dir, IsQuestion: true})
+	if err != nil {
+		return nil
+	}
+	lines := strings.FieldsFunc(string(out.Stdout), func(c rune) bool { return c == '\n' || c == '\r' })
+	return slices.DeleteFunc(lines, func(line string) bool { return !filepath.IsAbs(line) })
+}
+
+// ignoresLock reports whether a local run is known to load the user's packages, and not those of renv.
+func (s *Source) ignoresLock() bool {
+	if s.r == "" || s.project.Activated() {
+		return false
+	}
+	code := codeOf(s.o)
+	choosesLibrary := strings.Contains(code, "renv") || strings.Contains(code, ".libPaths")
+	return code != "" && !choosesLibrary
 }
 
 var versionInR = lazyregexp.New(`version (\d+\.\d+\.\d+)`)
@@ -144,6 +180,9 @@ func (s *Source) Installed() (*source.Installation, error) {
 // Identify implements [source.Source].
 func (s *Source) Identify(w io.Writer) error {
 	fmt.Fprintf(w, "%q %q %q %v\n", s.project.R, s.r, s.added, s.project.Activated())
+	if wanted := s.wantedR(); wanted != cmp.Or(s.project.R, s.r) {
+		fmt.Fprintln(w, wanted)
+	}
 	conda.IdentifySettings(s.o, w)
 	for _, p := range s.project.Packages {
 		fmt.Fprintln(w, p)
@@ -172,9 +211,9 @@ func (s *Source) Plan(p *source.Plan) error {
 	}
 	list = slices.DeleteFunc(list, func(p conda.Package) bool { return buildOf(p).Downloads() })
 	copies, differences := project.Compare(buildsOf(list))
-	s.warnOfR(w, conda.VersionIn(list, Base))
+	s.compareR(w, conda.VersionIn(list, Base))
 	s.warnOfLock(w)
-	warnOfDifferences(w, differences)
+	s.reportDifferences(w, differences)
 
 	if err := w.Install(list, conda.Prefix); err != nil {
 		return err
@@ -243,7 +282,7 @@ func (s *Source) solve(w *conda.Preparer, project *Project) ([]conda.Package, er
 	specs := s.added
 	r := ""
 	if !s.adds(Base) {
-		r = SelectR(cmp.Or(project.R, s.r), available)
+		r = SelectR(s.wantedR(), available)
 		specs = append(slices.Clip(specs), strings.TrimSuffix(Base+"="+r, "="))
 	} else if r, err = solvedR(w, conda.Request{Specs: specs, Channels: channels}); err != nil {
 		return nil, err
@@ -280,19 +319,45 @@ func buildsOf(list []conda.Package) (builds []Build) {
 	return builds
 }
 
-// warnOfR warns if the workers' version r of R is not that of the lock file or of this machine.
-func (s *Source) warnOfR(w *conda.Preparer, r string) {
-	switch locked := s.project.R; {
-	case locked != "" && r != locked && !s.adds(Base):
-		w.Warn(hint.Add(fmt.Sprintf("renv.lock has R %s, which conda lacks, so workers get R %s", locked, r), "to choose another version, add --with r-base=VERSION"))
+// isInstalled reports whether the R of this machine has packages of the project, so that a local run can load them.
+func (s *Source) isInstalled() bool {
+	return slices.ContainsFunc(s.project.Packages, func(p Package) bool { return p.Dir != "" })
+}
+
+// wantedR returns the version of R for the workers, or "" if any will do. It is that of the lock file, unless a local
+// run uses another minor version.
+func (s *Source) wantedR() string {
+	if s.isInstalled() && Minor(s.r) != Minor(s.project.R) {
+		return s.r
+	}
+	return cmp.Or(s.project.R, s.r)
+}
+
+// compareR reports if the workers' version r of R is not that of the lock file or of this machine.
+func (s *Source) compareR(w *conda.Preparer, r string) {
+	isOtherMinor := s.isInstalled() && Minor(r) != Minor(s.r)
+	isLocked := s.project.R != "" && s.wantedR() == s.project.R
+	switch chosen := s.adds(Base); {
+	case isOtherMinor && !chosen:
+		w.Differ(source.Difference{
+			Problem: "conda lacks your version of R",
+			Items:   []source.Item{{Text: fmt.Sprintf("workers would get %s instead of %s", r, s.r), Through: source.Uses(source.Program, "R", "Rscript")}},
+			Advice:  "to accept that, add --with r-base=" + r + "; " + useSite,
+		})
+	case isLocked && r != s.project.R && !chosen:
+		w.Warn(hint.Add(fmt.Sprintf("renv.lock has R %s, which conda lacks, so workers get R %s", s.project.R, r), "to choose another version, add --with r-base=VERSION"))
 	case s.r != "" && r != s.r:
 		w.Warn(hint.Add(fmt.Sprintf("this machine has R %s, but workers get R %s", s.r, r), "add --with r-base="+s.r))
 	}
 }
 
+const useSite = "to use the site's own R and packages, add --packages none"
+
 // warnOfLock warns if R on this machine does not use the versions in the lock file.
 func (s *Source) warnOfLock(w *conda.Preparer) {
-	if s.r != "" && len(s.project.Packages) > 0 && !s.project.Activated() {
+	isLibraryUnknown := !s.project.Activated() && len(s.libraries) == 0
+	hasLocalRun := s.r != "" && len(s.project.Packages) > 0
+	if isLibraryUnknown && hasLocalRun {
 		w.Warn(hint.Add("workers get the packages of renv.lock, but R on this machine may use other versions, because .Rprofile does not activate renv", "run renv::activate() in R"))
 	}
 	var stale []string
@@ -302,14 +367,20 @@ func (s *Source) warnOfLock(w *conda.Preparer) {
 		}
 	}
 	if len(stale) > 0 {
-		w.Warn(hint.Add("the project's library differs from renv.lock, and its versions are used: "+strings.Join(stale, ", "), "run renv::snapshot() or renv::restore() in R"))
+		w.Warn(hint.Add("the installed library differs from renv.lock, and its versions are used: "+strings.Join(stale, ", "), "run renv::snapshot() or renv::restore() in R"))
 	}
 }
 
-// warnOfDifferences lists the R packages that workers lack, or get in another version.
-func warnOfDifferences(w *conda.Preparer, differences []Difference) {
-	var missing, other []string
-	advice := "to use the site's own R and packages, add --packages none"
+// reportDifferences reports the R packages that workers lack, or get in another version.
+func (s *Source) reportDifferences(w *conda.Preparer, differences []Difference) {
+	other := source.Difference{
+		Problem: "conda cannot install your versions of R packages, and workers get others",
+		Advice:  `to use the same version here, run renv::install("NAME@VERSION") and renv::snapshot() in R; to accept the difference, add --packages renv.lock`,
+	}
+	requires := s.project.Requires()
+
+	var missing []string
+	advice := useSite
 	for _, d := range differences {
 		name := d.Name + " " + d.Version
 		if d.Unreleased {
@@ -318,7 +389,11 @@ func warnOfDifferences(w *conda.Preparer, differences []Difference) {
 		if d.Conda == "" {
 			missing = append(missing, name)
 		} else {
-			other = append(other, fmt.Sprintf("%s instead of %s", d.Name+" "+d.Conda, strings.TrimPrefix(name, d.Name+" ")))
+			item := source.Item{Text: fmt.Sprintf("%s instead of %s", d.Name+" "+d.Conda, strings.TrimPrefix(name, d.Name+" "))}
+			if d.Dir != "" { // a local run cannot load a package that is only locked
+				item.Through = source.Uses(source.RPackage, source.Dependents(d.Name, requires)...)
+			}
+			other.Items = append(other.Items, item)
 		}
 		if d.Dir == "" {
 			advice = "run renv::restore() in R, so that packages without compiled code can be sent from your library"
@@ -328,10 +403,7 @@ func warnOfDifferences(w *conda.Preparer, differences []Difference) {
 	if len(missing) > 0 {
 		w.Warn(hint.Add("workers do not get these R packages, because conda lacks them: "+strings.Join(missing, ", "), advice))
 	}
-	if len(other) > 0 {
-		w.Warn(hint.Add("workers get other versions of R packages, because conda cannot install yours: "+strings.Join(other, ", "),
-			`to use the same version here, run renv::install("NAME@VERSION") and renv::snapshot() in R`))
-	}
+	w.Differ(other)
 }
 
 // IsActivated reports whether R starts renv, which ignores the variables that name libraries.

@@ -52,6 +52,8 @@ type Set struct {
 	// Warnings describe how the installed packages will differ from those that the command uses on this
 	// machine. They apply to every run that uses the set.
 	Warnings []string
+	// Differences are judged for each run, because programs with different imports share a set.
+	Differences []Difference `json:",omitempty"`
 	// Unfit is the reason why hosts of the set's platform cannot use it, or empty. Such a set is not an error,
 	// because the platform of a site is only assumed until a host asks for the packages.
 	Unfit string

@@ -82,6 +82,9 @@ type Query struct {
 	// Required lists the files of the project that the packages need in each worker's directory, even if git
 	// ignores them. Sources append to it.
 	Required []string
+	// Used returns what the program is known to use, which decides whether a [Difference] refuses the run. It may be
+	// slow, and is safe for concurrent use.
+	Used func() []Use
 
 	checked []string // the directories that have passed [Query.CheckEnvironment]
 }
@@ -119,7 +122,7 @@ func NewQuery(o Options) *Query {
 		o.Calls = command.Literal(o.Dir, o.Command, true).Calls()
 	}
 
-	return &Query{Options: o, Tools: o.Untrusted.Tools(o.GrantedVariables)}
+	return &Query{Options: o, Tools: o.Untrusted.Tools(o.GrantedVariables), Used: func() []Use { return nil }}
 }
 
 // HasCondaProject reports whether the project's own environment may contain R or Julia.
