@@ -157,10 +157,6 @@ func (l *lab) testArguments(t *testing.T, seed uint64, dir string) error {
 // testCanary gives a sweep values that try to name a file outside the project. They come from a site, or from a table of
 // a sandboxed project. The file must not reach a worker.
 func (l *lab) testCanary(t *testing.T, seed uint64, dir string) error {
-	if seed%3 != 1 { // these runs are slow, because they have no session
-		return nil
-	}
-
 	random := rand.New(rand.NewPCG(seed, 2))
 	table := "value\n"
 	for range 4 {

@@ -6,20 +6,24 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // TestLaptopsDifferential runs the programs of [TestDifferential] with the project and the results on a file system
-// that cannot represent all results. The programs themselves run on an ordinary one, as at a site. Each file must
-// be the same as after a direct run, or else be reported, and no content may be lost. Modes are not compared.
+// that cannot represent all results. The programs themselves run on an ordinary one, as at a site. With status 0,
+// each file must be the same as after a direct run, unless the file system needs a substitute for it. No content may be
+// lost. Modes are not compared.
 func TestLaptopsDifferential(t *testing.T) {
 	long.Require(t)
 	source, err := filepath.Abs("testdata/foldfs.c")
@@ -70,9 +74,10 @@ func (l *lab) compareOnLaptop(p *program, laptop string) error {
 		return err
 	}
 
-	m := modes(1)[p.seed%2] // a worker, or one task
-	want, errWant := l.execute(direct, l.home, p.umask, []string{"sh", plainScript})
-	got, errGot := l.execute(project, l.home, p.umask, slices.Concat([]string{"zorilla", "run", "--out", ".", "--session", overlayfsOf(p.seed)}, m.args))
+	m := []mode{asWorker, asTask}[p.seed%2].inSession()
+	want, errWant := l.execute(direct, l.home, p.umask, p.withVariables(directCommand))
+	command := slices.Concat([]string{"zorilla", "run", "--out", ".", "--session", overlayfsOf(p.seed)}, m.args)
+	got, errGot := l.execute(project, l.home, p.umask, p.withVariables(command))
 	wantFiles, errDirect := readTree(direct)
 	files, errProject := readTree(project)
 	if err := errors.Join(errWant, errGot, errDirect, errProject); err != nil {
@@ -87,28 +92,67 @@ func (l *lab) compareOnLaptop(p *program, laptop string) error {
 	files.cut(record.RunsDir)
 	delete(files, record.LastOut)
 
-	c := newComparison(m, p.umask, &result{outcome: got, out: out})
-	c.checkOutput(want)
-	for _, name := range union(wantFiles, files) {
-		e := wantFiles[name]
-		switch {
-		case sameContent(e, files[name]):
-		case e != nil && e.mode.IsRegular() && !contents[e.text]:
-			c.faultf("the content of %q is lost", name)
-		case !c.isExplained(name) && !m.failsAsTask(want):
-			c.faultf("%q is %v, want %v", name, files[name], e)
-		}
+	c := newComparison(p, m, false, &result{outcome: want}, &result{outcome: got, out: out})
+	if got.status == record.ExitUsage && len(out) == 0 {
+		c.checkRefusal()
+	} else {
+		c.checkOutput()
+		c.checkOnLaptop(wantFiles, files, contents)
 	}
 	if len(c.faults) > 0 {
-		return errors.New(strings.Join(c.faults, "\n") + "\n" + c.report)
+		return errors.New(strings.Join(c.faults, "\n") + "\n" + messagesIn(got.stderr))
 	}
 	return nil
 }
 
-// isExplained reports whether a message about a substitute or a permitted difference names a path.
-func (c *comparison) isExplained(name string) bool {
-	classes := append([]class{{message: record.SubstituteWarning}, {message: inplace.ReasonPartialCopy}}, permitted...)
-	return slices.ContainsFunc(classes, func(cl class) bool {
-		return cl.message != inplace.ReasonPermissions && c.reported(cl, name)
-	})
+// checkOnLaptop checks the files and the status of a run. The set contents has the text of every file on the laptop.
+func (c *comparison) checkOnLaptop(want, got tree, contents map[string]bool) {
+	differs := false
+	for _, name := range union(want, got) {
+		e := want[name]
+		if sameContent(e, got[name]) {
+			continue
+		}
+
+		differs = true
+		isFile := e != nil && e.mode.IsRegular()
+		if isFile && !contents[e.text] {
+			c.faultf("the content of %q is lost", name)
+		}
+		if c.got.status == 0 && !hasSubstitute(c.got.stderr, name) {
+			c.faultf("%q is %v, want %v", name, got[name], e)
+		}
+	}
+
+	isIncomplete := differs && c.want.status == 0 && c.got.status == record.ExitSites
+	if c.got.status != c.want.status && !isIncomplete {
+		c.faultf("exit status %d, want %d", c.got.status, c.want.status)
+	}
+}
+
+// hasSubstitute reports whether a message about a substitute names a path, or a directory that contains it. A local run
+// could not have created such a path on this file system either.
+func hasSubstitute(stderr, name string) bool {
+	for line := range strings.Lines(stderr) {
+		if !strings.Contains(line, record.SubstituteWarning) {
+			continue
+		}
+		for p := name; p != "."; p = path.Dir(p) {
+			if mentions(line, p) || mentions(line, staging.ResultName(p)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// mentions reports whether a line has a whole path, alone or below the directory of a worker or task.
+func mentions(line, name string) bool {
+	shown := strings.Trim(format.Shown(name), `"`)
+	end := `/?[ ",;:\n]`
+	if i := strings.Index(shown, longName); i >= 0 { // a message may shorten it
+		shown = shown[:i+len(longName)/4]
+		end = ""
+	}
+	return regexp.MustCompile(`([ "]|(task|worker)-\w+/)` + regexp.QuoteMeta(shown) + end).MatchString(line)
 }

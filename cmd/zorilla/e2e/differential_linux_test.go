@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -23,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 const (
@@ -31,9 +33,9 @@ const (
 	detailedReports = 30 // further failures are shown without the program and Zorilla's messages
 )
 
-// TestDifferential runs generated programs directly and under "zorilla run --out .", and compares
-// output, exit status, files, modes and links. A difference is a failure unless it belongs to one
-// of the classes in [permitted] and Zorilla has reported it. It also generates arguments that contain paths.
+// TestDifferential runs generated programs directly and under "zorilla run --out .", and compares output, exit status,
+// files, modes and links. With status 0, only owners, times, and permissions that were reduced for safety may differ.
+// Any other difference needs a refusal before the start or status 3, and those need a [cause].
 func TestDifferential(t *testing.T) {
 	t.Parallel()
 	first, last := seedRange(t)
@@ -47,9 +49,9 @@ func TestDifferential(t *testing.T) {
 
 func seedRange(t *testing.T) (first, last uint64) {
 	if testing.Short() {
-		return long.Seeds(t, "1-2")
+		return long.Seeds(t, "1-8")
 	}
-	return long.Seeds(t, "1-8")
+	return long.Seeds(t, "1-16")
 }
 
 // A mode is one way to run a program under Zorilla.
@@ -59,23 +61,26 @@ type mode struct {
 	dirs    []string // subdirectories of the output directory, one for each run of the program
 	session bool
 	script  bool // the output goes to jobStdout and jobStderr too
+	repeats bool // the program runs again on its own results, which git ignores
 }
 
-// modes returns the modes for a seed. Every other sweep has a second task, which runs
-// in the same slot and must not see the changes of the first.
-func modes(seed uint64) []mode {
-	worker := mode{name: "worker", args: []string{"sh", plainScript}, dirs: []string{"worker-0"}}
-	task := mode{name: "task", args: []string{"--array", "1-1", "sh", plainScript}, dirs: []string{"task-1"}}
-	if seed%2 == 0 {
-		task.args[1] = "1-2%1"
-		task.dirs = append(task.dirs, "task-2")
-	}
-	script := mode{name: "job script", args: []string{jobScript}, dirs: worker.dirs, script: true}
-	if seed%4 != 1 { // this halves the time of a run
-		script = script.inSession()
-	}
-	return []mode{worker, task, script, []mode{worker, worker, task}[seed%3].inSession()}
+var (
+	asWorker = mode{name: "worker", args: []string{"sh", plainScript}, dirs: []string{"worker-0"}}
+	asTask   = mode{name: "task", args: []string{"--array", "1-1", "sh", plainScript}, dirs: []string{"task-1"}}
+	asScript = mode{name: "job script", args: []string{jobScript}, dirs: asWorker.dirs, script: true}
+	asRepeat = mode{name: "repeated worker", args: asWorker.args, dirs: asWorker.dirs, repeats: true}
+
+	// The second task runs in the same slot, and must not see the changes of the first.
+	asTwoTasks = mode{name: "two tasks", args: []string{"--array", "1-2%1", "sh", plainScript}, dirs: []string{"task-1", "task-2"}}
+)
+
+// modes has the mode of each seed in turn. Most use a session, which halves the time of a run.
+var modes = []mode{
+	asWorker, asWorker.inSession(), asTask, asTask.inSession(),
+	asScript, asScript.inSession(), asTwoTasks.inSession(), asRepeat.inSession(),
 }
+
+func modeOf(seed uint64) mode { return modes[seed%uint64(len(modes))] }
 
 // failsAsTask reports whether a program with the given outcome is a failed task, whose files are not put in place.
 func (m mode) failsAsTask(o outcome) bool {
@@ -92,7 +97,7 @@ func (m mode) inSession() mode {
 var overlayfsSettings = []string{"always", "never"}
 
 // overlayfsOf returns the setting for a seed. It changes slowly enough to be combined with all [modes].
-func overlayfsOf(seed uint64) string { return overlayfsSettings[seed/4%2] }
+func overlayfsOf(seed uint64) string { return overlayfsSettings[seed/uint64(len(modes))%2] }
 
 // A labSetup describes the machines of a [lab].
 type labSetup struct {
@@ -118,10 +123,8 @@ type lab struct {
 	env   []string
 
 	mu       sync.Mutex
-	runs     int
-	equal    int            // runs without any difference
-	failures int            // runs with a difference that is not permitted
-	found    map[string]int // number of runs with each class of permitted difference
+	verdicts map[verdict]int // the number of runs with each verdict
+	causes   map[cause]int   // the number of refused or incomplete runs with each cause
 }
 
 // newBareLab returns a lab without sessions.
@@ -133,7 +136,12 @@ func newBareLab(t *testing.T, setup labSetup) *lab {
 	}
 	setup.home = home
 	setup.prefix = slices.Concat(setup.prefix, withoutPrivileges(setup.net == nil))
-	l := &lab{labSetup: setup, sites: filepath.Join(home, "sites.toml"), found: make(map[string]int)}
+	l := &lab{
+		labSetup: setup,
+		sites:    filepath.Join(home, "sites.toml"),
+		verdicts: make(map[verdict]int),
+		causes:   make(map[cause]int),
+	}
 	tmp := filepath.Join(home, "tmp")
 	l.env = []string{"PATH=" + os.Getenv("PATH"), "GORACE=" + os.Getenv("GORACE"), "HOME=" + home, "TMPDIR=" + tmp}
 	if err := os.Mkdir(tmp, 0o700); err != nil {
@@ -224,14 +232,17 @@ func (l *lab) execute(dir, state string, umask fs.FileMode, argv []string) (outc
 	return out, nil
 }
 
-// test runs a range of seeds, and logs how often each class of difference was found.
+// test runs a range of seeds, and logs how often each verdict and cause was found.
 func (l *lab) test(t *testing.T, first, last uint64) {
+	began := time.Now()
 	seeds := make(chan uint64)
 	var wg sync.WaitGroup
 	for range parallelSeeds {
 		wg.Go(func() {
 			for seed := range seeds {
-				l.testSeed(t, generate(seed))
+				if err := l.testSeed(t, seed); err != nil {
+					t.Errorf("seed %d: %v", seed, err)
+				}
 			}
 		})
 	}
@@ -241,76 +252,128 @@ func (l *lab) test(t *testing.T, first, last uint64) {
 	close(seeds)
 	wg.Wait()
 
-	summary := fmt.Sprintf("seeds %d-%d: %d runs, %d equal to the direct run, %d failed; runs with reported differences:", first, last, l.runs, l.equal, l.failures)
-	for _, name := range classNames() {
-		summary += fmt.Sprintf("\n%7d  %s", l.found[name], name)
+	count := int(last - first + 1)
+	summary := fmt.Sprintf("seeds %d-%d, %v each; runs:", first, last, (time.Since(began) / time.Duration(count)).Round(time.Millisecond))
+	for _, v := range []verdict{identical, fewerPermissions, programFailed, refused, incomplete, faulty} {
+		summary += fmt.Sprintf("\n%7d  %s", l.verdicts[v], v)
+	}
+	summary += "\ncauses of refusals and of status 3:"
+	for _, why := range slices.Sorted(maps.Keys(l.causes)) {
+		summary += fmt.Sprintf("\n%7d  %s", l.causes[why], why)
 	}
 	t.Log(summary)
+
+	// Programs that mostly give Zorilla a cause to stop would prove little about status 0.
+	succeeded := l.verdicts[identical] + l.verdicts[fewerPermissions]
+	stopped := l.verdicts[refused] + l.verdicts[incomplete]
+	if count >= len(modes) && succeeded <= stopped {
+		t.Errorf("%d runs had status 0, and %d were refused or had status 3", succeeded, stopped)
+	}
 }
 
-// testSeed runs a program in each mode.
-func (l *lab) testSeed(t *testing.T, p *program) {
-	s := &subject{lab: l, program: p, dir: filepath.Join(l.home, fmt.Sprint("seed-", p.seed)), direct: make(map[string]*result)}
-	if err := os.Mkdir(s.dir, 0o700); err != nil {
-		t.Error(err)
-		return
+// testSeed tests the program of a seed. Some seeds also test generated arguments. Their periods have no factor in common
+// with the number of modes, or with the number of variants of those tests.
+func (l *lab) testSeed(t *testing.T, seed uint64) error {
+	dir := filepath.Join(l.home, fmt.Sprint("seed-", seed))
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
 	}
-	defer os.RemoveAll(s.dir)
-	for _, m := range modes(p.seed) {
-		c, err := s.compare(m)
+	defer os.RemoveAll(dir)
+
+	err := l.testProgram(t, generate(seed), dir)
+	if seed%5 == 1 {
+		err = errors.Join(err, l.testArguments(t, seed, filepath.Join(dir, "arguments")))
+	}
+	if seed%13 == 2 {
+		err = errors.Join(err, l.testCanary(t, seed, filepath.Join(dir, "canary")))
+	}
+	return err
+}
+
+// testProgram runs a program directly and then under Zorilla. Both get a new project at the same path in dir.
+func (l *lab) testProgram(t *testing.T, p *program, dir string) error {
+	m := modeOf(p.seed)
+	project := filepath.Join(dir, "project")
+	rounds := 1
+	if m.repeats {
+		rounds = 2
+		p.ignoreResults()
+	}
+
+	if err := p.create(project, nil); err != nil {
+		return err
+	}
+	var wanted []*result
+	for range rounds {
+		want, err := l.runIn(project, dir, p, directCommand)
 		if err != nil {
-			c = &comparison{faults: []string{err.Error()}}
+			return err
 		}
-		l.record(t, p, m, c)
+		wanted = append(wanted, want)
+	}
+	if err := os.RemoveAll(project); err != nil {
+		return err
 	}
 
-	if err := errors.Join(l.testArguments(t, p.seed, filepath.Join(s.dir, "arguments")), l.testCanary(t, p.seed, filepath.Join(s.dir, "canary"))); err != nil {
-		t.Errorf("seed %d: %v", p.seed, err)
+	state := dir
+	site := []string{"--sites", l.sites, "--set", "overlayfs=" + overlayfsOf(p.seed)}
+	if m.session {
+		state = l.home
+		site = []string{"--session", overlayfsOf(p.seed)}
 	}
+	if err := p.create(project, nil); err != nil {
+		return err
+	}
+	for round, want := range wanted {
+		got, err := l.runIn(project, state, p, slices.Concat([]string{"zorilla", "run", "--out", "."}, site, m.args))
+		if err != nil {
+			return err
+		}
 
-	m := modes(p.seed)[0].inSession()
-	m.name += ", for the second time"
-	c, err := s.compareSecond(m)
-	if err != nil {
-		c = &comparison{faults: []string{err.Error()}}
+		c := newComparison(p, m, l.net != nil, want, got)
+		v := c.judge()
+		l.record(t, c, v, round)
+		isInStep := v != faulty && !c.reduced && len(c.causes) == 0
+		if !isInStep {
+			break // the next round would start with other files
+		}
 	}
-	if c != nil {
-		l.record(t, p, m, c)
-	}
+	return nil
 }
 
-func (l *lab) record(t *testing.T, p *program, m mode, c *comparison) {
+// directCommand runs the program without Zorilla. Its background processes inherit descriptor 9, so the test waits for
+// them even if they redirect their output.
+var directCommand = []string{"sh", "-c", "exec sh " + plainScript + " 9>&1"}
+
+// messageLine matches one of Zorilla's messages with its hints.
+var messageLine = regexp.MustCompile(`zorilla: .*\n(  .*\n)*`)
+
+func messagesIn(stderr string) string { return strings.Join(messageLine.FindAllString(stderr, -1), "") }
+
+// record counts a verdict, and reports the faults of its comparison.
+func (l *lab) record(t *testing.T, c *comparison, v verdict, round int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.runs++
-	for class := range c.classes {
-		l.found[class]++
-	}
-	if len(c.faults) == 0 {
-		if len(c.classes) == 0 {
-			l.equal++
+	l.verdicts[v]++
+	if v == refused || v == incomplete {
+		for why := range c.causes {
+			l.causes[why]++
 		}
+	}
+	if v != faulty {
 		return
 	}
-	replay := fmt.Sprintf("%s=%d go test ./cmd/zorilla/e2e -run '^%s$'", long.SeedsVariable, p.seed, t.Name())
+
+	replay := fmt.Sprintf("%s=%d go test ./cmd/zorilla/e2e -run '^%s$'", long.SeedsVariable, c.seed, t.Name())
 	if os.Getenv(testbed.Env) != "" {
 		replay = "ZORILLA_LONG=1 " + testbed.Env + "=install " + replay
 	}
-	text := fmt.Sprintf("seed %d, %s, overlayfs %s:\n%s\nreplay: %s", p.seed, m.name, overlayfsOf(p.seed), strings.Join(c.faults, "\n"), replay)
-	l.failures++
-	if l.failures <= detailedReports {
-		text += fmt.Sprintf("\n%s# zorilla run --out . %s\n%s", p, strings.Join(m.args, " "), c.report)
+	text := fmt.Sprintf("seed %d, %s, run %d, overlayfs %s, status %d:\n%s\nreplay: %s",
+		c.seed, c.mode.name, round+1, overlayfsOf(c.seed), c.got.status, strings.Join(c.faults, "\n"), replay)
+	if l.verdicts[faulty] <= detailedReports {
+		text += fmt.Sprintf("\n%s# zorilla run --out . %s\n%s", c.program, strings.Join(c.mode.args, " "), messagesIn(c.got.stderr))
 	}
 	t.Error(text)
-}
-
-// A subject is one program with the directory for its runs.
-type subject struct {
-	*lab
-	*program
-	dir    string
-	copies int
-	direct map[string]*result // results of direct runs, by the names of the omitted files
 }
 
 // A result is the outcome of a command, and the project before and after it.
@@ -321,29 +384,13 @@ type result struct {
 	out    tree // Zorilla's output directory
 }
 
-// run runs a command in a new copy of the project that lacks the files in omit.
-func (s *subject) run(state string, omit []string, argv ...string) (*result, error) {
-	dir, err := s.newCopy(omit)
-	if err != nil {
-		return nil, err
-	}
-	return s.runIn(dir, state, argv...)
-}
-
-// newCopy returns the directory of a new copy of the project that lacks the files in omit.
-func (s *subject) newCopy(omit []string) (string, error) {
-	s.copies++
-	dir := filepath.Join(s.dir, strconv.Itoa(s.copies))
-	return dir, s.create(dir, omit)
-}
-
-// runIn runs a command in a copy of the project.
-func (s *subject) runIn(dir, state string, argv ...string) (*result, error) {
+// runIn runs a command in a program's project, with the program's variables and umask.
+func (l *lab) runIn(dir, state string, p *program, argv []string) (*result, error) {
 	before, err := readTree(dir)
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.execute(dir, state, s.umask, argv)
+	out, err := l.execute(dir, state, p.umask, p.withVariables(argv))
 	if err != nil {
 		return nil, err
 	}
@@ -351,96 +398,16 @@ func (s *subject) runIn(dir, state string, argv ...string) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r := &result{outcome: out, before: before, after: after}
-	if last := after["zorilla-last"]; last != nil {
-		delete(after, "zorilla-last")
+	if last := after[record.LastOut]; last != nil && !same(last, before[record.LastOut]) {
 		r.out = after.cut(last.text)
-		after.cut("zorilla-runs")
+	}
+	for _, files := range []tree{before, after} {
+		delete(files, record.LastOut)
+		files.cut(record.RunsDir)
 	}
 	return r, nil
-}
-
-// runDirectly runs the program without Zorilla. The result is cached.
-func (s *subject) runDirectly(omit []string) (r *result, err error) {
-	key := strings.Join(omit, " ")
-	if s.direct[key] == nil {
-		s.direct[key], err = s.run(s.dir, omit, "sh", plainScript)
-	}
-	return s.direct[key], err
-}
-
-// compare runs the program in one mode and compares the result with that of a direct run.
-func (s *subject) compare(m mode) (*comparison, error) {
-	state := s.dir
-	site := []string{"--sites", s.sites, "--set", "overlayfs=" + overlayfsOf(s.seed)}
-	if m.session {
-		state = s.home
-		site = []string{"--session", overlayfsOf(s.seed)}
-	}
-	got, err := s.run(state, nil, slices.Concat([]string{"zorilla", "run", "--out", "."}, site, m.args)...)
-	if err != nil {
-		return nil, err
-	}
-	c := newComparison(m, s.umask, got)
-
-	// A program that lacks an input may do anything. So it is compared with
-	// a direct run that lacks exactly the files that Zorilla has named.
-	omit := slices.DeleteFunc(slices.Clone(s.ignored), func(name string) bool { return !c.reported(ignoredFile, name) })
-	want, err := s.runDirectly(omit)
-	if err != nil {
-		return nil, err
-	}
-	complete, err := s.runDirectly(nil)
-	if err != nil {
-		return nil, err
-	}
-	c.check(want, complete, omit)
-	return c, nil
-}
-
-// compareSecond runs the program twice in a session and twice directly, and compares the second runs. Git ignores
-// every file that the program creates. The result is nil if the first runs differ already.
-func (s *subject) compareSecond(m mode) (*comparison, error) {
-	rules := "*\n"
-	for _, f := range s.project {
-		if !slices.Contains(s.ignored, f.name) {
-			rules += "!/" + f.name + "\n"
-		}
-	}
-	var dirs [2]string
-	for i := range dirs {
-		dir, err := s.newCopy(s.ignored)
-		if err == nil {
-			err = os.WriteFile(filepath.Join(dir, ".gitignore"), []byte(rules), 0o644)
-		}
-		if err != nil {
-			return nil, err
-		}
-		dirs[i] = dir
-	}
-
-	compareNext := func() (*comparison, error) {
-		want, err := s.runIn(dirs[0], s.dir, "sh", plainScript)
-		if err != nil {
-			return nil, err
-		}
-		got, err := s.runIn(dirs[1], s.home, slices.Concat([]string{"zorilla", "run", "--out", ".", "--session", overlayfsOf(s.seed)}, m.args)...)
-		if err != nil {
-			return nil, err
-		}
-		c := newComparison(m, s.umask, got)
-		c.check(want, want, nil)
-		return c, nil
-	}
-
-	first, err := compareNext()
-	switch {
-	case err != nil || len(first.faults) > 0:
-		return first, err
-	case len(first.classes) > 0:
-		return nil, nil
-	}
-	return compareNext()
 }
 
 // A tree has the entries below a directory by their relative paths.

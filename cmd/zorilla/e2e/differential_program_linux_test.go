@@ -20,6 +20,7 @@ type program struct {
 	umask   fs.FileMode
 	project []projectFile
 	ignored []string // the files of the project that git ignores
+	env     []string // the variables that the user has exported, as NAME=VALUE
 	body    string   // the script without its first lines
 }
 
@@ -39,6 +40,9 @@ const (
 	jobStdout   = "job.out"
 	jobStderr   = "job.err"
 )
+
+// pathVariable is an exported variable whose value Zorilla does not send without --env.
+const pathVariable = "MODEL_DIR"
 
 var (
 	longName   = strings.Repeat("long", 63) // too long for a suffix
@@ -73,12 +77,18 @@ func generate(seed uint64) *program {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 	p := &program{seed: seed, umask: pick(g, 0o022, 0o022, 0o002, 0o027, fs.FileMode(0o077))}
 	g.project(p)
+	g.environment(p)
 	g.printInputs(p)
 	for range 3 + g.IntN(10) {
-		if g.oneIn(4) {
+		switch g.IntN(12) {
+		case 0, 1, 2:
 			g.hiddenStep()
-		} else {
-			g.step(p)
+		case 3:
+			g.readIgnored(p)
+		case 4:
+			g.readEnvironment()
+		default:
+			g.step()
 		}
 	}
 	// A link with ".." comes last. After a rename, a write through it could leave the project.
@@ -86,8 +96,12 @@ func generate(seed uint64) *program {
 	if g.oneIn(5) {
 		g.try("ln -s %s %s", `$(printf "\56\56")/`+pick(g, "notes.txt", "missing", "data/../notes.txt", "../outside"), shellquote.Word("data/"+g.baseName()))
 	}
-	if g.oneIn(3) {
+	// Zorilla waits for background processes only after a success.
+	switch g.IntN(4) {
+	case 0:
 		g.lines = append(g.lines, pick(g, endings...))
+	case 1:
+		g.writeInBackground()
 	}
 	p.body = strings.Join(g.lines, "\n") + "\n"
 	p.project = append(p.project,
@@ -180,7 +194,7 @@ func (g *generator) try(format string, args ...any) {
 }
 
 // step adds one random step to the program.
-func (g *generator) step(p *program) {
+func (g *generator) step() {
 	text := fmt.Sprintf("text%d", len(g.lines)+1)
 	file := func() string { return local(g.oldName(g.files)) }
 	newFile := func() string { return local(g.newName(&g.files)) }
@@ -228,8 +242,7 @@ func (g *generator) step(p *program) {
 	case 21:
 		g.try("%s %s", pick(g, "cat", "cksum <", "stat -c '%a %F'"), file())
 	case 22:
-		name := local(g.oldName(p.ignored))
-		g.try(pick(g, "cat %s", "cat %s >>c.txt", "if [ -e %s ]; then echo found; else echo default; fi"), name)
+		g.try("cat %s >>c.txt", file())
 	case 23:
 		g.lines = append(g.lines, fmt.Sprintf("echo %s %s", text, pick(g, ">/dev/stdout", ">/dev/stderr", ">>/dev/stdout", "| tee /dev/stderr")))
 	case 24:
@@ -237,6 +250,47 @@ func (g *generator) step(p *program) {
 	case 25:
 		g.try("%s", pick(g, "umask", "cat", "mkfifo fifo", "touch notes.txt", "test -t 1", "test -p /dev/stdout"))
 	}
+}
+
+// environment chooses the user's variables and time zone.
+func (g *generator) environment(p *program) {
+	p.env = []string{fmt.Sprint("STEPS=", g.IntN(2000)), "METHOD=" + pick(g, "fast", "rk4", "1e-3", ""), pathVariable + "=models/large v2"}
+	if !g.oneIn(4) {
+		p.env = append(p.env, "TZ="+pick(g, "Asia/Kolkata", "America/St_Johns", ":Europe/Amsterdam", "JST-9", "EST5EDT,M3.2.0,M11.1.0"))
+	}
+}
+
+// readEnvironment adds a step whose result depends on an exported variable or on the time zone.
+func (g *generator) readEnvironment() {
+	command := pick(g,
+		`echo "${STEPS:-10}"`, `echo $((STEPS + 1))`, `printenv STEPS`, `perl -le 'print $ENV{STEPS} // 10'`,
+		`echo "${METHOD-unset}"`, `case $METHOD in fast) echo 1;; *) echo 2;; esac`, `echo "${`+pathVariable+`:-models}"`,
+		`date -d @1720000000 '+%F %T %z'`, `date -d '2024-01-15 12:00' +%s`, `perl -le 'print scalar localtime 1720000000'`)
+	if g.oneIn(2) {
+		command += " >" + local(g.newName(&g.files))
+	}
+	g.try("%s", command)
+}
+
+// readIgnored adds a step that reads a file that git ignores. The other steps may use such a file too.
+func (g *generator) readIgnored(p *program) {
+	name := local(g.oldName(p.ignored))
+	g.try("%s", pick(g,
+		"cat "+name, "cat "+name+" >>c.txt", "wc -c <"+name, "sort "+name, "grep -c = "+name, "awk '{n += $3} END {print n}' "+name,
+		"if [ -e "+name+" ]; then echo found; else echo default; fi", "f="+name+`; cat "$f"`, "while read -r line; do echo $line; done <"+name,
+		"cat ./*.conf data/*.conf", `for f in data/*.conf; do wc -l "$f"; done`))
+}
+
+// writeInBackground adds a process that outlives the program. It is the last step, and has its own file, so that the
+// result does not depend on timing.
+func (g *generator) writeInBackground() {
+	g.lines = append(g.lines, pick(g,
+		`bash -c 'seq 20000 > >(sleep 0.05; gzip -n >late.gz)'`,
+		`bash -c 'seq 3 | tee >(sleep 0.05; cksum >late.sum) >/dev/null'`,
+		`bash -c 'exec > >(sleep 0.05; tee late.log) 2>&1; echo logged'`,
+		`{ sleep 0.05; echo late >late.txt; } &`,
+		`{ echo early; sleep 0.05; echo late; } >late.txt 2>&1 &`,
+		`{ sleep 0.05; echo late; } &`))
 }
 
 // printInputs adds a step that shows the state of the project, and thus what an earlier task has left there.
@@ -286,6 +340,22 @@ func local(name string) string { return shellquote.Word("./" + name) }
 // within reports whether name is dir or a path below it.
 func within(dir, name string) bool { return name == dir || strings.HasPrefix(name, dir+"/") }
 
+// ignoreResults makes git ignore every file that the program creates.
+func (p *program) ignoreResults() {
+	rules := "*\n"
+	for _, f := range p.project {
+		if !slices.Contains(p.ignored, f.name) {
+			rules += "!/" + f.name + "\n"
+		}
+	}
+	p.project[0].text = rules
+}
+
+// withVariables returns a command that runs argv with the user's variables.
+func (p *program) withVariables(argv []string) []string {
+	return slices.Concat([]string{"env"}, p.env, argv)
+}
+
 // create makes the project in a new directory, without the files that are named in omit.
 func (p *program) create(dir string, omit []string) error {
 	if err := os.Mkdir(dir, 0o755); err != nil {
@@ -326,5 +396,5 @@ func (p *program) String() string {
 	for _, f := range p.project {
 		names = append(names, f.name)
 	}
-	return fmt.Sprintf("# project: %s\numask %03o\n%s", strings.Join(names, " "), uint32(p.umask), p.body)
+	return fmt.Sprintf("# project: %s\nexport %s\numask %03o\n%s", strings.Join(names, " "), shellquote.Join(p.env), uint32(p.umask), p.body)
 }
