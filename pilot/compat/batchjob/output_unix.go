@@ -14,8 +14,9 @@ import (
 )
 
 // redirect sends the script's output both to the worker's own output and to the files that the script
-// names. The caller must call flush after the script has ended.
-func (alloc *Allocation) redirect(cmd *exec.Cmd) (flush func() error, err error) {
+// names. The caller must call flush after the script has ended. Flush waits up to the given time for the script's
+// background processes to close that output.
+func (alloc *Allocation) redirect(cmd *exec.Cmd) (flush func(wait time.Duration) error, err error) {
 	var tees []*tee
 	through := func(pattern string, out *os.File) *os.File {
 		if pattern == "" || err != nil {
@@ -35,9 +36,10 @@ func (alloc *Allocation) redirect(cmd *exec.Cmd) (flush func() error, err error)
 		cmd.Stderr = cmd.Stdout
 	}
 
-	return func() (err error) {
+	return func(wait time.Duration) (err error) {
+		deadline := time.Now().Add(wait)
 		for _, t := range tees {
-			err = cmp.Or(t.close(), err)
+			err = cmp.Or(t.close(deadline), err)
 		}
 		return err
 	}, err
@@ -78,7 +80,7 @@ func (alloc *Allocation) newTee(name string, out *os.File) (*tee, error) {
 	}
 	go func() {
 		defer close(t.stopped)
-		io.Copy(t, t.pipe) //nolint:errcheck // the copy ends with the deadline that close sets
+		io.Copy(t, t.pipe) //nolint:errcheck // the copy ends with EOF, or with the deadline that close sets
 	}()
 	return t, nil
 }
@@ -95,10 +97,11 @@ func (t *tee) Write(p []byte) (int, error) {
 // maxPipe is how many bytes a pipe can hold.
 const maxPipe = 1 << 20
 
-// close copies the data that remains in the pipe and closes the file. It does not wait for EOF, because a
-// background process of the script may hold the pipe open.
-func (t *tee) close() error {
-	if err := t.pipe.SetReadDeadline(time.Now()); err != nil {
+// close copies the data that remains in the pipe and closes the file. It waits for EOF only until the deadline,
+// because a background process of the script may never close the pipe.
+func (t *tee) close(deadline time.Time) error {
+	t.in.Close()
+	if err := t.pipe.SetReadDeadline(deadline); err != nil {
 		return err
 	}
 	<-t.stopped

@@ -67,8 +67,16 @@ func (alloc *Allocation) run(argv []string) (int, error) {
 	if err := cmd.Start(); err != nil {
 		return 126, err
 	}
-	status, err := (&running{Allocation: alloc, cmd: cmd}).wait(stop, orders)
-	return status, cmp.Or(flush(), err)
+	script := &running{Allocation: alloc, cmd: cmd}
+	status, err := script.wait(stop, orders)
+
+	// The worker's guard waits for background processes that have the worker's output open. It does not know the
+	// pipes to the script's output files, so this process waits for those.
+	var writerTimeout time.Duration
+	if status == 0 && !script.stopping {
+		writerTimeout = process.WriterTimeout
+	}
+	return status, cmp.Or(flush(writerTimeout), err)
 }
 
 // changeDir changes to the directory that the script's directives name. It makes the script's path
