@@ -154,6 +154,10 @@ func (r *resolver) applyScript() (err error) {
 	if s.Mail && !j.HasOnEnd {
 		j.Remarks = append(j.Remarks, hint.Add(s.file+" requests mail, but zorilla sends none", "add --on-end COMMAND to run a local command when the run ends"))
 	}
+	zone := valueOf(r.windows.environ(), "TZ")
+	if zone != "" && !s.OnlyExport { // sbatch passes it on, and programs use it without naming it
+		j.Env = slices.Concat([]string{"TZ=" + zone}, j.Env)
+	}
 	if j.Untrusted {
 		s.dropNames()
 	}
