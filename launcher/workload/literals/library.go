@@ -138,6 +138,7 @@ func (t *trace) callLibrary(c call) value {
 	case addsOption:
 		t.addOption(c)
 	default:
+		t.noteRename(name, c)
 		t.callUnknown(c)
 	}
 	return value{}

@@ -74,6 +74,9 @@ type Paths struct {
 	Appended []string
 	// Places is the program's use of the project's place.
 	Places Places
+	// MayRenameDir is set if the program may rename an existing directory with a call that, unlike mv, does not copy it when
+	// the file system refuses. Overlayfs in a user namespace always refuses that.
+	MayRenameDir bool
 }
 
 // Limits of the search, whose files may be hostile.
