@@ -84,6 +84,7 @@ func TestFindInputsOfOtherLanguages(t *testing.T) {
 		{"sh a.sh 3", "a.sh=[ -e done/$1 ] && exit; for f in p/*/v; do cat $f; done; cat $TMPDIR/no; cp a b", "a/ done/3? p/*/v p/*/v?"},
 		{"bash s/a.sh", `s/a.sh=cd "$(dirname "$0")"; sort -k 2 x; H=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd); grep -e p $H/y`, "s/x y"},
 		{"sh a.sh", "a.sh=for i in $(seq 2); do python3 b.py $i; done; n=$(ls d); find e -name '*.gz'|b.py=open('d/' + sys.argv[1])", "d/*? d/1 d/2 d? e/**/*.gz?"},
+		{"sh a.sh", "a.sh=mv a b; ln -s c d; stat e; chmod -x f; echo >own; mv own g", "a c e? f?"},
 		{"sh a.sh", "a.sh=D=d timeout 5 python3 b.py|b.py=open(os.environ.get('D', 'no') + '/x'); open(os.getenv('UNSET_HERE', 'y'))", "d/x y"},
 		{"make", "Makefile=all:\n\tpython3 b.py data/x|b.py=open(sys.argv[1])", "data/x"},
 	})

@@ -280,7 +280,7 @@ func (s *search) addCall(call *command.Call) {
 	for i, word := range call.Words {
 		rest := call.Words[i+1:]
 		isOption := i > 0 && len(rest) > 0
-		precedesCode := isOption && (word == "-c" || word == "-e")
+		precedesCode := isOption && slices.Contains([]string{"-c", "-e", "-le"}, word)
 		switch {
 		case isOption && word == "-m":
 			s.addModule(rest[0], s.importDirs(""), call.Script, started)

@@ -77,6 +77,7 @@ func TestFindVariables(t *testing.T) {
 		{"sh a.sh", "a.sh=A=${A:-1}; export NO=1; echo $NO; python3 b.py # $NO2|b.py=os.getenv('NO'); os.getenv('A'); os.getenv('B')"},
 		{"bash a.sh", "a.sh=. ./c.sh; for ((i=0; i<A; i++)); do env NO2=$B sh b.sh; done|b.sh=echo $NO $NO2|c.sh=NO=1; i=0"},
 		{"sh -c $A$B", ""},
+		{"sh a.sh", "a.sh=printenv A; perl -le 'print $ENV{B}'"},
 	} {
 		found, _ := find(t, c.command, c.files)
 		maps.DeleteFunc(found.Variables, func(name, _ string) bool { return found.Assigned[name] })

@@ -19,7 +19,7 @@ var (
 	// processor from building its own.
 	buildTools = strings.Fields("make gmake cmake ninja meson cargo go mvn gradle gradlew cc c++ gcc g++ clang gfortran nvcc mpicc")
 	// withoutInputs have no option that names an input.
-	withoutInputs = strings.Fields("echo printf mkdir touch du df chmod git module ml curl wget ssh zorilla")
+	withoutInputs = strings.Fields("echo printf mkdir touch du df git module ml curl wget ssh zorilla")
 )
 
 // runCommand follows a simple command that is no function and no builtin of the shell.

@@ -24,8 +24,11 @@ func (t *trace) runUtility(name string, args []value) bool {
 			t.readTrees(listValue(operands[:len(operands)-1]))
 		}
 		t.write(last)
-	case "mv":
+	case "mv", "ln":
+		t.read(listValue(operands[:max(1, len(operands)-1)]))
 		t.write(last)
+	case "stat", "chmod", "truncate": // they fail, or have another effect, if a file is missing
+		t.test(listValue(operands))
 	case "unzip":
 		t.read(first)
 	case "tar":

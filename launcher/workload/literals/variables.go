@@ -52,6 +52,10 @@ func expandedIn(code syntax.Node) (names []string) {
 			if n.Param != nil {
 				names = append(names, n.Param.Value)
 			}
+		case *syntax.CallExpr:
+			if len(n.Args) > 1 && n.Args[0].Lit() == "printenv" {
+				names = append(names, n.Args[1].Lit())
+			}
 		case *syntax.ArithmExp, *syntax.ArithmCmd, *syntax.CStyleLoop: // a variable needs no $ there
 			for inner := range syntax.Preorder(n) {
 				if word, ok := inner.(*syntax.Lit); ok {
