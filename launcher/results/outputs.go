@@ -441,6 +441,8 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 		what := s.Reason.String()
 		if s.Reason == wire.AbsentLink {
 			what += ", with the target " + format.Shown(format.Shortened(s.Detail, 200))
+		}
+		if s.Reason == wire.AbsentLink || s.Reason == wire.AbsentPipe {
 			o.noteLostLink(place(s.Name))
 		}
 
