@@ -36,6 +36,7 @@ const (
 	obeyedFile      cause = "a file that other programs obey"
 	remoteCode      cause = "code or settings from another machine"
 	outwardLink     cause = "a link that may leave the project"
+	namedPipe       cause = "a named pipe"
 	appendedTwice   cause = "two tasks appended to one file"
 )
 
@@ -87,8 +88,8 @@ func (c *comparison) judge() verdict {
 
 // checkRefusal checks that a refusal has a cause, and has changed nothing.
 func (c *comparison) checkRefusal() {
-	hasOtherEnvironment := c.isRemote || c.mode.session
-	if hasOtherEnvironment && strings.Contains(c.body, pathVariable) {
+	needsFlag := c.isRemote && !c.mode.script // a job script gets its variables as under sbatch
+	if needsFlag && strings.Contains(c.body, pathVariable) {
 		c.causes[privateVariable] = true
 	} else {
 		c.faultf("the run was refused without a cause")
@@ -207,7 +208,8 @@ func (c *comparison) checkFiles() {
 		isFile := want[name] != nil && want[name].mode.IsRegular()
 		isSaved := slices.ContainsFunc([]*entry{got[name], beside[name], c.kept(name)}, func(e *entry) bool { return sameContent(want[name], e) })
 		isIntact := got[name] == nil || same(got[name], before)
-		if why == "" || !isIntact || (isFile && !isSaved) {
+		isLost := isFile && !isSaved && why != unsentFile // without that file, the program cannot compute its result
+		if why == "" || !isIntact || isLost {
 			c.faultf("%q is %v, want %v (before: %v; in the output directory: %v; beside it: %v)",
 				name, got[name], want[name], before, c.kept(name), beside[name])
 			continue
@@ -280,6 +282,8 @@ func (c *comparison) ownCause(name string) cause {
 		return unsentFile
 	case isLink && mayLeadOutside(name, after.text):
 		return outwardLink
+	case after != nil && after.mode.Type() == fs.ModeNamedPipe:
+		return namedPipe
 	case slices.ContainsFunc(paths, obeyedName.MatchString):
 		return obeyedFile
 	case c.isRemote && slices.ContainsFunc(paths, c.isCode):
@@ -292,8 +296,8 @@ func (c *comparison) ownCause(name string) cause {
 
 // Patterns for the generated paths that other programs obey, and for those that count as code or settings.
 var (
-	obeyedName = regexp.MustCompile(`(^|/)(\.git|\.envrc)(/|$)`)
-	codeName   = regexp.MustCompile(`(^|/)(\.hidden|tool\.sh|module\.py|Makefile)(/|$)`)
+	obeyedName = regexp.MustCompile(`(^|/)\.git(/|$)`)
+	codeName   = regexp.MustCompile(`(^|/)(\.hidden|\.envrc|tool\.sh|module\.py|Makefile)(/|$)`)
 )
 
 // isCode reports whether a path has the name of code, or is a program before or after the direct run.

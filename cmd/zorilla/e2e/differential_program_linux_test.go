@@ -278,7 +278,7 @@ func (g *generator) readIgnored(p *program) {
 	g.try("%s", pick(g,
 		"cat "+name, "cat "+name+" >>c.txt", "wc -c <"+name, "sort "+name, "grep -c = "+name, "awk '{n += $3} END {print n}' "+name,
 		"if [ -e "+name+" ]; then echo found; else echo default; fi", "f="+name+`; cat "$f"`, "while read -r line; do echo $line; done <"+name,
-		"cat ./*.conf data/*.conf", `for f in data/*.conf; do wc -l "$f"; done`))
+		"ls data", "cat ./*.conf data/*.conf", `for f in data/*.conf; do wc -l "$f"; done`))
 }
 
 // writeInBackground adds a process that outlives the program. It is the last step, and has its own file, so that the
@@ -296,7 +296,7 @@ func (g *generator) writeInBackground() {
 // printInputs adds a step that shows the state of the project, and thus what an earlier task has left there.
 func (g *generator) printInputs(p *program) {
 	files := slices.DeleteFunc(slices.Clone(g.files), func(name string) bool { return slices.Contains(p.ignored, name) })
-	g.try(`stat -c '%%n %%a %%F' %s %[2]s; ls -A data; cat %[2]s`, strings.Join(g.dirs, " "), strings.Join(files, " "))
+	g.try(`stat -c '%%n %%a %%F' %s %[2]s; ls -A -I '*.conf' data; cat %[2]s`, strings.Join(g.dirs, " "), strings.Join(files, " "))
 }
 
 // mapScript changes the first byte of a file through a shared mapping, after it has closed the file.
