@@ -158,6 +158,11 @@ func (r *resolver) applyScript() (err error) {
 	if zone != "" && !s.OnlyExport { // sbatch passes it on, and programs use it without naming it
 		j.Env = slices.Concat([]string{"TZ=" + zone}, j.Env)
 	}
+	for name := range r.read.Variables { // the programs that the script starts read variables too
+		if !r.read.Assigned[name] {
+			s.used.Variables = append(s.used.Variables, name)
+		}
+	}
 	if j.Untrusted {
 		s.dropNames()
 	}
