@@ -276,6 +276,11 @@ func (c *comparison) ownCause(name string) cause {
 	if isLink {
 		paths = append(paths, path.Join(path.Dir(name), after.text))
 	}
+	for other, e := range c.want.after { // the names of one file are placed or withheld together
+		if after != nil && e.inode == after.inode {
+			paths = append(paths, other)
+		}
+	}
 
 	switch {
 	case slices.Contains(c.ignored, name):

@@ -117,7 +117,7 @@ func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 // project chooses the files that exist at the start.
 func (g *generator) project(p *program) {
 	p.project = []projectFile{
-		{name: ".gitignore", mode: 0o644, text: "*.conf\n"},
+		{name: ".gitignore", mode: 0o644, text: "*.dat\n"},
 		{name: "notes.txt", mode: 0o644, text: "notes\n"},
 		{name: "data", mode: fs.ModeDir | 0o755},
 		{name: "data/input.csv", mode: 0o644, text: "1,2\n3,4\n"},
@@ -133,8 +133,8 @@ func (g *generator) project(p *program) {
 		{name: "latest", mode: fs.ModeSymlink, text: "data/input.csv"},
 		{name: "dangling", mode: fs.ModeSymlink, text: "later"},
 		{name: "twin.txt", same: "notes.txt"},
-		{name: "local.conf", mode: 0o644, text: "speed = 2\n"},
-		{name: "data/extra.conf", mode: 0o644, text: "size = 3\n"},
+		{name: "local.dat", mode: 0o644, text: "speed = 2\n"},
+		{name: "data/extra.dat", mode: 0o644, text: "size = 3\n"},
 	} {
 		if g.oneIn(3) {
 			p.project = append(p.project, f)
@@ -146,7 +146,7 @@ func (g *generator) project(p *program) {
 			continue
 		}
 		g.files = append(g.files, f.name)
-		if path.Ext(f.name) == ".conf" {
+		if path.Ext(f.name) == ".dat" {
 			p.ignored = append(p.ignored, f.name)
 		}
 	}
@@ -278,7 +278,7 @@ func (g *generator) readIgnored(p *program) {
 	g.try("%s", pick(g,
 		"cat "+name, "cat "+name+" >>c.txt", "wc -c <"+name, "sort "+name, "grep -c = "+name, "awk '{n += $3} END {print n}' "+name,
 		"if [ -e "+name+" ]; then echo found; else echo default; fi", "f="+name+`; cat "$f"`, "while read -r line; do echo $line; done <"+name,
-		"ls data", "cat ./*.conf data/*.conf", `for f in data/*.conf; do wc -l "$f"; done`))
+		"ls data", "cat ./*.dat data/*.dat", `for f in data/*.dat; do wc -l "$f"; done`))
 }
 
 // writeInBackground adds a process that outlives the program. It is the last step, and has its own file, so that the
@@ -296,7 +296,7 @@ func (g *generator) writeInBackground() {
 // printInputs adds a step that shows the state of the project, and thus what an earlier task has left there.
 func (g *generator) printInputs(p *program) {
 	files := slices.DeleteFunc(slices.Clone(g.files), func(name string) bool { return slices.Contains(p.ignored, name) })
-	g.try(`stat -c '%%n %%a %%F' %s %[2]s; ls -A -I '*.conf' data; cat %[2]s`, strings.Join(g.dirs, " "), strings.Join(files, " "))
+	g.try(`stat -c '%%n %%a %%F' %s %[2]s; ls -A -I '*.dat' data; cat %[2]s`, strings.Join(g.dirs, " "), strings.Join(files, " "))
 }
 
 // mapScript changes the first byte of a file through a shared mapping, after it has closed the file.
