@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // showScript prints one line for each argument, with the contents of the files that its parts name. A worker ignores
@@ -54,9 +55,9 @@ var embeddings = []embedding{
 
 // An argument is a generated argument, with the files that it names.
 type argument struct {
-	text    string
-	names   []string // base names, which are unique
-	mayLack bool     // the run may name the files instead of sending them
+	text        string
+	names       []string // base names, which are unique
+	isAmbiguous bool     // the text may name a file only by chance, so the run may be refused
 }
 
 // writeFiles creates files below dir from pairs of a path and a content.
@@ -71,7 +72,7 @@ func writeFiles(dir string, pairs ...string) (err error) {
 // generateArguments creates files below dir, and returns arguments that name them for a command in dir/project. Set
 // inList if further parts will be appended, so that a directory is no longer the whole argument.
 func generateArguments(random *rand.Rand, dir string, withURLs, inList bool) (list []argument, err error) {
-	for _, i := range random.Perm(len(embeddings))[:6] { // a warning names only a few files
+	for _, i := range random.Perm(len(embeddings))[:6] {
 		e := embeddings[i]
 		if e.isURL && !withURLs {
 			continue
@@ -95,7 +96,7 @@ func generateArguments(random *rand.Rand, dir string, withURLs, inList bool) (li
 			}
 			paths = append(paths, path)
 			arg.names = append(arg.names, name)
-			arg.mayLack = arg.mayLack || !strings.Contains(e.sends, kind) || (inList && kind == "d")
+			arg.isAmbiguous = arg.isAmbiguous || !strings.Contains(e.sends, kind) || (inList && kind == "d")
 		}
 		arg.text = fmt.Sprintf(e.format, paths...)
 		list = append(list, arg)
@@ -103,8 +104,8 @@ func generateArguments(random *rand.Rand, dir string, withURLs, inList bool) (li
 	return list, err
 }
 
-// testArguments embeds paths in the arguments of a command. Each argument must give the result of a direct run, or the
-// run must name its file.
+// testArguments embeds paths in the arguments of a command. Each argument must give the result of a direct run,
+// unless one is ambiguous and the run is refused.
 func (l *lab) testArguments(t *testing.T, seed uint64, dir string) error {
 	list, err := generateArguments(rand.New(rand.NewPCG(seed, 1)), dir, l.net != nil, seed%3 == 2)
 	project := filepath.Join(dir, "project")
@@ -136,6 +137,11 @@ func (l *lab) testArguments(t *testing.T, seed uint64, dir string) error {
 		return err
 	}
 
+	isAmbiguous := slices.ContainsFunc(list, func(arg argument) bool { return arg.isAmbiguous })
+	if isAmbiguous && got.status == record.ExitUsage {
+		return nil
+	}
+
 	wantLines := strings.Split(want.stdout, "\n")
 	gotLines := strings.Split(got.stdout, "\n")
 	if got.status != 0 || len(gotLines) != len(wantLines) {
@@ -143,10 +149,7 @@ func (l *lab) testArguments(t *testing.T, seed uint64, dir string) error {
 	}
 	for i, arg := range list {
 		for _, name := range arg.names {
-			isNamed := slices.ContainsFunc(strings.Split(got.stderr, "\n"), func(line string) bool {
-				return strings.Contains(line, "warning") && strings.Contains(line, name)
-			})
-			if !strings.Contains(wantLines[i], name) || (!strings.Contains(gotLines[i], name) && !(arg.mayLack && isNamed)) {
+			if !strings.Contains(wantLines[i], name) || !strings.Contains(gotLines[i], name) {
 				t.Errorf("seed %d: %s gives %q, want %q\n%q\n%s", seed, arg.text, gotLines[i], wantLines[i], command, got.stderr)
 			}
 		}
