@@ -280,7 +280,7 @@ func (l *lab) testSeed(t *testing.T, seed uint64) error {
 	}
 	defer os.RemoveAll(dir)
 
-	err := l.testProgram(t, generate(seed), dir)
+	err := l.testProgram(t, seed, dir)
 	if seed%5 == 1 {
 		err = errors.Join(err, l.testArguments(t, seed, filepath.Join(dir, "arguments")))
 	}
@@ -290,10 +290,11 @@ func (l *lab) testSeed(t *testing.T, seed uint64) error {
 	return err
 }
 
-// testProgram runs a program directly and then under Zorilla. Both get a new project at the same path in dir.
-func (l *lab) testProgram(t *testing.T, p *program, dir string) error {
-	m := modeOf(p.seed)
+// testProgram runs the program of a seed directly and then under Zorilla. Both get a new project at the same path in dir.
+func (l *lab) testProgram(t *testing.T, seed uint64, dir string) error {
 	project := filepath.Join(dir, "project")
+	p := generate(seed, project)
+	m := modeOf(seed)
 	rounds := 1
 	if m.repeats {
 		rounds = 2
@@ -422,7 +423,6 @@ type entry struct {
 }
 
 // readTree reads everything below dir. It gives the owner access to entries that deny it.
-// An absolute link into dir is recorded as the relative link to the same place.
 func readTree(dir string) (tree, error) {
 	t := make(tree)
 	modes := make(map[uint64]fs.FileMode) // before the change, for other hard links
@@ -451,9 +451,6 @@ func readTree(dir string) (tree, error) {
 			return err
 		case info.Mode()&fs.ModeSymlink != 0:
 			e.text, err = os.Readlink(file)
-			if err == nil && within(dir, e.text) {
-				e.text, err = filepath.Rel(filepath.Dir(file), e.text)
-			}
 			return err
 		}
 		return nil

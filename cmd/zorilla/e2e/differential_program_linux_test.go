@@ -72,13 +72,16 @@ type generator struct {
 	lines []string
 }
 
-// generate returns the program of a seed.
-func generate(seed uint64) *program {
+// generate returns the program of a seed. Root is the path that the project has in all runs, or "" if there is no such path.
+func generate(seed uint64, root string) *program {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 	p := &program{seed: seed, umask: pick(g, 0o022, 0o022, 0o002, 0o027, fs.FileMode(0o077))}
 	g.project(p)
 	g.environment(p)
 	g.printInputs(p)
+	if root != "" {
+		g.useAbsolutePaths(seed, root)
+	}
 	for range 3 + g.IntN(10) {
 		switch g.IntN(12) {
 		case 0, 1, 2:
@@ -279,6 +282,30 @@ func (g *generator) readIgnored(p *program) {
 		"cat "+name, "cat "+name+" >>c.txt", "wc -c <"+name, "sort "+name, "grep -c = "+name, "awk '{n += $3} END {print n}' "+name,
 		"if [ -e "+name+" ]; then echo found; else echo default; fi", "f="+name+`; cat "$f"`, "while read -r line; do echo $line; done <"+name,
 		"ls data", "cat ./*.dat data/*.dat", `for f in data/*.dat; do wc -l "$f"; done`))
+}
+
+// useAbsolutePaths adds steps that name the project's path or record it. They have their own random numbers, so that the
+// other steps of a seed are the same without them.
+func (g *generator) useAbsolutePaths(seed uint64, root string) {
+	in := func(name string) string { return shellquote.Word(path.Join(root, name)) }
+	steps := []string{
+		"cat " + in("data/input.csv"),
+		"echo changed >>notes.txt; cat " + in("notes.txt"),
+		"echo absolute >" + in("absolute.txt") + "; cat absolute.txt",
+		"echo 7,8 >>" + in("data/input.csv"),
+		"cd " + in("."),
+		"(cd " + in("data") + " && wc -l input.csv >count.txt)",
+		`echo "$PWD/model.bin" >where.txt`,
+		"realpath data/input.csv >where.txt",
+		`test ! -e where.txt || cat "$(cat where.txt)"; realpath notes.txt >where.txt`, // a second run uses the path of the first
+		"pwd -P",
+	}
+
+	random := rand.New(rand.NewPCG(seed, 3))
+	count := []int{0, 0, 0, 1, 1, 2}[random.IntN(6)]
+	for range count {
+		g.try("%s", steps[random.IntN(len(steps))])
+	}
 }
 
 // writeInBackground adds a process that outlives the program. It is the last step, and has its own file, so that the
