@@ -255,6 +255,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Implied:          uint32(want.Implied),
 		ImageDir:         want.ImageDir,
 		UsesGit:          want.UsesGit,
+		MayRenameDir:     want.MayRenameDir,
 		ProjectPath:      want.MountedPath(),
 		Locale:           want.Locale,
 		LocaleCategories: want.LocaleCategories,

@@ -150,6 +150,8 @@ type Job struct {
 	TimeZone         string
 	// Appended is [literals.Paths].Appended.
 	Appended []string
+	// MayRenameDir is [literals.Paths].MayRenameDir.
+	MayRenameDir bool
 	// ReadEnv lists the entries of Env that the user has not named, and that are sent because the program reads them.
 	ReadEnv []string
 	// Unsent lists the user's environment variables, as K=V, that are not sent to the workers. The user is
@@ -161,8 +163,7 @@ type Job struct {
 	// StdinFrom is an open file to use as standard input instead of Stdin. A pipe is read to its end. A
 	// regular file is read from its current offset, which does not move. The caller closes the file.
 	StdinFrom File
-	// StdinUse decides whether [Job.OpenStdin] takes a pipe that the user has not named. It is zero unless the job is a single
-	// worker.
+	// StdinUse decides whether [Job.OpenStdin] takes a pipe that the user has not named.
 	StdinUse literals.StdinUse
 	// MayMissPipe is set by [Job.OpenStdin] if the program may read a pipe that is still open, and does not get it.
 	MayMissPipe bool

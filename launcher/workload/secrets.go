@@ -53,6 +53,7 @@ func (r *resolver) findSecretReads(p *project.Project) []string {
 	}
 	r.findInProgram(p, program)
 	j.Appended = r.read.Appended
+	j.MayRenameDir = r.read.MayRenameDir
 	secrets := p.Reads(r.read)
 
 	var provided []string
