@@ -38,6 +38,8 @@ func (j *Job) MountedPath() *wire.ProjectPath {
 	if wanted.NamedBy == "" { // the project's own path is then in a file of another program
 		used.InRoot = slices.DeleteFunc(used.InRoot, func(pattern string) bool { return pattern == "." })
 	}
+
+	// The search of the program may already have shown that any path is possible.
 	if wanted.Used == nil {
 		wanted.Used = used.InRoot
 	}
@@ -184,14 +186,14 @@ func (r *resolver) decideProjectPath(p *project.Project, root string) error {
 	}
 	wanted := &wire.ProjectPath{Path: p.Root, Identity: disk.Identity(p.Root)}
 	if r.read.Places.LeavesRoot || r.read.Places.MayLeaveRoot {
-		wanted.UsedAbove = []string{"*"}
+		wanted.UsedAbove = []string{"*"} // any name
 	}
 	r.job.OwnPrograms = r.ownPrograms()
 	err := cmp.Or(r.checkMount(), r.checkHiddenPaths(p))
 
 	if !r.read.Places.NamesRoot {
 		if r.hasOtherPaths() {
-			wanted.Used = []string{"."}
+			wanted.Used = []string{"."} // the whole project
 		}
 
 		// A path that was not rewritten means the host's file. A higher root is sent only in part.

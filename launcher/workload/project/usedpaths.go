@@ -17,7 +17,9 @@ import (
 
 // Limits of [Contents.UsedPaths]. A list has its first paths near its start, but a compiled program may have one anywhere.
 const (
-	maxSearchedFiles  = 1000 // of each kind: named, for one task, and others
+	maxSearchedFiles  = 1000 // of those that the command names, and of the others
+	maxSearchedTasks  = 100  // of the tasks' own files, which are alike
+	maxSearchedGzip   = 1 << 20
 	maxSearchedText   = 64 << 10
 	maxSearchedBinary = 32 << 20
 	maxSearchedBytes  = 128 << 20
@@ -65,7 +67,7 @@ func (c *Contents) UsedPaths(more []string) UsedPaths {
 	}
 
 	perTask := slices.Sorted(maps.Values(c.files.perTask))
-	named := slices.Concat(more, c.searched.named, perTask[:min(len(perTask), maxSearchedFiles)])
+	named := slices.Concat(more, c.searched.named, perTask[:min(len(perTask), maxSearchedTasks)])
 
 	var text bytes.Buffer
 	room := maxSearchedBytes
@@ -120,8 +122,9 @@ func readStart(text *bytes.Buffer, file string) {
 	}
 
 	var content io.Reader = f
-	if filepath.Ext(file) == ".gz" {
-		if content, err = gzip.NewReader(f); err != nil {
+	if filepath.Ext(file) == ".gz" && info.Size() <= maxSearchedGzip { // a larger file has data, and is no list
+		content, err = gzip.NewReader(f)
+		if err != nil {
 			return
 		}
 	}
