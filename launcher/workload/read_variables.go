@@ -94,24 +94,29 @@ func (r *resolver) sendReadVariables() error {
 // readsVariable reports whether the program reads a variable. For a job script, only those count about which
 // [resolver.sendScriptVariables] has not decided.
 func (r *resolver) readsVariable(name string) bool {
-	if r.script != nil {
-		return slices.Contains(r.script.undecided, name)
-	}
 	_, isRead := r.read.Variables[name]
-	return isRead
+	s := r.script
+	if s == nil {
+		return isRead
+	}
+
+	isDecided := s.OnlyExport || slices.Contains(s.used.Variables, name)
+	return (isRead && !isDecided) || slices.Contains(s.undecided, name)
 }
 
 // checkWithheldSettings refuses a job with a sandbox or guests whose program reads a plain setting that it does not get.
 // Any other value only causes a warning, because the user has asked for a sandbox in order to hide paths and secrets.
 func (r *resolver) checkWithheldSettings() error {
-	unsent := r.windows.environ() // a job script's undecided variables are known to be unsent
-	if r.script == nil {
-		unsent = r.unsentVariables(unsent)
+	environ := r.windows.environ()
+	unsent := variableNames(r.unsentVariables(environ))
+	if r.script != nil {
+		unsent = append(unsent, r.script.undecided...)
 	}
+	slices.Sort(unsent)
 
 	var names []string
-	for _, kv := range unsent {
-		name, value, _ := strings.Cut(kv, "=")
+	for _, name := range slices.Compact(unsent) {
+		value := valueOf(environ, name)
 		isTakenFromCaller := r.readsVariable(name) && !r.read.Assigned[name]
 		isSetting := isPlainSetting(name, value) && !describesMachine(name, value)
 		if isTakenFromCaller && isSetting {

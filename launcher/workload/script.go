@@ -155,14 +155,11 @@ func (r *resolver) applyScript() (err error) {
 		j.Remarks = append(j.Remarks, hint.Add(s.file+" requests mail, but zorilla sends none", "add --on-end COMMAND to run a local command when the run ends"))
 	}
 	zone := valueOf(r.windows.environ(), "TZ")
-	if zone != "" && !s.OnlyExport { // sbatch passes it on, and programs use it without naming it
+	isZoneOfDirective := s.OnlyExport || valueOf(s.Export, "TZ") != ""
+	if zone != "" && !isZoneOfDirective { // sbatch passes it on, and programs use it without naming it
 		j.Env = slices.Concat([]string{"TZ=" + zone}, j.Env)
 	}
-	for name := range r.read.Variables { // the programs that the script starts read variables too
-		if !r.read.Assigned[name] {
-			s.used.Variables = append(s.used.Variables, name)
-		}
-	}
+	s.used.Variables = append(s.used.Variables, r.programVariablesOfScript()...)
 	if j.Untrusted {
 		s.dropNames()
 	}
@@ -305,6 +302,22 @@ func outputPattern(file, name string) string {
 
 func (s *scriptFile) warn(format string, args ...any) {
 	s.warnings = append(s.warnings, s.file+": "+fmt.Sprintf(format, args...))
+}
+
+// programVariablesOfScript returns the variables that the script's programs read, and that are treated like its own. All
+// others are left to [resolver.sendReadVariables], which has stricter rules, because the user may not know that code.
+func (r *resolver) programVariablesOfScript() (names []string) {
+	isOwnImageJob := r.hasImage() && !involvesStrangers(r.job, &r.spec) // sendReadVariables gives it nothing
+	environ := r.windows.environ()
+	for name := range r.read.Variables {
+		value := valueOf(environ, name)
+		isSetting := isPlainSetting(name, value) && !describesMachine(name, value)
+		followsScript := r.script.OnlyExport || (isOwnImageJob && isSetting)
+		if followsScript && !r.read.Assigned[name] {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // sendScriptVariables gives the job the variables that its script reads.
