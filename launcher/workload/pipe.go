@@ -22,16 +22,17 @@ type pipeState struct{ hasData, isClosed bool }
 
 // decidePipe sets Job.StdinUse.
 func (r *resolver) decidePipe() error {
-	if r.spec.Pool == nil { // the standard input of a pool belongs to the user's own process
+	// The standard input of a pool belongs to the user's own process, and sbatch gives a job script none.
+	if r.spec.Pool == nil && r.job.directives() == nil {
 		r.job.StdinUse = r.read.Stdin
 	}
 	return nil
 }
 
-// mayTakePipe reports whether the job may get a pipe that the user has not named. Sbatch gives a job script no input.
+// mayTakePipe reports whether the job may get a pipe that the user has not named.
 func (j *Job) mayTakePipe() bool {
 	isSingleWorker := j.Sweep == nil && j.Workers == 1
-	return isSingleWorker && j.Script == nil && !involvesStrangers(j, &j.Request.Spec)
+	return isSingleWorker && !involvesStrangers(j, &j.Request.Spec)
 }
 
 // checkPipeIsUnused returns an error if a job that cannot take a pipe would miss its data. A pipe that stays empty for

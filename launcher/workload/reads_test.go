@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"slices"
 	"testing"
 	"testing/fstest"
 
@@ -67,6 +68,7 @@ func TestPipeIsConsumedOnlyByItsReader(t *testing.T) {
 		{"head -n 1", 1, data, data},
 		{"if f; then cat; fi", 1, data, data},
 		{"hostname", 1, "", data},
+		{"echo $SLURM_CPUS_PER_TASK; wc -l", 1, data, ""},
 	} {
 		spec := specWithIgnoredData(t, c.script)
 		spec.Workers = c.workers
@@ -107,4 +109,16 @@ func closedPipe(t *testing.T, data string) *os.File {
 		t.Fatal(err)
 	}
 	return r
+}
+
+// A site that joins the session later must not get a secret that a worker on this machine needs.
+func TestSecretVariableStaysOnThisMachine(t *testing.T) {
+	t.Setenv("API_TOKEN", "sesame")
+	target := localTarget()
+	target.Session = "default"
+	target.MoreSites = true
+	job := resolve(t, specWithIgnoredData(t, "echo $API_TOKEN"), target)
+	if !slices.Contains(job.Env, "API_TOKEN=sesame") || job.AllowsSite("later") {
+		t.Errorf("the job has the variables %q and the sites %q, want the token and only the local site", job.Env, job.Sites)
+	}
 }
