@@ -118,6 +118,13 @@ func (t *trace) add(in Input) {
 	if !isOwn && !t.ofTasks[in.Pattern] && len(t.inputs) < maxNames {
 		in.IsOptional = t.unknownTests > 0
 		t.inputs = append(t.inputs, in)
+
+		// The first path counts too, because the command that makes the alias may fail or not run.
+		original := t.originalPath(in.Pattern)
+		if original != in.Pattern {
+			in.Pattern = original
+			t.inputs = append(t.inputs, in)
+		}
 	}
 }
 

@@ -85,6 +85,8 @@ func TestFindInputsOfOtherLanguages(t *testing.T) {
 		{"bash s/a.sh", `s/a.sh=cd "$(dirname "$0")"; sort -k 2 x; H=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd); grep -e p $H/y`, "s/x y"},
 		{"sh a.sh", "a.sh=for i in $(seq 2); do python3 b.py $i; done; n=$(ls d); find e -name '*.gz'|b.py=open('d/' + sys.argv[1])", "d/*? d/1 d/2 d? e/**/*.gz?"},
 		{"sh a.sh", "a.sh=mv a b; ln -s c d; stat e; chmod -x f; echo >own; mv own g", "a c e? f?"},
+		{"sh a.sh", "a.sh=ln -s no r/l; ln -s ../d/x r/; ln -sr e r/e; ln f r/f", "d/x e f r/no"},
+		{"sh a.sh", "a.sh=ln -s data d; cat d/*.csv; mv old new; cat new/x", "d/*.csv data data/*.csv new/x old old/x"},
 		{"sh a.sh", "a.sh=D=d timeout 5 python3 b.py|b.py=open(os.environ.get('D', 'no') + '/x'); open(os.getenv('UNSET_HERE', 'y'))", "d/x y"},
 		{"make", "Makefile=all:\n\tpython3 b.py data/x|b.py=open(sys.argv[1])", "data/x"},
 	})

@@ -26,6 +26,7 @@ type trace struct {
 	touched  map[string]bool  // those that it reads or may write
 	mayWrite map[string]bool  // those that it may have written by now
 	removed  map[string]bool  // those that it may remove
+	aliases  []alias          // in the order of their creation
 	ofTasks  map[string]bool  // those that the command gives to single tasks
 	filtered map[string]bool  // the elements of patterns, such as *.csv, whose matches it chooses by their names
 	hasBuilt bool             // it has run a build tool

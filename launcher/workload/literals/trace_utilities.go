@@ -1,6 +1,7 @@
 package literals
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -25,8 +26,7 @@ func (t *trace) runUtility(name string, args []value) bool {
 		}
 		t.write(last)
 	case "mv", "ln":
-		t.read(listValue(operands[:max(1, len(operands)-1)]))
-		t.write(last)
+		t.giveNames(name, args, operands)
 	case "stat", "chmod", "truncate": // they fail, or have another effect, if a file is missing
 		t.test(listValue(operands))
 	case "unzip":
@@ -54,6 +54,58 @@ func (t *trace) runUtility(name string, args []value) bool {
 		return false
 	}
 	return true
+}
+
+// An alias is a further name that the program has given to a file or a directory. Both paths are local.
+type alias struct{ name, original string }
+
+// giveNames follows mv and ln, which need their sources and give new names to them.
+func (t *trace) giveNames(command string, args, operands []value) {
+	if len(operands) == 1 {
+		operands = append(operands, textValue("."))
+	}
+	sources := operands[:len(operands)-1]
+	destination := operands[len(operands)-1]
+
+	hasOption := func(letters string) bool {
+		return slices.ContainsFunc(args, func(arg value) bool {
+			word := arg.single()
+			isShort := strings.HasPrefix(word, "-") && !strings.HasPrefix(word, "--")
+			return isShort && strings.ContainsAny(word, letters)
+		})
+	}
+	isFromLink := command == "ln" && hasOption("s") && !hasOption("r") // the target is relative to the link's directory
+	isExistingDir := destination.isExact() && t.modeOf(t.localPath(destination.single())).IsDir()
+	isInDir := len(sources) > 1 || strings.HasSuffix(destination.single(), "/") || isExistingDir
+
+	for _, source := range sources {
+		name := destination
+		if isInDir {
+			name = joinPaths(destination, baseOf(source))
+		}
+		if isFromLink {
+			source = joinPaths(parentOf(name), source)
+		}
+		t.read(source)
+
+		a := alias{name: t.localPath(name.single()), original: t.localPath(source.single())}
+		isKnown := name.isExact() && source.isExact() && a.name != "" && a.original != ""
+		if isKnown && !t.surroundsProgram(a.original) && len(t.aliases) < maxItems {
+			t.aliases = append(t.aliases, a)
+		}
+	}
+	t.write(destination)
+}
+
+// originalPath returns the path that a file below an alias had before the program started. It returns any other unchanged.
+func (t *trace) originalPath(file string) string {
+	for _, a := range slices.Backward(t.aliases) {
+		below, isBelow := strings.CutPrefix(file, a.name+string(filepath.Separator))
+		if isBelow {
+			file = filepath.Join(a.original, below)
+		}
+	}
+	return file
 }
 
 // sequence returns the output of seq.
