@@ -1,6 +1,8 @@
 package software
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 )
@@ -49,6 +52,16 @@ func prepareFirst(t *testing.T, o Options, on string) (*Set, error) {
 		t.Fatalf("%q has no layers", o.Command)
 	}
 	return list[0].Prepare(t.Context(), on, nil, func(string) {})
+}
+
+// firstLayer returns the first layer of a command.
+func firstLayer(t *testing.T, o Options) *Layer {
+	t.Helper()
+	list, err := Find(o)
+	if err != nil || len(list) == 0 {
+		t.Fatalf("%q: got %d layers, %v", o.Command, len(list), err)
+	}
+	return list[0]
 }
 
 // hasFile reports whether a set has a file whose path contains text.
@@ -86,6 +99,8 @@ func systemWithOldPackage(t *testing.T) map[string]string {
 		"bin/python3":          fmt.Sprintf("#!/bin/sh\nPYTHONPATH=%s/site-packages exec %s -S \"$@\"\n", system, python),
 		"site-packages/low.py": "",
 		"site-packages/low_level-1.0+ds.egg-info/top_level.txt": "low\n",
+		"site-packages/wide.py":                                 "",
+		"site-packages/wide-1.dist-info/METADATA":               "Requires-Dist: low-level; extra == 'all'\n",
 		"site-packages/high.py":                                 "",
 		"site-packages/high-3.dist-info/METADATA":               "Requires-Dist: Low_Level>=1\n",
 		"site-packages/high-3.dist-info/RECORD":                 "high.py,,\n",
@@ -103,14 +118,12 @@ func TestListGetsInstalledVersions(t *testing.T) {
 		"inline/x.py":           "# /// script\n# dependencies = ['low-level']\n# ///\nimport low\n",
 	})
 
-	for _, c := range []struct{ dir, line, choice, path string }{
-		{"list", "python3 x.py", "", env["PATH"]},
-		{"list", "python3 x.py", "requirements.txt", env["PATH"]},
-		{"list", "./x.py", "", "/usr/bin:/bin"},
-		{"inline", "python3 x.py", "", env["PATH"]},
+	for _, c := range []struct{ dir, line, path string }{
+		{"list", "python3 x.py", env["PATH"]},
+		{"list", "./x.py", "/usr/bin:/bin"},
+		{"inline", "python3 x.py", env["PATH"]},
 	} {
 		o := optionsFor(t, filepath.Join(dir, c.dir), c.line, map[string]string{"PATH": c.path})
-		o.Choice = c.choice
 		set, err := prepareFirst(t, o, LocalPlatform())
 		if err != nil {
 			t.Errorf("%+v: %v", c, err)
@@ -124,7 +137,7 @@ func TestListGetsInstalledVersions(t *testing.T) {
 func TestListWithOtherVersion(t *testing.T) {
 	env := systemWithOldPackage(t)
 	dir := t.TempDir()
-	cache := filepath.Join(t.TempDir(), "cache")
+	shared := filepath.Join(t.TempDir(), "cache")
 	writeFiles(t, dir, map[string]string{
 		"requirements.txt": "low-level==2.0\n",
 		"unused.py":        "import json\n# later: import low\n",
@@ -132,6 +145,12 @@ func TestListWithOtherVersion(t *testing.T) {
 		"indirect.py":      "from high import f\n",
 		"optional.py":      "import low\ntry:\n    import absent\nexcept ImportError:\n    pass\n",
 		"fails.py":         "import low\nimport absent\n",
+		"fails_too.py":     "import low, absent\n",
+		"namespace.py":     "import low\nimport own.part.code\n",
+		"own/part/code.py": "",
+		"named.py":         "#!" + filepath.SplitList(env["PATH"])[0] + "/python3\nimport low\n",
+		"extra.py":         "import wide\n",
+		"other_path.sh":    "PYTHONPATH=vendor python3 direct.py\n",
 		"installs.sh":      "pip install -r requirements.txt\npython3 direct.py\n",
 	})
 
@@ -145,19 +164,30 @@ func TestListWithOtherVersion(t *testing.T) {
 		{"python3 indirect.py", "", true},
 		{"python3 optional.py", "", true},
 		{"python3 fails.py", "", false},
+		{"python3 fails_too.py", "", false},
+		{"python3 namespace.py", "", true},
+		{"./named.py", "", true},
+		{"python3 extra.py", "", false},
+		{"sh other_path.sh", "", false},
 		{"sh installs.sh", "", false},
 		{"python3 direct.py", "requirements.txt", false},
 	} {
 		o := optionsFor(t, dir, c.line, env)
-		o.Cache = cache
+		o.Cache = shared
 		o.Choice = c.choice
 		if _, err := prepareFirst(t, o, LocalPlatform()); (err != nil) != c.refused {
 			t.Errorf("%+v: got %v", c, err)
 		}
 	}
 
-	o := optionsFor(t, dir, "python3 direct.py", env)
-	o.Cache = cache
+	o := optionsFor(t, dir, "python direct.py", map[string]string{"PATH": filepath.SplitList(env["PATH"])[0]})
+	o.Cache = shared
+	if _, err := prepareFirst(t, o, LocalPlatform()); err != nil {
+		t.Errorf("a command is refused although this machine lacks its interpreter: %v", err)
+	}
+
+	o = optionsFor(t, dir, "python3 direct.py", env)
+	o.Cache = shared
 	list, err := Find(o)
 	if err != nil {
 		t.Fatal(err)
@@ -172,6 +202,50 @@ func TestListWithOtherVersion(t *testing.T) {
 	}
 	_, err = inSession.Prepare(t.Context(), LocalPlatform(), nil, func(string) {})
 	golden.Check(t, "session", err)
+}
+
+// Another name of a layer makes the results of a sweep outdated.
+func TestNameIgnoresSystemPackages(t *testing.T) {
+	env := systemWithOldPackage(t)
+	env["HOME"] = t.TempDir()
+	packages := filepath.Join(filepath.SplitList(env["PATH"])[0], "../site-packages")
+
+	for i, c := range []struct{ file, text, choice string }{
+		{"requirements.txt", "low-level\n", "requirements.txt"},
+		{"environment.yml", "dependencies: [low-level]\n", ""},
+		{"conda-linux-64.lock", "# platform: linux-64\n@EXPLICIT\nhttps://conda.example.org/lab/linux-64/low-1.0-0.conda\n", ""},
+		{"Pipfile.lock", "{}", ""},
+	} {
+		dir := t.TempDir()
+		writeFiles(t, dir, map[string]string{c.file: c.text, "x.py": "import low\n"})
+		o := optionsFor(t, dir, "python3 x.py", env)
+		o.Choice = c.choice
+
+		before := firstLayer(t, o).Name
+		writeFiles(t, packages, map[string]string{fmt.Sprintf("unrelated%d-1.0.dist-info/RECORD", i): ""})
+		if firstLayer(t, o).Name != before {
+			t.Errorf("%+v: installing an unrelated package changes the layer's name", c)
+		}
+	}
+}
+
+func TestSetOfOlderVersion(t *testing.T) {
+	env := systemWithOldPackage(t)
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"requirements.txt": "low-level\n", "x.py": ""})
+	host, err := platform.Parse(LocalPlatform())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for stored, isUsed := range map[string]bool{`{}`: true, `{"Warnings": ["other versions"]}`: false} {
+		layer := firstLayer(t, optionsFor(t, dir, "python3 x.py", env))
+		sum := sha256.Sum256(fmt.Appendf(nil, "%x %s []", layer.Name[:], host))
+		writeFiles(t, layer.cache.Join(cache.Sets, hex.EncodeToString(sum[:16])), map[string]string{setFileName: stored})
+		if got := layer.Ready(LocalPlatform()) != nil; got != isUsed {
+			t.Errorf("the set %s: got used = %t, want %t", stored, got, isUsed)
+		}
+	}
 }
 
 func TestInactiveEnvironmentWithOtherVersion(t *testing.T) {
@@ -274,6 +348,20 @@ func TestUnsentVariables(t *testing.T) {
 	}
 }
 
+func TestDotEnvValueIsNotPrinted(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"Pipfile": "", "Pipfile.lock": "{}", "x.py": "", ".env": "SIGNING_KEY=\"first line\nc2VjcmV0==\n\"\n"})
+
+	var warnings string
+	o := optionsFor(t, dir, "pipenv run python x.py", map[string]string{"HOME": t.TempDir()})
+	o.Warn = func(text string) { warnings += text }
+	firstLayer(t, o)
+	if !strings.Contains(warnings, "SIGNING_KEY") || strings.Contains(warnings, "c2VjcmV0") {
+		t.Errorf("got %q, want the variable's name and no part of its value", warnings)
+	}
+}
+
 func TestUnsentSecretOfCondaEnvironment(t *testing.T) {
 	skip.UnlessUnix(t, "the environments have the layout and the programs of Unix")
 	t.Parallel()
@@ -295,6 +383,22 @@ func TestSecondActivatedEnvironment(t *testing.T) {
 		if _, _, err := findInForm(t, "", files, "LINE", line); (err != nil) != refused {
 			t.Errorf("%s: got %v, want refused = %t", line, err, refused)
 		}
+	}
+}
+
+// A site may have an environment that is outside the project.
+func TestSecondEnvironmentOutsideProject(t *testing.T) {
+	skip.UnlessUnix(t, "the environments have the layout of Unix")
+	t.Parallel()
+	dir := t.TempDir()
+	outside := t.TempDir()
+	writeFiles(t, outside, map[string]string{"pyvenv.cfg": "version = 3.12"})
+	writeFiles(t, dir, map[string]string{
+		"old/pyvenv.cfg": "version = 3.12",
+		"job.sh":         ". old/bin/activate\npython x.py\n. " + outside + "/bin/activate\npython x.py\n",
+	})
+	if _, err := Find(optionsFor(t, dir, "sh job.sh", nil)); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -364,6 +468,7 @@ func TestOtherVersionsOfR(t *testing.T) {
 		"accepted":           {"4.4.1", "renv/library/R-4.4/pc", "library(low)", func(o *Options) { o.Choice = "renv.lock" }, "r-low-2.0"},
 		"not installed":      {"4.4.1", "renv/library/R-4.0/pc", "library(low)", nil, "r-base-4.3.3"},
 		"renv is not active": {"4.4.1", "user", "library(low)", nil, ""},
+		"script loads renv":  {"4.4.1", "user", "renv::load(); library(low)", nil, "r-low-2.0"},
 		"conda lacks this R": {"4.5.0", "renv/library/R-4.5/pc", "print(1)", nil, ""},
 		"other R accepted":   {"4.5.0", "renv/library/R-4.5/pc", "print(1)", func(o *Options) { o.With = []string{"r-base=4.4"} }, "r-base-4.4.3"},
 	} {
@@ -393,6 +498,26 @@ func TestOtherVersionsOfR(t *testing.T) {
 				t.Errorf("got %+v, %v; want %s", set, err, c.want)
 			}
 		})
+	}
+}
+
+func TestUsersLibrariesOfR(t *testing.T) {
+	skip.UnlessUnix(t, "R is a shell script")
+	for code, decide := range map[string]bool{"library(low)": true, "renv::load(); library(low)": false} {
+		dir := t.TempDir()
+		writeFiles(t, dir, map[string]string{
+			"renv.lock":   `{"R": {"Version": "4.4.1"}, "Packages": {"low": {"Version": "2.0"}}}`,
+			"x.R":         code,
+			"bin/Rscript": fmt.Sprintf("#!/bin/sh\necho Rscript version 4.4.1\necho %s/user\n", dir),
+		})
+		t.Setenv("PATH", dir+"/bin:"+os.Getenv("PATH"))
+		o := optionsFor(t, dir, "Rscript x.R", map[string]string{"HOME": t.TempDir()})
+
+		before := firstLayer(t, o).Name
+		writeFiles(t, dir, map[string]string{"user/low/DESCRIPTION": "Package: low\nVersion: 1.0\nRepository: CRAN\n"})
+		if changed := firstLayer(t, o).Name != before; changed != decide {
+			t.Errorf("%s: the user's library changes the layer: got %t, want %t", code, changed, decide)
+		}
 	}
 }
 

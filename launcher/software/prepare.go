@@ -71,7 +71,7 @@ func (l *Layer) Plan(ctx context.Context, on string) (Estimate, error) {
 // judge returns an error if the program uses an item of the set's differences. Otherwise it returns a copy of the set
 // that has them among its warnings.
 func (l *Layer) judge(set *Set) (*Set, error) {
-	warnings, err := l.query.Judge(set.Differences...)
+	warnings, err := l.query.Judge(append(slices.Clip(set.Differences), l.query.Compare(set.Listing))...)
 	if err != nil {
 		return nil, err
 	}
@@ -261,13 +261,21 @@ func (l *Layer) describe(set *Set) Estimate {
 	return e
 }
 
-// setVersion changes when cached sets must be prepared again, although their layers keep their names.
-const setVersion = 2
-
 // setDir returns the cache directory of the set for a platform.
 func (l *Layer) setDir(on platform.Platform, lacks []string) string {
+	// Older versions of Zorilla stored differences as warnings, which cannot be judged. Their other sets stay in use.
+	// Resolving one again would need the network, and could give the rest of a sweep newer versions.
+	older := l.setDirIn("", on, lacks)
+	if s := readSet(older); s != nil && len(s.Warnings) == 0 {
+		return older
+	}
+	return l.setDirIn("2 ", on, lacks)
+}
+
+// setDirIn is like [Layer.setDir], for one format of sets.
+func (l *Layer) setDirIn(format string, on platform.Platform, lacks []string) string {
 	h := sha256.New()
-	fmt.Fprintf(h, "%d %x %s %q", setVersion, l.Name[:], on, lacks)
+	fmt.Fprintf(h, "%s%x %s %q", format, l.Name[:], on, lacks)
 	return l.cache.Join(cache.Sets, hex.EncodeToString(h.Sum(nil))[:32])
 }
 

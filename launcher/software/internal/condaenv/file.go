@@ -86,7 +86,6 @@ func (s *fileSource) Identify(w io.Writer) error {
 		fmt.Fprintln(w, slices.Contains(s.o.Variables, name))
 	}
 	conda.IdentifySettings(s.o.Query, w)
-	s.o.python.IdentifySystem(w)
 	s.o.python.IdentifyRequirements(w, s.all.Pip, filepath.Dir(s.path))
 	return nil
 }
@@ -121,7 +120,7 @@ func (s *fileSource) Plan(p *source.Plan) error {
 			return err
 		}
 	}
-	s.o.python.CompareCondaList(p, pythonPackagesIn(list))
+	p.Set.Listing = listingOf(p.From, filepath.Base(s.path), list)
 
 	if err := w.Install(list, conda.Prefix); err != nil {
 		return err

@@ -113,7 +113,6 @@ func (s *LockSource) Extended(specs []string) source.Source {
 // Identify implements [source.Source].
 func (s *LockSource) Identify(w io.Writer) error {
 	fmt.Fprintf(w, "%v\n", s.lock)
-	s.o.python.IdentifySystem(w)
 	if len(s.added) > 0 {
 		conda.IdentifySettings(s.o.Query, w)
 	}
@@ -196,7 +195,7 @@ func (s *LockSource) AddPackages(w *conda.Preparer) error {
 	if err != nil {
 		return err
 	}
-	s.o.python.CompareCondaList(w.Plan, pythonPackagesIn(list))
+	w.Set.Listing = listingOf(w.From, "FILE", list)
 
 	if err := w.Install(list, conda.Prefix); err != nil {
 		return err

@@ -10,6 +10,12 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 )
 
+// listingOf returns the listing of the Python packages that a source with the given label takes from a file.
+func listingOf(label, file string, list []conda.Package) *source.Listing {
+	advice := "activate an environment that has the listed versions, or accept them with --packages " + file
+	return &source.Listing{From: label, Versions: pythonPackagesIn(list), Advice: advice}
+}
+
 // runtimes are the packages of interpreters. Another patch release of one counts as software of the host.
 var runtimes = strings.Fields("python r-base julia nodejs openjdk perl")
 

@@ -38,6 +38,10 @@ func (d *Dist) topLevel() []string {
 	modules := strings.Fields(d.metadata("top_level.txt"))
 	for line := range strings.Lines(d.metadata("RECORD")) {
 		file, _, _ := strings.Cut(line, ",")
+		dir, _, _ := strings.Cut(file, "/")
+		if slices.Contains(modules, dir) {
+			continue // a large package has thousands of files
+		}
 		if module := ModuleOf(file); module != "" {
 			modules = append(modules, module)
 		}

@@ -130,7 +130,7 @@ func (s *wheelSet) addChanges(in standIn) error {
 		Problem: fmt.Sprintf("your changes to compiled files of %s cannot be applied on %v", d.Name, s.Host),
 		Advice:  fmt.Sprintf("to undo them, run pip install --force-reinstall --no-deps %s==%s; to use the site's own packages, add --packages none", d.Name, d.Version),
 	}
-	through := importsThatReach(source.PythonModule, []string{filepath.Dir(d.Info)})
+	through := importsThatReach([]string{filepath.Dir(d.Info)})
 	for _, name := range changed {
 		if pydist.IsCompiled(name) && !same {
 			lost.Items = append(lost.Items, source.Item{Text: name, Through: through(d.Name)})

@@ -80,9 +80,9 @@ func (s *packageSource) Identify(w io.Writer) error {
 
 	if s.export != nil {
 		fmt.Fprintf(w, "%q\n", []any{s.export.Args, s.export.Own, s.o.ReadScript(s.export.Manifest)})
-		if s.export.Relocks {
-			fmt.Fprintln(w, "relocks")
-		}
+	}
+	if s.resolvesAnew(string(text)) {
+		fmt.Fprintln(w, "prefers installed versions")
 	}
 	uv := s.o.uv
 	uv.Program = "" // leave the script's name out of the digest: all scripts of a project have the same packages
@@ -100,13 +100,30 @@ func (s *packageSource) Identify(w io.Writer) error {
 // systemVersions returns the versions of the packages that the command would use on this machine, if it would
 // run there without an environment.
 func (s *packageSource) systemVersions() map[string]string {
-	usesTool := s.o.uv.Is || (s.kind == exported && !s.o.runsSystemPython())
-	hasEnvironment := s.kind == environment || usesTool
-	isChosenLock := s.o.Choice != "" && s.kind != requirements
-	if hasEnvironment || isChosenLock {
+	hasEnvironment := s.kind == environment || s.kind == exported || s.o.uv.Is
+	if hasEnvironment || s.o.Choice != "" {
 		return nil
 	}
 	return pydist.Versions(s.o.systemPython().Dirs)
+}
+
+// listedRequirement matches a requirement in a list or in inline metadata. It captures the name, and the sign of a pin.
+var listedRequirement = lazyregexp.New(`(?m)(?:^|["'])(\w[\w.-]*)(?:\[.*?\])? *(==)?`)
+
+// resolvesAnew reports whether the list with the given text may get an installed version that older versions of Zorilla
+// did not prefer. Its layer needs another name, or hosts would continue to use what they installed then. Other layers
+// keep their names, so that earlier sweeps do not become outdated.
+func (s *packageSource) resolvesAnew(text string) bool {
+	if s.kind != scriptList && s.kind != requirements {
+		return false
+	}
+	installed := s.systemVersions()
+	return slices.ContainsFunc(listedRequirement.FindAllStringSubmatch(text, -1), func(m []string) bool {
+		version := installed[pydist.Normalize(m[1])]
+		wasIgnored := s.kind == scriptList || strings.Contains(version, "+")
+		isPinned := m[2] != ""
+		return version != "" && wasIgnored && !isPinned
+	})
 }
 
 // inProject reports whether "uv run" would synchronize the environment with a project's lock file.

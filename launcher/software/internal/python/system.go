@@ -5,7 +5,6 @@ import (
 	_ "embed"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -106,6 +105,7 @@ func importsOf(code string) (modules []string) {
 type program struct {
 	code     string   // the text of all its files, without comment lines
 	modules  []string // the modules from outside the project that it imports
+	dirs     []string // those of the modules that are also directories of the project, such as namespace packages
 	compiled []string // the paths of the project's compiled modules that it may import
 }
 
@@ -140,7 +140,7 @@ func (finder *Finder) readProgram() program {
 	const maxFiles = 200
 	outside := make(map[string]bool)
 	var all strings.Builder
-	var compiled []string
+	var dirs, compiled []string
 	for i := 0; i < len(queue) && i < maxFiles; i++ {
 		all.WriteString(queue[i].text + "\n")
 		for _, name := range importsOf(queue[i].text) {
@@ -155,78 +155,68 @@ func (finder *Finder) readProgram() program {
 			if len(files) == 0 {
 				outside[name] = true
 			}
+			if len(files) == 0 && localfs.IsDir(path) {
+				dirs = append(dirs, name)
+			}
 			read(files, queue[i].dir)
 		}
 	}
 
 	compiled = slices.DeleteFunc(compiled, func(file string) bool { return !finder.Untrusted.MayRead(file) })
-	return program{code: all.String(), modules: slices.Sorted(maps.Keys(outside)), compiled: slices.Compact(slices.Sorted(slices.Values(compiled)))}
-}
-
-// compareWithSystem returns the difference between the versions that workers get from a source with the given label,
-// and those of the Python that the command would use on this machine without an environment.
-func (finder *Finder) compareWithSystem(label string, versions map[string]string, advice string) source.Difference {
-	dirs := finder.systemPython().Dirs
-	installed := pydist.Versions(dirs)
-	through := importsThatReach(source.SystemModule, dirs)
-
-	d := source.Difference{Problem: label + " gives workers other versions than your Python has", Advice: advice}
-	for _, name := range slices.Sorted(maps.Keys(versions)) {
-		here := installed[name]
-		there := versions[name]
-		areKnown := here != "" && there != ""
-		if areKnown && !pydist.SameVersion(here, there) {
-			d.Items = append(d.Items, source.Item{Text: fmt.Sprintf("%s %s instead of %s", name, there, here), Through: through(name)})
-		}
+	return program{
+		code:     all.String(),
+		modules:  slices.Sorted(maps.Keys(outside)),
+		dirs:     dirs,
+		compiled: slices.Compact(slices.Sorted(slices.Values(compiled))),
 	}
-	return d
 }
 
-// compareList adds the difference between the source's list and the Python of this machine, if the command would run
-// there without an environment.
+// compareList stores the versions of the source's list, which each run compares with the packages that it uses. It also
+// warns about all versions that differ from those of this machine, if the command would run there without an environment.
 func (s *packageSource) compareList(set *wheelSet, list []LockedPackage) {
-	if s.o.Choice != "" || len(s.systemVersions()) == 0 {
+	if !s.hasList() && s.kind != scriptList {
 		return
 	}
-	versions := make(map[string]string)
+
+	listing := &source.Listing{From: s.Label(), Versions: make(map[string]string), Advice: s.adviceOnVersions()}
+	installed := s.systemVersions()
+	var differences []string
 	for _, p := range list {
-		versions[pydist.Normalize(p.Name)] = p.Version
+		name := pydist.Normalize(p.Name)
+		listing.Versions[name] = p.Version
+		areKnown := installed[name] != "" && p.Version != ""
+		if areKnown && !pydist.SameVersion(installed[name], p.Version) {
+			differences = append(differences, fmt.Sprintf("%s %s instead of %s", name, p.Version, installed[name]))
+		}
 	}
 
+	set.Set.Listing = listing
+	if len(differences) > 0 {
+		text := fmt.Sprintf("%s gives workers other versions than your Python has: %s", listing.From, format.SomeOf(differences))
+		set.Warn(hint.Add(text, listing.Advice))
+	}
+}
+
+// adviceOnVersions returns the hint for a list that has other versions than the Python of this machine.
+func (s *packageSource) adviceOnVersions() string {
 	path := usershell.Quote(localfs.SlashRel(s.o.Dir, s.path))
-	accept := "add --packages " + path
-	if s.kind == scriptList {
-		accept = "start the script with uv run"
-	}
-	advice := fmt.Sprintf("to send your versions, allow them in %s; to use the listed ones, %s, or activate an environment that has them", path, accept)
-	set.Differ(s.o.compareWithSystem(s.Label(), versions, advice))
-}
-
-// comparesWithSystem reports whether a list of conda packages is compared with the Python of this machine.
-func (finder *Finder) comparesWithSystem() bool {
-	return finder.Choice == "" && finder.runsSystemPython()
-}
-
-// IdentifySystem writes to w the versions that [Finder.CompareCondaList] depends on.
-func (finder *Finder) IdentifySystem(w io.Writer) {
-	if finder.comparesWithSystem() {
-		fmt.Fprintln(w, pydist.Versions(finder.systemPython().Dirs))
-	}
-}
-
-// CompareCondaList adds the difference between the versions of the Python packages in a file of conda packages and those
-// of this machine, if the command would run there without an environment.
-func (finder *Finder) CompareCondaList(p *source.Plan, versions map[string]string) {
-	if finder.comparesWithSystem() {
-		const advice = "activate an environment that has the listed versions, or accept them with --packages FILE"
-		p.Differ(finder.compareWithSystem(p.From, versions, advice))
+	const allow = "to send your versions, allow them in %s; to use the listed ones, %s, or activate an environment that has them"
+	switch s.kind {
+	case scriptList:
+		return fmt.Sprintf(allow, path, "start the script with uv run")
+	case requirements:
+		return fmt.Sprintf(allow, path, "add --packages "+path)
+	case uvLock:
+		return "to use the locked versions here too, start the program with uv run; to accept the difference, add --packages " + path
+	default:
+		return "activate an environment that has the locked versions, or accept them with --packages " + path
 	}
 }
 
 // checkInactive compares a virtual environment that workers get although it is not active with the Python that the
 // command would use on this machine.
 func (finder *Finder) checkInactive(dir string) error {
-	if !slices.ContainsFunc(finder.Used(), func(u source.Use) bool { return u.Kind == source.SystemModule }) {
+	if !slices.ContainsFunc(finder.Used(), func(u source.Use) bool { return u.Kind == source.SystemPackage }) {
 		return nil
 	}
 	if err := finder.CheckEnvironment(dir); err != nil {
@@ -237,8 +227,13 @@ func (finder *Finder) checkInactive(dir string) error {
 		return err
 	}
 
-	advice := fmt.Sprintf("to use the environment here too, run %s; to send no packages, add --packages none", usershell.Current().Activate(BinOf(dir)))
-	return finder.Check(finder.compareWithSystem(filepath.Base(dir), pydist.Versions([]string{env.Site}), advice))
+	listing := &source.Listing{
+		From:     filepath.Base(dir),
+		Versions: pydist.Versions([]string{env.Site}),
+		Advice: fmt.Sprintf("to use the environment here too, run %s; to send the versions of your Python, list the packages in requirements.txt",
+			usershell.Current().Activate(BinOf(dir))),
+	}
+	return finder.Check(finder.Compare(listing))
 }
 
 // usesSystemPackages reports whether a virtual environment also has the packages of its base Python.

@@ -1,7 +1,9 @@
 package python
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
@@ -17,28 +19,44 @@ func (finder *Finder) Uses() []source.Use {
 	p := finder.readProgram()
 	return slices.Concat(
 		source.Uses(source.PythonModule, p.modules...),
-		source.Uses(source.SystemModule, finder.systemImports(p)...),
+		finder.systemPackages(p),
 		source.Uses(source.Variable, slices.DeleteFunc(p.variablesRead(), finder.Sets)...),
 	)
 }
 
-// requiredImport matches an import that is in no function, condition or try block, and captures the first module.
-var requiredImport = lazyregexp.New(`(?m)^(?:from|import) +(\w+)`)
+// requiredImport matches an import that is in no function, condition or try block.
+var requiredImport = lazyregexp.New(`(?m)^(?:from|import) .*`)
 
-// systemImports returns the installed modules that a local run imports from a Python without an environment. It returns
-// none if that Python lacks a module that the program needs, because the command then has no local result.
-func (finder *Finder) systemImports(p program) []string {
+// systemPackages returns the packages that a local run loads from a Python without an environment. It returns none if
+// that Python lacks a module that the program needs, because the command then has no local result.
+func (finder *Finder) systemPackages(p program) (uses []source.Use) {
 	if len(p.modules) == 0 || !finder.runsSystemPython() {
 		return nil
 	}
 
 	python := finder.describePython(finder.localInterpreter(), p.modules)
-	for _, m := range requiredImport.FindAllStringSubmatch(p.code, -1) {
-		if slices.Contains(python.Missing, m[1]) {
-			return nil
+	required := importsOf(strings.Join(requiredImport.FindAllString(p.code, -1), "\n"))
+	isMissing := func(module string) bool {
+		return slices.Contains(python.Missing, module) && !slices.Contains(p.dirs, module)
+	}
+	if len(python.Installed) == 0 || slices.ContainsFunc(required, isMissing) {
+		return nil
+	}
+
+	modules, requires := pydist.Contents(python.Dirs)
+	isImported := func(module string) bool { return slices.Contains(python.Installed, module) }
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(modules)), func(name string) bool { return !slices.ContainsFunc(modules[name], isImported) })
+
+	versions := pydist.Versions(python.Dirs)
+	for i := 0; i < len(names); i++ { // the list grows
+		uses = append(uses, source.Use{Kind: source.SystemPackage, Name: names[i], Version: versions[names[i]]})
+		for _, needed := range requires[names[i]] {
+			if !slices.Contains(names, needed) {
+				names = append(names, needed)
+			}
 		}
 	}
-	return python.Installed
+	return uses
 }
 
 // choosesPackages matches a command that may install packages or select another Python.
@@ -52,8 +70,12 @@ func (finder *Finder) runsSystemPython() bool {
 		return false
 	}
 
+	// Many machines have python3 but no python. A command that names the latter has no local result there.
+	isLocalPython := func(program string) bool {
+		return interpreterName.MatchString(program) && finder.SearchPath(program) != ""
+	}
 	_, typed := finder.pythonInterpreter()
-	return typed || slices.ContainsFunc(finder.Calls.Programs(), interpreterName.MatchString)
+	return typed || slices.ContainsFunc(finder.Calls.Programs(), isLocalPython)
 }
 
 // readsVariable matches the use of a variable in Python code. It captures the name, and the sign of an assignment.
@@ -78,12 +100,12 @@ func (p program) variablesRead() []string {
 }
 
 // importsThatReach returns a function that lists the imports which load a package of the directories dirs.
-func importsThatReach(kind source.Kind, dirs []string) func(name string) []source.Use {
+func importsThatReach(dirs []string) func(name string) []source.Use {
 	contents := sync.OnceValues(func() (modules, requires map[string][]string) { return pydist.Contents(dirs) })
 	return func(name string) (uses []source.Use) {
 		modules, requires := contents()
 		for _, dependent := range source.Dependents(name, requires) {
-			uses = append(uses, source.Uses(kind, modules[dependent]...)...)
+			uses = append(uses, source.Uses(source.PythonModule, modules[dependent]...)...)
 		}
 		return uses
 	}

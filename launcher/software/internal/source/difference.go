@@ -7,6 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 )
 
 // A Difference lists software that workers are known to get in another form than a local run uses, without any
@@ -26,8 +27,9 @@ type Item struct {
 
 // A Use is something that a program's code names.
 type Use struct {
-	Kind Kind
-	Name string
+	Kind    Kind
+	Name    string
+	Version string `json:",omitempty"` // only for a [SystemPackage]
 }
 
 // A Kind is the meaning of the name in a [Use].
@@ -36,10 +38,10 @@ type Kind string
 // The kinds of uses.
 const (
 	PythonModule Kind = "module"
-	// SystemModule is a module that a local run imports from a Python without an environment.
-	SystemModule Kind = "system module"
-	RPackage     Kind = "R package"
-	Program      Kind = "program"
+	// SystemPackage is a package that a local run loads from a Python without an environment.
+	SystemPackage Kind = "system package"
+	RPackage      Kind = "R package"
+	Program       Kind = "program"
 	// Variable is a variable that the program reads, and that nothing else sets; see [Query.Sets].
 	Variable Kind = "variable"
 )
@@ -47,7 +49,7 @@ const (
 // Uses returns a use of one kind for each name.
 func Uses(kind Kind, names ...string) (uses []Use) {
 	for _, name := range names {
-		uses = append(uses, Use{kind, name})
+		uses = append(uses, Use{Kind: kind, Name: name})
 	}
 	return uses
 }
@@ -57,6 +59,34 @@ func UnsentVariables(problem, advice string, names ...string) Difference {
 	d := Difference{Problem: problem, Advice: advice}
 	for _, name := range names {
 		d.Items = append(d.Items, Item{Text: name, Through: Uses(Variable, name)})
+	}
+	return d
+}
+
+// A Listing has the versions of the Python packages that workers get from a file or an inactive environment.
+//
+// Each run compares it with the Python of this machine. If the versions of that Python identified the layer instead,
+// an update of any of its packages would make the results of all sweeps outdated.
+type Listing struct {
+	From     string            // the label of the source
+	Versions map[string]string // by normalized name
+	Advice   string
+}
+
+// Compare returns the difference between a listing and the packages that the program uses in a local run. The
+// listing may be nil.
+func (q *Query) Compare(l *Listing) Difference {
+	if l == nil {
+		return Difference{}
+	}
+
+	d := Difference{Problem: l.From + " gives workers other versions than your Python has", Advice: l.Advice}
+	for _, use := range q.Used() {
+		there := l.Versions[use.Name]
+		areKnown := use.Version != "" && there != ""
+		if areKnown && !pydist.SameVersion(use.Version, there) {
+			d.Items = append(d.Items, Item{Text: fmt.Sprintf("%s %s instead of %s", use.Name, there, use.Version), Through: []Use{use}})
+		}
 	}
 	return d
 }

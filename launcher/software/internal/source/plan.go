@@ -54,6 +54,7 @@ type Set struct {
 	Warnings []string
 	// Differences are judged for each run, because programs with different imports share a set.
 	Differences []Difference `json:",omitempty"`
+	Listing     *Listing     `json:",omitempty"` // likewise; nil if the set has no list of Python packages
 	// Unfit is the reason why hosts of the set's platform cannot use it, or empty. Such a set is not an error,
 	// because the platform of a site is only assumed until a host asks for the packages.
 	Unfit string
