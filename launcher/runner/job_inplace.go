@@ -83,6 +83,9 @@ func (j *jobRun) putInPlace() error {
 
 	j.inPlace.Local = placement.Local
 	j.inPlace.Unsuccessful = placement.Unsuccessful
+	if j.job.Project != nil {
+		j.inPlace.NoteUnsentRemovals(j.job.Project.UnsentRemovals())
+	}
 	err := j.inPlace.Put(placement.Failed, func(l inplace.Line) {
 		switch {
 		case l.Substitute != nil && j.outputs != nil:

@@ -22,6 +22,7 @@ type omissions struct {
 	from, to string // the first of them whose destination is free
 	outside  names  // the results that were written beside the project
 	removals names
+	unsent   names // see [Run.NoteUnsentRemovals]
 }
 
 // omit refuses the result in file. To is its destination, or "" if it has none.
@@ -51,6 +52,18 @@ func (p *putter) omitRemoval(path, why string) {
 	removals := &p.summary.omitted.removals
 	if p.findNeeded(path, p.isDispensable) != "" && !slices.Contains(removals.first, path) {
 		removals.add(path)
+	}
+}
+
+// omitUnsentRemovals records the files of [Run.NoteUnsentRemovals] that remain, unless the program has written them again.
+func (p *putter) omitUnsentRemovals() {
+	for _, path := range p.unsentRemovals {
+		name, _ := filepath.Rel(p.Layout.Root, path) // both paths are absolute
+		isExcluded := len(p.outputs) > 0 && !p.outputs.Match(filepath.ToSlash(name))
+		remains := p.found[path] == nil && exists(path)
+		if remains && !isExcluded && !p.isDispensable(path) {
+			p.summary.omitted.unsent.add(path)
+		}
 	}
 }
 
@@ -137,6 +150,12 @@ func (s *summary) omissionErrors() (errs []error) {
 	if o.removals.count > 0 {
 		err := fmt.Errorf("%w, because paths that the program removed still exist: %s", ErrConflict, s.names(o.removals, namesInNote))
 		errs = append(errs, hint.Errorf(err, "check them, then remove them yourself"))
+	}
+
+	if o.unsent.count > 0 {
+		err := fmt.Errorf("%w, because the program removes files that were not sent, and they still exist: %s", ErrConflict, s.names(o.unsent, namesInNote))
+		err = hint.Errorf(err, "check them, then remove them yourself")
+		errs = append(errs, hint.Errorf(err, "if they may stay, list them in .zorillaignore"))
 	}
 	return errs
 }

@@ -82,6 +82,9 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	}
 
 	p.putAll(list)
+	if len(failed)+len(r.Unsuccessful) == 0 { // a failed task may have stopped before a removal
+		p.omitUnsentRemovals()
+	}
 	if err := p.remember(p.written, true); err != nil {
 		p.summary.fail(r.PlacedList.Store, err)
 	}

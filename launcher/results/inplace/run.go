@@ -85,7 +85,8 @@ type Run struct {
 
 	Placed map[string]project.SweepFile // files that earlier runs of the sweep put in place, by local path
 
-	acceptsCode bool // see [Run.AcceptCode]
+	acceptsCode    bool     // see [Run.AcceptCode]
+	unsentRemovals []string // see [Run.NoteUnsentRemovals]
 
 	state string
 	mu    *sync.Mutex // held by NoteInputs and NoteCorrected
@@ -173,6 +174,10 @@ func merged[V any](a, b map[string]V) map[string]V {
 
 // AcceptCode lets [Run.Put] apply code from other machines. That is not stored, so it does not extend to later runs.
 func (r *Run) AcceptCode() { r.acceptsCode = true }
+
+// NoteUnsentRemovals names the local files that the program's text removes, but that no worker has. [Run.Put] reports
+// those that remain. It does not remove them, because the text is no proof. The list is not stored.
+func (r *Run) NoteUnsentRemovals(files []string) { r.unsentRemovals = files }
 
 // trustsAll reports whether all code in the results is put in place.
 func (r *Run) trustsAll() bool { return (r.AllLocal && len(r.Untraced) == 0) || r.Watched }

@@ -226,10 +226,17 @@ func (t *trace) write(paths value) {
 	}
 }
 
-func (t *trace) remove(paths value) {
+// remove records that the program removes files. With isTree, it also removes directories with their content.
+func (t *trace) remove(paths value, isTree bool) {
 	t.write(paths)
 	for _, in := range t.inputsOf(paths) {
 		t.removed[in.Pattern] = true
+
+		isCertain := t.unknownTests == 0 && !in.IsUnclear
+		if isCertain && len(t.found.Removed) < maxNames {
+			in.IsTree = isTree
+			t.found.Removed = append(t.found.Removed, in)
+		}
 	}
 }
 

@@ -110,7 +110,7 @@ func (t *trace) callLibrary(c call) value {
 		t.write(writtenBy(name, c))
 	case removes:
 		if !c.receiver.isList {
-			t.remove(first)
+			t.remove(first, strings.HasSuffix(name, "rmtree"))
 		}
 	case tests:
 		return t.test(first).value()

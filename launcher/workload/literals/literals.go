@@ -63,6 +63,9 @@ type Paths struct {
 	Dirs []string
 	// Inputs lists the paths that the program reads.
 	Inputs []Input
+	// Removed lists the paths that the program removes, except under a test whose result is not known. IsTree is set
+	// for the removal of a directory with its content.
+	Removed []Input
 	// Stdin is the program's use of its standard input.
 	Stdin StdinUse
 	// Variables is like Names for the environment variables that the program reads.

@@ -37,7 +37,7 @@ func (t *trace) runUtility(name string, args []value) bool {
 			t.read(args[1])
 		}
 	case "rm", "rmdir":
-		t.remove(listValue(operands))
+		t.remove(listValue(operands), slices.ContainsFunc(args, isRecursiveFlag))
 	case "ls":
 		t.ls(operands)
 	case "find":
@@ -106,6 +106,15 @@ func (t *trace) originalPath(file string) string {
 		}
 	}
 	return file
+}
+
+// isRecursiveFlag reports whether an argument of rm makes it remove directories.
+func isRecursiveFlag(arg value) bool {
+	word := arg.single()
+	if strings.HasPrefix(word, "--") {
+		return word == "--recursive"
+	}
+	return strings.HasPrefix(word, "-") && strings.ContainsAny(word, "rR")
 }
 
 // sequence returns the output of seq.

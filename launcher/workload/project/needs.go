@@ -75,8 +75,7 @@ const (
 	outputDir   // it is an output directory or zorilla-runs; a wildcard matches only its results
 )
 
-// findNeeds returns the needs of the started program, the smallest first, and the secrets that its paths match.
-func (s *scanner) findNeeds(found *Contents) (needs []need, secrets []string) {
+func (s *scanner) newNeedFinder(found *Contents) *needFinder {
 	f := &needFinder{
 		scanner: s,
 		found:   found,
@@ -98,7 +97,34 @@ func (s *scanner) findNeeds(found *Contents) (needs []need, secrets []string) {
 	for _, dir := range s.options.Own {
 		f.ownDirs = append(f.ownDirs, Real(dir))
 	}
+	return f
+}
 
+// UnsentRemovals returns the local files that the program removes, and that the latest scan has left out. A worker cannot
+// report their removal. Files that .zorillaignore lists, environments and the byproducts of tools do not count.
+func (p *Project) UnsentRemovals() (files []string) {
+	removed := p.options.Read.Removed
+	if len(removed) == 0 || p.Files.all {
+		return nil
+	}
+
+	f := p.scanner.newNeedFinder(p.Contents)
+	for _, input := range removed {
+		if !in(p.Root, input.Pattern) {
+			continue
+		}
+		n := f.examine(input)
+		for _, at := range n.files {
+			files = append(files, p.localPath(at))
+		}
+		files = append(files, n.credentials...)
+	}
+	return append(files, f.secrets...)
+}
+
+// findNeeds returns the needs of the started program, the smallest first, and the secrets that its paths match.
+func (s *scanner) findNeeds(found *Contents) (needs []need, secrets []string) {
+	f := s.newNeedFinder(found)
 	inputs := slices.Clone(s.options.Read.Inputs)
 	slices.SortStableFunc(inputs, func(a, b literals.Input) int { return cmp.Compare(f.rank(a), f.rank(b)) })
 	for _, input := range inputs {
