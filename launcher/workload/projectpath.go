@@ -118,7 +118,8 @@ func (r *resolver) hasOtherPaths() bool {
 
 // mayShareFiles reports whether several workers or tasks may work together through a file, such as a database.
 func (r *resolver) mayShareFiles() bool {
-	hasSeveral := r.job.Sweep != nil || r.job.Workers > 1
+	hasSeveralTasks := r.job.Sweep != nil && r.job.Sweep.Count() != 1
+	hasSeveral := hasSeveralTasks || r.job.Workers > 1
 	return hasSeveral && (r.read.Places.SharesFiles || len(r.read.Appended) > 0)
 }
 
