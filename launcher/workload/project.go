@@ -57,6 +57,8 @@ func (r *resolver) findProject() error {
 		Untrusted:   r.boundary,
 		Secrets:     j.Secrets,
 		Remote:      r.target.Remote,
+		SameLogin:   r.target.SameLogin,
+		NamesHosts:  r.namesHosts(),
 		Written:     r.redirected,
 		Sites:       r.siteNames(),
 		Inputs:      j.localInputs(),
@@ -145,6 +147,15 @@ func (r *resolver) sendJavaFilesOfScripts(p *project.Project) {
 			p.Files.SendBuiltJars()
 		}
 	}
+}
+
+// copyPrograms take arguments of the form HOST:PATH.
+var copyPrograms = strings.Fields("scp sftp rsync rclone sshfs kubectl globus hdfs hadoop")
+
+// namesHosts returns [project.Options].NamesHosts. A job script keeps the host's meaning of paths.
+func (r *resolver) namesHosts() bool {
+	isCopy := func(program string) bool { return slices.Contains(copyPrograms, filepath.Base(program)) }
+	return r.script != nil || slices.ContainsFunc(r.calls.Programs(), isCopy)
 }
 
 // siteNames returns the names that mean a site before a colon.

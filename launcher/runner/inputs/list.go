@@ -136,7 +136,7 @@ func ScanProject(job *workload.Job, remote bool) (leftOut string, err error) {
 				return "", err
 			}
 		}
-		if err := cmp.Or(job.Project.CheckSecrets(), job.Project.CheckInputs()); err != nil {
+		if err := cmp.Or(job.Project.CheckSecrets(), job.Project.CheckInputs(), job.Project.CheckParts()); err != nil {
 			return "", err
 		}
 		if text := job.Project.Contents.Added(); text != "" {

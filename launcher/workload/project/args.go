@@ -25,6 +25,10 @@ type Args struct {
 	written []string // see [Options]
 	sites   []string // see [Options]
 
+	sameLogin  bool            // see [Options]
+	namesHosts bool            // see [Options]
+	required   map[string]bool // see [Args.requirePart]
+
 	searchEntries map[string]bool // see [Args.AddSearchPath]
 	blind         bool            // set during [Args.AddTemplate]
 
@@ -42,6 +46,10 @@ func newArgs(loc *Location, files *Selection, local *inspector, o Options) *Args
 		remote:  o.Remote,
 		written: o.Written,
 		sites:   o.Sites,
+
+		sameLogin:  o.SameLogin,
+		namesHosts: o.NamesHosts,
+		required:   o.Read.Parts,
 
 		searchEntries: make(map[string]bool),
 	}
@@ -176,6 +184,8 @@ func (a *Args) replaceKnown(text string) string {
 		if !in(a.loc.Root, file) && !exists(file) {
 			to = a.newOrHostPath(known, a.files.at(file))
 		}
+		whole, _ := a.absolute(text[start:m[3]])
+		delete(a.required, whole) // a later argument has named it
 		text = text[:start] + to + text[start+len(known):]
 	}
 	return text

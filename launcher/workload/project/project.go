@@ -41,6 +41,10 @@ type Options struct {
 	Secrets Secrets
 	// Remote is set if some worker may run on another machine, which may have files that this one lacks.
 	Remote bool
+	// SameLogin is set if all workers have the user's own files, so that an unchanged absolute path leads to them.
+	SameLogin bool
+	// NamesHosts is set if a part of an argument is likely to mean another machine's file, as for scp.
+	NamesHosts bool
 	// Written lists the paths that the command certainly writes, as patterns in the form of its arguments.
 	Written []string
 	// Sites lists the names of the sites. An argument that starts with such a name and a colon is a path at that site.
@@ -150,6 +154,9 @@ func newProject(o Options, loc *Location) *Project {
 	o.Secrets = local.secrets // so that the typed paths are encoded
 	if o.Read.Secrets == nil {
 		o.Read.Secrets = make(map[string]string)
+	}
+	if o.Read.Parts == nil {
+		o.Read.Parts = make(map[string]bool)
 	}
 	files := newSelection(loc, local, o.ReadsDir)
 	files.sources = o.Inputs

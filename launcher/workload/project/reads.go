@@ -27,6 +27,8 @@ type programReads struct {
 	Replaced    []string // see [Project.Needs]
 	AddsNothing bool     // see [Project.Needs]
 
+	Parts map[string]bool // see [Args.requirePart]
+
 	IsForStranger bool // the caller of [Project.Needs] has forbidden additions
 }
 
@@ -210,7 +212,10 @@ func (p *Project) isReadSecret(file string) bool {
 }
 
 // isExcluded reports whether a .zorillaignore file lists a local file. One outside Root is listed by its name.
-func (p *Project) isExcluded(file string) bool {
+func (p *Project) isExcluded(file string) bool { return p.excludes(file, false) }
+
+// excludes is like [Project.isExcluded] for a file or a directory.
+func (p *Project) excludes(file string, isDir bool) bool {
 	at := p.ignoreLine(file)
 	r := p.scanner.git.rootRules(p.Root, p.Files.all)
 	dir := ""
@@ -220,7 +225,7 @@ func (p *Project) isExcluded(file string) bool {
 			r.enter(p.localPath(dir), dir)
 		}
 	}
-	return r.excluded(at, false)
+	return r.excluded(at, isDir)
 }
 
 // ignoreLine returns the line that lists a local file in the .zorillaignore of Root.

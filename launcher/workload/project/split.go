@@ -2,6 +2,7 @@ package project
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -293,8 +294,7 @@ func (a *Args) part(text string, p part, l lookup, allExist bool) (to string, ok
 	isSearchEntry := a.searchEntries[text]
 	switch {
 	case p.remote:
-		a.noteRemote(text)
-		return "", false
+		return a.remotePart(text)
 	case strings.Contains(text, Placeholder):
 		return a.template(text)
 	case isSearchEntry && a.inImage(text):
@@ -352,38 +352,99 @@ func (a *Args) existingPart(text string, p part, allExist bool) (to string, ok b
 		return a.path(text, listed)
 	}
 
-	// Warn that the path is not sent, unless a worker has it from its image, its host or another argument.
+	// Report that the path is not sent, unless a worker has it from its image, its host or another argument.
 	if !p.exists || a.inImage(text) {
 		return "", false
 	}
 	isOfHost := isShared(Real(file)) || filepath.Dir(file) == "/"
-	if !isOfHost && a.knownPrefix(text) == "" {
-		a.files.leaveOut(file, portable)
+	if isOfHost || a.knownPrefix(text) != "" {
+		return "", false
+	}
+	a.files.leaveOut(file, portable)
+
+	mayBeOnPath := filepath.Base(file) == "bin" // an entry of PATH may mean each host's own programs
+	if !mayBeOnPath {
+		a.requirePart(text)
 	}
 	return "", false
 }
 
-// localInRemote captures the path in text that may be a file of this machine, as in file:///a and KEY:/a.
-var localInRemote = lazyregexp.New(`^(\w+):(?://)?(/[^?,]*)`)
+// requirePart records a part of an argument that names an existing file or directory, but neither sends nor rewrites it.
+// [Project.CheckParts] refuses the run unless workers get it for another reason. The value in a.required reports whether
+// the unchanged part then leads to it.
+func (a *Args) requirePart(text string) {
+	file, portable := a.absolute(text)
+	isAbsolute := filepath.IsAbs(text)
+	isTrusted := !a.local.untrusted.IsSet()
 
-// noteRemote adds a warning if a part that is left unchanged, as a URL or a path on another machine, names a local file.
-func (a *Args) noteRemote(text string) {
+	reachesOriginal := isAbsolute && isTrusted && a.sameLogin
+	mayBeChance := a.namesHosts || in(file, a.loc.Root)
+	if reachesOriginal || mayBeChance || a.local.isRestricted(file) {
+		return
+	}
+
+	// Workers see their copy at the project's path if the command names that.
+	isMounted := isAbsolute && isTrusted && in(a.loc.Root, file)
+	if leadsThere, isListed := a.required[file]; leadsThere || !isListed {
+		a.required[file] = portable || isMounted
+	}
+}
+
+// localInRemote captures the path in text that may be a file of this machine, as in file:///a and KEY:/a. In
+// s3://data/a, the path starts with the name of a host.
+var localInRemote = lazyregexp.New(`^(\w+):(?://+)?(/[^/?,][^?,]*)`)
+
+// remotePart is [Args.part] for a URL or a path on another machine. If that also names a local file, the user decides
+// what it means: it is rewritten only for an input.
+func (a *Args) remotePart(text string) (to string, ok bool) {
 	m := localInRemote.FindStringSubmatch(text)
 	workersSeeLocalFiles := !a.remote && !a.local.untrusted.IsSet()
 	if m == nil || workersSeeLocalFiles {
-		return
+		return "", false
 	}
 
 	prefix := m[1]
 	name := m[2]
-	if slices.Contains(a.sites, prefix) || a.inImage(name) {
-		return
+	file := filepath.Clean(name)
+	isOfHost := slices.Contains(a.sites, prefix) || a.inImage(name) || isShared(file)
+	if isOfHost || !exists(file) {
+		return "", false
 	}
 
-	if file := filepath.Clean(name); exists(file) && !isShared(file) {
+	if a.files.isInput(file) && !a.namesHosts {
+		to, ok = a.path(name, listed)
+		return strings.TrimSuffix(m[0], name) + to + text[len(m[0]):], ok
+	}
+
+	a.requirePart(name)
+	if !a.required[file] {
 		problem := fmt.Sprintf("%s is a URL or a path on another machine, so it does not lead to your %s on a worker", text, Shown(a.loc.workDir, file))
 		a.files.warn(hint.Add(problem, "to use your file, write its path relative to the current directory"))
 	}
+	return "", false
+}
+
+// CheckParts returns an error if a part of an argument names a file or directory that workers would lack. Many programs
+// would succeed without it, and give a wrong result. Call it after [Project.Scan].
+func (p *Project) CheckParts() error {
+	parts := p.options.Read.Parts
+	for _, file := range slices.Sorted(maps.Keys(parts)) {
+		isSent := p.Contents.sent(file) || p.Files.perTask[p.Files.at(file)] != ""
+		isReached := parts[file] && isSent
+		if isReached || p.excludes(file, !isRegular(file)) {
+			continue
+		}
+
+		line := p.ignoreLine(file)
+		if in(p.Root, file) {
+			line = "/" + line
+		}
+		name := Shown(p.workDir, file)
+		err := fmt.Errorf("a part of an argument names %s, which is not sent unless you ask for that", name)
+		err = hint.Errorf(err, "to send it, add --input %s", ShellArgument(name))
+		return hint.Errorf(err, "if the argument means something else, add the line %s to %s", line, p.shown(ownRules))
+	}
+	return nil
 }
 
 func hasSlash(text string) bool { return strings.Contains(filepath.ToSlash(text), "/") }
