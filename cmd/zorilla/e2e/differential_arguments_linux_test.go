@@ -15,12 +15,12 @@ import (
 )
 
 // showScript prints one line for each argument, with the contents of the files that its parts name. A worker ignores
-// the user's originals, as if it ran on another machine.
+// the user's originals, as if it ran on another machine. Its own copy may be mounted at the project's path.
 const showScript = `set -f
 for arg; do
 	for part in $(echo "$arg" | tr '=,:' '   '); do
 		part=${part#@}; part=${part#-I}
-		case $(realpath -m -- "$part") in ORIGINALS/*) [ -z "${ZORILLA_SCRATCH-}" ] || continue; esac
+		case $(realpath -m -- "$part") in "$(pwd -P)"/*) ;; ORIGINALS/*) [ -z "${ZORILLA_SCRATCH-}" ] || continue; esac
 		[ ! -d "$part" ] || part=$part/content
 		[ ! -f "$part" ] || printf '%s ' "$(cat "$part")"
 	done
@@ -71,10 +71,10 @@ func writeFiles(dir string, pairs ...string) (err error) {
 
 // generateArguments creates files below dir, and returns arguments that name them for a command in dir/project. Set
 // inList if further parts will be appended, so that a directory is no longer the whole argument.
-func generateArguments(random *rand.Rand, dir string, withURLs, inList bool) (list []argument, err error) {
+func generateArguments(random *rand.Rand, dir string, isRemote, inList bool) (list []argument, err error) {
 	for _, i := range random.Perm(len(embeddings))[:6] {
 		e := embeddings[i]
-		if e.isURL && !withURLs {
+		if e.isURL && !isRemote {
 			continue
 		}
 
@@ -90,13 +90,16 @@ func generateArguments(random *rand.Rand, dir string, withURLs, inList bool) (li
 				err = errors.Join(err, writeFiles(dir, at+"/content", name))
 			}
 
+			// At the local site, an absolute path that is not sent leads to the original, which showScript ignores.
+			isAmbiguous := !strings.Contains(e.sends, kind) || (inList && kind == "d")
+			mustBeRelative := isAmbiguous && !isRemote
 			path := filepath.Join(dir, at)
-			if !e.isURL && random.IntN(2) == 0 {
+			if !e.isURL && (random.IntN(2) == 0 || mustBeRelative) {
 				path, _ = filepath.Rel(filepath.Join(dir, "project"), path) // both paths are absolute
 			}
 			paths = append(paths, path)
 			arg.names = append(arg.names, name)
-			arg.isAmbiguous = arg.isAmbiguous || !strings.Contains(e.sends, kind) || (inList && kind == "d")
+			arg.isAmbiguous = arg.isAmbiguous || isAmbiguous
 		}
 		arg.text = fmt.Sprintf(e.format, paths...)
 		list = append(list, arg)

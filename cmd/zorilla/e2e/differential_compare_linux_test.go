@@ -32,6 +32,7 @@ type cause string
 
 const (
 	privateVariable cause = "a variable that may not be sent"
+	noMount         cause = "the project's path in a program that cannot have the mount"
 	unsentFile      cause = "a change of an ignored file"
 	obeyedFile      cause = "a file that other programs obey"
 	remoteCode      cause = "code or settings from another machine"
@@ -91,7 +92,11 @@ func (c *comparison) checkRefusal() {
 	needsFlag := c.isRemote && !c.mode.script // a job script gets its variables as under sbatch
 	if needsFlag && strings.Contains(c.body, pathVariable) {
 		c.causes[privateVariable] = true
-	} else {
+	}
+	if c.isRemote && strings.Contains(c.body, unmountableCommand) {
+		c.causes[noMount] = true
+	}
+	if len(c.causes) == 0 {
 		c.faultf("the run was refused without a cause")
 	}
 	c.checkUnchanged()

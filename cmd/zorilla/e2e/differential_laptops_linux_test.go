@@ -84,9 +84,6 @@ func (l *lab) compareOnLaptop(p *program, laptop string) error {
 		return err
 	}
 
-	wantFiles.makeLinksRelative(direct)
-	files.makeLinksRelative(project)
-
 	contents := make(map[string]bool)
 	for _, e := range files {
 		contents[e.text] = true
@@ -106,16 +103,6 @@ func (l *lab) compareOnLaptop(p *program, laptop string) error {
 		return errors.New(strings.Join(c.faults, "\n") + "\n" + messagesIn(got.stderr))
 	}
 	return nil
-}
-
-// makeLinksRelative replaces the absolute links into the tree's directory by relative ones, so that trees at different
-// paths can be compared.
-func (t tree) makeLinksRelative(dir string) {
-	for name, e := range t {
-		if e.mode.Type() == fs.ModeSymlink && within(dir, e.text) {
-			e.text, _ = filepath.Rel(filepath.Join(dir, path.Dir(name)), e.text) // both paths are absolute
-		}
-	}
 }
 
 // checkOnLaptop checks the files and the status of a run. The set contents has the text of every file on the laptop.

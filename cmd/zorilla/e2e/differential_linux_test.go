@@ -113,7 +113,14 @@ func sshSetup(t *testing.T) labSetup {
 	hosts := testbed.OddHosts(t, testbed.Oddity{Name: "lab"})
 	host := hosts.Host("lab")
 	site := fmt.Sprintf("url = 'ssh://%s@%s'\ncache = '20GB'\nuse = 'all'", host.User, host.Addr)
-	return labSetup{home: t.TempDir(), site: site, net: hosts.Net, host: host}
+
+	// A project whose nearest directory on the host is /tmp gets no mount, so the host has an empty home at the same path.
+	home := t.TempDir()
+	if out, err := host.ExecAs(t.Context(), host.User, "mkdir", "-p", home); err != nil {
+		t.Fatalf("create %s on the host: %v\n%s", home, err, out)
+	}
+	t.Cleanup(func() { host.ExecAs(context.Background(), host.User, "rmdir", home, filepath.Dir(home)) })
+	return labSetup{home: home, site: site, net: hosts.Net, host: host}
 }
 
 // A lab is a user with one site, and a session on that site for each of the [overlayfsSettings].
@@ -293,8 +300,15 @@ func (l *lab) testSeed(t *testing.T, seed uint64) error {
 // testProgram runs the program of a seed directly and then under Zorilla. Both get a new project at the same path in dir.
 func (l *lab) testProgram(t *testing.T, seed uint64, dir string) error {
 	project := filepath.Join(dir, "project")
-	p := generate(seed, project)
 	m := modeOf(seed)
+	root := project
+	if m.script { // a job script keeps the host's meaning of paths
+		root = ""
+	}
+	if len(m.dirs) > 1 && l.net == nil { // local tasks that append to a file get no mount
+		root = ""
+	}
+	p := generate(seed, root)
 	rounds := 1
 	if m.repeats {
 		rounds = 2
@@ -423,6 +437,7 @@ type entry struct {
 }
 
 // readTree reads everything below dir. It gives the owner access to entries that deny it.
+// An absolute link into dir is recorded as the relative link to the same place.
 func readTree(dir string) (tree, error) {
 	t := make(tree)
 	modes := make(map[uint64]fs.FileMode) // before the change, for other hard links
@@ -451,6 +466,9 @@ func readTree(dir string) (tree, error) {
 			return err
 		case info.Mode()&fs.ModeSymlink != 0:
 			e.text, err = os.Readlink(file)
+			if err == nil && within(dir, e.text) {
+				e.text, err = filepath.Rel(filepath.Dir(file), e.text)
+			}
 			return err
 		}
 		return nil

@@ -44,6 +44,9 @@ const (
 // pathVariable is an exported variable whose value Zorilla does not send without --env.
 const pathVariable = "MODEL_DIR"
 
+// unmountableCommand does not work with a mount at the project's path. Only a program that names that path has it.
+const unmountableCommand = "ssh -V"
+
 var (
 	longName   = strings.Repeat("long", 63) // too long for a suffix
 	plainNames = []string{"a", "b", "c.txt", "result.csv", "model.bin", "log", "out", "tmp"}
@@ -79,8 +82,9 @@ func generate(seed uint64, root string) *program {
 	g.project(p)
 	g.environment(p)
 	g.printInputs(p)
-	if root != "" {
-		g.useAbsolutePaths(seed, root)
+	linkTargets := []string{"notes.txt", "missing", "data/../notes.txt", "../outside"}
+	if root != "" && g.useAbsolutePaths(seed, root) {
+		linkTargets[3] = "missing" // a program with a path such as ../x gets no mount, so its absolute paths differ
 	}
 	for range 3 + g.IntN(10) {
 		switch g.IntN(12) {
@@ -97,7 +101,7 @@ func generate(seed uint64, root string) *program {
 	// A link with ".." comes last. After a rename, a write through it could leave the project.
 	// The dots are hidden, because Zorilla sends the parent directory if a job script names it.
 	if g.oneIn(5) {
-		g.try("ln -s %s %s", `$(printf "\56\56")/`+pick(g, "notes.txt", "missing", "data/../notes.txt", "../outside"), shellquote.Word("data/"+g.baseName()))
+		g.try("ln -s %s %s", `$(printf "\56\56")/`+pick(g, linkTargets...), shellquote.Word("data/"+g.baseName()))
 	}
 	// Zorilla waits for background processes only after a success.
 	switch g.IntN(4) {
@@ -281,12 +285,12 @@ func (g *generator) readIgnored(p *program) {
 	g.try("%s", pick(g,
 		"cat "+name, "cat "+name+" >>c.txt", "wc -c <"+name, "sort "+name, "grep -c = "+name, "awk '{n += $3} END {print n}' "+name,
 		"if [ -e "+name+" ]; then echo found; else echo default; fi", "f="+name+`; cat "$f"`, "while read -r line; do echo $line; done <"+name,
-		"ls data", "cat ./*.dat data/*.dat", `for f in data/*.dat; do wc -l "$f"; done`))
+		"cat ./*.dat data/*.dat", `for f in data/*.dat; do wc -l "$f"; done`))
 }
 
 // useAbsolutePaths adds steps that name the project's path or record it. They have their own random numbers, so that the
-// other steps of a seed are the same without them.
-func (g *generator) useAbsolutePaths(seed uint64, root string) {
+// other steps of a seed are the same without them. It reports whether they need the mount.
+func (g *generator) useAbsolutePaths(seed uint64, root string) bool {
 	in := func(name string) string { return shellquote.Word(path.Join(root, name)) }
 	steps := []string{
 		"cat " + in("data/input.csv"),
@@ -306,6 +310,10 @@ func (g *generator) useAbsolutePaths(seed uint64, root string) {
 	for range count {
 		g.try("%s", steps[random.IntN(len(steps))])
 	}
+	if count == 0 && random.IntN(8) == 0 {
+		g.try("cat %s; %s", in("data/input.csv"), unmountableCommand)
+	}
+	return count > 0
 }
 
 // writeInBackground adds a process that outlives the program. It is the last step, and has its own file, so that the
