@@ -57,7 +57,7 @@ func (r *resolver) findProject() error {
 		Untrusted:   r.boundary,
 		Secrets:     j.Secrets,
 		Remote:      r.target.Remote,
-		SameLogin:   r.target.SameLogin,
+		SameLogin:   r.target.hasUsersFiles(),
 		NamesHosts:  r.namesHosts(),
 		Written:     r.redirected,
 		Sites:       r.siteNames(),

@@ -214,7 +214,7 @@ func (r *resolver) decideProjectPath(p *project.Project, root string) error {
 		r.job.ProjectPath = wanted
 		return nil
 	}
-	if r.target.SameLogin && !r.hasImage() { // the path leads to the files that a local run would use
+	if r.target.hasUsersFiles() && !r.hasImage() { // the path leads to the files that a local run would use
 		return nil
 	}
 	err = fmt.Errorf("%s names the project's path %s, but the workers' copy cannot be mounted there: %w", wanted.NamedBy, root, err)

@@ -82,6 +82,10 @@ type Target struct {
 	Packages *PackageCache
 }
 
+// hasUsersFiles reports whether all pilots see the files of this login. That includes a local session in the background,
+// which has other variables.
+func (t Target) hasUsersFiles() bool { return t.SameLogin || !t.Remote }
+
 // withGuests returns the target of a job that may also run at guests, which are other machines.
 func (t Target) withGuests() Target {
 	t.Remote = true
