@@ -307,8 +307,13 @@ func (g *generator) useAbsolutePaths(seed uint64, root string) bool {
 
 	random := rand.New(rand.NewPCG(seed, 3))
 	count := []int{0, 0, 0, 1, 1, 2}[random.IntN(6)]
+	hasIgnored := slices.ContainsFunc(g.files, func(name string) bool { return path.Ext(name) == ".dat" })
 	for range count {
-		g.try("%s", steps[random.IntN(len(steps))])
+		step := steps[random.IntN(len(steps))]
+		if hasIgnored && strings.HasPrefix(step, "cd ") { // the mount would hide an unsent file, so the local site omits it
+			continue
+		}
+		g.try("%s", step)
 	}
 	if count == 0 && random.IntN(8) == 0 {
 		g.try("cat %s; %s", in("data/input.csv"), unmountableCommand)
