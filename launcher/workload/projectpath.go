@@ -59,13 +59,13 @@ func (r *resolver) findInProgram(p *project.Project, program literals.Program) {
 	}
 
 	isReused := r.job.InPlace || len(r.job.Checkpoint) > 0
-	program.SamePath = isReused && !r.target.SameLogin
+	program.SamePath = isReused && !r.target.hasUsersFiles()
 	r.read = literals.Find(program)
 
 	isUseful := isReused && !r.mayNoticeMount(p.Root)
 	r.usesProjectPath = r.read.Places.NamesRoot || (isUseful && r.checkMount() == nil)
 
-	sendsAbsolutePaths := r.usesProjectPath && !r.target.SameLogin
+	sendsAbsolutePaths := r.usesProjectPath && !r.target.hasUsersFiles()
 	if sendsAbsolutePaths != program.SamePath {
 		program.SamePath = sendsAbsolutePaths
 		r.read = literals.Find(program)
