@@ -92,10 +92,26 @@ func (r *resolver) mayNoticeMount(root string) bool {
 		return true
 	}
 
+	// A path in --env is passed on unchanged, so the user may mean the host's own directory with it.
+	leadsToProject := func(assignment string) bool {
+		_, value, _ := strings.Cut(assignment, "=")
+		isAbove := filepath.IsAbs(value) && disk.IsInside(value, root)
+		return isAbove || literals.HasPath(value, root)
+	}
+	if slices.ContainsFunc(r.typedEnv(), leadsToProject) {
+		return true
+	}
+
 	// Another host's home directory would be covered, so new files would not stay in it.
 	home, err := os.UserHomeDir()
 	mayCoverHome := r.target.Remote && err == nil && disk.IsInside(project.Real(home), root)
 	return mayCoverHome && places.NamesHome
+}
+
+// typedEnv returns the assignments of --env. The job's own list has no values for bare names yet.
+func (r *resolver) typedEnv() []string {
+	env, _ := ExpandEnv(r.spec.Env) // [resolver.expandEnv] reports the error
+	return env
 }
 
 // hasOtherPaths reports whether the program uses absolute paths besides the project's. Through a link, a file of settings
@@ -104,7 +120,7 @@ func (r *resolver) hasOtherPaths() bool {
 	if r.read.Places.NamesHome || r.read.Places.NamesAbsolute {
 		return true
 	}
-	if slices.ContainsFunc(r.spec.Env, literals.IsUsersPath) {
+	if slices.ContainsFunc(r.typedEnv(), literals.IsUsersPath) {
 		return true
 	}
 	for name := range r.read.Variables {
