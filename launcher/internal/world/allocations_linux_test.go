@@ -43,7 +43,7 @@ func TestHubsMeetAtPublicPort(t *testing.T) {
 
 // Without a public port, the same job must wait for the laptop. The cluster gets its nodes back meanwhile.
 func TestHubReleasesUnusablePilots(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		w.Hosts("lab", 1)
 		das := w.Cluster("das", 2)
 		go das.Occupy(2 * minute)
@@ -58,7 +58,7 @@ func TestHubReleasesUnusablePilots(t *testing.T) {
 
 // A job needs two clusters, of which one stays busy. The other one's hub replaces its idle pilot ever more slowly.
 func TestHubDelaysUnusedPilots(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		free := w.Cluster("free", 1, "pilots = 1", fmt.Sprintf("public = 'free:%d'", world.PublicPort))
 		busy := w.Cluster("busy", 1, "pilots = 1")
 		go busy.Occupy(25 * minute)

@@ -38,7 +38,7 @@ func TestAttachIsKilledAtOnce(t *testing.T) {
 // Attach collects the result of one worker, and is killed before it has renewed the hub's appointment. The hub does not
 // start that worker again.
 func TestAttachIsKilledAfterDownload(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 2)
 		job := w.Start(world.Job{Workers: 2, Takes: 5 * minute})
 		job.AwaitReady(das)
@@ -212,7 +212,7 @@ func TestAttachMissesCloud(t *testing.T) {
 
 // One site is offline for three minutes when attach begins. The other site continues with its own tasks, and repeats none.
 func TestAttachMissesOneSite(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		near := w.Host("near", 1)
 		far := w.Host("far", 1)
 		sweep := w.Start(world.Job{Tasks: 12, Takes: 35 * second})
@@ -309,7 +309,7 @@ func TestLauncherIsKilledAtFirstStart(t *testing.T) {
 // A job runs at two clusters whose hubs do not reach each other, although each hears of the other's pilots. The workers
 // finish without a launcher, and their pilots leave. Neither hub repeats the worker whose result is at the other hub.
 func TestHubLeavesOtherSitesWorkerAlone(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		east := w.Cluster("east", 2)
 		west := w.Cluster("west", 2)
 		w.JoinNetworks()
@@ -393,7 +393,7 @@ func TestAttachSleepsWhileConnecting(t *testing.T) {
 // Attach downloads a result during its roll call, which waits for another site. The launcher is killed before it has
 // appointed the hub, and the task's pilot ends. The hub knows of the delivery, and does not repeat the task.
 func TestDeliveryDuringRollCall(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		lab := w.Hosts("lab", 2)
 		far := w.Host("far", 1)
 		sweep := w.Start(world.Job{Tasks: 3, Takes: 5 * minute})

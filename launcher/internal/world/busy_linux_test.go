@@ -53,7 +53,7 @@ func TestRetryGetsNewPilotAtNight(t *testing.T) {
 
 // Other jobs leave one core of each node. The sweep runs on those, and rents nothing for what they supply.
 func TestSweepRunsOnFragments(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.WideCluster("das", 4)
 		sky := w.Cloud("sky", 200*iaas.Dollar)
 		go das.Fragment(4, time.Hour)
@@ -71,7 +71,7 @@ func TestHubAddsSmallPilots(t *testing.T) {
 	if runtime.NumCPU() < 2 {
 		t.Skip("a pilot offers no more cores than this machine has")
 	}
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.WideCluster("das", 10)
 		go das.Fragment(2, 3*minute)
 		sweep := w.Start(world.Job{Tasks: 40, AtOnce: 8, Takes: minute})

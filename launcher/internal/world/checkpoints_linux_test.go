@@ -41,7 +41,7 @@ func TestJobOutlivesItsCluster(t *testing.T) {
 // A site loses its pilot and its hub. The worker continues from the laptop's copy of its checkpoint, which no other
 // site had.
 func TestCheckpointFromLaptop(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		east := w.Cluster("east", 1)
 		west := w.Cluster("west", 1)
 		w.JoinNetworks()
@@ -66,7 +66,7 @@ func TestCheckpointWhileLaptopSleeps(t *testing.T) {
 		connected bool
 	}{"sites apart": {}, "sites connected": {connected: true}, "keep_data": {key: world.KeepData}} {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				east := w.Cluster("east", 1, c.key)
 				west := w.Cluster("west", 1)
 				if c.connected {
@@ -95,7 +95,7 @@ func TestCheckpointWhileLaptopSleeps(t *testing.T) {
 func TestCheckpointsOutlastWalltimeAtNight(t *testing.T) {
 	for name, tasks := range map[string]int{"task": 1, "worker": 0} {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				das := w.Cluster("das", 1, "walltime = '8m'")
 				job := w.Start(world.Job{Tasks: tasks, Takes: 15 * minute, Checkpoint: true})
 				job.AwaitReady(das)
@@ -112,7 +112,7 @@ func TestCheckpointsOutlastWalltimeAtNight(t *testing.T) {
 // A worker outlasts its first pilot at night, and its second pilot is killed. It does not start again from the older
 // checkpoint among the files that it saved at the first.
 func TestLostWorkerKeepsNewestCheckpoint(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1, "walltime = '8m'")
 		job := w.Start(world.Job{Takes: 12 * minute, Checkpoint: true})
 		job.AwaitReady(das)
@@ -176,7 +176,7 @@ func TestCheckpointOfTheEvening(t *testing.T) {
 
 // The hub ends too. The one that replaces it gets the checkpoint from the laptop.
 func TestCheckpointReachesNewHub(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		sweep := stopInTheEvening(w, das, 4*minute)
 		das.AwaitHub().Kill()
@@ -189,7 +189,7 @@ func TestCheckpointReachesNewHub(t *testing.T) {
 func TestWaitingCheckpointReachesOtherHub(t *testing.T) {
 	for name, key := range keepData {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				east := w.Cluster("east", 1, key)
 				west := w.Cluster("west", 1)
 				go west.Occupy(5 * minute)
@@ -204,7 +204,7 @@ func TestWaitingCheckpointReachesOtherHub(t *testing.T) {
 
 // A task loses a pilot during each of several brief wakes, and continues in the absence that follows.
 func TestCheckpointSurvivesBriefWakes(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		sweep := w.Start(world.Job{Tasks: 1, Takes: 10 * minute, Checkpoint: true})
 		sweep.AwaitReady(das)
@@ -222,7 +222,7 @@ func TestCheckpointSurvivesBriefWakes(t *testing.T) {
 
 // A task whose pilot is killed in the evening holds up neither the other tasks nor the cluster's node.
 func TestWaitingTaskFreesItsSlot(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		sweep := w.Start(world.Job{Tasks: 3, AtOnce: 1, Takes: 100 * second, Checkpoint: true})
 		sweep.AwaitReady(das)
@@ -240,7 +240,7 @@ func TestWaitingTaskFreesItsSlot(t *testing.T) {
 // A site loses its hub and one of two pilots at night. The other pilot runs the tasks that have never started. The task
 // of the lost pilot waits for the laptop, which has its checkpoint.
 func TestOnlyCheckpointedTaskWaitsWithoutHub(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		lab := w.Hosts("lab", 2, "node_timeout = '1m'")
 		sweep := w.Start(world.Job{Tasks: 4, Takes: 2 * minute, Checkpoint: true})
 		sweep.AwaitReady(lab)
@@ -256,7 +256,7 @@ func TestOnlyCheckpointedTaskWaitsWithoutHub(t *testing.T) {
 
 // The hub with the newest checkpoint is paused when the laptop wakes. The worker waits for it, although another site is free.
 func TestCheckpointAtPausedHub(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		east := w.Cluster("east", 1)
 		west := w.Cluster("west", 1)
 		go west.Occupy(10 * second)
@@ -275,7 +275,7 @@ func TestCheckpointAtPausedHub(t *testing.T) {
 
 // The same holds for a task, and for a launcher that takes over and has never reached that hub.
 func TestAttachWaitsForCheckpoint(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		east := w.Cluster("east", 1)
 		west := w.Cluster("west", 1)
 		go west.Occupy(10 * second)

@@ -47,7 +47,7 @@ func TestFirstWorkerOnInstance(t *testing.T) {
 
 // A worker is stopped before the lifetime of its instance ends, and continues on a second instance.
 func TestLifetimeDrains(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		sky := w.Cloud("sky", 20*iaas.Dollar, "lifetime = '10m'")
 		job := w.Start(world.Job{Takes: 12 * minute, Checkpoint: true})
 		job.Succeeds()
@@ -212,7 +212,7 @@ func TestAttachAfterLifetime(t *testing.T) {
 
 // Results that exceed the traffic quota of the hub's instance stay on their own instance during the night.
 func TestInstanceKeepsResultsAboveHubQuota(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		sky := w.Cloud("sky", 200*iaas.Dollar, "traffic = '10MB'")
 		job := w.Start(world.Job{Workers: 2, Takes: minute, Bulk: 6e6})
 		job.AwaitReady(sky)

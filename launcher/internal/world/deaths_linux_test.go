@@ -33,7 +33,7 @@ func TestSchedulerRefusesAtNight(t *testing.T) {
 
 // A job with a checkpoint is preempted five times. A plain batch job would be requeued each time.
 func TestJobIsPreemptedOften(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		w.Cluster("das", 1)
 		job := w.Start(world.Job{Takes: 100 * second, Checkpoint: true})
 		for n := 1; n <= 5 && job.AwaitStartsOrEnd(n); n++ {

@@ -120,7 +120,7 @@ func TestInterruptKeepsCheckpoint(t *testing.T) {
 
 // The user reruns a stopped sweep before downloading its checkpoint from the hub, and the rerun gets further.
 func TestAttachKeepsCheckpointOfRerun(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		l := w.Start(world.Job{Tasks: 1, Takes: 20 * minute, Checkpoint: true})
 		l.AwaitReady(das)
@@ -311,7 +311,7 @@ func TestGCAfterKilledCleanup(t *testing.T) {
 // A job of a session is stopped before the network is back. The session does not release the idle instance that has
 // its results.
 func TestSessionKeepsInstanceWithResults(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		sky := w.Cloud("sky", 20*iaas.Dollar)
 		session := w.Up(1)
 		sweep := session.Start(world.Job{Tasks: 8, AtOnce: 1, Takes: minute})
@@ -424,7 +424,7 @@ func TestStoppedJobReleasesCopy(t *testing.T) {
 // release of that attempt must spare the result of the second.
 func TestReleaseSparesUnknownAttempt(t *testing.T) {
 	const night = 10*minute + 50*second
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 2, "walltime = '8m'")
 		session := w.Up(1)
 		l := session.Start(world.Job{Workers: 1, Takes: 10 * minute, Checkpoint: true})

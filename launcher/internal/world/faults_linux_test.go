@@ -142,7 +142,7 @@ func TestAbortedWhileUnreachable(t *testing.T) {
 
 // A host behind a gateway loses power. Its worker starts again on another, and the run reports what it cannot remove.
 func TestInnerHostDies(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		lab := w.Hosts("lab", 2)
 		job := w.Start(world.Job{Workers: 2, Takes: minute})
 		job.AwaitStarts(2)
@@ -157,7 +157,7 @@ func TestInnerHostDies(t *testing.T) {
 
 // A pilot is paused until its worker has started elsewhere. When it continues, it stops the old worker.
 func TestPausedPilotIsFenced(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		w.Host("east", 1, noHub)
 		w.Host("west", 1, noHub)
 		job := w.Start(world.Job{Takes: 20 * minute, Lease: 12 * minute})

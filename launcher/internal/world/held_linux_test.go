@@ -59,7 +59,7 @@ func TestHubWithResultsIsKilled(t *testing.T) {
 func TestAttachWaitsForPilotsOfKilledHub(t *testing.T) {
 	for name, job := range map[string]world.Job{"sweep": {Tasks: 6, Takes: 5 * minute}, "workers": {Workers: 6, Takes: 5 * minute}} {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				das := w.Cluster("das", 8)
 				run := w.Start(job)
 				run.AwaitStarts(6)
@@ -78,7 +78,7 @@ func TestAttachWaitsForPilotsOfKilledHub(t *testing.T) {
 // While the launcher is dead, one worker's pilot is killed, and the other's host loses power. No pilot can tell the next
 // launcher which network the workers use. It replaces both when it gives up the silent one.
 func TestAttachWithoutRunningWorker(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		lab := w.Hosts("lab", 3)
 		run := w.Start(world.Job{Workers: 2, Takes: 4 * minute})
 		run.AwaitStarts(2)
@@ -307,7 +307,7 @@ func TestPilotOutlivesDiskOfSilentHub(t *testing.T) {
 func TestIdleInstanceOutlivesSilentHub(t *testing.T) {
 	for _, delay := range []time.Duration{3 * second, 8 * second} {
 		t.Run(delay.String(), func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				sky := w.Cloud("sky", 200*iaas.Dollar, "pilots = 2")
 				run := w.Start(world.Job{Tasks: 2, Takes: 5 * minute})
 				run.AwaitStarts(2)
@@ -327,7 +327,7 @@ func TestIdleInstanceOutlivesSilentHub(t *testing.T) {
 func TestPilotWithRecordsEndsWithoutHub(t *testing.T) {
 	for name, n := range map[string]int{"first": 1, "second": 2} {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				lab := w.Hosts("lab", 2, "node_timeout = '1m'")
 				sweep := w.Start(world.Job{Tasks: 12, Takes: 2 * minute})
 				sweep.AwaitStarts(2)

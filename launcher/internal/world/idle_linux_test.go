@@ -33,7 +33,7 @@ func TestRunEndsWhileHubIsReplaced(t *testing.T) {
 // A new hub delivers the result of a pilot that has not found it yet. The job is then stopped, and its launcher is killed
 // before it can tell that pilot.
 func TestInstanceEndsAfterHubHasDeliveredForPilot(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		lab := w.Host("lab", 1)
 		sky := w.Cloud("sky", 20*iaas.Dollar, "after = '5s'")
 		l := w.Start(world.Job{Tasks: 2, Takes: 3 * minute})
@@ -64,7 +64,7 @@ func TestInstanceEndsAfterHubHasDeliveredForPilot(t *testing.T) {
 // The laptop wakes on a network that lets it reach the provider, but not the instance, which has all results. The launcher
 // cannot tell that from an instance that hangs, and must not give it up after node_timeout.
 func TestProviderAnswersButInstanceDoesNot(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		sky := w.Cloud("sky", 20*iaas.Dollar)
 		sweep := w.Start(world.Job{Tasks: 3, AtOnce: 1, Takes: minute})
 		sweep.AwaitReady(sky)

@@ -9,7 +9,7 @@ import (
 
 // A task finishes 0.8 s before its pilot's wall time stops the workers. Its result counts.
 func TestTaskFinishesJustBeforeWalltime(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		w.Cluster("das", 1, "walltime = '8m'")
 		sweep := w.Start(world.Job{Tasks: 2, Takes: minute, FirstTakes: 7*minute + 11200*time.Millisecond, Checkpoint: true})
 		sweep.Succeeds()

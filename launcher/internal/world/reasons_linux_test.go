@@ -68,7 +68,7 @@ func TestAttachLearnsOfCancellation(t *testing.T) {
 
 // A job with a checkpoint is preempted ten times, five of them at night.
 func TestPreemptionsByDayAndNight(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		sweep := w.Start(world.Job{Tasks: 1, Takes: 5 * minute, Checkpoint: true})
 		sweep.AwaitReady(das)

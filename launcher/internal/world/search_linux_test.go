@@ -130,7 +130,7 @@ func TestOtherPilotAwaitsSearch(t *testing.T) {
 func TestSearchOfUnreachableHostIsLimited(t *testing.T) {
 	for name, job := range map[string]world.Job{"sweep": {Tasks: 1, Takes: 5 * minute}, "gang": {Workers: 1, Takes: 5 * minute}} {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				w.Hosts("lab", 2)
 				l := w.Start(job)
 				l.AwaitStarts(1)
@@ -288,7 +288,7 @@ func TestSearchOfInstanceIsDisturbed(t *testing.T) {
 
 // An instance that never answers the search is not paid for until its lifetime ends.
 func TestSilentInstanceIsGivenUp(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		sky := w.Cloud("sky", 200*iaas.Dollar, "node_timeout = '1m'")
 		sweep := w.Start(world.Job{Tasks: 2, Takes: 6 * minute})
 		sweep.AwaitRented()

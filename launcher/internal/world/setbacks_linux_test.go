@@ -174,7 +174,7 @@ func TestHubPreventsLossOfCheckpoint(t *testing.T) {
 
 // The launcher is killed and comes back, and no pilot ends. The run reports no loss.
 func TestAttachReportsNoLossOfCheckpoint(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		w.Cluster("lab", 1, "shared = 'none'", "hub = 'none'")
 		l := w.Start(world.Job{Tasks: 3, Takes: 10 * tenth, Checkpoint: true})
 		l.AwaitStarts(1)
@@ -238,7 +238,7 @@ func TestUnwrittenCheckpointStaysAtSite(t *testing.T) {
 func TestPilotRetainsUnwrittenCheckpoint(t *testing.T) {
 	for _, layout := range []string{"host without hub", "cluster without hub"} {
 		t.Run(layout, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				lab := layouts[layout](w)
 				l := w.Start(world.Job{Tasks: 1, Takes: 10 * tenth, Checkpoint: true, FailsAt: 6})
 				l.AwaitStarts(1)
@@ -286,7 +286,7 @@ func TestSessionLeavesUnwrittenCheckpoint(t *testing.T) {
 func TestPilotWithCheckpointOfEndedJobLeaves(t *testing.T) {
 	for name, checkpoint := range map[string]bool{"checkpoint": true, "none": false} {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				das := w.Cluster("das", 1, "walltime = '8h'")
 				s := w.Up(1)
 				l := s.Start(world.Job{Tasks: 1, Takes: 10 * tenth, Checkpoint: checkpoint, FailsAt: 4})

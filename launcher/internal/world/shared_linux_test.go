@@ -76,7 +76,7 @@ func TestClusterWithoutSharedDirectory(t *testing.T) {
 
 // A task is stopped at night, and its hub has the only checkpoint. The login node then restarts.
 func TestCheckpointSurvivesRebootOfLoginNode(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		sweep := w.Start(world.Job{Tasks: 1, Takes: 20 * minute, Checkpoint: true})
 		sweep.AwaitReady(das)
@@ -170,7 +170,7 @@ func TestRerunAtClusterWithoutHub(t *testing.T) {
 
 // The home directory is full for a part of the night. The hub holds the results on the login node meanwhile.
 func TestHomeFillsAtNight(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 2)
 		sweep := w.Start(world.Job{Tasks: 40, Takes: 2 * minute})
 		sweep.AwaitReady(das)

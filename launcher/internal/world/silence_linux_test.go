@@ -208,7 +208,7 @@ func TestReapedHubWithShortLease(t *testing.T) {
 
 // Without a hub, a host that never answers again does not make the site fail, because the other host still works.
 func TestOneSilentHostWithoutHub(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		lab := w.Hosts("lab", 2, "hub = 'none'")
 		sweep := w.Start(world.Job{Tasks: 12, Takes: 2 * minute, Lease: 11 * minute})
 		sweep.AwaitStarts(2)
@@ -224,7 +224,7 @@ func TestOneSilentHostWithoutHub(t *testing.T) {
 
 // A pilot returns just after node_timeout, while the launcher is about to end it. Its exit is no second loss.
 func TestReturningPilotIsReplacedOnce(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		lab := w.Hosts("lab", 2, "node_timeout = '1m'")
 		sweep := w.Start(world.Job{Tasks: 1, Takes: 4 * minute})
 		sweep.AwaitStarts(1)
@@ -259,7 +259,7 @@ func TestSuspendedAfterAttach(t *testing.T) {
 
 // A launcher that takes over learns from the hub about a pilot that is silent, and waits for it.
 func TestAttachWhileSuspended(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		job := w.Start(world.Job{Takes: 3 * minute})
 		job.AwaitReady(das)
@@ -383,7 +383,7 @@ func TestSilenceDuringDownload(t *testing.T) {
 // The hub has submitted a pilot at night, whose job is then suspended. The launcher notices the silence before a slow
 // scheduler lets it adopt that job. It must still ask for the job's state.
 func TestHubsPilotIsSuspended(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		das.SlowDown(world.Slowness{Scheduler: 3 * second})
 		sweep := w.Start(world.Job{Tasks: 1, Takes: 3 * minute})
@@ -426,7 +426,7 @@ func TestDeadHostIsNamed(t *testing.T) {
 
 // The hub gives a task to a pilot whose host then goes offline. The launcher wakes, and does not repeat that task.
 func TestSilentPilotKeepsTaskAfterWake(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		lab := w.Hosts("lab", 3)
 		sweep := w.Start(world.Job{Tasks: 13, Takes: 46 * second})
 		sweep.AwaitStarts(3)

@@ -20,7 +20,7 @@ func TestSlowProlog(t *testing.T) {
 
 // A cluster that is slow at every step runs the program in its first batch job, and is left clean.
 func TestSlowCluster(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 2)
 		das.SlowDown(world.Slowness{Login: minute, Scheduler: 3 * minute, Prolog: 5 * minute})
 		job := w.Start(world.Job{Takes: minute})

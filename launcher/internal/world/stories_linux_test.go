@@ -59,7 +59,7 @@ func TestLongLease(t *testing.T) {
 
 // A launcher that is offline for longer than the lease gives up. The results still wait for attach.
 func TestOfflineBeyondLease(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		sweep := w.Start(world.Job{Tasks: 3, Takes: 2 * minute, Lease: 20 * minute})
 		sweep.AwaitReady(das)

@@ -40,7 +40,7 @@ func TestPilotStopsWhenNobodyTakesResults(t *testing.T) {
 	}
 	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
+			runCostly(t, func(w *world.World) {
 				das := w.Cluster("das", 1, noShared, "node_timeout = '2m'")
 				sweep := w.Start(world.Job{Tasks: 12, Takes: minute})
 				sweep.AwaitReady(das)
@@ -95,7 +95,7 @@ func TestLatePilotLeavesWithoutHub(t *testing.T) {
 
 // The hub dies while tasks wait, and its pilots cannot reach each other. Only one of them runs those tasks.
 func TestSweepHasOneStandbyPilot(t *testing.T) {
-	runLong(t, func(w *world.World) {
+	runCostly(t, func(w *world.World) {
 		lab := w.Hosts("lab", 3, "node_timeout = '1m'")
 		sweep := w.Start(world.Job{Tasks: 5, Takes: 3 * minute})
 		sweep.AwaitStarts(3)
