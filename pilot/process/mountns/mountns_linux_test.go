@@ -31,7 +31,11 @@ func TestManyHomes(t *testing.T) {
 		os.Mkdir(filepath.Join(dir, strconv.Itoa(i)), 0o700)
 	}
 	t.Setenv("HOME", dir+"/7")
-	if got := entriesOf(dir, nil); len(got) != 1 || got[0].Name() != "7" {
+	got, isComplete := entriesOf(dir, nil)
+	if isComplete {
+		t.Error("entriesOf calls a part of the entries complete")
+	}
+	if len(got) != 1 || got[0].Name() != "7" {
 		t.Errorf("entriesOf returned %d entries, want only the user's home", len(got))
 	}
 }
