@@ -77,7 +77,10 @@ func (r *resolver) findInProgram(p *project.Project, program literals.Program) {
 func (r *resolver) mayUseProjectPath(p *project.Project) bool {
 	hasOwnRules := r.script != nil || r.spec.Pool != nil || len(r.spec.Binds) > 0
 	isPossible := !onWindows && !r.target.NoProjectMount && utf8.ValidString(p.Root)
-	return isPossible && !hasOwnRules && !p.IsShared() && r.mayAddInputs()
+	if hasOwnRules || !isPossible {
+		return false
+	}
+	return !p.IsShared() && r.mayAddInputs()
 }
 
 // mayNoticeMount reports whether the program shows a sign that it would work differently with the mount.

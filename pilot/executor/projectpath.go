@@ -21,8 +21,8 @@ import (
 // its directory at the path that the project has on the user's machine. The guard of its slot makes that mount, so a task
 // pays nothing for it, and the pilot goes on using the directory's own path.
 //
-// The mount also changes the meaning of "..". If the host has the user's own project, the real parent is what a local run
-// would use. Any other host gets a [cover].
+// With the mount, ".." is the parent of the project's path. On a host that has the user's own project, a local run would use
+// the same directory. On any other host a [cover] replaces it, so that new files there are returned.
 
 // A projectMount is the decision whether the workers of a job on this pilot get the mount. They may share a lower layer,
 // which has the mount points, so the first worker decides for all.

@@ -69,8 +69,8 @@ func wantFile(t *testing.T, dir, name, want string) {
 	}
 }
 
-// A host that is not the user's machine may lack the project's path, or have other files there. What a task writes above
-// the project must not stay on it.
+// Another host may lack the project's path, or have a stale copy there. A new file such as ../beside must be returned as a
+// result, and must not be left on the host.
 func TestProjectPathOnOtherHost(t *testing.T) {
 	for _, overlayfs := range []boot.Overlayfs{boot.OverlayfsNever, boot.OverlayfsAlways} {
 		for name, path := range map[string]string{"stale": "project", "missing": "code/project", "no top": "/Users-of-a-test/me/project"} {

@@ -205,7 +205,8 @@ func (s *search) addPlacesOfSettings() {
 // movesTemporary reports whether some code renames files, and creates temporary ones in their default directory.
 func movesTemporary(code string) bool {
 	mayHaveOne := strings.Contains(code, "temp") || strings.Contains(code, "tmpdir")
-	return mayHaveOne && temporaryCall.MatchString(code) && renameCall.MatchString(code) && !ownTemporaryDir.MatchString(code)
+	usesDefaultDir := mayHaveOne && temporaryCall.MatchString(code) && !ownTemporaryDir.MatchString(code)
+	return usesDefaultDir && renameCall.MatchString(code)
 }
 
 var (

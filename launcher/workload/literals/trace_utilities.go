@@ -89,7 +89,9 @@ func (t *trace) giveNames(command string, args, operands []value) {
 		t.read(source)
 
 		a := alias{name: t.localPath(name.single()), original: t.localPath(source.single())}
-		isKnown := name.isExact() && source.isExact() && a.name != "" && a.original != ""
+		areExact := name.isExact() && source.isExact()
+		areLocal := a.name != "" && a.original != ""
+		isKnown := areExact && areLocal
 		if isKnown && !t.surroundsProgram(a.original) && len(t.aliases) < maxItems {
 			t.aliases = append(t.aliases, a)
 		}

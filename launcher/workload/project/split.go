@@ -394,8 +394,8 @@ func (a *Args) requirePart(text string) {
 // s3://data/a, the path starts with the name of a host.
 var localInRemote = lazyregexp.New(`^(\w+):(?://+)?(/[^/?,][^?,]*)`)
 
-// remotePart is [Args.part] for a URL or a path on another machine. If that also names a local file, the user decides
-// what it means: it is rewritten only for an input.
+// remotePart is [Args.part] for a URL or a path on another machine. Such a text may also name a local file. It is
+// rewritten to the worker's copy only if the user has sent that file with --input.
 func (a *Args) remotePart(text string) (to string, ok bool) {
 	m := localInRemote.FindStringSubmatch(text)
 	workersSeeLocalFiles := !a.remote && !a.local.untrusted.IsSet()

@@ -110,9 +110,9 @@ func (s *packageSource) systemVersions() map[string]string {
 // listedRequirement matches a requirement in a list or in inline metadata. It captures the name, and the sign of a pin.
 var listedRequirement = lazyregexp.New(`(?m)(?:^|["'])(\w[\w.-]*)(?:\[.*?\])? *(==)?`)
 
-// resolvesAnew reports whether the list with the given text may get an installed version that older versions of Zorilla
-// did not prefer. Its layer needs another name, or hosts would continue to use what they installed then. Other layers
-// keep their names, so that earlier sweeps do not become outdated.
+// resolvesAnew reports whether a list of packages may now resolve to a locally installed version, where older releases of
+// Zorilla chose another. Hosts cache an installation under the name of its layer, so such a layer needs a new name. Other
+// layers keep their names, because a new name makes the results of earlier sweeps outdated.
 func (s *packageSource) resolvesAnew(text string) bool {
 	if s.kind != scriptList && s.kind != requirements {
 		return false

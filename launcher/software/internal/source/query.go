@@ -82,8 +82,8 @@ type Query struct {
 	// Required lists the files of the project that the packages need in each worker's directory, even if git
 	// ignores them. Sources append to it.
 	Required []string
-	// Used returns what the program is known to use, which decides whether a [Difference] refuses the run. It may be
-	// slow, and is safe for concurrent use.
+	// Used returns the packages, programs and variables that the program's code names. A [Difference] in one of them
+	// refuses the run. The function may be slow, and is safe for concurrent use.
 	Used func() []Use
 
 	checked []string // the directories that have passed [Query.CheckEnvironment]
