@@ -369,11 +369,11 @@ func (a *analysis) addScript(s *scope, path string) bool {
 
 // addText adds the calls in shell text, and reports whether its syntax was understood.
 func (a *analysis) addText(s *scope, text string) bool {
-	file, err := parse("bash", text)
-	if err == nil {
-		a.visit(s, file)
-	} else if a.guesser != nil {
+	file, err := ParseScript(text)
+	if err != nil && a.guesser != nil {
 		a.guesser.unparsed(s, text)
+	} else {
+		a.visit(s, file)
 	}
 	return err == nil
 }

@@ -8,6 +8,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 )
 
 // Used lists the files and variables that the commands of a script name, as far as they can be determined
@@ -33,7 +34,7 @@ func Uses(text, dir string, shell bool, getenv func(string) string) Used {
 	var file *syntax.File
 	var err error
 	if shell {
-		file, err = syntax.NewParser().Parse(strings.NewReader(text), "")
+		file, err = command.ParseScript(text)
 	}
 	if shell && err == nil {
 		syntax.Walk(file, u.visit)

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 )
 
 // isShell reports whether a program, given by its name or path, reads the language of sh.
@@ -16,13 +18,9 @@ func isShell(program string) bool {
 	return false
 }
 
-// readShell parses shell code, and adds its variables and the files that it writes. Code with an error counts as empty,
-// because the shell reports that.
+// readShell parses shell code, and adds its variables and the files that it writes.
 func (s *search) readShell(text, source string) *syntax.File {
-	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
-	if err != nil {
-		return new(syntax.File)
-	}
+	file, _ := command.ParseScript(text) // the shell reports an error
 	s.variables.addShell(file, source)
 	s.writes.addShell(file)
 	s.addParents(text, source)

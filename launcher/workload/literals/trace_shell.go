@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 )
 
 // maxRounds limits the rounds of a loop whose condition is known, such as one that parses options.
@@ -17,8 +19,11 @@ func (t *trace) runShellCode(text string) {
 	if t.steps > maxSteps {
 		return
 	}
-	if file, err := syntax.NewParser().Parse(strings.NewReader(text), ""); err == nil { // the shell reports an error
-		t.shellStatements(file.Stmts)
+
+	file, err := command.ParseScript(text)
+	t.shellStatements(file.Stmts)
+	if err != nil { // another shell may understand the rest
+		t.mayHaveExited = true
 	}
 }
 
