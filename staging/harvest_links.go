@@ -95,6 +95,10 @@ func (h *harvest) addLinkTargets() error {
 // bypassInputLinks shortens those of the program's links that reach its output through a link of the inputs. That link
 // is not among the results.
 func (h *harvest) bypassInputLinks(names []string) error {
+	if h.sel.InPlace && len(h.sel.Globs) == 0 { // with globs, only a direct link would show the launcher why its target is returned
+		return nil
+	}
+
 	target := func(name string) string {
 		path := join(ProjectDir, name)
 		if input := h.space.tracker.Baseline.Lookup(path); input != nil && !h.changedInputs[path] {

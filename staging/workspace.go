@@ -252,6 +252,8 @@ type Selection struct {
 	// LinkedTaskInputs makes a task's own input file a result if a selected link leads to it. It is for results that go
 	// to a machine that lacks the original.
 	LinkedTaskInputs bool
+	// InPlace is set if the results will join the inputs, so that their links can lead through those of the inputs.
+	InPlace bool
 	// Temp is the program's directory for temporary files.
 	Temp Temporary
 	// Unfinished has the paths in the workspace of the files whose writers were killed.

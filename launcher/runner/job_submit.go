@@ -257,6 +257,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		UsesGit:          want.UsesGit,
 		MayRenameDir:     want.MayRenameDir,
 		ProjectPath:      want.MountedPath(),
+		InPlace:          want.InPlace,
 		Locale:           want.Locale,
 		LocaleCategories: want.LocaleCategories,
 		TimeZone:         want.TimeZone,

@@ -64,6 +64,9 @@ type Program struct {
 	// ProjectPath is set if workers are to see their directory at the path of the user's project.
 	ProjectPath *ProjectPath `cbor:"143,keyasint,omitempty"`
 
+	// InPlace is set if the results will be put into the user's project.
+	InPlace bool `cbor:"145,keyasint,omitempty"`
+
 	// ReadOnly lists the manifest paths of which all workers on a host share one read-only copy.
 	ReadOnly []string `cbor:"20,keyasint,omitempty"`
 

@@ -96,6 +96,7 @@ func (a *attempt) selectResults(w workerSettings, l *launch, all bool, result *w
 	moved, err := w.space.Finish(a.ctx, staging.Selection{
 		Globs:          globs,
 		KeepUnmatched:  expectsMatches && result.Exit.OK(),
+		InPlace:        w.program.InPlace,
 		Temp:           w.temporary,
 		Unfinished:     l.unfinishedFiles(w),
 		IgnoreRemovals: l.lostInputs != nil,

@@ -323,6 +323,7 @@ func (l *taskLaunch) resetSlot(ctx context.Context, w workerSettings, exit wire.
 		Globs:            slot.globs,
 		KeepUnmatched:    exit.OK(),
 		LinkedTaskInputs: w.program.SiteOut != nil,
+		InPlace:          w.program.InPlace,
 		Temp:             w.temporary,
 		Unfinished:       l.unfinishedFiles(w),
 	}
