@@ -50,8 +50,8 @@ func (j *Job) MountedPath() *wire.ProjectPath {
 }
 
 // findInProgram searches the program, and decides whether the job asks for the mount. With the mount, the program's
-// absolute paths lead to files that must be sent. If all workers have the user's own files, those may be large and are
-// left where they are, and pilots do not hide them.
+// absolute paths lead to files that must be sent. If all workers have the user's own files, large ones are left where
+// they are, and pilots do not hide them.
 func (r *resolver) findInProgram(p *project.Project, program literals.Program) {
 	if r.spec.Batch != nil || !r.mayUseProjectPath(p) {
 		r.read = literals.Find(program)
@@ -64,6 +64,12 @@ func (r *resolver) findInProgram(p *project.Project, program literals.Program) {
 
 	isUseful := isReused && !r.mayNoticeMount(p.Root)
 	r.usesProjectPath = r.read.Places.NamesRoot || (isUseful && r.checkMount() == nil)
+
+	// Pilots make no mount that would hide a file, and without it the program would mix its copy with the user's files.
+	wouldMount := r.usesProjectPath && !r.prefersOwnProject(p.Root) && r.checkMount() == nil
+	if wouldMount && r.job.Secrets.Local {
+		r.read.Guesses = append(r.read.Guesses, r.read.OwnPaths...)
+	}
 
 	sendsAbsolutePaths := r.usesProjectPath && !r.target.hasUsersFiles()
 	if sendsAbsolutePaths != program.SamePath {
@@ -109,6 +115,11 @@ func (r *resolver) mayNoticeMount(root string) bool {
 	home, err := os.UserHomeDir()
 	mayCoverHome := r.target.Remote && err == nil && disk.IsInside(project.Real(home), root)
 	return mayCoverHome && places.NamesHome
+}
+
+// prefersOwnProject returns [wire.ProjectPath].PrefersOwn.
+func (r *resolver) prefersOwnProject(root string) bool {
+	return r.mayNoticeMount(root) || r.hasOtherPaths() || r.mayShareFiles()
 }
 
 // typedEnv returns the assignments of --env. The job's own list has no values for bare names yet.
@@ -224,7 +235,7 @@ func (r *resolver) decideProjectPath(p *project.Project, root string) error {
 		return nil
 	}
 
-	wanted.PrefersOwn = r.mayNoticeMount(root) || r.hasOtherPaths() || r.mayShareFiles()
+	wanted.PrefersOwn = r.prefersOwnProject(root)
 	wanted.NamedBy = "the command"
 	if source := r.read.Places.RootSource; source != "" {
 		wanted.NamedBy = strings.ToValidUTF8(project.Shown(r.startDir(), source), "?")

@@ -79,7 +79,7 @@ func checkOverlayfs(w workerSettings, l *launch) error {
 	switch {
 	case w.inputs.size.hardLinks:
 		return errors.New("overlayfs would separate the hard links among the inputs")
-	case w.program.MayRenameDir && l.x.Overlayfs != boot.OverlayfsAlways:
+	case w.program.MayRenameDir:
 		return errors.New("the program may rename a directory of the inputs")
 	case w.program.Stdin != "":
 		return errors.New("the standard input is one of the input files")

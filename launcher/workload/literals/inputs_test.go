@@ -221,6 +221,44 @@ func TestFindNoInputs(t *testing.T) {
 	checkInputs(t, cases)
 }
 
+func TestFindInputsInUnparsableScripts(t *testing.T) {
+	for _, script := range []string{
+		"# by M\xfcller\ncat x; python3 b.py",
+		"cat x; python3 b.py; exit\nPAYLOAD )(",
+	} {
+		files := "a.sh=" + script + "|b.py=open('y'); os.getenv('STEPS')"
+		checkInputs(t, []inputCase{{"sh a.sh", files, "x y"}})
+		if found, _ := find(t, "sh a.sh", files); found.Variables["STEPS"] == "" {
+			t.Errorf("%q: the variables are %v, want STEPS", script, found.Variables)
+		}
+	}
+}
+
+func TestFindGuesses(t *testing.T) {
+	skip.UnlessShell(t)
+	for files, want := range map[string]string{
+		"a.sh=sim -t 4 -b in.bam ref=d/ref.fa d/*.fq":             "in.bam d/ref.fa d/*.fq",
+		"a.sh=./sim x.dat|sim=\x00":                               "x.dat",
+		"a.sh=perl b.pl x.dat; perl -e 'print' y.dat|b.pl=print":  "x.dat y.dat",
+		"a.sh=python3 b.py|b.py=subprocess.run(['sim', 'x.dat'])": "x.dat",
+
+		"a.sh=sim --mode private -o out.dat --log=run.log d/$(choose).dat": "",
+		"a.sh=echo >own.dat; sim own.dat; echo no.dat; # sim no.dat":       "",
+		"a.sh=zip -r a.zip . -x no.dat; sync --exclude a.dat b.dat":        "",
+		"a.sh=for f in d/*; do case $f in *.csv) sim $f;; esac; done":      "",
+		"a.sh=python3 b.py unused.dat|b.py=print()":                        "",
+	} {
+		found, dir := find(t, "sh a.sh", files)
+		var got []string
+		for _, in := range found.Guesses {
+			got = append(got, strings.TrimPrefix(in.Pattern, dir+"/"))
+		}
+		if text := strings.Join(got, " "); text != want {
+			t.Errorf("%q:\ngot  %s\nwant %s", files, text, want)
+		}
+	}
+}
+
 func TestFindScripts(t *testing.T) {
 	skip.UnlessShell(t)
 	found, dir := find(t, "sh a.sh", "a.sh=. ./b.sh; python3 c.py; echo no.py|b.sh=|c.py=import d, e\nprint('no.py')|d.py=|e.abi3.so=|no.py=")

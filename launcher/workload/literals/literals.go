@@ -6,7 +6,8 @@
 //
 // [Paths].Names has every path, whatever the program does with it. [Paths].Inputs has only those that it reads, because
 // they select private files. For them, a [trace] follows the program with its arguments to the known calls that read files.
-// An unknown call, directory or program selects nothing, unless it gets a setting with a name such as data_dir.
+// An unknown call or directory selects nothing, unless it gets a setting with a name such as data_dir. The arguments of an
+// unknown program are [Paths].Guesses.
 package literals
 
 import (
@@ -63,6 +64,11 @@ type Paths struct {
 	Dirs []string
 	// Inputs lists the paths that the program reads.
 	Inputs []Input
+	// Guesses lists the paths that a script gives to unknown programs. They may be outputs, or directories of which only a
+	// part is read.
+	Guesses []Input
+	// OwnPaths lists the paths below the project that the program has in absolute form.
+	OwnPaths []Input
 	// Removed lists the paths that the program removes, except under a test whose result is not known. IsTree is set
 	// for the removal of a directory with its content.
 	Removed []Input
@@ -77,8 +83,7 @@ type Paths struct {
 	Appended []string
 	// Places is the program's use of the project's place.
 	Places Places
-	// MayRenameDir is set if the program may rename an existing directory with a call that, unlike mv, does not copy it when
-	// the file system refuses. Overlayfs in a user namespace always refuses that.
+	// MayRenameDir is set if the program may rename an existing directory. Overlayfs in a user namespace always refuses that.
 	MayRenameDir bool
 }
 

@@ -58,9 +58,12 @@ var (
 func (s *search) addPlace(text, source string) {
 	places := &s.found.Places
 	hasRoot := HasPath(text, s.Root)
-	if hasRoot && !places.NamesRoot && s.mayChooseInputs(source) {
+	if hasRoot && s.mayChooseInputs(source) {
+		if !places.NamesRoot {
+			places.RootSource = source
+		}
 		places.NamesRoot = true
-		places.RootSource = source
+		s.addOwnPath(text, source)
 	}
 
 	places.NamesHome = places.NamesHome || strings.HasPrefix(text+"/", "~/") || homeVariable.MatchString(text)

@@ -25,6 +25,14 @@ func (t *trace) noteRename(name string, c call) {
 	}
 }
 
+// noteMove is like [trace.noteRename] for a source of mv. That command copies a directory which it cannot rename, and then
+// fails only for some, such as one with a read-only part. A computed source therefore does not count.
+func (t *trace) noteMove(source value) {
+	if source.isExact() && t.modeOf(t.localPath(source.single())).IsDir() {
+		t.found.MayRenameDir = true
+	}
+}
+
 // mayBeExistingDir reports whether a path may lead to a directory that exists before the program starts. A computed path
 // with an extension, such as NAME.tmp, counts as a file.
 func (t *trace) mayBeExistingDir(text string) bool {

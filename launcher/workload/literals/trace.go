@@ -80,7 +80,7 @@ const (
 	maxDepth = 200 // of nested expressions, calls and processes
 )
 
-// traceProgram sets Inputs, Removed and Stdin of the result.
+// traceProgram sets Inputs, Guesses, Removed and Stdin of the result.
 func (s *search) traceProgram() {
 	if len(s.Calls) == 0 { // the job's script has no commands
 		return
@@ -110,7 +110,9 @@ func (s *search) traceProgram() {
 	}
 
 	s.found.Inputs = t.finishInputs()
-	s.found.Removed = slices.DeleteFunc(s.found.Removed, func(in Input) bool { return t.isFiltered(in.Pattern) })
+	isFiltered := func(in Input) bool { return t.isFiltered(in.Pattern) }
+	s.found.Guesses = slices.DeleteFunc(s.found.Guesses, isFiltered)
+	s.found.Removed = slices.DeleteFunc(s.found.Removed, isFiltered)
 	s.found.Stdin = t.stdin
 }
 

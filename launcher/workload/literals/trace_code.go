@@ -39,6 +39,9 @@ type function struct {
 // startInterpreter follows a new process, whose main module the function runs.
 func (t *trace) startInterpreter(l language, script value, args []value, dir string, run func()) {
 	t.inSubprocess(func() {
+		if l == otherLanguage {
+			t.passArguments(args)
+		}
 		t.interpreter = &interpreter{
 			language: l,
 			script:   script,

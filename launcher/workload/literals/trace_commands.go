@@ -230,6 +230,7 @@ func (t *trace) runShellText(text, source string, name value, args []value) {
 // passArguments examines the arguments of an unknown program. Only the name of an option shows what it does with a path.
 func (t *trace) passArguments(args []value) {
 	t.passed = args
+	excludesFiles := slices.ContainsFunc(args, isExclusion)
 	key := ""
 	for _, arg := range args {
 		word := arg.single()
@@ -250,6 +251,9 @@ func (t *trace) passArguments(args []value) {
 			t.read(arg)
 		default:
 			t.configure("", key, arg)
+			if !excludesFiles {
+				t.guessArgument(arg)
+			}
 		}
 		key = ""
 	}

@@ -29,6 +29,7 @@ func (t *trace) runUtility(name string, args []value) bool {
 		t.giveNames(name, args, operands)
 	case "stat", "chmod", "truncate": // they fail, or have another effect, if a file is missing
 		t.test(listValue(operands))
+		t.guessArgument(listValue(operands)) // a test does not count if the file is removed later
 	case "unzip":
 		t.read(first)
 	case "tar":
@@ -87,6 +88,10 @@ func (t *trace) giveNames(command string, args, operands []value) {
 			source = joinPaths(parentOf(name), source)
 		}
 		t.read(source)
+		if command == "mv" {
+			t.noteMove(source)
+			t.moveOwnFile(source)
+		}
 
 		a := alias{name: t.localPath(name.single()), original: t.localPath(source.single())}
 		areExact := name.isExact() && source.isExact()
@@ -97,6 +102,14 @@ func (t *trace) giveNames(command string, args, operands []value) {
 		}
 	}
 	t.write(destination)
+}
+
+// moveOwnFile records the removal of a file that the program has written and now moves. An older file of that name is not
+// sent, because the program does not read it.
+func (t *trace) moveOwnFile(source value) {
+	if source.isExact() && slices.Contains(t.written, t.localPath(source.single())) {
+		t.remove(source, false)
+	}
 }
 
 // originalPath returns the path that a file below an alias had before the program started. It returns any other unchanged.

@@ -23,6 +23,7 @@ type need struct {
 
 	isUnclear bool // see [literals.Input]
 	isCertain bool // see [isCertain]
+	isGuess   bool // see [needFinder.guessNeeds]
 
 	files []string // the paths below Root that are left out
 	dirs  []string // likewise; they only have to exist
@@ -46,6 +47,7 @@ const (
 	isUnclear             // the program reads only some of the files
 	isForStranger         // the job has a sandbox or guests, or its command is not the user's own
 	isInSharedDir         // the job starts in a directory such as the home directory
+	needsEvidence         // it is a guess, for a link or for a result that the program may only write again
 )
 
 // A needFinder compares the inputs of the started program with the result of a scan.
@@ -147,7 +149,7 @@ func (s *scanner) findNeeds(found *Contents) (needs []need, secrets []string) {
 			total = sum
 		}
 	}
-	return needs, f.secrets
+	return append(needs, f.guessNeeds(total)...), f.secrets
 }
 
 // isCertain reports whether the program's code reads the content of all files that an input matches.
@@ -429,6 +431,10 @@ func (f *needFinder) take(n *need, at string, isShallow bool) {
 		return
 	}
 
+	if n.isGuess && isShallow { // the program would take an empty directory for one without data
+		return
+	}
+
 	isEmptyThere := f.found.excluded[at] == staging.Empty && isShallow
 	isThere := f.found.Sends(at) || isEmptyThere || f.files.requiredDirs[at]
 	if !isThere && f.local.secrets.find(file) == "" {
@@ -462,6 +468,9 @@ func (f *needFinder) takeFile(n *need, at string, info fs.FileInfo) {
 	isSymlink := info.Mode()&fs.ModeSymlink != 0
 	switch {
 	case n.isUnclear && IsSecret(file): // the pattern matches it by chance
+		return
+	case n.isGuess && (isResult || isSymlink || f.placedFiles().has(at, false)):
+		n.problem = needsEvidence
 		return
 	case f.local.secrets.find(file) != "":
 		f.secrets = append(f.secrets, file)

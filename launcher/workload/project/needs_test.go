@@ -67,6 +67,38 @@ func TestNeedsAreSent(t *testing.T) {
 	}
 }
 
+func TestGuesses(t *testing.T) {
+	skip.UnlessUnix(t, "the test needs symbolic links")
+	files := append(slices.Clip(outputWithCode),
+		"p/.gitignore=d\nlink\n*.dat", "p/.zorillaignore=no.dat", "p/a.dat", "p/no.dat", "p/huge.dat",
+		"p/d/a.csv", "p/d/e/b.csv", "p/d/large.bin", "far/f.csv")
+	for patterns, want := range map[string]string{ // a / follows a guess that includes the content of a directory
+		"a.dat d/*.csv d/large.bin":      "a.dat d/a.csv d/large.bin",
+		"d/e/":                           "d/e/b.csv",
+		"*.dat a.dat":                    "a.dat",
+		"d d/ no.dat huge.dat *.dat":     "",
+		"o/task-1/v link link/f.csv ../": "",
+	} {
+		top := tree(t, "p", files...)
+		symlinks(t, "link -> ../far")
+		check(t, os.Truncate("huge.dat", 2<<30))
+		check(t, os.Truncate("d/large.bin", 40<<20))
+		p, _ := begin(t, project.Options{ReadsDir: true}, "")
+
+		var paths literals.Paths
+		for pattern := range strings.FieldsSeq(patterns) {
+			paths.Guesses = append(paths.Guesses, literals.Input{Pattern: filepath.Join(p.Root, pattern), IsTree: strings.HasSuffix(pattern, "/")})
+		}
+		p.Needs(paths, nil, true)
+		if got, err := sent(t, top, p), p.CheckInputs(); got != want || err != nil {
+			t.Errorf("the guesses %s give %q and the error %v, want %q", patterns, got, err, want)
+		}
+		if want == "" && p.Contents.Sends("d") {
+			t.Errorf("the guesses %s give an empty directory", patterns)
+		}
+	}
+}
+
 // An ignored link may lead to a directory with private files, of which the program reads only some.
 func TestNeedsBelowLinks(t *testing.T) {
 	files := []string{

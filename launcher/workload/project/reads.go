@@ -23,6 +23,7 @@ type programReads struct {
 	Secrets map[string]string // the local paths of the secrets among those files, with the source files that name them
 
 	Inputs      []literals.Input
+	Guesses     []literals.Input
 	Removed     []literals.Input
 	Replaced    []string // see [Project.Needs]
 	AddsNothing bool     // see [Project.Needs]
@@ -44,6 +45,7 @@ func (p *Project) Needs(paths literals.Paths, replaced []string, mayAdd bool) {
 	read.AddsNothing = !mayAdd || p.Files.namedOnly // a directory with many projects, such as the home directory, stays private
 	read.IsForStranger = !mayAdd
 	read.Inputs = paths.Inputs
+	read.Guesses = paths.Guesses
 	read.Removed = paths.Removed
 	p.scanner.options.Read = *read
 }

@@ -32,7 +32,8 @@ func newScanner(loc *Location, files *Selection, local *inspector, o Options) *s
 // scan determines which files are sent. With an error it returns the files that it has found so far.
 func (s *scanner) scan() (*Contents, error) {
 	found, err := s.scanWithLinks()
-	if err != nil || s.files.all || len(s.options.Read.Inputs) == 0 {
+	readsNothing := len(s.options.Read.Inputs)+len(s.options.Read.Guesses) == 0
+	if err != nil || s.files.all || readsNothing {
 		return found, err
 	}
 
