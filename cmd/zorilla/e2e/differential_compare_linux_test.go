@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -119,6 +120,10 @@ func (c *comparison) checkRun() {
 		c.checkFiles()
 	}
 
+	if c.got.status == record.ExitSites && slices.ContainsFunc(c.ignored, c.triesToRemove) {
+		c.causes[unsentFile] = true // a worker cannot show that the removal would fail
+	}
+
 	status := c.want.status
 	if status == 0 && len(c.causes) > 0 {
 		status = record.ExitSites
@@ -126,6 +131,12 @@ func (c *comparison) checkRun() {
 	if c.got.status != status {
 		c.faultf("exit status %d, want %d; causes: %q", c.got.status, status, slices.Sorted(maps.Keys(c.causes)))
 	}
+}
+
+// triesToRemove reports whether the program calls rm for a file that remains after the direct run.
+func (c *comparison) triesToRemove(name string) bool {
+	hasRemoval := strings.Contains(c.body, "rm -f "+local(name)) || strings.Contains(c.body, "rm -rf "+local(path.Dir(name)))
+	return hasRemoval && c.want.after[name] != nil
 }
 
 func (c *comparison) checkOutput() {
@@ -161,12 +172,13 @@ func firstDifference(got, want string) string {
 }
 
 // checkFailedTask checks that the project is unchanged, and that the files in the task's directory have the right content.
+// A file that was not sent lacks its old part there.
 func (c *comparison) checkFailedTask() {
 	c.checkUnchanged()
 	for name, e := range c.want.after {
 		kept := c.kept(name)
 		areFiles := kept != nil && kept.mode.IsRegular() && e.mode.IsRegular()
-		if areFiles && kept.text != e.text {
+		if areFiles && kept.text != e.text && c.ownCause(name) != unsentFile {
 			c.faultf("%q is %v in the task's directory, want %v", name, kept, e)
 		}
 	}
@@ -212,7 +224,8 @@ func (c *comparison) checkFiles() {
 		why := c.causeFor(name)
 		isFile := want[name] != nil && want[name].mode.IsRegular()
 		isSaved := slices.ContainsFunc([]*entry{got[name], beside[name], c.kept(name)}, func(e *entry) bool { return sameContent(want[name], e) })
-		isIntact := got[name] == nil || same(got[name], before)
+		isNewFromUnsent := before == nil && why == unsentFile // such as a file that would keep the mode of an ignored one
+		isIntact := got[name] == nil || same(got[name], before) || isNewFromUnsent
 		isLost := isFile && !isSaved && why != unsentFile // without that file, the program cannot compute its result
 		if why == "" || !isIntact || isLost {
 			c.faultf("%q is %v, want %v (before: %v; in the output directory: %v; beside it: %v)",
@@ -288,7 +301,7 @@ func (c *comparison) ownCause(name string) cause {
 	}
 
 	switch {
-	case slices.Contains(c.ignored, name):
+	case slices.Contains(c.ignored, name), c.isMovedIgnored(after):
 		return unsentFile
 	case isLink && mayLeadOutside(name, after.text):
 		return outwardLink
@@ -298,16 +311,24 @@ func (c *comparison) ownCause(name string) cause {
 		return obeyedFile
 	case c.isRemote && slices.ContainsFunc(paths, c.isCode):
 		return remoteCode
-	case len(c.mode.dirs) > 1 && c.looksAppended(name, before, after):
+	case len(c.mode.dirs) > 1 && c.looksAppended(paths, before, after):
 		return appendedTwice
 	}
 	return ""
 }
 
+// isMovedIgnored reports whether an entry after the direct run is an ignored file, perhaps with another path.
+func (c *comparison) isMovedIgnored(e *entry) bool {
+	return e != nil && slices.ContainsFunc(c.ignored, func(name string) bool {
+		original := c.want.before[name]
+		return original != nil && original.inode == e.inode
+	})
+}
+
 // Patterns for the generated paths that other programs obey, and for those that count as code or settings.
 var (
-	obeyedName = regexp.MustCompile(`(^|/)\.git(/|$)`)
-	codeName   = regexp.MustCompile(`(^|/)(\.hidden|\.envrc|tool\.sh|module\.py|Makefile)(/|$)`)
+	obeyedName = regexp.MustCompile(`(^|/)\.(git|envrc)(/|$)`)
+	codeName   = regexp.MustCompile(`(^|/)(\.hidden|tool\.sh|module\.py|Makefile)(/|$)`)
 )
 
 // isCode reports whether a path has the name of code, or is a program before or after the direct run.
@@ -321,15 +342,26 @@ func (c *comparison) isCode(name string) bool {
 	return codeName.MatchString(name) || isProgram(c.want.before[name]) || isProgram(c.want.after[name])
 }
 
-// looksAppended reports whether a file has grown at its end, or is new and follows ">>" in the program.
-func (c *comparison) looksAppended(name string, before, after *entry) bool {
+// looksAppended reports whether a file has grown at its end, or the program appends to one of its names.
+func (c *comparison) looksAppended(names []string, before, after *entry) bool {
 	if after == nil || !after.mode.IsRegular() {
 		return false
 	}
-	if before == nil || before.text == "" {
-		return strings.Contains(c.body, ">>"+local(name)) || strings.Contains(c.body, ">>"+name)
+	hadText := before != nil && before.text != ""
+	hasGrown := hadText && len(after.text) > len(before.text) && strings.HasPrefix(after.text, before.text)
+	return hasGrown || slices.ContainsFunc(names, c.appendsTo)
+}
+
+// appendsTo reports whether a path with the same last element follows ">>" in the program, which may rename its directory.
+func (p *program) appendsTo(name string) bool {
+	base := strings.Trim(shellquote.Word("/"+path.Base(name)), "'")
+	for _, rest := range strings.Split(p.body, ">>")[1:] {
+		word, _, _ := strings.Cut(rest, ";")
+		if strings.HasSuffix("/"+strings.TrimSuffix(word, "'"), base) {
+			return true
+		}
 	}
-	return len(after.text) > len(before.text) && strings.HasPrefix(after.text, before.text)
+	return false
 }
 
 // mayLeadOutside reports whether a link could leave the project, through other links or on Windows.
