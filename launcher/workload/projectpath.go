@@ -58,6 +58,7 @@ func (r *resolver) findInProgram(p *project.Project, program literals.Program) {
 		return
 	}
 
+	p.Args.MayMount = true
 	isReused := r.job.InPlace || len(r.job.Checkpoint) > 0
 	program.SamePath = isReused && !r.target.hasUsersFiles()
 	r.read = literals.Find(program)
@@ -212,7 +213,9 @@ var (
 //
 // Root is the project's directory as [resolver.findInProgram] has seen it.
 func (r *resolver) decideProjectPath(p *project.Project, root string) error {
-	if !r.usesProjectPath {
+	namesRoot := r.read.Places.NamesRoot || p.PartsNeedMount()
+	p.Args.MayMount = p.Args.MayMount && namesRoot // for the arguments of further tasks
+	if !r.usesProjectPath && !namesRoot {
 		return nil
 	}
 	wanted := &wire.ProjectPath{Path: p.Root, Identity: disk.Identity(p.Root)}
@@ -222,14 +225,14 @@ func (r *resolver) decideProjectPath(p *project.Project, root string) error {
 	r.job.OwnPrograms = r.ownPrograms()
 	err := cmp.Or(r.checkMount(), r.checkHiddenPaths(p))
 
-	if !r.read.Places.NamesRoot {
+	if !namesRoot {
 		if r.hasOtherPaths() {
 			wanted.Used = []string{"."} // the whole project
 		}
 
 		// A path that was not rewritten means the host's file. A higher root is sent only in part.
-		namesRoot := func(word string) bool { return literals.HasPath(word, p.Root) }
-		if err == nil && disk.IsInside(root, p.Root) && !slices.ContainsFunc(r.job.Args, namesRoot) {
+		hasRoot := func(word string) bool { return literals.HasPath(word, p.Root) }
+		if err == nil && disk.IsInside(root, p.Root) && !slices.ContainsFunc(r.job.Args, hasRoot) {
 			r.job.ProjectPath = wanted
 		}
 		return nil

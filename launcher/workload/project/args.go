@@ -15,6 +15,9 @@ import (
 // Args translates the arguments of a command for the workers. It recognizes paths, adds their files to the
 // [Selection], and replaces each path that would not lead to the same file on a worker.
 type Args struct {
+	// MayMount is set while the caller can still make workers see their copy at Root; see [Project.PartsNeedMount].
+	MayMount bool
+
 	loc   *Location
 	files *Selection
 	local *inspector
@@ -28,6 +31,7 @@ type Args struct {
 	sameLogin  bool            // see [Options]
 	namesHosts bool            // see [Options]
 	required   map[string]bool // see [Args.requirePart]
+	mounted    map[string]bool // the required parts that lead to the worker's copy only with the mount
 
 	searchEntries map[string]bool // see [Args.AddSearchPath]
 	blind         bool            // set during [Args.AddTemplate]
@@ -50,6 +54,7 @@ func newArgs(loc *Location, files *Selection, local *inspector, o Options) *Args
 		sameLogin:  o.SameLogin,
 		namesHosts: o.NamesHosts,
 		required:   o.Read.Parts,
+		mounted:    make(map[string]bool),
 
 		searchEntries: make(map[string]bool),
 	}

@@ -360,12 +360,12 @@ func (a *Args) existingPart(text string, p part, allExist bool) (to string, ok b
 	if isOfHost || a.knownPrefix(text) != "" {
 		return "", false
 	}
-	a.files.leaveOut(file, portable)
 
 	mayBeOnPath := filepath.Base(file) == "bin" // an entry of PATH may mean each host's own programs
 	if !mayBeOnPath {
 		a.requirePart(text)
 	}
+	a.files.leaveOut(file, portable || a.mounted[file])
 	return "", false
 }
 
@@ -383,11 +383,23 @@ func (a *Args) requirePart(text string) {
 		return
 	}
 
-	// Workers see their copy at the project's path if the command names that.
-	isMounted := isAbsolute && isTrusted && in(a.loc.Root, file)
+	isMounted := a.MayMount && isAbsolute && in(a.loc.Root, file)
+	if isMounted {
+		a.mounted[file] = true
+	}
 	if leadsThere, isListed := a.required[file]; leadsThere || !isListed {
 		a.required[file] = portable || isMounted
 	}
+}
+
+// PartsNeedMount reports whether a part of an argument has an absolute path below Root that is not rewritten.
+func (p *Project) PartsNeedMount() bool {
+	for file := range p.Args.mounted {
+		if p.Args.required[file] && !p.excludes(file, !isRegular(file)) {
+			return true
+		}
+	}
+	return false
 }
 
 // localInRemote captures the path in text that may be a file of this machine, as in file:///a and KEY:/a. In
