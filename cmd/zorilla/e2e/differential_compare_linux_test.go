@@ -273,6 +273,9 @@ func (c *comparison) checkHardLinks(names []string) {
 // causeFor returns the cause for which the change of a path may be withheld, or "". If the program has removed or
 // replaced a directory, a cause at its top or among its files applies to the directory too.
 func (c *comparison) causeFor(name string) cause {
+	if c.isMovedIgnored(c.want.after[name]) && !same(c.want.before[name], c.want.after[name]) {
+		return unsentFile // whatever applies to its new directory
+	}
 	for _, other := range union(c.want.before, c.want.after) {
 		isRelated := within(name, other) || within(other, name)
 		if !isRelated || same(c.want.before[other], c.want.after[other]) {
