@@ -126,33 +126,32 @@ func TestOutputDirectories(t *testing.T) {
 		name        string
 		files       []string
 		words, want string
-		warns       bool
 	}{
-		{"small", output("o", "tasks.csv", "replaced/x"), "", "o/task-1/v o/tasks.csv", false},
-		{"ignored", append(output("o"), "p/.gitignore=o"), "", "o/task-1/v", false},
-		{"in an ignored directory", append(output("r/o"), "p/.gitignore=r"), "", "r/o/task-1/v", false},
-		{"excluded", append(output("o"), "p/.zorillaignore=o"), "", "", false},
-		{"partly excluded", append(withCode, "p/.zorillaignore=*.py"), "", "o/task-1/v", false},
-		{"ignore file of a job", append(output("o", "task-1/.zorillaignore=!.env\n!../../.env", "task-1/.env"), "p/.env"), "", "o/task-1/v", true},
-		{"running", []string{"p/o/.gitignore=*\n", "p/o/runs/tasks.jsonl"}, "", "", false},
-		{"code", withCode, "", "", false},
-		{"too deep to send", output("o", "task-1/"+strings.Repeat("d/", 100)+"x"), "", "", false},
-		{"named", withCode, "o", all, false},
-		{"named and excluded", append(output("o", "task-1/x.py"), "p/.zorillaignore=o"), "o", all, false},
-		{"named in a program", withCode, "glob('o/task-*')", all, false},
-		{"pattern", withCode, "o/task-*/v", "o/task-1/v", false},
-		{"in a named directory", output("r/o", "task-1/x.py"), "r", strings.ReplaceAll(all, "o/", "r/o/"), false},
-		{"planted at the top", []string{"p/.gitignore=mine", "p/mine", "p/receipt.json", "p/report.json"}, "", "receipt.json report.json", false},
-		{"planted in a named directory", []string{"p/.gitignore=mine", "p/d/mine", "p/d/receipt.json", "p/d/report.json"}, "d", "d/receipt.json d/report.json", false},
-		{"default", output("zorilla-runs/abcdefgh"), "", "", false},
+		{"small", output("o", "tasks.csv", "replaced/x"), "", "o/task-1/v o/tasks.csv"},
+		{"ignored", append(output("o"), "p/.gitignore=o"), "", "o/task-1/v"},
+		{"in an ignored directory", append(output("r/o"), "p/.gitignore=r"), "", "r/o/task-1/v"},
+		{"excluded", append(output("o"), "p/.zorillaignore=o"), "", ""},
+		{"partly excluded", append(withCode, "p/.zorillaignore=*.py"), "", "o/task-1/v"},
+		{"ignore file of a job", append(output("o", "task-1/.zorillaignore=!.env\n!../../.env", "task-1/.env"), "p/.env"), "", "o/task-1/v"},
+		{"running", []string{"p/o/.gitignore=*\n", "p/o/runs/tasks.jsonl"}, "", ""},
+		{"code", withCode, "", ""},
+		{"too deep to send", output("o", "task-1/"+strings.Repeat("d/", 100)+"x"), "", ""},
+		{"named", withCode, "o", all},
+		{"named and excluded", append(output("o", "task-1/x.py"), "p/.zorillaignore=o"), "o", all},
+		{"named in a program", withCode, "glob('o/task-*')", all},
+		{"pattern", withCode, "o/task-*/v", "o/task-1/v"},
+		{"in a named directory", output("r/o", "task-1/x.py"), "r", strings.ReplaceAll(all, "o/", "r/o/")},
+		{"planted at the top", []string{"p/.gitignore=mine", "p/mine", "p/receipt.json", "p/report.json"}, "", "receipt.json report.json"},
+		{"planted in a named directory", []string{"p/.gitignore=mine", "p/d/mine", "p/d/receipt.json", "p/d/report.json"}, "d", "d/receipt.json d/report.json"},
+		{"default", output("zorilla-runs/abcdefgh"), "", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			top := tree(t, "p", tt.files...)
 			h := place(t, top)
 			check(t, h.AddOutput(filepath.Join(top, "p", "r", "o")))
 			p := wantSent(t, project.Options{ReadsDir: true, PlacedList: h}, tt.words, tt.want)
-			if line, likely := p.Contents.Omitted(); likely != tt.warns {
-				t.Errorf("Omitted() = %q, %t; want %t", line, likely, tt.warns)
+			if line, likely := p.Contents.Omitted(); likely {
+				t.Errorf("Omitted() = %q, true; want no warning", line)
 			}
 		})
 	}

@@ -163,13 +163,14 @@ func TestLeftReportsOmittedFiles(t *testing.T) {
 		want            string // part of the message; empty if there must be no message
 		likely          bool
 	}{
-		{"dotenv", "p", "p/.env", "--input .env", true},
+		{"dotenv", "p", "p/.gitignore=.env p/.env", "--input .env", false},
+		{"dotenv that is named as a secret", "p", "p/.env", "", false},
 		{"settings first", "p", "p/.gitignore=a\nlocal.conf p/a=1 p/local.conf", "--input local.conf --input a", true},
 		{"ignored", "p", "p/.gitignore=n p/n", "--input n", false},
 		{"many in a directory", "p", "p/.gitignore=d/* p/d/1 p/d/2 p/d/3 p/d/4", "--input d", false},
 		{"byproducts", "p", "p/.gitignore=*.o\nempty p/a.o p/empty/ p/__pycache__/x p/.netrc", "", false},
 		{"generated", "p", "p/.gitignore=build p/build/x", "", false},
-		{"dotenv of another program", "p", "p/docker/.env p/main.py=load('.env')", "--input docker/.env", false},
+		{"dotenv of another program", "p", "p/.gitignore=.env p/docker/.env p/main.py=load('.env')", "--input docker/.env", false},
 		{"excluded by zorillaignore", "p", "p/.zorillaignore=.env p/.env", "", false},
 		{"large and excluded", "p", "p/.zorillaignore=d p/d/x=" + strings.Repeat("x", 2<<20), "", false},
 	} {

@@ -50,7 +50,7 @@ const (
 
 var (
 	// settings matches the names of configuration files, which programs and libraries read implicitly.
-	settings = lazyregexp.New(`(?i)^\.env($|\.)|^\.(Renviron|Rprofile)$|\.(env|conf|cfg|cnf|config|ini|toml|ya?ml|nml|properties)$|config|settings|params|(^|[._])local([._]|$)`)
+	settings = lazyregexp.New(`(?i)^\.(Renviron|Rprofile)$|\.(env|conf|cfg|cnf|config|ini|toml|ya?ml|nml|properties)$|config|settings|params|(^|[._])local([._]|$)`)
 	// byproducts matches the names of files that compilers, editors and other tools leave behind. No program
 	// needs them, whichever file mentions them.
 	byproducts = lazyregexp.New(`^(\.(mypy_cache|pytest_cache|ruff_cache|ipynb_checkpoints|tox|nox|idea|vscode|DS_Store|coverage|gitignore|Rhistory|Rproj\.user|` +
@@ -98,18 +98,15 @@ func (w *walker) classifyOmitted(dir, at string, d fs.DirEntry, r *rules) omitte
 	// directory whose jars are sent.
 	sendsFewFiles := w.files.namedOnly || w.files.withJars
 	isOneOfMany := sendsFewFiles && w.found.sparse[parent(at)]
-	if !isDotenv {
+	isIgnoredDotenv := isDotenv && r.ignored(at, d.IsDir()) // [Contents.SecretsLeft] names any other
+	if !isIgnoredDotenv {
 		e.rarelyRead = isOneOfMany || isGenerated || hasSecretName(filepath.Join(dir, name), d)
 	}
 
-	isSettings := !e.rarelyRead && settings.MatchString(name)
+	// A program that is known to read .env does not start without it, so the name alone is no reason for a warning.
+	isSettings := !e.rarelyRead && !isDotenv && settings.MatchString(name)
 	isEarlierResult := w.placed.has(at, false)
 	e.likely = isSettings || isEarlierResult
-
-	// Libraries search upward for .env. A file that they cannot reach, such as docker/.env, belongs to another program.
-	if isDotenv && !w.files.searchesUpwardIn(parent(at)) {
-		e.likely = false
-	}
 	return e
 }
 

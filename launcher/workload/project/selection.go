@@ -394,18 +394,3 @@ func (s *Selection) hasPerTaskIn(dir string) bool {
 	}
 	return false
 }
-
-// searchesUpwardIn reports whether a search for settings may reach the directory at. Such a search goes upward from
-// the start directory, or from a file that the command names.
-func (s *Selection) searchesUpwardIn(at string) bool {
-	isBelow := func(other string) bool { return at == "" || strings.HasPrefix(other+"/", at+"/") }
-	if isBelow(s.loc.Dir) {
-		return true
-	}
-	for other := range s.named {
-		if isBelow(other) {
-			return true
-		}
-	}
-	return false
-}
