@@ -141,6 +141,8 @@ func TestListWithOtherVersion(t *testing.T) {
 	writeFiles(t, dir, map[string]string{
 		"requirements.txt": "low-level==2.0\n",
 		"unused.py":        "import json\n# later: import low\n",
+		"documented.py":    "def f():\n    '''Use it so:\n\n    import low\n    '''\n",
+		"after_text.py":    "QUOTES = \"'''\"\nTEXT = '''\n'''\nimport low\n'''Example:\nimport absent\n'''\n",
 		"direct.py":        "#!/usr/bin/env python3\nimport low\n",
 		"indirect.py":      "from high import f\n",
 		"optional.py":      "import low\ntry:\n    import absent\nexcept ImportError:\n    pass\n",
@@ -159,6 +161,8 @@ func TestListWithOtherVersion(t *testing.T) {
 		refused      bool
 	}{
 		{"python3 unused.py", "", false},
+		{"python3 documented.py", "", false},
+		{"python3 after_text.py", "", true},
 		{"python3 direct.py", "", true},
 		{"./direct.py", "", true},
 		{"python3 indirect.py", "", true},

@@ -103,13 +103,31 @@ func importsOf(code string) (modules []string) {
 
 // A program is the Python code that a command runs.
 type program struct {
-	code     string   // the text of all its files, without comment lines
+	code     string   // the text of all its files, without comment lines and docstrings
 	modules  []string // the modules from outside the project that it imports
 	dirs     []string // those of the modules that are also directories of the project, such as namespace packages
 	compiled []string // the paths of the project's compiled modules that it may import
 }
 
-var commentLine = lazyregexp.New(`(?m)^[ \t]*#.*`)
+const longString = `"""(?s:.*?)"""|'''(?s:.*?)'''`
+
+// commentOrString matches a comment or a string in Python code. It captures a comment or a long string that starts its
+// line. The other matches keep the quotes inside them from being taken for the start of a docstring.
+var commentOrString = lazyregexp.New(`(?m)(^[ \t]*(?:#.*|[rRuU]?(?:` + longString + `)))|#.*|` + longString +
+	`|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'`)
+
+// withoutDocumentation returns Python code without its comment lines and docstrings, whose examples often have imports.
+func withoutDocumentation(code string) string {
+	var kept strings.Builder
+	from := 0
+	for _, m := range commentOrString.FindAllStringSubmatchIndex(code, -1) {
+		if isDocumentation := m[2] >= 0; isDocumentation {
+			kept.WriteString(code[from:m[0]])
+			from = m[1]
+		}
+	}
+	return kept.String() + code[from:]
+}
 
 // readProgram reads the command's Python scripts, and the modules beside them that they import.
 func (finder *Finder) readProgram() program {
@@ -120,7 +138,7 @@ func (finder *Finder) readProgram() program {
 		for _, file := range files {
 			if !seen[file] {
 				seen[file] = true
-				queue = append(queue, code{commentLine.ReplaceAllString(finder.ReadScript(file), ""), dir})
+				queue = append(queue, code{withoutDocumentation(finder.ReadScript(file)), dir})
 			}
 		}
 	}
