@@ -283,6 +283,47 @@ func TestCondaFileWithOtherVersion(t *testing.T) {
 	golden.Check(t, "", err)
 }
 
+func TestPipEntryWithOtherVersion(t *testing.T) {
+	env := systemWithOldPackage(t)
+	channel := newPrivateChannel(t)
+	env["HOME"] = channel.useWith(realMicromamba(t))
+	channel.publish("linux-64/python-3.12.0", map[string]string{"share/python": ""})
+	channel.publish("linux-64/pip-25.0", map[string]string{"share/pip": ""}, "python")
+
+	for version, refused := range map[string]bool{"1.0": false, "2.0": true} {
+		dir := t.TempDir()
+		writeFiles(t, dir, map[string]string{"environment.yml": "dependencies:\n- pip: [low-level==" + version + "]\n", "x.py": "import low\n"})
+		_, err := firstLayer(t, optionsFor(t, dir, "python3 x.py", env)).Plan(t.Context(), LocalPlatform())
+		if (err != nil) != refused {
+			t.Errorf("version %s: got %v, want refused = %t", version, err, refused)
+		}
+	}
+}
+
+func TestCondaLockWithOtherVersionFromPyPI(t *testing.T) {
+	env := systemWithOldPackage(t)
+	if !strings.HasSuffix(LocalPlatform(), "x86_64") || runtime.GOOS != "linux" {
+		t.Skip("needs Linux on x86_64")
+	}
+	server := httptest.NewServer(http.NotFoundHandler()) // a plan downloads no package
+	t.Cleanup(server.Close)
+	const lock = `version: 1
+metadata: {platforms: [linux-64]}
+package:
+- {name: python, version: 3.12.0, manager: conda, platform: linux-64, url: "%[1]s/linux-64/python-3.12.0-0.conda", hash: {sha256: "%[2]s"}}
+- {name: low-level, version: "%[3]s", manager: pip, platform: linux-64, url: "%[1]s/low_level-%[3]s-py3-none-any.whl", hash: {sha256: "%[2]s"}}
+`
+
+	for version, refused := range map[string]bool{"1.0": false, "2.0": true} {
+		dir := t.TempDir()
+		writeFiles(t, dir, map[string]string{"conda-lock.yml": fmt.Sprintf(lock, server.URL, strings.Repeat("a", 64), version), "x.py": "import low\n"})
+		_, err := firstLayer(t, optionsFor(t, dir, "python3 x.py", env)).Plan(t.Context(), LocalPlatform())
+		if (err != nil) != refused {
+			t.Errorf("version %s: got %v, want refused = %t", version, err, refused)
+		}
+	}
+}
+
 func TestChangedCompiledFile(t *testing.T) {
 	needUV(t)
 	here, err := platform.Parse(LocalPlatform())

@@ -95,6 +95,7 @@ func (prep *Preparer) AddRequirements(lines []string, dir string, provided map[s
 			if err != nil {
 				return err
 			}
+			prep.addToListing(list)
 			return s.addLocked(slices.DeleteFunc(list, func(p LockedPackage) bool { return !p.isDirect() && provided[p.Name] == p.Version }))
 		})
 	})
@@ -144,7 +145,18 @@ func (prep *Preparer) AddLocked(list []LockedPackage, version, prefix string) er
 	if len(list) == 0 {
 		return nil
 	}
+	prep.addToListing(list)
 	return prep.addToPrefix(version, prefix, func(s *wheelSet) error { return s.addLocked(list) })
+}
+
+// addToListing adds packages to the set's [source.Listing], if it has one. They replace conda's packages of the same names.
+func (prep *Preparer) addToListing(list []LockedPackage) {
+	if prep.Set.Listing == nil {
+		return
+	}
+	for _, p := range list {
+		prep.Set.Listing.Versions[pydist.Normalize(p.Name)] = p.Version
+	}
 }
 
 // addToPrefix adds the wheels that fill collects, and the steps that install them in the existing environment
