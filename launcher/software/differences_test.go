@@ -133,6 +133,20 @@ func TestListGetsInstalledVersions(t *testing.T) {
 	}
 }
 
+func TestPythonThatIgnoresVersionFile(t *testing.T) {
+	env := systemWithOldPackage(t)
+	for code, isObeyed := range map[string]bool{"import low\n": false, "import low, absent\n": true} {
+		dir := t.TempDir()
+		writeFiles(t, dir, map[string]string{"requirements.txt": "low-level\n", "x.py": code})
+		before := firstLayer(t, optionsFor(t, dir, "python3 x.py", env)).Name
+
+		writeFiles(t, dir, map[string]string{".python-version": "3.99\n"})
+		if got := firstLayer(t, optionsFor(t, dir, "python3 x.py", env)).Name != before; got != isObeyed {
+			t.Errorf("%q: .python-version changes the layer: got %t, want %t", code, got, isObeyed)
+		}
+	}
+}
+
 // The programs share one cache, so all but the first get a set that was prepared for another program.
 func TestListWithOtherVersion(t *testing.T) {
 	env := systemWithOldPackage(t)

@@ -182,6 +182,10 @@ func (s *packageSource) version() string {
 	if s.synced {
 		version = cmp.Or(s.o.environmentVersion(s.env), version)
 	}
+	isUnlocked := s.kind == requirements || s.kind == scriptList
+	if version == "" && isUnlocked && s.o.loadsSystemPackages() {
+		version = s.o.systemPython().Version // only tools such as uv and pyenv obey .python-version
+	}
 	if version == "" {
 		version = cmp.Or(s.o.pythonVersion(), defaultPython)
 	}

@@ -231,10 +231,15 @@ func (s *packageSource) adviceOnVersions() string {
 	}
 }
 
+// loadsSystemPackages reports whether a local run is known to work with packages of [Finder.systemPython].
+func (finder *Finder) loadsSystemPackages() bool {
+	return slices.ContainsFunc(finder.Used(), func(u source.Use) bool { return u.Kind == source.SystemPackage })
+}
+
 // checkInactive compares a virtual environment that workers get although it is not active with the Python that the
 // command would use on this machine.
 func (finder *Finder) checkInactive(dir string) error {
-	if !slices.ContainsFunc(finder.Used(), func(u source.Use) bool { return u.Kind == source.SystemPackage }) {
+	if !finder.loadsSystemPackages() {
 		return nil
 	}
 	if err := finder.CheckEnvironment(dir); err != nil {
