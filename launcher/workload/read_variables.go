@@ -22,10 +22,6 @@ import (
 var (
 	// plainValue matches a number or a short word. Such a value is a setting, and not a path or a token.
 	plainValue = lazyregexp.New(`^([\w.,:+-]{0,24}|[-+]?\d*\.\d+([eE][-+]?\d+)?)$`)
-	// trivialValue matches the values that cannot be passwords, whatever their variable is called.
-	trivialValue = lazyregexp.New(`^(\d{0,3}|(?i:true|false|yes|no|on|off))$`)
-	// passwordName matches further names than [jobscript.IsSecret], because a short password looks like any other word.
-	passwordName = lazyregexp.New(`(?i)(PASS|KEY|PSW|PWD)\d*(_|$)|AUTHORIZATION|(^|_)(PIN|OTP|LOGIN)(_|$)`)
 
 	// ofMachine matches further variables than [jobscript.OfHost]: those of the desktop, the network and the processor.
 	ofMachine = lazyregexp.New(`^((?i:(https?|all|no|ftp)_proxy)|(SSL_CERT|DBUS|WSL|WAYLAND|PYENV|NVM)_\w+|\w+_(NUM_THREADS|CA_BUNDLE)|` +
@@ -44,8 +40,7 @@ func describesMachine(name, value string) bool {
 
 // isPlainSetting reports whether a variable may be sent although the user has not named it with --env.
 func isPlainSetting(name, value string) bool {
-	mayBeSecret := jobscript.IsSecret(name, value) || passwordName.MatchString(name)
-	return trivialValue.MatchString(value) || (plainValue.MatchString(value) && !mayBeSecret)
+	return value == "" || (plainValue.MatchString(value) && !jobscript.IsSecret(name, value))
 }
 
 // sendReadVariables gives the job the exported variables that its program reads, if they are plain settings. It refuses a
@@ -57,14 +52,15 @@ func isPlainSetting(name, value string) bool {
 func (r *resolver) sendReadVariables() error {
 	j := r.job
 	switch {
-	case r.spec.Pool != nil, r.hasImage(), r.spec.Foreign: // these have their own rules
+	case r.spec.Pool != nil, r.spec.Foreign: // these have their own rules
 		return nil
 	case involvesStrangers(j, &r.spec): // a stranger's code must not select any
 		return r.checkWithheldSettings()
 	}
 
 	hasOtherLogin := r.target.Remote && !r.target.SameLogin
-	isInLocalSession := r.target.Session != "" && !r.target.Remote
+	inheritsVariables := r.target.Session == "" && !r.hasImage()
+	needsOwnValue := !hasOtherLogin && !inheritsVariables
 	var undecided []string
 	for _, kv := range r.unsentVariables(r.windows.environ()) {
 		name, value, _ := strings.Cut(kv, "=")
@@ -74,7 +70,7 @@ func (r *resolver) sendReadVariables() error {
 			j.ReadEnv = append(j.ReadEnv, kv)
 		case hasOtherLogin && !r.read.Assigned[name]:
 			undecided = append(undecided, name)
-		case isInLocalSession && !r.isInSomeSetup(name): // it may be secret, so it is not recorded and stays on this machine
+		case needsOwnValue && !r.isInSomeSetup(name): // it may be secret, so it is not recorded and stays with this login
 			j.Env = append(slices.Clip(j.Env), kv)
 			r.keepToPresentSites()
 		}
@@ -92,9 +88,10 @@ func (r *resolver) sendReadVariables() error {
 }
 
 // readsVariable reports whether the program reads a variable. For a job script, only those count about which
-// [resolver.sendScriptVariables] has not decided.
+// [resolver.sendScriptVariables] has not decided. In an image, only a job script's own text counts.
 func (r *resolver) readsVariable(name string) bool {
 	_, isRead := r.read.Variables[name]
+	isRead = isRead && !r.hasImage()
 	s := r.script
 	if s == nil {
 		return isRead

@@ -307,7 +307,7 @@ func (s *scriptFile) warn(format string, args ...any) {
 // programVariablesOfScript returns the variables that the script's programs read, and that are treated like its own. All
 // others are left to [resolver.sendReadVariables], which has stricter rules, because the user may not know that code.
 func (r *resolver) programVariablesOfScript() (names []string) {
-	isOwnImageJob := r.hasImage() && !involvesStrangers(r.job, &r.spec) // sendReadVariables gives it nothing
+	isOwnImageJob := r.hasImage() && !involvesStrangers(r.job, &r.spec) // sendReadVariables ignores its programs
 	environ := r.windows.environ()
 	for name := range r.read.Variables {
 		value := valueOf(environ, name)
@@ -353,7 +353,7 @@ func (r *resolver) sendScriptVariables() {
 		j.Remarks = append(j.Remarks, fmt.Sprintf("sending the %s %s, which %s reads", format.Plural(len(names), "variable"), strings.Join(names, ", "), s.file))
 	}
 
-	if !r.hasImage() && !involvesStrangers(j, &r.spec) { // a possible secret follows the rule for other programs
+	if !involvesStrangers(j, &r.spec) { // a possible secret follows the rule for other programs
 		s.undecided = v.NeedFlag
 		s.Withheld = slices.DeleteFunc(s.Withheld, func(name string) bool { return slices.Contains(v.NeedFlag, name) })
 	} else if len(v.NeedFlag) > 0 {

@@ -153,6 +153,22 @@ func TestVariables(t *testing.T) {
 	}
 }
 
+func TestIsSecret(t *testing.T) {
+	for want, list := range map[bool]string{
+		true: `DBPASS=hunter2 PASS2=x SSHKEY=x MYSQL_PWD=x CARD_PIN=1234 PIN_CODE=1234 DB_LOGIN=me:x LOBBYPASS=x BYPASS_KEY=x
+			LOGIN_HOST_PASS=x URL=postgres://me:pw@host`,
+		false: `BYPASS=cache LOWPASS_HZ=4000 MONKEY=m12 I_MPI_PIN_DOMAIN=omp PIN_MEMORY=auto LOGIN_NODE=login1 PASSES=1000
+			KEYWORD=x USE_AUTH=false PASS=2`,
+	} {
+		for kv := range strings.FieldsSeq(list) {
+			name, value, _ := strings.Cut(kv, "=")
+			if got := jobscript.IsSecret(name, value); got != want {
+				t.Errorf("IsSecret(%q, %q) = %v, want %v", name, value, got, want)
+			}
+		}
+	}
+}
+
 var usual = `#!/bin/bash
 #SBATCH --job-name=train
 #SBATCH --partition=gpu

@@ -57,15 +57,26 @@ var (
 		`(|MAN|INFO|PYTHON|CLASS|C|MODULE|LIBRARY_|PKG_CONFIG_|CMAKE_PREFIX_)PATH|(JAVA_|CUDA_|MODULES)HOME|LOADEDMODULES|NCPUS|NSLOTS|NHOSTS|JOB_ID|` +
 		`(LD|DYLD|LC|XDG|SSH|BASH|CONDA|MAMBA|LMOD|SLURMD?|PBS|SGE|LSB|ZORILLA)_.*|.*_VISIBLE_DEVICES)$`)
 
-	secretName  = lazyregexp.New(`(?i)SECRET|PASSW|PASSPHRASE|CREDENTIAL|APIKEY|WEBHOOK|TOKEN(_|$)|(^|_)(KEY|PASS|PWD|PW|PAT|AUTH|COOKIE|JWT)(_|$)`)
-	secretValue = lazyregexp.New(`://[^/@\s]*:[^/@\s]*@|PRIVATE KEY|^(hf_|gh[opsu]_|github_pat_|glpat-|sk-|xox[abp]-|AKIA|eyJ)[\w.-]{16}`)
+	secretName = lazyregexp.New(`(?i)SECRET|PASSW|PASSPHRASE|CREDENTIAL|APIKEY|WEBHOOK|AUTHORIZATION|TOKEN(_|$)|` +
+		`(PASS|KEY|PSW|PWD)\d*(_|$)|(^|_)(PW|PAT|AUTH|COOKIE|JWT|PIN|OTP|LOGIN)(_|$)`)
+	// harmlessWord matches the parts of a name that secretName matches only by chance.
+	harmlessWord = lazyregexp.New(`(?i)(^|_)((BY|COM|LOW|HIGH|BAND|FIRST|SECOND|MULTI)PASS|(MON|TUR|HOT|SORT)KEY|OLDPWD|` +
+		`MPI_PIN|PIN_(MEMORY|THREADS|CORES|CPUS)|LOGIN_(NODE|HOST|SHELL))(_|$)`)
+	// trivialValue matches the values that cannot be passwords, whatever their variable is called. An empty one is not
+	// among them, because a script may continue it on the next line.
+	trivialValue = lazyregexp.New(`^(\d{1,3}|(?i:true|false|yes|no|on|off))$`)
+	secretValue  = lazyregexp.New(`://[^/@\s]*:[^/@\s]*@|PRIVATE KEY|^(hf_|gh[opsu]_|github_pat_|glpat-|sk-|xox[abp]-|AKIA|eyJ)[\w.-]{16}`)
 )
 
 // OfHost reports whether an environment variable describes one machine, login or job, so that its local
 // value is meaningless at a site.
 func OfHost(name string) bool { return ofHost.MatchString(name) }
 
-// IsSecret reports whether an environment variable looks like a password or a token.
+// IsSecret reports whether an environment variable looks like a password or a token. A short password looks like any
+// other word, so the name alone is enough evidence.
 func IsSecret(name, value string) bool {
-	return secretName.MatchString(name) || secretValue.MatchString(value)
+	if trivialValue.MatchString(value) {
+		return false
+	}
+	return secretName.MatchString(harmlessWord.ReplaceAllString(name, "_")) || secretValue.MatchString(value)
 }
