@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -261,6 +262,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Locale:           want.Locale,
 		LocaleCategories: want.LocaleCategories,
 		TimeZone:         want.TimeZone,
+		Stale:            exportedHere(want.Stale),
 		Cores:            uint32(want.Cores),
 		PerGPU:           want.PerGPU,
 		Memory:           want.Memory,
@@ -316,4 +318,12 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		spec.Managers = func(site string) job.Terms { return j.session.Terms(site, j.demand) }
 	}
 	return spec
+}
+
+// exportedHere returns the names of those variables that this process has, and that its pilots may thus have inherited.
+func exportedHere(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		_, isSet := os.LookupEnv(name)
+		return !isSet
+	})
 }

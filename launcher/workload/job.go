@@ -154,6 +154,8 @@ type Job struct {
 	MayRenameDir bool
 	// ReadEnv lists the entries of Env that the user has not named, and that are sent because the program reads them.
 	ReadEnv []string
+	// Stale has the candidates for [wire.Program].Stale. It includes names that no pilot has.
+	Stale []string
 	// Unsent lists the user's environment variables, as K=V, that are not sent to the workers. The user is
 	// warned if the program appears to read one of them.
 	Unsent []string

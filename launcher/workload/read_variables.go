@@ -2,6 +2,7 @@ package workload
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -80,6 +81,9 @@ func (r *resolver) sendReadVariables() error {
 	}
 
 	j.Env = slices.Concat(j.ReadEnv, j.Env)
+	if !inheritsVariables {
+		j.Stale = r.staleVariables()
+	}
 	if names := variableNames(j.ReadEnv); len(names) > 0 && hasOtherLogin {
 		text := fmt.Sprintf("sending the %s %s, which the program reads", format.Plural(len(names), "variable"), strings.Join(names, ", "))
 		j.Remarks = append(j.Remarks, text)
@@ -99,6 +103,24 @@ func (r *resolver) readsVariable(name string) bool {
 
 	isDecided := s.OnlyExport || slices.Contains(s.used.Variables, name)
 	return (isRead && !isDecided) || slices.Contains(s.undecided, name)
+}
+
+// staleVariables returns the variables for which the terminal of a session's pilots must not supply a value. Those are the
+// ones that the program reads and the user has not exported, and a job script's defaults, which yield to a host's values.
+func (r *resolver) staleVariables() []string {
+	names := slices.Collect(maps.Keys(r.read.Variables))
+	if r.script != nil {
+		names = append(names, r.script.used.Variables...)
+	}
+	exported := variableNames(r.windows.environ())
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(exported, name) })
+	if r.job.Script != nil {
+		names = append(names, variableNames(r.job.Script.Defaults)...)
+	}
+
+	names = slices.DeleteFunc(names, func(name string) bool { return describesMachine(name, "") })
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // checkWithheldSettings refuses a job with a sandbox or guests whose program reads a plain setting that it does not get.

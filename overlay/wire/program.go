@@ -102,6 +102,9 @@ type Program struct {
 	LocaleCategories []string `cbor:"141,keyasint,omitempty"`
 	// TimeZone is the user's time zone as a value of TZ, or empty if it is unknown.
 	TimeZone string `cbor:"142,keyasint,omitempty"`
+	// Stale names the variables whose values workers must not inherit from the terminal that has started their pilot,
+	// because the job comes from another terminal.
+	Stale []string `cbor:"146,keyasint,omitempty"`
 	// Cores is the number of cores that the user has requested for each worker. Zero means one slot.
 	Cores uint32 `cbor:"83,keyasint,omitempty"`
 	// PerGPU is the number of workers that share one GPU, if each has a fraction of one. Otherwise it is zero.
@@ -210,6 +213,7 @@ func (p *Program) Validate() error {
 		checkText("standard input", p.Stdin, MaxPath),
 		checkText("locale", p.Locale, MaxName),
 		checkList("categories of the locale", p.LocaleCategories, maxLocaleCategories, MaxName),
+		checkList("stale variables", p.Stale, MaxArgs, MaxText),
 		checkText("time zone", p.TimeZone, MaxName),
 		checkText("runtime", p.Runtime, 64),
 		checkTime("wall time", p.Walltime))

@@ -39,6 +39,7 @@ func buildEnvironment(ctx context.Context, w workerSettings, l *launch) (func(),
 	if err != nil {
 		return nil, err
 	}
+	login = host.withoutStale(login, p.Stale)
 	login = withoutSitePaths(w, l, login)
 	if p.Script != nil {
 		login = batchjob.Base(login, p.Script, host.fromTerminal)

@@ -126,6 +126,20 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 	return s, nil
 }
 
+// withoutStale removes the variables of [wire.Program].Stale from env, unless they belong to the host or the site's setup.
+func (e *Environment) withoutStale(env, stale []string) []string {
+	if !e.fromTerminal {
+		return env
+	}
+	return slices.DeleteFunc(env, func(kv string) bool {
+		name, _, _ := strings.Cut(kv, "=")
+		if !slices.Contains(stale, name) {
+			return false
+		}
+		return !slices.Contains(e.fromSetup, kv) && !loginenv.SetupNames(e.setup, name)
+	})
+}
+
 // addLimits applies a shell's resource limits (ulimit) to workers, and warns about a limit that is too low to apply.
 // The argument source names the origin of the limits in that warning.
 func (e *Environment) addLimits(shell loginenv.Limits, source string) {

@@ -32,7 +32,7 @@ var guestFields = map[string]string{
 	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask Program.ShellLine Program.Implied
 		Layer.Hook Step.Argv Step.Env Task.Args Task.Env Script.Scheduler Script.Name Script.Path Script.SubmitHost
 		Script.Stdout Script.Stderr Script.Join Script.Append Script.Dir Script.Warning Script.Array Script.Defaults
-		Script.Withheld Program.LocaleCategories Submitted.From Link.Target SearchDir.Variable SearchDir.Local`,
+		Script.Withheld Program.Stale Program.LocaleCategories Submitted.From Link.Target SearchDir.Variable SearchDir.Local`,
 	"the pilot follows its paths only if enclosure.mayInspect agrees": `Program.Argv WorkerOptions.Env Layer.Env Recipe.Env
 		Needs.Programs Needs.Libraries Submitted.Environment Submitted.Inputs Submitted.Root SearchDir.Dir`,
 	"the pilot opens it through an os.Root": `Program.Stdin Program.ArgumentsFile Program.Table Program.ReadOnly
