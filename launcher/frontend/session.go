@@ -203,6 +203,9 @@ func (s *Session) target(info Info, only []string) workload.Target {
 		t.Remote = info.Remote
 		t.MoreSites = info.Remote && len(only) == 0 // see AddBackgroundSites
 		t.PackageSites = info.PackageSites
+		for _, site := range info.PackageSites {
+			t.Setups = append(t.Setups, info.Setups[site.Name])
+		}
 		t.Sandbox = info.RequiresSandbox()
 		t.Schedulers = func() []string { // a background session does not report schedulers, so use the sites file
 			list, _ := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, "", nil)

@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -263,12 +264,13 @@ type Info struct {
 	Remote       bool       // some site is another machine
 	RemoteSites  []string   // the names of the sites that are other machines
 	Sites        []record.SiteChanged
-	PackageSites []software.Site          // the properties of each site that determine its packages
-	Addresses    map[string]string        // the [sites.Site.Address] of each site, by name
-	Installed    map[string][]wire.Digest // by site: the layers of packages that some pilot that is up has installed
-	Pilots       []wire.Peer              // the pilots that are up
-	Jobs         []JobInfo                // the jobs that have not ended, oldest first
-	Ended        int                      // the number of jobs that have ended
+	PackageSites []software.Site           // the properties of each site that determine its packages
+	Addresses    map[string]string         // the [sites.Site.Address] of each site, by name
+	Setups       map[string]workload.Setup // by the name of the site
+	Installed    map[string][]wire.Digest  // by site: the layers of packages that some pilot that is up has installed
+	Pilots       []wire.Peer               // the pilots that are up
+	Jobs         []JobInfo                 // the jobs that have not ended, oldest first
+	Ended        int                       // the number of jobs that have ended
 }
 
 // RequiresSandbox reports whether some site runs all jobs in a sandbox.
@@ -308,6 +310,10 @@ func (r *Runner) Info() Info {
 	info.PackageSites = PackageSites(list)
 	info.Addresses = sites.Addresses(list)
 	info.RemoteSites = sites.NamesOf(list, provision.IsRemote)
+	info.Setups = make(map[string]workload.Setup)
+	for _, site := range list {
+		info.Setups[site.Name] = workload.Setup{Lines: site.Setup, IsRemote: provision.IsRemote(site)}
+	}
 
 	var jobs []*jobRun
 	jobs, info.Ended, info.Sites = r.jobs.state(list)
