@@ -72,7 +72,13 @@ func (r *run) spec(out string) workload.FullSpec {
 	submitted := r.submitted
 	submitted.Number = r.job.Number
 	submitted.ArrayNumber = r.job.Array
-	batch := &workload.Batch{Script: r.script, ReadOnly: r.q.Inputs, UserEnv: r.q.Spec.Env}
+	batch := &workload.Batch{
+		Script:    r.script,
+		ReadOnly:  r.q.Inputs,
+		UserEnv:   r.q.Spec.Env,
+		Environ:   r.environ,
+		Undecided: r.undecided,
+	}
 	script := &batch.Script
 	script.Submitted = &submitted
 	script.Stdout = r.stdout.pattern()

@@ -41,6 +41,8 @@ type template struct {
 	dir       string // directory in which the script starts
 	command   *command.Command
 	env       []string
+	environ   []string // see [workload.Batch]
+	undecided []string // see [workload.Batch]
 	umask     disk.Umask
 	untrusted bool                       // the jobs have a sandbox, so the script must not choose files or variables of the user
 	task      []string                   // a Nextflow task's directory and the paths that its script names; nil for other jobs
@@ -177,6 +179,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 
 	t.command = command.JobScript("", append([]string{script.Path}, s.Args...), s.Text, "")
 	t.task = nextflowTask(s, t.dir)
+	t.environ = s.Env
 	q.chooseVariables(t, s.Text, env)
 	q.warnAboutOptions(script)
 	script.Directives = nil
@@ -185,14 +188,16 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 }
 
 // chooseVariables selects the environment variables to send with the job: those that the script reads, and
-// those that the submitting program has set. An untrusted script gets only the second kind.
+// those that the submitting program has set. An untrusted script gets only the second kind. [workload.Resolve]
+// decides about the other variables that the job needs: it sends them, or refuses the job.
 func (q *Queue) chooseVariables(t *template, text string, env map[string]string) {
 	for _, kv := range q.Spec.Env {
 		name, _, _ := strings.Cut(kv, "=")
 		delete(env, name)
 	}
 
-	names := jobscript.Uses(text, ".", t.command.InShell(), func(name string) string { return env[name] }).Variables
+	reads := jobscript.Uses(text, ".", t.command.InShell(), func(name string) string { return env[name] }).Variables
+	names := slices.Clone(reads)
 	for name, value := range env {
 		if os.Getenv(name) != value {
 			names = append(names, name)
@@ -204,6 +209,9 @@ func (q *Queue) chooseVariables(t *template, text string, env map[string]string)
 		inherited := ok && os.Getenv(name) == value
 		if t.untrusted && inherited && !jobscript.OfHost(name) {
 			q.warn("", hint.Add(fmt.Sprintf("not sending %s, which the script reads, to a sandbox", name), "to send it, run zorilla slurm --env "+name))
+			if !t.script.OnlyExport {
+				t.undecided = append(t.undecided, name)
+			}
 			return "", false
 		}
 		return value, ok
@@ -211,8 +219,15 @@ func (q *Queue) chooseVariables(t *template, text string, env map[string]string)
 
 	t.env = slices.Concat(q.Spec.Env, v.Set)
 	t.script.Defaults = v.Defaults
-	t.script.Withheld = v.Withheld
+	t.script.Withheld = slices.DeleteFunc(v.Withheld, func(name string) bool { return slices.Contains(v.NeedFlag, name) })
+
+	involvesStrangers := t.untrusted || q.Spec.WantsGuests()
 	for _, name := range v.NeedFlag {
+		isNeeded := slices.Contains(reads, name) || slices.Contains(t.script.Export, name)
+		if !involvesStrangers && (isNeeded || !q.remote()) {
+			t.undecided = append(t.undecided, name)
+			continue
+		}
 		text := fmt.Sprintf("the variable %s is not sent to jobs, because it may be secret or is too long", name)
 		q.warn("", hint.Add(text, "to send it, run zorilla slurm --env "+name))
 	}

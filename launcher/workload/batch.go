@@ -35,6 +35,11 @@ type Batch struct {
 	ThinPaths []string `json:"thin_paths,omitempty"`
 	// UserEnv lists the entries of Spec.Env that come from the user's --env, and not from the script.
 	UserEnv []string `json:"user_env,omitempty"`
+
+	// Environ is the environment of sbatch, as K=V. The job gets only those entries that its programs read.
+	Environ []string `json:"-"`
+	// Undecided names the variables of Environ that the script needs, and that neither Spec.Env nor Script provides.
+	Undecided []string `json:"-"`
 }
 
 // resolveBatch is [Resolve] for a Spec with Batch.
@@ -146,7 +151,7 @@ func (r *resolver) resolveBatch() (err error) {
 	if err := r.findSearchPaths(); err != nil {
 		return err
 	}
-	return cmp.Or(r.checkContainerCalls(), findSoftware(r))
+	return cmp.Or(r.checkContainerCalls(), r.sendReadVariables(), findSoftware(r))
 }
 
 // readBatchScript finds the calls and scripts of a job from Zorilla's sbatch. Its own script is the first input.

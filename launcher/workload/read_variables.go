@@ -60,10 +60,10 @@ func (r *resolver) sendReadVariables() error {
 	}
 
 	hasOtherLogin := r.target.Remote && !r.target.SameLogin
-	inheritsVariables := r.target.Session == "" && !r.hasImage()
+	inheritsVariables := r.target.Session == "" && r.spec.Batch == nil && !r.hasImage()
 	needsOwnValue := !hasOtherLogin && !inheritsVariables
 	var undecided []string
-	for _, kv := range r.unsentVariables(r.windows.environ()) {
+	for _, kv := range r.unsentVariables(r.environ()) {
 		name, value, _ := strings.Cut(kv, "=")
 		switch {
 		case !r.readsVariable(name): // no worker needs it
@@ -91,10 +91,22 @@ func (r *resolver) sendReadVariables() error {
 	return nil
 }
 
+// environ returns the variables that the program would have without Zorilla, as K=V.
+func (r *resolver) environ() []string {
+	if r.spec.Batch != nil {
+		return r.spec.Batch.Environ
+	}
+	return r.windows.environ()
+}
+
 // readsVariable reports whether the program reads a variable. For a job script, only those count about which
-// [resolver.sendScriptVariables] has not decided. In an image, only a job script's own text counts.
+// [resolver.sendScriptVariables] has not decided. In an image, zorilla run counts only a job script's own text.
 func (r *resolver) readsVariable(name string) bool {
 	_, isRead := r.read.Variables[name]
+	if b := r.spec.Batch; b != nil {
+		return (isRead && !b.Script.OnlyExport) || slices.Contains(b.Undecided, name)
+	}
+
 	isRead = isRead && !r.hasImage()
 	s := r.script
 	if s == nil {
@@ -112,7 +124,7 @@ func (r *resolver) staleVariables() []string {
 	if r.script != nil {
 		names = append(names, r.script.used.Variables...)
 	}
-	exported := variableNames(r.windows.environ())
+	exported := variableNames(r.environ())
 	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(exported, name) })
 	if r.job.Script != nil {
 		names = append(names, variableNames(r.job.Script.Defaults)...)
@@ -126,7 +138,7 @@ func (r *resolver) staleVariables() []string {
 // checkWithheldSettings refuses a job with a sandbox or guests whose program reads a plain setting that it does not get.
 // Any other value only causes a warning, because the user has asked for a sandbox in order to hide paths and secrets.
 func (r *resolver) checkWithheldSettings() error {
-	environ := r.windows.environ()
+	environ := r.environ()
 	unsent := variableNames(r.unsentVariables(environ))
 	if r.script != nil {
 		unsent = append(unsent, r.script.undecided...)
@@ -148,7 +160,7 @@ func (r *resolver) checkWithheldSettings() error {
 
 	err := fmt.Errorf("the program reads the exported %s %s, which a sandbox or a guest gets only by name",
 		format.Plural(len(names), "variable"), shortlist.Of(names, maxRefusedVariables))
-	err = hint.Errorf(err, "if you trust the job with your value, add --env %s", strings.Join(names, " --env "))
+	err = hint.Errorf(err, "if you trust the job with your value, %s", r.envAdvice(names))
 	var commands []string
 	for _, name := range names {
 		commands = append(commands, usershell.Current().UnsetEnv(name))
@@ -172,12 +184,25 @@ const maxRefusedVariables = 5
 
 func (r *resolver) refuseVariables(names []string) error {
 	reader := "the program"
-	if source := r.read.Variables[names[0]]; len(names) == 1 && source != "" {
+	source := r.read.Variables[names[0]]
+	switch {
+	case r.spec.Batch != nil: // the source may be the queue's copy of the script
+		reader = "the job"
+	case len(names) == 1 && source != "":
 		reader = project.Shown(r.startDir(), source)
 	}
 
 	err := fmt.Errorf("%s reads the exported %s %s, which may be secret or differ between sites, and must be sent by name",
 		reader, format.Plural(len(names), "variable"), shortlist.Of(names, maxRefusedVariables))
-	err = hint.Errorf(err, "if the sites may have your value, add --env %s", strings.Join(names, " --env "))
+	err = hint.Errorf(err, "if the sites may have your value, %s", r.envAdvice(names))
 	return hint.Errorf(err, `to use the site's own value or none, add the line "export %s" to the setup of each site`, strings.Join(names, " "))
+}
+
+// envAdvice returns the part of a hint that says how to send the named variables.
+func (r *resolver) envAdvice(names []string) string {
+	flags := "--env " + strings.Join(names, " --env ")
+	if r.spec.Batch != nil {
+		return "run zorilla slurm " + flags
+	}
+	return "add " + flags
 }

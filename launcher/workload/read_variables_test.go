@@ -8,6 +8,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // The command in another user's record must not select variables of this user.
@@ -42,5 +44,34 @@ func TestScriptInImageReadsCredential(t *testing.T) {
 	target.Remote = true
 	if _, err := workload.Resolve(spec, target); err == nil {
 		t.Error("the job is accepted for another machine")
+	}
+}
+
+func TestVariablesOfSbatchForAnotherMachine(t *testing.T) {
+	skip.UnlessShell(t)
+	dir := newProject(t)
+	script := filepath.Join(t.TempDir(), "script")
+	if err := os.WriteFile(script, []byte("#!/bin/sh\necho $STEPS $DBPASS\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	batch := &workload.Batch{Script: jobscript.Script{Script: wire.Script{Submitted: &wire.Submitted{Root: dir}}}}
+	spec := workload.FullSpec{Spec: workload.Spec{Dir: dir, Command: []string{"sh", script}}, Batch: batch}
+	spec.Inputs = []workload.Input{{Src: script, Dst: "script"}}
+	target := localTarget()
+	target.Remote = true
+
+	batch.Environ = []string{"STEPS=1000", "UNUSED=7", "OTHER_TOKEN=hunter2"}
+	if env := resolveFull(t, spec, target).Env; !slices.Equal(env, []string{"STEPS=1000"}) {
+		t.Errorf("the job has the variables %q, want only STEPS", env)
+	}
+
+	batch.Environ = append(batch.Environ, "DBPASS=hunter2")
+	if _, err := workload.Resolve(spec, target); err == nil {
+		t.Error("a job that reads a credential is accepted")
+	}
+
+	target.Setups = []workload.Setup{{Lines: []string{"export DBPASS"}, IsRemote: true}}
+	if env := resolveFull(t, spec, target).Env; !slices.Equal(env, []string{"STEPS=1000"}) {
+		t.Errorf("with the site's own credential, the job has the variables %q, want only STEPS", env)
 	}
 }
