@@ -62,12 +62,17 @@ func (p *Project) IsResult(file string) bool {
 }
 
 // OutsideNeeds returns the paths above Root that the program reads and that --input names, for [Project.Script]. The
-// program must find them at the same relative paths. An untrusted program gets none, because it must not move Root.
+// program must find them at the same relative paths.
+//
+// Root then moves up to a directory that contains them. An untrusted program must not choose that directory, so its path
+// counts only if it leads to the input directly, and not through a link elsewhere. [Project.CheckInputs] refuses the others.
 func (p *Project) OutsideNeeds() (reads []string) {
 	for _, input := range p.options.Read.Inputs {
 		file := fixedPart(input.Pattern)
 		isOutside := in(p.Root, input.Source) && !in(p.Root, file)
-		if isOutside && !p.options.Untrusted.IsSet() && p.Files.isInput(file) {
+		containsFile := func(src string) bool { return in(src, file) || in(Real(src), file) }
+		mayMoveRoot := !p.options.Untrusted.IsSet() || slices.ContainsFunc(p.Files.sources, containsFile)
+		if isOutside && mayMoveRoot && p.Files.isInput(file) {
 			reads = append(reads, slashed(p.start, file))
 		}
 	}

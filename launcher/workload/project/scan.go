@@ -59,8 +59,7 @@ func (s *scanner) scan() (*Contents, error) {
 // refuseCertain returns the needs without which a job that gets nothing added must not start, each with its problem.
 func (s *scanner) refuseCertain(needs []need) (refused []need) {
 	for _, n := range needs {
-		isOutOfReach := n.problem == isOutside && s.options.Untrusted.IsSet() // see [Project.OutsideNeeds]
-		if !n.isCertain || !n.hasContent() || isOutOfReach {
+		if !n.isCertain || !n.hasContent() {
 			continue
 		}
 
