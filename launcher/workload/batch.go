@@ -37,9 +37,9 @@ type Batch struct {
 	UserEnv []string `json:"user_env,omitempty"`
 
 	// Environ is the environment of sbatch, as K=V. The job gets only those entries that its programs read.
-	Environ []string `json:"-"`
+	Environ []string `json:"environ,omitempty"`
 	// Undecided names the variables of Environ that the script needs, and that neither Spec.Env nor Script provides.
-	Undecided []string `json:"-"`
+	Undecided []string `json:"undecided,omitempty"`
 }
 
 // resolveBatch is [Resolve] for a Spec with Batch.
