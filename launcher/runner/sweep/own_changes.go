@@ -77,6 +77,18 @@ func (c *changeFinder) lostInput(index int, run string) string {
 	return ""
 }
 
+// filesOf returns the names of the files that the values of a task gave it in a run. Call find first.
+func (c *changeFinder) filesOf(index int, run string) (names []string) {
+	for _, value := range c.each.job.Sweep.FileValues(index) {
+		if was := c.records[run][value]; was != nil {
+			for _, f := range was.files {
+				names = append(names, f.name)
+			}
+		}
+	}
+	return names
+}
+
 // isRemovedByUser reports whether the file of a value is gone, and the sweep has neither created nor removed it.
 func (c *changeFinder) isRemovedByUser(value string) bool {
 	file := project.Resolved(c.each.job.ValuePath(value))

@@ -202,7 +202,7 @@ func (p *Plan) compare(ctx context.Context, stateDir string, app runtimes.App) e
 	}
 
 	p.review.noteAccepted(c.accepted)
-	return p.review.checkResults(c)
+	return cmp.Or(p.review.checkResults(c), p.review.checkRemoved(ctx, c))
 }
 
 // findInputs finds the files that the tasks' arguments name.
