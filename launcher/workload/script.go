@@ -166,7 +166,9 @@ func (r *resolver) applyScript() (err error) {
 	if j.InPlace {
 		s.UseDefaultOutput()
 	}
-	s.locateFiles(j)
+	if err := s.locateFiles(j); err != nil {
+		return err
+	}
 	r.sendScriptVariables()
 	return s.Validate()
 }
@@ -221,8 +223,9 @@ func arrayOf(sweep *tasks.Sweep) wire.Array {
 }
 
 // locateFiles decides where the script starts and where its output files are. Output files are
-// always inside the worker's directory, so that they become results.
-func (s *scriptFile) locateFiles(j *Job) {
+// always inside the worker's directory, so that they become results. It returns an error if the script's
+// directory is neither sent nor an absolute path.
+func (s *scriptFile) locateFiles(j *Job) error {
 	start := "." // relative to the worker's directory
 	inside := func(file string) (string, bool) { return path.Clean(file), filepath.IsLocal(file) && file[0] != '~' }
 	if j.Project != nil {
@@ -239,10 +242,10 @@ func (s *scriptFile) locateFiles(j *Job) {
 			dir = filepath.ToSlash(rel)
 			s.Dir = dir
 		case path.IsAbs(s.Dir):
-			s.warn("the script starts in %s on hosts that have that directory, and files written there are not downloaded; on other hosts it starts in its copy of the current directory", s.Dir)
+			s.warn("the script starts in %s on the host, and files written there are not downloaded", s.Dir)
 		default:
-			s.warn("the directory %s is not sent, so the script starts in its copy of the current directory", s.Dir)
-			s.Dir = ""
+			err := fmt.Errorf("%s starts in the directory %s, which is not sent", s.file, s.Dir)
+			return hint.Errorf(err, "name a directory in the project, or one on the host by its absolute path")
 		}
 	}
 
@@ -271,6 +274,7 @@ func (s *scriptFile) locateFiles(j *Job) {
 
 	s.Stdout = place(s.Stdout, jobscript.StdoutName)
 	s.Stderr = place(s.Stderr, jobscript.StderrName)
+	return nil
 }
 
 // LogPatterns returns the patterns that match the files to which a job script's output goes, in a worker's directory.

@@ -93,9 +93,15 @@ func (alloc *Allocation) changeDir(argv []string) error {
 			return err
 		}
 	}
-	if err := os.Chdir(dir); filepath.IsAbs(alloc.Dir) && errors.Is(err, fs.ErrNotExist) {
-		return nil // stay in the current directory: the path exists only on another cluster, and the user was warned
-	} else if err != nil {
+
+	// Slurm would fail to create the output file there, or else start the script in /tmp. A script that
+	// started in the project instead could succeed with other files.
+	err := os.Chdir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("the job script did not run: %s has no directory %s", host(), dir)
+		return hint.Errorf(err, "use a site that has it, or remove the directive that names it to start in the current directory")
+	}
+	if err != nil {
 		return err
 	}
 
