@@ -20,7 +20,8 @@ import (
 // The names under which a host reports that it lacks Node.js.
 const (
 	lacksNode     = "Node.js"                     // the command cannot run with the host's programs
-	lacksSameNode = "Node.js of the same version" // the host has another major version, or no npm
+	lacksSameNode = "Node.js of the same version" // the host has another major version
+	lacksNPM      = "npm"
 )
 
 // A runtimeSource is the source for a command that needs Node.js, but no packages.
@@ -79,7 +80,9 @@ func (r runtimeSource) add(w *conda.Preparer) (env []string, err error) {
 	// Without these, "npm run" writes logs to the home directory and searches the registry for updates.
 	w.Recipe.Env = append(w.Recipe.Env, "npm_config_cache="+install.Cache+"/npm", "npm_config_update_notifier=false")
 	isMissing := slices.Contains(w.Lacks, lacksNode)
-	if !isMissing && !slices.Contains(w.Lacks, lacksSameNode) {
+	isOther := slices.Contains(w.Lacks, lacksSameNode)
+	needsPackage := isMissing || isOther || slices.Contains(w.Lacks, lacksNPM)
+	if !needsPackage {
 		w.AddSteps(r.checks()...)
 		return nil, nil
 	}
@@ -92,6 +95,10 @@ func (r runtimeSource) add(w *conda.Preparer) (env []string, err error) {
 	const advice = "to choose another version, add --with nodejs=VERSION; or " + source.SetupHint
 	if err != nil && isMissing && !r.optional {
 		return nil, hint.Errorf(fmt.Errorf("a host lacks Node.js or npm, and downloading them failed: %w", err), advice)
+	}
+	if err != nil && isOther && !r.optional {
+		err = fmt.Errorf("a host has another version than your Node.js %s, and downloading that failed: %w", r.major(), err)
+		return nil, hint.Errorf(hint.Errorf(err, advice), "if the command needs no packages, add --packages none to use the host's version")
 	}
 	if err != nil {
 		text := fmt.Sprintf("a host lacks Node.js %s or npm, and downloading them failed, so it runs the command with its own programs: %s", r.major(), format.OneLine(err))
@@ -111,10 +118,11 @@ func (r runtimeSource) checks() []install.Step {
 		return nil
 	}
 
-	const isSame = `case $(node --version) in "v$0".*) command -v npm ;; *) exit 1 ;; esac`
+	const isSame = `case $(node --version) in "v$0".*) ;; *) exit 1 ;; esac`
 	return []install.Step{
 		{Argv: []string{"node", "--version"}, Lacks: lacksNode},
 		{Argv: []string{"sh", "-c", isSame, r.major()}, Lacks: lacksSameNode},
+		{Argv: []string{"sh", "-c", "command -v npm"}, Lacks: lacksNPM},
 	}
 }
 
