@@ -28,6 +28,7 @@ type need struct {
 	files []string // the paths below Root that are left out
 	dirs  []string // likewise; they only have to exist
 	size  amount
+	taken []string // the paths below Root that it has added to [needFinder].taken
 
 	credentials []string // the local paths of the files that stay behind because they assign a password or a token
 
@@ -47,7 +48,7 @@ const (
 	isUnclear             // the program reads only some of the files
 	isForStranger         // the job has a sandbox or guests, or its command is not the user's own
 	isInSharedDir         // the job starts in a directory such as the home directory
-	needsEvidence         // it is a guess, for a link or for a result that the program may only write again
+	needsEvidence         // it is a guess, for a link, a directory, or a result that the program may only write again
 )
 
 // A needFinder compares the inputs of the started program with the result of a scan.
@@ -431,7 +432,11 @@ func (f *needFinder) take(n *need, at string, isShallow bool) {
 		return
 	}
 
-	if n.isGuess && isShallow { // the program would take an empty directory for one without data
+	// The program would take an empty directory for one without data, and would not miss one among the matches of a pattern.
+	if n.isGuess && isShallow {
+		if !f.found.Sends(at) {
+			n.problem = needsEvidence
+		}
 		return
 	}
 
@@ -445,6 +450,7 @@ func (f *needFinder) take(n *need, at string, isShallow bool) {
 	}
 
 	f.taken[at] = true
+	n.taken = append(n.taken, at)
 	names := f.local.listing(file)
 	if f.kindOf(at) == outputDir {
 		names = f.namesMatching(at, "*")
@@ -459,6 +465,7 @@ func (f *needFinder) take(n *need, at string, isShallow bool) {
 // takeFile is [needFinder.take] for an entry that is no directory.
 func (f *needFinder) takeFile(n *need, at string, info fs.FileInfo) {
 	f.taken[at] = true
+	n.taken = append(n.taken, at)
 	file := f.loc.localPath(at)
 	if f.found.Sends(at) || f.companions[at] || !isPlain(file, info) {
 		return

@@ -9,8 +9,8 @@ const (
 	maxGuessedTreeFiles = 1000
 )
 
-// guessNeeds returns the needs for the paths that the program may read. A guess does not stop a run, so one that cannot be
-// sent completely is dropped. Total is the size of the other needs.
+// guessNeeds returns the needs for the paths that the program may read. One that cannot be sent completely is dropped,
+// so only a file with credentials stops a run. Total is the size of the other needs.
 func (f *needFinder) guessNeeds(total amount) (needs []need) {
 	var trees amount
 	for _, input := range f.options.Read.Guesses {
@@ -28,7 +28,7 @@ func (f *needFinder) guessNeeds(total amount) (needs []need) {
 		fits := fitsTrees && !total.plus(n.size).exceedsLimits()
 		isSendable := n.problem == noProblem && len(n.links) == 0 && fits
 		if n.isEmpty() || !isSendable {
-			for _, at := range n.files { // another guess may match them too
+			for _, at := range n.taken { // another guess that matches them must get them, or be dropped for the same reason
 				delete(f.taken, at)
 			}
 			continue

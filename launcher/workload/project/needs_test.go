@@ -71,16 +71,21 @@ func TestGuesses(t *testing.T) {
 	skip.UnlessUnix(t, "the test needs symbolic links")
 	files := append(slices.Clip(outputWithCode),
 		"p/.gitignore=d\nlink\n*.dat", "p/.zorillaignore=no.dat", "p/a.dat", "p/no.dat", "p/huge.dat",
-		"p/d/a.csv", "p/d/e/b.csv", "p/d/large.bin", "far/f.csv")
+		"p/d/a.csv", "p/d/e/b.csv", "p/d/large.bin", "p/d/f/c.csv", "far/f.csv")
 	for patterns, want := range map[string]string{ // a / follows a guess that includes the content of a directory
 		"a.dat d/*.csv d/large.bin":      "a.dat d/a.csv d/large.bin",
 		"d/e/":                           "d/e/b.csv",
 		"*.dat a.dat":                    "a.dat",
 		"d d/ no.dat huge.dat *.dat":     "",
 		"o/task-1/v link link/f.csv ../": "",
+
+		// A part of the matches would give a wrong result with status 0.
+		"d/*":               "",
+		"d/f/* d/f/*":       "",
+		"d/f/a.lnk d/f/*.*": "",
 	} {
 		top := tree(t, "p", files...)
-		symlinks(t, "link -> ../far")
+		symlinks(t, "link -> ../far", "d/f/a.lnk -> c.csv")
 		check(t, os.Truncate("huge.dat", 2<<30))
 		check(t, os.Truncate("d/large.bin", 40<<20))
 		p, _ := begin(t, project.Options{ReadsDir: true}, "")
@@ -96,6 +101,18 @@ func TestGuesses(t *testing.T) {
 		if want == "" && p.Contents.Sends("d") {
 			t.Errorf("the guesses %s give an empty directory", patterns)
 		}
+	}
+}
+
+// A result that --out . has placed may be the program's output, so it is not sent on a guess.
+func TestGuessOmitsPlacedFile(t *testing.T) {
+	top := tree(t, "p", "p/.gitignore=*.dat", "p/out.dat")
+	p, _ := begin(t, project.Options{PlacedList: place(t, top, "out.dat")}, "")
+
+	guesses := []literals.Input{{Pattern: filepath.Join(p.Root, "out.dat")}}
+	p.Needs(literals.Paths{Guesses: guesses}, nil, true)
+	if got := sent(t, top, p); got != "" {
+		t.Errorf("workers get %q, want nothing", got)
 	}
 }
 
