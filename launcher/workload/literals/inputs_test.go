@@ -246,6 +246,7 @@ func TestFindGuesses(t *testing.T) {
 		"a.sh=echo >own.dat; sim own.dat; echo no.dat; # sim no.dat":       "",
 		"a.sh=zip -r a.zip . -x no.dat; sync --exclude a.dat b.dat":        "",
 		"a.sh=for f in d/*; do case $f in *.csv) sim $f;; esac; done":      "",
+		"a.sh=shred -u no.dat; unlink other.dat":                           "",
 		"a.sh=python3 b.py unused.dat|b.py=print()":                        "",
 	} {
 		found, dir := find(t, "sh a.sh", files)

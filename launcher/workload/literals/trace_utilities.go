@@ -37,8 +37,10 @@ func (t *trace) runUtility(name string, args []value) bool {
 		if len(args) > 1 && strings.Contains(mode, "x") && strings.HasSuffix(mode, "f") {
 			t.read(args[1])
 		}
-	case "rm", "rmdir":
+	case "rm", "rmdir", "unlink":
 		t.remove(listValue(operands), slices.ContainsFunc(args, isRecursiveFlag))
+	case "shred":
+		t.write(listValue(operands))
 	case "ls":
 		t.ls(operands)
 	case "find":
