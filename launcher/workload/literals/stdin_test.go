@@ -32,6 +32,7 @@ func TestFindStdin(t *testing.T) {
 		literals.MayReadStdin: {
 			{"sim -", ""},
 			shell("if f; then read x; fi"), shell("f && cat"), shell("if f; then exit; fi; cat"),
+			shell(". ./b.sh; cat|b.sh=)("),
 			py(" f", "f = open(argv[1]) if argv[1:] else sys.stdin\nf.read()"),
 			py("", "if exists(f):\n  input('sure?')"), py("", "import b|b.py=def f():\n  sys.stdin.read()"),
 			py("", "def unused():\n  sys.stdin.read()"), py("", "if f():\n  sys.stdin.read()"),
