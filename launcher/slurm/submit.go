@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -224,7 +225,8 @@ func (q *Queue) chooseVariables(t *template, text string, env map[string]string)
 	involvesStrangers := t.untrusted || q.Spec.WantsGuests()
 	for _, name := range v.NeedFlag {
 		isNeeded := slices.Contains(reads, name) || slices.Contains(t.script.Export, name)
-		if !involvesStrangers && (isNeeded || !q.remote()) {
+		isHarmless := !q.remote() && utf8.ValidString(env[name]) // a job with any other value cannot be submitted
+		if !involvesStrangers && (isNeeded || isHarmless) {
 			t.undecided = append(t.undecided, name)
 			continue
 		}
