@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -25,12 +26,14 @@ func TestSubmittedAtSlurm(t *testing.T) {
 func TestSubmitters(t *testing.T) {
 	submitOverSites(t, "submitters", func() []string {
 		busy, _ := filepath.Abs("testdata/submitters/busy.sh")
+		testbed.Require(t, "openjdk-17-jre-headless") // the Groovy of this Nextflow cannot read the classes of a newer Java
 		return []string{
 			"BUSY=" + busy,
 			"SNAKEMAKE=" + testbed.Venv(t, "snakemake", "snakemake", "snakemake-executor-plugin-slurm"),
 			"SUBMITIT=" + testbed.Venv(t, "submitit", "submitit", "hydra-submitit-launcher"),
 			"PARSL=" + testbed.Venv(t, "parsl", "parsl"),
 			"NEXTFLOW=" + testbed.Maven(t, "io.nextflow", "nextflow", "22.10.7"),
+			"JAVA=/usr/lib/jvm/java-17-openjdk-" + runtime.GOARCH + "/bin/java",
 		}
 	})
 }
