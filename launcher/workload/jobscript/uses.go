@@ -8,7 +8,6 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 )
 
 // Used lists the files and variables that the commands of a script name, as far as they can be determined
@@ -34,7 +33,7 @@ func Uses(text, dir string, shell bool, getenv func(string) string) Used {
 	var file *syntax.File
 	var err error
 	if shell {
-		file, err = command.ParseScript(text)
+		file, err = syntax.NewParser().Parse(strings.NewReader(strings.ToValidUTF8(text, "?")), "") // a shell accepts any bytes
 	}
 	if shell && err == nil {
 		syntax.Walk(file, u.visit)
