@@ -472,11 +472,12 @@ func (f *needFinder) takeFile(n *need, at string, info fs.FileInfo) {
 	}
 
 	isResult := f.kindOf(at) == resultEntry
+	isOfEarlierRun := isResult || f.placedFiles().has(at, false)
 	isSymlink := info.Mode()&fs.ModeSymlink != 0
 	switch {
 	case n.isUnclear && IsSecret(file): // the pattern matches it by chance
 		return
-	case n.isGuess && (isResult || isSymlink || f.placedFiles().has(at, false)):
+	case n.isGuess && (isOfEarlierRun || isSymlink):
 		n.problem = needsEvidence
 		return
 	case f.local.secrets.find(file) != "":
