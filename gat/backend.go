@@ -170,6 +170,9 @@ type JobStatus struct {
 	// been asked about it since, and may be holding it.
 	Assumed bool
 
+	// AtJobLimit is set for a queued job that waits because the user already runs as many jobs as the site allows.
+	AtJobLimit bool
+
 	// Start is the middleware's estimate of when a queued job will start, or zero if there is none.
 	Start time.Time
 

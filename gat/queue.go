@@ -145,7 +145,21 @@ type QueueState struct {
 
 	// WholeNodes means that the queue is known to give each job whole nodes, whatever the job requests.
 	WholeNodes bool
+
+	// DefaultWalltime is the time limit of a job that requests none, if that is less than MaxWalltime.
+	DefaultWalltime time.Duration
+
+	// MaxRunning is the number of jobs that the user may run at a time. MaxSubmitted also counts the waiting ones.
+	MaxRunning, MaxSubmitted int
+
+	// Free lists the unused cores and memory of each node that could start a job now, if the scheduler describes single
+	// nodes. It is empty, but not nil, if all are full. It has at most [MaxFreeNodes] entries, for the nodes with the most
+	// free cores.
+	Free []NodeSize
 }
+
+// MaxFreeNodes limits the length of [QueueState].Free.
+const MaxFreeNodes = 256
 
 // A NodeSize holds the amounts of cores, GPUs and memory of a compute node.
 type NodeSize struct {

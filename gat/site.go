@@ -115,6 +115,10 @@ var (
 	// ErrUnsure matches errors of Submit after which jobs with unknown identifiers may exist or appear
 	// soon. [Site.Find] finds such jobs by name.
 	ErrUnsure = errors.New("the submission may have succeeded despite this error")
+
+	// ErrJobLimit matches errors of Submit with which a site refuses more jobs than one user may have. Fewer jobs may
+	// be accepted.
+	ErrJobLimit = errors.New("the site limits the number of jobs")
 )
 
 // Site is one site, reachable by one or more URLs. It implements the logic that all backends share. Every

@@ -37,6 +37,9 @@ type Needs struct {
 
 	Tasks int // the number of a sweep's tasks; 0 if unknown
 
+	// StartBytes estimates the files, packages and images that each pilot fetches or installs before its first worker starts.
+	StartBytes int64
+
 	// Remaining is the number of unfinished tasks of a sweep that is run again or taken over, or 0. Queues
 	// get no more pilots than these tasks can use, even if the site sets a larger number.
 	Remaining int
