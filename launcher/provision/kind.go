@@ -123,11 +123,18 @@ const MaxElasticCores = 64
 // sizing is the input for choosing the number and size of pilots.
 type sizing struct {
 	sites.Needs
+	pilotShape
 	node        nodeSize         // the result of [bestNode], which is known only after the login
 	queues      []gat.QueueState // the queues whose size limits the number of pilots; nil means no limit
-	oneWorker   bool             // a pilot gets room for only one worker, unless the site sets its size
 	hasUnpaid   bool             // the session has a site that costs nothing
 	sharedCores int              // the cores of this machine if [sites.SharesCores], and otherwise 0
+}
+
+// A pilotShape adjusts the size of pilots at a site that does not set it. The zero value gives pilots as many workers as
+// a node usually has room for.
+type pilotShape struct {
+	mostWorkers  int // a pilot asks for room for at most this many workers; 0 means no limit
+	grantedCores int // a pilot gets this many cores even if it asks for fewer; 0 if it gets what it asks for
 }
 
 // Requests returns the pilots to request at each site for a job.
@@ -142,6 +149,10 @@ func Requests(list []*sites.Site, needs sites.Needs) []sites.PilotRequest {
 
 	requests := make([]sites.PilotRequest, len(list))
 	for i, site := range list {
+		job.pilotShape = pilotShape{}
+		if prefersOneWorker(site, needs) {
+			job.mostWorkers = 1
+		}
 		requests[i] = sizePilots(site, job)
 	}
 	return requests

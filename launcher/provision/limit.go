@@ -101,7 +101,7 @@ func (p *Provisioner) Tick(now time.Time) {
 		r := s.sized()
 		if s.limitNotice.due(now, load.Unplaced > 0 && atDefaultLimit(r, s.status.get())) {
 			besideCloud := !s.Paid() && slices.ContainsFunc(p.Sites(), (*Site).Paid)
-			s.status.note(defaultLimitText(r, besideCloud))
+			s.status.note(defaultLimitText(cmp.Or(s.advised.Load(), r), besideCloud))
 		}
 	}
 }
@@ -112,12 +112,16 @@ func atDefaultLimit(r *sites.PilotRequest, status record.SiteChanged) bool {
 	return r.UsefulPilots > 0 && hasAll
 }
 
+// maxAdvisedPilots is the number of pilots above which a hint suggests larger ones. A hub tracks at most
+// [wire.MaxGrowJobs] jobs.
+const maxAdvisedPilots = wire.MaxGrowJobs / 2
+
 func defaultLimitText(r *sites.PilotRequest, besideCloud bool) string {
 	flags := sites.SetFlag(r.Site.Name, "pilots", strconv.Itoa(r.UsefulPilots))
 	limit := fmt.Sprint(MaxElasticCores, " cores")
 	if r.WholeNodes {
 		limit = fmt.Sprint(maxWholeNodes, " nodes")
-	} else if r.Cores > 0 && r.Site.Cores == 0 { // Zorilla chooses the cores only together with the number
+	} else if r.WorkersEach > 1 && r.Site.Cores == 0 { // Zorilla chooses the cores only together with the number
 		flags += " " + sites.SetFlag(r.Site.Name, "cores", strconv.Itoa(r.Cores))
 	}
 

@@ -37,7 +37,7 @@ func newQueueChoice(request *sites.PilotRequest, info gat.QueueInfo, resources g
 		c.chosen = info.Queues[i]
 	}
 
-	first, _ := c.fit(needs, waitsForWork, false)
+	first, _ := c.fit(needs, waitsForWork, pilotShape{})
 	c.longer = longerQueues(info, pilotJob(placeholderSession, c.fittedResources(&first), first.Count()).Resources)
 	return c
 }
@@ -47,34 +47,17 @@ func (c *queueChoice) requestedQueues() string {
 	return cmp.Or(nativeQueueOf(c.request.Site), c.resources.Queue)
 }
 
-// maySplit reports whether a job may get one pilot for each worker. MPI is faster on few pilots, and a site that gives
-// each job whole nodes would charge for the unused cores.
-func (c *queueChoice) maySplit(needs sites.Needs) bool {
-	site := c.request.Site
-	getsWholeNodes := c.chosen.WholeNodes || c.request.Exclusive || nativeExclusive.MatchString(nativeFlags(site))
-	hasEnoughPilots := needs.Elastic || needs.Workers <= sites.MaxPilots
-	jobAllows := hasEnoughPilots && !needs.MPI
-	siteAllows := !getsWholeNodes && site.Shape != gat.Multi
-	return jobAllows && siteAllows
-}
-
-// smallTime returns the time level of small pilots beside pilots of the given level. With a range of times, the scheduler
-// shortens a pilot only if it must.
-func (c *queueChoice) smallTime(level timeLevel) timeLevel {
-	if c.request.Site.Kind.TimeRanges {
-		return level
-	}
-	return max(level, oneTask)
-}
-
-// fit sizes the pilots for a job, each for only one worker if oneWorker is set and that is allowed.
+// fit sizes the pilots for a job. It ignores the shape's limit on workers if the job or the site cannot have smaller pilots.
 // Reduced reports that the queue has no room for all the pilots that the job could use.
-func (c *queueChoice) fit(needs sites.Needs, waitsForWork, oneWorker bool) (fitted sites.PilotRequest, reduced bool) {
+func (c *queueChoice) fit(needs sites.Needs, waitsForWork bool, shape pilotShape) (fitted sites.PilotRequest, reduced bool) {
 	queues := []gat.QueueState{c.chosen}
 	if largestNode(c.chosen) == (nodeSize{}) {
 		queues = c.info.Queues // if the queue is unknown, any node may be chosen
 	}
-	job := sizing{Needs: needs, node: bestNode(c.request.Site, needs, queues), oneWorker: oneWorker && c.maySplit(needs)}
+	if !c.maySplit(needs) {
+		shape.mostWorkers = 0
+	}
+	job := sizing{Needs: needs, pilotShape: shape, node: bestNode(c.request.Site, needs, queues)}
 	wanted := sizePilots(c.request.Site, job)
 
 	// A parallel job needs all its workers, and a scheduler may run more of them than it has cores.
@@ -96,10 +79,16 @@ func (c *queueChoice) fittedResources(size *sites.PilotRequest) gat.Resources {
 	return r
 }
 
+// A timeRequest says how much wall time a pilot asks for.
+type timeRequest struct {
+	rounds   int  // the pilot has time for this many tasks, one after another
+	exact    bool // it asks for no more than the user has
+	flexible bool // the scheduler may reduce that to the time of one task, if it can
+}
+
 // forWorkload returns the resources for pilots of the given size, with the queue and the wall time that a workload
-// needs. A pilot has time for the given number of tasks, one after another. If exact is set, it asks for no more than the
-// user has.
-func (c *queueChoice) forWorkload(size *sites.PilotRequest, load Workload, rounds int, exact bool) gat.Resources {
+// needs.
+func (c *queueChoice) forWorkload(size *sites.PilotRequest, load Workload, t timeRequest) gat.Resources {
 	r := c.fittedResources(size)
 	wanted := load.Walltime
 	limit := c.chosen.MaxWalltime
@@ -123,12 +112,20 @@ func (c *queueChoice) forWorkload(size *sites.PilotRequest, load Workload, round
 		limit = math.MaxInt64
 	}
 
-	r.Walltime = pilotWalltime(c.request, wanted, limit, rounds)
+	// A task without a limit would get the queue's default time in a job array, and its pilot needs more than that.
+	site := c.request.Site
+	hasNativeTime := nativeTime.MatchString(nativeFlags(site))
+	if wanted == 0 && !load.SoftWalltime && !hasNativeTime {
+		wanted = c.chosen.DefaultWalltime
+	}
+
+	r.Walltime = pilotWalltime(c.request, wanted, limit, t.rounds)
 	least := pilotWalltime(c.request, wanted, limit, 1)
-	switch site := c.request.Site; {
-	case exact:
+	acceptsRange := site.Kind.TimeRanges && !hasNativeTime
+	switch {
+	case t.exact:
 		r.Walltime = cmp.Or(site.Walltime, required)
-	case least < r.Walltime && site.Kind.TimeRanges && !nativeTime.MatchString(nativeFlags(site)):
+	case least < r.Walltime && t.flexible && acceptsRange:
 		r.MinWalltime = least
 	}
 	r.Warning = warningTime(c.request.StopBefore, cmp.Or(r.MinWalltime, r.Walltime))
@@ -292,8 +289,8 @@ func nativeQueueOf(site *sites.Site) string {
 	return ""
 }
 
-// nativeTime matches Slurm's flags for the wall time. A range must not contradict them.
-var nativeTime = lazyregexp.New(`(^| )(-t|--time)`)
+// nativeTime matches the flags of Slurm and PBS for the wall time. A pilot's own request must not contradict them.
+var nativeTime = lazyregexp.New(`(^| )(-t|--time)|\bwalltime=`)
 
 // These match the flag that selects a queue, and capture its value.
 var (

@@ -55,7 +55,7 @@ func TestQueueChoice(t *testing.T) {
 func TestLongJobBesideJobOfUnknownDuration(t *testing.T) {
 	t.Parallel()
 	choice := choiceFor(&sites.Site{})
-	got := choice.forWorkload(choice.request, Workload{Jobs: 2, SoftWalltime: true, Required: 5 * time.Hour}, 1, false)
+	got := choice.forWorkload(choice.request, Workload{Jobs: 2, SoftWalltime: true, Required: 5 * time.Hour}, timeRequest{rounds: 1, flexible: true})
 	if got.Queue != "day" || got.Walltime < 5*time.Hour {
 		t.Errorf("got %v in queue %q, want at least 5h in queue day", got.Walltime, got.Queue)
 	}

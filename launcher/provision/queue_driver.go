@@ -27,7 +27,7 @@ import (
 //   - queue_driver_collect.go finds the results of a site without a hub.
 //   - queue_driver_drain.go ends the site's jobs in the cleanup.
 //
-// The parts are in queue_scheduler.go, queue_head*.go, queue_inside.go and queue_choice.go.
+// The parts are in queue_scheduler.go, queue_head*.go, queue_inside.go and queue_choice*.go.
 type queueDriver struct {
 	*Site
 	scheduler    *scheduler
@@ -158,7 +158,7 @@ func (d *queueDriver) chooseQueues(ctx context.Context, info gat.QueueInfo) erro
 	choice := newQueueChoice(&d.request, info, resources, d.cfg.Needs, d.waitsForWork())
 	d.call(func(l *queueLoop) {
 		d.choice = choice
-		l.fit(d.cfg.Needs)
+		l.chooseSize(d.cfg.Needs)
 	})
 	d.queues.Store(choice.limits(d.sized()))
 	return nil

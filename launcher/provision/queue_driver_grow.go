@@ -36,13 +36,13 @@ const (
 	growSmallName = "grow-small"
 )
 
-// current reports whether the script requests the wall time that the jobs need now.
+// current reports whether the script requests what the jobs need now.
 func (d *queueDriver) current(s *growScript) bool {
 	if s == nil {
 		return false
 	}
 	_, needed := d.nextPilots(s.small)
-	return s.spec.Resources.Walltime == needed.Walltime
+	return sameSize(s.spec.Resources, needed)
 }
 
 // HubSubmits reports whether the site's hub may submit pilots without the launcher, and whether the site has a hub and a
@@ -122,7 +122,7 @@ func (d *queueDriver) hubSubmits() bool {
 // sendOrder sends the hub its instructions for submitting and cancelling pilots, and reports whether the
 // hub has accepted them. It first asks which jobs the hub has submitted or cancelled. If there are any, it
 // records them and sends nothing, because the instructions are out of date.
-func (d *queueDriver) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (bool, error) {
+func (d *queueDriver) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder, withSmall bool) (bool, error) {
 	report, err := d.head.askHub(ctx, hub, &wire.GrowOrder{})
 	if err != nil {
 		return false, err
@@ -138,11 +138,11 @@ func (d *queueDriver) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.Gr
 	o.Submit = texts.Submit
 	o.Status = texts.Status
 	o.Cancel = texts.Cancel
-	if o.Small.First > 0 {
+	if withSmall {
 		if texts, err = d.growCommands(ctx, hub, true); err != nil {
 			return false, err
 		}
-		o.Small.Submit = texts.Submit
+		o.Sizes.SubmitSmall = texts.Submit
 	}
 
 	o.Seq = max(o.Seq, report.Seq+1)
@@ -218,7 +218,9 @@ func (d *queueDriver) growCommands(ctx context.Context, hub wire.NodeID, small b
 
 	size, spec := d.job(batch{1, small})
 	s := growScript{spec: spec, small: small, hub: hub, made: time.Now().Round(0)}
-	s.spec.Resources.Shape = gat.Single
+	if spec.Resources.Shape == gat.Multi {
+		s.spec.Resources.Shape = gat.Single
+	}
 	s.spec.Resources.Nodes = 0
 	dir := d.head.host.Dir()
 	name := d.fileName(growName)
@@ -227,7 +229,7 @@ func (d *queueDriver) growCommands(ctx context.Context, hub wire.NodeID, small b
 	}
 	file := path.Join(dir.Path(), name) // the hub checks its directory before each submission
 	var err error
-	if old != nil {
+	if old != nil && sameAmounts(old.spec.Resources, spec.Resources) {
 		s = *old
 		r := &s.spec.Resources
 		needed := spec.Resources

@@ -27,7 +27,7 @@ const (
 // A batch is a number of pilots that are submitted together.
 type batch struct {
 	pilots int
-	small  bool // see [queue.SmallPilots]
+	small  bool // see [queue.Sizes]
 }
 
 // submit submits a batch. If the answer to an earlier submission was lost, it first searches for that
@@ -243,16 +243,20 @@ func (d *queueDriver) nextPilots(small bool) (*sites.PilotRequest, gat.Resources
 	level := sizes.time
 	if small && sizes.small != nil {
 		size = sizes.small
-		level = d.choice.smallTime(level)
+		level = max(level, oneTask)
 	}
-	return size, d.resources(size, level)
+
+	// Slurm's backfill may grant only the minimum of a range although there is time for more. Each pilot would then run
+	// few tasks, and its successor would wait in the queue again. So only sites without small pilots ask for a range.
+	return size, d.resources(size, level, sizes.small == nil)
 }
 
-func (d *queueDriver) resources(size *sites.PilotRequest, level timeLevel) gat.Resources {
+// resources returns the request for pilots of the given size. For flexible, see [timeRequest].
+func (d *queueDriver) resources(size *sites.PilotRequest, level timeLevel, flexible bool) gat.Resources {
 	load := d.deps.Demand.Workload()
-	rounds := 1
+	t := timeRequest{rounds: 1, exact: level == ownTime, flexible: flexible}
 	if d.runsTasks() && level == severalTasks {
-		rounds = roundsOf(cmp.Or(load.Left, d.cfg.Needs.Tasks), d.sized())
+		t.rounds = roundsOf(cmp.Or(load.Left, d.cfg.Needs.Tasks), d.sized())
 	}
-	return d.choice.forWorkload(size, load, rounds, level == ownTime)
+	return d.choice.forWorkload(size, load, t)
 }

@@ -52,6 +52,10 @@ type headNode struct {
 // noHead returns the head node of a site that has none, or that the launcher has not reached yet.
 func noHead(s *Site) *headNode { return &headNode{site: s, platform: host.UsualPlatform} }
 
+// limitsPilots reports whether the administrator's policy limits a user's pilots on each host. Compute nodes usually have
+// the same policy as their head node.
+func (h *headNode) limitsPilots() bool { return h.host != nil && h.host.Policy.Pilots > 0 }
+
 // deployHead prepares the head node and starts a hub there that compute nodes can reach. It calls info to get the names
 // of some compute nodes, which may block until the scheduler has answered. The callback sharedReplaced runs when a lost
 // shared directory has been created again and queued jobs may be unable to use it. After an error, the returned head

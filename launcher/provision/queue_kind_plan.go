@@ -145,6 +145,9 @@ func describeSubmission(p *sitePlanner) error {
 	p.Queue = q
 
 	p.mainStep("submit %s", submissionText(spec, p.traits.Shell))
+	if p.traits.Shell && site.Pilots == 0 && canSplit(site, p.cfg.Needs) {
+		p.step("change the size of pilots if the scheduler limits jobs, and add shorter or smaller ones if it lets them wait")
+	}
 	p.step("cancel queued pilots once the job has all its workers")
 	r := spec.Resources
 	choosesQueue := r.Queue == "" && p.traits.Scheduler != wire.GridEngine && !site.Kind.Containers
@@ -155,7 +158,7 @@ func describeSubmission(p *sitePlanner) error {
 
 	switch {
 	case p.traits.Shell:
-		p.step("poll the scheduler at most once a minute, for all your runs together")
+		p.step("poll the scheduler once a minute for all your runs together, and once more after a submission")
 	case site.Kind.Containers:
 		p.step("poll the scheduler once a minute, and more often for up to two minutes while a new pod has not started")
 	default:

@@ -68,9 +68,13 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 
 	cores := max(1, r.RequestedCores())
 	r.WorkersEach = share.workers()
+	if choosesCores && job.grantedCores > cores {
+		cores = job.grantedCores
+		r.WorkersEach = cores / max(1, job.Cores)
+	}
 	if choosesCount {
-		useful := min(divideUp(max(1, job.Workers), share.workers()), roomFor(r, job.queues))
-		r.Pilots = min(useful, divideUp(job.concurrent(), share.workers()))
+		useful := min(divideUp(max(1, job.Workers), r.WorkersEach), roomFor(r, job.queues))
+		r.Pilots = min(useful, divideUp(job.concurrent(), r.WorkersEach))
 		if job.Elastic {
 			r.Pilots = min(r.Pilots, max(1, MaxElasticCores/cores))
 		}
@@ -83,7 +87,7 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	// A resumed sweep reuses its multi-node batch jobs, which have the original size.
 	reusesJobs := site.Shape == gat.Multi && job.Remaining < job.Workers
 	if job.Remaining > 0 && !reusesJobs {
-		r.Pilots = min(r.Pilots, divideUp(job.Remaining, share.workers()))
+		r.Pilots = min(r.Pilots, divideUp(job.Remaining, r.WorkersEach))
 	}
 
 	if choosesCores || (choosesCount && r.Pilots > 1) {
@@ -172,10 +176,6 @@ func (job sizing) concurrent() int {
 
 // chooseWorkers returns the number of workers on each pilot of a site that does not set its cores.
 func chooseWorkers(r *sites.PilotRequest, job sizing) int {
-	if job.oneWorker {
-		return 1
-	}
-
 	cores := cmp.Or(job.node.cores, defaultPilotCores)
 	// MPI is fastest on few nodes, but the node with the most cores may lack the memory or GPUs.
 	fillsNodes := job.MPI && job.Memory == 0 && r.Memory == 0 && r.GPUs == 0
@@ -190,6 +190,7 @@ func chooseWorkers(r *sites.PilotRequest, job sizing) int {
 		}
 	}
 	limit(cmp.Or(r.Memory, nativeMemoryOf(r.Site), min(cmp.Or(job.node.memory, maxSharedMemory), maxSharedMemory)), job.Memory)
+	limit(int64(job.mostWorkers), 1)
 	limit(r.Disk, job.Disk)
 	limit(int64(r.GPUs*max(1, job.PerGPU)), int64(job.GPUs))
 

@@ -3,20 +3,64 @@ package provision
 import (
 	"cmp"
 	"fmt"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// fit sizes the next pilots for a job, now that the scheduler has described its queues and nodes.
-func (l *queueLoop) fit(needs sites.Needs) {
+// chooseSize sizes the next pilots for a job, now that the scheduler has described its queues and nodes.
+func (l *queueLoop) chooseSize(needs sites.Needs) {
 	d := l.d
 	l.needs = needs
+	l.workersEach = 0
+	if l.maySplit() {
+		l.rules.maxJobs = cmp.Or(l.rules.maxJobs, jobLimitOf(d.choice.chosen))
+		l.rules.onlyLarge = l.rules.onlyLarge || d.head.limitsPilots()
+		l.workersEach = d.choice.workersEach(needs, l.rules, d.choice.chosen.Free)
+	}
+	l.review.next = time.Now().Add(reviewBackoff.First)
+	l.fit()
+}
+
+// shape returns the shape of the next ordinary pilots, with the given reduction.
+func (l *queueLoop) shape(r reduction) pilotShape {
+	shape := pilotShape{mostWorkers: l.workersEach}
+	if r.oneWorker {
+		shape.mostWorkers = 1
+	}
+	if usesAllCores(l.needs) {
+		shape.grantedCores = l.rules.granted
+	}
+	return shape
+}
+
+// smallSize returns the size of small pilots, or nil if the site gets none.
+func (l *queueLoop) smallSize() *sites.PilotRequest {
+	getsWholeNodes := l.rules.granted > threadsPerCore*max(1, l.needs.Cores)
+	if !l.maySplit() || l.rules.onlyLarge || getsWholeNodes {
+		return nil
+	}
+
+	small, _ := l.d.choice.fit(l.needs, false, pilotShape{mostWorkers: 1})
+	if small.WorkersEach > 1 { // the user has set the cores
+		return nil
+	}
+	return &small
+}
+
+// fit computes the requests for the next pilots from the loop's state.
+func (l *queueLoop) fit() {
+	d := l.d
 	sizes := pilotSizes{reduction: d.sizes.Load().reduction, small: l.smallSize()}
 	d.sizes.Store(&sizes)
+	l.smallDiffers = false
+	clear(l.growth.scripts)
 
-	fitted, reduced := d.choice.fit(needs, d.waitsForWork(), sizes.oneWorker)
+	fitted, reduced := d.choice.fit(l.needs, d.waitsForWork(), l.shape(sizes.reduction))
 	pilots := fitted.Count()
 	if d.fitted.Load() == nil && fitted.Note != "" {
 		text := fitted.Note
@@ -31,7 +75,66 @@ func (l *queueLoop) fit(needs sites.Needs) {
 	}
 	l.leastMemory = min(cmp.Or(l.leastMemory, fitted.Memory), fitted.Memory)
 	d.fitted.Store(&fitted)
-	l.queue.Resize(pilots, fitted.RequestedCores())
+	l.queue.Resize(pilots, max(fitted.RequestedCores(), l.rules.granted))
+
+	advised := fitted
+	if fitted.UsefulPilots > maxAdvisedPilots {
+		advised, _ = d.choice.fit(l.needs, d.waitsForWork(), pilotShape{})
+	}
+	d.advised.Store(&advised)
+	l.updateTerms()
+}
+
+// updateTerms tells the queue how many workers its pilots have room for, and whether it may submit small ones.
+func (l *queueLoop) updateTerms() {
+	d := l.d
+	if !l.adapts() {
+		return
+	}
+
+	// The last tasks of a sweep need no time for several rounds, but the waiting ordinary pilots have asked for it.
+	size, ordinary := d.nextPilots(false)
+	_, small := d.nextPilots(true)
+	if small.Cores < l.rules.granted {
+		small.Cores = min(l.rules.granted, ordinary.Cores) // asking for fewer makes no difference
+	}
+	l.smallDiffers = l.smallDiffers || !sameSize(small, ordinary)
+
+	each := max(1, size.WorkersEach)
+	l.queue.Sizes.Set(queue.Terms{
+		Workers:      min(size.Count()*each, max(1, l.needs.Workers)),
+		Each:         each,
+		Cores:        max(1, l.needs.Cores),
+		UsesAllCores: size.OffersAllCores && usesAllCores(l.needs),
+		Small:        l.smallDiffers,
+		MaxJobs:      d.choice.chosen.MaxSubmitted,
+		Pause:        cmp.Or(d.cfg.Poll, time.Minute) / pausesPerPoll,
+	})
+}
+
+// pausesPerPoll is the number of submissions of one size that may follow each other in the time between two polls.
+const pausesPerPoll = 12
+
+// noteSmall tells the user, once, that small pilots are added.
+func (l *queueLoop) noteSmall() {
+	if l.notedSmall {
+		return
+	}
+	l.notedSmall = true
+	_, small := l.d.nextPilots(true)
+	l.d.status.note(fmt.Sprintf("pilots are waiting, so pilots with %s are submitted beside them", sizeText(small)))
+}
+
+// replaceWaiting sizes the next pilots again, and cancels the waiting ones.
+func (l *queueLoop) replaceWaiting() {
+	l.fit()
+	l.cancelSoon(l.queue.Replace())
+}
+
+// cancelSoon cancels jobs that the queue has dropped, in the loop's next step.
+func (l *queueLoop) cancelSoon(ids []gat.JobID) {
+	l.withdraw(ids)
+	l.unwanted = append(l.unwanted, ids...)
 }
 
 // Resize sizes the next pilots of all queues for another job. Pilots with too little memory for one of its
@@ -51,16 +154,14 @@ func (l *queueLoop) resize() {
 	if needs == l.resized || l.submitting {
 		return
 	}
-	l.fit(*needs)
+	l.chooseSize(*needs)
 	l.resized = needs
-	clear(l.growth.scripts)
 
 	if memory := l.d.sized().Memory; l.leastMemory < min(needs.Memory, memory) {
 		l.leastMemory = memory
 		tooSmall := l.queue.Useful()
 		l.queue.Drop(tooSmall)
-		l.withdraw(tooSmall)
-		l.unwanted = append(l.unwanted, tooSmall...)
+		l.cancelSoon(tooSmall)
 	}
 }
 

@@ -72,7 +72,7 @@ func TestPilotsFitOneOfUnlikeNodes(t *testing.T) {
 	} {
 		c.site.Kind.Queue = wire.Slurm
 		choice := queueChoice{request: new(c.site.Request()), chosen: queue}
-		pilots, _ := choice.fit(sites.Needs{Workers: 24, Elastic: true, Resources: c.each}, false, false)
+		pilots, _ := choice.fit(sites.Needs{Workers: 24, Elastic: true, Resources: c.each}, false, pilotShape{})
 		if got := pilotResources(&pilots); got.Cores != c.cores || len(queue.SizesFor(got)) == 0 {
 			t.Errorf("%s: got %+v, want a pilot of %d cores that fits a node", name, got, c.cores)
 		}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -142,8 +141,9 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	g.notBefore = now.Add(growPause)
 	g.sending = true
 	g.to = hub
+	withSmall := l.queue.Sizes.Terms().Small
 	d.owner.spawn(func(ctx context.Context) {
-		accepted, err := d.sendOrder(ctx, hub, o)
+		accepted, err := d.sendOrder(ctx, hub, o, withSmall)
 		d.call(func(l *queueLoop) { l.orderSent(o, accepted, err) })
 	})
 	return time.Time{}
@@ -167,22 +167,18 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 		switch {
 		case !wire.IsGrowJob(string(id)):
 			return nil
-		case l.queue.Small.Has(id):
-			o.Small.Jobs = append(o.Small.Jobs, string(id))
+		case l.queue.Sizes.IsSmall(id), l.queue.Sizes.IsUndersized(id):
+			o.Sizes.SmallJobs = append(o.Sizes.SmallJobs, string(id))
 		default:
 			o.Jobs = append(o.Jobs, string(id))
 		}
 	}
 
-	terms := l.queue.Small.Terms()
-	o.Small.Cores = uint32(terms.Cores)
-	o.Small.Workers = uint32(min(terms.Workers, wire.MaxCounted))
-	if l.queue.Small.Useful() {
-		o.Small.First = queue.FirstSmall
-		o.Small.After = queue.SmallAfter
-	}
-
-	o.Pilots = uint32(l.queue.Wanted())
+	terms := l.queue.Sizes.Terms()
+	o.Workers = uint32(min(l.queue.Wanted(), wire.MaxCounted))
+	o.Sizes.Cores = uint32(terms.Cores)
+	o.Sizes.Each = uint32(terms.Each)
+	o.Sizes.UsesAllCores = terms.UsesAllCores
 
 	// A hub cannot enforce a limit on core hours, or track jobs with several pilots.
 	o.Submits = l.queue.Err() == nil && d.config.MaxCoreHours == 0 && d.config.Shape != gat.Multi
@@ -192,17 +188,21 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 // hubHas reports whether a hub already follows the order o, with job scripts that are up to date.
 func (l *queueLoop) hubHas(hub wire.NodeID, o *wire.GrowOrder) bool {
 	g := &l.growth
-	hasSmallScript := o.Small.First == 0 || l.d.current(l.usableScript(hub, true))
+	needsSmall := l.queue.Sizes.Terms().Small
+	if submitsSmall := g.order.Sizes.SubmitSmall != ""; submitsSmall != needsSmall {
+		return false
+	}
+
+	hasSmallScript := !needsSmall || l.d.current(l.usableScript(hub, true))
 	hasScripts := hasSmallScript && l.d.current(l.usableScript(hub, false))
 	return g.hub == hub && sameOrder(o, &g.order) && hasScripts
 }
 
 // sameOrder reports whether two sets of instructions for a hub have the same jobs and pilot counts.
 func sameOrder(a, b *wire.GrowOrder) bool {
-	sameJobs := slices.Equal(a.Jobs, b.Jobs) && slices.Equal(a.Small.Jobs, b.Small.Jobs)
-	sameSmall := a.Small.First == b.Small.First && a.Small.Workers == b.Small.Workers
-	sameCounts := a.Pilots == b.Pilots && a.Submits == b.Submits
-	return sameJobs && sameSmall && sameCounts
+	sameJobs := slices.Equal(a.Jobs, b.Jobs) && slices.Equal(a.Sizes.SmallJobs, b.Sizes.SmallJobs)
+	sameCounts := a.Workers == b.Workers && a.Sizes.Each == b.Sizes.Each
+	return sameJobs && sameCounts && a.Submits == b.Submits
 }
 
 // orderSent records the result of sending instructions to the hub with [queueDriver.sendOrder].

@@ -23,6 +23,7 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 	if isRerun {
 		d.log.Info("the scheduler reran a job", "job", p.Job, "node", p.Name)
 	}
+	l.checkGrant(p)
 
 	d.deps.Observer.Lasts(time.Now(), p, l.walltime(), cmp.Or(d.config.Walltime, d.choice.longest().MaxWalltime))
 	counts := l.queue.Counts()
@@ -88,7 +89,7 @@ func (l *queueLoop) wasUnneeded(p wire.Peer, reason wire.Reason) bool {
 }
 
 // releaseIdle asks the pilots of a sweep to leave if they have no work, and no task waits for them. A later retry gets a
-// new pilot if it must. Surplus small pilots get no further tasks, and leave in the same way.
+// new pilot if it must. Spared pilots get no further tasks, and leave in the same way.
 func (l *queueLoop) releaseIdle() {
 	d := l.d
 	if l.sleep.catchingUp || d.owner.work.Err() != nil {

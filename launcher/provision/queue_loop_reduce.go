@@ -7,13 +7,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
 // Zorilla asks for more cores and time than one worker needs, but that is only a preference. If the scheduler rejects or
-// holds such a request, the launcher steps down towards the user's own numbers. If the request merely keeps waiting, the
-// launcher adds small pilots beside it. Neither needs any knowledge of the site's limits.
+// holds such a request, the launcher steps down towards the user's own numbers. That needs no knowledge of the site's limits.
 
 // A reduction says how far a site's request has been stepped down. The zero value is the preferred request.
 type reduction struct {
@@ -48,56 +46,14 @@ func (r reduction) next(key string) []reduction {
 // pilotSizes holds the requests for a site's next pilots. It does not change.
 type pilotSizes struct {
 	reduction
-	small *sites.PilotRequest // the size of small pilots; nil if they would be no easier to start
+	small *sites.PilotRequest // the size of small pilots; nil if the site gets none
 }
 
-// sameSize reports whether two requests ask for the same amounts.
-func sameSize(a, b gat.Resources) bool {
-	return a.Cores == b.Cores && a.Memory == b.Memory && a.Walltime == b.Walltime
-}
+// sameAmounts reports whether two requests ask for the same cores and memory.
+func sameAmounts(a, b gat.Resources) bool { return a.Cores == b.Cores && a.Memory == b.Memory }
 
-// smallSize returns the size of small pilots beside those that fit has chosen, or nil if the site gets none.
-func (l *queueLoop) smallSize() *sites.PilotRequest {
-	d := l.d
-	choosesCount := d.config.Pilots == 0 && !d.waitsForWork() // neither the user nor a session has fixed it
-	mayAdd := d.traits.Shell && choosesCount && d.choice.maySplit(l.needs)
-	if !mayAdd {
-		return nil
-	}
-
-	small, _ := d.choice.fit(l.needs, false, true)
-	if small.WorkersEach > 1 { // the user has set the cores
-		return nil
-	}
-	return &small
-}
-
-// allowSmall tells the queue which small pilots it may add for a workload.
-func (l *queueLoop) allowSmall(load Workload) {
-	d := l.d
-	size, small := d.nextPilots(true)
-	large, resources := d.nextPilots(false)
-	allowed := queue.SmallTerms{Cores: max(1, size.RequestedCores()), Workers: large.Count() * max(1, large.WorkersEach)}
-	allowed.Workers = min(allowed.Workers, max(1, l.needs.Workers))
-	allowed.Wanted = allowed.Workers
-	if load.OnlySweep {
-		allowed.Wanted = load.Unplaced
-	}
-
-	allowed.Easier = !sameSize(small, resources)
-	l.queue.Small.Allow(allowed)
-}
-
-// noteSmall tells the user, once, that small pilots are added.
-func (l *queueLoop) noteSmall() {
-	if l.notedSmall {
-		return
-	}
-	l.notedSmall = true
-	_, small := l.d.nextPilots(true)
-	l.d.status.note(fmt.Sprintf("pilots have waited for %s, so pilots with %s are submitted beside them",
-		format.FormatDuration(queue.SmallAfter), sizeText(small)))
-}
+// sameSize is like sameAmounts, and also compares the wall time.
+func sameSize(a, b gat.Resources) bool { return sameAmounts(a, b) && a.Walltime == b.Walltime }
 
 // stepDown reduces the site's request after the scheduler has objected to the site's key, and replaces the waiting
 // jobs. It reports false if the request cannot be reduced.
@@ -105,24 +61,21 @@ func (l *queueLoop) stepDown(key, objection string) bool {
 	d := l.d
 	_, refused := d.nextPilots(false)
 	for _, r := range d.sizes.Load().next(key) {
-		size, _ := d.choice.fit(l.needs, d.waitsForWork(), r.oneWorker)
-		reduced := d.resources(&size, r.time)
+		size, _ := d.choice.fit(l.needs, d.waitsForWork(), l.shape(r))
+		reduced := d.resources(&size, r.time, false)
 		if sameSize(reduced, refused) {
 			continue
 		}
 
 		d.sizes.Store(&pilotSizes{reduction: r})
-		l.fit(l.needs)
-		clear(l.growth.scripts)
-		waiting := l.queue.Replace()
-		l.withdraw(waiting)
-		l.unwanted = append(l.unwanted, waiting...)
-
+		l.replaceWaiting()
 		_, reduced = d.nextPilots(false)
 		d.status.note(fmt.Sprintf("the scheduler does not run pilots with %s, so they now ask for %s: %s", sizeText(refused), sizeText(reduced), objection))
 		return true
 	}
-	return false
+
+	// The site may demand a minimum size.
+	return key == "cores" && l.requireLarge("the scheduler does not run smaller ones: "+objection)
 }
 
 // sizeText describes the amounts of a request that a step down may change.
@@ -137,9 +90,9 @@ func sizeText(r gat.Resources) string {
 
 // handleOversized handles a job that the scheduler holds because of its size.
 func (l *queueLoop) handleOversized(now time.Time, st gat.JobStatus) {
-	isSmall := l.queue.Small.Has(st.ID)
+	isSmall := l.queue.Sizes.IsSmall(st.ID)
 	if isSmall && st.Key != "walltime" { // the site may demand a minimum size
-		l.queue.Small.Refuse(now, true)
+		l.queue.Sizes.RefuseSmall(now, nil, true)
 		return
 	}
 	l.stepDown(st.Key, st.Reason)

@@ -46,10 +46,10 @@ func TestRefusedRequestStepsDown(t *testing.T) {
 		refusal error
 		want    []string
 	}{
-		"time":    {refusal(gat.Invalid, "walltime"), []string{"2 x 4 for 81", "2 x 4 for 21", "2 x 4 for 20", "8 x 1 for 20"}},
-		"cores":   {refusal(gat.Invalid, "cores"), []string{"2 x 4 for 81", "8 x 1 for 81"}},
-		"account": {refusal(gat.Invalid, "account"), []string{"2 x 4 for 81"}},
-		"filter":  {refusal(gat.Permanent, ""), []string{"2 x 4 for 81", "8 x 1 for 21", "8 x 1 for 20", "1 x 1 for 20"}},
+		"time":    {refusal(gat.Invalid, "walltime"), []string{"8 x 1 for 81", "8 x 1 for 21", "8 x 1 for 20"}},
+		"cores":   {refusal(gat.Invalid, "cores"), []string{"8 x 1 for 81", "2 x 4 for 81", "8 x 1 for 81"}},
+		"account": {refusal(gat.Invalid, "account"), []string{"8 x 1 for 81"}},
+		"filter":  {refusal(gat.Permanent, ""), []string{"8 x 1 for 81", "8 x 1 for 21", "8 x 1 for 20", "1 x 1 for 20"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -74,6 +74,7 @@ func TestHeldRequestStepsDown(t *testing.T) {
 		t.Run(key, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				site, q := w.sweepSite(16, 8)
+				site.Cores = 4 // so that no small pilots are added
 				w.start(site)
 				pass(time.Second)
 				q.locked(func() {
@@ -99,8 +100,14 @@ func TestWhoGetsSmallPilots(t *testing.T) {
 		change func(*world, *sites.Site, *scheduler)
 		want   []string
 	}{
-		"default": {func(*world, *sites.Site, *scheduler) {}, []string{"2 x 4 for 81", "4 x 1 for 21"}},
-		"cores":   {func(_ *world, s *sites.Site, _ *scheduler) { s.Cores = 4 }, []string{"2 x 4 for 81"}},
+		"default":      {func(*world, *sites.Site, *scheduler) {}, []string{"8 x 1 for 81", "8 x 1 for 21"}},
+		"costly start": {func(w *world, _ *sites.Site, _ *scheduler) { w.cfg.Needs.StartBytes = 2 << 30 }, []string{"2 x 4 for 81", "8 x 1 for 21"}},
+		"few jobs":     {func(_ *world, _ *sites.Site, q *scheduler) { q.info.Queues[0].MaxRunning = 4 }, []string{"4 x 2 for 81", "8 x 1 for 21"}},
+		"default time": {func(w *world, _ *sites.Site, q *scheduler) {
+			w.workload.Walltime = 0
+			q.info.Queues[0].DefaultWalltime = 2 * time.Minute
+		}, []string{"8 x 1 for 9", "8 x 1 for 3"}},
+		"cores": {func(_ *world, s *sites.Site, _ *scheduler) { s.Cores = 4 }, []string{"2 x 4 for 81"}},
 		"pilots": {func(_ *world, s *sites.Site, _ *scheduler) {
 			s.Pilots = 2
 			s.Cores = 4
@@ -125,7 +132,7 @@ func TestWhoGetsSmallPilots(t *testing.T) {
 
 func TestNoPilotIsSubmittedAfterSweep(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
-		site, q := w.sweepSite(4, 4)
+		site, q := w.sweepSite(1, 1)
 		w.start(site)
 		pass(time.Second)
 		q.start(0)
@@ -133,7 +140,7 @@ func TestNoPilotIsSubmittedAfterSweep(t *testing.T) {
 		w.locked(func() { w.workload = provision.Workload{} })
 		w.last(wire.RolePilot).leave(wire.ReasonNoWork)
 		pass(5 * time.Second)
-		q.wantRequests("1 x 4 for 21")
+		q.wantRequests("1 x 0 for 21")
 		w.endClean()
 	})
 }
@@ -141,7 +148,7 @@ func TestNoPilotIsSubmittedAfterSweep(t *testing.T) {
 // The scheduler refuses small pilots once a minute. The large ones must still be able to join after hours.
 func TestSmallPilotsDisplaceNoToken(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
-		site, q := w.sweepSite(4, 4)
+		site, q := w.sweepSite(100, 4)
 		w.start(site)
 		pass(time.Second)
 		q.fail(gat.OpSubmit, gatmem.Fail(gat.Transient, "too many jobs"))

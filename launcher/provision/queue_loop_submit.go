@@ -25,7 +25,7 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, b batch, err error) {
 	now := time.Now()
 	l.queue.Submitted(now, ids, each)
 	if b.small {
-		l.queue.Small.Mark(ids)
+		l.queue.Sizes.MarkSmall(ids)
 	}
 	l.accepted = l.accepted || len(ids) > 0
 	l.follow(ids, each)
@@ -39,7 +39,7 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, b batch, err error) {
 		l.queue.Postpone(now)
 	case b.small:
 		_, isByScheduler := refusalOf(err)
-		l.queue.Small.Refuse(now, isByScheduler && gat.ClassOf(err) != gat.Transient)
+		l.queue.Sizes.RefuseSmall(now, err, isByScheduler && gat.ClassOf(err) != gat.Transient)
 	default:
 		l.handleRefusal(now, b, err)
 	}
@@ -54,13 +54,31 @@ func (l *queueLoop) follow(ids []gat.JobID, each int) {
 	d.login.mayHaveWork.Store(true)
 	d.status.change(func(c *record.SiteChanged) { c.Submitted += each * len(ids) })
 	d.wg.Go(func() {
-		d.scheduler.watch(d.owner.life, ids, func(st gat.JobStatus) {
+		needsAnswer := func() (needs bool) {
+			d.call(func(l *queueLoop) { needs = l.needsAnswer(ids) })
+			return needs
+		}
+		d.scheduler.watch(d.owner.life, ids, needsAnswer, func(st gat.JobStatus) {
 			if err := d.nodeFiles.update(st); err != nil {
 				d.log.Warn("cannot record the cleanup of a node", "error", err)
 			}
 			d.call(func(l *queueLoop) { l.queue.UpdateStatus(time.Now(), st) })
 		})
 	})
+}
+
+// needsAnswer reports whether the jobs of a new submission are worth an extra poll. They are if the answer may change what
+// the launcher asks for. That is the case for the first jobs of a size, and while pilots of another size may be added.
+func (l *queueLoop) needsAnswer(ids []gat.JobID) bool {
+	if !l.d.traits.Shell || !slices.ContainsFunc(ids, l.queue.Unseen) {
+		return false
+	}
+
+	sizes := l.d.sizes.Load()
+	isNewSize := l.polledSizes != sizes
+	l.polledSizes = sizes
+	mayAddOther := l.queue.Sizes.Terms().Small && !l.queue.Sizes.OrdinaryWait()
+	return isNewSize || mayAddOther
 }
 
 // addToken stores the join token of a new submission and returns the submission's number. If there are too many,

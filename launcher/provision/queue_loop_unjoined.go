@@ -7,6 +7,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
 // handleUnjoined handles running jobs whose pilots have not connected. The arguments are the fields Late and Slow
@@ -42,6 +43,14 @@ func (l *queueLoop) handleEnded(ids []gat.JobID) {
 	if d.login.recentlyDisconnected() {
 		l.queue.Drop(ids)
 		d.nudge() // the queue may want to replace them
+		return
+	}
+
+	// The jobs have not failed if fewer and larger pilots would have run. See TestPolicyOfNodesEnlargesPilots.
+	wasOneTooMany := func(id gat.JobID) bool { return l.queue.Status(id).Exit == policy.ExitTooManyPilots }
+	if slices.ContainsFunc(ids, wasOneTooMany) && l.requireLarge("the administrator limits the pilots on each node") {
+		l.queue.Drop(ids)
+		d.nudge()
 		return
 	}
 

@@ -31,6 +31,7 @@ type scheduler struct {
 	log     *slog.Logger
 	jobName string        // the name of the session's jobs
 	poll    time.Duration // see [Config].Poll
+	expire  func()        // invalidates the cached listing of the queue
 	ending  func() bool   // reports whether the session is ending, which makes warnings needless
 
 	reportedSilence atomic.Bool // the user was warned that the scheduler does not respond
@@ -45,6 +46,7 @@ func newScheduler(s *Site) *scheduler {
 		log:     s.log,
 		jobName: jobName(s.cfg.Session),
 		poll:    s.cfg.Poll,
+		expire:  func() { s.deps.Polls.Expire() },
 		ending:  func() bool { return s.ending() || s.owner.life.Err() != nil },
 	}
 }
@@ -152,13 +154,17 @@ const (
 	firstQueryDelay  = 3500 * time.Millisecond // delay before the first query for a job's state; an idle scheduler has started the job by then
 )
 
-// watch passes the states that the scheduler reports for jobs to update.
-func (s *scheduler) watch(ctx context.Context, ids []gat.JobID, update func(gat.JobStatus)) {
+// watch passes the states that the scheduler reports for new jobs to update. The first states may come only with the next
+// regular poll, unless needsAnswer asks for an extra one.
+func (s *scheduler) watch(ctx context.Context, ids []gat.JobID, needsAnswer func() bool, update func(gat.JobStatus)) {
 	if s.poll == 0 && !s.site.Kind.Containers {
 		// Delay the first query until the job has probably started, because the second may come only a
 		// minute later.
 		if !backoff.Sleep(ctx, firstQueryDelay) {
 			return
+		}
+		if needsAnswer() {
+			s.pollNow(ctx, ids, update)
 		}
 	}
 
@@ -174,6 +180,18 @@ func (s *scheduler) watch(ctx context.Context, ids []gat.JobID, update func(gat.
 			s.unanswered("the scheduler does not respond, retrying: " + shortLine(err).String())
 		}
 		silent = err != nil
+	}
+}
+
+// pollNow passes the present states of jobs to update. The regular polls report any error.
+func (s *scheduler) pollNow(ctx context.Context, ids []gat.JobID, update func(gat.JobStatus)) {
+	ctx, cancel := s.login.WithTimeout(ctx)
+	defer cancel()
+
+	s.expire()
+	listing, _ := s.login.Status(ctx, ids...)
+	for _, st := range listing {
+		update(st)
 	}
 }
 

@@ -435,7 +435,7 @@ func TestRequestFitsTheQueue(t *testing.T) {
 		q.info.Queues = []gat.QueueState{{Default: true, NodeCores: 4, MaxWalltime: time.Hour}}
 		w.start(site)
 		pass(time.Second)
-		q.wantSubmissions(4)
+		q.wantSubmissions(4, 16) // the small pilots follow
 		if r := q.submitted()[0].Resources; r.Cores != 4 || r.Walltime != time.Hour {
 			t.Errorf("a pilot asks for %d cores for %v, want 4 for 1h", r.Cores, r.Walltime)
 		}
@@ -654,16 +654,16 @@ func TestResizeReplacesSmallPilots(t *testing.T) {
 		pass(time.Second)
 		q.start(0)
 
-		w.p.Resize(sites.Needs{Workers: 2, Resources: sites.Resources{Memory: 2 << 30}, Elastic: true})
+		w.p.Resize(sites.Needs{Workers: 2, Resources: sites.Resources{Memory: 1 << 29}, Elastic: true})
 		pass(time.Second)
-		q.wantSubmissions(1) // one worker still fits
+		q.wantSubmissions(2) // a worker still fits
 
 		w.p.Resize(sites.Needs{Workers: 1, Resources: sites.Resources{Memory: 4 << 30}, Elastic: true})
 		if !w.p.Site("das").MayGrow() {
 			t.Error("MayGrow() = false, so the job would end before its pilot arrives")
 		}
 		pass(time.Second)
-		q.wantSubmissions(1, 1)
+		q.wantSubmissions(2, 1)
 		if got := q.submitted()[1].Resources.Memory; got != 4<<30 {
 			t.Errorf("the new pilot asks for %d bytes, want 4 GiB", got)
 		}

@@ -204,8 +204,9 @@ func (l queueLogin) Run(ctx context.Context, c gat.Command) (gat.Process, error)
 	return l.Runner.Run(ctx, c)
 }
 
-func (l queueLogin) Describe(ctx context.Context) (gat.QueueInfo, error) {
-	return l.q.info, l.q.begin(ctx, gat.OpDescribe)
+func (l queueLogin) Describe(ctx context.Context) (info gat.QueueInfo, err error) {
+	l.q.locked(func() { info = l.q.info })
+	return info, l.q.begin(ctx, gat.OpDescribe)
 }
 
 func (l queueLogin) Submit(ctx context.Context, spec gat.JobSpec) (ids []gat.JobID, err error) {

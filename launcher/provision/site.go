@@ -73,6 +73,7 @@ type Site struct {
 	risk           atomic.Pointer[string]             // see [Site.Risk]
 	publicPort     atomic.Int32                       // 0, portOpen or portFailed
 	queues         atomic.Pointer[queueLimits]        // nil until the site's scheduler has described its queues
+	advised        atomic.Pointer[sites.PilotRequest] // the size of pilots that a hint suggests for getting more; nil means that of [Site.sized]
 	fitted         atomic.Pointer[sites.PilotRequest] // see [Site.sized]; nil until the site's scheduler has described its nodes
 
 	hasEarlierPilots atomic.Bool // see [Site.HasEarlierPilots]

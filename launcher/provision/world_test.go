@@ -70,7 +70,8 @@ type world struct {
 	asleep   chan struct{} // see [world.sleep]; nil while the launcher is awake
 	grown    wire.Grown    // the report of every hub
 
-	listenErr error // why no hub can listen
+	listenErr  error  // why no hub can listen
+	pilotCores uint32 // the cores that each pilot offers; 0 means 1
 
 	// startPilot decides what a pilot on a host does before it joins. If it returns false, the
 	// pilot exits with status 1. Nil lets every pilot join at once.
@@ -376,7 +377,7 @@ func (w *world) runAgent(ctx context.Context, h *hosttest.Host, bootData []byte,
 		Name:  h.Name,
 		Job:   string(job),
 		Start: rec.Start,
-		Offer: wire.Offer{Slots: 1, Cores: 1},
+		Offer: wire.Offer{Slots: max(1, w.pilotCores), Cores: max(1, w.pilotCores)},
 	}
 	site := w.p.Site(rec.Site)
 	site.PilotUp(peer)

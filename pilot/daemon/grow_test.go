@@ -22,7 +22,7 @@ type fakeQueue struct {
 
 func (q *fakeQueue) order(seq uint64, pilots int, jobs ...string) *wire.GrowOrder {
 	at := "cd " + q.dir + " || exit\n"
-	return &wire.GrowOrder{Seq: seq, Pilots: uint32(pilots), Submits: true, Interval: 200 * time.Millisecond, Away: 3500 * time.Millisecond, TTL: time.Hour, Jobs: jobs,
+	return &wire.GrowOrder{Seq: seq, Workers: uint32(pilots), Submits: true, Interval: 200 * time.Millisecond, Away: 3500 * time.Millisecond, TTL: time.Hour, Jobs: jobs,
 		Submit: at + `echo "banner of the site"
 i=0
 while [ $i -lt $1 ]; do

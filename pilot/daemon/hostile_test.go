@@ -262,7 +262,7 @@ func TestOnlyLaunchersAsk(t *testing.T) {
 	for kind, ask := range map[wire.StreamKind]any{
 		wire.StreamDial:   &wire.Dial{Address: l.Addr().String()},
 		wire.StreamListen: &wire.Listen{Host: "127.0.0.1"},
-		wire.StreamGrow:   &wire.GrowOrder{Seq: 1, Submit: "true", Status: "true", Cancel: "true", Pilots: 1, Submits: true, Interval: time.Minute, Away: time.Minute, TTL: time.Hour},
+		wire.StreamGrow:   &wire.GrowOrder{Seq: 1, Submit: "true", Status: "true", Cancel: "true", Workers: 1, Submits: true, Interval: time.Minute, Away: time.Minute, TTL: time.Hour},
 		wire.StreamExport: &wire.Export{Src: "/nothing"},
 		wire.StreamOutDir: &wire.OutRequest{End: new(wire.EndOut)},
 		wire.StreamLog:    struct{}{},

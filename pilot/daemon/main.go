@@ -121,6 +121,9 @@ func mainWithPolicy(path string, args []string) int {
 		if _, ok := errors.AsType[*policy.Denial](err); ok {
 			return policy.ExitDenied
 		}
+		if _, ok := errors.AsType[tooManyPilots](err); ok {
+			return policy.ExitTooManyPilots
+		}
 		return 1
 	}
 	return 0

@@ -51,7 +51,7 @@ func acquirePermit(boot *boot.Record, path string) (*permit, error) {
 		return nil, d
 	}
 	if m.Pilots > 0 && m.acquire("pilot", m.Pilots, 1) == 0 {
-		return nil, m.limitReached(fmt.Sprintf("max_pilots = %d", m.Pilots))
+		return nil, tooManyPilots{m.limitReached(fmt.Sprintf("max_pilots = %d", m.Pilots))}
 	}
 
 	if allowed := m.CPU / 1000; allowed > 0 {
@@ -69,6 +69,9 @@ func acquirePermit(boot *boot.Record, path string) (*permit, error) {
 	}
 	return m, nil
 }
+
+// tooManyPilots is the error of a pilot that exits with [policy.ExitTooManyPilots].
+type tooManyPilots struct{ error }
 
 // allowsPilots reports whether the policy lets any pilot run on the host.
 func (p *permit) allowsPilots() bool { return policy.NoPilots(p.host, p.Policy) == nil }

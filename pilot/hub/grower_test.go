@@ -26,7 +26,7 @@ func TestQueuedPilotAfterLease(t *testing.T) {
 		{"never manages", 0, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			order := wire.GrowOrder{Seq: 1, Pilots: 1, Away: time.Minute, Interval: time.Minute, TTL: night, Jobs: []string{"7"}}
+			order := wire.GrowOrder{Seq: 1, Workers: 1, Away: time.Minute, Interval: time.Minute, TTL: night, Jobs: []string{"7"}}
 			g := &grower{lease: core.DefaultLease, growth: grow.New(0, order)}
 
 			var cancelled mono.Instant

@@ -7,6 +7,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // One pilot has no task left while the other still works. It must not stay and be charged, nor be replaced.
@@ -23,7 +24,7 @@ func TestIdlePilotLeaves(t *testing.T) {
 				}
 
 				sweep.AwaitFinishes(2)
-				w.Sleep(20 * second)
+				w.Sleep(8 * second)
 				w.Require(len(das.Pilots()) == 1, "%d pilots run for the last task", len(das.Pilots()))
 
 				w.Sleep(80 * second)
@@ -66,28 +67,51 @@ func TestSweepRunsOnFragments(t *testing.T) {
 	})
 }
 
-// The user leaves before any pilot has started. The hub adds small pilots, and releases the surplus when the large ones start.
-func TestHubAddsSmallPilots(t *testing.T) {
+// walltime sets the time limit of a task.
+func walltime(d time.Duration) func(*workload.Spec) {
+	return func(s *workload.Spec) { s.Walltime = d }
+}
+
+// Only jobs with the time of one task fit before a maintenance. Each such pilot runs one task, so it needs successors.
+func TestSweepRunsInGap(t *testing.T) {
+	for name, night := range map[string]time.Duration{"day": 0, "night": 10 * minute} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.WideCluster("das", 4)
+				das.Gap(3 * minute)
+				sweep := w.Start(world.Job{Tasks: 12, AtOnce: 4, Takes: 100 * second, Edit: walltime(2 * minute)})
+				sweep.AwaitStarts(4)
+				w.Require(w.Elapsed() < 20*second, "the tasks have started after %v", w.Elapsed())
+				sweep.AwaitReady(das)
+				if night > 0 {
+					go w.CloseLaptop(night)
+				}
+
+				sweep.AwaitFinishes(12)
+				w.Require(w.Elapsed() < 6*minute, "three rounds of 100 s have taken %v", w.Elapsed())
+				sweep.Succeeds()
+			})
+		})
+	}
+}
+
+// The limit shows only when two pilots for one worker have the user's places.
+func TestSmallPilotsYieldAtJobLimit(t *testing.T) {
 	if runtime.NumCPU() < 2 {
 		t.Skip("a pilot offers no more cores than this machine has")
 	}
-	runCostly(t, func(w *world.World) {
-		das := w.WideCluster("das", 10)
-		go das.Fragment(2, 3*minute)
-		sweep := w.Start(world.Job{Tasks: 40, AtOnce: 8, Takes: minute})
-		sweep.AwaitReady(das)
-		w.Require(sweep.Starts() == 0, "a task has started before the night")
-		go w.CloseLaptop(6 * minute)
+	runLong(t, func(w *world.World) {
+		das := w.WideCluster("das", 4)
+		das.LimitJobs(2)
+		sweep := w.Start(world.Job{Tasks: 14, Takes: minute})
 
-		w.Sleep(150 * second)
-		w.Require(sweep.Finishes() >= 2, "%d tasks have finished on small pilots", sweep.Finishes())
-
-		w.Sleep(170 * second)
+		w.Sleep(90 * second)
 		slots := 0
 		for _, p := range das.Pilots() {
 			slots += p.Slots()
 		}
-		w.Require(slots == 8, "the pilots have %d cores, want the 8 that the sweep may use", slots)
+		w.Require(slots == 4, "the pilots have %d cores, want those of two nodes", slots)
 		sweep.Succeeds()
+		w.Require(sweep.Starts() == 14, "14 tasks have started %d times", sweep.Starts())
 	})
 }

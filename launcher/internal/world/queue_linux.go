@@ -50,11 +50,13 @@ func (w *World) addCluster(name string, n, cores int, keys ...string) *Site {
 // A queue is the scheduler of a cluster. It runs one job on each node.
 type queue struct {
 	site      *Site
-	cores     int         // of each node
-	jobs      []*batchJob // by ID
-	fragments int         // see [Site.Fragment]; 0 if the whole cluster is available
-	busy      int         // the number of faults that keep jobs waiting
-	size      int         // the number of active jobs when a launcher was last connected
+	cores     int           // of each node
+	jobs      []*batchJob   // by ID
+	fragments int           // see [Site.Fragment]; 0 if the whole cluster is available
+	maxTime   time.Duration // see [Site.Gap]; 0 if jobs of any length start
+	maxJobs   int           // see [Site.LimitJobs]; 0 means no limit
+	busy      int           // the number of faults that keep jobs waiting
+	size      int           // the number of active jobs when a launcher was last connected
 
 	revoked  int // the number of jobs that an administrator has cancelled
 	refusing int // the number of faults that make submissions fail
@@ -80,6 +82,12 @@ func (s *Site) Occupy(d time.Duration) {
 func (s *Site) Fragment(n int, d time.Duration) {
 	s.w.during(d, fmt.Sprintf("%s has only %d single cores", s.Name, n), func(sign int) { s.queue.fragments += sign * n })
 }
+
+// Gap lets a cluster start only the jobs that ask for at most the given time, as before a maintenance.
+func (s *Site) Gap(most time.Duration) { s.w.update(func() { s.queue.maxTime = most }) }
+
+// LimitJobs lets the user run only n jobs at a time. Only the listing of the queue reveals that.
+func (s *Site) LimitJobs(n int) { s.w.update(func() { s.queue.maxJobs = n }) }
 
 // Refuse makes all submissions fail, as they do while the scheduler restarts.
 func (s *Site) Refuse(d time.Duration) {
@@ -182,6 +190,10 @@ func (q *queue) allocate(j *batchJob) bool {
 	if q.fragments > 0 && (j.spec.Resources.Cores > 1 || q.allocated() >= q.fragments) {
 		return false
 	}
+	isTooLong := q.maxTime > 0 && j.spec.Resources.Walltime > q.maxTime
+	if isTooLong || q.atJobLimit() {
+		return false
+	}
 
 	i := slices.IndexFunc(q.site.Nodes, q.isFree)
 	if i >= 0 {
@@ -189,6 +201,9 @@ func (q *queue) allocate(j *batchJob) bool {
 	}
 	return i >= 0
 }
+
+// atJobLimit reports whether the user may start no more jobs. The caller holds w.mu.
+func (q *queue) atJobLimit() bool { return q.maxJobs > 0 && q.allocated() >= q.maxJobs }
 
 // allocated returns the number of jobs that have a node. The caller holds w.mu.
 func (q *queue) allocated() (n int) {
@@ -306,7 +321,9 @@ func (q *queue) list(match func(*batchJob) bool) (list []gat.JobStatus) {
 	q.site.w.locked(func() {
 		for _, j := range q.jobs {
 			if match(j) {
-				list = append(list, j.status)
+				status := j.status
+				status.AtJobLimit = status.State == gat.Queued && j.node == nil && q.atJobLimit()
+				list = append(list, status)
 			}
 		}
 	})
@@ -339,6 +356,9 @@ func (q *queue) runHubCommand(cmd *exec.Cmd) error {
 			words := map[gat.State]string{gat.Queued: "queued", gat.Running: "running", gat.Cancelled: "cancelled"}
 			if status.Suspended {
 				words[gat.Running] = "suspended"
+			}
+			if status.AtJobLimit {
+				words[gat.Queued] = wire.GrowLimited
 			}
 			fmt.Fprintln(cmd.Stdout, status.ID, cmp.Or(words[status.State], "done"))
 		}
@@ -387,6 +407,11 @@ func (queueLogin) PollEvery() time.Duration { return pollInterval }
 func (l queueLogin) Describe(ctx context.Context) (gat.QueueInfo, error) {
 	nodes := l.queue.site.Nodes
 	state := gat.QueueState{Name: "all", Default: true, Usable: true, MaxWalltime: maxWalltime, Nodes: len(nodes), Slots: len(nodes) * l.queue.cores, NodeCores: l.queue.cores}
+	l.queue.site.w.locked(func() {
+		if l.queue.fragments == 0 {
+			state.FreeSlots = l.queue.freeNodes() * l.queue.cores
+		}
+	})
 	return gat.QueueInfo{Scheduler: "Batch", Queues: []gat.QueueState{state}, Nodes: []string{nodes[0].Name}}, l.beginQuery(ctx, gat.OpDescribe)
 }
 

@@ -13,7 +13,7 @@ import (
 // program, before the task is given up.
 const maxLosses = 6
 
-const unusedPause = 10 * time.Second // delay before idle workers are released, as a lost task may need one
+const unusedPause = 2 * time.Second // delay before idle workers are released, as a lost task may need one
 
 // Dispatcher is the state of a sweep on its primary. It assigns tasks to pilots, and accepts their results. Its
 // exported fields are the parts with rules of their own.

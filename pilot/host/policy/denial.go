@@ -6,6 +6,10 @@ import "github.com/zorilla-grid/zorilla/overlay/wire"
 // sysexits(3).
 const ExitDenied = 77
 
+// ExitTooManyPilots is the exit status of a pilot whose user already runs as many on the host as max_pilots allows. It is
+// EX_TEMPFAIL of sysexits(3).
+const ExitTooManyPilots = 75
+
 // A Denial is the error for a host whose policy forbids a pilot or hub. The launcher gets one when it
 // reads the policy before it starts such a process, and the process gets one when it reads the policy
 // itself.

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -27,12 +28,20 @@ func (q *Queue) Pilots(id gat.JobID) int {
 	return 0
 }
 
-// Wanted returns how many ordinary pilots are wanted now.
+// Cores returns the cores that each pilot of a job has asked for, or 0 if that is unknown.
+func (q *Queue) Cores(id gat.JobID) int {
+	if j := q.jobs[id]; j != nil && j.workers > 0 {
+		return j.cores
+	}
+	return 0
+}
+
+// Wanted returns the number of workers that the site should have room for now. See [Terms].
 func (q *Queue) Wanted() int {
 	if q.closed != nil || q.full {
-		return min(q.live(), q.target()) // cap the count, because a pilot and its successor may run at the same time
+		return min(q.Sizes.running(), q.Sizes.target()) // cap the count, because a pilot and its successor may run at the same time
 	}
-	return min(q.target(), q.Small.placesLeft())
+	return q.Sizes.target()
 }
 
 // Counts are the numbers of pilots in each state, for display.
@@ -143,17 +152,24 @@ func (q *Queue) Spent(now time.Time) time.Duration {
 func (q *Queue) rate() (cores int) {
 	for _, j := range q.order {
 		for _, p := range j.up {
-			cores += p.cores
-		}
-		each := q.lim.Cores
-		if j.small {
-			each = q.Small.terms.Cores
+			cores += q.charged(j, p)
 		}
 		if j.state == gat.Running && !j.failed {
-			cores += each * max(0, j.pilots-j.joined)
+			cores += j.cores * max(0, j.pilots-j.joined)
 		}
 	}
 	return cores
+}
+
+// charged returns the cores that a connected pilot is charged for.
+func (q *Queue) charged(j *job, p pilot) int {
+	switch {
+	case q.Sizes.terms.Cores == 0:
+		return cmp.Or(j.cores, q.lim.Cores, p.offered)
+	case j.workers == 0:
+		return p.offered
+	}
+	return max(j.cores, p.offered) // the scheduler may have granted a whole node
 }
 
 // account adds the core time used since the last call. After [Queue.Slept] it leaves the time to [Queue.Count] or

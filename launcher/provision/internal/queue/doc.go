@@ -9,6 +9,8 @@
 //   - A lost pilot is replaced only after the scheduler has had time to say why; see [Ends].
 //   - After the launcher has slept, nothing is decided until the scheduler has listed the jobs again.
 //
+// The queue counts pilots by the workers for which they have room; see [Sizes].
+//
 // A [Queue] has no clock and does no I/O. Its caller reports events together with the time, and
 // carries out the actions that [Queue.Next] returns.
 package queue

@@ -29,9 +29,8 @@ type Ends struct {
 	origin time.Time // the zero of the pace's clock
 	worked bool      // the site has made progress, or has had a pilot for [pace.ProvenLife]
 
-	maxPilots    int         // the ordinary pilots that remained when a person last cancelled one; math.MaxInt before that
-	revokedCores int         // the cores of all pilots whose jobs a person has cancelled, including small ones
-	unreported   []gat.JobID // see [Actions].Revoked
+	maxWorkers int         // the workers that remained when a person last cancelled a job; unlimited before that
+	unreported []gat.JobID // see [Actions].Revoked
 
 	requeued []JobLoss // see [Ends.rerun]
 }
@@ -149,14 +148,14 @@ func (e *Ends) resumeAt() time.Time {
 	return time.Time{}
 }
 
-// unexplained returns the number of lost pilots of one size whose replacements wait for the scheduler's reason.
-func (e *Ends) unexplained(small bool) (n int) {
+// unexplained returns the workers of the lost pilots whose replacements wait for the scheduler's reason.
+func (e *Ends) unexplained() (workers int) {
 	for _, j := range e.q.order {
-		if j.loss.unexplained && j.small == small {
-			n += len(j.lost)
+		if j.loss.unexplained {
+			workers += len(j.lost) * max(1, j.workers)
 		}
 	}
-	return n
+	return workers
 }
 
 // updated handles a new status of a job. It detects requeues, and cancellations by a person.
@@ -330,21 +329,16 @@ func (e *Ends) revoke(j *job) {
 	j.loss.unexplained = false
 	e.unreported = append(e.unreported, j.id)
 
-	if j.small {
-		e.revokedCores += q.Small.terms.Cores
-	} else {
-		// The site may have fewer jobs than its target, because of a limit on jobs. If only the target were lowered, the
-		// next submission would take the cancelled job's place. See TestCancellationFreesNoPlace.
-		remaining := q.staying() + q.pendingPilots() + e.unexplained(false) + q.submitting
-		e.maxPilots = max(0, min(q.target()-j.pilots, remaining))
-		e.revokedCores += j.pilots * max(1, q.lim.Cores)
-	}
+	// The site may have fewer jobs than its target, because of a limit on jobs. If only the target were lowered, the
+	// next submission would take the cancelled job's place. See TestCancellationFreesNoPlace.
+	remaining := q.Sizes.running() + q.Sizes.expected() + e.unexplained()
+	e.maxWorkers = max(0, min(q.Sizes.target()-q.Sizes.workersOfJob(j), remaining))
 
 	remains := func(j *job) bool {
 		hasPilot := len(j.up) > 0 || j.pending() > 0 || j.loss.unexplained
 		return hasPilot && !j.revoked
 	}
-	if q.target() == 0 || !slices.ContainsFunc(q.order, remains) {
+	if q.Sizes.target() == 0 || !slices.ContainsFunc(q.order, remains) {
 		q.close(ErrRevoked)
 	}
 }

@@ -14,7 +14,7 @@ type Actions struct {
 	// Submit is the number of pilots to submit. If it is not 0, the caller must report the result with
 	// [Queue.Submitted], [Queue.Refused], or both.
 	Submit int
-	Small  bool // those pilots are small; the caller also calls [SmallPilots.Mark], and [SmallPilots.Refuse] in place of Refused
+	Small  bool // those pilots are small; the caller also calls [Sizes.MarkSmall], and [Sizes.RefuseSmall] in place of Refused
 
 	// Oversized is the status of a job that the scheduler holds because of its size, or nil. Each job is reported at most
 	// once, and only when no submission is in progress or due.
@@ -91,6 +91,7 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 	}
 	q.checkCoreTime(&d, a)
 
+	q.Sizes.spareSurplus()
 	q.cancelSurplus(&d, a)
 	q.cancel(&d, func(j *job) bool { return j.isUseless() && a.due(j.keepUntil) })
 
@@ -98,8 +99,7 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 	if d.Oversized != nil {
 		a.set(now) // submit nothing in this call, because the caller may change the request first
 	} else {
-		q.addOrdinary(&d, a)
-		q.Small.add(&d, a)
+		q.Sizes.submit(&d, a)
 	}
 
 	d.Next = a.next
@@ -188,18 +188,19 @@ func (q *Queue) cancelIdle(d *Actions, a *alarm) {
 	})
 }
 
-// cancelExcess cancels the waiting ordinary pilots that exceed the number which the site should have.
+// cancelExcess cancels the waiting pilots of each size that the missing workers do not need.
 func (q *Queue) cancelExcess(d *Actions, a *alarm) {
-	pending := q.pendingPilots()
-	missing := q.target() + q.ending - q.staying()
-	allowed := min(missing, q.Small.placesLeft())
+	for _, small := range []bool{false, true} {
+		pending := q.pendingPilots(small)
+		allowed := q.Sizes.pilotsFor(q.Sizes.missing(), small)
 
-	// This limit applies only after a delay; see [Queue.LimitWaiting] and TestLimitWaiting.
-	exceedsWork := q.maxWaiting < min(allowed, pending)
-	if exceedsWork && a.due(q.maxWaitingAt.Add(surplusGrace)) {
-		allowed = q.maxWaiting
+		// This limit applies only after a delay; see [Queue.LimitWaiting] and TestLimitWaiting.
+		forWork := q.Sizes.pilotsFor(q.maxWaiting, small)
+		if forWork < min(allowed, pending) && a.due(q.maxWaitingAt.Add(surplusGrace)) {
+			allowed = forWork
+		}
+		q.cancelNewest(d, pending-allowed, small)
 	}
-	q.cancelNewest(d, pending-allowed, false)
 }
 
 // isUseless reports whether a job has failed, or has no pilot and can get none.
@@ -208,32 +209,6 @@ func (j *job) isUseless() bool {
 		return true
 	}
 	return j.outdated && len(j.up) == 0
-}
-
-// addOrdinary decides how many ordinary pilots to submit.
-func (q *Queue) addOrdinary(d *Actions, a *alarm) {
-	freePlaces := min(q.maxWaiting, q.Small.placesLeft()) - q.pendingPilots()
-	n := min(q.shortfall(), freePlaces)
-
-	// A lost pilot is not replaced before the scheduler has given its reason, because a person may have cancelled its
-	// job. See TestCancelledJobIsNotReplaced.
-	n -= q.Ends.unexplained(false)
-	if n <= 0 || q.submitting != 0 {
-		return
-	}
-	if q.full || q.Small.suffice() {
-		return
-	}
-	if !a.due(q.pausedUntil) || !a.due(q.Ends.resumeAt()) {
-		return
-	}
-
-	if q.maxBatch > 0 {
-		n = min(n, q.maxBatch)
-	}
-	q.submitting = n
-	q.lastBatch = n
-	d.Submit = n
 }
 
 // findOversized returns the value of [Actions].Oversized.

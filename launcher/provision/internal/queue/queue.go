@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -23,15 +21,15 @@ const (
 
 // Delays and thresholds of the queue's decisions.
 const (
-	endGrace     = 3 * time.Second  // time for a pilot to connect after its job is reported as ended
-	goneGrace    = time.Minute      // the same for a job that has vanished, unless Limits.Join is shorter
-	settle       = 2 * time.Second  // minimum time for which the application must have all its workers before queued jobs are cancelled
-	exitGrace    = 2 * time.Second  // time for a job to end by itself after its pilots have left
-	surplusGrace = 10 * time.Second // see [Queue.LimitWaiting]
+	endGrace     = 3 * time.Second // time for a pilot to connect after its job is reported as ended
+	goneGrace    = time.Minute     // the same for a job that has vanished, unless Limits.Join is shorter
+	settle       = 2 * time.Second // minimum time for which the application must have all its workers before queued jobs are cancelled
+	exitGrace    = 2 * time.Second // time for a job to end by itself after its pilots have left
+	surplusGrace = 2 * time.Second // see [Queue.LimitWaiting]
 )
 
-// submitBackoff delays the next submission after a refusal.
-var submitBackoff = backoff.Policy{First: 2 * time.Second, Max: time.Minute}
+// unlimited stands for a number that has no limit.
+const unlimited = math.MaxInt
 
 // Limits specify how many pilots a queue provides and which failures it tolerates.
 type Limits struct {
@@ -52,8 +50,8 @@ type Limits struct {
 type Queue struct {
 	// Meter counts the core time of the queue's pilots.
 	Meter Meter
-	// Small adds small pilots.
-	Small SmallPilots
+	// Sizes counts pilots by their workers, and decides which size to submit.
+	Sizes Sizes
 	// Ends decides what follows the end of a pilot.
 	Ends Ends
 
@@ -61,16 +59,15 @@ type Queue struct {
 	jobs  map[gat.JobID]*job
 	order []*job // jobs in order of submission
 
-	submitting  int       // number of pilots in the submission in progress
-	lastBatch   int       // number of pilots in the last submission
-	maxBatch    int       // maximum number of pilots in the next submission, set after a rejection; 0 means no limit
-	pausedUntil time.Time // earliest time of the next submission
-	refused     int       // number of consecutive refused submissions
-	refusedAt   time.Time // time of the first of the consecutive refused submissions
-	failed      int       // jobs that produced no pilot
-	connected   bool      // a pilot has connected at some time
-	closed      error     // why nothing is submitted any more
-	lastErr     error     // the last refusal or failure since a pilot connected
+	submitting      int       // number of pilots in the submission in progress
+	submittingSmall bool      // those pilots are small
+	ordinary        submitter // paces the submissions of ordinary pilots
+
+	refusedAt time.Time // time of the first of the consecutive refused submissions
+	failed    int       // jobs that produced no pilot
+	connected bool      // a pilot has connected at some time
+	closed    error     // why nothing is submitted any more
+	lastErr   error     // the last refusal or failure since a pilot connected
 
 	maxWaiting   int       // see [Queue.LimitWaiting]
 	maxWaitingAt time.Time // when maxWaiting was last lowered
@@ -90,9 +87,11 @@ type job struct {
 	id        gat.JobID
 	confirmed bool // the scheduler has confirmed the ID; otherwise only a pilot has named it
 	pilots    int  // number of pilots that the job is to run
-	small     bool // see [SmallPilots]
+	small     bool // see [Sizes]
+	workers   int  // workers that each pilot has asked room for; 0 if only the pilot can show that
+	cores     int  // cores that each pilot has asked for; 0 if unknown
 
-	unknownSize bool // a previous launcher has submitted the job, so only its pilot shows whether it is small
+	atJobLimit bool // see [gat.JobStatus]
 
 	listed   bool      // the scheduler has reported a state
 	state    gat.State // state reported by the scheduler
@@ -110,6 +109,7 @@ type job struct {
 	up        map[wire.NodeID]pilot
 	joined    int           // number of the job's pilots that have connected; never more than the field pilots
 	lost      []wire.NodeID // the lost pilots that are not yet in Actions.Losses
+	joinedAt  time.Time     // when the last pilot connected
 	leftAt    time.Time     // when the last pilot left
 	loss      loss
 	submitted time.Time
@@ -132,19 +132,18 @@ type job struct {
 
 type pilot struct {
 	reportedJob gat.JobID // the job ID that the pilot reported
-	cores       int       // the cores that the pilot is charged for
-	offered     int       // the cores that it offers
+	offered     int       // the cores that the pilot offers
 	since       time.Time
-	spared      bool // the pilot is small, and should get no further work
+	spared      bool // the pilot is not needed, and should get no further work
 	released    bool // see [Queue.Release]
 }
 
 // New returns an empty queue.
 func New(l Limits) *Queue {
-	q := &Queue{lim: l, jobs: make(map[gat.JobID]*job), maxWaiting: math.MaxInt}
-	q.Small.q = q
+	q := &Queue{lim: l, jobs: make(map[gat.JobID]*job), maxWaiting: unlimited}
+	q.Sizes.q = q
 	q.Ends.q = q
-	q.Ends.maxPilots = math.MaxInt
+	q.Ends.maxWorkers = unlimited
 	return q
 }
 
@@ -159,6 +158,9 @@ func (j *job) pending() int {
 	return max(0, j.pilots-j.joined)
 }
 
+// isWaiting reports whether the job is not known to have started.
+func (j *job) isWaiting() bool { return j.pending() > 0 && len(j.up) == 0 && j.state < gat.Running }
+
 // mayReconnect reports whether the job may have a working pilot that has not yet found this launcher.
 func (j *job) mayReconnect() bool { return j.inherited && j.joined == 0 }
 
@@ -169,7 +171,7 @@ func (q *Queue) Inherit(ids []gat.JobID) {
 	for _, id := range ids {
 		if j := q.jobs[id]; j != nil {
 			j.inherited = true
-			j.unknownSize = true
+			j.workers = 0
 			j.unwatched = true
 		}
 	}
@@ -179,17 +181,12 @@ func (q *Queue) Inherit(ids []gat.JobID) {
 // and the parameter each is the number of pilots per job.
 func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 	q.account(now)
-	wasSmall := q.Small.submitting
 	q.submitting = 0
-	q.Small.submitting = false
 	if len(ids) == 0 {
 		return
 	}
 
-	if !wasSmall {
-		q.refused = 0
-		q.maxBatch *= 4
-	}
+	q.submitterOf(q.submittingSmall).accept(now.Add(q.Sizes.terms.Pause))
 	for _, id := range ids {
 		if !q.Knows(id) {
 			q.add(now, id, each)
@@ -206,6 +203,8 @@ func (q *Queue) add(now time.Time, id gat.JobID, pilots int) {
 	}
 	j.confirmed = true
 	j.pilots = pilots
+	j.workers = q.Sizes.each(false)
+	j.cores = q.lim.Cores
 	for _, o := range q.order {
 		for node, p := range o.up {
 			if o != j && p.reportedJob == id {
@@ -221,6 +220,7 @@ func (j *job) movePilot(to *job, node wire.NodeID) {
 	delete(j.up, node)
 	j.joined = max(0, j.joined-1)
 	to.joined = min(to.joined+1, to.pilots)
+	to.joinedAt = j.joinedAt
 	to.failed = false
 }
 
@@ -246,43 +246,40 @@ func (q *Queue) newJob(now time.Time, id gat.JobID) *job {
 	return j
 }
 
-// Refused records that a submission failed, wholly or in part. If final is set, a retry would fail the
-// same way, and the site is given up. Otherwise the next submission is for half as many pilots, because a
-// job limit may have been reached. Such refusals do not cause the site to be given up while it has
-// connected or pending pilots.
+// Refused records that a submission of ordinary pilots failed, wholly or in part. If final is set, a retry would fail the
+// same way, and the site is given up. Other refusals do not cause that while the site has connected or pending pilots.
 func (q *Queue) Refused(now time.Time, err error, final bool) {
 	q.submitting = 0
 	q.lastErr = err
-	if q.refused == 0 {
+	if q.ordinary.refused == 0 {
 		q.refusedAt = now
 	}
-	q.refused++
-	q.maxBatch = max(1, q.lastBatch/2)
+	q.ordinary.refuse(now, err)
 
 	switch {
 	case final:
 		q.close(err)
 	case q.live() > 0 || q.awaitsPilots(): // other jobs may still run the work, so keep trying
-	case q.refused >= MaxRefused:
-		q.close(fmt.Errorf("the scheduler rejected %d submissions in a row: %w", q.refused, err))
+	case q.ordinary.refused >= MaxRefused:
+		q.close(fmt.Errorf("the scheduler rejected %d submissions in a row: %w", q.ordinary.refused, err))
 	case now.Sub(q.refusedAt) >= q.lim.Hold:
 		q.close(fmt.Errorf("the scheduler rejected all submissions for %v: %w", q.lim.Hold, err))
 	}
-	q.backOff(now, q.refused)
 }
 
 // RetryOne makes the queue submit a single pilot at once, after a call of [Queue.Refused].
 func (q *Queue) RetryOne() {
-	q.maxBatch = 1
-	q.pausedUntil = time.Time{}
+	q.ordinary.maxBatch = 1
+	q.ordinary.pausedUntil = time.Time{}
 }
 
 // Replace drops the jobs that wait in the queue, so that new ones are submitted at once. The caller must cancel the
 // returned jobs at the scheduler.
 func (q *Queue) Replace() []gat.JobID {
-	ids := q.ids(func(j *job) bool { return j.pending() > 0 && len(j.up) == 0 && j.state < gat.Running })
+	ids := q.ids((*job).isWaiting)
 	q.Drop(ids)
-	q.pausedUntil = time.Time{}
+	q.ordinary.pausedUntil = time.Time{}
+	q.Sizes.smallFirst = false
 	return ids
 }
 
@@ -305,17 +302,12 @@ func (q *Queue) Outlook() Outlook {
 		return Clear
 	case c.Queued > c.Held:
 		return Unlisted
-	case q.refused > 0 || c.Held > 0:
+	case q.ordinary.refused > 0 || c.Held > 0:
 		return Blocked
-	case q.submitting > 0 || (q.shortfall() > 0 && !q.full && q.maxWaiting > 0):
+	case q.submitting > 0 || (q.lacksPilots() && !q.full && q.maxWaiting > 0):
 		return Unlisted
 	}
 	return Clear
-}
-
-// backOff delays the next submission. The delay grows with the number of consecutive failures.
-func (q *Queue) backOff(now time.Time, times int) {
-	q.pausedUntil = now.Add(submitBackoff.Delay(times - 1))
 }
 
 // UpdateStatus records the status that the scheduler reports for a job. A status of [gat.Unknown] does not change
@@ -345,6 +337,7 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 	j.start = st.Start
 	j.limit = st.Exceeded
 	j.key = st.Key
+	j.atJobLimit = st.AtJobLimit
 	j.eviction = st.Eviction
 	j.listed = j.listed || !st.Assumed
 	j.unobserved = j.unobserved || (j.inherited && st.State.Final())
@@ -374,19 +367,16 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 		j = q.newJob(now, id)
 	}
 
-	offered := cores
-	if j.small {
-		cores = max(cores, q.Small.terms.Cores) // the scheduler may have granted a whole node
-	} else {
-		cores = cmp.Or(q.lim.Cores, cores)
+	if !j.small {
 		q.offered = cores
-		q.Small.maxOrdinary = 0
 	}
+	q.Sizes.smallFirst = j.small
 
 	hasReturned := slices.Contains(j.lost, node)
 	j.lost = slices.DeleteFunc(j.lost, func(lost wire.NodeID) bool { return lost == node })
 	again = j.joined >= j.pilots && !hasReturned
-	j.up[node] = pilot{reportedJob: id, cores: cores, offered: offered, since: now}
+	j.up[node] = pilot{reportedJob: id, offered: cores, since: now}
+	j.joinedAt = now
 	j.joined = min(j.joined+1, j.pilots)
 	j.failed = false
 	j.unwatched = false
@@ -488,7 +478,7 @@ func (q *Queue) Adopt(now time.Time, ids []gat.JobID, small bool) {
 	}
 
 	if small {
-		q.Small.Mark(ids)
+		q.Sizes.MarkSmall(ids)
 	}
 	q.assignPilots()
 }
@@ -509,8 +499,7 @@ func (q *Queue) GiveUp(err error) { q.close(err) }
 // after a short delay.
 func (q *Queue) Postpone(now time.Time) {
 	q.submitting = 0
-	q.pausedUntil = now.Add(submitBackoff.First)
-	q.Small.pausedUntil = q.pausedUntil
+	q.submitterOf(q.submittingSmall).pausedUntil = now.Add(submitBackoff.First)
 }
 
 func (q *Queue) close(err error) {
@@ -532,17 +521,17 @@ func (q *Queue) Full(now time.Time, full bool) {
 // submitted now.
 func (q *Queue) Ending(pilots int) { q.ending = min(pilots, q.lim.Pilots) }
 
-// LimitWaiting limits the pilots that are submitted and not yet connected, because the remaining work could not
+// LimitWaiting limits the workers for which pilots wait in the queue, because the remaining work could not
 // use more. A negative number removes the limit. Surplus jobs are cancelled only after a delay, because a new pilot
 // may get its work before the queue learns that it has connected.
-func (q *Queue) LimitWaiting(now time.Time, pilots int) {
-	if pilots < 0 {
-		pilots = math.MaxInt
+func (q *Queue) LimitWaiting(now time.Time, workers int) {
+	if workers < 0 {
+		workers = unlimited
 	}
-	if pilots < q.maxWaiting {
+	if workers < q.maxWaiting {
 		q.maxWaitingAt = now
 	}
-	q.maxWaiting = pilots
+	q.maxWaiting = workers
 }
 
 // Err returns the reason why no more pilots are submitted, or nil.
@@ -559,20 +548,10 @@ func (q *Queue) live() (n int) {
 	return n
 }
 
-// staying returns the number of connected ordinary pilots whose jobs are not being cancelled.
-func (q *Queue) staying() (n int) {
+// pendingPilots returns the number of pilots of one size that may still connect.
+func (q *Queue) pendingPilots(small bool) (n int) {
 	for _, j := range q.order {
-		if !j.cancelled && !j.revoked && !j.small {
-			n += len(j.up)
-		}
-	}
-	return n
-}
-
-// pendingPilots returns the number of ordinary pilots that may still connect.
-func (q *Queue) pendingPilots() (n int) {
-	for _, j := range q.order {
-		if !j.small {
+		if j.small == small {
 			n += j.pending()
 		}
 	}
@@ -584,22 +563,14 @@ func (q *Queue) awaitsPilots() bool {
 	return slices.ContainsFunc(q.order, func(j *job) bool { return j.pending() > 0 })
 }
 
-// shortfall returns the number of pilots that need to be submitted.
-func (q *Queue) shortfall() int {
-	if q.closed != nil {
-		return 0
-	}
-	return max(0, q.target()+q.ending-q.staying()-q.pendingPilots()-q.submitting)
-}
-
-// target returns the number of ordinary pilots that the site should have.
-func (q *Queue) target() int { return min(q.lim.Pilots, q.Ends.maxPilots) }
+// lacksPilots reports whether the site may have more pilots than are connected.
+func (q *Queue) lacksPilots() bool { return q.closed == nil && q.Sizes.missing() > 0 }
 
 // MayGrow reports whether more pilots may still connect.
 func (q *Queue) MayGrow() bool {
 	if q.closed != nil {
 		return false
 	}
-	underWay := q.submitting > 0 || q.awaitsPilots() || q.Ends.unexplained(true) > 0
-	return q.stale || underWay || q.shortfall() > 0
+	underWay := q.submitting > 0 || q.awaitsPilots()
+	return q.stale || underWay || q.lacksPilots()
 }

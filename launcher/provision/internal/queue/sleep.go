@@ -81,7 +81,7 @@ func (q *Queue) Estimate(now time.Time, walltime time.Duration) {
 	for _, j := range q.order {
 		started := j.joined > 0 || j.state > gat.Held || j.unobserved
 		if j.mayHaveRun && started {
-			cores += j.pilots * cmp.Or(q.lim.Cores, q.offered)
+			cores += j.pilots * cmp.Or(j.cores, q.offered)
 			q.Meter.estimated = true
 		}
 	}

@@ -1,0 +1,135 @@
+package provision_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
+)
+
+// setFree sets the free cores on each of two nodes.
+func (q *scheduler) setFree(cores int) {
+	q.locked(func() {
+		q.info.Queues = slices.Clone(q.info.Queues)
+		q.info.Queues[0].Free = []gat.NodeSize{{Cores: cores}, {Cores: cores}}
+	})
+}
+
+// reachJobLimit starts two jobs, and lets all others wait for a limit on jobs.
+func (q *scheduler) reachJobLimit() {
+	q.start(0)
+	q.start(1)
+	q.locked(func() {
+		for _, j := range q.jobs {
+			j.AtJobLimit = j.State == gat.Queued
+			j.Reason = "limit"
+		}
+	})
+}
+
+// eightTasksAtOnce returns a site for a sweep whose pilots need time for only one task, so that it gets no small pilots beside
+// those for one worker.
+func (w *world) eightTasksAtOnce() (*scheduler, func()) {
+	site, q := w.sweepSite(8, 8)
+	return q, func() {
+		w.start(site)
+		pass(time.Second)
+	}
+}
+
+// Larger pilots are asked for only once they would start, because the running ones must give up their places.
+func TestJobLimitEnlargesPilots(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		q, start := w.eightTasksAtOnce()
+		q.setFree(1)
+		start()
+		q.reachJobLimit()
+		pass(time.Minute)
+		q.wantRequests("8 x 1 for 21")
+
+		q.setFree(4)
+		q.fail(gat.OpStatus, func(context.Context) error { return context.DeadlineExceeded }) // no job is listed as waiting
+		pass(2 * time.Minute)
+		q.wantRequests("8 x 1 for 21", "2 x 4 for 21")
+		q.fail(gat.OpStatus, nil)
+		w.endClean()
+	})
+}
+
+// The cluster was full when the pilots were sized. Later only smaller ones fit, and the large ones would reserve their nodes.
+func TestPilotsShrinkToFreeNodes(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		q, start := w.eightTasksAtOnce()
+		w.cfg.Needs.StartBytes = 2 << 30
+		q.setFree(0)
+		start()
+		q.setFree(2)
+		pass(2 * time.Minute)
+		q.wantRequests("2 x 4 for 21", "8 x 1 for 21", "4 x 2 for 21", "8 x 1 for 21")
+		w.endClean()
+	})
+}
+
+func TestLargerGrantReducesPilots(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.pilotCores = 4
+		q, start := w.eightTasksAtOnce()
+		start()
+		q.start(0)
+		pass(10 * time.Second)
+		if waiting := q.count(gat.Queued); waiting != 1 {
+			t.Errorf("%d jobs wait beside a pilot with half of the cores, want 1", waiting)
+		}
+		q.wantRequests("8 x 1 for 21")
+
+		w.last(wire.RolePilot).leave(wire.ReasonWalltime)
+		pass(time.Minute)
+		if next := q.submitted()[1]; next.Count != 1 || next.Resources.Cores != 4 {
+			t.Errorf("the successors are %d jobs with %d cores, want one with 4", next.Count, next.Resources.Cores)
+		}
+		w.endClean()
+	})
+}
+
+// A pilot with the memory of one worker cannot use a whole node.
+func TestLargerGrantWithoutMemoryReplacesPilots(t *testing.T) {
+	for cores, want := range map[uint32][]string{
+		2: {"8 x 1 for 21"},
+		4: {"8 x 1 for 21", "2 x 4 for 21"},
+	} {
+		t.Run("", func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.pilotCores = cores
+				q, start := w.eightTasksAtOnce()
+				w.cfg.Needs.Memory = 1 << 30
+				start()
+				q.start(0)
+				pass(time.Minute)
+				q.wantRequests(want...)
+				w.endClean()
+			})
+		})
+	}
+}
+
+func TestPolicyOfNodesEnlargesPilots(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		q, start := w.eightTasksAtOnce()
+		start()
+		for job := range 6 {
+			q.set(job, gat.Failed, "", policy.ExitTooManyPilots)
+		}
+		pass(time.Minute)
+
+		q.wantRequests("8 x 1 for 21", "2 x 4 for 21")
+		if site := w.p.Sites()[0]; site.Failure() != nil || site.Outlook() == provision.Blocked {
+			t.Errorf("the site has the failure %v and the outlook %v", site.Failure(), site.Outlook())
+		}
+		w.endClean()
+	})
+}
