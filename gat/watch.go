@@ -38,7 +38,7 @@ func (w *watcher) wake() {
 	}
 }
 
-// Watch yields the status of each job after the first poll, and again whenever its state or reason
+// Watch yields the status of each job after the first poll, and again whenever any of its fields
 // changes. A slow consumer gets only the latest status.
 //
 // A final state never changes. A running job waits again only if it is [Requeued]. A job that the site has no

@@ -13,7 +13,8 @@ type Phase string
 // The phases of a job.
 const (
 	Queued    Phase = "queued"
-	Held      Phase = "held" // the job will not start without intervention
+	Limited   Phase = "limited" // the job is queued because the user already runs as many jobs as the site allows
+	Held      Phase = "held"    // the job will not start without intervention
 	Running   Phase = "running"
 	Suspended Phase = "suspended"
 	Ended     Phase = "done"

@@ -123,6 +123,8 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 			}
 		} else if st.Suspended {
 			as = "suspended"
+		} else if st.AtJobLimit {
+			as = "limited"
 		}
 		if !ok || word != as {
 			t.Errorf("the script reports job %s as %s, want %q (%v)", id, word, as, st)

@@ -101,6 +101,7 @@ scontrol)
 	;;
 sinfo)
 	case "$*" in
+	*AllocMem*) printf 'debug alloc 2/0/0/2 1000 1000\ndebug idle 0/2/0/2 1000 0\ndebug idle 0/4/0/4 2000 0\nshort idle 0/2/0/2 1000 0\nshort idle 0/2/0/2 1000 0\n' ;;
 	*-N*) printf '127.0.0.1\n127.0.0.1\n127.0.0.2\n' ;; # a name would need DNS
 	*%c*) printf 'debug*|2|1000\ndebug*|4|2000+\nshort|2|1000\n' ;;
 	*%f*) echo "debug*|(null)"; echo "short|fast,big" ;;

@@ -16,6 +16,9 @@ var (
 	versionForm = lazyregexp.New(`pbs_version = ([0-9A-Za-z.]+)`)
 	torqueForm  = lazyregexp.New(`(?i)^version: *[0-9]`)
 	heading     = lazyregexp.New(`^(?:Queue|Server): (\S+)$`)
+
+	// unavailable matches the states of a node whose unassigned cores no job can get.
+	unavailable = lazyregexp.New(`down|offline|unknown|stale|maintenance|exclusive`)
 )
 
 // facts parses the output of probe.sh.
@@ -40,7 +43,8 @@ func facts(out string) (*batch.Facts, error) {
 	}
 
 	def := ""
-	for _, server := range parseObjects(s["server"]) {
+	var server map[string]string
+	for _, server = range parseObjects(s["server"]) {
 		if q := server["default_queue"]; q != "" {
 			def = q
 		}
@@ -57,6 +61,7 @@ func facts(out string) (*batch.Facts, error) {
 		}
 	}
 	largest := batch.Node{Cores: all.NodeCores, GPUs: all.NodeGPUs, Memory: all.NodeMemory}
+	user := strings.TrimSpace(strings.Join(s["user"], ""))
 	groups := strings.Fields(strings.Join(s["groups"], " "))
 
 	for _, a := range parseObjects(s["queues"]) {
@@ -68,6 +73,9 @@ func facts(out string) (*batch.Facts, error) {
 		if d, ok := batch.ParseWalltime(a["resources_max.walltime"], time.Second); ok {
 			q.MaxWalltime = d
 		}
+		q.DefaultWalltime = defaultWalltime(server, a, q.MaxWalltime)
+		q.MaxRunning = lowest(maxRunning(server, user), maxRunning(a, user))
+		q.MaxSubmitted = lowest(maxSubmitted(server, user), maxSubmitted(a, user))
 
 		enabled := a["enabled"] == "True"
 		started := a["started"] == "True"
@@ -110,7 +118,7 @@ func isGeneral(attributes map[string]string) bool {
 }
 
 // parseObjects parses the output of qstat -Q -f or qstat -B -f into one map of attributes for each heading. It
-// joins folded lines.
+// joins folded lines, and the values of an attribute that has a line for each, such as max_run.
 func parseObjects(lines []string) []map[string]string {
 	var all []map[string]string
 	last := ""
@@ -124,7 +132,8 @@ func parseObjects(lines []string) []map[string]string {
 			continue
 		}
 		if m := attribute.FindStringSubmatch(line); m != nil {
-			all[len(all)-1][m[1]] = m[2]
+			object := all[len(all)-1]
+			object[m[1]] = batch.Joined(object[m[1]], ",", m[2])
 			last = m[1]
 		} else if rest, ok := strings.CutPrefix(line, "\t"); ok && last != "" {
 			all[len(all)-1][last] += rest
@@ -147,7 +156,7 @@ func parseNodes(f *batch.Facts, lines []string) (nodes, slots, free int) {
 				f.Info.Nodes = append(f.Info.Nodes, key)
 			}
 		case key == "state":
-			up = !strings.Contains(value, "down") && !strings.Contains(value, "offline") && !strings.Contains(value, "unknown")
+			up = !unavailable.MatchString(value)
 		case key == "resources_available.ncpus":
 			if n, ok := batch.Number(value); ok {
 				slots += n

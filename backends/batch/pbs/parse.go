@@ -119,6 +119,7 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 // stateTable classifies a job's state, followed by a space and its comment.
 var stateTable = batch.NewStateTable(
 	batch.StateRule{Pattern: `^H |^[QWTM] .*(Can Never Run|Queue not started)`, Phase: batch.Held},
+	batch.StateRule{Pattern: `^[QWTM] .*(job limit (has been )?reached|has reached .*running (job )?limit)`, Phase: batch.Limited},
 	batch.StateRule{Pattern: `^[QWTM] `, Phase: batch.Queued},
 	batch.StateRule{Pattern: `^[REB] `, Phase: batch.Running},
 	batch.StateRule{Pattern: `^[SU] `, Phase: batch.Suspended},
@@ -133,6 +134,10 @@ func state(a map[string]string) gat.JobStatus {
 	case batch.Queued:
 		st.State = gat.Queued
 		st.Reason = comment
+	case batch.Limited:
+		st.State = gat.Queued
+		st.Reason = comment
+		st.AtJobLimit = true
 	case batch.Held:
 		st.State = gat.Held
 		st.Reason = cmp.Or(comment, "held (Hold_Types = "+a["Hold_Types"]+")")

@@ -29,6 +29,8 @@ END {
 		if (!seen[size]++) print size
 	}
 }'
+echo '== user'
+id -un
 echo '== groups'
 id -Gn
 echo '== end'

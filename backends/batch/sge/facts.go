@@ -211,12 +211,18 @@ func facts(out string) (*batch.Facts, error) {
 		}
 	}
 
+	config := make(map[string]string)
 	for _, line := range s["config"] {
-		if p := strings.Fields(line); len(p) == 2 && p[0] == "enforce_project" {
-			f.Info.AccountNeeded = strings.EqualFold(p[1], "true")
-		} else if len(p) == 2 && p[0] == "max_aj_tasks" {
-			f.MaxTasks, _ = batch.Number(p[1])
+		if p := strings.Fields(line); len(p) == 2 {
+			config[p[0]] = p[1]
 		}
+	}
+	f.Info.AccountNeeded = strings.EqualFold(config["enforce_project"], "true")
+	f.MaxTasks, _ = batch.Number(config["max_aj_tasks"])
+	for i := range f.Info.Queues {
+		q := &f.Info.Queues[i]
+		q.MaxRunning, _ = batch.Number(config["maxujobs"])
+		q.MaxSubmitted, _ = batch.Number(config["max_u_jobs"]) // Grid Engine counts an array as one job, so it may accept more
 	}
 
 	f.Info.Nodes = s["nodes"][:min(len(s["nodes"]), batch.MaxNodeNames)]

@@ -31,5 +31,6 @@ $1 != "global" && $column == "-" { unknown = 1 }
 mib > most { most = mib }
 END { printf "0 %d 0\n", (unknown ? 0 : most) }'
 echo '== config'
-qconf -sconf 2>/dev/null | grep -E '^(enforce_project|max_aj_tasks) '
+qconf -sconf 2>/dev/null | grep -E '^(enforce_project|max_aj_tasks|max_u_jobs) '
+qconf -ssconf 2>/dev/null | grep '^maxujobs '
 echo '== end'

@@ -83,6 +83,9 @@ func facts(out string) (*batch.Facts, error) {
 
 	markGeneral(f.Info.Queues, s["limits"])
 	markWholeNodes(f.Info.Queues, s["limits"], config["SelectType"])
+	setDefaultWalltimes(f.Info.Queues, s["limits"])
+	setFree(f.Info.Queues, s["free"])
+	setJobLimits(f.Info.Queues, s)
 	markForbidden(f, s["limits"], strings.Fields(strings.Join(s["groups"], " ")))
 	if enforce := config["AccountingStorageEnforce"]; strings.Contains(enforce, "associations") && len(f.Info.Accounts) == 0 {
 		f.Info.Notes = append(f.Info.Notes, "Slurm's accounting has no account for this user.")
@@ -172,6 +175,16 @@ func partitionSettings(line string) map[string]string {
 	return settings
 }
 
+// settingsByPartition parses the output of "scontrol -o show partition".
+func settingsByPartition(lines []string) map[string]map[string]string {
+	byName := make(map[string]map[string]string)
+	for _, line := range lines {
+		settings := partitionSettings(line)
+		byName[settings["PartitionName"]] = settings
+	}
+	return byName
+}
+
 // partitionTerms are the settings that decide who may use a partition, and at what price or risk.
 var partitionTerms = []string{
 	"AllowGroups", "AllowAccounts", "DenyAccounts", "AllowQos", "DenyQos", "AllocNodes", "RootOnly", "ReqResv",
@@ -181,11 +194,7 @@ var partitionTerms = []string{
 // markGeneral sets General on the partitions whose access, price and preemption settings equal those of
 // the default partition.
 func markGeneral(queues []gat.QueueState, limits []string) {
-	byName := make(map[string]map[string]string)
-	for _, line := range limits {
-		settings := partitionSettings(line)
-		byName[settings["PartitionName"]] = settings
-	}
+	byName := settingsByPartition(limits)
 	i := slices.IndexFunc(queues, func(q gat.QueueState) bool { return q.Default })
 	if i < 0 || byName[queues[i].Name] == nil {
 		return
@@ -207,6 +216,51 @@ func markWholeNodes(queues []gat.QueueState, limits []string, selectType string)
 	}
 	for i := range queues {
 		queues[i].WholeNodes = selectType == "select/linear" || exclusive[queues[i].Name]
+	}
+}
+
+// setDefaultWalltimes sets DefaultWalltime on the partitions whose default time is below their limit.
+func setDefaultWalltimes(queues []gat.QueueState, limits []string) {
+	byName := settingsByPartition(limits)
+	for i := range queues {
+		q := &queues[i]
+		d, ok := batch.ParseWalltime(byName[q.Name]["DefaultTime"], time.Minute)
+		isBelowLimit := q.MaxWalltime == 0 || d < q.MaxWalltime
+		if ok && isBelowLimit {
+			q.DefaultWalltime = d
+		}
+	}
+}
+
+// setFree sets Free from the lines "NODES PARTITION CORES MIB EMPTY" of probe.sh, which has sorted them. It needs
+// WholeNodes. Free remains nil for a partition without a line.
+func setFree(queues []gat.QueueState, lines []string) {
+	byName := make(map[string]*gat.QueueState)
+	for i := range queues {
+		byName[queues[i].Name] = &queues[i]
+	}
+
+	for _, line := range lines {
+		p := strings.Fields(line)
+		if len(p) != 5 || byName[p[1]] == nil {
+			continue
+		}
+		q := byName[p[1]]
+		if q.Free == nil {
+			q.Free = []gat.NodeSize{}
+		}
+
+		nodes, _ := batch.Number(p[0])
+		cores, _ := batch.Number(p[2])
+		mib, _ := batch.Number(p[3])
+		isEmpty := p[4] == "1"
+		hasRoom := cores > 0 && (isEmpty || !q.WholeNodes)
+		if !hasRoom || q.State != "up" {
+			continue
+		}
+		for range min(nodes, gat.MaxFreeNodes-len(q.Free)) {
+			q.Free = append(q.Free, gat.NodeSize{Cores: cores, Memory: int64(mib) << 20})
+		}
 	}
 }
 

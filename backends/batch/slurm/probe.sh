@@ -13,8 +13,21 @@ sinfo -a -h -e -o '%P|%c|%m|%G'
 echo '== nodes'
 sinfo -a -h -N -o '%N' | sort -u | head -n 16
 echo '== config'
-gat_config=$(scontrol show config 2>/dev/null | grep -E '^(AccountingStorage(Enforce|Type)|MaxArraySize|SchedulerParameters|SelectType)[ =]')
+gat_config=$(scontrol show config 2>/dev/null | grep -E '^(AccountingStorage(Enforce|Type)|ClusterName|MaxArraySize|SchedulerParameters|SelectType(Parameters)?)[ =]')
 echo "$gat_config"
+echo '== free'
+# Each line has a number of nodes, their partition, the idle cores and the unallocated MiB of each, and 1 if they run no job.
+# Nodes that can start no job have 0 cores. Nodes that Slurm powers up on demand or clears after a job count as available.
+# The limit of 256 nodes is gat.MaxFreeNodes.
+gat_memory=$(echo "$gat_config" | grep -i -c '^SelectTypeParameters.*memory')
+sinfo -a -h -N -O PartitionName:200,StateCompact:30,CPUsState:50,Memory:20,AllocMem:20 2>/dev/null | awk -v allocates="$gat_memory" '
+NF != 5 || split($3, cores, "/") != 4 { next }
+{
+	counted = allocates > 0 && $4 > 1
+	mib = counted ? $4 - $5 : 0
+	if ($2 !~ /^(idle|mix|plnd|comp)[-~#%?]?$/ || cores[2] < 1 || (counted && mib < 1)) print $1, 0, 0, 0
+	else printf "%s %d %d %d\n", $1, cores[2], mib, cores[1] == 0
+}' | sort -k1,1 -k2,2nr -k3,3nr | awk '++nodes[$1] <= 256' | uniq -c | head -n 20000
 echo '== groups'
 id -Gn
 echo '== accounts'
@@ -22,4 +35,22 @@ case $gat_config in
 *accounting_storage/none*) ;;
 *) sacctmgr -n -P show assoc user="$(id -un)" format=Account 2>/dev/null | sort -u | head -n 100 ;;
 esac
+# The limits below are those of the default account and QOS, which the user's environment may replace.
+gat_enforced=$(echo "$gat_config" | grep -E '^AccountingStorageEnforce.*(limits|safe)')
+if [ -n "$gat_enforced" ] && [ -z "${SBATCH_ACCOUNT-}${SBATCH_QOS-}" ]; then
+	gat_cluster=$(echo "$gat_config" | sed -n 's/^ClusterName *= *//p')
+	echo '== associations'
+	gat_own=$(sacctmgr -n -P show user "$(id -un)" withassoc cluster="$gat_cluster" \
+		format=DefaultAccount,Account,Partition,DefaultQOS,QOS,MaxJobs,GrpJobs,MaxSubmitJobs,GrpSubmitJobs 2>/dev/null |
+		awk -F'|' 'NF == 9 && $1 == $2' | head -n 1000)
+	echo "$gat_own"
+	# An association inherits MaxJobs, but the group limits of each account above it apply separately.
+	echo '== parents'
+	sacctmgr -n -P show assoc cluster="$gat_cluster" user= format=User,Account,ParentName,GrpJobs,GrpSubmitJobs 2>/dev/null |
+		awk -F'|' -v account="${gat_own%%|*}" '
+NF == 5 && $1 == "" { parent[$2] = $3; limits[$2] = $4 "|" $5 }
+END { for (depth = 0; depth < 100 && account in parent; depth++) { print limits[account]; account = parent[account] } }'
+	echo '== qos'
+	sacctmgr -n -P show qos format=Name,Flags,MaxJobsPU,MaxJobsPA,GrpJobs,MaxSubmitJobsPU,MaxSubmitJobsPA,GrpSubmitJobs 2>/dev/null | head -n 5000
+fi
 :

@@ -39,6 +39,8 @@ func TestDescribe(t *testing.T) {
 	large := gat.NodeSize{Cores: 4, Memory: 2000 << 20}
 	want.Queues[0].Sizes = []gat.NodeSize{small, large}
 	want.Queues[1].Sizes = []gat.NodeSize{small}
+	want.Queues[0].Free = []gat.NodeSize{{Cores: 4}, {Cores: 2}}
+	want.Queues[1].Free = []gat.NodeSize{{Cores: 2}, {Cores: 2}}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil {
 		t.Error(err, diff)
 	}
