@@ -18,7 +18,14 @@ type Fault struct {
 	About Subject // the part of the job that was rejected
 	Hint  string  // advice for the user, if About does not imply any
 	Key   string  // the site setting that the hint tells the user to change; may be empty
+
+	JobLimit bool // the site may accept fewer jobs; the error matches [gat.ErrJobLimit]
 }
+
+// A jobLimitError makes an error match [gat.ErrJobLimit] without changing its message.
+type jobLimitError struct{ error }
+
+func (jobLimitError) Is(target error) bool { return target == gat.ErrJobLimit }
 
 // A Subject is the part of a job that a scheduler rejects.
 type Subject int
@@ -148,7 +155,12 @@ func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, stderr string, status 
 		if f.About != Nothing && op == gat.OpSubmit {
 			return rejection(f.About, spec, d.Title+" reports: "+message)
 		}
-		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, message), Hint: cmp.Or(f.Hint, advice), Key: f.Key}
+
+		err := fmt.Errorf("%s reports: %s", d.Title, message)
+		if f.JobLimit && op == gat.OpSubmit {
+			err = jobLimitError{err}
+		}
+		return &gat.Error{Class: f.Class, Op: op, Err: err, Hint: cmp.Or(f.Hint, advice), Key: f.Key}
 	}
 
 	class := gat.Permanent

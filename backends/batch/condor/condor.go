@@ -199,8 +199,8 @@ func cancel(ids []gat.JobID) []string {
 var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)parse error in expression:\s+requirements`), About: batch.Constraint},
 	{Match: lazyregexp.New(`(?i)parse error in expression|usage: condor_submit|failed to open command file|invalid attribute name`), About: batch.NativeFlags},
-	{Match: lazyregexp.New(`(?i)MAX_JOBS_PER_SUBMISSION`), Class: gat.Invalid, Hint: batch.HintArraySize},
-	{Match: lazyregexp.New(`(?i)MAX_JOBS_PER_OWNER|MAX_JOBS_SUBMITTED`), Class: gat.Transient, Hint: batch.HintJobLimit},
+	{Match: lazyregexp.New(`(?i)MAX_JOBS_PER_SUBMISSION`), Class: gat.Invalid, Hint: batch.HintArraySize, JobLimit: true},
+	{Match: lazyregexp.New(`(?i)MAX_JOBS_PER_OWNER|MAX_JOBS_SUBMITTED`), Class: gat.Transient, Hint: batch.HintJobLimit, JobLimit: true},
 	// A job fails one of the schedd's SUBMIT_REQUIREMENT_NAMES. The second line is the administrator's text.
 	{Match: lazyregexp.New(`(?i)failed to commit job submission into the queue\.\s+ERROR: `), Class: gat.Invalid, Hint: "meet the pool's rule with --set cores=N, --set memory=SIZE or --set native=COMMAND=VALUE"},
 	// HTCondor prints the same text for a missing token and for an expired one.

@@ -147,7 +147,7 @@ var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)not enough resources`), About: batch.Size},
 	{Match: lazyregexp.New(`(?i)unknown option|cannot recognize`), About: batch.NativeFlags},
 	// Each site words its own admission rules. submit.sh prints the ID -2 if one of them rejects the job.
-	{Match: lazyregexp.New(`(?is)(too many|quota|more than \d+[^\n]* jobs).*OAR_JOB_ID=-2\b`), Class: gat.Transient, Hint: batch.HintJobLimit},
+	{Match: lazyregexp.New(`(?is)(too many|quota|more than \d+[^\n]* jobs).*OAR_JOB_ID=-2\b`), Class: gat.Transient, Hint: batch.HintJobLimit, JobLimit: true},
 	{Match: lazyregexp.New(`OAR_JOB_ID=-2\b`), Class: gat.Invalid, Hint: "follow the site's rule, for example with --set walltime=DURATION or --set queue=NAME"},
 	{Match: lazyregexp.New(`(?i)DB connection error|cannot connect|to connect to`), Class: gat.Transient, Hint: batch.HintUnavailable},
 }

@@ -231,8 +231,9 @@ var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)illegally formed job identifier`), Class: gat.Invalid},
 	{Match: lazyregexp.New(`(?i)unknown resource|illegal (attribute|option|-)|invalid option|unrecognized option`), About: batch.NativeFlags},
 	{Match: lazyregexp.New(`(?i)exceeds.*resource limits|violates queue and/or server resource limits`), About: batch.Size},
-	{Match: lazyregexp.New(`(?i)would exceed|limit on number of jobs|max_queued|maximum number of jobs`), Class: gat.Transient, Hint: batch.HintJobLimit},
-	{Match: lazyregexp.New(`(?i)array.*(size|range)|max_array_size`), Class: gat.Invalid, Hint: batch.HintArraySize},
+	{Match: lazyregexp.New(`(?i)would exceed.* on resource|max_queued_res`), Class: gat.Transient, Hint: batch.HintJobLimit},
+	{Match: lazyregexp.New(`(?i)would exceed|limit on number of jobs|max_queued|maximum number of jobs`), Class: gat.Transient, Hint: batch.HintJobLimit, JobLimit: true},
+	{Match: lazyregexp.New(`(?i)array.*(size|range)|max_array_size`), Class: gat.Invalid, Hint: batch.HintArraySize, JobLimit: true},
 	{Match: lazyregexp.New(`(?i)cannot connect to|pbs_iff|server shutting down|batch protocol error|end of file|no permission\.`), Class: gat.Transient, Hint: batch.HintUnavailable},
 	{Match: lazyregexp.New(`(?i)bad uid`), Class: gat.Denied},
 }

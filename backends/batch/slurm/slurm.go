@@ -245,7 +245,9 @@ var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)requested node configuration is not available|more processors requested`), About: batch.Size},
 	{Match: lazyregexp.New(`(?i)unrecognized option|invalid option|unknown option|requires an argument|invalid qos|invalid license|invalid reservation|requested reservation`), About: batch.NativeFlags},
 	{Match: lazyregexp.New(`(?i)script.*too (large|long|big)|other parameter too long`), Class: gat.Invalid, Hint: "name a directory that this host and the nodes share", Key: "shared"},
-	{Match: lazyregexp.New(`(?i)invalid job array specification`), Class: gat.Invalid, Hint: batch.HintArraySize},
+	{Match: lazyregexp.New(`(?i)invalid job array specification`), Class: gat.Invalid, Hint: batch.HintArraySize, JobLimit: true},
+	{Match: lazyregexp.New(`(Max|Grp)SubmitJob`), Class: gat.Transient, Hint: batch.HintJobLimit, JobLimit: true},
+	// Slurm's sentence about its accounting policy mentions the "job submit limit" whichever limit was violated.
 	{Match: lazyregexp.New(`(?i)violates accounting/qos policy|MaxSubmit|submit limit`), Class: gat.Transient, Hint: batch.HintJobLimit},
 	{Match: lazyregexp.New(`(?i)invalid user id|access/permission denied|group not permitted`), Class: gat.Denied},
 	{Match: lazyregexp.New(`(?i)socket timed out|unable to contact slurm|slurm controller|backup controller|zero bytes were transmitted|unexpected message received|temporarily unable|configuration|munge|credential|step creation temporarily`), Class: gat.Transient, Hint: batch.HintUnavailable},
