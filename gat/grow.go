@@ -5,8 +5,8 @@ import "context"
 // Grower is the ability to generate scripts that submit, list and cancel jobs. Another program on the
 // scheduler's host uses them to submit more jobs while this program is disconnected.
 type Grower interface {
-	// Grow returns the scripts for submitting individual jobs like spec. It ignores spec.Count and submits
-	// nothing. The argument script is the absolute path on the login host where the caller will store
+	// Grow returns the scripts for submitting jobs like spec, as an array if that is their shape. It ignores spec.Count
+	// and submits nothing. The argument script is the absolute path on the login host where the caller will store
 	// SubmitScripts.Script.
 	Grow(ctx context.Context, spec JobSpec, script string) (SubmitScripts, error)
 }
@@ -17,7 +17,7 @@ type SubmitScripts struct {
 	Script []byte // the job script; must be stored with mode 0600
 
 	Submit string // submits the number of jobs in its argument, and prints one JobID per line
-	Status string // prints "JobID queued", "held", "running" or "done" for known jobs, including those in its arguments
+	Status string // prints "JobID queued", "limited", "held", "running" or "done" for known jobs, including those in its arguments
 	Cancel string // cancels the jobs in its arguments; finished jobs are ignored
 }
 

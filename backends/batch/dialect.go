@@ -144,6 +144,9 @@ type Job struct {
 	Name  string      // job name that the scheduler accepts; never empty
 	Count int         // number of jobs; more than 1 means an array
 	Facts *Facts      // queues and limits of the site's scheduler; nil if the job is only displayed, not submitted
+
+	// MayBeArray means that Count is 1, but a hub may also submit the script as an array; see [Growing].ArrayFlag.
+	MayBeArray bool
 }
 
 // Facts describes the queues, nodes and limits of a site's scheduler, as found by [Dialect.Probe].

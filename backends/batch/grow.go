@@ -14,6 +14,14 @@ type Growing struct {
 	ID     string // filter that extracts the job ID from the submit command's output
 	Status string // prints a line per job of the user: ID, then its [Phase]
 	Cancel string // cancels the jobs "$@"; fails unless each has ended or is ending
+
+	// ArrayFlag holds the submit command's arguments for an array of tasks 1 to "$gat_k". If it is empty, the hub
+	// submits each job separately.
+	ArrayFlag string
+
+	// ArrayID is a filter that turns the submit command's output for an array into the ID of a task, with @ in place of
+	// the task's number.
+	ArrayID string
 }
 
 // CancelScript returns shell code for [Growing].Cancel. It runs command, and ignores a failure if each line of
@@ -41,8 +49,19 @@ while [ "$gat_n" -gt 0 ]; do
 done
 `
 
-// Grow returns the scripts with which a hub on the login host can submit, list and cancel single batch
-// jobs.
+// submitArrays is the format of shell code that submits "$1" jobs in as few arrays as possible, and leaves "$1" at the
+// number of remaining jobs, which is 0 or 1. Its operands are the maximum array size, the submit command line, the
+// script's path and the ID filter. If a site's wrapper prints several IDs, the last is the array's.
+const submitArrays = `while [ "$1" -gt 1 ]; do
+	gat_k=$(($1 < %[1]d ? $1 : %[1]d))
+	gat_o=$(%[2]s <%[3]s) || exit
+	printf '%%s\n' "$gat_o" | %[4]s | tail -n 1 | awk -F@ -v n="$gat_k" '{ for (i = 1; i <= n; i++) print $1 i $2 }'
+	set -- $(($1 - gat_k))
+done
+`
+
+// Grow returns the scripts with which a hub on the login host can submit, list and cancel batch jobs. Several jobs
+// of the shape [gat.Array] are submitted as one array, if the dialect supports that.
 func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.SubmitScripts, error) {
 	const op = "render submissions"
 	d := l.d
@@ -67,6 +86,7 @@ func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.
 	}
 
 	j := d.job(spec, 1, facts)
+	j.MayBeArray = spec.Resources.Shape == gat.Array && d.Growing.ArrayFlag != "" && d.maxTasks(facts) > 1
 	argv, err := d.Submit(j)
 	if err != nil {
 		return gat.SubmitScripts{}, invalid(op, err)
@@ -77,10 +97,16 @@ func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.
 		return gat.SubmitScripts{}, err
 	}
 
+	submit := fmt.Sprintf(submitLoop, quoteAll(argv), Quote(script), d.Growing.ID)
+	if j.MayBeArray {
+		command := Quote(argv[0]) + " " + d.Growing.ArrayFlag + " " + quoteAll(argv[1:])
+		submit = fmt.Sprintf(submitArrays, d.maxTasks(facts), command, Quote(script), d.Growing.ArrayID) + submit
+	}
+
 	begin := l.tools() + cLocale
 	return gat.SubmitScripts{
 		Script: []byte(body),
-		Submit: l.tools() + newlineVariable + fmt.Sprintf(submitLoop, quoteAll(argv), Quote(script), d.Growing.ID),
+		Submit: l.tools() + newlineVariable + submit,
 		Status: begin + d.Growing.Status,
 		Cancel: begin + d.Growing.Cancel,
 	}, nil

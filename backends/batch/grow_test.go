@@ -21,6 +21,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
+// firstArray holds what each fake scheduler prints for its first job, if that is an array of two.
+var firstArray = map[string]string{"slurm": "1", "sge": "1.1-2:1", "pbs": "1[].pbs0"}
+
 // TestGrow submits, lists and cancels jobs with the scripts that Grow returns, as a hub does.
 func TestGrow(t *testing.T) {
 	t.Parallel()
@@ -64,6 +67,9 @@ func TestGrow(t *testing.T) {
 			ids := strings.Fields(must(g.Submit, "2"))
 			if len(ids) != 2 || !dialect.ID(gat.JobID(ids[0])) || ids[0] == ids[1] {
 				t.Fatalf("submitting two jobs returned the IDs %q", ids)
+			}
+			if ids[0] != string(dialect.IDs(firstArray[name], &batch.Job{Count: 2})[0]) {
+				t.Errorf("got the IDs %q, want those of one array", ids)
 			}
 			until(t, "both jobs run and print their IDs", func() bool {
 				b, _ := os.ReadFile(mark)
@@ -113,6 +119,49 @@ func TestGrow(t *testing.T) {
 					t.Errorf("%s succeeded with the output %q although the scheduler is down", what, out)
 				}
 			}
+		})
+	}
+}
+
+// The hub's script divides its jobs into arrays of the site's maximum size, unless their shape forbids arrays.
+func TestGrowShapes(t *testing.T) {
+	t.Parallel()
+	skip.UnlessLinux(t, "the fake scheduler needs setsid and /proc")
+	for shape, want := range map[gat.Shape][]string{
+		gat.Array:  {"1_1", "1_2", "2_1", "2_2", "3"},
+		gat.Single: {"1", "2", "3", "4", "5"},
+	} {
+		t.Run(shape.String(), func(t *testing.T) {
+			t.Parallel()
+			f := batchtest.Slurm(t, slurm.Dialect(), local.Backend{})
+			f.Write(t, "config", "MaxArraySize = 3\n")
+			l := f.Open(t)
+			defer l.Close()
+
+			mark := filepath.Join(t.TempDir(), "mark")
+			script := filepath.Join(t.TempDir(), "script")
+			spec := gat.JobSpec{Argv: []string{"/bin/sh", "-c", `echo $GAT_JOB >>"$1"`, "sh", mark}, Resources: gat.Resources{Shape: shape}}
+			g, err := l.(gat.Grower).Grow(t.Context(), spec, script)
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = os.WriteFile(script, g.Script, 0o600)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			cmd := exec.Command("/bin/sh", "-s", "5")
+			cmd.Stdin = strings.NewReader(g.Submit)
+			cmd.Env = append(os.Environ(), "GAT_QUEUE="+f.Dir, "PATH="+filepath.Join(filepath.Dir(f.Dir), "bin")+":"+os.Getenv("PATH"),
+				"SLURM_ARRAY_JOB_ID=77", "SLURM_ARRAY_TASK_ID=7") // the hub may itself run in an array
+			out, err := cmd.Output()
+			if err != nil || !slices.Equal(strings.Fields(string(out)), want) {
+				t.Fatalf("got the IDs %q, %v; want %q", out, err, want)
+			}
+			until(t, "each job prints the ID that the script printed", func() bool {
+				b, _ := os.ReadFile(mark)
+				return slices.Equal(slices.Sorted(strings.FieldsSeq(string(b))), want)
+			})
 		})
 	}
 }

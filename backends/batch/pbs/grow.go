@@ -15,4 +15,7 @@ var growing = &batch.Growing{
 	ID:     `sed -n 's/^\([0-9][0-9]*\.[A-Za-z0-9][A-Za-z0-9_.-]*\)$/\1/p'`,
 	Status: statusText + stateTable.Script(growStatus, listText),
 	Cancel: batch.CancelScript(`qdel "$@"`, gone),
+
+	ArrayFlag: `-J "1-$gat_k"`,
+	ArrayID:   `sed -n 's/^\([0-9][0-9]*\)\[\]\(\.[A-Za-z0-9][A-Za-z0-9_.-]*\)$/\1[@]\2/p'`,
 }

@@ -13,9 +13,13 @@ var growStatus string
 
 // growing returns the hub's scripts.
 func growing() *batch.Growing {
+	const id = `sed -n -e 's/^\([1-9][0-9]*\)\(;.*\)\{0,1\}$/\1/p' -e 's/.*Submitted batch job \([1-9][0-9]*\).*/\1/p'`
 	return &batch.Growing{
-		ID:     `sed -n -e 's/^\([1-9][0-9]*\)\(;.*\)\{0,1\}$/\1/p' -e 's/.*Submitted batch job \([1-9][0-9]*\).*/\1/p'`,
+		ID:     id,
 		Status: stateTable.Script(growStatus, listJobs),
 		Cancel: batch.CancelScript(`scancel "$@"`, gone),
+
+		ArrayFlag: `--array="1-$gat_k"`,
+		ArrayID:   id + ` | sed 's/$/_@/'`,
 	}
 }

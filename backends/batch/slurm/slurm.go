@@ -208,6 +208,9 @@ func env(j *batch.Job) string {
 	if j.Count > 1 { // use Slurm's array variables only in an array, because another job may have inherited them
 		text += "GAT_JOB=${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID\n"
 	}
+	if j.MayBeArray { // the hub's submit script has removed inherited variables
+		text += "[ -z \"$SLURM_ARRAY_TASK_ID\" ] || GAT_JOB=${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID\n"
+	}
 	text += cancelledText
 	if r := j.Spec.Resources; r.Walltime == 0 || r.MinWalltime > 0 {
 		text += leftText
