@@ -64,6 +64,15 @@ func jobLimitOf(q gat.QueueState) int {
 	return cmp.Or(q.MaxRunning, q.MaxSubmitted)
 }
 
+// maxSubmitted returns the number of jobs that the user may have in the chosen queue, or 0 if no limit is known. The
+// scheduler describes the limits of the default account, which the site's settings may replace.
+func (c *queueChoice) maxSubmitted() int {
+	if c.resources.Account != "" || len(c.resources.Native) > 0 {
+		return 0
+	}
+	return c.chosen.MaxSubmitted
+}
+
 // workersEach returns the number of workers for which a pilot should ask, given the free parts of the queue's nodes.
 func (c *queueChoice) workersEach(needs sites.Needs, rules siteRules, free freeNodes) int {
 	largest, _ := c.fit(needs, false, pilotShape{})

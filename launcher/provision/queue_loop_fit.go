@@ -107,7 +107,7 @@ func (l *queueLoop) updateTerms() {
 		Cores:        max(1, l.needs.Cores),
 		UsesAllCores: size.OffersAllCores && usesAllCores(l.needs),
 		Small:        l.smallDiffers,
-		MaxJobs:      d.choice.chosen.MaxSubmitted,
+		MaxJobs:      d.choice.maxSubmitted(),
 		Pause:        cmp.Or(d.cfg.Poll, time.Minute) / pausesPerPoll,
 	})
 }

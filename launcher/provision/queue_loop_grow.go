@@ -167,6 +167,8 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 		switch {
 		case !wire.IsGrowJob(string(id)):
 			return nil
+		case l.queue.Sizes.IsSpared(id):
+			o.Sizes.SparedJobs = append(o.Sizes.SparedJobs, string(id))
 		case l.queue.Sizes.IsSmall(id), l.queue.Sizes.IsUndersized(id):
 			o.Sizes.SmallJobs = append(o.Sizes.SmallJobs, string(id))
 		default:
@@ -200,7 +202,8 @@ func (l *queueLoop) hubHas(hub wire.NodeID, o *wire.GrowOrder) bool {
 
 // sameOrder reports whether two sets of instructions for a hub have the same jobs and pilot counts.
 func sameOrder(a, b *wire.GrowOrder) bool {
-	sameJobs := slices.Equal(a.Jobs, b.Jobs) && slices.Equal(a.Sizes.SmallJobs, b.Sizes.SmallJobs)
+	sameOthers := slices.Equal(a.Sizes.SmallJobs, b.Sizes.SmallJobs) && slices.Equal(a.Sizes.SparedJobs, b.Sizes.SparedJobs)
+	sameJobs := slices.Equal(a.Jobs, b.Jobs) && sameOthers
 	sameCounts := a.Workers == b.Workers && a.Sizes.Each == b.Sizes.Each
 	return sameJobs && sameCounts && a.Submits == b.Submits
 }

@@ -104,9 +104,17 @@ func refusalOf(err error) (*gat.Error, bool) {
 	return refusal, ok && refusal.Op == gat.OpSubmit
 }
 
+// classOfRefusal returns the class of a submission's error. An array that is too large is no reason to give up.
+func classOfRefusal(err error, b batch) gat.Class {
+	if errors.Is(err, gat.ErrJobLimit) && b.pilots > 1 {
+		return gat.Transient
+	}
+	return gat.ClassOf(err)
+}
+
 // handleRefusal handles the error of a submission of ordinary pilots.
 func (l *queueLoop) handleRefusal(now time.Time, b batch, err error) {
-	class := gat.ClassOf(err)
+	class := classOfRefusal(err, b)
 	key := gat.KeyOf(err)
 	refusal, isByScheduler := refusalOf(err)
 

@@ -39,7 +39,7 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, b batch, err error) {
 		l.queue.Postpone(now)
 	case b.small:
 		_, isByScheduler := refusalOf(err)
-		l.queue.Sizes.RefuseSmall(now, err, isByScheduler && gat.ClassOf(err) != gat.Transient)
+		l.queue.Sizes.RefuseSmall(now, err, isByScheduler && classOfRefusal(err, b) != gat.Transient)
 	default:
 		l.handleRefusal(now, b, err)
 	}

@@ -100,18 +100,27 @@ func TestSmallPilotsYieldAtJobLimit(t *testing.T) {
 	if runtime.NumCPU() < 2 {
 		t.Skip("a pilot offers no more cores than this machine has")
 	}
-	runLong(t, func(w *world.World) {
-		das := w.WideCluster("das", 4)
-		das.LimitJobs(2)
-		sweep := w.Start(world.Job{Tasks: 14, Takes: minute})
+	for name, night := range map[string]time.Duration{"day": 0, "night": 3 * minute} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.WideCluster("das", 4)
+				das.LimitJobs(2)
+				sweep := w.Start(world.Job{Tasks: 10, Takes: 2 * minute})
+				sweep.AwaitReady(das)
+				w.Sleep(10 * second)
+				if night > 0 {
+					go w.CloseLaptop(night)
+				}
 
-		w.Sleep(90 * second)
-		slots := 0
-		for _, p := range das.Pilots() {
-			slots += p.Slots()
-		}
-		w.Require(slots == 4, "the pilots have %d cores, want those of two nodes", slots)
-		sweep.Succeeds()
-		w.Require(sweep.Starts() == 14, "14 tasks have started %d times", sweep.Starts())
-	})
+				w.Sleep(130 * second)
+				slots := 0
+				for _, p := range das.Pilots() {
+					slots += p.Slots()
+				}
+				w.Require(slots == 4, "the pilots have %d cores, want those of two nodes", slots)
+				sweep.Succeeds()
+				w.Require(sweep.Starts() == 10, "10 tasks have started %d times", sweep.Starts())
+			})
+		})
+	}
 }

@@ -389,7 +389,7 @@ func (d *Dispatcher) Unused(now mono.Instant, scarce bool) (list []wire.NodeID) 
 			p.idleAt = 0
 		case scarce && d.Hosts.withholds(p):
 			list = append(list, p.id)
-		case needed && d.stopped.IsZero():
+		case needed && d.stopped.IsZero() && !p.spared: // see TestSmallPilotsYieldAtJobLimit
 			p.idleAt = 0
 		case p.idleAt == 0:
 			p.idleAt = now.Add(unusedPause)

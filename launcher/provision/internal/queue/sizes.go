@@ -139,6 +139,12 @@ func (s *Sizes) IsUndersized(id gat.JobID) bool {
 	return j != nil && len(j.up) > 0 && s.workersOfJob(j) < s.each(false)
 }
 
+// IsSpared reports whether a job has a pilot that is to leave after its present tasks.
+func (s *Sizes) IsSpared(id gat.JobID) bool {
+	j := s.q.jobs[id]
+	return j != nil && slices.ContainsFunc(slices.Collect(maps.Values(j.up)), func(p pilot) bool { return p.spared })
+}
+
 // RefuseSmall records that the scheduler has refused or held small pilots. That is no reason to give up the site.
 // If final is set, no more are submitted, and the waiting ones are cancelled. See TestRefusedSmallPilotsDoNotFailTheSite.
 func (s *Sizes) RefuseSmall(now time.Time, err error, final bool) {
@@ -259,7 +265,7 @@ func (s *Sizes) Yield(n int) []gat.JobID {
 	q := s.q
 	yielded := 0
 	for _, j := range slices.Backward(q.order) {
-		if yielded < n && s.IsUndersized(j.id) {
+		if yielded < n && s.IsUndersized(j.id) { // one that is spared already counts too
 			j.spare()
 			yielded++
 		}
