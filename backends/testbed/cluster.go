@@ -173,6 +173,9 @@ func (c *Cluster) configureHosts() {
 			h.disks = slices.DeleteFunc(h.disks, func(d disk) bool { return d.at == c.Spec.Shared })
 			h.disks = append(h.disks, disk{dir: filepath.Join(c.dir, "disks", c.Spec.Name, "shared"), at: c.Spec.Shared, shared: true})
 		}
+		if c.Spec.PrivateTmp {
+			h.disks = append(h.disks, c.tmpDisk(h))
+		}
 		for _, at := range c.system.shares() {
 			h.disks = append(h.disks, disk{dir: filepath.Join(c.dir, "disks", c.Spec.Name, path.Base(at)), at: at})
 		}
@@ -180,6 +183,15 @@ func (c *Cluster) configureHosts() {
 	for _, at := range c.system.disks() {
 		c.Head.disks = append(c.Head.disks, disk{dir: filepath.Join(c.dir, "disks", c.Spec.Name, path.Base(at)), at: at})
 	}
+}
+
+// tmpDisk returns the disk for the head node's /tmp, or for the private directories of a compute node's jobs.
+func (c *Cluster) tmpDisk(h *Host) disk {
+	d := disk{dir: filepath.Join(c.dir, "disks", h.Name, "tmp"), at: slurmJobTmp}
+	if h == c.Head {
+		d.at = "/tmp"
+	}
+	return d
 }
 
 // SharedDir returns a directory that the head node and the compute nodes share and that alice can write
@@ -297,7 +309,8 @@ func (c *Cluster) prepare() error {
 			if err := os.MkdirAll(d.dir, 0o755); err != nil {
 				return err
 			}
-			if d.at == c.Spec.Shared && d.at != "/home" {
+			isSharedDir := d.at == c.Spec.Shared && d.at != "/home"
+			if isSharedDir || d.at == "/tmp" {
 				if err := os.Chmod(d.dir, 0o777|os.ModeSticky); err != nil {
 					return err
 				}

@@ -11,7 +11,7 @@ import (
 type System string
 
 const (
-	// Slurm is Slurm 22.05, by default without accounting. Each node has two cores, and the last node also has
+	// Slurm is Slurm 22.05, by default without accounting. Each node has [Spec.Cores] cores, and the last node also has
 	// two fake GPUs. The first two nodes have the feature "old", and the others "new". A job that exceeds
 	// its partition's limits stays pending forever. The partitions are:
 	//   - "batch", the default;
@@ -72,10 +72,27 @@ type Spec struct {
 	// Accounting gives Slurm a database, with slurmdbd and MariaDB, and enforces the limits in it. Alice and bob belong to the
 	// account "lab", and have the QOS "normal". The database does not survive a reboot.
 	Accounting bool
+	// Cores is the number of cores of each Slurm node, at most 64. Zero means two. Jobs see that many processors even if the
+	// machine has fewer. In that case they cannot install a seccomp filter with a listener, because they already have one.
+	Cores int
+	// MemoryMiB replaces the default memory of each Slurm node.
+	MemoryMiB int
+	// PrivateTmp gives each Slurm job an empty /tmp of its own, and so does each srun inside a job. These directories and the
+	// head node's /tmp are on the machine's disk, so they have room for more than the usual 1 GiB. They remain until the
+	// cluster stops.
+	PrivateTmp bool
 }
 
+// maxCores is the number of processors that fit in one word of an affinity mask.
+const maxCores = 64
+
 func (s Spec) check() error {
+	changesNodes := s.Cores != 0 || s.MemoryMiB != 0 || s.PrivateTmp
 	switch {
+	case changesNodes && s.System != Slurm:
+		return fmt.Errorf("the nodes of %s cannot be changed", s.System)
+	case s.Cores < 0 || s.Cores > maxCores:
+		return fmt.Errorf("%d cores, want at most %d", s.Cores, maxCores)
 	case s.Name == "" || len(s.Name) > 8 || slices.ContainsFunc([]byte(s.Name), func(c byte) bool { return c < 'a' || c > 'z' }):
 		return errors.New("want a name of up to eight lower-case letters")
 	case s.Nodes < 1 || s.Nodes > 16:

@@ -3,6 +3,7 @@
 package testbed
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -28,6 +29,8 @@ func ownerOf(fs.FileInfo) uint32                              { return 0 }
 func startInit(*os.File, string, string, string, []disk, *exec.Cmd, func() error) error {
 	return errLinuxOnly
 }
+
+func (*Host) execWithCores(context.Context, int, string) error { return errLinuxOnly }
 
 func (*SystemdHost) start(*Grid, string, string) error { return errLinuxOnly }
 

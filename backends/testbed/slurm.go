@@ -1,10 +1,12 @@
 package testbed
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	_ "embed"
 	"fmt"
+	"runtime"
 	"strconv"
 	"strings"
 )
@@ -22,6 +24,7 @@ const (
 	slurmdLog    = "/var/log/slurm/slurmd.log"
 	slurmState   = "/var/lib/slurm"
 	slurmConf    = "/etc/slurm/slurm.conf"
+	slurmJobTmp  = "/var/lib/slurm-jobs" // contains the private /tmp of each job
 )
 
 //go:embed prun.sh
@@ -56,6 +59,9 @@ func (s *slurm) prepare() error {
 	rand.Read(s.key)
 	return nil
 }
+
+// cores returns the number of cores of a node.
+func (s *slurm) cores() int { return cmp.Or(s.Spec.Cores, 2) }
 
 // conf returns slurm.conf. Its intervals and timeouts are seconds instead of the usual minutes. A job's
 // processes are tracked by parent PID, because hosts have no cgroups.
@@ -93,6 +99,7 @@ func (s *slurm) conf() []byte {
 	} else {
 		line("SelectTypeParameters=CR_Core\nJobAcctGatherType=jobacct_gather/none")
 	}
+	memory = cmp.Or(s.Spec.MemoryMiB, memory)
 
 	nodes := make([]string, len(s.Nodes))
 	for i, h := range s.Nodes {
@@ -104,7 +111,8 @@ func (s *slurm) conf() []byte {
 		if i == len(s.Nodes)-1 {
 			more += " Gres=gpu:2"
 		}
-		line("NodeName=%s CPUs=2 Boards=1 SocketsPerBoard=1 CoresPerSocket=2 ThreadsPerCore=1 RealMemory=%d%s State=UNKNOWN", h.Name, memory, more)
+		line("NodeName=%s CPUs=%d Boards=1 SocketsPerBoard=1 CoresPerSocket=%d ThreadsPerCore=1 RealMemory=%d%s State=UNKNOWN",
+			h.Name, s.cores(), s.cores(), memory, more)
 	}
 	line("PartitionName=batch Nodes=%s Default=YES MaxTime=04:00:00 DefaultTime=00:30:00 State=UP", strings.Join(nodes, ","))
 	line("PartitionName=short Nodes=%s MaxTime=00:02:00 DefaultTime=00:01:00 MaxNodes=1 State=UP", strings.Join(nodes[:min(2, len(nodes))], ","))
@@ -138,6 +146,17 @@ install -d /var/lib/slurm/slurmd
 ln -s null /dev/fakegpu0
 ln -s null /dev/fakegpu1`
 
+// privateTmpScript replaces slurmstepd, which starts each job step, with a script that first mounts a new directory on /tmp.
+// Slurm's own job_container/tmpfs is meant for nodes that track processes with cgroups.
+const privateTmpScript = `set -e
+install -D /usr/sbin/slurmstepd /usr/local/libexec/slurmstepd
+cat >/usr/sbin/slurmstepd <<'END'
+#!/bin/sh -e
+dir=$(mktemp -d -p ` + slurmJobTmp + `)
+chmod 1777 "$dir"
+exec unshare --mount sh -ec 'mount --bind "$0" /tmp; exec /usr/local/libexec/slurmstepd "$@"' "$dir" "$@"
+END`
+
 // set replaces the lines at the end of slurm.conf, on all hosts.
 func (s *slurm) set(ctx context.Context, lines ...string) error {
 	s.settings = lines
@@ -151,11 +170,6 @@ func (s *slurm) set(ctx context.Context, lines ...string) error {
 }
 
 func (s *slurm) start(ctx context.Context, h *Host) error {
-	daemon := "/usr/sbin/slurmd"
-	if h == s.Head {
-		daemon = "/usr/sbin/slurmctld"
-	}
-
 	commands := [][]string{
 		{"sh", "-c", slurmDirs},
 		{"runuser", "-u", "munge", "--", "/usr/sbin/munged", "--force"},
@@ -163,13 +177,24 @@ func (s *slurm) start(ctx context.Context, h *Host) error {
 	if h == s.Head && s.Spec.Accounting {
 		commands = append(commands, []string{"sh", "-c", accountingScript, "sh", s.Spec.Name})
 	}
+	if h != s.Head && s.Spec.PrivateTmp {
+		commands = append(commands, []string{"sh", "-c", privateTmpScript})
+	}
 
-	for _, argv := range append(commands, []string{daemon}) {
+	for _, argv := range commands {
 		if _, err := h.Exec(ctx, argv...); err != nil {
 			return err
 		}
 	}
-	return nil
+
+	if h == s.Head {
+		return s.controller(ctx, true)
+	}
+	if s.Spec.Cores > runtime.NumCPU() {
+		return h.execWithCores(ctx, s.Spec.Cores, "/usr/sbin/slurmd")
+	}
+	_, err := h.Exec(ctx, "/usr/sbin/slurmd")
+	return err
 }
 
 func (s *slurm) ready(ctx context.Context) (bool, error) {

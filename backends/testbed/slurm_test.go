@@ -156,3 +156,25 @@ EOF
 		rm /shared/*`)
 	c.NoLeftovers(t)
 }
+
+func TestSlurmLargeNodes(t *testing.T) {
+	t.Parallel()
+	spec := testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 1, Cores: 32, MemoryMiB: 64000, PrivateTmp: true}
+	c := testbed.Clusters(t, spec).Clusters[0]
+
+	got := must(t, c.Head, `sinfo -h -p batch -o '%c %m'`)
+	if got != "32 64000" {
+		t.Errorf("the node's cores and memory are %q, want 32 and 64000", got)
+	}
+	got = must(t, c.Head, `srun -c 32 sh -c '[ $(nproc) -lt 32 ] || echo enough'`)
+	if got != "enough" {
+		t.Error("a job sees fewer than 32 processors")
+	}
+
+	must(t, c.Head, `srun touch /tmp/first`)
+	got = must(t, c.Head, `srun ls -A /tmp`)
+	if got != "" {
+		t.Errorf("a new job finds %q in /tmp, want nothing", got)
+	}
+	c.NoLeftovers(t)
+}
