@@ -1,4 +1,3 @@
-// Package busy_test compares a sweep with a job array, on real schedulers that have limits and other users.
 package busy_test
 
 import (
