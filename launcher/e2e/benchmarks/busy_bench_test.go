@@ -2,107 +2,163 @@ package benchmarks_test
 
 import (
 	"fmt"
-	"strconv"
+	"os"
 	"strings"
+	"sync"
 	"testing"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/launcher/e2e/busy"
 )
 
-// A clusterShape is a sweep on a Slurm cluster with six nodes of two cores.
-type clusterShape struct {
-	tasks   int
-	seconds float64 // of each task but the first
-	first   float64 // seconds of the first task
-	minutes int     // the time limit of a task
-	load    string  // shell code that submits the jobs of another user, with the command "other"
-	others  int     // the number of those jobs that run
+// TestBusyClusters compares a sweep with a job array on each of the [shapes], by day and with the launcher asleep. It prints
+// a line for each comparison, and fails if one misses its target:
+//
+//	ZORILLA_TESTBED=install ZORILLA_LONG=1 go test ./launcher/e2e/benchmarks -v -run BusyClusters -parallel 6 -timeout 30m
+//
+// It is a test because benchmarks cannot run side by side. Select shapes and contenders as in -run 'BusyClusters/gap/(array|day)'.
+//
+// ZORILLA_BASELINE names a directory with another build of zorilla and zorilla-pilot. The shape with a large input is compared
+// with that build, and has no target without it.
+func TestBusyClusters(t *testing.T) {
+	long.Require(t)
+	testbed.Require(t)
+	r := &race{programs: busy.Programs(t), baseline: os.Getenv("ZORILLA_BASELINE")}
+	fmt.Println("calls are", busy.CallsLegend)
+
+	for _, s := range shapes() {
+		t.Run(s.name, func(t *testing.T) {
+			if !s.needsProcessors {
+				t.Parallel()
+			}
+			r.compare(t, s)
+		})
+	}
 }
 
-var (
-	shortTasks = clusterShape{tasks: 320, seconds: 0.5, first: 0.5, minutes: 1}
-	slowTail   = clusterShape{tasks: 48, seconds: 10, first: 150, minutes: 4}
-	fragments  = clusterShape{
-		tasks: 24, seconds: 10, first: 10, minutes: 1, others: 6,
-		load: "for n in 1 2 3 4 5 6; do other -w tulip$n -c 1 -t 30; done",
-	}
-	gap = clusterShape{
-		tasks: 30, seconds: 20, first: 20, minutes: 1, others: 1,
-		load: "other -w tulip1 -c 2 -t 4; other -N 6 --exclusive -t 30",
-	}
-)
+// A race runs the contenders of all shapes.
+type race struct {
+	programs  string
+	baseline  string
+	turnstile busy.Turnstile
+}
 
-// jobArray is the name of the contender that runs a sweep with sbatch --array.
+// compare runs the contenders of a shape, each on a cluster of its own, and judges their results.
+func (r *race) compare(t *testing.T, s shape) {
+	var running sync.WaitGroup
+	var theirs, day, night *busy.Result // nil if the contender is not selected, or could not start
+	enter := func(name string, result **busy.Result, contender func(*testing.T) busy.Result) {
+		running.Go(func() {
+			t.Run(name, func(t *testing.T) { *result = new(contender(t)) })
+		})
+		if s.needsProcessors {
+			running.Wait()
+		}
+	}
+
+	rival := "array"
+	hasBaseline := s.sweep.InputSize > 0 && r.baseline != ""
+	if hasBaseline {
+		rival = "baseline"
+		enter(rival, &theirs, func(t *testing.T) busy.Result { return r.start(t, s, r.baseline).Wait(t) })
+	} else {
+		enter(rival, &theirs, func(t *testing.T) busy.Result { return r.array(t, s) })
+	}
+	enter("day", &day, func(t *testing.T) busy.Result { return r.start(t, s, r.programs).Wait(t) })
+	enter("night", &night, func(t *testing.T) busy.Result { return r.night(t, s) })
+	running.Wait()
+
+	if theirs == nil {
+		t.Fatalf("there is no result of the contender %s to compare with", rival)
+	}
+	if theirs.Err != nil {
+		t.Fatalf("%s: %v", rival, theirs.Err)
+	}
+
+	judge := func(when string, ours *busy.Result) {
+		if ours == nil {
+			return
+		}
+		misses := s.target.Misses(s.sweep, *ours, *theirs)
+		lacksBaseline := s.sweep.InputSize > 0 && !hasBaseline
+		verdict := "target met"
+		switch {
+		case lacksBaseline && ours.Err == nil:
+			verdict = "no target without ZORILLA_BASELINE"
+		case len(misses) > 0:
+			verdict = "MISSED: " + strings.Join(misses, "; ")
+			t.Fail()
+		}
+		fmt.Printf("shape %-14s %-5s | %s %s | %s %v | %s\n", s.name, when, rival, theirs.Cost(), zorilla, ours, verdict)
+	}
+	judge("day", day)
+	judge("night", night)
+}
+
+func (r *race) array(t *testing.T, s shape) busy.Result {
+	var array *busy.Array
+	r.turnstile.Pass(func() { array = s.submitArray(t) })
+	return array.Wait(t)
+}
+
+func (r *race) start(t *testing.T, s shape, programs string) *busy.Run {
+	var run *busy.Run
+	r.turnstile.Pass(func() { run = s.cluster.Start(t).StartRun(t, programs, s.sweep) })
+	return run
+}
+
+func (r *race) night(t *testing.T, s shape) busy.Result {
+	run := r.start(t, s, r.programs)
+	err := run.Sleep(t)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return run.WaitAsleep(t)
+}
+
+// submitArray starts a cluster of the shape, and submits the sweep there as a job array.
+func (s shape) submitArray(t testing.TB) *busy.Array {
+	array, err := s.cluster.Start(t).SubmitArray(t, s.sweep)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return array
+}
+
+// jobArray is the table's name for the contender that runs a sweep with sbatch --array.
 const jobArray = "Slurm job array"
 
-// time measures the time from the start of the command until the sweep has ended.
-func (s clusterShape) time(t *tableRun) func(*testing.B) []timing {
+// slurmTime returns the measurement of a row that compares the times of a shape by day.
+func (t *tableRun) slurmTime(name string) func(*testing.B) []timing {
 	return func(b *testing.B) []timing {
-		times, _ := s.measure(b, t)
-		return times
+		ours, theirs := t.slurm(b, name)
+		return []timing{{zorilla, ours.Took}, {jobArray, theirs.Took}}
 	}
 }
 
-// charge measures the core time for which Slurm has allocated cores to the sweep.
-func (s clusterShape) charge(t *tableRun) func(*testing.B) []timing {
+// slurmCharge is like slurmTime, but compares the core time for which Slurm has allocated cores.
+func (t *tableRun) slurmCharge(name string) func(*testing.B) []timing {
 	return func(b *testing.B) []timing {
-		_, charges := s.measure(b, t)
-		return charges
+		ours, theirs := t.slurm(b, name)
+		return []timing{{zorilla, ours.Charge}, {jobArray, theirs.Charge}}
 	}
 }
 
-// measure runs both contenders at once, each on a cluster of its own. Their tasks only sleep.
-func (s clusterShape) measure(b *testing.B, t *tableRun) (times, charges []timing) {
+// slurm runs the named shape with Zorilla and as a job array.
+func (t *tableRun) slurm(b *testing.B, name string) (ours, theirs busy.Result) {
 	t.debian(b, "Slurm", "slurm-wlm")
-	ours := s.start(b)
-	theirs := s.start(b)
-	s.occupy(b, ours)
-	s.occupy(b, theirs)
-	task := func(index string) string {
-		return fmt.Sprintf("if [ %s = 1 ]; then sleep %g; else sleep %g; fi", index, s.first, s.seconds)
+	s := shapeNamed(b, name)
+
+	array := s.submitArray(b)
+	if s.needsProcessors {
+		array.Wait(b)
 	}
+	ours = s.cluster.Start(b).StartRun(b, t.dir, s.sweep).Wait(b)
+	theirs = array.Wait(b)
 
-	theirs.Head.Run(b, `runuser -u alice -- sbatch -Q -D / -o /dev/null -t "$1" --array "1-$2" --wrap "$3"`,
-		fmt.Sprint(s.minutes), fmt.Sprint(s.tasks), task("$SLURM_ARRAY_TASK_ID"))
-	began := time.Now()
-	output(b, t.run(b, e2e.NewBenchIn(b, ours.Net), "--site", e2e.QueueURL(ours), "--walltime", fmt.Sprint(s.minutes, "m"),
-		"--array", fmt.Sprint("1-", s.tasks), "sh", "-c", task("{}")))
-	took := time.Since(began)
-	theirs.Head.Await(b, commandTimeout, `[ -z "$(squeue -h -u alice)" ]`)
-
-	_, ourCharge := slurmUsage(b, ours)
-	theirTime, theirCharge := slurmUsage(b, theirs)
-	fmt.Printf("%s: %s took %s and was charged %s; the array took %s and was charged %s\n", b.Name(), zorilla,
-		formatTime(took), formatTime(ourCharge), formatTime(theirTime), formatTime(theirCharge))
-	return []timing{{zorilla, took}, {jobArray, theirTime}}, []timing{{zorilla, ourCharge}, {jobArray, theirCharge}}
-}
-
-func (s clusterShape) start(b *testing.B) *testbed.Cluster {
-	c := testbed.Clusters(b, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 6}).Clusters[0]
-	c.Configure(b, "MinJobAge=3600\nSchedulerParameters=sched_interval=2,bf_interval=2,bf_resolution=10,batch_sched_delay=0")
-	return c
-}
-
-func (s clusterShape) occupy(b *testing.B, c *testbed.Cluster) {
-	c.Head.Run(b, `other() { runuser -u bob -- sbatch -Q -D / -o /dev/null "$@" --wrap 'sleep 1800'; }`+"\n"+s.load)
-	c.Head.Await(b, time.Minute, `[ $(squeue -h -u bob -t R | wc -l) = "$1" ]`, fmt.Sprint(s.others))
-}
-
-// slurmUsage returns the time from the user's first submission to the end of the last job, and the core time of all those jobs.
-// Slurm counts in whole seconds.
-func slurmUsage(b *testing.B, c *testbed.Cluster) (span, charge time.Duration) {
-	const script = `SLURM_TIME_FORMAT=%s squeue -h -r -u alice -t all -o '%V %S %e %C %N' | awk '
-		NR == 1 || $1 < first { first = $1 }
-		NF == 5 { charge += ($3 - $2) * $4; if ($3 > last) last = $3 }
-		END { print last - first, charge }'`
-
-	var seconds []time.Duration
-	for field := range strings.FieldsSeq(c.Head.Run(b, script)) {
-		n, err := strconv.Atoi(field)
-		must(b, err)
-		seconds = append(seconds, time.Duration(n)*time.Second)
-	}
-	return seconds[0], seconds[1]
+	must(b, ours.Err)
+	must(b, theirs.Err)
+	fmt.Printf("%s: array %s | %s %v\n", b.Name(), theirs.Cost(), zorilla, ours)
+	return ours, theirs
 }

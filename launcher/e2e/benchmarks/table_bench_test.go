@@ -40,10 +40,10 @@ func BenchmarkTable(b *testing.B) {
 		measure func(*testing.B) []timing // Zorilla's timing comes first
 	}{
 		{"sweep", fmt.Sprintf("%d tasks of `/bin/echo`, outputs kept", scaled(sweepTasks)), t.sweep},
-		{"slurm-short", "320 tasks of 0.5 s on an idle Slurm cluster", shortTasks.time(t)},
-		{"slurm-fragments", "24 tasks of 10 s where other jobs leave single cores", fragments.time(t)},
-		{"slurm-gap", "30 tasks of 20 s in a gap of four minutes", gap.time(t)},
-		{"slurm-tail", "core time charged for 47 tasks of 10 s and one of 150 s", slowTail.charge(t)},
+		{"slurm-limit", "32 tasks of 5 s where Slurm runs two jobs for each user", t.slurmTime("two-jobs")},
+		{"slurm-short", "320 tasks of 0.5 s on an idle Slurm cluster", t.slurmTime("short")},
+		{"slurm-fragments", "56 tasks of 10 s where other jobs leave single cores", t.slurmTime("single-cores")},
+		{"slurm-tail", "core time charged for 45 tasks of 4 s and three of 100 s", t.slurmCharge("uneven")},
 		{"project-files", manyFiles.work(), t.project(manyFiles)},
 		{"project-large", largeFile.work(), t.project(largeFile)},
 		{"calls", fmt.Sprintf("%d empty Python calls", scaled(10_000)), t.calls("empty", 10_000, 0)},

@@ -26,10 +26,10 @@ const (
 // include losses as well as wins.
 var readmeWorks = []string{
 	"5000 tasks of `/bin/echo`, outputs kept",
+	"32 tasks of 5 s where Slurm runs two jobs for each user",
 	"320 tasks of 0.5 s on an idle Slurm cluster",
-	"24 tasks of 10 s where other jobs leave single cores",
-	"30 tasks of 20 s in a gap of four minutes",
-	"core time charged for 47 tasks of 10 s and one of 150 s",
+	"56 tasks of 10 s where other jobs leave single cores",
+	"core time charged for 45 tasks of 4 s and three of 100 s",
 	"10000 empty Python calls",
 	"20 MB to 20 hosts at five sites",
 	"first output over SSH, new host",
