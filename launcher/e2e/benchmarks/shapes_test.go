@@ -129,7 +129,7 @@ func shapes() []shape {
 			// Each pilot stores a copy of the input. A single node limits those copies to 16 GB.
 			name:            "large-input",
 			cluster:         busy.Cluster{Nodes: 1, PrivateTmp: true},
-			sweep:           busy.Sweep{Tasks: 16, Seconds: 5, Minutes: 2, InputSize: 2e9},
+			sweep:           busy.Sweep{Tasks: 16, Seconds: 5, Minutes: 2, InputSize: 2e9, Timeout: 10 * time.Minute},
 			target:          likeBaseline,
 			needsProcessors: true,
 		},
@@ -139,7 +139,7 @@ func shapes() []shape {
 		s := &list[i]
 		s.cluster.Nodes = cmp.Or(s.cluster.Nodes, 2)
 		s.cluster.Cores = 8
-		s.sweep.Timeout = 200 * time.Second
+		s.sweep.Timeout = cmp.Or(s.sweep.Timeout, 200*time.Second)
 	}
 	return list
 }
