@@ -8,7 +8,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -109,10 +111,25 @@ func pilotsFor(j *jobRun) session.Pilots {
 
 // dedicatedPilots describes the pilots of a session that is opened for this job only.
 func dedicatedPilots(j *jobRun) session.Pilots {
+	if j.opts.Resolved == nil { // otherwise the job has its earlier estimate, and its files may be gone
+		j.job.StartBytes = estimateStartBytes(j)
+	}
+
 	pilots := pilotsFor(j)
 	pilots.Dedicated = true
 	pilots.Needs.Image = moveImageToPilots(&j.job, j.cfg.Sites)
 	return pilots
+}
+
+// estimateStartBytes returns the largest result of [inputs.StartBytes] at the job's sites that may have a scheduler.
+func estimateStartBytes(j *jobRun) (most int64) {
+	for _, site := range j.cfg.Sites {
+		isNeeded := provision.TraitsOf(site).MayQueue && j.job.AllowsSite(site.Name)
+		if isNeeded && most < software.LargeBytes {
+			most = max(most, inputs.StartBytes(&j.job, j.app, site.Name))
+		}
+	}
+	return most
 }
 
 // expectNoJobAfter lets the pilots exit when the job has ended, unless further passes may follow.

@@ -136,6 +136,9 @@ type Job struct {
 	Packages software.List
 	// PackagesFrom is the query that found Packages. A launcher that takes over the run repeats the query.
 	PackagesFrom software.Options
+	// StartBytes is [sites.Needs].StartBytes. It is set when pilots at a scheduler are sized for this job alone. It is
+	// saved with the job, so that a launcher that takes over the run chooses the same pilots.
+	StartBytes int64
 	// SearchPaths lists the directories that workers get in the search paths of their interpreters.
 	SearchPaths []wire.SearchDir
 	// Software is [wire.Program.Software].
@@ -229,6 +232,8 @@ func (j *Job) Needs() sites.Needs {
 		MPI:       j.Once != nil && j.Script == nil,
 		Script:    j.directives(),
 		HubOnly:   j.HubOnly,
+
+		StartBytes: j.StartBytes,
 	}
 	if j.Sweep != nil {
 		needs.Tasks = j.Sweep.Count()

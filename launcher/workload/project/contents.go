@@ -60,6 +60,9 @@ func newContents(loc *Location, files *Selection, command []string) *Contents {
 	}
 }
 
+// Bytes returns the total size of the files that are sent to every worker.
+func (c *Contents) Bytes() int64 { return c.tally.bytes }
+
 // part returns how much of an entry is sent. An entry created after [Project.Scan] is sent with its
 // directory.
 func (c *Contents) part(at string) staging.Part {

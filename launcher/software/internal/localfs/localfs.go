@@ -34,6 +34,32 @@ func Size(path string) (size int64, err error) {
 	return size, err
 }
 
+// blockSize is the least that a file counts in [SizeUpTo]. It bounds the number of files that are examined.
+const blockSize = 4096
+
+// SizeUpTo is like [Size], but stops counting at limit, and skips what it cannot read.
+func SizeUpTo(path string, limit int64) (size int64) {
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return 0
+	}
+
+	filepath.WalkDir(path, func(_ string, d fs.DirEntry, err error) error { //nolint:errcheck // the function returns no error
+		if err != nil || d.IsDir() {
+			return nil
+		}
+		info, err := d.Info()
+		if err == nil {
+			size += max(info.Size(), blockSize)
+		}
+		if size >= limit {
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return min(size, limit)
+}
+
 // IsHex reports whether s consists of hexadecimal digits, and is not empty.
 func IsHex(s string) bool { return s != "" && strings.Trim(s, "0123456789abcdefABCDEF") == "" }
 

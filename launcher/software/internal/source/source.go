@@ -72,6 +72,15 @@ type Carrier interface {
 	Carries() []string
 }
 
+// A Guesser is a source that can guess the size of its packages without the network.
+type Guesser interface {
+	// GuessSize returns the bytes of the packages that are not installed on this machine. It must be fast.
+	GuessSize() int64
+}
+
+// LargeBytes is the guess for packages that are assumed to be large.
+const LargeBytes = 1 << 30
+
 // A Fallback is a source that hosts install only if they lack something.
 type Fallback interface {
 	// Condition returns a sentence for a plan that says when the source is sent, or "" if it only checks the hosts.
