@@ -22,11 +22,13 @@ func (lv *leaving) handOver(now mono.Instant) (next mono.Instant) {
 		return 0
 	}
 
+	// Overtime must not shorten the time for the last copies of earlier results.
+	isLeaving := lv.started() || lv.overtime != nil
 	for _, c := range lv.jobs.hosting.jobs {
 		if c.Workers.Closing() {
 			continue
 		}
-		if lv.started() || c.end != nil {
+		if isLeaving || c.end != nil {
 			c.Handovers.Finish(lv.jobs.out.jobEffects())
 		}
 

@@ -33,6 +33,7 @@ type leaving struct {
 	idleAt mono.Instant  // when an idle pilot leaves; 0 while it has work
 
 	isolation isolation
+	overtime  *overtime // nil unless [Node.BeginOvertime] has put off the departure
 
 	neededUntil    mono.Instant // see [Node.NeededUntil]
 	hasCheckpoints bool         // see [Node.SetHasCheckpoints]
@@ -75,6 +76,13 @@ func (n *Node) DrainBy(now mono.Instant, reason wire.Reason, grace, until time.D
 	n.settle(now)
 }
 
+// DrainWithin is like DrainBy for a node that is killed after the duration left. Its workers get half of that time to
+// save their state. Most of the other half is for delivering that state.
+func (n *Node) DrainWithin(now mono.Instant, reason wire.Reason, left time.Duration) {
+	n.exit.drainWithin(now, reason, left)
+	n.settle(now)
+}
+
 // Terminate reports that this node may be killed at any moment, possibly before the deadline of its
 // departure. A pilot that has lost its link to a job's launcher then does not wait for the launcher to
 // return. It hands the job's results to the site's hub, if there is one, and removes its files.
@@ -109,6 +117,11 @@ func (lv *leaving) drainBy(now mono.Instant, reason wire.Reason, grace, until ti
 	lv.drain(now, reason, 0, until)
 }
 
+// drainWithin implements [Node.DrainWithin].
+func (lv *leaving) drainWithin(now mono.Instant, reason wire.Reason, left time.Duration) {
+	lv.drainBy(now, reason, max(left/2, time.Second), left-min(left/6, 10*time.Second))
+}
+
 // Abandon stops this node's workers and makes it leave without waiting for their results to be collected.
 // It is for a node whose launcher is known to be gone.
 func (n *Node) Abandon(now mono.Instant, reason wire.Reason) {
@@ -135,21 +148,27 @@ func (lv *leaving) drain(now mono.Instant, reason wire.Reason, grace, collectTim
 
 	lv.begin()
 	lv.reason = cmp.Or(reason.Clip(wire.MaxReason), wire.Reason{Code: wire.ReasonDrained})
-	lv.jobs.slots.leaving = true
 	lv.killAt = killAt
 	lv.until = until
 
-	if lv.jobs.slots.own != nil {
-		for _, c := range slices.Clone(lv.jobs.slots.own.Claims()) {
-			lv.jobs.slots.release(c, lv.reason)
-		}
-	}
+	lv.refuseWork(lv.reason)
 	for _, role := range slices.Clone(lv.jobs.managerRoles) {
 		lv.jobs.endManagerRole(role.Mandate.Job)
 	}
 	for _, p := range slices.Clone(lv.jobs.primaries) {
 		p.Cancel(now, job.Interrupted, false, lv.jobs.out.jobEffects())
 		lv.jobs.absorbJob(now, p)
+	}
+}
+
+// refuseWork withdraws the node's claims, and prevents new ones.
+func (lv *leaving) refuseWork(reason wire.Reason) {
+	lv.jobs.slots.leaving = true
+	if lv.jobs.slots.own == nil {
+		return
+	}
+	for _, c := range slices.Clone(lv.jobs.slots.own.Claims()) {
+		lv.jobs.slots.release(c, reason)
 	}
 }
 
@@ -234,6 +253,8 @@ func (lv *leaving) downloadLimit(now mono.Instant) time.Duration {
 
 // checkLease makes the node leave if its lease has expired, or if it is a pilot without work.
 func (lv *leaving) checkLease(now mono.Instant) {
+	lv.checkOvertime(now)
+
 	if lv.jobs.leads() {
 		lv.overlay.ExtendLease(now)
 	}
@@ -447,6 +468,9 @@ func (lv *leaving) next(now mono.Instant) mono.Instant {
 		return now.Add(time.Second) // the limit of the wait depends on whether the launcher is silent
 	}
 	if !lv.started() {
+		if lv.overtime != nil {
+			return lv.overtime.stopAt
+		}
 		if lv.overlay.Config.Role == wire.RoleLauncher {
 			return now.Add(time.Hour)
 		}

@@ -22,6 +22,7 @@ import (
 type allocation struct {
 	job       string        // GAT_JOB, the scheduler's name for the job; empty outside a job
 	part      uint32        // GAT_NODE, index of this host in the job
+	hasParts  bool          // GAT_NODE, the job starts a pilot on each of its hosts
 	cores     int           // GAT_CORES, cores on this host; 0 means unknown
 	memory    int64         // GAT_MEMORY, bytes on this host; 0 means unknown
 	left      time.Duration // GAT_LEFT (seconds), wall time left at startup; 0 means unknown
@@ -44,6 +45,7 @@ func allocationOf(getenv func(string) string) allocation {
 	g := allocation{
 		job:       strings.TrimSpace(getenv("GAT_JOB")),
 		part:      uint32(number("GAT_NODE", wire.MaxPart)),
+		hasParts:  getenv("GAT_NODE") != "",
 		cores:     int(number("GAT_CORES", wire.MaxCores)),
 		memory:    number("GAT_MEMORY", wire.MaxBytes),
 		left:      time.Duration(number("GAT_LEFT", int64(wire.MaxTime/time.Second))) * time.Second,
@@ -64,6 +66,10 @@ func allocationOf(getenv func(string) string) allocation {
 // inJob reports whether a scheduler started this agent. If so, the agent may use only the allocated
 // resources.
 func (a allocation) inJob() bool { return a.job != "" }
+
+// warnsWorkers reports whether the scheduler's warning before the end of the wall time may reach the workers too. Slurm
+// sends it to all processes of a job with several hosts.
+func (a allocation) warnsWorkers() bool { return a.notify || a.hasParts }
 
 // limit returns the agent's wall time limit: the shorter of the limit in its startup configuration b and
 // the time left in its batch job. It returns 0 if neither has a limit.

@@ -34,8 +34,8 @@ func TestAllocationFromEnvironment(t *testing.T) {
 	}{
 		"nothing": {nil, allocation{}},
 		"all": {[]string{"GAT_JOB", "4711_3", "GAT_CORES", " 8\n", "GAT_MEMORY", "1073741824", "GAT_LEFT", "3600", "GAT_NODE", "2"},
-			allocation{job: "4711_3", part: 2, cores: 8, memory: 1 << 30, left: time.Hour}},
-		"nonsense":      {[]string{"GAT_JOB", "a b", "GAT_CORES", "many", "GAT_MEMORY", "-1", "GAT_LEFT", "UNLIMITED", "GAT_NODE", "x"}, allocation{}},
+			allocation{job: "4711_3", part: 2, hasParts: true, cores: 8, memory: 1 << 30, left: time.Hour}},
+		"nonsense":      {[]string{"GAT_JOB", "a b", "GAT_CORES", "many", "GAT_MEMORY", "-1", "GAT_LEFT", "UNLIMITED", "GAT_NODE", "x"}, allocation{hasParts: true}},
 		"out of range":  {[]string{"GAT_JOB", strings.Repeat("j", 256), "GAT_CORES", "99999999", "GAT_MEMORY", "99999999999999999999", "GAT_LEFT", "9999999999"}, allocation{}},
 		"invalid UTF-8": {[]string{"GAT_JOB", "1\xff"}, allocation{}},
 	} {

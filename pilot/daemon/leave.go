@@ -27,8 +27,14 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 	limit, why := n.limit()
 	clock := newWallClock(n, why)
 
+	allowsOvertime := n.allocation.inJob() && limit > 0 && why.Code == wire.ReasonWalltime && n.boot.StopBefore == 0
+	var isExpiring atomic.Bool // the workers may be in overtime
+
 	terminated := func(signal string, earlier int) {
 		reason := wire.Reason{Code: wire.ReasonSignal, Name: signal}
+		if isExpiring.Load() { // a task that this signal stops has outlasted the pilot, and was not preempted
+			reason = why
+		}
 		n.preemption.Record(reason)
 		stopJoin(errors.New("received signal " + signal))
 		if n.hub != nil {
@@ -52,13 +58,20 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 
 	warned := func(signal string) {
 		n.log.Info("the scheduler warned that the wall time ends soon", "signal", signal)
-		reason := wire.Reason{Code: wire.ReasonWalltime}
-		n.preemption.Record(reason)
 		stopJoin(errWalltimeExpired)
 		left := walltimeMargin
 		if limit > 0 {
 			left = max(limit-clock.used(), 0)
 		}
+
+		// A program that has received the warning too may exit with 0 before it has finished.
+		if allowsOvertime && !n.allocation.warnsWorkers() {
+			isExpiring.Store(true)
+			n.expire(left)
+			return
+		}
+		reason := wire.Reason{Code: wire.ReasonWalltime}
+		n.preemption.Record(reason)
 		n.drainWithin(reason, left)
 	}
 
@@ -73,8 +86,14 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 	after, left := stopTime(limit-clock.used(), time.Duration(n.boot.StopBefore))
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
-		if clock.sleep(ctx, after) {
-			stopJoin(errWalltimeExpired)
+		if !clock.sleep(ctx, after) {
+			return
+		}
+		stopJoin(errWalltimeExpired)
+		if allowsOvertime {
+			isExpiring.Store(true)
+			n.expire(left)
+		} else {
 			n.drainWithin(why, left)
 		}
 	}()
@@ -167,11 +186,17 @@ func (d *daemon) drain(reason wire.Reason) {
 	d.agent.Do(func(now mono.Instant, n *core.Node) { n.Drain(now, reason, drainGrace) })
 }
 
-// drainWithin makes the node leave before it is killed. Its workers get half of the remaining time to
-// save their state. Most of the other half is for delivering that state.
+// drainWithin makes the node leave before it is killed; see [core.Node.DrainWithin].
 func (d *daemon) drainWithin(reason wire.Reason, left time.Duration) {
+	d.agent.Do(func(now mono.Instant, n *core.Node) { n.DrainWithin(now, reason, left) })
+}
+
+// expire is like drainWithin for the end of a batch job's wall time. Work that cannot save its state may continue until then.
+func (d *daemon) expire(left time.Duration) {
 	d.agent.Do(func(now mono.Instant, n *core.Node) {
-		n.DrainBy(now, reason, max(left/2, time.Second), left-min(left/6, 10*time.Second))
+		if !n.BeginOvertime(now, left, d.allocation.announces) {
+			n.DrainWithin(now, wire.Reason{Code: wire.ReasonWalltime}, left)
+		}
 	})
 }
 

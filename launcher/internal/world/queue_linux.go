@@ -60,6 +60,8 @@ type queue struct {
 
 	revoked  int // the number of jobs that an administrator has cancelled
 	refusing int // the number of faults that make submissions fail
+
+	terminates bool // see [Site.PromiseSIGTERM]
 }
 
 // A batchJob is a job that runs one pilot.
@@ -88,6 +90,9 @@ func (s *Site) Gap(most time.Duration) { s.w.update(func() { s.queue.maxTime = m
 
 // LimitJobs lets the user run only n jobs at a time. Only the listing of the queue reveals that.
 func (s *Site) LimitJobs(n int) { s.w.update(func() { s.queue.maxJobs = n }) }
+
+// PromiseSIGTERM tells later pilots, as Slurm's job script does, that the scheduler ends a job with SIGTERM before it kills it.
+func (s *Site) PromiseSIGTERM() { s.queue.terminates = true }
 
 // Refuse makes all submissions fail, as they do while the scheduler restarts.
 func (s *Site) Refuse(d time.Duration) {
@@ -161,6 +166,9 @@ func (q *queue) run(j *batchJob) {
 
 	walltime := cmp.Or(j.spec.Resources.Walltime, maxWalltime)
 	env := map[string]string{"GAT_JOB": string(j.status.ID), "GAT_CORES": fmt.Sprint(max(1, j.spec.Resources.Cores)), "GAT_LEFT": fmt.Sprint(int(walltime.Seconds()))}
+	if q.terminates {
+		env["GAT_NOTIFY"] = "continue"
+	}
 	p := j.start(env)
 	w.update(func() {
 		j.pilot = p

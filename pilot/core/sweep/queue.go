@@ -150,7 +150,7 @@ func (q *Queue) take(b wire.Batch, fx *Effects) {
 	if !b.Recall {
 		for _, r := range b.Ranges {
 			q.running += int(r.Count)
-			q.held = append(q.held, wire.HeldTasks{Tasks: r, Attempt: b.Attempt})
+			q.held = append(q.held, heldTasks{wire.HeldTasks{Tasks: r, Attempt: b.Attempt}, q.seenAt})
 		}
 	}
 	fx.TaskBatches = append(fx.TaskBatches, TaskBatch{q.job, b})

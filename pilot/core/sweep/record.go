@@ -14,8 +14,21 @@ const maxRecent = 4096
 
 // record is the state that a pilot sends to a sweep's new primary, in addition to its undelivered results.
 type record struct {
-	held   []wire.HeldTasks // unanswered tasks, in the order in which they run
+	held   []heldTasks // unanswered tasks, in the order in which they run
 	recent []uint32
+}
+
+type heldTasks struct {
+	wire.HeldTasks
+	since mono.Instant // when the pilot received them
+}
+
+// HeldSince returns when the pilot received the oldest task that has not ended. It returns false if there is none.
+func (q *Queue) HeldSince() (mono.Instant, bool) {
+	if len(q.held) == 0 {
+		return 0, false
+	}
+	return q.held[0].since, true
 }
 
 // answered removes a task from r.held. The task is usually near the front.
@@ -34,7 +47,9 @@ func (r *record) answered(e wire.TaskEnd) {
 		case h.Count == 0:
 			*h = rest
 		case rest.Count > 0:
-			r.held = slices.Insert(r.held, i+1, wire.HeldTasks{Tasks: rest, Attempt: e.Attempt})
+			later := r.held[i]
+			later.Tasks = rest
+			r.held = slices.Insert(r.held, i+1, later)
 		}
 
 		return
@@ -75,8 +90,12 @@ func (q *Queue) Joining() bool { return q.joining }
 // Rejoin returns the message for the sweep's new primary, with the tasks that this pilot has or recently finished.
 // The caller adds the workers.
 func (q *Queue) Rejoin() *wire.Rejoin {
+	var held []wire.HeldTasks
+	for _, h := range q.held[:min(len(q.held), wire.MaxTaskRanges)] {
+		held = append(held, h.HeldTasks)
+	}
 	return &wire.Rejoin{Job: q.job, Life: q.incarnation, Delivered: q.delivered, Last: q.last,
-		Held: slices.Clone(q.held[:min(len(q.held), wire.MaxTaskRanges)]), Done: wire.TaskSetOf(RangesOf(q.recent))}
+		Held: held, Done: wire.TaskSetOf(RangesOf(q.recent))}
 }
 
 // Rejoined handles the answer of the sweep's new primary, and reports whether the queue was waiting for it.
