@@ -55,6 +55,14 @@ func (r *readinessTest) hubReports(site string, cached bool) {
 	r.ordered(site)
 }
 
+// connect lets sites exchange tasks, and assumes that the user has seen the note about that.
+func (r *readinessTest) connect(sites ...string) {
+	r.lends = true
+	for _, site := range sites {
+		r.covered(core.SiteCovered{Site: site, Coverage: job.Covered, Lends: true})
+	}
+}
+
 func (r *readinessTest) workerAtLab(change job.Change) {
 	var e core.WorkerChanged
 	e.Change = change
@@ -115,6 +123,7 @@ func TestReadinessAwaitsCopyOfProgram(t *testing.T) {
 
 func TestReadinessOfSweep(t *testing.T) {
 	r := newReadinessTest(t, true)
+	r.connect("das", "lab")
 	r.workerAtLab(job.Staging)
 	r.hubReports("lab", false)
 	r.answered("das", wire.NodeID{1}, true, "")
@@ -139,11 +148,6 @@ func TestReadinessOfSweep(t *testing.T) {
 	r.hubReports("lab", false)
 	r.wantStatement("new hub", "lab")
 
-	r.covered(core.SiteCovered{Site: "lab", Coverage: job.Covered, Lends: true})
-	r.report(r.now)
-	r.report(r.now)
-	r.events.want(t, "a site with a partner", 1)
-
 	r.das.state = record.SiteStandby
 	r.lab.state = record.SiteStandby
 	r.wantSilence("the instances have just ended")
@@ -151,9 +155,69 @@ func TestReadinessOfSweep(t *testing.T) {
 	r.wantStatement("no instances")
 }
 
+// Sites that find each other soon cause one statement. Otherwise the first one says that each runs only its share.
+func TestReadinessOfShares(t *testing.T) {
+	start := func() *readinessTest {
+		r := newReadinessTest(t, true)
+		r.das.hasHub = true
+		r.lab.hasHub = true
+		r.hubReports("das", true)
+		r.wantSilence("the statement waits for the host")
+		r.now = r.now.Add(linkDelay)
+		r.hubReports("lab", true)
+		r.wantSilence("the hubs may still find each other")
+		return r
+	}
+
+	r := start()
+	r.connect("das", "lab")
+	r.wantStatement("connected soon", "das", "lab")
+
+	r = start()
+	r.covered(core.SiteCovered{Site: "das", Coverage: job.Covered, Pinned: true})
+	r.wantStatement("own input files", "das", "lab")
+
+	r = start()
+	r.now = r.now.Add(linkDelay)
+	r.wantStatement("apart", "das", "lab")
+	r.covered(core.SiteCovered{Site: "das", Coverage: job.Covered, Lends: true})
+	r.covered(core.SiteCovered{Site: "lab", Coverage: job.Covered, Lends: true})
+	for range 3 {
+		r.report(r.now)
+	}
+	r.events.want(t, "a new statement, and the note about loans", 2)
+
+	for name, change := range map[string]func(*readinessTest){
+		"cloud":        func(r *readinessTest) { r.lab.Paid = true },
+		"only one hub": func(r *readinessTest) { r.lab.hasHub = false },
+		"public hub": func(r *readinessTest) {
+			r.lab.isPublic = true
+			r.lab.publicAddr = "lab.example.org:7420"
+		},
+		"third site": func(r *readinessTest) {
+			far := r.lab
+			far.name = "far"
+			r.conditions = func() []siteCondition { return []siteCondition{r.das, r.lab, far} }
+			r.connect("das", "lab")
+			r.hubReports("far", true)
+			r.wantSilence("the third hub may still find the others")
+		},
+	} {
+		r = start()
+		change(r)
+		r.now = r.now.Add(linkDelay)
+		var names []string
+		for _, c := range r.conditions() {
+			names = append(names, c.name)
+		}
+		r.wantStatement(name, names...)
+	}
+}
+
 // The statement names the renting of instances, and their deadline, only while these matter.
 func TestReadinessDuringBurst(t *testing.T) {
 	r := newReadinessTest(t, true)
+	r.connect("das", "lab")
 	r.lab.state = record.SiteStandby
 	r.lab.renting = cloud.Renting{Pending: true, Until: r.now.Add(4 * time.Minute)}
 	r.hubReports("das", true)

@@ -356,8 +356,10 @@ func (a *appointer) appointForSweep() (changes []SiteCovered) {
 
 		old := a.coverage[site]
 		e := SiteCovered{Site: site, Coverage: job.Covered, Lends: old.Lends || len(partners[site]) > 0}
+		e.Pinned = a.hubsOnly
 		e.Unshared = a.primary.Sweep().Dispatcher().Shares.Unshared(i)
-		if e.Lends != old.Lends || e.Unshared != old.Unshared {
+		hasChanged := e.Lends != old.Lends || e.Pinned != old.Pinned || e.Unshared != old.Unshared
+		if hasChanged {
 			a.coverage[site] = e
 			changes = append(changes, e)
 		}

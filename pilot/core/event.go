@@ -46,6 +46,7 @@ type SiteCovered struct {
 	Coverage job.Coverage
 	Caches   bool // the site is ready only once its hub has cached the job's files
 	Lends    bool // the site can exchange a sweep's tasks with another site
+	Pinned   bool // no site can, because the tasks have their own input files
 	Unshared bool // the site lacks its share of a sweep's tasks, because a new launcher still withholds them
 }
 

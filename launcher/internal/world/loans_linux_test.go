@@ -1,11 +1,13 @@
 package world_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // startLoan starts a sweep of three tasks on a host and a full cluster, and closes the laptop. It returns when the host
@@ -240,4 +242,26 @@ func TestShareShrinksAtOnce(t *testing.T) {
 		sweep.Succeeds()
 		w.Require(sweep.Starts() == 2, "%d starts for 2 tasks", sweep.Starts())
 	})
+}
+
+// The first statement about two sites has a hint if they cannot exchange tasks. It is not repeated in either case.
+func TestStatementNamesSeparateShares(t *testing.T) {
+	for name, joined := range map[string]bool{"joined": true, "apart": false} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				w.Host("lab", 1)
+				w.Cluster("das", 1)
+				if joined {
+					w.JoinNetworks()
+				}
+				sweep := w.Start(world.Job{Tasks: 4, Takes: 30 * second})
+				sweep.Succeeds()
+
+				statements := slices.DeleteFunc(world.Events[record.Noted](sweep), func(n record.Noted) bool { return !n.Code.IsReadiness() })
+				w.Require(len(statements) == 1, "got the statements %+v, want one", statements)
+				hasHint := len(statements[0].Hints) > 0
+				w.Require(hasHint != joined, "got the statement %+v", statements[0])
+			})
+		})
+	}
 }
