@@ -69,7 +69,7 @@ func (s *Site) try(ctx context.Context, op Op, r *route, do step) error {
 
 		s.log.Debug("retrying", "op", op, "url", r.text, "wait", wait, "err", err)
 		if !backoff.Sleep(ctx, wait) {
-			return s.fill(ctx.Err(), op, r)
+			return s.fill(context.Cause(ctx), op, r)
 		}
 		wait = retry.Next(wait)
 	}

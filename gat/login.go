@@ -88,7 +88,7 @@ func (s *Site) acquire(ctx context.Context, r *route) (Login, error) {
 		r.dial = nil
 		d.cancel(errAbandoned)
 	}
-	return nil, ctx.Err()
+	return nil, context.Cause(ctx)
 }
 
 // explicitKey is the context key that marks a login requested by [Site.Login], as opposed to an automatic

@@ -38,6 +38,10 @@ type cleaner struct {
 	site   *Site
 	waited time.Duration // how long the site has not answered just before the cleanup
 
+	// offline is set if this machine was offline when the cleanup began; see [Provisioner.IsOffline]. The cleanup then
+	// makes only brief attempts to log in.
+	offline bool
+
 	drained     chan struct{} // closed when the site's batch jobs no longer use its hosts
 	noteDrained func()        // closes drained; it may be called again
 
@@ -81,8 +85,12 @@ func (s *Site) UncleanReason() hint.Failures {
 // finish ends the site's hubs and pilots, and removes everything that the session has created there.
 func (s *Site) finish(ctx context.Context, failed bool) {
 	defer s.cleaner.noteDrained()
-	s.awaitPilots(ctx)
-	s.deleteStored(ctx)
+	if s.cleaner.offline {
+		s.cleaner.waited = cleanSilence - minSilence
+	} else {
+		s.awaitPilots(ctx)
+		s.deleteStored(ctx)
+	}
 	s.endCreations(ctx)
 	s.driver.finish(ctx, failed)
 }
@@ -282,9 +290,22 @@ func (c *cleaner) report(failure error, left []string) {
 		s.status.warn(hint.Add("some files or processes of the run could not be removed", advice))
 		return
 	}
+	if c.isUnreachable() {
+		text := fmt.Sprintf("the site cannot be reached, so its pilots were not stopped; they may work for up to %s, and their results stay",
+			format.FormatDuration(s.login.lease))
+		advice := fmt.Sprintf("when you are online again, zorilla attach %[1]s stops them and downloads the results, and zorilla gc %[1]s discards all", s.cfg.Session)
+		s.status.warn(hint.Add(text, advice))
+		return
+	}
 	text := fmt.Sprintf("any remaining processes and files are removed automatically when the lease expires, within %s; undelivered results stay",
 		format.FormatDuration(s.login.lease))
 	s.status.warn(hint.Add(text, fmt.Sprintf("when the site can be reached, zorilla attach %[1]s downloads any results, and zorilla gc %[1]s removes the rest", s.cfg.Session)))
+}
+
+// isUnreachable reports whether the site had work when this machine went offline, and still has no login.
+func (c *cleaner) isUnreachable() bool {
+	login := c.site.login
+	return c.offline && login.mayHaveWork.Load() && !login.Connected()
 }
 
 // setUnclean records why resources may be left, and shows the failures to the user.

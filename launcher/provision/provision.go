@@ -382,8 +382,11 @@ func (p *Provisioner) Discard() { p.discards.Store(true) }
 // [Site.UncleanReason] reports what else may be left. If failed is set, a verbose session first fetches the
 // logs of all sites, and not only of those that have failed.
 func (p *Provisioner) Clean(ctx context.Context, failed bool) {
+	offline := p.IsOffline(ctx)
+
 	var wg sync.WaitGroup
 	for _, s := range p.Sites() {
+		s.cleaner.offline = offline && s.traits.Remote && s.traits.Shell && !s.Paid() // instances cost money, so they get the full time
 		wg.Go(func() { s.finish(ctx, failed) })
 	}
 	wg.Wait()

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -27,6 +28,9 @@ var errHurried = errors.New("the wait for the scheduler was interrupted")
 
 func (d *queueDriver) finish(ctx context.Context, failed bool) {
 	d.cleaner.run(ctx, failed, d.drain)
+	if d.cleaner.isUnreachable() { // the pilots are still using their files
+		return
+	}
 	if text := d.nodeFiles.warning(); text != "" {
 		d.status.warnWithCode(record.WarnCleanupUnconfirmed, text)
 	}
@@ -50,6 +54,12 @@ func (d *queueDriver) drain(ctx context.Context, release func()) error {
 	})
 	if !deployed && d.earlier == nil {
 		return nil
+	}
+	if d.cleaner.offline && d.head.host != nil {
+		err := d.loginBriefly(ctx)
+		if err != nil {
+			return err
+		}
 	}
 	hubHours := d.countLastHours(ctx)
 	d.withdrawOrder(ctx)
@@ -113,6 +123,17 @@ func (d *queueDriver) drain(ctx context.Context, release func()) error {
 		return err
 	}
 	return d.ledger.removeAll(open, "no longer in the queue")
+}
+
+// offlineLoginTimeout limits [queueDriver.loginBriefly].
+const offlineLoginTimeout = 5 * time.Second
+
+// loginBriefly checks whether the network has returned. Without it, each step of the drain would wait for its own timeout.
+func (d *queueDriver) loginBriefly(ctx context.Context) error {
+	ctx, watchdog := host.WithWatchdog(ctx, offlineLoginTimeout, scriptSilence)
+	defer watchdog.Stop()
+	_, err := d.head.host.Script(ctx, probeScript, nil)
+	return err
 }
 
 // drainSilence returns how long the scheduler may be unresponsive during the cleanup.

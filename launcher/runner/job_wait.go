@@ -23,13 +23,17 @@ const (
 	leaveTimeout = 5 * time.Second                   // further wait, for the job to end after its downloads were stopped
 )
 
+// offlineCheck is how often a job that is being stopped checks whether this machine is offline. The first check comes no
+// sooner, because a machine that has just woken needs a moment to reconnect.
+const offlineCheck = 5 * time.Second
+
 // interrupted is the end event of a job that the user has canceled without waiting for its results.
 var interrupted = core.JobEnded{Outcome: job.Interrupted, Exit: record.ExitInterrupted}
 
 // wait waits until the job or ctx ends. A request to stop at once kills the workers, but the job then still has a moment
 // to download its finished results.
 func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) {
-	var timeout <-chan time.Time
+	var timeout, checkOffline <-chan time.Time
 	late := false
 	hurried := false
 	graceful := stop.Graceful
@@ -39,6 +43,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 	end := func() {
 		if timeout == nil {
 			timeout = timing.After(ctx, stopTimeout)
+			checkOffline = timing.After(ctx, offlineCheck)
 			j.primary.stop(job.Interrupted, true)
 			j.outputs.StopWaiting()
 		}
@@ -82,6 +87,12 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 			if hurried {
 				return interrupted, nil
 			}
+		case <-checkOffline:
+			checkOffline = timing.After(ctx, offlineCheck)
+			if j.waitsInVain(ctx) {
+				j.cutShort = true
+				j.primary.stop(job.Interrupted, false)
+			}
 		case <-now:
 			hurry()
 		case <-requestedNow:
@@ -90,6 +101,12 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 			return interrupted, nil
 		}
 	}
+}
+
+// waitsInVain reports whether a job that is being stopped waits only for sites that this machine cannot reach, because
+// it is offline. Their results remain for zorilla attach. See TestInterruptWhileOffline.
+func (j *jobRun) waitsInVain(ctx context.Context) bool {
+	return j.session.IsOffline(ctx) && j.primary.awaitsOnlyUnheard(ctx)
 }
 
 // During runs f with a context that is canceled when stop.Graceful or stop.Now is closed. If f fails after

@@ -56,6 +56,11 @@ func (p *primary) hurry() {
 	p.agent.Do(func(now mono.Instant, n *core.Node) { n.Hurry(now, p.id) })
 }
 
+// awaitsOnlyUnheard calls [core.Node.AwaitsOnlyUnheard].
+func (p *primary) awaitsOnlyUnheard(ctx context.Context) bool {
+	return queryNode(ctx, p.agent, func(n *core.Node) bool { return n.AwaitsOnlyUnheard(p.id) })
+}
+
 // interrupt cancels the job if it is still running, and waits briefly for its end.
 func (p *primary) interrupt() {
 	if p.over() || !p.hasJob() {

@@ -253,6 +253,9 @@ func (s *Session) Close() {
 // Hurry makes a call of [Session.Close] stop waiting for slow schedulers.
 func (s *Session) Hurry() { s.provisioner.Hurry() }
 
+// IsOffline calls [provision.Provisioner.IsOffline].
+func (s *Session) IsOffline(ctx context.Context) bool { return s.provisioner.IsOffline(ctx) }
+
 // Leave disconnects from the sites without cleaning up. Hubs and pilots keep running as if the
 // launcher had been killed, so that another launcher can take over.
 func (s *Session) Leave() {

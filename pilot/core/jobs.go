@@ -466,6 +466,12 @@ func (n *Node) Hurry(now mono.Instant, id wire.JobID) {
 	n.settle(now)
 }
 
+// AwaitsOnlyUnheard calls [job.Primary.AwaitsOnlyUnheard], if this node manages the job.
+func (n *Node) AwaitsOnlyUnheard(id wire.JobID) bool {
+	p := n.jobs.primary(id)
+	return p != nil && p.AwaitsOnlyUnheard()
+}
+
 // Collected answers a [Collect]. An empty err means that all results are stored. Otherwise err describes
 // the failure, and the worker or the tasks count as lost.
 func (n *Node) Collected(now mono.Instant, node wire.NodeID, id wire.BundleID, err string) {

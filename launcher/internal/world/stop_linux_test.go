@@ -1,6 +1,8 @@
 package world_test
 
 import (
+	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -74,4 +76,37 @@ func TestStopSubmitsNothing(t *testing.T) {
 		job.Wait()
 		w.Require(das.Submitted() == before, "%d jobs were submitted after Ctrl-C", das.Submitted()-before)
 	})
+}
+
+// Ctrl-C does not wait for sites that an offline laptop cannot reach. Their results wait for zorilla attach.
+func TestInterruptWhileOffline(t *testing.T) {
+	for name, addSite := range map[string]func(*world.World) *world.Site{
+		"cluster": func(w *world.World) *world.Site { return w.Cluster("das", 2) },
+		"host":    func(w *world.World) *world.Site { return w.Host("solo", 2) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				site := addSite(w)
+				sweep := w.Start(world.Job{Tasks: 4, Takes: 40 * second})
+				sweep.AwaitStarts(2)
+				sweep.AwaitReady(site)
+				go w.Laptop.Disconnect(2 * minute)
+				w.Sleep(minute)
+
+				sweep.Interrupt()
+				w.Sleep(15 * second)
+				w.Require(sweep.Ended(), "the run has not ended")
+				w.Require(sweep.Wait().Resumable, "the run has not left its results for a later launcher")
+				w.Require(!sweep.Warned(record.WarnCleanupUnconfirmed), "the run has warned of the files of running pilots")
+				for _, c := range world.Events[record.SiteChanged](sweep) {
+					w.Require(!strings.Contains(c.Error, context.Canceled.Error()), "the site's error has no cause: %s", c.Error)
+				}
+
+				w.Sleep(minute)
+				w.Require(sweep.Attach(), "the run cannot be taken over")
+				done := sweep.Wait().Report.Sweep.Done
+				w.Require(done == 4, "%d results were downloaded", done)
+			})
+		})
+	}
 }

@@ -178,6 +178,17 @@ func (p *Primary) unheardPilots() (list []wire.NodeID) {
 	return list
 }
 
+// AwaitsOnlyUnheard reports whether the job is being stopped, and no pilot that still has workers is in contact.
+func (p *Primary) AwaitsOnlyUnheard() bool {
+	busy := 0
+	for _, m := range p.Pilots.sorted {
+		if len(m.live) > 0 {
+			busy++
+		}
+	}
+	return p.awaitsStop() && len(p.unheardPilots()) == busy
+}
+
 // close ends the job now and notifies its pilots. If [Primary.halt] was called earlier, its outcome
 // overrides the parameter end.
 func (p *Primary) close(now mono.Instant, end End, fx *Effects) {
