@@ -24,8 +24,15 @@ type nodeFiles struct {
 // A nodeEntry is an open ledger entry of kind [record.KindNodeFiles].
 type nodeEntry struct {
 	seq int
-	job gat.JobID // see [nodeFiles.expectExit]; empty before that
+	job gat.JobID // empty if it is unknown
+
+	mayLeaveUnheard bool // no hub may receive the pilot's goodbye
+	died            bool // the pilot has ended without a cleanup, so its job's exit status is that of a later pilot
+	succeeded       bool // the job has ended with status 0
 }
+
+// isClean reports whether the exit status of the pilot's job takes the place of its goodbye.
+func (e *nodeEntry) isClean() bool { return e.mayLeaveUnheard && e.succeeded && !e.died }
 
 // newNodeFiles continues with the entries that previous launchers of the session have left open.
 func newNodeFiles(ledger siteLedger) *nodeFiles {
@@ -51,7 +58,7 @@ func (f *nodeFiles) add(p wire.Peer) error {
 	if err != nil {
 		return err
 	}
-	f.open[id] = &nodeEntry{seq: seq}
+	f.open[id] = &nodeEntry{seq: seq, job: gat.JobID(p.Job)}
 	return nil
 }
 
@@ -72,6 +79,7 @@ func (f *nodeFiles) addUnseen(dead []wire.Peer) error {
 		if err := f.add(p); err != nil {
 			return err
 		}
+		f.lost([]wire.NodeID{p.ID}, wire.Reason{Code: wire.ReasonReportedGone})
 	}
 	return nil
 }
@@ -88,6 +96,22 @@ func (f *nodeFiles) left(pilots []wire.NodeID) error {
 	return nil
 }
 
+// lost records that pilots are gone without a goodbye. It ignores unknown nodes.
+func (f *nodeFiles) lost(pilots []wire.NodeID, why wire.Reason) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	mayHaveLeft := why.Code == wire.ReasonEnded || timedOut(why)
+	for _, id := range pilots {
+		e := f.open[id.String()]
+		if e == nil {
+			continue
+		}
+		if !mayHaveLeft || !e.mayLeaveUnheard {
+			e.died = true
+		}
+	}
+}
+
 // expectExit records the pilots that are alive when the cleanup asks them to leave. The hub leaves too, and may miss their
 // goodbyes. The exit status of any other pilot's job proves nothing, because the scheduler may have run that job again.
 func (f *nodeFiles) expectExit(pilots []wire.Peer) {
@@ -96,20 +120,40 @@ func (f *nodeFiles) expectExit(pilots []wire.Peer) {
 	for _, p := range pilots {
 		if e := f.open[p.ID.String()]; e != nil {
 			e.job = gat.JobID(p.Job)
+			e.mayLeaveUnheard = true
+			e.died = false
 		}
 	}
 }
 
-// update accepts an exit status of 0 as the goodbye of a pilot that was passed to expectExit.
-func (f *nodeFiles) update(st gat.JobStatus) error {
-	if st.State != gat.Done || st.Exit != 0 {
-		return nil
-	}
-
+// hubDied records that the site's hub has died, with the goodbyes that it had not passed on. Pilots that leave before the
+// next hub starts are not heard either. See TestPilotsLeaveAroundDeathOfHub.
+func (f *nodeFiles) hubDied() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	for _, e := range f.open {
+		e.mayLeaveUnheard = true
+	}
+	return f.confirmExits()
+}
+
+// update records the status of a job. An exit status of 0 counts as the goodbye of a pilot that could not be heard.
+func (f *nodeFiles) update(st gat.JobStatus) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, e := range f.open {
+		if e.job == st.ID {
+			e.succeeded = st.State == gat.Done && st.Exit == 0
+			e.died = e.died || st.Eviction != 0
+		}
+	}
+	return f.confirmExits()
+}
+
+// confirmExits closes the entries for which [nodeEntry.isClean] is true. The caller holds f.mu.
+func (f *nodeFiles) confirmExits() error {
 	for id, e := range f.open {
-		if e.job != st.ID {
+		if !e.isClean() {
 			continue
 		}
 		if err := f.confirm(id, "the pilot's job has succeeded"); err != nil {
@@ -143,9 +187,18 @@ func (f *nodeFiles) warning() string {
 // sites, and pilots that only a previous launcher has seen.
 func (s *Site) NoteDepartures(e core.PeersDown) {
 	if !e.Reason.IsGoodbye() {
+		s.nodeFiles.lost(e.IDs, e.Reason)
 		return
 	}
 	if err := s.nodeFiles.left(e.IDs); err != nil {
+		s.log.Warn("cannot record the cleanup of a node", "error", err)
+	}
+}
+
+// noteLostGoodbyes calls [nodeFiles.hubDied].
+func (s *Site) noteLostGoodbyes() {
+	err := s.nodeFiles.hubDied()
+	if err != nil {
 		s.log.Warn("cannot record the cleanup of a node", "error", err)
 	}
 }

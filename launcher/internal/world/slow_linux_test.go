@@ -3,6 +3,7 @@ package world_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 )
@@ -54,6 +55,26 @@ func TestReceiptNamesCrashedNode(t *testing.T) {
 		got := sweep.Receipt().Sites[0].Unconfirmed
 		w.Require(slices.Equal(got, []string{"das2"}), "the receipt names the nodes %q", got)
 	})
+}
+
+// The hub dies at night, before or after its pilots have left. The scheduler then shows that their nodes are clean.
+func TestPilotsLeaveAroundDeathOfHub(t *testing.T) {
+	for name, hubLife := range map[string]time.Duration{"hub first": 40 * second, "pilots first": 90 * second} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 2, "node_timeout = '1m'")
+				sweep := w.Start(world.Job{Tasks: 2, Takes: minute})
+				sweep.AwaitStarts(2)
+				sweep.AwaitReady(das)
+
+				time.AfterFunc(hubLife, das.AwaitHub().Kill)
+				w.CloseLaptop(12 * minute)
+				sweep.Succeeds()
+				got := sweep.Receipt().Sites[0].Unconfirmed
+				w.Require(len(got) == 0, "the receipt names the nodes %q", got)
+			})
+		})
+	}
 }
 
 // Pilots that leave while the launcher is away confirm their cleanup through the hub, also to the next launcher.
