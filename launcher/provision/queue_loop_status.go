@@ -23,7 +23,7 @@ func (l *queueLoop) publish(now time.Time) {
 	d := l.d
 	c := l.queue.Counts()
 	hours := l.coreHours(now)
-	growing := l.queue.MayGrow()
+	growing := l.queue.MayGrow() || l.withholdsFailure()
 	failure := l.takeFailure()
 
 	d.outlook.Store(int32(l.queue.Outlook()))
@@ -54,12 +54,23 @@ func (l *queueLoop) publish(now time.Time) {
 	}
 }
 
-// takeFailure records the queue's error as the site's, and returns it. It returns nil if the queue has no error, or if
-// an earlier call has returned it.
+// withholdsFailure reports whether a person's cancellation has left the site without jobs, but no work may be left for
+// it. A launcher that wakes may learn of a cancellation when the other pilots have finished the work and left. See
+// TestCancellationAtNightIsNoFailure in package world.
+func (l *queueLoop) withholdsFailure() bool {
+	if l.reportedFailure || !errors.Is(l.queue.Err(), queue.ErrRevoked) {
+		return false
+	}
+	workMayBeDone := l.sleep.catchingUp || l.sleep.onlyDownloads
+	return workMayBeDone || !l.d.needed()
+}
+
+// takeFailure records the queue's error as the site's, and returns it. It returns nil if the queue has no error, if the
+// error is withheld, or if an earlier call has returned it.
 func (l *queueLoop) takeFailure() error {
 	d := l.d
 	err := l.queue.Err()
-	if err == nil || l.reportedFailure {
+	if err == nil || l.reportedFailure || l.withholdsFailure() {
 		return nil
 	}
 	l.reportedFailure = true
@@ -119,7 +130,7 @@ var evictionTexts = map[gat.Eviction]string{
 // package world.
 func (l *queueLoop) reportRevoked(ids []gat.JobID) {
 	d := l.d
-	if l.queue.Err() == nil { // otherwise publish reports the site's failure
+	if l.queue.Err() == nil || l.withholdsFailure() { // otherwise publish reports the site's failure
 		d.status.warnWithCode(record.WarnJobCancelled, fmt.Sprintf("somebody has cancelled %s %s; cancelled pilots are not replaced", format.Plural(len(ids), "job"), shortlist.Of(jobTexts(ids), 5)))
 	}
 	d.owner.stopRenting(fmt.Errorf("no instances are rented in place of the jobs that somebody has cancelled at site %s", d.Name()))

@@ -32,6 +32,31 @@ func TestCancelledJobIsNotReplaced(t *testing.T) {
 	}
 }
 
+// One of two jobs is cancelled while the laptop is away. The other finishes the sweep and leaves, so the launcher finds a
+// cancellation and no remaining job.
+func TestCancellationAtNightIsNoFailure(t *testing.T) {
+	for name, leave := range map[string]func(*world.World){
+		"asleep":  func(w *world.World) { w.CloseLaptop(5 * minute) },
+		"offline": func(w *world.World) { w.Laptop.Disconnect(5 * minute) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 2)
+				sweep := w.Start(world.Job{Tasks: 2, Takes: minute})
+				sweep.AwaitStarts(2)
+				sweep.AwaitReady(das)
+
+				time.AfterFunc(50*second, sweep.Pilot(1).Cancel)
+				leave(w)
+				w.Require(sweep.Wait().Exit == 0, "the sweep has failed")
+				for _, c := range world.Events[record.SiteChanged](sweep) {
+					w.Require(c.State != record.SiteFailed, "the site has failed: %s", c.Error)
+				}
+			})
+		})
+	}
+}
+
 // One of two jobs is cancelled. The other finishes the sweep alone.
 func TestRunContinuesAfterCancellation(t *testing.T) {
 	runLong(t, func(w *world.World) {
