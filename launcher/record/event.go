@@ -203,6 +203,7 @@ const (
 	WarnAwaitsGuests       WarningCode = "awaits-guests"       // a job has no room, and waits for guests
 	WarnCheckpointLost     WarningCode = "checkpoint-lost"     // a worker or task cannot continue from its newest checkpoint
 	WarnResultsAtRisk      WarningCode = "results-at-risk"     // a cluster without a hub has no usable shared directory, so its results end with their pilots
+	WarnStopTimedOut       WarningCode = "stop-timed-out"      // a stopped run has ended without the results that only a silent pilot had
 	WarnResultsLost        WarningCode = "results-lost"        // finished tasks or workers run again, because no copy of their results is left
 	WarnInstanceLost       WarningCode = "instance-lost"       // the instance that ran a hub has ended, with any results and checkpoints that it held
 	WarnOutdated           WarningCode = "outdated"            // a rerun does not start without a choice about results of older inputs
@@ -315,6 +316,10 @@ type RunEnded struct {
 
 	// Attachable is true if a site may have results that were not downloaded; "zorilla attach" gets them
 	Attachable bool `json:"attachable,omitempty"`
+
+	// CutShort is true if the run was stopped, and ended before all its pilots had reported; a task without a result may
+	// then have run
+	CutShort bool `json:"cut_short,omitempty"`
 
 	Reported bool `json:"reported,omitempty"` // true if Error only counts the workers or tasks whose failures earlier events reported
 

@@ -62,6 +62,7 @@ type jobRun struct {
 	explainer *failure.Explainer
 	requests  stopRequests
 	cutShort  bool           // the launcher has stopped waiting for the results of a stopped job
+	hurried   bool           // the running workers of a stopped job were killed, and their files discarded
 	resumable bool           // another launcher can take the job over
 	endedAs   record.Outcome // set by [takeOver.reopen] if the job has ended under an earlier launcher; see job_collect.go
 

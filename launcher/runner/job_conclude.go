@@ -51,6 +51,12 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 	for _, w := range found.Warnings {
 		j.events.Emit(w)
 	}
+	if end.TimedOut && !j.resumable { // otherwise a site may still deliver the results
+		j.events.Emit(record.Warned{
+			Code: record.WarnStopTimedOut,
+			Text: "some pilots did not deliver their results before the run ended, so finished work may be lost",
+		})
+	}
 	j.warnings.Summarize()
 	j.mounts.Advise(r.Exit)
 	j.events.Flush()
@@ -94,6 +100,7 @@ func (j *jobRun) lastEvent(r Result, end core.JobEnded, err error) record.Event 
 
 		NotStarted: j.neverStarted(r),
 		Attachable: j.resumable,
+		CutShort:   end.TimedOut || j.cutShort || j.hurried,
 	}
 	if j.job.HasSiteOut() && !last.NotStarted {
 		last.SiteOut = j.job.SiteOut.String()

@@ -35,7 +35,6 @@ var interrupted = core.JobEnded{Outcome: job.Interrupted, Exit: record.ExitInter
 func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) {
 	var timeout, checkOffline <-chan time.Time
 	late := false
-	hurried := false
 	graceful := stop.Graceful
 	requested := j.requests.Graceful
 	now := stop.Now
@@ -50,7 +49,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 	}
 	hurry := func() {
 		end()
-		hurried = true
+		j.hurried = true
 		now = nil
 		requestedNow = nil
 		j.primary.hurry()
@@ -77,14 +76,14 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 		case <-timeout:
 			if !late {
 				late = true
-				if j.outputs.StopReceiving() || !hurried {
+				if j.outputs.StopReceiving() || !j.hurried {
 					timeout = timing.After(ctx, leaveTimeout)
 					continue
 				}
 			}
 			j.cutShort = true
 			j.primary.stop(job.Interrupted, false)
-			if hurried {
+			if j.hurried {
 				return interrupted, nil
 			}
 		case <-checkOffline:

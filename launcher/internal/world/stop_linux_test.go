@@ -110,3 +110,19 @@ func TestInterruptWhileOffline(t *testing.T) {
 		})
 	}
 }
+
+// Suspended pilots cannot report what they have run, and the user is told so.
+func TestInterruptWithSuspendedPilots(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		sweep := w.Start(world.Job{Tasks: 4, Takes: time.Hour})
+		sweep.AwaitStarts(2)
+		go das.Suspend(3 * minute)
+		w.Sleep(20 * second)
+
+		sweep.Interrupt()
+		sweep.Wait()
+		w.Require(sweep.Warned(record.WarnStopTimedOut), "the user was not told that results may be lost")
+		w.Require(world.Events[record.RunEnded](sweep)[0].CutShort, "the run claims to know which tasks have run")
+	})
+}

@@ -55,3 +55,15 @@ func TestSuccessfulRun(t *testing.T) {
 		golden.Check(t, tt.name, strings.TrimSpace(out.String()))
 	}
 }
+
+// A stopped sweep says that tasks have not run only if all its pilots have reported.
+func TestEndOfStoppedSweep(t *testing.T) {
+	for name, end := range map[string]record.RunEnded{
+		"complete":   {},
+		"cut short":  {CutShort: true},
+		"attachable": {CutShort: true, Attachable: true},
+	} {
+		lines := new(sweepPrinter).end(&record.TasksStatus{Tasks: 9, Done: 5}, end, "RUN")
+		golden.Check(t, name, strings.Join(lines, "\n"))
+	}
+}

@@ -220,9 +220,13 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 		text += fmt.Sprintf(", %d not downloaded", st.Undelivered)
 	}
 	missing := st.Tasks - st.Done - st.Failed - st.Stopped - st.Undelivered
-	if missing > 0 && d.Attachable {
+	switch {
+	case missing <= 0: // all tasks are counted
+	case d.Attachable:
 		text += fmt.Sprintf(", %d without a result here", missing)
-	} else if missing > 0 {
+	case d.CutShort:
+		text += fmt.Sprintf(", %d without a result", missing)
+	default:
 		text += fmt.Sprintf(", %d not run", missing)
 	}
 	text += ", in " + Seconds(d.Wall)
