@@ -224,7 +224,7 @@ var keys = []Key{
 		Example: "5m",
 		Default: "1m, or at least 30s for a pilot with less than 10m",
 		For:     forAll,
-		Doc:     "Workers get SIGTERM this long before their pilot's time ends. They have half of this time to save their state.",
+		Doc:     "Workers get SIGTERM this long before their pilot's time ends. They have half of this time to save their state. Without this key, a task that has no checkpoints may run until its batch job ends.",
 		read:    func(f *siteField, s *Site) { s.StopBefore = f.time(10 * time.Second) },
 	},
 	{

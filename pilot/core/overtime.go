@@ -68,7 +68,7 @@ func (lv *leaving) isUseful(now mono.Instant, o *overtime) bool {
 
 	gains := false
 	for _, c := range lv.jobs.hosting.jobs {
-		if c.NeedsEarlyStop(o.terminates) {
+		if c.NeedsEarlyStop() {
 			return false
 		}
 		gains = gains || c.HasEarlyWork()

@@ -31,24 +31,6 @@ func TestTaskEndsJustBeforeSIGTERM(t *testing.T) {
 	})
 }
 
-// A single job needs nearly all the time of a pilot. If the scheduler may kill it without a signal, the first attempt is
-// stopped in time to save its files.
-func TestJobNeedsWholeWalltime(t *testing.T) {
-	for name, starts := range map[string]int{"SIGTERM": 1, "SIGKILL": 2} {
-		t.Run(name, func(t *testing.T) {
-			runLong(t, func(w *world.World) {
-				das := w.Cluster("das", 1, "walltime = '2m'")
-				if name == "SIGTERM" {
-					das.PromiseSIGTERM()
-				}
-				job := w.Start(world.Job{Takes: 112 * second})
-				job.Succeeds()
-				w.Require(job.Starts() == starts, "%d starts, want %d", job.Starts(), starts)
-			})
-		})
-	}
-}
-
 // The scheduler's SIGTERM stops a task that is too long for any pilot. The task fails after two attempts.
 func TestTaskOutlastsOvertime(t *testing.T) {
 	runLong(t, func(w *world.World) {

@@ -181,7 +181,7 @@ func (p *Pilot) Grant(now mono.Instant, g *wire.Grant, slots [][]int, fx *Effect
 			break
 		}
 		p.Workers.supersede(now, a, fx)
-		w := &worker{Attempt: a, local: a, granted: now, slots: slots[i], state: wire.WorkerStaging}
+		w := &worker{Attempt: a, local: a, slots: slots[i], state: wire.WorkerStaging}
 		if p.Tasks.queue != nil {
 			w.local.Attempt += p.Leadership.changes << 16 // each primary of a sweep numbers attempts from 1, so keep local keys unique
 		}

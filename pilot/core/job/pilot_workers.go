@@ -13,7 +13,6 @@ type worker struct {
 	wire.Attempt
 	local   wire.Attempt // the executor's key for the worker; unchanged when a new primary assigns another rank
 	origin  wire.Origin
-	granted mono.Instant
 	ends    mono.Instant // when the worker's wall time ends; 0 if it has no limit or is not running
 	slots   []int
 	state   wire.WorkerState
