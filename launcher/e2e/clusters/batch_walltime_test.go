@@ -27,11 +27,10 @@ while :; do sleep 0.1; done
 // the scheduler kills it, and reports the reason. The worker resumes from its saved state on a new pilot.
 func TestWorkerResumesAfterPilotWalltime(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	useDefaultKillWait(t, c)
 	x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1},
 		"[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nwalltime = \"1m\"\n", nil)
 	x.Worker(0, 1, record.WorkerRunning, time.Minute)
-	x.Await("the loss of the worker at the end of its pilot's wall time", 2*time.Minute, func(e record.Event) bool {
+	x.Await("the loss of the worker at the end of its pilot's wall time", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
 		return ok && w.State == record.WorkerLost && w.Code == wire.ReasonWalltime
 	})
