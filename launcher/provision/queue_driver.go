@@ -48,6 +48,8 @@ type queueDriver struct {
 	tryingInside atomic.Bool // a call of [queueDriver.tryInside] is in progress
 	notedQueues  sync.Map    // names of the queues whose automatic choice has been reported to the user
 
+	goneWarnings, lossWarnings, cancelledWarnings burst
+
 	// The following fields copy state for callers that must not wait for the [queueLoop].
 	sizes          atomic.Pointer[pilotSizes]
 	outlook        atomic.Int32 // an [Outlook]

@@ -37,7 +37,7 @@ func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 		if timedOut(reason) {
 			text += "; its program may still be running until the scheduler has ended its job"
 		}
-		d.status.warn(text)
+		d.goneWarnings.warn(d.status, d.log, "", text)
 	}
 	d.call(func(l *queueLoop) { l.pilotDown(p, reason) })
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
@@ -129,6 +130,24 @@ func TestPolicyOfNodesEnlargesPilots(t *testing.T) {
 		q.wantRequests("8 x 1 for 21", "2 x 4 for 21")
 		if site := w.p.Sites()[0]; site.Failure() != nil || site.Outlook() == provision.Blocked {
 			t.Errorf("the site has the failure %v and the outlook %v", site.Failure(), site.Outlook())
+		}
+		w.endClean()
+	})
+}
+
+func TestPreemptedArrayGivesFewWarnings(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		q, start := w.eightTasksAtOnce()
+		start()
+		for job := range 8 {
+			q.start(job)
+		}
+		for _, pilot := range w.started(wire.RolePilot) {
+			pilot.leave(wire.ReasonSignal)
+		}
+
+		if got := len(eventsOf[record.Warned](w)); got == 0 || got > 4 {
+			t.Errorf("eight lost pilots cause %d warnings, want 1 to 4", got)
 		}
 		w.endClean()
 	})

@@ -131,7 +131,8 @@ var evictionTexts = map[gat.Eviction]string{
 func (l *queueLoop) reportRevoked(ids []gat.JobID) {
 	d := l.d
 	if l.queue.Err() == nil || l.withholdsFailure() { // otherwise publish reports the site's failure
-		d.status.warnWithCode(record.WarnJobCancelled, fmt.Sprintf("somebody has cancelled %s %s; cancelled pilots are not replaced", format.Plural(len(ids), "job"), shortlist.Of(jobTexts(ids), 5)))
+		text := fmt.Sprintf("somebody has cancelled %s %s; cancelled pilots are not replaced", format.Plural(len(ids), "job"), shortlist.Of(jobTexts(ids), 5))
+		d.cancelledWarnings.warn(d.status, d.log, record.WarnJobCancelled, text)
 	}
 	d.owner.stopRenting(fmt.Errorf("no instances are rented in place of the jobs that somebody has cancelled at site %s", d.Name()))
 }
@@ -146,15 +147,18 @@ func (l *queueLoop) reportLoss(loss queue.JobLoss) {
 		cause.Code = wire.ReasonOutlastsPilots
 	}
 
+	warn := func() {
+		l.d.lossWarnings.warn(l.d.status, l.d.log, "", fmt.Sprintf("job %s lost its pilot: %s", loss.ID, cause.Detail))
+	}
 	failedWithoutExit := loss.State == gat.Failed && loss.Exit < 0
 	endedByScheduler := failedWithoutExit && loss.Reason != ""
 	switch {
 	case loss.Eviction != 0:
 		cause.Detail = evictionTexts[loss.Eviction]
-		l.d.status.warn(fmt.Sprintf("job %s lost its pilot: %s", loss.ID, cause.Detail))
+		warn()
 	case loss.Exceeded != 0 || endedByScheduler:
 		cause.Detail = loss.Reason
-		l.d.status.warn(fmt.Sprintf("job %s lost its pilot: %s", loss.ID, loss.Reason))
+		warn()
 	case loss.Exit > 0:
 		cause.Detail = fmt.Sprintf("the scheduler reports exit status %d for job %s", loss.Exit, loss.ID)
 	}
