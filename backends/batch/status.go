@@ -164,7 +164,10 @@ func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, id
 		newerThanListing := !listed && m.submitted.After(when)
 		lookedUp := m.accounted.State.Final() || !m.lookedUpAt.Before(when)
 		needsNoLookup := complete || newerThanListing || lookedUp
-		if needsNoLookup || slices.Contains(missing, id) {
+
+		// Slurm does not list the tasks of an array that were cancelled while they waited. Each would need a query.
+		wasWithdrawn := !listed && m.cancelled && !m.hasRun
+		if needsNoLookup || wasWithdrawn || slices.Contains(missing, id) {
 			continue
 		}
 		m.lookedUpAt = when

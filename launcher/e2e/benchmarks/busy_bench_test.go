@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
@@ -76,11 +77,11 @@ func (r *race) compare(t *testing.T, s shape) {
 		t.Fatalf("%s: %v", rival, theirs.Err)
 	}
 
-	judge := func(when string, ours *busy.Result) {
+	judge := func(when string, ours *busy.Result, target busy.Target) {
 		if ours == nil {
 			return
 		}
-		misses := s.target.Misses(s.sweep, *ours, *theirs)
+		misses := target.Misses(s.sweep, *ours, *theirs)
 		lacksBaseline := s.sweep.InputSize > 0 && !hasBaseline
 		verdict := "target met"
 		switch {
@@ -92,9 +93,17 @@ func (r *race) compare(t *testing.T, s shape) {
 		}
 		fmt.Printf("shape %-14s %-5s | %s %s | %s %v | %s\n", s.name, when, rival, theirs.Cost(), zorilla, ours, verdict)
 	}
-	judge("day", day)
-	judge("night", night)
+	judge("day", day, s.target)
+
+	// The launcher sleeps before the first task has ended, so no pilot has prefetched any. All wait once for the hub.
+	afterTakeover := s.target
+	afterTakeover.Slack += takeover
+	afterTakeover.ChargeSlack = takeover * time.Duration(s.cluster.Nodes*s.cluster.Cores)
+	judge("night", night, afterTakeover)
 }
+
+// takeover is the time from the launcher's last message until a hub assigns tasks in its place.
+const takeover = 35 * time.Second
 
 func (r *race) array(t *testing.T, s shape) busy.Result {
 	var array *busy.Array

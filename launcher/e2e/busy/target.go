@@ -10,6 +10,8 @@ type Target struct {
 	Time   float64       // the factor for the other's time
 	Slack  time.Duration // added to the limit on time
 	Charge float64       // the factor for the other's charge; zero means no limit
+
+	ChargeSlack time.Duration // added to the limit on the charge
 }
 
 // Misses describes each limit that ours exceeds, including those of [Result.Burdens].
@@ -23,7 +25,7 @@ func (g Target) Misses(w Sweep, ours, theirs Result) []string {
 	if ours.Took.Seconds() > seconds {
 		misses = append(misses, fmt.Sprintf("time over %.0f s", seconds))
 	}
-	charge := g.Charge * theirs.Charge.Seconds()
+	charge := g.Charge*theirs.Charge.Seconds() + g.ChargeSlack.Seconds()
 	if g.Charge > 0 && ours.Charge.Seconds() > charge {
 		misses = append(misses, fmt.Sprintf("charge over %.0f core-s", charge))
 	}

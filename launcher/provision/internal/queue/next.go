@@ -190,17 +190,33 @@ func (q *Queue) cancelIdle(d *Actions, a *alarm) {
 
 // cancelExcess cancels the waiting pilots of each size that the missing workers do not need.
 func (q *Queue) cancelExcess(d *Actions, a *alarm) {
-	for _, small := range []bool{false, true} {
-		pending := q.pendingPilots(small)
-		allowed := q.Sizes.pilotsFor(q.Sizes.missing(), small)
+	ordinary := q.excess(a, false)
+	small := q.excess(a, true)
 
-		// This limit applies only after a delay; see [Queue.LimitWaiting] and TestLimitWaiting.
-		forWork := q.Sizes.pilotsFor(q.maxWaiting, small)
-		if forWork < min(allowed, pending) && a.due(q.maxWaitingAt.Add(surplusGrace)) {
-			allowed = forWork
-		}
-		q.cancelNewest(d, pending-allowed, small)
+	// Without the pause, each pilot of an array that connects would cause a cancellation of its own.
+	if max(ordinary, small) <= 0 || !a.due(q.cancelledAt.Add(q.Sizes.terms.Pause/2)) {
+		return
 	}
+
+	before := len(d.Cancel)
+	q.cancelNewest(d, ordinary, false)
+	q.cancelNewest(d, small, true)
+	if len(d.Cancel) > before {
+		q.cancelledAt = a.now
+	}
+}
+
+// excess returns how many more pilots of one size may connect than are needed.
+func (q *Queue) excess(a *alarm, small bool) int {
+	pending := q.pendingPilots(small)
+	allowed := q.Sizes.pilotsFor(q.Sizes.missingFor(small), small)
+
+	// This limit applies only after a delay; see [Queue.LimitWaiting] and TestLimitWaiting.
+	forWork := q.Sizes.pilotsFor(q.maxWaiting, small)
+	if forWork < min(allowed, pending) && a.due(q.maxWaitingAt.Add(surplusGrace)) {
+		allowed = forWork
+	}
+	return pending - allowed
 }
 
 // isUseless reports whether a job has failed, or has no pilot and can get none.

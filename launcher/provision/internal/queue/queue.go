@@ -71,6 +71,7 @@ type Queue struct {
 
 	maxWaiting   int       // see [Queue.LimitWaiting]
 	maxWaitingAt time.Time // when maxWaiting was last lowered
+	cancelledAt  time.Time // when waiting pilots were last cancelled as excess
 
 	ending int       // pilots that will exit soon and need successors now
 	full   bool      // the application has all the workers it wants

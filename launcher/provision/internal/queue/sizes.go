@@ -101,6 +101,17 @@ func (s *Sizes) running() (workers int) {
 // missing returns the workers for which no connected pilot has room. It is negative if there is room for too many.
 func (s *Sizes) missing() int { return s.target() + s.q.ending - s.running() }
 
+// missingFor is like missing, for pilots of one size. It also counts the pilots of the other size that are starting.
+func (s *Sizes) missingFor(small bool) int {
+	missing := s.missing()
+	for _, j := range s.q.order {
+		if j.small != small && j.state == gat.Running {
+			missing -= j.pending() * max(1, j.workers)
+		}
+	}
+	return missing
+}
+
 // expected returns the workers of the pilots that are submitted and have not connected.
 func (s *Sizes) expected() int {
 	q := s.q
@@ -221,7 +232,7 @@ func (s *Sizes) submitSize(d *Actions, a *alarm, small bool) {
 
 	// A lost pilot is not replaced before the scheduler has given its reason, because a person may have cancelled its
 	// job. See TestCancelledJobIsNotReplaced.
-	workers := min(s.missing(), q.maxWaiting) - q.Ends.unexplained()
+	workers := min(s.missingFor(small), q.maxWaiting) - q.Ends.unexplained()
 	n := s.pilotsFor(workers, small) - q.pendingPilots(small)
 	if n <= 0 {
 		return

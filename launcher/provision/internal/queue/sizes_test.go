@@ -99,6 +99,27 @@ func TestSmallPilotsNeedTheSchedulersAnswer(t *testing.T) {
 	x.submitSmall(8)
 }
 
+func TestStartingPilotsNeedNoSmallOnes(t *testing.T) {
+	x, large := beginWaiting(t)
+	x.setStatus(gat.Running, "", large[0])
+	x.submitSmall(4)
+}
+
+func TestCancellationsAreBatched(t *testing.T) {
+	terms := fourEach
+	terms.Pause = 6 * time.Second
+	x := beginWith(t, terms)
+	large := x.submit(2)
+	x.setStatus(gat.Queued, "Resources", large...)
+	small := x.submitSmall(8)
+
+	x.connect(4, large[0])
+	x.want(queue.Actions{Cancel: newestFirst(small[4:])})
+	x.connect(4, large[1])
+	x.want(queue.Actions{})
+	x.pass(2 * time.Second).want(queue.Actions{Cancel: newestFirst(small[:4])})
+}
+
 func TestPilotsThatStartCancelBothSizes(t *testing.T) {
 	x, large := beginWaiting(t)
 	small := x.submitSmall(8)

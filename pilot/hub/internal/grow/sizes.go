@@ -218,7 +218,9 @@ func (g *Growth) submission(now mono.Instant, missing int) growStep {
 
 func (g *Growth) submissionOfSize(now mono.Instant, missing int, small bool) growStep {
 	s := g.submitterOf(small)
-	n := g.pilotsFor(missing, small) - g.count(small).pending
+	other := g.count(!small)
+	starting := (other.pending - len(other.queued)) * g.each(!small)
+	n := g.pilotsFor(missing-starting, small) - g.count(small).pending
 	if n <= 0 || now < s.submitAt {
 		return growStep{}
 	}
