@@ -332,7 +332,12 @@ func (e *Ends) revoke(j *job) {
 	// The site may have fewer jobs than its target, because of a limit on jobs. If only the target were lowered, the
 	// next submission would take the cancelled job's place. See TestCancellationFreesNoPlace.
 	remaining := q.Sizes.running() + q.Sizes.expected() + e.unexplained()
-	e.maxWorkers = max(0, min(q.Sizes.target()-q.Sizes.workersOfJob(j), remaining))
+	lowered := min(q.Sizes.target()-q.Sizes.workersOfJob(j), remaining)
+
+	// The waiting jobs may have room for more than the missing workers, so their sum could dismiss pilots that nobody has
+	// cancelled. See TestCancellingWaitingJobsKeepsRunningPilots.
+	staying := min(q.Sizes.running(), q.Sizes.target())
+	e.maxWorkers = max(lowered, staying)
 
 	remains := func(j *job) bool {
 		hasPilot := len(j.up) > 0 || j.pending() > 0 || j.loss.unexplained

@@ -326,3 +326,20 @@ func TestAdoptedSmallPilotsAreNotSurplus(t *testing.T) {
 		t.Errorf("the pilots %v are released, and the error is %v; want neither", got, x.Err())
 	}
 }
+
+// Both sizes wait for the same workers. A person who cancels all waiting jobs does not mean the running ones.
+func TestCancellingWaitingJobsKeepsRunningPilots(t *testing.T) {
+	x, large := beginWaiting(t)
+	small := x.submitSmall(8)
+	x.connect(4, large[0])
+	x.want(queue.Actions{Cancel: newestFirst(small[4:])})
+
+	waiting := slices.Concat(large[1:], small[:4])
+	x.setStatus(gat.Cancelled, "", waiting...)
+	x.want(queue.Actions{Revoked: waiting})
+	x.wantSpared()
+	if err := x.Err(); err != nil {
+		t.Errorf("the site is given up although a pilot runs: %v", err)
+	}
+	x.pass(time.Hour).want(queue.Actions{})
+}

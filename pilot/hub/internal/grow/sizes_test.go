@@ -144,3 +144,16 @@ func TestHubMakesPlaceForSmallPilots(t *testing.T) {
 	n.turn(growStep{Submit: 1, Small: true}, "!")
 	n.turn(growStep{Submit: 1, Small: true}, "!") // the oldest keeps its place
 }
+
+// Both sizes wait for the same workers. A person who cancels all waiting jobs does not mean the running ones.
+func TestHubKeepsRunningPilotsAfterCancellation(t *testing.T) {
+	n := beginBusyNight(t)
+	n.joined = []string{"large1"}
+	n.turn(growStep{Submit: 4, Small: true}, "a b c d")
+
+	n.listed = wire.GrowCancelled
+	n.turn(growStep{}, "")
+	if got := n.Surplus(n.view()); len(got) > 0 {
+		t.Errorf("the pilots %v are surplus, want none", got)
+	}
+}
