@@ -95,10 +95,17 @@ func (l *queueLoop) reviewSize(info gat.QueueInfo, atLimit bool) {
 	free := freeNodes(q.Free)
 	current := d.sized().WorkersEach
 	each := d.choice.workersEach(l.needs, l.rules, free)
+
+	// The user's keys or the site's grants may fix the size. The same request would then replace the waiting pilots after
+	// each review. See TestReviewKeepsPilotsOfFixedSize.
+	shape := l.shape(reduction{})
+	shape.mostWorkers = each
+	next, _ := d.choice.fit(l.needs, d.waitsForWork(), shape)
+
 	switch {
-	case atLimit && each >= 2*current:
+	case atLimit && next.WorkersEach >= 2*current:
 		l.changeSize(each, "the scheduler limits the number of jobs")
-	case each < current && free.roomFor(l.needs, current) == 0:
+	case next.WorkersEach < current && free.roomFor(l.needs, current) == 0:
 		l.changeSize(each, "no node has room for larger ones")
 	}
 

@@ -152,3 +152,32 @@ func TestPreemptedArrayGivesFewWarnings(t *testing.T) {
 		w.endClean()
 	})
 }
+
+// A request that cannot change is not submitted again, because that would cost the pilots their place in the queue.
+func TestReviewKeepsPilotsOfFixedSize(t *testing.T) {
+	t.Run("the user's cores", func(t *testing.T) {
+		inWorld(t, func(_ *testing.T, w *world) {
+			site, q := w.sweepSite(8, 8)
+			site.Cores = 4
+			q.setFree(2)
+			w.start(site)
+			pass(time.Hour)
+			q.wantRequests("2 x 4 for 21")
+			w.endClean()
+		})
+	})
+
+	t.Run("whole nodes", func(t *testing.T) {
+		inWorld(t, func(_ *testing.T, w *world) {
+			w.pilotCores = 16
+			site, q := w.sweepSite(32, 32)
+			q.setFree(0)
+			w.start(site)
+			pass(time.Second)
+			q.start(0)
+			pass(10 * time.Minute)
+			q.wantRequests("32 x 1 for 21")
+			w.endClean()
+		})
+	})
+}
