@@ -21,7 +21,7 @@ const (
 
 // prefersOneWorker reports whether a job is best served by one pilot for each worker, if the site has no limits.
 func prefersOneWorker(site *sites.Site, needs sites.Needs) bool {
-	if !needs.Elastic || !canSplit(site, needs) {
+	if !needs.Elastic || !canSplit(site, needs) || sharesResources(site, needs) {
 		return false
 	}
 
@@ -31,6 +31,14 @@ func prefersOneWorker(site *sites.Site, needs sites.Needs) bool {
 	hasManyTasks := needs.Tasks >= tasksPerWorker*sizing{Needs: needs}.concurrent()
 	tasksAreShort := hasShortLimit || hasManyTasks
 	return !jobsAreCostly && !tasksAreShort && needs.StartBytes < largeStart
+}
+
+// sharesResources reports whether a pilot asks for the same GPUs, memory or disk however few workers it has. One pilot for each
+// worker would multiply that request. See TestWorkersShareFixedResources.
+func sharesResources(site *sites.Site, needs sites.Needs) bool {
+	sharesGPUs := site.GPUs > 0 || needs.PerGPU > 1 || nativeGPUs.MatchString(nativeFlags(site))
+	sharesBytes := cmp.Or(site.Memory, nativeMemoryOf(site), site.Disk) > 0
+	return sharesGPUs || sharesBytes
 }
 
 // canSplit reports whether a job and the site's settings allow one pilot for each worker. MPI is faster on few pilots,

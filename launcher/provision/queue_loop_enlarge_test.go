@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
@@ -180,4 +181,30 @@ func TestReviewKeepsPilotsOfFixedSize(t *testing.T) {
 			w.endClean()
 		})
 	})
+}
+
+func TestWorkersShareFixedResources(t *testing.T) {
+	for name, c := range map[string]struct {
+		set   func(*sites.Site)
+		needs sites.Resources
+	}{
+		"the site's GPUs":   {func(s *sites.Site) { s.GPUs = 4 }, sites.Resources{GPUs: 1}},
+		"part of a GPU":     {func(*sites.Site) {}, sites.Resources{GPUs: 1, PerGPU: 4}},
+		"the site's memory": {func(s *sites.Site) { s.Memory = 16 << 30 }, sites.Resources{Memory: 4 << 30}},
+		"native memory":     {func(s *sites.Site) { s.Native = []string{"--mem=16G"} }, sites.Resources{Memory: 4 << 30}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				site, q := w.sweepSite(8, 8)
+				c.set(site)
+				w.cfg.Needs.Resources = c.needs
+				q.fail(gat.OpStatus, func(context.Context) error { return context.DeadlineExceeded }) // no job is listed as waiting
+				w.start(site)
+				pass(time.Second)
+				q.wantRequests("2 x 4 for 21")
+				q.fail(gat.OpStatus, nil)
+				w.endClean()
+			})
+		})
+	}
 }
