@@ -158,6 +158,13 @@ func (l *queueLoop) checkGrant(p wire.Peer) {
 		return
 	}
 
+	// An odd number of threads is rounded up to whole cores. That says nothing about pilots of other sizes.
+	// See TestRoundedGrantKeepsSmallPilots.
+	isRounded := asked > 1 && granted-asked < threadsPerCore
+	if isRounded {
+		return
+	}
+
 	if usesAllCores(l.needs) {
 		// The waiting jobs keep their places, because they will get as many cores. See TestLargerGrantReducesPilots.
 		if l.rules.granted == 0 || granted < l.rules.granted {

@@ -208,3 +208,22 @@ func TestWorkersShareFixedResources(t *testing.T) {
 		})
 	}
 }
+
+// A pilot that asks for three threads gets two whole cores. The site does not give away whole nodes.
+func TestRoundedGrantKeepsSmallPilots(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.pilotCores = 4
+		site, q := w.sweepSite(9, 9)
+		w.cfg.Needs.StartBytes = 2 << 30
+		w.start(site)
+		pass(time.Second)
+		q.wantRequests("3 x 3 for 21", "9 x 1 for 21")
+
+		q.start(0)
+		pass(10 * time.Second)
+		if waiting := q.count(gat.Queued); waiting != 2+5 {
+			t.Errorf("%d jobs wait for the five missing workers, want two large and five small ones", waiting)
+		}
+		w.endClean()
+	})
+}
