@@ -343,3 +343,11 @@ func TestCancellingWaitingJobsKeepsRunningPilots(t *testing.T) {
 	}
 	x.pass(time.Hour).want(queue.Actions{})
 }
+
+// A hub's count of eight small pilots must not be charged with the cores of ordinary ones.
+func TestUsageOfSmallPilots(t *testing.T) {
+	x := beginWith(t, fourEach)
+	if got := x.CoreTime(wire.PilotUsage{PilotSeconds: 8 * 3600, CoreSeconds: 8 * 3600}); got != 8*time.Hour {
+		t.Errorf("eight pilots of one core are charged %v for an hour, want 8h", got)
+	}
+}

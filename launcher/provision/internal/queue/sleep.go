@@ -63,7 +63,8 @@ func (q *Queue) Count(now time.Time, u wire.PilotUsage) { q.Meter.closePeriod(no
 // CoreTime returns the core time that the site charges for a usage.
 func (q *Queue) CoreTime(u wire.PilotUsage) time.Duration {
 	seconds := float64(u.CoreSeconds)
-	if q.lim.Cores > 0 {
+	hasOneSize := q.Sizes.terms.Cores == 0 // see TestUsageOfSmallPilots
+	if hasOneSize && q.lim.Cores > 0 {
 		seconds = float64(u.PilotSeconds) * float64(q.lim.Cores)
 	}
 	return time.Duration(min(seconds, maxCoreTime.Seconds())) * time.Second
