@@ -37,6 +37,10 @@ func (g *Growth) submitted(now mono.Instant, step growStep, accepted int) {
 		g.checkAt = now.Add(pause)
 	}
 
+	if accepted > 0 && step.Small {
+		g.madePlace = false
+	}
+
 	switch {
 	case accepted == step.Submit:
 		g.crowded = g.crowded && !step.Small
@@ -177,12 +181,14 @@ func (t tally) newest(n int) []string { return t.queued[len(t.queued)-max(0, min
 // surplusJobs returns the waiting jobs that the missing workers do not need.
 //
 // If the waiting ordinary pilots fill the site's limit on submitted jobs, it includes the newer half of them. Otherwise no
-// pilot would run although the cluster has free cores.
+// pilot would run although the cluster has free cores. If that has not helped, small pilots are refused for another reason.
+// See TestHubMakesPlaceOnlyOnce.
 func (g *Growth) surplusJobs(missing int) []string {
 	ordinary := g.count(false)
 	small := g.count(true)
 	surplus := ordinary.pending - g.pilotsFor(missing, false)
-	if g.crowded && small.pending == 0 {
+	needsPlace := g.crowded && !g.madePlace && small.pending == 0
+	if needsPlace {
 		surplus = max(surplus, ordinary.pending/2)
 	}
 	return slices.Concat(ordinary.newest(surplus), small.newest(small.pending-missing))
@@ -191,6 +197,7 @@ func (g *Growth) surplusJobs(missing int) []string {
 // cancelled records that the hub has cancelled waiting jobs. If those have made place for small pilots, these go first.
 func (g *Growth) cancelled() {
 	g.smallFirst = g.smallFirst || g.crowded
+	g.madePlace = g.madePlace || g.crowded
 	g.crowded = false
 }
 

@@ -157,3 +157,18 @@ func TestHubKeepsRunningPilotsAfterCancellation(t *testing.T) {
 		t.Errorf("the pilots %v are surplus, want none", got)
 	}
 }
+
+// The site may refuse small pilots for their size. The ordinary ones must not give way again and again.
+func TestHubMakesPlaceOnlyOnce(t *testing.T) {
+	n := beginBusyNight(t)
+	n.Order.Workers = 16
+	n.turn(growStep{Submit: 2}, "large3 large4")
+	for _, pilots := range []int{16, 8, 4, 2, 1} {
+		n.turn(growStep{Submit: pilots, Small: true}, "!")
+	}
+	n.turn(growStep{Cancel: []string{"large3", "large4"}}, "")
+
+	for range 3 {
+		n.turn(growStep{Submit: 1, Small: true}, "!")
+	}
+}
