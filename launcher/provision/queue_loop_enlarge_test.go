@@ -227,3 +227,44 @@ func TestRoundedGrantKeepsSmallPilots(t *testing.T) {
 		w.endClean()
 	})
 }
+
+func TestKnownLimitOnSubmittedJobsIsKept(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		q, start := w.eightTasksAtOnce()
+		q.info.Queues[0].MaxSubmitted = 2
+		q.setFree(0)
+		start()
+		for range 6 {
+			if waiting := q.count(gat.Queued); waiting == 0 || waiting > 2 {
+				t.Errorf("%d jobs wait under a limit of two", waiting)
+			}
+			pass(10 * time.Second)
+		}
+		w.endClean()
+	})
+}
+
+// Two small pilots have the user's places. They must keep them while no node has room for a large one.
+func TestPilotsKeepPlacesWithoutRoomForSuccessors(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		q, start := w.eightTasksAtOnce()
+		w.cfg.Needs.StartBytes = 2 << 30
+		q.setFree(0)
+		start()
+		q.wantRequests("2 x 4 for 21", "8 x 1 for 21")
+
+		q.start(2)
+		q.start(3)
+		q.locked(func() {
+			for _, j := range q.jobs {
+				j.AtJobLimit = j.State == gat.Queued
+				j.Reason = "limit"
+			}
+		})
+		pass(5 * time.Minute)
+		if waiting := q.count(gat.Queued); waiting != 2+6 {
+			t.Errorf("%d jobs wait, want two large and six small ones", waiting)
+		}
+		w.endClean()
+	})
+}

@@ -351,3 +351,15 @@ func TestUsageOfSmallPilots(t *testing.T) {
 		t.Errorf("eight pilots of one core are charged %v for an hour, want 8h", got)
 	}
 }
+
+// A person may have cancelled the job, so none of its workers is replaced before the scheduler has answered.
+func TestLargePilotAwaitsReason(t *testing.T) {
+	x := begin(t, queue.Limits{Cores: 4, Reason: time.Minute})
+	x.Sizes.Set(fourEach)
+	large := x.submit(2)
+	x.connect(4, large...)
+
+	x.pass(time.Hour).Down(x.now, nodeOf(large[0]), queue.Lost)
+	x.want(queue.Actions{})
+	x.pass(time.Minute).submit(1)
+}

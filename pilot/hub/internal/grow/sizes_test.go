@@ -172,3 +172,15 @@ func TestHubMakesPlaceOnlyOnce(t *testing.T) {
 		n.turn(growStep{Submit: 1, Small: true}, "!")
 	}
 }
+
+// A person may have cancelled the job, so none of its workers is replaced before the scheduler has answered.
+func TestHubAwaitsReasonOfLargePilot(t *testing.T) {
+	n := beginBusyNight(t)
+	n.joined = []string{"large1", "large2"}
+	n.turn(growStep{}, "")
+
+	n.joined = n.joined[:1]
+	n.listed = "running"
+	n.turn(growStep{}, "")
+	n.turn(growStep{Submit: 1}, "large3")
+}

@@ -1,0 +1,25 @@
+package provision
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A hub that did not know the size of pilots would submit a large one for each missing worker.
+func TestOrderHasSizeOfPilots(t *testing.T) {
+	l := &queueLoop{d: &queueDriver{Site: &Site{cfg: &Config{}, config: &sites.Site{}}}, queue: queue.New(queue.Limits{})}
+	l.queue.Sizes.Set(queue.Terms{Workers: 16, Each: 4, Cores: 2, UsesAllCores: true})
+
+	o := l.orderNow()
+	if o.Workers != 16 {
+		t.Errorf("the order is for %d workers, want 16", o.Workers)
+	}
+	if diff := cmp.Diff(wire.GrowSizes{Cores: 2, Each: 4, UsesAllCores: true}, o.Sizes); diff != "" {
+		t.Errorf("sizes (-want +got):\n%s", diff)
+	}
+}
