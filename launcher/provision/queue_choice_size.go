@@ -73,9 +73,11 @@ func jobLimitOf(q gat.QueueState) int {
 }
 
 // maxSubmitted returns the number of jobs that the user may have in the chosen queue, or 0 if no limit is known. The
-// scheduler describes the limits of the default account, which the site's settings may replace.
-func (c *queueChoice) maxSubmitted() int {
-	if c.resources.Account != "" || len(c.resources.Native) > 0 {
+// scheduler describes the limits of the default account, which the site's settings may replace. A parallel job cannot do
+// with fewer pilots, so its user must see the scheduler's refusal.
+func (c *queueChoice) maxSubmitted(needs sites.Needs) int {
+	mayDiffer := c.resources.Account != "" || len(c.resources.Native) > 0
+	if mayDiffer || !needs.Elastic {
 		return 0
 	}
 	return c.chosen.MaxSubmitted

@@ -164,6 +164,10 @@ func (d *queueDriver) takeOver(report *wire.Grown) (changed bool, err error) {
 	d.call(func(l *queueLoop) {
 		for _, j := range report.Jobs {
 			id := gat.JobID(j.ID)
+			if j.Small && l.queue.Unseen(id) { // a launcher that has taken over knows only the IDs
+				l.queue.Sizes.MarkSmall([]gat.JobID{id})
+			}
+
 			isNew := j.Ours && !slices.Contains(l.growth.jobs, id)
 			switch {
 			case j.Revoked && !slices.Contains(l.growth.revoked, id):

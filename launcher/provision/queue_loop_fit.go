@@ -41,7 +41,9 @@ func (l *queueLoop) shape(r reduction) pilotShape {
 // smallSize returns the size of small pilots, or nil if the site gets none.
 func (l *queueLoop) smallSize() *sites.PilotRequest {
 	getsWholeNodes := l.rules.granted > threadsPerCore*max(1, l.needs.Cores)
-	if !l.maySplit() || l.rules.onlyLarge || getsWholeNodes {
+	sharesGPUs := l.needs.PerGPU > 1 || l.d.config.GPUs > max(1, l.needs.GPUs) // a small pilot would ask for all of them
+	needsLarge := l.rules.onlyLarge || getsWholeNodes || sharesGPUs
+	if !l.maySplit() || needsLarge {
 		return nil
 	}
 
@@ -75,7 +77,7 @@ func (l *queueLoop) fit() {
 	}
 	l.leastMemory = min(cmp.Or(l.leastMemory, fitted.Memory), fitted.Memory)
 	d.fitted.Store(&fitted)
-	l.queue.Resize(pilots, max(fitted.RequestedCores(), l.rules.granted))
+	l.queue.Resize(pilots, fitted.RequestedCores())
 
 	advised := fitted
 	if fitted.UsefulPilots > maxAdvisedPilots {
@@ -107,7 +109,7 @@ func (l *queueLoop) updateTerms() {
 		Cores:        max(1, l.needs.Cores),
 		UsesAllCores: size.OffersAllCores && usesAllCores(l.needs),
 		Small:        l.smallDiffers,
-		MaxJobs:      d.choice.maxSubmitted(),
+		MaxJobs:      d.choice.maxSubmitted(l.needs),
 		Pause:        cmp.Or(d.cfg.Poll, time.Minute) / pausesPerPoll,
 	})
 }
@@ -121,8 +123,9 @@ func (l *queueLoop) noteSmall() {
 		return
 	}
 	l.notedSmall = true
+	_, ordinary := l.d.nextPilots(false)
 	_, small := l.d.nextPilots(true)
-	l.d.status.note(fmt.Sprintf("pilots are waiting, so pilots with %s are submitted beside them", sizeText(small)))
+	l.d.status.note(fmt.Sprintf("pilots with %s are waiting, so ones with %s are submitted beside them", sizeText(ordinary), sizeText(small)))
 }
 
 // replaceWaiting sizes the next pilots again, and cancels the waiting ones.

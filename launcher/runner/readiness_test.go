@@ -161,9 +161,11 @@ func TestReadinessOfShares(t *testing.T) {
 		r := newReadinessTest(t, true)
 		r.das.hasHub = true
 		r.lab.hasHub = true
+		r.lab.state = record.SiteStarting
 		r.hubReports("das", true)
 		r.wantSilence("the statement waits for the host")
 		r.now = r.now.Add(linkDelay)
+		r.lab.state = record.SiteUp
 		r.hubReports("lab", true)
 		r.wantSilence("the hubs may still find each other")
 		return r

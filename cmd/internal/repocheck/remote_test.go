@@ -22,6 +22,7 @@ var uncheckedFuncs = map[string]string{
 	"launcher/provision.command":                "inside.sh finds the pilot's directory through the pilot's process",
 	"launcher/provision.forward":                "a connected agent holds the directory",
 	"launcher/provision.listen":                 "it lists network addresses",
+	"launcher/provision.loginBriefly":           "it runs an empty command",
 	"launcher/provision.prepareBehind":          "it runs an empty command",
 	"launcher/provision.start":                  "the local site holds the directory as an agent does",
 	"launcher/provision.startFromFiles":         "the backend enters the job's new directory",

@@ -14,16 +14,16 @@ type Array struct {
 }
 
 // SbatchFlags returns the flags with which sbatch requests the resources of one task.
-func (w Sweep) SbatchFlags() []string {
+func (s Sweep) SbatchFlags() []string {
 	var flags []string
-	if w.Minutes > 0 {
-		flags = append(flags, fmt.Sprint("--time=", w.Minutes))
+	if s.Minutes > 0 {
+		flags = append(flags, fmt.Sprint("--time=", s.Minutes))
 	}
-	if w.Cores > 0 {
-		flags = append(flags, fmt.Sprint("--cpus-per-task=", w.Cores))
+	if s.Cores > 0 {
+		flags = append(flags, fmt.Sprint("--cpus-per-task=", s.Cores))
 	}
-	if w.MemoryMiB > 0 {
-		flags = append(flags, fmt.Sprint("--mem=", w.MemoryMiB))
+	if s.MemoryMiB > 0 {
+		flags = append(flags, fmt.Sprint("--mem=", s.MemoryMiB))
 	}
 	return flags
 }

@@ -37,16 +37,16 @@ type Run struct {
 }
 
 // zorillaFlags returns the flags with which zorilla run requests the resources of one task.
-func (w Sweep) zorillaFlags() []string {
+func (s Sweep) zorillaFlags() []string {
 	var flags []string
-	if w.Minutes > 0 {
-		flags = append(flags, "--walltime", fmt.Sprint(w.Minutes, "m"))
+	if s.Minutes > 0 {
+		flags = append(flags, "--walltime", fmt.Sprint(s.Minutes, "m"))
 	}
-	if w.Cores > 0 {
-		flags = append(flags, "--cores", fmt.Sprint(w.Cores))
+	if s.Cores > 0 {
+		flags = append(flags, "--cores", fmt.Sprint(s.Cores))
 	}
-	if w.MemoryMiB > 0 {
-		flags = append(flags, "--memory", fmt.Sprint(w.MemoryMiB, "MiB"))
+	if s.MemoryMiB > 0 {
+		flags = append(flags, "--memory", fmt.Sprint(s.MemoryMiB, "MiB"))
 	}
 	return flags
 }

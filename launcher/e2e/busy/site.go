@@ -139,7 +139,7 @@ func (c Cluster) wrapCommands(t testing.TB, s *Site) {
 // NoLeftovers cancels the other user's jobs. It then fails the test if anything but the site's own logs remains.
 func (s *Site) NoLeftovers(t testing.TB) {
 	t.Helper()
-	s.Head.Run(t, `scancel -u bob; rm -r "$1"`, recordDir)
+	s.Head.Run(t, `scancel -u bob; dir=$1; shift; rm "$@"; rmdir "$dir"`, recordDir, taskLog, loginLog, jobLog)
 	s.Cluster.NoLeftovers(t)
 }
 

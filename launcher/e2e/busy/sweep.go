@@ -24,13 +24,13 @@ type Sweep struct {
 }
 
 // script returns the program of a task. Its argument is the task's index.
-func (w Sweep) script() string {
+func (s Sweep) script() string {
 	var text strings.Builder
 	text.WriteString("#!/bin/sh\ncase $1 in\n")
-	for _, index := range slices.Sorted(maps.Keys(w.Exceptions)) {
-		fmt.Fprintf(&text, "%d) sleep %g ;;\n", index, w.Exceptions[index])
+	for _, index := range slices.Sorted(maps.Keys(s.Exceptions)) {
+		fmt.Fprintf(&text, "%d) sleep %g ;;\n", index, s.Exceptions[index])
 	}
-	fmt.Fprintf(&text, "*) sleep %g ;;\nesac || exit\n", w.Seconds)
+	fmt.Fprintf(&text, "*) sleep %g ;;\nesac || exit\n", s.Seconds)
 	fmt.Fprintf(&text, "echo $1 $(date +%%s%%N) >>%s\n", taskLog)
 	return text.String()
 }

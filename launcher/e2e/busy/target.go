@@ -15,18 +15,18 @@ type Target struct {
 }
 
 // Misses describes each limit that ours exceeds, including those of [Result.Burdens].
-func (g Target) Misses(w Sweep, ours, theirs Result) []string {
+func (t Target) Misses(w Sweep, ours, theirs Result) []string {
 	if ours.Err != nil {
 		return []string{ours.Err.Error()}
 	}
 
 	var misses []string
-	seconds := g.Time*theirs.Took.Seconds() + g.Slack.Seconds()
+	seconds := t.Time*theirs.Took.Seconds() + t.Slack.Seconds()
 	if ours.Took.Seconds() > seconds {
 		misses = append(misses, fmt.Sprintf("time over %.0f s", seconds))
 	}
-	charge := g.Charge*theirs.Charge.Seconds() + g.ChargeSlack.Seconds()
-	if g.Charge > 0 && ours.Charge.Seconds() > charge {
+	charge := t.Charge*theirs.Charge.Seconds() + t.ChargeSlack.Seconds()
+	if t.Charge > 0 && ours.Charge.Seconds() > charge {
 		misses = append(misses, fmt.Sprintf("charge over %.0f core-s", charge))
 	}
 	return append(misses, ours.Burdens(w)...)

@@ -15,8 +15,8 @@ type Turnstile struct {
 }
 
 // Pass waits for its turn and calls start. It returns when start does, but the next caller waits a little longer.
-func (s *Turnstile) Pass(start func()) {
-	s.mu.Lock()
-	defer time.AfterFunc(startTime, s.mu.Unlock) // also if start fails the test
+func (t *Turnstile) Pass(start func()) {
+	t.mu.Lock()
+	defer time.AfterFunc(startTime, t.mu.Unlock) // also if start fails the test
 	start()
 }

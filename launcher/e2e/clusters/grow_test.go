@@ -49,7 +49,7 @@ func TestHubReplacesPilotWithoutLauncher(t *testing.T) {
 		}
 	})
 	hub := func(what string) bool { return strings.Contains(hubLog(t.Context()), what) }
-	e2e.Eventually(t, "the hub has a grow order with both jobs", time.Minute, func() bool { return hub("pilots=2 submits=true jobs=2") })
+	e2e.Eventually(t, "the hub has a grow order with both jobs", time.Minute, func() bool { return hub("workers=2 submits=true jobs=2") })
 	if hub("jobs=0") {
 		t.Error("the hub got a grow order without the jobs of a submission in progress")
 	}

@@ -61,6 +61,7 @@ type Queue struct {
 
 	submitting      int       // number of pilots in the submission in progress
 	submittingSmall bool      // those pilots are small
+	submittingSize  request   // the size of ordinary pilots when that submission began
 	ordinary        submitter // paces the submissions of ordinary pilots
 
 	refusedAt time.Time // time of the first of the consecutive refused submissions
@@ -89,8 +90,7 @@ type job struct {
 	confirmed bool // the scheduler has confirmed the ID; otherwise only a pilot has named it
 	pilots    int  // number of pilots that the job is to run
 	small     bool // see [Sizes]
-	workers   int  // workers that each pilot has asked room for; 0 if only the pilot can show that
-	cores     int  // cores that each pilot has asked for; 0 if unknown
+	request
 
 	atJobLimit bool // see [gat.JobStatus]
 
@@ -182,6 +182,10 @@ func (q *Queue) Inherit(ids []gat.JobID) {
 // and the parameter each is the number of pilots per job.
 func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 	q.account(now)
+	size := q.Sizes.ordinary()
+	if q.submitting > 0 {
+		size = q.submittingSize
+	}
 	q.submitting = 0
 	if len(ids) == 0 {
 		return
@@ -190,22 +194,21 @@ func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 	q.submitterOf(q.submittingSmall).accept(now.Add(q.Sizes.terms.Pause))
 	for _, id := range ids {
 		if !q.Knows(id) {
-			q.add(now, id, each)
+			q.add(now, id, each, size)
 		}
 	}
 	q.assignPilots()
 }
 
 // add records a job that the scheduler has confirmed. Its pilots may have connected already.
-func (q *Queue) add(now time.Time, id gat.JobID, pilots int) {
+func (q *Queue) add(now time.Time, id gat.JobID, pilots int, size request) {
 	j := q.jobs[id]
 	if j == nil {
 		j = q.newJob(now, id)
 	}
 	j.confirmed = true
 	j.pilots = pilots
-	j.workers = q.Sizes.each(false)
-	j.cores = q.lim.Cores
+	j.request = size
 	for _, o := range q.order {
 		for node, p := range o.up {
 			if o != j && p.reportedJob == id {
@@ -474,7 +477,7 @@ func (q *Queue) Adopt(now time.Time, ids []gat.JobID, small bool) {
 			continue
 		}
 
-		q.add(now, id, 1)
+		q.add(now, id, 1, q.Sizes.ordinary())
 		q.jobs[id].inherited = true // its pilot may be working, and about to reach a new hub
 	}
 

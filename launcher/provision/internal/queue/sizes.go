@@ -13,6 +13,10 @@ import (
 // removalDelay is the time that a scheduler needs to remove a cancelled job from its count of the user's jobs.
 const removalDelay = 5 * time.Second
 
+// retryOrdinary is how long small pilots go first after ordinary ones were last seen waiting. Without this limit, one busy
+// moment would leave the rest of a sweep to pilots that each run a single task. See TestOrdinaryPilotsAreTriedAgain.
+const retryOrdinary = 10 * time.Minute
+
 // Sizes is the part of a [Queue] that counts pilots by the workers for which they have room.
 //
 // A site may have two sizes of pilot. A small pilot asks for what one task of a job array would, and an ordinary one
@@ -26,6 +30,8 @@ type Sizes struct {
 	smallFirst  bool // small pilots are submitted before ordinary ones
 	smallBarred bool // the scheduler does not accept small pilots
 	crowded     bool // the scheduler has refused small pilots because of a limit on jobs
+
+	ordinaryWaitedAt time.Time // when ordinary pilots were last known to wait
 }
 
 // Terms describes the pilots of a site at which the launcher chooses their number. With the zero value, each pilot counts as
@@ -57,6 +63,22 @@ func (s *Sizes) each(small bool) int {
 		return 1
 	}
 	return max(1, s.terms.Each)
+}
+
+// A request is the size for which the pilots of a job have asked.
+type request struct {
+	workers int // 0 if only the pilot can show that
+	cores   int // 0 if unknown
+}
+
+// ordinary returns the request of the next ordinary pilot. It omits the workers of cores that the site is only expected to
+// grant, because the next node may be smaller.
+func (s *Sizes) ordinary() request {
+	r := request{workers: s.each(false), cores: s.q.lim.Cores}
+	if s.terms.UsesAllCores {
+		r.workers = min(r.workers, max(1, r.cores/s.terms.Cores))
+	}
+	return r
 }
 
 // workersOf returns the workers for which a connected pilot has room. See TestPilotCountsWithItsRealCores.
@@ -136,8 +158,7 @@ func (s *Sizes) MarkSmall(ids []gat.JobID) {
 		}
 
 		j.small = true
-		j.workers = 1
-		j.cores = s.terms.Cores
+		j.request = request{workers: 1, cores: s.terms.Cores}
 	}
 }
 
@@ -205,12 +226,17 @@ func (s *Sizes) placesLeft() int {
 // submit decides which pilots to submit.
 func (s *Sizes) submit(d *Actions, a *alarm) {
 	q := s.q
+	if s.OrdinaryWait() {
+		s.ordinaryWaitedAt = a.now
+	}
+
 	wantsPilots := !q.full && q.closed == nil
 	if !wantsPilots || q.submitting != 0 {
 		return
 	}
 
-	if s.smallFirst && s.Terms().Small {
+	hasWaitedLately := a.now.Sub(s.ordinaryWaitedAt) < retryOrdinary
+	if s.smallFirst && hasWaitedLately && s.Terms().Small {
 		s.submitSize(d, a, true)
 		smallWait := s.waits(true, false) || s.waits(true, true)
 		if d.Submit == 0 && smallWait {
@@ -252,6 +278,7 @@ func (s *Sizes) submitSize(d *Actions, a *alarm, small bool) {
 	d.Small = small
 	q.submitting = d.Submit
 	q.submittingSmall = small
+	q.submittingSize = s.ordinary()
 }
 
 // makePlace cancels the newer half of the waiting ordinary pilots, if they fill the site's limit on submitted jobs. Otherwise no

@@ -198,6 +198,24 @@ func TestSizeThatStartedLastGoesFirst(t *testing.T) {
 	x.submit(1)
 }
 
+func TestOrdinaryPilotsAreTriedAgain(t *testing.T) {
+	x, _ := beginWaiting(t)
+	small := x.submitSmall(8)
+	x.connect(1, small...)
+	x.next()
+
+	x.pass(time.Hour).Down(x.now, nodeOf(small[0]), queue.Expired)
+	x.submit(1)
+}
+
+// The first node had 16 cores, and the next has only those that its pilot asks for.
+func TestSmallerNodeCountsWithItsCores(t *testing.T) {
+	x := begin(t, queue.Limits{Cores: 4})
+	x.Sizes.Set(queue.Terms{Workers: 16, Each: 16, Cores: 1, UsesAllCores: true})
+	x.connect(4, x.submit(1)...)
+	x.submit(1)
+}
+
 func TestPilotsThatEndTogetherAreReplacedTogether(t *testing.T) {
 	x := beginWith(t, queue.Terms{Workers: 4, Each: 1, Cores: 1, Pause: 5 * time.Second})
 	ids := x.submit(4)

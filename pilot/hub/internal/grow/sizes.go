@@ -15,6 +15,9 @@ const (
 	settlePerInterval = 6  // how long the demand must have been low before waiting pilots are cancelled
 )
 
+// retryIntervals is for how many of the order's intervals small pilots go first after ordinary ones were last seen waiting.
+const retryIntervals = 10
+
 // A submitter paces the submissions of one size of pilot.
 type submitter struct {
 	submitAt mono.Instant // the earliest time of the next submission
@@ -76,8 +79,8 @@ func (g *Growth) workersIn(cores int) int {
 
 // workersOf returns the workers for which the pilot of a job has room.
 func (g *Growth) workersOf(j *growJob) int {
-	if g.Order.Sizes.UsesAllCores {
-		return max(g.each(j.Small), g.workersIn(j.cores))
+	if g.Order.Sizes.UsesAllCores && j.cores > 0 {
+		return g.workersIn(j.cores)
 	}
 	return g.each(j.Small)
 }
@@ -204,7 +207,12 @@ func (g *Growth) cancelled() {
 // submission returns the submission for the missing workers, or an empty step. See [wire.GrowSizes] for the rule.
 func (g *Growth) submission(now mono.Instant, missing int) growStep {
 	hasSmall := g.Order.Sizes.SubmitSmall != ""
-	small := g.smallFirst && hasSmall
+	if g.count(false).waits {
+		g.ordinaryWaitedAt = now
+	}
+
+	hasWaitedLately := now.Sub(g.ordinaryWaitedAt) < retryIntervals*g.Order.Interval
+	small := g.smallFirst && hasWaitedLately && hasSmall
 	step := g.submissionOfSize(now, missing, small)
 	if step.Submit > 0 || !hasSmall {
 		return step
