@@ -102,6 +102,12 @@ func (l *queueLoop) updateTerms() {
 	}
 	l.smallDiffers = l.smallDiffers || !sameSize(small, ordinary)
 
+	// The other workers of a parallel job may be waiting for a missing one, so its pilots are replaced without a pause.
+	var pause time.Duration
+	if l.needs.Elastic {
+		pause = cmp.Or(d.cfg.Poll, time.Minute) / pausesPerPoll
+	}
+
 	each := max(1, size.WorkersEach)
 	l.queue.Sizes.Set(queue.Terms{
 		Workers:      min(size.Count()*each, max(1, l.needs.Workers)),
@@ -110,7 +116,7 @@ func (l *queueLoop) updateTerms() {
 		UsesAllCores: size.OffersAllCores && usesAllCores(l.needs),
 		Small:        l.smallDiffers,
 		MaxJobs:      d.choice.maxSubmitted(l.needs),
-		Pause:        cmp.Or(d.cfg.Poll, time.Minute) / pausesPerPoll,
+		Pause:        pause,
 	})
 }
 
