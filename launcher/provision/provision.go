@@ -386,7 +386,8 @@ func (p *Provisioner) Clean(ctx context.Context, failed bool) {
 
 	var wg sync.WaitGroup
 	for _, s := range p.Sites() {
-		s.cleaner.offline = offline && s.traits.Remote && s.traits.Shell && !s.Paid() // instances cost money, so they get the full time
+		needsLogin := s.traits.Remote && s.traits.Shell
+		s.cleaner.offline = offline && needsLogin && !s.Paid() // instances cost money, so they get the full time
 		wg.Go(func() { s.finish(ctx, failed) })
 	}
 	wg.Wait()

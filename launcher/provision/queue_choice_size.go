@@ -60,7 +60,7 @@ func (c *queueChoice) maySplit(needs sites.Needs) bool {
 // siteRules holds what the launcher knows about the site's treatment of pilots. The zero value means no restrictions.
 type siteRules struct {
 	maxJobs   int  // the jobs that the user may run at a time; 0 means no limit
-	onlyLarge bool // pilots for one worker are refused, or would waste what they are given
+	onlyLarge bool // the site refuses pilots for one worker, or grants them cores that they cannot use
 	granted   int  // the cores that pilots get although they have asked for fewer; 0 if none has
 }
 

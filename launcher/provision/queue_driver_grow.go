@@ -36,7 +36,7 @@ const (
 	growSmallName = "grow-small"
 )
 
-// current reports whether the script requests what the jobs need now.
+// current reports whether the script requests the cores, memory and wall time of the next pilots.
 func (d *queueDriver) current(s *growScript) bool {
 	if s == nil {
 		return false

@@ -30,7 +30,8 @@ type sizeReview struct {
 // session has fixed them.
 func (l *queueLoop) adapts() bool {
 	d := l.d
-	return d.traits.Shell && d.config.Pilots == 0 && !d.waitsForWork() && d.config.Shape != gat.Multi
+	countIsFixed := d.config.Pilots > 0 || d.waitsForWork() || d.config.Shape == gat.Multi
+	return d.traits.Shell && !countIsFixed
 }
 
 // maySplit reports whether the site's pilots may have room for fewer workers than a node does.

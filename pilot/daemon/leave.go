@@ -27,7 +27,8 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 	limit, why := n.limit()
 	clock := newWallClock(n, why)
 
-	allowsOvertime := n.allocation.inJob() && limit > 0 && why.Code == wire.ReasonWalltime && n.boot.StopBefore == 0
+	endsWithBatchJob := n.allocation.inJob() && limit > 0 && why.Code == wire.ReasonWalltime
+	allowsOvertime := endsWithBatchJob && n.boot.StopBefore == 0
 	var isExpiring atomic.Bool // the workers may be in overtime
 
 	terminated := func(signal string, earlier int) {

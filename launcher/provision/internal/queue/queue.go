@@ -301,6 +301,7 @@ const (
 func (q *Queue) Outlook() Outlook {
 	c := q.Counts()
 	isQueued := func(j *job) bool { return j.pending() > 0 && j.state == gat.Queued && j.listed }
+	willSubmit := q.lacksPilots() && !q.full && q.maxWaiting > 0
 	switch {
 	case c.Up+c.Starting > 0 || slices.ContainsFunc(q.order, isQueued):
 		return Clear
@@ -308,7 +309,7 @@ func (q *Queue) Outlook() Outlook {
 		return Unlisted
 	case q.ordinary.refused > 0 || c.Held > 0:
 		return Blocked
-	case q.submitting > 0 || (q.lacksPilots() && !q.full && q.maxWaiting > 0):
+	case q.submitting > 0 || willSubmit:
 		return Unlisted
 	}
 	return Clear
