@@ -183,7 +183,7 @@ type JobStatus struct {
 	Eviction Eviction
 
 	// Key is the site setting that the user would have to change, if a job is held because of the size of its request.
-	// See [Error].Key.
+	// See [Error].Key. For a queued job, "walltime" means that it waits for a limit on the time of all running jobs together.
 	Key string
 }
 

@@ -61,21 +61,57 @@ func (l *queueLoop) stepDown(key, objection string) bool {
 	d := l.d
 	_, refused := d.nextPilots(false)
 	for _, r := range d.sizes.Load().next(key) {
-		size, _ := d.choice.fit(l.needs, d.waitsForWork(), l.shape(r))
-		reduced := d.resources(&size, r.time, false)
-		if sameSize(reduced, refused) {
-			continue
+		if l.reduceTo(r) {
+			_, reduced := d.nextPilots(false)
+			d.status.note(fmt.Sprintf("the scheduler does not run pilots with %s, so they now ask for %s: %s", sizeText(refused), sizeText(reduced), objection))
+			return true
 		}
-
-		d.sizes.Store(&pilotSizes{reduction: r})
-		l.replaceWaiting()
-		_, reduced = d.nextPilots(false)
-		d.status.note(fmt.Sprintf("the scheduler does not run pilots with %s, so they now ask for %s: %s", sizeText(refused), sizeText(reduced), objection))
-		return true
 	}
 
 	// The site may demand a minimum size.
 	return key == "cores" && l.requireLarge("the scheduler does not run smaller ones: "+objection)
+}
+
+// reduceTo applies a reduction and replaces the waiting jobs. It reports false, and does nothing, if the request would stay
+// the same.
+func (l *queueLoop) reduceTo(r reduction) bool {
+	d := l.d
+	_, current := d.nextPilots(false)
+	size, _ := d.choice.fit(l.needs, d.waitsForWork(), l.shape(r))
+	if sameSize(d.resources(&size, r.time, false), current) {
+		return false
+	}
+
+	d.sizes.Store(&pilotSizes{reduction: r})
+	l.replaceWaiting()
+	return true
+}
+
+// shortPilot is the wall time below which the allowance for starting is more than a tenth of a pilot's request.
+const shortPilot = 10 * startAllowance
+
+// shorten reduces the time of a sweep's pilots at a site that limits the time of all running jobs together. Fewer pilots
+// than tasks of a job array would run there, because each asks for more time. See TestRunningTimeLimitShortensPilots.
+func (l *queueLoop) shorten() {
+	d := l.d
+	if !l.needs.Elastic || d.waitsForWork() {
+		return
+	}
+
+	// A pilot that must fetch large files or save checkpoints needs its allowance.
+	level := oneTask
+	isShort := d.resources(d.sized(), oneTask, false).Walltime < shortPilot
+	needsAllowance := l.needs.StartBytes >= largeStart || d.request.StopBefore > 0
+	if isShort && !needsAllowance {
+		level = ownTime
+	}
+
+	r := d.sizes.Load().reduction
+	r.time = max(r.time, level)
+	if l.reduceTo(r) {
+		_, next := d.nextPilots(false)
+		d.status.note(fmt.Sprintf("pilots now ask for %s, because the scheduler limits the time of all running jobs", sizeText(next)))
+	}
 }
 
 // sizeText describes the amounts of a request that a step down may change.
@@ -88,8 +124,13 @@ func sizeText(r gat.Resources) string {
 	return text
 }
 
-// handleOversized handles a job that the scheduler holds because of its size.
+// handleOversized handles a job that the scheduler holds or delays because of its size.
 func (l *queueLoop) handleOversized(now time.Time, st gat.JobStatus) {
+	if st.State == gat.Queued {
+		l.shorten()
+		return
+	}
+
 	isSmall := l.queue.Sizes.IsSmall(st.ID)
 	if isSmall && st.Key != "walltime" { // the site may demand a minimum size
 		l.queue.Sizes.RefuseSmall(now, nil, true)

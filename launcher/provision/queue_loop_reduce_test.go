@@ -95,6 +95,42 @@ func TestHeldRequestStepsDown(t *testing.T) {
 	}
 }
 
+func TestRunningTimeLimitShortensPilots(t *testing.T) {
+	for name, tt := range map[string]struct {
+		task       time.Duration
+		startBytes int64
+		want       []string
+	}{
+		"long tasks":   {20 * time.Minute, 0, []string{"2 x 4 for 41", "2 x 4 for 21"}},
+		"short tasks":  {5 * time.Minute, 0, []string{"2 x 4 for 11", "2 x 4 for 5"}},
+		"costly start": {5 * time.Minute, 2 << 30, []string{"2 x 4 for 11", "2 x 4 for 6"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				site, q := w.sweepSite(16, 8)
+				site.Cores = 4 // so that no small pilots are added
+				w.workload.Walltime = tt.task
+				w.cfg.Needs.StartBytes = tt.startBytes
+				w.start(site)
+
+				// The shorter pilots wait for the same limit, and keep their places.
+				for range 3 {
+					pass(time.Second)
+					q.locked(func() {
+						for _, j := range q.jobs {
+							j.Key = "walltime"
+						}
+					})
+					pass(2 * time.Minute)
+				}
+
+				q.wantRequests(tt.want...)
+				w.endClean()
+			})
+		})
+	}
+}
+
 func TestWhoGetsSmallPilots(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*world, *sites.Site, *scheduler)

@@ -84,6 +84,7 @@ func TestLimitsAndNewStates(t *testing.T) {
 	t.Parallel()
 	d := slurm.Dialect()
 	listing := newer(t, "squeue limits") + "70|FUTURE|None|N/A|other\n71|PENDING|QOSMinCpuNotSatisfied|N/A|other\n"
+	listing += "72|PENDING|AssocGrpCPURunMinutesLimit|N/A|other\n"
 	l, err := d.States(listing)
 	if err != nil {
 		t.Fatal(err)
@@ -97,6 +98,7 @@ func TestLimitsAndNewStates(t *testing.T) {
 		"69":   {State: gat.Queued, Exit: -1, Reason: "PartitionDown"},
 		"70":   batch.UnknownState("FUTURE"),
 		"71":   {State: gat.Held, Exit: -1, Reason: "QOSMinCpuNotSatisfied", Key: "cores"},
+		"72":   {State: gat.Queued, Exit: -1, Reason: "AssocGrpCPURunMinutesLimit", Key: "walltime"},
 	})
 	batchtest.GrowStatus(t, d, "squeue", listing)
 }
@@ -110,6 +112,7 @@ func TestRefusalForLimit(t *testing.T) {
 		"QOSMinCpuNotSatisfied":           "cores",
 		"QOSMaxCpuMinutesPerJobLimit":     "walltime",
 		"AssocMaxWallDurationPerJobLimit": "walltime",
+		"MaxCpuRunMinsPerUser":            "walltime",
 		"QOSMaxMemoryPerNode":             "memory",
 		"QOSMaxNodePerJobLimit":           "pilots",
 		"QOSMaxSubmitJobPerUserLimit":     "",

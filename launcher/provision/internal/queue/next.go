@@ -16,8 +16,8 @@ type Actions struct {
 	Submit int
 	Small  bool // those pilots are small; the caller also calls [Sizes.MarkSmall], and [Sizes.RefuseSmall] in place of Refused
 
-	// Oversized is the status of a job that the scheduler holds because of its size, or nil. Each job is reported at most
-	// once, and only when no submission is in progress or due.
+	// Oversized is the status of a job that the scheduler holds or delays because of its size, or nil. Each job is reported
+	// at most once, and only when no submission is in progress or due.
 	Oversized *gat.JobStatus
 
 	// Cancel lists the jobs that are no longer wanted.
@@ -234,9 +234,9 @@ func (q *Queue) findOversized() *gat.JobStatus {
 	}
 
 	for _, j := range q.order {
-		isHeldForSize := j.state == gat.Held && j.key != ""
+		waitsForSize := j.isWaiting() && j.key != ""
 		isNew := j.pending() > 0 && !j.oversized
-		if isHeldForSize && isNew {
+		if waitsForSize && isNew {
 			j.oversized = true
 			return new(q.Status(j.id))
 		}
