@@ -77,12 +77,14 @@ func (g *Growth) workersIn(cores int) int {
 	return min(byCores, g.each(false))
 }
 
-// workersOf returns the workers for which the pilot of a job has room.
+// workersOf returns the workers for which the pilot of a job has room. Its cores count once they are known, because the job
+// may be older than the order's size. See TestHubCountsPilotsOfEarlierSize.
 func (g *Growth) workersOf(j *growJob) int {
-	if g.Order.Sizes.UsesAllCores && j.cores > 0 {
-		return g.workersIn(j.cores)
+	hasMemoryForOne := j.Small && !g.Order.Sizes.UsesAllCores
+	if j.cores == 0 || hasMemoryForOne {
+		return g.each(j.Small)
 	}
-	return g.each(j.Small)
+	return g.workersIn(j.cores)
 }
 
 // running returns the workers of the connected pilots that will stay.

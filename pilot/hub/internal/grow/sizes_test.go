@@ -117,6 +117,30 @@ func TestHubReplacesTheSizeThatStartedLast(t *testing.T) {
 	}
 }
 
+func TestHubTriesOrdinaryPilotsAgain(t *testing.T) {
+	n := beginBusyNight(t)
+	n.turn(growStep{Submit: 8, Small: true}, "a b c d e f g h")
+	n.joined = strings.Fields("a b c d e f g h")
+	n.turn(growStep{Cancel: []string{"large1", "large2"}}, "")
+
+	n.minute += retryIntervals + 1
+	n.joined = n.joined[2:]
+	v := n.view()
+	v.Planned = []string{"a", "b"}
+	n.Observe(v)
+	n.listed = "done"
+	n.turn(growStep{Submit: 1}, "large3")
+}
+
+// The launcher has changed to pilots for four workers, but two with one core still run.
+func TestHubCountsPilotsOfEarlierSize(t *testing.T) {
+	t.Parallel()
+	o := order(8, "a", "b")
+	o.Sizes = wire.GrowSizes{Cores: 1, Each: 4}
+	n := &busyNight{T: t, Growth: New(0, o), joined: []string{"a", "b"}, open: 100}
+	n.turn(growStep{Submit: 2}, "large1 large2")
+}
+
 func TestHubKeepsNoMorePilotsWaitingThanTasks(t *testing.T) {
 	n := beginBusyNight(t)
 	n.open = 2
