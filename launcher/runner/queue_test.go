@@ -3,6 +3,7 @@
 package runner_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -22,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/held"
 )
@@ -177,6 +179,41 @@ func TestQueueRejectsSubmission(t *testing.T) {
 	}
 	if len(r.Report.Leftovers) > 0 {
 		t.Errorf("leftovers %v", r.Report.Leftovers)
+	}
+}
+
+// Each pilot stores its own copy of an input, so a large one makes workers share pilots.
+func TestLargeInputEnlargesPilots(t *testing.T) {
+	t.Parallel()
+	for size, wantCores := range map[int64]int{1 << 10: 1, 300 << 20: 4} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			b := localBench(t)
+			input := filepath.Join(t.TempDir(), "data")
+			if err := errors.Join(os.WriteFile(input, nil, 0o600), os.Truncate(input, size)); err != nil {
+				t.Fatal(err)
+			}
+
+			q := newFakeQueue(t, "fake")
+			q.cores = 4
+			var first *gat.JobSpec
+			q.refuse = func(spec gat.JobSpec) error {
+				first = cmp.Or(first, &spec)
+				return &gat.Error{Class: gat.Denied, Op: gat.OpSubmit, Err: errors.New("refused")}
+			}
+			site := q.site(0)
+			site.Slots = 0
+			site.Cores = 0
+
+			job := workload.Job{
+				App:    b.Script("true\n"),
+				Inputs: []workload.Input{{Src: input, Dst: "data"}},
+				Sweep:  &tasks.Sweep{Numbers: []int{1, 2, 3, 4}},
+			}
+			startWith(b, []*fakeQueue{q}, job, site).End(2 * time.Minute)
+			if got := max(1, first.Resources.Cores); got != wantCores {
+				t.Errorf("the first pilots ask for %d cores, want %d", got, wantCores)
+			}
+		})
 	}
 }
 
