@@ -152,6 +152,10 @@ type QueueState struct {
 	// MaxRunning is the number of jobs that the user may run at a time. MaxSubmitted also counts the waiting ones.
 	MaxRunning, MaxSubmitted int
 
+	// MaxRunningTime limits the sum of cores times wall time over the running jobs of the user's group. 0 means that no limit
+	// is known.
+	MaxRunningTime time.Duration
+
 	// Free lists the unused cores and memory of each node that could start a job now, if the scheduler describes single
 	// nodes. It is empty, but not nil, if all are full. It has at most [MaxFreeNodes] entries, for the nodes with the most
 	// free cores.

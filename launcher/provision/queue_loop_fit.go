@@ -24,6 +24,7 @@ func (l *queueLoop) chooseSize(needs sites.Needs) {
 	}
 	l.review.next = time.Now().Add(reviewBackoff.First)
 	l.fit()
+	l.fitRunningTime()
 }
 
 // shape returns the shape of the next ordinary pilots, with the given reduction.

@@ -90,20 +90,38 @@ func (l *queueLoop) reduceTo(r reduction) bool {
 // shortPilot is the wall time below which the allowance for starting is more than a tenth of a pilot's request.
 const shortPilot = 10 * startAllowance
 
-// shorten reduces the time of a sweep's pilots at a site that limits the time of all running jobs together. Fewer pilots
-// than tasks of a job array would run there, because each asks for more time. See TestRunningTimeLimitShortensPilots.
-func (l *queueLoop) shorten() {
+// fitRunningTime shortens pilots that could not all run under the queue's known limit on the time of all running jobs.
+func (l *queueLoop) fitRunningTime() {
+	d := l.d
+	limit := d.choice.chosen.MaxRunningTime
+	exceeds := func(level timeLevel) bool {
+		r := d.resources(d.sized(), level, false)
+		cores := d.sized().Count() * max(1, r.Cores)
+		return limit > 0 && r.Walltime > limit/time.Duration(max(1, cores))
+	}
+
+	switch {
+	case exceeds(oneTask):
+		l.shorten(ownTime)
+	case exceeds(severalTasks):
+		l.shorten(oneTask)
+	}
+}
+
+// shorten reduces the time of a sweep's pilots, at most to the given level, at a site that limits the time of all running jobs
+// together. Fewer pilots than tasks of a job array would run there, because each asks for more time.
+// See TestRunningTimeLimitShortensPilots.
+func (l *queueLoop) shorten(level timeLevel) {
 	d := l.d
 	if !l.needs.Elastic || d.waitsForWork() {
 		return
 	}
 
-	// A pilot that must fetch large files or save checkpoints needs its allowance.
-	level := oneTask
-	isShort := d.resources(d.sized(), oneTask, false).Walltime < shortPilot
+	// The allowance costs a long pilot little. One that must fetch large files or save its tasks' state needs it.
+	isLong := d.resources(d.sized(), oneTask, false).Walltime >= shortPilot
 	needsAllowance := l.needs.StartBytes >= largeStart || d.request.StopBefore > 0
-	if isShort && !needsAllowance {
-		level = ownTime
+	if isLong || needsAllowance {
+		level = oneTask
 	}
 
 	r := d.sizes.Load().reduction
@@ -127,7 +145,7 @@ func sizeText(r gat.Resources) string {
 // handleOversized handles a job that the scheduler holds or delays because of its size.
 func (l *queueLoop) handleOversized(now time.Time, st gat.JobStatus) {
 	if st.State == gat.Queued {
-		l.shorten()
+		l.shorten(ownTime)
 		return
 	}
 

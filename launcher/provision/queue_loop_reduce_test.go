@@ -139,6 +139,12 @@ func TestWhoGetsSmallPilots(t *testing.T) {
 		"default":      {func(*world, *sites.Site, *scheduler) {}, []string{"8 x 1 for 81", "8 x 1 for 21"}},
 		"costly start": {func(w *world, _ *sites.Site, _ *scheduler) { w.cfg.Needs.StartBytes = 2 << 30 }, []string{"2 x 4 for 81", "8 x 1 for 21"}},
 		"few jobs":     {func(_ *world, _ *sites.Site, q *scheduler) { q.info.Queues[0].MaxRunning = 4 }, []string{"4 x 2 for 81", "8 x 1 for 21"}},
+		"core hours":   {func(_ *world, _ *sites.Site, q *scheduler) { q.info.Queues[0].MaxRunningTime = 10 * time.Hour }, []string{"8 x 1 for 21"}},
+		"enough hours": {func(_ *world, _ *sites.Site, q *scheduler) { q.info.Queues[0].MaxRunningTime = 11 * time.Hour }, []string{"8 x 1 for 81", "8 x 1 for 21"}},
+		"core minutes": {func(w *world, _ *sites.Site, q *scheduler) {
+			w.workload.Walltime = 5 * time.Minute
+			q.info.Queues[0].MaxRunningTime = 40 * time.Minute
+		}, []string{"8 x 1 for 5"}},
 		"default time": {func(w *world, _ *sites.Site, q *scheduler) {
 			w.workload.Walltime = 0
 			q.info.Queues[0].DefaultWalltime = 2 * time.Minute

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
@@ -11,6 +12,9 @@ import (
 
 // unset is the value of a limit that is not set. A limit of 0 is set, and allows no job.
 const unset = math.MaxInt
+
+// maxCoreMinutes is the largest limit on core minutes that a [time.Duration] can hold.
+const maxCoreMinutes = int(math.MaxInt64 / time.Minute)
 
 // A jobLimit holds the limits of a QOS or an association on either running or submitted jobs.
 type jobLimit struct {
@@ -24,17 +28,19 @@ var noLimit = jobLimit{user: unset, account: unset, group: unset}
 // A qos is one of Slurm's qualities of service.
 type qos struct {
 	running, submitted jobLimit
+	coreMinutes        int  // the cores' part of GrpTRESRunMins
 	overridesPartition bool // it has the flag OverPartQOS
 }
 
 // An association holds the terms on which the user's default account runs jobs.
 type association struct {
 	running, submitted jobLimit
+	coreMinutes        int    // the cores' part of GrpTRESRunMins
 	qos                string // the QOS of a job that requests none; empty if unknown
 }
 
-// setJobLimits sets MaxRunning and MaxSubmitted for jobs with the user's default account and default QOS. It leaves
-// them 0 if the association or a QOS is unknown, because the missing record could override the known ones.
+// setJobLimits sets MaxRunning, MaxSubmitted and MaxRunningTime for jobs with the user's default account and default QOS.
+// It leaves them 0 if the association or a QOS is unknown, because the missing record could override the known ones.
 func setJobLimits(queues []gat.QueueState, sections map[string][]string) {
 	associations := parseAssociations(sections["associations"], sections["parents"])
 	qualities := parseQOS(sections["qos"])
@@ -50,7 +56,7 @@ func setJobLimits(queues []gat.QueueState, sections map[string][]string) {
 		ofJob, knowsJob := qualities[a.qos]
 		ofPartition, knowsPartition := qualities[partitions[q.Name]["QoS"]]
 		if partitions[q.Name]["QoS"] == "N/A" {
-			ofPartition = qos{running: noLimit, submitted: noLimit}
+			ofPartition = qos{running: noLimit, submitted: noLimit, coreMinutes: unset}
 			knowsPartition = true
 		}
 		if !knowsJob || !knowsPartition {
@@ -64,6 +70,11 @@ func setJobLimits(queues []gat.QueueState, sections map[string][]string) {
 		}
 		q.MaxRunning = effective(first.running, second.running, a.running)
 		q.MaxSubmitted = effective(first.submitted, second.submitted, a.submitted)
+
+		minutes := firstSet(first.coreMinutes, second.coreMinutes, a.coreMinutes)
+		if minutes <= maxCoreMinutes {
+			q.MaxRunningTime = time.Duration(minutes) * time.Minute
+		}
 	}
 }
 
@@ -92,27 +103,33 @@ func firstSet(limits ...int) int {
 }
 
 // parseAssociations returns the associations by partition, with "" for the one that serves all other partitions.
-// The lines of own are "DefaultAccount|Account|Partition|DefaultQOS|QOS|MaxJobs|GrpJobs|MaxSubmitJobs|GrpSubmitJobs".
-// Those of parents are "GrpJobs|GrpSubmitJobs", one for each account up to the root.
+// The lines of own are "DefaultAccount|Account|Partition|DefaultQOS|QOS|MaxJobs|GrpJobs|MaxSubmitJobs|GrpSubmitJobs|GrpTRESRunMins".
+// Those of parents are "GrpJobs|GrpSubmitJobs|GrpTRESRunMins", one for each account up to the root.
 func parseAssociations(own, parents []string) map[string]association {
 	groupRunning := unset
 	groupSubmitted := unset
+	groupMinutes := unset
 	for _, line := range parents {
-		running, submitted, _ := strings.Cut(line, "|")
-		groupRunning = min(groupRunning, parseLimit(running))
-		groupSubmitted = min(groupSubmitted, parseLimit(submitted))
+		p := strings.Split(line, "|")
+		if len(p) != 3 {
+			continue
+		}
+		groupRunning = min(groupRunning, parseLimit(p[0]))
+		groupSubmitted = min(groupSubmitted, parseLimit(p[1]))
+		groupMinutes = min(groupMinutes, parseCoreLimit(p[2]))
 	}
 
 	all := make(map[string]association)
 	for _, line := range own {
 		p := strings.Split(line, "|")
-		if len(p) != 9 {
+		if len(p) != 10 {
 			continue
 		}
 		all[p[2]] = association{
-			running:   jobLimit{user: parseLimit(p[5]), account: unset, group: min(parseLimit(p[6]), groupRunning)},
-			submitted: jobLimit{user: parseLimit(p[7]), account: unset, group: min(parseLimit(p[8]), groupSubmitted)},
-			qos:       defaultQOS(p[3], strings.Split(p[4], ",")),
+			running:     jobLimit{user: parseLimit(p[5]), account: unset, group: min(parseLimit(p[6]), groupRunning)},
+			submitted:   jobLimit{user: parseLimit(p[7]), account: unset, group: min(parseLimit(p[8]), groupSubmitted)},
+			coreMinutes: min(parseCoreLimit(p[9]), groupMinutes),
+			qos:         defaultQOS(p[3], strings.Split(p[4], ",")),
 		}
 	}
 	return all
@@ -132,21 +149,32 @@ func defaultQOS(configured string, allowed []string) string {
 	return ""
 }
 
-// parseQOS parses lines "Name|Flags|MaxJobsPU|MaxJobsPA|GrpJobs|MaxSubmitJobsPU|MaxSubmitJobsPA|GrpSubmitJobs".
+// parseQOS parses lines "Name|Flags|MaxJobsPU|MaxJobsPA|GrpJobs|MaxSubmitJobsPU|MaxSubmitJobsPA|GrpSubmitJobs|GrpTRESRunMins".
 func parseQOS(lines []string) map[string]qos {
 	all := make(map[string]qos)
 	for _, line := range lines {
 		p := strings.Split(line, "|")
-		if len(p) != 8 || p[0] == "" {
+		if len(p) != 9 || p[0] == "" {
 			continue
 		}
 		all[p[0]] = qos{
 			running:            jobLimit{user: parseLimit(p[2]), account: parseLimit(p[3]), group: parseLimit(p[4])},
 			submitted:          jobLimit{user: parseLimit(p[5]), account: parseLimit(p[6]), group: parseLimit(p[7])},
+			coreMinutes:        parseCoreLimit(p[8]),
 			overridesPartition: slices.Contains(strings.Split(p[1], ","), "OverPartQOS"),
 		}
 	}
 	return all
+}
+
+// parseCoreLimit returns the limit for cores in a list such as "cpu=600,gres/gpu=20".
+func parseCoreLimit(list string) int {
+	for item := range strings.SplitSeq(list, ",") {
+		if text, ok := strings.CutPrefix(item, "cpu="); ok {
+			return parseLimit(text)
+		}
+	}
+	return unset
 }
 
 func parseLimit(text string) int {

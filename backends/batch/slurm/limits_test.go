@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
@@ -19,29 +20,29 @@ import (
 func TestJobLimits(t *testing.T) {
 	t.Parallel()
 	const (
-		own    = "lab|lab|||normal|4||50|" // MaxJobs=4 MaxSubmitJobs=50
-		normal = "normal|||||||\n"
-		part   = "part|||||||\n"
+		own    = "lab|lab|||normal|4||50||" // MaxJobs=4 MaxSubmitJobs=50
+		normal = "normal||||||||\n"
+		part   = "part||||||||\n"
 	)
 	for _, c := range []struct {
 		name, own, parents, qos string
 		running, submitted      int
 	}{
-		{"no limits", "lab|lab|||normal||||", "|", normal + part, 0, 0},
-		{"association", own, "|", normal + part, 4, 50},
-		{"association of the partition", own + "\nlab|lab|p||normal|2|||", "|", normal + part, 2, 0},
-		{"group limits above", own, "9|\n3|20", normal + part, 3, 20},
-		{"job QOS before association", own, "|", "normal||8|||||\n" + part, 8, 50},
-		{"limit for each account before association", own, "|", "normal|||8|||60|\n" + part, 8, 60},
-		{"partition QOS before job QOS", own, "|", "normal||8|||||\npart||20|||||", 20, 50},
-		{"OverPartQOS", own, "|", "normal|DenyOnLimit,OverPartQOS|8|||||\npart||20|||||", 8, 50},
-		{"different limits apply together", own, "|", "normal||||6|||\npart||20|||||", 6, 50},
-		{"group limit of a QOS before the account's", own, "1|", "normal||||6|||\n" + part, 4, 50},
-		{"default QOS", "lab|lab||high|high,normal||||", "|", "high||5|||||\n" + normal + part, 5, 0},
-		{"only QOS", "lab|lab|||high||||", "|", "high||5|||||\n" + normal + part, 5, 0},
-		{"no default QOS", "lab|lab|||high,low|4|||", "|", normal + part, 0, 0},
-		{"unknown partition QOS", own, "|", normal, 0, 0},
-		{"unknown association", "", "", "normal||8|||||\n" + part, 0, 0},
+		{"no limits", "lab|lab|||normal|||||", "||", normal + part, 0, 0},
+		{"association", own, "||", normal + part, 4, 50},
+		{"association of the partition", own + "\nlab|lab|p||normal|2||||", "||", normal + part, 2, 0},
+		{"group limits above", own, "9||\n3|20|", normal + part, 3, 20},
+		{"job QOS before association", own, "||", "normal||8||||||\n" + part, 8, 50},
+		{"limit for each account before association", own, "||", "normal|||8|||60||\n" + part, 8, 60},
+		{"partition QOS before job QOS", own, "||", "normal||8||||||\npart||20||||||", 20, 50},
+		{"OverPartQOS", own, "||", "normal|DenyOnLimit,OverPartQOS|8||||||\npart||20||||||", 8, 50},
+		{"different limits apply together", own, "||", "normal||||6||||\npart||20||||||", 6, 50},
+		{"group limit of a QOS before the account's", own, "1||", "normal||||6||||\n" + part, 4, 50},
+		{"default QOS", "lab|lab||high|high,normal|||||", "||", "high||5||||||\n" + normal + part, 5, 0},
+		{"only QOS", "lab|lab|||high|||||", "||", "high||5||||||\n" + normal + part, 5, 0},
+		{"no default QOS", "lab|lab|||high,low|4||||", "||", normal + part, 0, 0},
+		{"unknown partition QOS", own, "||", normal, 0, 0},
+		{"unknown association", "", "", "normal||8||||||\n" + part, 0, 0},
 	} {
 		f, err := slurm.Dialect().Facts("== partitions\np*|up|1:00|0/1/0/1|0/2/0/2\n== limits\nPartitionName=p QoS=part\n== accounts\n" +
 			"== associations\n" + c.own + "\n== parents\n" + c.parents + "\n== qos\n" + c.qos)
@@ -51,6 +52,30 @@ func TestJobLimits(t *testing.T) {
 		q := f.Info.Queues[0]
 		if q.MaxRunning != c.running || q.MaxSubmitted != c.submitted {
 			t.Errorf("got %d running and %d submitted jobs, want %+v", q.MaxRunning, q.MaxSubmitted, c)
+		}
+	}
+}
+
+func TestRunningTimeLimit(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		own, parent, qos string
+		want             time.Duration
+	}{
+		{"", "", "", 0},
+		{"gres/gpu=5", "", "", 0},
+		{"billing=5,cpu=600", "", "", 10 * time.Hour},
+		{"cpu=600", "cpu=60", "", time.Hour},
+		{"cpu=60", "", "cpu=600", 10 * time.Hour},
+		{"cpu=999999999", "", "", 0},
+	} {
+		f, err := slurm.Dialect().Facts("== partitions\np*|up|1:00|0/1/0/1|0/2/0/2\n== limits\nPartitionName=p QoS=N/A\n== accounts\n" +
+			"== associations\nlab|lab|||normal|||||" + c.own + "\n== parents\n||" + c.parent + "\n== qos\nnormal||||||||" + c.qos)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := f.Info.Queues[0].MaxRunningTime; got != c.want {
+			t.Errorf("got %v, want %+v", got, c)
 		}
 	}
 }

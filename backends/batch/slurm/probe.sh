@@ -41,16 +41,16 @@ if [ -n "$gat_enforced" ] && [ -z "${SBATCH_ACCOUNT-}${SBATCH_QOS-}" ]; then
 	gat_cluster=$(echo "$gat_config" | sed -n 's/^ClusterName *= *//p')
 	echo '== associations'
 	gat_own=$(sacctmgr -n -P show user "$(id -un)" withassoc cluster="$gat_cluster" \
-		format=DefaultAccount,Account,Partition,DefaultQOS,QOS,MaxJobs,GrpJobs,MaxSubmitJobs,GrpSubmitJobs 2>/dev/null |
-		awk -F'|' 'NF == 9 && $1 == $2' | head -n 1000)
+		format=DefaultAccount,Account,Partition,DefaultQOS,QOS,MaxJobs,GrpJobs,MaxSubmitJobs,GrpSubmitJobs,GrpTRESRunMins 2>/dev/null |
+		awk -F'|' 'NF == 10 && $1 == $2' | head -n 1000)
 	echo "$gat_own"
 	# An association inherits MaxJobs, but the group limits of each account above it apply separately.
 	echo '== parents'
-	sacctmgr -n -P show assoc cluster="$gat_cluster" user= format=User,Account,ParentName,GrpJobs,GrpSubmitJobs 2>/dev/null |
+	sacctmgr -n -P show assoc cluster="$gat_cluster" user= format=User,Account,ParentName,GrpJobs,GrpSubmitJobs,GrpTRESRunMins 2>/dev/null |
 		awk -F'|' -v account="${gat_own%%|*}" '
-NF == 5 && $1 == "" { parent[$2] = $3; limits[$2] = $4 "|" $5 }
+NF == 6 && $1 == "" { parent[$2] = $3; limits[$2] = $4 "|" $5 "|" $6 }
 END { for (depth = 0; depth < 100 && account in parent; depth++) { print limits[account]; account = parent[account] } }'
 	echo '== qos'
-	sacctmgr -n -P show qos format=Name,Flags,MaxJobsPU,MaxJobsPA,GrpJobs,MaxSubmitJobsPU,MaxSubmitJobsPA,GrpSubmitJobs 2>/dev/null | head -n 5000
+	sacctmgr -n -P show qos format=Name,Flags,MaxJobsPU,MaxJobsPA,GrpJobs,MaxSubmitJobsPU,MaxSubmitJobsPA,GrpSubmitJobs,GrpTRESRunMins 2>/dev/null | head -n 5000
 fi
 :
