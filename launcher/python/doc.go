@@ -18,7 +18,7 @@
 //
 // Calls see the project as it is when they are submitted. Their changes to files are applied on the user's
 // machine before their results are returned. The Pool only lists the files. The Executor and the workers
-// send each other the changes: see _files.py and _directory.py.
+// send each other the changes: see _files.py and _directory.py. _watcher.py saves both from scanning.
 //
 // Each worker has a lasting __main__, with the globals of the user's program that its calls have used: see
 // _globals.py. _settings.py finds the program's other state.

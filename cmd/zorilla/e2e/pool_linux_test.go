@@ -50,6 +50,11 @@ func TestPythonPool(t *testing.T) {
 	pythonTests(t, "test_pool.py", "python3-numpy")
 }
 
+func TestPythonPoolFollowsChanges(t *testing.T) {
+	t.Parallel()
+	pythonTests(t, "test_changes.py")
+}
+
 func TestPythonPoolBlamesHosts(t *testing.T) {
 	t.Parallel()
 	pythonTests(t, "test_hosts.py")

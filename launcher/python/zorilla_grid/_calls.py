@@ -9,6 +9,7 @@ from ._mappings import Mapping
 from ._settings import add_hint
 
 PLAIN = (int, float, bool, type(None))
+NO_SNAPSHOT = {}, 0
 
 
 class BrokenPool(BrokenExecutor):
@@ -54,6 +55,13 @@ class Blob:
             self._copy(self.mapping.data())
         return self._data or self._lease.read()
 
+    def equals(self, view):
+        """Returns whether the blob is a copy of the bytes in a view."""
+        if self.mapping or self.size != len(view):
+            return False
+        pairs = zip(_buffers.pieces(self.data()), _buffers.pieces(view))
+        return all(bytearray(own) == other for own, other in pairs)  # two views would be compared byte by byte
+
     def describe(self, is_local):
         """Returns the size, the address, the digest, and the layout of a mapped array.
 
@@ -72,14 +80,18 @@ class Blob:
 class Call:
     """One call of a function. It is pickled when a worker has room for it."""
 
-    __slots__ = ("future", "values", "keywords", "memo", "snapshot", "packed", "bindings", "blobs", "copied", "losses", "version")
+    __slots__ = ("future", "values", "keywords", "memo", "is_chunk", "snapshot", "packed", "bindings", "blobs", "copied", "losses", "version")
 
-    def __init__(self, fn, args, kwargs, memo=None):
-        """The calls of one map share a memo, so that common arguments are pickled only once."""
-        self.future = Future()
+    def __init__(self, fn, args, kwargs, memo=None, future=None, is_chunk=False):
+        """The calls of one map share a memo, so that common arguments are pickled only once.
+
+        With is_chunk, the only argument is a list of argument tuples, and the result is the list of fn's results.
+        """
+        self.future = future or Future()
+        self.is_chunk = is_chunk
         self.values, self.keywords = (fn, *args, *kwargs.values()), tuple(kwargs)
         self.memo = memo
-        self.snapshot = {}, 0  # the result of Globals.snapshot when the call was submitted
+        self.snapshot = NO_SNAPSHOT  # the result of Globals.snapshot when the call was submitted
         self.packed = self.bindings = self.blobs = None
         self.copied = 0  # bytes of the blobs that were made for this call, and not taken from the memo
         self.losses = 0

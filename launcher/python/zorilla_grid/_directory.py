@@ -10,10 +10,11 @@ import tempfile
 import time
 
 from _stamps import Stamps, checksum  # a worker imports this module from the directory of its script
+from _watcher import Watcher
 
 CHUNK = 4 << 20  # bytes of a file in one message
 TAIL = 4096  # bytes at the end of a file that must be unchanged if it was only appended to
-SCAN_SHARE = 10  # between short calls, scans take at most 1/SCAN_SHARE of the time
+SCAN_SHARE = 10  # between short calls, looking for changes takes at most 1/SCAN_SHARE of the time
 CHANGING_EVENTS = frozenset(
     "open os.rename os.remove os.rmdir os.mkdir os.link os.symlink os.chmod os.truncate "
     "os.system os.posix_spawn os.fork subprocess.Popen sqlite3.connect".split()
@@ -22,6 +23,10 @@ CHANGING_EVENTS = frozenset(
 
 def _inside(directory, path):
     return path.startswith(os.path.join(directory, ""))
+
+
+def _is_synchronized(name):
+    return name != "__pycache__" and not name.startswith(".zorilla-")
 
 
 def _remove(path):
@@ -34,39 +39,79 @@ def _remove(path):
 class Directory:
     """Reports the file changes of calls to the pool, and applies the changes that the pool sends.
 
-    A scan of the directory finds the changes. An audit hook records how Python opened each file, so that
-    the pool can merge the lines that several workers append. The hook also detects writes outside the directory.
+    A watcher selects the paths to examine, whichever code has written them. An audit hook records how Python opened each
+    file, so that the pool can merge the lines that several workers append. The hook also detects writes outside the directory.
     """
 
     def __init__(self, root, send):
         self._root, self._send = os.path.realpath(root), send
         self._stamps = Stamps()
+        self._watcher = Watcher(is_worker=True)
         self._version = 0  # version of the last update from the pool
         self._appended = {}  # maps each file that was opened for appending to the checksum of its tail
-        self._replaced = set()  # files that were truncated or replaced by a rename since the last scan
-        self._elsewhere = set()  # files outside the directory that were written since the last scan
+        self._replaced = set()  # files that were truncated or replaced by a rename since the last report
+        self._elsewhere = set()  # files outside the directory that were written since the last report
         self._dirty = False  # a call may have changed something
         self._updating = False
         self._due = 0
         private = tempfile.gettempdir(), os.environ["ZORILLA_CHANNEL_DIR"], sys.prefix, "/dev", "/proc", "/sys"
         self._private = [os.path.realpath(directory) for directory in private]
+        self._watcher.add(self._root)
         self.ignore_changes()
         sys.addaudithook(self._audit)
 
     def ignore_changes(self):
         """Takes the current files as unchanged."""
-        for path in {*self._stamps.paths(), *self._walk(self._root)}:
-            self._stamps.changed(path)
+        for gone, found in self._candidates():
+            for path in gone + found:
+                self._stamps.changed(path)
         self._appended = {path: self._tail(path) for path in self._appended}
         self._replaced, self._elsewhere = set(), set()
 
+    def examine_all(self):
+        """Makes the next report examine every path. Any thread may call this."""
+        self._watcher.must_scan = True
+
+    def _candidates(self):
+        """Yields two lists of paths that may have changed: those that are gone, children first, and the others, parents first.
+
+        It yields a second time if the watcher asks for a scan because of a new path, such as a hard link.
+        """
+        for _ in range(2):
+            selected = self._watcher.changes()
+            found = []
+            for top in sorted(path for path in selected if os.path.dirname(path) not in selected):
+                if top == self._root:
+                    found += self._walk(top)
+                elif self._is_found(top):
+                    self._watcher.add(top)
+                    found += [top] if os.path.islink(top) else [top, *self._walk(top)]
+
+            gone = sorted((path for path in selected.difference(found) if not os.path.lexists(path)), reverse=True)
+            for path in set(gone) - {self._root}:
+                self._watcher.discard(path)
+            yield gone, found
+            if not self._watcher.must_scan:
+                return
+
+    def _is_found(self, path):
+        """Returns whether a walk would find a path whose directory is unchanged."""
+        directory, name = os.path.split(path)
+        is_below_link = stat.S_ISLNK(self._stamps.get(directory)[0])
+        return not is_below_link and _is_synchronized(name) and os.path.lexists(path)
+
     def _walk(self, directory):
+        """Yields the paths below a directory, and adds them to the watcher."""
         try:
             entries = list(os.scandir(directory))
-        except OSError:
+        except (FileNotFoundError, NotADirectoryError, PermissionError):
+            return
+        except OSError:  # such as a lack of file descriptors; no later event would report these entries
+            self._watcher.must_scan = True
             return
         for entry in entries:
-            if entry.name != "__pycache__" and not entry.name.startswith(".zorilla-"):
+            if _is_synchronized(entry.name):
+                self._watcher.add(entry.path)
                 yield entry.path
                 if entry.is_dir(follow_symlinks=False):
                     yield from self._walk(entry.path)
@@ -107,15 +152,21 @@ class Directory:
         return checksum(path, max(0, size - TAIL), min(size, TAIL)) if size else 0
 
     def report(self, force):
-        """Sends the changes since the last report. Without force, the scan may be postponed."""
+        """Sends the changes since the last report. Without force, the report may be postponed."""
         began = time.monotonic()
         if not force and not self._dirty and began < self._due:
             return
         self._dirty = False
         replaced, self._replaced = self._replaced, set()
-        found = list(self._walk(self._root))
-        for path in sorted(self._stamps.paths() - set(found), reverse=True):
-            if not os.path.lexists(path) and self._stamps.changed(path):
+        for gone, found in self._candidates():
+            self._report_paths(gone, found, replaced)
+        while self._elsewhere:
+            self._report_elsewhere(self._elsewhere.pop())
+        self._due = began + SCAN_SHARE * (time.monotonic() - began)
+
+    def _report_paths(self, gone, found, replaced):
+        for path in gone:
+            if self._stamps.changed(path):
                 self._wrote(path, "removed")
         for path in found:
             start = None  # offset of the appended part
@@ -123,9 +174,6 @@ class Directory:
                 start = self._stamps.get(path)[1]
             if self._stamps.changed(path):
                 self._report_file(path, start, path in replaced)
-        while self._elsewhere:
-            self._report_elsewhere(self._elsewhere.pop())
-        self._due = began + SCAN_SHARE * (time.monotonic() - began)
 
     def _wrote(self, path, how, detail=None):
         self._send("wrote", os.path.relpath(path, self._root), how, detail, self._version)
@@ -147,7 +195,7 @@ class Directory:
                         self._send("data", data)
                 how = "appended" if start is not None else "replaced" if replaced else "changed"
                 self._wrote(path, how, stat.S_IMODE(mode))
-        except FileNotFoundError:  # a thread of the call removed the file; the next scan reports that
+        except FileNotFoundError:  # a thread of the call removed the file; the next report has that
             pass
         except OSError as e:
             self._wrote(path, "unreadable", e.strerror)
@@ -189,6 +237,8 @@ class Directory:
             with open(path, "wb") as f:  # write in place, because a call may still have the file open
                 f.write(data)
             os.chmod(path, stat.S_IMODE(mode))
+        if mode:
+            self._watcher.add(path)
         self._stamps.changed(path)
         if path in self._appended:
             self._appended[path] = self._tail(path)

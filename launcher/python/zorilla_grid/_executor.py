@@ -15,6 +15,7 @@ import weakref
 from . import _settings
 from ._calls import BrokenPool, Call, WriteError
 from ._globals import Globals
+from ._outcome import Outcome
 from ._scheduler import FIRST_WORKERS, Scheduler
 
 # Flags of "zorilla run" and "zorilla up" that Executor accepts as keyword arguments.
@@ -90,6 +91,20 @@ def _await(future, deadline):
     return future.exception(deadline - time.monotonic())
 
 
+def _chunks(items, size):
+    while chunk := list(itertools.islice(items, size)):
+        yield chunk
+
+
+def _flatten(chunks):
+    """Yields the items of the lists from a generator, and keeps no reference to an item that it has yielded."""
+    with contextlib.closing(chunks):
+        for chunk in chunks:
+            chunk.reverse()
+            while chunk:
+                yield chunk.pop()
+
+
 class Executor(concurrent.futures.Executor):
     """Runs calls in one Python process for each slot of your machines.
 
@@ -147,13 +162,23 @@ class Executor(concurrent.futures.Executor):
         return self._submit([Call(fn, args, kwargs)])[0]
 
     def map(self, fn, *iterables, timeout=None, chunksize=1, buffersize=None):
-        """Works like concurrent.futures.Executor.map. chunksize is ignored. Ctrl-C also stops the running calls."""
+        """Works like ProcessPoolExecutor.map. Each chunk is one call of the pool. Ctrl-C also stops the running calls."""
+        if buffersize is not None and not isinstance(buffersize, int):
+            raise TypeError("buffersize must be an integer or None")
         if chunksize < 1 or buffersize is not None and buffersize < 1:
             raise ValueError("chunksize and buffersize must be >= 1")
         deadline = float("inf") if timeout is None else time.monotonic() + timeout
         memo = None if buffersize else {}  # the caller may change an argument between two results
-        calls = (Call(fn, args, {}, memo) for args in zip(*iterables))
-        return self._results(collections.deque(self._submit(list(itertools.islice(calls, buffersize)))), calls, deadline)
+        ended = threading.Condition()
+
+        is_chunk = chunksize > 1
+        arguments = zip(*iterables)
+        if is_chunk:
+            arguments = zip(_chunks(arguments, chunksize))
+        calls = (Call(fn, args, {}, memo, Outcome(ended), is_chunk) for args in arguments)
+        futures = collections.deque(self._submit(list(itertools.islice(calls, buffersize))))
+        results = self._results(futures, calls, deadline)
+        return _flatten(results) if is_chunk else results
 
     def shutdown(self, wait=True, *, cancel_futures=False):
         with self._lock:

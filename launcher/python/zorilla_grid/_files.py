@@ -12,6 +12,7 @@ import time
 
 from ._mappings import is_mapped
 from ._stamps import COARSE_RESOLUTION, RESOLUTION, Stamps
+from ._watcher import Watcher
 
 MAX_SENT = 64 << 20  # bytes in one update; a larger change starts new workers, which share the transfer
 MAX_IN_MEMORY = 16 << 20  # bytes of a worker's file that are buffered in memory; a larger file is buffered on disk
@@ -65,10 +66,22 @@ class Files:
         self._sent = set()  # the names that new workers get; calls may have written others
         self._read_only = set()  # the names of read-only inputs, which the workers of a host share
         self._directories = {}  # the entries of each directory by its path; None if the entries may be outdated
+        self._outdated = set()  # the directories that have None there
+        self._names_of = {}  # the names of each local path
         self._stamps = Stamps()
+        self._watcher = Watcher(is_worker=False)
         self._changes = {}  # the version of a name's last change and the worker that has it, oldest first
         self._created = False  # calls have created files since the last listing
         self._checked_at = 0  # time of the last check, in nanoseconds
+
+    def close(self):
+        self._watcher.close()
+
+    def _set_path(self, name, path):
+        self._paths[name] = path
+        if path:
+            self._names_of.setdefault(path, set()).add(name)
+            self._watcher.add(path)
 
     def _log(self, name, worker=None, by_call=False):
         self.version += 1
@@ -84,15 +97,35 @@ class Files:
         """
         self._checked_at = time.time_ns()
         stale = not self.listed or with_created and self._created
-        for name, path in self._paths.items():
-            if path and self._stamps.changed(path):
-                self._log(name, by_call=is_mapped(path))
-                stale |= name.endswith((".gitignore", ".zorillaignore")) or stat.S_ISLNK(self._stamps.get(path)[0])
-        for path, old in self._directories.items():
-            self._directories[path] = _names(path)
-            stale |= self._directories[path] != old
+        selected = self._watcher.changes()
+        for path in selected & self._names_of.keys():
+            if self._stamps.changed(path):
+                for name in self._names_of[path]:
+                    self._log(name, by_call=is_mapped(path))
+                    stale |= name.endswith((".gitignore", ".zorillaignore")) or stat.S_ISLNK(self._stamps.get(path)[0])
+        stale |= self._check_entries(selected)
         self._created &= not stale
         return stale
+
+    def _check_entries(self, selected):
+        """Returns whether a directory has gained or lost an entry. selected has the paths that may have changed."""
+        changed = False
+        listed = selected & self._directories.keys() | self._outdated
+        self._outdated = set()
+        for path in listed:
+            old = self._directories[path]
+            self._directories[path] = _names(path)
+            changed |= self._directories[path] != old
+
+        for path in selected:
+            directory, name = os.path.split(path)
+            entries = self._directories.get(directory)
+            if entries is None or directory in listed:
+                continue
+            exists = name != "__pycache__" and os.path.lexists(path)
+            changed |= exists != (name in entries)
+            (entries.add if exists else entries.discard)(name)
+        return changed
 
     def set_list(self, encoded):
         """Stores the file list from the zorilla process. See the Go function listFiles for its format."""
@@ -100,7 +133,7 @@ class Files:
         before, self._sent = self._sent, set()
         for kind, name, path in zip(fields[0::3], fields[1::3], fields[2::3]):
             self._sent.add(name)
-            self._paths[name] = path or None
+            self._set_path(name, path or None)
             if kind == "r":
                 self._read_only.add(name)
             if path and name not in before:
@@ -123,6 +156,8 @@ class Files:
                 modified = self._checked_at
             resolution = RESOLUTION if modified % 1_000_000_000 else COARSE_RESOLUTION
             self._directories[path] = names if modified < self._checked_at - resolution else None  # else the list may lack an entry
+            if self._directories[path] is None:
+                self._outdated.add(path)
 
     def update(self, worker, version):
         """Returns the changes since version for Directory.update, or None if the worker must be replaced."""
@@ -196,7 +231,7 @@ class Files:
             elif how != "removed":
                 self._copy(content, path, "wb")
                 os.chmod(path, detail)
-        self._paths[name] = path
+        self._set_path(name, path)
         self._stamps.changed(path)
         self._log(name, worker if current else None, by_call=True)
         self._created |= name not in self._sent

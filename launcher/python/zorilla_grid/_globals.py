@@ -27,6 +27,7 @@ import typing
 import weakref
 
 from . import _buffers, _settings
+from ._contents import SCALARS, record_value
 from ._program import show
 
 DEFINITIONS = type, types.FunctionType, type(functools.lru_cache(None)(int))
@@ -58,7 +59,7 @@ def _has_identity(value):
     """Returns whether a copy of a value would be another object. Pickle itself refers to imported definitions."""
     if issubclass(type(value), (*DEFINITIONS, types.ModuleType, types.BuiltinFunctionType)):
         return _is_definition(value)
-    return type(value) not in _settings.SCALARS
+    return type(value) not in SCALARS
 
 
 def _library_instances(kind):
@@ -204,9 +205,21 @@ class Binding:
         self.cycle = {}  # the values of the other globals that both contain the value and are in it, by name
         self.host = None  # the binding that has this global in its cycle; its pickle is used instead of this one's
         self.version = None
+        self.contents = None  # the Contents of this version, if the value is large and plain
         self.data, self.blobs = None, []
         self.failure = None  # the reason why the value cannot be pickled
         self.substitute = _substitute(value)
+
+    def has_pickle(self, data, views):
+        """Returns whether a result of _buffers.dumps equals this binding's. A comparison is faster than a digest."""
+        return data == self.data and len(views) == len(self.blobs) and all(blob.equals(view) for blob, view in zip(self.blobs, views))
+
+
+def _record_contents(binding):
+    """Returns the Contents of a binding's value, or None unless its pickle is large and refers to no other global."""
+    is_large = binding.data is None and bool(binding.blobs)
+    is_alone = not binding.parts and not binding.cycle
+    return record_value(binding.value) if is_large and is_alone else None
 
 
 def _substitute(value):
@@ -240,6 +253,7 @@ class Globals:
         self._latest = lambda: None  # a weak reference to the latest Snapshot
         self._snapshot, self._submitted = None, 0  # those of the current call
         self._modules, self._modules_checked = _settings.Modules(), -1
+        self._module_names = None, {}  # a value of Modules.values, and its part of names
         self._bindings = {}
         self._reached = ()  # of the latest call of reachable: the needs, the time of the oldest check, and the result
         self._resets = collections.Counter()  # calls of _reset, by global
@@ -262,13 +276,19 @@ class Globals:
             return
 
         self._snapshot, self._reached = snapshot, ()
-        self.values = {**self._modules.values, **{name: value for name, value in snapshot.items() if not SPECIAL_NAME.fullmatch(name)}}
-        self.names = {}
-        for name, value in self.values.items():
+        if self._module_names[0] is not self._modules.values:
+            self._module_names = self._modules.values, self._add_names({}, self._modules.values)
+        own = {name: value for name, value in snapshot.items() if not SPECIAL_NAME.fullmatch(name)}
+        self.values = {**self._modules.values, **own}
+        self.names = self._add_names(self._module_names[1].copy(), own)
+
+    def _add_names(self, names, values):
+        for name, value in values.items():
             # A reference to a variable that changes often would give each of its containers a new version.
             if _has_identity(value) and name.strip("_") and name not in self._modules.loop_variables:
-                if id(value) not in self.names or _is_definition(value) and value.__name__ == name:
-                    self.names[id(value)] = name
+                if id(value) not in names or _is_definition(value) and value.__name__ == name:
+                    names[id(value)] = name
+        return names
 
     def release(self):
         """Frees the values that the program no longer has. The pool must be idle."""
@@ -328,12 +348,23 @@ class Globals:
             self.binding(old.host.name)  # keeps its role, and with that its version
 
         new = Binding(name, self.values[name])
+        is_same_object = old is not None and old.value is new.value
+        if is_same_object and self._has_same_contents(old):
+            old.checked = new.checked
+            return old
+
+        contents = _record_contents(old) if is_same_object else None
         views = [] if name in self._modules.constant else self._pickle(new)  # a worker has its own constants
-        digest = hashlib.sha256(b"%d %d" % (id(new.value), self._resets[name]))
-        for part in (new.data or b"", *views):
-            digest.update(part)
-        new.version = digest.digest()[:12]
-        new.blobs = old.blobs if old and old.version == new.version else [self.make_blob(view) for view in views]
+        if is_same_object and old.has_pickle(new.data, views):
+            new.version = old.version
+            new.blobs = old.blobs
+            new.contents = contents  # they were recorded between two equal pickles, so they describe those
+        else:
+            digest = hashlib.sha256(b"%d %d" % (id(new.value), self._resets[name]))
+            for part in (new.data or b"", *views):
+                digest.update(part)
+            new.version = digest.digest()[:12]
+            new.blobs = [self.make_blob(view) for view in views]
 
         if old and old.value is not new.value and isinstance(new.value, types.FunctionType):
             self._reset(_global_names(new.value.__code__)[1])  # the old definition may have assigned them
@@ -344,6 +375,13 @@ class Globals:
             )
         self._bindings[name] = new
         return new
+
+    def _has_same_contents(self, binding):
+        """Returns True if a binding is known to be unchanged without pickling it. None of its parts may have become a global."""
+        if not binding.contents:
+            return False
+        others = (key for key, name in self.names.items() if name != binding.name)
+        return not any(map(binding.contents.has_container, others)) and binding.contents.is_unchanged()
 
     def _reset(self, names):
         """Makes workers load some globals again, even if their values are the same."""

@@ -120,6 +120,8 @@ class Scheduler:
             self._program.flush()
         self.has_status.set()
         self._segments.close()
+        self._files.close()
+        self._sources.close()
         self._program.close()
         self._program = None  # break the reference cycle
 
@@ -175,6 +177,7 @@ class Scheduler:
             w.retired |= ending or w.job in self._outdated
             if w.retired and not w.calls and w.used:
                 w.last_call, w.last_data_at = Call(int, (), {}), time.monotonic()
+                self._send(w, "closing")
                 self._start(w, w.last_call)
             elif w.retired and not w.calls:
                 self._close(w)
@@ -270,7 +273,7 @@ class Scheduler:
 
     def _send_call(self, w, number, call):
         is_local = w.shares_memory or self.status["local"] and not self._segments.probe()
-        self._send(w, "call", number, call.packed, call.keywords, call.bindings, call.describe_blobs(is_local))
+        self._send(w, "call", number, call.is_chunk, call.packed, call.keywords, call.bindings, call.describe_blobs(is_local))
 
     def _grow(self):
         while self._waiting and self._waiting[0].future.cancelled():

@@ -17,7 +17,8 @@ import tokenize
 import types
 import warnings
 
-SCALARS = frozenset((int, float, complex, bool, str, bytes, type(None)))
+from ._contents import SCALARS, Contents
+
 IMMUTABLE = tuple, frozenset, os.PathLike, type, types.FunctionType, types.BuiltinFunctionType
 MAX_PLAIN = 1000  # limit on the elements of a plain value
 MAIN_GUARDS = [ast.dump(ast.parse(test, mode="eval").body) for test in ("__name__ == '__main__'", "'__main__' == __name__")]
@@ -251,6 +252,10 @@ class _Source:
             return True
 
 
+def _is_class_of(module_name, value):
+    return type(value) is type and value.__module__ == module_name
+
+
 class Modules:
     """Watches the globals of the user's own modules."""
 
@@ -268,6 +273,9 @@ class Modules:
         self._used_by_modules = collections.defaultdict(set)  # those that they read or call
         self.reassigned = set()  # the globals that the main program may have assigned since the previous check
         self.loop_variables = set()  # the globals that the main program's for statements assign
+        self._inputs = None  # what the latest classification depended on, apart from the next two
+        self._namespaces = []  # the Contents of the modules, and those of their classes
+        self._mutable = []  # the source, name, value and assigned names of each unchanged value that can change in place
         self._parts_read = 0  # of the main program: its cells, or 1 for a script
 
     def check(self, main):
@@ -275,8 +283,25 @@ class Modules:
         if self._count != len(sys.modules):
             self._count = len(sys.modules)
             self._own = [(name, m) for name, m in list(sys.modules.items()) if m is not None and not is_library(m) and m is not sys.modules["__main__"]]
-        self.values, self.changed, self.constant = {}, [], set()
         self.reassigned = self._read_program(main)
+
+        inputs = self._count, self._parts_read, [id(main.get(name)) for name in self._patched]
+        if inputs != self._inputs or not self._is_unchanged():
+            self._inputs = inputs
+            self._classify(main)
+
+    def _is_unchanged(self):
+        if not all(contents.is_unchanged() for contents in self._namespaces):
+            return False
+        return not any(source.is_changed(name, value, assigned, self._mentioned) for source, name, value, assigned in self._mutable)
+
+    def _classify(self, main):
+        """Sets values, changed and constant."""
+        self.values, self.changed, self.constant = {}, [], set()
+        self._mutable = []
+        self._namespaces = [Contents(vars(module) for _, module in self._own)]
+        classes = (value for prefix, module in self._own for value in list(vars(module).values()) if _is_class_of(prefix, value))
+        self._namespaces.append(Contents(map(vars, classes)))
 
         for prefix, module in self._own:
             if prefix not in self._sources or self._sources[prefix].spec is not vars(module).get("__spec__"):  # a reload makes a new spec
@@ -288,7 +313,7 @@ class Modules:
             source = self._sources[prefix]
             entries = dict(vars(module))
             for name, value in list(entries.items()):
-                if type(value) is type and value.__module__ == prefix:
+                if _is_class_of(prefix, value):
                     known = (key for key in list(vars(value)) if f"{name}.{key}" in source.literals or key in self._assigned)
                     entries.update((f"{name}.{key}", vars(value)[key]) for key in known)
 
@@ -302,8 +327,11 @@ class Modules:
                     if name in source.changed or source.is_changed(name, value, assigned, self._mentioned):
                         source.changed.add(name)  # workers must also see a change back
                         self.changed.append(f"{prefix}:{name}")
-                    elif name in source.literals and name not in source.computed:
+                        continue
+                    if name in source.literals and name not in source.computed:
                         self.constant.add(f"{prefix}:{name}")
+                    if type(value) not in SCALARS and not issubclass(type(value), (type, types.FunctionType)):
+                        self._mutable.append((source, name, value, assigned))
 
     def _read_program(self, main):
         """Reads the script, or the new cells of a notebook. Returns the globals that they assign outside functions."""

@@ -1,8 +1,11 @@
 """Detects when a module of the project is edited."""
 
+import itertools
 import os
 import sys
 import time
+
+from ._watcher import Watcher
 
 
 def _stamp(path):
@@ -21,8 +24,13 @@ class Sources:
         self.path = list(sys.path)
         self._since = time.time_ns()  # no worker has older files
         self._stamps = {}
+        self._watcher = Watcher(is_worker=False)
+        self._links = set()  # the files that are symbolic links; the watcher does not see changes to their targets
         self._modules = 0
         self._edited = False
+
+    def close(self):
+        self._watcher.close()
 
     def below(self, path):
         """Returns path relative to the root, or None if it is outside the project or in site-packages."""
@@ -33,10 +41,17 @@ class Sources:
 
     def add(self, names):
         for name in names:
-            path = os.path.join(self.root, name)
+            *directories, path = itertools.accumulate([self.root, *name.split("/")], os.path.join)
             if path not in self._stamps:
-                self._stamps[path] = stamp = _stamp(path)
-                self._edited |= stamp[0] > self._since
+                for watched in (*directories, path):
+                    self._watcher.add(watched)
+                self._store(path, _stamp(path))
+                self._edited |= self._stamps[path][0] > self._since
+
+    def _store(self, path, stamp):
+        self._stamps[path] = stamp
+        if os.path.islink(path):
+            self._links.add(path)
 
     def edited(self):
         """Returns whether a source file or sys.path has changed since this method last returned True."""
@@ -46,8 +61,13 @@ class Sources:
             modules = (object.__getattribute__(m, "__dict__") for m in list(sys.modules.values()) if issubclass(type(m), type(sys)))
             files = (m.get("__file__") for m in modules)
             self.add(filter(None, (self.below(f) for f in files if isinstance(f, str) and "site-packages" not in f)))
-        now, stamps = time.time_ns(), {path: _stamp(path) for path in self._stamps}
-        if not self._edited and stamps == self._stamps and self.path == sys.path:
+        now = time.time_ns()
+        for path in self._watcher.changes() & self._stamps.keys() | self._links:
+            stamp = _stamp(path)
+            if stamp != self._stamps[path]:
+                self._store(path, stamp)
+                self._edited = True
+        if not self._edited and self.path == sys.path:
             return False
-        self._since, self._stamps, self.path, self._edited = now, stamps, list(sys.path), False
+        self._since, self.path, self._edited = now, list(sys.path), False
         return True

@@ -49,6 +49,3 @@ class Stamps:
     def get(self, path):
         """Returns the mode and the size that a path had at the last call of changed; zeros if it was missing."""
         return self._seen.get(path, ((0, 0), None))[0][:2]
-
-    def paths(self):
-        return self._seen.keys()

@@ -10,8 +10,9 @@ a version mismatch.
     started SHARES_MEMORY                       -->
                                                 <--   call 0, of the initializer
     ready TRACEBACK                             -->
-                                                <--   call NUMBER VALUES KEYWORDS BINDINGS BLOBS
+                                                <--   call NUMBER IS_CHUNK VALUES KEYWORDS BINDINGS BLOBS
                                                 <--   update VERSION ENTRIES
+                                                <--   closing, before the last call
     need NUMBER INDEX                           -->
                                                 <--   blob NUMBER INDEX SIZE, and frames with its bytes
     print STREAM BYTES                          -->
@@ -296,6 +297,8 @@ class Worker:
                     self._blobs.receive(*fields)
                 elif name == "leased":
                     self._leased.put(*fields)
+                elif name == "closing":
+                    self._directory.examine_all()
                 else:
                     self._updates.append(fields)
         finally:  # out of memory
@@ -312,7 +315,7 @@ class Worker:
                 if numbers:
                     self._channel.send("back", numbers)
 
-    def _load(self, number, values, keywords, bindings, blobs):
+    def _load(self, number, is_chunk, values, keywords, bindings, blobs):
         """Updates the globals for a call, and returns its function, its arguments and its keyword arguments."""
         bindings = [binding for binding in bindings if self._main.is_new(binding)]
         places = (value[-1] for value in values + bindings if type(value) is tuple) if blobs else ()
@@ -321,6 +324,8 @@ class Worker:
         for binding in bindings:
             self._main.bind(binding, buffers)
         fn, *args = [_buffers.loads(v[0], map(buffers.get, range(*v[1]))) if type(v) is tuple else v for v in values]
+        if is_chunk:
+            return _call_each, (fn, *args), {}
         named = len(args) - len(keywords)
         return fn, args[:named], dict(zip(keywords, args[named:]))
 
@@ -412,6 +417,10 @@ class Worker:
             seconds = time.monotonic() - began
             self._channel.send("result", call[0], data, views and self._send_buffers(views), failure, seconds)
             del views  # they keep the result in memory
+
+
+def _call_each(fn, chunk):
+    return [fn(*args) for args in chunk]
 
 
 def python_files(root):

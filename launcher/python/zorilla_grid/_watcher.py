@@ -1,0 +1,210 @@
+"""Finds the paths that may have changed, without a scan. Both the pool and its workers use this module.
+
+The watcher only selects paths, and its users examine them: see _stamps.py. It leaves out a path only if inotify
+would have reported a change to it. It therefore selects:
+
+- every path, if inotify is not available or its events are incomplete;
+- a path that has no reliable watch, because of a limit or its file system, and everything below it;
+- everything below a directory that was renamed, replaced or removed;
+- the files that this process has mapped for writing, because a write to memory causes no event.
+
+Linux reports the write of another process to a mapped file only when the mapping ends. Every path is therefore
+also selected from time to time.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import stat
+import time
+from typing import TYPE_CHECKING, Iterable
+
+if __package__ or TYPE_CHECKING:
+    from ._inotify import Inotify
+else:  # a worker imports this module from the directory of its script
+    from _inotify import Inotify
+
+MIN_WATCHED = 100  # fewer paths are as cheap to scan, and a user may have only 128 queues of inotify
+SCAN_INTERVAL = 200e-6  # seconds between two scans, for each path; this is about 20 times the duration of a scan
+WATCH_SHARE = 4  # a pool's watcher takes at most 1/WATCH_SHARE of the user's watches, as do those of all workers of a host
+WRITABLE_MAPPING = re.compile(rb" rw.s \S+ \S+ \S+ +(/.*)")  # in /proc/self/maps; the group is the path
+
+
+def _lstat(path: str) -> os.stat_result | None:
+    try:
+        return os.lstat(path)
+    except OSError:
+        return None
+
+
+def _identity(path: str) -> tuple[int, int] | None:
+    info = _lstat(path)
+    return (info.st_dev, info.st_ino) if info else None
+
+
+class Watcher:
+    """Watches a set of absolute paths, which need not exist."""
+
+    def __init__(self, is_worker: bool) -> None:
+        """A write through a hard link causes no event in the file's other directories, so the pool watches each file.
+
+        A host does not have enough watches for the files of all its workers. They watch only directories, and
+        always select a file that has several links.
+        """
+        self.must_scan = False  # the next call of changes returns every path; users may set this
+        self._is_worker = is_worker
+        self._inotify: Inotify | None = None
+        self._has_tried = False  # to start inotify
+        self._watches: dict[str, int | None] = {}  # all paths, each with its own watch if it has one
+        self._paths: dict[int, set[str]] = {}  # by watch
+        self._children: dict[str, set[str]] = {}  # the paths by their parent directory
+        self._tops: dict[str, tuple[int, int] | None] = {}  # the identity of each path whose parent is not in the set
+        self._covering: set[str] = set()  # paths below which no entry can appear without an event
+        self._unwatched: set[str] = set()  # paths that can change without an event
+        self._mapped: set[str] = set()
+        self._faults = -1  # page faults of this process when the mapped files were listed
+        self._scanned_at = 0.0
+
+    def close(self) -> None:
+        if self._inotify:
+            self._inotify.close()
+        self._inotify = None
+
+    def add(self, path: str) -> None:
+        """Adds a path. Call this before examining the path, and for a directory before its entries."""
+        if path in self._watches:
+            return
+        self._watches[path] = None
+        self._children.setdefault(os.path.dirname(path), set()).add(path)
+
+        if self._inotify:
+            self._renew(self._inotify, path)
+        elif len(self._watches) >= MIN_WATCHED and not self._has_tried:
+            self._has_tried = True
+            with contextlib.suppress(OSError, ImportError):
+                self._inotify = Inotify(WATCH_SHARE * (os.cpu_count() or 1) if self._is_worker else WATCH_SHARE)
+                self._renew_all(self._inotify, self._watches)
+                self.must_scan = True
+
+    def discard(self, path: str) -> None:
+        """Removes a path that no longer exists."""
+        if path not in self._watches:
+            return
+        if self._inotify:
+            self._set_watch(self._inotify, path, None)
+        del self._watches[path]
+        self._tops.pop(path, None)
+        self._covering.discard(path)
+        self._unwatched.discard(path)
+
+        parent = os.path.dirname(path)
+        self._children[parent].remove(path)
+        if not self._children[parent]:
+            del self._children[parent]
+
+    def changes(self) -> set[str]:
+        """Returns the paths that may have changed since the last call.
+
+        A directory comes with all added paths below it, and any of its entries may be new. If a directory is not in
+        the result, its new entries are.
+        """
+        if not self._inotify:
+            self.must_scan = False
+            return set(self._watches)
+
+        changed = self._with_descendants(self._read_events(self._inotify))
+        self._renew_all(self._inotify, changed & self._watches.keys())
+
+        if self.must_scan and self._is_worker:
+            self._renew_all(self._inotify, self._watches)  # finds the other paths of a new hard link
+        if self.must_scan or time.monotonic() - self._scanned_at > SCAN_INTERVAL * len(self._watches):
+            self.must_scan = False
+            self._scanned_at = time.monotonic()
+            return changed.union(self._watches)
+        return changed | self._with_descendants(self._unwatched) | self._mapped_files()
+
+    def _read_events(self, inotify: Inotify) -> Iterable[str]:
+        events = inotify.read()
+        if events is None:
+            return self._watches
+
+        paths = [os.path.join(path, name) if name else path for watch, name in events for path in self._paths.get(watch, ())]
+        # No event reports that a directory above these was replaced.
+        return paths + [path for path, identity in self._tops.items() if _identity(path) != identity]
+
+    def _with_descendants(self, paths: Iterable[str]) -> set[str]:
+        found = set(paths)
+        pending = list(found)
+        for path in pending:
+            if path in self._children:
+                new = self._children[path] - found
+                found |= new
+                pending += new
+        return found
+
+    def _renew_all(self, inotify: Inotify, paths: Iterable[str]) -> None:
+        for path in sorted(paths):  # a directory comes before its entries
+            self._renew(inotify, path)
+
+    def _renew(self, inotify: Inotify, path: str) -> None:
+        """Watches whatever is now at a path."""
+        parent = os.path.dirname(path)
+        if parent in self._watches:
+            self._tops.pop(path, None)
+        else:
+            self._tops[path] = _identity(path)
+        is_covered = path in self._tops or parent in self._covering
+        info = _lstat(path) if is_covered else None
+        is_directory = info is not None and stat.S_ISDIR(info.st_mode)
+
+        watch = None
+        if info is None:
+            is_reliable = is_covered
+        elif self._is_worker and not is_directory:
+            is_reliable = info.st_nlink == 1
+            if not is_reliable and path not in self._unwatched:
+                self.must_scan = True  # the file may have been written through this link, and has another path
+        else:
+            watch = inotify.add(path, info.st_dev)
+            is_reliable = watch is not None
+        self._set_watch(inotify, path, watch)
+
+        self._unwatched.discard(path)
+        self._covering.discard(path)
+        if not is_reliable:
+            self._unwatched.add(path)
+        elif is_directory or info is None:
+            self._covering.add(path)
+
+    def _set_watch(self, inotify: Inotify, path: str, watch: int | None) -> None:
+        old = self._watches[path]
+        self._watches[path] = watch
+        if watch is not None:
+            self._paths.setdefault(watch, set()).add(path)
+        if old is not None and old != watch:
+            self._paths[old].remove(path)
+            if not self._paths[old]:
+                del self._paths[old]
+                inotify.remove(old)
+
+    def _mapped_files(self) -> set[str]:
+        """Returns the paths that this process has mapped for writing, or all paths if that is unknown.
+
+        The list of mappings is slow to read. The first write to a new mapping causes a page fault, so the list
+        is read only after one.
+        """
+        import resource  # Windows lacks it
+
+        usage = resource.getrusage(resource.RUSAGE_SELF)
+        faults = usage.ru_minflt + usage.ru_majflt
+        if faults != self._faults:
+            try:
+                with open("/proc/self/maps", "rb", 0) as f:
+                    names = WRITABLE_MAPPING.findall(f.read())
+            except OSError:  # no file descriptor is free
+                return set(self._watches)
+            self._mapped = {os.fsdecode(name.replace(rb"\012", b"\n")) for name in names}
+            self._faults = faults
+        return self._mapped & self._watches.keys()
