@@ -54,6 +54,7 @@
 //	snapshot   files of a running program: checkpoints and live copies
 //	replica    moves snapshots between nodes
 //	spool      stdout and stderr of workers
+//	feed       a pipe as the standard input of a worker
 //	compress   compression for slow links
 //	glob       the patterns of --return
 //	codefile   recognizes files that could run as code

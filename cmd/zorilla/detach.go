@@ -183,8 +183,8 @@ func (d *detachedDisplay) warn(format string, args ...any) {
 type startup struct {
 	inSession bool // the run uses an existing session, which has already logged in to the sites
 
-	submitted bool
-	sites     map[string]record.SiteState
+	inputsRead bool
+	sites      map[string]record.SiteState
 }
 
 // add records an event, and reports whether the run can continue in the background. That requires that
@@ -195,6 +195,7 @@ func (s *startup) add(event record.EventData) bool {
 		s.sites = make(map[string]record.SiteState)
 	}
 
+	s.inputsRead = s.inputsRead || endsInputs(event)
 	switch e := event.(type) {
 	case record.RunStarted:
 		for _, name := range e.Sites {
@@ -203,7 +204,6 @@ func (s *startup) add(event record.EventData) bool {
 	case record.SiteChanged:
 		s.sites[e.Site] = e.State
 	case record.JobSubmitted:
-		s.submitted = true
 		for _, name := range e.Standby {
 			if s.sites[name] == "" {
 				s.sites[name] = record.SiteStandby
@@ -213,8 +213,8 @@ func (s *startup) add(event record.EventData) bool {
 		return !e.NotStarted
 	}
 
-	if !s.submitted || s.inSession {
-		return s.submitted
+	if !s.inputsRead || s.inSession {
+		return s.inputsRead
 	}
 
 	usable := false
@@ -227,4 +227,15 @@ func (s *startup) add(event record.EventData) bool {
 		}
 	}
 	return usable
+}
+
+// endsInputs reports whether an event shows that the launcher has read all inputs, including the end of a pipe.
+func endsInputs(event record.EventData) bool {
+	switch e := event.(type) {
+	case record.JobSubmitted:
+		return !e.Piped
+	case record.Noted:
+		return e.Code == record.NotePipeEnded
+	}
+	return false
 }

@@ -26,6 +26,8 @@ func TestStartup(t *testing.T) {
 		{"all sites failed", false, events{submitted, site("a", record.SiteFailed), site("b", record.SiteFailed)}, false},
 		{"never started", false, events{record.RunEnded{NotStarted: true}}, false},
 		{"already ended", false, events{record.RunEnded{}}, true},
+		{"open pipe", true, events{record.JobSubmitted{Piped: true}}, false},
+		{"pipe has ended", true, events{record.JobSubmitted{Piped: true}, record.Noted{Code: record.NotePipeEnded}}, true},
 		{"session", true, events{submitted}, true},
 	} {
 		s := startup{inSession: tt.inSession}

@@ -141,6 +141,9 @@ func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, exe
 	asker := d.asker
 	stop := interrupts(screen, asker)
 	defer stop.close()
+	if job.ReadsPipe() {
+		stop.expectPipe()
+	}
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
 		Workers:      job.Workers,
 		JSON:         view.JSON,
@@ -164,6 +167,9 @@ func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, exe
 			if first {
 				stop.setRun(e.Run)
 				warnOfPipe()
+			}
+			if endsInputs(e.Data) {
+				stop.endPipe(time.Now())
 			}
 			printer.Event(e)
 			if first && view.UI {

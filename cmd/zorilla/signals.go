@@ -22,7 +22,7 @@ import (
 // Every command that acts on remote machines handles signals as follows:
 //
 //	SIGINT, SIGTERM  stop gracefully
-//	SIGHUP           the terminal was closed; continue
+//	SIGHUP           the terminal was closed; continue, unless the job is reading a pipe
 //	SIGPIPE          the output has no reader; only the write fails
 //	SIGQUIT          exit at once, without cleaning up
 //
@@ -181,6 +181,9 @@ type stopper struct {
 	closed bool      // the terminal was closed
 	detach func()    // if set, an interrupt calls it instead of stopping the run; see detachOnSignal
 
+	readsPipe bool      // the job's standard input is a pipe
+	pipeEnded time.Time // zero while that pipe is open
+
 	terminal bool // there was a terminal at the start
 }
 
@@ -224,6 +227,9 @@ func (st *stopper) watch(canContinue func(run string) bool, exit func(message st
 		select {
 		case sig := <-st.signals:
 			switch {
+			case sig == syscall.SIGHUP && st.mayHaveCutPipe(time.Now()):
+				terminated = nil
+				st.interrupt(time.Now())
 			case sig == syscall.SIGHUP:
 				st.hangUp()
 			case sig == syscall.SIGQUIT, sig == syscall.SIGTERM && runtime.GOOS == "windows":
@@ -350,6 +356,30 @@ func exitedWithoutCleanup(command string) string {
 	return hint.Add("exiting without cleaning up the sites", "clean up with "+command)
 }
 
+// expectPipe records that the job's standard input is a pipe.
+func (st *stopper) expectPipe() {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.readsPipe = true
+}
+
+// endPipe records that the launcher has read the end of that pipe.
+func (st *stopper) endPipe(now time.Time) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.pipeEnded = now
+}
+
+// mayHaveCutPipe reports whether a hangup must stop the run. It also kills the writer of an open pipe, and the worker
+// would take a part of its input for the whole. The end of the pipe may be noticed just before the signal.
+func (st *stopper) mayHaveCutPipe(now time.Time) bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	wasOpen := st.pipeEnded.IsZero() || now.Sub(st.pipeEnded) < sameInterrupt
+	isStopping := st.count > 0
+	return st.readsPipe && wasOpen && !isStopping
+}
+
 // hangUp records that the terminal was closed. The run continues.
 func (st *stopper) hangUp() {
 	st.mu.Lock()
@@ -358,7 +388,7 @@ func (st *stopper) hangUp() {
 		return // both the shell and the kernel may send SIGHUP
 	}
 	st.closed = true
-	if st.run != "" {
+	if st.run != "" && st.count == 0 {
 		st.printf("%s", hint.Add("the terminal was closed, but the run continues", "follow it with zorilla attach "+st.run))
 	}
 }

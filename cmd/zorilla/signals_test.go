@@ -77,6 +77,45 @@ func TestSIGTERM(t *testing.T) {
 	}
 }
 
+// A hangup kills the writer of a pipe, which must not look like the end of the input.
+func TestHangUpWhileReadingPipe(t *testing.T) {
+	for name, c := range map[string]struct {
+		readsPipe bool
+		endedAgo  time.Duration // zero if the pipe is open
+		wantCount int
+	}{
+		"no pipe":    {false, 0, 0},
+		"open":       {true, 0, 1},
+		"just ended": {true, time.Millisecond, 1},
+		"ended":      {true, time.Minute, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			st := &stopper{
+				graceful: make(chan struct{}),
+				signals:  make(chan os.Signal),
+				pending:  make(chan func(), 8),
+				done:     make(chan struct{}),
+			}
+			if c.readsPipe {
+				st.expectPipe()
+			}
+			if c.endedAgo > 0 {
+				st.endPipe(time.Now().Add(-c.endedAgo))
+			}
+			st.wg.Go(func() { st.watch(nil, nil) })
+
+			st.signals <- syscall.SIGHUP
+			<-time.After(time.Second)
+			st.signals <- syscall.SIGHUP // both the shell and the kernel may send one
+			close(st.done)
+			st.wg.Wait()
+			if st.count != c.wantCount {
+				t.Errorf("%s: %d interrupts, want %d", name, st.count, c.wantCount)
+			}
+		})
+	}
+}
+
 func TestSignalsInBackground(t *testing.T) {
 	skip.UnlessUnix(t, "SIGTERM always ends a launcher on Windows")
 	for _, c := range []struct {

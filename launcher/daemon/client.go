@@ -158,6 +158,15 @@ func (c *Client) run(ctx context.Context, job workload.Job, opts runner.Options,
 		return end, err
 	}
 	job.Umask = cmp.Or(job.Umask, disk.ProcessUmask())
+	request := submission{Version: opts.Version}
+	if pipe := job.TakePipe(); pipe != nil {
+		request.Pipe = filepath.Join(c.dir, "pipe-"+rand.Text()[:8])
+		stopPipe, err := offerPipe(pipe, request.Pipe)
+		if err != nil {
+			return end, err
+		}
+		defer stopPipe()
+	}
 	if job.StdinFrom != nil {
 		copied := filepath.Join(c.dir, "stdin-"+rand.Text())
 		defer os.Remove(copied)
@@ -165,7 +174,7 @@ func (c *Client) run(ctx context.Context, job workload.Job, opts runner.Options,
 			return end, err
 		}
 	}
-	encoded, err := encode(job)
+	request.Job, err = encode(job)
 	if err != nil {
 		return end, err
 	}
@@ -187,7 +196,7 @@ func (c *Client) run(ctx context.Context, job workload.Job, opts runner.Options,
 		follower.PreparePackages = j.preparePackages
 	}
 	ctx = context.WithoutCancel(ctx) // keep waiting after cancellation, because a stopped job still has a result
-	end, err = submitRoute.Follow(ctx, c.control, submission{Version: opts.Version, Job: encoded}, follower)
+	end, err = submitRoute.Follow(ctx, c.control, request, follower)
 	return end, c.explain(ctx, err)
 }
 

@@ -33,6 +33,8 @@ type submission struct {
 	// [workload.Spec], because that needs the command's own environment. The job's project and packages
 	// have private state, which they pass on only through GobEncode.
 	Job []byte `json:"job"`
+	// Pipe is the path of the socket of [offerPipe], or empty.
+	Pipe string `json:"pipe,omitempty"`
 }
 
 // A siteRequest is the request to add a site.

@@ -116,6 +116,14 @@ func (srv *server) submit(ctx context.Context, request submission, stream *contr
 		}
 	})
 	opts := runner.Options{Events: stream.Event}
+	if request.Pipe != "" {
+		pipe, err := dialPipe(ctx, request.Pipe)
+		if err != nil {
+			return result{}, err
+		}
+		defer pipe.Close()
+		opts.Pipe = pipe
+	}
 	stop := runner.Stopper{Graceful: stream.Stop(), Now: stream.StopNow()}
 	return encodeResult(srv.session.RunJob(ctx, job, opts, stop)), nil
 }

@@ -3,6 +3,7 @@ package record
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -261,11 +262,14 @@ const (
 	NoteNeedsRoom     NoteCode = "needs-room"     // a cluster without a hub keeps only the results that fit into its shared directory
 	NoteWouldRun      NoteCode = "would-run"      // tasks that a rerun would run, and why; only with --dry-run
 	NoteRequest       NoteCode = "request"        // the number of cores that Zorilla has chosen to request from a scheduler
+	NotePipeEnded     NoteCode = "pipe-ended"     // the pipe that is streamed to the worker has ended
 	NoteRoutine       NoteCode = "routine"        // a step has succeeded as expected
 )
 
 // IsDetail reports whether a note with this code is printed only with --verbose.
-func (c NoteCode) IsDetail() bool { return c == NoteSitesLend || c == NoteRequest || c == NoteRoutine }
+func (c NoteCode) IsDetail() bool {
+	return slices.Contains([]NoteCode{NoteSitesLend, NoteRequest, NotePipeEnded, NoteRoutine}, c)
+}
 
 // IsReadiness reports whether a note with this code says what happens while the launcher is offline. Such a note
 // replaces the previous one.
@@ -291,6 +295,7 @@ func (Progressed) EventType() string { return "progress" }
 // job only waits for slots.
 type JobSubmitted struct {
 	Standby []string `json:"standby,omitempty"` // names of the sites that are contacted only when they are needed
+	Piped   bool     `json:"piped,omitempty"`   // true if the standard input is still being read; a note with the code "pipe-ended" reports its end
 }
 
 // EventType implements [EventData].

@@ -70,6 +70,9 @@ type SavedJob struct {
 	Packages wire.Digest
 	Command  []byte // the resolved job, in the encoding of the first launcher
 
+	// StreamsStdin is set if the job's standard input is a pipe of the first launcher.
+	StreamsStdin bool `json:",omitempty"`
+
 	// Begun is set once a worker was granted, or a site was able to start one without the launcher. Until then
 	// the sites have no results, and will get none.
 	Begun bool

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -32,6 +31,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/feed"
 )
 
 // A jobRun takes one job through the steps listed in the package comment. Each step adds the parts that do its work.
@@ -290,7 +290,7 @@ func (j *jobRun) release() {
 	}
 
 	if !j.resumable {
-		os.Remove(inputs.StdinCopy(j.dir))
+		feed.Remove(inputs.StdinCopy(j.dir))
 		j.results.RemoveSaved(j.dir)
 	}
 	disk.Remove(inputs.ScriptCopies(j.dir)) //nolint:errcheck // a leftover is removed with the run

@@ -39,6 +39,7 @@ type jobParts struct {
 	handover *handover       // lets another launcher take the job over
 
 	remote   *inputs.Remote
+	pipe     *pipedInput
 	packages *packages.Server
 	lists    *packages.Lists
 
@@ -82,6 +83,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 	}
 	p.work, p.halt = context.WithCancel(progress.WithReporter(ctx, j.events.Progress))
 	p.primary = newPrimary(id, r.agent, r.session.Closing, p.demand.End)
+	p.pipe = &pipedInput{primary: p.primary, emit: emit}
 	p.handover.possible = r.outlivesLauncher() && j.managed() && !job.Unlisted
 	p.handover.isLocal = r.outlivesLauncher() && canAttachResults(job) && !slices.ContainsFunc(j.cfg.Sites, provision.IsRemote)
 
@@ -170,13 +172,16 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 
 	p.readiness = &readinessTracker{
 		independent: !traits.Stateful,
-		exceptions:  func() []string { return offlineExceptions(job, traits, p.follower.HubLacksCheckpoints()) },
-		conditions:  func() []siteCondition { return r.siteConditions(job, p.demand) },
-		over:        p.primary.ending,
-		begin:       p.handover.begin,
-		hasProgram:  r.dir.HasKeptProgram,
-		emit:        emit,
-		sites:       make(map[string]*readiness),
+		exceptions: func() []string {
+			return append(offlineExceptions(job, traits, p.follower.HubLacksCheckpoints()), p.pipe.offlineExceptions()...)
+		},
+		awaitsPipe: p.pipe.isAwaited,
+		conditions: func() []siteCondition { return r.siteConditions(job, p.demand) },
+		over:       p.primary.ending,
+		begin:      p.handover.begin,
+		hasProgram: r.dir.HasKeptProgram,
+		emit:       emit,
+		sites:      make(map[string]*readiness),
 	}
 
 	p.workers = &workerTracker{
@@ -221,6 +226,7 @@ func (j *jobRun) close() {
 	j.agent.Library().Drop(j.jobID)
 
 	j.origin.wait() // it reads the snapshot of the inputs
+	j.pipe.close(j.origin.recorder.AddInput)
 	if j.siteOut != nil {
 		j.siteOut.dir.Close()
 	}

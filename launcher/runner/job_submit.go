@@ -29,7 +29,7 @@ import (
 
 // submit reads the inputs and submits the job to the launcher's node.
 func (j *jobRun) submit(ctx context.Context) error {
-	if err := j.job.ReadStdin(ctx, inputs.StdinCopy(j.dir)); err != nil {
+	if err := j.openStdin(ctx); err != nil {
 		return &inputs.UsageError{Err: err}
 	}
 	given := j.job.Inputs
@@ -80,7 +80,11 @@ func (j *jobRun) submit(ctx context.Context) error {
 	}
 
 	standby := sites.NamesOf(j.cfg.Sites, func(s *sites.Site) bool { return provision.TraitsOf(s).Deferred })
-	j.events.Emit(record.JobSubmitted{Standby: standby})
+	readsPipe := j.job.StreamsStdin && !j.job.Resume
+	j.events.Emit(record.JobSubmitted{Standby: standby, Piped: readsPipe})
+	if readsPipe {
+		j.pipe.watch(j.work, j.handover.possible)
+	}
 	if j.job.Guests {
 		j.guests.announce(j.mayGetGuests(j.session.Requests()), len(j.session.Guests.List().Invitations) > 0)
 	}
@@ -271,6 +275,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Network:          network(want, j.cfg.Sites),
 		ReversePorts:     j.gateway.reversePorts(j.session.NodeID()),
 		Channel:          want.Channel != "",
+		PipedStdin:       want.StreamsStdin,
 	}
 
 	if j.app.Kind == runtimes.Command {

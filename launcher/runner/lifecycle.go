@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,9 +153,7 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 	}
 
 	end, err = wait(ctx, stop)
-	if lateErr := j.late.Err(); lateErr != nil {
-		err = lateErr
-	}
+	err = cmp.Or(j.late.Err(), j.pipe.err(end), err)
 	if end.Outcome != record.OutcomeInterrupted {
 		r.session.AwaitHubReports(ctx)
 	}

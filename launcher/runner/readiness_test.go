@@ -40,6 +40,7 @@ func newReadinessTest(t *testing.T, sweep bool) *readinessTest {
 		exceptions:  func() []string { return nil },
 		independent: sweep,
 		conditions:  func() []siteCondition { return []siteCondition{r.das, r.lab} },
+		awaitsPipe:  func() bool { return false },
 		over:        func() bool { return false },
 		begin:       func() {},
 		hasProgram:  func() bool { return true },
@@ -105,6 +106,19 @@ func TestReadinessOfCheckpoints(t *testing.T) {
 	r.wantStatement("hub lacks checkpoints", "das")
 	lacks = false
 	r.wantStatement("hub has all checkpoints", "das")
+}
+
+func TestReadinessAwaitsEndOfPipe(t *testing.T) {
+	r := newReadinessTest(t, false)
+	r.lab.state = record.SiteSkipped
+	isAwaited := true
+	r.awaitsPipe = func() bool { return isAwaited }
+
+	r.covered(core.SiteCovered{Site: "das", Coverage: job.Covered, Caches: true})
+	r.hubReports("das", true)
+	r.wantStatement("pipe is open")
+	isAwaited = false
+	r.wantStatement("worker has read the pipe", "das")
 }
 
 // The user may upgrade zorilla as soon as the run can be left.

@@ -124,6 +124,7 @@ func (r *Runner) streams() session.Streams {
 	streams := session.Streams{
 		wire.StreamChannel:      transport.HandleStream(r.serveChannel),
 		wire.StreamInputs:       transport.HandleStream(r.serveInputs),
+		wire.StreamStdin:        transport.HandleStream(r.serveStdin),
 		wire.StreamOutput:       transport.HandleStream(r.serveOutput),
 		wire.StreamPackages:     transport.HandleStream(r.servePackages),
 		wire.StreamInventory:    transport.HandleStream(r.serveInventory),

@@ -56,6 +56,7 @@ func (t *takeOver) reopen(j *jobRun, events func(record.Event)) error {
 	j.job.Env = saved.Env
 	j.job.Stdin = j.job.Path(saved.Stdin)
 	j.job.StdinFrom = nil
+	j.job.StreamsStdin = saved.StreamsStdin
 	j.largeArgs, err = inputs.LargeArguments(&j.job)
 	if err != nil {
 		rec.closeRecord(nil)

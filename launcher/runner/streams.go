@@ -64,6 +64,14 @@ func (r *Runner) serveChannel(ctx context.Context, st *transport.Stream, key *wi
 	}
 }
 
+// serveStdin sends a piped standard input to the pilot that runs the job's worker.
+func (r *Runner) serveStdin(ctx context.Context, st *transport.Stream, want *wire.StdinWanted) {
+	if r.jobRunBy(ctx, st.Peer().ID, &want.Key) == nil {
+		return
+	}
+	r.jobs.with(ctx, want.Key.Job, func(ctx context.Context, j *jobRun) { j.pipe.serve(ctx, st, want.Offset) })
+}
+
 // serveInputs reads the input files of a job from Zorilla's sbatch when the job starts, and sends the name
 // of the resulting file set to the pilot that runs the job. See [inputs.Late].
 func (r *Runner) serveInputs(ctx context.Context, st *transport.Stream, key *wire.Key) {

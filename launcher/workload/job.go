@@ -165,9 +165,12 @@ type Job struct {
 
 	// Stdin is a file that every worker gets as standard input. Empty means none.
 	Stdin string
-	// StdinFrom is an open file to use as standard input instead of Stdin. A pipe is read to its end. A
-	// regular file is read from its current offset, which does not move. The caller closes the file.
+	// StdinFrom is an open file to use as standard input instead of Stdin. A pipe is streamed to a single worker,
+	// and is otherwise read to its end. A regular file is read from its current offset, which does not move. The caller
+	// closes the file.
 	StdinFrom File
+	// StreamsStdin is set by the launcher if the worker reads a pipe that was still open at the job's submission.
+	StreamsStdin bool
 	// StdinUse decides whether [Job.OpenStdin] takes a pipe that the user has not named.
 	StdinUse literals.StdinUse
 	// MayMissPipe is set by [Job.OpenStdin] if the program may read a pipe that is still open, and does not get it.

@@ -31,9 +31,10 @@ func (r *resolver) decidePipe() error {
 
 // mayTakePipe reports whether the job may get a pipe that the user has not named.
 func (j *Job) mayTakePipe() bool {
-	isSingleWorker := j.Sweep == nil && j.Workers == 1
-	return isSingleWorker && !involvesStrangers(j, &j.Request.Spec)
+	return j.isSingleWorker() && !involvesStrangers(j, &j.Request.Spec)
 }
+
+func (j *Job) isSingleWorker() bool { return j.Sweep == nil && j.Workers == 1 }
 
 // checkPipeIsUnused returns an error if a job that cannot take a pipe would miss its data. A pipe that stays empty for
 // pipeWait may be that of a supervisor, and does not stop the job.
@@ -72,7 +73,7 @@ func (j *Job) openPipe(pipe *os.File, info fs.FileInfo) (opened *os.File, err er
 		j.StdinFrom = opened
 	case j.StdinUse == literals.ReadsSomeStdin:
 		err = errors.New("the program reads a part of its standard input, which is a pipe that may never end")
-		err = hint.Errorf(err, "to read the pipe to its end and send it, add --stdin -")
+		err = hint.Errorf(err, "to give it the pipe, add --stdin -")
 		err = hint.Errorf(err, "to run without it, add --stdin /dev/null")
 	default:
 		j.MayMissPipe = !state.isClosed

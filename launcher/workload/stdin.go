@@ -23,13 +23,33 @@ type File interface {
 	Fd() uintptr
 }
 
-// maxStdin is the largest standard input that is copied to a file, in bytes.
-const maxStdin = 1_000_000_000
+// MaxStdin is the largest standard input that is copied to a file, in bytes.
+const MaxStdin = 1_000_000_000
+
+// ReadsPipe reports whether j.StdinFrom is a pipe, or another file whose end is not known in advance.
+func (j *Job) ReadsPipe() bool {
+	if j.StdinFrom == nil {
+		return false
+	}
+	info, err := j.StdinFrom.Stat() // ReadStdin reports an error
+	return err == nil && !info.Mode().IsRegular()
+}
+
+// TakePipe returns j.StdinFrom and clears it, if that is a pipe that can be streamed. Otherwise it returns nil. Only a
+// single worker can read at its own pace.
+func (j *Job) TakePipe() io.Reader {
+	if !j.ReadsPipe() || !j.isSingleWorker() {
+		return nil
+	}
+	pipe := j.StdinFrom
+	j.StdinFrom = nil
+	return pipe
+}
 
 // ReadStdin turns j.StdinFrom into a named file, j.Stdin, which every attempt of every worker can read.
 // That is the user's own file if possible, else a copy at copyPath, which the caller removes.
 func (j *Job) ReadStdin(ctx context.Context, copyPath string) error {
-	return j.readStdin(ctx, copyPath, maxStdin)
+	return j.readStdin(ctx, copyPath, MaxStdin)
 }
 
 // readStdin is ReadStdin for a copy of at most limit bytes.

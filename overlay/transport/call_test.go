@@ -74,6 +74,7 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		wire.StreamOutput:       all,
 		wire.StreamNetwork:      all,
 		wire.StreamChannel:      all,
+		wire.StreamStdin:        all,
 		wire.StreamInputs:       all,
 		wire.StreamAccess:       all,
 	}

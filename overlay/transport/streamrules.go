@@ -181,7 +181,7 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 20 * time.Second,
 	},
 	// The caller must run the attempt (one start of a worker) that it names. This also holds for
-	// StreamNetwork, StreamChannel and StreamInputs.
+	// StreamNetwork, StreamChannel, StreamStdin and StreamInputs.
 	wire.StreamOutput: {
 		callers:        members,
 		bulk:           true,
@@ -201,6 +201,12 @@ var streamRules = map[wire.StreamKind]streamRule{
 		callers:        members,
 		bulk:           true,
 		maxRequest:     4 << 10,
+		requestTimeout: time.Minute,
+	},
+	wire.StreamStdin: {
+		callers:        members,
+		bulk:           true,
+		maxRequest:     256,
 		requestTimeout: time.Minute,
 	},
 	wire.StreamInputs: {

@@ -56,6 +56,8 @@ type Program struct {
 
 	// Channel connects the standard input of each worker to the launcher; see package pilot/access.
 	Channel bool `cbor:"70,keyasint,omitempty"`
+	// PipedStdin makes the standard input of the job's only worker a pipe that the launcher feeds; see [StreamStdin].
+	PipedStdin bool `cbor:"71,keyasint,omitempty"`
 
 	// Dir is the directory in which the program starts, relative to the worker's directory. Empty means
 	// the worker's directory.

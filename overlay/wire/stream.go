@@ -56,6 +56,7 @@ const (
 
 	StreamChannel StreamKind = 50 // between a worker and a program on the user's machine; opened by the pilot
 	StreamInputs  StreamKind = 51 // asks the launcher for the files of a job submitted through Zorilla's own sbatch; the request is a [Key], and the answer is [Packages]
+	StreamStdin   StreamKind = 52 // a pipe on the launcher, to the pilot whose worker reads it; see [StdinWanted]
 
 	maxStreamKind StreamKind = 63 // hubs relay all kinds; the destination refuses those that it does not serve
 )
@@ -65,6 +66,12 @@ const (
 	MaxLog         = 64 << 10 // the last part of a log, as a [StreamLog] carries it
 	MaxVersionCall = 64 << 10 // a request on a [StreamVersions]
 )
+
+// StdinWanted asks the launcher for the piped standard input of a worker. Package staging/feed describes the answer.
+type StdinWanted struct {
+	Key    Key   `cbor:"1,keyasint"`
+	Offset int64 `cbor:"2,keyasint,omitempty"` // bytes that the worker already has
+}
 
 // MaxHops is the largest number of hubs a stream may cross.
 const MaxHops = 8

@@ -65,6 +65,7 @@ func newPipeline() pipeline {
 		{worker | sweep, reads(reportComplete)},
 		{worker | sweep, reads(exposeGPUs)},
 		{worker | sweep, reads(connectStdin)},
+		{worker, reads(receiveStdin)},
 		{worker | sweep, reads(awaitWriters)},
 		{worker | sweep, reportDiscardedFiles},
 		{worker, reportCoveredFiles},

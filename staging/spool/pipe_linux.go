@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// widenPipe enlarges a pipe to 256 KiB if the system's limits allow it. This reduces context switches
+// WidenPipe enlarges a pipe to 256 KiB if the system's limits allow it. This reduces context switches
 // between the worker and the reader.
-func widenPipe(f *os.File) {
+func WidenPipe(f *os.File) {
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return

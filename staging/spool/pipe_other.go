@@ -4,4 +4,5 @@ package spool
 
 import "os"
 
-func widenPipe(*os.File) {}
+// WidenPipe does nothing on this system.
+func WidenPipe(*os.File) {}

@@ -215,6 +215,19 @@ func (r *Recorder) Inputs(built *staging.Built) {
 	})
 }
 
+// AddInput records an input that was not among the files. Call it after [Recorder.Wait].
+func (r *Recorder) AddInput(in record.OtherInput) {
+	if r == nil || r.sources.Inputs == nil {
+		return
+	}
+	r.update(func() {
+		all := r.sources.Inputs
+		all.Files++
+		all.Bytes += in.Bytes
+		all.Other = append(all.Other, in)
+	})
+}
+
 // Observe records the packages or the image that an event reports, and notes the start of a worker.
 func (r *Recorder) Observe(event record.EventData) {
 	if r == nil {
