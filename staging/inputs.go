@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sort"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -38,21 +39,23 @@ func (in *Inputs) Contains(f *wire.File) bool {
 }
 
 // Copy writes the inputs into root, as [Materialize] does.
-func (in *Inputs) Copy(ctx context.Context, root *os.Root) error { return in.write(ctx, root, nil) }
+func (in *Inputs) Copy(ctx context.Context, root *os.Root) error {
+	return in.write(ctx, root, in.Contains, nil)
+}
 
 // Relocate is like [Inputs.Copy] for a directory that nothing will write to. It moves large files out of the store where
 // that is possible, and the store reads them in root. The caller must call giveBack before it removes the files, also
 // after an error.
 func (in *Inputs) Relocate(ctx context.Context, root *os.Root) (giveBack func(), err error) {
 	relocation := in.Store.NewRelocation(in.Job)
-	return relocation.End, in.write(ctx, root, relocation.Move)
+	return relocation.End, in.write(ctx, root, in.Contains, relocation.Move)
 }
 
-func (in *Inputs) write(ctx context.Context, root *os.Root, adopt adoptFunc) error {
+func (in *Inputs) write(ctx context.Context, root *os.Root, wanted func(*wire.File) bool, adopt adoptFunc) error {
 	if in.Set.Root.IsZero() {
 		return nil
 	}
-	if err := in.Store.materializeWith(ctx, in.Set, root, renewedPolicy(in.RenewedAt), in.Contains, adopt); err != nil {
+	if err := in.Store.materializeWith(ctx, in.Set, root, renewedPolicy(in.RenewedAt), wanted, adopt); err != nil {
 		return err
 	}
 
@@ -130,9 +133,14 @@ func (in *Inputs) matches(ctx context.Context, path string, file io.Reader) bool
 	return true
 }
 
+// find returns the index of an entry.
+func (l *leaf) find(path string) (i int, found bool) {
+	return sort.Find(len(l.files), func(i int) int { return wire.ComparePaths(path, l.files[i].Path) })
+}
+
 // findRegular returns the index of a regular file.
 func (l *leaf) findRegular(path string) (i int, found bool) {
-	i, found = slices.BinarySearchFunc(l.files, path, func(f wire.File, path string) int { return wire.ComparePaths(f.Path, path) })
+	i, found = l.find(path)
 	return i, found && l.files[i].Mode&(wire.ModeDir|wire.ModeLink) == 0
 }
 

@@ -17,6 +17,8 @@ type resultDir struct {
 	path  string
 	// inPlace makes the workspace's own [ProjectDir] the directory, instead of path. Most results are then already there.
 	inPlace bool
+	// rest, if not empty, is the path in the workspace to which inPlace moves the entries that are not results.
+	rest string
 
 	root  *os.Root
 	mover disk.Mover
@@ -134,10 +136,16 @@ func (d *resultDir) finish(ctx context.Context, list *changeList) error {
 	if err := d.open(); err != nil {
 		return err
 	}
-	if d.inPlace {
-		if err := d.prune(ctx); err != nil {
-			return err
-		}
+
+	var err error
+	switch {
+	case d.rest != "":
+		err = d.setRestAside(ctx)
+	case d.inPlace:
+		err = d.prune(ctx)
+	}
+	if err != nil {
+		return err
 	}
 
 	if len(list.changes) == 0 {

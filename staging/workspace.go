@@ -276,8 +276,14 @@ type Moved struct {
 //
 // Finish normally needs no free space. After an error the directory still has all results that were in it.
 func (w *Workspace) Finish(ctx context.Context, sel Selection) (Moved, error) {
+	return w.finish(ctx, sel, "")
+}
+
+// finish is [Workspace.Finish] with a value for resultDir.rest.
+func (w *Workspace) finish(ctx context.Context, sel Selection, rest string) (Moved, error) {
 	h := newHarvest(w, sel)
 	h.results.inPlace = true
+	h.results.rest = rest
 	if err := h.run(ctx); err != nil {
 		return Moved{}, fmt.Errorf("find the output files in %s: %w", w.cfg.Dir, disk.Error(err))
 	}

@@ -114,6 +114,7 @@ type Executor struct {
 	membership    *server.Server
 	reversePorts  access.ReversePorts
 	submitPaths   submitPaths
+	spareProjects spareProjects
 	channels      channels
 	kvm           kvmTrials
 	overlayfs     overlayfsTrial
@@ -465,6 +466,7 @@ func (e *Executor) clean() error {
 		e.temps.close(),
 		disk.Remove(e.scriptsDir()),
 		disk.Remove(e.reserve.Dir),
+		e.spareProjects.close(),
 		e.files.close(),
 	)
 	if err != nil {

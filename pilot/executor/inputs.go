@@ -88,6 +88,10 @@ func makeWorkDir(ctx context.Context, w *workerSettings, l *launch) (undo func()
 			return nil, err
 		}
 		l.attempt.workDir = w.dir
+		isReused, err := reuseProject(ctx, w, l)
+		if isReused {
+			return nil, err
+		}
 		if err := errors.Join(w.dir.Root().MkdirAll(staging.ProjectDir, 0o700), enterWorkDir(w, l)); err != nil {
 			return nil, err
 		}

@@ -93,7 +93,7 @@ func (a *attempt) selectResults(w workerSettings, l *launch, all bool, result *w
 
 	// The next attempt may still write the unmatched files, and a channel has carried them.
 	expectsMatches := !all && !w.program.Channel
-	moved, err := w.space.Finish(a.ctx, staging.Selection{
+	moved, err := finishWorkspace(a.ctx, w, l, staging.Selection{
 		Globs:          globs,
 		KeepUnmatched:  expectsMatches && result.Exit.OK(),
 		InPlace:        w.program.InPlace,
