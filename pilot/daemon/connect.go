@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"slices"
@@ -154,7 +155,14 @@ func (d *daemon) connectAny(ctx context.Context, hubs []string, dialTimeout time
 		}
 
 		ended := make(chan error, 1)
-		if _, err = d.ep.Connect(ctx, c.conn, c.kind, transport.Options{OnClose: func(err error) { ended <- err }}); err == nil {
+		options := transport.Options{OnClose: func(err error) { ended <- err }}
+		if c.kind == transport.Local { // the transport redials only TCP by itself
+			options.More = func(ctx context.Context) (io.ReadWriteCloser, error) {
+				conn, _, err := d.dial(ctx, c.address)
+				return conn, err
+			}
+		}
+		if _, err = d.ep.Connect(ctx, c.conn, c.kind, options); err == nil {
 			return c.conn, c.address, ended, nil
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", c.address, err))
