@@ -13,11 +13,6 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// cacheName is the directory in which Python stores compiled modules. It is not a result. It must also be
-// removed before the next program starts, because Python trusts a compiled module if its source has the
-// same size and the same modification time in seconds.
-const cacheName = "__pycache__"
-
 // A harvest separates the results of one program from the other files of a workspace. It first lists the changes, because the globs that
 // match nothing decide what happens to the other files. All its paths are those of the workspace.
 type harvest struct {
@@ -32,6 +27,7 @@ type harvest struct {
 	unwanted      []string        // entries that remain in the workspace and are not inputs, in the same order
 	changedInputs map[string]bool // the inputs that must be restored
 	taskInputs    map[string]bool // the task's own inputs that still exist
+	caches        []string        // Python's caches in the directories of the inputs
 	list          changeList
 
 	links   map[string]string // the targets of the links that the program has made, by their paths in the project
@@ -137,7 +133,10 @@ func (h *harvest) visitInProject(c changes.Change, name string) error {
 		h.taskInputs[c.Path] = true
 	}
 
-	isCache := isDir && old == nil && c.Base == cacheName && len(h.sel.Globs) == 0
+	isCache := isDir && old == nil && c.Base == cacheName && !namesBytecode(h.sel.Globs)
+	if isCache && h.space.isInputDir(parent(c.Path)) && !h.space.isMount(c.Entry) {
+		h.caches = append(h.caches, c.Path)
+	}
 	if h.envs.leavesOut(name, c.Entry, old != nil) || isCache {
 		return h.omit(c)
 	}
@@ -164,7 +163,7 @@ func (h *harvest) visitInProject(c changes.Change, name string) error {
 
 // omit leaves an entry and its contents out of the results.
 func (h *harvest) omit(c changes.Change) error {
-	if dir := h.space.tracker.Baseline.Lookup(parent(c.Path)); dir == nil || !dir.Mode.IsDir() { // the parent may be moved as a whole
+	if !h.space.isInputDir(parent(c.Path)) { // the parent may be moved as a whole
 		if err := disk.RemoveBelow(c.Dir, c.Base); err != nil {
 			return err
 		}

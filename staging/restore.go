@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/changes"
@@ -37,7 +38,8 @@ func (w *Workspace) emptyUpperLayer() error {
 	if err != nil {
 		return err
 	}
-	return w.removeAll(names)
+	isCache := func(name string) bool { return strings.HasPrefix(name, asidePrefix) }
+	return w.removeAll(slices.DeleteFunc(names, isCache))
 }
 
 // removeAll removes the given paths, which are in the order of a walk.

@@ -109,6 +109,12 @@ func (w *Workspace) isMount(e *changes.Entry) bool {
 	return e.Info.IsDir() && disk.DeviceOf(e.Info) != disk.DeviceOf(w.top)
 }
 
+// isInputDir reports whether a path is a directory of the job's inputs.
+func (w *Workspace) isInputDir(name string) bool {
+	dir := w.tracker.Baseline.Lookup(name)
+	return dir != nil && dir.Mode.IsDir()
+}
+
 // GitMarker is a file in a directory .git that Zorilla has added to the inputs. Nothing in that directory is a result.
 const GitMarker = "zorilla"
 
@@ -168,6 +174,11 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 		added = append(added, name)
 		if err := w.CopyUp(parent(e.Path)); err != nil {
 			return err
+		}
+		if e.Base == cacheName { // an earlier program may have left one
+			if err := disk.RemoveBelow(w.root, name); err != nil {
+				return err
+			}
 		}
 		if e.Info.IsDir() {
 			return w.root.Mkdir(name, 0o700)
@@ -291,13 +302,15 @@ func (w *Workspace) finish(ctx context.Context, sel Selection, rest string) (Mov
 }
 
 // Reset is like [Workspace.Finish], but moves the results to the directory to, and then restores the workspace for the next
-// program. That directory must be on the same file system. The results get the names of [ResultName].
+// program. That directory must be on the same file system. The results get the names of [ResultName]. Of the program's
+// other files, only Python's bytecode for the inputs remains.
 func (w *Workspace) Reset(ctx context.Context, to string, sel Selection) (Moved, error) {
 	h := newHarvest(w, sel)
 	h.results.path = to
 	err := h.run(ctx)
 	if err == nil {
-		err = w.restore(ctx, h.unwanted, h.changedInputs)
+		aside := w.setCachesAside(h.caches)
+		err = errors.Join(w.restore(ctx, h.unwanted, h.changedInputs), w.putCachesBack(aside))
 	}
 	if err != nil {
 		return Moved{}, fmt.Errorf("reset the task directory %s: %w", w.cfg.Dir, disk.Error(err))

@@ -219,6 +219,7 @@ func TestWorkspaceReset(t *testing.T) {
 		"pipe":                        {script: `mkdir new; mkfifo pipe new/pipe; echo 1 > a`, want: map[string]string{"a": "1\n", "new": "/", "pipe": "|", "new/pipe": "|"}},
 		"cache":                       {script: `mkdir __pycache__ sub/__pycache__; echo 1 > __pycache__/a.pyc`},
 		"cache by name":               {script: `mkdir __pycache__; echo 1 > __pycache__/a.pyc`, globs: []string{"**/*.pyc"}, want: map[string]string{"__pycache__": "/", "__pycache__/a.pyc": "1\n"}},
+		"cache among all files":       {script: `mkdir sub/__pycache__; : >sub/__pycache__/a.pyc; : >a`, globs: []string{"**"}, want: map[string]string{"a": ""}},
 		"reserved names":              {script: `echo 1 > stdout; echo 2 > stdout.file; mkdir stderr`, want: map[string]string{"stdout.file": "1\n", "stdout.file.file": "2\n", "stderr.file": "/"}},
 		"unmatched":                   {script: `mkdir empty`, globs: []string{"empty", "*.csv"}, unmatched: []string{"empty", "*.csv"}, want: map[string]string{"empty": "/"}},
 		"read-only top":               {script: `echo 1 > a; chmod 500 .`, want: map[string]string{"a": "1\n"}},
