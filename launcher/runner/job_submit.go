@@ -260,6 +260,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Implied:          uint32(want.Implied),
 		ImageDir:         want.ImageDir,
 		UsesGit:          want.UsesGit,
+		UsesPythonPath:   inputs.UsesPythonPath(want),
 		MayRenameDir:     want.MayRenameDir,
 		ProjectPath:      want.MountedPath(),
 		InPlace:          want.InPlace,

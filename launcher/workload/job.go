@@ -155,6 +155,8 @@ type Job struct {
 	Appended []string
 	// MayRenameDir is [literals.Paths].MayRenameDir.
 	MayRenameDir bool
+	// ReadsPythonPath is set if the started program reads the variable PYTHONPATH.
+	ReadsPythonPath bool
 	// ReadEnv lists the entries of Env that the user has not named, and that are sent because the program reads them.
 	ReadEnv []string
 	// Stale has the candidates for [wire.Program].Stale. It includes names that no pilot has.

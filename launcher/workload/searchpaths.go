@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/pilot/executor/pythonhook"
 	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -89,6 +90,10 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 	var sent, unsent []string
 	isRewritten := onWindows && strings.Contains(value, ";") // each pilot joins the entries with its own separator
 	for _, entry := range format.SplitPaths(value) {
+		if filepath.Base(entry) == pythonhook.DirName { // this run was started by a worker
+			continue
+		}
+
 		dir, pattern := f.locate(entry)
 		at, isSent := f.workerPath(dir)
 		isInstalled := f.inEnvironment(dir) // the activation of the environment adds it again

@@ -54,6 +54,7 @@ func (r *resolver) findSecretReads(p *project.Project) []string {
 	r.findInProgram(p, program)
 	j.Appended = r.read.Appended
 	j.MayRenameDir = r.read.MayRenameDir
+	_, j.ReadsPythonPath = r.read.Variables["PYTHONPATH"]
 	secrets := p.Reads(r.read)
 
 	var provided []string

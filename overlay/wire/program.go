@@ -96,6 +96,8 @@ type Program struct {
 	ImageDir string `cbor:"88,keyasint,omitempty"`
 	// UsesGit is set if the program seems to run git. A worker then warns if it has none.
 	UsesGit bool `cbor:"140,keyasint,omitempty"`
+	// UsesPythonPath is set if the program seems to read or set PYTHONPATH. A worker then adds nothing of its own to it.
+	UsesPythonPath bool `cbor:"163,keyasint,omitempty"`
 	// MayRenameDir is set if the program seems to rename a directory of its inputs, which overlayfs refuses.
 	MayRenameDir bool `cbor:"144,keyasint,omitempty"`
 	// Locale is the name of the locale that has the user's encoding. LocaleCategories has the categories with another

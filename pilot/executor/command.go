@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/executor/pythonhook"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 	"github.com/zorilla-grid/zorilla/pilot/process/wincmd"
@@ -48,7 +49,7 @@ func buildEnvironment(ctx context.Context, w workerSettings, l *launch) (func(),
 	env := mergeEnv(
 		l.torchVariables(w, slices.Concat(login, p.Env)),
 		l.shieldVariables(),
-		[]string{unbufferedPython},
+		[]string{pythonhook.Unbuffered},
 		login,
 		w.jobDirs.variables,
 		tempVariables(w.tempDir, host.desktop && !l.plan.Root.IsIsolated()),
@@ -63,10 +64,6 @@ func buildEnvironment(ctx context.Context, w workerSettings, l *launch) (func(),
 	l.spec.Limits = host.limits
 	return nil, nil
 }
-
-// unbufferedPython makes Python write its output at once, as it does in a terminal. Otherwise the last 8 KiB would be
-// lost when the program is killed. Any value of the user's own has priority.
-const unbufferedPython = "PYTHONUNBUFFERED=1"
 
 // shieldVariables returns the variables that make Java ignore the scheduler's warnings, as other programs do. A JVM
 // suspends its threads with SIGUSR2, even if that signal was ignored, and Java 17 crashes when another process sends

@@ -23,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/pythonhook"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/pilot/held"
@@ -121,6 +122,7 @@ type Executor struct {
 	notifier      changes.Notifier
 	shellSlots    chan int                     // the numbers of the free slots for "zorilla shell" sessions
 	programFile   func() (string, error)       // returns the path of a copy of the pilot's binary; calls copyProgram once
+	pythonHook    func() (string, error)       // returns the directory of [pythonhook.Install]; calls it once
 	sandbox       func() (wire.Sandbox, error) // returns the host's strongest sandbox; calls probeSandbox once
 	namespaces    func() error                 // returns why the host cannot run containers itself; calls probeNamespaces once
 	privateFiles  func() []string              // returns the files that an anonymous sandbox hides; calls findPrivateFiles once
@@ -252,6 +254,7 @@ func New(cfg Config) (*Executor, error) {
 	x.sandbox = sync.OnceValues(x.probeSandbox)
 	x.namespaces = sync.OnceValue(x.probeNamespaces)
 	x.programFile = sync.OnceValues(x.copyProgram)
+	x.pythonHook = sync.OnceValues(func() (string, error) { return pythonhook.Install(x.scriptsDir()) })
 	x.privateFiles = sync.OnceValue(findPrivateFiles)
 	if cfg.Policy.Denied&isolation.HostDetails != 0 {
 		x.installs.store.Untrusted = true

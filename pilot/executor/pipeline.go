@@ -57,6 +57,7 @@ func newPipeline() pipeline {
 		{worker, reads(joinMembership)},
 		{worker | sweep, reads(activatePackages)},
 		{worker | sweep, reads(runPackageHooks)},
+		{worker | sweep, reads(addPythonHook)},
 		{worker | sweep, explainHeap}, // must not see the options that fitToShare adds
 		{worker | sweep, reads(fitToShare)},
 		{worker | sweep, chooseEntrypoint},

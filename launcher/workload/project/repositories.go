@@ -114,12 +114,7 @@ var (
 // source files that are sent. It may be called on a nil Project.
 func (p *Project) GitCalls(command, files []string) (calls []string) {
 	const maxCalls = 1000
-	s := &Sources{command: command, paths: files}
-	if p != nil {
-		s.paths = slices.Concat(p.Contents.Sources.paths, files)
-	}
-
-	for text := range s.texts() {
+	for text := range p.SourcesWith(command, files).texts() {
 		for _, word := range gitWords { // much faster than the regular expression
 			for rest := text; len(calls) < maxCalls; {
 				at := bytes.Index(rest, []byte(word))

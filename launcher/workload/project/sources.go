@@ -29,6 +29,15 @@ type Sources struct {
 	paths   []string // local paths of the source files, the most important first
 }
 
+// SourcesWith returns the source files that are sent, with a command and further files. It may be called on a nil Project.
+func (p *Project) SourcesWith(command, files []string) *Sources {
+	s := &Sources{command: command, paths: files}
+	if p != nil {
+		s.paths = slices.Concat(p.Contents.Sources.paths, files)
+	}
+	return s
+}
+
 // add records a file that is sent, if it may be a part of the program. The program itself and the files that the
 // command names come first.
 func (s *Sources) add(file, at string) {
