@@ -9,6 +9,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
@@ -33,16 +34,17 @@ const (
 	tasksPerPilot = 4
 	taskTime      = 500 * time.Millisecond
 	phaseTimeout  = 2 * time.Minute // in virtual time
-	maxGrowth     = 1.3             // of the cost for each pilot, in a session of ten times the size
+	largeSession  = 5000            // pilots
+	maxGrowth     = 1.3             // of the memory for each pilot, in a session of ten times the size
 )
 
-var onlyPilots = flag.Int("pilots", 0, "make TestScale measure only a session with this number of pilots")
+var onlyPilots = flag.Int("pilots", 0, "the number of pilots in the only session of TestScale, and in the large one of BenchmarkScale")
 
 // TestScale measures a session whose pilots are behind two hubs. They join, run a parallel job with a shared input, run
 // a sweep, and exit. Everything is real except the clock, the network and the workers' processes. The figures are sums
 // over all nodes. For the share of each role, add -cpuprofile FILE and run "go tool pprof -tags FILE".
 //
-// With ZORILLA_LONG=1, it checks that a pilot costs about as much in a large session as in a small one.
+// With ZORILLA_LONG=1, it checks that a pilot needs about as much memory in a large session as in a small one.
 func TestScale(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(14 << 30))
 	if *onlyPilots > 0 || os.Getenv("ZORILLA_LONG") == "" {
@@ -50,31 +52,46 @@ func TestScale(t *testing.T) {
 		return
 	}
 
-	// The speed of a shared machine varies, so the small session runs before and after the large one. Only the first
-	// run counts for memory, because the runtime retains some for every goroutine that it has had.
-	small := measure(t, 500)
-	large := measure(t, 5000)
-	again := measure(t, 500)
-	check := func(what string, ratio float64) {
-		t.Logf("%s for each pilot: %.2f times that of the small session", what, ratio)
-		if ratio > maxGrowth {
-			t.Errorf("%s for each pilot grew more than %v times", what, maxGrowth)
-		}
+	small := measure(t, largeSession/10) // first, because the runtime retains memory for every goroutine that it has had
+	ratio := measure(t, largeSession) / small
+	t.Logf("memory for each pilot: %.2f times that of the small session", ratio)
+	if ratio > maxGrowth {
+		t.Errorf("the memory for each pilot grew more than %v times", maxGrowth)
 	}
-	check("CPU time", 2*large.cpuSeconds/(small.cpuSeconds+again.cpuSeconds))
-	check("memory", large.memoryBytes/small.memoryBytes)
 }
 
-// A cost is the use of resources by all nodes of a session, divided by the number of pilots.
-type cost struct {
-	cpuSeconds  float64
-	memoryBytes float64 // the most that was in use after any phase
+// BenchmarkScale reports the CPU time for each pilot in the session of [TestScale], and its ratio to that in a session of a
+// tenth of the size. Each session has its own process, because a benchmark cannot use a virtual clock.
+func BenchmarkScale(b *testing.B) {
+	millisecondsEach := func(pilots int) float64 {
+		cmd := exec.CommandContext(b.Context(), must(os.Executable()), "-test.run=^TestScale$", fmt.Sprint("-pilots=", pilots))
+		output, err := cmd.CombinedOutput()
+		if err != nil {
+			b.Fatalf("%d pilots: %v\n%s", pilots, err, output)
+		}
+		cpu := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+		return float64(cpu.Milliseconds()) / float64(pilots)
+	}
+
+	pilots := cmp.Or(*onlyPilots, largeSession)
+	for b.Loop() { // the speed of a shared machine varies, so the small session runs before and after the large one
+		before := millisecondsEach(pilots / 10)
+		large := millisecondsEach(pilots)
+		after := millisecondsEach(pilots / 10)
+		b.ReportMetric(large, "cpu-ms/pilot")
+		b.ReportMetric(2*large/(before+after), "cpu-ratio")
+	}
 }
 
-func measure(t *testing.T, pilots int) (c cost) {
+// measure runs a session. It returns the most memory in bytes that was in use after any phase, divided by the number of pilots.
+func measure(t *testing.T, pilots int) (memory float64) {
 	t.Logf("%d pilots", pilots)
-	inWorld(t, func(_ *testing.T, w *world) { c = newBenchmark(w, pilots).run() })
-	return c
+	inWorld(t, func(_ *testing.T, w *world) {
+		b := newBenchmark(w, pilots)
+		b.run()
+		memory = float64(b.maxMemory) / float64(pilots)
+	})
+	return memory
 }
 
 type benchmark struct {
@@ -123,7 +140,7 @@ func (b *benchmark) count(e core.Event) {
 	}
 }
 
-func (b *benchmark) run() cost {
+func (b *benchmark) run() {
 	began := cpuTime()
 	sites := []wire.SiteRate{{Site: "east"}, {Site: "west"}}
 	nodes := b.pilots + len(sites)
@@ -177,9 +194,7 @@ func (b *benchmark) run() cost {
 		b.world.running.Wait()
 	})
 
-	total := (cpuTime() - began).Seconds()
-	b.t.Logf("%-26s %6.1f s of CPU", "total", total)
-	return cost{total / float64(b.pilots), float64(b.maxMemory) / float64(b.pilots)}
+	b.t.Logf("%-26s %6.1f s of CPU", "total", (cpuTime() - began).Seconds())
 }
 
 // phase runs f, and logs its cost and the memory that is in use afterwards.

@@ -1,7 +1,6 @@
 package roster
 
 import (
-	"cmp"
 	"net/netip"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -31,16 +30,14 @@ func (want terms) allow(t *Table) bool {
 
 // spansSites reports whether live workers are known to be at different sites.
 func (t *Table) spansSites() bool {
-	first := ""
+	var all summary
 	for _, p := range t.pages {
-		for _, site := range p.liveSites {
-			first = cmp.Or(first, site)
-			if site != first {
-				return true
-			}
+		all.addSite(p.Site)
+		if p.SpansSites {
+			return true
 		}
 	}
-	return false
+	return all.SpansSites
 }
 
 // isWellFormed reports whether the texts of a received entry are safe in a worker's variables and files.

@@ -2,6 +2,7 @@ package roster
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -44,8 +45,18 @@ func TestForgedRoster(t *testing.T) {
 		if err := r.source.receive(t.Context(), &stream); err != nil {
 			t.Fatal(err)
 		}
-		if got, _ := r.Table(); (got.Network != "") != tt.want {
-			t.Errorf("%s: the table is accepted: %v, want %v", name, !tt.want, tt.want)
+		got, _ := r.Table()
+		isUsed := slices.ContainsFunc(membersOf(got), func(m Member) bool { return m != Member{} }) || len(got.Hosts()) > 0
+		if isUsed != tt.want {
+			t.Errorf("%s: the table is used: %v, want %v", name, isUsed, tt.want)
 		}
+	}
+}
+
+func TestSitesInDifferentPages(t *testing.T) {
+	members := cluster(pageSize + 1)
+	members[pageSize].Site = "lab"
+	if !NewTable(wire.NetworkHost, members).spansSites() {
+		t.Error("the table does not span sites")
 	}
 }

@@ -15,10 +15,11 @@
 // pilot whose relay does not deliver that version gets the table from the primary again.
 //
 // Every pilot needs the whole table, to list the hosts for its workers and to reach them without the primary. A table
-// therefore consists of compactly encoded pages of ranks, which pilots check once, and store and forward unchanged.
+// therefore consists of compactly encoded pages of ranks, which pilots store and forward unchanged. A pilot verifies
+// the signature over all pages, but decodes and checks only those whose members it uses.
 //
 // Only the primary writes the table, so pilots use it to decide which nodes belong to the job.
-// The primary may be a manager at a hostile site, so each pilot checks the table's size, network and texts.
+// The primary may be a manager at a hostile site, so a pilot checks the table's size and network, and each text before its use.
 // While the primary is unreachable, the last table stays valid.
 //
 // The primary of a running job can change, and may itself run workers. A new primary starts with an empty table.

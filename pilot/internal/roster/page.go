@@ -1,8 +1,10 @@
 package roster
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -14,20 +16,29 @@ const pageSize = 64
 func pagesFor(ranks int) int { return (ranks + pageSize - 1) / pageSize }
 
 // A page is an immutable list of the members of consecutive ranks. Every pilot has all pages but uses few members,
-// so a page is stored and forwarded in its encoded form. The versions of a table share their unchanged pages.
+// so a page is stored and forwarded in its encoded form, and is checked only before its members are first used.
+// The versions of a table share their unchanged pages.
 type page struct {
+	summary
 	attempts []byte // for each rank, a varint with the attempt and the state
 	pilots   []byte // for each rank, the output of appendPilot
+	digest   [sha256.Size]byte
 
-	// These fields answer questions about a whole table without decoding it.
-	size          int
-	digest        [sha256.Size]byte
-	liveSites     []string // the known sites of the live workers
-	awaitsAddress bool     // a live worker has no address
-	hasGaps       bool     // a rank has no attempt, pilot or address
+	checking sync.Once
+	isValid  bool // false until check is called
 
 	decoding sync.Once
 	decoded  []Member // nil until member is called
+}
+
+// A summary answers questions about a whole table without decoding it. The primary sends it with each page.
+type summary struct {
+	_             struct{} `cbor:",toarray"`
+	Size          int
+	Site          string // the first known site of a live worker
+	SpansSites    bool   // another live worker is at a different site
+	AwaitsAddress bool   // a live worker has no address
+	HasGaps       bool   // a rank has no attempt, pilot or address
 }
 
 // stateBits is the number of low bits that the state takes in an encoded attempt.
@@ -39,49 +50,66 @@ func newPage(members []Member) *page {
 	for _, m := range members {
 		p.attempts = binary.AppendUvarint(p.attempts, uint64(m.Attempt)<<stateBits|uint64(m.State))
 		p.pilots = appendPilot(p.pilots, previous, m.Pilot)
-		p.summarize(m)
+		p.add(m)
 		previous = m.Pilot
 	}
 	p.setDigest()
+	p.checking.Do(func() { p.isValid = true })
 	return p
 }
 
-// parsePage returns the page with an untrusted encoding, or nil if it is invalid.
-func parsePage(attempts, pilots []byte) *page {
-	p := &page{attempts: attempts, pilots: pilots}
-	valid := p.decode(func(m Member) bool {
-		p.summarize(m)
-		return p.size <= pageSize && m.isWellFormed()
-	})
-	if !valid {
+// receivedPage returns the page with an untrusted encoding, or nil if that is too large.
+func receivedPage(s summary, attempts, pilots []byte) *page {
+	if len(attempts)+len(pilots) > pageSize*maxEntryBytes || !isName(s.Site) {
 		return nil
 	}
+	p := &page{summary: s, attempts: attempts, pilots: pilots}
 	p.setDigest()
 	return p
 }
 
-// summarize accounts for the next member of a page under construction.
-func (p *page) summarize(m Member) {
-	p.size++
+// check reports whether the members are well-formed and agree with the summary. Without the second condition, a manager
+// could hide a site from [terms.allow].
+func (p *page) check() bool {
+	p.checking.Do(func() {
+		var found summary
+		isWellFormed := p.decode(func(m Member) bool {
+			found.add(m)
+			return found.Size <= pageSize && m.isWellFormed()
+		})
+		p.isValid = isWellFormed && found == p.summary
+	})
+	return p.isValid
+}
+
+// add accounts for the next member of a page.
+func (s *summary) add(m Member) {
+	s.Size++
 	isKnown := m.State != Waiting && !m.Node.IsZero()
 	if !isKnown || m.Address == "" {
-		p.hasGaps = true
+		s.HasGaps = true
 	}
 	if m.State != Live {
 		return
 	}
 
 	if m.Address == "" {
-		p.awaitsAddress = true
+		s.AwaitsAddress = true
 	}
-	if m.Site != "" && !slices.Contains(p.liveSites, m.Site) {
-		p.liveSites = append(p.liveSites, m.Site)
+	s.addSite(m.Site)
+}
+
+// addSite accounts for the site of a live worker, which is "" if it is unknown.
+func (s *summary) addSite(site string) {
+	s.Site = cmp.Or(s.Site, site)
+	if site != "" && site != s.Site {
+		s.SpansSites = true
 	}
 }
 
 func (p *page) setDigest() {
 	h := sha256.New()
-	h.Write(binary.AppendUvarint(nil, uint64(len(p.attempts))))
+	fmt.Fprintln(h, p.Size, len(p.attempts), p.SpansSites, p.AwaitsAddress, p.HasGaps, p.Site)
 	h.Write(p.attempts)
 	h.Write(p.pilots)
 	h.Sum(p.digest[:0])
@@ -95,11 +123,21 @@ func (p *page) member(i int) Member {
 
 // members returns the members in a new slice.
 func (p *page) members() []Member {
-	return slices.AppendSeq(make([]Member, 0, p.size), p.all)
+	return slices.AppendSeq(make([]Member, 0, p.Size), p.all)
 }
 
-// all iterates over the members.
-func (p *page) all(yield func(Member) bool) { p.decode(yield) }
+// all iterates over the members. Those of an invalid page are all [Waiting], which its primary could have sent too.
+func (p *page) all(yield func(Member) bool) {
+	if p.check() {
+		p.decode(yield)
+		return
+	}
+	for range p.Size {
+		if !yield(Member{}) {
+			return
+		}
+	}
+}
 
 // decode calls yield for each member. It returns false if yield does, or if the encoding is invalid.
 func (p *page) decode(yield func(Member) bool) bool {

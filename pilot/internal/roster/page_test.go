@@ -3,6 +3,7 @@ package roster
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -82,28 +83,105 @@ func TestLargeTableIsCompact(t *testing.T) {
 func TestInvalidPages(t *testing.T) {
 	full := newPage(cluster(pageSize))
 	long := newPage(cluster(pageSize + 1))
-	first := pageUpdate{Attempts: full.attempts, Pilots: full.pilots}
-	one := func(pilot ...byte) []pageUpdate { return []pageUpdate{{Attempts: []byte{0}, Pilots: pilot}} }
+	first := pageUpdate{Summary: full.summary, Attempts: full.attempts, Pilots: full.pilots}
+	one := func(pilot ...byte) []pageUpdate {
+		return []pageUpdate{{Summary: summary{Size: 1, HasGaps: true}, Attempts: []byte{0}, Pilots: pilot}}
+	}
 	for name, u := range map[string]update{
-		"missing page":          {Size: pageSize + 1, Pages: []pageUpdate{first}},
-		"repeated page":         {Size: pageSize, Pages: []pageUpdate{first, first}},
-		"page after the end":    {Pages: []pageUpdate{first}},
-		"ranks after the end":   {Size: 1, Pages: []pageUpdate{first}},
-		"long page":             {Size: pageSize + 1, Pages: []pageUpdate{{Attempts: long.attempts, Pilots: long.pilots}}},
-		"short page":            {Size: 2, Pages: one(0)},
-		"no pilots":             {Size: 1, Pages: one()},
-		"too many pilots":       {Size: 1, Pages: one(0, 0)},
-		"unknown field":         {Size: 1, Pages: one(hasPort << 1)},
-		"truncated node":        {Size: 1, Pages: one(hasNode, 1)},
-		"prefix without a text": {Size: 1, Pages: one(hasHost, 1, 0)},
+		"missing page":        {Size: pageSize + 1, Pages: []pageUpdate{first}},
+		"repeated page":       {Size: pageSize, Pages: []pageUpdate{first, first}},
+		"page after the end":  {Pages: []pageUpdate{first}},
+		"ranks after the end": {Size: 1, Pages: []pageUpdate{first}},
+		"long page":           {Size: pageSize + 1, Pages: []pageUpdate{{Summary: long.summary, Attempts: long.attempts, Pilots: long.pilots}}},
+		"short page":          {Size: 2, Pages: one(0)},
+		"text as the site":    {Size: 1, Pages: []pageUpdate{{Summary: summary{Size: 1, Site: "$(id)"}}}},
 	} {
-		var stream bytes.Buffer
-		u.Network = wire.NetworkHost
-		if err := wire.WriteValue(&stream, u); err != nil {
-			t.Fatal(err)
-		}
-		if table, _ := readTable(&stream, io.Discard, new(Table), wire.MaxRanks); table != nil {
+		if receive(t, u) != nil {
 			t.Errorf("%s: the table is accepted", name)
+		}
+	}
+	if receivedPage(full.summary, full.attempts, make([]byte, pageSize*maxEntryBytes)) != nil {
+		t.Error("a huge page is accepted")
+	}
+
+	// These faults are found when a page is used.
+	claiming := func(change func(*summary)) []pageUpdate {
+		lie := first
+		change(&lie.Summary)
+		return []pageUpdate{lie}
+	}
+	for name, pages := range map[string][]pageUpdate{
+		"no pilots":             one(),
+		"too many pilots":       one(0, 0),
+		"unknown field":         one(hasPort << 1),
+		"truncated node":        one(hasNode, 1),
+		"prefix without a text": one(hasHost, 1, 0),
+		"wrong size":            claiming(func(s *summary) { s.Size-- }),
+		"wrong site":            claiming(func(s *summary) { s.Site = "other" }),
+	} {
+		size := pages[0].Summary.Size
+		table := receive(t, update{Size: uint32(size), Pages: pages})
+		if table.pages[0].check() || !slices.Equal(membersOf(table), make([]Member, size)) {
+			t.Errorf("%s: the page is used", name)
+		}
+	}
+}
+
+// receive returns the table that a pilot gets from one update, or nil.
+func receive(t *testing.T, u update) *Table {
+	var stream bytes.Buffer
+	u.Network = wire.NetworkHost
+	if err := wire.WriteValue(&stream, u); err != nil {
+		t.Fatal(err)
+	}
+	table, _ := readTable(&stream, io.Discard, new(Table), wire.MaxRanks)
+	return table
+}
+
+// A pilot decodes only the pages that it uses. It lists the hosts again only if a worker has moved.
+func TestPilotChecksFewPages(t *testing.T) {
+	for _, size := range []int{500, 5000} {
+		for network, forHosts := range map[wire.Network]int{wire.NetworkJob: 1, wire.NetworkHost: pagesFor(size)} {
+			members := cluster(size)
+			r := &Roster{source: newSource(t.Context(), nil, testJob, wire.NodeID{1}), table: new(Table)}
+			r.require(terms{size, wire.NetworkAuto})
+			deliver := func() *Table {
+				var stream bytes.Buffer
+				if err := errors.Join(writeTable(recipient{Writer: &stream}, new(Table), unsigned(network, members)), r.source.receive(t.Context(), &stream)); err != nil {
+					t.Fatal(err)
+				}
+				table, _ := r.Table()
+				return table
+			}
+			wantChecked := func(table *Table, after string, want int) {
+				checked := slices.DeleteFunc(slices.Clone(table.pages), func(p *page) bool { return !p.isValid })
+				if len(checked) != want {
+					t.Errorf("%d ranks, network %s: %d pages are checked after %s, want %d", size, network, len(checked), after, want)
+				}
+			}
+			wantHosts := func(table *Table) {
+				if !bytes.Equal(table.Hosts(), NewTable(network, members).Hosts()) || bytes.Count(table.Hosts(), []byte("\n")) != size {
+					t.Errorf("%d ranks, network %s: the list of hosts is wrong", size, network)
+				}
+			}
+
+			table := deliver()
+			if !table.Complete() || table.Member(100) != members[100] || table.pilot(members[101].Node) == nil {
+				t.Fatalf("%d ranks, network %s: the table is incomplete", size, network)
+			}
+			wantChecked(table, "finding a worker", 1)
+			wantHosts(table)
+			wantChecked(table, "listing the hosts", forHosts)
+
+			for rank := range members {
+				members[rank].State = Ended
+			}
+			table = deliver()
+			wantHosts(table)
+			wantChecked(table, "the end of the workers", 0)
+
+			members[7].Address = "10.0.0.7"
+			wantHosts(deliver())
 		}
 	}
 }
@@ -112,8 +190,12 @@ func FuzzPage(f *testing.F) {
 	seed := newPage(cluster(3))
 	f.Add(seed.attempts, seed.pilots)
 	f.Fuzz(func(t *testing.T, attempts, pilots []byte) {
-		p := parsePage(attempts, pilots)
-		if p != nil && !slices.Equal(newPage(p.members()).members(), p.members()) {
+		p := &page{attempts: attempts, pilots: pilots}
+		p.decode(func(m Member) bool {
+			p.add(m)
+			return true
+		})
+		if p.check() && !slices.Equal(newPage(p.members()).members(), p.members()) {
 			t.Errorf("encoding changes the members %+v", p.members())
 		}
 	})

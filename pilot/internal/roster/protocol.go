@@ -54,6 +54,7 @@ type update struct {
 type pageUpdate struct {
 	_        struct{} `cbor:",toarray"`
 	Index    uint32
+	Summary  summary
 	Attempts []byte
 	Pilots   []byte // empty if they are unchanged
 }
@@ -237,7 +238,7 @@ func difference(from, to *Table, hideAddresses bool) (list []pageUpdate) {
 			continue
 		}
 
-		u := pageUpdate{Index: uint32(i), Attempts: p.attempts}
+		u := pageUpdate{Index: uint32(i), Summary: p.summary, Attempts: p.attempts}
 		switch {
 		case bytes.Equal(p.pilots, old.pilots): // only the attempts have changed
 		case hideAddresses:
@@ -331,7 +332,7 @@ func readTable(r io.Reader, acks io.Writer, old *Table, maxSize uint32) (*Table,
 			if len(p.Pilots) == 0 {
 				p.Pilots = old.page(i).pilots
 			}
-			changed[i] = parsePage(p.Attempts, p.Pilots)
+			changed[i] = receivedPage(p.Summary, p.Attempts, p.Pilots)
 			if changed[i] == nil {
 				return nil, nil
 			}
@@ -353,7 +354,7 @@ func assemble(old *Table, changed map[int]*page, last update) *Table {
 	pages := make([]*page, pagesFor(size))
 	for i := range pages {
 		pages[i] = cmp.Or(changed[i], old.page(i))
-		if pages[i].size != min(pageSize, size-i*pageSize) {
+		if pages[i].Size != min(pageSize, size-i*pageSize) {
 			return nil
 		}
 	}

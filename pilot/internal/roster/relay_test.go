@@ -261,6 +261,26 @@ func TestDigestCoversAllFieldsOfPilot(t *testing.T) {
 	}
 }
 
+func TestDigestCoversAllFieldsOfSummary(t *testing.T) {
+	for field := range reflect.TypeFor[summary]().Fields() {
+		if !field.IsExported() {
+			continue
+		}
+		var s summary
+		switch v := reflect.ValueOf(&s).Elem().FieldByIndex(field.Index); v.Kind() {
+		case reflect.String:
+			v.SetString("x")
+		case reflect.Bool:
+			v.SetBool(true)
+		default:
+			v.SetInt(1)
+		}
+		if receivedPage(s, nil, nil).digest == receivedPage(summary{}, nil, nil).digest {
+			t.Errorf("the digest omits %s", field.Name)
+		}
+	}
+}
+
 func TestPrimaryServesOnlyPilotsOfTheJob(t *testing.T) {
 	inWorld(t, 1, func(t *testing.T, w *world) {
 		w.start()

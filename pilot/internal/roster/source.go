@@ -88,7 +88,7 @@ func (src *source) encode() []*page {
 	pages := make([]*page, 0, pagesFor(len(src.members)))
 	for members := range slices.Chunk(src.members, pageSize) {
 		p := src.pages[len(pages)]
-		if p == nil || p.size != len(members) {
+		if p == nil || p.Size != len(members) {
 			p = newPage(members)
 			src.pages[len(pages)] = p
 		}

@@ -27,8 +27,13 @@ type Table struct {
 	// signer is the key that verified a table from a relay. Only versions of one signer can be compared.
 	signer [ed25519.PublicKeySize]byte
 
-	listed sync.Once
-	hosts  []byte
+	hosts *hostList // may be nil
+}
+
+// A hostList caches the result of [Table.Hosts]. Tables that differ only in attempts and states share it.
+type hostList struct {
+	listing sync.Once
+	text    []byte
 }
 
 // NewTable returns a table with the given members, which are indexed by rank.
@@ -75,7 +80,7 @@ func (t *Table) Size() int {
 	if last < 0 {
 		return 0
 	}
-	return last*pageSize + t.pages[last].size
+	return last*pageSize + t.pages[last].Size
 }
 
 // Member returns the member with the given rank, or a Waiting member if the rank is out of range.
@@ -131,10 +136,10 @@ func (t *Table) completedFrom(older *Table) *Table {
 	for i := range result.pages {
 		p := t.page(i)
 		old := older.page(i)
-		mayLack := p.hasGaps || p.size < old.size
-		mayHave := old.size > 0 && old.digest != p.digest
+		mayLack := p.HasGaps || p.Size < old.Size
+		mayHave := old.Size > 0 && old.digest != p.digest
 		if mayLack && mayHave {
-			members := grow(p.members(), old.size)
+			members := grow(p.members(), old.Size)
 			for j, m := range old.members() {
 				members[j] = members[j].completedFrom(m)
 			}
@@ -142,7 +147,18 @@ func (t *Table) completedFrom(older *Table) *Table {
 		}
 		result.pages[i] = p
 	}
+
+	result.hosts = older.hosts
+	if result.hosts == nil || !result.hasPilotsOf(older) {
+		result.hosts = new(hostList)
+	}
 	return result
+}
+
+// hasPilotsOf reports whether two tables differ only in attempts and states.
+func (t *Table) hasPilotsOf(other *Table) bool {
+	samePilots := func(a, b *page) bool { return bytes.Equal(a.pilots, b.pilots) }
+	return t.Network == other.Network && slices.EqualFunc(t.pages, other.pages, samePilots)
 }
 
 func (m Member) completedFrom(old Member) Member {
@@ -171,7 +187,7 @@ func (t *Table) digest() []byte {
 
 // Complete reports whether the pilots of all workers in state [Live] have reported their addresses.
 func (t *Table) Complete() bool {
-	return !slices.ContainsFunc(t.pages, func(p *page) bool { return p.awaitsAddress })
+	return !slices.ContainsFunc(t.pages, func(p *page) bool { return p.AwaitsAddress })
 }
 
 // Address returns the address at which other workers reach a rank, or "" if it is unknown.
@@ -187,14 +203,25 @@ func (t *Table) address(rank int, m Member) string {
 // Hosts returns one line, "RANK ADDRESS", for each worker that has an address. The caller must not modify
 // the slice.
 func (t *Table) Hosts() []byte {
-	t.listed.Do(func() {
-		for rank, m := range t.All() {
+	list := cmp.Or(t.hosts, new(hostList))
+	list.listing.Do(func() {
+		add := func(rank int, m Member) {
 			if a := t.address(rank, m); a != "" {
-				t.hosts = append(strconv.AppendInt(t.hosts, int64(rank), 10), " "+a+"\n"...)
+				list.text = append(strconv.AppendInt(list.text, int64(rank), 10), " "+a+"\n"...)
 			}
 		}
+
+		if t.Network == wire.NetworkJob { // its addresses follow from the ranks
+			for rank := range t.Size() {
+				add(rank, Member{})
+			}
+			return
+		}
+		for rank, m := range t.All() {
+			add(rank, m)
+		}
 	})
-	return t.hosts
+	return list.text
 }
 
 // Workers get the addresses .1 to .250 of each /24 block in 198.18.0.0/15.
