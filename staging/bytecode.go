@@ -3,10 +3,13 @@ package staging
 import (
 	"encoding/binary"
 	"errors"
+	"io"
+	"io/fs"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/staging/changes"
@@ -23,15 +26,21 @@ import (
 // cacheName is the directory in which Python stores bytecode.
 const cacheName = "__pycache__"
 
-// bytecodeName matches the files of CPython 3.7 and later, which know hashes. Its group is the name of the module.
+// bytecodeName matches the files of CPython 3.7 and later, which know hashes.
 // Tools such as pytest store rewritten code under other names, and have their own rules for it.
-var bytecodeName = lazyregexp.New(`^([^.]+)\.cpython-3(?:[7-9]|\d\d)(?:\.opt-[12])?\.pyc$`)
+var bytecodeName = lazyregexp.New(`^[^.]+\.cpython-3(?:[7-9]|\d\d)(?:\.opt-[12])?\.pyc$`)
 
-// A file of bytecode begins with Python's version, flags, and either the source's hash or its time and size.
+// A bytecodeHeader begins a file of bytecode. It is little-endian.
+type bytecodeHeader struct {
+	Magic  uint32 // identifies the version of Python
+	Flags  uint32
+	Source uint64 // the source's hash, or its size and modification time
+}
+
+// The values of bytecodeHeader.Flags.
 const (
-	bytecodeFlagsAt    = 4
-	bytecodeHeaderSize = 16
-	checkedHashFlags   = 0b11
+	checkedByTime = 0b00
+	checkedByHash = 0b11
 )
 
 // namesBytecode reports whether the user has asked for bytecode as a result. A pattern such as ** does not.
@@ -44,23 +53,23 @@ func namesBytecode(globs glob.List) bool {
 // asidePrefix begins the names that caches have at the top of a workspace while the inputs are restored.
 const asidePrefix = ".bytecode-"
 
-// setCachesAside moves the given caches out of the project, if they have bytecode to keep. It returns their old paths
+// setCachesAside moves the caches out of the project, if they have bytecode to keep. It returns their old paths
 // by their new ones.
-func (w *Workspace) setCachesAside(caches []string) map[string]string {
-	mover := disk.Mover{From: w.root, To: w.root}
+func (h *harvest) setCachesAside() map[string]string {
+	mover := disk.Mover{From: h.space.root, To: h.space.root}
 	defer mover.Close()
 
 	aside := make(map[string]string)
-	for i, cache := range caches {
+	for i, cache := range h.caches {
 		name := asidePrefix + strconv.Itoa(i)
-		if w.pruneCache(cache) && mover.Move(cache, name) == nil {
+		if h.pruneCache(cache) && mover.Move(cache, name) == nil {
 			aside[name] = cache
 		}
 	}
 	return aside
 }
 
-// putCachesBack undoes [Workspace.setCachesAside]. A watch gets an event for each cache, so the next scan finds them
+// putCachesBack undoes [harvest.setCachesAside]. A watch gets an event for each cache, so the next scan finds them
 // all again, as if the next program had created them.
 func (w *Workspace) putCachesBack(aside map[string]string) error {
 	mover := disk.Mover{From: w.root, To: w.root}
@@ -83,8 +92,8 @@ func (w *Workspace) putCachesBack(aside map[string]string) error {
 
 // pruneCache reduces a cache to the bytecode of inputs, all of which Python checks against the source. It returns false
 // if that fails, or if no file remains.
-func (w *Workspace) pruneCache(cache string) (isUseful bool) {
-	dir, err := disk.OpenDir(w.root, cache)
+func (h *harvest) pruneCache(cache string) (isUseful bool) {
+	dir, err := disk.OpenDir(h.space.root, cache)
 	if err != nil {
 		return false
 	}
@@ -95,9 +104,10 @@ func (w *Workspace) pruneCache(cache string) (isUseful bool) {
 	}
 
 	for _, name := range names {
-		match := bytecodeName.FindStringSubmatch(name)
-		isOfInput := match != nil && w.tracker.Baseline.Lookup(join(parent(cache), match[1]+".py")) != nil
-		if isOfInput && requireHashCheck(dir, name) == nil {
+		module, _, _ := strings.Cut(name, ".")
+		source := join(parent(cache), module+".py")
+		isOfInput := bytecodeName.MatchString(name) && h.space.tracker.Baseline.Lookup(source) != nil
+		if isOfInput && h.requireHashCheck(dir, name, source) == nil {
 			isUseful = true
 		} else if disk.RemoveBelow(dir, name) != nil {
 			return false
@@ -106,14 +116,16 @@ func (w *Workspace) pruneCache(cache string) (isUseful bool) {
 	return isUseful
 }
 
-// requireHashCheck makes Python check a file of bytecode against the hash of its source. A file without such a hash gets
-// one that matches no source. Python then compiles the source once more, and itself stores the right hash.
-func requireHashCheck(dir *os.Root, name string) error {
+// requireHashCheck makes Python check a file of bytecode against the hash of its source, which is an input. If it is
+// not certain which content was compiled, the file gets a hash that matches none. Python then compiles the source once
+// more, and itself stores the right hash. The same happens before Python 3.11, which has another hash function.
+func (h *harvest) requireHashCheck(dir *os.Root, name, source string) error {
 	info, err := dir.Lstat(name)
 	if err != nil {
 		return err
 	}
-	if _, links := disk.HardLinks(info); !info.Mode().IsRegular() || links > 1 {
+	stamp := changes.StampOf(info)
+	if !stamp.Mode.IsRegular() || stamp.Links > 1 {
 		return errors.New("a write could change another file")
 	}
 
@@ -123,14 +135,40 @@ func requireHashCheck(dir *os.Root, name string) error {
 	}
 	defer f.Close()
 
-	header := make([]byte, bytecodeHeaderSize-bytecodeFlagsAt)
-	_, err = f.ReadAt(header, bytecodeFlagsAt)
-	if err != nil || binary.LittleEndian.Uint32(header) == checkedHashFlags {
+	var old bytecodeHeader
+	err = binary.Read(f, binary.LittleEndian, &old)
+	if err != nil || old.Flags == checkedByHash {
 		return err
 	}
 
-	clear(header)
-	binary.LittleEndian.PutUint32(header, checkedHashFlags)
-	_, err = f.WriteAt(header, bytecodeFlagsAt)
-	return errors.Join(err, f.Close())
+	header := bytecodeHeader{Magic: old.Magic, Flags: checkedByHash}
+	text, isCertain := h.compiledText(source, old, stamp)
+	if isCertain {
+		header.Source = sipHash13(uint64(old.Magic), text)
+	}
+	return errors.Join(binary.Write(io.NewOffsetWriter(f, 0), binary.LittleEndian, header), f.Close())
+}
+
+// compiledText returns the content of an input, if the bytecode with the given header and stamp was compiled from that.
+// The input must be untouched, because a program may have edited it, imported it, and undone the edit.
+func (h *harvest) compiledText(source string, header bytecodeHeader, bytecode changes.Stamp) (text []byte, isCertain bool) {
+	w := h.space
+	input := w.tracker.Baseline.Lookup(source)
+	sizeAndTime := uint64(input.Size)<<32 | uint64(uint32(time.Unix(0, input.Modified).Unix()))
+	describesInput := header.Flags == checkedByTime && header.Source == sizeAndTime
+	showsEdits := disk.HasChangeTime && input.Mode.IsRegular() && input.Changed < bytecode.Changed // the clock may be coarse
+	if !describesInput || !showsEdits || h.changedInputs[source] {
+		return nil, false
+	}
+
+	inputs := w.root
+	if w.cfg.Lower != nil {
+		_, err := w.root.Lstat(source)
+		if !errors.Is(err, fs.ErrNotExist) { // the program has opened it for writing
+			return nil, false
+		}
+		inputs = w.tracker.Lower
+	}
+	text, err := disk.ReadSmall(disk.FS{Dir: inputs}, source)
+	return text, err == nil
 }

@@ -24,12 +24,9 @@ func editTop(value string) string {
 }
 
 func newPythonSpace(t *testing.T, method string) *testSpace {
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("needs python3")
-	}
 	src := t.TempDir()
 	write(t, src+"/top.py", []byte("value = 1\n"), 0o644)
-	write(t, src+"/pkg/inner.py", []byte("value = 2\n"), 0o644)
+	write(t, src+"/pkg/inner.py", []byte("value = 2 # another size\n"), 0o644)
 	return newSpace(t, method, src, "")
 }
 
@@ -37,7 +34,7 @@ func newPythonSpace(t *testing.T, method string) *testSpace {
 func TestBytecodeIsReused(t *testing.T) {
 	programs := []struct{ name, script, want string }{
 		{"edit that is undone", editTop("7") + importValues + "; " + editTop("1"), "7 2 2"},
-		{"original", importValues, "1 2 2"},
+		{"original", importValues, "1 2 1"},
 		{"reuse", importValues, "1 2 0"},
 		{"no Python", "true", ""},
 		{"reuse after a pause", importValues, "1 2 0"},
@@ -45,6 +42,14 @@ func TestBytecodeIsReused(t *testing.T) {
 		{"restored source", importValues, "1 2 1"},
 		{"removed package", "rm -r pkg", ""},
 		{"restored package", importValues, "1 2 1"},
+		{"edit without a cache", "rm -r __pycache__; " + editTop("9") + importValues, "9 2 1"},
+		{"restored without a cache", importValues, "1 2 1"},
+		{"bytecode of another source", "rm -r __pycache__ pkg/__pycache__; " + importValues +
+			"; cp pkg/__pycache__/inner.* __pycache__/top.*", "1 2 2"},
+		{"after foreign bytecode", importValues, "1 2 1"},
+	}
+	if exec.Command("python3", "-c", "import sys; assert sys.version_info >= (3, 11)").Run() != nil {
+		t.Skip("needs Python 3.11 or later")
 	}
 	forEachMethod(t, func(t *testing.T, method string) {
 		for _, globs := range [][]string{nil, {"**"}} {

@@ -309,7 +309,7 @@ func (w *Workspace) Reset(ctx context.Context, to string, sel Selection) (Moved,
 	h.results.path = to
 	err := h.run(ctx)
 	if err == nil {
-		aside := w.setCachesAside(h.caches)
+		aside := h.setCachesAside()
 		err = errors.Join(w.restore(ctx, h.unwanted, h.changedInputs), w.putCachesBack(aside))
 	}
 	if err != nil {
