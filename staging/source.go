@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -56,7 +57,7 @@ type Library struct {
 	jobs map[wire.JobID][]Source
 }
 
-// Add lets the nodes of a job download from src. Sources are tried in the order in which they were added.
+// Add lets the nodes of a job download from src. Sources are tried from the newest to the oldest.
 func (l *Library) Add(job wire.JobID, src Source) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,18 +93,27 @@ func (l *Library) Lookup(job wire.JobID) (Source, error) {
 	if len(s) == 0 {
 		return nil, ErrNotHeld
 	}
-	return sources(s[:len(s):len(s)]), nil
+	return &sources{list: s[:len(s):len(s)]}, nil
 }
 
-// sources tries several sources in order. It continues after a source fails, because another source may
-// hold the same blob while the first is being removed.
-type sources []Source
+// sources tries several sources. It continues after a source fails, because another source may hold the same blob while
+// the first is being removed.
+//
+// A sweep has a source for each batch of tasks. A peer usually asks for a recent one, and then for more blobs of the
+// same. The search therefore begins with the source that has answered last, and at first with the newest.
+type sources struct {
+	list []Source
+	last atomic.Int64 // the position from the end of list at which the search begins
+}
 
-func (s sources) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
+func (s *sources) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
 	failed := ErrNotHeld
-	for _, src := range s {
-		b, err := src.Blob(ctx, d, buf)
+	first := int(s.last.Load())
+	for i := range s.list {
+		fromEnd := (first + i) % len(s.list)
+		b, err := s.list[len(s.list)-1-fromEnd].Blob(ctx, d, buf)
 		if err == nil || ctx.Err() != nil {
+			s.last.Store(int64(fromEnd))
 			return b, err
 		}
 		if !errors.Is(err, ErrNotHeld) {
