@@ -27,6 +27,9 @@ const (
 	fewPilots     = 64  // up to this many pilots, hosts are reviewed after each report
 	maxPassedOver = 256 // limit on the waiting tasks that are examined in vain for one batch
 
+	inputBatchTime = 100 * time.Millisecond // the work in a batch of short tasks that have input files
+	maxInputBatch  = 256                    // limit on the tasks in such a batch
+
 	batchRanges  = 256
 	recallRanges = 32
 )
@@ -109,15 +112,14 @@ func (d *Dispatcher) prefetch(now mono.Instant, p *pilot) (most, least int) {
 		return 0, 0
 	}
 
-	tasksIn := func(t time.Duration) int { return int(float64(p.slots) * float64(t) / float64(p.pace)) }
-	untilRefill := tasksIn(p.refillTime() + maxBundleWait)
+	untilRefill := p.tasksIn(p.refillTime() + maxBundleWait)
 
-	most = tasksIn(d.horizon)
+	most = p.tasksIn(d.horizon)
 	if p.life.limited() {
-		most = min(most, max(0, tasksIn(d.timing.lastStart(p).Sub(now))))
+		most = min(most, max(0, p.tasksIn(d.timing.lastStart(p).Sub(now))))
 	}
 	if p.paid { // the other tasks remain available for the shares of sites that cost nothing
-		most = min(most, tasksIn(paidPrefetch))
+		most = min(most, p.tasksIn(paidPrefetch))
 	}
 	if d.spec.Inputs {
 		most = min(most, 4*p.slots+untilRefill) // prefetch less, as input files must be transferred
@@ -220,7 +222,7 @@ func (d *Dispatcher) assignFrom(now mono.Instant, p *pilot, from *pending, n int
 	for assigned < n && from.n > 0 && p.hasRoomForBatch() {
 		most := n - assigned
 		if d.spec.Inputs {
-			most = min(most, p.slots) // small batches let the first tasks start soon
+			most = min(most, p.inputBatch())
 		}
 		b := d.next(now, p, from, most, sample)
 		if len(b.Ranges) == 0 {
@@ -239,6 +241,21 @@ func (d *Dispatcher) assignFrom(now mono.Instant, p *pilot, from *pending, n int
 		}
 	}
 	return assigned
+}
+
+// inputBatch returns the largest number of tasks in a batch that has input files. No task starts before the files of its
+// whole batch have arrived, so batches are small. But each costs a download, and only a few may await an acknowledgement.
+// Short tasks would be slowed down by that, and so get a batch for each inputBatchTime. See TestBatchesWithInputs.
+func (p *pilot) inputBatch() int {
+	if p.pace == 0 {
+		return p.slots
+	}
+	return max(p.slots, min(p.tasksIn(inputBatchTime), maxInputBatch))
+}
+
+// tasksIn estimates how many tasks p runs in the given time. Its pace must be known.
+func (p *pilot) tasksIn(t time.Duration) int {
+	return int(float64(p.slots) * float64(t) / float64(p.pace))
 }
 
 // hasRoomForBatch reports whether another batch of tasks fits into the message with the pilot's unacknowledged batches.

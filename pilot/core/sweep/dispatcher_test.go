@@ -208,6 +208,28 @@ func TestSubset(t *testing.T) {
 	}
 }
 
+// Short tasks share the download of their inputs. A long task waits only for those that start at the same time.
+func TestBatchesWithInputs(t *testing.T) {
+	const tasks = 5000
+	for _, c := range []struct {
+		took        time.Duration
+		least, most int
+	}{
+		{time.Microsecond, tasks / 256, 100},
+		{time.Millisecond, tasks / 200, 100},
+		{time.Second, tasks / 2, tasks},
+	} {
+		w := newWorld(t, sweep.Spec{Tasks: tasks, Inputs: true})
+		w.took = func(*machine, uint32) time.Duration { return c.took }
+		w.add("a", 2)
+		w.run(time.Hour)
+		w.complete(tasks)
+		if w.inputSets < c.least || w.inputSets > c.most {
+			t.Errorf("tasks of %v came in %d batches, want %d to %d", c.took, w.inputSets, c.least, c.most)
+		}
+	}
+}
+
 func TestRetries(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 100, Retries: 2})
 	w.exit = func(_ *machine, task, attempt uint32) wire.Exit {

@@ -45,6 +45,8 @@ type world struct {
 	bad   []string // hosts that are broken
 	runs  int
 
+	inputSets int // batches whose inputs were requested
+
 	finished map[string][]uint32 // by site, the tasks whose results have reached the launcher
 
 	notices  []wire.ReasonCode
@@ -315,6 +317,7 @@ func (w *world) apply(fx *sweep.Effects) {
 		})
 	}
 	for _, p := range fx.InputRequests {
+		w.inputSets++
 		w.after(time.Millisecond, func() {
 			w.primary(func(fx *sweep.Effects) { w.d.Prepared(w.now, p.Batch.Seq, wire.Digest{1}, wire.Digest{}, "", fx) })
 		})
