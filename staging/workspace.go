@@ -9,9 +9,11 @@ import (
 	"path"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // ProjectDir is the path of the job's files in a workspace. The directories above it belong to the workspace too, so
@@ -159,29 +161,18 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 
 	var added []string
 	walker := changes.Walker{Visit: func(e *changes.Entry) error {
-		name := join(ProjectDir, e.Path)
-		old := w.tracker.Baseline.Lookup(name)
 		if e.Err != nil {
 			return e.Err
 		}
-		if e.Info.IsDir() && old != nil {
-			if old.Mode.IsDir() {
-				return nil
-			}
-			return &fs.PathError{Op: "mkdir", Path: e.Path, Err: fs.ErrExist} // files must not be moved through a link
-		}
-
-		added = append(added, name)
-		if err := w.CopyUp(parent(e.Path)); err != nil {
+		isNew, err := w.prepareTaskInput(e.Path, e.Info.IsDir())
+		if !isNew || err != nil {
 			return err
 		}
-		if e.Base == cacheName { // an earlier program may have left one
-			if err := disk.RemoveBelow(w.root, name); err != nil {
-				return err
-			}
-		}
+
+		name := join(ProjectDir, e.Path)
+		added = append(added, name)
 		if e.Info.IsDir() {
-			return w.root.Mkdir(name, 0o700)
+			return nil
 		}
 		return mover.Move(e.Path, name)
 	}}
@@ -190,6 +181,72 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 		return fmt.Errorf("move the task's own input files into its directory: %w", err)
 	}
 	return nil
+}
+
+// WriteTaskInputs is like [Workspace.AddTaskInputs] for files that are in memory. RenewedAt is that of [tree.Policy].
+func (w *Workspace) WriteTaskInputs(files SmallFiles, renewedAt int64) error {
+	policy := tree.Policy{Conflict: tree.Replace, OwnerBits: 0o400, Lenient: true, RenewedAt: renewedAt}
+	for _, f := range files {
+		if err := w.writeTaskInput(f, policy); err != nil {
+			return fmt.Errorf("write the task's own input files into its directory: %w", disk.Error(err))
+		}
+	}
+	return nil
+}
+
+func (w *Workspace) writeTaskInput(f SmallFile, policy tree.Policy) error {
+	isDir := f.File.Mode&wire.ModeDir != 0
+	isNew, err := w.prepareTaskInput(f.File.Path, isDir)
+	if !isNew || err != nil {
+		return err
+	}
+
+	name := join(ProjectDir, f.File.Path)
+	dir, err := disk.OpenDir(w.root, parent(name))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+
+	if !isDir {
+		writer := tree.Writer{Root: dir, Policy: policy}
+		defer writer.Close()
+		f.File.Path = path.Base(name)
+		e, err := writer.Add(&f.File, f.Modified)
+		if err != nil {
+			return err
+		}
+		if err := writer.WriteBytes(e, f.Data); err != nil {
+			return err
+		}
+	}
+	return w.taskInputs.AddWritten(dir, name, f.Data)
+}
+
+// prepareTaskInput makes a place for one of a task's own inputs, which has the given path in the project. A directory is
+// also created. IsNew is false for a directory that all tasks have.
+func (w *Workspace) prepareTaskInput(input string, isDir bool) (isNew bool, err error) {
+	name := join(ProjectDir, input)
+	old := w.tracker.Baseline.Lookup(name)
+	if isDir && old != nil {
+		if old.Mode.IsDir() {
+			return false, nil
+		}
+		return false, &fs.PathError{Op: "mkdir", Path: input, Err: fs.ErrExist} // files must not be written through a link
+	}
+
+	if err := w.CopyUp(parent(input)); err != nil {
+		return true, err
+	}
+	if path.Base(input) == cacheName { // an earlier program may have left one
+		if err := disk.RemoveBelow(w.root, name); err != nil {
+			return true, err
+		}
+	}
+	if !isDir {
+		return true, nil
+	}
+	return true, w.root.Mkdir(name, 0o700)
 }
 
 // CopyUp creates those directories on a path of the project in the upper layer of overlayfs that are inputs, so that

@@ -118,12 +118,32 @@ func (a *attempt) checkPurge(w workerSettings, l *launch, exit wire.Exit) wire.E
 	return wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(errPurged)}
 }
 
-// markTaskInputs creates the marker for the downloaded inputs of a batch in dir, after it has renewed their times if that
-// is needed. No task has seen the files yet.
-func markTaskInputs(dir string, renewedAt int64) (*purgeMarker, error) {
-	policy := tree.Policy{RenewedAt: renewedAt}
+// mark creates the marker for the fetched inputs of a batch. No task has seen the files yet.
+func (in *taskInputs) mark() (m *purgeMarker, err error) {
+	policy := tree.Policy{RenewedAt: in.renewedAt}
 	oldest := time.Now().UnixNano()
-	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+	if in.small == nil {
+		oldest, err = renewTimes(filepath.Join(in.dir, downloadName), policy)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, files := range in.small {
+		for _, f := range files {
+			if f.File.Mode&wire.ModeDir == 0 && f.Modified != 0 {
+				oldest = min(oldest, policy.FileTime(f.Modified))
+			}
+		}
+	}
+
+	m = &purgeMarker{path: filepath.Join(in.dir, staging.TreeMarker), isRenewed: in.renewedAt != 0}
+	return m, staging.WriteMarker(m.path, oldest)
+}
+
+// renewTimes gives the files below dir the modification times of the policy. It returns the oldest, or the present time.
+func renewTimes(dir string, policy tree.Policy) (oldest int64, err error) {
+	oldest = time.Now().UnixNano()
+	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		isFile := err == nil && d.Type().IsRegular() // a task reports the inputs that it cannot get
 		if !isFile {
 			return nil
@@ -135,15 +155,10 @@ func markTaskInputs(dir string, renewedAt int64) (*purgeMarker, error) {
 
 		modified := policy.FileTime(info.ModTime().UnixNano())
 		oldest = min(oldest, modified)
-		if renewedAt == 0 {
+		if policy.RenewedAt == 0 {
 			return nil
 		}
 		return os.Chtimes(path, time.Now(), time.Unix(0, modified))
 	})
-	if err != nil {
-		return nil, err
-	}
-
-	m := &purgeMarker{path: filepath.Join(filepath.Dir(dir), staging.TreeMarker), isRenewed: renewedAt != 0}
-	return m, staging.WriteMarker(m.path, oldest)
+	return oldest, err
 }

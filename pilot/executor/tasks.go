@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -24,6 +26,8 @@ type tasks struct {
 	running runningTasks
 	ctx     context.Context // context for all work on these tasks
 	cancel  context.CancelFunc
+
+	inputMemory *semaphore.Weighted // see [maxInputMemory]
 
 	mu      sync.Mutex
 	waiting []waitingTasks // the queued tasks, in the order in which they are to run
@@ -56,7 +60,7 @@ type task struct {
 func (e *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
 	s := e.tasks[job]
 	if s == nil {
-		s = &tasks{workers: make(map[wire.Key]bool), quota: -1}
+		s = &tasks{workers: make(map[wire.Key]bool), quota: -1, inputMemory: semaphore.NewWeighted(maxInputMemory)}
 		s.ctx, s.cancel = context.WithCancel(ctx)
 		s.results = newBundles(s.ctx, e, job)
 		s.kept.dir = s.results.dir
@@ -237,9 +241,7 @@ func (ts *tasks) ran(took time.Duration) {
 // ended adds the exit and the results of a task to the open bundle.
 func (ts *tasks) ended(t task, end wire.TaskEnd, result taskResult) {
 	if t.inputs != nil {
-		if err := t.inputs.ended(); err != nil {
-			ts.results.log.Warn("cannot remove per-task input files", "error", err)
-		}
+		t.inputs.release(ts.results.log)
 	}
 	end.Index = t.index
 	end.Attempt = t.attempt

@@ -113,6 +113,28 @@ func (b *Baseline) Update(ctx context.Context, root *os.Root, paths []string) er
 	return b.hashRecent(ctx, root, slices.Values(paths))
 }
 
+// AddWritten records a new entry of the directory dir, which has the given path. The caller has just created it, and so
+// passes the content of a regular file. That saves reading it.
+func (b *Baseline) AddWritten(dir *os.Root, path string, content []byte) error {
+	_, base := split(path)
+	info, err := dir.Lstat(base)
+	if err != nil {
+		return err
+	}
+
+	f := &File{Stamp: StampOf(info)}
+	if len(content) > 0 {
+		digest := blake3.Sum256(content)
+		f.digest = digest[:]
+		b.recent++
+	}
+	if b.files == nil {
+		b.files = make(map[string]*File)
+	}
+	b.files[path] = f
+	return nil
+}
+
 // Lookup returns the recorded state of a path, or nil. The caller must not modify it.
 func (b *Baseline) Lookup(path string) *File { return b.files[path] }
 
@@ -137,7 +159,7 @@ func (b *Baseline) Matches(e *Entry) bool {
 		target, _ := e.Dir.Readlink(e.Base)
 		return target == f.Link
 	case f.digest != nil:
-		return slices.Equal(f.digest, digestOf(e.Dir, e.Base))
+		return slices.Equal(f.digest, digestOf(e.Dir, e.Base, f.Size))
 	}
 	return true
 }
@@ -172,7 +194,7 @@ func (b *Baseline) hashRecent(ctx context.Context, root *os.Root, paths iter.Seq
 
 	for _, name := range recent {
 		if f := b.files[name]; ctx.Err() == nil {
-			f.digest = digestOf(root, name)
+			f.digest = digestOf(root, name, f.Size)
 			b.recent++
 		}
 	}
@@ -186,12 +208,13 @@ func (b *Baseline) forgetDigest(f *File) {
 	}
 }
 
-// digestOf returns the digest of a regular file. For an unreadable file it is that of the bytes that were read.
-func digestOf(dir *os.Root, name string) []byte {
+// digestOf returns the digest of a regular file that should have the given size. For an unreadable file it is that of the
+// bytes that were read.
+func digestOf(dir *os.Root, name string, size int64) []byte {
 	hash := blake3.New()
 	if f, err := (disk.FS{Dir: dir}).OpenRegular(name); err == nil {
 		defer f.Close()
-		_, _ = io.Copy(hash, f)
+		_, _ = io.CopyN(hash, f, size+1) // the limit spares a small file a large buffer
 	}
 	return hash.Sum(nil)
 }

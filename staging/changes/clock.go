@@ -80,7 +80,7 @@ func (b *Baseline) Record(ctx context.Context, root *os.Root, path string, s Sta
 	case s.Mode&os.ModeSymlink != 0:
 		f.Link, _ = root.Readlink(path) // a link that has been replaced gets another stamp
 	case s.Mode.IsRegular() && s.Size > 0 && clock.IsRecent(s):
-		f.digest = digestOf(root, path)
+		f.digest = digestOf(root, path, f.Size)
 		b.recent++
 	}
 }
