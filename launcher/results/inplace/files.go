@@ -6,11 +6,30 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/staging/codefile"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
+
+// parallelCalls is the number of goroutines of [inParallel]. A sweep has thousands of results, and each call spends its
+// time in the kernel or waits for a file server.
+const parallelCalls = 4
+
+// inParallel calls do with each element of list, in no specified order, and returns when all calls have ended.
+func inParallel[T any](list []T, do func(T)) {
+	var wg sync.WaitGroup
+	for part := range slices.Chunk(list, len(list)/parallelCalls+1) {
+		wg.Go(func() {
+			for _, item := range part {
+				do(item)
+			}
+		})
+	}
+	wg.Wait()
+}
 
 // create atomically creates the file to with the content of from. It never replaces an existing file. The
 // name part must be an unused temporary name in the same directory as to.

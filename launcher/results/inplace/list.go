@@ -150,9 +150,10 @@ func (p *putter) findResults() error {
 	}
 
 	p.found = make(map[string]*result)
-	p.walked = nil
+	p.walked = make(map[string][]string)
 	p.changeLists = make(map[string][]listedChange)
 	p.guard.speller = speller{} // makeRoom may have removed names
+	p.realDirs = make(map[string]string)
 
 	for _, d := range dirs {
 		if !d.IsDir() || !sourceName.MatchString(d.Name()) {
@@ -178,7 +179,7 @@ func (p *putter) locate(dir, name string) *result {
 	if named == "" {
 		return nil
 	}
-	path := filepath.Join(project.Real(filepath.Dir(named)), filepath.Base(named))
+	path := filepath.Join(p.realDir(filepath.Dir(named)), filepath.Base(named))
 	return &result{
 		path:   path,
 		named:  named,
@@ -186,6 +187,17 @@ func (p *putter) locate(dir, name string) *result {
 		name:   name,
 		stored: p.guard.stored(base, path),
 	}
+}
+
+// realDir is [project.Real] for a directory that may receive the results of many tasks. Each listing resolves it once.
+// A link that appears later is found by [isRelinked].
+func (p *putter) realDir(dir string) string {
+	resolved, ok := p.realDirs[dir]
+	if !ok {
+		resolved = project.Real(dir)
+		p.realDirs[dir] = resolved
+	}
+	return resolved
 }
 
 // restoreName returns the name under which a file in a task's directory is put in place. That is usually stored, the
@@ -322,7 +334,7 @@ func (w *taskWalker) visit(file string, d fs.DirEntry, err error) error {
 	stored := path.Join(w.dirNames[filepath.Dir(file)], d.Name())
 	name := w.p.restoreName(w.dir, stored, substitute)
 	if d.IsDir() {
-		w.p.walked = append(w.p.walked, file)
+		w.p.walked[w.dir] = append(w.p.walked[w.dir], file)
 		w.dirNames[file] = name
 	}
 
@@ -355,7 +367,7 @@ func (w *taskWalker) addCopy(file string, d fs.DirEntry, name string, substitute
 	// link. See TestEqualResultsMergeAndConflictsAreSkipped, and "types change" in TestPutChanges.
 	replacesLocal := isRenamed || w.removed[f.path]
 	if d.IsDir() && !replacesLocal {
-		f.path = project.Real(f.path)
+		f.path = p.realDir(f.path)
 		f.stored = p.guard.stored(f.base, f.path)
 	}
 
@@ -788,14 +800,19 @@ func (p *putter) isTrusted(f *result) bool {
 // checkCode finds the results that change code, and withholds those from other machines. Otherwise a site could run
 // commands on this machine, by returning a file that a local program later loads. See TestRemoteCodeIsWithheld.
 func (p *putter) checkCode(list []*result) {
+	inParallel(list, func(f *result) {
+		if !f.skipped && f.isFile() {
+			f.code = p.isCode(f)
+		}
+	})
+
 	// Content that is code under one name is code under each of its hard links.
 	linked := make(map[disk.FileID]bool)
 	for _, f := range list {
-		if f.skipped || !f.isFile() {
+		if !f.code {
 			continue
 		}
-		f.code = p.isCode(f)
-		if id, names := disk.HardLinks(f.info); f.code && names > 1 {
+		if id, names := disk.HardLinks(f.info); names > 1 {
 			linked[id] = true
 		}
 	}

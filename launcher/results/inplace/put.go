@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -37,7 +38,8 @@ type putter struct {
 
 	// The list method sets the following fields.
 	found       map[string]*result        // the results of all tasks, by destination path
-	walked      []string                  // subdirectories of the tasks' directories
+	walked      map[string][]string       // the subdirectories of each task's directory, in the order of a walk
+	realDirs    map[string]string         // caches [putter.realDir]
 	changeLists map[string][]listedChange // the removals and mode changes of each task, by the path of its file [staging.ChangesName]
 
 	cleared map[string]bool // paths that makeRoom has removed
@@ -439,20 +441,32 @@ func (p *putter) cleanUp(failed map[string]bool) error {
 		return err
 	}
 
-	for _, f := range p.applied {
-		if f.info.IsDir() || (f.hidden && !p.Watched) {
-			continue
-		}
+	return p.removeCopies()
+}
+
+// removeCopies removes the applied results from the tasks' directories, and then the subdirectories that are empty.
+func (p *putter) removeCopies() error {
+	var failure atomic.Pointer[error]
+	inParallel(p.applied, func(f *result) {
+		isKept := f.info.IsDir() || (f.hidden && !p.Watched)
 		for _, c := range f.copies {
+			if isKept || failure.Load() != nil {
+				return
+			}
 			if err := disk.RetryInUse(func() error { return os.Remove(c.path) }); err != nil {
-				return err
+				failure.Store(&err)
 			}
 		}
+	})
+	if err := failure.Load(); err != nil {
+		return *err
 	}
 
-	for _, dir := range slices.Backward(p.walked) {
-		os.Remove(dir) // succeeds only if the directory is empty now
-	}
+	inParallel(slices.Collect(maps.Values(p.walked)), func(dirs []string) {
+		for _, dir := range slices.Backward(dirs) {
+			syscall.Rmdir(dir) //nolint:errcheck // a directory that still has files remains
+		}
+	})
 	return nil
 }
 

@@ -121,6 +121,11 @@ func (p *putter) savePlan(list []*result) error {
 		return err
 	}
 
+	inParallel(list, func(f *result) {
+		if f.isFile() && !f.conflicts() {
+			f.digest() // the history needs it, now or when the file is in place
+		}
+	})
 	for _, f := range list {
 		switch {
 		case f.info == nil || f.old != nil: // nothing is created
