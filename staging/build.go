@@ -47,6 +47,8 @@ type BuildOptions struct {
 	// Snapshot receives a copy of small input files when they are read, so that later edits do not affect
 	// the job. If it is nil, all files are served from their original paths. See [Set.CompleteSnapshot].
 	Snapshot *InputSnapshot
+	// Lender lets pilots on this machine take the copies of large files out of Snapshot.
+	Lender Lender
 	// Group lets small files share chunks if there are many of them, as long as Snapshot has room for
 	// them. Such a file set is faster to build and to transfer. It can be used only with [Store.Fetch] and
 	// [Materialize], and does not show which of two neighbouring files has changed.
@@ -147,6 +149,7 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	}
 	m := newMaker(ctx, b, dir)
 	m.set.snapshot = o.Snapshot
+	m.set.lender = o.Lender
 	m.onReadError = b.handleReadError
 	m.local = b.local
 	m.groups = o.Group

@@ -38,6 +38,11 @@
 //   - The inputs that a program removed are listed in a result file: see [ChangesName].
 //   - A result that cannot be sent, such as a socket, is listed with a [wire.Absence].
 //
+// # Local inputs
+//
+// An [InputSnapshot] protects a job from later edits of its inputs. If all pilots run on the launcher's machine, they
+// take the large files of that snapshot instead of downloading them: see [Lender].
+//
 // # Parallel streams
 //
 // Chunks need no order, so a download divides them among several streams. A large download from

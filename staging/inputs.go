@@ -43,6 +43,13 @@ func (in *Inputs) Copy(ctx context.Context, root *os.Root) error {
 	return in.write(ctx, root, in.Contains, nil)
 }
 
+// CopyForOnlyWorker is like [Inputs.Copy] if no other directory is likely to need the inputs. It moves the files that
+// the launcher has lent; see [Lender].
+func (in *Inputs) CopyForOnlyWorker(ctx context.Context, root *os.Root) error {
+	passLoan := func(path string, f *wire.File) bool { return in.Store.PassLoan(in.Job, path, f) }
+	return in.write(ctx, root, in.Contains, passLoan)
+}
+
 // Relocate is like [Inputs.Copy] for a directory that nothing will write to. It moves large files out of the store where
 // that is possible, and the store reads them in root. The caller must call giveBack before it removes the files, also
 // after an error.

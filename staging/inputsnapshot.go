@@ -27,11 +27,12 @@ const MaxSnapshotBytes = 1 << 30
 // An InputSnapshot stores the content that inputs had when their file set was built, so that later edits have
 // no effect. Small files are copied while they are hashed, and the others by [Set.CompleteSnapshot].
 //
-// The snapshot is a single file. [NewInputSnapshot] unlinks the file as soon as it is open, if the system
-// allows that, so it disappears when the process ends. The file of [OpenInputSnapshot] persists.
+// The snapshot is a single file, apart from those of a [Lender]. [NewInputSnapshot] unlinks the file as soon as it is
+// open, if the system allows that, so it disappears when the process ends. The file of [OpenInputSnapshot] persists.
 type InputSnapshot struct {
-	dir  *os.Root
-	file *os.File
+	dir   *os.Root
+	file  *os.File
+	loans loanList
 
 	mu        sync.Mutex
 	buf       []byte // the last bytes of the snapshot, which have not been written to its file yet
@@ -111,6 +112,7 @@ func (s *InputSnapshot) Add(name string, text []byte) Entry {
 // Close closes the snapshot, and removes its file if it was created by [NewInputSnapshot]. No set may use
 // the snapshot afterwards.
 func (s *InputSnapshot) Close() error {
+	s.loans.close()
 	err := s.file.Close()
 	if s.remove {
 		err = errors.Join(err, s.dir.Remove(snapshotName))
@@ -163,15 +165,20 @@ func (s *InputSnapshot) read(b []byte, off int64) error {
 		return nil
 	}
 	s.mu.Unlock()
-	if err := readFull(s.file, b, off); err != nil {
+
+	isLent, err := s.loans.read(b, off)
+	if !isLent {
+		err = readFull(s.file, b, off)
+	}
+	if err != nil {
 		return fmt.Errorf("read the snapshot of the input files: %w", err)
 	}
 	return nil
 }
 
-// copy stores the content of an open file, except for its holes, and returns its offset. Calls must not be
-// concurrent.
-func (s *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (at int64, ok bool) {
+// copy stores the content of an open file, except for its holes, and returns its offset. The content goes to
+// loanPath, unless that is empty or taken. Calls must not be concurrent.
+func (s *InputSnapshot) copy(in *os.File, file *wire.File, loanPath string, pause func() error) (at int64, ok bool) {
 	const block = 64 << 10 // align the copy to 64 KiB, because a file system can share only aligned blocks between files
 	s.mu.Lock()
 	if s.failed || !s.flush() {
@@ -188,6 +195,11 @@ func (s *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 	stored := storedBytes(file)
 	if stored > s.remaining {
 		return 0, false
+	}
+
+	if loanPath != "" && s.loans.add(loanPath, in, at, file.Size) {
+		s.remaining -= stored
+		return at, true
 	}
 
 	var off int64
@@ -310,7 +322,7 @@ func (s *Set) snapshotFile(ctx context.Context, n, i int) (name string, ok bool)
 	}
 	defer in.Close()
 
-	at, ok := s.snapshot.copy(in, file, func() error { return s.awaitIdle(ctx) })
+	at, ok := s.snapshot.copy(in, file, s.lender.loans.Path(s.lender.job, file), func() error { return s.awaitIdle(ctx) })
 	if !ok || (unchanged(in, file.Size, l.time(i), func() string { return name }) != nil && !s.snapshot.has(at, file)) {
 		return name, false
 	}

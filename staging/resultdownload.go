@@ -273,7 +273,11 @@ func (d *resultDownload) add(ctx context.Context, i int) error {
 		d.out.Files++
 		d.out.Bytes += f.Size
 		d.reportIfLimited(f)
-		if d.local.link(&d.writer, e) {
+		isComplete, err := d.takeLocal(e)
+		if err != nil {
+			return writeError(f, err)
+		}
+		if isComplete {
 			d.done += storedBytes(f)
 		} else {
 			d.leaf.expect(i, e)
@@ -284,6 +288,15 @@ func (d *resultDownload) add(ctx context.Context, i int) error {
 		d.out.Outside = f.Path
 	}
 	return nil
+}
+
+// takeLocal creates a file from one on this machine, without a download. It reports whether that was possible.
+func (d *resultDownload) takeLocal(e *tree.Entry) (bool, error) {
+	r := d.request
+	if r.Loans.Path(r.Job, e.File) == "" {
+		return d.local.link(&d.writer, e), nil
+	}
+	return d.writer.Adopt(e, func(path string) bool { return r.Loans.Take(r.Job, e.File, path) })
 }
 
 // choose reports whether an entry is to be downloaded. If so, it creates the omitted directories above it.

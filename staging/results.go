@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/store"
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
@@ -64,6 +65,8 @@ type ResultRequest struct {
 	// program may use that directory any more. Where possible, its files become hard links in the destination, and
 	// are neither copied nor verified. The holder completes the move when it removes the directory.
 	Local func() *os.Root
+	// Loans are taken instead of downloading their files.
+	Loans store.Loans
 	// Listed, if not nil, is called with the path of each regular file in the set, even if it is not downloaded. After an
 	// error it may be called again for the same file.
 	Listed func(path string)

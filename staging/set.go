@@ -32,6 +32,7 @@ type Set struct {
 	leaves   []setLeaf
 	chunks   []chunkRef     // locations of all chunks, sorted by the first bytes of their digests
 	snapshot *InputSnapshot // saved copies of the input files' content, or nil
+	lender   Lender         // see [BuildOptions]
 	hashed   int64          // content before this offset in the [InputSnapshot] was hashed as it was copied, and need not be verified again
 	digests  *DigestCache   // cache from which the chunks' digests may have come
 	served   atomic.Int64   // time of the last read of a file, in nanoseconds since 1970
@@ -241,11 +242,11 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 		if err == nil && needsCheck && wire.Digest(blake3.Sum256(buf)) != d {
 			err = fmt.Errorf("read the snapshot of the input files: %w", ErrWrongBytes)
 		}
-		if _, assembled := s.from.(sourceFiles); err == nil || !assembled {
+		if err == nil || offset < s.hashed {
 			return buf, err
 		}
-		// The saved copy of the input file may have been damaged by a power cut. Try the original file,
-		// which may be unchanged.
+		// The copy may have been damaged by a power cut, or by a program that has got it from a [Lender]. Try the
+		// original file, which may be unchanged.
 	}
 
 	l, err := s.leaf(int(p.leaf))

@@ -58,6 +58,7 @@ type Config struct {
 	Placement host.Placement
 
 	Socket     string // the launcher's Unix socket, which pilots on this machine dial
+	Loans      string // see [boot.Record].Loans
 	BinaryName string // the secret name under which hubs serve the pilot binary
 	PackageDir string // where installed packages are cached on this machine; empty disables caching
 }

@@ -84,6 +84,7 @@ func (localKind) size(r *sites.PilotRequest, job sizing) {
 func (localKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
 	rec.HangUp = true
 	rec.Packages = cfg.PackageDir
+	rec.Loans = cfg.Loans
 }
 
 func (localKind) describe(p *sitePlanner) error {

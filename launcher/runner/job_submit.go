@@ -194,6 +194,9 @@ func (j *jobRun) offerInputs(ctx context.Context, given []workload.Input) (*stag
 		return new(staging.Set), nil
 	}
 
+	if !reader.Remote {
+		reader.Lender = staging.NewLender(j.session.Loans(), j.jobID)
+	}
 	set, err := j.run.Freeze(ctx, reader)
 	if err != nil {
 		return nil, err

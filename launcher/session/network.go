@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 // launcherSite is the site name in the launcher's certificate.
@@ -60,6 +61,11 @@ func (s *Session) NodeID() wire.NodeID { return s.Endpoint.ID() }
 
 // socketPath returns the socket at which the pilots on this machine reach the launcher.
 func (s *Session) socketPath() string { return filepath.Join(s.cfg.Record.Path, record.NodeSocket) }
+
+// Loans returns the place for the copies of inputs that the pilots on this machine may take. The cleanup removes them.
+func (s *Session) Loans() store.Loans {
+	return store.Loans(filepath.Join(s.cfg.Record.Path, record.SavedPrefix+"loan-"))
+}
 
 // listen accepts the pilots on this machine until the session ends. The caller holds s.adding.
 func (s *Session) listen() error {

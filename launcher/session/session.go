@@ -147,6 +147,7 @@ func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *pr
 	settings.Poll = cfg.Poll
 	settings.Boot.Pin = authority.Pin().String()
 	settings.Socket = s.socketPath()
+	settings.Loans = string(s.Loans())
 	settings.BinaryName = s.binaryName
 
 	return provision.New(s.life, settings, provision.Deps{

@@ -119,6 +119,9 @@ type Record struct {
 	// Packages is a directory in which a pilot on the launcher's machine caches installed packages for later sessions.
 	Packages string `json:"packages,omitempty"`
 
+	// Loans begins the paths of the copies of inputs that a pilot on the launcher's machine may take; see package store.
+	Loans string `json:"loans,omitempty"`
+
 	// Cache is the size limit in bytes of the site's cache of packages and files. 0 means that there is none.
 	// The agent puts the cache below CacheDir if that is usable on its host, and otherwise in scratch space.
 	Cache    int64  `json:"cache,omitempty"`
@@ -383,7 +386,7 @@ func (r *Record) validateHost() error {
 
 // validatePaths checks that each path is absolute. Only those in Publish must not be empty.
 func (r *Record) validatePaths() error {
-	optional := []string{r.Base, r.Scratch, r.HubsFile, r.Shared, r.StopFile, r.FinishFile, r.Packages, r.CacheDir}
+	optional := []string{r.Base, r.Scratch, r.HubsFile, r.Shared, r.StopFile, r.FinishFile, r.Packages, r.Loans, r.CacheDir}
 	for _, path := range slices.Concat(optional, r.Publish) {
 		isRelative := path != "" && !isAbs(path)
 		if isRelative || strings.ContainsRune(path, 0) {

@@ -65,6 +65,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Patience:    executor.Patience(n.boot),
 		Packages:    n.packageStore(),
 		Cache:       n.fileCache(),
+		Loans:       store.Loans(n.boot.Loans),
 		Log:         n.log,
 		Site:        n.boot.Site,
 		Queue:       n.allocation.queue,

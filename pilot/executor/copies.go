@@ -117,6 +117,9 @@ func copyInputs(ctx context.Context, w *workerSettings, l *launch) (undo func(),
 		w.reviews = append(w.reviews, func(wire.Exit, *taskStream) []string { return adviseReadOnly(in, w.program.Dir) })
 	}
 
+	if t.tasks == nil && t.start.Size == 1 {
+		return nil, in.files.CopyForOnlyWorker(ctx, w.dir.Root())
+	}
 	write := func() error { return in.files.Copy(ctx, w.dir.Root()) }
 	if t.tasks == nil {
 		return nil, write()

@@ -59,6 +59,7 @@ type Config struct {
 	Patience    time.Duration // see [Patience]; 0 means the default
 	Packages    install.Store // where the packages of jobs are installed
 	Cache       *store.Cache  // caches the files of jobs for later pilots; nil disables it
+	Loans       store.Loans   // the launcher's copies of inputs; empty unless the pilot runs on its machine
 	Log         *slog.Logger
 
 	// Hub returns the hub of this pilot's site, or zero if there is none. It may be nil.
@@ -183,6 +184,7 @@ func New(cfg Config) (*Executor, error) {
 		return nil, errors.Join(fmt.Errorf("prepare the directory for input files: %w", err), supervisor.Close())
 	}
 	files.Cache = cfg.Cache
+	files.Loans = cfg.Loans
 	files.Common = cfg.Dir.Path
 
 	x := &Executor{

@@ -116,7 +116,8 @@ func (in *taskInputs) download(ctx context.Context, s *bundles, kept *keptInputs
 
 	dir := filepath.Join(in.dir, downloadName)
 	place := func(name string) string { return kept.place(dir, name) }
-	if _, err := files.Fetch(ctx, staging.ResultRequest{Request: request, Seen: &kept.seen, Place: place}, 0, 1); err != nil {
+	toDisk := staging.ResultRequest{Request: request, Seen: &kept.seen, Place: place, Loans: s.x.Loans}
+	if _, err := files.Fetch(ctx, toDisk, 0, 1); err != nil {
 		return err
 	}
 

@@ -48,8 +48,8 @@ func readDir(d *os.File) ([]fs.DirEntry, error) {
 // zfsMagic is the type of ZFS, which is not part of Linux.
 const zfsMagic = 0x2fc12fc1
 
-// isLocal reports whether dir is on a type of file system that only this host can write to.
-func isLocal(dir string) bool {
+// IsLocal reports whether dir is on a type of file system that only this host can write to.
+func IsLocal(dir string) bool {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil {
 		return false

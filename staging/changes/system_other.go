@@ -13,7 +13,6 @@ func readDir(d *os.File) ([]fs.DirEntry, error) { return d.ReadDir(-1) }
 
 func isWhiteout(fs.FileInfo) bool { return false }
 func isOpaque(*os.Root) bool      { return false }
-func isLocal(string) bool         { return false }
 
 type inotify struct{}
 
@@ -26,3 +25,6 @@ func (*inotify) read(func(int32, string)) bool  { return false }
 
 // MissesMappedWrites returns false on this system.
 func MissesMappedWrites(string) bool { return false }
+
+// IsLocal reports whether dir is known to be on a file system that only this host can write to. That is known only on Linux.
+func IsLocal(string) bool { return false }

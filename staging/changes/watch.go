@@ -79,7 +79,7 @@ const notListed = "/"
 // which is a path of the baseline. After a program that has run for ten seconds or more, it examines all files.
 func (n *Notifier) Watch(dir string, baseline *Baseline, main string) *Watch {
 	w := &Watch{notifier: n, dir: dir, baseline: baseline, descriptors: make(map[string]int32), listed: main}
-	if isLocal(dir) {
+	if IsLocal(dir) {
 		w.listed = notListed
 	}
 	if MissesMappedWrites(dir) {

@@ -59,6 +59,9 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 		return nil, nil
 	}
 
+	if !private {
+		s.takeLoan(h, job, name, f)
+	}
 	shared, err := s.reserveFile(h, name, f, private)
 	if err != nil {
 		return nil, s.wrapError(err)

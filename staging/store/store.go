@@ -51,6 +51,8 @@ type Store struct {
 	// Common, if not empty, is a private directory on the same file system. Stores with the same
 	// Common fetch and store a job's files only once. Set it before the store is used.
 	Common string
+	// Loans are searched for missing files, if the store has a Common. Set it before the store is used.
+	Loans Loans
 	// Quota, if not nil, replaces the store's own size limit. Set it before the store is used.
 	Quota Quota
 	// Added, if not nil, is called for each blob that a job gets. It must not call the store. Set it before the
@@ -76,6 +78,7 @@ type jobState struct {
 	files   map[string]*segment      // the job's files that are stored individually, complete or not, by the names that they would have in a [Cache]
 	pack    *segment                 // the file to which the job's small files and manifests are appended; nil before the first
 	cached  *cacheView               // in-memory copy of the cache's indexes; nil until the cache is searched
+	loans   map[string]bool          // the names of the files that were taken from [Store.Loans]
 
 	join    sync.Once
 	common  *jobDir    // the job's directory that is shared with other stores; nil if there is none

@@ -27,6 +27,7 @@ type Reader struct {
 	Arguments wire.Arguments // the result of [LargeArguments]
 	Remote    bool           // some worker may run on another machine
 	Group     bool           // see [staging.BuildOptions]
+	Lender    staging.Lender // see [staging.BuildOptions]
 
 	Dir     string // the job's state directory
 	RunsDir string // holds the state directories of all runs
@@ -80,6 +81,7 @@ func (r *Reader) Read(ctx context.Context, snapshot *staging.InputSnapshot) (*st
 	step := progress.Start(ctx, "reading inputs", 0)
 	set, err := staging.Build(ctx, append(list, generated...), staging.BuildOptions{
 		Snapshot:  snapshot,
+		Lender:    r.Lender,
 		Group:     r.Group,
 		HardLinks: true,
 		Exclude:   r.Excluded(),

@@ -77,7 +77,7 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 		return cmp.Or(cmp.Compare(sizes[a].bytes, sizes[b].bytes), cmp.Compare(a, b))
 	})
 
-	var files []*inputs.OwnCopy
+	var files, keptFiles []*inputs.OwnCopy
 	var groups [][]*inputs.OwnCopy
 	room := o.snapshot.Room()
 	entries := 0
@@ -92,14 +92,19 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 			break
 		}
 
-		if size.hasDir { // read each directory separately, so that a symbolic link never resolves to another task's files
-			groups = append(groups, []*inputs.OwnCopy{copies[value]})
-		} else {
-			files = append(files, copies[value])
+		switch c := copies[value]; {
+		case size.hasDir: // read each directory separately, so that a symbolic link never resolves to another task's files
+			groups = append(groups, []*inputs.OwnCopy{c})
+		case c.Keep:
+			keptFiles = append(keptFiles, c)
+		default:
+			files = append(files, c)
 		}
 	}
 
-	for _, group := range slices.AppendSeq(groups, slices.Chunk(files, ownGroup)) {
+	groups = slices.AppendSeq(groups, slices.Chunk(files, ownGroup))
+	groups = slices.AppendSeq(groups, slices.Chunk(keptFiles, ownGroup))
+	for _, group := range groups {
 		if o.copyGroup(ctx, group, leaveOut) == nil || len(group) == 1 {
 			continue
 		}
@@ -111,9 +116,14 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 }
 
 // copyGroup copies the files of a group of values into the snapshot. It sets Entries for each value
-// whose files were all copied.
+// whose files were all copied. The values must agree in their field Keep.
 func (o *ownInputs) copyGroup(ctx context.Context, group []*inputs.OwnCopy, leaveOut func(string) bool) error {
-	lists, err := readOwn(ctx, group, staging.BuildOptions{Snapshot: o.snapshot, Exclude: leaveOut, Adapt: o.reader.Adapter.Own()})
+	options := staging.BuildOptions{Snapshot: o.snapshot, Exclude: leaveOut, Adapt: o.reader.Adapter.Own()}
+	if !group[0].Keep { // a task could damage a lent file that another task needs
+		options.Lender = o.reader.Lender
+	}
+
+	lists, err := readOwn(ctx, group, options)
 	for i, list := range lists {
 		if !slices.ContainsFunc(list, func(e staging.Entry) bool { return !e.InSnapshot() }) {
 			group[i].Entries = list

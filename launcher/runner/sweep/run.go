@@ -308,7 +308,22 @@ func (r *Run) saveSnapshot() {
 	if err := r.snapshot.save(); err != nil {
 		r.env.Log.Warn("cannot save the state of the sweep", "error", err)
 	}
+
+	select {
+	case <-timing.After(r.work, loanTime):
+	case <-r.closed:
+	}
+	if r.table.allDone() {
+		return
+	}
+	if err := r.snapshot.data.EndLoans(); err != nil {
+		r.env.Log.Warn("cannot save the large inputs of the sweep", "error", err)
+	}
 }
+
+// loanTime is how long a sweep runs before its snapshot gets its own copy of the files that it has lent to pilots; see
+// [staging.Lender]. That copy hardly slows a long sweep, and lets rerun --same use the files after a crash.
+const loanTime = time.Minute
 
 // Restore implements [kind.Submission]. It does nothing, because the task table has the state of the earlier launchers.
 func (*Run) Restore(*job.Spec) {}
