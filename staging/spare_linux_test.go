@@ -114,7 +114,7 @@ func TestNoSpareOnTmpfs(t *testing.T) {
 	if !changes.MissesMappedWrites("/dev/shm") {
 		t.Skip("/dev/shm is not a tmpfs")
 	}
-	dir, err := os.MkdirTemp("/dev/shm", "spare")
+	dir, err := os.MkdirTemp("/dev/shm", "spare") //nolint:usetesting // the test needs a tmpfs
 	must(t, err)
 	defer disk.Remove(dir)
 

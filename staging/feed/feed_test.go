@@ -110,7 +110,7 @@ func TestBrokenStreamsAreResumed(t *testing.T) {
 			}
 
 			// The first limit cuts a stream between two frames, and the second one within a frame.
-			perStream := int64(headerSize + 2*(headerSize+maxFrame) + limit%2*100)
+			perStream := headerSize + 2*(headerSize+maxFrame) + limit%2*100
 			run(t, s, unlimited, perStream).expect(t, input)
 
 			size, digest := s.Sum()

@@ -54,13 +54,13 @@ func BenchmarkFeatures(b *testing.B) {
 // A feature is one section of features.txtar, at one site and in one size.
 type feature struct {
 	*programs
-	b      *testing.B
-	bench  *e2e.Bench
-	env    []string
-	dir    string // has the script, the project, and the files in which the script leaves its output and its time
+	b     *testing.B
+	bench *e2e.Bench
+	env   []string
+	dir   string // has the script, the project, and the files in which the script leaves its output and its time
 
-	answer string // the first contender's answer, which all others must repeat
-	memory int64  // the largest resident size of Zorilla's commands, in KiB
+	answer string  // the first contender's answer, which all others must repeat
+	memory float64 // the largest resident size of Zorilla's commands, in MB
 }
 
 func newFeature(b *testing.B, p *programs, script, site string, size int) *feature {
@@ -93,7 +93,7 @@ func (f *feature) measure() {
 		times := compete(f.b, 3, []contender{f.contender(zorilla, "ours"), f.contender("plain", "plain")})
 		f.b.ReportMetric(times[0].took.Seconds(), "s")
 		f.b.ReportMetric(times[0].took.Seconds()/times[1].took.Seconds(), "x-plain")
-		f.b.ReportMetric(float64(f.memory)/1e3, "MB")
+		f.b.ReportMetric(f.memory, "MB")
 	}
 }
 
@@ -104,7 +104,7 @@ func (f *feature) call(function string) string {
 	cmd.Env = append(cmd.Env, f.env...)
 	printed := output(f.b, cmd)
 	if usage, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok && strings.HasPrefix(function, "ours") {
-		f.memory = max(f.memory, int64(usage.Maxrss))
+		f.memory = max(f.memory, float64(usage.Maxrss)*1024/1e6)
 	}
 	return printed
 }
