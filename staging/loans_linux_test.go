@@ -154,17 +154,43 @@ func TestLoansOfEarlierLauncher(t *testing.T) {
 	}
 }
 
+// fetch returns a store that has taken the lent file for testJob.
+func (l *lending) fetch() *staging.Store {
+	session := l.t.TempDir()
+	s, err := staging.OpenStore(filepath.Join(session, "store"), 0)
+	must(l.t, err)
+	l.t.Cleanup(func() { s.Close() })
+	s.Common = session
+	s.Loans = l.loans
+	must(l.t, s.Fetch(l.t.Context(), request(serving(l.t, l.set), l.set.Name())))
+	return s
+}
+
+// Another job copies the file without verifying it, so no program may write into it.
+func TestLoanOfTwoJobsStaysInTheStore(t *testing.T) {
+	l := newLending(t)
+	lent, err := os.Stat(l.lent()[0])
+	must(t, err)
+	s := l.fetch()
+	other := request(serving(t, l.set), l.set.Name())
+	other.Job[0]++
+	must(t, s.Fetch(t.Context(), other))
+
+	dir := t.TempDir()
+	path := filepath.Join(dir, "data")
+	inputs := &staging.Inputs{Store: s, Job: testJob, Set: l.set.Name()}
+	must(t, inputs.CopyForOnlyWorker(t.Context(), openRoot(t, dir)))
+	l.check(path)
+	if info, _ := os.Stat(path); os.SameFile(info, lent) {
+		t.Error("the worker got the file that another job uses")
+	}
+}
+
 func TestOnlyWorkerGetsTheLoan(t *testing.T) {
 	l := newLending(t)
 	lent, err := os.Stat(l.lent()[0])
 	must(t, err)
-	session := t.TempDir()
-	s, err := staging.OpenStore(filepath.Join(session, "store"), 0)
-	must(t, err)
-	defer s.Close()
-	s.Common = session
-	s.Loans = l.loans
-	must(t, s.Fetch(t.Context(), request(serving(t, l.set), l.set.Name())))
+	s := l.fetch()
 
 	inputs := &staging.Inputs{Store: s, Job: testJob, Set: l.set.Name()}
 	for attempt := range 3 {

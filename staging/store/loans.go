@@ -81,7 +81,12 @@ func (s *Store) PassLoan(job wire.JobID, path string, f *wire.File) bool {
 	defer s.mu.Unlock()
 	h := s.jobStateOf(job)
 	name := cacheName(filePrefix, f.Chunks)
-	if !h.loans[name] || !removeOtherName(seg.path, filepath.Join(h.common.path, name)) {
+	// The two users are the job and this call. A third may be copying the file, and would get what the program writes.
+	isExclusive := h.files[name] == seg && seg.users == 2
+	if !h.loans[name] || !isExclusive {
+		return false
+	}
+	if !removeOtherName(seg.path, filepath.Join(h.common.path, name)) {
 		return false
 	}
 	delete(h.loans, name)
