@@ -149,7 +149,7 @@ func (s *Store) Fetch(ctx context.Context, r Request) error {
 // FetchWith is like [Store.Fetch], with options.
 func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) error {
 	if err := r.validate(); err != nil {
-		return fmt.Errorf("download file set %s: %w", r.Set.Root, err)
+		return fmt.Errorf("download files: %w", err)
 	}
 
 	key := callKey{r.Job, r.Set}
@@ -197,11 +197,11 @@ func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) err
 			c.cancel()
 			<-c.done
 		}
-		return fmt.Errorf("download file set %s: %w", r.Set.Root, context.Cause(ctx))
+		return fmt.Errorf("download files: %w", context.Cause(ctx))
 	}
 
 	if c.err != nil {
-		return fmt.Errorf("download file set %s: %w", r.Set.Root, c.err)
+		return fmt.Errorf("download files: %w", c.err)
 	}
 	return nil
 }

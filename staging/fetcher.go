@@ -370,7 +370,11 @@ func (f *fetcher) failure(timedOut bool, idleTime time.Duration) error {
 	}
 
 	for _, h := range f.holders {
-		switch why, lacks := f.pending[0].lacking[h]; {
+		why, lacks := f.pending[0].lacking[h]
+		isExplained := why != "" && why != ErrNotHeld.Error()
+		switch {
+		case isExplained && len(f.holders) == 1:
+			errs = append(errs, errors.New(why)) // the node and the digest would only hide the file's name
 		case lacks:
 			errs = append(errs, fmt.Errorf("node %s cannot serve %s: %s", h.id, f.pending[0].Digest, why))
 		case h.err != nil:

@@ -105,6 +105,11 @@ func TestLaterAttemptAfterLoan(t *testing.T) {
 			l.check(l.original)
 
 			must(t, c.user(l.original))
+			entries, err := l.set.Entries()
+			must(t, err)
+			if isLost := l.snapshot.IsLost(&entries[0]); isLost != c.fails {
+				t.Errorf("IsLost = %t, want %t", isLost, c.fails)
+			}
 			path, _, err = l.download(l.set.Set)
 			if (err != nil) != c.fails {
 				t.Fatalf("the second download returned %v; want an error: %t", err, c.fails)

@@ -236,19 +236,30 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 	}
 	buf = buf[:p.size]
 
-	if offset := atomic.LoadInt64(&p.snapshotOffset); offset >= 0 {
-		err := s.snapshot.read(buf, offset)
-		needsCheck := !only || offset >= s.hashed
-		if err == nil && needsCheck && wire.Digest(blake3.Sum256(buf)) != d {
-			err = fmt.Errorf("read the snapshot of the input files: %w", ErrWrongBytes)
-		}
-		if err == nil || offset < s.hashed {
-			return buf, err
-		}
-		// The copy may have been damaged by a power cut, or by a program that has got it from a [Lender]. Try the
-		// original file, which may be unchanged.
+	offset := atomic.LoadInt64(&p.snapshotOffset)
+	if offset < 0 {
+		return s.readOriginal(p, d, buf)
+	}
+	err := s.snapshot.read(buf, offset)
+	needsCheck := !only || offset >= s.hashed
+	if err == nil && needsCheck && wire.Digest(blake3.Sum256(buf)) != d {
+		err = fmt.Errorf("read the snapshot of the input files: %w", ErrWrongBytes)
+	}
+	if err == nil || offset < s.hashed {
+		return buf, err
 	}
 
+	// The copy may have been damaged by a power cut, or by a program that has got it from a [Lender]. Try the
+	// original file, which may be unchanged.
+	buf, err = s.readOriginal(p, d, buf)
+	if changed, ok := errors.AsType[*changedError](err); ok {
+		changed.hadCopy = true
+	}
+	return buf, err
+}
+
+// readOriginal is like [Set.read], but ignores the snapshot. The length of buf is that of the chunk.
+func (s *Set) readOriginal(p *chunkRef, d wire.Digest, buf []byte) ([]byte, error) {
 	l, err := s.leaf(int(p.leaf))
 	if err != nil {
 		return nil, err
@@ -290,11 +301,18 @@ func readFull(f *os.File, buf []byte, off int64) error {
 
 // A changedError names a file that has changed. It matches [ErrChanged].
 type changedError struct {
-	name string
-	gone bool
+	name    string
+	gone    bool
+	hadCopy bool // the snapshot's copy of the file is damaged too
 }
 
+// LostInput follows the name of a file that has changed both at its source and in the [InputSnapshot].
+const LostInput = " has changed since the run began, and the run's copy was overwritten by the program or lost"
+
 func (e *changedError) Error() string {
+	if e.hadCopy {
+		return e.name + LostInput + "; a new run uses the current version"
+	}
 	text := e.name + " " + ErrChanged.Error()
 	if e.gone {
 		text += " (the file was removed)"
@@ -324,10 +342,15 @@ func unchanged(f *os.File, size, mtime int64, name func() string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", name(), err)
 	}
-	if fi.Size() != size || nanos(fi.ModTime()) != mtime || !fi.Mode().IsRegular() {
+	if !isAsListed(fi, size, mtime) {
 		return &changedError{name: name()}
 	}
 	return nil
+}
+
+// isAsListed reports whether a file is regular, and has the given size and modification time.
+func isAsListed(info fs.FileInfo, size, mtime int64) bool {
+	return info.Size() == size && nanos(info.ModTime()) == mtime && info.Mode().IsRegular()
 }
 
 // nanos converts a file's time to the form that a file set stores. Times before 1678 or after 2262 overflow.

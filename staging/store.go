@@ -42,7 +42,8 @@ func (s *Store) fetchShared(ctx context.Context, r Request, opts FetchOptions, r
 }
 
 // withRepair calls the function use, which reads a file set from the store. If the stored files turn out
-// to be damaged, withRepair downloads the damaged parts again and calls that function once more.
+// to be damaged, withRepair downloads the damaged parts again and calls that function once more. If the
+// download fails, it returns that error, which says why the files cannot be had.
 func (s *Store) withRepair(ctx context.Context, set Name, use func() error) error {
 	err := use()
 	if !errors.Is(err, ErrWrongBytes) && !errors.Is(err, ErrNotHeld) {
@@ -56,7 +57,8 @@ func (s *Store) withRepair(ctx context.Context, set Name, use func() error) erro
 		if r.Set == set {
 			r.Log.Warn("downloading files again because they were damaged on this host", "error", err)
 			s.Verify(ctx, r.Job)
-			if s.Fetch(ctx, r) == nil {
+			err = s.Fetch(ctx, r)
+			if err == nil {
 				return use()
 			}
 		}

@@ -238,6 +238,11 @@ func (o *ownInputs) entriesOf(ctx context.Context, value string) (entries []stag
 		return nil, ""
 	}
 	if c.Entries != nil {
+		for _, e := range c.Entries {
+			if o.snapshot.IsLost(&e) { // a failed download would also fail the other tasks of the batch
+				return nil, value + staging.LostInput + rerunAdvice
+			}
+		}
 		return c.Entries, ""
 	}
 
