@@ -257,6 +257,10 @@ class Files(PoolCase):
         link.write_text("new")
         self.assertEqual(self.call(tree), {"work/file": "new"})
 
+    def test_call_writes_through_a_link_that_it_removes(self) -> None:
+        self.call(shell, "ln work/file work/link && printf new >work/link && rm work/link")
+        self.assertEqual(tree(), {"work/file": "new"})
+
     def test_mapping_of_the_program(self) -> None:
         with map_file("work/file") as mapped:
             mapped[:] = b"new"

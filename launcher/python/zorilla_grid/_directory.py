@@ -62,9 +62,9 @@ class Directory:
 
     def ignore_changes(self):
         """Takes the current files as unchanged."""
-        for gone, found in self._candidates():
-            for path in gone + found:
-                self._stamps.changed(path)
+        gone, found = self._candidates()
+        for path in gone + found:
+            self._stamps.changed(path)
         self._appended = {path: self._tail(path) for path in self._appended}
         self._replaced, self._elsewhere = set(), set()
 
@@ -73,26 +73,20 @@ class Directory:
         self._watcher.must_scan = True
 
     def _candidates(self):
-        """Yields two lists of paths that may have changed: those that are gone, children first, and the others, parents first.
+        """Returns two lists of paths that may have changed: those that are gone, children first, and the others, parents first."""
+        selected = self._watcher.changes()
+        found = []
+        for top in sorted(path for path in selected if os.path.dirname(path) not in selected):
+            if top == self._root:
+                found += self._walk(top)
+            elif self._is_found(top):
+                self._watcher.add(top)
+                found += [top] if os.path.islink(top) else [top, *self._walk(top)]
 
-        It yields a second time if the watcher asks for a scan because of a new path, such as a hard link.
-        """
-        for _ in range(2):
-            selected = self._watcher.changes()
-            found = []
-            for top in sorted(path for path in selected if os.path.dirname(path) not in selected):
-                if top == self._root:
-                    found += self._walk(top)
-                elif self._is_found(top):
-                    self._watcher.add(top)
-                    found += [top] if os.path.islink(top) else [top, *self._walk(top)]
-
-            gone = sorted((path for path in selected.difference(found) if not os.path.lexists(path)), reverse=True)
-            for path in set(gone) - {self._root}:
-                self._watcher.discard(path)
-            yield gone, found
-            if not self._watcher.must_scan:
-                return
+        gone = sorted((path for path in selected.difference(found) if not os.path.lexists(path)), reverse=True)
+        for path in set(gone) - {self._root}:
+            self._watcher.discard(path)
+        return gone, found
 
     def _is_found(self, path):
         """Returns whether a walk would find a path whose directory is unchanged."""
@@ -158,8 +152,7 @@ class Directory:
             return
         self._dirty = False
         replaced, self._replaced = self._replaced, set()
-        for gone, found in self._candidates():
-            self._report_paths(gone, found, replaced)
+        self._report_paths(*self._candidates(), replaced)
         while self._elsewhere:
             self._report_elsewhere(self._elsewhere.pop())
         self._due = began + SCAN_SHARE * (time.monotonic() - began)

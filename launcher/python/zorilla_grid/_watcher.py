@@ -48,11 +48,7 @@ class Watcher:
     """Watches a set of absolute paths, which need not exist."""
 
     def __init__(self, is_worker: bool) -> None:
-        """A write through a hard link causes no event in the file's other directories, so the pool watches each file.
-
-        A host does not have enough watches for the files of all its workers. They watch only directories, and
-        always select a file that has several links.
-        """
+        """A write through a hard link causes no event in the file's other directories, so each file gets its own watch."""
         self.must_scan = False  # the next call of changes returns every path; users may set this
         self._is_worker = is_worker
         self._inotify: Inotify | None = None
@@ -117,8 +113,6 @@ class Watcher:
         changed = self._with_descendants(self._read_events(self._inotify))
         self._renew_all(self._inotify, changed & self._watches.keys())
 
-        if self.must_scan and self._is_worker:
-            self._renew_all(self._inotify, self._watches)  # finds the other paths of a new hard link
         if self.must_scan or time.monotonic() - self._scanned_at > SCAN_INTERVAL * len(self._watches):
             self.must_scan = False
             self._scanned_at = time.monotonic()
@@ -162,10 +156,6 @@ class Watcher:
         watch = None
         if info is None:
             is_reliable = is_covered
-        elif self._is_worker and not is_directory:
-            is_reliable = info.st_nlink == 1
-            if not is_reliable and path not in self._unwatched:
-                self.must_scan = True  # the file may have been written through this link, and has another path
         else:
             watch = inotify.add(path, info.st_dev)
             is_reliable = watch is not None
