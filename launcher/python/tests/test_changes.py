@@ -47,6 +47,30 @@ def map_file(path: str | Path) -> mmap.mmap:
         return mmap.mmap(f.fileno(), 0)
 
 
+class Mapper:
+    """A child process that keeps a file mapped."""
+
+    SCRIPT = """if True:
+        import mmap, sys
+        with open(sys.argv[1], "r+b") as f, mmap.mmap(f.fileno(), 0) as mapped:
+            for line in sys.stdin.buffer:
+                mapped.write(line.strip())
+                print(flush=True)
+    """
+
+    def __init__(self, path: str) -> None:
+        self._process = subprocess.Popen([sys.executable, "-c", self.SCRIPT, path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.write("")
+
+    def write(self, text: str) -> None:
+        print(text, file=self._process.stdin, flush=True)
+        assert self._process.stdout
+        self._process.stdout.readline()
+
+    def close(self) -> None:
+        self._process.communicate()
+
+
 def prepare_worker() -> None:
     """Stops the periodic scans, which would hide a missed event, and records the paths that the worker examines."""
     sys.modules["_watcher"].SCAN_INTERVAL = NEVER
@@ -270,6 +294,18 @@ class Files(PoolCase):
         self.call(lambda: setattr(sys, "mapped", map_file("work/file")))
         self.addCleanup(self.call, lambda: sys.mapped.close())
         self.call(lambda: sys.mapped.write(b"new"))
+        self.assertEqual(tree(), {"work/file": "new"})
+
+    def test_mapping_of_a_child_of_the_program(self) -> None:
+        with contextlib.closing(Mapper("work/file")) as mapper:
+            self.call(int)
+            mapper.write("new")
+            self.assertEqual(self.call(tree), {"work/file": "new"})
+
+    def test_mapping_of_a_child_of_a_call(self) -> None:
+        self.call(lambda: setattr(sys, "mapper", Mapper("work/file")))
+        self.addCleanup(self.call, lambda: sys.mapper.close())
+        self.call(lambda: sys.mapper.write("new"))
         self.assertEqual(tree(), {"work/file": "new"})
 
     def test_closing_worker_examines_everything(self) -> None:

@@ -9,7 +9,7 @@ would have reported a change to it. It therefore selects:
 - the files that this process has mapped for writing, because a write to memory causes no event.
 
 Linux reports the write of another process to a mapped file only when the mapping ends. Every path is therefore
-also selected from time to time.
+also selected while this process has children, and from time to time because of unrelated processes.
 """
 
 from __future__ import annotations
@@ -22,8 +22,10 @@ import time
 from typing import TYPE_CHECKING, Iterable
 
 if __package__ or TYPE_CHECKING:
+    from ._children import has_children
     from ._inotify import Inotify
 else:  # a worker imports this module from the directory of its script
+    from _children import has_children
     from _inotify import Inotify
 
 MIN_WATCHED = 100  # fewer paths are as cheap to scan, and a user may have only 128 queues of inotify
@@ -110,6 +112,8 @@ class Watcher:
             self.must_scan = False
             return set(self._watches)
 
+        if has_children():  # checked first, because the end of a child causes events
+            self.must_scan = True
         changed = self._with_descendants(self._read_events(self._inotify))
         self._renew_all(self._inotify, changed & self._watches.keys())
 
