@@ -145,6 +145,16 @@ func TestWhoGetsSmallPilots(t *testing.T) {
 			w.workload.Walltime = 5 * time.Minute
 			q.info.Queues[0].MaxRunningTime = 40 * time.Minute
 		}, []string{"8 x 1 for 5"}},
+		"core minutes and a warning": {func(w *world, s *sites.Site, q *scheduler) {
+			w.workload.Walltime = 5 * time.Minute
+			s.StopBefore = time.Minute
+			q.info.Queues[0].MaxRunningTime = 40 * time.Minute
+		}, []string{"8 x 1 for 7"}},
+		"core minutes and MPI": {func(w *world, _ *sites.Site, q *scheduler) {
+			w.cfg.Needs = sites.Needs{Workers: 8, MPI: true}
+			w.workload.Walltime = 5 * time.Minute
+			q.info.Queues[0].MaxRunningTime = 40 * time.Minute
+		}, []string{"2 x 4 for 6"}},
 		"default time": {func(w *world, _ *sites.Site, q *scheduler) {
 			w.workload.Walltime = 0
 			q.info.Queues[0].DefaultWalltime = 2 * time.Minute

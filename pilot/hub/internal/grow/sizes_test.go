@@ -141,6 +141,18 @@ func TestHubCountsPilotsOfEarlierSize(t *testing.T) {
 	n.turn(growStep{Submit: 2}, "large1 large2")
 }
 
+// A site may give a small pilot more cores than it has asked for, but not the memory for more workers.
+func TestHubCountsSmallPilotAsOneWorker(t *testing.T) {
+	t.Parallel()
+	o := order(8)
+	o.Sizes = wire.GrowSizes{SubmitSmall: "small", Cores: 1, Each: 4}
+	j := growJob{cores: 4}
+	j.Small = true
+	if got := New(0, o).workersOf(&j); got != 1 {
+		t.Errorf("the pilot counts as %d workers, want 1", got)
+	}
+}
+
 func TestHubKeepsNoMorePilotsWaitingThanTasks(t *testing.T) {
 	n := beginBusyNight(t)
 	n.open = 2
