@@ -371,6 +371,12 @@ class Globals(PoolCase):
             exec(statement)
             self.assertTrue(self.call(lambda: repr(TABLE)) == repr(TABLE), statement)
 
+    def test_function_with_constant_slices(self) -> None:
+        def first(text: str) -> str:
+            return text[:1] + (lambda: text[2:])()
+
+        self.assertEqual(self.call(first, "abc"), "ac")
+
     def test_part_becomes_a_global(self) -> None:
         global TABLE, ROW
         TABLE = [[i] for i in range(20_000)]

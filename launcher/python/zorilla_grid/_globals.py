@@ -82,6 +82,13 @@ def _is_own_generator(value):
     return issubclass(type(value), kinds) and type(value) is not random.SystemRandom and id(value) not in _library_instances(type(value))
 
 
+def _reduce_code(code):
+    try:
+        return marshal.loads, (marshal.dumps(code, 2),)  # later versions depend on reference counts
+    except ValueError:  # that version lacks slices, which are constants since Python 3.14
+        return operator.methodcaller("replace", co_consts=code.co_consts), (code.replace(co_consts=()),)
+
+
 class _MainGlobals:
     """Stands for the globals of a worker's __main__ in a pickle."""
 
@@ -112,7 +119,7 @@ def _picklers():
             if issubclass(kind, DEFINITIONS):
                 return self.reference(value) or self.definition(value)
             if kind is types.CodeType:  # cloudpickle may omit the file name, which tracebacks and compilers need
-                return marshal.loads, (marshal.dumps(value, 2),)  # later versions depend on reference counts
+                return _reduce_code(value)
             if kind is typing.NewType and value.__module__ == "__main__":
                 return kind, (value.__name__, value.__supertype__), {"__module__": "__main__"}
             if kind is functools.cached_property:  # up to Python 3.11 it has a lock
