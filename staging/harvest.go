@@ -133,7 +133,8 @@ func (h *harvest) visitInProject(c changes.Change, name string) error {
 		h.taskInputs[c.Path] = true
 	}
 
-	isCache := isDir && old == nil && c.Base == cacheName && !namesBytecode(h.sel.Globs)
+	isNewDir := isDir && old == nil
+	isCache := isNewDir && c.Base == cacheName && !namesBytecode(h.sel.Globs)
 	if isCache && h.space.isInputDir(parent(c.Path)) && !h.space.isMount(c.Entry) {
 		h.caches = append(h.caches, c.Path)
 	}

@@ -142,7 +142,9 @@ func (in *Inputs) CopyOver(ctx context.Context, root *os.Root, spare *Spare) err
 	}
 	isInputDir := func(e *changes.Entry) bool {
 		i, ok := isInput(e)
-		return ok && e.Info.IsDir() && listed.files[i].Mode&wire.ModeDir != 0 && e.Info.Mode()&0o700 == 0o700
+		isListedAsDir := ok && listed.files[i].Mode&wire.ModeDir != 0
+		ownerHasAccess := e.Info.Mode()&0o700 == 0o700
+		return isListedAsDir && e.Info.IsDir() && ownerHasAccess
 	}
 
 	walker := changes.Walker{Prefix: ProjectDir, Enter: isInputDir, Visit: func(e *changes.Entry) error {

@@ -81,7 +81,9 @@ func (s *Store) PassLoan(job wire.JobID, path string, f *wire.File) bool {
 	defer s.mu.Unlock()
 	h := s.jobStateOf(job)
 	name := cacheName(filePrefix, f.Chunks)
-	// The two users are the job and this call. A third may be copying the file, and would get what the program writes.
+
+	// The job and this call each hold one reference to the segment. A further reference may belong to another job that is
+	// copying the file. That copy would be corrupted if this job's program wrote to the file.
 	isExclusive := h.files[name] == seg && seg.users == 2
 	if !h.loans[name] || !isExclusive {
 		return false
