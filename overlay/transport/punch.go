@@ -40,10 +40,10 @@ type punch struct {
 	own            routing.End
 	other          routing.End
 	sameSite       bool
-	joinsHubs      bool          // both nodes are hubs, and have no direct connection yet
-	redialDelay    time.Duration // delay before retrying a refused simultaneous dial
-	ownSecret      []byte        // the secret that this end sends
-	peerSecret     []byte        // the secret expected from the other end
+	joinsHubs      bool                 // both nodes are hubs, and have no direct connection yet
+	redialDelay    func() time.Duration // returns the delay before retrying a refused simultaneous dial
+	ownSecret      []byte               // the secret that this end sends
+	peerSecret     []byte               // the secret expected from the other end
 }
 
 // prepare sets up this node's side of NAT hole punching, and exchanges addresses and secrets with the
@@ -64,7 +64,7 @@ func (pn *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 		closeObservers: func() {},
 		sameSite:       id.Site == s.Peer().Site,
 		joinsHubs:      areHubs && !s.Peer().Direct,
-		redialDelay:    redialDelay,
+		redialDelay:    func() time.Duration { return redialDelay },
 		ownSecret:      make([]byte, wire.ReachSecret),
 	}
 
@@ -224,7 +224,7 @@ func (p *punch) call(ctx context.Context, c routing.Call) net.Conn {
 		}
 		// A NAT may refuse the dial until the peer has opened its filter.
 		again := errno.Is(err, syscall.ECONNREFUSED, syscall.ECONNRESET)
-		if !c.Bound || !again || !backoff.Sleep(ctx, p.redialDelay) {
+		if !c.Bound || !again || !backoff.Sleep(ctx, p.redialDelay()) {
 			return nil
 		}
 	}

@@ -16,13 +16,23 @@ import (
 )
 
 const (
-	restoreTimeout = 16 * time.Hour // how long a hub tries to restore a link; the default lease of a run
-	dialsPerRound  = 32             // limits the refused simultaneous dials to one address in a round
+	restoreTimeout = 16 * time.Hour  // how long a hub tries to restore a link; the default lease of a run
+	redialPeriod   = 3 * time.Second // see restoringRedialDelay
 )
 
 // restoreRounds gives the lengths of the rounds in which a hub tries to restore a link. Each round dials once, and the
-// next follows without a pause. The two hubs therefore need not agree on a time.
+// next follows without a pause. Two hubs whose dials get no answer therefore need not agree on a time.
 var restoreRounds = backoff.Policy{First: punchDialTimeout, Max: 30 * time.Second}
+
+// restoringRedialDelay returns how long a hub that restores a link waits before it repeats a refused simultaneous dial.
+//
+// A host refuses such a dial unless its own is in flight, so the two hubs must dial within milliseconds of each other.
+// Both therefore dial whenever the clock reaches a multiple of redialPeriod. They also dial at random times in between,
+// so that hubs whose clocks differ meet by chance.
+func restoringRedialDelay() time.Duration {
+	commonTime := time.Now().Truncate(redialPeriod).Add(redialPeriod)
+	return min(time.Until(commonTime), rand.N(redialPeriod))
+}
 
 // A restorer connects two hubs again after their direct link has broken. It is safe for concurrent use.
 //
@@ -48,7 +58,7 @@ type punchKey struct {
 
 // A knownPunch is a hole punch that has succeeded.
 type knownPunch struct {
-	repeat    func(ctx context.Context, round time.Duration) error // runs one round, until ctx ends or it has connected
+	repeat    func(context.Context) error // runs one round, until the context ends or it has connected
 	repeating bool
 }
 
@@ -64,17 +74,20 @@ func (r *restorer) remember(p *punch, requested bool, by routing.Method, calls [
 	onlyDials := len(calls) > 0 && by != routing.Simultaneous
 	listens := p.own.Listens && !onlyDials
 
-	repeat := func(ctx context.Context, round time.Duration) error {
+	repeat := func(ctx context.Context) error {
 		again := *p
 		again.listener = nil
 		again.closeObservers = func() {}
-		again.redialDelay = round / dialsPerRound
+		again.redialDelay = restoringRedialDelay
 		if listens {
 			if err := again.listen(p.port); err != nil {
 				return err
 			}
 		}
-		return use(ctx, again.run(ctx, calls, by))
+
+		// The end of a round stops its dials, but not a handshake that has begun. The rounds of the two hubs have
+		// similar lengths, so one hub often dials just as the other's round ends.
+		return use(r.tasks.ctx, again.run(ctx, calls, by))
 	}
 
 	r.mu.Lock()
@@ -104,7 +117,7 @@ func (r *restorer) restore(key punchKey, known *knownPunch) {
 		length -= rand.N(length / 8) // so that a hub does not always dial while the other reopens its port
 
 		round, endRound := timing.WithTimeout(ctx, length)
-		if err := known.repeat(round, length); err != nil {
+		if err := known.repeat(round); err != nil {
 			r.log.Debug("direct connection not restored", "peer", key.peer, "err", err)
 		}
 		<-round.Done()

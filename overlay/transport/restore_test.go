@@ -203,7 +203,41 @@ func TestRefusedRestoringSlowsDown(t *testing.T) {
 		p.cableA.Break(p.cableB.Addr())
 		sleep(time.Minute)
 		if a, _ := p.activityDuring(time.Minute); a == 0 || a > 80 {
-			t.Errorf("a hub dials %d times in a minute, want about 60", a)
+			t.Errorf("a hub dials %d times in a minute, want about 55", a)
+		}
+	})
+}
+
+// Hubs that do not listen connect only if they dial at the same moment, which chance alone takes minutes to bring about.
+func TestRefusedHubsDialTogether(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		loginNode := hostKind{filter: apdf, noListen: true}
+		p := newPunchedPair(t, loginNode, loginNode, wire.RoleHub)
+		defer p.close()
+
+		quick := 0
+		for range 20 {
+			p.unplug()
+			sleep(5 * time.Minute)
+
+			// Let the dials end that began during the outage.
+			p.cableA.refuses.Store(true)
+			p.cableB.refuses.Store(true)
+			p.plugIn()
+			sleep(time.Minute)
+
+			p.cableA.refuses.Store(false)
+			p.cableB.refuses.Store(false)
+			sleep(10 * time.Second)
+			if p.isLinked() {
+				quick++
+			}
+			sleep(2 * time.Minute)
+		}
+
+		// A dial may be lost to the end of a round, or to the refusal of the previous dial.
+		if quick < 15 {
+			t.Errorf("the hubs have restored their link within ten seconds after %d of 20 outages, want nearly all", quick)
 		}
 	})
 }
