@@ -181,6 +181,7 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 	o.Sizes.Cores = uint32(terms.Cores)
 	o.Sizes.Each = uint32(terms.Each)
 	o.Sizes.UsesAllCores = terms.UsesAllCores
+	o.Wait = min(l.successorLead(), wire.MaxTime)
 
 	// A hub cannot enforce a limit on core hours, or track jobs with several pilots.
 	o.Submits = l.queue.Err() == nil && d.config.MaxCoreHours == 0 && d.config.Shape != gat.Multi
@@ -205,7 +206,11 @@ func sameOrder(a, b *wire.GrowOrder) bool {
 	sameOthers := slices.Equal(a.Sizes.SmallJobs, b.Sizes.SmallJobs) && slices.Equal(a.Sizes.SparedJobs, b.Sizes.SparedJobs)
 	sameJobs := slices.Equal(a.Jobs, b.Jobs) && sameOthers
 	sameCounts := a.Workers == b.Workers && a.Sizes.Each == b.Sizes.Each
-	return sameJobs && sameCounts && a.Submits == b.Submits
+
+	// The wait grows all the time while a job is queued, so only a large change is worth a new order.
+	similarWait := max(a.Wait, b.Wait) <= max(2*min(a.Wait, b.Wait), growEvery)
+	sameRights := a.Submits == b.Submits && (a.Wait == 0) == (b.Wait == 0)
+	return sameJobs && sameCounts && similarWait && sameRights
 }
 
 // orderSent records the result of sending instructions to the hub with [queueDriver.sendOrder].

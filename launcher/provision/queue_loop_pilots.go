@@ -106,3 +106,33 @@ func (l *queueLoop) releaseIdle() {
 		})
 	}
 }
+
+// successorLead returns how long before the end of a sweep's pilot its successor is submitted. The two may run at the
+// same time for a moment, so the result is zero if the user or an administrator has limited the number of pilots.
+func (l *queueLoop) successorLead() time.Duration {
+	mayBeLimited := l.d.head.limitsPilots() || l.rules.onlyLarge // a limit of the compute nodes shows only in their refusals
+	if !l.adapts() || mayBeLimited {
+		return 0
+	}
+	return l.queue.SuccessorLead(time.Now())
+}
+
+// findEnding tells the queue which pilots of a sweep need their successors now.
+func (l *queueLoop) findEnding() {
+	d := l.d
+	if !l.isActive() || !d.deps.Demand.Workload().OnlySweep {
+		return
+	}
+	lead := l.successorLead()
+	if lead == 0 {
+		return
+	}
+
+	d.deps.Node.Do(func(now mono.Instant, n *core.Node) {
+		var ending []wire.NodeID
+		for _, p := range core.HostsOf(n, d.Name()).EndingBy(now.Add(lead)) {
+			ending = append(ending, p.ID)
+		}
+		d.call(func(l *queueLoop) { l.queue.Sizes.SetEnding(ending) })
+	})
+}

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Hosts is a launcher's view of the hosts of one site. The launcher uses it to release hosts while its
+// Hosts is a node's view of the hosts of one site. A launcher or a hub uses it to release and replace them while its
 // jobs continue.
 type Hosts struct {
 	n     *Node
@@ -62,6 +62,17 @@ func (h Hosts) HasJobs() bool { return len(h.n.jobs.primaries) > 0 }
 func (h Hosts) InContact() bool {
 	isSilentHub := func(p wire.Peer) bool { return p.Role == wire.RoleHub && !h.n.overlay.Answers(p.ID) }
 	return !slices.ContainsFunc(h.peers, isSilentHub) && !slices.ContainsFunc(h.n.jobs.primaries, (*primary).InRollCall)
+}
+
+// EndingBy returns the pilots that are expected to finish their last task of a sweep by the time t, because of their wall time.
+func (h Hosts) EndingBy(t mono.Instant) (pilots []wire.Peer) {
+	for _, peer := range h.peers {
+		ends := func(p *primary) bool { return p.Sweep() != nil && p.Sweep().Dispatcher().EndsBy(peer.ID, t) }
+		if slices.ContainsFunc(h.n.jobs.primaries, ends) {
+			pilots = append(pilots, peer)
+		}
+	}
+	return pilots
 }
 
 // Spare stops assigning tasks to the pilots of a host, and recalls their tasks that have not started.

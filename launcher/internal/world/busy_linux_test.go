@@ -95,6 +95,64 @@ func TestSweepRunsInGap(t *testing.T) {
 	}
 }
 
+// The tasks of a job array wait in the queue only once. A sweep that outlasts its first pilots must not wait twice.
+func TestSuccessorsWaitWhilePilotsWork(t *testing.T) {
+	for name, night := range map[string]time.Duration{"day": 0, "night": 10 * minute} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 2)
+				das.Delay(2 * minute)
+				sweep := w.Start(world.Job{Tasks: 16, Takes: minute, Edit: walltime(65 * second)})
+				sweep.AwaitStarts(2)
+				began := w.Elapsed()
+				sweep.AwaitReady(das)
+				if night > 0 {
+					w.Sleep(20 * second)
+					go w.CloseLaptop(night)
+				}
+
+				sweep.AwaitFinishes(16)
+				took := w.Elapsed() - began
+				w.Require(took < 9*minute+20*second, "eight rounds of a minute have taken %v", took)
+				sweep.Succeeds()
+			})
+		})
+	}
+}
+
+// A successor may start while its predecessor runs, and would then exceed the user's number.
+func TestFixedPilotsGetNoEarlySuccessors(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 4, "pilots = 2")
+		das.Delay(2 * minute)
+		sweep := w.Start(world.Job{Tasks: 10, Takes: minute, Edit: walltime(65 * second)})
+		sweep.AwaitStarts(8)
+		w.Sleep(50 * second)
+		submitted, _ := das.Jobs()
+		w.Require(submitted == 2, "%d jobs were submitted while the first two run", submitted)
+		sweep.Succeeds()
+	})
+}
+
+// Only the hub can tell a new launcher which of the waiting jobs are small. Those must keep their places in the queue.
+func TestAttachKeepsBothSizesWaiting(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		das.Delay(4 * minute)
+		sweep := w.Start(world.Job{Tasks: 4, Takes: 10 * second, Edit: walltime(minute)})
+		sweep.AwaitReady(das)
+		w.Sleep(70 * second)
+		sweep.Launcher().Kill()
+		w.Sleep(5 * second)
+
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		w.Sleep(90 * second)
+		submitted, active := das.Jobs()
+		w.Require(submitted == 4 && active == 4, "%d jobs were submitted and %d wait, want two of each size", submitted, active)
+		sweep.Succeeds()
+	})
+}
+
 // The limit shows only when two pilots for one worker have the user's places.
 func TestSmallPilotsYieldAtJobLimit(t *testing.T) {
 	if runtime.NumCPU() < 2 {

@@ -55,6 +55,7 @@ type queue struct {
 	fragments int           // see [Site.Fragment]; 0 if the whole cluster is available
 	maxTime   time.Duration // see [Site.Gap]; 0 if jobs of any length start
 	maxJobs   int           // see [Site.LimitJobs]; 0 means no limit
+	wait      time.Duration // see [Site.Delay]
 	busy      int           // the number of faults that keep jobs waiting
 	size      int           // the number of active jobs when a launcher was last connected
 
@@ -87,6 +88,9 @@ func (s *Site) Fragment(n int, d time.Duration) {
 
 // Gap lets a cluster start only the jobs that ask for at most the given time, as before a maintenance.
 func (s *Site) Gap(most time.Duration) { s.w.update(func() { s.queue.maxTime = most }) }
+
+// Delay lets each later job wait for the given time before it may start, as a priority that grows with age does.
+func (s *Site) Delay(d time.Duration) { s.w.update(func() { s.queue.wait = d }) }
 
 // LimitJobs lets the user run only n jobs at a time. Only the listing of the queue reveals that.
 func (s *Site) LimitJobs(n int) { s.w.update(func() { s.queue.maxJobs = n }) }
@@ -154,7 +158,9 @@ func (q *queue) submit(spec gat.JobSpec) gat.JobID {
 // run takes a job from the queue to its end.
 func (q *queue) run(j *batchJob) {
 	w := q.site.w
-	w.Sleep(scheduleDelay)
+	var wait time.Duration
+	w.locked(func() { wait = q.wait })
+	w.Sleep(scheduleDelay + wait)
 	w.await(context.Background(), func() bool { return j.status.State.Final() || q.allocate(j) })
 	if j.node == nil {
 		return

@@ -348,6 +348,12 @@ func (d *Dispatcher) Spare(id wire.NodeID) {
 // Spared reports whether [Dispatcher.Spare] was called for a pilot.
 func (d *Dispatcher) Spared(id wire.NodeID) bool { return d.index[id] != nil && d.index[id].spared }
 
+// EndsBy reports whether a pilot is expected to run out of wall time for tasks by the given time.
+func (d *Dispatcher) EndsBy(id wire.NodeID, t mono.Instant) bool {
+	p := d.index[id]
+	return p != nil && p.life.limited() && d.timing.expectedEnd(p) <= t
+}
+
 // Up records that a pilot has become reachable.
 func (d *Dispatcher) Up(now mono.Instant, id wire.NodeID) {
 	if p := d.index[id]; p != nil {

@@ -103,7 +103,13 @@ func (t *timing) needs() time.Duration {
 		return 0
 	case t.limit > 0:
 		return t.limit
-	case t.observed == 0 && len(t.recent) > 0:
+	}
+	return t.usual()
+}
+
+// usual returns the time within which most tasks end, or 0 if none has.
+func (t *timing) usual() time.Duration {
+	if t.observed == 0 && len(t.recent) > 0 {
 		sorted := slices.Sorted(slices.Values(t.recent))
 		t.observed = sorted[len(sorted)*percentile/100]
 	}
@@ -117,6 +123,14 @@ func (t *timing) lastStart(p *pilot) mono.Instant {
 		needs = p.life.end.Sub(p.life.start) / 2 // if no task has ended by then, the next one would not end either
 	}
 	return max(p.life.freshUntil, p.life.end.Add(-needs).Add(-p.refillTime()))
+}
+
+// expectedEnd returns when p will have finished its last task. The pilot's life must be limited.
+func (t *timing) expectedEnd(p *pilot) mono.Instant {
+	if t.usual() == 0 {
+		return p.life.end
+	}
+	return min(t.lastStart(p).Add(t.usual()), p.life.end)
 }
 
 // isLate reports whether p will end before a task that starts now.

@@ -35,6 +35,9 @@ type Ends struct {
 	requeued []JobLoss // see [Ends.rerun]
 }
 
+// hasRevoked reports whether a person has cancelled a job.
+func (e *Ends) hasRevoked() bool { return e.maxWorkers != unlimited }
+
 // A loss is the state of a job that has lost a pilot.
 type loss struct {
 	unexplained bool          // the queue waits for the scheduler's reason
@@ -353,6 +356,7 @@ func (e *Ends) revoke(j *job) {
 func (e *Ends) Unwatch() {
 	for _, j := range e.q.order {
 		j.unwatched = true
+		j.mayHaveStarted = true
 		j.watchAt = time.Time{}
 	}
 }

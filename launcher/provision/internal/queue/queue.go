@@ -74,6 +74,8 @@ type Queue struct {
 	maxWaitingAt time.Time // when maxWaiting was last lowered
 	cancelledAt  time.Time // when waiting pilots were last cancelled as excess
 
+	lastWait wait // of the pilot that has connected last
+
 	ending int       // pilots that will exit soon and need successors now
 	full   bool      // the application has all the workers it wants
 	fullAt time.Time // when the application got all the workers it wants
@@ -126,6 +128,8 @@ type job struct {
 	outdated  bool // the job's pilots can no longer reach a hub; see [Queue.Outdate]
 	excused   bool // the job's files are gone; see [Queue.Excuse]
 	inherited bool // the job may have been running under a previous launcher; see [Queue.Inherit]
+
+	mayHaveStarted bool // the launcher has been away since the scheduler last listed the job as queued
 
 	unobserved bool // the job may have done its work and ended while no launcher was there
 	mayHaveRun bool // the job had not ended when the uncounted period began
@@ -346,6 +350,7 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 	j.eviction = st.Eviction
 	j.listed = j.listed || !st.Assumed
 	j.unobserved = j.unobserved || (j.inherited && st.State.Final())
+	j.mayHaveStarted = j.mayHaveStarted && st.State != gat.Queued
 	j.inherited = j.inherited && st.State == gat.Running
 	j.gone = st.State == gat.Failed && st.Exit < 0 && st.Eviction == 0
 	q.Ends.updated(j, st)
@@ -376,6 +381,7 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 		q.offered = cores
 	}
 	q.Sizes.smallFirst = j.small
+	q.noteWait(now, j)
 
 	hasReturned := slices.Contains(j.lost, node)
 	j.lost = slices.DeleteFunc(j.lost, func(lost wire.NodeID) bool { return lost == node })

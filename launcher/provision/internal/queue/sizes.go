@@ -31,7 +31,8 @@ type Sizes struct {
 	smallBarred bool // the scheduler does not accept small pilots
 	crowded     bool // the scheduler has refused small pilots because of a limit on jobs
 
-	ordinaryWaitedAt time.Time // when ordinary pilots were last known to wait
+	ordinaryWaitedAt time.Time     // when ordinary pilots were last known to wait
+	ending           []wire.NodeID // see [Sizes.SetEnding]
 }
 
 // Terms describes the pilots of a site at which the launcher chooses their number. With the zero value, each pilot counts as
@@ -112,7 +113,7 @@ func (s *Sizes) target() int {
 func (s *Sizes) running() (workers int) {
 	for _, j := range s.q.order {
 		for _, p := range j.up {
-			if !j.cancelled && !j.revoked && !p.spared {
+			if j.keeps(p) {
 				workers += s.workersOf(j, p)
 			}
 		}
@@ -120,8 +121,11 @@ func (s *Sizes) running() (workers int) {
 	return workers
 }
 
+// keeps reports whether a connected pilot of the job will stay.
+func (j *job) keeps(p pilot) bool { return !j.cancelled && !j.revoked && !p.spared }
+
 // missing returns the workers for which no connected pilot has room. It is negative if there is room for too many.
-func (s *Sizes) missing() int { return s.target() + s.q.ending - s.running() }
+func (s *Sizes) missing() int { return s.target() + s.successors() - s.running() }
 
 // missingFor is like missing, for pilots of one size. It also counts the pilots of the other size that are starting.
 func (s *Sizes) missingFor(small bool) int {

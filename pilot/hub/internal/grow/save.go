@@ -44,6 +44,7 @@ func Read(r io.Reader, now mono.Instant, wall time.Time) (*Growth, error) {
 	}
 
 	g := New(now.Add(-max(0, wall.Sub(time.Unix(0, receivedNanos)))), *order)
+	g.watchedSince = now
 	g.jobs = nil
 	for _, j := range done.Jobs {
 		if j.State != wire.GrowDone {

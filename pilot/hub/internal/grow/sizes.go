@@ -109,7 +109,7 @@ func (g *Growth) missing(v View) int {
 		return 0
 	}
 
-	missing := int(g.Order.Workers) - g.running(v)
+	missing := g.wanted(v) - g.running(v)
 	for i := range g.jobs {
 		if j := &g.jobs[i]; j.awaitsReason() && !j.connected {
 			missing -= g.workersOf(j)
@@ -261,7 +261,7 @@ func (g *Growth) Surplus(v View) (jobs []string) {
 	}
 	slices.SortStableFunc(connected, func(a, b *growJob) int { return cmp.Compare(a.joinedAt, b.joinedAt) })
 
-	surplus := g.running(v) - int(g.Order.Workers)
+	surplus := g.running(v) - g.wanted(v)
 	for _, j := range slices.Backward(connected) {
 		if workers := g.workersOf(j); !j.spared && workers <= surplus {
 			j.spared = true

@@ -19,6 +19,7 @@ type busyNight struct {
 	minute int
 	listed string   // the state of jobs without a connected pilot
 	joined []string // a job whose name starts with "large" has four cores, and any other has one
+	ending []string // see [View]
 	open   int
 }
 
@@ -34,6 +35,7 @@ func (n *busyNight) view() View {
 	v.Manages = true
 	v.Mandated = true
 	v.Open = n.open
+	v.Ending = n.ending
 	v.Cores = make(map[string]int)
 	v.Working = v.Joined
 	for _, id := range n.joined {
