@@ -4,10 +4,12 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -28,11 +30,10 @@ type Spare struct {
 }
 
 // FinishWithSpare is like [Workspace.Finish], but moves the rest of the project to the new directory dir instead of
-// deleting it. The spare is nil if that is not possible.
+// deleting it. The spare is nil if that is not possible, or without [WorkspaceConfig].LeavesSpare.
 func (w *Workspace) FinishWithSpare(ctx context.Context, sel Selection, dir string) (Moved, *Spare, error) {
 	listed, err := w.cfg.Inputs.list(ctx)
-	hasReliableStamps := disk.HasChangeTime && !changes.MissesMappedWrites(w.cfg.Dir)
-	if err != nil || !hasReliableStamps || w.cfg.Lower != nil {
+	if err != nil || !w.hasSameDirs() {
 		moved, err := w.Finish(ctx, sel)
 		return moved, nil, err
 	}
@@ -51,6 +52,40 @@ func (w *Workspace) FinishWithSpare(ctx context.Context, sel Selection, dir stri
 		return moved, nil, nil
 	}
 	return moved, &Spare{dir: dir, listed: listed, renewedAt: w.cfg.Inputs.RenewedAt, baseline: w.tracker.Baseline}, nil
+}
+
+// recordDirs returns the attributes of the project's directories, by path. It returns nil if the project cannot become a
+// spare, because some changes to it could not be found.
+func (w *Workspace) recordDirs() map[string]string {
+	if w.cfg.Lower != nil || changes.MissesMappedWrites(w.cfg.Dir) {
+		return nil
+	}
+
+	dirs := make(map[string]string)
+	for name, f := range w.tracker.Baseline.All() {
+		if !f.Mode.IsDir() || !isBelow(name, parent(ProjectDir)) {
+			continue
+		}
+		attributes, err := disk.DirAttributes(w.root, name)
+		if err != nil {
+			return nil
+		}
+		dirs[name] = attributes
+	}
+	return dirs
+}
+
+// hasSameDirs reports whether the remaining directories of the project are known to have their recorded attributes.
+// Otherwise an access control list that one program has set would apply to the files of the next.
+func (w *Workspace) hasSameDirs() bool {
+	for name, recorded := range w.dirs {
+		attributes, err := disk.DirAttributes(w.root, name)
+		isGone := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+		if !isGone && attributes != recorded {
+			return false
+		}
+	}
+	return w.dirs != nil
 }
 
 // setRestAside leaves only the results in [ProjectDir], and all other entries in the directory d.rest. It moves the
@@ -142,6 +177,8 @@ func (in *Inputs) CopyOver(ctx context.Context, root *os.Root, spare *Spare) err
 	}
 	isInputDir := func(e *changes.Entry) bool {
 		i, ok := isInput(e)
+		old := spare.baseline.Lookup(e.Path) // a directory that the program has created may have any attributes
+		ok = ok && old != nil && old.Mode.IsDir()
 		isListedAsDir := ok && listed.files[i].Mode&wire.ModeDir != 0
 		ownerHasAccess := e.Info.Mode()&0o700 == 0o700
 		return isListedAsDir && e.Info.IsDir() && ownerHasAccess

@@ -1,12 +1,14 @@
 package staging_test
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/changes"
@@ -109,6 +111,36 @@ func stampOf(t *testing.T, path string) changes.Stamp {
 	return changes.StampOf(info)
 }
 
+// The attributes that a program gives to a directory do not reach the next program.
+func TestSpareHasNoAttributes(t *testing.T) {
+	for _, dir := range []string{".", "d/e", "new"} {
+		t.Run(dir, func(t *testing.T) {
+			src := scratch(t)
+			shell(t, src, spareProject)
+			first := newSpace(t, byScan, src, "")
+			first.run("mkdir new")
+			err := unix.Setxattr(filepath.Join(first.project, dir), "user.test", []byte("x"), 0)
+			if err != nil {
+				t.Skip("the file system has no extended attributes:", err)
+			}
+
+			globs, err := glob.ParseList([]string{"r"})
+			must(t, err)
+			_, spare, err := first.FinishWithSpare(t.Context(), staging.Selection{Globs: globs}, filepath.Join(scratch(t), "spare"))
+			must(t, err)
+			if spare == nil {
+				return
+			}
+
+			shell(t, src, "mkdir new")
+			_, err = unix.Getxattr(filepath.Join(copyOver(t, src, spare), dir), "user.test", nil)
+			if !errors.Is(err, unix.ENODATA) {
+				t.Errorf("reading the attribute in the next copy: %v, want ENODATA", err)
+			}
+		})
+	}
+}
+
 // On tmpfs, a write through a memory mapping can leave the stamp of a file unchanged.
 func TestNoSpareOnTmpfs(t *testing.T) {
 	if !changes.MissesMappedWrites("/dev/shm") {
@@ -125,7 +157,7 @@ func TestNoSpareOnTmpfs(t *testing.T) {
 	inputs := &staging.Inputs{Store: openStore(t, 0), Set: set.Name()}
 	must(t, inputs.Store.Fetch(t.Context(), request(serving(t, set), set.Name())))
 	must(t, os.MkdirAll(filepath.Join(dir, "top", staging.ProjectDir), fs.ModePerm))
-	w, err := staging.NewWorkspace(t.Context(), staging.WorkspaceConfig{Dir: filepath.Join(dir, "top"), Inputs: inputs})
+	w, err := staging.NewWorkspace(t.Context(), staging.WorkspaceConfig{Dir: filepath.Join(dir, "top"), Inputs: inputs, LeavesSpare: true})
 	must(t, err)
 	defer w.Close()
 

@@ -36,6 +36,8 @@ type WorkspaceConfig struct {
 	Notifier *changes.Notifier
 	// Reused is set if several programs will run.
 	Reused bool
+	// LeavesSpare prepares for [Workspace.FinishWithSpare].
+	LeavesSpare bool
 }
 
 // A Workspace is the directory in which a worker's program runs, or the tasks of a sweep one after another. It separates
@@ -48,7 +50,8 @@ type Workspace struct {
 	root       *os.Root
 	top        fs.FileInfo
 	tracker    changes.Tracker
-	taskInputs changes.Baseline // the files that only the current task has
+	taskInputs changes.Baseline  // the files that only the current task has
+	dirs       map[string]string // the result of [Workspace.recordDirs], if LeavesSpare is set
 }
 
 // NewWorkspace records the contents of a workspace. Call it before the first program starts.
@@ -72,6 +75,10 @@ func NewWorkspace(ctx context.Context, cfg WorkspaceConfig) (*Workspace, error) 
 	if err != nil {
 		root.Close()
 		return nil, err
+	}
+
+	if cfg.LeavesSpare {
+		w.dirs = w.recordDirs()
 	}
 
 	mayWatch := cfg.Lower == nil && cfg.Notifier != nil

@@ -56,6 +56,7 @@ func newSpace(t testing.TB, method, src, setup string) *testSpace {
 	top := scratch(t)
 	s := &testSpace{t: t, project: filepath.Join(top, staging.ProjectDir)}
 	cfg := staging.WorkspaceConfig{Dir: top, Inputs: &staging.Inputs{Store: store, Set: set.Name()}, Aliases: []string{s.project}}
+	cfg.LeavesSpare = true
 	must(t, os.MkdirAll(s.project, 0o700))
 	must(t, cfg.Inputs.Copy(t.Context(), openRoot(t, s.project)))
 	shell(t, s.project, setup)

@@ -157,12 +157,13 @@ func enterWorkDir(w *workerSettings, l *launch) error {
 // openWorkspace records the state of the worker's directory. Files that differ from it afterwards are results.
 func openWorkspace(ctx context.Context, w *workerSettings, l *launch) (_ func(), err error) {
 	cfg := staging.WorkspaceConfig{
-		Dir:      w.dir.Own(),
-		Inputs:   w.inputs.files,
-		Aliases:  append(projectPaths(*w), w.dir.Path(), realPath(w.dir.Path())),
-		Umask:    disk.Umask(w.program.Umask),
-		Notifier: &l.x.notifier,
-		Reused:   l.kind == kindSweep,
+		Dir:         w.dir.Own(),
+		Inputs:      w.inputs.files,
+		Aliases:     append(projectPaths(*w), w.dir.Path(), realPath(w.dir.Path())),
+		Umask:       disk.Umask(w.program.Umask),
+		Notifier:    &l.x.notifier,
+		Reused:      l.kind == kindSweep,
+		LeavesSpare: mayUseSpare(*w, l),
 	}
 	if w.isCommonDir { // inotify misses the writes of other hosts
 		cfg.Notifier = nil
