@@ -249,7 +249,7 @@ func hasModes(own string) bool {
 // isCode reports whether a file is a script or a program. The second argument is the result of [hasModes].
 func isCode(info fs.FileInfo, hasModes bool) bool {
 	isExecutable := hasModes && info.Mode().IsRegular() && info.Mode()&0o111 != 0
-	return isExecutable || sourceName.MatchString(info.Name())
+	return isExecutable || IsSource(info.Name())
 }
 
 // relativePath matches the start of a relative path at the beginning of a text or after a quote. It captures that

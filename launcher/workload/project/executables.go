@@ -32,7 +32,7 @@ func (p *Project) Executables(inputs []string) []string {
 // recordExecutable records a file that is sent, if it may be a compiled program.
 func (c *Contents) recordExecutable(file string, info fs.FileInfo) {
 	isExecutable := info.Mode().IsRegular() && info.Mode()&0o111 != 0
-	if isExecutable && len(c.executables) < maxExecutables && !sourceName.MatchString(info.Name()) {
+	if isExecutable && len(c.executables) < maxExecutables && !IsSource(info.Name()) {
 		c.executables = append(c.executables, file)
 	}
 }

@@ -100,9 +100,6 @@ func (p *Project) Coverage() func(file string) bool {
 	}
 }
 
-// IsSource reports whether a file has the name of a source file.
-func IsSource(name string) bool { return sourceName.MatchString(name) }
-
 var (
 	// gitCall matches the use of git, of a library for it, or of an experiment tracker that records the commit.
 	gitCall = lazyregexp.New(`\bgit(\s+-[Cc]\s+\S+|\s+--[\w-]+)*["',\s\[(c]+(rev-parse|rev-list|archive|describe|log|shortlog|show|status|diff|ls-files|branch|tag|symbolic-ref|remote|config)\b|` +

@@ -8,8 +8,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-
-	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // Limits for searching the program's source files for the names of variables, caches and git commands.
@@ -18,8 +16,17 @@ const (
 	maxSourceBytes = 4 << 20
 )
 
-// sourceName matches the names of source files.
-var sourceName = lazyregexp.New(`(?i)\.(py|ipynb|r|rmd|qmd|jl|m?js|ts|sh|bash|zsh|pl|pm|rb|lua|php|tcl|m|c|cc|cpp|cu|f|f90|java|scala|go|rs|smk|nf|slurm|sbatch|pbs)$|^(Makefile|Snakefile)$`)
+// IsSource reports whether a file name is that of a source file. It is called for every file of a project, for which a
+// regular expression would be too slow.
+func IsSource(name string) bool {
+	switch strings.ToLower(path.Ext(name)) {
+	case ".py", ".ipynb", ".r", ".rmd", ".qmd", ".jl", ".js", ".mjs", ".ts", ".sh", ".bash", ".zsh", ".pl", ".pm", ".rb", ".lua",
+		".php", ".tcl", ".m", ".c", ".cc", ".cpp", ".cu", ".f", ".f90", ".java", ".scala", ".go", ".rs", ".smk", ".nf", ".slurm",
+		".sbatch", ".pbs":
+		return true
+	}
+	return strings.EqualFold(name, "Makefile") || strings.EqualFold(name, "Snakefile")
+}
 
 // Sources searches the command and the source files that are sent, for texts such as the names of variables.
 type Sources struct {
@@ -45,7 +52,7 @@ func (s *Sources) add(file, at string) {
 	switch {
 	case at == s.loc.App:
 		s.paths = slices.Insert(s.paths, 0, file)
-	case len(s.paths) >= maxSources && !isNamed, !sourceName.MatchString(path.Base(at)): // the list is full, or the file is no source file
+	case len(s.paths) >= maxSources && !isNamed, !IsSource(path.Base(at)): // the list is full, or the file is no source file
 	case isNamed && len(s.paths) < 2*maxSources:
 		s.paths = slices.Insert(s.paths, 0, file)
 	default:

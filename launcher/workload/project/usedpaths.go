@@ -78,7 +78,7 @@ func (c *Contents) UsedPaths(more []string) UsedPaths {
 		// Root's own path is also in many files that no program obeys, such as logs.
 		isNamed := i < len(named)
 		base := filepath.Base(file)
-		search(text.Bytes(), isNamed || sourceName.MatchString(base) || settings.MatchString(base))
+		search(text.Bytes(), isNamed || IsSource(base) || settings.MatchString(base))
 
 		isCompiled := bytes.HasPrefix(text.Bytes(), []byte("\x7fELF"))
 		if isNamed || isCompiled {
