@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -83,5 +82,6 @@ func (alloc *Allocation) writeHosts() error {
 	for _, name := range alloc.nodes() {
 		slots = fmt.Appendf(slots, "%s %d %s@%[1]s UNDEFINED\n", name, alloc.Cores, alloc.queue())
 	}
-	return errors.Join(os.WriteFile(alloc.dir.file(hostsName), []byte(strings.Join(each, "\n")+"\n"), 0o600), os.WriteFile(alloc.dir.file(slotsName), slots, 0o600))
+	hosts := []byte(strings.Join(each, "\n") + "\n")
+	return errors.Join(alloc.dir.update(hostsName, hosts), alloc.dir.update(slotsName, slots))
 }

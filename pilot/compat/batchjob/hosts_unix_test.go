@@ -3,8 +3,11 @@
 package batchjob
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 )
@@ -33,5 +36,25 @@ func TestStepDistributesProcesses(t *testing.T) {
 		if got != tt.want || (err != nil) != (tt.want == "") {
 			t.Errorf("%+v: got %q, %v", tt, got, err)
 		}
+	}
+}
+
+// A task finds the list of hosts as the scheduler would write it, and an intact list is not written again.
+func TestHostsFileIsWrittenOnlyIfItDiffers(t *testing.T) {
+	alloc := &Allocation{dir: jobDir(t.TempDir())}
+	file := alloc.dir.file(hostsName)
+	err := errors.Join(os.WriteFile(file, []byte("edited\n"), 0o600), alloc.writeHosts())
+	text, _ := os.ReadFile(file)
+	if err != nil || string(text) != host()+"\n" {
+		t.Fatalf("got %q, %v; want this host", text, err)
+	}
+
+	old := time.Unix(1e9, 0)
+	if err := errors.Join(os.Chtimes(file, old, old), alloc.writeHosts()); err != nil {
+		t.Fatal(err)
+	}
+	info, err := os.Stat(file)
+	if err != nil || !info.ModTime().Equal(old) {
+		t.Errorf("the file was written again (%v)", err)
 	}
 }

@@ -1,6 +1,7 @@
 package batchjob
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -32,6 +33,16 @@ const (
 func (d jobDir) file(name string) string { return filepath.Join(string(d), name) }
 
 func (d jobDir) command(name string) string { return filepath.Join(string(d), binName, name) }
+
+// update writes a file unless it already has the content, as it does for all but the first task of a worker. Overwriting a
+// file makes ext4 and XFS write it to the disk at once.
+func (d jobDir) update(name string, content []byte) error {
+	old, err := os.ReadFile(d.file(name))
+	if err == nil && bytes.Equal(old, content) {
+		return nil
+	}
+	return os.WriteFile(d.file(name), content, 0o600)
+}
 
 // pathWithCommands returns this process's PATH with the directory of zorilla's scheduler commands, such as
 // srun, first.

@@ -101,7 +101,7 @@ func (alloc *Allocation) writeGPUs() error {
 	for _, d := range alloc.devices() {
 		fmt.Fprintf(&gpus, "%s-gpu%s\n", host(), d)
 	}
-	return os.WriteFile(alloc.dir.file(gpusName), []byte(gpus.String()), 0o600)
+	return alloc.dir.update(gpusName, []byte(gpus.String()))
 }
 
 // variables maps the names of environment variables to their values.
