@@ -4,14 +4,14 @@ package executor
 
 import (
 	"io"
-	"os"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
 // isDrained reports whether a pipe is open and has no unread data.
 func isDrained(pipe io.Reader) bool {
-	file, ok := pipe.(*os.File)
+	file, ok := pipe.(syscall.Conn)
 	if !ok {
 		return false
 	}

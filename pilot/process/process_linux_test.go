@@ -361,7 +361,7 @@ func TestLongArguments(t *testing.T) {
 	exit(t, p)
 }
 
-// Large output arrives complete, and the pipe supports deadlines.
+// Large output arrives complete, and closing the pipe interrupts a read.
 func TestOutput(t *testing.T) {
 	sup := open(t, 1)
 	const size = 32 << 20
@@ -375,11 +375,9 @@ func TestOutput(t *testing.T) {
 	exit(t, p)
 
 	p = start(t, sup, sh("v", "sleep 1000"))
-	if err := p.Stdout.(*os.File).SetReadDeadline(time.Now()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := p.Stdout.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("read past the deadline: %v", err)
+	time.AfterFunc(10*time.Millisecond, func() { p.Stdout.Close() })
+	if _, err := p.Stdout.Read(make([]byte, 1)); !errors.Is(err, os.ErrClosed) {
+		t.Errorf("read from a pipe that is closed meanwhile: %v", err)
 	}
 	p.Kill(0)
 	exit(t, p)

@@ -1,14 +1,14 @@
 package spool
 
 import (
-	"os"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
 // WidenPipe enlarges a pipe to 256 KiB if the system's limits allow it. This reduces context switches
 // between the worker and the reader.
-func WidenPipe(f *os.File) {
+func WidenPipe(f syscall.Conn) {
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return

@@ -2,7 +2,7 @@
 
 package spool
 
-import "os"
+import "syscall"
 
 // WidenPipe does nothing on this system.
-func WidenPipe(*os.File) {}
+func WidenPipe(syscall.Conn) {}

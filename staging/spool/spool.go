@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -105,7 +106,7 @@ func signal(c chan<- struct{}) {
 //
 // Run must be called only once. It closes the pipe and removes the file of buffered output.
 func (s *Spool) Run(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
-	if file, ok := s.pipe.(*os.File); ok {
+	if file, ok := s.pipe.(syscall.Conn); ok {
 		WidenPipe(file)
 	}
 	g, ctx := errgroup.WithContext(ctx)
