@@ -5,7 +5,9 @@
 // output goes to a file. A module sitecustomize therefore brings the buffers back as far as that is safe. A Python that
 // does not load the module, for example with -S or another PYTHONPATH, is only slower.
 //
-// Buffering more than a line would need a thread or a signal, to write the last lines of a program that falls silent.
+// The worker's own output is buffered by line. More would need a thread or a signal, to write the last lines of a program
+// that falls silent. Output that the worker redirects is buffered as in a direct run: at once for a file, and for a pipe
+// from the moment at which lines are so frequent that writing each would slow the program.
 package pythonhook
 
 import (

@@ -4,13 +4,16 @@ package pythonhook_test
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/pilot/executor/pythonhook"
 )
 
@@ -37,16 +40,22 @@ s = sys.stdout
 print(s is sys.__stdout__, s.name, s.mode, s.encoding, s.errors, [p for p in sys.path if "hook" in p])
 print(getattr(sys.modules.get("sitecustomize"), "owner", None))`
 
-func TestOutput(t *testing.T) {
+// install returns the path of Python, and the directory with the module.
+func install(t *testing.T) (python, hook string) {
+	t.Helper()
 	found, err := exec.CommandContext(t.Context(), "python3", "-c", "import sys; print(sys.executable)").Output()
 	if err != nil {
 		t.Skip("needs python3:", err)
 	}
-	python := strings.TrimSpace(string(found))
-	hook, err := pythonhook.Install(t.TempDir())
+	hook, err = pythonhook.Install(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
+	return strings.TrimSpace(string(found)), hook
+}
+
+func TestOutput(t *testing.T) {
+	python, hook := install(t)
 	own := t.TempDir()
 	if err := os.WriteFile(filepath.Join(own, "sitecustomize.py"), []byte("owner = 'user'"), 0o600); err != nil {
 		t.Fatal(err)
@@ -85,9 +94,51 @@ func TestOutput(t *testing.T) {
 	}
 }
 
-// outputOf returns the text that a command writes to both streams, which are a pipe or a file.
+func TestFrequentOutput(t *testing.T) {
+	skip.UnlessLinux(t, "the descriptors of another process")
+	python, hook := install(t)
+
+	const (
+		direct = `"$0" -c "$1"; :`
+		piped  = `"$0" -c "$1" | cat`
+		lines  = 12_000
+
+		binaryPrint = `print = lambda _, write=sys.stdout.buffer.write: write(bytearray(b"\n"))`
+	)
+	for name, c := range map[string]struct {
+		script, setup string
+		seconds       int // between two readings of the clock
+		isBuffered    bool
+	}{
+		"the worker's output":         {script: direct},
+		"inner pipe":                  {script: piped, isBuffered: true},
+		"inner pipe, slow output":     {script: piped, seconds: 2},
+		"the program's own setting":   {script: piped, setup: "sys.stdout.reconfigure(line_buffering=True)"},
+		"binary output":               {script: piped, setup: binaryPrint, isBuffered: true},
+		"slow binary output":          {script: piped, setup: binaryPrint, seconds: 2},
+		"the program's own text file": {script: piped, setup: "sys.stdout = io.TextIOWrapper(sys.stdout.detach(), write_through=True)", isBuffered: true},
+	} {
+		program := fmt.Sprintf(`import io, itertools, os, sys, time, _zorilla_output
+_zorilla_output.monotonic = itertools.count(time.monotonic() + %d, %[1]d).__next__
+%s
+for _ in range(%d):
+    print("")
+os._exit(0)`, c.seconds, c.setup, lines)
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", c.script, python, program)
+		cmd.Env = []string{pythonhook.Unbuffered, "PYTHONPATH=" + hook, "PATH=" + os.Getenv("PATH")}
+
+		got := outputOf(t, cmd, false)
+		if isBuffered := len(got) < lines; isBuffered != c.isBuffered || strings.Trim(got, "\n") != "" {
+			t.Errorf("%s: got %d of %d lines and the text %q; want buffering: %t", name, len(got), lines, strings.Trim(got, "\n"), c.isBuffered)
+		}
+	}
+}
+
+// outputOf returns the text that a command writes to both streams, which are a pipe or a file. Like a worker, the command
+// leads a process group.
 func outputOf(t *testing.T, cmd *exec.Cmd, toFile bool) string {
 	t.Helper()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	file, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
 		t.Fatal(err)
