@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v3"
@@ -35,8 +34,9 @@ func Width(stdout *os.File) int {
 // is the full name of the parent command.
 func Set(c *cli.Command, parent string, stdout *os.File) {
 	name := parent + " " + c.Name
-	// The cli library requires a template, so use one that is a single string constant.
-	c.CustomHelpTemplate = "{{" + strconv.Quote(Of(name, c, Width(stdout))) + "}}"
+	// The cli library requires a template. It calls a function, because formatting all texts would delay every command.
+	c.Metadata = map[string]any{"help": func() string { return Of(name, c, Width(stdout)) }}
+	c.CustomHelpTemplate = "{{call .Metadata.help}}"
 	for _, s := range c.Commands {
 		Set(s, name, stdout)
 	}
