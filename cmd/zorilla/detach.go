@@ -110,7 +110,11 @@ func startDetached(ctx context.Context, c *cli.Command, stdout, stderr *os.File)
 	if runDir, err := state.RunPath(end.Run); err == nil {
 		_ = os.Rename(log.Name(), filepath.Join(runDir, logName)) // the run works without its log
 	}
-	if !view.Quiet {
+	switch {
+	case view.Quiet: // only the name is printed
+	case f.printer.Ended():
+		screen.Printf("%s", hint.Add("run "+end.Run+" has already ended", "see its output with zorilla logs "+end.Run))
+	default:
 		advice := fmt.Sprintf("follow it with zorilla attach %s, or stop it with zorilla cancel %[1]s", end.Run)
 		screen.Printf("%s", hint.Add("run "+end.Run+" continues in the background", advice))
 	}
