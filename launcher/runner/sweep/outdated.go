@@ -169,11 +169,28 @@ func (r *review) compare(ctx context.Context, c *comparison, recalled map[int]bo
 	}
 
 	d := c.since(ctx, earlier)
+	files := slices.Concat(d.files, r.changedInputsOfUnfinished(ctx, c.withoutTouch()))
+	files = slices.Compact(slices.Sorted(slices.Values(files)))
 	hasOtherReason := len(r.remarks) > 0 || r.job.Repeat != ""
-	if n := len(d.files); n > 0 || (d.was != nil && !hasOtherReason) {
-		f.changed = &record.FilesChanged{Since: earlier, Count: n, Files: d.files[:min(maxChanged, n)]}
+	if n := len(files); n > 0 || (d.was != nil && !hasOtherReason) {
+		f.changed = &record.FilesChanged{Since: earlier, Count: n, Files: files[:min(maxChanged, n)]}
 	}
 	return f, nil
+}
+
+// changedInputsOfUnfinished returns a changed file for each task that the earlier run has not finished, and whose own
+// inputs have changed since.
+func (r *review) changedInputsOfUnfinished(ctx context.Context, c *comparison) (files []string) {
+	for index := range r.job.Sweep.Count() {
+		if !r.saved.State(index).Unfinished() || !r.isNamed(index) {
+			continue
+		}
+		file, _, _ := c.values.find(ctx, index, r.job.EarlierRun) // the task itself reports a file that cannot be read
+		if file != "" {
+			files = append(files, file)
+		}
+	}
+	return files
 }
 
 // judgeUnfinished adds the marks for the results that a run with --same will make.
