@@ -338,6 +338,9 @@ func TestLocal(t *testing.T) {
 	dir := t.TempDir()
 	f := binary.New(binary.Options{Cache: cache, Go: "none", Self: true})
 	defer f.Close()
+	if err := os.Symlink("a-removed-release", filepath.Join(dir, binary.LocalName)); err != nil {
+		t.Fatal(err)
+	}
 	for range 2 { // the second time the link is there already
 		path, err := f.Local(t.Context(), dir)
 		if err != nil {

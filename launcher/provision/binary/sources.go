@@ -255,6 +255,10 @@ func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 	}
 
 	link := filepath.Join(dir, LocalName)
+	target, err := os.Readlink(link)
+	if err == nil && target != program { // the run's first launcher was installed elsewhere, and may be another version
+		os.Remove(link)
+	}
 	err = os.Symlink(program, link)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", &NotFoundError{platform, err}
