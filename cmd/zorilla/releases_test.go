@@ -19,6 +19,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/stored"
 )
@@ -226,6 +227,53 @@ func cmdOpens(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("zorilla rerun gives no reason for its refusal, or has started the program")
 	}
 	ts.Setenv("XDG_STATE_HOME", state)
+}
+
+// The fields for a streamed pipe are optional, so their formats have no new version. A reader that missed them would take
+// the job for one without input.
+func TestReleasesWithStreamedPipe(t *testing.T) {
+	t.Parallel()
+	checked := 0
+	for release, files := range readReleases(t) {
+		for _, f := range files {
+			if !strings.HasPrefix(f.Name, "piped/state/") {
+				continue
+			}
+			switch path.Base(f.Name) {
+			case "saved-keys":
+				checked++
+				if !hasStreamingJob(t, f.data) {
+					t.Errorf("%s: no job in %s streams its input", release, f.Name)
+				}
+			case "events.jsonl":
+				checked++
+				if !slices.ContainsFunc(bytes.Split(f.data, []byte("\n")), isPipedSubmission) {
+					t.Errorf("%s: no event in %s reports the pipe", release, f.Name)
+				}
+			}
+		}
+	}
+	if checked < 2 {
+		t.Error("no archive has the keys and the events of a run with a pipe")
+	}
+}
+
+func hasStreamingJob(t *testing.T, data []byte) bool {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "saved-keys"), data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	keys, err := record.ReadKeys(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(keys.Runs(), func(run string) bool { return keys.Jobs[run].StreamsStdin })
+}
+
+func isPipedSubmission(line []byte) bool {
+	event, err := record.DecodeEvent(line)
+	submitted, _ := event.Data.(record.JobSubmitted)
+	return err == nil && submitted.Piped
 }
 
 // The present version of each format must occur in an archive, so that later releases are tested with it.

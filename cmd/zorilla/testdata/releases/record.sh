@@ -79,12 +79,12 @@ z() {
 	[ $status = "$1" ] || { echo "zorilla ${*:2}: exit status $status, want $1" >&2; exit 1; }
 }
 
-# start ARG... starts zorilla run in the background.
+# start ARG... starts zorilla run in the background. It reads the file $input, if that is set.
 start() {
 	chown -R me: "$root/$kind"
 	rm -f /home/me/ends
 	: >/mnt/log
-	"${me[@]}" zorilla run "$@" </dev/null &>/mnt/log 3>&- &
+	"${me[@]}" zorilla run "$@" <"${input:-/dev/null}" &>/mnt/log 3>&- &
 	launcher=$!
 }
 
@@ -199,6 +199,15 @@ runs() {
 	kind killed
 	start --site ssh://lab --set use=all --array 1-2 sh gate.sh {}
 	await 'grep -q "can now continue" /mnt/log && [ -s /home/me/starts ]'
+	kill -KILL $launcher
+	wait $launcher 2>/dev/null || true
+	keep
+
+	kind piped
+	mkfifo /mnt/pipe
+	input=/mnt/pipe start --site ssh://lab --set use=all --stdin - sh -c 'read value; sh work.sh $value; cat; sh gate.sh again'
+	{ echo 1; await '[ -s /home/me/starts ]'; } >/mnt/pipe
+	await 'grep -q "can now continue" /mnt/log && [ -e "$root/$kind"/state/zorilla/runs/*/*stdin*.size ]'
 	kill -KILL $launcher
 	wait $launcher 2>/dev/null || true
 	keep
