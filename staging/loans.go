@@ -23,15 +23,19 @@ import (
 type Lender struct {
 	loans store.Loans
 	job   wire.JobID
+	lost  func(error)
 }
 
 // NewLender returns the lender for a job whose pilots all run on this machine. It lends only on a local file system of
 // Linux. Elsewhere a program may be unable to remove a file that another process has open.
-func NewLender(loans store.Loans, job wire.JobID) Lender {
+//
+// A set that was built with the lender calls lost when it is asked for a file whose copy and original have both changed.
+// The error matches [ErrChanged].
+func NewLender(loans store.Loans, job wire.JobID, lost func(error)) Lender {
 	if loans == "" || !changes.IsLocal(filepath.Dir(string(loans))) {
 		return Lender{}
 	}
-	return Lender{loans, job}
+	return Lender{loans, job, lost}
 }
 
 // A loan is a range of an [InputSnapshot] whose content is in a file of its own. The snapshot's file has a hole there.

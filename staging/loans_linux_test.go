@@ -35,7 +35,7 @@ func newLending(t *testing.T) *lending {
 	l.snapshot, err = staging.OpenInputSnapshot(filepath.Join(l.state, "snapshot"))
 	must(t, err)
 	t.Cleanup(func() { l.snapshot.Close() })
-	options := staging.BuildOptions{Snapshot: l.snapshot, Lender: staging.NewLender(l.loans, testJob)}
+	options := staging.BuildOptions{Snapshot: l.snapshot, Lender: staging.NewLender(l.loans, testJob, nil)}
 	l.set, err = staging.Build(t.Context(), []staging.Input{{Src: l.original, Dst: "data"}}, options)
 	must(t, err)
 	_, err = l.set.CompleteSnapshot(t.Context())

@@ -219,12 +219,19 @@ func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error)
 		}
 		failed = cmp.Or(failed, err)
 	}
-	if failed != nil {
-		// Discard the cached digests, because a file may have changed although its size and times did not.
-		s.digests.invalidate()
-		return nil, failed
+	if failed == nil {
+		return s.lists.get(d)
 	}
-	return s.lists.get(d)
+
+	// Discard the cached digests, because a file may have changed although its size and times did not.
+	s.digests.invalidate()
+
+	changed, isChanged := errors.AsType[*changedError](failed)
+	isLost := isChanged && changed.hadCopy
+	if isLost && s.lender.lost != nil {
+		s.lender.lost(failed)
+	}
+	return nil, failed
 }
 
 // read reads the chunk that p refers to. It skips verification if the chunk is the only one with its key
@@ -311,7 +318,7 @@ const LostInput = " has changed since the run began, and the run's copy was over
 
 func (e *changedError) Error() string {
 	if e.hadCopy {
-		return e.name + LostInput + "; a new run uses the current version"
+		return e.name + LostInput
 	}
 	text := e.name + " " + ErrChanged.Error()
 	if e.gone {

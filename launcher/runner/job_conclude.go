@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // A countError reports only the number of workers or tasks that failed.
@@ -137,6 +138,10 @@ func (j *jobRun) resultOf(end core.JobEnded, err error, found kind.Conclusion) R
 	} else if end.Outcome == "" {
 		r.Outcome = record.OutcomeSites
 		r.Exit = record.ExitSites
+	}
+
+	if end.Outcome == record.OutcomeSites && errors.Is(err, staging.ErrChanged) { // the site is not at fault
+		r.Outcome = record.OutcomeApp
 	}
 
 	hasReason := r.Outcome != record.OutcomeOK && !end.Reason.IsZero()

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/mono"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -195,7 +196,10 @@ func (j *jobRun) offerInputs(ctx context.Context, given []workload.Input) (*stag
 	}
 
 	if !reader.Remote {
-		reader.Lender = staging.NewLender(j.session.Loans(), j.jobID)
+		primary := j.primary
+		reader.Lender = staging.NewLender(j.session.Loans(), j.jobID, func(err error) {
+			primary.fail(hint.Errorf(err, "repeat the command to use the current version"))
+		})
 	}
 	set, err := j.run.Freeze(ctx, reader)
 	if err != nil {

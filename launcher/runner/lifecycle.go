@@ -153,7 +153,7 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 	}
 
 	end, err = wait(ctx, stop)
-	err = cmp.Or(j.late.Err(), j.pipe.err(end), err)
+	err = cmp.Or(j.late.Err(), j.primary.err(end), err)
 	if end.Outcome != record.OutcomeInterrupted {
 		r.session.AwaitHubReports(ctx)
 	}

@@ -18,8 +18,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/staging/feed"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
@@ -33,7 +31,6 @@ type pipedInput struct {
 	emit    func(record.EventData)
 
 	source   atomic.Pointer[feed.Source] // nil if the job streams no pipe
-	failure  atomic.Pointer[error]       // why the job was stopped
 	watching sync.WaitGroup
 }
 
@@ -164,18 +161,7 @@ func (p *pipedInput) serve(ctx context.Context, stream feed.Stream, offset int64
 	case offset == 0:
 		err = fmt.Errorf("the worker must start again, but %w", err)
 	}
-	err = hint.Errorf(err, "save the input to a file, and use --stdin FILE")
-	p.failure.CompareAndSwap(nil, &err)
-	p.primary.stop(job.Sites, false)
-}
-
-// err returns the error of the input if that has caused the job's end, and otherwise nil.
-func (p *pipedInput) err(end core.JobEnded) error {
-	failure := p.failure.Load()
-	if failure == nil || end.Outcome != job.Sites {
-		return nil
-	}
-	return *failure
+	p.primary.fail(hint.Errorf(err, "save the input to a file, and use --stdin FILE"))
 }
 
 // offlineExceptions adds to the function [offlineExceptions].

@@ -22,7 +22,8 @@ type primary struct {
 
 	stopped  atomic.Bool // stop was called
 	hasEnded atomic.Bool
-	ended    chan core.JobEnded // receives the event of the job's end, once
+	failure  atomic.Pointer[error] // see fail
+	ended    chan core.JobEnded    // receives the event of the job's end, once
 }
 
 // newPrimary returns the handle on a job. It calls onEnd on the event loop of the launcher's node, when the job ends.
@@ -49,6 +50,21 @@ func (p *primary) ending() bool { return p.stopped.Load() || p.over() }
 func (p *primary) stop(outcome job.Outcome, graceful bool) {
 	p.stopped.Store(true)
 	p.agent.Do(func(now mono.Instant, n *core.Node) { n.Cancel(now, p.id, outcome, graceful) })
+}
+
+// fail ends the job at once, because an input cannot be delivered. It does not wait.
+func (p *primary) fail(err error) {
+	p.failure.CompareAndSwap(nil, &err)
+	p.stop(job.Sites, false)
+}
+
+// err returns the argument of fail if that has caused the job's end, and otherwise nil.
+func (p *primary) err(end core.JobEnded) error {
+	failure := p.failure.Load()
+	if failure == nil || end.Outcome != job.Sites {
+		return nil
+	}
+	return *failure
 }
 
 // hurry ends the grace period of a job that is being stopped. It does not wait.
