@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/runner/provenance"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/staging/feed"
 	"github.com/zorilla-grid/zorilla/staging/spool"
@@ -31,6 +32,7 @@ type pipedInput struct {
 	emit    func(record.EventData)
 
 	source   atomic.Pointer[feed.Source] // nil if the job streams no pipe
+	digest   *provenance.PipeDigest      // nil if an earlier launcher has read the pipe
 	watching sync.WaitGroup
 }
 
@@ -51,9 +53,10 @@ func (j *jobRun) openStdin(ctx context.Context) error {
 	}
 
 	if f, ok := pipe.(*os.File); ok {
-		spool.WidenPipe(f)
+		spool.WidenPipe(f, feed.PipeSize)
 	}
-	guarded := guardedPipe{pipe: pipe, beforeEnd: func() error { return j.pipe.withholdEndIfStopped(j.work) }}
+	j.pipe.digest = provenance.NewPipeDigest()
+	guarded := guardedPipe{pipe: io.TeeReader(pipe, j.pipe.digest), beforeEnd: func() error { return j.pipe.withholdEndIfStopped(j.work) }}
 	source, err := feed.NewSource(guarded, path, workload.MaxStdin)
 	if err != nil {
 		return fmt.Errorf("save standard input: %w", err)
@@ -187,10 +190,10 @@ func (p *pipedInput) close(add func(record.OtherInput)) {
 	p.watching.Wait()
 	source.Close()
 
-	size, digest := source.Sum()
+	size, isComplete := source.Size()
 	in := record.OtherInput{Path: "-", Bytes: size}
-	if digest != nil {
-		in.Digest = fmt.Sprintf("sha256:%x", digest)
+	if isComplete && p.digest != nil {
+		in.Digest = p.digest.String()
 	}
 	add(in)
 }

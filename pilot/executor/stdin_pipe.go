@@ -23,7 +23,7 @@ func receiveStdin(ctx context.Context, w workerSettings, l *launch) (undo func()
 	if err != nil {
 		return nil, fmt.Errorf("open standard input: %w", err)
 	}
-	spool.WidenPipe(ours)
+	spool.WidenPipe(ours, feed.PipeSize)
 	l.openStdin = func(_ context.Context, spec *process.Spec) error {
 		spec.Stdin = theirs
 		return nil

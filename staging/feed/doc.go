@@ -25,6 +25,10 @@ const (
 	heartbeat = 15 * time.Second // the longest pause between two frames
 )
 
+// PipeSize is the best capacity in bytes for the pipes at both ends. It holds several frames, so that a program
+// continues while one frame is processed. Linux allows no more to an ordinary user.
+const PipeSize = 1 << 20
+
 // A Stream connects a [Source] and a [Receiver].
 type Stream interface {
 	Read([]byte) (int, error)

@@ -3,7 +3,6 @@ package feed
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"io"
 	"log/slog"
@@ -113,10 +112,9 @@ func TestBrokenStreamsAreResumed(t *testing.T) {
 			perStream := headerSize + 2*(headerSize+maxFrame) + limit%2*100
 			run(t, s, unlimited, perStream).expect(t, input)
 
-			size, digest := s.Sum()
-			want := sha256.Sum256(input)
-			if size != int64(len(input)) || !bytes.Equal(digest, want[:]) {
-				t.Errorf("limit %d: Sum = %d, %x; want %d, %x", limit, size, digest, len(input), want)
+			size, isComplete := s.Size()
+			if size != int64(len(input)) || !isComplete {
+				t.Errorf("limit %d: Size = %d, %t; want %d, true", limit, size, isComplete, len(input))
 			}
 			if s.IsAwaited() {
 				t.Errorf("limit %d: the input is still awaited", limit)
@@ -153,7 +151,7 @@ func TestBackPressure(t *testing.T) {
 
 		run(t, s, read, unlimited)
 		synctest.Wait()
-		if size, _ := s.Sum(); size > read+window+maxFrame {
+		if size, isComplete := s.Size(); size > read+window+maxFrame || isComplete {
 			t.Errorf("the source has read %d bytes for a program that has read %d", size, read)
 		}
 	})

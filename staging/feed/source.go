@@ -3,7 +3,6 @@ package feed
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -35,7 +34,6 @@ type Source struct {
 	notKept   error         // why the file takes no more; nil while it does
 	tail      bytes.Buffer  // the last bytes that were read, if they are neither in the file nor confirmed
 	end       error         // why the pipe has ended; io.EOF if the input is complete
-	digest    []byte        // the SHA-256 of the complete input
 	confirmed int64         // the highest offset that a receiver has confirmed
 	isAwaited bool          // see [Source.IsAwaited]
 	isClosed  bool
@@ -91,14 +89,12 @@ func Remove(path string) {
 // read copies the pipe into the source, until the pipe ends or the source is closed.
 func (s *Source) read(pipe io.Reader, limit int64) {
 	buf := make([]byte, maxFrame)
-	sum := sha256.New()
 	var size int64
 	var notKept error
 
 	for s.awaitRoom() {
 		n, end := pipe.Read(buf)
 		data := buf[:n]
-		sum.Write(data)
 
 		written := 0
 		if notKept == nil {
@@ -112,9 +108,6 @@ func (s *Source) read(pipe io.Reader, limit int64) {
 			s.notKept = notKept
 			s.tail.Write(data[written:])
 			s.end = end
-			if end == io.EOF {
-				s.digest = sum.Sum(nil)
-			}
 		})
 		if end != nil {
 			close(s.ended)
@@ -178,11 +171,11 @@ func (s *Source) IsAwaited() bool {
 	return s.isAwaited
 }
 
-// Sum returns the number of bytes that were read, and their SHA-256 if the pipe has ended.
-func (s *Source) Sum() (size int64, digest []byte) {
+// Size returns the number of bytes that were read, and whether they are the whole input.
+func (s *Source) Size() (size int64, isComplete bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.size, s.digest
+	return s.size, s.end == io.EOF
 }
 
 // Save makes the input available to [Reopen], if [Source.IsInFile].
@@ -195,7 +188,7 @@ func (s *Source) Save() error {
 	}
 
 	// A partly written number would make a truncated input look complete.
-	size, _ := s.Sum()
+	size, _ := s.Size()
 	path := sizePath(s.file.Name())
 	return disk.WriteFile(path, strconv.AppendInt(nil, size, 10), 0o600)
 }

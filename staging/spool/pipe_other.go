@@ -5,4 +5,4 @@ package spool
 import "syscall"
 
 // WidenPipe does nothing on this system.
-func WidenPipe(syscall.Conn) {}
+func WidenPipe(syscall.Conn, int) {}

@@ -107,7 +107,7 @@ func signal(c chan<- struct{}) {
 // Run must be called only once. It closes the pipe and removes the file of buffered output.
 func (s *Spool) Run(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
 	if file, ok := s.pipe.(syscall.Conn); ok {
-		WidenPipe(file)
+		WidenPipe(file, maxBlock)
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	stop := context.AfterFunc(ctx, func() { s.pipe.Close() })
