@@ -6,6 +6,7 @@ import contextlib
 import ctypes
 import errno
 import importlib
+import itertools
 import mmap
 import os
 import pickle
@@ -13,6 +14,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 import tracemalloc
 import unittest
 from concurrent.futures import TimeoutError
@@ -20,9 +22,10 @@ from pathlib import Path
 from typing import Any, Callable, Iterator
 from unittest import mock
 
-from zorilla_grid import Executor, WorkerDied, _globals, _inotify, _settings, _sources, _stamps, _watcher
+from zorilla_grid import Executor, WorkerDied, _globals, _inotify, _settings, _sources, _stamps, _watcher, _writers
 
 NEVER = float("inf")
+SLOW = 1e6  # seconds to examine a path, so that a watcher never postpones its search for mappings
 TABLE: Any = None
 ROW: Any = None
 
@@ -48,18 +51,27 @@ def map_file(path: str | Path) -> mmap.mmap:
 
 
 class Mapper:
-    """A child process that keeps a file mapped."""
+    """A process that keeps a file mapped. It maps the file at the first write, and then has no descriptor of it."""
 
     SCRIPT = """if True:
-        import mmap, sys
-        with open(sys.argv[1], "r+b") as f, mmap.mmap(f.fileno(), 0) as mapped:
-            for line in sys.stdin.buffer:
+        import mmap, os, sys
+        if sys.argv[2] == "detached" and os.fork():
+            os._exit(0)
+        fd = os.open(sys.argv[1], os.O_RDWR)
+        mapped = None
+        for line in sys.stdin.buffer:
+            if line.strip():
+                mapped = mapped or mmap.mmap(fd, 0)
+                os.closerange(fd, fd + 2)
                 mapped.write(line.strip())
-                print(flush=True)
+            print(flush=True)
     """
 
-    def __init__(self, path: str) -> None:
-        self._process = subprocess.Popen([sys.executable, "-c", self.SCRIPT, path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    def __init__(self, path: str | Path, is_detached: bool = False) -> None:
+        command = [sys.executable, "-c", self.SCRIPT, path, "detached" if is_detached else "child"]
+        self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        if is_detached:
+            self._process.wait()
         self.write("")
 
     def write(self, text: str) -> None:
@@ -91,6 +103,7 @@ class Case(unittest.TestCase):
         self.stack = contextlib.ExitStack()
         self.addCleanup(self.stack.close)
         self.patch(_watcher, "SCAN_INTERVAL", NEVER)
+        self.patch(_writers, "EXAMINE_TIME", SLOW)
 
     def patch(self, owner: object, name: str, value: object) -> None:
         self.stack.enter_context(mock.patch.object(owner, name, value))
@@ -123,6 +136,54 @@ class Watcher(Case):
         self.file.write_text("1")
         self.assertEqual(watcher.changes(), {str(self.file)})
         self.assertEqual(watcher.changes(), set())
+
+    def check_mapper(self, watcher: _watcher.Watcher, mapper: Mapper) -> None:
+        """Checks that the file is selected while the mapper has it open, and while it has it mapped."""
+        with contextlib.closing(mapper):
+            watcher.changes()
+            self.assertEqual(watcher.changes(), {str(self.file)})
+            mapper.write("1")
+            self.assertEqual([watcher.changes(), watcher.changes()], [{str(self.file)}] * 2)
+
+    def test_unrelated_process_maps_a_watched_file(self) -> None:
+        self.check_mapper(self.start(), Mapper(self.file, is_detached=True))
+
+    def test_file_is_open_before_it_is_watched(self) -> None:
+        mapper = Mapper(self.file, is_detached=True)
+        self.check_mapper(self.start(), mapper)
+
+    def test_file_is_mapped_through_another_link(self) -> None:
+        os.link(self.file, self.top.with_name("link"))
+        self.check_mapper(self.start(), Mapper(self.top.with_name("link"), is_detached=True))
+
+    def test_file_that_is_only_read(self) -> None:
+        watcher = self.start()
+        with self.file.open():
+            self.assertEqual(watcher.changes(), set())
+
+    def test_mapping_ends_just_before_the_search(self) -> None:
+        watcher = self.start()
+        mapped = map_file(self.file)
+        mapped[:] = b"1"
+        self.patch(_writers.OpenedFiles, "_search", lambda *_: mapped.close() or set())
+        self.assertEqual(watcher.changes(), {str(self.file)})
+
+    def test_failed_search_for_mappings(self) -> None:
+        watcher = self.start()
+        self.file.read_text()
+        self.patch(_writers, "_open_inodes", mock.Mock(side_effect=OSError(errno.EMFILE, "no file descriptor is free")))
+        self.assertEqual([watcher.changes(), watcher.changes()], [{str(self.file)}] * 2)
+
+    def test_search_for_mappings_waits(self) -> None:
+        self.patch(time, "thread_time", itertools.count(step=10).__next__)
+        watcher = self.start()
+        self.patch(_writers, "EXAMINE_TIME", 1)
+        self.file.read_text()
+        self.assertEqual([len(watcher.changes()) for _ in range(12)], [1] * 10 + [0] * 2)
+
+    def test_files_of_another_user(self) -> None:
+        self.patch(os, "geteuid", lambda: os.getuid() + 1)
+        self.assertEqual(self.start().changes(), set(filter(os.path.isfile, self.all)))
 
     def test_overflow(self) -> None:
         watcher = self.start()
@@ -296,8 +357,8 @@ class Files(PoolCase):
         self.call(lambda: sys.mapped.write(b"new"))
         self.assertEqual(tree(), {"work/file": "new"})
 
-    def test_mapping_of_a_child_of_the_program(self) -> None:
-        with contextlib.closing(Mapper("work/file")) as mapper:
+    def test_mapping_of_an_unrelated_process(self) -> None:
+        with contextlib.closing(Mapper("work/file", is_detached=True)) as mapper:
             self.call(int)
             mapper.write("new")
             self.assertEqual(self.call(tree), {"work/file": "new"})
@@ -310,7 +371,7 @@ class Files(PoolCase):
 
     def test_closing_worker_examines_everything(self) -> None:
         def write_without_event() -> None:
-            sys.modules["_inotify"].Inotify.read = lambda _: set()
+            sys.modules["_inotify"].Inotify.read = lambda _: sys.modules["_inotify"].Events(set(), set())
             Path("work/file").write_text("new")
 
         with Executor(1, quiet=True, initializer=prepare_worker) as pool:

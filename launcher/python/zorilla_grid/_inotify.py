@@ -7,11 +7,13 @@ import os
 import select
 import struct
 import sys
+from typing import NamedTuple
 
 EVENT = struct.Struct("iIII")  # the watch, the mask, a cookie, and the length of the name that follows
 IN_MODIFY = 0x2
 IN_ATTRIB = 0x4
 IN_CLOSE_WRITE = 0x8  # also reported when the last shared mapping of a file ends
+IN_OPEN = 0x20
 IN_MOVE = 0xC0
 IN_CREATE = 0x100
 IN_DELETE = 0x200
@@ -32,6 +34,11 @@ LOCAL_FILE_SYSTEMS = {
     0x58465342: "xfs",
     0x2FC12FC1: "zfs",
 }
+
+
+class Events(NamedTuple):
+    changed: set[tuple[int, str]]  # a watch and the name of an entry; the name is empty for the watched inode itself
+    opened: set[int]  # watches
 
 
 class Inotify:
@@ -68,12 +75,13 @@ class Inotify:
     def close(self) -> None:
         self._files.close()
 
-    def add(self, path: str, device: int) -> int | None:
+    def add(self, path: str, device: int, with_opens: bool) -> int | None:
         """Returns the watch of a path's inode, or None if a watch is not available or would miss changes."""
         if len(self._watches) >= self._most_watches or not self._is_on_local_file_system(path, device):
             return None
 
-        watch: int = self._libc.inotify_add_watch(self._events.fileno(), os.fsencode(path), CHANGES | IN_DONT_FOLLOW)
+        mask = CHANGES | IN_OPEN if with_opens else CHANGES
+        watch: int = self._libc.inotify_add_watch(self._events.fileno(), os.fsencode(path), mask | IN_DONT_FOLLOW)
         if watch < 0:
             return None
         self._watches.add(watch)
@@ -94,23 +102,23 @@ class Inotify:
         self._watches.remove(watch)
         self._libc.inotify_rm_watch(self._events.fileno(), watch)  # fails if the inode is gone, and the watch with it
 
-    def read(self) -> set[tuple[int, str]] | None:
-        """Returns the watch and the entry's name of each new event. The name is empty for the watched inode itself.
-
-        It returns None if the events are incomplete, because the queue has overflowed or the mounts have changed.
-        """
+    def read(self) -> Events | None:
+        """Returns the new events, or None if they are incomplete, because the queue has overflowed or the mounts have changed."""
         ready = dict(self._poll.poll(0))
         is_complete = self._mounts.fileno() not in ready
         if not is_complete:
             self._is_local.clear()  # a new mount may reuse a device number
 
-        events = set()
+        events = Events(set(), set())
         while ready and (data := self._events.read(1 << 16)):
             end = 0
             while end < len(data):
                 watch, mask, _, length = EVENT.unpack_from(data, end)
                 end += EVENT.size + length
-                events.add((watch, os.fsdecode(data[end - length : end].rstrip(b"\0"))))
+                if mask == IN_OPEN:
+                    events.opened.add(watch)
+                else:
+                    events.changed.add((watch, os.fsdecode(data[end - length : end].rstrip(b"\0"))))
                 if mask & IN_Q_OVERFLOW:
                     is_complete = False
         return events if is_complete else None

@@ -14,7 +14,6 @@ import sysconfig
 import threading
 
 from ._buffers import PIECE, PIECE_MARK, allocate
-from ._children import OWN_CHILDREN
 
 HEADER = struct.Struct("<IQ")  # the worker's number (0 for the zorilla process) and the length of the data
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -73,7 +72,6 @@ class Program:
     def __init__(self, flags, deliver):
         pipe = subprocess.PIPE
         self._process = subprocess.Popen(_command(flags), stdin=pipe, stdout=pipe, stderr=pipe, bufsize=1 << 16)
-        OWN_CHILDREN.add(self._process.pid)
         _enlarge(self._process.stdin)
         _enlarge(self._process.stdout)
         self._deliver = deliver
@@ -123,7 +121,6 @@ class Program:
         except Exception as e:
             self._deliver("failure", f"invalid message from the zorilla process: {e!r}")
         status = self._process.wait()
-        OWN_CHILDREN.discard(self._process.pid)
         self._errors.join(5)
         self._deliver("failure", f"the zorilla process exited with status {status}: {self._stderr_tail.strip()}")
 

@@ -6,32 +6,32 @@ would have reported a change to it. It therefore selects:
 - every path, if inotify is not available or its events are incomplete;
 - a path that has no reliable watch, because of a limit or its file system, and everything below it;
 - everything below a directory that was renamed, replaced or removed;
-- the files that this process has mapped for writing, because a write to memory causes no event.
+- a file that may be mapped, because a write to memory causes no event.
 
-Linux reports the write of another process to a mapped file only when the mapping ends. Every path is therefore
-also selected while this process has children, and from time to time because of unrelated processes.
+Any process may map a file of the project. The pool therefore selects a file from the start of its watch, and again
+each time it is opened, until /proc shows that no process has it. /proc hides the processes of other users, so their
+files are always selected. A worker's directory is private. A worker selects the files that it has mapped itself,
+or every path while it has children. Both also select every path from time to time, because of hidden processes.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
-import re
 import stat
 import time
 from typing import TYPE_CHECKING, Iterable
 
 if __package__ or TYPE_CHECKING:
-    from ._children import has_children
     from ._inotify import Inotify
+    from ._writers import OpenedFiles, OwnMappings, has_children
 else:  # a worker imports this module from the directory of its script
-    from _children import has_children
     from _inotify import Inotify
+    from _writers import OpenedFiles, OwnMappings, has_children
 
 MIN_WATCHED = 100  # fewer paths are as cheap to scan, and a user may have only 128 queues of inotify
 SCAN_INTERVAL = 200e-6  # seconds between two scans, for each path; this is about 20 times the duration of a scan
 WATCH_SHARE = 4  # a pool's watcher takes at most 1/WATCH_SHARE of the user's watches, as do those of all workers of a host
-WRITABLE_MAPPING = re.compile(rb" rw.s \S+ \S+ \S+ +(/.*)")  # in /proc/self/maps; the group is the path
 
 
 def _lstat(path: str) -> os.stat_result | None:
@@ -61,8 +61,8 @@ class Watcher:
         self._tops: dict[str, tuple[int, int] | None] = {}  # the identity of each path whose parent is not in the set
         self._covering: set[str] = set()  # paths below which no entry can appear without an event
         self._unwatched: set[str] = set()  # paths that can change without an event
-        self._mapped: set[str] = set()
-        self._faults = -1  # page faults of this process when the mapped files were listed
+        self._opened = OpenedFiles()  # empty in a worker
+        self._own_mappings = OwnMappings()
         self._scanned_at = 0.0
 
     def close(self) -> None:
@@ -96,6 +96,7 @@ class Watcher:
         self._tops.pop(path, None)
         self._covering.discard(path)
         self._unwatched.discard(path)
+        self._opened.discard(path)
 
         parent = os.path.dirname(path)
         self._children[parent].remove(path)
@@ -112,9 +113,13 @@ class Watcher:
             self.must_scan = False
             return set(self._watches)
 
-        if has_children():  # checked first, because the end of a child causes events
+        if self._is_worker and has_children():  # checked first, because the end of a child causes events
             self.must_scan = True
-        changed = self._with_descendants(self._read_events(self._inotify))
+        reported = self._read_events(self._inotify)
+        if self._opened.paths:
+            self._opened.drop_closed()
+            reported += self._read_events(self._inotify)  # a mapping may have ended meanwhile
+        changed = self._with_descendants(reported)
         self._renew_all(self._inotify, changed & self._watches.keys())
 
         if self.must_scan or time.monotonic() - self._scanned_at > SCAN_INTERVAL * len(self._watches):
@@ -123,12 +128,15 @@ class Watcher:
             return changed.union(self._watches)
         return changed | self._with_descendants(self._unwatched) | self._mapped_files()
 
-    def _read_events(self, inotify: Inotify) -> Iterable[str]:
+    def _read_events(self, inotify: Inotify) -> list[str]:
         events = inotify.read()
         if events is None:
-            return self._watches
+            return list(self._watches)
 
-        paths = [os.path.join(path, name) if name else path for watch, name in events for path in self._paths.get(watch, ())]
+        for watch in events.opened:
+            self._opened.paths.update(self._paths.get(watch, ()))
+
+        paths = [os.path.join(path, name) if name else path for watch, name in events.changed for path in self._paths.get(watch, ())]
         # No event reports that a directory above these was replaced.
         return paths + [path for path, identity in self._tops.items() if _identity(path) != identity]
 
@@ -156,12 +164,15 @@ class Watcher:
         is_covered = path in self._tops or parent in self._covering
         info = _lstat(path) if is_covered else None
         is_directory = info is not None and stat.S_ISDIR(info.st_mode)
+        is_shared_file = not self._is_worker and info is not None and stat.S_ISREG(info.st_mode)
 
         watch = None
         if info is None:
             is_reliable = is_covered
+        elif is_shared_file and info.st_uid != os.geteuid():
+            is_reliable = False
         else:
-            watch = inotify.add(path, info.st_dev)
+            watch = inotify.add(path, info.st_dev, with_opens=is_shared_file)
             is_reliable = watch is not None
         self._set_watch(inotify, path, watch)
 
@@ -171,6 +182,8 @@ class Watcher:
             self._unwatched.add(path)
         elif is_directory or info is None:
             self._covering.add(path)
+        elif is_shared_file:
+            self._opened.add(path, info.st_ino)
 
     def _set_watch(self, inotify: Inotify, path: str, watch: int | None) -> None:
         old = self._watches[path]
@@ -184,21 +197,10 @@ class Watcher:
                 inotify.remove(old)
 
     def _mapped_files(self) -> set[str]:
-        """Returns the paths that this process has mapped for writing, or all paths if that is unknown.
-
-        The list of mappings is slow to read. The first write to a new mapping causes a page fault, so the list
-        is read only after one.
-        """
-        import resource  # Windows lacks it
-
-        usage = resource.getrusage(resource.RUSAGE_SELF)
-        faults = usage.ru_minflt + usage.ru_majflt
-        if faults != self._faults:
-            try:
-                with open("/proc/self/maps", "rb", 0) as f:
-                    names = WRITABLE_MAPPING.findall(f.read())
-            except OSError:  # no file descriptor is free
-                return set(self._watches)
-            self._mapped = {os.fsdecode(name.replace(rb"\012", b"\n")) for name in names}
-            self._faults = faults
-        return self._mapped & self._watches.keys()
+        """Returns the paths that may be mapped, or all paths if that is unknown."""
+        if not self._is_worker:
+            return self._opened.paths
+        try:
+            return self._own_mappings.paths() & self._watches.keys()
+        except OSError:
+            return set(self._watches)
