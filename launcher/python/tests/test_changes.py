@@ -415,6 +415,31 @@ class Globals(PoolCase):
         self.assertEqual(self.call(lambda: len(TABLE)), 20_000)
         self.assertNotIn("TABLE", [call.args[1].name for call in pickled.call_args_list])
 
+    def test_plain_table_is_pickled_once_and_without_a_search_for_parts(self) -> None:
+        global TABLE
+        TABLE = {i: [str(i)] for i in range(20_000)}
+        pickled = self.count_calls(_globals.Globals, "_pickle")
+        searched = self.count_calls(_globals._picklers()[1], "persistent_id")
+        self.settle(lambda: len(TABLE))
+        self.assertEqual([call.args[1].name for call in pickled.call_args_list].count("TABLE"), 1)
+        self.assertLess(searched.call_count, 1000)
+
+    def test_change_that_is_undone_after_the_pickle(self) -> None:
+        global TABLE
+        TABLE = list(range(50_000))
+        original = _globals.record_value
+
+        def record_and_change(value: object) -> object:
+            contents = original(value)
+            if value is TABLE:
+                TABLE[0] = "changed by another thread"
+            return contents
+
+        with mock.patch.object(_globals, "record_value", record_and_change):
+            self.call(lambda: len(TABLE))
+        TABLE[0] = 0
+        self.assertEqual(self.call(lambda: TABLE[0]), 0)
+
     def test_changes_are_noticed(self) -> None:
         global TABLE
         TABLE = {"large": list(range(50_000)), "a": [1, 2], "b": [], "deep": ({"key": {1}},)}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import operator
-from typing import Any, Collection, Iterable, Iterator, Mapping
+from typing import Any, Collection, Iterable, Iterator, KeysView, Mapping
 
 SCALARS = frozenset((int, float, complex, bool, str, bytes, type(None)))
 CONTAINERS = frozenset((dict, list, set, frozenset, tuple))
@@ -29,8 +29,9 @@ class Contents:
             self._elements = list(_elements(self._containers.values(), self._mappings))
             self._lengths = lengths
 
-    def has_container(self, identity: int) -> bool:
-        return identity in self._containers
+    def identities(self) -> KeysView[int]:
+        """Returns the id of each container."""
+        return self._containers.keys()
 
     def is_unchanged(self) -> bool:
         """Returns whether each container still holds the same objects in the same order."""

@@ -212,7 +212,7 @@ class Binding:
         self.cycle = {}  # the values of the other globals that both contain the value and are in it, by name
         self.host = None  # the binding that has this global in its cycle; its pickle is used instead of this one's
         self.version = None
-        self.contents = None  # the Contents of this version, if the value is large and plain
+        self.contents = None  # the Contents of this version, if the value is plain and contains no other global
         self.data, self.blobs = None, []
         self.failure = None  # the reason why the value cannot be pickled
         self.substitute = _substitute(value)
@@ -220,13 +220,6 @@ class Binding:
     def has_pickle(self, data, views):
         """Returns whether a result of _buffers.dumps equals this binding's. A comparison is faster than a digest."""
         return data == self.data and len(views) == len(self.blobs) and all(blob.equals(view) for blob, view in zip(self.blobs, views))
-
-
-def _record_contents(binding):
-    """Returns the Contents of a binding's value, or None unless its pickle is large and refers to no other global."""
-    is_large = binding.data is None and bool(binding.blobs)
-    is_alone = not binding.parts and not binding.cycle
-    return record_value(binding.value) if is_large and is_alone else None
 
 
 def _substitute(value):
@@ -356,16 +349,14 @@ class Globals:
 
         new = Binding(name, self.values[name])
         is_same_object = old is not None and old.value is new.value
-        if is_same_object and self._has_same_contents(old):
+        if is_same_object and self._is_alone(old) and old.contents.is_unchanged():
             old.checked = new.checked
             return old
 
-        contents = _record_contents(old) if is_same_object else None
         views = [] if name in self._modules.constant else self._pickle(new)  # a worker has its own constants
         if is_same_object and old.has_pickle(new.data, views):
             new.version = old.version
             new.blobs = old.blobs
-            new.contents = contents  # they were recorded between two equal pickles, so they describe those
         else:
             digest = hashlib.sha256(b"%d %d" % (id(new.value), self._resets[name]))
             for part in (new.data or b"", *views):
@@ -383,12 +374,11 @@ class Globals:
         self._bindings[name] = new
         return new
 
-    def _has_same_contents(self, binding):
-        """Returns True if a binding is known to be unchanged without pickling it. None of its parts may have become a global."""
+    def _is_alone(self, binding):
+        """Returns whether a binding has Contents, and none of those containers is another global."""
         if not binding.contents:
             return False
-        others = (key for key, name in self.names.items() if name != binding.name)
-        return not any(map(binding.contents.has_container, others)) and binding.contents.is_unchanged()
+        return all(self.names[key] == binding.name for key in binding.contents.identities() & self.names.keys())
 
     def _reset(self, names):
         """Makes workers load some globals again, even if their values are the same."""
@@ -409,9 +399,15 @@ class Globals:
                 binding.parts[binding.host.name] = binding.host
                 binding.data = pickle.dumps((binding.host.name, binding.host.version))
                 return []
-            binding.data, views = _buffers.dumps((binding.value, binding.cycle), pickler)
+
+            binding.contents = record_value(binding.value)
+            is_alone = self._is_alone(binding)  # the search for parts takes most of the time, and can then be skipped
+            binding.data, views = _buffers.dumps((binding.value, binding.cycle), None if is_alone else pickler)
+            if not is_alone or not binding.contents.is_unchanged():  # another thread may have changed the value
+                binding.contents = None
             return views
         except Exception as e:
+            binding.contents = None
             binding.failure = f"{type(e).__name__}: {e}"
             return []
         finally:
