@@ -326,6 +326,14 @@ class SharedMemory(LargeValues, unittest.TestCase):
             m = numpy.memmap(f.name, "u1", "r")
             self.assertEqual(self.call(lambda x: (x[0][-1], x[0].flags.writeable, len(x)), [m[i:] for i in range(2000)]), (0, False, 2000))
 
+    def test_python_without_memfd_create(self):
+        with mock.patch.dict(vars(os)):
+            vars(os).pop("memfd_create", None)
+            segments = _buffers.Segments()
+        self.addCleanup(segments.close)
+        self.assertTrue(_buffers.is_available(segments.probe()))
+        self.assertFalse(os.get_inheritable(int(os.path.basename(segments.probe()[0]))))
+
     def test_segments_are_reused_and_expire(self):
         segments = _buffers.Segments()
         self.addCleanup(segments.close)

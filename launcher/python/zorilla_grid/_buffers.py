@@ -48,6 +48,7 @@ SPARE_SHARE = 10  # segments that wait for reuse take at most 1/SPARE_SHARE of t
 SPARE_TIMEOUT = 60  # seconds for which a segment waits for reuse
 SEGMENT_NAME = "zorilla-pool"
 MAP_FIXED, MADV_COLLAPSE = 0x10, 25  # Linux's values, which the mmap module lacks
+MFD_CLOEXEC = 1
 
 _open_segments = set()  # the files of the segments of all pools
 
@@ -159,6 +160,14 @@ def _libc_mmap():
     return function
 
 
+def _create_file():
+    """Returns the descriptor of a new segment. Builds of Python for an old C library, such as conda's, lack os.memfd_create."""
+    fd = ctypes.CDLL(None, use_errno=True).memfd_create(SEGMENT_NAME.encode(), MFD_CLOEXEC)
+    if fd < 0:
+        raise OSError(ctypes.get_errno(), "cannot create shared memory")
+    return fd
+
+
 def _map(fd, size, flags):
     """Maps a file into a larger anonymous region. Returns the region and the file's offset in it.
 
@@ -254,7 +263,7 @@ class _Segment:
     def __init__(self, size):
         unit = LARGE if size < MAPPED else HUGE_PAGE
         self.size = -(-size // unit) * unit
-        self.file = open(os.memfd_create(SEGMENT_NAME), "r+b", 0)
+        self.file = open(_create_file(), "r+b", 0)
         self.lease = lambda: None  # a weak reference to the current Lease
         self.used = 0  # time at which the latest lease began
         _open_segments.add(self.file)
