@@ -1,11 +1,13 @@
 package staging
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -143,10 +145,24 @@ func (h *harvest) requireHashCheck(dir *os.Root, name, source string) error {
 
 	header := bytecodeHeader{Magic: old.Magic, Flags: checkedByHash}
 	text, isCertain := h.compiledText(source, old, stamp)
-	if isCertain {
+	if isCertain && h.namesSource(dir, name, source) {
 		header.Source = sipHash13(uint64(old.Magic), text)
 	}
 	return errors.Join(binary.Write(io.NewOffsetWriter(f, 0), binary.LittleEndian, header), f.Close())
+}
+
+// namesSource reports whether a file of bytecode contains the absolute path of an input, which Python records for
+// tracebacks. A program may have moved the file here from another source of the same size and time.
+func (h *harvest) namesSource(dir *os.Root, name, source string) bool {
+	code, err := disk.ReadSmall(disk.FS{Dir: dir}, name)
+	if err != nil {
+		return false
+	}
+
+	relative, _ := inProject(source)
+	return slices.ContainsFunc(h.space.cfg.Aliases, func(project string) bool {
+		return bytes.Contains(code, []byte(filepath.Join(project, relative)))
+	})
 }
 
 // compiledText returns the content of an input, if the bytecode with the given header and stamp was compiled from that.

@@ -47,6 +47,9 @@ func TestBytecodeIsReused(t *testing.T) {
 		{"bytecode of another source", "rm -r __pycache__ pkg/__pycache__; " + importValues +
 			"; cp pkg/__pycache__/inner.* __pycache__/top.*", "1 2 2"},
 		{"after foreign bytecode", importValues, "1 2 1"},
+		{"cache of a source with the same size and time", "rm -r __pycache__; mkdir other; echo value = 5 >other/top.py; " +
+			"touch -r top.py other/top.py; (cd other; python3 -E -S -c 'import top'); mv other/__pycache__ .", ""},
+		{"after the moved cache", importValues, "1 2 1"},
 	}
 	if exec.Command("python3", "-c", "import sys; assert sys.version_info >= (3, 11)").Run() != nil {
 		t.Skip("needs Python 3.11 or later")
