@@ -176,7 +176,7 @@ func (d *Dir) startHeartbeat() {
 }
 
 // Create creates the state directory of a new run, locks it, and writes the header of its ledger. It also
-// removes old runs; see [State.Prune].
+// removes old runs; see [State.Prune]. A job leaves that to its session, or many jobs would take quadratic time.
 func (s *State) Create(b Header) (*Dir, error) {
 	if err := wire.SessionID(b.Run).Validate(); err != nil {
 		return nil, err
@@ -188,7 +188,9 @@ func (s *State) Create(b Header) (*Dir, error) {
 	if b.PID == 0 {
 		b.PID = os.Getpid()
 	}
-	_, _ = s.Prune(RunRetention) // ignore errors: a run that could not be removed just remains listed
+	if b.Session == "" {
+		_, _ = s.Prune(RunRetention) // ignore errors: a run that could not be removed just remains listed
+	}
 
 	r, err := s.create(b)
 	if err != nil {

@@ -144,14 +144,18 @@ func TestRunsAndPrune(t *testing.T) {
 		t.Errorf("runs after pruning (-want +got):\n%s", d)
 	}
 
-	// Creating a run prunes old runs.
+	// Creating a run prunes old runs, unless it is a job of a session.
 	all, err := s.Runs()
 	if err != nil {
 		t.Fatal(err)
 	}
 	touch(t, all[2].Path, now.Add(-2*month))
+	createRun(t, s, record.Header{Run: "somejob2", Session: "running2"})
+	if d := cmp.Diff([]string{"olddirty", "running2", "newclean", "somejob2"}, names()); d != "" {
+		t.Errorf("runs after a job (-want +got):\n%s", d)
+	}
 	createRun(t, s, record.Header{Run: "evennewe"})
-	if d := cmp.Diff([]string{"olddirty", "running2", "evennewe"}, names()); d != "" {
+	if d := cmp.Diff([]string{"olddirty", "running2", "somejob2", "evennewe"}, names()); d != "" {
 		t.Errorf("runs after a new one (-want +got):\n%s", d)
 	}
 }
