@@ -5,6 +5,7 @@ package benchmarks_test
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -34,6 +35,8 @@ func BenchmarkFeatures(b *testing.B) {
 	must(b, err)
 	dir := busy.Programs(b)
 	p := &programs{dir: dir, zorilla: filepath.Join(dir, "zorilla"), pilot: filepath.Join(dir, "zorilla-pilot")}
+	goAPI := filepath.Join(b.TempDir(), "goapi")
+	output(b, exec.Command("go", "build", "-buildvcs=false", "-o", goAPI, "./testdata/goapi"))
 
 	for _, file := range archive.Files {
 		heading := strings.Fields(file.Name)
@@ -44,7 +47,9 @@ func BenchmarkFeatures(b *testing.B) {
 			for _, factor := range []int{1, 10} {
 				b.Run(fmt.Sprintf("%s/%s/%dx", heading[0], site, factor), func(b *testing.B) {
 					script := string(archive.Comment) + string(file.Data)
-					newFeature(b, p, script, site, factor*scaled(size)).measure()
+					f := newFeature(b, p, script, site, factor*scaled(size))
+					f.env = append(f.env, "GO_API="+goAPI)
+					f.measure()
 				})
 			}
 		}
