@@ -21,20 +21,23 @@ import (
 func forwardCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "forward",
-		Usage:     "make a worker's port available on localhost",
-		UsageText: "RUN [RANK:]PORT",
+		Usage:     "make the port of a worker or task available on localhost",
+		UsageText: "RUN [RANK:|TASK:]PORT",
 		Description: `Forwards a local port to a worker, for example to open a notebook or a dashboard. It prints
 the local address, and runs until you press Ctrl-C or the run ends. RANK defaults to 0.
+
+In a sweep, give the number of a running task instead. Connections fail while that task is
+not running.
 
 If the port is in use on this machine, the next free port is used. On Linux, other users
 of this machine cannot connect to it.
 
 Examples:
    zorilla forward zorilla-last 8787   # worker 0 of the newest run
-   zorilla forward ab12cd34 3:6006
+   zorilla forward ab12cd34 3:6006     # worker 3, or task 3
 
-Exit status: 0 after Ctrl-C or the end of the run; 2 if there is no such run; 3 if the run
-had already ended, or has no such worker.`,
+Exit status: 0 after Ctrl-C or the end of the run; 2 if there is no such run or task; 3 if
+the run had already ended, has no such worker, or the task is not running.`,
 		Action: func(ctx context.Context, c *cli.Command) error { return forward(ctx, c, stdout, stderr) },
 	}
 }
@@ -44,14 +47,13 @@ func forward(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error
 		return hint.Errorf(usage("", "expected RUN and PORT"), "for example: zorilla forward zorilla-last 8787")
 	}
 
-	rankText, portText, both := strings.Cut(c.Args().Get(1), ":")
+	numberText, portText, both := strings.Cut(c.Args().Get(1), ":")
 	if !both {
-		portText = rankText
-		rankText = "0"
+		portText = numberText
+		numberText = ""
 	}
-	rank, err := rankOf(rankText)
-	port, portErr := portOf(portText)
-	if err = errors.Join(err, portErr); err != nil {
+	port, err := portOf(portText)
+	if err != nil {
 		return &usageError{err, c.FullName()}
 	}
 
@@ -59,12 +61,16 @@ func forward(ctx context.Context, c *cli.Command, stdout, stderr *os.File) error
 	if err != nil {
 		return err
 	}
+	to, err := targetOf(c, info, numberText, "%d:"+portText)
+	if err != nil {
+		return err
+	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
 	var reported format.Once
-	err = control.Forward(ctx, rank, port, func(here int) {
-		fmt.Fprintf(stderr, "zorilla: forwarding port %d of worker %d of run %s; press Ctrl-C to stop\n", port, rank, info.Header.Run)
+	err = control.Forward(ctx, to.number, port, func(here int) {
+		fmt.Fprintf(stderr, "zorilla: forwarding port %d of %v of run %s; press Ctrl-C to stop\n", port, to, info.Header.Run)
 		fmt.Fprintf(stdout, "http://localhost:%d\n", here)
 	}, func(err error) {
 		if reported.First(err.Error()) {
@@ -86,14 +92,6 @@ func notReached(stderr *os.File, info record.RunInfo, err error) error {
 	}
 	reportEnded(stderr, info, false) //nolint:errcheck // this command fails whatever the run's status was
 	return exitStatus(record.ExitSites)
-}
-
-func rankOf(s string) (uint32, error) {
-	n, err := strconv.ParseUint(strings.TrimPrefix(s, "worker-"), 10, 31)
-	if err != nil {
-		return 0, fmt.Errorf("%q is not a rank: expected a worker's number, starting at 0", s)
-	}
-	return uint32(n), nil
 }
 
 func portOf(s string) (uint16, error) {

@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"os/signal"
 	"strings"
@@ -21,20 +23,23 @@ import (
 func shellCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "shell",
-		Usage:     "open a shell inside a running worker",
-		UsageText: "RUN [RANK [COMMAND [ARG...]]]",
+		Usage:     "open a shell inside a running worker or task",
+		UsageText: "RUN [RANK|TASK [COMMAND [ARG...]]]",
 		Description: `Starts your shell, or COMMAND, with the worker's directory, environment and network. RANK
 defaults to 0. Files that you create there become results of the worker.
 
-The shell ends when the worker ends. When you leave the shell, the processes that you
-started in it are stopped.
+In a sweep, give the number of a running task instead. The shell gets that task's directory
+and environment.
+
+The shell ends with its worker or task. When you leave the shell, the processes that
+you started in it are stopped.
 
 Examples:
-   zorilla shell zorilla-last 3   # worker 3 of the newest run
+   zorilla shell zorilla-last 3   # worker 3, or task 3, of the newest run
    zorilla shell ab12cd34 0 nvidia-smi
 
-Exit status: that of the shell or COMMAND; 2 if there is no such run; 3 if the worker is
-not running or cannot be reached.`,
+Exit status: that of the shell or COMMAND; 2 if there is no such run or task; 3 if the
+worker or task is not running or cannot be reached.`,
 		Action: func(ctx context.Context, c *cli.Command) error { return openShell(ctx, c, stdout, stderr) },
 	}
 }
@@ -43,15 +48,15 @@ func openShell(ctx context.Context, c *cli.Command, stdout, stderr *os.File) err
 	if !c.Args().Present() {
 		return hint.Errorf(usage("", "expected a RUN"), "for the newest run, use zorilla shell zorilla-last")
 	}
-	rank, err := rankOf(cmp.Or(c.Args().Get(1), "0"))
-	if err != nil {
-		return &usageError{err, c.FullName()}
-	}
 	info, control, err := namedControl(c)
 	if err != nil {
 		return err
 	}
-	conn, err := control.DialWorker(ctx, access.Shell, rank, 0)
+	to, err := targetOf(c, info, c.Args().Get(1), "%d")
+	if err != nil {
+		return err
+	}
+	conn, err := control.DialWorker(ctx, access.Shell, to.number, 0)
 	if err != nil {
 		return notReached(stderr, info, err)
 	}
@@ -81,6 +86,9 @@ func openShell(ctx context.Context, c *cli.Command, stdout, stderr *os.File) err
 	exit, err := client.Run(conn, request)
 	if ctx.Err() != nil {
 		return exitStatus(record.ExitInterrupted)
+	}
+	if errors.Is(err, command.ErrBroken) {
+		return fmt.Errorf("%v has ended, or the connection to it was lost", to)
 	}
 	return cmp.Or(err, statusOf(exit.Status()))
 }

@@ -18,7 +18,7 @@ import (
 const maxForwarded = 512
 
 // DialWorker asks the run's launcher for a shell in the worker with the given rank, or for a connection to
-// one of that worker's ports.
+// one of that worker's ports. In a sweep, rank is the number of a task.
 func (c *RunClient) DialWorker(ctx context.Context, op access.Op, rank uint32, port uint16) (net.Conn, error) {
 	conn, err := Socket(filepath.Join(c.dir, record.AccessSocket))(ctx)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -41,6 +42,9 @@ type gateway struct {
 	life      context.Context
 	end       context.CancelFunc
 	listener  net.Listener // nil until listen is called
+
+	// tasks is set before listen is called, if the rank in a request is the number of a task.
+	tasks kind.Tasks
 
 	reportLimit func(wire.LimitReached)
 
@@ -101,17 +105,42 @@ func (g *gateway) listen(sys system.Network, dir string, open func(context.Conte
 		defer context.AfterFunc(g.life, func() { c.Close() })()
 		switch r, err := access.Read(c); {
 		case err != nil: // drop a client that sends no valid request
+		case g.tasks != nil:
+			g.serveTask(c, r)
 		case int64(r.Worker.Rank) >= int64(g.size):
 			access.Answer(c, fmt.Errorf("there is no worker %d: the highest rank is %d", r.Worker.Rank, g.size-1))
 		case r.Op == access.Watch:
-			access.Answer(c, nil)
-			c.Read(make([]byte, 1)) //nolint:errcheck // it waits for either end
+			hold(c)
 		default:
 			to, err := g.reach(r, open)
 			access.Relay(g.life, c, to, err)
 		}
 	})
 	return nil
+}
+
+// hold grants a request to watch the job, and waits until either end closes the connection.
+func hold(c net.Conn) {
+	access.Answer(c, nil)
+	c.Read(make([]byte, 1)) //nolint:errcheck // an error is the expected end
+}
+
+// serveTask serves a request for a task, which must be running.
+func (g *gateway) serveTask(c net.Conn, r access.Request) {
+	number := int(r.Worker.Rank)
+	if r.Op != access.Watch {
+		to, err := g.tasks.Reach(g.life, number, access.Request{Op: r.Op, Port: r.Port})
+		access.Relay(g.life, c, to, err)
+		return
+	}
+
+	to, err := g.tasks.Reach(g.life, number, access.Request{Op: access.Check})
+	if err != nil {
+		access.Answer(c, err)
+		return
+	}
+	to.Close()
+	hold(c)
 }
 
 // reach forwards a request to the pilot that runs the requested worker.

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -101,6 +102,10 @@ func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result 
 // events. The job's background work ends with ctx.
 func (r *Runner) enter(ctx context.Context, j *jobRun) {
 	j.jobParts = r.newParts(ctx, j)
+
+	if !j.job.Unlisted { // scancel addresses the only worker of its job
+		j.gateway.tasks, _ = j.run.(kind.Tasks)
+	}
 
 	// A job from sbatch also needs the socket, because scancel sends signals through it.
 	if !j.job.Unlisted || j.job.Submitted() {

@@ -54,6 +54,9 @@ const (
 
 	// A command on the user's machine may request Watch from the launcher.
 	Watch // hold the connection open until the job ends
+
+	// A launcher may request Check from a pilot.
+	Check // only answer whether the task is running
 )
 
 // A Request is the first frame of a connection.
@@ -61,7 +64,11 @@ type Request struct {
 	Op     Op
 	Worker wire.Key // the target worker; a request to the launcher sets only Worker.Job
 	Port   uint16
+	Task   *Task `cbor:",omitempty"` // if set, the target is this task of the sweep Worker.Job, in whichever worker it runs
 }
+
+// A Task is an attempt of a task of a sweep.
+type Task struct{ Index, Attempt uint32 }
 
 // answer is the reply to a [Request]. The zero value grants the request.
 type answer struct {
@@ -76,6 +83,7 @@ type refusalCode uint8
 const (
 	codeBusy refusalCode = iota + 1
 	codeNotStarted
+	codeNoTask
 )
 
 // The errors of [Ask] that a caller can test for.
@@ -85,6 +93,9 @@ var (
 
 	// ErrNotStarted is a pilot's answer for a worker whose files have not arrived yet.
 	ErrNotStarted = errors.New("the worker has not started yet")
+
+	// ErrNoTask is a pilot's answer for a task whose program has not started, or has ended.
+	ErrNoTask = errors.New("the task is not running")
 )
 
 // A Refusal is the error that the other end has returned for a request.
@@ -110,6 +121,8 @@ func Ask(ctx context.Context, c net.Conn, r Request) error {
 		return ErrBusy
 	case codeNotStarted:
 		return ErrNotStarted
+	case codeNoTask:
+		return ErrNoTask
 	}
 	return Refusal(wire.Text(a.Error))
 }
@@ -132,6 +145,8 @@ func Answer(c net.Conn, refusal error) bool {
 		a.Code = codeBusy
 	case errors.Is(refusal, ErrNotStarted):
 		a.Code = codeNotStarted
+	case errors.Is(refusal, ErrNoTask):
+		a.Code = codeNoTask
 	case refusal != nil:
 		a.Error = wire.Text(refusal.Error())
 	}

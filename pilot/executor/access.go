@@ -49,6 +49,10 @@ func (e *Executor) serveAccess(ctx context.Context, c net.Conn, from transport.P
 	if err != nil {
 		return
 	}
+	if r.Task != nil {
+		e.serveTaskAccess(ctx, c, from.ID, r)
+		return
+	}
 	if !e.isAuthorized(ctx, from, r) {
 		access.Answer(c, errNoAccess)
 		return
@@ -65,7 +69,8 @@ func (e *Executor) serveAccess(ctx context.Context, c net.Conn, from transport.P
 		to, err := t.dial(ctx, r.Port)
 		access.Relay(t.ctx, c, to, err)
 	case r.Op == access.Shell:
-		if err := t.serveShell(c); err != nil {
+		w, l := newShellLaunch(t.gate.settings, t.gate.launch)
+		if err := t.serveShell(t.gate.alive, c, w, l); err != nil {
 			access.Answer(c, err)
 		}
 	case t.start.Program.Once != nil && r.Worker.Rank > 0:

@@ -33,14 +33,12 @@ func newShellSlots(first int) chan int {
 }
 
 // serveShell starts a command server beside the running worker, and connects c to it until either
-// side ends. It returns an error only if it has not answered the request.
-func (a *attempt) serveShell(c net.Conn) error {
+// side or ctx ends. W and l come from [newShellLaunch]. It returns an error only if it has not answered the request.
+func (a *attempt) serveShell(ctx context.Context, c net.Conn, w *workerSettings, l *launch) error {
 	if refusal := a.gate.launch.plan.NoShell; refusal != nil {
 		return refusal
 	}
 
-	ctx := a.gate.alive
-	w, l := newShellLaunch(a.gate.settings, a.gate.launch)
 	if err := joinMounts(w, l, a.gate.settings.dir); err != nil {
 		return err
 	}

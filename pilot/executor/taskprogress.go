@@ -20,23 +20,40 @@ type runningTasks struct {
 type runningTask struct {
 	index, attempt uint32
 	started        time.Time
+
+	worker      *attempt
+	common, env []string    // the environment of its program; see [process.Spec]
+	visits      *taskVisits // nil until the first shell or forwarded connection
 }
 
-// add records that a task has started, and writes to outputs.
-func (r *runningTasks) add(outputs *taskOutputs, k task) {
+// add records that a task has started.
+func (r *runningTasks) add(l *taskLaunch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.slots == nil {
 		r.slots = make(map[*taskOutputs]runningTask)
 	}
-	r.slots[outputs] = runningTask{k.index, k.attempt, time.Now()}
+	r.slots[l.slot.outputs] = runningTask{
+		index:   l.task.index,
+		attempt: l.task.attempt,
+		started: time.Now(),
+		worker:  l.attempt,
+		common:  l.spec.Common,
+		env:     l.spec.Env,
+	}
 }
 
-// remove records that a task has ended. It must be called before outputs is reset for the next task.
+// remove records that a task has ended, and ends its visits. It must be called before the slot is reset for the next task.
 func (r *runningTasks) remove(outputs *taskOutputs) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
+	visits := r.slots[outputs].visits
 	delete(r.slots, outputs)
+	r.mu.Unlock()
+
+	if visits != nil {
+		visits.end()
+		visits.open.Wait()
+	}
 }
 
 // list returns the running tasks in no particular order.

@@ -213,7 +213,7 @@ func (a *attempt) runTask(ctx context.Context, w workerSettings, l *taskLaunch) 
 
 // runTaskProgram runs a task's program, and runs it again while it is a job script that requeues itself.
 func (a *attempt) runTaskProgram(ctx context.Context, w workerSettings, l *taskLaunch) (wire.Exit, error) {
-	a.tasks.running.add(l.slot.outputs, l.task)
+	a.tasks.running.add(l)
 	defer a.tasks.running.remove(l.slot.outputs)
 	env := slices.Clip(l.spec.Env)
 	for restarts := 1; ; restarts++ {

@@ -11,6 +11,7 @@ package kind
 import (
 	"context"
 	"log/slog"
+	"net"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/failure"
@@ -24,6 +25,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -176,6 +178,13 @@ type Run interface {
 	// Placement returns what "--out ." needs to know of a closed job, given the names of the sites on this machine. It
 	// reports false if the results must not be moved yet.
 	Placement(localSites []string) (Placement, bool)
+}
+
+// Tasks is the optional ability of a [Run] whose users name tasks instead of workers.
+type Tasks interface {
+	// Reach passes a request to the pilot that runs the task with the given number, and returns the connection. If
+	// the task is not running, the error has its state.
+	Reach(ctx context.Context, number int, r access.Request) (net.Conn, error)
 }
 
 // Passes is the optional ability of a [Run] to repeat tasks with more memory. Each pass is a job of its own.

@@ -226,19 +226,30 @@ func (w *watcher) tail(ctx context.Context, request control.TailRequest) (contro
 		return control.Tail{}, nil
 	}
 
-	want := wire.TailWanted{Job: w.id, Index: uint32(index), Stderr: request.Stream == record.Stderr}
-	var pilot wire.Peer
-	ok, err := w.withDispatcher(ctx, func(n *core.Node, d *coresweep.Dispatcher) {
-		if id, attempt, ok := d.Assignment(want.Index); ok {
-			pilot = n.Describe(id)
-			want.Attempt = attempt
-		}
-	})
-	if !ok || pilot.ID.IsZero() {
+	pilot, attempt, err := w.assignment(ctx, uint32(index))
+	if pilot.ID.IsZero() {
 		return control.Tail{}, err
 	}
 
+	want := wire.TailWanted{Job: w.id, Index: uint32(index), Attempt: attempt, Stderr: request.Stream == record.Stderr}
 	return askTail(ctx, w.agent, pilot, request.Task, &want)
+}
+
+// assignment returns the pilot and the attempt of the task with the given index. The pilot is zero if the task is not
+// assigned, or has ended.
+func (w *watcher) assignment(ctx context.Context, index uint32) (wire.Peer, uint32, error) {
+	var pilot wire.Peer
+	var attempt uint32
+	ok, err := w.withDispatcher(ctx, func(n *core.Node, d *coresweep.Dispatcher) {
+		if id, assigned, ok := d.Assignment(index); ok {
+			pilot = n.Describe(id)
+			attempt = assigned
+		}
+	})
+	if !ok {
+		return wire.Peer{}, 0, err
+	}
+	return pilot, attempt, nil
 }
 
 // askTail asks a pilot for the end of the output of the task with the given number.
