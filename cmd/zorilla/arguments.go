@@ -127,7 +127,7 @@ func takesFlag(c *cli.Command, arguments int) bool {
 		return arguments == 0
 	case "join": // see restartWithoutToken
 		return arguments == 0
-	case "shell", "rerun": // a program may follow the run
+	case "shell", "rerun", "extract": // a program may follow the run
 		return arguments <= 1
 	}
 	return true

@@ -254,7 +254,7 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 	switch c.Name {
 	case "run", "plan":
 		found.files = true
-	case "ps", "logs", "rerun", "cancel", "attach", "forward", "shell", "gc", "clean", "receipt", "report", "ui", "invite":
+	case "ps", "logs", "rerun", "cancel", "attach", "forward", "shell", "gc", "clean", "receipt", "report", "extract", "ui", "invite":
 		if number > 0 && c.Name != "gc" {
 			return found
 		}

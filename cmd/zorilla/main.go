@@ -151,6 +151,7 @@ func newApp(stdout, stderr *os.File) *cli.Command {
 			exitOnQuit(logsCommand(stdout, stderr)),
 			exitOnQuit(uiCommand(stdout, stderr)),
 			exitOnQuit(reportCommand(stdout)),
+			exitOnQuit(extractCommand(stderr)),
 			attachCommand(stdout, stderr),
 			exitOnQuit(cancelCommand(stderr)),
 			rerunCommand(stdout, stderr),

@@ -42,7 +42,7 @@ func programOf(app *cli.Command, args []string) []string {
 	switch c.Name {
 	case "run", "plan", "slurm":
 		return arguments
-	case "shell", "rerun": // the first argument is the run
+	case "shell", "rerun", "extract": // the first argument is the run
 		return arguments[min(1, len(arguments)):]
 	}
 	return nil

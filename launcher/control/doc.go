@@ -10,6 +10,7 @@
 //	GET  /v1/run/events     stream all past events, then new events and output
 //	GET  /v1/run/running           the running tasks of a sweep, by host
 //	POST /v1/run/tail              the end of the output of a running task
+//	POST /v1/run/extracted         add columns to finished tasks
 //	POST /v1/run/cancel            end the run
 //	POST /v1/run/redial     stream log in again to detached sites
 //	POST /v1/run/forget            record that undelivered results have left their host

@@ -15,13 +15,14 @@ import (
 
 // The routes of a run.
 const (
-	statusRoute  Route[None, record.Status]  = "GET /v1/run/status"
-	overlayRoute Route[None, record.Overlay] = "GET /v1/run/overlay"
-	eventsRoute  StreamRoute[None, None]     = "GET /v1/run/events"
-	cancelRoute  Route[StopRequest, None]    = "POST /v1/run/cancel"
-	redialRoute  StreamRoute[None, None]     = "POST /v1/run/redial"
-	runningRoute Route[None, []hostTasks]    = "GET /v1/run/running"
-	tailRoute    Route[TailRequest, Tail]    = "POST /v1/run/tail"
+	statusRoute    Route[None, record.Status]   = "GET /v1/run/status"
+	overlayRoute   Route[None, record.Overlay]  = "GET /v1/run/overlay"
+	eventsRoute    StreamRoute[None, None]      = "GET /v1/run/events"
+	cancelRoute    Route[StopRequest, None]     = "POST /v1/run/cancel"
+	redialRoute    StreamRoute[None, None]      = "POST /v1/run/redial"
+	runningRoute   Route[None, []hostTasks]     = "GET /v1/run/running"
+	tailRoute      Route[TailRequest, Tail]     = "POST /v1/run/tail"
+	extractedRoute Route[ExtractedBatch, []int] = "POST /v1/run/extracted"
 )
 
 // A StopRequest asks to end a run or a session.
@@ -59,6 +60,9 @@ type RunActions struct {
 	TaskValues func(task int) string
 	// Tail fetches the end of a task's output from its host. It is nil if the run is not a sweep.
 	Tail func(ctx context.Context, request TailRequest) (Tail, error)
+	// SetExtracted stores a batch in the table, and returns the numbers of its tasks that have run again. It is nil if
+	// the run is not a sweep.
+	SetExtracted func(ExtractedBatch) ([]int, error)
 	// Guests manages the guests of the session.
 	Guests Inviter
 }
@@ -84,6 +88,7 @@ func runAPI(dir *record.Dir, actions RunActions) *API {
 	redialRoute.Handle(api, h.redial)
 	runningRoute.Handle(api, h.running)
 	tailRoute.Handle(api, h.tail)
+	extractedRoute.Handle(api, h.extracted)
 	guestsRoute.Handle(api, h.guests)
 	inviteRoute.Handle(api, h.invite)
 	revokeRoute.Handle(api, h.revoke)

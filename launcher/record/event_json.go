@@ -147,6 +147,8 @@ func DecodeEvent(line []byte) (Event, error) {
 		e.Data, err = decodeAs[FilesChanged](line)
 	case "tasks_requeued":
 		e.Data, err = decodeAs[TasksRequeued](line)
+	case "tasks_extracted":
+		e.Data, err = decodeAs[TasksExtracted](line)
 	case "files":
 		e.Data, err = decodeAs[FilesSent](line)
 	case "transfer":

@@ -78,6 +78,14 @@ type TasksRequeued struct {
 // EventType implements [EventData].
 func (TasksRequeued) EventType() string { return "tasks_requeued" }
 
+// TasksExtracted reports that "zorilla extract" has changed the columns of finished tasks while the sweep was running.
+type TasksExtracted struct {
+	Tasks int `json:"tasks"` // number of those tasks
+}
+
+// EventType implements [EventData].
+func (TasksExtracted) EventType() string { return "tasks_extracted" }
+
 // FilesChanged reports which files of a sweep's tasks differ from those of the earlier run that this run
 // continues.
 type FilesChanged struct {

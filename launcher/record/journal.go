@@ -97,7 +97,7 @@ func (j *Journal) Write(e Event) error {
 	}
 
 	switch e.Data.(type) {
-	case RunStarted, RunEnded, TasksEnded, TasksRequeued: // these events are always written
+	case RunStarted, RunEnded, TasksEnded, TasksRequeued, TasksExtracted: // these events are always written
 	default:
 		if j.optional > maxOptional {
 			return nil

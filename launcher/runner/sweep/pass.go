@@ -26,7 +26,7 @@ import (
 // A series is the state that all passes of a sweep share.
 type series struct {
 	undelivered undeliveredTasks
-	watcher     atomic.Pointer[watcher] // that of the newest pass
+	newest      atomic.Pointer[Run] // the newest pass
 }
 
 // A pass is the state of one pass. Every sweep has at least one. It is safe for concurrent use.

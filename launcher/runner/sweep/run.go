@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/timing"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
@@ -114,7 +115,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 	r.saver = &saver{table: o.table, log: env.Log, emit: env.Events.Emit}
 	r.queue = newQueue(ctx, r.apply, r.tick)
 	r.watcher = newWatcher(env.ID, o.table.tasks, env.Agent, env.Ended, r.queue.unrecorded)
-	o.series.watcher.Store(r.watcher)
+	o.series.newest.Store(r)
 
 	following, stop := context.WithCancel(ctx)
 	r.stopFollowing = stop
@@ -386,14 +387,31 @@ func (r *Run) TaskInputs(ctx context.Context, ranges []wire.Range) (staging.Name
 
 // AddActions implements [kind.Run]. The actions refer to the newest pass, because all passes share one socket.
 func (r *Run) AddActions(actions *control.RunActions) {
-	newest := &r.outcome.series.watcher
+	newest := &r.outcome.series.newest
 	actions.RunningTasks = func(ctx context.Context) ([]control.RunningTask, error) {
-		return newest.Load().runningTasks(ctx)
+		return newest.Load().watcher.runningTasks(ctx)
 	}
 	actions.TaskValues = r.table.describeValues
 	actions.Tail = func(ctx context.Context, request control.TailRequest) (control.Tail, error) {
-		return newest.Load().tail(ctx, request)
+		return newest.Load().watcher.tail(ctx, request)
 	}
+	actions.SetExtracted = func(batch control.ExtractedBatch) ([]int, error) { return newest.Load().setExtracted(batch) }
+}
+
+// setExtracted implements [control.RunActions].SetExtracted.
+func (r *Run) setExtracted(batch control.ExtractedBatch) ([]int, error) {
+	isLast := batch.Total > 0
+	replaced, err := r.table.dir.SetExtracted(batch.List, isLast)
+	if errors.Is(err, results.ErrClosed) {
+		return nil, &control.Error{Code: control.CodeEnded, Message: err.Error()}
+	}
+	if err != nil && !results.IsStale(err) { // the saver tries again to write tasks.csv, and warns
+		return nil, err
+	}
+	if isLast {
+		r.env.Events.Emit(record.TasksExtracted{Tasks: batch.Total})
+	}
+	return replaced, nil
 }
 
 // ReportDemand implements [kind.Run]. The session uses the number of remaining tasks to decide how many pilots to

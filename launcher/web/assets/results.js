@@ -6,7 +6,8 @@ function resultsView(results, o) {
   if (!results.count) {
     const examples = [h("code", "0.93"), " or ", h("code", '{"loss": 0.21, "accuracy": 0.93}')];
     return empty(o.done ? "No task has printed a number" : "No results yet",
-      "If a task's last line of output is a number or a JSON object, this view plots it against each parameter. For example: ", examples);
+      "If a task's last line of output is a number or a JSON object, this view plots it against each parameter. For example: ", examples,
+      ". For numbers in result files, use ", h("code", `zorilla extract ${o.run} PROGRAM`), ".");
   }
   const query = page.route.query;
   const goal = query.get("goal") ?? results.goal;

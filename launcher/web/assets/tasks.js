@@ -16,6 +16,11 @@ function metricOf(task, name) {
   return Object.hasOwn(task.metrics ?? {}, name) ? task.metrics[name] : null;
 }
 
+// hasColumns reports whether a task's last line is shown as metrics, and not as text.
+function hasColumns(task) {
+  return task.metrics && (task.result?.trimStart().startsWith("{") || Number.isFinite(Number(task.result)));
+}
+
 function taskLink(number) {
   return h("a.figure", { href: here({ task: number }) }, number);
 }
@@ -94,7 +99,7 @@ function tasksTable(tasks, o) {
     return { title: h("a", { href }, title, sorted && (descending ? " ↓" : " ↑")), sorted, cell, class: kind };
   };
   const metrics = tasks.metrics.filter((name) => !tasks.params.some((p) => p.name === name)).slice(0, maxMetricColumns);
-  const lastLine = (task) => (task.error ? h("span.bad-text", task.error) : !task.metrics && task.result);
+  const lastLine = (task) => (task.error ? h("span.bad-text", task.error) : !hasColumns(task) && task.result);
   return table(
     [
       column(o.sweep ? "Task" : "Rank", "task", (task) => taskLink(task.task), "fit"),
@@ -139,6 +144,7 @@ function taskDetail(d) {
   const facts = [
     ...(d.param_names ?? []).map((name, i) => [name, h("span.mono", d.params[i])]),
     ...Object.entries(d.metrics ?? {}).filter(([name]) => !d.param_names?.includes(name)).map(([name, value]) => [name, number(value, 6)]),
+    ["Extracted", d.extracted && h("span.mono", d.extracted)],
     ["Run", d.run && h("span.mono", d.run)],
     ["Changed since", d.outdated],
     ["Site", siteName(d.site)],

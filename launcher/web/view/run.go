@@ -50,6 +50,7 @@ type Run struct {
 	// The record lacks the tasks of an earlier run, and those whose events were lost. They are read from
 	// the saved rows.
 	lacksEarlier bool           // tasks were done or skipped before the newest launcher started, and the saved rows have not been read
+	lacksColumns bool           // zorilla extract has changed the saved rows since they were read
 	repaired     record.Stamp   // state of a damaged record when the saved rows were last read
 	marked       *results.Stamp // of the state of the tasks when it was last read for the marks of outdated results
 }
@@ -175,6 +176,8 @@ func (r *Run) add(e record.Event) {
 		for i := range d.Tasks {
 			r.addTask(at, Place{d.Site, d.Host}, &d.Tasks[i])
 		}
+	case record.TasksExtracted:
+		r.lacksColumns = true
 	case record.TasksRequeued:
 		for i := range d.Attempts {
 			r.addTask(at, Place{d.Site, d.Host}, &d.Attempts[i])
@@ -343,17 +346,19 @@ func (r *Run) cutOff() bool { return r.complete && !r.info.Running && r.tail.Off
 // unknownRun is the run of a task whose saved row names none.
 const unknownRun = "unknown"
 
-// readMissingTasks copies the tasks that the events do not describe from the saved rows, and the marks of outdated results.
+// readMissingTasks copies the tasks that the events do not describe from the saved rows, with the marks of outdated
+// results and the extracted objects.
 func (r *Run) readMissingTasks() {
 	mayLackEvents := r.damaged() || !r.info.Ended || r.info.Archived
 	repair := mayLackEvents && !r.info.Running && r.repaired != r.stamp
 	addsRows := r.lacksEarlier || repair
-	hasWork := r.hasNewMarks() || addsRows
+	hasWork := r.hasNewMarks() || r.lacksColumns || addsRows
 	if !r.isSweep() || r.tableErr != nil || !hasWork {
 		return
 	}
 
 	r.lacksEarlier = false
+	r.lacksColumns = false
 	if repair {
 		r.repaired = r.stamp
 	}
@@ -366,6 +371,7 @@ func (r *Run) readMissingTasks() {
 		return
 	}
 	defer saved.Close()
+	defer r.table.dropEmptyMetrics()
 
 	for i := range r.table.rows {
 		from := saved.Row(i)
@@ -374,6 +380,7 @@ func (r *Run) readMissingTasks() {
 		}
 		if one := &r.table.rows[i]; one.state == done && r.runOf(one) == from.Run {
 			one.changed = r.table.changes.id(from.Outdated)
+			r.table.setExtracted(i, from.Extracted)
 		}
 
 		missing := from.State == tasks.Done || (from.State.Ended() && repair)
@@ -390,6 +397,7 @@ func (r *Run) readMissingTasks() {
 			cpu:     float32(from.CPU),
 			memory:  from.Memory,
 			result:  from.Result,
+			added:   from.Extracted,
 			changed: r.table.changes.id(from.Outdated),
 		}
 		r.table.set(i, one, "")
@@ -399,8 +407,8 @@ func (r *Run) readMissingTasks() {
 	}
 }
 
-// hasNewMarks reports whether a rerun has changed the state of the tasks since the last call. A rerun with nothing to run has no record
-// of its own.
+// hasNewMarks reports whether the state of the tasks has changed since the last call, after the end of the run. A rerun with
+// nothing to run has no record of its own, and neither has zorilla extract.
 func (r *Run) hasNewMarks() bool {
 	if r.info.Running || !r.isSweep() {
 		return false

@@ -45,6 +45,7 @@ func stateOfTask(exit int, wasStopped bool) state {
 // A row holds one task. The zero value is a waiting task.
 type row struct {
 	result  string
+	added   string  // see [tasks.Row].Extracted
 	start   float64 // NaN if unknown
 	memory  int64
 	seconds float32
@@ -56,6 +57,25 @@ type row struct {
 	attempt int32 // only for workers
 	exit    int16
 	state   state
+}
+
+// fields returns the keys and values of the task's JSON objects.
+func (one *row) fields() []tasks.Field {
+	return tasks.Row{Result: one.result, Extracted: one.added}.Fields()
+}
+
+// setExtracted replaces the extracted object of a task.
+func (t *table) setExtracted(index int, object string) {
+	if t.rows[index].added != object {
+		t.rows[index].added = object
+		t.setMetrics(index)
+	}
+}
+
+// dropEmptyMetrics removes the metrics that no task has any more.
+func (t *table) dropEmptyMetrics() {
+	isNumber := func(x float64) bool { return !math.IsNaN(x) }
+	t.metrics = slices.DeleteFunc(t.metrics, func(m *metric) bool { return !slices.ContainsFunc(m.values, isNumber) })
 }
 
 // A Place is a host at a site.
@@ -140,7 +160,7 @@ func newParam(from tasks.Param, stride int) *param {
 	return p
 }
 
-// A metric is a number that tasks print: their whole last line, or a key of the JSON object in it.
+// A metric is a number that tasks print: their whole last line, a key of the JSON object in it, or an extracted key.
 type metric struct {
 	name   string
 	values []float64 // by index; NaN if the task has not printed a finite number
@@ -223,15 +243,21 @@ func (t *table) set(index int, one row, reason string) {
 	t.count[t.rows[index].state]--
 	t.count[one.state]++
 	t.rows[index] = one
+	t.setMetrics(index)
+}
+
+// setMetrics updates the metrics of a task from its row.
+func (t *table) setMetrics(index int) {
+	one := &t.rows[index]
 	for _, m := range t.metrics {
 		m.values[index] = math.NaN()
 	}
 
-	if one.state != done || one.result == "" {
+	if one.state != done {
 		return
 	}
 	t.setMetric(plainMetric, index, one.result)
-	for _, field := range tasks.Fields(one.result) {
+	for _, field := range one.fields() {
 		t.setMetric(field.Key, index, field.Value)
 	}
 }

@@ -35,11 +35,12 @@ type Task struct {
 	CPU     float64            `json:"cpu_s,omitempty"`
 	Memory  int64              `json:"memory,omitempty"`  // peak memory use in bytes
 	Result  string             `json:"result,omitempty"`  // the start of the last line of stdout
-	Metrics map[string]float64 `json:"metrics,omitempty"` // the numbers in that line
+	Metrics map[string]float64 `json:"metrics,omitempty"` // the numbers in that line and in Extracted
 	Error   string             `json:"error,omitempty"`
 	Failure int                `json:"failure,omitempty"` // ID of the task's [FailureGroup]
 
-	Outdated string `json:"outdated,omitempty"` // the inputs that have changed since the task ended
+	Outdated  string `json:"outdated,omitempty"`  // the inputs that have changed since the task ended
+	Extracted string `json:"extracted,omitempty"` // the start of the object that zorilla extract has added
 }
 
 // A Query selects a page of the table of tasks. Empty fields select all tasks.
@@ -177,7 +178,8 @@ func (r *Run) rowAt(index int) Task {
 		Result:  shortened(one.result),
 		Error:   t.reasons.values[one.reason],
 
-		Outdated: format.Shortened(t.changes.values[one.changed], maxText),
+		Outdated:  format.Shortened(t.changes.values[one.changed], maxText),
+		Extracted: shortened(one.added),
 	}
 
 	if one.state.ended() {

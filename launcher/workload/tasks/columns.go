@@ -59,6 +59,9 @@ type Row struct {
 	Usage
 
 	Outdated string `json:"outdated"` // the inputs that have changed since the task was done; empty for a current result
+
+	// Extracted is the JSON object that "zorilla extract" has added to a task that is done. Only its keys are columns.
+	Extracted string `json:"extracted"`
 }
 
 // appendTo appends the cells of r from the column "state" on, each after a comma. Keyed holds the cells of the
@@ -95,6 +98,7 @@ func (r *Row) appendJSON(b []byte) []byte {
 	b = appendSeconds(b, `,"cpu_s":`, r.CPU)
 	b = appendInt(b, `,"memory":`, r.Memory)
 	b = appendText(b, `,"outdated":`, r.Outdated)
+	b = appendText(b, `,"extracted":`, r.Extracted)
 	return appendText(b, `,"run":`, r.Run)
 }
 
@@ -109,33 +113,36 @@ func (r *Row) cutJSON(f *fieldCutter) {
 	r.CPU = f.seconds(`,"cpu_s":`)
 	r.Memory = f.integer(`,"memory":`)
 	r.Outdated = f.text(`,"outdated":`)
+	r.Extracted = f.text(`,"extracted":`)
 	r.Run = f.text(`,"run":`)
 }
 
-// The compact form in which [rows] stores the fields of a Row, other than State and Result.
+// The compact form in which [rows] stores the fields of a Row, other than State, Result and Extracted.
 type (
-	numbers [4]int64
+	numbers [5]int64
 	labels  struct{ site, host, run, outdated string } // text that many rows share, which is stored once
 )
 
 // pack returns the compact form of r.
 func (r *Row) pack() (numbers, labels) {
-	return numbers{int64(r.Exit), toMicros(r.Seconds), toMicros(r.CPU), r.Memory}, labels{r.Site, r.Host, r.Run, r.Outdated}
+	return numbers{int64(r.Exit), toMicros(r.Seconds), toMicros(r.CPU), r.Memory, int64(len(r.Extracted))}, labels{r.Site, r.Host, r.Run, r.Outdated}
 }
 
-// unpackRow is the inverse of [Row.pack].
-func unpackRow(state State, n numbers, text labels, result string) Row {
+// unpackRow is the inverse of [Row.pack]. Printed is Extracted followed by Result, or empty if those could not be read.
+func unpackRow(state State, n numbers, text labels, printed string) Row {
+	split := min(int(n[4]), len(printed))
 	return Row{
 		State:   state,
 		Exit:    int(n[0]),
 		Seconds: float64(n[1]) / 1e6,
 		Site:    text.site,
 		Host:    text.host,
-		Result:  result,
+		Result:  printed[split:],
 		Usage:   Usage{CPU: float64(n[2]) / 1e6, Memory: n[3]},
 		Run:     text.run,
 
-		Outdated: text.outdated,
+		Outdated:  text.outdated,
+		Extracted: printed[:split],
 	}
 }
 

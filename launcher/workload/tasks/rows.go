@@ -40,17 +40,18 @@ func (rs *rows) set(index int, r Row) {
 		return
 	}
 
-	length := int64(len(r.Result))
+	printed := r.Extracted + r.Result
+	length := int64(len(printed))
 	spilledAt := int64(-1)
 	if length > maxUnspilled && len(rs.blocks) > spillAfter/blockSize {
-		spilledAt = rs.spill.add(r.Result)
+		spilledAt = rs.spill.add(printed)
 	}
 	if spilledAt >= 0 {
-		r.Result = ""
+		printed = ""
 	}
 
 	const maxNumbers = (len(numbers{}) + 3) * binary.MaxVarintLen64
-	size := maxNumbers + len(r.Result)
+	size := maxNumbers + len(printed)
 	if len(rs.blocks) == 0 || len(rs.blocks[len(rs.blocks)-1])+size > blockSize {
 		rs.blocks = append(rs.blocks, nil)
 		if len(rs.blocks) > 1 { // the first block grows as needed, because most sweeps are small
@@ -67,7 +68,7 @@ func (rs *rows) set(index int, r Row) {
 	for _, n := range [...]int64{int64(rs.labelsID(text)), length, spilledAt} {
 		b = binary.AppendVarint(b, n)
 	}
-	rs.blocks[len(rs.blocks)-1] = append(b, r.Result...)
+	rs.blocks[len(rs.blocks)-1] = append(b, printed...)
 }
 
 func (rs *rows) labelsID(text labels) int {

@@ -33,22 +33,23 @@ func reread(t *testing.T, s *tasks.Sweep, table *tasks.Table) *tasks.Table {
 func TestStateFormat(t *testing.T) {
 	s := &tasks.Sweep{Numbers: tasks.Numbers{7, 0, 5}}
 	row := tasks.Row{
-		State:    tasks.Failed,
-		Exit:     -1,
-		Seconds:  10,
-		Site:     "lab",
-		Host:     "pc1",
-		Result:   "\"ä\\\t",
-		Run:      "ab2cd3ef",
-		Usage:    tasks.Usage{CPU: 0.00105, Memory: 3000},
-		Outdated: "a.py",
+		State:     tasks.Failed,
+		Exit:      -1,
+		Seconds:   10,
+		Site:      "lab",
+		Host:      "pc1",
+		Result:    "\"ä\\\t",
+		Run:       "ab2cd3ef",
+		Usage:     tasks.Usage{CPU: 0.00105, Memory: 3000},
+		Outdated:  "a.py",
+		Extracted: `{"e":1}`,
 	}
 	table := tasks.NewTable(s)
 	table.Set(1, row)
 	table.Set(2, tasks.Row{State: tasks.Skipped})
 
 	const want = `{"v":1,"tasks":[7,0,5]}
-{"task":0,"state":"failed","exit":-1,"seconds":10,"site":"lab","host":"pc1","result":"\"ä\\\u0009","cpu_s":0.00105,"memory":3000,"outdated":"a.py","run":"ab2cd3ef"}
+{"task":0,"state":"failed","exit":-1,"seconds":10,"site":"lab","host":"pc1","result":"\"ä\\\u0009","cpu_s":0.00105,"memory":3000,"outdated":"a.py","extracted":"{\"e\":1}","run":"ab2cd3ef"}
 {"task":5,"state":"skipped"}
 {"tables":[]}
 `

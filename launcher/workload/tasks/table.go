@@ -74,7 +74,7 @@ func (t *Table) Set(index int, r Row) {
 	t.count(r.State, +1)
 	t.rows.set(index, r)
 	delete(t.running, index)
-	t.hasObjects = t.hasObjects || strings.Contains(r.Result, "{")
+	t.hasObjects = t.hasObjects || strings.Contains(r.Result, "{") || r.Extracted != ""
 	if index < t.scanned.rows {
 		t.scanned = keyScan{}
 	}
@@ -159,7 +159,7 @@ func (t *Table) Keys() (keys []string, omitted bool) {
 	}
 
 	for i := t.scanned.rows; i < t.sweep.Count(); i++ {
-		for _, f := range Fields(t.Row(i).Result) {
+		for _, f := range t.Row(i).Fields() {
 			switch {
 			case seen[f.Key]: // the key has its column
 			case len(keys) == MaxKeys || len(f.Key) > MaxKeyLength:
@@ -271,7 +271,7 @@ func (t *Table) Write(w io.Writer) error {
 			row = Row{State: running, Site: at.Site, Host: at.Host}
 		}
 		clear(values)
-		for _, f := range Fields(row.Result) {
+		for _, f := range row.Fields() {
 			if at, ok := position[f.Key]; ok {
 				values[at] = f.Value
 			}
