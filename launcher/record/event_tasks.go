@@ -43,11 +43,11 @@ type TaskEnded struct {
 	tasks.Usage
 
 	Result string `json:"result,omitempty"` // the last line that the task printed; shortened unless it is a JSON object
-	Reason string `json:"reason,omitempty"` // why the task failed: the last line of its stderr, or the cause of its termination
+	Reason string `json:"reason,omitempty"` // why the task failed: the last line of its stderr that is not a stack frame, or the cause of its termination
 
 	Hints []string `json:"hints,omitempty"` // advice for the user about Reason
 
-	FromStderr bool `json:"from_stderr,omitempty"` // true if Reason is the last line of the task's stderr
+	FromStderr bool `json:"from_stderr,omitempty"` // true if Reason is a line of the task's stderr
 
 	Signature string `json:"signature,omitempty"` // equal for the tasks of a run that have failed in the same way
 

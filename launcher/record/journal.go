@@ -33,6 +33,7 @@ type Journal struct {
 	steps     steps
 	optional  int   // bytes written that count towards maxOptional
 	nextSave  int64 // size of the events file at which its tally is saved next
+	stopping  bool
 	closed    bool
 }
 
@@ -154,7 +155,15 @@ func (j *Journal) Status() Status {
 	defer j.mu.Unlock()
 	s := j.tally.StatusAt(time.Now())
 	s.Steps = j.steps.status()
+	s.Stopping = j.stopping && s.Outcome == ""
 	return s
+}
+
+// SetStopping sets [Status].Stopping until the run ends.
+func (j *Journal) SetStopping() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.stopping = true
 }
 
 // Report returns the report as of the last event; see [Tally.Report].

@@ -300,7 +300,7 @@ func (r RunInfo) leaseHasEnded() bool {
 	if r.Damaged && r.Lease == 0 {
 		return false // the lease is unknown
 	}
-	return time.Since(r.lastAlive()) >= time.Duration(r.Lease*float64(time.Second))
+	return time.Since(r.LastAlive()) >= time.Duration(r.Lease*float64(time.Second))
 }
 
 // hasNothingAtSites reports whether the processes of a run without a launcher have ended, and no disk can have its

@@ -149,6 +149,10 @@ func (d *Dir) Precedes(run string) bool {
 // is alive.
 const heartbeatInterval = 15 * time.Second
 
+// The last heartbeat also shows for how long a killed launcher has run. A young launcher therefore adds one after each
+// 1/earlyBeats of its age, but at most one a second.
+const earlyBeats = 10
+
 // startHeartbeat starts a heartbeat that lasts until d is closed. It is needed because the run's lock may be
 // visible only on this machine.
 func (d *Dir) startHeartbeat() {
@@ -162,8 +166,17 @@ func (d *Dir) startHeartbeat() {
 		defer close(over)
 		tick := time.NewTicker(heartbeatInterval)
 		defer tick.Stop()
+		began := time.Now()
+		early := time.NewTimer(time.Second)
+		defer early.Stop()
 		for {
 			select {
+			case <-early.C:
+				beat()
+				if pause := time.Since(began) / earlyBeats; pause < heartbeatInterval {
+					early.Reset(max(time.Second, pause))
+				}
+				continue
 			case <-tick.C:
 			case <-stop:
 				return
@@ -287,8 +300,8 @@ func (d *Dir) Sibling(name string) (RunInfo, error) {
 	return s.Run(name)
 }
 
-// lastAlive returns the time of the launcher's last heartbeat, or zero if that is unknown.
-func (r RunInfo) lastAlive() time.Time {
+// LastAlive returns the time of the launcher's last heartbeat, or zero if that is unknown.
+func (r RunInfo) LastAlive() time.Time {
 	info, err := os.Stat(filepath.Join(r.Path, heartbeatName))
 	if err != nil {
 		return time.Time{}

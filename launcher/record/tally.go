@@ -46,6 +46,9 @@ type Status struct {
 	// Steps are the slow steps that are in progress. Only a running launcher reports them.
 	Steps []Step `json:"steps,omitempty"`
 
+	// Stopping is set after the user has cancelled the run. Only a running launcher reports it.
+	Stopping bool `json:"stopping,omitempty"`
+
 	Outcome Outcome `json:"outcome,omitempty"` // empty while the run is active
 	Exit    int     `json:"exit"`
 	Error   string  `json:"error,omitempty"`

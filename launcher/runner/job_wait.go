@@ -43,6 +43,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 		if timeout == nil {
 			timeout = timing.After(ctx, stopTimeout)
 			checkOffline = timing.After(ctx, offlineCheck)
+			j.record.Journal.SetStopping()
 			j.primary.stop(job.Interrupted, true)
 			j.outputs.StopWaiting()
 		}

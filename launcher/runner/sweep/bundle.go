@@ -40,7 +40,7 @@ type taskOutput struct {
 	coresweep.Output // the task's short stdout and stderr, from the bundle's combined output file; Attempt is 0 if that has none
 
 	result    string // the last line of its standard output
-	lastError string // the last line of its standard error
+	lastError string // see [tasks.ErrorLine]
 	errorEnd  []byte // the end of its standard error
 	printed   bool   // the task wrote to stdout or stderr
 	hasDir    bool   // the task has a directory in the bundle
@@ -118,7 +118,7 @@ func (b *bundle) readOutputs() error {
 			one.printed = true
 		}
 		if end := attempt.OutputEnd(filepath.Join(b.taskDir(index), "stderr")); len(end) > 0 {
-			one.lastError = tasks.LastLine(end)
+			one.lastError = tasks.ErrorLine(end)
 			one.errorEnd = end
 			one.printed = true
 		}
@@ -157,7 +157,7 @@ func (b *bundle) decodePack(r io.Reader) error {
 		b.outputs[o.Index] = taskOutput{
 			errorEnd:  stderr,
 			result:    tasks.LastLine(o.Stdout),
-			lastError: tasks.LastLine(o.Stderr),
+			lastError: tasks.ErrorLine(o.Stderr),
 			printed:   len(o.Stdout)+len(o.Stderr) > 0,
 			Output:    coresweep.Output{Index: o.Index, Attempt: o.Attempt, Stdout: bytes.Clone(o.Stdout), Stderr: stderr},
 		}

@@ -13,6 +13,7 @@ const page = {
   detail: null, // of the open task
   errors: {}, // the last error of each of those four
   dialog: null, // a question that waits for the user's confirmation
+  wantsSearch: false, // the search field gets the focus as soon as it is drawn
 };
 
 // Drawing must not take the processor from a run on the same machine. The intervals are in milliseconds.
@@ -177,11 +178,14 @@ function render() {
     if (dialog.firstChild && !dialog.open) dialog.showModal();
     if (!dialog.firstChild && dialog.open) dialog.close();
   }
+  const search = app.querySelector("input[type=search]");
+  if (page.wantsSearch) search?.focus();
+  page.wantsSearch &&= !search && page.route.view === "tasks";
   // Follow new output, unless the reader has scrolled up.
   for (const log of app.querySelectorAll("pre:not(.patch)")) {
     if (!logs.includes(log)) log.scrollTop = log.scrollHeight;
   }
-  const progress = o?.state === "running" && o.sweep ? percent((o.done + o.failed) / o.total) : o?.state_text;
+  const progress = o?.state_text === "running" && o.sweep ? percent((o.done + o.failed) / o.total) : o?.state_text;
   document.title = [progress, o?.run ?? page.route.run, "Zorilla"].filter(Boolean).join(" · ");
 }
 
@@ -278,10 +282,15 @@ function runLink(name) {
   return snapshot ? h("span.mono", name) : h("a.mono", { href: `#/${name}` }, name);
 }
 
+function runTime(o) {
+  if (o.state === "running") return `running for ${duration(Math.floor(o.seconds))}`;
+  return `${o.state === "dead" ? "ran for at least" : "took"} ${duration(o.seconds)}`;
+}
+
 function runHeader(o) {
   const facts = [
     `started ${clock(o.started)}`,
-    o.state === "running" ? `running for ${duration(Math.floor(o.seconds))}` : `took ${duration(o.seconds)}`,
+    runTime(o),
     o.state === "running" && o.sweep && page.route.view !== "overview" && `${count(o.done)} of ${count(o.total)} done, ${count(o.failed)} failed`,
     o.ended && `exit status ${o.exit}`,
     o.session && ["in session ", runLink(o.session)],
@@ -383,11 +392,13 @@ function confirmDialog() {
 // onKey handles the shortcuts: a digit opens a view, "/" searches, and j and k move through the rows of a table.
 function onKey(event) {
   if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, select, dialog[open]")) return;
-  const view = page.overview && visibleViews()[Number(event.key) - 1];
+  const view = page.overview && !page.wantsSearch && visibleViews()[Number(event.key) - 1];
   if (view) {
     location.hash = link(view[0]);
-  } else if (event.key === "/" && document.querySelector("input[type=search]")) {
-    document.querySelector("input[type=search]").focus();
+  } else if (event.key === "/" && page.overview && !views().tasks.hidden) {
+    page.wantsSearch = true;
+    if (page.route.view !== "tasks") history.pushState(null, "", link("tasks"));
+    navigate();
   } else if (event.key === "j" || event.key === "k") {
     const rows = [...document.querySelectorAll("tr.link td:first-child a")];
     rows[rows.indexOf(document.activeElement) + (event.key === "j" ? 1 : -1)]?.focus();

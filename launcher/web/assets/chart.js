@@ -49,11 +49,11 @@ function marginFor(values, format) {
   return 14 + 7.5 * Math.max(3, ...values.map((value) => format(value).length));
 }
 
-// xAxis draws labels below the line at y. Each tick is a value and its text.
+// xAxis draws labels below the line at y. Each tick is a value, its text and optionally a tooltip.
 function xAxis(x, y, labels) {
-  const marks = labels.map(([value, text]) => [
+  const marks = labels.map(([value, text, tip]) => [
     h("line", { x1: x(value), x2: x(value), y1: y, y2: y + 4 }),
-    h("text", { x: x(value), y: y + 18, "text-anchor": "middle" }, text),
+    h("text", { x: x(value), y: y + 18, "text-anchor": "middle", "data-tip": tip }, text),
   ]);
   return h("g.axis", h("line", { x1: x.start, x2: x.end, y1: y, y2: y }), marks);
 }

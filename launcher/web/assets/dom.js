@@ -87,6 +87,11 @@ function showTip(text, x, y) {
 
 // The following functions describe the parts that several views use.
 
+// shortened draws a text of at most the given length. The tooltip of a longer one has all of it.
+function shortened(text, length) {
+  return text.length > length ? h("span", { "data-tip": text }, shorten(text, length)) : text;
+}
+
 function card(title, aside, ...children) {
   return h("section.card", h("div.card-head", h("h2", title), h("div.aside", aside)), children);
 }
@@ -135,9 +140,9 @@ function rowLink(href) {
   return { class: "link", onclick };
 }
 
-// select draws a menu of options, each of which is a value and its text.
+// select draws a menu of options, each of which is a value, its text and optionally a tooltip.
 function select(label, value, options, onchange) {
-  const items = options.map(([option, text]) => h("option", { value: option }, text));
+  const items = options.map(([option, text, title]) => h("option", { value: option, title }, text));
   const attributes = { key: options.length, value, onchange: (event) => onchange(event.target.value) };
   return h("label.field", h("span", label), h("select", attributes, items));
 }

@@ -46,7 +46,7 @@ function efficiencyView(e, o) {
     h("div", e.largest.length > 0 && card(`The ${unit}s that used the most memory`, h("a", { href: link("tasks", { sort: "memory", order: "desc" }) }, `All ${unit}s`), table(
       [
         { title: o.sweep ? "Task" : "Rank", cell: (task) => taskLink(task.task), class: "fit" },
-        o.sweep && { title: "Parameters", cell: (task) => shorten(task.params?.join("  ") ?? "", 50), class: "fit mono" },
+        o.sweep && { title: "Parameters", cell: (task) => shortened(task.params?.join("  ") ?? "", 50), class: "fit mono" },
         { title: "Site", cell: (task) => siteName(task.site), class: "fit" },
         { title: "Time", cell: (task) => duration(task.seconds), class: "number" },
         { title: "CPU time", cell: (task) => duration(task.cpu_s), class: "number" },

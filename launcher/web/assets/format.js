@@ -8,10 +8,12 @@ function plural(n, word) {
   return `${count(n)} ${word}${n === 1 ? "" : "s"}`;
 }
 
-// number formats x with at most the given number of significant digits, but keeps a whole number exact.
+// number formats x with at most the given number of significant digits, but never rounds the digits before the point.
 function number(x, digits = 4) {
   if (x == null) return "";
-  if (Number.isInteger(x) && Math.abs(x) < 1e12) return Math.abs(x) < 1e4 ? String(x) : count(x);
+  const whole = Math.round(x);
+  const showsNoFraction = whole === x || Math.abs(x) >= 10 ** (digits - 1);
+  if (showsNoFraction && Math.abs(x) < 1e12) return Math.abs(whole) < 1e4 ? String(whole) : count(whole);
   const rounded = Number(x.toPrecision(digits));
   const extreme = Math.abs(x) < 1e-3 || Math.abs(x) >= 1e9;
   return extreme ? rounded.toExponential().replace("e+", "e") : String(rounded);
@@ -67,8 +69,12 @@ function dollars(amount) {
   return amount > 0 && amount < 0.005 ? "<$0.01" : `$${(amount ?? 0).toFixed(2)}`;
 }
 
+// shorten removes the middle of a long text. It keeps more of the end, in which paths and names usually differ.
 function shorten(text, length) {
-  return text.length > length ? `${text.slice(0, length - 1)}…` : text;
+  if (text.length <= length) return text;
+  const head = Math.floor(length / 3);
+  const tail = Math.max(1, Math.floor(length) - head - 1);
+  return `${text.slice(0, head)}…${text.slice(-tail)}`;
 }
 
 // terminalText returns a program's output as a terminal would show it, without colours. A carriage return starts

@@ -10,6 +10,7 @@ const linkKinds = {
 };
 
 const nodeHeight = 34;
+const uprightHeight = 78; // of the launcher in a narrow window, whose label runs upward
 const nodeGap = 6;
 const cellSize = 9; // of one pilot in a folded node
 const maxCells = 600;
@@ -45,6 +46,7 @@ function layOut(nodes) {
   const pilotWidth = Math.min(300, Math.round(width * (narrow ? 0.42 : 0.25)));
   const pilotColumn = { x: width - (narrow ? 8 : 16) - pilotWidth, width: pilotWidth };
   const heightOf = (node) => {
+    if (narrow && node.role === "launcher") return uprightHeight;
     if (!node.folded || node.role !== "pilot") return nodeHeight;
     return nodeHeight + 6 + cellSize * Math.ceil(Math.min(maxCells, node.count) / cellsPerRow(pilotWidth));
   };
@@ -68,7 +70,7 @@ function layOut(nodes) {
     bands.push({ site, x: bandLeft, y: top, width: width - bandLeft - 1, height, pilots });
     top += height + 12;
   }
-  const height = Math.max(top - 10, 70);
+  const height = Math.max(top - 10, uprightHeight + 2);
   stack(nodes.filter((node) => node.role === "launcher"), { x: 1, width: narrow ? 22 : 110 }, Math.min(height / 2, 320));
   return { boxes, bands, width, height, narrow };
 }
@@ -151,17 +153,18 @@ function nodeBox(node, box) {
     node.gone && (node.folded ? `${count(node.gone)} left` : "has left"),
   ];
   const right = (text) => h("text.faint", { x: box.width - 12, y: 21.5, "text-anchor": "end" }, text);
+  const isUpright = node.role === "launcher" && box.height > box.width;
   const small = box.width < 140;
   let title = node.folded ? plural(node.count, node.role) : shorten(node.host || node.site, Math.floor(box.width / (small ? 10 : 14)));
   let content = !small && right(node.role);
-  if (node.role === "launcher") [title, content] = [box.width > 100 && "Launcher", null];
+  if (node.role === "launcher") [title, content] = ["Launcher", null];
   if (node.role === "pilot") content = node.slots > box.width / 30 ? right(`${count(node.workers)} / ${count(node.slots)}`) : workerDots(node, box);
   if (node.role === "pilot" && node.folded) content = [box.width > 200 && right(plural(node.workers ?? 0, "worker")), pilotCells(node, box)];
   if (node.role === "pilot" && page.overview.name) content = right(plural(node.slots ?? 0, "slot")); // a session's workers belong to its jobs
   if (state) content = right(state === "dead" ? "✕ died" : "left");
   return h("g.node", { class: `${node.role} ${state}`, transform: `translate(${box.x} ${box.y})`, "data-tip": tip.filter(Boolean).join("\n") },
     h("rect.box", { width: box.width, height: box.height, rx: node.role === "hub" ? 17 : 8 }),
-    h("text", { x: 14, y: 21.5 }, title),
+    h("text", isUpright ? { transform: `translate(15.5 ${box.height / 2}) rotate(-90)`, "text-anchor": "middle" } : { x: 14, y: 21.5 }, title),
     content);
 }
 

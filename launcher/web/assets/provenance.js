@@ -49,7 +49,7 @@ function changesFact(run, git, dir) {
 
 function inputsFact({ inputs, digests }, dir) {
   const other = (inputs.other ?? []).map((input) => {
-    const about = [input.bytes != null && bytes(input.bytes), input.modified && clock(input.modified), input.digest && shorten(input.digest, 24)];
+    const about = [input.bytes != null && bytes(input.bytes), input.modified && clock(input.modified), input.digest && `${input.digest.slice(0, 23)}…`];
     return h("li", h("span.mono", input.path), h("span.muted", about.filter(Boolean).join(" · ")));
   });
   return [

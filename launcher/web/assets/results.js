@@ -10,16 +10,21 @@ function resultsView(results, o) {
       ". For numbers in result files, use ", h("code", `zorilla extract ${o.run} PROGRAM`), ".");
   }
   const query = page.route.query;
-  const goal = query.get("goal") ?? results.goal;
+  const goalKey = `goal ${page.route.run} ${results.metric}`;
+  const goal = query.get("goal") ?? stored(() => sessionStorage.getItem(goalKey)) ?? results.goal;
   const best = goal === "max" ? results.highest : results.lowest;
   const value = (task) => task.metrics[results.metric];
   const [low, high] = [value(results.lowest[0]), value(results.highest[0])];
   const logarithmic = low > 0 && (query.has("scale") ? query.get("scale") === "log" : high / low > 1000);
   const set = (key) => (choice) => location.replace(here({ [key]: choice }));
+  const setGoal = (choice) => {
+    stored(() => sessionStorage.setItem(goalKey, choice)); // the address of another view lacks the choice
+    set("goal")(choice);
+  };
   const params = best[0].params ? results.plots.map((plot) => plot.param) : [];
   const controls = h("div.filters",
     select("Metric", results.metric, results.metrics.map((m) => [m, m]), (metric) => location.replace(link("results", { metric }))),
-    select("Best is", goal, [["min", "lowest"], ["max", "highest"]], set("goal")),
+    select("Best is", goal, [["min", "lowest"], ["max", "highest"]], setGoal),
     low > 0 && select("Scale", logarithmic ? "log" : "linear", [["linear", "linear"], ["log", "logarithmic"]], set("scale")));
   const coverage = plural(results.count, "task") + (results.missing ? `; ${count(results.missing)} more printed no such number` : "");
   const perRow = Math.max(1, Math.min(results.plots.length === 4 ? 2 : 3, results.plots.length, Math.floor(page.width / 360)));
@@ -34,7 +39,7 @@ function resultsView(results, o) {
     h("section.card.best",
       h("div.stats",
         stat(`★ Best ${results.metric}`, number(value(best[0]), 5), ["task ", taskLink(best[0].task), best[0].outdated && [" ", taskBadge(best[0])], `, among ${coverage}`]),
-        params.map((name, i) => stat(name, shorten(best[0].params[i], 24)))),
+        params.map((name, i) => stat(name, shortened(best[0].params[i], 24)))),
       controls),
     columns(perRow, plots),
     h("div.below", legend([
@@ -50,7 +55,8 @@ function resultsView(results, o) {
 
 function resultsChart(results, index, width, [low, high, logarithmic], best) {
   const plot = results.plots[index];
-  const { bins } = plot;
+  const place = (value) => value || (plot.zero ?? 0);
+  const bins = plot.bins.map((bin) => ({ ...bin, from: place(bin.from), to: place(bin.to) }));
   const category = plot.scale === "category";
   const [first, last] = [bins[0].from, bins.at(-1).to];
   const logX = plot.scale === "log";
@@ -62,10 +68,11 @@ function resultsChart(results, index, width, [low, high, logarithmic], best) {
   const single = bins.every((bin) => bin.from === bin.to);
 
   let labels = ticks(x, 80, plot.param === "task" ? 1 : 0).map((t) => [t, tickLabel(t)]);
+  if (first === plot.zero) labels = [[first, "0"], ...labels.filter(([t]) => x(t) > x(first) + 40)];
   if (category || (single && bins.length <= 10)) {
     const room = Math.max(8, Math.floor((x.end - x.start) / Math.min(bins.length, 5) / 7));
     let right = -Infinity; // the end of the previous label
-    labels = bins.map((bin) => [bin.from, shorten(bin.label, room)]).filter(([value, text]) => {
+    labels = bins.map((bin) => [bin.from, shorten(bin.label, room), bin.label]).filter(([value, text]) => {
       if (x(value) - 3.5 * text.length < right + 6) return false;
       right = x(value) + 3.5 * text.length;
       return true;
@@ -73,7 +80,7 @@ function resultsChart(results, index, width, [low, high, logarithmic], best) {
   }
   // Tasks with the same value of the parameter are spread a little, so that they do not hide each other.
   const spread = single && results.count > bins.length ? Math.min(26, (x.end - x.start) / bins.length / 2.5) : 0;
-  const pointX = (point) => x(point.x[index]) + spread * (((point.task * 0.618034) % 1) - 0.5);
+  const pointX = (point) => x(place(point.x[index])) + spread * (((point.task * 0.618034) % 1) - 0.5);
   const pointAttributes = (point) => ({
     "data-tip": `task ${point.task}${point.outdated ? " (outdated)" : ""}\n${results.metric}: ${number(point.y, 6)}`,
     onclick: () => (location.hash = here({ task: point.task })),
@@ -108,7 +115,7 @@ function bestTable(results, best, params) {
     [
       { title: "Task", cell: (task) => [taskLink(task.task), task.outdated && [" ", taskBadge(task)]], class: "fit" },
       { title: results.metric, cell: (task) => h("strong", number(task.metrics[results.metric], 5)), class: "number" },
-      ...params.map((name, i) => ({ title: name, cell: (task) => shorten(task.params[i], 40), class: "number mono" })),
+      ...params.map((name, i) => ({ title: name, cell: (task) => shortened(task.params[i], 40), class: "number mono" })),
       ...others.map((name) => ({ title: name, cell: (task) => number(metricOf(task, name)), class: "number" })),
       { title: "Time", cell: (task) => duration(task.seconds), class: "number" },
       { title: "Site", cell: (task) => siteName(task.site), class: "fit" },

@@ -27,7 +27,7 @@ function runsTable(runs) {
   };
   const cost = (run) => [run.usd && dollars(run.usd), run.core_time?.allocated_core_s && coreTime(run.core_time.allocated_core_s)].filter(Boolean).join(" · ");
   const leftovers = (run) => run.leftovers > 0 && h("div.small.muted", plural(run.leftovers, "leftover"));
-  const name = (run) => [runLink(run.run), h("div.small.muted", run.name ? `session ${run.name}` : shorten(run.run_name ?? run.app, 18))];
+  const name = (run) => [runLink(run.run), h("div.small.muted", run.name ? `session ${run.name}` : shortened(run.run_name ?? run.app, 18))];
   const commandCell = (run) => {
     const text = run.command_note ? `${run.command} ${run.command_note}` : run.command;
     return h("span", { "data-tip": text }, text.replace(/^zorilla (run )?/, ""));

@@ -24,17 +24,24 @@ function snapshotTasks(query) {
   const all = snapshot.tasks;
   const paramOf = (row, name) => row.params[all.params.findIndex((p) => p.name === name)];
   const column = (row, name) => {
+    if (name === "state" && row.outdated && query.get("state") === "outdated") return "outdated";
     if (name.startsWith("metric.")) return metricOf(row, name.slice("metric.".length));
     if (name.startsWith("param.")) return paramOf(row, name.slice("param.".length));
     return name === "result" ? row.error || row.result : row[name];
   };
   const filters = [...query].filter(([key]) => /^(state|site|failure|param\..*)$/.test(key));
-  const text = query.get("text");
-  const rows = all.rows.filter((row) => {
-    const texts = [row.host, row.result, row.error, ...(row.params ?? [])];
-    const found = !text || String(row.task) === text || texts.some((t) => t?.includes(text));
-    return found && filters.every(([key, value]) => String(column(row, key)) === value);
-  });
+  const text = query.get("text")?.toLowerCase() ?? "";
+  const isNumber = /^\d+$/.test(text);
+  const details = new Map(snapshot.details.map((d) => [d.task, d]));
+  const isFound = (row) => {
+    const d = details.get(row.task);
+    const hidden = isNumber ? [] : [row.result, row.extracted, d?.stdout.text, d?.stderr.text];
+    const texts = [row.host, lastLineOf(row), ...(row.params ?? []), ...hidden];
+    const numbers = isNumber ? [row.task, ...Object.values(row.metrics ?? {})] : [];
+    return numbers.includes(Number(text)) || texts.some((t) => t?.toLowerCase().includes(text));
+  };
+  const rows = all.rows.filter((row) => (!text || isFound(row)) && filters.every(([key, value]) => String(column(row, key)) === value));
+  const unsearched = text && !isNumber ? all.rows.filter((row) => row.run && !details.has(row.task)).length : 0;
 
   const sort = query.get("sort") ?? "task";
   const sign = query.get("order") === "desc" ? -1 : 1;
@@ -46,7 +53,7 @@ function snapshotTasks(query) {
     return sign * ((x > y) - (x < y));
   });
   const offset = Number(query.get("offset"));
-  return { ...all, matched: rows.length, included: all.rows.length, rows: rows.slice(offset, offset + Number(query.get("limit"))) };
+  return { ...all, unsearched, matched: rows.length, included: all.rows.length, rows: rows.slice(offset, offset + Number(query.get("limit"))) };
 }
 
 // snapshotTimeline cuts a window out of the embedded timeline.

@@ -21,6 +21,11 @@ function hasColumns(task) {
   return task.metrics && (task.result?.trimStart().startsWith("{") || Number.isFinite(Number(task.result)));
 }
 
+// lastLineOf returns the text in a task's column "Last line".
+function lastLineOf(task) {
+  return task.error || (hasColumns(task) ? "" : task.result);
+}
+
 function taskLink(number) {
   return h("a.figure", { href: here({ task: number }) }, number);
 }
@@ -46,10 +51,11 @@ function tasksView(tasks, o) {
   const subset = tasks.included < tasks.total && notice("busy",
     `This report lists ${count(tasks.included)} of the ${plural(tasks.total, unit)}: failed, best, slowest and first ones. ` +
     "The counts and the charts cover all of them, and so does tasks.csv.");
+  const unsearched = tasks.unsearched > 0 && notice("busy", `For ${plural(tasks.unsearched, unit)}, the search covers only the last line of the output.`);
   return [
     h("div", tasks.failures.length > 0 && failuresCard(tasks, unit)),
     card(o.sweep ? "Tasks" : "Workers", [h("span.figure", shown), pager],
-      h("div", subset),
+      h("div", subset, unsearched),
       filters(tasks),
       tasks.rows.length ? tasksTable(tasks, o) : none),
   ];
@@ -77,9 +83,10 @@ function filters(tasks) {
     return h("label.field", h("span", label), h("input", { name: key, value, oninput: (event) => set(key)(event.target.value), ...attributes }));
   };
   const states = Object.keys(taskStates).filter((state) => tasks.states[state] > 0 || state === query.get("state"));
+  if (tasks.outdated > 0 || query.get("state") === "outdated") states.push("outdated");
   const params = tasks.params.map((p) => {
     const key = `param.${p.name}`;
-    return p.values ? menu(p.name, key, p.values.map((value) => [value, shorten(value, 40)])) : input(p.name, key, { placeholder: "exact value" });
+    return p.values ? menu(p.name, key, p.values.map((value) => [value, shorten(value, 40), value])) : input(p.name, key, { placeholder: "exact value" });
   });
   const filtered = [...query.keys()].some((key) => !["sort", "order", "offset", "task"].includes(key));
   return h("div.filters",
@@ -99,16 +106,19 @@ function tasksTable(tasks, o) {
     return { title: h("a", { href }, title, sorted && (descending ? " ↓" : " ↑")), sorted, cell, class: kind };
   };
   const metrics = tasks.metrics.filter((name) => !tasks.params.some((p) => p.name === name)).slice(0, maxMetricColumns);
-  const lastLine = (task) => (task.error ? h("span.bad-text", task.error) : !hasColumns(task) && task.result);
+  const lastLine = (task) => {
+    const text = lastLineOf(task);
+    return text && h("span", { class: task.error && "bad-text", "data-tip": text }, text);
+  };
   return table(
     [
       column(o.sweep ? "Task" : "Rank", "task", (task) => taskLink(task.task), "fit"),
       column("State", "state", (task) => [taskBadge(task), task.retries && h("span.small.muted", ` attempt ${task.retries + 1}`)], "fit"),
-      ...tasks.params.map((p, i) => column(p.name, `param.${p.name}`, (task) => shorten(task.params[i], 40), "fit mono")),
+      ...tasks.params.map((p, i) => column(p.name, `param.${p.name}`, (task) => shortened(task.params[i], 40), "fit mono")),
       ...metrics.map((name) => column(name, `metric.${name}`, (task) => number(metricOf(task, name)), "number")),
       o.earlier_run && { title: "Run", cell: (task) => h("span.mono", task.run), class: "fit" },
       column("Site", "site", (task) => siteName(task.site), "fit"),
-      column("Host", "host", (task) => shorten(task.host ?? "", 24), "fit"),
+      column("Host", "host", (task) => shortened(task.host ?? "", 24), "fit"),
       column("Time", "seconds", (task) => task.seconds && duration(task.seconds), "number"),
       column("CPU", "cpu_s", (task) => task.cpu_s && duration(task.cpu_s), "number"),
       column("Memory", "memory", (task) => task.memory && bytes(task.memory), "number"),

@@ -34,7 +34,7 @@ type Summary struct {
 	Command     string          `json:"command"`                // see [record.Header.PresentCommand]
 	CommandNote string          `json:"command_note,omitempty"` // see [record.Header.CommandNote]
 	State       record.RunState `json:"state"`
-	StateText   string          `json:"state_text"` // the state as zorilla ps shows it
+	StateText   string          `json:"state_text"` // the state as zorilla ps shows it, or "stopping"
 	Started     time.Time       `json:"started"`
 	Ended       time.Time       `json:"ended,omitzero"`
 	Sweep       bool            `json:"sweep"` // the counts are of tasks, and otherwise of workers
@@ -132,6 +132,9 @@ func summaryOf(info record.RunInfo, all record.Sweep) Summary {
 	switch {
 	case info.Running:
 		line.State = record.RunRunning
+		if status.Stopping {
+			line.StateText = "stopping"
+		}
 		line.Running = min(status.Running, line.Total-line.Done-line.Failed)
 		if status.Sweep != nil {
 			line.Remaining = status.Sweep.Remaining

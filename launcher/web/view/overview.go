@@ -17,7 +17,7 @@ const maxSitePilots = 24
 // Overview is the progress of a run, and the state of its sites.
 type Overview struct {
 	Summary
-	Seconds    float64 `json:"seconds"` // duration of the run so far
+	Seconds    float64 `json:"seconds"` // duration of the run so far; a lower bound if its launcher was killed
 	Exit       int     `json:"exit"`
 	Error      string  `json:"error,omitempty"`
 	Dir        string  `json:"dir,omitempty"`         // working directory of the command
@@ -96,7 +96,7 @@ func (r *Run) Overview(limit int) Overview {
 		Dir:       r.info.Dir,
 		MaxCost:   r.started.MaxCost,
 		OutGone:   !r.hasOut && r.info.Out != "" && !status.Discarded(),
-		CanCancel: r.live() && r.info.Name == "",
+		CanCancel: r.live() && r.info.Name == "" && !status.Stopping,
 		CanAttach: canAttach(r.info),
 		Sites:     r.sites(limit),
 		MoreSites: max(0, len(status.Sites)-limit),
@@ -150,6 +150,9 @@ func (r *Run) Overview(limit int) Overview {
 
 	if !r.complete {
 		o.Loading = new(round(float64(r.tail.Offset) / float64(max(1, r.tail.Size))))
+	}
+	if o.State == record.RunDead {
+		o.Seconds = round(max(r.now, r.since(r.info.LastAlive())))
 	}
 	if !status.Ended.IsZero() {
 		o.Seconds = round(r.since(status.Ended))

@@ -40,6 +40,9 @@ type Plot struct {
 	// position of a value in the parameter's list.
 	Scale string `json:"scale"`
 	Bins  []Bin  `json:"bins"`
+
+	// Zero is the place of the value 0 on a logarithmic scale. It is omitted if the parameter lacks that value.
+	Zero float64 `json:"zero,omitempty"`
 }
 
 // A Bin summarizes the tasks with one value of a parameter, or with a range of its values.
@@ -64,16 +67,18 @@ type Point struct {
 
 var (
 	metricWord     = lazyregexp.New(`[A-Z]*[a-z0-9]*`) // also splits names such as valAccuracy
+	metricPart     = lazyregexp.New(`[A-Za-z0-9]+`)    // keeps names such as mAP whole
 	lowerIsBetter  = []string{"cost", "err", "error", "loss", "penalty", "time"}
 	higherIsBetter = []string{
 		"acc", "accuracy", "auc", "auroc", "bleu", "f1", "fitness", "iou", "map", "precision", "r2", "recall",
-		"reward", "score", "speedup", "throughput",
+		"reward", "score", "speedup", "success", "throughput",
 	}
 )
 
 // goalOf guesses from a metric's name whether it should be minimized or maximized.
 func goalOf(name string) string {
-	words := append(each(metricWord.FindAllString(name, -1), strings.ToLower), strings.ToLower(name))
+	parts := slices.Concat(metricWord.FindAllString(name, -1), metricPart.FindAllString(name, -1))
+	words := each(parts, strings.ToLower)
 	has := func(list []string) bool {
 		return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(list, word) })
 	}
@@ -141,6 +146,7 @@ type axis struct {
 	of          func(index int) int    // returns the position of a task's value
 	label       func(value int) string // returns the text of a value
 	x           []float64              // by value
+	zero        float64                // see [Plot].Zero
 	bin         []uint8                // by value
 }
 
@@ -179,7 +185,7 @@ func (t *table) axes() []*axis {
 }
 
 // divide assigns the values to bins of equal size, and chooses a logarithmic scale if they span at least two orders of
-// magnitude and that spreads them better.
+// magnitude and that spreads them better. The value 0 is then placed one order of magnitude below the others.
 func (a *axis) divide() {
 	order := make([]int, len(a.x))
 	for i := range order {
@@ -190,13 +196,22 @@ func (a *axis) divide() {
 	for position, value := range order {
 		a.bin[value] = uint8(position * min(maxBins, len(order)) / len(order))
 	}
+
+	hasZero := len(order) > 3 && a.x[order[0]] == 0 // two further values would show no pattern
+	if hasZero {
+		order = order[1:]
+	}
 	low := a.x[order[0]]
 	median := a.x[order[(len(order)-1)/2]]
 	high := a.x[order[len(order)-1]]
 	spansOrders := low > 0 && high >= 100*low
 	isSkewed := median < 0.35*high
-	if a.scale == "linear" && spansOrders && isSkewed {
-		a.scale = "log"
+	if a.scale != "linear" || !spansOrders || !isSkewed {
+		return
+	}
+	a.scale = "log"
+	if hasZero {
+		a.zero = low / 10
 	}
 }
 
@@ -226,7 +241,7 @@ func (a *axis) plot(m *metric) Plot {
 		b.Mean += y
 	}
 
-	plot := Plot{Param: a.name, Scale: a.scale}
+	plot := Plot{Param: a.name, Scale: a.scale, Zero: a.zero}
 	for at, b := range bins {
 		if b.Count > 0 {
 			b.Mean /= float64(b.Count)

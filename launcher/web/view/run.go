@@ -303,8 +303,8 @@ func (r *Run) workerError(d record.WorkerChanged) string {
 	if d.Signal != "" {
 		return "killed by " + d.Signal
 	}
-	stderr := r.readOutput(filepath.Join(record.WorkerName(d.Rank), string(record.Stderr)), maxMessage)
-	if line := tasks.LastLine([]byte(stderr.Text)); line != "" {
+	stderr := r.readOutput(filepath.Join(record.WorkerName(d.Rank), string(record.Stderr)), searchedEnd)
+	if line := tasks.ErrorLine([]byte(stderr.Text)); line != "" {
 		return line
 	}
 	return format.WithHints(d.Reason, d.Hints)

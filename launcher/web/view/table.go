@@ -116,6 +116,7 @@ type table struct {
 	metrics []*metric
 
 	cachedAxes []*axis
+	outputs    outputEnds // for searches
 
 	running      []int         // indices of the tasks that the launcher last reported as running
 	busy         map[Place]int // number of those tasks on each host
@@ -243,6 +244,7 @@ func (t *table) set(index int, one row, reason string) {
 	t.count[t.rows[index].state]--
 	t.count[one.state]++
 	t.rows[index] = one
+	t.outputs.forget(index)
 	t.setMetrics(index)
 }
 

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -45,11 +44,11 @@ type Task struct {
 
 // A Query selects a page of the table of tasks. Empty fields select all tasks.
 type Query struct {
-	State   string
+	State   string // a state of [Task], or "outdated"
 	Site    string
 	Params  map[string]string // a value for some of the parameters
 	Failure int               // ID of a [FailureGroup]
-	Text    string            // a task's number, or a part of its parameters, host, result or error
+	Text    string            // a part of a task's parameters, host or output, in any case; or a whole number that its row shows
 
 	// Sort is "task", "state", "site", "host", "start_s", "seconds", "cpu_s", "memory", "result",
 	// "param.NAME" or "metric.NAME". Tasks without a value come last.
@@ -68,6 +67,9 @@ type Tasks struct {
 	Params  []Param        `json:"params"`
 	Metrics []string       `json:"metrics"`
 	Rows    []Task         `json:"rows"`
+
+	Outdated   int `json:"outdated,omitempty"`   // number of outdated results, in the whole run
+	Unsearched int `json:"unsearched,omitempty"` // number of ended tasks of whose output the search covers only the last line
 
 	Failures     []FailureGroup `json:"failures"` // the largest groups in the whole run
 	MoreFailures int            `json:"more_failures,omitempty"`
@@ -92,6 +94,10 @@ type FailureGroup struct {
 // Tasks returns the tasks that a query selects.
 func (r *Run) Tasks(q Query) (Tasks, error) {
 	t := r.table
+	unsearched := 0
+	if q.Text != "" && !isWholeNumber(q.Text) {
+		unsearched = r.readOutputEnds()
+	}
 	match, err := t.filter(q)
 	if err != nil {
 		return Tasks{}, err
@@ -107,6 +113,9 @@ func (r *Run) Tasks(q Query) (Tasks, error) {
 		Sites:   r.siteNames(),
 		Params:  []Param{},
 		Metrics: t.metricNames(),
+
+		Outdated:   t.countOutdated(),
+		Unsearched: unsearched,
 	}
 
 	for s, n := range t.count {
@@ -145,11 +154,44 @@ func (r *Run) siteNames() []string {
 	return names
 }
 
-// metricNames lists the metrics in the order of their first appearance. Those that repeat a parameter come last.
+// metricNames lists the metrics in the order of their first appearance. Those that are equal in all tasks follow the
+// others, and those that repeat a parameter come last.
 func (t *table) metricNames() []string {
 	names := each(t.metrics, func(m *metric) string { return m.name })
-	slices.SortStableFunc(names, func(a, b string) int { return trueFirst(t.param(a) == nil, t.param(b) == nil) })
+	varies := make(map[string]bool)
+	for _, m := range t.metrics {
+		varies[m.name] = m.varies()
+	}
+	slices.SortStableFunc(names, func(a, b string) int {
+		return cmp.Or(trueFirst(t.param(a) == nil, t.param(b) == nil), trueFirst(varies[a], varies[b]))
+	})
 	return names
+}
+
+// varies reports whether two tasks have different values.
+func (m *metric) varies() bool {
+	seen := math.NaN()
+	for _, x := range m.values {
+		if math.IsNaN(seen) {
+			seen = x
+		} else if x != seen && !math.IsNaN(x) {
+			return true
+		}
+	}
+	return false
+}
+
+// countOutdated returns the number of outdated results.
+func (t *table) countOutdated() (n int) {
+	if len(t.changes.values) == 1 { // no task has ever been marked
+		return 0
+	}
+	for i := range t.rows {
+		if t.rows[i].changed != 0 {
+			n++
+		}
+	}
+	return n
 }
 
 func (r *Run) rowsAt(indices []int) []Task {
@@ -221,7 +263,9 @@ func (r *Run) seconds(one *row) float64 {
 func (t *table) filter(q Query) (func(index int) bool, error) {
 	var tests []func(index int) bool
 
-	if q.State != "" {
+	if q.State == "outdated" {
+		tests = append(tests, func(i int) bool { return t.rows[i].changed != 0 })
+	} else if q.State != "" {
 		want := slices.Index(stateNames[:], q.State)
 		if want < 0 {
 			return nil, fmt.Errorf("%w: unknown state %q", ErrQuery, q.State)
@@ -256,27 +300,6 @@ func (t *table) filter(q Query) (func(index int) bool, error) {
 		}
 		return true
 	}, nil
-}
-
-// search returns a function that reports whether a task contains text.
-func (t *table) search(text string) func(index int) bool {
-	contains := func(s string) bool { return strings.Contains(s, text) }
-	exact := -1
-	if number, err := strconv.Atoi(text); err == nil {
-		exact = t.index(number)
-	}
-	hosts := each(t.places.values, func(p Place) bool { return contains(p.Host) })
-	reasons := each(t.reasons.values, contains)
-	values := each(t.params, func(p *param) []bool { return each(p.values, contains) })
-	return func(index int) bool {
-		for i, p := range t.params {
-			if values[i][p.of(index)] {
-				return true
-			}
-		}
-		one := &t.rows[index]
-		return index == exact || hosts[one.place] || reasons[one.reason] || contains(one.result)
-	}
 }
 
 // each returns the results of calling f with each element of list.

@@ -125,7 +125,7 @@ func (p Program) runFor(ctx context.Context, out string, task int, env []string)
 	case stdout.isFull:
 		return "", ErrTooMuch
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay):
-		line := strings.ReplaceAll(tasks.LastLine(stderr.data), dir, placeholder)
+		line := strings.ReplaceAll(tasks.ErrorLine(stderr.data), dir, placeholder)
 		return "", fmt.Errorf("%w%s", err, format.Because(format.Shortened(line, maxReason)))
 	}
 	return tasks.ObjectIn(stdout.data)
