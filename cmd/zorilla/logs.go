@@ -31,20 +31,21 @@ func logsCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "logs",
 		Usage:     "show the output of a run's workers or tasks",
-		UsageText: "[flags] [RUN] [RANK | TASK]",
+		UsageText: "[flags] [RUN] [RANK | SELECTOR...]",
 		Description: `Prints the standard output and standard error that the run has saved so far, one worker or
-task after another. RUN defaults to the newest run here. If TASK is still running, logs prints
-the last 64 KiB of each stream so far.
+task after another. RUN defaults to the newest run here. A SELECTOR has task numbers (25-36),
+values (T=15) or states (state=failed); see "zorilla help steering". If a selected task is
+still running, logs prints the last 64 KiB of each stream so far.
 
-With -f, it also prints new output, until the run or TASK ends. Without TASK, it prints
-each task of a sweep when that task ends. Ctrl-C stops only the display.
+With -f, it also prints new output, until the run or the selected tasks end. Of several
+tasks, it prints each when that task ends. Ctrl-C stops only the display.
 
 With --json, each line is an event of the type "output"; see "zorilla help events". Its
 time is when logs read the output. An event need not end at the end of a line.
 
 Examples:
    zorilla logs
-   zorilla logs -f
+   zorilla logs -f state=running
    zorilla logs 7                        # task or worker 7 of the newest run
    zorilla logs ab12cd34 7 2>/dev/null   # only its standard output
 
@@ -56,9 +57,6 @@ Exit status: 0, also if the run failed; 2 if there is no such run, worker or tas
 			&cli.BoolFlag{Name: "json", Usage: "print both streams as JSON lines on standard output"},
 		},
 		Action: func(ctx context.Context, c *cli.Command) error {
-			if c.NArg() > 2 {
-				return usage(c.FullName(), "expected at most one RUN and one RANK or TASK")
-			}
 			if c.Bool("json") && c.Bool("prefix") {
 				return usage(c.FullName(), "--prefix cannot be combined with --json")
 			}
@@ -67,13 +65,14 @@ Exit status: 0, also if the run failed; 2 if there is no such run, worker or tas
 			if err != nil {
 				return err
 			}
-			info, number, err := logsTarget(c, state)
+			info, words, err := logsTarget(c, state)
 			if err != nil {
 				return err
 			}
 
 			p := logPrinter{
 				screen: terminal.NewScreen(stdout, stderr, false),
+				state:  state,
 				run:    info,
 				prefix: c.Bool("prefix"),
 				json:   c.Bool("json"),
@@ -81,11 +80,11 @@ Exit status: 0, also if the run failed; 2 if there is no such run, worker or tas
 			p.stdout = bufio.NewWriterSize(p.screen.Stdout(), 64<<10)
 
 			if !c.Bool("follow") {
-				return cmp.Or(p.printSaved(ctx, number), p.stdout.Flush())
+				return cmp.Or(p.printSaved(ctx, words), p.stdout.Flush())
 			}
 
-			f := &logFollower{logPrinter: p, state: state, cursors: make(map[int][2]*logCursor)}
-			err = cmp.Or(f.follow(ctx, number), p.stdout.Flush())
+			f := &logFollower{logPrinter: p, cursors: make(map[int][2]*logCursor)}
+			err = cmp.Or(f.follow(ctx, words), p.stdout.Flush())
 			wasKilled := !f.run.Running && !f.run.Ended
 			if err == nil && wasKilled {
 				return reportEnded(stderr, f.run, false)
@@ -98,6 +97,7 @@ Exit status: 0, also if the run failed; 2 if there is no such run, worker or tas
 // A logPrinter shows the saved output of a run.
 type logPrinter struct {
 	screen *terminal.Screen
+	state  *record.State
 	run    record.RunInfo
 	prefix bool
 	json   bool
@@ -147,8 +147,8 @@ func (p logPrinter) open(number int, stream record.Stream, several bool) (w io.W
 	return lines, lines.Close
 }
 
-// printSaved shows the output so far of all workers or tasks, or only of the one in arg if that is not empty.
-func (p logPrinter) printSaved(ctx context.Context, arg string) error {
+// printSaved shows the output so far of all workers or tasks, or only of those that words name.
+func (p logPrinter) printSaved(ctx context.Context, words []string) error {
 	if _, err := os.Stat(p.run.Header.Out); errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("run %s has no output directory: it was removed, or the run never started", p.run.Header.Run)
 	}
@@ -157,9 +157,17 @@ func (p logPrinter) printSaved(ctx context.Context, arg string) error {
 		return hint.Errorf(err, "if you have moved its directory, name that in place of the run")
 	}
 	if isSweep(p.run) {
-		return p.printTasks(ctx, arg)
+		return p.printTasks(ctx, words)
 	}
-	return p.printWorkers(arg)
+	return p.printWorkers(rankArgument(words))
+}
+
+// rankArgument returns the argument of [ranksOf] for the words after RUN. Only a single number is a valid rank.
+func rankArgument(words []string) string {
+	if len(words) == 1 && words[0] == "" {
+		return "''"
+	}
+	return strings.Join(words, " ")
 }
 
 // printWorkers shows the output of all workers, or only of the worker in arg if that is not empty.
@@ -181,18 +189,13 @@ func (p logPrinter) printWorkers(arg string) error {
 	return nil
 }
 
-// logsTarget returns the run that the arguments name, and the number of a task or worker, which may be
-// empty. A single argument that is a number names a run only if it is that run's full name.
-func logsTarget(c *cli.Command, state *record.State) (info record.RunInfo, number string, err error) {
-	name := c.Args().Get(0)
-	number = c.Args().Get(1)
-	isNumber := name != "" && strings.Trim(name, "0123456789") == ""
-	if c.NArg() == 1 && isNumber {
-		_, err := state.RunPath(name)
-		if err != nil {
-			number = name
-			name = record.LastOut
-		}
+// logsTarget returns the run that the arguments name, and the words that name its tasks or one of its workers.
+func logsTarget(c *cli.Command, state *record.State) (info record.RunInfo, words []string, err error) {
+	name := c.Args().First()
+	words = c.Args().Tail()
+	if startsWithSelector(c, state) {
+		name = record.LastOut
+		words = c.Args().Slice()
 	}
 
 	if c.NArg() == 0 || isLast(name) {
@@ -207,7 +210,7 @@ func logsTarget(c *cli.Command, state *record.State) (info record.RunInfo, numbe
 	if err == nil && info.Name != "" {
 		err = withRunsHint(usage("", "%s is a session, and only the runs in it have output", info.Header.Run))
 	}
-	return info, number, err
+	return info, words, err
 }
 
 // hasOutput reports whether a run has an output directory, unlike a session or a run that never started.
@@ -260,57 +263,92 @@ func copyOutput(path string, w io.Writer) error {
 	return err
 }
 
-// printTasks shows the output of all tasks of a sweep, or only of the task in arg if that is not empty.
-func (p logPrinter) printTasks(ctx context.Context, arg string) error {
-	info := p.run
-	r, err := results.Read(info.Header.Out)
+// selectTasks applies a selector to the run's sweep, to which a later run may have added tasks.
+func (p logPrinter) selectTasks(ctx context.Context, words []string) (selection, error) {
+	runs, err := p.state.Runs()
 	if err != nil {
-		return fmt.Errorf("cannot read the output directory of run %s: %w", info.Header.Run, err)
+		return selection{}, err
+	}
+	latest, err := latestRunOf(runs, p.run)
+	if err != nil {
+		return selection{}, err
+	}
+
+	found, err := selectTasks(ctx, latest, words)
+	if err == nil && len(found.numbers) == 0 {
+		p.screen.Printf("the selector matches no task")
+	}
+	return found, err
+}
+
+// printTasks shows the output of all tasks of a sweep, or only of those that a selector names.
+func (p logPrinter) printTasks(ctx context.Context, words []string) error {
+	r, err := results.Read(p.run.Header.Out)
+	if err != nil {
+		return fmt.Errorf("cannot read the output directory of run %s: %w", p.run.Header.Run, err)
 	}
 	defer r.Close()
 
-	indices := make([]int, 0, len(r.Numbers))
-	output := r.Output
-	if arg != "" {
-		number, err := strconv.Atoi(arg)
-		index := slices.Index(r.Numbers, number)
-		if err != nil || index < 0 {
-			return noTaskError(info, arg)
-		}
+	// A single number needs neither the values nor the states, which take a while to read in a large sweep.
+	number, err := strconv.Atoi(strings.Join(words, " "))
+	if err == nil && slices.Contains(r.Numbers, number) {
+		return p.printOneTask(ctx, r, slices.Index(r.Numbers, number))
+	}
 
-		running, err := readRunningOutput(ctx, info, number)
-		switch {
-		case running != nil:
-			running.noteOmitted(p.screen)
-			output = func(_ int, stdout, stderr io.Writer) error { return running.write(stdout, stderr) }
-		case err != nil && r.HasOutput(index):
-			p.screen.Printf("showing the saved output of task %d, which may be running again: %v", number, err)
-		case err != nil:
+	found := selection{numbers: r.Numbers}
+	if len(words) > 0 {
+		if found, err = p.selectTasks(ctx, words); err != nil {
 			return err
-		case !r.HasOutput(index):
-			return usage("", "task %d has not run yet, or its results have not arrived or were moved to replaced/", number)
-		}
-		indices = append(indices, index)
-	} else {
-		for i := range r.Numbers {
-			indices = append(indices, i)
 		}
 	}
 
-	for _, i := range indices {
-		stdout, flushStdout := p.open(r.Numbers[i], record.Stdout, len(indices) > 1)
-		stderr, flushStderr := p.open(r.Numbers[i], record.Stderr, len(indices) > 1)
-		err := output(i, stdout, stderr)
-		if err := errors.Join(err, flushStdout(), flushStderr()); err != nil {
+	indexOf := (&tasks.Sweep{Numbers: r.Numbers}).Indexer()
+	for _, number := range found.numbers {
+		index := indexOf(number)
+		if index < 0 {
+			continue // a rerun has just added the task
+		}
+
+		var running *runningOutput
+		if found.running[number] {
+			if running, err = readRunningOutput(ctx, p.run, number); err != nil {
+				p.screen.Printf("%v", err)
+			}
+		}
+		if err := p.printTask(r, index, running, len(found.numbers) > 1); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func noTaskError(info record.RunInfo, arg string) error {
-	table := terminal.ShortPath(filepath.Join(info.Header.Out, tasks.TableName))
-	return hint.Errorf(usage("", "run %s has no task %s", info.Header.Run, arg), "see its tasks in %s", table)
+// printOneTask shows the output of the task with the given index, and returns an error if it has none.
+func (p logPrinter) printOneTask(ctx context.Context, r *results.Reader, index int) error {
+	number := r.Numbers[index]
+	running, err := readRunningOutput(ctx, p.run, number)
+	switch {
+	case running != nil: // its output so far is shown
+	case err != nil && r.HasOutput(index):
+		p.screen.Printf("showing the saved output of task %d, which may be running again: %v", number, err)
+	case err != nil:
+		return err
+	case !r.HasOutput(index):
+		return usage("", "task %d has not run yet, or its results have not arrived or were moved to replaced/", number)
+	}
+	return p.printTask(r, index, running, false)
+}
+
+// printTask shows the output of a running task, or the saved output if running is nil. Several is as for [logPrinter.open].
+func (p logPrinter) printTask(r *results.Reader, index int, running *runningOutput, several bool) (err error) {
+	stdout, flushStdout := p.open(r.Numbers[index], record.Stdout, several)
+	stderr, flushStderr := p.open(r.Numbers[index], record.Stderr, several)
+	if running != nil {
+		running.noteOmitted(p.screen)
+		err = running.write(stdout, stderr)
+	} else {
+		err = r.Output(index, stdout, stderr)
+	}
+	return errors.Join(err, flushStdout(), flushStderr())
 }
 
 // maxOutputEvent is the largest number of bytes of output in one event of logs --json.

@@ -26,13 +26,12 @@ const followInterval = 250 * time.Millisecond
 // A logFollower shows the output of a run as it arrives.
 type logFollower struct {
 	logPrinter
-	state   *record.State
 	several bool                  // the output of more than one worker or task is shown
 	cursors map[int][2]*logCursor // for stdout and stderr, by rank or task number
 }
 
-// follow shows the output of all workers or tasks, or only of the one in arg if that is not empty.
-func (f *logFollower) follow(ctx context.Context, arg string) error {
+// follow shows the output of all workers or tasks, or only of those that words name.
+func (f *logFollower) follow(ctx context.Context, words []string) error {
 	// A run that has just begun may not have recorded its workers or tasks yet.
 	var saved workload.Request
 	err := f.poll(ctx, func() (bool, error) {
@@ -48,11 +47,11 @@ func (f *logFollower) follow(ctx context.Context, arg string) error {
 	case err != nil:
 		return err
 	case !f.isLive():
-		return f.printSaved(ctx, arg)
+		return f.printSaved(ctx, words)
 	case isSweep(f.run):
-		err = f.followTasks(ctx, saved.Spec.Earlier.Sweep, arg)
+		err = f.followTasks(ctx, saved.Spec.Earlier.Sweep, words)
 	default:
-		err = f.followWorkers(ctx, arg)
+		err = f.followWorkers(ctx, rankArgument(words))
 	}
 
 	for _, number := range slices.Sorted(maps.Keys(f.cursors)) {
@@ -110,39 +109,56 @@ func (f *logFollower) followWorkers(ctx context.Context, arg string) error {
 	})
 }
 
-// followTasks shows each task when it ends, or only the task in arg, also while it runs.
-func (f *logFollower) followTasks(ctx context.Context, sweep *tasks.Sweep, arg string) error {
-	f.several = arg == "" && sweep.Count() > 1
-	indexOf := sweep.Indexer()
-	only, err := strconv.Atoi(arg)
-	if arg != "" && (err != nil || indexOf(only) < 0) {
-		return noTaskError(f.run, arg)
+// followTasks shows each task when it ends, or only those that a selector matches now. It shows a single selected task
+// also while that runs.
+func (f *logFollower) followTasks(ctx context.Context, sweep *tasks.Sweep, words []string) error {
+	showsAll := len(words) == 0
+	var found selection
+	if !showsAll {
+		var err error
+		if found, err = f.selectTasks(ctx, words); err != nil {
+			return err
+		}
 	}
+	awaited := make(map[int]bool)
+	for _, number := range found.numbers {
+		awaited[number] = true
+	}
+	f.several = len(awaited) > 1 || (showsAll && sweep.Count() > 1)
 
 	ends, err := newTaskEnds(f.run, sweep)
 	if err != nil {
 		return err
 	}
 	packed := results.NewPacked(f.run.Header.Out)
+	indexOf := sweep.Indexer()
 
 	return f.poll(ctx, func() (bool, error) {
 		ended, err := ends.next()
-		switch {
-		case err != nil:
+		if err != nil {
 			return false, err
-		case arg == "":
-			for _, number := range ended {
-				if err := f.showEnded(packed, number, indexOf(number)); err != nil {
-					return false, err
-				}
-			}
-			return false, nil
-		case slices.Contains(ended, only):
-			return true, f.showEnded(packed, only, indexOf(only))
-		case f.run.Ended:
-			return true, usage("", "run %s has ended without a result of task %d", f.run.Header.Run, only)
 		}
-		return false, f.showRunning(ctx, only)
+		for _, number := range ended {
+			if !showsAll && !awaited[number] {
+				continue
+			}
+			delete(awaited, number)
+			if err := f.showEnded(packed, number, indexOf(number)); err != nil {
+				return false, err
+			}
+		}
+
+		switch {
+		case showsAll:
+			return false, nil
+		case len(awaited) == 0:
+			return true, nil
+		case f.several:
+			return false, nil
+		case f.run.Ended:
+			return true, usage("", "run %s has ended without a result of task %d", f.run.Header.Run, found.numbers[0])
+		}
+		return false, f.showRunning(ctx, found.numbers[0])
 	})
 }
 

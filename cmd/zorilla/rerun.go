@@ -20,13 +20,14 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/selector"
 )
 
 func rerunCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "rerun",
 		Usage:     "run the failed and new tasks of a sweep",
-		UsageText: "[flags] [RUN | DIR]",
+		UsageText: "[flags] [RUN | DIR] [SELECTOR...]",
 		Description: `Runs the tasks that failed or are new, with your current files, and updates the same output
 directory. It also repeats tasks whose own input changed or whose results were deleted.
 After a change to something shared, such as your script, it asks whether to keep the
@@ -36,6 +37,9 @@ Flags are added to those of the original run, but those that name tasks replace 
 DIR and the sites. Results that wait at the sites are downloaded first. If a killed sweep
 continues there, use "zorilla attach" instead. For details, run "zorilla help sweeps".
 
+With a SELECTOR after RUN, rerun repeats exactly those tasks, also finished ones. It has
+numbers (25-36), values (T=15) or states (state=failed); see "zorilla help steering".
+
 For any run with --out ., rerun also puts in place the results that a conflict, a full disk
 or a crash left in the output directory. RUN defaults to the newest such run or sweep; with
 --all, to the newest run; with a flag that needs a sweep, to the newest sweep.
@@ -43,6 +47,7 @@ or a crash left in the output directory. RUN defaults to the newest such run or 
 Examples:
    zorilla rerun
    zorilla rerun --array 1-150
+   zorilla rerun zorilla-last T=15
    zorilla rerun ab12cd34 --memory 8GB
 
 Exit status: as for "zorilla run"; 0 if there is nothing to do; 2 if there is no such sweep.`,
@@ -79,8 +84,8 @@ func rerunFlags(r, given *workload.Request) boundFlags {
 }
 
 func rerun(ctx context.Context, c *cli.Command, run runFunc, stdout, stderr *os.File) error {
-	if c.NArg() > 1 && !slices.Contains(os.Args, "--") { // only a command that was not saved can follow
-		return extraRerunArgument(c)
+	if err := checkRerunSelector(c); err != nil {
+		return err
 	}
 
 	if repeatOf(c) != "" && c.Bool("same") {
@@ -91,7 +96,7 @@ func rerun(ctx context.Context, c *cli.Command, run runFunc, stdout, stderr *os.
 		return hint.Errorf(usage("", "--touch cannot be combined with --all, --outdated or --same"), "remove one of these flags")
 	}
 
-	if c.Bool("keep-outdated") && (repeatOf(c) != "" || c.Bool("touch")) {
+	if c.Bool("keep-outdated") && slices.ContainsFunc([]string{"all", "outdated", "touch"}, c.Bool) {
 		return hint.Errorf(usage("", "--keep-outdated cannot be combined with --all, --outdated or --touch"), "remove one of these flags")
 	}
 
@@ -99,9 +104,18 @@ func rerun(ctx context.Context, c *cli.Command, run runFunc, stdout, stderr *os.
 	if err != nil {
 		return err
 	}
+	if err := checkRunComesFirst(c, state); err != nil {
+		return err
+	}
 	chosen, info, err := scope.chooseRerun(c, state)
 	if err != nil {
 		return err
+	}
+	words, _ := rerunArguments(c)
+	if len(words) > 0 { // a mistake must be found before anything is downloaded or moved
+		if _, err := selectTasks(ctx, info, words); err != nil {
+			return err
+		}
 	}
 
 	if !isSweep(info) && (c.Bool("touch") || c.Bool("dry-run")) {
@@ -171,6 +185,7 @@ func rerun(ctx context.Context, c *cli.Command, run runFunc, stdout, stderr *os.
 	if r.Spec.Earlier != nil {
 		r.Spec.Earlier.Same = c.Bool("same")
 		r.Spec.Earlier.Repeat = repeatOf(c)
+		r.Spec.Earlier.Selector = words
 		r.Spec.Earlier.Touch = c.Bool("touch")
 		r.Spec.Earlier.KeepOutdated = c.Bool("keep-outdated")
 		r.Spec.Earlier.DryRun = c.Bool("dry-run")
@@ -245,9 +260,11 @@ func needsSweep(c *cli.Command) bool {
 	return slices.ContainsFunc(taskFlags, c.IsSet) || slices.ContainsFunc([]string{"same", "outdated", "touch", "keep-outdated", "dry-run"}, c.Bool)
 }
 
-// repeatOf returns the finished tasks that the flags select.
+// repeatOf returns the finished tasks that the command line selects.
 func repeatOf(c *cli.Command) workload.Repeat {
-	switch {
+	switch words, _ := rerunArguments(c); {
+	case len(words) > 0:
+		return workload.RepeatSelected
 	case c.Bool("all"):
 		return workload.RepeatAll
 	case c.Bool("outdated"):
@@ -256,9 +273,39 @@ func repeatOf(c *cli.Command) workload.Repeat {
 	return ""
 }
 
-// extraRerunArgument returns the error for a second argument of rerun.
-func extraRerunArgument(c *cli.Command) error {
-	extra := c.Args().Get(1)
+// rerunArguments returns the arguments that follow RUN: the words of a selector, and after "--" a command that was not saved.
+func rerunArguments(c *cli.Command) (words, command []string) {
+	args := c.Args().Tail()
+	dashes := slices.Index(os.Args, "--")
+	if dashes < 0 {
+		return args, nil
+	}
+	n := max(0, len(args)-len(os.Args[dashes+1:]))
+	return args[:n], args[n:]
+}
+
+// checkRerunSelector returns an error if other arguments than a selector follow RUN, or if a flag also chooses the tasks.
+func checkRerunSelector(c *cli.Command) error {
+	words, _ := rerunArguments(c)
+	if len(words) == 0 {
+		return nil
+	}
+	for _, word := range words {
+		if word != "" && !selector.Resembles(word) {
+			return extraRerunArgument(c, word)
+		}
+	}
+
+	for _, flag := range slices.Concat(taskFlags, []string{"all", "outdated", "touch", "same"}) {
+		if c.IsSet(flag) {
+			return hint.Errorf(usage("", "a selector cannot be combined with --%s", flag), "use two commands")
+		}
+	}
+	return nil
+}
+
+// extraRerunArgument returns the error for an argument of rerun that is neither a run nor a selector.
+func extraRerunArgument(c *cli.Command, extra string) error {
 	if c.IsSet("each") {
 		return hint.Errorf(usage("", "unexpected argument %s", quoted.Path(extra)), "quote the pattern of --each, and omit the command")
 	}

@@ -72,7 +72,8 @@ func missingFlags(c *cli.Command, omitted []workload.Omission, optional bool) (m
 		isGiven := c.IsSet(o.Flag)
 		switch o.Flag {
 		case workload.OmittedCommand:
-			isGiven = c.NArg() > 1
+			_, command := rerunArguments(c)
+			isGiven = len(command) > 0
 		case "env", "set", "grid":
 			isGiven = slices.ContainsFunc(c.StringSlice(o.Flag), func(given string) bool { return keyOf(given) == keyOf(o.Value) })
 		case "input", "with", "jvm-opt", "bind", "return":
@@ -111,14 +112,14 @@ func flagWords(flags []workload.Omission, spec *workload.FullSpec) (words []stri
 
 // takeCommand completes a command whose secrets were not saved. The user must type the same command.
 func takeCommand(c *cli.Command, r *workload.Request, omitted []workload.Omission) error {
-	if c.NArg() <= 1 {
+	_, typed := rerunArguments(c)
+	if len(typed) == 0 {
 		return nil
 	}
 	if !slices.ContainsFunc(omitted, func(o workload.Omission) bool { return o.Flag == workload.OmittedCommand }) {
-		return extraRerunArgument(c)
+		return extraRerunArgument(c, typed[0])
 	}
 
-	typed := c.Args().Tail()
 	const advice = "replace each ..., and nothing else, in: %s"
 	if slices.Equal(typed, r.Spec.Command) {
 		return hint.Errorf(usage("", "the command still lacks its values"), advice, exactText(r.Spec.Command))

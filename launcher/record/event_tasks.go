@@ -16,6 +16,8 @@ type SweepStarted struct {
 	Done       int    `json:"done,omitempty"`        // number of tasks completed by the earlier run that this run continues
 	EarlierRun string `json:"earlier_run,omitempty"` // name of the earlier run that this run continues, if any
 
+	Unselected int `json:"unselected,omitempty"` // number of unfinished tasks that do not run, because the rerun has a selector
+
 	Resumed bool `json:"resumed,omitempty"` // true if the same run continues under a new launcher
 
 	Kept map[string]TaskTotal `json:"kept,omitempty"` // for each run that has completed some of those tasks, their number in "tasks" and their running time in "seconds"
@@ -219,7 +221,7 @@ func (t *tasksTally) status(slots int) *TasksStatus {
 	}
 
 	// The first tasks to end are the quickest ones, and the last round lasts as long as its slowest task.
-	left := s.Tasks - s.Done - s.Failed - s.Stopped
+	left := s.Tasks - s.Done - s.Failed - s.Stopped - t.Sweep.Unselected
 	hasRate := t.Ended >= slots && slots > 0 && !t.First.IsZero()
 	if hasRate && left > slots {
 		s.Remaining = t.Last.Sub(t.First).Seconds() / float64(t.Ended) * float64(left)

@@ -87,6 +87,9 @@ type Job struct {
 	Same bool
 	// Repeat selects finished tasks that run again.
 	Repeat Repeat
+	// Selector is that of [Earlier]. Selected has the sorted indices of its tasks, once the job has been checked.
+	Selector []string
+	Selected []int
 	// Touch, KeepOutdated and DryRun are those of [Earlier].
 	Touch, KeepOutdated, DryRun bool
 	// Resume takes over the earlier run, whose launcher was killed, instead of starting a new run.

@@ -206,6 +206,8 @@ type Earlier struct {
 	InCopy bool `json:"in_copy,omitempty"`
 	// Repeat selects finished tasks that run again.
 	Repeat Repeat `json:"repeat,omitempty"`
+	// Selector has the words that name the tasks of [RepeatSelected]; see package selector.
+	Selector []string `json:"selector,omitempty"`
 	// Touch accepts the present inputs for all finished tasks, so that their results count as current.
 	Touch bool `json:"touch,omitempty"`
 	// KeepOutdated lets the rerun start although it keeps results of older inputs. They are marked as outdated.
@@ -227,6 +229,7 @@ type Repeat string
 const (
 	RepeatOutdated Repeat = "outdated"
 	RepeatAll      Repeat = "all"
+	RepeatSelected Repeat = "selected" // no other task runs, even if it is unfinished
 )
 
 // Limits of a job.

@@ -124,7 +124,10 @@ func (j *Job) continueSweep(spec *FullSpec) {
 	j.Withdrawn = earlier.Withdrawn
 	j.Same = earlier.Same
 	j.InCopy = earlier.InCopy
-	j.Repeat = earlier.Repeat
+	if j.Repeat != RepeatSelected { // a job that is taken over keeps its selection
+		j.Repeat = earlier.Repeat
+		j.Selector = earlier.Selector
+	}
 	j.Touch = earlier.Touch
 	j.KeepOutdated = earlier.KeepOutdated
 	j.DryRun = earlier.DryRun

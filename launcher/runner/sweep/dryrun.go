@@ -14,7 +14,7 @@ func (r *review) dryRun(f findings) *kind.IdleError {
 	var reasons []string
 	byReason := make(map[string][]int)
 	for index := range r.job.Sweep.Count() {
-		if !r.stateOf(index).Unfinished() {
+		if !r.isToRun(index) {
 			continue
 		}
 		why := r.reasonFor(index)

@@ -43,6 +43,9 @@ func (o *outcome) Announce(e *record.RunStarted) {
 		Resumed:    job.Resume,
 		Kept:       t.resultsByRun(),
 	}
+	if isSelective(job) {
+		e.Sweep.Unselected = t.unfinished() - t.unfinishedInRun()
+	}
 	if len(t.run) > 0 {
 		e.Sweep.First = record.PublicLine(typedCommand(job, int(t.run[0].First)))
 	}
@@ -95,7 +98,7 @@ func (o *outcome) Close(emit func(record.EventData)) {
 
 func (o *outcome) Conclude() (c kind.Conclusion) {
 	t := o.table
-	if missing := t.unfinished(); missing > 0 {
+	if missing := t.unfinishedInRun(); missing > 0 {
 		c.Missing = fmt.Errorf("the results of %d %s were not downloaded", missing, format.Plural(missing, "task"))
 	}
 

@@ -69,11 +69,15 @@ func (r *review) judgeResults(ctx context.Context, c *comparison, recalled map[i
 		}
 
 		mayRun := !r.job.Same && (r.isNamed(index) || (recalled[index] && c.values.lostInput(index, row.Run) == ""))
+		mayRun = mayRun && selects(r.job, index)
 		isWanted := v.own != "" || (mark != "" && r.job.Repeat == workload.RepeatOutdated)
 		switch {
 		case mayRun && r.job.Repeat == workload.RepeatAll:
 			r.rows[index] = tasks.Row{State: tasks.Waiting}
 			r.reasons[index] = "--all"
+		case mayRun && isSelective(r.job):
+			r.rows[index] = tasks.Row{State: tasks.Waiting}
+			r.reasons[index] = "selected"
 		case mayRun && v.unrecorded != "":
 			unrecorded[index] = v.unrecorded
 		case mayRun && isWanted:
@@ -96,7 +100,10 @@ func (r *review) repeatDeleted(moved map[string]string) error {
 	deleted, err := r.saved.Deleted(r.job.Out, moved, results.SiteFiles{Dir: r.job.SiteOut, Names: r.job.SiteOutFiles})
 	r.job.SiteOutFiles = nil // the job is saved for a take-over, which does not need them
 
-	maps.DeleteFunc(deleted, func(index int, _ string) bool { return !r.isNamed(index) || r.stateOf(index) != tasks.Done })
+	maps.DeleteFunc(deleted, func(index int, _ string) bool {
+		mayRun := r.isNamed(index) && selects(r.job, index)
+		return !mayRun || r.stateOf(index) != tasks.Done
+	})
 	r.repeat(deleted, "results were deleted")
 	return err
 }
@@ -115,7 +122,7 @@ func (r *review) judgeCheckpoints(ctx context.Context, c *comparison, f *finding
 			r.outdated = append(r.outdated, index)
 		case v.unrecorded != "" && !r.job.Same:
 			unrecorded[index] = v.unrecorded
-		case v.own != "" && !r.job.Same, v.mark() != "" && r.job.Repeat == workload.RepeatOutdated:
+		case v.own != "" && !r.job.Same, v.mark() != "" && r.job.Repeat != "":
 			changed[index] = v.mark()
 		default:
 			number := r.job.Sweep.Number(index)
@@ -238,7 +245,7 @@ func (f findings) warnings(job *workload.Job, run string, rows taskRows) (list [
 	}
 
 	advice := "to repeat those tasks, run zorilla rerun --outdated " + run + ", with any flags that you have just given"
-	if job.Repeat != "" {
+	if job.Repeat != "" && !isSelective(job) {
 		advice = "the sweep no longer names those tasks; to repeat them, run zorilla rerun --outdated " + run + " with the flags that named them"
 	}
 	warn := func(n int, problem, advice string) {

@@ -94,6 +94,13 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 		if readErr != nil {
 			return nil, readErr
 		}
+		isNewRun := saved == nil && !job.Resume
+		if isSelective(job) && isNewRun {
+			if err := applySelector(job, p.rows); err != nil {
+				p.rows.Close()
+				return nil, err
+			}
+		}
 		p.recalled = recallable(job, p.rows)
 	}
 	err := p.findInputs()
@@ -138,6 +145,7 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 		r.reportAdded()
 		r.skipUnnamed()
 		r.skipWithdrawn()
+		r.resetSelected()
 	}
 
 	if err := p.compare(ctx, stateDir, app); err != nil {
@@ -162,7 +170,7 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 	hasChanges := len(r.rows)+len(r.marks)+len(r.accepted) > 0 || hasUnplaced(job)
 	if r.remaining() == 0 && !hasChanges && p.rows.WasClosed() { // leave the output directory untouched
 		defer p.rows.Close()
-		return &kind.IdleError{Err: nothingToRun(job.Sweep, p.rows), Warnings: p.findings.warnings(job, job.EarlierRun, p.rows)}
+		return &kind.IdleError{Err: nothingToRun(job, p.rows), Warnings: p.findings.warnings(job, job.EarlierRun, p.rows)}
 	}
 	p.remaining = max(1, r.remaining())
 	job.Workers = min(job.Workers, p.remaining)
@@ -373,13 +381,13 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 	p.review = nil
 
 	t.before = t.dir.Count(tasks.Done)
-	t.run = t.dir.Missing()
+	t.run = tasksToRun(p.job, t.dir)
 	if len(t.run) == 0 {
-		if p.job.EarlierRun != "" && t.dir.Count(tasks.Skipped) == 0 {
+		if p.job.EarlierRun != "" && t.before == t.tasks.Count() {
 			follow.TidyFinished(out)
 		}
 		if !hasWork {
-			err := nothingToRun(t.tasks, t.dir)
+			err := nothingToRun(p.job, t.dir)
 			if p.job.InPlace && hadWaiting {
 				err = hint.Errorf(err, "to put the results of the other tasks in place, run zorilla rerun %s", p.job.EarlierRun)
 			}

@@ -107,7 +107,7 @@ func (r *review) checkName() error {
 // given because its program read it. The rerun is then probably in another terminal.
 func (r *review) checkVariables() error {
 	job := r.job
-	isIntended := job.Repeat != "" || job.Touch
+	isIntended := (job.Repeat != "" && !isSelective(job)) || job.Touch
 	if isIntended || r.remaining() == 0 {
 		return nil
 	}
@@ -147,13 +147,18 @@ func (r *review) stateOf(index int) tasks.State {
 	return r.saved.State(index)
 }
 
+// isToRun reports whether a task runs after the review.
+func (r *review) isToRun(index int) bool {
+	return r.stateOf(index).Unfinished() && selects(r.job, index)
+}
+
 // checkpointed yields the index of each task that is to run and has a checkpoint, and that checkpoint's origin.
 func (r *review) checkpointed(yield func(index int, from checkpoints.Origin) bool) {
 	indexOf := r.job.Sweep.Indexer()
 	for number, from := range checkpoints.Origins(r.job.Out) {
 		index := indexOf(number)
-		isToRun := index >= 0 && r.isNamed(index) && r.stateOf(index) != tasks.Done
-		if isToRun && !yield(index, from) {
+		isNamed := index >= 0 && r.isNamed(index)
+		if isNamed && r.isToRun(index) && !yield(index, from) {
 			return
 		}
 	}
@@ -239,8 +244,17 @@ func (r *review) shown(file string) string {
 }
 
 // remaining returns the number of tasks that are to run.
-func (r *review) remaining() int {
-	n := r.saved.Unfinished()
+func (r *review) remaining() (n int) {
+	if isSelective(r.job) {
+		for _, index := range r.job.Selected {
+			if r.isToRun(index) {
+				n++
+			}
+		}
+		return n
+	}
+
+	n = r.saved.Unfinished()
 	for index, row := range r.rows {
 		if r.saved.State(index).Unfinished() {
 			n--

@@ -418,6 +418,10 @@ func (r *Run) setExtracted(batch control.ExtractedBatch) ([]int, error) {
 // request.
 func (r *Run) ReportDemand() {
 	deferred, _ := r.pass.counts()
+	if isSelective(r.job) { // the review has set all selected tasks to waiting
+		r.env.Demand.Tasks(max(0, r.table.countInRun(tasks.Waiting)-deferred))
+		return
+	}
 	left := max(0, r.table.dir.Count(tasks.Waiting)-deferred)
 
 	// In a rerun, also count the tasks that the task table still lists as failed or stopped, because they will run again.
@@ -456,7 +460,7 @@ func (r *Run) Close() {
 }
 
 // HasUnstarted implements [kind.Run]. A sweep leaves tasks after too many failures.
-func (r *Run) HasUnstarted() bool { return r.table.dir.Count(tasks.Waiting) > 0 }
+func (r *Run) HasUnstarted() bool { return r.table.countInRun(tasks.Waiting) > 0 }
 
 // HasStored implements [kind.Run]. The rows of an earlier run do not count, since a rerun may repeat their tasks.
 func (r *Run) HasStored(b *wire.HeldBundle) bool {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/runner/attempt"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -147,7 +149,12 @@ type taskRows interface {
 }
 
 // nothingToRun returns the error for the rerun of a sweep whose tasks are all done or skipped.
-func nothingToRun(list *tasks.Sweep, rows taskRows) error {
+func nothingToRun(job *workload.Job, rows taskRows) error {
+	if isSelective(job) {
+		return errNoneSelected
+	}
+
+	list := job.Sweep
 	err := fmt.Errorf("all %d tasks are done, so there is nothing to run again", list.Count())
 	if list.Count() == 1 {
 		err = errors.New("the task is done, so there is nothing to run again")
@@ -158,8 +165,25 @@ func nothingToRun(list *tasks.Sweep, rows taskRows) error {
 	return err
 }
 
-// allEnded reports whether all tasks of a sweep have ended by themselves.
-func (t *table) allEnded() bool { return t.dir.Count(tasks.Waiting)+t.dir.Count(tasks.Stopped) == 0 }
+// countInRun returns how many tasks of this run are in one of the states.
+func (t *table) countInRun(states ...tasks.State) (n int) {
+	for _, part := range t.run {
+		for i := range part.Count {
+			if slices.Contains(states, t.dir.State(int(part.First+i))) {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// unfinishedInRun returns how many tasks of this run are unfinished.
+func (t *table) unfinishedInRun() int {
+	return t.countInRun(tasks.Waiting, tasks.Failed, tasks.Stopped)
+}
+
+// allEnded reports whether all tasks of this run have ended by themselves.
+func (t *table) allEnded() bool { return t.countInRun(tasks.Waiting, tasks.Stopped) == 0 }
 
 // Exit statuses that follow the conventions of a shell.
 const (

@@ -28,9 +28,18 @@ const (
 	Stopped State = "stopped" // the task was running when its run was stopped
 	Skipped State = "skipped" // the task is not done, and the flags of the latest run do not name it
 
-	// running appears only in tasks.csv, while a launcher writes it.
-	running State = "running"
+	// Running is never stored. Only a launcher knows it, and shows it in tasks.csv.
+	Running State = "running"
 )
+
+// StateNames returns the names of all states.
+func StateNames() []string {
+	names := []string{string(Running)}
+	for _, s := range states {
+		names = append(names, string(s))
+	}
+	return names
+}
 
 // Ended reports whether a task in state s has an outcome.
 func (s State) Ended() bool { return s == Done || s == Failed || s == Stopped }

@@ -125,22 +125,26 @@ func (t *Table) Count(s State) int {
 func (t *Table) Unfinished() int { return t.sweep.Count() - t.done - t.skipped }
 
 // head returns the names of the columns that precede those for keys.
-// A column of --table gets the prefix "table." if another column has its name.
 func (t *Table) head() []string {
-	head := []string{columns[0]}
-	for _, p := range t.sweep.Params {
+	return slices.Concat(columns[:1], t.sweep.ParamColumns(), columns[1:len(columns)-2])
+}
+
+// ParamColumns returns the name in tasks.csv of each parameter. A column of --table gets the prefix "table." if another
+// column has its name.
+func (s *Sweep) ParamColumns() (names []string) {
+	for _, p := range s.Params {
 		isTaken := func(name string) bool {
-			isOtherParam := name != p.Name && t.sweep.placeholder(name) != noPlaceholder
-			return slices.Contains(columns, name) || (name == eachColumn && t.sweep.Each() >= 0) || isOtherParam
+			isOtherParam := name != p.Name && s.placeholder(name) != noPlaceholder
+			return slices.Contains(columns, name) || (name == eachColumn && s.Each() >= 0) || isOtherParam
 		}
 
 		name := cmp.Or(p.Name, eachColumn)
 		for p.Column && isTaken(name) {
 			name = "table." + name
 		}
-		head = append(head, name)
+		names = append(names, name)
 	}
-	return append(head, columns[1:len(columns)-2]...)
+	return names
 }
 
 // Keys returns the keys of the JSON objects that the tasks printed, which have their own columns. The keys
@@ -268,7 +272,7 @@ func (t *Table) Write(w io.Writer) error {
 	for i := range t.sweep.Count() {
 		row := t.Row(i)
 		if at, ok := t.running[i]; ok {
-			row = Row{State: running, Site: at.Site, Host: at.Host}
+			row = Row{State: Running, Site: at.Site, Host: at.Host}
 		}
 		clear(values)
 		for _, f := range row.Fields() {

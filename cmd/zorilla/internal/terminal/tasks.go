@@ -154,10 +154,11 @@ func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 	if d.Resumed {
 		return fmt.Sprintf("taking over from a launcher that was killed; %d of %d results are already on this machine", d.Done, d.Tasks)
 	}
-	if d.EarlierRun != "" && d.Done == d.Tasks {
+	left := d.Tasks - d.Done - d.Unselected
+	if d.EarlierRun != "" && left == 0 {
 		return "no task has to run again; updating the output directory"
 	}
-	if left := d.Tasks - d.Done; d.EarlierRun != "" {
+	if d.EarlierRun != "" {
 		return fmt.Sprintf("rerunning %d of %d tasks, starting with: %s", left, d.Tasks, d.First)
 	}
 	return fmt.Sprintf("%d %s, starting with: %s", d.Tasks, format.Plural(d.Tasks, "task"), d.First)
