@@ -235,6 +235,7 @@ const (
 	OutcomeApp         = record.OutcomeApp         // the program failed
 	OutcomeUsage       = record.OutcomeUsage       // the Spec has a mistake
 	OutcomeSites       = record.OutcomeSites       // the sites failed, or results are missing
+	OutcomeCancelled   = record.OutcomeCancelled   // the user has cancelled tasks of the sweep
 	OutcomeLimit       = record.OutcomeLimit       // a limit that the user has set ended the job
 	OutcomeInterrupted = record.OutcomeInterrupted // the job was cancelled
 )

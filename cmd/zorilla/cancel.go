@@ -16,30 +16,51 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
+// cancelTimeout limits the wait for a launcher's answer.
+const cancelTimeout = 10 * time.Second
+
 func cancelCommand(stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "cancel",
-		Usage:     "stop a run",
-		UsageText: "[flags] RUN",
+		Usage:     "stop a run, or some tasks of a sweep",
+		UsageText: "[flags] RUN [SELECTOR...]",
 		Description: `Has the same effect as Ctrl-C in the run's terminal: the run stops its workers, collects
 their files, and cleans up its sites. cancel returns without waiting for that. Any unique
 prefix of a run's name is accepted. zorilla-last is your newest run in this directory.
 
+With a SELECTOR, it cancels only those tasks, and the others continue. A selector has numbers
+(25-36), values (T=15) or states (state=running). A plain rerun leaves cancelled tasks out.
+This also works after the run has ended; see "zorilla help steering".
+
 Examples:
    zorilla cancel zorilla-last
-   zorilla cancel --now ab12
+   zorilla cancel ab12 25-36
+   zorilla cancel --drop ab12 T=15
 
-Exit status: 0 if the run is stopping or has ended; 2 if there is no such run; 3 if its
-launcher was killed, in which case "zorilla gc RUN" cleans up.`,
+Exit status: 0 if the run is stopping or has ended, or the tasks are cancelled; 2 if there
+is no such run, task or value; 3 if the run's launcher was killed, in which case
+"zorilla gc RUN" cleans up.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "now", Usage: "kill the workers at once, and discard their files"},
+			&cli.BoolFlag{Name: "drop", Usage: "also remove the selected tasks from the table and the report"},
 		},
 		Action: func(ctx context.Context, c *cli.Command) error {
+			if c.NArg() > 1 || c.Bool("drop") {
+				return cancelTasks(ctx, c, stderr)
+			}
+
+			state, err := openState()
+			if err == nil {
+				err = checkRunComesFirst(c, state)
+			}
+			if err != nil {
+				return err
+			}
 			info, launcher, err := controlOf(c)
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+			ctx, cancel := context.WithTimeout(ctx, cancelTimeout)
 			defer cancel()
 			err = launcher.Cancel(ctx, c.Bool("now"))
 			if errors.Is(err, record.ErrNotRunning) {

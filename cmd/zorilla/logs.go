@@ -265,11 +265,7 @@ func copyOutput(path string, w io.Writer) error {
 
 // selectTasks applies a selector to the run's sweep, to which a later run may have added tasks.
 func (p logPrinter) selectTasks(ctx context.Context, words []string) (selection, error) {
-	runs, err := p.state.Runs()
-	if err != nil {
-		return selection{}, err
-	}
-	latest, err := latestRunOf(runs, p.run)
+	latest, err := newestOfSweep(p.state, p.run)
 	if err != nil {
 		return selection{}, err
 	}

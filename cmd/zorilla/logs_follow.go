@@ -148,6 +148,14 @@ func (f *logFollower) followTasks(ctx context.Context, sweep *tasks.Sweep, words
 			}
 		}
 
+		for _, number := range ends.cancelled {
+			if awaited[number] {
+				f.screen.Printf("task %d was cancelled", number)
+				delete(awaited, number)
+			}
+		}
+		ends.cancelled = nil
+
 		switch {
 		case showsAll:
 			return false, nil
@@ -213,9 +221,10 @@ func (f *logFollower) finish(number int) error {
 
 // taskEnds finds the tasks of a sweep that have ended. Its maps have task numbers as keys.
 type taskEnds struct {
-	events   *record.Tail
-	pending  map[int]bool
-	reported map[int]bool
+	events    *record.Tail
+	pending   map[int]bool
+	reported  map[int]bool
+	cancelled []int // no event will report their ends
 }
 
 // newTaskEnds begins with the tasks that are done, because those of an earlier run have no events.
@@ -230,6 +239,8 @@ func newTaskEnds(run record.RunInfo, sweep *tasks.Sweep) (*taskEnds, error) {
 	for index := range sweep.Count() {
 		if table.State(index) == tasks.Done {
 			t.pending[sweep.Number(index)] = true
+		} else if table.State(index).IsCancelled() {
+			t.cancelled = append(t.cancelled, sweep.Number(index))
 		}
 	}
 	return t, nil
@@ -255,6 +266,8 @@ func (t *taskEnds) add(e record.Event) {
 				t.pending[task.Task] = true
 			}
 		}
+	case record.TasksCancelled:
+		t.cancelled = append(t.cancelled, d.Numbers...)
 	case record.TasksRequeued:
 		for _, number := range d.Numbers {
 			delete(t.pending, number)

@@ -28,8 +28,8 @@ const runHelp = `Examples:
    zorilla run --gpus 1 train.slurm              # a job script, on any site
 
 Exit status: 0, or the program's own; 2 for a mistake in the command; 3 if sites
-failed or results are missing; 4 if a limit was reached; 130 if interrupted.
-For details, run "zorilla help TOPIC". "zorilla help" lists the topics.`
+failed or results are missing; 4 for a limit or cancelled tasks; 130 if interrupted.
+For details, see "zorilla help" and "zorilla help TOPIC".`
 
 func runCommand(stdout, stderr *os.File) *cli.Command {
 	var r workload.Request

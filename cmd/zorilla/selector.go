@@ -42,6 +42,15 @@ func checkRunComesFirst(c *cli.Command, state *record.State) error {
 	return hint.Errorf(err, "name the run before its tasks, as in %s %s %s", c.FullName(), record.LastOut, usershell.Quote(c.Args().First()))
 }
 
+// newestOfSweep returns the newest run of the sweep to which a run belongs. That one may have added tasks.
+func newestOfSweep(state *record.State, info record.RunInfo) (record.RunInfo, error) {
+	runs, err := state.Runs()
+	if err != nil {
+		return info, err
+	}
+	return latestRunOf(runs, info)
+}
+
 // A selection is the result of a selector.
 type selection struct {
 	numbers []int        // in the order of the sweep
@@ -74,10 +83,7 @@ func selectTasks(ctx context.Context, latest record.RunInfo, words []string) (se
 		return selection{}, err
 	}
 	indices, err := s.Select(sweep, func(index int) tasks.State {
-		if found.running[sweep.Number(index)] {
-			return tasks.Running
-		}
-		return table.State(index)
+		return table.State(index).Shown(found.running[sweep.Number(index)])
 	})
 	if err != nil {
 		return selection{}, &usageError{err: err}

@@ -15,14 +15,15 @@ import (
 
 // The routes of a run.
 const (
-	statusRoute    Route[None, record.Status]   = "GET /v1/run/status"
-	overlayRoute   Route[None, record.Overlay]  = "GET /v1/run/overlay"
-	eventsRoute    StreamRoute[None, None]      = "GET /v1/run/events"
-	cancelRoute    Route[StopRequest, None]     = "POST /v1/run/cancel"
-	redialRoute    StreamRoute[None, None]      = "POST /v1/run/redial"
-	runningRoute   Route[None, []hostTasks]     = "GET /v1/run/running"
-	tailRoute      Route[TailRequest, Tail]     = "POST /v1/run/tail"
-	extractedRoute Route[ExtractedBatch, []int] = "POST /v1/run/extracted"
+	statusRoute      Route[None, record.Status]        = "GET /v1/run/status"
+	overlayRoute     Route[None, record.Overlay]       = "GET /v1/run/overlay"
+	eventsRoute      StreamRoute[None, None]           = "GET /v1/run/events"
+	cancelRoute      Route[StopRequest, None]          = "POST /v1/run/cancel"
+	redialRoute      StreamRoute[None, None]           = "POST /v1/run/redial"
+	runningRoute     Route[None, []hostTasks]          = "GET /v1/run/running"
+	tailRoute        Route[TailRequest, Tail]          = "POST /v1/run/tail"
+	extractedRoute   Route[ExtractedBatch, []int]      = "POST /v1/run/extracted"
+	cancelTasksRoute Route[CancelRequest, CancelReply] = "POST /v1/run/cancel-tasks"
 )
 
 // A StopRequest asks to end a run or a session.
@@ -63,6 +64,8 @@ type RunActions struct {
 	// SetExtracted stores a batch in the table, and returns the numbers of its tasks that have run again. It is nil if
 	// the run is not a sweep.
 	SetExtracted func(ExtractedBatch) ([]int, error)
+	// CancelTasks cancels tasks; see [RunClient.CancelTasks]. It is nil if the run is not a sweep.
+	CancelTasks func(ctx context.Context, request CancelRequest) (CancelReply, error)
 	// Guests manages the guests of the session.
 	Guests Inviter
 }
@@ -89,6 +92,7 @@ func runAPI(dir *record.Dir, actions RunActions) *API {
 	runningRoute.Handle(api, h.running)
 	tailRoute.Handle(api, h.tail)
 	extractedRoute.Handle(api, h.extracted)
+	cancelTasksRoute.Handle(api, h.cancelTasks)
 	guestsRoute.Handle(api, h.guests)
 	inviteRoute.Handle(api, h.invite)
 	revokeRoute.Handle(api, h.revoke)

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"path/filepath"
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // A RunClient sends requests to the launcher of a run. If the launcher is not running, its methods return
@@ -37,6 +39,14 @@ func newRunClient(name, dir string) *RunClient {
 		dir:    dir,
 		client: &Client{Dial: Socket(filepath.Join(dir, record.ControlSocket))},
 	}
+}
+
+// On returns a client for the same run that connects on the network of sys.
+func (c *RunClient) On(sys system.Network) *RunClient {
+	dial := func(ctx context.Context) (net.Conn, error) {
+		return sys.Dial(ctx, "unix", filepath.Join(c.dir, record.ControlSocket))
+	}
+	return &RunClient{name: c.name, dir: c.dir, client: &Client{Dial: dial}}
 }
 
 // Inner returns a client for a job that runs inside this session and is not listed as a run of its own.

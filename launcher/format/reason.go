@@ -113,6 +113,8 @@ func Reason(r wire.Reason) string {
 		return "superseded"
 	case wire.ReasonHistoryDiverged:
 		return "the worker saw events of the pool that were lost when another node took over the job"
+	case wire.ReasonTaskCancelled:
+		return "the task was cancelled"
 	case wire.ReasonJobEnded:
 		return r.Name
 	case wire.ReasonResultsPileUp:

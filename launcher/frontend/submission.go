@@ -8,11 +8,13 @@ import (
 	"os"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/runner/sweep"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -294,4 +296,9 @@ func killedSession(cfg Config, state *record.State, name string) (runner.Config,
 // remain or if tasks have to run first.
 func FinishInPlace(run record.RunInfo, acceptsCode bool, report func(inplace.Line)) (bool, error) {
 	return runner.FinishInPlace(run, acceptsCode, report)
+}
+
+// CancelEnded cancels tasks of a sweep that has no launcher; see [sweep.CancelEnded]. It also returns notes for the user.
+func CancelEnded(state *record.State, run record.RunInfo, request control.CancelRequest) (control.CancelReply, []string, error) {
+	return sweep.CancelEnded(state, run, request)
 }

@@ -304,7 +304,7 @@ func (JobSubmitted) EventType() string { return "submitted" }
 // RunEnded reports how a run ended, and is its last event.
 type RunEnded struct {
 	// Outcome is "ok", "app" (the program failed), "usage" (invalid input), "sites" (no resources, or they
-	// failed), "limit" (a limit that the user set was reached) or "interrupted"
+	// failed), "limit" (a limit that the user set was reached), "cancelled" (tasks were cancelled) or "interrupted"
 	Outcome Outcome `json:"outcome"`
 	Exit    int     `json:"exit"`                       // exit status of the zorilla command
 	Error   string  `json:"error,omitempty"`            // why the run failed, in printed form

@@ -16,6 +16,7 @@ type SweepStarted struct {
 	Done       int    `json:"done,omitempty"`        // number of tasks completed by the earlier run that this run continues
 	EarlierRun string `json:"earlier_run,omitempty"` // name of the earlier run that this run continues, if any
 
+	Cancelled  int `json:"cancelled,omitempty"`  // number of tasks that were cancelled earlier, and do not run
 	Unselected int `json:"unselected,omitempty"` // number of unfinished tasks that do not run, because the rerun has a selector
 
 	Resumed bool `json:"resumed,omitempty"` // true if the same run continues under a new launcher
@@ -105,6 +106,7 @@ type TasksStatus struct {
 	Done        int `json:"done"`
 	Failed      int `json:"failed"`
 	Stopped     int `json:"stopped,omitempty"`     // number of tasks that were running when the run was stopped
+	Cancelled   int `json:"cancelled,omitempty"`   // number of tasks that the user has cancelled
 	Undelivered int `json:"undelivered,omitempty"` // number of tasks whose results were not delivered and remain on a host
 
 	// Remaining is the estimated remaining time in seconds, at the rate so far. It is 0 if that rate supports no estimate.
@@ -117,6 +119,9 @@ type TasksStatus struct {
 	// Oldest lists up to [MaxOldest] running tasks, the oldest first. Only a running launcher reports them.
 	Oldest []RunningTask `json:"oldest,omitempty"`
 }
+
+// Left returns the number of tasks that have no outcome.
+func (t *TasksStatus) Left() int { return t.Tasks - t.Done - t.Failed - t.Stopped - t.Cancelled }
 
 // MaxOldest limits [TasksStatus].Oldest.
 const MaxOldest = 5
@@ -216,12 +221,13 @@ func (t *tasksTally) status(slots int) *TasksStatus {
 		Done:        t.Sweep.Done + t.Done,
 		Failed:      t.Failed,
 		Stopped:     t.Stopped,
+		Cancelled:   t.Sweep.Cancelled,
 		Undelivered: t.Undelivered,
 		Longest:     t.Longest,
 	}
 
 	// The first tasks to end are the quickest ones, and the last round lasts as long as its slowest task.
-	left := s.Tasks - s.Done - s.Failed - s.Stopped - t.Sweep.Unselected
+	left := s.Left() - t.Sweep.Unselected
 	hasRate := t.Ended >= slots && slots > 0 && !t.First.IsZero()
 	if hasRate && left > slots {
 		s.Remaining = t.Last.Sub(t.First).Seconds() / float64(t.Ended) * float64(left)

@@ -14,6 +14,10 @@ const (
 	OutcomeLimit       = job.Limit
 	OutcomeInterrupted = job.Interrupted
 
+	// OutcomeCancelled replaces OutcomeOK and OutcomeApp for a sweep that has cancelled tasks.
+	OutcomeCancelled Outcome = "cancelled"
+
+	ExitCancelled   = job.ExitLimit
 	ExitUsage       = job.ExitUsage
 	ExitSites       = job.ExitSites
 	ExitInterrupted = job.ExitInterrupted
@@ -29,6 +33,8 @@ func OutcomeText(outcome Outcome, notStarted bool) string {
 		return "interrupted"
 	case outcome == OutcomeLimit:
 		return "stopped at limit"
+	case outcome == OutcomeCancelled:
+		return "tasks cancelled"
 	case notStarted:
 		return "failed to start"
 	case outcome == OutcomeSites:

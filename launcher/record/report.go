@@ -85,6 +85,7 @@ type SweepReport struct {
 	Done        int           `json:"done"`
 	Failed      int           `json:"failed"`
 	Stopped     int           `json:"stopped,omitempty"`     // tasks that were running when the run was stopped
+	Cancelled   int           `json:"cancelled,omitempty"`   // tasks that the user has cancelled; dropped ones are in no count
 	Busy        float64       `json:"busy_s"`                // total run time of this run's tasks in seconds
 	EarlierRun  string        `json:"earlier_run,omitempty"` // name of the earlier run whose remaining tasks this run executed
 	Undelivered []Undelivered `json:"undelivered,omitempty"` // results that remain on hosts

@@ -132,6 +132,12 @@ func (t *Tally) Add(e Event) {
 	if t.Name == "" {
 		t.Name = e.Run
 	}
+	if d, ok := e.Data.(TasksCancelled); ok { // it may come days after the end, so the meter must not see its time
+		if t.Tasks != nil {
+			t.Tasks.cancel(d)
+		}
+		return
+	}
 	t.Meter.add(e, t.Tasks != nil)
 
 	switch d := e.Data.(type) {
@@ -358,14 +364,8 @@ func (t *Tally) Report() Report {
 		r.Idle = t.End.Idle
 	}
 	if s.Sweep != nil {
-		r.Sweep = &SweepReport{
-			Tasks:      s.Sweep.Tasks,
-			Done:       s.Sweep.Done,
-			Failed:     s.Sweep.Failed,
-			Stopped:    s.Sweep.Stopped,
-			Busy:       t.Tasks.Busy,
-			EarlierRun: t.Tasks.Sweep.EarlierRun,
-		}
+		r.Sweep = &SweepReport{Busy: t.Tasks.Busy, EarlierRun: t.Tasks.Sweep.EarlierRun}
+		r.Sweep.setCounts(s.Sweep)
 	}
 	r.Checkpoints = t.Checkpoints.list(true)
 	r.Image = t.Image

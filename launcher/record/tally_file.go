@@ -22,7 +22,7 @@ import (
 const (
 	tallySuffix = ".tally" // appended to the path of the events file
 	// tallyVersion identifies the format. Increase it when [Tally] or the effect of [Tally.Add] changes.
-	tallyVersion = 6
+	tallyVersion = 7
 	// tallyInterval is the minimum number of bytes by which the events file grows between two saves.
 	tallyInterval = 1 << 20
 	// maxTally is the size in bytes above which a tally is not saved again, because that would stall the

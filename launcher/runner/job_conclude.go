@@ -49,6 +49,12 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 		}
 	}
 
+	ranToEnd := r.Outcome == record.OutcomeOK || r.Outcome == record.OutcomeApp
+	if ranToEnd && found.HasCancelled {
+		r.Outcome = record.OutcomeCancelled
+		r.Exit = record.ExitCancelled
+	}
+
 	for _, w := range found.Warnings {
 		j.events.Emit(w)
 	}
@@ -110,7 +116,7 @@ func (j *jobRun) lastEvent(r Result, end core.JobEnded, err error) record.Event 
 	if err == nil {
 		last.Stopped = format.SweepStopped(end.Reason)
 		_, onlyCount := r.Err.(countError) //nolint:errorlint // a joined error has more to report
-		last.Reported = onlyCount && (r.Outcome == record.OutcomeApp || last.Stopped.Text != "")
+		last.Reported = onlyCount && (end.Outcome == record.OutcomeApp || last.Stopped.Text != "")
 	}
 	return record.Event{Time: time.Now(), Run: j.name, Data: last}
 }
@@ -180,14 +186,15 @@ func (j *jobRun) hasStarted() bool {
 // neverStarted reports whether a job with result r failed before its program started anywhere.
 func (j *jobRun) neverStarted(r Result) bool {
 	mayHaveRun := j.hasStarted() || j.job.Resume || j.resumable
-	return r.Exit != 0 && !mayHaveRun
+	hasFailed := r.Exit != 0 && r.Outcome != record.OutcomeCancelled
+	return hasFailed && !mayHaveRun
 }
 
 // fail records that a file is missing from the output directory, and turns a successful result into a
 // failure.
 func (r *Result) fail(err error) {
 	r.Err = errors.Join(r.Err, err)
-	if r.Exit == 0 {
+	if r.Exit == 0 || r.Outcome == record.OutcomeCancelled {
 		r.Outcome = record.OutcomeSites
 		r.Exit = record.ExitSites
 	}

@@ -140,6 +140,9 @@ func (j *jobRun) decline(err error) Result {
 		return j.refuse(record.OutcomeSites, record.ExitSites, errors.Join(err, conflicts.Err()))
 	}
 	emit(record.Noted{Text: err.Error()})
+	if idle.HasCancelled {
+		return j.refuse(record.OutcomeCancelled, record.ExitCancelled, nil)
+	}
 	return j.refuse(record.OutcomeOK, 0, nil)
 }
 
@@ -184,7 +187,7 @@ func FinishInPlace(run record.RunInfo, acceptsCode bool, report func(inplace.Lin
 		r.Unsuccessful = dir.Unsuccessful()
 		if hasTasksToRun {
 			mayRunAgain = r.Unsuccessful
-		} else if dir.Count(tasks.Skipped) == 0 { // a skipped task may still continue from its checkpoint
+		} else if dir.Count(tasks.Skipped)+dir.Count(tasks.Cancelled) == 0 { // such a task may still continue from its checkpoint
 			follow.TidyFinished(out)
 		}
 	} else if !errors.Is(err, workload.ErrNoSweep) {

@@ -52,6 +52,8 @@ var messageTypes = typesByKind(
 	new(SiteWorkers),
 	new(SiteTasks),
 	new(Delivered),
+	new(CancelTasks),
+	new(TasksCancelled),
 	new(ResultsLost),
 	new(Open),
 	new(Accepted),

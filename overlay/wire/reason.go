@@ -195,6 +195,7 @@ const (
 	ReasonOlderJob          ReasonCode = "older-job"          // an older job needs the slots
 	ReasonSuperseded        ReasonCode = "superseded"         // a newer attempt has replaced this one
 	ReasonHistoryDiverged   ReasonCode = "history-diverged"   // the pilot has membership events that were lost in a change of the primary
+	ReasonTaskCancelled     ReasonCode = "task-cancelled"     // the user has cancelled the task
 	ReasonJobEnded          ReasonCode = "job-ended"          // the job is ending; Reason.Name holds its outcome
 	ReasonResultsPileUp     ReasonCode = "results-pile-up"    // the pilot has no place for further results
 	ReasonEnoughWorkers     ReasonCode = "enough-workers"     // the job does not need this worker

@@ -86,6 +86,9 @@ func (e Exit) OK() bool { return e.Reason == ExitProgram && e.Code == 0 && e.Sig
 // a program that saves its state on SIGTERM may exit with 0.
 func (e Exit) Stopped() bool { return e.Reason == ExitKilled && e.Why.Code == ReasonJobEnded }
 
+// Cancelled reports whether a task was stopped, or did not start, because the user has cancelled it.
+func (e Exit) Cancelled() bool { return e.Why.Code == ReasonTaskCancelled }
+
 // Validate reports the first field that is out of its limits.
 func (e *Exit) Validate() error {
 	if e.Reason < ExitProgram || e.Reason > ExitLimit {

@@ -61,6 +61,8 @@ type primary struct {
 	closed   *wire.Closed       // the signed Closed message; nil until the job has ended
 	losses   []wire.ResultsLost // on a manager: the losses that have not been reported to the launcher
 
+	cancellations cancellations
+
 	lossReports int // on a launcher: see maxLossReports
 
 	appointer   *appointer            // chooses the nodes that stand in for this launcher; nil if the job has none
@@ -118,6 +120,10 @@ func (js *jobs) receiveJob(now mono.Instant, from wire.NodeID, site string, m wi
 		js.receiveRanks(now, from, m)
 	case *wire.Delivered:
 		js.receiveDelivered(from, m)
+	case *wire.CancelTasks:
+		js.receiveCancelTasks(now, from, m)
+	case *wire.TasksCancelled:
+		js.receiveTasksCancelled(from, m)
 	case *wire.SiteTasks:
 		js.receiveSiteTasks(now, from, site, m)
 	case *wire.ResultsLost:
@@ -519,6 +525,9 @@ func (js *jobs) tickJobs(now mono.Instant) {
 		p.Tick(now, js.out.jobEffects())
 		js.absorbJob(now, p)
 		js.appoint(now, p)
+		if at := js.announceCancelled(now, p); at != 0 {
+			next = min(next, at)
+		}
 	}
 
 	js.primaries = slices.DeleteFunc(js.primaries, func(p *primary) bool { return p.Finished() })

@@ -31,11 +31,12 @@ const (
 // managerRole is this node's state as a standby manager of one job.
 type managerRole struct {
 	*wire.Appointment
-	latest       job.Latest    // the newest advert of a launcher
-	leader       wire.NodeID   // the launcher, or the manager earlier in the order of succession, that was heard last
-	leaderSeenAt mono.Instant  // time of its last heartbeat
-	age          time.Duration // for how long heartbeats have arrived since the appointment was last renewed
-	delivered    []wire.Range  // the tasks or ranks whose results have reached the launcher since the appointment
+	latest       job.Latest     // the newest advert of a launcher
+	leader       wire.NodeID    // the launcher, or the manager earlier in the order of succession, that was heard last
+	leaderSeenAt mono.Instant   // time of its last heartbeat
+	age          time.Duration  // for how long heartbeats have arrived since the appointment was last renewed
+	delivered    []wire.Range   // the tasks or ranks whose results have reached the launcher since the appointment
+	cancelled    []wire.TaskSet // the cancelled tasks of a sweep; a new appointment does not replace them
 
 	successors []wire.NodeID // the pilots that this node has appointed while it manages the job
 	informAt   mono.Instant  // when it next updates the other managers
@@ -461,6 +462,9 @@ func (js *jobs) takeOver(now mono.Instant, role *managerRole) bool {
 	// have reached the launcher since then. See TestManagerSkipsDeliveredWork.
 	if sweep := p.Sweep(); sweep != nil {
 		sweep.Dispatcher().Takeover.MarkDelivered(role.delivered)
+		for _, set := range role.cancelled {
+			p.cancelTasks(set.Ranges())
+		}
 	}
 	if gang := p.Gang(); gang != nil {
 		gang.Inherit(now, withDone(role.ranks, role.delivered))

@@ -371,6 +371,9 @@ func (js *jobs) lead(now mono.Instant, spec job.Spec) (*primary, error) {
 	}
 
 	p := &primary{Primary: jp, id: spec.ID, appointer: a}
+	if spec.Sweep != nil {
+		p.cancelTasks(spec.Sweep.Cancelled)
+	}
 	js.primaries = append(js.primaries, p)
 	return p, nil
 }

@@ -206,6 +206,7 @@ func (a *attempt) runTask(ctx context.Context, w workerSettings, l *taskLaunch) 
 	}
 
 	stopped := a.killer.mayHaveStopped(l.exitedAt) || exit.Reason == wire.ExitDrained || exit.Reason == wire.ExitLimit
+	stopped = stopped || exit.Cancelled()
 	l.follower.End(stopped && err == nil, exit)
 	l.follower.Finish(a.ctx, stopped || !exit.OK())
 	return exit, err
@@ -232,11 +233,17 @@ func (a *attempt) runTaskProcess(ctx context.Context, w workerSettings, l *taskL
 	if ctx.Err() != nil {
 		return wire.Exit{Reason: wire.ExitDrained}, nil
 	}
+	cancelled := &a.tasks.cancelled
+	if cancelled.has(l.task.index) {
+		return cancelledExit, nil
+	}
 	proc, err := l.start(l.slot.starting, w)
 	if err != nil {
 		return wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}, l.driver.failure()
 	}
 	a.killer.track(proc)
+	cancelled.track(proc, l.task.index)
+	defer cancelled.untrack(proc)
 
 	var timedOut atomic.Bool
 	if limit := w.program.Walltime; limit > 0 {
@@ -261,6 +268,10 @@ func (a *attempt) runTaskProcess(ctx context.Context, w workerSettings, l *taskL
 	if timedOut.Load() && end.Killed {
 		exit.Reason = wire.ExitLimit
 		exit.Why = wire.Reason{Code: wire.ReasonOverTime}
+	}
+	if end.Killed && cancelled.has(l.task.index) {
+		exit.Reason = wire.ExitKilled
+		exit.Why = cancelledExit.Why
 	}
 	return exit, nil
 }
@@ -300,9 +311,13 @@ func (a *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunc
 		}
 	}
 
-	end.Exit = wire.Exit{Reason: wire.ExitDrained}
-	if !drained {
+	switch {
+	case !drained:
 		end.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
+	case end.Exit.Cancelled():
+		end.Exit = cancelledExit
+	default:
+		end.Exit = wire.Exit{Reason: wire.ExitDrained}
 	}
 	a.discardTaskOutput(l.slot)
 	a.tasks.ended(l.task, end, taskResult{})

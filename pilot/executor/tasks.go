@@ -21,11 +21,12 @@ import (
 // tasks is the queue of a sweep's tasks that this pilot has received and not yet started. The job's
 // workers take them one at a time.
 type tasks struct {
-	results *bundles
-	kept    keptInputs
-	running runningTasks
-	ctx     context.Context // context for all work on these tasks
-	cancel  context.CancelFunc
+	results   *bundles
+	kept      keptInputs
+	running   runningTasks
+	cancelled cancelledTasks
+	ctx       context.Context // context for all work on these tasks
+	cancel    context.CancelFunc
 
 	inputMemory *semaphore.Weighted // see [maxInputMemory]
 
@@ -79,13 +80,16 @@ func (ts *tasks) applyBatch(h core.TaskBatch, holders []wire.NodeID) {
 
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
+	if h.Cancel {
+		ts.cancelled.add(h.Batch.Ranges)
+		ts.giveBack(ts.cancelled.has, cancelledExit)
+		return
+	}
 	if h.Batch.Recall {
-		for _, t := range ts.recall(h.Batch.Ranges) {
-			ts.ended(t, wire.TaskEnd{Exit: wire.Exit{Reason: wire.ExitDrained}}, taskResult{})
+		isRecalled := func(i uint32) bool {
+			return slices.ContainsFunc(h.Batch.Ranges, func(r wire.Range) bool { return i >= r.First && i-r.First < r.Count })
 		}
-		if len(ts.waiting) == 0 {
-			ts.results.idle()
-		}
+		ts.giveBack(isRecalled, wire.Exit{Reason: wire.ExitDrained})
 		return
 	}
 
@@ -97,6 +101,16 @@ func (ts *tasks) applyBatch(h core.TaskBatch, holders []wire.NodeID) {
 		ts.waiting = slices.Insert(ts.waiting, at+i, waitingTasks{r, h.Batch.Attempt, h.Batch.Resume, inputs})
 	}
 	ts.wake()
+}
+
+// giveBack removes the matching tasks from the queue, and answers them with exit. ts.mu must be held.
+func (ts *tasks) giveBack(matches func(index uint32) bool, exit wire.Exit) {
+	for _, t := range ts.recall(matches) {
+		ts.ended(t, wire.TaskEnd{Exit: exit}, taskResult{})
+	}
+	if len(ts.waiting) == 0 {
+		ts.results.idle()
+	}
 }
 
 // setQuota sets the number of workers that may continue to take tasks.
@@ -137,12 +151,12 @@ func (w waitingTasks) endsBefore(i uint32, next waitingTasks) bool {
 	return sameAttempt && w.inputs == next.inputs && w.First+w.Count == i
 }
 
-// recall removes the tasks in ranges from the queue and returns them.
-func (ts *tasks) recall(ranges []wire.Range) (taken []task) {
+// recall removes the matching tasks from the queue and returns them.
+func (ts *tasks) recall(matches func(index uint32) bool) (taken []task) {
 	var remaining []waitingTasks
 	for _, w := range ts.waiting {
 		for i := w.First; i < w.First+w.Count; i++ {
-			if slices.ContainsFunc(ranges, func(r wire.Range) bool { return i >= r.First && i-r.First < r.Count }) {
+			if matches(i) {
 				taken = append(taken, task{i, w.attempt, w.resume, w.inputs})
 			} else if n := len(remaining); n > 0 && remaining[n-1].endsBefore(i, w) {
 				remaining[n-1].Count++

@@ -71,7 +71,7 @@ const anywhere = "gat/x/backoff gat/x/bom gat/x/bytesize gat/x/errno gat/x/filel
 const pure = `
 	overlay/wire overlay/gossip overlay/vivaldi overlay/routing overlay/liveness overlay/flood overlay/member
 	overlay/sim overlay/sim/vivaldisim staging/stored staging/swarm/internal/picker pilot/core/... pilot/isolation pilot/hub/internal/grow pilot/compat/getopt
-	launcher/provision/internal/queue launcher/provision/budget/... launcher/workload/jobscript launcher/workload/tasks launcher/workload/winpath`
+	launcher/provision/internal/queue launcher/provision/budget/... launcher/workload/jobscript launcher/workload/selector launcher/workload/tasks launcher/workload/winpath`
 
 // sitePaths lists the packages that handle no path of this machine.
 const sitePaths = pure + `

@@ -78,6 +78,8 @@ type IdleError struct {
 	Notes    []string
 	WouldRun []string        // for a dry run, the tasks and the reasons
 	Warnings []record.Warned // about the existing results
+
+	HasCancelled bool // see [Conclusion]
 }
 
 func (e *IdleError) Error() string { return e.Err.Error() }
@@ -120,6 +122,8 @@ type Results interface {
 type Conclusion struct {
 	Missing   error // results are missing, which turns a success into a failure
 	Unwritten error // the last write to the output directory has failed
+
+	HasCancelled bool // results are missing because the user has cancelled their tasks
 
 	Undelivered []record.Undelivered // the places at sites that hold results, for the report
 	Warnings    []record.Warned      // a warning for each of those places, and for outdated results

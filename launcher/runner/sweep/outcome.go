@@ -37,7 +37,8 @@ func (o *outcome) Announce(e *record.RunStarted) {
 	job := o.plan.job
 	t := o.table
 	e.Sweep = &record.SweepStarted{
-		Tasks:      t.tasks.Count() - t.dir.Count(tasks.Skipped),
+		Tasks:      t.tasks.Count() - t.dir.Count(tasks.Skipped) - t.dir.Count(tasks.Dropped),
+		Cancelled:  t.dir.Count(tasks.Cancelled),
 		Done:       t.before,
 		EarlierRun: job.EarlierRun,
 		Resumed:    job.Resume,
@@ -102,6 +103,7 @@ func (o *outcome) Conclude() (c kind.Conclusion) {
 		c.Missing = fmt.Errorf("the results of %d %s were not downloaded", missing, format.Plural(missing, "task"))
 	}
 
+	c.HasCancelled = countCancelled(o.plan.job, t.dir) > 0
 	c.Undelivered, c.Warnings = o.series.undelivered.report()
 	c.Warnings = append(c.Warnings, o.warnings...)
 

@@ -92,6 +92,16 @@ func (p *pass) forget(ended []wire.TaskEnd) {
 	}
 }
 
+// cancel forgets the tasks with the given indices.
+func (p *pass) cancel(indices []uint32) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, index := range indices {
+		delete(p.deferred, index)
+		delete(p.failed, index)
+	}
+}
+
 // counts returns the numbers of deferred and of failed tasks.
 func (p *pass) counts() (deferred, failed int) {
 	p.mu.Lock()

@@ -146,6 +146,7 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 		r.skipUnnamed()
 		r.skipWithdrawn()
 		r.resetSelected()
+		r.resumeCancelled()
 	}
 
 	if err := p.compare(ctx, stateDir, app); err != nil {
@@ -170,7 +171,11 @@ func (p *Plan) Review(ctx context.Context, stateDir string, app runtimes.App, li
 	hasChanges := len(r.rows)+len(r.marks)+len(r.accepted) > 0 || hasUnplaced(job)
 	if r.remaining() == 0 && !hasChanges && p.rows.WasClosed() { // leave the output directory untouched
 		defer p.rows.Close()
-		return &kind.IdleError{Err: nothingToRun(job, p.rows), Warnings: p.findings.warnings(job, job.EarlierRun, p.rows)}
+		return &kind.IdleError{
+			Err:          nothingToRun(job, p.rows),
+			Warnings:     p.findings.warnings(job, job.EarlierRun, p.rows),
+			HasCancelled: countCancelled(job, p.rows) > 0,
+		}
 	}
 	p.remaining = max(1, r.remaining())
 	job.Workers = min(job.Workers, p.remaining)
@@ -391,7 +396,12 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 			if p.job.InPlace && hadWaiting {
 				err = hint.Errorf(err, "to put the results of the other tasks in place, run zorilla rerun %s", p.job.EarlierRun)
 			}
-			return nil, &kind.IdleError{Err: err, Notes: notes, Warnings: p.findings.warnings(p.job, p.job.EarlierRun, t.dir)}
+			return nil, &kind.IdleError{
+				Err:          err,
+				Notes:        notes,
+				Warnings:     p.findings.warnings(p.job, p.job.EarlierRun, t.dir),
+				HasCancelled: countCancelled(p.job, t.dir) > 0,
+			}
 		}
 		// The earlier launcher was killed after the last result, rows were only removed or marked, or results wait
 		// to be put in place. The run still has to complete its records and its work at the sites.

@@ -16,8 +16,8 @@ const tickInterval = time.Second
 
 // A queue passes the primary's events to a goroutine that may wait for the disk. It is safe for concurrent use.
 type queue struct {
-	wake    chan struct{}      // signals that waiting is not empty; capacity 1
-	flushes chan chan struct{} // see [queue.flush]
+	wake    chan struct{} // signals that waiting is not empty; capacity 1
+	calls   chan func()   // see [queue.do]
 	over    chan struct{}
 	running sync.WaitGroup
 
@@ -29,7 +29,7 @@ type queue struct {
 // newQueue starts a goroutine that calls apply with each batch of events, and tick periodically. The caller must finally
 // call close. The queue takes only its clock from ctx.
 func newQueue(ctx context.Context, apply func([]core.Event), tick func()) *queue {
-	q := &queue{wake: make(chan struct{}, 1), flushes: make(chan chan struct{}), over: make(chan struct{})}
+	q := &queue{wake: make(chan struct{}, 1), calls: make(chan func()), over: make(chan struct{})}
 	q.running.Go(func() { q.run(ctx, apply, tick) })
 	return q
 }
@@ -58,12 +58,12 @@ func (q *queue) run(ctx context.Context, apply func([]core.Event), tick func()) 
 			wake = nil
 		}
 
-		var applied chan struct{}
+		var call func()
 		select {
 		case <-wake:
 		case <-resume:
 			resume = nil
-		case applied = <-q.flushes:
+		case call = <-q.calls:
 		case <-ticker.C:
 			tick()
 		case <-q.over:
@@ -86,18 +86,28 @@ func (q *queue) run(ctx context.Context, apply func([]core.Event), tick func()) 
 		q.mu.Lock()
 		q.applying = nil
 		q.mu.Unlock()
-		if applied != nil {
-			close(applied)
+		if call != nil {
+			call()
 		}
 	}
 }
 
 // flush waits until the queued events are applied, or ctx ends.
-func (q *queue) flush(ctx context.Context) {
-	applied := make(chan struct{})
+func (q *queue) flush(ctx context.Context) { q.do(ctx, func() {}) }
+
+// do calls f on the queue's goroutine after the queued events are applied, and waits for it. It does not call f if ctx ends
+// or the queue is closed first.
+func (q *queue) do(ctx context.Context, f func()) {
+	done := make(chan struct{})
+	call := func() {
+		f()
+		close(done)
+	}
+
 	select {
-	case q.flushes <- applied:
-		<-applied
+	case q.calls <- call:
+		<-done
+	case <-q.over:
 	case <-ctx.Done():
 	}
 }

@@ -73,7 +73,8 @@ func (r *review) skipUnnamed() {
 
 	var skipped []int
 	for _, index := range r.job.Unnamed {
-		if r.saved.State(index).Unfinished() {
+		state := r.saved.State(index)
+		if state.Unfinished() || state == tasks.Cancelled {
 			r.rows[index] = tasks.Row{State: tasks.Skipped}
 			skipped = append(skipped, index)
 		}
@@ -83,10 +84,27 @@ func (r *review) skipUnnamed() {
 	}
 }
 
+// resumeCancelled sets the cancelled tasks to waiting if the rerun has --all, and the cancelled or dropped ones that its
+// selector matches.
+func (r *review) resumeCancelled() {
+	if r.job.Repeat != workload.RepeatAll && !isSelective(r.job) {
+		return
+	}
+	for index := range r.job.Sweep.Count() {
+		state := r.stateOf(index)
+		isWanted := state == tasks.Cancelled || (state == tasks.Dropped && isSelective(r.job))
+		if isWanted && selects(r.job, index) && r.isNamed(index) {
+			r.rows[index] = tasks.Row{State: tasks.Waiting}
+			r.reasons[index] = string(state)
+		}
+	}
+}
+
 // countUnnamed returns the number of tasks that the flags no longer name, but that still count for the sweep.
 func (r *review) countUnnamed() (n int) {
 	for _, index := range r.job.Unnamed {
-		if r.stateOf(index) != tasks.Skipped {
+		state := r.stateOf(index)
+		if state != tasks.Skipped && state != tasks.Dropped {
 			n++
 		}
 	}

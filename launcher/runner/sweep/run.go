@@ -52,6 +52,9 @@ type Run struct {
 	snapshot *snapshot
 	own      *ownInputs
 
+	spec      *coresweep.Spec // set by Specify
+	cancelled []wire.Range    // for that specification; only the loop of the launcher's node uses it
+
 	following     sync.WaitGroup // waits for [watcher.follow]
 	stopFollowing func()
 
@@ -115,6 +118,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 	r.saver = &saver{table: o.table, log: env.Log, emit: env.Events.Emit}
 	r.queue = newQueue(ctx, r.apply, r.tick)
 	r.watcher = newWatcher(env.ID, o.table.tasks, env.Agent, env.Ended, r.queue.unrecorded)
+	r.cancelled = o.table.cancelled()
 	o.series.newest.Store(r)
 
 	following, stop := context.WithCancel(ctx)
@@ -283,6 +287,7 @@ func (r *Run) Specify(spec *job.Spec) {
 		s.Earlier = r.env.Session.EarlierSites()
 	}
 
+	r.spec = s
 	spec.Sweep = s
 	spec.Program.Table = inputs.TableName
 	spec.Retries = 0
@@ -337,6 +342,8 @@ func (*Run) AwaitSaved(context.Context) {}
 
 // Start implements [kind.Submission].
 func (r *Run) Start() ([]core.WorkerChanged, error) {
+	r.spec.Cancelled = r.cancelled // a later cancellation finds the job at the node
+
 	var earlier *checkpoints.Earlier
 	if r.job.EarlierRun != "" {
 		earlier = &checkpoints.Earlier{TakenOver: r.job.Resume, Index: r.table.tasks.Index, Done: r.table.isDone}
@@ -394,6 +401,9 @@ func (r *Run) AddActions(actions *control.RunActions) {
 	actions.TaskValues = r.table.describeValues
 	actions.Tail = func(ctx context.Context, request control.TailRequest) (control.Tail, error) {
 		return newest.Load().watcher.tail(ctx, request)
+	}
+	actions.CancelTasks = func(ctx context.Context, request control.CancelRequest) (control.CancelReply, error) {
+		return newest.Load().cancelTasks(ctx, request)
 	}
 	actions.SetExtracted = func(batch control.ExtractedBatch) ([]int, error) { return newest.Load().setExtracted(batch) }
 }
@@ -467,14 +477,16 @@ func (r *Run) HasStored(b *wire.HeldBundle) bool {
 	return r.haveRows(b.Tasks, tasks.Done, tasks.Failed) && r.haveRows(b.Stopped, tasks.Done, tasks.Failed, tasks.Stopped)
 }
 
-// haveRows reports whether this run has given each of the tasks one of the states.
+// haveRows reports whether this run has given each of the tasks one of the states. The results of cancelled tasks
+// are not needed.
 func (r *Run) haveRows(indices []uint32, states ...tasks.State) bool {
 	for _, index := range indices {
 		if int(index) >= r.table.tasks.Count() {
 			return false
 		}
 		row := r.table.dir.Row(int(index))
-		if row.Run != r.recorder.run || !slices.Contains(states, row.State) {
+		hasRow := row.Run == r.recorder.run && slices.Contains(states, row.State)
+		if !hasRow && !row.State.IsCancelled() {
 			return false
 		}
 	}

@@ -135,7 +135,7 @@ func (s siteFiles) checkSame(rows *results.LoadedTable) error {
 	}
 
 	for index := range job.Sweep.Count() {
-		if state := rows.State(index); state == tasks.Done || state == tasks.Skipped {
+		if !rows.State(index).Unfinished() {
 			continue
 		}
 		for _, value := range job.Sweep.FileValues(index) {

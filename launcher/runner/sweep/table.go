@@ -122,9 +122,9 @@ func (t *table) unfinishedDirs() func(name string) bool {
 	}
 }
 
-// unfinished returns the number of tasks that are neither done nor skipped.
+// unfinished returns the number of tasks that a plain rerun would run.
 func (t *table) unfinished() int {
-	return t.tasks.Count() - t.dir.Count(tasks.Done) - t.dir.Count(tasks.Skipped)
+	return t.dir.Count(tasks.Waiting) + t.dir.Count(tasks.Failed) + t.dir.Count(tasks.Stopped)
 }
 
 func (t *table) allDone() bool { return t.unfinished() == 0 }
@@ -154,9 +154,14 @@ func nothingToRun(job *workload.Job, rows taskRows) error {
 		return errNoneSelected
 	}
 
-	list := job.Sweep
-	err := fmt.Errorf("all %d tasks are done, so there is nothing to run again", list.Count())
-	if list.Count() == 1 {
+	if n := rows.Count(tasks.Cancelled); n > 0 {
+		err := fmt.Errorf("there is nothing to run again, except %d cancelled %s", n, format.Plural(n, "task"))
+		return hint.Errorf(err, "%s", record.CancelledAdvice(job.EarlierRun))
+	}
+
+	count := job.Sweep.Count() - rows.Count(tasks.Dropped)
+	err := fmt.Errorf("all %d tasks are done, so there is nothing to run again", count)
+	if count == 1 {
 		err = errors.New("the task is done, so there is nothing to run again")
 	}
 	if skipped := rows.Count(tasks.Skipped); skipped > 0 {
@@ -202,7 +207,7 @@ func exitOf(e wire.Exit) int {
 		return exitKilled
 	case e.Reason == wire.ExitProgram:
 		return int(e.Code)
-	case e.Stopped():
+	case e.Stopped(), e.Cancelled():
 		return cmp.Or(int(e.Code), exitTerminated) // 0 would mean that the task is done
 	case e.Reason == wire.ExitLimit:
 		return exitTimeout

@@ -21,7 +21,9 @@ func (r *review) skipWithdrawn() {
 		return
 	}
 	for _, index := range r.job.Withdrawn {
-		r.rows[index] = tasks.Row{State: tasks.Skipped}
+		if r.saved.State(index) != tasks.Dropped {
+			r.rows[index] = tasks.Row{State: tasks.Skipped}
+		}
 	}
 }
 

@@ -125,7 +125,7 @@ func (r *Run) Overview(limit int) Overview {
 		o.EarlierRun = sweep.EarlierRun
 	}
 	// The table may have tasks that the events lack. A rerun with nothing to run may have skipped some.
-	named := len(r.table.rows) - r.table.count[skipped]
+	named := len(r.table.rows) - r.table.count[skipped] - r.table.count[dropped]
 	hasSkipped := r.isSweep() && r.tableErr == nil && named < o.Total
 	if r.complete && (hasSkipped || r.repaired != (record.Stamp{})) {
 		o.Total = named

@@ -178,6 +178,10 @@ func (r *Run) add(e record.Event) {
 		}
 	case record.TasksExtracted:
 		r.lacksColumns = true
+	case record.TasksCancelled:
+		for _, number := range d.Numbers {
+			r.cancel(r.table.index(number), d.Dropped)
+		}
 	case record.TasksRequeued:
 		for i := range d.Attempts {
 			r.addTask(at, Place{d.Site, d.Host}, &d.Attempts[i])
@@ -223,6 +227,15 @@ func (r *Run) discard(index int) {
 	r.table.set(index, row{}, "")
 }
 
+// cancel shows a task as cancelled, or hides it if it is dropped.
+func (r *Run) cancel(index int, isDropped bool) {
+	one := row{state: cancelled, start: math.NaN()}
+	if isDropped {
+		one.state = dropped
+	}
+	r.table.set(index, one, "")
+}
+
 // start handles the first event of a launcher. A run has several if it was taken over.
 func (r *Run) start(d record.RunStarted) {
 	r.started = d
@@ -249,7 +262,7 @@ func (r *Run) start(d record.RunStarted) {
 	}
 
 	// The number of tasks in the event omits the skipped ones.
-	r.lacksEarlier = d.Sweep != nil && (d.Sweep.Done > 0 || d.Sweep.Tasks < len(r.table.rows))
+	r.lacksEarlier = d.Sweep != nil && (d.Sweep.Done+d.Sweep.Cancelled > 0 || d.Sweep.Tasks < len(r.table.rows))
 }
 
 // maxWorkers limits the memory that a damaged record can claim for the table of workers.
@@ -375,6 +388,9 @@ func (r *Run) readMissingTasks() {
 
 	for i := range r.table.rows {
 		from := saved.Row(i)
+		if from.State.IsCancelled() {
+			r.cancel(i, from.State == tasks.Dropped)
+		}
 		if from.State == tasks.Skipped && r.table.rows[i].state != done {
 			r.table.set(i, row{state: skipped, start: math.NaN()}, "")
 		}

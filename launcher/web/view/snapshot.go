@@ -68,10 +68,9 @@ func (r *Run) Snapshot(ctx context.Context, rows int) Snapshot {
 	}
 	choose(each(s.Efficiency.Largest, indexOf)...)
 
-	all := func(int) bool { return true }
 	failures, _ := t.top(rows/2, func(i int) bool { return t.rows[i].state == failed }, cmp.Compare)
-	slowest, _ := t.top(rows/10, all, func(a, b int) int { return cmp.Compare(t.rows[b].seconds, t.rows[a].seconds) })
-	earliest, _ := t.top(rows, all, cmp.Compare)
+	slowest, _ := t.top(rows/10, t.isShown, func(a, b int) int { return cmp.Compare(t.rows[b].seconds, t.rows[a].seconds) })
+	earliest, _ := t.top(rows, t.isShown, cmp.Compare)
 	choose(slices.Concat(failures, slowest, earliest)...)
 
 	const outputBytes = 2 << 10
@@ -86,6 +85,6 @@ func (r *Run) Snapshot(ctx context.Context, rows int) Snapshot {
 	}
 	slices.Sort(indices)
 	s.Tasks.Rows = r.rowsAt(indices)
-	s.OmittedTasks = len(t.rows) - len(indices)
+	s.OmittedTasks = len(t.rows) - t.count[dropped] - len(indices)
 	return s
 }

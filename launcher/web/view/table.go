@@ -20,13 +20,15 @@ const (
 	waiting state = iota
 	running
 	skipped // unfinished, and no longer named by the sweep
+	cancelled
+	dropped // omitted from all lists and counts
 	done
 	failed
 	stopped // the task was stopped with its run, or the worker was lost or stopped
 	stateCount
 )
 
-var stateNames = [stateCount]string{"waiting", "running", "skipped", "done", "failed", "stopped"}
+var stateNames = [stateCount]string{"waiting", "running", "skipped", "cancelled", "dropped", "done", "failed", "stopped"}
 
 func (s state) String() string { return stateNames[s] }
 

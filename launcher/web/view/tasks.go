@@ -23,7 +23,7 @@ const (
 // A Task is one row of the table of tasks.
 type Task struct {
 	Task   int      `json:"task"`
-	State  string   `json:"state"`            // "waiting", "running", "skipped", "done", "failed" or "stopped"
+	State  string   `json:"state"`            // "waiting", "running", "skipped", "cancelled", "done", "failed" or "stopped"
 	Params []string `json:"params,omitempty"` // the value of each parameter
 	Run    string   `json:"run,omitempty"`    // the run in which the task ended
 	Place
@@ -108,7 +108,7 @@ func (r *Run) Tasks(q Query) (Tasks, error) {
 	}
 
 	page := Tasks{
-		Total:   len(t.rows),
+		Total:   len(t.rows) - t.count[dropped],
 		States:  make(map[string]int),
 		Sites:   r.siteNames(),
 		Params:  []Param{},
@@ -119,7 +119,10 @@ func (r *Run) Tasks(q Query) (Tasks, error) {
 	}
 
 	for s, n := range t.count {
-		page.States[stateNames[s]] = n
+		isHidden := state(s) == dropped || (state(s) == cancelled && n == 0)
+		if !isHidden {
+			page.States[stateNames[s]] = n
+		}
 	}
 	for _, p := range t.params {
 		listed := Param{Name: p.name}
@@ -259,9 +262,12 @@ func (r *Run) seconds(one *row) float64 {
 	return float64(one.seconds)
 }
 
+// isShown reports whether the lists include the task with the given index.
+func (t *table) isShown(index int) bool { return t.rows[index].state != dropped }
+
 // filter returns a function that reports whether a query selects the task with the given index.
 func (t *table) filter(q Query) (func(index int) bool, error) {
-	var tests []func(index int) bool
+	tests := []func(index int) bool{t.isShown}
 
 	if q.State == "outdated" {
 		tests = append(tests, func(i int) bool { return t.rows[i].changed != 0 })
@@ -355,7 +361,7 @@ func (r *Run) order(column string, descending bool) (func(a, b int) int, error) 
 		return byNumber(func(i int) float64 { return ifKnown(t.rows[i].start, t.rows[i].started()) }), nil
 	case "seconds":
 		return byNumber(func(i int) float64 {
-			return ifKnown(r.seconds(&t.rows[i]), t.rows[i].state != waiting && t.rows[i].state != skipped)
+			return ifKnown(r.seconds(&t.rows[i]), t.rows[i].state == running || t.rows[i].state.ended())
 		}), nil
 	case "cpu_s":
 		return byNumber(func(i int) float64 { return ifKnown(float64(t.rows[i].cpu), t.rows[i].measured()) }), nil

@@ -133,9 +133,13 @@ func (s Selector) Select(sweep *tasks.Sweep, stateOf func(index int) tasks.State
 	return indices, nil
 }
 
-// allows reports whether a task in the given state can match.
+// allows reports whether a task in the given state can match. A dropped task matches only by its state, because
+// "seed=1" must not bring back the tasks of a mistaken value.
 func (s Selector) allows(state tasks.State) bool {
-	return !s.UsesStates() || slices.Contains(s.states, state)
+	if s.UsesStates() {
+		return slices.Contains(s.states, state)
+	}
+	return state != tasks.Dropped
 }
 
 // numberFilter returns a function that reports whether a task number matches. Both ends of each range must be tasks. The

@@ -73,6 +73,20 @@ func TestSelect(t *testing.T) {
 	}
 }
 
+// Dropped tasks match only by their state.
+func TestDropped(t *testing.T) {
+	for word, want := range map[string]int{"1-6": 0, "seed=1": 0, "state=dropped": 6} {
+		s, err := selector.Parse([]string{word})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := s.Select(grid, func(int) tasks.State { return tasks.Dropped })
+		if err != nil || len(got) != want {
+			t.Errorf("%s selects %v, %v; want %d tasks", word, got, err, want)
+		}
+	}
+}
+
 func TestMistakes(t *testing.T) {
 	for want, selectors := range map[error][][]string{
 		selector.ErrSyntax: {

@@ -3,6 +3,7 @@ package tasks
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strconv"
 )
 
@@ -28,6 +29,9 @@ const (
 	Stopped State = "stopped" // the task was running when its run was stopped
 	Skipped State = "skipped" // the task is not done, and the flags of the latest run do not name it
 
+	Cancelled State = "cancelled" // the user has cancelled the task before it was done
+	Dropped   State = "dropped"   // the user has removed the task from tasks.csv and the report
+
 	// Running is never stored. Only a launcher knows it, and shows it in tasks.csv.
 	Running State = "running"
 )
@@ -45,7 +49,20 @@ func StateNames() []string {
 func (s State) Ended() bool { return s == Done || s == Failed || s == Stopped }
 
 // Unfinished reports whether a rerun runs a task in state s.
-func (s State) Unfinished() bool { return s != Done && s != Skipped }
+func (s State) Unfinished() bool {
+	return !slices.Contains([]State{Done, Skipped, Cancelled, Dropped}, s)
+}
+
+// IsCancelled reports whether the user has cancelled or dropped a task in state s.
+func (s State) IsCancelled() bool { return s == Cancelled || s == Dropped }
+
+// Shown returns the state that users see for a task with the stored state s, given whether a pilot runs it.
+func (s State) Shown(isRunning bool) State {
+	if isRunning && s.Unfinished() {
+		return Running
+	}
+	return s
+}
 
 // Usage holds the measurements of a task's processes. Each is 0 if unknown. A [Row] embeds it, and so does the event
 // for the end of a task, whose JSON has these fields.
@@ -77,7 +94,8 @@ type Row struct {
 // columns for keys.
 func (r *Row) appendTo(b []byte, keyed []string) []byte {
 	b = append(append(b, ','), r.State...)
-	if !r.State.Ended() {
+	hasRun := r.State.Ended() || (r.State == Cancelled && r.Run != "")
+	if !hasRun {
 		b = append(b, ",,"...)
 	} else {
 		b = strconv.AppendInt(append(b, ','), int64(r.Exit), 10)

@@ -28,7 +28,7 @@ type rowRef struct {
 // blockSize is the size in bytes after which a block gets no further row.
 const blockSize = math.MaxUint16
 
-var states = [...]State{Waiting, Done, Failed, Skipped, Stopped}
+var states = [...]State{Waiting, Done, Failed, Skipped, Stopped, Cancelled, Dropped}
 
 func newRows(n int) rows { return rows{refs: make([]rowRef, n), ids: make(map[labels]int)} }
 

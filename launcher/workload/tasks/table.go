@@ -39,6 +39,8 @@ type Table struct {
 	failed     int
 	stopped    int
 	skipped    int
+	cancelled  int
+	dropped    int
 	hasObjects bool    // some result may be a JSON object
 	scanned    keyScan // the keys of the first rows, which [Table.Keys] need not parse again
 
@@ -84,10 +86,10 @@ func (t *Table) Set(index int, r Row) {
 type Place struct{ Site, Host string }
 
 // ShowRunning makes [Table.Write] show the tasks with the given indices as running, until the next call or until their
-// rows are set. It affects no other method, and no task that is done. It takes ownership of the map, and reports whether
+// rows are set. It affects no other method, and only unfinished tasks. It takes ownership of the map, and reports whether
 // the output of Write has changed.
 func (t *Table) ShowRunning(running map[int]Place) (changed bool) {
-	maps.DeleteFunc(running, func(index int, _ Place) bool { return t.State(index) == Done })
+	maps.DeleteFunc(running, func(index int, _ Place) bool { return !t.State(index).Unfinished() })
 	changed = !maps.Equal(running, t.running)
 	t.running = running
 	return changed
@@ -103,6 +105,10 @@ func (t *Table) count(s State, n int) {
 		t.stopped += n
 	case Skipped:
 		t.skipped += n
+	case Cancelled:
+		t.cancelled += n
+	case Dropped:
+		t.dropped += n
 	}
 }
 
@@ -117,12 +123,18 @@ func (t *Table) Count(s State) int {
 		return t.stopped
 	case Skipped:
 		return t.skipped
+	case Cancelled:
+		return t.cancelled
+	case Dropped:
+		return t.dropped
 	}
 	return t.Unfinished() - t.failed - t.stopped
 }
 
-// Unfinished returns the number of tasks that are neither done nor skipped.
-func (t *Table) Unfinished() int { return t.sweep.Count() - t.done - t.skipped }
+// Unfinished returns the number of tasks that are [State.Unfinished].
+func (t *Table) Unfinished() int {
+	return t.sweep.Count() - t.done - t.skipped - t.cancelled - t.dropped
+}
 
 // head returns the names of the columns that precede those for keys.
 func (t *Table) head() []string {
@@ -163,6 +175,9 @@ func (t *Table) Keys() (keys []string, omitted bool) {
 	}
 
 	for i := t.scanned.rows; i < t.sweep.Count(); i++ {
+		if t.State(i) == Dropped {
+			continue
+		}
 		for _, f := range t.Row(i).Fields() {
 			switch {
 			case seen[f.Key]: // the key has its column
@@ -270,6 +285,9 @@ func (t *Table) Write(w io.Writer) error {
 	values := make([]string, len(keys))
 
 	for i := range t.sweep.Count() {
+		if t.State(i) == Dropped {
+			continue
+		}
 		row := t.Row(i)
 		if at, ok := t.running[i]; ok {
 			row = Row{State: Running, Site: at.Site, Host: at.Host}

@@ -44,6 +44,11 @@ func (q *TaskQueue) Return(fx *Effects) {
 	q.withQueue(fx, func(sx *sweep.Effects) { q.queue.Recall(sx) })
 }
 
+// Cancel calls [sweep.Queue.Cancel].
+func (q *TaskQueue) Cancel(tasks []wire.Range, fx *Effects) {
+	q.withQueue(fx, func(sx *sweep.Effects) { q.queue.Cancel(tasks, sx) })
+}
+
 // IsSweep reports whether the job is a sweep that is still active on this pilot.
 func (q *TaskQueue) IsSweep() bool { return q.queue != nil }
 

@@ -266,6 +266,7 @@ func (d *Dispatcher) Tick(now mono.Instant, fx *Effects) {
 	d.wakeAt(now, d.Shares.restore(now))
 	d.wakeAt(now, d.Deaths.convict(now, func(i uint32, exit wire.Exit) { d.fail(i, exit, fx) }))
 	for _, p := range d.active {
+		d.forgetCancelled(p)
 		d.checkPilot(now, p, fx)
 	}
 	d.review(now, fx)
@@ -424,7 +425,9 @@ func (d *Dispatcher) Ended() bool {
 		return false
 	}
 	if d.stopped.IsZero() {
-		return d.left == 0 && !d.Hosts.Awaiting()
+		// During a roll call, nodes may still report that a cancelled task runs, or has left output.
+		onlyCancelledLeft := d.left == d.cancelled.n && !d.Takeover.InRollCall()
+		return (d.left == 0 || onlyCancelledLeft) && !d.Hosts.Awaiting()
 	}
 	for _, p := range d.active {
 		if p.assigned > 0 || slices.ContainsFunc(p.gathers, d.awaits) {

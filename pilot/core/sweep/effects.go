@@ -20,10 +20,14 @@ func BundleWait(sinceFirst time.Duration) time.Duration {
 
 const maxBundleWait = 2 * time.Second
 
-// TaskBatch gives the executor a batch of tasks, or recalls tasks.
+// TaskBatch gives the executor a batch of tasks, or recalls or cancels tasks.
 type TaskBatch struct {
 	Job   wire.JobID
 	Batch wire.Batch // read-only
+
+	// Cancel makes the executor stop the tasks in Batch.Ranges if they run, and return them if they wait or arrive later.
+	// Their exits are then [wire.Exit.Cancelled].
+	Cancel bool
 }
 
 // InputRequest asks the launcher for the file set with the per-task inputs of a batch.

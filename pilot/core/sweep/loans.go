@@ -478,7 +478,8 @@ func (l *Loans) shareOf(other wire.Load) int {
 // checkpoint, or pilots that it may have killed.
 func (l *Loans) mayMove(i uint32) bool {
 	t := &l.tasks[i]
-	if t.state != taskWaiting || t.retries != 0 {
+	isWaiting := t.state == taskWaiting && !t.cancelled
+	if !isWaiting || t.retries != 0 {
 		return false
 	}
 

@@ -153,7 +153,7 @@ func (q *Queue) take(b wire.Batch, fx *Effects) {
 			q.held = append(q.held, heldTasks{wire.HeldTasks{Tasks: r, Attempt: b.Attempt}, q.seenAt})
 		}
 	}
-	fx.TaskBatches = append(fx.TaskBatches, TaskBatch{q.job, b})
+	fx.TaskBatches = append(fx.TaskBatches, TaskBatch{Job: q.job, Batch: b})
 }
 
 // Exited records that count tasks have exited with status 0, and that the executor delays their bundle seq to see whether

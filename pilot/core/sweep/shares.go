@@ -101,6 +101,8 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 	room := Divide(free, weights)
 	for i := len(sh.tasks) - 1; i >= 0; i-- {
 		switch t := &sh.tasks[i]; {
+		case t.cancelled:
+			t.partition = 0
 		case sh.withheld.has(uint32(i)): // a withheld task stays in its partition
 		case t.state == taskAssigned && sites[t.pilot] != stopsWithLauncher:
 			t.partition = uint16(sites[t.pilot] + 1)
@@ -118,7 +120,8 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 		for ; n > 0 && next >= 0; next-- {
 			t := &sh.tasks[next]
 			isFree := t.state == taskWaiting || (t.state == taskAssigned && sites[t.pilot] == stopsWithLauncher)
-			if isFree && t.partition == 0 && !sh.withheld.has(uint32(next)) {
+			mayStart := !t.cancelled && !sh.withheld.has(uint32(next))
+			if isFree && mayStart && t.partition == 0 {
 				t.partition = uint16(site + 1)
 				n--
 			}
@@ -175,6 +178,9 @@ func (d *Dispatcher) LeftFor(successor wire.NodeID, partition []wire.Range) (lis
 			t := &d.tasks[i]
 			isOwn := p != nil && t.holder == p.index+1
 			isFinished := t.state == taskDone || finishedLoans.has(i)
+			if t.cancelled {
+				return
+			}
 			if !isFinished || isOwn {
 				list = appendIndex(list, i)
 			}

@@ -33,6 +33,10 @@ type Spec struct {
 	Checkpoints bool          // a task that is stopped can continue from its checkpoint
 	NextMemory  bool          // a later job repeats the tasks that run out of memory; see [wire.Exit.Deferred]
 
+	// Cancelled lists the tasks that the user has cancelled so far, in ascending order. Nodes that have worked for an
+	// earlier launcher may still have them.
+	Cancelled []wire.Range
+
 	// Proven is set if the command is known to work, so that the sweep never stops because all its tasks fail.
 	Proven bool
 	// Expected is the initial value for [Hosts.Expect].

@@ -18,10 +18,13 @@ type state struct {
 	fails int // number of tasks that currently count as failed
 
 	// Each waiting task is in one of these sets; see [state.queueOf].
-	wait     pending
-	again    pending // tasks that have failed or were interrupted, and that not every pilot may take
-	reserved pending // for the user's own sites; see [Guests]
-	withheld pending // tasks that a silent node may be running; see withheld.go
+	wait      pending
+	again     pending // tasks that have failed or were interrupted, and that not every pilot may take
+	reserved  pending // for the user's own sites; see [Guests]
+	withheld  pending // tasks that a silent node may be running; see withheld.go
+	cancelled pending // tasks that no pilot gets; see cancel.go
+
+	hasCancelled bool // some task is cancelled, in any state
 
 	pilots []*pilot // indexed by pilot.index
 	active []*pilot // the pilots that are not dormant, in the same order; see [state.activate]
@@ -37,15 +40,16 @@ type state struct {
 
 func newState(spec Spec) *state {
 	s := &state{
-		spec:     spec,
-		tasks:    make([]task, spec.Tasks),
-		wait:     newPending(spec.Tasks),
-		again:    newPending(spec.Tasks),
-		reserved: newPending(spec.Tasks),
-		withheld: newPending(spec.Tasks),
-		index:    make(map[wire.NodeID]*pilot),
-		sites:    make(map[wire.NodeID]string),
-		hosts:    make(map[string]*host),
+		spec:      spec,
+		tasks:     make([]task, spec.Tasks),
+		wait:      newPending(spec.Tasks),
+		again:     newPending(spec.Tasks),
+		reserved:  newPending(spec.Tasks),
+		withheld:  newPending(spec.Tasks),
+		cancelled: newPending(spec.Tasks),
+		index:     make(map[wire.NodeID]*pilot),
+		sites:     make(map[wire.NodeID]string),
+		hosts:     make(map[string]*host),
 	}
 
 	run := spec.Run
@@ -84,6 +88,7 @@ type task struct {
 	saved     bool // an attempt has reported a checkpoint
 	sample    sampleKind
 	recalled  bool
+	cancelled bool
 	vanished  bool            // the process of the last attempt vanished, and no earlier attempt was lost
 	lost      bool            // the task's pilot was lost before it answered
 	reason    wire.ExitReason // why the task ended
@@ -195,6 +200,9 @@ func (s *state) exclude(i uint32) {
 
 // queueOf returns the set that holds task i while it waits.
 func (s *state) queueOf(i uint32) *pending {
+	if s.tasks[i].cancelled {
+		return &s.cancelled
+	}
 	if s.withheld.has(i) {
 		return &s.withheld
 	}
@@ -227,7 +235,8 @@ func (s *state) giveUp(i uint32, exit wire.Exit) wire.TaskEnd {
 	s.judge.Drop(i)
 
 	// On a node that stands in for the launcher this is no failure, because the launcher runs the task later.
-	if !s.spec.Manager && !exit.OK() {
+	isFailure := !exit.OK() && !t.cancelled
+	if isFailure && !s.spec.Manager {
 		s.fails++
 	}
 	return wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: exit}
@@ -343,7 +352,8 @@ func (s *state) uncountFailure(i uint32) {
 
 // failed reports whether t has ended unsuccessfully.
 func (t *task) failed() bool {
-	return t.state >= taskCollecting && (t.status != 0 || t.reason != wire.ExitProgram)
+	hasEnded := t.state >= taskCollecting && !t.cancelled
+	return hasEnded && (t.status != 0 || t.reason != wire.ExitProgram)
 }
 
 // A host is a machine on which one or more pilots run.

@@ -139,6 +139,9 @@ func (tk *Takeover) hadOtherPrimary(now mono.Instant) bool {
 // takeover.
 func (tk *Takeover) AwaitNoSites() { tk.roll.absent = nil }
 
+// Unheard returns the sites of the previous launcher from which no node has reported yet.
+func (tk *Takeover) Unheard() []string { return tk.unheard }
+
 // InRollCall reports whether the dispatcher has taken over the sweep and still waits for nodes to report
 // their tasks and results. A launcher that only collects results stays in its roll call, so that it starts no task.
 func (tk *Takeover) InRollCall() bool { return tk.roll.until != 0 || tk.spec.OnlyCollects }
@@ -299,6 +302,9 @@ func (tk *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
 	t.newest = max(t.newest, min(e.Attempt, maxAttempt))
 
 	endsTask := e.Exit.OK() || e.Exit.Reason == wire.ExitLimit
+	if t.cancelled {
+		endsTask = e.Exit.Reason != wire.ExitDrained
+	}
 	if !endsTask && !tk.countFailure(t, e) {
 		return false
 	}

@@ -74,7 +74,7 @@ func (r *runningTasks) complete(st *record.Status) {
 	defer r.mu.Unlock()
 	answer := r.latest
 	sweep := st.Sweep
-	left := sweep.Tasks - sweep.Done - sweep.Failed - sweep.Stopped
+	left := sweep.Left()
 
 	st.Running = min(answer.Running, left)
 	for i := range st.Sites {

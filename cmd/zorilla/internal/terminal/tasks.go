@@ -128,6 +128,9 @@ func (s *sweepPrinter) lines(e record.Event, printed *repeats, verbose, stderrSh
 	switch d := e.Data.(type) {
 	case record.TasksEnded:
 		return s.ended(d, printed, verbose, stderrShown)
+	case record.TasksCancelled:
+		s.failures.forget(d.Numbers...)
+		return []string{cancelled(d)}
 	case record.FilesChanged:
 		return []string{changed(d)}
 	case record.TasksRequeued:
@@ -138,6 +141,15 @@ func (s *sweepPrinter) lines(e record.Event, printed *repeats, verbose, stderrSh
 		return []string{fmt.Sprintf("running %d %s from %s again%s", d.Tasks, format.Plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), printed.because(d.Reason, d.Hints))}
 	}
 	return nil
+}
+
+// cancelled returns the line about cancelled or dropped tasks.
+func cancelled(d record.TasksCancelled) string {
+	verb := "cancelled"
+	if d.Dropped {
+		verb = "dropped"
+	}
+	return fmt.Sprintf("%s %s %s", verb, format.Plural(len(d.Numbers), "task"), format.Shortened(tasks.Ranges(d.Numbers), maxResultText))
 }
 
 // changed returns the line that lists the input files that changed since the run that a sweep continues.
@@ -154,7 +166,7 @@ func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 	if d.Resumed {
 		return fmt.Sprintf("taking over from a launcher that was killed; %d of %d results are already on this machine", d.Done, d.Tasks)
 	}
-	left := d.Tasks - d.Done - d.Unselected
+	left := d.Tasks - d.Done - d.Cancelled - d.Unselected
 	if d.EarlierRun != "" && left == 0 {
 		return "no task has to run again; updating the output directory"
 	}
@@ -217,10 +229,13 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 	if st.Stopped > 0 {
 		text += fmt.Sprintf(", %d stopped", st.Stopped)
 	}
+	if st.Cancelled > 0 {
+		text += fmt.Sprintf(", %d cancelled", st.Cancelled)
+	}
 	if st.Undelivered > 0 {
 		text += fmt.Sprintf(", %d not downloaded", st.Undelivered)
 	}
-	missing := st.Tasks - st.Done - st.Failed - st.Stopped - st.Undelivered
+	missing := st.Left() - st.Undelivered
 	switch {
 	case missing <= 0: // all tasks are counted
 	case d.Attachable:
@@ -245,6 +260,8 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 		text = hint.Add(text, "run the failed tasks again with zorilla rerun "+run)
 	case missing+st.Stopped > 0:
 		text = hint.Add(text, "run the remaining tasks with zorilla rerun "+run)
+	case st.Cancelled > 0:
+		text = hint.Add(text, record.CancelledAdvice(run))
 	}
 	return append(lines, text)
 }
@@ -255,12 +272,15 @@ func tasksLine(st record.Status, now time.Time, width int) string {
 	t := st.Sweep
 	text := clock(now.Sub(st.Started)) + "  "
 	if cells := min(widestBar, width-textWidth); cells >= 5 {
-		text += bar(float64(t.Done+t.Failed)/float64(max(t.Tasks, 1)), cells) + " "
+		text += bar(float64(t.Done+t.Failed+t.Cancelled)/float64(max(t.Tasks, 1)), cells) + " "
 	}
 
 	text += fmt.Sprintf("%d of %d %s done", t.Done, t.Tasks, format.Plural(t.Tasks, "task"))
 	if t.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", t.Failed)
+	}
+	if t.Cancelled > 0 {
+		text += fmt.Sprintf(", %d cancelled", t.Cancelled)
 	}
 	text += fmt.Sprintf(", %d running", st.Running)
 	if t.Remaining >= 1 {
