@@ -63,6 +63,8 @@ type Launch struct {
 	rerunAt      time.Time // when the user last began a rerun
 	statedAt     time.Time // when the run last said which sites can continue
 	stalls       map[*Site]stall
+	cancelled    map[string]cancellation // by the name of the task's directory
+	isSelective  bool                    // the last rerun has a selector
 
 	isHidden           bool // see [Launch.HideOutput]
 	startedDuringFault bool // a fault was in progress while the last command started
@@ -94,7 +96,7 @@ func (j Job) String() string {
 }
 
 func (w *World) newLaunch(job Job) *Launch {
-	l := &Launch{w: w, job: job, stalls: make(map[*Site]stall)}
+	l := &Launch{w: w, job: job, stalls: make(map[*Site]stall), cancelled: make(map[string]cancellation)}
 	w.update(func() {
 		l.index = len(w.runs)
 		w.runs = append(w.runs, l)
@@ -214,7 +216,7 @@ func (l *Launch) submit(p *Process, s *frontend.Submission, err error) int {
 	}
 
 	l.w.Logf("zorilla: job%d ends with status %d: %v", l.index, r.Exit, r.Err)
-	if r.Exit == 0 {
+	if r.Exit == l.successStatus() && !l.isSelective {
 		l.checkResults()
 	}
 	l.w.checkKept("after the run")
@@ -238,6 +240,8 @@ func (l *Launch) observe(p *Process, e record.Event) {
 	switch d := e.Data.(type) {
 	case record.RunStarted:
 		l.w.update(func() { l.id = e.Run })
+	case record.TasksCancelled:
+		l.w.update(func() { l.noteCancelled(d) })
 	case record.Warned:
 		l.w.update(func() {
 			l.warnings = append(l.warnings, d)
@@ -380,12 +384,12 @@ func (l *Launch) Wait() frontend.Result {
 	return *r
 }
 
-// Succeeds waits for the job's command to end, and requires status 0. After an administrator has cancelled a batch job, the
+// Succeeds waits for the job's command to end, and requires status 0, or 4 if tasks were cancelled. After an administrator has cancelled a batch job, the
 // command may also fail for lack of pilots. A task may fail if it cannot be told from one that kills its pilots.
 func (l *Launch) Succeeds() {
 	l.w.noteProtected(Completes)
 	r := l.Wait()
-	if r.Exit == 0 {
+	if r.Exit == l.successStatus() {
 		return
 	}
 
@@ -425,7 +429,8 @@ func (l *Launch) lacksOnlyDeadlyTasks() bool {
 		onOneMachine := len(slices.Compact(slices.Clone(machines))) == 1
 		onWorkingMachine := slices.ContainsFunc(machines, func(m *Machine) bool { return working[m] })
 		isDeadly := len(machines) >= deadlyDeaths && (onOneMachine || onWorkingMachine)
-		return !finished[u] && !isDeadly
+		isMissing := !finished[u] && !u.isCancelled()
+		return isMissing && !isDeadly
 	}
 	return l.job.Tasks > 0 && !slices.ContainsFunc(l.units(), isHarmless)
 }
@@ -495,7 +500,8 @@ func (l *Launch) canContinue() bool {
 }
 
 func (l *Launch) hasSucceeded() (ok bool) {
-	l.w.locked(func() { ok = l.result != nil && l.result.Exit == 0 })
+	status := l.successStatus()
+	l.w.locked(func() { ok = l.result != nil && l.result.Exit == status })
 	return ok
 }
 
@@ -559,13 +565,18 @@ func (p *Process) cleanupOptions(o cleanup.Options) cleanup.Options {
 }
 
 // Rerun runs "zorilla rerun" for a sweep that has ended, and returns at once.
-func (l *Launch) Rerun() {
+func (l *Launch) Rerun() { l.RerunWith(func(*workload.Earlier) {}) }
+
+// RerunWith is like [Launch.Rerun] with further arguments.
+func (l *Launch) RerunWith(edit func(*workload.Earlier)) {
 	l.w.Logf("$ zorilla rerun")
 	r, err := workload.ReadSweep(l.record())
 	check(err)
 
+	edit(r.Spec.Earlier)
 	r.Machines = l.w.machinesFor(l.job.Lease)
 	l.w.locked(func() {
+		l.isSelective = r.Spec.Earlier.Selector != nil
 		l.session = nil
 		if l.stoppedAt.After(l.rerunAt) {
 			l.stoppedUntil = time.Now()

@@ -14,7 +14,7 @@ import (
 //   - The world ended its pilot within the last handOverTime; see [Process.canSave] for the time that counts.
 //   - The run has said that the site's results are at risk, and no hub could take the result from its batch job. If it
 //     has only said that they need room in the shared directory, that applies only while the directory is full.
-//   - The user has discarded it.
+//   - The user has discarded it, or has cancelled its task before it was delivered.
 //
 // A compute node's disk ends with its batch job. That is no exception: the result must be elsewhere by then.
 //
@@ -28,7 +28,10 @@ const (
 )
 
 // isProtected reports whether the attempt has a result that must not disappear. The caller holds w.mu.
-func (a *attempt) isProtected() bool { return a.finished && !a.released }
+func (a *attempt) isProtected() bool {
+	isUnwanted := a.isCancelled() && !a.synced
+	return a.finished && !a.released && !isUnwanted
+}
 
 // protected returns the attempts whose results must not disappear.
 func (w *World) protected() (list []*attempt) {

@@ -10,7 +10,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -208,6 +207,8 @@ func (u *user) act(e Event) {
 	switch e.Kind {
 	case PlainGC:
 		w.GC()
+	case TasksCancelled:
+		run.Cancel(e.cancelRequest(u.Job)) //nolint:errcheck // a fault may keep the launcher from answering
 	case LaptopSleeps:
 		if e.Late > 0 {
 			go w.Laptop.Disconnect(e.For + e.Late)
@@ -220,7 +221,7 @@ func (u *user) act(e Event) {
 			w.Sleep(time.Duration(e.Which) * time.Second)
 			run.InterruptAgain()
 		}
-		if run.Wait().Exit != 0 {
+		if run.Wait().Exit != run.successStatus() {
 			u.resume(e.Which%2 == 0)
 		}
 	case LauncherKilled, ShutDown:
@@ -261,7 +262,7 @@ func (u *user) resume(afterGC bool) {
 	// The run has ended. If a site does not answer, attach tells the user to try again. The last try stands for the
 	// download with which the command rerun begins.
 	for tries := 0; tries < 3 && run.Attach(); tries++ {
-		if run.Wait().Exit == 0 {
+		if run.Wait().Exit == run.successStatus() {
 			return
 		}
 		w.awaitRepairs()
@@ -275,7 +276,7 @@ func (u *user) resume(afterGC bool) {
 	}
 }
 
-// hasTasksLeft reports whether the sweep has a task that is not done, or no readable state.
+// hasTasksLeft reports whether the sweep has an unfinished task, or no readable state.
 func (l *Launch) hasTasksLeft() bool {
 	request, err := workload.ReadSweep(l.record())
 	if err != nil {
@@ -286,7 +287,7 @@ func (l *Launch) hasTasksLeft() bool {
 		return true
 	}
 	defer table.Close()
-	return table.Count(tasks.Done) < l.job.Tasks
+	return table.Unfinished() > 0
 }
 
 func (u *user) endSession() {

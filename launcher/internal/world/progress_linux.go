@@ -118,6 +118,7 @@ func (l *Launch) waitingWork() (waiting []*Site, running int) {
 
 	for _, u := range l.units() {
 		switch a := last[u]; {
+		case u.isCancelled(): // the program must not start
 		case a == nil:
 			waiting = append(waiting, nil)
 		case a.ended.IsZero():

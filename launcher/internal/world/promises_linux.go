@@ -43,6 +43,8 @@ const (
 	Cap Promise = "cap"
 	// Idle: no instance runs without work or results for longer than the documented time.
 	Idle Promise = "idle"
+	// Cancelled: a cancelled task does not run after the command has answered, except at a site that the answer has named.
+	Cancelled Promise = "cancelled"
 	// Expectation is whatever the scenario itself requires.
 	Expectation Promise = "expectation"
 )
@@ -193,7 +195,7 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 			wasUnreachable := e.stayedUnreachable() || e.stayedUnreachableFrom(a.site()) || pilot.hasLostContactWith(e.pilot)
 			e.released = e.released || !e.finished
 			switch {
-			case wasUnreachable, w.mayRepeat(e), e.wasStranded(): // the promise allows this repeat
+			case wasUnreachable, w.mayRepeat(e), e.wasStranded(), u.isCancelled(): // the promise allows this repeat
 			case e.missedAssignmentOf(a), a.missedAssignmentOf(e):
 				w.report.LastMinute++
 			case e.finished:
@@ -421,7 +423,7 @@ func (w *World) noteSynced(paths []string) {
 	}
 }
 
-// checkResults checks the output directory of a job that has ended with status 0.
+// checkResults checks the output directory of a job that has ended with [Launch.successStatus].
 func (l *Launch) checkResults() {
 	w := l.w
 	expected := make(map[string]bool)
@@ -429,6 +431,12 @@ func (l *Launch) checkResults() {
 	w.await(context.Background(), func() bool { return !l.isHidden })
 	for _, u := range l.units() {
 		expected[u.name] = true
+		var isCancelled bool
+		w.locked(func() { isCancelled = u.isCancelled() })
+		if isCancelled {
+			continue
+		}
+
 		found := w.resultsIn(contents(filepath.Join(l.outDir(), u.name)))
 		if len(found) != 1 || found[0].unit != u {
 			w.breach(Results, "the directory of %s has the results %v", u, found)
@@ -537,5 +545,6 @@ func (w *World) checkAtEnd() {
 	if c := w.cloud(); c != nil {
 		c.awaitEnd()
 	}
+	w.checkCancelled()
 	w.checkKept("at the end of the scenario")
 }

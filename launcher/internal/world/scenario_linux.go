@@ -103,6 +103,7 @@ const (
 	ShutDown       EventKind = "the laptop shuts down"
 	Interrupted    EventKind = "the user presses Ctrl-C"
 	PlainGC        EventKind = "the user runs gc"
+	TasksCancelled EventKind = "the user cancels tasks" // see [Scenario.WithCancels]
 )
 
 // The choices of events for [Generate].
@@ -119,7 +120,7 @@ var (
 )
 
 func (k EventKind) isAction() bool {
-	return slices.Contains([]EventKind{LaptopSleeps, LauncherKilled, ShutDown, Interrupted, PlainGC}, k)
+	return slices.Contains([]EventKind{LaptopSleeps, LauncherKilled, ShutDown, Interrupted, PlainGC, TasksCancelled}, k)
 }
 
 // launcherAbsences are the events during which a running job has no launcher.
@@ -141,6 +142,8 @@ func (s Scenario) Applies(p Promise) bool {
 		return s.Job.Checkpoint && losesPilot && !endsEarly
 	case Continues:
 		return s.Start == AtStatement || s.Start == AtRented
+	case Cancelled:
+		return s.Has(TasksCancelled)
 	case Cap, Idle:
 		return slices.Contains(s.Sites, Cloud)
 	}
