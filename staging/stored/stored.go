@@ -27,7 +27,7 @@ const (
 	Report      = 1 // report.json
 	Provenance  = 1 // run.json
 	Receipt     = 1 // receipt.json
-	Tasks       = 1 // tasks.jsonl, the packed outputs and the checkpoints
+	Tasks       = 2 // tasks.jsonl, the packed outputs and the checkpoints
 	ResultFiles = 1 // result-files.jsonl
 	History     = 1 // in-place.json
 

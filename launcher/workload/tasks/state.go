@@ -16,7 +16,7 @@ import (
 
 // The state of a sweep is a text with a JSON object on each line:
 //
-//	{"v":1,"tasks":[5,6,7]}
+//	{"v":2,"tasks":[5,6,7]}
 //	{"task":6,"state":"failed","exit":1,"seconds":0.25,"site":"lab","host":"pc1","run":"ab2cd3ef"}
 //	{"task":6,"state":"done","seconds":0.5,"site":"lab","host":"pc1","result":"0.31","run":"gh4ij5kl"}
 //	{"tables":["9f86d0..."],"closed":true}
@@ -25,7 +25,9 @@ import (
 // line is waiting. The other lines are those of an [Export].
 
 // stateVersion is the field "v" of the first line. It equals stored.Tasks, whose package does I/O.
-const stateVersion = 1
+//
+// Version 1 has no cancelled or dropped tasks and no extracted columns, and is otherwise the same.
+const stateVersion = 2
 
 // maxStateLine limits the bytes in a line of the state. The first line may have [maxTasks] numbers.
 const maxStateLine = 16 << 20
@@ -55,7 +57,8 @@ type StateInfo struct {
 	Export Export
 	Lines  int // number of lines after the first
 
-	// Appendable reports whether the text lists exactly the tasks of the table, and ends with a complete line.
+	// Appendable reports whether the text has the present version, lists exactly the tasks of the table, and ends with a
+	// complete line.
 	Appendable bool
 	// Unknown is the number of ignored outcomes of tasks that the table lacks. A later run has added those.
 	Unknown int
@@ -145,7 +148,7 @@ func (t *Table) ReadState(r io.Reader) (StateInfo, error) {
 	}
 
 	hasSameTasks := common == len(numbers) && common == t.sweep.Count()
-	info.Appendable = hasSameTasks && !lines.isTorn
+	info.Appendable = hasSameTasks && lines.version == stateVersion && !lines.isTorn
 	info.Unknown = len(unknown)
 	return info, nil
 }
@@ -157,7 +160,8 @@ func damagedLine(number int, err error) error {
 // A stateScanner yields the complete lines of a state.
 type stateScanner struct {
 	*bufio.Scanner
-	isTorn bool // the text ends with an incomplete line
+	version int  // of the first line
+	isTorn  bool // the text ends with an incomplete line
 }
 
 func newStateScanner(r io.Reader) *stateScanner {
@@ -186,9 +190,10 @@ func (s *stateScanner) head() ([]int, error) {
 	}
 	isInvalid := func(number int) bool { return number < 0 || number > maxNumber }
 	hasTasks := len(head.Tasks) > 0 && len(head.Tasks) <= maxTasks && !slices.ContainsFunc(head.Tasks, isInvalid)
-	if err != nil || head.V != stateVersion || !hasTasks {
+	if err != nil || head.V < 1 || !hasTasks {
 		return nil, hint.Errorf(errors.New("the first line is damaged"), "restore the file from a backup, or start the sweep again with zorilla run")
 	}
+	s.version = head.V
 	return head.Tasks, nil
 }
 

@@ -48,7 +48,7 @@ func TestStateFormat(t *testing.T) {
 	table.Set(1, row)
 	table.Set(2, tasks.Row{State: tasks.Skipped})
 
-	const want = `{"v":1,"tasks":[7,0,5]}
+	const want = `{"v":2,"tasks":[7,0,5]}
 {"task":0,"state":"failed","exit":-1,"seconds":10,"site":"lab","host":"pc1","result":"\"ä\\\u0009","cpu_s":0.00105,"memory":3000,"outdated":"a.py","extracted":"{\"e\":1}","run":"ab2cd3ef"}
 {"task":5,"state":"skipped"}
 {"tables":[]}
@@ -63,8 +63,8 @@ func TestStateFormat(t *testing.T) {
 
 func TestReadState(t *testing.T) {
 	const (
-		head   = `{"v":1,"tasks":[1,2]}` + "\n"
-		longer = `{"v":1,"tasks":[1,2,3]}` + "\n"
+		head   = `{"v":2,"tasks":[1,2]}` + "\n"
+		longer = `{"v":2,"tasks":[1,2,3]}` + "\n"
 		done   = `{"task":1,"state":"done"}` + "\n"
 		closed = `{"tables":["a"],"closed":true}` + "\n"
 		third  = `{"task":3,"state":"done"}` + "\n"
@@ -81,7 +81,8 @@ func TestReadState(t *testing.T) {
 		"torn line":       {head + done + `{"task":2,"state":"done"}`, 1, tasks.StateInfo{Lines: 1}},
 		"added task":      {longer + done, 1, tasks.StateInfo{Lines: 1}},
 		"added result":    {longer + third, 0, tasks.StateInfo{Lines: 1, Unknown: 1}},
-		"other order":     {`{"v":1,"tasks":[2,1]}` + "\n" + done, 0, tasks.StateInfo{Lines: 1, Unknown: 1}},
+		"version 1":       {`{"v":1,"tasks":[1,2]}` + "\n" + done, 1, tasks.StateInfo{Lines: 1}},
+		"other order":     {`{"v":2,"tasks":[2,1]}` + "\n" + done, 0, tasks.StateInfo{Lines: 1, Unknown: 1}},
 	} {
 		table := tasks.NewTable(&tasks.Sweep{Numbers: tasks.Numbers{1, 2}})
 		got, err := table.ReadState(strings.NewReader(tt.text))
@@ -93,8 +94,8 @@ func TestReadState(t *testing.T) {
 	for _, text := range []string{
 		"",
 		done,
-		`{"v":2,"tasks":[1,2]}` + "\n",
-		`{"v":1,"tasks":[-1]}` + "\n",
+		`{"v":3,"tasks":[1,2]}` + "\n",
+		`{"v":2,"tasks":[-1]}` + "\n",
 		head + third,
 		head + "\n" + done,
 		head + `{"task":1,"sta` + done,
@@ -114,7 +115,7 @@ func FuzzState(f *testing.F) {
 	f.Add(`{"task":5,"state":"done","seconds":1.5,"result":"{\"a\":\"\\n\"}","memory":1000}`)
 	f.Fuzz(func(t *testing.T, line string) {
 		table := tasks.NewTable(s)
-		if _, err := table.ReadState(strings.NewReader(`{"v":1,"tasks":[5,6]}` + "\n" + line + "\n")); err != nil {
+		if _, err := table.ReadState(strings.NewReader(`{"v":2,"tasks":[5,6]}` + "\n" + line + "\n")); err != nil {
 			return
 		}
 
