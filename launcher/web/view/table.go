@@ -61,11 +61,6 @@ type row struct {
 	state   state
 }
 
-// fields returns the keys and values of the task's JSON objects.
-func (one *row) fields() []tasks.Field {
-	return tasks.Row{Result: one.result, Extracted: one.added}.Fields()
-}
-
 // setExtracted replaces the extracted object of a task.
 func (t *table) setExtracted(index int, object string) {
 	if t.rows[index].added != object {
@@ -78,6 +73,24 @@ func (t *table) setExtracted(index int, object string) {
 func (t *table) dropEmptyMetrics() {
 	isNumber := func(x float64) bool { return !math.IsNaN(x) }
 	t.metrics = slices.DeleteFunc(t.metrics, func(m *metric) bool { return !slices.ContainsFunc(m.values, isNumber) })
+	t.nameMetrics()
+}
+
+// nameMetrics gives each metric a distinct name. The keys of the last lines keep theirs.
+func (t *table) nameMetrics() {
+	var taken []string
+	for _, m := range t.metrics {
+		if !m.isExtracted {
+			m.name = m.key
+			taken = append(taken, m.name)
+		}
+	}
+	for _, m := range t.metrics {
+		if m.isExtracted {
+			m.name = tasks.ExtractedName(m.key, taken)
+			taken = append(taken, m.name)
+		}
+	}
 }
 
 // A Place is a host at a site.
@@ -165,8 +178,15 @@ func newParam(from tasks.Param, stride int) *param {
 
 // A metric is a number that tasks print: their whole last line, a key of the JSON object in it, or an extracted key.
 type metric struct {
+	metricSource
 	name   string
 	values []float64 // by index; NaN if the task has not printed a finite number
+}
+
+// A metricSource is the place in a task's row that has the value of a metric.
+type metricSource struct {
+	key         string
+	isExtracted bool
 }
 
 const (
@@ -260,9 +280,12 @@ func (t *table) setMetrics(index int) {
 	if one.state != done {
 		return
 	}
-	t.setMetric(plainMetric, index, one.result)
-	for _, field := range one.fields() {
-		t.setMetric(field.Key, index, field.Value)
+	t.setMetric(metricSource{key: plainMetric}, index, one.result)
+	for _, field := range tasks.Fields(one.result) {
+		t.setMetric(metricSource{key: field.Key}, index, field.Value)
+	}
+	for _, field := range tasks.Fields(one.added) {
+		t.setMetric(metricSource{key: field.Key, isExtracted: true}, index, field.Value)
 	}
 }
 
@@ -270,20 +293,21 @@ func (t *table) setMetrics(index int) {
 // one could not be recognized later.
 func shortened(line string) string { return format.Shortened(record.PublicText(line), maxText) }
 
-func (t *table) setMetric(name string, index int, text string) {
+func (t *table) setMetric(from metricSource, index int, text string) {
 	x := parseNumber(text)
-	if math.IsNaN(x) || len(name) > maxText {
+	if math.IsNaN(x) || len(from.key) > maxText {
 		return
 	}
-	m := t.metric(name)
-	if m == nil {
+	at := slices.IndexFunc(t.metrics, func(m *metric) bool { return m.metricSource == from })
+	if at < 0 {
 		if len(t.metrics) >= min(maxMetrics, maxMetricValues/len(t.rows)) {
 			return
 		}
-		m = &metric{name: name, values: slices.Repeat([]float64{math.NaN()}, len(t.rows))}
-		t.metrics = append(t.metrics, m)
+		at = len(t.metrics)
+		t.metrics = append(t.metrics, &metric{metricSource: from, values: slices.Repeat([]float64{math.NaN()}, len(t.rows))})
+		t.nameMetrics()
 	}
-	m.values[index] = x
+	t.metrics[at].values[index] = x
 }
 
 // metric returns the metric with the given name, or nil.

@@ -25,19 +25,13 @@ func (e Extraction) Describes(r Row) bool {
 	return r.State == Done && r.Run == e.Run && r.Seconds == e.Seconds
 }
 
-// extractedPrefix begins the column of an extracted key that the task's last line has too.
-const extractedPrefix = "extracted."
-
-// Fields returns the keys and values of the task's last line, followed by those of its extracted object.
-func (r Row) Fields() []Field {
-	fields := Fields(r.Result)
-	for _, added := range Fields(r.Extracted) {
-		for slices.ContainsFunc(fields, func(f Field) bool { return f.Key == added.Key }) {
-			added.Key = extractedPrefix + added.Key
-		}
-		fields = append(fields, added)
+// ExtractedName returns the name of the column for an extracted key. Taken has the keys of the last lines of all tasks,
+// and the names of the earlier extracted keys. One name holds for all tasks, so no column mixes the two sources.
+func ExtractedName(key string, taken []string) string {
+	for slices.Contains(taken, key) {
+		key = "extracted." + key
 	}
-	return fields
+	return key
 }
 
 // ObjectIn returns the JSON object in a program's output, as one line. The object is the whole output, or else its last

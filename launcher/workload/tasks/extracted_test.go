@@ -1,6 +1,8 @@
 package tasks_test
 
 import (
+	"encoding/csv"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -28,10 +30,37 @@ func TestObjectIn(t *testing.T) {
 	}
 }
 
-func TestExtractedKeyHidesNoPrintedKey(t *testing.T) {
-	got := tasks.Row{Result: `{"a": 1, "extracted.a": 2}`, Extracted: `{"a": 3, "b": 4}`}.Fields()
-	want := []tasks.Field{{Key: "a", Value: "1"}, {Key: "extracted.a", Value: "2"}, {Key: "extracted.extracted.a", Value: "3"}, {Key: "b", Value: "4"}}
-	if !slices.Equal(got, want) {
-		t.Errorf("fields: %v, want %v", got, want)
+func TestNoColumnMixesPrintedAndExtractedValues(t *testing.T) {
+	table := tasks.NewTable(&tasks.Sweep{Numbers: tasks.Numbers{1, 2, 3}})
+	table.Set(0, tasks.Row{State: tasks.Done, Result: "a warning", Extracted: `{"a": 10, "b": 100}`})
+	table.Set(1, tasks.Row{State: tasks.Done, Result: `{"a": 2, "extracted.a": -2}`, Extracted: `{"a": 20}`})
+	table.Set(2, tasks.Row{State: tasks.Done, Result: `{"a": 3}`})
+	var b strings.Builder
+	if err := table.Write(&b); err != nil {
+		t.Fatal(err)
+	}
+	lines, err := csv.NewReader(strings.NewReader(b.String())).ReadAll()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	first := slices.Index(lines[0], "peak_memory") + 1
+	for i, want := range []string{"a,extracted.a,extracted.extracted.a,b", ",,10,100", "2,-2,20,", "3,,,"} {
+		if got := strings.Join(lines[i][first:len(lines[i])-2], ","); got != want {
+			t.Errorf("line %d has the cells %s, want %s", i+1, got, want)
+		}
+	}
+}
+
+func TestExtractedKeysDisplaceNoPrintedKey(t *testing.T) {
+	var many []string
+	for i := range tasks.MaxKeys {
+		many = append(many, fmt.Sprintf(`"k%d": 1`, i))
+	}
+	table := tasks.NewTable(&tasks.Sweep{Numbers: tasks.Numbers{1, 2}})
+	table.Set(0, tasks.Row{State: tasks.Done, Extracted: "{" + strings.Join(many, ",") + "}"})
+	table.Set(1, tasks.Row{State: tasks.Done, Result: `{"loss": 1}`})
+	if keys, omitted := table.Keys(); len(keys) != tasks.MaxKeys || keys[0] != "loss" || !omitted {
+		t.Errorf("%d keys from %s on, omitted %v; want %d from loss on, true", len(keys), keys[0], omitted, tasks.MaxKeys)
 	}
 }

@@ -47,13 +47,6 @@ type Table struct {
 	running map[int]Place // by index; see [Table.ShowRunning]
 }
 
-// A keyScan holds the keys of the JSON results in the first rows of a table.
-type keyScan struct {
-	rows    int
-	keys    []string
-	omitted bool
-}
-
 // NewTable returns the table of a sweep in which no task has run.
 func NewTable(s *Sweep) *Table {
 	return &Table{sweep: s, origins: originsOf(s.Params), rows: newRows(s.Count())}
@@ -159,42 +152,6 @@ func (s *Sweep) ParamColumns() (names []string) {
 	return names
 }
 
-// Keys returns the keys of the JSON objects that the tasks printed, which have their own columns. The keys
-// are ordered by the first task that has them, so the order does not depend on when the tasks ended. Keys
-// also reports whether it omitted any, because of [MaxKeys] or [MaxKeyLength].
-func (t *Table) Keys() (keys []string, omitted bool) {
-	if !t.hasObjects {
-		return nil, false
-	}
-
-	keys = t.scanned.keys
-	omitted = t.scanned.omitted
-	seen := make(map[string]bool)
-	for _, key := range keys {
-		seen[key] = true
-	}
-
-	for i := t.scanned.rows; i < t.sweep.Count(); i++ {
-		if t.State(i) == Dropped {
-			continue
-		}
-		for _, f := range t.Row(i).Fields() {
-			switch {
-			case seen[f.Key]: // the key has its column
-			case len(keys) == MaxKeys || len(f.Key) > MaxKeyLength:
-				omitted = true
-			default:
-				seen[f.Key] = true
-				keys = append(keys, f.Key)
-			}
-		}
-		if i == t.scanned.rows && t.State(i) != Waiting && t.rows.spill.readErr == nil {
-			t.scanned = keyScan{i + 1, keys, omitted}
-		}
-	}
-	return slices.Clone(keys), omitted
-}
-
 // appendHead appends the header line.
 func (t *Table) appendHead(b []byte, keys []string) []byte {
 	head := t.fullHead(keys)
@@ -275,13 +232,12 @@ const writeSize = 64 << 10
 // Write writes the whole table as CSV.
 func (t *Table) Write(w io.Writer) error {
 	t.rows.spill.readErr = nil
-	keys, _ := t.Keys()
+	scan := t.scanKeys()
+	keys := scan.names()
 	b := t.appendHead(nil, keys)
 
-	position := make(map[string]int, len(keys))
-	for i, key := range keys {
-		position[key] = i
-	}
+	printed := positionsOf(scan.printed, 0)
+	extracted := positionsOf(scan.extracted, len(scan.printed))
 	values := make([]string, len(keys))
 
 	for i := range t.sweep.Count() {
@@ -293,11 +249,8 @@ func (t *Table) Write(w io.Writer) error {
 			row = Row{State: Running, Site: at.Site, Host: at.Host}
 		}
 		clear(values)
-		for _, f := range row.Fields() {
-			if at, ok := position[f.Key]; ok {
-				values[at] = f.Value
-			}
-		}
+		printed.fill(values, row.Result)
+		extracted.fill(values, row.Extracted)
 		b = append(t.appendRow(b, i, row, values), '\n')
 		if len(b) > writeSize {
 			if _, err := w.Write(b); err != nil {
