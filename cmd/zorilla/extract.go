@@ -165,7 +165,7 @@ func reportExtractFailures(stderr io.Writer, failures []extract.Failure, program
 	}
 
 	if len(failed) > 0 {
-		dir := terminal.ShortPath(filepath.Join(out, tasks.Name(failed[0])))
+		dir := extract.Dir(out, failed[0])
 		printLine(stderr, "to see its output for task %d, run %s", failed[0], record.PublicText(usershell.Join(program.Command(dir)...)))
 	}
 	return failed

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
@@ -42,6 +43,12 @@ type Program struct {
 type Failure struct {
 	Tasks []int // task numbers
 	Err   error
+}
+
+// Dir returns the path of a task's directory as the program gets it. Inside the project it is relative, because a shell
+// would split a {} in its script at each space in the project's path.
+func Dir(out string, task int) string {
+	return terminal.ShortPath(filepath.Join(out, tasks.Name(task)))
 }
 
 // Command returns the command line for the task with the given directory.
@@ -102,7 +109,7 @@ var (
 
 // runFor returns the object that the program prints for one task.
 func (p Program) runFor(ctx context.Context, out string, task int, env []string) (string, error) {
-	dir := filepath.Join(out, tasks.Name(task))
+	dir := Dir(out, task)
 	info, err := os.Lstat(dir)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && !info.IsDir()) {
 		return "", ErrNoDirectory
