@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -65,6 +66,21 @@ func TestSearchReadsLimitedOutput(t *testing.T) {
 	page := query(t, open(t, state, r.Name), view.Query{Text: "diverged"})
 	check(t, "the failed task, which is read first", numbers(page.Rows), []int{count})
 	check(t, "tasks whose output was not read", page.Unsearched, 3)
+}
+
+func TestSearchKeepsLimitedBytes(t *testing.T) {
+	const count = 1030 // with 32 kB each, 1,024 tasks reach the limit
+	state := newState(t)
+	r := viewtest.NewRun(t, state, record.RunStarted{}, array(count))
+	text := strings.Repeat("x", 16<<10)
+	list := make([]record.TaskEnded, count)
+	for i := range list {
+		list[i].Task = i + 1
+		r.WriteFile(tasks.Name(i+1)+"/stdout", text)
+		r.WriteFile(tasks.Name(i+1)+"/stderr", text)
+	}
+	r.At(1, ended("lab", list...))
+	check(t, "tasks whose output was not read", query(t, open(t, state, r.Name), view.Query{Text: "x"}).Unsearched, 6)
 }
 
 func TestFilterOutdated(t *testing.T) {

@@ -59,6 +59,27 @@ func TestFailingSpillFile(t *testing.T) {
 	}
 }
 
+func TestSpilledRowKeepsItsExtractedObject(t *testing.T) {
+	const count = 12_000
+	table := tasks.NewTable(&tasks.Sweep{Numbers: make([]int, count)})
+	disk := new(smallDisk)
+	table.SpillTo(disk)
+	row := func(index int) tasks.Row {
+		return tasks.Row{State: tasks.Done, Result: fmt.Sprint(index), Extracted: fmt.Sprintf(`{"a": %999d}`, index)}
+	}
+	for i := range count {
+		table.Set(i, row(i))
+	}
+	for i := range count {
+		if got := table.Row(i); got != row(i) {
+			t.Fatalf("task %d has the result %q and the object %.20q", i, got.Result, got.Extracted)
+		}
+	}
+	if disk.reads == 0 {
+		t.Error("no row was read from the file")
+	}
+}
+
 func TestSpillCache(t *testing.T) {
 	const count = 50_000
 	table := tasks.NewTable(&tasks.Sweep{Numbers: make([]int, count)})
