@@ -190,6 +190,13 @@ runs() {
 	z 0 run --site ssh://lab --set use=all --out lab:/home/me/results --array 1-2 sh work.sh {}
 	keep
 
+	kind steered
+	z 7 run --out out --grid a=good,bad,typo sh work.sh {a}
+	z 0 extract out sh -c 'echo "{\"bytes\": $(wc -c <"$1/result")}"' sh {}
+	z 0 cancel out a=bad
+	z 0 cancel --drop out a=typo
+	keep
+
 	kind parked
 	strand --set slots=2
 
