@@ -120,6 +120,37 @@ func TestSuccessorsWaitWhilePilotsWork(t *testing.T) {
 	}
 }
 
+// A launcher that returns does not know how long pilots have had to wait. The successors must keep their places in the queue.
+func TestSuccessorsOutlastAnAbsence(t *testing.T) {
+	absences := map[string]func(*world.World, *world.Launch){
+		"sleep": func(w *world.World, _ *world.Launch) { w.CloseLaptop(5 * minute) },
+		"attach": func(w *world.World, sweep *world.Launch) {
+			w.Sleep(5 * minute)
+			sweep.Launcher().Kill()
+			w.Sleep(5 * second)
+			w.Require(sweep.Attach(), "the run cannot be taken over")
+		},
+	}
+	for name, absence := range absences {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 2)
+				das.Delay(2 * minute)
+				sweep := w.Start(world.Job{Tasks: 12, Takes: minute, Edit: walltime(65 * second)})
+				sweep.AwaitReady(das)
+				w.Sleep(10 * second)
+				absence(w, sweep)
+
+				sweep.AwaitFinishes(12)
+				submitted, _ := das.Jobs()
+				w.Require(submitted == 8, "%d jobs were submitted, want two generations with two of each size", submitted)
+				w.Require(w.Elapsed() < 9*minute+20*second, "one wait and six rounds have taken %v", w.Elapsed())
+				sweep.Succeeds()
+			})
+		})
+	}
+}
+
 // A successor may start while its predecessor runs, and would then exceed the user's number.
 func TestFixedPilotsGetNoEarlySuccessors(t *testing.T) {
 	runLong(t, func(w *world.World) {

@@ -209,7 +209,7 @@ func (q *Queue) cancelExcess(d *Actions, a *alarm) {
 // excess returns how many more pilots of one size may connect than are needed.
 func (q *Queue) excess(a *alarm, small bool) int {
 	pending := q.pendingPilots(small)
-	allowed := q.Sizes.pilotsFor(q.Sizes.missingFor(small), small)
+	allowed := q.Sizes.pilotsFor(q.Sizes.missingFor(small)+q.Sizes.presumedEnding(), small)
 
 	// This limit applies only after a delay; see [Queue.LimitWaiting] and TestLimitWaiting.
 	forWork := q.Sizes.pilotsFor(q.maxWaiting, small)

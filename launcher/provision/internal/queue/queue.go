@@ -130,6 +130,7 @@ type job struct {
 	inherited bool // the job may have been running under a previous launcher; see [Queue.Inherit]
 
 	mayHaveStarted bool // the launcher has been away since the scheduler last listed the job as queued
+	isAdopted      bool // a hub or a previous launcher has submitted the job, earlier than the field submitted says
 
 	unobserved bool // the job may have done its work and ended while no launcher was there
 	mayHaveRun bool // the job had not ended when the uncounted period began
@@ -169,13 +170,20 @@ func (j *job) isWaiting() bool { return j.pending() > 0 && len(j.up) == 0 && j.s
 // mayReconnect reports whether the job may have a working pilot that has not yet found this launcher.
 func (j *job) mayReconnect() bool { return j.inherited && j.joined == 0 }
 
+// adopt records that another node has submitted the job.
+func (j *job) adopt() {
+	j.isAdopted = true
+	j.inherited = true
+	j.mayHaveStarted = true
+}
+
 // Inherit records that a previous launcher has submitted the given jobs. Their pilots may be working, so such a job
 // is not cancelled as surplus until its pilot has connected, or the scheduler says that it is still waiting. The
 // timeout for connecting applies as usual.
 func (q *Queue) Inherit(ids []gat.JobID) {
 	for _, id := range ids {
 		if j := q.jobs[id]; j != nil {
-			j.inherited = true
+			j.adopt()
 			j.workers = 0
 			j.unwatched = true
 		}
@@ -485,7 +493,7 @@ func (q *Queue) Adopt(now time.Time, ids []gat.JobID, small bool) {
 		}
 
 		q.add(now, id, 1, q.Sizes.ordinary())
-		q.jobs[id].inherited = true // its pilot may be working, and about to reach a new hub
+		q.jobs[id].adopt() // its pilot may be working, and about to reach a new hub
 	}
 
 	if small {

@@ -42,7 +42,11 @@ func (q *Queue) SuccessorLead(now time.Time) time.Duration {
 // A pilot that has started while the launcher was away connects only when that returns. If the absence counted as a wait,
 // all pilots would get successors at once. See TestAbsenceIsNoWait.
 func (q *Queue) noteWait(now time.Time, j *job) {
-	if j.joined == 0 && !j.mayHaveStarted {
+	switch {
+	case j.joined > 0 || j.mayHaveStarted: // this is not the moment at which the job has started
+	case j.isAdopted: // only a part of its wait is known
+		q.lastWait.took = max(q.lastWait.took, now.Sub(j.submitted))
+	default:
 		q.lastWait = wait{submitted: j.submitted, took: now.Sub(j.submitted)}
 	}
 }
@@ -64,4 +68,25 @@ func (s *Sizes) successors() (workers int) {
 		}
 	}
 	return s.q.ending + min(workers, s.target())
+}
+
+// presumedEnding returns the further workers for which adopted jobs may keep waiting. Such a job may be the successor of any
+// pilot that was running when the launcher returned. If it were cancelled, the next one would have to wait from the
+// beginning. See TestSuccessorsOutlastAnAbsence.
+func (s *Sizes) presumedEnding() (workers int) {
+	mayHaveSuccessors := s.terms.Cores > 0 && !s.q.Ends.hasRevoked()
+	adoptedJobsWait := slices.ContainsFunc(s.q.order, func(j *job) bool { return j.isAdopted && j.isWaiting() })
+	if !mayHaveSuccessors || !adoptedJobsWait {
+		return 0
+	}
+
+	for _, j := range s.q.order {
+		for node, p := range j.up {
+			isPresumed := j.mayHaveStarted && !slices.Contains(s.ending, node)
+			if j.keeps(p) && isPresumed {
+				workers += s.workersOf(j, p)
+			}
+		}
+	}
+	return workers
 }

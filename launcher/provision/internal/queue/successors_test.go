@@ -72,6 +72,23 @@ func TestAbsenceIsNoWait(t *testing.T) {
 	x.wantLead(8*time.Hour + time.Second)
 }
 
+// The hub has submitted successors, and the launcher cannot know for which pilots, or when.
+func TestAdoptedSuccessorsKeepTheirPlaces(t *testing.T) {
+	x := beginWith(t, twoSingles)
+	first := x.submit(2)
+	x.pass(time.Hour).connect(1, first...)
+	lead := x.SuccessorLead(x.now)
+
+	x.Ends.Unwatch()
+	adopted := []gat.JobID{"a", "b", "c"}
+	x.Adopt(x.now, adopted, false)
+	x.setStatus(gat.Queued, "Priority", adopted...)
+	x.want(queue.Actions{Cancel: adopted[2:]})
+
+	x.pass(time.Minute).connect(1, adopted[0])
+	x.wantLead(lead)
+}
+
 func TestCancelledSuccessorIsNotSubmittedAgain(t *testing.T) {
 	x := beginWith(t, twoSingles)
 	first := x.submit(2)
