@@ -125,6 +125,7 @@ func (l *queueLoop) findEnding() {
 	}
 	lead := l.successorLead()
 	if lead == 0 {
+		l.queue.Sizes.SetEnding(nil) // a limit on pilots may have shown only now
 		return
 	}
 
