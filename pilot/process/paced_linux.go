@@ -39,7 +39,7 @@ func (p *pacedPipe) Read(buf []byte) (int, error) {
 	limit := smallRead
 	if p.small >= smallReads {
 		p.pause()
-		limit = pipeMin / 2 // a faster writer could fill the pipe during a pause
+		limit = p.capacity() / 2 // a faster writer could fill the pipe during a pause
 	}
 
 	n, err := p.file.Read(buf)
@@ -48,6 +48,17 @@ func (p *pacedPipe) Read(buf []byte) (int, error) {
 		p.small = 0
 	}
 	return n, err
+}
+
+// capacity returns the bytes that the pipe holds, up to pipeMin. It holds fewer if the user's quota for pipes is exhausted.
+func (p *pacedPipe) capacity() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.isClosed {
+		return 0
+	}
+	size, _ := unix.FcntlInt(uintptr(p.fd), unix.F_GETPIPE_SZ, 0) // a failure only ends the pauses
+	return min(size, pipeMin)
 }
 
 // pause sleeps while the pipe has a descriptor that the runtime's poller does not know. Each write would otherwise wake

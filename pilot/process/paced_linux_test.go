@@ -65,6 +65,20 @@ func TestPausesOnlyForSmallWrites(t *testing.T) {
 	}
 }
 
+// Once the user's quota for pipes is exhausted, a pipe holds so little that pauses would stop a fast writer.
+func TestFullSmallPipeEndsPauses(t *testing.T) {
+	r, w := openPaced(t)
+	size, err := unix.FcntlInt(w.Fd(), unix.F_SETPIPE_SZ, os.Getpagesize())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	countPauses(t, r, w, 1, smallReads)
+	if got := countPauses(t, r, w, size, 3); got != 1 {
+		t.Errorf("%d pauses, want 1", got)
+	}
+}
+
 // A pause replaces the descriptor, which must not undo an interruption.
 func TestPauseKeepsInterruption(t *testing.T) {
 	r, w := openPaced(t)
